@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -29,7 +28,10 @@ func measureReplica(ctx context.Context, l *lab) error {
 	}
 	from, to := w.ends[0], w.ends[1]
 	n := l.scaledCount(replicatedItems)
-	if err := errors.Join(from.createTable(ctx, table, hashed), from.fill(ctx, l, n, plainItem)); err != nil {
+	if err := from.createTable(ctx, table, hashed); err != nil {
+		return err
+	}
+	if err := from.fill(ctx, l, n, plainItem); err != nil {
 		return err
 	}
 	most, err := foreground(ctx, l, from, 0, l.duration)
@@ -65,7 +67,10 @@ func measureReplica(ctx context.Context, l *lab) error {
 		return err
 	}
 	took := time.Since(begin)
-	if err := errors.Join(w.awaitDrained(ctx, l), w.sameNumber(ctx)); err != nil {
+	if err := w.awaitDrained(ctx, l); err != nil {
+		return err
+	}
+	if err := w.sameNumber(ctx); err != nil {
 		return err
 	}
 	l.tell(

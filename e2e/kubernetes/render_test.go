@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -121,10 +122,7 @@ func readYAML(file string, v any) error {
 
 // overlay is base with what is given in its place. Null takes a default away.
 func overlay(base, given map[string]any) map[string]any {
-	out := map[string]any{}
-	for k, v := range base {
-		out[k] = v
-	}
+	out := maps.Clone(base)
 	for k, v := range given {
 		inner, isMap := v.(map[string]any)
 		below, wasMap := out[k].(map[string]any)

@@ -1,6 +1,7 @@
 package kubernetes
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"testing"
@@ -56,12 +57,14 @@ func restricted(t *testing.T, y *typist, eu *harness.Region, authority string) {
 		return err
 	}
 	// A Secret reaches pods within two minutes, and nodes read it half a minute later.
-	err := errors.New("not asked yet")
-	for end := time.Now().Add(4 * time.Minute); err != nil && time.Now().Before(end); time.Sleep(time.Second) {
-		err = describe("orders")
-	}
+	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
+	defer cancel()
+	err := harness.Until(ctx, "the new user to do what the policy allows", func(context.Context) (bool, error) {
+		err := describe("orders")
+		return err == nil, err
+	})
 	if err != nil {
-		t.Fatalf("the new user cannot do what the policy allows: %v", err)
+		t.Fatal(err)
 	}
 	for _, table := range []string{"parts", "carts"} {
 		var refused smithy.APIError

@@ -116,7 +116,7 @@ type forgetful struct {
 func (f forgetful) ExecuteAll(ctx context.Context, merges []router.TableCommand) []router.Outcome {
 	for _, m := range merges {
 		if f.broken && ruleOf(m.Table, m.Command.Key) == tooLate {
-			m.Command.Turn = 0 // is that it was read at any time
+			m.Command.Turn = 0 // which says that it may have been read at any time
 		}
 	}
 	if !f.deaf.Load() {
