@@ -15,6 +15,7 @@ package catalog
 import (
 	"encoding/json"
 	"maps"
+	"slices"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -311,6 +312,20 @@ func (g *Global) Next(region string, nowMillis int64) version.Version {
 // have shipped it everything.
 func (g *Global) Invite(region, by string, nowMillis int64) {
 	g.Members[region] = Member{Version: g.Next(by, nowMillis), Present: true, Status: ReplicaCreating}
+}
+
+// Others is the regions that have a replica, but for one, in order. g may be nil.
+func (g *Global) Others(region string) (names []string) {
+	if g == nil {
+		return nil
+	}
+	for name, m := range g.Members {
+		if m.Present && name != region {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 // Shared reports whether a replica set has members besides a region.

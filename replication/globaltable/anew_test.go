@@ -34,7 +34,7 @@ func TestFoundedAnew(t *testing.T) {
 	ps.settle(t)
 	for _, name := range ps.names {
 		got := ps.byName[name].table()
-		if got == nil || got.Status != catalog.Active || len(others(got.Global, name)) != 2 {
+		if got == nil || got.Status != catalog.Active || len(got.Global.Others(name)) != 2 {
 			t.Errorf("%s has %+v", name, got)
 			continue
 		}

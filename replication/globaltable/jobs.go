@@ -103,7 +103,7 @@ func (m *Manager) step(ctx context.Context, t *catalog.Table) error {
 // leave deletes this region's table, once another member knows that it left.
 func (m *Manager) leave(ctx context.Context, t *catalog.Table) error {
 	self := t.Global.Members[m.options.Self]
-	last := len(others(t.Global, m.options.Self)) == 0
+	last := len(t.Global.Others(m.options.Self)) == 0
 	told := last || m.knows(t.Global.ID, self.Version) || m.overdue(self.Version)
 	if m.keeps(t) {
 		if self.Version.Region == m.options.Self && !told {
@@ -130,7 +130,7 @@ func (m *Manager) leave(ctx context.Context, t *catalog.Table) error {
 // detach takes this region out of a global table whose replica it keeps, as soon as all others
 // have what was written here.
 func (m *Manager) detach(ctx context.Context, t *catalog.Table) error {
-	for _, region := range others(t.Global, m.options.Self) {
+	for _, region := range t.Global.Others(m.options.Self) {
 		ready, err := m.shipping(ctx, t, region, done)
 		if err != nil || !ready {
 			return err
@@ -217,7 +217,7 @@ func (m *Manager) arrive(ctx context.Context, t *catalog.Table) error {
 	if !filled(t.Global, m.options.Self) {
 		return nil
 	}
-	for _, region := range others(t.Global, m.options.Self) {
+	for _, region := range t.Global.Others(m.options.Self) {
 		ready, err := m.shipping(ctx, t, region, begun)
 		if err != nil || !ready {
 			return err

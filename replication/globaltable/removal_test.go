@@ -94,12 +94,12 @@ func (ps *places) ownTable(t *testing.T, region string, rest ...string) {
 	if own == nil {
 		t.Fatalf("%s has lost its table", region)
 	}
-	if len(others(own.Global, region)) != 0 || !own.Global.Members[region].Present || own.Status != catalog.Active {
+	if len(own.Global.Others(region)) != 0 || !own.Global.Members[region].Present || own.Status != catalog.Active {
 		t.Errorf("the table of %s is %s: %+v", region, own.Status, own.Global)
 	}
 	for _, name := range rest {
 		table := ps.byName[name].table()
-		if table == nil || table.Status != catalog.Active || len(others(table.Global, name)) != len(rest)-1 || table.Global.Members[region].Present {
+		if table == nil || table.Status != catalog.Active || len(table.Global.Others(name)) != len(rest)-1 || table.Global.Members[region].Present {
 			t.Errorf("%s has %+v", name, table)
 		}
 		if table.Global.ID == own.Global.ID {

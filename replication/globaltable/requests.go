@@ -240,7 +240,7 @@ func (m *Manager) Leave(ctx context.Context, table string) (bool, error) {
 	left := false
 	_, err := m.options.Tables.UpdateTable(ctx, table, func(t *catalog.Table) error {
 		left = false
-		if t.Global == nil || len(others(t.Global, m.options.Self)) == 0 {
+		if t.Global == nil || len(t.Global.Others(m.options.Self)) == 0 {
 			return errUnchanged
 		}
 		if consent := m.consent(t); consent != link.Given {

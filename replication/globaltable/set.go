@@ -105,18 +105,6 @@ func alone(g *catalog.Global, id, region string, nowMillis int64) *catalog.Globa
 	return own
 }
 
-// others lists the present members besides region, in order.
-func others(g *catalog.Global, region string) []string {
-	var names []string
-	for name, m := range g.Members {
-		if m.Present && name != region {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
-	return names
-}
-
 // orphaned reports whether a region was removed by others in a way that left
 // no replica at all: regions that could not reach each other have removed one
 // another. The first of them that finds out becomes a member by its own
@@ -126,7 +114,7 @@ func orphaned(g *catalog.Global, region string) bool {
 	if self.Present || self.Version.Region == region {
 		return false
 	}
-	rest := others(g, region)
+	rest := g.Others(region)
 	for _, name := range rest {
 		if v := g.Members[name].Version; v.Region == name && v.Newer(self.Version) {
 			return true

@@ -130,7 +130,7 @@ func (m *Manager) turnDue(ctx context.Context, t *catalog.Table) (bool, error) {
 func (m *Manager) passed(ctx context.Context, t *catalog.Table, turn uint64) (done bool, tombstones int64, err error) {
 	done = len(t.Partitions) > 0
 	set := t.Global.Set()
-	for _, region := range others(t.Global, m.options.Self) {
+	for _, region := range t.Global.Others(m.options.Self) {
 		statuses, err := m.options.Progress(ctx, t.Global.ID, region)
 		if err != nil {
 			return false, 0, err

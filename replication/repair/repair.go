@@ -165,7 +165,7 @@ func (r *Repairer) look(now time.Time) {
 	}
 	for _, name := range s.TableNames() {
 		t := s.Tables[name]
-		for _, region := range others(t, r.options.Self) {
+		for _, region := range t.Global.Others(r.options.Self) {
 			p := Pair{region, t.Global.ID}
 			switch {
 			case region < r.options.Self: // it compares
@@ -181,7 +181,7 @@ func (r *Repairer) look(now time.Time) {
 func (r *Repairer) forget(s *catalog.State) {
 	there := map[Pair]bool{}
 	for _, t := range s.Tables {
-		for _, region := range others(t, r.options.Self) {
+		for _, region := range t.Global.Others(r.options.Self) {
 			there[Pair{region, t.Global.ID}] = true
 		}
 	}
@@ -205,20 +205,6 @@ func (r *Repairer) back(now time.Time) map[string]bool {
 		}
 	}
 	return back
-}
-
-// others is the other regions that have a table, in order.
-func others(t *catalog.Table, self string) (regions []string) {
-	if t.Global == nil {
-		return nil
-	}
-	for region, m := range t.Global.Members {
-		if region != self && m.Present {
-			regions = append(regions, region)
-		}
-	}
-	slices.Sort(regions)
-	return regions
 }
 
 // comparable reports whether a table can be compared with a region now.

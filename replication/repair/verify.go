@@ -95,7 +95,7 @@ func (v *run) over() bool {
 
 func (r *Repairer) verify(t *catalog.Table, v *run) {
 	v.results = []Result{}
-	for _, region := range others(t, r.options.Self) {
+	for _, region := range t.Global.Others(r.options.Self) {
 		result, err := Result{Region: region}, errors.New("it is not complete, paused, or not among this node's remotes")
 		if r.comparable(t, region) {
 			result, err = r.compare(r.ctx, t, region, func(items int) { v.items.Add(int64(items)) })
