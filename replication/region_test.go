@@ -357,6 +357,17 @@ func (n *node) Digest(_ context.Context, p *catalog.Partition, q machine.DigestR
 	return n.region.partition(p.Group).machine.Digest(q)
 }
 
+func (n *node) Clashes(context.Context, string, string) (all []machine.Clash, next string, more bool, err error) {
+	for _, group := range n.region.groups() {
+		some, _, err := n.region.partition(group).machine.Clashes(0, 1000, 1<<20)
+		if err != nil {
+			return nil, "", false, err
+		}
+		all = append(all, some...)
+	}
+	return all, "", false, nil
+}
+
 func (n *node) Everywhere(context.Context, cluster.GroupID, uint64) bool {
 	return !n.region.divided.Load()
 }

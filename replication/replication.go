@@ -66,6 +66,8 @@ type Cluster interface {
 	Progress(ctx context.Context, globalID, remote string) ([]globaltable.Progress, error)
 	// Digest adds up some items of a partition, as machine.Partition does.
 	Digest(ctx context.Context, p *catalog.Partition, q machine.DigestRequest) (machine.Digest, error)
+	// Clashes is some of a table's writes that have lost against others, as router.Router has it.
+	Clashes(ctx context.Context, table, from string) (found []machine.Clash, next string, more bool, err error)
 }
 
 // Config says who replicates with whom.

@@ -3,10 +3,14 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
+	"slices"
+	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,7 +19,7 @@ import (
 )
 
 func conflictsCommand() *cobra.Command {
-	l := listing{seen: map[string]bool{}, from: map[string]string{}}
+	l := listing{seen: map[string]bool{}, journals: map[source]*journal{}}
 	var follow bool
 	cmd := &cobra.Command{
 		Use:   "conflicts TABLE",
@@ -23,17 +27,24 @@ func conflictsCommand() *cobra.Command {
 		Long: `Lists the writes of a global table that were lost: two regions wrote an item before they
 heard of each other, and the later write won. Each region keeps what it has seen lost for a day,
 or for as long as the table's tag roundtable:conflict-retention says. A lost write may be known in
-one region only, so give an endpoint of each. Nodes tell it to programs on their own machine only.`,
+one region only, so the node asks all that have the table. Those that do not answer are named
+on standard error, and the list goes on without them.
+
+Run it on the machine of any node: nodes show items to programs there only.`,
 		Example: `  roundtable conflicts orders
-  roundtable conflicts orders --endpoint http://127.0.0.1:8001 --endpoint http://127.0.0.1:8002 --follow --json`,
+  roundtable conflicts orders --endpoint http://127.0.0.1:8080 --follow --json`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := settle(cmd); err != nil {
 				return err
 			}
-			l.table, l.out = args[0], cmd.OutOrStdout()
+			l.table, l.out, l.warnings = args[0], cmd.OutOrStdout(), cmd.ErrOrStderr()
 			for {
-				if err := l.list(cmd.Context()); err != nil || !follow {
+				err := l.list(cmd.Context())
+				if cmd.Context().Err() != nil {
+					return nil
+				}
+				if err != nil || !follow {
 					return err
 				}
 				select {
@@ -44,7 +55,7 @@ one region only, so give an endpoint of each. Nodes tell it to programs on their
 			}
 		},
 	}
-	cmd.Flags().StringArrayVar(&l.endpoints, "endpoint", []string{"http://127.0.0.1:8000"}, "where nodes answer operators; more than once for several regions")
+	cmd.Flags().StringArrayVar(&l.endpoints, "endpoint", []string{"http://127.0.0.1:8000"}, "where a node answers operators; more than once for regions that do not reach each other")
 	cmd.Flags().BoolVar(&follow, "follow", false, "go on with those that come")
 	cmd.Flags().BoolVar(&l.asJSON, "json", false, "print a line of JSON for each")
 	return cmd
@@ -55,52 +66,106 @@ const followEvery = time.Second
 
 // listing lists the conflicts of a table, each once.
 type listing struct {
-	endpoints []string
-	table     string
-	asJSON    bool
-	out       io.Writer
-	// seen is the conflicts that were listed, and from where to go on at each endpoint.
+	endpoints     []string
+	table         string
+	asJSON        bool
+	out, warnings io.Writer
+
+	journals map[source]*journal
+	// seen is the conflicts that were found, and rows those of them that are yet to be shown.
 	seen map[string]bool
-	from map[string]string
+	rows []server.Conflict
 }
 
+// source is a node, and the region that it is asked about: "" for its own.
+type source struct{ endpoint, region string }
+
+// journal is how far the conflicts of a source have been read.
+type journal struct {
+	from string
+	// silent says that the region did not answer last time.
+	silent bool
+}
+
+// list lists what has come since the last time: of the regions of the endpoints, and by way of
+// them of all others.
 func (l *listing) list(ctx context.Context) error {
+	ways, asked := map[string]string{}, map[string]bool{}
 	for _, endpoint := range l.endpoints {
-		for more := true; more; {
-			var found server.Conflicts
-			err := read(ctx, http.MethodGet, endpoint, "/conflicts/"+url.PathEscape(l.table)+"?from="+url.QueryEscape(l.from[endpoint]), &found)
-			if ctx.Err() != nil {
-				return nil
-			}
-			if err != nil {
-				return fmt.Errorf("%s: %w", endpoint, err)
-			}
-			l.from[endpoint], more = found.Next, found.More
-			for _, c := range found.Conflicts {
-				id := fmt.Sprint(string(c.Key), c.Lost.Region, c.Lost.Version)
-				if l.seen[id] {
-					continue
-				}
-				l.seen[id] = true
-				if err := l.show(c); err != nil {
-					return err
-				}
-			}
+		last, err := l.read(ctx, source{endpoint: endpoint})
+		if err != nil {
+			return errors.Join(l.show(), fmt.Errorf("%s: %w", endpoint, err))
+		}
+		asked[last.Region] = true
+		for _, region := range last.Replicas {
+			ways[region] = endpoint
 		}
 	}
-	return nil
+	for _, region := range slices.Sorted(maps.Keys(ways)) {
+		if asked[region] {
+			continue
+		}
+		s := source{ways[region], region}
+		_, err := l.read(ctx, s)
+		if err == nil || ctx.Err() != nil {
+			continue
+		}
+		if !l.journals[s].silent {
+			fmt.Fprintf(l.warnings, "conflicts that only %s knows of are missing: %v\n", region, err)
+		}
+		l.journals[s] = &journal{silent: true} // from the start, as it may come back with a new replica
+	}
+	return l.show()
 }
 
-func (l *listing) show(c server.Conflict) error {
+// read reads the conflicts of a source to their end, and returns the last answer.
+func (l *listing) read(ctx context.Context, s source) (server.Conflicts, error) {
+	if l.journals[s] == nil {
+		l.journals[s] = new(journal)
+	}
+	for j := l.journals[s]; ; {
+		var found server.Conflicts
+		query := url.Values{"region": {s.region}, "from": {j.from}}
+		if err := read(ctx, http.MethodGet, s.endpoint, "/conflicts/"+url.PathEscape(l.table)+"?"+query.Encode(), &found); err != nil {
+			return found, err
+		}
+		*j = journal{from: found.Next}
+		for _, c := range found.Conflicts {
+			if id := fmt.Sprint(string(c.Key), c.Lost.Region, c.Lost.Version); !l.seen[id] {
+				l.seen[id], l.rows = true, append(l.rows, c)
+			}
+		}
+		if !found.More {
+			return found, nil
+		}
+	}
+}
+
+// show prints the conflicts that were found, in the order in which they were written.
+func (l *listing) show() error {
+	rows := l.rows
+	l.rows = nil
+	slices.SortStableFunc(rows, func(a, b server.Conflict) int { return a.Lost.At.Compare(b.Lost.At) })
 	if l.asJSON {
-		return json.NewEncoder(l.out).Encode(c)
+		lines := json.NewEncoder(l.out)
+		for _, c := range rows {
+			if err := lines.Encode(c); err != nil {
+				return err
+			}
+		}
+		return nil
 	}
-	lost := "its deletion"
-	if item := string(c.Item); item != "null" {
-		lost = item
+	table := tabwriter.NewWriter(l.out, 0, 0, 2, ' ', 0)
+	if first := len(rows) > 0 && len(rows) == len(l.seen); first {
+		fmt.Fprintln(table, "WRITTEN (UTC)\tIN\tLOST TO\tLATER BY\tKEY\tWHAT WAS LOST")
 	}
-	by := c.Won.At.Sub(c.Lost.At)
-	_, err := fmt.Fprintf(l.out, "%s  %s  %s's write lost to %s's, which was %v later: %s\n",
-		c.Lost.At.Format("2006-01-02 15:04:05.000"), c.Key, c.Lost.Region, c.Won.Region, by, lost)
-	return err
+	for _, c := range rows {
+		lost := "its deletion"
+		if item := string(c.Item); item != "null" {
+			lost = item
+		}
+		fmt.Fprintf(table, "%s\t%s\t%s\t%v\t%s\t%s\n",
+			c.Lost.At.Format("2006-01-02 15:04:05.000"), c.Lost.Region, c.Won.Region, c.Won.At.Sub(c.Lost.At), c.Key, lost)
+	}
+	return table.Flush()
 }

@@ -1311,6 +1311,218 @@ func (x *LackReply) GetLacking() []uint32 {
 	return nil
 }
 
+type ConflictsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Hello *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
+	// table is the id of the global table.
+	Table string `protobuf:"bytes,2,opt,name=table,proto3" json:"table,omitempty"`
+	// from is the next of an earlier answer, empty at the start.
+	From          string `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConflictsRequest) Reset() {
+	*x = ConflictsRequest{}
+	mi := &file_replication_replication_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConflictsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConflictsRequest) ProtoMessage() {}
+
+func (x *ConflictsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_replication_replication_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConflictsRequest.ProtoReflect.Descriptor instead.
+func (*ConflictsRequest) Descriptor() ([]byte, []int) {
+	return file_replication_replication_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *ConflictsRequest) GetHello() *Hello {
+	if x != nil {
+		return x.Hello
+	}
+	return nil
+}
+
+func (x *ConflictsRequest) GetTable() string {
+	if x != nil {
+		return x.Table
+	}
+	return ""
+}
+
+func (x *ConflictsRequest) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+type ConflictsReply struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Hello     *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
+	Conflicts []*Conflict            `protobuf:"bytes,2,rep,name=conflicts,proto3" json:"conflicts,omitempty"`
+	// next is where to go on, and more says that there may be something there already.
+	Next          string `protobuf:"bytes,3,opt,name=next,proto3" json:"next,omitempty"`
+	More          bool   `protobuf:"varint,4,opt,name=more,proto3" json:"more,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConflictsReply) Reset() {
+	*x = ConflictsReply{}
+	mi := &file_replication_replication_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConflictsReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConflictsReply) ProtoMessage() {}
+
+func (x *ConflictsReply) ProtoReflect() protoreflect.Message {
+	mi := &file_replication_replication_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConflictsReply.ProtoReflect.Descriptor instead.
+func (*ConflictsReply) Descriptor() ([]byte, []int) {
+	return file_replication_replication_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *ConflictsReply) GetHello() *Hello {
+	if x != nil {
+		return x.Hello
+	}
+	return nil
+}
+
+func (x *ConflictsReply) GetConflicts() []*Conflict {
+	if x != nil {
+		return x.Conflicts
+	}
+	return nil
+}
+
+func (x *ConflictsReply) GetNext() string {
+	if x != nil {
+		return x.Next
+	}
+	return ""
+}
+
+func (x *ConflictsReply) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
+// Conflict is a state that has lost against another one.
+type Conflict struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// key is the item's key attributes, and item what was lost, empty for a deletion. Both are
+	// encoded as package storage/item does it.
+	Key  []byte `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Item []byte `protobuf:"bytes,2,opt,name=item,proto3" json:"item,omitempty"`
+	// lost and won are the versions of the two states, encoded as in Shipment.
+	Lost []byte `protobuf:"bytes,3,opt,name=lost,proto3" json:"lost,omitempty"`
+	Won  []byte `protobuf:"bytes,4,opt,name=won,proto3" json:"won,omitempty"`
+	// met_ms is when they met, since the Unix epoch.
+	MetMs         int64 `protobuf:"varint,5,opt,name=met_ms,json=metMs,proto3" json:"met_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Conflict) Reset() {
+	*x = Conflict{}
+	mi := &file_replication_replication_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Conflict) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Conflict) ProtoMessage() {}
+
+func (x *Conflict) ProtoReflect() protoreflect.Message {
+	mi := &file_replication_replication_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Conflict.ProtoReflect.Descriptor instead.
+func (*Conflict) Descriptor() ([]byte, []int) {
+	return file_replication_replication_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *Conflict) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *Conflict) GetItem() []byte {
+	if x != nil {
+		return x.Item
+	}
+	return nil
+}
+
+func (x *Conflict) GetLost() []byte {
+	if x != nil {
+		return x.Lost
+	}
+	return nil
+}
+
+func (x *Conflict) GetWon() []byte {
+	if x != nil {
+		return x.Won
+	}
+	return nil
+}
+
+func (x *Conflict) GetMetMs() int64 {
+	if x != nil {
+		return x.MetMs
+	}
+	return 0
+}
+
 var File_replication_replication_proto protoreflect.FileDescriptor
 
 const file_replication_replication_proto_rawDesc = "" +
@@ -1399,7 +1611,22 @@ const file_replication_replication_proto_rawDesc = "" +
 	"\x06states\x18\x02 \x01(\v2#.roundtable.replication.v1.ShipmentR\x06states\"]\n" +
 	"\tLackReply\x126\n" +
 	"\x05hello\x18\x01 \x01(\v2 .roundtable.replication.v1.HelloR\x05hello\x12\x18\n" +
-	"\alacking\x18\x02 \x03(\rR\alacking*!\n" +
+	"\alacking\x18\x02 \x03(\rR\alacking\"t\n" +
+	"\x10ConflictsRequest\x126\n" +
+	"\x05hello\x18\x01 \x01(\v2 .roundtable.replication.v1.HelloR\x05hello\x12\x14\n" +
+	"\x05table\x18\x02 \x01(\tR\x05table\x12\x12\n" +
+	"\x04from\x18\x03 \x01(\tR\x04from\"\xb3\x01\n" +
+	"\x0eConflictsReply\x126\n" +
+	"\x05hello\x18\x01 \x01(\v2 .roundtable.replication.v1.HelloR\x05hello\x12A\n" +
+	"\tconflicts\x18\x02 \x03(\v2#.roundtable.replication.v1.ConflictR\tconflicts\x12\x12\n" +
+	"\x04next\x18\x03 \x01(\tR\x04next\x12\x12\n" +
+	"\x04more\x18\x04 \x01(\bR\x04more\"m\n" +
+	"\bConflict\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\fR\x03key\x12\x12\n" +
+	"\x04item\x18\x02 \x01(\fR\x04item\x12\x12\n" +
+	"\x04lost\x18\x03 \x01(\fR\x04lost\x12\x10\n" +
+	"\x03won\x18\x04 \x01(\fR\x03won\x12\x15\n" +
+	"\x06met_ms\x18\x05 \x01(\x03R\x05metMs*!\n" +
 	"\vCompression\x12\b\n" +
 	"\x04NONE\x10\x00\x12\b\n" +
 	"\x04ZSTD\x10\x01*F\n" +
@@ -1408,7 +1635,7 @@ const file_replication_replication_proto_rawDesc = "" +
 	"\x05GIVEN\x10\x01\x12\r\n" +
 	"\tPROTECTED\x10\x02\x12\b\n" +
 	"\x04BUSY\x10\x03\x12\b\n" +
-	"\x04GONE\x10\x042\x92\x05\n" +
+	"\x04GONE\x10\x042\xf7\x05\n" +
 	"\vReplication\x12X\n" +
 	"\x04Ship\x12&.roundtable.replication.v1.ShipRequest\x1a$.roundtable.replication.v1.ShipReply(\x010\x01\x12`\n" +
 	"\bExchange\x12*.roundtable.replication.v1.ExchangeRequest\x1a(.roundtable.replication.v1.ExchangeReply\x12]\n" +
@@ -1416,7 +1643,8 @@ const file_replication_replication_proto_rawDesc = "" +
 	"\x05Leave\x12'.roundtable.replication.v1.LeaveRequest\x1a%.roundtable.replication.v1.LeaveReply\x12Z\n" +
 	"\x06Recall\x12(.roundtable.replication.v1.RecallRequest\x1a&.roundtable.replication.v1.RecallReply\x12]\n" +
 	"\aCompare\x12).roundtable.replication.v1.CompareRequest\x1a'.roundtable.replication.v1.CompareReply\x12T\n" +
-	"\x04Lack\x12&.roundtable.replication.v1.LackRequest\x1a$.roundtable.replication.v1.LackReplyB6Z4github.com/roundtabledb/roundtable/proto/replicationb\x06proto3"
+	"\x04Lack\x12&.roundtable.replication.v1.LackRequest\x1a$.roundtable.replication.v1.LackReply\x12c\n" +
+	"\tConflicts\x12+.roundtable.replication.v1.ConflictsRequest\x1a).roundtable.replication.v1.ConflictsReplyB6Z4github.com/roundtabledb/roundtable/proto/replicationb\x06proto3"
 
 var (
 	file_replication_replication_proto_rawDescOnce sync.Once
@@ -1431,27 +1659,30 @@ func file_replication_replication_proto_rawDescGZIP() []byte {
 }
 
 var file_replication_replication_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_replication_replication_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_replication_replication_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_replication_replication_proto_goTypes = []any{
-	(Compression)(0),        // 0: roundtable.replication.v1.Compression
-	(Consent)(0),            // 1: roundtable.replication.v1.Consent
-	(*Hello)(nil),           // 2: roundtable.replication.v1.Hello
-	(*ShipRequest)(nil),     // 3: roundtable.replication.v1.ShipRequest
-	(*Shipment)(nil),        // 4: roundtable.replication.v1.Shipment
-	(*ShipReply)(nil),       // 5: roundtable.replication.v1.ShipReply
-	(*Verdict)(nil),         // 6: roundtable.replication.v1.Verdict
-	(*ExchangeRequest)(nil), // 7: roundtable.replication.v1.ExchangeRequest
-	(*ExchangeReply)(nil),   // 8: roundtable.replication.v1.ExchangeReply
-	(*InquireRequest)(nil),  // 9: roundtable.replication.v1.InquireRequest
-	(*InquireReply)(nil),    // 10: roundtable.replication.v1.InquireReply
-	(*LeaveRequest)(nil),    // 11: roundtable.replication.v1.LeaveRequest
-	(*LeaveReply)(nil),      // 12: roundtable.replication.v1.LeaveReply
-	(*RecallRequest)(nil),   // 13: roundtable.replication.v1.RecallRequest
-	(*RecallReply)(nil),     // 14: roundtable.replication.v1.RecallReply
-	(*CompareRequest)(nil),  // 15: roundtable.replication.v1.CompareRequest
-	(*CompareReply)(nil),    // 16: roundtable.replication.v1.CompareReply
-	(*LackRequest)(nil),     // 17: roundtable.replication.v1.LackRequest
-	(*LackReply)(nil),       // 18: roundtable.replication.v1.LackReply
+	(Compression)(0),         // 0: roundtable.replication.v1.Compression
+	(Consent)(0),             // 1: roundtable.replication.v1.Consent
+	(*Hello)(nil),            // 2: roundtable.replication.v1.Hello
+	(*ShipRequest)(nil),      // 3: roundtable.replication.v1.ShipRequest
+	(*Shipment)(nil),         // 4: roundtable.replication.v1.Shipment
+	(*ShipReply)(nil),        // 5: roundtable.replication.v1.ShipReply
+	(*Verdict)(nil),          // 6: roundtable.replication.v1.Verdict
+	(*ExchangeRequest)(nil),  // 7: roundtable.replication.v1.ExchangeRequest
+	(*ExchangeReply)(nil),    // 8: roundtable.replication.v1.ExchangeReply
+	(*InquireRequest)(nil),   // 9: roundtable.replication.v1.InquireRequest
+	(*InquireReply)(nil),     // 10: roundtable.replication.v1.InquireReply
+	(*LeaveRequest)(nil),     // 11: roundtable.replication.v1.LeaveRequest
+	(*LeaveReply)(nil),       // 12: roundtable.replication.v1.LeaveReply
+	(*RecallRequest)(nil),    // 13: roundtable.replication.v1.RecallRequest
+	(*RecallReply)(nil),      // 14: roundtable.replication.v1.RecallReply
+	(*CompareRequest)(nil),   // 15: roundtable.replication.v1.CompareRequest
+	(*CompareReply)(nil),     // 16: roundtable.replication.v1.CompareReply
+	(*LackRequest)(nil),      // 17: roundtable.replication.v1.LackRequest
+	(*LackReply)(nil),        // 18: roundtable.replication.v1.LackReply
+	(*ConflictsRequest)(nil), // 19: roundtable.replication.v1.ConflictsRequest
+	(*ConflictsReply)(nil),   // 20: roundtable.replication.v1.ConflictsReply
+	(*Conflict)(nil),         // 21: roundtable.replication.v1.Conflict
 }
 var file_replication_replication_proto_depIdxs = []int32{
 	2,  // 0: roundtable.replication.v1.ShipRequest.hello:type_name -> roundtable.replication.v1.Hello
@@ -1474,25 +1705,30 @@ var file_replication_replication_proto_depIdxs = []int32{
 	2,  // 17: roundtable.replication.v1.LackRequest.hello:type_name -> roundtable.replication.v1.Hello
 	4,  // 18: roundtable.replication.v1.LackRequest.states:type_name -> roundtable.replication.v1.Shipment
 	2,  // 19: roundtable.replication.v1.LackReply.hello:type_name -> roundtable.replication.v1.Hello
-	3,  // 20: roundtable.replication.v1.Replication.Ship:input_type -> roundtable.replication.v1.ShipRequest
-	7,  // 21: roundtable.replication.v1.Replication.Exchange:input_type -> roundtable.replication.v1.ExchangeRequest
-	9,  // 22: roundtable.replication.v1.Replication.Inquire:input_type -> roundtable.replication.v1.InquireRequest
-	11, // 23: roundtable.replication.v1.Replication.Leave:input_type -> roundtable.replication.v1.LeaveRequest
-	13, // 24: roundtable.replication.v1.Replication.Recall:input_type -> roundtable.replication.v1.RecallRequest
-	15, // 25: roundtable.replication.v1.Replication.Compare:input_type -> roundtable.replication.v1.CompareRequest
-	17, // 26: roundtable.replication.v1.Replication.Lack:input_type -> roundtable.replication.v1.LackRequest
-	5,  // 27: roundtable.replication.v1.Replication.Ship:output_type -> roundtable.replication.v1.ShipReply
-	8,  // 28: roundtable.replication.v1.Replication.Exchange:output_type -> roundtable.replication.v1.ExchangeReply
-	10, // 29: roundtable.replication.v1.Replication.Inquire:output_type -> roundtable.replication.v1.InquireReply
-	12, // 30: roundtable.replication.v1.Replication.Leave:output_type -> roundtable.replication.v1.LeaveReply
-	14, // 31: roundtable.replication.v1.Replication.Recall:output_type -> roundtable.replication.v1.RecallReply
-	16, // 32: roundtable.replication.v1.Replication.Compare:output_type -> roundtable.replication.v1.CompareReply
-	18, // 33: roundtable.replication.v1.Replication.Lack:output_type -> roundtable.replication.v1.LackReply
-	27, // [27:34] is the sub-list for method output_type
-	20, // [20:27] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	2,  // 20: roundtable.replication.v1.ConflictsRequest.hello:type_name -> roundtable.replication.v1.Hello
+	2,  // 21: roundtable.replication.v1.ConflictsReply.hello:type_name -> roundtable.replication.v1.Hello
+	21, // 22: roundtable.replication.v1.ConflictsReply.conflicts:type_name -> roundtable.replication.v1.Conflict
+	3,  // 23: roundtable.replication.v1.Replication.Ship:input_type -> roundtable.replication.v1.ShipRequest
+	7,  // 24: roundtable.replication.v1.Replication.Exchange:input_type -> roundtable.replication.v1.ExchangeRequest
+	9,  // 25: roundtable.replication.v1.Replication.Inquire:input_type -> roundtable.replication.v1.InquireRequest
+	11, // 26: roundtable.replication.v1.Replication.Leave:input_type -> roundtable.replication.v1.LeaveRequest
+	13, // 27: roundtable.replication.v1.Replication.Recall:input_type -> roundtable.replication.v1.RecallRequest
+	15, // 28: roundtable.replication.v1.Replication.Compare:input_type -> roundtable.replication.v1.CompareRequest
+	17, // 29: roundtable.replication.v1.Replication.Lack:input_type -> roundtable.replication.v1.LackRequest
+	19, // 30: roundtable.replication.v1.Replication.Conflicts:input_type -> roundtable.replication.v1.ConflictsRequest
+	5,  // 31: roundtable.replication.v1.Replication.Ship:output_type -> roundtable.replication.v1.ShipReply
+	8,  // 32: roundtable.replication.v1.Replication.Exchange:output_type -> roundtable.replication.v1.ExchangeReply
+	10, // 33: roundtable.replication.v1.Replication.Inquire:output_type -> roundtable.replication.v1.InquireReply
+	12, // 34: roundtable.replication.v1.Replication.Leave:output_type -> roundtable.replication.v1.LeaveReply
+	14, // 35: roundtable.replication.v1.Replication.Recall:output_type -> roundtable.replication.v1.RecallReply
+	16, // 36: roundtable.replication.v1.Replication.Compare:output_type -> roundtable.replication.v1.CompareReply
+	18, // 37: roundtable.replication.v1.Replication.Lack:output_type -> roundtable.replication.v1.LackReply
+	20, // 38: roundtable.replication.v1.Replication.Conflicts:output_type -> roundtable.replication.v1.ConflictsReply
+	31, // [31:39] is the sub-list for method output_type
+	23, // [23:31] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_replication_replication_proto_init() }
@@ -1506,7 +1742,7 @@ func file_replication_replication_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replication_replication_proto_rawDesc), len(file_replication_replication_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   17,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -21,13 +21,14 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Replication_Ship_FullMethodName     = "/roundtable.replication.v1.Replication/Ship"
-	Replication_Exchange_FullMethodName = "/roundtable.replication.v1.Replication/Exchange"
-	Replication_Inquire_FullMethodName  = "/roundtable.replication.v1.Replication/Inquire"
-	Replication_Leave_FullMethodName    = "/roundtable.replication.v1.Replication/Leave"
-	Replication_Recall_FullMethodName   = "/roundtable.replication.v1.Replication/Recall"
-	Replication_Compare_FullMethodName  = "/roundtable.replication.v1.Replication/Compare"
-	Replication_Lack_FullMethodName     = "/roundtable.replication.v1.Replication/Lack"
+	Replication_Ship_FullMethodName      = "/roundtable.replication.v1.Replication/Ship"
+	Replication_Exchange_FullMethodName  = "/roundtable.replication.v1.Replication/Exchange"
+	Replication_Inquire_FullMethodName   = "/roundtable.replication.v1.Replication/Inquire"
+	Replication_Leave_FullMethodName     = "/roundtable.replication.v1.Replication/Leave"
+	Replication_Recall_FullMethodName    = "/roundtable.replication.v1.Replication/Recall"
+	Replication_Compare_FullMethodName   = "/roundtable.replication.v1.Replication/Compare"
+	Replication_Lack_FullMethodName      = "/roundtable.replication.v1.Replication/Lack"
+	Replication_Conflicts_FullMethodName = "/roundtable.replication.v1.Replication/Conflicts"
 )
 
 // ReplicationClient is the client API for Replication service.
@@ -59,6 +60,9 @@ type ReplicationClient interface {
 	// Lack asks which of some states a region lacks, as it has something older or
 	// nothing. A deletion is lacked only where there is an item.
 	Lack(ctx context.Context, in *LackRequest, opts ...grpc.CallOption) (*LackReply, error)
+	// Conflicts asks for the writes of a table that the region has seen lose against
+	// others, which had not seen them.
+	Conflicts(ctx context.Context, in *ConflictsRequest, opts ...grpc.CallOption) (*ConflictsReply, error)
 }
 
 type replicationClient struct {
@@ -142,6 +146,16 @@ func (c *replicationClient) Lack(ctx context.Context, in *LackRequest, opts ...g
 	return out, nil
 }
 
+func (c *replicationClient) Conflicts(ctx context.Context, in *ConflictsRequest, opts ...grpc.CallOption) (*ConflictsReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ConflictsReply)
+	err := c.cc.Invoke(ctx, Replication_Conflicts_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ReplicationServer is the server API for Replication service.
 // All implementations must embed UnimplementedReplicationServer
 // for forward compatibility.
@@ -171,6 +185,9 @@ type ReplicationServer interface {
 	// Lack asks which of some states a region lacks, as it has something older or
 	// nothing. A deletion is lacked only where there is an item.
 	Lack(context.Context, *LackRequest) (*LackReply, error)
+	// Conflicts asks for the writes of a table that the region has seen lose against
+	// others, which had not seen them.
+	Conflicts(context.Context, *ConflictsRequest) (*ConflictsReply, error)
 	mustEmbedUnimplementedReplicationServer()
 }
 
@@ -201,6 +218,9 @@ func (UnimplementedReplicationServer) Compare(context.Context, *CompareRequest) 
 }
 func (UnimplementedReplicationServer) Lack(context.Context, *LackRequest) (*LackReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Lack not implemented")
+}
+func (UnimplementedReplicationServer) Conflicts(context.Context, *ConflictsRequest) (*ConflictsReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method Conflicts not implemented")
 }
 func (UnimplementedReplicationServer) mustEmbedUnimplementedReplicationServer() {}
 func (UnimplementedReplicationServer) testEmbeddedByValue()                     {}
@@ -338,6 +358,24 @@ func _Replication_Lack_Handler(srv interface{}, ctx context.Context, dec func(in
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Replication_Conflicts_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ConflictsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ReplicationServer).Conflicts(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Replication_Conflicts_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ReplicationServer).Conflicts(ctx, req.(*ConflictsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Replication_ServiceDesc is the grpc.ServiceDesc for Replication service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -368,6 +406,10 @@ var Replication_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Lack",
 			Handler:    _Replication_Lack_Handler,
+		},
+		{
+			MethodName: "Conflicts",
+			Handler:    _Replication_Conflicts_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -251,7 +251,7 @@ func (p *Process) Start(ctx context.Context) error {
 		Nodes:           p.node,
 		Status:          func(ctx context.Context) any { return p.Status(ctx) },
 		VerifyIndexes:   p.node.Router().VerifyIndexes,
-		Clashes:         p.node.Router().Clashes,
+		Conflicts:       p.replicator.Conflicts,
 		VerifyReplicas:  p.replicator.Repairer().Verify,
 		Logger:          p.config.Logger,
 	})

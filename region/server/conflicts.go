@@ -1,21 +1,23 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/awsjson"
-	"github.com/roundtabledb/roundtable/storage/item"
-	"github.com/roundtabledb/roundtable/storage/machine"
+	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
-// Conflicts is a part of what a table has lost, as GET /conflicts/{table}?from=… answers.
+// Conflicts is a part of what a table has lost, as GET /conflicts/{table}?region=…&from=… answers.
 type Conflicts struct {
+	// Region is the one that keeps these: the node's own, unless another was asked for. Replicas is
+	// the others that have the table, and may know of more.
+	Region    string     `json:"region"`
+	Replicas  []string   `json:"replicas,omitempty"`
 	Conflicts []Conflict `json:"conflicts"`
 	// Next is the from of the part that follows, and More says that there is something in it.
 	Next string `json:"next"`
@@ -48,19 +50,15 @@ func writeOf(v version.Version) Write {
 	return Write{Region: v.Region, At: time.UnixMilli(v.Time.Millis()).UTC(), Version: v.Time.String()}
 }
 
-func conflictOf(t *catalog.Table, c *machine.Clash) (Conflict, error) {
-	key, err := t.DecodeKey(c.Key)
-	if err != nil {
-		return Conflict{}, fmt.Errorf("key of a conflict: %w", err)
-	}
+func conflictOf(table string, c *link.Conflict) Conflict {
 	shown := Conflict{
-		Table: t.Name, Key: awsjson.AppendItem(nil, item.Encode(key)), Met: time.UnixMilli(c.Millis).UTC(),
+		Table: table, Key: awsjson.AppendItem(nil, c.Key), Met: time.UnixMilli(c.MetMillis).UTC(),
 		Won: writeOf(c.Won), Lost: writeOf(c.Lost), Item: json.RawMessage("null"),
 	}
 	if c.Item != nil {
 		shown.Item = awsjson.AppendItem(nil, c.Item)
 	}
-	return shown, nil
+	return shown
 }
 
 // readConflicts answers with what a table has lost against other regions. Items are for who is
@@ -72,7 +70,7 @@ func (s *Server) readConflicts(o Options) http.HandlerFunc {
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), changeTimeout)
 		defer cancel()
-		found, err := conflicts(ctx, o, r.PathValue("table"), r.URL.Query().Get("from"))
+		found, err := conflicts(ctx, o, r.PathValue("table"), cmp.Or(r.URL.Query().Get("region"), o.Region), r.URL.Query().Get("from"))
 		if err != nil {
 			refuse(w, err, http.StatusBadRequest)
 			return
@@ -84,20 +82,18 @@ func (s *Server) readConflicts(o Options) http.HandlerFunc {
 	}
 }
 
-func conflicts(ctx context.Context, o Options, table, from string) (Conflicts, error) {
+func conflicts(ctx context.Context, o Options, table, region, from string) (Conflicts, error) {
 	t, err := o.Store.Lookup(table)
 	if err != nil {
 		return Conflicts{}, err
 	}
-	found, next, more, err := o.Clashes(ctx, table, from)
+	j, err := o.Conflicts(ctx, t, region, from)
 	if err != nil {
 		return Conflicts{}, err
 	}
-	out := Conflicts{Conflicts: make([]Conflict, len(found)), Next: next, More: more}
-	for i := range found {
-		if out.Conflicts[i], err = conflictOf(t, &found[i]); err != nil {
-			return Conflicts{}, err
-		}
+	out := Conflicts{Region: region, Replicas: t.Global.Others(region), Conflicts: make([]Conflict, len(j.Conflicts)), Next: j.Next, More: j.More}
+	for i := range j.Conflicts {
+		out.Conflicts[i] = conflictOf(t.Name, &j.Conflicts[i])
 	}
 	return out, nil
 }

@@ -8,11 +8,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/api/apitest"
 	"github.com/roundtabledb/roundtable/region/server"
+	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/item"
-	"github.com/roundtabledb/roundtable/storage/machine"
 	"github.com/roundtabledb/roundtable/storage/schema"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
@@ -20,27 +21,23 @@ import (
 // TestConflictsAreShown to who is on the node's own machine, with what was lost.
 func TestConflictsAreShown(t *testing.T) {
 	store := apitest.New(t)
-	table, err := store.CreateTable(t.Context(), schema.Table{
+	_, err := store.CreateTable(t.Context(), schema.Table{
 		Name: "orders", Partition: schema.KeyAttribute{Name: "id", Kind: item.S}, Attributes: []schema.KeyAttribute{{Name: "id", Kind: item.S}},
 	}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	it := item.NewItem(item.Attribute{Name: "id", Value: item.String("k")})
-	key, err := table.EncodeKey(it)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := machine.Clash{Key: key, Millis: 1500, Lost: version.Version{Time: version.FromMillis(1000), Region: "eu"}, Won: version.Version{Time: version.FromMillis(1001), Region: "us"}}
-	clashes := func(_ context.Context, name, from string) ([]machine.Clash, string, bool, error) {
-		if name != "orders" || from != "1.2" {
-			return nil, "", false, storage.Validationf("%q is not where an earlier answer ended", from)
+	c := link.Conflict{Key: item.Encode(it), MetMillis: 1500, Lost: version.Version{Time: version.FromMillis(1000), Region: "eu"}, Won: version.Version{Time: version.FromMillis(1001), Region: "us"}}
+	conflicts := func(_ context.Context, table *catalog.Table, _, from string) (link.Journal, error) {
+		if table.Name != "orders" || from != "1.2" {
+			return link.Journal{}, storage.Validationf("%q is not where an earlier answer ended", from)
 		}
 		whole := c
 		whole.Item = item.Encode(it.With("v", item.Num(item.NumberFromInt(7))))
-		return []machine.Clash{whole, c}, "1.4", true, nil
+		return link.Journal{Conflicts: []link.Conflict{whole, c}, Next: "1.4", More: true}, nil
 	}
-	here, far := operated(t, server.Options{Store: store, Tables: store, Clashes: clashes})
+	here, far := operated(t, server.Options{Store: store, Tables: store, Conflicts: conflicts})
 	const write = `{"region":"eu","at":"1970-01-01T00:00:01Z","version":"1000.0"}`
 	one := `{"table":"orders","key":{"id":{"S":"k"}},"met":"1970-01-01T00:00:01.5Z","won":{"region":"us","at":"1970-01-01T00:00:01.001Z","version":"1001.0"},"lost":` + write + `,"item":`
 	for _, tt := range []struct {
@@ -49,7 +46,7 @@ func TestConflictsAreShown(t *testing.T) {
 		status int
 		want   string
 	}{
-		{http.DefaultClient, "/conflicts/orders?from=1.2", http.StatusOK, `{"conflicts":[` + one + `{"id":{"S":"k"},"v":{"N":"7"}}},` + one + `null}],"next":"1.4","more":true}`},
+		{http.DefaultClient, "/conflicts/orders?region=us&from=1.2", http.StatusOK, `{"region":"us","conflicts":[` + one + `{"id":{"S":"k"},"v":{"N":"7"}}},` + one + `null}],"next":"1.4","more":true}`},
 		{http.DefaultClient, "/conflicts/orders?from=x", http.StatusBadRequest, "is not where"},
 		{http.DefaultClient, "/conflicts/other", http.StatusBadRequest, "not found"},
 		{far.client(t), "/conflicts/orders?from=1.2", http.StatusForbidden, "the node's own machine"},

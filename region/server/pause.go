@@ -16,7 +16,7 @@ import (
 const pausePath = "/replication/"
 
 // pauseReplication stops the exchange of a table's changes with another region, and has it go on.
-func pauseReplication(tables control.Tables) http.Handler {
+func pauseReplication(self string, tables control.Tables) http.Handler {
 	return operated(func(ctx context.Context, r *http.Request) error {
 		region, what := r.PathValue("region"), r.PathValue("what")
 		if what != "pause" && what != "resume" {
@@ -24,10 +24,11 @@ func pauseReplication(tables control.Tables) http.Handler {
 		}
 		_, err := tables.UpdateTable(ctx, r.PathValue("table"), func(t *catalog.Table) error {
 			paused := slices.DeleteFunc(slices.Clone(t.Paused), func(name string) bool { return name == region })
+			// What was paused can be resumed, whatever has become of the replica.
+			if err := pausable(t, self, region); err != nil && (what == "pause" || len(paused) == len(t.Paused)) {
+				return err
+			}
 			if what == "pause" {
-				if t.Global == nil || !t.Global.Members[region].Present {
-					return storage.Validationf("table %s has no replica in region %q", t.Name, region)
-				}
 				paused = append(paused, region)
 				slices.Sort(paused)
 			}
@@ -36,4 +37,17 @@ func pauseReplication(tables control.Tables) http.Handler {
 		})
 		return err
 	})
+}
+
+// pausable says why there is no exchange of a table's changes with a region.
+func pausable(t *catalog.Table, self, region string) error {
+	switch {
+	case region == self:
+		return storage.Validationf("%s is the region of this node: name the other one", region)
+	case t.Strong != nil:
+		return storage.Validationf("table %s is strongly consistent: its regions write together, and have no replication to pause", t.Name)
+	case t.Global == nil || !t.Global.Members[region].Present:
+		return storage.Validationf("table %s has no replica in region %q", t.Name, region)
+	}
+	return nil
 }

@@ -37,8 +37,8 @@ import (
 	"github.com/roundtabledb/roundtable/region/policy"
 	"github.com/roundtabledb/roundtable/region/streams"
 	"github.com/roundtabledb/roundtable/region/telemetry"
+	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/replication/repair"
-	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
 // Options say what a Server serves, and where.
@@ -121,8 +121,8 @@ type Options struct {
 	Status func(ctx context.Context) any
 	// VerifyIndexes compares a part of a table's indexes with its items. nil is refused.
 	VerifyIndexes func(ctx context.Context, table string, from []byte) (router.Verified, error)
-	// Clashes is a part of what a table has lost against other regions. nil is refused.
-	Clashes func(ctx context.Context, table, from string) (found []machine.Clash, next string, more bool, err error)
+	// Conflicts is a part of those that a region keeps of a table, this one or another. nil is refused.
+	Conflicts func(ctx context.Context, t *catalog.Table, region, from string) (link.Journal, error)
 	// VerifyReplicas compares a table with other regions, and tells how far a run is that is
 	// named, as JSON. nil is refused.
 	VerifyReplicas func(ctx context.Context, table, run string) (repair.Verified, error)
@@ -384,7 +384,7 @@ func (s *Server) operationsHandler(o Options) *http.ServeMux {
 	if o.VerifyIndexes != nil {
 		mux.Handle("POST "+verifyPath, operating(o, s.verifyIndexes(o)))
 	}
-	if o.Clashes != nil {
+	if o.Conflicts != nil {
 		mux.HandleFunc("GET /conflicts/{table}", s.readConflicts(o))
 	}
 	if o.Nodes != nil {
@@ -393,7 +393,7 @@ func (s *Server) operationsHandler(o Options) *http.ServeMux {
 	if o.VerifyReplicas != nil {
 		mux.Handle("POST "+pausePath+"{table}/verify", operating(o, s.verifyReplicas(o)))
 	}
-	mux.Handle("POST "+pausePath+"{table}/{region}/{what}", operating(o, pauseReplication(o.Tables)))
+	mux.Handle("POST "+pausePath+"{table}/{region}/{what}", operating(o, pauseReplication(o.Region, o.Tables)))
 	return mux
 }
 

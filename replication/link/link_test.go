@@ -80,6 +80,10 @@ func (f *far) Lack(_ context.Context, _ string, s *Shipment) (lacking []int, err
 	return lacking, err
 }
 
+func (f *far) Conflicts(context.Context, string, string, string) (Journal, error) {
+	return Journal{}, nil
+}
+
 func (f *far) Leave(_ context.Context, from, globalID string, dryRun bool) (Consent, error) {
 	switch {
 	case globalID == "":

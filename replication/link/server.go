@@ -39,6 +39,8 @@ type Handler interface {
 	Compare(ctx context.Context, from string, c Comparison) (Compared, error)
 	// Lack finds the states that this region lacks.
 	Lack(ctx context.Context, from string, states *Shipment) (lacking []int, err error)
+	// Conflicts is a part of those that this region keeps of a global table, from a place on.
+	Conflicts(ctx context.Context, from string, globalID, place string) (Journal, error)
 }
 
 // ServerOptions says who serves.

@@ -73,6 +73,11 @@ func (r *Node) Digest(ctx context.Context, p *catalog.Partition, q machine.Diges
 	return r.node.Router().Digest(ctx, p, q)
 }
 
+// Clashes is some of a table's writes that have lost against others.
+func (r *Node) Clashes(ctx context.Context, table, from string) ([]machine.Clash, string, bool, error) {
+	return r.node.Router().Clashes(ctx, table, from)
+}
+
 // CreateTable enters a table that begins with a replica set.
 func (r *Node) CreateTable(ctx context.Context, table schema.Table, global *catalog.Global) (*catalog.Table, error) {
 	return r.node.CreateTable(ctx, table, global)

@@ -1,0 +1,50 @@
+package replication
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/replication/link"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/item"
+)
+
+// Conflicts is a part of those that a region keeps of a table: this one, or another that has a
+// replica. It begins at the Next of an earlier part of the same region; "" is the start.
+func (r *Replicator) Conflicts(ctx context.Context, t *catalog.Table, region, place string) (link.Journal, error) {
+	switch {
+	case region == r.config.Self.Region:
+		return r.journal(ctx, t, place)
+	case t.Global == nil || !t.Global.Members[region].Present:
+		return link.Journal{}, storage.Validationf("table %s has no replica in region %q", t.Name, region)
+	case r.links[region] == nil:
+		return link.Journal{}, storage.Validationf("region %s is not among this node's remotes", region)
+	}
+	return r.links[region].Conflicts(ctx, t.Global.ID, place)
+}
+
+// Conflicts answers regions that have the table, also while its replication is paused.
+func (h handler) Conflicts(ctx context.Context, from, globalID, place string) (link.Journal, error) {
+	t, ok := h.r.tables.Table(globalID)
+	if !ok || !t.Global.Members[from].Present {
+		return link.Journal{}, fmt.Errorf("region %s shares no global table %s with region %s", h.r.config.Self.Region, globalID, from)
+	}
+	return h.r.journal(ctx, t, place)
+}
+
+func (r *Replicator) journal(ctx context.Context, t *catalog.Table, place string) (link.Journal, error) {
+	clashes, next, more, err := r.config.Cluster.Clashes(ctx, t.Name, place)
+	if err != nil {
+		return link.Journal{}, err
+	}
+	j := link.Journal{Conflicts: make([]link.Conflict, len(clashes)), Next: next, More: more}
+	for i, c := range clashes {
+		key, err := t.DecodeKey(c.Key)
+		if err != nil {
+			return link.Journal{}, fmt.Errorf("key of a conflict: %w", err)
+		}
+		j.Conflicts[i] = link.Conflict{Key: item.Encode(key), Item: c.Item, Lost: c.Lost, Won: c.Won, MetMillis: c.Millis}
+	}
+	return j, nil
+}

@@ -1,0 +1,91 @@
+package link
+
+import (
+	"context"
+	"errors"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	pb "github.com/roundtabledb/roundtable/proto/replication"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/version"
+)
+
+// Conflict is a state that has lost against another one, which had not seen it.
+type Conflict struct {
+	// Key is the item's key attributes, as each region makes other bytes of them. Item is what
+	// was lost, nil for a deletion.
+	Key, Item item.Encoded
+	Lost, Won version.Version
+	// MetMillis is when the two met in the region that tells of it.
+	MetMillis int64
+}
+
+// Journal is a part of the conflicts that a region keeps of a table.
+type Journal struct {
+	Conflicts []Conflict
+	// Next is where to go on, and More says that there may be something there already.
+	Next string
+	More bool
+}
+
+// Conflicts asks the other region for its conflicts of a global table, from the Next of an earlier
+// part on; "" is the start.
+func (l *Link) Conflicts(ctx context.Context, globalID, from string) (Journal, error) {
+	s, err := l.session()
+	if err != nil {
+		return Journal{}, err
+	}
+	reply, err := s.client.Conflicts(ctx, &pb.ConflictsRequest{Hello: s.self, Table: globalID, From: from})
+	switch {
+	case status.Code(err) == codes.Unimplemented:
+		return Journal{}, storage.Validationf("region %s runs an older version, which tells its conflicts at its own nodes only", l.options.Remote)
+	case err != nil:
+		return Journal{}, &storage.Error{Kind: storage.Unavailable, Op: "link.Conflicts", Err: err}
+	}
+	if _, err := s.check(reply.GetHello()); err != nil {
+		return Journal{}, err
+	}
+	j := Journal{Conflicts: make([]Conflict, len(reply.GetConflicts())), Next: reply.GetNext(), More: reply.GetMore()}
+	for i, m := range reply.GetConflicts() {
+		if j.Conflicts[i], err = parseConflict(m); err != nil {
+			return Journal{}, &storage.Error{Kind: storage.Corrupt, Op: "link.Conflicts", Err: err}
+		}
+	}
+	return j, nil
+}
+
+func parseConflict(m *pb.Conflict) (Conflict, error) {
+	c := Conflict{Key: m.GetKey(), MetMillis: m.GetMetMs()}
+	var errs [4]error
+	c.Lost, _, errs[0] = version.Decode(m.GetLost())
+	c.Won, _, errs[1] = version.Decode(m.GetWon())
+	_, errs[2] = c.Key.Decode()
+	if len(m.GetItem()) > 0 {
+		c.Item = m.GetItem()
+		_, errs[3] = c.Item.Decode()
+	}
+	return c, errors.Join(errs[:]...)
+}
+
+// Conflicts serves Link.Conflicts.
+func (v service) Conflicts(ctx context.Context, m *pb.ConflictsRequest) (*pb.ConflictsReply, error) {
+	s := v.server
+	peer, err := s.admit(ctx, m.GetHello())
+	if err != nil {
+		return nil, err
+	}
+	j, err := s.options.Handler.Conflicts(ctx, peer.Region, m.GetTable(), m.GetFrom())
+	if err != nil {
+		return nil, unavailable(err)
+	}
+	reply := &pb.ConflictsReply{Hello: s.hello(ctx, peer.Region), Next: j.Next, More: j.More}
+	for _, c := range j.Conflicts {
+		reply.Conflicts = append(reply.Conflicts, &pb.Conflict{
+			Key: c.Key, Item: c.Item, Lost: c.Lost.Append(nil), Won: c.Won.Append(nil), MetMs: c.MetMillis,
+		})
+	}
+	return reply, nil
+}
