@@ -70,3 +70,14 @@ func (s *Strong) Settled() bool {
 // Lent reports whether the items of a table of a region are in a union, and not in partitions
 // of the region.
 func (t *Table) Lent(region string) bool { return t.Strong != nil && t.Strong.Union != region }
+
+// Witnesses reports whether a node of a union is of a region without a replica of a partition's
+// table. No client comes by way of it, so each request takes longer while it leads.
+func (s *State) Witnesses(id cluster.NodeID, p *Partition) bool {
+	t, ok := s.TableByID(p.TableID)
+	if !ok || t.Strong == nil {
+		return false
+	}
+	n := s.Nodes[id]
+	return n != nil && !t.Lent(n.Region) && !slices.Contains(t.Strong.Regions, n.Zone)
+}

@@ -61,9 +61,14 @@ func (m *mover) look(ctx context.Context) {
 		if !known || len(p.Peers) < 2 {
 			continue
 		}
-		candidates := slices.DeleteFunc(p.Nodes(), func(id cluster.NodeID) bool { return !up[id] || m.node.host.TightNode(id) })
+		candidates := slices.DeleteFunc(p.Nodes(), func(id cluster.NodeID) bool {
+			return !up[id] || m.node.host.TightNode(id) || s.Witnesses(id, p)
+		})
 		l := m.groups[g.ID()]
 		to, why, move := l.leading.Look(now, l.requests, p.Home(), candidates)
+		if s.Witnesses(m.node.config.ID, p) {
+			to, why, move = l.leading.Relieve(candidates)
+		}
 		if !move || moves == movesAtOnce || ctx.Err() != nil {
 			continue
 		}

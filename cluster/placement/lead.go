@@ -58,6 +58,8 @@ type Leading struct {
 	began time.Time
 	// kept is when there was last a reason for the leader to be here.
 	kept time.Time
+	// offers counts how often the group was offered to another node by Relieve.
+	offers int
 }
 
 // NewLeading begins with a node that leads a group from now on.
@@ -73,6 +75,7 @@ type Why string
 const (
 	FollowsClients Why = "its clients are there"
 	GoesHome       Why = "it was placed there"
+	StandsIn       Why = "this node only stands in"
 )
 
 // Look takes how many requests came since the last look, by the node that they
@@ -89,6 +92,17 @@ func (l *Leading) Look(now time.Time, requests map[cluster.NodeID]int, home clus
 		return home, GoesHome, now.Sub(l.kept) >= l.tuning.Home
 	}
 	return "", "", false
+}
+
+// Relieve takes the place of Look at a node that is to lead only until one of the candidates can.
+// They are tried in turn, as some may lag.
+func (l *Leading) Relieve(candidates []cluster.NodeID) (to cluster.NodeID, why Why, move bool) {
+	if len(candidates) == 0 {
+		return "", "", false
+	}
+	to = candidates[l.offers%len(candidates)]
+	l.offers++
+	return to, StandsIn, true
 }
 
 // Failed says that a move has failed: the next one is tried after a while.

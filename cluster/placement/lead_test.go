@@ -146,3 +146,16 @@ func TestLeaderComesToRest(t *testing.T) {
 		}
 	})
 }
+
+// Who stands in offers its group at once, and to each candidate: the first may never catch up.
+func TestLeaderThatStandsIn(t *testing.T) {
+	l := NewLeading("w", time.Unix(1000, 0), LeadTuning{})
+	if to, _, move := l.Relieve(nil); move {
+		t.Errorf("without candidates it goes to %q", to)
+	}
+	for _, want := range []cluster.NodeID{"a", "b", "a"} {
+		if to, why, move := l.Relieve(abc[:2]); !move || to != want || why != StandsIn {
+			t.Errorf("to %q because %q, want to %s", to, why, want)
+		}
+	}
+}
