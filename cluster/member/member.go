@@ -56,6 +56,8 @@ type Options struct {
 	SecretKey []byte
 	// Transport replaces the sockets in tests and in the simulator.
 	Transport memberlist.Transport
+	// Via is where the sockets send what is for an address. The default is there.
+	Via func(address string) string
 	// OnChange is called after the list has changed, on a goroutine of the
 	// package, one call at a time.
 	OnChange func()
@@ -174,6 +176,9 @@ func (m *Members) config() (*memberlist.Config, error) {
 	transport, err := listen(c, c.Logger)
 	if err != nil {
 		return nil, err
+	}
+	if o.Via != nil {
+		transport.via = o.Via
 	}
 	c.Transport = transport
 	return c, nil

@@ -22,6 +22,7 @@ type Transport = memberlist.Transport
 // wait for others that do not answer.
 type sockets struct {
 	*memberlist.NetTransport
+	via    func(address string) string
 	ctx    context.Context
 	cancel context.CancelFunc
 }
@@ -41,9 +42,19 @@ func listen(c *memberlist.Config, logger *log.Logger) (*sockets, error) {
 		c.BindPort = t.GetAutoBindPort()
 		c.AdvertisePort = cmp.Or(c.AdvertisePort, c.BindPort)
 	}
-	s := &sockets{NetTransport: t}
+	s := &sockets{NetTransport: t, via: func(address string) string { return address }}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s, nil
+}
+
+// WriteTo implements memberlist.Transport.
+func (s *sockets) WriteTo(b []byte, addr string) (time.Time, error) {
+	return s.NetTransport.WriteTo(b, s.via(addr))
+}
+
+// WriteToAddress implements memberlist.NodeAwareTransport.
+func (s *sockets) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
+	return s.WriteTo(b, a.Addr)
 }
 
 // DialTimeout implements memberlist.Transport.
@@ -51,7 +62,7 @@ func (s *sockets) DialTimeout(addr string, timeout time.Duration) (net.Conn, err
 	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
 	var d net.Dialer
-	conn, err := d.DialContext(ctx, "tcp", addr)
+	conn, err := d.DialContext(ctx, "tcp", s.via(addr))
 	if err != nil {
 		return nil, err
 	}

@@ -140,6 +140,8 @@ type Gossip struct {
 	Key []byte
 	// Transport replaces the sockets in tests.
 	Transport member.Transport
+	// Via is where the sockets send what is for an address. The default is there.
+	Via func(address string) string
 }
 
 // Faults break rules on purpose, so that checkers can be seen to notice.

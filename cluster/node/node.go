@@ -331,6 +331,7 @@ func (n *Node) gossip() member.Options {
 		AdvertiseAddr: n.config.Gossip.Advertise,
 		SecretKey:     n.config.Gossip.Key,
 		Transport:     n.config.Gossip.Transport,
+		Via:           n.config.Gossip.Via,
 		OnChange:      n.noteGossip,
 		Logger:        n.logger,
 	}

@@ -142,7 +142,7 @@ func (n *Node) arguments(r *Region, i int, o Options) []string {
 }
 
 // connect lays the ways from a node to those of other regions, and says where they
-// begin. If it is tried, so are those to the others of its region.
+// begin. If it is tried, so are those to the others of its region, for gossip too.
 func (d *Deployment) connect(from *Node, tried bool) error {
 	ways := map[string]string{}
 	for _, to := range d.all {
@@ -150,17 +150,20 @@ func (d *Deployment) connect(from *Node, tried bool) error {
 		if to == from || !abroad && !tried {
 			continue
 		}
-		at, err := d.ports.Address()
-		if err == nil {
-			at, err = d.WAN.Lay(from.Name(), to.Name(), at, to.Peer)
-		}
+		at, err := d.lay(from, to, to.Peer)
 		if err != nil {
 			return err
 		}
 		if abroad {
 			from.Args = append(from.Args, "--remotes", to.Region+"="+at)
-		} else {
-			ways[to.Peer] = at
+			continue
+		}
+		ways[to.Peer] = at
+		if at, err = d.lay(from, to, to.Gossip); err != nil {
+			return err
+		}
+		if ways[to.Gossip], err = d.WAN.LayPackets(from.Name(), to.Name(), at, to.Gossip); err != nil {
+			return err
 		}
 	}
 	if !tried {
@@ -170,6 +173,15 @@ func (d *Deployment) connect(from *Node, tried bool) error {
 	from.trial = filepath.Join(from.logs, from.Region+"-"+from.ID+".trial")
 	from.Args = append(from.Args, "--trial", from.trial)
 	return from.conditions.Write(from.trial)
+}
+
+// lay lays a way from a node to an address of another, and says where it begins.
+func (d *Deployment) lay(from, to *Node, address string) (string, error) {
+	at, err := d.ports.Address()
+	if err != nil {
+		return "", err
+	}
+	return d.WAN.Lay(from.Name(), to.Name(), at, address)
 }
 
 // Start starts all nodes and returns when they are ready.

@@ -240,7 +240,7 @@ func (s *serveSettings) try(ctx context.Context, c *process.Config) error {
 	if err != nil {
 		return err
 	}
-	c.Node.Now, c.Node.Dial, c.Node.LogFS = t.Now, t.Dial, t.Disk(s.dataDir)
+	c.Node.Now, c.Node.Dial, c.Node.Gossip.Via, c.Node.LogFS = t.Now, t.Dial, t.Way, t.Disk(s.dataDir)
 	return nil
 }
 

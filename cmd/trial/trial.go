@@ -6,6 +6,7 @@
 package trial
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -19,7 +20,7 @@ import (
 
 // Conditions is what a node goes through.
 type Conditions struct {
-	// Ways is where connections to addresses of other nodes go instead.
+	// Ways is where connections and packets to addresses of other nodes go instead.
 	Ways map[string]string
 	// Ahead is by how much the machine's clock is ahead.
 	Ahead time.Duration
@@ -85,13 +86,13 @@ func Follow(ctx context.Context, file string) (*Trial, error) {
 // Now is what the machine's clock says.
 func (t *Trial) Now() time.Time { return time.Now().Add(t.now.Load().Ahead) }
 
+// Way is where the way to an address of another node begins.
+func (t *Trial) Way(address string) string { return cmp.Or(t.now.Load().Ways[address], address) }
+
 // Dial connects to another node, by the way that there is to it.
 func (t *Trial) Dial(ctx context.Context, address string) (net.Conn, error) {
-	if way, ok := t.now.Load().Ways[address]; ok {
-		address = way
-	}
 	var d net.Dialer
-	return d.DialContext(ctx, "tcp", address)
+	return d.DialContext(ctx, "tcp", t.Way(address))
 }
 
 // Disk is the disk of the log of a node with a data directory.

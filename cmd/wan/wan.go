@@ -127,17 +127,23 @@ func (w *Network) due(on way) time.Time {
 	return time.Now().Add(w.mu.delay)
 }
 
+// try lets bytes pass unless a way is cut. changed is closed when it is worth trying again.
+func (w *Network) try(on way, bytes int) (passed bool, changed <-chan struct{}) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.mu.cut[on] {
+		return false, w.mu.changed
+	}
+	w.mu.moved[on] += int64(bytes)
+	return true, nil
+}
+
 // pass waits until a way is open, and counts the bytes that pass. It returns
 // false when ctx ends first.
 func (w *Network) pass(ctx context.Context, on way, bytes int) bool {
 	for {
-		w.mu.Lock()
-		cut, changed := w.mu.cut[on], w.mu.changed
-		if !cut {
-			w.mu.moved[on] += int64(bytes)
-		}
-		w.mu.Unlock()
-		if !cut {
+		passed, changed := w.try(on, bytes)
+		if passed {
 			return ctx.Err() == nil
 		}
 		select {

@@ -64,3 +64,34 @@ func TestWAN(t *testing.T) {
 		t.Errorf("%d bytes have moved there and %d back", there, back)
 	}
 }
+
+// Packets pass where only the way back is cut.
+func TestPackets(t *testing.T) {
+	far, err := net.ListenPacket("udp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer far.Close()
+	w := wan.New(0)
+	defer w.Close()
+	at, err := w.LayPackets("r/a", "r/b", "127.0.0.1:0", far.LocalAddr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	near, err := net.Dial("udp", at)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer near.Close()
+	w.CutWay("r/b", "r/a")
+	if _, err := near.Write([]byte("ping")); err != nil {
+		t.Fatal(err)
+	}
+	if err := far.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
+		t.Fatal(err)
+	}
+	packet := make([]byte, 16)
+	if n, _, err := far.ReadFrom(packet); err != nil || string(packet[:n]) != "ping" {
+		t.Errorf("%q, %v", packet[:n], err)
+	}
+}

@@ -34,6 +34,17 @@ func TestChaos(t *testing.T) {
 	}
 }
 
+// A node that is cut off is so for gossip, too.
+func TestCutReachesGossip(t *testing.T) {
+	d := harness.Start(t, harness.Options{Nodes: 2, Tried: true, Args: []string{"--log-level", "debug"}})
+	a, b := d.Nodes()[0], d.Nodes()[1]
+	before := len(a.Process().Output())
+	d.WAN.Cut(b.Name())
+	must(t, harness.Until(within(t, time.Minute), "gossip to miss the node", func(context.Context) (bool, error) {
+		return strings.Contains(a.Process().Output()[before:], "Suspect b"), nil
+	}))
+}
+
 // On regions that run already it breaks what it is told to, and takes its tables away.
 func TestChaosElsewhere(t *testing.T) {
 	_, here := dev(t, within(t, time.Minute), harness.ClaimPorts(t).Next(t), "--in-memory")
