@@ -27,7 +27,7 @@ func demoCommand() *cobra.Command {
 		Use:   "demo",
 		Short: "Run three regions in one process, and take a tour of them",
 		Long: `Runs three regions of three nodes each in one process: us-east-1, eu-west-1 and
-ap-northeast-1, with real gRPC over loopback between nodes and regions and a
+ap-northeast-1, with gRPC and mutual TLS over loopback between all nodes, and a
 simulated delay between regions. Then it takes a tour through the public API: a
 table with replicas, writes seen everywhere, conflicts, a node lost under load, a
 region cut off and healed, and the same items everywhere in the end.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/certs"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/tour"
 	"github.com/roundtabledb/roundtable/cmd/wan"
@@ -30,6 +32,9 @@ type demo struct {
 	wan    *wan.Network
 	failed chan error
 	fronts []*front
+	// secured is the certificates of each region's nodes, and gossipKey what all encrypt gossip with.
+	secured   []tlsSettings
+	gossipKey [32]byte
 
 	mu    sync.Mutex
 	nodes map[place]*process.Process
@@ -44,6 +49,9 @@ var _ tour.Environment = (*demo)(nil)
 func (d *demo) start(ctx context.Context) error {
 	keepPrivate()
 	if err := d.data.open(); err != nil {
+		return err
+	}
+	if err := d.secure(); err != nil {
 		return err
 	}
 	d.wan = wan.New(d.wanDelay)
@@ -69,6 +77,23 @@ func (d *demo) start(ctx context.Context) error {
 		all = append(all, <-errs)
 	}
 	return errors.Join(all...)
+}
+
+// secure makes what nodes know each other by, as `roundtable cert` does. Clients need none of it.
+func (d *demo) secure() error {
+	rand.Read(d.gossipKey[:])
+	authority, err := certs.OpenAuthority(d.data.dir, defaultDeployment)
+	if err != nil {
+		return err
+	}
+	for _, region := range demoRegions {
+		files := certs.Files{Authority: filepath.Join(d.data.dir, "ca.pem")}
+		if files.Certificate, files.Key, err = authority.Issue(d.data.dir, region, defaultDeployment, nil, 365*24*time.Hour); err != nil {
+			return err
+		}
+		d.secured = append(d.secured, tlsSettings{nodes: files})
+	}
+	return nil
 }
 
 // startNode starts a node and returns when it is ready.
@@ -97,7 +122,7 @@ func (d *demo) startNode(ctx context.Context, at place) error {
 			LogSegmentBytes: 4 << 20,
 			Listener:        listener,
 			Expect:          demoNodes,
-			Gossip:          &node.Gossip{Bind: d.gossipAddress(at), Advertise: d.gossipAddress(at)},
+			Gossip:          &node.Gossip{Bind: d.gossipAddress(at), Advertise: d.gossipAddress(at), Key: d.gossipKey[:]},
 			Fatal:           d.fail,
 		},
 	}
@@ -110,6 +135,9 @@ func (d *demo) startNode(ctx context.Context, at place) error {
 				c.Remotes[name] = append(c.Remotes[name], d.peerAddress(place{r, n}))
 			}
 		}
+	}
+	if err := d.secured[at.region].apply(&c); err != nil {
+		return errors.Join(err, listener.Close())
 	}
 	p, err := process.New(c)
 	if err != nil {

@@ -15,6 +15,8 @@
 x-node: &node
   image: ${ROUNDTABLE_IMAGE:-roundtable:local}
   restart: unless-stopped
+  # A node that is there before its certificate ends, and is started again.
+  depends_on: [certificates]
   stop_grace_period: 30s
   healthcheck:
     test: ["CMD", "/roundtable", "health", "--endpoint", "http://127.0.0.1:8080"]
@@ -24,6 +26,14 @@ x-node: &node
     start_period: 30s
 
 services:
+  # Makes an authority at the first start, renews each region's certificate at every one, and ends.
+  certificates:
+    image: ${ROUNDTABLE_IMAGE:-roundtable:local}
+    container_name: ${ROUNDTABLE_PROJECT:-roundtable}-certificates
+    command: [cert, --dir=/certs, --region=us-east-1, --region=eu-west-1, --region=ap-northeast-1]
+    volumes: ["certificates:/certs"]
+    network_mode: none
+
   us-east-1-a:
     <<: *node
     container_name: ${ROUNDTABLE_PROJECT:-roundtable}-us-east-1-a
@@ -38,6 +48,10 @@ services:
       - --peer-advertise=${ROUNDTABLE_SUBNET:-172.30}.1.11:7000
       - --gossip-advertise=${ROUNDTABLE_SUBNET:-172.30}.1.11:7001
       - --seeds=${ROUNDTABLE_SUBNET:-172.30}.1.11:7001,${ROUNDTABLE_SUBNET:-172.30}.1.12:7001,${ROUNDTABLE_SUBNET:-172.30}.1.13:7001
+      - --gossip-key=${ROUNDTABLE_GOSSIP_KEY:-roundtable-demo-gossip-key-00001}
+      - --tls-ca=/certs/ca.pem
+      - --tls-cert=/certs/us-east-1.pem
+      - --tls-key=/certs/us-east-1-key.pem
       - --memory-mb=256
       - --remotes=eu-west-1=${ROUNDTABLE_SUBNET:-172.30}.0.21:7000
       - --remotes=eu-west-1=${ROUNDTABLE_SUBNET:-172.30}.0.22:7000
@@ -46,7 +60,7 @@ services:
       - --remotes=ap-northeast-1=${ROUNDTABLE_SUBNET:-172.30}.0.32:7000
       - --remotes=ap-northeast-1=${ROUNDTABLE_SUBNET:-172.30}.0.33:7000
     ports: ["127.0.0.1:${ROUNDTABLE_PORTS:-}8101:8000", "127.0.0.1:${ROUNDTABLE_PORTS:-}9101:8080"]
-    volumes: ["us-east-1-a:/data", "./credentials:/etc/roundtable/credentials:ro"]
+    volumes: ["us-east-1-a:/data", "certificates:/certs:ro", "./credentials:/etc/roundtable/credentials:ro"]
     networks:
       us-east-1: {ipv4_address: "${ROUNDTABLE_SUBNET:-172.30}.1.11"}
       wan: {ipv4_address: "${ROUNDTABLE_SUBNET:-172.30}.0.11"}
@@ -65,6 +79,10 @@ services:
       - --peer-advertise=${ROUNDTABLE_SUBNET:-172.30}.1.12:7000
       - --gossip-advertise=${ROUNDTABLE_SUBNET:-172.30}.1.12:7001
       - --seeds=${ROUNDTABLE_SUBNET:-172.30}.1.11:7001,${ROUNDTABLE_SUBNET:-172.30}.1.12:7001,${ROUNDTABLE_SUBNET:-172.30}.1.13:7001
+      - --gossip-key=${ROUNDTABLE_GOSSIP_KEY:-roundtable-demo-gossip-key-00001}
+      - --tls-ca=/certs/ca.pem
+      - --tls-cert=/certs/us-east-1.pem
+      - --tls-key=/certs/us-east-1-key.pem
       - --memory-mb=256
       - --remotes=eu-west-1=${ROUNDTABLE_SUBNET:-172.30}.0.21:7000
       - --remotes=eu-west-1=${ROUNDTABLE_SUBNET:-172.30}.0.22:7000
@@ -73,7 +91,7 @@ services:
       - --remotes=ap-northeast-1=${ROUNDTABLE_SUBNET:-172.30}.0.32:7000
       - --remotes=ap-northeast-1=${ROUNDTABLE_SUBNET:-172.30}.0.33:7000
     ports: ["127.0.0.1:${ROUNDTABLE_PORTS:-}8102:8000", "127.0.0.1:${ROUNDTABLE_PORTS:-}9102:8080"]
-    volumes: ["us-east-1-b:/data", "./credentials:/etc/roundtable/credentials:ro"]
+    volumes: ["us-east-1-b:/data", "certificates:/certs:ro", "./credentials:/etc/roundtable/credentials:ro"]
     networks:
       us-east-1: {ipv4_address: "${ROUNDTABLE_SUBNET:-172.30}.1.12"}
       wan: {ipv4_address: "${ROUNDTABLE_SUBNET:-172.30}.0.12"}
@@ -92,6 +110,10 @@ services:
       - --peer-advertise=${ROUNDTABLE_SUBNET:-172.30}.1.13:7000
       - --gossip-advertise=${ROUNDTABLE_SUBNET:-172.30}.1.13:7001
       - --seeds=${ROUNDTABLE_SUBNET:-172.30}.1.11:7001,${ROUNDTABLE_SUBNET:-172.30}.1.12:7001,${ROUNDTABLE_SUBNET:-172.30}.1.13:7001
+      - --gossip-key=${ROUNDTABLE_GOSSIP_KEY:-roundtable-demo-gossip-key-00001}
+      - --tls-ca=/certs/ca.pem
+      - --tls-cert=/certs/us-east-1.pem
+      - --tls-key=/certs/us-east-1-key.pem
       - --memory-mb=256
       - --remotes=eu-west-1=${ROUNDTABLE_SUBNET:-172.30}.0.21:7000
       - --remotes=eu-west-1=${ROUNDTABLE_SUBNET:-172.30}.0.22:7000
@@ -100,7 +122,7 @@ services:
       - --remotes=ap-northeast-1=${ROUNDTABLE_SUBNET:-172.30}.0.32:7000
       - --remotes=ap-northeast-1=${ROUNDTABLE_SUBNET:-172.30}.0.33:7000
     ports: ["127.0.0.1:${ROUNDTABLE_PORTS:-}8103:8000", "127.0.0.1:${ROUNDTABLE_PORTS:-}9103:8080"]
-    volumes: ["us-east-1-c:/data", "./credentials:/etc/roundtable/credentials:ro"]
+    volumes: ["us-east-1-c:/data", "certificates:/certs:ro", "./credentials:/etc/roundtable/credentials:ro"]
     networks:
       us-east-1: {ipv4_address: "${ROUNDTABLE_SUBNET:-172.30}.1.13"}
       wan: {ipv4_address: "${ROUNDTABLE_SUBNET:-172.30}.0.13"}
@@ -119,6 +141,10 @@ services:
       - --peer-advertise=${ROUNDTABLE_SUBNET:-172.30}.2.11:7000
       - --gossip-advertise=${ROUNDTABLE_SUBNET:-172.30}.2.11:7001
       - --seeds=${ROUNDTABLE_SUBNET:-172.30}.2.11:7001,${ROUNDTABLE_SUBNET:-172.30}.2.12:7001,${ROUNDTABLE_SUBNET:-172.30}.2.13:7001
+      - --gossip-key=${ROUNDTABLE_GOSSIP_KEY:-roundtable-demo-gossip-key-00001}
+      - --tls-ca=/certs/ca.pem
+      - --tls-cert=/certs/eu-west-1.pem
+      - --tls-key=/certs/eu-west-1-key.pem
       - --memory-mb=256
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.11:7000
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.12:7000
@@ -127,7 +153,7 @@ services:
       - --remotes=ap-northeast-1=${ROUNDTABLE_SUBNET:-172.30}.0.32:7000
       - --remotes=ap-northeast-1=${ROUNDTABLE_SUBNET:-172.30}.0.33:7000
     ports: ["127.0.0.1:${ROUNDTABLE_PORTS:-}8201:8000", "127.0.0.1:${ROUNDTABLE_PORTS:-}9201:8080"]
-    volumes: ["eu-west-1-a:/data", "./credentials:/etc/roundtable/credentials:ro"]
+    volumes: ["eu-west-1-a:/data", "certificates:/certs:ro", "./credentials:/etc/roundtable/credentials:ro"]
     networks:
       eu-west-1: {ipv4_address: "${ROUNDTABLE_SUBNET:-172.30}.2.11"}
       wan: {ipv4_address: "${ROUNDTABLE_SUBNET:-172.30}.0.21"}
@@ -146,6 +172,10 @@ services:
       - --peer-advertise=${ROUNDTABLE_SUBNET:-172.30}.2.12:7000
       - --gossip-advertise=${ROUNDTABLE_SUBNET:-172.30}.2.12:7001
       - --seeds=${ROUNDTABLE_SUBNET:-172.30}.2.11:7001,${ROUNDTABLE_SUBNET:-172.30}.2.12:7001,${ROUNDTABLE_SUBNET:-172.30}.2.13:7001
+      - --gossip-key=${ROUNDTABLE_GOSSIP_KEY:-roundtable-demo-gossip-key-00001}
+      - --tls-ca=/certs/ca.pem
+      - --tls-cert=/certs/eu-west-1.pem
+      - --tls-key=/certs/eu-west-1-key.pem
       - --memory-mb=256
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.11:7000
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.12:7000
@@ -154,7 +184,7 @@ services:
       - --remotes=ap-northeast-1=${ROUNDTABLE_SUBNET:-172.30}.0.32:7000
       - --remotes=ap-northeast-1=${ROUNDTABLE_SUBNET:-172.30}.0.33:7000
     ports: ["127.0.0.1:${ROUNDTABLE_PORTS:-}8202:8000", "127.0.0.1:${ROUNDTABLE_PORTS:-}9202:8080"]
-    volumes: ["eu-west-1-b:/data", "./credentials:/etc/roundtable/credentials:ro"]
+    volumes: ["eu-west-1-b:/data", "certificates:/certs:ro", "./credentials:/etc/roundtable/credentials:ro"]
     networks:
       eu-west-1: {ipv4_address: "${ROUNDTABLE_SUBNET:-172.30}.2.12"}
       wan: {ipv4_address: "${ROUNDTABLE_SUBNET:-172.30}.0.22"}
@@ -173,6 +203,10 @@ services:
       - --peer-advertise=${ROUNDTABLE_SUBNET:-172.30}.2.13:7000
       - --gossip-advertise=${ROUNDTABLE_SUBNET:-172.30}.2.13:7001
       - --seeds=${ROUNDTABLE_SUBNET:-172.30}.2.11:7001,${ROUNDTABLE_SUBNET:-172.30}.2.12:7001,${ROUNDTABLE_SUBNET:-172.30}.2.13:7001
+      - --gossip-key=${ROUNDTABLE_GOSSIP_KEY:-roundtable-demo-gossip-key-00001}
+      - --tls-ca=/certs/ca.pem
+      - --tls-cert=/certs/eu-west-1.pem
+      - --tls-key=/certs/eu-west-1-key.pem
       - --memory-mb=256
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.11:7000
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.12:7000
@@ -181,7 +215,7 @@ services:
       - --remotes=ap-northeast-1=${ROUNDTABLE_SUBNET:-172.30}.0.32:7000
       - --remotes=ap-northeast-1=${ROUNDTABLE_SUBNET:-172.30}.0.33:7000
     ports: ["127.0.0.1:${ROUNDTABLE_PORTS:-}8203:8000", "127.0.0.1:${ROUNDTABLE_PORTS:-}9203:8080"]
-    volumes: ["eu-west-1-c:/data", "./credentials:/etc/roundtable/credentials:ro"]
+    volumes: ["eu-west-1-c:/data", "certificates:/certs:ro", "./credentials:/etc/roundtable/credentials:ro"]
     networks:
       eu-west-1: {ipv4_address: "${ROUNDTABLE_SUBNET:-172.30}.2.13"}
       wan: {ipv4_address: "${ROUNDTABLE_SUBNET:-172.30}.0.23"}
@@ -200,6 +234,10 @@ services:
       - --peer-advertise=${ROUNDTABLE_SUBNET:-172.30}.3.11:7000
       - --gossip-advertise=${ROUNDTABLE_SUBNET:-172.30}.3.11:7001
       - --seeds=${ROUNDTABLE_SUBNET:-172.30}.3.11:7001,${ROUNDTABLE_SUBNET:-172.30}.3.12:7001,${ROUNDTABLE_SUBNET:-172.30}.3.13:7001
+      - --gossip-key=${ROUNDTABLE_GOSSIP_KEY:-roundtable-demo-gossip-key-00001}
+      - --tls-ca=/certs/ca.pem
+      - --tls-cert=/certs/ap-northeast-1.pem
+      - --tls-key=/certs/ap-northeast-1-key.pem
       - --memory-mb=256
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.11:7000
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.12:7000
@@ -208,7 +246,7 @@ services:
       - --remotes=eu-west-1=${ROUNDTABLE_SUBNET:-172.30}.0.22:7000
       - --remotes=eu-west-1=${ROUNDTABLE_SUBNET:-172.30}.0.23:7000
     ports: ["127.0.0.1:${ROUNDTABLE_PORTS:-}8301:8000", "127.0.0.1:${ROUNDTABLE_PORTS:-}9301:8080"]
-    volumes: ["ap-northeast-1-a:/data", "./credentials:/etc/roundtable/credentials:ro"]
+    volumes: ["ap-northeast-1-a:/data", "certificates:/certs:ro", "./credentials:/etc/roundtable/credentials:ro"]
     networks:
       ap-northeast-1: {ipv4_address: "${ROUNDTABLE_SUBNET:-172.30}.3.11"}
       wan: {ipv4_address: "${ROUNDTABLE_SUBNET:-172.30}.0.31"}
@@ -227,6 +265,10 @@ services:
       - --peer-advertise=${ROUNDTABLE_SUBNET:-172.30}.3.12:7000
       - --gossip-advertise=${ROUNDTABLE_SUBNET:-172.30}.3.12:7001
       - --seeds=${ROUNDTABLE_SUBNET:-172.30}.3.11:7001,${ROUNDTABLE_SUBNET:-172.30}.3.12:7001,${ROUNDTABLE_SUBNET:-172.30}.3.13:7001
+      - --gossip-key=${ROUNDTABLE_GOSSIP_KEY:-roundtable-demo-gossip-key-00001}
+      - --tls-ca=/certs/ca.pem
+      - --tls-cert=/certs/ap-northeast-1.pem
+      - --tls-key=/certs/ap-northeast-1-key.pem
       - --memory-mb=256
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.11:7000
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.12:7000
@@ -235,7 +277,7 @@ services:
       - --remotes=eu-west-1=${ROUNDTABLE_SUBNET:-172.30}.0.22:7000
       - --remotes=eu-west-1=${ROUNDTABLE_SUBNET:-172.30}.0.23:7000
     ports: ["127.0.0.1:${ROUNDTABLE_PORTS:-}8302:8000", "127.0.0.1:${ROUNDTABLE_PORTS:-}9302:8080"]
-    volumes: ["ap-northeast-1-b:/data", "./credentials:/etc/roundtable/credentials:ro"]
+    volumes: ["ap-northeast-1-b:/data", "certificates:/certs:ro", "./credentials:/etc/roundtable/credentials:ro"]
     networks:
       ap-northeast-1: {ipv4_address: "${ROUNDTABLE_SUBNET:-172.30}.3.12"}
       wan: {ipv4_address: "${ROUNDTABLE_SUBNET:-172.30}.0.32"}
@@ -254,6 +296,10 @@ services:
       - --peer-advertise=${ROUNDTABLE_SUBNET:-172.30}.3.13:7000
       - --gossip-advertise=${ROUNDTABLE_SUBNET:-172.30}.3.13:7001
       - --seeds=${ROUNDTABLE_SUBNET:-172.30}.3.11:7001,${ROUNDTABLE_SUBNET:-172.30}.3.12:7001,${ROUNDTABLE_SUBNET:-172.30}.3.13:7001
+      - --gossip-key=${ROUNDTABLE_GOSSIP_KEY:-roundtable-demo-gossip-key-00001}
+      - --tls-ca=/certs/ca.pem
+      - --tls-cert=/certs/ap-northeast-1.pem
+      - --tls-key=/certs/ap-northeast-1-key.pem
       - --memory-mb=256
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.11:7000
       - --remotes=us-east-1=${ROUNDTABLE_SUBNET:-172.30}.0.12:7000
@@ -262,7 +308,7 @@ services:
       - --remotes=eu-west-1=${ROUNDTABLE_SUBNET:-172.30}.0.22:7000
       - --remotes=eu-west-1=${ROUNDTABLE_SUBNET:-172.30}.0.23:7000
     ports: ["127.0.0.1:${ROUNDTABLE_PORTS:-}8303:8000", "127.0.0.1:${ROUNDTABLE_PORTS:-}9303:8080"]
-    volumes: ["ap-northeast-1-c:/data", "./credentials:/etc/roundtable/credentials:ro"]
+    volumes: ["ap-northeast-1-c:/data", "certificates:/certs:ro", "./credentials:/etc/roundtable/credentials:ro"]
     networks:
       ap-northeast-1: {ipv4_address: "${ROUNDTABLE_SUBNET:-172.30}.3.13"}
       wan: {ipv4_address: "${ROUNDTABLE_SUBNET:-172.30}.0.33"}
@@ -274,6 +320,7 @@ networks:
   wan: {name: "${ROUNDTABLE_PROJECT:-roundtable}-wan", ipam: {config: [{subnet: "${ROUNDTABLE_SUBNET:-172.30}.0.0/24"}]}}
 
 volumes:
+  certificates: {name: "${ROUNDTABLE_PROJECT:-roundtable}-certificates"}
   us-east-1-a: {name: "${ROUNDTABLE_PROJECT:-roundtable}-us-east-1-a"}
   us-east-1-b: {name: "${ROUNDTABLE_PROJECT:-roundtable}-us-east-1-b"}
   us-east-1-c: {name: "${ROUNDTABLE_PROJECT:-roundtable}-us-east-1-c"}

@@ -42,6 +42,8 @@ cat <<'HEAD'
 x-node: &node
   image: ${ROUNDTABLE_IMAGE:-roundtable:local}
   restart: unless-stopped
+  # A node that is there before its certificate ends, and is started again.
+  depends_on: [certificates]
   stop_grace_period: 30s
   healthcheck:
     test: ["CMD", "/roundtable", "health", "--endpoint", "http://127.0.0.1:8080"]
@@ -52,6 +54,16 @@ x-node: &node
 
 services:
 HEAD
+cat <<CERTIFICATES
+  # Makes an authority at the first start, renews each region's certificate at every one, and ends.
+  certificates:
+    image: \${ROUNDTABLE_IMAGE:-roundtable:local}
+    container_name: $project-certificates
+    command: [cert, --dir=/certs$(printf ', --region=%s' "${regions[@]}")]
+    volumes: ["certificates:/certs"]
+    network_mode: none
+
+CERTIFICATES
 for r in 0 1 2; do
   for n in 0 1 2; do
     region=${regions[r]} node=${nodes[n]} net="$subnet.$((r + 1))"
@@ -70,10 +82,14 @@ for r in 0 1 2; do
       - --peer-advertise=$net.1$((n + 1)):7000
       - --gossip-advertise=$net.1$((n + 1)):7001
       - --seeds=$net.11:7001,$net.12:7001,$net.13:7001
+      - --gossip-key=\${ROUNDTABLE_GOSSIP_KEY:-roundtable-demo-gossip-key-00001}
+      - --tls-ca=/certs/ca.pem
+      - --tls-cert=/certs/$region.pem
+      - --tls-key=/certs/$region-key.pem
       - --memory-mb=256
 $(remotes "$region")
     ports: ["127.0.0.1:${ports}8$((r + 1))0$((n + 1)):8000", "127.0.0.1:${ports}9$((r + 1))0$((n + 1)):8080"]
-    volumes: ["$region-$node:/data", "./credentials:/etc/roundtable/credentials:ro"]
+    volumes: ["$region-$node:/data", "certificates:/certs:ro", "./credentials:/etc/roundtable/credentials:ro"]
     networks:
       $region: {ipv4_address: "$net.1$((n + 1))"}
       wan: {ipv4_address: "$subnet.0.$((10 * (r + 1) + n + 1))"}
@@ -88,6 +104,7 @@ done
 echo "  wan: {name: \"$project-wan\", ipam: {config: [{subnet: \"$subnet.0.0/24\"}]}}"
 echo
 echo "volumes:"
+echo "  certificates: {name: \"$project-certificates\"}"
 for r in 0 1 2; do for n in 0 1 2; do
   echo "  ${regions[r]}-${nodes[n]}: {name: \"$project-${regions[r]}-${nodes[n]}\"}"
 done; done

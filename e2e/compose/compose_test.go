@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -25,6 +26,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
@@ -64,6 +66,9 @@ func TestDemo(t *testing.T) {
 	}
 	if ended := d.inspect("us-east-1-c", "{{.State.FinishedAt}}"); strings.HasPrefix(ended, "0001-") {
 		t.Error("the demo killed no container")
+	}
+	if s, err := operations.Status(t.Context(), "127.0.0.1:"+d.ports+"9101"); err != nil || !slices.Equal(s.Plain, []string{"api"}) {
+		t.Errorf("without TLS are %q, and should be clients alone: %v", s.Plain, err)
 	}
 	d.try(said)
 	d.addressed("us-east-1-c", 1, 3)      // killed and started
