@@ -4,7 +4,7 @@
 //
 // A Scenario is a YAML file, and a test, as it says what regions must hold. The package
 // knows endpoints and requests; how regions are cut off, stopped and misled about the time
-// is the business of whoever started them: see Control.
+// is the business of whoever started them: see Links and Control.
 package lab
 
 import (
@@ -18,11 +18,14 @@ import (
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
+// Links keeps regions from hearing of each other.
+type Links interface {
+	// Separate cuts each of some regions off from all others, and has the rest be connected.
+	Separate(ctx context.Context, regions []string) error
+}
+
 // Control does to regions, and knows of them, what no client can.
 type Control interface {
-	// Cut separates a region from all others, Heal connects it again.
-	Cut(region string)
-	Heal(region string)
 	// Stop ends a region with all its nodes, Start brings it back with what it had.
 	Stop(region string) error
 	Start(ctx context.Context, region string) error
@@ -37,7 +40,8 @@ type Control interface {
 type Options struct {
 	// Endpoints are the regions by name.
 	Endpoints map[string]dynamo.Endpoint
-	// Control is nil for regions that can only be asked.
+	// Links and Control are nil for regions to which that cannot be done.
+	Links   Links
 	Control Control
 	// Tell hears of each step when it is over.
 	Tell func(*Report) error
@@ -59,7 +63,7 @@ func Run(ctx context.Context, s *Scenario, o Options) (err error) {
 		defer func() {
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanUp)
 			defer cancel()
-			err = errors.Join(err, r.dropTables(ctx))
+			err = errors.Join(err, r.separate(ctx, func(*region) bool { return false }), r.dropTables(ctx))
 		}()
 	}
 	if err := r.begin(ctx); err != nil {
@@ -93,6 +97,9 @@ func newReplay(s *Scenario, o Options) (*replay, error) {
 		r.regions = append(r.regions, &region{name: name, endpoint: e, holds: states{}})
 	}
 	for _, step := range s.Steps {
+		if _, ok := step.act.(*cut); ok && o.Links == nil {
+			return nil, fmt.Errorf("line %d: %q pauses replication in regions that run already: give --operations for each", step.Line, step.name)
+		}
 		if _, ok := step.act.(controlled); ok && o.Control == nil {
 			return nil, fmt.Errorf("line %d: %q is only for regions that the lab starts itself, without endpoints", step.Line, step.name)
 		}

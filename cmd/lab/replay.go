@@ -223,7 +223,7 @@ func (r *replay) version(ctx context.Context, g *region, p place, s state, wrote
 	if wrote.IsZero() {
 		wrote = time.Now()
 		for _, other := range r.regions {
-			if has := other.holds[p]; has.item.Equal(s.item) && !has.version.IsZero() {
+			if has := other.holds[p]; has.item.Equal(s.item) && !has.version.IsZero() && !g.apart && !other.apart {
 				return has.version, nil
 			}
 		}
@@ -231,29 +231,35 @@ func (r *replay) version(ctx context.Context, g *region, p place, s state, wrote
 	return version.Version{Time: version.FromMillis(wrote.UnixMilli()), Region: g.name}, nil
 }
 
-// agree remembers what all regions hold, if that is the same.
+// agree remembers what all regions hold, if that is the same. Those that reach each other have the
+// same versions, also where the lab has made up two for writes that look alike.
 func (r *replay) agree() {
-	if all := r.connected(); len(all) == len(r.regions) {
+	all := r.connected()
+	for _, g := range all {
+		g.holds = maps.Clone(all[0].holds)
+	}
+	if len(all) == len(r.regions) {
 		r.agreed = maps.Clone(all[0].holds)
 	}
 }
 
-// holdApart keeps the regions from hearing of each other until it is undone. Where nobody
-// can do that, they are far enough apart or they are not.
-func (r *replay) holdApart() (undo func()) {
-	var held []*region
-	if r.options.Control != nil {
-		held = r.connected()
+// separate cuts some regions off, and connects the others. Where nobody can do that, they are far
+// enough apart or they are not.
+func (r *replay) separate(ctx context.Context, apart func(*region) bool) error {
+	if r.options.Links == nil {
+		return nil
 	}
-	for _, g := range held {
-		r.options.Control.Cut(g.name)
-	}
-	return func() {
-		for _, g := range held {
-			r.options.Control.Heal(g.name)
+	var names []string
+	for _, g := range r.regions {
+		if apart(g) {
+			names = append(names, g.name)
 		}
 	}
+	return r.options.Links.Separate(ctx, names)
 }
+
+// cutOff reports whether the scenario has cut a region off.
+func (g *region) cutOff() bool { return g.apart }
 
 // setClocks has the regions' clocks show what they are to.
 func (r *replay) setClocks(ctx context.Context) error {

@@ -282,6 +282,9 @@ func (p *stepReader) actions() map[string]func(*yaml.Node) (action, error) {
 	for _, operation := range operations {
 		all[operation] = func(n *yaml.Node) (action, error) { return p.readOperation(operation, n) }
 	}
+	for _, name := range []string{"cut", "heal"} {
+		all[name] = func(n *yaml.Node) (action, error) { return p.readCut(name, n) }
+	}
 	for name := range changes {
 		all[name] = func(n *yaml.Node) (action, error) { return p.readChange(name, n) }
 	}

@@ -139,7 +139,9 @@ func (t together) told() []string {
 const tick = 2 * time.Millisecond
 
 func (t together) do(ctx context.Context, r *replay, report *Report) error {
-	defer r.holdApart()()
+	if err := r.separate(ctx, func(*region) bool { return true }); err != nil {
+		return err
+	}
 	var asked []string
 	answered := map[string]time.Time{}
 	for _, q := range t {
@@ -159,21 +161,31 @@ func (t together) do(ctx context.Context, r *replay, report *Report) error {
 		}
 	}
 	report.Apart = r.changed(before)
-	return nil
+	return r.separate(ctx, (*region).cutOff)
+}
+
+// cut cuts regions off, or heals that.
+type cut struct {
+	name    string
+	regions []string
+}
+
+func (p *stepReader) readCut(name string, n *yaml.Node) (action, error) {
+	regions, err := p.readNames(n)
+	return &cut{name, regions}, err
+}
+
+func (c *cut) told() []string { return []string{c.name + " " + strings.Join(c.regions, ", ")} }
+
+func (c *cut) do(ctx context.Context, r *replay, _ *Report) error {
+	for _, name := range c.regions {
+		r.region(name).apart = c.name == "cut"
+	}
+	return r.separate(ctx, (*region).cutOff)
 }
 
 // changes are what can happen to a region as a whole.
 var changes = map[string]func(context.Context, Control, *region) error{
-	"cut": func(_ context.Context, c Control, r *region) error {
-		r.apart = true
-		c.Cut(r.name)
-		return nil
-	},
-	"heal": func(_ context.Context, c Control, r *region) error {
-		r.apart = false
-		c.Heal(r.name)
-		return nil
-	},
 	"stop": func(_ context.Context, c Control, r *region) error {
 		r.stopped = true
 		return c.Stop(r.name)
@@ -198,7 +210,7 @@ func (p *stepReader) readChange(name string, n *yaml.Node) (action, error) {
 		case name == "start" && !p.stopped[region]:
 			return nil, errorAt(n, "%s runs already", region)
 		}
-		p.stopped[region] = name == "stop" || p.stopped[region] && name != "start"
+		p.stopped[region] = name == "stop"
 	}
 	return &change{name, regions}, err
 }

@@ -19,10 +19,10 @@ import (
 
 // labSettings is what `roundtable lab` can be told.
 type labSettings struct {
-	list, show, json  bool
-	endpoints         []string
-	accessKey, secret string
-	logLevel          string
+	list, show, json      bool
+	endpoints, operations []string
+	accessKey, secret     string
+	logLevel              string
 }
 
 func labCommand() *cobra.Command {
@@ -40,8 +40,9 @@ one for your own data, begin with what --show prints.
 
 It starts the regions itself, in this process, and removes them at the end. With
 --endpoint it uses regions that run already: it makes the scenario's tables there,
-which must not exist, and drops them at the end. Links, clocks and regions cannot
-be touched there, and scenarios that do are refused.`,
+which must not exist, and drops them at the end. With --operations, too, it keeps
+them apart where the scenario says so, by pausing the replication of these tables.
+Scenarios that stop regions or change their time are refused there.`,
 		Example: `  roundtable lab --list
   roundtable lab cart
   roundtable lab --show cart > mine.yaml
@@ -60,6 +61,7 @@ be touched there, and scenarios that do are refused.`,
 	f.BoolVar(&s.show, "show", false, "print the scenario's file instead of replaying it")
 	f.BoolVar(&s.json, "json", false, "a line of JSON for each step")
 	f.StringArrayVar(&s.endpoints, "endpoint", nil, "region=URL of a region that runs already; once for each region")
+	f.StringArrayVar(&s.operations, "operations", nil, "region=URL of the operations port of one of its nodes, on this machine or by a tunnel; once for each region")
 	f.StringVar(&s.accessKey, "access-key", "lab", "access key id for them")
 	f.StringVar(&s.secret, "secret-key", "lab", "secret access key for them")
 	f.StringVar(&s.logLevel, "log-level", "error", "debug, info, warn or error")
@@ -98,11 +100,8 @@ func (s *labSettings) run(ctx context.Context, args []string, out io.Writer) err
 	if s.json {
 		o.Tell = lab.Lines(out)
 	}
-	if len(s.endpoints) > 0 {
-		if o.Endpoints, err = s.running(); err != nil {
-			return err
-		}
-		return lab.Run(ctx, scenario, o)
+	if len(s.endpoints)+len(s.operations) > 0 {
+		return s.visit(ctx, scenario, o)
 	}
 	return s.start(ctx, scenario, o)
 }
@@ -121,10 +120,32 @@ func listScenarios(out io.Writer) error {
 	return nil
 }
 
-// running are the regions that --endpoint names.
-func (s *labSettings) running() (map[string]dynamo.Endpoint, error) {
-	all := map[string]dynamo.Endpoint{}
-	for _, e := range s.endpoints {
+// visit replays a scenario in regions that run already.
+func (s *labSettings) visit(ctx context.Context, scenario *lab.Scenario, o lab.Options) error {
+	endpoints, err := byRegion(s.endpoints)
+	if err != nil {
+		return err
+	}
+	o.Endpoints = map[string]dynamo.Endpoint{}
+	for region, address := range endpoints {
+		o.Endpoints[region] = labEndpoint(region, address, s.accessKey, s.secret)
+	}
+	ports, err := byRegion(s.operations)
+	if err != nil {
+		return err
+	}
+	if len(ports) > 0 {
+		if o.Links, err = newLabPauses(ctx, scenario, ports); err != nil {
+			return err
+		}
+	}
+	return lab.Run(ctx, scenario, o)
+}
+
+// byRegion reads endpoints of the form region=URL.
+func byRegion(endpoints []string) (map[string]string, error) {
+	all := map[string]string{}
+	for _, e := range endpoints {
 		region, address, _ := strings.Cut(e, "=")
 		if u, err := url.Parse(address); err != nil || region == "" || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 			return nil, fmt.Errorf("endpoint %q is not region=URL", e)
@@ -132,7 +153,7 @@ func (s *labSettings) running() (map[string]dynamo.Endpoint, error) {
 		if _, ok := all[region]; ok {
 			return nil, fmt.Errorf("region %s has two endpoints: give one of them", region)
 		}
-		all[region] = labEndpoint(region, address, s.accessKey, s.secret)
+		all[region] = address
 	}
 	return all, nil
 }
@@ -150,6 +171,6 @@ func (s *labSettings) start(ctx context.Context, scenario *lab.Scenario, o lab.O
 	if err != nil {
 		return err
 	}
-	o.Endpoints, o.Control = regions.endpoints(), regions
+	o.Endpoints, o.Links, o.Control = regions.endpoints(), regions, regions
 	return errors.Join(lab.Run(ctx, scenario, o), regions.close())
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"io"
 	"log/slog"
@@ -99,23 +98,76 @@ func TestScenarioThatFails(t *testing.T) {
 	}
 }
 
-// Regions that run already get the scenario's tables for as long as it takes. What is
-// there already is left alone.
-func TestScenarioInRunningRegions(t *testing.T) {
-	ctx, failed := context.WithCancelCause(t.Context())
-	regions, err := startLabRegions(ctx, []string{"us", "eu"}, failed, slog.New(slog.DiscardHandler))
+// running starts regions for a test, and says how the lab finds them.
+func running(t *testing.T, names ...string) (*labRegions, labSettings) {
+	t.Helper()
+	failed := func(err error) { t.Errorf("a region cannot go on: %v", err) }
+	regions, err := startLabRegions(t.Context(), names, failed, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() {
-		if err := errors.Join(regions.close(), context.Cause(ctx)); err != nil {
+	t.Cleanup(func() {
+		if err := regions.close(); err != nil {
 			t.Error(err)
 		}
-	}()
+	})
 	s := labSettings{accessKey: "any", secret: "any"}
 	for name, e := range regions.endpoints() {
 		s.endpoints = append(s.endpoints, name+"="+e.URL)
 	}
+	return regions, s
+}
+
+// Regions that run already are kept apart by pauses, however near they are to each other.
+func TestConflictsInRunningRegions(t *testing.T) {
+	t.Parallel()
+	regions, s := running(t, "us-east-1", "eu-west-1")
+	s.operations = s.endpoints
+	for _, name := range []string{"cart", "inventory"} {
+		if said, err := replay(t, &s, name); err != nil || !strings.Contains(said, "LOST") {
+			t.Errorf("%s: %v\n%s", name, err, said)
+		}
+	}
+	us := regions.endpoints()["us-east-1"].URL
+	for want, ports := range map[string][]string{
+		"--operations does not name": {"us-east-1=" + us},
+		"is a node of us-east-1":     {"us-east-1=" + us, "eu-west-1=" + us},
+	} {
+		s.operations = ports
+		if said, err := replay(t, &s, "cart"); err == nil || said != "" || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: %v\n%s", ports, err, said)
+		}
+	}
+}
+
+// A region stays cut off when another one is healed, and after requests that came together.
+func TestCutOutlastsOthers(t *testing.T) {
+	t.Parallel()
+	said, err := replay(t, &labSettings{}, written(t, `title: Two cuts
+regions: [a, b, c]
+tables:
+  notes: {key: {id: S}, items: [{id: x, v: 1}]}
+steps:
+  - cut: [b, c]
+  - heal: b
+  - together:
+      - {in: a, statement: UPDATE notes SET v = 2 WHERE id = 'x'}
+      - {in: b, statement: UPDATE notes SET v = 3 WHERE id = 'x'}
+  - {in: b, statement: UPDATE notes SET v = 4 WHERE id = 'x'}
+  - {in: c, expect: {notes: [{id: x, v: 1}]}}
+  - heal: c
+  - expect: {notes: [{id: x, v: 4}]}
+`))
+	if err != nil {
+		t.Errorf("%v\n%s", err, said)
+	}
+}
+
+// Regions that run already get the scenario's tables for as long as it takes. What is
+// there already is left alone.
+func TestScenarioInRunningRegions(t *testing.T) {
+	ctx := t.Context()
+	regions, s := running(t, "us", "eu")
 	const scenario = `title: Two writes
 regions: [us, eu]
 tables:
@@ -130,9 +182,13 @@ steps:
 			t.Errorf("%v\n%s", err, said)
 		}
 	}
-	said, err := replay(t, &s, written(t, scenario+"  - cut: eu\n"))
-	if err == nil || said != "" || !strings.Contains(err.Error(), `line 9: "cut" is only for regions that the lab starts itself`) {
-		t.Errorf("%v\n%s", err, said)
+	for step, want := range map[string]string{
+		"cut: eu":  `line 9: "cut" pauses replication in regions that run already: give --operations`,
+		"stop: eu": `line 9: "stop" is only for regions that the lab starts itself`,
+	} {
+		if said, err := replay(t, &s, written(t, scenario+"  - "+step+"\n")); err == nil || said != "" || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v\n%s", err, said)
+		}
 	}
 
 	eu := regions.endpoints()["eu"]

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -94,7 +95,7 @@ func (l *labRegions) run(ctx context.Context, r *labRegion, api, peer net.Listen
 		DialRemote: func(_ context.Context, to, address string) (net.Conn, error) {
 			return l.wan.Dial(r.name, to, address), nil
 		},
-		API: api, Prompt: true, Logger: l.logger,
+		API: api, OperationsOnAPI: true, Prompt: true, Logger: l.logger,
 		Node: node.Config{
 			ID: "lab", Region: r.name, Dir: filepath.Join(l.dir, r.name), MemoryBudget: 48 << 20,
 			LogSegmentBytes: devLogFile, LogCacheBytes: devLogFile,
@@ -126,11 +127,19 @@ func labEndpoint(region, url, key, secret string) dynamo.Endpoint {
 	}
 }
 
-// Cut separates a region from all others.
-func (l *labRegions) Cut(region string) { l.wan.Cut(region) }
-
-// Heal connects it again.
-func (l *labRegions) Heal(region string) { l.wan.Heal(region) }
+// Separate cuts the network around some regions, and heals it between the others.
+func (l *labRegions) Separate(_ context.Context, apart []string) error {
+	for from := range l.regions {
+		for to := range l.regions {
+			if slices.Contains(apart, from) || slices.Contains(apart, to) {
+				l.wan.CutWay(from, to)
+			} else {
+				l.wan.HealWay(from, to)
+			}
+		}
+	}
+	return nil
+}
 
 // Stop ends a region without a word to the others.
 func (l *labRegions) Stop(region string) error {

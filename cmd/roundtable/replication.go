@@ -37,7 +37,7 @@ Verify may be run anywhere.`,
 				if err := settle(cmd); err != nil {
 					return err
 				}
-				if err := change(cmd.Context(), endpoint, "/replication/"+url.PathEscape(args[0])+"/"+url.PathEscape(args[1])+"/"+verb.name); err != nil {
+				if err := changeReplication(cmd.Context(), endpoint, args[0], args[1], verb.name); err != nil {
 					return err
 				}
 				fmt.Fprintf(cmd.OutOrStdout(), "replication of %s with %s %s\n", args[0], args[1], verb.done)
@@ -49,6 +49,11 @@ Verify may be run anywhere.`,
 	}
 	cmd.AddCommand(replicationVerifyCommand())
 	return cmd
+}
+
+// changeReplication has a node's region pause or resume the replication of a table with another.
+func changeReplication(ctx context.Context, endpoint, table, region, verb string) error {
+	return change(ctx, endpoint, "/replication/"+url.PathEscape(table)+"/"+url.PathEscape(region)+"/"+verb)
 }
 
 func replicationVerifyCommand() *cobra.Command {
