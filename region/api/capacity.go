@@ -4,15 +4,12 @@ import (
 	"strconv"
 
 	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
-// The units of capacity: a write unit writes 1 KB, a read unit reads 4 KB, and
-// an eventually consistent read costs half.
-const (
-	readUnitBytes  = 4096
-	writeUnitBytes = 1024
-)
+// readUnitBytes is what a read unit reads. An eventually consistent read costs half.
+const readUnitBytes = 4096
 
 // readUnits is what it costs to read so many bytes at once.
 func readUnits(bytes int, consistent bool) float64 {
@@ -23,11 +20,7 @@ func readUnits(bytes int, consistent bool) float64 {
 	return units
 }
 
-// writeUnits is what it costs to write an item: by the greater of its sizes
-// before and after.
-func writeUnits(oldSize, newSize int) float64 {
-	return float64(max(1, (max(oldSize, newSize)+writeUnitBytes-1)/writeUnitBytes))
-}
+func writeUnits(oldSize, newSize int) float64 { return float64(item.WriteUnits(oldSize, newSize)) }
 
 // units is what an operation has consumed of a table and of its indexes.
 type units struct {

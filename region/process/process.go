@@ -96,10 +96,12 @@ type Process struct {
 	replicator *replication.Replicator
 	regional   *regional.Node
 	unions     *union.Unions
+	store      *meteredStore
 	verifier   *auth.Verifier
 	audit      *audit.Log // nil for none
 	telemetry  *telemetry.Telemetry
 	observed   metric.Registration // of the node
+	units      metric.Registration // of the store
 	metrics    *replicationMetrics
 	server     *server.Server
 	// missing is what the node waits for while it joins its region, nil at other times.
@@ -172,6 +174,10 @@ func (p *Process) open() error {
 		Vacant:      p.replicator.Tables().Vacant,
 		Logger:      p.config.Logger,
 	})
+	p.store = &meteredStore{Store: p.unions.Store(), state: p.node.Catalog().State}
+	if p.units, err = p.observeUnits(); err != nil {
+		return err
+	}
 	if p.observed, err = observeNode(p.telemetry.Meters(), p.facts); err != nil {
 		return err
 	}
@@ -215,7 +221,6 @@ func (p *Process) anybody() bool { return p.config.Credentials == "" }
 // clients when the node can answer them. Until then they hear what it waits for. It returns then, or with ctx.
 func (p *Process) Start(ctx context.Context) error {
 	var err error
-	store := p.unions.Store()
 	p.server, err = server.Prepare(server.Options{
 		Region:          p.node.Region(),
 		AnyHome:         p.anybody(),
@@ -226,11 +231,11 @@ func (p *Process) Start(ctx context.Context) error {
 		OperationsTLS:   p.config.OperationsTLS,
 		OperationsOnAPI: p.config.OperationsOnAPI,
 		InPlaceOfLocal:  p.config.InPlaceOfLocal,
-		Store:           store,
+		Store:           p.store,
 		Tables:          tables{p.node, p.unions},
 		PastTables:      func() map[string]*catalog.Table { return p.node.Catalog().State().Past },
-		TableSize:       store.TableSize,
-		IndexSize:       store.IndexSize,
+		TableSize:       p.store.TableSize,
+		IndexSize:       p.store.IndexSize,
 		Replicas:        p.replicator.Tables(),
 		Unions:          p.unions,
 		TablesChanged:   p.node.Catalog().Changed,
@@ -348,8 +353,10 @@ func (p *Process) Close() error {
 			}
 		}
 	}
-	if p.observed != nil {
-		errs = append(errs, p.observed.Unregister())
+	for _, r := range []metric.Registration{p.observed, p.units} {
+		if r != nil {
+			errs = append(errs, r.Unregister())
+		}
 	}
 	if p.metrics != nil {
 		errs = append(errs, p.metrics.close())

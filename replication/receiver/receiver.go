@@ -23,6 +23,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/machine"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
@@ -78,6 +79,8 @@ type Counters struct {
 	// conflicts that this region's state won, or late deliveries. Identical
 	// were here already.
 	Accepted, Behind, Identical uint64
+	// WriteUnits is the capacity that those accepted have consumed.
+	WriteUnits uint64
 	// Conflicts is how many, of both kinds, met a write that had not seen them, nor they it.
 	Conflicts uint64
 	// Repaired is how many of those accepted were found to be missing here when the regions
@@ -330,6 +333,7 @@ func (m *merges) apply(ctx context.Context, a Applier) (Counters, error) {
 			failure = out.Result.Err
 		case out.Result.Applied:
 			count.Accepted++
+			count.WriteUnits += item.WriteUnits(out.Result.OldSize, out.Result.NewSize)
 		case out.Result.Version == m.commands[i].Command.Version:
 			count.Identical++
 		default:
@@ -351,6 +355,7 @@ func (r *Receiver) record(at parking, c Counters) {
 		r.mu.parked[at] = parked{int(c.Parked), r.options.Now().Add(2 * maxPark)}
 	}
 	total.Accepted += c.Accepted
+	total.WriteUnits += c.WriteUnits
 	total.Behind += c.Behind
 	total.Identical += c.Identical
 	total.Conflicts += c.Conflicts

@@ -1,0 +1,105 @@
+package process
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/router"
+	"github.com/roundtabledb/roundtable/replication/union"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/item"
+)
+
+// meteredStore counts the write capacity that a node's clients consume of each table, without
+// that of its indexes.
+type meteredStore struct {
+	*union.Store
+	state func() *catalog.State
+	units sync.Map // the id of a table: *atomic.Uint64
+}
+
+// Execute carries out one command, exactly once.
+func (s *meteredStore) Execute(ctx context.Context, t *catalog.Table, cmd *command.Command) (command.Result, error) {
+	res, err := s.Store.Execute(ctx, t, cmd)
+	if err == nil {
+		s.count(t, &res, 1)
+	}
+	return res, err
+}
+
+// ExecuteAll carries out commands side by side, in no promised order.
+func (s *meteredStore) ExecuteAll(ctx context.Context, cmds []router.TableCommand) []router.Outcome {
+	outcomes := s.Store.ExecuteAll(ctx, cmds)
+	for i := range outcomes {
+		if outcomes[i].Err == nil {
+			s.count(cmds[i].Table, &outcomes[i].Result, 1)
+		}
+	}
+	return outcomes
+}
+
+// Transact carries out all commands or none, once for a token. Each counts twice, as on DynamoDB.
+func (s *meteredStore) Transact(ctx context.Context, cmds []router.TableCommand, token *command.Txn) (command.Result, error) {
+	res, err := s.Store.Transact(ctx, cmds, token)
+	if repeated := token != nil && res.Err == nil && !res.Applied; err == nil && !repeated {
+		for i := range res.Results {
+			s.count(cmds[i].Table, &res.Results[i], 2)
+		}
+	}
+	return res, err
+}
+
+// count counts a write, also one whose condition did not hold.
+func (s *meteredStore) count(t *catalog.Table, res *command.Result, times uint64) {
+	if res.Err != nil && res.Err.Kind != storage.ConditionalCheckFailed {
+		return
+	}
+	units, ok := s.units.Load(t.ID)
+	if !ok {
+		s.forgetDeleted()
+		units, _ = s.units.LoadOrStore(t.ID, new(atomic.Uint64))
+	}
+	units.(*atomic.Uint64).Add(times * item.WriteUnits(res.OldSize, res.NewSize))
+}
+
+func (s *meteredStore) forgetDeleted() {
+	for id := range s.units.Range {
+		if _, ok := s.state().TableByID(id.(string)); !ok {
+			s.units.Delete(id)
+		}
+	}
+}
+
+func (s *meteredStore) consumed(t *catalog.Table) uint64 {
+	units, ok := s.units.Load(t.ID)
+	if !ok {
+		return 0
+	}
+	return units.(*atomic.Uint64).Load()
+}
+
+// observeUnits shows CloudWatch's ConsumedWriteCapacityUnits, until it is unregistered.
+func (p *Process) observeUnits() (metric.Registration, error) {
+	meter := p.telemetry.Meters().Meter("github.com/roundtabledb/roundtable/node")
+	counter, err := meter.Int64ObservableCounter("roundtable.table.write.units", metric.WithUnit("{unit}"),
+		metric.WithDescription("Units of write capacity that were consumed by way of this node, by table and source: Customer for clients, GlobalTable for other regions."))
+	if err != nil {
+		return nil, err
+	}
+	return meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
+		for name, t := range p.node.Catalog().State().Tables {
+			o.ObserveInt64(counter, int64(p.store.consumed(t)), labels("", name, attribute.String("source", "Customer")))
+		}
+		// By region, or the sum would fall when one of them leaves.
+		for _, in := range p.replicator.Metrics().Incoming {
+			o.ObserveInt64(counter, int64(in.WriteUnits), labels(in.Region, in.Table, attribute.String("source", "GlobalTable")))
+		}
+		return nil
+	}, counter)
+}
