@@ -57,6 +57,13 @@ func OpenAuthority(dir, deployment string) (*Authority, error) {
 	return a, err
 }
 
+// Roots is what those trust who trust the authority alone.
+func (a *Authority) Roots() *x509.CertPool {
+	roots := x509.NewCertPool()
+	roots.AddCert(a.certificate)
+	return roots
+}
+
 // Issue writes a certificate of a region for nodes, and for clients that call them by one of
 // the hosts, and its key: REGION.pem and REGION-key.pem.
 func (a *Authority) Issue(dir, region, deployment string, hosts []string, lasts time.Duration) (certificate, key string, err error) {

@@ -2,11 +2,14 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
+	"net/http"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
@@ -26,16 +29,19 @@ type endpoints struct {
 	urls      []string
 	region    string
 	processes []int
+	// tls says whom clients trust, where the URLs have https.
+	tls *tls.Config
 }
 
 func endpointsOf(r *server.Region) endpoints {
-	return endpoints{"Roundtable", r.Endpoints(), r.Name, r.Processes()}
+	return endpoints{name: "Roundtable", urls: r.Endpoints(), region: r.Name, processes: r.Processes()}
 }
 
 // client is an SDK's client of one of the endpoints. It is for what need not be
 // fast.
 func (e *endpoints) client(n int) *dynamodb.Client {
 	return dynamodb.New(dynamodb.Options{
+		HTTPClient:   awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) { t.TLSClientConfig = e.tls.Clone() }),
 		Region:       e.region,
 		BaseEndpoint: aws.String(e.urls[n%len(e.urls)]),
 		Credentials:  credentials.NewStaticCredentialsProvider(server.AccessKey, server.SecretKey, ""),

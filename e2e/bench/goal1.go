@@ -121,7 +121,7 @@ func (p *puts) measurements(ctx context.Context, l *lab) ([]measurement, error) 
 		}
 	}
 	if p.dynalite != nil {
-		d := endpoints{dynaliteName, []string{p.dynalite.Endpoint}, p.region.region, p.dynalite.Processes()}
+		d := endpoints{name: dynaliteName, urls: []string{p.dynalite.Endpoint}, region: p.region.region, processes: p.dynalite.Processes()}
 		if err := d.createTable(ctx, table, hashed); err != nil {
 			return nil, err
 		}

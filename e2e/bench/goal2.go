@@ -82,5 +82,5 @@ func (l *lab) echo(ctx context.Context) (endpoints, error) {
 	if err != nil {
 		return endpoints{}, err
 	}
-	return endpoints{echoName, []string{e.Endpoint}, "local-1", e.Processes()}, nil
+	return endpoints{name: echoName, urls: []string{e.Endpoint}, region: "local-1", processes: e.Processes()}, nil
 }

@@ -44,7 +44,7 @@ func measureDev(ctx context.Context, l *lab) error {
 		l.requests(echo, []string{"get-eventual"}, devClients),
 	}
 	if dynalite != nil {
-		d := endpoints{dynaliteOnDisk, []string{dynalite.Endpoint}, dev.region, dynalite.Processes()}
+		d := endpoints{name: dynaliteOnDisk, urls: []string{dynalite.Endpoint}, region: dev.region, processes: dynalite.Processes()}
 		if err := d.createTable(ctx, table, hashed); err != nil {
 			return err
 		}
@@ -77,7 +77,7 @@ func (l *lab) dev(ctx context.Context, options ...string) (endpoints, error) {
 		return endpoints{}, err
 	}
 	l.keep(closer(p.Kill))
-	return endpoints{"roundtable dev", []string{url}, "us-east-1", []int{p.ID()}}, nil
+	return endpoints{name: "roundtable dev", urls: []string{url}, region: "us-east-1", processes: []int{p.ID()}}, nil
 }
 
 // startDev starts `roundtable dev` and waits until it is ready for requests.

@@ -62,6 +62,7 @@ func goals() []goal {
 		{10, "indexes and streams", durationOfFollowed, measureFollowed},
 		{11, "transactions", durationOfTransactions, measureTransactions},
 		{12, "a replica of a large table", durationOfReplica, measureReplica},
+		{13, "TLS", durationOfTLS, measureTLS},
 	}
 }
 

@@ -28,7 +28,7 @@ func (e *endpoints) wire(n int) (*wire.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return wire.New(wire.Options{URL: u, Region: e.region, AccessKey: server.AccessKey, SecretKey: server.SecretKey}), nil
+	return wire.New(wire.Options{URL: u, TLS: e.tls, Region: e.region, AccessKey: server.AccessKey, SecretKey: server.SecretKey}), nil
 }
 
 // caller makes one kind of request after the other on a connection.
@@ -100,9 +100,14 @@ func putOrGet(keys int) func(c *caller) (string, func([]byte) error) {
 			c.put(table, key)
 			return "PutItem", anything
 		}
-		fmt.Fprintf(&c.body, `{"TableName":%q,"Key":{"pk":{"S":%q}},"ConsistentRead":true}`, table, key)
+		c.get(key, true)
 		return "GetItem", hasItem
 	}
+}
+
+// get writes a request for an item.
+func (c *caller) get(key string, strong bool) {
+	fmt.Fprintf(&c.body, `{"TableName":%q,"Key":{"pk":{"S":%q}},"ConsistentRead":%t}`, table, key, strong)
 }
 
 // put writes a request for an item of the usual size.

@@ -26,6 +26,8 @@ import (
 type Options struct {
 	URL                          *url.URL
 	Region, AccessKey, SecretKey string
+	// TLS is for a URL with https. nil trusts whom the system does.
+	TLS *tls.Config
 	// Table has a partition key, Sorted has a sort key, too.
 	Table, Sorted string
 	Items         *workload.Items
@@ -121,7 +123,7 @@ func (c *Client) connect(ctx context.Context) error {
 	if c.mu.conn != nil { // nobody else changes it
 		return nil
 	}
-	conn, err := dial(ctx, c.URL)
+	conn, err := dial(ctx, c.URL, c.TLS)
 	if err != nil {
 		return err
 	}
@@ -141,14 +143,14 @@ func (c *Client) connect(ctx context.Context) error {
 	return nil
 }
 
-func dial(ctx context.Context, u *url.URL) (net.Conn, error) {
+func dial(ctx context.Context, u *url.URL, secure *tls.Config) (net.Conn, error) {
 	d := net.Dialer{Timeout: 5 * time.Second}
 	address := u.Host
 	if u.Scheme == "https" {
 		if u.Port() == "" {
 			address += ":443"
 		}
-		return (&tls.Dialer{NetDialer: &d}).DialContext(ctx, "tcp", address)
+		return (&tls.Dialer{NetDialer: &d, Config: secure}).DialContext(ctx, "tcp", address)
 	}
 	if u.Port() == "" {
 		address += ":80"
