@@ -98,9 +98,13 @@ func TestRoles(t *testing.T) {
 	if err != nil || *me.Arn != "arn:aws:sts::000000000000:assumed-role/reader/lunch" || *me.UserId != "reader:lunch" || *me.Account != "000000000000" {
 		t.Errorf("%+v, %v", me, err)
 	}
+	other := "A"
+	if strings.HasPrefix(session.SessionToken, other) {
+		other = "B"
+	}
 	for what, forged := range map[string]aws.Credentials{
 		"another key":    {AccessKeyID: "ASIAOTHER", SecretAccessKey: session.SecretAccessKey, SessionToken: session.SessionToken},
-		"another token":  {AccessKeyID: session.AccessKeyID, SecretAccessKey: session.SecretAccessKey, SessionToken: "A" + session.SessionToken[1:]},
+		"another token":  {AccessKeyID: session.AccessKeyID, SecretAccessKey: session.SecretAccessKey, SessionToken: other + session.SessionToken[1:]},
 		"no token":       {AccessKeyID: session.AccessKeyID, SecretAccessKey: session.SecretAccessKey},
 		"a token's half": {AccessKeyID: session.AccessKeyID, SecretAccessKey: session.SecretAccessKey, SessionToken: session.SessionToken[:8]},
 	} {
