@@ -98,7 +98,8 @@ func build(t *testing.T, commit string) string {
 	for _, step := range []*exec.Cmd{
 		{Args: []string{"git", "archive", "--output", archive, commit}, Dir: string(root[:len(root)-1])},
 		{Args: []string{"tar", "-xf", archive, "-C", source}},
-		{Args: []string{"go", "build", "-trimpath", "-pgo=off", "-o", binary, "./cmd/roundtable"}, Dir: source},
+		// With the flags of the tests, so that the libraries are compiled already.
+		{Args: []string{"go", "build", "-pgo=off", "-o", binary, "./cmd/roundtable"}, Dir: source},
 	} {
 		cmd := exec.Command(step.Args[0], step.Args[1:]...)
 		cmd.Dir = step.Dir
