@@ -41,6 +41,8 @@ type Keeper struct {
 		looked time.Time
 		read   [3][]byte
 		held   held
+		// name is what the certificate is bound to, if to anything.
+		name string
 	}
 }
 
@@ -60,7 +62,8 @@ func Open(f Files, log *slog.Logger) (*Keeper, error) {
 	return k, nil
 }
 
-// read takes over what the files say, if they go together.
+// read takes over what the files say, if they go together. No certificate is replaced by one that
+// others would refuse.
 func (k *Keeper) read() error {
 	var read [3][]byte
 	for i, name := range []string{k.files.Certificate, k.files.Key, k.files.Authority} {
@@ -90,6 +93,11 @@ func (k *Keeper) read() error {
 			return fmt.Errorf("%s holds no certificate", k.files.Authority)
 		}
 	}
+	if renewed := k.mu.held.pair.Leaf != nil; renewed {
+		if err := h.valid(k.mu.name); err != nil {
+			return fmt.Errorf("%s: %w", k.files.Certificate, err)
+		}
+	}
 	k.mu.read, k.mu.held = read, h
 	return nil
 }
@@ -116,12 +124,28 @@ func (k *Keeper) Expires() time.Time {
 	return k.now().pair.Leaf.NotAfter
 }
 
-// Valid makes sure that the certificate is one that others would take for name's.
-func (k *Keeper) Valid(name string) error {
-	h := k.now()
-	_, err := h.pair.Leaf.Verify(x509.VerifyOptions{DNSName: name, Roots: h.roots, Intermediates: intermediates(h.pair.Certificate), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
-	if err != nil {
+// bind makes sure that the certificate is one that others would take for name's, and has that
+// hold for those that follow it.
+func (k *Keeper) bind(name string) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if err := k.mu.held.valid(name); err != nil {
 		return fmt.Errorf("%s: %w", k.files.Certificate, err)
+	}
+	k.mu.name = name
+	return nil
+}
+
+// valid says why nodes would not take the certificate for name's. One without a name is for
+// clients: whom they trust is not known here, only what time it is.
+func (h *held) valid(name string) error {
+	leaf := h.pair.Leaf
+	if name != "" {
+		_, err := leaf.Verify(x509.VerifyOptions{DNSName: name, Roots: h.roots, Intermediates: intermediates(h.pair.Certificate), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
+		return err
+	}
+	if now := time.Now(); now.Before(leaf.NotBefore) || now.After(leaf.NotAfter) {
+		return fmt.Errorf("it is valid from %v to %v, not now", leaf.NotBefore, leaf.NotAfter)
 	}
 	return nil
 }

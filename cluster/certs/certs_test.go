@@ -3,6 +3,7 @@ package certs
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"net"
@@ -159,6 +160,41 @@ func TestCertificatesAreReadAgain(t *testing.T) {
 	}
 	if got := look(); got != second {
 		t.Errorf("with half a file, the certificate expires at %v, not %v", got, second)
+	}
+}
+
+// A certificate that others would refuse does not take the place of one that works.
+func TestRenewalsThatAreWrong(t *testing.T) {
+	dir := t.TempDir()
+	files := issue(t, dir, "eu", time.Hour)
+	ofNodes := peersOf(t, files, "eu", false).keeper
+	ofClients, err := Open(Files{Certificate: files.Certificate, Key: files.Key}, quiet)
+	if err != nil {
+		t.Fatal(err)
+	}
+	takes := func(k *Keeper, next Files) bool {
+		before := k.mu.held.pair.Leaf
+		if err := errors.Join(os.Rename(next.Certificate, files.Certificate), os.Rename(next.Key, files.Key)); err != nil {
+			t.Fatal(err)
+		}
+		k.mu.looked = time.Time{}
+		return k.now().pair.Leaf != before
+	}
+	for _, c := range []struct {
+		name, authority, region string
+		lasts                   time.Duration
+		nodes, clients          bool
+	}{
+		{"an expired one", dir, "eu", -time.Minute, false, false},
+		{"another region's", dir, "us", time.Hour, false, true},
+		{"another authority's", t.TempDir(), "eu", time.Hour, false, true},
+		{"the right one", dir, "eu", time.Hour, true, true},
+	} {
+		nodes := takes(ofNodes, issue(t, c.authority, c.region, c.lasts))
+		clients := takes(ofClients, issue(t, c.authority, c.region, c.lasts))
+		if nodes != c.nodes || clients != c.clients {
+			t.Errorf("%s is taken for nodes: %t, for clients: %t", c.name, nodes, clients)
+		}
 	}
 }
 

@@ -32,7 +32,7 @@ type Peers struct {
 // NewPeers has nodes of a region known by certificates. mixed takes those that have none, too,
 // and connects to them, so that nodes can get theirs one after the other.
 func NewPeers(k *Keeper, region, deployment string, mixed bool) (*Peers, error) {
-	if err := k.Valid(Name(region, deployment)); err != nil {
+	if err := k.bind(Name(region, deployment)); err != nil {
 		return nil, err
 	}
 	return &Peers{keeper: k, region: region, deployment: deployment, mixed: mixed, log: k.log}, nil
