@@ -131,9 +131,9 @@ func (n *Node) noteLives(all bool) error {
 	}
 	changed := false
 	for id := range n.catalog.State().Nodes {
-		if l := n.transport.Met(id); id != n.config.ID && before[id].Before(l) {
+		if l := transport.Latest(n.transport.Met(id), before[id]); id != n.config.ID && l != before[id] {
 			lives[id] = l
-			changed = changed || all || l.Boot != before[id].Boot
+			changed = changed || all || l.Boot != before[id].Boot || l.Store != before[id].Store
 		}
 	}
 	if !changed {

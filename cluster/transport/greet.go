@@ -57,7 +57,6 @@ func (t *Transport) hear(g Greeting) {
 	if g.Recalled != (Life{}) {
 		t.options.Reminded(g.Node, g.Recalled)
 	}
-	t.record(g.Node).note(g.life())
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.mu.heard[g.Node] = g
@@ -126,6 +125,7 @@ func (t *Transport) greet(ctx context.Context, conn *grpc.ClientConn, to cluster
 		return Greeting{}, err
 	}
 	t.hear(g)
+	t.record(to).note(g.life())
 	return g, nil
 }
 
@@ -158,7 +158,9 @@ func (g *gate) silent() bool {
 	return g.current != nil && g.current.there.Silent()
 }
 
-// Greet serves the first call on a connection.
+// Greet serves the first call on a connection. The life of who greets is noted with its first
+// frame, which shows that it has heard the answer: until then it would hide the life that the
+// node may have forgotten.
 func (s service) Greet(ctx context.Context, h *peer.Hello) (*peer.Hello, error) {
 	if !s.t.enter() {
 		return nil, status.Error(codes.Unavailable, "closed")

@@ -25,9 +25,9 @@ func (l Life) Before(o Life) bool {
 	return l.Boot < o.Boot || l.Boot == o.Boot && l.Position < o.Position
 }
 
-// Latest is the later of two lives of a disk.
+// Latest is the later of two lives of a disk. Those of two disks have no order, and it is a then.
 func Latest(a, b Life) Life {
-	if a.Before(b) {
+	if (a.Store == b.Store || a.Store == "") && a.Before(b) {
 		return b
 	}
 	return a

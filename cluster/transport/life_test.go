@@ -19,6 +19,10 @@ func TestLatestLife(t *testing.T) {
 			t.Errorf("%+v is not later than %+v", later, old)
 		}
 	}
+	fresh, replaced := transport.Life{Store: "new", Boot: 1}, transport.Life{Store: "old", Boot: 9}
+	if transport.Latest(fresh, replaced) != fresh || transport.Latest(transport.Life{}, fresh) != fresh {
+		t.Error("the life of a new disk is hidden")
+	}
 }
 
 // A node remembers how far the disk of another had come when it last answered, and tells
@@ -67,6 +71,36 @@ func TestNodesAreReminded(t *testing.T) {
 			t.Errorf("a is reminded of %+v, want %+v", got, want)
 		}
 	})
+}
+
+// A node that greets first is reminded, too, though it has come further from the copy of its
+// disk than in the life that it has forgotten.
+func TestWhoGreetsIsReminded(t *testing.T) {
+	forgotten := transport.Life{Store: "disk", Boot: 5, Process: 55, Position: 9}
+	for _, now := range []transport.Life{{Boot: 5, Process: 56, Position: 10}, {Boot: 6, Process: 57, Position: 3}} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t)
+			defer c.stop()
+			c.add("b", handleEcho)
+			live := func(l transport.Life) (reminded *atomic.Bool) {
+				reminded = new(atomic.Bool)
+				c.options = func(o *transport.Options) {
+					o.Greeting = func() transport.Greeting { return transport.Greeting{Level: 1, Store: "disk", Boot: l.Boot} }
+					o.Position, o.Instance = func() uint64 { return l.Position }, l.Process
+					o.Reminded = func(_ cluster.NodeID, of transport.Life) { reminded.CompareAndSwap(false, of == forgotten) }
+				}
+				if err := c.add("a", handleEcho).echo(t.Context(), "b", "hello"); err != nil {
+					t.Error(err)
+				}
+				return reminded
+			}
+			live(forgotten)
+			c.nodes["a"].stop()
+			if !live(now).Load() {
+				t.Errorf("as %+v it hears nothing of %+v", now, forgotten)
+			}
+		})
+	}
 }
 
 func TestAPeerThatStartsOver(t *testing.T) {
