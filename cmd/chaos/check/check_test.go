@@ -2,6 +2,7 @@ package check
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -181,5 +182,17 @@ func TestCounted(t *testing.T) {
 		"tombstones": {Items: 3, Bytes: 100},
 	} {
 		violated(t, name, Counted(said, found), true)
+	}
+}
+
+// The history that is shown is one that is wrong, and not one with operations that never began.
+func TestLinearizableBlames(t *testing.T) {
+	var history []Operation
+	for _, key := range strings.Split("abcdefgh", "") {
+		history = append(history, Operation{Key: key, Kind: Add, Outcome: Refused, End: 1})
+	}
+	history = append(history, Operation{Key: "wrong", Kind: Read, Seen: "never written", End: 1})
+	if err := Linearizable(history, time.Minute); err == nil || !strings.Contains(err.Error(), "operations on wrong ") {
+		t.Error(err)
 	}
 }

@@ -30,8 +30,7 @@ func Linearizable(history []Operation, patience time.Duration) error {
 		}
 		ops = append(ops, porcupine.Operation{ClientId: op.Client, Input: op, Output: op, Call: int64(op.Start), Return: int64(end)})
 	}
-	result, info := porcupine.CheckOperationsVerbose(items, ops, patience)
-	switch result {
+	switch porcupine.CheckOperationsTimeout(items, ops, patience) {
 	case porcupine.Ok:
 		return nil
 	case porcupine.Unknown:
@@ -39,7 +38,7 @@ func Linearizable(history []Operation, patience time.Duration) error {
 	}
 	return &Violation{
 		Promise: "single-item operations of a region are linearizable",
-		Detail:  describe(history, info),
+		Detail:  describe(ops),
 	}
 }
 
@@ -115,23 +114,16 @@ func (op Operation) String() string {
 	}
 }
 
-// describe shows the history of each key that cannot be put in an order, up to
+// describe shows the history of a key that cannot be put in an order, up to
 // a screen of it.
-func describe(history []Operation, info porcupine.LinearizationInfo) string {
-	byKey := map[string][]Operation{}
-	for _, op := range history {
-		byKey[op.Key] = append(byKey[op.Key], op)
-	}
-	for key, ops := range byKey {
-		part := make([]porcupine.Operation, 0, len(ops))
-		for _, op := range ops {
-			part = append(part, porcupine.Operation{ClientId: op.Client, Input: op, Output: op, Call: int64(op.Start), Return: int64(op.End)})
-		}
-		if r, _ := porcupine.CheckOperationsVerbose(items, part, 5*time.Second); r == porcupine.Ok {
+func describe(history []porcupine.Operation) string {
+	for _, ops := range items.Partition(history) {
+		if porcupine.CheckOperationsTimeout(items, ops, 5*time.Second) != porcupine.Illegal {
 			continue
 		}
-		text := fmt.Sprintf("no order of the %d operations on %s explains what was seen:", len(ops), key)
-		for i, op := range ops {
+		text := fmt.Sprintf("no order of the %d operations on %s explains what was seen:", len(ops), ops[0].Input.(Operation).Key)
+		for i := range ops {
+			op := ops[i].Input.(Operation)
 			if i == 60 {
 				text += fmt.Sprintf("\n  … and %d more", len(ops)-i)
 				break
