@@ -157,6 +157,9 @@ func (n *Node) behind(s *catalog.State, had, now progress) (own, others error) {
 			continue
 		}
 		leader, known := had.leaders[id]
+		if len(p.Peers) == 1 { // which is behind nobody, once it leads
+			leader, known = now.leaders[id]
+		}
 		if !known {
 			return errNotCompared, nil
 		}
