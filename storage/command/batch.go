@@ -19,6 +19,7 @@ const (
 	countBatch  = 5 // FourthLevel
 	sizeBatch   = 6 // FifthLevel
 	turnBatch   = 7 // SixthLevel
+	limitBatch  = 8 // SeventhLevel
 )
 
 // A Batch is the content of one entry of a group's log:
@@ -130,7 +131,7 @@ func readBatchHead(r *codec.Reader) (batch Batch, priors bool) {
 		r.Fail("no codec version")
 	case plainBatch, priorsBatch:
 		return Batch{Level: FirstLevel}, codec == priorsBatch
-	case timedBatch, setBatch, countBatch, sizeBatch, turnBatch:
+	case timedBatch, setBatch, countBatch, sizeBatch, turnBatch, limitBatch:
 		flags := r.Byte()
 		if flags&^byte(batchPriors) != 0 {
 			r.Fail("unknown flags")

@@ -24,8 +24,10 @@ const (
 	// SixthLevel is batches of the codec version 7, with Turn, with a Merge that has one, and
 	// with settings that say how long a stream keeps its records.
 	SixthLevel Level = 6
+	// SeventhLevel is batches of the codec version 8. Apply enforces the size budget.
+	SeventhLevel Level = 7
 	// NewestLevel is the highest that this program reads and writes.
-	NewestLevel = SixthLevel
+	NewestLevel = SeventhLevel
 )
 
 // MaxKeySize is the bound of an encoded key by the rules of a level.

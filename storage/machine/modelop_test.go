@@ -136,4 +136,4 @@ func history(t *rapid.T) [][]op {
 
 // genLevel draws the rules of an entry. Those of entries that follow each other may
 // be any: a leader that has not heard of a higher level is one more trial.
-var genLevel = rapid.SampledFrom([]command.Level{command.FirstLevel, command.SecondLevel, command.ThirdLevel, command.FourthLevel, command.FifthLevel, command.SixthLevel})
+var genLevel = rapid.SampledFrom([]command.Level{command.FirstLevel, command.SecondLevel, command.ThirdLevel, command.FourthLevel, command.FifthLevel, command.SixthLevel, command.SeventhLevel})
