@@ -18,6 +18,9 @@ type Progress struct {
 // Copied is how much of a table this region has shipped to another since that joined, from 0 to 1.
 // It is false if nobody can tell.
 func (m *Manager) Copied(ctx context.Context, t *catalog.Table, region string) (float64, bool) {
+	if t.Global == nil {
+		return 0, false // the replicas of a strong table are not backfilled
+	}
 	all, err := m.options.Progress(ctx, t.Global.ID, region)
 	if err != nil || len(t.Partitions) == 0 {
 		return 0, false
