@@ -15,7 +15,7 @@ import (
 //	kind     u8
 //	flags    u8
 //	request  session, seq, low as uvarints       if flagRequest
-//	key      uvarint length, bytes               unless Transact, Consumer, Configure or Turn
+//	key      uvarint length, bytes               unless Transact, Consumer, Configure, Turn or Trim
 //	item     uvarint length, bytes               if flagItem
 //	cond     as package expr writes it           if flagCondition
 //	update   as package expr writes it           if flagUpdate
@@ -27,6 +27,7 @@ import (
 //	txn      as Txn.append writes it             if flagTxn
 //	consumer op u8, name, seq uvarint, state     Consumer only
 //	settings as Settings.Append writes them      Configure only
+//	trim     as TrimRequest.append writes it     Trim only
 //
 // The codec version that covers this is the batch's.
 const (
@@ -96,6 +97,8 @@ func (c *Command) Append(dst []byte) []byte {
 		dst = codec.AppendBytes(dst, c.Consumer.State)
 	case Configure:
 		dst = c.Settings.Append(dst)
+	case Trim:
+		dst = c.Trim.append(dst)
 	}
 	if c.Txn != nil {
 		dst = c.Txn.append(dst)
@@ -225,6 +228,8 @@ func readCommand(r *codec.Reader, c *Command, nested bool) {
 		c.Consumer = ConsumerChange{Op: ConsumerOp(r.Byte()), Name: string(r.Bytes()), Seq: r.Uvarint(), State: r.Bytes()}
 	case Configure:
 		c.Settings = ReadSettings(r)
+	case Trim:
+		c.Trim = readTrim(r)
 	}
 	if flags&flagTxn != 0 {
 		c.Txn = readTxn(r)

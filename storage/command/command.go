@@ -83,10 +83,14 @@ const (
 	Turn
 	// turnedMerge is how a Merge is written that has a Turn or a Saw.
 	turnedMerge
+	// Trim deletes a bounded number of old records, as its TrimRequest says. It is of SeventhLevel.
+	Trim
 )
 
 // hasKey reports whether a command of the kind is about one item.
-func (k Kind) hasKey() bool { return k != Transact && k != Consumer && k != Configure && k != Turn }
+func (k Kind) hasKey() bool {
+	return k != Transact && k != Consumer && k != Configure && k != Turn && k != Trim
+}
 
 // RequestID makes a command exactly-once: a partition remembers the outcome
 // for a (Session, Seq) and answers a duplicate with it.
@@ -144,7 +148,7 @@ type ConsumerChange struct {
 type Command struct {
 	Request RequestID
 	Kind    Kind
-	// Key is the encoded primary key. Transact, Consumer, Configure and Turn have none.
+	// Key is the encoded primary key. Transact, Consumer, Configure, Turn and Trim have none.
 	Key []byte
 	// Turn is the number of a Turn. For a Merge it is the last that the partition had begun
 	// which the state was read at, 0 where that is not known.
@@ -173,6 +177,7 @@ type Command struct {
 	Txn      *Txn
 	Consumer ConsumerChange
 	Settings Settings
+	Trim     TrimRequest
 }
 
 // Result is what a partition answered to a command.

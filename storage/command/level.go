@@ -70,7 +70,7 @@ func KindOf(b []byte) Kind {
 }
 
 // newestKind is the last of the kinds.
-const newestKind = turnedMerge
+const newestKind = Trim
 
 // level is since when there are commands of a kind.
 func (k Kind) level() Level {
@@ -81,8 +81,10 @@ func (k Kind) level() Level {
 		return SecondLevel
 	case k <= Finish:
 		return ThirdLevel
-	case k <= newestKind:
+	case k <= turnedMerge:
 		return SixthLevel
+	case k <= newestKind:
+		return SeventhLevel
 	default:
 		return NewestLevel + 1
 	}

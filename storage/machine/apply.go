@@ -77,6 +77,7 @@ type applier struct {
 	again   bool
 	// told and clashed are when events and clashes happened.
 	told, clashed ages
+	trimming      trimBudget
 
 	// countItems and maxCollection are the constants of these names, but in tests.
 	countItems    int
@@ -143,6 +144,7 @@ func (a *applier) entry(e *Entry) ([]command.Result, error) {
 	}
 	a.index, a.logged, a.start = e.Index, 0, a.batch.Len()
 	a.setTime(&batch)
+	a.trimming = newTrimBudget(&a.meta)
 	if a.meta.counting() && slices.ContainsFunc(batch.Commands, configures) {
 		if err := a.countMore(); err != nil {
 			return nil, err
@@ -243,6 +245,8 @@ func (a *applier) execute(c *command.Command, prior []byte, res *command.Result)
 	case command.Turn:
 		a.turn(c.Turn, res)
 		return nil
+	case command.Trim:
+		return a.applyTrim(c.Trim, res)
 	case command.Reindex:
 		return a.reindexEntry(c.Key, res)
 	default:

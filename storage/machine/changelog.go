@@ -73,7 +73,7 @@ func (a *applier) trim() error {
 		}
 		return nil
 	}
-	for n := trimPacked + 2*a.logged; n > 0 && a.meta.FirstSeq < next; n-- {
+	for n := trimPacked + 2*a.logged + a.trimming.extra; n > 0 && a.meta.FirstSeq < next; n-- {
 		count, err := a.changesAt(a.meta.FirstSeq)
 		if err != nil {
 			return err

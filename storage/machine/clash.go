@@ -130,34 +130,43 @@ func (a *applier) clash(c *command.Command, old *Stored, foreseen bool) (number 
 	a.scratch = binary.AppendUvarint(append(a.scratch[:0], clashFormat, deleted), uint64(a.millis))
 	a.scratch = codec.AppendBytes(lost.Won.Append(lost.Lost.Append(a.scratch)), c.Key)
 	a.batch.Put(clashKey(a.p.ks, a.p.group, a.meta.NextClash), a.scratch, lost.Item)
-	a.clashed.fresh = append(a.clashed.fresh, a.millis)
+	a.clashed.fresh = append(a.clashed.fresh, recordInfo{millis: a.millis})
 	a.meta.NextClash++
 	return a.meta.NextClash - 1, nil
 }
 
 // trimClashes deletes clashes that have been kept for long enough, a bounded number.
 func (a *applier) trimClashes() error {
+	_, err := a.deleteConflicts(a.meta.keepsClashes(), a.trimLimit(a.meta.NextClash-a.trimming.nextConflict))
+	return err
+}
+
+// deleteConflicts deletes up to limit conflicts that are older than keep milliseconds or in excess
+// of maxClashes.
+func (a *applier) deleteConflicts(keep int64, limit int) (deleted int, err error) {
 	m := &a.meta
-	keep := m.keepsClashes()
-	for n := trimStep; n > 0 && m.FirstClash < m.NextClash; n-- {
-		millis, err := a.clashed.of(m.FirstClash, m.NextClash, func() (int64, error) {
-			record, _, err := a.p.engine.Find(clashKey(a.p.ks, a.p.group, m.FirstClash))
-			if err != nil {
-				return 0, err
+	for ; deleted < limit && m.FirstClash < m.NextClash; deleted++ {
+		if m.NextClash-m.FirstClash <= maxClashes {
+			info, err := a.conflictInfo(m.FirstClash)
+			if err != nil || a.millis-info.millis <= keep {
+				return deleted, err
 			}
-			c, err := decodeClash(m.FirstClash, record)
-			return c.Millis, err
-		})
-		if err != nil {
-			return err
-		}
-		if a.millis-millis <= keep && m.NextClash-m.FirstClash <= maxClashes {
-			return nil
 		}
 		a.batch.Delete(clashKey(a.p.ks, a.p.group, m.FirstClash))
 		m.FirstClash++
 	}
-	return nil
+	return deleted, nil
+}
+
+func (a *applier) conflictInfo(number uint64) (recordInfo, error) {
+	return a.clashed.of(number, a.meta.NextClash, func() (recordInfo, error) {
+		record, _, err := a.p.engine.Find(clashKey(a.p.ks, a.p.group, number))
+		if err != nil {
+			return recordInfo{}, err
+		}
+		c, err := decodeClash(number, record)
+		return recordInfo{millis: c.Millis}, err
+	})
 }
 
 // keepsClashes is how long clashes are kept.

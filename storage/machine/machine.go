@@ -105,6 +105,9 @@
 // that was read before is refused; see turns.go. Two writes of which neither region had seen
 // the other are noted as a clash, see clash.go.
 //
+// From command.SeventhLevel on, an entry trims expired stream and conflict records in proportion
+// to those it adds, and Trim deletes old records without any other write; see trim.go.
+//
 // Formats of what is stored follow: the first entry of a level is the first to
 // write what only peers of that level read.
 package machine

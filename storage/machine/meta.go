@@ -67,6 +67,9 @@ type Meta struct {
 	// FirstClash is the number of the first clash that is kept, NextClash that of the next. Both
 	// are 0 before the first.
 	FirstClash, NextClash uint64
+	// EventBytes is the size of the keys and images in retained stream records. Records written
+	// before command.SeventhLevel are not counted.
+	EventBytes int64
 }
 
 // The formats of Meta. The first is written as long as the partition has applied
@@ -85,6 +88,7 @@ const (
 	metaSettings = 1 << iota
 	metaCounts
 	metaClashes
+	metaEventBytes
 )
 
 // has says which of the optional parts m has.
@@ -98,6 +102,9 @@ func (m *Meta) has() (parts byte) {
 	if m.NextClash > 0 {
 		parts |= metaClashes
 	}
+	if m.EventBytes > 0 {
+		parts |= metaEventBytes
+	}
 	return parts
 }
 
@@ -107,6 +114,7 @@ func (m *Meta) has() (parts byte) {
 // not in the first format. Settings follow in the third, which has them always, and
 // Counts in the fourth. In the fifth there is Counts.Collections behind them, a byte. The sixth
 // has a byte that says which of these there are, and of the clashes, and Turns and the clashes at the end.
+// EventBytes follows, flagged in the same byte, unless it is 0.
 func (m *Meta) Append(dst []byte) []byte {
 	format := byte(metaFirst)
 	if m.Level > command.FirstLevel {
@@ -121,7 +129,7 @@ func (m *Meta) Append(dst []byte) []byte {
 			format = metaFifth
 		}
 	}
-	if m.Turns != (Turns{}) || m.NextClash > 0 {
+	if m.Turns != (Turns{}) || m.NextClash > 0 || m.EventBytes > 0 {
 		format = metaSixth
 	}
 	dst = append(dst, format)
@@ -164,6 +172,9 @@ func (m *Meta) Append(dst []byte) []byte {
 	if m.NextClash > 0 {
 		dst = binary.AppendUvarint(binary.AppendUvarint(dst, m.FirstClash), m.NextClash)
 	}
+	if m.EventBytes > 0 {
+		dst = binary.AppendUvarint(dst, uint64(m.EventBytes))
+	}
 	return dst
 }
 
@@ -194,7 +205,7 @@ func DecodeMeta(b []byte) (Meta, error) {
 		parts = metaSettings | metaCounts
 	case metaSixth:
 		parts = r.Byte()
-		if parts > metaSettings|metaCounts|metaClashes || parts&(metaSettings|metaCounts) == metaCounts {
+		if parts > metaSettings|metaCounts|metaClashes|metaEventBytes || parts&(metaSettings|metaCounts) == metaCounts {
 			r.Fail("unknown parts")
 			parts = 0
 		}
@@ -218,6 +229,9 @@ func DecodeMeta(b []byte) (Meta, error) {
 	}
 	if parts&metaClashes != 0 {
 		m.FirstClash, m.NextClash = r.Uvarint(), r.Uvarint()
+	}
+	if parts&metaEventBytes != 0 {
+		m.EventBytes = int64(r.Uvarint())
 	}
 	if err := r.End("meta"); err != nil {
 		return Meta{}, err

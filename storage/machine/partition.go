@@ -28,6 +28,8 @@ type Partition struct {
 	// were committed here and may not have finished.
 	locked lockCount
 	undone atomic.Int64
+	// tokenCursor is a key below which TrimDue has found no transaction token.
+	tokenCursor atomic.Pointer[[]byte]
 
 	// meta and consumers are what the last commit left. Neither is changed once
 	// it is here.

@@ -65,12 +65,14 @@ type Events struct {
 //	keyspace u64 | 'r' | group u64 | number u64 | part u8
 //
 // Part 0 is format u8, kind u8, expired u8, Millis uvarint and the key; parts 1 and 2 are
-// the old and the new image.
+// the old and the new image. From command.SeventhLevel on the format is sizedEventFormat, which
+// has the record's share of Meta.EventBytes as a uvarint before the key.
 const (
-	eventFormat = 1
-	partHead    = 0
-	partOld     = 1
-	partNew     = 2
+	eventFormat      = 1
+	sizedEventFormat = 2
+	partHead         = 0
+	partOld          = 1
+	partNew          = 2
 )
 
 func eventKey(ks Keyspace, group, number uint64, part byte) []byte {
@@ -117,16 +119,30 @@ func (a *applier) tell(key []byte, before, after item.Encoded, expired bool) {
 	if expired {
 		a.scratch[2] = 1
 	}
-	a.scratch = append(binary.AppendUvarint(a.scratch, uint64(a.millis)), key...)
+	if !view.HasOld() {
+		before = nil
+	}
+	if !view.HasNew() {
+		after = nil
+	}
+	info := recordInfo{millis: a.millis}
+	a.scratch = binary.AppendUvarint(a.scratch, uint64(a.millis))
+	if a.level >= command.SeventhLevel {
+		info.size = int64(len(key) + len(before) + len(after))
+		a.scratch[0] = sizedEventFormat
+		a.scratch = binary.AppendUvarint(a.scratch, uint64(info.size))
+	}
+	a.scratch = append(a.scratch, key...)
 	ks, group, number := a.p.ks, a.p.group, a.meta.NextEvent
 	a.batch.Put(eventKey(ks, group, number, partHead), a.scratch)
-	if before != nil && view.HasOld() {
+	if before != nil {
 		a.batch.Put(eventKey(ks, group, number, partOld), before)
 	}
-	if after != nil && view.HasNew() {
+	if after != nil {
 		a.batch.Put(eventKey(ks, group, number, partNew), after)
 	}
-	a.told.fresh = append(a.told.fresh, a.millis)
+	a.told.fresh = append(a.told.fresh, info)
+	a.meta.EventBytes += info.size
 	a.meta.NextEvent++
 }
 
@@ -148,72 +164,87 @@ func (m *Meta) looksBack() bool { return m.indexed() || m.streams() }
 // forgets streams that have none left.
 func (a *applier) trimEvents() error {
 	m := &a.meta
-	keep := m.keeps()
-	for n := trimStep; n > 0 && m.FirstEvent < m.NextEvent; n-- {
-		millis, err := a.eventTime(m.FirstEvent)
-		if err != nil {
-			return err
-		}
-		if a.millis-millis <= keep {
-			break
-		}
-		for part := range byte(partNew + 1) {
-			a.batch.Delete(eventKey(a.p.ks, a.p.group, m.FirstEvent, part))
-		}
-		m.FirstEvent++
+	limit := a.trimLimit(m.NextEvent-a.trimming.nextEvent) + a.trimming.extra
+	if _, err := a.deleteEvents(m.keeps(), limit); err != nil {
+		return err
 	}
-	over := func(s Stream) bool {
-		return s.End != 0 && s.End <= m.FirstEvent && a.millis-s.ClosedMillis > keep
-	}
+	over := func(s Stream) bool { return m.streamExpired(s, a.millis) }
 	if slices.ContainsFunc(m.Streams, over) {
 		m.Streams = slices.DeleteFunc(slices.Clone(m.Streams), over)
 	}
 	return nil
 }
 
-// eventTime is when an event happened.
-func (a *applier) eventTime(number uint64) (int64, error) {
-	return a.told.of(number, a.meta.NextEvent, func() (int64, error) {
+// streamExpired reports whether a stream is closed, empty and past its retention.
+func (m *Meta) streamExpired(s Stream, nowMillis int64) bool {
+	return s.End != 0 && s.End <= m.FirstEvent && nowMillis-s.ClosedMillis > m.keeps()
+}
+
+// deleteEvents deletes up to limit stream records that are older than keep milliseconds.
+func (a *applier) deleteEvents(keep int64, limit int) (deleted int, err error) {
+	m := &a.meta
+	for ; deleted < limit && m.FirstEvent < m.NextEvent; deleted++ {
+		info, err := a.eventInfo(m.FirstEvent)
+		if err != nil || a.millis-info.millis <= keep {
+			return deleted, err
+		}
+		for part := range byte(partNew + 1) {
+			a.batch.Delete(eventKey(a.p.ks, a.p.group, m.FirstEvent, part))
+		}
+		m.EventBytes -= info.size
+		m.FirstEvent++
+	}
+	return deleted, nil
+}
+
+func (a *applier) eventInfo(number uint64) (recordInfo, error) {
+	return a.told.of(number, a.meta.NextEvent, func() (recordInfo, error) {
 		record, _, err := a.p.engine.Find(eventKey(a.p.ks, a.p.group, number, partHead))
 		if err != nil {
-			return 0, err
+			return recordInfo{}, err
 		}
-		e, err := decodeEvent(number, record)
-		return e.Millis, err
+		e, size, err := decodeEvent(number, record)
+		return recordInfo{millis: e.Millis, size: size}, err
 	})
 }
+
+// recordInfo is a record's creation time and, for a stream record, its share of Meta.EventBytes.
+type recordInfo struct{ millis, size int64 }
 
 // ages is when numbered records were made, as far as Apply has to know.
 type ages struct {
 	// fresh is those of the records that came after the last commit.
-	fresh []int64
+	fresh []recordInfo
 	// That of the first is asked for by every entry, so it is remembered.
 	number uint64
-	millis int64
+	info   recordInfo
 }
 
-// of is when the record with a number was made, where next is the number of the next one.
-func (t *ages) of(number, next uint64, read func() (int64, error)) (millis int64, err error) {
+// of describes the record with a number, where next is the number of the next one.
+func (t *ages) of(number, next uint64, read func() (recordInfo, error)) (_ recordInfo, err error) {
 	if fresh := next - uint64(len(t.fresh)); number >= fresh {
 		return t.fresh[number-fresh], nil
 	}
 	if t.number != number {
-		if t.millis, err = read(); err != nil {
+		if t.info, err = read(); err != nil {
 			t.number = 0
-			return 0, err
+			return recordInfo{}, err
 		}
 		t.number = number
 	}
-	return t.millis, nil
+	return t.info, nil
 }
 
-func decodeEvent(number uint64, b []byte) (Event, error) {
+func decodeEvent(number uint64, b []byte) (_ Event, size int64, _ error) {
 	r := codec.Reader{Rest: b}
 	format, kind, expired, millis := r.Byte(), EventKind(r.Byte()), r.Byte(), int64(r.Uvarint())
-	if r.Failed() || format != eventFormat || kind < Inserted || kind > Removed || expired > 1 {
-		return Event{}, storage.Errorf(storage.Corrupt, "event %d cannot be read", number)
+	if format == sizedEventFormat {
+		size = int64(r.Uvarint())
 	}
-	return Event{Seq: number, Kind: kind, Expired: expired == 1, Millis: millis, Key: bytes.Clone(r.Rest)}, nil
+	if r.Failed() || format < eventFormat || format > sizedEventFormat || kind < Inserted || kind > Removed || expired > 1 {
+		return Event{}, 0, storage.Errorf(storage.Corrupt, "event %d cannot be read", number)
+	}
+	return Event{Seq: number, Kind: kind, Expired: expired == 1, Millis: millis, Key: bytes.Clone(r.Rest)}, size, nil
 }
 
 // Events returns events from a number on, at most limit of them, and about maxBytes of
@@ -243,7 +274,7 @@ func (p *Partition) Events(from uint64, limit, maxBytes int) (Events, error) {
 			if len(found.Events) == limit || size >= maxBytes {
 				break
 			}
-			e, err := decodeEvent(number, value)
+			e, _, err := decodeEvent(number, value)
 			if err != nil {
 				return Events{}, err
 			}
@@ -257,6 +288,13 @@ func (p *Partition) Events(from uint64, limit, maxBytes int) (Events, error) {
 	}
 	if err := p.iterated(it); err != nil {
 		return Events{}, err
+	}
+	// Records may have been trimmed between loading m and opening the view. The reader must
+	// learn of the gap.
+	if len(found.Events) > 0 && found.Events[0].Seq > from {
+		found.First = found.Events[0].Seq
+	} else if len(found.Events) == 0 && maxBytes > 0 {
+		found.First = m.NextEvent
 	}
 	return found, p.usable()
 }

@@ -144,7 +144,7 @@ func (a *applier) remember(name, value []byte) {
 // entry has brought.
 func (a *applier) trimTokens() error {
 	t := &a.tokens
-	n := trimStep + 2*t.noted
+	n := trimStep + 2*t.noted + a.trimming.extra
 	t.noted = 0
 	if a.level < command.ThirdLevel || t.turned {
 		return nil

@@ -1,0 +1,149 @@
+package machine
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+
+	"github.com/roundtabledb/roundtable/storage/change"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/engine"
+)
+
+// Limits on what the Trim commands of one entry delete, however many there are. They are part of
+// the apply rules of command.SeventhLevel.
+const (
+	trimBatch = 2048
+	// conflictBatch is smaller because finding a conflict's age reads its whole item.
+	conflictBatch = 64
+)
+
+// trimBudget tracks how many records the current entry may delete.
+type trimBudget struct {
+	// nextEvent and nextConflict are the next record numbers at the start of the entry.
+	nextEvent, nextConflict uint64
+	// extra raises the entry's limits for stream records, change records and tokens.
+	extra                         int
+	purgedEvents, purgedConflicts int
+}
+
+func newTrimBudget(m *Meta) trimBudget {
+	return trimBudget{nextEvent: m.NextEvent, nextConflict: m.NextClash}
+}
+
+// trimLimit is how many expired records an entry deletes after adding some. Deleting twice as
+// many as were added makes a backlog shrink at any write rate.
+func (a *applier) trimLimit(added uint64) int {
+	if a.level < command.SeventhLevel {
+		return trimStep
+	}
+	return trimStep + 2*int(added)
+}
+
+// applyTrim executes a Trim command.
+func (a *applier) applyTrim(req command.TrimRequest, res *command.Result) (err error) {
+	b := &a.trimming
+	var deleted int
+	switch req.Target {
+	case command.TrimExpired:
+		b.extra = trimBatch
+	case command.PurgeStream:
+		deleted, err = a.deleteEvents(req.MinAgeMillis-1, trimBatch-b.purgedEvents)
+		b.purgedEvents += deleted
+		res.Applied = b.purgedEvents < trimBatch
+	case command.PurgeConflicts:
+		deleted, err = a.deleteConflicts(req.MinAgeMillis-1, conflictBatch-b.purgedConflicts)
+		b.purgedConflicts += deleted
+		res.Applied = b.purgedConflicts < conflictBatch
+	}
+	res.Seq = uint64(deleted)
+	return err
+}
+
+// TrimDue reports whether the partition holds records that are past their retention at nowMillis:
+// stream records, conflict records, consumed changes or transaction tokens.
+func (p *Partition) TrimDue(nowMillis int64) (bool, error) {
+	if err := p.usable(); err != nil {
+		return false, err
+	}
+	m := p.meta.Load()
+	for _, check := range [...]func(*Meta, int64) (bool, error){p.eventsDue, p.conflictsDue, p.changesDue, p.tokensDue} {
+		due, err := check(m, nowMillis)
+		if errors.Is(err, engine.ErrNotFound) {
+			return true, nil // a concurrent entry trimmed the oldest record, and may have left others
+		}
+		if err != nil {
+			return false, p.readError(err)
+		}
+		if due {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+func (p *Partition) eventsDue(m *Meta, now int64) (bool, error) {
+	if m.FirstEvent == m.NextEvent {
+		return slices.ContainsFunc(m.Streams, func(s Stream) bool { return m.streamExpired(s, now) }), nil
+	}
+	record, err := p.engine.Get(eventKey(p.ks, p.group, m.FirstEvent, partHead))
+	if err != nil {
+		return false, err
+	}
+	e, _, err := decodeEvent(m.FirstEvent, record)
+	return now-e.Millis > m.keeps(), err
+}
+
+func (p *Partition) conflictsDue(m *Meta, now int64) (bool, error) {
+	if count := m.NextClash - m.FirstClash; count == 0 || count > maxClashes {
+		return count > 0, nil
+	}
+	record, err := p.engine.Get(clashKey(p.ks, p.group, m.FirstClash))
+	if err != nil {
+		return false, err
+	}
+	c, err := decodeClash(m.FirstClash, record)
+	return now-c.Millis > m.keepsClashes(), err
+}
+
+func (p *Partition) changesDue(m *Meta, _ int64) (bool, error) {
+	needed := m.NextSeq
+	for _, c := range *p.consumers.Load() {
+		needed = min(needed, c.Seq+1)
+	}
+	if m.FirstSeq >= needed {
+		return false, nil
+	}
+	record, err := p.engine.Get(changeKey(p.ks, p.group, m.FirstSeq))
+	if err != nil {
+		return false, err
+	}
+	count, err := change.Count(record)
+	return m.FirstSeq+count <= needed, err
+}
+
+// tokensDue resumes at tokenCursor, so it skips each deleted token once, and an idle partition
+// opens one iterator per token period.
+func (p *Partition) tokensDue(_ *Meta, now int64) (bool, error) {
+	lo := groupKey(p.ks, sectionTokens, p.group)
+	if cursor := p.tokenCursor.Load(); cursor != nil {
+		lo = *cursor
+	}
+	hi := tokenKey(p.ks, p.group, max(tokenPeriod(now), 1)-1, nil)
+	if bytes.Compare(lo, hi) >= 0 {
+		return false, nil
+	}
+	view := p.engine.View()
+	defer view.Close()
+	it := view.Iterate(lo, hi, false)
+	defer it.Close()
+	due, cursor := it.Next(), hi
+	if err := it.Err(); err != nil {
+		return false, err
+	}
+	if due {
+		cursor = bytes.Clone(it.Key())
+	}
+	p.tokenCursor.Store(&cursor)
+	return due, nil
+}
