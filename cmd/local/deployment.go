@@ -1,6 +1,7 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,8 @@ type Options struct {
 	// Regions and Nodes are how many regions there are, and nodes in each. The
 	// defaults are 1 and 3.
 	Regions, Nodes int
+	// NodesIn overrides Nodes for the regions that it names.
+	NodesIn map[string]int
 	// Delay is how long bytes take from region to region, one way.
 	Delay time.Duration
 	// Tried puts each node to a trial: see Node.Try. The ways between the nodes of a
@@ -92,7 +95,7 @@ func (d *Deployment) prepare(o Options) error {
 	}
 	for _, name := range Regions[:o.Regions] {
 		r := &Region{Name: name}
-		for i := range o.Nodes {
+		for i := range cmp.Or(o.NodesIn[name], o.Nodes) {
 			id := string(rune('a' + i))
 			n := &Node{Region: name, ID: id, Dir: o.Dir(name, id), Binary: o.Binary, logs: logs}
 			for _, at := range []*string{&n.API, &n.Operations, &n.Peer, &n.Gossip} {
@@ -122,11 +125,11 @@ func (n *Node) arguments(r *Region, i int, o Options) []string {
 	args := []string{
 		"--node-id", n.ID, "--region", n.Region, "--zone", fmt.Sprintf("zone-%d", i+1), "--data-dir", n.Dir,
 		"--api-listen", n.API, "--ops-listen", n.Operations, "--peer-listen", n.Peer, "--gossip-listen", n.Gossip,
-		"--memory-mb", "256", "--expect", fmt.Sprint(o.Nodes),
+		"--memory-mb", "256", "--expect", fmt.Sprint(len(r.Nodes)),
 		// More than the default: each node leads a part of a table.
-		"--partitions", fmt.Sprint(o.Nodes),
+		"--partitions", fmt.Sprint(len(r.Nodes)),
 	}
-	if o.Nodes > 1 {
+	if len(r.Nodes) > 1 {
 		var seeds []string
 		for _, other := range r.Nodes {
 			seeds = append(seeds, other.Gossip)
