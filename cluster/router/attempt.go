@@ -151,7 +151,8 @@ func (x *transaction) verdict(outcomes []Outcome) (command.Result, error) {
 		res.Results[i] = out.Result
 		if err := out.Result.Err; err != nil {
 			canceled = true
-			if err.Kind == storage.IdempotentParameterMismatch || err.Kind == storage.Unavailable || err.Kind == storage.StaleRequest {
+			if err.Kind == storage.IdempotentParameterMismatch || err.Kind == storage.Unavailable || err.Kind == storage.StaleRequest ||
+				err.Kind == storage.ResourceNotFound {
 				return command.Result{}, err
 			}
 		}

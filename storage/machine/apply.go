@@ -54,6 +54,8 @@ type applier struct {
 
 	// regions is how many consumers are other regions.
 	regions int
+	// fenced says that one of the consumers is a write fence.
+	fenced bool
 	// consumersMoved says that consumers changed since the last commit.
 	consumersMoved bool
 
@@ -96,7 +98,7 @@ type applier struct {
 func newApplier(p *Partition, m Meta, consumers map[string]ConsumerState, table *sessions) applier {
 	a := applier{p: p, meta: m, sessions: table, overlay: make(map[string]int), countItems: countItems, maxCollection: maxCollection}
 	a.meta.Counts = m.Counts.clone()
-	a.consumers = consumers
+	a.consumers, a.fenced = consumers, hasFence(consumers)
 	a.reached = m.AppliedIndex
 	for name := range consumers {
 		if isRegion(name) {
@@ -271,6 +273,10 @@ func (a *applier) change(c *command.Command, prior []byte, res *command.Result) 
 		if joins, err := a.join(c, res); err != nil || !joins {
 			return err
 		}
+	}
+	if a.fenced && c.Kind <= command.Check {
+		res.Err = errFenced()
+		return nil
 	}
 	old, foreseen, err := a.before(c, prior)
 	if err != nil {

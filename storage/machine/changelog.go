@@ -63,8 +63,10 @@ func (a *applier) putChanges(r changeRecord, record ...[]byte) {
 // them. It runs once per entry, so that it does the same on every peer.
 func (a *applier) trim() error {
 	next := a.meta.NextSeq
-	for _, c := range a.consumers {
-		next = min(next, c.Seq+1)
+	for name, c := range a.consumers {
+		if !isFence(name) {
+			next = min(next, c.Seq+1)
+		}
 	}
 	if a.meta.Level < command.SecondLevel { // all records have one change
 		upto := min(next, a.meta.FirstSeq+trimStep+2*uint64(a.logged))

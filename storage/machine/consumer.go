@@ -52,10 +52,11 @@ func (a *applier) consumer(c *command.ConsumerChange, res *command.Result) {
 	switch c.Op {
 	case command.Register:
 		switch {
-		case registered:
-		case len(a.consumers) >= maxConsumers:
+		case !registered && len(a.consumers) >= maxConsumers:
 			res.Err = storage.Errorf(storage.LimitExceeded, "a partition has at most %d consumers", maxConsumers)
-		default:
+		case isFence(c.Name):
+			current = a.fence(c, res)
+		case !registered:
 			current = ConsumerState{Seq: last, State: slices.Clone(c.State)}
 			a.setConsumer(c.Name, current, res)
 		}
@@ -86,6 +87,7 @@ func (a *applier) setConsumer(name string, s ConsumerState, res *command.Result)
 		a.regions++
 	}
 	a.consumers[name] = s
+	a.fenced = a.fenced || isFence(name)
 	seq := binary.BigEndian.AppendUint64(nil, s.Seq)
 	a.batch.Put(consumerKey(a.p.ks, a.p.group, name), seq, s.State)
 	res.Applied = true
@@ -97,6 +99,7 @@ func (a *applier) dropConsumer(name string, res *command.Result) {
 		a.regions--
 	}
 	delete(a.consumers, name)
+	a.fenced = hasFence(a.consumers)
 	a.batch.Delete(consumerKey(a.p.ks, a.p.group, name))
 	res.Applied = true
 }

@@ -310,6 +310,10 @@ func (a *applier) stamp(old *Stored) version.Version {
 // transact does all of c's operations or none. They are on distinct keys, so
 // each is evaluated on the state before, in any order.
 func (a *applier) transact(c *command.Command, res *command.Result) error {
+	if a.fenced {
+		res.Err = errFenced()
+		return nil
+	}
 	res.Results = make([]command.Result, len(c.Ops))
 	olds := make([]Stored, len(c.Ops))
 	effects := make([]effect, len(c.Ops))

@@ -1,0 +1,49 @@
+package machine
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+// FencePrefix begins the name of a consumer that is a write fence. While one is registered, the
+// partition refuses client writes and new transaction locks. It still serves reads, merges
+// changes from other regions, and finishes transactions that already hold locks.
+//
+// A fence is sealed by registering it while no item is locked. Only then does it take the State
+// given, and its Seq is at or after the last change that a client can have made. A fence does
+// not hold back the trimming of the change log. It requires command.SeventhLevel.
+const FencePrefix = "fence:"
+
+func isFence(name string) bool { return strings.HasPrefix(name, FencePrefix) }
+
+// errFenced is what DynamoDB answers for a table that is being deleted.
+func errFenced() *storage.Error {
+	return storage.Errorf(storage.ResourceNotFound, "Requested resource not found")
+}
+
+// fence registers a fence, and seals it if no item is locked.
+func (a *applier) fence(c *command.ConsumerChange, res *command.Result) ConsumerState {
+	if a.level < command.SeventhLevel {
+		res.Err = storage.Errorf(storage.Unavailable, "a write fence requires cluster version %d", command.SeventhLevel)
+		return ConsumerState{}
+	}
+	fence := ConsumerState{Seq: a.meta.NextSeq - 1}
+	if len(a.locks.items) == 0 {
+		fence.State = slices.Clone(c.State)
+	}
+	a.setConsumer(c.Name, fence, res)
+	return fence
+}
+
+// hasFence reports whether one of the consumers is a fence.
+func hasFence(consumers map[string]ConsumerState) bool {
+	for name := range consumers {
+		if isFence(name) {
+			return true
+		}
+	}
+	return false
+}

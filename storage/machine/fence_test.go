@@ -1,0 +1,59 @@
+package machine_test
+
+import (
+	"testing"
+
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/machine"
+	"github.com/roundtabledb/roundtable/storage/machine/machinetest"
+	"github.com/roundtabledb/roundtable/storage/version"
+)
+
+func TestFence(t *testing.T) {
+	p := machinetest.New(t, machine.Meta{Group: 7, Table: "t"}, "amber")
+	batch := command.Batch{Level: command.SixthLevel, Time: 1, WallMillis: 1000}
+	expect := func(want storage.Kind, cmd command.Command) {
+		t.Helper()
+		res, err := machinetest.Apply(p, batch, &cmd)
+		if err != nil || (res.Err == nil) != (want == storage.Other) || res.Err != nil && res.Err.Kind != want {
+			t.Fatalf("command of kind %d: %v, %v; want %v", cmd.Kind, err, res.Err, want)
+		}
+	}
+	const ok, name = storage.Other, machine.FencePrefix + "1"
+	value := item.Encode(item.NewItem(item.Attribute{Name: "id", Value: item.String("a")}))
+	txn := &command.Txn{ID: command.NewTxnID(1000, [8]byte{1}), Decision: command.Committed}
+	put := command.Command{Kind: command.Put, Key: []byte("a"), Item: value}
+	fence := command.Command{Kind: command.Consumer, Consumer: command.ConsumerChange{Name: name, Op: command.Register, State: []byte("seal")}}
+
+	expect(storage.Unavailable, fence)
+	batch.Level = command.SeventhLevel
+	expect(ok, command.Command{Kind: command.Put, Key: []byte("locked"), Item: value, Txn: txn})
+	expect(ok, fence)
+	if len(p.Consumers()[name].State) != 0 {
+		t.Error("the fence is sealed while an item is locked")
+	}
+	for _, write := range []command.Command{
+		put,
+		{Kind: command.Update, Key: put.Key, Item: value},
+		{Kind: command.Delete, Key: put.Key},
+		{Kind: command.Put, Key: put.Key, Item: value, Txn: txn},
+		{Kind: command.Transact, Ops: []command.Command{put}},
+		{Kind: command.Transact, Ops: []command.Command{put}, Txn: &command.Txn{Token: []byte("token")}},
+	} {
+		expect(storage.ResourceNotFound, write)
+	}
+	expect(ok, command.Command{Kind: command.Finish, Key: []byte("locked"), Txn: txn})
+	expect(ok, fence)
+	if got, meta := p.Consumers()[name], p.Meta(); string(got.State) != "seal" || got.Seq != meta.NextSeq-1 || meta.Items != 1 {
+		t.Errorf("after the transaction the fence is %+v, in %+v", got, meta)
+	}
+	expect(ok, command.Command{Kind: command.Merge, Key: put.Key, Item: value, Version: version.Version{Time: 1, Region: "birch"}})
+	if meta := p.Meta(); meta.FirstSeq != meta.NextSeq {
+		t.Error("the fence holds back the change log")
+	}
+	fence.Consumer.Op = command.Remove
+	expect(ok, fence)
+	expect(ok, put)
+}
