@@ -159,6 +159,7 @@ func Start(c Config) (*Replicator, error) {
 		Table:   func(globalID string) (*catalog.Table, bool) { return r.tables.Table(globalID) },
 		Applier: c.Cluster,
 		Turns:   func() bool { return c.Cluster.State().Region.Level >= command.SixthLevel },
+		Level:   func() command.Level { return c.Cluster.State().Region.Level },
 		MaxSkew: c.MaxSkew,
 		Now:     c.Now,
 		Logger:  c.Logger,

@@ -49,6 +49,8 @@ type Options struct {
 	// Turns reports whether the region's partitions know turns, and what states have seen of other
 	// regions. Default: they do not.
 	Turns func() bool
+	// Level is the cluster version of the region. Default: the newest.
+	Level func() command.Level
 	// MaxSkew is how far a version may be ahead of this node's clock. A state
 	// further ahead is parked: it comes again until its time has come. Taking
 	// it over at once would let a clock that is wrong win against every write
@@ -110,6 +112,8 @@ type Receiver struct {
 		sync.Mutex
 		counters map[Source]*Counters
 		parked   map[parking]parked
+		// configured is the settings that all partitions of a new replica are known to have.
+		configured map[Source]settingsID
 	}
 }
 
@@ -134,6 +138,9 @@ func New(o Options) *Receiver {
 	if o.Turns == nil {
 		o.Turns = func() bool { return false }
 	}
+	if o.Level == nil {
+		o.Level = func() command.Level { return command.NewestLevel }
+	}
 	if o.Now == nil {
 		o.Now = time.Now
 	}
@@ -143,6 +150,7 @@ func New(o Options) *Receiver {
 	r := &Receiver{options: o}
 	r.mu.counters = map[Source]*Counters{}
 	r.mu.parked = map[parking]parked{}
+	r.mu.configured = map[Source]settingsID{}
 	return r
 }
 
@@ -160,6 +168,9 @@ func (r *Receiver) Receive(ctx context.Context, from string, s *link.Shipment) l
 	}
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
+	if err := r.configure(ctx, table, Source{Region: from, TableID: s.Table}); err != nil {
+		return later(retryMerge, "%v", err)
+	}
 	count, failure := m.apply(ctx, r.options.Applier)
 	if s.Repair && count.Accepted > 0 {
 		count.Repaired = count.Accepted
@@ -370,6 +381,7 @@ func (r *Receiver) Forget(gone func(Source) bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	maps.DeleteFunc(r.mu.counters, func(from Source, _ *Counters) bool { return gone(from) })
+	maps.DeleteFunc(r.mu.configured, func(from Source, _ settingsID) bool { return gone(from) })
 	now := r.options.Now()
 	maps.DeleteFunc(r.mu.parked, func(at parking, p parked) bool { return gone(at.source) || !now.Before(p.until) })
 }
