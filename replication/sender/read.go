@@ -6,6 +6,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage/change"
+	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/machine"
 	"github.com/roundtabledb/roundtable/storage/version"
@@ -118,10 +119,10 @@ func (s *Sender) readScan(f *flight) error {
 			if err := s.add(f, stored.Key, stored); err != nil {
 				return err
 			}
-			last = held{stored.Version, string(stored.Key)}
+			last = held{stored.Version, string(stored.Key), stored.Exists}
 		}
 	}
-	s.read.held = remember(s.read.held, []byte(last.key), last.version)
+	s.remember(last)
 	if page.More {
 		s.read.after = string(page.Last)
 	} else {
@@ -139,12 +140,17 @@ func (s *Sender) readFeed(f *flight) error {
 	var last held
 	for i := range changes {
 		c := &changes[i]
-		v, err := s.addChange(f, c)
+		h, err := s.addChange(f, c)
 		if err != nil {
 			return err
 		}
-		if !v.IsZero() {
-			last = held{v, string(c.Key)}
+		if c.Tombstone {
+			key := string(c.Key)
+			last.noteDeletion(key, c.Version)
+			s.read.held = noteDeletion(s.read.held, key, c.Version)
+		}
+		if !h.version.IsZero() {
+			last = h
 		}
 		s.read.seq = c.Seq
 		s.pace.made = time.UnixMilli(c.TimeMillis)
@@ -152,31 +158,37 @@ func (s *Sender) readFeed(f *flight) error {
 			break
 		}
 	}
-	s.read.held = remember(s.read.held, []byte(last.key), last.version)
+	s.remember(last)
 	return nil
 }
 
+// remember notes a state that the remote region holds once it has acknowledged s.read.
+func (s *Sender) remember(h held) {
+	h.live = h.live && s.options.Partition.Meta().Level >= command.SeventhLevel
+	s.read.held = remember(s.read.held, h)
+}
+
 // addChange adds the newest state of a changed item, unless it is not this
-// region's to ship or was shipped already. It returns the version that the remote
+// region's to ship or was shipped already. It returns the state that the remote
 // region holds once the flight is done, if that is known.
-func (s *Sender) addChange(f *flight, c *change.Change) (version.Version, error) {
+func (s *Sender) addChange(f *flight, c *change.Change) (held, error) {
 	if shipped, ok := s.newer[string(c.Key)]; ok {
 		if !shipped.Newer(c.Version) {
 			delete(s.newer, string(c.Key))
 		}
 		if !c.Version.Newer(shipped) {
-			return version.Version{}, nil
+			return held{}, nil
 		}
 	}
 	if c.Version.Region == s.options.Remote {
-		return c.Version, nil
+		return held{c.Version, string(c.Key), !c.Tombstone}, nil
 	}
 	if !s.membership.ships(c.Version.Region, c.Tombstone, s.read) {
-		return version.Version{}, nil
+		return held{}, nil
 	}
 	stored, err := s.options.Partition.Get(c.Key)
 	if err != nil {
-		return version.Version{}, fmt.Errorf("sender: feed: %w", err)
+		return held{}, fmt.Errorf("sender: feed: %w", err)
 	}
 	if stored.Version.Newer(c.Version) && len(s.newer) < maxNewer {
 		s.newer[string(c.Key)] = stored.Version
@@ -184,10 +196,10 @@ func (s *Sender) addChange(f *flight, c *change.Change) (version.Version, error)
 	// The item may have been overwritten by another region since, which then
 	// ships that state itself.
 	if !stored.Exists && !stored.Tombstone || !s.membership.ships(stored.Version.Region, stored.Tombstone, s.read) {
-		return version.Version{}, nil
+		return held{}, nil
 	}
 	f.made = append(f.made, c.TimeMillis)
-	return stored.Version, s.add(f, c.Key, stored)
+	return held{stored.Version, string(c.Key), stored.Exists}, s.add(f, c.Key, stored)
 }
 
 // add adds a state to a flight.

@@ -6,23 +6,18 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/replication/link"
-	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/machine"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // A region that is put back to an earlier copy has forgotten states that it had
 // acknowledged, and the cursor is past them. So a sender remembers a few of the
 // last states that the region must hold, since it acknowledged or even made them,
-// and asks for them whenever there is a new connection, but not for deletions that the
-// region may have forgotten.
+// and asks for them whenever there is a new connection, except those that tombstone GC
+// may have removed there.
 
 const (
-	// maxHeld is how many states are remembered. One can be overwritten by the
-	// region after it was put back, and then says nothing. Of keys longer than
-	// maxHeldKey none is.
-	maxHeld    = 4
-	maxHeldKey = 1 << 10
 	// recallTimeout bounds the question. Nothing is shipped while it is asked. A region
 	// that has just started cannot answer yet, so one that fails is asked again after
 	// recallSoon, then after twice that, and so on up to recallAgain.
@@ -31,43 +26,20 @@ const (
 	recallAgain   = 10 * time.Second
 )
 
-// held is a state that the remote region must hold, or a newer one.
-type held struct {
-	version version.Version
-	key     string
-}
-
-// remember puts a state in front of those in a position, and drops what is too
-// much. Each is its version, as package version writes it, and the key behind its
-// length as a uvarint.
-func remember(states string, key []byte, v version.Version) string {
-	if v.IsZero() || len(key) > maxHeldKey {
-		return states
+// mustHold reports whether a healthy region still has a state or a newer one, so that its absence
+// proves a rollback. stored is what this region has under the key now. That alone does not tell:
+// the key may have been deleted, collected everywhere, and written here again.
+func (s *Sender) mustHold(h held, stored *machine.Stored, turns machine.Turns) bool {
+	joined := s.membership.joined(s.options.Self).Time
+	switch {
+	case !stored.Exists && !(stored.Tombstone && turns.Recent(stored)):
+		return false
+	case h.live, stored.Exists && stored.Version == h.version:
+		return true
 	}
-	b := held{v, string(key)}.append(nil)
-	n := 1
-	for _, h := range decodeHeld(states) {
-		if h.key != string(key) && n < maxHeld {
-			b = h.append(b)
-			n++
-		}
-	}
-	return string(b)
-}
-
-func (h held) append(b []byte) []byte {
-	return codec.AppendBytes(h.version.Append(b), h.key)
-}
-
-// decodeHeld reads states as far as they can be read: the rest are not asked for.
-func decodeHeld(states string) []held {
-	var all []held
-	for r := (codec.Reader{Rest: []byte(states)}); len(r.Rest) > 0; {
-		if h := (held{version.Read(&r), string(r.Bytes())}); !r.Failed() {
-			all = append(all, h)
-		}
-	}
-	return all
+	// No tombstone is collected that is newer than the start of the current GC round. Rounds
+	// from before either region joined may be unknown to this partition.
+	return h.version.Time >= max(version.FromMillis(turns.Began[0]), joined, s.membership.joined(s.options.Remote).Time)
 }
 
 // recallAnew has the region asked over the connection that there is now.
@@ -101,7 +73,7 @@ func (s *Sender) recall(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("sender: state to recall: %w", err)
 		}
-		if !stored.Exists && !(stored.Tombstone && turns.Recent(&stored)) {
+		if !s.mustHold(h, &stored, turns) {
 			continue
 		}
 		attributes, err := s.options.Table.DecodeKey([]byte(h.key))

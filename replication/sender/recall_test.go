@@ -7,16 +7,18 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 func TestRemember(t *testing.T) {
 	states := ""
 	for i := range 6 {
-		states = remember(states, []byte(fmt.Sprint("k", i)), at(int64(i+1), "amber"))
+		states = remember(states, held{key: fmt.Sprint("k", i), version: at(int64(i+1), "amber")})
 	}
-	states = remember(states, []byte("k4"), at(9, "birch"))
-	states = remember(states, []byte(strings.Repeat("k", maxHeldKey+1)), at(10, "amber"))
-	states = remember(states, nil, at(0, ""))
+	states = remember(states, held{key: "k4", version: at(9, "birch"), live: true})
+	states = remember(states, held{key: strings.Repeat("k", maxHeldKey+1), version: at(10, "amber")})
+	states = remember(states, held{})
 	found := map[string]int64{}
 	for _, h := range decodeHeld(states) {
 		found[h.key] = h.version.Time.Millis()
@@ -86,4 +88,19 @@ func TestRecallsAfterRestart(t *testing.T) {
 func (f *fixture) reported(context.Context) error {
 	f.forgot++
 	return nil
+}
+
+// A backfill brings tombstones that are new here, but that their region may collect at any time.
+func TestTombstoneFromBeforeJoiningIsNotRecalled(t *testing.T) {
+	shipping(t, nil, func(f *fixture) {
+		f.link.acknowledge()
+		key, _ := f.key("deleted long ago")
+		f.do(&command.Command{Kind: command.Merge, Key: key, Version: at(1, "birch")})
+		f.link.acknowledge()
+		f.link.reconnect(1)
+		synctest.Wait()
+		if f.forgot != 0 {
+			f.t.Error("the region was declared rolled back")
+		}
+	})
 }
