@@ -73,7 +73,7 @@ func (f *fsm) applyLocked(logs []*raft.Log) ([][]command.Result, error) {
 	if f.grown >= g.opts.Tuning.TrailingBytes && g.cutLog() {
 		f.grown = 0
 	}
-	results, err := g.opts.Machine.Apply(f.entries)
+	results, err := g.opts.Machine.ApplyLog(f.entries)
 	clear(f.entries)
 	if err == nil {
 		g.reached(logs[len(logs)-1].Index)

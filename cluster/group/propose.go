@@ -209,7 +209,8 @@ func (p *proposer) step() bool {
 	results, err := p.commit(p.batch)
 	// Counted before the answers, or a quick client would be its own company.
 	p.company.note(len(p.batch)+p.queue.want(0), time.Since(begin))
-	for i := range p.batch {
+	answered := p.requeueDeferred(results)
+	for i := range answered {
 		if err != nil {
 			p.batch[i].fail(err)
 		} else {

@@ -65,6 +65,9 @@ func indexable(t *schema.Table, it item.Encoded) error {
 		if err := d.Check(it, nil); err != nil {
 			return err
 		}
+		if err := d.CheckSize(it, nil); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -141,7 +141,7 @@ func shownBy(x *schema.Index, key []byte, it item.Encoded, shown *expr.Projectio
 	}
 	d := index.Of(x)
 	entry, ok, err := d.Entry(nil, it, key)
-	if err != nil || !ok {
+	if err != nil || !ok || d.Oversized(it) {
 		return "", nil, err
 	}
 	if shown != nil {

@@ -60,6 +60,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/engine/valuelog"
+	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
 // Errors to compare with errors.Is.
@@ -78,10 +79,10 @@ var (
 const (
 	// MaxKeySize is the longest key. A key is not empty and does not begin with
 	// 0xff.
-	MaxKeySize = 16 << 10
+	MaxKeySize = limits.MaxEngineKeyBytes
 	// MaxValueSize is the longest value. Badger's own value log is never used: its
 	// collector may leave pointers on the disk to values that are not there yet.
-	MaxValueSize = 1<<20 - 1
+	MaxValueSize = limits.MaxEngineValueBytes
 )
 
 // Engine is an open store. It is safe for concurrent use.
@@ -105,6 +106,8 @@ type Engine struct {
 	// values is the value log, nil for a store in memory. The flusher's goroutine
 	// owns it, everybody reads.
 	values *valuelog.Log
+	// memValues holds the large values of a store in memory.
+	memValues memValues
 	// cache holds what was read of late.
 	cache cache
 

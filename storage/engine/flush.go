@@ -122,6 +122,7 @@ func (e *Engine) flush() error {
 	e.room.Broadcast()
 	if e.opts.InMemory {
 		e.moveDiscard(e.visible.Load())
+		e.memValues.discard(e.discarded.Load())
 	}
 	return nil
 }
@@ -206,6 +207,7 @@ func (o *writer) write(w *write) error {
 }
 
 func (o *writer) set(w *write) error {
+	o.engine.memValues.retire(w.key, o.engine.next)
 	switch {
 	case w.deleted:
 		return o.txn.Delete([]byte(w.key))

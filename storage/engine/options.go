@@ -126,8 +126,7 @@ func (o *Options) ensureDefaults() error {
 		o.large, o.valueFile, o.sweep = maxCached+1, 64<<20, 128<<20
 	}
 	if o.InMemory {
-		// Everything is in memtables, which have to hold the largest value.
-		o.large, o.Stagger, o.Sealer = MaxValueSize+1, 0, nil
+		o.large, o.Stagger, o.Sealer = largeInMemory, 0, nil
 	}
 	return nil
 }

@@ -85,6 +85,9 @@ func (e *Engine) openValues(durable valuelog.Position) (err error) {
 
 // appendValue appends a value to the value log and returns the pointer to store.
 func (e *Engine) appendValue(key string, value []byte) ([]byte, error) {
+	if e.opts.InMemory {
+		return e.memValues.put(key, value), nil
+	}
 	p, err := e.values.Append(key, value)
 	e.collector.changed += len(value)
 	return encodePointer(p), err
@@ -92,7 +95,7 @@ func (e *Engine) appendValue(key string, value []byte) ([]byte, error) {
 
 // deleted takes note of an item of Badger that is about to be deleted.
 func (e *Engine) deleted(item *badger.Item) error {
-	if item.UserMeta() != pointerMeta {
+	if item.UserMeta() != pointerMeta || e.opts.InMemory {
 		return nil
 	}
 	return item.Value(func(stored []byte) error {
@@ -104,6 +107,9 @@ func (e *Engine) deleted(item *badger.Item) error {
 
 // follow returns the value that a stored pointer points to.
 func (e *Engine) follow(key, pointer []byte) ([]byte, error) {
+	if e.opts.InMemory {
+		return e.memValues.get(pointer)
+	}
 	p, err := decodePointer(pointer)
 	if err != nil {
 		return nil, err

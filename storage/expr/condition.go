@@ -81,8 +81,15 @@ type Condition struct{ root predicate }
 // error is of kind Corrupt; any other error is a broken invariant, as no item makes
 // a condition fail.
 func (c *Condition) Match(e item.Encoded) (bool, error) {
-	s := subject{encoded: e}
+	return c.MatchCounting(e, new(Work), Unlimited)
+}
+
+// MatchCounting is Match, and adds its cost to w. It gives up with a Validation error
+// once that is over limit.
+func (c *Condition) MatchCounting(e item.Encoded, w *Work, limit Work) (bool, error) {
+	s := subject{encoded: e, limit: limit}
 	ok, err := c.root.match(&s)
+	*w += s.work
 	if err == nil {
 		err = s.err
 	}
@@ -98,6 +105,9 @@ func (c *Condition) Paths() []item.Path {
 }
 
 func (p *predicate) match(s *subject) (bool, error) {
+	if s.work += visitWork; s.work > s.limit && s.limit != Unlimited {
+		return false, storage.Validationf("The condition is too expensive to evaluate on the item")
+	}
 	switch p.op {
 	case opAnd, opOr:
 		for i := range p.kids {
@@ -122,11 +132,12 @@ func (p *predicate) match(s *subject) (bool, error) {
 		return a.Kind() == p.typ, nil
 	}
 	b := p.args[1].of(s)
+	s.work += Work(len(a.Str()))
 	switch p.op {
 	case opEQ:
-		return equal(a, b), nil
+		return s.equal(a, b), nil
 	case opNE:
-		return !equal(a, b), nil
+		return !s.equal(a, b), nil
 	case opLT, opLE, opGT, opGE:
 		return p.op.holds(a, b), nil
 	case opBetween:
@@ -134,7 +145,7 @@ func (p *predicate) match(s *subject) (bool, error) {
 	case opBeginsWith:
 		return beginsWith(a, b), nil
 	case opContains:
-		return contains(a, b), nil
+		return s.contains(a, b), nil
 	}
 	return false, storage.Errorf(storage.Internal, "expr: operator %d in a condition", p.op)
 }
@@ -142,7 +153,7 @@ func (p *predicate) match(s *subject) (bool, error) {
 func (p *predicate) in(s *subject) bool {
 	a := p.args[0].of(s)
 	for i := range p.args[1:] {
-		if equal(a, p.args[1+i].of(s)) {
+		if s.equal(a, p.args[1+i].of(s)) {
 			return true
 		}
 	}
@@ -150,7 +161,21 @@ func (p *predicate) in(s *subject) bool {
 }
 
 // equal reports whether a and b are there and the same.
-func equal(a, b item.Value) bool { return !a.IsZero() && a.Equal(b) }
+func (s *subject) equal(a, b item.Value) bool {
+	pair := [2]identity{identityOf(&a), identityOf(&b)}
+	if same, known := s.compared[pair]; known {
+		return same
+	}
+	before := s.work
+	same := s.work.equal(&a, &b) && !a.IsZero()
+	if s.work-before >= cacheWork && pair[0] != (identity{}) {
+		if s.compared == nil {
+			s.compared = make(map[[2]identity]bool)
+		}
+		s.compared[pair] = same
+	}
+	return same
+}
 
 // holds reports whether a and b are in the order that o asks for. Values of
 // different types, or of one without an order, are in none.
@@ -191,15 +216,17 @@ func beginsWith(a, b item.Value) bool {
 
 // contains reports whether a holds b: a string or a binary as a part, a set as
 // a member, a list as an element.
-func contains(a, b item.Value) bool {
+func (s *subject) contains(a, b item.Value) bool {
 	switch a.Kind() {
 	case item.S, item.B:
 		return a.Kind() == b.Kind() && strings.Contains(a.Str(), b.Str())
 	case item.SS, item.NS, item.BS:
+		s.work += Work(len(b.Str()))
 		return a.Has(b)
 	case item.L:
-		for _, e := range a.Elems() {
-			if equal(e, b) {
+		elems := a.Elems()
+		for i := range elems {
+			if s.work.equal(&elems[i], &b) {
 				return true
 			}
 		}

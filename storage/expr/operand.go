@@ -3,7 +3,6 @@ package expr
 import (
 	"unicode/utf8"
 
-	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/item"
 )
 
@@ -77,6 +76,12 @@ type subject struct {
 	encoded item.Encoded
 	looks   int   // how many attributes of encoded were looked for
 	err     error // the encoding is damaged
+	// work is what the evaluation has cost so far, and limit where it is given up.
+	work, limit Work
+	// large holds the attributes that were expensive to decode, and compared the
+	// results of expensive comparisons.
+	large    []item.Attribute
+	compared map[[2]identity]bool
 }
 
 // maxLooks is how many attributes are looked for in an encoding, each from the
@@ -85,23 +90,40 @@ const maxLooks = 16
 
 // at is the value that p leads to; the zero Value when there is none.
 func (s *subject) at(p item.Path) item.Value {
-	if s.looks++; s.looks > maxLooks && s.encoded != nil {
-		s.doc, s.err = s.encoded.Decode()
-		s.encoded = nil
+	for _, step := range p {
+		s.work += visitWork + Work(len(step.Name))
 	}
-	if s.encoded == nil {
-		v, _ := s.doc.At(p)
-		return v
-	}
-	v, _, err := s.encoded.Attribute(p[0].Name)
-	if err != nil {
-		s.err = err
-		return item.Value{}
-	}
+	v := s.attribute(p[0].Name)
 	for _, step := range p[1:] {
 		if v = follow(v, step); v.IsZero() {
 			break
 		}
+	}
+	return v
+}
+
+// attribute is a top-level attribute; the zero Value when there is none.
+func (s *subject) attribute(name string) item.Value {
+	for i := range s.large {
+		if s.large[i].Name == name {
+			return s.large[i].Value
+		}
+	}
+	if s.looks++; s.looks > maxLooks && s.encoded != nil {
+		s.doc, s.err = s.encoded.Decode()
+		s.encoded = nil
+		s.work.AddItem(s.doc)
+	}
+	if s.encoded == nil {
+		return s.doc.Get(name)
+	}
+	v, _, err := s.encoded.Attribute(name)
+	if err != nil {
+		s.err = err
+	}
+	w := cost(&v, buildWork)
+	if s.work += w + Work(len(s.encoded)); w >= cacheWork {
+		s.large = append(s.large, item.Attribute{Name: name, Value: v})
 	}
 	return v
 }
@@ -126,7 +148,9 @@ func (o *operand) of(s *subject) item.Value {
 	case operandValue:
 		return o.value
 	case operandSize:
-		if n, ok := sizeOf(o.args[0].of(s)); ok {
+		v := o.args[0].of(s)
+		s.work += Work(len(v.Str()))
+		if n, ok := sizeOf(v); ok {
 			return item.Num(item.NumberFromInt(int64(n)))
 		}
 	}
@@ -154,53 +178,4 @@ func sizeOf(v item.Value) (int, bool) {
 		return len(v.Elems()), true
 	}
 	return 0, false
-}
-
-// eval is the value of an operand of an update for an item.
-func (o *operand) eval(it item.Item) (item.Value, error) {
-	switch o.kind {
-	case operandValue:
-		return o.value, nil
-	case operandPath:
-		v, ok := it.At(o.path)
-		if !ok {
-			return item.Value{}, storage.Validationf(
-				"The provided expression refers to an attribute that does not exist in the item")
-		}
-		return v, nil
-	case operandIfNotExists:
-		if v, ok := it.At(o.args[0].path); ok {
-			return v, nil
-		}
-		return o.args[1].eval(it)
-	}
-	a, err := o.args[0].eval(it)
-	if err != nil {
-		return item.Value{}, err
-	}
-	b, err := o.args[1].eval(it)
-	if err != nil {
-		return item.Value{}, err
-	}
-	switch {
-	case o.kind == operandListAppend && a.Kind() == item.L && b.Kind() == item.L:
-		list := make([]item.Value, 0, len(a.Elems())+len(b.Elems()))
-		return item.List(append(append(list, a.Elems()...), b.Elems()...)), nil
-	case o.kind == operandPlus && a.Kind() == item.N && b.Kind() == item.N:
-		return number(a.Number().Add(b.Number()))
-	case o.kind == operandMinus && a.Kind() == item.N && b.Kind() == item.N:
-		return number(a.Number().Sub(b.Number()))
-	}
-	return item.Value{}, wrongType()
-}
-
-func number(n item.Number, err error) (item.Value, error) {
-	if err != nil {
-		return item.Value{}, err
-	}
-	return item.Num(n), nil
-}
-
-func wrongType() error {
-	return storage.Validationf("An operand in the update expression has an incorrect data type")
 }

@@ -2,6 +2,7 @@ package expr
 
 import (
 	"slices"
+	"sort"
 	"strings"
 
 	"github.com/roundtabledb/roundtable/storage/expr/syntax"
@@ -53,8 +54,9 @@ func (p *Projection) Apply(e item.Encoded) (item.Encoded, error) {
 	}
 	picked := item.Encode(item.Item{})
 	for paths := p.sorted; len(paths) > 0 && fields.Next(); {
-		for len(paths) > 0 && paths[0][0].Name < string(fields.Name) {
-			paths = paths[1:] // there is no such attribute
+		if paths[0][0].Name < string(fields.Name) {
+			// AttributesToGet may name any number of attributes that the item lacks.
+			paths = paths[sort.Search(len(paths), func(i int) bool { return paths[i][0].Name >= string(fields.Name) }):]
 		}
 		if len(paths) == 0 || paths[0][0].Name > string(fields.Name) {
 			continue

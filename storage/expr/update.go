@@ -42,7 +42,14 @@ type Update struct {
 
 // Apply returns it as changed by u. All operands are evaluated on it as given,
 // and list indexes mean its elements as given. An error leaves nothing changed.
-func (u *Update) Apply(it item.Item) (item.Item, error) {
+// If the assigned values alone exceed item.MaxSize, the error is item.UpdateTooLarge;
+// the caller checks the size of the whole result.
+func (u *Update) Apply(it item.Item) (item.Item, error) { return u.ApplyCounting(it, new(Work)) }
+
+// ApplyCounting is Apply, and adds its cost to w.
+func (u *Update) ApplyCounting(it item.Item, w *Work) (item.Item, error) {
+	s := assigner{item: it, legacy: u.legacy}
+	defer func() { *w += s.work }()
 	edits := make([]edit, 0, len(u.actions))
 	for i := range u.actions {
 		a := &u.actions[i]
@@ -50,16 +57,27 @@ func (u *Update) Apply(it item.Item) (item.Item, error) {
 			return item.Item{}, storage.Validationf(
 				"The document path provided in the update expression is invalid for update")
 		}
-		v, err := u.result(a, it)
+		t, err := s.result(a)
 		if err != nil {
 			return item.Item{}, err
 		}
-		if err := checkDepth(v, len(a.path)); err != nil {
-			return item.Item{}, err
+		if len(a.path)-1+t.depth > item.MaxDepth {
+			return item.Item{}, item.TooDeep()
 		}
-		edits = append(edits, edit{path: a.path, value: v})
+		edits = append(edits, edit{path: a.path, term: t})
 	}
 	slices.SortFunc(edits, func(a, b edit) int { return comparePaths(a.path, b.path) })
+	// AttributeUpdates can repeat a name. Only the first edit of a path has an effect.
+	edits = slices.CompactFunc(edits, func(a, b edit) bool { return a.path.Equal(b.path) })
+	size := 0
+	for i := range edits {
+		if size += edits[i].size; size > item.MaxSize {
+			return item.Item{}, item.UpdateTooLarge()
+		}
+	}
+	for i := range edits {
+		edits[i].value = edits[i].build()
+	}
 	return patchDoc(it, edits, 0), nil
 }
 
@@ -122,44 +140,12 @@ func checkDepth(v item.Value, steps int) error {
 	return nil
 }
 
-// result is the value that a gives to its path; the zero Value when it leaves
-// nothing there.
-func (u *Update) result(a *action, it item.Item) (item.Value, error) {
-	switch a.verb {
-	case verbSet:
-		return a.value.eval(it)
-	case verbRemove:
-		return item.Value{}, nil
-	}
-	old, _ := it.At(a.path)
-	v := a.value.value
-	switch {
-	case old.IsZero() && a.verb == verbDelete:
-		return item.Value{}, nil
-	case old.IsZero():
-		return v, nil
-	case old.Kind() != v.Kind():
-	case v.IsSet() && a.verb == verbDelete:
-		return old.Minus(v), nil
-	case v.IsSet():
-		return old.Union(v), nil
-	case v.Kind() == item.N && a.verb == verbAdd:
-		return number(old.Number().Add(v.Number()))
-	case v.Kind() == item.L && a.verb == verbAdd && u.legacy:
-		return item.List(slices.Concat(old.Elems(), v.Elems())), nil
-	}
-	if u.legacy {
-		return item.Value{}, storage.Validationf("Type mismatch for attribute to update")
-	}
-	return item.Value{}, wrongType()
-}
-
 // edit is what an update puts at a path, or the zero Value if it removes what
 // is there. Edits are applied together, in order of path, so that each list is
 // copied once and indexes mean the list as it was.
 type edit struct {
-	path  item.Path
-	value item.Value
+	path item.Path
+	term
 }
 
 func comparePaths(p, q item.Path) int {

@@ -15,6 +15,7 @@
 package index
 
 import (
+	"bytes"
 	"encoding/binary"
 	"slices"
 
@@ -79,14 +80,18 @@ const (
 
 // Entry appends the entry of an item whose key in the table is given. It is false for an
 // item that the index does not have: one that lacks a key attribute, or has another type
-// there.
+// there. The size of the key is not checked: see Oversized.
 func (d *Definition) Entry(dst []byte, it item.Encoded, key []byte) ([]byte, bool, error) {
 	start := len(dst)
 	dst = append(dst, make([]byte, hashSize)...)
 	for i, attrs := range [...][]schema.KeyAttribute{d.Partition, d.Sort} {
 		for _, a := range attrs {
-			v, ok, err := it.Attribute(a.Name)
-			if err != nil || !ok || !fits(a, v) {
+			raw, err := lookup(it, a.Name)
+			if err != nil || !fits(a, raw) {
+				return dst[:start], false, err
+			}
+			v, err := raw.Value()
+			if err != nil {
 				return dst[:start], false, err
 			}
 			dst = item.AppendKey(dst, v)
@@ -102,8 +107,8 @@ func (d *Definition) Entry(dst []byte, it item.Encoded, key []byte) ([]byte, boo
 // hash fills in the hash of what follows it.
 func hash(key []byte) { binary.BigEndian.PutUint64(key, xxhash.Sum64(key[hashSize:])) }
 
-func fits(a schema.KeyAttribute, v item.Value) bool {
-	return v.Kind() == a.Kind && (v.Kind() == item.N || v.Str() != "")
+func fits(a schema.KeyAttribute, v item.Raw) bool {
+	return v != nil && v.Kind() == a.Kind && (a.Kind == item.N || len(v.Bytes()) > 0)
 }
 
 // Prefix is what all entries with these partition values begin with.
@@ -156,17 +161,15 @@ func (d *Definition) Values(entry []byte) ([]item.Attribute, error) {
 func (d *Definition) Check(it, before item.Encoded) error {
 	for _, attrs := range [...][]schema.KeyAttribute{d.Partition, d.Sort} {
 		for _, a := range attrs {
-			v, ok, err := it.Attribute(a.Name)
+			v, err := lookup(it, a.Name)
 			if err != nil {
 				return err
 			}
-			if !ok || fits(a, v) {
+			if v == nil || fits(a, v) {
 				continue
 			}
-			if before != nil {
-				if had, ok, err := before.Attribute(a.Name); err != nil || ok && had.Equal(v) {
-					return err
-				}
+			if had, err := lookup(before, a.Name); err != nil || bytes.Equal(had, v) {
+				return err
 			}
 			return d.refusal(a, v)
 		}
@@ -174,7 +177,7 @@ func (d *Definition) Check(it, before item.Encoded) error {
 	return nil
 }
 
-func (d *Definition) refusal(a schema.KeyAttribute, v item.Value) error {
+func (d *Definition) refusal(a schema.KeyAttribute, v item.Raw) error {
 	if v.Kind() != a.Kind {
 		return storage.Validationf("One or more parameter values were invalid: Type mismatch for Index Key %s Expected: %s Actual: %s IndexName: %s", a.Name, a.Kind, v.Kind(), d.Name)
 	}

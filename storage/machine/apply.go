@@ -22,13 +22,22 @@ const commitBytes = 1 << 20
 //
 // An error is fatal: the engine failed, or an invariant is broken, such as an
 // entry that was applied before. The partition cannot be used after it.
-func (p *Partition) Apply(entries []Entry) ([][]command.Result, error) {
+func (p *Partition) Apply(entries []Entry) ([][]command.Result, error) { return p.apply(entries, true) }
+
+// ApplyLog is Apply for a log with one entry in flight: only the last entry that has
+// commands keeps its results. A peer that catches up would otherwise hold the item images
+// of many entries, which nobody waits for.
+func (p *Partition) ApplyLog(entries []Entry) ([][]command.Result, error) {
+	return p.apply(entries, false)
+}
+
+func (p *Partition) apply(entries []Entry, keepAll bool) ([][]command.Result, error) {
 	if err := p.usable(); err != nil {
 		return nil, err
 	}
 	a := &p.applier
 	results := make([][]command.Result, len(entries))
-	err := a.apply(entries, results)
+	err := a.apply(entries, results, keepAll)
 	if err != nil {
 		err = p.readError(err)
 		p.stopped.CompareAndSwap(nil, &err)
@@ -69,6 +78,8 @@ type applier struct {
 	millis int64
 	logged int
 	start  int
+	// spent is what the commands of the entry at hand have used of its budget.
+	spent spending
 	// changes is what the entry at hand has changed since the last record, and fresh
 	// the records since the last commit.
 	changes change.Packer
@@ -108,7 +119,8 @@ func newApplier(p *Partition, m Meta, consumers map[string]ConsumerState, table 
 	return a
 }
 
-func (a *applier) apply(entries []Entry, results [][]command.Result) error {
+func (a *applier) apply(entries []Entry, results [][]command.Result, keepAll bool) error {
+	kept := 0
 	for i := range entries {
 		if a.meta.counting() {
 			if err := a.commit(); err != nil { // see countMore
@@ -118,6 +130,9 @@ func (a *applier) apply(entries []Entry, results [][]command.Result) error {
 		var err error
 		if results[i], err = a.entry(&entries[i]); err != nil {
 			return err
+		}
+		if !keepAll && len(results[i]) > 0 && i > kept {
+			results[kept], kept = nil, i
 		}
 		if a.batch.Bytes() >= commitBytes || a.tokens.turned {
 			if err := a.commit(); err != nil {
@@ -153,7 +168,13 @@ func (a *applier) entry(e *Entry) ([]command.Result, error) {
 		}
 	}
 	results := make([]command.Result, len(batch.Commands))
+	a.spent = spending{}
+	written := a.batch.Bytes()
 	for i, encoded := range batch.Commands {
+		if a.spent.written = a.batch.Bytes() - written; a.level >= command.SeventhLevel && a.spent.exhausted() {
+			results[i].Err = ErrDeferred
+			continue
+		}
 		var prior []byte
 		if batch.Priors.Of != nil && batch.Priors.Base == last {
 			prior = batch.Priors.Of[i]
@@ -229,6 +250,9 @@ func (a *applier) command(encoded, prior []byte, res *command.Result) error {
 }
 
 func (a *applier) execute(c *command.Command, prior []byte, res *command.Result) error {
+	if res.Err = checkFields(c); res.Err != nil {
+		return nil
+	}
 	switch c.Kind {
 	case command.Transact:
 		if res.Err = a.checkOps(c.Ops); res.Err != nil {
@@ -242,7 +266,9 @@ func (a *applier) execute(c *command.Command, prior []byte, res *command.Result)
 		a.consumer(&c.Consumer, res)
 		return nil
 	case command.Configure:
-		a.configure(&c.Settings, res)
+		if res.Err = checkSettings(&c.Settings); res.Err == nil {
+			a.configure(&c.Settings, res)
+		}
 		return nil
 	case command.Turn:
 		a.turn(c.Turn, res)
@@ -292,7 +318,11 @@ func (a *applier) change(c *command.Command, prior []byte, res *command.Result) 
 		}
 		return nil
 	case locked && effect.action == expire:
-		return nil // its time has come, but the transaction was first
+		// Its time has come, but the transaction was first. A backfill does not come again.
+		if a.level < command.SeventhLevel {
+			return nil
+		}
+		effect.action = note
 	case c.Kind == command.Merge && res.Err == nil:
 		if res.Seq, err = a.clash(c, &old, foreseen); err != nil {
 			return err
@@ -334,11 +364,14 @@ func (a *applier) stored(key []byte) (Stored, error) {
 		if !exists {
 			return Stored{}, nil
 		}
-		return decodeRecord(record, a.p.region)
+		old, err := decodeRecord(record, a.p.region)
+		a.spent.read += len(old.Item)
+		return old, err
 	}
 	// Only this goroutine writes in the keyspace, so what the newest commit left
 	// is what its own last one did.
 	old, _, err := a.p.find(a.itemKey(key))
+	a.spent.read += len(old.Item)
 	return old, err
 }
 
@@ -349,7 +382,7 @@ func (a *applier) itemKey(key []byte) []byte {
 
 // write puts a state into the batch and the change into the log.
 func (a *applier) write(key []byte, old *Stored, v version.Version, e effect) {
-	next := Stored{Version: v, Tombstone: e.item == nil, Size: e.size, Expires: a.expiry(e.item), Saw: e.saw}
+	next := Stored{Version: v, Tombstone: e.item == nil, Size: e.size, Expires: a.expiry(e.item), Saw: e.saw, OversizedKey: e.oversizedKey}
 	if e.action != adopt {
 		next.Saw = a.saw(old)
 	}

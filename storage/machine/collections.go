@@ -63,24 +63,24 @@ func (m *Meta) localIndex() *index.Definition {
 }
 
 // weight is what an item adds to its collection.
-func (a *applier) weight(key []byte, it item.Encoded, size int) (int64, error) {
-	if it == nil {
+func (a *applier) weight(key []byte, s *Stored) (int64, error) {
+	if s.Item == nil {
 		return 0, nil
 	}
-	total := int64(size)
+	total := int64(s.Size)
 	for i := range a.meta.Settings.Indexes {
 		d := &a.meta.Settings.Indexes[i]
 		if !d.Local {
 			continue
 		}
-		entry, err := a.entryOf(d, it, key)
+		entry, err := s.indexEntry(a.p.ks, d, key)
 		if err != nil {
 			return 0, err
 		}
 		if entry == nil {
 			continue
 		}
-		shown, err := d.Size(it, size)
+		shown, err := d.Size(s.Item, s.Size)
 		if err != nil {
 			return 0, err
 		}
@@ -132,8 +132,8 @@ func (a *applier) putCollection(at []byte, size int64) {
 	}
 }
 
-// weigh keeps the size of a collection right when an item of it changes, nil for none.
-func (a *applier) weigh(key []byte, from, to item.Encoded, sizes [2]int) error {
+// weigh keeps the size of a collection right when an item of it changes.
+func (a *applier) weigh(key []byte, from, to *Stored) error {
 	at, c := a.collectionKey(key), a.meta.Counts
 	if at == nil {
 		return nil
@@ -144,11 +144,11 @@ func (a *applier) weigh(key []byte, from, to item.Encoded, sizes [2]int) error {
 		}
 		return nil
 	}
-	before, err := a.weight(key, from, sizes[0])
+	before, err := a.weight(key, from)
 	if err != nil {
 		return err
 	}
-	after, err := a.weight(key, to, sizes[1])
+	after, err := a.weight(key, to)
 	if err != nil || before == after {
 		return err
 	}
@@ -174,7 +174,7 @@ func (a *applier) meet(key, follows []byte, s *Stored) error {
 			return err
 		}
 	}
-	more, err := a.weight(key, s.Item, s.Size)
+	more, err := a.weight(key, s)
 	a.putCollection(at, size+more)
 	return err
 }
@@ -197,11 +197,11 @@ func (a *applier) fits(key []byte, old *Stored, it item.Encoded, size int) error
 	if a.meta.localIndex() == nil || a.meta.Bytes+int64(size) <= a.maxCollection/(1+int64(len(a.meta.Settings.Indexes))) {
 		return nil // no collection is larger than all items, each of them in all indexes
 	}
-	before, err := a.weight(key, old.Item, old.Size)
+	before, err := a.weight(key, old)
 	if err != nil {
 		return err
 	}
-	after, err := a.weight(key, it, size)
+	after, err := a.weight(key, &Stored{Item: it, Size: size, OversizedKey: a.oversizedKey(key, it, size)})
 	if err != nil || after <= before {
 		return err
 	}

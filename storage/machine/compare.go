@@ -103,11 +103,11 @@ func (c *comparison) item(key, record []byte) error {
 	c.found.Items++
 	c.size += len(record)
 	for i := range c.meta.Settings.Indexes {
-		entry, err := entryOf(c.ks, &c.meta.Settings.Indexes[i], s.Item, key[sectionSize:])
+		entry, err := s.indexEntry(c.ks, &c.meta.Settings.Indexes[i], key[sectionSize:])
 		if err != nil {
 			return err
 		}
-		if entry == nil {
+		if !storable(entry) {
 			continue
 		}
 		if _, err = c.view.Get(entry); errors.Is(err, engine.ErrNotFound) {
@@ -142,7 +142,7 @@ func (c *comparison) entry(key, _ []byte) error {
 	if err != nil {
 		return err
 	}
-	switch should, err := entryOf(c.ks, d, s.Item, itemOf); {
+	switch should, err := s.indexEntry(c.ks, d, itemOf); {
 	case err != nil:
 		return err
 	case should == nil:

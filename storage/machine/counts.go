@@ -148,6 +148,7 @@ func (a *applier) countMore() error {
 		if err != nil {
 			return err
 		}
+		s.Item = a.narrow(s.Item)
 		if err := a.meet(key, last, &s); err != nil {
 			return err
 		}
@@ -156,7 +157,7 @@ func (a *applier) countMore() error {
 			if c.Indexes[i].Full {
 				continue
 			}
-			entry, err := a.entryOf(&a.meta.Settings.Indexes[i], s.Item, key)
+			entry, err := s.indexEntry(ks, &a.meta.Settings.Indexes[i], key)
 			if err == nil && entry != nil {
 				err = a.countItem(i, s.Item, s.Size, +1)
 			}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
-	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
@@ -28,10 +27,6 @@ func CheckTransactSize(size int) error {
 	return nil
 }
 
-// maxEncoded bounds an encoded item, so that its record is a value that the
-// engine takes. Items within DynamoDB's limit are far below.
-const maxEncoded = engine.MaxValueSize - 1024
-
 // maxTime bounds times from elsewhere, so that adding to one never overflows. It
 // is in the year 6429.
 const maxTime = version.Timestamp(1) << 63
@@ -45,6 +40,8 @@ type effect struct {
 	// same says that the item stays what it is, or stays away: only its version is
 	// new.
 	same bool
+	// oversizedKey is as Stored has it. It is decided when the effect is performed.
+	oversizedKey bool
 }
 
 type action uint8
@@ -78,9 +75,9 @@ func (a *applier) evaluate(c *command.Command, old *Stored, foreseen bool, res *
 	}
 	if c.Condition != nil && !foreseen {
 		// Where there is no item, that is of an empty one.
-		holds, err := c.Condition.Match(old.Item)
+		holds, err := c.Condition.MatchCounting(old.Item, &a.spent.work, a.maxConditionWork())
 		if storage.KindOf(err) == storage.Corrupt {
-			return effect{}, err
+			return effect{}, undecodable(old, err, res)
 		}
 		if err != nil {
 			res.Err = asError(err)
@@ -130,8 +127,12 @@ func (a *applier) evaluatePut(c *command.Command, old *Stored, res *command.Resu
 		res.Err = storage.Validationf("the item cannot be read")
 		return effect{}
 	}
-	if size > item.MaxSize || len(c.Item) > maxEncoded {
+	if size > item.MaxSize || len(c.Item) > a.maxItemBytes() {
 		res.Err = item.TooLarge()
+		return effect{}
+	}
+	if err := a.checkIndexKeys(c.Item, size, nil); err != nil {
+		res.Err = asError(err)
 		return effect{}
 	}
 	switch {
@@ -148,8 +149,9 @@ func (a *applier) evaluateUpdate(c *command.Command, old *Stored, res *command.R
 	var err error
 	if old.Exists {
 		if before, err = old.Item.Decode(); err != nil {
-			return effect{}, err
+			return effect{}, undecodable(old, err, res)
 		}
+		a.spent.work.AddItem(before)
 		updated = before
 	} else {
 		if c.Update != nil && !c.Update.Creates() {
@@ -162,18 +164,22 @@ func (a *applier) evaluateUpdate(c *command.Command, old *Stored, res *command.R
 		}
 	}
 	if c.Update != nil {
-		if updated, err = c.Update.Apply(updated); err != nil {
+		if updated, err = c.Update.ApplyCounting(updated, &a.spent.work); err != nil {
 			res.Err = asError(err)
 			return effect{}, nil
 		}
 	}
 	size := updated.Size()
-	encoded := item.Encode(updated)
-	if size > item.MaxSize || len(encoded) > maxEncoded {
+	var encoded item.Encoded
+	if size <= item.MaxSize {
+		encoded = item.Encode(updated)
+		a.spent.work.AddItem(updated)
+	}
+	if size > item.MaxSize || len(encoded) > a.maxItemBytes() {
 		res.Err = item.UpdateTooLarge()
 		return effect{}, nil
 	}
-	if err := a.indexable(encoded, old.Item); err != nil {
+	if err := a.indexable(encoded, size, old.Item); err != nil {
 		res.Err = asError(err)
 		return effect{}, nil
 	}
@@ -235,7 +241,7 @@ func (a *applier) evaluateMerge(c *command.Command, old *Stored, res *command.Re
 	e := effect{action: adopt, item: c.Item, saw: c.Saw}
 	if c.Item != nil {
 		var err error
-		if e.size, err = c.Item.Size(); err != nil || len(c.Item) > maxEncoded {
+		if e.size, err = c.Item.Size(); err != nil || len(c.Item) > a.maxItemBytes() {
 			res.Err = storage.Validationf("the item cannot be read")
 			return effect{}
 		}
@@ -283,6 +289,7 @@ func (a *applier) perform(key []byte, old *Stored, e effect, res *command.Result
 	// an older state of the item may be on its way from a third one.
 	traceless := e.action != adopt && e.item == nil && a.regions == 0
 	a.count(old, e.item != nil, e.item == nil && !traceless, e.size)
+	e.oversizedKey = a.oversizedKey(key, e.item, e.size)
 	if traceless {
 		a.remove(key, old, v)
 		a.log(key, v, true, false)
@@ -290,11 +297,7 @@ func (a *applier) perform(key []byte, old *Stored, e effect, res *command.Result
 		a.write(key, old, v, e)
 	}
 	a.tell(key, old.Item, e.item, e.action == expire)
-	sizes := [2]int{old.Size, e.size}
-	if err := a.weigh(key, old.Item, e.item, sizes); err != nil {
-		return err
-	}
-	return a.reindex(key, old.Item, e.item, &sizes)
+	return a.updateIndexes(key, old, &Stored{Item: e.item, Size: e.size, OversizedKey: e.oversizedKey})
 }
 
 // stamp is the version of the next state of an item.
@@ -317,8 +320,12 @@ func (a *applier) transact(c *command.Command, res *command.Result) error {
 	res.Results = make([]command.Result, len(c.Ops))
 	olds := make([]Stored, len(c.Ops))
 	effects := make([]effect, len(c.Ops))
-	canceled, size := false, 0
-	for i := range c.Ops {
+	canceled, size, began := false, 0, a.spent
+	for i := 0; i < len(c.Ops) && size <= command.MaxTransactSize; i++ {
+		if refusal := a.checkTransactCost(began); refusal != nil {
+			*res = command.Result{Err: refusal}
+			return nil
+		}
 		var err error
 		if olds[i], err = a.stored(c.Ops[i].Key); err != nil {
 			return err
@@ -330,7 +337,7 @@ func (a *applier) transact(c *command.Command, res *command.Result) error {
 			res.Results[i] = command.Result{Err: Conflict()}
 		}
 		canceled = canceled || res.Results[i].Err != nil
-		size += max(effects[i].size, len(effects[i].item)/2)
+		size += a.transactSize(&effects[i])
 	}
 	if size > command.MaxTransactSize {
 		*res = command.Result{Err: storage.Validationf(textTransact)}

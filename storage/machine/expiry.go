@@ -93,14 +93,15 @@ func (a *applier) evaluateTend(old *Stored) effect {
 
 // note notes when an item expires and how it is indexed, and leaves it as it is.
 func (a *applier) note(key []byte, old *Stored) error {
-	if expires := a.expiry(old.Item); expires != old.Expires {
-		a.noteExpiry(key, old.Expires, expires)
-		noted := *old
-		noted.Expires = expires
+	noted := *old
+	noted.Expires = a.expiry(old.Item)
+	noted.OversizedKey = old.OversizedKey || a.oversizedKey(key, old.Item, old.Size)
+	if noted.Expires != old.Expires || noted.OversizedKey != old.OversizedKey {
+		a.noteExpiry(key, old.Expires, noted.Expires)
 		a.scratch = appendRecord(a.scratch[:0], &noted)
 		a.overlay[string(key)] = a.batch.Put(a.itemKey(key), a.scratch, old.Item)
 	}
-	return a.reindex(key, nil, old.Item, nil)
+	return a.backfill(key, old, noted)
 }
 
 // noteExpiry moves a key from one time to another; 0 is none.

@@ -390,7 +390,7 @@ func checkCounts(t tester, p *Partition, view *engine.View) {
 			return err
 		}
 		for i, d := range m.Settings.Indexes {
-			entry, err := entryOf(p.ks, &d, s.Item, key[1:])
+			entry, err := s.indexEntry(p.ks, &d, key[1:])
 			if err != nil {
 				return err
 			}

@@ -15,28 +15,25 @@ import (
 // indexed reports whether the partition keeps indexes.
 func (m *Meta) indexed() bool { return m.Settings != nil && len(m.Settings.Indexes) > 0 }
 
-// reindex moves the entries of an item from one state to another, nil for none. sizes are
-// those of the item, where it changes, and nil where it does not.
-func (a *applier) reindex(key []byte, from, to item.Encoded, sizes *[2]int) error {
-	if !a.meta.indexed() {
-		return nil
-	}
+// reindex moves the entries of an item from one state to another, and with count set its
+// share of the counts.
+func (a *applier) reindex(key []byte, from, to *Stored, count bool) error {
 	for i := range a.meta.Settings.Indexes {
 		d := &a.meta.Settings.Indexes[i]
-		old, err := a.entryOf(d, from, key)
+		old, err := from.indexEntry(a.p.ks, d, key)
 		if err != nil {
 			return err
 		}
-		next, err := a.entryOf(d, to, key)
+		next, err := to.indexEntry(a.p.ks, d, key)
 		if err != nil {
 			return err
 		}
-		if sizes != nil && a.meta.Counts.counts(i, key) {
+		if count && a.meta.Counts.counts(i, key) {
 			if old != nil {
-				err = a.countItem(i, from, sizes[0], -1)
+				err = a.countItem(i, from.Item, from.Size, -1)
 			}
 			if next != nil && err == nil {
-				err = a.countItem(i, to, sizes[1], +1)
+				err = a.countItem(i, to.Item, to.Size, +1)
 			}
 			if err != nil {
 				return err
@@ -46,10 +43,10 @@ func (a *applier) reindex(key []byte, from, to item.Encoded, sizes *[2]int) erro
 		if !moved && a.meta.Settings.Noted {
 			continue // else the item may be older than the index
 		}
-		if moved && old != nil && !a.faults.LeaveEntries {
+		if moved && storable(old) && !a.faults.LeaveEntries {
 			a.batch.Delete(old)
 		}
-		if next != nil {
+		if storable(next) {
 			a.batch.Put(next)
 		}
 	}
@@ -58,23 +55,20 @@ func (a *applier) reindex(key []byte, from, to item.Encoded, sizes *[2]int) erro
 
 // indexable refuses an updated item that an index cannot take. Items that are put were
 // checked before.
-func (a *applier) indexable(it, before item.Encoded) error {
+func (a *applier) indexable(it item.Encoded, size int, before item.Encoded) error {
 	if !a.meta.indexed() {
 		return nil
 	}
+	it, before = a.narrow(it), a.narrow(before)
 	for i := range a.meta.Settings.Indexes {
 		if err := a.meta.Settings.Indexes[i].Check(it, before); err != nil {
 			return err
 		}
 	}
-	return nil
+	return a.checkIndexKeys(it, size, before)
 }
 
-// entryOf is the key under which an index has an item, nil if it does not have it.
-func (a *applier) entryOf(d *index.Definition, it item.Encoded, key []byte) ([]byte, error) {
-	return entryOf(a.p.ks, d, it, key)
-}
-
+// entryOf is the key of an item in an index whatever its size, nil if the item has none.
 func entryOf(ks Keyspace, d *index.Definition, it item.Encoded, key []byte) ([]byte, error) {
 	if it == nil {
 		return nil, nil
@@ -93,7 +87,7 @@ func indexKey(ks Keyspace, id uint16, entry []byte) []byte {
 
 // reindexEntry puts an entry where its item has to have one, and removes it elsewhere.
 func (a *applier) reindexEntry(entry []byte, res *command.Result) error {
-	if len(entry) < indexIDSize {
+	if len(entry) < indexIDSize || sectionSize+len(entry) > engine.MaxKeySize {
 		res.Err = storage.Validationf("an index entry of %d bytes", len(entry))
 		return nil
 	}
@@ -109,7 +103,7 @@ func (a *applier) reindexEntry(entry []byte, res *command.Result) error {
 		if err != nil {
 			return err
 		}
-		should, err := a.entryOf(d, s.Item, key)
+		should, err := s.indexEntry(a.p.ks, d, key)
 		if err != nil {
 			return err
 		}

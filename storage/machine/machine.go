@@ -30,7 +30,8 @@
 // expire. An item record is
 //
 //	format   u8      1, or 2 with flags that are not in 1
-//	flags    u8      bit 0: tombstone; in 2 only, bit 1: made, bit 2: expires
+//	flags    u8      bit 0: tombstone; in 2 only, bit 1: made, bit 2: expires,
+//	                 bit 3: saw, bit 4: OversizedKey
 //	version  as package version writes it
 //	made     uvarint MadeMillis; only if flagged
 //	expires  uvarint Expires; only if flagged
@@ -53,7 +54,8 @@
 //   - A delete leaves a tombstone while a consumer named "region:…" is
 //     registered. Otherwise it removes the record and raises GCFloor, so that
 //     the key's next version is still greater than every earlier one.
-//   - A command that fails changes nothing but its session.
+//   - A command that fails changes nothing but its session. No command makes Apply fail:
+//     every record that it can write fits the engine, by package limits.
 //   - What a leader found before it proposed an entry stands in for a look at the
 //     item if no other entry came between, and makes no other difference.
 //
@@ -108,6 +110,10 @@
 // From command.SeventhLevel on, an entry trims expired stream and conflict records in proportion
 // to those it adds, and Trim deletes old records without any other write; see trim.go.
 //
+// From command.SeventhLevel on, a Put or Update that sets an index key over DynamoDB's limit
+// is refused, and any other item with such a key is left out of that index; see indexlimit.go.
+// A transaction and an entry each have an evaluation budget; see bounds.go.
+//
 // Formats of what is stored follow: the first entry of a level is the first to
 // write what only peers of that level read.
 package machine
@@ -160,6 +166,9 @@ type Stored struct {
 	Expires int64
 	// Saw is what this state was written after: see clash.go. It is nil where that is not known.
 	Saw []byte
+	// OversizedKey says that the item is left out of every index for which its key is over
+	// DynamoDB's limit. It is local to the partition.
+	OversizedKey bool
 	// Lock is a transaction that may have replaced this state, if one has locked the item.
 	// Only reads for clients look for it.
 	Lock *Lock

@@ -32,8 +32,9 @@ func (m *model) expire(o op) command.Result {
 	old := m.items[o.key]
 	size := old.size(o.key)
 	r := command.Result{Existed: old.exists, OldSize: size, NewSize: size, Version: old.version}
-	if t := m.expiry(old); t > 0 && t*1000 <= m.made {
-		if m.locks.items[o.key] != nil {
+	locked := m.locks.items[o.key] != nil
+	if t := m.expiry(old); t > 0 && t*1000 <= m.made && (!locked || m.level < command.SeventhLevel) {
+		if locked {
 			return r
 		}
 		m.tell(o.key, old, modelState{}, true)

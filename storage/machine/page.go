@@ -4,7 +4,9 @@ import (
 	"bytes"
 
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/expr"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
 const (
@@ -142,6 +144,7 @@ type pageBuilder struct {
 	request    *PageRequest
 	page       Page
 	tombstones int
+	work       expr.Work
 	// buf is the rest of a block from which keys and items are cut, for few
 	// allocations, and block the length of that.
 	buf   []byte
@@ -177,7 +180,7 @@ func (b *pageBuilder) add(key []byte, s *Stored) error {
 		}
 	}
 	limited := r.Limit > 0 && (p.Scanned >= r.Limit || r.WithTombstones && len(p.Stored) >= r.Limit)
-	p.More = p.More || limited || p.ScannedBytes >= r.MaxBytes
+	p.More = p.More || limited || p.ScannedBytes >= r.MaxBytes || b.work >= limits.PageWork
 	return nil
 }
 
@@ -192,7 +195,7 @@ func (b *pageBuilder) match(encoded item.Encoded) error {
 		return nil
 	}
 	if r.Filter != nil {
-		holds, err := r.Filter.Match(encoded)
+		holds, err := r.Filter.MatchCounting(encoded, &b.work, limits.MaxConditionWork)
 		if err != nil || !holds {
 			return err
 		}

@@ -3,6 +3,7 @@ package machine
 import (
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
 // A prior is the state of a command's key without the item, as it is before the
@@ -56,6 +57,8 @@ type scout struct {
 	// commands how many were in it.
 	deep     uint64
 	commands int
+	// spent ends the lookups for a batch as it ends the batch in Apply.
+	spent spending
 	// reused memory
 	decoded command.Command
 	key     []byte
@@ -89,7 +92,7 @@ func (p *Partition) Priors(cmds [][]byte, always bool) command.Priors {
 	// another entry was applied, and in that case nobody uses it.
 	meta := p.meta.Load()
 	found := false
-	s.buf, s.of = s.buf[:0], s.of[:0]
+	s.buf, s.of, s.spent = s.buf[:0], s.of[:0], spending{}
 	for _, cmd := range cmds {
 		start := len(s.buf)
 		p.lookUp(meta, cmd, always)
@@ -108,7 +111,7 @@ func (p *Partition) lookUp(meta *Meta, cmd []byte, always bool) {
 	s := &p.scout
 	c := &s.decoded
 	// The kind alone tells of most others, before they are decoded.
-	if len(cmd) == 0 || !takesPrior(command.KindOf(cmd), command.ReturnNone) {
+	if s.spent.exhausted() || len(cmd) == 0 || !takesPrior(command.KindOf(cmd), command.ReturnNone) {
 		return
 	}
 	if err := command.DecodeInto(c, cmd, command.NewestLevel); err != nil || !takesPrior(c.Kind, c.Return) || !meta.Contains(c.Key) {
@@ -116,11 +119,12 @@ func (p *Partition) lookUp(meta *Meta, cmd []byte, always bool) {
 	}
 	s.key = append(appendSection(s.key[:0], p.ks, sectionItems), c.Key...)
 	old, deep, err := p.find(s.key)
+	s.spent.read += len(old.Item)
 	if err != nil || !deep && !always {
 		return
 	}
 	if c.Condition != nil {
-		if holds, err := c.Condition.Match(old.Item); err != nil || !holds {
+		if holds, err := c.Condition.MatchCounting(old.Item, &s.spent.work, limits.EntryWork); err != nil || !holds {
 			return
 		}
 	}

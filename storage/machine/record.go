@@ -85,6 +85,7 @@ const (
 	recordMade      = 2
 	recordExpires   = 4
 	recordSaw       = 8
+	recordOversized = 16
 )
 
 // appendRecord appends the record of s, but for the item.
@@ -98,6 +99,9 @@ func appendRecord(dst []byte, s *Stored) []byte {
 	}
 	if s.Saw != nil {
 		flags |= recordSaw
+	}
+	if s.OversizedKey {
+		flags |= recordOversized
 	}
 	format := byte(recordFirst)
 	if flags != 0 {
@@ -130,12 +134,12 @@ func decodeRecord(b []byte, home string) (Stored, error) {
 	format, flags := r.Byte(), r.Byte()
 	known := byte(recordTombstone)
 	if format == recordSecond {
-		known |= recordMade | recordExpires | recordSaw
+		known |= recordMade | recordExpires | recordSaw | recordOversized
 	}
 	if format != recordFirst && format != recordSecond || flags&^known != 0 {
 		return Stored{}, storage.Errorf(storage.Corrupt, "item record: unknown format")
 	}
-	var s Stored
+	s := Stored{OversizedKey: flags&recordOversized != 0}
 	s.Version.Time = version.Timestamp(r.Uint64())
 	if region := r.Bytes(); string(region) == home {
 		s.Version.Region = home

@@ -9,6 +9,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
 // Limits of the session table. All of them are rules of the state machine: a
@@ -27,7 +28,7 @@ const (
 	maxTableBytes   = 8 << 20
 	// outcomePartBytes is when the outcomes of an entry are cut into another
 	// record.
-	outcomePartBytes = 256 << 10
+	outcomePartBytes = limits.SessionRecordBytes
 
 	outcomesFormat = 1
 )
@@ -128,6 +129,9 @@ func (t *sessions) record(r command.RequestID, index uint64, res *command.Result
 	if len(result) > maxOutcomeBytes || t.bytes+len(result) > maxTableBytes {
 		result = withoutImages(res).Append(nil)
 	}
+	if len(result) > limits.MaxSessionResultBytes {
+		result = resultUnknown().Append(nil)
+	}
 	t.insert(s, outcome{seq: r.Seq, index: index, result: result})
 	t.fresh = append(t.fresh, freshOutcome{session: s.id, life: s.life, seq: r.Seq, low: s.low, result: result})
 	for len(t.byID) > maxSessions {
@@ -143,8 +147,7 @@ func withoutImages(res *command.Result) *command.Result {
 		images = images || res.Results[i].Item != nil
 	}
 	if images {
-		return &command.Result{Err: storage.Errorf(storage.Ambiguous,
-			"the request was applied before, but what it returned is no longer known")}
+		return resultUnknown()
 	}
 	lean := *res
 	lean.Err = withoutItem(res.Err)
@@ -153,6 +156,11 @@ func withoutImages(res *command.Result) *command.Result {
 		lean.Results[i].Err = withoutItem(lean.Results[i].Err)
 	}
 	return &lean
+}
+
+func resultUnknown() *command.Result {
+	return &command.Result{Err: storage.Errorf(storage.Ambiguous,
+		"the request was applied before, but what it returned is no longer known")}
 }
 
 func withoutItem(err *storage.Error) *storage.Error {

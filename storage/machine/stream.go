@@ -9,6 +9,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -96,6 +97,7 @@ func (a *applier) stream(s command.StreamSettings) {
 	}
 	if s.ID != 0 {
 		m.Streams = append(m.Streams, Stream{ID: s.ID, View: s.View, First: m.NextEvent})
+		m.Streams = m.Streams[max(0, len(m.Streams)-limits.MaxRetainedStreams):]
 	}
 }
 

@@ -1,0 +1,99 @@
+package machine
+
+import (
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/expr"
+	"github.com/roundtabledb/roundtable/storage/index"
+	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/limits"
+)
+
+// Below command.SeventhLevel an index took keys over DynamoDB's limit. Those entries stay
+// until their item is written or backfilled again. So the item's record says which rule its
+// entries, and its share of the counts, follow: see Stored.OversizedKey.
+
+// indexEntry is the key under which an index has the item, nil if it does not have it. Until
+// the backfill has reached the item, the key may be too long for the engine: see storable.
+func (s *Stored) indexEntry(ks Keyspace, d *index.Definition, key []byte) ([]byte, error) {
+	if s.OversizedKey && d.Oversized(s.Item) {
+		return nil, nil
+	}
+	return entryOf(ks, d, s.Item, key)
+}
+
+// storable reports whether an index entry can exist.
+func storable(entry []byte) bool { return entry != nil && len(entry) <= engine.MaxKeySize }
+
+// narrow is the part of an item that the indexes look at.
+func (a *applier) narrow(it item.Encoded) item.Encoded {
+	defs := a.meta.Settings.Indexes
+	narrow := index.Narrow(defs, it)
+	a.spent.work += expr.Work(len(it) + len(narrow)*len(defs))
+	return narrow
+}
+
+// oversizedKey decides Stored.OversizedKey for an item that is being written or backfilled.
+// Below command.SeventhLevel it is set only where earlier releases could not apply the entry.
+func (a *applier) oversizedKey(key []byte, it item.Encoded, size int) bool {
+	if size <= limits.MaxSortKeySize || !a.meta.indexed() {
+		return false
+	}
+	it = a.narrow(it)
+	for i := range a.meta.Settings.Indexes {
+		d := &a.meta.Settings.Indexes[i]
+		if !d.Oversized(it) {
+			continue
+		}
+		if a.level >= command.SeventhLevel {
+			return true
+		}
+		if entry, err := entryOf(a.p.ks, d, it, key); err == nil && len(entry) > engine.MaxKeySize {
+			return true
+		}
+	}
+	return false
+}
+
+// checkIndexKeys refuses a client's write that gives an item an oversized index key. It
+// does not apply to what was accepted before: a Merge, or the commit of a locked item.
+func (a *applier) checkIndexKeys(it item.Encoded, size int, before item.Encoded) error {
+	if a.level < command.SeventhLevel || size <= limits.MaxSortKeySize || !a.meta.indexed() {
+		return nil
+	}
+	it, before = a.narrow(it), a.narrow(before)
+	for i := range a.meta.Settings.Indexes {
+		if err := a.meta.Settings.Indexes[i].CheckSize(it, before); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// updateIndexes moves index entries, counts and collection sizes from one state of an item
+// to the next.
+func (a *applier) updateIndexes(key []byte, old, next *Stored) error {
+	if !a.meta.indexed() {
+		return nil
+	}
+	from, to := *old, *next
+	from.Item, to.Item = a.narrow(from.Item), a.narrow(to.Item)
+	if err := a.weigh(key, &from, &to); err != nil {
+		return err
+	}
+	return a.reindex(key, &from, &to, true)
+}
+
+// backfill adds the index entries of an item that stays as it is, apart from its record.
+func (a *applier) backfill(key []byte, old *Stored, noted Stored) error {
+	if !a.meta.indexed() {
+		return nil
+	}
+	if noted.OversizedKey != old.OversizedKey {
+		if err := a.updateIndexes(key, old, &noted); err != nil {
+			return err
+		}
+	}
+	noted.Item = a.narrow(noted.Item)
+	return a.reindex(key, &Stored{}, &noted, false)
+}
