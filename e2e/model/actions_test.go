@@ -1,0 +1,78 @@
+package model
+
+// An action is one step of a run.
+type action struct {
+	name  string
+	kinds kind // the tables that it applies to
+	flags flag
+	do    func(*run)
+}
+
+type flag int
+
+const (
+	// frequent actions are drawn four times per seed, the others once.
+	frequent flag = 1 << iota
+	// slow actions are left out of the default seeds.
+	slow
+	// rare actions take minutes. One seed in ten draws them, and no default test.
+	rare
+)
+
+var actions = append([]action{
+	{"item/put", anyKind, frequent, putItems},
+	{"item/update", anyKind, frequent, updateItems},
+	{"item/delete", anyKind, frequent, deleteItems},
+	{"item/query", anyKind, frequent, queryItems},
+	{"item/read", anyKind, 0, readItems},
+	{"item/malformed-key", anyKind, 0, malformedKeys},
+	{"item/replace-largest", anyKind, 0, replaceLargest},
+	{"item/largest-messages", anyKind, slow, largestMessages},
+
+	{"index/backfill", anyKind, 0, backfillIndex},
+	{"index/delete", anyKind, 0, deleteIndex},
+	{"stream/toggle", regional | strong, 0, toggleStream},
+	{"stream/read", anyKind, 0, readStream},
+	{"ttl/toggle", regional | global, 0, toggleTTL},
+	{"replica/replace", global, 0, replaceReplica},
+	{"replica/switch", global | strong, frequent, switchRegion},
+
+	{"fault/kill", anyKind, 0, killNode},
+	{"fault/kill-all", anyKind, slow, killAll},
+	{"fault/cut-conflicts", global, 0, cutWithConflicts},
+	{"fault/cut-minority", strong, 0, cutMinority},
+
+	{"operator/restart", anyKind, 0, restartNode},
+	{"operator/drain", anyKind, 0, drainNode},
+	{"operator/pause", global, 0, pauseReplication},
+	{"operator/index-verify", anyKind, 0, verifyIndexes},
+	{"operator/replication-verify", global, 0, verifyReplication},
+
+	// TestHazardsUnderLoad runs these, slow or not.
+	{"hazard/index-key", anyKind, 0, hugeIndexKey},
+	{"hazard/index-backfill", anyKind, 0, hugeIndexKeyBackfill},
+	{"hazard/widest-index", anyKind, 0, widestIndexKey},
+	{"hazard/huge-transaction", regional | global, slow, hugeTransaction},
+	{"hazard/reused-value", anyKind, 0, reusedValue},
+	{"hazard/projected-name", anyKind, 0, hugeProjectedName},
+	{"hazard/repeated-copies", regional | global, slow, repeatedCopies},
+	{"hazard/read-absent", regional | global, 0, readAbsent},
+	{"hazard/replica-backlog", global, slow, deleteReplicaWithBacklog},
+	{"hazard/ttl-backlog", regional | global, slow, disableTTLWithBacklog},
+	{"hazard/many-tables", global, rare, manyTables},
+	{"hazard/list-append", anyKind, 0, repeatedListAppend},
+	{"hazard/large-conflict", global, slow, largeConflict},
+	{"hazard/large-lock", regional | global, slow, largeLock},
+	{"hazard/many-sets", anyKind, 0, manySets},
+}, each(boundaries, boundary.action)...)
+
+// knownStrongFaults lists what does not work for strong tables yet. These actions are
+// not drawn for them; some have yet to be written. Remove an entry with its fault.
+var knownStrongFaults = map[string]string{
+	"operator/drain":        "the node keeps its peers of strong tables",
+	"operator/remove":       "likewise, which destroys the quorum",
+	"operator/recover":      "it ignores strong tables",
+	"operator/index-verify": "it fails",
+	"table/reuse-name":      "a name that another region still holds leaves the table UPDATING",
+	"stream/read-deleted":   "the stream of a deleted table is empty",
+}

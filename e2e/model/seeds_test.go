@@ -1,0 +1,103 @@
+package model
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/e2e/harness"
+)
+
+func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
+
+// defaultSeeds have one table of each kind.
+var defaultSeeds = []uint64{1, 2, 3}
+
+// setting parses an environment variable.
+func setting[T any](t *testing.T, name, fallback string, parse func(string) (T, error)) T {
+	v, err := parse(cmp.Or(os.Getenv(name), fallback))
+	if err != nil {
+		t.Fatalf("%s: %v", name, err)
+	}
+	return v
+}
+
+// selected returns the actions for a kind of table that match MODEL_ACTIONS and have
+// none of the skipped flags.
+func selected(t *testing.T, k kind, skipped flag) []action {
+	filter := setting(t, "MODEL_ACTIONS", "", regexp.Compile)
+	if !slices.ContainsFunc(actions, func(a action) bool { return filter.MatchString(a.name) }) {
+		t.Fatalf("MODEL_ACTIONS: no action matches %q", filter)
+	}
+	return slices.DeleteFunc(slices.Clone(actions), func(a action) bool {
+		return a.kinds&k == 0 || !filter.MatchString(a.name) || k == strong && knownStrongFaults[a.name] != "" ||
+			a.flags&skipped != 0 && filter.String() == ""
+	})
+}
+
+// command is the shell command that repeats a test.
+func command(t *testing.T, variables string) string {
+	if filter := os.Getenv("MODEL_ACTIONS"); filter != "" {
+		variables += "MODEL_ACTIONS='" + filter + "' "
+	}
+	return fmt.Sprintf("%sgo test -count=1 -timeout=30m -run '%s$' ./e2e/model", variables, t.Name())
+}
+
+func TestSeeds(t *testing.T) {
+	duration := setting(t, "MODEL_DURATION", "0", time.ParseDuration)
+	if duration == 0 && os.Getenv("MODEL_SEED") == "" {
+		for _, seed := range defaultSeeds {
+			t.Run(fmt.Sprint(seed), func(t *testing.T) { runSeed(t, seed, slow|rare, command(t, "")) })
+		}
+		return
+	}
+	seed := setting(t, "MODEL_SEED", fmt.Sprint(time.Now().Unix()), func(s string) (uint64, error) { return strconv.ParseUint(s, 10, 64) })
+	for end := time.Now().Add(duration); ; seed++ {
+		skipped := rare
+		if seed%10 == 0 {
+			skipped = 0
+		}
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { runSeed(t, seed, skipped, command(t, fmt.Sprintf("MODEL_SEED=%d ", seed))) })
+		if !time.Now().Before(end) {
+			return
+		}
+	}
+}
+
+// runSeed runs every action that applies to the seed's table, in a random order.
+func runSeed(t *testing.T, seed uint64, skipped flag, rerun string) {
+	k := []kind{regional, global, strong}[seed%3]
+	steps := selected(t, k, skipped)
+	for _, a := range steps {
+		if a.flags&frequent != 0 {
+			steps = append(steps, a, a, a)
+		}
+	}
+	r := newRun(t, seed, rerun)
+	r.deployment = deploy(t, topology{
+		nodes:      pick(r, 3, 3, 4),
+		partitions: times(3, func() int { return pick(r, 1, 1, 2, 3, 8) }),
+		encrypted:  r.oneIn(2),
+	})
+	r.step("create", func() {
+		r.begin(r.drawTable(k))
+		if r.oneIn(2) {
+			r.openStream(r.node())
+		}
+		if k != strong && r.oneIn(2) {
+			r.setTTL(true)
+		}
+	})
+	for _, i := range r.rand.Perm(len(steps)) {
+		r.step(steps[i].name, func() {
+			r.prune()
+			steps[i].do(r)
+		})
+	}
+	r.finish()
+}
