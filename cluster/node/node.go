@@ -24,6 +24,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/host"
+	"github.com/roundtabledb/roundtable/cluster/internal/maintenance"
 	"github.com/roundtabledb/roundtable/cluster/member"
 	"github.com/roundtabledb/roundtable/cluster/raftlog"
 	"github.com/roundtabledb/roundtable/cluster/raftlog/memfs"
@@ -51,9 +52,11 @@ type Node struct {
 	dispatcher *dispatch.Dispatcher
 	catalog    *catalog.Catalog
 	router     *router.Router
-	tender     *tender
-	members    atomic.Pointer[member.Members] // nil without gossip, and before Start
-	server     *transport.Server
+
+	maintenance *maintenance.Scheduler
+
+	members atomic.Pointer[member.Members] // nil without gossip, and before Start
+	server  *transport.Server
 
 	// ctx ends when the node closes; tasks is what runs until then.
 	ctx    context.Context
@@ -247,7 +250,7 @@ func (n *Node) openGroups() error {
 	}
 	n.catalog.Follow()
 	n.router = router.New(n.catalog, n.dispatcher, n.clock.Now, router.Faults{ReadOnce: n.config.Faults.ReadOnce})
-	n.tender = newTender(n)
+	n.maintenance = n.newMaintenance()
 	n.transport.Handle(transport.Catalog, n.serveCatalog)
 	n.transport.Handle(transport.NodeStatus, n.serveStatus)
 	n.transport.Handle(transport.Found, n.serveFound)
@@ -302,7 +305,7 @@ func (n *Node) Start(ctx context.Context) error {
 	n.task(n.leaveCatalog)
 	n.task(n.keepRecords)
 	n.task(n.runJobs)
-	n.task(n.tender.run)
+	n.task(func() { n.maintenance.Run(n.ctx) })
 	n.task(n.watchReadiness)
 	n.moving.Add(1)
 	n.task(func() {

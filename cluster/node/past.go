@@ -7,9 +7,6 @@ import (
 	"slices"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/group"
-	"github.com/roundtabledb/roundtable/storage"
-	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 // maxPast is how many deleted tables there may be whose streams can be read: each keeps the
@@ -61,26 +58,4 @@ func (n *Node) forgetStreams(ctx context.Context, s *catalog.State) error {
 		}
 		return nil
 	})
-}
-
-// spent reports whether a partition holds nothing but its streams.
-func spent(g *group.Group) bool {
-	return g.Machine().Meta().Items == 0 && len(g.Machine().Consumers()) == 0
-}
-
-// clear ends the stream of a deleted table's partition, and gives the room back that its items
-// take.
-func (t *tender) clear(ctx context.Context, g *group.Group, want command.Settings) error {
-	cmds := []command.Command{{Kind: command.Configure, Settings: want}}
-	for name := range g.Machine().Consumers() {
-		cmds = append(cmds, command.Command{Kind: command.Consumer, Consumer: command.ConsumerChange{Op: command.Remove, Name: name}})
-	}
-	if err := proposeAll(ctx, g, cmds); err != nil {
-		return err
-	}
-	err := forItems(ctx, g, command.Delete, func(int) {})
-	if err != nil && storage.KindOf(err) != storage.TransactionConflict { // a lock that nobody will release any more
-		return err
-	}
-	return t.tend(ctx, g, want)
 }

@@ -85,7 +85,7 @@ func (n *Node) Behind(g *group.Group) int64 {
 		return 0
 	}
 	meta := g.Machine().Meta()
-	return n.tender.behind(&meta)
+	return n.maintenance.BackfillRemaining(&meta)
 }
 
 // Status describes this node.

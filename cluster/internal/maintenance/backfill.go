@@ -1,0 +1,99 @@
+package maintenance
+
+import (
+	"context"
+	"reflect"
+	"slices"
+
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/index"
+)
+
+// backfill is the progress of bringing existing items in line with one epoch of settings.
+type backfill struct {
+	settings command.Settings
+	items    cursor
+	// indexesRemoved is set once no entry of a deleted index is left.
+	indexesRemoved bool
+}
+
+// retarget moves the backfill to new settings. It keeps its position if they need nothing new of
+// the items, so that a stream or a tag does not restart a long index build. After a skipped epoch
+// it starts over, since items may have been written under any settings meanwhile.
+func (b *backfill) retarget(next command.Settings) (restarted bool) {
+	last := b.settings
+	b.settings = next
+	if next.Epoch == last.Epoch {
+		return false
+	}
+	b.indexesRemoved = false
+	added := func(d index.Definition) bool {
+		return !slices.ContainsFunc(last.Indexes, func(old index.Definition) bool {
+			old.Building = d.Building
+			return reflect.DeepEqual(old, d)
+		})
+	}
+	if next.Epoch == last.Epoch+1 && next.Expiry == last.Expiry && !slices.ContainsFunc(next.Indexes, added) {
+		return false
+	}
+	b.items = cursor{}
+	return true
+}
+
+// backfillItems gives existing items their index entries and expiry times.
+func (w *worker) backfillItems(ctx context.Context) (bool, error) {
+	has, b := w.current(), &w.backfill
+	if has == nil || has.Noted {
+		return false, nil
+	}
+	if !b.items.done {
+		if !w.group.TakesGrowth() && slices.ContainsFunc(has.Indexes, func(d index.Definition) bool { return d.Building }) {
+			return false, nil // a new index would use up the space that is reserved for deletions
+		}
+		n, err := w.advance(ctx, &b.items, command.Tend)
+		w.backfilled.Add(int64(n))
+		if err != nil || !b.items.done {
+			return true, err
+		}
+	}
+	if !b.indexesRemoved {
+		return false, nil
+	}
+	complete := w.want
+	complete.Noted = true
+	return false, w.configure(ctx, complete)
+}
+
+// removeIndexes deletes the entries of deleted indexes.
+func (w *worker) removeIndexes(ctx context.Context) (bool, error) {
+	if w.backfill.indexesRemoved || w.current() == nil {
+		return false, nil
+	}
+	entries, err := w.group.Machine().Strays(stepItems)
+	if err != nil {
+		return false, err
+	}
+	var cmds []command.Command
+	for i, size := 0, 0; i < len(entries) && size < stepBytes; i++ {
+		cmds = append(cmds, command.Command{Kind: command.Reindex, Key: entries[i]})
+		size += len(entries[i])
+	}
+	w.backfill.indexesRemoved = len(cmds) == 0
+	_, err = w.propose(ctx, cmds...)
+	return len(cmds) > 0, err
+}
+
+// countIndexes advances the item counts of indexes: each Configure counts one more page. It waits
+// for the backfill, whose completion restarts the count.
+func (w *worker) countIndexes(ctx context.Context) (bool, error) {
+	if has := w.current(); has == nil || !has.Noted || !w.uncounted() {
+		return false, nil
+	}
+	err := w.configure(ctx, w.want)
+	return w.uncounted(), err
+}
+
+func (w *worker) uncounted() bool {
+	m := w.group.Machine().Meta()
+	return m.Countable(w.opts.Level()) || m.Counts != nil && !m.Counts.Done
+}

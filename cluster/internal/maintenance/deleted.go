@@ -1,0 +1,62 @@
+package maintenance
+
+import (
+	"context"
+	"time"
+
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+// A deleted table's stream is evicted from a partition where it holds at least evictBytes, once
+// the partition's disks have been too full for writes for evictAfter.
+const (
+	evictAfter = 15 * time.Second
+	evictBytes = 16 << 20
+)
+
+// emptyDeleted frees the items and the change log of a deleted table whose partitions are kept for
+// its stream. The table's final settings have closed the stream, so it records none of this.
+func (w *worker) emptyDeleted(ctx context.Context) (bool, error) {
+	if !w.deleted {
+		return false, nil
+	}
+	m := w.group.Machine()
+	var cmds []command.Command
+	for name := range m.Consumers() {
+		cmds = append(cmds, command.Command{Kind: command.Consumer, Consumer: command.ConsumerChange{Op: command.Remove, Name: name}})
+	}
+	if _, err := w.propose(ctx, cmds...); err != nil || m.Meta().Items <= w.undeletable {
+		return false, err
+	}
+	if _, err := w.advance(ctx, &w.emptying, command.Delete); err != nil || !w.emptying.done {
+		return true, err
+	}
+	if w.emptying = (cursor{}); m.Locked() {
+		w.undeletable = m.Meta().Items // nothing releases the locks of a deleted table
+	}
+	return false, nil
+}
+
+// evictStream purges a deleted table's stream while full disks block the writes of other tables.
+// Without it, deleting the table that filled a disk would free nothing for up to seven days.
+// Streams of existing tables are never evicted.
+func (w *worker) evictStream(ctx context.Context) (bool, error) {
+	if !w.deleted || w.group.TakesGrowth() {
+		w.fullSince, w.evicting = time.Time{}, false
+		return false, nil
+	}
+	if w.fullSince.IsZero() {
+		w.fullSince = time.Now()
+	}
+	if !w.evicting {
+		m := w.group.Machine().Meta()
+		if m.EventBytes < evictBytes || time.Since(w.fullSince) < evictAfter {
+			return false, nil
+		}
+		w.opts.Logger.Warn("disks are full: purging the stream of a deleted table before its retention ends",
+			"table", w.table.Name, "group", w.id, "records", m.NextEvent-m.FirstEvent, "bytes", m.EventBytes)
+	}
+	finished, err := w.propose(ctx, trimCommand(command.TrimRequest{Target: command.PurgeStream}))
+	w.evicting = finished == 0
+	return w.evicting, err
+}

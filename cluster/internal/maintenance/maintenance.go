@@ -1,0 +1,198 @@
+// Package maintenance runs the background work of the partitions that a node leads: applying table
+// settings, index backfill, removal and counts, TTL expiry, trimming of old records, emptying
+// deleted tables, and lock resolution.
+//
+// A partition has a worker goroutine only while it has work. The worker gives each task one bounded
+// step in turn and applies the catalog's current settings before every step, so no task delays a
+// settings change or another task by more than a step. Lock resolution waits for other partitions
+// and therefore runs beside the worker. Every step is idempotent, and a new leader starts over from
+// the partition's state. A partition with nothing due gets no log entries.
+package maintenance
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/dispatch"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/machine"
+)
+
+// pollInterval is how often partitions are checked, besides on catalog and leadership changes.
+const pollInterval = 2 * time.Second
+
+// Group is this node's peer of a partition, as in package group.
+type Group interface {
+	IsLeader() bool
+	TakesGrowth() bool
+	Machine() *machine.Partition
+	Propose(cmd []byte, done func(command.Result, error))
+}
+
+// Catalog is the node's view of the region's catalog.
+type Catalog interface {
+	State() *catalog.State
+	Changed() <-chan struct{}
+}
+
+// Options connects a Scheduler to its node. All fields are required.
+type Options struct {
+	Catalog Catalog
+	// Group returns the node's peer of a partition, if it has one.
+	Group func(cluster.GroupID) (Group, bool)
+	// Execute sends commands to the leaders of their partitions, on any node.
+	Execute func(context.Context, []dispatch.Write) []dispatch.Outcome
+	// ResolveLocks finishes transactions that their coordinators have abandoned.
+	ResolveLocks func(context.Context, *catalog.Table, []machine.Lock, []machine.Unfinished) error
+	// Now returns the region's time, and Level its cluster version.
+	Now    func() (time.Time, error)
+	Level  func() command.Level
+	Logger *slog.Logger
+}
+
+// Scheduler starts and owns the workers of one node. It is safe for concurrent use.
+type Scheduler struct {
+	opts  Options
+	wake  chan struct{}
+	tasks sync.WaitGroup
+
+	mu struct {
+		sync.Mutex
+		workers map[cluster.GroupID]*worker
+		// applied is the settings epoch that ApplySettings last confirmed for each partition.
+		applied map[cluster.GroupID]uint64
+	}
+}
+
+// New returns a Scheduler. Background work starts with Run.
+func New(o Options) *Scheduler {
+	s := &Scheduler{opts: o, wake: make(chan struct{}, 1)}
+	s.mu.workers = map[cluster.GroupID]*worker{}
+	s.mu.applied = map[cluster.GroupID]uint64{}
+	return s
+}
+
+// Wake requests an immediate check of all partitions. It does not block.
+func (s *Scheduler) Wake() {
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Run schedules work until ctx ends, then waits for the workers.
+func (s *Scheduler) Run(ctx context.Context) {
+	defer s.tasks.Wait()
+	ticker := time.NewTicker(pollInterval)
+	defer ticker.Stop()
+	for {
+		changed := s.opts.Catalog.Changed()
+		s.poll(ctx)
+		select {
+		case <-changed:
+		case <-s.wake:
+		case <-ticker.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// poll reads only memory, so a slow partition cannot delay the others.
+func (s *Scheduler) poll(ctx context.Context) {
+	state := s.opts.Catalog.State()
+	for _, tables := range [...]map[string]*catalog.Table{state.Tables, state.Past} {
+		for _, table := range tables {
+			for _, p := range table.Partitions {
+				if g, ok := s.opts.Group(p.Group); ok && g.IsLeader() {
+					s.schedule(ctx, state, table, p.Group, g)
+				}
+			}
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.mu.workers, func(id cluster.GroupID, w *worker) bool {
+		return !w.running && !w.resolving && (state.Groups[id] == nil || !w.group.IsLeader())
+	})
+	maps.DeleteFunc(s.mu.applied, func(id cluster.GroupID, _ uint64) bool { return state.Groups[id] == nil })
+}
+
+func (s *Scheduler) schedule(ctx context.Context, state *catalog.State, table *catalog.Table, id cluster.GroupID, g Group) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	w := s.mu.workers[id]
+	if w == nil || w.group != g {
+		w = &worker{opts: &s.opts, id: id, group: g, table: table}
+		s.mu.workers[id] = w
+	}
+	if !w.resolving && state.Past[table.ID] == nil && g.Machine().Locked() {
+		w.resolving = true
+		s.tasks.Go(func() {
+			s.report(ctx, "lock resolution failed, will retry", id, s.resolveLocks(ctx, table, g))
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			w.resolving = false
+		})
+	}
+	if w.running {
+		w.rerun = true
+	} else if w.refresh(state) && w.mayHaveWork() {
+		w.running = true
+		s.tasks.Go(func() { s.work(ctx, w) })
+	}
+}
+
+func (s *Scheduler) work(ctx context.Context, w *worker) {
+	for again := true; again; {
+		s.report(ctx, "partition maintenance failed, will retry", w.id, w.run(ctx))
+		s.mu.Lock()
+		again = w.rerun
+		w.running, w.rerun = again, false
+		s.mu.Unlock()
+	}
+}
+
+func (s *Scheduler) report(ctx context.Context, message string, id cluster.GroupID, err error) {
+	if err != nil && ctx.Err() == nil && storage.KindOf(err) != storage.NotLeader {
+		s.opts.Logger.Info(message, "group", id, "error", err)
+	}
+}
+
+// resolveLocks ends timed-out transactions, whose items would otherwise stay locked until a
+// request meets them.
+func (s *Scheduler) resolveLocks(ctx context.Context, table *catalog.Table, g Group) error {
+	now, err := s.opts.Now()
+	if err != nil {
+		return err
+	}
+	before := now.UnixMilli() - machine.LockTimeout
+	if table.Status == catalog.Deleting {
+		before = math.MaxInt64 // the deletion waits for all of them
+	}
+	held, decided, err := g.Machine().Abandoned(before)
+	if err != nil {
+		return err
+	}
+	return s.opts.ResolveLocks(ctx, table, held, decided)
+}
+
+// BackfillRemaining estimates how many items a partition that this node leads has yet to backfill.
+func (s *Scheduler) BackfillRemaining(m *machine.Meta) int64 {
+	if m.Settings == nil || m.Settings.Noted {
+		return 0
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if w := s.mu.workers[cluster.GroupID(m.Group)]; w != nil {
+		return max(0, m.Items-w.backfilled.Load())
+	}
+	return m.Items
+}

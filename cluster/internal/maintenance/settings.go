@@ -1,0 +1,93 @@
+package maintenance
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/dispatch"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+// current returns the partition's settings if they are the catalog's. It returns nil if there are
+// none, or if either the partition or this node's catalog is behind.
+func (w *worker) current() *command.Settings {
+	if has := w.group.Machine().Meta().Settings; has != nil && has.Epoch == w.want.Epoch {
+		return has
+	}
+	return nil
+}
+
+// updateSettings brings the partition, and the backfill in progress, up to the catalog's settings.
+func (w *worker) updateSettings(ctx context.Context) error {
+	if !w.hasSettings {
+		return nil
+	}
+	if restarted := w.backfill.retarget(w.want); restarted {
+		w.backfilled.Store(0)
+	}
+	if has := w.group.Machine().Meta().Settings; has != nil && has.Epoch >= w.want.Epoch {
+		return nil
+	}
+	return w.configure(ctx, w.want)
+}
+
+func (w *worker) configure(ctx context.Context, s command.Settings) error {
+	_, err := w.propose(ctx, command.Command{Kind: command.Configure, Settings: s.At(w.opts.Level())})
+	return err
+}
+
+// ApplySettings returns nil once every partition of a table has committed the table's settings or
+// newer ones. Expiry is decided at apply, so no item expires under an earlier TTL setting after
+// that. It sends the settings itself, because a leader's catalog may be behind, but only to
+// partitions that are not known to have them.
+func (s *Scheduler) ApplySettings(ctx context.Context, table *catalog.Table) error {
+	want, ok := table.Settings()
+	if !ok {
+		return nil
+	}
+	var writes []dispatch.Write
+	for _, p := range table.Partitions {
+		if s.appliedEpoch(p.Group) < want.Epoch {
+			writes = append(writes, writeTo(p, command.Command{Kind: command.Configure, Settings: want.At(s.opts.Level())}))
+		}
+	}
+	if len(writes) == 0 {
+		return nil
+	}
+	outcomes := s.opts.Execute(ctx, writes)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var first error
+	for i, out := range outcomes {
+		id, err := writes[i].Target.Group, failure(out)
+		if first = cmp.Or(first, err); err == nil {
+			s.mu.applied[id] = max(s.mu.applied[id], want.Epoch)
+		}
+	}
+	return first
+}
+
+// appliedEpoch is a lower bound of a partition's settings epoch.
+func (s *Scheduler) appliedEpoch(id cluster.GroupID) (epoch uint64) {
+	if g, ok := s.opts.Group(id); ok {
+		if has := g.Machine().Meta().Settings; has != nil {
+			epoch = has.Epoch
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return max(epoch, s.mu.applied[id])
+}
+
+func writeTo(p *catalog.Partition, cmd command.Command) dispatch.Write {
+	return dispatch.Write{Target: dispatch.Target{Group: p.Group, Peers: p.Peers}, Command: &cmd}
+}
+
+func failure(out dispatch.Outcome) error {
+	if out.Err == nil && out.Result.Err != nil {
+		return out.Result.Err
+	}
+	return out.Err
+}

@@ -1,0 +1,175 @@
+package maintenance
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/machine"
+)
+
+// A step covers at most stepItems items, and ends with the item that reaches stepBytes.
+const (
+	stepItems = 1000
+	stepBytes = 1 << 20
+)
+
+// worker maintains one partition while this node leads it.
+type worker struct {
+	opts  *Options
+	id    cluster.GroupID
+	group Group
+	// backfilled counts the items of the current backfill that are done.
+	backfilled atomic.Int64
+
+	// These are guarded by the scheduler's lock. rerun is set by a poll during a run, which may
+	// have been about to return without seeing a change.
+	running, rerun, resolving bool
+
+	// The rest belongs to the worker's goroutine while running is set, and otherwise to poll.
+
+	// state is the catalog from which table, deleted, want and hasSettings were taken.
+	state       *catalog.State
+	table       *catalog.Table
+	deleted     bool
+	want        command.Settings
+	hasSettings bool
+
+	backfill backfill
+	// emptying is the pass over a deleted table's items, and undeletable how many the last one left.
+	emptying    cursor
+	undeletable int64
+	nextTrim    time.Time
+	// fullSince is since when the partition has refused writes for lack of space.
+	fullSince time.Time
+	evicting  bool
+}
+
+// A task performs one bounded step, if any is needed, and reports whether more remain.
+type task struct {
+	name string
+	step func(*worker, context.Context) (more bool, err error)
+}
+
+var tasks = [...]task{
+	{"empty deleted table", (*worker).emptyDeleted},
+	{"remove index", (*worker).removeIndexes},
+	{"backfill", (*worker).backfillItems},
+	{"count index items", (*worker).countIndexes},
+	{"expire items", (*worker).expire},
+	{"trim", (*worker).trim},
+	{"evict stream", (*worker).evictStream},
+}
+
+// refresh looks the table up in a catalog state, and reports whether it still exists.
+func (w *worker) refresh(state *catalog.State) bool {
+	if state == w.state {
+		return true
+	}
+	table, live := state.Tables[w.table.Name]
+	if live = live && table.ID == w.table.ID; !live {
+		table = state.Past[w.table.ID]
+	}
+	if table == nil {
+		return false
+	}
+	w.state, w.table, w.deleted = state, table, !live
+	w.want, w.hasSettings = table.Settings()
+	return true
+}
+
+// mayHaveWork is a check in memory that spares idle partitions a goroutine on most polls.
+func (w *worker) mayHaveWork() bool {
+	if w.deleted || w.want.Expiry != "" || !time.Now().Before(w.nextTrim) {
+		return true
+	}
+	has := w.current()
+	return w.hasSettings && (has == nil || !has.Noted || w.uncounted())
+}
+
+// run performs rounds of steps until no task has work left. A task that fails does not stop the
+// others.
+func (w *worker) run(ctx context.Context) error {
+	for pace := duty.New(ctx.Done()); ; pace.Pause() {
+		var failed error
+		again := false
+		for _, t := range tasks {
+			if ctx.Err() != nil || !w.group.IsLeader() || !w.refresh(w.opts.Catalog.State()) {
+				return nil
+			}
+			if err := w.updateSettings(ctx); err != nil {
+				return fmt.Errorf("apply settings: %w", err)
+			}
+			if more, err := t.step(w, ctx); err != nil {
+				failed = fmt.Errorf("%s: %w", t.name, err)
+			} else {
+				again = again || more
+			}
+		}
+		if !again {
+			return failed
+		}
+	}
+}
+
+// cursor is the position of a pass over a partition's items.
+type cursor struct {
+	next []byte
+	done bool
+}
+
+// advance proposes a command for each item of the next page, and returns their number.
+func (w *worker) advance(ctx context.Context, c *cursor, kind command.Kind) (int, error) {
+	page, err := w.group.Machine().Scan(machine.PageRequest{Lo: c.next, Limit: stepItems, MaxBytes: stepBytes, WithTombstones: true})
+	if err != nil {
+		return 0, err
+	}
+	var cmds []command.Command
+	for _, s := range page.Stored {
+		if s.Exists {
+			cmds = append(cmds, command.Command{Kind: kind, Key: s.Key})
+		}
+	}
+	if _, err := w.propose(ctx, cmds...); err != nil {
+		return 0, err
+	}
+	c.next, c.done = append(slices.Clone(page.Last), 0), !page.More
+	return len(cmds), nil
+}
+
+// propose submits idempotent commands together and returns how many took effect. A command that
+// meets a transaction's lock is skipped.
+func (w *worker) propose(ctx context.Context, cmds ...command.Command) (applied int, first error) {
+	type outcome struct {
+		applied bool
+		err     error
+	}
+	done := make(chan outcome, len(cmds))
+	for i := range cmds {
+		w.group.Propose(cmds[i].Append(nil), func(res command.Result, err error) {
+			if err == nil && res.Err != nil && res.Err.Kind != storage.TransactionConflict {
+				err = res.Err
+			}
+			done <- outcome{res.Applied, err}
+		})
+	}
+	for range cmds {
+		select {
+		case out := <-done:
+			if first = cmp.Or(first, out.err); out.applied {
+				applied++
+			}
+		case <-ctx.Done():
+			return applied, context.Cause(ctx)
+		}
+	}
+	return applied, first
+}

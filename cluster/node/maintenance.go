@@ -1,0 +1,44 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/internal/maintenance"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+func (n *Node) newMaintenance() *maintenance.Scheduler {
+	s := maintenance.New(maintenance.Options{
+		Catalog:      n.catalog,
+		Group:        func(id cluster.GroupID) (maintenance.Group, bool) { return n.host.Group(id) },
+		Execute:      n.dispatcher.ExecuteAll,
+		ResolveLocks: n.router.Recover,
+		Now:          n.clock.Now,
+		Level:        n.Level,
+		Logger:       n.logger,
+	})
+	n.host.OnLeader(func(_ cluster.GroupID, leads bool, _ uint64) {
+		if leads {
+			s.Wake()
+		}
+	})
+	return s
+}
+
+// ApplySettings returns nil once every partition of a table has committed the table's settings.
+// After that, no item expires in this region under an earlier TTL setting.
+func (n *Node) ApplySettings(ctx context.Context, table *catalog.Table) error {
+	return n.maintenance.ApplySettings(ctx, table)
+}
+
+// Purge deletes stream or conflict records of an existing or deleted table before their retention
+// ends. If more is set, the deadline passed first and another call continues.
+func (n *Node) Purge(ctx context.Context, table *catalog.Table, req command.TrimRequest, deadline time.Time) (deleted uint64, more bool, err error) {
+	if err := n.catalog.State().RequireLevel(command.SeventhLevel, "Purging records"); err != nil {
+		return 0, false, err
+	}
+	return n.maintenance.Purge(ctx, table, req, deadline)
+}
