@@ -83,7 +83,7 @@ func (e *Engine) checkpoint() error {
 		return e.fail(err)
 	}
 	tight := room >= Tight
-	if e.durable == e.visible.Load() && !(tight && (e.collector.wants() || e.reclaimer.wants())) {
+	if e.durable == e.visible.Load() && !e.sweepDue() && !(tight && (e.collector.wants() || e.reclaimer.wants())) {
 		return nil
 	}
 	if err := e.sweep(tight); err != nil {

@@ -64,6 +64,13 @@ const filesASweep = 4
 // wants reports whether there are files that may be of no more use.
 func (c *collector) wants() bool { return c.changed > 0 || len(c.queue) > 0 || len(c.useless) > 0 }
 
+// sweepDue reports whether a sweep is unfinished or should begin. It runs without new commits, or
+// an idle node would keep the files of deleted values.
+func (e *Engine) sweepDue() bool {
+	c := &e.collector
+	return len(c.queue) > 0 || len(c.useless) > 0 || c.changed >= max(e.opts.sweep, c.left)
+}
+
 // pauseEvery is after how many records that are looked at, of some 10 µs each, others
 // get the processor.
 const pauseEvery = 64

@@ -110,8 +110,7 @@ func TestDeletedValuesGo(t *testing.T) {
 		}
 		checkpoint(t, e)
 	}
-	for i := range 10 {
-		commit(t, e, "key", fmt.Sprint(i)) // or there is nothing to checkpoint
+	for range 10 {
 		checkpoint(t, e)
 	}
 	if files, _ := valueFiles(t, e.opts.Dir); files > 1 {
