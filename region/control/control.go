@@ -96,6 +96,9 @@ type Options struct {
 	// Changed returns a channel that is closed when a table's record changes. Taken
 	// before Lookup, it misses nothing. nil means that nobody waits for tables.
 	Changed func() <-chan struct{}
+	// AwaitTTL returns nil once no item of a table can be deleted under an earlier TTL setting.
+	// nil means that settings take effect at once.
+	AwaitTTL func(ctx context.Context, t *catalog.Table) error
 	// Prompt has operations answer when what they ask for is done: a table that was
 	// created takes items, and one that was deleted is gone.
 	Prompt bool
@@ -121,6 +124,7 @@ type Control struct {
 	replicas        Replicas
 	unions          Unions
 	changed         func() <-chan struct{}
+	awaitTTL        func(ctx context.Context, t *catalog.Table) error
 	prompt          bool
 	encrypted       bool
 	pretendKeys     bool
@@ -133,7 +137,7 @@ func New(o Options) *Control {
 	a := &Control{
 		region: o.Region, account: o.Account, home: o.Home,
 		tables: o.Tables, tableSize: o.TableSize, indexSize: o.IndexSize, replicas: o.Replicas, unions: o.Unions,
-		changed: o.Changed, prompt: o.Prompt, encrypted: o.Encrypted, pretendKeys: o.PretendKeys, log: o.Logger, now: o.Now,
+		changed: o.Changed, awaitTTL: o.AwaitTTL, prompt: o.Prompt, encrypted: o.Encrypted, pretendKeys: o.PretendKeys, log: o.Logger, now: o.Now,
 	}
 	if a.log == nil {
 		a.log = slog.Default()

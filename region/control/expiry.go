@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
@@ -12,7 +13,19 @@ import (
 	"github.com/roundtabledb/roundtable/region/constraint"
 )
 
-func (a *Control) describeTimeToLive(_ context.Context, in *dynamodb.DescribeTimeToLiveInput) (*dynamodb.DescribeTimeToLiveOutput, error) {
+// ttlWait is how long UpdateTimeToLive waits for a change to take effect. Clients therefore see
+// ENABLING or DISABLING only while a partition or a replica is unreachable or behind.
+const ttlWait = 3 * time.Second
+
+// ttlInEffect reports whether a table's TTL setting has replaced all earlier ones, waiting for
+// that up to a timeout.
+func (a *Control) ttlInEffect(ctx context.Context, t *catalog.Table, timeout time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return a.awaitTTL == nil || a.awaitTTL(ctx, t) == nil
+}
+
+func (a *Control) describeTimeToLive(ctx context.Context, in *dynamodb.DescribeTimeToLiveInput) (*dynamodb.DescribeTimeToLiveOutput, error) {
 	t, err := a.tableOf(in.TableName)
 	if err != nil {
 		return nil, err
@@ -24,11 +37,16 @@ func (a *Control) describeTimeToLive(_ context.Context, in *dynamodb.DescribeTim
 	if t.Expires != "" {
 		d.TimeToLiveStatus, d.AttributeName = types.TimeToLiveStatusEnabled, aws.String(t.Expires)
 	}
+	if !a.ttlInEffect(ctx, t, aMoment) {
+		d.TimeToLiveStatus = types.TimeToLiveStatusDisabling
+		if t.Expires != "" {
+			d.TimeToLiveStatus = types.TimeToLiveStatusEnabling
+		}
+	}
 	return &dynamodb.DescribeTimeToLiveOutput{TimeToLiveDescription: d}, nil
 }
 
 // updateTimeToLive sets by which attribute a table's items expire, or that none does.
-// The partitions follow at once.
 func (a *Control) updateTimeToLive(ctx context.Context, in *dynamodb.UpdateTimeToLiveInput) (*dynamodb.UpdateTimeToLiveOutput, error) {
 	t, err := a.tableOf(in.TableName)
 	if err != nil {
@@ -38,7 +56,7 @@ func (a *Control) updateTimeToLive(ctx context.Context, in *dynamodb.UpdateTimeT
 	if err := requireExpiry(want); err != nil {
 		return nil, err
 	}
-	_, err = a.tables.UpdateTable(ctx, t.Name, func(t *catalog.Table) error {
+	t, err = a.tables.UpdateTable(ctx, t.Name, func(t *catalog.Table) error {
 		if t.Status == catalog.Creating || t.Status == catalog.Deleting {
 			return awsjson.NewException("ResourceInUseException", "Table is being %s: %s", map[catalog.Status]string{
 				catalog.Creating: "created", catalog.Deleting: "deleted"}[t.Status], t.Name)
@@ -59,6 +77,7 @@ func (a *Control) updateTimeToLive(ctx context.Context, in *dynamodb.UpdateTimeT
 	if err != nil {
 		return nil, err
 	}
+	a.ttlInEffect(ctx, t, ttlWait) // the change is committed either way
 	return &dynamodb.UpdateTimeToLiveOutput{TimeToLiveSpecification: want}, nil
 }
 
