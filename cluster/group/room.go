@@ -34,7 +34,8 @@ func (g *Group) TakesGrowth() bool {
 
 // errNoRoom is the answer to what grows while the disks are full.
 var errNoRoom = storage.Errorf(storage.Full,
-	"The disks that hold this item are nearly full: items can be read and deleted, and written again when there is room")
+	"The disks that hold this item are nearly full: items can be read and deleted, and written again when there is room. "+
+		"An operator can free the space of stream records with roundtable purge")
 
 // grows reports whether an encoded command may make the state larger. Whether an item
 // is replaced by a smaller one would only be known after it was evaluated.

@@ -70,6 +70,8 @@ type PeerStatus struct {
 	Behind int64 `json:"behind,omitempty"`
 	// Indexes is how large the indexes are, by their ids.
 	Indexes map[uint16]IndexSize `json:"indexes,omitempty"`
+	// Retained is the stream and conflict records that the partition keeps.
+	Retained Retained `json:"retained,omitzero"`
 }
 
 // IndexSize is how many items an index has, and how many bytes it shows of them.
@@ -118,6 +120,7 @@ func (n *Node) Status() NodeStatus {
 			Bytes:    meta.Bytes,
 			Behind:   n.Behind(g),
 			Indexes:  indexSizes(&meta),
+			Retained: retained(&meta),
 		})
 	}
 	slices.SortFunc(status.Peers, func(a, b PeerStatus) int { return cmp.Compare(a.Group, b.Group) })

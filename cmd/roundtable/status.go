@@ -118,6 +118,7 @@ func show(out io.Writer, s process.Status) error {
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%d\n", t.Name, state, p.Group, orDash(leader), strings.Join(peers, " "), p.Items, p.Bytes)
 		}
 	}
+	showRetained(w, s)
 	if len(s.Plain) > 0 {
 		fmt.Fprintf(w, "\nOther machines reach node %s without TLS (%s): see roundtable cert --help\n", s.Node, strings.Join(s.Plain, ", "))
 	}

@@ -256,6 +256,8 @@ func (p *Process) Start(ctx context.Context) error {
 		Nodes:           p.node,
 		Status:          func(ctx context.Context) any { return p.Status(ctx) },
 		VerifyIndexes:   p.node.Router().VerifyIndexes,
+		Purge:           p.unions.Purge,
+		AwaitTTL:        p.node.ApplySettings,
 		Conflicts:       p.replicator.Conflicts,
 		VerifyReplicas:  p.replicator.Repairer().Verify,
 		Logger:          p.config.Logger,

@@ -29,6 +29,8 @@ type Status struct {
 	NotReady map[cluster.NodeID]string `json:"notReady,omitempty"`
 	// Tables is the region's tables in order of name.
 	Tables []TableStatus `json:"tables"`
+	// DeletedTables is the deleted tables whose streams are still retained.
+	DeletedTables []TableStatus `json:"deletedTables,omitempty"`
 	// Replication is how far each other region is, in order of its name.
 	Replication []RemoteStatus `json:"replication"`
 }
@@ -52,6 +54,8 @@ type PartitionStatus struct {
 	Bytes  int64            `json:"bytes"`
 	// Behind is how many of the items are still to be put into new indexes.
 	Behind int64 `json:"behind,omitempty"`
+	// Retained is the stream and conflict records that the partition keeps.
+	Retained node.Retained `json:"retained,omitzero"`
 }
 
 // RemoteStatus is what the region's nodes know of another region.
@@ -148,6 +152,7 @@ func (p *Process) Status(ctx context.Context) Status {
 		s.Tables = append(s.Tables, tableStatus(state.Tables[name], s.Region, s.Nodes))
 	}
 	p.describeStrong(ctx, state, s.Tables)
+	s.DeletedTables = p.deletedTables(ctx, s.Nodes)
 	reports := reportsOf(s.Nodes)
 	s.Replication = p.remotes(reports)
 	for i := range s.Replication {
@@ -215,6 +220,7 @@ func partitionStatus(p *catalog.Partition, nodes []node.NodeStatus) PartitionSta
 			if peer.Group == p.Group && peer.Leads && peer.Term >= term {
 				term = peer.Term
 				status.Leader, status.Items, status.Bytes, status.Behind = n.ID, peer.Items, peer.Bytes, peer.Behind
+				status.Retained = peer.Retained
 			}
 		}
 	}

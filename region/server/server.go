@@ -126,6 +126,10 @@ type Options struct {
 	// VerifyReplicas compares a table with other regions, and tells how far a run is that is
 	// named, as JSON. nil is refused.
 	VerifyReplicas func(ctx context.Context, table, run string) (repair.Verified, error)
+	// Purge deletes stream and conflict records for operators. nil disables the route.
+	Purge PurgeFunc
+	// AwaitTTL is control.Options.AwaitTTL.
+	AwaitTTL func(ctx context.Context, t *catalog.Table) error
 	// Nodes lets operators on the node's own machine move its region's peers. nil lets nobody.
 	Nodes Nodes
 	// Logger is where trouble is told. nil means slog.Default.
@@ -227,7 +231,7 @@ func newHandler(o Options) (http.Handler, error) {
 	targets, needs := items.Targets(), items.Needs()
 	tables := control.New(control.Options{
 		Region: o.Region, Account: account, Home: home, Tables: o.Tables, TableSize: o.TableSize, IndexSize: o.IndexSize, Replicas: o.Replicas, Unions: o.Unions,
-		Changed: o.TablesChanged, Prompt: o.Prompt, Encrypted: o.Encrypted, PretendKeys: o.PretendKeys, Logger: o.Logger, Now: o.Now,
+		Changed: o.TablesChanged, AwaitTTL: o.AwaitTTL, Prompt: o.Prompt, Encrypted: o.Encrypted, PretendKeys: o.PretendKeys, Logger: o.Logger, Now: o.Now,
 	})
 	onTables := tables.Targets()
 	maps.Copy(targets, onTables)
@@ -386,6 +390,9 @@ func (s *Server) operationsHandler(o Options) *http.ServeMux {
 	}
 	if o.Conflicts != nil {
 		mux.HandleFunc("GET /conflicts/{table}", s.readConflicts(o))
+	}
+	if o.Purge != nil {
+		mux.Handle("POST "+purgePath+"{table}/{kind}", operating(o, s.purge(o.Purge)))
 	}
 	if o.Nodes != nil {
 		mux.Handle("POST /nodes/{id}/{what}", operating(o, changeNodes(o.Nodes)))
