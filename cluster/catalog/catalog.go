@@ -277,10 +277,12 @@ func readAll(p *machine.Partition, after uint64) (Delta, error) {
 		if err != nil {
 			return Delta{}, fmt.Errorf("catalog: record %q: %w", key, err)
 		}
-		d.Keys = append(d.Keys, key)
+		if len(d.Keys) == 0 || d.Keys[len(d.Keys)-1] != key { // else it is a further chunk
+			d.Keys = append(d.Keys, key)
+		}
 		d.Revision = max(d.Revision, revision)
 		if revision > after {
-			d.Changed[key] = record{Revision: revision, Body: json.RawMessage(it.Get(bodyAttribute).Str())}
+			d.Changed[key] = record{Revision: revision, Body: append(d.Changed[key].Body, it.Get(bodyAttribute).Str()...)}
 		}
 	}
 	return d, nil

@@ -2,7 +2,7 @@
 // and long-running jobs there are.
 //
 // The catalog is data. It is kept in an ordinary partition, the group with the
-// id cluster.CatalogGroup, as one item per record, and changed by ordinary
+// id cluster.CatalogGroup, as one or more items per record, and changed by ordinary
 // transactions that compare and raise one revision number. Every node follows
 // it and holds it in memory as an immutable State, so that no request path
 // ever asks the catalog group. A node acts on the revision it holds and never

@@ -1,6 +1,11 @@
 package catalog
 
-import "github.com/roundtabledb/roundtable/storage/schema"
+import (
+	"maps"
+	"slices"
+
+	"github.com/roundtabledb/roundtable/storage/schema"
+)
 
 // On AWS a table with replicas always has a stream, and keeps it when the last of them leaves. Here one that nobody has asked for costs
 // nothing until somebody reads it: it is shown, and no partition knows of it.
@@ -51,4 +56,28 @@ func (g *Global) Several() bool {
 		}
 	}
 	return present > 1
+}
+
+// PruneStreams removes the streams whose retention has ended, and their policies. The latest
+// stays: DescribeTable shows it, and the next stream's ID follows from it.
+func (t *Table) PruneStreams(nowMillis int64) {
+	t.Streams = slices.DeleteFunc(slices.Clone(t.Streams), func(s schema.Stream) bool {
+		return s.ID != t.LatestStream().ID && t.StreamOver(&s, nowMillis)
+	})
+	t.PrunePolicies(nowMillis)
+}
+
+// PrunePolicies removes the policies of streams that clients no longer see.
+func (t *Table) PrunePolicies(nowMillis int64) {
+	keep := map[string]bool{"": true}
+	if s, _ := t.ShownStream(); s != nil {
+		keep[s.Label()] = true
+	}
+	for _, s := range t.Streams {
+		if s.ID == t.LatestStream().ID || !t.StreamOver(&s, nowMillis) {
+			keep[s.Label()] = true
+		}
+	}
+	t.Policies = maps.Clone(t.Policies)
+	maps.DeleteFunc(t.Policies, func(label string, _ schema.Policy) bool { return !keep[label] })
 }

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -162,7 +163,7 @@ func (t *Txn) PutPartition(p *Partition) { t.writes[groupKey(p.Group)] = p }
 // with a newer one for as long as somebody else's change comes first; change
 // must have no other effect than on its Txn. An error of change is returned as
 // it is, if it was decided by the newest revision that there is, and so is a
-// refusal of the partition, such as of too large a change. Where nobody can tell
+// refusal of too large a change (see CheckSize). Where nobody can tell
 // which revision is the newest, Update says that instead. When it returns nil, State
 // includes the change.
 func (c *Catalog) Update(ctx context.Context, change func(*Txn) error) error {
@@ -180,7 +181,10 @@ func (c *Catalog) Update(ctx context.Context, change func(*Txn) error) error {
 		}
 		cmd, err := t.command()
 		if err != nil {
-			return err
+			if err := c.verdict(ctx, t.state, err); err != nil {
+				return err
+			}
+			continue
 		}
 		result, err := c.source.Execute(ctx, cmd)
 		if err != nil {
@@ -213,38 +217,49 @@ func overtaken(r *command.Result) bool {
 // command makes the transaction that writes t if the catalog is still at the
 // revision that t started from.
 func (t *Txn) command() (*command.Command, error) {
-	revision := t.state.Revision + 1
-	first, err := putRecord(headKey, revision, t.head)
+	ops, err := t.write(headKey, t.head)
 	if err != nil {
 		return nil, err
 	}
-	if first.Condition, err = unchangedSince(t.state.Revision); err != nil {
+	if ops[0].Condition, err = unchangedSince(t.state.Revision); err != nil {
 		return nil, err
 	}
-	cmd := &command.Command{Kind: command.Transact, Ops: []command.Command{first}}
 	for _, key := range slices.Sorted(maps.Keys(t.writes)) {
-		op := command.Command{Kind: command.Delete, Key: []byte(key)}
-		if body := t.writes[key]; body != nil {
-			if op, err = putRecord(key, revision, body); err != nil {
+		if table, ok := t.writes[key].(*Table); ok && key == tableKey(table.Name) {
+			if err := t.state.CheckSize(table); err != nil {
 				return nil, err
 			}
 		}
-		cmd.Ops = append(cmd.Ops, op)
+		more, err := t.write(key, t.writes[key])
+		if err != nil {
+			return nil, err
+		}
+		ops = append(ops, more...)
 	}
-	return cmd, nil
+	size := 0
+	for i := range ops {
+		size += len(ops[i].Key) + len(ops[i].Item)
+	}
+	if size > command.MaxTransactSize || len(ops) > command.MaxTransactOps {
+		return nil, storage.Validationf("The change would write %d catalog items of %d bytes in total, and the limits are %d and %d",
+			len(ops), size, command.MaxTransactOps, command.MaxTransactSize)
+	}
+	return &command.Command{Kind: command.Transact, Ops: ops}, nil
 }
 
-func putRecord(key string, revision uint64, body any) (command.Command, error) {
+// write returns the operations that give a record a new body, or delete it if that is nil.
+func (t *Txn) write(key string, body any) ([]command.Command, error) {
+	if body == nil {
+		return t.state.replaceRecord(key, nil)
+	}
 	text, err := json.Marshal(body)
 	if err != nil {
-		return command.Command{}, fmt.Errorf("catalog: record %q: %w", key, err)
+		return nil, fmt.Errorf("catalog: record %q: %w", key, err)
 	}
-	it := item.NewItem(
-		item.Attribute{Name: keyAttribute, Value: item.String(key)},
-		item.Attribute{Name: revisionAttribute, Value: item.Num(item.NumberFromInt(int64(revision)))},
-		item.Attribute{Name: bodyAttribute, Value: item.Binary(text)},
-	)
-	return command.Command{Kind: command.Put, Key: []byte(key), Item: item.Encode(it)}, nil
+	if _, ok := body.(*shared); ok && bytes.Equal(text, t.state.records[key].Body) {
+		return nil, nil // state changes need not rewrite the settings
+	}
+	return t.state.replaceRecord(key, text)
 }
 
 func unchangedSince(revision uint64) (*expr.Condition, error) {

@@ -52,7 +52,7 @@ func (n *Node) forgetStreams(ctx context.Context, s *catalog.State) error {
 	}
 	return n.catalog.Update(ctx, func(t *catalog.Txn) error {
 		for id, table := range t.State().Past {
-			if over(table) {
+			if over(table) && !t.Full() {
 				t.DeletePast(id)
 			}
 		}

@@ -325,7 +325,7 @@ func (r *recovery) rejoin(t *catalog.Txn, atMost int) (changed int) {
 		if !member.Present || invited {
 			continue
 		}
-		if changed++; changed > atMost {
+		if changed++; changed > atMost || t.Full() {
 			break
 		}
 		table.Global.Invite(self, self, r.begun)

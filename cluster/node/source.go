@@ -70,36 +70,62 @@ func (s catalogSource) Watch(ctx context.Context, after uint64) (catalog.Delta, 
 	return catalog.Delta{}, cause
 }
 
+// A watch request is a revision in eight bytes. If pagedWatch and the key of a catalog.Cursor
+// follow, the reply is one page. Otherwise it is the whole delta.
+const pagedWatch = 1
+
 func (n *Node) watch(ctx context.Context, peer cluster.NodeID, after uint64) (catalog.Delta, error) {
+	delta, err := catalog.JoinPages(after, func(at catalog.Cursor) (catalog.Page, error) {
+		body := append(binary.BigEndian.AppendUint64(nil, at.Revision), pagedWatch)
+		return n.callWatch(ctx, peer, append(body, at.Key...))
+	})
+	if storage.KindOf(err) != storage.Corrupt {
+		return delta, err
+	}
+	// That is how binaries below cluster version 7 answer a paged request.
+	whole, err := n.callWatch(ctx, peer, binary.BigEndian.AppendUint64(nil, after))
+	return whole.Delta, err
+}
+
+func (n *Node) callWatch(ctx context.Context, peer cluster.NodeID, body []byte) (catalog.Page, error) {
 	ctx, cancel := context.WithTimeout(ctx, 6*time.Second)
 	defer cancel()
-	body := binary.BigEndian.AppendUint64(nil, after)
 	reply, err := n.transport.CallWait(ctx, peer, transport.Control, transport.Catalog, cluster.CatalogGroup, body)
 	if err != nil {
-		return catalog.Delta{}, err
+		return catalog.Page{}, err
 	}
-	var delta catalog.Delta
-	if err := json.Unmarshal(reply, &delta); err != nil {
-		return catalog.Delta{}, storage.Errorf(storage.Corrupt, "catalog: answer of %s: %w", peer, err)
+	var page catalog.Page
+	if err := json.Unmarshal(reply, &page); err != nil {
+		return catalog.Page{}, storage.Errorf(storage.Corrupt, "catalog: answer of %s: %w", peer, err)
 	}
-	return delta, nil
+	return page, nil
 }
 
 // serveCatalog answers the watch of another node. It may wait, so each has its
 // own goroutine; there is one for each node at the most.
 func (n *Node) serveCatalog(_ cluster.NodeID, _ cluster.GroupID, body []byte, reply transport.Reply) {
-	if len(body) != 8 {
-		reply(nil, storage.Errorf(storage.Corrupt, "catalog: a watch names a revision in eight bytes"))
+	paged := len(body) > 8 && body[8] == pagedWatch
+	if len(body) != 8 && !paged {
+		reply(nil, storage.Errorf(storage.Corrupt, "catalog: malformed watch request"))
 		return
 	}
-	after := binary.BigEndian.Uint64(body)
+	after := catalog.Cursor{Revision: binary.BigEndian.Uint64(body)}
+	if paged {
+		after.Key = string(body[9:])
+	}
 	n.task(func() {
-		delta, err := n.catalog.WatchLocal(n.ctx, after)
+		var page catalog.Page
+		var err error
+		if paged {
+			page, err = n.catalog.WatchPage(n.ctx, after)
+		} else {
+			page.Delta, err = n.catalog.WatchLocal(n.ctx, after.Revision)
+		}
 		if err != nil {
 			reply(nil, storage.Errorf(storage.Unavailable, "catalog: %w", err))
 			return
 		}
-		reply(json.Marshal(delta))
+		reply(json.Marshal(page))
 	})
 }
 
