@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/constraint"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -58,6 +59,9 @@ func (a *Control) createTable(ctx context.Context, in *CreateTableInput) (*table
 		return nil, err
 	}
 	setIndexes(table, &in.CreateTableInput)
+	if err := checkProjectedTotal(table); err != nil {
+		return nil, err
+	}
 	if s := in.StreamSpecification; s != nil && *s.StreamEnabled {
 		table.StartStream(string(s.StreamViewType), a.now().UnixMilli())
 	}
@@ -146,7 +150,7 @@ func requireDefinitions(c *constraint.Set, defs []types.AttributeDefinition) {
 }
 
 // maxKeyName is how long the name of a key attribute may be.
-const maxKeyName = 255
+const maxKeyName = limits.MaxSchemaNameLength
 
 func requireKeyName(c *constraint.Set, name *string, at string) {
 	c.Present(name != nil, at)

@@ -11,6 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
+	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -29,7 +30,7 @@ func requireEncryption(c *constraint.Set, s *types.SSESpecification) {
 }
 
 // maxKeyID is how long the id or the ARN of a key may be.
-const maxKeyID = 2048
+const maxKeyID = limits.MaxKMSKeyLength
 
 func (a *Control) checkEncryption(s *types.SSESpecification) error {
 	switch {

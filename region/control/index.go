@@ -108,7 +108,10 @@ func createIndex(t *catalog.Table, in *dynamodb.UpdateTableInput, create *types.
 		}
 	}
 	addIndex(&t.Table, x).Building = true
-	return nil
+	if x.projection.NonKeyAttributes == nil {
+		return nil // even if the table is over the limit already
+	}
+	return checkProjectedTotal(&t.Table)
 }
 
 // errNoIndex refuses to change a global index that there is not.

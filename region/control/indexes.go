@@ -11,6 +11,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
+	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -18,12 +19,12 @@ import (
 
 // Limits of indexes.
 const (
-	maxLocalIndexes  = 5
-	maxGlobalIndexes = 20
+	maxLocalIndexes  = limits.MaxLocalIndexes
+	maxGlobalIndexes = limits.MaxGlobalIndexes
 	maxLocalKeys     = 2
-	maxGlobalKeys    = 8
-	maxKeyParts      = 4
-	maxProjected     = 20
+	maxGlobalKeys    = 2 * maxKeyParts
+	maxKeyParts      = limits.MaxKeyAttributes
+	maxProjected     = limits.MaxProjectedPerIndex
 )
 
 // projectionTypes is the enumeration, in DynamoDB's order.
@@ -69,6 +70,9 @@ func (x index) require(c *constraint.Set, at string, maxKeys int) {
 		names := constraint.Quoted("[" + strings.Join(p.NonKeyAttributes, ", ") + "]")
 		c.Require(p.NonKeyAttributes == nil || len(p.NonKeyAttributes) > 0, at+"nonKeyAttributes", names, "Member must have length greater than or equal to 1")
 		c.Require(len(p.NonKeyAttributes) <= maxProjected, at+"nonKeyAttributes", names, fmt.Sprintf("Member must have length less than or equal to %d", maxProjected))
+		for i := range min(len(p.NonKeyAttributes), maxProjected) {
+			c.Length(text(&p.NonKeyAttributes[i]), fmt.Sprintf("%snonKeyAttributes.%d.member", at, i+1), 1, limits.MaxSchemaNameLength)
+		}
 	}
 }
 
@@ -175,6 +179,9 @@ func (x index) checkKeys(t *schema.Table) error {
 		if !slices.ContainsFunc(t.Attributes, func(a schema.KeyAttribute) bool { return a.Name == *k.AttributeName }) {
 			return undefinedKey(x.keys, t.Attributes)
 		}
+		if len(*k.AttributeName) > limits.MaxKeyNameSize {
+			return awsjson.Validationf(invalid+"The name of a key attribute must have 1 to %d bytes", limits.MaxKeyNameSize)
+		}
 	}
 	if x.global && len(x.keys) > 1 && (len(x.keys) > 2 || x.keys[1].KeyType == types.KeyTypeHash) {
 		return checkManyKeys(x.keys)
@@ -220,6 +227,18 @@ func (x index) checkProjection(taken map[string]bool) error {
 		return awsjson.Validationf(invalid+"Duplicate index name: %s", *x.name)
 	}
 	taken[*x.name] = true
+	return nil
+}
+
+// checkProjectedTotal limits the NonKeyAttributes of all indexes of a table together.
+func checkProjectedTotal(t *schema.Table) error {
+	total := 0
+	for i := range t.Indexes {
+		total += len(t.Indexes[i].NonKey)
+	}
+	if total > limits.MaxProjectedPerTable {
+		return awsjson.Validationf(invalid+"Number of projected attributes in all indexes exceeds limit of %d, number of projected attributes: %d", limits.MaxProjectedPerTable, total)
+	}
 	return nil
 }
 

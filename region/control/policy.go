@@ -15,12 +15,13 @@ import (
 	"github.com/roundtabledb/roundtable/region/constraint"
 	"github.com/roundtabledb/roundtable/region/policy"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 const (
 	// maxPolicy is how many bytes a resource policy may have.
-	maxPolicy = 20 << 10
+	maxPolicy = limits.MaxPolicySize
 	// noPolicy is the revision that a resource without a policy is expected to have.
 	noPolicy = "NO_POLICY"
 )
@@ -118,6 +119,7 @@ func (a *Control) change(ctx context.Context, g *governed, expected *string, cha
 		if err := g.expect(t, expected); err != nil {
 			return err
 		}
+		t.PrunePolicies(a.now().UnixMilli())
 		policies := map[string]schema.Policy{}
 		for label, p := range t.Policies {
 			policies[label] = p

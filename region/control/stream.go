@@ -7,6 +7,8 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/streams"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
 // updateStream turns the stream of a table on or off. Its partitions follow.
@@ -14,11 +16,14 @@ func (a *Control) updateStream(t *catalog.Table, s *types.StreamSpecification) e
 	if s == nil {
 		return nil
 	}
+	t.PruneStreams(a.now().UnixMilli())
 	_, idle := t.ShownStream()
 	on := t.OpenStream() != nil
 	switch {
 	case *s.StreamEnabled && on:
 		return awsjson.Validationf("Table already has an enabled stream: TableName: %s", t.Name)
+	case *s.StreamEnabled && len(t.Streams) >= limits.MaxStreams:
+		return storage.Errorf(storage.LimitExceeded, "Subscriber limit exceeded: A table can have %d streams, including disabled ones whose retention has not ended: TableName: %s", limits.MaxStreams, t.Name)
 	case *s.StreamEnabled:
 		t.StartStream(string(s.StreamViewType), a.now().UnixMilli())
 	case t.Global != nil && t.Global.Shared(a.region):

@@ -16,14 +16,15 @@ import (
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 // Limits of tags, in letters.
 const (
-	maxTags     = 50
-	maxTagKey   = 128
-	maxTagValue = 256
+	maxTags     = limits.MaxTags
+	maxTagKey   = limits.MaxTagKeyLength
+	maxTagValue = limits.MaxTagValueLength
 )
 
 func tooManyTags() error {
@@ -138,15 +139,19 @@ func (a *Control) tagResource(ctx context.Context, in *dynamodb.TagResourceInput
 		if len(tags) > maxTags {
 			return tooManyTags()
 		}
-		setTags(t, tags)
+		a.setTags(t, tags)
 		return nil
 	})
 	return err
 }
 
 // setTags gives a table other tags, of which some say how long things are kept.
-func setTags(t *catalog.Table, tags map[string]string) {
+func (a *Control) setTags(t *catalog.Table, tags map[string]string) {
 	before, _ := t.Settings()
+	if (&schema.Table{Tags: tags}).StreamsKeep() > t.StreamsKeep() {
+		// A longer retention must not bring back an expired stream, whose policy may be gone.
+		t.PruneStreams(a.now().UnixMilli())
+	}
 	t.Tags = tags
 	if after, _ := t.Settings(); after.Stream != before.Stream || after.ClashMillis != before.ClashMillis {
 		t.Epoch++
@@ -179,7 +184,7 @@ func (a *Control) untagResource(ctx context.Context, in *dynamodb.UntagResourceI
 		}
 		tags := maps.Clone(t.Tags)
 		maps.DeleteFunc(tags, func(key, _ string) bool { return slices.Contains(in.TagKeys, key) })
-		setTags(t, tags)
+		a.setTags(t, tags)
 		return nil
 	})
 	return err
