@@ -5,9 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/replication/link"
@@ -25,11 +25,6 @@ type record struct {
 	Each map[string]catalog.Setting `json:"each,omitempty"`
 }
 
-// view is what one region tells another: the tables that both have to do with.
-type view struct {
-	Tables []record `json:"tables"`
-}
-
 // recordOf leaves out what every region has for itself.
 func recordOf(t *catalog.Table, region string) record {
 	r := record{Table: *common(t, region), Global: t.Global, Each: t.Global.Each}
@@ -38,81 +33,76 @@ func recordOf(t *catalog.Table, region string) record {
 	return r
 }
 
-// viewFor is this region's view of the tables that another region is or was a
-// member of, in order of name.
-func (m *Manager) viewFor(region string) view {
-	v := view{Tables: []record{}}
-	for _, t := range m.options.Catalog.State().Tables {
-		if t.Global == nil {
-			continue
-		}
-		if _, ok := t.Global.Members[region]; ok {
-			v.Tables = append(v.Tables, recordOf(t, m.options.Self))
-		}
-	}
-	slices.SortFunc(v.Tables, func(a, b record) int { return strings.Compare(a.Table.Name, b.Table.Name) })
-	return v
-}
-
-// Exchange takes in another region's view and returns this region's. It may
+// Exchange answers a request of another region's metadata exchange (see view). It may
 // run on any node.
 func (m *Manager) Exchange(ctx context.Context, from string, tables []byte) ([]byte, error) {
 	if m.options.Catalog.State().Revision == 0 {
 		return nil, storage.Errorf(storage.Unavailable, "this node does not know the catalog yet")
 	}
-	theirs, err := m.parseView(tables)
-	if err != nil {
+	var request view
+	if err := json.Unmarshal(tables, &request); err != nil {
 		return nil, fmt.Errorf("globaltable: region %s: %w", from, err)
 	}
-	strangers, err := m.adoptAll(ctx, theirs)
+	invalid := m.dropInvalid(&request)
+	if len(invalid) > 0 && len(request.Tables) == 0 {
+		return nil, fmt.Errorf("globaltable: region %s: %w", from, summarize(invalid))
+	}
+	strangers, failures, err := m.adoptAll(ctx, request)
 	if err != nil {
 		return nil, err
 	}
-	mine := m.viewFor(from)
-	mine.Tables = append(mine.Tables, strangers...)
-	return json.Marshal(mine)
+	reply := view{Level: m.clusterVersion(), Tables: m.replyRecords(from, request, strangers)}
+	if request.ListAfter != nil {
+		reply.Digests, reply.More = m.listDigests(from, *request.ListAfter)
+	}
+	failures = append(failures, invalid...)
+	for _, err := range failures[:min(len(failures), recordsPerPage)] {
+		reply.Errors = append(reply.Errors, fmt.Sprintf("%.1024s", err))
+	}
+	return json.Marshal(reply)
 }
 
-func (m *Manager) parseView(b []byte) (view, error) {
-	var v view
-	if err := json.Unmarshal(b, &v); err != nil {
-		return view{}, fmt.Errorf("view: %w", err)
-	}
-	for _, r := range v.Tables {
+// dropInvalid removes the malformed records of a received view and prepares the others for merging.
+func (m *Manager) dropInvalid(v *view) (failures []error) {
+	v.Tables = slices.DeleteFunc(v.Tables, func(r record) bool {
+		err := checkSettings(r.Each)
 		if r.Global == nil || r.Global.ID == "" || r.Global.Members == nil {
-			return view{}, fmt.Errorf("view: table %q has no replica set", r.Table.Name)
+			err = errors.New("no replica set")
 		}
-		if err := checkSettings(r.Each); err != nil {
-			return view{}, fmt.Errorf("view: table %q: %w", r.Table.Name, err)
-		}
-		if m.options.Catalog.State().Region.Level >= command.ThirdLevel {
+		if err != nil {
+			failures = append(failures, fmt.Errorf("table %s: %w", r.Table.Name, err))
+		} else if m.clusterVersion() >= command.ThirdLevel {
 			r.Global.Each = r.Each // else the partitions could not follow yet, and it is told again
 		}
-	}
-	return v, nil
+		return err != nil
+	})
+	return failures
 }
 
 // adoptAll takes in a view. It returns the records of tables that this region
-// does not have, with what it has to say to them.
-func (m *Manager) adoptAll(ctx context.Context, v view) (strangers []record, err error) {
+// does not have, with what it has to say to them, and the errors of single tables.
+func (m *Manager) adoptAll(ctx context.Context, v view) (strangers []record, failures []error, err error) {
 	unknown := func(r record) bool { _, ok := m.Table(r.Global.ID); return !ok }
 	if slices.ContainsFunc(v.Tables, unknown) {
 		// Others act upon what this region does not have, so the newest catalog has to
 		// say it. This node may have just started, and be behind.
 		if err := m.options.Catalog.Refresh(ctx); err != nil {
-			return nil, fmt.Errorf("globaltable: %w", err)
+			return nil, nil, fmt.Errorf("globaltable: %w", err)
 		}
 	}
 	for _, r := range v.Tables {
+		if err := ctx.Err(); err != nil {
+			return nil, failures, err
+		}
 		stranger, err := m.adopt(ctx, r)
 		if err != nil {
-			return nil, fmt.Errorf("globaltable: table %s: %w", r.Table.Name, err)
+			failures = append(failures, fmt.Errorf("table %s: %w", r.Table.Name, err))
 		}
 		if stranger != nil {
 			strangers = append(strangers, *stranger)
 		}
 	}
-	return strangers, nil
+	return strangers, failures, nil
 }
 
 // errUnchanged ends an update that turned out to change nothing.
@@ -124,11 +114,32 @@ func (m *Manager) adopt(ctx context.Context, r record) (stranger *record, err er
 	if !ok {
 		return m.adoptStranger(ctx, r)
 	}
-	if equal(merge(t.Global, r.Global), t.Global) {
-		return nil, nil
+	err = m.mergeInto(ctx, t, r.Global)
+	// Indexes that regions created concurrently may not fit together. That must not hold up
+	// the other settings, and no setting may hold up deletions and membership.
+	partial, last := r.Global.Clone(), err
+	for _, prefix := range []string{indexSetting, ""} {
+		if kind := storage.KindOf(last); kind != storage.LimitExceeded && kind != storage.Validation {
+			break
+		}
+		maps.DeleteFunc(partial.Each, func(name string, s catalog.Setting) bool { return s.Value != nil && strings.HasPrefix(name, prefix) })
+		last = m.mergeInto(ctx, t, partial)
 	}
-	return nil, m.update(ctx, t, func(t *catalog.Table) error {
-		merged := merge(t.Global, r.Global)
+	return nil, err
+}
+
+// mergeInto merges another region's replica set into a table's.
+func (m *Manager) mergeInto(ctx context.Context, t *catalog.Table, theirs *catalog.Global) error {
+	mergedWith := func(t *catalog.Table) *catalog.Global {
+		merged := merge(t.Global, theirs)
+		pruneDeletedIndexes(merged, t, m.options.Now())
+		return merged
+	}
+	if equal(mergedWith(t), t.Global) {
+		return nil
+	}
+	return m.update(ctx, t, func(t *catalog.Table) error {
+		merged := mergedWith(t)
 		if equal(merged, t.Global) {
 			return errUnchanged
 		}
@@ -154,7 +165,11 @@ func (m *Manager) adoptStranger(ctx context.Context, r record) (*record, error) 
 	switch {
 	case !ok:
 	case lost || self.Present && self.Status == catalog.ReplicaCreating:
-		if _, taken := m.options.Catalog.State().Tables[r.Table.Name]; !taken {
+		named, taken := m.options.Catalog.State().Tables[r.Table.Name]
+		if taken && named.Global != nil && named.Global.ID == r.Global.ID {
+			return nil, nil // a concurrent exchange has just created it
+		}
+		if !taken {
 			if lost {
 				r.Global = m.rejoin(r)
 			}
@@ -207,59 +222,6 @@ func (m *Manager) create(ctx context.Context, r record) error {
 		return fmt.Errorf("create replica: %w", err)
 	}
 	return nil
-}
-
-// exchangeEvery is how often regions exchange their views when nothing
-// changes, and exchangeTimeout bounds one exchange.
-const (
-	exchangeEvery   = 5 * time.Second
-	exchangeTimeout = 5 * time.Second
-)
-
-// tell exchanges views with one region: after every change of the catalog,
-// whenever it is reached again, and every few seconds.
-func (m *Manager) tell(ctx context.Context, region string) {
-	var last struct {
-		revision uint64
-		at       time.Time
-	}
-	l := m.options.Link(region)
-	for ctx.Err() == nil {
-		changed, reached := m.options.Catalog.Changed(), l.Reached()
-		revision, now := m.options.Catalog.State().Revision, time.Now()
-		stale := revision != last.revision || now.Sub(last.at) >= exchangeEvery
-		if stale && m.options.Coordinator() && l.Up() {
-			err := m.exchange(ctx, region, l)
-			if err == nil {
-				last.revision, last.at = revision, now
-			} else if ctx.Err() == nil {
-				m.options.Logger.Debug("globaltable: no exchange", "region", region, "error", err)
-			}
-		}
-		if !await(ctx, time.Second, changed, reached) {
-			return
-		}
-	}
-}
-
-func (m *Manager) exchange(ctx context.Context, region string, l Link) error {
-	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
-	defer cancel()
-	mine, err := json.Marshal(m.viewFor(region))
-	if err != nil {
-		return err
-	}
-	reply, err := l.Exchange(ctx, mine)
-	if err != nil {
-		return err
-	}
-	theirs, err := m.parseView(reply)
-	if err != nil {
-		return err
-	}
-	m.heard(region, theirs)
-	_, err = m.adoptAll(ctx, theirs)
-	return err
 }
 
 // Inquire says what this region has under a table's name.

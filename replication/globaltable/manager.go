@@ -193,10 +193,19 @@ func await(ctx context.Context, d time.Duration, a, b <-chan struct{}) bool {
 func (m *Manager) UpdateTable(ctx context.Context, name string, change func(*catalog.Table) error) (*catalog.Table, error) {
 	return m.options.Tables.UpdateTable(ctx, name, func(t *catalog.Table) error {
 		m.date(t)
-		if err := change(t); err != nil {
+		shown, implicit := t.ShownStream()
+		if err := change(t); err != nil || t.Global == nil {
 			return err
 		}
-		m.date(t)
+		if open := t.OpenStream(); implicit && open != nil && *open == *shown {
+			// Reading the implicit stream starts it. That must not override a client's choice elsewhere.
+			enter(t, m.options.Self)
+		}
+		now := m.options.Now()
+		decide(t, m.options.Self, now.UnixMilli())
+		// If a deleted index determined the type of a key, the remaining ones now record that type.
+		decide(t, m.options.Self, now.UnixMilli())
+		pruneDeletedIndexes(t.Global, t, now)
 		return nil
 	})
 }

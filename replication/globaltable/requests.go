@@ -29,6 +29,9 @@ func (m *Manager) AddReplica(ctx context.Context, table, region string, own sche
 		if err := m.checkAbsent(ctx, table, region); err != nil {
 			return err
 		}
+		if err := m.checkStorable(ctx, t, region); err != nil {
+			return err
+		}
 	}
 	_, err := m.options.Tables.UpdateTable(ctx, table, func(t *catalog.Table) error {
 		if err := addable(t, region); err != nil {

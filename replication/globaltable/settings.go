@@ -181,6 +181,9 @@ func settleStream(t *catalog.Table, nowMillis int64) {
 	if open := t.OpenStream(); open != nil {
 		has = open.View
 	}
+	if has != want {
+		t.PruneStreams(nowMillis)
+	}
 	if has != "" && has != want {
 		t.StopStream(nowMillis)
 	}

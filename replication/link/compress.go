@@ -8,12 +8,13 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/trace"
 	pb "github.com/roundtabledb/roundtable/proto/replication"
+	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 const (
 	// maxBody bounds a shipment's body, compressed or not.
-	maxBody = 8 << 20
+	maxBody = limits.MaxReplicationBatchBytes
 	// compressFrom is the size below which compressing is not worth the while.
 	compressFrom = 256
 )

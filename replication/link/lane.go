@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
 const (
@@ -22,7 +23,7 @@ const (
 	firstBackoff = 100 * time.Millisecond
 	maxBackoff   = 5 * time.Second
 
-	maxMessage   = 16 << 20
+	maxMessage   = limits.MaxRegionMessageBytes
 	streamWindow = 32 << 20
 	connWindow   = 64 << 20
 	bufferSize   = 128 << 10

@@ -15,6 +15,7 @@ package link
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -205,6 +206,9 @@ func (l *Link) lane(source uint64) *lane {
 	// Group ids are given out one after another, so this spreads them.
 	return l.lanes[source%uint64(len(l.lanes))]
 }
+
+// ErrTooLarge is wrapped by the error of an Exchange whose request or reply exceeds a message.
+var ErrTooLarge = errors.New("message too large")
 
 // Exchange hands over this region's view of the global tables, in the encoding
 // of package globaltable, and returns the other region's.

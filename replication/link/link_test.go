@@ -202,6 +202,9 @@ func TestExchangeAndInquire(t *testing.T) {
 		if _, err := l.Exchange(ctx, nil); storage.KindOf(err) != storage.Unavailable {
 			t.Errorf("an exchange that fails there: %v", err)
 		}
+		if _, err := l.Exchange(ctx, make([]byte, maxMessage)); !errors.Is(err, ErrTooLarge) {
+			t.Errorf("an oversized exchange: %v", err)
+		}
 		if got, err := l.Inquire(ctx, "orders"); err != nil || got != (Presence{Exists: true, GlobalID: "g"}) {
 			t.Errorf("inquire: %+v, %v", got, err)
 		}

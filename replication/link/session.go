@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	pb "github.com/roundtabledb/roundtable/proto/replication"
 	"github.com/roundtabledb/roundtable/storage"
@@ -189,6 +191,9 @@ func (s *session) lose(cause error) {
 
 func (s *session) exchange(ctx context.Context, tables []byte) ([]byte, error) {
 	reply, err := s.client.Exchange(ctx, &pb.ExchangeRequest{Hello: s.self, Tables: tables})
+	if status.Code(err) == codes.ResourceExhausted {
+		err = fmt.Errorf("%w: %w", ErrTooLarge, err)
+	}
 	if err != nil {
 		return nil, &storage.Error{Kind: storage.Unavailable, Op: "link.Exchange", Err: err}
 	}

@@ -1,0 +1,287 @@
+package globaltable
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/replication/link"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/limits"
+	"github.com/roundtabledb/roundtable/storage/schema"
+)
+
+func noError(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// wire is a link that counts bytes and enforces the message limit.
+type wire struct {
+	call
+	// legacy has the callee behave like a binary below cluster version 7.
+	legacy bool
+	bytes  int
+}
+
+func (w *wire) Exchange(ctx context.Context, request []byte) ([]byte, error) {
+	if len(request) > limits.MaxRegionMessageBytes {
+		return nil, link.ErrTooLarge
+	}
+	serve := w.call.Exchange
+	if w.legacy {
+		serve = w.serveLegacy
+	}
+	reply, err := serve(ctx, request)
+	if len(reply) > limits.MaxRegionMessageBytes {
+		return nil, link.ErrTooLarge
+	}
+	w.bytes += len(request) + len(reply)
+	return reply, err
+}
+
+func (w *wire) serveLegacy(ctx context.Context, body []byte) ([]byte, error) {
+	var request, reply view
+	if err := json.Unmarshal(body, &request); err != nil {
+		return nil, err
+	}
+	m := w.to.manager
+	m.dropInvalid(&request)
+	for _, r := range request.Tables {
+		if _, err := m.adopt(ctx, r); err != nil {
+			return nil, err
+		}
+	}
+	for _, t := range m.globalTables() {
+		reply.Tables = append(reply.Tables, recordOf(t, w.to.name))
+	}
+	return json.Marshal(reply)
+}
+
+// wideIndex has as many keys, and names as long, as DynamoDB allows.
+func wideIndex(n int, pad string) schema.Index {
+	x := schema.Index{Name: fmt.Sprintf("%0255d", n), Projection: schema.ProjectAll}
+	for k := range limits.MaxKeyAttributes {
+		name := fmt.Sprintf("%03d%d", n, k) + strings.Repeat(pad, limits.MaxKeyNameSize-5)
+		x.Partition = append(x.Partition, schema.KeyAttribute{Name: name + "p", Kind: item.S})
+		x.Sort = append(x.Sort, schema.KeyAttribute{Name: name + "s", Kind: item.S})
+	}
+	return x
+}
+
+// invited returns two regions, of which the first has invited the second to some tables.
+func invited(tables, indexes int) (amber, birch *place, w *wire) {
+	ps := newPlaces("amber", "birch")
+	amber, birch = ps.byName["amber"], ps.byName["birch"]
+	for i := range tables {
+		name := fmt.Sprintf("table-%04d", i)
+		t := &catalog.Table{Table: schema.Table{Name: name, ID: name, BillingMode: schema.PayPerRequest, Partition: id}}
+		for n := range indexes {
+			t.AddIndex(wideIndex(n, "a"))
+		}
+		found(t, "amber", ps.now.UnixMilli())
+		t.Global.Invite("birch", "amber", ps.now.UnixMilli())
+		amber.state.Tables[name] = t
+	}
+	return amber, birch, &wire{call: call{from: "amber", to: birch}}
+}
+
+func TestExchangeExceedsOneMessage(t *testing.T) {
+	const tables = 120
+	amber, birch, w := invited(tables, limits.MaxGlobalIndexes)
+	noError(t, amber.manager.exchange(t.Context(), "birch", w))
+	if len(birch.state.Tables) != tables || w.bytes < 2*limits.MaxRegionMessageBytes {
+		t.Fatalf("%d tables arrived in %d bytes", len(birch.state.Tables), w.bytes)
+	}
+	w.bytes = 0
+	noError(t, amber.manager.exchange(t.Context(), "birch", w))
+	if w.bytes > tables*256 {
+		t.Errorf("an exchange without changes took %d bytes", w.bytes)
+	}
+	if reply, err := w.Exchange(t.Context(), []byte(`{"tables":[]}`)); err != nil || !bytes.Contains(reply, []byte("table-0000")) {
+		t.Errorf("a legacy caller got %d bytes, %v", len(reply), err)
+	}
+
+	// A legacy callee cannot reply, but still receives changes.
+	amber, _, _ = invited(1, 0)
+	_, err := amber.manager.UpdateTable(t.Context(), "table-0000", func(t *catalog.Table) error { t.Expires = "ttl"; return nil })
+	noError(t, err)
+	w.legacy = true
+	if err := amber.manager.exchange(t.Context(), "birch", w); !errors.Is(err, link.ErrTooLarge) || birch.state.Tables["table-0000"].Expires != "ttl" {
+		t.Errorf("TTL attribute %q, error %v", birch.state.Tables["table-0000"].Expires, err)
+	}
+}
+
+func TestDigestsArePaged(t *testing.T) {
+	amber, birch, _ := invited(digestsPerPage+1, 0)
+	s := syncer{m: birch.manager, region: "amber", link: call{from: "birch", to: amber}}
+	if digests, err := s.list(t.Context()); err != nil || len(digests) != digestsPerPage+1 {
+		t.Errorf("%d digests, %v", len(digests), err)
+	}
+}
+
+// refusing cannot create one table, and enforces the catalog's size limits.
+type refusing struct {
+	*place
+	table string
+}
+
+func (r refusing) CreateTable(ctx context.Context, s schema.Table, g *catalog.Global) (*catalog.Table, error) {
+	if s.Name == r.table {
+		return nil, storage.Validationf("cannot store %s", s.Name)
+	}
+	return r.place.CreateTable(ctx, s, g)
+}
+
+func (r refusing) UpdateTable(ctx context.Context, name string, change func(*catalog.Table) error) (*catalog.Table, error) {
+	return r.place.UpdateTable(ctx, name, func(t *catalog.Table) error {
+		if err := change(t); err != nil {
+			return err
+		}
+		return r.state.CheckSize(t)
+	})
+}
+
+func TestBadTableBlocksNoOther(t *testing.T) {
+	for _, mode := range []string{"push", "push to legacy", "pull", "pull from legacy"} {
+		amber, birch, w := invited(40, 0)
+		birch.manager.options.Tables = refusing{birch, "table-0001"}
+		put(amber.state.Tables["table-0002"].Global, "expires", encode(1), at(1, "amber"))
+		caller := amber
+		if strings.HasPrefix(mode, "pull") {
+			caller, w.call = birch, call{from: "birch", to: amber}
+		}
+		w.legacy = strings.HasSuffix(mode, "legacy")
+		err := caller.manager.exchange(t.Context(), w.to.name, w)
+		if len(birch.state.Tables) != 38 || err == nil || !strings.Contains(err.Error(), "table-0001") {
+			t.Errorf("%s: %d tables arrived, error %v", mode, len(birch.state.Tables), err)
+		}
+	}
+}
+
+func TestPersistentExchangeFailureIsLogged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		amber, birch, _ := invited(1, 0)
+		birch.manager.options.Tables = refusing{birch, "table-0000"}
+		var log bytes.Buffer
+		amber.manager.options.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		ctx, cancel := context.WithTimeout(t.Context(), warnAfter+warnEvery*3/2)
+		defer cancel()
+		amber.manager.tell(ctx, "birch")
+		if got := log.String(); strings.Count(got, "level=WARN") != 2 || !strings.Contains(got, "cannot store table-0000") {
+			t.Errorf("log: %s", got)
+		}
+	})
+}
+
+func TestOversizedMergeKeepsOtherChanges(t *testing.T) {
+	ps := replicated(t, "amber", "birch")
+	for i, name := range ps.names {
+		p := ps.byName[name]
+		p.manager.options.Tables = refusing{place: p}
+		p.set(t, func(t *catalog.Table) {
+			for n := range limits.MaxGlobalIndexes {
+				t.AddIndex(wideIndex(100*i+n, "<"))
+			}
+		})
+	}
+	amber, birch := ps.byName["amber"], ps.byName["birch"]
+	amber.set(t, func(t *catalog.Table) {
+		t.Expires = "ttl"
+		t.Global.Invite("cedar", "amber", ps.now.UnixMilli())
+	})
+	err := ps.exchange("amber", "birch")
+	if got := birch.table(); storage.KindOf(err) != storage.LimitExceeded || got.Expires != "ttl" || !got.Global.Members["cedar"].Present {
+		t.Fatalf("error %v, TTL attribute %q, members %v", err, got.Expires, got.Global.Members)
+	}
+	amber.set(t, func(t *catalog.Table) {
+		for _, x := range t.Indexes[1:] {
+			t.DropIndex(x.Name)
+		}
+	})
+	noError(t, ps.exchange("amber", "birch"))
+	ps.agree(t)
+}
+
+func TestLargeTableNeedsUpgradedReplica(t *testing.T) {
+	ps := newPlaces("amber", "birch")
+	ps.found("amber")
+	amber, birch := ps.byName["amber"], ps.byName["birch"]
+	for n := range limits.MaxGlobalIndexes {
+		amber.table().AddIndex(wideIndex(n, "<"))
+	}
+	birch.state.Region.Level = command.SixthLevel
+	if err := amber.manager.AddReplica(t.Context(), "orders", "birch", schema.Overrides{}); storage.KindOf(err) != storage.Validation || amber.table().Global != nil {
+		t.Fatalf("replica in a region that cannot store it: %v", err)
+	}
+	birch.state.Region.Level = command.SeventhLevel
+	noError(t, amber.manager.AddReplica(t.Context(), "orders", "birch", schema.Overrides{}))
+}
+
+func TestFirstSettingsAreOrderedByTime(t *testing.T) {
+	for _, order := range [][]string{{"amber", "birch"}, {"birch", "amber"}} {
+		ps := replicated(t, "amber", "birch")
+		early, late := ps.byName[order[0]], ps.byName[order[1]]
+		early.set(t, func(t *catalog.Table) {
+			t.Expires = "early"
+			t.AddIndex(by("early", "g", item.S))
+			t.StartStream("KEYS_ONLY", ps.now.UnixMilli())
+		})
+		ps.now = ps.now.Add(time.Second)
+		late.set(t, func(t *catalog.Table) {
+			t.Expires = "late"
+			t.AddIndex(by("late", "g", item.N))
+		})
+		late.set(t, (*catalog.Table).BeginShown)
+		ps.settle(t)
+		ps.agree(t)
+		got := early.table()
+		if x := got.Index("early"); got.Expires != "late" || x.ID != 1 || x.Partition[0].Kind != item.S || got.OpenStream().View != "KEYS_ONLY" {
+			t.Errorf("%v: %+v", order, got.Table)
+		}
+		before := late.table().Index("late").ID
+		early.set(t, func(t *catalog.Table) { t.DropIndex("early") })
+		noError(t, ps.exchange(order[0], order[1]))
+		if x := late.table().Index("late"); x.ID != before || x.Partition[0].Kind != item.S {
+			t.Errorf("%v: deleting the earlier index rebuilt the later one: %+v", order, x)
+		}
+	}
+}
+
+func TestDeletedIndexesArePruned(t *testing.T) {
+	ps := replicated(t, "amber", "birch")
+	amber, birch := ps.byName["amber"], ps.byName["birch"]
+	const deleted = limits.BudgetedDeletedIndexes + 20
+	for i := range deleted {
+		x := by(fmt.Sprint("x", i), "g", item.S)
+		amber.set(t, func(t *catalog.Table) { t.AddIndex(x) })
+		amber.set(t, func(t *catalog.Table) {
+			override(t, "birch", schema.Overrides{IndexMaxReadUnits: map[string]int64{x.Name: 5}}, t.Global.Next("amber", 0))
+			t.DropIndex(x.Name)
+		})
+	}
+	ps.settle(t)
+	if got := len(birch.table().Global.Each); got != 3*deleted {
+		t.Fatalf("%d settings within the retention", got)
+	}
+	ps.now = ps.now.Add(indexTombstoneRetention)
+	amber.set(t, func(*catalog.Table) {})
+	ps.settle(t)
+	for _, p := range ps.byName {
+		if each := p.table().Global.Each; len(each) != 3*limits.BudgetedDeletedIndexes || each["index/x20"].Version.IsZero() {
+			t.Errorf("%s keeps %d settings", p.name, len(each))
+		}
+	}
+}

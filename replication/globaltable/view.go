@@ -1,0 +1,127 @@
+package globaltable
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/limits"
+)
+
+// view is a request or a reply of the metadata exchange. The caller first lists the digests of
+// the callee's global tables, then sends its records of those that differ, and gets the merged
+// records back. Both steps are paged.
+//
+// Binaries below cluster version 7 know only Tables. They merge the records that they are sent,
+// and put all of their own into every request and reply.
+type view struct {
+	Tables []record `json:"tables"`
+	// Level is the sender's cluster version. It is 0 if the sender does not page.
+	Level command.Level `json:"level,omitempty"`
+
+	// ListAfter asks for the digests of the tables with greater global IDs.
+	ListAfter *string `json:"listAfter,omitempty"`
+	// Want asks for records, by global ID, besides those in Tables.
+	Want []string `json:"want,omitempty"`
+
+	// Digests answers ListAfter, in order of ID. More says that another page follows.
+	Digests []digest `json:"digests,omitempty"`
+	More    bool     `json:"more,omitempty"`
+	// Errors has one message for each record that the callee could not merge.
+	Errors []string `json:"errors,omitempty"`
+}
+
+// digest identifies a region's state of one global table.
+type digest struct {
+	ID  string `json:"id"`
+	Sum string `json:"sum"`
+	// Member says that the caller should have a replica.
+	Member bool `json:"member,omitempty"`
+}
+
+const (
+	// digestsPerPage allows 256 bytes for each.
+	digestsPerPage = limits.MetadataPageBytes / 256
+	// recordsPerPage bounds the catalog transactions that one request causes.
+	recordsPerPage = 32
+)
+
+// digestOf hashes what merge compares. A setting's version determines its value.
+func digestOf(g *catalog.Global, each map[string]catalog.Setting, caller string) digest {
+	h := sha256.New()
+	h.Write(encode(g))
+	for _, name := range slices.Sorted(maps.Keys(each)) {
+		fmt.Fprintf(h, "%s %d %s\n", name, uint64(each[name].Version.Time), each[name].Version.Region)
+	}
+	return digest{ID: g.ID, Sum: hex.EncodeToString(h.Sum(nil)[:16]), Member: g.Members[caller].Present}
+}
+
+// globalTables lists this region's global tables in order of global ID.
+func (m *Manager) globalTables() []*catalog.Table {
+	var tables []*catalog.Table
+	for _, t := range m.options.Catalog.State().Tables {
+		if t.Global != nil {
+			tables = append(tables, t)
+		}
+	}
+	slices.SortFunc(tables, func(a, b *catalog.Table) int { return strings.Compare(a.Global.ID, b.Global.ID) })
+	return tables
+}
+
+// listDigests includes tables of which the caller is no member here: it may have joined while
+// this region was unreachable.
+func (m *Manager) listDigests(caller, after string) (page []digest, more bool) {
+	for _, t := range m.globalTables() {
+		if t.Global.ID <= after {
+			continue
+		}
+		if len(page) == digestsPerPage {
+			return page, true
+		}
+		page = append(page, digestOf(t.Global, t.Global.Each, caller))
+	}
+	return page, false
+}
+
+// replyRecords returns the records that answer a request, as far as they fit a message. Those
+// left out still differ afterwards, so a later exchange carries them.
+func (m *Manager) replyRecords(caller string, request view, strangers []record) []record {
+	ids := slices.Clone(request.Want)
+	for _, r := range request.Tables {
+		ids = append(ids, r.Global.ID)
+	}
+	if request.Level == 0 {
+		for _, t := range m.globalTables() {
+			ids = append(ids, t.Global.ID)
+		}
+	}
+	records, seen := strangers, map[string]bool{}
+	for _, id := range ids {
+		if t, ok := m.Table(id); ok && !seen[id] {
+			seen[id] = true
+			if _, ok := t.Global.Members[caller]; ok {
+				records = append(records, recordOf(t, m.options.Self))
+			}
+		}
+	}
+	return firstRecords(records, limits.MaxRegionMessageBytes/2)
+}
+
+// firstRecords returns records up to and including the one that reaches a size.
+func firstRecords(records []record, size int) []record {
+	for i := range records {
+		if size -= len(encode(&records[i])); size <= 0 {
+			return records[:i+1]
+		}
+	}
+	return records
+}
+
+func (m *Manager) clusterVersion() command.Level {
+	return max(m.options.Catalog.State().Region.Level, command.FirstLevel)
+}
