@@ -13,7 +13,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"maps"
 	"net"
@@ -176,7 +175,7 @@ func Prepare(o Options) (*Server, error) {
 	if o.InPlaceOfLocal {
 		handler = inPlaceOfLocal(handler)
 	}
-	handler = s.untilOpen(handler)
+	handler = s.withHealthChecks(s.untilOpen(handler))
 	if o.OperationsOnAPI {
 		handler = both(s.operationsHandler(o), handler)
 	}
@@ -357,16 +356,8 @@ func shutdown(ctx context.Context, server *httpserve.Server) error {
 // /readyz whether it should get requests.
 func (s *Server) operationsHandler(o Options) *http.ServeMux {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = io.WriteString(w, "ok\n")
-	})
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
-		if err := s.notReady(); err != nil {
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
-			return
-		}
-		_, _ = io.WriteString(w, "ok\n")
-	})
+	mux.HandleFunc("GET /healthz", serveLiveness)
+	mux.HandleFunc("GET /readyz", s.serveReadiness)
 	if o.Profile {
 		mux.HandleFunc("GET /debug/pprof/", pprof.Index)
 		mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
