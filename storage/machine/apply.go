@@ -401,6 +401,7 @@ func (a *applier) remove(key []byte, old *Stored, v version.Version) {
 	a.noteExpiry(key, old.Expires, 0)
 	a.overlay[string(key)] = a.batch.Delete(a.itemKey(key))
 	a.meta.GCFloor = max(a.meta.GCFloor, v.Time)
+	a.p.deletions.record(key, a.meta.GCFloor)
 }
 
 // count moves the counters from one state of an item to another.

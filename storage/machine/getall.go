@@ -46,7 +46,7 @@ func (p *Partition) GetAll(keys [][]byte) ([]Stored, error) {
 		}
 		for i := range all {
 			if !all[i].Exists && !all[i].Tombstone {
-				all[i].Version.Time = m.GCFloor
+				all[i].Version.Time = p.deletions.versionOf(keys[i], m.GCFloor)
 			}
 		}
 	}

@@ -30,6 +30,8 @@ type Partition struct {
 	undone atomic.Int64
 	// tokenCursor is a key below which TrimDue has found no transaction token.
 	tokenCursor atomic.Pointer[[]byte]
+	// deletions gives absent keys a version, for GetAll.
+	deletions recentDeletions
 
 	// meta and consumers are what the last commit left. Neither is changed once
 	// it is here.
@@ -72,6 +74,7 @@ func Open(e *engine.Engine, ks Keyspace, group uint64, region string) (*Partitio
 	}
 	p := &Partition{engine: e, ks: ks, group: group, region: region}
 	p.meta.Store(&m)
+	p.deletions.floor = m.GCFloor
 	p.consumers.Store(&consumers)
 	p.applier = newApplier(p, m, consumers, table)
 	if p.applier.locks, err = loadLocks(view, ks, &m); err != nil {
