@@ -100,13 +100,23 @@ func (p *Process) Failure() error {
 	if p.ended() && !told {
 		errs = append(errs, fmt.Errorf("%s ended by itself: %v", p.name, p.exit()))
 	}
-	log := p.Output()
-	for _, word := range []string{"panic: ", "fatal error: ", "WARNING: DATA RACE", "SIGBUS"} {
-		if strings.Contains(log, word) {
-			errs = append(errs, fmt.Errorf("%s: %s", p.name, word))
+	return errors.Join(append(errs, CheckLog(p.name, p.Output()))...)
+}
+
+// crashMarkers identify crashes, data races and recovered panics in a log.
+var crashMarkers = []string{"panic: ", "panicked", "panic serving", "fatal error: ", "WARNING: DATA RACE", "SIGBUS"}
+
+// CheckLog returns an error with the first line of a node's log that reports a crash, a data
+// race or a panic, even a recovered one.
+func CheckLog(name, log string) error {
+	for line := range strings.Lines(log) {
+		for _, marker := range crashMarkers {
+			if strings.Contains(line, marker) {
+				return fmt.Errorf("%s: %.4000s", name, strings.TrimSpace(line))
+			}
 		}
 	}
-	return errors.Join(errs...)
+	return nil
 }
 
 // Tail is the last lines that the process has printed.

@@ -27,3 +27,22 @@ func TestProcessOutlivesThreads(t *testing.T) {
 		t.Errorf("%v: %q", err, p.Output())
 	}
 }
+
+func TestRecoveredPanicIsAFailure(t *testing.T) {
+	for line, fails := range map[string]bool{
+		`level=ERROR msg="a request has panicked" cause="nil pointer"`: true,
+		`http: panic serving 127.0.0.1:1: nil pointer`:                 true,
+		`level=INFO msg=ready`:                                         false,
+	} {
+		p, err := Run("node", "echo", line)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := p.Wait(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if err := p.Failure(); (err != nil) != fails {
+			t.Errorf("after %s, Failure() = %v", line, err)
+		}
+	}
+}

@@ -35,6 +35,7 @@ func TestImageWithAccount(t *testing.T) {
 		t.Fatalf("docker run says %q", started)
 	}
 	t.Cleanup(func() { d.docker("rm", "-f", "-v", started[0]) })
+	defer d.checkLogs(started[0])
 	d.docker("exec", started[0], "/roundtable", "health", "--wait", "30s")
 	if t.Failed() {
 		t.Logf("%q", d.docker("logs", started[0]))

@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/roundtabledb/roundtable/cmd/local"
 )
 
 // project is the name of the only deployment that tests have. One test at a
@@ -37,6 +39,7 @@ func newDeployment(t *testing.T) *deployment {
 	d := &deployment{t: t}
 	d.remove()
 	t.Cleanup(func() {
+		d.checkLogs(d.owned("container")...)
 		if t.Failed() {
 			d.explain()
 		}
@@ -163,6 +166,21 @@ func (d *deployment) remove() {
 	}
 	if image := d.docker("image", "ls", "-q", project+":local"); len(image) > 0 {
 		d.docker("image", "rm", project+":local")
+	}
+}
+
+// checkLogs fails the test if a container has logged a panic.
+func (d *deployment) checkLogs(containers ...string) {
+	for _, id := range containers {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		log, err := exec.CommandContext(ctx, "docker", "logs", id).CombinedOutput()
+		cancel()
+		if err == nil {
+			err = local.CheckLog("panic", string(log))
+		}
+		if err != nil {
+			d.t.Errorf("log of container %s: %v", id, err)
+		}
 	}
 }
 

@@ -41,6 +41,7 @@ func TestImages(t *testing.T) {
 	}
 	container := started[0]
 	t.Cleanup(func() { d.docker("rm", "-f", "-v", container) })
+	defer d.checkLogs(container)
 	at := strings.Join(d.docker("port", container, "8000"), "")
 	client := dynamodb.New(dynamodb.Options{
 		Region: "eu-west-1", BaseEndpoint: aws.String("http://" + at), Credentials: credentials.NewStaticCredentialsProvider("any", "any", ""),

@@ -17,6 +17,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
@@ -99,6 +100,10 @@ func TestCluster(t *testing.T) {
 
 	encrypted(t, y, eu)
 	restricted(t, y, eu, filepath.Join(y.dir, "certs", "ca.pem"))
+
+	if err := local.CheckLog("a pod", y.describe(-1)); err != nil {
+		t.Error(err)
+	}
 }
 
 // Kubernetes takes all that the chart can be made to render, as it stands, also where pods may do

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
@@ -124,14 +125,17 @@ func (term *terminal) stay(script string, setting ...string) (try string, end fu
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
+	said := func() string {
+		text, _ := os.ReadFile(file.Name())
+		return string(text)
+	}
 	end = func() {
 		cancel()
 		<-ended
 		_ = file.Close()
-	}
-	said := func() string {
-		text, _ := os.ReadFile(file.Name())
-		return string(text)
+		if err := local.CheckLog(script, said()); err != nil {
+			term.t.Error(err)
+		}
 	}
 	waiting, stop := context.WithTimeout(term.t.Context(), 3*time.Minute)
 	defer stop()
