@@ -93,6 +93,8 @@ type Config struct {
 	// Level is the highest level of entries that the node reads. The default is
 	// command.NewestLevel; tests make older nodes with it.
 	Level command.Level
+	// Version names the binary in the node's status.
+	Version string
 
 	// Leaders says how soon leaders go where their clients are, or home.
 	Leaders placement.LeadTuning

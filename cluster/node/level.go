@@ -35,7 +35,7 @@ func (n *Node) noteRegion(r catalog.Region) error {
 	}
 	if r.Level > n.Level() {
 		n.writes.Store(uint32(r.Level))
-		n.logger.Info("entries are written by a new level", "level", r.Level)
+		n.logger.Info("cluster version raised; downgrade is no longer possible", "cluster_version", r.Level)
 	}
 	return nil
 }

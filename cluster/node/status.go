@@ -14,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/clock"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 // NodeStatus is what a node says of itself.
@@ -22,6 +23,10 @@ type NodeStatus struct {
 	Region  string         `json:"region"`
 	Zone    string         `json:"zone,omitempty"`
 	Address string         `json:"address"`
+	// Version names the node's binary. It is empty if the node does not report it.
+	Version string `json:"version,omitempty"`
+	// MaxClusterVersion is the highest cluster version that the binary supports.
+	MaxClusterVersion command.Level `json:"maxClusterVersion,omitempty"`
 	// Reachable is false for a node that did not answer: then the rest of the
 	// status is what the catalog knows.
 	Reachable bool `json:"reachable"`
@@ -97,9 +102,12 @@ func (n *Node) Status() NodeStatus {
 		Region:    n.config.Region,
 		Zone:      n.config.Zone,
 		Address:   n.config.Address,
+		Version:   n.config.Version,
 		Reachable: true,
 		Catalog:   n.catalog.State().Revision,
 		Clock:     n.clock.Status(),
+
+		MaxClusterVersion: n.config.Level,
 	}
 	if !n.config.InMemory {
 		space, room := n.host.Space()
@@ -165,6 +173,9 @@ func (n *Node) RegionStatus(ctx context.Context) []NodeStatus {
 			all[i].Leaving = string(d.Why)
 		}
 		all[i].Assigned = assigned(s, all[i].ID)
+		if record := s.Nodes[all[i].ID]; record != nil {
+			all[i].MaxClusterVersion = cmp.Or(all[i].MaxClusterVersion, record.Level, command.FirstLevel)
+		}
 	}
 	return all
 }

@@ -86,13 +86,13 @@ func (n *Node) settable(s *catalog.State, t *catalog.Table) error {
 	settings, some := t.Settings()
 	switch {
 	case some && s.Region.Level < command.ThirdLevel:
-		return storage.Errorf(storage.Unavailable, "a table can have indexes, and items that expire, once all nodes of region %s run a version that knows them", n.config.Region)
-	case settings.Level() == command.SixthLevel && s.Region.Level < command.SixthLevel:
-		return storage.Errorf(storage.Unavailable, "a table can keep records of its stream, and conflicts, for longer once all nodes of region %s run a version that knows how", n.config.Region)
-	case t.Strong != nil && s.Region.Level < command.SixthLevel:
-		return storage.Errorf(storage.Unavailable, "a table can be strongly consistent in several regions once all nodes of region %s run a version that knows how", n.config.Region)
-	case (len(t.Paused) > 0 || t.Parting) && s.Region.Level < command.SixthLevel:
-		return storage.Errorf(storage.Unavailable, "replication can be paused, and replicas disassociated, once all nodes of region %s run a version that knows how", n.config.Region)
+		return s.RequireLevel(command.ThirdLevel, "A table with secondary indexes, a stream or TTL")
+	case settings.Level() >= command.SixthLevel && s.Region.Level < command.SixthLevel:
+		return s.RequireLevel(command.SixthLevel, "Setting the retention of stream or conflict records")
+	case t.Strong != nil:
+		return s.RequireLevel(command.SixthLevel, "Multi-region strong consistency")
+	case len(t.Paused) > 0 || t.Parting:
+		return s.RequireLevel(command.SixthLevel, "Pausing replication or disassociating a replica")
 	}
 	return nil
 }

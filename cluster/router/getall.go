@@ -1,12 +1,14 @@
 package router
 
 import (
+	"cmp"
 	"context"
 	"sync"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
@@ -27,7 +29,8 @@ func (r *Router) GetAll(ctx context.Context, keys []TableKey) ([]machine.Stored,
 	for wait := (patience{}); ; {
 		found, parts, err := r.getAll(ctx, keys)
 		if err != nil {
-			return nil, err
+			// A node that predates transactions does not know the call.
+			return nil, cmp.Or(r.catalog.State().RequireUpgrade(command.ThirdLevel, "This transaction"), err)
 		}
 		if r.faults.ReadOnce {
 			return found, nil

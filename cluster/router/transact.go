@@ -54,6 +54,11 @@ func (r *Router) transact(ctx context.Context, cmds []TableCommand, token *comma
 		if err != nil {
 			return command.Result{}, err
 		}
+		if !together || token != nil {
+			if err := r.catalog.State().RequireUpgrade(command.ThirdLevel, "This transaction"); err != nil {
+				return command.Result{}, err
+			}
+		}
 		if !together {
 			return r.attempt(ctx, cmds, token)
 		}

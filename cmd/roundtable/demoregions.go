@@ -139,7 +139,7 @@ func (d *demo) startNode(ctx context.Context, at place) error {
 	if err := d.secured[at.region].apply(&c); err != nil {
 		return errors.Join(err, listener.Close())
 	}
-	p, err := process.New(c)
+	p, err := newProcess(c)
 	if err != nil {
 		return err
 	}

@@ -140,7 +140,7 @@ func (s *devSettings) run(ctx context.Context) error {
 	procs := newProcessors()
 	defer procs.close()
 	endAfter(ctx, devDrain+closeTimeout, logger)
-	p, err := process.New(process.Config{
+	p, err := newProcess(process.Config{
 		API: api, OperationsOnAPI: true, Prompt: !s.delay, PretendKeys: true, InPlaceOfLocal: s.local, Logger: logger,
 		RequestMemory: devRequests, MaxConns: maxConnections(1024),
 		Node: node.Config{

@@ -90,7 +90,7 @@ func (l *labRegions) run(ctx context.Context, r *labRegion, api, peer net.Listen
 			remotes[name] = []string{other.peer}
 		}
 	}
-	p, err := process.New(process.Config{
+	p, err := newProcess(process.Config{
 		Remotes: remotes,
 		DialRemote: func(_ context.Context, to, address string) (net.Conn, error) {
 			return l.wan.Dial(r.name, to, address), nil

@@ -185,7 +185,7 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 	procs := newProcessors()
 	defer procs.close()
 	config.Node.Background = procs.background
-	p, err := process.New(config)
+	p, err := newProcess(config)
 	if err != nil {
 		return inUse(err, s.dataDir, "as no two nodes share a disk")
 	}

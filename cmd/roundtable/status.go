@@ -85,7 +85,7 @@ func show(out io.Writer, s process.Status) error {
 		fmt.Fprintf(w, "It waits: %s\n", s.Waiting)
 		return w.Flush()
 	}
-	fmt.Fprintln(w, "NODE\tZONE\tADDRESS\tSTATE\tPEERS\tLEADS\tDISK\tCLOCK")
+	fmt.Fprintln(w, "NODE\tZONE\tADDRESS\tSTATE\tPEERS\tLEADS\tDISK\tCLOCK\tVERSION")
 	for _, n := range s.Nodes {
 		state, leads := "up", 0
 		if why, not := s.NotReady[n.ID]; not {
@@ -102,8 +102,9 @@ func show(out io.Writer, s process.Status) error {
 				leads++
 			}
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\n", n.ID, orDash(n.Zone), n.Address, state, len(n.Peers), leads, disk(n.Disk), timeOf(n.Clock))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\n", n.ID, orDash(n.Zone), n.Address, state, len(n.Peers), leads, disk(n.Disk), timeOf(n.Clock), orDash(n.Version))
 	}
+	showClusterVersion(w, s)
 	fmt.Fprintln(w, "\nTABLE\tSTATUS\tGROUP\tLEADER\tPEERS\tITEMS\tBYTES")
 	for _, t := range s.Tables {
 		for _, p := range t.Partitions {
@@ -129,6 +130,28 @@ func show(out io.Writer, s process.Status) error {
 		}
 	}
 	return w.Flush()
+}
+
+// showClusterVersion prints the cluster version, and the nodes that keep it from rising.
+func showClusterVersion(w io.Writer, s process.Status) {
+	if s.ClusterVersion == 0 { // an older node answered
+		return
+	}
+	newest := s.ClusterVersion
+	for _, n := range s.Nodes {
+		newest = max(newest, n.MaxClusterVersion)
+	}
+	var outdated []string
+	for _, n := range s.Nodes {
+		if n.MaxClusterVersion < newest {
+			outdated = append(outdated, string(n.ID))
+		}
+	}
+	fmt.Fprintf(w, "\nCluster version %d", s.ClusterVersion)
+	if len(outdated) > 0 {
+		fmt.Fprintf(w, "; to reach version %d, upgrade these nodes: %s", newest, strings.Join(outdated, ", "))
+	}
+	fmt.Fprintln(w)
 }
 
 // news is what has happened to another region.

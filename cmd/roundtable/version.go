@@ -6,6 +6,8 @@ import (
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
+
+	"github.com/roundtabledb/roundtable/region/process"
 )
 
 // release and commit are what the Makefile knows of the build. A build without it
@@ -28,6 +30,12 @@ func version() string {
 		v += " " + revision[:min(len(revision), 12)]
 	}
 	return v
+}
+
+// newProcess is process.New for a node that reports this binary's version.
+func newProcess(c process.Config) (*process.Process, error) {
+	c.Node.Version = version()
+	return process.New(c)
 }
 
 func versionCommand() *cobra.Command {

@@ -12,12 +12,16 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/clock"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 // nodeFacts is what a node says of itself when somebody looks.
 type nodeFacts struct {
 	ready bool
 	clock clock.Status
+	// version names the binary, and clusterVersion is the feature level in effect.
+	version        string
+	clusterVersion command.Level
 	// freeBytes and totalBytes are of the disk; both are 0 for a node in memory.
 	freeBytes, totalBytes uint64
 	// leaderless is how many partitions the node has a peer of and knows no leader, and
@@ -40,7 +44,7 @@ const usualPeers = 3
 
 // factsOf looks at a node.
 func factsOf(n *node.Node) nodeFacts {
-	f := nodeFacts{ready: n.Ready() == nil, clock: n.Clock(), tables: map[string]tableSize{}}
+	f := nodeFacts{ready: n.Ready() == nil, clock: n.Clock(), clusterVersion: n.Level(), tables: map[string]tableSize{}}
 	space, _ := n.Host().Space()
 	f.freeBytes, f.totalBytes = space.Free, space.Total
 	state := n.Catalog().State()
@@ -91,13 +95,17 @@ var nodeGauges = []struct {
 		func(f *nodeFacts) int64 { return f.short }},
 	{"roundtable.node.plain", "{port}", "Ports on which other machines reach the node without TLS.",
 		func(f *nodeFacts) int64 { return f.plain }},
+	{"roundtable.cluster.version", "", "The cluster version in effect in the node's region.",
+		func(f *nodeFacts) int64 { return int64(f.clusterVersion) }},
+	{"roundtable.cluster.version.supported", "", "The highest cluster version that the node's binary supports.",
+		func(*nodeFacts) int64 { return int64(command.NewestLevel) }},
 }
 
 // observeNode measures what read returns, whenever somebody looks, until it is
 // unregistered.
 func observeNode(meters metric.MeterProvider, read func() nodeFacts) (metric.Registration, error) {
 	meter := meters.Meter("github.com/roundtabledb/roundtable/node")
-	var errs [6]error
+	var errs [7]error
 	ahead, err := meter.Float64ObservableGauge("roundtable.clock.ahead", metric.WithUnit("s"),
 		metric.WithDescription("How far this machine's clock is ahead of the time that the region's nodes agree on, by which the node goes."))
 	errs[0] = err
@@ -113,7 +121,10 @@ func observeNode(meters metric.MeterProvider, read func() nodeFacts) (metric.Reg
 	expires, err := meter.Int64ObservableGauge("roundtable.certificate.expires", metric.WithUnit("s"),
 		metric.WithDescription("When the node's certificate does, in seconds since 1970."))
 	errs[4] = err
-	all := []metric.Observable{ahead, items, bytes, behind, expires}
+	build, err := meter.Int64ObservableGauge("roundtable.build.info",
+		metric.WithDescription("Always 1. The version label names the node's binary."))
+	errs[6] = err
+	all := []metric.Observable{build, ahead, items, bytes, behind, expires}
 	gauges := make([]metric.Int64ObservableGauge, len(nodeGauges))
 	for i, g := range nodeGauges {
 		gauges[i], err = meter.Int64ObservableGauge(g.name, metric.WithUnit(g.unit), metric.WithDescription(g.description))
@@ -125,6 +136,7 @@ func observeNode(meters metric.MeterProvider, read func() nodeFacts) (metric.Reg
 	}
 	return meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
 		f := read()
+		o.ObserveInt64(build, 1, metric.WithAttributes(attribute.String("version", f.version)))
 		if f.clock.Known {
 			o.ObserveFloat64(ahead, f.clock.Off.Seconds())
 		}

@@ -18,7 +18,7 @@ func TestNodeIsMeasured(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var facts nodeFacts
+	facts := nodeFacts{version: "v1", clusterVersion: 1}
 	if _, err := observeNode(measured.Meters(), func() nodeFacts { return facts }); err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +34,10 @@ func TestNodeIsMeasured(t *testing.T) {
 		return strings.Join(lines, "")
 	}
 	// Neither the time nor a disk is known, as in memory.
-	want := `roundtable_disk_free_bytes 0
+	want := `roundtable_build_info{version="v1"} 1
+roundtable_cluster_version 1
+roundtable_cluster_version_supported 7
+roundtable_disk_free_bytes 0
 roundtable_disk_size_bytes 0
 roundtable_node_plain 0
 roundtable_node_ready 0
@@ -45,11 +48,15 @@ roundtable_partitions_short 0
 		t.Errorf("before the start (-want +got):\n%s", diff)
 	}
 	facts = nodeFacts{
+		version: "v1", clusterVersion: 6,
 		ready: true, clock: clock.Status{Known: true, Off: -90 * time.Minute}, freeBytes: 3, totalBytes: 10,
 		leaderless: 1, short: 2, tables: map[string]tableSize{"orders": {items: 5, bytes: 70, behind: 2}}, plain: 2, expires: time.Unix(1_800_000_000, 0),
 	}
-	want = `roundtable_certificate_expires_seconds 1.8e+09
+	want = `roundtable_build_info{version="v1"} 1
+roundtable_certificate_expires_seconds 1.8e+09
 roundtable_clock_ahead_seconds -5400
+roundtable_cluster_version 6
+roundtable_cluster_version_supported 7
 roundtable_disk_free_bytes 3
 roundtable_disk_size_bytes 10
 roundtable_node_plain 2

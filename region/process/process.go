@@ -206,6 +206,7 @@ func (p *Process) openAudit() (err error) {
 // facts are the node's, and how safe the ways to it are.
 func (p *Process) facts() nodeFacts {
 	f := factsOf(p.node)
+	f.version = p.config.Node.Version
 	f.plain, f.expires = int64(len(p.Plain())), p.certificateExpires()
 	return f
 }

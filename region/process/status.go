@@ -11,12 +11,15 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 // Status is what a region looks like from one of its nodes.
 type Status struct {
 	Region  string `json:"region"`
 	Cluster string `json:"cluster"`
+	// ClusterVersion is the feature level in effect. It rises once all nodes support a higher one.
+	ClusterVersion command.Level `json:"clusterVersion,omitempty"`
 	// Node is the node that says so.
 	Node cluster.NodeID `json:"node"`
 	// Plain is where others reach that node without TLS: api, peers, gossip.
@@ -148,6 +151,7 @@ func (p *Process) Status(ctx context.Context) Status {
 		s.Waiting = *missing
 	}
 	state := p.node.Catalog().State()
+	s.ClusterVersion = max(state.Region.Level, p.node.Level())
 	for _, name := range state.TableNames() {
 		s.Tables = append(s.Tables, tableStatus(state.Tables[name], s.Region, s.Nodes))
 	}

@@ -10,11 +10,15 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/member"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	pb "github.com/roundtabledb/roundtable/proto/union"
+	"github.com/roundtabledb/roundtable/storage"
 )
 
 // lent is a node of a union that runs in this process.
@@ -154,6 +158,9 @@ func (u *Unions) convene(ctx context.Context, union *catalog.Union) error {
 		asking, cancel := context.WithTimeout(ctx, joinTimeout)
 		reply, err := client.Join(asking, &pb.JoinRequest{Cluster: u.options.Cluster, Union: union.Name, Regions: union.Regions, Founders: founders, Founded: union.Founded})
 		cancel()
+		if s := status.Convert(err); s.Code() == codes.Unimplemented {
+			err = storage.Validationf("Upgrade all nodes of region %s to use multi-region strong consistency. It answered: %s", region, s.Message())
+		}
 		if err != nil {
 			errs = append(errs, err)
 			continue

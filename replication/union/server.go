@@ -13,6 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/certs"
 	pb "github.com/roundtabledb/roundtable/proto/union"
+	"github.com/roundtabledb/roundtable/storage"
 )
 
 // Register offers the service for other regions, and for the other nodes of this one, on a gRPC
@@ -37,6 +38,9 @@ func (s service) Join(ctx context.Context, r *pb.JoinRequest) (*pb.JoinReply, er
 		return nil, err
 	}
 	union, err := s.unions.lend(ctx, r.Regions, r.Founders, r.Founded)
+	if storage.KindOf(err) == storage.Validation {
+		return nil, status.Error(codes.Unimplemented, err.Error()) // as the outdated nodes answer
+	}
 	if err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}

@@ -51,6 +51,9 @@ func (u *Unions) Strengthen(ctx context.Context, table string, others []string, 
 	if err == nil && !union.Founded {
 		err = u.convene(ctx, union)
 	}
+	if storage.KindOf(err) == storage.Validation {
+		return err
+	}
 	if err != nil {
 		return storage.Errorf(storage.Unavailable, "not all of the regions %v take part: %w", regions, err)
 	}

@@ -30,7 +30,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/certs"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
@@ -176,8 +175,8 @@ func (u *Unions) knows(regions []string) bool {
 func (u *Unions) lend(ctx context.Context, regions []string, founders map[string]string, founded bool) (*catalog.Union, error) {
 	var union *catalog.Union
 	err := u.options.Home.Catalog().Update(ctx, func(t *catalog.Txn) error {
-		if t.State().Region.Level < command.SixthLevel {
-			return storage.Errorf(storage.Unavailable, "not all nodes of region %s run a version that knows unions", u.options.Region)
+		if err := t.State().RequireLevel(command.SixthLevel, "Multi-region strong consistency"); err != nil {
+			return err
 		}
 		known, changed := t.State().Unions[nameOf(regions)], false
 		if union = (&catalog.Union{Name: nameOf(regions), Regions: regions, Founders: map[string]cluster.NodeID{}}); known != nil {
