@@ -102,6 +102,7 @@ type Process struct {
 	telemetry  *telemetry.Telemetry
 	observed   metric.Registration // of the node
 	units      metric.Registration // of the store
+	retained   metric.Registration // of stream retention
 	metrics    *replicationMetrics
 	server     *server.Server
 	// missing is what the node waits for while it joins its region, nil at other times.
@@ -179,6 +180,9 @@ func (p *Process) open() error {
 		return err
 	}
 	if p.observed, err = observeNode(p.telemetry.Meters(), p.facts); err != nil {
+		return err
+	}
+	if p.retained, err = p.observeRetained(); err != nil {
 		return err
 	}
 	if p.metrics, err = observeReplication(p.telemetry, p.replicator.Metrics); err != nil {
@@ -356,7 +360,7 @@ func (p *Process) Close() error {
 			}
 		}
 	}
-	for _, r := range []metric.Registration{p.observed, p.units} {
+	for _, r := range []metric.Registration{p.observed, p.units, p.retained} {
 		if r != nil {
 			errs = append(errs, r.Unregister())
 		}

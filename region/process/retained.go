@@ -3,7 +3,12 @@ package process
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"slices"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
 
 	"github.com/roundtabledb/roundtable/cluster/node"
 )
@@ -22,4 +27,45 @@ func (p *Process) deletedTables(ctx context.Context, home []node.NodeStatus) (ta
 	}
 	slices.SortFunc(tables, func(a, b TableStatus) int { return cmp.Compare(a.Name, b.Name) })
 	return tables
+}
+
+// retainedStreams sums, by table name, the stream records of the partitions that this process
+// leads. It includes strong and deleted tables.
+func (p *Process) retainedStreams() map[string]node.Retained {
+	sums := map[string]node.Retained{}
+	for _, n := range p.unions.Nodes() {
+		state := n.Catalog().State()
+		for _, g := range n.Host().Groups() {
+			m := g.Machine().Meta()
+			t, _ := state.TableByID(m.Table)
+			if t = cmp.Or(t, state.Past[m.Table]); t == nil || len(m.Streams) == 0 || !g.IsLeader() {
+				continue
+			}
+			sum := sums[t.Name]
+			sum.StreamRecords += m.NextEvent - m.FirstEvent
+			sum.StreamBytes += m.EventBytes
+			sums[t.Name] = sum
+		}
+	}
+	return sums
+}
+
+// observeRetained exports retainedStreams until the result is unregistered.
+func (p *Process) observeRetained() (metric.Registration, error) {
+	meter := p.telemetry.Meters().Meter("github.com/roundtabledb/roundtable/node")
+	records, recordsErr := meter.Int64ObservableGauge("roundtable.stream.retained.records", metric.WithUnit("{record}"),
+		metric.WithDescription("Stream records retained by the partitions that the node leads, by table, including deleted tables."))
+	size, sizeErr := meter.Int64ObservableGauge("roundtable.stream.retained", metric.WithUnit("By"),
+		metric.WithDescription("Size of the keys and images in retained stream records written at cluster version 7 or later."))
+	if err := errors.Join(recordsErr, sizeErr); err != nil {
+		return nil, fmt.Errorf("stream retention metrics: %w", err)
+	}
+	return meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
+		for name, sum := range p.retainedStreams() {
+			table := metric.WithAttributes(attribute.String("table", name))
+			o.ObserveInt64(records, int64(sum.StreamRecords), table)
+			o.ObserveInt64(size, sum.StreamBytes, table)
+		}
+		return nil
+	}, records, size)
 }

@@ -18,16 +18,22 @@ type Located struct {
 	Node *node.Node
 }
 
-// Deleted lists this region's deleted tables whose streams are still stored, strong ones included.
-func (u *Unions) Deleted() (all []Located) {
-	for _, t := range u.options.Home.Catalog().State().Past {
-		if len(t.Partitions) > 0 {
-			all = append(all, Located{t, u.options.Home})
-		}
-	}
+// Nodes lists this process's cluster members: the region's, and those that store strong tables.
+func (u *Unions) Nodes() []*node.Node {
+	nodes := []*node.Node{u.options.Home}
 	for _, l := range u.all() {
-		for _, t := range l.node.Catalog().State().Past {
-			all = append(all, Located{t, l.node})
+		nodes = append(nodes, l.node)
+	}
+	return nodes
+}
+
+// Deleted lists the deleted tables whose streams are still stored, strong ones included.
+func (u *Unions) Deleted() (all []Located) {
+	for _, n := range u.Nodes() {
+		for _, t := range n.Catalog().State().Past {
+			if len(t.Partitions) > 0 {
+				all = append(all, Located{t, n})
+			}
 		}
 	}
 	return all
