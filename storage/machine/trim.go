@@ -108,8 +108,10 @@ func (p *Partition) conflictsDue(m *Meta, now int64) (bool, error) {
 
 func (p *Partition) changesDue(m *Meta, _ int64) (bool, error) {
 	needed := m.NextSeq
-	for _, c := range *p.consumers.Load() {
-		needed = min(needed, c.Seq+1)
+	for name, c := range *p.consumers.Load() {
+		if !isFence(name) {
+			needed = min(needed, c.Seq+1)
+		}
 	}
 	if m.FirstSeq >= needed {
 		return false, nil
