@@ -1,0 +1,43 @@
+package control_test
+
+import (
+	"context"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/region/api/apitest"
+	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/control"
+)
+
+func TestTTLStatusUntilAChangeIsInEffect(t *testing.T) {
+	var pending error
+	var awaited string
+	handler := awsjson.NewHandler(awsjson.Options{Region: apitest.Region, Targets: control.New(control.Options{
+		Region: apitest.Region, Tables: apitest.New(t),
+		AwaitTTL: func(_ context.Context, t *catalog.Table) error {
+			awaited = t.Expires
+			return pending
+		},
+	}).Targets()})
+	call := func(operation, fields, want string) {
+		t.Helper()
+		if status, body := apitest.Call(t, handler, operation, `{"TableName":"orders"`+fields+`}`); status != http.StatusOK || !strings.Contains(body, want) {
+			t.Fatalf("%s: %d %s, want %s", operation, status, body, want)
+		}
+	}
+	call("CreateTable", `,"BillingMode":"PAY_PER_REQUEST","AttributeDefinitions":[{"AttributeName":"pk","AttributeType":"S"}],
+		"KeySchema":[{"AttributeName":"pk","KeyType":"HASH"}]`, "")
+	for _, tt := range []struct{ enabled, attribute, during, after string }{{"true", "ttl", "ENABLING", "ENABLED"}, {"false", "", "DISABLING", "DISABLED"}} {
+		pending = context.DeadlineExceeded
+		call("UpdateTimeToLive", `,"TimeToLiveSpecification":{"AttributeName":"ttl","Enabled":`+tt.enabled+`}`, "")
+		if awaited != tt.attribute {
+			t.Errorf("the update waited for attribute %q, want %q", awaited, tt.attribute)
+		}
+		call("DescribeTimeToLive", "", tt.during)
+		pending = nil
+		call("DescribeTimeToLive", "", tt.after)
+	}
+}
