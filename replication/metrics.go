@@ -21,6 +21,15 @@ type Metrics struct {
 	Links map[string]bool
 	// Older is the regions that cannot be compared, as they run an older version.
 	Older []string
+	// Drains is the replicas that are being deleted, in any region. Only the catalog leader has them.
+	Drains []Drain
+}
+
+// Drain is a replica that hands over its writes before it is deleted.
+type Drain struct {
+	Table, Region string
+	// Unsent estimates how many changes are left.
+	Unsent uint64
 }
 
 // Outgoing is what this node ships for one global table to one region.
@@ -55,7 +64,7 @@ type Incoming struct {
 // global table that there is and each other region that has it, from the beginning,
 // so that a counter is seen to rise from 0.
 func (r *Replicator) Metrics() Metrics {
-	m := Metrics{Links: map[string]bool{}, Older: r.repairer.Older()}
+	m := Metrics{Links: map[string]bool{}, Older: r.repairer.Older(), Drains: r.drains()}
 	for region, l := range r.links {
 		m.Links[region] = l.Up()
 	}
@@ -75,6 +84,26 @@ func (r *Replicator) Metrics() Metrics {
 		return cmp.Or(cmp.Compare(a.Table, b.Table), cmp.Compare(a.Region, b.Region))
 	})
 	return m
+}
+
+func (r *Replicator) drains() (all []Drain) {
+	if !r.config.Cluster.Coordinator() {
+		return nil
+	}
+	for _, t := range r.config.Cluster.State().Tables {
+		if t.Global == nil {
+			continue
+		}
+		for region, member := range t.Global.Members {
+			if member.Draining() {
+				all = append(all, Drain{Table: t.Name, Region: region, Unsent: member.Drain.Report.Unsent})
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b Drain) int {
+		return cmp.Or(cmp.Compare(a.Table, b.Table), cmp.Compare(a.Region, b.Region))
+	})
+	return all
 }
 
 // routes is the name of each global table of this region, by its id and by each

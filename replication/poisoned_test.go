@@ -22,7 +22,11 @@ func TestReplicaThatWasAheadIsReplaced(t *testing.T) {
 			t.Errorf("the other region holds %d items, want the one from before", n)
 		}
 
-		w.remove("birch", "amber")
+		w.must(w.deleteReplica("birch", "amber"))
+		w.expectWaiting("amber", "birch to accept changes")
+		w.must(w.tables("amber").ForceDelete(t.Context(), tableName, "amber"))
+		w.awaitGone("amber")
+		w.await("birch is alone", w.settled)
 		w.add("birch", "amber")
 		for _, name := range []string{"during", "after", "new"} {
 			if res := w.write("amber", key(name, 0), "again"); time.Until(time.UnixMilli(res.Version.Time.Millis())) > time.Second {

@@ -57,6 +57,7 @@ func (r *Replicator) reconcile(ctx context.Context) {
 		r.apply(plans)
 		r.dropMeters()
 		forgetting.Go(func() {
+			r.updateFences(ctx)
 			r.forget(ctx)
 			r.beginTurns(ctx)
 		})
@@ -273,7 +274,9 @@ func (r *Replicator) Progress(globalID, remote string) []globaltable.Progress {
 			if !r.everywhere(at.group, s.term, status.Passed) {
 				status.Passed = 0
 			}
-			all = append(all, globaltable.Progress{Status: status, Copied: s.copied(at)})
+			p := globaltable.Progress{Status: status, Copied: s.copied(at)}
+			s.measureDrain(&p, r.config.Self.Region)
+			all = append(all, p)
 		}
 	}
 	return all

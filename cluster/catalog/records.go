@@ -278,6 +278,9 @@ type Member struct {
 	// Again says that the region had its table before it became this member.
 	Again bool `json:"again,omitempty"`
 	Turn  Turn `json:"turn,omitzero"`
+	// CanDrain says that the region takes part in drains. Older regions drop both fields.
+	CanDrain bool  `json:"canDrain,omitempty"`
+	Drain    Drain `json:"drain,omitzero"`
 }
 
 // Clone is a deep copy.
@@ -341,7 +344,10 @@ func (g *Global) Shared(region string) bool {
 // Settled reports whether a replica set, as a region knows it, waits for
 // nothing: that region's replica is complete and no other is being added or
 // removed. A table without a replica set waits for nothing.
-func (g *Global) Settled(region string) bool {
+func (g *Global) Settled(region string) bool { return g.Complete(region) && !g.Draining() }
+
+// Complete is like Settled, but counts draining replicas as ordinary members.
+func (g *Global) Complete(region string) bool {
 	if g == nil {
 		return true
 	}

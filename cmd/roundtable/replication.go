@@ -18,6 +18,7 @@ func replicationCommand() *cobra.Command {
 		Short: "Pause, resume and verify replication between regions",
 		Long: `Pauses and resumes the replication of a table between the region of a node and another one,
 for maintenance, or to try what an application does when regions do not hear of each other.
+Forces or cancels the deletion of a replica that cannot hand over its writes.
 Run it on the machine of any node that is up: its operations port takes changes from there only.
 Verify may be run anywhere.`,
 		Args: cobra.NoArgs,
@@ -26,8 +27,15 @@ Verify may be run anywhere.`,
 	for _, verb := range []struct{ name, short, long, done string }{
 		{"pause", "Stop exchanging a table's changes with a region",
 			"Stops exchanging a table's changes with another region, in both directions. Both go on to take reads and writes. Their changes are kept for each other, and so are deletions.",
-			"is paused"},
-		{"resume", "Go on where pause has stopped", "Has replication go on where it was paused, with all that was changed since.", "goes on"},
+			"replication of %s with %s is paused\n"},
+		{"resume", "Go on where pause has stopped", "Has replication go on where it was paused, with all that was changed since.", "replication of %s with %s goes on\n"},
+		{"force-delete", "Stop waiting for a deleted replica to hand over its writes",
+			"Ends the drain of the replica in REGION, whose deletion was requested before. Run in REGION, it deletes the replica and DISCARDS its unsent writes. " +
+				"Run in another region, it removes the replica from the global table; if REGION returns, it keeps its items in a table of its own.",
+			"the replica of %s in %s is removed without its unsent writes\n"},
+		{"cancel-delete", "Keep a deleted replica that is still handing over its writes",
+			"Cancels the deletion of the replica in REGION, which accepts writes again. Run it in REGION.",
+			"the replica of %s in %s is kept\n"},
 	} {
 		var endpoint string
 		sub := &cobra.Command{
@@ -40,7 +48,7 @@ Verify may be run anywhere.`,
 				if err := changeReplication(cmd.Context(), endpoint, args[0], args[1], verb.name); err != nil {
 					return err
 				}
-				fmt.Fprintf(cmd.OutOrStdout(), "replication of %s with %s %s\n", args[0], args[1], verb.done)
+				fmt.Fprintf(cmd.OutOrStdout(), verb.done, args[0], args[1])
 				return nil
 			},
 		}

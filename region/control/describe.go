@@ -58,13 +58,13 @@ func (a *Control) describe(t *catalog.Table) *tableDescription {
 }
 
 // leaving reports whether this region's replica of a table is being deleted:
-// the other regions are told first.
+// it is drained, and the other regions are told, first.
 func (a *Control) leaving(t *catalog.Table) bool {
 	if t.Global == nil {
 		return false
 	}
 	self, known := t.Global.Members[a.region]
-	return known && !self.Present
+	return known && (!self.Present || self.Drain.Started)
 }
 
 func describeKeys(d *tableDescription, t *schema.Table) {

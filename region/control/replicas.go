@@ -194,9 +194,9 @@ func (a *Control) updateReplicas(ctx context.Context, t *catalog.Table, asked []
 		return nil, awsjson.Validationf("Region %s is not known: this Roundtable has one region only", region)
 	}
 	// A replica that is not complete may wait for a region that is lost for good, which
-	// can be removed then.
+	// can be removed then. So may a drain.
 	busy := idle(t)
-	if busy != nil && (first.name != "delete" || t.Status != catalog.Creating) {
+	if busy != nil && (first.name != "delete" || t.Status != catalog.Creating && !t.Global.Draining()) {
 		return nil, busy
 	}
 	switch first.name {
@@ -280,7 +280,7 @@ func (a *Control) describeReplicas(d *tableDescription, t *catalog.Table) {
 
 // describeReplica shows another region's replica, with those of its settings that differ from this region's.
 func (a *Control) describeReplica(t *catalog.Table, region string) types.ReplicaDescription {
-	there, status := &t.Table, cmp.Or(t.Global.Members[region].Status, catalog.ReplicaActive)
+	there, status := &t.Table, cmp.Or(t.Global.Members[region].ReplicaStatus(), catalog.ReplicaActive)
 	if a.replicas != nil {
 		there = a.replicas.Elsewhere(t, region)
 	}
@@ -297,6 +297,7 @@ func (a *Control) describeReplica(t *catalog.Table, region string) types.Replica
 		},
 		GlobalTableSettingsReplicationMode: types.GlobalTableSettingsReplicationModeEnabledWithOverrides,
 	}
+	a.describeDrain(&r, t.Global, region)
 	if there.TableClass != "" {
 		r.ReplicaTableClassSummary = &types.TableClassSummary{TableClass: types.TableClass(there.TableClass), LastUpdateDateTime: moment(there.TableClassMillis)}
 	}
@@ -328,6 +329,24 @@ func (a *Control) describeReplica(t *catalog.Table, region string) types.Replica
 		r.GlobalSecondaryIndexes = append(r.GlobalSecondaryIndexes, index)
 	}
 	return r
+}
+
+// describeDrain shows the progress of a replica that is being deleted. This region's own replica
+// is not listed, so its drain is described at the replicas that it hands over to.
+func (a *Control) describeDrain(r *types.ReplicaDescription, g *catalog.Global, region string) {
+	switch {
+	case g.Members[region].Draining():
+		r.ReplicaStatusPercentProgress = aws.String(fmt.Sprint(g.Members[region].Drain.Report.Percent()))
+	case g.Members[a.region].Draining():
+		region = a.region
+	default:
+		return
+	}
+	text := fmt.Sprintf("The replica in %s is handing over its writes before it is deleted", region)
+	if report := g.Members[region].Drain.Report; report.Detail != "" {
+		text += fmt.Sprintf(": about %d changes left, %s", report.Unsent, report.Detail)
+	}
+	r.ReplicaStatusDescription = aws.String(text)
 }
 
 // describeProgress shows how much of the table replicas have that are being created.

@@ -25,6 +25,7 @@ type replicationMetrics struct {
 	lag, ahead, copied, compared              metric.Float64ObservableGauge
 	shipped, retried                          metric.Int64ObservableCounter
 	received, conflicts, repairs              metric.Int64ObservableCounter
+	unsent                                    metric.Int64ObservableGauge
 	latency                                   *prometheus.Desc
 
 	registration metric.Registration
@@ -35,7 +36,7 @@ type replicationMetrics struct {
 func observeReplication(t *telemetry.Telemetry, read func() replication.Metrics) (*replicationMetrics, error) {
 	m := &replicationMetrics{read: read, registry: t.Registry()}
 	meter := t.Meters().Meter("github.com/roundtabledb/roundtable/replication")
-	var errs [14]error
+	var errs [15]error
 	m.up, errs[0] = meter.Int64ObservableGauge("roundtable.replication.link.up",
 		metric.WithDescription("1 if this node has a working link to the other region, else 0."))
 	m.pending, errs[1] = meter.Int64ObservableGauge("roundtable.replication.pending.changes", metric.WithUnit("{change}"),
@@ -64,11 +65,13 @@ func observeReplication(t *telemetry.Telemetry, read func() replication.Metrics)
 		metric.WithDescription("States that this region lacked though they had been delivered, and has got back from the other region when the two were compared. It should stay 0."))
 	m.compared, errs[13] = meter.Float64ObservableGauge("roundtable.replication.compared.timestamp", metric.WithUnit("s"),
 		metric.WithDescription("When this node last compared all of the table with the other region, since the Unix epoch. Nodes that did not have none."))
+	m.unsent, errs[14] = meter.Int64ObservableGauge("roundtable.replication.drain.unsent.changes", metric.WithUnit("{change}"),
+		metric.WithDescription("Changes that a replica must still hand over before it is deleted. The catalog leader reports it while the replica drains."))
 	if err := errors.Join(errs[:]...); err != nil {
 		return nil, fmt.Errorf("metrics of replication: %w", err)
 	}
 	var err error
-	m.registration, err = meter.RegisterCallback(m.observe, m.up, m.pending, m.scanning, m.tombstones, m.parked, m.copied, m.lag, m.ahead, m.shipped, m.retried, m.received, m.conflicts, m.repairs, m.compared)
+	m.registration, err = meter.RegisterCallback(m.observe, m.unsent, m.up, m.pending, m.scanning, m.tombstones, m.parked, m.copied, m.lag, m.ahead, m.shipped, m.retried, m.received, m.conflicts, m.repairs, m.compared)
 	if err != nil {
 		return nil, fmt.Errorf("metrics of replication: %w", err)
 	}
@@ -105,6 +108,9 @@ func (m *replicationMetrics) observe(_ context.Context, o metric.Observer) error
 		o.ObserveFloat64(m.lag, out.Lag.Seconds(), whose)
 		o.ObserveInt64(m.shipped, int64(out.States), whose)
 		o.ObserveInt64(m.retried, int64(out.Retries), whose)
+	}
+	for _, d := range now.Drains {
+		o.ObserveInt64(m.unsent, int64(d.Unsent), metric.WithAttributes(attribute.String("replica_region", d.Region), attribute.String("table", d.Table)))
 	}
 	for _, in := range now.Incoming {
 		o.ObserveFloat64(m.ahead, in.Ahead.Seconds(), labels(in.Region, in.Table))

@@ -264,6 +264,7 @@ func (p *Process) Start(ctx context.Context) error {
 		Purge:           p.unions.Purge,
 		AwaitTTL:        p.node.ApplySettings,
 		Conflicts:       p.replicator.Conflicts,
+		Drains:          p.replicator.Tables(),
 		VerifyReplicas:  p.replicator.Repairer().Verify,
 		Logger:          p.config.Logger,
 	})

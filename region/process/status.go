@@ -176,12 +176,15 @@ func (p *Process) Status(ctx context.Context) Status {
 func tableStatus(t *catalog.Table, region string, nodes []node.NodeStatus) TableStatus {
 	status := TableStatus{Name: t.Name, Status: t.Status, Partitions: []PartitionStatus{}}
 	if t.Global != nil {
+		if t.Global.Members[region].Drain.Started {
+			status.Status = catalog.Deleting
+		}
 		for name, m := range t.Global.Members {
 			if m.Present && name != region {
 				if status.Replicas == nil {
 					status.Replicas = map[string]string{}
 				}
-				status.Replicas[name] = m.Status
+				status.Replicas[name] = m.ReplicaStatus()
 			}
 		}
 	}

@@ -80,6 +80,8 @@ type Options struct {
 	IndexSize func(t *catalog.Table, id uint16) (items, bytes int64)
 	// Replicas spreads tables over regions. nil means one region.
 	Replicas control.Replicas
+	// Drains ends the drains of deleted replicas for operators. nil means one region.
+	Drains Drains
 	// Unions has tables that are strongly consistent in several regions. nil means none.
 	Unions control.Unions
 	// TablesChanged returns a channel that is closed when a table's record changes.
@@ -387,6 +389,10 @@ func (s *Server) operationsHandler(o Options) *http.ServeMux {
 	}
 	if o.Nodes != nil {
 		mux.Handle("POST /nodes/{id}/{what}", operating(o, changeNodes(o.Nodes)))
+	}
+	if o.Drains != nil {
+		mux.Handle("POST "+pausePath+"{table}/{region}/force-delete", operating(o, endDrain(o.Drains.ForceDelete)))
+		mux.Handle("POST "+pausePath+"{table}/{region}/cancel-delete", operating(o, endDrain(o.Drains.CancelDelete)))
 	}
 	if o.VerifyReplicas != nil {
 		mux.Handle("POST "+pausePath+"{table}/verify", operating(o, s.verifyReplicas(o)))

@@ -78,6 +78,9 @@ func (m *Manager) step(ctx context.Context, t *catalog.Table) error {
 	if !self.Present {
 		return m.leave(ctx, t)
 	}
+	if err := m.announceDrains(ctx, t); err != nil {
+		return err
+	}
 	if self.Status == catalog.ReplicaCreating {
 		return m.arrive(ctx, t)
 	}
@@ -90,12 +93,17 @@ func (m *Manager) step(ctx context.Context, t *catalog.Table) error {
 		case region == m.options.Self:
 		case member.Present && member.Status == catalog.ReplicaCreating:
 			err = m.vouch(ctx, t, region)
+		case member.Draining():
+			err = m.watchDrain(ctx, t, region)
 		case !member.Present && member.Status == catalog.ReplicaDeleting:
 			err = m.forget(ctx, t, region)
 		}
 		if err != nil {
 			return err
 		}
+	}
+	if err := m.drain(ctx, t); err != nil {
+		return err
 	}
 	return m.turn(ctx, t)
 }
@@ -114,6 +122,9 @@ func (m *Manager) leave(ctx context.Context, t *catalog.Table) error {
 	if orphaned(t.Global, m.options.Self) {
 		return m.stay(ctx, t)
 	}
+	if self.Version.Region != m.options.Self && t.Status != catalog.Creating && m.canDrain() {
+		return m.rejoinToDrain(ctx, t)
+	}
 	if !told {
 		return nil
 	}
@@ -130,8 +141,12 @@ func (m *Manager) leave(ctx context.Context, t *catalog.Table) error {
 // detach takes this region out of a global table whose replica it keeps, as soon as all others
 // have what was written here.
 func (m *Manager) detach(ctx context.Context, t *catalog.Table) error {
+	if m.succeeds(t.Global) != "" {
+		return nil
+	}
+	set := t.Global.Set()
 	for _, region := range t.Global.Others(m.options.Self) {
-		ready, err := m.shipping(ctx, t, region, done)
+		ready, err := m.shipping(ctx, t, region, func(p Progress) bool { return p.Set == set && done(p) })
 		if err != nil || !ready {
 			return err
 		}
@@ -182,9 +197,7 @@ func (m *Manager) stay(ctx context.Context, t *catalog.Table) error {
 		if !orphaned(t.Global, m.options.Self) {
 			return errUnchanged
 		}
-		t.Global.Members[m.options.Self] = catalog.Member{
-			Version: t.Global.Next(m.options.Self, m.options.Now().UnixMilli()), Present: true, Status: catalog.ReplicaActive, Again: true,
-		}
+		t.Global.Members[m.options.Self] = m.reinstated(t.Global)
 		return nil
 	})
 }

@@ -10,7 +10,8 @@
 //
 // A member that joins is CREATING until every active member has shipped it
 // everything; each says so by adding itself to the Sources of the new member,
-// which then makes itself ACTIVE. A member that was removed is DELETING until
+// which then makes itself ACTIVE. A member that is deleted first drains: it stops
+// accepting writes and hands them over (drain.go). It is DELETING until
 // its table is gone. A table that may not be deleted, because it is protected or
 // because its region was given up for lost, becomes a table of its own instead.
 //

@@ -132,7 +132,8 @@ func (p *place) progress(_ context.Context, globalID, remote string) ([]Progress
 	}
 	return []Progress{{Status: sender.Status{
 		Group: uint64(cluster.GroupID(2)), Joined: t.Global.Members[remote].Version, Registered: true, CaughtUp: true,
-	}}}, nil
+		Set: t.Global.Set(), Phase: sender.Feed,
+	}, Fenced: t.Global.Members[p.name].Drain.Started}}, nil
 }
 
 // call is a link that calls.

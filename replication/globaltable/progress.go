@@ -13,6 +13,10 @@ type Progress struct {
 	// Copied is how much of the partition the region has been shipped since it joined, from 0 to 1.
 	// Nodes of earlier versions do not say.
 	Copied float64
+	// Fenced says that clients can no longer change the partition. Unsent estimates how many
+	// changes from before the fence the region lacks. It is 0 only if there are none.
+	Fenced bool
+	Unsent uint64
 }
 
 // Copied is how much of a table this region has shipped to another since that joined, from 0 to 1.

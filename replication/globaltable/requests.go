@@ -66,7 +66,7 @@ func addable(t *catalog.Table, region string) error {
 }
 
 // RemoveReplica removes a region from a global table; its copy of the table is
-// deleted. The region is asked first, and nothing is removed while it does not
+// drained and deleted. The region is asked first, and nothing is removed while it does not
 // answer. When it returns nil the decision is recorded; the rest happens by and
 // by. Errors have DynamoDB's texts for the Delete action of UpdateTable's
 // ReplicaUpdates.
@@ -91,24 +91,30 @@ func (m *Manager) RemoveReplica(ctx context.Context, table, region string) error
 	case unlinked != nil:
 		return m.dismiss(ctx, t, region, catalog.ReplicaDetached)
 	}
-	left, err := m.ask(ctx, t, region)
+	consent, decided, err := m.ask(ctx, t, region)
 	if err != nil {
 		return err
 	}
-	err = m.dismiss(ctx, t, region, catalog.ReplicaDeleting)
-	if left {
+	if consent == link.Given && m.canDrain() {
+		err = m.requestDrain(ctx, t, region, decided)
+	} else {
+		err = m.dismiss(ctx, t, region, catalog.ReplicaDeleting)
+	}
+	if decided {
 		return nil // it is decided, and the region tells of it itself
 	}
 	return err
 }
 
 // removable reports whether this region can remove another from a table. A replica that is
-// not complete waits for all others, so that those which are lost must be removable.
+// not complete waits for all others, so that those which are lost must be removable. The
+// same holds while the table waits for a drain.
 func (m *Manager) removable(t *catalog.Table, region string, lost bool) error {
-	if t.Global == nil || !t.Global.Members[region].Present {
+	if t.Global == nil || !t.Global.Members[region].Present || t.Global.Members[region].Draining() && !lost {
 		return noMember(region)
 	}
-	if t.Status != catalog.Active && !(lost && t.Status == catalog.Creating) || !t.Global.Members[m.options.Self].Present {
+	self, waits := t.Global.Members[m.options.Self], t.Status == catalog.Creating || t.Global.Draining()
+	if t.Status != catalog.Active && !(lost && waits) || !self.Present || self.Draining() {
 		return inUse()
 	}
 	return nil
@@ -121,15 +127,43 @@ func noMember(region string) error {
 // dismiss records the removal of a region, if that is still the member that it
 // is in t.
 func (m *Manager) dismiss(ctx context.Context, t *catalog.Table, region, status string) error {
+	return m.recordRemoval(ctx, t, region, status == catalog.ReplicaDetached, func(g *catalog.Global) catalog.Member {
+		return removed(g, m.options.Self, m.options.Now().UnixMilli(), status)
+	})
+}
+
+// requestDrain records that a region is to drain and leave, or has started to.
+func (m *Manager) requestDrain(ctx context.Context, t *catalog.Table, region string, started bool) error {
+	request := func(g *catalog.Global) catalog.Member {
+		member := g.Members[region]
+		if !member.Drain.Started {
+			member.Drain.Request, member.Drain.Started = g.Next(m.options.Self, m.options.Now().UnixMilli()), started
+		}
+		return member
+	}
+	if !started {
+		return m.recordRemoval(ctx, t, region, false, request)
+	}
+	// The region may have told of its drain already. Clients still wait for the table to be ACTIVE.
+	return m.updateMember(ctx, t, region, func(t *catalog.Table, member *catalog.Member) error {
+		*member = request(t.Global)
+		if t.Status == catalog.Active {
+			t.Status = catalog.Updating
+		}
+		return nil
+	})
+}
+
+func (m *Manager) recordRemoval(ctx context.Context, t *catalog.Table, region string, lost bool, next func(*catalog.Global) catalog.Member) error {
 	member := t.Global.Members[region].Version
 	_, err := m.options.Tables.UpdateTable(ctx, t.Name, func(t *catalog.Table) error {
-		if err := m.removable(t, region, status == catalog.ReplicaDetached); err != nil {
+		if err := m.removable(t, region, lost); err != nil {
 			return err
 		}
 		if t.Global.Members[region].Version != member {
 			return inUse()
 		}
-		t.Global.Members[region] = removed(t.Global, m.options.Self, m.options.Now().UnixMilli(), status)
+		t.Global.Members[region] = next(t.Global)
 		if t.Status == catalog.Active {
 			t.Status = catalog.Updating
 		}
@@ -142,18 +176,19 @@ func (m *Manager) dismiss(ctx context.Context, t *catalog.Table, region, status 
 // Where two regions remove each other at the same moment, both removals are
 // decided by the catalog of the one whose name comes first, so that only one of
 // them is. So that region is asked to leave, and the other only whether it would.
-func (m *Manager) ask(ctx context.Context, t *catalog.Table, region string) (left bool, err error) {
+// A region that cannot drain would leave at once, so it is only asked whether it would.
+func (m *Manager) ask(ctx context.Context, t *catalog.Table, region string) (consent link.Consent, decided bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
-	dryRun := m.options.Self < region
-	consent, err := m.options.Link(region).Leave(ctx, t.Global.ID, dryRun)
+	dryRun := m.options.Self < region || m.canDrain() && !t.Global.Members[region].CanDrain
+	consent, err = m.options.Link(region).Leave(ctx, t.Global.ID, dryRun)
 	if err != nil {
-		return false, err
+		return consent, false, err
 	}
 	if consent == link.NoAnswer {
-		return false, storage.Validationf("Region %s runs an older version and cannot say whether its replica is protected against deletion. Delete the table in that region instead.", region)
+		return consent, false, storage.Validationf("Region %s runs an older version and cannot say whether its replica is protected against deletion. Delete the table in that region instead.", region)
 	}
-	return consent == link.Given && !dryRun, refusal(consent, t.Name, region)
+	return consent, consent == link.Given && !dryRun, refusal(consent, t.Name, region)
 }
 
 // GiveUp answers another region that wants this one's replica of a global table
@@ -168,17 +203,18 @@ func (m *Manager) GiveUp(ctx context.Context, from, globalID string, dryRun bool
 			return link.Gone, nil
 		}
 	}
-	consent := link.Gone
+	consent, backlog := link.Gone, m.undrainable(ctx, t)
 	// What counts is the record as it is when it is changed, not as this node
 	// happens to know it: a table's protection holds at once.
 	err := m.update(ctx, t, func(t *catalog.Table) error {
-		if consent = m.consent(t); consent == link.Given && !t.Global.Members[from].Present {
+		asker := t.Global.Members[from]
+		if consent = m.consent(t); consent == link.Given && (!asker.Present || asker.Draining() || backlog) {
 			consent = link.Busy
 		}
 		if dryRun || consent != link.Given {
 			return errUnchanged
 		}
-		m.depart(t)
+		m.depart(t, from)
 		return nil
 	})
 	if err != nil && storage.KindOf(err) != storage.ResourceNotFound {
@@ -212,10 +248,15 @@ func refusal(c link.Consent, table, region string) error {
 	}
 }
 
-// depart records that this region leaves a table.
-func (m *Manager) depart(t *catalog.Table) {
-	t.Global.Members[m.options.Self] = removed(t.Global, m.options.Self, m.options.Now().UnixMilli(), catalog.ReplicaDeleting)
-	t.Status = catalog.Updating
+// depart records that this region leaves a table, at the request of a region.
+func (m *Manager) depart(t *catalog.Table, by string) {
+	self, now := t.Global.Members[m.options.Self], m.options.Now().UnixMilli()
+	if m.canDrain() {
+		self.CanDrain, self.Drain.Request, self.Drain.Started = true, t.Global.Next(by, now), true
+	} else {
+		self = removed(t.Global, m.options.Self, now, catalog.ReplicaDeleting)
+	}
+	t.Global.Members[m.options.Self], t.Status = self, catalog.Updating
 }
 
 // Part begins to take this region out of a global table whose copy it keeps, as the Disassociate
@@ -236,11 +277,11 @@ func (m *Manager) Part(ctx context.Context, table string) error {
 	return err
 }
 
-// Leave removes this region from a global table and deletes its copy, as
+// Leave removes this region from a global table, drains and deletes its copy, as
 // DeleteTable does on a replica. For a table that has no other replica it
 // reports false and does nothing: delete it as any other table.
 func (m *Manager) Leave(ctx context.Context, table string) (bool, error) {
-	left := false
+	left, backlog := false, m.undrainable(ctx, m.options.Catalog.State().Tables[table])
 	_, err := m.options.Tables.UpdateTable(ctx, table, func(t *catalog.Table) error {
 		left = false
 		if t.Global == nil || len(t.Global.Others(m.options.Self)) == 0 {
@@ -249,7 +290,10 @@ func (m *Manager) Leave(ctx context.Context, table string) (bool, error) {
 		if consent := m.consent(t); consent != link.Given {
 			return cmp.Or(refusal(consent, t.Name, m.options.Self), inUse())
 		}
-		m.depart(t)
+		if backlog {
+			return storage.Errorf(storage.ResourceInUse, "Table %s has writes that have not reached another replica. Retry when replication has caught up, or upgrade all nodes of region %s.", table, m.options.Self)
+		}
+		m.depart(t, m.options.Self)
 		left = true
 		return nil
 	})

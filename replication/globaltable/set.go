@@ -48,7 +48,25 @@ func mergeMember(a, b catalog.Member) catalog.Member {
 	if b.Turn.Newer(a.Turn) {
 		a.Turn = b.Turn
 	}
+	a.CanDrain, a.Drain = a.CanDrain || b.CanDrain, mergeDrain(a.Drain, b.Drain)
 	return a
+}
+
+// mergeDrain prefers the request that was started, and then the newer one.
+func mergeDrain(a, b catalog.Drain) catalog.Drain {
+	if b.Started && !a.Started || b.Started == a.Started && b.Request.Newer(a.Request) {
+		a.Request, a.Started = b.Request, b.Started
+	}
+	if b.Report.Millis > a.Report.Millis {
+		a.Report = b.Report
+	}
+	a.Successors, a.Barrier = union(a.Successors, b.Successors), max(a.Barrier, b.Barrier)
+	return a
+}
+
+func equalDrain(a, b catalog.Drain) bool {
+	return a.Request == b.Request && a.Started == b.Started && a.Barrier == b.Barrier && a.Report == b.Report &&
+		slices.Equal(a.Successors, b.Successors)
 }
 
 // progress orders the statuses that a member goes through. A member that was
@@ -78,7 +96,7 @@ func equal(a, b *catalog.Global) bool {
 		maps.EqualFunc(a.Each, b.Each, func(x, y catalog.Setting) bool { return x.Version == y.Version && bytes.Equal(x.Value, y.Value) }) &&
 		maps.EqualFunc(a.Members, b.Members, func(x, y catalog.Member) bool {
 			return x.Version == y.Version && x.Present == y.Present && x.Status == y.Status && slices.Equal(x.Sources, y.Sources) &&
-				x.Again == y.Again && x.Turn == y.Turn
+				x.Again == y.Again && x.Turn == y.Turn && x.CanDrain == y.CanDrain && equalDrain(x.Drain, y.Drain)
 		})
 }
 
@@ -116,7 +134,7 @@ func orphaned(g *catalog.Global, region string) bool {
 	}
 	rest := g.Others(region)
 	for _, name := range rest {
-		if v := g.Members[name].Version; v.Region == name && v.Newer(self.Version) {
+		if v := g.Members[name].Version; v.Region == name && v.Newer(self.Version) && !g.Members[name].Draining() {
 			return true
 		}
 	}

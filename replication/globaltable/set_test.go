@@ -37,6 +37,13 @@ func drawGlobal(t *rapid.T, label string) *catalog.Global {
 				m.Sources = union(m.Sources, []string{source})
 			}
 		}
+		m.CanDrain = rapid.Bool().Draw(t, "can drain")
+		if n := rapid.Int64Range(0, 3).Draw(t, "drain"); n > 0 {
+			m.Drain = catalog.Drain{
+				Request: at(n, "birch"), Started: rapid.Bool().Draw(t, "started"), Successors: m.Sources, Barrier: uint64(n),
+				Report: catalog.DrainReport{Millis: rapid.Int64Range(0, 2).Draw(t, "report")},
+			}
+		}
 		g.Members[region] = m
 	}
 	ms := rapid.Int64Range(0, 3).Draw(t, "settings")

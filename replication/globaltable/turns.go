@@ -44,7 +44,7 @@ func (m *Manager) turn(ctx context.Context, t *catalog.Table) error {
 	if !ok {
 		return nil
 	}
-	if !called {
+	if !called && !awaitsBarrier(t.Global) {
 		if due, err := m.turnDue(ctx, t); err != nil || !due {
 			return err
 		}
@@ -60,7 +60,7 @@ func (m *Manager) takesTurns() bool {
 
 // complete reports whether a table has several replicas, and all have everything.
 func (m *Manager) complete(g *catalog.Global) bool {
-	return g.Shared(m.options.Self) && g.Settled(m.options.Self)
+	return g.Shared(m.options.Self) && g.Complete(m.options.Self)
 }
 
 // apart is how far a count of turns begins from all that are known, since a region that was

@@ -34,6 +34,8 @@ func (s *Sender) mustHold(h held, stored *machine.Stored, turns machine.Turns) b
 	switch {
 	case !stored.Exists && !(stored.Tombstone && turns.Recent(stored)):
 		return false
+	case h.version.Time < joined && s.membership.members[s.options.Self].Draining():
+		return false // before this region rejoined to drain, the other may have deleted without a tombstone
 	case h.live, stored.Exists && stored.Version == h.version:
 		return true
 	}

@@ -1,0 +1,126 @@
+package globaltable
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/replication/sender"
+)
+
+// This file protects the backlog of a deleted replica when a region below cluster version 7
+// takes part. Such a region removes replicas without waiting, and cannot fence its own.
+
+// announceDrains tells the other regions that this one drains, and answers their drains.
+func (m *Manager) announceDrains(ctx context.Context, t *catalog.Table) error {
+	if t.Global.Members[m.options.Self].CanDrain || !m.canDrain() {
+		return nil
+	}
+	return m.updateMember(ctx, t, m.options.Self, func(_ *catalog.Table, self *catalog.Member) error {
+		self.CanDrain = true
+		return nil
+	})
+}
+
+// rejoinToDrain turns a removal by another region into a drain. The others accept changes from
+// members only, so this region becomes one again until it has sent everything.
+func (m *Manager) rejoinToDrain(ctx context.Context, t *catalog.Table) error {
+	m.options.Logger.Info("globaltable: replica was removed without a drain, rejoining to drain it", "table", t.Name)
+	return m.updateMember(ctx, t, m.options.Self, func(t *catalog.Table, self *catalog.Member) error {
+		if m.keeps(t) {
+			return errUnchanged
+		}
+		drain := catalog.Drain{Request: self.Version, Started: true}
+		*self = m.reinstated(t.Global)
+		// Only the backlog is to be sent. A sweep would bring back what others have deleted since.
+		self.Drain, self.Again = drain, false
+		t.Status = catalog.Updating
+		return nil
+	})
+}
+
+// watchRequest removes a region that does not start the drain requested of it. One that can
+// drain will rejoin to do so when it hears of that. An older one is removed only when it has
+// finished a tombstone GC round that began after the request, which proves that all its earlier
+// writes have arrived.
+func (m *Manager) watchRequest(ctx context.Context, t *catalog.Table, region string) error {
+	member, round := t.Global.Members[region], t.Global.Members[m.options.Self].Turn
+	status := catalog.ReplicaDeleting
+	switch {
+	case member.CanDrain || !roundsSupported(t.Global):
+		if !m.overdue(member.Drain.Request) {
+			return nil
+		}
+		status = ""
+	case member.Drain.Barrier == 0:
+		if round.Set != t.Global.Set() || round.Done == round.Base {
+			return nil
+		}
+		return m.updateMember(ctx, t, region, func(_ *catalog.Table, member *catalog.Member) error {
+			member.Drain.Barrier = max(member.Drain.Barrier, round.Done+2) // it may have begun the next one already
+			return nil
+		})
+	case member.Turn.Done < member.Drain.Barrier || member.Turn.Done == member.Turn.Base:
+		return nil
+	}
+	m.options.Logger.Warn("globaltable: removing a replica that has not fenced its writes", "table", t.Name, "replica", region, "can_drain", member.CanDrain)
+	return m.updateMember(ctx, t, region, func(t *catalog.Table, member *catalog.Member) error {
+		if member.Drain.Started || !m.stays(t) {
+			return errUnchanged
+		}
+		*member = removed(t.Global, m.options.Self, m.options.Now().UnixMilli(), status)
+		return nil
+	})
+}
+
+// roundsSupported reports whether all members take part in tombstone GC rounds.
+func roundsSupported(g *catalog.Global) bool {
+	for _, member := range g.Members {
+		if member.Present && !member.CanDrain && member.Turn.Set == "" {
+			return false
+		}
+	}
+	return true
+}
+
+// awaitsBarrier reports whether the deletion of a replica waits for a tombstone GC round.
+func awaitsBarrier(g *catalog.Global) bool {
+	for _, member := range g.Members {
+		if member.Draining() && !member.CanDrain && (member.Drain.Barrier == 0 || member.Turn.Done < member.Drain.Barrier || member.Turn.Done == member.Turn.Base) {
+			return true
+		}
+	}
+	return false
+}
+
+const (
+	// backlogWait is how long a request waits for a backlog, and backlogEvery how often it looks.
+	backlogWait  = 2 * time.Second
+	backlogEvery = 100 * time.Millisecond
+)
+
+// undrainable reports whether this region must refuse to leave a table: it cannot drain, and what
+// it has acknowledged so far does not reach another replica within a moment.
+func (m *Manager) undrainable(ctx context.Context, t *catalog.Table) bool {
+	if m.canDrain() || t == nil || t.Status != catalog.Active || len(t.Global.Others(m.options.Self)) == 0 {
+		return false
+	}
+	heads := map[uint64]uint64{}
+	sent := func(p Progress) bool {
+		if _, ok := heads[p.Group]; !ok {
+			heads[p.Group] = p.Acked + p.Pending
+		}
+		return p.Phase == sender.Feed && (p.Pending == 0 || p.Acked >= heads[p.Group])
+	}
+	hasAll := func(region string) bool {
+		ok, err := m.shipping(ctx, t, region, sent)
+		return ok && err == nil
+	}
+	for deadline := time.Now().Add(backlogWait); !slices.ContainsFunc(t.Global.Others(m.options.Self), hasAll); {
+		if time.Now().After(deadline) || !await(ctx, backlogEvery, nil, nil) {
+			return true
+		}
+	}
+	return false
+}
