@@ -270,11 +270,15 @@ func (r *Replicator) Progress(globalID, remote string) []globaltable.Progress {
 	var all []globaltable.Progress
 	for at, s := range r.senders() {
 		if at.remote == remote && s.table.Global.ID == globalID {
+			settings := s.partition.Meta().Settings
 			status := s.Status()
 			if !r.everywhere(at.group, s.term, status.Passed) {
 				status.Passed = 0
 			}
 			p := globaltable.Progress{Status: status, Copied: s.copied(at)}
+			if settings != nil {
+				p.Epoch = settings.Epoch
+			}
 			s.measureDrain(&p, r.config.Self.Region)
 			all = append(all, p)
 		}

@@ -262,7 +262,7 @@ func (p *Process) Start(ctx context.Context) error {
 		Status:          func(ctx context.Context) any { return p.Status(ctx) },
 		VerifyIndexes:   p.node.Router().VerifyIndexes,
 		Purge:           p.unions.Purge,
-		AwaitTTL:        p.node.ApplySettings,
+		AwaitTTL:        p.awaitTTL,
 		Conflicts:       p.replicator.Conflicts,
 		Drains:          p.replicator.Tables(),
 		VerifyReplicas:  p.replicator.Repairer().Verify,
@@ -276,6 +276,14 @@ func (p *Process) Start(ctx context.Context) error {
 	}
 	p.server.Open()
 	return nil
+}
+
+// awaitTTL waits until a table's TTL setting is in effect in this region and in its replicas.
+func (p *Process) awaitTTL(ctx context.Context, t *catalog.Table) error {
+	if err := p.node.ApplySettings(ctx, t); err != nil {
+		return err
+	}
+	return p.replicator.Tables().AwaitTTL(ctx, t)
 }
 
 // tables are the region's. What clients change of them, other regions hear of.

@@ -51,6 +51,7 @@ func (m *Manager) round(ctx context.Context) {
 			m.options.Logger.Warn("globaltable: a job is not done, will try again", "table", name, "error", err)
 		}
 	}
+	m.acknowledgeTTL(ctx, s)
 }
 
 // bringTogether takes over into the replica sets what nodes of earlier versions have changed

@@ -96,6 +96,8 @@ type Manager struct {
 
 	// index is the global tables of one state of the catalog, by their ids.
 	index atomic.Pointer[index]
+	// ttlBarriers, by table ID, belongs to the goroutine that runs the jobs.
+	ttlBarriers map[string]ttlBarrier
 	// looked is when bringTogether last looked, and at what.
 	looked struct {
 		state *catalog.State

@@ -13,6 +13,8 @@ type Progress struct {
 	// Copied is how much of the partition the region has been shipped since it joined, from 0 to 1.
 	// Nodes of earlier versions do not say.
 	Copied float64
+	// Epoch is a settings epoch that the partition had applied before Status was taken.
+	Epoch uint64
 	// Fenced says that clients can no longer change the partition. Unsent estimates how many
 	// changes from before the fence the region lacks. It is 0 only if there are none.
 	Fenced bool

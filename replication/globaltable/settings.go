@@ -30,7 +30,7 @@ import (
 //	indexUnits/NAME                          [read units, write units]
 //	indexMaxReads/NAME, indexMaxWrites/NAME  a number
 //
-// What a replica may have for itself is in overrides.go.
+// What a replica may have for itself is in overrides.go, and TTL acknowledgments in ttl.go.
 const (
 	streamSetting    = "stream"
 	indexSetting     = "index/"

@@ -1,0 +1,135 @@
+package globaltable
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/version"
+)
+
+// Every replica expires items and replicates the deletions. So a TTL change is in effect only when
+// all replicas have applied it and have delivered what they deleted before. Each region then
+// acknowledges it in the setting "ttlAck/REGION", which takes the version of the change and is true
+// if TTL is on. Regions below cluster version 7 pass these on, but write none and are not waited for.
+const (
+	ttlSetting    = "expires"
+	ttlAckSetting = "ttlAck/"
+)
+
+// ttlBarrier tracks the delivery of the changes that a region made before a TTL change.
+type ttlBarrier struct {
+	setting version.Version
+	// heads is a position in each partition's change log, taken after it applied the setting.
+	heads map[uint64]uint64
+}
+
+// AwaitTTL waits until no other replica can delete items of t under an earlier TTL setting.
+func (m *Manager) AwaitTTL(ctx context.Context, t *catalog.Table) error {
+	for g := t.Global; g != nil; {
+		changed := m.options.Catalog.Changed()
+		current, ok := m.Table(g.ID)
+		if !ok {
+			return storage.Errorf(storage.ResourceNotFound, "table %s is no longer replicated", t.Name)
+		}
+		region := pendingTTL(current.Global, g.Each[ttlSetting], m.options.Self)
+		if region == "" {
+			break
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return fmt.Errorf("wait for region %s to apply the TTL setting: %w", region, context.Cause(ctx))
+		}
+	}
+	return nil
+}
+
+// pendingTTL names a region that may still act on a setting older than want, or "" if none may.
+func pendingTTL(g *catalog.Global, want catalog.Setting, self string) string {
+	for _, region := range g.Others(self) {
+		member := g.Members[region]
+		ack, acked := g.Each[ttlAckSetting+region]
+		// CanDrain identifies cluster version 7. A replica added later never had an older setting.
+		expected := member.CanDrain && (acked || want.Version.Newer(member.Version))
+		if expected && supersedes(want, ack) {
+			return region
+		}
+	}
+	return ""
+}
+
+// supersedes reports whether want ends deletions that a region may have made since ack. Enabling
+// TTL where it was off ends none.
+func supersedes(want, ack catalog.Setting) bool {
+	return want.Version.Newer(ack.Version) && (want.Value == nil || ack.Value != nil)
+}
+
+// acknowledgeTTL acknowledges the TTL changes that have taken effect in this region.
+func (m *Manager) acknowledgeTTL(ctx context.Context, s *catalog.State) {
+	if s.Region.Level < command.SeventhLevel {
+		return
+	}
+	name, waiting := ttlAckSetting+m.options.Self, map[string]ttlBarrier{}
+	for _, t := range s.Tables {
+		if t.Global == nil || t.Status == catalog.Deleting || !t.Global.Shared(m.options.Self) {
+			continue
+		}
+		want, ack := t.Global.Each[ttlSetting], t.Global.Each[name]
+		if !want.Version.Newer(ack.Version) {
+			continue
+		}
+		barrier := m.ttlBarriers[t.ID]
+		if barrier.setting != want.Version {
+			barrier = ttlBarrier{setting: want.Version, heads: map[uint64]uint64{}}
+		}
+		if supersedes(want, ack) && !m.passTTLBarrier(ctx, t, barrier) {
+			waiting[t.ID] = barrier
+			continue
+		}
+		if want.Value != nil {
+			want.Value = encode(true)
+		}
+		err := m.update(ctx, t, func(t *catalog.Table) error {
+			if !want.Version.Newer(t.Global.Each[name].Version) {
+				return errUnchanged
+			}
+			put(t.Global, name, want.Value, want.Version)
+			return nil
+		})
+		if err != nil && ctx.Err() == nil {
+			m.options.Logger.Warn("globaltable: failed to acknowledge a TTL change, will retry", "table", t.Name, "error", err)
+		}
+	}
+	m.ttlBarriers = waiting
+}
+
+// passTTLBarrier reports whether all partitions have t's settings, and all other replicas have
+// their changes up to then. Later writes do not hold it back.
+func (m *Manager) passTTLBarrier(ctx context.Context, t *catalog.Table, b ttlBarrier) bool {
+	for _, region := range t.Global.Others(m.options.Self) {
+		senders, err := m.options.Progress(ctx, t.Global.ID, region)
+		if err != nil {
+			return false
+		}
+		delivered := map[uint64]bool{}
+		for _, s := range senders {
+			if !s.Registered || s.Epoch < t.Epoch {
+				continue
+			}
+			head, ok := b.heads[s.Group]
+			if now := s.Acked + s.Pending; !ok || now < head { // a recovered partition may have a shorter log
+				head, b.heads[s.Group] = now, now
+			}
+			delivered[s.Group] = delivered[s.Group] || s.Acked >= head
+		}
+		for _, p := range t.Partitions {
+			if !delivered[uint64(p.Group)] {
+				return false
+			}
+		}
+	}
+	return true
+}
