@@ -145,6 +145,8 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, out *answer, see
 	}
 	switch {
 	case errors.Is(err, errTooLarge):
+		// Without a length the response would not end until passOver does.
+		header["Content-Length"] = []string{"0"}
 		seen.Status = http.StatusRequestEntityTooLarge
 		w.WriteHeader(seen.Status)
 		return

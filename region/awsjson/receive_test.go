@@ -66,6 +66,9 @@ func TestStrangers(t *testing.T) {
 			if w.Code != tc.status || !strings.Contains(w.Body.String(), tc.want) || w.Header().Get("Connection") != "close" && tc.status != 404 {
 				t.Errorf("%d %v %s", w.Code, w.Header(), w.Body)
 			}
+			if w.Header().Get("Content-Length") == "" {
+				t.Error("no Content-Length: a client that withholds its body never sees the response end")
+			}
 		})
 	}
 	// Small ones are: what is wrong with them is told first.
