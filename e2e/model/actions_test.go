@@ -45,6 +45,7 @@ var actions = append([]action{
 	{"operator/restart", anyKind, 0, restartNode},
 	{"operator/drain", anyKind, 0, drainNode},
 	{"operator/pause", global, 0, pauseReplication},
+	{"operator/purge", anyKind, 0, purge},
 	{"operator/index-verify", anyKind, 0, verifyIndexes},
 	{"operator/replication-verify", global, 0, verifyReplication},
 

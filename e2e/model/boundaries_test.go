@@ -64,10 +64,10 @@ var boundaries = []boundary{
 	{"client-token", regional | global, 36, ofRequest(longToken)},
 	{"request-body", anyKind, 16 << 20, ofRequest(largeBody)},
 
-	{"table-name", regional | global, maxSchemaName, ofTable(func(r *run, t *table, n int) { t.name = padded(t.name, n) })},
-	{"key-name", regional | global, maxSchemaName, ofTable(func(r *run, t *table, n int) { t.hash[0].name = letters(n) })},
-	{"gsi-count", regional | global, maxGSIs, ofTable(func(r *run, t *table, n int) { t.indexes = times(n, r.drawGSI) })},
-	{"lsi-count", regional | global, maxLSIs, ofTable(func(r *run, t *table, n int) { t.indexes = times(n, func() index { return r.drawLSI(t) }) })},
+	{"table-name", regional, maxSchemaName, ofTable(func(r *run, t *table, n int) { t.name = padded(t.name, n) })},
+	{"key-name", regional, maxSchemaName, ofTable(func(r *run, t *table, n int) { t.hash[0].name = letters(n) })},
+	{"gsi-count", regional, maxGSIs, ofTable(func(r *run, t *table, n int) { t.indexes = times(n, r.drawGSI) })},
+	{"lsi-count", regional, maxLSIs, ofTable(func(r *run, t *table, n int) { t.indexes = times(n, func() index { return r.drawLSI(t) }) })},
 
 	{"index-name", anyKind, maxSchemaName, ofIndex(func(r *run, x *index, n int) { x.name = padded(x.name, n) })},
 	{"index-attributes", anyKind, 4, ofIndex(func(r *run, x *index, n int) { x.hash = r.drawAttributes(n, "S", "B", "N") })},

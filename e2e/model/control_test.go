@@ -57,6 +57,7 @@ func (r *run) createTable() {
 	case global:
 		for _, region := range others {
 			r.addReplica(region)
+			r.awaitActive()
 		}
 	case strong:
 		t.regions = append(t.regions, others...)
@@ -80,12 +81,12 @@ func (r *run) deleteTable() {
 	}
 }
 
+// addReplica starts the creation of a replica.
 func (r *run) addReplica(region *harness.Region) {
 	t := r.table
 	r.ok(t.request("UpdateTable", object{"ReplicaUpdates": regionUpdates("Create", region)}))
 	t.regions = append(t.regions, region)
 	r.fill(times(5, r.newItem)...) // races with the initial copy
-	r.awaitActive()
 }
 
 // deleteReplica starts the deletion, from the replica's own region or from another.
@@ -107,6 +108,7 @@ func replaceReplica(r *run) {
 	r.awaitActive()
 	r.checkTable()
 	r.addReplica(region)
+	r.awaitActive()
 	r.checkTable()
 }
 
@@ -183,12 +185,17 @@ func (r *run) openStream(n *harness.Node) (iterators []string) {
 	if r.describe().StreamSpecification.StreamViewType == "" {
 		toggleStream(r)
 	}
+	iterators = r.iterators(n, "LATEST")
+	r.awaitActive()
+	return iterators
+}
+
+func (r *run) iterators(n *harness.Node, position string) (iterators []string) {
 	arn := r.describe().LatestStreamArn
 	for _, shard := range r.okAt(n, request{"DescribeStream", object{"StreamArn": arn}}).StreamDescription.Shards {
-		res := r.okAt(n, request{"GetShardIterator", object{"StreamArn": arn, "ShardId": shard.ID, "ShardIteratorType": "LATEST"}})
+		res := r.okAt(n, request{"GetShardIterator", object{"StreamArn": arn, "ShardId": shard.ID, "ShardIteratorType": position}})
 		iterators = append(iterators, res.ShardIterator)
 	}
-	r.awaitActive()
 	return iterators
 }
 

@@ -77,6 +77,7 @@ func deploy(t *testing.T, top topology) *deployment {
 
 // must ends the test on an error, or on a violation that another goroutine has found.
 func (d *deployment) must(what string, err error) {
+	d.t.Helper()
 	if cause := context.Cause(d.ctx); cause != nil {
 		d.t.Fatalf("%s: %v", what, cause)
 	}
@@ -106,6 +107,7 @@ func (d *deployment) poll(try func(context.Context) error) error {
 }
 
 func (d *deployment) await(what string, check func() error) {
+	d.t.Helper()
 	d.must("wait for "+what, d.poll(func(context.Context) error { return check() }))
 }
 

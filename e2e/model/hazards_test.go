@@ -129,25 +129,28 @@ func manyTables(r *run) {
 	longName := func() string { return padded(r.drawName("name"), maxSchemaName) }
 	longAttribute := func() attribute { return attribute{longName(), "S"} }
 	tables := times(110, func() *table {
-		t := r.plainTable(regional)
+		t := r.plainTable(global)
 		t.name, t.regions = longName(), []*harness.Region{r.Regions[1]}
 		t.indexes = times(maxGSIs, func() index {
 			key := keySchema{times(4, longAttribute), times(4, longAttribute)}
 			return index{keySchema: key, name: longName(), projection: "INCLUDE", included: times(5, longName)}
 		})
-		r.using(t, func() {
-			r.createTable()
-			t.kind = global
-			r.addReplica(r.Regions[2])
-		})
 		return t
 	})
-	r.using(pick(r, tables...), func() { deleteIndex(r) })
-	for _, t := range tables {
-		r.using(t, func() {
-			r.checkTable()
-			r.deleteTable()
-		})
+	// All tables change together, because each change of replicas takes seconds.
+	changeAll := func(change func(*table)) {
+		for _, t := range tables {
+			r.using(t, func() { change(t) })
+		}
+		for _, t := range tables {
+			r.using(t, r.awaitActive)
+		}
+	}
+	changeAll(func(t *table) { r.ok(request{"CreateTable", t.definition()}) })
+	changeAll(func(*table) { r.addReplica(r.Regions[2]) })
+	r.using(pick(r, tables...), func() { backfillIndex(r) })
+	for range 2 {
+		changeAll(func(t *table) { r.deleteReplica(t.home()) })
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 // A three-region deployment takes every hazard under client load, keeps serving and
 // loses nothing.
 func TestHazardsUnderLoad(t *testing.T) {
+	t.Parallel()
 	skipped, variables := rare, ""
 	if os.Getenv("MODEL_DURATION") != "" {
 		skipped, variables = 0, "MODEL_DURATION=1s "

@@ -140,6 +140,28 @@ func pauseReplication(r *run) {
 	r.checkTable()
 }
 
+// purge must empty the stream and leave the items alone.
+func purge(r *run) {
+	t, n := r.table, r.node()
+	r.openStream(n)
+	it := r.newItem()
+	r.fill(it)
+	r.awaitReplication()
+	r.operate(r.node(), "purge", t.name, "--stream", "--conflicts", "--yes")
+	r.await("the stream to be empty", func() error {
+		records := 0
+		for _, iterator := range r.iterators(n, "TRIM_HORIZON") {
+			res, err := r.send(n, request{"GetRecords", object{"ShardIterator": iterator}})
+			if err != nil {
+				return err // this node may apply the purge after it made the iterator
+			}
+			records += len(res.Records)
+		}
+		return equal(records, 0)
+	})
+	r.checkItem(it)
+}
+
 func verifyIndexes(r *run) {
 	r.someIndex()
 	out := r.operate(r.node(), "index", "verify", r.table.name)

@@ -49,10 +49,14 @@ func command(t *testing.T, variables string) string {
 }
 
 func TestSeeds(t *testing.T) {
+	t.Parallel()
 	duration := setting(t, "MODEL_DURATION", "0", time.ParseDuration)
 	if duration == 0 && os.Getenv("MODEL_SEED") == "" {
 		for _, seed := range defaultSeeds {
-			t.Run(fmt.Sprint(seed), func(t *testing.T) { runSeed(t, seed, slow|rare, command(t, "")) })
+			t.Run(fmt.Sprint(seed), func(t *testing.T) {
+				t.Parallel()
+				runSeed(t, seed, slow|rare, command(t, ""))
+			})
 		}
 		return
 	}
