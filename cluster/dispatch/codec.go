@@ -28,6 +28,8 @@ const (
 	flagTombstones
 	// flagAnyAge lets a peer answer that has not heard from its leader for long.
 	flagAnyAge
+	// flagShared says that expressions have the shared encoding of cluster version 7.
+	flagShared
 )
 
 const (
@@ -74,19 +76,20 @@ func decodeStored(b []byte) (machine.Stored, error) {
 	return s, r.Err(message)
 }
 
-func appendPageRequest(dst []byte, q machine.PageRequest, consistent bool) []byte {
-	dst = append(dst, flagIf(consistent, flagConsistent)|flagIf(q.Reverse, flagReverse)|
+func appendPageRequest(dst []byte, q machine.PageRequest, flags byte) []byte {
+	dst = append(dst, flags|flagIf(q.Reverse, flagReverse)|
 		flagIf(q.CountOnly, flagCountOnly)|flagIf(q.WithTombstones, flagTombstones))
 	dst = codec.AppendBytes(dst, q.Lo)
 	dst = codec.AppendBytes(dst, q.Hi)
 	dst = binary.AppendUvarint(dst, uint64(q.Limit))
 	dst = binary.AppendUvarint(dst, uint64(q.MaxBytes))
+	e := expr.Encoder{Shared: flags&flagShared != 0}
 	var filter, projection []byte
 	if q.Filter != nil {
-		filter = q.Filter.Append(nil)
+		filter = e.Condition(nil, q.Filter)
 	}
 	if q.Projection != nil {
-		projection = q.Projection.Append(nil)
+		projection = e.Projection(nil, q.Projection)
 	}
 	dst = codec.AppendBytes(codec.AppendBytes(dst, filter), projection)
 	if q.Index == 0 {
@@ -94,7 +97,7 @@ func appendPageRequest(dst []byte, q machine.PageRequest, consistent bool) []byt
 	}
 	var view []byte
 	if q.View != nil {
-		view = q.View.Append(nil)
+		view = e.Projection(nil, q.View)
 	}
 	return codec.AppendBytes(binary.AppendUvarint(dst, uint64(q.Index)), view)
 }
@@ -117,24 +120,25 @@ func decodePageRequest(b []byte) (q machine.PageRequest, flags byte, err error) 
 	if err := r.Err(message); err != nil {
 		return q, 0, err
 	}
+	d := expr.Decoder{Shared: flags&flagShared != 0}
 	if len(filter) > 0 {
-		if q.Filter, _, err = expr.DecodeCondition(filter); err != nil {
+		if q.Filter, _, err = d.Condition(filter); err != nil {
 			return q, 0, err
 		}
 	}
-	if q.Projection, err = decodeProjection(projection); err != nil {
+	if q.Projection, err = decodeProjection(&d, projection); err != nil {
 		return q, 0, err
 	}
-	q.View, err = decodeProjection(view)
+	q.View, err = decodeProjection(&d, view)
 	return q, flags, err
 }
 
 // decodeProjection reads a projection, nil for none.
-func decodeProjection(b []byte) (*expr.Projection, error) {
+func decodeProjection(d *expr.Decoder, b []byte) (*expr.Projection, error) {
 	if len(b) == 0 {
 		return nil, nil
 	}
-	p, _, err := expr.DecodeProjection(b)
+	p, _, err := d.Projection(b)
 	return p, err
 }
 

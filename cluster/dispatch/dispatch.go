@@ -79,8 +79,9 @@ type Dispatcher struct {
 	following following
 	outages   outages
 
-	tracer *trace.Tracer // nil if nothing is traced
-	near   func(cluster.NodeID) bool
+	tracer  *trace.Tracer // nil if nothing is traced
+	near    func(cluster.NodeID) bool
+	version ClusterVersion
 }
 
 // Prefer has reads that any peer may answer go to one that is near, where this node has none. It
@@ -95,6 +96,7 @@ func New(self cluster.NodeID, h *host.Host, t *transport.Transport) (*Dispatcher
 		return nil, fmt.Errorf("dispatch: session id: %w", err)
 	}
 	d := &Dispatcher{self: self, host: h, transport: t, session: binary.BigEndian.Uint64(id[:]) | 1}
+	d.version = firstVersion
 	d.following.asking = make(map[linkTo][]follower)
 	d.following.behind = make(map[cluster.GroupID]time.Time)
 	t.Handle(transport.Execute, d.serveExecute)
@@ -122,7 +124,8 @@ func (d *Dispatcher) Execute(ctx context.Context, t Target, cmd *command.Command
 // ExecuteAll carries out commands side by side, in no promised order.
 func (d *Dispatcher) ExecuteAll(ctx context.Context, writes []Write) []Outcome {
 	calls := make([]call, len(writes))
-	pending := make([]*call, len(writes))
+	pending := make([]*call, 0, len(writes))
+	e := encoder{version: d.version}
 	parent := d.tracer.Of(ctx)
 	for i, w := range writes {
 		c := &calls[i]
@@ -131,8 +134,9 @@ func (d *Dispatcher) ExecuteAll(ctx context.Context, writes []Write) []Outcome {
 		c.window = d.window(w.Target.Group)
 		w.Command.Request = c.window.begin(d.session)
 		c.seq = w.Command.Request.Seq
-		c.body = w.Command.Append(nil)
-		pending[i] = c
+		if c.body, c.err = e.encode(w.Command); c.err == nil {
+			pending = append(pending, c)
+		}
 	}
 	d.retry(ctx, pending, d.propose)
 

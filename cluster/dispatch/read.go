@@ -28,7 +28,11 @@ func (d *Dispatcher) Page(ctx context.Context, t Target, req machine.PageRequest
 	if g, ok := d.readable(t, consistent); ok {
 		return g.Machine().Page(req)
 	}
-	c := &call{target: t, method: transport.Page, body: appendPageRequest(nil, req, consistent)}
+	body, err := encodePageRequest(req, consistent, d.version)
+	if err != nil {
+		return machine.Page{}, err
+	}
+	c := &call{target: t, method: transport.Page, body: body}
 	page := func(m *machine.Partition) (machine.Page, error) { return m.Page(req) }
 	return read(ctx, d, c, consistent, page, decodePage)
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
 // Room for the header of a batch, and for the lengths of a command and of a prior
@@ -14,6 +15,9 @@ const (
 	commandOverhead = 5
 	priorOverhead   = 2
 )
+
+// maxEntryCommands is how many commands' lengths an entry has room for.
+const maxEntryCommands = (limits.MaxEntryBytes - limits.MaxCommandBytes - entryOverhead) / commandOverhead
 
 // level is the rules that this peer writes entries by while it leads: the
 // region's, or newer ones by which an entry of the group has been written. That
@@ -50,6 +54,9 @@ func (p *proposer) entry(batch []proposal, now time.Time) []byte {
 	}
 	for _, prior := range entry.Priors.Of {
 		size += len(prior) + priorOverhead
+	}
+	if size > limits.MaxEntryBytes {
+		entry.Priors = command.Priors{} // they are only hints, and the commands fit without them
 	}
 	// The log and the peers' senders keep the entry, so its memory is not reused.
 	data := entry.Append(make([]byte, 0, size))

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"reflect"
@@ -23,7 +24,7 @@ import (
 // not change before done is called.
 func (g *Group) Propose(cmd []byte, done func(command.Result, error)) {
 	p := proposal{cmd: cmd, done: done}
-	if err := g.unwritable(cmd); err != nil {
+	if err := cmp.Or(command.CheckLength(cmd), g.unwritable(cmd)); err != nil {
 		p.fail(err)
 		return
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
 // proposal is a command on its way into the log.
@@ -22,7 +23,7 @@ type queueLimits struct {
 
 func (t *Tuning) queueLimits() queueLimits {
 	return queueLimits{
-		batchCommands: t.BatchCommands, batchBytes: t.BatchBytes,
+		batchCommands: min(t.BatchCommands, maxEntryCommands), batchBytes: min(t.BatchBytes, limits.MaxCommandBytes),
 		commands: t.QueueCommands, bytes: t.QueueBytes,
 	}
 }

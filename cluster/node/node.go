@@ -244,6 +244,9 @@ func (n *Node) openGroups() error {
 	if n.dispatcher, err = dispatch.New(n.config.ID, n.host, n.transport); err != nil {
 		return err
 	}
+	n.dispatcher.UseVersion(dispatch.ClusterVersion{Level: n.Level, Require: func(l command.Level, feature string) error {
+		return n.catalog.State().RequireUpgrade(l, feature)
+	}})
 	n.dispatcher.Trace(n.config.Tracer)
 	if n.config.Lent {
 		n.dispatcher.Prefer(n.neighbour)

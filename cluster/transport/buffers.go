@@ -17,7 +17,7 @@ type buffers struct {
 }
 
 const (
-	minClass, maxClass = 8, 24 // 256 bytes to 16 MiB, which is maxFrame
+	minClass, maxClass = 8, 24 // 256 bytes to 16 MiB; longer frames are too rare to pool
 )
 
 // gRPC asks for the pool to be set before anything else is done with it.

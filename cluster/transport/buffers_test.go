@@ -18,12 +18,12 @@ func TestBuffersHaveTheLengthAskedFor(t *testing.T) {
 		var p buffers
 		var kept []*[]byte
 		for range 50 {
-			length := rapid.OneOf(rapid.IntRange(0, 600), rapid.IntRange(0, 1<<20), rapid.IntRange(maxFrame-1, maxFrame+1)).Draw(t, "length")
+			length := rapid.OneOf(rapid.IntRange(0, 600), rapid.IntRange(0, 1<<20), rapid.IntRange(1<<maxClass-1, 1<<maxClass+1)).Draw(t, "length")
 			b := p.Get(length)
 			if len(*b) != length {
 				t.Fatalf("%d bytes, not %d", len(*b), length)
 			}
-			if length <= maxFrame && cap(*b) > 2*max(length, 1<<minClass) {
+			if length <= 1<<maxClass && cap(*b) > 2*max(length, 1<<minClass) {
 				t.Fatalf("%d bytes of memory for %d", cap(*b), length)
 			}
 			for _, other := range kept {

@@ -211,8 +211,8 @@ func (in *inbound) answer(id uint64, m Method, group cluster.GroupID, body []byt
 	in.mu.Lock()
 	in.mu.unanswered--
 	in.mu.Unlock()
-	if len(body) > maxBody {
-		body, err = nil, storage.Errorf(storage.Internal, "an answer of %d bytes exceeds the limit of %d", len(body), maxBody)
+	if limit := in.there.maxMessage(); len(body) > limit {
+		body, err = nil, storage.Errorf(storage.Internal, "an answer of %d bytes exceeds the limit of %d", len(body), limit)
 	}
 	a := answer{id: id, body: body, err: err, patient: m == RaftIdle}
 	v := in.t.tap(Message{

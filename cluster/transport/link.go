@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
 	"sync"
 	"time"
 
@@ -218,6 +219,7 @@ func (l *link) write(stream grpc.BidiStreamingClient[peer.Frame, peer.Frame], en
 			}
 			continue
 		}
+		batch = slices.DeleteFunc(batch, l.refuseOversized)
 		// gRPC has encoded the frame when Send returns, so its memory is free.
 		frame.Messages, frame.Traces = frame.Messages[:0], nil
 		for _, c := range batch {

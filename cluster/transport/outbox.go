@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/cluster/transport/wire"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
 // The bounds of an outbox. A call that would exceed them is refused.
@@ -24,9 +25,9 @@ const (
 	// frameBytes is when a frame is full. The last message may exceed it.
 	frameBytes = 64 << 10
 	// maxBody bounds one message, and so, with frameBytes, one frame.
-	maxBody = 15 << 20
+	maxBody = limits.MaxMessageBytes
 	// maxFrame is what gRPC must accept.
-	maxFrame = 16 << 20
+	maxFrame = limits.MaxFrameBytes
 
 	// shortPatience is how long answers to patient calls wait for company: those
 	// to the calls of one frame are there at about the same time.

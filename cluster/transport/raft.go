@@ -236,7 +236,16 @@ func (g *GroupTransport) appendAll(peer cluster.PeerID, lane Lane, args *raft.Ap
 	head := g.head(peer, args.RPCHeader)
 	for _, part := range wire.SplitAppend(make([]wire.Part, 0, 1), args, maxAppend) {
 		body := wire.EncodeAppend(head, args.Term, part)
-		if err := g.ask(peer, lane, g.appendTimeout(), g.append(part, body), resp); err != nil || !resp.Success {
+		sent := time.Now()
+		err := g.ask(peer, lane, g.appendTimeout()+g.transferTime(body), g.append(part, body), resp)
+		if err == nil && time.Since(sent) > g.appendTimeout() {
+			// The answer is too old to count as a sign of life.
+			var fresh raft.AppendEntriesResponse
+			if err = g.probe(peer, lane, args, &fresh); err == nil && fresh.Term > args.Term {
+				*resp = fresh
+			}
+		}
+		if err != nil || !resp.Success {
 			return err
 		}
 	}

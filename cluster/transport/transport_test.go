@@ -19,6 +19,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
 var background = context.Background()
@@ -83,7 +84,7 @@ func TestErrorsKeepTheirKind(t *testing.T) {
 			}
 			_, err = a.CallWait(background, to, transport.Client, echo+2, 1, nil)
 			wantKind(t, "a method that nobody handles", err, storage.Unavailable)
-			_, err = a.CallWait(background, to, transport.Client, echo, 1, make([]byte, 16<<20))
+			_, err = a.CallWait(background, to, transport.Client, echo, 1, make([]byte, limits.MaxMessageBytes+1))
 			wantKind(t, "a request that is too large", err, storage.Internal)
 		}
 	})

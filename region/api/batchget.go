@@ -17,13 +17,14 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/expr"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
 const (
 	// maxBatchGets is how many items a BatchGetItem may ask for.
 	maxBatchGets = 100
 	// maxBatchGetBytes is how many bytes of items it answers with.
-	maxBatchGetBytes = 16 << 20
+	maxBatchGetBytes = limits.MaxBatchGetSize
 	// batchGetters is how many items are read at a time.
 	batchGetters = 16
 )

@@ -11,11 +11,12 @@ import (
 	"github.com/roundtabledb/roundtable/storage/expr"
 	"github.com/roundtabledb/roundtable/storage/expr/partiql"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 // maxStatement is how many letters a statement may have.
-const maxStatement = 8192
+const maxStatement = limits.MaxStatementSize
 
 // statement is a PartiQL statement, as all three operations have it.
 type statement struct {

@@ -12,11 +12,12 @@ import (
 	"github.com/roundtabledb/roundtable/region/request"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
 // maxActions is how many items a transaction may have.
-const maxActions = 100
+const maxActions = limits.MaxTransactItems
 
 // action is what a transaction does to one item. It has the members of the operation on
 // items of the same name, but for the legacy ones.

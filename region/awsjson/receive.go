@@ -9,11 +9,12 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/region/fair"
+	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
 const (
 	// maxBody is DynamoDB's limit of a request.
-	maxBody = 16 << 20
+	maxBody = limits.MaxRequestBytes
 	// pieceTimeout is how long a client may take for each piece of a body, and
 	// bodyTimeout how long for all of it.
 	piece        = 1 << 20

@@ -19,13 +19,14 @@ import (
 	"github.com/roundtabledb/roundtable/region/constraint"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
 const (
 	// maxRecords and maxBytes bound an answer.
 	maxRecords = 1000
-	maxBytes   = 1 << 20
+	maxBytes   = limits.MaxPageSize
 	// iteratorLife is how long an iterator may be used.
 	iteratorLife = 15 * time.Minute
 	// patience is how long GetRecords waits at the end of a shard for something to happen.

@@ -9,6 +9,7 @@ import (
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/replication/sender"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
 const (
@@ -16,7 +17,7 @@ const (
 	deliverFor   = 30 * time.Second
 	deliverEvery = 250 * time.Millisecond
 	// shipmentBytes is the size at which a shipment goes.
-	shipmentBytes = 256 << 10
+	shipmentBytes = limits.ReplicationBatchBytes
 )
 
 // mend ships what another region still lacks when it has all that was changed here before,

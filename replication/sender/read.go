@@ -8,6 +8,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/change"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/machine"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
@@ -15,7 +16,7 @@ import (
 const (
 	// shipmentBytes is the size at which a shipment goes. The state that
 	// reaches it is its last.
-	shipmentBytes = 256 << 10
+	shipmentBytes = limits.ReplicationBatchBytes
 	// readChanges and readItems bound what is read at once.
 	readChanges = 1024
 	readItems   = 1024

@@ -38,7 +38,9 @@ const (
 	flagReturn
 	flagReturnOnFailure
 	flagTxn
-	flagsKnown = 1<<iota - 1
+	// flagShared says that cond and update have the shared encoding of package expr. A
+	// Transact and its ops agree on it. It needs SeventhLevel.
+	flagShared
 )
 
 // Room for the encoding of a command beside key and item, and for that of a
@@ -49,14 +51,17 @@ const (
 	resultRoom  = 24
 )
 
-// Append appends the encoding of c.
-func (c *Command) Append(dst []byte) []byte {
+// Append appends the encoding of c, with the names and values of its expressions written
+// out at every use. For a client's command use AppendFor.
+func (c *Command) Append(dst []byte) []byte { return c.append(dst, expr.Encoder{}) }
+
+func (c *Command) append(dst []byte, e expr.Encoder) []byte {
 	dst = slices.Grow(dst, commandRoom+len(c.Key)+len(c.Item))
 	kind := c.Kind
 	if kind == Merge && (c.Turn != 0 || c.Saw != nil) {
 		kind = turnedMerge
 	}
-	dst = append(dst, byte(kind), c.flags())
+	dst = append(dst, byte(kind), c.flags(e.Shared))
 	if c.Request != (RequestID{}) {
 		dst = binary.AppendUvarint(dst, c.Request.Session)
 		dst = binary.AppendUvarint(dst, c.Request.Seq)
@@ -69,10 +74,10 @@ func (c *Command) Append(dst []byte) []byte {
 		dst = codec.AppendBytes(dst, c.Item)
 	}
 	if c.Condition != nil {
-		dst = c.Condition.Append(dst)
+		dst = e.Condition(dst, c.Condition)
 	}
 	if c.Update != nil {
-		dst = c.Update.Append(dst)
+		dst = e.Update(dst, c.Update)
 	}
 	if c.Return != ReturnNone {
 		dst = append(dst, byte(c.Return))
@@ -88,7 +93,7 @@ func (c *Command) Append(dst []byte) []byte {
 	case Transact:
 		dst = binary.AppendUvarint(dst, uint64(len(c.Ops)))
 		for i := range c.Ops {
-			dst = c.Ops[i].Append(dst)
+			dst = c.Ops[i].append(dst, expr.Encoder{Shared: e.Shared, Hash: e.Hash})
 		}
 	case Consumer:
 		dst = append(dst, byte(c.Consumer.Op))
@@ -106,7 +111,10 @@ func (c *Command) Append(dst []byte) []byte {
 	return dst
 }
 
-func (c *Command) flags() (flags byte) {
+func (c *Command) flags(shared bool) (flags byte) {
+	if shared {
+		flags |= flagShared
+	}
 	if c.Request != (RequestID{}) {
 		flags |= flagRequest
 	}
@@ -168,13 +176,13 @@ func DecodeInto(c *Command, b []byte, level Level) error {
 	if LevelOf(b) > level {
 		r.Fail("unknown kind or flags")
 	} else {
-		readCommand(&r, c, false)
+		readCommand(&r, c, false, len(b) > 1 && b[1]&flagShared != 0)
 	}
 	return r.End("command")
 }
 
 // readCommand reads one command, an op of a transaction if nested.
-func readCommand(r *codec.Reader, c *Command, nested bool) {
+func readCommand(r *codec.Reader, c *Command, nested, shared bool) {
 	c.Kind = Kind(r.Byte())
 	turned := c.Kind == turnedMerge
 	if turned {
@@ -188,7 +196,7 @@ func readCommand(r *codec.Reader, c *Command, nested bool) {
 		r.Fail("a transaction cannot contain this")
 	case !nested && c.Kind == Check && flags&flagTxn == 0:
 		r.Fail("a check outside a transaction")
-	case flags&^byte(flagsKnown) != 0:
+	case flags&flagShared != 0 != shared:
 		r.Fail("unknown flags")
 	case flags&flagTxn != 0 != c.Kind.inTxn() && !c.Kind.mayJoin():
 		r.Fail("a transaction where there is none, or none where there is one")
@@ -202,11 +210,12 @@ func readCommand(r *codec.Reader, c *Command, nested bool) {
 	if flags&flagItem != 0 {
 		c.Item = r.Bytes()
 	}
+	trees := expr.Decoder{Shared: shared}
 	if flags&flagCondition != 0 {
-		c.Condition = codec.Read(r, expr.DecodeCondition)
+		c.Condition = codec.Read(r, trees.Condition)
 	}
 	if flags&flagUpdate != 0 {
-		c.Update = codec.Read(r, expr.DecodeUpdate)
+		c.Update = codec.Read(r, trees.Update)
 	}
 	if flags&flagReturn != 0 {
 		if c.Return = Return(r.Byte()); c.Return > ReturnUpdatedNew {
@@ -223,7 +232,7 @@ func readCommand(r *codec.Reader, c *Command, nested bool) {
 	case Turn:
 		c.Turn = r.Uvarint()
 	case Transact:
-		readOps(r, c)
+		readOps(r, c, shared)
 	case Consumer:
 		c.Consumer = ConsumerChange{Op: ConsumerOp(r.Byte()), Name: string(r.Bytes()), Seq: r.Uvarint(), State: r.Bytes()}
 	case Configure:
@@ -236,7 +245,7 @@ func readCommand(r *codec.Reader, c *Command, nested bool) {
 	}
 }
 
-func readOps(r *codec.Reader, c *Command) {
+func readOps(r *codec.Reader, c *Command, shared bool) {
 	n := r.Uvarint()
 	if n > MaxTransactOps {
 		r.Fail("too many operations")
@@ -244,7 +253,7 @@ func readOps(r *codec.Reader, c *Command) {
 	}
 	c.Ops = make([]Command, n)
 	for i := range c.Ops {
-		readCommand(r, &c.Ops[i], true)
+		readCommand(r, &c.Ops[i], true, shared)
 	}
 }
 

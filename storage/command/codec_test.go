@@ -246,7 +246,7 @@ func TestDecodeRefuses(t *testing.T) {
 		"unknown kind":       {99, 0, 0},
 		"kind 0":             {0, 0, 0},
 		"turn without one":   {byte(Turn), 0},
-		"unknown flag":       {byte(Delete), 0x80, 1, 'k'},
+		"unknown flag":       {byte(Transact), 0, 1, byte(Delete), 0x80, 1, 'k'},
 		"check alone":        (&Command{Kind: Check, Key: []byte("k")}).Append(nil),
 		"rest":               append((&Command{Kind: Delete, Key: []byte("k")}).Append(nil), 0),
 		"nested transaction": (&Command{Kind: Transact, Ops: []Command{{Kind: Transact}}}).Append(nil),
@@ -349,8 +349,8 @@ func TestLevelOf(t *testing.T) {
 			t.Errorf("%s, read by the first level: %v", name, err)
 		}
 		b[1] |= 0x80
-		if got := LevelOf(b); got <= NewestLevel {
-			t.Errorf("%s with a flag that nobody knows: level %d", name, got)
+		if got := LevelOf(b); got != SeventhLevel || DecodeInto(new(Command), b, SixthLevel) == nil {
+			t.Errorf("%s with the flag of the shared encoding: level %d", name, got)
 		}
 	}
 	if got := LevelOf([]byte{200, 0}); got <= NewestLevel {

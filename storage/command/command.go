@@ -12,28 +12,28 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/expr"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // Limits that hold for every command, whoever sends it.
 const (
 	// MaxTransactSize is DynamoDB's limit for all items of one transaction.
-	MaxTransactSize = 4 << 20
+	MaxTransactSize = limits.MaxTransactSize
 	// MaxTransactOps is how many operations one transaction may have. The 100
 	// of DynamoDB's API are its own business: the catalog writes more at once.
 	MaxTransactOps = 10_000
 	// MaxKeySize bounds an encoded key. DynamoDB's longest keys, 2,048 and
 	// 1,024 bytes, of an index and of its table together, stay below it however
 	// they are escaped.
-	MaxKeySize = 15 << 10
+	MaxKeySize = limits.MaxKeyBytes
 	// firstMaxKeySize is what it is by the rules of FirstLevel: there is room for a
 	// table's key alone.
 	firstMaxKeySize = 8 << 10
 	// MaxConsumerState bounds the opaque state of a consumer.
 	MaxConsumerState = 64 << 10
-	// MaxBatchSize is how big an encoded batch, one Raft entry, should get. A
-	// proposer stays below it; one command never exceeds it.
-	MaxBatchSize = 5 << 20
+	// MaxBatchSize bounds an encoded batch, which is one Raft entry.
+	MaxBatchSize = limits.MaxEntryBytes
 )
 
 // Kind says what a command does. Kinds are stored in logs: they are append-only.

@@ -46,8 +46,8 @@ func LevelOf(b []byte) Level {
 	if len(b) < 2 {
 		return FirstLevel // for everybody to refuse
 	}
-	if b[1]&^byte(flagsKnown) != 0 {
-		return NewestLevel + 1
+	if b[1]&flagShared != 0 {
+		return max(Kind(b[0]).level(), SeventhLevel)
 	}
 	if b[1]&flagTxn != 0 {
 		return max(Kind(b[0]).level(), ThirdLevel)

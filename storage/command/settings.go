@@ -139,7 +139,7 @@ func (s *Settings) Level() Level {
 func settingsLevel(b []byte) Level {
 	var c Command
 	r := codec.Reader{Rest: b}
-	readCommand(&r, &c, false)
+	readCommand(&r, &c, false, false)
 	return c.Settings.Level()
 }
 

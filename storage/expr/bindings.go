@@ -8,13 +8,14 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/expr/syntax"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
 // Limits of placeholders, from the Amazon DynamoDB Developer Guide ("Quotas",
 // expression parameters).
 const (
 	maxPlaceholderBytes = 255
-	maxBindingsBytes    = 2 << 20
+	maxBindingsBytes    = limits.MaxBindingsSize
 )
 
 // Bindings is what the placeholders of a request's expressions stand for:

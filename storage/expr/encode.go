@@ -31,6 +31,7 @@ import (
 //
 // Operators, kinds and verbs are the constants of this package, one byte each.
 // Counts, lengths and indexes are unsigned varints of minimal length.
+// shared.go describes version 2.
 const treeVersion = 1
 
 // maxDepth bounds the depth of a tree that is decoded. A parsed tree has an
@@ -38,35 +39,46 @@ const treeVersion = 1
 const maxDepth = syntax.MaxOperators + 1
 
 // Append appends the encoding of c to dst.
-func (c *Condition) Append(dst []byte) []byte { return c.root.append(append(dst, treeVersion)) }
+func (c *Condition) Append(dst []byte) []byte { return new(Encoder).Condition(dst, c) }
+
+// Condition appends the encoding of c to dst.
+func (e *Encoder) Condition(dst []byte, c *Condition) []byte {
+	return c.root.append(append(dst, versionOf(e.Shared)), e)
+}
 
 // Append appends the encoding of u to dst.
-func (u *Update) Append(dst []byte) []byte {
-	dst = append(dst, treeVersion, 0)
+func (u *Update) Append(dst []byte) []byte { return new(Encoder).Update(dst, u) }
+
+// Update appends the encoding of u to dst.
+func (e *Encoder) Update(dst []byte, u *Update) []byte {
+	dst = append(dst, versionOf(e.Shared), 0)
 	if u.legacy {
 		dst[len(dst)-1] = 1
 	}
 	dst = appendCount(dst, len(u.actions))
 	for i := range u.actions {
 		a := &u.actions[i]
-		dst = appendPath(append(dst, byte(a.verb)), a.path)
+		dst = e.path(append(dst, byte(a.verb)), a.path)
 		if a.verb != verbRemove {
-			dst = a.value.append(dst)
+			dst = a.value.append(dst, e)
 		}
 	}
 	return dst
 }
 
 // Append appends the encoding of p to dst.
-func (p *Projection) Append(dst []byte) []byte {
-	dst = appendCount(append(dst, treeVersion), len(p.paths))
+func (p *Projection) Append(dst []byte) []byte { return new(Encoder).Projection(dst, p) }
+
+// Projection appends the encoding of p to dst.
+func (e *Encoder) Projection(dst []byte, p *Projection) []byte {
+	dst = appendCount(append(dst, versionOf(e.Shared)), len(p.paths))
 	for _, path := range p.paths {
-		dst = appendPath(dst, path)
+		dst = e.path(dst, path)
 	}
 	return dst
 }
 
-func (p *predicate) append(dst []byte) []byte {
+func (p *predicate) append(dst []byte, e *Encoder) []byte {
 	dst = append(dst, byte(p.op))
 	switch p.op {
 	case opAnd, opOr:
@@ -75,10 +87,10 @@ func (p *predicate) append(dst []byte) []byte {
 		dst = appendCount(dst, len(p.args))
 	}
 	for i := range p.kids {
-		dst = p.kids[i].append(dst)
+		dst = p.kids[i].append(dst, e)
 	}
 	for i := range p.args {
-		dst = p.args[i].append(dst)
+		dst = p.args[i].append(dst, e)
 	}
 	if p.op == opType {
 		dst = append(dst, byte(p.typ))
@@ -86,25 +98,25 @@ func (p *predicate) append(dst []byte) []byte {
 	return dst
 }
 
-func (o *operand) append(dst []byte) []byte {
-	dst = append(dst, byte(o.kind))
+func (o *operand) append(dst []byte, e *Encoder) []byte {
 	switch o.kind {
 	case operandPath:
-		return appendPath(dst, o.path)
+		return e.path(append(dst, byte(o.kind)), o.path)
 	case operandValue:
-		return item.AppendValue(dst, o.value)
+		return e.value(dst, o.value)
 	}
+	dst = append(dst, byte(o.kind))
 	for i := range o.args {
-		dst = o.args[i].append(dst)
+		dst = o.args[i].append(dst, e)
 	}
 	return dst
 }
 
-func appendPath(dst []byte, path item.Path) []byte {
+func (e *Encoder) path(dst []byte, path item.Path) []byte {
 	dst = appendCount(dst, len(path))
 	for _, step := range path {
 		if step.IsName() {
-			dst = append(appendCount(dst, len(step.Name)*2), step.Name...)
+			dst = e.name(dst, step.Name)
 		} else {
 			dst = appendCount(dst, step.Index*2+1)
 		}
@@ -117,9 +129,15 @@ func appendCount(dst []byte, n int) []byte { return binary.AppendUvarint(dst, ui
 // DecodeCondition decodes what Append wrote and returns what follows it. What
 // it returns does not refer to b.
 func DecodeCondition(b []byte) (c *Condition, rest []byte, err error) {
-	d := decoder{codec.Reader{Rest: b}}
+	return new(Decoder).Condition(b)
+}
+
+// Condition decodes the condition that b begins with and returns what follows it.
+func (s *Decoder) Condition(b []byte) (c *Condition, rest []byte, err error) {
+	d := decoder{codec.Reader{Rest: b}, *s}
 	d.version()
 	c = &Condition{root: d.predicate(0)}
+	*s = d.Decoder
 	if err := d.Err("expression"); err != nil {
 		return nil, nil, err
 	}
@@ -129,12 +147,18 @@ func DecodeCondition(b []byte) (c *Condition, rest []byte, err error) {
 // DecodeUpdate decodes what Append wrote and returns what follows it. What it
 // returns does not refer to b.
 func DecodeUpdate(b []byte) (u *Update, rest []byte, err error) {
-	d := decoder{codec.Reader{Rest: b}}
+	return new(Decoder).Update(b)
+}
+
+// Update decodes the update that b begins with and returns what follows it.
+func (s *Decoder) Update(b []byte) (u *Update, rest []byte, err error) {
+	d := decoder{codec.Reader{Rest: b}, *s}
 	d.version()
 	u = &Update{legacy: d.byte(1) == 1}
 	for range d.count(minAction) {
 		u.actions = append(u.actions, d.action())
 	}
+	*s = d.Decoder
 	if err := d.Err("expression"); err != nil {
 		return nil, nil, err
 	}
@@ -144,12 +168,18 @@ func DecodeUpdate(b []byte) (u *Update, rest []byte, err error) {
 // DecodeProjection decodes what Append wrote and returns what follows it. What
 // it returns does not refer to b.
 func DecodeProjection(b []byte) (p *Projection, rest []byte, err error) {
-	d := decoder{codec.Reader{Rest: b}}
+	return new(Decoder).Projection(b)
+}
+
+// Projection decodes the projection that b begins with and returns what follows it.
+func (s *Decoder) Projection(b []byte) (p *Projection, rest []byte, err error) {
+	d := decoder{codec.Reader{Rest: b}, *s}
 	d.version()
 	var paths []item.Path
 	for range d.count(minPath) {
 		paths = append(paths, d.path())
 	}
+	*s = d.Decoder
 	if err := d.Err("expression"); err != nil {
 		return nil, nil, err
 	}
@@ -167,10 +197,13 @@ const (
 )
 
 // decoder reads an encoding. What it returns after an error is worthless.
-type decoder struct{ codec.Reader }
+type decoder struct {
+	codec.Reader
+	Decoder
+}
 
 func (d *decoder) version() {
-	if d.byte(treeVersion) != treeVersion {
+	if want := versionOf(d.Shared); d.byte(want) != want {
 		d.Fail("bad version")
 	}
 }
@@ -253,6 +286,10 @@ func (d *decoder) operands(n, depth int) []operand {
 }
 
 func (d *decoder) operand(depth int) operand {
+	if d.Shared && len(d.Rest) > 0 && d.Rest[0] == operandRepeat {
+		d.Byte()
+		return operand{kind: operandValue, value: earlier(d, d.values, d.number())}
+	}
 	o := operand{kind: operandKind(d.byte(byte(operandListAppend)))}
 	if depth > maxDepth {
 		d.Fail("bad depth")
@@ -261,7 +298,7 @@ func (d *decoder) operand(depth int) operand {
 	case operandPath:
 		o.path = d.path()
 	case operandValue:
-		o.value = codec.Read(&d.Reader, item.DecodeValue)
+		o.value = d.value()
 	case 0:
 		d.Fail("bad operand")
 	default:
@@ -291,7 +328,7 @@ func (d *decoder) path() item.Path {
 		case x%2 == 1 && x/2 <= maxListIndex && len(path) > 0:
 			path = append(path, item.Step{Index: int(x / 2)})
 		case x%2 == 0:
-			path = append(path, item.Step{Name: string(d.Take(x / 2)), Index: -1})
+			path = append(path, item.Step{Name: d.name(x), Index: -1})
 		default:
 			d.Fail("bad step")
 		}

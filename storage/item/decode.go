@@ -44,6 +44,9 @@ func DecodeValue(b []byte) (v Value, rest []byte, err error) {
 	return v, b[n:], nil
 }
 
+// ValueLength is the length of the encoded value that b begins with.
+func ValueLength(b []byte) (int, error) { return valueLength(b) }
+
 // Attribute is one attribute of the item, found without decoding the others.
 func (e Encoded) Attribute(name string) (Value, bool, error) {
 	fields, err := e.Fields()

@@ -1,9 +1,12 @@
 package item
 
-import "github.com/roundtabledb/roundtable/storage"
+import (
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/limits"
+)
 
 // MaxSize is how many bytes an item may have, names and values together.
-const MaxSize = 409600
+const MaxSize = limits.MaxItemSize
 
 // MaxDepth is how many levels an attribute value may have: see Value.Depth.
 const MaxDepth = 32
@@ -70,7 +73,7 @@ func (v Value) Depth() int {
 }
 
 // MaxNameBytes is the length of the longest name of an attribute.
-const MaxNameBytes = 65535
+const MaxNameBytes = limits.MaxNameSize
 
 // CheckName checks the length of an attribute's name, wherever it comes from.
 func CheckName(length int) error {

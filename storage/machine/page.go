@@ -11,7 +11,7 @@ import (
 
 const (
 	// MaxPageBytes is DynamoDB's limit of what one Query or Scan examines.
-	MaxPageBytes = 1 << 20
+	MaxPageBytes = limits.MaxPageSize
 	// maxPageTombstones bounds the tombstones that one page passes over.
 	maxPageTombstones = 10_000
 )

@@ -6,6 +6,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
 // The two values of Table.BillingMode.
@@ -16,9 +17,9 @@ const (
 
 // The longest key values and key names, in bytes.
 const (
-	maxPartitionKeySize = 2048
-	maxSortKeySize      = 1024
-	maxKeyNameSize      = 255
+	maxPartitionKeySize = limits.MaxPartitionKeySize
+	maxSortKeySize      = limits.MaxSortKeySize
+	maxKeyNameSize      = limits.MaxKeyNameSize
 )
 
 // CheckKey says what is wrong with key as the Key of a request: it must hold

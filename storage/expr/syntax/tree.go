@@ -11,6 +11,7 @@ import (
 	"iter"
 
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
 // The parameters that hold expressions, as errors name them.
@@ -25,7 +26,7 @@ const (
 // Limits of the language, from the Amazon DynamoDB Developer Guide ("Quotas",
 // expression parameters).
 const (
-	MaxBytes     = 4096
+	MaxBytes     = limits.MaxExpressionSize
 	MaxOperators = 300
 )
 

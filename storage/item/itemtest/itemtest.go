@@ -4,6 +4,7 @@
 package itemtest
 
 import (
+	"slices"
 	"strconv"
 
 	"pgregory.net/rapid"
@@ -116,3 +117,16 @@ func items(depth int) *rapid.Generator[item.Item] {
 		return item.NewItem(attrs...)
 	})
 }
+
+// Dense is the value of a given size, at least 3, with the longest encoding: a list of
+// sets of one empty string.
+func Dense(size int) item.Value {
+	set, err := item.StringSet([]string{""})
+	if err != nil {
+		panic(err)
+	}
+	return item.List(slices.Repeat([]item.Value{set}, size-item.List(nil).Size()))
+}
+
+// Fill adds the attribute "v" to key, with the Dense value that brings it to a size.
+func Fill(key item.Item, size int) item.Item { return key.With("v", Dense(size-key.Size()-len("v"))) }

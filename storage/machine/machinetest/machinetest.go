@@ -55,7 +55,7 @@ func Create(e *engine.Engine, m machine.Meta, region string) (*machine.Partition
 
 // Apply applies a command as the next entry. Level and times of the entry are those of b.
 func Apply(p *machine.Partition, b command.Batch, cmd *command.Command) (command.Result, error) {
-	b.Commands = [][]byte{cmd.Append(nil)}
+	b.Commands = [][]byte{cmd.AppendFor(nil, b.Level)}
 	results, err := p.Apply([]machine.Entry{{Index: p.Meta().AppliedIndex + 1, Term: 1, Data: b.Append(nil)}})
 	if err != nil {
 		return command.Result{}, err
