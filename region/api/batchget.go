@@ -63,6 +63,9 @@ func readBatchGetRequest(body []byte) (*batchGetRequest, error) {
 		case "RequestItems":
 			start := r.Mark()
 			for r.Map("KeysAndAttributes") {
+				if r.SkipSurplus(len(in.tables)) {
+					continue
+				}
 				in.add(readBatchGetTable(r))
 			}
 			in.raw = r.Since(start)
@@ -96,6 +99,9 @@ func readBatchGetTable(r *awsjson.Reader) batchGetTable {
 		name := string(r.Name())
 		if name == "Keys" {
 			for r.List() {
+				if r.SkipSurplus(len(t.keys)) {
+					continue
+				}
 				k := request.ReadAttributes(r)
 				if !k.Set {
 					k.Item = item.Encode(item.Item{})

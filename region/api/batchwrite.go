@@ -46,6 +46,9 @@ func readBatchWriteRequest(body []byte) (*batchWriteRequest, error) {
 		switch string(r.Name()) {
 		case "RequestItems":
 			for r.ListMap("WriteRequest") {
+				if r.SkipSurplus(len(in.tables)) {
+					continue
+				}
 				in.add(readBatchWriteTable(r))
 			}
 		case "ReturnConsumedCapacity":
@@ -74,6 +77,9 @@ func (in *batchWriteRequest) add(t batchWriteTable) {
 func readBatchWriteTable(r *awsjson.Reader) batchWriteTable {
 	t := batchWriteTable{name: string(r.Name())}
 	for r.List() {
+		if r.SkipSurplus(len(t.writes)) {
+			continue
+		}
 		t.writes = append(t.writes, readBatchWrite(r))
 	}
 	return t

@@ -10,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/expr"
 	"github.com/roundtabledb/roundtable/storage/index"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/machine"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
@@ -84,8 +85,10 @@ func (v view) show(in *pageRequest, page *machine.PageRequest) error {
 		return nil
 	}
 	lacks := func(paths []item.Path) (names []string) {
+		seen := map[string]bool{}
 		for _, p := range paths {
-			if !slices.Contains(has, p[0].Name) {
+			if !slices.Contains(has, p[0].Name) && !seen[p[0].Name] {
+				seen[p[0].Name] = true
 				names = append(names, p[0].Name)
 			}
 		}
@@ -140,7 +143,9 @@ func (v view) entryOf(start item.Item) ([]byte, error) {
 	}
 	d := index.Of(v.index)
 	entry, ok, err := d.Entry(nil, item.Encode(start), key)
-	if err == nil && !ok {
+	// An index may hold oversized keys from before cluster version 7, and a page may end
+	// at one. So only what no index can hold is refused.
+	if err == nil && (!ok || len(entry) > limits.MaxEngineKeyBytes) {
 		err = wrong
 	}
 	return entry, err
@@ -182,10 +187,9 @@ func (in *pageRequest) indexRange(v view, condition *expr.KeyCondition) (query.R
 	if err != nil {
 		return query.Range{}, err
 	}
-	d := index.Of(v.index)
-	keys := query.Entries(d.Prefix(values), terms)
-	if !in.startKey.Set {
-		return keys, nil
+	keys, err := v.entries(values, terms)
+	if err != nil || !in.startKey.Set {
+		return keys, err
 	}
 	start, err := in.startKey.Item.Decode()
 	if err != nil {

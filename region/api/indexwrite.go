@@ -38,6 +38,11 @@ func (c *counted) end(res *command.Result) (units, error) {
 		return u, nil
 	}
 	before := res.Item
+	if res.Existed && before == nil {
+		// A transaction's result has room for 4 MB of old images. The write has happened, so
+		// it is reported without its cost in indexes.
+		return u, nil
+	}
 	after, err := c.after(before, res)
 	if err != nil {
 		return u, err

@@ -43,6 +43,9 @@ func readBatchExecuteRequest(body []byte) (*batchExecuteRequest, error) {
 		switch string(r.Name()) {
 		case "Statements":
 			for r.List() {
+				if r.SkipSurplus(len(in.parts)) {
+					continue
+				}
 				part := new(batchStatement)
 				for r.Struct("BatchStatementRequest") {
 					if !part.read(r) {

@@ -29,6 +29,9 @@ func (a *API) batchExecuteNeeds(body []byte) ([]access.Need, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := in.check(); err != nil {
+		return nil, err
+	}
 	var needs []access.Need
 	for _, s := range in.parts {
 		if s.parse() == nil { // others are not carried out
@@ -41,6 +44,9 @@ func (a *API) batchExecuteNeeds(body []byte) ([]access.Need, error) {
 func (a *API) executeTransactionNeeds(body []byte) ([]access.Need, error) {
 	in, err := readExecuteTransactionRequest(body)
 	if err != nil {
+		return nil, err
+	}
+	if err := in.check(); err != nil {
 		return nil, err
 	}
 	var needs []access.Need

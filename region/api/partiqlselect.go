@@ -13,7 +13,6 @@ import (
 	"github.com/roundtabledb/roundtable/region/fair"
 	"github.com/roundtabledb/roundtable/region/query"
 	"github.com/roundtabledb/roundtable/storage/expr"
-	"github.com/roundtabledb/roundtable/storage/index"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
@@ -63,12 +62,11 @@ func (v view) rangeOf(partition item.Value, term *expr.KeyTerm) (query.Range, er
 	if v.index == nil {
 		return query.Keys(&v.table.Table, partition, term)
 	}
-	d := index.Of(v.index)
 	var terms []expr.KeyTerm
 	if term != nil {
 		terms = []expr.KeyTerm{*term}
 	}
-	return query.Entries(d.Prefix([]item.Value{partition}), terms), nil
+	return v.entries([]item.Value{partition}, terms)
 }
 
 func intersection(a, b query.Range) query.Range {

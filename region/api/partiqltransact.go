@@ -29,6 +29,9 @@ func readExecuteTransactionRequest(body []byte) (*executeTransactionRequest, err
 		switch string(r.Name()) {
 		case "TransactStatements":
 			for r.List() {
+				if r.SkipSurplus(len(in.statements)) {
+					continue
+				}
 				s := new(statement)
 				for r.Struct("ParameterizedStatement") {
 					if string(r.Name()) == "ConsistentRead" || !s.read(r) {

@@ -31,6 +31,9 @@ func readTransactGetRequest(body []byte) (*transactGetRequest, error) {
 		switch string(r.Name()) {
 		case "TransactItems":
 			for r.List() {
+				if r.SkipSurplus(len(in.gets)) {
+					continue
+				}
 				in.gets = append(in.gets, readGetAction(r))
 			}
 		case "ReturnConsumedCapacity":

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"crypto/sha256"
 
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/region/awsjson"
@@ -34,6 +33,9 @@ func readTransactWriteRequest(body []byte) (*transactWriteRequest, error) {
 		switch string(r.Name()) {
 		case "TransactItems":
 			for r.List() {
+				if r.SkipSurplus(len(in.actions)) {
+					continue
+				}
 				in.actions = append(in.actions, readWriteAction(r))
 			}
 		case "ClientRequestToken":
@@ -139,6 +141,9 @@ func (a *API) transactWriteItems(ctx context.Context, r *awsjson.Request, dst []
 
 // transact carries out the commands of a transaction, and returns what that has used.
 func (a *API) transact(ctx context.Context, in *transactWriteRequest, cmds []router.TableCommand) ([]tableUse, error) {
+	if err := checkPayload(cmds); err != nil {
+		return nil, err
+	}
 	token := in.tokenOf(cmds)
 	counts := make([]*counted, len(cmds))
 	for i, c := range cmds {
@@ -163,12 +168,7 @@ func (in *transactWriteRequest) tokenOf(cmds []router.TableCommand) *command.Txn
 	if !in.token.Set {
 		return nil
 	}
-	var all []byte
-	for _, c := range cmds {
-		all = c.Command.Append(append(all, c.Table.ID...))
-	}
-	digest := sha256.Sum256(all)
-	return &command.Txn{Token: []byte(in.token.Value), Digest: digest[:]}
+	return &command.Txn{Token: []byte(in.token.Value), Digest: digestOf(cmds)}
 }
 
 // uses is what the transaction has consumed and written, by table. One that was carried

@@ -19,7 +19,7 @@ func (in *itemRequest) parseUpdate(cmd *command.Command, b *expr.Bindings) (err 
 	return err
 }
 
-// checkUpdate refuses an update of a key attribute, and one that no item has room for.
+// checkUpdate refuses an update of a key attribute, and one that no item or index has room for.
 func checkUpdate(t *schema.Table, u *expr.Update) error {
 	for _, path := range u.Paths() {
 		name := path[0].Name
@@ -31,5 +31,5 @@ func checkUpdate(t *schema.Table, u *expr.Update) error {
 	if u.Charge() > item.MaxSize {
 		return item.UpdateTooLarge()
 	}
-	return nil
+	return checkAssignedKeys(t, u)
 }

@@ -27,7 +27,9 @@ func (r *Reader) Item() (item.Encoded, error) {
 	v := newValueReader(r)
 	defer v.release()
 	v.b.OpenItem()
+	r.inValue = true
 	v.attributes(1)
+	r.inValue = false
 	v.b.Close()
 	if err := v.result(); err != nil {
 		return nil, err
@@ -159,7 +161,9 @@ func (v *valueReader) refuse(err error) {
 // tree reads an attribute value as an item.Value.
 func (v *valueReader) tree() (item.Value, error) {
 	v.reset()
+	v.r.inValue = true
 	v.value(1)
+	v.r.inValue = false
 	if err := v.result(); err != nil {
 		return item.Value{}, err
 	}
@@ -306,6 +310,11 @@ func (v *valueReader) set(kind item.Kind) {
 	var members []item.Value
 	for v.r.List() {
 		switch {
+		case v.invalid != nil && len(members) == maxSetMembers:
+			v.r.Skip()
+		case len(members) == maxSetMembers:
+			v.refuse(item.TooLarge())
+			v.r.Skip()
 		case v.r.absent():
 			v.refuse(storage.Validationf("One or more parameter values were invalid: An %s as a member", nullMember(kind)))
 		case kind == item.SS:

@@ -34,6 +34,9 @@ type Reader struct {
 	// most levels that were open at a time.
 	older   bool
 	deepest int
+	// elements counts those of lists and maps, except while inValue is set.
+	elements int
+	inValue  bool
 }
 
 // level is an object or list that is being read.
@@ -146,7 +149,7 @@ func (r *Reader) Map(class string) bool {
 	if r.atValue && !r.enter('{', mapLevel, "java.util.Map<java.lang.String, "+apiNamespace, class, ">") {
 		return false
 	}
-	return r.nextMember()
+	return r.nextMember() && r.count()
 }
 
 // ListMap is Map for a map of strings to lists of a class.
@@ -154,7 +157,7 @@ func (r *Reader) ListMap(class string) bool {
 	if r.atValue && !r.enter('{', mapLevel, "java.util.Map<java.lang.String, java.util.List<"+apiNamespace, class, ">>") {
 		return false
 	}
-	return r.nextMember()
+	return r.nextMember() && r.count()
 }
 
 // List steps to the next element of a list, in the same way.
@@ -174,7 +177,7 @@ func (r *Reader) List() bool {
 	}
 	top.started = true
 	r.atValue = true
-	return true
+	return r.count()
 }
 
 const apiNamespace = "com.amazonaws.dynamodb.v20120810."
@@ -428,7 +431,7 @@ func (r *Reader) TextMap() map[string]string {
 	if !r.enter('{', mapLevel, "java.util.Map<java.lang.String, java.lang.String>", "", "") {
 		return nil
 	}
-	for r.nextMember() {
+	for r.nextMember() && r.count() {
 		name := string(r.name)
 		texts[name] = r.Text().Value
 	}

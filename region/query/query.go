@@ -13,6 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/expr"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -52,14 +53,14 @@ func (r Range) Ends(key []byte, reverse bool) bool { return r.After(key, reverse
 // satisfy terms on the values that follow, of which all but the last are of equality.
 func Entries(prefix []byte, terms []expr.KeyTerm) Range {
 	for len(terms) > 1 {
-		prefix = item.AppendKey(prefix, terms[0].Value)
+		prefix = item.AppendKey(prefix, clip(terms[0].Value))
 		terms = terms[1:]
 	}
 	all := Range{Lo: prefix, Hi: schema.PrefixEnd(prefix)}
 	if len(terms) == 0 {
 		return all
 	}
-	at := func(v item.Value) []byte { return item.AppendKey(bytes.Clone(prefix), v) }
+	at := func(v item.Value) []byte { return item.AppendKey(bytes.Clone(prefix), clip(v)) }
 	t := &terms[0]
 	first, behind := at(t.Value), schema.PrefixEnd(at(t.Value))
 	switch t.Op {
@@ -97,7 +98,7 @@ func Keys(t *schema.Table, partition item.Value, sort *expr.KeyTerm) (Range, err
 	if sort == nil {
 		return all, nil
 	}
-	at := func(v item.Value) []byte { return item.AppendKey(bytes.Clone(prefix), v) }
+	at := func(v item.Value) []byte { return item.AppendKey(bytes.Clone(prefix), clip(v)) }
 	switch key := at(sort.Value); sort.Op {
 	case expr.KeyEQ:
 		return Range{Lo: key, Hi: successor(key)}, nil
@@ -122,10 +123,23 @@ func Keys(t *schema.Table, partition item.Value, sort *expr.KeyTerm) (Range, err
 	}
 }
 
+// clip shortens a value that is longer than any stored key. The result compares with every
+// key as v does, and is cheap to copy into each range of a statement.
+func clip(v item.Value) item.Value {
+	switch s := v.Str(); {
+	case len(s) <= limits.MaxEngineKeyBytes:
+		return v
+	case v.Kind() == item.B:
+		return item.Binary([]byte(s[:limits.MaxEngineKeyBytes]))
+	default:
+		return item.String(s[:limits.MaxEngineKeyBytes])
+	}
+}
+
 // afterAllWith is the smallest value after all those that begin with v, false
 // when there is none.
 func afterAllWith(v item.Value) (item.Value, bool) {
-	end := schema.PrefixEnd([]byte(v.Str()))
+	end := schema.PrefixEnd([]byte(clip(v).Str()))
 	switch {
 	case end == nil:
 		return item.Value{}, false

@@ -111,3 +111,23 @@ func (visit visitor) path(path item.Path) {
 		}
 	}
 }
+
+// memo remembers a measure of containers, so that one that is used many times is
+// traversed once.
+type memo map[valueKey]int
+
+func (m *memo) of(v item.Value, measure func(item.Value) int) int {
+	id := valueKeyOf(v)
+	if id.length == 0 {
+		return measure(v)
+	}
+	n, known := (*m)[id]
+	if !known {
+		if *m == nil {
+			*m = memo{}
+		}
+		n = measure(v)
+		(*m)[id] = n
+	}
+	return n
+}

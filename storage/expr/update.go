@@ -131,15 +131,6 @@ func writable(it item.Item, path item.Path) bool {
 	return ok && parent.Kind() == item.L
 }
 
-// checkDepth checks that v does not nest too deep at the end of a path of some
-// steps.
-func checkDepth(v item.Value, steps int) error {
-	if steps-1+v.Depth() > item.MaxDepth {
-		return item.TooDeep()
-	}
-	return nil
-}
-
 // edit is what an update puts at a path, or the zero Value if it removes what
 // is there. Edits are applied together, in order of path, so that each list is
 // copied once and indexes mean the list as it was.
@@ -355,8 +346,9 @@ func (r *resolver) checkUpdate(u *Update) error {
 		return r.Invalid("Incorrect operand type for operator or function; operator: %s, operand type: %s, "+
 			"typeSet: ALLOWED_FOR_%[1]s_OPERAND", a.verb, longName(k))
 	}
+	var depths memo
 	for i := range u.actions {
-		if err := r.checkFunction(&u.actions[i].value); err != nil {
+		if err := r.checkFunction(&u.actions[i].value, &depths); err != nil {
 			return err
 		}
 	}
@@ -365,9 +357,9 @@ func (r *resolver) checkUpdate(u *Update) error {
 
 // checkFunction checks the functions, the arithmetic and the values of an update,
 // those in arguments first.
-func (r *resolver) checkFunction(o *operand) error {
+func (r *resolver) checkFunction(o *operand, depths *memo) error {
 	for i := range o.args {
-		if err := r.checkFunction(&o.args[i]); err != nil {
+		if err := r.checkFunction(&o.args[i], depths); err != nil {
 			return err
 		}
 	}
@@ -376,7 +368,9 @@ func (r *resolver) checkFunction(o *operand) error {
 	}
 	switch o.kind {
 	case operandValue:
-		return checkDepth(o.value, 1)
+		if depths.of(o.value, item.Value.Depth) > item.MaxDepth {
+			return item.TooDeep()
+		}
 	case operandIfNotExists:
 		if err := r.requirePath(o.kind.name(), &o.args[0]); err != nil {
 			return err

@@ -1,0 +1,81 @@
+package api
+
+import (
+	"crypto/sha256"
+
+	"github.com/roundtabledb/roundtable/cluster/router"
+	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/query"
+	"github.com/roundtabledb/roundtable/storage/expr"
+	"github.com/roundtabledb/roundtable/storage/index"
+	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/limits"
+	"github.com/roundtabledb/roundtable/storage/schema"
+)
+
+// checkPayload refuses a transaction that carries more than 4 MB. The size of the items
+// that its updates produce is known, and checked, only at apply.
+func checkPayload(cmds []router.TableCommand) error {
+	total := 0
+	for _, c := range cmds {
+		size, err := c.Command.PayloadSize()
+		if err != nil {
+			return err
+		}
+		total += size
+	}
+	if total > limits.MaxTransactSize {
+		return awsjson.Validationf("Transaction payload size cannot exceed 4MB. Payload Size: %d", total)
+	}
+	return nil
+}
+
+// digestOf identifies what a transaction asks for. A retry may reach a node of another
+// release, so the digest is of the original encoding unless that is too long to propose.
+func digestOf(cmds []router.TableCommand) []byte {
+	weight := 0
+	for _, c := range cmds {
+		weight += c.Command.Weight(limits.MaxCommandBytes - weight)
+	}
+	h := sha256.New()
+	for _, c := range cmds {
+		h.Write([]byte(c.Table.ID))
+		c.Command.Hash(h, weight > limits.MaxCommandBytes)
+	}
+	return h.Sum(nil)
+}
+
+// checkAssignedKeys refuses an update that sets an index key to an oversized value. Apply
+// checks this too, but only from cluster version 7 on.
+func checkAssignedKeys(t *schema.Table, u *expr.Update) error {
+	if len(t.Indexes) == 0 {
+		return nil
+	}
+	assigned := u.AssignedScalars()
+	if assigned.Size() <= limits.MaxSortKeySize {
+		return nil
+	}
+	encoded := item.Encode(assigned)
+	for i := range t.Indexes {
+		d := index.Of(&t.Indexes[i])
+		if err := d.CheckSize(encoded, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// entries is the range of an index that a key condition selects.
+func (v view) entries(partition []item.Value, terms []expr.KeyTerm) (query.Range, error) {
+	size := 0
+	for _, value := range partition {
+		size += value.Size()
+	}
+	if size > limits.MaxPartitionKeySize {
+		// The service's own text lacks the space.
+		return query.Range{}, awsjson.Validationf("One or more parameter values were invalid: "+
+			"Size of hashkey has exceeded the maximum size limit of%d bytes", limits.MaxPartitionKeySize)
+	}
+	d := index.Of(v.index)
+	return query.Entries(d.Prefix(partition), terms), nil
+}
