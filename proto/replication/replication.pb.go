@@ -144,7 +144,10 @@ type Hello struct {
 	RegionId string `protobuf:"bytes,5,opt,name=region_id,json=regionId,proto3" json:"region_id,omitempty"`
 	// knows_id is the id by which the speaker's region knows the listener's, empty
 	// where it has not met it.
-	KnowsId       string `protobuf:"bytes,6,opt,name=knows_id,json=knowsId,proto3" json:"knows_id,omitempty"`
+	KnowsId string `protobuf:"bytes,6,opt,name=knows_id,json=knowsId,proto3" json:"knows_id,omitempty"`
+	// max_item_bytes is the longest encoded item that may be sent to the speaker.
+	// It is 0 where the node is older than this field.
+	MaxItemBytes  uint32 `protobuf:"varint,7,opt,name=max_item_bytes,json=maxItemBytes,proto3" json:"max_item_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -219,6 +222,13 @@ func (x *Hello) GetKnowsId() string {
 		return x.KnowsId
 	}
 	return ""
+}
+
+func (x *Hello) GetMaxItemBytes() uint32 {
+	if x != nil {
+		return x.MaxItemBytes
+	}
+	return 0
 }
 
 type ShipRequest struct {
@@ -1527,14 +1537,15 @@ var File_replication_replication_proto protoreflect.FileDescriptor
 
 const file_replication_replication_proto_rawDesc = "" +
 	"\n" +
-	"\x1dreplication/replication.proto\x12\x19roundtable.replication.v1\"\xa1\x01\n" +
+	"\x1dreplication/replication.proto\x12\x19roundtable.replication.v1\"\xc7\x01\n" +
 	"\x05Hello\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x1a\n" +
 	"\bprotocol\x18\x03 \x01(\rR\bprotocol\x12\x12\n" +
 	"\x04node\x18\x04 \x01(\tR\x04node\x12\x1b\n" +
 	"\tregion_id\x18\x05 \x01(\tR\bregionId\x12\x19\n" +
-	"\bknows_id\x18\x06 \x01(\tR\aknowsId\"\x86\x01\n" +
+	"\bknows_id\x18\x06 \x01(\tR\aknowsId\x12$\n" +
+	"\x0emax_item_bytes\x18\a \x01(\rR\fmaxItemBytes\"\x86\x01\n" +
 	"\vShipRequest\x126\n" +
 	"\x05hello\x18\x01 \x01(\v2 .roundtable.replication.v1.HelloR\x05hello\x12?\n" +
 	"\bshipment\x18\x02 \x01(\v2#.roundtable.replication.v1.ShipmentR\bshipment\"\xf7\x02\n" +

@@ -206,6 +206,11 @@ func (ln *lane) ship(s *Shipment, done func(Verdict, error)) {
 	message := ln.link.codec.pack(s)
 	ln.mu.Lock()
 	if ln.mu.session != nil {
+		if verdict, ok := ln.mu.session.withhold(s); ok {
+			ln.mu.Unlock()
+			done(verdict, nil)
+			return
+		}
 		ln.mu.session.enqueueLocked(message, done)
 		ln.mu.Unlock()
 		return

@@ -12,6 +12,7 @@ import (
 
 	pb "github.com/roundtabledb/roundtable/proto/replication"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
 // session is one connection of a lane, from hello to its end. Its mutable
@@ -22,6 +23,8 @@ type session struct {
 	peer   Identity
 	client pb.ReplicationClient
 	stream grpc.BidiStreamingClient[pb.ShipRequest, pb.ShipReply]
+	// maxItemBytes is from the handshake, 0 if the peer did not say.
+	maxItemBytes int
 
 	wake    chan struct{} // tells send that queue is not empty
 	queue   []*pb.ShipRequest
@@ -68,7 +71,7 @@ func openSession(ctx context.Context, ln *lane, conn *grpc.ClientConn) (*session
 	if err := registry.Meet(ctx, s.peer); err != nil {
 		return nil, fmt.Errorf("link: %w", err)
 	}
-	s.stream = stream
+	s.stream, s.maxItemBytes = stream, int(reply.GetHello().GetMaxItemBytes())
 	return s, nil
 }
 
@@ -85,7 +88,7 @@ func (s *session) check(h *pb.Hello) (Identity, error) {
 }
 
 func helloMessage(id Identity) *pb.Hello {
-	return &pb.Hello{Region: id.Region, Cluster: id.Cluster, Node: id.Node, Protocol: Protocol}
+	return &pb.Hello{Region: id.Region, Cluster: id.Cluster, Node: id.Node, Protocol: Protocol, MaxItemBytes: limits.MaxItemBytes}
 }
 
 // parseHello reads a hello and makes sure that the speaker belongs here.

@@ -18,8 +18,8 @@ const (
 	// reaches it is its last.
 	shipmentBytes = limits.ReplicationBatchBytes
 	// readChanges and readItems bound what is read at once.
-	readChanges = 1024
-	readItems   = 1024
+	readChanges = limits.ReplicationBatchItems
+	readItems   = limits.ReplicationBatchItems
 	// maxNewer bounds the memory of keys shipped in newer states. What is not
 	// remembered is shipped once more.
 	maxNewer = 1 << 16

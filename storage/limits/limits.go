@@ -65,6 +65,8 @@ const (
 	keySlack = 64
 	// MaxTableKeyBytes bounds an encoded primary key. Escaping doubles a NUL byte.
 	MaxTableKeyBytes = 2*(MaxPartitionKeySize+MaxSortKeySize) + keySlack
+	// MaxKeyItemBytes bounds a primary key that is encoded as an item.
+	MaxKeyItemBytes = MaxPartitionKeySize + MaxSortKeySize + 2*MaxKeyNameSize + keySlack
 	// MaxIndexKeyBytes bounds the key of an index entry, which is the index key
 	// followed by the primary key.
 	MaxIndexKeyBytes = 2 * MaxTableKeyBytes
@@ -100,6 +102,9 @@ const (
 const (
 	// MaxReplyBytes bounds the reply to a call. The worst case is a transactional read.
 	MaxReplyBytes = Expansion*MaxTransactSize + MaxTransactItems*(itemSlack+headerBytes)
+	// maxRecordsBytes bounds a page of stream or conflict records. It ends at MaxPageSize
+	// of encoded keys and images, and the last record can have two images.
+	maxRecordsBytes = 2*MaxPageSize + 2*MaxItemBytes
 	// MaxMessageBytes bounds a call or a reply.
 	MaxMessageBytes = max(MaxEntryBytes, LegacyEntryBytes, MaxReplyBytes) + 64<<10
 	// LegacyMessageBytes is the largest message that nodes of every release accept.
@@ -112,6 +117,11 @@ const (
 const (
 	// ReplicationBatchBytes ends a replication or repair batch. The last item may cross it.
 	ReplicationBatchBytes = 256 << 10
+	// ReplicationBatchItems is how many items and tombstones a sender reads for a batch.
+	ReplicationBatchItems = 1024
+	// worstBatchBytes is reached by a backfill, which counts items by their size and does
+	// not count tombstones. Each state has a version, with a region's name.
+	worstBatchBytes = Expansion*ReplicationBatchBytes + MaxItemBytes + ReplicationBatchItems*(MaxKeyItemBytes+headerBytes/2)
 	// MaxReplicationBatchBytes bounds the uncompressed items of a batch.
 	MaxReplicationBatchBytes = 8 << 20
 	// MaxRegionMessageBytes bounds any message between regions.
@@ -123,6 +133,7 @@ const (
 const (
 	_ uint = MaxKeyBytes - MaxIndexKeyBytes
 	_ uint = LegacyMessageBytes - (MaxEntryBytes + headerBytes)
-	_ uint = MaxReplicationBatchBytes - (ReplicationBatchBytes + MaxItemBytes + headerBytes)
+	_ uint = MaxReplicationBatchBytes - worstBatchBytes
+	_ uint = min(LegacyMessageBytes, MaxRegionMessageBytes) - maxRecordsBytes
 	_ uint = MaxRegionMessageBytes - 2*MaxReplicationBatchBytes
 )
