@@ -344,7 +344,7 @@ func (a *applier) transact(c *command.Command, res *command.Result) error {
 		return nil
 	}
 	if canceled {
-		res.Err = Cancel(res.Results)
+		res.Err = cancelAt(res.Results, a.level)
 		return nil
 	}
 	for i := range c.Ops {
@@ -353,17 +353,27 @@ func (a *applier) transact(c *command.Command, res *command.Result) error {
 		}
 	}
 	if a.level >= command.ThirdLevel {
-		boundImages(res.Results)
+		boundImages(res.Results, a.level)
 	}
 	return nil
 }
 
+// imageSize is what an image counts towards the limit of a transaction's result.
+func imageSize(it item.Encoded, level command.Level) int {
+	if level >= command.SeventhLevel && it != nil {
+		if size, err := it.Size(); err == nil {
+			return size
+		}
+	}
+	return len(it)
+}
+
 // boundImages leaves out the images that would make the answer bigger than a transaction
 // may be: old items may be, as only new ones were counted.
-func boundImages(results []command.Result) {
+func boundImages(results []command.Result, level command.Level) {
 	images := 0
 	for i := range results {
-		if images += len(results[i].Item); images > command.MaxTransactSize {
+		if images += imageSize(results[i].Item, level); images > command.MaxTransactSize {
 			results[i].Item = nil
 		}
 	}
@@ -390,7 +400,9 @@ func (a *applier) checkOps(ops []command.Command) *storage.Error {
 // done. The results of the others are emptied: nothing came of them. Of the
 // images, those are left out that would make the answer bigger than a
 // transaction may be.
-func Cancel(results []command.Result) *storage.Error {
+func Cancel(results []command.Result) *storage.Error { return cancelAt(results, command.NewestLevel) }
+
+func cancelAt(results []command.Result, level command.Level) *storage.Error {
 	reasons := make([]string, len(results))
 	images := 0
 	for i := range results {
@@ -400,7 +412,7 @@ func Cancel(results []command.Result) *storage.Error {
 			results[i] = command.Result{}
 			continue
 		}
-		if images += len(err.Item); images > command.MaxTransactSize {
+		if images += imageSize(err.Item, level); images > command.MaxTransactSize {
 			err.Item = nil
 		}
 	}
