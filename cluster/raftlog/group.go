@@ -9,10 +9,14 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/raftlog/record"
+	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
 // maxRequestBytes bounds what one call may write.
 const maxRequestBytes = 1 << 30
+
+// The longest entry must fit. A negative difference does not compile.
+const _ uint = maxRequestBytes - limits.MaxMessageBytes
 
 // GroupLog is the part of the log that belongs to one peer of one group: its
 // entries and its stable values. It is what Raft writes to.

@@ -7,12 +7,13 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
 const (
 	clashesAtOnce = 1000
-	clashesBytes  = 1 << 20
+	clashesBytes  = limits.MaxPageSize
 )
 
 // Clashes returns some of the writes of a table that have lost against others, which had not
