@@ -271,7 +271,7 @@ func (a *API) getFitting(ctx context.Context, use *fair.Use, gets []batchGet) (l
 	a.getAll(ctx, gets[:first], limit)
 	size := 0
 	for _, g := range gets[:first] {
-		size += g.size
+		size += footprint(g.found, g.size)
 	}
 	expected := min(size*len(gets)/first, limit)
 	if use.Read(ctx, expected) != nil {
@@ -307,7 +307,7 @@ func (a *API) getAll(ctx context.Context, gets []batchGet, limit int) {
 				g.found, g.err = a.store.Get(ctx, g.part.table, g.key, g.part.consistent.Value)
 				if g.err == nil && g.found != nil {
 					g.size, g.err = g.found.Size()
-					bytes.Add(int64(g.size))
+					bytes.Add(int64(footprint(g.found, g.size)))
 				}
 			}
 		})
@@ -330,7 +330,8 @@ func cutOff(gets []batchGet, limit int) ([]bool, error) {
 			left++
 			continue
 		}
-		if bytes += g.size; bytes > limit && bytes > g.size {
+		size := footprint(g.found, g.size)
+		if bytes += size; bytes > limit && bytes > size {
 			unprocessed[i] = true
 			left++
 		}

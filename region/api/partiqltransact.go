@@ -151,7 +151,7 @@ func (a *API) transactSelects(ctx context.Context, r *awsjson.Request, in *execu
 	}
 	size := 0
 	for i, s := range in.statements {
-		size += found[i].Size
+		size += footprint(found[i].Item, found[i].Size)
 		if !found[i].Exists {
 			continue
 		}

@@ -39,7 +39,7 @@ func (a *API) getItem(ctx context.Context, r *awsjson.Request, dst []byte) ([]by
 		if size, err = found.Size(); err != nil {
 			return dst, err
 		}
-		if err := r.Use.Read(ctx, size); err != nil {
+		if err := r.Use.Read(ctx, footprint(found, size)); err != nil {
 			return dst, err
 		}
 	}

@@ -79,3 +79,8 @@ func (v view) entries(partition []item.Value, terms []expr.KeyTerm) (query.Range
 	d := index.Of(v.index)
 	return query.Entries(d.Prefix(partition), terms), nil
 }
+
+// footprint is what an item of a size counts towards the memory of an answer. For most items
+// that is the size. One with many small elements takes up to twelve times as much as JSON,
+// which is about twice the overhead of its encoding.
+func footprint(it item.Encoded, size int) int { return max(size, 2*(len(it)-size)) }

@@ -86,6 +86,14 @@ func TestDensestItemIsAccepted(t *testing.T) {
 	sized{"PutItem", `{"TableName":"hash","Item":{"pk":{"S":"ab"},"v":` + value + `}}`, 400, "Item size has exceeded"}.check(t, h)
 }
 
+func TestBatchGetOfDenseItemsIsCutShort(t *testing.T) {
+	_, h := newRegion(t)
+	for i := range 5 {
+		sized{"PutItem", fmt.Sprintf(`{"TableName":"hash","Item":{"pk":{"S":"%02d"},"v":%s}}`, i, denseOf(400_000)), 200, ""}.check(t, h)
+	}
+	sized{"BatchGetItem", `{"RequestItems":{"hash":{"Keys":[` + numbered(5, `{"pk":{"S":"@"}}`) + `]}}}`, 200, `"UnprocessedKeys":{"hash"`}.check(t, h)
+}
+
 // The transaction is at the limits of both the body and the payload.
 func TestLongestTransactionFitsACommand(t *testing.T) {
 	store, h := newRegion(t)

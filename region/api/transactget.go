@@ -105,7 +105,7 @@ func (a *API) transactGetItems(ctx context.Context, r *awsjson.Request, dst []by
 	}
 	size := 0
 	for _, s := range found {
-		size += s.Size
+		size += footprint(s.Item, s.Size)
 	}
 	if err := r.Use.Read(ctx, size); err != nil {
 		return dst, err
