@@ -58,27 +58,29 @@ func perRegion(region, _ string) string  { return region[:2] }
 // items is a table's items by their keys, in DynamoDB's JSON.
 type items map[string]map[string]any
 
-func (l items) add(it map[string]any) {
+func (l items) add(it map[string]any) { l[keyOf(it)] = it }
+
+func keyOf(it map[string]any) string {
 	key, _ := json.Marshal([]any{it["pk"], it["sk"]})
-	l[string(key)] = it
+	return string(key)
+}
+
+// readRecord decodes the file that says what an archive holds.
+func readRecord(t *testing.T, archive string, into any) {
+	t.Helper()
+	f, err := os.Open(filepath.Join("testdata", archive+".json.gz"))
+	must(t, err)
+	defer f.Close()
+	unzipped, err := gzip.NewReader(f)
+	must(t, err)
+	must(t, json.NewDecoder(unzipped).Decode(into))
 }
 
 // recorded is what the version that wrote an archive found in it.
 func recorded(t *testing.T, archive string) items {
 	t.Helper()
-	f, err := os.Open(filepath.Join("testdata", archive+".json.gz"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	unzipped, err := gzip.NewReader(f)
-	if err != nil {
-		t.Fatal(err)
-	}
 	var tables map[string][]map[string]any
-	if err := json.NewDecoder(unzipped).Decode(&tables); err != nil {
-		t.Fatal(err)
-	}
+	readRecord(t, archive, &tables)
 	list := items{}
 	for _, it := range tables["types"] {
 		list.add(it)
@@ -105,8 +107,12 @@ func awaitItems(ctx context.Context, t *testing.T, r *harness.Region, want items
 }
 
 func scan(ctx context.Context, c *dynamodb.Client) (items, error) {
+	return scanAll(ctx, c, &dynamodb.ScanInput{TableName: aws.String("types"), ConsistentRead: aws.Bool(true)})
+}
+
+func scanAll(ctx context.Context, c *dynamodb.Client, in *dynamodb.ScanInput) (items, error) {
 	found := items{}
-	pages := dynamodb.NewScanPaginator(c, &dynamodb.ScanInput{TableName: aws.String("types"), ConsistentRead: aws.Bool(true)})
+	pages := dynamodb.NewScanPaginator(c, in)
 	for pages.HasMorePages() {
 		page, err := pages.NextPage(ctx)
 		if err != nil {
@@ -176,17 +182,22 @@ func sorted(texts []string) []any {
 // writeOn writes in each region and waits for it in all.
 func writeOn(ctx context.Context, t *testing.T, d *harness.Deployment) {
 	t.Helper()
-	for _, from := range d.Regions {
+	writeTo(ctx, t, d.Regions, "types")
+}
+
+func writeTo(ctx context.Context, t *testing.T, regions []*harness.Region, table string) {
+	t.Helper()
+	for _, from := range regions {
 		key := map[string]types.AttributeValue{
 			"pk": &types.AttributeValueMemberS{Value: "written on in " + from.Name}, "sk": &types.AttributeValueMemberN{Value: "1"},
 		}
-		if _, err := sdk.Client(from).PutItem(ctx, &dynamodb.PutItemInput{TableName: aws.String("types"), Item: key}); err != nil {
+		if _, err := sdk.Client(from).PutItem(ctx, &dynamodb.PutItemInput{TableName: &table, Item: key}); err != nil {
 			t.Fatal(err)
 		}
-		for _, to := range d.Regions {
+		for _, to := range regions {
 			err := harness.Until(ctx, "a new item of "+from.Name+" in "+to.Name, func(ctx context.Context) (bool, error) {
 				out, err := sdk.Client(to).GetItem(ctx, &dynamodb.GetItemInput{
-					TableName: aws.String("types"), Key: key, ConsistentRead: aws.Bool(true),
+					TableName: &table, Key: key, ConsistentRead: aws.Bool(true),
 				})
 				return err == nil && len(out.Item) > 0, err
 			})
