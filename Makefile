@@ -16,7 +16,7 @@ TESTP   ?= $(shell n=$$(nproc 2>/dev/null || echo 2); [ $$n -gt 4 ] && echo 4 ||
 NO_PGO  := -pgo=off
 
 .DEFAULT_GOAL := help
-.PHONY: help build setup test lint race conformance sim chaos bench pgo fuzz fuzz-short demo compose-demo image release install proto clean
+.PHONY: help build setup test lint race conformance sim model chaos bench pgo fuzz fuzz-short demo compose-demo image release install proto clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -56,6 +56,9 @@ conformance: ## DynamoDB's behaviour, against any endpoint: make conformance [EN
 
 sim: ## more seeds of the simulator: make sim SEEDS=2000
 	SIM_SEEDS=$(or $(SEEDS),2000) SIM_DISKS=10 SIM_NIGHTS=5 $(GO) test -v -timeout 120m -run 'TestSeeds|TestDisksGoBack|TestNights' ./e2e/sim
+
+model: build ## the model-based test of the API, over successive seeds: make model [DURATION=30m] [SEED=100]
+	ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) MODEL_DURATION=$(or $(DURATION),30m) MODEL_SEED=$(SEED) $(GO) test $(NO_PGO) -count 1 -v -timeout 0 ./e2e/model
 
 chaos: build ## break nine real processes again and again while clients write: make chaos [DURATION=10m]
 	$(BINARY) chaos --duration $(or $(DURATION),10m) $(ARGS)
