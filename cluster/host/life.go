@@ -176,6 +176,7 @@ func (h *Host) start(p prepared) error {
 		Initialized:      func() bool { return p.partition.Meta().ConfigIndex != 0 },
 		Durable:          h.durable(p.log),
 		Refuses:          probation.refuses,
+		RewriteAppend:    h.appendRewriter(p),
 		Persist:          true,
 	})
 	g, err := group.Start(group.Options{

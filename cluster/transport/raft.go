@@ -52,6 +52,9 @@ type GroupHooks struct {
 	// asked about all requests of others, and with own about this peer's for votes. It
 	// must not block either. The default refuses nothing. ErrStartOver is for entries only.
 	Refuses func(request any, own bool) error
+	// RewriteAppend may change an incoming request that was not refused, before Raft
+	// sees it. It must not block. The default changes nothing.
+	RewriteAppend func(*raft.AppendEntriesRequest)
 	// Durable says whether this peer's own entries up to index are durable. If not,
 	// tell is called when they are. Until then no answer to an AppendEntries
 	// request with them is delivered. The default says yes.
@@ -152,6 +155,9 @@ func (g *GroupTransport) SetHooks(h GroupHooks) {
 	}
 	if h.Refuses == nil {
 		h.Refuses = func(any, bool) error { return nil }
+	}
+	if h.RewriteAppend == nil {
+		h.RewriteAppend = func(*raft.AppendEntriesRequest) {}
 	}
 	if h.Durable == nil {
 		h.Durable = func(uint64, func()) bool { return true }
@@ -436,6 +442,9 @@ func (g *GroupTransport) take(target uint64, command any, reply Reply) error {
 	}
 	if err != nil {
 		return err
+	}
+	if a, ok := command.(*raft.AppendEntriesRequest); ok {
+		g.hooks.Load().RewriteAppend(a)
 	}
 	return g.pass(command, reply)
 }
