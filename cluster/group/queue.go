@@ -50,8 +50,8 @@ type queue struct {
 		share int
 		// wanted is how many must wait for add to report it. 0 wants none.
 		wanted int
-		// tight says that nothing may be let in that grows.
-		tight bool
+		// noGrowth, if set, is the error for commands that grow the state.
+		noGrowth *storage.Error
 		// writes counts what clients write with the commands that were let in.
 		writes uint64
 	}
@@ -136,8 +136,8 @@ func (q *queue) add(p proposal) (notable bool, err *storage.Error) {
 	if !q.mu.open {
 		return false, errQueueClosed
 	}
-	if q.mu.tight && grows(p.cmd) {
-		return false, errNoRoom
+	if q.mu.noGrowth != nil && grows(p.cmd) {
+		return false, q.mu.noGrowth
 	}
 	l := &q.mu.clients
 	if p.merge() {
@@ -200,9 +200,9 @@ func (q *queue) written() uint64 {
 	return q.mu.writes
 }
 
-func (q *queue) setTight(tight bool) {
+func (q *queue) refuseGrowth(err *storage.Error) {
 	q.mu.Lock()
-	q.mu.tight = tight
+	q.mu.noGrowth = err
 	q.mu.Unlock()
 }
 

@@ -14,6 +14,10 @@ type Room struct {
 	// Tight says that a quorum would not have room for more: while this peer leads, it
 	// lets in what frees room, and refuses what grows.
 	Tight bool
+	// Waiting says that a quorum may have room but cannot be used yet: one of its peers
+	// does not respond, or this peer is full and has not transferred leadership. It acts
+	// like Tight, with a retryable error. Tight takes precedence.
+	Waiting bool
 	// Away says that this peer's disk is full and a quorum of others has room: it takes
 	// no more entries, and catches up when it has room again.
 	Away bool
@@ -21,7 +25,14 @@ type Room struct {
 
 // SetRoom says what there is room for from now on.
 func (g *Group) SetRoom(r Room) {
-	g.queue.setTight(r.Tight)
+	switch {
+	case r.Tight:
+		g.queue.refuseGrowth(errNoRoom)
+	case r.Waiting:
+		g.queue.refuseGrowth(errWaitingForRoom)
+	default:
+		g.queue.refuseGrowth(nil)
+	}
 	g.log.away.Store(r.Away)
 }
 
@@ -29,13 +40,17 @@ func (g *Group) SetRoom(r Room) {
 func (g *Group) TakesGrowth() bool {
 	g.queue.mu.Lock()
 	defer g.queue.mu.Unlock()
-	return !g.queue.mu.tight
+	return g.queue.mu.noGrowth == nil
 }
 
 // errNoRoom is the answer to what grows while the disks are full.
 var errNoRoom = storage.Errorf(storage.Full,
 	"The disks that hold this item are nearly full: items can be read and deleted, and written again when there is room. "+
 		"An operator can free the space of stream records with roundtable purge")
+
+// errWaitingForRoom is the error for Room.Waiting.
+var errWaitingForRoom = storage.Errorf(storage.Unavailable,
+	"a disk of this partition is nearly full, and a quorum of nodes with free space is not available yet")
 
 // grows reports whether an encoded command may make the state larger. Whether an item
 // is replaced by a smaller one would only be known after it was evaluated.

@@ -96,7 +96,7 @@ func (h *Host) Status(ctx context.Context, id cluster.GroupID, peer cluster.Peer
 		return Status{}, err
 	}
 	if replica != peer.Replica+1 {
-		return Status{}, storage.Errorf(storage.Unavailable, "host: peer %v of group %v is not running", peer, id)
+		return Status{}, storage.Errorf(storage.Unavailable, "peer %v of group %v: %w", peer, id, errNotRunning)
 	}
 	return s, nil
 }

@@ -2,6 +2,7 @@ package host
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -24,6 +25,8 @@ import (
 //   - If those with room are no quorum of the voters, the leader refuses what grows.
 //   - If they are, a peer whose disk is full takes no entries, and one that leads hands
 //     over.
+//   - A peer that does not respond is not full. If the quorum with room depends on it, the
+//     leader protects the full disk by refusing growth with a retryable error.
 //
 // The catalog is never refused anything: it is small, and tables are deleted through it.
 type spacer struct {
@@ -207,31 +210,39 @@ func (s *spacer) serve(from cluster.NodeID, _ cluster.GroupID, body []byte, repl
 	reply(nil, nil)
 }
 
-// decide says what a group may do. Nodes that do not answer have no room for anything:
-// answers remembers who does.
+// decide says what a group may do. answers caches which nodes respond.
 func (s *spacer) decide(g *group.Group, own engine.Room, answers map[cluster.NodeID]bool) {
 	members, err := g.Members()
 	if err != nil || g.ID() == cluster.CatalogGroup {
 		return
 	}
-	voters := 0
+	voters, tight, silent := 0, 0, 0
 	var roomy []cluster.PeerID // but for this one
 	for _, m := range members {
 		if !m.Voter {
 			continue
 		}
 		voters++
-		if m.Peer != g.Peer() && !s.tight(m.Peer.Node) && s.answers(g, m.Peer, answers) {
+		switch {
+		case m.Peer == g.Peer():
+			if own >= engine.Tight {
+				tight++
+			}
+		case s.tight(m.Peer.Node):
+			tight++
+		case s.answers(g, m.Peer, answers):
 			roomy = append(roomy, m.Peer)
+		default:
+			silent++
 		}
 	}
 	quorum := voters/2 + 1
 	others := len(roomy) >= quorum
-	all := len(roomy)
-	if own < engine.Tight {
-		all++
-	}
-	g.SetRoom(group.Room{Tight: all < quorum || own == engine.Full, Away: own == engine.Full && others})
+	g.SetRoom(group.Room{
+		Tight:   tight > 0 && voters-tight < quorum,
+		Waiting: tight > 0 && voters-tight-silent < quorum || own == engine.Full,
+		Away:    own == engine.Full && others,
+	})
 	if own >= engine.Tight && others && g.IsLeader() {
 		s.handOver(g, roomy)
 	}
@@ -269,7 +280,9 @@ func (s *spacer) answers(g *group.Group, peer cluster.PeerID, known map[cluster.
 		defer cancel()
 		_, err := s.host.Status(ctx, g.ID(), peer)
 		answers = err == nil
-		known[peer.Node] = answers
+		if !errors.Is(err, errNotRunning) { // which says nothing about the node's other peers
+			known[peer.Node] = answers
+		}
 	}
 	return answers
 }

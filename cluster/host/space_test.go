@@ -2,11 +2,13 @@ package host_test
 
 import (
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
@@ -37,7 +39,12 @@ func (n *node) remove(id cluster.GroupID, key string) error {
 // spaced is a region with a group on all of its nodes, and disks whose space a test
 // sets.
 func spaced(t *testing.T) (r *region, id cluster.GroupID) {
+	return spacedWithTap(t, nil)
+}
+
+func spacedWithTap(t *testing.T, tap transport.Tap) (r *region, id cluster.GroupID) {
 	r = newRegion(t, 3)
+	r.tap = tap
 	for _, n := range r.nodes {
 		n.free.Store(plenty)
 	}
@@ -139,5 +146,71 @@ func TestAllFull(t *testing.T) {
 		if space, room := leader.host.Space(); room != engine.Full || space.Free != full {
 			t.Errorf("the disk is %v, with %d MiB", room, space.Free/mib)
 		}
+	})
+}
+
+// One full disk of three never causes the non-retryable error, even while another peer is
+// too slow to answer status requests, or down.
+func TestUnresponsivePeerIsNotFull(t *testing.T) {
+	for _, c := range []struct {
+		name             string
+		leaderFull, down bool
+	}{
+		{"full follower, slow peer", false, false},
+		{"full follower, peer down", false, true},
+		{"full leader, slow peer", true, false},
+		{"full leader, peer down", true, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				var slow atomic.Pointer[node]
+				r, id := spacedWithTap(t, func(m transport.Message) (v transport.Verdict) {
+					if n := slow.Load(); n != nil && m.From == n.id && m.Reply && m.Method == transport.GroupStatus {
+						v.Delay = time.Second
+					}
+					return v
+				})
+				leader := r.leader(id)
+				filled, unresponsive := r.others(leader)[0], r.others(leader)[1]
+				if c.leaderFull {
+					filled = leader
+				}
+				if c.down {
+					unresponsive.stop()
+				} else {
+					slow.Store(unresponsive)
+				}
+				filled.free.Store(full)
+				settle()
+				if err := leader.put(id, "a", "1"); storage.KindOf(err) != storage.Unavailable {
+					t.Errorf("put: %v, want a retryable error", err)
+				}
+				if err := leader.remove(id, "a"); err != nil {
+					t.Errorf("delete: %v", err)
+				}
+				slow.Store(nil)
+				if c.down {
+					unresponsive.start()
+				}
+				settle()
+				r.leader(id).mustPut(id, "a", "1")
+			})
+		})
+	}
+}
+
+// A node that lacks its peer of one group still counts for its other groups.
+func TestMissingPeerAffectsOnlyItsGroup(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r, id := spaced(t)
+		other := id + 1
+		r.create(r.birth(other, 3))
+		leader := r.leader(other)
+		if err := r.others(leader)[0].host.Destroy(id); err != nil {
+			t.Fatal(err)
+		}
+		r.others(leader)[1].free.Store(full)
+		settle()
+		leader.mustPut(other, "a", "1")
 	})
 }
