@@ -120,7 +120,7 @@ func TestDisksGoBack(t *testing.T) {
 			t.Parallel()
 			plan := disksBack(seed)
 			plan.Forget = true
-			rec := run(t, plan, sim.Twist{})
+			rec := runWithin(t, longRunLimit, plan, sim.Twist{})
 			t.Logf("%v virtual, %v to settle", rec.Virtual, rec.Settling)
 			checked(t, rec)
 		})

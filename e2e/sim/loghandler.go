@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -25,7 +26,10 @@ type logHandler struct {
 	attrs string
 }
 
-func (h *logHandler) Enabled(_ context.Context, l slog.Level) bool { return l >= h.level }
+// Enabled lets warnings through at any level, so that SIM_LOG cannot hide a panic.
+func (h *logHandler) Enabled(_ context.Context, l slog.Level) bool {
+	return l >= min(h.level, slog.LevelWarn)
+}
 
 func (h *logHandler) Handle(_ context.Context, r slog.Record) error {
 	var b strings.Builder
@@ -33,7 +37,7 @@ func (h *logHandler) Handle(_ context.Context, r slog.Record) error {
 		b.WriteString(" " + a.String())
 		return true
 	})
-	h.log.add(true, fmt.Sprintf("    %s %v: %s%s%s", h.host, r.Level, r.Message, h.attrs, b.String()))
+	h.log.addFromNode(fmt.Sprintf("    %s %v: %s%s%s", h.host, r.Level, r.Message, h.attrs, b.String()))
 	return nil
 }
 
@@ -48,3 +52,33 @@ func (h *logHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
 }
 
 func (h *logHandler) WithGroup(string) slog.Handler { return h }
+
+// ErrPanic is the error of a run in which a node logged a recovered panic.
+var ErrPanic = errors.New("a node logged a panic")
+
+// maxNodeLines bounds the memory of a run whose nodes log in an endless loop.
+const maxNodeLines = 1_000_000
+
+// addFromNode adds a line that a node has logged, and checks it for a panic.
+func (l *Log) addFromNode(text string) {
+	panicked := strings.Contains(strings.ToLower(text), "panic")
+	l.mu.Lock()
+	if panicked && l.firstPanic == nil {
+		l.firstPanic = fmt.Errorf("%w: %s", ErrPanic, strings.TrimSpace(text))
+	}
+	l.nodeLines++
+	n := l.nodeLines
+	l.mu.Unlock()
+	if n <= maxNodeLines {
+		l.add(true, text)
+	}
+	if n == maxNodeLines {
+		l.Notef("the nodes have logged %d lines: the rest is dropped", n)
+	}
+}
+
+func (l *Log) panicked() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.firstPanic
+}

@@ -1,12 +1,14 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/node"
@@ -53,12 +55,16 @@ type Twist struct {
 	// Story takes the place of the plan's events. Clients go on beside it, for
 	// as long as the storm lasts. It runs on the controller's goroutine.
 	Story func(ctx context.Context, w *World) error
+	// Log, if set, is used as the run's log, so that it can be read before the run ends.
+	Log *Log
+	// Abort ends the run with ErrAborted once it is true. It may be set from outside the bubble.
+	Abort *atomic.Bool
 }
 
 // Run carries a plan out, within a bubble of testing/synctest, with the state
 // of the nodes below dir.
 func Run(plan Plan, dir string, twist Twist) *Record {
-	log := &Log{}
+	log := cmp.Or(twist.Log, &Log{})
 	w := New(Options{
 		Seed: plan.Seed, Regions: plan.Regions, Dir: dir, Partitions: plan.Partitions,
 		Network: plan.Network, Tuning: plan.Tuning, Leaders: plan.Leaders, Clock: plan.Clock, CheckpointEvery: plan.Checkpoint,
@@ -68,17 +74,17 @@ func Run(plan Plan, dir string, twist Twist) *Record {
 	rec := &Record{Plan: plan, Log: log, Histories: map[string][]check.Operation{}}
 	rec.Err = w.run(rec, twist)
 	log.Notef("over: %v", rec.Err)
-	if rec.Err != nil || rec.Peers != nil {
+	if w.aborted == nil && (rec.Err != nil || rec.Peers != nil) {
 		w.describe()
 	}
-	rec.Err = errors.Join(rec.Err, w.Close(), w.Surprises())
+	rec.Err = errors.Join(w.aborted, rec.Err, w.Close(), w.Surprises())
 	rec.Virtual = w.Elapsed()
 	rec.Repaired, rec.Compared = w.repaired.Load(), w.compared.Load()
 	return rec
 }
 
 func (w *World) run(rec *Record, twist Twist) error {
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := w.abortable(twist.Abort)
 	defer w.tasks.Wait()
 	defer cancel()
 	if err := w.founding(ctx, rec.Plan.Shared); err != nil {
@@ -162,7 +168,11 @@ func (w *World) spoil(ctx context.Context, faults map[string]node.Faults) error 
 func (w *World) weather(ctx context.Context, events []Event) error {
 	begin := time.Now()
 	for _, e := range events {
-		time.Sleep(time.Until(begin.Add(e.At)))
+		select {
+		case <-time.After(time.Until(begin.Add(e.At))):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
 		if err := w.Apply(ctx, e); err != nil {
 			return err
 		}

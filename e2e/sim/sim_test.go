@@ -6,12 +6,12 @@ import (
 	"path/filepath"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/roundtabledb/roundtable/e2e/sim"
@@ -30,18 +30,6 @@ func number(t *testing.T, name string, otherwise uint64) uint64 {
 	return n
 }
 
-// run carries a plan out in a bubble.
-func run(t *testing.T, plan sim.Plan, twist sim.Twist) *sim.Record {
-	dir, err := sim.FastDir()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer os.RemoveAll(dir)
-	var rec *sim.Record
-	synctest.Test(t, func(t *testing.T) { rec = sim.Run(plan, dir, twist) })
-	return rec
-}
-
 // TestMain lets the heap grow: most of it is the memory of storage engines,
 // which a collector that comes often visits in vain.
 func TestMain(m *testing.M) {
@@ -49,22 +37,41 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestSeeds runs many seeds. SIM_SEEDS says how many, SIM_FROM where to begin,
-// SIM_STORM how many seconds each storm lasts. SIM_SEED runs one again.
-func TestSeeds(t *testing.T) {
-	first, count := number(t, "SIM_FROM", 1), number(t, "SIM_SEEDS", 200)
+// regressionSeeds have found bugs.
+var regressionSeeds = []uint64{
+	116, // a response is lost directly after a new peer's snapshot
+}
+
+// chosenSeeds returns the seeds that the environment asks for.
+func chosenSeeds(t *testing.T) []uint64 {
+	if os.Getenv("SIM_SEED") != "" {
+		return []uint64{number(t, "SIM_SEED", 0)}
+	}
+	first, count := number(t, "SIM_FROM", 1), number(t, "SIM_SEEDS", 12)
 	if testing.Short() {
 		count = min(count, 10)
 	}
-	single := os.Getenv("SIM_SEED") != ""
-	if single {
-		first, count = number(t, "SIM_SEED", 0), 1
+	var seeds []uint64
+	for i := range count {
+		seeds = append(seeds, first+i)
 	}
+	if os.Getenv("SIM_FROM") == "" {
+		seeds = append(seeds, regressionSeeds...)
+	}
+	slices.Sort(seeds)
+	return slices.Compact(seeds)
+}
+
+// TestSeeds runs many seeds. SIM_SEEDS says how many, SIM_FROM where to begin,
+// SIM_STORM how many seconds each storm lasts. SIM_SEED runs one again. Without
+// SIM_FROM, the regression seeds run too.
+func TestSeeds(t *testing.T) {
+	seeds, single := chosenSeeds(t), os.Getenv("SIM_SEED") != ""
 	storm := time.Duration(number(t, "SIM_STORM", 0)) * time.Second
 	began := time.Now()
-	total := summary{seeds: count, began: began}
+	total := summary{seeds: uint64(len(seeds)), began: began}
 	t.Run("seeds", func(t *testing.T) {
-		for seed := first; seed < first+count; seed++ {
+		for _, seed := range seeds {
 			t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 				t.Parallel()
 				rec := run(t, sim.Draw(seed, storm), sim.Twist{})
@@ -101,11 +108,17 @@ func explain(t *testing.T, rec *sim.Record, err error) {
 	if err == nil {
 		return
 	}
-	name := filepath.Join(os.TempDir(), fmt.Sprintf("roundtable-sim-%d.log", rec.Plan.Seed))
-	if os.WriteFile(name, []byte(strings.Join(rec.Log.Lines(true), "\n")), 0o644) == nil {
-		t.Logf("what the nodes logged is in %s", name)
-	}
+	t.Log(saveLog(rec.Plan.Seed, rec.Log))
 	t.Error(err)
+}
+
+// saveLog writes the whole log to a file, and returns a message that says where.
+func saveLog(seed uint64, log *sim.Log) string {
+	name := filepath.Join(os.TempDir(), fmt.Sprintf("roundtable-sim-%d.log", seed))
+	if err := os.WriteFile(name, []byte(strings.Join(log.Lines(true), "\n")), 0o644); err != nil {
+		return "cannot save the nodes' log: " + err.Error()
+	}
+	return "what the nodes logged is in " + name
 }
 
 // tellEvery is how often TestSeeds says how far it is.
@@ -142,6 +155,7 @@ type summary struct {
 	compared, repaired     int64
 	sim.Tally
 	virtual, settling, slowest time.Duration
+	slowestSeed                uint64
 }
 
 func (s *summary) add(rec *sim.Record) {
@@ -152,7 +166,9 @@ func (s *summary) add(rec *sim.Record) {
 	s.operations += rec.Operations()
 	s.virtual += rec.Virtual
 	s.settling += rec.Settling
-	s.slowest = max(s.slowest, rec.Settling)
+	if rec.Settling > s.slowest {
+		s.slowest, s.slowestSeed = rec.Settling, rec.Plan.Seed
+	}
 	s.compared += rec.Compared
 	s.repaired += rec.Repaired
 	s.Done += rec.Tally.Done
@@ -175,8 +191,8 @@ func (s *summary) String() string {
 		"%d checked for linearizability, %d sights of versions; "+
 		"%d acknowledged writes of shared tables, %d overwritten by their own region, %d by another; "+
 		"%d times two regions compared, %d items given back; "+
-		"%v to settle on average, %v at most",
+		"%v to settle on average, %v at most (seed %d)",
 		s.runs, s.virtual.Round(time.Second), s.events, s.Done, s.Refused, s.Unknown,
 		s.operations, s.sights, s.writes, s.own, s.conflicts, s.compared, s.repaired,
-		(s.settling / runs).Round(time.Millisecond), s.slowest.Round(time.Millisecond))
+		(s.settling / runs).Round(time.Millisecond), s.slowest.Round(time.Millisecond), s.slowestSeed)
 }

@@ -97,6 +97,8 @@ type World struct {
 	tasks sync.WaitGroup
 	// moving is how many regions are on their way out of the orders, or back.
 	moving atomic.Int64
+	// aborted is ErrAborted or nil. It may be read once the run has ended.
+	aborted error
 
 	mu struct {
 		sync.Mutex
@@ -239,11 +241,11 @@ func (w *World) unexpected(err error) {
 }
 
 // Surprises is what happened that must not happen, whatever breaks: a node
-// that gave up, an answer that makes no sense.
+// that gave up or logged a panic, an answer that makes no sense.
 func (w *World) Surprises() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return errors.Join(w.mu.surprises...)
+	return errors.Join(errors.Join(w.mu.surprises...), w.log.panicked())
 }
 
 // Elapsed is how long the World has existed.
@@ -254,6 +256,9 @@ type Log struct {
 	begin time.Time
 	mu    sync.Mutex
 	lines []line
+	// nodeLines counts what nodes have logged, and firstPanic is their first report of a panic.
+	nodeLines  int
+	firstPanic error
 }
 
 type line struct {
