@@ -100,14 +100,17 @@ func (s *Started) Failures() error {
 	return errors.Join(errs...)
 }
 
-// Close ends the regions. Data and logs stay if they are to be kept.
+// Close ends the regions and unmounts their disks. Data and logs stay if they are to be kept.
 func (s *Started) Close(keep bool) error {
 	var errs []error
 	if s.Deployment != nil {
 		errs = append(errs, s.Deployment.Close())
 	}
 	if keep {
-		return errors.Join(errs...) // small disks, too
+		for _, d := range s.Mounted {
+			errs = append(errs, unmountKeepingFiles(d))
+		}
+		return errors.Join(errs...)
 	}
 	for _, d := range s.Mounted {
 		errs = append(errs, d.Close())

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -157,6 +158,10 @@ func (s *chaosSettings) here(ctx context.Context, o chaos.Options, out io.Writer
 	if err != nil {
 		return err
 	}
+	var notIsolated error
+	if len(s.faults) == 0 || slices.Contains(s.faults, "full-disk") {
+		notIsolated = chaos.IsolateMounts(binary)
+	}
 	o.Tell("Starting three regions of three nodes")
 	regions, err := chaos.Start(ctx, binary, s.dir, s.faults)
 	if err != nil {
@@ -164,6 +169,9 @@ func (s *chaosSettings) here(ctx context.Context, o chaos.Options, out io.Writer
 	}
 	if regions.Missing != nil {
 		o.Tell(fmt.Sprintf("No disk is filled: %v", regions.Missing))
+	}
+	if notIsolated != nil && len(regions.Mounted) > 0 {
+		o.Tell(fmt.Sprintf("If this process is killed, unmount the disks below %s: %v", regions.Dir, notIsolated))
 	}
 	o.Regions, o.Plan = regions.Regions, regions.Plan
 	keep := false
