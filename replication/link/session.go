@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -25,6 +26,8 @@ type session struct {
 	stream grpc.BidiStreamingClient[pb.ShipRequest, pb.ShipReply]
 	// maxItemBytes is from the handshake, 0 if the peer did not say.
 	maxItemBytes int
+	// warnWithheld logs the first batch that is withheld because of it.
+	warnWithheld sync.Once
 
 	wake    chan struct{} // tells send that queue is not empty
 	queue   []*pb.ShipRequest

@@ -21,6 +21,10 @@ func (s *session) withhold(batch *Shipment) (Verdict, bool) {
 	states, _ := batch.States() // the receiver reports a damaged batch
 	for _, st := range states {
 		if len(st.Item) > limit {
+			s.warnWithheld.Do(func() {
+				s.lane.link.options.Logger.Warn("replication is blocked by a large item until the other region is upgraded",
+					"region", s.peer.Region, "global_table", batch.Table, "group", batch.Source, "bytes", len(st.Item))
+			})
 			reason := fmt.Sprintf("region %s must be upgraded before it can store an item of %d encoded bytes", s.peer.Region, len(st.Item))
 			return Verdict{RetryAfter: retryOversized, Reason: reason}, true
 		}
