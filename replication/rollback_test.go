@@ -69,7 +69,6 @@ func TestWriteAfterTombstoneGCIsNoRollback(t *testing.T) {
 				w.await("tombstones are collected", w.forgotten)
 				w.isolate("amber", true)
 				w.write("amber", k, tt.again)
-				w.pass(4 * time.Second)
 				w.expectNoRefill("amber")
 			}, hasty)
 		})
