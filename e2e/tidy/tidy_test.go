@@ -244,7 +244,8 @@ func TestFunctionsFitAScreen(t *testing.T) {
 // Names like these say nothing of what is inside, and collect everything.
 func TestNoGrabBags(t *testing.T) {
 	for _, s := range sources(t) {
-		for _, part := range strings.Split(s.dir, "/") {
+		// A layer keeps its private packages below internal/, which holds no code itself.
+		for _, part := range strings.Split(strings.Replace(s.dir, "/internal/", "/", 1), "/") {
 			if slices.Contains([]string{"util", "utils", "common", "helpers", "misc", "internal"}, part) {
 				t.Errorf("%s: a package is named for what it owns, not %q", s.dir, part)
 			}
