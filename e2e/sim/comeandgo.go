@@ -28,21 +28,13 @@ func (r *Region) done(key traffic.Key) {
 }
 
 // ComeAndGo takes a region out of the orders, and back in after a while, whatever breaks meanwhile.
-// What its clients have written is shipped first: what is not goes with the replica.
+// It does not wait for replication: the deletion of the replica must drain its writes.
 func (w *World) ComeAndGo(ctx context.Context, r *Region, away time.Duration) error {
 	w.moving.Add(1)
 	defer w.moving.Add(-1)
 	r.member.Store(false)
-	shipped := 0
-	if err := w.Await(ctx, glance, func() bool {
-		if r.using.Load() > 0 || !r.shipped(ctx) {
-			shipped = 0
-			return false
-		}
-		shipped++ // once may be before a new leader knows all
-		return shipped > 8
-	}); err != nil {
-		return fmt.Errorf("region %s ships what it has: %w", r.Name, err)
+	if err := w.Await(ctx, glance, func() bool { return r.using.Load() == 0 }); err != nil {
+		return fmt.Errorf("wait for the clients of region %s: %w", r.Name, err)
 	}
 	if err := w.Await(ctx, glance, func() bool { return w.removed(ctx, r) }); err != nil {
 		return fmt.Errorf("region %s leaves: %w", r.Name, err)
@@ -54,27 +46,6 @@ func (w *World) ComeAndGo(ctx context.Context, r *Region, away time.Duration) er
 	}
 	w.log.Notef("%s is back", r.Name)
 	return nil
-}
-
-// shipped reports whether all other members have what was written in the region.
-func (r *Region) shipped(ctx context.Context) bool {
-	for _, n := range r.Nodes {
-		p, ok := n.Up()
-		if !ok {
-			continue
-		}
-		t, ok := p.Node.Router().Table(Orders)
-		if !ok || t.Global == nil {
-			return false
-		}
-		for remote, m := range t.Global.Members {
-			if m.Present && remote != r.Name && r.unshippedTo(ctx, t, remote) != nil {
-				return false
-			}
-		}
-		return true
-	}
-	return false
 }
 
 // removed reports whether a region has left the orders. While it has not, the first region removes it.
