@@ -64,7 +64,7 @@ var Notes = map[string]Note{
 	"UpdateTable.GlobalTableSettingsReplicationMode": {NotYet, "", changed + `"GlobalTableSettingsReplicationMode":"ENABLED"}`},
 
 	"DescribeTable": {Differs, "counts and sizes are right within a minute, not within six hours", ""},
-	"DeleteTable":   {Differs, "a replica that is deleted leaves its global table first; it may be deleted at any time, the service makes one wait a day after it was copied from", ""},
+	"DeleteTable":   {Differs, "a replica stays `DELETING` until another has all its writes; it may be deleted at any time, the service makes one wait a day after it was copied from", ""},
 
 	"TagResource":                  {Differs, "tags can be read as soon as they are written; `roundtable:stream-retention` keeps the records of streams for up to `7d`, `roundtable:conflict-retention` writes that were lost", ""},
 	"UntagResource":                {Differs, "tags can be read as soon as they are written", ""},
@@ -73,7 +73,7 @@ var Notes = map[string]Note{
 	"PutResourcePolicy": {Differs, "may be changed again at once, the service makes one wait 15 s; `Principal` is `*` or of type `AWS`; who has a key that may do everything is not held to it", ""},
 	"PutResourcePolicy.ConfirmRemoveSelfResourceAccess": {Differs, "passed over: a key that may do everything always gets back in", ""},
 
-	"DescribeTimeToLive":          {Supported, "`ENABLED` or `DISABLED` at once", ""},
+	"DescribeTimeToLive":          {Supported, "`ENABLING` or `DISABLING` only while a partition or replica is unreachable or behind; once `DISABLED`, nothing more expires", ""},
 	"UpdateTimeToLive":            {Differs, "items are gone seconds after their time, not days; may be changed again at once", ""},
 	"DescribeContinuousBackups":   {Differs, "always `DISABLED`: there are no backups yet", ""},
 	"DescribeContributorInsights": {Differs, "always `DISABLED`: nothing is counted by key yet", ""},
