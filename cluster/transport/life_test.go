@@ -130,7 +130,7 @@ func TestRaiseTerm(t *testing.T) {
 		if err := <-ended; err != nil {
 			t.Error(err)
 		}
-		if got.Term != 70 || got.LastLogIndex != 0 || got.LastLogTerm != 0 || string(got.ID) != "a/1" || !got.LeadershipTransfer {
+		if got.Term != 70 || got.LastLogIndex != 0 || got.LastLogTerm != 0 || string(got.Addr) != "a/1" || !got.LeadershipTransfer {
 			t.Errorf("raft gets %+v", got)
 		}
 	})
