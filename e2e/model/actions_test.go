@@ -15,7 +15,7 @@ const (
 	frequent flag = 1 << iota
 	// slow actions are left out of the default seeds.
 	slow
-	// rare actions take minutes. One seed in ten draws them, and no default test.
+	// rare actions take many minutes. They run once in a long run, or by MODEL_ACTIONS.
 	rare
 )
 

@@ -160,13 +160,13 @@ func deleteReplicaWithBacklog(r *run) {
 	r.withNewTable(t, func() {
 		source, others := t.home(), t.regions[1:]
 		for _, other := range others {
-			r.operate(r.node(), "replication", "pause", t.name, other.Name)
+			r.operate(other.Nodes[0], "replication", "pause", t.name, source.Name)
 		}
 		r.fill(times(5000, func() item { return r.shortKey().with("v", str(letters(200))) })...)
-		for _, other := range others {
-			r.operate(r.node(), "replication", "resume", t.name, other.Name)
-		}
 		r.deleteReplica(source)
+		for _, other := range others {
+			r.operate(other.Nodes[0], "replication", "resume", t.name, source.Name)
+		}
 		r.awaitActive()
 	})
 }

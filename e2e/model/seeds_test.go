@@ -62,11 +62,7 @@ func TestSeeds(t *testing.T) {
 	}
 	seed := setting(t, "MODEL_SEED", fmt.Sprint(time.Now().Unix()), func(s string) (uint64, error) { return strconv.ParseUint(s, 10, 64) })
 	for end := time.Now().Add(duration); ; seed++ {
-		skipped := rare
-		if seed%10 == 0 {
-			skipped = 0
-		}
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { runSeed(t, seed, skipped, command(t, fmt.Sprintf("MODEL_SEED=%d ", seed))) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { runSeed(t, seed, rare, command(t, fmt.Sprintf("MODEL_SEED=%d ", seed))) })
 		if !time.Now().Before(end) {
 			return
 		}
