@@ -212,6 +212,9 @@ func TestQueueResumes(t *testing.T) {
 		if err := between(sim.CutRegions); err != nil {
 			return err
 		}
+		// Outlast the links' keepalive. A connection that timed out just after the network healed
+		// would be a third interruption, with its own duplicates.
+		time.Sleep(15 * time.Second)
 		for node := range 3 {
 			if err := w.Apply(ctx, sim.Event{Kind: sim.Handover, Node: node}); err != nil {
 				return err
