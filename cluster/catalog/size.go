@@ -13,11 +13,16 @@ import (
 
 // CheckSize refuses a change that grows a table's definition, replicated settings or policies
 // beyond their limits. Only growth counts, so a table of any size can change its status and its
-// members, shrink, and be deleted. Update checks every table that it writes.
+// members, shrink, and be deleted. It also limits the number of tables. Update checks every
+// table that it writes.
 func (s *State) CheckSize(t *Table) error {
 	old, ok := s.Tables[t.Name]
 	if !ok || old.ID != t.ID {
 		old = new(Table)
+	}
+	// A replica was admitted by another region, and refusing it would leave its table UPDATING.
+	if !ok && t.Global == nil && t.Strong == nil && len(s.Tables) >= limits.MaxTables {
+		return storage.Errorf(storage.LimitExceeded, "Subscriber limit exceeded: There is a limit of %d tables per subscriber", limits.MaxTables)
 	}
 	if size := jsonSize(&t.Table); size > limits.CatalogChunkBytes && size > jsonSize(&old.Table) {
 		if err := s.admitLarge(t, "definition", size, limits.MaxDefinitionBytes); err != nil {

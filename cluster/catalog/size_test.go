@@ -140,3 +140,24 @@ func TestPagesAddUpWhileTheCatalogChanges(t *testing.T) {
 		}
 	})
 }
+
+func TestNumberOfTablesIsLimited(t *testing.T) {
+	s := &catalog.State{Tables: map[string]*catalog.Table{}}
+	for i := range limits.MaxTables {
+		table := padded(fmt.Sprint(i), 0)
+		if err := s.CheckSize(table); err != nil {
+			t.Fatal(err)
+		}
+		s.Tables[table.Name] = table
+	}
+	extra := padded("extra", 0)
+	if err := s.CheckSize(extra); storage.KindOf(err) != storage.LimitExceeded {
+		t.Errorf("one table too many: %v", err)
+	}
+	extra.Global = &catalog.Global{}
+	for _, table := range []*catalog.Table{extra, padded("0", 1)} {
+		if err := s.CheckSize(table); err != nil {
+			t.Errorf("table %s at the limit: %v", table.Name, err)
+		}
+	}
+}

@@ -5,6 +5,9 @@ const (
 	// MaxSchemaNameLength bounds the name of a table, an index, a projected attribute
 	// and the TTL attribute.
 	MaxSchemaNameLength = 255
+	// MaxTables is the highest quota of tables per region. It also bounds the messages that
+	// are not paged: the key list of a catalog delta, and the status of a node.
+	MaxTables = 10_000
 	// MaxLocalIndexes and MaxGlobalIndexes bound the indexes of a table.
 	MaxLocalIndexes  = 5
 	MaxGlobalIndexes = 20
