@@ -2,6 +2,7 @@ package sender
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/storage/codec"
@@ -130,16 +131,20 @@ type membership struct {
 func (m membership) joined(region string) version.Version { return m.members[region].Version }
 
 // departure is the newest version with which a region has left, or this one has come back.
+// Departures can be learned out of order, and each needs a sweep. So every older one adds a
+// suffix to the region's name, which makes the result newer without passing any real version.
 func (m membership) departure() version.Version {
 	var latest version.Version
-	for _, member := range m.members {
-		if !member.Present && member.Version.Newer(latest) {
+	count := 0
+	for region, member := range m.members {
+		if member.Present && (region != m.self || !member.Again) {
+			continue
+		}
+		if count++; member.Version.Newer(latest) {
 			latest = member.Version
 		}
 	}
-	if self := m.members[m.self]; self.Again && self.Version.Newer(latest) {
-		latest = self.Version
-	}
+	latest.Region += strings.Repeat("+", max(count-1, 0))
 	return latest
 }
 
