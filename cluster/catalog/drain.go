@@ -61,3 +61,16 @@ func (g *Global) Draining() bool {
 	}
 	return false
 }
+
+// Closed reports whether a region must refuse clients of its replica, because that is about to be
+// deleted and no fence may be there to stop writes that would never be replicated.
+func (t *Table) Closed(region string) bool {
+	if t.Global == nil || t.DeletionProtection {
+		return false
+	}
+	self := t.Global.Members[region]
+	if self.Present {
+		return self.Draining() && !self.CanDrain
+	}
+	return self.Status == ReplicaDeleting && self.Version.Region == region
+}

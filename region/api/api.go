@@ -47,6 +47,8 @@ var _ Store = (*router.Router)(nil)
 type API struct {
 	store Store
 	home  constraint.Home
+	// Region names this region among the replicas of global tables.
+	Region string
 	// TableSize is how many bytes a table has; it may be a minute old. nil means that
 	// nobody counts.
 	TableSize func(t *catalog.Table) (items, bytes int64)

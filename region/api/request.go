@@ -186,7 +186,7 @@ func (a *API) table(name string) (*catalog.Table, error) {
 		return nil, errNoTable
 	case err != nil:
 		return nil, err
-	case t.Status == catalog.Creating || t.Status == catalog.Deleting:
+	case t.Status == catalog.Creating || t.Status == catalog.Deleting || t.Closed(a.Region):
 		return nil, errNoTable
 	}
 	return t, nil

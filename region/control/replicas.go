@@ -345,6 +345,8 @@ func (a *Control) describeDrain(r *types.ReplicaDescription, g *catalog.Global, 
 	text := fmt.Sprintf("The replica in %s is handing over its writes before it is deleted", region)
 	if report := g.Members[region].Drain.Report; report.Detail != "" {
 		text += fmt.Sprintf(": about %d changes left, %s", report.Unsent, report.Detail)
+	} else if m := g.Members[region]; !m.CanDrain && !m.Drain.Started {
+		text += ": its region is below cluster version 7, so this waits until clients stop writing there and replication has caught up between all replicas"
 	}
 	r.ReplicaStatusDescription = aws.String(text)
 }

@@ -173,6 +173,7 @@ func (p *Process) open() error {
 		Coordinator: p.regional.Coordinator,
 		Update:      p.replicator.Tables().UpdateTable,
 		Vacant:      p.replicator.Tables().Vacant,
+		Storable:    p.replicator.Tables().CheckStorable,
 		Logger:      p.config.Logger,
 	})
 	p.store = &meteredStore{Store: p.unions.Store(), state: p.node.Catalog().State}

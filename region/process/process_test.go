@@ -29,6 +29,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/replication/repair"
+	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 func listen(t *testing.T) net.Listener {
@@ -51,6 +52,12 @@ type region struct {
 // start starts regions that know each other.
 func start(t *testing.T, names ...string) []*region {
 	t.Helper()
+	return startMixed(t, nil, names...)
+}
+
+// startMixed is start with some regions held at an older cluster version.
+func startMixed(t *testing.T, levels map[string]command.Level, names ...string) []*region {
+	t.Helper()
 	peers := map[string]net.Listener{}
 	for _, name := range names {
 		peers[name] = listen(t)
@@ -68,7 +75,7 @@ func start(t *testing.T, names ...string) []*region {
 		p, err := process.New(process.Config{
 			API: api, OperationsOnAPI: true, Remotes: remotes,
 			Node: node.Config{
-				ID: cluster.NodeID("node-of-" + name), Region: name, InMemory: true, MemoryBudget: 32 << 20,
+				ID: cluster.NodeID("node-of-" + name), Region: name, InMemory: true, MemoryBudget: 32 << 20, Level: levels[name],
 				Listener: peers[name], Peers: certified(t, dir, name), Expect: 1, Partitions: 2, Group: group.Tuning{HeartbeatTimeout: 250 * time.Millisecond},
 				Fatal: func(err error) { t.Errorf("region %s cannot go on: %v", name, err) },
 			},

@@ -228,6 +228,7 @@ func newHandler(o Options) (http.Handler, error) {
 		home = constraint.Home{Region: o.Region, Account: account}
 	}
 	items := api.New(o.Store, home)
+	items.Region = o.Region
 	items.TableSize = o.TableSize
 	targets, needs := items.Targets(), items.Needs()
 	tables := control.New(control.Options{

@@ -113,10 +113,14 @@ func (m *Manager) startDrain(ctx context.Context, t *catalog.Table) error {
 	})
 }
 
-// deletedEverywhere reports whether DeleteTable was called on every replica.
+// deletedEverywhere reports whether DeleteTable was called on every replica, or in the region
+// that had requested its deletion. A region below cluster version 7 allows that during the drain.
 func deletedEverywhere(g *catalog.Global) bool {
 	for region, member := range g.Members {
-		if member.Present && member.Drain.Request.Region != region {
+		by := member.Drain.Request.Region
+		requester := g.Members[by]
+		followed := !requester.Present && requester.Status == catalog.ReplicaDeleting && requester.Version.Region == by
+		if member.Present && by != region && !followed {
 			return false
 		}
 	}

@@ -43,9 +43,9 @@ func (m *Manager) rejoinToDrain(ctx context.Context, t *catalog.Table) error {
 // watchRequest removes a region that does not start the drain requested of it. One that can
 // drain will rejoin to do so when it hears of that. An older one is removed only when it has
 // finished a tombstone GC round that began after the request, which proves that all its earlier
-// writes have arrived.
+// writes have arrived. It cannot stop its clients, so rounds are repeated while they write.
 func (m *Manager) watchRequest(ctx context.Context, t *catalog.Table, region string) error {
-	member, round := t.Global.Members[region], t.Global.Members[m.options.Self].Turn
+	member := t.Global.Members[region]
 	status := catalog.ReplicaDeleting
 	switch {
 	case member.CanDrain || !roundsSupported(t.Global):
@@ -54,15 +54,17 @@ func (m *Manager) watchRequest(ctx context.Context, t *catalog.Table, region str
 		}
 		status = ""
 	case member.Drain.Barrier == 0:
-		if round.Set != t.Global.Set() || round.Done == round.Base {
-			return nil
-		}
-		return m.updateMember(ctx, t, region, func(_ *catalog.Table, member *catalog.Member) error {
-			member.Drain.Barrier = max(member.Drain.Barrier, round.Done+2) // it may have begun the next one already
-			return nil
-		})
+		return m.raiseBarrier(ctx, t, region)
 	case member.Turn.Done < member.Drain.Barrier || member.Turn.Done == member.Turn.Base:
 		return nil
+	default:
+		idle, err := m.shipping(ctx, t, region, func(p Progress) bool { return p.RemoteIdle >= remoteIdleFor })
+		if err != nil || !idle && !m.mayRepeatRound(t) {
+			return err
+		}
+		if !idle {
+			return m.raiseBarrier(ctx, t, region)
+		}
 	}
 	m.options.Logger.Warn("globaltable: removing a replica that has not fenced its writes", "table", t.Name, "replica", region, "can_drain", member.CanDrain)
 	return m.updateMember(ctx, t, region, func(t *catalog.Table, member *catalog.Member) error {
@@ -70,6 +72,32 @@ func (m *Manager) watchRequest(ctx context.Context, t *catalog.Table, region str
 			return errUnchanged
 		}
 		*member = removed(t.Global, m.options.Self, m.options.Now().UnixMilli(), status)
+		return nil
+	})
+}
+
+// remoteIdleFor is how long a region that cannot drain must have written nothing to be removed.
+const remoteIdleFor = 5 * time.Second
+
+// mayRepeatRound limits the rate of rounds, each of which writes to the catalogs of all regions.
+func (m *Manager) mayRepeatRound(t *catalog.Table) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if time.Since(m.mu.turned[t.ID]) < remoteIdleFor/2 {
+		return false
+	}
+	m.mu.turned[t.ID] = time.Now()
+	return true
+}
+
+// raiseBarrier makes the removal of a region wait for a tombstone GC round that has yet to begin.
+func (m *Manager) raiseBarrier(ctx context.Context, t *catalog.Table, region string) error {
+	round := t.Global.Members[m.options.Self].Turn
+	if round.Set != t.Global.Set() || round.Done == round.Base {
+		return nil
+	}
+	return m.updateMember(ctx, t, region, func(_ *catalog.Table, member *catalog.Member) error {
+		member.Drain.Barrier = max(member.Drain.Barrier, round.Done+2) // it may have begun the next one already
 		return nil
 	})
 }
@@ -98,24 +126,26 @@ const (
 	// backlogWait is how long a request waits for a backlog, and backlogEvery how often it looks.
 	backlogWait  = 2 * time.Second
 	backlogEvery = 100 * time.Millisecond
+	// idleFor is how long a table must have had no changes to count as unused.
+	idleFor = 500 * time.Millisecond
 )
 
-// undrainable reports whether this region must refuse to leave a table: it cannot drain, and what
-// it has acknowledged so far does not reach another replica within a moment.
+// undrainable reports whether this region must refuse to leave a table: it cannot drain, and the
+// table has a backlog or is still changing. Without a fence, writes in flight would be lost.
 func (m *Manager) undrainable(ctx context.Context, t *catalog.Table) bool {
 	if m.canDrain() || t == nil || t.Status != catalog.Active || len(t.Global.Others(m.options.Self)) == 0 {
 		return false
 	}
-	heads := map[uint64]uint64{}
+	heads, changed := map[uint64]uint64{}, time.Now()
 	sent := func(p Progress) bool {
-		if _, ok := heads[p.Group]; !ok {
-			heads[p.Group] = p.Acked + p.Pending
+		if head := p.Acked + p.Pending; head > heads[p.Group] {
+			heads[p.Group], changed = head, time.Now()
 		}
-		return p.Phase == sender.Feed && (p.Pending == 0 || p.Acked >= heads[p.Group])
+		return p.Phase == sender.Feed && p.Pending == 0
 	}
 	hasAll := func(region string) bool {
 		ok, err := m.shipping(ctx, t, region, sent)
-		return ok && err == nil
+		return ok && err == nil && time.Since(changed) >= idleFor
 	}
 	for deadline := time.Now().Add(backlogWait); !slices.ContainsFunc(t.Global.Others(m.options.Self), hasAll); {
 		if time.Now().After(deadline) || !await(ctx, backlogEvery, nil, nil) {

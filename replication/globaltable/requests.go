@@ -29,7 +29,7 @@ func (m *Manager) AddReplica(ctx context.Context, table, region string, own sche
 		if err := m.checkAbsent(ctx, table, region); err != nil {
 			return err
 		}
-		if err := m.checkStorable(ctx, t, region); err != nil {
+		if err := m.CheckStorable(ctx, t, region); err != nil {
 			return err
 		}
 	}
@@ -291,7 +291,7 @@ func (m *Manager) Leave(ctx context.Context, table string) (bool, error) {
 			return cmp.Or(refusal(consent, t.Name, m.options.Self), inUse())
 		}
 		if backlog {
-			return storage.Errorf(storage.ResourceInUse, "Table %s has writes that have not reached another replica. Retry when replication has caught up, or upgrade all nodes of region %s.", table, m.options.Self)
+			return storage.Errorf(storage.ResourceInUse, "Table %s is being written to, or has writes that have not reached another replica. Retry when it is idle and replication has caught up, or upgrade all nodes of region %s.", table, m.options.Self)
 		}
 		m.depart(t, m.options.Self)
 		left = true

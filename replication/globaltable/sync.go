@@ -231,9 +231,9 @@ func (m *Manager) roundTrip(ctx context.Context, l Link, request view, timeout t
 	return reply, nil
 }
 
-// checkStorable refuses a new replica of a table whose records need cluster version 7, unless
+// CheckStorable refuses a new replica of a table whose records need cluster version 7, unless
 // both regions have it. Otherwise the table would stay UPDATING until they do.
-func (m *Manager) checkStorable(ctx context.Context, t *catalog.Table, region string) error {
+func (m *Manager) CheckStorable(ctx context.Context, t *catalog.Table, region string) error {
 	size := len(encode(&t.Table))
 	if t.Global != nil {
 		size = max(size, len(encode(t.Global.Each)))

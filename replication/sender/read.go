@@ -139,6 +139,7 @@ func (s *Sender) readFeed(f *flight) error {
 		return fmt.Errorf("sender: feed: %w", err)
 	}
 	var last held
+	now := time.Now()
 	for i := range changes {
 		c := &changes[i]
 		h, err := s.addChange(f, c)
@@ -149,6 +150,8 @@ func (s *Sender) readFeed(f *flight) error {
 			key := string(c.Key)
 			last.noteDeletion(key, c.Version)
 			s.read.held = noteDeletion(s.read.held, key, c.Version)
+		} else if c.Version.Region == s.options.Remote {
+			s.remoteWrote = now
 		}
 		if !h.version.IsZero() {
 			last = h

@@ -146,6 +146,8 @@ type Sender struct {
 	// up: the newest when it began to follow changes.
 	goal     uint64
 	caughtUp bool
+	// remoteWrote is when an item written by the remote region was last seen in the change log.
+	remoteWrote time.Time
 
 	mu struct {
 		sync.Mutex
@@ -182,6 +184,7 @@ func Start(o Options) *Sender {
 		done:       make(chan struct{}),
 		wake:       make(chan struct{}, 1),
 	}
+	s.remoteWrote = time.Now() // an earlier sender may just have seen one
 	go func() {
 		defer close(s.done)
 		s.run(ctx)

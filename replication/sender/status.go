@@ -40,6 +40,9 @@ type Status struct {
 	Acked  uint64
 	Turn   uint64
 	Asking bool
+	// RemoteIdle is for how long the sender has seen no item written by the region. Deletions do
+	// not count, because TTL makes them without any client.
+	RemoteIdle time.Duration
 }
 
 // status is what the sender's goroutine publishes.
@@ -50,7 +53,8 @@ type status struct {
 	inFlight int
 	trouble  string
 	// asking says that the region was not asked yet what it still holds.
-	asking bool
+	asking      bool
+	remoteWrote time.Time
 }
 
 func (s *Sender) publish() {
@@ -64,6 +68,7 @@ func (s *Sender) publish() {
 	s.mu.status.acked, s.mu.status.caughtUp = s.acked, s.caughtUp
 	s.mu.status.inFlight = len(s.window.flights)
 	s.mu.status.asking = !s.recallAt.IsZero()
+	s.mu.status.remoteWrote = s.remoteWrote
 }
 
 // fail notes an error, note a reason in words; "" that all is well.
@@ -96,7 +101,7 @@ func (s *Sender) Status() Status {
 		return out
 	}
 	meta := s.options.Partition.Meta()
-	out.Tombstones = meta.Tombstones
+	out.Tombstones, out.RemoteIdle = meta.Tombstones, time.Since(st.remoteWrote)
 	out.Acked, out.Turn, out.Asking = st.acked.seq, s.membership.turn(meta.Turns), st.asking
 	if st.acked.phase == Feed && st.acked.seq >= meta.Turns.Seq && !st.asking {
 		out.Passed = meta.Turns.Last

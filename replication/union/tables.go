@@ -42,6 +42,15 @@ func (u *Unions) Strengthen(ctx context.Context, table string, others []string, 
 	if !u.knows(regions) {
 		return storage.Validationf("Region %s and %v are not three regions that this one is linked to.", u.options.Region, regions)
 	}
+	// The union's cluster version is the lowest of its regions, the witness included.
+	for _, region := range regions {
+		if region == u.options.Region || u.options.Storable == nil {
+			continue
+		}
+		if err := u.options.Storable(ctx, t, region); err != nil {
+			return err
+		}
+	}
 	strong.Union = nameOf(regions)
 	if err := u.vacant(ctx, t); err != nil {
 		return err

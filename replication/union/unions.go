@@ -51,6 +51,8 @@ type Options struct {
 	Update func(ctx context.Context, name string, change func(*catalog.Table) error) (*catalog.Table, error)
 	// Vacant says why another region cannot have a replica of a table.
 	Vacant func(ctx context.Context, table, region string) error
+	// Storable says why another region cannot store a table's definition. It is optional.
+	Storable func(ctx context.Context, t *catalog.Table, region string) error
 	// Logger. Default: none.
 	Logger *slog.Logger
 }
