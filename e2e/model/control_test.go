@@ -65,6 +65,9 @@ func (r *run) createTable() {
 		req.body["MultiRegionConsistency"] = "STRONG"
 		r.ok(req)
 		r.awaitActive()
+		if knownStrongFaults["table/first-request"] != "" {
+			r.withFault(func() {}) // waits until every node serves the table
+		}
 	}
 }
 
