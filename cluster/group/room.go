@@ -43,6 +43,14 @@ func (g *Group) TakesGrowth() bool {
 	return g.queue.mu.noGrowth == nil
 }
 
+// OutOfSpace reports whether growth is refused until space is freed, and not merely until a peer
+// with free space is available.
+func (g *Group) OutOfSpace() bool {
+	g.queue.mu.Lock()
+	defer g.queue.mu.Unlock()
+	return g.queue.mu.noGrowth == errNoRoom
+}
+
 // errNoRoom is the answer to what grows while the disks are full.
 var errNoRoom = storage.Errorf(storage.Full,
 	"The disks that hold this item are nearly full: items can be read and deleted, and written again when there is room. "+

@@ -40,15 +40,19 @@ func (b *backfill) retarget(next command.Settings) (restarted bool) {
 	return true
 }
 
-// backfillItems gives existing items their index entries and expiry times.
+// backfillItems gives existing items their index entries and expiry times. It skips the items of a
+// deleted table, which are about to be removed.
 func (w *worker) backfillItems(ctx context.Context) (bool, error) {
 	has, b := w.current(), &w.backfill
-	if has == nil || has.Noted {
+	if has == nil || has.Noted || w.deleted && w.group.Machine().Meta().Items > w.undeletable {
 		return false, nil
 	}
 	if !b.items.done {
-		if !w.group.TakesGrowth() && slices.ContainsFunc(has.Indexes, func(d index.Definition) bool { return d.Building }) {
-			return false, nil // a new index would use up the space that is reserved for deletions
+		// A backfill writes index entries and rewrites items whose expiry time changes. It may use
+		// the space reserved for deletions only if it can free some, by expiring items.
+		building := slices.ContainsFunc(has.Indexes, func(d index.Definition) bool { return d.Building })
+		if !w.group.TakesGrowth() && (building || has.Expiry == "") {
+			return false, nil
 		}
 		n, err := w.advance(ctx, &b.items, command.Tend)
 		w.backfilled.Add(int64(n))

@@ -41,7 +41,7 @@ func (w *worker) emptyDeleted(ctx context.Context) (bool, error) {
 // Without it, deleting the table that filled a disk would free nothing for up to seven days.
 // Streams of existing tables are never evicted.
 func (w *worker) evictStream(ctx context.Context) (bool, error) {
-	if !w.deleted || w.group.TakesGrowth() {
+	if !w.deleted || !w.group.OutOfSpace() {
 		w.fullSince, w.evicting = time.Time{}, false
 		return false, nil
 	}

@@ -32,6 +32,7 @@ const pollInterval = 2 * time.Second
 type Group interface {
 	IsLeader() bool
 	TakesGrowth() bool
+	OutOfSpace() bool
 	Machine() *machine.Partition
 	Propose(cmd []byte, done func(command.Result, error))
 }

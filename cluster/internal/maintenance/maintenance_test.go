@@ -1,12 +1,14 @@
 package maintenance
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/index"
+	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
@@ -176,6 +178,8 @@ func TestOnlyDeletedStreamsOnFullDisksAreEvicted(t *testing.T) {
 		expect("existing table", true, time.Minute, 64)
 		r.change(deleteTable)
 		expect("enough space", false, time.Minute, 64)
+		r.waiting.Store(true)
+		expect("a peer with space is down", false, time.Minute, 64)
 		expect("briefly full", true, evictAfter/2, 64)
 		expect("full", true, evictAfter, 0)
 		r.staysIdle()
@@ -195,5 +199,43 @@ func TestPurgeResumesAfterItsDeadline(t *testing.T) {
 		if err != nil || first+rest != 5000 || more || r.meta().Items != 5000 {
 			t.Errorf("second call: %d, %v, %v", rest, more, err)
 		}
+	})
+}
+
+// fillUnexpired enables TTL and writes items that expire in an hour.
+func (r *rig) fillUnexpired(n int) {
+	r.change(enableTTL)
+	it := item.Encode(item.NewItem().With("ttl", item.Num(item.NumberFromInt(r.now().Unix()+3600))))
+	for i := range n {
+		r.apply(&command.Command{Kind: command.Put, Key: fmt.Append(nil, i), Item: it})
+	}
+}
+
+func TestDeletedTableIsNotRewritten(t *testing.T) {
+	withRig(t, command.NewestLevel, func(t *testing.T, r *rig) {
+		r.change(enableStream)
+		r.fillUnexpired(3 * stepItems)
+		r.change(func(t *catalog.Table) {
+			deleteTable(t)
+			t.Expires = ""
+		})
+		if r.staysIdle(); r.tended.Load() != 0 || r.meta().Items != 0 {
+			t.Errorf("%d items were rewritten, and %d are left", r.tended.Load(), r.meta().Items)
+		}
+	})
+}
+
+func TestOnlyEnablingTTLBackfillsOnAFullDisk(t *testing.T) {
+	withRig(t, command.NewestLevel, func(t *testing.T, r *rig) {
+		r.fillUnexpired(10)
+		r.full.Store(true)
+		r.change(func(t *catalog.Table) { t.Expires = "" })
+		r.ahead.Store(int64(2 * time.Hour))
+		if r.staysIdle(); r.tended.Load() != 0 || r.meta().Items != 10 {
+			t.Errorf("%d items were rewritten, and %d of 10 are left", r.tended.Load(), r.meta().Items)
+		}
+		r.fill(20, 0)
+		r.change(enableTTL)
+		r.until("expiry", func() bool { return r.meta().Items == 0 })
 	})
 }

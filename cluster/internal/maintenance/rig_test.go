@@ -33,9 +33,10 @@ type rig struct {
 	state     atomic.Pointer[catalog.State]
 	// ahead is added to the wall clock.
 	ahead, resolved, tended atomic.Int64
-	// remote hides the local peer, and down makes the leader unreachable.
-	full, remote, down atomic.Bool
-	applying           sync.Mutex
+	// remote hides the local peer, and down makes the leader unreachable. waiting refuses growth
+	// because a peer with free space is down.
+	full, waiting, remote, down atomic.Bool
+	applying                    sync.Mutex
 }
 
 func withRig(t *testing.T, level command.Level, test func(*testing.T, *rig)) {
@@ -66,7 +67,8 @@ func withRig(t *testing.T, level command.Level, test func(*testing.T, *rig)) {
 func (r *rig) State() *catalog.State       { return r.state.Load() }
 func (r *rig) Changed() <-chan struct{}    { return nil }
 func (r *rig) IsLeader() bool              { return true }
-func (r *rig) TakesGrowth() bool           { return !r.full.Load() }
+func (r *rig) TakesGrowth() bool           { return !r.full.Load() && !r.waiting.Load() }
+func (r *rig) OutOfSpace() bool            { return r.full.Load() }
 func (r *rig) Machine() *machine.Partition { return r.partition }
 func (r *rig) meta() machine.Meta          { return r.partition.Meta() }
 func (r *rig) table() *catalog.Table       { return r.State().Tables["t"] }
