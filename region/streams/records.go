@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -94,7 +95,7 @@ func (s *Streams) getShardIterator(ctx context.Context, in *dynamodbstreams.GetS
 	}
 	first, end := max(span.First, events.First), events.Next
 	if span.End != 0 {
-		end = span.End
+		first, end = min(first, span.End), span.End // a purge may have gone on into a later stream
 	}
 	next := first
 	switch in.ShardIteratorType {
@@ -249,7 +250,8 @@ func (s *Streams) read(ctx context.Context, x named, p *catalog.Partition, from 
 		if err != nil {
 			return nil, 0, err
 		}
-		if from < events.First {
+		finished := func(s machine.Stream) bool { return s.ID == x.stream.ID && s.End != 0 && from >= s.End }
+		if from < events.First && !slices.ContainsFunc(events.Streams, finished) {
 			return nil, 0, trimmed()
 		}
 		end = endOf(events.Streams, x.stream.ID)

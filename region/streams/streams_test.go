@@ -339,3 +339,28 @@ func TestShardFilter(t *testing.T) {
 		}
 	}
 }
+
+func TestPurgeSparesReadersAtTheEndOfAClosedStream(t *testing.T) {
+	w := newWorld(t)
+	w.put("a")
+	behind := fmt.Sprintf(`{"ShardIterator":%q}`, w.iterator(0, fromStart))
+	var read page
+	w.call("GetRecords", behind, &read)
+	w.turn(false)
+	w.turn(true)
+	w.put("b")
+	table, _ := w.store.Table("tab")
+	purge := &command.Command{Kind: command.Trim, Trim: command.TrimRequest{Target: command.PurgeStream}}
+	if res, err := w.store.Execute(t.Context(), table, purge); err != nil || res.Seq != 2 {
+		t.Fatalf("purge: %+v, %v", res, err)
+	}
+	checkpoint := fmt.Sprintf(`"ShardIteratorType":"AFTER_SEQUENCE_NUMBER","SequenceNumber":%q`, read.Records[0].Dynamodb.SequenceNumber)
+	for _, it := range []string{read.NextShardIterator, w.iterator(0, checkpoint), w.iterator(0, `"ShardIteratorType":"LATEST"`), w.iterator(0, fromStart)} {
+		if ids, open := w.read(it); ids != "" || open {
+			t.Errorf("read %q, open %v; want the end of the shard", ids, open)
+		}
+	}
+	if got := w.answer("GetRecords", behind, http.StatusBadRequest); !strings.Contains(got, "TrimmedDataAccessException") {
+		t.Errorf("a reader that missed a record got %s", got)
+	}
+}
