@@ -99,6 +99,8 @@ type Options struct {
 	// AwaitTTL returns nil once no item of a table can be deleted under an earlier TTL setting.
 	// nil means that settings take effect at once.
 	AwaitTTL func(ctx context.Context, t *catalog.Table) error
+	// Refresh waits until Tables has every change committed so far. nil means that it always has.
+	Refresh func(ctx context.Context) error
 	// Prompt has operations answer when what they ask for is done: a table that was
 	// created takes items, and one that was deleted is gone.
 	Prompt bool
@@ -124,6 +126,7 @@ type Control struct {
 	replicas        Replicas
 	unions          Unions
 	changed         func() <-chan struct{}
+	refresh         func(ctx context.Context) error
 	awaitTTL        func(ctx context.Context, t *catalog.Table) error
 	prompt          bool
 	encrypted       bool
@@ -137,7 +140,7 @@ func New(o Options) *Control {
 	a := &Control{
 		region: o.Region, account: o.Account, home: o.Home,
 		tables: o.Tables, tableSize: o.TableSize, indexSize: o.IndexSize, replicas: o.Replicas, unions: o.Unions,
-		changed: o.Changed, awaitTTL: o.AwaitTTL, prompt: o.Prompt, encrypted: o.Encrypted, pretendKeys: o.PretendKeys, log: o.Logger, now: o.Now,
+		changed: o.Changed, awaitTTL: o.AwaitTTL, refresh: o.Refresh, prompt: o.Prompt, encrypted: o.Encrypted, pretendKeys: o.PretendKeys, log: o.Logger, now: o.Now,
 	}
 	if a.log == nil {
 		a.log = slog.Default()

@@ -10,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/api/apitest"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/control"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 func TestTTLStatusUntilAChangeIsInEffect(t *testing.T) {
@@ -39,5 +40,31 @@ func TestTTLStatusUntilAChangeIsInEffect(t *testing.T) {
 		call("DescribeTimeToLive", "", tt.during)
 		pending = nil
 		call("DescribeTimeToLive", "", tt.after)
+	}
+}
+
+func TestTTLStatusIncludesChangesMadeThroughOtherNodes(t *testing.T) {
+	store := apitest.New(t)
+	if _, err := store.CreateTable(t.Context(), schema.Table{Name: "orders"}, nil); err != nil {
+		t.Fatal(err)
+	}
+	var leaderless bool
+	handler := awsjson.NewHandler(awsjson.Options{Region: apitest.Region, Targets: control.New(control.Options{
+		Region: apitest.Region, Tables: store,
+		Refresh: func(ctx context.Context) error {
+			if leaderless {
+				return context.DeadlineExceeded
+			}
+			_, err := store.UpdateTable(ctx, "orders", func(t *catalog.Table) error {
+				t.Epoch, t.Expires = 1, "ttl"
+				return nil
+			})
+			return err
+		},
+	}).Targets()})
+	for _, leaderless = range []bool{false, true} {
+		if _, body := apitest.Call(t, handler, "DescribeTimeToLive", `{"TableName":"orders"}`); !strings.Contains(body, "ENABLED") {
+			t.Errorf("leaderless %v: %s", leaderless, body)
+		}
 	}
 }

@@ -264,6 +264,7 @@ func (p *Process) Start(ctx context.Context) error {
 		VerifyIndexes:   p.node.Router().VerifyIndexes,
 		Purge:           p.unions.Purge,
 		AwaitTTL:        p.awaitTTL,
+		RefreshTables:   p.node.Catalog().Refresh,
 		Conflicts:       p.replicator.Conflicts,
 		Drains:          p.replicator.Tables(),
 		VerifyReplicas:  p.replicator.Repairer().Verify,

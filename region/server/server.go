@@ -129,6 +129,8 @@ type Options struct {
 	VerifyReplicas func(ctx context.Context, table, run string) (repair.Verified, error)
 	// Purge deletes stream and conflict records for operators. nil disables the route.
 	Purge PurgeFunc
+	// RefreshTables is control.Options.Refresh.
+	RefreshTables func(ctx context.Context) error
 	// AwaitTTL is control.Options.AwaitTTL.
 	AwaitTTL func(ctx context.Context, t *catalog.Table) error
 	// Nodes lets operators on the node's own machine move its region's peers. nil lets nobody.
@@ -233,7 +235,8 @@ func newHandler(o Options) (http.Handler, error) {
 	targets, needs := items.Targets(), items.Needs()
 	tables := control.New(control.Options{
 		Region: o.Region, Account: account, Home: home, Tables: o.Tables, TableSize: o.TableSize, IndexSize: o.IndexSize, Replicas: o.Replicas, Unions: o.Unions,
-		Changed: o.TablesChanged, AwaitTTL: o.AwaitTTL, Prompt: o.Prompt, Encrypted: o.Encrypted, PretendKeys: o.PretendKeys, Logger: o.Logger, Now: o.Now,
+		Changed: o.TablesChanged, AwaitTTL: o.AwaitTTL, Refresh: o.RefreshTables,
+		Prompt: o.Prompt, Encrypted: o.Encrypted, PretendKeys: o.PretendKeys, Logger: o.Logger, Now: o.Now,
 	})
 	onTables := tables.Targets()
 	maps.Copy(targets, onTables)
