@@ -35,7 +35,8 @@ func explain(err error) error {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return errors.New("nothing runs there: give --endpoint the address of a node. \"roundtable serve\" answers on port 8080 (--ops-listen), \"roundtable dev\" on 8000 and \"roundtable demo\" on 8001")
 	case errors.As(err, &refused) && refused.Code == http.StatusNotFound:
-		return errors.New("404 Not Found: this is no operations port of a node. If it is the one for DynamoDB clients, --ops-listen names the other, which is 8080 unless told otherwise")
+		return errors.New("404 Not Found: this is no operations port of a node. If it is the one for DynamoDB clients, --ops-listen names the other, which is 8080 unless told otherwise. " +
+			"If the port is right, the node is too old for this command: upgrade it")
 	case refused != nil && refused.Text != "":
 		return errors.New(refused.Text)
 	}

@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"net/http"
+	"strings"
 
 	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/audit"
@@ -54,6 +55,9 @@ func operating(o Options, do http.Handler) http.Handler {
 		e := audit.Event{
 			Time: o.Now().UTC(), Region: o.Region, Node: o.Node, Source: (&awsjson.Request{Remote: r.RemoteAddr}).Source(),
 			Operation: r.Method + " " + r.URL.Path, Outcome: "success",
+		}
+		if strings.HasPrefix(r.URL.Path, purgePath) { // the query selects which records are deleted
+			e.Operation = r.Method + " " + r.URL.RequestURI()
 		}
 		if told.code >= http.StatusBadRequest {
 			e.Outcome = http.StatusText(told.code)

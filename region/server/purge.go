@@ -73,8 +73,11 @@ func parsePurge(r *http.Request) (req command.TrimRequest, deleted bool, _ error
 	if err != nil {
 		return req, false, storage.Validationf("invalid query: %v", err)
 	}
-	for name := range query {
-		switch value := query.Get(name); name {
+	for name, values := range query {
+		if len(values) > 1 {
+			return req, false, storage.Validationf("parameter %q is given more than once", name)
+		}
+		switch value := values[0]; name {
 		case "deleted":
 			if deleted, err = strconv.ParseBool(value); err != nil {
 				return req, false, storage.Validationf("deleted must be true or false")

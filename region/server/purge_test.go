@@ -43,6 +43,7 @@ func TestPurgeIsGuardedAndAudited(t *testing.T) {
 		{http.DefaultClient, "stream?older-than=-1h", "", http.StatusBadRequest},
 		{http.DefaultClient, "stream?older-than=%zz", "", http.StatusBadRequest},
 		{http.DefaultClient, "stream?olderthan=1h", "", http.StatusBadRequest},
+		{http.DefaultClient, "stream?older-than=0s&older-than=6h", "", http.StatusBadRequest},
 		{http.DefaultClient, "stream?deleted=maybe", "", http.StatusBadRequest},
 	} {
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, local+"/purge/orders/"+tt.path, nil)
@@ -58,7 +59,7 @@ func TestPurgeIsGuardedAndAudited(t *testing.T) {
 		if resp.StatusCode != tt.status || calls.Load() != 1 {
 			t.Errorf("%s: status %d, want %d; %d purges", tt.path, resp.StatusCode, tt.status, calls.Load())
 		}
-		if got := events(t, name); len(got) != i+1 || got[i].Operation != "POST "+r.URL.Path || (got[i].Outcome == "success") != (i == 0) {
+		if got := events(t, name); len(got) != i+1 || got[i].Operation != "POST "+r.URL.RequestURI() || (got[i].Outcome == "success") != (i == 0) {
 			t.Errorf("%s: audit log %+v", tt.path, got)
 		}
 	}
