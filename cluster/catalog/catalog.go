@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -51,6 +52,9 @@ type Catalog struct {
 	following sync.WaitGroup
 	// born has room for one signal that a local peer was made.
 	born chan struct{}
+	// writer is held by the Update that is proposing. Without that queue, a job that changes one
+	// table after the other would overtake this node's other changes until they time out.
+	writer chan struct{}
 }
 
 // retryEvery is how long the follower waits before it asks again after a
@@ -59,7 +63,7 @@ const retryEvery = 200 * time.Millisecond
 
 // New makes a catalog that knows nothing until Follow. The caller must Close it.
 func New(source Source, logger *slog.Logger) *Catalog {
-	c := &Catalog{source: source, logger: logger, born: make(chan struct{}, 1)}
+	c := &Catalog{source: source, logger: logger, born: make(chan struct{}, 1), writer: make(chan struct{}, 1)}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.mu.changed = make(chan struct{})
 	c.state.Store(emptyState())
@@ -149,9 +153,11 @@ func (c *Catalog) followLocal(ctx context.Context, local *machine.Partition) err
 		return err
 	}
 	if old := c.State(); newest > old.Revision {
-		delta, err := readAll(local, old.Revision)
-		if err != nil {
-			return err
+		delta, ok := readNext(local, old, stored)
+		if !ok {
+			if delta, err = readAll(local, old.Revision); err != nil {
+				return err
+			}
 		}
 		if err := c.advance(old, delta); err != nil {
 			return err
@@ -268,24 +274,32 @@ func readAll(p *machine.Partition, after uint64) (Delta, error) {
 	}
 	d := Delta{Changed: map[string]record{}}
 	for _, e := range page.Items {
-		it, err := e.Decode()
-		if err != nil {
-			return Delta{}, fmt.Errorf("catalog: read records: %w", err)
-		}
-		key := it.Get(keyAttribute).Str()
-		revision, err := revisionOf(it)
-		if err != nil {
-			return Delta{}, fmt.Errorf("catalog: record %q: %w", key, err)
-		}
-		if len(d.Keys) == 0 || d.Keys[len(d.Keys)-1] != key { // else it is a further chunk
-			d.Keys = append(d.Keys, key)
-		}
-		d.Revision = max(d.Revision, revision)
-		if revision > after {
-			d.Changed[key] = record{Revision: revision, Body: append(d.Changed[key].Body, it.Get(bodyAttribute).Str()...)}
+		if err := d.add(e, after); err != nil {
+			return Delta{}, err
 		}
 	}
 	return d, nil
+}
+
+// add takes in a stored item, with its body if that was written after a revision.
+func (d *Delta) add(e item.Encoded, after uint64) error {
+	it, err := e.Decode()
+	if err != nil {
+		return fmt.Errorf("catalog: read records: %w", err)
+	}
+	key := strings.Clone(it.Get(keyAttribute).Str()) // or it would keep the body in memory
+	revision, err := revisionOf(it)
+	if err != nil {
+		return fmt.Errorf("catalog: record %q: %w", key, err)
+	}
+	if len(d.Keys) == 0 || d.Keys[len(d.Keys)-1] != key { // else it is a further chunk
+		d.Keys = append(d.Keys, key)
+	}
+	d.Revision = max(d.Revision, revision)
+	if revision > after {
+		d.Changed[key] = record{Revision: revision, Body: append(d.Changed[key].Body, it.Get(bodyAttribute).Str()...)}
+	}
+	return nil
 }
 
 func revisionOf(it item.Item) (uint64, error) {

@@ -53,6 +53,8 @@ type record struct {
 type head struct {
 	// NextGroup is the next group id to give out.
 	NextGroup cluster.GroupID `json:"nextGroup"`
+	// Written lists the other items that the last change put or deleted, if it is not empty.
+	Written []string `json:"written,omitempty"`
 }
 
 // shared is the record of a table's Global.Each. Older nodes leave it behind when they

@@ -167,7 +167,7 @@ func (t *Txn) PutPartition(p *Partition) { t.writes[groupKey(p.Group)] = p }
 // which revision is the newest, Update says that instead. When it returns nil, State
 // includes the change.
 func (c *Catalog) Update(ctx context.Context, change func(*Txn) error) error {
-	for {
+	for queued := false; ; {
 		t := &Txn{state: c.State(), writes: map[string]any{}}
 		t.head = t.state.head
 		if err := change(t); err != nil {
@@ -178,6 +178,17 @@ func (c *Catalog) Update(ctx context.Context, change func(*Txn) error) error {
 		}
 		if len(t.writes) == 0 {
 			return nil
+		}
+		if !queued {
+			select {
+			case c.writer <- struct{}{}:
+				defer func() { <-c.writer }()
+			case <-ctx.Done():
+				return storage.Errorf(storage.Unavailable, "catalog: update: wait for earlier changes: %w", context.Cause(ctx))
+			}
+			if queued = true; c.State() != t.state {
+				continue
+			}
 		}
 		cmd, err := t.command()
 		if err != nil {
@@ -217,13 +228,7 @@ func overtaken(r *command.Result) bool {
 // command makes the transaction that writes t if the catalog is still at the
 // revision that t started from.
 func (t *Txn) command() (*command.Command, error) {
-	ops, err := t.write(headKey, t.head)
-	if err != nil {
-		return nil, err
-	}
-	if ops[0].Condition, err = unchangedSince(t.state.Revision); err != nil {
-		return nil, err
-	}
+	var ops []command.Command
 	for _, key := range slices.Sorted(maps.Keys(t.writes)) {
 		if table, ok := t.writes[key].(*Table); ok && key == tableKey(table.Name) {
 			if err := t.state.CheckSize(table); err != nil {
@@ -236,6 +241,15 @@ func (t *Txn) command() (*command.Command, error) {
 		}
 		ops = append(ops, more...)
 	}
+	t.head.Written = t.state.writtenBy(ops)
+	first, err := t.write(headKey, t.head)
+	if err != nil {
+		return nil, err
+	}
+	if first[0].Condition, err = unchangedSince(t.state.Revision); err != nil {
+		return nil, err
+	}
+	ops = append(first, ops...)
 	size := 0
 	for i := range ops {
 		size += len(ops[i].Key) + len(ops[i].Item)

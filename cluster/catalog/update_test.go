@@ -2,6 +2,7 @@ package catalog_test
 
 import (
 	"context"
+	"log/slog"
 	"strings"
 	"sync"
 	"testing"
@@ -72,11 +73,16 @@ func TestOldStatesRefuseNothing(t *testing.T) {
 
 // TestUpdatesDoNotLoseEachOther: who is overtaken starts from the newer revision.
 func TestUpdatesDoNotLoseEachOther(t *testing.T) {
+	var source catalog.Source
 	withCatalog(t, func(t *testing.T, c *catalog.Catalog) {
+		// A node queues its own changes, so only another node can overtake them.
+		other := catalog.New(source, slog.New(slog.DiscardHandler))
+		other.Follow()
+		defer other.Close()
 		var writers sync.WaitGroup
-		for range 20 {
+		for i := range 20 {
 			writers.Go(func() {
-				err := c.Update(t.Context(), func(x *catalog.Txn) error {
+				err := []*catalog.Catalog{c, other}[i%2].Update(t.Context(), func(x *catalog.Txn) error {
 					x.PutPartition(&catalog.Partition{Group: x.NewGroup()})
 					return nil
 				})
@@ -86,10 +92,45 @@ func TestUpdatesDoNotLoseEachOther(t *testing.T) {
 			})
 		}
 		writers.Wait()
+		synctest.Wait()
 		if got := len(c.State().Groups); got != 20 {
 			t.Errorf("%d of 20 changes are there", got)
 		}
-	})
+	}, func(s catalog.Source) catalog.Source { source = slowCommits{s}; return source })
+}
+
+// slowCommits makes concurrent changes overlap.
+type slowCommits struct{ catalog.Source }
+
+func (s slowCommits) Execute(ctx context.Context, cmd *command.Command) (command.Result, error) {
+	time.Sleep(time.Second)
+	return s.Source.Execute(ctx, cmd)
+}
+
+func TestABusyJobStarvesNoUpdate(t *testing.T) {
+	withCatalog(t, func(t *testing.T, c *catalog.Catalog) {
+		add := func() {
+			err := c.Update(t.Context(), func(x *catalog.Txn) error {
+				x.PutPartition(&catalog.Partition{Group: x.NewGroup()})
+				return nil
+			})
+			if err != nil {
+				t.Error(err)
+			}
+		}
+		var job sync.WaitGroup
+		defer job.Wait()
+		job.Go(func() {
+			for range 50 {
+				add()
+			}
+		})
+		time.Sleep(time.Second / 2)
+		add()
+		if got := len(c.State().Groups); got != 2 {
+			t.Errorf("the update was change %d, want 2", got)
+		}
+	}, func(s catalog.Source) catalog.Source { return slowCommits{s} })
 }
 
 // TestPoliciesOfTables: policies come and go with their table, and are not written again with
