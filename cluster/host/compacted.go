@@ -24,6 +24,9 @@ import (
 //     by entries of its own term, and if that is the applied term, this peer got its
 //     entries from the same leader.
 //
+// The sender clamps the commit index to the request's last entry (SplitAppend), so a divergent
+// tail of the log cannot be committed.
+//
 // If the check fails, the request is left for raft to reject, and diverged is the index at
 // which a current leader differs from this peer. Otherwise diverged is 0.
 func skipCompacted(req *raft.AppendEntriesRequest, log hardLog, state func() machine.Meta) (diverged uint64) {
