@@ -219,7 +219,7 @@ func beginsWith(a, b item.Value) bool {
 func (s *subject) contains(a, b item.Value) bool {
 	switch a.Kind() {
 	case item.S, item.B:
-		return a.Kind() == b.Kind() && strings.Contains(a.Str(), b.Str())
+		return a.Kind() == b.Kind() && s.work.hasSubstring(a.Str(), b.Str())
 	case item.SS, item.NS, item.BS:
 		s.work += Work(len(b.Str()))
 		return a.Has(b)
