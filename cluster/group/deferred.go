@@ -18,6 +18,9 @@ func (p *proposer) requeueDeferred(results []command.Result) int {
 		return len(p.batch)
 	}
 	p.queue.putBack(p.batch[n:])
+	if n > 0 && command.TakesLock(p.batch[n-1].cmd) {
+		p.queue.yieldLocks()
+	}
 	return n
 }
 
@@ -32,4 +35,23 @@ func (q *queue) putBack(proposals []proposal) {
 	for _, p := range proposals {
 		l.bytes += len(p.cmd)
 	}
+}
+
+// yieldLocks moves the waiting lock commands behind all others. Each lock has a budget of its own,
+// so an expensive transaction would otherwise hold up the partition for a hundred entries.
+// Two-phase commit tolerates any order of its commands. Locks do not starve, because they yield
+// only after one of them has been evaluated.
+func (q *queue) yieldLocks() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	var locks []proposal
+	others := q.mu.clients.waiting[:0]
+	for _, p := range q.mu.clients.waiting {
+		if command.TakesLock(p.cmd) {
+			locks = append(locks, p)
+		} else {
+			others = append(others, p)
+		}
+	}
+	q.mu.clients.waiting = append(others, locks...)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/expr"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
 // Small commands on a large item exceed the budget of one entry. Callers do not notice:
@@ -35,4 +36,20 @@ func TestDeferredCommandsAreProposedAgain(t *testing.T) {
 		}
 		answers.Wait()
 	})
+}
+
+func TestExpensiveLocksYieldToOtherWrites(t *testing.T) {
+	lock := proposal{cmd: (&command.Command{Kind: command.Check, Key: []byte("a"), Txn: &command.Txn{}}).Append(nil)}
+	write := proposal{cmd: (&command.Command{Kind: command.Delete, Key: []byte("b")}).Append(nil)}
+	for name, tt := range map[string]struct {
+		expensive proposal
+		next      command.Kind
+	}{"after a lock": {lock, command.Delete}, "after a write": {write, command.Check}} {
+		p := proposer{Group: &Group{}, batch: []proposal{tt.expensive, lock, lock}}
+		p.queue.putBack([]proposal{write})
+		p.requeueDeferred([]command.Result{{}, {Err: machine.ErrDeferred}, {Err: machine.ErrDeferred}})
+		if waiting := p.queue.shut(); len(waiting) != 3 || command.KindOf(waiting[0].cmd) != tt.next {
+			t.Errorf("%s: %v wait, want three with kind %v first", name, waiting, tt.next)
+		}
+	}
 }

@@ -120,3 +120,13 @@ func readPlaces(r *codec.Reader) (places []Place) {
 	}
 	return places
 }
+
+// TakesLock reports whether an encoded command locks an item for a two-phase transaction.
+func TakesLock(b []byte) bool {
+	switch KindOf(b) {
+	case Put, Update, Delete, Check:
+		return len(b) > 1 && b[1]&flagTxn != 0
+	default:
+		return false
+	}
+}
