@@ -66,6 +66,9 @@ func (u *Unions) join(union *catalog.Union) {
 	}
 	c.Gossip, c.Expect = &node.Gossip{Transport: l.gossip, Seeds: seeds}, size
 	c.Logger, c.LogFS, c.Tap = u.options.Logger, nil, nil
+	if u.options.Configure != nil {
+		u.options.Configure(&c)
+	}
 	var err error
 	if l.node, err = node.New(c); err != nil {
 		u.options.Logger.Error("union: this node cannot be lent", "union", union.Name, "regions", union.Regions, "error", err)

@@ -40,6 +40,9 @@ type Options struct {
 	Home            *node.Node
 	// Like is how Home was configured. What is lent to unions is like it.
 	Like node.Config
+	// Configure, if set, changes the configuration of each embedded node before it is opened.
+	// The simulator uses it to inject disk and network faults.
+	Configure func(*node.Config)
 	// Remotes is the addresses of nodes in each other region, and Dial connects to one.
 	Remotes map[string][]string
 	Dial    func(ctx context.Context, region, address string) (net.Conn, error)
