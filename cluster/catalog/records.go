@@ -178,6 +178,9 @@ type Table struct {
 	// Strong says that the table is one and the same in several regions, and where its items
 	// are; nil for all others.
 	Strong *Strong `json:"strong,omitempty"`
+	// ConversionError is why the latest conversion to STRONG was aborted. While Strong is still
+	// set, the rollback is in progress. It requires command.SeventhLevel.
+	ConversionError string `json:"conversionError,omitempty"`
 	// Epoch grows whenever the table's Settings change.
 	Epoch uint64 `json:"epoch,omitempty"`
 

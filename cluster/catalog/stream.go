@@ -58,6 +58,23 @@ func (g *Global) Several() bool {
 	return present > 1
 }
 
+// StreamsKeep is the stream retention in milliseconds. The replicas of a strong table share one
+// stream, so the longest retention of any of them applies.
+func (t *Table) StreamsKeep() int64 {
+	keep := t.Table.StreamsKeep()
+	if t.Strong != nil {
+		for _, millis := range t.Strong.Retention {
+			keep = max(keep, millis)
+		}
+	}
+	return keep
+}
+
+// StreamOver reports whether a stream was disabled more than StreamsKeep ago.
+func (t *Table) StreamOver(s *schema.Stream, nowMillis int64) bool {
+	return s.ClosedMillis != 0 && nowMillis-s.ClosedMillis > t.StreamsKeep()
+}
+
 // PruneStreams removes the streams whose retention has ended, and their policies. The latest
 // stays: DescribeTable shows it, and the next stream's ID follows from it.
 func (t *Table) PruneStreams(nowMillis int64) {

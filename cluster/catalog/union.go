@@ -39,6 +39,9 @@ type Strong struct {
 	// deleted.
 	Ready     []string `json:"ready,omitempty"`
 	Protected []string `json:"protected,omitempty"`
+	// Retention is the stream retention, in milliseconds, of each region that asks for more than
+	// the default. A deleted replica keeps its entry. It requires command.SeventhLevel.
+	Retention map[string]int64 `json:"retention,omitempty"`
 }
 
 // Clone is a deep copy.
@@ -48,6 +51,7 @@ func (s *Strong) Clone() *Strong {
 	}
 	dup := *s
 	dup.Regions, dup.Ready, dup.Protected = slices.Clone(s.Regions), slices.Clone(s.Ready), slices.Clone(s.Protected)
+	dup.Retention = maps.Clone(s.Retention)
 	return &dup
 }
 

@@ -17,6 +17,10 @@ import (
 // not hold back the trimming of the change log. It requires command.SeventhLevel.
 const FencePrefix = "fence:"
 
+// HandoverFencePrefix begins the name of a fence on a partition that may be destroyed once it is
+// sealed. It is not sealed while other partitions still need one of its commit records.
+const HandoverFencePrefix = FencePrefix + "handover:"
+
 func isFence(name string) bool { return strings.HasPrefix(name, FencePrefix) }
 
 // errFenced is what DynamoDB answers for a table that is being deleted.
@@ -31,7 +35,7 @@ func (a *applier) fence(c *command.ConsumerChange, res *command.Result) Consumer
 		return ConsumerState{}
 	}
 	fence := ConsumerState{Seq: a.meta.NextSeq - 1}
-	if len(a.locks.items) == 0 {
+	if len(a.locks.items) == 0 && (len(a.locks.decisions) == 0 || !strings.HasPrefix(c.Name, HandoverFencePrefix)) {
 		fence.State = slices.Clone(c.State)
 	}
 	a.setConsumer(c.Name, fence, res)
