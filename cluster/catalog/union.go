@@ -13,6 +13,8 @@ type Union struct {
 	Name string `json:"name"`
 	// Regions are the three, in order.
 	Regions []string `json:"regions"`
+	// Recovery is set once an operator has declared the other regions lost.
+	Recovery *Recovery `json:"recovery,omitempty"`
 	// Founders is the node of each region that founds the union. Each region chooses its own.
 	Founders map[string]cluster.NodeID `json:"founders"`
 	// Founded is set once it has been: then all other nodes of the region join it.

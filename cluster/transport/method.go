@@ -96,6 +96,8 @@ const (
 
 	// ReplicationProgress asks how far a node's senders are.
 	ReplicationProgress Method = 64
+	// RecoveryInventory asks a node which copies it holds of a multi-region cluster.
+	RecoveryInventory Method = 72
 	// FirstTestMethod and the numbers above are never used outside tests.
 	FirstTestMethod Method = 240
 )
