@@ -180,6 +180,8 @@ type Faults struct {
 	ShedTombstones bool
 	// ReadOnce has reads of items in several partitions take what a first look finds.
 	ReadOnce bool
+	// IgnoreRegions lets a multi-region cluster place several peers of a group in one region.
+	IgnoreRegions bool
 }
 
 var (

@@ -71,10 +71,14 @@ func assigned(s *catalog.State, id cluster.NodeID) int {
 	return peers
 }
 
-// emptied is a node that is to be removed and holds no peers, if there is one.
-func emptied(s *catalog.State) *catalog.Departure {
+// DelayRemoval keeps a node that is being removed in the region while needed reports true for it.
+func (n *Node) DelayRemoval(needed func(cluster.NodeID) bool) { n.needed.Store(&needed) }
+
+// removable is a node that is to be removed and holds no peers, if there is one.
+func (n *Node) removable(s *catalog.State) *catalog.Departure {
+	needed := n.needed.Load()
 	for _, id := range s.NodeIDs() {
-		if d := s.Leaving(id); d != nil && d.Why == catalog.Removed && assigned(s, id) == 0 {
+		if d := s.Leaving(id); d != nil && d.Why == catalog.Removed && assigned(s, id) == 0 && (needed == nil || !(*needed)(id)) {
 			return d
 		}
 	}
@@ -207,9 +211,9 @@ func (n *Node) renewPeers(ctx context.Context, s *catalog.State) (bool, error) {
 	if d == nil {
 		return false, nil
 	}
-	settled, _ := n.settledGroups(ctx, s)
+	groups := n.surveyGroups(ctx, s)
 	for _, id := range slices.Sorted(maps.Keys(s.Groups)) {
-		if _, ok := s.Groups[id].PeerOn(d.Node); ok && id > d.Upto && !settled[id] {
+		if _, ok := s.Groups[id].PeerOn(d.Node); ok && id > d.Upto && !groups.led(id) {
 			return true, storage.Errorf(storage.Unavailable, "node %s has a new disk, and group %s has no majority without the old one: start the other nodes, or this one with its old disk", d.Node, id)
 		}
 	}

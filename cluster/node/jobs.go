@@ -162,12 +162,15 @@ const addedAtOnce = 1000
 // begin at once, which goes on with those that are left.
 func (n *Node) addPeers(ctx context.Context, s *catalog.State) error {
 	want := min(placement.Replication, len(staying(s)))
+	if zones := n.constraint(s); zones != nil {
+		want = min(want, zones.Count())
+	}
 	short := func(p *catalog.Partition) bool { return len(p.Peers) < want }
 	if !slices.ContainsFunc(slices.Collect(maps.Values(s.Groups)), short) {
 		return nil
 	}
 	return n.catalog.Update(ctx, func(t *catalog.Txn) error {
-		nodes := n.placeable(t.State())
+		nodes, zones := n.placeable(t.State()), n.constraint(t.State())
 		added := 0
 		for _, id := range slices.Sorted(maps.Keys(t.State().Groups)) {
 			p, _ := t.Partition(id)
@@ -177,7 +180,7 @@ func (n *Node) addPeers(ctx context.Context, s *catalog.State) error {
 			if added++; added > addedAtOnce {
 				break
 			}
-			node, ok := placement.Addition(nodes, p.Nodes())
+			node, ok := placement.Addition(zones.Vacant(nodes, p.Nodes()), p.Nodes())
 			if !ok {
 				continue
 			}

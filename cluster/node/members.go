@@ -8,6 +8,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/placement"
 )
 
 // caughtUp is how many log entries a new peer may lag behind its leader when it
@@ -78,14 +79,30 @@ func (n *Node) step(ctx context.Context, g *group.Group, current group.Configura
 		if status.Applied == 0 || status.Applied+caughtUp < g.Machine().Meta().AppliedIndex {
 			return nil // it waits for its snapshot, or lags
 		}
+		if voters := slices.DeleteFunc(slices.Clone(current.Members), func(m group.Member) bool { return !m.Voter }); len(voters) > placement.Replication {
+			break // a second extra voter could give one zone a quorum
+		}
 		return g.AddVoter(ctx, peer, current.Index)
 	}
-	for _, m := range current.Members {
+	return n.removeMember(ctx, g, current, want)
+}
+
+// removeMember removes one member that is not wanted. Those that do not answer go first, because
+// the quorum may depend on the others.
+func (n *Node) removeMember(ctx context.Context, g *group.Group, current group.Configuration, want []cluster.PeerID) error {
+	extra := slices.DeleteFunc(slices.Clone(current.Members), func(m group.Member) bool { return slices.Contains(want, m.Peer) })
+	for _, m := range extra {
+		if len(extra) > 1 && m.Peer != g.Peer() && !n.answers(ctx, g.ID(), m.Peer) {
+			return g.RemovePeer(ctx, m.Peer, current.Index)
+		}
+	}
+	for _, m := range extra {
 		switch {
-		case slices.Contains(want, m.Peer):
 		case m.Peer == g.Peer(): // another one removes this peer, so that the group is led meanwhile
 			up := n.up()
-			at := slices.IndexFunc(want, func(p cluster.PeerID) bool { return up[p.Node] })
+			at := slices.IndexFunc(want, func(p cluster.PeerID) bool {
+				return up[p.Node] && slices.Contains(current.Members, group.Member{Peer: p, Voter: true})
+			})
 			if at < 0 {
 				return nil
 			}
@@ -95,4 +112,11 @@ func (n *Node) step(ctx context.Context, g *group.Group, current group.Configura
 		}
 	}
 	return nil
+}
+
+func (n *Node) answers(ctx context.Context, id cluster.GroupID, peer cluster.PeerID) bool {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	_, err := n.host.Status(ctx, id, peer)
+	return err == nil
 }

@@ -89,7 +89,8 @@ type Node struct {
 
 	// writes is the command.Level that this node writes entries by where it leads.
 	writes   atomic.Uint32
-	describe atomic.Pointer[func() any] // see Describe
+	describe atomic.Pointer[func() any]                // see Describe
+	needed   atomic.Pointer[func(cluster.NodeID) bool] // see DelayRemoval
 	sizes    sizes
 	// dropping is since when tables cannot be deleted. It is the jobs' alone.
 	dropping map[string]time.Time

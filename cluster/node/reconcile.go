@@ -123,7 +123,7 @@ func (n *Node) destroyPeers(s *catalog.State) {
 			continue
 		}
 		if ok && settled == nil {
-			settled, _ = n.settledGroups(n.ctx, s)
+			settled = n.surveyGroups(n.ctx, s).settled
 		}
 		if ok && !settled[g.ID()] {
 			continue // its copy is needed until another one has a vote

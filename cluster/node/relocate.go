@@ -42,16 +42,15 @@ func (n *Node) relocate(ctx context.Context, s *catalog.State, away absences) er
 	if renewed, err := n.renewPeers(ctx, s); renewed || err != nil {
 		return err
 	}
-	r := n.placing(s, away)
-	moves := r.Moves(movedAtOnce)
-	removed := emptied(s)
-	if len(moves) == 0 && removed == nil {
+	removed := n.removable(s)
+	if len(n.placing(s, away).Moves(1)) == 0 && removed == nil {
 		return nil
 	}
-	settled, busy := n.settledGroups(ctx, s)
-	moves = slices.DeleteFunc(moves, func(m placement.Move) bool { return !settled[m.Group] })
-	moves = moves[:min(len(moves), max(0, movedAtOnce-busy))]
-	if busy > 0 || len(settled) == 0 {
+	groups := n.surveyGroups(ctx, s)
+	moves := groups.moves(n.placing(s, away))
+	// A group without a leader may still count the node as a voter. In a multi-region cluster
+	// that is an ordinary state, caused by another region's outage.
+	if len(groups.changing) > 0 || len(groups.settled) == 0 || n.config.Lent && len(groups.settled) < len(s.Groups) {
 		removed = nil
 	}
 	if len(moves) == 0 && removed == nil {
@@ -59,7 +58,10 @@ func (n *Node) relocate(ctx context.Context, s *catalog.State, away absences) er
 	}
 	err := n.catalog.Update(ctx, func(t *catalog.Txn) error {
 		for _, m := range moves {
-			movePeer(t, m)
+			// A move is valid only for the peers that it was planned for.
+			if p := t.State().Groups[m.Group]; p != nil && slices.Equal(p.Peers, s.Groups[m.Group].Peers) {
+				movePeer(t, m)
+			}
 		}
 		if removed != nil {
 			removeNode(t, removed)
@@ -98,7 +100,7 @@ func movePeer(t *catalog.Txn, m placement.Move) {
 
 // placing is the region as placement sees it.
 func (n *Node) placing(s *catalog.State, away absences) *placement.Region {
-	r := &placement.Region{Up: n.up(), Left: map[cluster.NodeID]bool{}, Few: map[cluster.NodeID]bool{}}
+	r := &placement.Region{Up: n.up(), Zones: n.constraint(s), Left: map[cluster.NodeID]bool{}, Few: map[cluster.NodeID]bool{}}
 	for id := range s.Nodes {
 		d := s.Leaving(id)
 		since, missing := away[id]
@@ -116,23 +118,51 @@ func (n *Node) placing(s *catalog.State, away absences) *placement.Region {
 	return r
 }
 
-// settledGroups is the groups that have just the members that the catalog gives them, as
-// their leaders see it, and how many have others.
-func (n *Node) settledGroups(ctx context.Context, s *catalog.State) (settled map[cluster.GroupID]bool, busy int) {
-	settled = map[cluster.GroupID]bool{}
+// groupSurvey is what the nodes report about their groups. A group without a leader is neither
+// settled nor changing.
+type groupSurvey struct {
+	// settled groups have exactly the members that the catalog assigns; changing groups do not.
+	settled, changing map[cluster.GroupID]bool
+	// holders is the nodes that have a copy of each group.
+	holders map[cluster.GroupID][]cluster.NodeID
+}
+
+// surveyGroups asks all nodes. The result is empty while one of them has an older catalog than s.
+func (n *Node) surveyGroups(ctx context.Context, s *catalog.State) groupSurvey {
+	out := groupSurvey{map[cluster.GroupID]bool{}, map[cluster.GroupID]bool{}, map[cluster.GroupID][]cluster.NodeID{}}
 	for _, node := range n.RegionStatus(ctx) {
 		if node.Reachable && node.Catalog < s.Revision {
-			return nil, movedAtOnce // it will know more in a moment
+			return groupSurvey{}
 		}
 		for _, peer := range node.Peers {
+			out.holders[peer.Group] = append(out.holders[peer.Group], node.ID)
 			switch {
 			case !peer.Leads:
 			case peer.Changing:
-				busy++
+				out.changing[peer.Group] = true
 			default:
-				settled[peer.Group] = true
+				out.settled[peer.Group] = true
 			}
 		}
 	}
-	return settled, busy
+	return out
+}
+
+func (s groupSurvey) led(id cluster.GroupID) bool { return s.settled[id] || s.changing[id] }
+
+// moves plans the next moves. Redirecting a move whose target is lost takes no further slot.
+func (s groupSurvey) moves(r *placement.Region) []placement.Move {
+	var settled, changing []placement.Group
+	for _, g := range r.Groups {
+		if s.changing[g.ID] {
+			g.Changing, g.Holders = true, s.holders[g.ID]
+			changing = append(changing, g)
+		} else if s.settled[g.ID] {
+			settled = append(settled, g)
+		}
+	}
+	r.Groups = changing
+	moves := r.Moves(movedAtOnce)
+	r.Groups = settled
+	return append(moves, r.Moves(max(0, movedAtOnce-len(changing)))...)
 }

@@ -54,6 +54,9 @@ func (n *Node) EnterTable(ctx context.Context, record *catalog.Table) (*catalog.
 		if err := n.settable(t.State(), record); err != nil {
 			return err
 		}
+		if err := n.requireRegions(t.State()); err != nil {
+			return err
+		}
 		t.PutTable(record)
 		if !record.Lent(n.config.Region) {
 			n.addPartitions(t, table.ID)
@@ -145,6 +148,13 @@ func (n *Node) placeable(s *catalog.State) []placement.Node {
 	alive := n.up()
 	all := staying(s)
 	up := slices.DeleteFunc(slices.Clone(all), func(node placement.Node) bool { return !alive[node.ID] })
+	if zones := n.constraint(s); zones != nil { // a region that is down gets its peers, too
+		var live []cluster.NodeID
+		for _, node := range up {
+			live = append(live, node.ID)
+		}
+		return append(up, zones.Vacant(all, live)...)
+	}
 	if len(up) >= min(placement.Replication, len(all)) {
 		return up
 	}

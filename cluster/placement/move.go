@@ -10,6 +10,10 @@ import (
 type Group struct {
 	ID    cluster.GroupID
 	Peers []cluster.NodeID
+	// Changing is set while an earlier move is in progress. Then only a peer on a lost node moves,
+	// and not to one of Holders, which have a copy of the group on disk.
+	Changing bool
+	Holders  []cluster.NodeID
 }
 
 // Region is what peers are moved about in.
@@ -22,6 +26,8 @@ type Region struct {
 	// where no other node can take their place.
 	Left, Few map[cluster.NodeID]bool
 	Groups    []Group
+	// Zones, if set, makes one peer per zone a requirement instead of a preference.
+	Zones Zones
 }
 
 // Move gives the place of a group's peer to another node. Without To, the group has one
@@ -40,7 +46,9 @@ func (r *Region) Moves(most int) []Move {
 		if len(moves) == most {
 			break
 		}
-		if m, ok := r.leave(g); ok {
+		if m, ok := r.repair(g); ok {
+			moves = append(moves, m)
+		} else if m, ok := r.leave(g); ok {
 			moves = append(moves, m)
 		}
 	}
@@ -60,17 +68,32 @@ func (r *Region) Moves(most int) []Move {
 
 // leave moves a peer of a group away from a node that is left.
 func (r *Region) leave(g Group) (Move, bool) {
-	at := slices.IndexFunc(g.Peers, func(id cluster.NodeID) bool { return r.Left[id] && !r.Up[id] })
-	if at < 0 { // then those that still answer
-		at = slices.IndexFunc(g.Peers, func(id cluster.NodeID) bool { return r.Left[id] })
-	}
-	if at < 0 || !r.quorate(g) {
+	if !r.quorate(g) {
 		return Move{}, false
 	}
-	m := Move{Group: g.ID, From: g.Peers[at]}
-	to, ok := Addition(r.Open, g.Peers)
+	for _, up := range []bool{false, true} { // unreachable nodes first
+		for _, from := range g.Peers {
+			if !r.Left[from] || r.Up[from] != up || up && g.Changing {
+				continue
+			}
+			// Under Zones, a peer that has nowhere to go must not block those in other zones.
+			if m, ok := r.replace(g, from); ok || r.Zones == nil {
+				return m, ok
+			}
+		}
+	}
+	return Move{}, false
+}
+
+// replace finds another node for one peer.
+func (r *Region) replace(g Group, from cluster.NodeID) (Move, bool) {
+	m := Move{Group: g.ID, From: from}
+	candidates := slices.DeleteFunc(slices.Clone(r.Open), func(n Node) bool {
+		return !r.Zones.allows(g.Peers, from, n.ID) || slices.Contains(g.Holders, n.ID) && !slices.Contains(g.Peers, n.ID)
+	})
+	to, ok := Addition(candidates, g.Peers)
 	if !ok {
-		return m, r.Few[m.From] && len(g.Peers) > 1
+		return m, r.Zones == nil && r.Few[from] && len(g.Peers) > 1
 	}
 	m.To = to
 	r.shift(m)
@@ -79,7 +102,7 @@ func (r *Region) leave(g Group) (Move, bool) {
 
 // even moves a peer of a group to a node that holds at least two less.
 func (r *Region) even(g Group) (best Move, ok bool) {
-	if !r.quorate(g) {
+	if g.Changing || !r.quorate(g) {
 		return Move{}, false
 	}
 	gain := 1
@@ -89,7 +112,7 @@ func (r *Region) even(g Group) (best Move, ok bool) {
 			continue
 		}
 		for _, b := range r.Open {
-			if a.Load-b.Load <= gain || slices.Contains(g.Peers, b.ID) {
+			if a.Load-b.Load <= gain || slices.Contains(g.Peers, b.ID) || !r.Zones.allows(g.Peers, from, b.ID) {
 				continue
 			}
 			moved := slices.Clone(g.Peers)
