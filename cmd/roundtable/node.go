@@ -97,6 +97,11 @@ func awaitNode(ctx context.Context, out io.Writer, endpoint string, id cluster.N
 		}
 		if left != told {
 			fmt.Fprintf(out, "node %s has %d partitions left\n", id, left)
+			for _, c := range s.StrongClusters {
+				if c.NotReady != "" {
+					fmt.Fprintf(out, "waiting for %s\n", c.NotReady)
+				}
+			}
 			told = left
 		}
 		select {

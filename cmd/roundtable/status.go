@@ -15,9 +15,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster/clock"
+	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 func statusCommand() *cobra.Command {
@@ -104,7 +106,7 @@ func show(out io.Writer, s process.Status) error {
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\n", n.ID, orDash(n.Zone), n.Address, state, len(n.Peers), leads, disk(n.Disk), timeOf(n.Clock), orDash(n.Version))
 	}
-	showClusterVersion(w, s)
+	showClusterVersion(w, s.ClusterVersion, s.Nodes)
 	fmt.Fprintln(w, "\nTABLE\tSTATUS\tGROUP\tLEADER\tPEERS\tITEMS\tBYTES")
 	for _, t := range s.Tables {
 		for _, p := range t.Partitions {
@@ -120,6 +122,9 @@ func show(out io.Writer, s process.Status) error {
 		}
 	}
 	showRetained(w, s)
+	for _, c := range s.StrongClusters {
+		showStrongCluster(w, c)
+	}
 	if len(s.Plain) > 0 {
 		fmt.Fprintf(w, "\nOther machines reach node %s without TLS (%s): see roundtable cert --help\n", s.Node, strings.Join(s.Plain, ", "))
 	}
@@ -132,22 +137,41 @@ func show(out io.Writer, s process.Status) error {
 	return w.Flush()
 }
 
+// showStrongCluster prints the members of a cluster that stores strong tables.
+func showStrongCluster(w io.Writer, c hosted.Status) {
+	fmt.Fprintf(w, "\nSTRONG TABLES OF %s\n\nNODE\tSTATE\tPEERS\tVERSION\n", strings.Join(c.Regions, ", "))
+	for _, n := range c.Nodes {
+		state := "up"
+		if !n.Reachable {
+			state = "does not answer"
+		}
+		if n.Leaving != "" {
+			state += ", " + n.Leaving
+		}
+		fmt.Fprintf(w, "%s\t%s\t%d\t%s\n", n.ID, state, n.Assigned, orDash(n.Version))
+	}
+	showClusterVersion(w, c.ClusterVersion, c.Nodes)
+	if len(c.Misplaced) > 0 {
+		fmt.Fprintf(w, "Warning: %d groups have a quorum in one region. They are repaired once all three regions are up and upgraded.\n", len(c.Misplaced))
+	}
+}
+
 // showClusterVersion prints the cluster version, and the nodes that keep it from rising.
-func showClusterVersion(w io.Writer, s process.Status) {
-	if s.ClusterVersion == 0 { // an older node answered
+func showClusterVersion(w io.Writer, version command.Level, nodes []node.NodeStatus) {
+	if version == 0 { // an older node answered
 		return
 	}
-	newest := s.ClusterVersion
-	for _, n := range s.Nodes {
+	newest := version
+	for _, n := range nodes {
 		newest = max(newest, n.MaxClusterVersion)
 	}
 	var outdated []string
-	for _, n := range s.Nodes {
+	for _, n := range nodes {
 		if n.MaxClusterVersion < newest {
 			outdated = append(outdated, string(n.ID))
 		}
 	}
-	fmt.Fprintf(w, "\nCluster version %d", s.ClusterVersion)
+	fmt.Fprintf(w, "\nCluster version %d", version)
 	if len(outdated) > 0 {
 		fmt.Fprintf(w, "; to reach version %d, upgrade these nodes: %s", newest, strings.Join(outdated, ", "))
 	}

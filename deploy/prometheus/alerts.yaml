@@ -44,6 +44,10 @@ groups:
         for: 15m
         annotations:
           summary: "{{ $value }} partitions in {{ $labels.region }} would not survive the loss of another node"
+      - alert: RoundtableStrongTableMisplaced
+        expr: max by (region) (roundtable_partitions_misplaced) > 0
+        annotations:
+          summary: "{{ $value }} partitions of strong tables would not survive the loss of a region; they are repaired once all three regions are up and upgraded"
       - alert: RoundtableDiskNearlyFull
         expr: roundtable_disk_free_bytes / roundtable_disk_size_bytes < 0.15
         for: 5m

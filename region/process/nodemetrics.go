@@ -11,6 +11,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/clock"
+	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -28,6 +29,8 @@ type nodeFacts struct {
 	// short how many it leads that lack a peer: one that was never there, or whose node
 	// does not answer.
 	leaderless, short int64
+	// misplaced is how many groups of strong tables have a quorum in one region.
+	misplaced int64
 	// tables is what the node leads of each table.
 	tables map[string]tableSize
 	// plain is on how many ports others reach the node without TLS, and expires when its
@@ -42,29 +45,53 @@ type tableSize struct{ items, bytes, behind int64 }
 // usualPeers is how many peers a partition has, where there are as many nodes.
 const usualPeers = 3
 
-// factsOf looks at a node.
-func factsOf(n *node.Node) nodeFacts {
-	f := nodeFacts{ready: n.Ready() == nil, clock: n.Clock(), clusterVersion: n.Level(), tables: map[string]tableSize{}}
+// factsOf sums up the members of a process.
+func factsOf(clusters hosted.List) nodeFacts {
+	n := clusters[0].Node()
+	f := nodeFacts{ready: clusters.Ready() == nil, clock: n.Clock(), clusterVersion: n.Level(), tables: map[string]tableSize{}}
 	space, _ := n.Host().Space()
 	f.freeBytes, f.totalBytes = space.Free, space.Total
+	for _, member := range clusters.Nodes() {
+		f.addGroups(member)
+	}
+	for name, t := range n.Catalog().State().Tables {
+		if at, err := clusters.Locate(t); err == nil {
+			f.addTable(name, at)
+		}
+	}
+	return f
+}
+
+func (f *nodeFacts) addGroups(n *node.Node) {
 	state := n.Catalog().State()
+	f.misplaced += int64(len(n.Misplaced()))
 	for _, g := range n.Host().Groups() {
 		if _, known := g.Leader(); !known {
 			f.leaderless++
 		}
-		p := state.Groups[g.ID()]
-		if p == nil || !g.IsLeader() {
-			continue
-		}
-		if peersThere(n, p) < min(usualPeers, len(state.Nodes)) {
+		if p := state.Groups[g.ID()]; p != nil && g.IsLeader() && peersThere(n, p) < min(usualPeers, len(state.Nodes)) {
 			f.short++
 		}
-		if t, ok := state.TableByID(p.TableID); ok {
-			meta, size := g.Machine().Meta(), f.tables[t.Name]
-			f.tables[t.Name] = tableSize{size.items + meta.Items, size.bytes + meta.Bytes, size.behind + n.Behind(g)}
+	}
+}
+
+// addTable counts each partition once per region: at its leader or, if its group spans regions,
+// at the region's only peer.
+func (f *nodeFacts) addTable(name string, at hosted.Located) {
+	for _, p := range at.Table.Partitions {
+		g, ok := at.Node.Host().Group(p.Group)
+		if !ok {
+			continue
+		}
+		counts := g.IsLeader()
+		if at.Table.Strong != nil {
+			_, counts = p.PeerOn(at.Node.ID())
+		}
+		if counts {
+			meta, size := g.Machine().Meta(), f.tables[name]
+			f.tables[name] = tableSize{size.items + meta.Items, size.bytes + meta.Bytes, size.behind + at.Node.Behind(g)}
 		}
 	}
-	return f
 }
 
 // peersThere is how many peers of a partition that n leads are on nodes that answer.
@@ -93,6 +120,8 @@ var nodeGauges = []struct {
 		func(f *nodeFacts) int64 { return f.leaderless }},
 	{"roundtable.partitions.short", "{partition}", "Partitions that the node leads, and that have fewer peers than they should: the loss of another may stop them.",
 		func(f *nodeFacts) int64 { return f.short }},
+	{"roundtable.partitions.misplaced", "{partition}", "Partitions of strong tables that have a quorum of their voters in one region.",
+		func(f *nodeFacts) int64 { return f.misplaced }},
 	{"roundtable.node.plain", "{port}", "Ports on which other machines reach the node without TLS.",
 		func(f *nodeFacts) int64 { return f.plain }},
 	{"roundtable.cluster.version", "", "The cluster version in effect in the node's region.",

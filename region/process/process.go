@@ -210,7 +210,7 @@ func (p *Process) openAudit() (err error) {
 
 // facts are the node's, and how safe the ways to it are.
 func (p *Process) facts() nodeFacts {
-	f := factsOf(p.node)
+	f := factsOf(p.Clusters())
 	f.version = p.config.Node.Version
 	f.plain, f.expires = int64(len(p.Plain())), p.certificateExpires()
 	return f
@@ -259,10 +259,11 @@ func (p *Process) Start(ctx context.Context) error {
 		Telemetry:       p.telemetry,
 		Profile:         p.config.Profile,
 		Ready:           p.ready,
-		Nodes:           p.node,
+		RegionReady:     p.regionReady,
+		Nodes:           operator{p},
 		Status:          func(ctx context.Context) any { return p.Status(ctx) },
-		VerifyIndexes:   p.node.Router().VerifyIndexes,
-		Purge:           p.unions.Purge,
+		VerifyIndexes:   operator{p}.VerifyIndexes,
+		Purge:           operator{p}.Purge,
 		AwaitTTL:        p.awaitTTL,
 		RefreshTables:   p.node.Catalog().Refresh,
 		Conflicts:       p.replicator.Conflicts,

@@ -10,18 +10,15 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/node"
 )
 
-// deletedTables describes the deleted tables that still retain a stream. home is the status of
-// this region's nodes.
-func (p *Process) deletedTables(ctx context.Context, home []node.NodeStatus) (tables []TableStatus) {
-	clusters := map[*node.Node][]node.NodeStatus{p.node: home}
-	for _, at := range p.unions.Deleted() {
-		if clusters[at.Node] == nil {
-			clusters[at.Node] = at.Node.RegionStatus(ctx)
-		}
-		status := tableStatus(at.Table, p.node.Region(), clusters[at.Node])
+// deletedTables describes the deleted tables that still retain a stream.
+func (p *Process) deletedTables(clusters hosted.List, members map[*node.Node][]node.NodeStatus) (tables []TableStatus) {
+	for _, at := range clusters.Deleted() {
+		status := tableStatus(at.Table, p.node.Region(), at.Table.Partitions, members[at.Node])
+		status.Replicas = nil
 		status.Status = "DELETED"
 		tables = append(tables, status)
 	}
@@ -33,7 +30,7 @@ func (p *Process) deletedTables(ctx context.Context, home []node.NodeStatus) (ta
 // leads. It includes strong and deleted tables.
 func (p *Process) retainedStreams() map[string]node.Retained {
 	sums := map[string]node.Retained{}
-	for _, n := range p.unions.Nodes() {
+	for _, n := range p.Clusters().Nodes() {
 		state := n.Catalog().State()
 		for _, g := range n.Host().Groups() {
 			m := g.Machine().Meta()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -30,6 +31,8 @@ type Status struct {
 	Nodes   []node.NodeStatus `json:"nodes"`
 	// NotReady is why nodes that answer should not be counted on.
 	NotReady map[cluster.NodeID]string `json:"notReady,omitempty"`
+	// StrongClusters is the multi-region clusters that store strong tables.
+	StrongClusters []hosted.Status `json:"strongClusters,omitempty"`
 	// Tables is the region's tables in order of name.
 	Tables []TableStatus `json:"tables"`
 	// DeletedTables is the deleted tables whose streams are still retained.
@@ -139,24 +142,34 @@ func (p *Process) report() any {
 
 // Status asks every node of the region.
 func (p *Process) Status(ctx context.Context) Status {
+	clusters := p.Clusters()
+	statuses := clusters.Status(ctx)
 	s := Status{
 		Region:  p.node.Region(),
 		Cluster: p.config.Cluster,
 		Node:    p.node.ID(),
 		Plain:   p.Plain(),
-		Nodes:   p.node.RegionStatus(ctx),
+		Nodes:   statuses[0].Nodes,
 		Tables:  []TableStatus{},
 	}
 	if missing := p.missing.Load(); missing != nil {
 		s.Waiting = *missing
 	}
 	state := p.node.Catalog().State()
-	s.ClusterVersion = max(state.Region.Level, p.node.Level())
-	for _, name := range state.TableNames() {
-		s.Tables = append(s.Tables, tableStatus(state.Tables[name], s.Region, s.Nodes))
+	s.ClusterVersion, s.StrongClusters = statuses[0].ClusterVersion, statuses[1:]
+	members := map[*node.Node][]node.NodeStatus{}
+	for i, c := range clusters {
+		members[c.Node()] = statuses[i].Nodes
 	}
-	p.describeStrong(ctx, state, s.Tables)
-	s.DeletedTables = p.deletedTables(ctx, s.Nodes)
+	for _, name := range state.TableNames() {
+		var partitions []*catalog.Partition
+		at, err := clusters.Locate(state.Tables[name])
+		if err == nil {
+			partitions = at.Table.Partitions
+		}
+		s.Tables = append(s.Tables, tableStatus(state.Tables[name], s.Region, partitions, members[at.Node]))
+	}
+	s.DeletedTables = p.deletedTables(clusters, members)
 	reports := reportsOf(s.Nodes)
 	s.Replication = p.remotes(reports)
 	for i := range s.Replication {
@@ -173,7 +186,7 @@ func (p *Process) Status(ctx context.Context) Status {
 	return s
 }
 
-func tableStatus(t *catalog.Table, region string, nodes []node.NodeStatus) TableStatus {
+func tableStatus(t *catalog.Table, region string, partitions []*catalog.Partition, nodes []node.NodeStatus) TableStatus {
 	status := TableStatus{Name: t.Name, Status: t.Status, Partitions: []PartitionStatus{}}
 	if t.Global != nil {
 		if t.Global.Members[region].Drain.Started {
@@ -188,35 +201,18 @@ func tableStatus(t *catalog.Table, region string, nodes []node.NodeStatus) Table
 			}
 		}
 	}
-	for _, p := range t.Partitions {
+	if t.Strong != nil {
+		status.Replicas = map[string]string{}
+		for _, name := range t.Strong.Regions {
+			if name != region {
+				status.Replicas[name] = t.Strong.Status(name)
+			}
+		}
+	}
+	for _, p := range partitions {
 		status.Partitions = append(status.Partitions, partitionStatus(p, nodes))
 	}
 	return status
-}
-
-// describeStrong adds where tables are whose items the region shares with others.
-func (p *Process) describeStrong(ctx context.Context, state *catalog.State, tables []TableStatus) {
-	nodes := map[string][]node.NodeStatus{} // by union
-	for i := range tables {
-		t := state.Tables[tables[i].Name]
-		if t.Strong == nil {
-			continue
-		}
-		if _, asked := nodes[t.Strong.Union]; !asked {
-			nodes[t.Strong.Union] = p.unions.Status(ctx, t.Strong.Union)
-		}
-		tables[i].Replicas = map[string]string{}
-		for _, region := range t.Strong.Regions {
-			if region != p.node.Region() {
-				tables[i].Replicas[region] = t.Strong.Status(region)
-			}
-		}
-		if there := p.unions.Table(t); there != nil {
-			for _, partition := range there.Partitions {
-				tables[i].Partitions = append(tables[i].Partitions, partitionStatus(partition, nodes[t.Strong.Union]))
-			}
-		}
-	}
 }
 
 func partitionStatus(p *catalog.Partition, nodes []node.NodeStatus) PartitionStatus {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 )
 
@@ -75,9 +76,14 @@ func (p *Process) answers(ctx context.Context, id cluster.NodeID) bool {
 }
 
 // ready says why the node should not be counted on, nil when it can be.
-func (p *Process) ready() error {
+func (p *Process) ready() error { return p.readyIn(p.Clusters()) }
+
+// regionReady is ready without regard to strong tables.
+func (p *Process) regionReady() error { return p.readyIn(p.Clusters()[:1]) }
+
+func (p *Process) readyIn(clusters hosted.List) error {
 	if missing := p.missing.Load(); missing != nil {
 		return fmt.Errorf("%s", *missing)
 	}
-	return p.node.Ready()
+	return clusters.Ready()
 }

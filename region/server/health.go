@@ -28,10 +28,32 @@ func serveLiveness(w http.ResponseWriter, _ *http.Request) {
 	_, _ = io.WriteString(w, "ok\n")
 }
 
-func (s *Server) serveReadiness(w http.ResponseWriter, _ *http.Request) {
-	if err := s.notReady(); err != nil {
+// serveReadiness answers /readyz. Strong tables depend on other regions, and a load balancer that
+// dropped every node of an isolated region would stop its other tables, too. So ?strong=ignore
+// leaves them out, and ?strong=startup counts them only until the node has been ready once, which
+// is enough to pace a rolling restart.
+func (s *Server) serveReadiness(w http.ResponseWriter, r *http.Request) {
+	var strong bool
+	switch r.URL.Query().Get("strong") {
+	case "", "require":
+		strong = true
+	case "startup":
+		strong = !s.wasReady.Load()
+	case "ignore":
+	default:
+		http.Error(w, "strong must be require, startup or ignore", http.StatusBadRequest)
+		return
+	}
+	ready := s.ready
+	if !strong && s.regionReady != nil {
+		ready = s.regionReady
+	}
+	if err := s.check(ready); err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
+	}
+	if strong {
+		s.wasReady.Store(true)
 	}
 	_, _ = io.WriteString(w, "ok\n")
 }

@@ -20,6 +20,7 @@ import (
 	"net/http/pprof"
 	"runtime/debug"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
@@ -118,6 +119,8 @@ type Options struct {
 	Profile bool
 	// Ready says why the node should not be sent requests, nil when it should.
 	Ready func() error
+	// RegionReady is Ready without regard to strong tables. The default is Ready.
+	RegionReady func() error
 	// Status is what /status shows, as JSON. nil shows nothing.
 	Status func(ctx context.Context) any
 	// VerifyIndexes compares a part of a table's indexes with its items. nil is refused.
@@ -153,8 +156,10 @@ type Server struct {
 		draining bool
 		failed   error
 	}
-	ready func() error
-	log   *slog.Logger
+	ready, regionReady func() error
+	// wasReady is set once a readiness check that covers strong tables has passed.
+	wasReady atomic.Bool
+	log      *slog.Logger
 }
 
 // Prepare begins to serve operators, so that they see a node that starts. Clients
@@ -166,7 +171,7 @@ func Prepare(o Options) (*Server, error) {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	s := &Server{ready: o.Ready, log: o.Logger, opened: make(chan struct{})}
+	s := &Server{ready: o.Ready, regionReady: o.RegionReady, log: o.Logger, opened: make(chan struct{})}
 	var handler http.Handler
 	handler, err := newHandler(o)
 	if err != nil {
@@ -410,7 +415,9 @@ var (
 	errDraining = errors.New("draining")
 )
 
-func (s *Server) notReady() error {
+func (s *Server) notReady() error { return s.check(s.ready) }
+
+func (s *Server) check(ready func() error) error {
 	s.mu.Lock()
 	draining, failed := s.mu.draining, s.mu.failed
 	s.mu.Unlock()
@@ -420,8 +427,8 @@ func (s *Server) notReady() error {
 	case draining:
 		return errDraining
 	}
-	if s.ready != nil {
-		if err := s.ready(); err != nil {
+	if ready != nil {
+		if err := ready(); err != nil {
 			return err
 		}
 	}

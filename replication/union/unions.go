@@ -105,6 +105,8 @@ func Start(o Options) *Unions {
 	u.roads = newRoads(&u.options)
 	u.ctx, u.cancel = context.WithCancel(context.Background())
 	u.mu.lent = map[string]*lent{}
+	o.Home.DelayRemoval(func(id cluster.NodeID) bool { return u.Clusters().Needs(id) })
+	u.run(u.syncDepartures)
 	u.run(u.work)
 	return u
 }

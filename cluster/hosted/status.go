@@ -1,0 +1,91 @@
+package hosted
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+// Status is one cluster as this process sees it.
+type Status struct {
+	Name           string        `json:"name"`
+	Regions        []string      `json:"regions"`
+	ClusterVersion command.Level `json:"clusterVersion,omitempty"`
+	// NotReady is why this process's member is not ready.
+	NotReady string `json:"notReady,omitempty"`
+	// Misplaced lists the groups that violate the rule of one voter per region.
+	Misplaced []cluster.GroupID `json:"misplaced,omitempty"`
+	// Nodes is empty until this process has joined the cluster.
+	Nodes []node.NodeStatus `json:"nodes"`
+}
+
+// Status asks the nodes of every cluster. The result is in the order of the list.
+//
+// For a node that is leaving the region, Assigned in the first status covers all clusters, so it
+// reaches zero only when the node can be switched off.
+func (l List) Status(ctx context.Context) []Status {
+	all := make([]Status, len(l))
+	var wg sync.WaitGroup
+	for i, c := range l {
+		wg.Go(func() { all[i] = statusOf(ctx, c) })
+	}
+	wg.Wait()
+	for i := range all[0].Nodes {
+		host := &all[0].Nodes[i]
+		for j := 1; j < len(l) && host.Leaving != ""; j++ {
+			host.Assigned += all[j].remaining(l[j].MemberID(host.ID))
+		}
+	}
+	return all
+}
+
+// RegionStatus is the status of the region's nodes. See Status.
+func (l List) RegionStatus(ctx context.Context) []node.NodeStatus { return l.Status(ctx)[0].Nodes }
+
+func statusOf(ctx context.Context, c Cluster) Status {
+	s := Status{Name: c.Name(), Regions: c.Regions()}
+	if err := c.Ready(); err != nil {
+		s.NotReady = err.Error()
+	}
+	if n := c.Node(); n != nil {
+		s.Nodes, s.Misplaced = n.RegionStatus(ctx), n.Misplaced()
+		s.ClusterVersion = max(n.Catalog().State().Region.Level, n.Level())
+	}
+	return s
+}
+
+// remaining is how many peers a leaving member still holds. It is at least 1 while that is unknown.
+func (s Status) remaining(id cluster.NodeID) int {
+	if len(s.Nodes) == 0 {
+		return 1
+	}
+	at := slices.IndexFunc(s.Nodes, func(n node.NodeStatus) bool { return n.ID == id })
+	if at < 0 {
+		return 0
+	}
+	member := s.Nodes[at]
+	if member.Leaving == "" || !member.Reachable && !s.stable() {
+		return max(member.Assigned, 1)
+	}
+	return max(member.Assigned, len(member.Peers))
+}
+
+// stable reports whether every group has a leader and no membership change in progress.
+func (s Status) stable() bool {
+	groups := map[cluster.GroupID]bool{}
+	for _, n := range s.Nodes {
+		for _, p := range n.Peers {
+			groups[p.Group] = groups[p.Group] || p.Leads && !p.Changing
+		}
+	}
+	for _, stable := range groups {
+		if !stable {
+			return false
+		}
+	}
+	return len(groups) > 0
+}

@@ -1,0 +1,34 @@
+package process
+
+import (
+	"context"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/hosted"
+	"github.com/roundtabledb/roundtable/cluster/router"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+// Clusters lists the clusters that the process hosts at this moment.
+func (p *Process) Clusters() hosted.List { return p.unions.Clusters() }
+
+// operator runs each operator request on the current list of clusters.
+type operator struct{ process *Process }
+
+func (o operator) Depart(ctx context.Context, id cluster.NodeID, why catalog.Leaving, fewer bool) error {
+	return o.process.Clusters().Depart(ctx, id, why, fewer)
+}
+
+func (o operator) Keep(ctx context.Context, id cluster.NodeID) error {
+	return o.process.Clusters().Keep(ctx, id)
+}
+
+func (o operator) VerifyIndexes(ctx context.Context, table string, from []byte) (router.Verified, error) {
+	return o.process.Clusters().VerifyIndexes(ctx, table, from)
+}
+
+func (o operator) Purge(ctx context.Context, table string, deleted bool, req command.TrimRequest, deadline time.Time) (uint64, bool, error) {
+	return o.process.Clusters().Purge(ctx, table, deleted, req, deadline)
+}

@@ -1,0 +1,110 @@
+package union
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/hosted"
+	"github.com/roundtabledb/roundtable/cluster/node"
+)
+
+// Clusters lists the clusters that this process is, or has yet to become, a member of.
+func (u *Unions) Clusters() hosted.List {
+	list := hosted.List{hosted.Regional(u.options.Home)}
+	records := u.options.Home.Catalog().State().Unions
+	for _, name := range slices.Sorted(maps.Keys(records)) {
+		if records[name].Founded {
+			list = append(list, multiRegion{u, records[name], u.running(name)})
+		}
+	}
+	return list
+}
+
+// multiRegion implements hosted.Cluster.
+type multiRegion struct {
+	unions   *Unions
+	record   *catalog.Union
+	embedded *lent // nil while it is not running
+}
+
+func (c multiRegion) Name() string      { return c.record.Name }
+func (c multiRegion) Regions() []string { return c.record.Regions }
+
+func (c multiRegion) Node() *node.Node {
+	if c.embedded == nil {
+		return nil
+	}
+	return c.embedded.node
+}
+
+func (c multiRegion) MemberID(host cluster.NodeID) cluster.NodeID {
+	return cluster.NodeID(place{host, c.unions.options.Region}.String())
+}
+
+func (c multiRegion) Table(t *catalog.Table) *catalog.Table {
+	if c.embedded == nil || !c.serves(t) {
+		return nil
+	}
+	stored, _ := c.Node().Catalog().State().TableByID(t.Strong.ID)
+	return stored
+}
+
+func (c multiRegion) serves(t *catalog.Table) bool {
+	return t.Strong != nil && t.Strong.Union == c.Name() && t.Strong.Serves(c.unions.options.Region)
+}
+
+var errNotJoined = errors.New("this node has not joined their cluster yet")
+
+func (c multiRegion) Ready() error {
+	err := errNotJoined
+	if c.embedded != nil && c.embedded.ready.Load() {
+		err = c.Node().Ready()
+	}
+	if err == nil || !c.inUse() {
+		return nil
+	}
+	return fmt.Errorf("strong tables of %s: %w", strings.Join(c.Regions(), ", "), err)
+}
+
+// inUse reports whether this region may be a replica or the witness of one of the cluster's tables.
+func (c multiRegion) inUse() bool {
+	if c.embedded == nil || c.Node().Catalog().State().Revision == 0 {
+		return true // only the cluster's catalog names the witnesses
+	}
+	for _, t := range c.Node().Catalog().State().Tables {
+		if t.Strong != nil && t.Strong.Witness == c.unions.options.Region && t.Status != catalog.Deleting {
+			return true
+		}
+	}
+	for _, t := range c.unions.options.Home.Catalog().State().Tables {
+		if c.serves(t) {
+			return true
+		}
+	}
+	return false
+}
+
+// syncDepartures extends drain and remove to the embedded nodes while this node is the coordinator.
+func (u *Unions) syncDepartures() {
+	ticker := time.NewTicker(lookEvery)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+		case <-u.ctx.Done():
+			return
+		}
+		if !u.options.Coordinator() {
+			continue
+		}
+		if err := u.Clusters().SyncDepartures(u.ctx); err != nil && u.ctx.Err() == nil {
+			u.options.Logger.Warn("failed to decommission a node from strong tables; retrying", "error", err)
+		}
+	}
+}
