@@ -16,3 +16,9 @@ type Recovery struct {
 	// Tables lists the ids of the tables that the operator was shown.
 	Tables []string `json:"tables,omitempty"`
 }
+
+// SkipGroups makes NewGroup return no id below first.
+func (t *Txn) SkipGroups(first cluster.GroupID) { t.head.NextGroup = max(t.head.NextGroup, first) }
+
+// DropPartitions removes the partition records of a table, which may be a deleted one.
+func (t *Txn) DropPartitions(table *Table) { t.deletePartitions(table) }
