@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/hashicorp/memberlist"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/roundtabledb/roundtable/cluster"
@@ -44,10 +45,13 @@ func (m *Meta) encode() ([]byte, error) {
 		}
 		p.RegionId = id[:]
 	}
+	// The address of an embedded node is its id. It is implied where long names need the room.
+	if len(m.Catalog) > 0 && m.PeerAddr == p.Node && embedded(p.Node) && proto.Size(p)+peerSize(m.Catalog[0]) > memberlist.MetaMaxSize {
+		p.PeerAddr = ""
+	}
 	room := memberlist.MetaMaxSize - proto.Size(p)
 	for _, id := range m.Catalog {
-		// A string has its tag and its length before it, one byte each.
-		if room -= 2 + len(id.String()); room < 0 {
+		if room -= peerSize(id); room < 0 {
 			break
 		}
 		p.Catalog = append(p.Catalog, id.String())
@@ -62,6 +66,12 @@ func (m *Meta) encode() ([]byte, error) {
 	return b, nil
 }
 
+// peerSize is the encoded size of a catalog peer, with its tag.
+func peerSize(id cluster.PeerID) int { return 1 + protowire.SizeBytes(len(id.String())) }
+
+// embedded reports whether an id has the form node@region of multi-region clusters.
+func embedded(id string) bool { return strings.Contains(id, "@") }
+
 func (m *Meta) tooLong(size int) error {
 	return fmt.Errorf("member: what others must know of node %s takes up to %d bytes, and gossip has room for %d: shorten the name of cluster %s or the address %s",
 		m.NodeID, size, memberlist.MetaMaxSize, m.Cluster, m.PeerAddr)
@@ -73,15 +83,18 @@ const longestName = 63
 // check makes sure that the node will never have more to say than there is room
 // for: by then it holds data.
 func (m *Meta) check() error {
-	worst := *m
+	worst, longest := *m, longestName
+	if len(m.NodeID) > longestName {
+		longest = 2*longestName + len("@")
+	}
 	worst.RegionID, worst.Boot = uuid.Max.String(), math.MaxUint64
-	worst.Catalog = []cluster.PeerID{{Node: cluster.NodeID(strings.Repeat("n", longestName)), Replica: math.MaxUint32}}
+	worst.Catalog = []cluster.PeerID{{Node: cluster.NodeID(strings.Repeat("n", longest)), Replica: math.MaxUint32}}
 	b, err := worst.encode()
 	if err != nil {
 		return err
 	}
 	if known, err := decodeMeta(b); err != nil || len(known.Catalog) == 0 {
-		return m.tooLong(len(b) + longestName)
+		return m.tooLong(len(b) + longest)
 	}
 	return nil
 }
@@ -95,6 +108,9 @@ func decodeMeta(b []byte) (Meta, error) {
 		return Meta{}, fmt.Errorf("member: a node without a name")
 	}
 	m := Meta{NodeID: cluster.NodeID(p.Node), Cluster: p.Cluster, Store: p.Store, PeerAddr: p.PeerAddr, Boot: p.Boot}
+	if m.PeerAddr == "" && embedded(p.Node) {
+		m.PeerAddr = p.Node
+	}
 	if len(p.RegionId) > 0 {
 		id, err := uuid.FromBytes(p.RegionId)
 		if err != nil {

@@ -82,6 +82,8 @@ type Config struct {
 	// Expect is how many nodes found the region, this one included. It matters
 	// only until the region exists. The default is 1 without seeds and 3 with.
 	Expect int
+	// JoinOnly says that the cluster exists, so the node takes no part in bootstrapping one.
+	JoinOnly bool
 	// Partitions is how many partitions a new table has; 0 means as many as
 	// placement.Partitions says.
 	Partitions int
@@ -187,12 +189,12 @@ type Faults struct {
 var (
 	name = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._-]{0,62}$`)
 	// lentName is the name that a node has in a union: its own and its region's.
-	lentName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._-]*@[a-zA-Z0-9._-]+$`)
+	lentName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._-]{0,62}@[a-zA-Z0-9._-]{1,63}$`)
 )
 
 // complete fills in defaults and reports what is wrong.
 func (c *Config) complete() error {
-	if !name.MatchString(string(c.ID)) && !(c.Lent && lentName.MatchString(string(c.ID)) && len(c.ID) <= 63) {
+	if !name.MatchString(string(c.ID)) && !(c.Lent && lentName.MatchString(string(c.ID))) {
 		return fmt.Errorf("node id %q: use 1 to 63 letters, digits, '.', '_' and '-'", c.ID)
 	}
 	if !name.MatchString(c.Region) {

@@ -35,6 +35,9 @@ func loadSealer(c *Config) (*seal.Sealer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s is encrypted, and %s does not open: %w", c.Dir, path, err)
 	}
+	if err := rotateEmbedded(c); err != nil {
+		return nil, fmt.Errorf("rotate the key of an embedded node: %w", err)
+	}
 	if fresh == nil {
 		return sealer, nil
 	}
@@ -74,7 +77,7 @@ func isUsed(dir string) (bool, error) {
 	if _, err := os.Stat(filepath.Join(dir, identityFile)); !errors.Is(err, os.ErrNotExist) {
 		return true, err
 	}
-	for _, name := range []string{stateDir, logDir} {
+	for _, name := range []string{stateDir, logDir, EmbeddedDir} {
 		entries, err := os.ReadDir(filepath.Join(dir, name))
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			return false, err

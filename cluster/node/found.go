@@ -33,7 +33,7 @@ func (n *Node) founders() []cluster.NodeID {
 // never two catalogs.
 func (n *Node) found(ctx context.Context) {
 	founders := n.founders()
-	if len(founders) != n.config.Expect || founders[0] != n.config.ID {
+	if n.config.JoinOnly || len(founders) != n.config.Expect || founders[0] != n.config.ID {
 		return
 	}
 	region := uuid.NewString()
@@ -95,6 +95,8 @@ func (n *Node) agree(req foundRequest) error {
 			refusal = storage.Validationf("node %s has agreed to found region %s with %v: stop the nodes that are not to found it", f.Node, f.Region, f.Founders)
 		case len(f.Catalog) > 0 && (len(f.Founders) == 0 || f.RegionID != req.RegionID):
 			refusal = storage.Validationf("node %s is in region %s already", f.Node, f.Region)
+		case n.config.JoinOnly && len(f.Founders) == 0:
+			refusal = storage.Validationf("node %s only joins the existing cluster %s", f.Node, f.Region)
 		default:
 			f.Founders = req.Founders
 			if req.Commit {

@@ -30,7 +30,7 @@ func makePrivate(dir string, logger *slog.Logger) error {
 		return fmt.Errorf("read the data directory: %w", err)
 	}
 	files := []string{identityFile, identityFile + ".new", encryptionFile, encryptionFile + ".new"}
-	folders := []string{stateDir, logDir}
+	folders := []string{stateDir, logDir, EmbeddedDir}
 	ours := slices.Concat(files, folders)
 	foreign := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !slices.Contains(ours, e.Name()) })
 	var errs []error

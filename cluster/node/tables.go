@@ -117,7 +117,7 @@ func (n *Node) awaitFounders(ctx context.Context) {
 // state of the catalog. A node that joined later does not know them and says yes.
 func (n *Node) foundersRegistered(s *catalog.State) bool {
 	for _, id := range n.identity.read().Founders {
-		if _, ok := s.Nodes[id]; !ok {
+		if _, ok := s.Nodes[id]; !ok && !wasMember(s, id) {
 			return false
 		}
 	}

@@ -14,7 +14,7 @@ type location struct {
 // writes from and readers read from. A record is never changed once it is
 // published, and memory is never used twice: a reader keeps what it was given.
 type cache struct {
-	limit int64
+	limit int64 // guarded by mu once the log is open
 
 	mu struct {
 		sync.RWMutex
@@ -40,6 +40,21 @@ func (c *cache) add(p *piece) {
 	defer c.mu.Unlock()
 	c.mu.pieces = append(c.mu.pieces, p)
 	c.mu.bytes += int64(cap(p.data))
+	c.evictLocked()
+}
+
+// CacheBytes is the configured size of the cache.
+func (l *Log) CacheBytes() int64 { return l.options.CacheBytes }
+
+// ScaleCache limits the cache to a fraction of its configured size.
+func (l *Log) ScaleCache(fraction float64) {
+	l.cache.mu.Lock()
+	defer l.cache.mu.Unlock()
+	l.cache.limit = int64(fraction * float64(l.options.CacheBytes))
+	l.cache.evictLocked()
+}
+
+func (c *cache) evictLocked() {
 	old := 0
 	for c.mu.bytes > c.limit && old < len(c.mu.pieces)-1 {
 		c.mu.bytes -= int64(cap(c.mu.pieces[old].data))

@@ -45,8 +45,19 @@ const (
 func (c *cache) init(limit int64) {
 	c.seed = maphash.MakeSeed()
 	for i := range c.shards {
-		c.shards[i].limit = limit / int64(len(c.shards))
 		c.shards[i].values = make(map[string][]byte)
+	}
+	c.resize(limit)
+}
+
+// resize sets the limit and evicts what exceeds it.
+func (c *cache) resize(limit int64) {
+	for i := range c.shards {
+		s := &c.shards[i]
+		s.mu.Lock()
+		s.limit = limit / int64(len(c.shards))
+		s.makeRoomLocked()
+		s.mu.Unlock()
 	}
 }
 
@@ -67,12 +78,12 @@ func (c *cache) find(key []byte) (value []byte, ok bool) {
 func (c *cache) fill(key, value []byte, freezes uint64) {
 	s := c.shard(key)
 	size := entrySize(len(key), len(value))
-	if len(value) > maxCached || size > s.limit {
+	if len(value) > maxCached {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, ok := s.values[string(key)]; ok || c.freezes.Load() != freezes {
+	if _, ok := s.values[string(key)]; ok || size > s.limit || c.freezes.Load() != freezes {
 		return
 	}
 	s.bytes += size

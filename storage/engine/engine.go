@@ -91,6 +91,8 @@ type Engine struct {
 	db   *badger.DB
 	// plan is what the memory budget and the machine came to.
 	plan plan
+	// sharedReserve is the disk reserve of the other stores on the same disk.
+	sharedReserve atomic.Int64
 
 	mu struct {
 		sync.RWMutex

@@ -50,12 +50,13 @@ func (e *Engine) Space() (Space, Room, error) {
 		return s, Roomy, fmt.Errorf("engine: free space: %w", err)
 	}
 	l := e.plan.levels(s.Total)
+	others := uint64(e.sharedReserve.Load())
 	switch {
-	case s.Free < l.full:
+	case s.Free < l.full+others:
 		return s, Full, nil
-	case s.Free < l.tight:
+	case s.Free < l.tight+others:
 		return s, Tight, nil
-	case s.Free < l.low:
+	case s.Free < l.low+others:
 		return s, Low, nil
 	}
 	return s, Roomy, nil
