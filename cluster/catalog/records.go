@@ -49,6 +49,9 @@ type Region struct {
 	LeftStores []string `json:"leftStores,omitempty"`
 	// Level is the rules that the region's leaders write entries by. It never falls.
 	Level command.Level `json:"level"`
+	// Retired is set in an empty multi-region cluster that accepts no more tables. It requires
+	// cluster version 7.
+	Retired bool `json:"retired,omitempty"`
 }
 
 // Remote is the record of another region that this one has met.

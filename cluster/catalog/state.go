@@ -87,6 +87,8 @@ type State struct {
 	Departures map[string]*Departure
 	// Unions that the region is part of, by name.
 	Unions map[string]*Union
+	// InactiveUnions has the suspended and retired ones, which are not in Unions.
+	InactiveUnions map[string]*Union
 	// Tables, by name, with their partitions.
 	Tables map[string]*Table
 	// Past is tables that were deleted, by id, with their partitions: their streams can
@@ -144,6 +146,8 @@ func emptyState() *State {
 		shared:     map[string]*shared{},
 		policies:   map[string]*policies{},
 		head:       head{NextGroup: cluster.CatalogGroup + 1},
+
+		InactiveUnions: map[string]*Union{},
 	}
 }
 
@@ -193,9 +197,7 @@ func (s *State) add(old *State, key string, rec record, fresh bool) error {
 		s.Departures[key[len(leavingPrefix):]] = d
 		return parse(key, rec, d)
 	case strings.HasPrefix(key, unionPrefix):
-		u := new(Union)
-		s.Unions[key[len(unionPrefix):]] = u
-		return parse(key, rec, u)
+		return s.addUnion(key, rec)
 	case strings.HasPrefix(key, settingsPrefix):
 		name := key[len(settingsPrefix):]
 		if known, ok := old.shared[name]; ok && !fresh {

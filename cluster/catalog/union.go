@@ -19,6 +19,20 @@ type Union struct {
 	Founders map[string]cluster.NodeID `json:"founders"`
 	// Founded is set once it has been: then all other nodes of the region join it.
 	Founded bool `json:"founded,omitempty"`
+
+	// Generation counts the earlier clusters of the same regions. It and the following fields
+	// require cluster version 7.
+	Generation uint64 `json:"generation,omitempty"`
+	// Aborting is this region's promise not to be the first to set Founded.
+	Aborting bool `json:"aborting,omitempty"`
+	// Rejoining is set while a region that lost its disks has no node in the cluster.
+	Rejoining bool `json:"rejoining,omitempty"`
+	// Suspended stops this region's embedded nodes and keeps their directories.
+	Suspended bool `json:"suspended,omitempty"`
+	// Retired makes the record a tombstone. Forced says that the cluster did not decide this
+	// itself, so its directories may hold writes that exist nowhere else.
+	Retired bool `json:"retired,omitempty"`
+	Forced  bool `json:"forced,omitempty"`
 }
 
 // Clone is a copy that may be changed.
@@ -26,6 +40,19 @@ func (u *Union) Clone() *Union {
 	dup := *u
 	dup.Founders = maps.Clone(u.Founders)
 	return &dup
+}
+
+func (s *State) addUnion(key string, rec record) error {
+	u := new(Union)
+	if err := parse(key, rec, u); err != nil {
+		return err
+	}
+	if name := key[len(unionPrefix):]; u.Suspended || u.Retired {
+		s.InactiveUnions[name] = u
+	} else {
+		s.Unions[name] = u
+	}
+	return nil
 }
 
 // Strong is how a table is one and the same in several regions. Their catalogs have it, and

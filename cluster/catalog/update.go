@@ -74,6 +74,9 @@ func (t *Txn) PutRemote(r *Remote) { t.writes[remoteKey(r.Region)] = r }
 // PutUnion writes the record of a union.
 func (t *Txn) PutUnion(u *Union) { t.writes[unionKey(u.Name)] = u }
 
+// DeleteUnion removes the record of a union.
+func (t *Txn) DeleteUnion(name string) { t.writes[unionKey(name)] = nil }
+
 // PutNode writes a node's record.
 func (t *Txn) PutNode(n *Node) { t.writes[nodeKey(n.ID)] = n }
 
@@ -231,6 +234,9 @@ func (t *Txn) command() (*command.Command, error) {
 	var ops []command.Command
 	for _, key := range slices.Sorted(maps.Keys(t.writes)) {
 		if table, ok := t.writes[key].(*Table); ok && key == tableKey(table.Name) {
+			if t.state.Region.Retired {
+				return nil, storage.Errorf(storage.Unavailable, "the multi-region cluster is retired and cannot store table %s", table.Name)
+			}
 			if err := t.state.CheckSize(table); err != nil {
 				return nil, err
 			}

@@ -33,7 +33,11 @@ type JoinRequest struct {
 	// founders is the node that founds the union in each region, as far as that is known.
 	Founders map[string]string `protobuf:"bytes,4,rep,name=founders,proto3" json:"founders,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// founded says that it has been, so that the region joins what there is.
-	Founded       bool `protobuf:"varint,5,opt,name=founded,proto3" json:"founded,omitempty"`
+	Founded bool `protobuf:"varint,5,opt,name=founded,proto3" json:"founded,omitempty"`
+	// generation counts the earlier clusters of these regions. Senders that cannot retire a cluster omit it.
+	Generation *uint64 `protobuf:"varint,6,opt,name=generation,proto3,oneof" json:"generation,omitempty"`
+	// abort asks the region to promise that it will not be the first to complete the bootstrap.
+	Abort         bool `protobuf:"varint,7,opt,name=abort,proto3" json:"abort,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -103,12 +107,39 @@ func (x *JoinRequest) GetFounded() bool {
 	return false
 }
 
+func (x *JoinRequest) GetGeneration() uint64 {
+	if x != nil && x.Generation != nil {
+		return *x.Generation
+	}
+	return 0
+}
+
+func (x *JoinRequest) GetAbort() bool {
+	if x != nil {
+		return x.Abort
+	}
+	return false
+}
+
 type JoinReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// founder is the node that does so in the region that was asked.
-	Founder       string `protobuf:"bytes,1,opt,name=founder,proto3" json:"founder,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Founder string `protobuf:"bytes,1,opt,name=founder,proto3" json:"founder,omitempty"`
+	// founded says that the bootstrap is complete.
+	Founded bool `protobuf:"varint,2,opt,name=founded,proto3" json:"founded,omitempty"`
+	// aborting is the promise that JoinRequest.abort asks for.
+	Aborting bool `protobuf:"varint,3,opt,name=aborting,proto3" json:"aborting,omitempty"`
+	// rejoining says that the region lost its disks and has no node in the cluster yet.
+	Rejoining bool `protobuf:"varint,4,opt,name=rejoining,proto3" json:"rejoining,omitempty"`
+	// unused says that the region has no table in the cluster and supports its retirement.
+	Unused bool `protobuf:"varint,5,opt,name=unused,proto3" json:"unused,omitempty"`
+	// retired says that this generation has ended, and forced that it may not have been empty.
+	Retired bool `protobuf:"varint,6,opt,name=retired,proto3" json:"retired,omitempty"`
+	Forced  bool `protobuf:"varint,7,opt,name=forced,proto3" json:"forced,omitempty"`
+	// next_generation comes with retired. It is the one that takes new tables.
+	NextGeneration uint64 `protobuf:"varint,8,opt,name=next_generation,json=nextGeneration,proto3" json:"next_generation,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *JoinReply) Reset() {
@@ -148,12 +179,62 @@ func (x *JoinReply) GetFounder() string {
 	return ""
 }
 
+func (x *JoinReply) GetFounded() bool {
+	if x != nil {
+		return x.Founded
+	}
+	return false
+}
+
+func (x *JoinReply) GetAborting() bool {
+	if x != nil {
+		return x.Aborting
+	}
+	return false
+}
+
+func (x *JoinReply) GetRejoining() bool {
+	if x != nil {
+		return x.Rejoining
+	}
+	return false
+}
+
+func (x *JoinReply) GetUnused() bool {
+	if x != nil {
+		return x.Unused
+	}
+	return false
+}
+
+func (x *JoinReply) GetRetired() bool {
+	if x != nil {
+		return x.Retired
+	}
+	return false
+}
+
+func (x *JoinReply) GetForced() bool {
+	if x != nil {
+		return x.Forced
+	}
+	return false
+}
+
+func (x *JoinReply) GetNextGeneration() uint64 {
+	if x != nil {
+		return x.NextGeneration
+	}
+	return 0
+}
+
 // Way says who wants to speak with whom. A node's name is followed by @ and that of its region.
 type Way struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Union string                 `protobuf:"bytes,1,opt,name=union,proto3" json:"union,omitempty"`
 	From  string                 `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`
-	To    string                 `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`
+	// For a stream of gossip, the node "*" stands for any member in the region.
+	To string `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`
 	// gossip is set for a stream of gossip. Others are for the service of nodes.
 	Gossip        bool `protobuf:"varint,4,opt,name=gossip,proto3" json:"gossip,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -362,18 +443,30 @@ var File_union_union_proto protoreflect.FileDescriptor
 
 const file_union_union_proto_rawDesc = "" +
 	"\n" +
-	"\x11union/union.proto\x12\x13roundtable.union.v1\"\xfa\x01\n" +
+	"\x11union/union.proto\x12\x13roundtable.union.v1\"\xc4\x02\n" +
 	"\vJoinRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05union\x18\x02 \x01(\tR\x05union\x12\x18\n" +
 	"\aregions\x18\x03 \x03(\tR\aregions\x12J\n" +
 	"\bfounders\x18\x04 \x03(\v2..roundtable.union.v1.JoinRequest.FoundersEntryR\bfounders\x12\x18\n" +
-	"\afounded\x18\x05 \x01(\bR\afounded\x1a;\n" +
+	"\afounded\x18\x05 \x01(\bR\afounded\x12#\n" +
+	"\n" +
+	"generation\x18\x06 \x01(\x04H\x00R\n" +
+	"generation\x88\x01\x01\x12\x14\n" +
+	"\x05abort\x18\a \x01(\bR\x05abort\x1a;\n" +
 	"\rFoundersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"%\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\r\n" +
+	"\v_generation\"\xec\x01\n" +
 	"\tJoinReply\x12\x18\n" +
-	"\afounder\x18\x01 \x01(\tR\afounder\"W\n" +
+	"\afounder\x18\x01 \x01(\tR\afounder\x12\x18\n" +
+	"\afounded\x18\x02 \x01(\bR\afounded\x12\x1a\n" +
+	"\baborting\x18\x03 \x01(\bR\baborting\x12\x1c\n" +
+	"\trejoining\x18\x04 \x01(\bR\trejoining\x12\x16\n" +
+	"\x06unused\x18\x05 \x01(\bR\x06unused\x12\x18\n" +
+	"\aretired\x18\x06 \x01(\bR\aretired\x12\x16\n" +
+	"\x06forced\x18\a \x01(\bR\x06forced\x12'\n" +
+	"\x0fnext_generation\x18\b \x01(\x04R\x0enextGeneration\"W\n" +
 	"\x03Way\x12\x14\n" +
 	"\x05union\x18\x01 \x01(\tR\x05union\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\tR\x04from\x12\x0e\n" +
@@ -435,6 +528,7 @@ func file_union_union_proto_init() {
 	if File_union_union_proto != nil {
 		return
 	}
+	file_union_union_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

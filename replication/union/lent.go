@@ -1,17 +1,13 @@
 package union
 
 import (
+	"cmp"
 	"context"
-	"errors"
+	"fmt"
 	"maps"
 	"net"
-	"path/filepath"
-	"slices"
 	"sync/atomic"
 	"time"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
@@ -21,203 +17,245 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-// lent is a node of a union that runs in this process.
+// lent is an embedded node: this process's member of a multi-region cluster.
 type lent struct {
-	name   string // of the union
+	name   string // of the cluster
 	node   *node.Node
 	door   *door
 	gossip *member.Carried
-	// ready is set once the node is part of the union.
+	// ready is set once the node has joined and the cluster is bootstrapped.
 	ready atomic.Bool
+	// ctx ends when the node has to stop, with the reason as its cause.
+	ctx  context.Context
+	stop context.CancelCauseFunc
+	// done is closed when start has returned.
+	done chan struct{}
+}
+
+// joinFailure is why an embedded node last failed, and when it is opened again.
+type joinFailure struct {
+	err     error
+	backoff time.Duration
+	retry   time.Time
 }
 
 const (
-	// unionsDir has a directory for each union that a node is lent to.
-	unionsDir = "unions"
-	// A node that is lent gets a part of the memory that its process's own has, and not less than some.
+	// An embedded node is configured with a part of its host's memory budget, and at least the
+	// engine's minimum. shareResources then fits all nodes into the host's budget.
 	memoryShare = 4
 	leastMemory = 32 << 20
+
+	maxJoinBackoff = 30 * time.Second
 )
 
-// join lends this node to a union, if it is time: its founders come first.
-func (u *Unions) join(union *catalog.Union) {
-	self := place{u.options.Home.ID(), u.options.Region}
-	founder := len(union.Founders) == size && union.Founders[self.region] == self.node
-	if u.running(union.Name) != nil || !union.Founded && !founder {
-		return
-	}
-	l := &lent{name: union.Name, door: newDoor(self.String())}
-	l.gossip = member.NewCarried(self.String(), carrier{u, union.Name, self.String()})
-	var seeds []string
-	for region, founder := range union.Founders {
-		if seed := (place{founder, region}); seed != self {
-			seeds = append(seeds, l.gossip.Seed(seed.String()))
+// supervise runs an embedded node for each active cluster of the region. Until it returns, no
+// other goroutine opens or closes one, so a directory is never opened twice.
+func (u *Unions) supervise() {
+	defer close(u.supervised)
+	var swept *catalog.State
+	for u.active.Err() == nil {
+		changed := u.options.Home.Catalog().Changed()
+		s := u.options.Home.Catalog().State()
+		for _, l := range u.all() {
+			u.reap(s, l)
 		}
-	}
-	slices.Sort(seeds)
-
-	c := u.options.Like
-	c.ID, c.Lent, c.Region, c.Zone = cluster.NodeID(self.String()), true, union.Name, self.region
-	c.Dir = filepath.Join(c.Dir, unionsDir, union.Name)
-	c.MemoryBudget = max(c.MemoryBudget/memoryShare, leastMemory)
-	c.Listener, c.Address, c.Peers, c.ServerOptions = l.door, self.String(), nil, nil
-	c.Dial = func(ctx context.Context, address string) (net.Conn, error) {
-		return u.dial(ctx, &pb.Way{Union: union.Name, From: self.String(), To: address})
-	}
-	c.Gossip, c.Expect = &node.Gossip{Transport: l.gossip, Seeds: seeds}, size
-	c.Logger, c.LogFS, c.Tap = u.options.Logger, nil, nil
-	if u.options.Configure != nil {
-		u.options.Configure(&c)
-	}
-	var err error
-	if l.node, err = node.New(c); err != nil {
-		u.options.Logger.Error("union: this node cannot be lent", "union", union.Name, "regions", union.Regions, "error", err)
-		return
-	}
-	u.mu.Lock()
-	closed := u.mu.closed
-	if !closed {
-		u.mu.lent[union.Name] = l
-	}
-	u.mu.Unlock()
-	if closed || !u.run(func() { u.start(l, founder && !union.Founded) }) {
-		_ = l.node.Close()
+		u.mu.Lock()
+		maps.DeleteFunc(u.mu.failures, func(name string, _ joinFailure) bool { return s.Unions[name] == nil })
+		u.mu.Unlock()
+		if s != swept {
+			swept = s
+			if err := u.sweepDirs(s); err != nil {
+				u.options.Logger.Warn("failed to delete the directory of a retired multi-region cluster", "error", err)
+			}
+		}
+		for _, union := range s.Unions {
+			u.join(union)
+		}
+		awaitChange(u.active, changed, nil)
 	}
 }
 
-// start has a node take part in its union, and tells of each change of the union's catalog.
-func (u *Unions) start(l *lent, founder bool) {
-	if err := l.node.Start(u.ctx); err != nil {
-		if u.ctx.Err() == nil {
-			u.options.Logger.Warn("union: this node does not take part yet, and will try again", "union", l.name, "error", err)
-			u.withdraw(l)
+// awaitChange waits for either channel, for at most lookEvery.
+func awaitChange(ctx context.Context, a, b <-chan struct{}) {
+	timer := time.NewTimer(lookEvery)
+	defer timer.Stop()
+	select {
+	case <-a:
+	case <-b:
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+}
+
+// reap closes an embedded node that has failed, or whose cluster is no longer active.
+func (u *Unions) reap(s *catalog.State, l *lent) {
+	switch cause := context.Cause(l.ctx); {
+	case s.InactiveUnions[l.name] != nil || isRetired(s, l.name):
+		u.withdraw(l)
+		u.options.Logger.Info("stopped the embedded node of an unused multi-region cluster", "cluster", l.name, "retired", isRetired(s, l.name))
+	case node.IsRemoved(cause):
+		u.withdraw(l)
+		u.options.Logger.Info("stopped an embedded node that was removed from its cluster", "cluster", l.name)
+		if err := u.removeDir(l.name); err != nil {
+			u.backOff(l.name, err)
 		}
+	case cause != nil:
+		u.withdraw(l)
+		u.backOff(l.name, cause)
+	}
+}
+
+// join opens and starts the embedded node of a cluster, if that is due.
+func (u *Unions) join(union *catalog.Union) {
+	if u.running(union.Name) != nil || !u.mayOpen(union) {
 		return
 	}
-	for founder && u.founded(l.name) != nil && u.ctx.Err() == nil {
-		select {
-		case <-time.After(lookEvery):
-		case <-u.ctx.Done():
+	l := &lent{name: union.Name, done: make(chan struct{})}
+	l.ctx, l.stop = context.WithCancelCause(u.ctx)
+	var err error
+	if l.node, err = node.New(u.embeddedConfig(union, l)); err != nil {
+		l.stop(err)
+		u.backOff(l.name, err)
+		return
+	}
+	u.mu.Lock()
+	u.mu.lent[l.name] = l
+	u.mu.Unlock()
+	u.shareResources()
+	u.run(func() { u.start(l) })
+}
+
+// mayOpen reports whether this process should open its embedded node now.
+func (u *Unions) mayOpen(union *catalog.Union) bool {
+	home := u.options.Home
+	founder := len(union.Founders) == size && union.Founders[u.options.Region] == home.ID()
+	if u.active.Err() != nil || !union.Founded && !founder || time.Now().Before(u.lastFailure(union.Name).retry) {
+		return false
+	}
+	if u.hasDir(union.Name) {
+		return true
+	}
+	// A stale catalog could bring back a removed node or a retired cluster.
+	ctx, cancel := context.WithTimeout(u.active, joinTimeout)
+	defer cancel()
+	if home.Catalog().Refresh(ctx) != nil {
+		return false
+	}
+	s := home.Catalog().State()
+	now, leaving := s.Unions[union.Name], s.Leaving(home.ID())
+	// A drained node still serves clients, so it needs its embedded node.
+	stays := s.Nodes[home.ID()] != nil && (leaving == nil || leaving.Why == catalog.Drained)
+	return stays && now != nil && now.Founded == union.Founded
+}
+
+// embeddedConfig derives the configuration of an embedded node from its host's, and gives l its
+// listener and gossip transport.
+func (u *Unions) embeddedConfig(union *catalog.Union, l *lent) node.Config {
+	self := place{u.options.Home.ID(), u.options.Region}.String()
+	l.door, l.gossip = newDoor(self), member.NewCarried(self, carrier{u, union.Name, self})
+	c := u.options.Like
+	c.ID, c.Lent, c.Region, c.Zone = cluster.NodeID(self), true, union.Name, u.options.Region
+	c.Dir = u.dirOf(union.Name)
+	c.MemoryBudget = max(c.MemoryBudget/memoryShare, leastMemory)
+	c.LogCacheBytes = cmp.Or(c.LogCacheBytes, leastMemory) / memoryShare
+	c.Listener, c.Address, c.Peers, c.ServerOptions = l.door, self, nil, nil
+	c.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+		return u.dial(ctx, &pb.Way{Union: union.Name, From: self, To: address})
+	}
+	c.Gossip, c.Expect, c.JoinOnly = &node.Gossip{Transport: l.gossip, Seeds: u.seeds(union, l)}, size, union.Founded
+	c.Logger, c.LogFS, c.Tap = u.options.Logger, nil, nil
+	c.Fatal = func(err error) {
+		// A refusal by the cluster concerns this node alone. A failing disk is the host's too.
+		if storage.KindOf(err) == storage.Validation {
+			l.stop(err)
+		} else {
+			u.options.Like.Fatal(err)
 		}
 	}
-	l.ready.Store(true)
-	for {
+	if u.options.Configure != nil {
+		u.options.Configure(&c)
+	}
+	return c
+}
+
+// start joins the cluster, and then signals each change of its catalog.
+func (u *Unions) start(l *lent) {
+	defer close(l.done)
+	if err := l.node.Start(l.ctx); err != nil {
+		l.stop(err)
+		return
+	}
+	for l.ctx.Err() == nil {
+		here, there := u.options.Home.Catalog().Changed(), l.node.Catalog().Changed()
+		if u.completeJoin(l.ctx, l) {
+			l.ready.Store(true)
+			break
+		}
+		awaitChange(l.ctx, here, there)
+	}
+	for l.ctx.Err() == nil {
 		changed := l.node.Catalog().Changed()
 		u.signal()
 		select {
 		case <-changed:
-		case <-u.ctx.Done():
-			return
+		case <-l.ctx.Done():
 		}
 	}
 }
 
-// withdraw ends what was lent to a union, so that it can be lent anew.
+// close stops the node. Node.Close must not run concurrently with Node.Start.
+func (l *lent) close() error {
+	l.stop(nil)
+	<-l.done
+	return l.node.Close()
+}
+
+// withdraw closes an embedded node. Only the goroutine of supervise may call it.
 func (u *Unions) withdraw(l *lent) {
 	u.mu.Lock()
-	mine := u.mu.lent[l.name] == l
-	if mine {
-		delete(u.mu.lent, l.name)
+	delete(u.mu.lent, l.name)
+	if l.ready.Load() {
+		delete(u.mu.failures, l.name)
 	}
 	u.mu.Unlock()
-	if mine {
-		_ = l.node.Close()
+	if err := l.close(); err != nil {
+		u.options.Logger.Warn("failed to close an embedded node", "cluster", l.name, "error", err)
+	}
+	u.shareResources()
+}
+
+// shareResources divides the host's memory budget and disk among the running nodes.
+func (u *Unions) shareResources() {
+	var nodes []*node.Node
+	for _, l := range u.all() {
+		nodes = append(nodes, l.node)
+	}
+	if excess := u.options.Home.Share(nodes); excess > 0 {
+		u.options.Logger.Warn("embedded nodes exceed the storage share of the memory budget; raise --memory-mb", "clusters", len(nodes), "excess_bytes", excess)
 	}
 }
 
-// founded notes that a union has been founded.
-func (u *Unions) founded(name string) error {
-	ctx, cancel := context.WithTimeout(u.ctx, jobTimeout)
-	defer cancel()
-	return u.options.Home.Catalog().Update(ctx, func(t *catalog.Txn) error {
-		if known := t.State().Unions[name]; known != nil && !known.Founded {
-			now := known.Clone()
-			now.Founded = true
-			t.PutUnion(now)
-		}
+func (u *Unions) lastFailure(name string) joinFailure {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.mu.failures[name]
+}
+
+// backOff records why an embedded node failed, and delays the next attempt.
+func (u *Unions) backOff(name string, err error) {
+	wait := min(max(2*u.lastFailure(name).backoff, lookEvery), maxJoinBackoff)
+	u.options.Logger.Error("embedded node failed to open or join", "cluster", name, "retry_in", wait, "error", err)
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.mu.failures[name] = joinFailure{err, wait, time.Now().Add(wait)}
+}
+
+// joinError is why this process's embedded node last failed to open or join. It is nil once the
+// node has joined, and while its first attempt is under way.
+func (u *Unions) joinError(union string) error {
+	err := u.lastFailure(union).err
+	if l := u.running(union); err == nil || l != nil && l.ready.Load() {
 		return nil
-	})
-}
-
-// joinTimeout bounds the answer of a region that is asked to join.
-const joinTimeout = 5 * time.Second
-
-// convene tells the other regions of a union, and hears who founds it there.
-func (u *Unions) convene(ctx context.Context, union *catalog.Union) error {
-	founders := map[string]string{}
-	for region, founder := range union.Founders {
-		founders[region] = string(founder)
 	}
-	heard := maps.Clone(founders)
-	var errs []error
-	for _, region := range union.Regions {
-		if region == u.options.Region {
-			continue
-		}
-		client, err := u.roads.to(place{region: region})
-		if err != nil {
-			return err
-		}
-		asking, cancel := context.WithTimeout(ctx, joinTimeout)
-		reply, err := client.Join(asking, &pb.JoinRequest{Cluster: u.options.Cluster, Union: union.Name, Regions: union.Regions, Founders: founders, Founded: union.Founded})
-		cancel()
-		if s := status.Convert(err); s.Code() == codes.Unimplemented {
-			err = storage.Validationf("Upgrade all nodes of region %s to use multi-region strong consistency. It answered: %s", region, s.Message())
-		}
-		if err != nil {
-			errs = append(errs, err)
-			continue
-		}
-		heard[region] = reply.Founder
-	}
-	if !maps.Equal(heard, founders) {
-		_, err := u.lend(ctx, union.Regions, heard, false)
-		errs = append(errs, err)
-	}
-	return errors.Join(errs...)
-}
-
-// carrier carries the gossip of one union.
-type carrier struct {
-	unions      *Unions
-	union, self string
-}
-
-const (
-	// maxTelling bounds the packets of gossip that are on their way, which take tellTimeout at most.
-	maxTelling  = 64
-	tellTimeout = 2 * time.Second
-)
-
-func (c carrier) way(to string) *pb.Way { return &pb.Way{Union: c.union, From: c.self, To: to} }
-
-// Tell implements member.Carrier.
-func (c carrier) Tell(to string, packet []byte) {
-	u := c.unions
-	select {
-	case u.telling <- struct{}{}:
-	default:
-		return
-	}
-	if !u.run(func() {
-		defer func() { <-u.telling }()
-		ctx, cancel := context.WithTimeout(u.ctx, tellTimeout)
-		defer cancel()
-		at, err := placeOf(to)
-		if err != nil {
-			return
-		}
-		if client, err := u.roads.to(at); err == nil {
-			_, _ = client.Tell(ctx, &pb.Packet{Way: c.way(to), Data: packet})
-		}
-	}) {
-		<-u.telling
-	}
-}
-
-// Dial implements member.Carrier.
-func (c carrier) Dial(ctx context.Context, to string) (net.Conn, error) {
-	way := c.way(to)
-	way.Gossip = true
-	return c.unions.dial(ctx, way)
+	return fmt.Errorf("node %s cannot join multi-region cluster %s: %w", u.options.Home.ID(), union, err)
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/certs"
 	pb "github.com/roundtabledb/roundtable/proto/union"
-	"github.com/roundtabledb/roundtable/storage"
 )
 
 // Register offers the service for other regions, and for the other nodes of this one, on a gRPC
@@ -23,28 +22,6 @@ func (u *Unions) Register(s grpc.ServiceRegistrar) { pb.RegisterUnionServer(s, s
 type service struct {
 	pb.UnimplementedUnionServer
 	unions *Unions
-}
-
-// Join serves another region's wish for a union.
-func (s service) Join(ctx context.Context, r *pb.JoinRequest) (*pb.JoinReply, error) {
-	o := &s.unions.options
-	if r.Cluster != o.Cluster {
-		return nil, status.Errorf(codes.FailedPrecondition, "this is a region of cluster %q, not of %q", o.Cluster, r.Cluster)
-	}
-	if r.Union != nameOf(r.Regions) || !slices.Contains(r.Regions, o.Region) || !s.unions.knows(r.Regions) {
-		return nil, status.Errorf(codes.FailedPrecondition, "region %s cannot make up a union with %v", o.Region, r.Regions)
-	}
-	if err := certified(ctx, o.Region, r.Regions); err != nil {
-		return nil, err
-	}
-	union, err := s.unions.lend(ctx, r.Regions, r.Founders, r.Founded)
-	if storage.KindOf(err) == storage.Validation {
-		return nil, status.Error(codes.Unimplemented, err.Error()) // as the outdated nodes answer
-	}
-	if err != nil {
-		return nil, status.Error(codes.Unavailable, err.Error())
-	}
-	return &pb.JoinReply{Founder: string(union.Founders[o.Region])}, nil
 }
 
 // certified refuses regions that have nothing to do with a union.
@@ -57,6 +34,7 @@ func certified(ctx context.Context, self string, regions []string) error {
 
 // enter checks a way to a node of this region, and says which.
 func (s service) enter(ctx context.Context, way *pb.Way) (place, *catalog.Union, error) {
+	s.unions.resolveSeed(way)
 	to, err := placeOf(way.GetTo())
 	if err != nil {
 		return place{}, nil, status.Error(codes.InvalidArgument, err.Error())
@@ -64,6 +42,9 @@ func (s service) enter(ctx context.Context, way *pb.Way) (place, *catalog.Union,
 	union, ok := s.unions.options.Home.Catalog().State().Unions[way.Union]
 	if !ok || to.region != s.unions.options.Region {
 		return place{}, nil, status.Errorf(codes.FailedPrecondition, "region %s has no node %s of union %q", s.unions.options.Region, way.To, way.Union)
+	}
+	if from, _ := placeOf(way.From); recovered(union) && from.region != to.region {
+		return place{}, nil, status.Errorf(codes.FailedPrecondition, "region %s has recovered cluster %s without the other regions", to.region, way.Union)
 	}
 	return to, union, certified(ctx, s.unions.options.Region, union.Regions)
 }

@@ -51,20 +51,12 @@ func (u *Unions) Strengthen(ctx context.Context, table string, others []string, 
 			return err
 		}
 	}
-	strong.Union = nameOf(regions)
 	if err := u.vacant(ctx, t); err != nil {
 		return err
 	}
 	// Regions that cannot be reached, or do not know unions, say so here.
-	union, err := u.lend(ctx, regions, nil, false)
-	if err == nil && !union.Founded {
-		err = u.convene(ctx, union)
-	}
-	if storage.KindOf(err) == storage.Validation {
+	if strong.Union, err = u.clusterFor(ctx, regions); err != nil {
 		return err
-	}
-	if err != nil {
-		return storage.Errorf(storage.Unavailable, "not all of the regions %v take part: %w", regions, err)
 	}
 	_, err = u.options.Home.UpdateTable(ctx, table, func(now *catalog.Table) error {
 		if now.ID != t.ID || now.Status != catalog.Active || now.Strong != nil || now.Global != nil && now.Global.Shared(u.options.Region) {

@@ -16,13 +16,10 @@ package union
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"log/slog"
 	"net"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -30,7 +27,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/certs"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 // Options says what a node has to do with unions.
@@ -74,13 +70,18 @@ type Unions struct {
 	news chan struct{}
 	// telling has room for the packets that are on their way.
 	telling chan struct{}
-	// reminded is when the other regions were last told of unions. It belongs to work.
-	reminded time.Time
+	// active ends when Drain or Close begins, and supervised is closed once no more embedded
+	// nodes can be opened.
+	active     context.Context
+	deactivate context.CancelFunc
+	supervised chan struct{}
 
 	mu struct {
 		sync.Mutex
 		closed bool
 		lent   map[string]*lent // by union
+		// failures has the embedded nodes that failed to open or join, by union.
+		failures map[string]joinFailure
 	}
 }
 
@@ -104,10 +105,14 @@ func Start(o Options) *Unions {
 	u := &Unions{options: o, news: make(chan struct{}, 1), telling: make(chan struct{}, maxTelling)}
 	u.roads = newRoads(&u.options)
 	u.ctx, u.cancel = context.WithCancel(context.Background())
+	u.active, u.deactivate = context.WithCancel(u.ctx)
+	u.supervised, u.mu.failures = make(chan struct{}), map[string]joinFailure{}
 	u.mu.lent = map[string]*lent{}
 	o.Home.DelayRemoval(func(id cluster.NodeID) bool { return u.Clusters().Needs(id) })
 	u.run(u.syncDepartures)
 	u.run(u.work)
+	u.run(u.supervise)
+	u.run(u.manage)
 	return u
 }
 
@@ -124,6 +129,8 @@ func (u *Unions) run(f func()) bool {
 
 // Close stops what is lent, and waits for everything.
 func (u *Unions) Close() error {
+	u.deactivate()
+	<-u.supervised
 	u.mu.Lock()
 	u.mu.closed = true
 	running := u.mu.lent
@@ -131,7 +138,7 @@ func (u *Unions) Close() error {
 	u.mu.Unlock()
 	var errs []error
 	for _, l := range running {
-		errs = append(errs, l.node.Close())
+		errs = append(errs, l.close())
 	}
 	u.cancel()
 	u.roads.close()
@@ -139,11 +146,19 @@ func (u *Unions) Close() error {
 	return errors.Join(errs...)
 }
 
-// Drain hands over what this node leads in unions.
+// Drain hands over what this node leads in unions. No embedded node is opened afterwards.
 func (u *Unions) Drain(ctx context.Context) error {
+	u.deactivate()
+	select {
+	case <-u.supervised:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 	var errs []error
 	for _, l := range u.all() {
-		errs = append(errs, l.node.Drain(ctx))
+		if l.ready.Load() {
+			errs = append(errs, l.node.Drain(ctx))
+		}
 	}
 	return errors.Join(errs...)
 }
@@ -165,47 +180,10 @@ func (u *Unions) all() []*lent {
 	return all
 }
 
-// nameOf names the union of some regions.
-func nameOf(regions []string) string {
-	sum := sha256.Sum256([]byte(strings.Join(regions, "\n")))
-	return "union-" + hex.EncodeToString(sum[:4])
-}
-
 // knows reports whether this region has links to all others of a union.
 func (u *Unions) knows(regions []string) bool {
 	return len(regions) == size && slices.IsSorted(regions) && len(slices.Compact(slices.Clone(regions))) == size &&
 		!slices.ContainsFunc(regions, func(r string) bool { return r != u.options.Region && u.options.Remotes[r] == nil })
-}
-
-// lend enters a union into the region's catalog, with what is known of its founders, and whether it has
-// been founded. This node is the region's own, unless another is.
-func (u *Unions) lend(ctx context.Context, regions []string, founders map[string]string, founded bool) (*catalog.Union, error) {
-	var union *catalog.Union
-	err := u.options.Home.Catalog().Update(ctx, func(t *catalog.Txn) error {
-		if err := t.State().RequireLevel(command.SixthLevel, "Multi-region strong consistency"); err != nil {
-			return err
-		}
-		known, changed := t.State().Unions[nameOf(regions)], false
-		if union = (&catalog.Union{Name: nameOf(regions), Regions: regions, Founders: map[string]cluster.NodeID{}}); known != nil {
-			union = known.Clone()
-		}
-		for region, founder := range founders {
-			if slices.Contains(regions, region) && region != u.options.Region && union.Founders[region] == "" && founder != "" {
-				union.Founders[region], changed = cluster.NodeID(founder), true
-			}
-		}
-		if union.Founders[u.options.Region] == "" {
-			union.Founders[u.options.Region], changed = u.options.Home.ID(), true
-		}
-		if founded && !union.Founded {
-			union.Founded, changed = true, true
-		}
-		if changed {
-			t.PutUnion(union)
-		}
-		return nil
-	})
-	return union, err
 }
 
 const (
@@ -213,20 +191,13 @@ const (
 	// one round.
 	lookEvery  = time.Second
 	jobTimeout = 30 * time.Second
-	// remindEvery is how often other regions are told of a union that there is: one that was
-	// founded anew does not know it.
-	remindEvery = 10 * time.Second
 )
 
-// work lends this node to the unions of its region, and does the region's jobs where it is the
-// coordinator.
+// work does the region's jobs while this node is the coordinator.
 func (u *Unions) work() {
 	for u.ctx.Err() == nil {
 		changed := u.options.Home.Catalog().Changed()
 		s := u.options.Home.Catalog().State()
-		for _, union := range s.Unions {
-			u.join(union)
-		}
 		if u.options.Coordinator() {
 			u.round(s)
 		}
@@ -257,22 +228,7 @@ func (u *Unions) round(s *catalog.State) {
 			u.options.Logger.Warn("union: a job is not done, will try again", "job", what, "error", err)
 		}
 	}
-	for _, t := range s.Tables {
-		if t.Strong != nil && s.Unions[t.Strong.Union] == nil {
-			_, err := u.lend(ctx, regionsOf(t.Strong), nil, false)
-			try("enter the union of "+t.Name, err)
-		}
-	}
-	remind := time.Since(u.reminded) > remindEvery
-	if remind {
-		u.reminded = time.Now()
-	}
 	for _, union := range s.Unions {
-		if !union.Founded {
-			try("found "+union.Name, u.convene(ctx, union))
-		} else if remind {
-			_ = u.convene(ctx, union) // who cannot be reached is told later
-		}
 		if l := u.running(union.Name); l != nil && l.ready.Load() {
 			u.settle(ctx, s, l, try)
 		}

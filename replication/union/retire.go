@@ -1,0 +1,241 @@
+package union
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+// An empty cluster retires by a change of its own catalog, which orders that against the entry of
+// a table. Each region then replaces its record with a tombstone. A region that missed the
+// decision learns it from a reply to Join.
+//
+// Without a quorum nothing can be decided. A region that does not need such a cluster suspends it
+// instead. To the others that looks like a crash, so it is safe whatever they have done meanwhile.
+
+const (
+	// surveyEvery is how often regions exchange the state of a bootstrapped cluster.
+	surveyEvery = 5 * time.Second
+	// idleTimeout is how long a cluster is unneeded before it is retired or suspended.
+	idleTimeout = 10 * time.Second
+)
+
+// tablesIn lists the region's tables that refer to a cluster.
+func tablesIn(s *catalog.State, name string) (tables []*catalog.Table) {
+	for _, t := range s.Tables {
+		if t.Strong != nil && t.Strong.Union == name {
+			tables = append(tables, t)
+		}
+	}
+	return tables
+}
+
+// established is false for a table whose conversion is still pending in its region of origin.
+func established(t *catalog.Table) bool {
+	return t.Status != catalog.Updating || len(t.Strong.Ready) > 0
+}
+
+// stopwatch measures for how long a condition has held.
+type stopwatch struct{ since time.Time }
+
+func (w *stopwatch) held(condition bool, d time.Duration) bool {
+	if !condition {
+		w.since = time.Time{}
+	} else if w.since.IsZero() {
+		w.since = time.Now()
+	}
+	return condition && time.Since(w.since) >= d
+}
+
+// observation is what manage remembers of a cluster between reviews.
+type observation struct {
+	surveyed                 time.Time
+	stalled, empty, isolated stopwatch
+}
+
+// manage drives the bootstrap, suspension and retirement of the region's clusters.
+func (u *Unions) manage() {
+	observed := map[string]*observation{}
+	for u.active.Err() == nil {
+		changed := u.options.Home.Catalog().Changed()
+		s := u.options.Home.Catalog().State()
+		maps.DeleteFunc(observed, func(name string, _ *observation) bool { return !u.manages(clusterRecord(s, name)) })
+		for union := range clusterRecords(s) {
+			if !u.manages(union) {
+				continue
+			}
+			if observed[union.Name] == nil {
+				observed[union.Name] = new(observation)
+			}
+			u.attempt(union.Name, func(ctx context.Context) error { return u.review(ctx, union, observed[union.Name]) })
+		}
+		if len(s.InactiveUnions) > 0 && u.options.Coordinator() {
+			for _, t := range s.Tables {
+				if t.Strong != nil && t.Status != catalog.Deleting && isRetired(s, t.Strong.Union) {
+					u.attempt(t.Strong.Union, func(ctx context.Context) error { return u.resolveOrphan(ctx, t) })
+				}
+			}
+		}
+		awaitChange(u.active, changed, nil)
+	}
+}
+
+// manages reports whether this node reviews a cluster. Besides the coordinator, the node with a
+// peer of the cluster's catalog does: after a restart without a quorum, no other can read it.
+func (u *Unions) manages(union *catalog.Union) bool {
+	if union == nil || union.Retired {
+		return false
+	}
+	if l := u.running(union.Name); l != nil {
+		if _, ok := l.node.Host().Group(cluster.CatalogGroup); ok {
+			return true
+		}
+	}
+	return u.options.Coordinator()
+}
+
+func (u *Unions) attempt(name string, job func(context.Context) error) {
+	ctx, cancel := context.WithTimeout(u.active, jobTimeout)
+	defer cancel()
+	if err := job(ctx); err != nil && !errors.Is(err, errRetired) && u.active.Err() == nil {
+		u.options.Logger.Warn("failed to update a multi-region cluster; retrying", "cluster", name, "error", err)
+	}
+}
+
+// review takes the next step in the life of a cluster.
+func (u *Unions) review(ctx context.Context, union *catalog.Union, o *observation) error {
+	l := u.running(union.Name)
+	if l != nil && l.node.Catalog().State().Region.Retired {
+		return u.recordRetired(ctx, union.Name, false)
+	}
+	if (union.Founded || union.Suspended) && time.Since(o.surveyed) < surveyEvery {
+		return nil
+	}
+	o.surveyed = time.Now()
+	var heard survey
+	if !recovered(union) {
+		var err error
+		if heard, err = u.convene(ctx, union); err != nil {
+			return err
+		}
+	}
+	s := u.options.Home.Catalog().State()
+	if s.Region.Level < command.SeventhLevel {
+		return nil
+	}
+	tables := tablesIn(s, union.Name)
+	partners := 1 // that make a quorum possible
+	if !union.Founded || union.Rejoining {
+		partners = size - 1
+	}
+	quorum := recovered(union) || heard.answered-heard.rejoining >= partners
+	unused := len(tables) == 0 && heard.unused == heard.answered
+	stalled := o.stalled.held(quorum && !union.Founded, bootstrapTimeout)
+	empty := o.empty.held(quorum && unused && l != nil && l.ready.Load() && retirable(l.node.Catalog().State()), idleTimeout)
+	isolated := o.isolated.held(!quorum && !slices.ContainsFunc(tables, established) && u.dispensable(union, l), idleTimeout)
+	switch {
+	case union.Suspended && (quorum || len(tables) > 0):
+		return u.amend(ctx, union.Name, func(now *catalog.Union) { now.Suspended = false })
+	case stalled:
+		return u.amend(ctx, union.Name, func(now *catalog.Union) { now.Aborting = !now.Founded })
+	case empty:
+		return retireCluster(ctx, l.node.Catalog())
+	case isolated && heard.quorumLost():
+		return u.recordRetired(ctx, union.Name, false)
+	case isolated && len(tables) == 0 && !union.Suspended:
+		u.options.Logger.Info("suspending an unused multi-region cluster until its other regions are reachable", "cluster", union.Name)
+		return u.amend(ctx, union.Name, func(now *catalog.Union) { now.Suspended = !recovered(now) })
+	}
+	return nil
+}
+
+// dispensable reports whether this region's peers store no table that another region has. A
+// witness may hold the last copy of one.
+func (u *Unions) dispensable(union *catalog.Union, l *lent) bool {
+	if !union.Founded || union.Rejoining {
+		return true
+	}
+	if l == nil || !l.ready.Load() {
+		return false
+	}
+	for _, t := range l.node.Catalog().State().Tables {
+		if t.Status != catalog.Deleting && t.Strong != nil && !slices.Equal(t.Strong.Regions, []string{u.options.Region}) {
+			return false
+		}
+	}
+	return true
+}
+
+// retirable reports whether a cluster's catalog allows its retirement.
+func retirable(s *catalog.State) bool {
+	return s.Region.Level >= command.SeventhLevel && len(s.Tables) == 0 && len(s.Past) == 0
+}
+
+// retireCluster closes a cluster's catalog to new tables, if it is still empty.
+func retireCluster(ctx context.Context, c *catalog.Catalog) error {
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
+	defer cancel()
+	return c.Update(ctx, func(t *catalog.Txn) error {
+		if r := t.State().Region; !r.Retired && retirable(t.State()) {
+			r.Retired = true
+			t.PutRegion(&r)
+		}
+		return nil
+	})
+}
+
+// recordRetired turns the region's record of a cluster into a tombstone, and deletes older ones.
+func (u *Unions) recordRetired(ctx context.Context, name string, forced bool) error {
+	return u.options.Home.Catalog().Update(ctx, func(t *catalog.Txn) error {
+		s := t.State()
+		known := clusterRecord(s, name)
+		if known == nil || known.Retired || forced && recovered(known) {
+			return nil
+		}
+		if err := s.RequireLevel(command.SeventhLevel, "Retiring a multi-region cluster"); err != nil {
+			return err
+		}
+		for _, table := range tablesIn(s, name) {
+			if forced && table.Status != catalog.Deleting && slices.Equal(table.Strong.Regions, []string{u.options.Region}) {
+				return fmt.Errorf("another region has force-recovered the cluster, but table %s has yet to move to this region", table.Name)
+			}
+		}
+		for _, old := range s.InactiveUnions {
+			if old.Retired && old.Generation < known.Generation && slices.Equal(old.Regions, known.Regions) {
+				t.DeleteUnion(old.Name)
+			}
+		}
+		now := known.Clone()
+		now.Retired, now.Forced, now.Suspended, now.Founders = true, forced, false, nil
+		t.PutUnion(now)
+		return nil
+	})
+}
+
+// resolveOrphan handles a table whose cluster is retired. A pending conversion continues in the
+// next generation. Any other table is a replica that was deleted while this region was away.
+func (u *Unions) resolveOrphan(ctx context.Context, t *catalog.Table) error {
+	if established(t) && len(t.Partitions) > 0 {
+		return nil // its data has moved to this region
+	}
+	if established(t) {
+		u.options.Logger.Warn("deleting the replica of a strong table whose cluster is retired", "table", t.Name, "cluster", t.Strong.Union)
+		return u.change(ctx, t, func(now *catalog.Table) { now.Status = catalog.Deleting })
+	}
+	next, err := u.clusterFor(ctx, regionsOf(t.Strong))
+	if err != nil {
+		return err
+	}
+	return u.change(ctx, t, func(now *catalog.Table) {
+		if now.Strong.Union == t.Strong.Union {
+			now.Strong.Union = next
+		}
+	})
+}
