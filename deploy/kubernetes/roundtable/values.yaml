@@ -50,6 +50,10 @@ regionsService:
   type: ClusterIP
   annotations: {}
 
+# Whether strong tables count for a pod's readiness: require, startup or ignore. With startup, a
+# rolling update waits for them, but running pods stay in the service if the region is isolated.
+strongReadiness: startup
+
 # How clients reach the region: the service NAME.
 service:
   type: ClusterIP

@@ -24,6 +24,8 @@ metadata:
   {{- end }}
 spec:
   type: {{ .Values.regionsService.type }}
+  # A node with strong tables becomes ready only after other regions have reached it.
+  publishNotReadyAddresses: true
   selector: {{- include "roundtable.selector" . | nindent 4 }}
   ports: [{name: peer, port: 7000, targetPort: peer}]
 ---

@@ -115,7 +115,7 @@ spec:
           # Reading a long log after a crash takes its time.
           startupProbe: {httpGet: {path: /healthz, port: operations}, periodSeconds: 1, failureThreshold: 900}
           livenessProbe: {httpGet: {path: /healthz, port: operations}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
-          readinessProbe: {httpGet: {path: /readyz, port: operations}, periodSeconds: 2, timeoutSeconds: 2}
+          readinessProbe: {httpGet: {path: "/readyz?strong={{ .Values.strongReadiness | default "startup" }}", port: operations}, periodSeconds: 2, timeoutSeconds: 2}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /data}
