@@ -47,6 +47,8 @@ type region struct {
 	node   *node.Node
 	client *dynamodb.Client
 	url    string
+
+	process *process.Process
 }
 
 // start starts regions that know each other.
@@ -92,7 +94,7 @@ func startMixed(t *testing.T, levels map[string]command.Level, names ...string) 
 			t.Fatal(err)
 		}
 		url := "http://" + api.Addr().String()
-		regions = append(regions, &region{name: name, node: p.Node(), url: url, client: client(name, url)})
+		regions = append(regions, &region{name: name, process: p, node: p.Node(), url: url, client: client(name, url)})
 	}
 	for _, r := range regions {
 		for _, other := range regions {

@@ -1,6 +1,8 @@
 package server_test
 
 import (
+	"errors"
+	"sync/atomic"
 	"testing"
 
 	"github.com/roundtabledb/roundtable/region/api/apitest"
@@ -38,5 +40,34 @@ func TestHealthChecksOnTheAPIPort(t *testing.T) {
 				t.Error(err)
 			}
 		})
+	}
+}
+
+func TestReadinessModesForStrongTables(t *testing.T) {
+	var up atomic.Bool
+	store, front := apitest.New(t), newPipes()
+	s, err := server.Prepare(server.Options{
+		Region: apitest.Region, API: front, Store: store, Tables: store,
+		RegionReady: func() error { return nil },
+		Ready:       func() error { return map[bool]error{false: errors.New("no leader")}[up.Load()] },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close(t.Context())
+	s.Open()
+	client := front.client(t)
+	for i, step := range []struct {
+		up   bool
+		mode string
+		want int
+	}{
+		{false, "ignore", 200}, {false, "startup", 503}, {true, "startup", 200},
+		{false, "startup", 200}, {false, "require", 503}, {false, "", 503}, {true, "other", 400},
+	} {
+		up.Store(step.up)
+		if status, body := get(t, client, "/readyz?strong="+step.mode); status != step.want {
+			t.Errorf("step %d, %+v: %d %q", i, step, status, body)
+		}
 	}
 }

@@ -1,0 +1,66 @@
+package hosted_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/hosted"
+)
+
+// twoHosts starts hosts a and b in region eu, and returns b's clusters.
+func (d *deployment) twoHosts() hosted.List {
+	d.start("a", "b", "a@ap", "a@eu", "a@us")
+	d.start("b@eu")
+	for _, host := range []string{"a", "b"} {
+		d.nodes[host].DelayRemoval(d.clusters(host).Needs)
+	}
+	return d.clusters("b")
+}
+
+func TestDecommissionWaitsForEveryCluster(t *testing.T) {
+	for _, why := range []catalog.Leaving{catalog.Drained, catalog.Removed} {
+		t.Run(string(why), func(t *testing.T) {
+			run(t, func(d *deployment) {
+				ctx, list := d.t.Context(), d.twoHosts()
+				done := func() bool {
+					first := list.RegionStatus(ctx)[0]
+					return first.ID != "a" || why == catalog.Drained && first.Assigned == 0
+				}
+				d.stop("a@ap", "a@us")
+				d.must(list.Depart(ctx, "a", why, true))
+				time.Sleep(15 * time.Second)
+				if err := list.SyncDepartures(ctx); err == nil || done() {
+					d.t.Fatalf("without a quorum: done = %v, error = %v", done(), err)
+				}
+				d.start("a@ap", "a@us")
+				d.await("the decommission", func() bool { return list.SyncDepartures(ctx) == nil && done() })
+				if got := d.members(); got != "a@ap a@us b@eu" {
+					d.t.Errorf("done while the members are %s", got)
+				}
+			})
+		})
+	}
+}
+
+func TestOtherClustersFollowTheRegion(t *testing.T) {
+	run(t, func(d *deployment) {
+		ctx, list := d.t.Context(), d.twoHosts()
+		state := list[1].Node().Catalog().State
+		await := func(what string, done func() bool) {
+			d.await(what, func() bool { return list.SyncDepartures(ctx) == nil && done() })
+		}
+		d.must(list.Depart(ctx, "a", catalog.Drained, true))
+		await("the drain", func() bool { return state().Leaving("a@eu") != nil })
+		d.must(list.Keep(ctx, "a"))
+		await("its cancellation", func() bool { return state().Leaving("a@eu") == nil })
+
+		d.start("c@eu")
+		await("a member without a host", func() bool { return state().Nodes["c@eu"] != nil })
+		d.stop("c@eu")
+		await("its removal", func() bool { return state().Nodes["c@eu"] == nil })
+		if ids := state().NodeIDs(); len(ids) != 4 {
+			d.t.Errorf("members: %v", ids)
+		}
+	})
+}

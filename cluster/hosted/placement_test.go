@@ -1,0 +1,71 @@
+package hosted_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/storage/schema"
+)
+
+func TestAnOutageLeavesOneVoterPerRegion(t *testing.T) {
+	run(t, func(d *deployment) {
+		d.start("a@ap", "a@eu", "a@us")
+		d.start("b@eu")
+		d.stop("a@ap")
+		time.Sleep(3 * replaceAfter)
+		n := d.nodes["a@us"]
+		_, err := n.CreateTable(d.t.Context(), schema.Table{Name: "orders"}, nil)
+		d.must(err)
+		for id, p := range n.Catalog().State().Groups {
+			if !slices.Contains(p.Nodes(), "a@ap") || !slices.Contains(p.Nodes(), "a@us") {
+				d.t.Errorf("group %s has peers %v", id, p.Nodes())
+			}
+		}
+		// The unavailable region does not block a drain elsewhere.
+		d.must(n.Depart(d.t.Context(), "a@eu", catalog.Drained, true))
+		d.awaitMembers("a@ap a@us b@eu")
+		// A region's last voter stays.
+		d.must(n.Depart(d.t.Context(), "b@eu", catalog.Drained, true))
+		time.Sleep(10 * time.Second)
+		d.awaitMembers("a@ap a@us b@eu")
+	})
+}
+
+func TestMisplacedVotersAreReportedAndRepaired(t *testing.T) {
+	run(t, func(d *deployment) {
+		d.faults.IgnoreRegions = true
+		d.start("a@ap", "a@eu", "a@us")
+		d.start("b@eu")
+		d.stop("a@ap")
+		d.awaitMembers("a@eu a@us b@eu")
+		d.stop("a@eu", "a@us", "b@eu")
+		d.faults.IgnoreRegions = false
+		d.start("a@eu", "a@us", "b@eu")
+		if got := d.nodes["a@us"].Misplaced(); len(got) != 1 {
+			d.t.Errorf("misplaced groups: %v", got)
+		}
+		d.start("a@ap")
+		d.await("the repair", func() bool { return d.members() == "a@ap a@eu a@us" || d.members() == "a@ap a@us b@eu" })
+		d.await("the alert to end", func() bool { return len(d.nodes["a@us"].Misplaced()) == 0 })
+	})
+}
+
+func TestAMoveSurvivesTheLossOfItsTarget(t *testing.T) {
+	for name, successor := range map[string]string{"node": "c@eu", "disk": "b@eu"} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(d *deployment) {
+				d.start("a@ap", "a@eu", "a@us")
+				d.start("b@eu")
+				time.Sleep(5 * time.Second)
+				d.stop("b@eu") // gossip still reports it alive
+				d.must(d.nodes["a@us"].Depart(d.t.Context(), "a@eu", catalog.Drained, false))
+				d.awaitMembers("a@ap a@eu a@us b@eu?")
+				delete(d.dirs, "b@eu")
+				d.start(successor)
+				d.awaitMembers("a@ap a@us " + successor)
+			})
+		})
+	}
+}
