@@ -113,6 +113,11 @@ func (n *Node) serveCatalog(_ cluster.NodeID, _ cluster.GroupID, body []byte, re
 	if paged {
 		after.Key = string(body[9:])
 	}
+	// "No change" from a node that gets no updates itself would keep the watcher here for ever.
+	if after.Key == "" && n.catalog.State().Revision <= after.Revision && !n.receivesCatalog() {
+		reply(nil, storage.Errorf(storage.Unavailable, "catalog: node %s is not in contact with the leader", n.config.ID))
+		return
+	}
 	n.task(func() {
 		var page catalog.Page
 		var err error
@@ -127,6 +132,12 @@ func (n *Node) serveCatalog(_ cluster.NodeID, _ cluster.GroupID, body []byte, re
 		}
 		reply(json.Marshal(page))
 	})
+}
+
+// receivesCatalog reports whether this node has a peer of the catalog that hears from a leader.
+func (n *Node) receivesCatalog() bool {
+	g, ok := n.host.Group(cluster.CatalogGroup)
+	return ok && g.Fresh(cutOffAfter)
 }
 
 // Get reads a record as the leader has it.
