@@ -59,7 +59,7 @@ func (n *Node) EnterTable(ctx context.Context, record *catalog.Table) (*catalog.
 		}
 		t.PutTable(record)
 		if !record.Lent(n.config.Region) {
-			n.addPartitions(t, table.ID)
+			n.AddPartitions(t, table.ID)
 		}
 		return nil
 	})
@@ -124,8 +124,8 @@ func (n *Node) foundersRegistered(s *catalog.State) bool {
 	return true
 }
 
-// addPartitions lays a new table out over the region's nodes.
-func (n *Node) addPartitions(t *catalog.Txn, tableID string) {
+// AddPartitions lays a new table out over the region's nodes.
+func (n *Node) AddPartitions(t *catalog.Txn, tableID string) {
 	nodes := n.placeable(t.State())
 	count := n.config.Partitions
 	if count == 0 {

@@ -22,7 +22,12 @@ func (r *Router) indexPage(ctx context.Context, t *catalog.Table, req machine.Pa
 		return machine.Page{}, err
 	}
 	read := func(p *catalog.Partition, req machine.PageRequest) (machine.Page, error) {
-		return r.partPage(ctx, t, p, req, consistent)
+		page, err := r.partPage(ctx, t, p, req, consistent)
+		if !consistent && storage.KindOf(err) == storage.Unavailable && ctx.Err() == nil {
+			// An index is ACTIVE once the leaders have built it. This peer may still be behind.
+			return r.partPage(ctx, t, p, req, true)
+		}
+		return page, err
 	}
 	if len(current.Partitions) == 1 {
 		return read(current.Partitions[0], req)

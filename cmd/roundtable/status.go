@@ -121,6 +121,11 @@ func show(out io.Writer, s process.Status) error {
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%d\n", t.Name, state, p.Group, orDash(leader), strings.Join(peers, " "), p.Items, p.Bytes)
 		}
 	}
+	for _, t := range s.Tables {
+		if t.ConversionError != "" {
+			fmt.Fprintf(w, "\nConversion of table %s to STRONG was rolled back: %s\n", t.Name, t.ConversionError)
+		}
+	}
 	showRetained(w, s)
 	for _, c := range s.StrongClusters {
 		showStrongCluster(w, c)

@@ -239,7 +239,7 @@ func (p *Process) Start(ctx context.Context) error {
 		InPlaceOfLocal:  p.config.InPlaceOfLocal,
 		Store:           p.store,
 		Tables:          tables{p.node, p.unions},
-		PastTables:      func() map[string]*catalog.Table { return p.node.Catalog().State().Past },
+		PastTables:      p.store.Past,
 		TableSize:       p.store.TableSize,
 		IndexSize:       p.store.IndexSize,
 		Replicas:        p.replicator.Tables(),

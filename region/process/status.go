@@ -45,6 +45,8 @@ type Status struct {
 type TableStatus struct {
 	Name   string         `json:"name"`
 	Status catalog.Status `json:"status"`
+	// ConversionError is why the latest conversion to STRONG was rolled back.
+	ConversionError string `json:"conversionError,omitempty"`
 	// Replicas is the status of each other region's replica.
 	Replicas   map[string]string `json:"replicas,omitempty"`
 	Partitions []PartitionStatus `json:"partitions"`
@@ -187,7 +189,7 @@ func (p *Process) Status(ctx context.Context) Status {
 }
 
 func tableStatus(t *catalog.Table, region string, partitions []*catalog.Partition, nodes []node.NodeStatus) TableStatus {
-	status := TableStatus{Name: t.Name, Status: t.Status, Partitions: []PartitionStatus{}}
+	status := TableStatus{Name: t.Name, Status: t.Status, ConversionError: t.ConversionError, Partitions: []PartitionStatus{}}
 	if t.Global != nil {
 		if t.Global.Members[region].Drain.Started {
 			status.Status = catalog.Deleting

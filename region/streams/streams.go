@@ -115,6 +115,9 @@ func (s *Streams) find(arn *string) (named, error) {
 	for _, t := range tables {
 		for _, found := range s.shown(t) {
 			if found.stream.Label() == label && found.arn == *arn {
+				if t.Strong != nil && len(t.Partitions) == 0 {
+					return named{}, storage.Errorf(storage.Unavailable, "this node is not connected to the cluster that stores the stream")
+				}
 				return found, nil
 			}
 		}

@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"maps"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -71,6 +73,9 @@ func (u *Unions) UpdateTable(ctx context.Context, name string, change func(*cata
 	}
 	var changed *catalog.Table
 	_, err = l.node.UpdateTable(ctx, there.Name, func(now *catalog.Table) error {
+		if now.ID != there.ID || now.Status == catalog.Deleting {
+			return storage.Errorf(storage.ResourceInUse, "The resource which you are attempting to change is in use.")
+		}
 		changed = seen(t, now)
 		if err := change(changed); err != nil {
 			return err
@@ -78,16 +83,64 @@ func (u *Unions) UpdateTable(ctx context.Context, name string, change func(*cata
 		id, created := now.ID, now.CreatedMillis
 		now.Table, now.Epoch, now.Status = common(&changed.Table), changed.Epoch, changed.Status
 		now.ID, now.CreatedMillis = id, created
+		u.shareRetention(changed, now, l)
+		changed.Epoch = now.Epoch
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	err = u.change(ctx, t, func(t *catalog.Table) {
-		t.Table, t.Epoch, t.Status = changed.Table, changed.Epoch, changed.Status
+	err = u.change(ctx, t, func(now *catalog.Table) {
+		// Other requests may have changed the region's own settings meanwhile.
+		now.Table, now.Epoch, now.Status = whole(changed.Table, &now.Table), changed.Epoch, changed.Status
+		now.Tags, now.Policies = patch(now.Tags, t.Tags, changed.Tags), patch(now.Policies, t.Policies, changed.Policies)
+		if changed.DeletionProtection != t.DeletionProtection {
+			now.DeletionProtection = changed.DeletionProtection
+		}
+		if changed.Disassociable != t.Disassociable {
+			now.Disassociable = changed.Disassociable
+		}
 	})
 	if storage.KindOf(err) == storage.ResourceNotFound && changed.Status == catalog.Deleting {
 		err = nil // the region has followed already
 	}
 	return changed, err
+}
+
+// patch returns m with the changes that lead from before to after.
+func patch[V comparable](m, before, after map[string]V) map[string]V {
+	patched := map[string]V{}
+	maps.Copy(patched, m)
+	for key := range before {
+		if _, kept := after[key]; !kept {
+			delete(patched, key)
+		}
+	}
+	for key, value := range after {
+		if old, ok := before[key]; !ok || old != value {
+			patched[key] = value
+		}
+	}
+	return patched
+}
+
+// retentionDiffers reports whether the cluster has yet to learn this region's stream retention.
+func (u *Unions) retentionDiffers(t, there *catalog.Table, l *lent) bool {
+	return l.node.Catalog().State().Region.Level >= command.SeventhLevel &&
+		t.Table.StreamsKeep() != max(there.Strong.Retention[u.options.Region], schema.StreamRetention)
+}
+
+// shareRetention writes the stream retention of this region's tags into the cluster's record.
+func (u *Unions) shareRetention(t, there *catalog.Table, l *lent) {
+	if !u.retentionDiffers(t, there, l) {
+		return
+	}
+	before := there.StreamsKeep()
+	delete(there.Strong.Retention, u.options.Region)
+	if keep := t.Table.StreamsKeep(); keep != schema.StreamRetention {
+		there.Strong.Retention = patch(there.Strong.Retention, nil, map[string]int64{u.options.Region: keep})
+	}
+	if len(there.Streams) > 0 && there.StreamsKeep() != before {
+		there.Epoch++
+	}
 }

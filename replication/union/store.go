@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/dispatch"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -20,29 +19,6 @@ type Store struct {
 
 // Store is what the node's clients read and write.
 func (u *Unions) Store() *Store { return &Store{u.options.Home.Router(), u} }
-
-// Lookup returns a table by name, with the partitions that have its items.
-func (s *Store) Lookup(name string) (*catalog.Table, error) {
-	t, err := s.Router.Lookup(name)
-	if err != nil || t.Strong == nil {
-		return t, err
-	}
-	if there := s.unions.Table(t); there != nil {
-		t = t.Clone()
-		t.Partitions = there.Partitions
-	}
-	return t, nil
-}
-
-// Events reads what a partition of a table tells in streams.
-func (s *Store) Events(ctx context.Context, p *catalog.Partition, req dispatch.EventsRequest) (machine.Events, error) {
-	for _, l := range s.unions.all() {
-		if _, ok := l.node.Catalog().State().TableByID(p.TableID); ok {
-			return l.node.Router().Events(ctx, p, req)
-		}
-	}
-	return s.Router.Events(ctx, p, req)
-}
 
 // at is who has the items of a table, and the table as it is known there.
 func (s *Store) at(t *catalog.Table) (*router.Router, *catalog.Table, error) {

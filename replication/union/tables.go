@@ -1,12 +1,8 @@
 package union
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"slices"
-
-	"github.com/google/uuid"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
@@ -36,7 +32,7 @@ func (u *Unions) Strengthen(ctx context.Context, table string, others []string, 
 			return err
 		}
 	}
-	strong := &catalog.Strong{ID: uuid.NewString(), Regions: append([]string{u.options.Region}, others...), Witness: witness}
+	strong := &catalog.Strong{ID: u.newStrongID(), Regions: append([]string{u.options.Region}, others...), Witness: witness}
 	slices.Sort(strong.Regions)
 	regions := regionsOf(strong)
 	if !u.knows(regions) {
@@ -58,11 +54,14 @@ func (u *Unions) Strengthen(ctx context.Context, table string, others []string, 
 	if strong.Union, err = u.clusterFor(ctx, regions); err != nil {
 		return err
 	}
+	if err := u.admit(ctx, table, strong); err != nil {
+		return err
+	}
 	_, err = u.options.Home.UpdateTable(ctx, table, func(now *catalog.Table) error {
-		if now.ID != t.ID || now.Status != catalog.Active || now.Strong != nil || now.Global != nil && now.Global.Shared(u.options.Region) {
+		if now.ID != t.ID || now.Epoch != t.Epoch || now.Status != catalog.Active || now.Strong != nil || now.Global != nil && now.Global.Shared(u.options.Region) {
 			return storage.Errorf(storage.ResourceInUse, "The resource which you are attempting to change is in use.")
 		}
-		now.Global, now.Strong, now.Status = nil, strong, catalog.Updating
+		now.Global, now.Strong, now.Status, now.ConversionError = nil, strong, catalog.Updating, ""
 		return nil
 	})
 	return err
@@ -140,35 +139,9 @@ func (u *Unions) Status(ctx context.Context, union string) []node.NodeStatus {
 	return nil
 }
 
-// settle compares the catalog of a region with that of a union, and makes what they have in
-// common the same.
-func (u *Unions) settle(ctx context.Context, s *catalog.State, l *lent, try func(string, error)) {
-	here := map[string]*catalog.Table{}
-	for _, t := range s.Tables {
-		if t.Strong == nil || t.Strong.Union != l.name {
-			continue
-		}
-		here[t.Strong.ID] = t
-		if t.Status != catalog.Deleting {
-			try("table "+t.Name, u.attune(ctx, s, t, l))
-		}
-	}
-	for _, there := range l.node.Catalog().State().Tables {
-		if there.Strong != nil && there.Status == catalog.Active && here[there.Strong.ID] == nil && slices.Contains(there.Strong.Regions, u.options.Region) {
-			try("replica "+there.Name, u.receive(ctx, there, l))
-		}
-	}
-}
-
 // attune brings a table of this region and the union's together.
-func (u *Unions) attune(ctx context.Context, s *catalog.State, t *catalog.Table, l *lent) error {
+func (u *Unions) attune(ctx context.Context, t *catalog.Table, l *lent, j *tableJob) error {
 	there, ok := l.node.Catalog().State().TableByID(t.Strong.ID)
-	if !ok && len(t.Strong.Ready) == 0 {
-		if err := u.handOver(ctx, s, t); err != nil {
-			return err // and no region has heard of it
-		}
-		return u.create(ctx, t, l)
-	}
 	if !ok {
 		if err := l.node.Catalog().Refresh(ctx); err != nil {
 			return err
@@ -187,6 +160,19 @@ func (u *Unions) attune(ctx context.Context, s *catalog.State, t *catalog.Table,
 			}
 		})
 	}
+	if origin, overdue := u.overdue(there); overdue {
+		return discard(ctx, l, there, origin)
+	}
+	if t.Status == catalog.Creating && len(there.Strong.Regions) > 1 && !there.Strong.Serves(u.options.Region) {
+		if err := u.nodesJoined(ctx, l); err != nil {
+			return err
+		}
+	}
+	if t.Status == catalog.Updating && !there.Strong.Settled() {
+		if err := u.abandonReplicas(ctx, t, there, l, j); err != nil {
+			return err
+		}
+	}
 	if err := u.tell(ctx, t, there, l); err != nil {
 		return err
 	}
@@ -200,13 +186,14 @@ func (u *Unions) tell(ctx context.Context, t, there *catalog.Table, l *lent) err
 	told := func(s *catalog.Strong) bool {
 		return slices.Contains(s.Regions, self) && s.Serves(self) && slices.Contains(s.Protected, self) == t.DeletionProtection
 	}
-	if told(there.Strong) {
+	if told(there.Strong) && !u.retentionDiffers(t, there, l) {
 		return nil
 	}
 	_, err := l.node.UpdateTable(ctx, there.Name, func(now *catalog.Table) error {
-		if now.ID != there.ID || told(now.Strong) {
-			return nil
+		if now.ID != there.ID || now.Status == catalog.Deleting || !slices.Contains(now.Strong.Regions, self) && !t.DeletionProtection {
+			return errSuperseded
 		}
+		u.shareRetention(t, now, l)
 		now.Strong.Regions, now.Strong.Ready = with(now.Strong.Regions, self), with(now.Strong.Ready, self)
 		now.Strong.Protected = slices.DeleteFunc(now.Strong.Protected, func(region string) bool { return region == self })
 		if t.DeletionProtection {
@@ -232,7 +219,18 @@ func (u *Unions) follow(ctx context.Context, t *catalog.Table, l *lent) error {
 	if !ok || agree(t, seen(t, there)) {
 		return nil
 	}
-	return u.change(ctx, t, func(t *catalog.Table) { *t = *seen(t, there) })
+	// A stale record must not undo a change that UpdateTable has already made in both catalogs.
+	if err := l.node.Catalog().Refresh(ctx); err != nil {
+		return err
+	}
+	if there, ok = l.node.Catalog().State().TableByID(t.Strong.ID); !ok {
+		return nil
+	}
+	return u.change(ctx, t, func(now *catalog.Table) {
+		if agree(now, t) {
+			*now = *seen(now, there)
+		}
+	})
 }
 
 // change changes a table of this region, if it is still that one.
@@ -246,23 +244,27 @@ func (u *Unions) change(ctx context.Context, t *catalog.Table, change func(*cata
 	return err
 }
 
-// create enters a table of this region into the union.
-func (u *Unions) create(ctx context.Context, t *catalog.Table, l *lent) error {
-	there := common(&t.Table)
-	there.ID = t.Strong.ID
-	_, err := l.node.EnterTable(ctx, &catalog.Table{Table: there, Strong: t.Strong.Clone(), Epoch: t.Epoch})
-	return err
-}
-
 // receive enters a table of the union into this region, or takes it out of the union if it was
 // deleted here and nobody else has it.
 func (u *Unions) receive(ctx context.Context, there *catalog.Table, l *lent) error {
 	if err := u.options.Home.Catalog().Refresh(ctx); err != nil {
 		return err
 	}
+	if err := l.node.Catalog().Refresh(ctx); err != nil {
+		return err
+	}
+	there, ok := l.node.Catalog().State().TableByID(there.ID)
+	if !ok || there.Status == catalog.Deleting || !slices.Contains(there.Strong.Regions, u.options.Region) {
+		return nil
+	}
 	named := u.options.Home.Catalog().State().Tables[there.Name]
+	origin, overdue := u.overdue(there)
 	switch {
 	case named != nil && named.Strong != nil && named.Strong.ID == there.ID:
+		return nil
+	case overdue || origin == u.options.Region && uncommitted(there.Strong, origin):
+		return discard(ctx, l, there, origin) // the conversion was rolled back
+	case there.Status == catalog.Creating:
 		return nil
 	case slices.Equal(there.Strong.Ready, []string{u.options.Region}) && len(there.Strong.Regions) == 1:
 		_, err := l.node.UpdateTable(ctx, there.Name, func(now *catalog.Table) error {
@@ -273,34 +275,8 @@ func (u *Unions) receive(ctx context.Context, there *catalog.Table, l *lent) err
 		})
 		return err
 	case named != nil:
-		return fmt.Errorf("region %s has another table of that name", u.options.Region)
+		return u.refuseReplica(ctx, there, named, l)
 	}
 	_, err := u.options.Home.EnterTable(ctx, &catalog.Table{Table: common(&there.Table), Strong: there.Strong.Clone(), Epoch: there.Epoch})
 	return err
-}
-
-// handOver gives up the partitions that a table had in this region, which are empty. No node
-// writes to them any more once it knows of the union.
-func (u *Unions) handOver(ctx context.Context, s *catalog.State, t *catalog.Table) error {
-	if len(t.Partitions) == 0 {
-		return nil
-	}
-	for _, n := range u.options.Home.RegionStatus(ctx) {
-		if n.Reachable && n.Catalog < s.Revision {
-			return fmt.Errorf("node %s does not know yet that the table goes to a union", n.ID)
-		}
-	}
-	if err := u.vacant(ctx, t); err != nil {
-		if storage.KindOf(err) != storage.Validation {
-			return err
-		}
-		u.options.Logger.Warn("union: a table was written to while it was to become strongly consistent, and stays what it was", "table", t.Name)
-		return cmp.Or(u.change(ctx, t, func(t *catalog.Table) { t.Strong, t.Status = nil, catalog.Active }), err)
-	}
-	return u.options.Home.Catalog().Update(ctx, func(txn *catalog.Txn) error {
-		if now, ok := txn.Table(t.Name); ok && now.ID == t.ID && now.Strong != nil {
-			txn.LendTable(t.Name)
-		}
-		return nil
-	})
 }

@@ -110,7 +110,7 @@ func Start(o Options) *Unions {
 	u.mu.lent = map[string]*lent{}
 	o.Home.DelayRemoval(func(id cluster.NodeID) bool { return u.Clusters().Needs(id) })
 	u.run(u.syncDepartures)
-	u.run(u.work)
+	u.run(u.runTableJobs)
 	u.run(u.supervise)
 	u.run(u.manage)
 	return u
@@ -193,44 +193,9 @@ const (
 	jobTimeout = 30 * time.Second
 )
 
-// work does the region's jobs while this node is the coordinator.
-func (u *Unions) work() {
-	for u.ctx.Err() == nil {
-		changed := u.options.Home.Catalog().Changed()
-		s := u.options.Home.Catalog().State()
-		if u.options.Coordinator() {
-			u.round(s)
-		}
-		timer := time.NewTimer(lookEvery)
-		select {
-		case <-changed:
-		case <-u.news:
-		case <-timer.C:
-		case <-u.ctx.Done():
-		}
-		timer.Stop()
-	}
-}
-
 func (u *Unions) signal() {
 	select {
 	case u.news <- struct{}{}:
 	default:
-	}
-}
-
-// round does what can be done now.
-func (u *Unions) round(s *catalog.State) {
-	ctx, cancel := context.WithTimeout(u.ctx, jobTimeout)
-	defer cancel()
-	try := func(what string, err error) {
-		if err != nil && u.ctx.Err() == nil {
-			u.options.Logger.Warn("union: a job is not done, will try again", "job", what, "error", err)
-		}
-	}
-	for _, union := range s.Unions {
-		if l := u.running(union.Name); l != nil && l.ready.Load() {
-			u.settle(ctx, s, l, try)
-		}
 	}
 }
