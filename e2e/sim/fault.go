@@ -4,7 +4,10 @@ import (
 	"context"
 	"fmt"
 	"runtime"
+	"slices"
 	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
 )
 
 // Apply makes an event happen. Those that find nothing to happen to, such as a
@@ -19,7 +22,7 @@ func (w *World) Apply(ctx context.Context, e Event) error {
 
 func (w *World) apply(ctx context.Context, e Event) error {
 	r := w.Regions[e.Region]
-	n := r.Nodes[e.Node]
+	n := r.target(e)
 	switch e.Kind {
 	case Kill, PowerLoss:
 		return n.Kill(e.Kind == PowerLoss)
@@ -50,7 +53,20 @@ func (w *World) apply(ctx context.Context, e Event) error {
 	case Handover:
 		if p, ok := n.Up(); ok {
 			w.background(func() { _ = p.Node.Host().TransferAll(ctx) }) // as far as it goes
+			if e := p.embedded(); e != nil {
+				w.background(func() { _ = e.Host().TransferAll(ctx) })
+			}
 		}
+	case KillStrongLeader:
+		return w.killStrongLeader()
+	case DrainNode:
+		return n.decommission(ctx, catalog.Drained)
+	case RemoveNode:
+		return n.decommission(ctx, catalog.Removed)
+	case Convert:
+		w.Regions[0].operate(ctx, "conversion", w.convert)
+	case DeleteReplicas:
+		w.deleteReplicas(ctx)
 	case JoinEvent:
 		w.background(func() {
 			if err := w.Join(ctx, r); err == nil {
@@ -62,15 +78,15 @@ func (w *World) apply(ctx context.Context, e Event) error {
 	case Alter:
 		w.background(func() { r.alter(ctx, e.Other) })
 	default:
-		w.applyToNetwork(e)
+		w.applyToNetwork(e, n)
 	}
 	return nil
 }
 
 // applyToNetwork is the part of apply that is about paths.
-func (w *World) applyToNetwork(e Event) {
+func (w *World) applyToNetwork(e Event, n *Node) {
 	a, b := w.Regions[e.Region], w.Regions[e.Other]
-	n, m := a.Nodes[e.Node], b.Nodes[e.OtherNode]
+	m := b.Nodes[e.OtherNode]
 	switch e.Kind {
 	case CutPath:
 		w.net.Cut(n.host, m.host)
@@ -133,7 +149,7 @@ func (w *World) between(a, b *Region, do func(from, to string)) {
 func (w *World) background(f func()) { w.tasks.Go(f) }
 
 func (n *Node) bootIfDown() error {
-	if n.process() != nil {
+	if n.process() != nil || n.unused.Load() {
 		return nil
 	}
 	return n.Boot()
@@ -173,9 +189,8 @@ func (r *Region) killLeader(partition int) error {
 	return nil
 }
 
-// Calm undoes every mishap, and waits until every node is a member of its
-// region again and can serve.
-func (w *World) Calm(ctx context.Context) error {
+// heal undoes every mishap.
+func (w *World) heal() error {
 	w.net.HealAll()
 	w.lay()
 	for _, r := range w.Regions {
@@ -188,6 +203,15 @@ func (w *World) Calm(ctx context.Context) error {
 		if err := r.Boot(); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// Calm undoes every mishap, and waits until every node is a member of its
+// region again and can serve.
+func (w *World) Calm(ctx context.Context) error {
+	if err := w.heal(); err != nil {
+		return err
 	}
 	if err := w.awaitStarted(ctx); err != nil {
 		return err
@@ -213,7 +237,11 @@ func (n *Node) ready() error {
 	if !ok {
 		return fmt.Errorf("%s is not a member of its region", n.host)
 	}
-	if err := p.Node.Ready(); err != nil {
+	ready := p.Node.Ready
+	if p.unions != nil {
+		ready = p.unions.Clusters().Ready
+	}
+	if err := ready(); err != nil {
 		return fmt.Errorf("%s: %w", n.host, err)
 	}
 	return nil
@@ -233,12 +261,16 @@ func (w *World) describe() {
 			w.log.Notef("%s is down, or not a member of its region", n.host)
 			continue
 		}
-		for _, g := range p.Node.Host().Groups() {
+		groups := p.Node.Host().Groups()
+		if e := p.embedded(); e != nil {
+			groups = slices.Concat(groups, e.Host().Groups())
+		}
+		for _, g := range groups {
 			leader, _ := g.Leader()
 			meta := g.Machine().Meta()
 			members, err := g.Configuration()
 			w.log.Notef("%s %v: leads %t, follows %v in term %d, last entry %d, applied %d, changes %d to %d, members %v %v",
-				n.host, g.ID(), g.IsLeader(), leader, g.Term(), g.LastIndex(), meta.AppliedIndex, meta.FirstSeq, meta.NextSeq, members, err)
+				g.Peer(), g.ID(), g.IsLeader(), leader, g.Term(), g.LastIndex(), meta.AppliedIndex, meta.FirstSeq, meta.NextSeq, members, err)
 		}
 	}
 }

@@ -9,7 +9,9 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing/synctest"
 	"time"
 
@@ -19,6 +21,7 @@ import (
 	"github.com/roundtabledb/roundtable/replication"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/replication/regional"
+	"github.com/roundtabledb/roundtable/replication/union"
 )
 
 // logSegment is the size of the log's files: so small that nodes fill, clean
@@ -39,6 +42,10 @@ type Node struct {
 	// clock is by how much this node's clock is off, besides its region's.
 	clock machineClock
 	disk  disk
+	// unused is set for a spare or destroyed machine, removing once the node's removal is requested.
+	unused, removing atomic.Bool
+	// founder is set if the node has bootstrapped the multi-region cluster.
+	founder bool
 
 	mu      sync.Mutex
 	running *Process // nil while the machine is off
@@ -50,7 +57,9 @@ type Process struct {
 	node       *Node
 	Node       *node.Node
 	Replicator *replication.Replicator
+	unions     *union.Unions // nil in a world without a strong table
 	dir        string
+	killed     atomic.Bool
 	// ctx ends with the process.
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -134,21 +143,25 @@ func (p *Process) open() error {
 	if p.gossip, err = w.gossip.Attach(n.host, n.gossip); err != nil {
 		return err
 	}
-	p.Node, err = node.New(node.Config{
+	seeds := n.region.inService()
+	config := node.Config{
 		ID: n.id, Region: n.region.Name, Dir: p.dir, LogFS: n.disk.log,
 		MemoryBudget: 32 << 20, LogSegmentBytes: logSegment,
 		Listener: listener, Dial: p.dial, ServerOptions: link.GRPCServerOptions(),
 		Gossip: &node.Gossip{
 			Bind: n.gossip, Advertise: n.gossip, Transport: p.gossip,
-			Seeds: []string{n.region.Nodes[0].gossip, n.region.Nodes[1].gossip},
+			Seeds: []string{seeds[0].gossip, seeds[1].gossip},
 		},
 		Expect: nodesPerRegion, Partitions: w.options.Partitions,
 		Group: w.options.Tuning, Leaders: w.options.Leaders, CheckpointEvery: w.options.CheckpointEvery,
 		Now: n.now, Clock: w.options.Clock, Tap: w.loss.tap(n.region),
 		Faults: w.options.Faults[n.region.Name],
 		Fatal:  p.fatal, Logger: p.logger(),
-	})
-	if err != nil {
+	}
+	if w.options.Strong != nil {
+		config.ReplaceAfter = w.options.Strong.ReplaceAfter
+	}
+	if p.Node, err = node.New(config); err != nil {
 		return err
 	}
 	adapter := regional.New(p.Node)
@@ -180,6 +193,9 @@ func (p *Process) open() error {
 	}
 	adapter.Serve(p.Replicator)
 	p.Replicator.Register(p.Node.Server())
+	if w.options.Strong != nil {
+		p.startUnions(config, part, adapter)
+	}
 	return nil
 }
 
@@ -201,6 +217,9 @@ func (p *Process) dial(ctx context.Context, address string) (net.Conn, error) {
 func (p *Process) fatal(err error) {
 	if p.ctx.Err() != nil {
 		return // nobody hears the dead
+	}
+	if p.node.removing.Load() && strings.Contains(err.Error(), "was removed from region "+p.node.region.Name) {
+		return
 	}
 	p.node.region.world.unexpected(fmt.Errorf("%s gives up: %w", p.node.host, err))
 }
@@ -277,6 +296,7 @@ func (n *Node) LoseDisk() error {
 func (p *Process) die() {
 	n := p.node
 	w := n.region.world
+	p.killed.Store(true)
 	p.cancel()
 	w.net.Crash(n.host)
 	_ = p.gossip.Shutdown() // which cannot fail
@@ -299,7 +319,11 @@ func (n *Node) Stop(drain bool) error {
 	if _, up := n.Up(); up && drain {
 		ctx, cancel := context.WithTimeout(p.ctx, 5*time.Second)
 		defer cancel()
-		_ = p.Node.Drain(ctx) // others may be gone
+		if p.unions != nil {
+			_ = p.unions.Clusters().Drain(ctx)
+		} else {
+			_ = p.Node.Drain(ctx) // others may be gone
+		}
 	}
 	p.cancel()
 	n.mu.Lock()
@@ -321,8 +345,12 @@ func (p *Process) close() error {
 			p.node.region.world.compared.Add(1)
 		}
 	}
+	var err error
+	if p.unions != nil {
+		err = p.unions.Close()
+	}
 	p.Replicator.Close()
-	err := p.Node.Close()
+	err = errors.Join(err, p.Node.Close())
 	p.joining.Wait()
 	return err
 }

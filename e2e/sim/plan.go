@@ -38,6 +38,8 @@ type Plan struct {
 	Storm  time.Duration
 	Night  Night
 	Events []Event
+	// Strong, if set, replaces the ledger and the orders by a strong table.
+	Strong *StrongPlan
 }
 
 // Night is hours in which no client works. What is broken when it falls stays so, and a region
@@ -57,6 +59,8 @@ type Event struct {
 	// Region and Node are what it happens to, Other and OtherNode the far end
 	// of a path.
 	Region, Node, Other, OtherNode int
+	// Role, if a node of the region has it, overrides Node.
+	Role Role
 	// Amount is by how much a clock jumps, or what a disk or a way takes.
 	Amount  time.Duration
 	Weather Weather
@@ -110,8 +114,11 @@ const (
 func (e Event) String() string {
 	at := func(region, node int) string { return fmt.Sprintf("%s-%d", regionNames[region], node+1) }
 	s := fmt.Sprintf("%8v  %s", e.At, e.Kind)
+	if e.Role != "" {
+		return fmt.Sprintf("%s: the %s of %s", s, e.Role, regionNames[e.Region])
+	}
 	switch e.Kind {
-	case Kill, PowerLoss, Restart, Copy, PutBack, LoseDisk, Boot, CutNode, Blink, Handover, StandStill:
+	case Kill, PowerLoss, Restart, Copy, PutBack, LoseDisk, Boot, CutNode, Blink, Handover, StandStill, DrainNode, RemoveNode:
 		return s + " " + at(e.Region, e.Node)
 	case KillLeader:
 		return fmt.Sprintf("%s of partition %d of %s", s, e.Node, regionNames[e.Region])
@@ -127,7 +134,7 @@ func (e Event) String() string {
 		return fmt.Sprintf("%s %s %v", s, regionNames[e.Region], e.Amount)
 	case Loss:
 		return fmt.Sprintf("%s in %s %+v", s, regionNames[e.Region], e.Weather)
-	case HealRegions:
+	case HealRegions, KillStrongLeader, Convert, DeleteReplicas:
 		return s
 	default:
 		return s + " " + regionNames[e.Region]

@@ -35,6 +35,9 @@ type Record struct {
 	Held map[string]Holding
 	// Peers is how peers of one group differ at the end.
 	Peers error
+	// Synced is how many writes to a strong table were checked for TwoRegions, and Durability the result.
+	Synced     int
+	Durability error
 
 	// Repaired is how many items regions have lost though they were delivered, and got back
 	// when they were compared; Compared how many processes had compared two regions.
@@ -69,10 +72,14 @@ func Run(plan Plan, dir string, twist Twist) *Record {
 		Seed: plan.Seed, Regions: plan.Regions, Dir: dir, Partitions: plan.Partitions,
 		Network: plan.Network, Tuning: plan.Tuning, Leaders: plan.Leaders, Clock: plan.Clock, CheckpointEvery: plan.Checkpoint,
 		Derive: plan.Derive, Forget: plan.Forget, Compare: plan.Compare, Replicate: twist.Replicate,
-		Log: log,
+		Strong: plan.Strong, Log: log,
 	})
 	rec := &Record{Plan: plan, Log: log, Histories: map[string][]check.Operation{}}
-	rec.Err = w.run(rec, twist)
+	if plan.Strong != nil {
+		rec.Err = w.runStrong(rec, twist)
+	} else {
+		rec.Err = w.run(rec, twist)
+	}
 	log.Notef("over: %v", rec.Err)
 	if w.aborted == nil && (rec.Err != nil || rec.Peers != nil) {
 		w.describe()
@@ -168,10 +175,8 @@ func (w *World) spoil(ctx context.Context, faults map[string]node.Faults) error 
 func (w *World) weather(ctx context.Context, events []Event) error {
 	begin := time.Now()
 	for _, e := range events {
-		select {
-		case <-time.After(time.Until(begin.Add(e.At))):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := w.pause(ctx, time.Until(begin.Add(e.At))); err != nil {
+			return err
 		}
 		if err := w.Apply(ctx, e); err != nil {
 			return err

@@ -56,6 +56,9 @@ func (s Store) Do(ctx context.Context, op traffic.Operation) traffic.Answer {
 }
 
 func (s Store) do(ctx context.Context, op traffic.Operation) traffic.Answer {
+	if op.Key.Table == Accounts {
+		return s.doStrong(ctx, op)
+	}
 	r := s.process.Node.Router()
 	t, ok := r.Table(op.Key.Table)
 	if !ok {

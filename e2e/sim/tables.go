@@ -48,7 +48,7 @@ func (r *Region) create(ctx context.Context, name string) error {
 		Attributes:  []schema.KeyAttribute{{Name: "id", Kind: item.S}},
 		BillingMode: "PAY_PER_REQUEST",
 	}
-	if name == Orders {
+	if name != Ledger {
 		table.Sort = &schema.KeyAttribute{Name: "line", Kind: item.N}
 		table.Attributes = append(table.Attributes, *table.Sort)
 		if r.world.options.Derive {
@@ -67,7 +67,7 @@ func (r *Region) create(ctx context.Context, name string) error {
 
 // holds reports whether every node of the region knows a table as ready.
 func (r *Region) holds(name string) bool {
-	for _, n := range r.Nodes {
+	for _, n := range r.inService() {
 		p, ok := n.Up()
 		if !ok {
 			return false

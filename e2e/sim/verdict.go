@@ -53,8 +53,12 @@ func (p *Process) hold(ctx context.Context, table string, h *Holding) error {
 	if !ok {
 		return errors.New("no such table")
 	}
+	read := p.Node.Router().Page
+	if p.unions != nil {
+		read = p.unions.Store().Page
+	}
 	for at := (machine.PageRequest{WithTombstones: true, Limit: 100}); ; {
-		page, err := p.Node.Router().Page(ctx, t, at, true)
+		page, err := read(ctx, t, at, true)
 		if err != nil {
 			return err
 		}
@@ -296,6 +300,9 @@ const checkFor = 30 * time.Second
 
 // Check reports every promise that the run saw broken.
 func (rec *Record) Check() error {
+	if rec.Plan.Strong != nil {
+		return rec.checkStrong()
+	}
 	errs := []error{rec.Err, rec.Peers}
 	if rec.Held == nil {
 		return errors.Join(append(errs, errors.New("there is nothing to check"))...)

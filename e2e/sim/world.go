@@ -10,6 +10,10 @@
 // At the end everything is healed, and the checkers of package check compare
 // what clients saw with what the regions hold. The package knows how to break
 // a deployment and how to ask it; what is right is the checkers' business.
+//
+// Plans from Draw have regional and global tables. Plans from DrawStrong have a
+// strong table, and add operator procedures such as node removal. Their checks of
+// durability and placement are in this package, because they inspect disks and peers.
 package sim
 
 import (
@@ -64,6 +68,8 @@ type Options struct {
 	// in replication: negative controls.
 	Faults    map[string]node.Faults
 	Replicate func(*replication.Config)
+	// Strong, if set, lets processes host embedded nodes and gives each region a spare machine.
+	Strong *StrongPlan
 	// Log takes what happens.
 	Log *Log
 }
@@ -95,8 +101,14 @@ type World struct {
 	// tasks is what goes on beside the controller: among others, processes that
 	// were killed are cleared away.
 	tasks sync.WaitGroup
-	// moving is how many regions are on their way out of the orders, or back.
+	// moving is how many regions are on their way out of the orders, or back, and how many
+	// operator procedures are running.
 	moving atomic.Int64
+	// removedNodes passes machines to the controller, which destroys them.
+	removedNodes chan *Node
+	// weakened is set once the deletion of the strong table's other replicas is requested.
+	weakened   atomic.Bool
+	durability durability
 	// aborted is ErrAborted or nil. It may be read once the run has ended.
 	aborted error
 
@@ -124,13 +136,18 @@ func New(o Options) *World {
 	net := simnet.New(o.Seed)
 	w := &World{
 		options: o, log: o.Log, begin: time.Now(),
-		net: net, gossip: memnet.New(net.Link), loss: newLoss(o.Seed),
+		net: net, gossip: memnet.New(net.Link), loss: newLoss(o.Seed), removedNodes: make(chan *Node),
 	}
 	o.Log.begin = w.begin
 	for i := range o.Regions {
 		r := &Region{world: w, index: i, Name: regionNames[i]}
 		for j := range nodesPerRegion {
 			r.Nodes = append(r.Nodes, newNode(r, j))
+		}
+		if o.Strong != nil {
+			spare := newNode(r, nodesPerRegion)
+			spare.unused.Store(true)
+			r.Nodes = append(r.Nodes, spare)
 		}
 		w.Regions = append(w.Regions, r)
 	}
@@ -141,8 +158,12 @@ func New(o Options) *World {
 // lay gives every path of the network its length.
 func (w *World) lay() {
 	d := w.options.Network
-	for _, a := range w.nodes() {
-		for _, b := range w.nodes() {
+	var machines []*Node
+	for _, r := range w.Regions {
+		machines = append(machines, r.Nodes...)
+	}
+	for _, a := range machines {
+		for _, b := range machines {
 			switch {
 			case a == b:
 			case a.region == b.region:
@@ -154,11 +175,11 @@ func (w *World) lay() {
 	}
 }
 
-// nodes is every node of every region.
+// nodes is every machine in service.
 func (w *World) nodes() []*Node {
 	var all []*Node
 	for _, r := range w.Regions {
-		all = append(all, r.Nodes...)
+		all = append(all, r.inService()...)
 	}
 	return all
 }

@@ -1,0 +1,93 @@
+package sim
+
+import (
+	"crypto/rand"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/raftlog"
+	"github.com/roundtabledb/roundtable/replication"
+	"github.com/roundtabledb/roundtable/replication/regional"
+	"github.com/roundtabledb/roundtable/replication/union"
+)
+
+// startUnions lets the process host embedded nodes, as package process does. Their state is
+// below the process's directory and their log on its simulated disk, so every disk fault
+// reaches both.
+func (p *Process) startUnions(home node.Config, part replication.Config, adapter *regional.Node) {
+	tables := p.Replicator.Tables()
+	p.unions = union.Start(union.Options{
+		Region: home.Region, Cluster: part.Self.Cluster, Home: p.Node, Like: home,
+		Remotes: part.Remotes, Dial: part.Dial, Coordinator: adapter.Coordinator,
+		Update: tables.UpdateTable, Vacant: tables.Vacant, Storable: tables.CheckStorable,
+		Logger: p.logger().With("embedded", true),
+		Configure: func(c *node.Config) {
+			root, err := logRoot(c.Dir)
+			if err != nil {
+				p.fatal(err)
+			}
+			c.LogFS, c.Tap = embeddedFS{disk: home.LogFS, root: root, process: p}, home.Tap
+		},
+	})
+	p.unions.Register(p.Node.Server())
+}
+
+// logRoot names the directory of an embedded node's log on the simulated disk. The name is
+// stored where the real log would be, so deleting the node's directory discards its log too.
+func logRoot(dir string) (string, error) {
+	marker := filepath.Join(dir, "log", "simulated")
+	if root, err := os.ReadFile(marker); !errors.Is(err, fs.ErrNotExist) {
+		return string(root), err
+	}
+	if err := os.MkdirAll(filepath.Dir(marker), 0o700); err != nil {
+		return "", err
+	}
+	root := rand.Text()
+	return root, os.WriteFile(marker, []byte(root), 0o600)
+}
+
+// embeddedFS is a directory of a simulated disk, whose files report what they sync.
+type embeddedFS struct {
+	disk    raftlog.FS
+	root    string
+	process *Process
+}
+
+func (f embeddedFS) path(name string) string { return filepath.Join(f.root, name) }
+
+func (f embeddedFS) MkdirAll(dir string) error           { return f.disk.MkdirAll(f.path(dir)) }
+func (f embeddedFS) SyncDir(dir string) error            { return f.disk.SyncDir(f.path(dir)) }
+func (f embeddedFS) Remove(name string) error            { return f.disk.Remove(f.path(name)) }
+func (f embeddedFS) Rename(from, to string) error        { return f.disk.Rename(f.path(from), f.path(to)) }
+func (f embeddedFS) List(dir string) ([]string, error)   { return f.disk.List(f.path(dir)) }
+func (f embeddedFS) Lock(name string) (io.Closer, error) { return f.disk.Lock(f.path(name)) }
+
+func (f embeddedFS) Create(name string) (raftlog.File, error) {
+	return f.observe(f.disk.Create(f.path(name)))
+}
+
+func (f embeddedFS) Open(name string) (raftlog.File, error) {
+	return f.observe(f.disk.Open(f.path(name)))
+}
+
+func (f embeddedFS) observe(file raftlog.File, err error) (raftlog.File, error) {
+	if err != nil {
+		return nil, err
+	}
+	return &observedFile{File: file, process: f.process}, nil
+}
+
+// embedded is the process's node of the multi-region cluster, nil if none runs.
+func (p *Process) embedded() *node.Node {
+	if p.unions == nil {
+		return nil
+	}
+	if nodes := p.unions.Clusters().Nodes(); len(nodes) > 1 {
+		return nodes[1]
+	}
+	return nil
+}

@@ -1,0 +1,94 @@
+package sim_test
+
+import (
+	"os"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/e2e/sim"
+)
+
+// TestStrongSeeds runs SIM_STRONG seeds with a strong table, beginning at SIM_FROM, or only
+// SIM_SEED. Eight successive seeds cover all scenarios.
+func TestStrongSeeds(t *testing.T) {
+	t.Parallel()
+	first, count := number(t, "SIM_FROM", 1), number(t, "SIM_STRONG", 6)
+	single := os.Getenv("SIM_SEED") != ""
+	if single {
+		first, count = number(t, "SIM_SEED", 0), 1
+	}
+	storm := time.Duration(number(t, "SIM_STORM", 0)) * time.Second
+	for seed := first; seed < first+count; seed++ {
+		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
+			t.Parallel()
+			rec := run(t, sim.DrawStrong(seed, storm), sim.Twist{})
+			t.Logf("%+v: %+v, %d writes checked on disk, %v virtual, %v to settle", *rec.Plan.Strong, rec.Tally, rec.Synced, rec.Virtual, rec.Settling)
+			if err := rec.Check(); err != nil || single {
+				explain(t, rec, err)
+			}
+		})
+	}
+}
+
+// strongPlan has only the given events.
+func strongPlan(storm time.Duration, events ...sim.Event) sim.Plan {
+	return sim.Plan{
+		Seed: 1, Regions: 3, Partitions: 1, Strong: &sim.StrongPlan{ReplaceAfter: 5 * time.Second},
+		Network: sim.Distances{Near: 200 * time.Microsecond, Far: 20 * time.Millisecond, Sync: time.Millisecond},
+		Clients: 2, Diarists: 1, Pause: 100 * time.Millisecond, Storm: storm, Events: events,
+	}
+}
+
+// slowDisks makes an fsync take longer than a round trip between regions, on all machines.
+func slowDisks() (events []sim.Event) {
+	for i := range 9 {
+		events = append(events, sim.Event{Kind: sim.Disk, Region: i / 3, Node: i % 3, Amount: 300 * time.Millisecond})
+	}
+	return events
+}
+
+// TestStrongCheckersNotice is the negative controls of the checkers for strong tables.
+func TestStrongCheckersNotice(t *testing.T) {
+	t.Parallel()
+	// The leader may be in the region that keeps one voter. Cutting that off too leaves the other alone.
+	outage := strongPlan(45*time.Second,
+		sim.Event{Kind: sim.KillAll, Region: 2},
+		sim.Event{At: 35 * time.Second, Kind: sim.Isolate},
+	)
+	for _, tt := range []struct {
+		name   string
+		plan   sim.Plan
+		faults node.Faults
+		broken []string
+	}{
+		{"placement that ignores regions", outage, node.Faults{IgnoreRegions: true}, []string{sim.TwoRegions, sim.OneVoterPerRegion}},
+		{"early acknowledgements", strongPlan(3 * time.Second), node.Faults{AckBeforeCommit: true}, []string{sim.TwoRegions, "linearizable"}},
+		{"unsynced leaders", strongPlan(15*time.Second, slowDisks()...), node.Faults{CountUnsynced: true}, []string{sim.TwoRegions}},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			rec := run(t, tt.plan, sim.Twist{Faults: map[string]node.Faults{"amber": tt.faults, "birch": tt.faults, "cedar": tt.faults}})
+			err := rec.Check()
+			for _, promise := range tt.broken {
+				if err == nil || !strings.Contains(err.Error(), promise) {
+					explain(t, rec, err)
+					t.Fatalf("no violation of %q was reported", promise)
+				}
+			}
+			t.Log(rec.Durability)
+		})
+	}
+}
+
+// A leader's own fsync may end after a follower's. The acknowledgement must wait for two of them.
+func TestStrongWritesWaitForSlowDisks(t *testing.T) {
+	t.Parallel()
+	rec := run(t, strongPlan(15*time.Second, slowDisks()...), sim.Twist{})
+	checked(t, rec)
+	if rec.Synced < 30 {
+		t.Errorf("only %d writes were checked", rec.Synced)
+	}
+}

@@ -1,0 +1,212 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cmd/chaos/check"
+	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
+)
+
+// Accounts is the strong table. A World that has it has no other table.
+const Accounts = "accounts"
+
+const (
+	// strongPatience bounds each wait of a healed world, and attemptTimeout each attempt.
+	strongPatience = 3 * time.Minute
+	attemptTimeout = 10 * time.Second
+)
+
+// runStrong is run for a plan with a strong table.
+func (w *World) runStrong(rec *Record, twist Twist) error {
+	ctx, cancel := w.abortable(twist.Abort)
+	defer w.tasks.Wait()
+	defer cancel()
+	if err := w.createStrong(ctx, rec.Plan.Events); err != nil {
+		return fmt.Errorf("create the strong table: %w", err)
+	}
+	w.noteFounders()
+	if err := w.spoil(ctx, twist.Faults); err != nil {
+		return err
+	}
+	t := newStrongTraffic(w)
+	defer func() {
+		rec.Kept, rec.Tally, rec.Histories[Accounts] = t.Kept, t.Tally(), t.journal.Linear.Operations()
+		rec.Synced, rec.Durability = w.durability.result()
+	}()
+	w.background(func() { w.watchVoters(ctx) })
+
+	// Clients go on after the storm, until the operators are done.
+	clients, stop := context.WithCancel(ctx)
+	defer t.running.Wait()
+	defer stop()
+	t.start(clients, rec.Plan)
+	w.log.Notef("the storm begins: %+v", *rec.Plan.Strong)
+	healed := time.Now().Add(rec.Plan.Storm)
+	if twist.Story == nil {
+		twist.Story = func(ctx context.Context, w *World) error { return w.weather(ctx, rec.Plan.Events) }
+	}
+	if err := errors.Join(twist.Story(ctx, w), w.pause(ctx, time.Until(healed))); err != nil {
+		return err
+	}
+	w.log.Notef("the storm is over")
+	if _, err := w.durability.result(); err != nil {
+		return nil // the record has the violation, and such a world may never settle
+	}
+	if err := errors.Join(w.heal(), w.awaitOperators(ctx)); err != nil {
+		return err
+	}
+	stop()
+	t.running.Wait()
+	if err := w.settleStrong(ctx, t, rec); err != nil {
+		return err
+	}
+	rec.Settling = time.Since(healed)
+	return w.loseRegions(ctx, t, rec)
+}
+
+// eventually repeats an attempt until it succeeds, or returns its last error after strongPatience.
+func (w *World) eventually(ctx context.Context, attempt func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, strongPatience)
+	defer cancel()
+	return w.retry(ctx, attempt)
+}
+
+// retry repeats an attempt until it succeeds, or returns its last error when ctx ends.
+func (w *World) retry(ctx context.Context, attempt func(context.Context) error) (last error) {
+	_ = w.Await(ctx, glance, func() bool {
+		ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+		defer cancel()
+		last = attempt(ctx)
+		return last == nil
+	})
+	return last
+}
+
+// replicas is the regions that serve the strong table.
+func (w *World) replicas() []*Region {
+	switch {
+	case w.weakened.Load():
+		return w.Regions[:1]
+	case w.options.Strong.Witness:
+		return w.Regions[:strongRegions-1]
+	}
+	return w.Regions
+}
+
+func (w *World) createStrong(ctx context.Context, events []Event) error {
+	ctx, cancel := context.WithTimeout(ctx, strongPatience)
+	defer cancel()
+	if err := w.Start(ctx); err != nil {
+		return err
+	}
+	if err := w.Regions[0].create(ctx, Accounts); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(events, func(e Event) bool { return e.Kind == Convert }) {
+		return nil
+	}
+	first := w.Regions[0].Nodes[0].process()
+	if err := w.retry(ctx, func(ctx context.Context) error { return w.convert(ctx, first) }); err != nil {
+		return err
+	}
+	return w.retry(ctx, w.strongReady)
+}
+
+// strongReady reports why the strong table is not healthy on every node.
+func (w *World) strongReady(context.Context) error {
+	for _, n := range w.nodes() {
+		if err := n.ready(); err != nil {
+			return err
+		}
+		t := n.process().Node.Catalog().State().Tables[Accounts]
+		replica := slices.Contains(w.replicas(), n.region)
+		switch {
+		case replica != (t != nil):
+			return fmt.Errorf("%s: has the table: %t, want %t", n.host, t != nil, replica)
+		case replica && (t.Status != catalog.Active || (t.Strong == nil) != w.weakened.Load()):
+			return fmt.Errorf("%s: the table is %s, %+v", n.host, t.Status, t.Strong)
+		}
+	}
+	if w.weakened.Load() {
+		return nil
+	}
+	return w.placementSettled()
+}
+
+// settleStrong checks that the healed world becomes available again, with equal peers.
+func (w *World) settleStrong(ctx context.Context, t *strongTraffic, rec *Record) error {
+	if w.replacedEverywhere() {
+		w.log.Notef("restarting all nodes, which must find each other without the removed ones")
+		if err := errors.Join(w.kill(true, w.nodes()...), w.heal()); err != nil {
+			return err
+		}
+	}
+	if err := w.eventually(ctx, w.strongReady); err != nil {
+		return fmt.Errorf("after healing: %w", err)
+	}
+	if err := t.awaitWrites(ctx, w.replicas()); err != nil {
+		return fmt.Errorf("after healing: %w", err)
+	}
+	if !w.weakened.Load() {
+		rec.Peers = w.compareStrongPeers(ctx)
+	}
+	return nil
+}
+
+// loseRegions shuts down as many regions as the table must tolerate. The others have to accept
+// writes, and the final reads go to them.
+func (w *World) loseRegions(ctx context.Context, t *strongTraffic, rec *Record) error {
+	lost := w.Regions[1:]
+	if !w.weakened.Load() {
+		lost = []*Region{w.Regions[w.options.Seed%strongRegions]}
+	}
+	for _, r := range lost {
+		w.log.Notef("%s is lost for good", r.Name)
+		for _, p := range r.processes() {
+			p.die()
+		}
+	}
+	left := slices.DeleteFunc(slices.Clone(w.replicas()), func(r *Region) bool { return slices.Contains(lost, r) })
+	if err := t.awaitWrites(ctx, left); err != nil {
+		return fmt.Errorf("without %s: %w", lost[0].Name, err)
+	}
+	for i, key := range keysOf(t.journal.Linear.Operations()) {
+		p := left[i%len(left)].processes()[0]
+		if err := w.eventually(ctx, func(ctx context.Context) error {
+			if t.journal.Do(ctx, Store{process: p}, -1, traffic.Operation{Key: key, Kind: check.Read}).Outcome != check.Done {
+				return fmt.Errorf("without %s: %s cannot read %v", lost[0].Name, p.node.host, key)
+			}
+			return nil
+		}); err != nil {
+			return err
+		}
+	}
+	rec.Held = map[string]Holding{}
+	for _, r := range left {
+		h := Holding{Numbers: map[string]int{}}
+		if err := w.eventually(ctx, func(ctx context.Context) error { return r.processes()[0].hold(ctx, Accounts, &h) }); err != nil {
+			return fmt.Errorf("scan in %s: %w", r.Name, err)
+		}
+		rec.Held[r.Name] = h
+	}
+	return nil
+}
+
+// checkStrong is Check for a run with a strong table.
+func (rec *Record) checkStrong() error {
+	errs := []error{rec.Err, rec.Peers, rec.Durability}
+	if err := check.Linearizable(rec.Histories[Accounts], checkFor); err != nil {
+		errs = append(errs, fmt.Errorf("across regions: %w", err))
+	}
+	for region, h := range rec.Held {
+		if err := rec.Kept.Check(h.Numbers); err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", region, err))
+		}
+	}
+	return errors.Join(errs...)
+}
