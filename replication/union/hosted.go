@@ -1,6 +1,7 @@
 package union
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -62,7 +63,7 @@ func (c multiRegion) serves(t *catalog.Table) bool {
 var errNotJoined = errors.New("this node has not joined their cluster yet")
 
 func (c multiRegion) Ready() error {
-	err := errNotJoined
+	err := cmp.Or(c.unions.joinError(c.Name()), errNotJoined)
 	if c.embedded != nil && c.embedded.ready.Load() {
 		err = c.Node().Ready()
 	}

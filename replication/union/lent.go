@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/node"
 	pb "github.com/roundtabledb/roundtable/proto/union"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/engine"
 )
 
 // lent is an embedded node: this process's member of a multi-region cluster.
@@ -134,6 +135,11 @@ func (u *Unions) mayOpen(union *catalog.Union) bool {
 	}
 	if u.hasDir(union.Name) {
 		return true
+	}
+	if _, room := home.Host().Space(); room == engine.Full {
+		// Running out of space for the new log would end the process.
+		u.backOff(union.Name, engine.ErrDiskFull)
+		return false
 	}
 	// A stale catalog could bring back a removed node or a retired cluster.
 	ctx, cancel := context.WithTimeout(u.active, joinTimeout)

@@ -12,6 +12,9 @@
 //
 // The catalogs of the regions have the tables, too, with names, tags and protection of
 // their own. What they have in common, the union's catalog decides: each region compares the two.
+//
+// bootstrap.go starts a cluster, lent.go supervises its embedded node, and retire.go ends a cluster
+// that stores nothing. The same regions then continue with a new generation.
 package union
 
 import (
