@@ -49,8 +49,9 @@ func (p *proposer) entry(batch []proposal, now time.Time) []byte {
 		Time:       p.clock.Now(now.UnixMilli()),
 		WallMillis: now.UnixMilli(),
 		Commands:   p.cmds,
-		// With one batch in flight, everything before this one has been applied here.
-		Priors: p.opts.Machine.Priors(p.cmds, p.opts.Tuning.AlwaysPriors),
+	}
+	if len(p.pipeline.batches) == 0 { // priors hold only if all earlier entries have been applied here
+		entry.Priors = p.opts.Machine.Priors(p.cmds, p.opts.Tuning.AlwaysPriors)
 	}
 	for _, prior := range entry.Priors.Of {
 		size += len(prior) + priorOverhead

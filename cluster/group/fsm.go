@@ -73,7 +73,11 @@ func (f *fsm) applyLocked(logs []*raft.Log) ([][]command.Result, error) {
 	if f.grown >= g.opts.Tuning.TrailingBytes && g.cutLog() {
 		f.grown = 0
 	}
-	results, err := g.opts.Machine.ApplyLog(f.entries)
+	apply := g.opts.Machine.ApplyLog
+	if g.pipelining.Load() {
+		apply = g.opts.Machine.Apply
+	}
+	results, err := apply(f.entries)
 	clear(f.entries)
 	if err == nil {
 		g.reached(logs[len(logs)-1].Index)

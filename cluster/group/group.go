@@ -164,6 +164,9 @@ type Group struct {
 
 	leadership atomic.Pointer[leadership]
 	failure    atomic.Pointer[error]
+
+	// pipelining is set while the proposer may wait for the results of several entries.
+	pipelining atomic.Bool
 }
 
 // leadership is what the proposer has found out about this peer's role.
@@ -203,6 +206,9 @@ func Start(o Options) (*Group, error) {
 		defer g.wg.Done()
 		g.propose()
 	}()
+	if o.Tuning.CrossRegion {
+		g.wg.Go(g.watchLeader)
+	}
 	return g, nil
 }
 

@@ -7,9 +7,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// inFlight is how many entries of a leader may be uncommitted at a time: a batch, and
-// before it what raft begins a term with, or after it a change of members.
-const inFlight = 2
+// inFlight is how many entries of a leader may be uncommitted at a time: its batches, and
+// before them what raft begins a term with, or among them a change of members.
+func (g *Group) inFlight() uint64 {
+	if g.opts.Tuning.CrossRegion {
+		return pipelineDepth + 1
+	}
+	return 2
+}
 
 // committed is up to where the log of this peer is known to be committed. After a start
 // that is more than has been applied: a leader had to commit an entry before it could
@@ -22,11 +27,11 @@ func (g *Group) committed() uint64 {
 	default:
 	}
 	index, err := g.opts.Log.LastIndex()
-	if err != nil || index <= known+inFlight {
+	if err != nil || index <= known+g.inFlight() {
 		return known
 	}
 	var last, earlier raft.Log
-	err = errors.Join(g.opts.Log.GetLog(index, &last), g.opts.Log.GetLog(index-inFlight, &earlier))
+	err = errors.Join(g.opts.Log.GetLog(index, &last), g.opts.Log.GetLog(index-g.inFlight(), &earlier))
 	if err != nil || last.Term != earlier.Term {
 		return known
 	}

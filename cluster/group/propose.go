@@ -73,15 +73,17 @@ func (g *Group) ErrNotLeader() error {
 // follows raft's role, opens each term with an empty batch, and then keeps one
 // batch in flight: while that is committed, what arrives gathers for the next.
 // One entry for many commands beat both an entry for each, and two in flight.
+// Across regions the round trip dominates instead: see pipeline.
 type proposer struct {
 	*Group
-	clock   version.Clock
-	term    uint64 // the term that this peer leads in, 0 while it does not
-	batch   []proposal
-	cmds    [][]byte
-	company company
-	news    news
-	beat    beat
+	clock    version.Clock
+	term     uint64 // the term that this peer leads in, 0 while it does not
+	batch    []proposal
+	cmds     [][]byte
+	company  company
+	news     news
+	beat     beat
+	pipeline pipeline
 	// timeless says when to look again whether the time is known, nil while it is.
 	timeless <-chan time.Time
 }
@@ -195,21 +197,37 @@ func (p *proposer) step() bool {
 		return false
 	}
 	defer p.gate.leave()
+	// Older peers infer what is committed from there being one batch in flight.
+	if p.opts.Tuning.CrossRegion && p.level() >= command.SeventhLevel {
+		return p.runPipeline()
+	}
 	p.gather()
-	p.batch = p.queue.take(p.batch[:0])
+	p.batch = p.take(p.batch[:0])
 	if len(p.batch) == 0 {
 		return false
 	}
 	begin := time.Now()
-	if p.opts.Faults.AckBeforeCommit {
-		for i := range p.batch {
-			p.batch[i].done(command.Result{}, nil)
-			p.batch[i].done = func(command.Result, error) {}
-		}
-	}
 	results, err := p.commit(p.batch)
 	// Counted before the answers, or a quick client would be its own company.
 	p.company.note(len(p.batch)+p.queue.want(0), time.Since(begin))
+	p.answer(results, err)
+	return true
+}
+
+// take moves the next batch from the queue to dst, which must be empty.
+func (p *proposer) take(dst []proposal) []proposal {
+	batch := p.queue.take(dst)
+	if p.opts.Faults.AckBeforeCommit {
+		for i := range batch {
+			batch[i].done(command.Result{}, nil)
+			batch[i].done = func(command.Result, error) {}
+		}
+	}
+	return batch
+}
+
+// answer reports the outcome of p.batch to its callers.
+func (p *proposer) answer(results []command.Result, err error) {
 	answered := p.requeueDeferred(results)
 	for i := range answered {
 		if err != nil {
@@ -219,17 +237,30 @@ func (p *proposer) step() bool {
 		}
 	}
 	clear(p.batch)
-	return true
 }
 
 // commit proposes proposals as one entry and waits for what becomes of it.
 func (p *proposer) commit(batch []proposal) ([]command.Result, error) {
+	future, err := p.submit(batch)
+	if err != nil {
+		return nil, err
+	}
+	return p.await(future, batch)
+}
+
+// submit appends a batch to the log as one entry.
+func (p *proposer) submit(batch []proposal) (raft.ApplyFuture, error) {
 	now, err := p.opts.Now()
 	if err != nil {
 		return nil, &storage.Error{Kind: storage.Unavailable, Op: "group.Propose", Message: "the leader does not know the time", Err: err}
 	}
 	future := p.raft.ApplyLog(raft.Log{Data: p.entry(batch, now)}, 0)
 	abandonAt(future, p.stopping)
+	return future, nil
+}
+
+// await returns the results of a submitted batch once it is applied.
+func (p *proposer) await(future raft.ApplyFuture, batch []proposal) ([]command.Result, error) {
 	if err := future.Error(); err != nil {
 		return nil, p.explain(err)
 	}

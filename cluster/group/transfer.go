@@ -162,6 +162,13 @@ func (g *gate) enter() bool {
 	return g.mu.inside
 }
 
+// isShut reports whether the proposer is asked to leave.
+func (g *gate) isShut() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.mu.isShut
+}
+
 func (g *gate) leave() {
 	g.mu.Lock()
 	defer g.mu.Unlock()

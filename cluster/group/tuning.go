@@ -53,6 +53,10 @@ type Tuning struct {
 	// more is refused as Unavailable. The defaults are 16384 and 64 MiB.
 	QueueCommands, QueueBytes int
 
+	// CrossRegion is for groups whose peers are in different regions. The leader pipelines
+	// batches (pipeline.go), and followers coordinate their elections (failover.go).
+	CrossRegion bool
+
 	// AlwaysPriors has a leader look up what every command will find, instead of only
 	// while items have to be read from the disk. Tests use it: they have few items.
 	AlwaysPriors bool
@@ -150,7 +154,7 @@ func (o *Options) raftConfig() *raft.Config {
 		// It hangs with many entries and loses configurations (v1.8.0).
 		RestoreCommittedLogs: false,
 		// An entry that waits in the buffer when raft stops is never answered.
-		// One batch is in flight at a time, so a buffer has no use either.
+		// The proposer batches commands itself, so a buffer has no use either.
 		BatchApplyCh: false,
 		// A removed peer is destroyed by its host, not by itself.
 		ShutdownOnRemove:  false,

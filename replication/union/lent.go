@@ -163,6 +163,7 @@ func (u *Unions) embeddedConfig(union *catalog.Union, l *lent) node.Config {
 	c.ID, c.Lent, c.Region, c.Zone = cluster.NodeID(self), true, union.Name, u.options.Region
 	c.Dir = u.dirOf(union.Name)
 	c.MemoryBudget = max(c.MemoryBudget/memoryShare, leastMemory)
+	c.Group.CrossRegion = true
 	c.LogCacheBytes = cmp.Or(c.LogCacheBytes, leastMemory) / memoryShare
 	c.Listener, c.Address, c.Peers, c.ServerOptions = l.door, self, nil, nil
 	c.Dial = func(ctx context.Context, address string) (net.Conn, error) {

@@ -1,0 +1,86 @@
+package group
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/expr"
+	"github.com/roundtabledb/roundtable/storage/item"
+)
+
+func crossRegion(t *testing.T, level command.Level) *net {
+	return newNet(t, 3, func(o *Options) {
+		o.Tuning.CrossRegion, o.Tuning.BatchCommands = true, 40
+		o.Level = func() command.Level { return level }
+	})
+}
+
+// An isolated leader fills its pipeline. It must not take those entries for committed when the
+// next leader overwrites them.
+func TestPipelineOfIsolatedLeader(t *testing.T) {
+	for level, depth := range map[command.Level]int{command.SeventhLevel - 1: 1, command.SeventhLevel: pipelineDepth} {
+		bubble(t, func(t *testing.T) {
+			n := crossRegion(t, level)
+			old := n.leader()
+			old.mustPropose("a", "1")
+			n.cutOff(old)
+			before := old.log.stored()
+			var answers []<-chan answer
+			for i := range 2 * pipelineDepth {
+				answers = append(answers, old.propose(fmt.Sprint(i), "lost"))
+				time.Sleep(time.Millisecond)
+			}
+			if got := old.log.stored() - before; got != depth {
+				t.Errorf("cluster version %d: %d batches in flight, want %d", level, got, depth)
+			}
+			for i, a := range answers {
+				want := storage.NotLeader
+				if i < depth {
+					want = storage.Ambiguous
+				}
+				if err := (<-a).err; storage.KindOf(err) != want {
+					t.Errorf("command %d: %v, want %v", i, err, want)
+				}
+			}
+			n.leader(old).mustPropose("a", "2")
+			n.connect(old)
+			time.Sleep(30 * time.Second)
+			if old.get("a") != "2" || old.get("0") != "" {
+				t.Errorf("cluster version %d: the old leader has a=%q, 0=%q", level, old.get("a"), old.get("0"))
+			}
+		})
+	}
+}
+
+// Entries that are applied together all keep their results, and deferred commands run once.
+func TestPipelineAnswersEveryCommand(t *testing.T) {
+	for size, commands := range map[int]int{1: 2000, 400_000: 100} {
+		bubble(t, func(t *testing.T) {
+			leader := crossRegion(t, command.SeventhLevel).leader()
+			leader.mustPropose("a", strings.Repeat("x", size))
+			add, err := expr.UpdateOf([]expr.Assignment{{Attribute: "n", Action: "ADD", Value: item.Num(item.NumberFromInt(1))}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			cmd := command.Command{Kind: command.Update, Key: []byte("a"), Update: add, Return: command.ReturnUpdatedNew}
+			var answers sync.WaitGroup
+			var count int64
+			for range commands {
+				answers.Add(1)
+				leader.group.Propose(cmd.Append(nil), func(res command.Result, err error) {
+					defer answers.Done()
+					count++
+					if n, _, _ := res.Item.Attribute("n"); n.Number() != item.NumberFromInt(count) {
+						t.Errorf("answer %d is %v: %v, %v", count, n.Number(), err, res.Err)
+					}
+				})
+			}
+			answers.Wait()
+		})
+	}
+}
