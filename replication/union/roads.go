@@ -7,7 +7,6 @@ import (
 	"net"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -41,18 +40,21 @@ const addressTimeout = 3 * time.Second
 // roads lead from this node to the others of its region, and to other regions.
 type roads struct {
 	options *Options
-	turn    atomic.Uint32 // which address of a region is tried first
+	// watchers are the health checks of the connections to other regions.
+	watchers sync.WaitGroup
 
 	mu struct {
 		sync.Mutex
 		closed bool
 		conns  map[string]*grpc.ClientConn
+		dials  map[string]int // attempts so far, by region
 	}
 }
 
 func newRoads(o *Options) *roads {
 	r := &roads{options: o}
 	r.mu.conns = map[string]*grpc.ClientConn{}
+	r.mu.dials = map[string]int{}
 	return r
 }
 
@@ -95,26 +97,34 @@ func (r *roads) across(ctx context.Context, region string) (net.Conn, error) {
 		return nil, fmt.Errorf("union: region %q is not configured", region)
 	}
 	var errs []error
-	first := int(r.turn.Load())
-	for i := range addresses {
-		address := addresses[(first+i)%len(addresses)]
+	for range addresses {
+		address := addresses[r.nextDial(region)%len(addresses)]
 		trying, cancel := context.WithTimeout(ctx, addressTimeout)
 		conn, err := r.options.Peers.Connect(trying, region, func(ctx context.Context) (net.Conn, error) { return r.options.Dial(ctx, region, address) })
 		cancel()
 		if err == nil {
-			return conn, nil
+			return r.watch(region, conn)
 		}
 		errs = append(errs, err)
-		r.turn.Add(1)
 	}
 	return nil, errors.Join(errs...)
 }
 
-func (r *roads) close() {
+// nextDial rotates through a region's addresses, so that a node that has just failed is tried last.
+func (r *roads) nextDial(region string) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.mu.dials[region]++
+	return r.mu.dials[region] - 1
+}
+
+func (r *roads) close() {
+	r.mu.Lock()
 	r.mu.closed = true
-	for _, conn := range r.mu.conns {
+	conns := r.mu.conns
+	r.mu.Unlock()
+	for _, conn := range conns {
 		_ = conn.Close()
 	}
+	r.watchers.Wait()
 }

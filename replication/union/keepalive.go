@@ -1,0 +1,83 @@
+package union
+
+import (
+	"context"
+	"net"
+	"sync/atomic"
+	"time"
+
+	pb "github.com/roundtabledb/roundtable/proto/union"
+)
+
+// All traffic from this node to another region passes through one node there. If that node
+// vanishes without closing the connection, its whole region is unreachable until the connection is
+// replaced. gRPC's keepalive needs more than ten seconds for that, so the tunnel has its own.
+const (
+	keepaliveInterval = 250 * time.Millisecond
+	// keepaliveMisses is the number of consecutive silent intervals that close a connection.
+	// Counting intervals instead of time keeps a pause of this process from closing it.
+	keepaliveMisses = 5
+)
+
+// watchedConn records whether data arrives. Any data counts, because the response to a probe may
+// be queued behind a snapshot.
+type watchedConn struct {
+	net.Conn
+	received atomic.Bool
+	stop     context.CancelFunc
+}
+
+// Read implements net.Conn.
+func (c *watchedConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if n > 0 {
+		c.received.Store(true)
+	}
+	return n, err
+}
+
+// Close implements net.Conn.
+func (c *watchedConn) Close() error {
+	c.stop()
+	return c.Conn.Close()
+}
+
+// watch takes over a new connection to a region, and closes it when the other end goes silent.
+func (r *roads) watch(region string, conn net.Conn) (net.Conn, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.mu.closed {
+		_ = conn.Close()
+		return nil, net.ErrClosed
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	c := &watchedConn{Conn: conn, stop: stop}
+	r.watchers.Go(func() { r.keepalive(ctx, region, c) })
+	return c, nil
+}
+
+func (r *roads) keepalive(ctx context.Context, region string, c *watchedConn) {
+	for misses := 0; misses < keepaliveMisses; {
+		select {
+		case <-time.After(keepaliveInterval):
+		case <-ctx.Done():
+			return
+		}
+		if c.received.Swap(false) {
+			misses = 0
+		} else if misses++; misses == 1 {
+			r.watchers.Go(func() { r.probe(ctx, region) })
+		}
+	}
+	r.options.Logger.Debug("union: closing an unresponsive connection", "remote", region)
+	_ = c.Close()
+}
+
+// probe provokes a response: nodes of every version reject an empty packet at once.
+func (r *roads) probe(ctx context.Context, region string) {
+	ctx, cancel := context.WithTimeout(ctx, keepaliveMisses*keepaliveInterval)
+	defer cancel()
+	if client, err := r.to(place{region: region}); err == nil {
+		_, _ = client.Tell(ctx, new(pb.Packet))
+	}
+}
