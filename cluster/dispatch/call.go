@@ -196,7 +196,7 @@ func (d *Dispatcher) collect(ctx context.Context, pending []*call, done <-chan a
 				d.note(c)
 				waiting--
 			}
-			look.Reset(lookEvery)
+			look.Reset(recheckEvery)
 		case <-ctx.Done():
 			return false
 		}
@@ -226,7 +226,10 @@ func (d *Dispatcher) putLookTimer(t *time.Timer) {
 // without a word would otherwise be waited for until attemptTimeout.
 func (d *Dispatcher) deposed(c *call) bool {
 	g, ok := d.host.Group(c.target.Group)
-	if !ok || c.node == d.self || g.Term() <= c.term {
+	if !ok {
+		return !c.anyPeer && d.hasSuccessor(c)
+	}
+	if c.node == d.self || g.Term() <= c.term {
 		return false
 	}
 	leader, ok := g.Leader()

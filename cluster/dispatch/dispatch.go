@@ -75,9 +75,10 @@ type Dispatcher struct {
 
 	serving sync.WaitGroup // page reads under way for other nodes
 
-	demand    demand
-	following following
-	outages   outages
+	demand     demand
+	following  following
+	outages    outages
+	successors successors
 
 	tracer  *trace.Tracer // nil if nothing is traced
 	near    func(cluster.NodeID) bool
