@@ -128,29 +128,33 @@ func play(t *testing.T, file string, c Case) {
 		if err != nil {
 			t.Fatalf("%s:%d: %v", file, step.Line, err)
 		}
-		if prev = got; len(got) > 0 && !json.Valid(got) {
-			t.Fatalf("%s:%d: no JSON: %.200s", file, step.Line, got)
-		}
-		if len(step.Answers) == 0 && status == http.StatusOK {
-			continue
-		}
-		var diffs []string
-		for _, answer := range step.Answers {
-			diff := answer.Matches(status, got)
-			if diff == "" {
-				diffs = nil
-				break
-			}
-			diffs = append(diffs, diff)
-			if answer.Text != "" {
-				diffs = append(diffs, "want "+short(answer.Text))
-			}
-		}
-		if diffs != nil || len(step.Answers) == 0 {
-			t.Errorf("%s:%d: %s %s\ngot  %d %s\n%s", file, step.Line, step.Operation, short(body),
-				status, short(string(bytes.TrimSpace(got))), strings.Join(diffs, "\n"))
+		prev = got
+		if diff := step.mismatch(status, got); diff != "" {
+			t.Errorf("%s:%d: %s %s\n%s", file, step.Line, step.Operation, short(body), diff)
 		}
 	}
+}
+
+// mismatch describes how a response differs from the step's answers. It is empty if one matches.
+func (s Step) mismatch(status int, got []byte) string {
+	if len(got) > 0 && !json.Valid(got) {
+		return fmt.Sprintf("no JSON: %.200s", got)
+	}
+	if len(s.Answers) == 0 && status == http.StatusOK {
+		return ""
+	}
+	var diffs []string
+	for _, answer := range s.Answers {
+		diff := answer.Matches(status, got)
+		if diff == "" {
+			return ""
+		}
+		diffs = append(diffs, diff)
+		if answer.Text != "" {
+			diffs = append(diffs, "want "+short(answer.Text))
+		}
+	}
+	return fmt.Sprintf("got  %d %s\n%s", status, short(string(bytes.TrimSpace(got))), strings.Join(diffs, "\n"))
 }
 
 // withPrevious puts members of the answer before in a request.

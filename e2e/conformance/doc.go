@@ -44,4 +44,7 @@
 // By default the endpoint is a node in this process. ENDPOINT=http://host:port
 // names another, also the real service: requests are signed for AWS_REGION with
 // the credentials of the environment, if there are any.
+//
+// Without ENDPOINT, the cases also run against strong tables and against global tables
+// with 8 partitions. differences_test.go lists the responses that differ there.
 package conformance

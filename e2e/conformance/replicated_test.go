@@ -1,0 +1,145 @@
+package conformance
+
+import (
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+// TestStrongTables runs the cases against tables with MultiRegionConsistency STRONG. With three
+// partitions, each region leads one, so requests are served both locally and through the tunnel.
+func TestStrongTables(t *testing.T) {
+	t.Parallel()
+	rs := startRegions(t, 3, "us-east-1", "eu-north-1", "ap-south-1")
+	suite{regions: rs, differences: strongDifferences, staleReads: true, create: func(t *testing.T, tables []Table) {
+		for _, table := range tables {
+			// Strong tables have no local indexes, and get their stream after the conversion.
+			table.Indexes = slices.DeleteFunc(slices.Clone(table.Indexes), func(x Index) bool { return x.Local })
+			table.Stream = ""
+			rs.replicate(t, table, "STRONG")
+		}
+		for _, table := range tables {
+			rs.awaitReplicas(t, table)
+			if table.Stream != "" {
+				rs[0].must(t, "UpdateTable", `{"TableName":%q,"StreamSpecification":{"StreamEnabled":true,"StreamViewType":%q}}`, table.Name, table.Stream)
+				rs.awaitReplicas(t, table)
+			}
+		}
+	}}.run(t)
+}
+
+// TestGlobalTables runs the cases against eventually consistent global tables with 8 partitions.
+func TestGlobalTables(t *testing.T) {
+	t.Parallel()
+	rs := startRegions(t, 8, "us-east-1", "eu-north-1")
+	suite{regions: rs, differences: globalDifferences, create: func(t *testing.T, tables []Table) {
+		for _, table := range tables {
+			rs.replicate(t, table, "EVENTUAL")
+		}
+		for _, table := range tables {
+			rs.awaitReplicas(t, table)
+		}
+	}}.run(t)
+}
+
+// suite runs all cases against one kind of replicated table.
+type suite struct {
+	regions     regions
+	create      func(*testing.T, []Table)
+	differences []difference
+	// staleReads allows eventually consistent reads to lag, because a follower may serve them.
+	staleReads bool
+}
+
+func (s suite) run(t *testing.T) {
+	// Creating replicas is mostly waiting, so all files do that at once. Running cases takes CPU.
+	running := make(chan struct{}, 4)
+	var files sync.WaitGroup
+	defer files.Wait()
+	for name, script := range readScripts(t) {
+		files.Go(func() {
+			t.Run(name, func(t *testing.T) {
+				s.create(t, script.Tables)
+				running <- struct{}{}
+				defer func() { <-running }()
+				for _, c := range script.Cases {
+					t.Run(c.Title, func(t *testing.T) { s.play(t, name, c) })
+				}
+				for _, table := range script.Tables {
+					s.converges(t, table)
+				}
+			})
+		})
+	}
+}
+
+// readScripts returns the files of cases by name.
+func readScripts(t *testing.T) map[string]*Script {
+	files, err := filepath.Glob("cases/*.txt")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("cases: %d, %v", len(files), err)
+	}
+	scripts := map[string]*Script{}
+	for _, file := range files {
+		if scripts[strings.TrimSuffix(filepath.Base(file), ".txt")], err = ReadScript(file); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return scripts
+}
+
+func (s suite) play(t *testing.T, file string, c Case) {
+	var got []byte
+	for i, regional := range c.Steps {
+		step, differs := expected(t, s.differences, file, c, i)
+		body := withPrevious(step.Body, got)
+		var timeout time.Duration
+		if s.staleReads && eventuallyConsistent(step) {
+			timeout = 30 * time.Second
+		}
+		diff := poll(timeout, func() string {
+			status, response, err := s.regions[0].Call(t.Context(), step.Operation, body)
+			if err != nil {
+				t.Fatalf("cases/%s.txt:%d: %v", file, step.Line, err)
+			}
+			if got = response; differs && regional.mismatch(status, got) == "" {
+				return "the listed difference is stale: the response is that of a regional table"
+			}
+			return step.mismatch(status, got)
+		})
+		if diff != "" {
+			t.Errorf("cases/%s.txt:%d: request %d: %s %s\n%s", file, step.Line, i+1, step.Operation, short(body), diff)
+		}
+	}
+}
+
+func eventuallyConsistent(s Step) bool {
+	switch s.Operation {
+	case "GetItem", "BatchGetItem", "Query", "Scan", "GetRecords":
+	case "ExecuteStatement", "BatchExecuteStatement":
+		if !strings.Contains(strings.ToUpper(s.Body), `"SELECT`) {
+			return false
+		}
+	default:
+		return false
+	}
+	return !strings.Contains(s.Body, `"ConsistentRead":true`)
+}
+
+// converges checks that every region's own copy ends up with the items that the cases left.
+func (s suite) converges(t *testing.T, table Table) {
+	want := s.regions[0].scan(t, table, true)
+	for _, r := range s.regions[1:] {
+		eventually(t, func() string {
+			if got := r.scan(t, table, false); !maps.Equal(got, want) {
+				return fmt.Sprintf("%s: the %d items in %s differ from the %d written", table.Name, len(got), r.Region, len(want))
+			}
+			return ""
+		})
+	}
+}
