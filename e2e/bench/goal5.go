@@ -76,15 +76,20 @@ func measureReplication(ctx context.Context, l *lab) error {
 }
 
 func (l *lab) newWorld(ctx context.Context, names ...string) (*world, error) {
+	return l.startWorld(ctx, wanDelay, names)
+}
+
+// startWorld starts single-node regions with a one-way delay between them and extra arguments of serve.
+func (l *lab) startWorld(ctx context.Context, delay time.Duration, names []string, arguments ...string) (*world, error) {
 	l.progress.say("start %d regions", len(names))
-	w := &world{wan: server.NewWAN(wanDelay)}
+	w := &world{wan: server.NewWAN(delay)}
 	l.keep(w.wan)
 	for _, name := range names {
 		dir, err := l.newDir(name)
 		if err != nil {
 			return nil, err
 		}
-		r, err := server.NewRegion(server.RegionOptions{Binary: l.binary, Dir: dir, Name: name, Nodes: 1})
+		r, err := server.NewRegion(server.RegionOptions{Binary: l.binary, Dir: dir, Name: name, Nodes: 1, Arguments: arguments})
 		if err != nil {
 			return nil, err
 		}

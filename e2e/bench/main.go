@@ -63,6 +63,7 @@ func goals() []goal {
 		{11, "transactions", durationOfTransactions, measureTransactions},
 		{12, "a replica of a large table", durationOfReplica, measureReplica},
 		{13, "TLS", durationOfTLS, measureTLS},
+		{14, "strong tables", durationOfStrong, measureStrong},
 	}
 }
 

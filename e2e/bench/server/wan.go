@@ -1,6 +1,10 @@
 package server
 
 import (
+	"io"
+	"net"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cmd/wan"
@@ -36,4 +40,36 @@ func (w *WAN) Connect(regions ...*Region) error {
 		}
 	}
 	return nil
+}
+
+// RoundTrip measures the median time that a byte takes to an echo server in another region and back.
+func (w *WAN) RoundTrip() (time.Duration, error) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return 0, err
+	}
+	var echo sync.WaitGroup
+	defer echo.Wait()
+	defer l.Close()
+	echo.Go(func() {
+		if conn, err := l.Accept(); err == nil {
+			_, _ = io.Copy(conn, conn)
+			_ = conn.Close()
+		}
+	})
+	conn := w.Dial("ping", "echo", l.Addr().String())
+	defer conn.Close()
+	times, b := make([]time.Duration, 15), []byte{0}
+	for i := range times {
+		begin := time.Now()
+		if _, err := conn.Write(b); err != nil {
+			return 0, err
+		}
+		if _, err := conn.Read(b); err != nil {
+			return 0, err
+		}
+		times[i] = time.Since(begin)
+	}
+	slices.Sort(times)
+	return times[len(times)/2], nil
 }
