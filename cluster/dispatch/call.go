@@ -279,6 +279,8 @@ func (d *Dispatcher) aim(c *call) {
 		c.term = g.Term()
 		if leader, ok := g.Leader(); ok && leader.Node != c.silent {
 			c.node = leader.Node
+		} else if !ok && c.term > 0 {
+			c.term-- // an election may be under way, and its winner is news to this attempt
 		}
 	}
 	if c.hint != "" {
