@@ -131,6 +131,8 @@ type Partition struct {
 	Peers []cluster.PeerID `json:"peers"`
 	// NextReplica is the number that the next new peer gets.
 	NextReplica uint64 `json:"nextReplica"`
+	// Shard is the ShardNumber of the partition that this one was copied from, or 0.
+	Shard cluster.GroupID `json:"shard,omitempty"`
 }
 
 // Contains reports whether key lies in the partition's range.

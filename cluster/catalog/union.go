@@ -68,6 +68,8 @@ type Strong struct {
 	// deleted.
 	Ready     []string `json:"ready,omitempty"`
 	Protected []string `json:"protected,omitempty"`
+	// Move is set while the table moves into its last region.
+	Move *Move `json:"move,omitempty"`
 	// Retention is the stream retention, in milliseconds, of each region that asks for more than
 	// the default. A deleted replica keeps its entry. It requires command.SeventhLevel.
 	Retention map[string]int64 `json:"retention,omitempty"`
@@ -79,6 +81,9 @@ func (s *Strong) Clone() *Strong {
 		return nil
 	}
 	dup := *s
+	if s.Move != nil {
+		dup.Move = new(*s.Move)
+	}
 	dup.Regions, dup.Ready, dup.Protected = slices.Clone(s.Regions), slices.Clone(s.Ready), slices.Clone(s.Protected)
 	dup.Retention = maps.Clone(s.Retention)
 	return &dup

@@ -109,6 +109,7 @@ func New(self cluster.NodeID, h *host.Host, t *transport.Transport) (*Dispatcher
 	t.Handle(transport.Compare, d.serveCompare)
 	t.Handle(transport.Clashes, d.serveClashes)
 	t.Handle(transport.Digest, d.serveDigest)
+	t.Handle(transport.Export, d.serveExport)
 	return d, nil
 }
 

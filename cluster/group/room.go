@@ -73,6 +73,8 @@ func makesLarger(c *command.Command) bool {
 		return true
 	case command.Merge:
 		return c.Item != nil
+	case command.Import:
+		return c.Import.Next.Step > 0 && !c.Import.Urgent
 	case command.Transact:
 		for i := range c.Ops {
 			if makesLarger(&c.Ops[i]) {

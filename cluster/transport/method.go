@@ -93,6 +93,8 @@ const (
 	Clashes Method = 35
 	// Digest adds up keys and versions, for regions to compare.
 	Digest Method = 36
+	// Export reads a batch of a partition that is being copied.
+	Export Method = 37
 
 	// ReplicationProgress asks how far a node's senders are.
 	ReplicationProgress Method = 64

@@ -15,7 +15,7 @@ import (
 //	kind     u8
 //	flags    u8
 //	request  session, seq, low as uvarints       if flagRequest
-//	key      uvarint length, bytes               unless Transact, Consumer, Configure, Turn or Trim
+//	key      uvarint length, bytes               unless Transact, Consumer, Configure, Turn, Trim or Import
 //	item     uvarint length, bytes               if flagItem
 //	cond     as package expr writes it           if flagCondition
 //	update   as package expr writes it           if flagUpdate
@@ -28,6 +28,7 @@ import (
 //	consumer op u8, name, seq uvarint, state     Consumer only
 //	settings as Settings.Append writes them      Configure only
 //	trim     as TrimRequest.append writes it     Trim only
+//	import   as ImportBatch.Append writes it     Import only
 //
 // The codec version that covers this is the batch's.
 const (
@@ -104,6 +105,8 @@ func (c *Command) append(dst []byte, e expr.Encoder) []byte {
 		dst = c.Settings.Append(dst)
 	case Trim:
 		dst = c.Trim.append(dst)
+	case Import:
+		dst = c.Import.Append(dst)
 	}
 	if c.Txn != nil {
 		dst = c.Txn.append(dst)
@@ -239,6 +242,8 @@ func readCommand(r *codec.Reader, c *Command, nested, shared bool) {
 		c.Settings = ReadSettings(r)
 	case Trim:
 		c.Trim = readTrim(r)
+	case Import:
+		c.Import = ReadImportBatch(r)
 	}
 	if flags&flagTxn != 0 {
 		c.Txn = readTxn(r)

@@ -85,11 +85,13 @@ const (
 	turnedMerge
 	// Trim deletes a bounded number of old records, as its TrimRequest says. It is of SeventhLevel.
 	Trim
+	// Import writes a batch that another partition exported. It is of SeventhLevel.
+	Import
 )
 
 // hasKey reports whether a command of the kind is about one item.
 func (k Kind) hasKey() bool {
-	return k != Transact && k != Consumer && k != Configure && k != Turn && k != Trim
+	return k != Transact && k != Consumer && k != Configure && k != Turn && k != Trim && k != Import
 }
 
 // RequestID makes a command exactly-once: a partition remembers the outcome
@@ -148,7 +150,7 @@ type ConsumerChange struct {
 type Command struct {
 	Request RequestID
 	Kind    Kind
-	// Key is the encoded primary key. Transact, Consumer, Configure, Turn and Trim have none.
+	// Key is the encoded primary key. Transact, Consumer, Configure, Turn, Trim and Import have none.
 	Key []byte
 	// Turn is the number of a Turn. For a Merge it is the last that the partition had begun
 	// which the state was read at, 0 where that is not known.
@@ -178,6 +180,7 @@ type Command struct {
 	Consumer ConsumerChange
 	Settings Settings
 	Trim     TrimRequest
+	Import   *ImportBatch
 }
 
 // Result is what a partition answered to a command.

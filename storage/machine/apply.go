@@ -65,6 +65,8 @@ type applier struct {
 	regions int
 	// fenced says that one of the consumers is a write fence.
 	fenced bool
+	// importing suppresses stream records while imported items are written.
+	importing bool
 	// consumersMoved says that consumers changed since the last commit.
 	consumersMoved bool
 
@@ -110,6 +112,7 @@ func newApplier(p *Partition, m Meta, consumers map[string]ConsumerState, table 
 	a := applier{p: p, meta: m, sessions: table, overlay: make(map[string]int), countItems: countItems, maxCollection: maxCollection}
 	a.meta.Counts = m.Counts.clone()
 	a.consumers, a.fenced = consumers, hasFence(consumers)
+	p.readFenced.Store(hasReadFence(consumers))
 	a.reached = m.AppliedIndex
 	for name := range consumers {
 		if isRegion(name) {
@@ -275,6 +278,8 @@ func (a *applier) execute(c *command.Command, prior []byte, res *command.Result)
 		return nil
 	case command.Trim:
 		return a.applyTrim(c.Trim, res)
+	case command.Import:
+		return a.applyImport(c.Import, res)
 	case command.Reindex:
 		return a.reindexEntry(c.Key, res)
 	default:

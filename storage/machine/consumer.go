@@ -88,6 +88,9 @@ func (a *applier) setConsumer(name string, s ConsumerState, res *command.Result)
 	}
 	a.consumers[name] = s
 	a.fenced = a.fenced || isFence(name)
+	if strings.HasPrefix(name, ReadFencePrefix) {
+		a.p.readFenced.Store(true) // before the commit, for which consistent reads wait
+	}
 	seq := binary.BigEndian.AppendUint64(nil, s.Seq)
 	a.batch.Put(consumerKey(a.p.ks, a.p.group, name), seq, s.State)
 	res.Applied = true
@@ -100,6 +103,7 @@ func (a *applier) dropConsumer(name string, res *command.Result) {
 	}
 	delete(a.consumers, name)
 	a.fenced = hasFence(a.consumers)
+	a.p.readFenced.Store(hasReadFence(a.consumers))
 	a.batch.Delete(consumerKey(a.p.ks, a.p.group, name))
 	res.Applied = true
 }

@@ -21,6 +21,19 @@ const FencePrefix = "fence:"
 // sealed. It is not sealed while other partitions still need one of its commit records.
 const HandoverFencePrefix = FencePrefix + "handover:"
 
+// ReadFencePrefix begins the name of a fence that also refuses Get, GetAll and Page. It marks a
+// partition whose items may have changed elsewhere.
+const ReadFencePrefix = FencePrefix + "read:"
+
+func hasReadFence(consumers map[string]ConsumerState) bool {
+	for name := range consumers {
+		if strings.HasPrefix(name, ReadFencePrefix) {
+			return true
+		}
+	}
+	return false
+}
+
 func isFence(name string) bool { return strings.HasPrefix(name, FencePrefix) }
 
 // errFenced is what DynamoDB answers for a table that is being deleted.

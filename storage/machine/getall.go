@@ -13,6 +13,9 @@ func (p *Partition) GetAll(keys [][]byte) ([]Stored, error) {
 	if err := p.usable(); err != nil {
 		return nil, err
 	}
+	if p.readFenced.Load() {
+		return nil, errFenced()
+	}
 	m := p.meta.Load()
 	locked := p.locked.Load()
 	view := p.engine.View()

@@ -70,6 +70,8 @@ type Meta struct {
 	// EventBytes is the size of the keys and images in retained stream records. Records written
 	// before command.SeventhLevel are not counted.
 	EventBytes int64
+	// Import is the position of the copy that fills, or filled, the partition. It is nil if there was none.
+	Import *command.ImportCursor
 }
 
 // The formats of Meta. The first is written as long as the partition has applied
@@ -89,6 +91,7 @@ const (
 	metaCounts
 	metaClashes
 	metaEventBytes
+	metaImport
 )
 
 // has says which of the optional parts m has.
@@ -105,6 +108,9 @@ func (m *Meta) has() (parts byte) {
 	if m.EventBytes > 0 {
 		parts |= metaEventBytes
 	}
+	if m.Import != nil {
+		parts |= metaImport
+	}
 	return parts
 }
 
@@ -114,7 +120,7 @@ func (m *Meta) has() (parts byte) {
 // not in the first format. Settings follow in the third, which has them always, and
 // Counts in the fourth. In the fifth there is Counts.Collections behind them, a byte. The sixth
 // has a byte that says which of these there are, and of the clashes, and Turns and the clashes at the end.
-// EventBytes follows, flagged in the same byte, unless it is 0.
+// EventBytes follows, flagged in the same byte, unless it is 0, and then Import, unless it is nil.
 func (m *Meta) Append(dst []byte) []byte {
 	format := byte(metaFirst)
 	if m.Level > command.FirstLevel {
@@ -129,7 +135,7 @@ func (m *Meta) Append(dst []byte) []byte {
 			format = metaFifth
 		}
 	}
-	if m.Turns != (Turns{}) || m.NextClash > 0 || m.EventBytes > 0 {
+	if m.Turns != (Turns{}) || m.NextClash > 0 || m.EventBytes > 0 || m.Import != nil {
 		format = metaSixth
 	}
 	dst = append(dst, format)
@@ -175,6 +181,9 @@ func (m *Meta) Append(dst []byte) []byte {
 	if m.EventBytes > 0 {
 		dst = binary.AppendUvarint(dst, uint64(m.EventBytes))
 	}
+	if m.Import != nil {
+		dst = m.Import.Append(dst)
+	}
 	return dst
 }
 
@@ -205,7 +214,7 @@ func DecodeMeta(b []byte) (Meta, error) {
 		parts = metaSettings | metaCounts
 	case metaSixth:
 		parts = r.Byte()
-		if parts > metaSettings|metaCounts|metaClashes|metaEventBytes || parts&(metaSettings|metaCounts) == metaCounts {
+		if parts > metaSettings|metaCounts|metaClashes|metaEventBytes|metaImport || parts&(metaSettings|metaCounts) == metaCounts {
 			r.Fail("unknown parts")
 			parts = 0
 		}
@@ -232,6 +241,9 @@ func DecodeMeta(b []byte) (Meta, error) {
 	}
 	if parts&metaEventBytes != 0 {
 		m.EventBytes = int64(r.Uvarint())
+	}
+	if parts&metaImport != 0 {
+		m.Import = new(command.ReadImportCursor(&r))
 	}
 	if err := r.End("meta"); err != nil {
 		return Meta{}, err

@@ -23,6 +23,9 @@ func (p *Partition) Page(r PageRequest) (Page, error) {
 	if err := p.usable(); err != nil {
 		return Page{}, err
 	}
+	if p.readFenced.Load() {
+		return Page{}, errFenced()
+	}
 	if r.Index == 0 && !p.meta.Load().covers(&r) {
 		return Page{}, errWrongPartition()
 	}

@@ -37,6 +37,8 @@ type Partition struct {
 	// it is here.
 	meta      atomic.Pointer[Meta]
 	consumers atomic.Pointer[map[string]ConsumerState]
+	// readFenced says that one of the consumers is a read fence.
+	readFenced atomic.Bool
 
 	// stopped is why the partition can no longer be used.
 	stopped atomic.Pointer[error]
@@ -109,6 +111,13 @@ func (p *Partition) Consumers() map[string]ConsumerState { return maps.Clone(*p.
 // Get returns the state of a key. A key outside the partition's range is
 // refused with storage.WrongPartition.
 func (p *Partition) Get(key []byte) (Stored, error) {
+	if p.readFenced.Load() {
+		return Stored{}, errFenced()
+	}
+	return p.get(key)
+}
+
+func (p *Partition) get(key []byte) (Stored, error) {
 	if !p.meta.Load().Contains(key) {
 		return Stored{}, errWrongPartition()
 	}

@@ -103,7 +103,7 @@ func (a *applier) stream(s command.StreamSettings) {
 
 // tell notes an event, if there is a stream and the item has changed.
 func (a *applier) tell(key []byte, before, after item.Encoded, expired bool) {
-	if !a.meta.streams() || bytes.Equal(before, after) {
+	if !a.meta.streams() || a.importing || bytes.Equal(before, after) {
 		return
 	}
 	if a.faults.ForgetOld {
@@ -117,18 +117,24 @@ func (a *applier) tell(key []byte, before, after item.Encoded, expired bool) {
 	case after == nil:
 		kind = Removed
 	}
-	a.scratch = append(a.scratch[:0], eventFormat, byte(kind), 0)
-	if expired {
-		a.scratch[2] = 1
-	}
 	if !view.HasOld() {
 		before = nil
 	}
 	if !view.HasNew() {
 		after = nil
 	}
-	info := recordInfo{millis: a.millis}
-	a.scratch = binary.AppendUvarint(a.scratch, uint64(a.millis))
+	a.appendEvent(&Event{Kind: kind, Expired: expired, Millis: a.millis, Key: key, Old: before, New: after})
+}
+
+// appendEvent stores a stream record under the next number.
+func (a *applier) appendEvent(e *Event) {
+	key, before, after := e.Key, e.Old, e.New
+	a.scratch = append(a.scratch[:0], eventFormat, byte(e.Kind), 0)
+	if e.Expired {
+		a.scratch[2] = 1
+	}
+	info := recordInfo{millis: e.Millis}
+	a.scratch = binary.AppendUvarint(a.scratch, uint64(e.Millis))
 	if a.level >= command.SeventhLevel {
 		info.size = int64(len(key) + len(before) + len(after))
 		a.scratch[0] = sizedEventFormat

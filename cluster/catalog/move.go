@@ -1,0 +1,45 @@
+package catalog
+
+import (
+	"cmp"
+
+	"github.com/roundtabledb/roundtable/cluster"
+)
+
+// Move is the state of a table that moves from a multi-region cluster into partitions of its
+// last region. It requires cluster version 7 in both catalogs. In the cluster's catalog it
+// freezes the table's settings and replicas.
+type Move struct {
+	// Region keeps the table. Replicas and Witness are the regions that are being deleted.
+	Region   string   `json:"region"`
+	Replicas []string `json:"replicas,omitempty"`
+	Witness  string   `json:"witness,omitempty"`
+
+	// The remaining fields are set only in the catalog of Region.
+
+	// Attempt numbers the copies from 1. Each has new partitions.
+	Attempt int `json:"attempt,omitempty"`
+	// Source is the cluster's Region.ID when the attempt began. Forced recovery changes it.
+	Source string `json:"source,omitempty"`
+	// Switched says that the region's partitions serve the table.
+	Switched bool `json:"switched,omitempty"`
+	// Percent estimates the progress of the copy, and Stalled says why it makes none.
+	Percent int    `json:"percent,omitempty"`
+	Stalled string `json:"stalled,omitempty"`
+}
+
+// Moving returns the table's move, or nil.
+func (t *Table) Moving() *Move {
+	if t.Strong == nil {
+		return nil
+	}
+	return t.Strong.Move
+}
+
+// Local reports whether a region serves a table of its catalog from its own partitions.
+func (t *Table) Local() bool {
+	return t.Strong == nil || t.Strong.Move != nil && t.Strong.Move.Switched
+}
+
+// ShardNumber identifies the partition in shard IDs, sequence numbers and shard iterators.
+func (p *Partition) ShardNumber() cluster.GroupID { return cmp.Or(p.Shard, p.Group) }

@@ -1,0 +1,38 @@
+package dispatch
+
+import (
+	"context"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/storage/codec"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/machine"
+)
+
+// Export is a consistent read of machine.Partition.Export. It requires cluster version 7.
+func (d *Dispatcher) Export(ctx context.Context, t Target, req machine.ExportRequest) (machine.Export, error) {
+	c := &call{target: t, method: transport.Export, body: req.After.Append(codec.AppendBytes([]byte{flagConsistent}, req.Consumer))}
+	return read(ctx, d, c, true, func(m *machine.Partition) (machine.Export, error) { return m.Export(req) }, decodeExport)
+}
+
+func (d *Dispatcher) serveExport(from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
+	r := codec.Reader{Rest: body}
+	flags, req := r.Byte(), machine.ExportRequest{Consumer: string(r.Bytes()), After: command.ReadImportCursor(&r)}
+	if err := r.Err(message); err != nil {
+		reply(nil, err)
+		return
+	}
+	serveMuch(d, from, id, flags, reply, func(m *machine.Partition) (machine.Export, error) { return m.Export(req) }, appendExport)
+}
+
+func appendExport(dst []byte, e machine.Export) []byte {
+	dst = append(dst, flagIf(e.Lost, 1), flagIf(e.CaughtUp, 1))
+	return e.Batch.Append(codec.AppendUvarints(dst, e.Records, e.Backlog))
+}
+
+func decodeExport(b []byte) (machine.Export, error) {
+	r := codec.Reader{Rest: b}
+	e := machine.Export{Lost: r.Byte() == 1, CaughtUp: r.Byte() == 1, Records: r.Uvarint(), Backlog: r.Uvarint(), Batch: command.ReadImportBatch(&r)}
+	return e, r.Err(message)
+}
