@@ -28,11 +28,19 @@ func (d *Dispatcher) serveExport(from cluster.NodeID, id cluster.GroupID, body [
 
 func appendExport(dst []byte, e machine.Export) []byte {
 	dst = append(dst, flagIf(e.Lost, 1), flagIf(e.CaughtUp, 1))
-	return e.Batch.Append(codec.AppendUvarints(dst, e.Records, e.Backlog))
+	dst = e.Batch.Append(codec.AppendUvarints(dst, e.Records, e.Backlog, uint64(len(e.Consumers))))
+	for _, name := range e.Consumers {
+		dst = codec.AppendBytes(dst, name)
+	}
+	return dst
 }
 
 func decodeExport(b []byte) (machine.Export, error) {
 	r := codec.Reader{Rest: b}
-	e := machine.Export{Lost: r.Byte() == 1, CaughtUp: r.Byte() == 1, Records: r.Uvarint(), Backlog: r.Uvarint(), Batch: command.ReadImportBatch(&r)}
+	e := machine.Export{Lost: r.Byte() == 1, CaughtUp: r.Byte() == 1, Records: r.Uvarint(), Backlog: r.Uvarint()}
+	n := r.Uvarint()
+	for e.Batch = command.ReadImportBatch(&r); n > 0 && !r.Failed(); n-- {
+		e.Consumers = append(e.Consumers, string(r.Bytes()))
+	}
 	return e, r.Err(message)
 }

@@ -48,7 +48,7 @@ func (r regional) MemberID(host cluster.NodeID) cluster.NodeID { return host }
 func (r regional) Ready() error                                { return r.node.Ready() }
 
 func (r regional) Table(t *catalog.Table) *catalog.Table {
-	if t.Lent(r.node.Region()) {
+	if t.Lent(r.node.Region()) && !t.Local() {
 		return nil
 	}
 	return t

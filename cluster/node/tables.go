@@ -126,13 +126,22 @@ func (n *Node) foundersRegistered(s *catalog.State) bool {
 
 // AddPartitions lays a new table out over the region's nodes.
 func (n *Node) AddPartitions(t *catalog.Txn, tableID string) {
-	nodes := n.placeable(t.State())
 	count := n.config.Partitions
 	if count == 0 {
-		count = placement.Partitions(len(nodes))
+		count = placement.Partitions(len(n.placeable(t.State())))
 	}
+	var partitions []*catalog.Partition
 	for _, r := range placement.Ranges(count) {
-		p := &catalog.Partition{Group: t.NewGroup(), TableID: tableID, Lo: r.Lo, Hi: r.Hi}
+		partitions = append(partitions, &catalog.Partition{TableID: tableID, Lo: r.Lo, Hi: r.Hi})
+	}
+	n.placePartitions(t, partitions)
+}
+
+// placePartitions gives new partitions their groups and peers, and writes their records.
+func (n *Node) placePartitions(t *catalog.Txn, partitions []*catalog.Partition) {
+	nodes := n.placeable(t.State())
+	for _, p := range partitions {
+		p.Group = t.NewGroup()
 		for i, id := range placement.Peers(nodes) {
 			p.Birth = append(p.Birth, cluster.PeerID{Node: id, Replica: uint64(i + 1)})
 		}

@@ -122,6 +122,12 @@ func show(out io.Writer, s process.Status) error {
 		}
 	}
 	for _, t := range s.Tables {
+		if m := t.Move; m != nil {
+			fmt.Fprintf(w, "\nTable %s is moving into this region and still needs the others: %d%% copied\n", t.Name, m.Percent)
+			if m.Stalled != "" {
+				fmt.Fprintf(w, "The move is stalled: %s\n", m.Stalled)
+			}
+		}
 		if t.ConversionError != "" {
 			fmt.Fprintf(w, "\nConversion of table %s to STRONG was rolled back: %s\n", t.Name, t.ConversionError)
 		}

@@ -59,7 +59,7 @@ var Notes = map[string]Note{
 	"UpdateTable.DeletionProtectionEnabled":          {Differs, "may be changed again at once; the service makes one wait 15 s", ""},
 	"UpdateTable.SSESpecification":                   {Differs, "as at CreateTable", changed + `"SSESpecification":{"Enabled":true}}`},
 	"UpdateTable.VectorIndexUpdates":                 {NotYet, "", changed + `"VectorIndexUpdates":[{}]}`},
-	"UpdateTable.MultiRegionConsistency":             {Differs, "with `STRONG`, a witness stores the items, too, and a table whose other replicas were deleted stays where it is, spread over three regions", ""},
+	"UpdateTable.MultiRegionConsistency":             {Differs, "with `STRONG`, a witness stores the items, too; deleted replicas stay `DELETING` until the data has moved to the remaining region, which ends with a short write pause", ""},
 	"UpdateTable.ReplicaUpdates":                     {Differs, "of any region that this one is linked to and that answers; a replica is `CREATING`, `ACTIVE`, `DELETING` or `REGION_DISABLED`, and never `UPDATING`, as its settings change at once; a table with provisioned capacity gets no replica, as there is no auto scaling", ""},
 	"UpdateTable.GlobalTableSettingsReplicationMode": {NotYet, "", changed + `"GlobalTableSettingsReplicationMode":"ENABLED"}`},
 

@@ -159,7 +159,7 @@ var errOneReplica = awsjson.Validationf("Deletion of only one table replica is n
 
 // describeStrong shows the other regions of a table that is strongly consistent in all of them.
 func (a *Control) describeStrong(d *tableDescription, t *catalog.Table) {
-	if t.Strong == nil || len(t.Strong.Regions) < 2 {
+	if t.Strong == nil || len(t.Strong.Regions) < 2 && !a.describeMove(d, t) {
 		return
 	}
 	for _, region := range t.Strong.Regions {
@@ -181,4 +181,29 @@ func (a *Control) describeStrong(d *tableDescription, t *catalog.Table) {
 	d.MultiRegionConsistency = types.MultiRegionConsistencyStrong
 	d.GlobalTableVersion = aws.String(globalTableVersion)
 	d.GlobalTableSettingsReplicationMode = types.GlobalTableSettingsReplicationModeEnabledWithOverrides
+}
+
+// describeMove shows deleted replicas as DELETING while the table still needs their regions, and
+// reports whether there are any.
+func (a *Control) describeMove(d *tableDescription, t *catalog.Table) bool {
+	m := t.Moving()
+	if m == nil {
+		return false
+	}
+	for _, region := range m.Replicas {
+		r := types.ReplicaDescription{
+			RegionName:                   aws.String(region),
+			ReplicaStatus:                types.ReplicaStatusDeleting,
+			ReplicaArn:                   aws.String(a.arnIn(region, t.Name)),
+			ReplicaStatusPercentProgress: aws.String(fmt.Sprint(m.Percent)),
+		}
+		if m.Stalled != "" {
+			r.ReplicaStatusDescription = aws.String(m.Stalled)
+		}
+		d.Replicas = append(d.Replicas, r)
+	}
+	if m.Witness != "" && m.Witness != a.region {
+		d.GlobalTableWitnesses = []types.GlobalTableWitnessDescription{{RegionName: aws.String(m.Witness), WitnessStatus: types.WitnessStatusDeleting}}
+	}
+	return len(m.Replicas) > 0
 }

@@ -142,10 +142,11 @@ func (a *Control) remove(ctx context.Context, t *catalog.Table) (*catalog.Table,
 	})
 }
 
-// deletable refuses to delete a table that is being changed, or protected.
+// deletable refuses to delete a table that is being changed, or protected. A moving table can be
+// deleted, since its move may be waiting for disk space or for lost regions.
 func deletable(t *catalog.Table, region string) error {
 	switch err := idle(t); {
-	case err != nil:
+	case err != nil && (t.Moving() == nil || t.Status == catalog.Deleting):
 		return err
 	case t.Strong != nil && len(t.Strong.Regions) > 1:
 		return errOneReplica

@@ -47,6 +47,8 @@ type TableStatus struct {
 	Status catalog.Status `json:"status"`
 	// ConversionError is why the latest conversion to STRONG was rolled back.
 	ConversionError string `json:"conversionError,omitempty"`
+	// Move is set while a formerly strong table is still stored in a multi-region cluster.
+	Move *catalog.Move `json:"move,omitempty"`
 	// Replicas is the status of each other region's replica.
 	Replicas   map[string]string `json:"replicas,omitempty"`
 	Partitions []PartitionStatus `json:"partitions"`
@@ -204,6 +206,9 @@ func tableStatus(t *catalog.Table, region string, partitions []*catalog.Partitio
 		}
 	}
 	if t.Strong != nil {
+		if status.Move = t.Moving(); status.Move == nil && len(t.Strong.Regions) == 1 {
+			status.Move = &catalog.Move{Region: region, Stalled: "waiting for cluster version 7 in all three regions"}
+		}
 		status.Replicas = map[string]string{}
 		for _, name := range t.Strong.Regions {
 			if name != region {

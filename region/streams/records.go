@@ -122,7 +122,7 @@ func (s *Streams) getShardIterator(ctx context.Context, in *dynamodbstreams.GetS
 			return nil, err
 		}
 	}
-	return &dynamodbstreams.GetShardIteratorOutput{ShardIterator: s.issue(iterator{Stream: x.arn, Group: p.Group, Next: next})}, nil
+	return &dynamodbstreams.GetShardIteratorOutput{ShardIterator: s.issue(iterator{Stream: x.arn, Group: p.ShardNumber(), Next: next})}, nil
 }
 
 func trimmed() error {
@@ -209,7 +209,7 @@ func (s *Streams) getRecords(ctx context.Context, in *dynamodbstreams.GetRecords
 	}
 	var p *catalog.Partition
 	for _, part := range x.table.Partitions {
-		if part.Group == it.Group {
+		if part.ShardNumber() == it.Group {
 			p = part
 		}
 	}

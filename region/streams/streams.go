@@ -347,11 +347,11 @@ func (s *Streams) span(ctx context.Context, x named, p *catalog.Partition) (mach
 
 // shardID names the shard of a partition. Ids sort as partitions do.
 func shardID(s *schema.Stream, p *catalog.Partition) string {
-	return fmt.Sprintf("shardId-%020d-%08x", s.CreatedMillis, uint64(p.Group))
+	return fmt.Sprintf("shardId-%020d-%08x", s.CreatedMillis, uint64(p.ShardNumber()))
 }
 
 // sequenceNumber is the number of an event. It rises within a shard, and no other shard
 // has it.
 func sequenceNumber(p *catalog.Partition, event uint64) string {
-	return fmt.Sprintf("1%010d%020d", uint64(p.Group), event)
+	return fmt.Sprintf("1%010d%020d", uint64(p.ShardNumber()), event)
 }

@@ -57,7 +57,7 @@ func (c multiRegion) Table(t *catalog.Table) *catalog.Table {
 }
 
 func (c multiRegion) serves(t *catalog.Table) bool {
-	return t.Strong != nil && t.Strong.Union == c.Name() && t.Strong.Serves(c.unions.options.Region)
+	return !t.Local() && t.Strong.Union == c.Name() && t.Strong.Serves(c.unions.options.Region)
 }
 
 var errNotJoined = errors.New("this node has not joined their cluster yet")

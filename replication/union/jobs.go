@@ -104,6 +104,9 @@ func (u *Unions) revisions() uint64 {
 }
 
 func (u *Unions) reconcileTable(ctx context.Context, t *catalog.Table, j *tableJob) error {
+	if t.Moving() != nil {
+		return nil // see runMoves
+	}
 	if converting(t) {
 		return u.convert(ctx, t, j)
 	}

@@ -52,6 +52,9 @@ func (s *Store) Lookup(name string) (*catalog.Table, error) {
 // view combines a strong table's regional record with the cluster's. It reports false if one of
 // them is too far behind to serve requests.
 func (s *Store) view(t *catalog.Table) (*catalog.Table, bool) {
+	if t.Local() {
+		return t, true
+	}
 	view := *t
 	view.Partitions = nil
 	there := s.unions.stored(t)
@@ -88,7 +91,7 @@ func (s *Store) Past() map[string]*catalog.Table {
 	state := s.unions.options.Home.Catalog().State()
 	past := maps.Clone(state.Past)
 	for id, t := range state.Past {
-		if t.Strong == nil {
+		if t.Local() {
 			continue
 		}
 		view := *t
@@ -108,8 +111,8 @@ func (s *Store) Events(ctx context.Context, p *catalog.Partition, req dispatch.E
 		return s.Router.Events(ctx, p, req)
 	}
 	for _, l := range s.unions.all() {
-		if tableOrPast(l.node.Catalog().State(), p.TableID) != nil {
-			return l.node.Router().Events(ctx, p, req)
+		if there := tableOrPast(l.node.Catalog().State(), p.TableID); there != nil {
+			return s.clusterEvents(ctx, l, there.Name, p, req)
 		}
 	}
 	// Group IDs are per cluster: the region's group of that ID belongs to another table.

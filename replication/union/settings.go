@@ -33,7 +33,7 @@ func seen(t, there *catalog.Table) *catalog.Table {
 	now.Table = whole(common(&there.Table), &t.Table)
 	now.Strong, now.Epoch = there.Strong.Clone(), there.Epoch
 	switch {
-	case there.Status == catalog.Active && there.Strong.Settled():
+	case there.Status == catalog.Active && there.Strong.Settled() && there.Moving() == nil:
 		now.Status = catalog.Active
 	case t.Status == catalog.Active:
 		now.Status = catalog.Updating
@@ -57,7 +57,7 @@ func agree(a, b *catalog.Table) bool {
 // union, and all regions follow.
 func (u *Unions) UpdateTable(ctx context.Context, name string, change func(*catalog.Table) error) (*catalog.Table, error) {
 	t, err := u.options.Home.Lookup(name)
-	if err != nil || t.Strong == nil {
+	if err != nil || t.Strong == nil || t.Moving() != nil {
 		return u.options.Update(ctx, name, change)
 	}
 	asked := t.Clone()
@@ -73,7 +73,7 @@ func (u *Unions) UpdateTable(ctx context.Context, name string, change func(*cata
 	}
 	var changed *catalog.Table
 	_, err = l.node.UpdateTable(ctx, there.Name, func(now *catalog.Table) error {
-		if now.ID != there.ID || now.Status == catalog.Deleting {
+		if now.ID != there.ID || now.Status == catalog.Deleting || now.Moving() != nil {
 			return storage.Errorf(storage.ResourceInUse, "The resource which you are attempting to change is in use.")
 		}
 		changed = seen(t, now)

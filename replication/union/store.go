@@ -22,7 +22,7 @@ func (u *Unions) Store() *Store { return &Store{u.options.Home.Router(), u} }
 
 // at is who has the items of a table, and the table as it is known there.
 func (s *Store) at(t *catalog.Table) (*router.Router, *catalog.Table, error) {
-	if t.Strong == nil {
+	if t.Local() {
 		return s.Router, t, nil
 	}
 	l, there, err := s.unions.find(t)
@@ -34,11 +34,13 @@ func (s *Store) at(t *catalog.Table) (*router.Router, *catalog.Table, error) {
 
 // Execute carries out one command, exactly once.
 func (s *Store) Execute(ctx context.Context, t *catalog.Table, cmd *command.Command) (command.Result, error) {
-	r, t, err := s.at(t)
-	if err != nil {
-		return command.Result{}, err
+	if t.Local() {
+		return s.Router.Execute(ctx, t, cmd)
 	}
-	return r.Execute(ctx, t, cmd)
+	return routed(ctx, s, t, func(r *router.Router, t *catalog.Table) (command.Result, error) {
+		res, err := r.Execute(ctx, t, cmd)
+		return res, fenceError(&res, err)
+	})
 }
 
 // ExecuteAll carries out commands side by side, in no promised order.
@@ -65,6 +67,7 @@ func (s *Store) ExecuteAll(ctx context.Context, cmds []router.TableCommand) []ro
 			outcomes[at[r][i]] = out
 		}
 	}
+	s.redirectAll(ctx, cmds, outcomes)
 	return outcomes
 }
 
@@ -98,20 +101,22 @@ func (s *Store) GetAll(ctx context.Context, keys []router.TableKey) ([]machine.S
 
 // Get reads one item, nil when there is none.
 func (s *Store) Get(ctx context.Context, t *catalog.Table, key []byte, consistent bool) (item.Encoded, error) {
-	r, t, err := s.at(t)
-	if err != nil {
-		return nil, err
+	if t.Local() {
+		return s.Router.Get(ctx, t, key, consistent)
 	}
-	return r.Get(ctx, t, key, consistent)
+	return routed(ctx, s, t, func(r *router.Router, t *catalog.Table) (item.Encoded, error) {
+		return r.Get(ctx, t, key, consistent)
+	})
 }
 
 // Page reads items in key order.
 func (s *Store) Page(ctx context.Context, t *catalog.Table, req machine.PageRequest, consistent bool) (machine.Page, error) {
-	r, t, err := s.at(t)
-	if err != nil {
-		return machine.Page{}, err
+	if t.Local() {
+		return s.Router.Page(ctx, t, req, consistent)
 	}
-	return r.Page(ctx, t, req, consistent)
+	return routed(ctx, s, t, func(r *router.Router, t *catalog.Table) (machine.Page, error) {
+		return r.Page(ctx, t, req, consistent)
+	})
 }
 
 // TableSize is how many items a table has and how many bytes.
@@ -119,7 +124,7 @@ func (s *Store) TableSize(t *catalog.Table) (items, bytes int64) { return s.Inde
 
 // IndexSize is TableSize of one of the table's indexes.
 func (s *Store) IndexSize(t *catalog.Table, index uint16) (items, bytes int64) {
-	if t.Strong == nil {
+	if t.Local() {
 		return s.unions.options.Home.IndexSize(t, index)
 	}
 	l, there, err := s.unions.find(t)

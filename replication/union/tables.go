@@ -80,7 +80,7 @@ func notVacant(table string) error {
 	return storage.Validationf("Table %s has items, and only an empty one can be given MultiRegionConsistency STRONG.", table)
 }
 
-// Weaken begins to delete the replicas of a table in all other regions.
+// Weaken begins to delete the replicas of a table in all other regions, and to move its data here.
 func (u *Unions) Weaken(ctx context.Context, table string) error {
 	t, err := u.options.Home.Lookup(table)
 	if err != nil {
@@ -91,11 +91,14 @@ func (u *Unions) Weaken(ctx context.Context, table string) error {
 		return err
 	}
 	_, err = l.node.UpdateTable(ctx, there.Name, func(now *catalog.Table) error {
-		if now.ID != there.ID || !now.Strong.Settled() {
+		if now.ID != there.ID || !now.Strong.Settled() || now.Moving() != nil || !now.Strong.Serves(u.options.Region) {
 			return storage.Errorf(storage.ResourceInUse, "The resource which you are attempting to change is in use.")
 		}
 		if slices.ContainsFunc(now.Strong.Protected, func(region string) bool { return region != u.options.Region }) {
 			return storage.Validationf("Resource cannot be deleted as it is currently protected against deletion. Disable deletion protection first.")
+		}
+		if u.canMove(l) {
+			now.Strong.Move = u.newMove(now.Strong)
 		}
 		now.Strong.Regions, now.Strong.Witness, now.Strong.Ready = []string{u.options.Region}, "", []string{u.options.Region}
 		return nil
@@ -160,6 +163,9 @@ func (u *Unions) attune(ctx context.Context, t *catalog.Table, l *lent, j *table
 			}
 		})
 	}
+	if there.Moving() != nil {
+		return u.follow(ctx, t, l)
+	}
 	if origin, overdue := u.overdue(there); overdue {
 		return discard(ctx, l, there, origin)
 	}
@@ -190,7 +196,7 @@ func (u *Unions) tell(ctx context.Context, t, there *catalog.Table, l *lent) err
 		return nil
 	}
 	_, err := l.node.UpdateTable(ctx, there.Name, func(now *catalog.Table) error {
-		if now.ID != there.ID || now.Status == catalog.Deleting || !slices.Contains(now.Strong.Regions, self) && !t.DeletionProtection {
+		if now.ID != there.ID || now.Status == catalog.Deleting || now.Moving() != nil || !slices.Contains(now.Strong.Regions, self) && !t.DeletionProtection {
 			return errSuperseded
 		}
 		u.shareRetention(t, now, l)
@@ -223,7 +229,7 @@ func (u *Unions) follow(ctx context.Context, t *catalog.Table, l *lent) error {
 	if err := l.node.Catalog().Refresh(ctx); err != nil {
 		return err
 	}
-	if there, ok = l.node.Catalog().State().TableByID(t.Strong.ID); !ok {
+	if there, ok = l.node.Catalog().State().TableByID(t.Strong.ID); !ok || !u.mayFollow(there, l) {
 		return nil
 	}
 	return u.change(ctx, t, func(now *catalog.Table) {
@@ -233,10 +239,11 @@ func (u *Unions) follow(ctx context.Context, t *catalog.Table, l *lent) error {
 	})
 }
 
-// change changes a table of this region, if it is still that one.
+// change changes a table of this region, if it is still that one. A moving table no longer
+// depends on the cluster's record, and is left alone.
 func (u *Unions) change(ctx context.Context, t *catalog.Table, change func(*catalog.Table)) error {
 	_, err := u.options.Home.UpdateTable(ctx, t.Name, func(now *catalog.Table) error {
-		if now.ID == t.ID && now.Strong != nil && now.Strong.ID == t.Strong.ID {
+		if now.ID == t.ID && now.Strong != nil && now.Strong.ID == t.Strong.ID && now.Moving() == nil {
 			change(now)
 		}
 		return nil

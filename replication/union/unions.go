@@ -114,6 +114,7 @@ func Start(o Options) *Unions {
 	o.Home.DelayRemoval(func(id cluster.NodeID) bool { return u.Clusters().Needs(id) })
 	u.run(u.syncDepartures)
 	u.run(u.runTableJobs)
+	u.run(u.runMoves)
 	u.run(u.supervise)
 	u.run(u.manage)
 	return u

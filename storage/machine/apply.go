@@ -305,7 +305,7 @@ func (a *applier) change(c *command.Command, prior []byte, res *command.Result) 
 			return err
 		}
 	}
-	if a.fenced && c.Kind <= command.Check {
+	if a.fenced && c.Kind <= command.Check && !a.emptiesFenced(c) {
 		res.Err = errFenced()
 		return nil
 	}

@@ -2,6 +2,8 @@ package machine
 
 import (
 	"errors"
+	"maps"
+	"slices"
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -35,6 +37,8 @@ type Export struct {
 	Batch *command.ImportBatch
 	// Lost says that the change log does not continue at the cursor. The batch is then empty.
 	Lost bool
+	// Consumers lists the partition's consumers and fences, if the request names none.
+	Consumers []string
 	// CaughtUp says that nothing was left to copy after the batch.
 	CaughtUp bool
 	// Records counts the partition's items and stream records, and Backlog the changes after the batch.
@@ -47,6 +51,9 @@ func (p *Partition) Export(req ExportRequest) (Export, error) {
 	// A fence is published after the Meta that includes it.
 	consumers := *p.consumers.Load()
 	m := p.meta.Load()
+	if req.Consumer == "" {
+		return Export{Consumers: slices.Sorted(maps.Keys(consumers))}, p.usable()
+	}
 	if c, ok := consumers[req.Consumer]; !ok || c.Seq > req.After.Change || req.After.Change >= m.NextSeq || req.After.Event > m.NextEvent {
 		return Export{Lost: true}, p.usable()
 	}

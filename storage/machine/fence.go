@@ -25,6 +25,12 @@ const HandoverFencePrefix = FencePrefix + "handover:"
 // partition whose items may have changed elsewhere.
 const ReadFencePrefix = FencePrefix + "read:"
 
+// emptiesFenced reports whether c is the leader's own deletion behind a read fence. That fence
+// stays while the partition is emptied. Commands of clients always have a session.
+func (a *applier) emptiesFenced(c *command.Command) bool {
+	return c.Kind == command.Delete && c.Request.Session == 0 && a.p.readFenced.Load()
+}
+
 func hasReadFence(consumers map[string]ConsumerState) bool {
 	for name := range consumers {
 		if strings.HasPrefix(name, ReadFencePrefix) {

@@ -2,9 +2,11 @@ package maintenance
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
 // A deleted table's stream is evicted from a partition where it holds at least evictBytes, once
@@ -23,6 +25,9 @@ func (w *worker) emptyDeleted(ctx context.Context) (bool, error) {
 	m := w.group.Machine()
 	var cmds []command.Command
 	for name := range m.Consumers() {
+		if strings.HasPrefix(name, machine.ReadFencePrefix) {
+			continue // the table lives on elsewhere, and nodes with stale catalogs must not use this copy
+		}
 		cmds = append(cmds, command.Command{Kind: command.Consumer, Consumer: command.ConsumerChange{Op: command.Remove, Name: name}})
 	}
 	if _, err := w.propose(ctx, cmds...); err != nil || m.Meta().Items <= w.undeletable {
