@@ -8,9 +8,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/dispatch"
 	"github.com/roundtabledb/roundtable/cluster/placement"
-	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
 // jobEvery is how often the leader of the catalog looks for work, besides at
@@ -88,61 +86,6 @@ func (n *Node) workOn(ctx context.Context, table *catalog.Table) error {
 		return n.drop(ctx, table)
 	}
 	return nil
-}
-
-// led reports whether every group of a table has a leader that can be read.
-func (n *Node) led(ctx context.Context, table *catalog.Table) bool {
-	if len(table.Partitions) == 0 {
-		return false
-	}
-	for _, p := range table.Partitions {
-		_, err := n.dispatcher.Get(ctx, dispatch.Target{Group: p.Group, Peers: p.Peers}, probeKey(p), true)
-		if err != nil {
-			return false
-		}
-	}
-	return true
-}
-
-const (
-	// configuredWithin is how long a job waits for the settings of a table. Those of a new
-	// one are there in a moment; indexes may take their time, and the job looks again.
-	configuredWithin = 500 * time.Millisecond
-	configuredEvery  = 5 * time.Millisecond
-)
-
-// configured reports whether every partition of a table has its stream, and has built its
-// indexes.
-func (n *Node) configured(ctx context.Context, table *catalog.Table) bool {
-	ctx, cancel := context.WithTimeout(ctx, configuredWithin)
-	defer cancel()
-	for _, p := range table.Partitions {
-		for !n.configuredAt(ctx, table, dispatch.Target{Group: p.Group, Peers: p.Peers}) {
-			select {
-			case <-time.After(configuredEvery):
-			case <-ctx.Done():
-				return false
-			}
-		}
-	}
-	return true
-}
-
-func (n *Node) configuredAt(ctx context.Context, table *catalog.Table, at dispatch.Target) bool {
-	if want := table.LatestStream(); want != nil {
-		events, err := n.dispatcher.Events(ctx, at, dispatch.EventsRequest{})
-		on := slices.ContainsFunc(events.Streams, func(s machine.Stream) bool { return s.ID == want.ID && s.End == 0 })
-		if err != nil || on != (want.ClosedMillis == 0) {
-			return false
-		}
-	}
-	for _, x := range table.Indexes {
-		probe := machine.PageRequest{Index: x.ID, Limit: 1, CountOnly: true}
-		if _, err := n.dispatcher.Page(ctx, at, probe, true); err != nil {
-			return false
-		}
-	}
-	return true
 }
 
 // probeKey is a key within a partition's range that no item has.

@@ -92,3 +92,11 @@ func TestStrongWritesWaitForSlowDisks(t *testing.T) {
 		t.Errorf("only %d writes were checked", rec.Synced)
 	}
 }
+
+// Probing each partition's index and stream in turn would outlast the job that activates the table.
+func TestStrongTableAcrossDistantRegions(t *testing.T) {
+	t.Parallel()
+	plan := strongPlan(2 * time.Second)
+	plan.Partitions, plan.Derive, plan.Network.Far = 8, true, 150*time.Millisecond
+	checked(t, run(t, plan, sim.Twist{}))
+}
