@@ -164,7 +164,7 @@ func Open(o Options) (*Host, error) {
 
 	peers, err := h.load()
 	if err == nil && o.Survive != nil {
-		err = h.survive(peers)
+		peers, err = h.survive(peers)
 	}
 	if err == nil {
 		o.Transport.Handle(transport.ConfirmTerm, h.serveConfirm)

@@ -27,36 +27,66 @@ type Survivor struct {
 	// with commands was stamped with.
 	Last    uint64
 	Written time.Time
+	// Term is the term of the newest entry.
+	Term uint64
 	// Nothing says that the peer never got its first state, and Behind that it has no
 	// vote, since it was still catching up.
 	Nothing, Behind bool
 	// State is what the peer had applied when its state was last made durable. It is to
 	// be read before Survive returns.
 	State *machine.Partition
+	// Discard may be set by Survive to destroy the peer, if its group continues from another copy.
+	Discard bool
 
 	peer  *prepared
 	alone bool
 }
 
 // survive makes each of the peers, which have not started, the only member of its group,
-// if whoever asks for it agrees to what there is.
-func (h *Host) survive(peers []prepared) error {
+// if whoever asks for it agrees to what there is. It returns the peers to start.
+func (h *Host) survive(peers []prepared) ([]prepared, error) {
+	all, err := readSurvivors(peers)
+	if err != nil {
+		return nil, err
+	}
+	if err := h.opts.Survive(all); err != nil {
+		return nil, err
+	}
+	var kept []prepared
+	for _, s := range all {
+		if s.Discard {
+			s.State.Close()
+			err = h.bury(s.Group, s.Peer)
+		} else {
+			kept, err = append(kept, *s.peer), s.enthrone()
+		}
+		if err != nil {
+			return nil, fmt.Errorf("group %v: %w", s.Group, err)
+		}
+	}
+	return kept, nil
+}
+
+// Survivors describes the running peers. It may fail if a log is truncated meanwhile.
+func (h *Host) Survivors() ([]Survivor, error) {
+	var peers []prepared
+	for _, g := range h.Groups() {
+		if log, ok := h.opts.Log.Lookup(g.ID()); ok {
+			peers = append(peers, prepared{id: g.ID(), self: g.Peer(), log: log, partition: g.Machine()})
+		}
+	}
+	return readSurvivors(peers)
+}
+
+func readSurvivors(peers []prepared) ([]Survivor, error) {
 	all := make([]Survivor, len(peers))
 	for i := range peers {
 		all[i] = Survivor{Group: peers[i].id, Peer: peers[i].self, State: peers[i].partition, peer: &peers[i]}
 		if err := all[i].read(); err != nil {
-			return fmt.Errorf("group %v: %w", peers[i].id, err)
+			return nil, fmt.Errorf("group %v: %w", peers[i].id, err)
 		}
 	}
-	if err := h.opts.Survive(all); err != nil {
-		return err
-	}
-	for i := range all {
-		if err := all[i].enthrone(); err != nil {
-			return fmt.Errorf("group %v: %w", all[i].Group, err)
-		}
-	}
-	return nil
+	return all, nil
 }
 
 // read finds out what the log adds to the state: whom the group consists of, and how far
@@ -67,7 +97,7 @@ func (s *Survivor) read() error {
 	if s.Nothing {
 		return nil
 	}
-	s.Written = time.UnixMilli(meta.MaxTime.Millis())
+	s.Term, s.Written = meta.AppliedTerm, time.UnixMilli(meta.MaxTime.Millis())
 	members := raft.DecodeConfiguration(meta.Config)
 	last, err := s.peer.log.LastIndex()
 	if err != nil {
@@ -78,7 +108,7 @@ func (s *Survivor) read() error {
 		if err := s.peer.log.GetLog(s.Last+1, &entry); err != nil {
 			return err
 		}
-		s.Last++
+		s.Last, s.Term = s.Last+1, entry.Term
 		switch entry.Type {
 		case raft.LogConfiguration:
 			members = raft.DecodeConfiguration(entry.Data)

@@ -32,11 +32,13 @@ type facts struct {
 	// to agree on it.
 	Cluster string `json:"cluster,omitempty"`
 	// RegionID is the id of the region that the node is part of, empty until it has
-	// met it. Only Recover changes it.
+	// met it. Only recovery changes it.
 	RegionID string `json:"regionId,omitempty"`
 	// Recovering is the id of the region that is being made of what this disk has, from
 	// the moment when that was decided until it is done.
 	Recovering string `json:"recovering,omitempty"`
+	// Recovered is the attempt number of the last plan that ApplyRecovery completed.
+	Recovered int `json:"recovered,omitempty"`
 	// Left is LeftStores of the catalog, for the moment before that is read: groups here
 	// may still be known to those nodes.
 	Left []string `json:"left,omitempty"`

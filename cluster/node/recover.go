@@ -10,6 +10,7 @@ import (
 	"net"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
@@ -29,6 +30,11 @@ type Remains struct {
 	Others []cluster.NodeID
 	// Partitions is in order of tables and of ranges.
 	Partitions []PartitionRemains
+	// Unverified lists the other nodes that accept connections but do not answer, as when TLS
+	// settings are missing. They may still have a quorum.
+	Unverified []cluster.NodeID
+	// Catalog is the region's catalog.
+	Catalog *catalog.State
 }
 
 // PartitionRemains is what is left of one partition.
@@ -64,9 +70,7 @@ func Recover(ctx context.Context, c Config, agree func(*Remains) error) (*Remain
 	}
 	r := &recovery{cluster: cmp.Or(c.Cluster, f.Cluster), dial: c.Dial}
 	c.ID, c.Region, c.Address = f.Node, f.Region, cmp.Or(f.Addresses[f.Node], "unknown")
-	c.Gossip, c.Expect = nil, 1
-	c.Listener = deaf{make(chan struct{})}
-	c.Dial = func(context.Context, string) (net.Conn, error) { return nil, errAlone }
+	c.isolate()
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	c.Fatal = fail
@@ -115,10 +119,11 @@ type recovery struct {
 	// cluster is the name of the deployment, empty if a disk of an older version has none.
 	cluster string
 	// dial reaches the other nodes, which the node itself does not.
-	dial      func(context.Context, string) (net.Conn, error)
-	node      *Node
-	survivors map[cluster.GroupID]host.Survivor
-	others    []cluster.NodeID
+	dial       func(context.Context, string) (net.Conn, error)
+	node       *Node
+	survivors  map[cluster.GroupID]host.Survivor
+	others     []cluster.NodeID
+	unverified []cluster.NodeID
 	// begun is when this node knew the time, and the region is founded anew.
 	begun int64
 }
@@ -166,9 +171,23 @@ const askTimeout = 2 * time.Second
 // lives asks the other nodes whether the region goes on without this one.
 func (r *recovery) lives(addresses map[cluster.NodeID]string) error {
 	n := r.node
+	dial := r.dial
+	if dial == nil {
+		dial = func(ctx context.Context, address string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "tcp", address)
+		}
+	}
+	var connected sync.Map // by address
 	t := transport.New(transport.Options{
-		Self: n.config.ID,
-		Dial: r.dial,
+		Self:  n.config.ID,
+		Peers: n.config.Peers,
+		Dial: func(ctx context.Context, address string) (net.Conn, error) {
+			conn, err := dial(ctx, address)
+			if err == nil {
+				connected.Store(address, true)
+			}
+			return conn, err
+		},
 		Resolve: func(id cluster.NodeID) (string, bool) {
 			address, ok := addresses[id]
 			return address, ok
@@ -182,38 +201,42 @@ func (r *recovery) lives(addresses map[cluster.NodeID]string) error {
 	defer t.Close()
 	ctx, cancel := context.WithTimeout(n.ctx, askTimeout)
 	defer cancel()
-	answers := make(chan error, len(r.others))
-	for _, id := range r.others {
-		go func() { answers <- leads(ctx, t, id) }()
+	answered, errs := make([]bool, len(r.others)), make([]error, len(r.others))
+	var asking sync.WaitGroup
+	for i, id := range r.others {
+		asking.Go(func() { answered[i], errs[i] = leads(ctx, t, id) })
 	}
-	var err error
-	for range r.others {
-		err = cmp.Or(err, <-answers)
+	asking.Wait()
+	for i, id := range r.others {
+		if _, ok := connected.Load(addresses[id]); ok && !answered[i] {
+			r.unverified = append(r.unverified, id)
+		}
 	}
-	return err
+	return cmp.Or(errs...)
 }
 
 // leads returns an error if a node knows a leader of the catalog.
-func leads(ctx context.Context, t *transport.Transport, id cluster.NodeID) error {
+func leads(ctx context.Context, t *transport.Transport, id cluster.NodeID) (answered bool, _ error) {
 	var status NodeStatus
 	reply, err := t.CallWait(ctx, id, transport.Control, transport.NodeStatus, cluster.CatalogGroup, nil)
 	if err != nil || json.Unmarshal(reply, &status) != nil {
-		return nil // it is gone, or as good as that
+		return false, nil // it is gone, or as good as that
 	}
 	for _, peer := range status.Peers {
 		if peer.Group == cluster.CatalogGroup && (peer.Leads || peer.Leader != "") {
-			return storage.Validationf("region %s is not lost: node %s answers at %s, and the catalog has a leader. Start this node as it is, and it catches up",
+			return true, storage.Validationf("region %s is not lost: node %s answers at %s, and the catalog has a leader. Start this node as it is, and it catches up. "+
+				"If other regions are lost, see --lost-regions",
 				status.Region, id, status.Address)
 		}
 	}
-	return nil
+	return true, nil
 }
 
 // remains describes what there is, by a state of the catalog. items counts those of a
 // partition that is here.
 func (r *recovery) remains(s *catalog.State, items func(cluster.GroupID) int64) *Remains {
 	c := &r.node.config
-	out := &Remains{Node: c.ID, Region: c.Region, Others: r.others}
+	out := &Remains{Node: c.ID, Region: c.Region, Others: r.others, Unverified: r.unverified, Catalog: s}
 	for _, name := range s.TableNames() {
 		for _, p := range s.Tables[name].Partitions {
 			left, ok := r.survivors[p.Group]

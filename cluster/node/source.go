@@ -36,6 +36,10 @@ func (s catalogSource) Execute(ctx context.Context, cmd *command.Command) (comma
 }
 
 func (n *Node) catalogTarget() dispatch.Target {
+	if g, ok := n.host.Group(cluster.CatalogGroup); ok && n.config.survive != nil {
+		// During recovery, the catalog may not list its surviving peer.
+		return dispatch.Target{Group: cluster.CatalogGroup, Peers: []cluster.PeerID{g.Peer()}}
+	}
 	return dispatch.Target{Group: cluster.CatalogGroup, Peers: n.catalogPlaces()}
 }
 
