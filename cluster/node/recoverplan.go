@@ -129,6 +129,10 @@ func (n *Node) applyRecovery(ctx context.Context, plan *catalog.Recovery, tables
 	return n.identity.update(func(f *facts) {
 		f.RegionID, f.Recovered, f.Recovering = plan.ID, plan.Attempt, ""
 		f.Cluster, f.Catalog, f.Founders = n.config.Cluster, root.Peers, nil
+		f.Addresses = map[cluster.NodeID]string{}
+		for id := range plan.Stores {
+			f.Addresses[id] = string(id) // an embedded node's id is its address
+		}
 	})
 }
 

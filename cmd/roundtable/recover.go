@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,50 +16,73 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/region/process"
 )
 
 func recoverCommand() *cobra.Command {
 	var dir, name string
 	var encryption encryptionSettings
 	var yes bool
+	var tls tlsSettings
+	var strong strongRecovery
 	cmd := &cobra.Command{
 		Use:   "recover",
-		Short: "Make a region of what one disk has of it, when the other nodes are lost",
+		Short: "Recover a region from one disk, or strong tables from one region",
 		Long: `Makes a region of what one node's disk has of it. It is for when so many of the
 region's disks are lost for good that partitions have no quorum. While two of three
 nodes can still be started with their disks, start them instead: nothing is lost then.
 
 It says what the disk has and what may be lost, and asks before it changes anything.
 The node must be stopped. Run it as the user that the node runs as, and start the node
-afterwards as ever; new nodes join it with empty data directories.`,
+afterwards as ever; new nodes join it with empty data directories. Strong tables are
+listed and left as they are: they keep working while their other two regions live.
+
+--lost-regions is for when those two regions are lost for good. It makes the strong
+tables regional, from the copies on all nodes of this region. Run it once, on the machine
+of any node, while the nodes are running. It also reports and asks first, and refuses if
+one of those regions is alive. If this region has no quorum either, recover it first.`,
 		Example: `  systemctl stop roundtable
   sudo -u roundtable roundtable recover --data-dir /var/lib/roundtable
-  systemctl start roundtable`,
+  systemctl start roundtable
+
+  roundtable recover --lost-regions eu-west-1,ap-south-1`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			// The environment must not turn a regional recovery into one that forks tables.
+			online, offline := cmd.Flags().Changed("lost-regions"), cmd.Flags().Changed("data-dir") || cmd.Flags().Changed("cluster")
 			if err := settle(cmd); err != nil {
 				return err
 			}
+			if online && offline {
+				return errors.New("--lost-regions works on a running region, without --data-dir or --cluster. If this region has lost its quorum too, recover it first, and start the node")
+			}
+			if online {
+				return strong.run(cmd.Context(), yes, cmd.InOrStdin(), cmd.OutOrStdout())
+			}
 			if dir == "" {
-				return errors.New("recover what? Give it the --data-dir of a node")
+				return errors.New("recover what? Give it the --data-dir of a node, or --lost-regions")
 			}
 			keys, err := encryption.keys(cmd.Context())
 			if err != nil {
 				return err
 			}
-			return recoverRegion(cmd.Context(), node.Config{Dir: dir, Keys: keys, Cluster: name}, yes, cmd.InOrStdin(), cmd.OutOrStdout())
+			return recoverRegion(cmd.Context(), node.Config{Dir: dir, Keys: keys, Cluster: name}, &tls, yes, cmd.InOrStdin(), cmd.OutOrStdout())
 		},
 	}
 	cmd.Flags().StringVar(&dir, "data-dir", "", "data directory of the node")
 	encryption.flags(cmd.Flags())
 	cmd.Flags().StringVar(&name, "cluster", "", "another name of the deployment for the region (default: the one it has)")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	tls.peerFlags(cmd.Flags())
+	cmd.Flags().StringSliceVar(&strong.lost, "lost-regions", nil, "two regions that are lost for good: make the strong tables shared with them regional")
+	cmd.Flags().BoolVar(&strong.acceptMissing, "accept-missing", false, "with --lost-regions: continue even if partitions have no copy in this region")
+	cmd.Flags().StringVar(&strong.endpoint, "endpoint", "http://127.0.0.1:8080", "with --lost-regions: the operations port of a node on this machine")
 	return cmd
 }
 
 var errDeclined = errors.New("nothing was changed")
 
-func recoverRegion(ctx context.Context, c node.Config, yes bool, in io.Reader, out io.Writer) error {
+func recoverRegion(ctx context.Context, c node.Config, tls *tlsSettings, yes bool, in io.Reader, out io.Writer) error {
 	err := checkOwner(c.Dir)
 	if err != nil {
 		return err
@@ -66,6 +90,16 @@ func recoverRegion(ctx context.Context, c node.Config, yes bool, in io.Reader, o
 	if c.Logger, err = newLogger("error", "text"); err != nil {
 		return err
 	}
+	stored := node.Config{Dir: c.Dir}
+	if err := stored.Identify(); err != nil {
+		return err
+	}
+	secured := process.Config{Node: stored, Cluster: cmp.Or(c.Cluster, stored.Cluster), Logger: c.Logger}
+	if err := tls.apply(&secured); err != nil {
+		return err
+	}
+	c.Region, c.Peers = stored.Region, secured.Node.Peers
+	renamed := stored.Cluster != "" && secured.Cluster != stored.Cluster
 	keepPrivate()
 	done, err := node.Recover(ctx, c, func(r *node.Remains) error {
 		fmt.Fprintf(out, "Node %s of region %s. Its disk has, as of its last checkpoint:\n\n", r.Node, r.Region)
@@ -73,18 +107,13 @@ func recoverRegion(ctx context.Context, c node.Config, yes bool, in io.Reader, o
 			return err
 		}
 		fmt.Fprintf(out, consequences, r.Region, strings.Join(nodeNames(r), ", "))
-		if yes {
-			return nil
+		if len(r.Unverified) > 0 {
+			fmt.Fprintf(out, unverified, r.Unverified)
 		}
-		fmt.Fprintf(out, "\nType the name of the region to go on: ")
-		answer, err := bufio.NewReader(in).ReadString('\n')
-		if err != nil && !errors.Is(err, io.EOF) {
+		if err := showStrong(out, c, r, renamed); err != nil {
 			return err
 		}
-		if strings.TrimSpace(answer) != r.Region {
-			return errDeclined
-		}
-		return nil
+		return confirmRegion(r.Region, yes, in, out)
 	})
 	if err != nil {
 		return err
@@ -93,9 +122,34 @@ func recoverRegion(ctx context.Context, c node.Config, yes bool, in io.Reader, o
 	if err := showRemains(out, done); err != nil {
 		return err
 	}
+	// The log tail may have named more strong tables than the checkpoint did.
+	if err := showStrong(out, c, done, renamed); err != nil {
+		return err
+	}
 	fmt.Fprintf(out, "\nStart the node as ever. Start the others with empty data directories: they join it, and\npartitions get three peers again.\n")
 	return nil
 }
+
+// confirmRegion asks for the operator's agreement.
+func confirmRegion(region string, yes bool, in io.Reader, out io.Writer) error {
+	if yes {
+		return nil
+	}
+	fmt.Fprintf(out, "\nType the name of the region to go on: ")
+	answer, err := bufio.NewReader(in).ReadString('\n')
+	if err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	if strings.TrimSpace(answer) != region {
+		return errDeclined
+	}
+	return nil
+}
+
+const unverified = `
+Warning: nodes %v accept connections but do not answer, so this command cannot tell whether
+they have a quorum. If they use TLS, give it --tls-ca, --tls-cert and --tls-key.
+`
 
 const consequences = `
 Region %s is to go on from this disk alone:

@@ -17,11 +17,15 @@ type tlsSettings struct {
 	operators  bool
 }
 
-func (s *tlsSettings) flags(f *pflag.FlagSet) {
+func (s *tlsSettings) peerFlags(f *pflag.FlagSet) {
 	f.StringVar(&s.nodes.Authority, "tls-ca", "", "certificate of the authority that nodes trust; see roundtable cert")
 	f.StringVar(&s.nodes.Certificate, "tls-cert", "", "certificate of the region, by which other nodes know this one")
 	f.StringVar(&s.nodes.Key, "tls-key", "", "its key")
 	f.BoolVar(&s.mixed, "tls-mixed", false, "connect with nodes without certificates, too, while they get theirs one after the other")
+}
+
+func (s *tlsSettings) flags(f *pflag.FlagSet) {
+	s.peerFlags(f)
 	f.StringVar(&s.api.Certificate, "api-tls-cert", "", "certificate for clients, who then connect by https")
 	f.StringVar(&s.api.Key, "api-tls-key", "", "its key")
 	f.BoolVar(&s.operators, "ops-tls", false, "have operators connect by https, too, with the certificate for clients")

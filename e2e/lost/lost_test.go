@@ -35,6 +35,7 @@ var walks = map[string]func(*testing.T, *place){
 	"all disks of a region are put back to copies of one moment": regionBack,
 	"a region is gone for good":                                  regionGone,
 	"one of three regions is gone that share a table with `MultiRegionConsistency` `STRONG`": sharingRegionLost,
+	"two of those three regions are gone for good":                                           twoSharingRegionsLost,
 	"all regions are put back to copies":                                                     allBack,
 	"a data directory was copied, and runs twice":                                            runsTwice,
 	"nodes were started without seeds, and founded a region each":                            regionsOfOne,

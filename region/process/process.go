@@ -264,6 +264,7 @@ func (p *Process) Start(ctx context.Context) error {
 		Status:          func(ctx context.Context) any { return p.Status(ctx) },
 		VerifyIndexes:   operator{p}.VerifyIndexes,
 		Purge:           operator{p}.Purge,
+		Recover:         p.unions.Recover,
 		AwaitTTL:        p.awaitTTL,
 		RefreshTables:   p.node.Catalog().Refresh,
 		Conflicts:       p.replicator.Conflicts,

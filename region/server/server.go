@@ -132,6 +132,8 @@ type Options struct {
 	VerifyReplicas func(ctx context.Context, table, run string) (repair.Verified, error)
 	// Purge deletes stream and conflict records for operators. nil disables the route.
 	Purge PurgeFunc
+	// Recover recovers strong tables for operators. nil disables the route.
+	Recover RecoverFunc
 	// RefreshTables is control.Options.Refresh.
 	RefreshTables func(ctx context.Context) error
 	// AwaitTTL is control.Options.AwaitTTL.
@@ -392,6 +394,9 @@ func (s *Server) operationsHandler(o Options) *http.ServeMux {
 	}
 	if o.Conflicts != nil {
 		mux.HandleFunc("GET /conflicts/{table}", s.readConflicts(o))
+	}
+	if o.Recover != nil {
+		mux.Handle("POST "+recoverPath+"{regions}/{what}", operating(o, s.recoverStrong(o.Recover)))
 	}
 	if o.Purge != nil {
 		mux.Handle("POST "+purgePath+"{table}/{kind}", operating(o, s.purge(o.Purge)))

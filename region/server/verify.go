@@ -19,7 +19,7 @@ const verifyPath = "/indexes/verify"
 // forOperators reports whether a request that came by the clients' door is an operator's.
 // Clients may use any path, and name their operation in a header.
 func forOperators(r *http.Request) bool {
-	ours := r.URL.Path == verifyPath || strings.HasPrefix(r.URL.Path, pausePath) || strings.HasPrefix(r.URL.Path, purgePath)
+	ours := r.URL.Path == verifyPath || strings.HasPrefix(r.URL.Path, pausePath) || strings.HasPrefix(r.URL.Path, purgePath) || strings.HasPrefix(r.URL.Path, recoverPath)
 	return r.Method == http.MethodGet || ours && r.Header.Get("X-Amz-Target") == ""
 }
 

@@ -58,8 +58,9 @@ func converting(t *catalog.Table) bool {
 }
 
 // uncommitted reports whether the cluster's record still waits for the origin, and so has no items.
+// A table with one region is past that point: it was recovered, or its replicas were deleted.
 func uncommitted(s *catalog.Strong, origin string) bool {
-	return slices.Contains(s.Regions, origin) && !s.Serves(origin)
+	return len(s.Regions) > 1 && slices.Contains(s.Regions, origin) && !s.Serves(origin)
 }
 
 // abortError is a failure that ends a conversion at once. Others are retried until the timeout.

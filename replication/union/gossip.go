@@ -28,6 +28,10 @@ func (u *Unions) seeds(union *catalog.Union, l *lent) []string {
 			founders = append(founders, l.gossip.Seed(place{founder, region}.String()))
 		}
 	}
+	if recovered(union) {
+		// One common seed keeps the restarting nodes from forming separate pools.
+		return append([]string{l.gossip.Seed(string(union.Recovery.Groups[cluster.CatalogGroup].Peers[0].Node))}, regions...)
+	}
 	if !union.Founded {
 		return append(founders, regions...)
 	}

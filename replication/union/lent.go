@@ -72,6 +72,7 @@ func (u *Unions) supervise() {
 		for _, union := range s.Unions {
 			u.join(union)
 		}
+		u.recovery.runCall()
 		awaitChange(u.active, changed, nil)
 	}
 }
@@ -108,7 +109,7 @@ func (u *Unions) reap(s *catalog.State, l *lent) {
 
 // join opens and starts the embedded node of a cluster, if that is due.
 func (u *Unions) join(union *catalog.Union) {
-	if u.running(union.Name) != nil || !u.mayOpen(union) {
+	if !u.applyRecovery(union) || u.running(union.Name) != nil || !u.mayOpen(union) {
 		return
 	}
 	l := &lent{name: union.Name, done: make(chan struct{})}

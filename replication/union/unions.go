@@ -78,6 +78,8 @@ type Unions struct {
 	active     context.Context
 	deactivate context.CancelFunc
 	supervised chan struct{}
+	// recovery is the state of forced recoveries.
+	recovery recoveries
 
 	mu struct {
 		sync.Mutex
@@ -111,6 +113,7 @@ func Start(o Options) *Unions {
 	u.active, u.deactivate = context.WithCancel(u.ctx)
 	u.supervised, u.mu.failures = make(chan struct{}), map[string]joinFailure{}
 	u.mu.lent = map[string]*lent{}
+	u.initRecovery()
 	o.Home.DelayRemoval(func(id cluster.NodeID) bool { return u.Clusters().Needs(id) })
 	u.run(u.syncDepartures)
 	u.run(u.runTableJobs)

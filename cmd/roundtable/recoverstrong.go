@@ -1,0 +1,161 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/replication/union"
+)
+
+// strongRecovery is "recover --lost-regions".
+type strongRecovery struct {
+	endpoint      string
+	lost          []string
+	acceptMissing bool
+}
+
+const strongConsequences = `
+These tables will become regional tables of %s. This cannot be undone.
+
+  - Writes that only %s acknowledged are lost.
+  - This command cannot tell a lost region from one that is cut off. If both still run,
+    they keep accepting writes, and the tables fork.
+  - If they come back, their copies are refused and their replicas are deleted.
+`
+
+func (o *strongRecovery) call(ctx context.Context, what string) (*union.RecoveryReport, error) {
+	report := new(union.RecoveryReport)
+	if err := read(ctx, http.MethodPost, o.endpoint, "/recover/"+url.PathEscape(strings.Join(o.lost, ","))+"/"+what, report); err != nil {
+		return nil, fmt.Errorf("%s: %w", o.endpoint, err)
+	}
+	return report, nil
+}
+
+func (o *strongRecovery) run(ctx context.Context, yes bool, in io.Reader, out io.Writer) error {
+	if len(o.lost) != 2 {
+		return errors.New("--lost-regions takes the two other regions of a strong table. With one region lost, the table needs no recovery")
+	}
+	report, err := o.call(ctx, "report")
+	if err == nil && !report.Started {
+		report, err = o.start(ctx, report, yes, in, out)
+	}
+	if err != nil {
+		return err
+	}
+	for shown := ""; report.Waiting != ""; {
+		if shown != report.Waiting {
+			shown = report.Waiting
+			fmt.Fprintln(out, "Waiting:", shown)
+		}
+		select {
+		case <-time.After(200 * time.Millisecond):
+		case <-ctx.Done():
+		}
+		if report, err = o.call(ctx, "report"); err != nil {
+			return fmt.Errorf("the recovery continues; run the command again to follow it: %w", err)
+		}
+	}
+	if !report.Started {
+		return errors.New("a disk was lost during the recovery: run the command again")
+	}
+	_, err = fmt.Fprintf(out, "\nRegion %s has recovered the strong tables. Each is UPDATING until its data has moved into\nthe region's own partitions, and has a single copy until then.\n", report.Region)
+	return err
+}
+
+// start shows the report, and starts the recovery if the operator agrees.
+func (o *strongRecovery) start(ctx context.Context, r *union.RecoveryReport, yes bool, in io.Reader, out io.Writer) (*union.RecoveryReport, error) {
+	for _, region := range slices.Sorted(maps.Keys(r.Lost)) {
+		fmt.Fprintf(out, "Region %s %s\n", region, r.Lost[region])
+	}
+	fmt.Fprintf(out, "\nRegion %s has these copies. Log tails are recovered too, but ITEMS does not count them.\n\n", r.Region)
+	if err := showCopies(out, r); err != nil {
+		return nil, err
+	}
+	fmt.Fprintf(out, strongConsequences, r.Region, strings.Join(o.lost, " and "))
+	what := "confirm"
+	if r.Incomplete() {
+		if what = "accept-missing"; !o.acceptMissing {
+			return nil, union.ErrIncomplete
+		}
+	}
+	if err := confirmRegion(r.Region, yes, in, out); err != nil {
+		return nil, err
+	}
+	return o.call(ctx, what)
+}
+
+func showCopies(out io.Writer, r *union.RecoveryReport) error {
+	w := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0)
+	fmt.Fprintln(w, "TABLE\tGROUP\tNODE\tITEMS\tLAST ENTRY\tNEWEST WRITE\tNOTE")
+	for _, t := range r.Tables {
+		name := cmp.Or(t.Name, "id "+t.ID)
+		for _, c := range t.Copies {
+			if c == nil {
+				fmt.Fprintf(w, "%s\t-\t-\t-\t-\t-\tMISSING: this key range has no copy, and will be empty\n", name)
+				continue
+			}
+			note, written := "-", "-"
+			switch {
+			case t.Name == "":
+				note = "MISSING definition: dropped, unless the catalog's log tail has it"
+			case t.NameTaken:
+				note = "appears once this region's other table of that name is deleted"
+			case c.Behind:
+				note = "was still catching up: others had more"
+			}
+			if c.Written.UnixMilli() > 0 {
+				written = c.Written.UTC().Format(time.RFC3339)
+			}
+			fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%s\t%s\n", name, c.Group, c.Peer.Node, c.Items, c.Last, written, note)
+		}
+	}
+	return w.Flush()
+}
+
+const strongUntouched = `
+Their data is left as it is. They are intact if the other two regions are alive, which this
+command cannot tell. If both are lost for good, start this node and then run:
+`
+
+// showStrong is the part of a regional recovery's report that covers the multi-region clusters.
+func showStrong(out io.Writer, c node.Config, r *node.Remains, renamed bool) error {
+	clusters, err := union.Inspect(c, r.Catalog)
+	for _, s := range clusters {
+		others := cmp.Or(strings.Join(s.Others, ","), "REGION,REGION")
+		fmt.Fprintf(out, "\nStrong tables of multi-region cluster %s:\n\n", s.Cluster)
+		for _, t := range s.Tables {
+			held := slices.DeleteFunc(t.Copies, func(c *node.Copy) bool { return c == nil })
+			fmt.Fprintf(out, "  %s (partitions on this disk: %d)\n", cmp.Or(t.Name, "id "+t.ID), len(held))
+		}
+		if len(s.Tables) == 0 {
+			fmt.Fprintln(out, "  none known to this disk")
+		}
+		if s.Err != nil {
+			fmt.Fprintf(out, "\nWarning: this disk's copies cannot be read: %v\n", s.Err)
+		}
+		switch {
+		case s.Started:
+			fmt.Fprint(out, "\nTheir recovery has begun. To finish it, start this node and then run:\n")
+		case renamed:
+			fmt.Fprint(out, "\nA renamed deployment cannot share them. To make them regional, start this node and then run:\n")
+		case s.Misplaced:
+			fmt.Fprint(out, "\nWarning: some of their groups had a majority on this region's other nodes. Without those disks,\n"+
+				"choose the region to keep the tables, and stop the other two. For this region, then run:\n")
+		default:
+			fmt.Fprint(out, strongUntouched)
+		}
+		fmt.Fprintf(out, "\n  roundtable recover --lost-regions %s\n", others)
+	}
+	return err
+}
