@@ -38,9 +38,7 @@ func tablesIn(s *catalog.State, name string) (tables []*catalog.Table) {
 }
 
 // established is false for a table whose conversion is still pending in its region of origin.
-func established(t *catalog.Table) bool {
-	return t.Status != catalog.Updating || len(t.Strong.Ready) > 0
-}
+func established(t *catalog.Table) bool { return !converting(t) }
 
 // stopwatch measures for how long a condition has held.
 type stopwatch struct{ since time.Time }
@@ -228,6 +226,13 @@ func (u *Unions) resolveOrphan(ctx context.Context, t *catalog.Table) error {
 	if established(t) {
 		u.options.Logger.Warn("deleting the replica of a strong table whose cluster is retired", "table", t.Name, "cluster", t.Strong.Union)
 		return u.change(ctx, t, func(now *catalog.Table) { now.Status = catalog.Deleting })
+	}
+	if t.ConversionError != "" {
+		return nil // it is being rolled back
+	}
+	if len(t.Partitions) == 0 {
+		// At this step the conversion cannot time out without a cluster.
+		return u.rollBack(ctx, t, errRetired.Error())
 	}
 	next, err := u.clusterFor(ctx, regionsOf(t.Strong))
 	if err != nil {
