@@ -1,0 +1,113 @@
+package union
+
+import (
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/schema"
+	"github.com/roundtabledb/roundtable/storage/seal"
+)
+
+func TestRetireWhileRegionIsDown(t *testing.T) {
+	f := new(fleet)
+	f.run(t, func(t *testing.T, a, b, c *fleetHost) {
+		for generation, table := range []string{"orders", "users"} {
+			a.begin(table)
+			f.serve(table, uint64(generation), a, b, c)
+			f.stop(c)
+			a.moveTable(table)
+			f.quiet(nil, a, b)
+			f.boot(c)
+			f.quiet(nil, c)
+			f.await("the deletion of the replica", func() bool { return len(c.state().Tables) == 0 })
+		}
+		f.wipe(c)
+		c.begin("carts")
+		f.serve("carts", 2, a, b, c)
+	})
+}
+
+// emptyCluster bootstraps a cluster and returns its catalog.
+func (h *fleetHost) emptyCluster() *catalog.Catalog {
+	time.Sleep(3 * time.Second)
+	name, err := h.clusterFor(h.f.t.Context(), h.f.regions)
+	h.f.must(err)
+	h.f.await("the bootstrap", func() bool {
+		l := h.running(name)
+		return l != nil && l.ready.Load() && l.node.Level() >= command.SixthLevel
+	})
+	return h.running(name).node.Catalog()
+}
+
+func TestRetireRacesWithConversion(t *testing.T) {
+	f := new(fleet)
+	f.run(t, func(t *testing.T, a, b, c *fleetHost) {
+		shared, retired := a.emptyCluster(), false
+		err := shared.Update(t.Context(), func(txn *catalog.Txn) error {
+			if !retired {
+				retired = true
+				f.must(retireCluster(t.Context(), shared))
+			}
+			txn.PutTable(&catalog.Table{Table: schema.Table{Name: "late", ID: "late"}})
+			return nil
+		})
+		if storage.KindOf(err) != storage.Unavailable {
+			t.Fatalf("entering a table into a retired cluster: %v", err)
+		}
+		a.begin("orders")
+		f.serve("orders", 1, a, b, c)
+		shared = a.running(generationName(f.regions, 1)).node.Catalog()
+		if f.must(retireCluster(t.Context(), shared)); shared.State().Region.Retired {
+			t.Error("a cluster with a table was retired")
+		}
+	})
+}
+
+func TestRetireWaitsForUpgrade(t *testing.T) {
+	f := &fleet{level: command.SixthLevel}
+	f.run(t, func(t *testing.T, a, b, c *fleetHost) {
+		shared := a.emptyCluster()
+		time.Sleep(3 * idleTimeout)
+		if shared.State().Region.Retired || len(a.state().InactiveUnions) > 0 {
+			t.Fatal("the cluster was retired at version 6")
+		}
+		f.stop(a, b, c)
+		f.level = 0
+		f.boot(a, b, c)
+		f.quiet(nil, a, b, c)
+	})
+}
+
+func TestRetireWithoutPartners(t *testing.T) {
+	for _, disks := range []string{"old", "empty"} {
+		t.Run(disks, func(t *testing.T) {
+			f := &fleet{keys: []seal.Key{{1}}}
+			f.run(t, func(t *testing.T, a, b, c *fleetHost) {
+				a.begin("orders")
+				f.serve("orders", 0, a, b, c)
+				a.moveTable("orders")
+				f.stop(b, c)
+				f.quiet([]string{nameOf(f.regions)}, a)
+
+				// Key rotation covers the directory although its node is closed.
+				for _, f.keys = range [][]seal.Key{{{2}, {1}}, {{2}}} {
+					f.stop(a)
+					f.boot(a)
+				}
+				f.keys = []seal.Key{{1}}
+				if disks == "empty" {
+					f.wipe(b, c)
+				} else {
+					f.boot(b, c)
+					f.await("the cluster to resume", func() bool { return len(a.all()) == 1 })
+					f.quiet(nil, a, b, c)
+				}
+				b.begin("users")
+				f.serve("users", 1, a, b, c)
+			})
+		})
+	}
+}
