@@ -156,3 +156,55 @@ func TestConversionLosesNoWrite(t *testing.T) {
 		ap.await("the removal of a former coordinator's fence", func() bool { return ap.put("locked", "late") == nil })
 	})
 }
+
+// Below cluster version 7 the origin commits first, as earlier releases do. What that leaves
+// unfinished is resolved after the upgrade.
+func TestConversionAcrossUpgrade(t *testing.T) {
+	withVirtualRegions(t, command.SixthLevel, func(t *testing.T, ap, eu, us *virtualRegion) {
+		ap.begin("held", "eu")
+		ap.wantStrong("held", eu)
+		ap.deleteReplica("held", eu, us)
+		us.create("held")
+		if _, ok := errors.AsType[*types.ResourceInUseException](us.convert("held", "eu")); !ok {
+			t.Error("a name that the cluster holds was not refused")
+		}
+
+		ap.begin("taken", "eu", "us")
+		us.create("taken")
+		ap.must(ap.put("taken", "during the conversion"))
+
+		// Earlier releases dropped the partitions before they found the name held.
+		ap.begin("dropped", "eu")
+		ap.awaitActive("dropped")
+		us.create("dropped")
+		us.must(us.p.Node().Catalog().Update(t.Context(), func(txn *catalog.Txn) error {
+			stuck, _ := txn.Table("dropped")
+			stuck.Status = catalog.Updating
+			stuck.Strong = &catalog.Strong{Union: ap.record("dropped").Strong.Union, ID: "stuck", Regions: []string{"eu", "us"}, Witness: "ap"}
+			txn.PutTable(stuck)
+			txn.LendTable("dropped")
+			return nil
+		}))
+		for _, r := range []*virtualRegion{us, eu, ap} {
+			r.stop()
+			r.level = 0
+			r.start()
+		}
+		us.wantRolledBack("dropped", "still held")
+		ap.wantRolledBack("taken", "region us has another table")
+		ap.wantItems("taken", 11)
+		eu.wantNoTrace("taken")
+	})
+}
+
+func (r *virtualRegion) deleteReplica(table string, replica, witness *virtualRegion) {
+	r.t.Helper()
+	_, err := r.client.UpdateTable(r.t.Context(), &dynamodb.UpdateTableInput{
+		TableName:                 &table,
+		ReplicaUpdates:            []types.ReplicationGroupUpdate{{Delete: &types.DeleteReplicationGroupMemberAction{RegionName: &replica.name}}},
+		GlobalTableWitnessUpdates: []types.GlobalTableWitnessGroupUpdate{{Delete: &types.DeleteGlobalTableWitnessGroupMemberAction{RegionName: &witness.name}}},
+	})
+	r.must(err)
+	replica.await("the deletion of its replica", func() bool { return replica.record(table) == nil })
+	r.awaitActive(table)
+}

@@ -158,6 +158,9 @@ func (u *Unions) prepareConversion(ctx context.Context, t *catalog.Table, j *tab
 // commitConversion carries out step 4. An earlier attempt may have succeeded, so it aborts only
 // once the cluster has confirmed that none did.
 func (u *Unions) commitConversion(ctx context.Context, t *catalog.Table, timeout error) error {
+	if timeout != nil && isRetired(u.options.Home.Catalog().State(), t.Strong.Union) {
+		return abortError{timeout}
+	}
 	l, there, err := u.clusterRecord(ctx, t)
 	if err != nil {
 		return err
