@@ -64,7 +64,7 @@ func (r *Router) settle(ctx context.Context, t *catalog.Table, locks []machine.L
 	decisions := make([]command.Decision, len(asks))
 	for i, out := range r.executeAll(ctx, asks) {
 		switch {
-		case storage.KindOf(out.Err) == storage.ResourceNotFound:
+		case storage.KindOf(out.Err) == storage.ResourceNotFound, out.Err != nil && !r.stores(asks[i].Table.ID):
 			gone, err := r.gone(ctx, asks[i].Table.ID)
 			if err != nil || !gone {
 				return false, err
@@ -90,14 +90,19 @@ func (r *Router) settle(ctx context.Context, t *catalog.Table, locks []machine.L
 // gone reports whether there is no such table any more. This node may only not have heard of
 // it yet.
 func (r *Router) gone(ctx context.Context, table string) (bool, error) {
-	if _, ok := r.catalog.State().TableByID(table); ok {
+	if r.stores(table) {
 		return false, nil
 	}
 	if err := r.catalog.Refresh(ctx); err != nil {
 		return false, err
 	}
-	_, ok := r.catalog.State().TableByID(table)
-	return !ok, nil
+	return !r.stores(table), nil
+}
+
+// stores reports whether a table exists, and has not dropped its partitions to become strong.
+func (r *Router) stores(table string) bool {
+	t, ok := r.catalog.State().TableByID(table)
+	return ok && (t.Strong == nil || len(t.Partitions) > 0)
 }
 
 // all carries out steps of transactions, and returns the first error.
