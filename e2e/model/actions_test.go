@@ -74,7 +74,4 @@ var knownStrongFaults = map[string]string{
 	"operator/remove":       "likewise, which destroys the quorum",
 	"operator/recover":      "it ignores strong tables",
 	"operator/index-verify": "it fails",
-	"table/first-request":   "a node that has yet to join the multi-region cluster shows ACTIVE but answers 500",
-	"table/reuse-name":      "a name that another region still holds leaves the table UPDATING",
-	"stream/read-deleted":   "the stream of a deleted table is empty",
 }

@@ -65,9 +65,6 @@ func (r *run) createTable() {
 		req.body["MultiRegionConsistency"] = "STRONG"
 		r.ok(req)
 		r.awaitActive()
-		if knownStrongFaults["table/first-request"] != "" {
-			r.withFault(func() {}) // waits until every node serves the table
-		}
 	}
 }
 
