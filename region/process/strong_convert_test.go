@@ -11,6 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/machine"
@@ -126,8 +127,9 @@ func TestConversionLosesNoWrite(t *testing.T) {
 		stale := ap.record("fenced")
 		ap.must(ap.convert("fenced", "eu"))
 		ap.await("the emptiness check", func() bool { return ap.shared("fenced") != nil })
-		if ap.applied(stale, ap.putCommand(stale)) {
-			t.Error("a regional partition took a write after the emptiness check")
+		res, err := ap.p.Node().Router().Execute(t.Context(), stale, ap.putCommand(stale))
+		if err != nil || res.Err == nil || res.Err.Kind != storage.Unavailable {
+			t.Errorf("a write after the emptiness check: %v, %v; want a refusal that clients retry", res.Err, err)
 		}
 		ap.wantStrong("fenced", eu)
 

@@ -48,7 +48,14 @@ func TestStrongStreamRetention(t *testing.T) {
 		}
 		skip := func(hours time.Duration) {
 			time.Sleep(2 * time.Second)
+			all := []*virtualRegion{ap, eu, us}
+			for _, r := range all {
+				r.stop() // a running node does not follow a jump of its clock
+			}
 			ap.skipped.Add(int64(hours * time.Hour))
+			for _, r := range all {
+				r.start()
+			}
 			time.Sleep(15 * time.Second)
 		}
 		write := func(first int) {

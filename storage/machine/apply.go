@@ -306,7 +306,7 @@ func (a *applier) change(c *command.Command, prior []byte, res *command.Result) 
 		}
 	}
 	if a.fenced && c.Kind <= command.Check && !a.emptiesFenced(c) {
-		res.Err = errFenced()
+		res.Err = a.refuseWrite()
 		return nil
 	}
 	old, foreseen, err := a.before(c, prior)

@@ -314,7 +314,7 @@ func (a *applier) stamp(old *Stored) version.Version {
 // each is evaluated on the state before, in any order.
 func (a *applier) transact(c *command.Command, res *command.Result) error {
 	if a.fenced {
-		res.Err = errFenced()
+		res.Err = a.refuseWrite()
 		return nil
 	}
 	res.Results = make([]command.Result, len(c.Ops))

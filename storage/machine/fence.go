@@ -47,6 +47,16 @@ func errFenced() *storage.Error {
 	return storage.Errorf(storage.ResourceNotFound, "Requested resource not found")
 }
 
+// refuseWrite is the error of a fenced write. A table outlives a handover, so clients may retry.
+func (a *applier) refuseWrite() *storage.Error {
+	for name := range a.consumers {
+		if strings.HasPrefix(name, HandoverFencePrefix) {
+			return storage.Errorf(storage.Unavailable, "the table is moving to other partitions")
+		}
+	}
+	return errFenced()
+}
+
 // fence registers a fence, and seals it if no item is locked.
 func (a *applier) fence(c *command.ConsumerChange, res *command.Result) ConsumerState {
 	if a.level < command.SeventhLevel {
