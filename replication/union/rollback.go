@@ -104,5 +104,11 @@ func (u *Unions) abandonReplicas(ctx context.Context, t, there *catalog.Table, l
 	if u.options.Home.Catalog().State().Region.Level < command.SeventhLevel {
 		return nil
 	}
-	return u.change(ctx, t, func(t *catalog.Table) { t.ConversionError = reason.Error() })
+	_, err = u.options.Home.UpdateTable(ctx, t.Name, func(now *catalog.Table) error {
+		if now.ID == t.ID {
+			now.ConversionError = reason.Error()
+		}
+		return nil
+	})
+	return err
 }
