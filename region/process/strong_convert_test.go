@@ -56,6 +56,9 @@ func TestConversionWithRegionsDown(t *testing.T) {
 		ap.begin("unborn", "eu")
 		us.stop()
 		eu.stop()
+		if start := time.Now(); ap.streamRecords() != 0 || time.Since(start) > time.Second {
+			t.Fatal("ListStreams waited for the multi-region cluster")
+		}
 		ap.wantRolledBack("unborn", "has not started")
 		us.start()
 		eu.start()

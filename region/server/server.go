@@ -250,6 +250,7 @@ func newHandler(o Options) (http.Handler, error) {
 	maps.Copy(needs, tables.Needs())
 	read := streams.Options{
 		Region: o.Region, Account: account, Store: o.Store, TableNames: o.Tables.TableNames, UpdateTable: o.Tables.UpdateTable, Past: o.PastTables, Now: o.Now,
+		Record: o.Tables.Lookup,
 	}
 	if o.Telemetry != nil {
 		var err error

@@ -37,6 +37,8 @@ type Store interface {
 type Options struct {
 	Region, Account string
 	Store           Store
+	// Record returns a table without waiting for its partitions. The default is Store.Lookup.
+	Record func(name string) (*catalog.Table, error)
 	// UpdateTable changes a table's record.
 	UpdateTable func(ctx context.Context, name string, change func(*catalog.Table) error) (*catalog.Table, error)
 	// TableNames lists the region's tables in order of name.
@@ -61,6 +63,9 @@ func New(o Options) *Streams {
 	}
 	if o.Observe == nil {
 		o.Observe = func(string, time.Duration) {}
+	}
+	if o.Record == nil && o.Store != nil {
+		o.Record = o.Store.Lookup
 	}
 	if o.Past == nil {
 		o.Past = func() map[string]*catalog.Table { return nil }
@@ -108,7 +113,7 @@ func (s *Streams) find(arn *string) (named, error) {
 	if !ok {
 		return named{}, awsjson.Validationf("Invalid StreamArn")
 	}
-	tables, err := s.called(table)
+	tables, err := s.called(table, s.Store.Lookup)
 	if err != nil {
 		return named{}, err
 	}
@@ -181,14 +186,14 @@ func (s *Streams) begin(ctx context.Context, arn *string) (named, error) {
 }
 
 // called are the tables that have a name, or had it.
-func (s *Streams) called(name string) ([]*catalog.Table, error) {
+func (s *Streams) called(name string, lookup func(string) (*catalog.Table, error)) ([]*catalog.Table, error) {
 	var all []*catalog.Table
 	for _, t := range s.Past() {
 		if t.Name == name {
 			all = append(all, t)
 		}
 	}
-	t, err := s.Store.Lookup(name)
+	t, err := lookup(name)
 	if storage.KindOf(err) == storage.ResourceNotFound {
 		return all, nil
 	}
@@ -215,7 +220,7 @@ func (s *Streams) listStreams(_ context.Context, in *dynamodbstreams.ListStreams
 	// Streams come in the order of their ARNs, which does not change while one pages.
 	var all []types.Stream
 	for _, name := range names {
-		tables, err := s.called(name)
+		tables, err := s.called(name, s.Record)
 		if err != nil {
 			return nil, err
 		}
