@@ -54,6 +54,11 @@ type describeTableOutput struct{ Table *tableDescription }
 
 func (a *Control) describeTable(ctx context.Context, in *dynamodb.DescribeTableInput) (*describeTableOutput, error) {
 	t, err := a.tableOf(in.TableName)
+	if err == nil && t.Strong != nil && t.Status == catalog.Active {
+		// After replicas were deleted through another node, ACTIVE means that their regions may go.
+		a.catchUp(ctx)
+		t, err = a.tableOf(in.TableName)
+	}
 	if err != nil {
 		return nil, err
 	}

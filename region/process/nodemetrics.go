@@ -84,7 +84,7 @@ func (f *nodeFacts) addTable(name string, at hosted.Located) {
 			continue
 		}
 		counts := g.IsLeader()
-		if at.Table.Strong != nil {
+		if !at.Table.Local() {
 			_, counts = p.PeerOn(at.Node.ID())
 		}
 		if counts {

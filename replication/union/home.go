@@ -10,6 +10,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/replication/internal/relocate"
+	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
@@ -60,6 +61,25 @@ func (u *Unions) mayFollow(there *catalog.Table, l *lent) bool {
 		return m.Region == u.options.Region
 	}
 	return !u.lastReplica(there.Strong) || !u.canMove(l)
+}
+
+// showDeletion returns once the region's record shows that the other replicas were deleted, so
+// that the client cannot mistake the earlier ACTIVE for the end of the move.
+func (u *Unions) showDeletion(ctx context.Context, t *catalog.Table, l *lent) error {
+	if err := u.follow(ctx, t, l); err != nil {
+		return err
+	}
+	// follow yields to a concurrent change. The coordinator then repeats it.
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	_, err := u.options.Home.Catalog().Await(ctx, func(s *catalog.State) bool {
+		now, ok := s.TableByID(t.ID)
+		return !ok || now.Strong == nil || len(now.Strong.Regions) == 1
+	})
+	if err != nil {
+		return storage.Errorf(storage.Unavailable, "the deletion of the replicas of table %s is not confirmed yet: %w", t.Name, err)
+	}
+	return nil
 }
 
 func (u *Unions) shouldMove(t *catalog.Table) bool {

@@ -106,7 +106,7 @@ func (u *Unions) Weaken(ctx context.Context, table string) error {
 	if err != nil {
 		return err
 	}
-	return u.follow(ctx, t, l)
+	return u.showDeletion(ctx, t, l)
 }
 
 // find is where the items of a table are.

@@ -20,8 +20,8 @@ const (
 	exportFullBytes = 2 << 20
 
 	// The largest batch fits into a command. Scanned keys take up to twice their size.
-	exportPartBytes = max((limits.Expansion+2)*exportScanSize+limits.MaxItemBytes, exportEventBytes+2*limits.MaxItemBytes)
-	_ uint = limits.MaxCommandBytes - (exportFullBytes + exportPartBytes + 1<<20)
+	exportPartBytes      = max((limits.Expansion+2)*exportScanSize+limits.MaxItemBytes, exportEventBytes+2*limits.MaxItemBytes)
+	_               uint = limits.MaxCommandBytes - (exportFullBytes + exportPartBytes + 1<<20)
 )
 
 // ExportRequest asks for the batch that follows a cursor.
