@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -91,17 +90,10 @@ func startNode(region string) (*process.Process, string, error) {
 }
 
 func TestCases(t *testing.T) {
-	files, err := filepath.Glob("cases/*.txt")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("cases: %d, %v", len(files), err)
-	}
-	for _, file := range files {
-		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
+	for name, script := range readScripts(t) {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			script, err := ReadScript(file)
-			if err != nil {
-				t.Fatal(err)
-			}
+			file := "cases/" + name + ".txt"
 			for _, table := range script.Tables {
 				if err := endpoint.Create(t.Context(), table); err != nil {
 					t.Fatal(err)

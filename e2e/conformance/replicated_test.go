@@ -57,16 +57,16 @@ type suite struct {
 }
 
 func (s suite) run(t *testing.T) {
-	// Creating replicas is mostly waiting, so all files do that at once. Running cases takes CPU.
-	running := make(chan struct{}, 4)
+	// Creating replicas is mostly waiting, so more files run at once than t.Parallel would allow.
+	running := make(chan struct{}, 6)
 	var files sync.WaitGroup
 	defer files.Wait()
 	for name, script := range readScripts(t) {
 		files.Go(func() {
 			t.Run(name, func(t *testing.T) {
-				s.create(t, script.Tables)
 				running <- struct{}{}
 				defer func() { <-running }()
+				s.create(t, script.Tables)
 				for _, c := range script.Cases {
 					t.Run(c.Title, func(t *testing.T) { s.play(t, name, c) })
 				}
@@ -78,20 +78,28 @@ func (s suite) run(t *testing.T) {
 	}
 }
 
-// readScripts returns the files of cases by name.
+// readScripts returns the files of cases by name. Callers must not change them.
 func readScripts(t *testing.T) map[string]*Script {
+	scripts, err := parsedScripts()
+	if err != nil || len(scripts) == 0 {
+		t.Fatalf("cases: %d, %v", len(scripts), err)
+	}
+	return scripts
+}
+
+var parsedScripts = sync.OnceValues(func() (map[string]*Script, error) {
 	files, err := filepath.Glob("cases/*.txt")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("cases: %d, %v", len(files), err)
+	if err != nil {
+		return nil, err
 	}
 	scripts := map[string]*Script{}
 	for _, file := range files {
 		if scripts[strings.TrimSuffix(filepath.Base(file), ".txt")], err = ReadScript(file); err != nil {
-			t.Fatal(err)
+			return nil, err
 		}
 	}
-	return scripts
-}
+	return scripts, nil
+})
 
 func (s suite) play(t *testing.T, file string, c Case) {
 	var got []byte
