@@ -111,3 +111,32 @@ func TestRetireWithoutPartners(t *testing.T) {
 		})
 	}
 }
+
+func TestRetireAfterRecovery(t *testing.T) {
+	for _, disks := range []string{"old", "empty"} {
+		t.Run(disks, func(t *testing.T) {
+			f := new(fleet)
+			f.run(t, func(t *testing.T, a, b, c *fleetHost) {
+				a.begin("orders")
+				f.serve("orders", 0, a, b, c)
+				f.stop(b, c)
+				time.Sleep(10 * time.Second)
+				_, err := a.Recover(t.Context(), RecoverRequest{Lost: f.regions[1:], Confirm: true})
+				f.must(err)
+				if disks == "empty" {
+					f.quiet(nil, a)
+					f.wipe(b, c)
+				} else {
+					f.boot(b, c)
+					f.quiet([]string{nameOf(f.regions) + abandonedSuffix}, b, c)
+				}
+				b.begin("users")
+				f.serve("users", 1, a, b, c)
+				f.await("the end of the recovered cluster", func() bool { return !a.hasDir(nameOf(f.regions)) })
+				if got := a.state().Tables["orders"]; got == nil || got.Strong != nil || b.state().Tables["orders"] != nil {
+					t.Errorf("the recovered table is not regional: %+v", got)
+				}
+			})
+		})
+	}
+}
