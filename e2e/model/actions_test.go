@@ -33,6 +33,8 @@ var actions = append([]action{
 	{"index/delete", anyKind, 0, deleteIndex},
 	{"stream/toggle", regional | strong, 0, toggleStream},
 	{"stream/read", anyKind, 0, readStream},
+	{"stream/read-deleted", regional | strong, slow, readDeletedStream},
+	{"table/reuse-name", anyKind, slow, reuseName},
 	{"ttl/toggle", regional | global, 0, toggleTTL},
 	{"replica/replace", global, 0, replaceReplica},
 	{"replica/switch", global | strong, frequent, switchRegion},
@@ -44,6 +46,7 @@ var actions = append([]action{
 
 	{"operator/restart", anyKind, 0, restartNode},
 	{"operator/drain", anyKind, 0, drainNode},
+	{"operator/remove", anyKind, slow, removeNode},
 	{"operator/pause", global, 0, pauseReplication},
 	{"operator/purge", anyKind, 0, purge},
 	{"operator/index-verify", anyKind, 0, verifyIndexes},
@@ -66,12 +69,3 @@ var actions = append([]action{
 	{"hazard/large-lock", regional | global, slow, largeLock},
 	{"hazard/many-sets", anyKind, 0, manySets},
 }, each(boundaries, boundary.action)...)
-
-// knownStrongFaults lists what does not work for strong tables yet. These actions are
-// not drawn for them; some have yet to be written. Remove an entry with its fault.
-var knownStrongFaults = map[string]string{
-	"operator/drain":        "the node keeps its peers of strong tables",
-	"operator/remove":       "likewise, which destroys the quorum",
-	"operator/recover":      "it ignores strong tables",
-	"operator/index-verify": "it fails",
-}

@@ -312,3 +312,32 @@ func putPolicy(r *run, size int, legal bool) {
 		r.ok(request{"DeleteResourcePolicy", object{"ResourceArn": arn}})
 	}
 }
+
+// reuseName creates a table under the name of one that has just been deleted.
+func reuseName(r *run) {
+	first, second := r.plainTable(r.table.kind), r.plainTable(r.table.kind)
+	second.name = first.name
+	r.withNewTable(first, func() { putItems(r) })
+	r.withNewTable(second, func() { putItems(r) })
+}
+
+// readDeletedStream reads records after the deletion of their table.
+func readDeletedStream(r *run) {
+	var n *harness.Node
+	var iterators []string
+	r.withNewTable(r.plainTable(r.table.kind), func() {
+		n = r.node()
+		iterators = r.openStream(n)
+		r.fill(times(5, r.newItem)...)
+	})
+	records := 0
+	r.await("the records of the deleted table", func() error {
+		for i, iterator := range iterators {
+			if iterator != "" {
+				res := r.okAt(n, request{"GetRecords", object{"ShardIterator": iterator}})
+				records, iterators[i] = records+len(res.Records), res.NextShardIterator
+			}
+		}
+		return equal(records, 5)
+	})
+}

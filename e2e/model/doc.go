@@ -33,5 +33,4 @@
 // r.table.delete; r.write does all of that for one item, through a random operation.
 // Inject faults inside r.withFault. Leave the deployment healthy and the table ACTIVE
 // (r.awaitActive). A new limit is a row of boundaries in boundaries_test.go.
-// Combinations that are known to fail are listed in knownStrongFaults.
 package model

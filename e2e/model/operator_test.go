@@ -2,6 +2,7 @@ package model
 
 import (
 	"context"
+	"os"
 	"strings"
 	"time"
 
@@ -74,6 +75,22 @@ func drainNode(r *run) {
 		r.operate(pick(r, nodes...), "node", "drain", n.ID, "--fewer-peers")
 		r.fill(times(10, r.newItem)...)
 		r.operate(pick(r, nodes...), "node", "keep", n.ID)
+		r.await("three voters in every group", func() error { return r.replicated(n) })
+	})
+	r.checkTable()
+}
+
+// removeNode takes a dead node out of its region, and adds it again with an empty disk.
+func removeNode(r *run) {
+	nodes := r.Regions[0].Nodes
+	i := pick(r, 0, 1, 2)
+	n, other := nodes[i], nodes[(i+1)%len(nodes)]
+	r.note("%s", n.Name())
+	r.withFault(func() {
+		r.must("kill "+n.Name(), n.Process().Kill())
+		r.operate(other, "node", "remove", n.ID, "--fewer-peers")
+		r.must("wipe "+n.Name(), os.RemoveAll(n.Dir))
+		r.start(n)
 		r.await("three voters in every group", func() error { return r.replicated(n) })
 	})
 	r.checkTable()

@@ -35,8 +35,7 @@ func selected(t *testing.T, k kind, skipped flag) []action {
 		t.Fatalf("MODEL_ACTIONS: no action matches %q", filter)
 	}
 	return slices.DeleteFunc(slices.Clone(actions), func(a action) bool {
-		return a.kinds&k == 0 || !filter.MatchString(a.name) || k == strong && knownStrongFaults[a.name] != "" ||
-			a.flags&skipped != 0 && filter.String() == ""
+		return a.kinds&k == 0 || !filter.MatchString(a.name) || a.flags&skipped != 0 && filter.String() == ""
 	})
 }
 
