@@ -29,6 +29,8 @@ type Cluster interface {
 	MemberID(host cluster.NodeID) cluster.NodeID
 	// Ready reports why the process cannot be relied on for the cluster's tables.
 	Ready() error
+	// Drain transfers leadership to other members before a shutdown.
+	Drain(ctx context.Context) error
 	// Table returns the cluster's record of a table of the region, or nil if it does not serve it.
 	Table(t *catalog.Table) *catalog.Table
 }
@@ -46,6 +48,7 @@ func (r regional) Regions() []string                           { return []string
 func (r regional) Node() *node.Node                            { return r.node }
 func (r regional) MemberID(host cluster.NodeID) cluster.NodeID { return host }
 func (r regional) Ready() error                                { return r.node.Ready() }
+func (r regional) Drain(ctx context.Context) error             { return r.node.Drain(ctx) }
 
 func (r regional) Table(t *catalog.Table) *catalog.Table {
 	if t.Lent(r.node.Region()) && !t.Local() {
@@ -109,11 +112,10 @@ func (l List) VerifyIndexes(ctx context.Context, table string, from []byte) (rou
 // Drain transfers leadership away from all members before a shutdown. They drain concurrently, so
 // that an unreachable region cannot use up the deadline.
 func (l List) Drain(ctx context.Context) error {
-	nodes := l.Nodes()
-	errs := make([]error, len(nodes))
+	errs := make([]error, len(l))
 	var wg sync.WaitGroup
-	for i, n := range nodes {
-		wg.Go(func() { errs[i] = n.Drain(ctx) })
+	for i, c := range l {
+		wg.Go(func() { errs[i] = c.Drain(ctx) })
 	}
 	wg.Wait()
 	return errors.Join(errs...)

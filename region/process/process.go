@@ -349,7 +349,7 @@ func (p *Process) Retire() {
 // Drain finishes what is under way and hands over what the node leads.
 func (p *Process) Drain(ctx context.Context) error {
 	p.Retire()
-	err := errors.Join(p.unions.Drain(ctx), p.node.Drain(ctx))
+	err := errors.Join(p.unions.Quiesce(ctx), p.Clusters().Drain(ctx))
 	if p.server != nil {
 		err = errors.Join(err, p.server.Close(ctx))
 		p.server = nil

@@ -2,6 +2,7 @@ package union
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -46,6 +47,13 @@ func (c multiRegion) Node() *node.Node {
 
 func (c multiRegion) MemberID(host cluster.NodeID) cluster.NodeID {
 	return cluster.NodeID(place{host, c.unions.options.Region}.String())
+}
+
+func (c multiRegion) Drain(ctx context.Context) error {
+	if c.embedded == nil || !c.embedded.ready.Load() {
+		return nil
+	}
+	return c.Node().Drain(ctx)
 }
 
 func (c multiRegion) Table(t *catalog.Table) *catalog.Table {

@@ -155,19 +155,21 @@ func (u *Unions) Close() error {
 
 // Drain hands over what this node leads in unions. No embedded node is opened afterwards.
 func (u *Unions) Drain(ctx context.Context) error {
+	if err := u.Quiesce(ctx); err != nil {
+		return err
+	}
+	return u.Clusters()[1:].Drain(ctx)
+}
+
+// Quiesce prepares a shutdown: when it returns, embedded nodes no longer start or stop.
+func (u *Unions) Quiesce(ctx context.Context) error {
 	u.deactivate()
 	select {
 	case <-u.supervised:
+		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	var errs []error
-	for _, l := range u.all() {
-		if l.ready.Load() {
-			errs = append(errs, l.node.Drain(ctx))
-		}
-	}
-	return errors.Join(errs...)
 }
 
 // running is what is lent to a union, nil if nothing is yet.
