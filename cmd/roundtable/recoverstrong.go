@@ -125,7 +125,8 @@ func showCopies(out io.Writer, r *union.RecoveryReport) error {
 
 const strongUntouched = `
 Their data is left as it is. They are intact if the other two regions are alive, which this
-command cannot tell. If both are lost for good, start this node and then run:
+command cannot tell. If both are lost for good, keep unions/ when you empty the data
+directories of other nodes, start the nodes, and then run:
 `
 
 // showStrong is the part of a regional recovery's report that covers the multi-region clusters.

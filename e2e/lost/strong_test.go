@@ -101,6 +101,19 @@ func TestStrongRecoveryFromOneDiskWithoutCatalog(t *testing.T) {
 	})
 }
 
+// A region continues from one disk, but its strong tables need every disk that is left.
+func TestStrongRecoveryUsesDisksThatTheRegionGaveUp(t *testing.T) {
+	inWorld(t, abc, func(w *world) {
+		w.deploy(false)
+		host := w.withoutCatalog()
+		w.lose("eu", "ap")
+		w.keepEmbedded = true
+		w.start(w.recoverRegion(host)...)
+		w.recovers(host, "confirm")
+		w.becomesRegional(host, strongItems)
+	})
+}
+
 // Earlier releases could place two peers of a group in one region. One of them may be stale.
 func TestStrongRecoveryPicksNewestCopy(t *testing.T) {
 	inWorld(t, abc, func(w *world) {

@@ -45,6 +45,8 @@ type world struct {
 	us      []string
 	faults  node.Faults
 	running map[string]*process.Process
+	// keepEmbedded makes lose spare the directories of embedded nodes.
+	keepEmbedded bool
 }
 
 func inWorld(t *testing.T, us []string, test func(*world)) {
@@ -81,7 +83,7 @@ func (w *world) config(host string) process.Config {
 	c := process.Config{
 		API: w.listen(host + ":2"), Operations: w.listen(host + ":3"), Remotes: map[string][]string{},
 		DialRemote: func(ctx context.Context, _, address string) (net.Conn, error) { return dial(ctx, address) },
-		Logger:     slog.New(slog.NewTextHandler(w.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})).With("at", host),
+		Logger:     slog.New(slog.NewTextHandler(w.t.Output(), &slog.HandlerOptions{Level: slog.LevelError})).With("at", host),
 		Node: node.Config{
 			ID: cluster.NodeID(host), Region: w.regionOf(host), Dir: filepath.Join(w.dir, host), MemoryBudget: 64 << 20, LogSegmentBytes: 1 << 20,
 			Listener: w.listen(host + ":1"), Dial: dial, Partitions: 3, Faults: w.faults,
@@ -133,7 +135,13 @@ func (w *world) stop(hosts ...string) {
 func (w *world) lose(hosts ...string) {
 	w.stop(hosts...)
 	for _, host := range hosts {
-		must(w.t, os.RemoveAll(filepath.Join(w.dir, host)))
+		entries, err := os.ReadDir(filepath.Join(w.dir, host))
+		must(w.t, err)
+		for _, e := range entries {
+			if !w.keepEmbedded || e.Name() != node.EmbeddedDir {
+				must(w.t, os.RemoveAll(filepath.Join(w.dir, host, e.Name())))
+			}
+		}
 	}
 }
 
