@@ -22,12 +22,18 @@ type pipeline struct {
 	bytes   int
 	// latency is how long the last batch took to commit.
 	latency time.Duration
+	// base is the latency without queueing, as of the time measured.
+	base     time.Duration
+	measured time.Time
+	// backoff is how many batches fewer than pipelineDepth are sent per round trip.
+	backoff float64
 }
 
 type sentBatch struct {
 	proposals []proposal
 	bytes     int
 	sent      time.Time
+	alone     bool // nothing was in flight when it was sent
 	future    raft.ApplyFuture
 	// done is closed when the future has its outcome.
 	done chan struct{}
@@ -39,7 +45,28 @@ func (l *pipeline) delay() time.Duration {
 	if len(l.batches) == 0 {
 		return 0
 	}
-	return l.latency/pipelineDepth - time.Since(l.batches[len(l.batches)-1].sent)
+	if time.Since(l.measured) > remeasureEvery {
+		return remeasureEvery // until the pipeline is empty
+	}
+	return time.Duration(float64(l.latency)/(pipelineDepth-l.backoff)) - time.Since(l.batches[len(l.batches)-1].sent)
+}
+
+// remeasureEvery is how often a busy pipeline drains to measure its base latency, which rises when
+// the nearest region is lost.
+const remeasureEvery = 10 * time.Second
+
+// observe adapts the rate to a batch that has just committed. A follower syncs each batch by
+// itself, so batches queue there if they arrive faster than its disk syncs. As in TCP Vegas, the
+// latency above the base estimates that queue, and the rate keeps it at about half a batch.
+func (l *pipeline) observe(b *sentBatch) {
+	l.latency = max(time.Since(b.sent), 1)
+	if b.alone {
+		l.base, l.measured = l.latency, time.Now()
+	}
+	l.base = min(l.base, l.latency)
+	window := pipelineDepth - l.backoff
+	queued := window * float64(l.latency-l.base) / float64(l.latency)
+	l.backoff = min(max(l.backoff+(queued-0.5)/window/2, 0), pipelineDepth-2)
 }
 
 // runPipeline proposes batches until none is in flight, and reports whether there were any.
@@ -94,7 +121,7 @@ func (p *proposer) send() {
 		p.answer(nil, err)
 		return
 	}
-	b := sentBatch{proposals: batch, sent: time.Now(), future: future, done: make(chan struct{})}
+	b := sentBatch{proposals: batch, sent: time.Now(), alone: len(p.pipeline.batches) == 0, future: future, done: make(chan struct{})}
 	for i := range batch {
 		b.bytes += len(batch[i].cmd)
 	}
@@ -112,7 +139,7 @@ func (p *proposer) finishOldest() {
 	b := l.batches[0]
 	l.batches = slices.Delete(l.batches, 0, 1)
 	l.bytes -= b.bytes
-	l.latency = time.Since(b.sent)
+	l.observe(&b)
 	p.batch = b.proposals
 	p.answer(p.await(b.future, b.proposals))
 }

@@ -84,3 +84,29 @@ func TestPipelineAnswersEveryCommand(t *testing.T) {
 		})
 	}
 }
+
+// The follower is modelled as a disk that syncs one batch at a time.
+func TestPipelineAdaptsToSlowFollower(t *testing.T) {
+	const roundTrip = 40 * time.Millisecond
+	for _, fsync := range []time.Duration{time.Millisecond, 8 * time.Millisecond, 20 * time.Millisecond} {
+		bubble(t, func(t *testing.T) {
+			var l pipeline
+			var commits []time.Time
+			diskFree := time.Now()
+			for end := time.Now().Add(remeasureEvery * 3 / 2); time.Now().Before(end); time.Sleep(time.Millisecond) {
+				if len(commits) > 0 && !time.Now().Before(commits[0]) {
+					l.observe(&l.batches[0])
+					l.batches, commits = l.batches[1:], commits[1:]
+				}
+				if len(l.batches) < pipelineDepth && l.delay() <= 0 {
+					l.batches = append(l.batches, sentBatch{sent: time.Now(), alone: len(l.batches) == 0})
+					diskFree = time.Now().Add(max(time.Until(diskFree), 0) + fsync)
+					commits = append(commits, diskFree.Add(roundTrip))
+				}
+			}
+			if l.latency > roundTrip+2*fsync || len(l.batches) < 3 {
+				t.Errorf("with syncs of %v, %d batches are in flight and take %v", fsync, len(l.batches), l.latency)
+			}
+		})
+	}
+}
