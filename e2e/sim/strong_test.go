@@ -15,7 +15,7 @@ import (
 // SIM_SEED. Eight successive seeds cover all scenarios.
 func TestStrongSeeds(t *testing.T) {
 	t.Parallel()
-	first, count := number(t, "SIM_FROM", 1), number(t, "SIM_STRONG", 6)
+	first, count := number(t, "SIM_FROM", 1), number(t, "SIM_STRONG", 8)
 	single := os.Getenv("SIM_SEED") != ""
 	if single {
 		first, count = number(t, "SIM_SEED", 0), 1
