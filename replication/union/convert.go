@@ -121,6 +121,11 @@ func (u *Unions) clusterRecord(ctx context.Context, t *catalog.Table) (*lent, *c
 
 // prepareConversion carries out steps 1 to 3.
 func (u *Unions) prepareConversion(ctx context.Context, t *catalog.Table, j *tableJob) error {
+	if known := u.stored(t); known != nil {
+		if err := u.replicasReady(known); err != nil {
+			return err // waiting needs no quorum read
+		}
+	}
 	l, there, err := u.clusterRecord(ctx, t)
 	if err != nil {
 		return err

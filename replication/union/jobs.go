@@ -14,6 +14,9 @@ import (
 // tableJobTimeout bounds one run of a table's job.
 const tableJobTimeout = 15 * time.Second
 
+// pausePerJob is each job's share of the pause between two rounds.
+const pausePerJob = 5 * time.Millisecond
+
 // tableJob reconciles one table. Each runs in its own goroutine, one run at a time, so a table or
 // a cluster that is stuck delays no other.
 type tableJob struct {
@@ -39,6 +42,11 @@ func (u *Unions) runTableJobs() {
 		}
 		u.scheduleTables(jobs)
 		maps.DeleteFunc(jobs, func(_ string, j *tableJob) bool { return !j.wanted && !j.running.Load() })
+		// A round costs more the more tables there are, so changes are batched accordingly.
+		select {
+		case <-time.After(min(time.Duration(len(jobs))*pausePerJob, lookEvery)):
+		case <-u.ctx.Done():
+		}
 		select {
 		case <-changed:
 		case <-u.news:

@@ -254,6 +254,9 @@ func (u *Unions) change(ctx context.Context, t *catalog.Table, change func(*cata
 // receive enters a table of the union into this region, or takes it out of the union if it was
 // deleted here and nobody else has it.
 func (u *Unions) receive(ctx context.Context, there *catalog.Table, l *lent) error {
+	if origin, overdue := u.overdue(there); there.Status == catalog.Creating && !overdue && origin != u.options.Region {
+		return nil
+	}
 	if err := u.options.Home.Catalog().Refresh(ctx); err != nil {
 		return err
 	}
