@@ -53,7 +53,7 @@ func (n *Node) requireRegions(s *catalog.State) error {
 func (n *Node) Misplaced() (groups []cluster.GroupID) {
 	s := n.catalog.State()
 	regions := n.regions(s)
-	if regions == nil {
+	if regions.Count() < 2 { // a regional cluster, or one that forced recovery has reduced to a region
 		return nil
 	}
 	for id, p := range s.Groups {
