@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,13 +14,16 @@ import (
 )
 
 func healthCommand() *cobra.Command {
-	var endpoint string
+	var endpoint, strong string
 	var wait time.Duration
 	cmd := &cobra.Command{
 		Use:   "health",
 		Short: "Exit 0 if a node is ready for requests",
 		Long: `Asks a node whether it is ready for requests, and exits 0 if it is. It is for
-health checks in images that hold nothing but this program.`,
+health checks in images that hold nothing but this program.
+
+Strong tables depend on other regions. Use --strong ignore where a failed check restarts
+the container or blocks traffic to it.`,
 		Example: `  roundtable health
   roundtable health --endpoint http://10.0.1.5:8080 --wait 30s`,
 		Args: cobra.NoArgs,
@@ -27,18 +31,22 @@ health checks in images that hold nothing but this program.`,
 			if err := settle(cmd); err != nil {
 				return err
 			}
-			return health(cmd.Context(), endpoint, wait)
+			if !slices.Contains([]string{"require", "startup", "ignore"}, strong) {
+				return fmt.Errorf("--strong must be require, startup or ignore, not %q", strong)
+			}
+			return health(cmd.Context(), endpoint, strong, wait)
 		},
 	}
 	cmd.Flags().StringVar(&endpoint, "endpoint", "http://127.0.0.1:8080", "the node's operations port")
 	cmd.Flags().DurationVar(&wait, "wait", 0, "how long to wait until it is ready")
+	cmd.Flags().StringVar(&strong, "strong", "require", "whether strong tables count: require, startup (until the check has passed once) or ignore")
 	return cmd
 }
 
-func health(ctx context.Context, endpoint string, wait time.Duration) error {
+func health(ctx context.Context, endpoint, strong string, wait time.Duration) error {
 	giveUp := time.Now().Add(wait)
 	for {
-		err := ready(ctx, endpoint)
+		err := ready(ctx, endpoint, strong)
 		if err == nil || time.Now().After(giveUp) {
 			return err
 		}
@@ -52,10 +60,10 @@ func health(ctx context.Context, endpoint string, wait time.Duration) error {
 	}
 }
 
-func ready(ctx context.Context, endpoint string) error {
+func ready(ctx context.Context, endpoint, strong string) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	_, err := operations.Ask(ctx, http.MethodGet, endpoint, "/readyz")
+	_, err := operations.Ask(ctx, http.MethodGet, endpoint, "/readyz?strong="+strong)
 	var refused *operations.Refusal
 	if errors.As(err, &refused) && refused.Code != http.StatusNotFound {
 		return fmt.Errorf("%s is not ready: %s", endpoint, refused.Text)
