@@ -5,12 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/url"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/node"
 )
 
@@ -74,7 +78,7 @@ func awaitNode(ctx context.Context, out io.Writer, endpoint string, id cluster.N
 	if what == "keep" {
 		return nil
 	}
-	for told := -1; ; {
+	for told := ""; ; {
 		s, err := ask(ctx, endpoint)
 		if err != nil {
 			return fmt.Errorf("%s: %w; the region goes on with it, and another node can say how far it is", endpoint, err)
@@ -95,14 +99,9 @@ func awaitNode(ctx context.Context, out io.Writer, endpoint string, id cluster.N
 		if left == 0 && what == "drain" {
 			return nil
 		}
-		if left != told {
-			fmt.Fprintf(out, "node %s has %d partitions left\n", id, left)
-			for _, c := range s.StrongClusters {
-				if c.NotReady != "" {
-					fmt.Fprintf(out, "waiting for %s\n", c.NotReady)
-				}
-			}
-			told = left
+		if progress := fmt.Sprintf("node %s has %d partitions left\n%s", id, left, strongObstacles(s.StrongClusters)); progress != told {
+			fmt.Fprint(out, progress)
+			told = progress
 		}
 		select {
 		case <-time.After(time.Second):
@@ -110,4 +109,29 @@ func awaitNode(ctx context.Context, out io.Writer, endpoint string, id cluster.N
 			return errors.New("not done yet: the region goes on with it")
 		}
 	}
+}
+
+// strongObstacles has a line for each multi-region cluster that cannot move peers. It does not go
+// by readiness: a node without a peer stays ready when the cluster loses its quorum.
+func strongObstacles(clusters []hosted.Status) string {
+	var lines strings.Builder
+	for _, c := range clusters {
+		var down []string
+		led := map[cluster.GroupID]bool{cluster.CatalogGroup: false}
+		for _, n := range c.Nodes {
+			if !n.Reachable {
+				down = append(down, string(n.ID))
+			}
+			for _, p := range n.Peers {
+				led[p.Group] = led[p.Group] || p.Leads
+			}
+		}
+		switch {
+		case len(c.Nodes) == 0 && c.NotReady != "":
+			fmt.Fprintf(&lines, "waiting for %s\n", c.NotReady)
+		case len(down) > 0 && slices.Contains(slices.Collect(maps.Values(led)), false):
+			fmt.Fprintf(&lines, "waiting for a quorum of the strong tables of %s; unreachable: %s\n", strings.Join(c.Regions, ", "), strings.Join(down, ", "))
+		}
+	}
+	return lines.String()
 }

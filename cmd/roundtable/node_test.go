@@ -1,0 +1,42 @@
+package main
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/hosted"
+	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/region/process"
+)
+
+// The quorum is lost between two polls, while the count stays the same and the asked node is ready.
+func TestDrainReportsALostStrongQuorum(t *testing.T) {
+	var polls atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		poll := polls.Add(1)
+		s := process.Status{Region: "us", Node: "b", Nodes: []node.NodeStatus{{ID: "a", Leaving: "drained", Assigned: 1}}}
+		s.StrongClusters = []hosted.Status{{Regions: []string{"ap", "eu", "us"}, Nodes: []node.NodeStatus{
+			{ID: "a@ap"},
+			{ID: "a@eu", Reachable: poll == 1},
+			{ID: "a@us", Reachable: true, Peers: []node.PeerStatus{{Group: cluster.CatalogGroup, Leads: poll == 1}}},
+		}}}
+		if poll > 2 {
+			s.Nodes[0].Assigned = 0
+		}
+		if err := json.NewEncoder(w).Encode(s); err != nil {
+			t.Error(err)
+		}
+	}))
+	defer server.Close()
+	var out strings.Builder
+	err := awaitNode(t.Context(), &out, server.URL, "a", "drain")
+	want := strings.Repeat("node a has 1 partitions left\n", 2) + "waiting for a quorum of the strong tables of ap, eu, us; unreachable: a@ap, a@eu\n"
+	if err != nil || out.String() != want {
+		t.Errorf("got %q, %v; want %q", out.String(), err, want)
+	}
+}
