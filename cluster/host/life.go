@@ -177,6 +177,7 @@ func (h *Host) start(p prepared) error {
 		Durable:          h.durable(p.log),
 		Refuses:          probation.refuses,
 		RewriteAppend:    h.appendRewriter(p),
+		RewriteVote:      func(request any) { h.admitCandidate(p.id, request) },
 		Persist:          true,
 	})
 	g, err := group.Start(group.Options{

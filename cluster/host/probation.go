@@ -50,6 +50,8 @@ type probation struct {
 	reached atomic.Uint64
 	// stage is for a peer that holds what its group has lost: see contradiction.go.
 	stage atomic.Uint32
+	// candidate is the latest unknown peer that asked for a vote: see admitCandidate.
+	candidate atomic.Pointer[cluster.PeerID]
 
 	// The rest belongs to the goroutine that surveys. since is when the peer began to
 	// miss a leader, or was started, and freed when it was free first.

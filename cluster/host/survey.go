@@ -54,6 +54,7 @@ func (h *Host) probe(ctx context.Context, id cluster.GroupID, p *probation) {
 
 // survey asks all other voters of a peer once, and draws the conclusions.
 func (h *Host) survey(ctx context.Context, g *group.Group, p *probation) {
+	hint := h.askCandidate(ctx, g, p)
 	ctx, cancel := context.WithTimeout(ctx, h.opts.Tuning.HeartbeatTimeoutOf(g.ID())/2)
 	defer cancel()
 	v, ok := votersOf(g)
@@ -61,6 +62,7 @@ func (h *Host) survey(ctx context.Context, g *group.Group, p *probation) {
 		p.standing.Store(&standing{blank: true})
 		return
 	}
+	v = v.latest(hint)
 	got := h.ask(ctx, g, p, v)
 	for newer := v.latest(got); newer.index > v.index; newer = v.latest(got) {
 		v = newer

@@ -55,6 +55,8 @@ type GroupHooks struct {
 	// RewriteAppend may change an incoming request that was not refused, before Raft
 	// sees it. It must not block. The default changes nothing.
 	RewriteAppend func(*raft.AppendEntriesRequest)
+	// RewriteVote, if set, may change an incoming vote or pre-vote request before Refuses sees it.
+	RewriteVote func(request any)
 	// Durable says whether this peer's own entries up to index are durable. If not,
 	// tell is called when they are. Until then no answer to an AppendEntries
 	// request with them is delivered. The default says yes.
@@ -430,6 +432,9 @@ func (g *GroupTransport) take(target uint64, command any, reply Reply) error {
 	case *raft.RequestVoteRequest, *raft.RequestPreVoteRequest:
 		if !g.hooks.Load().Initialized() {
 			return storage.Errorf(storage.Unavailable, "peer %s of group %s has no configuration yet", g.self, g.group)
+		}
+		if rewrite := g.hooks.Load().RewriteVote; rewrite != nil {
+			rewrite(command)
 		}
 	}
 	err := g.hooks.Load().Refuses(command, false)
