@@ -83,7 +83,11 @@ func (u *Unions) showDeletion(ctx context.Context, t *catalog.Table, l *lent) er
 }
 
 func (u *Unions) shouldMove(t *catalog.Table) bool {
-	if t.Strong == nil || t.Status == catalog.Deleting || converting(t) {
+	if t.Strong == nil || t.Status == catalog.Deleting {
+		return false
+	}
+	// A conversion that has dropped its partitions may have committed before a forced recovery.
+	if converting(t) && (len(t.Partitions) > 0 || t.ConversionError != "") {
 		return false
 	}
 	if t.Moving() != nil {

@@ -175,8 +175,12 @@ func (u *Unions) whyLost(ctx context.Context, union *catalog.Union, region strin
 		return "is unreachable: " + s.Message()
 	}
 	join := &pb.JoinRequest{Cluster: u.options.Cluster, Union: union.Name, Regions: union.Regions, Generation: &union.Generation, Founded: union.Founded}
-	if reply, err := client.Join(ctx, join); err == nil && reply.Rejoining {
+	switch reply, err := client.Join(ctx, join); {
+	case err != nil:
+	case reply.Rejoining:
 		return "runs with new disks, and has no copy"
+	case reply.Retired && reply.Forced && u.unmovedTable(u.options.Home.Catalog().State(), union.Name) != nil:
+		return "has left the cluster after a recovery in another region, whose copies of these tables will stay separate"
 	}
 	return ""
 }
@@ -238,11 +242,13 @@ func (u *Unions) isolateTable(txn *catalog.Txn, home map[string]*catalog.Table, 
 			continue
 		}
 		t = t.Clone()
-		s := t.Strong
+		s, aborted := t.Strong, awaitsCommit(t.Strong, self)
 		// Without a record in the region, as at a witness, an empty Ready makes receive create one.
 		s.Regions, s.Witness, s.Ready, s.Protected, s.Move, t.ConversionError = []string{self}, "", nil, nil, nil, ""
 		if home[t.ID] != nil {
 			s.Ready = []string{self}
+		} else if aborted {
+			t.Status = catalog.Deleting // the region's table has its own partitions
 		} else if !slices.Contains(plan.Tables, t.ID) {
 			// Only the log tail knew this table, and it has no copy. It must not appear as an empty one.
 			u.options.Logger.Error("dropping a strong table that has no copy in this region", "table", t.Name)

@@ -44,7 +44,8 @@ func (r *RecoveryReport) Incomplete() bool {
 }
 
 // listTables maps the table ids of a cluster's catalog to names. The name is empty for a table
-// that needs no recovery unless the region's catalog says so: it is deleted, or has moved here.
+// that needs no recovery unless the region's catalog says so: it is deleted, has moved here, or
+// is left from a conversion that this region did not commit.
 func listTables(s *catalog.State, region string) map[string]string {
 	names := map[string]string{}
 	if s == nil {
@@ -54,11 +55,20 @@ func listTables(s *catalog.State, region string) map[string]string {
 		names[id] = ""
 	}
 	for _, t := range s.Tables {
-		if names[t.ID] = t.Name; t.Status == catalog.Deleting || onlyIn(t.Strong, region) && t.Strong.Serves(region) {
+		if names[t.ID] = t.Name; t.Status == catalog.Deleting || onlyIn(t.Strong, region) && t.Strong.Serves(region) || awaitsCommit(t.Strong, region) {
 			names[t.ID] = ""
 		}
 	}
 	return names
+}
+
+// awaitsCommit reports whether a cluster's record is that of an uncommitted conversion by region.
+func awaitsCommit(s *catalog.Strong, region string) bool {
+	if s == nil {
+		return false
+	}
+	origin, _, ok := originOf(s)
+	return ok && origin == region && uncommitted(s, origin)
 }
 
 func onlyIn(s *catalog.Strong, region string) bool {

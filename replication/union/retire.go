@@ -189,6 +189,16 @@ func retireCluster(ctx context.Context, c *catalog.Catalog) error {
 	})
 }
 
+// unmovedTable returns a table in a cluster whose only replica is this region's, or nil.
+func (u *Unions) unmovedTable(s *catalog.State, name string) *catalog.Table {
+	for _, t := range tablesIn(s, name) {
+		if t.Status != catalog.Deleting && onlyIn(t.Strong, u.options.Region) {
+			return t
+		}
+	}
+	return nil
+}
+
 // recordRetired turns the region's record of a cluster into a tombstone, and deletes older ones.
 func (u *Unions) recordRetired(ctx context.Context, name string, forced bool) error {
 	return u.options.Home.Catalog().Update(ctx, func(t *catalog.Txn) error {
@@ -200,10 +210,9 @@ func (u *Unions) recordRetired(ctx context.Context, name string, forced bool) er
 		if err := s.RequireLevel(command.SeventhLevel, "Retiring a multi-region cluster"); err != nil {
 			return err
 		}
-		for _, table := range tablesIn(s, name) {
-			if forced && table.Status != catalog.Deleting && slices.Equal(table.Strong.Regions, []string{u.options.Region}) {
-				return fmt.Errorf("another region has force-recovered the cluster, but table %s has yet to move to this region", table.Name)
-			}
+		if table := u.unmovedTable(s, name); forced && table != nil {
+			return fmt.Errorf("another region has force-recovered the cluster, but table %s has yet to move to this region: "+
+				"if the move has stalled, run roundtable recover --lost-regions here too, or delete the table", table.Name)
 		}
 		for _, old := range s.InactiveUnions {
 			if old.Retired && old.Generation < known.Generation && slices.Equal(old.Regions, known.Regions) {
