@@ -15,10 +15,13 @@ import (
 // must match the items, and a peer that groups the entries differently and restarts must agree.
 func FuzzApply(f *testing.F) {
 	for seed := range 48 {
-		f.Add(fuzzSeed(seed))
+		f.Add(fuzzSeed(seed), false)
 	}
-	f.Fuzz(func(t *testing.T, data []byte) {
-		run := runFuzzLog(t, data, command.NewestLevel)
+	for seed := range 16 {
+		f.Add(fuzzSeed(seed), true)
+	}
+	f.Fuzz(func(t *testing.T, data []byte, imports bool) {
+		run := runFuzzLog(t, data, command.NewestLevel, imports)
 		run.verifyIndexes()
 		run.verifyReplay()
 	})
@@ -37,7 +40,7 @@ type fuzzRun struct {
 	results [][]command.Result
 }
 
-func runFuzzLog(t *testing.T, data []byte, newest command.Level) *fuzzRun {
+func runFuzzLog(t *testing.T, data []byte, newest command.Level, imports bool) *fuzzRun {
 	r := &fuzzRun{rig: newRig(t)}
 	in := &fuzzInput{rest: data[:min(len(data), 512)], millis: 1_800_000_000_000}
 	for len(in.rest) > 0 {
@@ -48,11 +51,17 @@ func runFuzzLog(t *testing.T, data []byte, newest command.Level) *fuzzRun {
 		if s := r.p.Meta().Settings; s != nil {
 			in.indexes = s.Indexes
 		}
+		if imports {
+			in.target = new(r.p.Meta())
+		}
 		var cmds [][]byte
 		operations := 0
 		for range 1 + in.below(3) {
 			c := in.command()
 			cmds, operations = append(cmds, in.encode(&c, r.level)), operations+max(1, len(c.Ops))
+			if c.Import != nil {
+				operations += len(c.Import.Items)
+			}
 		}
 		r.applyBounded(cmds, operations)
 		checkMeta(t, r.p)

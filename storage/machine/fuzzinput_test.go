@@ -21,6 +21,8 @@ type fuzzInput struct {
 	// epoch also numbers the indexes, as their IDs are never used again.
 	epoch   uint64
 	indexes []index.Definition
+	// target is the partition's state, if the log is that of an import.
+	target *Meta
 }
 
 func (in *fuzzInput) below(n int) int {
@@ -188,7 +190,43 @@ func (in *fuzzInput) operation(kind command.Kind) command.Command {
 	return c
 }
 
+// importBatch usually continues at the target's cursor.
+func (in *fuzzInput) importBatch() *command.ImportBatch {
+	m := in.target
+	b := &command.ImportBatch{Next: command.ImportCursor{Step: choose[uint64](in, 1, 1, 1, 1, 2, 0), Key: in.key(), Done: in.chance(8)}}
+	if m.Import != nil {
+		b.Next.Step += m.Import.Step
+	}
+	for range in.below(3) {
+		b.Items = append(b.Items, command.ImportItem{Key: in.key(), Item: choose(in, in.item(), nil)})
+	}
+	if m.Settings == nil && !in.chance(8) {
+		return b
+	}
+	b.FirstEvent = choose(in, 1, 1, m.FirstEvent+1, m.NextEvent, m.NextEvent+5, 0, 1<<63-1)
+	e := command.ImportEvent{Kind: choose[uint8](in, 1, 2, 3, 1, 2, 3, 4), Millis: choose(in, in.millis, 0, in.millis+1<<30), Key: []byte("key")}
+	b.Events = slices.Repeat([]command.ImportEvent{e}, choose(in, 0, 1, 2, command.MaxImportRecords-1))
+	if in.chance(2) {
+		e.Key, e.Old, e.New = in.key(), in.item(), in.item()
+		b.Events = append(b.Events, e)
+	}
+	b.Next.Event = max(m.NextEvent, b.FirstEvent) + uint64(len(b.Events))
+	for range in.below(3) {
+		b.Streams = append(b.Streams, command.ImportStream{
+			ID: uint64(in.below(3)), View: command.StreamView(in.below(6)), First: uint64(in.below(3)), End: choose(in, 0, 1, b.Next.Event),
+		})
+	}
+	return b
+}
+
 func (in *fuzzInput) command() command.Command {
+	// Only an unused partition accepts the first batch.
+	if in.target != nil && (in.target.Import == nil || in.chance(2)) {
+		if in.target.Settings == nil && in.chance(2) {
+			return command.Command{Kind: command.Configure, Settings: in.settings()}
+		}
+		return command.Command{Kind: command.Import, Import: in.importBatch()}
+	}
 	// The range includes kinds that do not exist.
 	kind := choose(in, command.Put, command.Put, command.Update, command.Update, command.Merge, command.Configure, 0, 0, 0, 0, 0)
 	if kind == 0 {
@@ -233,7 +271,7 @@ func (in *fuzzInput) command() command.Command {
 func (in *fuzzInput) encode(c *command.Command, level command.Level) []byte {
 	c.Settings = c.Settings.At(level)
 	b := c.Append(nil)
-	if c.Kind > command.Turn { // Trim and unknown kinds: no flags, and two bytes of arguments
+	if c.Kind > command.Turn && c.Import == nil { // Trim and unknown kinds: no flags, and two bytes of arguments
 		b = []byte{byte(c.Kind), 0, byte(in.below(4)), byte(in.below(128))}
 	}
 	if in.chance(12) && c.Kind != command.Configure {
