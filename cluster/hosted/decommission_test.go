@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 )
@@ -62,5 +63,33 @@ func TestOtherClustersFollowTheRegion(t *testing.T) {
 		if ids := state().NodeIDs(); len(ids) != 4 {
 			d.t.Errorf("members: %v", ids)
 		}
+	})
+}
+
+// A stale catalog knows the leader with an earlier disk, and only that leader can update it.
+func TestReturningPeerAcceptsALeaderWithANewDisk(t *testing.T) {
+	run(t, func(d *deployment) {
+		ctx := d.t.Context()
+		d.start("a@ap", "a@eu", "a@us")
+		d.start("b@ap")
+		us := d.nodes["a@us"]
+		d.must(d.nodes["a@eu"].Catalog().Refresh(ctx))
+		d.stop("a@eu")
+		d.await("a leader", func() bool { return us.Depart(ctx, "a@ap", catalog.Removed, true) == nil })
+		d.await("the removal", func() bool { return us.Catalog().State().Nodes["a@ap"] == nil })
+		d.stop("a@ap")
+		delete(d.dirs, "a@ap")
+		d.start("a@ap")
+		d.must(us.Depart(ctx, "b@ap", catalog.Drained, true))
+		d.awaitMembers("a@ap a@eu a@us")
+		leader, _ := d.nodes["a@ap"].Host().Group(cluster.CatalogGroup)
+		d.await("the new disk to lead", func() bool {
+			if g, _ := us.Host().Group(cluster.CatalogGroup); g.IsLeader() {
+				_ = g.TransferLeadershipTo(ctx, leader.Peer()) // retried
+			}
+			return leader.IsLeader()
+		})
+		d.start("a@eu")
+		d.await("the peer to catch up", func() bool { return d.nodes["a@eu"].Ready() == nil })
 	})
 }

@@ -117,6 +117,9 @@ func (n *Node) stays(s *catalog.State) bool {
 // disk's promises are lost, so none of its peers may come back; but once they are given up,
 // the node may have new ones.
 func (n *Node) another(known *catalog.Node, store string) error {
+	if n.isReplacement(known, store) {
+		return nil
+	}
 	up := n.runs(known)
 	if up && n.insists(store) {
 		return storage.Validationf("node %s of region %s is up with another disk: give this one an id of its own", known.ID, n.config.Region)
@@ -163,7 +166,7 @@ func (n *Node) welcome() {
 		select {
 		case d := <-n.comers:
 			ctx, cancel := context.WithTimeout(n.ctx, jobTimeout)
-			if err := n.replaceDisk(ctx, d); err != nil && n.ctx.Err() == nil {
+			if err := n.replaceDisk(ctx, d); err != nil && n.ctx.Err() == nil && !n.confirmReplacement(d) {
 				n.logger.Warn("a node with a new disk has to wait", "node", d.Node, "error", err)
 			}
 			cancel()

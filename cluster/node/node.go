@@ -91,7 +91,9 @@ type Node struct {
 	writes   atomic.Uint32
 	describe atomic.Pointer[func() any]                // see Describe
 	needed   atomic.Pointer[func(cluster.NodeID) bool] // see DelayRemoval
-	sizes    sizes
+	// replacements maps a node to a replacement that the local catalog did not have yet.
+	replacements sync.Map
+	sizes        sizes
 	// dropping is since when tables cannot be deleted. It is the jobs' alone.
 	dropping map[string]time.Time
 
