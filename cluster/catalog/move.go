@@ -14,12 +14,14 @@ type Move struct {
 	Region   string   `json:"region"`
 	Replicas []string `json:"replicas,omitempty"`
 	Witness  string   `json:"witness,omitempty"`
+	// RegionID tells a region that has deleted the table from one that has lost all its disks.
+	RegionID string `json:"regionId,omitempty"`
 
 	// The remaining fields are set only in the catalog of Region.
 
 	// Attempt numbers the copies from 1. Each has new partitions.
 	Attempt int `json:"attempt,omitempty"`
-	// Source is the cluster's Region.ID when the attempt began. Forced recovery changes it.
+	// Source is the IDs of both clusters when the attempt began. Recovery of either changes it.
 	Source string `json:"source,omitempty"`
 	// Switched says that the region's partitions serve the table.
 	Switched bool `json:"switched,omitempty"`

@@ -51,7 +51,18 @@ func (u *Unions) canMove(l *lent) bool {
 // newMove describes the deletion of all other replicas of a table.
 func (u *Unions) newMove(s *catalog.Strong) *catalog.Move {
 	others := slices.DeleteFunc(slices.Clone(s.Regions), func(region string) bool { return region == u.options.Region })
-	return &catalog.Move{Region: u.options.Region, Replicas: others, Witness: s.Witness}
+	return &catalog.Move{Region: u.options.Region, Replicas: others, Witness: s.Witness, RegionID: u.regionID()}
+}
+
+func (u *Unions) regionID() string { return u.options.Home.Catalog().State().Region.ID }
+
+func (u *Unions) attemptSource(s *catalog.State) string { return s.Region.ID + "+" + u.regionID() }
+
+// lostDuringMove reports whether this region was bootstrapped again while a table was moving to
+// it. The cluster then has the only copy.
+func (u *Unions) lostDuringMove(there *catalog.Table) bool {
+	m, region := there.Moving(), u.options.Home.Catalog().State().Region
+	return m != nil && m.RegionID != region.ID && !slices.Contains(region.Former, m.RegionID)
 }
 
 // mayFollow reports whether the region may copy the cluster's record. It must not adopt another
@@ -166,9 +177,9 @@ func (u *Unions) moveStep(ctx context.Context, t *catalog.Table, slots chan stru
 		return fmt.Errorf("this node is not connected to cluster %s", t.Strong.Union)
 	case there == nil || there.Status == catalog.Deleting:
 		return fmt.Errorf("cluster %s does not have the table", t.Strong.Union)
-	case m == nil || there.Moving() == nil:
+	case m == nil || there.Moving() == nil || u.lostDuringMove(there):
 		return u.beginMove(ctx, t, there, l)
-	case m.Attempt == 0 || m.Source != l.node.Catalog().State().Region.ID:
+	case m.Attempt == 0 || m.Source != u.attemptSource(l.node.Catalog().State()):
 		return u.newAttempt(ctx, t, l)
 	}
 	// A table that was interrupted at its cut-over is fenced, and must not queue behind long copies.
@@ -197,7 +208,7 @@ func (u *Unions) beginMove(ctx context.Context, t, there *catalog.Table, l *lent
 		if now.ID != there.ID || now.Status == catalog.Deleting || !u.lastReplica(now.Strong) {
 			return errors.New("the table was deleted or has other replicas")
 		}
-		if m := now.Moving(); m == nil || m.Region != u.options.Region {
+		if m := now.Moving(); m == nil || m.Region != u.options.Region || u.lostDuringMove(now) {
 			now.Strong.Move = u.newMove(t.Strong)
 		}
 		return nil
@@ -244,7 +255,7 @@ func (u *Unions) newAttempt(ctx context.Context, t *catalog.Table, l *lent) erro
 	}
 	return u.updateMove(ctx, t, func(txn *catalog.Txn, now *catalog.Table) {
 		m := now.Strong.Move
-		m.Attempt, m.Source, m.Percent = m.Attempt+1, source.Region.ID, 0
+		m.Attempt, m.Source, m.Percent = m.Attempt+1, u.attemptSource(source), 0
 		now.Status = catalog.Updating
 		txn.LendTable(now.Name)
 		u.options.Home.AddPartitionsLike(txn, now.ID, there.Partitions)

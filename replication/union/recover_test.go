@@ -79,3 +79,28 @@ func TestRecoveryOfMoveAfterRecoveryElsewhere(t *testing.T) {
 		}
 	})
 }
+
+func TestMoveSurvivesTheLossOfItsTargetRegion(t *testing.T) {
+	for step, reached := range map[string]func(*catalog.Move) bool{
+		"begun":    func(*catalog.Move) bool { return true },
+		"switched": func(m *catalog.Move) bool { return m.Switched },
+	} {
+		t.Run(step, func(t *testing.T) {
+			f := new(fleet)
+			f.run(t, func(t *testing.T, a, b, c *fleetHost) {
+				f.delayFrom(a)
+				a.begin("orders")
+				f.serve("orders", 0, a, b, c)
+				f.must(a.Weaken(t.Context(), "orders"))
+				f.await(step, func() bool { return reached(a.state().Tables["orders"].Moving()) })
+				f.wipe(a)
+				f.await("the table", func() bool { return a.state().Tables["orders"] != nil })
+				a.awaitRegional("orders")
+				f.await("its item", func() bool {
+					items, _ := a.Store().TableSize(a.state().Tables["orders"])
+					return items == 1
+				})
+			})
+		})
+	}
+}

@@ -276,7 +276,7 @@ func (u *Unions) receive(ctx context.Context, there *catalog.Table, l *lent) err
 		return discard(ctx, l, there, origin) // the conversion was rolled back
 	case there.Status == catalog.Creating:
 		return nil
-	case slices.Equal(there.Strong.Ready, []string{u.options.Region}) && len(there.Strong.Regions) == 1:
+	case slices.Equal(there.Strong.Ready, []string{u.options.Region}) && len(there.Strong.Regions) == 1 && !u.lostDuringMove(there):
 		_, err := l.node.UpdateTable(ctx, there.Name, func(now *catalog.Table) error {
 			if now.ID == there.ID {
 				now.Status = catalog.Deleting
