@@ -63,3 +63,13 @@ func (h *Host) askCandidate(ctx context.Context, g *group.Group, p *probation) [
 	}
 	return []report{r}
 }
+
+// noteLeader makes the next survey ask the sender of a refused request who the voters are. All
+// voters that this peer knows may have been replaced while it was down.
+func (p *probation) noteLeader(request any) {
+	if r, ok := request.(raft.WithRPCHeader); ok {
+		if leader, err := cluster.ParsePeerID(string(r.GetRPCHeader().ID)); err == nil {
+			p.candidate.Store(&leader)
+		}
+	}
+}

@@ -50,7 +50,8 @@ type probation struct {
 	reached atomic.Uint64
 	// stage is for a peer that holds what its group has lost: see contradiction.go.
 	stage atomic.Uint32
-	// candidate is the latest unknown peer that asked for a vote: see admitCandidate.
+	// candidate is the latest unknown peer that asked for a vote (see admitCandidate), or the
+	// latest leader that was refused (see noteLeader).
 	candidate atomic.Pointer[cluster.PeerID]
 
 	// The rest belongs to the goroutine that surveys. since is when the peer began to
@@ -122,7 +123,9 @@ func (p *probation) refuses(request any, own bool) error {
 	case *raft.TimeoutNowRequest:
 		ok = p.free()
 	default:
-		ok = p.trusts()
+		if ok = p.trusts(); !ok {
+			p.noteLeader(request)
+		}
 	}
 	if !ok {
 		return errProbation

@@ -93,3 +93,20 @@ func TestReturningPeerAcceptsALeaderWithANewDisk(t *testing.T) {
 		d.await("the peer to catch up", func() bool { return d.nodes["a@eu"].Ready() == nil })
 	})
 }
+
+func TestPeerReturnsAfterBothOtherVotersMoved(t *testing.T) {
+	run(t, func(d *deployment) {
+		d.start("a@ap", "a@eu", "a@us")
+		d.start("b@ap", "b@us")
+		d.stop("a@eu")
+		for _, id := range []cluster.NodeID{"a@ap", "a@us"} {
+			d.await("a leader", func() bool { return d.nodes["b@us"].Depart(d.t.Context(), id, catalog.Drained, true) == nil })
+		}
+		d.awaitMembers("a@eu b@ap b@us")
+		d.await("the old peers to be deleted", func() bool {
+			return len(d.nodes["a@ap"].Host().Groups())+len(d.nodes["a@us"].Host().Groups()) == 0
+		})
+		d.start("a@eu")
+		d.await("the peer to catch up", func() bool { return d.nodes["a@eu"].Ready() == nil })
+	})
+}
