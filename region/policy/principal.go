@@ -24,6 +24,12 @@ type Principal struct {
 	Policies []*Document
 	// Unlimited principals may do everything.
 	Unlimited bool
+	// Provider, Subject and Audience are the verified claims of a web identity, empty for other
+	// callers. Provider is the issuer URL without its scheme.
+	Provider, Subject, Audience string
+	// Chained marks a session that was started from another session. It keeps the claims for the
+	// audit log, but they are not condition keys.
+	Chained bool
 }
 
 // principals are the Principal of a statement: * for everybody, ARNs, and accounts.
