@@ -6,8 +6,10 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
+	"unicode/utf8"
 
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/textfile"
 )
 
 // KeySize is the size of a key in bytes.
@@ -37,6 +39,25 @@ func ParseKeys(text []byte) ([]Key, error) {
 			return []Key{Key(raw)}, nil
 		}
 	}
+	// The bytes as they are come first, so that decoding never changes a valid key.
+	if keys, err := parseLines(text); err == nil {
+		return keys, nil
+	}
+	decoded, err := textfile.Decode(text)
+	if err != nil {
+		return nil, storage.Validationf("%d bytes are neither a raw key of %d bytes nor text: %v", len(text), KeySize, err)
+	}
+	return parseLines(decoded)
+}
+
+// IsText reports whether the key looks like a password that happens to take 32 bytes in UTF-8
+// or UTF-16. Such a key is weak, but stays valid because a disk may be encrypted with it.
+func (k Key) IsText() bool {
+	text, err := textfile.Decode(k[:])
+	return err == nil && (readable(text) || utf8.Valid(k[:]) && !bytes.ContainsFunc(text, func(r rune) bool { return r < '\t' }))
+}
+
+func parseLines(text []byte) ([]Key, error) {
 	var keys []Key
 	number := 0
 	for line := range bytes.Lines(bytes.TrimPrefix(text, []byte("\ufeff"))) {
