@@ -14,17 +14,15 @@ import (
 	"log/slog"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
-
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 )
 
 // Name is the host that certificates of a region are for.
 func Name(region, deployment string) string { return "node." + region + "." + deployment }
 
-// Files are where a certificate, its key and the authority's certificate stand, as PEM. The
+// Files are where a certificate, its key and the authority's certificate stand, as PEM or DER. The
 // authority is for those that have to see certificates of others.
 type Files struct{ Certificate, Key, Authority string }
 
@@ -43,6 +41,8 @@ type Keeper struct {
 		held   held
 		// name is what the certificate is bound to, if to anything.
 		name string
+		// reported are the problems that have been logged.
+		reported []string
 	}
 }
 
@@ -50,6 +50,9 @@ type Keeper struct {
 type held struct {
 	pair  tls.Certificate
 	roots *x509.CertPool
+
+	intermediates, authorities []*x509.Certificate
+	expires                    time.Time
 }
 
 // Open reads files that a node cannot do without.
@@ -59,6 +62,7 @@ func Open(f Files, log *slog.Logger) (*Keeper, error) {
 		return nil, err
 	}
 	k.mu.looked = time.Now()
+	k.report()
 	return k, nil
 }
 
@@ -71,32 +75,35 @@ func (k *Keeper) read() error {
 			continue
 		}
 		text, err := os.ReadFile(name)
-		if err == nil {
-			text, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), text)
-		}
 		if err != nil {
 			return fmt.Errorf("read a certificate: %w", err)
 		}
 		read[i] = text
 	}
-	if slices.EqualFunc(read[:], k.mu.read[:], bytes.Equal) {
+	if k.mu.held.pair.Leaf != nil && slices.EqualFunc(read[:], k.mu.read[:], bytes.Equal) {
 		return nil
 	}
-	var h held
-	var err error
-	if h.pair, err = tls.X509KeyPair(read[0], read[1]); err != nil {
-		return fmt.Errorf("%s and %s: %w", k.files.Certificate, k.files.Key, err)
+	h, err := parsePair(k.files, read[0], read[1])
+	if err != nil {
+		return err
 	}
 	if k.files.Authority != "" {
-		h.roots = x509.NewCertPool()
-		if !h.roots.AppendCertsFromPEM(read[2]) {
-			return fmt.Errorf("%s holds no certificate", k.files.Authority)
+		if h.authorities, err = parseCertificates(k.files.Authority, read[2]); err != nil {
+			return err
 		}
+		h.roots = poolOf(h.authorities)
 	}
+	h.expires = slices.MinFunc(h.path(), func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }).NotAfter
 	if renewed := k.mu.held.pair.Leaf != nil; renewed {
-		if err := h.valid(k.mu.name); err != nil {
+		if err := h.replaces(&k.mu.held, k.mu.name); err != nil {
+			if problems := h.problems(k.files); len(problems) > 0 {
+				err = fmt.Errorf("%w (%s)", err, strings.Join(problems, "; "))
+			}
 			return fmt.Errorf("%s: %w", k.files.Certificate, err)
 		}
+	}
+	if bytes.Contains(read[2], []byte("BEGIN X509 CRL")) {
+		k.log.Warn("certificate revocation lists are ignored", "file", k.files.Authority)
 	}
 	k.mu.read, k.mu.held = read, h
 	return nil
@@ -111,17 +118,21 @@ func (k *Keeper) now() *held {
 		if err := k.read(); err != nil {
 			k.log.Error("the old certificate stays in use", "error", err)
 		}
+		k.report()
 	}
 	h := k.mu.held
 	return &h
 }
 
-// Expires is when the certificate does. It is zero without a Keeper.
+// Refresh reloads changed files and logs new problems, as a connection would.
+func (k *Keeper) Refresh() { k.now() }
+
+// Expires is when the certificate or the first of its issuers does. It is zero without a Keeper.
 func (k *Keeper) Expires() time.Time {
 	if k == nil {
 		return time.Time{}
 	}
-	return k.now().pair.Leaf.NotAfter
+	return k.now().expires
 }
 
 // bind makes sure that the certificate is one that others would take for name's, and has that
@@ -141,23 +152,10 @@ func (k *Keeper) bind(name string) error {
 func (h *held) valid(name string) error {
 	leaf := h.pair.Leaf
 	if name != "" {
-		_, err := leaf.Verify(x509.VerifyOptions{DNSName: name, Roots: h.roots, Intermediates: intermediates(h.pair.Certificate), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
+		_, err := leaf.Verify(x509.VerifyOptions{DNSName: name, Roots: h.roots, Intermediates: poolOf(h.intermediates), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 		return err
 	}
-	if now := time.Now(); now.Before(leaf.NotBefore) || now.After(leaf.NotAfter) {
-		return fmt.Errorf("it is valid from %v to %v, not now", leaf.NotBefore, leaf.NotAfter)
-	}
-	return nil
-}
-
-func intermediates(chain [][]byte) *x509.CertPool {
-	pool := x509.NewCertPool()
-	for _, der := range chain[1:] {
-		if c, err := x509.ParseCertificate(der); err == nil {
-			pool.AddCert(c)
-		}
-	}
-	return pool
+	return checkDates(leaf)
 }
 
 // Clients is for a server that everybody may connect to. It is nil without a Keeper.

@@ -5,7 +5,6 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
-	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
@@ -35,11 +34,14 @@ type Authority struct {
 // get, and ca-key.pem, which none needs.
 func OpenAuthority(dir, deployment string) (*Authority, error) {
 	certificate, key := filepath.Join(dir, "ca.pem"), filepath.Join(dir, "ca-key.pem")
-	pair, err := tls.LoadX509KeyPair(certificate, key)
+	pair, err := loadPair(certificate, key)
 	if err == nil {
 		signer, ok := pair.PrivateKey.(crypto.Signer)
 		if !ok || !pair.Leaf.IsCA {
 			return nil, fmt.Errorf("%s is not the certificate of an authority", certificate)
+		}
+		if err := errors.Join(checkDates(pair.Leaf), checkIssuer(pair.Leaf)); err != nil {
+			return nil, fmt.Errorf("%s: %w", certificate, err)
 		}
 		return &Authority{pair.Leaf, signer}, nil
 	}

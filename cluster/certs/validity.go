@@ -1,0 +1,111 @@
+package certs
+
+import (
+	"bytes"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+)
+
+func checkDates(c *x509.Certificate) error {
+	switch now := time.Now(); {
+	case now.After(c.NotAfter):
+		return fmt.Errorf("certificate %q expired at %s", c.Subject, c.NotAfter.Format(time.RFC3339))
+	case now.Before(c.NotBefore):
+		return fmt.Errorf("certificate %q is not valid before %s", c.Subject, c.NotBefore.Format(time.RFC3339))
+	}
+	return nil
+}
+
+func checkServerUsage(c *x509.Certificate) error {
+	return checkUsage(c, x509.ExtKeyUsageServerAuth, "serverAuth")
+}
+
+func checkUsage(c *x509.Certificate, usage x509.ExtKeyUsage, name string) error {
+	if len(c.ExtKeyUsage)+len(c.UnknownExtKeyUsage) == 0 || slices.Contains(c.ExtKeyUsage, usage) || slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageAny) {
+		return nil
+	}
+	return fmt.Errorf("certificate %q lacks the extended key usage %s", c.Subject, name)
+}
+
+func checkIssuer(c *x509.Certificate) error {
+	if c.Version >= 3 && !c.IsCA || c.KeyUsage != 0 && c.KeyUsage&x509.KeyUsageCertSign == 0 {
+		return fmt.Errorf("certificate %q is not a CA with the key usage keyCertSign", c.Subject)
+	}
+	return nil
+}
+
+// problems lists what is wrong now with any certificate in the files.
+func (h *held) problems(f Files) []string {
+	var all []string
+	check := func(file string, certificates ...*x509.Certificate) {
+		for _, c := range certificates {
+			errs := []error{checkDates(c), checkServerUsage(c)}
+			if f.Authority != "" {
+				errs = append(errs, checkUsage(c, x509.ExtKeyUsageClientAuth, "clientAuth"))
+			}
+			if !c.Equal(h.pair.Leaf) {
+				errs = append(errs, checkIssuer(c))
+			}
+			for _, err := range errs {
+				if err != nil {
+					all = append(all, file+": "+err.Error())
+				}
+			}
+		}
+	}
+	check(f.Certificate, h.pair.Leaf)
+	check(f.Certificate, h.intermediates...)
+	check(f.Authority, h.authorities...)
+	return all
+}
+
+// report logs each problem once. The caller holds the lock.
+func (k *Keeper) report() {
+	problems := k.mu.held.problems(k.files)
+	for _, p := range problems {
+		if !slices.Contains(k.mu.reported, p) {
+			k.log.Warn("invalid certificate; TLS connections that depend on it will fail", "problem", p)
+		}
+	}
+	k.mu.reported = problems
+}
+
+// path returns the leaf and its issuers, as far as the files have them. Unlike x509's Verify it
+// works with expired certificates and without a root. Of several versions of an issuer it takes
+// the one that expires last.
+func (h *held) path() []*x509.Certificate {
+	issuers := slices.Concat(h.authorities, h.intermediates)
+	slices.SortStableFunc(issuers, func(a, b *x509.Certificate) int { return b.NotAfter.Compare(a.NotAfter) })
+	path := []*x509.Certificate{h.pair.Leaf}
+	for {
+		last := path[len(path)-1]
+		i := slices.IndexFunc(issuers, func(c *x509.Certificate) bool {
+			return bytes.Equal(last.RawIssuer, c.RawSubject) && last.CheckSignatureFrom(c) == nil
+		})
+		if i < 0 || slices.ContainsFunc(h.authorities, last.Equal) || slices.ContainsFunc(path, issuers[i].Equal) {
+			return path
+		}
+		path = append(path, issuers[i])
+	}
+}
+
+// serves says why clients would refuse the chain from a server.
+func (h *held) serves() error {
+	var errs []error
+	for _, c := range h.path() {
+		errs = append(errs, checkDates(c), checkServerUsage(c))
+	}
+	return errors.Join(errs...)
+}
+
+// replaces says why h must not replace the certificate in use. One that already has a
+// defect as a server may be renewed with it, or it could never be renewed.
+func (h *held) replaces(old *held, name string) error {
+	if err := h.valid(name); err != nil || old.serves() != nil {
+		return err
+	}
+	return h.serves()
+}
