@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"regexp"
 	"sort"
 	"strings"
 
@@ -20,42 +21,77 @@ const configFlag = "config"
 // settle gives each flag that was not set on the command line its value from
 // the environment or from the configuration file.
 func settle(cmd *cobra.Command) error {
+	warnings, err := loadSettings(cmd)
+	for _, w := range warnings {
+		cmd.PrintErrln("roundtable: warning:", w)
+	}
+	return err
+}
+
+// loadSettings is settle for a command that logs the warnings itself.
+func loadSettings(cmd *cobra.Command) (warnings []string, err error) {
 	flags := cmd.Flags()
-	file, path, err := readConfig(flags)
+	file, path, err := readConfig(cmd)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	for key := range file {
-		if flags.Lookup(key) == nil || key == configFlag {
-			return fmt.Errorf("%s: there is no setting %q; the settings of %q are: %s", path, key, cmd.CommandPath(), settings(flags))
-		}
-	}
-	var failed error
 	flags.VisitAll(func(f *pflag.Flag) {
-		if f.Changed || f.Name == configFlag || f.Name == "help" || failed != nil {
+		if f.Changed || f.Name == configFlag || f.Name == "help" || err != nil {
 			return
 		}
-		if value, ok := os.LookupEnv(variable(f.Name)); ok {
-			failed = set(flags, f.Name, []string{value}, variable(f.Name))
-		} else if values, ok := file[f.Name]; ok {
-			failed = set(flags, f.Name, values, path+": "+f.Name)
+		var values []string
+		source := variable(f.Name)
+		node, inFile := file[f.Name]
+		if value, ok := os.LookupEnv(source); ok {
+			values = []string{value}
+			if inFile {
+				source += ", which overrides " + path
+			}
+		} else if inFile {
+			source = fmt.Sprintf("%s: line %d: %s", path, node.Line, f.Name)
+			values, err = flatten(f, &node)
+			if _, isList := f.Value.(pflag.SliceValue); !isList && err == nil && len(values) == 0 {
+				warnings = append(warnings, source+": the value is empty, so the default applies")
+			}
+		}
+		for _, v := range values {
+			if v, err = normalizeValue(f, v); err == nil {
+				err = flags.Set(f.Name, v)
+			}
+			if err != nil {
+				break
+			}
+			if w := valueWarning(f, v); w != "" {
+				warnings = append(warnings, source+": "+w)
+			}
+		}
+		if err != nil {
+			err = fmt.Errorf("%s: %w", source, err)
 		}
 	})
-	return failed
+	return warnings, err
+}
+
+// serviceLink matches the variables that Kubernetes sets for a Service named roundtable.
+var serviceLink = regexp.MustCompile(`_SERVICE_(HOST|PORT)|_PORT(_[0-9]|$)`)
+
+// unknownVariables returns a warning for each ROUNDTABLE_ variable that no command reads.
+func unknownVariables(root *cobra.Command) (warnings []string) {
+	known := map[string]bool{}
+	for queue := []*cobra.Command{root}; len(queue) > 0; queue = append(queue[1:], queue[0].Commands()...) {
+		queue[0].LocalFlags().VisitAll(func(f *pflag.Flag) { known[variable(f.Name)] = true })
+	}
+	for _, entry := range os.Environ() {
+		name, _, _ := strings.Cut(entry, "=")
+		if strings.HasPrefix(strings.ToUpper(strings.TrimFunc(name, isBlank)), variable("")) && !known[name] && !serviceLink.MatchString(name) {
+			warnings = append(warnings, name+": unknown variable, ignored")
+		}
+	}
+	return warnings
 }
 
 func variable(flag string) string {
 	return "ROUNDTABLE_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
-}
-
-// set sets a flag, which takes several values if it is a list.
-func set(flags *pflag.FlagSet, name string, values []string, source string) error {
-	for _, v := range values {
-		if err := flags.Set(name, v); err != nil {
-			return fmt.Errorf("%s: %w", source, err)
-		}
-	}
-	return nil
 }
 
 func settings(flags *pflag.FlagSet) string {
@@ -70,7 +106,8 @@ func settings(flags *pflag.FlagSet) string {
 }
 
 // readConfig reads the configuration file that a command was given, if any.
-func readConfig(flags *pflag.FlagSet) (map[string][]string, string, error) {
+func readConfig(cmd *cobra.Command) (map[string]yaml.Node, string, error) {
+	flags := cmd.Flags()
 	if flags.Lookup(configFlag) == nil {
 		return nil, "", nil
 	}
@@ -79,7 +116,7 @@ func readConfig(flags *pflag.FlagSet) (map[string][]string, string, error) {
 		return nil, "", err
 	}
 	if path == "" {
-		path = os.Getenv(variable(configFlag))
+		path = strings.TrimSpace(os.Getenv(variable(configFlag)))
 	}
 	if path == "" {
 		return nil, "", nil
@@ -88,59 +125,14 @@ func readConfig(flags *pflag.FlagSet) (map[string][]string, string, error) {
 	if err != nil {
 		return nil, path, fmt.Errorf("read the configuration: %w", err)
 	}
-	var raw map[string]yaml.Node
-	if err := yaml.Unmarshal(text, &raw); err != nil {
+	values, err := parseConfig(text)
+	if err != nil {
 		return nil, path, fmt.Errorf("read the configuration %s: %w", path, err)
 	}
-	values := map[string][]string{}
-	for key, node := range raw {
-		if values[key], err = flatten(&node); err != nil {
-			return nil, path, fmt.Errorf("%s: %s: %w", path, key, err)
+	for key := range values {
+		if flags.Lookup(key) == nil || key == configFlag {
+			return nil, path, fmt.Errorf("%s: there is no setting %q; the settings of %q are: %s", path, key, cmd.CommandPath(), settings(flags))
 		}
 	}
 	return values, path, nil
-}
-
-// flatten turns a value of the file into what would stand on the command line:
-// a list into several values, a map into name=value.
-func flatten(node *yaml.Node) ([]string, error) {
-	switch node.Kind {
-	case yaml.ScalarNode:
-		return []string{node.Value}, nil
-	case yaml.SequenceNode:
-		var all []string
-		for _, n := range node.Content {
-			if n.Kind != yaml.ScalarNode {
-				return nil, fmt.Errorf("line %d: a list holds plain values", n.Line)
-			}
-			all = append(all, n.Value)
-		}
-		return all, nil
-	case yaml.MappingNode:
-		var all []string
-		for i := 0; i+1 < len(node.Content); i += 2 {
-			values, err := flatten(node.Content[i+1])
-			if err != nil {
-				return nil, err
-			}
-			for _, v := range values {
-				all = append(all, node.Content[i].Value+"="+v)
-			}
-		}
-		return all, nil
-	}
-	return nil, fmt.Errorf("line %d: not a value, a list or a map", node.Line)
-}
-
-// remotes reads region=host:port settings into addresses by region.
-func remotes(settings []string) (map[string][]string, error) {
-	all := map[string][]string{}
-	for _, s := range settings {
-		region, address, ok := strings.Cut(s, "=")
-		if !ok || region == "" || address == "" {
-			return nil, fmt.Errorf("remote %q is not region=host:port", s)
-		}
-		all[region] = append(all[region], address)
-	}
-	return all, nil
 }

@@ -15,7 +15,11 @@ import (
 )
 
 // encryptionSettings say where the keys are that encrypt a data directory.
-type encryptionSettings struct{ file, command string }
+type encryptionSettings struct {
+	file, command string
+	// warnings are set by keys.
+	warnings []string
+}
 
 const (
 	keyFileFlag    = "encryption-key-file"
@@ -48,9 +52,15 @@ func (s *encryptionSettings) keys(ctx context.Context) ([]seal.Key, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", from, err)
 	}
+	if s.file != "" {
+		from += " " + s.file
+	}
 	keys, err := seal.ParseKeys(text)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", from, err)
+	}
+	if keys[0].IsText() {
+		s.warnings = []string{from + ": the key is text, not 32 random bytes: rotate to one from openssl rand -hex 32"}
 	}
 	return keys, nil
 }

@@ -52,6 +52,8 @@ type serveSettings struct {
 	group                         group.Tuning
 	checkpointEvery               time.Duration
 	trial                         string
+	// warnings are about likely mistakes in the settings.
+	warnings []string
 }
 
 const (
@@ -96,9 +98,11 @@ reads the credentials file again, and opens the audit log anew.`,
     us-east-1: [10.1.1.5:7000, 10.1.1.6:7000]`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := settle(cmd); err != nil {
+			warnings, err := loadSettings(cmd)
+			if err != nil {
 				return err
 			}
+			s.warnings = append(warnings, unknownVariables(cmd.Root())...)
 			return serve(cmd.Context(), s, hangups)
 		},
 	}
@@ -217,6 +221,7 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 				logger.Error("the audit log goes on in its old file", "error", err)
 			}
 		case <-refresh.C:
+			s.tls.refresh()
 			if err := p.Refresh(); err != nil {
 				logger.Error("the old credentials stay in force", "error", err)
 			}
@@ -283,6 +288,9 @@ func stop(p *process.Process, patience time.Duration, logger *slog.Logger) error
 // config makes listeners and the configuration of a process.
 func (s *serveSettings) config(logger *slog.Logger) (process.Config, error) {
 	var c process.Config
+	for _, w := range append(s.warnings, s.encryption.warnings...) {
+		logger.Warn("check the configuration", "problem", w)
+	}
 	switch {
 	case s.nodeID == "" || s.region == "" || s.dataDir == "":
 		return c, errors.New("a node needs --node-id, --region and --data-dir; see roundtable serve --help")
@@ -321,10 +329,13 @@ func (s *serveSettings) config(logger *slog.Logger) (process.Config, error) {
 			Group: s.group, CheckpointEvery: s.checkpointEvery,
 			Gossip: &node.Gossip{
 				Bind: s.gossipListen, Advertise: s.gossipAdvertise,
-				Seeds: s.seeds, Key: []byte(s.gossipKey),
+				Seeds: splitList(s.seeds...),
 			},
 			Logger: logger,
 		},
+	}
+	if c.Node.Gossip.Key, err = parseGossipKey(s.gossipKey); err != nil {
+		return c, err
 	}
 	if c.Node.Address, err = advertised("peer-advertise", s.peerAdvertise, s.peerListen, logger); err != nil {
 		return c, err

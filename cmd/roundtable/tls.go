@@ -15,6 +15,7 @@ type tlsSettings struct {
 	nodes, api certs.Files
 	mixed      bool
 	operators  bool
+	keepers    []*certs.Keeper
 }
 
 func (s *tlsSettings) peerFlags(f *pflag.FlagSet) {
@@ -41,6 +42,7 @@ func (s *tlsSettings) apply(c *process.Config) error {
 		if err != nil {
 			return err
 		}
+		s.keepers = append(s.keepers, keeper)
 		c.Node.Peers, err = certs.NewPeers(keeper, c.Node.Region, cmp.Or(c.Cluster, defaultDeployment), s.mixed)
 		if err != nil {
 			return err
@@ -56,9 +58,17 @@ func (s *tlsSettings) apply(c *process.Config) error {
 		if err != nil {
 			return err
 		}
+		s.keepers = append(s.keepers, keeper)
 		c.Certificate, c.OperationsTLS = keeper, s.operators
 	} else if s.operators {
 		return errors.New("--ops-tls takes the certificate for clients: give --api-tls-cert and --api-tls-key")
 	}
 	return nil
+}
+
+// refresh reloads and checks the certificates, which otherwise waits for a new connection.
+func (s *tlsSettings) refresh() {
+	for _, k := range s.keepers {
+		k.Refresh()
+	}
 }

@@ -1,0 +1,123 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/roundtabledb/roundtable/storage/textfile/textfiletest"
+)
+
+// loadYAML loads the settings of serve. It returns a function that reads one, and the warnings.
+func loadYAML(t *testing.T, text string) (func(string) string, string, error) {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "node.yaml")
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("ROUNDTABLE_CONFIG", path)
+	cmd := serveCommand(nil)
+	warnings, err := loadSettings(cmd)
+	return func(name string) string { return cmd.Flag(name).Value.String() }, strings.Join(warnings, "\n"), err
+}
+
+func TestConfigValues(t *testing.T) {
+	for _, c := range []struct{ text, flag, want, warning string }{
+		{"", "zone", "", ""},
+		{"---\n# header\n---\nzone: a\n---\n", "zone", "a", ""},
+		{"zone: no", "zone", "no", ""},
+		{"zone: 1.10", "zone", "1.10", ""},
+		{"zone: 010", "zone", "010", ""},
+		{"zone: 2026-01-02", "zone", "2026-01-02", ""},
+		{"zone: 'null'", "zone", "null", ""},
+		{"zone: [a]", "zone", "a", ""},
+		{"<<: {zone: a}", "zone", "a", ""},
+		{"tls-cert: &c a.pem\napi-tls-cert: *c\n", "api-tls-cert", "a.pem", ""},
+		{"pprof: Yes", "pprof", "true", ""},
+		{"seeds: ~", "seeds", "[]", ""},
+		{"seeds: |\n  a:1, b:1\n  c:1\n", "seeds", "[a:1,b:1,c:1]", ""},
+		{"remotes:\n  us: [a:1]\n  us: b:1\n", "remotes", "[us=a:1,us=b:1]", ""},
+		{"audit-log: >\n  /log\n", "audit-log", "/log", ""},
+		{"ops-listen:", "ops-listen", "", ""},
+		{"encryption-key-file:", keyFileFlag, "", "empty"},
+		{"encryption-key-file: []", keyFileFlag, "", "empty"},
+		{"gossip-key: #123456789abcdef", "gossip-key", "", "empty"},
+		{"data-dir: '/d '", "data-dir", "/d ", "white space"},
+		{"data-dir: ~/d", "data-dir", "~/d", "not expanded"},
+		{"zone: “a”", "zone", "“a”", "quotation marks"},
+	} {
+		for encoding, file := range textfiletest.Encodings(c.text) {
+			get, warned, err := loadYAML(t, string(file))
+			if err != nil || get(c.flag) != c.want || !strings.Contains(warned, c.warning) || c.warning == "" && warned != "" {
+				t.Errorf("%q (%s): value %q, warning %q, error %v", c.text, encoding, get(c.flag), warned, err)
+			}
+		}
+	}
+}
+
+func TestConfigErrors(t *testing.T) {
+	for text, want := range map[string]string{
+		"zone: a\n---\nencryption-key-file: k": "line 2 starts a second YAML document",
+		"zone: a\n...\nencryption-key-file: k": "document start",
+		" zone: a\nencryption-key-file: k":     "document start",
+		"zone: a\nzone: b":                     "already defined",
+		"zone=a":                               "name: value",
+		"data_dir: a":                          "no setting",
+		"audit-log: null":                      "null is ambiguous",
+		"seeds: [a, ~]":                        "null is ambiguous",
+		"encryption-key-file: [new, old]":      "one value",
+		"node-id: {{ name }}":                  "plain value",
+		"remotes: &r {us: *r}":                 "plain value",
+		"gossip-key: !secret":                  "tags",
+		"gossip-key: !!secret":                 "tags",
+		"gossip-key: !!binary secret":          "tags",
+		"gossip-key: &secret":                  "anchor",
+		"memory-mb: 0512":                      "octal",
+		"z\x00o\x00":                           "UTF-16",
+		"\xff\xfez\x00o":                       "truncated",
+	} {
+		_, _, err := loadYAML(t, text)
+		if got := fmt.Sprint(err); !strings.Contains(got, want) || !strings.Contains(got, "node.yaml") || strings.Contains(got, "secret") {
+			t.Errorf("%q: got %v, want %q", text, err, want)
+		}
+	}
+}
+
+func TestConfigVariables(t *testing.T) {
+	for name, value := range map[string]string{"EXPECT": "3\r", "ENCRYPTION_KEY_FILE": "", "ENCRYPTION_KEY": "secret", "LISTEN": "a", "SERVICE_HOST": "a", "PORT_8000_TCP": "a"} {
+		t.Setenv("ROUNDTABLE_"+name, value)
+	}
+	get, warned, err := loadYAML(t, "encryption-key-file: k")
+	if err != nil || get("expect") != "3" || !strings.Contains(warned, "ROUNDTABLE_ENCRYPTION_KEY_FILE, which overrides") {
+		t.Errorf("expect %s, warning %q, error %v", get("expect"), warned, err)
+	}
+	unknown := fmt.Sprint(unknownVariables(root(nil)))
+	for part, want := range map[string]bool{"ENCRYPTION_KEY:": true, "secret": false, "LISTEN": false, "SERVICE": false, "TCP": false} {
+		if strings.Contains(unknown, part) != want {
+			t.Errorf("%s in %s: want %t", part, unknown, want)
+		}
+	}
+}
+
+func TestConfigRemotes(t *testing.T) {
+	got, err := remotes([]string{"us=a:1,b:1, eu=c:1\nus=d:1"})
+	if err != nil || fmt.Sprint(got) != "map[eu:[c:1] us:[a:1 b:1 d:1]]" {
+		t.Errorf("%v, %v", got, err)
+	}
+	for _, bad := range []string{"a:1", "us=", "us=a:1;eu=b:1"} {
+		if _, err := remotes([]string{bad}); err == nil {
+			t.Errorf("%q was accepted", bad)
+		}
+	}
+}
+
+func TestConfigGossipKey(t *testing.T) {
+	const key = "0123456789abcdef"
+	for text, want := range map[string]string{"": "", key + "\r\n": key, "\ufeff" + key: key, key[1:] + "\n": key[1:] + "\n", "\n": "", "short": ""} {
+		if got, err := parseGossipKey(text); string(got) != want || (err != nil) != (want == "" && text != "") {
+			t.Errorf("%q: %q, %v", text, got, err)
+		}
+	}
+}

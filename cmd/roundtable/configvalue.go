@@ -1,0 +1,104 @@
+package main
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/spf13/pflag"
+)
+
+// verbatimSettings are never trimmed: that would give an existing node another identity,
+// data directory or key.
+var verbatimSettings = []string{"data-dir", "node-id", "region", "zone", "cluster", "gossip-key", keyCommandFlag}
+
+// ambiguousOctal matches integers whose decimal and octal readings differ.
+var ambiguousOctal = regexp.MustCompile(`^[+-]?0+[1-9][0-9]+$`)
+
+func isBlank(r rune) bool { return unicode.IsSpace(r) || r == '\ufeff' || r == '\u200b' }
+
+// splitList splits at commas and white space.
+func splitList(values ...string) []string {
+	return strings.FieldsFunc(strings.Join(values, ","), func(r rune) bool { return r == ',' || isBlank(r) })
+}
+
+// normalizeValue converts a value from a file or a variable to the form that its flag parses.
+func normalizeValue(f *pflag.Flag, value string) (string, error) {
+	if slices.Contains(verbatimSettings, f.Name) {
+		return value, nil
+	}
+	value = strings.TrimFunc(value, isBlank)
+	switch f.Value.Type() {
+	case "bool":
+		switch strings.ToLower(value) {
+		case "yes", "on":
+			return "true", nil
+		case "no", "off":
+			return "false", nil
+		}
+	case "int", "int64", "uint", "uint64":
+		if ambiguousOctal.MatchString(value) {
+			return "", fmt.Errorf("%s could be octal or decimal: remove the leading zero", value)
+		}
+	case "stringSlice":
+		// pflag reads only the first line, and keeps the space after a comma.
+		items := strings.FieldsFunc(value, func(r rune) bool { return r == ',' || r == '\n' })
+		for i := range items {
+			items[i] = strings.TrimSpace(items[i])
+		}
+		return strings.Join(items, ","), nil
+	}
+	return value, nil
+}
+
+// valueWarning describes a likely mistake in a valid value, without quoting the value.
+func valueWarning(f *pflag.Flag, value string) string {
+	switch {
+	case f.Value.Type() != "string" || f.Name == "ops-listen" || f.Name == "zone" && value == "":
+	case value == "":
+		return "the value is empty"
+	case f.Name == keyCommandFlag: // shell syntax
+	case f.Name == "gossip-key" && !isGossipKey(value): // trimmed or refused by parseGossipKey
+	case value != strings.TrimFunc(value, isBlank):
+		return "leading or trailing white space is part of the value"
+	case strings.Trim(value, `"'“”‘’`) != value:
+		return "the quotation marks are part of the value"
+	case strings.HasPrefix(value, "~/") || strings.Contains(value, "${"):
+		return "~ and ${...} are not expanded"
+	}
+	return ""
+}
+
+func isGossipKey(key string) bool { return len(key) == 16 || len(key) == 24 || len(key) == 32 }
+
+// parseGossipKey takes a key of a valid length as it is, and otherwise drops the white space
+// that a key from a file has around it.
+func parseGossipKey(text string) ([]byte, error) {
+	for _, key := range []string{text, strings.TrimRight(text, "\r\n"), strings.TrimFunc(text, isBlank)} {
+		if text == "" || isGossipKey(key) {
+			return []byte(key), nil
+		}
+	}
+	return nil, fmt.Errorf("--gossip-key has %d bytes, expected 16, 24 or 32: it is not decoded from hex or base64; openssl rand -hex 16 prints a valid key", len(text))
+}
+
+// remotes reads region=host:port settings into addresses by region. A variable cannot be
+// repeated, so a setting may be a list, in which a bare address belongs to the preceding region.
+func remotes(settings []string) (map[string][]string, error) {
+	all := map[string][]string{}
+	for _, s := range settings {
+		var region string
+		for _, address := range splitList(s) {
+			if name, rest, ok := strings.Cut(address, "="); ok {
+				region, address = name, rest
+			}
+			if region == "" || address == "" || strings.ContainsAny(region+address, `=;"'`) {
+				return nil, fmt.Errorf("remote %q is not region=host:port", s)
+			}
+			all[region] = append(all[region], address)
+		}
+	}
+	return all, nil
+}
