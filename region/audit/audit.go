@@ -25,6 +25,9 @@ type Event struct {
 	// names. A request that was not signed well has no principal.
 	Principal string `json:"principal,omitempty"`
 	AccessKey string `json:"accessKey,omitempty"`
+	// Provider and Subject identify the web identity behind the caller's session.
+	Provider string `json:"provider,omitempty"`
+	Subject  string `json:"subject,omitempty"`
 	// Source is the IP address that the request came from.
 	Source    string `json:"source"`
 	Operation string `json:"operation"`
@@ -34,6 +37,8 @@ type Event struct {
 	Request string `json:"request,omitempty"`
 	// Outcome is "success", or the name of the exception.
 	Outcome string `json:"outcome"`
+	// Truncated marks an event with a field that was cut to its size limit.
+	Truncated bool `json:"truncated,omitempty"`
 }
 
 // StandardError is the name of a log that goes there.
@@ -105,6 +110,7 @@ func closed(c io.Closer) error {
 
 // Write writes an event.
 func (l *Log) Write(e Event) {
+	e.truncate()
 	line, err := json.Marshal(e)
 	if err != nil {
 		panic(err) // texts and a time

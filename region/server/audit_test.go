@@ -104,8 +104,8 @@ func TestAuditOfOperators(t *testing.T) {
 		_ = answer.Body.Close()
 	}
 	want := []audit.Event{
-		{Region: apitest.Region, Source: "127.0.0.1", Operation: "POST /nodes/a/drain", Outcome: "success"},
-		{Region: apitest.Region, Source: "127.0.0.1", Operation: "POST /nodes/c/keep", Outcome: "Conflict"},
+		{Region: apitest.Region, Source: "127.0.0.1", Operation: "POST /nodes/a/drain", Resource: "arn:aws:roundtable:" + apitest.Region + ":000000000000:node/a", Outcome: "success"},
+		{Region: apitest.Region, Source: "127.0.0.1", Operation: "POST /nodes/c/keep", Resource: "arn:aws:roundtable:" + apitest.Region + ":000000000000:node/c", Outcome: "Conflict"},
 	}
 	if diff := cmp.Diff(want, events(t, name), cmpopts.IgnoreFields(audit.Event{}, "Time")); diff != "" {
 		t.Error(diff)

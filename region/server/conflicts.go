@@ -61,13 +61,9 @@ func conflictOf(table string, c *link.Conflict) Conflict {
 	return shown
 }
 
-// readConflicts answers with what a table has lost against other regions. Items are for who is
-// on the node's own machine: the port has no passwords.
+// readConflicts answers with what a table has lost against other regions.
 func (s *Server) readConflicts(o Options) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if !here(w, r) {
-			return
-		}
 		ctx, cancel := context.WithTimeout(r.Context(), changeTimeout)
 		defer cancel()
 		found, err := conflicts(ctx, o, r.PathValue("table"), cmp.Or(r.URL.Query().Get("region"), o.Region), r.URL.Query().Get("from"))

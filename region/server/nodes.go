@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"errors"
-	"net"
 	"net/http"
 	"time"
 
@@ -23,10 +22,10 @@ type Nodes interface {
 const changeTimeout = 20 * time.Second
 
 // changeNodes changes which nodes hold data.
-func changeNodes(nodes Nodes) http.Handler {
+func changeNodes(nodes Nodes, verb string) http.Handler {
 	return operated(func(ctx context.Context, r *http.Request) error {
 		id, fewer := cluster.NodeID(r.PathValue("id")), r.URL.Query().Has("fewer-peers")
-		switch r.PathValue("what") {
+		switch verb {
 		case "drain":
 			return nodes.Depart(ctx, id, catalog.Drained, fewer)
 		case "remove":
@@ -42,13 +41,9 @@ func changeNodes(nodes Nodes) http.Handler {
 // errNoChange is of a change that there is not.
 var errNoChange = errors.New("there is no such change")
 
-// operated serves operators who are on the node's own machine, and programs there that
-// are no web pages: the port has no passwords.
+// operated serves a change that has no response body.
 func operated(change func(context.Context, *http.Request) error) http.Handler {
-	return http.NewCrossOriginProtection().Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !here(w, r) {
-			return
-		}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), changeTimeout)
 		defer cancel()
 		err := change(ctx, r)
@@ -60,15 +55,5 @@ func operated(change func(context.Context, *http.Request) error) http.Handler {
 		default:
 			refuse(w, err, http.StatusConflict)
 		}
-	}))
-}
-
-// here refuses whoever is not on the node's own machine.
-func here(w http.ResponseWriter, r *http.Request) bool {
-	host, _, _ := net.SplitHostPort(r.RemoteAddr)
-	if ip := net.ParseIP(host); ip == nil || !ip.IsLoopback() {
-		http.Error(w, "this is for the node's own machine: run the command there", http.StatusForbidden)
-		return false
-	}
-	return true
+	})
 }

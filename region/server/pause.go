@@ -16,12 +16,9 @@ import (
 const pausePath = "/replication/"
 
 // pauseReplication stops the exchange of a table's changes with another region, and has it go on.
-func pauseReplication(self string, tables control.Tables) http.Handler {
+func pauseReplication(self string, tables control.Tables, what string) http.Handler {
 	return operated(func(ctx context.Context, r *http.Request) error {
-		region, what := r.PathValue("region"), r.PathValue("what")
-		if what != "pause" && what != "resume" {
-			return errNoChange
-		}
+		region := r.PathValue("region")
 		_, err := tables.UpdateTable(ctx, r.PathValue("table"), func(t *catalog.Table) error {
 			paused := slices.DeleteFunc(slices.Clone(t.Paused), func(name string) bool { return name == region })
 			// What was paused can be resumed, whatever has become of the replica.

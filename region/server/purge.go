@@ -33,10 +33,7 @@ type Purged struct {
 }
 
 func (s *Server) purge(purge PurgeFunc) http.Handler {
-	return http.NewCrossOriginProtection().Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !here(w, r) {
-			return
-		}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), changeTimeout)
 		defer cancel()
 		var result Purged
@@ -56,7 +53,7 @@ func (s *Server) purge(purge PurgeFunc) http.Handler {
 		if err := json.NewEncoder(w).Encode(result); err != nil {
 			s.log.Debug("failed to send the purge result", "err", err)
 		}
-	}))
+	})
 }
 
 // parsePurge is strict, because ignoring a mistyped parameter would purge more than intended.

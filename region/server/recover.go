@@ -19,22 +19,10 @@ const recoverPath = "/recover/"
 // RecoverFunc is union.Unions.Recover.
 type RecoverFunc func(context.Context, union.RecoverRequest) (*union.RecoveryReport, error)
 
-func (s *Server) recoverStrong(run RecoverFunc) http.Handler {
-	return http.NewCrossOriginProtection().Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !here(w, r) {
-			return
-		}
+func (s *Server) recoverStrong(run RecoverFunc, verb string) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		req := union.RecoverRequest{Lost: strings.Split(r.PathValue("regions"), ",")}
-		switch r.PathValue("what") {
-		case "report":
-		case "confirm":
-			req.Confirm = true
-		case "accept-missing":
-			req.Confirm, req.AcceptMissing = true, true
-		default:
-			http.NotFound(w, r)
-			return
-		}
+		req.Confirm, req.AcceptMissing = verb != "report", verb == "accept-missing"
 		report, err := run(r.Context(), req)
 		if err != nil {
 			refuse(w, err, http.StatusConflict)
@@ -44,5 +32,5 @@ func (s *Server) recoverStrong(run RecoverFunc) http.Handler {
 		if err := json.NewEncoder(w).Encode(report); err != nil {
 			s.log.Debug("failed to send the recovery report", "err", err)
 		}
-	}))
+	})
 }

@@ -10,14 +10,12 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
 	"net"
 	"net/http"
-	"net/http/pprof"
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
@@ -60,7 +58,7 @@ type Options struct {
 	// nil serves none. The Server closes it.
 	Operations net.Listener
 	// OperationsOnAPI serves operators on the API's port too. It is for
-	// development: everybody who reaches that port sees what they see.
+	// development. The same access rules apply on both ports.
 	OperationsOnAPI bool
 	// InPlaceOfLocal answers visits as DynamoDB Local does: see local.go.
 	InPlaceOfLocal bool
@@ -96,7 +94,7 @@ type Options struct {
 	PretendKeys bool
 	// Authenticate finds out who calls. nil lets everybody in.
 	Authenticate func(r *http.Request, body []byte) (*policy.Principal, error)
-	// Sessions has users take on roles. nil has no such service.
+	// Sessions has users take on roles, and verifies operators' signatures. nil does neither.
 	Sessions *auth.Verifier
 	// Plausible checks the same as far as that goes before the body is read. nil
 	// lets everybody send large ones.
@@ -138,7 +136,7 @@ type Options struct {
 	RefreshTables func(ctx context.Context) error
 	// AwaitTTL is control.Options.AwaitTTL.
 	AwaitTTL func(ctx context.Context, t *catalog.Table) error
-	// Nodes lets operators on the node's own machine move its region's peers. nil lets nobody.
+	// Nodes lets operators move its region's peers. nil lets nobody.
 	Nodes Nodes
 	// Logger is where trouble is told. nil means slog.Default.
 	Logger *slog.Logger
@@ -187,8 +185,12 @@ func Prepare(o Options) (*Server, error) {
 		handler = inPlaceOfLocal(handler)
 	}
 	handler = s.withHealthChecks(s.untilOpen(handler))
+	guard, err := s.operationsHandler(o)
+	if err != nil {
+		return nil, err
+	}
 	if o.OperationsOnAPI {
-		handler = both(s.operationsHandler(o), handler)
+		handler = both(guard, handler)
 	}
 	clients := newHTTPServer(tellPanics(handler, o.Logger), o.Logger)
 	clients.IdleTimeout = cmp.Or(o.IdleTimeout, idleTimeout)
@@ -196,7 +198,7 @@ func Prepare(o Options) (*Server, error) {
 	s.api.MaxConns(o.MaxConns)
 	s.serve("api", s.api, secured(o.API, o.TLS))
 	if o.Operations != nil {
-		operations := tellPanics(s.operationsHandler(o), o.Logger)
+		operations := tellPanics(guard, o.Logger)
 		s.operations = httpserve.New(newHTTPServer(operations, o.Logger))
 		if !o.OperationsTLS {
 			o.TLS = nil
@@ -216,22 +218,11 @@ func secured(l net.Listener, c *tls.Config) net.Listener {
 // Open begins to carry out what clients ask for. It is called once.
 func (s *Server) Open() { close(s.opened) }
 
-// both serves operators and clients. A mux redirects paths like "//", which SDKs
-// do not follow.
-func both(operations *http.ServeMux, api http.Handler) http.Handler {
-	operations.Handle("/", api)
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if forOperators(r) {
-			operations.ServeHTTP(w, r)
-		} else {
-			api.ServeHTTP(w, r)
-		}
-	})
-}
+const defaultAccount = "000000000000"
 
 // newHandler makes the handler of the API.
 func newHandler(o Options) (http.Handler, error) {
-	account := cmp.Or(o.Account, "000000000000")
+	account := cmp.Or(o.Account, defaultAccount)
 	var home constraint.Home
 	if !o.AnyHome {
 		home = constraint.Home{Region: o.Region, Account: account}
@@ -364,56 +355,6 @@ func shutdown(ctx context.Context, server *httpserve.Server) error {
 		err = errors.Join(fmt.Errorf("server: requests were cut off: %w", err), server.Close())
 	}
 	return err
-}
-
-// operationsHandler serves operators: /healthz says that the process lives,
-// /readyz whether it should get requests.
-func (s *Server) operationsHandler(o Options) *http.ServeMux {
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /healthz", serveLiveness)
-	mux.HandleFunc("GET /readyz", s.serveReadiness)
-	if o.Profile {
-		mux.HandleFunc("GET /debug/pprof/", pprof.Index)
-		mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
-		mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
-	}
-	if o.Telemetry != nil {
-		mux.Handle("GET /metrics", o.Telemetry.Handler())
-	}
-	if o.Status != nil {
-		mux.HandleFunc("GET /status", func(w http.ResponseWriter, r *http.Request) {
-			w.Header().Set("Content-Type", "application/json")
-			enc := json.NewEncoder(w)
-			enc.SetIndent("", "  ")
-			if err := enc.Encode(o.Status(r.Context())); err != nil {
-				s.log.Debug("status was not sent", "err", err)
-			}
-		})
-	}
-	if o.VerifyIndexes != nil {
-		mux.Handle("POST "+verifyPath, operating(o, s.verifyIndexes(o)))
-	}
-	if o.Conflicts != nil {
-		mux.HandleFunc("GET /conflicts/{table}", s.readConflicts(o))
-	}
-	if o.Recover != nil {
-		mux.Handle("POST "+recoverPath+"{regions}/{what}", operating(o, s.recoverStrong(o.Recover)))
-	}
-	if o.Purge != nil {
-		mux.Handle("POST "+purgePath+"{table}/{kind}", operating(o, s.purge(o.Purge)))
-	}
-	if o.Nodes != nil {
-		mux.Handle("POST /nodes/{id}/{what}", operating(o, changeNodes(o.Nodes)))
-	}
-	if o.Drains != nil {
-		mux.Handle("POST "+pausePath+"{table}/{region}/force-delete", operating(o, endDrain(o.Drains.ForceDelete)))
-		mux.Handle("POST "+pausePath+"{table}/{region}/cancel-delete", operating(o, endDrain(o.Drains.CancelDelete)))
-	}
-	if o.VerifyReplicas != nil {
-		mux.Handle("POST "+pausePath+"{table}/verify", operating(o, s.verifyReplicas(o)))
-	}
-	mux.Handle("POST "+pausePath+"{table}/{region}/{what}", operating(o, pauseReplication(o.Region, o.Tables)))
-	return mux
 }
 
 var (

@@ -4,7 +4,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"net/http"
-	"strings"
+	"slices"
 
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -14,14 +14,8 @@ import (
 //	POST /indexes/verify?table=orders&from=…
 //
 // The answer is a router.Verified, as JSON. Its next is the from of the part that follows.
+// It is encrypted, and other nodes answer it with 421 Misdirected Request.
 const verifyPath = "/indexes/verify"
-
-// forOperators reports whether a request that came by the clients' door is an operator's.
-// Clients may use any path, and name their operation in a header.
-func forOperators(r *http.Request) bool {
-	ours := r.URL.Path == verifyPath || strings.HasPrefix(r.URL.Path, pausePath) || strings.HasPrefix(r.URL.Path, purgePath) || strings.HasPrefix(r.URL.Path, recoverPath)
-	return r.Method == http.MethodGet || ours && r.Header.Get("X-Amz-Target") == ""
-}
 
 // refuse answers with an error: with a status of its own if the request is to blame.
 func refuse(w http.ResponseWriter, err error, toBlame int) {
@@ -40,11 +34,18 @@ func (s *Server) verifyIndexes(o Options) http.HandlerFunc {
 			http.Error(w, "from is not what an earlier answer had as next", http.StatusBadRequest)
 			return
 		}
-		verified, err := o.VerifyIndexes(r.Context(), query.Get("table"), from)
-		if err != nil {
-			refuse(w, err, http.StatusBadRequest)
+		table := query.Get("table")
+		from, ok := openCursor(table, from)
+		if !ok {
+			http.Error(w, "from is not a cursor of this node and table, or the node has restarted: start again, at a single node's address", http.StatusMisdirectedRequest)
 			return
 		}
+		verified, err := o.VerifyIndexes(r.Context(), table, from)
+		if err != nil {
+			s.refuseVerify(w, r, err)
+			return
+		}
+		verified.Next = sealCursor(table, verified.Next)
 		w.Header().Set("Content-Type", "application/json")
 		if err := json.NewEncoder(w).Encode(verified); err != nil {
 			s.log.Debug("what became of indexes was not sent", "err", err)
@@ -61,8 +62,12 @@ func (s *Server) verifyReplicas(o Options) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		verified, err := o.VerifyReplicas(r.Context(), r.PathValue("table"), r.URL.Query().Get("run"))
 		if err != nil {
-			refuse(w, err, http.StatusBadRequest)
+			s.refuseVerify(w, r, err)
 			return
+		}
+		verified.Results = slices.Clone(verified.Results) // shared by all callers of the run
+		for i, result := range verified.Results {
+			verified.Results[i].Trouble = s.redact(r, result.Trouble)
 		}
 		w.Header().Set("Content-Type", "application/json")
 		if err := json.NewEncoder(w).Encode(verified); err != nil {

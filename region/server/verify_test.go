@@ -2,6 +2,8 @@ package server_test
 
 import (
 	"context"
+	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -38,9 +40,17 @@ func TestVerifyIndexes(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.Open()
+	var first router.Verified
+	_, page, err := postTo(t, back.client(t), "/indexes/verify?table=orders", "", "")
+	if err != nil || json.Unmarshal([]byte(page), &first) != nil {
+		t.Fatal(page, err)
+	}
+	next := base64.StdEncoding.EncodeToString(first.Next)
 	for _, tt := range []struct{ table, from, want string }{
-		{"orders", "", `200 {"items":5,"entries":0,"missing":0,"stale":0,"leftOver":0,"next":"//4="}`},
-		{"orders", "//4=", `200 {"items":2,"entries":0,"missing":0,"stale":1,"leftOver":0}`},
+		{"orders", "", `200 {"items":5,"entries":0,"missing":0,"stale":0,"leftOver":0,"next":"`},
+		{"orders", "//4=", "421 from is not"},
+		{"busy", next, "421 from is not"},
+		{"orders", next, `200 {"items":2,"entries":0,"missing":0,"stale":1,"leftOver":0}`},
 		{"orders", "?", "400 from is not"},
 		{"other", "", "400 "},
 		{"busy", "", "503 "},

@@ -1,0 +1,39 @@
+package audit
+
+import (
+	"unicode/utf8"
+
+	"github.com/roundtabledb/roundtable/region/policy"
+)
+
+// maxField bounds the encoded size of a field. It fits the longest valid index ARN.
+const maxField = 1024
+
+// SetCaller records who made the request. p may be nil.
+func (e *Event) SetCaller(p *policy.Principal) {
+	if p != nil {
+		e.Principal, e.AccessKey, e.Provider, e.Subject = p.ARN, p.Key, p.Provider, p.Subject
+	}
+}
+
+// truncate bounds every field, because even unauthenticated callers choose some of them.
+func (e *Event) truncate() {
+	for _, field := range []*string{&e.Region, &e.Node, &e.Principal, &e.AccessKey, &e.Provider, &e.Subject, &e.Source, &e.Operation, &e.Resource, &e.Request, &e.Outcome} {
+		size := 0
+		for i, r := range *field {
+			if size += encodedSize(r); size > maxField {
+				*field, e.Truncated = (*field)[:i], true
+				break
+			}
+		}
+	}
+}
+
+// encodedSize is an upper bound of the bytes that r takes in a JSON string.
+func encodedSize(r rune) int {
+	switch max(r, 0x1f) {
+	case 0x1f, '"', '\\', '<', '>', '&', '\u2028', '\u2029', utf8.RuneError:
+		return len(`\u0000`)
+	}
+	return utf8.RuneLen(r)
+}

@@ -1,0 +1,123 @@
+package server
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/pprof"
+	"slices"
+
+	"github.com/roundtabledb/roundtable/region/access"
+	"github.com/roundtabledb/roundtable/region/audit"
+	"github.com/roundtabledb/roundtable/region/opsguard"
+)
+
+// operationsHandler builds the only handler through which operator routes are served.
+func (s *Server) operationsHandler(o Options) (*opsguard.Guard, error) {
+	o.Account = cmp.Or(o.Account, defaultAccount)
+	policies := &access.Guard{Region: o.Region, Account: o.Account, Now: o.Now}
+	guard := opsguard.Options{Region: o.Region, Authorize: policies.Operate}
+	if o.Sessions != nil {
+		guard.Authenticate = o.Sessions.VerifyFor
+	}
+	if o.Audit != nil {
+		guard.Audit = func(e audit.Event) {
+			e.Time, e.Region, e.Node = o.Now().UTC(), o.Region, o.Node
+			o.Audit.Write(e)
+		}
+	}
+	return opsguard.New(guard, slices.Concat(s.publicRoutes(o), s.verifyRoutes(o), s.operatorRoutes(o)))
+}
+
+// both serves operators and clients on one port. Clients may use any path, and name their
+// operation in a header.
+func both(operations *opsguard.Guard, api http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if (r.Method == http.MethodGet || r.Header.Get("X-Amz-Target") == "") && operations.Matches(r) {
+			operations.ServeHTTP(w, r)
+		} else {
+			api.ServeHTTP(w, r)
+		}
+	})
+}
+
+func (s *Server) publicRoutes(o Options) (routes []opsguard.Route) {
+	add := func(pattern string, h http.HandlerFunc) {
+		routes = append(routes, opsguard.Route{Pattern: pattern, Class: opsguard.Public, Handler: h})
+	}
+	add("GET /healthz", serveLiveness)
+	add("GET /readyz", s.serveReadiness)
+	if o.Telemetry != nil {
+		add("GET /metrics", o.Telemetry.Handler().ServeHTTP)
+	}
+	if o.Status != nil {
+		add("GET /status", func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Type", "application/json")
+			enc := json.NewEncoder(w)
+			enc.SetIndent("", "  ")
+			if err := enc.Encode(o.Status(r.Context())); err != nil {
+				s.log.Debug("status was not sent", "err", err)
+			}
+		})
+	}
+	return routes
+}
+
+func (s *Server) verifyRoutes(o Options) (routes []opsguard.Route) {
+	if o.VerifyIndexes != nil {
+		routes = append(routes, opsguard.Route{
+			Pattern: "POST " + verifyPath, Class: opsguard.Redacted, Action: "VerifyIndexes", Handler: s.verifyIndexes(o),
+			Resource: func(r *http.Request) string { return o.tableARN(o.Region, r.URL.Query().Get("table")) },
+		})
+	}
+	if o.VerifyReplicas != nil {
+		routes = append(routes, opsguard.Route{
+			Pattern: "POST " + pausePath + "{table}/verify", Class: opsguard.Redacted, Action: "VerifyReplicas", Handler: s.verifyReplicas(o),
+			Resource: func(r *http.Request) string { return o.tableARN(o.Region, r.PathValue("table")) },
+		})
+	}
+	return routes
+}
+
+func (s *Server) operatorRoutes(o Options) (routes []opsguard.Route) {
+	add := func(enabled bool, pattern, action string, resource func(*http.Request) string, h http.Handler) {
+		if enabled {
+			routes = append(routes, opsguard.Route{Pattern: pattern, Class: opsguard.Operator, Action: action, Resource: resource, Handler: h})
+		}
+	}
+	prefix := fmt.Sprintf("arn:aws:%s:%s:%s:", opsguard.Service, o.Region, o.Account)
+	cluster := func(*http.Request) string { return prefix + "cluster" }
+	node := func(r *http.Request) string { return prefix + "node/" + cmp.Or(r.PathValue("id"), o.Node) }
+	table := func(r *http.Request) string { return o.tableARN(o.Region, r.PathValue("table")) }
+	replica := func(r *http.Request) string {
+		return o.tableARN(cmp.Or(r.URL.Query().Get("region"), o.Region), r.PathValue("table"))
+	}
+
+	add(o.Profile, "GET /debug/pprof/", "Profile", node, http.HandlerFunc(pprof.Index))
+	add(o.Profile, "GET /debug/pprof/profile", "Profile", node, http.HandlerFunc(pprof.Profile))
+	add(o.Profile, "GET /debug/pprof/trace", "Profile", node, http.HandlerFunc(pprof.Trace))
+
+	add(o.Conflicts != nil, "GET /conflicts/{table}", "ReadConflicts", replica, s.readConflicts(o))
+	add(o.Purge != nil, "POST "+purgePath+"{table}/{kind}", "PurgeRecords", table, s.purge(o.Purge))
+
+	for verb, action := range map[string]string{"drain": "DrainNode", "remove": "RemoveNode", "keep": "KeepNode"} {
+		add(o.Nodes != nil, "POST /nodes/{id}/"+verb, action, node, changeNodes(o.Nodes, verb))
+	}
+	for verb, action := range map[string]string{"report": "DescribeRecovery", "confirm": "RecoverStrongTables", "accept-missing": "RecoverStrongTables"} {
+		add(o.Recover != nil, "POST "+recoverPath+"{regions}/"+verb, action, cluster, s.recoverStrong(o.Recover, verb))
+	}
+
+	const replication = "POST " + pausePath + "{table}/{region}/"
+	add(true, replication+"pause", "PauseReplication", table, pauseReplication(o.Region, o.Tables, "pause"))
+	add(true, replication+"resume", "ResumeReplication", table, pauseReplication(o.Region, o.Tables, "resume"))
+	if o.Drains != nil {
+		add(true, replication+"force-delete", "ForceDeleteReplica", table, endDrain(o.Drains.ForceDelete))
+		add(true, replication+"cancel-delete", "CancelDeleteReplica", table, endDrain(o.Drains.CancelDelete))
+	}
+	return routes
+}
+
+func (o *Options) tableARN(region, table string) string {
+	return fmt.Sprintf("arn:aws:dynamodb:%s:%s:table/%s", region, o.Account, table)
+}
