@@ -104,7 +104,7 @@ func (g *Guard) decide(r *awsjson.Request, n *Need) error {
 	var why string
 	switch {
 	case caller == policy.Denied:
-		why = " with an explicit deny in an identity-based policy"
+		why = policy.ExplainDenial(&request)
 	case resource == policy.Denied:
 		why = " with an explicit deny in a resource-based policy"
 	case caller == policy.Allowed || resource == policy.Allowed:

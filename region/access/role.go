@@ -13,6 +13,9 @@ func (g *Guard) Assume(r *awsjson.Request, role string, trust *policy.Document, 
 		if value := said[key]; value != "" {
 			return known(value, true)
 		}
+		if key == "aws:principalaccount" && r.Caller.Account() == "" {
+			return nil, nil
+		}
 		return g.values(r, &Need{Action: r.Operation}, key)
 	}}
 	own, err := policy.Decide(r.Caller.Policies, &request)

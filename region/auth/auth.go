@@ -30,6 +30,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/policy"
+	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 // Service is the service's name in the scope of signatures, for DynamoDB and
@@ -52,6 +53,8 @@ type Options struct {
 	// so by this or by the machine's own clock: where all machines have slept, the region
 	// follows their clocks only after a while.
 	Now func() time.Time
+	// ClusterVersion returns the region's cluster version. The default is the newest.
+	ClusterVersion func() command.Level
 	// Logger hears of what was read. The default discards.
 	Logger *slog.Logger
 }
@@ -77,6 +80,9 @@ type state struct {
 func New(o Options) (*Verifier, error) {
 	if o.Now == nil {
 		o.Now = time.Now
+	}
+	if o.ClusterVersion == nil {
+		o.ClusterVersion = func() command.Level { return command.NewestLevel }
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -136,6 +142,9 @@ func (v *Verifier) read(text []byte) error {
 		said = append(said, "profilesWithoutKey", read.without)
 	}
 	v.o.Logger.Info("read the credentials", said...)
+	for _, f := range read.findings {
+		v.o.Logger.Warn("policy statement can never match", "file", v.o.File, "policy", f.path, "statement", f.Statement, "reason", f.Reason)
+	}
 	return nil
 }
 
@@ -204,7 +213,7 @@ func (v *Verifier) claim(service string, r *http.Request) (claim, error) {
 	s := v.state.Load()
 	key, ok := s.keys[a.scope.accessKey]
 	if !ok && a.token != "" {
-		if key, ok, err = s.session(a.scope.accessKey, a.token, v.o.Now()); err != nil {
+		if key, ok, err = s.session(a.scope.accessKey, a.token, v.o.Now(), v.o.ClusterVersion()); err != nil {
 			return said, err
 		}
 	}

@@ -20,6 +20,8 @@ type contents struct {
 	seals []cipher.AEAD
 	// providers vouch for others than users.
 	providers []*provider
+	// findings are the policy statements that can never match.
+	findings []finding
 }
 
 // ParseKeys returns the keys of a file, and the names of profiles without one. The file has

@@ -9,10 +9,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/policy"
+	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 // Role is what users may take on, to do what it may for a while.
@@ -23,6 +26,8 @@ type Role struct {
 	// MaxDuration is for how long at the most.
 	MaxDuration time.Duration
 	principal   policy.Principal
+	// federated says that Trust may admit web identities.
+	federated bool
 }
 
 // Role finds a role by its name, nil if there is none.
@@ -38,7 +43,23 @@ type session struct {
 	Key     string `json:"k"`
 	Secret  string `json:"s"`
 	Expires int64  `json:"e"`
+	// Origin is absent from tokens of releases before cluster version 7, which also ignore it.
+	Origin *origin `json:"o,omitempty"`
+	// Policy is the session policy.
+	Policy []byte `json:"p,omitempty"`
 }
+
+// origin records who started a session: see policy.Principal.
+type origin struct {
+	Provider string `json:"p,omitempty"`
+	Subject  string `json:"s,omitempty"`
+	Audience string `json:"a,omitempty"`
+	Chained  bool   `json:"c,omitempty"`
+}
+
+// restrictedPrefix starts a token that has a session policy, and is its associated data. A release
+// that would ignore the policy cannot open such a token, even with the prefix removed.
+const restrictedPrefix = "v2."
 
 // minSessionKey is how many letters a session key has at the least.
 const minSessionKey = 32
@@ -66,33 +87,59 @@ func newSeals(keys []string) ([]cipher.AEAD, error) {
 
 // Begin begins a session of a role, and returns its key and who it is of.
 func (v *Verifier) Begin(role, name string, until time.Time) (Key, error) {
+	return v.BeginFor(new(policy.Principal), role, name, "", until)
+}
+
+// BeginFor is Begin for a session that keeps the caller's claims and has an optional session policy.
+func (v *Verifier) BeginFor(caller *policy.Principal, role, name, sessionPolicy string, until time.Time) (Key, error) {
+	prefix := ""
+	if sessionPolicy != "" {
+		if v.o.ClusterVersion() < command.SeventhLevel {
+			return Key{}, awsjson.NewException("ValidationError", "A session policy requires cluster version %d. Upgrade all nodes of the region.", command.SeventhLevel)
+		}
+		prefix = restrictedPrefix
+	}
 	s := v.state.Load()
 	if s.roles[role] == nil || len(s.seals) == 0 {
 		return Key{}, errors.New("auth: there is no such role any more")
 	}
 	made := session{Role: role, Name: name, Key: "ASIA" + rand.Text()[:16], Secret: rand.Text() + rand.Text()[:14], Expires: until.Unix()}
+	made.Origin = &origin{Provider: caller.Provider, Subject: caller.Subject, Audience: caller.Audience, Chained: caller.Role != ""}
+	made.Policy = []byte(sessionPolicy)
 	text, err := json.Marshal(made)
 	if err != nil {
 		return Key{}, err
 	}
-	return made.key(s.roles[role], base64.StdEncoding.EncodeToString(s.seals[0].Seal(nil, nil, text, nil))), nil
+	return made.key(s.roles[role], prefix+base64.StdEncoding.EncodeToString(s.seals[0].Seal(nil, nil, text, []byte(prefix))))
 }
 
 // key is the key of a session.
-func (s *session) key(role *Role, token string) Key {
+func (s *session) key(role *Role, token string) (Key, error) {
 	p := role.principal
 	p.ARN, p.Role, p.Key = "arn:aws:sts::"+account+":assumed-role/"+s.Role+"/"+s.Name, role.ARN, s.Key
-	return Key{Profile: s.Role, ID: s.Key, Secret: s.Secret, SessionToken: token, Principal: &p}
+	if o := s.Origin; o != nil {
+		p.Provider, p.Subject, p.Audience, p.Chained = o.Provider, o.Subject, o.Audience, o.Chained
+	}
+	if len(s.Policy) > 0 {
+		d, err := policy.ParseSession(s.Policy)
+		if err != nil {
+			return Key{}, fmt.Errorf("auth: session policy: %w", err)
+		}
+		p.Policies = append(slices.Clip(p.Policies), d)
+	}
+	return Key{Profile: s.Role, ID: s.Key, Secret: s.Secret, SessionToken: token, Principal: &p}, nil
 }
 
 // session opens a token; false if it is none of this file's, or of another key.
-func (s *state) session(key, token string, now time.Time) (Key, bool, error) {
-	sealed, err := base64.StdEncoding.DecodeString(token)
+func (s *state) session(key, token string, now time.Time, version command.Level) (Key, bool, error) {
+	encoded := strings.TrimPrefix(token, restrictedPrefix)
+	prefix := []byte(token[:len(token)-len(encoded)])
+	sealed, err := base64.StdEncoding.DecodeString(encoded)
 	if err != nil {
 		return Key{}, false, nil
 	}
 	for _, seal := range s.seals {
-		text, err := seal.Open(nil, nil, sealed, nil)
+		text, err := seal.Open(nil, nil, sealed, prefix)
 		if err != nil {
 			continue
 		}
@@ -107,7 +154,14 @@ func (s *state) session(key, token string, now time.Time) (Key, bool, error) {
 		case now.Unix() >= said.Expires:
 			return Key{}, false, awsjson.NewException("ExpiredTokenException", "The security token included in the request is expired")
 		}
-		return said.key(role, token), true, nil
+		opened, err := said.key(role, token)
+		if err != nil {
+			return Key{}, false, err
+		}
+		// During an upgrade old nodes still issue and accept tokens without claims, so failing
+		// closed would only lock out legitimate callers.
+		opened.Principal.UnknownClaims = said.Origin == nil && role.federated && version >= command.SeventhLevel
+		return opened, true, nil
 	}
 	return Key{}, false, nil
 }

@@ -116,6 +116,7 @@ func parseUsers(text string) (contents, error) {
 	if len(c.roles) > 0 && len(file.SessionKeys) == 0 {
 		return contents{}, errors.New("nobody could take on a role without SessionKeys")
 	}
+	c.findings = file.lint(&c)
 	var err error
 	c.seals, err = newSeals(file.SessionKeys)
 	return c, err
@@ -185,5 +186,6 @@ func (f *usersText) role(name string) (*Role, error) {
 		return nil, errors.New("MaxSessionDuration is between 3600 and 43200 seconds")
 	}
 	r.Trust = &text.Trust.Document
+	r.federated = r.Trust.MayAllow("sts:AssumeRoleWithWebIdentity")
 	return r, nil
 }

@@ -5,15 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/url"
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/coreos/go-oidc/v3/oidc"
 	"github.com/go-jose/go-jose/v4"
+	"github.com/go-jose/go-jose/v4/jwt"
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/roundtabledb/roundtable/region/awsjson"
@@ -24,9 +23,12 @@ import (
 type provider struct {
 	// name is its URL without the scheme, as condition keys and ARNs have it.
 	name      string
+	issuer    string
 	audiences []string
-	verifier  *oidc.IDTokenVerifier
+	keys      *keyCache
 }
+
+func (p *provider) arn() string { return "arn:aws:iam::" + account + ":oidc-provider/" + p.name }
 
 // providerText is how a file describes one: whom its tokens have to be for, and its public keys,
 // a JWKS or the name of a file or a URL that has one.
@@ -38,8 +40,8 @@ type providerText struct {
 // algorithms are how tokens may be signed: not by a secret that both sides have.
 var algorithms = []string{oidc.RS256, oidc.RS384, oidc.RS512, oidc.PS256, oidc.PS384, oidc.PS512, oidc.ES256, oidc.ES384, oidc.ES512, oidc.EdDSA}
 
-// keysTimeout is how long a provider may take to tell its keys.
-const keysTimeout = 5 * time.Second
+// maxSubject is the limit of OpenID Connect and STS. It bounds session tokens and audit events.
+const maxSubject = 255
 
 func newProvider(issuer string, text providerText) (*provider, error) {
 	u, err := url.Parse(issuer)
@@ -55,44 +57,24 @@ func newProvider(issuer string, text providerText) (*provider, error) {
 	}
 	return &provider{
 		name: strings.TrimPrefix(issuer, "https://"), audiences: text.Audiences,
-		verifier: oidc.NewVerifier(issuer, keys, &oidc.Config{SkipClientIDCheck: true, SupportedSigningAlgs: algorithms}),
+		issuer: issuer, keys: keys,
 	}, nil
 }
 
-func (t *providerText) keys() (oidc.KeySet, error) {
+func (t *providerText) keys() (*keyCache, error) {
 	if t.JWKS.Kind() == '{' {
-		return readKeySet(t.JWKS)
+		c := newKeyCache(func(context.Context) ([]byte, error) { return t.JWKS, nil })
+		return c, c.refresh(context.Background())
 	}
 	var place string
 	if err := json.Unmarshal(t.JWKS, &place); err != nil {
 		return nil, errors.New("it is the public keys, or the name of a file or a URL that has them")
 	}
 	if strings.HasPrefix(place, "https://") || strings.HasPrefix(place, "http://") {
-		client := &http.Client{Timeout: keysTimeout}
-		return oidc.NewRemoteKeySet(oidc.ClientContext(context.Background(), client), place), nil
+		return newKeyCache(func(ctx context.Context) ([]byte, error) { return downloadKeySet(ctx, place) }), nil
 	}
-	text, err := os.ReadFile(place)
-	if err != nil {
-		return nil, err
-	}
-	return readKeySet(text)
-}
-
-func readKeySet(text []byte) (oidc.KeySet, error) {
-	var set jose.JSONWebKeySet
-	if err := json.Unmarshal(text, &set); err != nil {
-		return nil, err
-	}
-	keys := new(oidc.StaticKeySet)
-	for _, k := range set.Keys {
-		if public := k.Public(); public.Valid() {
-			keys.PublicKeys = append(keys.PublicKeys, public.Key)
-		}
-	}
-	if len(keys.PublicKeys) == 0 {
-		return nil, errors.New("there is no public key")
-	}
-	return keys, nil
+	c := newKeyCache(func(context.Context) ([]byte, error) { return os.ReadFile(place) })
+	return c, c.refresh(context.Background())
 }
 
 // WebIdentity is somebody for whom a provider vouches.
@@ -104,24 +86,56 @@ type WebIdentity struct {
 
 // Identify finds out whose token this is.
 func (v *Verifier) Identify(ctx context.Context, token string) (*WebIdentity, error) {
-	refusal := errors.New("no provider of the file of users has made it")
-	for _, p := range v.state.Load().providers {
-		said, err := p.verifier.Verify(ctx, token)
-		var expired *oidc.TokenExpiredError
-		switch {
-		case errors.As(err, &expired):
-			return nil, awsjson.NewException("ExpiredTokenException", "Token expired: current date/time must be before the expiration date/time")
-		case err != nil:
-			refusal = err
-			continue
-		}
-		at := slices.IndexFunc(said.Audience, func(a string) bool { return slices.Contains(p.audiences, a) })
-		if at < 0 {
-			return nil, awsjson.NewException("InvalidIdentityToken", "Incorrect token audience")
-		}
-		return &WebIdentity{
-			Provider: p.name, ARN: "arn:aws:iam::" + account + ":oidc-provider/" + p.name, Subject: said.Subject, Audience: said.Audience[at],
-		}, nil
+	p, err := v.providerOf(token)
+	if err != nil {
+		return nil, invalidToken(err)
 	}
-	return nil, awsjson.NewException("InvalidIdentityToken", "The web identity token is not accepted: %v", refusal)
+	keys, err := p.keys.keysFor(ctx, token, v.o.Logger.With("provider", p.issuer))
+	if err != nil {
+		return nil, awsjson.NewException("IDPCommunicationError", "The keys of the identity provider could not be retrieved. Retry the request.")
+	}
+	claims, err := oidc.NewVerifier(p.issuer, keys, &oidc.Config{SkipClientIDCheck: true, SupportedSigningAlgs: algorithms}).Verify(ctx, token)
+	var expired *oidc.TokenExpiredError
+	switch {
+	case errors.As(err, &expired):
+		return nil, awsjson.NewException("ExpiredTokenException", "Token expired: current date/time must be before the expiration date/time")
+	case err != nil:
+		return nil, invalidToken(err)
+	case claims.Subject == "" || len(claims.Subject) > maxSubject:
+		return nil, invalidToken(fmt.Errorf("its sub claim must have 1 to %d bytes", maxSubject))
+	}
+	at := slices.IndexFunc(claims.Audience, func(a string) bool { return slices.Contains(p.audiences, a) })
+	if at < 0 {
+		return nil, awsjson.NewException("InvalidIdentityToken", "Incorrect token audience")
+	}
+	return &WebIdentity{Provider: p.name, ARN: p.arn(), Subject: claims.Subject, Audience: claims.Audience[at]}, nil
+}
+
+// providerOf selects the provider by the token's unverified issuer, so that no other is contacted.
+func (v *Verifier) providerOf(token string) (*provider, error) {
+	var accepted []jose.SignatureAlgorithm
+	for _, name := range algorithms {
+		accepted = append(accepted, jose.SignatureAlgorithm(name))
+	}
+	parsed, err := jwt.ParseSigned(token, accepted)
+	if err != nil {
+		return nil, err
+	}
+	var claims struct {
+		Issuer string `json:"iss"`
+	}
+	if err := parsed.UnsafeClaimsWithoutVerification(&claims); err != nil {
+		return nil, err
+	}
+	for _, p := range v.state.Load().providers {
+		// Google omits the scheme. Verification accepts that of no other issuer.
+		if claims.Issuer == p.issuer || claims.Issuer == p.name {
+			return p, nil
+		}
+	}
+	return nil, fmt.Errorf("no OpenID Connect provider is configured for issuer %q", claims.Issuer)
+}
+
+func invalidToken(cause error) error {
+	return awsjson.NewException("InvalidIdentityToken", "The web identity token is not accepted: %.512s", cause.Error())
 }

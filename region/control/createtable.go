@@ -79,6 +79,9 @@ func (a *Control) createTable(ctx context.Context, in *CreateTableInput) (*table
 		return nil, err
 	}
 	a.tellPretended(ctx, table.Name, in.SSESpecification)
+	if in.ResourcePolicy != nil {
+		a.lintPolicy(ctx, table.Name, "", *in.ResourcePolicy)
+	}
 	d := a.describe(a.finish(ctx, created))
 	// The answer says less than DescribeTable will.
 	if in.WarmThroughput == nil {

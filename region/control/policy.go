@@ -151,6 +151,9 @@ func (a *Control) putResourcePolicy(ctx context.Context, in *dynamodb.PutResourc
 		}
 		policies[g.label] = now
 	})
+	if err == nil {
+		a.lintPolicy(ctx, g.table.Name, g.label, *in.Policy)
+	}
 	return &dynamodb.PutResourcePolicyOutput{RevisionId: revision(now)}, err
 }
 

@@ -124,7 +124,7 @@ func readOperator(name string) (operator, error) {
 
 // holds reports whether r is as c demands.
 func (c *condition) holds(r *Request, allow bool) (bool, error) {
-	values, err := r.Values(c.key)
+	values, err := r.values(c.key)
 	if err != nil {
 		return false, err
 	}

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,9 +12,15 @@ import (
 )
 
 // Document is a policy that was read: one of users, or of a resource. It does not change.
-type Document struct{ statements []statement }
+type Document struct {
+	kind       kind
+	statements []statement
+	// session is set, in place of statements, by ParseSession.
+	session *Document
+}
 
 type statement struct {
+	name  string
 	allow bool
 	// principals are who a policy of a resource is about, nil in others.
 	principals         principals
@@ -145,13 +152,14 @@ func (t *documentText) compile(k kind) (*Document, error) {
 	if len(t.Statement) == 0 {
 		return nil, errors.New("a policy needs a Statement")
 	}
-	d := new(Document)
+	d := &Document{kind: k}
 	for i := range t.Statement {
 		text := &t.Statement[i]
 		s, err := text.compile(k, t.Version == versions[2])
 		if err != nil {
 			return nil, fmt.Errorf("statement %s: %w", text.name(i), err)
 		}
+		s.name = cmp.Or(text.Sid, fmt.Sprint(i+1))
 		d.statements = append(d.statements, s)
 	}
 	return d, nil

@@ -129,7 +129,7 @@ func (p pattern) resolve(r *Request) (glob, bool, error) {
 		if piece.variable == nil {
 			continue
 		}
-		values, err := r.Values(piece.variable.key)
+		values, err := r.values(piece.variable.key)
 		switch {
 		case err != nil:
 			return nil, false, err

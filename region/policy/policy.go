@@ -5,7 +5,7 @@
 // error that names it: a condition that was passed over would widen access, or keep
 // out those who should have it. It knows nothing of HTTP and of tables. What a request
 // does comes in as Requests, and what it says of condition keys as functions that are
-// called only where a policy asks.
+// called only where a policy asks. Lint finds statements that are valid but can never match.
 package policy
 
 import (
@@ -18,7 +18,7 @@ type Request struct {
 	Action string
 	// Resource is the ARN of what it is done to.
 	Resource string
-	// Caller is who wants to. Only policies of resources ask.
+	// Caller is who wants to. Principal elements and web identity claims are matched against it.
 	Caller *Principal
 	// Delegated has an account in such a policy stand for everybody in it also where that
 	// allows something: their own policies have to allow it, too.
@@ -36,7 +36,7 @@ const (
 	Unmentioned Decision = iota
 	// Allowed is what a statement allows and none denies.
 	Allowed
-	// Denied is what a statement denies.
+	// Denied is what a statement denies, or a session policy does not allow.
 	Denied
 )
 
@@ -44,6 +44,11 @@ const (
 func Decide(documents []*Document, r *Request) (Decision, error) {
 	decision := Unmentioned
 	for _, d := range documents {
+		if d.session != nil {
+			if limit, err := Decide([]*Document{d.session}, r); limit != Allowed {
+				return Denied, err
+			}
+		}
 		for i := range d.statements {
 			s := &d.statements[i]
 			if s.allow && decision == Allowed {
@@ -73,12 +78,12 @@ func (s *statement) applies(r *Request) (bool, error) {
 		patterns
 		value string
 	}{{s.actions, strings.ToLower(r.Action)}, {s.resources, r.Resource}} {
-		if ok, err := part.has(part.value, r, s.allow); err != nil || !ok {
+		if ok, err := s.failClosed(part.has(part.value, r, s.allow)); err != nil || !ok {
 			return false, err
 		}
 	}
 	for i := range s.conditions {
-		if ok, err := s.conditions[i].holds(r, s.allow); err != nil || !ok {
+		if ok, err := s.failClosed(s.conditions[i].holds(r, s.allow)); err != nil || !ok {
 			return false, err
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
@@ -30,6 +31,28 @@ type Principal struct {
 	// Chained marks a session that was started from another session. It keeps the claims for the
 	// audit log, but they are not condition keys.
 	Chained bool
+	// UnknownClaims marks a session that may belong to a web identity, but whose issuer did not
+	// record claims. A test of a claim then matches in a Deny and fails in an Allow.
+	UnknownClaims bool
+}
+
+// Account returns the principal's account number. A web identity has none until it assumes a role.
+func (p *Principal) Account() string {
+	if isProvider(p.ARN) {
+		return ""
+	}
+	return accountOf(p.ARN)
+}
+
+func isProvider(arn string) bool { return strings.Contains(arn, ":oidc-provider/") }
+
+// accountOf returns the account number in an IAM or STS ARN, or in an account principal.
+func accountOf(name string) string {
+	if _, rest, ok := strings.Cut(name, "::"); ok {
+		name = rest
+	}
+	account, _, _ := strings.Cut(name, ":")
+	return account
 }
 
 // principals are the Principal of a statement: * for everybody, ARNs, and accounts.
@@ -73,6 +96,6 @@ func (p *principals) UnmarshalJSONFrom(dec *jsontext.Decoder) error {
 // it is up to the statement: to allow it something only lets its own policies allow that.
 func (p principals) has(caller *Principal, accounts bool) bool {
 	return p == nil || slices.ContainsFunc(p, func(name string) bool {
-		return name == "*" || name == caller.ARN || name == caller.Role || accounts && isAccount(name)
+		return name == "*" || name == caller.ARN || name == caller.Role || accounts && isAccount(name) && accountOf(name) == caller.Account()
 	})
 }

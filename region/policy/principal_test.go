@@ -20,6 +20,9 @@ func TestPrincipals(t *testing.T) {
 		{`{"AWS": "arn:aws:iam::000000000000:user/otto"}`, false, false},
 		{`{"AWS": "arn:aws:iam::000000000000:root"}`, false, true},
 		{`{"AWS": "000000000000"}`, false, true},
+		{`{"AWS": "111122223333"}`, false, false},
+		{`{"AWS": "arn:aws:iam::111122223333:root"}`, false, false},
+		{`{"AWS": "arn:aws:iam::111122223333:user/anna"}`, false, false},
 	} {
 		for effect, applies := range map[string]bool{"Allow": tc.allows, "Deny": tc.denies} {
 			d, err := policy.ParseResource([]byte(`{"Statement": {"Effect": "` + effect + `", "Principal": ` + tc.principal + `, "Action": "*", "Resource": "*"}}`))

@@ -31,6 +31,7 @@ import (
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/replication/regional"
 	"github.com/roundtabledb/roundtable/replication/union"
+	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 // Config says what a process runs.
@@ -129,7 +130,10 @@ func New(c Config) (*Process, error) {
 
 func (p *Process) open() error {
 	var err error
-	p.verifier, err = auth.New(auth.Options{File: p.config.Credentials, Region: p.config.Node.Region, AcceptAny: p.anybody(), Now: p.now, Logger: p.config.Logger})
+	p.verifier, err = auth.New(auth.Options{
+		File: p.config.Credentials, Region: p.config.Node.Region, AcceptAny: p.anybody(), Now: p.now, Logger: p.config.Logger,
+		ClusterVersion: func() command.Level { return p.node.Level() },
+	})
 	if err != nil {
 		return err
 	}

@@ -163,7 +163,7 @@ func TestWhoMayTakeOnARole(t *testing.T) {
 	_, err := stsClient(t, url, "admin").AssumeRole(t.Context(), &sts.AssumeRoleInput{
 		RoleArn: aws.String("arn:aws:iam::000000000000:role/operator"), RoleSessionName: aws.String("s1"), Policy: aws.String("{}"),
 	})
-	refusedWith(t, err, "ValidationError", "does not support Policy yet")
+	refusedWith(t, err, "MalformedPolicyDocument", "needs a Statement")
 	_, err = stsClient(t, url, "admin").GetSessionToken(t.Context(), &sts.GetSessionTokenInput{})
 	refusedWith(t, err, "InvalidAction", "GetSessionToken")
 }

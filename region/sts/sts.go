@@ -13,8 +13,6 @@ import (
 	"mime"
 	"net/http"
 	"net/url"
-	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -69,6 +67,9 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	status := http.StatusOK
 	if err != nil {
 		status, answer = h.failure(r, request.ID, err)
+		if request.Operation == webIdentity && exception == "ExpiredTokenException" {
+			status = http.StatusBadRequest // a parameter has expired, not the caller's credentials
+		}
 	}
 	text, err := xml.Marshal(answer)
 	if err != nil {
@@ -85,7 +86,7 @@ func (h *Handler) call(w http.ResponseWriter, r *http.Request, request *awsjson.
 	if err != nil {
 		return nil, invalid("the request cannot be read: %v", err)
 	}
-	form, err := url.ParseQuery(string(body))
+	form, err := parseForm(r.URL.RawQuery, body)
 	if err != nil {
 		return nil, invalid("the request is no form: %v", err)
 	}
@@ -190,28 +191,17 @@ func (h *Handler) assumeRole(r *awsjson.Request, form url.Values) (any, error) {
 	if r.Caller == nil {
 		return nil, invalid("there are no roles where everybody may do everything")
 	}
-	session, err := h.begin(r, form, map[string]string{"sts:externalid": form.Get("ExternalId")}, "ExternalId")
+	if err := validate(form, "ExternalId"); err != nil {
+		return nil, err
+	}
+	session, err := h.begin(r, form)
 	return assumeRoleResponse{Result: session, RequestID: r.ID}, err
 }
 
-var isSessionName = regexp.MustCompile(`^[A-Za-z0-9_+=,.@-]{2,64}$`).MatchString
-
-// parameters are those of all ways to take on a role.
-var parameters = []string{"Action", "Version", "RoleArn", "RoleSessionName", "DurationSeconds"}
-
-// begin begins a session of a role for the caller of r, if the role's trust allows that by what is
-// said of condition keys. Parameters that are neither known nor among more are refused: they might
-// narrow down what the session may do.
-func (h *Handler) begin(r *awsjson.Request, form url.Values, said map[string]string, more ...string) (*assumed, error) {
-	for name := range form {
-		if !slices.Contains(parameters, name) && !slices.Contains(more, name) {
-			return nil, invalid("Roundtable does not support %s yet", name)
-		}
-	}
+// begin starts a session for the caller of r, if the role's trust policy allows it. The form has
+// been validated.
+func (h *Handler) begin(r *awsjson.Request, form url.Values) (*assumed, error) {
 	session := form.Get("RoleSessionName")
-	if !isSessionName(session) {
-		return nil, invalid("RoleSessionName %q does not have 2 to 64 letters, digits and any of _+=,.@-", session)
-	}
 	r.Resource = form.Get("RoleArn")
 	name, ok := strings.CutPrefix(r.Resource, "arn:aws:iam::"+h.Account+":role/")
 	role := h.Verifier.Role(name)
@@ -219,7 +209,7 @@ func (h *Handler) begin(r *awsjson.Request, form url.Values, said map[string]str
 		// As if there were one, which is nobody's business but of those who may take it on.
 		return nil, awsjson.NewException("AccessDeniedException", "User: %s is not authorized to perform: sts:%s on resource: %s", r.Caller.ARN, r.Operation, r.Resource)
 	}
-	said["sts:rolesessionname"] = session
+	said := map[string]string{"sts:rolesessionname": session, "sts:externalid": form.Get("ExternalId")}
 	if err := h.Guard.Assume(r, role.ARN, role.Trust, said); err != nil {
 		return nil, err
 	}
@@ -227,8 +217,11 @@ func (h *Handler) begin(r *awsjson.Request, form url.Values, said map[string]str
 	if err != nil {
 		return nil, err
 	}
+	if r.Caller.Role != "" && duration > maxChainedDuration {
+		return nil, invalid("The requested DurationSeconds exceeds the 1 hour session limit for roles assumed by role chaining.")
+	}
 	until := h.Now().Add(duration)
-	key, err := h.Verifier.Begin(name, session, until)
+	key, err := h.Verifier.BeginFor(r.Caller, name, session, form.Get("Policy"), until)
 	if err != nil {
 		return nil, err
 	}

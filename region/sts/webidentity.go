@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/xml"
 	"net/url"
-	"strings"
 
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/policy"
@@ -25,13 +24,16 @@ type webIdentityResponse struct {
 }
 
 func (h *Handler) assumeRoleWithWebIdentity(ctx context.Context, r *awsjson.Request, form url.Values) (any, error) {
+	if err := validate(form, "WebIdentityToken"); err != nil {
+		return nil, err
+	}
+	r.Resource = form.Get("RoleArn")
 	who, err := h.Verifier.Identify(ctx, form.Get("WebIdentityToken"))
 	if err != nil {
 		return nil, err
 	}
-	r.Caller = &policy.Principal{ARN: who.ARN}
-	claim := strings.ToLower(who.Provider)
-	session, err := h.begin(r, form, map[string]string{claim + ":sub": who.Subject, claim + ":aud": who.Audience}, "WebIdentityToken")
+	r.Caller = &policy.Principal{ARN: who.ARN, Provider: who.Provider, Subject: who.Subject, Audience: who.Audience}
+	session, err := h.begin(r, form)
 	out := webIdentityResponse{RequestID: r.ID}
 	out.Result.assumed, out.Result.Subject, out.Result.Audience, out.Result.Provider = session, who.Subject, who.Audience, who.ARN
 	return out, err

@@ -1,0 +1,93 @@
+package auth
+
+import (
+	"encoding/base64"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/region/policy"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+// claimsVerifier has two roles that deny Scan to one subject of a provider that is not configured.
+func claimsVerifier(t *testing.T, o Options) *Verifier {
+	o.File = filepath.Join(t.TempDir(), "users")
+	if err := os.WriteFile(o.File, []byte(`{
+		"Users": {"anna": {"AccessKeys": [{"AccessKeyId": "anna", "SecretAccessKey": "secret"}]}},
+		"Policies": {"p": {"Statement": [{"Effect": "Allow", "Action": "*", "Resource": "*"},
+			{"Sid": "NotEve", "Effect": "Deny", "Action": "dynamodb:Scan", "Resource": "*", "Condition": {"StringEquals": {"id.example:sub": "eve"}}}]}},
+		"Roles": {
+			"web": {"AssumeRolePolicyDocument": {"Statement": {"Effect": "Allow", "Principal": "*", "Action": "sts:*"}}, "Policies": ["p"]},
+			"staff": {"AssumeRolePolicyDocument": {"Statement": {"Effect": "Allow", "Principal": "*", "Action": "sts:AssumeRole"}}, "Policies": ["p"]}},
+		"SessionKeys": ["01234567890123456789012345678901"]}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	v, err := New(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return v
+}
+
+func TestUnmatchableStatementIsLogged(t *testing.T) {
+	var log strings.Builder
+	if err := claimsVerifier(t, Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}).Reload(); err != nil {
+		t.Fatal(err)
+	}
+	const want = `policy=Policies.p statement=NotEve reason="condition key id.example:sub has no value`
+	if got := log.String(); strings.Count(got, want) != 2 || strings.Count(got, "never match") != 2 {
+		t.Error(got)
+	}
+}
+
+func TestSessionOfEarlierRelease(t *testing.T) {
+	s := claimsVerifier(t, Options{}).state.Load()
+	for _, tc := range []struct {
+		role, action string
+		version      command.Level
+		want         policy.Decision
+	}{
+		{"web", "Scan", command.SixthLevel, policy.Allowed},
+		{"web", "Scan", command.SeventhLevel, policy.Denied},
+		{"web", "Query", command.SeventhLevel, policy.Allowed},
+		{"staff", "Scan", command.SeventhLevel, policy.Allowed},
+	} {
+		sealed := s.seals[0].Seal(nil, nil, []byte(`{"r":"`+tc.role+`","n":"old","k":"key","s":"secret","e":2}`), nil)
+		key, ok, err := s.session("key", base64.StdEncoding.EncodeToString(sealed), time.Unix(1, 0), tc.version)
+		if !ok {
+			t.Fatal(err)
+		}
+		r := policy.Request{Action: "dynamodb:" + tc.action, Caller: key.Principal, Values: func(string) ([]string, error) { return nil, nil }}
+		if got, err := policy.Decide(key.Principal.Policies, &r); got != tc.want || err != nil {
+			t.Errorf("%+v: %v, %v", tc, got, err)
+		}
+	}
+}
+
+func TestEarlierReleaseCannotIgnoreSessionPolicy(t *testing.T) {
+	const text = `{"Statement": {"Effect": "Allow", "Action": "dynamodb:Query", "Resource": "*"}}`
+	version := command.SixthLevel
+	v := claimsVerifier(t, Options{ClusterVersion: func() command.Level { return version }})
+	caller := &policy.Principal{Provider: "id.example", Subject: "anna"}
+	if _, err := v.BeginFor(caller, "web", "s1", text, time.Now()); err == nil {
+		t.Error("issued a session policy during an upgrade")
+	}
+	version = command.SeventhLevel
+	for text, opens := range map[string]bool{"": true, text: false} {
+		key, err := v.BeginFor(caller, "web", "s1", text, time.Now())
+		if err != nil {
+			t.Fatal(err)
+		}
+		sealed, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(key.SessionToken, restrictedPrefix))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := v.state.Load().seals[0].Open(nil, nil, sealed, nil); (err == nil) != opens {
+			t.Errorf("policy %q: %v", text, err)
+		}
+	}
+}

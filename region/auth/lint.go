@@ -1,0 +1,62 @@
+package auth
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/roundtabledb/roundtable/region/policy"
+)
+
+// finding is a statement in the credentials file that can never match.
+type finding struct {
+	// path locates the policy in the file: Roles.reports.Policies.0.
+	path string
+	policy.Finding
+}
+
+// lint checks every policy of a valid file once.
+func (f *usersText) lint(c *contents) []finding {
+	scope := policy.Scope{Account: account}
+	for _, key := range c.keys {
+		scope.Principals = append(scope.Principals, key.Principal.ARN)
+	}
+	for _, role := range c.roles {
+		scope.Principals = append(scope.Principals, role.ARN)
+	}
+	for _, p := range c.providers {
+		scope.Principals = append(scope.Principals, p.arn())
+	}
+	documents := map[string]*policy.Document{}
+	for name, d := range f.Policies {
+		if d != nil {
+			documents["Policies."+name] = d
+		}
+	}
+	ofUsers, ofRoles := map[string]bool{}, map[string]bool{}
+	attach := func(owner string, policies []userPolicy, attached map[string]bool) {
+		for i, p := range policies {
+			path := "Policies." + p.name
+			if p.document != nil {
+				path = fmt.Sprintf("%s.Policies.%d", owner, i)
+				documents[path] = p.document
+			}
+			attached[path] = true
+		}
+	}
+	for name, user := range f.Users {
+		attach("Users."+name, user.Policies, ofUsers)
+	}
+	for name, role := range f.Roles {
+		attach("Roles."+name, role.Policies, ofRoles)
+		documents["Roles."+name+".AssumeRolePolicyDocument"] = &role.Trust.Document
+	}
+	var findings []finding
+	for _, path := range slices.Sorted(maps.Keys(documents)) {
+		scope.OnlyUsers, scope.OnlyRoles = ofUsers[path] && !ofRoles[path], ofRoles[path] && !ofUsers[path]
+		for _, found := range documents[path].Lint(scope) {
+			findings = append(findings, finding{path, found})
+		}
+	}
+	return findings
+}

@@ -1,0 +1,27 @@
+package control
+
+import (
+	"context"
+
+	"github.com/roundtabledb/roundtable/region/policy"
+)
+
+// maxFindings bounds the log lines that one request can cause.
+const maxFindings = 20
+
+// lintPolicy logs the statements of a new resource policy that can never match. They are not an
+// error: DynamoDB accepts statements about other accounts, so templates written for it have them.
+func (a *Control) lintPolicy(ctx context.Context, table, streamLabel, text string) {
+	d, err := policy.ParseResource([]byte(text))
+	if err != nil {
+		return // checkPolicy refuses it
+	}
+	arn := a.arn(table)
+	if streamLabel != "" {
+		arn += "/stream/" + streamLabel
+	}
+	findings := d.Lint(policy.Scope{Account: a.account, Resource: arn})
+	for _, f := range findings[:min(len(findings), maxFindings)] {
+		a.log.WarnContext(ctx, "policy statement can never match", "policy", arn, "statement", f.Statement, "reason", f.Reason, "total", len(findings))
+	}
+}

@@ -1,0 +1,81 @@
+package policy_test
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/roundtabledb/roundtable/region/policy"
+)
+
+func TestLint(t *testing.T) {
+	const (
+		iam    = "arn:aws:iam::000000000000:"
+		table  = "arn:aws:dynamodb:eu:000000000000:table/orders"
+		stream = table + "/stream/2026-01-01T00:00:00.000"
+	)
+	for _, tc := range []struct{ on, principal, action, resource, condition, want string }{
+		{},
+		{resource: "arn:aws:dynamodb:*"},
+		{resource: "arn:*:table/o?ders*"},
+		{resource: "arn:aws:dynamodb:*:*:table/${id.example:sub}"},
+		{resource: "arn:aws:dynamodb::000000000000:global-table/orders"},
+		{resource: table + "/backup/1"},
+		{resource: "arn:aws:dynamodb:*:111122223333:*", want: "none of its resources"},
+		{resource: "arn:aws:dynamodb:*:111122223333:table/*", want: "none of its resources"},
+		{resource: "arn:aws:dynamodb:*:*:tables/orders", want: "none of its resources"},
+		{resource: table + "${typo.example:sub}", want: "variable"},
+		{action: "dynamo:GetItem", want: "none of its actions"},
+		{action: "dynamodb:GetRecords", resource: stream},
+		{action: "dynamodb:GetRecords", resource: table, want: "none of its resources"},
+		{action: "dynamodb:GetItem", resource: table + "/*", want: "none of its resources"},
+		{action: "sts:AssumeRole", resource: iam + "role/x"},
+		{action: "roundtable:DrainNode", resource: "arn:aws:roundtable:*:*:node/a"},
+		{action: "roundtable:ReadConflicts", resource: table},
+		{action: "roundtable:Drain", want: "none of its actions"},
+		{condition: `"StringEquals": {"id.example:sub": "x"}`},
+		{condition: `"StringNotEquals": {"typo.example:sub": "x"}`},
+		{condition: `"StringEquals": {"typo.example:sub": "x"}`, want: "has no value"},
+		{action: "dynamodb:*", condition: `"StringEquals": {"sts:ExternalId": "x"}`, want: "has no value"},
+		{condition: `"StringEquals": {"aws:PrincipalAccount": "111122223333"}`, want: "no possible value"},
+		{condition: `"StringEquals": {"dynamodb:Select": "count"}`, want: "no possible value"},
+		{condition: `"StringEquals": {"dynamodb:Select": "${aws:PrincipalTag/select}"}`},
+		{on: table, action: "dynamodb:Query", resource: table + "/index/i"},
+		{on: table, resource: table + "2", want: "do not apply"},
+		{on: table, action: "dynamodb:GetRecords", want: "do not apply"},
+		{on: table, action: "roundtable:*", want: "none of its actions"},
+		{on: stream, action: "dynamodb:GetRecords", resource: stream},
+		{on: stream, resource: table, want: "do not apply"},
+		{on: table, principal: "111122223333", want: "not in account"},
+		{on: table, principal: iam + "user/gone", want: "does not exist"},
+		{on: table, principal: iam + "oidc-provider/id.example", want: "trust policy"},
+		{on: table, principal: "arn:aws:sts::000000000000:assumed-role/x/session"},
+	} {
+		parse, principal := policy.Parse, ""
+		if tc.on != "" {
+			parse, principal = policy.ParseResource, fmt.Sprintf(`"Principal": {"AWS": %q},`, cmp.Or(tc.principal, "*"))
+		}
+		d, err := parse(fmt.Appendf(nil, `{"Version": "2012-10-17", "Statement": {%s "Effect": "Deny", "Action": %q, "Resource": %q, "Condition": {%s}}}`,
+			principal, cmp.Or(tc.action, "*"), cmp.Or(tc.resource, "*"), tc.condition))
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := d.Lint(policy.Scope{Account: "000000000000", Resource: tc.on, Principals: []string{iam + "role/x", iam + "oidc-provider/id.example"}})
+		if (got == nil) != (tc.want == "") || !strings.Contains(fmt.Sprint(got), tc.want) {
+			t.Errorf("%+v: got %v", tc, got)
+		}
+	}
+}
+
+func TestOperatorActionsNeedTheirOwnGrant(t *testing.T) {
+	for action, want := range map[string]policy.Decision{"roundtable:*": policy.Allowed, "*": policy.Allowed, "dynamodb:*": policy.Unmentioned} {
+		d, err := policy.Parse(fmt.Appendf(nil, `{"Statement": {"Effect": "Allow", "Action": %q, "Resource": "*"}}`, action))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := policy.Decide([]*policy.Document{d}, &policy.Request{Action: "roundtable:DrainNode"}); got != want || err != nil {
+			t.Errorf("%s: %v, %v", action, got, err)
+		}
+	}
+}

@@ -1,0 +1,108 @@
+package policy
+
+import (
+	"slices"
+	"strings"
+)
+
+// A template describes all ARNs of one resource type: # is any text without a colon or slash, and
+// ? is any one character. These are the parts after the account number.
+const (
+	tableTemplate  = "table/#"
+	indexTemplate  = "table/#/index/#"
+	streamTemplate = "table/#/stream/#:??:#"
+)
+
+// actionGroup is a set of actions, in lower case, that apply to the same resource types.
+type actionGroup struct {
+	service            string
+	actions, templates []string
+}
+
+var actionGroups = groupActions()
+
+func groupActions() []actionGroup {
+	items := strings.Fields("getitem putitem updateitem deleteitem conditioncheckitem batchgetitem batchwriteitem partiqlinsert partiqlupdate partiqldelete")
+	queries := strings.Fields("query scan partiqlselect")
+	streams := strings.Fields("describestream getrecords getsharditerator")
+	grouped := slices.Concat(items, queries, streams)
+	others := slices.DeleteFunc(slices.Clone(actions), func(a string) bool { return slices.Contains(grouped, a) })
+	return []actionGroup{
+		{"dynamodb", items, []string{tableTemplate}},
+		{"dynamodb", queries, []string{tableTemplate, indexTemplate}},
+		{"dynamodb", streams, []string{streamTemplate}},
+		{"dynamodb", others, []string{"?", tableTemplate, streamTemplate, "table/#/#/#", "global-table/#"}},
+		{"sts", []string{"assumerole", "assumerolewithwebidentity"}, []string{"role/#"}},
+		{"roundtable", strings.Fields("drainnode removenode keepnode profile"), []string{"node/#"}},
+		{"roundtable", strings.Fields("describerecovery recoverstrongtables"), []string{"cluster"}},
+		{"roundtable", strings.Fields(`readconflicts purgerecords pausereplication resumereplication forcedeletereplica
+			canceldeletereplica verifyindexes verifyreplicas removeresourcepolicy`), []string{tableTemplate}},
+	}
+}
+
+// templates returns the ARN templates of the resources in scope that a group applies to.
+func (scope *Scope) templates(g actionGroup) []string {
+	prefix := "arn:aws:" + g.service + ":#:"
+	switch {
+	case g.service == "sts":
+		prefix = "arn:aws:iam::"
+	case slices.Contains(g.templates, tableTemplate):
+		prefix = "arn:aws:dynamodb:#:"
+	}
+	var arns []string
+	isStream := strings.Count(scope.Resource, "/") > 1
+	for _, t := range g.templates {
+		switch suffix, inTable := strings.CutPrefix(t, tableTemplate); {
+		case scope.Resource == "":
+			arns = append(arns, prefix+scope.Account+":"+t)
+		case !inTable || isStream != (t == streamTemplate):
+		case isStream:
+			arns = append(arns, scope.Resource)
+		default:
+			arns = append(arns, scope.Resource+suffix)
+		}
+	}
+	return arns
+}
+
+// mayMatch reports whether p can match an ARN of the template.
+func (p *patterns) mayMatch(template string) bool {
+	if p.not {
+		return !slices.ContainsFunc(p.list, func(x pattern) bool { return len(x) == 1 && slices.Equal(x[0].text, glob{anyText}) })
+	}
+	return slices.ContainsFunc(p.list, func(x pattern) bool {
+		var g glob
+		for _, piece := range x {
+			if g = append(g, piece.text...); piece.variable != nil {
+				g = append(g, anyText)
+			}
+		}
+		return g.intersects(template)
+	})
+}
+
+// intersects reports whether some text matches both g and the template.
+func (g glob) intersects(template string) bool {
+	// reached[j] says that the part of g read so far can end at position j of the template.
+	reached, next := make([]bool, len(template)+1), make([]bool, len(template)+1)
+	reached[0] = true
+	for _, r := range g {
+		first := slices.Index(reached, true)
+		if first < 0 {
+			return false
+		}
+		for j := range next {
+			next[j] = r == anyText && j >= first
+		}
+		for j, t := range template {
+			if t == '#' {
+				next[j] = next[j] || reached[j] && r != ':' && r != '/'
+				next[j+1] = next[j+1] || next[j]
+			} else if reached[j] && (t == r || t == '?' || r == anyLetter) {
+				next[j+1] = true
+			}
+		}
+		reached, next = next, reached
+	}
+	return reached[len(template)]
+}
