@@ -23,6 +23,8 @@ type Request struct {
 	// Delegated has an account in such a policy stand for everybody in it also where that
 	// allows something: their own policies have to allow it, too.
 	Delegated bool
+	// DenyOnly marks a request that needs no Allow, so a session policy need not allow it either.
+	DenyOnly bool
 	// Values is what is known of a condition key, which is in lower case; none if the
 	// request says nothing of it. An error ends Decide.
 	Values func(key string) ([]string, error)
@@ -45,7 +47,7 @@ func Decide(documents []*Document, r *Request) (Decision, error) {
 	decision := Unmentioned
 	for _, d := range documents {
 		if d.session != nil {
-			if limit, err := Decide([]*Document{d.session}, r); limit != Allowed {
+			if limit, err := Decide([]*Document{d.session}, r); limit == Denied || limit == Unmentioned && !r.DenyOnly {
 				return Denied, err
 			}
 		}

@@ -28,7 +28,7 @@ func ExplainDenial(r *Request) string {
 		switch decision, err := Decide([]*Document{d.session}, r); {
 		case err != nil, decision == Denied:
 			return " with an explicit deny in a session policy"
-		case decision == Unmentioned:
+		case decision == Unmentioned && !r.DenyOnly:
 			return " because no session policy allows the " + r.Action + " action"
 		}
 	}
