@@ -253,6 +253,8 @@ func (s *State) assemble() {
 	for name, record := range s.policies {
 		if t, ok := s.Tables[name]; ok && t.ID == record.TableID {
 			t.Policies = record.Policies
+		} else if t, ok := s.Past[record.TableID]; ok && name == pastPoliciesName(t.ID) {
+			t.Policies = record.Policies
 		}
 	}
 	for name, settings := range s.shared {

@@ -133,6 +133,7 @@ func (t *Txn) RetireTable(table *Table) {
 		t.deleteRecord(table.Name)
 	}
 	t.writes[pastKey(table.ID)] = table
+	t.putPastPolicies(table)
 }
 
 // DeletePast removes what is left of a table of the past.
@@ -140,6 +141,7 @@ func (t *Txn) DeletePast(id string) {
 	if table, ok := t.state.Past[id]; ok {
 		t.deletePartitions(table)
 		t.writes[pastKey(id)] = nil
+		t.deletePastPolicies(id)
 	}
 }
 

@@ -1,0 +1,48 @@
+package catalog
+
+import (
+	"maps"
+
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+// pastPoliciesName stands for the table name in the key of a deleted table's policies. It contains
+// a slash, so no new table can take it.
+func pastPoliciesName(tableID string) string { return pastKey(tableID) }
+
+// putPastPolicies stores the stream policies of a deleted table, whose streams stay readable.
+func (t *Txn) putPastPolicies(table *Table) {
+	streams := maps.Clone(table.Policies)
+	delete(streams, "")
+	if len(streams) == 0 || t.state.Region.Level < command.SeventhLevel {
+		t.deletePastPolicies(table.ID)
+		return
+	}
+	t.writes[policiesKey(pastPoliciesName(table.ID))] = &policies{TableID: table.ID, Policies: streams}
+}
+
+func (t *Txn) deletePastPolicies(tableID string) {
+	if name := pastPoliciesName(tableID); t.state.policies[name] != nil {
+		t.writes[policiesKey(name)] = nil
+	}
+}
+
+// RemovePolicy removes the resource policy of a table, or of its stream if label is not empty.
+// The stream may belong to a deleted table. It reports whether there was such a policy.
+func (t *Txn) RemovePolicy(name, label string) (found bool) {
+	remove := func(table *Table, put func(*Table)) {
+		if _, ok := table.Policies[label]; ok && table.Name == name {
+			table = table.Clone()
+			delete(table.Policies, label)
+			put(table)
+			found = true
+		}
+	}
+	if table, ok := t.state.Tables[name]; ok {
+		remove(table, t.putPolicies)
+	}
+	for _, table := range t.state.Past {
+		remove(table, t.putPastPolicies)
+	}
+	return found
+}
