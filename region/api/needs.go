@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"encoding/base64"
 	"slices"
 
@@ -52,10 +53,11 @@ func (a *API) Needs() access.Needs {
 // said is what a request says about what it does to one table, each worked out only where a
 // policy asks for it. nil says nothing.
 type said struct {
-	keys                       func() ([]item.Value, error)
-	attributes                 func() ([]string, error)
-	selects, returns, fullScan func() (string, error)
-	capacity                   awsjson.Text
+	keys              func() ([]item.Value, error)
+	attributes        func() ([]string, error)
+	selects, fullScan func() (string, error)
+	returns           string
+	capacity          awsjson.Text
 }
 
 func (s *said) values(key string) ([]string, error) {
@@ -80,7 +82,7 @@ func (s *said) values(key string) ([]string, error) {
 	case selectKey:
 		return one(s.selects)
 	case returnKey:
-		return one(s.returns)
+		return one(func() (string, error) { return s.returns, nil })
 	case fullScanKey:
 		return one(s.fullScan)
 	case capacityKey:
@@ -113,6 +115,33 @@ func need(action, table string, index awsjson.Text, s said) access.Need {
 		resource += "/index/" + index.Value
 	}
 	return access.Need{Action: action, Resource: resource, Values: s.values}
+}
+
+// writeNeeds are the needs of a write or a condition check. What it returns on success and what
+// it returns when its condition fails both count as dynamodb:ReturnValues. Policies treat that
+// key as single-valued, so each value is authorized separately.
+func writeNeeds(action, table string, index awsjson.Text, s said, onFailure awsjson.Text) (needs []access.Need) {
+	s.returns = cmp.Or(s.returns, "NONE")
+	if onFailure.Value == "ALL_OLD" {
+		if s.returns != "NONE" {
+			needs = append(needs, need(action, table, index, s))
+		}
+		s.returns = "ALL_OLD"
+	}
+	return append(needs, need(action, table, index, s))
+}
+
+// withPageKeys adds the key attributes of the table and the index to those that a paginated read
+// names: LastEvaluatedKey and NextToken reveal them whatever the projection is.
+func (v view) withPageKeys(attributes []string) []string {
+	keys := view{table: v.table}.keys()
+	if v.index != nil {
+		keys = slices.Concat(keys, v.index.Partition, v.index.Sort)
+	}
+	for _, k := range keys {
+		attributes = append(attributes, k.Name)
+	}
+	return distinct(attributes)
 }
 
 // leading are the partition keys of items, or of keys.
@@ -170,14 +199,14 @@ func (a *API) itemNeeds(o operation) func(body []byte) ([]access.Need, error) {
 		if err != nil {
 			return nil, err
 		}
-		return []access.Need{a.itemNeed(in, in.capacity)}, nil
+		return a.needsOfItem(itemActions[o], in, in.capacity), nil
 	}
 }
 
 var itemActions = [...]string{getItem: "GetItem", putItem: "PutItem", updateItem: "UpdateItem", deleteItem: "DeleteItem"}
 
-// itemNeed is the need of an operation on one item, alone or in a transaction.
-func (a *API) itemNeed(in *itemRequest, capacity awsjson.Text) access.Need {
+// needsOfItem are the needs of an operation on one item, alone or in a transaction.
+func (a *API) needsOfItem(action string, in *itemRequest, capacity awsjson.Text) []access.Need {
 	subject := in.key.Item
 	if in.operation == putItem {
 		subject = in.item.Item
@@ -189,10 +218,10 @@ func (a *API) itemNeed(in *itemRequest, capacity awsjson.Text) access.Need {
 	}
 	if in.operation == getItem {
 		s.selects = func() (string, error) { return selected(in.Projection.Set || in.AttributesToGet != nil), nil }
-	} else {
-		s.returns = func() (string, error) { return in.returnValues.Value, nil }
+		return []access.Need{need(action, in.table.Value, awsjson.Text{}, s)}
 	}
-	return need(itemActions[in.operation], in.table.Value, awsjson.Text{}, s)
+	s.returns = in.returnValues.Value
+	return writeNeeds(action, in.table.Value, awsjson.Text{}, s, in.returnOnFailure)
 }
 
 // attributes are those that the request names.
@@ -222,7 +251,7 @@ func (a *API) pageNeeds(class string) func(body []byte) ([]access.Need, error) {
 			return nil, err
 		}
 		s := said{
-			attributes: func() ([]string, error) { return in.attributes() },
+			attributes: func() ([]string, error) { return a.pageAttributes(in) },
 			selects:    func() (string, error) { return in.selected(), nil },
 			capacity:   in.capacity,
 		}
@@ -246,6 +275,18 @@ func (in *pageRequest) selected() string {
 	default:
 		return selected(some)
 	}
+}
+
+func (a *API) pageAttributes(in *pageRequest) ([]string, error) {
+	named, err := in.attributes()
+	if err != nil {
+		return nil, err
+	}
+	v, err := a.viewOf(in)
+	if err != nil {
+		return nil, err
+	}
+	return v.withPageKeys(named), nil
 }
 
 func (in *pageRequest) attributes() ([]string, error) {
@@ -339,6 +380,7 @@ func (a *API) batchWriteNeeds(body []byte) ([]access.Need, error) {
 		needs = append(needs, need("BatchWriteItem", t.name, awsjson.Text{}, said{
 			keys:       func() ([]item.Value, error) { return a.leading(t.name, items...) },
 			attributes: func() ([]string, error) { return names(nil, items...) },
+			returns:    "NONE",
 			capacity:   in.capacity,
 		}))
 	}
@@ -352,7 +394,7 @@ func (a *API) transactGetNeeds(body []byte) ([]access.Need, error) {
 	}
 	var needs []access.Need
 	for _, g := range in.gets {
-		needs = append(needs, a.itemNeed(&g.itemRequest, in.capacity))
+		needs = append(needs, a.needsOfItem("GetItem", &g.itemRequest, in.capacity)...)
 	}
 	return needs, nil
 }
@@ -367,11 +409,11 @@ func (a *API) transactWriteNeeds(body []byte) ([]access.Need, error) {
 		if w.named != 1 {
 			continue // it refuses the whole transaction
 		}
-		n := a.itemNeed(&w.itemRequest, in.capacity)
+		action := itemActions[w.operation]
 		if w.member == "conditionCheck" {
-			n.Action = "ConditionCheckItem"
+			action = "ConditionCheckItem"
 		}
-		needs = append(needs, n)
+		needs = append(needs, a.needsOfItem(action, &w.itemRequest, in.capacity)...)
 	}
 	return needs, nil
 }

@@ -21,7 +21,7 @@ func (a *API) executeNeeds(body []byte) ([]access.Need, error) {
 	if err := in.parse(); err != nil {
 		return nil, err
 	}
-	return []access.Need{a.statementNeed(&in.statement, in.capacity)}, nil
+	return a.statementNeeds(&in.statement, in.capacity, true), nil
 }
 
 func (a *API) batchExecuteNeeds(body []byte) ([]access.Need, error) {
@@ -35,7 +35,7 @@ func (a *API) batchExecuteNeeds(body []byte) ([]access.Need, error) {
 	var needs []access.Need
 	for _, s := range in.parts {
 		if s.parse() == nil { // others are not carried out
-			needs = append(needs, a.statementNeed(&s.statement, in.capacity))
+			needs = append(needs, a.statementNeeds(&s.statement, in.capacity, false)...)
 		}
 	}
 	return needs, nil
@@ -54,7 +54,7 @@ func (a *API) executeTransactionNeeds(body []byte) ([]access.Need, error) {
 		if err := s.parse(); err != nil {
 			return nil, inStatement(i, err)
 		}
-		needs = append(needs, a.statementNeed(s, in.capacity))
+		needs = append(needs, a.statementNeeds(s, in.capacity, false)...)
 	}
 	return needs, nil
 }
@@ -67,8 +67,17 @@ var statementActions = map[partiql.Verb]string{
 	partiql.Delete: "PartiQLDelete",
 }
 
-// statementNeed is the need of a statement that was parsed.
-func (a *API) statementNeed(s *statement, capacity awsjson.Text) access.Need {
+// returningValues translates RETURNING clauses to values of dynamodb:ReturnValues.
+var returningValues = map[string]string{
+	"ALL OLD":      "ALL_OLD",
+	"ALL NEW":      "ALL_NEW",
+	"MODIFIED OLD": "UPDATED_OLD",
+	"MODIFIED NEW": "UPDATED_NEW",
+}
+
+// statementNeeds are the needs of a parsed statement. paginated says whether its operation is.
+func (a *API) statementNeeds(s *statement, capacity awsjson.Text, paginated bool) []access.Need {
+	action, index := statementActions[s.Verb], awsjson.Text{Set: s.HasIndex, Value: s.Index}
 	about := said{
 		keys: func() ([]item.Value, error) {
 			values, _, err := s.reached(a)
@@ -83,8 +92,25 @@ func (a *API) statementNeed(s *statement, capacity awsjson.Text) access.Need {
 			_, keyed, err := s.reached(a)
 			return strconv.FormatBool(!keyed), err
 		}
+		if paginated {
+			about.attributes = func() ([]string, error) { return s.pageAttributes(a) }
+		}
+		return []access.Need{need(action, s.Table, index, about)}
 	}
-	return need(statementActions[s.Verb], s.Table, awsjson.Text{Set: s.HasIndex, Value: s.Index}, about)
+	if s.Verb == partiql.Exists && s.onFailure.Value == "ALL_OLD" {
+		// EXISTS takes PartiQLSelect, which a read-only policy limits by dynamodb:Select alone.
+		about.selects = func() (string, error) { return selected(false), nil }
+	}
+	about.returns = returningValues[s.Returning]
+	return writeNeeds(action, s.Table, index, about, s.onFailure)
+}
+
+func (s *statement) pageAttributes(a *API) ([]string, error) {
+	if err := s.locate(a); err != nil {
+		return nil, err
+	}
+	named, err := s.attributes()
+	return s.view.withPageKeys(named), err
 }
 
 // reached are the partition keys that a statement is about; false if it may be about any.

@@ -29,6 +29,19 @@ func (s *Streams) resource(in *subject, name string) (string, error) {
 	return arn.Resource, nil
 }
 
+// recordValues returns the condition keys of GetRecords. Images are whole items, so a policy that
+// allows only specific attributes must not allow them.
+func (s *Streams) recordValues(arn *string, key string) ([]string, error) {
+	if key != "dynamodb:select" {
+		return nil, nil
+	}
+	x, err := s.find(arn)
+	if err != nil || x.stream.View == "KEYS_ONLY" {
+		return nil, err
+	}
+	return []string{"ALL_ATTRIBUTES"}, nil
+}
+
 // Needs is what the requests of each operation do.
 func (s *Streams) Needs() access.Needs {
 	needs := access.Needs{}
@@ -39,7 +52,11 @@ func (s *Streams) Needs() access.Needs {
 				return nil, err
 			}
 			resource, err := s.resource(in, name)
-			return []access.Need{{Action: name, Resource: resource}}, err
+			need := access.Need{Action: name, Resource: resource}
+			if name == "GetRecords" && err == nil {
+				need.Values = func(key string) ([]string, error) { return s.recordValues(in.StreamArn, key) }
+			}
+			return []access.Need{need}, err
 		}
 	}
 	return needs
