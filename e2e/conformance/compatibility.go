@@ -71,7 +71,7 @@ var Notes = map[string]Note{
 	"ListTagsOfResource.NextToken": {Differs, "passed over: all tags fit in one answer", ""},
 
 	"PutResourcePolicy": {Differs, "may be changed again at once, the service makes one wait 15 s; `Principal` is `*` or of type `AWS`; who has a key that may do everything is not held to it", ""},
-	"PutResourcePolicy.ConfirmRemoveSelfResourceAccess": {Differs, "passed over: a key that may do everything always gets back in", ""},
+	"PutResourcePolicy.ConfirmRemoveSelfResourceAccess": {Differs, "not required of a key that may do everything, which no policy can lock out", ""},
 
 	"DescribeTimeToLive":          {Supported, "`ENABLING` or `DISABLING` only while a partition or replica is unreachable or behind; once `DISABLED`, nothing more expires", ""},
 	"UpdateTimeToLive":            {Differs, "items are gone seconds after their time, not days; may be changed again at once", ""},

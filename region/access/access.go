@@ -4,6 +4,10 @@
 // policies of the caller before the operation begins. It knows what can be said of a
 // caller and of a connection, and DynamoDB's text for a refusal. Callers without limits,
 // and everybody where nobody has to sign, cost it a look at a pointer.
+//
+// The region that receives a request decides all of it. For effects in another region it
+// evaluates the caller's identity policies with that region's ARN and aws:RequestedRegion.
+// Resource policies are not replicated, and apply only to requests sent to their own region.
 package access
 
 import (
@@ -14,6 +18,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/policy"
 )
@@ -24,6 +29,13 @@ type Need struct {
 	Action string
 	// Resource is what it is done to, as ARNs of this region end: table/orders.
 	Resource string
+	// Region is the resource's region. Empty means this one.
+	Region string
+	// DenyOnly needs no Allow: only an explicit Deny refuses it.
+	DenyOnly bool
+	// Proposed is evaluated in place of the resource's current policy, to find out whether
+	// attaching it would lock the caller out.
+	Proposed *policy.Document
 	// Values is what the request says of a condition key of DynamoDB, which is in lower
 	// case. nil says nothing.
 	Values func(key string) ([]string, error)
@@ -39,6 +51,8 @@ type Guard struct {
 	Needs           Needs
 	// Tables have policies of their own. nil means that none has.
 	Tables Tables
+	// PastTables returns the deleted tables whose streams are still readable. nil means none.
+	PastTables func() map[string]*catalog.Table
 	// Now is the region's time.
 	Now func() time.Time
 
@@ -85,11 +99,11 @@ func (g *Guard) check(r *awsjson.Request, of func([]byte) ([]Need, error)) error
 func (g *Guard) decide(r *awsjson.Request, n *Need) error {
 	request := policy.Request{
 		Action:   "dynamodb:" + n.Action,
-		Resource: g.arn(n.Resource),
+		Resource: g.arn(n),
 		Caller:   r.Caller,
 		Values:   func(key string) ([]string, error) { return g.values(r, n, key) },
 	}
-	of, err := g.policiesOf(n.Resource)
+	of, err := g.policiesOf(n)
 	if err != nil {
 		return err
 	}
@@ -107,10 +121,14 @@ func (g *Guard) decide(r *awsjson.Request, n *Need) error {
 		why = policy.ExplainDenial(&request)
 	case resource == policy.Denied:
 		why = " with an explicit deny in a resource-based policy"
-	case caller == policy.Allowed || resource == policy.Allowed:
+	case n.DenyOnly || caller == policy.Allowed || resource == policy.Allowed:
 		return nil
 	default:
 		why = " because no identity-based policy allows the " + request.Action + " action"
+	}
+	if n.Proposed != nil {
+		r.Resource = request.Resource
+		return awsjson.NewException("AccessDeniedException", "The new resource policy will not allow you to update the resource policy in the future.")
 	}
 	return refuse(r, &request, why)
 }
@@ -132,12 +150,12 @@ func (g *Guard) Resource(r *awsjson.Request) string {
 	if err != nil || len(needs) == 0 {
 		return ""
 	}
-	return g.arn(needs[0].Resource)
+	return g.arn(&needs[0])
 }
 
 // arn names a resource. A global table is of no region.
-func (g *Guard) arn(resource string) string {
-	region := g.Region
+func (g *Guard) arn(n *Need) string {
+	region, resource := cmp.Or(n.Region, g.Region), n.Resource
 	if strings.HasPrefix(resource, "global-table/") {
 		region = ""
 	}
@@ -158,7 +176,7 @@ func (g *Guard) values(r *awsjson.Request, n *Need, key string) ([]string, error
 	case "aws:principalaccount":
 		return known(g.Account, true)
 	case "aws:requestedregion":
-		return known(g.Region, true)
+		return known(cmp.Or(n.Region, g.Region), true)
 	case "aws:sourceip":
 		source := r.Source()
 		return known(source, source != "")

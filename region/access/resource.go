@@ -15,10 +15,16 @@ type Tables interface {
 	Lookup(name string) (*catalog.Table, error)
 }
 
-// parsed remembers policies of resources, which do not change: others have other names.
+// parsed caches resource policies by resource and revision.
 type parsed struct {
 	mu       sync.Mutex
-	policies map[string]*policy.Document
+	policies map[string]parsedPolicy
+}
+
+// parsedPolicy keeps the text, because a policy that is deleted and put again may repeat a revision.
+type parsedPolicy struct {
+	text     string
+	document *policy.Document
 }
 
 // maxParsed bounds the memory. Beyond it, all is read anew.
@@ -26,9 +32,12 @@ const maxParsed = 4096
 
 // policiesOf are the policies of a resource: of the table that it is or belongs to, or of a
 // stream. What is not there has none.
-func (g *Guard) policiesOf(resource string) ([]*policy.Document, error) {
-	name, ok := strings.CutPrefix(resource, "table/")
-	if !ok || g.Tables == nil {
+func (g *Guard) policiesOf(n *Need) ([]*policy.Document, error) {
+	if n.Proposed != nil {
+		return []*policy.Document{n.Proposed}, nil
+	}
+	name, ok := strings.CutPrefix(n.Resource, "table/")
+	if !ok || g.Tables == nil || n.Region != "" && n.Region != g.Region {
 		return nil, nil
 	}
 	name, part, _ := strings.Cut(name, "/")
@@ -36,35 +45,47 @@ func (g *Guard) policiesOf(resource string) ([]*policy.Document, error) {
 	if !isStream {
 		label = "" // an index has its table's
 	}
-	t, err := g.Tables.Lookup(name)
-	switch {
-	case storage.KindOf(err) == storage.ResourceNotFound:
-		return nil, nil
-	case err != nil:
+	tables := make([]*catalog.Table, 0, 1)
+	if t, err := g.Tables.Lookup(name); err == nil {
+		tables = append(tables, t)
+	} else if storage.KindOf(err) != storage.ResourceNotFound {
 		return nil, err
 	}
-	p, ok := t.Policies[label]
-	if !ok {
-		return nil, nil
+	// Deleted tables are read second, so that a concurrent deletion cannot hide a table from both.
+	if isStream && g.PastTables != nil {
+		for _, t := range g.PastTables() {
+			if t.Name == name {
+				tables = append(tables, t)
+			}
+		}
 	}
-	d, err := g.parsed.read(fmt.Sprintf("%s/%s/%d", t.ID, label, p.Millis), p.Text)
-	return []*policy.Document{d}, err
+	var documents []*policy.Document
+	for _, t := range tables {
+		if p, ok := t.Policies[label]; ok {
+			d, err := g.parsed.read(fmt.Sprintf("%s/%s/%d", t.ID, label, p.Millis), p.Text)
+			if err != nil {
+				return nil, err
+			}
+			documents = append(documents, d)
+		}
+	}
+	return documents, nil
 }
 
 // read reads a policy, unless that was done before under its name.
 func (c *parsed) read(name, text string) (*policy.Document, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if d, ok := c.policies[name]; ok {
-		return d, nil
+	if d, ok := c.policies[name]; ok && d.text == text {
+		return d.document, nil
 	}
 	d, err := policy.ParseResource([]byte(text))
 	if err != nil {
 		return nil, fmt.Errorf("access: the policy %s: %w", name, err)
 	}
 	if c.policies == nil || len(c.policies) >= maxParsed {
-		c.policies = map[string]*policy.Document{}
+		c.policies = map[string]parsedPolicy{}
 	}
-	c.policies[name] = d
+	c.policies[name] = parsedPolicy{text, d}
 	return d, nil
 }

@@ -2,18 +2,17 @@ package control
 
 import (
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
 	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
+	"github.com/roundtabledb/roundtable/region/policy"
 )
 
 // subject is the members of requests that say what they are about.
 type subject struct {
 	TableName, IndexName, GlobalTableName, ResourceArn *string
-	Tags                                               []types.Tag
-	ResourcePolicy                                     *string
 }
 
 func (s *subject) table() []string {
@@ -86,14 +85,73 @@ func (a *Control) Needs() access.Needs {
 			for _, resource := range resources(s) {
 				all = append(all, access.Need{Action: name, Resource: resource})
 			}
-			if name == "CreateTable" && len(s.Tags) > 0 {
-				all = append(all, access.Need{Action: "TagResource", Resource: all[0].Resource})
-			}
-			if name == "CreateTable" && s.ResourcePolicy != nil {
-				all = append(all, access.Need{Action: "PutResourcePolicy", Resource: all[0].Resource})
-			}
-			return all, nil
+			more, err := a.furtherNeeds(name, body)
+			return append(all, more...), err
 		}
 	}
 	return needs
+}
+
+// furtherNeeds returns what a request needs besides the action named after its operation.
+func (a *Control) furtherNeeds(operation string, body []byte) ([]access.Need, error) {
+	switch operation {
+	case "CreateTable":
+		return decodeNeeds(body, createTableNeeds)
+	case "UpdateTable":
+		return decodeNeeds(body, a.updateTableNeeds)
+	case "UpdateTimeToLive":
+		return decodeNeeds(body, a.updateTimeToLiveNeeds)
+	case "PutResourcePolicy":
+		return decodeNeeds(body, putPolicyNeeds)
+	case "CreateGlobalTable":
+		return decodeNeeds(body, createGlobalTableNeeds)
+	case "UpdateGlobalTable":
+		return decodeNeeds(body, updateGlobalTableNeeds)
+	}
+	return nil, nil
+}
+
+// decodeNeeds decodes into the operation's own input type, so that both see the same request.
+func decodeNeeds[In any](body []byte, of func(*In) ([]access.Need, error)) ([]access.Need, error) {
+	in := new(In)
+	if err := awsjson.Unmarshal(body, in); err != nil {
+		return nil, err
+	}
+	return of(in)
+}
+
+func createTableNeeds(in *CreateTableInput) (needs []access.Need, _ error) {
+	table := "table/" + constraint.TableName(aws.ToString(in.TableName))
+	if len(in.Tags) > 0 {
+		needs = append(needs, access.Need{Action: "TagResource", Resource: table})
+	}
+	if in.ResourcePolicy != nil {
+		needs = append(needs, access.Need{Action: "PutResourcePolicy", Resource: table})
+		needs = append(needs, lockoutCheck(table, *in.ResourcePolicy)...)
+	}
+	if source, ok := constraint.ParseARN(aws.ToString(in.GlobalTableSourceArn)); ok {
+		needs = append(needs, access.Need{Action: "AssociateTableReplica", Resource: source.Resource, Region: source.Region})
+	}
+	return needs, nil
+}
+
+func putPolicyNeeds(in *dynamodb.PutResourcePolicyInput) ([]access.Need, error) {
+	if in.ConfirmRemoveSelfResourceAccess {
+		return nil, nil
+	}
+	arn, _ := constraint.ParseARN(aws.ToString(in.ResourceArn))
+	return lockoutCheck(arn.Resource, aws.ToString(in.Policy)), nil
+}
+
+// lockoutCheck requires that the caller can still replace a policy once it is attached. An invalid
+// policy needs no check: the operation refuses it.
+func lockoutCheck(resource, text string) []access.Need {
+	if len(text) > maxPolicy {
+		return nil
+	}
+	proposed, err := policy.ParseResource([]byte(text))
+	if err != nil {
+		return nil
+	}
+	return []access.Need{{Action: "PutResourcePolicy", Resource: resource, Proposed: proposed}}
 }

@@ -6,6 +6,7 @@ import "strings"
 // operations. Those on several items or by statements take what they do to each.
 var actions = strings.Fields(strings.ToLower(`
 	AssociateTableReplica BatchGetItem BatchWriteItem CancelBulkOperation ConditionCheckItem CreateBackup
+	CreateGlobalTableWitness DeleteGlobalTableWitness
 	CreateGlobalTable CreateTable CreateTableReplica DeleteBackup DeleteItem DeleteResourcePolicy DeleteTable
 	DeleteTableReplica DescribeBackup DescribeBulkOperation DescribeContinuousBackups
 	DescribeContributorInsights DescribeEndpoints DescribeExport DescribeGlobalTable

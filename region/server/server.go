@@ -252,7 +252,7 @@ func newHandler(o Options) (http.Handler, error) {
 	reader := streams.New(read)
 	maps.Copy(targets, reader.Targets())
 	maps.Copy(needs, reader.Needs())
-	guard := &access.Guard{Region: o.Region, Account: account, Needs: needs, Tables: o.Tables, Now: o.Now}
+	guard := &access.Guard{Region: o.Region, Account: account, Needs: needs, Tables: o.Tables, PastTables: o.PastTables, Now: o.Now}
 	targets, err := guard.Operations(targets)
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
