@@ -136,6 +136,7 @@ func (v *Verifier) read(text []byte) error {
 	if err != nil {
 		return fmt.Errorf("credentials file %s: %w", v.o.File, err)
 	}
+	warnOfPaddedKeys(v.o.Logger, v.o.File, read.keys)
 	v.state.Store(&state{contents: read})
 	said := []any{"file", v.o.File, "keys", len(read.keys)}
 	if len(read.without) > 0 {

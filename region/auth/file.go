@@ -4,10 +4,12 @@ import (
 	"crypto/cipher"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+	"github.com/roundtabledb/roundtable/storage/textfile"
 )
 
 // contents is what a file says.
@@ -72,17 +74,10 @@ func parseProfiles(text string) (keys Keys, without []string, err error) {
 	return p.keys, p.without, nil
 }
 
-// decode makes text of a file as editors and shells save it: with a byte-order mark,
-// in UTF-16 if the mark says so, with lines that end as on other systems.
+// decode returns the text of a file, however it was saved.
 func decode(file []byte) (string, error) {
-	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), file)
-	if err != nil {
-		return "", fmt.Errorf("not a text: %w", err)
-	}
-	if strings.ContainsRune(string(text), 0) {
-		return "", errors.New("not a text in UTF-8: save it as that")
-	}
-	return strings.ReplaceAll(strings.ReplaceAll(string(text), "\r\n", "\n"), "\r", "\n"), nil
+	text, err := textfile.Decode(file)
+	return string(text), err
 }
 
 // parser is what has been read of a file so far.
@@ -96,8 +91,8 @@ type parser struct {
 }
 
 // read reads a line. Errors go on after "line 7".
-func (p *parser) read(line string) error {
-	line = uncommented(line)
+func (p *parser) read(whole string) error {
+	line := uncommented(whole)
 	if line == "" {
 		return nil
 	}
@@ -108,26 +103,57 @@ func (p *parser) read(line string) error {
 		p.current, p.others = &Key{Profile: strings.TrimSpace(line[1 : len(line)-1])}, 0
 		return nil
 	}
+	if line[0] == '[' {
+		return errors.New("is not a [profile] on a line of its own")
+	}
 	if p.current == nil {
-		return errors.New("stands before the first [profile]")
+		return errors.New("stands before the first [profile]; a JSON file must start with { and cannot have comments")
 	}
 	name, value, ok := strings.Cut(line, "=")
 	if !ok {
 		return errors.New("is not name = value")
 	}
-	value = unquoted(strings.TrimSpace(value))
-	switch strings.ToLower(strings.TrimSpace(name)) {
+	name, value = strings.ToLower(strings.TrimFunc(name, invisible)), strings.TrimSpace(value)
+	name, _, colon := strings.Cut(name, ":")
+	var field *string
+	switch name = strings.TrimSpace(name); name {
 	case "aws_access_key_id":
-		p.current.ID = value
+		field = &p.current.ID
 	case "aws_secret_access_key":
-		p.current.Secret = value
+		field = &p.current.Secret
 	case "aws_session_token":
-		p.current.SessionToken = value
+		field = &p.current.SessionToken
 	default:
 		p.others++
+		return nil
 	}
+	bare := unquoted(value)
+	switch {
+	case colon:
+		return errors.New("is not name = value")
+	case *field != "" && *field != bare:
+		return fmt.Errorf("sets %s of profile %q a second time: give each key its own [profile]", name, p.current.Profile)
+	case bare == value && strings.IndexAny(value, `"'`) == 0 && strings.Contains(whole[len(line):], value[:1]):
+		return fmt.Errorf("has a comment inside the quotes of %s: a space before # or ; starts one", name)
+	case !utf8.ValidString(bare):
+		return fmt.Errorf("has an %s that is not UTF-8", name)
+	case strings.IndexAny(bare, "“”„‘’") == 0 || strings.ContainsFunc(bare, func(r rune) bool { return unicode.Is(unicode.Cf, r) }):
+		return fmt.Errorf("has typographic quotes or an invisible character in %s", name)
+	}
+	*field = bare
 	return nil
 }
+
+// warnOfPaddedKeys reports keys that were probably pasted with white space around them.
+func warnOfPaddedKeys(log *slog.Logger, file string, keys Keys) {
+	for _, k := range keys {
+		if k.ID != strings.TrimFunc(k.ID, invisible) || k.Secret != strings.TrimFunc(k.Secret, invisible) {
+			log.Warn("leading or trailing white space is part of an access key", "file", file, "user", k.Profile)
+		}
+	}
+}
+
+func invisible(r rune) bool { return unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) }
 
 // finish takes in the profile that ends.
 func (p *parser) finish() error {

@@ -2,7 +2,6 @@ package auth
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +12,8 @@ import (
 
 	"github.com/coreos/go-oidc/v3/oidc"
 	"github.com/go-jose/go-jose/v4"
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 )
 
 const (
@@ -119,8 +120,8 @@ func readKeySet(file []byte) (*oidc.StaticKeySet, error) {
 	if err != nil {
 		return nil, err
 	}
-	var set struct{ Keys []json.RawMessage }
-	if err := json.Unmarshal([]byte(text), &set); err != nil {
+	var set struct{ Keys []jsontext.Value }
+	if err := json.Unmarshal([]byte(text), &set, json.MatchCaseInsensitiveNames(true)); err != nil {
 		return nil, err
 	}
 	keys := new(oidc.StaticKeySet)

@@ -74,7 +74,10 @@ func (t *providerText) keys() (*keyCache, error) {
 		return newKeyCache(func(ctx context.Context) ([]byte, error) { return downloadKeySet(ctx, place) }), nil
 	}
 	c := newKeyCache(func(context.Context) ([]byte, error) { return os.ReadFile(place) })
-	return c, c.refresh(context.Background())
+	if err := c.refresh(context.Background()); err != nil {
+		return nil, fmt.Errorf("%s: %w", place, err)
+	}
+	return c, nil
 }
 
 // WebIdentity is somebody for whom a provider vouches.
