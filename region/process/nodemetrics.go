@@ -148,7 +148,7 @@ func observeNode(meters metric.MeterProvider, read func() nodeFacts) (metric.Reg
 		metric.WithDescription("How many of those items are still to be taken into new indexes."))
 	errs[5] = err
 	expires, err := meter.Int64ObservableGauge("roundtable.certificate.expires", metric.WithUnit("s"),
-		metric.WithDescription("When the node's certificate does, in seconds since 1970."))
+		metric.WithDescription("Earliest expiry of the API and node certificates and their issuers, in seconds since 1970."))
 	errs[4] = err
 	build, err := meter.Int64ObservableGauge("roundtable.build.info",
 		metric.WithDescription("Always 1. The version label names the node's binary."))
