@@ -63,6 +63,7 @@ func TestConfigErrors(t *testing.T) {
 		"zone: a\n...\nencryption-key-file: k": "document start",
 		" zone: a\nencryption-key-file: k":     "document start",
 		"zone: a\nzone: b":                     "already defined",
+		"zone:\u00a0a\nregion: b":              "line 1 has a no-break space",
 		"zone=a":                               "name: value",
 		"data_dir: a":                          "no setting",
 		"audit-log: null":                      "null is ambiguous",

@@ -28,6 +28,9 @@ func parseConfig(file []byte) (map[string]yaml.Node, error) {
 		if err := decoder.Decode(&document); errors.Is(err, io.EOF) {
 			return values, nil
 		} else if err != nil {
+			if before, _, found := bytes.Cut(text, []byte("\u00a0")); found {
+				err = fmt.Errorf("%w (line %d has a no-break space)", err, 1+bytes.Count(before, []byte("\n")))
+			}
 			return nil, err
 		}
 		switch top := document.Content[0]; {
