@@ -1,4 +1,5 @@
-// Package operations asks a node's operations port.
+// Package operations asks a node's operations port. It finds the local node, verifies its
+// certificate, and signs requests with the caller's AWS credentials.
 package operations
 
 import (
@@ -26,25 +27,37 @@ func (r *Refusal) Error() string {
 // mostBytes bounds an answer.
 const mostBytes = 64 << 20
 
+// maxMisdirected bounds the retries to reach, through a load balancer, the node that issued a cursor.
+const maxMisdirected = 50
+
 // Ask returns what a node answers, or a Refusal. The endpoint may lack its http://.
 func Ask(ctx context.Context, method, endpoint, path string) ([]byte, error) {
 	if !strings.Contains(endpoint, "://") {
 		endpoint = "http://" + endpoint
 	}
-	req, err := http.NewRequestWithContext(ctx, method, strings.TrimSuffix(endpoint, "/")+path, nil)
+	endpoint = strings.TrimSuffix(endpoint, "/")
+	req, err := http.NewRequestWithContext(ctx, method, endpoint+path, nil)
 	if err != nil {
 		return nil, err
 	}
-	// A node that was started again does not know the connections of the last one.
-	req.Close = true
-	resp, err := http.DefaultClient.Do(req)
+	// Local calls need no signature, so a failure to sign matters only if the node refuses.
+	unsigned := sign(req, endpoint)
+	resp, err := send(req)
+	for try := 0; err == nil && resp.StatusCode == http.StatusMisdirectedRequest && try < maxMisdirected; try++ {
+		_ = resp.Body.Close()
+		resp, err = send(req)
+	}
 	if err != nil {
 		return nil, err
 	}
 	defer resp.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(resp.Body, mostBytes))
 	if err == nil && resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusNoContent {
-		err = &Refusal{resp.StatusCode, strings.TrimSpace(string(body))}
+		text := strings.TrimSpace(string(body))
+		if resp.StatusCode == http.StatusForbidden && unsigned != nil {
+			text += "\nthe request was not signed: " + unsigned.Error()
+		}
+		err = &Refusal{resp.StatusCode, text}
 	}
 	return body, err
 }

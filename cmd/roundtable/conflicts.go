@@ -30,14 +30,11 @@ or for as long as the table's tag roundtable:conflict-retention says. A lost wri
 one region only, so the node asks all that have the table. Those that do not answer are named
 on standard error, and the list goes on without them.
 
-Run it on the machine of any node: nodes show items to programs there only.`,
+Run it on the machine of any node, or elsewhere with AWS credentials that allow it.`,
 		Example: `  roundtable conflicts orders
   roundtable conflicts orders --endpoint http://127.0.0.1:8080 --follow --json`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := settle(cmd); err != nil {
-				return err
-			}
 			l.table, l.out, l.warnings = args[0], cmd.OutOrStdout(), cmd.ErrOrStderr()
 			for {
 				err := l.list(cmd.Context())
@@ -55,7 +52,7 @@ Run it on the machine of any node: nodes show items to programs there only.`,
 			}
 		},
 	}
-	cmd.Flags().StringArrayVar(&l.endpoints, "endpoint", []string{"http://127.0.0.1:8000"}, "where a node answers operators; more than once for regions that do not reach each other")
+	endpointsFlag(cmd, &l.endpoints)
 	cmd.Flags().BoolVar(&follow, "follow", false, "go on with those that come")
 	cmd.Flags().BoolVar(&l.asJSON, "json", false, "print a line of JSON for each")
 	return cmd

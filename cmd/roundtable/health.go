@@ -28,16 +28,14 @@ the container or blocks traffic to it.`,
   roundtable health --endpoint http://10.0.1.5:8080 --wait 30s`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := settle(cmd); err != nil {
-				return err
-			}
 			if !slices.Contains([]string{"require", "startup", "ignore"}, strong) {
 				return fmt.Errorf("--strong must be require, startup or ignore, not %q", strong)
 			}
 			return health(cmd.Context(), endpoint, strong, wait)
 		},
 	}
-	cmd.Flags().StringVar(&endpoint, "endpoint", "http://127.0.0.1:8080", "the node's operations port")
+	cmd.Flags().StringVar(&endpoint, "endpoint", "", endpointUsage)
+	trustFlags(cmd)
 	cmd.Flags().DurationVar(&wait, "wait", 0, "how long to wait until it is ready")
 	cmd.Flags().StringVar(&strong, "strong", "require", "whether strong tables count: require, startup (until the check has passed once) or ignore")
 	return cmd
@@ -61,6 +59,12 @@ func health(ctx context.Context, endpoint, strong string, wait time.Duration) er
 }
 
 func ready(ctx context.Context, endpoint, strong string) error {
+	if endpoint == "" { // on every attempt, because the node may not listen yet
+		var err error
+		if endpoint, err = defaultPorts.Discover(ctx, operations.PreferServe); err != nil {
+			return err
+		}
+	}
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
 	_, err := operations.Ask(ctx, http.MethodGet, endpoint, "/readyz?strong="+strong)

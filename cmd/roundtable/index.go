@@ -38,13 +38,10 @@ reads and writes go on, and it can be stopped and started anew.`,
   roundtable index verify orders --endpoint http://10.0.1.5:8080`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := settle(cmd); err != nil {
-				return err
-			}
 			return verifyIndexes(cmd.Context(), endpoint, args[0], cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
-	cmd.Flags().StringVar(&endpoint, "endpoint", "http://127.0.0.1:8000", "a node of the region, where it answers operators")
+	endpointFlag(cmd, &endpoint)
 	return cmd
 }
 

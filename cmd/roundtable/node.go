@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -23,7 +24,7 @@ func nodeCommand() *cobra.Command {
 		Use:   "node",
 		Short: "Move data off nodes, and take nodes out of a region",
 		Long: `Moves the data of a node to others, and takes nodes out of a region. Run it on the
-machine of any node that is up: its operations port takes changes from there only.`,
+machine of any node that is up, or elsewhere with AWS credentials that allow it.`,
 	}
 	for _, verb := range []struct{ name, short, long, done string }{
 		{"drain", "Move a node's data to others",
@@ -42,26 +43,40 @@ machine of any node that is up: its operations port takes changes from there onl
 			Use: verb.name + " NODE", Short: verb.short, Long: verb.long, Args: cobra.ExactArgs(1),
 			Example: "  roundtable node " + verb.name + " d",
 			RunE: func(cmd *cobra.Command, args []string) error {
-				if err := settle(cmd); err != nil {
-					return err
-				}
-				if err := changeNode(cmd.Context(), endpoint, args[0], verb.name, fewer); err != nil {
-					return err
-				}
-				if err := awaitNode(cmd.Context(), cmd.OutOrStdout(), endpoint, cluster.NodeID(args[0]), verb.name); err != nil {
-					return err
-				}
-				fmt.Fprintf(cmd.OutOrStdout(), "node %s %s\n", args[0], verb.done)
-				return nil
+				return runNodeChange(cmd.Context(), cmd.OutOrStdout(), endpoint, args[0], verb.name, verb.done, fewer)
 			},
 		}
-		sub.Flags().StringVar(&endpoint, "endpoint", "http://127.0.0.1:8080", "operations port of a node on this machine")
+		endpointFlag(sub, &endpoint)
 		if verb.name != "keep" {
 			sub.Flags().BoolVar(&fewer, "fewer-peers", false, "go on where partitions have fewer than three peers then")
 		}
 		cmd.AddCommand(sub)
 	}
 	return cmd
+}
+
+// runNodeChange requests a change, waits for it and prints the outcome.
+func runNodeChange(ctx context.Context, out io.Writer, endpoint, id, verb, done string, fewer bool) error {
+	removesItself := false
+	if verb == "remove" { // asked first, because a drained node exits at once
+		s, err := ask(ctx, endpoint)
+		removesItself = err == nil && string(s.Node) == id
+	}
+	if err := changeNode(ctx, endpoint, id, verb, fewer); err != nil {
+		return err
+	}
+	if err := awaitNode(ctx, out, endpoint, cluster.NodeID(id), verb); removesItself && disconnected(err) {
+		done = "accepted its removal and stopped answering, as a node does when it has left the region.\n" +
+			"It cannot confirm that itself: before you delete its data, check that \"roundtable status\" at another node no longer lists it."
+	} else if err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "node %s %s\n", id, done)
+	return nil
+}
+
+func disconnected(err error) bool {
+	return errors.Is(err, errNothingRuns) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
 // changeNode asks a node to change another one's part in the region.

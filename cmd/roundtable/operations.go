@@ -11,7 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/operations"
 )
 
-// change asks a node on this machine for a change that it answers with nothing.
+// change asks a node for a change that it answers with nothing.
 func change(ctx context.Context, endpoint, path string) error {
 	_, err := operations.Ask(ctx, http.MethodPost, endpoint, path)
 	var refused *operations.Refusal
@@ -28,12 +28,14 @@ func read(ctx context.Context, method, endpoint, path string, into any) error {
 	return explain(operations.Read(ctx, method, endpoint, path, into))
 }
 
+var errNothingRuns = errors.New("nothing runs there: give --endpoint the address of a node. \"roundtable serve\" answers on port 8080 (--ops-listen), \"roundtable dev\" on 8000 and \"roundtable demo\" on 8001")
+
 // explain says what a node answered, or what to do about an endpoint that is not its operations port.
 func explain(err error) error {
 	var refused *operations.Refusal
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return errors.New("nothing runs there: give --endpoint the address of a node. \"roundtable serve\" answers on port 8080 (--ops-listen), \"roundtable dev\" on 8000 and \"roundtable demo\" on 8001")
+		return errNothingRuns
 	case errors.As(err, &refused) && refused.Code == http.StatusNotFound:
 		return errors.New("404 Not Found: this is no operations port of a node. If it is the one for DynamoDB clients, --ops-listen names the other, which is 8080 unless told otherwise. " +
 			"If the port is right, the node is too old for this command: upgrade it")

@@ -41,14 +41,11 @@ machine of a node. "roundtable status" shows how much stream data each table ret
   roundtable purge orders --deleted --stream --conflicts --yes`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := settle(cmd); err != nil {
-				return err
-			}
 			return o.run(cmd.Context(), args[0], cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&o.endpoint, "endpoint", "http://127.0.0.1:8080", "the operations port of a node on this machine")
+	endpointFlag(cmd, &o.endpoint)
 	flags.BoolVar(&o.stream, "stream", false, "purge stream records, including those of disabled streams")
 	flags.BoolVar(&o.conflicts, "conflicts", false, "purge conflict records")
 	flags.BoolVar(&o.deleted, "deleted", false, "purge the deleted tables of this name instead of the existing one")

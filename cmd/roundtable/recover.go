@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -25,6 +26,7 @@ func recoverCommand() *cobra.Command {
 	var yes bool
 	var tls tlsSettings
 	var strong strongRecovery
+	var trust *operations.Trust
 	cmd := &cobra.Command{
 		Use:   "recover",
 		Short: "Recover a region from one disk, or strong tables from one region",
@@ -57,7 +59,13 @@ one of those regions is alive. If this region has no quorum either, recover it f
 				return errors.New("--lost-regions works on a running region, without --data-dir or --cluster. If this region has lost its quorum too, recover it first, and start the node")
 			}
 			if online {
-				return strong.run(cmd.Context(), yes, cmd.InOrStdin(), cmd.OutOrStdout())
+				if !cmd.Flags().Changed("endpoint") {
+					var err error
+					if strong.endpoint, err = defaultPorts.Discover(cmd.Context(), operations.Unambiguous); err != nil {
+						return err
+					}
+				}
+				return strong.run(operations.WithTrust(cmd.Context(), *trust), yes, cmd.InOrStdin(), cmd.OutOrStdout())
 			}
 			if dir == "" {
 				return errors.New("recover what? Give it the --data-dir of a node, or --lost-regions")
@@ -76,7 +84,8 @@ one of those regions is alive. If this region has no quorum either, recover it f
 	tls.peerFlags(cmd.Flags())
 	cmd.Flags().StringSliceVar(&strong.lost, "lost-regions", nil, "two regions that are lost for good: make the strong tables shared with them regional")
 	cmd.Flags().BoolVar(&strong.acceptMissing, "accept-missing", false, "with --lost-regions: continue even if partitions have no copy in this region")
-	cmd.Flags().StringVar(&strong.endpoint, "endpoint", "http://127.0.0.1:8080", "with --lost-regions: the operations port of a node on this machine")
+	cmd.Flags().StringVar(&strong.endpoint, "endpoint", "", "with --lost-regions: "+endpointUsage)
+	trust = declareTrust(cmd)
 	return cmd
 }
 

@@ -19,7 +19,7 @@ func replicationCommand() *cobra.Command {
 		Long: `Pauses and resumes the replication of a table between the region of a node and another one,
 for maintenance, or to try what an application does when regions do not hear of each other.
 Forces or cancels the deletion of a replica that cannot hand over its writes.
-Run it on the machine of any node that is up: its operations port takes changes from there only.
+Run it on the machine of any node that is up, or elsewhere with AWS credentials that allow it.
 Verify may be run anywhere.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
@@ -42,9 +42,6 @@ Verify may be run anywhere.`,
 			Use: verb.name + " TABLE REGION", Short: verb.short, Long: verb.long, Args: cobra.ExactArgs(2),
 			Example: "  roundtable replication " + verb.name + " orders us-east-1",
 			RunE: func(cmd *cobra.Command, args []string) error {
-				if err := settle(cmd); err != nil {
-					return err
-				}
 				if err := changeReplication(cmd.Context(), endpoint, args[0], args[1], verb.name); err != nil {
 					return err
 				}
@@ -52,7 +49,7 @@ Verify may be run anywhere.`,
 				return nil
 			},
 		}
-		sub.Flags().StringVar(&endpoint, "endpoint", "http://127.0.0.1:8080", "operations port of a node on this machine")
+		endpointFlag(sub, &endpoint)
 		cmd.AddCommand(sub)
 	}
 	cmd.AddCommand(replicationVerifyCommand())
@@ -78,13 +75,10 @@ of the time, and reads and writes go on. It goes on if this command is stopped.`
   roundtable replication verify orders --endpoint http://10.0.1.5:8080`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := settle(cmd); err != nil {
-				return err
-			}
 			return verifyReplicas(cmd.Context(), endpoint, args[0], cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
-	cmd.Flags().StringVar(&endpoint, "endpoint", "http://127.0.0.1:8080", "a node of the region, where it answers operators")
+	endpointFlag(cmd, &endpoint)
 	return cmd
 }
 

@@ -36,13 +36,10 @@ their operations port (serve), or on the API's (dev and demo).`,
   roundtable status --endpoint http://127.0.0.1:8001 --endpoint http://127.0.0.1:8002 --json`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := settle(cmd); err != nil {
-				return err
-			}
 			return status(cmd.Context(), endpoints, asJSON)
 		},
 	}
-	cmd.Flags().StringArrayVar(&endpoints, "endpoint", []string{"http://127.0.0.1:8000"}, "where to ask; more than once for several regions")
+	endpointsFlag(cmd, &endpoints)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }

@@ -1,0 +1,88 @@
+package operations
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/roundtabledb/roundtable/region/opsguard"
+)
+
+// Preference says what a command does when both dev and serve run.
+type Preference int
+
+const (
+	// Unambiguous refuses to choose. It is for commands that change something.
+	Unambiguous Preference = iota
+	// PreferServe and PreferDev are for commands that only read.
+	PreferServe
+	PreferDev
+)
+
+// Local is the host:port addresses where serve and dev answer operators.
+type Local struct{ Serve, Dev string }
+
+const probeTimeout = 2 * time.Second
+
+// Discover returns the endpoint of the node that runs, or serve's if none does.
+func (l Local) Discover(ctx context.Context, prefer Preference) (string, error) {
+	serve, dev := "http://"+l.Serve, "http://"+l.Dev
+	serving, err := probe(ctx, serve)
+	switch {
+	case serving, errors.Is(err, context.DeadlineExceeded):
+		serving = true // a node that hangs must not divert a command to the other one
+	case speaksTLS(ctx, l.Serve):
+		serve, serving = "https://"+l.Serve, true
+	}
+	if serving && prefer == PreferServe {
+		return serve, nil
+	}
+	developing, err := probe(ctx, dev)
+	switch {
+	case serving && prefer == Unambiguous && (developing || errors.Is(err, context.DeadlineExceeded)):
+		return "", fmt.Errorf("both %s (serve) and %s (dev) may be a node: choose one with --endpoint", serve, dev)
+	case developing:
+		return dev, nil
+	}
+	return serve, nil
+}
+
+// probe tells an operations port from serve's API port and from other programs.
+func probe(ctx context.Context, endpoint string) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	code, region, err := ping(ctx, endpoint)
+	if region != "" || code != http.StatusOK {
+		return region != "", err
+	}
+	_, err = Status(ctx, endpoint) // older releases lack the header
+	return err == nil, err
+}
+
+func speaksTLS(ctx context.Context, address string) bool {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	conn, err := new(tls.Dialer).DialContext(ctx, "tcp", address)
+	if err == nil {
+		_ = conn.Close()
+	}
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	return err == nil || untrusted
+}
+
+// ping returns the status of the liveness check and the region that the node announces.
+func ping(ctx context.Context, endpoint string) (code int, region string, err error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, endpoint+"/healthz", nil)
+	if err != nil {
+		return 0, "", err
+	}
+	resp, err := send(req)
+	if err != nil {
+		return 0, "", err
+	}
+	defer resp.Body.Close()
+	return resp.StatusCode, resp.Header.Get(opsguard.RegionHeader), nil
+}
