@@ -101,6 +101,7 @@ func (g *Guard) decide(r *awsjson.Request, n *Need) error {
 		Action:   "dynamodb:" + n.Action,
 		Resource: g.arn(n),
 		Caller:   r.Caller,
+		DenyOnly: n.DenyOnly,
 		Values:   func(key string) ([]string, error) { return g.values(r, n, key) },
 	}
 	of, err := g.policiesOf(n)

@@ -21,7 +21,7 @@ func (g *Guard) Operate(r *awsjson.Request, action, resource string) error {
 	case decision == policy.Allowed:
 		return nil
 	case decision == policy.Denied:
-		return refuse(r, &request, " with an explicit deny in an identity-based policy")
+		return refuse(r, &request, policy.ExplainDenial(&request))
 	}
 	return refuse(r, &request, " because no identity-based policy allows the "+action+" action")
 }
