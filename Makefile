@@ -31,8 +31,9 @@ test: setup build lint ## say what it installs, do so, and run every test that b
 	ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) $(GO) test $(NO_PGO) -p $(TESTP) -timeout 40m ./...
 	@$(MAKE) --no-print-directory fuzz-short
 
-setup: ## the AWS CLI and boto3, which the tests drive: says what it installs first
+setup: ## the AWS CLI, boto3 and helm, which the tests drive: says what it installs first
 	@e2e/clients/setup.sh
+	@e2e/kubernetes/setup.sh
 
 lint: ## vet, staticcheck on new files, and the rules of e2e/tidy
 	$(GO) vet $(NO_PGO) ./...
