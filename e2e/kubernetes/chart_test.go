@@ -33,7 +33,13 @@ func helm(t *testing.T, args ...string) (string, error) {
 		path, err = exec.LookPath("../../.roundtable/kubernetes/bin/helm")
 	}
 	if err != nil {
-		t.Skip("there is no helm, which make kubernetes-test builds")
+		path, err = exec.LookPath("../../.roundtable/helm/bin/helm")
+	}
+	if err != nil && os.Getenv("CI") == "true" {
+		t.Fatal("helm is missing: run make setup")
+	}
+	if err != nil {
+		t.Skip("helm is missing: run make setup")
 	}
 	cmd := exec.Command(path, args...)
 	cmd.Env = append(os.Environ(), "HOME="+t.TempDir())
@@ -274,8 +280,9 @@ func TestSettings(t *testing.T) {
 	if len(given) < 15 {
 		t.Errorf("the chart gives few settings: %q", given)
 	}
+	clientFlags := []string{"wait", "endpoint", "ca-file", "tls-server-name"} // covered by TestRenderedNode
 	for _, flag := range given {
-		if flag != "wait" && flag != "endpoint" && !strings.Contains(string(help), " --"+flag+" ") {
+		if !slices.Contains(clientFlags, flag) && !strings.Contains(string(help), " --"+flag+" ") {
 			t.Errorf("roundtable serve has no --%s", flag)
 		}
 	}

@@ -2,7 +2,7 @@ apiVersion: v2
 name: roundtable
 description: A region of Roundtable, the DynamoDB-compatible database whose every region takes writes
 type: application
-version: 0.1.0
+version: 0.2.0
 # From this version on a pod can sleep before it is stopped.
 kubeVersion: ">=1.30.0-0"
 keywords: [database, dynamodb, multi-region]

@@ -38,6 +38,9 @@ tls:
   mixed: false
   # For clients, who then connect by https.
   clients: ""
+  # With settings.ops-tls: a host name in that certificate, which Prometheus and "helm test" verify.
+  # The default is NAME.NAMESPACE.
+  serverName: ""
 
 # Other regions, each with addresses of its nodes or of a service before them. Each region has
 # to name the others. A release "us" in the namespace "us" of the same cluster:
@@ -61,6 +64,8 @@ service:
   annotations: {}
 
 # Other settings of "roundtable serve", by the names of its flags: {log-level: debug}
+# Flags that the chart manages are refused. ops-tls needs tls.clients. audit-log is "-" for the
+# pod's log, or a file such as /data/audit.log, which is neither rotated nor encrypted.
 settings: {}
 
 # More environment variables: [{name: OTEL_EXPORTER_OTLP_ENDPOINT, value: "http://collector:4318"}]
@@ -107,16 +112,15 @@ podSecurityContext:
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
 
-# Who may connect, as lists of NetworkPolicy's "from". An empty list is everybody.
+# Who may connect, as lists of NetworkPolicy's "from". For clients and operators, an empty list is everybody.
 networkPolicy:
   enabled: true
   # To the API. Requests are authenticated.
   clients: []
-  # From other regions, which only tls.nodes tells from strangers: those of this chart in the same cluster. For others:
+  # To the peer port, besides this release's pods. If unset, the releases in this cluster that
+  # "remotes" names. If any remote has another kind of address, list the sources of all of them:
   #   - ipBlock: {cidr: 10.2.0.0/16}
-  regions:
-    - namespaceSelector: {}
-      podSelector: {matchLabels: {app.kubernetes.io/name: roundtable}}
+  regions: null
   # To metrics and status: all pods of the cluster.
   operators:
     - namespaceSelector: {}
@@ -126,6 +130,8 @@ networkPolicy:
 serviceMonitor:
   enabled: false
   interval: 15s
+  # With settings.ops-tls: replaces the default, which trusts the certificate of tls.clients.
+  tlsConfig: {}
   labels: {}
 alerts:
   enabled: false

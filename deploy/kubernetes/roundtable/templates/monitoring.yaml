@@ -17,6 +17,17 @@ spec:
   endpoints:
     - port: operations
       interval: {{ .Values.serviceMonitor.interval }}
+      {{- if eq (include "roundtable.opsScheme" .) "https" }}
+      scheme: https
+      {{- with .Values.serviceMonitor.tlsConfig }}
+      tlsConfig: {{- toYaml . | nindent 8 }}
+      {{- else }}
+      tlsConfig:
+        serverName: {{ include "roundtable.serverName" . | quote }}
+        # The certificate itself is trusted, because not every Secret has a ca.crt.
+        ca: {secret: {name: {{ quote .Values.tls.clients }}, key: tls.crt}}
+      {{- end }}
+      {{- end }}
       # The labels that alerts and dashboard go by.
       relabelings:
         - {targetLabel: job, replacement: roundtable}

@@ -18,10 +18,10 @@ spec:
       {{- with .clients }}
       from: {{- toYaml . | nindent 8 }}
       {{- end }}
+    {{- with (include "roundtable.peers" $ | fromYaml).from }}
     - ports: [{port: peer}]
-      {{- with .regions }}
       from: {{- toYaml . | nindent 8 }}
-      {{- end }}
+    {{- end }}
     - ports: [{port: operations}]
       {{- with .operators }}
       from: {{- toYaml . | nindent 8 }}

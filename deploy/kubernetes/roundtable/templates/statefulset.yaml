@@ -1,4 +1,5 @@
 {{- $name := include "roundtable.fullname" . }}
+{{- $opsScheme := include "roundtable.opsScheme" . }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -15,6 +16,8 @@ spec:
     metadata:
       labels:
         {{- include "roundtable.selector" . | nindent 8 }}
+        # The NetworkPolicies of other regions select this label.
+        roundtable/fullname: {{ quote $name }}
         {{- with .Values.podLabels }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -88,8 +91,8 @@ spec:
             - --remotes={{ $region }}={{ . }}
             {{- end }}
             {{- end }}
-            {{- range $setting, $value := .Values.settings }}
-            - {{ printf "--%s=%v" $setting $value | quote }}
+            {{- with include "roundtable.settings" . }}
+            {{- trim . | nindent 12 }}
             {{- end }}
           env:
             - {name: ROUNDTABLE_NODE_ID, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
@@ -101,6 +104,10 @@ spec:
             - {name: ROUNDTABLE_MEMORY_MB, valueFrom: {resourceFieldRef: {resource: requests.memory, divisor: 1Mi}}}
             - {name: ROUNDTABLE_EXPECT, valueFrom: {configMapKeyRef: {name: {{ $name }}, key: expect}}}
             - {name: ROUNDTABLE_GOSSIP_KEY, valueFrom: {secretKeyRef: {name: {{ include "roundtable.secret" . }}, key: gossip-key, optional: true}}}
+            {{- if eq $opsScheme "https" }}
+            # Commands run with kubectl exec trust the node's own certificate.
+            - {name: ROUNDTABLE_CA_FILE, value: /etc/roundtable/clients/tls.crt}
+            {{- end }}
             {{- with .Values.env }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -113,9 +120,9 @@ spec:
           # Requests still come for a moment after a pod was told to stop.
           lifecycle: {preStop: {sleep: {seconds: 5}}}
           # Reading a long log after a crash takes its time.
-          startupProbe: {httpGet: {path: /healthz, port: operations}, periodSeconds: 1, failureThreshold: 900}
-          livenessProbe: {httpGet: {path: /healthz, port: operations}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
-          readinessProbe: {httpGet: {path: "/readyz?strong={{ .Values.strongReadiness | default "startup" }}", port: operations}, periodSeconds: 2, timeoutSeconds: 2}
+          startupProbe: {httpGet: {path: /healthz, port: operations, scheme: {{ upper $opsScheme }}}, periodSeconds: 1, failureThreshold: 900}
+          livenessProbe: {httpGet: {path: /healthz, port: operations, scheme: {{ upper $opsScheme }}}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
+          readinessProbe: {httpGet: {path: "/readyz?strong={{ .Values.strongReadiness | default "startup" }}", port: operations, scheme: {{ upper $opsScheme }}}, periodSeconds: 2, timeoutSeconds: 2}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /data}

@@ -1,0 +1,102 @@
+package main
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/pflag"
+)
+
+//go:generate go test -pgo=off -run ^TestChartSchema$ . -update-chart
+
+var updateChart = flag.Bool("update-chart", false, "regenerate the settings in the Helm chart's schema")
+
+const chartSchemaFile = "../../deploy/kubernetes/roundtable/values.schema.json"
+
+// chartManaged lists the flags of serve that the chart's settings must not override.
+var chartManaged = []string{
+	// Set from other values or from the pod.
+	"node-id", "region", "zone", "data-dir", "seeds", "expect", "remotes", "memory-mb", "credentials", "gossip-key",
+	"encryption-key-file", "tls-ca", "tls-cert", "tls-key", "tls-mixed", "api-tls-cert", "api-tls-key",
+	// Services, probes and the NetworkPolicy depend on the defaults.
+	"api-listen", "peer-listen", "peer-advertise", "gossip-listen", "gossip-advertise", "ops-listen",
+	// The preStop hook and the termination grace period depend on these.
+	"shutdown-delay", "drain-timeout",
+	// Alternatives to what the chart provides.
+	"config", "any-credentials", "encryption-key-command",
+}
+
+// schemaByType maps pflag's types to JSON Schema.
+var schemaByType = map[string]string{
+	"bool":        `{"type": "boolean"}`,
+	"string":      `{"type": "string"}`,
+	"int":         `{"type": "integer", "minimum": 0}`,
+	"int64":       `{"type": "integer", "minimum": 0}`,
+	"uint64":      `{"type": "integer", "minimum": 0}`,
+	"stringSlice": `{"type": "array", "items": {"type": "string"}}`,
+	"stringArray": `{"type": "array", "items": {"type": "string"}}`,
+	// Zero is the only duration without a unit, and YAML reads it as a number.
+	"duration": `{"anyOf": [{"type": "string", "pattern": "^(([0-9]+[.]?[0-9]*|[.][0-9]+)(ns|us|ms|s|m|h))+$|^0$"}, {"const": 0}]}`,
+}
+
+// schemaByFlag covers the flags that accept less than their type does.
+var schemaByFlag = map[string]string{
+	"log-format": `{"enum": ["text", "json"]}`,
+	"log-level":  `{"enum": ["debug", "info", "warn", "error"]}`,
+	"partitions": `{"type": "integer", "minimum": 1}`,
+}
+
+// settingsSchema returns one JSON property for each flag that the chart passes through.
+func settingsSchema(t *testing.T, flags *pflag.FlagSet) string {
+	t.Helper()
+	var properties []string
+	flags.VisitAll(func(f *pflag.Flag) {
+		if f.Hidden || slices.Contains(chartManaged, f.Name) {
+			return
+		}
+		schema, ok := schemaByFlag[f.Name]
+		if !ok {
+			schema, ok = schemaByType[f.Value.Type()]
+		}
+		if !ok {
+			t.Fatalf("--%s: add the type %s to schemaByType", f.Name, f.Value.Type())
+		}
+		properties = append(properties, fmt.Sprintf("        %q: %s", f.Name, schema))
+	})
+	return strings.Join(properties, ",\n")
+}
+
+func TestChartSchema(t *testing.T) {
+	flags := serveCommand(nil).Flags()
+	for _, name := range chartManaged {
+		if flags.Lookup(name) == nil {
+			t.Errorf("chartManaged lists --%s, which serve does not have", name)
+		}
+	}
+	text, err := os.ReadFile(chartSchemaFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	// The rest of the file is not generated, so its layout is preserved.
+	at := regexp.MustCompile(`(?s)\n    "settings": \{.*?"properties": \{\n(.*?)\n      \}`).FindSubmatchIndex(text)
+	if at == nil {
+		t.Fatalf("%s has no settings.properties", chartSchemaFile)
+	}
+	want := slices.Concat(text[:at[2]], []byte(settingsSchema(t, flags)), text[at[3]:])
+	switch {
+	case !json.Valid(want):
+		t.Fatalf("the generated schema is not JSON:\n%s", want)
+	case *updateChart:
+		if err := os.WriteFile(chartSchemaFile, want, 0o644); err != nil {
+			t.Fatal(err)
+		}
+	case !slices.Equal(text, want):
+		t.Error("the chart's schema is stale: run go generate ./cmd/roundtable, or add the new flag to chartManaged")
+	}
+}

@@ -1,0 +1,26 @@
+{{- /* The settings as a YAML list of flags. A list repeats its flag. */}}
+{{- define "roundtable.settings" -}}
+{{- $settings := .Values.settings | default dict }}
+{{- if and (get $settings "ops-tls") (not .Values.tls.clients) }}
+{{- fail "settings.ops-tls uses the certificate for clients: set tls.clients" }}
+{{- end }}
+{{- /* The extension keeps the log apart from the node's own files. */}}
+{{- if not (regexMatch `^(-|/data/[^/]+\.(log|jsonl))?$` (get $settings "audit-log" | default "")) }}
+{{- fail "settings.audit-log must be \"-\" (the pod's log), /data/NAME.log or /data/NAME.jsonl: only /data is writable" }}
+{{- end }}
+{{- range $setting, $value := $settings }}
+{{- range ternary $value (list $value) (kindIs "slice" $value) }}
+{{- /* Helm reads numbers as floats, and %v would print a million as 1e+06. */}}
+- {{ printf "--%s=%s" $setting (ternary . (toJson .) (kindIs "string" .)) | quote }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "roundtable.opsScheme" -}}
+{{- if get (.Values.settings | default dict) "ops-tls" }}https{{ else }}http{{ end }}
+{{- end }}
+
+{{- /* The name to verify when a pod is called directly: certificates rarely name pods. */}}
+{{- define "roundtable.serverName" -}}
+{{- .Values.tls.serverName | default (printf "%s.%s" (include "roundtable.fullname" .) .Release.Namespace) }}
+{{- end }}
