@@ -268,6 +268,7 @@ func (p *Process) Start(ctx context.Context) error {
 		Status:          func(ctx context.Context) any { return p.Status(ctx) },
 		VerifyIndexes:   operator{p}.VerifyIndexes,
 		Purge:           operator{p}.Purge,
+		RemovePolicy:    operator{p}.RemovePolicy,
 		Recover:         p.unions.Recover,
 		AwaitTTL:        p.awaitTTL,
 		RefreshTables:   p.node.Catalog().Refresh,

@@ -36,6 +36,8 @@ type virtualRegion struct {
 	skipped   *atomic.Int64 // added to the clocks of all regions
 	p         *process.Process
 	client    *dynamodb.Client
+
+	credentials string // file; empty lets everybody in
 }
 
 var virtualNames = []string{"ap", "eu", "us"}
@@ -83,7 +85,7 @@ func (r *virtualRegion) start() {
 	r.must(err)
 	dial := r.net.Dialer(r.name)
 	r.p, err = process.New(process.Config{
-		API: api, Remotes: remotes,
+		API: api, Remotes: remotes, Credentials: r.credentials,
 		DialRemote: func(ctx context.Context, _, address string) (net.Conn, error) { return dial(ctx, address) },
 		Logger:     slog.New(slog.NewTextHandler(r.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})).With("at", r.name),
 		Node: node.Config{

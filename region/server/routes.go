@@ -100,6 +100,9 @@ func (s *Server) operatorRoutes(o Options) (routes []opsguard.Route) {
 
 	add(o.Conflicts != nil, "GET /conflicts/{table}", "ReadConflicts", replica, s.readConflicts(o))
 	add(o.Purge != nil, "POST "+purgePath+"{table}/{kind}", "PurgeRecords", table, s.purge(o.Purge))
+	for _, pattern := range []string{"POST /policies/{table}/remove", "POST /policies/{table}/stream/{label}/remove"} {
+		add(o.RemovePolicy != nil, pattern, "RemoveResourcePolicy", table, removePolicy(o.RemovePolicy))
+	}
 
 	for verb, action := range map[string]string{"drain": "DrainNode", "remove": "RemoveNode", "keep": "KeepNode"} {
 		add(o.Nodes != nil, "POST /nodes/{id}/"+verb, action, node, changeNodes(o.Nodes, verb))

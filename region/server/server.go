@@ -130,6 +130,8 @@ type Options struct {
 	VerifyReplicas func(ctx context.Context, table, run string) (repair.Verified, error)
 	// Purge deletes stream and conflict records for operators. nil disables the route.
 	Purge PurgeFunc
+	// RemovePolicy removes resource policies for operators. nil disables the routes.
+	RemovePolicy RemovePolicyFunc
 	// Recover recovers strong tables for operators. nil disables the route.
 	Recover RecoverFunc
 	// RefreshTables is control.Options.Refresh.
