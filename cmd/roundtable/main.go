@@ -73,6 +73,6 @@ writer wins. Any AWS SDK, and the AWS CLI, is a client: change the endpoint.`,
 			}
 		},
 	}
-	cmd.AddCommand(devCommand(), serveCommand(hangups), demoCommand(), tourCommand(), labCommand(), chaosCommand(), statusCommand(), healthCommand(), indexCommand(), nodeCommand(), replicationCommand(), conflictsCommand(), purgeCommand(), recoverCommand(), certCommand(), benchCommand(), versionCommand(), manCommand())
+	cmd.AddCommand(devCommand(), serveCommand(hangups), demoCommand(), tourCommand(), labCommand(), chaosCommand(), statusCommand(), healthCommand(), indexCommand(), nodeCommand(), replicationCommand(), conflictsCommand(), purgeCommand(), policyCommand(), recoverCommand(), certCommand(), benchCommand(), versionCommand(), manCommand())
 	return cmd
 }
