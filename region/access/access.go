@@ -36,6 +36,11 @@ type Need struct {
 	// Proposed is evaluated in place of the resource's current policy, to find out whether
 	// attaching it would lock the caller out.
 	Proposed *policy.Document
+	// OnlyIf, if set, limits the need to the responses for which it is true. The operation runs
+	// before it can be refused, so it must be a read.
+	OnlyIf func(response []byte) bool
+	// Hint is appended to the message of a denial.
+	Hint string
 	// Values is what the request says of a condition key of DynamoDB, which is in lower
 	// case. nil says nothing.
 	Values func(key string) ([]string, error)
@@ -70,9 +75,11 @@ func (g *Guard) Operations(targets awsjson.Targets) (awsjson.Targets, error) {
 		}
 		guarded[target] = func(ctx context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
 			if r.Caller != nil && !r.Caller.Unlimited {
-				if err := g.check(r, of); err != nil {
+				needs, err := of(r.Body)
+				if err != nil {
 					return dst, err
 				}
+				return g.run(ctx, r, dst, operation, needs)
 			}
 			return operation(ctx, r, dst)
 		}
@@ -80,18 +87,24 @@ func (g *Guard) Operations(targets awsjson.Targets) (awsjson.Targets, error) {
 	return guarded, nil
 }
 
-// check refuses a request that does something its caller may not.
-func (g *Guard) check(r *awsjson.Request, of func([]byte) ([]Need, error)) error {
-	needs, err := of(r.Body)
-	if err != nil {
-		return err
-	}
-	for _, n := range needs {
-		if err := g.decide(r, &n); err != nil {
-			return err
+// run runs an operation if its caller is allowed all that it needs.
+func (g *Guard) run(ctx context.Context, r *awsjson.Request, dst []byte, operation awsjson.Operation, needs []Need) ([]byte, error) {
+	var denied func(response []byte) bool
+	var denial error
+	for i := range needs {
+		switch err := g.decide(r, &needs[i]); {
+		case err == nil:
+		case needs[i].OnlyIf != nil && denied == nil:
+			denied, denial = needs[i].OnlyIf, err
+		default:
+			return dst, err
 		}
 	}
-	return nil
+	out, err := operation(ctx, r, dst)
+	if err == nil && denied != nil && denied(out[len(dst):]) {
+		return dst, denial
+	}
+	return out, err
 }
 
 // decide refuses what neither the caller's policies allow nor the resource's, and what either
@@ -131,7 +144,7 @@ func (g *Guard) decide(r *awsjson.Request, n *Need) error {
 		r.Resource = request.Resource
 		return awsjson.NewException("AccessDeniedException", "The new resource policy will not allow you to update the resource policy in the future.")
 	}
-	return refuse(r, &request, why)
+	return refuse(r, &request, why+n.Hint)
 }
 
 // refuse is the refusal of what a request wants to do, in AWS's words.

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/base64"
 	"slices"
@@ -131,6 +132,25 @@ func writeNeeds(action, table string, index awsjson.Text, s said, onFailure awsj
 	return append(needs, need(action, table, index, s))
 }
 
+// paginatedNeeds are the needs of a paginated read. Key attributes that it does not name count as
+// dynamodb:Attributes only if it returns a cursor, which shows them, or resumes from one, which
+// compares them. AWS's example policies leave out some of the keys.
+func paginatedNeeds(action, table string, index awsjson.Text, s said, withKeys func() ([]string, error), resumes bool) []access.Need {
+	named := need(action, table, index, s)
+	s.attributes = withKeys
+	cursor := need(action, table, index, s)
+	cursor.Hint = " (pagination needs all table and index keys in dynamodb:Attributes)"
+	if !resumes {
+		cursor.OnlyIf = hasCursor
+	}
+	return []access.Need{named, cursor}
+}
+
+// hasCursor errs on the safe side for an attribute with one of these names.
+func hasCursor(response []byte) bool {
+	return bytes.Contains(response, []byte(`"LastEvaluatedKey"`)) || bytes.Contains(response, []byte(`"NextToken"`))
+}
+
 // withPageKeys adds the key attributes of the table and the index to those that a paginated read
 // names: LastEvaluatedKey and NextToken reveal them whatever the projection is.
 func (v view) withPageKeys(attributes []string) []string {
@@ -251,7 +271,7 @@ func (a *API) pageNeeds(class string) func(body []byte) ([]access.Need, error) {
 			return nil, err
 		}
 		s := said{
-			attributes: func() ([]string, error) { return a.pageAttributes(in) },
+			attributes: in.attributes,
 			selects:    func() (string, error) { return in.selected(), nil },
 			capacity:   in.capacity,
 		}
@@ -260,7 +280,8 @@ func (a *API) pageNeeds(class string) func(body []byte) ([]access.Need, error) {
 			action = "Query"
 			s.keys = func() ([]item.Value, error) { return a.queried(in) }
 		}
-		return []access.Need{need(action, in.table.Value, in.index, s)}, nil
+		withKeys := func() ([]string, error) { return a.pageAttributes(in) }
+		return paginatedNeeds(action, in.table.Value, in.index, s, withKeys, len(in.startKey.Item) > 0), nil
 	}
 }
 

@@ -21,7 +21,7 @@ func (a *API) executeNeeds(body []byte) ([]access.Need, error) {
 	if err := in.parse(); err != nil {
 		return nil, err
 	}
-	return a.statementNeeds(&in.statement, in.capacity, true), nil
+	return a.statementNeeds(&in.statement, in.capacity, &in.token), nil
 }
 
 func (a *API) batchExecuteNeeds(body []byte) ([]access.Need, error) {
@@ -35,7 +35,7 @@ func (a *API) batchExecuteNeeds(body []byte) ([]access.Need, error) {
 	var needs []access.Need
 	for _, s := range in.parts {
 		if s.parse() == nil { // others are not carried out
-			needs = append(needs, a.statementNeeds(&s.statement, in.capacity, false)...)
+			needs = append(needs, a.statementNeeds(&s.statement, in.capacity, nil)...)
 		}
 	}
 	return needs, nil
@@ -54,7 +54,7 @@ func (a *API) executeTransactionNeeds(body []byte) ([]access.Need, error) {
 		if err := s.parse(); err != nil {
 			return nil, inStatement(i, err)
 		}
-		needs = append(needs, a.statementNeeds(s, in.capacity, false)...)
+		needs = append(needs, a.statementNeeds(s, in.capacity, nil)...)
 	}
 	return needs, nil
 }
@@ -75,8 +75,8 @@ var returningValues = map[string]string{
 	"MODIFIED NEW": "UPDATED_NEW",
 }
 
-// statementNeeds are the needs of a parsed statement. paginated says whether its operation is.
-func (a *API) statementNeeds(s *statement, capacity awsjson.Text, paginated bool) []access.Need {
+// statementNeeds are the needs of a parsed statement. token is nil if its operation has no pages.
+func (a *API) statementNeeds(s *statement, capacity awsjson.Text, token *awsjson.Text) []access.Need {
 	action, index := statementActions[s.Verb], awsjson.Text{Set: s.HasIndex, Value: s.Index}
 	about := said{
 		keys: func() ([]item.Value, error) {
@@ -92,8 +92,9 @@ func (a *API) statementNeeds(s *statement, capacity awsjson.Text, paginated bool
 			_, keyed, err := s.reached(a)
 			return strconv.FormatBool(!keyed), err
 		}
-		if paginated {
-			about.attributes = func() ([]string, error) { return s.pageAttributes(a) }
+		if token != nil {
+			withKeys := func() ([]string, error) { return s.pageAttributes(a) }
+			return paginatedNeeds(action, s.Table, index, about, withKeys, token.Set)
 		}
 		return []access.Need{need(action, s.Table, index, about)}
 	}
