@@ -1,8 +1,11 @@
 package server_test
 
 import (
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -12,6 +15,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
+
+	"github.com/roundtabledb/roundtable/region/audit"
 )
 
 const tenantRoles = `"Roles": {
@@ -126,5 +131,35 @@ func TestIdentityProviderDown(t *testing.T) {
 	}
 	if asked.Load() {
 		t.Error("fetched the keys of another provider")
+	}
+}
+
+func TestAuditNamesWebIdentity(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "audit.json")
+	log, err := audit.Open(name, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = log.Close() })
+	i := newIssuer(t)
+	url := auditedDoor(t, strings.Replace(workloads(string(i.jwks())), `"Roles": {`, tenantRoles, 1), log)
+	_, err = i.assume(url, "foreign", "eve", "")
+	refusedWith(t, err, "AccessDenied", "")
+	session, err := i.assume(url, "tenant", "anna", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = userClient(t, url, "admin").ListTables(t.Context(), nil, func(o *dynamodb.Options) { o.Credentials = session })
+	refusedWith(t, err, "AccessDeniedException", "")
+	var got []string
+	for _, e := range events(t, name) {
+		got = append(got, e.Operation+" "+e.Provider+" "+e.Subject)
+	}
+	if want := []string{
+		"AssumeRoleWithWebIdentity issuer.example/Cluster eve",
+		"AssumeRoleWithWebIdentity issuer.example/Cluster anna",
+		"ListTables issuer.example/Cluster anna",
+	}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
