@@ -16,10 +16,10 @@ TESTP   ?= $(shell n=$$(nproc 2>/dev/null || echo 2); [ $$n -gt 4 ] && echo 4 ||
 NO_PGO  := -pgo=off
 
 .DEFAULT_GOAL := help
-.PHONY: help build setup test lint race conformance sim model chaos bench pgo fuzz fuzz-short demo compose-demo image release install proto clean
+.PHONY: help build setup test test-integration lint race conformance sim model chaos bench pgo fuzz fuzz-short demo compose-demo image release install proto clean
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 # Where "make install" puts things; DESTDIR stands before it all.
 PREFIX  ?= /usr/local
@@ -27,11 +27,19 @@ PREFIX  ?= /usr/local
 build: ## build .roundtable/bin/roundtable
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags "$(LDFLAGS)" -o $(BINARY) ./cmd/roundtable
 
-test: setup build lint ## say what it installs, do so, and run every test that belongs to a change
-	ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) $(GO) test $(NO_PGO) -p $(TESTP) -timeout 40m ./...
+# The packages of the second tier, slowest first. All others are in the first.
+INTEGRATION := $(addprefix e2e/,sim process released lost clients model compose manual failover kubernetes)
+
+test: lint ## linters, package tests, conformance and a short simulation; needs only Go
+	$(GO) test $(NO_PGO) -p $(TESTP) -timeout 20m $$($(GO) list ./... | grep -v $(foreach p,$(INTEGRATION),-e '/$(p)$$'))
+	SIM_SEEDS=3 $(GO) test $(NO_PGO) -run '^TestSeeds$$' ./e2e/sim
+
+test-integration: setup build ## long simulations, real processes, SDKs and containers; installs what they need
+	ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) $(GO) test $(NO_PGO) -p $(TESTP) -timeout 30m $(addprefix ./,$(INTEGRATION))
 	@$(MAKE) --no-print-directory fuzz-short
 
-setup: ## the AWS CLI, boto3 and helm, which the tests drive: says what it installs first
+setup: ## install the clients, Helm and Docker for the integration tests
+	@e2e/compose/setup.sh || { echo "Docker is not available: the container tests cannot run"; [ "$$CI" != true ]; }
 	@e2e/clients/setup.sh
 	@e2e/kubernetes/setup.sh
 
@@ -90,7 +98,7 @@ fuzz: ## fuzz every target for a while: make fuzz TIME=5m
 
 # Counted, not timed: a slow machine fuzzes longer instead of failing. It is about
 # two seconds a target.
-fuzz-short: ## fuzz what reads bytes of strangers for a moment: HTTP, JSON, expressions, signatures, numbers
+fuzz-short: ## briefly fuzz the parsers of untrusted input: HTTP, JSON, expressions, signatures, numbers
 	@$(MAKE) --no-print-directory fuzz TIME=25000x FUZZED='./region/httpserve ./region/awsjson ./region/auth ./storage/expr ./storage/item'
 
 demo: build ## three regions in one process and a tour of them: make demo [ONCE=1]

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/e2e/clients/known"
+
+	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
 // This file runs programs that use libraries which setup.sh installs.
@@ -35,7 +37,7 @@ func libraries(t *testing.T, language, command string) string {
 	folder, err := filepath.Abs(filepath.Join("../../.roundtable/clients", language))
 	must(t, err)
 	if _, err := os.Stat(filepath.Join(folder, "installed")); err != nil {
-		t.Skipf("libraries of %s are not installed: e2e/clients/setup.sh installs them where that is possible", language)
+		harness.Missing(t, "libraries of %s are not installed: e2e/clients/setup.sh installs them where that is possible", language)
 	}
 	needs(t, command, command, "--version")
 	return folder

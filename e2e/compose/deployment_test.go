@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cmd/local"
+
+	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
 // project is the name of the only deployment that tests have. One test at a
@@ -57,16 +59,16 @@ func newDeployment(t *testing.T) *deployment {
 func requireDocker(t *testing.T) {
 	t.Helper()
 	if _, err := exec.LookPath("docker"); err != nil {
-		t.Skip("there is no docker on this machine: nothing is known of deploy/compose here")
+		harness.Missing(t, "there is no docker on this machine: nothing is known of deploy/compose here")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	if out, err := exec.CommandContext(ctx, "docker", "version").CombinedOutput(); err != nil {
-		t.Skipf("no docker engine answers: nothing is known of deploy/compose here: %v\n%s", err, out)
+		harness.Missing(t, "no docker engine answers: nothing is known of deploy/compose here: %v\n%s", err, out)
 	}
 	if exec.CommandContext(ctx, "docker", "compose", "version").Run() != nil {
 		if _, err := exec.LookPath("docker-compose"); err != nil {
-			t.Skip("docker has no compose here, neither 1 nor 2")
+			harness.Missing(t, "docker has no compose here, neither 1 nor 2")
 		}
 	}
 }
@@ -214,7 +216,7 @@ candidates:
 		}
 		return subnet
 	}
-	d.t.Skipf("the networks of docker leave no room for those of the test: %v", taken)
+	harness.Missing(d.t, "the networks of docker leave no room for those of the test: %v", taken)
 	return ""
 }
 
@@ -236,6 +238,6 @@ candidates:
 		}
 		return digit
 	}
-	t.Skip("neither the ports 18101 to 19303 nor 28101 to 29303 are all free")
+	harness.Missing(t, "neither the ports 18101 to 19303 nor 28101 to 29303 are all free")
 	return ""
 }

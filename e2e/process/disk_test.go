@@ -38,7 +38,7 @@ func newDisk(t *testing.T) *fault.Disk {
 	t.Helper()
 	d, err := fault.NewDisk(t.TempDir(), 1024)
 	if errors.Is(err, fault.ErrNotPermitted) {
-		t.Skip(err)
+		harness.Missing(t, "%v", err)
 	}
 	must(t, err)
 	t.Cleanup(func() { must(t, d.Close()) })
