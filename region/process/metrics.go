@@ -38,35 +38,35 @@ func observeReplication(t *telemetry.Telemetry, read func() replication.Metrics)
 	meter := t.Meters().Meter("github.com/roundtabledb/roundtable/replication")
 	var errs [15]error
 	m.up, errs[0] = meter.Int64ObservableGauge("roundtable.replication.link.up",
-		metric.WithDescription("1 if this node has a working link to the other region, else 0."))
+		metric.WithDescription("1 if this node has a working replication link to the remote region, otherwise 0."))
 	m.pending, errs[1] = meter.Int64ObservableGauge("roundtable.replication.pending.changes", metric.WithUnit("{change}"),
-		metric.WithDescription("Changes that the other region has not acknowledged."))
+		metric.WithDescription("Changes that the remote region has not acknowledged."))
 	m.scanning, errs[2] = meter.Int64ObservableGauge("roundtable.replication.scanning", metric.WithUnit("{partition}"),
-		metric.WithDescription("Partitions that are still being copied to the other region whole."))
+		metric.WithDescription("Partitions that are still being backfilled to the remote region."))
 	m.lag, errs[3] = meter.Float64ObservableGauge("roundtable.replication.lag", metric.WithUnit("s"),
-		metric.WithDescription("Age of the oldest change that the other region has not acknowledged."))
+		metric.WithDescription("Age of the oldest change that the remote region has not acknowledged."))
 	m.ahead, errs[4] = meter.Float64ObservableGauge("roundtable.replication.ahead", metric.WithUnit("s"),
-		metric.WithDescription("How far the other region's latest versions are ahead of this node's clock."))
+		metric.WithDescription("How far the newest write timestamps from the remote region are ahead of this node's clock."))
 	m.shipped, errs[5] = meter.Int64ObservableCounter("roundtable.replication.shipped", metric.WithUnit("{state}"),
-		metric.WithDescription("States of items that the other region acknowledged."))
+		metric.WithDescription("Item versions sent to and acknowledged by the remote region."))
 	m.retried, errs[6] = meter.Int64ObservableCounter("roundtable.replication.retried", metric.WithUnit("{shipment}"),
-		metric.WithDescription("Shipments that the other region asked for again."))
+		metric.WithDescription("Replication batches that the remote region asked to have resent."))
 	m.received, errs[7] = meter.Int64ObservableCounter("roundtable.replication.received", metric.WithUnit("{state}"),
-		metric.WithDescription("States of items from the other region, by outcome: accepted; behind, which a newer state here won against; identical; parked; failed."))
+		metric.WithDescription("Item versions received from the remote region, by outcome: accepted, behind (the local version is newer), identical, parked (deferred for clock skew) or failed."))
 	m.tombstones, errs[8] = meter.Int64ObservableGauge("roundtable.replication.tombstones", metric.WithUnit("{item}"),
-		metric.WithDescription("Deletions that are remembered, as a region may still lack them."))
+		metric.WithDescription("Tombstones retained until every region has received the deletion."))
 	m.conflicts, errs[9] = meter.Int64ObservableCounter("roundtable.replication.conflicts", metric.WithUnit("{item}"),
-		metric.WithDescription("States from the other region that met a write here, neither having seen the other. One of them is lost."))
+		metric.WithDescription("Writes from the remote region that conflicted with a concurrent write. The last writer wins."))
 	m.parked, errs[10] = meter.Int64ObservableGauge("roundtable.replication.parked", metric.WithUnit("{state}"),
-		metric.WithDescription("States from the other region that wait, as their versions are too far ahead of this node's clock."))
+		metric.WithDescription("Item versions from the remote region that are deferred because their timestamps are too far ahead of this node's clock."))
 	m.copied, errs[11] = meter.Float64ObservableGauge("roundtable.replication.copied", metric.WithUnit("1"),
-		metric.WithDescription("How much of the table's partitions has been copied to the other region since it joined, from 0 to 1."))
+		metric.WithDescription("Progress of the table's backfill to the remote region, from 0 to 1."))
 	m.repairs, errs[12] = meter.Int64ObservableCounter("roundtable.replication.repairs", metric.WithUnit("{item}"),
-		metric.WithDescription("States that this region lacked though they had been delivered, and has got back from the other region when the two were compared. It should stay 0."))
+		metric.WithDescription("Item versions that were missing here after delivery and that anti-entropy repair restored from the remote region. Normally 0."))
 	m.compared, errs[13] = meter.Float64ObservableGauge("roundtable.replication.compared.timestamp", metric.WithUnit("s"),
-		metric.WithDescription("When this node last compared all of the table with the other region, since the Unix epoch. Nodes that did not have none."))
+		metric.WithDescription("Unix time of this node's last complete anti-entropy comparison of the table with the remote region. Absent if it has completed none."))
 	m.unsent, errs[14] = meter.Int64ObservableGauge("roundtable.replication.drain.unsent.changes", metric.WithUnit("{change}"),
-		metric.WithDescription("Changes that a replica must still hand over before it is deleted. The catalog leader reports it while the replica drains."))
+		metric.WithDescription("Changes that a draining replica must still send before it is deleted. Reported by the catalog leader."))
 	if err := errors.Join(errs[:]...); err != nil {
 		return nil, fmt.Errorf("metrics of replication: %w", err)
 	}
@@ -76,7 +76,7 @@ func observeReplication(t *telemetry.Telemetry, read func() replication.Metrics)
 		return nil, fmt.Errorf("metrics of replication: %w", err)
 	}
 	m.latency = prometheus.NewDesc("roundtable_replication_latency_seconds",
-		"Time from a change in this region to its acknowledgement by the other.", []string{"remote_region", "table"}, nil)
+		"Time from a write in this region to its acknowledgement by the remote region.", []string{"remote_region", "table"}, nil)
 	if err := m.registry.Register(m); err != nil {
 		return nil, errors.Join(fmt.Errorf("metrics of replication: %w", err), m.registration.Unregister())
 	}

@@ -110,19 +110,19 @@ var nodeGauges = []struct {
 	name, unit, description string
 	of                      func(f *nodeFacts) int64
 }{
-	{"roundtable.node.ready", "", "1 if the node can be counted on, else 0: what /readyz says while it does not drain.",
+	{"roundtable.node.ready", "", "1 if the node is ready to serve requests, otherwise 0. Matches /readyz except during shutdown.",
 		func(f *nodeFacts) int64 { return one(f.ready) }},
-	{"roundtable.disk.free", "By", "What is free on the disk that the node keeps its data on; 0, as its size, for a node in memory.",
+	{"roundtable.disk.free", "By", "Free space on the node's data disk. 0 for an in-memory node.",
 		func(f *nodeFacts) int64 { return int64(f.freeBytes) }},
-	{"roundtable.disk.size", "By", "How large that disk is.",
+	{"roundtable.disk.size", "By", "Total size of the node's data disk. 0 for an in-memory node.",
 		func(f *nodeFacts) int64 { return int64(f.totalBytes) }},
-	{"roundtable.partitions.leaderless", "{partition}", "Partitions that the node has a peer of, and knows no leader.",
+	{"roundtable.partitions.leaderless", "{partition}", "Partitions with a Raft peer on this node and no known leader.",
 		func(f *nodeFacts) int64 { return f.leaderless }},
-	{"roundtable.partitions.short", "{partition}", "Partitions that the node leads, and that have fewer peers than they should: the loss of another may stop them.",
+	{"roundtable.partitions.short", "{partition}", "Under-replicated partitions led by this node: a peer is missing or unreachable, and losing another may break quorum.",
 		func(f *nodeFacts) int64 { return f.short }},
 	{"roundtable.partitions.misplaced", "{partition}", "Partitions of strong tables that have a quorum of their voters in one region.",
 		func(f *nodeFacts) int64 { return f.misplaced }},
-	{"roundtable.node.plain", "{port}", "Ports on which other machines reach the node without TLS.",
+	{"roundtable.node.plain", "{port}", "Ports of this node that accept connections from other machines without TLS.",
 		func(f *nodeFacts) int64 { return f.plain }},
 	{"roundtable.cluster.version", "", "The cluster version in effect in the node's region.",
 		func(f *nodeFacts) int64 { return int64(f.clusterVersion) }},
@@ -136,19 +136,19 @@ func observeNode(meters metric.MeterProvider, read func() nodeFacts) (metric.Reg
 	meter := meters.Meter("github.com/roundtabledb/roundtable/node")
 	var errs [7]error
 	ahead, err := meter.Float64ObservableGauge("roundtable.clock.ahead", metric.WithUnit("s"),
-		metric.WithDescription("How far this machine's clock is ahead of the time that the region's nodes agree on, by which the node goes."))
+		metric.WithDescription("Offset of this machine's clock from the region's agreed time, which the node uses. Positive if the machine is ahead."))
 	errs[0] = err
 	items, err := meter.Int64ObservableGauge("roundtable.table.items", metric.WithUnit("{item}"),
-		metric.WithDescription("Items of the partitions that the node leads, by table: sum them over the nodes."))
+		metric.WithDescription("Items in the partitions led by this node, by table. Sum over a region's nodes for the table's total."))
 	errs[1] = err
 	bytes, err := meter.Int64ObservableGauge("roundtable.table.size", metric.WithUnit("By"),
-		metric.WithDescription("Bytes of those items."))
+		metric.WithDescription("Size of the items in the partitions led by this node, by table."))
 	errs[2] = err
 	behind, err := meter.Int64ObservableGauge("roundtable.table.unindexed", metric.WithUnit("{item}"),
-		metric.WithDescription("How many of those items are still to be taken into new indexes."))
+		metric.WithDescription("Items awaiting GSI backfill in the partitions led by this node, by table."))
 	errs[5] = err
 	expires, err := meter.Int64ObservableGauge("roundtable.certificate.expires", metric.WithUnit("s"),
-		metric.WithDescription("Earliest expiry of the API and node certificates and their issuers, in seconds since 1970."))
+		metric.WithDescription("Unix time of the earliest expiry among the API and node certificates and their issuers."))
 	errs[4] = err
 	build, err := meter.Int64ObservableGauge("roundtable.build.info",
 		metric.WithDescription("Always 1. The version label names the node's binary."))

@@ -88,7 +88,7 @@ func (s *meteredStore) consumed(t *catalog.Table) uint64 {
 func (p *Process) observeUnits() (metric.Registration, error) {
 	meter := p.telemetry.Meters().Meter("github.com/roundtabledb/roundtable/node")
 	counter, err := meter.Int64ObservableCounter("roundtable.table.write.units", metric.WithUnit("{unit}"),
-		metric.WithDescription("Units of write capacity that were consumed by way of this node, by table and source: Customer for clients, GlobalTable for other regions."))
+		metric.WithDescription("Write capacity units consumed through this node, by table and source: Customer for client writes, GlobalTable for replicated writes."))
 	if err != nil {
 		return nil, err
 	}

@@ -17,7 +17,7 @@ var ages = []float64{.01, .1, 1, 10, 60, 600, 3600, 6 * 3600, 12 * 3600, 18 * 36
 // when it read.
 func NewReaders(meters metric.MeterProvider) (func(table string, behind time.Duration), error) {
 	age, err := meters.Meter("github.com/roundtabledb/roundtable/region").Float64Histogram("roundtable.stream.reader.behind", metric.WithUnit("s"),
-		metric.WithDescription("Age of the newest record that GetRecords has answered, 0 at the end of a shard, by table."),
+		metric.WithDescription("Iterator age by table: the age of the newest record returned by GetRecords, or 0 at the end of a shard."),
 		metric.WithExplicitBucketBoundaries(ages...))
 	if err != nil {
 		return nil, fmt.Errorf("metrics of streams: %w", err)

@@ -76,7 +76,7 @@ func NewRequests(meters metric.MeterProvider, operations iter.Seq[string]) (*Req
 	r.tallies.Store(&tallies)
 	var err error
 	if r.duration, err = meter.Float64Histogram("roundtable.request.duration", metric.WithUnit("s"),
-		metric.WithDescription("Time from a request's header to the end of its answer, by operation."),
+		metric.WithDescription("Request latency from receiving the headers to sending the end of the response, by operation."),
 		metric.WithExplicitBucketBoundaries(durations...)); err != nil {
 		return nil, fmt.Errorf("telemetry: %w", err)
 	}
@@ -84,10 +84,10 @@ func NewRequests(meters metric.MeterProvider, operations iter.Seq[string]) (*Req
 		name, unit, description string
 		report                  metric.Int64Callback
 	}{
-		{"roundtable.requests", "", "Requests answered, by operation, HTTP status and exception.", r.reportRequests},
-		{"roundtable.request.size", "By", "Bytes of request bodies as they were sent, by operation.",
+		{"roundtable.requests", "", "Completed requests, by operation, HTTP status and exception.", r.reportRequests},
+		{"roundtable.request.size", "By", "Size of request bodies on the wire, by operation.",
 			r.reportSizes(func(t *tally) int64 { return t.in.Load() })},
-		{"roundtable.response.size", "By", "Bytes of answers as they were sent, by operation.",
+		{"roundtable.response.size", "By", "Size of responses on the wire, by operation.",
 			r.reportSizes(func(t *tally) int64 { return t.out.Load() })},
 	} {
 		if _, err := meter.Int64ObservableCounter(c.name, metric.WithUnit(c.unit),
