@@ -110,6 +110,8 @@ func New(c Config) (*Node, error) {
 	if err := c.complete(); err != nil {
 		return nil, err
 	}
+	fatal := c.Fatal
+	c.Fatal = func(err error) { fatal(markRemoved(err)) }
 	n := &Node{config: c, logger: c.Logger, gossiped: make(chan struct{}, 1), refusals: make(chan error, 1), doubts: make(chan struct{}, 1), comers: make(chan catalog.Departure, 1), process: rand.Uint64(), dropping: map[string]time.Time{}}
 	n.readiness.set(errNotCompared)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
@@ -269,7 +271,9 @@ func (n *Node) openGroups() error {
 // and begins to do the node's part. It returns when the node holds the
 // region's catalog and knows its time, or with ctx. A node of which the others are gone
 // starts with what it has: see aloneAfter.
-func (n *Node) Start(ctx context.Context) error {
+func (n *Node) Start(ctx context.Context) error { return markRemoved(n.start(ctx)) }
+
+func (n *Node) start(ctx context.Context) error {
 	n.task(func() {
 		if err := n.server.Serve(n.config.Listener); err != nil && n.ctx.Err() == nil {
 			n.config.Fatal(fmt.Errorf("serve other nodes on %s: %w", n.config.Listener.Addr(), err))
