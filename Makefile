@@ -72,7 +72,7 @@ model: build ## the model-based test of the API, over successive seeds: make mod
 chaos: build ## break nine real processes again and again while clients write: make chaos [DURATION=10m]
 	$(BINARY) chaos --duration $(or $(DURATION),10m) $(ARGS)
 
-bench: build ## speed beside etcd and other peers, and the goals: make bench [QUICK=1] [GOALS=1,4]
+bench: build ## benchmarks against etcd and other baselines: make bench [QUICK=1] [GOALS=puts,reads]
 	CGO_ENABLED=0 $(GO) build -trimpath -o $(STATE)/bin/bench ./e2e/bench
 	$(STATE)/bin/bench -binary $(BINARY) -dir $(STATE)/bench -json $(STATE)/bench/latest.json $(if $(QUICK),-quick) $(if $(GOALS),-goals $(GOALS)) $(ARGS)
 

@@ -26,9 +26,10 @@ type lab struct {
 	// alone and goes at its end.
 	self, binary, dir string
 	// goal is the one that is being measured; opened is what it has started.
-	goal   int
-	opened []io.Closer
-	folder int
+	goal      int
+	benchmark string // the name of that goal
+	opened    []io.Closer
+	folder    int
 
 	rounds           int
 	warmUp, duration time.Duration
@@ -92,7 +93,12 @@ func (l *lab) noteScale(r judge.Row) judge.Row {
 }
 
 // tell adds rows to the results.
-func (l *lab) tell(rows ...judge.Row) { l.rows = append(l.rows, rows...) }
+func (l *lab) tell(rows ...judge.Row) {
+	for _, r := range rows {
+		r.Benchmark = l.benchmark
+		l.rows = append(l.rows, r)
+	}
+}
 
 // newDir makes a folder for a server.
 func (l *lab) newDir(name string) (string, error) {

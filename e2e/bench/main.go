@@ -4,7 +4,7 @@
 //
 //	make bench QUICK=1        goals 1 to 3 in less than two minutes
 //	make bench                all goals; an hour or so
-//	make bench GOALS=1,4      some of them
+//	make bench GOALS=puts,4   some of them, by name or number
 //
 // Everything runs on this machine, in the same rounds: what Roundtable gets of
 // it, its peers get as well. A goal is a ratio, so that it means the same on
@@ -41,6 +41,7 @@ func main() {
 // goal is one of the goals.
 type goal struct {
 	number int
+	name   string
 	title  string
 	// takes is about how long it takes to measure.
 	takes func(l *lab) time.Duration
@@ -50,20 +51,20 @@ type goal struct {
 
 func goals() []goal {
 	return []goal{
-		{1, "durable puts beside etcd's", durationOfPuts, measurePuts},
-		{2, "reads beside etcd's", durationOfReads, measureReads},
-		{3, "roundtable dev beside dynalite", durationOfDev, measureDev},
-		{4, "many groups", durationOfGroups, measureGroups},
-		{5, "replication between regions", durationOfReplication, measureReplication},
-		{6, "growth", durationOfGrowth, measureGrowth},
-		{7, "memory", durationOfMemory, measureMemory},
-		{8, "large items beside small ones", durationOfLarge, measureLarge},
-		{9, "roundtable dev beside other emulators", durationOfEmulators, measureEmulators},
-		{10, "indexes and streams", durationOfFollowed, measureFollowed},
-		{11, "transactions", durationOfTransactions, measureTransactions},
-		{12, "a replica of a large table", durationOfReplica, measureReplica},
-		{13, "TLS", durationOfTLS, measureTLS},
-		{14, "strong tables", durationOfStrong, measureStrong},
+		{1, "puts", "durable puts beside etcd's", durationOfPuts, measurePuts},
+		{2, "reads", "reads beside etcd's", durationOfReads, measureReads},
+		{3, "dev", "roundtable dev beside dynalite", durationOfDev, measureDev},
+		{4, "partitions", "many groups", durationOfGroups, measureGroups},
+		{5, "replication", "replication between regions", durationOfReplication, measureReplication},
+		{6, "growth", "growth", durationOfGrowth, measureGrowth},
+		{7, "memory", "memory", durationOfMemory, measureMemory},
+		{8, "large-items", "large items beside small ones", durationOfLarge, measureLarge},
+		{9, "emulators", "roundtable dev beside other emulators", durationOfEmulators, measureEmulators},
+		{10, "indexes-streams", "indexes and streams", durationOfFollowed, measureFollowed},
+		{11, "transactions", "transactions", durationOfTransactions, measureTransactions},
+		{12, "backfill", "a replica of a large table", durationOfReplica, measureReplica},
+		{13, "tls", "TLS", durationOfTLS, measureTLS},
+		{14, "strong-tables", "strong tables", durationOfStrong, measureStrong},
 	}
 }
 
@@ -83,14 +84,14 @@ func run(ctx context.Context, arguments []string) error {
 	}
 	var s settings
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
-	f.BoolVar(&s.quick, "quick", false, "measure goals 1 to 3, in less than two minutes")
-	f.StringVar(&s.goals, "goals", "", "numbers of the goals to measure, such as 1,4 (default: all)")
+	f.BoolVar(&s.quick, "quick", false, "run puts, reads and dev in less than two minutes")
+	f.StringVar(&s.goals, "goals", "", "comma-separated benchmarks, by name or number (default: all): "+listGoals(goals()))
 	f.StringVar(&s.binary, "binary", ".roundtable/bin/roundtable", "the program to measure")
 	f.StringVar(&s.dir, "dir", ".roundtable/bench", "where servers keep their data; on the disk that is to be measured")
 	f.StringVar(&s.json, "json", ".roundtable/bench/latest.json", "file to write the results to")
 	f.IntVar(&s.rounds, "rounds", 0, "rounds over everything (default: 5, quick 3)")
 	f.DurationVar(&s.duration, "duration", 0, "how long to measure each time (default: 3s, quick 0.8s)")
-	f.Float64Var(&s.scale, "scale", 1, "part of the long measurements and large amounts of data that goals 5 to 8 and 12 ask for, for a first look")
+	f.Float64Var(&s.scale, "scale", 1, "fraction of the full duration and data size for replication, growth, memory, large-items and backfill")
 	if err := f.Parse(arguments); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			return nil
@@ -119,14 +120,24 @@ func choose(all []goal, s settings) ([]goal, error) {
 	}
 	var chosen []goal
 	for part := range strings.SplitSeq(text, ",") {
-		n, err := strconv.Atoi(strings.TrimSpace(part))
-		i := slices.IndexFunc(all, func(g goal) bool { return g.number == n })
-		if err != nil || i < 0 {
-			return nil, fmt.Errorf("there is no goal %q: goals are numbers, such as 1,4", part)
+		part = strings.TrimSpace(part)
+		n, err := strconv.Atoi(part)
+		i := slices.IndexFunc(all, func(g goal) bool { return g.name == part || err == nil && g.number == n })
+		if i < 0 {
+			return nil, fmt.Errorf("unknown benchmark %q: use a name or number from %s", part, listGoals(all))
 		}
 		chosen = append(chosen, all[i])
 	}
 	return chosen, nil
+}
+
+// listGoals formats the names and numbers that -goals accepts.
+func listGoals(all []goal) string {
+	var names []string
+	for _, g := range all {
+		names = append(names, fmt.Sprintf("%s (%d)", g.name, g.number))
+	}
+	return strings.Join(names, ", ")
 }
 
 // measure measures goals and writes what came of it after each of them, so that
@@ -139,7 +150,7 @@ func (l *lab) measure(ctx context.Context, chosen []goal) error {
 	l.progress.begin(chosen, expected)
 	var failed []error
 	for _, g := range chosen {
-		l.goal = g.number
+		l.goal, l.benchmark = g.number, g.name
 		l.progress.goal(g)
 		err := g.measure(ctx, l)
 		err = errors.Join(err, l.cleanUp())
@@ -148,7 +159,7 @@ func (l *lab) measure(ctx context.Context, chosen []goal) error {
 			break
 		}
 		if err != nil {
-			failed = append(failed, fmt.Errorf("goal %d: %w", g.number, err))
+			failed = append(failed, fmt.Errorf("benchmark %s: %w", g.name, err))
 			l.tell(judge.Row{Goal: g.number, Name: g.title, Note: fmt.Sprintf("not measured to the end: %v", err)})
 		}
 		if err := l.write(); err != nil {

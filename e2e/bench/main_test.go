@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -33,10 +34,15 @@ func TestChoose(t *testing.T) {
 	if diff := cmp.Diff([]int{3, 1}, numbers(settings{goals: "3, 1"})); diff != "" {
 		t.Errorf("some: %s", diff)
 	}
+	for _, g := range goals() {
+		if diff := cmp.Diff([]int{4, g.number}, numbers(settings{goals: "4, " + g.name})); diff != "" {
+			t.Errorf("%s: %s", g.name, diff)
+		}
+	}
 	if got := numbers(settings{}); len(got) != len(goals()) {
 		t.Errorf("all: %v", got)
 	}
-	for _, bad := range []string{"x", "0", "1,99"} {
+	for _, bad := range []string{"x", "0", "1,99", "puts,", "put"} {
 		if _, err := choose(goals(), settings{goals: bad}); err == nil {
 			t.Errorf("%q names goals", bad)
 		}
@@ -93,14 +99,14 @@ func TestAGoalFails(t *testing.T) {
 	broken := errors.New("broken")
 	takes := func(*lab) time.Duration { return 0 }
 	err := l.measure(t.Context(), []goal{
-		{1, "first", takes, func(_ context.Context, l *lab) error {
+		{1, "one", "first", takes, func(_ context.Context, l *lab) error {
 			l.keep(closer(func() error { closed++; return nil }))
 			if _, err := l.newDir("x"); err != nil {
 				return err
 			}
 			return broken
 		}},
-		{2, "second", takes, func(_ context.Context, l *lab) error {
+		{2, "two", "second", takes, func(_ context.Context, l *lab) error {
 			l.beside("x", "op/s", series{{PerSecond: 4, Errors: 1, First: broken}}, "peer", series{{PerSecond: 2}}, nil, series.perSecond, judge.AtLeast(2))
 			return nil
 		}},
@@ -118,6 +124,10 @@ func TestAGoalFails(t *testing.T) {
 	var rows []judge.Row
 	if err := json.Unmarshal(text, &rows); err != nil {
 		t.Fatal(err)
+	}
+	var table strings.Builder
+	if err := judge.WriteTable(&table, l.rows); err != nil || !strings.Contains(table.String(), "two (2)") {
+		t.Errorf("the table does not name the benchmark: %v\n%s", err, &table)
 	}
 	if len(rows) != 2 || rows[0].Met != nil || rows[0].Note == "" || !*rows[1].Met || rows[1].Goal != 2 || rows[1].Note == "" {
 		t.Errorf("%s", text)

@@ -15,7 +15,7 @@ type progress struct {
 	terminal bool
 	started  time.Time
 	expected time.Duration
-	number   int
+	name     string
 
 	mu   sync.Mutex
 	last time.Time // when something was told
@@ -28,11 +28,11 @@ func newProgress(f *os.File) *progress {
 
 func (p *progress) begin(chosen []goal, expected time.Duration) {
 	p.started, p.expected = time.Now(), expected
-	fmt.Fprintf(p.out, "%d goals; this takes about %v\n", len(chosen), expected.Round(10*time.Second))
+	fmt.Fprintf(p.out, "%d benchmarks; this takes about %v\n", len(chosen), expected.Round(10*time.Second))
 }
 
 func (p *progress) goal(g goal) {
-	p.number = g.number
+	p.name = g.name
 	p.say("%s", g.title)
 }
 
@@ -54,7 +54,7 @@ func (p *progress) say(format string, args ...any) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.last = time.Now()
-	line := fmt.Sprintf("%5s of about %v  goal %d: ", time.Since(p.started).Round(time.Second), p.expected.Round(10*time.Second), p.number)
+	line := fmt.Sprintf("%5s of about %v  %s: ", time.Since(p.started).Round(time.Second), p.expected.Round(10*time.Second), p.name)
 	line += fmt.Sprintf(format, args...)
 	if p.terminal {
 		fmt.Fprint(p.out, "\r\x1b[K", line)

@@ -37,6 +37,8 @@ type Row struct {
 	Rounds  int      `json:"rounds"`
 	// Note says what a reader must know: why a peer is missing, what failed.
 	Note string `json:"note,omitempty"`
+	// Benchmark is the name of Goal, for the table.
+	Benchmark string `json:"-"`
 }
 
 // Target is a bound.

@@ -23,11 +23,11 @@ func WriteJSON(w io.Writer, rows []Row) error {
 // WriteTable writes rows for people.
 func WriteTable(w io.Writer, rows []Row) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "goal\tmeasured\tvalue\tpeer\tpeer's value\tratio (lowest-highest)\ttarget\tmet")
+	fmt.Fprintln(t, "benchmark\tmeasured\tvalue\tpeer\tpeer's value\tratio (lowest-highest)\ttarget\tmet")
 	for i := range rows {
 		r := &rows[i]
-		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
-			r.Goal, r.Name, r.value(), orDash(r.Peer), r.peerValue(), r.ratio(), orDash(r.Target), verdict(r.Met))
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
+			r.label(), r.Name, r.value(), orDash(r.Peer), r.peerValue(), r.ratio(), orDash(r.Target), verdict(r.Met))
 	}
 	if err := t.Flush(); err != nil {
 		return err
@@ -38,12 +38,19 @@ func WriteTable(w io.Writer, rows []Row) error {
 func writeNotes(w io.Writer, rows []Row) error {
 	for i := range rows {
 		if r := &rows[i]; r.Note != "" {
-			if _, err := fmt.Fprintf(w, "goal %d, %s: %s\n", r.Goal, r.Name, r.Note); err != nil {
+			if _, err := fmt.Fprintf(w, "%s, %s: %s\n", r.label(), r.Name, r.Note); err != nil {
 				return err
 			}
 		}
 	}
 	return nil
+}
+
+func (r *Row) label() string {
+	if r.Benchmark == "" {
+		return fmt.Sprint(r.Goal)
+	}
+	return fmt.Sprintf("%s (%d)", r.Benchmark, r.Goal)
 }
 
 func (r *Row) value() string {
