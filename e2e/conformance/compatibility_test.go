@@ -171,7 +171,7 @@ func TestCompatibility(t *testing.T) {
 	for at := range unread {
 		t.Errorf("a note is about %s, which the API does not have", at)
 	}
-	fmt.Fprintf(&text, "\nOf %d operations, %d are supported, %d differ and %d are not there yet.\n",
+	fmt.Fprintf(&text, "\nOf %d operations, %d are supported, %d differ and %d are not implemented yet.\n",
 		len(all), counts[Supported], counts[Differs], counts[NotYet])
 	writeClients(t, &text)
 	if *rewrite {
@@ -203,13 +203,13 @@ func writeClients(t *testing.T, text *strings.Builder) {
 }
 
 const clientsHead = `
-## Clients that are known to work
+## Tested clients
 
-` + "`make clients-test`" + ` runs these against ` + "`roundtable dev`" + `. It installs what they need. ` + "`make test`" + `
-runs them, too, and skips by name what a machine does not have. Where no version is
-named it is that of go.mod, or the one that is installed.
+` + "`make clients-test`" + ` installs these clients and runs them against ` + "`roundtable dev`" + `.
+They are also part of ` + "`make test-integration`" + `. Where no version is given, the tests use
+the one in go.mod or the one that is installed.
 
-| language | client | version | shown by |
+| language | client | version | test |
 |---|---|---|---|
 `
 
@@ -227,29 +227,47 @@ func refused(t *testing.T, at, operation, body string) {
 
 const compatibilityHead = `# Compatibility with DynamoDB
 
-Every operation of the two APIs and every parameter of those that Roundtable has.
-The tables of requests and answers in [e2e/conformance](../e2e/conformance) show
-what is supported; ` + "`make conformance ENDPOINT=…`" + ` plays them against any endpoint.
-This file is written by a test, which fails when it is not true any more:
+This page lists every operation of DynamoDB and DynamoDB Streams, and the parameters
+of those that Roundtable implements. The cases in [e2e/conformance](../e2e/conformance)
+test them; ` + "`make conformance ENDPOINT=…`" + ` runs the cases against any endpoint.
+
+The page is generated, and a test fails if it is out of date. To regenerate it, run
 ` + "`go test ./e2e/conformance -run TestCompatibility -rewrite`" + `.
 
-*Supported* answers as the service does. *Differs* says how, and why. What is *not
-yet* there is refused by name: an operation with UnknownOperationException, a
-parameter with ValidationException.
+## All tables
 
-What holds everywhere:
-
-- Nothing is throttled, and no quota of an account is enforced.
-- Data is encrypted at rest where nodes have a key (deploy/README.md), and only there.
-- The account is 000000000000. Where callers need keys, ARNs of another account or
-  region are refused; where anybody may call, they are taken for this one's.
-- Requests may be signed in the header or in the query, and be sent in gzip;
-  answers come in gzip or deflate to those who accept it.
+- Throughput settings and account quotas are not enforced.
+- Data is encrypted at rest only on nodes that have an [encryption key](encryption.md).
+- The account ID is 000000000000. With authentication, ARNs of other accounts or
+  regions are rejected. Without it, they are treated as local.
+- Signatures can be in the header or the query string. Requests can use gzip;
+  responses use gzip or deflate if the client accepts it.
 - TableThroughputMode, the newer name of BillingMode that SDKs do not have yet, is
-  taken and shown.
-- Changes of a table's settings are done at once: UPDATING is answered where the
-  service answers it, and the table is ACTIVE right after.
+  accepted and returned.
+- Table settings apply immediately. The response says UPDATING where DynamoDB's does,
+  and the table is ACTIVE right afterwards.
 
-| operation | parameter | support | how it differs |
+## Global and strong tables
+
+The cases also run against [global tables](global-tables.md) and [strong tables](strong-tables.md).
+The responses differ from those of a regional table only by these restrictions, which
+DynamoDB has too. A request that violates one gets ValidationException.
+
+| table | restriction |
+|---|---|
+| global, eventually consistent | the stream cannot be disabled |
+| strong | no transactions: TransactWriteItems, TransactGetItems, ExecuteTransaction |
+| strong | no local secondary indexes (LSIs) |
+| strong | no TTL |
+| strong | no further replicas or witnesses can be added |
+
+## Operations and parameters
+
+- *supported*: behaves as in DynamoDB.
+- *differs*: works, with the difference given.
+- *not yet*: rejected with an error that names it, UnknownOperationException for an
+  operation and ValidationException for a parameter.
+
+| operation | parameter | support | notes |
 |---|---|---|---|
 `
