@@ -117,7 +117,7 @@ release: build ## archives, Debian packages and images, into .roundtable/release
 	VERSION="$(VERSION)" COMMIT="$(COMMIT)" LDFLAGS="$(LDFLAGS)" deploy/release/release.sh
 
 install: build ## put the program on this machine, with manual pages and completions: make install [PREFIX=/usr/local]
-	deploy/release/install.sh $(BINARY) "$(DESTDIR)$(PREFIX)"
+	deploy/release/install.sh $(BINARY) "$(PREFIX)" "$(DESTDIR)"
 
 proto: ## generate code from proto/ (needs protoc, protoc-gen-go and protoc-gen-go-grpc)
 	$(GO) generate ./proto/...

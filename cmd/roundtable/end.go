@@ -20,8 +20,8 @@ func endAtOnce(logger *slog.Logger) func(error) {
 	var once sync.Once
 	return func(err error) {
 		once.Do(func() {
-			logger.Error("the node cannot go on", "error", err)
-			os.Exit(1)
+			logFatal(logger, err)
+			os.Exit(exitStatus(err))
 		})
 	}
 }

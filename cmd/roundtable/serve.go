@@ -208,7 +208,7 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 		select {
 		case err := <-started:
 			if err != nil && ctx.Err() == nil {
-				return errors.Join(err, p.Close())
+				return startFailed(logger, errors.Join(err, p.Close()))
 			}
 			if up = true; err == nil {
 				logger.Info("ready", "api", s.apiListen)

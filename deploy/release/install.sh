@@ -1,14 +1,15 @@
 #!/usr/bin/env bash
-# Puts the program below a prefix, with its manual pages and completions.
+# Installs the binary, man pages, completions, documentation and systemd unit under
+# PREFIX. DESTDIR is a staging directory, which is not part of the path in the unit.
 #
-#   deploy/release/install.sh BINARY PREFIX
+#   deploy/release/install.sh BINARY PREFIX [DESTDIR]
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-binary=$1 prefix=$2
+binary=$1 prefix=${3:-}$2
 extras=$(mktemp -d)
 trap 'rm -rf "$extras"' EXIT
-deploy/release/extras.sh "$binary" "$extras"
+deploy/release/extras.sh "$binary" "$extras" "$2"
 
 # put FILE FOLDER [NAME]
 put() { mkdir -p "$prefix/$2" && install -m "${mode:-644}" "$1" "$prefix/$2/${3:-$(basename "$1")}"; }
@@ -18,4 +19,8 @@ for page in "$extras"/man/*; do put "$page" share/man/man1; done
 put "$extras/completions/roundtable.bash" share/bash-completion/completions roundtable
 put "$extras/completions/roundtable.zsh" share/zsh/site-functions _roundtable
 put "$extras/completions/roundtable.fish" share/fish/vendor_completions.d
-echo "$prefix/bin/roundtable is there"
+put "$extras/roundtable.service" lib/systemd/system
+(cd "$extras/doc" && find . -type f) | while read -r page; do
+  put "$extras/doc/$page" "share/doc/roundtable/$(dirname "$page")"
+done
+echo "installed $prefix/bin/roundtable"

@@ -9,17 +9,18 @@ maintainer: Roundtable
 homepage: https://github.com/roundtabledb/roundtable
 license: Apache-2.0
 description: |
-  DynamoDB-compatible database whose every region takes reads and writes
-  The service starts once /etc/roundtable/node.yaml is there, and with it the
-  settings of this node: see roundtable-serve(1).
+  Multi-region, DynamoDB-compatible database
+  The service starts only if /etc/roundtable/node.yaml exists. For the
+  settings, see roundtable-serve(1).
 contents:
   - {src: "@FOLDER@/roundtable", dst: /usr/bin/roundtable, file_info: {mode: 0755}}
-  - {src: "@FOLDER@/roundtable.service", dst: /usr/lib/systemd/system/roundtable.service, file_info: {mode: 0644}}
+  - {src: deploy/systemd/roundtable.service, dst: /usr/lib/systemd/system/roundtable.service, file_info: {mode: 0644}}
   - {src: "@FOLDER@/man/*", dst: /usr/share/man/man1/, file_info: {mode: 0644}}
   - {src: "@FOLDER@/completions/roundtable.bash", dst: /usr/share/bash-completion/completions/roundtable, file_info: {mode: 0644}}
   - {src: "@FOLDER@/completions/roundtable.zsh", dst: /usr/share/zsh/vendor-completions/_roundtable, file_info: {mode: 0644}}
   - {src: "@FOLDER@/completions/roundtable.fish", dst: /usr/share/fish/vendor_completions.d/roundtable.fish, file_info: {mode: 0644}}
   - {src: "@FOLDER@/LICENSE", dst: /usr/share/doc/roundtable/copyright, file_info: {mode: 0644}}
+  - {src: "@DOC@/", dst: /usr/share/doc/roundtable/}
   - {dst: /etc/roundtable, type: dir, file_info: {mode: 0755}}
 scripts:
   postinstall: deploy/release/postinstall.sh

@@ -9,7 +9,7 @@ cd "$(dirname "$0")/../.."
 
 targets=${TARGETS:-linux/amd64 linux/arm64 darwin/amd64 darwin/arm64}
 nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
-[ -n "${VERSION:-}" ] || { echo "say which VERSION this is: VERSION=v1.2.3 make release" >&2; exit 2; }
+[ -n "${VERSION:-}" ] || { echo "VERSION is required: VERSION=v1.2.3 make release" >&2; exit 2; }
 
 out=.roundtable/release
 work=$(mktemp -d)
@@ -20,7 +20,7 @@ deploy/release/extras.sh .roundtable/bin/roundtable "$work/extras"
 
 # package makes a Debian package of what stands in a folder.
 package() {
-  sed -e "s|@VERSION@|$VERSION|" -e "s|@ARCH@|$2|" -e "s|@FOLDER@|$1|" deploy/release/nfpm.yaml > "$work/nfpm.yaml"
+  sed -e "s|@VERSION@|$VERSION|" -e "s|@ARCH@|$2|" -e "s|@FOLDER@|$1|" -e "s|@DOC@|$work/extras/doc|" deploy/release/nfpm.yaml > "$work/nfpm.yaml"
   go run "$nfpm" package --config "$work/nfpm.yaml" --packager deb --target "$out/"
 }
 
@@ -29,7 +29,7 @@ for target in $targets; do
   echo "$name"
   mkdir "$work/$name"
   GOOS=$system GOARCH=$arch CGO_ENABLED=0 go build -trimpath -ldflags "-s -w ${LDFLAGS:-}" -o "$work/$name/roundtable" ./cmd/roundtable
-  cp -R "$work/extras/." LICENSE README.md deploy/systemd/roundtable.service "$work/$name"
+  cp -R "$work"/extras/{man,completions,roundtable.service,doc/.} "$work/$name"
   tar -czf "$out/$name.tar.gz" -C "$work" "$name"
   [ "$system" != linux ] || package "$work/$name" "$arch"
 done
@@ -44,6 +44,6 @@ if [ -d "$folder" ]; then
     deploy/release/image.sh "$folder" "$image" "$tag" || { [ $? = 3 ] && break; exit 1; }
   done
 else
-  echo "no image: there is no build for Linux on this machine's kind of processor"
+  echo "skipping images: TARGETS has no Linux build for this machine's architecture"
 fi
 ls -l "$out"

@@ -115,7 +115,7 @@ func TestLostDisk(t *testing.T) {
 			if err := n.Process().Terminate(ctx); err == nil || ctx.Err() != nil {
 				t.Errorf("the node ended with %v, want another exit code than 0", err)
 			}
-			if !strings.Contains(n.Process().Output(), "the node cannot go on") {
+			if !strings.Contains(n.Process().Output(), "node stopped by a fatal error") {
 				t.Error("the node does not say why it ended")
 			}
 		})

@@ -1,0 +1,37 @@
+package main
+
+import (
+	"errors"
+	"log/slog"
+
+	"github.com/roundtabledb/roundtable/cluster/node"
+)
+
+// exitRemoved is EX_CONFIG of sysexits.h. The systemd unit lists it in RestartPreventExitStatus.
+const exitRemoved = 78
+
+// exitStatus returns the status of a process that fails with err.
+func exitStatus(err error) int {
+	if errors.Is(err, node.ErrRemoved) {
+		return exitRemoved
+	}
+	return 1
+}
+
+// logFatal logs why the node exits.
+func logFatal(logger *slog.Logger, err error) {
+	if errors.Is(err, node.ErrRemoved) {
+		logger.Warn("node was removed from its region; exiting, do not restart it with this data directory", "reason", err)
+		return
+	}
+	logger.Error("node stopped by a fatal error", "error", err)
+}
+
+// startFailed returns the error of a failed start. A removal is logged as it is for a running node.
+func startFailed(logger *slog.Logger, err error) error {
+	if !errors.Is(err, node.ErrRemoved) {
+		return err
+	}
+	logFatal(logger, err)
+	return errors.Join(err, errReported)
+}
