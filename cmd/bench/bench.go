@@ -117,11 +117,11 @@ func (o *Options) validate() error {
 	case len(o.Workloads) == 0 || len(o.Clients) == 0:
 		return errors.New("bench: no workload or no clients")
 	case slices.Min(o.Clients) < 1:
-		return errors.New("bench: a case without clients")
+		return errors.New("bench: the number of clients must be positive")
 	case o.Rate < 0:
-		return errors.New("bench: a rate below zero")
+		return errors.New("bench: the rate must not be negative")
 	case o.Rate > 0 && len(o.Sweep) > 0:
-		return errors.New("bench: one rate and a sweep of rates")
+		return errors.New("bench: specify a rate or a sweep, not both")
 	}
 	return o.validateProfiles()
 }
@@ -185,7 +185,7 @@ func newBench(o Options) (*bench, error) {
 	for _, e := range o.Endpoints {
 		u, err := url.Parse(e)
 		if err != nil || u.Host == "" {
-			return nil, fmt.Errorf("bench: endpoint %q is no URL such as http://127.0.0.1:8000", e)
+			return nil, fmt.Errorf("bench: invalid endpoint %q: expected a URL such as http://127.0.0.1:8000", e)
 		}
 		b.targets = append(b.targets, u)
 	}

@@ -92,11 +92,11 @@ func (c *curve) chart() *chart.Chart {
 	first, last := &c.points[0], &c.points[len(c.points)-1]
 	drawn := &chart.Chart{
 		Title: first.Workload + ": latency over throughput",
-		X:     "operations a second", Y: "latency, ms",
+		X:     "operations per second", Y: "latency, ms",
 		Series: []chart.Series{{Name: "p50"}, {Name: "p99"}, {Name: "p99.9"}},
 	}
 	if first.Rate > 0 {
-		drawn.Note = fmt.Sprintf("open loop, at most %d under way; latency counts from when a request was due", first.Clients)
+		drawn.Note = fmt.Sprintf("open loop, at most %d in flight; latency measured from the scheduled start", first.Clients)
 	} else {
 		drawn.Note = fmt.Sprintf("closed loop, %d to %d clients; latency corrected for coordinated omission", first.Clients, last.Clients)
 	}

@@ -20,9 +20,9 @@ func (o *Options) validateProfiles() error {
 	case len(o.Operators) == 0:
 		return errors.New("bench: no server to take CPU profiles of")
 	case len(o.Sweep) > 0:
-		return errors.New("bench: CPU profiles are of cases, not of the rates of a sweep: leave out the sweep, or give one rate")
+		return errors.New("bench: CPU profiles cannot be combined with a sweep: leave out the sweep, or set one rate")
 	case o.Duration < time.Second:
-		return fmt.Errorf("bench: a CPU profile takes whole seconds, a case only %v: give it a duration of 1s or more", o.Duration)
+		return fmt.Errorf("bench: %v is too short for a CPU profile: set a duration of 1s or more", o.Duration)
 	}
 	return nil
 }
@@ -34,7 +34,7 @@ func (b *bench) makeProfilesFolder() error {
 		return nil
 	}
 	if err := os.MkdirAll(b.CPUProfiles, 0o755); err != nil {
-		return fmt.Errorf("bench: there is no folder for CPU profiles: choose another: %w", err)
+		return fmt.Errorf("bench: cannot create the folder for CPU profiles: %w", err)
 	}
 	return nil
 }
@@ -83,7 +83,7 @@ func (p profiler) take(ctx context.Context, server, name string) error {
 		return err
 	}
 	if err := os.WriteFile(name, profile, 0o644); err != nil {
-		return fmt.Errorf("make room, or choose another folder: %w", err)
+		return fmt.Errorf("free disk space or choose another folder: %w", err)
 	}
 	return nil
 }
@@ -91,7 +91,7 @@ func (p profiler) take(ctx context.Context, server, name string) error {
 func (p profiler) fetch(ctx context.Context, server string) ([]byte, error) {
 	took := time.Duration(p.seconds) * time.Second
 	ctx, cancel := context.WithTimeoutCause(ctx, took+drainTime,
-		fmt.Errorf("it has not come %v after its end; if the node is too busy to answer, try fewer clients", drainTime))
+		fmt.Errorf("timed out %v after the measurement; if the node is overloaded, try fewer clients", drainTime))
 	defer cancel()
 	url := fmt.Sprintf("%s/debug/pprof/profile?seconds=%d", server, p.seconds)
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)

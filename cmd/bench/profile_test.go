@@ -144,11 +144,11 @@ func TestProfileErrors(t *testing.T) {
 		"bench: CPU profile of node 2: ":    func(o *Options) { o.Operators[1] = "http://127.0.0.1:1" },
 		"start the node with --pprof":       func(o *Options) { o.Operators[0] += "/elsewhere" },
 		"500 Internal Server Error: in use": func(*Options) {},
-		"for CPU profiles: choose another":  func(o *Options) { o.CPUProfiles = file },
+		"cannot create the folder for CPU":  func(o *Options) { o.CPUProfiles = file },
 		"no server to take CPU profiles of": func(o *Options) { o.Operators = nil },
 		"leave out the sweep":               func(o *Options) { o.Sweep = []Load{{Percent: 50}} },
-		"give it a duration of 1s or more":  func(o *Options) { o.Duration = 999 * time.Millisecond },
-		"make room, or choose another folder": func(o *Options) {
+		"set a duration of 1s or more":      func(o *Options) { o.Duration = 999 * time.Millisecond },
+		"free disk space or choose another folder": func(o *Options) {
 			status = http.StatusOK
 			if err := os.MkdirAll(filepath.Join(o.CPUProfiles, "1-node-1.pb.gz"), 0o755); err != nil {
 				t.Fatal(err)

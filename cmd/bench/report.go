@@ -64,10 +64,10 @@ func writeNotes(w io.Writer, results []Result) error {
 			note("%s: seen in the stream after p50 %.1f ms, p99 %.1f ms, at most %.1f ms", label, l.P50, l.P99, l.Max)
 		}
 		if r.Conflicts > 0 {
-			note("%s: %d times a read-modify-write began again, because another had written", label, r.Conflicts)
+			note("%s: %d read-modify-write retries after conflicts", label, r.Conflicts)
 		}
 		if r.Unfinished > 0 {
-			note("%s: %d operations had not ended %v after the end; they count with the time until then", label, r.Unfinished, drainTime)
+			note("%s: %d operations were still in flight %v after the run; their latency is counted up to then", label, r.Unfinished, drainTime)
 		}
 		if r.FirstError != "" {
 			note("%s: the first error was: %s", label, r.FirstError)

@@ -34,7 +34,7 @@ func ParseSweep(s string) ([]Load, error) {
 		}
 		steps := to.size() / from.size()
 		if err != nil || (to.Percent > 0) != (from.Percent > 0) || !(steps >= 1 && steps <= maxLoads) {
-			return nil, fmt.Errorf("sweep %q: %q is no number of operations a second, nor a percentage, nor a range of them such as %s", s, part, Tenths)
+			return nil, fmt.Errorf("sweep %q: invalid value %q: expected a rate, a percentage or a range such as %s", s, part, Tenths)
 		}
 		for n := range int(steps + 1e-9) {
 			times := float64(n + 1)
@@ -71,7 +71,7 @@ func (b *bench) sweep(ctx context.Context) ([]Result, error) {
 		}
 		for i, r := range closed {
 			if r.PerSecond == 0 {
-				return nil, fmt.Errorf("bench: %s: nothing to take percents of: no operation ended in time", b.label(cases[i]))
+				return nil, fmt.Errorf("bench: %s: no baseline for the percentages: no operation ended in time", b.label(cases[i]))
 			}
 		}
 	}

@@ -78,7 +78,7 @@ func (b *bench) awaitActive(ctx context.Context, target int, name string) error 
 		select {
 		case <-time.After(50 * time.Millisecond):
 		case <-ctx.Done():
-			return errors.Join(fmt.Errorf("table %s does not become active", name), err)
+			return errors.Join(fmt.Errorf("table %s did not become ACTIVE", name), err)
 		}
 	}
 }

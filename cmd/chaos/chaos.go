@@ -141,7 +141,7 @@ func (r *run) round(ctx context.Context, d draw) {
 		r.Tell("  " + err.Error())
 		return
 	}
-	r.Tell(fmt.Sprintf("  %d writes acknowledged, none for %v at most; all regions the same after %v",
+	r.Tell(fmt.Sprintf("  %d writes acknowledged, longest write outage %v; regions converged after %v",
 		outcome.Acknowledged, short(outcome.Writes), short(outcome.Converge)))
 }
 

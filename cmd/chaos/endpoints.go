@@ -59,7 +59,7 @@ func Connect(ctx context.Context, endpoints []Endpoint, table, key, secret strin
 			r = &local.Region{Name: e.Region, Endpoint: e.URL.String(), AccessKey: key, SecretKey: secret}
 			regions = append(regions, r)
 		} else if r.Endpoint = ""; e.URL.Scheme != "http" {
-			return nil, fmt.Errorf("region %s has several endpoints: give one of them, as they speak TLS", e.Region)
+			return nil, fmt.Errorf("region %s has several endpoints: with TLS, specify only one", e.Region)
 		}
 		r.Nodes = append(r.Nodes, &local.Node{Region: e.Region, API: net.JoinHostPort(e.URL.Hostname(), cmp.Or(e.URL.Port(), "80"))})
 	}
@@ -87,7 +87,7 @@ func regionOf(ctx context.Context, e Endpoint, table, key, secret string) (strin
 		BillingMode:          types.BillingModePayPerRequest,
 	})
 	if err != nil {
-		return "", fmt.Errorf("name the region, as region=URL: a table that would tell it cannot be made: %w", err)
+		return "", fmt.Errorf("cannot create a table to detect the region; specify region=URL: %w", err)
 	}
 	name, err := arn.Parse(aws.ToString(out.TableDescription.TableArn))
 	return name.Region, errors.Join(err, sdk.AwaitActive(ctx, client, table, 0), sdk.DropTable(ctx, []*local.Region{here}, table))

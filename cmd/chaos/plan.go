@@ -120,7 +120,7 @@ func Kinds() []string { return slices.Sorted(maps.Keys(kinds)) }
 func CheckKinds(names []string) error {
 	for _, name := range names {
 		if kinds[name] == nil {
-			return fmt.Errorf("there is no fault %q, only %s", name, strings.Join(Kinds(), ", "))
+			return fmt.Errorf("unknown fault %q; available faults: %s", name, strings.Join(Kinds(), ", "))
 		}
 	}
 	return nil

@@ -119,7 +119,7 @@ func (r *Result) finish() {
 }
 
 // ErrBroken says that something that was promised did not hold.
-var ErrBroken = errors.New("a promise was broken")
+var ErrBroken = errors.New("a guarantee was violated")
 
 // Err is ErrBroken if one was.
 func (r *Result) Err() error {

@@ -16,14 +16,14 @@ func (r *Result) Write(out io.Writer) error {
 	fmt.Fprintf(w, "  lost\t%d\t\n", r.Lost)
 	fmt.Fprintf(w, "  overwritten in the same region\t%d\t\n", r.Same)
 	fmt.Fprintf(w, "  overwritten from another region\t%d\t\n", r.Other)
-	fmt.Fprintf(w, "writes without an answer\t%d\t%d of them were seen, the others left no trace\n", r.Unanswered, r.Seen)
+	fmt.Fprintf(w, "writes with unknown outcome\t%d\t%d of them were observed later\n", r.Unanswered, r.Seen)
 	fmt.Fprintf(w, "items that differ between regions\t%d\tof %d\n", r.Divergent, r.Items)
 	fmt.Fprintf(w, "deleted items that came back\t%d\t\n", r.Resurrected)
 	fmt.Fprintf(w, "histories checked\t%d\t%d operations, %d histories undecided\n", r.Histories, r.Operations, r.Undecided)
 	fmt.Fprintf(w, "transactions\t%d\t\n", r.Transactions)
 	fmt.Fprintf(w, "lag between regions\t%s\tp99 %s, at most %s\n", span(r.Lag.P50), span(r.Lag.P99), span(r.Lag.Max))
-	fmt.Fprintf(w, "all regions the same after\t%s\tat most, from the last write on\n", span(r.Converge))
-	fmt.Fprintln(w, "\nFAULT\tTIMES\tLASTED\tNO WRITE\tNO STRONG READ\tNO EVENTUAL READ\tTHE SAME AFTER")
+	fmt.Fprintf(w, "convergence time\t%s\tmaximum, after the last write\n", span(r.Converge))
+	fmt.Fprintln(w, "\nFAULT\tTIMES\tLASTED\tNO WRITE\tNO STRONG READ\tNO EVENTUAL READ\tCONVERGED AFTER")
 	for _, f := range r.Faults {
 		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\t%s\n", f.Fault, f.Times, span(f.Lasted), span(f.Writes), span(f.Strong), span(f.Eventual), span(f.Converge))
 	}

@@ -38,15 +38,15 @@ writes acknowledged                3000
   lost                             0
   overwritten in the same region   2700
   overwritten from another region  60
-writes without an answer           15     6 of them were seen, the others left no trace
+writes with unknown outcome        15     6 of them were observed later
 items that differ between regions  0      of 40
 deleted items that came back       0
 histories checked                  9      1500 operations, 0 histories undecided
 transactions                       33
 lag between regions                3s     p99 3s, at most 3s
-all regions the same after         250ms  at most, from the last write on
+convergence time                   250ms  maximum, after the last write
 
-FAULT             TIMES  LASTED  NO WRITE  NO STRONG READ  NO EVENTUAL READ  THE SAME AFTER
+FAULT             TIMES  LASTED  NO WRITE  NO STRONG READ  NO EVENTUAL READ  CONVERGED AFTER
 cut off a region  1      12s     9ms       8ms             7ms               250ms
 kill a node       2      2s      1.1s      1.2s            2ms               250ms
 `

@@ -48,7 +48,7 @@ type Options struct {
 }
 
 // ErrFailed says that something was not as the scenario expects it.
-var ErrFailed = errors.New("the scenario did not go as it expects")
+var ErrFailed = errors.New("the scenario's expectations were not met")
 
 // cleanUp is how long it may take to drop the tables of a scenario.
 const cleanUp = time.Minute
@@ -98,7 +98,7 @@ func newReplay(s *Scenario, o Options) (*replay, error) {
 	}
 	for _, step := range s.Steps {
 		if _, ok := step.act.(*cut); ok && o.Links == nil {
-			return nil, fmt.Errorf("line %d: %q pauses replication in regions that run already: give --operations for each", step.Line, step.name)
+			return nil, fmt.Errorf("line %d: %q pauses replication in existing regions: set --operations for each", step.Line, step.name)
 		}
 		if _, ok := step.act.(controlled); ok && o.Control == nil {
 			return nil, fmt.Errorf("line %d: %q is only for regions that the lab starts itself, without endpoints", step.Line, step.name)

@@ -61,7 +61,7 @@ const (
 
 // until asks again and again until ok or an error.
 func until(ctx context.Context, what string, ok func(context.Context) (bool, error)) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, patience, fmt.Errorf("waited %s in vain for %s", patience, what))
+	ctx, cancel := context.WithTimeoutCause(ctx, patience, fmt.Errorf("timed out after %s waiting for %s", patience, what))
 	defer cancel()
 	tick := time.NewTicker(poll)
 	defer tick.Stop()
@@ -126,7 +126,7 @@ func (r *replay) connected() []*region {
 
 // settle looks at all regions until those that reach each other hold the same.
 func (r *replay) settle(ctx context.Context) error {
-	return until(ctx, "the regions to hold the same", func(ctx context.Context) (bool, error) {
+	return until(ctx, "the regions to converge", func(ctx context.Context) (bool, error) {
 		for _, g := range r.regions {
 			if err := r.look(ctx, g, time.Time{}); err != nil {
 				return false, err

@@ -203,7 +203,7 @@ func Text(out io.Writer) func(*Report) error {
 		}
 		tellHoldings(&b, r.Apart)
 		if r.Apart != nil && r.Holds != nil {
-			b.WriteString("      and once they have heard of each other:\n")
+			b.WriteString("      after replication:\n")
 		}
 		tellHoldings(&b, r.Holds)
 		for _, c := range r.Conflicts {

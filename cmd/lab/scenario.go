@@ -92,7 +92,7 @@ func Parse(text []byte) (*Scenario, error) {
 	case s.Title == "":
 		return nil, errors.New("the scenario has no title")
 	case len(s.Regions) < 2:
-		return nil, errors.New("the scenario has no regions: name two at least")
+		return nil, errors.New("the scenario has no regions: list at least two")
 	case len(s.Tables) == 0:
 		return nil, errors.New("the scenario has no tables")
 	case steps == nil:
@@ -109,7 +109,7 @@ func (s *Scenario) readRegions(n *yaml.Node) error {
 			return err
 		}
 		if slices.Contains(s.Regions, name) {
-			return errorAt(e, "region %s is here twice", name)
+			return errorAt(e, "duplicate region %s", name)
 		}
 		s.Regions = append(s.Regions, name)
 		return nil
@@ -165,7 +165,7 @@ func (s *Scenario) readItems(t *Table, n *yaml.Node) ([]item.Item, error) {
 			}
 		}
 		if key := string(t.keyOf(it)); seen[key] {
-			return errorAt(e, "an item with this key is here already")
+			return errorAt(e, "duplicate item key")
 		} else {
 			seen[key] = true
 		}
@@ -227,7 +227,7 @@ func (p *stepReader) step(n *yaml.Node) (Step, error) {
 		return step, err
 	}
 	if step.act == nil && (step.Say == "" || where != "" || fails != "") {
-		return step, errorAt(n, "nothing happens in this step")
+		return step, errorAt(n, "the step has no action")
 	}
 	return step, p.complete(n, step.act, where, fails)
 }
@@ -238,7 +238,7 @@ func (p *stepReader) complete(n *yaml.Node, a action, where, fails string) error
 	case *request:
 		a.in, a.fails = where, fails
 		if where == "" {
-			return errorAt(n, "say in which region: \"in: %s\"", p.Regions[0])
+			return errorAt(n, "the step needs a region, such as \"in: %s\"", p.Regions[0])
 		}
 		return p.runs(n, where)
 	case *expect:
@@ -262,7 +262,7 @@ func (p *stepReader) complete(n *yaml.Node, a action, where, fails string) error
 // runs refuses regions that there are not, or not at this step.
 func (p *stepReader) runs(n *yaml.Node, region string) error {
 	if !slices.Contains(p.Regions, region) {
-		return errorAt(n, "there is no region %q, only %s", region, strings.Join(p.Regions, ", "))
+		return errorAt(n, "unknown region %q, expected one of %s", region, strings.Join(p.Regions, ", "))
 	}
 	if p.stopped[region] {
 		return errorAt(n, "%s is stopped at this step", region)
@@ -300,7 +300,7 @@ func (p *stepReader) readNames(n *yaml.Node) ([]string, error) {
 	names := map[string]bool{}
 	err := elements(list, func(e *yaml.Node) error {
 		if e.Kind != yaml.ScalarNode || !slices.Contains(p.Regions, e.Value) {
-			return errorAt(e, "there is no region %q, only %s", e.Value, strings.Join(p.Regions, ", "))
+			return errorAt(e, "unknown region %q, expected one of %s", e.Value, strings.Join(p.Regions, ", "))
 		}
 		names[e.Value] = true
 		return nil

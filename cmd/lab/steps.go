@@ -122,7 +122,7 @@ func (p *stepReader) readTogether(n *yaml.Node) (action, error) {
 		return nil
 	})
 	if err == nil && len(all) < 2 {
-		err = errorAt(n, "it takes two requests at least to be together")
+		err = errorAt(n, "\"together\" needs at least two requests")
 	}
 	return all, err
 }
@@ -206,9 +206,9 @@ func (p *stepReader) readChange(name string, n *yaml.Node) (action, error) {
 	for _, region := range regions {
 		switch {
 		case name == "stop" && p.stopped[region]:
-			return nil, errorAt(n, "%s is stopped already", region)
+			return nil, errorAt(n, "%s is already stopped", region)
 		case name == "start" && !p.stopped[region]:
-			return nil, errorAt(n, "%s runs already", region)
+			return nil, errorAt(n, "%s is already running", region)
 		}
 		p.stopped[region] = name == "stop"
 	}
@@ -236,7 +236,7 @@ const maxWait = 30 * 24 * time.Hour
 func (p *stepReader) readWait(n *yaml.Node) (action, error) {
 	d, err := time.ParseDuration(n.Value)
 	if err != nil || d <= 0 || d > maxWait {
-		return nil, errorAt(n, "%q is no time to wait: write it as 1h30m, up to %s", n.Value, shortly(maxWait))
+		return nil, errorAt(n, "invalid duration %q: expected a value such as 1h30m, up to %s", n.Value, shortly(maxWait))
 	}
 	return wait(d), nil
 }
@@ -264,11 +264,11 @@ func (p *stepReader) readClock(n *yaml.Node) (action, error) {
 	s := skew{}
 	err := pairs(n, func(name string, k, v *yaml.Node) error {
 		if !slices.Contains(p.Regions, name) {
-			return errorAt(k, "there is no region %q, only %s", name, strings.Join(p.Regions, ", "))
+			return errorAt(k, "unknown region %q, expected one of %s", name, strings.Join(p.Regions, ", "))
 		}
 		d, err := time.ParseDuration(v.Value)
 		if err != nil || d.Abs() > maxSkew {
-			return errorAt(v, "%q is not by how much a clock can be wrong: write it as -2s, up to %s", v.Value, maxSkew)
+			return errorAt(v, "invalid clock offset %q: expected a value such as -2s, up to %s", v.Value, maxSkew)
 		}
 		s[name] = d
 		return nil

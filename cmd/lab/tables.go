@@ -228,7 +228,7 @@ func (r *replay) dropTables(ctx context.Context) error {
 	for _, t := range r.scenario.Tables {
 		for _, g := range slices.Backward(t.in) {
 			if err := g.drop(ctx, t); err != nil {
-				errs = append(errs, fmt.Errorf("drop table %s yourself: %w", t.Name, err))
+				errs = append(errs, fmt.Errorf("failed to delete table %s, delete it manually: %w", t.Name, err))
 			}
 		}
 	}

@@ -30,7 +30,7 @@ func (c clock) expand(s string) (string, error) {
 		}
 		d, err := time.ParseDuration(after)
 		if err != nil {
-			failed = fmt.Errorf("%s is no time: write it as $start+1h30m", m)
+			failed = fmt.Errorf("invalid time %s: expected a value such as $start+1h30m", m)
 		}
 		return strconv.FormatInt(c.start+int64(d/time.Second), 10)
 	})
@@ -71,7 +71,7 @@ func (c clock) value(n *yaml.Node) (item.Value, error) {
 		doc, err := c.item(n)
 		return item.Map(doc), err
 	}
-	return item.Value{}, errorAt(n, "write the value out: there are no references")
+	return item.Value{}, errorAt(n, "YAML aliases are not supported: write the value out")
 }
 
 func (c clock) scalar(n *yaml.Node) (item.Value, error) {
@@ -106,7 +106,7 @@ func (c clock) set(n *yaml.Node) (item.Value, error) {
 		v, err := c.value(k)
 		members = append(members, v)
 		if err == nil && v.Kind() != members[0].Kind() {
-			err = errorAt(k, "the members of a set are of one type")
+			err = errorAt(k, "set members must have the same type")
 		}
 		return err
 	})
@@ -114,11 +114,11 @@ func (c clock) set(n *yaml.Node) (item.Value, error) {
 		return item.Value{}, err
 	}
 	if len(members) == 0 {
-		return item.Value{}, errorAt(n, "a set is not empty")
+		return item.Value{}, errorAt(n, "a set must not be empty")
 	}
 	kind, ok := map[item.Kind]item.Kind{item.S: item.SS, item.N: item.NS, item.B: item.BS}[members[0].Kind()]
 	if !ok {
-		return item.Value{}, errorAt(n, "the members of a set are texts, numbers or binary")
+		return item.Value{}, errorAt(n, "set members must be strings, numbers or binary")
 	}
 	v, err := item.Set(kind, members)
 	if err != nil {
@@ -161,7 +161,7 @@ func (c clock) json(n *yaml.Node, number bool) (any, error) {
 		}
 		return s, err
 	}
-	return nil, errorAt(n, "write the value out: there are no references")
+	return nil, errorAt(n, "YAML aliases are not supported: write the value out")
 }
 
 // word is a text that needs no quotes among other values.

@@ -33,12 +33,12 @@ func parse(text []byte) (*yaml.Node, error) {
 func syntaxError(text []byte, err error) error {
 	for i, line := range strings.Split(string(text), "\n") {
 		if indent := line[:len(line)-len(strings.TrimLeft(line, " \t"))]; strings.Contains(indent, "\t") {
-			return fmt.Errorf("line %d: indented with a tab: use blanks", i+1)
+			return fmt.Errorf("line %d: indented with a tab: use spaces", i+1)
 		}
 	}
 	said := strings.TrimPrefix(err.Error(), "yaml: ")
 	if strings.Contains(said, "mapping values are not allowed") {
-		said += ": a text with a colon and a blank needs quotes"
+		said += ": a string with a colon followed by a space needs quotes"
 	}
 	return errors.New(said)
 }
@@ -55,7 +55,7 @@ func (r readers) read(n *yaml.Node) error {
 	return pairs(n, func(key string, k, v *yaml.Node) error {
 		read, ok := r[key]
 		if !ok {
-			return errorAt(k, "there is no %q here, only %s", key, strings.Join(slices.Sorted(maps.Keys(r)), ", "))
+			return errorAt(k, "unknown key %q, expected one of %s", key, strings.Join(slices.Sorted(maps.Keys(r)), ", "))
 		}
 		return read(v)
 	})
@@ -64,7 +64,7 @@ func (r readers) read(n *yaml.Node) error {
 // pairs calls f for each key of a mapping and its value, in order.
 func pairs(n *yaml.Node, f func(key string, k, v *yaml.Node) error) error {
 	if n.Kind != yaml.MappingNode {
-		return errorAt(n, "this must be keys with values, such as \"title: …\"")
+		return errorAt(n, "expected a mapping, such as \"title: …\"")
 	}
 	seen := map[string]bool{}
 	for i := 0; i < len(n.Content); i += 2 {
@@ -73,7 +73,7 @@ func pairs(n *yaml.Node, f func(key string, k, v *yaml.Node) error) error {
 			return errorAt(k, "a key must be a plain word")
 		}
 		if seen[k.Value] {
-			return errorAt(k, "%q is here twice", k.Value)
+			return errorAt(k, "duplicate key %q", k.Value)
 		}
 		seen[k.Value] = true
 		if err := f(k.Value, k, v); err != nil {
@@ -86,7 +86,7 @@ func pairs(n *yaml.Node, f func(key string, k, v *yaml.Node) error) error {
 // elements calls f for each element of a list.
 func elements(n *yaml.Node, f func(*yaml.Node) error) error {
 	if n.Kind != yaml.SequenceNode {
-		return errorAt(n, "this must be a list")
+		return errorAt(n, "expected a list")
 	}
 	for _, e := range n.Content {
 		if err := f(e); err != nil {
@@ -100,7 +100,7 @@ func elements(n *yaml.Node, f func(*yaml.Node) error) error {
 func into(s *string) func(*yaml.Node) error {
 	return func(n *yaml.Node) error {
 		if n.Kind != yaml.ScalarNode || n.ShortTag() != "!!str" || strings.TrimSpace(n.Value) == "" {
-			return errorAt(n, "this must be a text")
+			return errorAt(n, "expected a string")
 		}
 		*s = strings.TrimSpace(n.Value)
 		return nil

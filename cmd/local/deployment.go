@@ -247,7 +247,7 @@ func each(nodes []*Node, do func(*Node) error) error {
 
 // Status is what a node of the region that runs says of it.
 func (r *Region) Status(ctx context.Context) (process.Status, error) {
-	err := fmt.Errorf("no node of region %s runs", r.Name)
+	err := fmt.Errorf("no node of region %s is running", r.Name)
 	for _, n := range r.Nodes {
 		if !n.Running() {
 			continue

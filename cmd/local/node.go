@@ -40,7 +40,7 @@ func (n *Node) Endpoint() string { return "http://" + n.API }
 // Start starts the node's process. It does not wait: see Ready.
 func (n *Node) Start() error {
 	if n.Running() {
-		return fmt.Errorf("%s runs already", n.Name())
+		return fmt.Errorf("%s is already running", n.Name())
 	}
 	start := len(n.processes) + 1
 	log := filepath.Join(n.logs, fmt.Sprintf("%s-%s-%d.log", n.Region, n.ID, start))
@@ -74,7 +74,7 @@ const shownLines = 40
 func (n *Node) Ready(ctx context.Context) error {
 	return Until(ctx, n.Name()+" to be ready", func(ctx context.Context) (bool, error) {
 		if !n.Running() {
-			return false, &GiveUp{fmt.Sprintf("it ended (%v):\n%s", n.Process().exit(), n.Process().Tail(shownLines))}
+			return false, &GiveUp{fmt.Sprintf("the process exited (%v):\n%s", n.Process().exit(), n.Process().Tail(shownLines))}
 		}
 		_, err := n.Ask(ctx, "/readyz")
 		return err == nil, err

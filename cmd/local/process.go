@@ -98,7 +98,7 @@ func (p *Process) Failure() error {
 	p.mu.Unlock()
 	var errs []error
 	if p.ended() && !told {
-		errs = append(errs, fmt.Errorf("%s ended by itself: %v", p.name, p.exit()))
+		errs = append(errs, fmt.Errorf("%s exited unexpectedly: %v", p.name, p.exit()))
 	}
 	return errors.Join(append(errs, CheckLog(p.name, p.Output()))...)
 }
@@ -173,7 +173,7 @@ func (p *Process) Wait(ctx context.Context) error {
 	case <-p.done:
 		return p.exit()
 	case <-ctx.Done():
-		return fmt.Errorf("%s goes on: %w", p.name, context.Cause(ctx))
+		return fmt.Errorf("%s is still running: %w", p.name, context.Cause(ctx))
 	}
 }
 

@@ -23,12 +23,12 @@ func Until(ctx context.Context, what string, ok func(ctx context.Context) (bool,
 		}
 		var final *GiveUp
 		if errors.As(err, &final) {
-			return errors.Join(fmt.Errorf("there will never be %s", what), err)
+			return errors.Join(fmt.Errorf("gave up waiting for %s", what), err)
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return errors.Join(fmt.Errorf("waited in vain for %s", what), err)
+			return errors.Join(fmt.Errorf("timed out waiting for %s", what), err)
 		}
 	}
 }

@@ -69,7 +69,7 @@ func Read(ctx context.Context, method, endpoint, path string, into any) error {
 		return err
 	}
 	if err := json.Unmarshal(body, into); err != nil {
-		return fmt.Errorf("the answer is not what was asked for: %w", err)
+		return fmt.Errorf("unexpected response: %w", err)
 	}
 	return nil
 }
@@ -81,7 +81,7 @@ func Status(ctx context.Context, endpoint string) (s process.Status, err error) 
 		return s, err
 	}
 	if err := json.Unmarshal(body, &s); err != nil || s.Region == "" {
-		return s, errors.Join(errors.New("the answer is not a status: is this the operations port of a node?"), err)
+		return s, errors.Join(errors.New("the response is not a status: check that this is the operations port of a node"), err)
 	}
 	return s, nil
 }

@@ -26,7 +26,7 @@ func advertised(flag, given, listen string, logger *slog.Logger) (string, error)
 	}
 	ip, ok := reachable(addresses)
 	if !ok {
-		logger.Warn("this machine has no address that others could reach: if there are any on other machines, give it one with --" + flag)
+		logger.Warn("no routable address found; if other nodes run on other machines, set --" + flag)
 	}
 	return net.JoinHostPort(ip.String(), port), nil
 }

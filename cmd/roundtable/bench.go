@@ -32,49 +32,43 @@ func benchCommand() *cobra.Command {
 	var s benchSettings
 	cmd := &cobra.Command{
 		Use:   "bench",
-		Short: "Measure a region, or any other DynamoDB endpoint",
-		Long: `Measures how many operations a second DynamoDB endpoints carry out and how long
-each takes. With --local it starts a region of its own, of real nodes on this
-machine, and also measures the processor time that they spend on an operation.
+		Short: "Benchmark a region or any DynamoDB endpoint",
+		Long: `Measures the throughput and latency of DynamoDB endpoints. With --local, it starts
+a region on this machine and also measures the nodes' CPU time per operation.
 
-Each workload is run with each number of clients, round by round; a number in
-the table is the median of the rounds. A workload is an operation, a mix of them
-in percent, or the name of a mix:
+Each workload runs with each client count, and the results are medians over the
+rounds. A workload is an operation, a mix in percent, or a named mix:
 
-  put, insert            PutItem of one of the keys, or of a new one
+  put, insert            PutItem with an existing key, or with a new key
   get-strong, get-eventual
   update                 UpdateItem that sets an attribute
-  read-modify-write      strong GetItem, then UpdateItem on condition that
-                         nobody has written since, and again if somebody has
-  delete                 DeleteItem; the items are put back after the case
-  query                  up to 100 items of a partition key, from a sort key on
-  scan                   up to 100 items, from some key on
+  read-modify-write      consistent GetItem, then conditional UpdateItem,
+                         retried on conflict
+  delete                 DeleteItem; the items are restored afterwards
+  query                  up to 100 items of one partition key
+  scan                   up to 100 items from a start key
   batch-write, batch-get 25 items
 
   mixed                  get-strong=50,put=50
   ycsb-a                 get-strong=50,update=50
   ycsb-b                 get-strong=95,update=5
   ycsb-c                 get-strong=100
-  ycsb-d                 get-strong=95,insert=5, reads mostly of what is new
+  ycsb-d                 get-strong=95,insert=5, reading mostly recent items
   ycsb-e                 query=95,insert=5
   ycsb-f                 get-strong=50,read-modify-write=50
 
-YCSB's own runs choose keys by Zipf's law: add --zipfian. With --item-bytes
-256=95,100000=4,400000=1 so many percent of the keys have items of that size, and
-the table tells the latency of each size.
+Add --zipfian for YCSB's key distribution. --item-bytes 256=95,100000=4,400000=1
+sets the percentage of keys with each item size, and reports latency by size.
 
-The clients are spread over the endpoints and each has one request under way: a
-closed loop, whose latencies leave out what other callers would have waited while
-the server stalled; p99* puts that in. With --rate requests are begun at that
-rate whatever becomes of the ones before, by any client that is free, and a
-latency counts from when its request was due. --sweep does that at ten rates up to
-what the closed loop has reached, or at rates that you give; with --plot it draws
-the latencies over them. Without --sweep, --plot draws them over --clients.
+Clients are spread over the endpoints. By default each has one request in flight
+(closed loop), and p99* is the p99 corrected for coordinated omission. --rate sends
+requests at a fixed rate (open loop) and measures latency from the scheduled start.
+--sweep does so at ten rates up to the closed-loop throughput, or at given rates.
+--plot draws latency over those rates or, without --sweep, over --clients.
 
-With --cpu-profile the nodes of --local serve profiles, and one of each node is
-taken while a case is measured in the first round: <case>-node-<n>.pb.gz, where
-cases count from 1 as in the table. "go tool pprof" reads and merges them. A node
-that is profiled is a little slower.`,
+--cpu-profile profiles each node of --local during the first round, which slows it
+slightly. The files are named <case>-node-<n>.pb.gz, with cases numbered from 1 in
+the order of the results. Read or merge them with "go tool pprof".`,
 		Example: `  roundtable bench --local 3
   roundtable bench --local 3 --clients 1,64,256 --workload put --rounds 5 --json result.json
   roundtable bench --local 3 --workload ycsb-a --workload ycsb-e --zipfian --rate 2000
@@ -100,32 +94,32 @@ that is profiled is a little slower.`,
 
 func (s *benchSettings) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.IntVar(&s.local, "local", 0, "start a region of so many nodes and measure that")
-	f.StringVar(&s.dir, "dir", "", "where the nodes of --local store their data (default: where temporary files go)")
-	f.StringArrayVar(&s.serve, "serve", nil, "further argument of \"roundtable serve\" for the nodes of --local; more than once")
-	f.StringArrayVar(&s.Endpoints, "endpoint", nil, "URL of an endpoint; more than once")
+	f.IntVar(&s.local, "local", 0, "start and benchmark a local region with this many nodes")
+	f.StringVar(&s.dir, "dir", "", "data directory for --local (default: a temporary directory)")
+	f.StringArrayVar(&s.serve, "serve", nil, "extra \"roundtable serve\" argument for the nodes of --local (repeatable)")
+	f.StringArrayVar(&s.Endpoints, "endpoint", nil, "endpoint URL (repeatable)")
 	f.StringVar(&s.Region, "region", "us-east-1", "region that requests are signed for")
 	f.StringVar(&s.AccessKey, "access-key", "", "access key id")
 	f.StringVar(&s.SecretKey, "secret-key", "", "secret access key")
-	f.IntSliceVar(&s.Processes, "pid", nil, "process of a server, to measure its processor time; more than once")
-	f.StringVar(&s.Table, "table", "roundtable-bench", "table to work on, and with -sorted behind it for ranges; it is made if need be, and deleted then")
-	f.StringArrayVar(&s.workloads, "workload", []string{"put", "get-strong", "get-eventual"}, "what to measure; more than once")
-	f.IntSliceVar(&s.Clients, "clients", []int{64, 256}, "numbers of clients")
+	f.IntSliceVar(&s.Processes, "pid", nil, "ID of a server process whose CPU time is measured (repeatable)")
+	f.StringVar(&s.Table, "table", "roundtable-bench", "table name, with the suffix -sorted for range reads; a missing table is created, and deleted afterwards")
+	f.StringArrayVar(&s.workloads, "workload", []string{"put", "get-strong", "get-eventual"}, "workload to run (repeatable)")
+	f.IntSliceVar(&s.Clients, "clients", []int{64, 256}, "numbers of concurrent clients")
 	f.StringVar(&s.itemBytes, "item-bytes", "256", "size of an item, 34 to 409600, or a mix such as 256=95,100000=5")
 	f.IntVar(&s.Keys, "keys", 10_000, "number of keys")
-	f.IntVar(&s.Indexes, "indexes", 0, "global indexes of the table, if it is made: each put moves an entry of each")
-	f.BoolVar(&s.Stream, "stream", false, "give the table, if it is made, a stream with both images, and read it: how far that is behind stands below the results")
-	f.BoolVar(&s.Zipfian, "zipfian", false, "make some keys much more popular than others")
-	f.Float64Var(&s.Rate, "rate", 0, "requests to begin each second (default: as many as go)")
-	f.StringVar(&s.sweep, "sweep", "", "measure at these rates, a second or in percent of what a closed loop reaches: --sweep, --sweep=50%,90%, --sweep=1000..8000")
+	f.IntVar(&s.Indexes, "indexes", 0, "number of GSIs on a new table; each put updates all of them")
+	f.BoolVar(&s.Stream, "stream", false, "enable a stream with both images on a new table, read it and report its lag")
+	f.BoolVar(&s.Zipfian, "zipfian", false, "choose keys from a Zipfian distribution")
+	f.Float64Var(&s.Rate, "rate", 0, "requests per second (default: unlimited)")
+	f.StringVar(&s.sweep, "sweep", "", "rates to measure, per second or in percent of closed-loop throughput: --sweep, --sweep=50%,90%, --sweep=1000..8000")
 	f.Lookup("sweep").NoOptDefVal = bench.Tenths
 	f.BoolVar(&s.SDK, "sdk", false, "send with the AWS SDK for Go, as an application does (about 100 µs of client CPU a request)")
-	f.IntVar(&s.Rounds, "rounds", 3, "how often to measure each case")
-	f.DurationVar(&s.WarmUp, "warm-up", time.Second, "how long to run a case before it is measured")
-	f.DurationVar(&s.Duration, "duration", 5*time.Second, "how long to measure a case each time")
-	f.StringVar(&s.CPUProfiles, "cpu-profile", "", "folder for CPU profiles of the nodes of --local, one of each node and case")
-	f.StringVar(&s.plot, "plot", "", "folder to draw latency over throughput into, an SVG file for each workload")
-	f.StringVar(&s.json, "json", "", "file to write the results to, - for standard output in the place of the table")
+	f.IntVar(&s.Rounds, "rounds", 3, "number of measurements per case")
+	f.DurationVar(&s.WarmUp, "warm-up", time.Second, "warm-up time per case")
+	f.DurationVar(&s.Duration, "duration", 5*time.Second, "duration of each measurement")
+	f.StringVar(&s.CPUProfiles, "cpu-profile", "", "directory for CPU profiles of the nodes of --local, one per node and case")
+	f.StringVar(&s.plot, "plot", "", "directory for latency-throughput plots, one SVG file per workload")
+	f.StringVar(&s.json, "json", "", "write the results to this JSON file; - prints JSON instead of the table")
 }
 
 func (s *benchSettings) run(ctx context.Context) (err error) {
@@ -145,10 +139,10 @@ func (s *benchSettings) run(ctx context.Context) (err error) {
 		}
 	}
 	if (s.local > 0) == (len(s.Endpoints) > 0) {
-		return errors.New("give --local a number of nodes, or --endpoint at least once; see roundtable bench --help")
+		return errors.New("specify either --local or --endpoint; see roundtable bench --help")
 	}
 	if s.CPUProfiles != "" && s.local == 0 {
-		return errors.New("--cpu-profile takes profiles of the nodes of --local; of others, get /debug/pprof/profile from their operators' port, which serve --pprof offers")
+		return errors.New("--cpu-profile requires --local; for other nodes, use serve --pprof and fetch /debug/pprof/profile from the operations port")
 	}
 	if info, err := os.Stderr.Stat(); err == nil && info.Mode()&os.ModeCharDevice != 0 {
 		s.Progress = os.Stderr // the progress is one line that changes
@@ -193,7 +187,7 @@ func (s *benchSettings) report(results []bench.Result) error {
 			return err
 		}
 		if len(files) == 0 {
-			fmt.Fprintln(os.Stderr, "there is nothing to draw a line through: give --sweep, or several numbers of --clients")
+			fmt.Fprintln(os.Stderr, "--plot requires --sweep or several values for --clients")
 		}
 		for _, f := range files {
 			fmt.Fprintln(os.Stderr, f)

@@ -18,27 +18,26 @@ func certCommand() *cobra.Command {
 	var days int
 	cmd := &cobra.Command{
 		Use:   "cert",
-		Short: "Make certificates for nodes",
-		Long: `Makes a certificate for each region, signed by an authority of your own, which is
-made as well unless the folder has one. All nodes of a region use the same
-certificate. It serves connections between nodes, and those of clients that call
-one of the hosts.
+		Short: "Generate TLS certificates for nodes",
+		Long: `Generates one certificate per region, signed by a private CA. The CA is created
+unless the directory already has one. All nodes of a region share its certificate,
+which is valid for mTLS between nodes and for HTTPS on the --host names.
 
-Nodes need ca.pem, REGION.pem and REGION-key.pem. Keep ca-key.pem away from them:
-who has it can join. Where you have an authority already, let it sign a
-certificate for the host node.REGION.CLUSTER, for servers and clients.
+Nodes need ca.pem, REGION.pem and REGION-key.pem. Do not copy ca-key.pem to them:
+anyone who has it can join the deployment. To use an existing CA instead, issue a
+certificate for node.REGION.CLUSTER with server and client authentication.
 
-Running nodes notice when their files change.`,
+Running nodes reload the files when they change.`,
 		Example: `  roundtable cert --region eu-west-1 --region us-east-1 --host db.example.com
   roundtable serve --tls-ca certs/ca.pem --tls-cert certs/eu-west-1.pem --tls-key certs/eu-west-1-key.pem \
       --api-tls-cert certs/eu-west-1.pem --api-tls-key certs/eu-west-1-key.pem ...`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(regions) == 0 {
-				return errors.New("for which regions? Give --region the name of each")
+				return errors.New("specify --region once for each region")
 			}
 			if days < 1 {
-				return fmt.Errorf("--days %d: a certificate lasts for a day at least", days)
+				return fmt.Errorf("--days must be at least 1, got %d", days)
 			}
 			if err := os.MkdirAll(dir, 0o700); err != nil {
 				return err
@@ -58,10 +57,10 @@ Running nodes notice when their files change.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&dir, "dir", "certs", "folder for the files")
-	f.StringVar(&deployment, "cluster", defaultDeployment, "name that all regions of the deployment share, as nodes have it")
-	f.StringArrayVar(&regions, "region", nil, "region to make a certificate for; more than once")
-	f.StringSliceVar(&hosts, "host", []string{"localhost", "127.0.0.1"}, "names and addresses by which clients call the region")
-	f.IntVar(&days, "days", 365, "how long certificates last")
+	f.StringVar(&dir, "dir", "certs", "output directory")
+	f.StringVar(&deployment, "cluster", defaultDeployment, "deployment name, as in serve --cluster")
+	f.StringArrayVar(&regions, "region", nil, "region to generate a certificate for (repeatable)")
+	f.StringSliceVar(&hosts, "host", []string{"localhost", "127.0.0.1"}, "host names and IP addresses that clients connect to")
+	f.IntVar(&days, "days", 365, "validity period in days")
 	return cmd
 }

@@ -36,32 +36,29 @@ func chaosCommand() *cobra.Command {
 	var s chaosSettings
 	cmd := &cobra.Command{
 		Use:   "chaos",
-		Short: "Break regions again and again while clients write, and see that nothing is lost",
-		Long: `Has clients read and write in three regions while one thing after the other breaks.
-Each time that all is healed it checks every promise, and in the end it says what
-became of the writes. It exits 1 if one was lost, if regions do not come to hold the
-same, or if anything else that is promised did not hold.
+		Short: "Inject faults under load and check that no write is lost",
+		Long: `Injects one fault after another while clients read and write in three regions.
+After healing each fault, it checks the consistency guarantees. It exits 1 if a
+write was lost, the regions did not converge, or another guarantee was violated.
 
-It starts three regions of three nodes itself, as processes on this machine, and
-removes them at the end. If a promise was broken, their data and logs stay, and it says
-where. --faults chooses what breaks:
+By default it starts three regions of three local processes each, and removes them
+on exit. After a violation it keeps their data and logs and prints the location.
+--faults selects from:
 
-  kill       nodes, two of three, whole regions and all at once (kill -9)
-  restart    the nodes of a region in turn, in good order
-  pause      nodes, as when a virtual machine is moved (SIGSTOP)
-  cut        regions or nodes from all others, or from one, also one way only
-  slow-net   the links between regions
-  slow-disk  the disk of a node's log, or of those of a region
-  full-disk  the disk of a node; on Linux, for those who may mount one
-  clock      of nodes, up to 10 minutes off, or of whole regions, up to 2 seconds
+  kill       kill -9 of one node, two nodes, a region or all nodes
+  restart    graceful rolling restart of a region
+  pause      SIGSTOP of nodes, as in a VM migration
+  cut        network partitions between regions or nodes, including one-way ones
+  slow-net   added latency between regions
+  slow-disk  slow Raft log syncs on one node or in a whole region
+  full-disk  a full disk on one node (needs Linux and permission to mount)
+  clock      clock skew of up to 10 minutes for a node, or 2 seconds for a region
 
-With --endpoints it works on regions that run already, in tables of its own, which it
-removes. What breaks there is up to you, or to commands that you give as --fault
-"name=command;command": the first breaks something, and the one behind the last
-semicolon heals it.
+With --endpoints, it uses temporary tables in existing regions. Inject faults
+yourself, or pass --fault "name=command;command". The command after the last
+semicolon heals the fault.
 
-Ctrl-C ends the round that is under way: it heals, checks, and prints what came of it
-all.`,
+Ctrl-C ends the current round, heals the fault, runs the checks and prints the result.`,
 		Example: `  roundtable chaos
   roundtable chaos --duration 1h --seed 7
   roundtable chaos --faults kill,cut
@@ -79,15 +76,15 @@ all.`,
 		},
 	}
 	f := cmd.Flags()
-	f.DurationVar(&s.duration, "duration", time.Minute, "how long to go on; the round that is under way then is finished")
-	f.Uint64Var(&s.seed, "seed", 0, "the same gives the same faults in the same order (default: another each time)")
-	f.StringSliceVar(&s.faults, "faults", nil, "what breaks: some of "+strings.Join(chaos.Kinds(), ",")+" (default all)")
-	f.StringVar(&s.dir, "dir", "", "where the nodes store their data (default: where temporary files go)")
-	f.StringSliceVar(&s.endpoints, "endpoints", nil, "URLs of regions that run already; as region=URL where signatures are checked; several of one region are its nodes")
-	f.StringVar(&s.accessKey, "access-key", "", "access key id for them")
-	f.StringVar(&s.secret, "secret-key", "", "secret access key for them")
-	f.StringArrayVar(&s.own, "fault", nil, "name=command that breaks them;command that heals them; more than once")
-	f.BoolVar(&s.json, "json", false, "print the result as JSON; what happens goes to standard error")
+	f.DurationVar(&s.duration, "duration", time.Minute, "how long to run; the last round is completed")
+	f.Uint64Var(&s.seed, "seed", 0, "seed that determines the sequence of faults (default: random)")
+	f.StringSliceVar(&s.faults, "faults", nil, "faults to inject, from: "+strings.Join(chaos.Kinds(), ",")+" (default all)")
+	f.StringVar(&s.dir, "dir", "", "data directory (default: a temporary directory)")
+	f.StringSliceVar(&s.endpoints, "endpoints", nil, "URLs of existing regions or of their nodes; use region=URL if signatures are verified")
+	f.StringVar(&s.accessKey, "access-key", "", "access key ID for --endpoints")
+	f.StringVar(&s.secret, "secret-key", "", "secret access key for --endpoints")
+	f.StringArrayVar(&s.own, "fault", nil, "custom fault, as name=inject command;heal command (repeatable)")
+	f.BoolVar(&s.json, "json", false, "print the result as JSON, and progress to standard error")
 	return cmd
 }
 
@@ -127,13 +124,13 @@ func (s *chaosSettings) run(ctx context.Context, out, progress io.Writer) error 
 func (s *chaosSettings) check() ([]fault.Fault, error) {
 	switch {
 	case s.duration <= 0:
-		return nil, errors.New("--duration must be more than nothing")
+		return nil, errors.New("--duration must be positive")
 	case len(s.endpoints) > 0 && len(s.faults) > 0:
-		return nil, errors.New("--faults breaks only what this command starts: give --fault a command that breaks what stands behind --endpoints")
+		return nil, errors.New("--faults cannot be used with --endpoints: define custom faults with --fault")
 	case len(s.endpoints) == 0 && len(s.own) > 0:
-		return nil, errors.New("--fault is for regions that run already: give their --endpoints")
+		return nil, errors.New("--fault requires --endpoints")
 	case (s.accessKey == "") != (s.secret == ""):
-		return nil, errors.New("give both of --access-key and --secret-key, or none")
+		return nil, errors.New("--access-key and --secret-key must be set together")
 	}
 	var own []fault.Fault
 	for _, text := range s.own {
@@ -168,7 +165,7 @@ func (s *chaosSettings) here(ctx context.Context, o chaos.Options, out io.Writer
 		return err
 	}
 	if regions.Missing != nil {
-		o.Tell(fmt.Sprintf("No disk is filled: %v", regions.Missing))
+		o.Tell(fmt.Sprintf("Skipping the full-disk fault: %v", regions.Missing))
 	}
 	if notIsolated != nil && len(regions.Mounted) > 0 {
 		o.Tell(fmt.Sprintf("If this process is killed, unmount the disks below %s: %v", regions.Dir, notIsolated))
@@ -182,7 +179,7 @@ func (s *chaosSettings) here(ctx context.Context, o chaos.Options, out io.Writer
 		}
 	})
 	if failed := regions.Close(keep); failed != nil {
-		o.Tell("Not all was removed: " + failed.Error())
+		o.Tell("Cleanup failed: " + failed.Error())
 	}
 	return err
 }
@@ -190,7 +187,7 @@ func (s *chaosSettings) here(ctx context.Context, o chaos.Options, out io.Writer
 // attempt runs it and prints the result, to which there may be something to add.
 func (s *chaosSettings) attempt(ctx context.Context, o chaos.Options, out io.Writer, complete func(*chaos.Result)) error {
 	defer context.AfterFunc(ctx, func() {
-		o.Tell("Healing and checking; another Ctrl-C ends it at once")
+		o.Tell("Healing and checking; press Ctrl-C again to exit immediately")
 		signal.Reset(os.Interrupt, syscall.SIGTERM)
 	})()
 	result, err := chaos.Run(ctx, o)

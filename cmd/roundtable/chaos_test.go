@@ -7,12 +7,12 @@ import (
 
 func TestChaosRefusesWhatItCannotDo(t *testing.T) {
 	for args, want := range map[string]string{
-		"--faults kill,burn": `there is no fault "burn"`,
+		"--faults kill,burn": `unknown fault "burn"`,
 		"--duration 0s":      "--duration",
 		"--fault a=b;c":      "--endpoints",
 		"--endpoints http://127.0.0.1:1 --fault a=b":          "name=command;command",
 		"--endpoints http://127.0.0.1:1 --fault a=b;":         "name=command;command",
-		"--endpoints http://127.0.0.1:1 --faults kill":        "--fault a command",
+		"--endpoints http://127.0.0.1:1 --faults kill":        "custom faults with --fault",
 		"--endpoints 127.0.0.1:1":                             "neither URL",
 		"--endpoints http://127.0.0.1:1 --access-key someone": "--secret-key",
 	} {

@@ -23,14 +23,13 @@ func conflictsCommand() *cobra.Command {
 	var follow bool
 	cmd := &cobra.Command{
 		Use:   "conflicts TABLE",
-		Short: "List writes that were lost to another region's",
-		Long: `Lists the writes of a global table that were lost: two regions wrote an item before they
-heard of each other, and the later write won. Each region keeps what it has seen lost for a day,
-or for as long as the table's tag roundtable:conflict-retention says. A lost write may be known in
-one region only, so the node asks all that have the table. Those that do not answer are named
-on standard error, and the list goes on without them.
+		Short: "List writes that lost a conflict between regions",
+		Long: `Lists the writes to a global table that lost a conflict: two regions wrote the same item
+concurrently, and the last writer won. Conflict records are kept for one day, or as set by
+the table's roundtable:conflict-retention tag. A conflict may be recorded in only one region,
+so all replicas are queried. Unreachable regions are reported on standard error and skipped.
 
-Run it on the machine of any node, or elsewhere with AWS credentials that allow it.`,
+Run it on any node's machine, or remotely with authorized AWS credentials.`,
 		Example: `  roundtable conflicts orders
   roundtable conflicts orders --endpoint http://127.0.0.1:8080 --follow --json`,
 		Args: cobra.ExactArgs(1),
@@ -53,8 +52,8 @@ Run it on the machine of any node, or elsewhere with AWS credentials that allow 
 		},
 	}
 	endpointsFlag(cmd, &l.endpoints)
-	cmd.Flags().BoolVar(&follow, "follow", false, "go on with those that come")
-	cmd.Flags().BoolVar(&l.asJSON, "json", false, "print a line of JSON for each")
+	cmd.Flags().BoolVar(&follow, "follow", false, "keep printing new conflicts")
+	cmd.Flags().BoolVar(&l.asJSON, "json", false, "print one JSON line per conflict")
 	return cmd
 }
 
@@ -108,7 +107,7 @@ func (l *listing) list(ctx context.Context) error {
 			continue
 		}
 		if !l.journals[s].silent {
-			fmt.Fprintf(l.warnings, "conflicts that only %s knows of are missing: %v\n", region, err)
+			fmt.Fprintf(l.warnings, "conflicts recorded only in %s are missing: %v\n", region, err)
 		}
 		l.journals[s] = &journal{silent: true} // from the start, as it may come back with a new replica
 	}
@@ -154,10 +153,10 @@ func (l *listing) show() error {
 	}
 	table := tabwriter.NewWriter(l.out, 0, 0, 2, ' ', 0)
 	if first := len(rows) > 0 && len(rows) == len(l.seen); first {
-		fmt.Fprintln(table, "WRITTEN (UTC)\tIN\tLOST TO\tLATER BY\tKEY\tWHAT WAS LOST")
+		fmt.Fprintln(table, "WRITTEN (UTC)\tREGION\tLOST TO\tLATER BY\tKEY\tLOST WRITE")
 	}
 	for _, c := range rows {
-		lost := "its deletion"
+		lost := "(delete)"
 		if item := string(c.Item); item != "null" {
 			lost = item
 		}

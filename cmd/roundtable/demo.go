@@ -25,15 +25,14 @@ func demoCommand() *cobra.Command {
 	var d demo
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "Run three regions in one process, and take a tour of them",
+		Short: "Run three regions in one process, with a guided tour",
 		Long: `Runs three regions of three nodes each in one process: us-east-1, eu-west-1 and
-ap-northeast-1, with gRPC and mutual TLS over loopback between all nodes, and a
-simulated delay between regions. Then it takes a tour through the public API: a
-table with replicas, writes seen everywhere, conflicts, a node lost under load, a
-region cut off and healed, and the same items everywhere in the end.
+ap-northeast-1. Nodes connect over loopback with gRPC and mTLS, and latency between
+regions is simulated. A tour then uses the public API to show a global table,
+replication, conflicts, failover under load, a network partition and convergence.
 
-It stays up afterwards and prints commands to try, unless --once is given. With
---once it exits 0 only if every check held.`,
+Afterwards it keeps running and prints commands to try. With --once it exits
+instead, with status 0 only if every check passed.`,
 		Example: `  roundtable demo
   roundtable demo --once
   roundtable demo --wan-delay 120ms --port 9001`,
@@ -46,11 +45,11 @@ It stays up afterwards and prints commands to try, unless --once is given. With
 		},
 	}
 	f := cmd.Flags()
-	f.BoolVar(&d.once, "once", false, "take the tour and exit")
-	f.IntVar(&d.port, "port", 8001, "port of the first region's DynamoDB endpoint; the others follow; 0 for any that are free")
-	f.DurationVar(&d.wanDelay, "wan-delay", 40*time.Millisecond, "delay between regions, one way")
-	f.StringVar(&d.data.dir, "data", filepath.Join(stateDir, "demo"), "data directory; removed at the end")
-	f.StringVar(&d.logLevel, "log-level", "error", "debug, info, warn or error")
+	f.BoolVar(&d.once, "once", false, "exit after the tour")
+	f.IntVar(&d.port, "port", 8001, "first of three consecutive ports for the regions' DynamoDB endpoints; 0 picks free ports")
+	f.DurationVar(&d.wanDelay, "wan-delay", 40*time.Millisecond, "one-way latency between regions")
+	f.StringVar(&d.data.dir, "data", filepath.Join(stateDir, "demo"), "data directory, deleted on exit")
+	f.StringVar(&d.logLevel, "log-level", "error", "log level: debug, info, warn or error")
 	return cmd
 }
 
@@ -81,7 +80,7 @@ func (d *demo) run(ctx context.Context) error {
 // invite prints what to try, as it can be pasted into a shell.
 func (d *demo) invite(table string) {
 	first, last := d.regions()[0], d.regions()[len(demoRegions)-1]
-	fmt.Print("\nThe regions stay up until you press Ctrl-C, and leave nothing behind then. Try in another terminal:\n\n")
+	fmt.Print("\nPress Ctrl-C to stop the regions and delete their data. Try in another terminal:\n\n")
 	fmt.Print(anyCredentials(first.Name))
 	fmt.Printf("  aws dynamodb put-item --endpoint-url %s --table-name %s --item '{\"pk\":{\"S\":\"hello\"},\"v\":{\"S\":\"world\"}}'\n", first.Endpoint, table)
 	fmt.Printf("  aws dynamodb get-item --endpoint-url %s --table-name %s --key '{\"pk\":{\"S\":\"hello\"}}'\n", last.Endpoint, table)

@@ -20,7 +20,7 @@ func (d *demoData) open() error {
 	name := filepath.Join(d.dir, "demo")
 	if _, err := os.Stat(d.dir); err == nil {
 		if _, err := os.Stat(name); err != nil {
-			return fmt.Errorf("%s exists and is not a demo's: choose another --data", d.dir)
+			return fmt.Errorf("%s exists and was not created by a demo: choose another --data", d.dir)
 		}
 	}
 	if err := os.MkdirAll(d.dir, 0o700); err != nil {

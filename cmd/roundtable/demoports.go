@@ -34,7 +34,7 @@ func (d *demo) choosePorts() error {
 			return nil
 		}
 	}
-	return errors.New("the demo finds no ports that are free: choose some with --port")
+	return errors.New("no free ports found for the demo: set --port")
 }
 
 // portsFree tells which port is taken, if one is.

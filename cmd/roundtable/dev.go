@@ -50,18 +50,17 @@ func devCommand() *cobra.Command {
 	var s devSettings
 	cmd := &cobra.Command{
 		Use:   devName,
-		Short: "Run one node for development, where DynamoDB Local would be",
-		Long: `Runs one node of one region, for development and tests. It accepts any
-credentials and any region, and all of them see the same tables. A table can be
-used as soon as CreateTable has answered.
+		Short: "Run a single development node, a replacement for DynamoDB Local",
+		Long: `Runs a single node for development and tests. It accepts any credentials and any
+region, and all clients share the same tables. A table is usable as soon as
+CreateTable returns.
 
-Data is durable, under --data, unless --in-memory is given. Only this machine can
-connect, unless --listen says otherwise: then everybody who reaches the port may
-do everything.
+Data is stored in --data unless --in-memory is set. The node listens on loopback by
+default. With another --listen address, anyone who can reach the port has full access.
 
-DynamoDB Local's own options work as they are typed: -port, -inMemory, -dbPath,
+DynamoDB Local's options are accepted unchanged: -port, -inMemory, -dbPath,
 -sharedDb, -cors, -delayTransientStatuses, -optimizeDbBeforeStartup and
--disableTelemetry, also behind "-jar DynamoDBLocal.jar".`,
+-disableTelemetry, with or without "-jar DynamoDBLocal.jar".`,
 		Example: `  roundtable dev
   roundtable dev --port 9000 --in-memory
   roundtable dev --listen 0.0.0.0
@@ -72,7 +71,7 @@ DynamoDB Local's own options work as they are typed: -port, -inMemory, -dbPath,
 				return err
 			}
 			if s.inMemory && s.local && cmd.Flags().Changed("data") {
-				return errors.New("give -inMemory or -dbPath, not both")
+				return errors.New("specify -inMemory or -dbPath, not both")
 			}
 			return s.run(cmd.Context())
 		},
@@ -81,11 +80,11 @@ DynamoDB Local's own options work as they are typed: -port, -inMemory, -dbPath,
 	f.StringVar(&s.listen, "listen", "127.0.0.1", "address to listen on; 0.0.0.0 for all, as in a container")
 	f.IntVar(&s.port, "port", 8000, "port of the DynamoDB endpoint")
 	f.StringVar(&s.data, "data", "", "data directory (default .roundtable/dev)")
-	f.BoolVar(&s.inMemory, "in-memory", false, "keep everything in memory and forget it at the end")
-	f.StringVar(&s.region, "region", "us-east-1", "name of the region, as it stands in ARNs")
-	f.StringVar(&s.logLevel, "log-level", "warn", "debug, info, warn or error")
-	f.BoolVar(&s.delay, "delay-transient-statuses", false, "let tables be CREATING, UPDATING and DELETING for a moment, as on AWS")
-	f.BoolVar(&s.local, "local", false, "answer GET / with 400, for which programs wait that start DynamoDB Local")
+	f.BoolVar(&s.inMemory, "in-memory", false, "keep data in memory only")
+	f.StringVar(&s.region, "region", "us-east-1", "region name used in ARNs")
+	f.StringVar(&s.logLevel, "log-level", "warn", "log level: debug, info, warn or error")
+	f.BoolVar(&s.delay, "delay-transient-statuses", false, "keep tables briefly in CREATING, UPDATING and DELETING, as AWS does")
+	f.BoolVar(&s.local, "local", false, "return 400 for GET /, which launchers of DynamoDB Local wait for")
 	f.Lookup("local").Hidden = true
 	return cmd
 }
@@ -93,7 +92,7 @@ DynamoDB Local's own options work as they are typed: -port, -inMemory, -dbPath,
 // address is where to listen.
 func (s *devSettings) address() (string, error) {
 	if host, port, err := net.SplitHostPort(s.listen); err == nil {
-		return "", fmt.Errorf("--listen %s: give the address and the port apart: --listen %s --port %s", s.listen, cmp.Or(host, "0.0.0.0"), port)
+		return "", fmt.Errorf("--listen %s must not include a port: use --listen %s --port %s", s.listen, cmp.Or(host, "0.0.0.0"), port)
 	}
 	return net.JoinHostPort(strings.Trim(s.listen, "[]"), strconv.Itoa(s.port)), nil
 }
@@ -153,7 +152,7 @@ func (s *devSettings) run(ctx context.Context) error {
 		},
 	})
 	if err != nil {
-		return inUse(err, dir, "or give --data another folder")
+		return inUse(err, dir, "or choose another --data directory")
 	}
 	if err := p.Start(ctx); err != nil {
 		p.Close()
@@ -191,7 +190,7 @@ func anyCredentials(region string) string {
 func inUse(err error, dir, otherwise string) error {
 	// Badger has no error of its own for it.
 	if strings.Contains(err.Error(), "Cannot acquire directory lock") {
-		return fmt.Errorf("%s is in use by another roundtable: stop that one, %s", dir, otherwise)
+		return fmt.Errorf("%s is in use by another roundtable process: stop it, %s", dir, otherwise)
 	}
 	return err
 }

@@ -29,8 +29,8 @@ const (
 )
 
 func (s *encryptionSettings) flags(f *pflag.FlagSet) {
-	f.StringVar(&s.file, keyFileFlag, "", "encrypt the data directory with the key in this file, as openssl rand -hex 32 prints one; to change it, put a new one in a line above")
-	f.StringVar(&s.command, keyCommandFlag, "", "the same with what this shell command prints, instead of a file")
+	f.StringVar(&s.file, keyFileFlag, "", "file with the key for encryption at rest (openssl rand -hex 32); to rotate, add the new key as the first line")
+	f.StringVar(&s.command, keyCommandFlag, "", "shell command that prints the encryption keys, instead of --encryption-key-file")
 }
 
 // keys reads the keys, of which there are none without settings.
@@ -40,7 +40,7 @@ func (s *encryptionSettings) keys(ctx context.Context) ([]seal.Key, error) {
 	from := "--" + keyFileFlag
 	switch {
 	case s.file != "" && s.command != "":
-		return nil, fmt.Errorf("give --%s or --%s, not both", keyFileFlag, keyCommandFlag)
+		return nil, fmt.Errorf("specify --%s or --%s, not both", keyFileFlag, keyCommandFlag)
 	case s.file != "":
 		text, err = os.ReadFile(s.file)
 	case s.command != "":
@@ -76,7 +76,7 @@ func output(ctx context.Context, command string) ([]byte, error) {
 		err = fmt.Errorf("%w: %s", err, bytes.TrimSpace(exit.Stderr))
 	}
 	if ctx.Err() != nil {
-		err = fmt.Errorf("it was given up after %v", keyTimeout)
+		err = fmt.Errorf("timed out after %v", keyTimeout)
 	}
 	return text, err
 }

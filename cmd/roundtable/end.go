@@ -31,7 +31,7 @@ func endAtOnce(logger *slog.Logger) func(error) {
 func endAfter(ctx context.Context, patience time.Duration, logger *slog.Logger) {
 	context.AfterFunc(ctx, func() {
 		time.Sleep(patience)
-		logger.Error("the node hangs and is ended: nothing that was acknowledged is lost, and the next start reads more of the log", "after", patience)
+		logger.Error("shutdown timed out, forcing exit; acknowledged writes are safe, and the next start replays more of the Raft log", "after", patience)
 		os.Exit(1)
 	})
 }

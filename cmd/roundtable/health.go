@@ -19,8 +19,8 @@ func healthCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "health",
 		Short: "Exit 0 if a node is ready for requests",
-		Long: `Asks a node whether it is ready for requests, and exits 0 if it is. It is for
-health checks in images that hold nothing but this program.
+		Long: `Exits 0 if a node is ready for requests. Use it for health checks in container images
+that have no other tools.
 
 Strong tables depend on other regions. Use --strong ignore where a failed check restarts
 the container or blocks traffic to it.`,
@@ -36,7 +36,7 @@ the container or blocks traffic to it.`,
 	}
 	cmd.Flags().StringVar(&endpoint, "endpoint", "", endpointUsage)
 	trustFlags(cmd)
-	cmd.Flags().DurationVar(&wait, "wait", 0, "how long to wait until it is ready")
+	cmd.Flags().DurationVar(&wait, "wait", 0, "how long to wait for the node to become ready")
 	cmd.Flags().StringVar(&strong, "strong", "require", "whether strong tables count: require, startup (until the check has passed once) or ignore")
 	return cmd
 }

@@ -16,7 +16,7 @@ import (
 func indexCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "index",
-		Short: "Look after secondary indexes",
+		Short: "Manage secondary indexes",
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -28,12 +28,11 @@ func indexVerifyCommand() *cobra.Command {
 	var endpoint string
 	cmd := &cobra.Command{
 		Use:   "verify TABLE",
-		Short: "Compare a table's indexes with its items, and mend what differs",
-		Long: `Compares the secondary indexes of a table with its items, in every partition, and
-mends what differs: entries that are missing, those under which an item was once, and
-those of items that the index does not have. Indexes are written together with their
-items, so it should find nothing. It may run at any time: it works a quarter of the time,
-reads and writes go on, and it can be stopped and started anew.`,
+		Short: "Check a table's indexes against its items and repair them",
+		Long: `Checks a table's secondary indexes against its items in every partition, and repairs
+missing, stale and orphaned entries. Indexes are written atomically with their items,
+so it should find nothing. It is throttled to a 25% duty cycle, does not block reads
+or writes, and can be interrupted and run again.`,
 		Example: `  roundtable index verify orders
   roundtable index verify orders --endpoint http://10.0.1.5:8080`,
 		Args: cobra.ExactArgs(1),
@@ -63,7 +62,7 @@ func verifyIndexes(ctx context.Context, endpoint, table string, out, progress io
 			_, err = fmt.Fprintln(out, told(table, sum))
 			return err
 		}
-		fmt.Fprintln(progress, told(table, sum)+", going on")
+		fmt.Fprintln(progress, told(table, sum)+", in progress")
 	}
 }
 
@@ -71,9 +70,9 @@ func verifyIndexes(ctx context.Context, endpoint, table string, out, progress io
 func told(table string, v router.Verified) string {
 	looked := fmt.Sprintf("%s: %d items and %d index entries compared, ", table, v.Items, v.Entries)
 	if v.Missing+v.Stale+v.LeftOver == 0 {
-		return looked + "nothing differs"
+		return looked + "no differences"
 	}
-	return looked + fmt.Sprintf("mended %d missing, %d stale and %d left over", v.Missing, v.Stale, v.LeftOver)
+	return looked + fmt.Sprintf("repaired %d missing, %d stale and %d orphaned entries", v.Missing, v.Stale, v.LeftOver)
 }
 
 func verifyPart(ctx context.Context, endpoint, table string, from []byte) (part router.Verified, err error) {

@@ -29,20 +29,18 @@ func labCommand() *cobra.Command {
 	var s labSettings
 	cmd := &cobra.Command{
 		Use:   "lab SCENARIO",
-		Short: "Replay a conflict between regions, and see which write wins",
-		Long: `Replays a scenario: who writes what in which region, while links break, clocks
-differ or regions stop. It shows step by step what each region holds, which write
-won and why, and what was lost. It exits 0 only if the regions held what the
-scenario expects.
+		Short: "Replay a conflict between regions and show which write wins",
+		Long: `Replays a scenario of writes in several regions, with network partitions, clock skew
+and outages. For each step it shows each region's items, which write won and why, and
+what was lost. It exits 0 only if the scenario's expectations are met.
 
-A scenario is a YAML file, or the name of one that comes with the program. To write
-one for your own data, begin with what --show prints.
+SCENARIO is a YAML file or the name of a built-in scenario. To write your own, start
+from the output of --show.
 
-It starts the regions itself, in this process, and removes them at the end. With
---endpoint it uses regions that run already: it makes the scenario's tables there,
-which must not exist, and drops them at the end. With --operations, too, it keeps
-them apart where the scenario says so, by pausing the replication of these tables.
-Scenarios that stop regions or change their time are refused there.`,
+By default it runs temporary regions in this process. With --endpoint, it creates the
+scenario's tables in existing regions and deletes them afterwards; the tables must
+not already exist. Add --operations to simulate partitions by pausing replication of
+those tables. Scenarios that stop regions or change clocks cannot use --endpoint.`,
 		Example: `  roundtable lab --list
   roundtable lab cart
   roundtable lab --show cart > mine.yaml
@@ -57,14 +55,14 @@ Scenarios that stop regions or change their time are refused there.`,
 		},
 	}
 	f := cmd.Flags()
-	f.BoolVar(&s.list, "list", false, "list the scenarios that come with the program")
+	f.BoolVar(&s.list, "list", false, "list the built-in scenarios")
 	f.BoolVar(&s.show, "show", false, "print the scenario's file instead of replaying it")
-	f.BoolVar(&s.json, "json", false, "a line of JSON for each step")
-	f.StringArrayVar(&s.endpoints, "endpoint", nil, "region=URL of a region that runs already; once for each region")
-	f.StringArrayVar(&s.operations, "operations", nil, "region=URL of the operations port of one of its nodes, on this machine or by a tunnel; once for each region")
-	f.StringVar(&s.accessKey, "access-key", "lab", "access key id for them")
-	f.StringVar(&s.secret, "secret-key", "lab", "secret access key for them")
-	f.StringVar(&s.logLevel, "log-level", "error", "debug, info, warn or error")
+	f.BoolVar(&s.json, "json", false, "print one JSON line per step")
+	f.StringArrayVar(&s.endpoints, "endpoint", nil, "existing region, as region=URL (once per region)")
+	f.StringArrayVar(&s.operations, "operations", nil, "a node's operations port, local or tunneled, as region=URL (once per region)")
+	f.StringVar(&s.accessKey, "access-key", "lab", "access key ID for --endpoint")
+	f.StringVar(&s.secret, "secret-key", "lab", "secret access key for --endpoint")
+	f.StringVar(&s.logLevel, "log-level", "error", "log level: debug, info, warn or error")
 	return cmd
 }
 
@@ -75,12 +73,12 @@ func (s *labSettings) run(ctx context.Context, args []string, out io.Writer) err
 		return listScenarios(out)
 	}
 	if len(args) == 0 {
-		return errors.New("name a scenario: roundtable lab --list has some")
+		return errors.New("specify a scenario; see roundtable lab --list")
 	}
 	text, shipped := lab.ShippedText(args[0])
 	if s.show {
 		if !shipped {
-			return fmt.Errorf("no scenario %q comes with the program, only %s", args[0], strings.Join(lab.Shipped(), ", "))
+			return fmt.Errorf("unknown scenario %q; built-in scenarios: %s", args[0], strings.Join(lab.Shipped(), ", "))
 		}
 		_, err := out.Write(text)
 		return err
@@ -91,7 +89,7 @@ func (s *labSettings) run(ctx context.Context, args []string, out io.Writer) err
 	}
 	scenario, err := read()
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("there is no file %s, and no scenario of that name, only %s", args[0], strings.Join(lab.Shipped(), ", "))
+		return fmt.Errorf("no file or scenario named %s; built-in scenarios: %s", args[0], strings.Join(lab.Shipped(), ", "))
 	}
 	if err != nil {
 		return err
@@ -151,7 +149,7 @@ func byRegion(endpoints []string) (map[string]string, error) {
 			return nil, fmt.Errorf("endpoint %q is not region=URL", e)
 		}
 		if _, ok := all[region]; ok {
-			return nil, fmt.Errorf("region %s has two endpoints: give one of them", region)
+			return nil, fmt.Errorf("region %s has two endpoints: specify only one", region)
 		}
 		all[region] = address
 	}

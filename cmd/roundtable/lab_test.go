@@ -183,7 +183,7 @@ steps:
 		}
 	}
 	for step, want := range map[string]string{
-		"cut: eu":  `line 9: "cut" pauses replication in regions that run already: give --operations`,
+		"cut: eu":  `line 9: "cut" pauses replication in existing regions: set --operations`,
 		"stop: eu": `line 9: "stop" is only for regions that the lab starts itself`,
 	} {
 		if said, err := replay(t, &s, written(t, scenario+"  - "+step+"\n")); err == nil || said != "" || !strings.Contains(err.Error(), want) {

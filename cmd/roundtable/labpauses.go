@@ -84,7 +84,7 @@ func (l *labPauses) set(ctx context.Context, x exchange, paused bool) error {
 // awaitKnown waits until all nodes of a region that answer know what any of them does now.
 func (l *labPauses) awaitKnown(ctx context.Context, region string) error {
 	var newest uint64
-	return processes.Until(ctx, "all nodes of "+region+" to know what is paused", func(ctx context.Context) (bool, error) {
+	return processes.Until(ctx, "all nodes of "+region+" to apply the replication pauses", func(ctx context.Context) (bool, error) {
 		s, err := operations.Status(ctx, l.ports[region])
 		if err != nil {
 			return false, err

@@ -114,7 +114,7 @@ func refuseLocalData(dir string) error {
 	}
 	for _, e := range entries {
 		if path := filepath.Join(dir, e.Name()); e.Name() == "shared-local-instance.db" || isLocalFile(path) {
-			return fmt.Errorf("%s is DynamoDB Local's, which roundtable cannot read: name another folder, and write the tables anew. There is no command yet that copies them from a DynamoDB Local that runs", path)
+			return fmt.Errorf("%s is a DynamoDB Local database, which roundtable cannot read or import: choose another directory and recreate the tables", path)
 		}
 	}
 	return nil

@@ -47,16 +47,16 @@ var errReported = errors.New("reported")
 func root(hangups chan os.Signal) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "roundtable",
-		Short: "A DynamoDB-compatible database whose every region takes reads and writes",
-		Long: `Roundtable is a self-hosted, DynamoDB-compatible database. Every region takes
-reads and writes for every table, regions replicate to each other, and the last
-writer wins. Any AWS SDK, and the AWS CLI, is a client: change the endpoint.`,
-		Example: `  roundtable dev                       one node on 127.0.0.1:8000, for development
-  roundtable demo                      three regions in one process, and a tour of them
-  roundtable lab cart                  what is lost when two regions write at once
-  roundtable chaos                     break regions while clients write, and count what is lost
-  roundtable serve --config node.yaml  one node of a real region
-  roundtable status                    what a region looks like now`,
+		Short: "A multi-region, DynamoDB-compatible database",
+		Long: `Roundtable is a self-hosted, DynamoDB-compatible database. Every region accepts reads
+and writes. By default, global tables replicate asynchronously and the last writer
+wins. To connect, point any AWS SDK or the AWS CLI at a node's endpoint.`,
+		Example: `  roundtable dev                       run a development node on 127.0.0.1:8000
+  roundtable demo                      run three regions in one process, with a tour
+  roundtable lab cart                  replay a write conflict between two regions
+  roundtable chaos                     inject faults and check for lost writes
+  roundtable serve --config node.yaml  run a production node
+  roundtable status                    show the status of a region`,
 		Version:       version(),
 		SilenceErrors: true,
 		SilenceUsage:  true,

@@ -22,20 +22,20 @@ import (
 func nodeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "node",
-		Short: "Move data off nodes, and take nodes out of a region",
-		Long: `Moves the data of a node to others, and takes nodes out of a region. Run it on the
-machine of any node that is up, or elsewhere with AWS credentials that allow it.`,
+		Short: "Drain and decommission nodes",
+		Long: `Drains nodes and removes them from a region. Run it on any running node's machine,
+or remotely with authorized AWS credentials.`,
 	}
 	for _, verb := range []struct{ name, short, long, done string }{
-		{"drain", "Move a node's data to others",
-			"Moves a node's data to others, a few partitions at a time, and waits until that is done. The node stays in the region, and clients may go on to use it.",
+		{"drain", "Move a node's data to other nodes",
+			"Moves a node's data to other nodes, a few partitions at a time, and waits for completion. The node stays in the region and keeps serving clients.",
 			"holds no data"},
-		{"remove", "Take a node out of the region, for good",
-			"Moves a node's data to others as drain does, and then takes the node out of the region. It may be down, or lost. If it runs it ends then, and comes back only with an empty data directory.",
+		{"remove", "Permanently remove a node from the region",
+			"Drains a node and then removes it from the region. The node may be down or lost. If it is running, it exits with status 78. It can rejoin only with an empty data directory.",
 			"has left the region"},
-		{"keep", "Let a node that was drained hold data again",
-			"Takes back what drain or remove has begun. The node gets its share of the region's data again.",
-			"stays"},
+		{"keep", "Cancel a drain or a pending removal",
+			"Cancels a drain or a pending removal. Partitions are rebalanced back onto the node.",
+			"stays in the region"},
 	} {
 		var endpoint string
 		var fewer bool
@@ -48,7 +48,7 @@ machine of any node that is up, or elsewhere with AWS credentials that allow it.
 		}
 		endpointFlag(sub, &endpoint)
 		if verb.name != "keep" {
-			sub.Flags().BoolVar(&fewer, "fewer-peers", false, "go on where partitions have fewer than three peers then")
+			sub.Flags().BoolVar(&fewer, "fewer-peers", false, "proceed even if partitions are left with fewer than three peers")
 		}
 		cmd.AddCommand(sub)
 	}
@@ -96,7 +96,7 @@ func awaitNode(ctx context.Context, out io.Writer, endpoint string, id cluster.N
 	for told := ""; ; {
 		s, err := ask(ctx, endpoint)
 		if err != nil {
-			return fmt.Errorf("%s: %w; the region goes on with it, and another node can say how far it is", endpoint, err)
+			return fmt.Errorf("%s: %w; the operation continues, run roundtable status against another node to follow it", endpoint, err)
 		}
 		var found *node.NodeStatus
 		for i := range s.Nodes {
@@ -108,7 +108,7 @@ func awaitNode(ctx context.Context, out io.Writer, endpoint string, id cluster.N
 		case found == nil:
 			return nil
 		case found.Leaving == "":
-			return fmt.Errorf("somebody wants to keep node %s", id)
+			return fmt.Errorf("the drain or removal of node %s was canceled", id)
 		}
 		left := max(found.Assigned, len(found.Peers))
 		if left == 0 && what == "drain" {
@@ -121,7 +121,7 @@ func awaitNode(ctx context.Context, out io.Writer, endpoint string, id cluster.N
 		select {
 		case <-time.After(time.Second):
 		case <-ctx.Done():
-			return errors.New("not done yet: the region goes on with it")
+			return errors.New("stopped waiting; the operation continues, run roundtable status to follow it")
 		}
 	}
 }

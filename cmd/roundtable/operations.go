@@ -28,7 +28,7 @@ func read(ctx context.Context, method, endpoint, path string, into any) error {
 	return explain(operations.Read(ctx, method, endpoint, path, into))
 }
 
-var errNothingRuns = errors.New("nothing runs there: give --endpoint the address of a node. \"roundtable serve\" answers on port 8080 (--ops-listen), \"roundtable dev\" on 8000 and \"roundtable demo\" on 8001")
+var errNothingRuns = errors.New("connection refused: set --endpoint to the address of a running node. \"roundtable serve\" listens on port 8080 (--ops-listen), \"roundtable dev\" on 8000 and \"roundtable demo\" on 8001")
 
 // explain says what a node answered, or what to do about an endpoint that is not its operations port.
 func explain(err error) error {
@@ -37,8 +37,7 @@ func explain(err error) error {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return errNothingRuns
 	case errors.As(err, &refused) && refused.Code == http.StatusNotFound:
-		return errors.New("404 Not Found: this is no operations port of a node. If it is the one for DynamoDB clients, --ops-listen names the other, which is 8080 unless told otherwise. " +
-			"If the port is right, the node is too old for this command: upgrade it")
+		return errors.New("404 Not Found: this is not a node's operations port (--ops-listen, 8080 by default). If the port is right, the node is too old for this command: upgrade it")
 	case refused != nil && refused.Text != "":
 		return errors.New(refused.Text)
 	}

@@ -23,8 +23,8 @@ func TestStatusOfSomethingElse(t *testing.T) {
 	for endpoint, want := range map[string]string{
 		clients.URL:        "--ops-listen",
 		other.URL:          "not a status",
-		"http://" + nobody: "nothing runs there",
-		nobody:             "nothing runs there",
+		"http://" + nobody: "connection refused: set --endpoint",
+		nobody:             "connection refused: set --endpoint",
 	} {
 		if _, err := ask(t.Context(), endpoint); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, which does not say %q", endpoint, err, want)
@@ -55,10 +55,10 @@ func TestIndexVerify(t *testing.T) {
 	if err := verifyIndexes(t.Context(), node.URL, "a b", &out, &progress); err != nil {
 		t.Fatal(err)
 	}
-	if want := "a b: 7 items and 10 index entries compared, mended 1 missing, 2 stale and 1 left over\n"; out.String() != want {
+	if want := "a b: 7 items and 10 index entries compared, repaired 1 missing, 2 stale and 1 orphaned entries\n"; out.String() != want {
 		t.Errorf("told %q, want %q", out.String(), want)
 	}
-	if want := "a b: 2 items and 3 index entries compared, mended 1 missing, 0 stale and 0 left over, going on\n"; progress.String() != want {
+	if want := "a b: 2 items and 3 index entries compared, repaired 1 missing, 0 stale and 0 orphaned entries, in progress\n"; progress.String() != want {
 		t.Errorf("told %q on the way, want %q", progress.String(), want)
 	}
 	if err := verifyIndexes(t.Context(), node.URL, "other", &out, &progress); err == nil || !strings.Contains(err.Error(), "no such table") {
@@ -85,10 +85,10 @@ func TestReplicationVerify(t *testing.T) {
 	if err := verifyReplicas(t.Context(), node.URL, "a b", &out, &progress); err != nil {
 		t.Fatal(err)
 	}
-	if want := "a b, ap: 7 items compared, nothing is missing\na b, us: 7 items compared, 1 given back to this region and 2 to the other\n"; out.String() != want {
+	if want := "a b, ap: 7 items compared, nothing is missing\na b, us: 7 items compared, 1 repaired in this region and 2 in the other\n"; out.String() != want {
 		t.Errorf("told %q, want %q", out.String(), want)
 	}
-	if want := "a b: 5 items added up, going on\n"; progress.String() != want {
+	if want := "a b: 5 items hashed, in progress\n"; progress.String() != want {
 		t.Errorf("told %q on the way, want %q", progress.String(), want)
 	}
 	out.Reset()

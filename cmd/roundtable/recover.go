@@ -30,19 +30,18 @@ func recoverCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "recover",
 		Short: "Recover a region from one disk, or strong tables from one region",
-		Long: `Makes a region of what one node's disk has of it. It is for when so many of the
-region's disks are lost for good that partitions have no quorum. While two of three
-nodes can still be started with their disks, start them instead: nothing is lost then.
+		Long: `Rebuilds a region from one node's disk after a permanent loss of quorum. If two of three
+nodes can still start with their disks, start them instead: that loses no data.
 
-It says what the disk has and what may be lost, and asks before it changes anything.
-The node must be stopped. Run it as the user that the node runs as, and start the node
-afterwards as ever; new nodes join it with empty data directories. Strong tables are
-listed and left as they are: they keep working while their other two regions live.
+It reports the disk's contents and the possible data loss, and asks for confirmation.
+Stop the node, run this command as the node's user, and then start the node normally.
+New nodes join it with empty data directories. Strong tables are listed but not changed:
+they remain available while their other two regions are up.
 
---lost-regions is for when those two regions are lost for good. It makes the strong
-tables regional, from the copies on all nodes of this region. Run it once, on the machine
-of any node, while the nodes are running. It also reports and asks first, and refuses if
-one of those regions is alive. If this region has no quorum either, recover it first.`,
+Use --lost-regions if those two regions are permanently lost. It converts the strong tables
+to regional tables, using the copies on all nodes of this region. Run it once, on any node's
+machine, while the nodes are running. It also asks for confirmation, and refuses if either
+region is reachable. If this region has lost its quorum too, recover it first.`,
 		Example: `  systemctl stop roundtable
   sudo -u roundtable roundtable recover --data-dir /var/lib/roundtable
   systemctl start roundtable
@@ -68,7 +67,7 @@ one of those regions is alive. If this region has no quorum either, recover it f
 				return strong.run(operations.WithTrust(cmd.Context(), *trust), yes, cmd.InOrStdin(), cmd.OutOrStdout())
 			}
 			if dir == "" {
-				return errors.New("recover what? Give it the --data-dir of a node, or --lost-regions")
+				return errors.New("specify --data-dir or --lost-regions")
 			}
 			keys, err := encryption.keys(cmd.Context())
 			if err != nil {
@@ -79,10 +78,10 @@ one of those regions is alive. If this region has no quorum either, recover it f
 	}
 	cmd.Flags().StringVar(&dir, "data-dir", "", "data directory of the node")
 	encryption.flags(cmd.Flags())
-	cmd.Flags().StringVar(&name, "cluster", "", "another name of the deployment for the region (default: the one it has)")
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	cmd.Flags().StringVar(&name, "cluster", "", "new deployment name for the region (default: unchanged)")
+	cmd.Flags().BoolVar(&yes, "yes", false, "skip the confirmation prompt")
 	tls.peerFlags(cmd.Flags())
-	cmd.Flags().StringSliceVar(&strong.lost, "lost-regions", nil, "two regions that are lost for good: make the strong tables shared with them regional")
+	cmd.Flags().StringSliceVar(&strong.lost, "lost-regions", nil, "two permanently lost regions; strong tables shared with them become regional")
 	cmd.Flags().BoolVar(&strong.acceptMissing, "accept-missing", false, "with --lost-regions: continue even if partitions have no copy in this region")
 	cmd.Flags().StringVar(&strong.endpoint, "endpoint", "", "with --lost-regions: "+endpointUsage)
 	trust = declareTrust(cmd)
@@ -111,7 +110,7 @@ func recoverRegion(ctx context.Context, c node.Config, tls *tlsSettings, yes boo
 	renamed := stored.Cluster != "" && secured.Cluster != stored.Cluster
 	keepPrivate()
 	done, err := node.Recover(ctx, c, func(r *node.Remains) error {
-		fmt.Fprintf(out, "Node %s of region %s. Its disk has, as of its last checkpoint:\n\n", r.Node, r.Region)
+		fmt.Fprintf(out, "Node %s of region %s. Disk contents at the last checkpoint:\n\n", r.Node, r.Region)
 		if err := showRemains(out, r); err != nil {
 			return err
 		}
@@ -127,7 +126,7 @@ func recoverRegion(ctx context.Context, c node.Config, tls *tlsSettings, yes boo
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "\nRegion %s consists of node %s now, and has:\n\n", done.Region, done.Node)
+	fmt.Fprintf(out, "\nRegion %s now consists of node %s, with these tables:\n\n", done.Region, done.Node)
 	if err := showRemains(out, done); err != nil {
 		return err
 	}
@@ -135,7 +134,7 @@ func recoverRegion(ctx context.Context, c node.Config, tls *tlsSettings, yes boo
 	if err := showStrong(out, c, done, renamed); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "\nStart the node as ever. Start the others with empty data directories: they join it, and\npartitions get three peers again.\n")
+	fmt.Fprintf(out, "\nStart this node normally, and the other nodes with empty data directories. After they join,\npartitions are replicated to three peers again.\n")
 	return nil
 }
 
@@ -144,7 +143,7 @@ func confirmRegion(region string, yes bool, in io.Reader, out io.Writer) error {
 	if yes {
 		return nil
 	}
-	fmt.Fprintf(out, "\nType the name of the region to go on: ")
+	fmt.Fprintf(out, "\nType the name of the region to confirm: ")
 	answer, err := bufio.NewReader(in).ReadString('\n')
 	if err != nil && !errors.Is(err, io.EOF) {
 		return err
@@ -161,12 +160,12 @@ they have a quorum. If they use TLS, give it --tls-ca, --tls-cert and --tls-key.
 `
 
 const consequences = `
-Region %s is to go on from this disk alone:
+Region %s will be rebuilt from this disk alone:
 
-  - What was written while this node was stopped, cut off or behind is lost, unless
-    another region has it.
-  - The disks of its other nodes (%s) are never let in again.
-  - Global tables are CREATING until the other regions have shipped them everything.
+  - Writes made while this node was stopped, partitioned or lagging are lost, unless
+    another region has them.
+  - The other nodes (%s) can never rejoin with their current disks.
+  - Global tables are CREATING until they are backfilled from the other regions.
 `
 
 func nodeNames(r *node.Remains) []string {
@@ -188,9 +187,9 @@ func showRemains(out io.Writer, r *node.Remains) error {
 		note, written := "-", "-"
 		switch {
 		case p.Missing:
-			note = "this disk has nothing of it: it is empty from now on"
+			note = "no copy on this disk: the partition will be empty"
 		case p.Behind:
-			note = "was still catching up: others had more"
+			note = "was still catching up: other peers had newer data"
 		}
 		if !p.Written.IsZero() {
 			written = p.Written.UTC().Format(time.RFC3339)
@@ -208,7 +207,7 @@ func checkOwner(dir string) error {
 		return err
 	}
 	if stat, ok := info.Sys().(*syscall.Stat_t); ok && int(stat.Uid) != os.Geteuid() {
-		return fmt.Errorf("%s belongs to the user with the id %d: run this as that user, as in sudo -u '#%d' roundtable recover …", dir, stat.Uid, stat.Uid)
+		return fmt.Errorf("%s is owned by user ID %d: run as that user, for example sudo -u '#%d' roundtable recover …", dir, stat.Uid, stat.Uid)
 	}
 	return nil
 }

@@ -112,7 +112,7 @@ func showCopies(out io.Writer, r *union.RecoveryReport) error {
 			case t.NameTaken:
 				note = "appears once this region's other table of that name is deleted"
 			case c.Behind:
-				note = "was still catching up: others had more"
+				note = "was still catching up: other peers had newer data"
 			}
 			if c.Written.UnixMilli() > 0 {
 				written = c.Written.UTC().Format(time.RFC3339)

@@ -3,8 +3,10 @@ package main
 import (
 	"flag"
 	"fmt"
+	"net/http"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -106,5 +108,41 @@ func TestReference(t *testing.T) {
 	}
 	if string(got) != want {
 		t.Error("docs/reference.md is stale: run go generate ./cmd/roundtable")
+	}
+}
+
+// TestReferenceCoversScrape checks what was derived from the source against a running node.
+func TestReferenceCoversScrape(t *testing.T) {
+	ctx, nodes := startTestRegion(t, 1)
+	// A rejected request is enough to create the request metrics.
+	response, err := http.Post(nodes[0].Endpoint(), "application/x-amz-json-1.0", strings.NewReader("{}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	response.Body.Close()
+	scrape, err := nodes[0].Ask(ctx, "/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	declared := map[string]metricDoc{}
+	for _, m := range declaredMetrics(t) {
+		declared[m.name] = m
+	}
+	families := regexp.MustCompile(`# TYPE (roundtable_\w+) (\w+)\n(.*)`).FindAllStringSubmatch(string(scrape), -1)
+	if len(families) == 0 {
+		t.Fatalf("no metrics in the scrape:\n%s", scrape)
+	}
+	label := regexp.MustCompile(`(\w+)="`)
+	for _, family := range families {
+		name, kind, sample := family[1], family[2], family[3]
+		var labels []string
+		for _, m := range label.FindAllStringSubmatch(sample, -1) {
+			if m[1] != "le" {
+				labels = append(labels, m[1])
+			}
+		}
+		if m := declared[name]; m.kind != kind || !slices.Equal(m.labels, labels) {
+			t.Errorf("%s is a %s with labels %v, but the reference has %+v", name, kind, labels, m)
+		}
 	}
 }

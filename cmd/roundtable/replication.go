@@ -16,19 +16,20 @@ func replicationCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "replication",
 		Short: "Pause, resume and verify replication between regions",
-		Long: `Pauses and resumes the replication of a table between the region of a node and another one,
-for maintenance, or to try what an application does when regions do not hear of each other.
-Forces or cancels the deletion of a replica that cannot hand over its writes.
-Run it on the machine of any node that is up, or elsewhere with AWS credentials that allow it.
-Verify may be run anywhere.`,
+		Long: `Pauses and resumes a table's replication between this region and another, for maintenance
+or to test an application under a network partition. Also runs anti-entropy repair, and
+forces or cancels the deletion of a replica that cannot deliver its remaining writes.
+
+Run it on any running node's machine, or remotely with authorized AWS credentials.
+The verify command can be run from anywhere.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	for _, verb := range []struct{ name, short, long, done string }{
-		{"pause", "Stop exchanging a table's changes with a region",
-			"Stops exchanging a table's changes with another region, in both directions. Both go on to take reads and writes. Their changes are kept for each other, and so are deletions.",
+		{"pause", "Pause a table's replication with a region",
+			"Pauses a table's replication with another region, in both directions. Both regions keep serving reads and writes. Pending changes and tombstones are retained.",
 			"replication of %s with %s is paused\n"},
-		{"resume", "Go on where pause has stopped", "Has replication go on where it was paused, with all that was changed since.", "replication of %s with %s goes on\n"},
+		{"resume", "Resume paused replication", "Resumes replication and delivers all changes made during the pause.", "replication of %s with %s is resumed\n"},
 		{"force-delete", "Stop waiting for a deleted replica to hand over its writes",
 			"Ends the drain of the replica in REGION, whose deletion was requested before. Run in REGION, it deletes the replica and DISCARDS its unsent writes. " +
 				"Run in another region, it removes the replica from the global table; if REGION returns, it keeps its items in a table of its own.",
@@ -65,12 +66,12 @@ func replicationVerifyCommand() *cobra.Command {
 	var endpoint string
 	cmd := &cobra.Command{
 		Use:   "verify TABLE",
-		Short: "Compare a table with other regions, and mend what differs",
-		Long: `Compares the items of a table with those that other regions have, and has each region give
-the others what they have lost though it had been delivered. Nodes do so by themselves
-(serve --compare-every), and it should find nothing. What was written within the last ten seconds
-does not count yet. It may run at any time: it works a quarter
-of the time, and reads and writes go on. It goes on if this command is stopped.`,
+		Short: "Compare a table with other regions and repair differences",
+		Long: `Runs anti-entropy repair: compares a table's items between regions, and restores those
+that a region lost after they were replicated. Nodes also do this periodically (serve
+--compare-every), and it should find nothing. Writes from the last ten seconds are skipped.
+The repair is throttled to a 25% duty cycle, does not block reads or writes, and continues
+if this command is interrupted.`,
 		Example: `  roundtable replication verify orders
   roundtable replication verify orders --endpoint http://10.0.1.5:8080`,
 		Args: cobra.ExactArgs(1),
@@ -93,7 +94,7 @@ func verifyReplicas(ctx context.Context, endpoint, table string, out, progress i
 		}
 		if !v.Done && v.Items > told {
 			told = v.Items
-			fmt.Fprintf(progress, "%s: %d items added up, going on\n", table, told)
+			fmt.Fprintf(progress, "%s: %d items hashed, in progress\n", table, told)
 		}
 	}
 	incomplete := 0
@@ -113,10 +114,10 @@ func verifyReplicas(ctx context.Context, endpoint, table string, out, progress i
 
 // outcome is what came of a comparison with a region, in words.
 func outcome(r repair.Result) string {
-	mended := fmt.Sprintf("%d given back to this region and %d to the other", r.Here, r.There)
+	mended := fmt.Sprintf("%d repaired in this region and %d in the other", r.Here, r.There)
 	switch {
 	case r.Trouble != "" && r.Here+r.There > 0:
-		return "not compared to the end: " + r.Trouble + "; " + mended
+		return "comparison incomplete: " + r.Trouble + "; " + mended
 	case r.Trouble != "":
 		return "not compared: " + r.Trouble
 	case r.Here+r.There > 0:

@@ -67,20 +67,22 @@ func serveCommand(hangups <-chan os.Signal) *cobra.Command {
 	var s serveSettings
 	cmd := &cobra.Command{
 		Use:   serveName,
-		Short: "Run one node of one region",
-		Long: `Runs one node of one region. Nodes of a region find each other by gossip: give
-each the gossip address of another one as a seed. The first nodes found the
-region when as many as --expect are there; later ones join. A node keeps its
-identity in its data directory and comes back under it.
+		Short: "Run a node of a region",
+		Long: `Runs a node of a region. Nodes discover each other by gossip, starting from --seeds.
+The region bootstraps when --expect nodes are present, and later nodes join it. A
+node's identity is stored in its data directory.
 
-Every flag is also a key of the configuration file, and a variable:
---data-dir is data-dir and ROUNDTABLE_DATA_DIR. A flag counts more than a
-variable, and a variable more than the file.
+Every flag is also a configuration file key and an environment variable:
+--data-dir is data-dir and ROUNDTABLE_DATA_DIR. Flags override variables, and
+variables override the file.
 
-SIGTERM and SIGINT end the node: it says at /readyz that it is not ready, goes on
-for --shutdown-delay, so that load balancers notice, then hands its leaderships
-over, finishes what it is doing and exits. A second signal ends the delay. SIGHUP
-reads the credentials file again, and opens the audit log anew.`,
+SIGTERM and SIGINT start a graceful shutdown. The node fails /readyz but keeps serving
+for --shutdown-delay, so that load balancers notice. It then transfers leadership,
+finishes requests in flight and exits. A second signal skips the delay. SIGHUP reloads
+the credentials file and reopens the audit log.
+
+A node that was removed from its region exits with status 78 and should not be
+restarted. Other errors exit with status 1.`,
 		Example: `  roundtable serve --node-id a --region eu-west-1 --data-dir /var/lib/roundtable \
       --credentials /etc/roundtable/credentials --expect 1
 
@@ -113,48 +115,48 @@ reads the credentials file again, and opens the audit log anew.`,
 func (s *serveSettings) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.String(configFlag, "", "read settings from this YAML file")
-	f.StringVar(&s.nodeID, "node-id", "", "name of the node within its region; it stays with the data directory")
-	f.StringVar(&s.region, "region", "", "name of the region")
-	f.StringVar(&s.zone, "zone", "", "what fails together with this node: a rack, a data centre")
-	f.StringVar(&s.cluster, "cluster", defaultDeployment, "name that all regions of a deployment share")
-	f.StringVar(&s.dataDir, "data-dir", "", "where the node keeps everything")
+	f.StringVar(&s.nodeID, "node-id", "", "node name, unique in the region and tied to the data directory (required)")
+	f.StringVar(&s.region, "region", "", "region name (required)")
+	f.StringVar(&s.zone, "zone", "", "failure domain of the node, such as a rack or an availability zone")
+	f.StringVar(&s.cluster, "cluster", defaultDeployment, "deployment name, the same in all regions")
+	f.StringVar(&s.dataDir, "data-dir", "", "data directory (required)")
 	s.encryption.flags(f)
-	f.StringVar(&s.apiListen, "api-listen", ":8000", "where DynamoDB clients connect")
-	f.StringVar(&s.peerListen, "peer-listen", ":7000", "where other nodes and other regions connect")
-	f.StringVar(&s.peerAdvertise, "peer-advertise", "", "address of peer-listen as other nodes dial it (default: a found one)")
-	f.StringVar(&s.gossipListen, "gossip-listen", ":7001", "where gossip arrives, UDP and TCP")
-	f.StringVar(&s.gossipAdvertise, "gossip-advertise", "", "address of gossip-listen as other nodes dial it (default: a found one)")
-	f.StringVar(&s.gossipKey, "gossip-key", "", "16, 24 or 32 bytes that encrypt the gossip")
-	f.StringVar(&s.opsListen, "ops-listen", ":8080", "where operators connect: /healthz /readyz /metrics /status; empty for nowhere")
-	f.BoolVar(&s.pprof, "pprof", false, "let operators take profiles of the process, at /debug/pprof/")
+	f.StringVar(&s.apiListen, "api-listen", ":8000", "listen address for the DynamoDB API")
+	f.StringVar(&s.peerListen, "peer-listen", ":7000", "listen address for other nodes and regions")
+	f.StringVar(&s.peerAdvertise, "peer-advertise", "", "peer address advertised to other nodes (default: auto-detected)")
+	f.StringVar(&s.gossipListen, "gossip-listen", ":7001", "listen address for gossip, UDP and TCP")
+	f.StringVar(&s.gossipAdvertise, "gossip-advertise", "", "gossip address advertised to other nodes (default: auto-detected)")
+	f.StringVar(&s.gossipKey, "gossip-key", "", "gossip encryption key of 16, 24 or 32 bytes")
+	f.StringVar(&s.opsListen, "ops-listen", ":8080", "listen address for the operations port (/healthz, /readyz, /metrics, /status); empty disables it")
+	f.BoolVar(&s.pprof, "pprof", false, "serve Go profiles at /debug/pprof/ on the operations port")
 	f.StringSliceVar(&s.seeds, "seeds", nil, "gossip addresses of other nodes of the region")
-	f.IntVar(&s.expect, "expect", 0, "how many nodes found the region (default 1 without seeds, 3 with)")
-	f.StringArrayVar(&s.remotes, "remotes", nil, "region=host:port of a node's peer address in another region; more than once")
-	f.StringVar(&s.credentials, "credentials", "", "file of access keys in the form of ~/.aws/credentials, or of users with IAM policies in JSON")
-	f.BoolVar(&s.anyCredentials, "any-credentials", false, "let everybody in; for tests")
-	f.StringVar(&s.auditLog, "audit-log", "", "file that hears who changes tables and who is refused, in lines of JSON; - for standard error")
+	f.IntVar(&s.expect, "expect", 0, "number of nodes needed to bootstrap the region (default: 1 without seeds, 3 with seeds)")
+	f.StringArrayVar(&s.remotes, "remotes", nil, "peer address of a node in another region, as region=host:port (repeatable)")
+	f.StringVar(&s.credentials, "credentials", "", "file with access keys in the format of ~/.aws/credentials, or with users and IAM policies in JSON")
+	f.BoolVar(&s.anyCredentials, "any-credentials", false, "accept any credentials; for tests only")
+	f.StringVar(&s.auditLog, "audit-log", "", "file that records table management and denied requests as JSON lines; - for standard error")
 	s.tls.flags(f)
-	f.IntVar(&s.partitions, "partitions", 0, "partitions of a new table (default: one for every three nodes of the region)")
-	f.Int64Var(&s.memoryMB, "memory-mb", 0, "memory for the node, in MiB, not counting the files that the system caches (default: half of the container's limit, 1024 without one)")
-	f.DurationVar(&s.maxSkew, "max-skew", 500*time.Millisecond, "how far clocks of other regions may be ahead before their changes have to wait")
-	f.DurationVar(&s.compareEvery, "compare-every", time.Hour, "how often global tables are compared with other regions, and what is missing given back; 0 is never")
-	f.DurationVar(&s.replaceAfter, "replace-after", 15*time.Minute, "how long a node may be away before its data is copied to others, where there are more than three; 0 is for ever")
-	f.DurationVar(&s.shutdownDelay, "shutdown-delay", 5*time.Second, "how long to go on serving when told to stop, while /readyz says no already")
-	f.DurationVar(&s.drainTimeout, "drain-timeout", 20*time.Second, "how long to finish what is under way when told to stop")
-	f.DurationVar(&s.idleTimeout, "idle-timeout", 5*time.Minute, "how long a client's connection may be idle; more than the load balancer keeps its own")
-	f.StringVar(&s.logLevel, "log-level", "info", "debug, info, warn or error")
-	f.StringVar(&s.logFormat, "log-format", "text", "text or json")
+	f.IntVar(&s.partitions, "partitions", 0, "number of partitions of a new table (default: one per three nodes)")
+	f.Int64Var(&s.memoryMB, "memory-mb", 0, "memory budget in MiB, excluding the page cache (default: half of the container's limit, or 1024 without a limit)")
+	f.DurationVar(&s.maxSkew, "max-skew", 500*time.Millisecond, "maximum clock skew; replicated changes with timestamps further in the future are delayed")
+	f.DurationVar(&s.compareEvery, "compare-every", time.Hour, "interval of anti-entropy repair for global tables; 0 disables it")
+	f.DurationVar(&s.replaceAfter, "replace-after", 15*time.Minute, "how long a node may be down before its data is re-replicated, in regions with more than three nodes; 0 disables it")
+	f.DurationVar(&s.shutdownDelay, "shutdown-delay", 5*time.Second, "how long to keep serving at shutdown after /readyz starts failing")
+	f.DurationVar(&s.drainTimeout, "drain-timeout", 20*time.Second, "time limit for transferring leadership and finishing requests at shutdown")
+	f.DurationVar(&s.idleTimeout, "idle-timeout", 5*time.Minute, "idle timeout for client connections; set it higher than the load balancer's")
+	f.StringVar(&s.logLevel, "log-level", "info", "log level: debug, info, warn or error")
+	f.StringVar(&s.logFormat, "log-format", "text", "log format: text or json")
 	s.advanced(f)
 }
 
 // advanced adds settings for which the defaults are right, but in tests. Help
 // does not show them.
 func (s *serveSettings) advanced(f *pflag.FlagSet) {
-	f.Uint64Var(&s.group.TrailingLogs, "trailing-logs", 0, "entries of each group's log that are kept for nodes that lag (default 8192)")
-	f.Uint64Var(&s.group.SnapshotThreshold, "snapshot-threshold", 0, "entries after which a log is cut (default 2048)")
-	f.DurationVar(&s.group.SnapshotInterval, "snapshot-interval", 0, "how often logs are looked at, to cut them (default 30s)")
-	f.DurationVar(&s.checkpointEvery, "checkpoint-every", 0, "how often state is made durable, so that logs may be cut (default 10s)")
-	f.StringVar(&s.trial, "trial", "", "file that says how the machine's clock, disk and network misbehave")
+	f.Uint64Var(&s.group.TrailingLogs, "trailing-logs", 0, "Raft log entries retained per group for lagging followers (default 8192)")
+	f.Uint64Var(&s.group.SnapshotThreshold, "snapshot-threshold", 0, "number of new Raft log entries that triggers compaction (default 2048)")
+	f.DurationVar(&s.group.SnapshotInterval, "snapshot-interval", 0, "interval between checks for Raft log compaction (default 30s)")
+	f.DurationVar(&s.checkpointEvery, "checkpoint-every", 0, "interval between storage checkpoints, which allow log compaction (default 10s)")
+	f.StringVar(&s.trial, "trial", "", "fault injection file for the clock, disk and network")
 	for _, name := range []string{"trailing-logs", "snapshot-threshold", "snapshot-interval", "checkpoint-every", "trial"} {
 		f.Lookup(name).Hidden = true
 	}
@@ -169,7 +171,7 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 	if s.memoryMB == 0 {
 		s.memoryMB = defaultMemoryMB(memlimit.FromCgroup)
 	}
-	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { logger.Warn("telemetry is not complete", "error", err) }))
+	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { logger.Warn("failed to collect or export telemetry", "error", err) }))
 	keys, err := s.encryption.keys(ctx)
 	if err != nil {
 		return err
@@ -191,13 +193,13 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 	config.Node.Background = procs.background
 	p, err := newProcess(config)
 	if err != nil {
-		return inUse(err, s.dataDir, "as no two nodes share a disk")
+		return inUse(err, s.dataDir, "or give each node its own --data-dir")
 	}
 
 	logger.Info("starting", "version", version(), "region", s.region, "node", s.nodeID, "api", s.apiListen, "peer", config.Node.Address, "memoryMB", s.memoryMB,
 		"encryption", cmp.Or(p.Node().Encryption(), "none"))
 	if plain := p.Plain(); len(plain) > 0 {
-		logger.Warn("other machines reach this node without TLS: see roundtable cert --help, and --gossip-key for gossip", "ports", plain)
+		logger.Warn("ports are reachable from other machines without TLS; see roundtable cert --help, and --gossip-key for gossip", "ports", plain)
 	}
 	started := make(chan error, 1)
 	up := false
@@ -215,15 +217,15 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 			}
 		case <-hangups:
 			if err := p.Reload(); err != nil {
-				logger.Error("the old credentials stay in force", "error", err)
+				logger.Error("failed to reload credentials; keeping the previous ones", "error", err)
 			}
 			if err := p.ReopenAudit(); err != nil {
-				logger.Error("the audit log goes on in its old file", "error", err)
+				logger.Error("failed to reopen the audit log; still writing to the previous file", "error", err)
 			}
 		case <-refresh.C:
 			s.tls.refresh()
 			if err := p.Refresh(); err != nil {
-				logger.Error("the old credentials stay in force", "error", err)
+				logger.Error("failed to reload credentials; keeping the previous ones", "error", err)
 			}
 		case <-ctx.Done():
 			if up {
@@ -259,7 +261,7 @@ func linger(p *process.Process, delay time.Duration, logger *slog.Logger) {
 	if delay <= 0 {
 		return
 	}
-	logger.Info("not ready any more, and going on for a while", "for", delay)
+	logger.Info("shutting down; failing /readyz and serving until the shutdown delay ends", "for", delay)
 	p.Retire()
 	hurry := make(chan os.Signal, 1)
 	signal.Notify(hurry, os.Interrupt, syscall.SIGTERM)
@@ -278,7 +280,7 @@ func stop(p *process.Process, patience time.Duration, logger *slog.Logger) error
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	if err := p.Drain(ctx); err != nil {
-		logger.Warn("not everything was handed over in time", "error", err)
+		logger.Warn("drain did not finish within --drain-timeout", "error", err)
 	}
 	err := p.Close()
 	logger.Info("stopped")
@@ -295,7 +297,7 @@ func (s *serveSettings) config(logger *slog.Logger) (process.Config, error) {
 	case s.nodeID == "" || s.region == "" || s.dataDir == "":
 		return c, errors.New("a node needs --node-id, --region and --data-dir; see roundtable serve --help")
 	case s.credentials == "" && !s.anyCredentials:
-		return c, errors.New("nobody could call: give --credentials a file of access keys, or --any-credentials to let everybody in")
+		return c, errors.New("no credentials configured: set --credentials to a file of access keys, or --any-credentials to disable authentication")
 	}
 	memory, err := shareMemory(s.memoryMB)
 	if err != nil {
@@ -306,7 +308,7 @@ func (s *serveSettings) config(logger *slog.Logger) (process.Config, error) {
 		return c, err
 	}
 	if _, ok := regions[s.region]; ok {
-		return c, fmt.Errorf("region %s is its own remote: remotes are the other regions", s.region)
+		return c, fmt.Errorf("--remotes lists this node's own region %s: list only other regions", s.region)
 	}
 	c = process.Config{
 		Cluster:     s.cluster,

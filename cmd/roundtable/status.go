@@ -27,10 +27,10 @@ func statusCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show what regions look like now",
-		Long: `Shows the nodes, tables, partitions and leaders of a region, and how far other
-regions are behind it. It asks one node, which asks the others. Nodes answer on
-their operations port (serve), or on the API's (dev and demo).`,
+		Short: "Show the status of regions",
+		Long: `Shows a region's nodes, tables, partitions, leaders and replication lag. One node
+collects the status from the others. The endpoint is the operations port for serve,
+and the API port for dev and demo.`,
 		Example: `  roundtable status
   roundtable status --endpoint http://10.0.1.5:8080
   roundtable status --endpoint http://127.0.0.1:8001 --endpoint http://127.0.0.1:8002 --json`,
@@ -79,9 +79,9 @@ func ask(ctx context.Context, endpoint string) (process.Status, error) {
 // show prints a region as tables for people.
 func show(out io.Writer, s process.Status) error {
 	w := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0)
-	fmt.Fprintf(w, "REGION %s\tas node %s sees it\n\n", s.Region, s.Node)
+	fmt.Fprintf(w, "REGION %s\treported by node %s\n\n", s.Region, s.Node)
 	if s.Waiting != "" {
-		fmt.Fprintf(w, "It waits: %s\n", s.Waiting)
+		fmt.Fprintf(w, "Waiting: %s\n", s.Waiting)
 		return w.Flush()
 	}
 	fmt.Fprintln(w, "NODE\tZONE\tADDRESS\tSTATE\tPEERS\tLEADS\tDISK\tCLOCK\tVERSION")
@@ -91,10 +91,10 @@ func show(out io.Writer, s process.Status) error {
 			state = "not ready: " + why
 		}
 		if !n.Reachable {
-			state = "does not answer"
+			state = "unreachable"
 		}
 		if n.Leaving != "" {
-			state += fmt.Sprintf(", %s: %d peers to go", n.Leaving, n.Assigned)
+			state += fmt.Sprintf(", %s: %d peers left to move", n.Leaving, n.Assigned)
 		}
 		for _, p := range n.Peers {
 			if p.Leads {
@@ -134,10 +134,10 @@ func show(out io.Writer, s process.Status) error {
 		showStrongCluster(w, c)
 	}
 	if len(s.Plain) > 0 {
-		fmt.Fprintf(w, "\nOther machines reach node %s without TLS (%s): see roundtable cert --help\n", s.Node, strings.Join(s.Plain, ", "))
+		fmt.Fprintf(w, "\nWarning: node %s is reachable from other machines without TLS (%s): see roundtable cert --help\n", s.Node, strings.Join(s.Plain, ", "))
 	}
 	if len(s.Replication) > 0 {
-		fmt.Fprintln(w, "\nTO REGION\tLINKED NODES\tPENDING CHANGES\tLAG\tNEWS")
+		fmt.Fprintln(w, "\nTO REGION\tLINKED NODES\tPENDING CHANGES\tLAG\tNOTES")
 		for _, r := range s.Replication {
 			fmt.Fprintf(w, "%s\t%d of %d\t%d\t%s\t%s\n", r.Region, r.Linked, len(s.Nodes), r.Pending, r.Lag.Round(time.Millisecond), news(r))
 		}
@@ -151,7 +151,7 @@ func showStrongCluster(w io.Writer, c hosted.Status) {
 	for _, n := range c.Nodes {
 		state := "up"
 		if !n.Reachable {
-			state = "does not answer"
+			state = "unreachable"
 		}
 		if n.Leaving != "" {
 			state += ", " + n.Leaving
@@ -190,19 +190,19 @@ func showClusterVersion(w io.Writer, version command.Level, nodes []node.NodeSta
 func news(r process.RemoteStatus) string {
 	var all []string
 	if !r.FoundedAnew.IsZero() {
-		all = append(all, "founded anew, met at "+r.FoundedAnew.Format(time.RFC3339))
+		all = append(all, "bootstrapped again, first seen at "+r.FoundedAnew.Format(time.RFC3339))
 	}
 	if r.Filling > 0 {
-		all = append(all, fmt.Sprintf("%d of its tables are being filled", r.Filling))
+		all = append(all, fmt.Sprintf("backfilling %d tables", r.Filling))
 		for _, table := range slices.Sorted(maps.Keys(r.Copied)) {
-			all = append(all, fmt.Sprintf("it has %.0f%% of %s", 100*r.Copied[table], table))
+			all = append(all, fmt.Sprintf("copied %.0f%% of %s", 100*r.Copied[table], table))
 		}
 	}
 	if r.Repaired > 0 {
-		all = append(all, fmt.Sprintf("gave back %d items that were lost here", r.Repaired))
+		all = append(all, fmt.Sprintf("anti-entropy restored %d items from it", r.Repaired))
 	}
 	if r.Older {
-		all = append(all, "older, so not compared")
+		all = append(all, "older version, anti-entropy skipped")
 	}
 	if len(r.Paused) > 0 {
 		all = append(all, "paused for "+strings.Join(r.Paused, ", "))
@@ -215,7 +215,11 @@ func disk(d node.DiskStatus) string {
 	if d.TotalBytes == 0 {
 		return "-"
 	}
-	text := fmt.Sprintf("%s, %.1f GiB free", d.Room, float64(d.FreeBytes)/(1<<30))
+	state := d.Room
+	if state == "roomy" { // the JSON value is a stable interface
+		state = "ok"
+	}
+	text := fmt.Sprintf("%s, %.1f GiB free", state, float64(d.FreeBytes)/(1<<30))
 	if d.Key != "" {
 		text += ", encrypted with " + d.Key
 	}
@@ -233,7 +237,7 @@ func timeOf(c clock.Status) string {
 	case off < -clockTolerance:
 		return (-off).String() + " behind"
 	}
-	return "right"
+	return "ok"
 }
 
 // clockTolerance is how far off a clock may be that its node still follows.

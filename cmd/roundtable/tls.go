@@ -19,24 +19,24 @@ type tlsSettings struct {
 }
 
 func (s *tlsSettings) peerFlags(f *pflag.FlagSet) {
-	f.StringVar(&s.nodes.Authority, "tls-ca", "", "certificate of the authority that nodes trust; see roundtable cert")
-	f.StringVar(&s.nodes.Certificate, "tls-cert", "", "certificate of the region, by which other nodes know this one")
-	f.StringVar(&s.nodes.Key, "tls-key", "", "its key")
-	f.BoolVar(&s.mixed, "tls-mixed", false, "connect with nodes without certificates, too, while they get theirs one after the other")
+	f.StringVar(&s.nodes.Authority, "tls-ca", "", "CA certificate file for mTLS between nodes; see roundtable cert")
+	f.StringVar(&s.nodes.Certificate, "tls-cert", "", "the region's certificate file for mTLS between nodes")
+	f.StringVar(&s.nodes.Key, "tls-key", "", "private key file for --tls-cert")
+	f.BoolVar(&s.mixed, "tls-mixed", false, "also allow plaintext connections between nodes, during a rolling migration to mTLS")
 }
 
 func (s *tlsSettings) flags(f *pflag.FlagSet) {
 	s.peerFlags(f)
-	f.StringVar(&s.api.Certificate, "api-tls-cert", "", "certificate for clients, who then connect by https")
-	f.StringVar(&s.api.Key, "api-tls-key", "", "its key")
-	f.BoolVar(&s.operators, "ops-tls", false, "have operators connect by https, too, with the certificate for clients")
+	f.StringVar(&s.api.Certificate, "api-tls-cert", "", "certificate file that enables HTTPS for the DynamoDB API")
+	f.StringVar(&s.api.Key, "api-tls-key", "", "private key file for --api-tls-cert")
+	f.BoolVar(&s.operators, "ops-tls", false, "enable HTTPS on the operations port, using --api-tls-cert")
 }
 
 // apply reads the files.
 func (s *tlsSettings) apply(c *process.Config) error {
 	if n := s.nodes; n != (certs.Files{}) {
 		if n.Authority == "" || n.Certificate == "" || n.Key == "" {
-			return errors.New("nodes need --tls-ca, --tls-cert and --tls-key together")
+			return errors.New("set --tls-ca, --tls-cert and --tls-key together")
 		}
 		keeper, err := certs.Open(n, c.Logger)
 		if err != nil {
@@ -48,11 +48,11 @@ func (s *tlsSettings) apply(c *process.Config) error {
 			return err
 		}
 	} else if s.mixed {
-		return errors.New("--tls-mixed is for nodes that have a certificate: give --tls-ca, --tls-cert and --tls-key")
+		return errors.New("--tls-mixed requires --tls-ca, --tls-cert and --tls-key")
 	}
 	if a := s.api; a != (certs.Files{}) {
 		if a.Certificate == "" || a.Key == "" {
-			return errors.New("clients need --api-tls-cert and --api-tls-key together")
+			return errors.New("set --api-tls-cert and --api-tls-key together")
 		}
 		keeper, err := certs.Open(a, c.Logger)
 		if err != nil {
@@ -61,7 +61,7 @@ func (s *tlsSettings) apply(c *process.Config) error {
 		s.keepers = append(s.keepers, keeper)
 		c.Certificate, c.OperationsTLS = keeper, s.operators
 	} else if s.operators {
-		return errors.New("--ops-tls takes the certificate for clients: give --api-tls-cert and --api-tls-key")
+		return errors.New("--ops-tls requires --api-tls-cert and --api-tls-key")
 	}
 	return nil
 }

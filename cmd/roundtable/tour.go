@@ -23,14 +23,13 @@ func tourCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "tour",
-		Short: "Take the tour of regions that run already",
-		Long: `Takes the tour of "roundtable demo" on regions that run already, through their
-public endpoints: a table with a replica in each region, writes seen everywhere,
-conflicts, and the same items everywhere in the end. It exits 0 only if every
-check held.
+		Short: "Run the demo's tour against existing regions",
+		Long: `Runs the tour of "roundtable demo" against the public endpoints of existing regions.
+It creates a global table and checks replication, conflict resolution and
+convergence. It exits 0 only if every check passed.
 
-Given the commands that kill a node and cut a region off, it does that too. They
-run in a shell with the region's name in $REGION.`,
+With --stop-node, --start-node, --cut and --heal, it also tests failover and a network
+partition. These commands run in a shell with the region's name in $REGION.`,
 		Example: `  roundtable tour --endpoint us-east-1=http://127.0.0.1:8001 \
       --endpoint eu-west-1=http://127.0.0.1:8002 --access-key K --secret-key S`,
 		Args: cobra.NoArgs,
@@ -51,7 +50,7 @@ run in a shell with the region's name in $REGION.`,
 			case 4:
 				o.Environment = shell{cut: cut, heal: heal, stop: stopNode, start: startIt}
 			default:
-				return errors.New("give all of --cut, --heal, --stop-node and --start-node, or none")
+				return errors.New("--cut, --heal, --stop-node and --start-node must be set together")
 			}
 			return reported(tour.Run(cmd.Context(), o))
 		},
@@ -60,11 +59,11 @@ run in a shell with the region's name in $REGION.`,
 	f.StringArrayVar(&endpoints, "endpoint", nil, "region=URL of a region's DynamoDB endpoint; once for each region")
 	f.StringVar(&key, "access-key", "", "access key id")
 	f.StringVar(&secret, "secret-key", "", "secret access key")
-	f.StringVar(&cut, "cut", "", "command that separates $REGION from the others")
-	f.StringVar(&heal, "heal", "", "command that connects it again")
+	f.StringVar(&cut, "cut", "", "command that partitions $REGION from the other regions")
+	f.StringVar(&heal, "heal", "", "command that heals the partition")
 	f.StringVar(&stopNode, "stop-node", "", "command that kills a node of $REGION")
-	f.StringVar(&startIt, "start-node", "", "command that starts it again")
-	f.DurationVar(&cutFor, "cut-for", 5*time.Second, "how long a region stays cut off")
+	f.StringVar(&startIt, "start-node", "", "command that restarts the killed node")
+	f.DurationVar(&cutFor, "cut-for", 5*time.Second, "duration of the partition")
 	return cmd
 }
 

@@ -160,7 +160,7 @@ func wait(ctx context.Context, d time.Duration) {
 func (t *Tour) compare(ctx context.Context) (string, error) {
 	var items int
 	var last error
-	err := until(ctx, "all regions to be the same", func() (bool, error) {
+	err := until(ctx, "all regions to converge", func() (bool, error) {
 		all := make([]map[string]string, len(t.clients))
 		for i := range t.clients {
 			var err error

@@ -63,7 +63,7 @@ type Tour struct {
 }
 
 // ErrFailed says that a check did not hold.
-var ErrFailed = errors.New("the tour found a promise that was not kept")
+var ErrFailed = errors.New("a check of the tour failed")
 
 // step is one check. Its detail says what was measured.
 type step struct {
@@ -76,7 +76,7 @@ type step struct {
 // Run takes the tour. It returns ErrFailed when a check did not hold.
 func Run(ctx context.Context, o Options) error {
 	if len(o.Regions) < 2 {
-		return errors.New("a tour needs two regions at least")
+		return errors.New("the tour needs at least two regions")
 	}
 	if o.Table == "" {
 		o.Table = "tour-" + time.Now().UTC().Format("20060102-150405")
@@ -97,7 +97,7 @@ func Run(ctx context.Context, o Options) error {
 		fmt.Fprintf(o.Out, "\n%d of %d checks FAILED\n", t.failed, t.done)
 		return ErrFailed
 	}
-	fmt.Fprintf(o.Out, "\nall %d checks held\n", t.done)
+	fmt.Fprintf(o.Out, "\nall %d checks passed\n", t.done)
 	return nil
 }
 

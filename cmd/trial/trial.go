@@ -47,7 +47,7 @@ func read(file string) (*Conditions, error) {
 		err = json.Unmarshal(text, c)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("conditions of a trial: %w", err)
+		return nil, fmt.Errorf("fault injection file: %w", err)
 	}
 	return c, nil
 }

@@ -1,5 +1,4 @@
-# What is worth waking somebody up for, to begin with. The thresholds are
-# guesses that fit no deployment in particular: look at your own figures first.
+# A starting set of alerts. Adjust the thresholds to your deployment.
 groups:
   - name: roundtable
     rules:
@@ -7,43 +6,43 @@ groups:
         expr: up{job="roundtable"} == 0
         for: 1m
         annotations:
-          summary: "{{ $labels.instance }} in {{ $labels.region }} does not answer"
+          summary: "{{ $labels.instance }} in {{ $labels.region }} is down or cannot be scraped"
       - alert: RoundtableNodeNotReady
         expr: roundtable_node_ready == 0
         for: 5m
         annotations:
-          summary: "{{ $labels.instance }} in {{ $labels.region }} cannot be counted on; roundtable status says why"
+          summary: "{{ $labels.instance }} in {{ $labels.region }} is not ready: run roundtable status for the reason"
       - alert: RoundtableServerErrors
         expr: >-
           sum by (region) (rate(roundtable_requests_total{status=~"5.."}[5m]))
           / sum by (region) (rate(roundtable_requests_total[5m])) > 0.01
         for: 5m
         annotations:
-          summary: "more than 1 % of the requests in {{ $labels.region }} fail"
+          summary: "more than 1% of requests in {{ $labels.region }} fail with a 5xx status"
       - alert: RoundtableRegionUnreachable
         expr: max by (region, remote_region) (roundtable_replication_link_up) == 0
         for: 1m
         annotations:
-          summary: "no node of {{ $labels.region }} has a link to {{ $labels.remote_region }}: both go on, apart"
+          summary: "no node of {{ $labels.region }} can reach {{ $labels.remote_region }}: replication is stalled; check the network and the remote region"
       - alert: RoundtableReplicationLag
         expr: max by (region, remote_region) (roundtable_replication_lag_seconds) > 60
         for: 5m
         annotations:
-          summary: "{{ $labels.remote_region }} lacks changes of {{ $labels.region }} that are {{ $value | humanizeDuration }} old"
+          summary: "replication lag from {{ $labels.region }} to {{ $labels.remote_region }} is {{ $value | humanizeDuration }}"
       - alert: RoundtableItemsGivenBack
         expr: sum by (region, remote_region, table) (increase(roundtable_replication_repairs_total[1h])) > 0
         annotations:
-          summary: "{{ $labels.region }} had lost items of {{ $labels.table }}, and has them again from {{ $labels.remote_region }}: look at its disks"
+          summary: "anti-entropy repair restored lost items of {{ $labels.table }} in {{ $labels.region }} from {{ $labels.remote_region }}: check the disks in {{ $labels.region }}"
       - alert: RoundtablePartitionsWithoutLeader
         expr: max by (region) (roundtable_partitions_leaderless) > 0
         for: 1m
         annotations:
-          summary: "{{ $value }} partitions in {{ $labels.region }} take no writes: fewer than two of their three peers run, or cannot reach each other"
+          summary: "{{ $value }} partitions in {{ $labels.region }} have no leader and reject writes: a majority of their peers is down or unreachable"
       - alert: RoundtablePartitionsShortOfPeers
         expr: sum by (region) (roundtable_partitions_short) > 0
         for: 15m
         annotations:
-          summary: "{{ $value }} partitions in {{ $labels.region }} would not survive the loss of another node"
+          summary: "{{ $value }} partitions in {{ $labels.region }} are under-replicated: another node failure may cost them their quorum"
       - alert: RoundtableStrongTableMisplaced
         expr: max by (region) (roundtable_partitions_misplaced) > 0
         annotations:
@@ -52,18 +51,18 @@ groups:
         expr: roundtable_disk_free_bytes / roundtable_disk_size_bytes < 0.15
         for: 5m
         annotations:
-          summary: "the disk of {{ $labels.instance }} in {{ $labels.region }} has {{ $value | humanizePercentage }} left: nothing that grows is taken when the disks of two nodes are full"
+          summary: "the disk of {{ $labels.instance }} in {{ $labels.region }} has {{ $value | humanizePercentage }} free: writes that add data are rejected once two nodes are full"
       - alert: RoundtableClockWrong
         expr: abs(roundtable_clock_ahead_seconds) > 0.25
         for: 5m
         annotations:
-          summary: "the clock of {{ $labels.instance }} in {{ $labels.region }} is off by {{ $value | humanizeDuration }}: look at its NTP"
+          summary: "the clock of {{ $labels.instance }} in {{ $labels.region }} is off by {{ $value | humanizeDuration }}: check NTP"
       - alert: RoundtableStreamReaderBehind
         expr: >-
           sum by (region, table) (increase(roundtable_stream_reader_behind_seconds_count[10m]))
           - sum by (region, table) (increase(roundtable_stream_reader_behind_seconds_bucket{le="43200"}[10m])) > 0
         annotations:
-          summary: "a reader of the stream of {{ $labels.table }} in {{ $labels.region }} is more than 12 hours behind: records are gone after 24"
+          summary: "a reader of the stream of {{ $labels.table }} in {{ $labels.region }} is more than 12 hours behind: records expire after 24 hours by default"
       - alert: RoundtableCertificateExpires
         expr: roundtable_certificate_expires_seconds - time() < 14 * 86400
         annotations:
@@ -71,12 +70,12 @@ groups:
       - alert: RoundtableMetricsIncomplete
         expr: increase(promhttp_metric_handler_errors_total{job="roundtable"}[10m]) > 0
         annotations:
-          summary: "{{ $labels.instance }} leaves series out of /metrics; its log says which"
+          summary: "{{ $labels.instance }} omits series from /metrics: see its log"
       - alert: RoundtableFileDescriptors
         expr: process_open_fds{job="roundtable"} / process_max_fds{job="roundtable"} > 0.8
         for: 5m
         annotations:
-          summary: "{{ $labels.instance }} will run out of file descriptors"
+          summary: "{{ $labels.instance }} uses more than 80% of its file descriptor limit"
       - alert: RoundtableAuditLost
         expr: increase(roundtable_audit_lost_total[10m]) > 0
         annotations:

@@ -19,7 +19,7 @@ elif command -v podman >/dev/null; then
 elif command -v buildah >/dev/null; then
   builder=buildah
 else
-  echo "no image: this needs a docker engine that answers, podman or buildah" >&2
+  echo "cannot build an image: it needs a running Docker engine, podman or buildah" >&2
   exit 3
 fi
 

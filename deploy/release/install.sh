@@ -14,7 +14,7 @@ deploy/release/extras.sh "$binary" "$extras" "$2"
 # put FILE FOLDER [NAME]
 put() { mkdir -p "$prefix/$2" && install -m "${mode:-644}" "$1" "$prefix/$2/${3:-$(basename "$1")}"; }
 
-mode=755 put "$binary" bin
+mode=755 put "$binary" bin roundtable
 for page in "$extras"/man/*; do put "$page" share/man/man1; done
 put "$extras/completions/roundtable.bash" share/bash-completion/completions roundtable
 put "$extras/completions/roundtable.zsh" share/zsh/site-functions _roundtable

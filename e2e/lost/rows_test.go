@@ -80,7 +80,7 @@ func twoDisksLost(t *testing.T, p *place) {
 
 	recovery := harness.Run(t, "recover", "recover", "--data-dir", left.Dir, "--yes")
 	must(t, recovery.Wait(p.ctx))
-	if said := recovery.Output(); !strings.Contains(said, "is lost, unless") || !strings.Contains(said, "consists of node c now") {
+	if said := recovery.Output(); !strings.Contains(said, "are lost, unless") || !strings.Contains(said, "now consists of node c") {
 		t.Errorf("the recovery says:\n%s", said)
 	}
 	p.start(left)

@@ -182,7 +182,7 @@ func purge(r *run) {
 func verifyIndexes(r *run) {
 	r.someIndex()
 	out := r.operate(r.node(), "index", "verify", r.table.name)
-	r.must("index verify: "+out, equal(strings.Contains(out, "mended"), false))
+	r.must("index verify: "+out, equal(strings.Contains(out, "repaired"), false))
 }
 
 func verifyReplication(r *run) {

@@ -53,7 +53,7 @@ func TestConflictsOfAllRegions(t *testing.T) {
 
 	must(t, harness.Kill(us.Nodes[0], eu.Nodes[0]))
 	said := run(ap, "conflicts", "orders")
-	if strings.Contains(said, lost) || !strings.Contains(said, "only us-east-1 knows of are missing") || !strings.Contains(said, "only eu-west-1 knows") {
+	if strings.Contains(said, lost) || !strings.Contains(said, "only in us-east-1 are missing") || !strings.Contains(said, "only in eu-west-1") {
 		t.Errorf("without the regions that know of it:\n%s", said)
 	}
 

@@ -167,7 +167,7 @@ func TestCredentials(t *testing.T) {
 	write("[app]\nthis is no setting\n")
 	must(t, n.Process().Hangup())
 	must(t, harness.Until(ctx, "the node to say that it cannot read the file", func(context.Context) (bool, error) {
-		return strings.Contains(n.Process().Output(), "old credentials stay in force"), nil
+		return strings.Contains(n.Process().Output(), "failed to reload credentials"), nil
 	}))
 	must(t, call("AKIDNEW", "new-secret"))
 }

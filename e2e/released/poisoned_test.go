@@ -121,7 +121,7 @@ func (p poisoned) await(ctx context.Context, t *testing.T, r *harness.Region, wa
 		return err == nil && out.Count == indexed, err
 	}))
 	verify := harness.Run(t, "verify", "index", "verify", "trial", "--endpoint", "http://"+r.Nodes[0].Operations)
-	if err := verify.Wait(ctx); err != nil || !strings.Contains(verify.Output(), "nothing differs") {
+	if err := verify.Wait(ctx); err != nil || !strings.Contains(verify.Output(), "no differences") {
 		t.Errorf("index verify: %v:\n%s", err, verify.Output())
 	}
 }

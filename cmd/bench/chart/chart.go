@@ -48,7 +48,7 @@ var colours = []string{"#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#
 // Write draws the chart.
 func (c *Chart) Write(w io.Writer) error {
 	if len(c.Series) > len(colours) {
-		return fmt.Errorf("chart: %d series are more than %d", len(c.Series), len(colours))
+		return fmt.Errorf("chart: %d series exceed the limit of %d", len(c.Series), len(colours))
 	}
 	d, err := c.frame()
 	if err != nil {

@@ -70,7 +70,7 @@ func (f *follower) begin(ctx context.Context) ([]*string, error) {
 	}
 	stream := table.Table.LatestStreamArn
 	if stream == nil {
-		return nil, errors.New("there is none")
+		return nil, errors.New("the table has no stream")
 	}
 	described, err := f.streams.DescribeStream(ctx, &dynamodbstreams.DescribeStreamInput{StreamArn: stream})
 	if err != nil {

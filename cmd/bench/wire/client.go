@@ -168,7 +168,7 @@ func (c *Client) exchange(now time.Time, body []byte) (status int, err error) {
 		return 0, err
 	}
 	if len(line) < 12 || !bytes.HasPrefix(line, []byte("HTTP/1.")) {
-		return 0, fmt.Errorf("%q is not the beginning of an answer", line)
+		return 0, fmt.Errorf("malformed HTTP status line %q", line)
 	}
 	if status, err = strconv.Atoi(string(line[9:12])); err != nil {
 		return 0, err
@@ -231,7 +231,7 @@ func (c *Client) header() (length int, chunked, last bool, err error) {
 		switch {
 		case bytes.EqualFold(name, []byte("Content-Length")):
 			if length, err = strconv.Atoi(string(value)); err != nil || length < 0 || length > maxAnswer {
-				return 0, false, false, fmt.Errorf("a body of %q bytes", value)
+				return 0, false, false, fmt.Errorf("invalid body length %q", value)
 			}
 		case bytes.EqualFold(name, []byte("Transfer-Encoding")):
 			chunked = bytes.EqualFold(value, []byte("chunked"))

@@ -47,13 +47,13 @@ func ParseSizes(s string) (Sizes, error) {
 			sizes.bytes = append(sizes.bytes, n)
 		}
 		if err != nil {
-			return Sizes{}, fmt.Errorf("item sizes %q: %q is no number of bytes from %d to %d, with a percentage or without", s, part, MinItem, MaxItem)
+			return Sizes{}, fmt.Errorf("item sizes %q: invalid value %q: expected %d to %d bytes, with an optional percentage", s, part, MinItem, MaxItem)
 		}
 		total += percent
 		sizes.upTo = append(sizes.upTo, total)
 	}
 	if total <= 0 {
-		return Sizes{}, fmt.Errorf("item sizes %q: there are none", s)
+		return Sizes{}, fmt.Errorf("item sizes %q: specify at least one size", s)
 	}
 	for i := range sizes.upTo {
 		sizes.upTo[i] /= total
@@ -64,7 +64,7 @@ func ParseSizes(s string) (Sizes, error) {
 // OneSize gives all items the same size.
 func OneSize(bytes int) (Sizes, error) {
 	if bytes < MinItem || bytes > MaxItem {
-		return Sizes{}, fmt.Errorf("items have %d to %d bytes", MinItem, MaxItem)
+		return Sizes{}, fmt.Errorf("the item size must be %d to %d bytes", MinItem, MaxItem)
 	}
 	return Sizes{bytes: []int{bytes}, upTo: []float64{1}}, nil
 }
@@ -111,7 +111,7 @@ func NewItems(sizes Sizes, keys int) (*Items, error) {
 		return nil, errors.New("no item size")
 	}
 	if keys < 1 || keys > MaxKeys {
-		return nil, fmt.Errorf("there are 1 to %d keys", MaxKeys)
+		return nil, fmt.Errorf("the number of keys must be 1 to %d", MaxKeys)
 	}
 	most := 0
 	for _, b := range sizes.bytes {

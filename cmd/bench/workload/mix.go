@@ -86,13 +86,13 @@ func ParseMix(s string) (Mix, error) {
 		name, percent, err := cutShare(part)
 		op := slices.Index(names[:], name)
 		if err != nil || op < 0 {
-			return m, fmt.Errorf("workload %q: %q is not one of %s, with a percentage or without", s, part, strings.Join(names[:], ", "))
+			return m, fmt.Errorf("workload %q: %q is not one of %s, with an optional percentage", s, part, strings.Join(names[:], ", "))
 		}
 		share[op] += percent
 		total += percent
 	}
 	if total <= 0 {
-		return m, fmt.Errorf("workload %q does nothing", s)
+		return m, fmt.Errorf("workload %q has no operations", s)
 	}
 	var sum float64
 	for i := range share {

@@ -9,7 +9,7 @@ import (
 )
 
 // ErrNotPermitted says that there can be no Disk here.
-var ErrNotPermitted = errors.New("a disk of its own takes Linux, and permission to mount one")
+var ErrNotPermitted = errors.New("mounting a test disk requires Linux and permission to mount")
 
 // fullBelow is how many bytes are left on a disk on which a node of a deployment takes
 // nothing that grows.

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: roundtable
-description: A region of Roundtable, the DynamoDB-compatible database whose every region takes writes
+description: A region of Roundtable, a multi-region, DynamoDB-compatible database
 type: application
 version: 0.2.0
 # From this version on a pod can sleep before it is stopped.

@@ -1,54 +1,53 @@
-# A release is one region. What has no default here has to be given: region, image.tag and
-# credentials.
+# One Helm release runs one region. Required values: region, image.tag and credentials.
 
-# The region's name, which clients sign with. It stays with the volumes.
+# Region name, which clients use to sign requests. It cannot change once the volumes exist.
 region: ""
 
-# How many nodes the region has: three, so that it can lose one, or more.
+# Number of nodes. At least three are needed to tolerate the loss of one.
 replicas: 3
 
-# "make image" builds the image; push it to a registry that the cluster reaches.
+# Build the image with "make image" and push it to a registry that the cluster can pull from.
 image:
   repository: roundtable
   tag: ""
   pullPolicy: IfNotPresent
-  # Secrets for the registry: [{name: registry}]
+  # Image pull Secrets: [{name: registry}]
   pullSecrets: []
 
-# Who may call.
+# Client authentication.
 credentials:
-  # A Secret of yours. Its key "credentials" is a file in the form of ~/.aws/credentials, whose keys
-  # may do everything, or of users with policies, as deploy/README.md describes it. "gossip-key", if
-  # there is one, is 16, 24 or 32 bytes that encrypt the gossip between nodes. Nodes notice within
-  # three minutes when the credentials change.
+  # Name of an existing Secret. Its "credentials" key holds either full-access keys in the format of
+  # ~/.aws/credentials, or users with IAM policies (see docs/access-control.md). The optional
+  # "gossip-key" holds a gossip encryption key of 16, 24 or 32 bytes. Nodes reload changed credentials
+  # within three minutes.
   secret: ""
-  # Or access keys that may do everything, for a Secret that the chart makes:
+  # Alternatively, full-access keys for a Secret that the chart creates:
   #   orders: {accessKeyId: ORDERS, secretAccessKey: something-long-and-random}
   profiles: {}
-  # And the gossip key for it. Nodes with another key do not hear each other, so choose it first.
+  # Gossip key for that Secret. Set it at install time: nodes with different keys cannot communicate.
   gossipKey: ""
 
-# Names of Secrets of the type kubernetes.io/tls, or with the same keys. Nodes notice when they change.
+# Names of kubernetes.io/tls Secrets, or Secrets with the same keys. Nodes reload them on change.
 tls:
-  # For connections between nodes and between regions, with the authority's certificate in ca.crt:
-  # what "roundtable cert" makes, or a certificate for the host node.REGION.CLUSTER, for servers and
-  # clients. CLUSTER is "roundtable" unless the settings say otherwise.
+  # mTLS between nodes and regions, with the CA certificate in ca.crt. Use "roundtable cert", or issue a
+  # server and client certificate for node.REGION.CLUSTER. CLUSTER is settings.cluster, "roundtable" by
+  # default.
   nodes: ""
-  # Nodes without certificates are let in, too: while a region that runs gets them.
+  # Also allow plaintext connections between nodes, during a rolling migration to mTLS.
   mixed: false
-  # For clients, who then connect by https.
+  # HTTPS for the DynamoDB API.
   clients: ""
   # With settings.ops-tls: a host name in that certificate, which Prometheus and "helm test" verify.
   # The default is NAME.NAMESPACE.
   serverName: ""
 
-# Other regions, each with addresses of its nodes or of a service before them. Each region has
-# to name the others. A release "us" in the namespace "us" of the same cluster:
+# Peer addresses (nodes or a Service) of the other regions. Every region must list all others. For a
+# release "us" in namespace "us" of the same cluster:
 #   us-east-1: ["us-roundtable-regions.us:7000"]
 remotes: {}
 
-# How other regions reach this one: the service NAME-regions. From other clusters that takes the
-# type LoadBalancer, and annotations that keep it inside your network.
+# The Service NAME-regions, which other regions connect to. For regions in other clusters, use type
+# LoadBalancer with annotations that make it internal.
 regionsService:
   type: ClusterIP
   annotations: {}
@@ -57,7 +56,7 @@ regionsService:
 # rolling update waits for them, but running pods stay in the service if the region is isolated.
 strongReadiness: startup
 
-# How clients reach the region: the service NAME.
+# The Service NAME, which clients connect to.
 service:
   type: ClusterIP
   port: 8000
@@ -71,28 +70,27 @@ settings: {}
 # More environment variables: [{name: OTEL_EXPORTER_OTLP_ENDPOINT, value: "http://collector:4318"}]
 env: []
 
-# A node plans with the memory that it requests. Files that the system caches for it count
-# towards the limit, which should be two to three times as much.
+# The memory request is the node's memory budget. The page cache counts towards the limit, so set the
+# limit to two or three times the request.
 resources:
   requests: {cpu: 500m, memory: 1Gi}
   limits: {memory: 2Gi}
 
-# Each node's volume. Volumes stay when the release goes, and a release of the same name takes
-# them up again. To enlarge them, change the claims, not this.
+# Each node's volume. Volumes survive an uninstall, and a release of the same name reuses them. To
+# expand them, edit the PersistentVolumeClaims, not this value.
 storage:
   size: 20Gi
-  # The cluster's default class, if empty.
+  # StorageClass. Empty selects the cluster's default.
   className: ""
-  # A Secret of yours, whose key "encryption-key" encrypts the volumes: what "openssl rand -hex 32"
-  # prints. Nodes refuse volumes that were not encrypted from the beginning: see deploy/README.md.
+  # Name of an existing Secret whose "encryption-key" (from "openssl rand -hex 32") enables encryption
+  # at rest. Nodes then refuse existing unencrypted volumes: see docs/encryption.md.
   encryptionSecret: ""
 
-# What fails together: "zone" goes by the label topology.kubernetes.io/zone, which pods know
-# from Kubernetes 1.35 on; "host" by the machine. A partition's peers are spread over these.
+# The failure domain over which a partition's peers are spread: "zone" (the label
+# topology.kubernetes.io/zone, which needs Kubernetes 1.35 or later) or "host".
 failureDomain: zone
 
-# Where pods go. One machine has no two nodes as long as there are others, and zones are filled
-# evenly as far as possible.
+# Pod placement. By default, pods are spread evenly over hosts and, where possible, over zones.
 topologySpreadConstraints:
   - {topologyKey: kubernetes.io/hostname, maxSkew: 1, whenUnsatisfiable: DoNotSchedule, nodeTaintsPolicy: Honor}
   - {topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway, nodeTaintsPolicy: Honor}
@@ -103,7 +101,7 @@ priorityClassName: ""
 podAnnotations: {}
 podLabels: {}
 
-# The account that nodes run under, and that their volumes belong to.
+# The user that runs the nodes and owns their volumes.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 10001
@@ -112,21 +110,21 @@ podSecurityContext:
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
 
-# Who may connect, as lists of NetworkPolicy's "from". For clients and operators, an empty list is everybody.
+# Allowed sources, as NetworkPolicy "from" lists. For clients and operators, an empty list allows all.
 networkPolicy:
   enabled: true
-  # To the API. Requests are authenticated.
+  # The DynamoDB API. Requests are authenticated.
   clients: []
-  # To the peer port, besides this release's pods. If unset, the releases in this cluster that
-  # "remotes" names. If any remote has another kind of address, list the sources of all of them:
+  # The peer port, in addition to this release's pods. If unset, allows the releases in this cluster
+  # that "remotes" lists. If any remote has another kind of address, list the sources of all remotes:
   #   - ipBlock: {cidr: 10.2.0.0/16}
   regions: null
-  # To metrics and status: all pods of the cluster.
+  # The operations port (metrics and status). The default allows all pods in the cluster.
   operators:
     - namespaceSelector: {}
 
-# For the Prometheus operator, and for Grafana's sidecar that looks for dashboards. Labels are
-# what yours select by.
+# Resources for the Prometheus Operator and Grafana's dashboard sidecar. Set the labels to match their
+# selectors.
 serviceMonitor:
   enabled: false
   interval: 15s

@@ -22,7 +22,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end }}
 
 {{- define "roundtable.image" -}}
-{{ .Values.image.repository }}:{{ required "image.tag: say which image; make image builds one" .Values.image.tag }}
+{{ .Values.image.repository }}:{{ required "image.tag: an image is required; make image builds one" .Values.image.tag }}
 {{- end }}
 
 {{- define "roundtable.secret" -}}

@@ -1,8 +1,8 @@
 {{- with .Values.credentials }}
 {{- if and .secret (or .profiles .gossipKey) }}
-{{- fail "credentials: give the name of a secret, or profiles and gossipKey for a new one, not both" }}
+{{- fail "credentials: set either secret, or profiles and gossipKey, not both" }}
 {{- else if not (or .secret .profiles) }}
-{{- fail "credentials: nobody could call; name a secret, or give profiles with access keys" }}
+{{- fail "credentials are required: set credentials.secret or credentials.profiles" }}
 {{- else if not .secret }}
 apiVersion: v1
 kind: Secret

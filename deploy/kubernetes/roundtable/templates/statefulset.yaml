@@ -65,7 +65,7 @@ spec:
           securityContext: {{- include "roundtable.confined" . | nindent 12 }}
           args:
             - serve
-            - --region={{ required "region: give the region its name" .Values.region }}
+            - --region={{ required "region is required" .Values.region }}
             - --data-dir=/data
             - --credentials=/etc/roundtable/credentials
             - --seeds={{ $name }}-nodes:7001
