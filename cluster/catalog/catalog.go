@@ -116,7 +116,7 @@ func (c *Catalog) follow(ctx context.Context) {
 			err = c.followRemote(ctx)
 		}
 		if err != nil && ctx.Err() == nil {
-			c.logger.Debug("catalog: cannot follow, will try again", "error", err)
+			c.logger.Debug("failed to refresh the catalog, will retry", "error", err)
 			c.rest(ctx)
 		}
 	}
@@ -331,7 +331,7 @@ func (c *Catalog) Refresh(ctx context.Context) error {
 // refusal if it is not, and another error where nobody can tell.
 func (c *Catalog) verdict(ctx context.Context, s *State, refusal error) error {
 	if err := c.Refresh(ctx); err != nil {
-		return fmt.Errorf("%w; by the state at hand: %v", err, refusal)
+		return fmt.Errorf("%w; according to the cached catalog: %v", err, refusal)
 	}
 	if c.State().Revision > s.Revision {
 		return nil

@@ -116,7 +116,7 @@ func (k *Keeper) now() *held {
 	if time.Since(k.mu.looked) >= lookEvery {
 		k.mu.looked = time.Now()
 		if err := k.read(); err != nil {
-			k.log.Error("the old certificate stays in use", "error", err)
+			k.log.Error("failed to reload the certificate; the old certificate stays in use", "error", err)
 		}
 		k.report()
 	}

@@ -51,7 +51,7 @@ func (met) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error
 }
 
 func (met) ClientHandshake(context.Context, string, net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	return nil, nil, errors.New("certs: these are a server's credentials")
+	return nil, nil, errors.New("certs: server credentials cannot be used for a client handshake")
 }
 
 func (met) Info() credentials.ProtocolInfo            { return credentials.ProtocolInfo{} }

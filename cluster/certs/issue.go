@@ -38,7 +38,7 @@ func OpenAuthority(dir, deployment string) (*Authority, error) {
 	if err == nil {
 		signer, ok := pair.PrivateKey.(crypto.Signer)
 		if !ok || !pair.Leaf.IsCA {
-			return nil, fmt.Errorf("%s is not the certificate of an authority", certificate)
+			return nil, fmt.Errorf("%s is not a CA certificate", certificate)
 		}
 		if err := errors.Join(checkDates(pair.Leaf), checkIssuer(pair.Leaf)); err != nil {
 			return nil, fmt.Errorf("%s: %w", certificate, err)
@@ -47,7 +47,7 @@ func OpenAuthority(dir, deployment string) (*Authority, error) {
 	}
 	for _, name := range []string{certificate, key} {
 		if _, missing := os.Lstat(name); !errors.Is(missing, fs.ErrNotExist) {
-			return nil, fmt.Errorf("the authority in %s cannot be used: %w", dir, err)
+			return nil, fmt.Errorf("the CA in %s cannot be used: %w", dir, err)
 		}
 	}
 	a := new(Authority)
@@ -103,7 +103,7 @@ func (a *Authority) sign(template *x509.Certificate, certificateFile, keyFile st
 	}
 	signed, err := x509.CreateCertificate(rand.Reader, template, parent, key.Public(), signer)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make a certificate: %w", err)
+		return nil, nil, fmt.Errorf("create certificate: %w", err)
 	}
 	secret, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {

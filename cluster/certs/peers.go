@@ -58,7 +58,7 @@ type Peer struct {
 // handshakeRecord begins a connection with TLS. Others begin with a letter.
 const handshakeRecord = 22
 
-var errPlain = errors.New("it connects without TLS: give all nodes certificates, or let this one take both with --tls-mixed meanwhile")
+var errPlain = errors.New("the peer connected without TLS: give all nodes certificates, or start this node with --tls-mixed during the migration")
 
 // Accept finds out who has connected, and returns the connection that is to be used.
 func (p *Peers) Accept(conn net.Conn) (net.Conn, Peer, error) {
@@ -103,7 +103,7 @@ func (p *Peers) regionOf(c *x509.Certificate) (string, error) {
 			return region, nil
 		}
 	}
-	return "", fmt.Errorf("its certificate is for %q, and for no region of %s", c.DNSNames, p.deployment)
+	return "", fmt.Errorf("the peer's certificate is for %q and names no region of %s", c.DNSNames, p.deployment)
 }
 
 // tellEvery is how often refusals are logged, at most, as who is refused tries again.

@@ -285,11 +285,11 @@ func (c *Clock) report(before, after *belief, wall origin) {
 	log := c.options.Logger.With("ahead", wall.sub(after.time))
 	switch {
 	case after.leaving && !before.leaving:
-		log.Warn("the region's clocks have jumped: that is followed if it lasts", "for", c.options.Tuning.Settle)
+		log.Warn("the region's clocks jumped; the new time will be adopted if it persists", "for", c.options.Tuning.Settle)
 	case after.wrong && !before.wrong:
-		log.Warn("the clock of this machine is wrong: going by the region's time")
+		log.Warn("local clock is skewed; using the region's time instead, check NTP on this machine")
 	case !after.wrong && before.wrong:
-		log.Info("the clock of this machine is right again")
+		log.Info("local clock is back in sync with the region")
 	}
 	if step := after.time.sub(before.time); before.known && step.Abs() > near {
 		log.Warn("the region's time was corrected", "by", step)

@@ -79,7 +79,7 @@ type answer struct {
 
 // refused is the answer of a node that does not lead.
 func refused(c *call, leader cluster.NodeID) answer {
-	err := &storage.Error{Kind: storage.NotLeader, Op: "dispatch", Message: "the peer asked does not lead its group"}
+	err := &storage.Error{Kind: storage.NotLeader, Op: "dispatch", Message: "this peer is not the Raft leader"}
 	return answer{call: c, err: err, leader: leader}
 }
 
@@ -186,9 +186,9 @@ func (d *Dispatcher) collect(ctx context.Context, pending []*call, done <-chan a
 				why := ""
 				switch {
 				case d.deposed(c):
-					why = "leads no more and has not answered"
+					why = "lost leadership before responding"
 				case d.hopeless(c, start):
-					why = "has not answered, and nobody leads"
+					why = "did not respond, and the partition has no leader"
 				default:
 					continue
 				}

@@ -22,7 +22,7 @@ type appliedWaiter struct {
 	done  func(error)
 }
 
-var errBehind = storage.Errorf(storage.Unavailable, "group: this peer does not apply what is committed")
+var errBehind = storage.Errorf(storage.Unavailable, "group: this peer is not applying committed entries")
 
 var errStopping = storage.Errorf(storage.Unavailable, "group: this peer is stopping")
 

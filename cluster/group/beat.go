@@ -112,6 +112,6 @@ func (g *Group) reload(change func(*raft.ReloadableConfig)) {
 		return
 	}
 	if err := g.raft.ReloadConfig(next); err != nil {
-		g.opts.Logger.Warn("raft does not take a new configuration", "error", err)
+		g.opts.Logger.Warn("failed to reload the Raft configuration", "error", err)
 	}
 }

@@ -31,7 +31,7 @@ func (g *Group) level() command.Level {
 // later leader, or a higher level, may take it.
 func (g *Group) unwritable(cmd []byte) error {
 	if needs := command.LevelOf(cmd); needs > command.FirstLevel && needs > g.level() {
-		return storage.Errorf(storage.Unavailable, "not every node of the region understands this request yet")
+		return storage.Errorf(storage.Unavailable, "this request requires a higher cluster version: finish upgrading the region's nodes")
 	}
 	return nil
 }

@@ -49,7 +49,7 @@ func TestUnknownRulesEndTheNode(t *testing.T) {
 		if err := leader.group.raft.Apply([]byte{200, 0, 0}, 0).Error(); err != nil {
 			t.Fatal(err)
 		}
-		if err := <-leader.fatal; err == nil || !strings.Contains(err.Error(), "newer rules") {
+		if err := <-leader.fatal; err == nil || !strings.Contains(err.Error(), "newer than this binary") {
 			t.Errorf("got %v", err)
 		}
 	})

@@ -83,7 +83,7 @@ func (f *fsm) applyLocked(logs []*raft.Log) ([][]command.Result, error) {
 		g.reached(logs[len(logs)-1].Index)
 	}
 	if err == nil && len(results) != len(logs) {
-		err = fmt.Errorf("%d answers to %d entries", len(results), len(logs))
+		err = fmt.Errorf("%d results for %d entries", len(results), len(logs))
 	}
 	if err != nil {
 		err = fmt.Errorf("group %v: apply entries from %d: %w", g.opts.ID, logs[0].Index, err)
@@ -117,7 +117,7 @@ func (g *Group) cutLog() bool {
 		defer g.cutting.Store(false)
 		// An error is one of the group's end, or raft will try again in its own time.
 		if err := g.raft.Snapshot().Error(); err != nil {
-			g.opts.Logger.Debug("the log was not cut", "error", err)
+			g.opts.Logger.Debug("failed to truncate the Raft log", "error", err)
 		}
 	})
 	return true

@@ -279,7 +279,7 @@ func (g *Group) fail(err error) {
 	if !g.failure.CompareAndSwap(nil, &err) {
 		return
 	}
-	g.opts.Logger.Error("group stopped", "error", err)
+	g.opts.Logger.Error("Raft group stopped after an error", "error", err)
 	g.stop()
 	g.opts.Fatal(err)
 }

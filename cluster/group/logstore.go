@@ -38,7 +38,7 @@ func newGuardedLog(log Log, runsAhead func([]*raft.Log) bool, oldestOpen func() 
 
 // errContradicted is what raft is told when a leader's entries contradict what this
 // peer has committed. No leader has such entries unless others have forgotten theirs.
-var errContradicted = errors.New("a leader's entries contradict what this peer has committed")
+var errContradicted = errors.New("the leader's entries conflict with entries this peer has committed")
 
 // StoreLogs appends entries, and returns when they are durable unless it may run
 // ahead. It refuses those of another leader while the disk is full.

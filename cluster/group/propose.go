@@ -64,7 +64,7 @@ func (g *Group) ErrNotLeader() error {
 	return &storage.Error{
 		Kind:    storage.NotLeader,
 		Op:      "group",
-		Message: "the peer asked does not lead its group",
+		Message: "this peer is not the Raft leader",
 		Err:     &NotLeaderError{Leader: leader},
 	}
 }
@@ -183,7 +183,7 @@ func (p *proposer) setLeadership(term uint64, ready bool) {
 func (g *Group) refusal() error {
 	select {
 	case <-g.stopping:
-		return &storage.Error{Kind: storage.Unavailable, Op: "group.Propose", Message: "the peer asked is stopping", Err: ErrClosed}
+		return &storage.Error{Kind: storage.Unavailable, Op: "group.Propose", Message: "this peer is stopping", Err: ErrClosed}
 	default:
 		return g.ErrNotLeader()
 	}
@@ -252,7 +252,7 @@ func (p *proposer) commit(batch []proposal) ([]command.Result, error) {
 func (p *proposer) submit(batch []proposal) (raft.ApplyFuture, error) {
 	now, err := p.opts.Now()
 	if err != nil {
-		return nil, &storage.Error{Kind: storage.Unavailable, Op: "group.Propose", Message: "the leader does not know the time", Err: err}
+		return nil, &storage.Error{Kind: storage.Unavailable, Op: "group.Propose", Message: "the leader has not synchronized its clock with the region yet", Err: err}
 	}
 	future := p.raft.ApplyLog(raft.Log{Data: p.entry(batch, now)}, 0)
 	abandonAt(future, p.stopping)

@@ -124,7 +124,7 @@ func (p *proposal) merge() bool {
 
 // The reasons for which add refuses.
 var (
-	errQueueClosed = storage.Errorf(storage.NotLeader, "the peer asked does not lead its group")
+	errQueueClosed = storage.Errorf(storage.NotLeader, "this peer is not the Raft leader")
 	errQueueFull   = storage.Errorf(storage.Unavailable, "the partition is overloaded")
 )
 

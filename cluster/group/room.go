@@ -53,8 +53,7 @@ func (g *Group) OutOfSpace() bool {
 
 // errNoRoom is the answer to what grows while the disks are full.
 var errNoRoom = storage.Errorf(storage.Full,
-	"The disks that hold this item are nearly full: items can be read and deleted, and written again when there is room. "+
-		"An operator can free the space of stream records with roundtable purge")
+	"The disks that hold this item are nearly full: reads and deletes still work, and writes resume when space is freed. An operator can free the space of stream records with roundtable purge")
 
 // errWaitingForRoom is the error for Room.Waiting.
 var errWaitingForRoom = storage.Errorf(storage.Unavailable,
@@ -87,7 +86,7 @@ func makesLarger(c *command.Command) bool {
 
 // errAway is what raft is told while this peer takes no entries. Its leader tries again
 // every few seconds.
-var errAway = errors.New("the disk of this node is full: entries wait at the leader")
+var errAway = errors.New("the disk of this node is full: Raft entries are refused until space is freed")
 
 // refusesEntries reports whether entries of a leader are not taken now. Raft's main
 // loop calls it. A peer that leads is no longer away as soon as it follows.

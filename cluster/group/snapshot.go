@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	errNoCheckpoint = errors.New("group: nothing makes the state durable")
+	errNoCheckpoint = errors.New("group: no checkpoint function is configured")
 	errOutOfBand    = errors.New("group: snapshots are received out of band")
 )
 

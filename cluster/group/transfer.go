@@ -27,7 +27,7 @@ func (g *Group) TransferLeadership(ctx context.Context) error {
 // any.
 func (g *Group) TransferLeadershipTo(ctx context.Context, to cluster.PeerID) error {
 	if !g.handingOver.TryLock() {
-		return storage.Errorf(storage.Unavailable, "group %v: leadership is being transferred already", g.opts.ID)
+		return storage.Errorf(storage.Unavailable, "group %v: a leadership transfer is already in progress", g.opts.ID)
 	}
 	defer g.handingOver.Unlock()
 
@@ -137,7 +137,7 @@ func (g *Group) upToDate(ctx context.Context, want cluster.PeerID) (cluster.Peer
 			}
 		}
 		if candidates == 0 {
-			return cluster.PeerID{}, errors.New("no voter to hand leadership to")
+			return cluster.PeerID{}, errors.New("no voter is available for a leadership transfer")
 		}
 		if err := sleep(ctx, retryProgress); err != nil {
 			return cluster.PeerID{}, err

@@ -33,7 +33,7 @@ func (m *Members) join() {
 		for _, seed := range seeds {
 			addrs, err := resolve(m.ctx, seed, m.port)
 			if err != nil {
-				m.options.Logger.Debug("cannot find a seed", "seed", seed, "error", err)
+				m.options.Logger.Debug("failed to resolve a seed", "seed", seed, "error", err)
 			}
 			lost = append(lost, addrs...)
 		}
@@ -42,7 +42,7 @@ func (m *Members) join() {
 				return
 			}
 			if _, err := m.list.Join([]string{addr}); err != nil {
-				m.options.Logger.Debug("cannot join", "addr", addr, "error", err)
+				m.options.Logger.Debug("failed to join gossip", "addr", addr, "error", err)
 			}
 		}
 		wait = min(max(2*wait, firstRejoin), lastRejoin)

@@ -334,7 +334,7 @@ func (m *Members) passOver(n *memberlist.Node, reason error) {
 		clear(m.mu.strangers)
 	}
 	m.mu.strangers[n.Name] = reason.Error()
-	m.options.Logger.Warn("passed over a node that gossips here", "name", n.Name, "addr", n.Address(), "error", reason)
+	m.options.Logger.Warn("ignoring a gossip member that does not belong to this region", "name", n.Name, "addr", n.Address(), "error", reason)
 }
 
 // tell passes changes on to the others and to OnChange. Once the node has left,
@@ -349,7 +349,7 @@ func (m *Members) tell() {
 			announce, left = nil, nil
 		case <-announce:
 			if err := m.list.UpdateNode(announceTimeout); err != nil {
-				m.options.Logger.Debug("announcing this node takes long", "error", err)
+				m.options.Logger.Debug("timed out announcing this node through gossip", "error", err)
 			}
 		case <-m.ctx.Done():
 			return

@@ -73,7 +73,7 @@ func peerSize(id cluster.PeerID) int { return 1 + protowire.SizeBytes(len(id.Str
 func embedded(id string) bool { return strings.Contains(id, "@") }
 
 func (m *Meta) tooLong(size int) error {
-	return fmt.Errorf("member: what others must know of node %s takes up to %d bytes, and gossip has room for %d: shorten the name of cluster %s or the address %s",
+	return fmt.Errorf("member: gossip metadata of node %s takes up to %d bytes, and the limit is %d: shorten the name of cluster %s or the address %s",
 		m.NodeID, size, memberlist.MetaMaxSize, m.Cluster, m.PeerAddr)
 }
 
@@ -105,7 +105,7 @@ func decodeMeta(b []byte) (Meta, error) {
 		return Meta{}, fmt.Errorf("member: decode: %w", err)
 	}
 	if p.Node == "" {
-		return Meta{}, fmt.Errorf("member: a node without a name")
+		return Meta{}, fmt.Errorf("member: node name is missing")
 	}
 	m := Meta{NodeID: cluster.NodeID(p.Node), Cluster: p.Cluster, Store: p.Store, PeerAddr: p.PeerAddr, Boot: p.Boot}
 	if m.PeerAddr == "" && embedded(p.Node) {

@@ -73,9 +73,9 @@ type Why string
 
 // The reasons for a move.
 const (
-	FollowsClients Why = "its clients are there"
-	GoesHome       Why = "it was placed there"
-	StandsIn       Why = "this node only stands in"
+	FollowsClients Why = "most requests arrive at the target node"
+	GoesHome       Why = "the target node is the preferred leader"
+	StandsIn       Why = "this node is only a temporary leader"
 )
 
 // Look takes how many requests came since the last look, by the node that they

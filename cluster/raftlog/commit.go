@@ -80,7 +80,7 @@ func (c *committer) init(l *Log) {
 	}
 	stuck := l.options.StuckAfter
 	c.watch = watchdog.New(stuck, func() bool {
-		l.fail(broken("the disk of the log hangs: a commit has taken more than %v", stuck))
+		l.fail(broken("the Raft log disk is stalled: a commit has taken more than %v", stuck))
 		return false
 	})
 }

@@ -145,7 +145,7 @@ func TestDiskIsFull(t *testing.T) {
 		fs.Intercept(nil)
 		after := fs.Clone()
 		l.Close()
-		if err == nil || !strings.Contains(err.Error(), "the disk of the log is full: free some space") || !errors.Is(err, syscall.ENOSPC) {
+		if err == nil || !strings.Contains(err.Error(), "the Raft log disk is full: free some space") || !errors.Is(err, syscall.ENOSPC) {
 			t.Errorf("%s: the error is %v", kind, err)
 		}
 		if f.fatal.Load() != 1 {

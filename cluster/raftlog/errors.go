@@ -21,9 +21,9 @@ var errDestroyed = &storage.Error{Kind: storage.Unavailable, Op: "raftlog", Mess
 func damaged(format string, args ...any) error {
 	e := storage.Errorf(storage.Corrupt, format, args...)
 	e.Op = "raftlog"
-	e.Message = "the log is damaged: " + e.Message + ". This node may have lost what it promised its Raft groups, " +
-		"so it must not take part in them again. Remove the node from the region, empty its data folders, and let it " +
-		"join under a new name: its peers will send it its data"
+	e.Message = "the log is damaged: " + e.Message + ". This node may have lost acknowledged Raft entries or votes, " +
+		"so it must not rejoin its groups. Remove the node from the region, empty its data directories, and let it " +
+		"join under a new name: its data will be restored from its peers"
 	return e
 }
 
@@ -36,10 +36,9 @@ func broken(format string, args ...any) error {
 
 // diskFailed makes the error of a file system that failed.
 func diskFailed(err error) error {
-	e := &storage.Error{Op: "raftlog", Message: "the disk of the log failed", Err: err}
+	e := &storage.Error{Op: "raftlog", Message: "the Raft log disk failed", Err: err}
 	if errors.Is(err, syscall.ENOSPC) {
-		e.Message = "the disk of the log is full: free some space and start the node again; " +
-			"nothing that was acknowledged is lost"
+		e.Message = "the Raft log disk is full: free some space and restart the node; no acknowledged write is lost"
 	}
 	return e
 }

@@ -103,7 +103,7 @@ func (l *Log) list() (files, error) {
 		case isSegment:
 			n, err := strconv.ParseUint(number, 10, 32)
 			if err != nil || segmentName(uint32(n)) != name {
-				return f, damaged("the file %q does not belong to it", name)
+				return f, damaged("unexpected file %q", name)
 			}
 			f.segments = append(f.segments, uint32(n))
 		}
@@ -187,13 +187,13 @@ func (l *Log) readIdentity() error {
 	}
 	salt, sealed, ok := record.ParseIdentity(b)
 	if !ok {
-		return damaged("the file %q is not what was written, or another version of the program wrote it", identityName)
+		return damaged("the file %q is corrupt or was written by an incompatible version", identityName)
 	}
 	switch {
 	case sealed && l.options.Sealer == nil:
-		return storage.Validationf("the log is encrypted, and there is no key")
+		return storage.Validationf("the log is encrypted, but no key was given")
 	case !sealed && l.options.Sealer != nil:
-		return storage.Validationf("the log is not encrypted, and there is a key")
+		return storage.Validationf("the log is not encrypted, but a key was given")
 	}
 	l.salt = salt
 	return nil

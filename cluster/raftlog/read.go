@@ -96,7 +96,7 @@ func (l *Log) readRecord(at location) ([]byte, record.Record, error) {
 	seg := l.mu.segment(at.segment)
 	l.mu.RUnlock()
 	if seg == nil {
-		return nil, record.Record{}, damaged("segment %d, of which a record is in use, is gone", at.segment)
+		return nil, record.Record{}, damaged("segment %d is missing but still referenced", at.segment)
 	}
 	raw := make([]byte, at.size)
 	if _, err := seg.file.ReadAt(raw, int64(at.offset)); err != nil && !errors.Is(err, io.EOF) {

@@ -131,7 +131,7 @@ func (r *recovery) frames(seg *segment) error {
 	if later, found := record.LaterFrame(r.buf[at:], seg.seed, r.last+2); found {
 		return damaged("byte %d of segment %d is unreadable, but byte %d is not", at, seg.number, at+int64(later))
 	}
-	r.suspect = damaged("segment %d ends at byte %d with frame %d, but the log goes on", seg.number, at, r.last)
+	r.suspect = damaged("segment %d ends at byte %d with frame %d, before the end of the log", seg.number, at, r.last)
 	return nil
 }
 
@@ -176,7 +176,7 @@ func (r *recovery) applyRecord(rec record.Record, at location, head bool) error 
 	}
 	g, ok := s.slots[rec.Slot]
 	if !ok {
-		return fmt.Errorf("slot %d is of no group", rec.Slot)
+		return fmt.Errorf("slot %d belongs to no group", rec.Slot)
 	}
 	e := effect{kind: rec.Kind, group: g, index: rec.Index, at: r.at[:]}
 	r.at[0] = at
@@ -195,7 +195,7 @@ func (r *recovery) applyRecord(rec record.Record, at location, head bool) error 
 		}
 	case record.KindReset:
 	default:
-		return fmt.Errorf("kind %d is not known", rec.Kind)
+		return fmt.Errorf("unknown record kind %d", rec.Kind)
 	}
 	if !fits {
 		return fmt.Errorf("index %d does not fit entries %d to %d of group %v", rec.Index, g.mu.first, g.mu.next-1, g.id)
@@ -212,12 +212,12 @@ func (r *recovery) applyPeer(rec record.Record, head bool) error {
 	id, peer := d.Peer()
 	if old, ok := s.slots[rec.Slot]; ok {
 		if rec.Kind != record.KindState || !bytes.Equal(old.appendState(nil), rec.Payload) {
-			return fmt.Errorf("group %v is not what it was before", id)
+			return fmt.Errorf("the state record of group %v conflicts with earlier records", id)
 		}
 		return nil
 	}
 	if _, ok := s.groups[id]; ok || rec.Kind == record.KindState && !head {
-		return fmt.Errorf("group %v is not to be here", id)
+		return fmt.Errorf("unexpected record for group %v", id)
 	}
 	g := newGroupLog(r.log, id, peer)
 	g.slot = rec.Slot

@@ -41,9 +41,9 @@ func TestSealedLog(t *testing.T) {
 			t.Errorf("an entry can be read on the disk: %t", readable)
 		}
 
-		says := "the log is encrypted, and there is no key"
+		says := "the log is encrypted, but no key was given"
 		if o.Sealer = nil; sealer == nil {
-			o.Sealer, says = newSealer(t), "the log is not encrypted, and there is a key"
+			o.Sealer, says = newSealer(t), "the log is not encrypted, but a key was given"
 		}
 		if _, err := raftlog.Open(o); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("opened the other way: %v", err)

@@ -76,7 +76,7 @@ func (t *Transport) tellRefused(g Greeting, err error) {
 	t.mu.refused[g.Node] = err.Error()
 	t.mu.Unlock()
 	if !told {
-		t.options.Logger.Warn("refused a node", "from", g.Node, "at", g.Address, "error", err)
+		t.options.Logger.Warn("refused a handshake from another node", "from", g.Node, "at", g.Address, "error", err)
 	}
 }
 
@@ -118,7 +118,7 @@ func (t *Transport) greet(ctx context.Context, conn *grpc.ClientConn, to cluster
 		return Greeting{}, err
 	}
 	if h.From != string(to) {
-		return Greeting{}, fmt.Errorf("node %s answers there, not %s", h.From, to)
+		return Greeting{}, fmt.Errorf("the address belongs to node %s, not %s", h.From, to)
 	}
 	g := greetingOf(h)
 	if err := t.options.Admit(g); err != nil {
@@ -172,7 +172,7 @@ func (s service) Greet(ctx context.Context, h *peer.Hello) (*peer.Hello, error) 
 	}
 	if twin, ok := s.t.twin(ctx, g); ok {
 		return nil, status.Errorf(codes.PermissionDenied,
-			"the id of node %s is in use at %s: two processes run from copies of one data directory, and only one of them may", g.Node, twin.Address)
+			"the id of node %s is in use at %s: two processes are running from copies of one data directory; stop one of them", g.Node, twin.Address)
 	}
 	s.t.hear(g)
 	return s.t.hello(g.Node), nil
@@ -182,7 +182,7 @@ func (s service) Greet(ctx context.Context, h *peer.Hello) (*peer.Hello, error) 
 // here.
 func (t *Transport) check(h *peer.Hello) (Greeting, error) {
 	if h == nil || h.From == "" {
-		return Greeting{}, status.Error(codes.InvalidArgument, "the connection does not begin with a hello")
+		return Greeting{}, status.Error(codes.InvalidArgument, "the connection did not start with a handshake")
 	}
 	if h.To != string(t.options.Self) {
 		return Greeting{}, status.Errorf(codes.FailedPrecondition, "this is node %s, not %s", t.options.Self, h.To)

@@ -142,7 +142,7 @@ func (t *Transport) admit(in *inbound, h *peer.Hello) (*gate, error) {
 		return nil, err
 	}
 	if h.Lane >= uint32(lanes) {
-		return nil, status.Errorf(codes.InvalidArgument, "there is no lane %d", h.Lane)
+		return nil, status.Errorf(codes.InvalidArgument, "unknown lane %d", h.Lane)
 	}
 	in.from, in.lane, in.there = there.Node, Lane(h.Lane), there
 	g := t.gate(linkKey{in.from, in.lane})
@@ -212,7 +212,7 @@ func (in *inbound) answer(id uint64, m Method, group cluster.GroupID, body []byt
 	in.mu.unanswered--
 	in.mu.Unlock()
 	if limit := in.there.maxMessage(); len(body) > limit {
-		body, err = nil, storage.Errorf(storage.Internal, "an answer of %d bytes exceeds the limit of %d", len(body), limit)
+		body, err = nil, storage.Errorf(storage.Internal, "a response of %d bytes exceeds the limit of %d", len(body), limit)
 	}
 	a := answer{id: id, body: body, err: err, patient: m == RaftIdle}
 	v := in.t.tap(Message{

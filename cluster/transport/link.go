@@ -148,7 +148,7 @@ func (l *link) lost(worked bool, err error) {
 func (l *link) serve() (worked bool, err error) {
 	addr, ok := l.t.options.Resolve(l.to)
 	if !ok {
-		return false, errors.New("its address is not known")
+		return false, errors.New("the node's address is not known")
 	}
 	conn, err := l.t.dial(addr)
 	if err != nil {
@@ -158,7 +158,7 @@ func (l *link) serve() (worked bool, err error) {
 	ctx, cancel := context.WithCancel(l.t.ctx)
 	defer cancel()
 	if l.there, err = l.t.greet(ctx, conn, l.to); err != nil {
-		return false, fmt.Errorf("greet the node at %s: %w", addr, err)
+		return false, fmt.Errorf("handshake with the node at %s: %w", addr, err)
 	}
 	l.session++
 	stream, err := l.open(ctx, cancel, conn)
@@ -283,7 +283,7 @@ func (l *link) deliver(messages []byte) error {
 		case r.Kind == wire.Failure:
 			l.end(c, nil, wire.DecodeError(r.Body))
 		default:
-			l.end(c, nil, storage.Errorf(storage.Internal, "an answer of kind %d", r.Kind))
+			l.end(c, nil, storage.Errorf(storage.Internal, "unexpected response kind %d", r.Kind))
 		}
 	}
 	return nil

@@ -131,7 +131,7 @@ func (o *outbox) add(c *call, timeout time.Duration, v Verdict) error {
 		return errClosed()
 	}
 	if len(o.mu.calls) >= maxCalls || o.mu.bytes+len(c.body) > maxQueuedBytes && o.mu.bytes > 0 {
-		return storage.Errorf(storage.Unavailable, "too much waits for node %s on lane %s", o.to, o.lane)
+		return storage.Errorf(storage.Unavailable, "the send queue for node %s on lane %s is full", o.to, o.lane)
 	}
 	o.mu.lastID++
 	c.id = o.mu.lastID

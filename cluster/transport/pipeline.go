@@ -261,7 +261,7 @@ func (p *pipeline) deliverLocked() {
 		select {
 		case p.done <- oldest:
 		default:
-			p.failLocked(storage.Errorf(storage.Internal, "nobody consumes the answers of the pipeline to %s", p.peer))
+			p.failLocked(storage.Errorf(storage.Internal, "responses on the pipeline to %s are not being consumed", p.peer))
 			return
 		}
 		p.mu.underWay[0] = nil
@@ -314,7 +314,7 @@ func (p *pipeline) Close() error {
 
 var (
 	errPipelineClosed = errors.New("the pipeline is closed")
-	errTooMuch        = storage.Errorf(storage.Unavailable, "the peer cannot be reached, and there is too much to keep for it")
+	errTooMuch        = storage.Errorf(storage.Unavailable, "the peer is unreachable and its send buffer is full")
 )
 
 // Error implements raft.AppendFuture.

@@ -68,7 +68,7 @@ type GroupHooks struct {
 
 // ErrStartOver refuses entries so that their leader takes the peer's log for empty, and
 // sends a snapshot.
-var ErrStartOver = storage.Errorf(storage.Unavailable, "the peer starts over with a snapshot")
+var ErrStartOver = storage.Errorf(storage.Unavailable, "the peer is being restored from a snapshot")
 
 // GroupTransport is the raft.Transport of one peer. What it does differently
 // from hashicorp/raft's own:

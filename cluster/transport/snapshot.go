@@ -55,7 +55,7 @@ func (t *Transport) SendSnapshot(ctx context.Context, to cluster.NodeID, header 
 	defer context.AfterFunc(t.ctx, cancel)()
 
 	if _, err := t.greet(ctx, conn, to); err != nil {
-		return nil, storage.Errorf(storage.Unavailable, "greet node %s at %s: %w", to, addr, err)
+		return nil, storage.Errorf(storage.Unavailable, "handshake with node %s at %s: %w", to, addr, err)
 	}
 	timer := time.AfterFunc(connectTimeout, cancel)
 	stream, err := peer.NewPeerClient(conn).Snapshot(ctx)
@@ -137,7 +137,7 @@ func (t *Transport) receiveSnapshot(stream grpc.ClientStreamingServer[peer.Snaps
 		return nil, err
 	}
 	if t.snapshots == nil {
-		return nil, status.Error(codes.Unimplemented, "this node takes no snapshots")
+		return nil, status.Error(codes.Unimplemented, "this node does not accept snapshots")
 	}
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()

@@ -278,7 +278,7 @@ func (t *Transport) outbox(k linkKey) (*outbox, error) {
 		return o, nil
 	}
 	if k.lane >= lanes {
-		return nil, storage.Errorf(storage.Internal, "there is no lane %d", k.lane)
+		return nil, storage.Errorf(storage.Internal, "unknown lane %d", k.lane)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()

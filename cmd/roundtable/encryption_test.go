@@ -24,8 +24,8 @@ func TestEncryptionKeys(t *testing.T) {
 		"both":                   {encryptionSettings{file: file, command: "true"}, 0, "not both"},
 		"no such file":           {encryptionSettings{file: file + "s"}, 0, "--encryption-key-file: open "},
 		"a command that fails":   {encryptionSettings{command: "echo the vault is closed >&2; exit 3"}, 0, "exit status 3: the vault is closed"},
-		"a command that is mute": {encryptionSettings{command: "true"}, 0, "--encryption-key-command: there is no key"},
-		"no key":                 {encryptionSettings{command: "echo password"}, 0, "is no key"},
+		"a command that is mute": {encryptionSettings{command: "true"}, 0, "--encryption-key-command: no key found"},
+		"no key":                 {encryptionSettings{command: "echo password"}, 0, "is not a key"},
 	} {
 		keys, err := tt.s.keys(t.Context())
 		if len(keys) != tt.keys || (err != nil) != (tt.says != "") || err != nil && !strings.Contains(err.Error(), tt.says) {

@@ -71,7 +71,7 @@ func TestDeploymentsKeepToThemselves(t *testing.T) {
 	moved.Args = with(moved.Args, "--gossip-listen", lost.Gossip)
 	moved.Args = with(moved.Args, "--seeds", prod[0].Gossip+","+prod[1].Gossip)
 	must(t, moved.Restart(ctx))
-	must(t, heard(ctx, "passed over a node that gossips here", prod[0], prod[1]))
+	must(t, heard(ctx, "ignoring a gossip member", prod[0], prod[1]))
 	must(t, heard(ctx, "belongs to another region", prod[0], prod[1]))
 
 	must(t, put(ctx, sdk.NodeClient(prod[0]), "orders", "prod late", 1))

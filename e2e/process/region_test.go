@@ -77,9 +77,9 @@ func TestNodeAlone(t *testing.T) {
 	if _, err := alone.Ask(ctx, "/readyz"); err == nil || !strings.Contains(err.Error(), "503") {
 		t.Errorf("a node alone is ready: %v", err)
 	}
-	must(t, heard(ctx, "is not founded yet", alone))
+	must(t, heard(ctx, "is not bootstrapped yet", alone))
 	_, err := get(ctx, sdk.NodeClient(alone, sdk.Once), "waiting", "k")
-	if sdk.Code(err) != "ServiceUnavailable" || !strings.Contains(err.Error(), "is not founded yet") {
+	if sdk.Code(err) != "ServiceUnavailable" || !strings.Contains(err.Error(), "is not bootstrapped yet") {
 		t.Errorf("a client is told %v", err)
 	}
 	if _, err := alone.Status(ctx); err != nil {
@@ -92,8 +92,8 @@ func TestNodeAlone(t *testing.T) {
 	must(t, put(ctx, sdk.Client(r), "waiting", "k", 7))
 	must(t, harness.Kill(r.Nodes...))
 	must(t, alone.Start())
-	must(t, heard(ctx, "do not answer: b, c", alone))
-	if n, err := get(ctx, sdk.NodeClient(alone, sdk.Once), "waiting", "k"); err == nil || !strings.Contains(err.Error(), "do not answer: b, c") {
+	must(t, heard(ctx, "are unreachable: b, c", alone))
+	if n, err := get(ctx, sdk.NodeClient(alone, sdk.Once), "waiting", "k"); err == nil || !strings.Contains(err.Error(), "are unreachable: b, c") {
 		t.Errorf("a node without a quorum answers %d, %v", n, err)
 	}
 	must(t, harness.Restart(ctx, r.Nodes[1:]...))

@@ -71,7 +71,7 @@ func (g *Guard) Operations(targets awsjson.Targets) (awsjson.Targets, error) {
 	for target, operation := range targets {
 		of := g.Needs[target]
 		if of == nil {
-			return nil, fmt.Errorf("access: it is not said what %s needs", target)
+			return nil, fmt.Errorf("access: no permissions are defined for %s", target)
 		}
 		guarded[target] = func(ctx context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
 			if r.Caller != nil && !r.Caller.Unlimited {

@@ -289,7 +289,7 @@ func (a *API) getFitting(ctx context.Context, use *fair.Use, gets []batchGet) (l
 }
 
 // errLeft says that an item was not read, because others fill the answer.
-var errLeft = storage.Errorf(storage.Unavailable, "the answer is full")
+var errLeft = storage.Errorf(storage.Unavailable, "the response size limit was reached")
 
 // getAll reads items, several at a time, until they have more bytes than a limit.
 func (a *API) getAll(ctx context.Context, gets []batchGet, limit int) {

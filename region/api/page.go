@@ -359,7 +359,7 @@ func (a *API) page(ctx context.Context, use *fair.Use, in *pageRequest, v view, 
 		w.b = awsjson.AppendItems(w.b, found.Items)
 	}
 	if found.More && found.Last == nil {
-		return dst, storage.Errorf(storage.Internal, "a page has more but no last key")
+		return dst, storage.Errorf(storage.Internal, "a truncated page has no last evaluated key")
 	}
 	if found.More && !keys.Ends(found.Last, req.Reverse) {
 		last, err := v.last(found.Last)

@@ -131,7 +131,7 @@ func (in *batchExecuteRequest) together() error {
 		seen[id] = true
 	}
 	if reads && writes {
-		return awsjson.Validationf("A batch has statements that read or statements that write, not both")
+		return awsjson.Validationf("A batch cannot contain both read and write statements")
 	}
 	return nil
 }

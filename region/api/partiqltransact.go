@@ -94,7 +94,7 @@ func (a *API) executeTransaction(ctx context.Context, r *awsjson.Request, dst []
 	case len(in.statements):
 		return a.transactSelects(ctx, r, in, dst)
 	}
-	return dst, awsjson.Validationf("A transaction has statements that read or statements that write, not both")
+	return dst, awsjson.Validationf("A transaction cannot contain both read and write statements")
 }
 
 // inStatement says which statement is not valid.

@@ -129,7 +129,7 @@ func (l *Log) Write(e Event) {
 	l.mu.lost++
 	if !l.mu.failing {
 		l.mu.failing = true
-		l.logger.Error("the audit log cannot be written, and events are lost", "file", l.name, "error", err)
+		l.logger.Error("failed to write the audit log; events are lost until the file is writable", "file", l.name, "error", err)
 	}
 }
 

@@ -142,7 +142,7 @@ func (v *Verifier) read(text []byte) error {
 	if len(read.without) > 0 {
 		said = append(said, "profilesWithoutKey", read.without)
 	}
-	v.o.Logger.Info("read the credentials", said...)
+	v.o.Logger.Info("loaded the credentials file", said...)
 	for _, f := range read.findings {
 		v.o.Logger.Warn("policy statement can never match", "file", v.o.File, "policy", f.path, "statement", f.Statement, "reason", f.Reason)
 	}

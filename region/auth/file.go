@@ -98,7 +98,7 @@ func (p *parser) read(whole string) error {
 	}
 	if line[0] == '[' && line[len(line)-1] == ']' {
 		if err := p.finish(); err != nil {
-			return fmt.Errorf("ends a profile that is wrong: %w", err)
+			return fmt.Errorf("ends an invalid profile: %w", err)
 		}
 		p.current, p.others = &Key{Profile: strings.TrimSpace(line[1 : len(line)-1])}, 0
 		return nil
@@ -107,7 +107,7 @@ func (p *parser) read(whole string) error {
 		return errors.New("is not a [profile] on a line of its own")
 	}
 	if p.current == nil {
-		return errors.New("stands before the first [profile]; a JSON file must start with { and cannot have comments")
+		return errors.New("comes before the first [profile]; a JSON file must start with { and cannot have comments")
 	}
 	name, value, ok := strings.Cut(line, "=")
 	if !ok {

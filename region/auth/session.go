@@ -69,7 +69,7 @@ func newSeals(keys []string) ([]cipher.AEAD, error) {
 	var seals []cipher.AEAD
 	for _, key := range keys {
 		if len(key) < minSessionKey {
-			return nil, fmt.Errorf("each of SessionKeys needs %d letters at the least", minSessionKey)
+			return nil, fmt.Errorf("each entry of SessionKeys must have at least %d characters", minSessionKey)
 		}
 		sum := sha256.Sum256([]byte("roundtable session\x00" + key))
 		block, err := aes.NewCipher(sum[:])
@@ -101,7 +101,7 @@ func (v *Verifier) BeginFor(caller *policy.Principal, role, name, sessionPolicy 
 	}
 	s := v.state.Load()
 	if s.roles[role] == nil || len(s.seals) == 0 {
-		return Key{}, errors.New("auth: there is no such role any more")
+		return Key{}, errors.New("auth: the role no longer exists")
 	}
 	made := session{Role: role, Name: name, Key: "ASIA" + rand.Text()[:16], Secret: rand.Text() + rand.Text()[:14], Expires: until.Unix()}
 	made.Origin = &origin{Provider: caller.Provider, Subject: caller.Subject, Audience: caller.Audience, Chained: caller.Role != ""}

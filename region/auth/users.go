@@ -114,7 +114,7 @@ func parseUsers(text string) (contents, error) {
 		return contents{}, errors.New("no user has AccessKeys")
 	}
 	if len(c.roles) > 0 && len(file.SessionKeys) == 0 {
-		return contents{}, errors.New("nobody could take on a role without SessionKeys")
+		return contents{}, errors.New("SessionKeys is required to assume roles")
 	}
 	c.findings = file.lint(&c)
 	var err error
@@ -125,12 +125,12 @@ func parseUsers(text string) (contents, error) {
 // principal is what a user or a role is allowed.
 func (f *usersText) principal(name string, tags map[string]string, policies []userPolicy) (*policy.Principal, error) {
 	if !isName(name) {
-		return nil, errors.New("names have up to 64 letters, digits and any of _+=,.@-")
+		return nil, errors.New("a name must have 1 to 64 characters: letters, digits and _+=,.@-")
 	}
 	p := &policy.Principal{Tags: map[string]string{}}
 	for tag, value := range tags {
 		if _, twice := p.Tags[strings.ToLower(tag)]; twice {
-			return nil, fmt.Errorf("there are two tags %q: case makes no difference", tag)
+			return nil, fmt.Errorf("duplicate tag %q: tag keys are case-insensitive", tag)
 		}
 		p.Tags[strings.ToLower(tag)] = value
 	}
@@ -153,14 +153,14 @@ func (f *usersText) addUser(keys Keys, name string) error {
 		return err
 	}
 	if len(user.AccessKeys) == 0 {
-		return errors.New("it needs AccessKeys")
+		return errors.New("AccessKeys is required")
 	}
 	for _, k := range user.AccessKeys {
 		if k.ID == "" || k.Secret == "" {
 			return errors.New("a key lacks its AccessKeyId or its SecretAccessKey")
 		}
 		if other, ok := keys[k.ID]; ok {
-			return fmt.Errorf("it has an AccessKeyId of user %q", other.Profile)
+			return fmt.Errorf("an AccessKeyId is already used by user %q", other.Profile)
 		}
 		key := Key{Profile: name, ID: k.ID, Secret: k.Secret}
 		key.Principal = key.principal()
@@ -179,11 +179,11 @@ func (f *usersText) role(name string) (*Role, error) {
 	r := &Role{ARN: "arn:aws:iam::" + account + ":role/" + name, principal: *p, MaxDuration: time.Duration(text.MaxDuration) * time.Second}
 	switch {
 	case text.Trust == nil:
-		return nil, errors.New("it needs an AssumeRolePolicyDocument, or nobody could take it on")
+		return nil, errors.New("AssumeRolePolicyDocument is required")
 	case text.MaxDuration == 0:
 		r.MaxDuration = time.Hour
 	case r.MaxDuration < time.Hour || r.MaxDuration > 12*time.Hour:
-		return nil, errors.New("MaxSessionDuration is between 3600 and 43200 seconds")
+		return nil, errors.New("MaxSessionDuration must be between 3600 and 43200 seconds")
 	}
 	r.Trust = &text.Trust.Document
 	r.federated = r.Trust.MayAllow("sts:AssumeRoleWithWebIdentity")

@@ -46,10 +46,10 @@ const maxSubject = 255
 func newProvider(issuer string, text providerText) (*provider, error) {
 	u, err := url.Parse(issuer)
 	if err != nil || u.Scheme != "https" || u.Host == "" {
-		return nil, errors.New("a provider is named by its URL, the iss of its tokens: https://…")
+		return nil, errors.New("the name must be the issuer URL (the iss claim of its tokens), starting with https://")
 	}
 	if len(text.Audiences) == 0 {
-		return nil, errors.New("it needs a ClientIDList: whom its tokens have to be for, mostly sts.amazonaws.com")
+		return nil, errors.New("ClientIDList is required: list the accepted token audiences, usually sts.amazonaws.com")
 	}
 	keys, err := text.keys()
 	if err != nil {
@@ -68,7 +68,7 @@ func (t *providerText) keys() (*keyCache, error) {
 	}
 	var place string
 	if err := json.Unmarshal(t.JWKS, &place); err != nil {
-		return nil, errors.New("it is the public keys, or the name of a file or a URL that has them")
+		return nil, errors.New("expected a JSON Web Key Set, or the path or URL of one")
 	}
 	if strings.HasPrefix(place, "https://") || strings.HasPrefix(place, "http://") {
 		return newKeyCache(func(ctx context.Context) ([]byte, error) { return downloadKeySet(ctx, place) }), nil

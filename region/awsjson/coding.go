@@ -124,7 +124,7 @@ func weight(parameters string) float64 {
 }
 
 // errCoding says that a body is not in the coding that it is said to be in.
-var errCoding = errors.New("body is not in its Content-Encoding")
+var errCoding = errors.New("request body does not match its Content-Encoding")
 
 // unpack is what a body says. The limit is on both its forms. DynamoDB answers
 // what it cannot unpack with an InternalServerError.
@@ -133,7 +133,7 @@ func unpack(r *http.Request, sent []byte, use *fair.Use) ([]byte, error) {
 	case given == "", strings.EqualFold(given, "identity"):
 		return sent, nil
 	case !strings.EqualFold(given, "gzip"):
-		return nil, fmt.Errorf("%w: there is no %.40q", errCoding, given)
+		return nil, fmt.Errorf("%w: unsupported encoding %.40q", errCoding, given)
 	}
 	z, err := gzip.NewReader(bytes.NewReader(sent))
 	if err != nil {

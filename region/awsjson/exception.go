@@ -77,7 +77,7 @@ func ExceptionOf(err error) *Exception {
 	}
 	if errors.Is(err, fair.ErrBusy) {
 		// All SDKs retry this one, and wait longer than after other errors.
-		return &Exception{Status: http.StatusBadRequest, Name: "ThrottlingException", Message: "Too many large requests are under way. Try again.", Err: err}
+		return &Exception{Status: http.StatusBadRequest, Name: "ThrottlingException", Message: "Too many large requests are in progress. Try again.", Err: err}
 	}
 	var e *storage.Error
 	if !errors.As(err, &e) {

@@ -151,7 +151,7 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, out *answer, see
 		w.WriteHeader(seen.Status)
 		return
 	case errors.Is(err, errCut):
-		h.o.Logger.LogAttrs(r.Context(), slog.LevelDebug, "request body was cut short", slog.Any("err", err))
+		h.o.Logger.LogAttrs(r.Context(), slog.LevelDebug, "request body is truncated", slog.Any("err", err))
 		seen.Status = http.StatusBadRequest
 		w.WriteHeader(seen.Status)
 		return

@@ -117,15 +117,15 @@ func TestSaidFlag(t *testing.T) {
 }
 
 func TestReaderRefuses(t *testing.T) {
-	const malformed, half, noCharacter = "", "A string has half of a surrogate pair, ", ", which is no character"
+	const malformed, half = "", "A string contains the unpaired UTF-16 surrogate "
 	for in, want := range map[string]string{
 		``: "Unexpected field type",
 		// Half of a surrogate pair: the first, the second, and one behind a whole pair.
-		`{"Text":"\ud83d"}`:               half + `\ud83d` + noCharacter,
-		`{"Text":"\ud83dx"}`:              half + `\ud83d` + noCharacter,
-		`{"Text":"\udE00\ud83d"}`:         half + `\ude00` + noCharacter,
-		`{"Text":"\ud83d\ude00\ud83d\n"}`: half + `\ud83d` + noCharacter,
-		`{"\ud83d":"x"}`:                  half + `\ud83d` + noCharacter,
+		`{"Text":"\ud83d"}`:               half + `\ud83d`,
+		`{"Text":"\ud83dx"}`:              half + `\ud83d`,
+		`{"Text":"\udE00\ud83d"}`:         half + `\ude00`,
+		`{"Text":"\ud83d\ude00\ud83d\n"}`: half + `\ud83d`,
+		`{"\ud83d":"x"}`:                  half + `\ud83d`,
 		`{`:                               malformed, `{"Text"`: malformed, `{"Text":`: malformed, `{"Text":"a"`: malformed, `{"Text":"a",}`: malformed,
 		`{"Text":"a" "Int":1}`: malformed, `{Text:1}`: malformed, `{} x`: malformed, `{"Text":"a}`: malformed, `{"Text":"\x"}`: malformed,
 		`{"Text":"\u00g0"}`: malformed, "{\"Text\":\"\x01\"}": malformed, "{\"Text\":\"\xff\"}": malformed,

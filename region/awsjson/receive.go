@@ -26,7 +26,7 @@ var (
 	// errTooLarge says that a body is over maxBody.
 	errTooLarge = errors.New("request body is too large")
 	// errCut says that a body has ended before its length, or its chunks are none.
-	errCut = errors.New("request body was cut short")
+	errCut = errors.New("request body is truncated")
 )
 
 // receive reads the body of a request. What is not small is only read if the rest

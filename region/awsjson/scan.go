@@ -189,7 +189,7 @@ func unescape(s []byte) ([]byte, error) {
 				}
 			}
 			if utf16.IsSurrogate(c) {
-				return nil, Serializationf("A string has half of a surrogate pair, \\u%04x, which is no character", c)
+				return nil, Serializationf("A string contains the unpaired UTF-16 surrogate \\u%04x", c)
 			}
 			out = utf8.AppendRune(out, c)
 		default:

@@ -84,7 +84,7 @@ func (r *Reader) shape(v reflect.Value) {
 	case reflect.Float64:
 		v.SetFloat(r.float())
 	default:
-		panic(fmt.Sprintf("awsjson: no member of a request is a %s", v.Type()))
+		panic(fmt.Sprintf("awsjson: unsupported request member type %s", v.Type()))
 	}
 }
 
@@ -166,7 +166,7 @@ func appendShape(dst []byte, v reflect.Value) []byte {
 	case reflect.Float64:
 		return strconv.AppendFloat(dst, v.Float(), 'f', -1, 64)
 	default:
-		panic(fmt.Sprintf("awsjson: no member of an answer is a %s", v.Type()))
+		panic(fmt.Sprintf("awsjson: unsupported response member type %s", v.Type()))
 	}
 }
 

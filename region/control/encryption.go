@@ -88,7 +88,7 @@ func (a *Control) encryptionIn(region string, t *schema.Table) *types.SSEDescrip
 // tellPretended says in the log that a table is not encrypted as was asked for.
 func (a *Control) tellPretended(ctx context.Context, table string, s *types.SSESpecification) {
 	if s != nil && aws.ToBool(s.Enabled) && !a.encrypted {
-		a.log.LogAttrs(ctx, slog.LevelWarn, "a table is to be encrypted with a key: this is shown, and not done", slog.String("table", table))
+		a.log.LogAttrs(ctx, slog.LevelWarn, "SSESpecification is accepted, but the table is not encrypted: this node has no encryption key", slog.String("table", table))
 	}
 }
 

@@ -194,7 +194,7 @@ func checkManyKeys(keys []types.KeySchemaElement) error {
 	hashes, ranges := 0, 0
 	for i, k := range keys {
 		if slices.ContainsFunc(keys[:i], func(e types.KeySchemaElement) bool { return *e.AttributeName == *k.AttributeName }) {
-			return awsjson.Validationf("Invalid KeySchema: The attribute %s is in it twice", *k.AttributeName)
+			return awsjson.Validationf("Invalid KeySchema: The attribute %s appears more than once", *k.AttributeName)
 		}
 		switch {
 		case k.KeyType == types.KeyTypeRange:

@@ -28,7 +28,7 @@ const (
 
 func checkPolicy(text string) error {
 	if len(text) > maxPolicy {
-		return awsjson.Validationf(invalid+"Invalid policy document: it has %d bytes, and may have %d", len(text), maxPolicy)
+		return awsjson.Validationf(invalid+"Invalid policy document: it has %d bytes, and the limit is %d", len(text), maxPolicy)
 	}
 	if _, err := policy.ParseResource([]byte(text)); err != nil {
 		return awsjson.Validationf(invalid+"Invalid policy document: %v", err)

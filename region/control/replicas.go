@@ -191,7 +191,7 @@ func (a *Control) updateReplicas(ctx context.Context, t *catalog.Table, asked []
 		return nil, awsjson.Validationf("Cannot add or delete the local region through ReplicaUpdates. " +
 			"Use CreateTable, DeleteTable, or UpdateTable as required.")
 	case a.replicas == nil:
-		return nil, awsjson.Validationf("Region %s is not known: this Roundtable has one region only", region)
+		return nil, awsjson.Validationf("Region %s is not known: no remote regions are configured", region)
 	}
 	// A replica that is not complete may wait for a region that is lost for good, which
 	// can be removed then. So may a drain.

@@ -44,7 +44,7 @@ func (a *Control) updateStrong(ctx context.Context, t *catalog.Table, in *dynamo
 		case err != nil:
 			return nil, err
 		case u.Create != nil && !update.settings.none():
-			return nil, notYet("settings of one replica with MultiRegionConsistency STRONG")
+			return nil, notYet("per-replica settings with MultiRegionConsistency STRONG")
 		case u.Create != nil:
 			replicas.add(u.Create.RegionName, nil)
 		case u.Delete != nil:
@@ -75,7 +75,7 @@ func (a *Control) updateStrong(ctx context.Context, t *catalog.Table, in *dynamo
 	switch {
 	case err != nil:
 	case a.unions == nil:
-		err = awsjson.Validationf("Region %s is not known: this Roundtable has one region only", replicas.created[0])
+		err = awsjson.Validationf("Region %s is not known: no remote regions are configured", replicas.created[0])
 	case adds:
 		err = a.unions.Strengthen(ctx, t.Name, replicas.created, firstOf(witnesses.created))
 	default:

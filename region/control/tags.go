@@ -45,7 +45,7 @@ func checkTags(tags []types.Tag) error {
 			return awsjson.Validationf("Duplicate Tag Keys provided as input: Duplicate Tag Key found %s", *t.Key)
 		}
 		if !schema.CheckRetention(*t.Key, *t.Value) {
-			return awsjson.Validationf("The Tag Value provided is invalid, Value: %s: it may be 1d to 7d, or as many hours, as in 36h", *t.Value)
+			return awsjson.Validationf("The Tag Value provided is invalid, Value: %s: expected 1d to 7d, in days or hours (such as 36h)", *t.Value)
 		}
 		seen[*t.Key] = true
 	}

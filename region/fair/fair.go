@@ -37,7 +37,7 @@ const (
 )
 
 // ErrBusy says that a request's share did not become free in time.
-var ErrBusy = errors.New("too many large requests are under way")
+var ErrBusy = errors.New("too many large requests are in progress")
 
 // Shares is what a node has for the requests under way. It is safe for concurrent
 // use. nil is without limits.

@@ -85,11 +85,11 @@ func readCondition(op operator, key string, values []scalar, variables bool) (co
 		return c, err
 	}
 	if len(values) == 0 {
-		return c, errors.New("it needs a value")
+		return c, errors.New("a value is required")
 	}
 	if op.null {
 		if len(values) > 1 || values[0] != "true" && values[0] != "false" {
-			return c, errors.New("a Null condition is true or false")
+			return c, errors.New("a Null condition must be true or false")
 		}
 		c.absent = values[0] == "true"
 		return c, nil

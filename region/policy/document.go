@@ -124,7 +124,7 @@ func (s *scalar) UnmarshalJSONFrom(dec *jsontext.Decoder) error {
 		*s = scalar(t.String())
 		return nil
 	default:
-		return errors.New("a value of a condition is a string, a number, true or false")
+		return errors.New("a condition value must be a string, a number, true or false")
 	}
 }
 
@@ -147,7 +147,7 @@ func (d *Document) read(dec *jsontext.Decoder, k kind) error {
 func (t *documentText) compile(k kind) (*Document, error) {
 	versions := []string{"", "2008-10-17", "2012-10-17"}
 	if !slices.Contains(versions, t.Version) {
-		return nil, fmt.Errorf(`there is no Version %q: the language's is "2012-10-17"`, t.Version)
+		return nil, fmt.Errorf(`unsupported Version %q: use "2012-10-17"`, t.Version)
 	}
 	if len(t.Statement) == 0 {
 		return nil, errors.New("a policy needs a Statement")
@@ -169,11 +169,11 @@ func (t *documentText) compile(k kind) (*Document, error) {
 func (t *statementText) fit(k kind) error {
 	switch {
 	case k != ofUsers && t.Principal == nil:
-		return errors.New("it needs a Principal")
+		return errors.New("Principal is required")
 	case k == ofUsers && t.Principal != nil:
-		return errors.New("a policy of users has no Principal: it is about who has it")
+		return errors.New("an identity-based policy cannot have a Principal")
 	case k == ofRole && len(t.Resource)+len(t.NotResource) > 0:
-		return errors.New("a policy of a role has no Resource: it is about that")
+		return errors.New("a trust policy cannot have a Resource")
 	}
 	return nil
 }
@@ -210,7 +210,7 @@ func (t *statementText) compile(k kind, variables bool) (s statement, err error)
 // either is an element or its counterpart, of which a statement has one.
 func either(name string, is, not []string) ([]string, bool, error) {
 	if (len(is) == 0) == (len(not) == 0) {
-		return nil, false, fmt.Errorf("it needs either %s or Not%s", name, name)
+		return nil, false, fmt.Errorf("specify either %s or Not%s", name, name)
 	}
 	return append(is, not...), len(not) > 0, nil
 }
@@ -221,14 +221,14 @@ func readActions(is, not []string) (patterns, error) {
 	for _, text := range texts {
 		service, name, ok := strings.Cut(strings.ToLower(text), ":")
 		if text != "*" && !ok {
-			return p, fmt.Errorf("the Action %q names no service, as dynamodb:GetItem does", text)
+			return p, fmt.Errorf("the Action %q needs a service prefix, as in dynamodb:GetItem", text)
 		}
 		action, err := readPattern(name, true, false)
 		if err != nil {
 			return p, err
 		}
 		if service == "dynamodb" && !slices.ContainsFunc(actions, action[0].text.match) {
-			return p, fmt.Errorf("there is no Action %q; transactions and PartiQL take PutItem, ConditionCheckItem, PartiQLSelect and the like", text)
+			return p, fmt.Errorf("unknown Action %q; transactions and PartiQL use actions such as PutItem, ConditionCheckItem and PartiQLSelect", text)
 		}
 		if action, err = readPattern(strings.ToLower(text), true, false); err != nil {
 			return p, err
@@ -243,7 +243,7 @@ func readResources(is, not []string, variables bool) (patterns, error) {
 	p := patterns{not: negated}
 	for _, text := range texts {
 		if text != "*" && (!strings.HasPrefix(text, "arn:") || strings.Count(text, ":") < 5 && !strings.HasSuffix(text, "*")) {
-			return p, fmt.Errorf(`the Resource %q is neither an ARN, as arn:aws:dynamodb:*:*:table/orders, nor "*"`, text)
+			return p, fmt.Errorf(`the Resource %q must be "*" or an ARN such as arn:aws:dynamodb:*:*:table/orders`, text)
 		}
 		resource, err := readPattern(text, true, variables)
 		if err != nil {

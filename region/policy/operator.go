@@ -104,7 +104,7 @@ func readTime(text string) (time.Time, error) {
 			return t, nil
 		}
 	}
-	return time.Time{}, fmt.Errorf("%q is not a time as 2026-12-31T23:59:59Z", text)
+	return time.Time{}, fmt.Errorf("%q is not a timestamp such as 2026-12-31T23:59:59Z", text)
 }
 
 // readNetwork reads an address or a network: 10.0.0.0/8.
@@ -118,7 +118,7 @@ func readNetwork(text string, _ bool) (expectation, error) {
 	}
 	network, err := netip.ParsePrefix(text)
 	if err != nil {
-		return nil, fmt.Errorf("%q is not a network as 10.0.0.0/8", text)
+		return nil, fmt.Errorf("%q is not a CIDR block such as 10.0.0.0/8", text)
 	}
 	return always(func(value string) bool {
 		a, err := netip.ParseAddr(value)

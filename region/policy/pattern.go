@@ -64,7 +64,7 @@ func readPattern(text string, wild, variables bool) (pattern, error) {
 			inner, behind, closed := strings.Cut(rest, "}")
 			switch {
 			case !closed:
-				return nil, fmt.Errorf("%q does not end", text)
+				return nil, fmt.Errorf("%q has a variable without a closing brace", text)
 			case !variables:
 				return nil, fmt.Errorf(`the variable ${%s} needs a policy with "Version": "2012-10-17"`, inner)
 			}
@@ -102,7 +102,7 @@ func readVariable(text string) (*variable, error) {
 		return nil, fmt.Errorf("the variable ${%s}: %w", text, err)
 	}
 	if several[key] {
-		return nil, fmt.Errorf("the variable ${%s} may have several values", text)
+		return nil, fmt.Errorf("the variable ${%s} is multivalued and cannot be substituted", text)
 	}
 	v := &variable{key: key}
 	if !has {
@@ -110,7 +110,7 @@ func readVariable(text string) (*variable, error) {
 	}
 	fallback = strings.TrimSpace(fallback)
 	if len(fallback) < 2 || fallback[0] != '\'' || fallback[len(fallback)-1] != '\'' {
-		return nil, fmt.Errorf("the variable ${%s}: what it stands for otherwise has to be in single quotes", text)
+		return nil, fmt.Errorf("the variable ${%s}: the default value must be in single quotes", text)
 	}
 	fallback = fallback[1 : len(fallback)-1]
 	v.fallback = &fallback

@@ -155,7 +155,7 @@ func TestRefusedPolicies(t *testing.T) {
 		`{}`: "Statement",
 		`{"Version": "2012-10-18", "Statement": {"Effect": "Allow", "Action": "*", "Resource": "*"}}`:                                                  `"2012-10-18"`,
 		`{"Statement": {"Effect": "allow", "Action": "*", "Resource": "*"}}`:                                                                           `"allow"`,
-		`{"Statement": [{"Sid": "Read", "Effect": "Allow", "Resource": "*"}]}`:                                                                         `"Read": it needs either Action or NotAction`,
+		`{"Statement": [{"Sid": "Read", "Effect": "Allow", "Resource": "*"}]}`:                                                                         `"Read": specify either Action or NotAction`,
 		`{"Statement": {"Effect": "Allow", "Action": "*", "NotAction": "*", "Resource": "*"}}`:                                                         "either",
 		`{"Statement": {"Effect": "Allow", "Action": "*"}}`:                                                                                            "Resource",
 		`{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "orders"}}`:                                                                      `"orders"`,
@@ -163,7 +163,7 @@ func TestRefusedPolicies(t *testing.T) {
 		`{"Statement": {"Effect": "Allow", "Action": "dynamodb:GetItems", "Resource": "*"}}`:                                                           `"dynamodb:GetItems"`,
 		`{"Statement": {"Effect": "Deny", "Action": "dynamodb:Gett*", "Resource": "*"}}`:                                                               `"dynamodb:Gett*"`,
 		`{"Statement": [{"Effect": "Allow", "Action": "*", "Resource": "*", "Conditions": {}}]}`:                                                       `Statement.0.Conditions`,
-		`{"Statement": [{"Effect": "Allow", "Action": "*", "Resource": "*", "Principal": "*"}]}`:                                                       `has no Principal`,
+		`{"Statement": [{"Effect": "Allow", "Action": "*", "Resource": "*", "Principal": "*"}]}`:                                                       `cannot have a Principal`,
 		`{"Statement": [{"Effect": "Allow", "Action": "*", "Resource": "*", "Condition": {"Bool": {}}, "Condition": {}}]}`:                             `"Condition"`,
 		`{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*", "Condition": {"StringIs": {"aws:username": "x"}}}}`:                         `"StringIs"`,
 		`{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*", "Condition": {"ForSome:Bool": {"aws:username": "x"}}}}`:                     `"ForSome:Bool"`,
@@ -181,8 +181,8 @@ func TestRefusedPolicies(t *testing.T) {
 		`{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*", "Condition": {"IpAddress": {"aws:SourceIp": "home"}}}}`:                     `"home"`,
 		`{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "arn:aws:dynamodb:*:*:table/${aws:username}"}}`:                                  "2012-10-17",
 		`{"Version": "2012-10-17", "Statement": {"Effect": "Allow", "Action": "*", "Resource": "arn:aws:dynamodb:*:*:table/${aws:user}"}}`:             `"aws:user"`,
-		`{"Version": "2012-10-17", "Statement": {"Effect": "Allow", "Action": "*", "Resource": "arn:aws:dynamodb:*:*:table/${aws:username"}}`:          "does not end",
-		`{"Version": "2012-10-17", "Statement": {"Effect": "Allow", "Action": "*", "Resource": "arn:aws:dynamodb:*:*:table/${dynamodb:LeadingKeys}"}}`: "several",
+		`{"Version": "2012-10-17", "Statement": {"Effect": "Allow", "Action": "*", "Resource": "arn:aws:dynamodb:*:*:table/${aws:username"}}`:          "without a closing brace",
+		`{"Version": "2012-10-17", "Statement": {"Effect": "Allow", "Action": "*", "Resource": "arn:aws:dynamodb:*:*:table/${dynamodb:LeadingKeys}"}}`: "multivalued",
 		`{"Version": "2012-10-17", "Statement": {"Effect": "Allow", "Action": "*", "Resource": "arn:aws:dynamodb:*:*:table/${aws:username, x}"}}`:      "quotes",
 	} {
 		if _, err := policy.Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {

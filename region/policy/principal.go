@@ -81,11 +81,11 @@ func (p *principals) UnmarshalJSONFrom(dec *jsontext.Decoder) error {
 	}
 	names := principals(slices.Concat(of.AWS, of.Federated))
 	if len(names) == 0 {
-		return errors.New("it names nobody")
+		return errors.New("at least one principal is required")
 	}
 	for _, name := range names {
 		if name != "*" && !isAccount(name) && !isPrincipalARN(name) {
-			return fmt.Errorf("%q is no principal as arn:aws:iam::000000000000:user/orders", name)
+			return fmt.Errorf("%q is not a principal such as arn:aws:iam::000000000000:user/orders", name)
 		}
 	}
 	*p = names

@@ -39,7 +39,7 @@ func TestPrincipals(t *testing.T) {
 
 func TestRefusedPrincipals(t *testing.T) {
 	for principal, want := range map[string]string{
-		``:                                "it needs a Principal",
+		``:                                "Principal is required",
 		`"Principal": "anna", `:           `"anna"`,
 		`"Principal": {"AWS": "anna"}, `:  `"anna"`,
 		`"Principal": {"Service": "*"}, `: "Principal.Service",

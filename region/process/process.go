@@ -278,7 +278,7 @@ func (p *Process) Start(ctx context.Context) error {
 		Logger:          p.config.Logger,
 	})
 	if err != nil {
-		return fmt.Errorf("open the front door: %w", err)
+		return fmt.Errorf("start the API server: %w", err)
 	}
 	if err := p.join(ctx); err != nil {
 		return err

@@ -38,7 +38,7 @@ func (p *Process) sayWaiting(ctx context.Context) {
 			return
 		}
 		p.missing.Store(&missing)
-		p.config.Logger.Warn("the node waits for its region", "missing", missing)
+		p.config.Logger.Warn("waiting for the region to become available", "missing", missing)
 		next = sayEvery
 	}
 }
@@ -48,11 +48,11 @@ func (p *Process) lookForOthers(ctx context.Context) string {
 	region := p.node.Region()
 	catalog, ok := p.node.Host().Group(cluster.CatalogGroup)
 	if !ok {
-		return fmt.Sprintf("region %s is not founded yet, or none of its nodes answers: as many nodes as --expect says have to find each other by their --seeds", region)
+		return fmt.Sprintf("region %s is not bootstrapped yet, or none of its nodes is reachable: check that --expect nodes are running and can reach each other through --seeds", region)
 	}
 	members, err := catalog.Configuration()
 	if err != nil {
-		return fmt.Sprintf("region %s does not answer: %v", region, err)
+		return fmt.Sprintf("region %s is unavailable: %v", region, err)
 	}
 	var away []string
 	for _, m := range members.Members {
@@ -61,9 +61,9 @@ func (p *Process) lookForOthers(ctx context.Context) string {
 		}
 	}
 	if len(away) == 0 {
-		return fmt.Sprintf("region %s has not chosen a leader of its catalog yet", region)
+		return fmt.Sprintf("region %s has not elected a catalog leader yet", region)
 	}
-	return fmt.Sprintf("region %s needs %d of the %d nodes that hold its catalog, and these do not answer: %s",
+	return fmt.Sprintf("region %s needs %d of the %d nodes that hold its catalog, and these are unreachable: %s",
 		region, len(members.Members)/2+1, len(members.Members), strings.Join(away, ", "))
 }
 

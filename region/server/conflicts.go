@@ -73,7 +73,7 @@ func (s *Server) readConflicts(o Options) http.HandlerFunc {
 		}
 		w.Header().Set("Content-Type", "application/json")
 		if err := json.NewEncoder(w).Encode(found); err != nil {
-			s.log.Debug("conflicts were not sent", "err", err)
+			s.log.Debug("failed to send the conflict list", "err", err)
 		}
 	}
 }

@@ -39,7 +39,7 @@ func changeNodes(nodes Nodes, verb string) http.Handler {
 }
 
 // errNoChange is of a change that there is not.
-var errNoChange = errors.New("there is no such change")
+var errNoChange = errors.New("unknown operation")
 
 // operated serves a change that has no response body.
 func operated(change func(context.Context, *http.Request) error) http.Handler {

@@ -40,9 +40,9 @@ func pauseReplication(self string, tables control.Tables, what string) http.Hand
 func pausable(t *catalog.Table, self, region string) error {
 	switch {
 	case region == self:
-		return storage.Validationf("%s is the region of this node: name the other one", region)
+		return storage.Validationf("%s is the region of this node: specify a remote region", region)
 	case t.Strong != nil:
-		return storage.Validationf("table %s is strongly consistent: its regions write together, and have no replication to pause", t.Name)
+		return storage.Validationf("table %s is strongly consistent: its replication is synchronous and cannot be paused", t.Name)
 	case t.Global == nil || !t.Global.Members[region].Present:
 		return storage.Validationf("table %s has no replica in region %q", t.Name, region)
 	}

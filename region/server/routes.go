@@ -57,7 +57,7 @@ func (s *Server) publicRoutes(o Options) (routes []opsguard.Route) {
 			enc := json.NewEncoder(w)
 			enc.SetIndent("", "  ")
 			if err := enc.Encode(o.Status(r.Context())); err != nil {
-				s.log.Debug("status was not sent", "err", err)
+				s.log.Debug("failed to send the status", "err", err)
 			}
 		})
 	}

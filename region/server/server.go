@@ -305,7 +305,7 @@ func tellPanics(h http.Handler, log *slog.Logger) http.Handler {
 			case http.ErrAbortHandler:
 				panic(cause)
 			default:
-				log.LogAttrs(r.Context(), slog.LevelError, "a request has panicked",
+				log.LogAttrs(r.Context(), slog.LevelError, "request handler panicked",
 					slog.String("target", r.Header.Get("X-Amz-Target")), slog.Any("cause", cause), slog.String("stack", string(debug.Stack())))
 				panic(http.ErrAbortHandler)
 			}
@@ -320,7 +320,7 @@ func (s *Server) serve(name string, server *httpserve.Server, l net.Listener) {
 		if errors.Is(err, http.ErrServerClosed) {
 			return
 		}
-		s.log.Error("stopped serving", "server", name, "err", err)
+		s.log.Error("server stopped unexpectedly", "server", name, "err", err)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.mu.failed = fmt.Errorf("server: %s: %w", name, err)
@@ -354,7 +354,7 @@ func (s *Server) Close(ctx context.Context) error {
 func shutdown(ctx context.Context, server *httpserve.Server) error {
 	err := server.Shutdown(ctx)
 	if err != nil {
-		err = errors.Join(fmt.Errorf("server: requests were cut off: %w", err), server.Close())
+		err = errors.Join(fmt.Errorf("server: shutdown aborted requests in progress: %w", err), server.Close())
 	}
 	return err
 }

@@ -31,7 +31,7 @@ func (s *Server) verifyIndexes(o Options) http.HandlerFunc {
 		query := r.URL.Query()
 		from, err := base64.StdEncoding.DecodeString(query.Get("from"))
 		if err != nil {
-			http.Error(w, "from is not what an earlier answer had as next", http.StatusBadRequest)
+			http.Error(w, "from is not a valid cursor: pass the next value of the previous response", http.StatusBadRequest)
 			return
 		}
 		table := query.Get("table")
@@ -48,7 +48,7 @@ func (s *Server) verifyIndexes(o Options) http.HandlerFunc {
 		verified.Next = sealCursor(table, verified.Next)
 		w.Header().Set("Content-Type", "application/json")
 		if err := json.NewEncoder(w).Encode(verified); err != nil {
-			s.log.Debug("what became of indexes was not sent", "err", err)
+			s.log.Debug("failed to send the index verification result", "err", err)
 		}
 	}
 }
@@ -71,7 +71,7 @@ func (s *Server) verifyReplicas(o Options) http.HandlerFunc {
 		}
 		w.Header().Set("Content-Type", "application/json")
 		if err := json.NewEncoder(w).Encode(verified); err != nil {
-			s.log.Debug("what came of a comparison was not sent", "err", err)
+			s.log.Debug("failed to send the replica verification result", "err", err)
 		}
 	}
 }

@@ -112,7 +112,7 @@ func (s *Streams) getShardIterator(ctx context.Context, in *dynamodbstreams.GetS
 		case next < first:
 			return nil, trimmed()
 		case next > end:
-			return nil, awsjson.Validationf("Invalid SequenceNumber: the shard has not come to it yet")
+			return nil, awsjson.Validationf("Invalid SequenceNumber: it is beyond the latest record of the shard")
 		}
 	case types.ShardIteratorTypeAtTimestamp:
 		if in.Timestamp == nil {
@@ -126,7 +126,7 @@ func (s *Streams) getShardIterator(ctx context.Context, in *dynamodbstreams.GetS
 }
 
 func trimmed() error {
-	return awsjson.NewException("TrimmedDataAccessException", "The records asked for are older than the stream keeps them, and no longer there")
+	return awsjson.NewException("TrimmedDataAccessException", "The requested records are past the stream's retention period and have been trimmed")
 }
 
 // shard is the partition that a shard tells of, nil if there is none.

@@ -344,7 +344,7 @@ func (s *Streams) span(ctx context.Context, x named, p *catalog.Partition) (mach
 		}
 	}
 	if x.stream.ClosedMillis == 0 {
-		return machine.Stream{}, events, storage.Errorf(storage.Unavailable, "the stream is not on yet")
+		return machine.Stream{}, events, storage.Errorf(storage.Unavailable, "the stream is still being enabled")
 	}
 	// It had no event here that is still kept.
 	return machine.Stream{ID: x.stream.ID, First: events.First, End: events.First}, events, nil

@@ -88,7 +88,7 @@ func (h *Handler) call(w http.ResponseWriter, r *http.Request, request *awsjson.
 	}
 	form, err := parseForm(r.URL.RawQuery, body)
 	if err != nil {
-		return nil, invalid("the request is no form: %v", err)
+		return nil, invalid("the request is not valid form data: %v", err)
 	}
 	request.Operation = form.Get("Action")
 	if request.Operation == webIdentity {
@@ -103,7 +103,7 @@ func (h *Handler) call(w http.ResponseWriter, r *http.Request, request *awsjson.
 	case "AssumeRole":
 		return h.assumeRole(request, form)
 	default:
-		return nil, awsjson.NewException("InvalidAction", "Roundtable has GetCallerIdentity, AssumeRole and AssumeRoleWithWebIdentity, not %q", request.Operation)
+		return nil, awsjson.NewException("InvalidAction", "Roundtable supports GetCallerIdentity, AssumeRole and AssumeRoleWithWebIdentity, not %q", request.Operation)
 	}
 }
 
@@ -189,7 +189,7 @@ type assumeRoleResponse struct {
 
 func (h *Handler) assumeRole(r *awsjson.Request, form url.Values) (any, error) {
 	if r.Caller == nil {
-		return nil, invalid("there are no roles where everybody may do everything")
+		return nil, invalid("roles are unavailable because this node accepts any credentials")
 	}
 	if err := validate(form, "ExternalId"); err != nil {
 		return nil, err

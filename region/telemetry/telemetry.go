@@ -137,6 +137,6 @@ func (t *Telemetry) Close() {
 		undelivered = t.tracers.Shutdown(ctx)
 	}
 	if undelivered = errors.Join(undelivered, t.meters.Shutdown(ctx)); undelivered != nil {
-		t.log.Warn("the last measurements were not delivered", "error", undelivered)
+		t.log.Warn("failed to flush telemetry at shutdown", "error", undelivered)
 	}
 }

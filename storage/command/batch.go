@@ -106,7 +106,7 @@ func DecodeBatch(b []byte) (Batch, error) {
 	}
 	if batch.Level > NewestLevel {
 		return Batch{}, storage.Errorf(storage.Internal,
-			"an entry is written by newer rules (codec version %d) than this program has: start the version that the region's other nodes run", b[0])
+			"an entry uses codec version %d, which is newer than this binary supports: run the same version as the region's other nodes", b[0])
 	}
 	batch.Time = version.Timestamp(r.Uint64())
 	if batch.Level >= SecondLevel {

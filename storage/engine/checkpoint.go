@@ -99,10 +99,10 @@ func (e *Engine) checkpoint() error {
 		return err
 	})
 	if err != nil {
-		return e.fail(&storage.Error{Op: "engine.Checkpoint", Message: "state cannot be made durable", Err: err})
+		return e.fail(&storage.Error{Op: "engine.Checkpoint", Message: "failed to sync the store", Err: err})
 	}
 	if err := e.timed(func() error { return e.writeCheckpoint(covered{durable, values}) }); err != nil {
-		return e.fail(&storage.Error{Op: "engine.Checkpoint", Message: "checkpoint cannot be recorded", Err: err})
+		return e.fail(&storage.Error{Op: "engine.Checkpoint", Message: "failed to write the checkpoint", Err: err})
 	}
 	e.durable = durable
 	e.moveDiscard(durable)
@@ -142,7 +142,7 @@ func (e *Engine) checkWitness(durable uint64) error {
 	}
 	if len(witness) != 8 || binary.BigEndian.Uint64(witness) != durable {
 		return storage.Errorf(storage.Corrupt,
-			"engine: the store has not what the checkpoint at %d covers: files are missing, or of another time", durable)
+			"engine: the store does not match the checkpoint at %d: files are missing or were restored from a different point in time", durable)
 	}
 	return nil
 }
@@ -236,7 +236,7 @@ func (e *Engine) rollBack(durable, newest uint64) error {
 		return convert("engine.Open", err)
 	}
 	e.visible.Store(e.next - 1)
-	e.opts.Logger.Info("state taken back to the last checkpoint", "commits", newest-durable)
+	e.opts.Logger.Info("rolled the store back to its last checkpoint", "commits", newest-durable)
 	return e.checkpoint()
 }
 

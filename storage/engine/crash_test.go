@@ -299,7 +299,7 @@ func TestHoleBetweenMemtables(t *testing.T) {
 	if diff := cmp.Diff(map[string]string{"first": "1"}, contents(t, again)); diff != "" {
 		t.Errorf("(-want +got):\n%.500s", diff)
 	}
-	if !strings.Contains(out.String(), "taken back") {
+	if !strings.Contains(out.String(), "rolled the store back") {
 		t.Error("nothing was taken back: the test proves nothing")
 	}
 }

@@ -228,7 +228,7 @@ func (e *Engine) Close() error {
 	case err := <-done:
 		return err
 	case <-time.After(e.opts.abandonAfter):
-		return &storage.Error{Op: "engine.Close", Message: "the state does not close", Err: *e.failed.Load()}
+		return &storage.Error{Op: "engine.Close", Message: "timed out closing the store", Err: *e.failed.Load()}
 	}
 }
 

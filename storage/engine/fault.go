@@ -34,7 +34,7 @@ type badgerLog struct {
 func (l badgerLog) Errorf(f string, a ...any) {
 	text := line(f, a)
 	l.to.Error("badger: " + text)
-	l.failed(&storage.Error{Op: "engine", Message: "the disk of the state failed", Err: errors.New(text)})
+	l.failed(&storage.Error{Op: "engine", Message: "the data disk failed", Err: errors.New(text)})
 }
 
 // Warningf stops the engine when a compaction has failed: Badger tries it again
@@ -47,7 +47,7 @@ func (l badgerLog) Warningf(f string, a ...any) {
 	text := line(f, a)
 	l.to.Warn("badger: " + text)
 	if strings.HasPrefix(f, compactionFailed) {
-		l.failed(&storage.Error{Op: "engine", Message: "the state cannot be compacted", Err: errors.New(text)})
+		l.failed(&storage.Error{Op: "engine", Message: "compaction failed", Err: errors.New(text)})
 	}
 }
 
@@ -91,7 +91,7 @@ func (e *Engine) beforeTable(compactor int) {
 		return
 	}
 	for err := e.tryTable(); err != nil; err = e.tryTable() {
-		_ = e.fail(&storage.Error{Op: "engine", Message: "the state cannot be compacted: the disk takes no more files", Err: err})
+		_ = e.fail(&storage.Error{Op: "engine", Message: "compaction failed: cannot create files on the data disk", Err: err})
 		time.Sleep(time.Second) // the process is about to end
 	}
 }
@@ -156,20 +156,20 @@ func (e *Engine) suspect() (again bool) {
 	e.stall.looking.Add(1)
 	defer e.stall.looking.Done()
 	hangs := watchdog.New(e.stall.patience, func() bool {
-		_ = e.fail(storage.Errorf(storage.Other, "engine: the disk of the state hangs: a small file is not written within %v", e.stall.patience))
+		_ = e.fail(storage.Errorf(storage.Other, "engine: the data disk is stalled: a test write did not finish within %v", e.stall.patience))
 		return false
 	})
 	hangs.Begin()
 	err := e.tryDisk()
 	hangs.End()
 	if err != nil {
-		_ = e.fail(&storage.Error{Op: "engine", Message: "the disk of the state failed", Err: err})
+		_ = e.fail(&storage.Error{Op: "engine", Message: "the data disk failed", Err: err})
 		return false
 	}
 	if e.stall.looks.Add(1) < maxLooks {
 		return true
 	}
-	_ = e.fail(storage.Errorf(storage.Other, "engine: the state takes no writes, though its disk does"))
+	_ = e.fail(storage.Errorf(storage.Other, "engine: writes to the store are stalled although the disk is writable"))
 	return false
 }
 

@@ -97,7 +97,7 @@ func TestDiskHangs(t *testing.T) {
 	hangs.Store(true)
 	done := make(chan error)
 	go func() { done <- e.Checkpoint() }()
-	if err := <-fatal; !strings.Contains(err.Error(), "hangs") {
+	if err := <-fatal; !strings.Contains(err.Error(), "the data disk is stalled") {
 		t.Errorf("Fatal was told %v", err)
 	}
 	close(back)

@@ -87,7 +87,7 @@ const (
 
 func (o *Options) ensureDefaults() error {
 	if o.InMemory != (o.Dir == "") {
-		return errors.New("engine: a directory is needed, and must not be given for a store in memory")
+		return errors.New("engine: specify either a directory or an in-memory store")
 	}
 	if o.MemoryBudget == 0 {
 		o.MemoryBudget = defaultBudget
@@ -230,7 +230,7 @@ func convert(op string, err error) error {
 		return ErrClosed
 	case errors.Is(err, badger.ErrEncryptionKeyMismatch):
 		return &storage.Error{Kind: storage.Validation, Op: op, Err: err,
-			Message: "the key does not fit the state, which has another one, or none; or its file KEYREGISTRY is damaged"}
+			Message: "the encryption key does not match the store: the store uses another key or none, or its KEYREGISTRY file is damaged"}
 	case strings.Contains(strings.ToLower(err.Error()), "checksum"):
 		return &storage.Error{Kind: storage.Corrupt, Op: op, Message: "a stored block is damaged", Err: err}
 	default:

@@ -67,7 +67,7 @@ func (e *Engine) reclaim(tight bool) error {
 		defer r.running.Store(false)
 		if e.awaitTable(first) {
 			if err := e.db.Flatten(1); err != nil {
-				e.opts.Logger.Warn("room on the disk was not given back, which will be tried again", "error", err)
+				e.opts.Logger.Warn("failed to reclaim disk space, will retry", "error", err)
 			}
 		}
 	})

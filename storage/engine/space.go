@@ -75,10 +75,10 @@ func (e *Engine) roomFor(bytes int64) error {
 	}
 	s, err := e.opts.FreeSpace(e.opts.Dir)
 	if err != nil {
-		return e.fail(&storage.Error{Op: "engine", Message: "the disk of the state failed", Err: err})
+		return e.fail(&storage.Error{Op: "engine", Message: "the data disk failed", Err: err})
 	}
 	if need := uint64(2*bytes + leastFree); s.Free < need {
-		return fmt.Errorf("%w: %d MiB are left in %s, %d are needed to go on", ErrDiskFull, s.Free>>20, e.opts.Dir, need>>20)
+		return fmt.Errorf("%w: %d MiB are free in %s, and %d MiB are required", ErrDiskFull, s.Free>>20, e.opts.Dir, need>>20)
 	}
 	return nil
 }

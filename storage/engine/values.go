@@ -29,7 +29,7 @@ func encodePointer(p valuelog.Pointer) []byte {
 
 func decodePointer(b []byte) (valuelog.Pointer, error) {
 	if len(b) != pointerSize {
-		return valuelog.Pointer{}, storage.Errorf(storage.Corrupt, "engine: a pointer of %d bytes to a value", len(b))
+		return valuelog.Pointer{}, storage.Errorf(storage.Corrupt, "engine: invalid value pointer of %d bytes", len(b))
 	}
 	return valuelog.Pointer{
 		File: binary.BigEndian.Uint64(b), Offset: binary.BigEndian.Uint64(b[8:]),

@@ -80,14 +80,14 @@ func TestUnknownRulesStopThePartition(t *testing.T) {
 	r := newRig(t)
 	e := r.entry(put("a"))
 	e.Data[0] = 200
-	if _, err := r.p.Apply([]Entry{e}); err == nil || !strings.Contains(err.Error(), "newer rules") {
+	if _, err := r.p.Apply([]Entry{e}); err == nil || !strings.Contains(err.Error(), "newer than this binary") {
 		t.Errorf("got %v", err)
 	}
 	if _, err := r.p.Get([]byte("a")); err == nil {
 		t.Error("the partition goes on")
 	}
 	newer := Meta{Group: 7, Level: command.NewestLevel + 1}
-	if _, err := Create(r.p.engine, 2, newer, home); storage.KindOf(err) != storage.Internal || !strings.Contains(err.Error(), "newer rules") {
+	if _, err := Create(r.p.engine, 2, newer, home); storage.KindOf(err) != storage.Internal || !strings.Contains(err.Error(), "newer than this binary") {
 		t.Errorf("a partition by newer rules: %v", err)
 	}
 }

@@ -68,13 +68,12 @@ func parseLines(text []byte) ([]Key, error) {
 		}
 		key, ok := parseLine(string(line))
 		if !ok {
-			return nil, storage.Validationf("line %d, of %d bytes, is no key: 64 hex digits are, as openssl rand -hex 32 prints them, "+
-				"or 32 random bytes in base64", number, len(line))
+			return nil, storage.Validationf("line %d (%d bytes) is not a key: expected 64 hex digits (openssl rand -hex 32) or 32 random bytes in base64", number, len(line))
 		}
 		keys = append(keys, key)
 	}
 	if len(keys) == 0 {
-		return nil, storage.Validationf("there is no key: make one with openssl rand -hex 32")
+		return nil, storage.Validationf("no key found: generate one with openssl rand -hex 32")
 	}
 	return keys, nil
 }

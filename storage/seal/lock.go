@@ -43,18 +43,18 @@ func (s *Sealer) lock(key Key) ([]byte, error) {
 func Unlock(text []byte, keys []Key) (s *Sealer, fresh []byte, err error) {
 	var l lock
 	if err := json.Unmarshal(text, &l); err != nil {
-		return nil, nil, storage.Errorf(storage.Corrupt, "it is damaged: %w", err)
+		return nil, nil, storage.Errorf(storage.Corrupt, "the file is damaged: %w", err)
 	}
 	if l.Version != lockVersion {
-		return nil, nil, storage.Validationf("it is of version %d, and this program knows %d", l.Version, lockVersion)
+		return nil, nil, storage.Validationf("unsupported format version %d: this binary supports %d", l.Version, lockVersion)
 	}
 	i := slices.IndexFunc(keys, func(k Key) bool { return k.ID() == l.Key })
 	if i < 0 {
-		return nil, nil, storage.Validationf("it needs the key %s, and was given %s", l.Key, keys)
+		return nil, nil, storage.Validationf("it needs the key %s, but the configured keys are %s", l.Key, keys)
 	}
 	secret, ok := unwrap(keys[i], l.Secret)
 	if !ok {
-		return nil, nil, storage.Errorf(storage.Corrupt, "it is damaged: the key %s does not open it", l.Key)
+		return nil, nil, storage.Errorf(storage.Corrupt, "the file is damaged: the key %s does not decrypt it", l.Key)
 	}
 	s = &Sealer{secret: secret, key: l.Key}
 	if i > 0 {

@@ -41,7 +41,7 @@ const (
 )
 
 // ErrOpen says that a piece is not what was sealed: it is damaged, or of another disk.
-var ErrOpen = errors.New("it cannot be decrypted")
+var ErrOpen = errors.New("decryption failed")
 
 // Sealer seals what is written to one disk. A nil Sealer leaves everything as it is. It is
 // safe for concurrent use.

@@ -159,10 +159,10 @@ func TestLock(t *testing.T) {
 		kind storage.Kind
 		says string
 	}{
-		"another key":     {string(fresh), storage.Validation, "it needs the key " + second.ID() + ", and was given [" + third.ID() + " " + first.ID() + "]"},
+		"another key":     {string(fresh), storage.Validation, "it needs the key " + second.ID() + ", but the configured keys are [" + third.ID() + " " + first.ID() + "]"},
 		"no JSON":         {"x", storage.Corrupt, "damaged"},
 		"a later version": {`{"version":2}`, storage.Validation, "version 2"},
-		"another secret":  {`{"version":1,"key":"` + first.ID() + `","secret":"AAAA"}`, storage.Corrupt, "does not open it"},
+		"another secret":  {`{"version":1,"key":"` + first.ID() + `","secret":"AAAA"}`, storage.Corrupt, "does not decrypt it"},
 	} {
 		_, _, err := Unlock([]byte(tt.text), []Key{third, first})
 		if storage.KindOf(err) != tt.kind || !strings.Contains(err.Error(), tt.says) {

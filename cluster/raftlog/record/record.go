@@ -70,9 +70,9 @@ type Record struct {
 }
 
 var (
-	ErrShort    = errors.New("it is cut short")
-	errChecksum = errors.New("its checksum does not match")
-	ErrFormat   = errors.New("it is not of a known form")
+	ErrShort    = errors.New("truncated data")
+	errChecksum = errors.New("checksum mismatch")
+	ErrFormat   = errors.New("unknown format")
 )
 
 // Begin appends the header of a record; the payload is appended next,

@@ -123,7 +123,7 @@ func Open(opts Options, durable Position) (_ *Log, err error) {
 		}
 		number, err := strconv.ParseUint(digits, 10, 64)
 		if err != nil || number == 0 {
-			return nil, storage.Errorf(storage.Corrupt, "valuelog: %s is not the name of a file of values", entry.Name())
+			return nil, storage.Errorf(storage.Corrupt, "valuelog: unexpected file name %s", entry.Name())
 		}
 		if err := l.openFile(number, filepath.Join(opts.Dir, entry.Name())); err != nil {
 			return nil, err
@@ -155,7 +155,7 @@ func (l *Log) openFile(number uint64, path string) error {
 		return nil
 	}
 	if v.length < l.durable.Length {
-		return storage.Errorf(storage.Corrupt, "valuelog: %s has %d bytes, and had %d", path, v.length, l.durable.Length)
+		return storage.Errorf(storage.Corrupt, "valuelog: %s is truncated: %d bytes, expected %d", path, v.length, l.durable.Length)
 	}
 	v.length, v.synced = l.durable.Length, false
 	return f.Truncate(int64(v.length))
@@ -330,7 +330,7 @@ func (l *Log) Walk(number uint64, visit func(p Pointer, key []byte) error) error
 	for offset := uint64(0); offset < v.length; {
 		b := buf[:min(uint64(len(buf)), v.length-offset)]
 		if len(b) < headerSize {
-			return v.damaged(offset, errors.New("cut off"))
+			return v.damaged(offset, errors.New("truncated record"))
 		}
 		if _, err := v.f.ReadAt(b, int64(offset)); err != nil {
 			return v.damaged(offset, err)
@@ -338,7 +338,7 @@ func (l *Log) Walk(number uint64, visit func(p Pointer, key []byte) error) error
 		h := parse(b)
 		end := offset + headerSize + uint64(h.key) + uint64(h.value)
 		if end > v.length {
-			return v.damaged(offset, errors.New("longer than its file"))
+			return v.damaged(offset, errors.New("record extends past the end of the file"))
 		}
 		size := headerSize + int(h.key)
 		if size > len(b) {
