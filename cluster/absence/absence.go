@@ -18,6 +18,7 @@ const sayAgain = time.Minute
 type Log struct {
 	logger *slog.Logger
 	kind   string // "node", "region"
+	key    string // log key for the name; "node" and "region" identify the local node
 
 	mu   sync.Mutex
 	away map[string]*absence
@@ -31,7 +32,11 @@ type absence struct {
 
 // New makes a Log of others of a kind, such as "node".
 func New(logger *slog.Logger, kind string) *Log {
-	return &Log{logger: logger, kind: kind, away: map[string]*absence{}}
+	key := "remote_" + kind
+	if kind == "node" {
+		key = "peer_node"
+	}
+	return &Log{logger: logger, kind: kind, key: key, away: map[string]*absence{}}
 }
 
 // Failed says that an attempt to reach somebody has failed.
@@ -42,13 +47,13 @@ func (l *Log) Failed(name string, err error) {
 	a := l.away[name]
 	if a == nil {
 		l.away[name] = &absence{since: now, said: now, attempts: 1}
-		l.logger.Warn("cannot reach a "+l.kind, l.kind, name, "error", Reason(err))
+		l.logger.Warn("cannot reach a "+l.kind, l.key, name, "error", Reason(err))
 		return
 	}
 	a.attempts++
 	if now.Sub(a.said) >= sayAgain {
 		a.said = now
-		l.logger.Warn("still cannot reach a "+l.kind, l.kind, name, "for", now.Sub(a.since).Round(time.Second), "attempts", a.attempts, "error", Reason(err))
+		l.logger.Warn("still cannot reach a "+l.kind, l.key, name, "for", now.Sub(a.since).Round(time.Second), "attempts", a.attempts, "error", Reason(err))
 	}
 }
 
@@ -58,7 +63,7 @@ func (l *Log) Reached(name string) {
 	defer l.mu.Unlock()
 	if a := l.away[name]; a != nil {
 		delete(l.away, name)
-		l.logger.Info("reached a "+l.kind+" again", l.kind, name, "after", time.Since(a.since).Round(time.Millisecond), "attempts", a.attempts)
+		l.logger.Info("reached a "+l.kind+" again", l.key, name, "after", time.Since(a.since).Round(time.Millisecond), "attempts", a.attempts)
 	}
 }
 

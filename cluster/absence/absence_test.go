@@ -30,11 +30,11 @@ func TestAbsence(t *testing.T) {
 		l.Reached("b")
 		l.Reached("b")
 		l.Failed("b", errors.New("reset"))
-		want := `msg="cannot reach a node" node=b error=refused
-msg="still cannot reach a node" node=b for=1m0s attempts=2401 error=refused
-msg="still cannot reach a node" node=b for=2m0s attempts=4801 error=refused
-msg="reached a node again" node=b after=2m30s attempts=6000
-msg="cannot reach a node" node=b error=reset
+		want := `msg="cannot reach a node" peer_node=b error=refused
+msg="still cannot reach a node" peer_node=b for=1m0s attempts=2401 error=refused
+msg="still cannot reach a node" peer_node=b for=2m0s attempts=4801 error=refused
+msg="reached a node again" peer_node=b after=2m30s attempts=6000
+msg="cannot reach a node" peer_node=b error=reset
 `
 		if out.String() != want {
 			t.Errorf("the log says\n%s, not\n%s", out.String(), want)

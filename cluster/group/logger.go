@@ -17,6 +17,9 @@ func raftLogger(to *slog.Logger) hclog.Logger {
 	return l
 }
 
+// raftKeys renames the fields of hashicorp/raft that a group's log records already have.
+var raftKeys = map[string]string{"peer": "remote_peer", "node": "raft_node", "time": "elapsed"}
+
 type logSink struct{ to *slog.Logger }
 
 var _ hclog.SinkAdapter = logSink{}
@@ -36,6 +39,9 @@ func (s logSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 		return
 	}
 	for i, arg := range args {
+		if key, ok := arg.(string); ok && i%2 == 0 && raftKeys[key] != "" {
+			args[i] = raftKeys[key]
+		}
 		if f, ok := arg.(hclog.Format); ok && len(f) > 0 {
 			args[i] = fmt.Sprintf(fmt.Sprint(f[0]), f[1:]...)
 		}

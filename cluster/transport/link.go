@@ -128,7 +128,7 @@ func (l *link) run() {
 // replaced at once; else the other node is taken to be away for a while.
 func (l *link) lost(worked bool, err error) {
 	if worked {
-		l.t.options.Logger.Debug("lost the stream to a node", "node", l.to, "lane", l.lane, "error", err)
+		l.t.options.Logger.Debug("lost the stream to a node", "peer_node", l.to, "lane", l.lane, "error", err)
 		l.backoff = 0
 		l.fail(false, err)
 		l.signal()

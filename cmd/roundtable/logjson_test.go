@@ -1,0 +1,32 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestLoggerRenamesRepeatedKeys(t *testing.T) {
+	for format, want := range map[string]string{
+		"json": `"level":"WARN","msg":"m","node":"a","node_2":"b","level_2":7}`,
+		"text": `level=WARN msg=m node=a node_2=b level_2=7`,
+	} {
+		file, err := os.Create(filepath.Join(t.TempDir(), "stderr"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer file.Close()
+		stderr := os.Stderr
+		os.Stderr = file
+		logger, err := newLogger("info", format)
+		os.Stderr = stderr
+		if err != nil {
+			t.Fatal(err)
+		}
+		logger.With("node", "a").Warn("m", "node", "b", "level", 7)
+		if got, err := os.ReadFile(file.Name()); err != nil || !strings.Contains(string(got), want) {
+			t.Errorf("%s: got %s, %v, want %s", format, got, err, want)
+		}
+	}
+}
