@@ -307,7 +307,7 @@ func TestWriteTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		"7.50", "\n    get-strong, 256 bytes ", "\n    batch-get ", "p99* is", "3 times", "put, 1 clients, 500/s: 9 operations", "the first error was: oh",
+		"7.50", "\n    get-strong, 256 bytes ", "\n    batch-get ", "p99* is", "3 read-modify-write retries", "put, 1 clients, 500/s: 9 operations", "the first error was: oh",
 	} {
 		if !strings.Contains(text.String(), want) {
 			t.Errorf("%q is not in\n%s", want, text.String())
