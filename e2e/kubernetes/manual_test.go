@@ -13,7 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/manual/document"
 )
 
-// typist types what deploy/README.md says, in a folder with the files that it names.
+// typist types what docs/kubernetes.md says, in a folder with the files that it names.
 type typist struct {
 	t      *testing.T
 	dir    string
@@ -25,7 +25,7 @@ var files = map[string]string{"Install a region": "eu.yaml", "Link two regions":
 
 func newTypist(t *testing.T) *typist {
 	t.Helper()
-	y := &typist{t: t, dir: t.TempDir(), blocks: document.Read(t, "../../deploy/README.md")}
+	y := &typist{t: t, dir: t.TempDir(), blocks: document.Read(t, "../../docs/kubernetes.md")}
 	deploy, err := filepath.Abs("../../deploy")
 	if err != nil {
 		t.Fatal(err)
@@ -63,7 +63,7 @@ func (y *typist) follow(section string) {
 		}
 	}
 	if typed == 0 {
-		y.t.Fatalf("deploy/README.md has nothing to type under %q", section)
+		y.t.Fatalf("docs/kubernetes.md has nothing to type under %q", section)
 	}
 	y.t.Logf("%s: done after %v", section, time.Since(begin).Round(time.Second))
 }

@@ -1,4 +1,4 @@
-// Package kubernetes holds the chart in deploy/kubernetes to what deploy/README.md says of
+// Package kubernetes holds the chart in deploy/kubernetes to what docs/kubernetes.md says of
 // it. What a release is made of is looked at everywhere; on a real Kubernetes, which
 // `make kubernetes-test` starts, the document is followed word by word while clients read and
 // write.
@@ -70,7 +70,7 @@ func TestCluster(t *testing.T) {
 		t.Errorf("a new node had others restarted: %s were there, and now %s", upgraded, now)
 	}
 
-	y.follow("Take nodes away")
+	y.follow("Remove nodes")
 	settled(t, eu, 3)
 	load.held("while a node was taken away")
 
@@ -84,7 +84,7 @@ func TestCluster(t *testing.T) {
 	}
 
 	load.stop()
-	y.follow("Put a release back on its volumes")
+	y.follow("Reinstall on existing volumes")
 	settled(t, eu, 3)
 	y.upgraded()
 	load.check("after the release was put back")
@@ -92,7 +92,7 @@ func TestCluster(t *testing.T) {
 	y.follow("Link two regions")
 	twoRegions(t, eu, us)
 
-	y.follow("Have clients connect by https")
+	y.follow("Enable HTTPS for clients")
 	out, err := secure(t, eu, filepath.Join(y.dir, "certs", "ca.pem")).ListTables(t.Context(), nil)
 	if err != nil || len(out.TableNames) != 4 {
 		t.Errorf("by https there are the tables %v: %v", out, err)

@@ -1,4 +1,4 @@
-// Package lost walks through the table in deploy/README.md of what an operator does when
+// Package lost walks through the table in docs/disaster-recovery.md of what an operator does when
 // something is lost or put back, row by row, with real processes.
 package lost
 
@@ -26,34 +26,34 @@ const table = "orders"
 
 // walks are by the first cells of the table's rows.
 var walks = map[string]func(*testing.T, *place){
-	"a node or its machine stops":                                nodeStops,
-	"one disk is lost":                                           oneDiskLost,
-	"a node's encryption key is lost":                            keyLost,
-	"one disk is put back to an earlier copy":                    oneDiskBack,
-	"two of three disks are lost":                                twoDisksLost,
-	"all disks of a region are lost":                             regionLost,
-	"all disks of a region are put back to copies of one moment": regionBack,
-	"a region is gone for good":                                  regionGone,
-	"one of three regions is gone that share a table with `MultiRegionConsistency` `STRONG`": sharingRegionLost,
-	"two of those three regions are gone for good":                                           twoSharingRegionsLost,
-	"all regions are put back to copies":                                                     allBack,
-	"a data directory was copied, and runs twice":                                            runsTwice,
-	"nodes were started without seeds, and founded a region each":                            regionsOfOne,
-	"a node is started with another `--cluster`, `--region` or `--node-id`":                  misnamed,
+	"a node or its machine stops":                                           nodeStops,
+	"one disk is lost":                                                      oneDiskLost,
+	"a node's encryption key is lost":                                       keyLost,
+	"one disk is rolled back":                                               oneDiskBack,
+	"two of three disks are lost":                                           twoDisksLost,
+	"all disks of a region are lost":                                        regionLost,
+	"a region is restored from simultaneous snapshots":                      regionBack,
+	"a region is permanently lost":                                          regionGone,
+	"one region of a strong table is lost":                                  sharingRegionLost,
+	"two regions of a strong table are lost":                                twoSharingRegionsLost,
+	"all regions are restored from snapshots":                               allBack,
+	"a copied data directory runs twice":                                    runsTwice,
+	"nodes without seeds bootstrapped separate clusters":                    regionsOfOne,
+	"a node is started with another `--cluster`, `--region` or `--node-id`": misnamed,
 }
 
 func TestEachRow(t *testing.T) {
-	text, err := os.ReadFile("../../deploy/README.md")
+	text, err := os.ReadFile("../../docs/disaster-recovery.md")
 	must(t, err)
-	_, section, ok := strings.Cut(string(text), "### What is lost or put back\n")
+	_, section, ok := strings.Cut(string(text), "## Failure scenarios\n")
 	if !ok {
-		t.Fatal("deploy/README.md has no such section")
+		t.Fatal("docs/disaster-recovery.md has no such section")
 	}
-	section, _, _ = strings.Cut(section, "\n### ")
+	section, _, _ = strings.Cut(section, "\n## ")
 	rows := 0
 	for line := range strings.Lines(section) {
 		cells := strings.Split(line, "|")
-		if len(cells) != 5 || strings.HasPrefix(line, "|--") || strings.HasPrefix(line, "| what") {
+		if len(cells) != 5 || strings.HasPrefix(line, "|--") || strings.HasPrefix(line, "| Failure") {
 			continue
 		}
 		rows++

@@ -10,19 +10,18 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/harness"
-	"github.com/roundtabledb/roundtable/e2e/manual/document"
 	"github.com/roundtabledb/roundtable/region/auth"
 )
 
-// The configuration of deploy/README.md founds a region, with the access key there,
-// and its commands look at that.
+// The configuration of docs/machines.md founds a region, with the access key there,
+// and the examples of the other operator pages run against it.
 func TestDeployReadme(t *testing.T) {
 	m := &machines{t: t, ports: harness.ClaimPorts(t), taken: map[string]string{}, dir: harness.Dir(t)}
 	term := installed(t).terminal()
-	for _, b := range document.Read(t, "../../deploy/README.md") {
+	for _, b := range readPages(t, operatorPages) {
 		switch {
 		case b.Skip != "":
-			t.Logf("deploy/README.md:%d is not run: %s\n%s", b.Line, b.Skip, b.Text)
+			t.Logf("%s:%d is not run: %s\n%s", b.File, b.Line, b.Skip, b.Text)
 		case b.Language == "yaml":
 			m.config = b.Text
 		case b.Language == "ini":
@@ -30,12 +29,12 @@ func TestDeployReadme(t *testing.T) {
 			m.start(term)
 		case b.Language == "json":
 			if _, _, err := auth.ParseKeys([]byte(b.Text)); err != nil {
-				t.Errorf("deploy/README.md:%d: %v", b.Line, err)
+				t.Errorf("%s:%d: %v", b.File, b.Line, err)
 			}
 		case b.Language == "sh":
 			term.run(m.here(b.Text))
 		default:
-			t.Errorf("deploy/README.md:%d: nobody has said how to run %s", b.Line, b.Language)
+			t.Errorf("%s:%d: nobody has said how to run %s", b.File, b.Line, b.Language)
 		}
 	}
 	key := regexp.MustCompile(`key_id = (.+)\naws_secret_access_key = (.+)\n`).FindStringSubmatch(m.credentials)

@@ -1,4 +1,4 @@
-// Package manual runs what README.md and deploy/README.md tell their readers to
+// Package manual runs what README.md and the pages in docs/ tell their readers to
 // type, as it stands there, in a shell with nothing set and an empty home. So it
 // does with what the program prints to be tried.
 //
@@ -7,6 +7,7 @@
 //	<!-- test: stays up on 8000 -->   its last command goes on, and takes ports from this one on
 //	<!-- test: not run: REASON -->    it cannot be run here
 //
+// A block of language "text" is output that the preceding commands must print.
 // The ports that documents name are replaced by free ones.
 package manual
 
@@ -19,6 +20,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/roundtabledb/roundtable/e2e/harness"
@@ -47,7 +49,7 @@ func TestReadme(t *testing.T) {
 		t.Skip("the whole README is not short")
 	}
 	needClients(t)
-	blocks := document.Read(t, "../../README.md")
+	blocks := readPages(t, developerPages)
 	d := developersDesk(t)
 	second := d.terminal()
 	ports := choosePorts(t, blocks)
@@ -60,22 +62,27 @@ func TestReadme(t *testing.T) {
 			t.Error("the demo has left its data")
 		}
 	}()
+	output := ""
 	for _, b := range blocks {
 		text := ports.in(b.Text)
 		switch {
 		case b.Language == "":
 		case b.Skip != "":
-			t.Logf("README.md:%d is not run: %s\n%s", b.Line, b.Skip, b.Text)
+			t.Logf("%s:%d is not run: %s\n%s", b.File, b.Line, b.Skip, b.Text)
+		case b.Language == "text":
+			if !strings.Contains(normalize(output), normalize(text)) {
+				t.Errorf("%s:%d shows\n%sbut the commands printed\n%s", b.File, b.Line, text, output)
+			}
 		case b.Language == "python":
 			second.python(text)
 		case b.Language != "sh":
-			t.Errorf("README.md:%d: nobody has said how to run %s", b.Line, b.Language)
+			t.Errorf("%s:%d: nobody has said how to run %s", b.File, b.Line, b.Language)
 		case b.Port != "":
 			try, end := d.terminal().stay(text, fmt.Sprintf("ROUNDTABLE_PORT=%d", ports.of(b.Port)))
 			ends = append(ends, end)
 			d.terminal().run(try)
 		default:
-			second.run(text)
+			output = second.run(text)
 		}
 	}
 }

@@ -87,8 +87,8 @@ func (term *terminal) command(ctx context.Context, script string) *exec.Cmd {
 	return cmd
 }
 
-// run types a script, and fails the test if one of its commands fails.
-func (term *terminal) run(script string) {
+// run types a script, and fails the test if one of its commands fails. It returns the output.
+func (term *terminal) run(script string) string {
 	term.t.Helper()
 	ctx, cancel := context.WithTimeout(term.t.Context(), 3*time.Minute)
 	defer cancel()
@@ -100,6 +100,7 @@ func (term *terminal) run(script string) {
 	}
 	const shown = 2000
 	term.t.Logf("%s%.*s", script, shown, out)
+	return string(out)
 }
 
 // python runs a program where the exported variables hold.

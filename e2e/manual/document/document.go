@@ -11,6 +11,8 @@ import (
 
 // Block is a fenced block of a document.
 type Block struct {
+	// File is the path of the document.
+	File string
 	// Heading is that of the section around it.
 	Heading string
 	// Line is where it begins in its file, and Language what its fence says.
@@ -46,6 +48,7 @@ func Read(t *testing.T, name string) []Block {
 		case inside:
 			next.Text += line + "\n"
 		case begins != nil:
+			next.File = name
 			next.Heading, next.Line, next.Language, inside = heading, i+1, begins[1], true
 		case strings.HasPrefix(line, "    "):
 			t.Errorf("%s:%d: nobody can tell whether this is to be typed: give it a fence", name, i+1)
