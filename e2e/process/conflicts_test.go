@@ -59,7 +59,7 @@ func TestConflictsOfAllRegions(t *testing.T) {
 
 	for want, args := range map[string][]string{
 		"specify a remote region": {"replication", "pause", "orders", ap.Name},
-		"has no replica":     {"replication", "resume", "orders", "eu-wset-1"},
+		"has no replica":          {"replication", "resume", "orders", "eu-wset-1"},
 	} {
 		if p := begin(ap, args...); p.Wait(ctx) == nil || !strings.Contains(p.Output(), want) {
 			t.Errorf("%q: %s", args, p.Output())
