@@ -8,6 +8,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage/change"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/journal"
+	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
@@ -90,9 +92,9 @@ type applier struct {
 	// at hand is not beyond it, which only a fault allows.
 	reached uint64
 	again   bool
-	// told and clashed are when events and clashes happened.
-	told, clashed ages
-	trimming      trimBudget
+	// journal writes stream and conflict records.
+	journal  journal.Writer
+	trimming trimBudget
 
 	// countItems and maxCollection are the constants of these names, but in tests.
 	countItems    int
@@ -104,15 +106,16 @@ type applier struct {
 	locks  locks
 
 	// reused memory
-	key, scratch, sawn []byte
-	decoded            command.Command
+	key, scratch, vector []byte
+	decoded              command.Command
 }
 
 func newApplier(p *Partition, m Meta, consumers map[string]ConsumerState, table *sessions) applier {
 	a := applier{p: p, meta: m, sessions: table, overlay: make(map[string]int), countItems: countItems, maxCollection: maxCollection}
-	a.meta.Counts = m.Counts.clone()
+	a.meta.Counts = m.Counts.Clone()
 	a.consumers, a.fenced = consumers, hasFence(consumers)
 	p.readFenced.Store(hasReadFence(consumers))
+	a.journal = journal.Writer{Journal: p.journal}
 	a.reached = m.AppliedIndex
 	for name := range consumers {
 		if isRegion(name) {
@@ -125,7 +128,7 @@ func newApplier(p *Partition, m Meta, consumers map[string]ConsumerState, table 
 func (a *applier) apply(entries []Entry, results [][]command.Result, keepAll bool) error {
 	kept := 0
 	for i := range entries {
-		if a.meta.counting() {
+		if a.meta.Counting() {
 			if err := a.commit(); err != nil { // see countMore
 				return err
 			}
@@ -137,7 +140,7 @@ func (a *applier) apply(entries []Entry, results [][]command.Result, keepAll boo
 		if !keepAll && len(results[i]) > 0 && i > kept {
 			results[kept], kept = nil, i
 		}
-		if a.batch.Bytes() >= commitBytes || a.tokens.turned {
+		if a.batch.Bytes() >= commitBytes || a.tokens.newPeriod {
 			if err := a.commit(); err != nil {
 				return err
 			}
@@ -165,7 +168,7 @@ func (a *applier) entry(e *Entry) ([]command.Result, error) {
 	a.index, a.logged, a.start = e.Index, 0, a.batch.Len()
 	a.setTime(&batch)
 	a.trimming = newTrimBudget(&a.meta)
-	if a.meta.counting() && slices.ContainsFunc(batch.Commands, configures) {
+	if a.meta.Counting() && slices.ContainsFunc(batch.Commands, isConfigure) {
 		if err := a.countMore(); err != nil {
 			return nil, err
 		}
@@ -196,7 +199,7 @@ func (a *applier) entry(e *Entry) ([]command.Result, error) {
 	if err := a.trimTokens(); err != nil {
 		return nil, err
 	}
-	if err := a.trimClashes(); err != nil {
+	if err := a.trimConflicts(); err != nil {
 		return nil, err
 	}
 	a.sessions.flush(&a.batch, a.p.ks, a.p.group, e.Index)
@@ -206,7 +209,7 @@ func (a *applier) entry(e *Entry) ([]command.Result, error) {
 // setTime begins an entry: by its own rules, and at its own time.
 func (a *applier) setTime(b *command.Batch) {
 	a.level, a.time = b.Level, min(b.Time, maxTime)
-	a.tokens.turned = false
+	a.tokens.newPeriod = false
 	a.meta.Level = max(a.meta.Level, b.Level)
 	if b.Level < command.SecondLevel {
 		a.millis = a.time.Millis()
@@ -217,7 +220,7 @@ func (a *applier) setTime(b *command.Batch) {
 	// not that one's entries have made versions.
 	a.meta.WallMillis = max(a.meta.WallMillis, min(b.WallMillis, maxTime.Millis()))
 	a.millis = a.meta.WallMillis
-	a.tokens.turned = tokenPeriod(a.millis) != before
+	a.tokens.newPeriod = tokenPeriod(a.millis) != before
 	a.time = max(a.time, version.FromMillis(a.millis))
 	a.meta.MaxTime = max(a.meta.MaxTime, a.time)
 }
@@ -262,7 +265,7 @@ func (a *applier) execute(c *command.Command, prior []byte, res *command.Result)
 			return nil
 		}
 		if c.Txn != nil {
-			return a.once(c, res)
+			return a.transactOnce(c, res)
 		}
 		return a.transact(c, res)
 	case command.Consumer:
@@ -274,7 +277,7 @@ func (a *applier) execute(c *command.Command, prior []byte, res *command.Result)
 		}
 		return nil
 	case command.Turn:
-		a.turn(c.Turn, res)
+		a.beginGCRound(c.Turn, res)
 		return nil
 	case command.Trim:
 		return a.applyTrim(c.Trim, res)
@@ -301,7 +304,7 @@ func (a *applier) change(c *command.Command, prior []byte, res *command.Result) 
 		return nil
 	}
 	if c.Txn != nil {
-		if joins, err := a.join(c, res); err != nil || !joins {
+		if joins, err := a.admitLock(c, res); err != nil || !joins {
 			return err
 		}
 	}
@@ -329,7 +332,7 @@ func (a *applier) change(c *command.Command, prior []byte, res *command.Result) 
 		}
 		effect.action = note
 	case c.Kind == command.Merge && res.Err == nil:
-		if res.Seq, err = a.clash(c, &old, foreseen); err != nil {
+		if res.Seq, err = a.detectConflict(c, &old, foreseen); err != nil {
 			return err
 		}
 	}
@@ -349,7 +352,7 @@ func (a *applier) checkKey(key []byte) *storage.Error {
 // before is the state that c meets. If it is foreseen, from c's prior, then it has no
 // Item, and c's condition holds.
 func (a *applier) before(c *command.Command, prior []byte) (old Stored, foreseen bool, err error) {
-	if len(prior) > 0 && takesPrior(c.Kind, c.Return) && !a.meta.looksBack() {
+	if len(prior) > 0 && takesPrior(c.Kind, c.Return) && !needsOldItem(&a.meta) {
 		// A prior is of the time before the entry. Whether an earlier entry has been
 		// committed by now must make no difference.
 		if n, ok := a.overlay[string(c.Key)]; !ok || n < a.start || a.faults.BelievePriors {
@@ -369,7 +372,7 @@ func (a *applier) stored(key []byte) (Stored, error) {
 		if !exists {
 			return Stored{}, nil
 		}
-		old, err := decodeRecord(record, a.p.region)
+		old, err := layout.DecodeRecord(record, a.p.region)
 		a.spent.read += len(old.Item)
 		return old, err
 	}
@@ -381,7 +384,7 @@ func (a *applier) stored(key []byte) (Stored, error) {
 }
 
 func (a *applier) itemKey(key []byte) []byte {
-	a.key = append(appendSection(a.key[:0], a.p.ks, sectionItems), key...)
+	a.key = append(layout.AppendSection(a.key[:0], a.p.ks, layout.Items), key...)
 	return a.key
 }
 
@@ -389,13 +392,13 @@ func (a *applier) itemKey(key []byte) []byte {
 func (a *applier) write(key []byte, old *Stored, v version.Version, e effect) {
 	next := Stored{Version: v, Tombstone: e.item == nil, Size: e.size, Expires: a.expiry(e.item), Saw: e.saw, OversizedKey: e.oversizedKey}
 	if e.action != adopt {
-		next.Saw = a.saw(old)
+		next.Saw = a.versionVector(old)
 	}
 	if next.Tombstone && a.level >= command.SecondLevel {
 		next.MadeMillis = a.millis
 	}
-	a.noteExpiry(key, old.Expires, next.Expires)
-	a.scratch = appendRecord(a.scratch[:0], &next)
+	a.moveTTLEntry(key, old.Expires, next.Expires)
+	a.scratch = layout.AppendRecord(a.scratch[:0], &next)
 	a.overlay[string(key)] = a.batch.Put(a.itemKey(key), a.scratch, e.item)
 	a.log(key, v, next.Tombstone, e.same)
 }
@@ -403,7 +406,7 @@ func (a *applier) write(key []byte, old *Stored, v version.Version, e effect) {
 // remove takes a key that was deleted at v out of the partition, without a trace
 // but GCFloor.
 func (a *applier) remove(key []byte, old *Stored, v version.Version) {
-	a.noteExpiry(key, old.Expires, 0)
+	a.moveTTLEntry(key, old.Expires, 0)
 	a.overlay[string(key)] = a.batch.Delete(a.itemKey(key))
 	a.meta.GCFloor = max(a.meta.GCFloor, v.Time)
 	a.p.deletions.record(key, a.meta.GCFloor)
@@ -433,8 +436,8 @@ func (a *applier) commit() error {
 		return nil
 	}
 	a.scratch = a.meta.Append(a.scratch[:0])
-	a.batch.Put(metaKey(p.ks, p.group), a.scratch)
-	moved := a.locks.moved
+	a.batch.Put(layout.MetaKey(p.ks, p.group), a.scratch)
+	moved := a.locks.dirty
 	if moved {
 		p.locked.set(max(len(a.locks.items), 1)) // readers may see either state
 	}
@@ -443,16 +446,17 @@ func (a *applier) commit() error {
 	}
 	if moved {
 		p.locked.set(len(a.locks.items))
-		p.undone.Store(int64(len(a.locks.decisions)))
-		a.locks.moved = false
+		p.undone.Store(int64(len(a.locks.commitRecords)))
+		a.locks.dirty = false
 	}
 	a.batch.Reset()
-	a.fresh, a.told.fresh, a.clashed.fresh = a.fresh[:0], a.told.fresh[:0], a.clashed.fresh[:0]
+	a.fresh = a.fresh[:0]
+	a.journal.Committed()
 	clear(a.overlay)
-	clear(a.tokens.fresh)
+	clear(a.tokens.pending)
 	clear(a.collections)
 	m := a.meta
-	m.Counts = m.Counts.clone()
+	m.Counts = m.Counts.Clone()
 	p.meta.Store(&m)
 	if a.consumersMoved {
 		a.publishConsumers()

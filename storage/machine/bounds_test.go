@@ -11,6 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/expr"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
@@ -59,17 +60,17 @@ func TestWorstInputFitsEveryRecord(t *testing.T) {
 	m, view := r.p.Meta(), e.View()
 	defer view.Close()
 	m.Streams = slices.Repeat([]Stream{{ID: 1 << 63, First: 1 << 63, End: 1 << 63, ClosedMillis: maxTime.Millis()}}, limits.MaxRetainedStreams)
-	largest := map[byte]int{sectionMeta: len(m.Append(nil))}
-	if err := visit(view, r.p.ks, &m, func(key, value []byte) error {
+	largest := map[byte]int{layout.Metadata: len(m.Append(nil))}
+	if err := layout.Visit(view, r.p.ks, &m, func(key, value []byte) error {
 		largest[key[0]] = max(largest[key[0]], len(value))
 		return nil
 	}); err != nil {
 		t.Fatal(err)
 	}
 	for section, limit := range map[byte]int{
-		sectionItems: limits.MaxItemRecordBytes, sectionLocks: limits.MaxLockRecordBytes, sectionDecisions: limits.MaxCommitRecordBytes,
-		sectionClashes: limits.MaxConflictRecordBytes, sectionEvents: limits.MaxStreamRecordBytes, sectionChanges: limits.MaxChangeRecordBytes,
-		sectionSessions: limits.MaxSessionRecordBytes, sectionMeta: limits.MaxMetaRecordBytes,
+		layout.Items: limits.MaxItemRecordBytes, layout.Locks: limits.MaxLockRecordBytes, layout.CommitRecords: limits.MaxCommitRecordBytes,
+		layout.Conflicts: limits.MaxConflictRecordBytes, layout.StreamRecords: limits.MaxStreamRecordBytes, layout.Changes: limits.MaxChangeRecordBytes,
+		layout.Sessions: limits.MaxSessionRecordBytes, layout.Metadata: limits.MaxMetaRecordBytes,
 	} {
 		if got := largest[section]; got == 0 || got > limit {
 			t.Errorf("the largest record of section %c has %d bytes, the limit is %d", section, got, limit)
@@ -80,7 +81,7 @@ func TestWorstInputFitsEveryRecord(t *testing.T) {
 	if slices.ContainsFunc(chunks, func(c []byte) bool { return len(c) > limits.MaxSnapshotChunkBytes }) {
 		t.Error("a snapshot chunk is over the limit")
 	}
-	reg := registry(t, memory(t))
+	reg := openRegistry(t, memory(t))
 	if _, err := reg.Create(4, Meta{Group: 7, Table: "t"}); err != nil {
 		t.Fatal(err)
 	}

@@ -6,26 +6,25 @@ import (
 	"slices"
 
 	"github.com/roundtabledb/roundtable/storage/change"
-	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 const (
-	// trimStep is how many records an entry trims beyond as many as it added twice
-	// over: the log shrinks even while writes go on, and no entry does much.
+	// trimStep is how many records an entry trims in addition to twice the number it added. The log
+	// therefore shrinks under load, with bounded work per entry.
 	trimStep = 64
-	// trimPacked is trimStep where a record can have more than one change, so that
-	// it has to be looked at.
+	// trimPacked replaces trimStep for records that can hold several changes, since trimming must read
+	// them.
 	trimPacked = 16
 )
 
-// changeRecord is a record of the change log: the number of its first change and how
-// many it has.
+// changeRecord is the range of sequence numbers in one change log record.
 type changeRecord struct{ first, count uint64 }
 
-// log notes what happened to a key, if anybody follows.
+// log appends a change to the change log if a consumer is registered.
 func (a *applier) log(key []byte, v version.Version, tombstone, same bool) {
 	a.meta.MaxTime = max(a.meta.MaxTime, v.Time)
 	if len(a.consumers) == 0 {
@@ -45,7 +44,7 @@ func (a *applier) log(key []byte, v version.Version, tombstone, same bool) {
 	}
 }
 
-// flushChanges ends a record of changes. No record is of two entries.
+// flushChanges writes the buffered changes as one record. A record never spans entries.
 func (a *applier) flushChanges() {
 	first, count, head, rest := a.changes.Take(a.scratch[:0])
 	if a.scratch = head; count > 0 {
@@ -54,13 +53,13 @@ func (a *applier) flushChanges() {
 }
 
 func (a *applier) putChanges(r changeRecord, record ...[]byte) {
-	a.batch.Put(changeKey(a.p.ks, a.p.group, r.first), record...)
+	a.batch.Put(layout.ChangeKey(a.p.ks, a.p.group, r.first), record...)
 	a.fresh = append(a.fresh, r)
 	a.logged++
 }
 
-// trim deletes changes that every consumer is done with, a bounded number of
-// them. It runs once per entry, so that it does the same on every peer.
+// trim deletes a bounded number of changes that all consumers have processed. It runs once per
+// entry, so all peers delete the same.
 func (a *applier) trim() error {
 	next := a.meta.NextSeq
 	for name, c := range a.consumers {
@@ -71,7 +70,7 @@ func (a *applier) trim() error {
 	if a.meta.Level < command.SecondLevel { // all records have one change
 		upto := min(next, a.meta.FirstSeq+trimStep+2*uint64(a.logged))
 		for ; a.meta.FirstSeq < upto; a.meta.FirstSeq++ {
-			a.batch.Delete(changeKey(a.p.ks, a.p.group, a.meta.FirstSeq))
+			a.batch.Delete(layout.ChangeKey(a.p.ks, a.p.group, a.meta.FirstSeq))
 		}
 		return nil
 	}
@@ -81,31 +80,30 @@ func (a *applier) trim() error {
 			return err
 		}
 		if a.meta.FirstSeq+count > next {
-			return nil // somebody needs the rest
+			return nil // a consumer still needs part of the record
 		}
-		a.batch.Delete(changeKey(a.p.ks, a.p.group, a.meta.FirstSeq))
+		a.batch.Delete(layout.ChangeKey(a.p.ks, a.p.group, a.meta.FirstSeq))
 		a.meta.FirstSeq += count
 	}
 	return nil
 }
 
-// changesAt is how many changes the record has that begins with the one given.
+// changesAt returns the number of changes in the record that starts at first.
 func (a *applier) changesAt(first uint64) (uint64, error) {
 	i, found := slices.BinarySearchFunc(a.fresh, first, func(r changeRecord, first uint64) int { return cmp.Compare(r.first, first) })
 	if found {
 		return a.fresh[i].count, nil
 	}
-	record, _, err := a.p.engine.Find(changeKey(a.p.ks, a.p.group, first))
+	record, _, err := a.p.engine.Find(layout.ChangeKey(a.p.ks, a.p.group, first))
 	if err != nil {
-		return 0, fmt.Errorf("the changes from %d on: %w", first, err)
+		return 0, fmt.Errorf("read change log record %d: %w", first, err)
 	}
 	return change.Count(record)
 }
 
-// Changes returns changes after a sequence number, in order, at most limit
-// of them. It returns none when there are none yet, and ErrTrimmed when some that
-// were asked for are no longer kept, which cannot happen to a registered
-// consumer that asks from where it stands.
+// Changes returns up to limit changes after a sequence number, in order, without waiting. It
+// returns ErrTrimmed if some were deleted, which cannot happen to a registered consumer that reads
+// from its cursor.
 func (p *Partition) Changes(after uint64, limit int) ([]change.Change, error) {
 	if err := p.usable(); err != nil {
 		return nil, err
@@ -118,7 +116,7 @@ func (p *Partition) Changes(after uint64, limit int) ([]change.Change, error) {
 	defer view.Close()
 	changes, err := p.changes(view, after+1, next, after, limit)
 	if err == nil && len(changes) == 0 {
-		// The next one is in the midst of a record, or gone.
+		// The next change is in the middle of a record, or was trimmed.
 		var first uint64
 		if first, err = p.recordBefore(view, after+1); err == nil {
 			changes, err = p.changes(view, first, next, after, limit)
@@ -133,13 +131,13 @@ func (p *Partition) Changes(after uint64, limit int) ([]change.Change, error) {
 	return changes, p.usable()
 }
 
-// changes reads records from the one that begins with first on, and returns what is
-// after a number. It returns nothing if there is no such record.
+// changes returns the changes numbered above after, reading from the record that starts at first.
+// It returns nothing if no record starts there.
 func (p *Partition) changes(view *engine.View, first, next, after uint64, limit int) ([]change.Change, error) {
-	it := view.Iterate(changeKey(p.ks, p.group, first), changeKey(p.ks, p.group, next), false)
+	it := view.Iterate(layout.ChangeKey(p.ks, p.group, first), layout.ChangeKey(p.ks, p.group, next), false)
 	defer it.Close()
 	var changes []change.Change
-	for len(changes) < limit && it.Next() && sequenceOf(it.Key()) == first {
+	for len(changes) < limit && it.Next() && layout.Sequence(it.Key()) == first {
 		value, err := it.Value()
 		if err != nil {
 			return nil, err
@@ -156,18 +154,12 @@ func (p *Partition) changes(view *engine.View, first, next, after uint64, limit 
 	return changes[:min(limit, len(changes))], it.Err()
 }
 
-// recordBefore is where the last record begins that does so before a change.
+// recordBefore returns the start of the last record that starts before seq.
 func (p *Partition) recordBefore(view *engine.View, seq uint64) (uint64, error) {
-	it := view.Iterate(changeKey(p.ks, p.group, 0), changeKey(p.ks, p.group, seq), true)
+	it := view.Iterate(layout.ChangeKey(p.ks, p.group, 0), layout.ChangeKey(p.ks, p.group, seq), true)
 	defer it.Close()
 	if !it.Next() {
 		return 0, it.Err()
 	}
-	return sequenceOf(it.Key()), nil
-}
-
-// sequenceOf is the number in a changeKey.
-func sequenceOf(key []byte) uint64 {
-	r := codec.Reader{Rest: key[sectionSize+8:]}
-	return r.Uint64()
+	return layout.Sequence(it.Key()), nil
 }

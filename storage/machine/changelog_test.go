@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/layout"
 )
 
 // TestChangesInRecords reads a log that was begun at the first level, from each of
@@ -72,7 +73,7 @@ func TestChangesInRecords(t *testing.T) {
 // records is how many there are in the change log.
 func (r *rig) records() (n int) {
 	for _, line := range dump(r, r.p.engine, r.p.ks) {
-		if line[0] == sectionChanges {
+		if line[0] == layout.Changes {
 			n++
 		}
 	}

@@ -11,59 +11,45 @@ import (
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/index"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
-// An item collection is all items of one partition key, with what local indexes have of them.
-// Where there are such indexes, the partition keeps its size:
+// An item collection is all items with one partition key, plus their LSI projections. If the table
+// has an LSI, the partition tracks the size of each collection:
 //
-//	keyspace u64 | 'o' | key as far as the sort key → uvarint
+//	keyspace u64 | 'o' | encoded partition key → uvarint
 //
-// Sizes of collections that Counts has not come to yet are missing, or lack items.
+// Sizes are missing or partial for collections that the counting scan has not passed.
 
-// Measure is how far a partition knows the sizes of its item collections.
-type Measure uint8
-
-// They are kept from command.FifthLevel on, where there are local indexes.
-const (
-	unmeasured Measure = iota
-	measuring
-	measured
-)
-
-// measurable is what new settings make of the sizes.
-func (a *applier) measurable() Measure {
+// nextCollectionState returns the state of the collection sizes after a change of settings.
+func (a *applier) nextCollectionState() Measure {
 	switch {
-	case !a.meta.local():
-		return unmeasured
-	case a.meta.Counts != nil && a.meta.Counts.Collections != unmeasured:
+	case !a.meta.HasLocalIndex():
+		return layout.Unmeasured
+	case a.meta.Counts != nil && a.meta.Counts.Collections != layout.Unmeasured:
 		return a.meta.Counts.Collections
 	case a.level < command.FifthLevel:
-		return unmeasured
+		return layout.Unmeasured
 	case a.meta.Items == 0:
-		return measured
+		return layout.Measured
 	}
-	return measuring
+	return layout.Measuring
 }
 
-// local reports whether there are local indexes.
-func (m *Meta) local() bool {
-	return m.Settings != nil && slices.ContainsFunc(m.Settings.Indexes, func(d index.Definition) bool { return d.Local })
-}
-
-// maxCollection is the limit of DynamoDB.
+// maxCollection is DynamoDB's limit on the size of an item collection.
 const maxCollection = 10 << 30
 
-// localIndex is a local index of the settings, nil where sizes are not kept.
-func (m *Meta) localIndex() *index.Definition {
-	if m.Counts == nil || m.Counts.Collections == unmeasured {
+// collectionIndex returns an LSI of the table, or nil if collection sizes are not tracked.
+func collectionIndex(m *Meta) *index.Definition {
+	if m.Counts == nil || m.Counts.Collections == layout.Unmeasured {
 		return nil
 	}
 	return &m.Settings.Indexes[slices.IndexFunc(m.Settings.Indexes, func(d index.Definition) bool { return d.Local })]
 }
 
-// weight is what an item adds to its collection.
-func (a *applier) weight(key []byte, s *Stored) (int64, error) {
+// sizeInCollection returns the size of an item plus that of its LSI projections.
+func (a *applier) sizeInCollection(key []byte, s *Stored) (int64, error) {
 	if s.Item == nil {
 		return 0, nil
 	}
@@ -73,7 +59,7 @@ func (a *applier) weight(key []byte, s *Stored) (int64, error) {
 		if !d.Local {
 			continue
 		}
-		entry, err := s.indexEntry(a.p.ks, d, key)
+		entry, err := indexEntry(s, a.p.ks, d, key)
 		if err != nil {
 			return 0, err
 		}
@@ -89,9 +75,9 @@ func (a *applier) weight(key []byte, s *Stored) (int64, error) {
 	return total, nil
 }
 
-// collectionKey is where the size of a key's collection is, nil where none is kept.
+// collectionKey returns the engine key of an item's collection size, or nil if it is not tracked.
 func (a *applier) collectionKey(key []byte) []byte {
-	local := a.meta.localIndex()
+	local := collectionIndex(&a.meta)
 	if local == nil {
 		return nil
 	}
@@ -99,7 +85,7 @@ func (a *applier) collectionKey(key []byte) []byte {
 	if err != nil {
 		return nil // no item of a table has such a key
 	}
-	return append(appendSection(nil, a.p.ks, sectionCollections), prefix...)
+	return append(layout.AppendSection(nil, a.p.ks, layout.Collections), prefix...)
 }
 
 func (a *applier) collectionSize(at []byte) (int64, error) {
@@ -132,23 +118,23 @@ func (a *applier) putCollection(at []byte, size int64) {
 	}
 }
 
-// weigh keeps the size of a collection right when an item of it changes.
-func (a *applier) weigh(key []byte, from, to *Stored) error {
+// updateCollection adjusts a collection's size when one of its items changes.
+func (a *applier) updateCollection(key []byte, from, to *Stored) error {
 	at, c := a.collectionKey(key), a.meta.Counts
 	if at == nil {
 		return nil
 	}
-	if c.Collections == measuring && string(key) >= string(c.Next) {
-		if !bytes.HasPrefix(c.Next, at[sectionSize:]) {
-			a.putCollection(at, 0) // it is still to come, and may be gone by then
+	if c.Collections == layout.Measuring && string(key) >= string(c.Next) {
+		if !bytes.HasPrefix(c.Next, at[layout.PrefixSize:]) {
+			a.putCollection(at, 0) // drop a stale size: the scan may find no item to reset it
 		}
 		return nil
 	}
-	before, err := a.weight(key, from)
+	before, err := a.sizeInCollection(key, from)
 	if err != nil {
 		return err
 	}
-	after, err := a.weight(key, to)
+	after, err := a.sizeInCollection(key, to)
 	if err != nil || before == after {
 		return err
 	}
@@ -157,10 +143,10 @@ func (a *applier) weigh(key []byte, from, to *Stored) error {
 	return err
 }
 
-// meet adds an item that is counted to its collection. follows is the last key that was
-// counted: with its first item, a collection begins anew.
-func (a *applier) meet(key, follows []byte, s *Stored) error {
-	if a.meta.Counts.Collections != measuring || !s.Exists {
+// backfillCollection adds a scanned item to its collection. follows is the previous key scanned.
+// The first item of a collection resets its size.
+func (a *applier) backfillCollection(key, follows []byte, s *Stored) error {
+	if a.meta.Counts.Collections != layout.Measuring || !s.Exists {
 		return nil
 	}
 	at := a.collectionKey(key)
@@ -168,23 +154,23 @@ func (a *applier) meet(key, follows []byte, s *Stored) error {
 		return nil
 	}
 	var size int64
-	if bytes.HasPrefix(follows, at[sectionSize:]) {
+	if bytes.HasPrefix(follows, at[layout.PrefixSize:]) {
 		var err error
 		if size, err = a.collectionSize(at); err != nil {
 			return err
 		}
 	}
-	more, err := a.weight(key, s)
+	more, err := a.sizeInCollection(key, s)
 	a.putCollection(at, size+more)
 	return err
 }
 
-// fit has an item only be written if its collection has room for it.
-func (a *applier) fit(key []byte, old *Stored, e effect, res *command.Result) (effect, error) {
+// enforceCollectionLimit cancels a write that would exceed the collection limit.
+func (a *applier) enforceCollectionLimit(key []byte, old *Stored, e effect, res *command.Result) (effect, error) {
 	if e.action != write {
 		return e, nil
 	}
-	err := a.fits(key, old, e.item, e.size)
+	err := a.checkCollectionLimit(key, old, e.item, e.size)
 	if storage.KindOf(err) == storage.Full {
 		res.Err, res.Item = asError(err), nil
 		return effect{}, nil
@@ -192,16 +178,16 @@ func (a *applier) fit(key []byte, old *Stored, e effect, res *command.Result) (e
 	return e, err
 }
 
-// fits refuses an item that would make its collection grow beyond the limit.
-func (a *applier) fits(key []byte, old *Stored, it item.Encoded, size int) error {
-	if a.meta.localIndex() == nil || a.meta.Bytes+int64(size) <= a.maxCollection/(1+int64(len(a.meta.Settings.Indexes))) {
-		return nil // no collection is larger than all items, each of them in all indexes
+// checkCollectionLimit returns storage.Full if an item would grow its collection beyond the limit.
+func (a *applier) checkCollectionLimit(key []byte, old *Stored, it item.Encoded, size int) error {
+	if collectionIndex(&a.meta) == nil || a.meta.Bytes+int64(size) <= a.maxCollection/(1+int64(len(a.meta.Settings.Indexes))) {
+		return nil // below the limit even if every item were in every index
 	}
-	before, err := a.weight(key, old)
+	before, err := a.sizeInCollection(key, old)
 	if err != nil {
 		return err
 	}
-	after, err := a.weight(key, &Stored{Item: it, Size: size, OversizedKey: a.oversizedKey(key, it, size)})
+	after, err := a.sizeInCollection(key, &Stored{Item: it, Size: size, OversizedKey: a.oversizedKey(key, it, size)})
 	if err != nil || after <= before {
 		return err
 	}

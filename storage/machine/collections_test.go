@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/index"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -45,22 +46,21 @@ func post(t tester, kind command.Kind, pk string, sk int, v string) command.Comm
 	return c
 }
 
-// collectionsOf is what a partition has of the sizes of collections, and what there is as far
-// as it has counted.
+// collectionsOf returns the stored collection sizes and the actual ones, up to the scan position.
 func collectionsOf(t tester, p *Partition) (has, want map[string]int64) {
 	t.Helper()
 	view := p.engine.View()
 	defer view.Close()
 	m := p.Meta()
 	has, want = map[string]int64{}, map[string]int64{}
-	err := visit(view, p.ks, &m, func(key, value []byte) error {
+	err := layout.Visit(view, p.ks, &m, func(key, value []byte) error {
 		switch key[0] {
-		case sectionCollections:
+		case layout.Collections:
 			size, _ := binary.Uvarint(value)
 			has[string(key[1:])] = int64(size)
-		case sectionItems:
-			s, err := decodeRecord(value, home)
-			if err != nil || !s.Exists || m.Counts.Collections != measured && string(key[1:]) >= string(m.Counts.Next) {
+		case layout.Items:
+			s, err := layout.DecodeRecord(value, home)
+			if err != nil || !s.Exists || m.Counts.Collections != layout.Measured && string(key[1:]) >= string(m.Counts.Next) {
 				return err
 			}
 			prefix, err := schema.Collection(key[1:], item.S)
@@ -78,8 +78,7 @@ func collectionsOf(t tester, p *Partition) (has, want map[string]int64) {
 	return has, want
 }
 
-// TestCollectionsAreMeasured: whatever happens while a partition is still counting, also if it
-// has to begin again.
+// Sizes are exact despite writes during the counting scan and restarts of it.
 func TestCollectionsAreMeasured(t *testing.T) {
 	e := memory(t)
 	ks := Keyspace(0)
@@ -113,14 +112,14 @@ func TestCollectionsAreMeasured(t *testing.T) {
 			if r.p.Meta().Counts == nil {
 				continue
 			}
-			if has, want := collectionsOf(t, r.p); r.p.Meta().Counts.Collections == measured && !maps.Equal(has, want) {
+			if has, want := collectionsOf(t, r.p); r.p.Meta().Counts.Collections == layout.Measured && !maps.Equal(has, want) {
 				t.Fatalf("collections are said to have %v bytes, and have %v", has, want)
 			}
 		}
 	})
 }
 
-// TestCollectionsAreBounded: a full collection takes nothing more, but gets smaller.
+// A full collection can shrink but not grow.
 func TestCollectionsAreBounded(t *testing.T) {
 	r := newRig(t)
 	r.level = command.FifthLevel
@@ -156,7 +155,7 @@ func TestCollectionsAreBounded(t *testing.T) {
 	r.fails(post(r, command.Put, "a", 97, fmt.Sprintf("%200d", 1)), storage.Full, "Collection size exceeded.")
 }
 
-// TestGoldenCounts: counts and sizes are on disks already.
+// The encoding of counts and collection sizes is a released format.
 func TestGoldenCounts(t *testing.T) {
 	r := newRig(t)
 	r.level, r.wall = command.FourthLevel, 9000

@@ -9,6 +9,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/layout"
 )
 
 const (
@@ -22,8 +23,8 @@ func isRegion(name string) bool { return strings.HasPrefix(name, RegionPrefix) }
 // u64 and the state.
 func loadConsumers(view *engine.View, ks Keyspace, group uint64) (map[string]ConsumerState, error) {
 	consumers := make(map[string]ConsumerState)
-	prefix := groupKey(ks, sectionConsumers, group)
-	it := view.Iterate(prefix, after(prefix), false)
+	prefix := layout.GroupPrefix(ks, layout.Consumers, group)
+	it := view.Iterate(prefix, layout.PrefixEnd(prefix), false)
 	defer it.Close()
 	for it.Next() {
 		value, err := it.Value()
@@ -31,7 +32,7 @@ func loadConsumers(view *engine.View, ks Keyspace, group uint64) (map[string]Con
 			return nil, err
 		}
 		if len(value) < 8 {
-			return nil, storage.Errorf(storage.Corrupt, "a consumer's record of %d bytes", len(value))
+			return nil, storage.Errorf(storage.Corrupt, "malformed consumer record of %d bytes", len(value))
 		}
 		consumers[string(it.Key()[len(prefix):])] = ConsumerState{
 			Seq: binary.BigEndian.Uint64(value), State: slices.Clone(value[8:]),
@@ -92,7 +93,7 @@ func (a *applier) setConsumer(name string, s ConsumerState, res *command.Result)
 		a.p.readFenced.Store(true) // before the commit, for which consistent reads wait
 	}
 	seq := binary.BigEndian.AppendUint64(nil, s.Seq)
-	a.batch.Put(consumerKey(a.p.ks, a.p.group, name), seq, s.State)
+	a.batch.Put(layout.ConsumerKey(a.p.ks, a.p.group, name), seq, s.State)
 	res.Applied = true
 }
 
@@ -104,7 +105,7 @@ func (a *applier) dropConsumer(name string, res *command.Result) {
 	delete(a.consumers, name)
 	a.fenced = hasFence(a.consumers)
 	a.p.readFenced.Store(hasReadFence(a.consumers))
-	a.batch.Delete(consumerKey(a.p.ks, a.p.group, name))
+	a.batch.Delete(layout.ConsumerKey(a.p.ks, a.p.group, name))
 	res.Applied = true
 }
 

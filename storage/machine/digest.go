@@ -5,16 +5,18 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/schema"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
-// Regions compare a table without telling each other its items. Each item falls into a
-// bucket by what its key is in all regions, whatever their partitions and hash seeds are,
-// and the sum of a bucket is over the keys and versions of its items, in any order.
-// Deletions do not count, as a region may have forgotten one that another remembers.
+// Anti-entropy compares a table across regions without transferring items. An item's bucket depends
+// only on its key, not on a region's partitions or hash seed. A bucket's sum is an
+// order-independent hash of keys and versions. Tombstones are excluded, because one region may have
+// collected a tombstone that another still holds.
 
-// DigestBuckets is how many buckets a table has. Regions have to agree on it, and on the sums.
+// DigestBuckets is the number of buckets per table. It and the hash must be the same in all
+// regions.
 const DigestBuckets = 1 << bucketBits
 
 const bucketBits = 18
@@ -22,7 +24,7 @@ const bucketBits = 18
 // digestBytes bounds the keys and records that one Digest reads.
 const digestBytes = 1 << 20
 
-// Buckets is some of a table's buckets, a bit for each. Empty is none.
+// Buckets is a bitmap of buckets. The zero value is empty.
 type Buckets []byte
 
 // Add adds a bucket.
@@ -33,45 +35,44 @@ func (b *Buckets) Add(bucket uint32) {
 	(*b)[bucket/8] |= 1 << (bucket % 8)
 }
 
-// Has reports whether a bucket is among them.
+// Has reports whether a bucket is in the set.
 func (b Buckets) Has(bucket uint32) bool {
 	return int(bucket/8) < len(b) && b[bucket/8]&(1<<(bucket%8)) != 0
 }
 
 // DigestRequest asks for the digest of some of a partition's items.
 type DigestRequest struct {
-	// From is the first key to look at, nil for the start, and Limit how many are looked at.
+	// From is the first key to read, or nil for the start. Limit bounds the number of keys.
 	From  []byte
 	Limit int
-	// Until is the time of the newest versions that count.
+	// Until excludes versions with a later time.
 	Until version.Timestamp
-	// Wanted asks for the states in some buckets, in place of sums.
+	// Wanted requests the records in these buckets instead of sums.
 	Wanted Buckets
 }
 
-// Digest is what some of a partition's items are like.
+// Digest summarizes a range of a partition's items.
 type Digest struct {
-	// Items is how many were looked at.
+	// Items is the number of items covered.
 	Items int
-	// Sums is by buckets.
+	// Sums maps each bucket to its sum.
 	Sums map[uint32]uint64
-	// States are those in the buckets that were wanted, deletions included, without their
-	// items.
+	// States holds the keys and versions in the wanted buckets, including tombstones.
 	States []Stored
 	// Head is the number of the newest change when the states were read.
 	Head uint64
-	// Next is where to go on, nil at the end.
+	// Next is the resume key, or nil at the end.
 	Next []byte
 }
 
-// Digest adds up keys and versions as of the last commit.
+// Digest hashes keys and versions as of the last commit.
 func (p *Partition) Digest(q DigestRequest) (Digest, error) {
 	if err := p.usable(); err != nil {
 		return Digest{}, err
 	}
 	view := p.engine.View()
 	defer view.Close()
-	m, err := readMeta(view, p.ks, p.group)
+	m, err := layout.ReadMeta(view, p.ks, p.group)
 	if err != nil {
 		return Digest{}, p.readError(err)
 	}
@@ -83,7 +84,7 @@ func (p *Partition) Digest(q DigestRequest) (Digest, error) {
 	it := view.Iterate(lo, hi, false)
 	defer it.Close()
 	for keys, size := 0, 0; it.Next(); keys++ {
-		key := it.Key()[sectionSize:]
+		key := it.Key()[layout.PrefixSize:]
 		if keys >= q.Limit || size >= digestBytes {
 			d.Next = append([]byte(nil), key...)
 			return d, p.usable()
@@ -93,7 +94,7 @@ func (p *Partition) Digest(q DigestRequest) (Digest, error) {
 			return Digest{}, p.readError(err)
 		}
 		size += len(key) + len(record)
-		s, err := decodeRecord(record, p.region)
+		s, err := layout.DecodeRecord(record, p.region)
 		if err != nil {
 			return Digest{}, err
 		}

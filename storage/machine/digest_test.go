@@ -28,8 +28,7 @@ func digestAll(t *testing.T, p *Partition, until version.Timestamp, wanted Bucke
 	}
 }
 
-// TestDigestsAreComparable: two regions have the same items in another order, and one has
-// forgotten a deletion. Then one item gets newer in one of them.
+// Digests ignore key order and collected tombstones, but detect a newer version.
 func TestDigestsAreComparable(t *testing.T) {
 	const items = 50
 	made := func(n int) version.Version { return at(int64(1000+n), "eu") }

@@ -66,7 +66,7 @@ func (a *applier) evaluate(c *command.Command, old *Stored, foreseen bool, res *
 	case command.Merge:
 		return a.evaluateMerge(c, old, res), nil
 	case command.Forget:
-		if !old.Tombstone || old.Version != c.Version || a.regions > 0 && !a.everywhere(old) {
+		if !old.Tombstone || old.Version != c.Version || a.regions > 0 && !a.collectible(old) {
 			return effect{}, nil
 		}
 		return effect{action: forget}, nil
@@ -93,13 +93,13 @@ func (a *applier) evaluate(c *command.Command, old *Stored, foreseen bool, res *
 	}
 	switch c.Kind {
 	case command.Put:
-		return a.fit(c.Key, old, a.evaluatePut(c, old, res), res)
+		return a.enforceCollectionLimit(c.Key, old, a.evaluatePut(c, old, res), res)
 	case command.Update:
 		e, err := a.evaluateUpdate(c, old, res)
 		if err != nil {
 			return e, err
 		}
-		return a.fit(c.Key, old, e, res)
+		return a.enforceCollectionLimit(c.Key, old, e, res)
 	case command.Delete:
 		if c.Return == command.ReturnAllOld && old.Exists {
 			res.Item = bytes.Clone(old.Item)
@@ -111,7 +111,7 @@ func (a *applier) evaluate(c *command.Command, old *Stored, foreseen bool, res *
 	case command.Check:
 		return effect{}, nil
 	}
-	return effect{}, storage.Errorf(storage.Internal, "a command of kind %d", c.Kind)
+	return effect{}, storage.Errorf(storage.Internal, "unknown command kind %d", c.Kind)
 }
 
 // restates reports whether a write that changes nothing gets a new version all the
@@ -179,7 +179,7 @@ func (a *applier) evaluateUpdate(c *command.Command, old *Stored, res *command.R
 		res.Err = item.UpdateTooLarge()
 		return effect{}, nil
 	}
-	if err := a.indexable(encoded, size, old.Item); err != nil {
+	if err := a.checkIndexable(encoded, size, old.Item); err != nil {
 		res.Err = asError(err)
 		return effect{}, nil
 	}
@@ -214,17 +214,11 @@ func touched(c *command.Command, it item.Item) item.Encoded {
 // replace writes an item, unless it is the very one that is stored and nobody has
 // to hear of it.
 func (a *applier) replace(it item.Encoded, size int, old *Stored) effect {
-	same := old.holds(it)
+	same := old.Holds(it)
 	if same && !a.restates() {
 		return effect{}
 	}
 	return effect{action: write, item: it, size: size, same: same}
-}
-
-// holds reports whether it, nil for none, is what s has: equal items have equal
-// encodings.
-func (s *Stored) holds(it item.Encoded) bool {
-	return s.Exists == (it != nil) && bytes.Equal(s.Item, it)
 }
 
 // evaluateMerge takes over a state from another region if it is newer. It was
@@ -234,7 +228,7 @@ func (a *applier) evaluateMerge(c *command.Command, old *Stored, res *command.Re
 		res.Err = storage.Validationf("version %s is no version of an item", c.Version)
 		return effect{}
 	}
-	if _, err := sees(c.Saw, c.Version); err != nil {
+	if _, err := vectorCovers(c.Saw, c.Version); err != nil {
 		res.Err = storage.Validationf("what the state saw cannot be read")
 		return effect{}
 	}
@@ -258,7 +252,7 @@ func (a *applier) evaluateMerge(c *command.Command, old *Stored, res *command.Re
 		res.Applied = true
 		return effect{}
 	}
-	e.same = old.holds(c.Item)
+	e.same = old.Holds(c.Item)
 	return e
 }
 
@@ -268,7 +262,7 @@ func (a *applier) perform(key []byte, old *Stored, e effect, res *command.Result
 	case nothing:
 		return nil
 	case note:
-		return a.note(key, old)
+		return a.backfillItem(key, old)
 	case forget:
 		res.Applied = true
 		a.count(old, false, false, 0)
@@ -296,7 +290,7 @@ func (a *applier) perform(key []byte, old *Stored, e effect, res *command.Result
 	} else {
 		a.write(key, old, v, e)
 	}
-	a.tell(key, old.Item, e.item, e.action == expire)
+	a.recordEvent(key, old.Item, e.item, e.action == expire)
 	return a.updateIndexes(key, old, &Stored{Item: e.item, Size: e.size, OversizedKey: e.oversizedKey})
 }
 

@@ -64,7 +64,7 @@ func (a *applier) fence(c *command.ConsumerChange, res *command.Result) Consumer
 		return ConsumerState{}
 	}
 	fence := ConsumerState{Seq: a.meta.NextSeq - 1}
-	if len(a.locks.items) == 0 && (len(a.locks.decisions) == 0 || !strings.HasPrefix(c.Name, HandoverFencePrefix)) {
+	if len(a.locks.items) == 0 && (len(a.locks.commitRecords) == 0 || !strings.HasPrefix(c.Name, HandoverFencePrefix)) {
 		fence.State = slices.Clone(c.State)
 	}
 	a.setConsumer(c.Name, fence, res)

@@ -132,7 +132,7 @@ func (r *fuzzRun) backfill() {
 	}
 	done := command.Command{Kind: command.Configure, Settings: *r.p.Meta().Settings}
 	done.Settings.Noted = true
-	for apply(done); r.p.meta.Load().counting(); {
+	for apply(done); r.p.meta.Load().Counting(); {
 		apply(done)
 	}
 }
@@ -155,7 +155,7 @@ func (r *fuzzRun) verifyIndexes() {
 			r.Fatalf("%d missing and %d stale index entries, %v", len(c.Missing), len(c.Stale), err)
 		}
 		for _, entry := range c.LeftOver {
-			if r.p.meta.Load().indexOf(entry) != nil {
+			if indexOfEntry(r.p.meta.Load(), entry) != nil {
 				r.Fatalf("index entry %.40x has no item", entry)
 			}
 		}

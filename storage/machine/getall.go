@@ -4,11 +4,11 @@ import (
 	"errors"
 
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/layout"
 )
 
-// GetAll returns the states of keys after one and the same entry. The items together may be
-// as large as a transaction may. The version of what is not there is at or after that of its
-// deletion, if it was there.
+// GetAll reads keys at a single applied index. Their total size is limited like a transaction's. An
+// absent key gets a version at or after that of its last deletion.
 func (p *Partition) GetAll(keys [][]byte) ([]Stored, error) {
 	if err := p.usable(); err != nil {
 		return nil, err
@@ -26,7 +26,7 @@ func (p *Partition) GetAll(keys [][]byte) ([]Stored, error) {
 		if !m.Contains(key) {
 			return nil, errWrongPartition()
 		}
-		record, err := view.Get(itemKey(p.ks, key))
+		record, err := view.Get(layout.ItemKey(p.ks, key))
 		if errors.Is(err, engine.ErrNotFound) {
 			missing = true
 			continue
@@ -34,7 +34,7 @@ func (p *Partition) GetAll(keys [][]byte) ([]Stored, error) {
 		if err != nil {
 			return nil, p.readError(err)
 		}
-		if all[i], err = decodeRecord(record, p.region); err != nil {
+		if all[i], err = layout.DecodeRecord(record, p.region); err != nil {
 			return nil, err
 		}
 		size += all[i].Size
@@ -43,7 +43,7 @@ func (p *Partition) GetAll(keys [][]byte) ([]Stored, error) {
 		}
 	}
 	if missing {
-		m, err := readMeta(view, p.ks, p.group)
+		m, err := layout.ReadMeta(view, p.ks, p.group)
 		if err != nil {
 			return nil, p.readError(err)
 		}

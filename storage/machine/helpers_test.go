@@ -17,6 +17,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/expr"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
@@ -69,7 +70,7 @@ func memory(t testing.TB) *engine.Engine {
 // Create makes a partition in a keyspace, without a Registry.
 func Create(e *engine.Engine, ks Keyspace, m Meta, region string) (*Partition, error) {
 	var b engine.Batch
-	putMeta(&b, ks, m)
+	layout.InitMeta(&b, ks, m)
 	if err := e.Commit(&b); err != nil {
 		return nil, err
 	}
@@ -272,7 +273,7 @@ func dump(t tester, e *engine.Engine, ks Keyspace) []string {
 	t.Helper()
 	view := e.View()
 	defer view.Close()
-	it := view.Iterate(keyspaceStart(ks), keyspaceStart(ks+1), false)
+	it := view.Iterate(layout.KeyspacePrefix(ks), layout.KeyspacePrefix(ks+1), false)
 	defer it.Close()
 	var lines []string
 	for it.Next() {
@@ -280,7 +281,7 @@ func dump(t tester, e *engine.Engine, ks Keyspace) []string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		lines = append(lines, fmt.Sprintf("%c %x = %x", it.Key()[keyspaceSize], it.Key()[sectionSize:], value))
+		lines = append(lines, fmt.Sprintf("%c %x = %x", it.Key()[layout.KeyspaceSize], it.Key()[layout.PrefixSize:], value))
 	}
 	if it.Err() != nil {
 		t.Fatal(it.Err())
@@ -324,10 +325,10 @@ func checkMeta(t tester, p *Partition) {
 	m := p.Meta()
 	var items, size, tombstones int64
 	var first, last uint64
-	err := visit(view, p.ks, &m, func(key, value []byte) error {
+	err := layout.Visit(view, p.ks, &m, func(key, value []byte) error {
 		switch key[0] {
-		case sectionItems:
-			s, err := decodeRecord(value, home)
+		case layout.Items:
+			s, err := layout.DecodeRecord(value, home)
 			if err != nil {
 				return err
 			}
@@ -342,7 +343,7 @@ func checkMeta(t tester, p *Partition) {
 			}
 			size += int64(n)
 			return err
-		case sectionChanges:
+		case layout.Changes:
 			at := binary.BigEndian.Uint64(key[len(key)-8:])
 			n, err := change.Count(value)
 			if err != nil || last > 0 && at != last+1 {
@@ -381,16 +382,16 @@ func checkCounts(t tester, p *Partition, view *engine.View) {
 	for i := range want {
 		want[i].Items, want[i].Bytes = 0, 0
 	}
-	err := visit(view, p.ks, &m, func(key, value []byte) error {
-		if key[0] != sectionItems {
+	err := layout.Visit(view, p.ks, &m, func(key, value []byte) error {
+		if key[0] != layout.Items {
 			return nil
 		}
-		s, err := decodeRecord(value, home)
+		s, err := layout.DecodeRecord(value, home)
 		if err != nil || !s.Exists {
 			return err
 		}
 		for i, d := range m.Settings.Indexes {
-			entry, err := s.indexEntry(p.ks, &d, key[1:])
+			entry, err := indexEntry(&s, p.ks, &d, key[1:])
 			if err != nil {
 				return err
 			}

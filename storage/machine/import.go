@@ -6,6 +6,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
@@ -84,7 +85,7 @@ func (a *applier) importItems(items []command.ImportItem, res *command.Result) (
 		if err != nil {
 			return false, err
 		}
-		if res.Seq++; old.holds(it.Item) {
+		if res.Seq++; old.Holds(it.Item) {
 			continue
 		}
 		e := effect{action: remove}
@@ -110,24 +111,25 @@ func (a *applier) importEvents(b *command.ImportBatch) (complete bool, err error
 	}
 	if upto := min(b.FirstEvent, m.NextEvent); m.FirstEvent < upto {
 		limit := min(upto-m.FirstEvent, uint64(trimBatch-a.trimming.purgedEvents))
-		deleted, err := a.deleteEvents(math.MinInt64, int(limit))
+		deleted, err := a.journal.DeleteEvents(&a.batch, &a.meta, a.millis, math.MinInt64, int(limit))
 		if a.trimming.purgedEvents += deleted; err != nil || m.FirstEvent < upto {
 			return false, err
 		}
 	}
 	if m.NextEvent < b.FirstEvent {
-		m.FirstEvent, m.NextEvent, a.trimming.nextEvent = b.FirstEvent, b.FirstEvent, b.FirstEvent
-		a.told.fresh = a.told.fresh[:0]
+		a.journal.SkipEvents(m, b.FirstEvent)
+		a.trimming.nextEvent = b.FirstEvent
 	}
 	for _, e := range b.Events {
-		a.appendEvent(&Event{Kind: EventKind(e.Kind), Expired: e.Expired, Millis: e.Millis, Key: e.Key, Old: e.Old, New: e.New})
+		event := Event{Kind: EventKind(e.Kind), Expired: e.Expired, Millis: e.Millis, Key: e.Key, Old: e.Old, New: e.New}
+		a.journal.AppendEvent(&a.batch, &a.meta, a.level, &event)
 	}
 	if b.Next.Done {
 		m.Streams = nil
 		for _, s := range b.Streams {
 			m.Streams = append(m.Streams, Stream(s))
 		}
-		a.stream(m.Settings.Stream)
+		journal.ConfigureStream(&a.meta, m.Settings.Stream, a.millis)
 	}
 	return true, nil
 }

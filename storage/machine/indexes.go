@@ -10,25 +10,23 @@ import (
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/index"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/layout"
 )
 
-// indexed reports whether the partition keeps indexes.
-func (m *Meta) indexed() bool { return m.Settings != nil && len(m.Settings.Indexes) > 0 }
-
-// reindex moves the entries of an item from one state to another, and with count set its
-// share of the counts.
+// reindex updates an item's index entries from one state to another. If count is set, it also
+// adjusts the index counts.
 func (a *applier) reindex(key []byte, from, to *Stored, count bool) error {
 	for i := range a.meta.Settings.Indexes {
 		d := &a.meta.Settings.Indexes[i]
-		old, err := from.indexEntry(a.p.ks, d, key)
+		old, err := indexEntry(from, a.p.ks, d, key)
 		if err != nil {
 			return err
 		}
-		next, err := to.indexEntry(a.p.ks, d, key)
+		next, err := indexEntry(to, a.p.ks, d, key)
 		if err != nil {
 			return err
 		}
-		if count && a.meta.Counts.counts(i, key) {
+		if count && a.meta.Counts.Includes(i, key) {
 			if old != nil {
 				err = a.countItem(i, from.Item, from.Size, -1)
 			}
@@ -41,7 +39,7 @@ func (a *applier) reindex(key []byte, from, to *Stored, count bool) error {
 		}
 		moved := string(old) != string(next)
 		if !moved && a.meta.Settings.Noted {
-			continue // else the item may be older than the index
+			continue // during a backfill, an unchanged entry may not exist yet
 		}
 		if moved && storable(old) && !a.faults.LeaveEntries {
 			a.batch.Delete(old)
@@ -53,10 +51,10 @@ func (a *applier) reindex(key []byte, from, to *Stored, count bool) error {
 	return nil
 }
 
-// indexable refuses an updated item that an index cannot take. Items that are put were
-// checked before.
-func (a *applier) indexable(it item.Encoded, size int, before item.Encoded) error {
-	if !a.meta.indexed() {
+// checkIndexable rejects the result of an Update if an index key is invalid. The item of a Put is
+// checked earlier.
+func (a *applier) checkIndexable(it item.Encoded, size int, before item.Encoded) error {
+	if !a.meta.HasIndexes() {
 		return nil
 	}
 	it, before = a.narrow(it), a.narrow(before)
@@ -68,42 +66,38 @@ func (a *applier) indexable(it item.Encoded, size int, before item.Encoded) erro
 	return a.checkIndexKeys(it, size, before)
 }
 
-// entryOf is the key of an item in an index whatever its size, nil if the item has none.
+// entryOf returns an item's key in an index, ignoring size limits, or nil if it is not indexed.
 func entryOf(ks Keyspace, d *index.Definition, it item.Encoded, key []byte) ([]byte, error) {
 	if it == nil {
 		return nil, nil
 	}
-	entry, ok, err := d.Entry(indexKey(ks, d.ID, nil), it, key)
+	entry, ok, err := d.Entry(layout.IndexKey(ks, d.ID, nil), it, key)
 	if !ok {
 		return nil, err
 	}
 	return entry, nil
 }
 
-func indexKey(ks Keyspace, id uint16, entry []byte) []byte {
-	k := binary.BigEndian.AppendUint16(appendSection(make([]byte, 0, 128), ks, sectionIndexes), id)
-	return append(k, entry...)
-}
-
-// reindexEntry puts an entry where its item has to have one, and removes it elsewhere.
+// reindexEntry repairs one index entry: it writes the entry if it matches the current item, and
+// deletes it otherwise.
 func (a *applier) reindexEntry(entry []byte, res *command.Result) error {
-	if len(entry) < indexIDSize || sectionSize+len(entry) > engine.MaxKeySize {
+	if len(entry) < layout.IndexIDSize || layout.PrefixSize+len(entry) > engine.MaxKeySize {
 		res.Err = storage.Validationf("an index entry of %d bytes", len(entry))
 		return nil
 	}
-	at := append(appendSection(nil, a.p.ks, sectionIndexes), entry...)
-	if !a.meta.owns(at) {
+	at := append(layout.AppendSection(nil, a.p.ks, layout.Indexes), entry...)
+	if !a.meta.Owns(at) {
 		res.Err = errWrongPartition()
 		return nil
 	}
 	right := false
-	if d := a.meta.indexOf(entry); d != nil {
-		key := index.ItemKey(entry[indexIDSize:])
+	if d := indexOfEntry(&a.meta, entry); d != nil {
+		key := index.ItemKey(entry[layout.IndexIDSize:])
 		s, err := a.stored(key)
 		if err != nil {
 			return err
 		}
-		should, err := s.indexEntry(a.p.ks, d, key)
+		should, err := indexEntry(&s, a.p.ks, d, key)
 		if err != nil {
 			return err
 		}
@@ -118,45 +112,31 @@ func (a *applier) reindexEntry(entry []byte, res *command.Result) error {
 	return nil
 }
 
-// indexOf is the index that an entry is of, nil if there is none.
-func (m *Meta) indexOf(entry []byte) *index.Definition {
-	if len(entry) < indexIDSize {
+// indexOfEntry returns the index that an entry belongs to, or nil if there is none.
+func indexOfEntry(m *Meta, entry []byte) *index.Definition {
+	if len(entry) < layout.IndexIDSize {
 		return nil
 	}
-	return m.index(binary.BigEndian.Uint16(entry))
+	return m.Index(binary.BigEndian.Uint16(entry))
 }
-
-// index is the definition of an index, nil if there is none.
-func (m *Meta) index(id uint16) *index.Definition {
-	if m.Settings == nil {
-		return nil
-	}
-	if i := slices.IndexFunc(m.Settings.Indexes, func(d index.Definition) bool { return d.ID == id }); i >= 0 {
-		return &m.Settings.Indexes[i]
-	}
-	return nil
-}
-
-// indexIDSize is the length of an index's id.
-const indexIDSize = 2
 
 // scanIndex fills a page from an index.
 func (p *Partition) scanIndex(view *engine.View, r *PageRequest, b *pageBuilder) error {
 	m := p.meta.Load()
-	if d := m.index(r.Index); d == nil || d.Building {
+	if d := m.Index(r.Index); d == nil || d.Building {
 		return storage.Errorf(storage.Unavailable, "the partition has not built index %d yet", r.Index)
 	}
-	lo, hi := indexKey(p.ks, r.Index, r.Lo), indexKey(p.ks, r.Index, r.Hi)
+	lo, hi := layout.IndexKey(p.ks, r.Index, r.Lo), layout.IndexKey(p.ks, r.Index, r.Hi)
 	if len(r.Hi) == 0 {
-		hi = after(hi)
+		hi = layout.PrefixEnd(hi)
 	}
 	it := view.Iterate(lo, hi, r.Reverse)
 	defer it.Close()
 	for !b.page.More && it.Next() {
-		if !m.owns(it.Key()) {
+		if !m.Owns(it.Key()) {
 			continue
 		}
-		entry := it.Key()[sectionSize+indexIDSize:]
+		entry := it.Key()[layout.PrefixSize+layout.IndexIDSize:]
 		s, err := p.indexedItem(view, entry, r)
 		if err != nil {
 			return err
@@ -168,13 +148,13 @@ func (p *Partition) scanIndex(view *engine.View, r *PageRequest, b *pageBuilder)
 	return p.iterated(it)
 }
 
-// indexedItem is the item of an index entry, as far as the index shows it.
+// indexedItem returns the projected item of an index entry.
 func (p *Partition) indexedItem(view *engine.View, entry []byte, r *PageRequest) (Stored, error) {
-	record, err := view.Get(itemKey(p.ks, index.ItemKey(entry)))
+	record, err := view.Get(layout.ItemKey(p.ks, index.ItemKey(entry)))
 	if err != nil {
-		return Stored{}, p.readError(fmt.Errorf("the item of an entry of index %d: %w", r.Index, err))
+		return Stored{}, p.readError(fmt.Errorf("read the item for an entry of index %d: %w", r.Index, err))
 	}
-	s, err := decodeRecord(record, p.region)
+	s, err := layout.DecodeRecord(record, p.region)
 	if err != nil || r.View == nil {
 		return s, err
 	}
@@ -185,8 +165,7 @@ func (p *Partition) indexedItem(view *engine.View, entry []byte, r *PageRequest)
 	return s, err
 }
 
-// Strays returns entries of indexes that the partition has no more, for Reindex, at most
-// limit of them.
+// Strays returns up to limit entries of deleted indexes, for Reindex to remove.
 func (p *Partition) Strays(limit int) ([][]byte, error) {
 	if err := p.usable(); err != nil {
 		return nil, err
@@ -195,26 +174,26 @@ func (p *Partition) Strays(limit int) ([][]byte, error) {
 	view := p.engine.View()
 	defer view.Close()
 	var strays [][]byte
-	// Between the ids that are in use, there is nothing else to look for.
-	next := appendSection(nil, p.ks, sectionIndexes)
-	end := after(next)
-	for _, id := range append(m.indexIDs(), 1<<16) {
+	// Scan only the gaps between the IDs of live indexes.
+	next := layout.AppendSection(nil, p.ks, layout.Indexes)
+	end := layout.PrefixEnd(next)
+	for _, id := range append(indexIDs(m), 1<<16) {
 		hi := end
 		if id < 1<<16 {
-			hi = indexKey(p.ks, uint16(id), nil)
+			hi = layout.IndexKey(p.ks, uint16(id), nil)
 		}
-		if err := collect(view, next, hi, limit, m, &strays); err != nil {
+		if err := collectOwnedKeys(view, next, hi, limit, m, &strays); err != nil {
 			return nil, p.readError(err)
 		}
 		if id < 1<<16 {
-			next = after(hi)
+			next = layout.PrefixEnd(hi)
 		}
 	}
 	return strays, p.usable()
 }
 
-// indexIDs is the ids of the partition's indexes, in order.
-func (m *Meta) indexIDs() []int {
+// indexIDs returns the IDs of the partition's indexes, sorted.
+func indexIDs(m *Meta) []int {
 	var ids []int
 	if m.Settings != nil {
 		for _, d := range m.Settings.Indexes {
@@ -225,14 +204,14 @@ func (m *Meta) indexIDs() []int {
 	return ids
 }
 
-// collect appends the keys of a range, without their section, as long as there are fewer
-// than limit.
-func collect(view *engine.View, lo, hi []byte, limit int, m *Meta, keys *[][]byte) error {
+// collectOwnedKeys appends the partition's keys in a range, without their prefix, until there are
+// limit keys.
+func collectOwnedKeys(view *engine.View, lo, hi []byte, limit int, m *Meta, keys *[][]byte) error {
 	it := view.Iterate(lo, hi, false)
 	defer it.Close()
 	for len(*keys) < limit && it.Next() {
-		if m.owns(it.Key()) {
-			*keys = append(*keys, slices.Clone(it.Key()[sectionSize:]))
+		if m.Owns(it.Key()) {
+			*keys = append(*keys, slices.Clone(it.Key()[layout.PrefixSize:]))
 		}
 	}
 	return it.Err()

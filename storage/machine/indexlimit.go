@@ -15,7 +15,7 @@ import (
 
 // indexEntry is the key under which an index has the item, nil if it does not have it. Until
 // the backfill has reached the item, the key may be too long for the engine: see storable.
-func (s *Stored) indexEntry(ks Keyspace, d *index.Definition, key []byte) ([]byte, error) {
+func indexEntry(s *Stored, ks Keyspace, d *index.Definition, key []byte) ([]byte, error) {
 	if s.OversizedKey && d.Oversized(s.Item) {
 		return nil, nil
 	}
@@ -36,7 +36,7 @@ func (a *applier) narrow(it item.Encoded) item.Encoded {
 // oversizedKey decides Stored.OversizedKey for an item that is being written or backfilled.
 // Below command.SeventhLevel it is set only where earlier releases could not apply the entry.
 func (a *applier) oversizedKey(key []byte, it item.Encoded, size int) bool {
-	if size <= limits.MaxSortKeySize || !a.meta.indexed() {
+	if size <= limits.MaxSortKeySize || !a.meta.HasIndexes() {
 		return false
 	}
 	it = a.narrow(it)
@@ -58,7 +58,7 @@ func (a *applier) oversizedKey(key []byte, it item.Encoded, size int) bool {
 // checkIndexKeys refuses a client's write that gives an item an oversized index key. It
 // does not apply to what was accepted before: a Merge, or the commit of a locked item.
 func (a *applier) checkIndexKeys(it item.Encoded, size int, before item.Encoded) error {
-	if a.level < command.SeventhLevel || size <= limits.MaxSortKeySize || !a.meta.indexed() {
+	if a.level < command.SeventhLevel || size <= limits.MaxSortKeySize || !a.meta.HasIndexes() {
 		return nil
 	}
 	it, before = a.narrow(it), a.narrow(before)
@@ -73,12 +73,12 @@ func (a *applier) checkIndexKeys(it item.Encoded, size int, before item.Encoded)
 // updateIndexes moves index entries, counts and collection sizes from one state of an item
 // to the next.
 func (a *applier) updateIndexes(key []byte, old, next *Stored) error {
-	if !a.meta.indexed() {
+	if !a.meta.HasIndexes() {
 		return nil
 	}
 	from, to := *old, *next
 	from.Item, to.Item = a.narrow(from.Item), a.narrow(to.Item)
-	if err := a.weigh(key, &from, &to); err != nil {
+	if err := a.updateCollection(key, &from, &to); err != nil {
 		return err
 	}
 	return a.reindex(key, &from, &to, true)
@@ -86,7 +86,7 @@ func (a *applier) updateIndexes(key []byte, old, next *Stored) error {
 
 // backfill adds the index entries of an item that stays as it is, apart from its record.
 func (a *applier) backfill(key []byte, old *Stored, noted Stored) error {
-	if !a.meta.indexed() {
+	if !a.meta.HasIndexes() {
 		return nil
 	}
 	if noted.OversizedKey != old.OversizedKey {

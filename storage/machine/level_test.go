@@ -6,6 +6,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
@@ -47,12 +48,12 @@ func TestTimeNeverGoesBack(t *testing.T) {
 func TestFormatsFollowTheLevel(t *testing.T) {
 	r := newRig(t)
 	r.must(put("a"))
-	if meta := r.metaBytes(); meta[0] != metaFirst {
+	if meta := r.metaBytes(); meta[0] != 1 {
 		t.Errorf("meta has format %d before the level is raised", meta[0])
 	}
 	r.level, r.wall = command.SecondLevel, 9000
 	r.do()
-	if meta := r.metaBytes(); meta[0] != metaSecond {
+	if meta := r.metaBytes(); meta[0] != 2 {
 		t.Errorf("meta has format %d after the level was raised", meta[0])
 	}
 	// An entry of the first level has no wall time, and gets none.
@@ -67,15 +68,14 @@ func TestFormatsFollowTheLevel(t *testing.T) {
 
 func (r *rig) metaBytes() []byte {
 	r.Helper()
-	b, err := r.p.engine.Get(metaKey(r.p.ks, r.p.group))
+	b, err := r.p.engine.Get(layout.MetaKey(r.p.ks, r.p.group))
 	if err != nil {
 		r.Fatal(err)
 	}
 	return b
 }
 
-// TestUnknownRulesStopThePartition: to pass over an entry, or to refuse what is in
-// it, would part this peer from the others.
+// Skipping or rejecting an entry of an unknown cluster version would make the peer diverge.
 func TestUnknownRulesStopThePartition(t *testing.T) {
 	r := newRig(t)
 	e := r.entry(put("a"))

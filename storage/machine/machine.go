@@ -6,39 +6,8 @@
 // partitions, tables' schemas, a clock or randomness. All time in it comes from
 // the entries.
 //
-// # Layout
-//
-// All of a partition's keys begin with a keyspace number, which is the node's
-// own: the same partition has another one on another node, and a new one when a
-// snapshot replaced its state. What follows is the same on every peer:
-//
-//	keyspace u64 | 'i' | encoded key                  → item record
-//	keyspace u64 | 'c' | group u64 | sequence u64     → record of package change
-//	keyspace u64 | 'f' | group u64 | consumer's name  → sequence u64 | state
-//	keyspace u64 | 'r' | group u64 | number u64 | part u8 → event: see Events
-//	keyspace u64 | 's' | group u64 | index u64 | u16  → outcomes of an entry
-//	keyspace u64 | 't' | seconds u64 | encoded key    → nothing: when an item expires
-//	keyspace u64 | 'l' | encoded key                  → a transaction's lock: see lock.go
-//	keyspace u64 | 'd' | encoded key | id             → a transaction that was committed there
-//	keyspace u64 | 'u' | group u64 | period u64 | token → when it was used, and for what
-//	keyspace u64 | 'o' | encoded partition key        → how large the item collection is
-//	keyspace u64 | 'x' | id u16 | entry of package index → nothing
-//	keyspace u64 | 'm' | group u64                    → Meta
-//
-// Numbers are big-endian. Items stand outside the group so that two groups can
-// divide one keyspace by key range, and so do index entries and the times at which items
-// expire. An item record is
-//
-//	format   u8      1, or 2 with flags that are not in 1
-//	flags    u8      bit 0: tombstone; in 2 only, bit 1: made, bit 2: expires,
-//	                 bit 3: saw, bit 4: OversizedKey
-//	version  as package version writes it
-//	made     uvarint MadeMillis; only if flagged
-//	expires  uvarint Expires; only if flagged
-//	size     uvarint the item's size as DynamoDB counts; not for a tombstone
-//	item     item.Encoded; not for a tombstone
-//
-// Keyspace 0 is the node's Registry, which says which keyspace is whose.
+// Package layout defines the keys and the metadata that it stores. Package journal stores its
+// stream and conflict records. Package registry assigns keyspaces and transfers snapshots.
 //
 // # Rules
 //
@@ -104,8 +73,8 @@
 //
 // From command.SixthLevel on, Turn begins a turn. A tombstone that was there three turns
 // before this one can be forgotten by Forget while regions are registered, too, and a Merge
-// that was read before is refused; see turns.go. Two writes of which neither region had seen
-// the other are noted as a clash, see clash.go.
+// that was read before is refused; see tombstonegc.go. Two writes of which neither region had seen
+// the other are noted as a clash, see conflict.go.
 //
 // From command.SeventhLevel on, an entry trims expired stream and conflict records in proportion
 // to those it adds, and Trim deletes old records without any other write; see trim.go.
@@ -123,7 +92,6 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage/expr"
 	"github.com/roundtabledb/roundtable/storage/item"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // RegionPrefix begins the names of consumers that are other regions.
@@ -131,9 +99,6 @@ const RegionPrefix = "region:"
 
 // ErrTrimmed says that changes asked for are no longer in the log.
 var ErrTrimmed = errors.New("machine: these changes are no longer kept")
-
-// Keyspace is the number that begins all keys of a partition on one node.
-type Keyspace uint64
 
 // Entry is one committed entry of the group's log. Entries that mean nothing to
 // the machine (Raft's own no-ops) are not given to it: indexes may have gaps.
@@ -143,35 +108,6 @@ type Entry struct {
 	// kept in Meta unread. Otherwise Data is a command.Batch.
 	Configuration bool
 	Data          []byte
-}
-
-// Stored is the state of one key.
-type Stored struct {
-	// Key is set in a Page only.
-	Key []byte
-	// Exists says that there is an item.
-	Exists bool
-	// Tombstone says that there was one, of which the deletion is remembered.
-	Tombstone bool
-	Item      item.Encoded
-	// Size is the item's as DynamoDB counts.
-	Size int
-	// Version is zero when there is neither item nor tombstone.
-	Version version.Version
-	// MadeMillis is the partition's wall time when a tombstone was made here, or came
-	// here. It is 0 where that is not known: before command.SecondLevel.
-	MadeMillis int64
-	// Expires is when the item does, in seconds since the Unix epoch, as far as it was
-	// noted; 0 if it does not.
-	Expires int64
-	// Saw is what this state was written after: see clash.go. It is nil where that is not known.
-	Saw []byte
-	// OversizedKey says that the item is left out of every index for which its key is over
-	// DynamoDB's limit. It is local to the partition.
-	OversizedKey bool
-	// Lock is a transaction that may have replaced this state, if one has locked the item.
-	// Only reads for clients look for it.
-	Lock *Lock
 }
 
 // ConsumerState is how far a consumer of the change log has come.

@@ -402,7 +402,7 @@ var compareResults = cmp.Options{
 	}),
 }
 
-// compareStored leaves out what a state saw: that is for TestClashes.
+// compareStored leaves out what a state saw: that is for TestConflictDetection.
 var compareStored = cmp.Options{cmpopts.EquateEmpty(), cmpopts.IgnoreFields(Stored{}, "Saw")}
 
 func bounded() Meta { return Meta{Group: 3, Table: "t", Hi: []byte("z")} }
@@ -431,7 +431,7 @@ func TestModel(t *testing.T) {
 			got := r.do(cmds...)
 			for i, c := range cmds {
 				if c.Kind == command.Merge {
-					got[i].Seq, want[i].Seq = 0, 0 // see TestClashes
+					got[i].Seq, want[i].Seq = 0, 0 // see TestConflictDetection
 				}
 			}
 			if diff := cmp.Diff(want, got, compareResults); diff != "" {

@@ -134,6 +134,6 @@ func history(t *rapid.T) [][]op {
 	return rapid.SliceOfN(rapid.SliceOfN(rapid.Custom(func(t *rapid.T) op { return genOp(t, false) }), 0, 6), 1, 30).Draw(t, "entries")
 }
 
-// genLevel draws the rules of an entry. Those of entries that follow each other may
-// be any: a leader that has not heard of a higher level is one more trial.
+// genLevel draws an entry's cluster version. Any order is allowed, because a leader may not yet
+// know of a higher version.
 var genLevel = rapid.SampledFrom([]command.Level{command.FirstLevel, command.SecondLevel, command.ThirdLevel, command.FourthLevel, command.FifthLevel, command.SixthLevel, command.SeventhLevel})

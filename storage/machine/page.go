@@ -6,6 +6,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/expr"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
@@ -26,7 +27,7 @@ func (p *Partition) Page(r PageRequest) (Page, error) {
 	if p.readFenced.Load() {
 		return Page{}, errFenced()
 	}
-	if r.Index == 0 && !p.meta.Load().covers(&r) {
+	if r.Index == 0 && !covers(p.meta.Load(), &r) {
 		return Page{}, errWrongPartition()
 	}
 	return p.Scan(r)
@@ -74,11 +75,11 @@ func (p *Partition) scanItems(view *engine.View, r *PageRequest, b *pageBuilder)
 		if err != nil {
 			return p.readError(err)
 		}
-		s, err := decodeRecord(value, p.region)
+		s, err := layout.DecodeRecord(value, p.region)
 		if err != nil {
 			return err
 		}
-		if err := b.add(it.Key()[sectionSize:], &s); err != nil {
+		if err := b.add(it.Key()[layout.PrefixSize:], &s); err != nil {
 			return err
 		}
 	}
@@ -94,7 +95,7 @@ func (p *Partition) iterated(it *engine.Iterator) error {
 }
 
 // covers reports whether all keys that a request asks for would be here.
-func (m *Meta) covers(r *PageRequest) bool {
+func covers(m *Meta, r *PageRequest) bool {
 	return bytes.Compare(r.Lo, m.Lo) >= 0 &&
 		(len(m.Hi) == 0 || r.Hi != nil && bytes.Compare(r.Hi, m.Hi) <= 0)
 }
@@ -116,11 +117,11 @@ func (p *Partition) bounds(r *PageRequest) (lo, hi []byte) {
 	if high != nil && bytes.Compare(low, high) >= 0 {
 		return nil, nil
 	}
-	lo = itemKey(p.ks, low)
+	lo = layout.ItemKey(p.ks, low)
 	if high == nil {
-		return lo, appendSection(nil, p.ks, sectionItems+1)
+		return lo, layout.AppendSection(nil, p.ks, layout.Items+1)
 	}
-	return lo, itemKey(p.ks, high)
+	return lo, layout.ItemKey(p.ks, high)
 }
 
 // Select makes a page of states that were read before, with their Keys, in the order of

@@ -9,6 +9,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/journal"
+	"github.com/roundtabledb/roundtable/storage/layout"
 )
 
 // Partition is an open partition. Apply has one caller at a time; everything
@@ -18,6 +20,9 @@ type Partition struct {
 	ks     Keyspace
 	group  uint64
 	region string
+
+	// journal reads stream and conflict records.
+	journal journal.Journal
 
 	// applier belongs to the caller of Apply, and scout to that of Priors.
 	applier applier
@@ -49,20 +54,12 @@ type Partition struct {
 	}
 }
 
-// putMeta adds the first Meta of a new partition to b.
-func putMeta(b *engine.Batch, ks Keyspace, m Meta) {
-	m.NextSeq = max(m.NextSeq, 1)
-	m.FirstSeq = max(m.FirstSeq, 1)
-	m.NextSession = max(m.NextSession, 1)
-	b.Put(metaKey(ks, m.Group), m.Append(nil))
-}
-
 // Open opens the partition of a group in a keyspace. region is the name of the
 // region that the node belongs to.
 func Open(e *engine.Engine, ks Keyspace, group uint64, region string) (*Partition, error) {
 	view := e.View()
 	defer view.Close()
-	m, err := readMeta(view, ks, group)
+	m, err := layout.ReadMeta(view, ks, group)
 	if err != nil {
 		return nil, fmt.Errorf("machine: open group %d in keyspace %d: %w", group, ks, err)
 	}
@@ -74,7 +71,7 @@ func Open(e *engine.Engine, ks Keyspace, group uint64, region string) (*Partitio
 	if err != nil {
 		return nil, fmt.Errorf("machine: sessions of group %d: %w", group, err)
 	}
-	p := &Partition{engine: e, ks: ks, group: group, region: region}
+	p := &Partition{engine: e, ks: ks, group: group, region: region, journal: journal.New(e, ks, group)}
 	p.meta.Store(&m)
 	p.deletions.floor = m.GCFloor
 	p.consumers.Store(&consumers)
@@ -83,16 +80,8 @@ func Open(e *engine.Engine, ks Keyspace, group uint64, region string) (*Partitio
 		return nil, fmt.Errorf("machine: locks of group %d: %w", group, err)
 	}
 	p.locked.set(len(p.applier.locks.items))
-	p.undone.Store(int64(len(p.applier.locks.decisions)))
+	p.undone.Store(int64(len(p.applier.locks.commitRecords)))
 	return p, nil
-}
-
-func readMeta(view *engine.View, ks Keyspace, group uint64) (Meta, error) {
-	b, err := view.Get(metaKey(ks, group))
-	if err != nil {
-		return Meta{}, err
-	}
-	return DecodeMeta(b)
 }
 
 // Inject makes the partition wrong on purpose. It is a control for tests, to be
@@ -125,14 +114,14 @@ func (p *Partition) get(key []byte) (Stored, error) {
 		return Stored{}, err
 	}
 	var lock *Lock
-	if p.locked.some() {
+	if p.locked.nonzero() {
 		// Before the item: a lock that comes later is of a transaction that does.
 		var err error
 		if lock, err = p.lockOf(key, p.engine.Get); err != nil {
 			return Stored{}, err
 		}
 	}
-	b, err := p.engine.Get(itemKey(p.ks, key))
+	b, err := p.engine.Get(layout.ItemKey(p.ks, key))
 	// Checked after the read: before it, Close could come between.
 	if err := p.usable(); err != nil {
 		return Stored{}, err
@@ -143,7 +132,7 @@ func (p *Partition) get(key []byte) (Stored, error) {
 	if err != nil {
 		return Stored{}, p.readError(err)
 	}
-	s, err := decodeRecord(b, p.region)
+	s, err := layout.DecodeRecord(b, p.region)
 	s.Lock = lock
 	return s, err
 }
@@ -157,7 +146,7 @@ func (p *Partition) find(key []byte) (s Stored, deep bool, err error) {
 	}
 	switch {
 	case err == nil:
-		s, err = decodeRecord(record, p.region)
+		s, err = layout.DecodeRecord(record, p.region)
 	case errors.Is(err, engine.ErrNotFound):
 		err = nil
 	}

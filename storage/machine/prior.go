@@ -3,6 +3,7 @@ package machine
 import (
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
@@ -25,14 +26,14 @@ func appendPrior(dst []byte, s *Stored) []byte {
 	if !s.Exists && !s.Tombstone {
 		return append(dst, priorNothing)
 	}
-	return appendRecord(dst, s)
+	return layout.AppendRecord(dst, s)
 }
 
 func decodePrior(b []byte, home string) (Stored, error) {
 	if len(b) == 1 && b[0] == priorNothing {
 		return Stored{}, nil
 	}
-	s, err := decodeRecord(b, home)
+	s, err := layout.DecodeRecord(b, home)
 	if err == nil && len(s.Item) > 0 {
 		err = storage.Errorf(storage.Corrupt, "a prior holds an item")
 	}
@@ -85,7 +86,7 @@ func (p *Partition) Priors(cmds [][]byte, always bool) command.Priors {
 	if !worth || p.usable() != nil {
 		return command.Priors{}
 	}
-	if p.meta.Load().looksBack() {
+	if needsOldItem(p.meta.Load()) {
 		return command.Priors{} // a prior does not say what the item was
 	}
 	// Taken before anything is looked up: what is found then may be newer, but only if
@@ -117,7 +118,7 @@ func (p *Partition) lookUp(meta *Meta, cmd []byte, always bool) {
 	if err := command.DecodeInto(c, cmd, command.NewestLevel); err != nil || !takesPrior(c.Kind, c.Return) || !meta.Contains(c.Key) {
 		return
 	}
-	s.key = append(appendSection(s.key[:0], p.ks, sectionItems), c.Key...)
+	s.key = append(layout.AppendSection(s.key[:0], p.ks, layout.Items), c.Key...)
 	old, deep, err := p.find(s.key)
 	s.spent.read += len(old.Item)
 	if err != nil || !deep && !always {
@@ -128,7 +129,7 @@ func (p *Partition) lookUp(meta *Meta, cmd []byte, always bool) {
 			return
 		}
 	}
-	if old.Exists && old.holds(c.Item) {
+	if old.Exists && old.Holds(c.Item) {
 		return
 	}
 	s.buf = appendPrior(s.buf, &old)

@@ -121,7 +121,7 @@ func TestPriorsOfAnotherTime(t *testing.T) {
 func TestDamagedPriors(t *testing.T) {
 	for name, prior := range map[string][]byte{
 		"unknown format": {9},
-		"cut short":      {recordFirst, 0, 1},
+		"cut short":      {1, 0, 1},
 		"with an item":   append(appendPrior(nil, &Stored{Exists: true, Size: 3}), doc("pk", "a")...),
 	} {
 		r := newRig(t)

@@ -9,6 +9,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
@@ -178,7 +179,7 @@ func (t *sessions) flush(b *engine.Batch, ks Keyspace, group, index uint64) {
 	var record []byte
 	var part uint16
 	put := func() {
-		b.Put(outcomeKey(ks, group, index, part), record)
+		b.Put(layout.SessionKey(ks, group, index, part), record)
 		part++
 		record = record[:0]
 	}
@@ -213,7 +214,7 @@ func (t *sessions) flush(b *engine.Batch, ks Keyspace, group, index uint64) {
 		}
 		delete(t.records, old)
 		for i := range r.parts {
-			b.Delete(outcomeKey(ks, group, old, i))
+			b.Delete(layout.SessionKey(ks, group, old, i))
 		}
 	}
 	clear(t.fresh)
@@ -225,8 +226,8 @@ func (t *sessions) flush(b *engine.Batch, ks Keyspace, group, index uint64) {
 // that stay are the ones with the latest outcomes over all.
 func loadSessions(view *engine.View, ks Keyspace, group uint64) (*sessions, error) {
 	t := newSessions()
-	prefix := groupKey(ks, sectionSessions, group)
-	it := view.Iterate(prefix, after(prefix), false)
+	prefix := layout.GroupPrefix(ks, layout.Sessions, group)
+	it := view.Iterate(prefix, layout.PrefixEnd(prefix), false)
 	defer it.Close()
 	for it.Next() {
 		key := codec.Reader{Rest: it.Key()[len(prefix):]}
@@ -270,7 +271,7 @@ func (t *sessions) load(index uint64, record []byte) error {
 		}
 	}
 	if r.Failed() || format != outcomesFormat {
-		return storage.Errorf(storage.Corrupt, "outcomes of entry %d", index)
+		return storage.Errorf(storage.Corrupt, "malformed request outcomes of entry %d", index)
 	}
 	return nil
 }

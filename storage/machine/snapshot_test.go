@@ -1,10 +1,8 @@
 package machine
 
 import (
-	"bytes"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -16,7 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/engine"
 )
 
-func registry(t tester, e *engine.Engine) *Registry {
+func openRegistry(t tester, e *engine.Engine) *Registry {
 	t.Helper()
 	r, err := OpenRegistry(e, home)
 	if err != nil {
@@ -81,7 +79,7 @@ func TestSnapshotIsTheWholeState(t *testing.T) {
 		t.Fatalf("%d chunks are too few to prove anything", len(chunks))
 	}
 	e := memory(t)
-	reg := registry(t, e)
+	reg := openRegistry(t, e)
 	empty, err := reg.Create(4, Meta{Group: 7, Table: "t"})
 	if err != nil {
 		t.Fatal(err)
@@ -115,7 +113,7 @@ func TestSnapshotIsTheWholeState(t *testing.T) {
 	if err := reg.Settled(7); err != nil {
 		t.Fatal(err)
 	}
-	if peer, _ := registry(t, e).Peer(7); peer.Installed {
+	if peer, _ := openRegistry(t, e).Peer(7); peer.Installed {
 		t.Error("still marked after Settled")
 	}
 }
@@ -140,7 +138,7 @@ func TestSnapshotIsConsistent(t *testing.T) {
 		r.must(put(fmt.Sprint("new", len(chunks))))
 	}
 	e := memory(t)
-	reg := registry(t, e)
+	reg := openRegistry(t, e)
 	if _, err := reg.Create(1, Meta{Group: 7}); err != nil {
 		t.Fatal(err)
 	}
@@ -152,81 +150,6 @@ func TestSnapshotIsConsistent(t *testing.T) {
 	if hash(t, p) != want {
 		t.Error("the snapshot is not the state that it was taken of")
 	}
-}
-
-func TestDamagedSnapshots(t *testing.T) {
-	header, chunks := send(t, seeded(t).p)
-	last := len(chunks) - 1
-	flip := func(b []byte, at int) []byte {
-		b = bytes.Clone(b)
-		b[at] ^= 4
-		return b
-	}
-	for name, sent := range map[string][][]byte{
-		"damaged chunk":    append([][]byte{flip(chunks[0], 1000)}, chunks[1:]...),
-		"damaged checksum": append([][]byte{flip(chunks[0], 2)}, chunks[1:]...),
-		"damaged kind":     append([][]byte{flip(chunks[0], 0)}, chunks[1:]...),
-		"missing chunk":    append(slices.Clone(chunks[:2]), chunks[3:]...),
-		"repeated chunk":   append([][]byte{chunks[0]}, chunks...),
-		"other order":      append([][]byte{chunks[1], chunks[0]}, chunks[2:]...),
-		"no end":           chunks[:last],
-		"after the end":    append(slices.Clone(chunks), chunks[last]),
-		"nothing":          nil,
-		"short":            {{1}},
-		"wrong total":      {lastChunk(chunks[last], 0)},
-	} {
-		e := memory(t)
-		reg := registry(t, e)
-		before, err := reg.Create(1, Meta{Group: 7})
-		if err != nil {
-			t.Fatal(err)
-		}
-		i, err := reg.Install(7, header)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, c := range sent {
-			if err = i.Add(c); err != nil {
-				break
-			}
-		}
-		if err == nil {
-			err = i.Finish()
-		}
-		if storage.KindOf(err) != storage.Corrupt {
-			t.Errorf("%s: got %v", name, err)
-		}
-		i.Abort()
-		if after, _ := reg.Peer(7); after != before {
-			t.Errorf("%s: the peer became %+v", name, after)
-		}
-		sweep(t, reg)
-		if left := dump(t, e, i.keyspace); len(left) > 0 {
-			t.Errorf("%s: %d keys were left over", name, len(left))
-		}
-	}
-	reg := registry(t, memory(t))
-	if _, err := reg.Create(1, Meta{Group: 7}); err != nil {
-		t.Fatal(err)
-	}
-	for name, h := range map[string][]byte{"damaged": flip(header, 8), "short": header[:3], "format": flip(header, 0)} {
-		if _, err := reg.Install(7, h); storage.KindOf(err) != storage.Corrupt {
-			t.Errorf("%s header: got %v", name, err)
-		}
-	}
-}
-
-// lastChunk is an end chunk with another number, as if all before were lost.
-func lastChunk(end []byte, number uint32) []byte {
-	w := chunkWriter{number: number}
-	var out []byte
-	w.yield = func(b []byte, _ error) bool { out = b; return true }
-	w.begin()
-	w.chunk = append(w.chunk, end[chunkHead:]...)
-	if err := w.send(chunkEnd); err != nil {
-		panic(err)
-	}
-	return out
 }
 
 func TestStoppedReceiver(t *testing.T) {
@@ -280,7 +203,7 @@ func TestInstallCrash(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				reg := registry(t, e)
+				reg := openRegistry(t, e)
 				if _, err := reg.Create(1, Meta{Group: 7, Table: "old", AppliedIndex: 1}); err != nil {
 					t.Fatal(err)
 				}
@@ -299,7 +222,7 @@ func TestInstallCrash(t *testing.T) {
 					t.Fatal(err)
 				}
 				defer again.Close()
-				reg = registry(t, again)
+				reg = openRegistry(t, again)
 				sweep(t, reg)
 				p, err := reg.Open(7)
 				if err != nil {
@@ -363,69 +286,9 @@ func installTo(t *testing.T, reg *Registry, header []byte, chunks [][]byte, step
 	}
 }
 
-func TestInstallRefuses(t *testing.T) {
-	from := seeded(t)
-	header, chunks := send(t, from.p)
-	e := memory(t)
-	reg := registry(t, e)
-	if _, err := reg.Install(7, header); storage.KindOf(err) != storage.Unavailable {
-		t.Errorf("no peer: %v", err)
-	}
-	for group := uint64(7); group < 9; group++ {
-		if _, err := reg.Create(1, Meta{Group: group}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if _, err := reg.Install(8, header); storage.KindOf(err) != storage.Internal {
-		t.Errorf("another group's: %v", err)
-	}
-	i, err := reg.Install(7, header)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := reg.Install(7, header); storage.KindOf(err) != storage.Unavailable {
-		t.Errorf("two at a time: %v", err)
-	}
-	// A sweep must not take what is being installed.
-	for _, c := range chunks {
-		if err := i.Add(c); err != nil {
-			t.Fatal(err)
-		}
-		if more, err := reg.Sweep(100); more || err != nil {
-			t.Errorf("sweep: %v, %v", more, err)
-		}
-	}
-	if err := reg.Destroy(7, 1); err != nil {
-		t.Fatal(err)
-	}
-	if err := i.Finish(); storage.KindOf(err) != storage.Unavailable {
-		t.Errorf("the peer was destroyed: %v", err)
-	}
-	i.Abort()
-	i.Abort()
-	if err := i.Add(chunks[0]); err == nil {
-		t.Error("added after Abort")
-	}
-	// Not back to an older state.
-	if _, err := reg.Create(2, Meta{Group: 7, AppliedIndex: from.p.Meta().AppliedIndex}); err != nil {
-		t.Fatal(err)
-	}
-	if i, err = reg.Install(7, header); err != nil {
-		t.Fatal(err)
-	}
-	for _, c := range chunks {
-		if err := i.Add(c); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := i.Finish(); storage.KindOf(err) != storage.Unavailable {
-		t.Errorf("back in time: %v", err)
-	}
-}
-
 func TestRegistry(t *testing.T) {
 	e := memory(t)
-	reg := registry(t, e)
+	reg := openRegistry(t, e)
 	born := Meta{Group: 5, Table: "t", AppliedIndex: 10, AppliedTerm: 1, ConfigIndex: 10, Config: []byte("c"), Lo: []byte("a")}
 	peer, err := reg.Create(3, born)
 	if err != nil {
@@ -450,7 +313,7 @@ func TestRegistry(t *testing.T) {
 	if err != nil || other.Keyspace == peer.Keyspace {
 		t.Fatalf("%+v, %v", other, err)
 	}
-	reg = registry(t, e)
+	reg = openRegistry(t, e)
 	if diff := cmp.Diff([]Peer{other, peer}, reg.Peers()); diff != "" {
 		t.Errorf("after a restart (-want +got):\n%s", diff)
 	}
@@ -458,7 +321,7 @@ func TestRegistry(t *testing.T) {
 
 func TestRegistryDestroy(t *testing.T) {
 	e := memory(t)
-	reg := registry(t, e)
+	reg := openRegistry(t, e)
 	born := Meta{Group: 5, AppliedIndex: 10}
 	peer, err := reg.Create(3, born)
 	if err != nil {
@@ -477,7 +340,7 @@ func TestRegistryDestroy(t *testing.T) {
 	if err := reg.Destroy(2, 77); err != nil { // never was here
 		t.Fatal(err)
 	}
-	for _, r := range []*Registry{reg, registry(t, e)} {
+	for _, r := range []*Registry{reg, openRegistry(t, e)} {
 		if !r.Destroyed(5, 3) || !r.Destroyed(2, 77) || r.Destroyed(2, 1) || r.Destroyed(5, 4) {
 			t.Error("the wrong peers are remembered as destroyed")
 		}
@@ -502,7 +365,7 @@ func TestRegistryDestroy(t *testing.T) {
 		t.Error("the sweep took a living keyspace")
 	}
 	// A new replica of the group gets a keyspace that nobody had.
-	next, err := registry(t, e).Create(4, born)
+	next, err := openRegistry(t, e).Create(4, born)
 	if err != nil || next.Keyspace <= other.Keyspace {
 		t.Errorf("%+v, %v", next, err)
 	}
@@ -511,7 +374,7 @@ func TestRegistryDestroy(t *testing.T) {
 // Sweep goes on where it stopped, in steps of the size asked for.
 func TestSweepIsBounded(t *testing.T) {
 	e := memory(t)
-	reg := registry(t, e)
+	reg := openRegistry(t, e)
 	peer, err := reg.Create(1, Meta{Group: 1})
 	if err != nil {
 		t.Fatal(err)
@@ -542,7 +405,7 @@ func TestSweepIsBounded(t *testing.T) {
 			break
 		}
 		if calls == 2 {
-			reg = registry(t, e) // a restart loses only the position
+			reg = openRegistry(t, e) // a restart loses only the position
 		}
 	}
 	if left > 0 {

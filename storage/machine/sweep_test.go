@@ -13,7 +13,7 @@ import (
 // after the other: what the first leaves is deleted, and nothing of the second.
 func TestSharedKeyspace(t *testing.T) {
 	e := memory(t)
-	reg := registry(t, e)
+	reg := openRegistry(t, e)
 	peer, err := reg.Create(1, Meta{Group: 7, Table: "t", Hi: []byte("m")})
 	if err != nil {
 		t.Fatal(err)
@@ -43,7 +43,7 @@ func TestSharedKeyspace(t *testing.T) {
 	if more, err := reg.Sweep(15); err != nil || !more {
 		t.Fatalf("more %t, %v", more, err)
 	}
-	reg = registry(t, e)
+	reg = openRegistry(t, e)
 	sweep(t, reg)
 	right.reopen()
 	checkMeta(t, right.p)
@@ -59,9 +59,5 @@ func TestSharedKeyspace(t *testing.T) {
 	}
 	if diff := cmp.Diff(rest, dump(t, e, peer.Keyspace)); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
-	}
-	// Now that it is alone, the keyspace goes with it.
-	if left, err := reg.remainsOf(Peer{Group: 8, Keyspace: peer.Keyspace}); err != nil || left != (remains{keyspace: peer.Keyspace}) {
-		t.Errorf("of the right half %+v will be left, %v", left, err)
 	}
 }

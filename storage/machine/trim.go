@@ -3,11 +3,11 @@ package machine
 import (
 	"bytes"
 	"errors"
-	"slices"
 
 	"github.com/roundtabledb/roundtable/storage/change"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/layout"
 )
 
 // Limits on what the Trim commands of one entry delete, however many there are. They are part of
@@ -48,11 +48,11 @@ func (a *applier) applyTrim(req command.TrimRequest, res *command.Result) (err e
 	case command.TrimExpired:
 		b.extra = trimBatch
 	case command.PurgeStream:
-		deleted, err = a.deleteEvents(req.MinAgeMillis-1, trimBatch-b.purgedEvents)
+		deleted, err = a.journal.DeleteEvents(&a.batch, &a.meta, a.millis, req.MinAgeMillis-1, trimBatch-b.purgedEvents)
 		b.purgedEvents += deleted
 		res.Applied = b.purgedEvents < trimBatch
 	case command.PurgeConflicts:
-		deleted, err = a.deleteConflicts(req.MinAgeMillis-1, conflictBatch-b.purgedConflicts)
+		deleted, err = a.journal.DeleteConflicts(&a.batch, &a.meta, a.millis, req.MinAgeMillis-1, conflictBatch-b.purgedConflicts)
 		b.purgedConflicts += deleted
 		res.Applied = b.purgedConflicts < conflictBatch
 	}
@@ -67,7 +67,7 @@ func (p *Partition) TrimDue(nowMillis int64) (bool, error) {
 		return false, err
 	}
 	m := p.meta.Load()
-	for _, check := range [...]func(*Meta, int64) (bool, error){p.eventsDue, p.conflictsDue, p.changesDue, p.tokensDue} {
+	for _, check := range [...]func(*Meta, int64) (bool, error){p.journal.EventsDue, p.journal.ConflictsDue, p.changesDue, p.tokensDue} {
 		due, err := check(m, nowMillis)
 		if errors.Is(err, engine.ErrNotFound) {
 			return true, nil // a concurrent entry trimmed the oldest record, and may have left others
@@ -82,30 +82,6 @@ func (p *Partition) TrimDue(nowMillis int64) (bool, error) {
 	return false, nil
 }
 
-func (p *Partition) eventsDue(m *Meta, now int64) (bool, error) {
-	if m.FirstEvent == m.NextEvent {
-		return slices.ContainsFunc(m.Streams, func(s Stream) bool { return m.streamExpired(s, now) }), nil
-	}
-	record, err := p.engine.Get(eventKey(p.ks, p.group, m.FirstEvent, partHead))
-	if err != nil {
-		return false, err
-	}
-	e, _, err := decodeEvent(m.FirstEvent, record)
-	return now-e.Millis > m.keeps(), err
-}
-
-func (p *Partition) conflictsDue(m *Meta, now int64) (bool, error) {
-	if count := m.NextClash - m.FirstClash; count == 0 || count > maxClashes {
-		return count > 0, nil
-	}
-	record, err := p.engine.Get(clashKey(p.ks, p.group, m.FirstClash))
-	if err != nil {
-		return false, err
-	}
-	c, err := decodeClash(m.FirstClash, record)
-	return now-c.Millis > m.keepsClashes(), err
-}
-
 func (p *Partition) changesDue(m *Meta, _ int64) (bool, error) {
 	needed := m.NextSeq
 	for name, c := range *p.consumers.Load() {
@@ -116,7 +92,7 @@ func (p *Partition) changesDue(m *Meta, _ int64) (bool, error) {
 	if m.FirstSeq >= needed {
 		return false, nil
 	}
-	record, err := p.engine.Get(changeKey(p.ks, p.group, m.FirstSeq))
+	record, err := p.engine.Get(layout.ChangeKey(p.ks, p.group, m.FirstSeq))
 	if err != nil {
 		return false, err
 	}
@@ -127,11 +103,11 @@ func (p *Partition) changesDue(m *Meta, _ int64) (bool, error) {
 // tokensDue resumes at tokenCursor, so it skips each deleted token once, and an idle partition
 // opens one iterator per token period.
 func (p *Partition) tokensDue(_ *Meta, now int64) (bool, error) {
-	lo := groupKey(p.ks, sectionTokens, p.group)
+	lo := layout.GroupPrefix(p.ks, layout.Tokens, p.group)
 	if cursor := p.tokenCursor.Load(); cursor != nil {
 		lo = *cursor
 	}
-	hi := tokenKey(p.ks, p.group, max(tokenPeriod(now), 1)-1, nil)
+	hi := layout.TokenKey(p.ks, p.group, max(tokenPeriod(now), 1)-1, nil)
 	if bytes.Compare(lo, hi) >= 0 {
 		return false, nil
 	}

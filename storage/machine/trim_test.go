@@ -8,6 +8,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/layout"
 )
 
 func trimCommand(target command.TrimTarget, minAgeMillis int64) command.Command {
@@ -76,16 +77,16 @@ func TestTrimDeletesEverythingThatIsDue(t *testing.T) {
 		section      byte
 		fill, expire func(*rig)
 	}{
-		"stream":    {sectionEvents, func(r *rig) { r.must(enableStream()); r.putMany(3000) }, age},
-		"conflicts": {sectionClashes, func(r *rig) { r.conflictMany(2 * trimStep) }, age},
-		"tokens": {sectionTokens, func(r *rig) {
+		"stream":    {layout.StreamRecords, func(r *rig) { r.must(enableStream()); r.putMany(3000) }, age},
+		"conflicts": {layout.Conflicts, func(r *rig) { r.conflictMany(2 * trimStep) }, age},
+		"tokens": {layout.Tokens, func(r *rig) {
 			for i := range 500 {
 				c := transact(put("k"))
 				c.Txn = &command.Txn{Token: fmt.Append(nil, i), Digest: []byte("d")}
 				r.must(c)
 			}
 		}, age},
-		"change log": {sectionChanges, func(r *rig) {
+		"change log": {layout.Changes, func(r *rig) {
 			r.must(consumer(command.Register, "region:us", 0, ""))
 			for range 500 {
 				r.putMany(2)
@@ -129,7 +130,7 @@ func TestPurgeIsBoundedAndKeepsNewerRecords(t *testing.T) {
 			}
 		}
 	}
-	if left := r.keysIn(sectionEvents) + r.keysIn(sectionClashes); left != 0 {
+	if left := r.keysIn(layout.StreamRecords) + r.keysIn(layout.Conflicts); left != 0 {
 		t.Errorf("%d keys left", left)
 	}
 	r.fails(trimCommand(command.PurgeConflicts+1, 0), storage.Internal, "invalid trim")
@@ -149,7 +150,7 @@ func TestStreamBytesAcrossAnUpgrade(t *testing.T) {
 		t.Errorf("%d stream bytes, want %d", got, want)
 	}
 	res := r.do(large, trimCommand(command.PurgeStream, 0))[1]
-	if left := r.p.Meta().EventBytes; res.Seq != 6 || left != 0 || r.keysIn(sectionEvents) != 0 {
+	if left := r.p.Meta().EventBytes; res.Seq != 6 || left != 0 || r.keysIn(layout.StreamRecords) != 0 {
 		t.Errorf("purged %d of 6 records, %d bytes left", res.Seq, left)
 	}
 }

@@ -1,5 +1,4 @@
-// Package machinetest has partitions without a group, for tests of what is built on them:
-// the test is their log.
+// Package machinetest creates partitions without a Raft group. Tests apply entries directly.
 package machinetest
 
 import (
@@ -10,7 +9,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
-// Engine opens a small engine in memory, which ends with the test.
+// Engine opens a small in-memory engine that is closed when the test ends.
 func Engine(t testing.TB) *engine.Engine {
 	t.Helper()
 	e, err := engine.Open(engine.Options{InMemory: true, MemoryBudget: 32 << 20})
@@ -35,7 +34,7 @@ func New(t testing.TB, m machine.Meta, region string) *machine.Partition {
 	return p
 }
 
-// Create makes a partition as nodes do, in place of the one that its group may have.
+// Create creates a partition through the registry, replacing any that the group has.
 func Create(e *engine.Engine, m machine.Meta, region string) (*machine.Partition, error) {
 	r, err := machine.OpenRegistry(e, region)
 	if err != nil {

@@ -8,15 +8,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/layout"
 )
-
-// Lock is an item that a transaction over several partitions has locked. What is stored of
-// the item is true until the transaction is committed at its anchor.
-type Lock struct {
-	Key    []byte
-	ID     command.TxnID
-	Anchor command.Place
-}
 
 // Unfinished is a transaction that was committed at Key, while Others may still be locked.
 type Unfinished struct {
@@ -25,21 +18,20 @@ type Unfinished struct {
 	Others []command.Place
 }
 
-// lockCount is for reads to know that they need not look for locks: how many there are at
-// most, and in the upper half how often that has changed.
+// lockCount lets reads skip the lock lookup. The low 32 bits are an upper bound on the number of
+// locks. The high 32 bits count updates.
 type lockCount struct{ atomic.Uint64 }
 
 func (c *lockCount) set(n int) { c.Store((c.Load()>>32+1)<<32 | uint64(uint32(n))) }
 
-func (c *lockCount) some() bool { return uint32(c.Load()) != 0 }
+func (c *lockCount) nonzero() bool { return uint32(c.Load()) != 0 }
 
-// Locked reports whether the partition takes part in transactions over several that have not
-// ended.
-func (p *Partition) Locked() bool { return p.locked.some() || p.undone.Load() > 0 }
+// Locked reports whether the partition takes part in an unfinished two-phase commit.
+func (p *Partition) Locked() bool { return p.locked.nonzero() || p.undone.Load() > 0 }
 
-// lockOf is the lock of an item, nil for none.
+// lockOf returns an item's lock, or nil.
 func (p *Partition) lockOf(key []byte, get func([]byte) ([]byte, error)) (*Lock, error) {
-	record, err := get(lockKey(p.ks, key))
+	record, err := get(layout.LockKey(p.ks, key))
 	if errors.Is(err, engine.ErrNotFound) {
 		return nil, nil
 	}
@@ -50,36 +42,36 @@ func (p *Partition) lockOf(key []byte, get func([]byte) ([]byte, error)) (*Lock,
 	if err != nil {
 		return nil, err
 	}
-	return &Lock{Key: key, ID: i.id, Anchor: i.anchor}, nil
+	return &Lock{Key: key, ID: i.id, Anchor: i.primary}, nil
 }
 
-// unlocked reports whether there were no locks in a view that was made since before was
-// loaded.
+// unlocked reports whether the partition has had no locks since before was loaded from p.locked. A
+// view opened in between then contains none.
 func (p *Partition) unlocked(before uint64) bool {
 	return uint32(before) == 0 && p.locked.Load() == before
 }
 
-// locksOf is the locks that matter to a page: those of its range, or all if it is of an
-// index, where a transaction may bring any item.
+// locksOf returns the locks in a page's range. For an index page it returns all locks, because a
+// transaction may move any item into the range.
 func (p *Partition) locksOf(view *engine.View, r *PageRequest, page *Page) ([]Lock, error) {
 	m := p.meta.Load()
 	var found []Lock
-	err := visitSection(view, p.ks, sectionLocks, m, func(key, value []byte) error {
+	err := layout.VisitSection(view, p.ks, layout.Locks, m, func(key, value []byte) error {
 		key = key[1:]
-		if r.Index == 0 && !within(key, r, page) {
+		if r.Index == 0 && !pageCovers(key, r, page) {
 			return nil
 		}
 		i, err := decodeIntent(slices.Clone(value))
 		if err == nil {
-			found = append(found, Lock{Key: slices.Clone(key), ID: i.id, Anchor: i.anchor})
+			found = append(found, Lock{Key: slices.Clone(key), ID: i.id, Anchor: i.primary})
 		}
 		return err
 	})
 	return found, err
 }
 
-// within reports whether a page would have a key, if it was there.
-func within(key []byte, r *PageRequest, page *Page) bool {
+// pageCovers reports whether key is in the range that a page has read.
+func pageCovers(key []byte, r *PageRequest, page *Page) bool {
 	if bytes.Compare(key, r.Lo) < 0 || r.Hi != nil && bytes.Compare(key, r.Hi) >= 0 {
 		return false
 	}
@@ -92,8 +84,8 @@ func within(key []byte, r *PageRequest, page *Page) bool {
 	return bytes.Compare(key, page.Last) <= 0
 }
 
-// Abandoned returns transactions that began before a time and have not finished: the locks
-// of their items here, and those that were committed here.
+// Abandoned returns the locks and commit records of unfinished transactions that began before
+// beforeMillis.
 func (p *Partition) Abandoned(beforeMillis int64) (held []Lock, decided []Unfinished, err error) {
 	if err := p.usable(); err != nil {
 		return nil, nil, err
@@ -106,8 +98,8 @@ func (p *Partition) Abandoned(beforeMillis int64) (held []Lock, decided []Unfini
 		return nil, nil, p.readError(err)
 	}
 	held = slices.DeleteFunc(all, func(l Lock) bool { return l.ID.Millis() >= beforeMillis })
-	err = visitSection(view, p.ks, sectionDecisions, m, func(key, value []byte) error {
-		if isClosing(key) {
+	err = layout.VisitSection(view, p.ks, layout.CommitRecords, m, func(key, value []byte) error {
+		if isCloseMarker(key) {
 			return nil
 		}
 		u := Unfinished{Key: slices.Clone(key[1 : len(key)-len(command.TxnID{})])}
@@ -116,7 +108,7 @@ func (p *Partition) Abandoned(beforeMillis int64) (held []Lock, decided []Unfini
 			return nil
 		}
 		var err error
-		u.Others, err = decodeDecision(value)
+		u.Others, err = decodeCommitRecord(value)
 		decided = append(decided, u)
 		return err
 	})

@@ -12,12 +12,13 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
-// meeting is one partition in each of three regions, and what each state of their one item
-// was written after.
-type meeting struct {
+// threeRegions is one partition per region, with the causal history of each write to their one
+// item.
+type threeRegions struct {
 	tester
 	regions map[string]*rig
 	past    map[version.Version]map[version.Version]bool
@@ -26,8 +27,8 @@ type meeting struct {
 	steps   []string
 }
 
-func newMeeting(under tester, e *engine.Engine, ks Keyspace) *meeting {
-	m := &meeting{tester: under, regions: map[string]*rig{}, past: map[version.Version]map[version.Version]bool{}, values: map[version.Version]string{}}
+func newThreeRegions(under tester, e *engine.Engine, ks Keyspace) *threeRegions {
+	m := &threeRegions{tester: under, regions: map[string]*rig{}, past: map[version.Version]map[version.Version]bool{}, values: map[version.Version]string{}}
 	for i, name := range []string{"ap", "eu", "us"} {
 		p, err := Create(e, ks+Keyspace(i), Meta{Group: 7, Table: "t"}, name)
 		if err != nil {
@@ -45,7 +46,7 @@ func newMeeting(under tester, e *engine.Engine, ks Keyspace) *meeting {
 }
 
 // write puts the item in a region, or deletes it.
-func (m *meeting) write(region string, deletes, priors bool) {
+func (m *threeRegions) write(region string, deletes, priors bool) {
 	r := m.regions[region]
 	m.clock += version.FromMillis(1)
 	r.now, r.priors = m.clock, priors
@@ -64,8 +65,8 @@ func (m *meeting) write(region string, deletes, priors bool) {
 	m.steps = append(m.steps, fmt.Sprintf("%s writes %v over %v", region, res.Version, before.Version))
 }
 
-// ship has one region tell another one of its newest state, if it is its own.
-func (m *meeting) ship(from, to string, priors bool) {
+// ship replicates a region's newest write to another region, if the write originated there.
+func (m *threeRegions) ship(from, to string, priors bool) {
 	s := m.regions[from].get("k")
 	if s.Version.Region != from {
 		return
@@ -78,14 +79,14 @@ func (m *meeting) ship(from, to string, priors bool) {
 	}
 }
 
-// TestClashes: regions write, and tell each other, in any order. What somebody lost without a
-// word is kept in one of them at least, and nothing else is.
-func TestClashes(t *testing.T) {
+// Regions write and replicate in any order. Every write that loses to a concurrent one is logged in
+// at least one region, and no other write is.
+func TestConflictDetection(t *testing.T) {
 	names := []string{"ap", "eu", "us"}
 	e, ks := memory(t), Keyspace(0)
 	rapid.Check(t, func(rt *rapid.T) {
 		ks += 3
-		m := newMeeting(rt, e, ks)
+		m := newThreeRegions(rt, e, ks)
 		region := rapid.SampledFrom(names)
 		for range rapid.IntRange(0, 25).Draw(rt, "steps") {
 			a, b, priors := region.Draw(rt, "from"), region.Draw(rt, "to"), rapid.Bool().Draw(rt, "priors")
@@ -137,13 +138,13 @@ func TestClashes(t *testing.T) {
 	})
 }
 
-// TestClashesGo once they have been kept for long enough, or are too many.
-func TestClashesGo(t *testing.T) {
+// Conflicts are deleted by age and by count.
+func TestConflictRetention(t *testing.T) {
 	r := newRig(t)
 	r.level = command.SixthLevel
 	r.must(consumer(command.Register, "region:us", 0, ""))
 	count := func() int {
-		found, next, err := r.p.Clashes(0, 2*maxClashes, 1<<30)
+		found, next, err := r.p.Clashes(0, 2*journal.MaxConflicts, 1<<30)
 		if err != nil || next != r.p.Meta().NextClash {
 			t.Fatal(next, err)
 		}
@@ -181,20 +182,20 @@ func TestClashesGo(t *testing.T) {
 		t.Errorf("%d clashes are kept for ever", got)
 	}
 	for range 3 {
-		clash(maxClashes / 2)
+		clash(journal.MaxConflicts / 2)
 	}
-	for range maxClashes / 2 / trimStep {
+	for range journal.MaxConflicts / 2 / trimStep {
 		r.must(put("other"))
 	}
-	if got := count(); got != maxClashes {
-		t.Errorf("%d clashes, want %d", got, maxClashes)
+	if got := count(); got != journal.MaxConflicts {
+		t.Errorf("%d clashes, want %d", got, journal.MaxConflicts)
 	}
 	if it := r.get("k"); !it.Exists || it.Saw == nil {
 		t.Errorf("the item is %+v", it)
 	}
 }
 
-func TestWhatAStateSaw(t *testing.T) {
+func TestVersionVector(t *testing.T) {
 	r := newRig(t)
 	r.level = command.FifthLevel
 	r.must(consumer(command.Register, "region:us", 0, ""))
@@ -205,7 +206,7 @@ func TestWhatAStateSaw(t *testing.T) {
 	old := r.get("k").Version
 	r.level = command.SixthLevel
 	r.must(put("k", "v", "new"))
-	if seen, err := sees(r.get("k").Saw, old); err != nil || !seen {
+	if seen, err := vectorCovers(r.get("k").Saw, old); err != nil || !seen {
 		t.Errorf("what was there before is taken for another region's: %v", err)
 	}
 	c := merge("k", at(1<<40, "us"), "v", "theirs")

@@ -8,7 +8,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
-// expiry is when an item expires. Its attribute "n" may say so, "v" is none that can.
+// expiry returns an item's TTL. The attribute "n" can hold one; "v" has the wrong type.
 func (m *model) expiry(s modelState) int64 {
 	if s.exists && m.settings != nil && m.settings.Expiry == "n" {
 		return int64(s.n)
@@ -16,7 +16,7 @@ func (m *model) expiry(s modelState) int64 {
 	return 0
 }
 
-// tendAll is what brings a partition up to its settings.
+// tendAll backfills a partition after a change of settings.
 func (m *model) tendAll() []op {
 	done := *m.settings
 	done.Noted = true

@@ -12,9 +12,9 @@ import (
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
-// TestCountsOfBefore: an index that is older than counts gets the right one bit by bit, while
-// items come and go, and so does one that is added later.
-func TestCountsOfBefore(t *testing.T) {
+// The counting scan is exact despite concurrent writes, both for an index that predates counting
+// and for one added later.
+func TestCountsAfterUpgrade(t *testing.T) {
 	r := newRig(t)
 	r.level = command.ThirdLevel
 	by := func(id uint16, name string) index.Definition {
@@ -31,7 +31,7 @@ func TestCountsOfBefore(t *testing.T) {
 	if r.p.Meta().Counts != nil {
 		t.Fatal("somebody counts, and does not know what the index shows")
 	}
-	if meta := r.metaBytes(); meta[0] != metaThird {
+	if meta := r.metaBytes(); meta[0] != 3 {
 		t.Errorf("meta has format %d before anything is counted", meta[0])
 	}
 	count := func() (steps int) {

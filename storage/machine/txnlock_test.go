@@ -10,7 +10,7 @@ import (
 // txnAt is the ID of a transaction that began at a time.
 func txnAt(millis int64, n byte) command.TxnID { return command.NewTxnID(millis, [8]byte{n}) }
 
-// locking has c lock its item for a transaction whose anchor is "a".
+// locking makes c lock its item for a transaction whose primary lock is "a".
 func locking(c command.Command, id command.TxnID) command.Command {
 	c.Txn = &command.Txn{ID: id, Anchor: command.Place{Table: "t", Key: []byte("a")}}
 	return c
@@ -22,8 +22,7 @@ func step(kind command.Kind, key string, t command.Txn) command.Command {
 
 func decisionIn(res command.Result) command.Decision { return command.Decision(res.Seq) }
 
-// TestLockedItem: it stays what it is, whoever wants to change it, until it gets what the
-// transaction had in mind.
+// No command changes a locked item until the transaction's write is performed.
 func TestLockedItem(t *testing.T) {
 	r := newTokenRig(t)
 	id := txnAt(r.wall, 1)
@@ -56,7 +55,7 @@ func TestLockedItem(t *testing.T) {
 		t.Errorf("unfinished are %+v, %+v, %v", held, decided, err)
 	}
 	r.must(step(command.Finish, "b", command.Txn{ID: id, Decision: command.Committed}))
-	// Whoever had met the anchor's lock finishes it, too, and others may not be through.
+	// A reader that hit the primary lock also finishes it, while other items may still be locked.
 	r.must(step(command.Finish, "a", command.Txn{ID: id, Decision: command.Committed}))
 	if _, decided, err := r.p.Abandoned(r.wall + 1); err != nil || len(decided) != 1 {
 		t.Errorf("the decision is forgotten: %+v, %v", decided, err)
@@ -67,8 +66,8 @@ func TestLockedItem(t *testing.T) {
 	}
 }
 
-// TestTheAnchorDecides: once, and whoever is late is told.
-func TestTheAnchorDecides(t *testing.T) {
+// The outcome is decided once, at the primary lock. Late requests get the same outcome.
+func TestPrimaryLockDecides(t *testing.T) {
 	r := newTokenRig(t)
 	id := txnAt(r.wall, 1)
 	ask, force := step(command.Resolve, "a", command.Txn{ID: id}), step(command.Resolve, "a", command.Txn{ID: id, Force: true})
@@ -102,7 +101,7 @@ func TestTheAnchorDecides(t *testing.T) {
 	}
 }
 
-// TestExpiryWaitsForTransactions: an item whose time comes while it is locked goes later.
+// TTL deletes a locked item only after the lock is released.
 func TestExpiryWaitsForTransactions(t *testing.T) {
 	r := newTokenRig(t)
 	r.must(command.Command{Kind: command.Configure, Settings: command.Settings{Epoch: 1, Expiry: "n"}})
@@ -120,8 +119,8 @@ func TestExpiryWaitsForTransactions(t *testing.T) {
 	}
 }
 
-// TestPartitionThatIsToGo commits nothing more, and can go once all others have heard what was.
-func TestPartitionThatIsToGo(t *testing.T) {
+// A closed partition commits nothing, and can be deleted once its commit records are resolved.
+func TestPartitionClosedToCommits(t *testing.T) {
 	r := newTokenRig(t)
 	first, second := txnAt(r.wall, 1), txnAt(r.wall, 2)
 	r.must(locking(put("a"), first))

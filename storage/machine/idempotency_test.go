@@ -7,6 +7,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/layout"
 )
 
 func tokened(name, digest string, ops ...command.Command) command.Command {
@@ -21,8 +22,8 @@ func newTokenRig(t *testing.T) *rig {
 	return r
 }
 
-// TestTokens sends a transaction again: in the same entry, in a later one, after a
-// restart, and when its time is over.
+// A transaction is retried in the same entry, in a later one, after a restart and after its token
+// expires.
 func TestTokens(t *testing.T) {
 	r := newTokenRig(t)
 	add := tokened("t", "d", update("a", "ADD n :one"))
@@ -46,7 +47,7 @@ func TestTokens(t *testing.T) {
 	}
 }
 
-// TestCanceledLeavesNoToken: what was not done can be tried again.
+// A canceled transaction can be retried with the same token.
 func TestCanceledLeavesNoToken(t *testing.T) {
 	r := newTokenRig(t)
 	c := tokened("t", "d", check("a", "attribute_exists(pk)"), put("b"))
@@ -57,7 +58,7 @@ func TestCanceledLeavesNoToken(t *testing.T) {
 	}
 }
 
-// TestImagesOfATransaction: there may be more to delete than an answer can carry.
+// A transaction may delete more data than its response can carry.
 func TestImagesOfATransaction(t *testing.T) {
 	r := newTokenRig(t)
 	var ops []command.Command
@@ -75,8 +76,8 @@ func TestImagesOfATransaction(t *testing.T) {
 	}
 }
 
-// TestOldTokensGo: they go a bounded number at a time, and none that still counts.
-func TestOldTokensGo(t *testing.T) {
+// Each entry deletes a bounded number of expired tokens, and no valid one.
+func TestExpiredTokensAreDeleted(t *testing.T) {
 	r := newTokenRig(t)
 	const many = 3*trimStep + 1
 	var cmds []command.Command
@@ -86,7 +87,7 @@ func TestOldTokensGo(t *testing.T) {
 	r.do(cmds...)
 	left := func() (n int) {
 		for _, line := range dump(r, r.p.engine, r.p.ks) {
-			if strings.HasPrefix(line, string(sectionTokens)) {
+			if strings.HasPrefix(line, string(layout.Tokens)) {
 				n++
 			}
 		}

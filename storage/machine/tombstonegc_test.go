@@ -16,15 +16,14 @@ func (r *rig) pass() {
 	r.wall = r.now.Millis()
 }
 
-// readIn is a Merge of a state that was read in a turn.
+// readIn returns a Merge that was read in a given round.
 func readIn(turn uint64, c command.Command) command.Command {
 	c.Turn = turn
 	return c
 }
 
-// TestTurns: a tombstone can be forgotten in the fourth turn after it came, and not if one
-// is missing between.
-func TestTurns(t *testing.T) {
+// A tombstone can be collected in the fourth round after it was stored, unless a round was skipped.
+func TestTombstoneGCRounds(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
 		turns []uint64
@@ -59,8 +58,8 @@ func TestTurns(t *testing.T) {
 	}
 }
 
-// TestOldStates: what was read before it was forgotten everywhere is refused.
-func TestOldStates(t *testing.T) {
+// A merge that was read before a collected tombstone reached all regions is rejected.
+func TestStaleMerges(t *testing.T) {
 	for _, priors := range []bool{false, true} {
 		r := newRig(t)
 		r.level, r.priors = command.SixthLevel, priors
@@ -96,31 +95,12 @@ func TestOldStates(t *testing.T) {
 		if res := r.must(put("gone")); !res.Version.Newer(gone) {
 			t.Errorf("what is written next has %v after %v", res.Version, gone)
 		}
-		// What was read by somebody who knows, or knows no turns, is taken.
+		// A merge from a recent round, or from a sender without rounds, is accepted.
 		for _, c := range []command.Command{readIn(12, merge("c", old, "n", 1)), merge("d", old, "n", 1)} {
 			if r.must(c); !r.get(string(c.Key)).Exists {
 				t.Errorf("%s is not there", c.Key)
 			}
 		}
 		checkMeta(t, r.p)
-	}
-}
-
-// TestMetaWithTurns, with and without settings and counts.
-func TestMetaWithTurns(t *testing.T) {
-	turns := Turns{Last: 9, Seq: 8, Began: [3]int64{7, 6, 5}, Forget: 4, Old: 8}
-	settings := &command.Settings{Epoch: 1, Expiry: "ttl"}
-	for _, want := range []Meta{{}, {Settings: settings}, {Settings: settings, Counts: &Counts{Done: true}}} {
-		want.Group, want.Level, want.Turns = 1, command.SixthLevel, turns
-		b := want.Append(nil)
-		got, err := DecodeMeta(b)
-		if err != nil || got.Turns != turns || (got.Settings == nil) != (want.Settings == nil) || (got.Counts == nil) != (want.Counts == nil) {
-			t.Errorf("%+v, %v", got, err)
-		}
-		for n := range b {
-			if _, err := DecodeMeta(b[:n]); err == nil {
-				t.Errorf("%d of %d bytes are a meta", n, len(b))
-			}
-		}
 	}
 }

@@ -1,4 +1,4 @@
-package machine
+package registry
 
 import (
 	"encoding/binary"
@@ -8,6 +8,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/layout"
 )
 
 // A snapshot in transit is a header and chunks. The header is
@@ -30,43 +31,43 @@ const (
 	chunkPairs     = 1
 	chunkEnd       = 2
 	chunkHead      = 1 + 4 + 4
-	// chunkBytes is when a chunk is full. One pair may make it much bigger.
+	// chunkBytes is the target size of a chunk. A single large pair may exceed it.
 	chunkBytes = 256 << 10
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Snapshot is a partition as of one applied index, on its way out. It is not
-// safe for concurrent use and must be closed.
+// Snapshot is an outgoing copy of a partition at one applied index. It is not safe for concurrent
+// use and must be closed.
 type Snapshot struct {
-	view *engine.View
-	ks   Keyspace
-	meta Meta
-	shed bool // for Faults.ShedTombstones
+	view           *engine.View
+	ks             layout.Keyspace
+	meta           layout.Meta
+	omitTombstones bool
 }
 
-// Snapshot takes a snapshot of the last commit. It holds back the discarding of
-// what is overwritten meanwhile, so it should not stay open for long.
-func (p *Partition) Snapshot() (*Snapshot, error) {
-	if err := p.usable(); err != nil {
+// NewSnapshot takes a snapshot of a group as of the last commit. The engine retains overwritten
+// values while it is open, so close it promptly.
+func NewSnapshot(e *engine.Engine, ks layout.Keyspace, group uint64) (*Snapshot, error) {
+	view := e.View()
+	m, err := layout.ReadMeta(view, ks, group)
+	if err != nil {
+		view.Close()
 		return nil, err
 	}
-	s := &Snapshot{view: p.engine.View(), ks: p.ks, shed: p.applier.faults.ShedTombstones}
-	var err error
-	if s.meta, err = readMeta(s.view, p.ks, p.group); err != nil {
-		s.Close()
-		return nil, p.readError(err)
-	}
-	return s, nil
+	return &Snapshot{view: view, ks: ks, meta: m}, nil
 }
 
-// Meta is the partition's as of the snapshot.
-func (s *Snapshot) Meta() Meta { return s.meta }
+// OmitTombstones injects a fault for the simulator: Chunks leaves out tombstones.
+func (s *Snapshot) OmitTombstones() { s.omitTombstones = true }
 
-// Close ends the snapshot.
+// Meta returns the partition's metadata as of the snapshot.
+func (s *Snapshot) Meta() layout.Meta { return s.meta }
+
+// Close releases the snapshot.
 func (s *Snapshot) Close() { s.view.Close() }
 
-// Header is what the receiver needs before the chunks.
+// Header returns the encoded header, for Registry.Install.
 func (s *Snapshot) Header() []byte {
 	b := make([]byte, 5, 256)
 	b[0] = snapshotFormat
@@ -75,21 +76,20 @@ func (s *Snapshot) Header() []byte {
 	return b
 }
 
-func decodeHeader(b []byte) (Meta, error) {
+func decodeHeader(b []byte) (layout.Meta, error) {
 	if len(b) < 5 || b[0] != snapshotFormat || binary.BigEndian.Uint32(b[1:]) != crc32.Checksum(b[5:], castagnoli) {
-		return Meta{}, storage.Errorf(storage.Corrupt, "snapshot: the header is damaged or of an unknown format")
+		return layout.Meta{}, storage.Errorf(storage.Corrupt, "snapshot: the header is damaged or of an unknown format")
 	}
-	return DecodeMeta(append([]byte(nil), b[5:]...))
+	return layout.DecodeMeta(append([]byte(nil), b[5:]...))
 }
 
-// Chunks is the content, in order. A chunk is the caller's to keep. After an
-// error there is nothing more.
+// Chunks yields the content in order and stops after an error. The caller owns each chunk.
 func (s *Snapshot) Chunks() iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		w := chunkWriter{yield: yield, hash: newContentHash()}
 		w.begin()
-		err := visit(s.view, s.ks, &s.meta, func(key, value []byte) error {
-			if s.shed && key[0] == sectionItems && value[1]&recordTombstone != 0 {
+		err := layout.Visit(s.view, s.ks, &s.meta, func(key, value []byte) error {
+			if s.omitTombstones && key[0] == layout.Items && layout.IsTombstone(value) {
 				return nil
 			}
 			return w.pair(key, value)
@@ -155,21 +155,20 @@ func (w *chunkWriter) send(kind byte) error {
 	return nil
 }
 
-// chunkReader is the other side of chunkWriter.
+// chunkReader verifies and decodes the output of a chunkWriter.
 type chunkReader struct {
 	number uint32
 	hash   *contentHash
 	ended  bool
 }
 
-// read verifies a chunk and calls f with each pair of it. Keys and values are
-// in memory of the chunk.
+// read verifies a chunk and calls f for each pair. Keys and values share the chunk's memory.
 func (r *chunkReader) read(chunk []byte, f func(key, value []byte) error) error {
 	if len(chunk) < chunkHead || binary.BigEndian.Uint32(chunk[1:]) != crc32.Checksum(chunk[5:], castagnoli) {
 		return storage.Errorf(storage.Corrupt, "snapshot: chunk %d is damaged", r.number)
 	}
 	if number := binary.BigEndian.Uint32(chunk[5:]); number != r.number || r.ended {
-		return storage.Errorf(storage.Corrupt, "snapshot: chunk %d comes where %d is due", number, r.number)
+		return storage.Errorf(storage.Corrupt, "snapshot: received chunk %d, expected chunk %d", number, r.number)
 	}
 	r.number++
 	content := codec.Reader{Rest: chunk[chunkHead:]}
@@ -189,7 +188,7 @@ func (r *chunkReader) read(chunk []byte, f func(key, value []byte) error) error 
 	case chunkEnd:
 		pairs, sum := content.Uint64(), content.Uint64()
 		if pairs != r.hash.pairs || sum != r.hash.sum() {
-			return storage.Errorf(storage.Corrupt, "snapshot: %d pairs came, which are not the %d sent", r.hash.pairs, pairs)
+			return storage.Errorf(storage.Corrupt, "snapshot: content hash mismatch: %d pairs received, %d sent", r.hash.pairs, pairs)
 		}
 		r.ended = true
 	default:

@@ -10,7 +10,7 @@ import (
 
 const now = 1_800_000_000 // seconds
 
-// expiring is a partition whose items expire by "ends", at a wall time.
+// expiring returns a partition with the TTL attribute "ends", at a wall time.
 func expiring(t *testing.T) *rig {
 	r := newRig(t)
 	r.level, r.wall, r.now = command.ThirdLevel, now*1000, version.FromMillis(now*1000)
@@ -22,8 +22,8 @@ func expireKey(key string) command.Command {
 	return command.Command{Kind: command.Tend, Key: []byte(key)}
 }
 
-// TestWhatIsATime: everything that DynamoDB takes for one is, and nothing else.
-func TestWhatIsATime(t *testing.T) {
+// Exactly the values that DynamoDB accepts as a TTL make an item expire.
+func TestTTLAttributeValues(t *testing.T) {
 	number := func(s string) item.Value {
 		n, err := item.ParseNumber(s)
 		if err != nil {
@@ -40,7 +40,7 @@ func TestWhatIsATime(t *testing.T) {
 		{number("18e8"), now},
 		{number("1800000000.01"), now + 1},
 		{number("1799999999.99"), now},
-		{number("1642320001"), now - maxPast + 1},
+		{number("1642320001"), now - maxTTLAge + 1},
 		{number("1642320000"), 0},
 		{number("0"), 0},
 		{number("-5"), 0},
@@ -57,9 +57,8 @@ func TestWhatIsATime(t *testing.T) {
 	}
 }
 
-// TestARefreshWins: an item that another region wrote at the least time after the old
-// version stays, though this one has deleted it by its time, and so does one that was
-// written here.
+// A rewrite of an item wins over its TTL deletion, even with the lowest possible version. This
+// holds for remote and local writes.
 func TestARefreshWins(t *testing.T) {
 	r := expiring(t)
 	r.must(consumer(command.Register, RegionPrefix+"us", 0, ""))

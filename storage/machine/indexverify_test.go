@@ -10,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/index"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -41,9 +42,8 @@ func compareAll(t *testing.T, p *Partition, limit int) Compared {
 	}
 }
 
-// TestIndexesAreMended damages the entries of a partition in each way there is, and has
-// them compared and put right.
-func TestIndexesAreMended(t *testing.T) {
+// Every kind of damage to index entries is detected and repaired.
+func TestIndexRepair(t *testing.T) {
 	r := newRig(t)
 	r.level = command.ThirdLevel
 	r.must(byColour(1, 1, 2))
@@ -86,7 +86,7 @@ func TestIndexesAreMended(t *testing.T) {
 	}
 }
 
-// TestReindexGoesByTheItem: what was found may have changed before it is mended.
+// Reindex uses the current item, which may have changed since verification.
 func TestReindexGoesByTheItem(t *testing.T) {
 	r := newRig(t)
 	r.level = command.ThirdLevel
@@ -111,15 +111,15 @@ func compareKey(t *testing.T, p *Partition) []byte {
 	view := p.engine.View()
 	defer view.Close()
 	var keys [][]byte
-	lo := appendSection(nil, p.ks, sectionIndexes)
-	if err := collect(view, lo, after(lo), 10, p.meta.Load(), &keys); err != nil || len(keys) != 1 {
+	lo := layout.AppendSection(nil, p.ks, layout.Indexes)
+	if err := collectOwnedKeys(view, lo, layout.PrefixEnd(lo), 10, p.meta.Load(), &keys); err != nil || len(keys) != 1 {
 		t.Fatalf("entries %q, %v", keys, err)
 	}
 	return keys[0]
 }
 
-// TestNoCompareBeforeItsTime: an index that is being built lacks entries, rightly.
-func TestNoCompareBeforeItsTime(t *testing.T) {
+// Entries that are missing during a backfill are not damage.
+func TestCompareWaitsForBackfill(t *testing.T) {
 	r := newRig(t)
 	r.level = command.ThirdLevel
 	r.must(put("a", "colour", "red"))

@@ -1,17 +1,19 @@
-package machine
+package layout
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/index"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
-// Meta is what a partition knows of itself. It is the same on every peer that
-// has applied the same entries. A Meta that Partition.Meta returned must not be
-// changed: it shares memory.
+// Meta is a partition's metadata. It is identical on all peers that have applied the same entries.
+// Copies share memory, so a Meta obtained from a partition is read-only.
 type Meta struct {
 	// Group is the partition's group; Table the ID of its table.
 	Group uint64
@@ -26,46 +28,43 @@ type Meta struct {
 	ConfigIndex uint64
 	Config      []byte
 
-	// Level is the highest level of any entry applied. What is stored may have the
-	// formats that peers of that level read.
+	// Level is the highest cluster version of any applied entry. Stored data may use the formats of
+	// that version.
 	Level command.Level
-	// WallMillis is the partition's time: the greatest wall time of any entry
-	// applied, in milliseconds since the Unix epoch. It never goes back, whoever
-	// leads, and no version made from now on is below it. It is 0 until an entry of
-	// command.SecondLevel has been applied.
+	// WallMillis is the partition clock: the highest wall time of any applied entry, in Unix
+	// milliseconds. It never decreases, even across leaders, and no new version is below it. It is 0
+	// until an entry of command.SecondLevel is applied.
 	WallMillis int64
 
 	// MaxTime is the greatest time in any version seen here, and from
 	// command.SecondLevel on in any entry. A leader's clock starts after it.
 	MaxTime version.Timestamp
-	// GCFloor is at or after the version of every deletion that is no longer
-	// remembered.
+	// GCFloor is at or after the version of every deletion that has no tombstone.
 	GCFloor version.Timestamp
 
 	// FirstSeq is the oldest change kept and NextSeq the number of the next
 	// one; equal when the log is empty.
 	FirstSeq, NextSeq uint64
-	// NextSession numbers the lives of sessions, so that outcomes of a session
-	// that was forgotten are not taken for those of its next life.
+	// NextSession numbers session incarnations, so that the outcomes of an evicted session are not
+	// attributed to a later one with the same ID.
 	NextSession uint64
 
 	// Items is the number of items, Bytes their size as DynamoDB counts, and
 	// Tombstones the number of tombstones.
 	Items, Bytes, Tombstones int64
 
-	// Settings is what Configure has told, nil before the first.
+	// Settings holds the table settings. It is nil until the first Configure.
 	Settings *command.Settings
-	// Streams are those that have events, or may get some, in order. FirstEvent is the
-	// number of the oldest event kept and NextEvent that of the next; equal when there is
-	// none.
+	// Streams lists the open and the retained streams, oldest first. FirstEvent is the number of the
+	// oldest retained stream record and NextEvent that of the next. They are equal when there is none.
 	Streams               []Stream
 	FirstEvent, NextEvent uint64
-	// Counts is how many items the indexes have, nil before somebody counts.
+	// Counts holds the item counts of the indexes. It is nil until counting starts.
 	Counts *Counts
-	// Turns is the zero value before the first.
-	Turns Turns
-	// FirstClash is the number of the first clash that is kept, NextClash that of the next. Both
-	// are 0 before the first.
+	// Turns is the state of tombstone GC. It is zero before the first round.
+	Turns GCRounds
+	// FirstClash is the number of the oldest retained conflict and NextClash that of the next. Both
+	// are 0 before the first conflict.
 	FirstClash, NextClash uint64
 	// EventBytes is the size of the keys and images in retained stream records. Records written
 	// before command.SeventhLevel are not counted.
@@ -74,8 +73,19 @@ type Meta struct {
 	Import *command.ImportCursor
 }
 
-// The formats of Meta. The first is written as long as the partition has applied
-// nothing that older peers do not know, so that they read its snapshots.
+// Stream is the range of a partition's stream records from when the table's stream was enabled
+// until it was disabled.
+type Stream struct {
+	ID   uint64
+	View command.StreamView
+	// First is the number of the stream's first record. End is the exclusive upper bound, or 0 while
+	// the stream is open. ClosedMillis is when it was closed.
+	First, End   uint64
+	ClosedMillis int64
+}
+
+// The formats of Meta. Append uses the oldest that can hold the value, so that peers of older
+// releases can read the partition's snapshots.
 const (
 	metaFirst  = 1
 	metaSecond = 2
@@ -85,17 +95,17 @@ const (
 	metaSixth  = 6
 )
 
-// What there is in a Meta of the sixth format.
+// Flags for the optional parts of the sixth format.
 const (
 	metaSettings = 1 << iota
 	metaCounts
-	metaClashes
+	metaConflicts
 	metaEventBytes
 	metaImport
 )
 
-// has says which of the optional parts m has.
-func (m *Meta) has() (parts byte) {
+// optionalParts returns the flags of the parts that m has.
+func (m *Meta) optionalParts() (parts byte) {
 	if m.Settings != nil {
 		parts |= metaSettings
 	}
@@ -103,7 +113,7 @@ func (m *Meta) has() (parts byte) {
 		parts |= metaCounts
 	}
 	if m.NextClash > 0 {
-		parts |= metaClashes
+		parts |= metaConflicts
 	}
 	if m.EventBytes > 0 {
 		parts |= metaEventBytes
@@ -114,13 +124,16 @@ func (m *Meta) has() (parts byte) {
 	return parts
 }
 
-// Append appends the encoding of m: a format byte and the fields in the order
-// of their declaration, numbers as uvarints, bytes behind their length. Hi is
-// preceded by a byte, 0 for no bound. Level and WallMillis are at the end, and
-// not in the first format. Settings follow in the third, which has them always, and
-// Counts in the fourth. In the fifth there is Counts.Collections behind them, a byte. The sixth
-// has a byte that says which of these there are, and of the clashes, and Turns and the clashes at the end.
-// EventBytes follows, flagged in the same byte, unless it is 0, and then Import, unless it is nil.
+// Append appends the encoding of m. Format 1 is a format byte and the fields from Group to
+// Tombstones in declaration order, without Level and WallMillis. Numbers are uvarints and byte
+// strings are length-prefixed. Hi is preceded by a byte that is 0 for no bound. Later formats add:
+//
+//   - 2: Level and WallMillis.
+//   - 3: Settings and the streams.
+//   - 4: Counts.
+//   - 5: Counts.Collections, as one byte.
+//   - 6: a flags byte before Settings, which makes the parts of 3 to 5 optional. They are
+//     followed by Turns and, if flagged, the conflict numbers, EventBytes and Import.
 func (m *Meta) Append(dst []byte) []byte {
 	format := byte(metaFirst)
 	if m.Level > command.FirstLevel {
@@ -131,11 +144,11 @@ func (m *Meta) Append(dst []byte) []byte {
 	}
 	if m.Counts != nil {
 		format = metaFourth
-		if m.Counts.Collections != unmeasured {
+		if m.Counts.Collections != Unmeasured {
 			format = metaFifth
 		}
 	}
-	if m.Turns != (Turns{}) || m.NextClash > 0 || m.EventBytes > 0 || m.Import != nil {
+	if m.Turns != (GCRounds{}) || m.NextClash > 0 || m.EventBytes > 0 || m.Import != nil {
 		format = metaSixth
 	}
 	dst = append(dst, format)
@@ -161,7 +174,7 @@ func (m *Meta) Append(dst []byte) []byte {
 		dst = binary.AppendUvarint(append(dst, byte(m.Level)), uint64(m.WallMillis))
 	}
 	if format == metaSixth {
-		dst = append(dst, m.has())
+		dst = append(dst, m.optionalParts())
 	}
 	if m.Settings != nil {
 		dst = m.appendStreams(m.Settings.Append(dst))
@@ -214,7 +227,7 @@ func DecodeMeta(b []byte) (Meta, error) {
 		parts = metaSettings | metaCounts
 	case metaSixth:
 		parts = r.Byte()
-		if parts > metaSettings|metaCounts|metaClashes|metaEventBytes|metaImport || parts&(metaSettings|metaCounts) == metaCounts {
+		if parts > metaSettings|metaCounts|metaConflicts|metaEventBytes|metaImport || parts&(metaSettings|metaCounts) == metaCounts {
 			r.Fail("unknown parts")
 			parts = 0
 		}
@@ -227,7 +240,7 @@ func DecodeMeta(b []byte) (Meta, error) {
 	if parts&metaCounts != 0 {
 		m.Counts = readCounts(&r)
 		if format >= metaFifth {
-			m.Counts.Collections = Measure(r.Byte())
+			m.Counts.Collections = CollectionState(r.Byte())
 		}
 		if len(m.Counts.Indexes) != len(m.Settings.Indexes) {
 			r.Fail("counts of other indexes")
@@ -236,7 +249,7 @@ func DecodeMeta(b []byte) (Meta, error) {
 	if format == metaSixth {
 		m.Turns.read(&r)
 	}
-	if parts&metaClashes != 0 {
+	if parts&metaConflicts != 0 {
 		m.FirstClash, m.NextClash = r.Uvarint(), r.Uvarint()
 	}
 	if parts&metaEventBytes != 0 {
@@ -250,13 +263,12 @@ func DecodeMeta(b []byte) (Meta, error) {
 	}
 	if m.Level > command.NewestLevel {
 		return Meta{}, storage.Errorf(storage.Internal,
-			"the partition was written by newer rules (level %d) than this program has: start the version that ran here last", m.Level)
+			"the partition was written with newer rules (cluster version %d) than this binary supports; start the release that last ran on this node", m.Level)
 	}
 	return m, nil
 }
 
-// appendStreams appends the numbers of events, and the streams behind their count, all as
-// uvarints.
+// appendStreams appends the record bounds, the number of streams and the streams, as uvarints.
 func (m *Meta) appendStreams(dst []byte) []byte {
 	for _, n := range [...]uint64{m.FirstEvent, m.NextEvent, uint64(len(m.Streams))} {
 		dst = binary.AppendUvarint(dst, n)
@@ -278,7 +290,42 @@ func (m *Meta) readStreams(r *codec.Reader) {
 	}
 }
 
-// Contains reports whether key is in the partition's range.
-func (m *Meta) Contains(key []byte) bool {
-	return string(key) >= string(m.Lo) && (len(m.Hi) == 0 || string(key) < string(m.Hi))
+// InitMeta adds the first Meta of a partition in a keyspace to b. Its sequences start at 1 or
+// later.
+func InitMeta(b *engine.Batch, ks Keyspace, m Meta) {
+	m.NextSeq = max(m.NextSeq, 1)
+	m.FirstSeq = max(m.FirstSeq, 1)
+	m.NextSession = max(m.NextSession, 1)
+	b.Put(MetaKey(ks, m.Group), m.Append(nil))
 }
+
+// ReadMeta reads a group's Meta. It returns engine.ErrNotFound if the group is not in the keyspace.
+func ReadMeta(view *engine.View, ks Keyspace, group uint64) (Meta, error) {
+	b, err := view.Get(MetaKey(ks, group))
+	if err != nil {
+		return Meta{}, err
+	}
+	return DecodeMeta(b)
+}
+
+// HasIndexes reports whether the partition has a secondary index.
+func (m *Meta) HasIndexes() bool { return m.Settings != nil && len(m.Settings.Indexes) > 0 }
+
+// HasLocalIndex reports whether the partition has an LSI.
+func (m *Meta) HasLocalIndex() bool {
+	return m.Settings != nil && slices.ContainsFunc(m.Settings.Indexes, func(d index.Definition) bool { return d.Local })
+}
+
+// Index returns the definition of an index, or nil if there is none.
+func (m *Meta) Index(id uint16) *index.Definition {
+	if m.Settings == nil {
+		return nil
+	}
+	if i := slices.IndexFunc(m.Settings.Indexes, func(d index.Definition) bool { return d.ID == id }); i >= 0 {
+		return &m.Settings.Indexes[i]
+	}
+	return nil
+}
+
+// StreamEnabled reports whether writes produce stream records.
+func (m *Meta) StreamEnabled() bool { return m.Settings != nil && m.Settings.Stream.ID != 0 }

@@ -1,0 +1,137 @@
+package journal
+
+import (
+	"encoding/binary"
+
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/codec"
+	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/layout"
+	"github.com/roundtabledb/roundtable/storage/schema"
+	"github.com/roundtabledb/roundtable/storage/version"
+)
+
+// Conflict records a write that lost to a concurrent write in another region.
+type Conflict struct {
+	// Seq numbers the partition's conflicts. Millis is the partition clock at detection.
+	Seq    uint64
+	Millis int64
+	Key    []byte
+	// Lost and Won are the versions of the two writes.
+	Lost, Won version.Version
+	// Item is the losing item, or nil for a deletion.
+	Item item.Encoded
+}
+
+// MaxConflicts is how many conflicts a partition retains. The oldest are deleted first.
+const MaxConflicts = 10_000
+
+// A conflict is stored as:
+//
+//	keyspace u64 | 'k' | group u64 | number u64 → format u8, deleted u8, Millis uvarint, Lost, Won, key, item
+const conflictFormat = 1
+
+func decodeConflict(number uint64, b []byte) (Conflict, error) {
+	r := codec.Reader{Rest: b}
+	format, deleted := r.Byte(), r.Byte()
+	c := Conflict{Seq: number, Millis: int64(r.Uvarint()), Lost: version.Read(&r), Won: version.Read(&r), Key: r.BytesOrNil()}
+	if deleted == 0 {
+		c.Item = r.Rest
+	}
+	if r.Failed() || format != conflictFormat || deleted > 1 || deleted == 1 && len(r.Rest) > 0 {
+		return Conflict{}, storage.Errorf(storage.Corrupt, "conflict record %d cannot be read", number)
+	}
+	return c, nil
+}
+
+// ConflictRetention returns how long a partition keeps conflicts, in milliseconds.
+func ConflictRetention(m *layout.Meta) int64 {
+	if m.Settings != nil && m.Settings.ClashMillis != 0 {
+		return m.Settings.ClashMillis
+	}
+	return schema.ClashRetention
+}
+
+// AppendConflict stores a conflict under the next sequence number, which it returns. It ignores c.Seq.
+func (w *Writer) AppendConflict(b *engine.Batch, m *layout.Meta, c *Conflict) uint64 {
+	if m.NextClash == 0 {
+		m.FirstClash, m.NextClash = 1, 1
+	}
+	deleted := byte(0)
+	if c.Item == nil {
+		deleted = 1
+	}
+	w.buf = binary.AppendUvarint(append(w.buf[:0], conflictFormat, deleted), uint64(c.Millis))
+	w.buf = codec.AppendBytes(c.Won.Append(c.Lost.Append(w.buf)), c.Key)
+	b.Put(layout.ConflictKey(w.ks, w.group, m.NextClash), w.buf, c.Item)
+	w.conflicts.pending = append(w.conflicts.pending, recordInfo{millis: c.Millis})
+	m.NextClash++
+	return m.NextClash - 1
+}
+
+// DeleteConflicts deletes up to limit conflicts that are older than keep milliseconds or in excess
+// of MaxConflicts.
+func (w *Writer) DeleteConflicts(b *engine.Batch, m *layout.Meta, now, keep int64, limit int) (deleted int, err error) {
+	for ; deleted < limit && m.FirstClash < m.NextClash; deleted++ {
+		if m.NextClash-m.FirstClash <= MaxConflicts {
+			info, err := w.conflictInfo(m, m.FirstClash)
+			if err != nil || now-info.millis <= keep {
+				return deleted, err
+			}
+		}
+		b.Delete(layout.ConflictKey(w.ks, w.group, m.FirstClash))
+		m.FirstClash++
+	}
+	return deleted, nil
+}
+
+func (w *Writer) conflictInfo(m *layout.Meta, number uint64) (recordInfo, error) {
+	return w.conflicts.get(number, m.NextClash, func() (recordInfo, error) {
+		record, _, err := w.engine.Find(layout.ConflictKey(w.ks, w.group, number))
+		if err != nil {
+			return recordInfo{}, err
+		}
+		c, err := decodeConflict(number, record)
+		return recordInfo{millis: c.Millis}, err
+	})
+}
+
+// Conflicts returns up to limit conflicts, and about maxBytes, starting at from. The next page
+// starts at next.
+func (j *Journal) Conflicts(m *layout.Meta, from uint64, limit, maxBytes int) (found []Conflict, next uint64, err error) {
+	view := j.engine.View()
+	defer view.Close()
+	next = max(from, m.FirstClash)
+	it := view.Iterate(layout.ConflictKey(j.ks, j.group, next), layout.ConflictKey(j.ks, j.group, max(next, m.NextClash)), false)
+	defer it.Close()
+	for size := 0; len(found) < limit && size < maxBytes && it.Next(); {
+		value, err := it.Value()
+		if err != nil {
+			return nil, 0, err
+		}
+		c, err := decodeConflict(layout.Sequence(it.Key()), append([]byte(nil), value...))
+		if err != nil {
+			return nil, 0, err
+		}
+		found, next = append(found, c), c.Seq+1
+		size += len(value)
+	}
+	if err := it.Err(); err != nil {
+		return nil, 0, err
+	}
+	return found, next, nil
+}
+
+// ConflictsDue is EventsDue for conflicts.
+func (j *Journal) ConflictsDue(m *layout.Meta, now int64) (bool, error) {
+	if count := m.NextClash - m.FirstClash; count == 0 || count > MaxConflicts {
+		return count > 0, nil
+	}
+	record, err := j.engine.Get(layout.ConflictKey(j.ks, j.group, m.FirstClash))
+	if err != nil {
+		return false, err
+	}
+	c, err := decodeConflict(m.FirstClash, record)
+	return now-c.Millis > ConflictRetention(m), err
+}

@@ -1,0 +1,169 @@
+package journal
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/codec"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/layout"
+	"github.com/roundtabledb/roundtable/storage/limits"
+	"github.com/roundtabledb/roundtable/storage/schema"
+)
+
+// EventKind is what happened to an item.
+type EventKind uint8
+
+// The kinds of events.
+const (
+	Inserted EventKind = iota + 1
+	Modified
+	Removed
+)
+
+// Event is a stream record: one change to one item.
+type Event struct {
+	// Seq numbers the events of a partition without gaps, from 1.
+	Seq  uint64
+	Kind EventKind
+	// Expired marks a deletion by TTL.
+	Expired bool
+	// Millis is the partition clock at the change.
+	Millis int64
+	Key    []byte
+	// Old and New are the item images that the stream's view type includes.
+	Old, New item.Encoded
+}
+
+// An event is stored in up to three parts, because two images may not fit in one engine value:
+//
+//	keyspace u64 | 'r' | group u64 | number u64 | part u8
+//
+// Part 0 is format u8, kind u8, expired u8, Millis uvarint and the key. Parts 1 and 2 are the old
+// and the new image. From command.SeventhLevel on the format is sizedHeadFormat, which has the
+// record's share of Meta.EventBytes as a uvarint before the key.
+const (
+	headFormat      = 1
+	sizedHeadFormat = 2
+	partHead        = 0
+	partOld         = 1
+	partNew         = 2
+)
+
+func decodeHead(number uint64, b []byte) (_ Event, size int64, _ error) {
+	r := codec.Reader{Rest: b}
+	format, kind, expired, millis := r.Byte(), EventKind(r.Byte()), r.Byte(), int64(r.Uvarint())
+	if format == sizedHeadFormat {
+		size = int64(r.Uvarint())
+	}
+	if r.Failed() || format < headFormat || format > sizedHeadFormat || kind < Inserted || kind > Removed || expired > 1 {
+		return Event{}, 0, storage.Errorf(storage.Corrupt, "stream record %d cannot be read", number)
+	}
+	return Event{Seq: number, Kind: kind, Expired: expired == 1, Millis: millis, Key: bytes.Clone(r.Rest)}, size, nil
+}
+
+// StreamRetention returns how long a partition keeps stream records, in milliseconds.
+func StreamRetention(m *layout.Meta) int64 {
+	if m.Settings != nil && m.Settings.Stream.KeepMillis != 0 {
+		return m.Settings.Stream.KeepMillis
+	}
+	return schema.StreamRetention
+}
+
+// ConfigureStream closes the open stream and opens a new one, as s requires.
+func ConfigureStream(m *layout.Meta, s command.StreamSettings, now int64) {
+	last := len(m.Streams) - 1
+	open := last >= 0 && m.Streams[last].End == 0
+	if open && m.Streams[last].ID == s.ID || !open && s.ID == 0 {
+		return
+	}
+	if m.NextEvent == 0 {
+		m.FirstEvent, m.NextEvent = 1, 1
+	}
+	m.Streams = slices.Clone(m.Streams) // readers share the old slice
+	if open {
+		m.Streams[last].End, m.Streams[last].ClosedMillis = m.NextEvent, now
+	}
+	if s.ID != 0 {
+		m.Streams = append(m.Streams, layout.Stream{ID: s.ID, View: s.View, First: m.NextEvent})
+		m.Streams = m.Streams[max(0, len(m.Streams)-limits.MaxRetainedStreams):]
+	}
+}
+
+// DropExpiredStreams removes the streams that are closed, empty and past their retention.
+func DropExpiredStreams(m *layout.Meta, now int64) {
+	expired := func(s layout.Stream) bool { return streamExpired(m, s, now) }
+	if slices.ContainsFunc(m.Streams, expired) {
+		m.Streams = slices.DeleteFunc(slices.Clone(m.Streams), expired)
+	}
+}
+
+func streamExpired(m *layout.Meta, s layout.Stream, nowMillis int64) bool {
+	return s.End != 0 && s.End <= m.FirstEvent && nowMillis-s.ClosedMillis > StreamRetention(m)
+}
+
+// AppendEvent stores a stream record under the next sequence number, in the format of a cluster
+// version. It ignores e.Seq.
+func (w *Writer) AppendEvent(b *engine.Batch, m *layout.Meta, level command.Level, e *Event) {
+	key, before, after := e.Key, e.Old, e.New
+	w.buf = append(w.buf[:0], headFormat, byte(e.Kind), 0)
+	if e.Expired {
+		w.buf[2] = 1
+	}
+	info := recordInfo{millis: e.Millis}
+	w.buf = binary.AppendUvarint(w.buf, uint64(e.Millis))
+	if level >= command.SeventhLevel {
+		info.size = int64(len(key) + len(before) + len(after))
+		w.buf[0] = sizedHeadFormat
+		w.buf = binary.AppendUvarint(w.buf, uint64(info.size))
+	}
+	w.buf = append(w.buf, key...)
+	ks, group, number := w.ks, w.group, m.NextEvent
+	b.Put(layout.StreamKey(ks, group, number, partHead), w.buf)
+	if before != nil {
+		b.Put(layout.StreamKey(ks, group, number, partOld), before)
+	}
+	if after != nil {
+		b.Put(layout.StreamKey(ks, group, number, partNew), after)
+	}
+	w.events.pending = append(w.events.pending, info)
+	m.EventBytes += info.size
+	m.NextEvent++
+}
+
+// SkipEvents advances the numbering to next. The partition must hold no stream records.
+func (w *Writer) SkipEvents(m *layout.Meta, next uint64) {
+	m.FirstEvent, m.NextEvent = next, next
+	w.events.pending = w.events.pending[:0]
+}
+
+// DeleteEvents deletes up to limit stream records that are older than keep milliseconds.
+func (w *Writer) DeleteEvents(b *engine.Batch, m *layout.Meta, now, keep int64, limit int) (deleted int, err error) {
+	for ; deleted < limit && m.FirstEvent < m.NextEvent; deleted++ {
+		info, err := w.eventInfo(m, m.FirstEvent)
+		if err != nil || now-info.millis <= keep {
+			return deleted, err
+		}
+		for part := range byte(partNew + 1) {
+			b.Delete(layout.StreamKey(w.ks, w.group, m.FirstEvent, part))
+		}
+		m.EventBytes -= info.size
+		m.FirstEvent++
+	}
+	return deleted, nil
+}
+
+func (w *Writer) eventInfo(m *layout.Meta, number uint64) (recordInfo, error) {
+	return w.events.get(number, m.NextEvent, func() (recordInfo, error) {
+		record, _, err := w.engine.Find(layout.StreamKey(w.ks, w.group, number, partHead))
+		if err != nil {
+			return recordInfo{}, err
+		}
+		e, size, err := decodeHead(number, record)
+		return recordInfo{millis: e.Millis, size: size}, err
+	})
+}

@@ -1,0 +1,87 @@
+package layout
+
+import (
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/index"
+)
+
+// ReplicatedSections returns every section except Metadata. State hashes and snapshots depend on
+// the order.
+func ReplicatedSections() []byte {
+	return []byte{
+		Items, Changes, Consumers, StreamRecords, Sessions, TTLQueue,
+		Tokens, Indexes, Locks, CommitRecords, Collections, Conflicts,
+	}
+}
+
+// SectionRange returns the range that holds a partition's keys in a section. The range may include
+// keys of other groups in the keyspace: filter them with Meta.Owns.
+func SectionRange(ks Keyspace, section byte, m *Meta) (lo, hi []byte) {
+	switch section {
+	case Items:
+	case TTLQueue, Indexes, Locks, CommitRecords, Collections:
+		lo = AppendSection(nil, ks, section)
+		return lo, PrefixEnd(lo)
+	default:
+		lo = GroupPrefix(ks, section, m.Group)
+		return lo, PrefixEnd(lo)
+	}
+	lo = ItemKey(ks, m.Lo)
+	if len(m.Hi) == 0 {
+		return lo, AppendSection(nil, ks, Items+1)
+	}
+	return lo, ItemKey(ks, m.Hi)
+}
+
+// Contains reports whether key is in the partition's range.
+func (m *Meta) Contains(key []byte) bool {
+	return string(key) >= string(m.Lo) && (len(m.Hi) == 0 || string(key) < string(m.Hi))
+}
+
+// Owns reports whether an engine key within SectionRange belongs to this partition rather than to
+// another group in the keyspace.
+func (m *Meta) Owns(key []byte) bool {
+	switch key[KeyspaceSize] {
+	case TTLQueue:
+		return m.Contains(key[PrefixSize+8:])
+	case Indexes:
+		return m.Contains(index.ItemKey(key))
+	case Locks, Collections:
+		return m.Contains(key[PrefixSize:])
+	case CommitRecords:
+		return m.Contains(key[PrefixSize : len(key)-len(command.TxnID{})])
+	}
+	return true
+}
+
+// Visit calls f with every key and value of a partition except its Meta. Keys omit the keyspace.
+// Both slices are valid only during the call.
+func Visit(view *engine.View, ks Keyspace, m *Meta, f func(key, value []byte) error) error {
+	for _, section := range ReplicatedSections() {
+		if err := VisitSection(view, ks, section, m, f); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// VisitSection is Visit for one section.
+func VisitSection(view *engine.View, ks Keyspace, section byte, m *Meta, f func(key, value []byte) error) error {
+	lo, hi := SectionRange(ks, section, m)
+	it := view.Iterate(lo, hi, false)
+	defer it.Close()
+	for it.Next() {
+		if !m.Owns(it.Key()) {
+			continue
+		}
+		value, err := it.Value()
+		if err != nil {
+			return err
+		}
+		if err := f(it.Key()[KeyspaceSize:], value); err != nil {
+			return err
+		}
+	}
+	return it.Err()
+}

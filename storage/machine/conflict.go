@@ -1,0 +1,115 @@
+package machine
+
+import (
+	"github.com/roundtabledb/roundtable/storage/codec"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/journal"
+	"github.com/roundtabledb/roundtable/storage/schema"
+	"github.com/roundtabledb/roundtable/storage/version"
+)
+
+// When two regions write an item concurrently, the last writer wins and reads never show the other
+// write. The partition that merges the two therefore logs the loser as a conflict.
+//
+// A version vector, Stored.Saw, distinguishes concurrent writes from ordinary overwrites. It holds
+// the newest preceding version from each other region. That region's earlier writes were either
+// seen too or had already lost.
+//
+// A conflict is logged in each region that held the other write, which may be only one. It is
+// logged again if a replication batch is redelivered.
+
+// ClashRetention is the default retention of conflict records, in milliseconds.
+const ClashRetention = schema.ClashRetention
+
+// versionVector returns the vector of a local write that replaces old. It is nil for tables without
+// replicas.
+func (a *applier) versionVector(old *Stored) []byte {
+	switch {
+	case a.level < command.SixthLevel || a.regions == 0:
+		return nil
+	case old.Version.IsZero():
+		return []byte{}
+	case old.Saw == nil:
+		// An older release wrote old. Assume that it saw all earlier writes of every region.
+		a.vector = version.Version{Time: old.Version.Time}.Append(a.vector[:0])
+		return a.vector
+	case old.Version.Region == a.p.region:
+		return old.Saw
+	}
+	a.vector = old.Version.Append(a.vector[:0])
+	for rest := old.Saw; len(rest) > 0; {
+		v, next, err := version.Decode(rest)
+		if err != nil {
+			break // vectorCovers reports malformed vectors
+		}
+		if v.Region != a.p.region {
+			a.vector = append(a.vector, rest[:len(rest)-len(next)]...)
+		}
+		rest = next
+	}
+	return a.vector
+}
+
+// vectorCovers reports whether a write with vector saw followed version v or a successor of v.
+func vectorCovers(saw []byte, v version.Version) (seen bool, err error) {
+	r := codec.Reader{Rest: saw}
+	for len(r.Rest) > 0 {
+		newest := version.Read(&r)
+		seen = seen || v.Time <= newest.Time && (v.Region == newest.Region || newest.Region == "")
+	}
+	return seen, r.Err("version vector")
+}
+
+// detectConflict logs a conflict if the merged write and old are concurrent. It returns the
+// conflict's number, or 0 for none. If foreseen is set, old comes from a prior and lacks its item.
+func (a *applier) detectConflict(c *command.Command, old *Stored, foreseen bool) (number uint64, err error) {
+	if a.level < command.SixthLevel || old.Version.IsZero() || old.Version.Region == c.Version.Region {
+		return 0, nil
+	}
+	won := c.Version.Newer(old.Version)
+	saw, other := old.Saw, c.Version
+	if won {
+		saw, other = c.Saw, old.Version
+	}
+	if saw == nil {
+		return 0, nil
+	}
+	if seen, err := vectorCovers(saw, other); err != nil || seen {
+		return 0, err
+	}
+	if foreseen && old.Exists {
+		full, err := a.stored(c.Key)
+		if err != nil {
+			return 0, err
+		}
+		old = &full
+	}
+	if old.Holds(c.Item) {
+		return 0, nil // nothing is lost
+	}
+	lost := Clash{Lost: c.Version, Won: old.Version, Item: c.Item}
+	if won {
+		lost = Clash{Lost: old.Version, Won: c.Version, Item: old.Item}
+	}
+	lost.Key, lost.Millis = c.Key, a.millis
+	return a.journal.AppendConflict(&a.batch, &a.meta, &lost), nil
+}
+
+// trimConflicts deletes a bounded number of expired conflicts.
+func (a *applier) trimConflicts() error {
+	limit := a.trimLimit(a.meta.NextClash - a.trimming.nextConflict)
+	_, err := a.journal.DeleteConflicts(&a.batch, &a.meta, a.millis, journal.ConflictRetention(&a.meta), limit)
+	return err
+}
+
+// Clashes returns up to limit conflicts, and about maxBytes, starting at from. The next page
+// starts at next.
+func (p *Partition) Clashes(from uint64, limit, maxBytes int) (found []Clash, next uint64, err error) {
+	if err := p.usable(); err != nil {
+		return nil, 0, err
+	}
+	if found, next, err = p.journal.Conflicts(p.meta.Load(), from, limit, maxBytes); err != nil {
+		return nil, 0, p.readError(err)
+	}
+	return found, next, p.usable()
+}

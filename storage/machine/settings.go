@@ -1,0 +1,49 @@
+package machine
+
+import (
+	"slices"
+
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/index"
+	"github.com/roundtabledb/roundtable/storage/journal"
+)
+
+// configure adopts table settings unless the partition has newer ones.
+func (a *applier) configure(s *command.Settings, res *command.Result) {
+	now := a.meta.Settings
+	if a.level >= command.FourthLevel && now != nil && s.Epoch == now.Epoch && a.meta.Countable(a.level) {
+		a.adoptProjections(s.Indexes)
+		now = a.meta.Settings
+	}
+	if now != nil && (s.Epoch < now.Epoch || s.Epoch == now.Epoch && (now.Noted || !s.Noted)) {
+		return
+	}
+	next := *s
+	if now == nil || s.Epoch > now.Epoch {
+		next.Noted = a.meta.Items == 0 // an empty partition needs no backfill
+	}
+	if next.Noted {
+		next.Indexes = slices.Clone(next.Indexes)
+		for i := range next.Indexes {
+			next.Indexes[i].Building = false
+		}
+	}
+	a.meta.Settings = &next
+	a.resetCounts()
+	journal.ConfigureStream(&a.meta, next.Stream, a.millis)
+	res.Applied = true
+}
+
+// adoptProjections adds the index projections, which settings of earlier cluster versions lack.
+func (a *applier) adoptProjections(defs []index.Definition) {
+	next := *a.meta.Settings
+	next.Indexes = slices.Clone(next.Indexes)
+	for i := range next.Indexes {
+		x := &next.Indexes[i]
+		if at := slices.IndexFunc(defs, func(d index.Definition) bool { return d.ID == x.ID }); at >= 0 {
+			x.Local, x.Whole, x.Shown = defs[at].Local, defs[at].Whole, defs[at].Shown
+		}
+	}
+	a.meta.Settings = &next
+	a.resetCounts()
+}

@@ -1,0 +1,293 @@
+package machine
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/codec"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/layout"
+)
+
+const (
+	// LockTimeout is the age in milliseconds after which anyone may abort an undecided transaction.
+	LockTimeout = 5 * 1000
+	// lockWindow bounds both the age of a transaction that takes a lock and how far its clock may be
+	// ahead. Outcomes are retained for longer, so a finished transaction cannot lock again.
+	lockWindow = 60 * 1000
+)
+
+// lockFormat is the first byte of locks and commit records. It is followed by:
+//
+//	lock           transaction ID, action u8, table and key of the primary lock, item
+//	commit record  the other participants, as command.AppendPlaces encodes them
+//
+// A commit record with the zero ID marks the partition as closed to commits.
+const lockFormat = 1
+
+// Conflict returns the error for a request that hits a locked item.
+func Conflict() *storage.Error {
+	return storage.Errorf(storage.TransactionConflict, "Transaction is ongoing for the item")
+}
+
+// intent is a transaction's pending write to an item that it has locked.
+type intent struct {
+	id      command.TxnID
+	primary command.Place
+	action  action // nothing, write or remove
+	item    item.Encoded
+}
+
+// locks is the applier's in-memory state of two-phase commits. Few are in progress at a time.
+type locks struct {
+	// items holds the locks by item key. commitRecords holds the other participants of unfinished
+	// transactions that committed here, by primary item key and transaction ID.
+	items         map[string]*intent
+	commitRecords map[string][]command.Place
+	// closed is set once the partition refuses to commit transactions.
+	closed bool
+	// dirty is set if locks or commit records changed since the last engine commit.
+	dirty bool
+}
+
+func (i *intent) append(dst []byte) []byte {
+	dst = append(append(append(dst, lockFormat), i.id[:]...), byte(i.action))
+	dst = codec.AppendBytes(codec.AppendBytes(dst, i.primary.Table), i.primary.Key)
+	return append(dst, i.item...)
+}
+
+func decodeIntent(b []byte) (*intent, error) {
+	r := codec.Reader{Rest: b}
+	i := new(intent)
+	known := r.Byte() == lockFormat
+	copy(i.id[:], r.Take(uint64(len(i.id))))
+	i.action = action(r.Byte())
+	i.primary = command.Place{Table: string(r.Bytes()), Key: r.BytesOrNil()}
+	if i.item = r.Rest; r.Failed() || !known || i.action > remove || (i.action == write) != (len(i.item) > 0) {
+		return nil, storage.Errorf(storage.Corrupt, "malformed lock record of %d bytes", len(b))
+	}
+	return i, nil
+}
+
+// decodeCommitRecord returns the other participants of a committed transaction.
+func decodeCommitRecord(b []byte) ([]command.Place, error) {
+	if len(b) == 0 || b[0] != lockFormat {
+		return nil, storage.Errorf(storage.Corrupt, "commit record: unknown format")
+	}
+	return command.DecodePlaces(slices.Clone(b[1:]))
+}
+
+// loadLocks reads a partition's locks and commit records.
+func loadLocks(view *engine.View, ks Keyspace, m *Meta) (locks, error) {
+	l := locks{items: map[string]*intent{}, commitRecords: map[string][]command.Place{}}
+	err := layout.VisitSection(view, ks, layout.Locks, m, func(key, value []byte) (err error) {
+		l.items[string(key[1:])], err = decodeIntent(slices.Clone(value))
+		return err
+	})
+	if err != nil {
+		return l, err
+	}
+	err = layout.VisitSection(view, ks, layout.CommitRecords, m, func(key, value []byte) (err error) {
+		if isCloseMarker(key) {
+			l.closed = true
+			return nil
+		}
+		l.commitRecords[string(key[1:])], err = decodeCommitRecord(value)
+		return err
+	})
+	return l, err
+}
+
+// holds reports whether a transaction has locked an item.
+func (l *locks) holds(key []byte, id command.TxnID) bool {
+	i := l.items[string(key)]
+	return i != nil && i.id == id
+}
+
+// admitLock reports whether c may lock its item. If not, res holds the answer: an error, or
+// Committed if the idempotency token was already used for the same request.
+func (a *applier) admitLock(c *command.Command, res *command.Result) (bool, error) {
+	id := c.Txn.ID
+	if age := a.millis - id.Millis(); age > lockWindow || age < -lockWindow {
+		res.Err = storage.Errorf(storage.Unavailable, "the transaction began %d ms ago", age)
+		return false, nil
+	}
+	if d, err := a.txnOutcome(c.Key, id); err != nil || d != command.Undecided {
+		res.Err = storage.Errorf(storage.StaleRequest, "the transaction is over")
+		return false, err
+	}
+	if len(c.Txn.Token) == 0 {
+		return true, nil
+	}
+	known, err := a.isDuplicate(c.Txn, res)
+	if err != nil || !known || res.Err != nil {
+		return !known, err
+	}
+	old, err := a.stored(c.Key)
+	*res = command.Result{Existed: old.Exists, OldSize: old.Size, NewSize: old.Size, Version: old.Version, Seq: uint64(command.Committed)}
+	return false, err
+}
+
+// lock locks an item and stores the effect to perform on commit.
+func (a *applier) lock(c *command.Command, e effect, res *command.Result) {
+	i := &intent{id: c.Txn.ID, primary: command.Place{Table: c.Txn.Anchor.Table, Key: slices.Clone(c.Txn.Anchor.Key)},
+		action: e.action, item: slices.Clone(e.item)}
+	a.locks.items[string(c.Key)], a.locks.dirty = i, true
+	a.batch.Put(layout.LockKey(a.p.ks, c.Key), i.append(nil))
+	if e.action != nothing {
+		res.NewSize = e.size
+	}
+}
+
+// release unlocks an item and, if the transaction committed, performs its write.
+func (a *applier) release(key []byte, d command.Decision, res *command.Result) error {
+	i := a.locks.items[string(key)]
+	delete(a.locks.items, string(key))
+	a.locks.dirty = true
+	a.batch.Delete(layout.LockKey(a.p.ks, key))
+	a.recordOutcome(key, i.id, d)
+	if d != command.Committed || i.action == nothing {
+		return nil
+	}
+	old, err := a.stored(key)
+	if err != nil {
+		return err
+	}
+	e := effect{action: remove, same: !old.Exists}
+	if i.action == write {
+		size, err := i.item.Size()
+		if err != nil {
+			return err
+		}
+		e = a.replace(i.item, size, &old)
+	} else if !old.Exists && !a.restates() {
+		return nil
+	}
+	return a.perform(key, &old, e, res)
+}
+
+// outcomeToken returns the token name that records a transaction's outcome for an item. The key is
+// hashed to bound its length. A collision only refuses a lock, which is safe.
+func outcomeToken(key []byte, id command.TxnID) []byte {
+	return binary.BigEndian.AppendUint64(append([]byte{tokenOfItem}, id[:]...), xxhash.Sum64(key))
+}
+
+func (a *applier) recordOutcome(key []byte, id command.TxnID, d command.Decision) {
+	a.putToken(outcomeToken(key, id), []byte{byte(d)})
+}
+
+// txnOutcome returns a transaction's recorded outcome for an item, or Undecided.
+func (a *applier) txnOutcome(key []byte, id command.TxnID) (command.Decision, error) {
+	d, known, err := a.lookupToken(outcomeToken(key, id))
+	if err != nil || !known || len(d) != 1 {
+		return command.Undecided, err
+	}
+	return command.Decision(d[0]), nil
+}
+
+// decide executes Commit, Resolve and Finish.
+func (a *applier) decide(c *command.Command, res *command.Result) error {
+	switch c.Kind {
+	case command.Commit:
+		return a.commitTxn(c, res)
+	case command.Resolve:
+		return a.resolve(c, res)
+	}
+	if a.locks.holds(c.Key, c.Txn.ID) {
+		return a.release(c.Key, c.Txn.Decision, res)
+	}
+	if id := string(c.Key) + string(c.Txn.ID[:]); c.Txn.Force && a.locks.commitRecords[id] != nil {
+		delete(a.locks.commitRecords, id)
+		a.locks.dirty = true
+		a.batch.Delete(layout.CommitRecordKey(a.p.ks, c.Key, c.Txn.ID))
+	}
+	return nil
+}
+
+// commitTxn commits a transaction at its primary lock, unless it was aborted. All its items must be
+// locked.
+func (a *applier) commitTxn(c *command.Command, res *command.Result) error {
+	t := c.Txn
+	d, err := a.txnOutcome(c.Key, t.ID)
+	if err != nil || d != command.Undecided {
+		res.Seq = uint64(d)
+		return err
+	}
+	res.Seq = uint64(command.Aborted)
+	if !a.locks.holds(c.Key, t.ID) {
+		return nil
+	}
+	if a.locks.closed {
+		return a.release(c.Key, command.Aborted, res)
+	}
+	if len(t.Token) > 0 {
+		// A retry through another node may have committed first.
+		known, err := a.isDuplicate(t, res)
+		if err != nil {
+			return err
+		}
+		if known {
+			return a.release(c.Key, command.Aborted, res)
+		}
+		a.putToken(clientToken(t.Token), t.Digest)
+	}
+	res.Seq = uint64(command.Committed)
+	if len(t.Others) > 0 {
+		others := command.AppendPlaces([]byte{lockFormat}, t.Others)
+		a.batch.Put(layout.CommitRecordKey(a.p.ks, c.Key, t.ID), others)
+		kept, err := decodeCommitRecord(others)
+		if err != nil {
+			return err
+		}
+		a.locks.commitRecords[string(c.Key)+string(t.ID[:])] = kept
+	}
+	return a.release(c.Key, command.Committed, res)
+}
+
+// resolve returns a transaction's outcome. It aborts one that has been undecided for too long.
+func (a *applier) resolve(c *command.Command, res *command.Result) error {
+	id := c.Txn.ID
+	if id == (command.TxnID{}) {
+		a.closeToCommits(c, res)
+		return nil
+	}
+	d, err := a.txnOutcome(c.Key, id)
+	if err != nil {
+		return err
+	}
+	if a.locks.commitRecords[string(c.Key)+string(id[:])] != nil {
+		d = command.Committed // commit records do not expire
+	}
+	if d == command.Undecided && (c.Txn.Force || a.locks.closed || a.millis-id.Millis() > LockTimeout) {
+		d = command.Aborted
+		if a.locks.holds(c.Key, id) {
+			err = a.release(c.Key, d, res)
+		} else {
+			a.recordOutcome(c.Key, id, d)
+		}
+	}
+	res.Seq = uint64(d)
+	return err
+}
+
+// closeToCommits refuses all further commits, before the table is deleted. It sets res.Applied if
+// deletion is safe: no other partition still needs a commit record.
+func (a *applier) closeToCommits(c *command.Command, res *command.Result) {
+	if !a.locks.closed {
+		a.locks.closed = true
+		a.batch.Put(layout.CommitRecordKey(a.p.ks, c.Key, command.TxnID{}), command.AppendPlaces([]byte{lockFormat}, nil))
+	}
+	res.Applied = len(a.locks.commitRecords) == 0
+}
+
+// isCloseMarker reports whether a commit record's key is the marker that closeToCommits writes.
+func isCloseMarker(key []byte) bool {
+	id := command.TxnID{}
+	return bytes.HasSuffix(key, id[:])
+}

@@ -1,0 +1,155 @@
+package registry
+
+import (
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/layout"
+)
+
+// Installer receives a snapshot for a peer. The peer is unchanged until Finish, and a crash or
+// Abort leaves only garbage for Sweep. It is not safe for concurrent use.
+type Installer struct {
+	registry *Registry
+	peer     Peer // as it was when the installation began
+	keyspace layout.Keyspace
+	meta     layout.Meta
+	chunks   chunkReader
+	batch    engine.Batch
+	ended    bool
+	force    bool
+}
+
+// Instead forces the snapshot to replace the peer's state even if that is as new or newer. Use it
+// when the peer's history has diverged from its group's.
+func (i *Installer) Instead() { i.force = true }
+
+// Install starts receiving a snapshot into a new keyspace. A group can have only one installation
+// at a time.
+func (r *Registry) Install(group uint64, header []byte) (*Installer, error) {
+	m, err := decodeHeader(header)
+	if err != nil {
+		return nil, err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p, ok := r.mu.peers[group]
+	if !ok {
+		return nil, errNoPeer(group)
+	}
+	if m.Group != group {
+		return nil, storage.Errorf(storage.Internal, "snapshot of group %d was sent to group %d", m.Group, group)
+	}
+	for _, busy := range r.mu.installing {
+		if busy == group {
+			return nil, storage.Errorf(storage.Unavailable, "group %d is already receiving a snapshot", group)
+		}
+	}
+	i := &Installer{registry: r, peer: p, keyspace: r.mu.next, meta: m}
+	i.chunks.hash = newContentHash()
+	// The keyspace starts as garbage, so that Sweep deletes it after a crash before Finish.
+	var b engine.Batch
+	putNext(&b, i.keyspace+1)
+	b.Put(garbage{keyspace: i.keyspace}.key())
+	if err := r.engine.Commit(&b); err != nil {
+		return nil, err
+	}
+	r.mu.next++
+	r.mu.garbage[garbage{keyspace: i.keyspace}] = nil
+	r.mu.installing[i.keyspace] = group
+	return i, nil
+}
+
+// Meta returns the snapshot's metadata.
+func (i *Installer) Meta() layout.Meta { return i.meta }
+
+// Add verifies and stores the next chunk.
+func (i *Installer) Add(chunk []byte) error {
+	if i.ended {
+		return errInstallEnded
+	}
+	i.batch.Reset()
+	prefix := layout.KeyspacePrefix(i.keyspace)
+	var full []byte
+	err := i.chunks.read(chunk, func(key, value []byte) error {
+		if len(key) == 0 || key[0] == layout.Metadata {
+			return storage.Errorf(storage.Corrupt, "snapshot: contains an empty or reserved key")
+		}
+		full = append(append(full[:0], prefix...), key...)
+		i.batch.Put(full, value)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return i.registry.engine.Commit(&i.batch)
+}
+
+// Finish checks that the snapshot is complete. In one commit it switches the peer to the new
+// keyspace, sets Peer.Installed and marks the old data as garbage. It fails if the peer was removed
+// or has caught up with the snapshot. Close the old partition first.
+func (i *Installer) Finish() error {
+	if i.ended {
+		return errInstallEnded
+	}
+	if !i.chunks.ended {
+		return storage.Errorf(storage.Corrupt, "snapshot: incomplete after %d chunks", i.chunks.number)
+	}
+	r := i.registry
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.mu.peers[i.peer.Group] != i.peer {
+		return storage.Errorf(storage.Unavailable, "the peer of group %d was removed or replaced during the snapshot transfer", i.peer.Group)
+	}
+	if err := i.checkProgress(); err != nil {
+		return err
+	}
+	old, err := r.garbageOf(i.peer)
+	if err != nil {
+		return err
+	}
+	next := i.peer
+	next.Keyspace, next.Installed = i.keyspace, true
+	i.batch.Reset()
+	layout.InitMeta(&i.batch, i.keyspace, i.meta)
+	putPeer(&i.batch, next)
+	i.batch.Delete(garbage{keyspace: i.keyspace}.key())
+	i.batch.Put(old.key())
+	if err := r.engine.Commit(&i.batch); err != nil {
+		return err
+	}
+	i.ended = true
+	delete(r.mu.installing, i.keyspace)
+	delete(r.mu.garbage, garbage{keyspace: i.keyspace})
+	r.mu.garbage[old] = nil
+	r.mu.peers[next.Group] = next
+	return nil
+}
+
+// checkProgress rejects a snapshot that would not advance the peer.
+func (i *Installer) checkProgress() error {
+	b, err := i.registry.engine.Get(layout.MetaKey(i.peer.Keyspace, i.peer.Group))
+	if err != nil {
+		return err
+	}
+	old, err := layout.DecodeMeta(b)
+	if err != nil {
+		return err
+	}
+	if old.AppliedIndex >= i.meta.AppliedIndex && !i.force {
+		return storage.Errorf(storage.Unavailable,
+			"stale snapshot: the peer of group %d has applied index %d, and the snapshot is at index %d", i.peer.Group, old.AppliedIndex, i.meta.AppliedIndex)
+	}
+	return nil
+}
+
+// Abort leaves the new keyspace to Sweep. It does nothing after Finish.
+func (i *Installer) Abort() {
+	if i.ended {
+		return
+	}
+	i.ended = true
+	r := i.registry
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.mu.installing, i.keyspace)
+}

@@ -1,0 +1,146 @@
+package registry
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/layout"
+)
+
+// garbage identifies the data of a removed peer or an incomplete snapshot: a whole keyspace, or one
+// group's keys in a shared keyspace.
+type garbage struct {
+	keyspace layout.Keyspace
+	group    uint64 // 0 for the whole keyspace
+}
+
+// key returns the registry key that records d.
+func (d garbage) key() []byte {
+	if d.group == 0 {
+		return registryKey(registryGarbage, uint64(d.keyspace))
+	}
+	return registryKey(registryGarbage, uint64(d.keyspace), d.group)
+}
+
+// garbageOf returns what must be deleted when a peer leaves its keyspace.
+func (r *Registry) garbageOf(p Peer) (garbage, error) {
+	view := r.engine.View()
+	defer view.Close()
+	lo := layout.AppendSection(nil, p.Keyspace, layout.Metadata)
+	it := view.Iterate(lo, layout.PrefixEnd(lo), false)
+	defer it.Close()
+	own := layout.MetaKey(p.Keyspace, p.Group)
+	for it.Next() {
+		if !bytes.Equal(it.Key(), own) {
+			return garbage{p.Keyspace, p.Group}, nil
+		}
+	}
+	return garbage{keyspace: p.Keyspace}, it.Err()
+}
+
+// span is a key range: lo ≤ key < hi. If owner is set, only the keys that it owns are included.
+type span struct {
+	lo, hi []byte
+	owner  *layout.Meta
+}
+
+// spans returns the key ranges of d in order. They exclude a group's Meta, which defines the ranges
+// and is therefore deleted last.
+func (d garbage) spans(view *engine.View) ([]span, error) {
+	if d.group == 0 {
+		return []span{{lo: layout.KeyspacePrefix(d.keyspace), hi: layout.KeyspacePrefix(d.keyspace + 1)}}, nil
+	}
+	m, err := layout.ReadMeta(view, d.keyspace, d.group)
+	if errors.Is(err, engine.ErrNotFound) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	sections := layout.ReplicatedSections()
+	all := make([]span, len(sections))
+	for i, section := range sections {
+		all[i].owner = &m
+		all[i].lo, all[i].hi = layout.SectionRange(d.keyspace, section, &m)
+	}
+	slices.SortFunc(all, func(a, b span) int { return bytes.Compare(a.lo, b.lo) })
+	return all, nil
+}
+
+// Sweep deletes up to limit garbage keys in one commit and reports whether more remain. The
+// registry's owner calls it repeatedly, with pauses. A partition must be closed before its data
+// becomes garbage.
+func (r *Registry) Sweep(limit int) (more bool, err error) {
+	d, start, ok := r.nextGarbage()
+	if !ok {
+		return false, nil
+	}
+	view := r.engine.View()
+	defer view.Close()
+	spans, err := d.spans(view)
+	if err != nil {
+		return true, err
+	}
+	var b engine.Batch
+	for _, s := range spans {
+		if start, err = sweepSpan(view, s, start, limit, &b); err != nil {
+			return true, err
+		}
+	}
+	gone := b.Len() < limit
+	if gone {
+		if d.group != 0 {
+			b.Delete(layout.MetaKey(d.keyspace, d.group))
+		}
+		b.Delete(d.key())
+	}
+	if err := r.engine.Commit(&b); err != nil {
+		return true, err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if gone {
+		delete(r.mu.garbage, d)
+	} else {
+		r.mu.garbage[d] = start
+	}
+	return len(r.mu.garbage) > len(r.mu.installing), nil
+}
+
+// sweepSpan adds deletions from start on until b has limit writes. It returns the resume key.
+func sweepSpan(view *engine.View, s span, start []byte, limit int, b *engine.Batch) ([]byte, error) {
+	if b.Len() >= limit || bytes.Compare(start, s.hi) >= 0 {
+		return start, nil
+	}
+	if bytes.Compare(start, s.lo) < 0 {
+		start = s.lo
+	}
+	it := view.Iterate(start, s.hi, false)
+	defer it.Close()
+	for b.Len() < limit && it.Next() {
+		start = append(slices.Clone(it.Key()), 0)
+		if s.owner == nil || s.owner.Owns(it.Key()) {
+			b.Delete(it.Key())
+		}
+	}
+	return start, it.Err()
+}
+
+// nextGarbage returns what to sweep next and its resume key.
+func (r *Registry) nextGarbage() (garbage, []byte, bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	inOrder := func(a, b garbage) int {
+		return cmp.Or(cmp.Compare(a.keyspace, b.keyspace), cmp.Compare(a.group, b.group))
+	}
+	for _, d := range slices.SortedFunc(maps.Keys(r.mu.garbage), inOrder) {
+		if _, busy := r.mu.installing[d.keyspace]; !busy {
+			return d, r.mu.garbage[d], true
+		}
+	}
+	return garbage{}, nil, false
+}
