@@ -13,7 +13,7 @@ import (
 func (n *Node) newClock() *clock.Clock {
 	return clock.New(clock.Options{
 		Wall:   n.config.Now,
-		Others: n.fellows,
+		Others: n.clockPeers,
 		Ask: func(to cluster.NodeID, timeout time.Duration, done func([]byte, error)) {
 			n.transport.Call(to, transport.Control, transport.ConfirmTerm, 0, nil, timeout, done)
 		},
@@ -22,10 +22,10 @@ func (n *Node) newClock() *clock.Clock {
 	})
 }
 
-// fellows is the other nodes that vote in groups of this one, so that whoever
-// can lead here has heard of its clock. A node without groups goes by those that
-// hold the catalog, and nobody knows them before the region is founded.
-func (n *Node) fellows() ([]cluster.NodeID, bool) {
+// clockPeers lists the other voters of this node's groups, so that every possible leader has
+// compared clocks with it. A node without groups uses the catalog's peers. It reports false
+// before bootstrap.
+func (n *Node) clockPeers() ([]cluster.NodeID, bool) {
 	var voters []cluster.PeerID
 	for _, g := range n.host.Groups() {
 		members, err := g.Members()
@@ -39,7 +39,7 @@ func (n *Node) fellows() ([]cluster.NodeID, bool) {
 		}
 	}
 	if len(voters) == 0 {
-		voters = n.catalogPeers()
+		voters = n.discovery.CatalogPeers()
 	}
 	nodes := map[cluster.NodeID]bool{}
 	for _, peer := range voters {
@@ -57,9 +57,8 @@ func (n *Node) stamp() (time.Time, error) {
 	return n.clock.Now()
 }
 
-// Now is the region's time, for all that is stored or compared with what other
-// machines have stamped. While it is not known it is 1970: being late does no
-// harm that lasts, being early does.
+// Now is the region's time, for timestamps that are stored or compared across machines. It is the
+// Unix epoch while unknown, because only a timestamp in the future does lasting harm.
 func (n *Node) Now() time.Time {
 	now, err := n.stamp()
 	if err != nil {

@@ -1,10 +1,9 @@
 // Package node composes one node of a region: its disk, its log, its groups,
 // its place among the other nodes, its copy of the catalog and its router.
 //
-// It decides when a region is founded, makes this node hold the peers that the
-// catalog gives it, and, where this node leads the catalog group, carries the
-// region's jobs on. It promises that the peers of a disk which was lost never come
-// back. It knows nothing of HTTP or of other regions.
+// It only wires, starts and stops these parts. Bootstrap, the handshake, rebalancing,
+// the table lifecycle and recovery are packages under cluster/internal, connected in
+// components.go. It knows nothing of HTTP or of other regions.
 package node
 
 import (
@@ -32,6 +31,9 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
+
+// defaultReplaceAfter outlasts a reboot, because rebuilding peers loads the other nodes.
+const defaultReplaceAfter = 15 * time.Minute
 
 // Config configures a node.
 type Config struct {
@@ -207,7 +209,7 @@ func (c *Config) complete() error {
 		return errors.New("no listener for other nodes given")
 	}
 	if c.Expect < 0 || c.Partitions < 0 {
-		return errors.New("the number of founding nodes and of partitions must not be negative")
+		return errors.New("the number of initial nodes and of partitions must not be negative")
 	}
 	if c.Expect == 0 {
 		c.Expect = 1
@@ -218,7 +220,7 @@ func (c *Config) complete() error {
 	if c.Expect == 1 && c.Gossip != nil && slices.ContainsFunc(c.Gossip.Seeds, func(seed string) bool {
 		return seed != c.Gossip.Advertise && seed != c.Gossip.Bind
 	}) {
-		return errors.New("a node that expects no other would found a region of its own, whatever its seeds: expect more nodes, or give no seeds")
+		return errors.New("a node that expects no other would bootstrap a region of its own, whatever its seeds: expect more nodes, or give no seeds")
 	}
 	if c.Expect > 1 && c.Gossip == nil {
 		return errors.New("a region of several nodes needs gossip")
@@ -227,7 +229,7 @@ func (c *Config) complete() error {
 		c.Address = c.Listener.Addr().String()
 	}
 	if c.Fatal == nil {
-		return errors.New("nobody would hear of a fatal error")
+		return errors.New("no handler for fatal errors given")
 	}
 	if c.Cluster == "" {
 		c.Cluster = "roundtable"

@@ -1,65 +1,11 @@
 package node
 
 import (
-	"errors"
-	"os"
-	"path/filepath"
-	"strings"
-
-	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/storage"
-	"github.com/roundtabledb/roundtable/storage/seal"
+	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
 )
 
 // EmbeddedDir is the subdirectory that holds the data directories of embedded nodes.
-const EmbeddedDir = "unions"
-
-// IsRemoved reports whether an error from Start or Config.Fatal says that the cluster has
-// removed or replaced this node's disk. The handshake carries a refusal only as text.
-func IsRemoved(err error) bool {
-	return storage.KindOf(err) == storage.Validation &&
-		(strings.Contains(err.Error(), " was removed from region ") || strings.Contains(err.Error(), " was taken for lost, "))
-}
-
-// wasMember reports whether a node has left the cluster.
-func wasMember(s *catalog.State, id cluster.NodeID) bool {
-	for _, d := range s.Departures {
-		if d.Node == id && d.Done {
-			return true
-		}
-	}
-	return false
-}
-
-// rotateEmbedded moves all embedded directories to the newest key. The operator may discard the
-// old key once the host node has opened, and embedded nodes open later or not at all.
-func rotateEmbedded(c *Config) error {
-	root := filepath.Join(c.Dir, EmbeddedDir)
-	entries, err := os.ReadDir(root)
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	for _, entry := range entries {
-		path := filepath.Join(root, entry.Name(), encryptionFile)
-		text, err := os.ReadFile(path)
-		if errors.Is(err, os.ErrNotExist) || entry.Type().IsRegular() {
-			continue
-		}
-		var fresh []byte
-		if err == nil {
-			_, fresh, err = seal.Unlock(text, c.Keys)
-		}
-		if err != nil { // regional tables do not depend on it
-			c.Logger.Error("failed to unlock the directory of an embedded node; keep the old keys", "path", path, "error", err)
-		} else if fresh != nil {
-			if err := replaceFile(path, fresh); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
+const EmbeddedDir = datadir.EmbeddedDir
 
 // minCacheFraction is how far caches and write buffers may shrink.
 const minCacheFraction = 1.0 / 8

@@ -1,16 +1,20 @@
 package node
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/internal/handshake"
+	"github.com/roundtabledb/roundtable/cluster/internal/recovery"
+	"github.com/roundtabledb/roundtable/cluster/internal/version"
 )
 
 func TestShareReportsWhatDoesNotFit(t *testing.T) {
 	open := func(engine, log int64) *Node {
 		n, err := New(Config{
 			ID: "a", Region: "eu", InMemory: true, MemoryBudget: engine << 20, LogCacheBytes: log << 20,
-			Listener: deaf{make(chan struct{})}, Fatal: func(err error) { t.Error(err) },
+			Listener: recovery.IdleListener(), Fatal: func(err error) { t.Error(err) },
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -30,12 +34,12 @@ func TestShareReportsWhatDoesNotFit(t *testing.T) {
 
 func TestIsRemoved(t *testing.T) {
 	for _, why := range []catalog.Leaving{catalog.Removed, catalog.Replaced} {
-		if err := departed(&catalog.Departure{Node: "a", Why: why}, "eu"); !IsRemoved(err) {
+		if err := handshake.DepartedError(&catalog.Departure{Node: "a", Why: why}, "eu"); !IsRemoved(err) || !errors.Is(markRemoved(err), ErrRemoved) {
 			t.Errorf("not recognised: %v", err)
 		}
 	}
-	for _, err := range []error{nil, errAlone, readsLevel("eu", "a", 2, 1), anotherDisk(new(catalog.Node))} {
-		if IsRemoved(err) {
+	for _, err := range []error{nil, errors.New("disk failed"), version.Check("eu", "a", 2, 1), handshake.DiskMismatchError(new(catalog.Node))} {
+		if IsRemoved(err) || errors.Is(markRemoved(err), ErrRemoved) {
 			t.Errorf("taken for a removal: %v", err)
 		}
 	}

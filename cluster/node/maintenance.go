@@ -8,7 +8,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/internal/maintenance"
 	"github.com/roundtabledb/roundtable/storage/command"
-	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
 func (n *Node) newMaintenance() *maintenance.Scheduler {
@@ -42,16 +41,4 @@ func (n *Node) Purge(ctx context.Context, table *catalog.Table, req command.Trim
 		return 0, false, err
 	}
 	return n.maintenance.Purge(ctx, table, req, deadline)
-}
-
-// Retained counts the records that a partition keeps besides its items.
-type Retained struct {
-	StreamRecords uint64 `json:"streamRecords,omitempty"`
-	// StreamBytes omits records written before cluster version 7.
-	StreamBytes int64  `json:"streamBytes,omitempty"`
-	Conflicts   uint64 `json:"conflicts,omitempty"`
-}
-
-func retained(m *machine.Meta) Retained {
-	return Retained{StreamRecords: m.NextEvent - m.FirstEvent, StreamBytes: m.EventBytes, Conflicts: m.NextClash - m.FirstClash}
 }

@@ -13,7 +13,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"google.golang.org/grpc"
 
@@ -24,7 +23,10 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/host"
+	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
 	"github.com/roundtabledb/roundtable/cluster/internal/maintenance"
+	"github.com/roundtabledb/roundtable/cluster/internal/rollback"
+	"github.com/roundtabledb/roundtable/cluster/internal/version"
 	"github.com/roundtabledb/roundtable/cluster/member"
 	"github.com/roundtabledb/roundtable/cluster/raftlog"
 	"github.com/roundtabledb/roundtable/cluster/raftlog/memfs"
@@ -41,7 +43,7 @@ import (
 type Node struct {
 	config   Config
 	logger   *slog.Logger
-	identity *identity
+	identity *datadir.Identity
 	sealer   *seal.Sealer // nil if the disk is not encrypted
 
 	engine     *engine.Engine
@@ -54,6 +56,8 @@ type Node struct {
 	router     *router.Router
 
 	maintenance *maintenance.Scheduler
+	source      lateSource
+	components
 
 	members atomic.Pointer[member.Members] // nil without gossip, and before Start
 	server  *transport.Server
@@ -68,37 +72,10 @@ type Node struct {
 	moving    sync.WaitGroup
 	// process tells this process from others that run from the same disk, or a copy.
 	process uint64
-	// inDoubt is set while this node may have forgotten what it has promised, and doubts
-	// has room for one word of that: see lives.go.
-	inDoubt atomic.Bool
-	doubts  chan struct{}
-	// giving is set while this node gives back what its region has lost.
-	giving atomic.Bool
-	// met is the id of the region that the node has begun to join.
-	met atomic.Pointer[string]
 	// refusals has room for one reason why the region refuses this node, and joined
 	// says whether that has come to nothing so far.
 	refusals chan error
 	joined   atomic.Bool
-	// comers has room for one node that comes with a new disk.
-	comers   chan catalog.Departure
-	newcomer atomic.Pointer[newcomer]
-	// gossiped wakes whoever waits for other nodes: one came or went, or enough have told
-	// the time.
-	gossiped chan struct{}
-
-	// writes is the command.Level that this node writes entries by where it leads.
-	writes   atomic.Uint32
-	describe atomic.Pointer[func() any]                // see Describe
-	needed   atomic.Pointer[func(cluster.NodeID) bool] // see DelayRemoval
-	// replacements maps a node to a replacement that the local catalog did not have yet.
-	replacements sync.Map
-	sizes        sizes
-	// dropping is since when tables cannot be deleted. It is the jobs' alone.
-	dropping map[string]time.Time
-
-	readiness readiness
-	doubles   doubles
 
 	closing sync.Once
 	closed  error
@@ -112,8 +89,7 @@ func New(c Config) (*Node, error) {
 	}
 	fatal := c.Fatal
 	c.Fatal = func(err error) { fatal(markRemoved(err)) }
-	n := &Node{config: c, logger: c.Logger, gossiped: make(chan struct{}, 1), refusals: make(chan error, 1), doubts: make(chan struct{}, 1), comers: make(chan catalog.Departure, 1), process: rand.Uint64(), dropping: map[string]time.Time{}}
-	n.readiness.set(errNotCompared)
+	n := &Node{config: c, logger: c.Logger, refusals: make(chan error, 1), process: rand.Uint64()}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.moves, n.stopMoves = context.WithCancel(n.ctx)
 	if err := n.open(); err != nil {
@@ -125,25 +101,28 @@ func New(c Config) (*Node, error) {
 // open opens what is on disk, from the bottom up.
 func (n *Node) open() error {
 	if !n.config.InMemory {
-		if err := makePrivate(n.config.Dir, n.logger); err != nil {
+		if err := datadir.MakePrivate(n.config.Dir, n.logger); err != nil {
 			return err
 		}
 	}
 	var err error
-	if n.identity, err = loadIdentity(&n.config); err != nil {
+	dir := &datadir.Options{
+		ID: n.config.ID, Region: n.config.Region, Cluster: n.config.Cluster,
+		Dir: n.config.Dir, InMemory: n.config.InMemory, Keys: n.config.Keys,
+		Recovering: n.config.survive != nil, Logger: n.logger,
+	}
+	if n.identity, err = datadir.LoadIdentity(dir); err != nil {
 		return err
 	}
-	level := max(n.identity.read().Level, command.FirstLevel)
-	if err := readsLevel(n.config.Region, n.config.ID, level, n.config.Level); err != nil {
+	if err := version.Check(n.config.Region, n.config.ID, version.Stored(n.identity), n.config.Level); err != nil {
 		return err
 	}
-	n.writes.Store(uint32(level))
-	if n.sealer, err = loadSealer(&n.config); err != nil {
+	if n.sealer, err = datadir.LoadSealer(dir); err != nil {
 		return err
 	}
 	state := ""
 	if !n.config.InMemory {
-		state = filepath.Join(n.config.Dir, stateDir)
+		state = filepath.Join(n.config.Dir, datadir.StateDir)
 	}
 	n.engine, err = engine.Open(engine.Options{
 		Dir:          state,
@@ -160,7 +139,7 @@ func (n *Node) open() error {
 		return fmt.Errorf("open state: %w", err)
 	}
 	logOptions := raftlog.Options{
-		Dir:          filepath.Join(n.config.Dir, logDir),
+		Dir:          filepath.Join(n.config.Dir, datadir.LogDir),
 		SegmentBytes: n.config.LogSegmentBytes,
 		CacheBytes:   n.config.LogCacheBytes,
 		Fatal:        n.config.Fatal,
@@ -176,28 +155,13 @@ func (n *Node) open() error {
 	if n.log, err = raftlog.Open(logOptions); err != nil {
 		return fmt.Errorf("open log: %w", err)
 	}
-	if err := n.noteStart(); err != nil {
+	if err := rollback.RecordStart(n.identity, n.process, n.log.Position()); err != nil {
 		return err
 	}
 	// Groups send messages as soon as they are opened, and the catalog knows
 	// addresses.
-	n.catalog = catalog.New(catalogSource{n}, n.logger)
-	n.transport = transport.New(transport.Options{
-		Self:    n.config.ID,
-		Dial:    n.config.Dial,
-		Peers:   n.config.Peers,
-		Resolve: n.resolve,
-		Logger:  n.logger,
-		Tap:     n.config.Tap,
-
-		Greeting: n.greeting,
-		Admit:    n.admit,
-		Refused:  n.refused,
-		Instance: n.process,
-		Position: n.log.Position,
-		Recall:   n.recall,
-		Reminded: n.reminded,
-	})
+	n.catalog = catalog.New(&n.source, n.logger)
+	n.wireTransport()
 	return n.openGroups()
 }
 
@@ -218,9 +182,9 @@ func (n *Node) openGroups() error {
 		CheckpointEvery: n.config.CheckpointEvery,
 		Now:             n.stamp,
 		TellTime:        n.clock.Answer,
-		Level:           n.Level,
+		Level:           n.versions.Current,
 		Survive:         survive,
-		Doubtful:        n.doubtful,
+		Doubtful:        n.detector.Suspected,
 		Replaced:        n.replaced,
 		Tuning:          n.config.Group,
 		Logger:          n.logger,
@@ -245,23 +209,33 @@ func (n *Node) openGroups() error {
 	if err != nil {
 		return fmt.Errorf("open groups: %w", err)
 	}
-	n.task(func() { n.clock.Run(n.ctx) })
+	n.task(n.clock.Run)
+	return n.openServices()
+}
+
+// openServices creates everything that needs the groups.
+func (n *Node) openServices() error {
+	var err error
 	if n.dispatcher, err = dispatch.New(n.config.ID, n.host, n.transport); err != nil {
 		return err
 	}
-	n.dispatcher.UseVersion(dispatch.ClusterVersion{Level: n.Level, Require: func(l command.Level, feature string) error {
+	n.dispatcher.UseVersion(dispatch.ClusterVersion{Level: n.versions.Current, Require: func(l command.Level, feature string) error {
 		return n.catalog.State().RequireUpgrade(l, feature)
 	}})
 	n.dispatcher.Trace(n.config.Tracer)
 	if n.config.Lent {
 		n.dispatcher.Prefer(n.neighbour)
 	}
+	n.wireCatalog()
 	n.catalog.Follow()
 	n.router = router.New(n.catalog, n.dispatcher, n.clock.Now, router.Faults{ReadOnce: n.config.Faults.ReadOnce})
 	n.maintenance = n.newMaintenance()
-	n.transport.Handle(transport.Catalog, n.serveCatalog)
-	n.transport.Handle(transport.NodeStatus, n.serveStatus)
-	n.transport.Handle(transport.Found, n.serveFound)
+	n.wireStatus()
+	n.wireMembership()
+	n.wireJobs()
+	n.transport.Handle(transport.Catalog, n.catalogServer.Serve)
+	n.transport.Handle(transport.NodeStatus, n.status.Serve)
+	n.transport.Handle(transport.Found, n.joiner.Serve)
 	n.server = transport.NewServer(n.config.Peers, n.config.ServerOptions...)
 	n.transport.Register(n.server)
 	return nil
@@ -270,11 +244,11 @@ func (n *Node) openGroups() error {
 // Start meets the other nodes: it serves, gossips, founds or joins the region
 // and begins to do the node's part. It returns when the node holds the
 // region's catalog and knows its time, or with ctx. A node of which the others are gone
-// starts with what it has: see aloneAfter.
+// starts with what it has: see package bootstrap.
 func (n *Node) Start(ctx context.Context) error { return markRemoved(n.start(ctx)) }
 
 func (n *Node) start(ctx context.Context) error {
-	n.task(func() {
+	n.task(func(context.Context) {
 		if err := n.server.Serve(n.config.Listener); err != nil && n.ctx.Err() == nil {
 			n.config.Fatal(fmt.Errorf("serve other nodes on %s: %w", n.config.Listener.Addr(), err))
 		}
@@ -286,19 +260,19 @@ func (n *Node) start(ctx context.Context) error {
 		}
 		n.members.Store(members)
 	}
-	n.task(func() {
+	n.task(func(context.Context) {
 		if n.clock.Await(n.ctx) == nil {
-			n.noteGossip() // nothing can be registered before that
+			n.joiner.Wake() // nothing can be registered before that
 		}
 	})
-	n.task(n.overcome)
-	n.task(n.keepLives)
+	n.task(n.repairer.Run)
+	n.task(n.detector.Run)
 	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
-	n.task(func() { n.heed(giveUp) })
-	registered, err := n.join(ctx)
+	n.task(func(context.Context) { n.stopOnRefusal(giveUp) })
+	registered, err := n.joiner.Join(ctx)
 	if err == nil {
-		err = n.awaitTime(ctx)
+		err = n.joiner.AwaitClock(ctx)
 	}
 	n.joined.Store(err == nil)
 	if cause := context.Cause(ctx); storage.KindOf(cause) == storage.Validation {
@@ -308,25 +282,25 @@ func (n *Node) start(ctx context.Context) error {
 		return err
 	}
 	if !registered {
-		n.task(n.registerLate)
+		n.task(n.joiner.RegisterLate)
 	}
-	n.task(n.reconcile)
-	n.task(n.welcome)
-	n.task(n.leaveCatalog)
-	n.task(n.keepRecords)
-	n.task(n.runJobs)
-	n.task(func() { n.maintenance.Run(n.ctx) })
-	n.task(n.watchReadiness)
+	n.task(n.reconciler.Run)
+	n.task(func(ctx context.Context) { n.replacer.Run(ctx, n.status, n.catalogClient) })
+	n.task(n.reconciler.PruneCatalogPeer)
+	n.task(n.joiner.MaintainRecords)
+	n.task(n.jobs.Run)
+	n.task(n.maintenance.Run)
+	n.task(n.readiness.Run)
 	n.moving.Add(1)
-	n.task(func() {
+	n.task(func(context.Context) {
 		defer n.moving.Done()
-		(&mover{node: n}).run(n.moves)
+		n.leaderBalancer.Run(n.moves)
 	})
 	return nil
 }
 
 func (n *Node) gossip() member.Options {
-	facts := n.identity.read()
+	facts := n.identity.Read()
 	return member.Options{
 		Self: member.Meta{
 			NodeID:   n.config.ID,
@@ -338,55 +312,29 @@ func (n *Node) gossip() member.Options {
 			Catalog:  facts.Catalog,
 		},
 		Region:        n.config.Region,
-		Stranger:      n.stranger,
+		Stranger:      n.gate.AdmitGossip,
 		Seeds:         n.config.Gossip.Seeds,
 		BindAddr:      n.config.Gossip.Bind,
 		AdvertiseAddr: n.config.Gossip.Advertise,
 		SecretKey:     n.config.Gossip.Key,
 		Transport:     n.config.Gossip.Transport,
 		Via:           n.config.Gossip.Via,
-		OnChange:      n.noteGossip,
+		OnChange:      n.joiner.Wake,
 		Logger:        n.logger,
 	}
 }
 
 // task runs f until the node closes. f must end with n.ctx.
-func (n *Node) task(f func()) {
+func (n *Node) task(f func(context.Context)) {
 	n.tasks.Add(1)
 	go func() {
 		defer n.tasks.Done()
-		f()
+		f(n.ctx)
 	}()
 }
 
-func (n *Node) noteGossip() {
-	select {
-	case n.gossiped <- struct{}{}:
-	default:
-	}
-}
-
-// resolve finds a node's address: that of its newest start which this node has heard
-// of, by gossip, from the node itself or from the catalog, else where it was first. A
-// node that has moved may be in touch with some of the others only.
-func (n *Node) resolve(id cluster.NodeID) (string, bool) {
-	address, boot := n.identity.read().Addresses[id], uint64(0)
-	if known, ok := n.catalog.State().Nodes[id]; ok {
-		address, boot = known.Address, known.Boot
-	}
-	if members := n.members.Load(); members != nil {
-		if m, ok := members.Latest(id); ok && m.Boot >= boot {
-			address, boot = m.PeerAddr, m.Boot
-		}
-	}
-	if g, ok := n.transport.Heard(id); ok && g.Address != "" && g.Boot >= boot {
-		address = g.Address
-	}
-	return address, address != ""
-}
-
 // AddressOf is where another node of the region serves nodes, as far as that is known.
-func (n *Node) AddressOf(id cluster.NodeID) (string, bool) { return n.resolve(id) }
+func (n *Node) AddressOf(id cluster.NodeID) (string, bool) { return n.discovery.Resolve(id) }
 
 // neighbour reports whether another node of a union is of this one's region.
 func (n *Node) neighbour(id cluster.NodeID) bool {
@@ -461,7 +409,7 @@ func (n *Node) close() error {
 	}
 	n.tasks.Wait()
 	if n.transport != nil {
-		errs = append(errs, n.noteLives(true)) // what all nodes know that are stopped in order
+		errs = append(errs, n.detector.Save(true)) // what all nodes know that are stopped in order
 	}
 	if n.router != nil {
 		n.router.Close()
@@ -486,4 +434,31 @@ func staggerOf(id cluster.NodeID) int {
 	h := fnv.New32a()
 	_, _ = io.WriteString(h, string(id))
 	return int(h.Sum32() % (engine.MaxStagger + 1))
+}
+
+// refused receives a final refusal from another node's handshake.
+func (n *Node) refused(err error) {
+	select {
+	case n.refusals <- err:
+	default: // one is enough
+	}
+}
+
+// stopOnRefusal aborts Start on a refusal, or stops a node that has started.
+func (n *Node) stopOnRefusal(giveUp context.CancelCauseFunc) {
+	select {
+	case err := <-n.refusals:
+		giveUp(err)
+		if n.joined.Load() {
+			n.config.Fatal(err)
+		}
+	case <-n.ctx.Done():
+	}
+}
+
+// replaced reloads the catalog after its local peer has discarded a diverged history.
+func (n *Node) replaced(id cluster.GroupID) {
+	if id == cluster.CatalogGroup {
+		n.catalog.Forget()
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -55,6 +56,8 @@ type region struct {
 	fatal func(cluster.NodeID, error)
 	// wall is the nodes' wall clocks, nil for right ones.
 	wall func(cluster.NodeID) time.Time
+	// logger is given to all nodes; nil discards.
+	logger *slog.Logger
 }
 
 // place is the host of a node, and where it gossips.
@@ -102,7 +105,7 @@ func (r *region) open(id cluster.NodeID, expect int) (*node.Node, error) {
 		fatal = func(id cluster.NodeID, err error) { r.t.Errorf("node %s: fatal: %v", id, err) }
 	}
 	n, err := node.New(node.Config{
-		ID: id, Region: "eu", Cluster: r.clusters[id], Dir: r.dirs[id], Keys: r.keys[id], Now: now,
+		ID: id, Region: "eu", Cluster: r.clusters[id], Dir: r.dirs[id], Keys: r.keys[id], Now: now, Logger: r.logger,
 		Listener: listener, Dial: r.net.Dialer(host), Expect: expect, Partitions: expect,
 		Gossip:  &node.Gossip{Bind: gossip, Advertise: gossip, Seeds: []string{r.seed}, Transport: packets},
 		Leaders: r.leading, ReplaceAfter: r.replaceAfter, Tap: r.tap, Level: r.levels[id],
@@ -150,6 +153,8 @@ func (r *region) refused(id cluster.NodeID, reason string) {
 	defer cancel()
 	if err := n.Start(ctx); err == nil || !strings.Contains(err.Error(), reason) {
 		r.t.Errorf("node %s starts: %v; want a refusal that says %q", id, err, reason)
+	} else if errors.Is(err, node.ErrRemoved) != node.IsRemoved(err) {
+		r.t.Errorf("ErrRemoved and IsRemoved disagree on %v", err)
 	}
 }
 

@@ -3,82 +3,53 @@ package node
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"net"
-	"path/filepath"
-	"slices"
-	"sync"
-	"time"
-
-	"github.com/google/uuid"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/host"
-	"github.com/roundtabledb/roundtable/cluster/transport"
-	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
+	"github.com/roundtabledb/roundtable/cluster/internal/recovery"
 )
 
-// Remains is what one disk has of a region.
-type Remains struct {
-	Node   cluster.NodeID
-	Region string
-	// Others is the region's other nodes, as far as this one knows them.
-	Others []cluster.NodeID
-	// Partitions is in order of tables and of ranges.
-	Partitions []PartitionRemains
-	// Unverified lists the other nodes that accept connections but do not answer, as when TLS
-	// settings are missing. They may still have a quorum.
-	Unverified []cluster.NodeID
-	// Catalog is the region's catalog.
-	Catalog *catalog.State
-}
+type (
+	// Remains describes what one disk holds of a region.
+	Remains = recovery.Remains
+	// PartitionRemains describes what the disk holds of one partition.
+	PartitionRemains = recovery.PartitionRemains
+	// Inventory lists what one node can contribute to the recovery of its cluster.
+	Inventory = recovery.Inventory
+	// Copy describes a peer that holds data.
+	Copy = recovery.Copy
+)
 
-// PartitionRemains is what is left of one partition.
-type PartitionRemains struct {
-	Table string
-	Group cluster.GroupID
-	// Items is how many there are, Last the index of the newest log entry and Written
-	// when the newest write was made that it has.
-	Items   int64
-	Last    uint64
-	Written time.Time
-	// Missing says that there is nothing, and Behind that other peers were known to have
-	// more.
-	Missing, Behind bool
-}
-
-// Recover makes a region of what one disk has of it, for when the other nodes are gone
-// for good: this node's peers become the only ones of their groups, the other nodes are
-// struck off, and the region gets another id, by which they are refused should they come
-// back. What only they had is lost. A partition that this disk has nothing of is empty
-// from then on. Replicas of global tables become new members: other regions ship them
-// everything before they serve.
+// Recover rebuilds a region from the disk in c.Dir after the other nodes are permanently lost. The
+// local peers become the only members of their groups, and the region gets a new id, so the old
+// nodes are refused. Writes that only they had are lost, and a partition without a local copy
+// becomes empty. Replicas of global tables are backfilled from other regions before they serve.
 //
-// The disk is c.Dir, which names the node; c.Cluster may give the region another name of
-// its deployment. agree is shown what there is, as of the last checkpoint, before anything
-// is changed; its error ends it. A Recover that was interrupted has to be repeated before
-// the node can start. While the other nodes have a leader for the catalog it refuses: they
-// would be the ones to be struck off.
+// c.Cluster may rename the cluster. agree sees the data as of the last checkpoint before anything
+// changes, and aborts by returning an error. Recover refuses while the other nodes have a catalog
+// leader. If interrupted, it must be repeated before the node can start.
 func Recover(ctx context.Context, c Config, agree func(*Remains) error) (*Remains, error) {
-	var f facts
-	if err := f.read(filepath.Join(c.Dir, identityFile)); err != nil {
+	f, err := datadir.ReadRecord(c.Dir)
+	if err != nil {
 		return nil, err
 	}
-	r := &recovery{cluster: cmp.Or(c.Cluster, f.Cluster), dial: c.Dial}
+	clusterName, dial := cmp.Or(c.Cluster, f.Cluster), c.Dial
 	c.ID, c.Region, c.Address = f.Node, f.Region, cmp.Or(f.Addresses[f.Node], "unknown")
 	c.isolate()
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	c.Fatal = fail
 
+	var assessor *recovery.Assessor
 	var refusal error
 	c.survive = func(n *Node, survivors []host.Survivor) error {
-		r.node = n
-		refusal = r.decide(survivors, agree)
+		assessor = n.newAssessor(clusterName, dial)
+		refusal = assessor.Confirm(n.ctx, survivors, agree)
 		return refusal
 	}
 	n, err := New(c)
@@ -88,11 +59,11 @@ func Recover(ctx context.Context, c Config, agree func(*Remains) error) (*Remain
 	case err != nil:
 		return nil, fmt.Errorf("open the disk of node %s, which must not be running: %w", c.ID, err)
 	}
-	err = r.run(ctx)
+	err = n.newRebuilder().FromDisk(ctx, assessor)
 	if cause := context.Cause(ctx); err != nil && cause != nil {
 		err = cause
 	}
-	done := r.remains(n.catalog.State(), func(id cluster.GroupID) int64 {
+	done := assessor.Report(n.catalog.State(), func(id cluster.GroupID) int64 {
 		g, ok := n.host.Group(id)
 		if !ok {
 			return 0
@@ -102,270 +73,118 @@ func Recover(ctx context.Context, c Config, agree func(*Remains) error) (*Remain
 	return done, errors.Join(err, n.Close())
 }
 
-var errAlone = errors.New("this node is being recovered, and reaches no other")
-
-// deaf is where nobody connects.
-type deaf struct{ closed chan struct{} }
-
-func (d deaf) Accept() (net.Conn, error) {
-	<-d.closed
-	return nil, net.ErrClosed
-}
-func (d deaf) Close() error   { close(d.closed); return nil }
-func (d deaf) Addr() net.Addr { return &net.TCPAddr{} }
-
-// recovery is one run of Recover.
-type recovery struct {
-	// cluster is the name of the deployment, empty if a disk of an older version has none.
-	cluster string
-	// dial reaches the other nodes, which the node itself does not.
-	dial       func(context.Context, string) (net.Conn, error)
-	node       *Node
-	survivors  map[cluster.GroupID]host.Survivor
-	others     []cluster.NodeID
-	unverified []cluster.NodeID
-	// begun is when this node knew the time, and the region is founded anew.
-	begun int64
+// BestCopies picks each group's most up-to-date copy, by Raft's election rule.
+func BestCopies(nodes []*Inventory) map[cluster.GroupID]Copy {
+	return recovery.BestCopies(nodes)
 }
 
-// decide has somebody agree to what there is, and writes that down: from then on the
-// node does not start as one of the old region.
-func (r *recovery) decide(survivors []host.Survivor, agree func(*Remains) error) error {
-	r.survivors = map[cluster.GroupID]host.Survivor{}
-	for _, s := range survivors {
-		if !s.Nothing {
-			r.survivors[s.Group] = s
-		}
+// PlanRecovery plans how a cluster continues with the given nodes, of which there must be at
+// least one. previous is the plan to supersede, or nil.
+func PlanRecovery(nodes []*Inventory, previous *catalog.Recovery) *catalog.Recovery {
+	return recovery.Plan(nodes, previous)
+}
+
+// RecoveredPartitions lists a table's partitions under a plan, in key order. A key range without a
+// surviving copy is a partition without peers.
+func RecoveredPartitions(plan *catalog.Recovery, tableID string) []*catalog.Partition {
+	return recovery.Partitions(plan, tableID)
+}
+
+// ApplyRecovery carries out a stopped node's part of a plan: its chosen peers become the only
+// members of their groups, and its other peers are destroyed. It does nothing if the directory
+// is not part of the plan or has completed it. If interrupted, it must be repeated.
+//
+// The node with the catalog peer also rewrites the catalog. There, tables is called for each
+// transaction until it reports that it has changed no more table records.
+func ApplyRecovery(ctx context.Context, c Config, plan *catalog.Recovery, tables func(*catalog.Txn) (changed bool)) error {
+	if pending, err := recovery.Pending(c.Dir, c.ID, plan); !pending {
+		return err
 	}
-	f := r.node.identity.read()
-	of, ok := r.survivors[cluster.CatalogGroup]
-	if !ok {
-		return storage.Validationf("this disk has no copy of the region's catalog: recover the region from the disk of a node that has one, by their peers %v", f.Catalog)
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	c.isolate()
+	c.Fatal = fail
+	c.survive = func(n *Node, peers []host.Survivor) error {
+		return recovery.BeginPlan(n.identity, plan, peers)
 	}
-	s, err := catalog.Read(of.State)
+	n, err := New(c)
 	if err != nil {
 		return err
 	}
-	// The last checkpoint may be older than the newest node.
-	addresses := map[cluster.NodeID]string{}
-	maps.Copy(addresses, f.Addresses)
-	for id, node := range s.Nodes {
-		addresses[id] = node.Address
-	}
-	delete(addresses, f.Node)
-	r.others = slices.Sorted(maps.Keys(addresses))
-	if err := r.lives(addresses); err != nil {
-		return err
-	}
-	if err := agree(r.remains(s, func(id cluster.GroupID) int64 { return r.survivors[id].State.Meta().Items })); err != nil {
-		return err
-	}
-	return r.node.identity.update(func(f *facts) {
-		f.Recovering, f.Cluster = cmp.Or(f.Recovering, uuid.NewString()), r.cluster
-	})
+	return errors.Join(n.newRebuilder().ApplyPlan(ctx, plan, tables), n.Close())
 }
 
-// askTimeout bounds the question whether the region lives.
-const askTimeout = 2 * time.Second
-
-// lives asks the other nodes whether the region goes on without this one.
-func (r *recovery) lives(addresses map[cluster.NodeID]string) error {
-	n := r.node
-	dial := r.dial
-	if dial == nil {
-		dial = func(ctx context.Context, address string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "tcp", address)
-		}
+// Inventory describes a running node.
+func (n *Node) Inventory() (*Inventory, error) {
+	peers, err := n.host.Survivors()
+	if err != nil {
+		return nil, err
 	}
-	var connected sync.Map // by address
-	t := transport.New(transport.Options{
-		Self:  n.config.ID,
-		Peers: n.config.Peers,
-		Dial: func(ctx context.Context, address string) (net.Conn, error) {
-			conn, err := dial(ctx, address)
-			if err == nil {
-				connected.Store(address, true)
-			}
-			return conn, err
-		},
-		Resolve: func(id cluster.NodeID) (string, bool) {
-			address, ok := addresses[id]
-			return address, ok
-		},
-		Greeting: func() transport.Greeting {
-			g := n.greeting()
-			g.Cluster = r.cluster
-			return g
-		},
-	})
-	defer t.Close()
-	ctx, cancel := context.WithTimeout(n.ctx, askTimeout)
-	defer cancel()
-	answered, errs := make([]bool, len(r.others)), make([]error, len(r.others))
-	var asking sync.WaitGroup
-	for i, id := range r.others {
-		asking.Go(func() { answered[i], errs[i] = leads(ctx, t, id) })
-	}
-	asking.Wait()
-	for i, id := range r.others {
-		if _, ok := connected.Load(addresses[id]); ok && !answered[i] {
-			r.unverified = append(r.unverified, id)
-		}
-	}
-	return cmp.Or(errs...)
+	return recovery.TakeInventory(n.identity.Read(), peers)
 }
 
-// leads returns an error if a node knows a leader of the catalog.
-func leads(ctx context.Context, t *transport.Transport, id cluster.NodeID) (answered bool, _ error) {
-	var status NodeStatus
-	reply, err := t.CallWait(ctx, id, transport.Control, transport.NodeStatus, cluster.CatalogGroup, nil)
-	if err != nil || json.Unmarshal(reply, &status) != nil {
-		return false, nil // it is gone, or as good as that
-	}
-	for _, peer := range status.Peers {
-		if peer.Group == cluster.CatalogGroup && (peer.Leads || peer.Leader != "") {
-			return true, storage.Validationf("region %s is not lost: node %s answers at %s, and the catalog has a leader. Start this node as it is, and it catches up. "+
-				"If other regions are lost, see --lost-regions",
-				status.Region, id, status.Address)
-		}
-	}
-	return true, nil
-}
+var errInspected = errors.New("the data directory was only opened for inspection")
 
-// remains describes what there is, by a state of the catalog. items counts those of a
-// partition that is here.
-func (r *recovery) remains(s *catalog.State, items func(cluster.GroupID) int64) *Remains {
-	c := &r.node.config
-	out := &Remains{Node: c.ID, Region: c.Region, Others: r.others, Unverified: r.unverified, Catalog: s}
-	for _, name := range s.TableNames() {
-		for _, p := range s.Tables[name].Partitions {
-			left, ok := r.survivors[p.Group]
-			part := PartitionRemains{Table: name, Group: p.Group, Missing: !ok}
-			if ok {
-				part.Items, part.Last, part.Written, part.Behind = items(p.Group), left.Last, left.Written, left.Behind
-			}
-			out.Partitions = append(out.Partitions, part)
-		}
-	}
-	return out
-}
-
-// run changes the catalog, once this node leads it, and has the node hold what that says.
-func (r *recovery) run(ctx context.Context) error {
-	n := r.node
-	if _, err := n.catalog.Await(ctx, func(s *catalog.State) bool { return s.Revision > 0 }); err != nil {
-		return err
-	}
-	if err := n.clock.Await(ctx); err != nil {
-		return err
-	}
-	r.begun = n.Now().UnixMilli()
-	for done := false; !done; {
-		err := n.catalog.Update(ctx, func(t *catalog.Txn) error {
-			done = r.rewrite(t)
-			return nil
-		})
-		if err != nil && (storage.KindOf(err) == storage.Validation || ctx.Err() != nil) {
+// Inspect describes a stopped node without starting or changing its peers.
+func Inspect(c Config) (inv *Inventory, err error) {
+	c.isolate()
+	c.Fatal = func(error) {} // no peer runs, and New returns disk errors
+	c.survive = func(n *Node, peers []host.Survivor) (err error) {
+		if inv, err = recovery.TakeInventory(n.identity.Read(), peers); err != nil {
 			return err
 		}
-		if err != nil { // nobody leads yet
-			done = false
-			n.await(nil, lookAgain)
-		}
+		return errInspected
 	}
-	n.task(n.reconcile)
-	for !r.settled() {
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		n.await(nil, newbornEvery)
+	if _, err := New(c); !errors.Is(err, errInspected) {
+		return nil, err
 	}
-	return n.host.Checkpoint(ctx)
+	return inv, nil
 }
 
-// rewrite makes the next part of the change, which may be too much for one transaction,
-// and reports whether that was the last. The region's id comes last.
-func (r *recovery) rewrite(t *catalog.Txn) (done bool) {
-	changed := r.keepPeers(t)
-	if changed < addedAtOnce {
-		changed += r.rejoin(t, addedAtOnce-changed)
+// Identify sets ID and Region to the names stored in the data directory, and Cluster too if it is empty.
+func (c *Config) Identify() error {
+	f, err := datadir.ReadRecord(c.Dir)
+	if err != nil {
+		return err
 	}
-	if changed > 0 {
-		return false
+	if c.ID, c.Region = f.Node, f.Region; c.Cluster == "" {
+		c.Cluster = f.Cluster
 	}
-	region := t.State().Region
-	if next := r.node.identity.read().Recovering; region.ID != next {
-		if region.ID != "" {
-			region.Former = append(slices.Clone(region.Former), region.ID)
-		}
-		region.ID, region.FoundedMillis = next, r.begun
-	}
-	region.LeftStores = slices.Clone(region.LeftStores)
-	for id, node := range t.State().Nodes {
-		if id != r.node.config.ID {
-			region.LeftStores = append(region.LeftStores, node.Store)
-			t.DeleteNode(id)
-		}
-	}
-	t.PutRegion(&region)
-	return true
+	return nil
 }
 
-// keepPeers leaves partitions no peer but the one here, or a new and empty one.
-func (r *recovery) keepPeers(t *catalog.Txn) (changed int) {
-	self := r.node.config.ID
-	for id, p := range t.State().Groups {
-		if len(p.Peers) == 1 && p.Peers[0].Node == self {
-			continue
-		}
-		if changed++; changed > addedAtOnce {
-			break
-		}
-		p, _ := t.Partition(id)
-		if left, ok := r.survivors[id]; ok {
-			p.Peers = []cluster.PeerID{left.Peer}
-		} else {
-			p.Peers = []cluster.PeerID{{Node: self, Replica: p.NextReplica}}
-			p.Birth = p.Peers
-			p.NextReplica++
-		}
-		t.PutPartition(p)
-	}
-	return changed
+// isolate disconnects a node from all others.
+func (c *Config) isolate() {
+	c.Gossip, c.Expect = nil, 1
+	c.Listener = recovery.IdleListener()
+	c.Dial = recovery.RefuseDial
 }
 
-// rejoin makes the region a new member of the global tables that other regions have: they
-// count on what it has acknowledged, and it may have lost some of that.
-func (r *recovery) rejoin(t *catalog.Txn, atMost int) (changed int) {
-	self := r.node.config.Region
-	for _, name := range t.State().TableNames() {
-		table, _ := t.Table(name)
-		if table.Global == nil || table.Status == catalog.Deleting || !table.Global.Shared(self) {
-			continue
-		}
-		member := table.Global.Members[self]
-		invited := member.Status == catalog.ReplicaCreating && member.Version.Region == self && member.Version.Time.Millis() >= r.begun
-		if !member.Present || invited {
-			continue
-		}
-		if changed++; changed > atMost || t.Full() {
-			break
-		}
-		table.Global.Invite(self, self, r.begun)
-		table.Status = catalog.Creating
-		t.PutTable(table)
-	}
-	return changed
+func (n *Node) newAssessor(clusterName string, dial func(context.Context, string) (net.Conn, error)) *recovery.Assessor {
+	return recovery.NewAssessor(recovery.AssessorOptions{
+		ID:       n.config.ID,
+		Region:   n.config.Region,
+		Cluster:  clusterName,
+		Peers:    n.config.Peers,
+		Dial:     dial,
+		Identity: n.identity,
+		Gate:     n.gate,
+	})
 }
 
-// settled reports whether the node holds a leading peer of every partition, and its disk
-// belongs to the new region.
-func (r *recovery) settled() bool {
-	n := r.node
-	for id := range n.catalog.State().Groups {
-		if g, ok := n.host.Group(id); !ok || !g.IsLeader() {
-			return false
-		}
-	}
-	return n.identity.read().Recovering == ""
+func (n *Node) newRebuilder() *recovery.Rebuilder {
+	return recovery.NewRebuilder(recovery.RebuilderOptions{
+		ID:         n.config.ID,
+		Region:     n.config.Region,
+		Cluster:    n.config.Cluster,
+		Zone:       n.config.Zone,
+		Identity:   n.identity,
+		Catalog:    n.catalog,
+		Host:       n.host,
+		Clock:      n.clock,
+		Versions:   n.versions,
+		Reconciler: n.reconciler,
+		Now:        n.Now,
+		Go:         n.task,
+	})
 }

@@ -88,9 +88,9 @@ func TestRecover(t *testing.T) {
 		r.put("c", "orders", "0", "new")
 
 		r.seed = gossipOn("c")
-		r.refused("a", "region eu was made anew of what was left of it, without node a")
+		r.refused("a", "region eu was recovered without node a")
 		forget(t, r.dirs["b"], "regionId") // which an older version did not write
-		r.refused("b", "region eu was made anew of what was left of it, without node b")
+		r.refused("b", "region eu was recovered without node b")
 		r.dirs["a"], r.dirs["b"] = "", ""
 		r.start(3, "a", "b")
 		<-time.After(2 * time.Minute)

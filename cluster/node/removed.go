@@ -1,6 +1,10 @@
 package node
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/roundtabledb/roundtable/cluster/internal/handshake"
+)
 
 // ErrRemoved matches, with errors.Is, an error from Start or Config.Fatal if the cluster has
 // removed this node or replaced its disk. Restarting with the same data directory cannot succeed.
@@ -17,4 +21,10 @@ func markRemoved(err error) error {
 		return removedError{err}
 	}
 	return err
+}
+
+// IsRemoved reports whether an error from Start or Config.Fatal says that the cluster has
+// removed or replaced this node's disk. The handshake carries a refusal only as text.
+func IsRemoved(err error) bool {
+	return handshake.IsRemoved(err)
 }

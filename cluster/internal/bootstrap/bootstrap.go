@@ -1,0 +1,152 @@
+package bootstrap
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/host"
+	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
+	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/storage"
+)
+
+// visibleNodes lists the live nodes, including this one, sorted.
+func (j *Joiner) visibleNodes() []cluster.NodeID {
+	ids := []cluster.NodeID{j.opts.ID}
+	for _, m := range j.opts.Discovery.Alive() {
+		if m.NodeID != j.opts.ID {
+			ids = append(ids, m.NodeID)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// bootstrap creates the region once exactly the expected number of nodes is visible. The first of
+// them runs a two-phase commit. Each node durably accepts only one member set, so there are never
+// two catalogs.
+func (j *Joiner) bootstrap(ctx context.Context) {
+	members := j.visibleNodes()
+	if j.opts.JoinOnly || len(members) != j.opts.Expect || members[0] != j.opts.ID {
+		return
+	}
+	region := uuid.NewString()
+	for _, commit := range []bool{false, true} {
+		for _, id := range members {
+			if err := j.send(ctx, id, request{InitialMembers: members, RegionID: region, Commit: commit}); err != nil {
+				j.opts.Logger.Info("failed to bootstrap the region; will retry", "peer_node", id, "error", err)
+				return
+			}
+		}
+	}
+	j.opts.Logger.Info("bootstrapped the region", "nodes", members)
+	if g, ok := j.opts.Host.Group(cluster.CatalogGroup); ok {
+		_ = g.Campaign() // only saves an election timeout
+	}
+}
+
+// request proposes the initial members or, with Commit, creates the region.
+type request struct {
+	InitialMembers []cluster.NodeID `json:"founders"`
+	// RegionID is empty if the coordinator runs an older release. The next member to
+	// register then generates it.
+	RegionID string `json:"regionId,omitempty"`
+	Commit   bool   `json:"commit"`
+}
+
+func (j *Joiner) send(ctx context.Context, id cluster.NodeID, req request) error {
+	if id == j.opts.ID {
+		return j.accept(req)
+	}
+	body, err := json.Marshal(req)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	_, err = j.opts.Transport.CallWait(ctx, id, transport.Control, transport.Found, cluster.CatalogGroup, body)
+	return err
+}
+
+// Serve handles another node's bootstrap request.
+func (j *Joiner) Serve(_ cluster.NodeID, _ cluster.GroupID, body []byte, reply transport.Reply) {
+	j.opts.Go(func(context.Context) {
+		var req request
+		if err := json.Unmarshal(body, &req); err != nil {
+			reply(nil, storage.Errorf(storage.Validation, "decode bootstrap request: %w", err))
+			return
+		}
+		reply(nil, j.accept(req))
+	})
+}
+
+// accept performs either phase on this node.
+func (j *Joiner) accept(req request) error {
+	var refusal error
+	err := j.opts.Identity.Update(func(f *datadir.Record) {
+		switch {
+		case len(f.InitialMembers) > 0 && !slices.Equal(f.InitialMembers, req.InitialMembers):
+			refusal = storage.Validationf("node %s has already agreed to bootstrap region %s with %v: stop the nodes that are not in this list", f.Node, f.Region, f.InitialMembers)
+		case len(f.Catalog) > 0 && (len(f.InitialMembers) == 0 || f.RegionID != req.RegionID):
+			refusal = storage.Validationf("node %s is in region %s already", f.Node, f.Region)
+		case j.opts.JoinOnly && len(f.InitialMembers) == 0:
+			refusal = storage.Validationf("node %s only joins the existing cluster %s", f.Node, f.Region)
+		default:
+			f.InitialMembers = req.InitialMembers
+			if req.Commit {
+				f.RegionID = req.RegionID
+			}
+		}
+	})
+	if err != nil {
+		j.opts.Fatal(err)
+		return err
+	}
+	if refusal != nil || !req.Commit {
+		return refusal
+	}
+	return j.createCatalog(req.InitialMembers)
+}
+
+// createCatalog creates this node's peer of the catalog group, if it has one.
+func (j *Joiner) createCatalog(members []cluster.NodeID) error {
+	initial := InitialCatalog(members)
+	if slices.ContainsFunc(initial.Peers, func(p cluster.PeerID) bool { return p.Node == j.opts.ID }) {
+		if err := j.opts.Host.Create(initial); err != nil {
+			return fmt.Errorf("create the catalog group: %w", err)
+		}
+		j.opts.Catalog.Born()
+	}
+	return j.opts.Discovery.PublishCatalog(initial.Peers)
+}
+
+// commitLate completes a bootstrap whose commit message this node missed. Others announce a catalog
+// only after all members have accepted.
+func (j *Joiner) commitLate() error {
+	f := j.opts.Identity.Read()
+	if len(f.InitialMembers) == 0 || len(f.Catalog) > 0 {
+		return nil
+	}
+	initial := InitialCatalog(f.InitialMembers)
+	for _, m := range j.opts.Discovery.Alive() {
+		if len(m.Catalog) > 0 && len(m.Catalog) <= len(initial.Peers) && slices.Equal(m.Catalog, initial.Peers[:len(m.Catalog)]) {
+			return j.accept(request{InitialMembers: f.InitialMembers, RegionID: m.RegionID, Commit: true})
+		}
+	}
+	return nil
+}
+
+// InitialCatalog places the catalog group on the first three initial members.
+func InitialCatalog(members []cluster.NodeID) host.Birth {
+	initial := host.Birth{Group: cluster.CatalogGroup, Table: "catalog"}
+	for i, id := range members[:min(3, len(members))] {
+		initial.Peers = append(initial.Peers, cluster.PeerID{Node: id, Replica: uint64(i + 1)})
+	}
+	return initial
+}

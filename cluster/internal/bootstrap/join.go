@@ -1,0 +1,219 @@
+// Package bootstrap makes a node a member of its region. It bootstraps the catalog group with the
+// other initial members or joins an existing one, and keeps the node's catalog record current.
+package bootstrap
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
+	"github.com/roundtabledb/roundtable/cluster/internal/handshake"
+	"github.com/roundtabledb/roundtable/cluster/internal/version"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+// retryInterval is how often a waiting node retries if nothing wakes it.
+const retryInterval = 500 * time.Millisecond
+
+// quorumTimeout is how long a registered node waits for a quorum before it starts without one. Its
+// data may be all that is left, and it can serve eventually consistent reads.
+const quorumTimeout = 10 * time.Second
+
+// Options configures a Joiner.
+type Options struct {
+	ID      cluster.NodeID
+	Region  string
+	Zone    string
+	Address string
+	// MaxVersion is the highest cluster version that this binary supports.
+	MaxVersion command.Level
+	// Process distinguishes this process from others started from the same disk or a copy.
+	Process uint64
+	// Expect is the number of initial members.
+	Expect int
+	// JoinOnly forbids bootstrapping.
+	JoinOnly  bool
+	Identity  *datadir.Identity
+	Catalog   Catalog
+	Host      Host
+	Transport Transport
+	Clock     Clock
+	Discovery Discovery
+	Versions  Versions
+	Detector  Detector
+	// Closed is closed when the node closes.
+	Closed <-chan struct{}
+	// Go starts a goroutine that the node cancels and waits for when it closes.
+	Go func(func(context.Context))
+	// Fatal stops the node.
+	Fatal  func(error)
+	Logger *slog.Logger
+}
+
+// Joiner bootstraps or joins a region.
+type Joiner struct {
+	opts Options
+	wake chan struct{}
+}
+
+// New returns a Joiner.
+func New(o Options) *Joiner {
+	return &Joiner{opts: o, wake: make(chan struct{}, 1)}
+}
+
+// Join bootstraps the region if necessary and registers the node. If it reports false without an
+// error, there was no quorum and the caller must run RegisterLate.
+func (j *Joiner) Join(ctx context.Context) (registered bool, err error) {
+	for len(j.opts.Discovery.CatalogPeers()) == 0 {
+		j.bootstrap(ctx)
+		if len(j.opts.Discovery.CatalogPeers()) > 0 {
+			break
+		}
+		if err := j.awaitRetry(ctx); err != nil {
+			return false, fmt.Errorf("region %s is not bootstrapped yet: %d of %d nodes are here: %w",
+				j.opts.Region, len(j.visibleNodes()), j.opts.Expect, err)
+		}
+	}
+	if err := j.commitLate(); err != nil {
+		return false, err
+	}
+	return j.registerUntil(ctx, time.Now().Add(quorumTimeout))
+}
+
+// registerUntil retries registration. A node that the local catalog lists gives up at until, unless
+// that is zero.
+func (j *Joiner) registerUntil(ctx context.Context, until time.Time) (registered bool, err error) {
+	for {
+		err := j.register(ctx)
+		if err == nil {
+			return true, nil
+		}
+		if storage.KindOf(err) == storage.Validation || ctx.Err() != nil {
+			return false, err
+		}
+		if j.inCatalog() && !until.IsZero() && time.Now().After(until) {
+			return false, nil
+		}
+		j.opts.Logger.Debug("cannot register with the catalog, will try again", "error", err)
+		if err := j.awaitRetry(ctx); err != nil {
+			return false, fmt.Errorf("no catalog of region %s answers: %w", j.opts.Region, err)
+		}
+	}
+}
+
+func (j *Joiner) inCatalog() bool { return j.opts.Catalog.State().Nodes[j.opts.ID] != nil }
+
+// AwaitClock waits until a majority has confirmed the node's clock. A registered node gives up
+// after quorumTimeout.
+func (j *Joiner) AwaitClock(ctx context.Context) error {
+	waiting, cancel := context.WithTimeout(ctx, quorumTimeout)
+	defer cancel()
+	err := j.opts.Clock.Await(waiting)
+	switch {
+	case err == nil || ctx.Err() != nil:
+		return err
+	case !j.inCatalog():
+		return j.opts.Clock.Await(ctx)
+	}
+	j.opts.Logger.Warn("starting without a quorum; serving only eventually consistent reads. If the other nodes' disks are lost, see roundtable recover --help")
+	return nil
+}
+
+// RegisterLate registers a node that started without a quorum.
+func (j *Joiner) RegisterLate(ctx context.Context) {
+	if _, err := j.registerUntil(ctx, time.Time{}); err != nil && ctx.Err() == nil {
+		j.opts.Fatal(err)
+	}
+}
+
+// Wake makes a waiting Join retry at once.
+func (j *Joiner) Wake() {
+	select {
+	case j.wake <- struct{}{}:
+	default:
+	}
+}
+
+func (j *Joiner) awaitRetry(ctx context.Context) error {
+	timer := time.NewTimer(retryInterval)
+	defer timer.Stop()
+	select {
+	case <-j.wake:
+	case <-timer.C:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-j.opts.Closed:
+		return context.Canceled
+	}
+	return nil
+}
+
+// register waits for the catalog and makes sure that it has this node's record.
+func (j *Joiner) register(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	f := j.opts.Identity.Read()
+	if len(f.InitialMembers) == 0 {
+		// Only initial members may write to an empty catalog.
+		if _, err := j.opts.Catalog.Await(ctx, func(s *catalog.State) bool { return s.Revision > 0 }); err != nil {
+			return err
+		}
+	}
+	self := j.NodeRecord()
+	err := j.opts.Catalog.Update(ctx, func(t *catalog.Txn) error {
+		r := t.State().Region
+		if err := cmp.Or(j.opts.Identity.CheckRegion(r), version.Check(self.Region, self.ID, r.Level, self.Level)); err != nil {
+			return err
+		}
+		// Nodes with an outdated catalog may have admitted a removed disk.
+		if d := t.State().Departures[self.Store]; d != nil && d.Done {
+			return handshake.DepartedError(d, self.Region)
+		}
+		if r.ID == "" {
+			if f.RegionID != "" { // else an older release bootstrapped it at an unknown time
+				now, err := j.opts.Clock.Now()
+				if err != nil {
+					return err
+				}
+				r.FoundedMillis = now.UnixMilli()
+			}
+			r.ID = cmp.Or(f.RegionID, uuid.NewString())
+			t.PutRegion(&r)
+		}
+		known, ok := t.State().Nodes[self.ID]
+		if ok && known.Store != self.Store {
+			return handshake.DiskMismatchError(known)
+		}
+		if _, ok := t.State().Groups[cluster.CatalogGroup]; !ok {
+			initial := InitialCatalog(f.InitialMembers)
+			t.PutPartition(&catalog.Partition{
+				Group: initial.Group, TableID: initial.Table, Birth: initial.Peers, Peers: initial.Peers,
+				NextReplica: uint64(len(initial.Peers) + 1),
+			})
+		}
+		// MaintainRecords records the restart later. A write here would block until the
+		// local catalog peer has caught up.
+		if ok {
+			self.Boot, self.Process = known.Boot, known.Process
+		}
+		if !ok || *known != *self {
+			t.PutNode(self)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if err := j.opts.Versions.Adopt(j.opts.Catalog.State().Region); err != nil {
+		return err
+	}
+	return j.opts.Discovery.PublishCatalog(j.opts.Discovery.CatalogPeers())
+}

@@ -1,0 +1,115 @@
+// Package catalogrpc connects a node's copy of the catalog to the catalog group, and implements
+// both ends of the watch protocol.
+package catalogrpc
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/dispatch"
+	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/machine"
+)
+
+// ClientOptions configures a Client.
+type ClientOptions struct {
+	ID cluster.NodeID
+	// Recovering is set if the node was opened for disaster recovery.
+	Recovering bool
+	Host       Host
+	Transport  Transport
+	Dispatcher Dispatcher
+	Discovery  Discovery
+}
+
+// Client implements catalog.Source.
+type Client struct {
+	opts ClientOptions
+}
+
+// NewClient returns a Client.
+func NewClient(o ClientOptions) *Client {
+	return &Client{opts: o}
+}
+
+// Local is the state of this node's catalog peer, or nil.
+func (cl *Client) Local() *machine.Partition {
+	g, ok := cl.opts.Host.Group(cluster.CatalogGroup)
+	if !ok {
+		return nil
+	}
+	return g.Machine()
+}
+
+// Execute runs a command at the group's leader.
+func (cl *Client) Execute(ctx context.Context, cmd *command.Command) (command.Result, error) {
+	return cl.opts.Dispatcher.Execute(ctx, cl.target(), cmd)
+}
+
+// Get reads a record as the leader has it.
+func (cl *Client) Get(ctx context.Context, key []byte) (machine.Stored, error) {
+	return cl.opts.Dispatcher.Get(ctx, cl.target(), key, true)
+}
+
+func (cl *Client) target() dispatch.Target {
+	if g, ok := cl.opts.Host.Group(cluster.CatalogGroup); ok && cl.opts.Recovering {
+		// During recovery, the catalog may not list its surviving peer.
+		return dispatch.Target{Group: cluster.CatalogGroup, Peers: []cluster.PeerID{g.Peer()}}
+	}
+	return dispatch.Target{Group: cluster.CatalogGroup, Peers: cl.opts.Discovery.CatalogCandidates()}
+}
+
+// Watch asks each catalog peer in turn for the changes after a revision.
+func (cl *Client) Watch(ctx context.Context, after uint64) (catalog.Delta, error) {
+	err := storage.Errorf(storage.Unavailable, "no peer of the catalog is known")
+	var cause error = err
+	for _, peer := range cl.opts.Discovery.CatalogCandidates() {
+		if peer.Node == cl.opts.ID {
+			continue
+		}
+		delta, err := cl.WatchNode(ctx, peer.Node, after)
+		if err == nil {
+			return delta, nil
+		}
+		cause = err
+	}
+	return catalog.Delta{}, cause
+}
+
+// A watch request is a revision in eight bytes. If pagedWatch and the key of a catalog.Cursor
+// follow, the reply is one page. Otherwise it is the whole delta.
+const pagedWatch = 1
+
+// WatchNode asks one node for the changes after a revision.
+func (cl *Client) WatchNode(ctx context.Context, peer cluster.NodeID, after uint64) (catalog.Delta, error) {
+	delta, err := catalog.JoinPages(after, func(at catalog.Cursor) (catalog.Page, error) {
+		body := append(binary.BigEndian.AppendUint64(nil, at.Revision), pagedWatch)
+		return cl.callWatch(ctx, peer, append(body, at.Key...))
+	})
+	if storage.KindOf(err) != storage.Corrupt {
+		return delta, err
+	}
+	// That is how binaries below cluster version 7 answer a paged request.
+	whole, err := cl.callWatch(ctx, peer, binary.BigEndian.AppendUint64(nil, after))
+	return whole.Delta, err
+}
+
+func (cl *Client) callWatch(ctx context.Context, peer cluster.NodeID, body []byte) (catalog.Page, error) {
+	ctx, cancel := context.WithTimeout(ctx, 6*time.Second)
+	defer cancel()
+	reply, err := cl.opts.Transport.CallWait(ctx, peer, transport.Control, transport.Catalog, cluster.CatalogGroup, body)
+	if err != nil {
+		return catalog.Page{}, err
+	}
+	var page catalog.Page
+	if err := json.Unmarshal(reply, &page); err != nil {
+		return catalog.Page{}, storage.Errorf(storage.Corrupt, "catalog: answer of %s: %w", peer, err)
+	}
+	return page, nil
+}

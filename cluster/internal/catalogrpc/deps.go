@@ -1,0 +1,41 @@
+package catalogrpc
+
+import (
+	"context"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/dispatch"
+	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/machine"
+)
+
+// Host is the part of host.Host that this package uses.
+type Host interface {
+	Group(id cluster.GroupID) (*group.Group, bool)
+}
+
+// Transport is the part of transport.Transport that this package uses.
+type Transport interface {
+	CallWait(ctx context.Context, to cluster.NodeID, lane transport.Lane, m transport.Method, g cluster.GroupID, body []byte) ([]byte, error)
+}
+
+// Dispatcher is the part of dispatch.Dispatcher that this package uses.
+type Dispatcher interface {
+	Execute(ctx context.Context, t dispatch.Target, cmd *command.Command) (command.Result, error)
+	Get(ctx context.Context, t dispatch.Target, key []byte, consistent bool) (machine.Stored, error)
+}
+
+// Discovery is the part of discovery.Directory that this package uses.
+type Discovery interface {
+	CatalogCandidates() []cluster.PeerID
+}
+
+// Catalog is the part of catalog.Catalog that this package uses.
+type Catalog interface {
+	State() *catalog.State
+	WatchLocal(ctx context.Context, after uint64) (catalog.Delta, error)
+	WatchPage(ctx context.Context, after catalog.Cursor) (catalog.Page, error)
+}

@@ -1,0 +1,73 @@
+package catalogrpc
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/storage"
+)
+
+// leaderTimeout is how long a peer may go without hearing from a leader before it counts as stale.
+const leaderTimeout = 10 * time.Second
+
+// ServerOptions configures a Server.
+type ServerOptions struct {
+	ID      cluster.NodeID
+	Catalog Catalog
+	Host    Host
+	// Go starts a goroutine that the node cancels and waits for when it closes.
+	Go func(func(context.Context))
+}
+
+// Server serves the catalog to other nodes.
+type Server struct {
+	opts ServerOptions
+}
+
+// NewServer returns a Server.
+func NewServer(o ServerOptions) *Server {
+	return &Server{opts: o}
+}
+
+// Serve answers a watch. Watches block, so each gets a goroutine; a node sends one at a time.
+func (srv *Server) Serve(_ cluster.NodeID, _ cluster.GroupID, body []byte, reply transport.Reply) {
+	paged := len(body) > 8 && body[8] == pagedWatch
+	if len(body) != 8 && !paged {
+		reply(nil, storage.Errorf(storage.Corrupt, "catalog: malformed watch request"))
+		return
+	}
+	after := catalog.Cursor{Revision: binary.BigEndian.Uint64(body)}
+	if paged {
+		after.Key = string(body[9:])
+	}
+	// "No change" from a node that gets no updates itself would keep the watcher here for ever.
+	if after.Key == "" && srv.opts.Catalog.State().Revision <= after.Revision && !srv.receivesCatalog() {
+		reply(nil, storage.Errorf(storage.Unavailable, "catalog: node %s is not in contact with the leader", srv.opts.ID))
+		return
+	}
+	srv.opts.Go(func(ctx context.Context) {
+		var page catalog.Page
+		var err error
+		if paged {
+			page, err = srv.opts.Catalog.WatchPage(ctx, after)
+		} else {
+			page.Delta, err = srv.opts.Catalog.WatchLocal(ctx, after.Revision)
+		}
+		if err != nil {
+			reply(nil, storage.Errorf(storage.Unavailable, "catalog: %w", err))
+			return
+		}
+		reply(json.Marshal(page))
+	})
+}
+
+// receivesCatalog reports whether this node has a peer of the catalog that hears from a leader.
+func (srv *Server) receivesCatalog() bool {
+	g, ok := srv.opts.Host.Group(cluster.CatalogGroup)
+	return ok && g.Fresh(leaderTimeout)
+}

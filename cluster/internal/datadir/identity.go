@@ -1,0 +1,199 @@
+// Package datadir manages the files that a node keeps beside its log and state: its identity, its
+// encryption key, and their permissions.
+package datadir
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+
+	"github.com/google/uuid"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/seal"
+)
+
+// Options describes a data directory and the node that opens it.
+type Options struct {
+	ID              cluster.NodeID
+	Region, Cluster string
+	Dir             string
+	// InMemory ignores Dir and writes no files.
+	InMemory bool
+	// Keys encrypt the directory, newest first.
+	Keys []seal.Key
+	// Recovering allows an interrupted recovery and a different cluster name.
+	Recovering bool
+	Logger     *slog.Logger
+}
+
+// Identity is what a node knows before it contacts any other. It is one small file, replaced
+// atomically. It is safe for concurrent use.
+type Identity struct {
+	path string // empty in memory
+	// writing serializes updates. Readers do not take it.
+	writing sync.Mutex
+	current atomic.Pointer[Record]
+}
+
+// Record is the content of the identity file.
+type Record struct {
+	Node   cluster.NodeID `json:"node"`
+	Region string         `json:"region"`
+	// Cluster is the name of the deployment, empty until the region's nodes are known
+	// to agree on it.
+	Cluster string `json:"cluster,omitempty"`
+	// RegionID is empty until the node has joined. Only recovery changes it.
+	RegionID string `json:"regionId,omitempty"`
+	// Recovering is the new region id while a recovery is in progress.
+	Recovering string `json:"recovering,omitempty"`
+	// Recovered is the attempt number of the last plan that ApplyRecovery completed.
+	Recovered int `json:"recovered,omitempty"`
+	// Left copies the catalog's LeftStores, to refuse those disks before the catalog is read.
+	Left []string `json:"left,omitempty"`
+	// Store is the disk's id, generated with the directory.
+	Store string `json:"store"`
+	// Boot counts the node's starts.
+	Boot uint64 `json:"boot"`
+	// Level is the cluster version. 0 means command.FirstLevel.
+	Level command.Level `json:"level,omitempty"`
+	// InitialMembers is the only set of nodes that this node will bootstrap with.
+	InitialMembers []cluster.NodeID `json:"founders,omitempty"`
+	// Catalog is the peers of the catalog group, as last heard.
+	Catalog []cluster.PeerID `json:"catalog,omitempty"`
+	// Addresses lets nodes find each other without gossip after all have restarted.
+	Addresses map[cluster.NodeID]string `json:"addresses,omitempty"`
+	History
+}
+
+const identityFile = "node.json"
+
+// LoadIdentity reads a directory's identity, or creates one. It refuses a directory that belongs to
+// another node or cluster.
+func LoadIdentity(c *Options) (*Identity, error) {
+	id := &Identity{}
+	f := Record{Node: c.ID, Region: c.Region}
+	if !c.InMemory {
+		id.path = filepath.Join(c.Dir, identityFile)
+		if err := f.read(id.path); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return nil, err
+		}
+	}
+	if f.Node != c.ID || f.Region != c.Region {
+		return nil, fmt.Errorf("%s belongs to node %s of region %s, not to node %s of region %s: give the node its own data directory",
+			c.Dir, f.Node, f.Region, c.ID, c.Region)
+	}
+	if f.Cluster != "" && f.Cluster != c.Cluster && !c.Recovering {
+		return nil, fmt.Errorf("%s belongs to cluster %s, not to cluster %s: start the node with the name that it has had", c.Dir, f.Cluster, c.Cluster)
+	}
+	if f.Store == "" {
+		f.Store = uuid.NewString()
+	}
+	if f.Recovering != "" && !c.Recovering {
+		return nil, fmt.Errorf("the recovery of %s was interrupted: run roundtable recover again", c.Dir)
+	}
+	id.current.Store(&f)
+	return id, nil
+}
+
+// ReadRecord reads the identity file of a directory without validating it.
+func ReadRecord(dir string) (Record, error) {
+	var f Record
+	err := f.read(filepath.Join(dir, identityFile))
+	return f, err
+}
+
+// read overwrites the fields that the file has.
+func (f *Record) read(path string) error {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return fmt.Errorf("read the node's identity: %w", err)
+	}
+	if err := json.Unmarshal(text, f); err != nil {
+		return fmt.Errorf("the node's identity in %s is damaged: %w", path, err)
+	}
+	return nil
+}
+
+// Update changes the record. The change is durable before readers see it.
+func (id *Identity) Update(change func(*Record)) error {
+	id.writing.Lock()
+	defer id.writing.Unlock()
+	next := *id.current.Load()
+	change(&next)
+	if id.path != "" {
+		text, err := json.MarshalIndent(&next, "", "  ")
+		if err == nil {
+			err = replaceFile(id.path, text)
+		}
+		if err != nil {
+			return fmt.Errorf("write the node's identity: %w", err)
+		}
+	}
+	id.current.Store(&next)
+	return nil
+}
+
+// Read returns the record. Its slices and maps are shared and must not be modified.
+func (id *Identity) Read() Record { return *id.current.Load() }
+
+// CheckRegion refuses a catalog of a different region than the one that the disk belongs to.
+func (id *Identity) CheckRegion(r catalog.Region) error {
+	f := id.Read()
+	if f.RegionID == "" || r.ID == "" || f.RegionID == r.ID || f.Recovering == r.ID {
+		return nil
+	}
+	return storage.Validationf("the data directory of node %s belongs to an earlier region %s, whose id is %s; the region was bootstrapped again with id %s: start the node with an empty directory",
+		f.Node, f.Region, f.RegionID, r.ID)
+}
+
+// BootstrapComplete reports whether every initial member has registered in the catalog. A node
+// that joined later does not know them and reports true.
+func (id *Identity) BootstrapComplete(s *catalog.State) bool {
+	for _, node := range id.Read().InitialMembers {
+		if _, ok := s.Nodes[node]; !ok && !wasMember(s, node) {
+			return false
+		}
+	}
+	return true
+}
+
+// wasMember reports whether a node has left the cluster.
+func wasMember(s *catalog.State, id cluster.NodeID) bool {
+	for _, d := range s.Departures {
+		if d.Node == id && d.Done {
+			return true
+		}
+	}
+	return false
+}
+
+// replaceFile writes a file atomically and durably.
+func replaceFile(path string, text []byte) error {
+	tmp := path + ".new"
+	f, err := os.OpenFile(tmp, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(text)
+	err = errors.Join(err, f.Sync(), f.Close())
+	if err != nil {
+		return err
+	}
+	if err := os.Rename(tmp, path); err != nil {
+		return err
+	}
+	dir, err := os.Open(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}

@@ -1,0 +1,28 @@
+package handshake
+
+import (
+	"context"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/member"
+	"github.com/roundtabledb/roundtable/cluster/transport"
+)
+
+// Catalog is the part of catalog.Catalog that this package uses.
+type Catalog interface {
+	State() *catalog.State
+	Update(ctx context.Context, change func(*catalog.Txn) error) error
+}
+
+// Transport is the part of transport.Transport that this package uses.
+type Transport interface {
+	Heard(id cluster.NodeID) (transport.Greeting, bool)
+}
+
+// Discovery is the part of discovery.Directory that this package uses.
+type Discovery interface {
+	Alive() []member.Meta
+	RegionID() string
+	Running(known *catalog.Node) bool
+}

@@ -1,0 +1,185 @@
+// Package handshake decides which nodes may connect or gossip. It refuses other regions and
+// clusters, removed disks and outdated binaries, admits replacement disks, and detects a region
+// that was bootstrapped twice.
+//
+// A refusal of kind storage.Validation is final and stops the refused node. Others are retried.
+package handshake
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
+	"github.com/roundtabledb/roundtable/cluster/internal/version"
+	"github.com/roundtabledb/roundtable/cluster/member"
+	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+// GateOptions configures a Gate.
+type GateOptions struct {
+	ID      cluster.NodeID
+	Region  string
+	Cluster string
+	Address string
+	// MaxVersion is the highest cluster version that this binary supports.
+	MaxVersion command.Level
+	// Expect is the number of initial members.
+	Expect int
+	// Recovering is set if the node was opened for disaster recovery.
+	Recovering bool
+	Identity   *datadir.Identity
+	Catalog    Catalog
+	Transport  Transport
+	Discovery  Discovery
+	Replacer   *DiskReplacer
+	// Fatal stops the node.
+	Fatal func(error)
+}
+
+// Gate checks other nodes against this node's identity and catalog.
+type Gate struct {
+	opts       GateOptions
+	duplicates duplicateRegions
+}
+
+// NewGate returns a Gate.
+func NewGate(o GateOptions) *Gate {
+	return &Gate{opts: o}
+}
+
+// Greeting is this node's half of the handshake.
+func (gate *Gate) Greeting() transport.Greeting {
+	f := gate.opts.Identity.Read()
+	return transport.Greeting{
+		Cluster:  gate.opts.Cluster,
+		Region:   gate.opts.Region,
+		RegionID: gate.opts.Discovery.RegionID(),
+		Store:    f.Store,
+		Boot:     f.Boot,
+		Level:    uint8(gate.opts.MaxVersion),
+		Address:  gate.opts.Address,
+	}
+}
+
+// Admit checks another node's half of the handshake.
+func (gate *Gate) Admit(g transport.Greeting) error {
+	s := gate.opts.Catalog.State()
+	if g.Silent() {
+		if gate.allHandshake(s) || len(gate.opts.Identity.Read().Left) > 0 {
+			return fmt.Errorf("node %s runs a release without the region handshake, which region %s requires: upgrade it to the version that the other nodes run", g.Node, gate.opts.Region)
+		}
+		return nil
+	}
+	if err := cmp.Or(gate.checkFormerMember(g.Node, g.RegionID, g.Store), gate.checkOrigin(g.Node, origin{g.Cluster, g.Region, g.RegionID})); err != nil {
+		return err
+	}
+	if known, ok := s.Nodes[g.Node]; ok && known.Store != g.Store {
+		return gate.opts.Replacer.admitDisk(known, g.Store)
+	}
+	return version.Check(gate.opts.Region, g.Node, s.Region.Level, command.Level(g.Level))
+}
+
+// AdmitGossip returns why a gossiping node must be ignored, or nil.
+func (gate *Gate) AdmitGossip(m member.Meta) error {
+	if err := gate.checkFormerMember(m.NodeID, m.RegionID, m.Store); err != nil {
+		return err
+	}
+	// Older releases send neither field. They cannot reach another region's pool by
+	// mistake, and disk ids are unique.
+	if m.Cluster != "" || m.RegionID != "" {
+		if err := gate.checkOrigin(m.NodeID, origin{m.Cluster, gate.opts.Region, m.RegionID}); err != nil {
+			if id := gate.opts.Discovery.RegionID(); m.Cluster == gate.opts.Cluster && id != "" && m.RegionID != "" && m.RegionID != id {
+				gate.duplicates.note(m)
+			}
+			return err
+		}
+	}
+	if known, ok := gate.opts.Catalog.State().Nodes[m.NodeID]; ok && known.Store != m.Store {
+		return gate.opts.Replacer.admitDisk(known, m.Store)
+	}
+	return nil
+}
+
+// origin identifies the region that a node belongs to.
+type origin struct{ cluster, region, id string }
+
+// checkOrigin refuses a node of another region. Ids take precedence over names, which deployments
+// often share.
+func (gate *Gate) checkOrigin(id cluster.NodeID, there origin) error {
+	here := origin{gate.opts.Cluster, gate.opts.Region, gate.opts.Discovery.RegionID()}
+	switch {
+	case here.id != "" && here.id == there.id:
+		return gate.checkClusterName(id, there.cluster)
+	case here.id != "" && there.id != "":
+		return fmt.Errorf("node %s belongs to another region that is called %s, too: its id is %s, that of this region %s", id, there.region, there.id, here.id)
+	case there.cluster != here.cluster || there.region != here.region:
+		return fmt.Errorf("node %s belongs to region %s of cluster %s, this is region %s of cluster %s", id, there.region, there.cluster, here.region, here.cluster)
+	}
+	return nil
+}
+
+// checkFormerMember refuses a disk that was removed, replaced or left out of a recovery. Groups may
+// still list its peers, which could undo later writes.
+func (gate *Gate) checkFormerMember(id cluster.NodeID, regionID, store string) error {
+	if d := gate.opts.Catalog.State().Departures[store]; d != nil && d.Done {
+		return DepartedError(d, gate.opts.Region)
+	}
+	r := &gate.opts.Catalog.State().Region
+	if !slices.Contains(r.LeftStores, store) && !slices.Contains(gate.opts.Identity.Read().Left, store) && !slices.Contains(r.Former, regionID) {
+		return nil
+	}
+	return storage.Validationf("region %s was recovered without node %s, whose disk predates the recovery: start it with an empty data directory",
+		gate.opts.Region, id)
+}
+
+// checkClusterName refuses a node of this region with a different cluster name: the groups it led
+// would not replicate to other regions. The refusal is final only once this node's name is pinned.
+func (gate *Gate) checkClusterName(id cluster.NodeID, name string) error {
+	switch {
+	case name == "" || name == gate.opts.Cluster:
+		return nil
+	case gate.opts.Identity.Read().Cluster == "":
+		return fmt.Errorf("node %s was started as one of cluster %s, this one as one of cluster %s: all nodes of region %s need the same name",
+			id, name, gate.opts.Cluster, gate.opts.Region)
+	}
+	return storage.Validationf("region %s belongs to cluster %s, and node %s was started as one of cluster %s: start it with the name that the others have",
+		gate.opts.Region, gate.opts.Cluster, id, name)
+}
+
+// PinClusterName persists the cluster name once a majority uses it. Older directories have none,
+// and this node's configured name may be wrong.
+func (gate *Gate) PinClusterName(s *catalog.State) error {
+	if gate.opts.Identity.Read().Cluster != "" || gate.opts.Recovering || len(s.Nodes) == 0 || !gate.opts.Identity.BootstrapComplete(s) {
+		return nil
+	}
+	agree := 0
+	for id := range s.Nodes {
+		if g, ok := gate.opts.Transport.Heard(id); id == gate.opts.ID || ok && g.Cluster == gate.opts.Cluster {
+			agree++
+		}
+	}
+	if 2*agree <= len(s.Nodes) {
+		return nil
+	}
+	err := gate.opts.Identity.Update(func(f *datadir.Record) { f.Cluster = gate.opts.Cluster })
+	if err != nil {
+		gate.opts.Fatal(err)
+	}
+	return err
+}
+
+// allHandshake reports whether every registered node supports the handshake. Until then nodes
+// without it are admitted, to allow a rolling upgrade.
+func (gate *Gate) allHandshake(s *catalog.State) bool {
+	for _, node := range s.Nodes {
+		if node.Level == 0 {
+			return false
+		}
+	}
+	return len(s.Nodes) > 0 && gate.opts.Identity.BootstrapComplete(s)
+}

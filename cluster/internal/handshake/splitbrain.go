@@ -1,0 +1,74 @@
+package handshake
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/member"
+	"github.com/roundtabledb/roundtable/storage"
+)
+
+// Nodes that first start without seeds each bootstrap their own region. Given seeds later, they
+// would all report ready behind one load balancer, each with different data.
+
+// duplicateTTL is how long a sighting counts. Nodes retry their seeds every 30 seconds.
+const duplicateTTL = 90 * time.Second
+
+// duplicateRegions records regions with this region's name and cluster but a different id.
+type duplicateRegions struct {
+	mu   sync.Mutex
+	seen map[string]sighting // by the id of the region
+}
+
+type sighting struct {
+	text string
+	at   time.Time
+}
+
+// note records an ignored node.
+func (d *duplicateRegions) note(m member.Meta) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.seen == nil {
+		d.seen = map[string]sighting{}
+	}
+	d.forget()
+	d.seen[m.RegionID] = sighting{fmt.Sprintf("node %s at %s in %.8s", m.NodeID, m.PeerAddr, m.RegionID), time.Now()}
+}
+
+func (d *duplicateRegions) forget() {
+	maps.DeleteFunc(d.seen, func(_ string, d sighting) bool { return time.Since(d.at) > duplicateTTL })
+}
+
+// heard describes the recent sightings, sorted.
+func (d *duplicateRegions) heard() []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.forget()
+	var all []string
+	for _, d := range d.seen {
+		all = append(all, d.text)
+	}
+	slices.Sort(all)
+	return all
+}
+
+// CheckSplitBrain returns an error while the region has fewer nodes than expected and a duplicate
+// of it is gossiping.
+func (gate *Gate) CheckSplitBrain(s *catalog.State) error {
+	if len(s.Nodes) >= gate.opts.Expect {
+		return nil
+	}
+	others := gate.duplicates.heard()
+	if len(others) == 0 {
+		return nil
+	}
+	return storage.Errorf(storage.Unavailable, "region %s was bootstrapped more than once (split brain): node %s is in %.8s, %s. "+
+		"Keep one, copy to it what only the others have, and start their nodes with empty data directories",
+		gate.opts.Region, gate.opts.ID, s.Region.ID, strings.Join(others, ", "))
+}

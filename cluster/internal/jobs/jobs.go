@@ -1,0 +1,70 @@
+// Package jobs runs region-wide background work on the leader of the catalog group. A job's
+// progress is in the catalog, so any new leader can resume it.
+package jobs
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/internal/wait"
+)
+
+// interval is the time between rounds if the catalog does not change.
+const interval = time.Second
+
+// timeout keeps a job that waits for an unavailable partition from blocking the others.
+const timeout = 5 * time.Second
+
+// Options configures a Runner.
+type Options struct {
+	Catalog    Catalog
+	Host       Host
+	Versions   Versions
+	Rebalancer Rebalancer
+	Tables     Tables
+	Logger     *slog.Logger
+}
+
+// Runner schedules the jobs.
+type Runner struct {
+	opts Options
+}
+
+// New returns a Runner.
+func New(o Options) *Runner {
+	return &Runner{opts: o}
+}
+
+// Run runs rounds of jobs whenever this node leads the catalog group, until ctx ends.
+func (run *Runner) Run(ctx context.Context) {
+	for ctx.Err() == nil {
+		changed := run.opts.Catalog.Changed()
+		s := run.opts.Catalog.State()
+		run.opts.Rebalancer.TrackNodes(s)
+		if g, ok := run.opts.Host.Group(cluster.CatalogGroup); ok && g.IsLeader() {
+			run.round(ctx, s)
+		}
+		wait.For(ctx, changed, interval)
+	}
+}
+
+// round runs each job once.
+func (run *Runner) round(ctx context.Context, s *catalog.State) {
+	do := func(what string, job func(context.Context) error) {
+		attempt, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		if err := job(attempt); err != nil && ctx.Err() == nil {
+			run.opts.Logger.Warn("background job failed; will retry", "job", what, "error", err)
+		}
+	}
+	do("raise cluster version", func(ctx context.Context) error { return run.opts.Versions.Raise(ctx, s) })
+	for _, name := range s.TableNames() {
+		do("table "+name, func(ctx context.Context) error { return run.opts.Tables.Advance(ctx, s.Tables[name]) })
+	}
+	do("drop expired streams", func(ctx context.Context) error { return run.opts.Tables.DropExpiredStreams(ctx, s) })
+	do("add missing peers", func(ctx context.Context) error { return run.opts.Rebalancer.AddPeers(ctx, s) })
+	do("rebalance peers", func(ctx context.Context) error { return run.opts.Rebalancer.Rebalance(ctx, s) })
+}

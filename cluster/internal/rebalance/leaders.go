@@ -1,0 +1,147 @@
+package rebalance
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/placement"
+	"github.com/roundtabledb/roundtable/storage"
+)
+
+const (
+	// maxTransfers limits leadership transfers per round, so that they are spread out when a node returns.
+	maxTransfers = 8
+	// moveTimeout bounds one transfer. The group's requests wait meanwhile.
+	moveTimeout = 500 * time.Millisecond
+	// maxLag is how many entries the target of a transfer may lag.
+	maxLag = 100
+)
+
+// LeaderBalancerOptions configures a LeaderBalancer.
+type LeaderBalancerOptions struct {
+	ID         cluster.NodeID
+	Leaders    placement.LeadTuning
+	Catalog    Catalog
+	Host       Host
+	Dispatcher Dispatcher
+	Discovery  Discovery
+	Logger     *slog.Logger
+}
+
+// LeaderBalancer transfers leadership to the node that gets a group's requests, or to its preferred
+// node.
+type LeaderBalancer struct {
+	opts   LeaderBalancerOptions
+	groups map[cluster.GroupID]*ledGroup
+}
+
+// NewLeaderBalancer returns a LeaderBalancer.
+func NewLeaderBalancer(o LeaderBalancerOptions) *LeaderBalancer {
+	return &LeaderBalancer{opts: o}
+}
+
+// ledGroup is a group that this node leads, in one term.
+type ledGroup struct {
+	term    uint64
+	leading *placement.Leading
+	// requests are those since the last round, by the node that they came from.
+	requests map[cluster.NodeID]int
+}
+
+// Run balances leaders until ctx ends.
+func (lb *LeaderBalancer) Run(ctx context.Context) {
+	ticker := time.NewTicker(placement.LeadEvery)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			lb.balance(ctx)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// balance runs one round.
+func (lb *LeaderBalancer) balance(ctx context.Context) {
+	now := time.Now()
+	groups := lb.refresh(now)
+	s := lb.opts.Catalog.State()
+	up := lb.opts.Discovery.Up()
+	moves := 0
+	for _, g := range groups {
+		p, known := s.Groups[g.ID()]
+		if !known || len(p.Peers) < 2 {
+			continue
+		}
+		candidates := slices.DeleteFunc(p.Nodes(), func(id cluster.NodeID) bool {
+			return !up[id] || lb.opts.Host.TightNode(id) || s.Witnesses(id, p)
+		})
+		l := lb.groups[g.ID()]
+		to, why, move := l.leading.Look(now, l.requests, p.Home(), candidates)
+		if s.Witnesses(lb.opts.ID, p) {
+			to, why, move = l.leading.Relieve(candidates)
+		}
+		if !move || moves == maxTransfers || ctx.Err() != nil {
+			continue
+		}
+		moves++
+		if err := lb.transfer(ctx, g, p, to); err != nil {
+			l.leading.Failed(now)
+			lb.opts.Logger.Info("failed to transfer leadership; will retry", "group", g.ID(), "to", to, "because", why, "error", err)
+		} else {
+			lb.opts.Logger.Info("transferred leadership", "group", g.ID(), "to", to, "because", why)
+		}
+	}
+}
+
+// refresh updates the request counts and returns the groups that this node leads.
+func (lb *LeaderBalancer) refresh(now time.Time) []*group.Group {
+	groups := lb.opts.Host.Groups()
+	before := lb.groups
+	lb.groups = make(map[cluster.GroupID]*ledGroup, len(before))
+	groups = slices.DeleteFunc(groups, func(g *group.Group) bool {
+		term, leads := g.Leading()
+		if !leads {
+			return true
+		}
+		l := before[g.ID()]
+		if l == nil || l.term != term {
+			l = &ledGroup{term: term, leading: placement.NewLeading(lb.opts.ID, now, lb.opts.Leaders)}
+		}
+		l.requests = nil
+		lb.groups[g.ID()] = l
+		return false
+	})
+	for origin, count := range lb.opts.Dispatcher.Demand() {
+		l := lb.groups[origin.Group]
+		if l == nil {
+			continue
+		}
+		if l.requests == nil {
+			l.requests = make(map[cluster.NodeID]int, 1)
+		}
+		l.requests[origin.From] += count
+	}
+	return groups
+}
+
+// transfer hands leadership to another node, unless its peer lags and would delay requests.
+func (lb *LeaderBalancer) transfer(ctx context.Context, g *group.Group, p *catalog.Partition, to cluster.NodeID) error {
+	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
+	defer cancel()
+	peer, _ := p.PeerOn(to)
+	remote, err := lb.opts.Host.Status(ctx, g.ID(), peer)
+	if err != nil {
+		return err
+	}
+	if remote.LastIndex+maxLag < g.LastIndex() {
+		return storage.Errorf(storage.Unavailable, "the target peer lags %d entries behind", g.LastIndex()-remote.LastIndex)
+	}
+	return g.TransferLeadershipTo(ctx, peer)
+}

@@ -1,0 +1,55 @@
+package reconcile
+
+import (
+	"context"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/host"
+	"github.com/roundtabledb/roundtable/cluster/internal/status"
+)
+
+// Catalog is the part of catalog.Catalog that this package uses.
+type Catalog interface {
+	Changed() <-chan struct{}
+	Holds(ctx context.Context, group cluster.GroupID, peer cluster.PeerID) (bool, error)
+	State() *catalog.State
+}
+
+// Host is the part of host.Host that this package uses.
+type Host interface {
+	Create(b host.Birth) error
+	CreateEmpty(id cluster.GroupID, self cluster.PeerID) error
+	Destroy(id cluster.GroupID) error
+	Group(id cluster.GroupID) (*group.Group, bool)
+	Groups() []*group.Group
+	Status(ctx context.Context, id cluster.GroupID, peer cluster.PeerID) (host.Status, error)
+}
+
+// Discovery is the part of discovery.Directory that this package uses.
+type Discovery interface {
+	PublishCatalog(peers []cluster.PeerID) error
+	Up() map[cluster.NodeID]bool
+}
+
+// Versions is the part of version.Manager that this package uses.
+type Versions interface {
+	Adopt(r catalog.Region) error
+}
+
+// Repairer is the part of rollback.Repairer that this package uses.
+type Repairer interface {
+	RestoreLostWrites() bool
+}
+
+// Gate is the part of handshake.Gate that this package uses.
+type Gate interface {
+	PinClusterName(s *catalog.State) error
+	StillMember(s *catalog.State) bool
+}
+
+// Status is the part of status.Collector that this package uses.
+type Status interface {
+	SurveyGroups(ctx context.Context, s *catalog.State) status.Survey
+}

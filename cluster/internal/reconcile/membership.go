@@ -1,0 +1,108 @@
+package reconcile
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/placement"
+)
+
+// maxLag is how many entries a new peer may lag when it is promoted to voter.
+const maxLag = 100
+
+// changeMembers takes one step towards the assigned peers of a group that this node leads: add a
+// non-voter, promote it once it has caught up, then remove the old peer. settled caches the groups
+// that need nothing, since there may be thousands.
+func (rec *Reconciler) changeMembers(ctx context.Context, s *catalog.State, g *group.Group, settled map[cluster.GroupID]membership) {
+	p, ok := s.Groups[g.ID()]
+	if !ok || !g.IsLeader() {
+		return
+	}
+	seen := membership{wanted: p, config: g.Machine().Meta().ConfigIndex}
+	if settled[g.ID()] == seen {
+		return
+	}
+	current, err := g.Configuration()
+	switch {
+	case err != nil:
+	case current.Index == seen.config && current.Consists(p.Peers):
+		settled[g.ID()] = seen
+	default:
+		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+		defer cancel()
+		err = rec.step(ctx, g, current, p.Peers)
+	}
+	if err != nil && ctx.Err() == nil {
+		rec.opts.Logger.Info("failed to change group membership; will retry", "group", g.ID(), "error", err)
+	}
+}
+
+// membership pairs a catalog record with a Raft configuration index. An unchanged record keeps its
+// pointer across revisions.
+type membership struct {
+	wanted *catalog.Partition
+	config uint64
+}
+
+// step makes the next change that leads from a configuration to a set of peers.
+func (rec *Reconciler) step(ctx context.Context, g *group.Group, current group.Configuration, want []cluster.PeerID) error {
+	for _, peer := range want {
+		at := slices.IndexFunc(current.Members, func(m group.Member) bool { return m.Peer == peer })
+		switch {
+		case at < 0:
+			return g.AddNonvoter(ctx, peer, current.Index)
+		case current.Members[at].Voter:
+			continue
+		}
+		remote, err := rec.opts.Host.Status(ctx, g.ID(), peer)
+		if err != nil {
+			return err
+		}
+		if remote.Applied == 0 || remote.Applied+maxLag < g.Machine().Meta().AppliedIndex {
+			return nil // it waits for its snapshot, or lags
+		}
+		if voters := slices.DeleteFunc(slices.Clone(current.Members), func(m group.Member) bool { return !m.Voter }); len(voters) > placement.Replication {
+			break // a second extra voter could give one zone a quorum
+		}
+		return g.AddVoter(ctx, peer, current.Index)
+	}
+	return rec.removeMember(ctx, g, current, want)
+}
+
+// removeMember removes one member that is not wanted. Those that do not answer go first, because
+// the quorum may depend on the others.
+func (rec *Reconciler) removeMember(ctx context.Context, g *group.Group, current group.Configuration, want []cluster.PeerID) error {
+	extra := slices.DeleteFunc(slices.Clone(current.Members), func(m group.Member) bool { return slices.Contains(want, m.Peer) })
+	for _, m := range extra {
+		if len(extra) > 1 && m.Peer != g.Peer() && !rec.answers(ctx, g.ID(), m.Peer) {
+			return g.RemovePeer(ctx, m.Peer, current.Index)
+		}
+	}
+	for _, m := range extra {
+		switch {
+		case m.Peer == g.Peer(): // another one removes this peer, so that the group is led meanwhile
+			up := rec.opts.Discovery.Up()
+			at := slices.IndexFunc(want, func(p cluster.PeerID) bool {
+				return up[p.Node] && slices.Contains(current.Members, group.Member{Peer: p, Voter: true})
+			})
+			if at < 0 {
+				return nil
+			}
+			return g.TransferLeadershipTo(ctx, want[at])
+		default:
+			return g.RemovePeer(ctx, m.Peer, current.Index)
+		}
+	}
+	return nil
+}
+
+func (rec *Reconciler) answers(ctx context.Context, id cluster.GroupID, peer cluster.PeerID) bool {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	_, err := rec.opts.Host.Status(ctx, id, peer)
+	return err == nil
+}

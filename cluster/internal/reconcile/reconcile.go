@@ -1,0 +1,194 @@
+// Package reconcile makes a node's Raft groups match the catalog. It creates and destroys local
+// peers, and changes the membership of the groups that the node leads.
+package reconcile
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/host"
+	"github.com/roundtabledb/roundtable/cluster/internal/wait"
+)
+
+// interval is the time between passes if the catalog does not change.
+const interval = time.Second
+
+// electionInterval replaces interval while a new group awaits its first election.
+const electionInterval = 20 * time.Millisecond
+
+// Options configures a Reconciler.
+type Options struct {
+	ID        cluster.NodeID
+	Catalog   Catalog
+	Host      Host
+	Discovery Discovery
+	Versions  Versions
+	Repairer  Repairer
+	Gate      Gate
+	Status    Status
+	Logger    *slog.Logger
+}
+
+// Reconciler applies the catalog to one node.
+type Reconciler struct {
+	opts Options
+}
+
+// New returns a Reconciler.
+func New(o Options) *Reconciler {
+	return &Reconciler{opts: o}
+}
+
+// Run reconciles until ctx ends or the node is removed.
+func (rec *Reconciler) Run(ctx context.Context) {
+	unelected := map[cluster.GroupID]*catalog.Partition{}
+	settled := map[cluster.GroupID]membership{}
+	for ctx.Err() == nil {
+		changed := rec.opts.Catalog.Changed()
+		if !rec.opts.Repairer.RestoreLostWrites() {
+			wait.For(ctx, changed, interval)
+			continue // the local catalog has diverged from the region's
+		}
+		s := rec.opts.Catalog.State()
+		_ = rec.opts.Versions.Adopt(s.Region) // an error is fatal and has been reported
+		_ = rec.opts.Gate.PinClusterName(s)   // the same
+		if !rec.opts.Gate.StillMember(s) {
+			return
+		}
+		rec.createPeers(ctx, s, unelected)
+		rec.campaign(ctx, unelected)
+		rec.destroyPeers(ctx, s)
+		maps.DeleteFunc(settled, func(id cluster.GroupID, m membership) bool { return s.Groups[id] != m.wanted })
+		for _, g := range rec.opts.Host.Groups() {
+			rec.changeMembers(ctx, s, g, settled)
+		}
+		if p, ok := s.Groups[cluster.CatalogGroup]; ok {
+			_ = rec.opts.Discovery.PublishCatalog(p.Peers) // an error is fatal and has been reported
+		}
+		if len(unelected) > 0 {
+			wait.For(ctx, changed, electionInterval)
+		} else {
+			wait.For(ctx, changed, interval)
+		}
+	}
+}
+
+// campaign starts the first election of new groups once all their peers exist. This saves an
+// election timeout and spreads leaders as planned.
+func (rec *Reconciler) campaign(ctx context.Context, unelected map[cluster.GroupID]*catalog.Partition) {
+	for id, p := range unelected {
+		g, ok := rec.opts.Host.Group(id)
+		if !ok {
+			delete(unelected, id)
+			continue
+		}
+		if _, led := g.Leader(); led || rec.present(ctx, p) && g.Campaign() == nil {
+			delete(unelected, id)
+		}
+	}
+}
+
+// present reports whether all peers of a partition answer.
+func (rec *Reconciler) present(ctx context.Context, p *catalog.Partition) bool {
+	ctx, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
+	defer cancel()
+	for _, peer := range p.Birth {
+		if _, err := rec.opts.Host.Status(ctx, p.Group, peer); err != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// createPeers creates the missing local peers, and adds the groups that this node should lead first
+// to unelected.
+func (rec *Reconciler) createPeers(ctx context.Context, s *catalog.State, unelected map[cluster.GroupID]*catalog.Partition) {
+	for id, p := range s.Groups {
+		peer, ok := p.PeerOn(rec.opts.ID)
+		if !ok {
+			continue
+		}
+		if _, ok := rec.opts.Host.Group(id); ok {
+			continue
+		}
+		if err := rec.CreatePeer(p, peer); err != nil && ctx.Err() == nil {
+			rec.opts.Logger.Warn("cannot create a peer, will try again", "group", id, "peer", peer, "error", err)
+		} else if err == nil && peer == p.Birth[0] {
+			unelected[id] = p
+		}
+	}
+}
+
+// CreatePeer creates an initial member of a group, or an empty peer that awaits a snapshot.
+func (rec *Reconciler) CreatePeer(p *catalog.Partition, peer cluster.PeerID) error {
+	if slices.Contains(p.Birth, peer) {
+		return rec.opts.Host.Create(host.Birth{Group: p.Group, Table: p.TableID, Lo: p.Lo, Hi: p.Hi, Peers: p.Birth})
+	}
+	return rec.opts.Host.CreateEmpty(p.Group, peer)
+}
+
+// destroyPeers destroys unassigned peers once their groups no longer need them. This is
+// irreversible, so the catalog's leader must confirm it.
+func (rec *Reconciler) destroyPeers(ctx context.Context, s *catalog.State) {
+	if s.Revision == 0 {
+		return
+	}
+	var settled map[cluster.GroupID]bool
+	for _, g := range rec.opts.Host.Groups() {
+		p, ok := s.Groups[g.ID()]
+		if ok && slices.Contains(p.Peers, g.Peer()) {
+			continue
+		}
+		if ok && settled == nil {
+			settled = rec.opts.Status.SurveyGroups(ctx, s).Settled
+		}
+		if ok && !settled[g.ID()] {
+			continue // its copy is needed until another one has a vote
+		}
+		attempt, cancel := context.WithTimeout(ctx, 5*time.Second)
+		holds, err := rec.opts.Catalog.Holds(attempt, g.ID(), g.Peer())
+		cancel()
+		if err == nil && !holds {
+			err = rec.opts.Host.Destroy(g.ID())
+		}
+		if err != nil && ctx.Err() == nil {
+			rec.opts.Logger.Warn("cannot destroy a peer, will try again", "group", g.ID(), "error", err)
+		}
+	}
+}
+
+const pruneInterval = 5 * time.Second
+
+// PruneCatalogPeer runs until ctx ends. It destroys the local catalog peer if the group removed it
+// while the node was down: such a peer never receives the change.
+func (rec *Reconciler) PruneCatalogPeer(ctx context.Context) {
+	leaderless := 0
+	for ctx.Err() == nil {
+		wait.For(ctx, nil, pruneInterval)
+		g, ok := rec.opts.Host.Group(cluster.CatalogGroup)
+		if !ok {
+			continue
+		}
+		if _, led := g.Leader(); led {
+			leaderless = 0
+			continue
+		}
+		if leaderless++; leaderless < 2 {
+			continue
+		}
+		attempt, cancel := context.WithTimeout(ctx, pruneInterval)
+		holds, err := rec.opts.Catalog.Holds(attempt, g.ID(), g.Peer())
+		cancel()
+		if err == nil && !holds {
+			err = rec.opts.Host.Destroy(g.ID())
+		}
+		if err != nil && ctx.Err() == nil {
+			rec.opts.Logger.Debug("failed to check whether the local catalog peer is still a member", "error", err)
+		}
+	}
+}

@@ -1,0 +1,168 @@
+package recovery
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/host"
+	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
+	"github.com/roundtabledb/roundtable/cluster/internal/topology"
+	"github.com/roundtabledb/roundtable/cluster/internal/wait"
+	"github.com/roundtabledb/roundtable/storage"
+)
+
+const (
+	retryInterval = 500 * time.Millisecond
+	pollInterval  = 20 * time.Millisecond
+)
+
+// RebuilderOptions configures a Rebuilder.
+type RebuilderOptions struct {
+	ID         cluster.NodeID
+	Region     string
+	Cluster    string
+	Zone       string
+	Identity   *datadir.Identity
+	Catalog    Catalog
+	Host       Host
+	Clock      Clock
+	Versions   Versions
+	Reconciler Reconciler
+	Now        func() time.Time
+	// Go starts a goroutine that the node cancels and waits for when it closes.
+	Go func(func(context.Context))
+}
+
+// Rebuilder rewrites the catalog and identity for one recovery.
+type Rebuilder struct {
+	opts      RebuilderOptions
+	survivors map[cluster.GroupID]host.Survivor
+	// begun is the start of the recovery in Unix milliseconds.
+	begun int64
+}
+
+// NewRebuilder returns a Rebuilder.
+func NewRebuilder(o RebuilderOptions) *Rebuilder {
+	return &Rebuilder{opts: o}
+}
+
+// FromDisk makes this node the only member of the region, and waits until it leads every group.
+func (rb *Rebuilder) FromDisk(ctx context.Context, confirmed *Assessor) error {
+	rb.survivors = confirmed.survivors
+	if _, err := rb.opts.Catalog.Await(ctx, func(s *catalog.State) bool { return s.Revision > 0 }); err != nil {
+		return err
+	}
+	if err := rb.opts.Clock.Await(ctx); err != nil {
+		return err
+	}
+	rb.begun = rb.opts.Now().UnixMilli()
+	for done := false; !done; {
+		err := rb.opts.Catalog.Update(ctx, func(t *catalog.Txn) error {
+			done = rb.rewrite(t)
+			return nil
+		})
+		if err != nil && (storage.KindOf(err) == storage.Validation || ctx.Err() != nil) {
+			return err
+		}
+		if err != nil { // nobody leads yet
+			done = false
+			wait.For(ctx, nil, retryInterval)
+		}
+	}
+	rb.opts.Go(rb.opts.Reconciler.Run)
+	for !rb.complete() {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		wait.For(ctx, nil, pollInterval)
+	}
+	return rb.opts.Host.Checkpoint(ctx)
+}
+
+// rewrite makes the next bounded catalog change and reports whether it was the last. The region id
+// changes last.
+func (rb *Rebuilder) rewrite(t *catalog.Txn) (done bool) {
+	changed := rb.keepPeers(t)
+	if changed < topology.MaxPartitionsPerTxn {
+		changed += rb.rejoin(t, topology.MaxPartitionsPerTxn-changed)
+	}
+	if changed > 0 {
+		return false
+	}
+	region := t.State().Region
+	if next := rb.opts.Identity.Read().Recovering; region.ID != next {
+		if region.ID != "" {
+			region.Former = append(slices.Clone(region.Former), region.ID)
+		}
+		region.ID, region.FoundedMillis = next, rb.begun
+	}
+	region.LeftStores = slices.Clone(region.LeftStores)
+	for id, node := range t.State().Nodes {
+		if id != rb.opts.ID {
+			region.LeftStores = append(region.LeftStores, node.Store)
+			t.DeleteNode(id)
+		}
+	}
+	t.PutRegion(&region)
+	return true
+}
+
+// keepPeers reduces each partition to the local peer, or to a new empty one.
+func (rb *Rebuilder) keepPeers(t *catalog.Txn) (changed int) {
+	self := rb.opts.ID
+	for id, p := range t.State().Groups {
+		if len(p.Peers) == 1 && p.Peers[0].Node == self {
+			continue
+		}
+		if changed++; changed > topology.MaxPartitionsPerTxn {
+			break
+		}
+		p, _ := t.Partition(id)
+		if left, ok := rb.survivors[id]; ok {
+			p.Peers = []cluster.PeerID{left.Peer}
+		} else {
+			p.Peers = []cluster.PeerID{{Node: self, Replica: p.NextReplica}}
+			p.Birth = p.Peers
+			p.NextReplica++
+		}
+		t.PutPartition(p)
+	}
+	return changed
+}
+
+// rejoin makes the region a new replica of its global tables, so that other regions backfill
+// acknowledged writes that it may have lost.
+func (rb *Rebuilder) rejoin(t *catalog.Txn, atMost int) (changed int) {
+	self := rb.opts.Region
+	for _, name := range t.State().TableNames() {
+		table, _ := t.Table(name)
+		if table.Global == nil || table.Status == catalog.Deleting || !table.Global.Shared(self) {
+			continue
+		}
+		member := table.Global.Members[self]
+		invited := member.Status == catalog.ReplicaCreating && member.Version.Region == self && member.Version.Time.Millis() >= rb.begun
+		if !member.Present || invited {
+			continue
+		}
+		if changed++; changed > atMost || t.Full() {
+			break
+		}
+		table.Global.Invite(self, self, rb.begun)
+		table.Status = catalog.Creating
+		t.PutTable(table)
+	}
+	return changed
+}
+
+// complete reports whether the node leads every group and its disk belongs to the new region.
+func (rb *Rebuilder) complete() bool {
+	for id := range rb.opts.Catalog.State().Groups {
+		if g, ok := rb.opts.Host.Group(id); !ok || !g.IsLeader() {
+			return false
+		}
+	}
+	return rb.opts.Identity.Read().Recovering == ""
+}

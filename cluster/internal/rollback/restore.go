@@ -1,0 +1,139 @@
+package rollback
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/dispatch"
+	"github.com/roundtabledb/roundtable/cluster/internal/wait"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/machine"
+)
+
+// If a majority of disks is rolled back unnoticed, a group continues without writes that this node
+// still holds. The node then merges all its items into the group, where the newer version wins,
+// and takes the leader's snapshot. Deletions are restored only in tables that keep tombstones.
+//
+// The catalog cannot be merged, because ids may have been issued twice. The node takes the
+// region's catalog only if that has all tables known here. Otherwise it stays out, and serves
+// eventually consistent reads of what it holds.
+
+const (
+	restoreRetryInterval = 5 * time.Second
+	catalogTimeout       = 5 * time.Second
+)
+
+// RestoreLostWrites starts restoring the next diverged group in the background, the catalog first.
+// It reports whether the local catalog agrees with the region's.
+func (rep *Repairer) RestoreLostWrites() bool {
+	own := !rep.opts.Host.Contradicted(cluster.CatalogGroup)
+	for _, g := range rep.opts.Host.Groups() {
+		if !rep.opts.Host.Contradicted(g.ID()) {
+			continue
+		}
+		if rep.restoring.CompareAndSwap(false, true) {
+			rep.opts.Go(func(ctx context.Context) {
+				defer rep.restoring.Store(false)
+				if err := rep.restoreGroup(ctx, g.ID()); err != nil && ctx.Err() == nil {
+					rep.opts.Logger.Warn("failed to restore writes lost in a disk rollback; will retry", "group", g.ID(), "error", err)
+					wait.For(ctx, nil, restoreRetryInterval)
+				}
+			})
+		}
+		break
+	}
+	return own
+}
+
+func (rep *Repairer) restoreGroup(ctx context.Context, id cluster.GroupID) error {
+	region, err := rep.remoteCatalog(ctx)
+	if err != nil {
+		return err
+	}
+	if id == cluster.CatalogGroup {
+		if only := lostTables(rep.opts.Catalog.State(), region); len(only) > 0 {
+			return fmt.Errorf("the region does not know the tables %v any more: read them here, with eventually consistent reads, and write them to the region under other names; then let this node come back with an empty disk and a new id", only)
+		}
+	} else if err := rep.restoreItems(ctx, id, region); err != nil {
+		return err
+	}
+	rep.opts.Host.Surrender(id)
+	for rep.opts.Host.Contradicted(id) && ctx.Err() == nil {
+		wait.For(ctx, nil, 100*time.Millisecond) // for the leader's snapshot
+	}
+	return nil
+}
+
+// remoteCatalog reads the catalog from another node.
+func (rep *Repairer) remoteCatalog(ctx context.Context) (*catalog.State, error) {
+	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
+	defer cancel()
+	delta, err := rep.opts.CatalogClient.Watch(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	return delta.State()
+}
+
+// lostTables names the local tables that the region does not have.
+func lostTables(here, region *catalog.State) []string {
+	return slices.DeleteFunc(here.TableNames(), func(name string) bool {
+		_, ok := region.TableByID(here.Tables[name].ID)
+		return ok
+	})
+}
+
+// restoreItems merges all items of the local peer into the group.
+func (rep *Repairer) restoreItems(ctx context.Context, id cluster.GroupID, region *catalog.State) error {
+	g, ok := rep.opts.Host.Group(id)
+	p := region.Groups[id]
+	if !ok || p == nil || p.TableID != g.Machine().Meta().Table {
+		return storage.Errorf(storage.Unavailable, "the region has no such group of this table")
+	}
+	if err := g.ApplyRest(); err != nil {
+		return err
+	}
+	target := dispatch.Target{Group: id, Peers: p.Peers}
+	items, newer := 0, 0
+	for lo := []byte(nil); ; {
+		page, err := g.Machine().Scan(machine.PageRequest{Lo: lo, WithTombstones: true})
+		if err != nil {
+			return err
+		}
+		took, err := rep.merge(ctx, target, page.Stored)
+		if err != nil {
+			return err
+		}
+		items, newer = items+len(page.Stored), newer+took
+		if !page.More {
+			break
+		}
+		lo = append(slices.Clone(page.Last), 0)
+	}
+	rep.opts.Logger.Info("restored writes lost in a disk rollback", "group", id, "items", items, "newer", newer)
+	return nil
+}
+
+// merge sends item states to a group and counts those that were newer than its own.
+func (rep *Repairer) merge(ctx context.Context, target dispatch.Target, states []machine.Stored) (newer int, err error) {
+	writes := make([]dispatch.Write, len(states))
+	for i, s := range states {
+		writes[i] = dispatch.Write{Target: target, Command: &command.Command{Kind: command.Merge, Key: s.Key, Version: s.Version, Item: s.Item}}
+	}
+	for _, out := range rep.opts.Dispatcher.ExecuteAll(ctx, writes) {
+		switch {
+		case out.Err != nil:
+			return 0, out.Err
+		case out.Result.Err != nil:
+			return 0, out.Result.Err
+		case out.Result.Applied:
+			newer++
+		}
+	}
+	return newer, nil
+}

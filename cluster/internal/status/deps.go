@@ -1,0 +1,46 @@
+package status
+
+import (
+	"context"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/clock"
+	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/placement"
+	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/machine"
+)
+
+// Catalog is the part of catalog.Catalog that this package uses.
+type Catalog interface {
+	State() *catalog.State
+}
+
+// Host is the part of host.Host that this package uses.
+type Host interface {
+	Group(id cluster.GroupID) (*group.Group, bool)
+	Groups() []*group.Group
+	Space() (engine.Space, engine.Room)
+}
+
+// Transport is the part of transport.Transport that this package uses.
+type Transport interface {
+	CallWait(ctx context.Context, to cluster.NodeID, lane transport.Lane, m transport.Method, g cluster.GroupID, body []byte) ([]byte, error)
+}
+
+// Clock is the part of clock.Clock that this package uses.
+type Clock interface {
+	Status() clock.Status
+}
+
+// Maintenance is the part of maintenance.Scheduler that this package uses.
+type Maintenance interface {
+	BackfillRemaining(m *machine.Meta) int64
+}
+
+// Topology is the part of topology.Planner that this package uses.
+type Topology interface {
+	Regions(s *catalog.State) placement.Zones
+}

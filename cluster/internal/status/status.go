@@ -1,0 +1,159 @@
+// Package status reports the state of a node and its peers, collects the reports of a region, and
+// derives group health and table sizes from them.
+package status
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/internal/topology"
+	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+// Options configures a Collector.
+type Options struct {
+	ID            cluster.NodeID
+	Region        string
+	Zone          string
+	Address       string
+	InMemory      bool
+	BinaryVersion string
+	// MaxVersion is the highest cluster version that this binary supports.
+	MaxVersion command.Level
+	// EncryptionKey is the id of the operator's key, if the disk is encrypted.
+	EncryptionKey string
+	Catalog       Catalog
+	Host          Host
+	Transport     Transport
+	Clock         Clock
+	Maintenance   Maintenance
+	Topology      Topology
+	Logger        *slog.Logger
+}
+
+// Collector builds this node's status and fetches that of others.
+type Collector struct {
+	opts     Options
+	describe atomic.Pointer[func() any]
+}
+
+// New returns a Collector.
+func New(o Options) *Collector {
+	return &Collector{opts: o}
+}
+
+// Local describes this node.
+func (col *Collector) Local() Node {
+	status := Node{
+		ID:        col.opts.ID,
+		Region:    col.opts.Region,
+		Zone:      col.opts.Zone,
+		Address:   col.opts.Address,
+		Version:   col.opts.BinaryVersion,
+		Reachable: true,
+		Catalog:   col.opts.Catalog.State().Revision,
+		Clock:     col.opts.Clock.Status(),
+
+		MaxClusterVersion: col.opts.MaxVersion,
+	}
+	if !col.opts.InMemory {
+		space, room := col.opts.Host.Space()
+		status.Disk = Disk{FreeBytes: space.Free, TotalBytes: space.Total, Room: room.String(), Key: col.opts.EncryptionKey}
+	}
+	for _, g := range col.opts.Host.Groups() {
+		meta := g.Machine().Meta()
+		leader, _ := g.Leader()
+		status.Peers = append(status.Peers, Peer{
+			Group:    g.ID(),
+			TableID:  meta.Table,
+			Leads:    g.IsLeader(),
+			Changing: g.IsLeader() && !col.hasMembers(g),
+			Leader:   leader.Node,
+			Term:     g.Term(),
+			Applied:  meta.AppliedIndex,
+			Items:    meta.Items,
+			Bytes:    meta.Bytes,
+			Behind:   col.BackfillRemaining(g),
+			Indexes:  indexSizes(&meta),
+			Retained: retained(&meta),
+		})
+	}
+	slices.SortFunc(status.Peers, func(a, b Peer) int { return cmp.Compare(a.Group, b.Group) })
+	if describe := col.describe.Load(); describe != nil {
+		extra, err := json.Marshal((*describe)())
+		if err != nil {
+			col.opts.Logger.Warn("failed to encode part of the node status", "error", err)
+		}
+		status.Extra = extra
+	}
+	return status
+}
+
+// Describe makes this node's status include, as Extra, what f returns.
+func (col *Collector) Describe(f func() any) { col.describe.Store(&f) }
+
+// BackfillRemaining counts the items left in a partition's index backfill, if this node leads it.
+func (col *Collector) BackfillRemaining(g *group.Group) int64 {
+	if !g.IsLeader() {
+		return 0
+	}
+	meta := g.Machine().Meta()
+	return col.opts.Maintenance.BackfillRemaining(&meta)
+}
+
+// Serve answers another node's status request.
+func (col *Collector) Serve(_ cluster.NodeID, _ cluster.GroupID, _ []byte, reply transport.Reply) {
+	reply(json.Marshal(col.Local()))
+}
+
+// Region asks every node of the region for its status, in order of id.
+func (col *Collector) Region(ctx context.Context) []Node {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	s := col.opts.Catalog.State()
+	ids := s.NodeIDs()
+	all := make([]Node, len(ids))
+	var wg sync.WaitGroup
+	for i, id := range ids {
+		wg.Go(func() { all[i] = col.Of(ctx, s.Nodes[id]) })
+	}
+	wg.Wait()
+	slices.SortFunc(all, func(a, b Node) int { return strings.Compare(string(a.ID), string(b.ID)) })
+	for i := range all {
+		if d := s.Leaving(all[i].ID); d != nil {
+			all[i].Leaving = string(d.Why)
+		}
+		all[i].Assigned = topology.AssignedPeers(s, all[i].ID)
+		if record := s.Nodes[all[i].ID]; record != nil {
+			all[i].MaxClusterVersion = cmp.Or(all[i].MaxClusterVersion, record.Level, command.FirstLevel)
+		}
+	}
+	return all
+}
+
+// Of asks one node. If it does not answer, the result has only the fields of its record.
+func (col *Collector) Of(ctx context.Context, node *catalog.Node) Node {
+	if node.ID == col.opts.ID {
+		return col.Local()
+	}
+	var status Node
+	reply, err := col.opts.Transport.CallWait(ctx, node.ID, transport.Control, transport.NodeStatus, cluster.CatalogGroup, nil)
+	if err == nil {
+		err = json.Unmarshal(reply, &status)
+	}
+	if err != nil {
+		return Node{ID: node.ID, Region: node.Region, Zone: node.Zone, Address: node.Address}
+	}
+	return status
+}

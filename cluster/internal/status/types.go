@@ -1,0 +1,88 @@
+package status
+
+import (
+	"encoding/json"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/clock"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/machine"
+)
+
+// Node is a node's status report.
+type Node struct {
+	ID      cluster.NodeID `json:"id"`
+	Region  string         `json:"region"`
+	Zone    string         `json:"zone,omitempty"`
+	Address string         `json:"address"`
+	// Version names the node's binary. It is empty if the node does not report it.
+	Version string `json:"version,omitempty"`
+	// MaxClusterVersion is the highest cluster version that the binary supports.
+	MaxClusterVersion command.Level `json:"maxClusterVersion,omitempty"`
+	// Reachable is false for a node that did not answer: then the rest of the
+	// status is what the catalog knows.
+	Reachable bool `json:"reachable"`
+	// Leaving is a catalog.Leaving if the node is being decommissioned. Assigned counts its
+	// peers in the catalog. The collecting node sets both.
+	Leaving  string `json:"leaving,omitempty"`
+	Assigned int    `json:"assigned"`
+	// Catalog is the revision of the catalog that the node holds.
+	Catalog uint64 `json:"catalog"`
+	// Clock is the state of clock synchronization.
+	Clock clock.Status `json:"clock,omitzero"`
+	// Disk is the one that the node keeps its data on.
+	Disk  Disk   `json:"disk"`
+	Peers []Peer `json:"peers,omitempty"`
+	// Extra is supplied by higher layers through Describe.
+	Extra json.RawMessage `json:"extra,omitempty"`
+}
+
+// Disk describes a node's disk. It is zero for an in-memory or unreachable node.
+type Disk struct {
+	FreeBytes  uint64 `json:"freeBytes"`
+	TotalBytes uint64 `json:"totalBytes"`
+	// Room classifies free space: "roomy" (enough), "low" (needs attention), "tight" (data
+	// must not grow) or "full".
+	Room string `json:"room,omitempty"`
+	// Key is the ID of the operator's key that the disk is encrypted with, if it is.
+	Key string `json:"key,omitempty"`
+}
+
+// Peer is one peer of a group, as the node that holds it sees it.
+type Peer struct {
+	Group   cluster.GroupID `json:"group"`
+	TableID string          `json:"tableId"`
+	Leads   bool            `json:"leads"`
+	// Changing is set by a leader whose group's members differ from the catalog's.
+	Changing bool `json:"changing,omitempty"`
+	// Leader is the node that leads the group, as far as the peer knows.
+	Leader  cluster.NodeID `json:"leader,omitempty"`
+	Term    uint64         `json:"term"`
+	Applied uint64         `json:"applied"`
+	Items   int64          `json:"items"`
+	Bytes   int64          `json:"bytes"`
+	// Behind counts the items left in an index backfill, if this peer leads.
+	Behind int64 `json:"behind,omitempty"`
+	// Indexes is how large the indexes are, by their ids.
+	Indexes map[uint16]IndexSize `json:"indexes,omitempty"`
+	// Retained is the stream and conflict records that the partition keeps.
+	Retained Retained `json:"retained,omitzero"`
+}
+
+// IndexSize is the item count and projected bytes of an index.
+type IndexSize struct {
+	Items int64 `json:"items"`
+	Bytes int64 `json:"bytes"`
+}
+
+// Retained counts the records that a partition keeps besides its items.
+type Retained struct {
+	StreamRecords uint64 `json:"streamRecords,omitempty"`
+	// StreamBytes omits records written before cluster version 7.
+	StreamBytes int64  `json:"streamBytes,omitempty"`
+	Conflicts   uint64 `json:"conflicts,omitempty"`
+}
+
+func retained(m *machine.Meta) Retained {
+	return Retained{StreamRecords: m.NextEvent - m.FirstEvent, StreamBytes: m.EventBytes, Conflicts: m.NextClash - m.FirstClash}
+}

@@ -1,0 +1,128 @@
+package tables
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/router"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+const (
+	// dropEvery is how often the partitions of a deleting table are polled.
+	dropEvery = 5 * time.Millisecond
+	// forceDropAfter bounds the wait for a partition, which may have lost its quorum for good.
+	forceDropAfter = time.Minute
+)
+
+// drop deletes a table once no transaction needs its commit records.
+func (tm *Manager) drop(ctx context.Context, table *catalog.Table) error {
+	if err := tm.resolveTransactions(ctx, table); err != nil {
+		since, known := tm.dropping[table.ID]
+		if !known {
+			since = time.Now()
+			tm.dropping[table.ID] = since
+		}
+		if time.Since(since) < forceDropAfter {
+			return err
+		}
+		tm.opts.Logger.Warn("deleting table with unresolved transactions; a transaction that included other tables may be partly applied", "table", table.Name, "error", err)
+	}
+	err := tm.opts.Catalog.Update(ctx, func(t *catalog.Txn) error {
+		current, ok := t.Table(table.Name)
+		if !ok || current.ID != table.ID || current.Status != catalog.Deleting {
+			return nil
+		}
+		return tm.retire(t, current)
+	})
+	if err == nil {
+		delete(tm.dropping, table.ID)
+	}
+	return err
+}
+
+// resolveTransactions stops new commits at a table's partitions, and waits until their leaders have
+// resolved the committed transactions in other tables.
+func (tm *Manager) resolveTransactions(ctx context.Context, table *catalog.Table) error {
+	if tm.opts.Catalog.State().Region.Level < command.ThirdLevel {
+		return nil // there are no such transactions yet
+	}
+	steps := make([]router.TableCommand, len(table.Partitions))
+	for i, p := range table.Partitions {
+		steps[i] = router.TableCommand{Table: table, Command: &command.Command{Kind: command.Resolve, Key: probeKey(p), Txn: new(command.Txn)}}
+	}
+	for {
+		waits := false
+		for _, out := range tm.opts.Router.ExecuteAll(ctx, steps) {
+			if out.Err != nil {
+				return out.Err
+			}
+			if out.Result.Err != nil {
+				return out.Result.Err
+			}
+			waits = waits || !out.Result.Applied
+		}
+		if !waits {
+			return nil
+		}
+		select {
+		case <-time.After(dropEvery):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// maxRetired limits the deleted tables with readable streams, since each keeps its groups. The
+// oldest is dropped first.
+const maxRetired = 100
+
+// retire removes a table from the catalog. Its partitions stay until its stream expires.
+func (tm *Manager) retire(t *catalog.Txn, table *catalog.Table) error {
+	now, err := tm.opts.Clock.Now()
+	if err != nil {
+		return err
+	}
+	if table.OpenStream() != nil {
+		table.StopStream(now.UnixMilli())
+	}
+	if last := table.LatestStream(); last == nil || table.StreamOver(last, now.UnixMilli()) {
+		t.DeleteTable(table.Name)
+		return nil
+	}
+	if past := t.State().Past; len(past) >= maxRetired {
+		t.DeletePast(slices.MinFunc(slices.Collect(maps.Values(past)), deletedFirst).ID)
+	}
+	table.Indexes, table.Expires, table.Global = nil, "", nil
+	table.Epoch++
+	t.RetireTable(table)
+	return nil
+}
+
+func deletedFirst(a, b *catalog.Table) int {
+	return cmp.Or(cmp.Compare(a.LatestStream().ClosedMillis, b.LatestStream().ClosedMillis), cmp.Compare(a.ID, b.ID))
+}
+
+// DropExpiredStreams removes the partitions of deleted tables whose streams have expired.
+func (tm *Manager) DropExpiredStreams(ctx context.Context, s *catalog.State) error {
+	now, err := tm.opts.Clock.Now()
+	if err != nil || len(s.Past) == 0 {
+		return err
+	}
+	over := func(t *catalog.Table) bool { return t.StreamOver(t.LatestStream(), now.UnixMilli()) }
+	if !slices.ContainsFunc(slices.Collect(maps.Values(s.Past)), over) {
+		return nil
+	}
+	return tm.opts.Catalog.Update(ctx, func(t *catalog.Txn) error {
+		for id, table := range t.State().Past {
+			if over(table) && !t.Full() {
+				t.DeletePast(id)
+			}
+		}
+		return nil
+	})
+}

@@ -1,0 +1,41 @@
+package tables
+
+import (
+	"context"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/dispatch"
+	"github.com/roundtabledb/roundtable/cluster/router"
+	"github.com/roundtabledb/roundtable/storage/machine"
+)
+
+// Catalog is the part of catalog.Catalog that this package uses.
+type Catalog interface {
+	Await(ctx context.Context, ok func(*catalog.State) bool) (*catalog.State, error)
+	State() *catalog.State
+	Update(ctx context.Context, change func(*catalog.Txn) error) error
+}
+
+// Dispatcher is the part of dispatch.Dispatcher that this package uses.
+type Dispatcher interface {
+	Events(ctx context.Context, t dispatch.Target, req dispatch.EventsRequest) (machine.Events, error)
+	Get(ctx context.Context, t dispatch.Target, key []byte, consistent bool) (machine.Stored, error)
+	Page(ctx context.Context, t dispatch.Target, req machine.PageRequest, consistent bool) (machine.Page, error)
+}
+
+// Router is the part of router.Router that this package uses.
+type Router interface {
+	ExecuteAll(ctx context.Context, cmds []router.TableCommand) []router.Outcome
+}
+
+// Clock is the part of clock.Clock that this package uses.
+type Clock interface {
+	Now() (time.Time, error)
+}
+
+// Topology is the part of topology.Planner that this package uses.
+type Topology interface {
+	AddPartitions(t *catalog.Txn, tableID string)
+	RequireRegions(s *catalog.State) error
+}

@@ -1,0 +1,178 @@
+// Package tables implements the table lifecycle in the catalog: creation, updates, activation and
+// deletion. Work inside partitions, such as TTL and backfill, is in package maintenance.
+package tables
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
+	"github.com/roundtabledb/roundtable/cluster/internal/version"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+// Options configures a Manager.
+type Options struct {
+	Region string
+	// MultiRegion is set in a multi-region cluster of strong tables.
+	MultiRegion bool
+	Identity    *datadir.Identity
+	Catalog     Catalog
+	Dispatcher  Dispatcher
+	Router      Router
+	Clock       Clock
+	Topology    Topology
+	Logger      *slog.Logger
+}
+
+// Manager changes table records. Advance must be called from one goroutine.
+type Manager struct {
+	opts Options
+	// dropping records since when the deletion of each table has been blocked.
+	dropping map[string]time.Time
+}
+
+// New returns a Manager.
+func New(o Options) *Manager {
+	return &Manager{opts: o, dropping: map[string]time.Time{}}
+}
+
+// Create adds a table in status CREATING, and generates a missing id, creation time or hash seed. A
+// table stored in a multi-region cluster gets no partitions here.
+func (tm *Manager) Create(ctx context.Context, record *catalog.Table) (*catalog.Table, error) {
+	table := &record.Table
+	if table.ID == "" {
+		table.ID = uuid.NewString()
+	}
+	if table.CreatedMillis == 0 {
+		now, err := tm.opts.Clock.Now()
+		if err != nil {
+			return nil, fmt.Errorf("create table %s: %w", table.Name, err)
+		}
+		table.CreatedMillis = now.UnixMilli()
+	}
+	if table.HashSeed == [16]byte{} {
+		if _, err := rand.Read(table.HashSeed[:]); err != nil {
+			return nil, fmt.Errorf("create table %s: hash seed: %w", table.Name, err)
+		}
+	}
+	tm.awaitBootstrap(ctx)
+	record.Status = catalog.Creating
+	tm.awaitVersion(ctx, record)
+	err := tm.opts.Catalog.Update(ctx, func(t *catalog.Txn) error {
+		if _, ok := t.Table(table.Name); ok {
+			return storage.Errorf(storage.ResourceInUse, "Table already exists: %s", table.Name)
+		}
+		if err := tm.checkVersion(t.State(), record); err != nil {
+			return err
+		}
+		if err := tm.opts.Topology.RequireRegions(t.State()); err != nil {
+			return err
+		}
+		t.PutTable(record)
+		if !record.Lent(tm.opts.Region) {
+			tm.opts.Topology.AddPartitions(t, table.ID)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return record, nil
+}
+
+// Update changes a table's record and returns it as changed.
+func (tm *Manager) Update(ctx context.Context, name string, change func(*catalog.Table) error) (*catalog.Table, error) {
+	var changed *catalog.Table
+	err := tm.opts.Catalog.Update(ctx, func(t *catalog.Txn) error {
+		table, ok := t.Table(name)
+		if !ok {
+			return storage.Errorf(storage.ResourceNotFound, "Requested resource not found: Table: %s not found", name)
+		}
+		if err := change(table); err != nil {
+			return err
+		}
+		if err := tm.checkVersion(t.State(), table); err != nil {
+			return err
+		}
+		t.PutTable(table)
+		changed = table
+		return nil
+	})
+	return changed, err
+}
+
+// Advance activates or deletes a table, if its status calls for that and its partitions are ready.
+func (tm *Manager) Advance(ctx context.Context, table *catalog.Table) error {
+	switch table.Status {
+	case catalog.Creating, catalog.Updating:
+		if table.Lent(tm.opts.Region) || table.Parting || !table.Global.Settled(tm.opts.Region) || !tm.hasLeaders(ctx, table) || !tm.configured(ctx, table) {
+			return nil
+		}
+		_, err := tm.Update(ctx, table.Name, func(t *catalog.Table) error {
+			if t.ID == table.ID && t.Epoch == table.Epoch && !t.Parting && t.Global.Settled(tm.opts.Region) && !t.Lent(tm.opts.Region) &&
+				(t.Status == catalog.Creating || t.Status == catalog.Updating) {
+				t.Status = catalog.Active
+				t.Indexes = slices.Clone(t.Indexes)
+				for i := range t.Indexes {
+					t.Indexes[i].Building = false
+				}
+			}
+			return nil
+		})
+		return err
+	case catalog.Deleting:
+		return tm.drop(ctx, table)
+	}
+	return nil
+}
+
+// awaitVersion waits for the cluster version that a table needs, if all nodes support it. A new
+// region raises its version within moments.
+func (tm *Manager) awaitVersion(ctx context.Context, t *catalog.Table) {
+	settings, some := t.Settings()
+	if !some {
+		return
+	}
+	needed := settings.Level()
+	ctx, cancel := context.WithTimeout(ctx, bootstrapTimeout)
+	defer cancel()
+	_, _ = tm.opts.Catalog.Await(ctx, func(s *catalog.State) bool {
+		return s.Region.Level >= needed || tm.opts.Identity.BootstrapComplete(s) && version.Supported(s) < needed
+	})
+}
+
+// checkVersion refuses settings that need a higher cluster version.
+func (tm *Manager) checkVersion(s *catalog.State, t *catalog.Table) error {
+	settings, some := t.Settings()
+	switch {
+	case some && s.Region.Level < command.ThirdLevel:
+		return s.RequireLevel(command.ThirdLevel, "A table with secondary indexes, a stream or TTL")
+	case settings.Level() >= command.SixthLevel && s.Region.Level < command.SixthLevel:
+		return s.RequireLevel(command.SixthLevel, "Setting the retention of stream or conflict records")
+	case t.Strong != nil:
+		return s.RequireLevel(command.SixthLevel, "Multi-region strong consistency")
+	case len(t.Paused) > 0 || t.Parting:
+		return s.RequireLevel(command.SixthLevel, "Pausing replication or disassociating a replica")
+	}
+	return nil
+}
+
+// bootstrapTimeout bounds each wait of Create for a new region.
+const bootstrapTimeout = 10 * time.Second
+
+// awaitBootstrap waits for the initial members to register. A table created earlier would keep the
+// partition count of a smaller region.
+func (tm *Manager) awaitBootstrap(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, bootstrapTimeout)
+	defer cancel()
+	_, _ = tm.opts.Catalog.Await(ctx, tm.opts.Identity.BootstrapComplete)
+}

@@ -1,0 +1,160 @@
+// Package topology selects the nodes that may hold new peers, and places new partitions on them.
+//
+// In a multi-region cluster a node's zone is its region, and every group has one voter per region.
+// Otherwise one region could acknowledge writes alone, and its loss would stop the group.
+package topology
+
+import (
+	"slices"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/placement"
+	"github.com/roundtabledb/roundtable/storage"
+)
+
+// MaxPartitionsPerTxn bounds the partitions changed in one catalog transaction: a record takes
+// under 1 KiB, and a transaction may have 4 MiB.
+const MaxPartitionsPerTxn = 1000
+
+// Options configures a Planner.
+type Options struct {
+	// MultiRegion is set in a multi-region cluster of strong tables.
+	MultiRegion bool
+	// IgnoreRegions is a fault for the simulator: it disables the region constraint.
+	IgnoreRegions bool
+	// Partitions is the partition count of new tables; 0 derives it from the node count.
+	Partitions int
+	Discovery  Discovery
+}
+
+// Planner applies package placement to the catalog and the live nodes.
+type Planner struct {
+	opts Options
+}
+
+// New returns a Planner.
+func New(o Options) *Planner {
+	return &Planner{opts: o}
+}
+
+// Regions maps the nodes of a multi-region cluster to their regions. It is nil in other clusters.
+func (pl *Planner) Regions(s *catalog.State) placement.Zones {
+	if !pl.opts.MultiRegion {
+		return nil
+	}
+	zones := make(placement.Zones, len(s.Nodes))
+	for id, node := range s.Nodes {
+		zones[id] = node.Zone
+	}
+	return zones
+}
+
+// Constraint is the one-peer-per-region constraint, or nil if none applies.
+func (pl *Planner) Constraint(s *catalog.State) placement.Zones {
+	if pl.opts.IgnoreRegions {
+		return nil
+	}
+	return pl.Regions(s)
+}
+
+// RequireRegions refuses new partitions unless each region has a node for them.
+func (pl *Planner) RequireRegions(s *catalog.State) error {
+	if pl.Constraint(s) == nil {
+		return nil
+	}
+	var regions []string
+	for _, node := range ActiveNodes(s) {
+		regions = append(regions, node.Zone)
+	}
+	slices.Sort(regions)
+	if regions = slices.Compact(regions); len(regions) < placement.Replication {
+		return storage.Errorf(storage.Unavailable, "a strong table needs nodes in %d regions, and only %v have joined", placement.Replication, regions)
+	}
+	return nil
+}
+
+// Candidates lists the nodes for new peers: the live ones if there are enough, else all active
+// ones.
+func (pl *Planner) Candidates(s *catalog.State) []placement.Node {
+	alive := pl.opts.Discovery.Up()
+	all := ActiveNodes(s)
+	up := slices.DeleteFunc(slices.Clone(all), func(node placement.Node) bool { return !alive[node.ID] })
+	if zones := pl.Constraint(s); zones != nil { // a region that is down gets its peers, too
+		var live []cluster.NodeID
+		for _, node := range up {
+			live = append(live, node.ID)
+		}
+		return append(up, zones.Vacant(all, live)...)
+	}
+	if len(up) >= min(placement.Replication, len(all)) {
+		return up
+	}
+	return all
+}
+
+// AddPartitions creates and places the partitions of a new table.
+func (pl *Planner) AddPartitions(t *catalog.Txn, tableID string) {
+	count := pl.opts.Partitions
+	if count == 0 {
+		count = placement.Partitions(len(pl.Candidates(t.State())))
+	}
+	var partitions []*catalog.Partition
+	for _, r := range placement.Ranges(count) {
+		partitions = append(partitions, &catalog.Partition{TableID: tableID, Lo: r.Lo, Hi: r.Hi})
+	}
+	pl.placePartitions(t, partitions)
+}
+
+// AddPartitionsLike gives a table empty partitions with the key ranges and stream shards of
+// partitions in another cluster.
+func (pl *Planner) AddPartitionsLike(t *catalog.Txn, tableID string, like []*catalog.Partition) {
+	partitions := make([]*catalog.Partition, len(like))
+	for i, p := range like {
+		partitions[i] = &catalog.Partition{TableID: tableID, Lo: p.Lo, Hi: p.Hi, Shard: p.ShardNumber()}
+	}
+	pl.placePartitions(t, partitions)
+}
+
+// placePartitions gives new partitions their groups and peers, and writes their records.
+func (pl *Planner) placePartitions(t *catalog.Txn, partitions []*catalog.Partition) {
+	nodes := pl.Candidates(t.State())
+	for _, p := range partitions {
+		p.Group = t.NewGroup()
+		for i, id := range placement.Peers(nodes) {
+			p.Birth = append(p.Birth, cluster.PeerID{Node: id, Replica: uint64(i + 1)})
+		}
+		p.Peers = p.Birth
+		p.NextReplica = uint64(len(p.Birth) + 1)
+		t.PutPartition(p)
+	}
+}
+
+// ActiveNodes lists the nodes that are not being decommissioned, with their load.
+func ActiveNodes(s *catalog.State) []placement.Node {
+	load, leads := map[cluster.NodeID]int{}, map[cluster.NodeID]int{}
+	for _, p := range s.Groups {
+		leads[p.Home()]++
+		for _, peer := range p.Peers {
+			load[peer.Node]++
+		}
+	}
+	var nodes []placement.Node
+	for _, id := range s.NodeIDs() {
+		if s.Leaving(id) == nil {
+			nodes = append(nodes, placement.Node{ID: id, Zone: s.Nodes[id].Zone, Load: load[id], Leads: leads[id]})
+		}
+	}
+	return nodes
+}
+
+// AssignedPeers counts the peers that the catalog assigns to a node.
+func AssignedPeers(s *catalog.State, id cluster.NodeID) int {
+	peers := 0
+	for _, p := range s.Groups {
+		if _, ok := p.PeerOn(id); ok {
+			peers++
+		}
+	}
+	return peers
+}

@@ -1,0 +1,274 @@
+package node
+
+import (
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/internal/bootstrap"
+	"github.com/roundtabledb/roundtable/cluster/internal/catalogrpc"
+	"github.com/roundtabledb/roundtable/cluster/internal/discovery"
+	"github.com/roundtabledb/roundtable/cluster/internal/handshake"
+	"github.com/roundtabledb/roundtable/cluster/internal/jobs"
+	"github.com/roundtabledb/roundtable/cluster/internal/readiness"
+	"github.com/roundtabledb/roundtable/cluster/internal/rebalance"
+	"github.com/roundtabledb/roundtable/cluster/internal/reconcile"
+	"github.com/roundtabledb/roundtable/cluster/internal/rollback"
+	"github.com/roundtabledb/roundtable/cluster/internal/status"
+	"github.com/roundtabledb/roundtable/cluster/internal/tables"
+	"github.com/roundtabledb/roundtable/cluster/internal/topology"
+	"github.com/roundtabledb/roundtable/cluster/internal/version"
+	"github.com/roundtabledb/roundtable/cluster/transport"
+)
+
+// components holds the parts of a node that live in cluster/internal.
+type components struct {
+	discovery      *discovery.Directory
+	versions       *version.Manager
+	detector       *rollback.Detector
+	replacer       *handshake.DiskReplacer
+	gate           *handshake.Gate
+	topology       *topology.Planner
+	status         *status.Collector
+	sizes          *status.Sizes
+	catalogClient  *catalogrpc.Client
+	catalogServer  *catalogrpc.Server
+	joiner         *bootstrap.Joiner
+	repairer       *rollback.Repairer
+	reconciler     *reconcile.Reconciler
+	readiness      *readiness.Monitor
+	tables         *tables.Manager
+	rebalancer     *rebalance.Rebalancer
+	leaderBalancer *rebalance.LeaderBalancer
+	jobs           *jobs.Runner
+}
+
+// lateSource breaks a cycle: the catalog must exist before the groups open, and its source needs
+// them. Source is set before Catalog.Follow.
+type lateSource struct{ catalog.Source }
+
+// wireTransport creates the transport and what its callbacks need. It precedes the groups, which
+// send messages as soon as they open.
+func (n *Node) wireTransport() {
+	n.transport = transport.New(transport.Options{
+		Self:    n.config.ID,
+		Dial:    n.config.Dial,
+		Peers:   n.config.Peers,
+		Resolve: n.AddressOf,
+		Logger:  n.logger,
+		Tap:     n.config.Tap,
+
+		// These components need the transport, so they are looked up at the time of the call.
+		Greeting: func() transport.Greeting { return n.gate.Greeting() },
+		Admit:    func(g transport.Greeting) error { return n.gate.Admit(g) },
+		Recall:   func(id cluster.NodeID) transport.Life { return n.detector.LastSeen(id) },
+		Reminded: func(by cluster.NodeID, l transport.Life) { n.detector.Observe(by, l) },
+
+		Refused:  n.refused,
+		Instance: n.process,
+		Position: n.log.Position,
+	})
+	n.wireHandshake()
+}
+
+func (n *Node) wireHandshake() {
+	n.discovery = discovery.New(discovery.Options{
+		ID:        n.config.ID,
+		Address:   n.config.Address,
+		Identity:  n.identity,
+		Catalog:   n.catalog,
+		Transport: n.transport,
+		Gossip:    n.gossipPool,
+		Fatal:     n.config.Fatal,
+		Logger:    n.logger,
+	})
+	n.versions = version.New(version.Options{
+		Identity: n.identity,
+		Catalog:  n.catalog,
+		Fatal:    n.config.Fatal,
+		Logger:   n.logger,
+	})
+	n.detector = rollback.NewDetector(rollback.DetectorOptions{
+		ID:        n.config.ID,
+		Process:   n.process,
+		Identity:  n.identity,
+		Catalog:   n.catalog,
+		Transport: n.transport,
+		Log:       n.log,
+		Fatal:     n.config.Fatal,
+		Logger:    n.logger,
+	})
+	n.replacer = handshake.NewDiskReplacer(handshake.DiskReplacerOptions{
+		ID:        n.config.ID,
+		Region:    n.config.Region,
+		Catalog:   n.catalog,
+		Discovery: n.discovery,
+		Logger:    n.logger,
+	})
+	n.gate = handshake.NewGate(handshake.GateOptions{
+		ID:         n.config.ID,
+		Region:     n.config.Region,
+		Cluster:    n.config.Cluster,
+		Address:    n.config.Address,
+		MaxVersion: n.config.Level,
+		Expect:     n.config.Expect,
+		Recovering: n.config.survive != nil,
+		Identity:   n.identity,
+		Catalog:    n.catalog,
+		Transport:  n.transport,
+		Discovery:  n.discovery,
+		Replacer:   n.replacer,
+		Fatal:      n.config.Fatal,
+	})
+}
+
+func (n *Node) gossipPool() discovery.Gossip {
+	if members := n.members.Load(); members != nil {
+		return members
+	}
+	return nil
+}
+
+func (n *Node) wireStatus() {
+	n.topology = topology.New(topology.Options{
+		MultiRegion:   n.config.Lent,
+		IgnoreRegions: n.config.Faults.IgnoreRegions,
+		Partitions:    n.config.Partitions,
+		Discovery:     n.discovery,
+	})
+	n.status = status.New(status.Options{
+		ID:            n.config.ID,
+		Region:        n.config.Region,
+		Zone:          n.config.Zone,
+		Address:       n.config.Address,
+		InMemory:      n.config.InMemory,
+		BinaryVersion: n.config.Version,
+		MaxVersion:    n.config.Level,
+		EncryptionKey: n.Encryption(),
+		Catalog:       n.catalog,
+		Host:          n.host,
+		Transport:     n.transport,
+		Clock:         n.clock,
+		Maintenance:   n.maintenance,
+		Topology:      n.topology,
+		Logger:        n.logger,
+	})
+	n.sizes = status.NewSizes(status.SizesOptions{
+		Host:   n.host,
+		Status: n.status,
+	})
+}
+
+func (n *Node) wireCatalog() {
+	n.catalogClient = catalogrpc.NewClient(catalogrpc.ClientOptions{
+		ID:         n.config.ID,
+		Recovering: n.config.survive != nil,
+		Host:       n.host,
+		Transport:  n.transport,
+		Dispatcher: n.dispatcher,
+		Discovery:  n.discovery,
+	})
+	n.catalogServer = catalogrpc.NewServer(catalogrpc.ServerOptions{
+		ID:      n.config.ID,
+		Catalog: n.catalog,
+		Host:    n.host,
+		Go:      n.task,
+	})
+	n.source.Source = n.catalogClient
+}
+
+func (n *Node) wireMembership() {
+	n.joiner = bootstrap.New(bootstrap.Options{
+		ID:         n.config.ID,
+		Region:     n.config.Region,
+		Zone:       n.config.Zone,
+		Address:    n.config.Address,
+		MaxVersion: n.config.Level,
+		Process:    n.process,
+		Expect:     n.config.Expect,
+		JoinOnly:   n.config.JoinOnly,
+		Identity:   n.identity,
+		Catalog:    n.catalog,
+		Host:       n.host,
+		Transport:  n.transport,
+		Clock:      n.clock,
+		Discovery:  n.discovery,
+		Versions:   n.versions,
+		Detector:   n.detector,
+		Closed:     n.ctx.Done(),
+		Go:         n.task,
+		Fatal:      n.config.Fatal,
+		Logger:     n.logger,
+	})
+	n.repairer = rollback.NewRepairer(rollback.RepairerOptions{
+		Catalog:       n.catalog,
+		Host:          n.host,
+		Dispatcher:    n.dispatcher,
+		Detector:      n.detector,
+		Joiner:        n.joiner,
+		CatalogClient: n.catalogClient,
+		Go:            n.task,
+		Fatal:         n.config.Fatal,
+		Logger:        n.logger,
+	})
+	n.reconciler = reconcile.New(reconcile.Options{
+		ID:        n.config.ID,
+		Catalog:   n.catalog,
+		Host:      n.host,
+		Discovery: n.discovery,
+		Versions:  n.versions,
+		Repairer:  n.repairer,
+		Gate:      n.gate,
+		Status:    n.status,
+		Logger:    n.logger,
+	})
+	n.readiness = readiness.New(readiness.Options{
+		ID:       n.config.ID,
+		Region:   n.config.Region,
+		Catalog:  n.catalog,
+		Host:     n.host,
+		Repairer: n.repairer,
+		Gate:     n.gate,
+		Status:   n.status,
+	})
+}
+
+func (n *Node) wireJobs() {
+	n.tables = tables.New(tables.Options{
+		Region:      n.config.Region,
+		MultiRegion: n.config.Lent,
+		Identity:    n.identity,
+		Catalog:     n.catalog,
+		Dispatcher:  n.dispatcher,
+		Router:      n.router,
+		Clock:       n.clock,
+		Topology:    n.topology,
+		Logger:      n.logger,
+	})
+	n.rebalancer = rebalance.New(rebalance.Options{
+		Region:       n.config.Region,
+		MultiRegion:  n.config.Lent,
+		ReplaceAfter: n.config.ReplaceAfter,
+		Catalog:      n.catalog,
+		Host:         n.host,
+		Discovery:    n.discovery,
+		Topology:     n.topology,
+		Status:       n.status,
+		Logger:       n.logger,
+	})
+	n.leaderBalancer = rebalance.NewLeaderBalancer(rebalance.LeaderBalancerOptions{
+		ID:         n.config.ID,
+		Leaders:    n.config.Leaders,
+		Catalog:    n.catalog,
+		Host:       n.host,
+		Dispatcher: n.dispatcher,
+		Discovery:  n.discovery,
+		Logger:     n.logger,
+	})
+	n.jobs = jobs.New(jobs.Options{
+		Catalog:    n.catalog,
+		Host:       n.host,
+		Versions:   n.versions,
+		Rebalancer: n.rebalancer,
+		Tables:     n.tables,
+		Logger:     n.logger,
+	})
+}

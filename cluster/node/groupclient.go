@@ -1,0 +1,46 @@
+package node
+
+import (
+	"context"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/dispatch"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/machine"
+)
+
+// GroupClient sends requests to one group, wherever its peers are at the time.
+type GroupClient struct {
+	node *Node
+	id   cluster.GroupID
+}
+
+// GroupClient returns a client for a group of the node's cluster.
+func (n *Node) GroupClient(id cluster.GroupID) GroupClient { return GroupClient{n, id} }
+
+func (c GroupClient) target() (dispatch.Target, error) {
+	p, ok := c.node.catalog.State().Groups[c.id]
+	if !ok {
+		return dispatch.Target{}, storage.Errorf(storage.ResourceNotFound, "group %d not found", c.id)
+	}
+	return dispatch.Target{Group: p.Group, Peers: p.Peers}, nil
+}
+
+// Execute carries out one command, exactly once.
+func (c GroupClient) Execute(ctx context.Context, cmd *command.Command) (command.Result, error) {
+	t, err := c.target()
+	if err != nil {
+		return command.Result{}, err
+	}
+	return c.node.dispatcher.Execute(ctx, t, cmd)
+}
+
+// Export reads the next batch of a copy.
+func (c GroupClient) Export(ctx context.Context, req machine.ExportRequest) (machine.Export, error) {
+	t, err := c.target()
+	if err != nil {
+		return machine.Export{}, err
+	}
+	return c.node.dispatcher.Export(ctx, t, req)
+}

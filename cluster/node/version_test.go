@@ -1,0 +1,66 @@
+package node_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+// awaitLevel waits until the region's catalog names a level, and for as long as other
+// jobs may take to raise it further.
+func (r *region) awaitLevel(at cluster.NodeID, want command.Level) {
+	r.t.Helper()
+	ctx, cancel := context.WithTimeout(r.t.Context(), time.Minute)
+	defer cancel()
+	n := r.nodes[at]
+	if _, err := n.Catalog().Await(ctx, func(s *catalog.State) bool { return s.Region.Level >= want }); err != nil {
+		r.t.Fatalf("the region writes by level %d, want %d", n.Catalog().State().Region.Level, want)
+	}
+	<-time.After(10 * time.Second)
+	if got := n.Catalog().State().Region.Level; got != want {
+		r.t.Fatalf("the region writes by level %d, want %d", got, want)
+	}
+}
+
+// TestLevelWaitsForEveryNode: entries of a new kind are written when all nodes read
+// them, and one that does not cannot join after that.
+func TestLevelWaitsForEveryNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRegion(t)
+		defer r.stopAll()
+		const old, next = command.FirstLevel, command.FirstLevel + 1
+		r.levels = map[cluster.NodeID]command.Level{"a": next, "b": next, "c": old}
+		r.start(3, "a", "b", "c")
+		r.awaitLevel("a", old)
+		// It is down, not gone.
+		r.stop("c")
+		r.awaitLevel("a", old)
+		r.levels["c"] = next
+		r.start(3, "c")
+		r.awaitLevel("c", next)
+
+		for id, n := range r.nodes {
+			if got := n.Level(); got != next {
+				t.Errorf("node %s writes by level %d, want %d", id, got, next)
+			}
+		}
+		r.levels["d"] = old
+		r.refused("d", "supports up to version 1")
+		r.stop("b")
+		r.levels["b"] = old
+		if _, err := r.open("b", 3); err == nil || !strings.Contains(err.Error(), "supports up to version 1") {
+			t.Errorf("a node that went back to an older program opens its disk: %v", err)
+		}
+		r.levels["b"] = next
+		r.start(3, "b")
+		if got := r.nodes["b"].Catalog().State().Region.Level; got != next {
+			t.Errorf("the level fell to %d", got)
+		}
+	})
+}
