@@ -1,0 +1,43 @@
+package bootstrap
+
+import (
+	"encoding/json"
+	"testing"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+func TestOnlyOneMemberSetIsAccepted(t *testing.T) {
+	o := Options{ID: "a", Identity: clustertest.Identity(t), JoinOnly: true}
+	first := request{InitialMembers: []cluster.NodeID{"a", "b"}, RegionID: "one"}
+	clustertest.WantError(t, New(o).accept(first), "only joins")
+	o.JoinOnly = false
+	clustertest.Must(t, New(o).accept(first))
+	clustertest.Must(t, New(o).accept(first))
+	clustertest.WantError(t, New(o).accept(request{InitialMembers: []cluster.NodeID{"a", "c"}}), "already agreed")
+	if got, want := o.Identity.Read().RegionID, ""; got != want {
+		t.Errorf("region id before the commit = %q, want %q", got, want)
+	}
+}
+
+func TestRequestWireFormat(t *testing.T) {
+	text, err := json.Marshal(request{InitialMembers: []cluster.NodeID{"a"}, RegionID: "one"})
+	clustertest.Must(t, err)
+	if got, want := string(text), `{"founders":["a"],"regionId":"one","commit":false}`; got != want {
+		t.Errorf("request = %q, want %q", got, want)
+	}
+}
+
+func TestRegisterRefusesWrongDisks(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+		o := Options{ID: "a", MaxVersion: command.NewestLevel, Identity: clustertest.Identity(t), Catalog: c}
+		clustertest.WantError(t, New(o).register(t.Context()), "known with another disk")
+		clustertest.Update(t, c, func(x *catalog.Txn) {
+			x.PutDeparture(&catalog.Departure{Store: o.Identity.Read().Store, Why: catalog.Removed, Done: true})
+		})
+		clustertest.WantError(t, New(o).register(t.Context()), "was removed")
+	})
+}

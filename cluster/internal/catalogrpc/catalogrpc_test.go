@@ -1,0 +1,48 @@
+package catalogrpc
+
+import (
+	"context"
+	"testing"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/transport"
+)
+
+type noPeers struct{}
+
+func (noPeers) Group(cluster.GroupID) (*group.Group, bool) { return nil, false }
+
+// loopback calls a server directly. With unpaged set, it acts like a release without paging.
+type loopback struct {
+	server  *Server
+	unpaged bool
+}
+
+func (l loopback) CallWait(_ context.Context, _ cluster.NodeID, _ transport.Lane, _ transport.Method, g cluster.GroupID, body []byte) (reply []byte, err error) {
+	if l.unpaged && len(body) != 8 {
+		body = nil
+	}
+	l.server.Serve("a", g, body, func(b []byte, e error) { reply, err = b, e })
+	return reply, err
+}
+
+func TestWatchNode(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+		server := NewServer(ServerOptions{Catalog: c, Host: noPeers{}, Go: func(f func(context.Context)) { f(t.Context()) }})
+		for _, unpaged := range []bool{false, true} {
+			client := NewClient(ClientOptions{Transport: loopback{server, unpaged}})
+			delta, err := client.WatchNode(t.Context(), "b", 0)
+			clustertest.Must(t, err)
+			s, err := delta.State()
+			clustertest.Must(t, err)
+			if got := len(s.Nodes); got != 3 {
+				t.Errorf("nodes = %d, want 3", got)
+			}
+			_, err = client.WatchNode(t.Context(), "b", c.State().Revision)
+			clustertest.WantError(t, err, "not in contact with the leader")
+		}
+	})
+}

@@ -1,0 +1,52 @@
+package discovery
+
+import (
+	"testing"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/member"
+	"github.com/roundtabledb/roundtable/cluster/transport"
+)
+
+type fakeNetwork struct {
+	Gossip
+	nodes []member.Meta
+	heard transport.Greeting
+}
+
+func (f *fakeNetwork) Nodes() []member.Meta                            { return f.nodes }
+func (f *fakeNetwork) Latest(cluster.NodeID) (member.Meta, bool)       { return f.nodes[0], true }
+func (f *fakeNetwork) Heard(cluster.NodeID) (transport.Greeting, bool) { return f.heard, true }
+
+func TestResolvePrefersTheLatestStart(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+		clustertest.Update(t, c, func(x *catalog.Txn) {
+			x.PutNode(&catalog.Node{ID: "b", Address: "catalog", Boot: 5})
+		})
+		for want, boots := range map[string][2]uint64{"catalog": {4, 4}, "gossip": {6, 5}, "handshake": {6, 6}} {
+			f := &fakeNetwork{nodes: []member.Meta{{PeerAddr: "gossip", Boot: boots[0]}}, heard: transport.Greeting{Address: "handshake", Boot: boots[1]}}
+			address, _ := New(Options{Identity: clustertest.Identity(t), Catalog: c, Transport: f, Gossip: func() Gossip { return f }}).Resolve("b")
+			if got := address; got != want {
+				t.Errorf("address = %v, want %v", got, want)
+			}
+		}
+	})
+}
+
+func TestNewNodeJoinsNeitherOfTwoRegions(t *testing.T) {
+	peers := []cluster.PeerID{{Node: "b"}}
+	f := &fakeNetwork{nodes: []member.Meta{{RegionID: "one", Catalog: peers}, {RegionID: "two", Catalog: peers}}}
+	dir := New(Options{Identity: clustertest.Identity(t), Gossip: func() Gossip { return f }, Logger: clustertest.Logger})
+	if got := len(dir.announcedCatalog()); got != 0 {
+		t.Errorf("peers with two regions = %d, want 0", got)
+	}
+	f.nodes = f.nodes[:1]
+	if got := len(dir.announcedCatalog()); got != 1 {
+		t.Errorf("peers with one region = %d, want 1", got)
+	}
+	if got, want := dir.RegionID(), "one"; got != want {
+		t.Errorf("region id = %q, want %q", got, want)
+	}
+}

@@ -1,0 +1,52 @@
+package readiness
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/internal/status"
+)
+
+// lagging reports that b leads and that one node is behind.
+type lagging struct {
+	node   cluster.NodeID
+	voters []cluster.PeerID
+}
+
+func (l lagging) Voters(cluster.GroupID) ([]cluster.PeerID, error) { return l.voters, nil }
+
+func (l lagging) Region(context.Context) (all []status.Node) {
+	for _, v := range l.voters {
+		p := status.Peer{Group: cluster.CatalogGroup, Leads: v.Node == "b", Applied: 10}
+		if v.Node == l.node {
+			p.Applied = 3
+		}
+		all = append(all, status.Node{ID: v.Node, Peers: []status.Peer{p}})
+	}
+	return all
+}
+
+func TestCatchUpGivesUpOnlyOnOtherNodes(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+		for _, tt := range []struct {
+			node  cluster.NodeID
+			after time.Duration
+			want  string
+		}{
+			{"", time.Second, ""},
+			{"c", remoteTimeout / 2, "node c lags 7"},
+			{"c", 2 * remoteTimeout, ""},
+			{"a", 2 * remoteTimeout, "node a lags 7"},
+		} {
+			mon := New(Options{ID: "a", Catalog: c, Status: lagging{tt.node, c.State().Groups[cluster.CatalogGroup].Peers}})
+			ctx, cancel := context.WithTimeout(t.Context(), tt.after)
+			mon.catchUp(ctx, remoteTimeout)
+			cancel()
+			clustertest.WantError(t, mon.lag, tt.want)
+		}
+	})
+}

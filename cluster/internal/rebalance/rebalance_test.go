@@ -1,0 +1,93 @@
+package rebalance
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/internal/status"
+	"github.com/roundtabledb/roundtable/cluster/internal/topology"
+)
+
+type fakeCluster struct {
+	Host
+	survey status.Survey
+}
+
+func (*fakeCluster) TightNode(cluster.NodeID) bool                                { return false }
+func (f *fakeCluster) SurveyGroups(context.Context, *catalog.State) status.Survey { return f.survey }
+
+var healthy = status.Survey{Settled: map[cluster.GroupID]bool{cluster.CatalogGroup: true}}
+
+// newRebalancer sees node c as down.
+func newRebalancer(c *catalog.Catalog, f *fakeCluster) *Rebalancer {
+	live := clustertest.Live{"a", "b", "d"}
+	return New(Options{
+		ReplaceAfter: time.Minute, Catalog: c, Host: f, Status: f, Discovery: live,
+		Topology: topology.New(topology.Options{Discovery: live}), Logger: clustertest.Logger,
+	})
+}
+
+func TestReplacementReportsOnlyALastingLossOfQuorum(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+		f := new(fakeCluster)
+		rb := newRebalancer(c, f)
+		clustertest.Update(t, c, func(x *catalog.Txn) {
+			x.PutDeparture(&catalog.Departure{Node: "c", Store: "disk-c", Why: catalog.Replaced, By: "new"})
+		})
+		for _, step := range []struct {
+			after     time.Duration
+			survey    status.Survey
+			err, disk string
+		}{
+			{0, status.Survey{Stale: true}, "", "disk-c"},
+			{time.Second, status.Survey{}, "", "disk-c"},
+			{electionGrace, status.Survey{}, "no majority", "disk-c"},
+			{0, status.Survey{Stale: true}, "outdated catalog", "disk-c"},
+			{0, healthy, "", "new"},
+		} {
+			time.Sleep(step.after)
+			f.survey = step.survey
+			clustertest.WantError(t, rb.Rebalance(t.Context(), c.State()), step.err)
+			if got := c.State().Nodes["c"].Store; got != step.disk {
+				t.Errorf("disk = %v, want %v", got, step.disk)
+			}
+		}
+	})
+}
+
+func TestRemovalWaitsUntilTheNodeIsNotNeeded(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+		rb := newRebalancer(c, &fakeCluster{survey: healthy})
+		clustertest.WantError(t, rb.Decommission(t.Context(), "c", catalog.Removed, false), "--fewer-peers")
+		clustertest.Must(t, rb.Decommission(t.Context(), "c", catalog.Removed, true))
+		for _, needed := range []bool{true, true, false} {
+			rb.DelayRemoval(func(cluster.NodeID) bool { return needed })
+			clustertest.Must(t, rb.Rebalance(t.Context(), c.State()))
+			if got := c.State().Nodes["c"] != nil; got != needed {
+				t.Errorf("registered = %v, want %v", got, needed)
+			}
+		}
+	})
+}
+
+func TestPeersLeaveANodeThatStaysDown(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+		rb := newRebalancer(c, &fakeCluster{survey: healthy})
+		clustertest.Update(t, c, func(x *catalog.Txn) {
+			x.PutNode(&catalog.Node{ID: "d", Store: "disk-d"})
+		})
+		for _, want := range []string{"[a b c]", "[a b c]", "[a b d]"} {
+			rb.TrackNodes(c.State())
+			clustertest.Must(t, rb.Rebalance(t.Context(), c.State()))
+			if got := fmt.Sprint(c.State().Groups[cluster.CatalogGroup].Nodes()); got != want {
+				t.Errorf("peers = %v, want %v", got, want)
+			}
+			time.Sleep(30 * time.Second)
+		}
+	})
+}

@@ -1,0 +1,58 @@
+package recovery
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/host"
+	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
+)
+
+func TestRewriteChangesTheRegionIDLast(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+		clustertest.Update(t, c, func(x *catalog.Txn) {
+			x.PutRegion(&catalog.Region{ID: "old"})
+		})
+		rb := NewRebuilder(RebuilderOptions{ID: "a", Identity: clustertest.Identity(t)})
+		clustertest.Must(t, rb.opts.Identity.Update(func(f *datadir.Record) { f.Recovering = "new" }))
+		for _, want := range []string{"old", "new"} {
+			clustertest.Update(t, c, func(x *catalog.Txn) {
+				rb.rewrite(x)
+			})
+			if got := c.State().Region.ID; got != want {
+				t.Errorf("region id = %v, want %v", got, want)
+			}
+			if got, want := fmt.Sprint(c.State().Groups[cluster.CatalogGroup].Nodes()), "[a]"; got != want {
+				t.Errorf("peers = %q, want %q", got, want)
+			}
+		}
+		if s := c.State(); len(s.Nodes) != 1 || len(s.Region.LeftStores) != 2 || !slices.Contains(s.Region.Former, "old") {
+			t.Errorf("the lost nodes are not excluded: %v, %+v", s.NodeIDs(), s.Region)
+		}
+	})
+}
+
+func TestBeginPlanKeepsOnlyTheBestCopies(t *testing.T) {
+	a, b := cluster.PeerID{Node: "a"}, cluster.PeerID{Node: "b"}
+	plan := Plan([]*Inventory{
+		{Node: "a", Copies: []Copy{{Group: 5, Peer: a, Term: 2}, {Group: 6, Peer: a, Term: 1}}},
+		{Node: "b", Copies: []Copy{{Group: 5, Peer: b, Term: 1}, {Group: 6, Peer: b, Term: 2}}},
+	}, nil)
+	id, peers := clustertest.Identity(t), make([]host.Survivor, 3)
+	for i := range peers {
+		peers[i].Group, peers[i].Peer = cluster.GroupID(5+i), a
+	}
+	clustertest.Must(t, BeginPlan(id, plan, peers))
+	for _, p := range peers {
+		if p.Discard == (p.Group == 5) {
+			t.Errorf("group %v: discard = %t", p.Group, p.Discard)
+		}
+	}
+	if got := id.Read().Recovering; got != plan.ID {
+		t.Errorf("recovery in progress = %v, want %v", got, plan.ID)
+	}
+}

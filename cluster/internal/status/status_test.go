@@ -1,0 +1,60 @@
+package status
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/transport"
+)
+
+type reports map[cluster.NodeID]Node
+
+func (r reports) CallWait(_ context.Context, to cluster.NodeID, _ transport.Lane, _ transport.Method, _ cluster.GroupID, _ []byte) ([]byte, error) {
+	if report, ok := r[to]; ok {
+		return json.Marshal(report)
+	}
+	return nil, errors.New("unreachable")
+}
+
+func TestSurveyGroups(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+		r := reports{"a": {ID: "a", Reachable: true, Catalog: c.State().Revision, Peers: []Peer{{Group: 5, Leads: true}, {Group: 6, Leads: true, Changing: true}, {Group: 7}}}}
+		col := New(Options{Catalog: c, Transport: r})
+		if s := col.SurveyGroups(t.Context(), c.State()); s.Stale || !s.Settled[5] || !s.Changing[6] || s.HasLeader(7) {
+			t.Errorf("survey = %+v", s)
+		}
+		r["b"] = Node{ID: "b", Reachable: true}
+		if s := col.SurveyGroups(t.Context(), c.State()); !s.Stale || s.HasLeader(5) {
+			t.Errorf("survey with an outdated node = %+v", s)
+		}
+	})
+}
+
+func TestSizeCache(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+		r := reports{"a": {Peers: []Peer{{Group: 5, Items: 1}}}, "b": {Peers: []Peer{{Group: 5, Items: 2, Leads: true}}}}
+		sz := NewSizes(SizesOptions{Status: New(Options{Catalog: c, Transport: r})})
+		if got := sz.remote(t.Context())[5].items; got != 2 {
+			t.Errorf("items at the leader = %d, want 2", got)
+		}
+		delete(r, "b")
+		if got := sz.remote(t.Context())[5].items; got != 2 {
+			t.Errorf("cached items = %d, want 2", got)
+		}
+		time.Sleep(sizeTTL)
+		if got := sz.remote(t.Context())[5].items; got != 1 {
+			t.Errorf("refreshed items = %d, want 1", got)
+		}
+		clear(r)
+		time.Sleep(sizeTTL)
+		if got := sz.remote(t.Context())[5].items; got != 1 {
+			t.Errorf("items while all nodes are down = %d, want 1", got)
+		}
+	})
+}

@@ -1,0 +1,73 @@
+package tables
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/dispatch"
+	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/internal/topology"
+	"github.com/roundtabledb/roundtable/cluster/router"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/machine"
+	"github.com/roundtabledb/roundtable/storage/schema"
+)
+
+// fakePartitions answers every request with err.
+type fakePartitions struct {
+	Dispatcher
+	err error
+}
+
+func (f *fakePartitions) Get(context.Context, dispatch.Target, []byte, bool) (machine.Stored, error) {
+	return machine.Stored{}, f.err
+}
+
+func (f *fakePartitions) ExecuteAll(context.Context, []router.TableCommand) []router.Outcome {
+	return []router.Outcome{{Err: f.err}}
+}
+
+type wallClock struct{}
+
+func (wallClock) Now() (time.Time, error) { return time.Now(), nil }
+
+func TestLifecycleWithUnavailablePartitions(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+		clustertest.Update(t, c, func(x *catalog.Txn) {
+			x.PutRegion(&catalog.Region{Level: command.NewestLevel})
+		})
+		down := errors.New("no leader")
+		f := &fakePartitions{err: down}
+		tm := New(Options{
+			Region: "eu", Identity: clustertest.Identity(t), Catalog: c, Dispatcher: f, Router: f, Clock: wallClock{},
+			Topology: topology.New(topology.Options{Discovery: clustertest.Live{}}), Logger: clustertest.Logger,
+		})
+		for _, want := range []string{"", "already exists"} {
+			_, err := tm.Create(t.Context(), &catalog.Table{Table: schema.Table{Name: "orders"}})
+			clustertest.WantError(t, err, want)
+		}
+		table := func() *catalog.Table { return c.State().Tables["orders"] }
+		clustertest.Must(t, tm.Advance(t.Context(), table()))
+		if got := table().Status; got != catalog.Creating {
+			t.Errorf("status without leaders = %v, want %v", got, catalog.Creating)
+		}
+		f.err = nil
+		clustertest.Must(t, tm.Advance(t.Context(), table()))
+		if got := table().Status; got != catalog.Active {
+			t.Errorf("status with leaders = %v, want %v", got, catalog.Active)
+		}
+
+		f.err = down
+		_, err := tm.Update(t.Context(), "orders", func(x *catalog.Table) error { x.Status = catalog.Deleting; return nil })
+		clustertest.Must(t, err)
+		clustertest.WantError(t, tm.Advance(t.Context(), table()), "no leader")
+		time.Sleep(forceDropAfter)
+		clustertest.Must(t, tm.Advance(t.Context(), table()))
+		if got := len(c.State().Tables) + len(tm.dropping); got != 0 {
+			t.Errorf("records left = %d, want 0", got)
+		}
+	})
+}
