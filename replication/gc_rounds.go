@@ -33,7 +33,7 @@ func (r *Replicator) beginTurns(ctx context.Context) {
 	missing := false
 	for p := range r.led() {
 		if err := r.beginTurn(ctx, p.partition, p.table); err != nil {
-			r.config.Logger.Debug("replication: a turn does not begin, will try again", "table", p.table.Name, "group", p.group, "error", err)
+			r.config.Logger.Debug("replication: failed to start a tombstone GC round, will retry", "table", p.table.Name, "group", p.group, "error", err)
 			return
 		}
 		// With a node missing, others are likely to wait for the same one.
@@ -48,7 +48,7 @@ func (r *Replicator) beginTurn(ctx context.Context, p sender.Partition, t *catal
 	self := t.Global.Members[r.config.Self.Region]
 	last := p.Meta().Turns.Last
 	if last < self.Turn.After {
-		r.config.Logger.Warn("replication: this region has lost what it had, and will be filled again", "table", t.Name, "turn", last, "of", self.Turn.After)
+		r.config.Logger.Warn("replication: this region was rolled back and will be backfilled again", "table", t.Name, "gc_round", last, "expected_gc_round", self.Turn.After)
 		return r.tables.Refill(ctx, t.Global.ID, r.config.Self.Region, self.Version)
 	}
 	if self.Turn.Began == self.Turn.Base || last >= self.Turn.Began {

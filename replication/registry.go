@@ -55,7 +55,7 @@ func (r registry) Meet(ctx context.Context, there link.Identity) error {
 		return err
 	}
 	if there.Knows != "" && there.Knows != id && !slices.Contains(r.catalog.State().Region.Former, there.Knows) {
-		return storage.Validationf("region %s belongs to another deployment, or has not heard that this region was founded anew: it knows this region by the id %s, which is %s", there.Region, there.Knows, id)
+		return storage.Validationf("region %s belongs to another deployment, or has not learned that this region was bootstrapped again: it expects region ID %s, but the ID is %s", there.Region, there.Knows, id)
 	}
 	if r.Known(there.Region) == there.RegionID {
 		return nil
@@ -69,7 +69,7 @@ func (r registry) Meet(ctx context.Context, there link.Identity) error {
 			case known.ID == there.RegionID:
 				return nil
 			case slices.Contains(known.Former, there.RegionID):
-				return storage.Validationf("region %s was founded anew and has the id %s now: this is the one before it, with the id %s. It still answers its own clients, so copy from it what the others lack, and stop it",
+				return storage.Validationf("region %s was bootstrapped again and now has ID %s; this is its former cluster, with ID %s. It still serves its own clients: copy any data that the other regions lack from it, then stop it",
 					there.Region, known.ID, there.RegionID)
 			}
 			anew = true
@@ -79,7 +79,7 @@ func (r registry) Meet(ctx context.Context, there link.Identity) error {
 		return nil
 	})
 	if err == nil && anew {
-		r.logger.Warn("replication: a region was founded anew under its old name, and gets back its replicas of global tables", "region", there.Region, "id", there.RegionID)
+		r.logger.Warn("replication: a remote region was bootstrapped again under the same name; its replicas of global tables will be backfilled", "remote_region", there.Region, "id", there.RegionID)
 	}
 	return err
 }

@@ -57,7 +57,7 @@ func TestRegistry(t *testing.T) {
 		if got := r.Known("us"); got != "three" {
 			t.Errorf("the region that was founded anew is known as %q", got)
 		}
-		if !strings.Contains(said.String(), "founded anew") || strings.Count(said.String(), "\n") != 1 {
+		if !strings.Contains(said.String(), "bootstrapped again") || strings.Count(said.String(), "\n") != 1 {
 			t.Errorf("the log says %q, want one line about the region that was founded anew", &said)
 		}
 		meet("the one before it", link.Identity{Region: "us", RegionID: "one", Knows: "home"}, storage.Validation)

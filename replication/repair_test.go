@@ -27,7 +27,7 @@ func (m *mends) Enabled(_ context.Context, l slog.Level) bool { return l >= slog
 func (m *mends) WithAttrs([]slog.Attr) slog.Handler           { return m }
 
 func (m *mends) Handle(_ context.Context, r slog.Record) error {
-	if strings.Contains(r.Message, "lacked items") {
+	if strings.Contains(r.Message, "repair restored items") {
 		r.Attrs(func(a slog.Attr) bool {
 			if a.Key == "count" {
 				m.n.Add(int64(a.Value.Uint64()))

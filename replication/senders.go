@@ -142,7 +142,7 @@ func (r *Replicator) startLocked(at route, p plan) *sender.Sender {
 	case slices.Contains(p.table.Paused, at.remote):
 		l = unlinked{fmt.Errorf("replication with region %s is paused", at.remote)}
 	case r.returns(p.table.Global):
-		l = unlinked{fmt.Errorf("this region is filled again, and ships nothing before that")}
+		l = unlinked{fmt.Errorf("this region sends no changes until it has been backfilled again")}
 	}
 	return sender.Start(sender.Options{
 		Partition:  p.partition,
@@ -204,7 +204,7 @@ func (r *Replicator) forget(ctx context.Context) {
 	defer cancel()
 	for p := range r.led() {
 		if err := forgetAt(ctx, p.partition, p.table.Global); err != nil && ctx.Err() == nil {
-			r.config.Logger.Warn("replication: a region that left is still remembered, will try again", "table", p.table.Name, "group", p.group, "error", err)
+			r.config.Logger.Warn("replication: failed to delete the cursor of a removed region, will retry", "table", p.table.Name, "group", p.group, "error", err)
 		}
 	}
 }

@@ -40,7 +40,7 @@ func (r *Replicator) collect(ctx context.Context) {
 				continue
 			}
 			if err := r.collectAt(ctx, p.table, p.group); err != nil && ctx.Err() == nil {
-				r.config.Logger.Info("replication: tombstones are left, will try again", "table", p.table.Name, "group", p.group, "error", err)
+				r.config.Logger.Info("replication: tombstone GC failed, will retry", "table", p.table.Name, "group", p.group, "error", err)
 				delete(looked.at, uint64(p.group))
 			}
 		}

@@ -209,7 +209,7 @@ func (s *sweeper) run() {
 		}
 		more, err := s.sweep(sweepPortion)
 		if err != nil {
-			s.fatal(fmt.Errorf("host: delete what is no longer used: %w", err))
+			s.fatal(fmt.Errorf("host: delete obsolete data: %w", err))
 			<-s.stop
 			return
 		}

@@ -379,7 +379,7 @@ func (c *confirmer) tick() {
 	c.carryOut(e)
 }
 
-var errNoQuorum = storage.Errorf(storage.Unavailable, "host: no quorum of the partition's peers answers")
+var errNoQuorum = storage.Errorf(storage.Unavailable, "host: no quorum of the partition's peers is reachable")
 
 // close ends all reads. None comes after.
 func (c *confirmer) close() {

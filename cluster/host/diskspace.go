@@ -146,9 +146,9 @@ func (s *spacer) log(space engine.Space, room engine.Room) {
 	case room == engine.Low:
 		words = "the disk is filling up: add space or delete items before writes are refused"
 	case room == engine.Tight:
-		words = "the disk is nearly full: what grows is refused where other nodes have no room either"
+		words = "the disk is nearly full: partitions without a quorum of nodes with free space refuse writes that add data; add space or delete items"
 	default:
-		words = "the disk is full: only deletions are taken, and nothing where other nodes have room"
+		words = "the disk is full: this node accepts only deletes, and stops replicating partitions that have a quorum with free space elsewhere; add space"
 	}
 	s.last = room
 	s.host.opts.Logger.Log(context.Background(), level, words, "freeMiB", space.Free>>20, "ofMiB", space.Total>>20)
@@ -259,7 +259,7 @@ func (s *spacer) handOver(g *group.Group, to []cluster.PeerID) {
 			continue
 		}
 		if err := g.TransferLeadershipTo(ctx, peer); err != nil {
-			s.host.opts.Logger.Info("a leader stays on a disk that is nearly full", "group", g.ID(), "error", err)
+			s.host.opts.Logger.Info("failed to transfer leadership away from a nearly full disk", "group", g.ID(), "error", err)
 		}
 		return
 	}

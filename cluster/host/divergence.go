@@ -23,7 +23,7 @@ const (
 	surrendered
 )
 
-var errContradicted = storage.Errorf(storage.Unavailable, "host: the peer holds entries that its group has lost")
+var errContradicted = storage.Errorf(storage.Unavailable, "host: the peer has diverged: it holds committed entries that its group has lost")
 
 // contradict notes that a leader wants to replace what this node's peer has committed.
 func (h *Host) contradict(id cluster.GroupID, index uint64) {
@@ -31,7 +31,7 @@ func (h *Host) contradict(id cluster.GroupID, index uint64) {
 	if p == nil || !p.stage.CompareAndSwap(agrees, contradicted) {
 		return
 	}
-	h.opts.Logger.Error("this node has acknowledged writes that its region has lost, since other disks were put back to earlier copies: it keeps them, and takes no part in the group until they are given back",
+	h.opts.Logger.Error("this node has acknowledged writes that its region lost in a disk rollback on other nodes; it keeps them and stays out of the group until they are restored",
 		"group", id, "from", index)
 }
 

@@ -254,7 +254,7 @@ func TestRefusesToOpen(t *testing.T) {
 		}, "but no state"},
 		{"the node has another name", func(t *testing.T, n *node) {
 			n.id = "n9"
-		}, "the log here is that of peer"},
+		}, "the log belongs to peer"},
 		{"the log begins too late", func(t *testing.T, n *node) {
 			n.withLog(t, func(l *raftlog.GroupLog) error {
 				last, _ := l.LastIndex()

@@ -60,7 +60,7 @@ func (o *offer) append(dst []byte) []byte {
 
 func decodeOffer(b []byte) (offer, error) {
 	if len(b) == 0 || b[0] != offerVersion {
-		return offer{}, storage.Errorf(storage.Corrupt, "host: unknown form of snapshot")
+		return offer{}, storage.Errorf(storage.Corrupt, "host: unknown snapshot format")
 	}
 	r := codec.Reader{Rest: b[1:]}
 	o := offer{group: cluster.GroupID(r.Uvarint()), replica: r.Uvarint(), term: r.Uvarint()}
@@ -118,20 +118,20 @@ func (h *Host) receiveSnapshot(ctx context.Context, _ cluster.NodeID, header []b
 		return nil, err
 	}
 	if _, room := h.Space(); room == engine.Full {
-		return nil, storage.Errorf(storage.Unavailable, "host: the disk has no room for a snapshot of group %v", o.group)
+		return nil, storage.Errorf(storage.Unavailable, "host: not enough disk space for a snapshot of group %v", o.group)
 	}
 	select {
 	case h.receiving <- struct{}{}:
 		defer func() { <-h.receiving }()
 	default:
-		return nil, storage.Errorf(storage.Unavailable, "host: too many snapshots arrive at once")
+		return nil, storage.Errorf(storage.Unavailable, "host: too many concurrent incoming snapshots")
 	}
 	s, err := h.slot(o.group)
 	if err != nil {
 		return nil, err
 	}
 	if !s.install.TryLock() {
-		return nil, storage.Errorf(storage.Unavailable, "host: a snapshot of group %v arrives already", o.group)
+		return nil, storage.Errorf(storage.Unavailable, "host: already receiving a snapshot of group %v", o.group)
 	}
 	defer s.install.Unlock()
 
@@ -181,7 +181,7 @@ func (h *Host) receive(o offer, g *group.Group, installer *machine.Installer, ne
 	defer leave()
 	answer, err = h.replace(o, g, log, installer)
 	if err == nil {
-		h.opts.Logger.Info("a snapshot took the place of what the log no longer has",
+		h.opts.Logger.Info("installed a snapshot to catch up past the compacted log",
 			"group", o.group, "index", installer.Meta().AppliedIndex)
 	}
 	return answer, err

@@ -48,7 +48,7 @@ func (h *Host) Create(b Birth) error {
 			})
 		}
 	}
-	return storage.Errorf(storage.Internal, "host: group %v is not born on node %s", b.Group, h.opts.Node)
+	return storage.Errorf(storage.Internal, "host: the initial members of group %v do not include node %s", b.Group, h.opts.Node)
 }
 
 // CreateEmpty makes and starts a peer that knows nothing of its group. It waits
@@ -81,11 +81,11 @@ func (h *Host) create(self cluster.PeerID, m machine.Meta) error {
 	}
 	log, err := h.opts.Log.Group(id, self)
 	if err != nil {
-		return fmt.Errorf("host: group %v: make the log of peer %v: %w", id, self, err)
+		return fmt.Errorf("host: group %v: create the log of peer %v: %w", id, self, err)
 	}
 	peer, err := h.registry.Create(self.Replica, m)
 	if err != nil {
-		return fmt.Errorf("host: group %v: make the state of peer %v: %w", id, self, err)
+		return fmt.Errorf("host: group %v: create the state of peer %v: %w", id, self, err)
 	}
 	p, err := h.prepare(peer, log)
 	if err != nil {

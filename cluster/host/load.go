@@ -81,7 +81,7 @@ func hardState(log *raftlog.GroupLog) (term uint64, ok bool, err error) {
 func (h *Host) prepare(peer machine.Peer, log *raftlog.GroupLog) (prepared, error) {
 	p := prepared{id: cluster.GroupID(peer.Group), self: h.self(peer), log: log}
 	if log.Peer() != p.self {
-		return p, storage.Errorf(storage.Corrupt, "group %v: the log here is that of peer %v, the state that of %v", p.id, log.Peer(), p.self)
+		return p, storage.Errorf(storage.Corrupt, "group %v: the log belongs to peer %v, but the state belongs to %v", p.id, log.Peer(), p.self)
 	}
 	partition, err := h.registry.Open(peer.Group)
 	if err != nil {
@@ -113,7 +113,7 @@ func (h *Host) finishBirth(p prepared) error {
 			"group %v: peer %v has applied entries up to %d, but has no hard state: it may have forgotten its votes", p.id, p.self, applied)
 	}
 	if err := h.checkpoints.now(context.Background()); err != nil {
-		return fmt.Errorf("group %v: make the birth of peer %v durable: %w", p.id, p.self, err)
+		return fmt.Errorf("group %v: persist the initial state of peer %v: %w", p.id, p.self, err)
 	}
 	if err := p.log.SetUint64(keyCurrentTerm, birthTerm); err != nil {
 		return fmt.Errorf("group %v: write the hard state of peer %v: %w", p.id, p.self, err)

@@ -36,7 +36,7 @@ func (h *Host) replace(o offer, g *group.Group, log *raftlog.GroupLog, installer
 	}
 	err = errors.Join(err, h.restart(o.group, g))
 	if surrendered && err == nil {
-		h.opts.Logger.Info("this node has taken over the state of a group that had lost what it held", "group", o.group)
+		h.opts.Logger.Info("replaced the diverged state of a peer with the leader's snapshot", "group", o.group)
 		h.opts.Replaced(o.group)
 	}
 	return answer, err
@@ -96,7 +96,7 @@ func (h *Host) settle(p prepared) error {
 		return fmt.Errorf("group %v: reset the log of peer %v: %w", p.id, p.self, err)
 	}
 	if err := h.registry.Settled(uint64(p.id)); err != nil {
-		return fmt.Errorf("group %v: settle peer %v: %w", p.id, p.self, err)
+		return fmt.Errorf("group %v: finish the snapshot installation of peer %v: %w", p.id, p.self, err)
 	}
 	return h.checkpoints.now(context.Background())
 }

@@ -107,7 +107,7 @@ func (p *probation) trusts() bool {
 	return s.sure || s.blank || s.surveyed || s.heard && !p.doubtful()
 }
 
-var errProbation = storage.Errorf(storage.Unavailable, "host: the peer was started and does not know yet what it has promised before")
+var errProbation = storage.Errorf(storage.Unavailable, "host: the peer has restarted and is still checking for a disk rollback")
 
 // refuses is transport.GroupHooks.Refuses.
 func (p *probation) refuses(request any, own bool) error {

@@ -55,12 +55,12 @@ func placesOf(from string, partitions int) ([]uint64, error) {
 	}
 	parts := strings.Split(from, ".")
 	if len(parts) != partitions {
-		return nil, storage.Validationf("%q is not where an earlier answer ended", from)
+		return nil, storage.Validationf("invalid cursor %q: use the one from the previous page", from)
 	}
 	var err error
 	for i, part := range parts {
 		if places[i], err = strconv.ParseUint(part, 10, 64); err != nil {
-			return nil, storage.Validationf("%q is not where an earlier answer ended", from)
+			return nil, storage.Validationf("invalid cursor %q: use the one from the previous page", from)
 		}
 	}
 	return places, nil

@@ -95,7 +95,7 @@ func (r *Router) Lookup(name string) (*catalog.Table, error) {
 		if ok && t.Status == catalog.Updating {
 			return t, nil // it serves meanwhile
 		}
-		return nil, storage.Errorf(storage.Unavailable, "it is not known whether there is a table %s: %w", name, err)
+		return nil, storage.Errorf(storage.Unavailable, "cannot determine whether table %s exists: %w", name, err)
 	}
 	if t, ok = r.catalog.State().Tables[name]; !ok {
 		return nil, storage.Errorf(storage.ResourceNotFound, "Requested resource not found: Table: %s not found", name)

@@ -78,7 +78,7 @@ func partitionAt(t *catalog.Table, from []byte) (int, []byte, error) {
 	id, n := binary.Uvarint(from)
 	at := slices.IndexFunc(t.Partitions, func(p *catalog.Partition) bool { return p.Group == cluster.GroupID(id) })
 	if n <= 0 || at < 0 {
-		return 0, nil, storage.Validationf("table %s has no partition where this was to go on: begin anew", t.Name)
+		return 0, nil, storage.Validationf("the cursor matches no partition of table %s: restart the verification", t.Name)
 	}
 	return at, from[n:], nil
 }

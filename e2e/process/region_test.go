@@ -248,7 +248,7 @@ func TestSnapshotAfterLongAbsence(t *testing.T) {
 		if err := caughtUp(ctx, r); err != nil {
 			return false, err
 		}
-		if strings.Contains(absent.Process().Output(), "a snapshot took the place") {
+		if strings.Contains(absent.Process().Output(), "installed a snapshot to catch up") {
 			return true, nil
 		}
 		return false, absent.Process().Kill()

@@ -175,10 +175,10 @@ func (m *Manager) adoptStranger(ctx context.Context, r record) (*record, error) 
 			}
 			return nil, m.create(ctx, r)
 		}
-		m.options.Logger.Warn("globaltable: another table has this name, replica refused", "table", r.Table.Name)
+		m.options.Logger.Warn("globaltable: refused to create a replica, because another table has its name", "table", r.Table.Name)
 		answer.Global.Members[m.options.Self] = m.absent(r.Global)
 	case self.Present:
-		m.options.Logger.Warn("globaltable: this region has no replica any more, as others believe: it can be added again", "table", r.Table.Name, "id", r.Global.ID)
+		m.options.Logger.Warn("globaltable: other regions list a replica that this region no longer has; add the replica again to restore it", "table", r.Table.Name, "id", r.Global.ID)
 		answer.Global.Members[m.options.Self] = m.absent(r.Global)
 	default:
 		self.Status = ""
@@ -196,7 +196,7 @@ func (m *Manager) foundedSince(self catalog.Member) bool {
 // rejoin is a replica set with this region as a new member, to whom all others ship
 // everything: what they have shipped to the one of its name counts for nothing.
 func (m *Manager) rejoin(r record) *catalog.Global {
-	m.options.Logger.Warn("globaltable: this region was founded anew, and gets its replica back", "table", r.Table.Name, "id", r.Global.ID)
+	m.options.Logger.Warn("globaltable: restoring a replica after this region was bootstrapped again", "table", r.Table.Name, "id", r.Global.ID)
 	g := r.Global.Clone()
 	g.Invite(m.options.Self, m.options.Self, m.options.Now().UnixMilli())
 	return g
@@ -217,7 +217,7 @@ func (m *Manager) create(ctx context.Context, r record) error {
 	}
 	t.Disassociable = false
 	settle(&t, m.options.Self, m.options.Now().UnixMilli())
-	m.options.Logger.Info("globaltable: joining", "table", t.Name, "id", t.Global.ID)
+	m.options.Logger.Info("globaltable: creating replica", "table", t.Name, "id", t.Global.ID)
 	if _, err := m.options.Tables.CreateTable(ctx, t.Table, t.Global); err != nil {
 		return fmt.Errorf("create replica: %w", err)
 	}

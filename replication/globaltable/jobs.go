@@ -48,7 +48,7 @@ func (m *Manager) round(ctx context.Context) {
 			continue
 		}
 		if err := m.step(ctx, t); err != nil && ctx.Err() == nil {
-			m.options.Logger.Warn("globaltable: a job is not done, will try again", "table", name, "error", err)
+			m.options.Logger.Warn("globaltable: failed to reconcile a table, will retry", "table", name, "error", err)
 		}
 	}
 	m.acknowledgeTTL(ctx, s)
@@ -68,7 +68,7 @@ func (m *Manager) bringTogether(ctx context.Context, s *catalog.State) {
 		}
 		if err := m.update(ctx, t, func(*catalog.Table) error { return nil }); err != nil {
 			m.looked.state = nil
-			m.options.Logger.Debug("globaltable: settings are not told, will try again", "table", t.Name, "error", err)
+			m.options.Logger.Debug("globaltable: failed to publish table settings, will retry", "table", t.Name, "error", err)
 		}
 	}
 }
@@ -129,7 +129,7 @@ func (m *Manager) leave(ctx context.Context, t *catalog.Table) error {
 	if !told {
 		return nil
 	}
-	m.options.Logger.Info("globaltable: leaving", "table", t.Name, "id", t.Global.ID)
+	m.options.Logger.Info("globaltable: leaving the global table", "table", t.Name, "id", t.Global.ID)
 	return m.update(ctx, t, func(t *catalog.Table) error {
 		if t.Global.Members[m.options.Self].Version != self.Version {
 			return errUnchanged
@@ -178,7 +178,7 @@ func (m *Manager) keeps(t *catalog.Table) bool {
 
 // part makes this region's copy of a global table one of its own.
 func (m *Manager) part(ctx context.Context, t *catalog.Table) error {
-	m.options.Logger.Warn("globaltable: removed, and not to be deleted: the table is this region's own from now on", "table", t.Name, "id", t.Global.ID)
+	m.options.Logger.Warn("globaltable: replica was removed from the global table and is kept as a regional table", "table", t.Name, "id", t.Global.ID)
 	id := uuid.NewString()
 	return m.update(ctx, t, func(t *catalog.Table) error {
 		if !m.keeps(t) {
@@ -193,7 +193,7 @@ func (m *Manager) part(ctx context.Context, t *catalog.Table) error {
 // stay takes back a removal that would have left no replica at all. The region
 // becomes a new member, to which the others ship everything again.
 func (m *Manager) stay(ctx context.Context, t *catalog.Table) error {
-	m.options.Logger.Warn("globaltable: removed, but nobody else is left: staying", "table", t.Name, "id", t.Global.ID)
+	m.options.Logger.Warn("globaltable: keeping a removed replica, because it is the last one", "table", t.Name, "id", t.Global.ID)
 	return m.update(ctx, t, func(t *catalog.Table) error {
 		if !orphaned(t.Global, m.options.Self) {
 			return errUnchanged
@@ -238,7 +238,7 @@ func (m *Manager) arrive(ctx context.Context, t *catalog.Table) error {
 		}
 	}
 	joined := t.Global.Members[m.options.Self].Version
-	m.options.Logger.Info("globaltable: joined", "table", t.Name, "id", t.Global.ID)
+	m.options.Logger.Info("globaltable: replica finished its backfill", "table", t.Name, "id", t.Global.ID)
 	return m.update(ctx, t, func(t *catalog.Table) error {
 		self := t.Global.Members[m.options.Self]
 		if self.Version != joined || self.Status != catalog.ReplicaCreating || !filled(t.Global, m.options.Self) {
@@ -324,7 +324,7 @@ func (m *Manager) forget(ctx context.Context, t *catalog.Table, region string) e
 	if !m.overdue(removed) {
 		return nil
 	}
-	m.options.Logger.Warn("globaltable: a removed region does not answer, going on without", "table", t.Name, "region", region)
+	m.options.Logger.Warn("globaltable: a removed region does not respond; completing the removal without it", "table", t.Name, "remote_region", region)
 	return m.update(ctx, t, func(t *catalog.Table) error {
 		member := t.Global.Members[region]
 		if member.Version != removed || member.Status != catalog.ReplicaDeleting {

@@ -67,7 +67,7 @@ func (m *Manager) logExchange(f *failureStreak, region string, err error) {
 	now := time.Now()
 	if err == nil {
 		if !f.warned.IsZero() {
-			m.options.Logger.Info("globaltable: metadata exchange recovered", "remote", region)
+			m.options.Logger.Info("globaltable: metadata exchange recovered", "remote_region", region)
 		}
 		*f = failureStreak{}
 		return
@@ -76,11 +76,11 @@ func (m *Manager) logExchange(f *failureStreak, region string, err error) {
 		f.since = now
 	}
 	if now.Sub(f.since) < warnAfter || now.Sub(f.warned) < warnEvery {
-		m.options.Logger.Debug("globaltable: metadata exchange failed", "remote", region, "error", err)
+		m.options.Logger.Debug("globaltable: metadata exchange failed", "remote_region", region, "error", err)
 		return
 	}
 	f.warned = now
-	m.options.Logger.Warn("globaltable: metadata exchange keeps failing", "remote", region, "for", now.Sub(f.since).Round(time.Second), "error", err)
+	m.options.Logger.Warn("globaltable: metadata exchange keeps failing", "remote_region", region, "for", now.Sub(f.since).Round(time.Second), "error", err)
 }
 
 // pruneCaches drops what the manager remembers of deleted tables.

@@ -41,7 +41,7 @@ type Compared struct {
 }
 
 // ErrOlder says that the other region runs a version from before comparisons.
-var ErrOlder = errors.New("the region runs an older version, which cannot be compared")
+var ErrOlder = errors.New("the region runs an older version without anti-entropy repair: upgrade it")
 
 // Compare asks the other region for a part of a comparison.
 func (l *Link) Compare(ctx context.Context, c Comparison) (Compared, error) {

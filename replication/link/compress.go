@@ -76,14 +76,14 @@ func (c *compressor) unpack(m *pb.Shipment) (Shipment, error) {
 		s.Traces = append(s.Traces, trace.Parent(parent))
 	}
 	if m.GetRawSize() > maxBody {
-		return Shipment{}, fmt.Errorf("shipment of %d bytes, %d are allowed", m.GetRawSize(), maxBody)
+		return Shipment{}, fmt.Errorf("replication batch of %d bytes exceeds the limit of %d", m.GetRawSize(), maxBody)
 	}
 	var err error
 	if s.SourceJoined, _, err = version.Decode(m.GetSourceJoined()); err != nil {
-		return Shipment{}, fmt.Errorf("shipment: source: %w", err)
+		return Shipment{}, fmt.Errorf("replication batch: source: %w", err)
 	}
 	if s.TargetJoined, _, err = version.Decode(m.GetTargetJoined()); err != nil {
-		return Shipment{}, fmt.Errorf("shipment: target: %w", err)
+		return Shipment{}, fmt.Errorf("replication batch: target: %w", err)
 	}
 	switch m.GetCompression() {
 	case pb.Compression_NONE:
@@ -92,10 +92,10 @@ func (c *compressor) unpack(m *pb.Shipment) (Shipment, error) {
 			return Shipment{}, fmt.Errorf("shipment: %w", err)
 		}
 	default:
-		return Shipment{}, fmt.Errorf("shipment: compression %d is unknown", m.GetCompression())
+		return Shipment{}, fmt.Errorf("replication batch: compression %d is unknown", m.GetCompression())
 	}
 	if len(s.Body) != int(m.GetRawSize()) {
-		return Shipment{}, fmt.Errorf("shipment: %d bytes where %d were announced", len(s.Body), m.GetRawSize())
+		return Shipment{}, fmt.Errorf("replication batch: got %d bytes, expected %d", len(s.Body), m.GetRawSize())
 	}
 	return s, nil
 }

@@ -41,7 +41,7 @@ func (l *Link) Conflicts(ctx context.Context, globalID, from string) (Journal, e
 	reply, err := s.client.Conflicts(ctx, &pb.ConflictsRequest{Hello: s.self, Table: globalID, From: from})
 	switch {
 	case status.Code(err) == codes.Unimplemented:
-		return Journal{}, storage.Validationf("region %s runs an older version, which tells its conflicts at its own nodes only", l.options.Remote)
+		return Journal{}, storage.Validationf("region %s runs an older version: list its conflicts on one of its own nodes", l.options.Remote)
 	case err != nil:
 		return Journal{}, &storage.Error{Kind: storage.Unavailable, Op: "link.Conflicts", Err: err}
 	}

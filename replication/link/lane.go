@@ -108,7 +108,7 @@ func (ln *lane) connect(ctx context.Context, address string) (worked bool, err e
 	}
 	ln.setSession(s)
 	ln.link.away.Reached(ln.link.options.Remote)
-	ln.link.options.Logger.Debug("link: connected", "region", ln.link.options.Remote, "address", address, "node", s.peer.Node)
+	ln.link.options.Logger.Debug("link: connected", "remote_region", ln.link.options.Remote, "address", address, "peer_node", s.peer.Node)
 	ln.link.announce()
 
 	var sending sync.WaitGroup

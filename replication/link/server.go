@@ -195,15 +195,15 @@ func (s *Server) hello(ctx context.Context, to string) *pb.Hello {
 func (s *Server) admit(ctx context.Context, h *pb.Hello) (Identity, error) {
 	peer, err := parseHello(h, s.options.Self)
 	if err != nil {
-		s.options.Logger.Warn("link: refused", "region", h.GetRegion(), "node", h.GetNode(), "error", err)
+		s.options.Logger.Warn("link: refused a connection from another region", "remote_region", h.GetRegion(), "peer_node", h.GetNode(), "error", err)
 		return Identity{}, status.Error(codes.FailedPrecondition, err.Error())
 	}
 	if certified := certs.Of(ctx).Region; certified != "" && certified != peer.Region {
-		s.options.Logger.Warn("link: refused a region with the certificate of another", "region", peer.Region, "node", peer.Node, "certificate", certified)
+		s.options.Logger.Warn("link: refused a region that presented another region's certificate", "remote_region", peer.Region, "peer_node", peer.Node, "certificate", certified)
 		return Identity{}, status.Errorf(codes.PermissionDenied, "the certificate is that of %q, not of %q", certified, peer.Region)
 	}
 	if peer.Region == s.options.Self.Region || !s.options.Known(peer.Region) {
-		s.options.Logger.Warn("link: refused a region that is not known", "region", peer.Region, "node", peer.Node)
+		s.options.Logger.Warn("link: refused a region that is not in --remotes", "remote_region", peer.Region, "peer_node", peer.Node)
 		return Identity{}, status.Errorf(codes.PermissionDenied, "region %q is not known here", peer.Region)
 	}
 	if err := s.meet(ctx, peer); err != nil {
@@ -235,7 +235,7 @@ func (s *Server) meet(ctx context.Context, peer Identity) error {
 	case storage.KindOf(err) != storage.Validation:
 		return unavailable(err)
 	}
-	s.options.Logger.Warn("link: refused", "region", peer.Region, "node", peer.Node, "error", err)
+	s.options.Logger.Warn("link: refused a connection from another region", "remote_region", peer.Region, "peer_node", peer.Node, "error", err)
 	return status.Error(codes.FailedPrecondition, err.Error())
 }
 
@@ -299,7 +299,7 @@ func (v service) Ship(stream grpc.BidiStreamingServer[pb.ShipRequest, pb.ShipRep
 	case err := <-ended:
 		return err
 	case <-in.end:
-		return status.Error(codes.Unavailable, "the stream was ended here")
+		return status.Error(codes.Unavailable, "the receiving node closed the stream")
 	}
 }
 
@@ -325,7 +325,7 @@ func (s *Server) read(stream grpc.BidiStreamingServer[pb.ShipRequest, pb.ShipRep
 func (s *Server) apply(ctx context.Context, from string, m *pb.Shipment) *pb.Verdict {
 	shipment, err := s.codec.unpack(m)
 	if err != nil {
-		s.options.Logger.Error("link: a shipment cannot be read", "region", from, "group", m.GetSource(), "error", err)
+		s.options.Logger.Error("link: failed to decode a replication batch", "remote_region", from, "group", m.GetSource(), "error", err)
 		return &pb.Verdict{Id: m.GetId(), RetryAfterMs: 1000, Reason: err.Error()}
 	}
 	v := s.options.Handler.Receive(ctx, from, &shipment)

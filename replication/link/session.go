@@ -61,12 +61,12 @@ func openSession(ctx context.Context, ln *lane, conn *grpc.ClientConn) (*session
 		return nil, fmt.Errorf("link: open stream: %w", err)
 	}
 	if err := stream.Send(&pb.ShipRequest{Hello: s.self}); err != nil && err != io.EOF {
-		return nil, fmt.Errorf("link: say hello: %w", err)
+		return nil, fmt.Errorf("link: send handshake: %w", err)
 	}
 	// After io.EOF the reason comes from Recv.
 	reply, err := stream.Recv()
 	if err != nil {
-		return nil, fmt.Errorf("link: hello: %w", err)
+		return nil, fmt.Errorf("link: handshake: %w", err)
 	}
 	if s.peer, err = s.check(reply.GetHello()); err != nil {
 		return nil, err
@@ -98,7 +98,7 @@ func helloMessage(id Identity) *pb.Hello {
 func parseHello(h *pb.Hello, self Identity) (Identity, error) {
 	switch {
 	case h == nil:
-		return Identity{}, fmt.Errorf("link: no hello")
+		return Identity{}, fmt.Errorf("link: missing handshake")
 	case h.GetProtocol() != Protocol:
 		return Identity{}, fmt.Errorf("link: region %s speaks protocol %d, this is %d", h.GetRegion(), h.GetProtocol(), Protocol)
 	case h.GetCluster() != self.Cluster:

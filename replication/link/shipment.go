@@ -70,7 +70,7 @@ func (s *Shipment) Add(st State) {
 // States decodes the states. They alias the body.
 func (s *Shipment) States() ([]State, error) {
 	if s.Count < 0 || s.Count > len(s.Body) {
-		return nil, fmt.Errorf("shipment: %d states in %d bytes", s.Count, len(s.Body))
+		return nil, fmt.Errorf("replication batch: %d states in %d bytes", s.Count, len(s.Body))
 	}
 	states := make([]State, 0, s.Count)
 	body, saw := codec.Reader{Rest: s.Body}, codec.Reader{Rest: s.Saw}
@@ -85,11 +85,11 @@ func (s *Shipment) States() ([]State, error) {
 		}
 		states = append(states, st)
 	}
-	if err := cmp.Or(body.Err("shipment: a state"), saw.Err("shipment: what a state had seen")); err != nil {
+	if err := cmp.Or(body.Err("replication batch: item state"), saw.Err("replication batch: causal history of an item state")); err != nil {
 		return nil, err
 	}
 	if len(states) != s.Count {
-		return nil, fmt.Errorf("shipment: %d states where %d were announced", len(states), s.Count)
+		return nil, fmt.Errorf("replication batch: got %d states, expected %d", len(states), s.Count)
 	}
 	return states, nil
 }

@@ -163,7 +163,7 @@ func (r *Receiver) Receive(ctx context.Context, from string, s *link.Shipment) l
 	}
 	m, err := r.merges(table, s)
 	if err != nil {
-		r.options.Logger.Error("receiver: a shipment makes no sense", "region", from, "table", table.Name, "group", s.Source, "error", err)
+		r.options.Logger.Error("receiver: rejected an invalid replication batch", "remote_region", from, "table", table.Name, "group", s.Source, "error", err)
 		return later(retryBroken, "%v", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
@@ -174,7 +174,7 @@ func (r *Receiver) Receive(ctx context.Context, from string, s *link.Shipment) l
 	count, failure := m.apply(ctx, r.options.Applier)
 	if s.Repair && count.Accepted > 0 {
 		count.Repaired = count.Accepted
-		r.options.Logger.Warn("receiver: this region lacked items that had been delivered, and has them again", "region", from, "table", table.Name, "count", count.Repaired)
+		r.options.Logger.Warn("receiver: anti-entropy repair restored items that this region had lost", "remote_region", from, "table", table.Name, "count", count.Repaired)
 	}
 	r.record(parking{Source{Region: from, TableID: s.Table}, s.Source, m.first}, count)
 
@@ -185,10 +185,10 @@ func (r *Receiver) Receive(ctx context.Context, from string, s *link.Shipment) l
 	}
 	switch {
 	case failure != nil:
-		r.options.Logger.Debug("receiver: merges failed", "region", from, "table", table.Name, "count", count.Failed, "error", failure)
+		r.options.Logger.Debug("receiver: failed to apply replicated writes", "remote_region", from, "table", table.Name, "count", count.Failed, "error", failure)
 		verdict.RetryAfter, verdict.Reason = retryMerge, failure.Error()
 	case count.Parked > 0:
-		r.options.Logger.Warn("receiver: versions are ahead of the clock", "region", from, "table", table.Name, "count", count.Parked, "ahead", count.Ahead)
+		r.options.Logger.Warn("receiver: deferring replicated writes that are ahead of the clock; check the clocks of both regions", "remote_region", from, "table", table.Name, "count", count.Parked, "ahead", count.Ahead)
 		verdict.RetryAfter = min(max(count.Ahead-r.options.MaxSkew, minPark), maxPark)
 		verdict.Reason = fmt.Sprintf("%d states are up to %v ahead of the clock", count.Parked, count.Ahead)
 	default:
@@ -206,7 +206,7 @@ func later(d time.Duration, format string, args ...any) link.Verdict {
 func (r *Receiver) Admit(from string, s *link.Shipment) (*catalog.Table, error) {
 	table, ok := r.options.Table(s.Table)
 	if !ok {
-		return nil, fmt.Errorf("region %s has no table of global table %s", r.options.Region, s.Table)
+		return nil, fmt.Errorf("region %s has no replica of global table %s", r.options.Region, s.Table)
 	}
 	return table, r.admit(table, from, s)
 }
@@ -224,7 +224,7 @@ func (r *Receiver) admit(t *catalog.Table, from string, s *link.Shipment) error 
 	}{{from, s.SourceJoined}, {r.options.Region, s.TargetJoined}} {
 		member, ok := t.Global.Members[m.region]
 		if !ok || !member.Present || member.Version != m.joined {
-			return fmt.Errorf("region %s is not the member of table %s that joined at %v, as region %s knows it", m.region, t.Name, m.joined, r.options.Region)
+			return fmt.Errorf("membership mismatch: the replica in region %s of table %s did not join at %v according to region %s", m.region, t.Name, m.joined, r.options.Region)
 		}
 	}
 	return nil

@@ -177,7 +177,7 @@ func (r *Node) serveProgress(_ cluster.NodeID, _ cluster.GroupID, body []byte, r
 	replicator := r.replicator.Load()
 	var query progressQuery
 	if err := json.Unmarshal(body, &query); err != nil || replicator == nil {
-		reply(nil, storage.Errorf(storage.Unavailable, "replication does not run here"))
+		reply(nil, storage.Errorf(storage.Unavailable, "replication is not running on this node"))
 		return
 	}
 	reply(json.Marshal(replicator.Progress(query.GlobalID, query.Remote)))

@@ -56,21 +56,21 @@ func (r *Repairer) compare(ctx context.Context, t *catalog.Table, remote string,
 	// The other region first: it may not know the question.
 	theirs, _, err := there.sum(ctx, c, func(int) {})
 	if err != nil {
-		return result, fmt.Errorf("sums of region %s: %w", remote, err)
+		return result, fmt.Errorf("compute the checksums of region %s: %w", remote, err)
 	}
 	mine, items, err := here.sum(ctx, c, looked)
 	if err != nil {
-		return result, fmt.Errorf("sums of this region: %w", err)
+		return result, fmt.Errorf("compute the checksums of this region: %w", err)
 	}
 	result.Items = items
 	if c.Wanted = mine.differ(theirs); len(c.Wanted) == 0 {
 		return result, nil
 	}
 	if result.There, err = here.repair(ctx, c); err != nil {
-		return result, fmt.Errorf("what region %s lacks: %w", remote, err)
+		return result, fmt.Errorf("repair region %s: %w", remote, err)
 	}
 	if result.Here, err = there.repair(ctx, c); err != nil {
-		return result, fmt.Errorf("what this region lacks: %w", err)
+		return result, fmt.Errorf("repair this region: %w", err)
 	}
 	return result, nil
 }

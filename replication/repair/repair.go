@@ -236,7 +236,7 @@ func (r *Repairer) keep(p Pair, t *catalog.Table) {
 	if err != nil {
 		next = min(next, retryEvery)
 		if r.ctx.Err() == nil && !errors.Is(err, link.ErrOlder) {
-			r.options.Logger.Debug("repair: a table was not compared, will try again", "table", t.Name, "region", p.Region, "error", err)
+			r.options.Logger.Debug("repair: failed to compare a table, will retry", "table", t.Name, "remote_region", p.Region, "error", err)
 		}
 	}
 	r.agenda[p] = appointment{at: time.Now().Add(next), set: t.Global.Set()}

@@ -60,7 +60,7 @@ func (r *Repairer) ship(ctx context.Context, t *catalog.Table, remote string, s 
 		v, err := r.send(ctx, remote, &next)
 		repaired += v.Accepted
 		if err == nil && !v.Done {
-			err = storage.Errorf(storage.Unavailable, "region %s does not take what it lacks: %s", remote, v.Reason)
+			err = storage.Errorf(storage.Unavailable, "region %s rejected a repair batch: %s", remote, v.Reason)
 		}
 		next = s
 		return err
@@ -129,7 +129,7 @@ func (r *Repairer) delivered(ctx context.Context, t *catalog.Table, remote strin
 			return turns, nil
 		}
 		if time.Now().After(end) {
-			return nil, storage.Errorf(storage.Unavailable, "changes are still on their way to region %s", remote)
+			return nil, storage.Errorf(storage.Unavailable, "timed out waiting for pending changes to reach region %s", remote)
 		}
 		select {
 		case <-time.After(deliverEvery):

@@ -38,7 +38,7 @@ func (r *Repairer) Answer(ctx context.Context, t *catalog.Table, remote string, 
 	r.mu.Lock()
 	if r.ctx.Err() != nil {
 		r.mu.Unlock()
-		return link.Compared{}, storage.Errorf(storage.Unavailable, "the node stops")
+		return link.Compared{}, storage.Errorf(storage.Unavailable, "the node is shutting down")
 	}
 	r.tasks.Add(1)
 	r.mu.Unlock()
@@ -53,7 +53,7 @@ func (r *Repairer) Answer(ctx context.Context, t *catalog.Table, remote string, 
 // lacked of them, and has now. It works a quarter of the time.
 func (r *Repairer) part(ctx context.Context, t *catalog.Table, remote string, c link.Comparison) (part link.Compared, err error) {
 	if t.Status != catalog.Active || !t.Global.Settled(r.options.Self) {
-		return part, storage.Errorf(storage.Unavailable, "table %s is not complete in region %s", t.Name, r.options.Self)
+		return part, storage.Errorf(storage.Unavailable, "table %s is being updated or backfilled in region %s", t.Name, r.options.Self)
 	}
 	at, from, err := placeOf(t, c.From)
 	all, suspects := sums{}, []suspect(nil)
@@ -98,7 +98,7 @@ func placeOf(t *catalog.Table, from []byte) (int, []byte, error) {
 	id, n := binary.Uvarint(from)
 	at := slices.IndexFunc(t.Partitions, func(p *catalog.Partition) bool { return p.Group == cluster.GroupID(id) })
 	if n <= 0 || at < 0 {
-		return 0, nil, storage.Validationf("table %s has no partition where this was to go on", t.Name)
+		return 0, nil, storage.Validationf("the cursor matches no partition of table %s", t.Name)
 	}
 	return at, from[n:], nil
 }

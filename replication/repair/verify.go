@@ -61,18 +61,18 @@ func (r *Repairer) runOf(table, name string) (*run, error) {
 		return nil, storage.Errorf(storage.ResourceNotFound, "there is no table %s", table)
 	}
 	if t.Global == nil || !t.Global.Shared(r.options.Self) {
-		return nil, storage.Validationf("table %s has no replicas in other regions that could differ", table)
+		return nil, storage.Validationf("table %s has no replicas in other regions to compare with", table)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	last := r.mu.runs[t.ID]
 	switch {
 	case name != "" && (last == nil || last.name != name):
-		return nil, storage.Validationf("this node knows nothing of comparison %s any more: begin anew", name)
+		return nil, storage.Validationf("comparison %s is unknown to this node: restart the verification", name)
 	case name != "", last != nil && !last.over():
 		return last, nil
 	case r.ctx.Err() != nil:
-		return nil, storage.Errorf(storage.Unavailable, "the node stops")
+		return nil, storage.Errorf(storage.Unavailable, "the node is shutting down")
 	}
 	v := &run{name: strconv.FormatInt(time.Now().UnixNano(), 36), done: make(chan struct{})}
 	maps.DeleteFunc(r.mu.runs, func(id string, _ *run) bool { _, ok := r.options.Tables.State().TableByID(id); return !ok })
@@ -96,7 +96,7 @@ func (v *run) over() bool {
 func (r *Repairer) verify(t *catalog.Table, v *run) {
 	v.results = []Result{}
 	for _, region := range t.Global.Others(r.options.Self) {
-		result, err := Result{Region: region}, errors.New("it is not complete, paused, or not among this node's remotes")
+		result, err := Result{Region: region}, errors.New("the table is being updated or backfilled, replication is paused, or the region is not among this node's remotes")
 		if r.comparable(t, region) {
 			result, err = r.compare(r.ctx, t, region, func(items int) { v.items.Add(int64(items)) })
 		}

@@ -73,14 +73,14 @@ func (s *Sender) recall(ctx context.Context) error {
 	for _, h := range decodeHeld(s.acked.held) {
 		stored, err := s.options.Partition.Get([]byte(h.key))
 		if err != nil {
-			return fmt.Errorf("sender: state to recall: %w", err)
+			return fmt.Errorf("sender: read an item for the rollback check: %w", err)
 		}
 		if !s.mustHold(h, &stored, turns) {
 			continue
 		}
 		attributes, err := s.options.Table.DecodeKey([]byte(h.key))
 		if err != nil {
-			return fmt.Errorf("sender: key of a state to recall: %w", err)
+			return fmt.Errorf("sender: decode a key for the rollback check: %w", err)
 		}
 		states.Add(link.State{Version: h.version, Tombstone: true, Item: item.Encode(attributes)})
 	}
@@ -97,9 +97,9 @@ func (s *Sender) recall(ctx context.Context) error {
 		return nil
 	}
 	if missing > 0 {
-		s.options.Logger.Warn("sender: the region has lost what it had acknowledged, and will be filled again", "lost", missing, "of", states.Count)
+		s.options.Logger.Warn("sender: the remote region has lost acknowledged writes and will be backfilled again", "lost", missing, "checked", states.Count)
 		if err := s.options.Forgot(ctx); err != nil {
-			return fmt.Errorf("sender: a region has lost states: %w", err)
+			return fmt.Errorf("sender: request the backfill of a rolled-back region: %w", err)
 		}
 		if err := s.restart(ctx); err != nil {
 			return err

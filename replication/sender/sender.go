@@ -173,7 +173,7 @@ func Start(o Options) *Sender {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	o.Logger = o.Logger.With("table", o.Table.Name, "group", o.Partition.ID(), "to", o.Remote)
+	o.Logger = o.Logger.With("table", o.Table.Name, "group", o.Partition.ID(), "remote_region", o.Remote)
 	ctx, cancel := context.WithCancelCause(context.Background())
 	s := &Sender{
 		options:    o,
@@ -193,7 +193,7 @@ func Start(o Options) *Sender {
 }
 
 // errAbandoned is the cause of a stop at which there is nothing to store.
-var errAbandoned = errors.New("sender: leads no more")
+var errAbandoned = errors.New("sender: no longer the leader")
 
 // Stop asks the sender to end. With flush it stores its cursor first, which
 // needs the partition's leader. Wait says when it has ended.
@@ -230,7 +230,7 @@ func (s *Sender) run(ctx context.Context) {
 		if storage.KindOf(err) == storage.NotLeader {
 			return
 		}
-		s.options.Logger.Warn("sender: stopped for a moment", "error", err)
+		s.options.Logger.Warn("sender: replication interrupted, will retry", "error", err)
 		if !sleep(ctx, retryEvery) {
 			break
 		}
@@ -242,7 +242,7 @@ func (s *Sender) run(ctx context.Context) {
 	defer cancel()
 	s.takeVerdicts()
 	if err := s.flush(ctx); err != nil {
-		s.options.Logger.Debug("sender: cursor not stored at the end", "error", err)
+		s.options.Logger.Debug("sender: failed to store the cursor while stopping", "error", err)
 	}
 }
 
@@ -282,7 +282,7 @@ func (s *Sender) follow(ctx context.Context) error {
 			return err
 		}
 		if hopeless {
-			s.options.Logger.Warn("sender: too many changes wait, will scan instead", "after", s.acked.seq)
+			s.options.Logger.Warn("sender: backlog is too large; switching to a full scan", "after", s.acked.seq)
 			if err := s.restart(ctx); err != nil {
 				return err
 			}
@@ -349,15 +349,15 @@ func (s *Sender) load(ctx context.Context) error {
 			return fmt.Errorf("sender: register: %w", err)
 		}
 		if consumer, ok, err = s.consumer(); err != nil || !ok {
-			return fmt.Errorf("sender: consumer %q is not there after it was registered: %w", s.name, err)
+			return fmt.Errorf("sender: consumer %q is missing after registration: %w", s.name, err)
 		}
 	}
 	p, err := decodePosition(consumer.Seq, consumer.State)
 	if err != nil {
-		s.options.Logger.Warn("sender: position cannot be read, will begin again", "error", err)
+		s.options.Logger.Warn("sender: failed to decode the stored cursor; restarting the backfill", "error", err)
 	}
 	if p.joined.Newer(s.membership.joined(s.options.Remote)) {
-		return storage.Errorf(storage.Unavailable, "sender: region %s joined again, at %v, of which this node has not heard yet", s.options.Remote, p.joined)
+		return storage.Errorf(storage.Unavailable, "sender: region %s rejoined at %v, which this node's catalog does not show yet", s.options.Remote, p.joined)
 	}
 	s.durable = p
 	p, known := s.membership.resume(p)
@@ -382,7 +382,7 @@ func (s *Sender) consumer() (machine.ConsumerState, bool, error) {
 func (s *Sender) restart(ctx context.Context) error {
 	s.moveTo(s.membership.begin(s.options.Partition.Head()))
 	if err := s.flush(ctx); err != nil {
-		return fmt.Errorf("sender: begin again: %w", err)
+		return fmt.Errorf("sender: restart the backfill: %w", err)
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ func (p place) String() string { return string(p.node) + "@" + p.region }
 func placeOf(name string) (place, error) {
 	at := strings.LastIndexByte(name, '@')
 	if at <= 0 || at == len(name)-1 {
-		return place{}, fmt.Errorf("union: %q is not a node, @ and its region", name)
+		return place{}, fmt.Errorf("invalid embedded node name %q: expected NODE@REGION", name)
 	}
 	return place{cluster.NodeID(name[:at]), name[at+1:]}, nil
 }
@@ -66,7 +66,7 @@ func (r *roads) to(p place) (pb.UnionClient, error) {
 	return r.client(p.String(), func(ctx context.Context, _ string) (net.Conn, error) {
 		address, ok := r.options.Home.AddressOf(p.node)
 		if !ok {
-			return nil, fmt.Errorf("union: it is not known where node %s is", p.node)
+			return nil, fmt.Errorf("the address of node %s is unknown", p.node)
 		}
 		return r.options.Peers.Connect(ctx, "", func(ctx context.Context) (net.Conn, error) { return r.options.Like.Dial(ctx, address) })
 	})
@@ -94,7 +94,7 @@ func (r *roads) client(name string, dial func(context.Context, string) (net.Conn
 func (r *roads) across(ctx context.Context, region string) (net.Conn, error) {
 	addresses := r.options.Remotes[region]
 	if len(addresses) == 0 {
-		return nil, fmt.Errorf("union: region %q is not configured", region)
+		return nil, fmt.Errorf("region %q is not configured in --remotes", region)
 	}
 	var errs []error
 	for range addresses {

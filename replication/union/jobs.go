@@ -94,7 +94,7 @@ func (u *Unions) runTableJob(j *tableJob, name string, revisions uint64, job fun
 	defer cancel()
 	j.lastErr = job(ctx, j)
 	if _, waits := errors.AsType[waitError](j.lastErr); j.lastErr != nil && !waits && u.ctx.Err() == nil {
-		u.options.Logger.Warn("union: failed to reconcile a table, will retry", "table", name, "error", j.lastErr)
+		u.options.Logger.Warn("failed to reconcile a strong table, will retry", "table", name, "error", j.lastErr)
 	}
 	j.running.Store(false)
 	if u.revisions() != revisions {

@@ -69,7 +69,7 @@ func (r *roads) keepalive(ctx context.Context, region string, c *watchedConn) {
 			r.watchers.Go(func() { r.probe(ctx, region) })
 		}
 	}
-	r.options.Logger.Debug("union: closing an unresponsive connection", "remote", region)
+	r.options.Logger.Debug("closing an unresponsive connection of a multi-region cluster", "remote_region", region)
 	_ = c.Close()
 }
 

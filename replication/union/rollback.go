@@ -41,7 +41,7 @@ func (u *Unions) finishRollback(ctx context.Context, t *catalog.Table, reason st
 		return nil
 	})
 	if err == nil {
-		u.options.Logger.Warn("union: conversion to STRONG rolled back", "table", t.Name, "reason", reason)
+		u.options.Logger.Warn("conversion to STRONG rolled back", "table", t.Name, "reason", reason)
 	}
 	return err
 }
@@ -100,7 +100,7 @@ func (u *Unions) abandonReplicas(ctx context.Context, t, there *catalog.Table, l
 	if err != nil {
 		return err
 	}
-	u.options.Logger.Warn("union: conversion to STRONG rolled back", "table", t.Name, "reason", reason)
+	u.options.Logger.Warn("conversion to STRONG rolled back", "table", t.Name, "reason", reason)
 	if u.options.Home.Catalog().State().Region.Level < command.SeventhLevel {
 		return nil
 	}

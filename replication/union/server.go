@@ -27,7 +27,7 @@ type service struct {
 // certified refuses regions that have nothing to do with a union.
 func certified(ctx context.Context, self string, regions []string) error {
 	if who := certs.Of(ctx).Region; who != "" && who != self && !slices.Contains(regions, who) {
-		return status.Errorf(codes.PermissionDenied, "region %q is not part of the union", who)
+		return status.Errorf(codes.PermissionDenied, "region %q is not part of the multi-region cluster", who)
 	}
 	return nil
 }
@@ -41,7 +41,7 @@ func (s service) enter(ctx context.Context, way *pb.Way) (place, *catalog.Union,
 	}
 	union, ok := s.unions.options.Home.Catalog().State().Unions[way.Union]
 	if !ok || to.region != s.unions.options.Region {
-		return place{}, nil, status.Errorf(codes.FailedPrecondition, "region %s has no node %s of union %q", s.unions.options.Region, way.To, way.Union)
+		return place{}, nil, status.Errorf(codes.FailedPrecondition, "region %s has no node %s in multi-region cluster %q", s.unions.options.Region, way.To, way.Union)
 	}
 	if from, _ := placeOf(way.From); recovered(union) && from.region != to.region {
 		return place{}, nil, status.Errorf(codes.FailedPrecondition, "region %s has recovered cluster %s without the other regions", to.region, way.Union)
@@ -64,7 +64,7 @@ func (s service) Connect(in pb.Union_ConnectServer) error {
 	}
 	n := s.unions.running(first.Way.Union)
 	if n == nil {
-		return status.Errorf(codes.Unavailable, "node %s is not part of union %s yet", to, first.Way.Union)
+		return status.Errorf(codes.Unavailable, "node %s has not joined multi-region cluster %s yet", to, first.Way.Union)
 	}
 	if err := in.Send(new(pb.Piece)); err != nil {
 		return err
@@ -90,7 +90,7 @@ func (s service) Connect(in pb.Union_ConnectServer) error {
 func (s service) pass(in pb.Union_ConnectServer, way *pb.Way) error {
 	out, cancel, err := s.unions.open(in.Context(), way)
 	if err != nil {
-		return status.Error(codes.Unavailable, fmt.Sprintf("pass a connection on to %s: %v", way.To, err))
+		return status.Error(codes.Unavailable, fmt.Sprintf("forward a connection to %s: %v", way.To, err))
 	}
 	defer cancel()
 	if err := in.Send(new(pb.Piece)); err != nil {

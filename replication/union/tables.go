@@ -36,7 +36,7 @@ func (u *Unions) Strengthen(ctx context.Context, table string, others []string, 
 	slices.Sort(strong.Regions)
 	regions := regionsOf(strong)
 	if !u.knows(regions) {
-		return storage.Validationf("Region %s and %v are not three regions that this one is linked to.", u.options.Region, regions)
+		return storage.Validationf("Multi-region strong consistency requires three regions: %s and two of its remotes. Got %v.", u.options.Region, regions)
 	}
 	// The union's cluster version is the lowest of its regions, the witness included.
 	for _, region := range regions {
@@ -116,11 +116,11 @@ func (u *Unions) find(t *catalog.Table) (*lent, *catalog.Table, error) {
 	}
 	l := u.running(t.Strong.Union)
 	if l == nil {
-		return nil, nil, storage.Errorf(storage.Unavailable, "this node is not part of %s yet, which has table %s", t.Strong.Union, t.Name)
+		return nil, nil, storage.Errorf(storage.Unavailable, "this node has not yet joined multi-region cluster %s, which stores table %s", t.Strong.Union, t.Name)
 	}
 	there, ok := l.node.Catalog().State().TableByID(t.Strong.ID)
 	if !ok {
-		return nil, nil, storage.Errorf(storage.Unavailable, "this node does not know yet where %s has table %s", t.Strong.Union, t.Name)
+		return nil, nil, storage.Errorf(storage.Unavailable, "this node's catalog of multi-region cluster %s does not list table %s yet", t.Strong.Union, t.Name)
 	}
 	return l, there, nil
 }
