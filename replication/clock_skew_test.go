@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// A region that was a year ahead for long enough to be followed makes versions that
-// no other region takes, also when its clock is right again. What an operator can do
-// is to replace its replica, and to write there what only that region had.
+// A region that has adopted a clock one year ahead writes versions that the others refuse,
+// even after the clock is fixed. The remedy is to replace its replica and rewrite the items
+// that only it had.
 func TestReplicaThatWasAheadIsReplaced(t *testing.T) {
 	inWorld(t, three[:2], func(t *testing.T, w *world) {
 		w.found("amber", "birch")

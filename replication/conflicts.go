@@ -10,12 +10,12 @@ import (
 	"github.com/roundtabledb/roundtable/storage/item"
 )
 
-// Conflicts is a part of those that a region keeps of a table: this one, or another that has a
-// replica. It begins at the Next of an earlier part of the same region; "" is the start.
+// Conflicts returns a page of a table's conflict log from any region with a replica. place
+// is the Next of that region's previous page, or "" to start.
 func (r *Replicator) Conflicts(ctx context.Context, t *catalog.Table, region, place string) (link.Journal, error) {
 	switch {
 	case region == r.config.Self.Region:
-		return r.journal(ctx, t, place)
+		return r.localConflicts(ctx, t, place)
 	case t.Global == nil || !t.Global.Members[region].Present:
 		return link.Journal{}, storage.Validationf("table %s has no replica in region %q", t.Name, region)
 	case r.links[region] == nil:
@@ -24,16 +24,16 @@ func (r *Replicator) Conflicts(ctx context.Context, t *catalog.Table, region, pl
 	return r.links[region].Conflicts(ctx, t.Global.ID, place)
 }
 
-// Conflicts answers regions that have the table, also while its replication is paused.
+// Conflicts serves regions that have a replica, even while replication is paused.
 func (h handler) Conflicts(ctx context.Context, from, globalID, place string) (link.Journal, error) {
 	t, ok := h.r.tables.Table(globalID)
 	if !ok || !t.Global.Members[from].Present {
 		return link.Journal{}, fmt.Errorf("region %s shares no global table %s with region %s", h.r.config.Self.Region, globalID, from)
 	}
-	return h.r.journal(ctx, t, place)
+	return h.r.localConflicts(ctx, t, place)
 }
 
-func (r *Replicator) journal(ctx context.Context, t *catalog.Table, place string) (link.Journal, error) {
+func (r *Replicator) localConflicts(ctx context.Context, t *catalog.Table, place string) (link.Journal, error) {
 	clashes, next, more, err := r.config.Cluster.Clashes(ctx, t.Name, place)
 	if err != nil {
 		return link.Journal{}, err

@@ -9,7 +9,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
-// lost is what a region has of writes that lost, by their values.
+// lost returns the values of the losing writes in a region's conflict log.
 func (r *region) lost() (values []string) {
 	for _, group := range r.groups() {
 		clashes, _, err := r.partition(group).machine.Clashes(0, 1000, 1<<20)
@@ -35,8 +35,8 @@ func valueOf(r *region, c machine.Clash) string {
 	return v.Str()
 }
 
-// TestConflictsAreKept: what is written while regions do not hear of each other is kept where it
-// loses, and what one region writes over another one's is no conflict.
+// Concurrent writes are logged in the region where they lose. Overwriting a replicated
+// write is not a conflict.
 func TestConflictsAreKept(t *testing.T) {
 	inWorld(t, three, func(t *testing.T, w *world) {
 		w.found(three...)

@@ -8,8 +8,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 )
 
-// TestAReplicaParts: a region takes its replica out of the global table, with all that had been
-// written. The others go on without it.
+// A disassociated replica keeps all its data, and the other regions continue without it.
 func TestAReplicaParts(t *testing.T) {
 	inWorld(t, three, func(t *testing.T, w *world) {
 		w.found(three...)

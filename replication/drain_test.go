@@ -133,7 +133,7 @@ func TestDrainSurvivesPauseRescanAndRestart(t *testing.T) {
 		}
 		w.must(w.deleteReplica("amber", "birch"))
 		w.expectWaiting("birch", "paused")
-		w.putBack("birch", birch.backup())
+		w.restoreBackup("birch", birch.backup())
 		for _, group := range append(birch.groups(), cluster.CatalogGroup) {
 			birch.appoint(group, 1)
 		}

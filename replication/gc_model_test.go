@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// The model of how deletions are forgotten (package globaltable, turns.go): three regions
-// with one partition of one item each, and every order in which they can write, ship, take
-// turns and forget, and in which the disks of one can be put back.
+// This file model-checks tombstone GC (globaltable/gc_rounds.go). Three regions have one
+// partition with one item each. The model explores every interleaving of writes,
+// replication, GC rounds, collection, and a disk rollback in one region.
 
 const modelRegions = 3
 
@@ -19,7 +19,7 @@ func versionAt(time int, region int) modelVersion { return modelVersion(time*4 +
 func (v modelVersion) time() int                  { return int(v-1) / 4 }
 func (v modelVersion) region() int                { return int(v-1) % 4 }
 
-// modelState is what there is of the item: of version 0 if nothing is.
+// modelState is the item's state. Version 0 means absent.
 type modelState struct {
 	version modelVersion
 	deleted bool
@@ -28,38 +28,38 @@ type modelState struct {
 // modelRegion is a region's partition.
 type modelRegion struct {
 	modelState
-	came  int8 // the turn in which the tombstone came
-	floor int8 // the greatest time of a deletion that was forgotten
-	// turn is the last in the log, and done the last whose earlier changes all others have.
-	turn, done int8
-	forgot     int8 // states read in an earlier turn are old
-	// changes is how many there were, marked how many before the turn, and acked how many
-	// each other region has; -1 if it is shown everything again.
+	came  int8 // the round in which the tombstone arrived
+	floor int8 // the highest timestamp of a collected tombstone
+	// round is the latest round in the log, and done the latest whose earlier changes all regions have.
+	round, done int8
+	forgot      int8 // states read in an earlier round are stale
+	// changes counts all changes, marked those before the round, and acked those that each
+	// region has acknowledged (-1 during a backfill).
 	changes, marked int8
 	acked           [modelRegions]int8
 }
 
-// modelFlight is a shipment under way. A lost one is one that its sender has given up, and
-// that comes all the same.
+// modelFlight is a batch in flight. A lost batch still arrives, after its sender has given
+// up on it.
 type modelFlight struct {
 	modelState
 	from, to int8
-	turn     int8
+	round    int8
 	changes  int8
 	lost     bool
 }
 
-// What happens to the disks of a region.
+// modelStage is the stage of a region's disk rollback.
 type modelStage int8
 
 const (
-	whole    modelStage = iota
-	away                // a peer that holds left is away
-	putBack             // the others' disks are as old; one that knows better is away
-	over                // all are there again
-	copied              // left is a copy of all disks
-	restored            // which was put back
-	filled              // the region is a new member, and the others show it what they have
+	whole       modelStage = iota
+	away                   // a peer with the state in left is down
+	rolledBack             // the others are rolled back to it; an up-to-date peer is down
+	over                   // all peers are up again
+	copied                 // left is a copy of all disks
+	restored               // that copy was restored
+	backfilling            // the region has rejoined and is being backfilled
 )
 
 type modelWorld struct {
@@ -67,27 +67,26 @@ type modelWorld struct {
 	flights [3]modelFlight // in use if they have a version; sorted
 	lost    int8           // how many more may get lost
 	writes  [modelRegions]int8
-	newest  modelState // that all have to agree on
+	newest  modelState // the state that all must converge on
 
 	stage modelStage
 	left  modelRegion
-	ahead modelState // what the peer has that knows better
+	ahead modelState // the state of the up-to-date peer
 }
 
-// modelRules is what happens, and what a negative control leaves out.
+// modelRules selects a scenario, and the rules that a negative control disables.
 type modelRules struct {
-	// turns is how many begin after a tombstone has come before it is forgotten.
-	turns int8
-	// blind takes old states for new ones. bury takes them for deleted, and has turns
-	// begin only when all peers are there, instead of end.
+	// rounds is how many rounds must begin after a tombstone arrives before it is collected.
+	rounds int8
+	// blind accepts stale states. bury treats them as deleted, and requires all peers at the
+	// start of a round instead of its end.
 	blind, bury bool
-	// hasty goes on with turns, and forgets, while a region is being filled.
-	hasty bool
-	// lost is how many shipments may get lost, and writes how many each region makes. The
-	// first deletes.
+	// ignoreBackfill continues rounds and collection during a backfill.
+	ignoreBackfill bool
+	// lost limits lost batches, and writes the writes per region. The first region deletes.
 	lost   int8
 	writes [modelRegions]int8
-	// disks is what may happen first to the disks of the region back.
+	// disks is the first rollback stage of the region with index back.
 	disks modelStage
 	back  int
 }
@@ -96,64 +95,64 @@ func (w *modelWorld) change(i int, s modelState) {
 	r := &w.regions[i]
 	r.modelState, r.came = s, 0
 	if s.deleted {
-		r.came = r.turn
+		r.came = r.round
 	}
 	r.changes++
 }
 
-// held reports whether all peers of a region have its last turn, and, if asked, all that
-// came since.
+// held reports whether all peers of a region have its latest round and, with since, all
+// later changes.
 func (w *modelWorld) held(i int, since bool, rules modelRules) bool {
 	r := &w.regions[i]
 	switch {
 	case i != rules.back:
 		return true
 	case w.stage == away:
-		return w.left.turn == r.turn && (!since || w.left.changes == r.changes)
+		return w.left.round == r.round && (!since || w.left.changes == r.changes)
 	}
-	return w.stage != putBack
+	return w.stage != rolledBack
 }
 
-// behind reports whether a region was put back, and has not everything yet.
+// behind reports whether a rolled-back region has yet to catch up.
 func (w *modelWorld) behind(i int, rules modelRules) bool {
-	return i == rules.back && (w.stage == restored || w.stage == filled)
+	return i == rules.back && (w.stage == restored || w.stage == backfilling)
 }
 
-// underWay reports whether a region waits for another one's answer.
-func (w *modelWorld) underWay(from, to int) bool {
+// inFlight reports whether a region waits for another one's answer.
+func (w *modelWorld) inFlight(from, to int) bool {
 	return slices.ContainsFunc(w.flights[:], func(f modelFlight) bool {
 		return f.version != 0 && !f.lost && int(f.from) == from && int(f.to) == to
 	})
 }
 
-// settle does what can be done at once, since nothing else depends on when it is: changes
-// that are not for a region to ship are passed over, and a turn is done.
+// settle takes the steps whose timing does not matter: skipping changes that a region need
+// not send, and completing a round.
 func (w *modelWorld) settle(rules modelRules) {
 	for i := range w.regions {
 		r := &w.regions[i]
-		passed := r.turn > r.done && (rules.bury || w.held(i, false, rules))
+		passed := r.round > r.done && (rules.bury || w.held(i, false, rules))
 		for j := range r.acked {
 			again := r.acked[j] < 0 && (r.version.region() == j || r.deleted)
-			if j == i || (r.version == 0 || r.version.region() != i && !again) && !w.underWay(i, j) {
+			if j == i || (r.version == 0 || r.version.region() != i && !again) && !w.inFlight(i, j) {
 				r.acked[j] = r.changes
 			}
 			passed = passed && r.acked[j] >= r.marked
 		}
 		if passed {
-			r.done = r.turn
+			r.done = r.round
 		}
-		if r.done >= r.turn {
+		if r.done >= r.round {
 			r.marked = 0
 		}
 	}
-	w.forgetCounts(rules)
+	w.normalize(rules)
 }
 
-// forgetCounts makes worlds alike that differ only in what does not matter any more.
-func (w *modelWorld) forgetCounts(rules modelRules) {
+// normalize clears counters that no longer matter, so that equivalent states are equal.
+func (w *modelWorld) normalize(rules modelRules) {
 	for i := range w.regions {
 		r := &w.regions[i]
-		if i == rules.back && w.left != (modelRegion{}) || r.done < r.turn {
+		if i == rules.back && w.left != (modelRegion{}) || r.done < r.round {
 			continue
 		}
 		least := r.changes
@@ -178,10 +177,10 @@ func (w *modelWorld) forgetCounts(rules modelRules) {
 	}
 }
 
-// deliver merges a shipment as a partition does, and reports whether it was refused.
+// deliver merges a batch as a partition does, and reports whether it was refused.
 func (w *modelWorld) deliver(f modelFlight, rules modelRules) (refused bool) {
 	r := &w.regions[f.to]
-	newer, old := f.version > r.version, f.turn < r.forgot
+	newer, old := f.version > r.version, f.round < r.forgot
 	switch {
 	case newer && old && rules.bury && r.version == 0:
 		if !f.deleted {
@@ -198,13 +197,12 @@ func (w *modelWorld) deliver(f modelFlight, rules modelRules) (refused bool) {
 	return false
 }
 
-// next calls add with every world that is one step away, and returns what is wrong with
-// one.
+// next calls add for each successor state, and returns any violation.
 func (w modelWorld) next(rules modelRules, add func(modelWorld)) (fault string) {
 	for i := range modelRegions {
 		w.act(i, rules, add)
 	}
-	w.mishap(rules, add)
+	w.diskFault(rules, add)
 	for n, f := range w.flights {
 		if f.version == 0 {
 			continue
@@ -225,10 +223,10 @@ func (w modelWorld) next(rules modelRules, add func(modelWorld)) (fault string) 
 	return fault
 }
 
-// act is what a region can do by itself.
+// act generates a region's local steps.
 func (w modelWorld) act(i int, rules modelRules, add func(modelWorld)) {
 	r := w.regions[i]
-	// A region that only writes does so when its disks are in danger: there are fewer worlds.
+	// To limit the state space, the rolled-back region writes only once its fault has begun.
 	if w.writes[i] > 0 && (i == 0 || i != rules.back || w.stage != whole) {
 		after := w
 		after.writes[i]--
@@ -237,7 +235,7 @@ func (w modelWorld) act(i int, rules modelRules, add func(modelWorld)) {
 			time = max(time, r.version.time()+2)
 		}
 		if i == rules.back && w.newest.version != 0 {
-			time = max(time, w.newest.version.time()+1) // its clock was not put back
+			time = max(time, w.newest.version.time()+1) // its clock was not rolled back
 		}
 		s := modelState{versionAt(time, i), i == 0}
 		after.change(i, s)
@@ -247,24 +245,24 @@ func (w modelWorld) act(i int, rules modelRules, add func(modelWorld)) {
 		add(after)
 	}
 	w.ship(i, add)
-	lacks, filling := i == rules.back && w.stage == restored, w.stage == filled && !rules.hasty
-	begins := !lacks && !filling && r.turn < rules.turns+1 && (!rules.bury || w.held(i, true, rules))
+	lacks, filling := i == rules.back && w.stage == restored, w.stage == backfilling && !rules.ignoreBackfill
+	begins := !lacks && !filling && r.round < rules.rounds+1 && (!rules.bury || w.held(i, true, rules))
 	for _, other := range w.regions {
-		begins = begins && other.done >= r.turn
+		begins = begins && other.done >= r.round
 	}
 	if begins {
 		after := w
 		a := &after.regions[i]
-		a.turn++
+		a.round++
 		a.marked = a.changes
 		add(after)
 	}
-	if r.deleted && r.came+rules.turns <= r.turn && !filling {
+	if r.deleted && r.came+rules.rounds <= r.round && !filling {
 		after := w
 		a := &after.regions[i]
 		a.floor = max(a.floor, int8(r.version.time()))
 		a.modelState, a.came = modelState{}, 0
-		a.forgot = r.turn - 1
+		a.forgot = r.round - 1
 		add(after)
 	}
 }
@@ -273,13 +271,13 @@ func (w modelWorld) act(i int, rules modelRules, add func(modelWorld)) {
 func (w modelWorld) ship(i int, add func(modelWorld)) {
 	r := w.regions[i]
 	for j := range modelRegions {
-		if j == i || r.acked[j] == r.changes || w.underWay(i, j) {
+		if j == i || r.acked[j] == r.changes || w.inFlight(i, j) {
 			continue
 		}
 		after := w
 		for n := range after.flights {
 			if after.flights[n].version == 0 {
-				after.flights[n] = modelFlight{r.modelState, int8(i), int8(j), r.turn, r.changes, false}
+				after.flights[n] = modelFlight{r.modelState, int8(i), int8(j), r.round, r.changes, false}
 				add(after)
 				break
 			}
@@ -287,8 +285,8 @@ func (w modelWorld) ship(i int, add func(modelWorld)) {
 	}
 }
 
-// mishap is what happens to the disks of a region.
-func (w modelWorld) mishap(rules modelRules, add func(modelWorld)) {
+// diskFault generates the steps of a disk rollback.
+func (w modelWorld) diskFault(rules modelRules, add func(modelWorld)) {
 	if rules.disks == whole {
 		return
 	}
@@ -299,37 +297,37 @@ func (w modelWorld) mishap(rules modelRules, add func(modelWorld)) {
 		w.left.done = 0
 	case away:
 		back := w
-		back.stage, back.ahead = putBack, b.modelState
-		back.goBack(rules.back)
+		back.stage, back.ahead = rolledBack, b.modelState
+		back.rollBack(rules.back)
 		add(back)
 		w.stage, w.left = over, modelRegion{}
-	case putBack:
+	case rolledBack:
 		if w.ahead.version > b.version {
 			w.change(rules.back, w.ahead)
 		}
 		w.stage, w.ahead = over, modelState{}
 	case copied:
 		w.stage = restored
-		w.goBack(rules.back)
+		w.rollBack(rules.back)
 	case restored:
-		w.stage = filled
+		w.stage = backfilling
 		w.rejoin(rules.back)
-	case filled:
+	case backfilling:
 		for i, r := range w.regions {
-			if i != rules.back && (r.acked[rules.back] != r.changes || w.underWay(i, rules.back)) {
+			if i != rules.back && (r.acked[rules.back] != r.changes || w.inFlight(i, rules.back)) {
 				return
 			}
 		}
 		w.stage = over
-		w.countAnew(rules)
+		w.renumberRounds(rules)
 	default:
 		return
 	}
 	add(w)
 }
 
-// goBack gives a region the state that it had before. What others know of its turns stays.
-func (w *modelWorld) goBack(i int) {
+// rollBack restores a region's earlier state. The others keep their record of its rounds.
+func (w *modelWorld) rollBack(i int) {
 	w.left.done = w.regions[i].done
 	w.regions[i], w.left = w.left, modelRegion{}
 	for n := range w.flights {
@@ -339,8 +337,8 @@ func (w *modelWorld) goBack(i int) {
 	}
 }
 
-// rejoin makes a region a new member, to which all others ship what it may lack. What only it
-// had is lost, as nothing is accepted from the member that it was.
+// rejoin gives a region a new membership, so the others backfill it. Writes that only it
+// had are lost, because batches from its old membership are refused.
 func (w *modelWorld) rejoin(back int) {
 	w.newest = modelState{}
 	for i := range w.regions {
@@ -361,33 +359,33 @@ func (w *modelWorld) rejoin(back int) {
 	}
 }
 
-// countAnew has all regions take turns that follow all before.
-func (w *modelWorld) countAnew(rules modelRules) {
+// renumberRounds restarts the numbering above all earlier rounds.
+func (w *modelWorld) renumberRounds(rules modelRules) {
 	for j := range w.regions {
 		if j != rules.back {
 			w.regions[rules.back].acked[j] = -1
 		}
 	}
-	before := rules.turns + 2
+	before := rules.rounds + 2
 	for i := range w.regions {
 		r := &w.regions[i]
-		if r.deleted && r.came+rules.turns <= r.turn {
-			r.came = -rules.turns
+		if r.deleted && r.came+rules.rounds <= r.round {
+			r.came = -rules.rounds
 		} else {
 			r.came = 0
 		}
-		r.turn, r.done, r.forgot, r.marked = 0, 0, r.forgot-before, r.changes
+		r.round, r.done, r.forgot, r.marked = 0, 0, r.forgot-before, r.changes
 	}
 	for n := range w.flights {
 		if f := &w.flights[n]; f.version != 0 {
-			f.turn -= before
+			f.round -= before
 			f.lost = f.lost || int(f.from) == rules.back
 		}
 	}
 }
 
-// wrong says what is wrong with a world in which nothing is under way.
-func (w *modelWorld) wrong(rules modelRules) string {
+// violation checks a state that has no batches in flight.
+func (w *modelWorld) violation(rules modelRules) string {
 	for i, r := range w.regions {
 		for j, acked := range r.acked {
 			if j != i && acked != r.changes {
@@ -395,7 +393,7 @@ func (w *modelWorld) wrong(rules modelRules) string {
 			}
 		}
 	}
-	if w.flights != ([3]modelFlight{}) || w.stage == putBack || w.stage == restored || w.stage == filled {
+	if w.flights != ([3]modelFlight{}) || w.stage == rolledBack || w.stage == restored || w.stage == backfilling {
 		return ""
 	}
 	for _, r := range w.regions {
@@ -411,11 +409,10 @@ func (w *modelWorld) wrong(rules modelRules) string {
 	return ""
 }
 
-// explore looks at all worlds that can come, and returns what is wrong with the first
-// that is.
+// explore visits all reachable states and returns the first violation.
 func explore(rules modelRules) (worlds int, fault string) {
 	start := modelWorld{lost: rules.lost, writes: rules.writes}
-	// The item was written in region 1, which has told region 0 of it.
+	// The item was written in region 1 and replicated to region 0.
 	start.newest.version = versionAt(1, 1)
 	start.regions[0].modelState, start.regions[1].modelState = start.newest, start.newest
 	start.regions[1].changes, start.regions[1].acked[0] = 1, 1
@@ -424,7 +421,7 @@ func explore(rules modelRules) (worlds int, fault string) {
 	for len(todo) > 0 {
 		w := todo[len(todo)-1]
 		todo = todo[:len(todo)-1]
-		if fault := w.wrong(rules); fault != "" {
+		if fault := w.violation(rules); fault != "" {
 			return len(seen), fmt.Sprintf("%s: %+v", fault, w)
 		}
 		fault := w.next(rules, func(after modelWorld) {
@@ -445,7 +442,7 @@ func explore(rules modelRules) (worlds int, fault string) {
 }
 
 func (f modelFlight) key() int64 {
-	k := int64(f.version)<<24 | int64(f.from)<<20 | int64(f.to)<<16 | int64(f.turn&15)<<8 | int64(f.changes)<<4
+	k := int64(f.version)<<24 | int64(f.from)<<20 | int64(f.to)<<16 | int64(f.round&15)<<8 | int64(f.changes)<<4
 	if f.lost {
 		k |= 2
 	}
@@ -462,18 +459,18 @@ func TestModelOfForgetting(t *testing.T) {
 		rules modelRules
 		right bool
 	}{
-		{"a shipment is lost", modelRules{turns: 4, lost: 1, writes: one}, true},
-		{"two regions write", modelRules{turns: 4, writes: two}, true},
-		{"disks of the region that deletes go back", modelRules{turns: 4, disks: away, back: 0, writes: one}, true},
-		{"disks of the region that wrote go back", modelRules{turns: 4, disks: away, back: 1, writes: one}, true},
-		{"disks of a region that writes go back", modelRules{turns: 4, disks: away, back: 2, writes: two}, true},
-		{"a region is put back", modelRules{turns: 4, disks: copied, back: 2, writes: one}, true},
-		{"the region that wrote is put back", modelRules{turns: 4, disks: copied, back: 1, writes: one}, true},
-		{"the region that deletes is put back", modelRules{turns: 4, disks: copied, back: 0, writes: one}, true},
-		{"too early", modelRules{turns: 1, writes: one}, false},
-		{"old states are taken for new ones", modelRules{turns: 4, blind: true, lost: 1, writes: one}, false},
-		{"a region that is being filled is not waited for", modelRules{turns: 4, hasty: true, disks: copied, back: 2, writes: one}, false},
-		{"old states are taken for deleted", modelRules{turns: 4, bury: true, disks: away, back: 2, writes: two}, false},
+		{"a shipment is lost", modelRules{rounds: 4, lost: 1, writes: one}, true},
+		{"two regions write", modelRules{rounds: 4, writes: two}, true},
+		{"disks of the region that deletes go back", modelRules{rounds: 4, disks: away, back: 0, writes: one}, true},
+		{"disks of the region that wrote go back", modelRules{rounds: 4, disks: away, back: 1, writes: one}, true},
+		{"disks of a region that writes go back", modelRules{rounds: 4, disks: away, back: 2, writes: two}, true},
+		{"a region is put back", modelRules{rounds: 4, disks: copied, back: 2, writes: one}, true},
+		{"the region that wrote is put back", modelRules{rounds: 4, disks: copied, back: 1, writes: one}, true},
+		{"the region that deletes is put back", modelRules{rounds: 4, disks: copied, back: 0, writes: one}, true},
+		{"too early", modelRules{rounds: 1, writes: one}, false},
+		{"old states are taken for new ones", modelRules{rounds: 4, blind: true, lost: 1, writes: one}, false},
+		{"a region that is being filled is not waited for", modelRules{rounds: 4, ignoreBackfill: true, disks: copied, back: 2, writes: one}, false},
+		{"old states are taken for deleted", modelRules{rounds: 4, bury: true, disks: away, back: 2, writes: two}, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()

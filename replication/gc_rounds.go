@@ -10,41 +10,41 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
-// turn is the last turn of a partition that this node leads.
-type turn struct {
-	// term is that in which the node leads, and number that of the turn. index is one at
-	// which the partition had begun it.
+// gcRound is the latest tombstone GC round of a partition that this node leads.
+type gcRound struct {
+	// term is the leader's Raft term. index is a log index by which the round had begun.
 	term, number, index uint64
-	// everywhere says that all peers have it. Then whatever disks are put back later, the
-	// partition has begun it, as long as one of them is not.
-	everywhere bool
+	// onAllPeers is set once all peers have the round. It then survives any rollback that
+	// spares one of their disks.
+	onAllPeers bool
 }
 
-// beginTurns begins the turns of the region in the partitions that this node leads.
-func (r *Replicator) beginTurns(ctx context.Context) {
+// beginGCRounds begins the region's current GC rounds in the partitions that this node leads.
+func (r *Replicator) beginGCRounds(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, reconcileEvery)
 	defer cancel()
 	r.mu.Lock()
-	maps.DeleteFunc(r.mu.turns, func(group cluster.GroupID, _ turn) bool {
+	maps.DeleteFunc(r.mu.gcRounds, func(group cluster.GroupID, _ gcRound) bool {
 		_, _, leads := r.config.Cluster.Lead(group)
 		return !leads
 	})
 	r.mu.Unlock()
 	missing := false
 	for p := range r.led() {
-		if err := r.beginTurn(ctx, p.partition, p.table); err != nil {
+		if err := r.beginGCRound(ctx, p.partition, p.table); err != nil {
 			r.config.Logger.Debug("replication: failed to start a tombstone GC round, will retry", "table", p.table.Name, "group", p.group, "error", err)
 			return
 		}
-		// With a node missing, others are likely to wait for the same one.
-		missing = missing || !r.noteTurn(ctx, p.partition, p.term, p.group)
+		// After one failure, skip the rest: they would probably wait for the same node.
+		missing = missing || !r.confirmGCRound(ctx, p.partition, p.term, p.group)
 	}
 }
 
-// beginTurn begins the turn in a partition that its region has begun (package globaltable,
-// turns.go). A partition that does not know one that all of its peers had was put back to an
-// earlier copy. It may have missed deletions that are forgotten, so the region is filled again.
-func (r *Replicator) beginTurn(ctx context.Context, p sender.Partition, t *catalog.Table) error {
+// beginGCRound begins the region's current round in a partition (see
+// globaltable/gc_rounds.go). A partition that lacks a round which all its peers once had
+// was rolled back. It may have missed deletes whose tombstones are collected, so the region
+// is backfilled again.
+func (r *Replicator) beginGCRound(ctx context.Context, p sender.Partition, t *catalog.Table) error {
 	self := t.Global.Members[r.config.Self.Region]
 	last := p.Meta().Turns.Last
 	if last < self.Turn.After {
@@ -61,29 +61,29 @@ func (r *Replicator) beginTurn(ctx context.Context, p sender.Partition, t *catal
 	return err
 }
 
-// noteTurn finds out whether all peers of a partition have its last turn.
-func (r *Replicator) noteTurn(ctx context.Context, p sender.Partition, term uint64, group cluster.GroupID) bool {
+// confirmGCRound checks and records whether all peers of a partition have its latest round.
+func (r *Replicator) confirmGCRound(ctx context.Context, p sender.Partition, term uint64, group cluster.GroupID) bool {
 	meta := p.Meta()
-	if meta.Turns.Last == 0 || r.everywhere(group, term, meta.Turns.Last) {
+	if meta.Turns.Last == 0 || r.onAllPeers(group, term, meta.Turns.Last) {
 		return true
 	}
 	r.mu.Lock()
-	now := r.mu.turns[group]
+	now := r.mu.gcRounds[group]
 	if now.term != term || now.number != meta.Turns.Last {
-		now = turn{term: term, number: meta.Turns.Last, index: meta.AppliedIndex}
+		now = gcRound{term: term, number: meta.Turns.Last, index: meta.AppliedIndex}
 	}
 	r.mu.Unlock()
-	now.everywhere = r.config.Cluster.Everywhere(ctx, group, now.index)
+	now.onAllPeers = r.config.Cluster.Everywhere(ctx, group, now.index)
 	r.mu.Lock()
-	r.mu.turns[group] = now
+	r.mu.gcRounds[group] = now
 	r.mu.Unlock()
-	return now.everywhere
+	return now.onAllPeers
 }
 
-// everywhere reports whether all peers of a partition are known to have a turn.
-func (r *Replicator) everywhere(group cluster.GroupID, term, number uint64) bool {
+// onAllPeers reports whether all peers of a partition are known to have a round.
+func (r *Replicator) onAllPeers(group cluster.GroupID, term, number uint64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	t := r.mu.turns[group]
-	return t.everywhere && t.term == term && t.number >= number
+	t := r.mu.gcRounds[group]
+	return t.onAllPeers && t.term == term && t.number >= number
 }

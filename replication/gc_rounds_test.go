@@ -13,11 +13,11 @@ import (
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
-// hasty has regions take turns as often as they can.
-var hasty = tuned(func(c *config) { c.TurnEvery = time.Second })
+// fastGC runs GC rounds as often as possible.
+var fastGC = tuned(func(c *config) { c.TurnEvery = time.Second })
 
-// forgotten reports whether no region remembers a deletion.
-func (w *world) forgotten() bool {
+// allCollected reports whether no region has a tombstone.
+func (w *world) allCollected() bool {
 	for _, name := range w.names {
 		if w.regions[name].tombstones() > 0 {
 			return false
@@ -26,7 +26,7 @@ func (w *world) forgotten() bool {
 	return true
 }
 
-// TestDeletionsAreForgotten while items are written and deleted, and by all regions.
+// All regions collect tombstones while items are written and deleted.
 func TestDeletionsAreForgotten(t *testing.T) {
 	inWorld(t, three, func(t *testing.T, w *world) {
 		w.found(three...)
@@ -40,17 +40,17 @@ func TestDeletionsAreForgotten(t *testing.T) {
 				t.Fatalf("after %d writes, %d deletions are remembered", i, n)
 			}
 		}
-		w.await("all deletions are forgotten", w.forgotten)
+		w.await("all deletions are forgotten", w.allCollected)
 		w.converged()
-		// What is written now wins over what was forgotten.
+		// New writes win over collected tombstones.
 		for i := range 30 {
 			w.write(three[(i+1)%3], key(fmt.Sprint(i), 0), "again")
 		}
 		w.converged()
-	}, hasty)
+	}, fastGC)
 }
 
-// TestDeletionsWaitForARegion that is cut off and has the items.
+// Tombstones are kept while a region that has the items is unreachable.
 func TestDeletionsWaitForARegion(t *testing.T) {
 	inWorld(t, three, func(t *testing.T, w *world) {
 		w.found(three...)
@@ -71,12 +71,12 @@ func TestDeletionsWaitForARegion(t *testing.T) {
 		w.wan.cut("cedar", "amber", false)
 		w.wan.cut("cedar", "birch", false)
 		w.converged()
-		w.await("all deletions are forgotten", w.forgotten)
+		w.await("all deletions are forgotten", w.allCollected)
 		w.converged()
-	}, hasty)
+	}, fastGC)
 }
 
-// TestAnOlderRegionStopsForgetting, as it does not say what it has.
+// A region on an older release reports no rounds, which stops GC.
 func TestAnOlderRegionStopsForgetting(t *testing.T) {
 	inWorld(t, three, func(t *testing.T, w *world) {
 		level := func(l command.Level) {
@@ -95,11 +95,11 @@ func TestAnOlderRegionStopsForgetting(t *testing.T) {
 			t.Errorf("%d deletions are remembered", n)
 		}
 		level(command.NewestLevel)
-		w.await("all deletions are forgotten", w.forgotten)
-	}, hasty)
+		w.await("all deletions are forgotten", w.allCollected)
+	}, fastGC)
 }
 
-// TestARegionJoinsWhileOthersForget has what they have, and not what they forgot.
+// A region that joins during GC gets the live items and none of the deleted ones.
 func TestARegionJoinsWhileOthersForget(t *testing.T) {
 	inWorld(t, three, func(t *testing.T, w *world) {
 		w.found(three[:2]...)
@@ -115,13 +115,13 @@ func TestARegionJoinsWhileOthersForget(t *testing.T) {
 		w.write("cedar", key("new", 0), "of cedar")
 		w.write("cedar", key("395", 0), "")
 		write(400, 400)
-		w.await("all deletions are forgotten", w.forgotten)
+		w.await("all deletions are forgotten", w.allCollected)
 		w.converged()
-	}, hasty)
+	}, fastGC)
 }
 
-// returned lets deleted items be back, if all regions have them.
-func (w *world) returned() {
+// allowResurrected accepts resurrected items, provided that all regions have them.
+func (w *world) allowResurrected() {
 	w.await("everything is shipped", w.quiet)
 	held := w.regions["amber"].held()
 	for id, s := range w.newest {
@@ -131,8 +131,8 @@ func (w *world) returned() {
 	}
 }
 
-// TestWhatWasForgottenComesBackToAll from a region that was put back to a copy in which it was
-// not deleted: nobody knows better, but all have the same.
+// Restoring a backup that predates a collected tombstone resurrects the item. That is
+// undetectable, but all regions converge.
 func TestWhatWasForgottenComesBackToAll(t *testing.T) {
 	for _, origin := range three {
 		t.Run("written in "+origin, func(t *testing.T) {
@@ -142,31 +142,30 @@ func TestWhatWasForgottenComesBackToAll(t *testing.T) {
 					w.write(origin, key(fmt.Sprint(i), 0), "v")
 				}
 				w.write("amber", key("first", 0), "")
-				w.await("turns are taken", w.forgotten)
+				w.await("turns are taken", w.allCollected)
 				birch := w.regions["birch"]
 				copied := birch.backup()
 				for i := range 40 {
 					w.write(three[i%3], key(fmt.Sprint(i), 0), "")
 				}
 				w.converged()
-				w.await("all deletions are forgotten", w.forgotten)
+				w.await("all deletions are forgotten", w.allCollected)
 				joined := w.member("amber", "birch").Version
 
-				w.putBack("birch", copied)
+				w.restoreBackup("birch", copied)
 				w.await("birch is found to have gone back", func() bool { return w.member("birch", "birch").Version != joined })
 				w.await("all are complete", w.settled)
 				w.write("birch", key("new", 0), "of birch")
-				w.await("all deletions are forgotten", w.forgotten)
-				w.returned()
+				w.await("all deletions are forgotten", w.allCollected)
+				w.allowResurrected()
 				w.converged()
-			}, hasty)
+			}, fastGC)
 		})
 	}
 }
 
-// giveBack has a region take over what a partition held before it was put back, as a node does
-// that was away meanwhile.
-func (r *region) giveBack(had map[cluster.GroupID]*partition) {
+// restoreLostWrites restores writes lost in a rollback, as a diverged node does when it returns.
+func (r *region) restoreLostWrites(had map[cluster.GroupID]*partition) {
 	for _, group := range r.groups() {
 		for at := (machine.PageRequest{WithTombstones: true}); ; {
 			page, err := had[group].machine.Scan(at)
@@ -187,9 +186,9 @@ func (r *region) giveBack(had map[cluster.GroupID]*partition) {
 	}
 }
 
-// TestNothingIsLostWhereDisksGoBack: a region goes on with what its disks had when a node was
-// missing, and is given back later what it has lost. No write is taken for one that was deleted,
-// even if deletions are forgotten before that node is back.
+// A region continues from rolled-back disks while one node is down, and that node later
+// restores the lost writes. None is mistaken for a deleted item, even if tombstones were
+// collected in between.
 func TestNothingIsLostWhereDisksGoBack(t *testing.T) {
 	for _, late := range []bool{false, true} {
 		t.Run(fmt.Sprintf("late %v", late), func(t *testing.T) {
@@ -220,25 +219,25 @@ func TestNothingIsLostWhereDisksGoBack(t *testing.T) {
 					birch.mu.Lock()
 					had := maps.Clone(birch.mu.partitions)
 					birch.mu.Unlock()
-					w.putBack("birch", copied)
+					w.restoreBackup("birch", copied)
 					cut(false)
 					w.await("birch knows its table", func() bool { _, ok := birch.table(); return ok })
 					birch.divided.Store(!late)
 					for range 3 {
 						write("amber", "cedar")
 					}
-					birch.giveBack(had)
+					birch.restoreLostWrites(had)
 					birch.divided.Store(false)
 					w.await("all are complete", w.settled)
 					write(three...)
 					if late {
-						w.returned()
+						w.allowResurrected()
 					}
 					w.converged()
 				}
-				w.await("all deletions are forgotten", w.forgotten)
+				w.await("all deletions are forgotten", w.allCollected)
 				w.converged()
-			}, hasty)
+			}, fastGC)
 		})
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage/item"
 )
 
-// TestLastWriterWinsThoughNothingChanges writes in amber, while it is cut off from
-// birch, and then in birch what birch holds already. Birch wrote last.
+// While disconnected, amber writes, and then birch rewrites the value it already has. Birch
+// wins as the last writer.
 func TestLastWriterWinsThoughNothingChanges(t *testing.T) {
 	for _, tt := range []struct {
 		name                 string

@@ -9,8 +9,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage/item"
 )
 
-// TestPause: a region can stop to hear of another one, and to tell it anything, while the third
-// goes on with both. Then it goes on where it was.
+// Pausing stops replication between two regions in both directions, while a third
+// replicates with both. Resuming continues from the cursor.
 func TestPause(t *testing.T) {
 	inWorld(t, three, func(t *testing.T, w *world) {
 		w.found(three...)
@@ -52,5 +52,5 @@ func TestPause(t *testing.T) {
 		}
 		pause()
 		w.converged()
-	}, hasty)
+	}, fastGC)
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage/engine"
 )
 
-// foundAnew stops a region and starts it with empty disks.
-func (w *world) foundAnew(name string) {
+// rebootstrap stops a region and starts it with empty disks.
+func (w *world) rebootstrap(name string) {
 	w.t.Helper()
 	r := w.regions[name]
 	r.close()
@@ -36,8 +36,8 @@ func (w *world) foundAnew(name string) {
 	}
 }
 
-// TestRegionIsFoundedAnew: a region that has lost all of its disks gets everything back
-// from the others, what it had made itself included, before it serves anybody.
+// A region that lost all its disks is fully backfilled, including its own writes, before it
+// serves clients.
 func TestRegionIsFoundedAnew(t *testing.T) {
 	for _, regions := range [][]string{three[:2], three} {
 		t.Run(fmt.Sprint(len(regions)), func(t *testing.T) {
@@ -53,7 +53,7 @@ func TestRegionIsFoundedAnew(t *testing.T) {
 				w.converged()
 				w.pass(5 * time.Second) // cursors are stored
 
-				w.foundAnew("birch")
+				w.rebootstrap("birch")
 				w.write("amber", key("meanwhile", 0), "of amber")
 				w.await("birch has its table again", func() bool { _, ok := w.regions["birch"].table(); return ok })
 				w.await("birch is complete", func() bool {

@@ -11,7 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-// registry remembers other regions in the catalog of this one.
+// registry stores the IDs of remote regions in this region's catalog.
 type registry struct {
 	catalog *catalog.Catalog
 	now     func() time.Time
@@ -42,13 +42,13 @@ func (r registry) Known(region string) string {
 	return ""
 }
 
-// Meet implements link.Registry. A region that knows another one by this one's name
-// belongs to another deployment, where names are the same. One that was founded anew
-// takes the place of the one before it, which is refused from then on: two that take
-// turns would each be filled again and again.
+// Meet implements link.Registry. A remote that expects a different ID for this region
+// belongs to another deployment with the same region names. A region that was bootstrapped
+// again replaces its predecessor, which is refused from then on: if the two alternated,
+// each would be backfilled repeatedly.
 func (r registry) Meet(ctx context.Context, there link.Identity) error {
 	if there.RegionID == "" {
-		return nil // it is of an older version
+		return nil // older releases send no ID
 	}
 	id, err := r.ID(ctx)
 	if err != nil {
@@ -60,10 +60,10 @@ func (r registry) Meet(ctx context.Context, there link.Identity) error {
 	if r.Known(there.Region) == there.RegionID {
 		return nil
 	}
-	anew := false
+	replaced := false
 	err = r.catalog.Update(ctx, func(t *catalog.Txn) error {
 		next := catalog.Remote{Region: there.Region, ID: there.RegionID}
-		anew = false
+		replaced = false
 		if known := t.State().Remotes[there.Region]; known != nil {
 			switch {
 			case known.ID == there.RegionID:
@@ -72,13 +72,13 @@ func (r registry) Meet(ctx context.Context, there link.Identity) error {
 				return storage.Validationf("region %s was bootstrapped again and now has ID %s; this is its former cluster, with ID %s. It still serves its own clients: copy any data that the other regions lack from it, then stop it",
 					there.Region, known.ID, there.RegionID)
 			}
-			anew = true
+			replaced = true
 			next.Former, next.AnewMillis = append(slices.Clone(known.Former), known.ID), r.now().UnixMilli()
 		}
 		t.PutRemote(&next)
 		return nil
 	})
-	if err == nil && anew {
+	if err == nil && replaced {
 		r.logger.Warn("replication: a remote region was bootstrapped again under the same name; its replicas of global tables will be backfilled", "remote_region", there.Region, "id", there.RegionID)
 	}
 	return err

@@ -14,8 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-// TestRegistry: a region of another deployment is refused, one that was founded anew
-// is not.
+// A region of another deployment is refused. One that was bootstrapped again is accepted.
 func TestRegistry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, end := catalogtest.Open(t)

@@ -17,16 +17,16 @@ import (
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
-// mends counts what regions say that they lacked. Their counters begin anew with their nodes.
-type mends struct {
+// repairCounter counts repairs from the log, because metrics reset when a node restarts.
+type repairCounter struct {
 	slog.Handler
 	n atomic.Int64
 }
 
-func (m *mends) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelWarn }
-func (m *mends) WithAttrs([]slog.Attr) slog.Handler           { return m }
+func (m *repairCounter) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelWarn }
+func (m *repairCounter) WithAttrs([]slog.Attr) slog.Handler           { return m }
 
-func (m *mends) Handle(_ context.Context, r slog.Record) error {
+func (m *repairCounter) Handle(_ context.Context, r slog.Record) error {
 	if strings.Contains(r.Message, "repair restored items") {
 		r.Attrs(func(a slog.Attr) bool {
 			if a.Key == "count" {
@@ -38,8 +38,8 @@ func (m *mends) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// comparing has regions compare their tables again and again.
-func comparing(m *mends, more ...func(*config)) option {
+// comparing enables frequent anti-entropy comparisons.
+func comparing(m *repairCounter, more ...func(*config)) option {
 	return tuned(func(c *config) {
 		c.CompareEvery, c.Logger = time.Minute, slog.New(m)
 		for _, f := range more {
@@ -65,7 +65,7 @@ func (w *world) compared(names ...string) {
 	})
 }
 
-// lastCompared is when a region was last compared with one whose name comes after its own.
+// lastCompared returns when a region was last compared with one whose name sorts later.
 func (r *region) lastCompared(other string) (last time.Time) {
 	t, ok := r.table()
 	if !ok {
@@ -81,7 +81,7 @@ func (r *region) lastCompared(other string) (last time.Time) {
 	return last
 }
 
-// rawKey is where a region's engine has an item: see package machine.
+// rawKey returns the engine key of an item.
 func (r *region) rawKey(k item.Item) []byte {
 	t, ok := r.table()
 	if !ok {
@@ -94,8 +94,8 @@ func (r *region) rawKey(k item.Item) []byte {
 	return append(append(binary.BigEndian.AppendUint64(nil, uint64(t.Find(key).Group)), 'i'), key...)
 }
 
-// record is an item as the region's engine has it, and damage puts another one in its place, nil
-// for none, without anybody knowing.
+// record returns an item's raw engine value. damage silently replaces it, or deletes it if
+// given nil.
 func (r *region) record(k item.Item) []byte {
 	record, err := r.engine.Get(r.rawKey(k))
 	if err != nil {
@@ -116,13 +116,12 @@ func (r *region) damage(k item.Item, record []byte) {
 	}
 }
 
-// TestDamageIsMended: a region has lost items, the newest states of some and deletions, made
-// anywhere.
+// Repair restores lost items, updates and deletes, whichever region wrote them.
 func TestDamageIsMended(t *testing.T) {
 	for _, origin := range three {
 		for _, victim := range three {
 			t.Run(origin+"'s in "+victim, func(t *testing.T) {
-				var m mends
+				var m repairCounter
 				inWorld(t, three, func(t *testing.T, w *world) {
 					w.found(three...)
 					for i := range 100 {
@@ -157,9 +156,9 @@ func TestDamageIsMended(t *testing.T) {
 	}
 }
 
-// TestForgottenDeletionsMakeNoDifference where another region still remembers them.
+// A tombstone that only one region has collected is not a difference.
 func TestForgottenDeletionsMakeNoDifference(t *testing.T) {
-	var m mends
+	var m repairCounter
 	inWorld(t, three[:2], func(t *testing.T, w *world) {
 		w.found(three[:2]...)
 		for i := range 20 {
@@ -184,10 +183,10 @@ func TestForgottenDeletionsMakeNoDifference(t *testing.T) {
 	}, comparing(&m, func(c *config) { c.TurnEvery = 1000 * time.Hour }))
 }
 
-// TestLostForGood: a region is never heard of again, and its last writes have reached only one
-// of the others. All that are left get them, and see to it that they stay.
+// The last writes of a permanently lost region reached only one other region. All remaining
+// regions receive and keep them.
 func TestLostForGood(t *testing.T) {
-	var m mends
+	var m repairCounter
 	inWorld(t, three, func(t *testing.T, w *world) {
 		w.found(three...)
 		w.converged()
@@ -226,10 +225,9 @@ func TestLostForGood(t *testing.T) {
 	}, comparing(&m))
 }
 
-// TestComparedWhenItMatters: long before it would be time, after a region was away for long, and
-// when others share the table than before.
+// A long outage or a change of the replica set triggers a comparison ahead of schedule.
 func TestComparedWhenItMatters(t *testing.T) {
-	var m mends
+	var m repairCounter
 	inWorld(t, three, func(t *testing.T, w *world) {
 		w.found(three...)
 		w.pass(time.Minute)
@@ -248,9 +246,9 @@ func TestComparedWhenItMatters(t *testing.T) {
 	}, comparing(&m, func(c *config) { c.CompareEvery = 10_000 * time.Hour }))
 }
 
-// TestVerifyReplication compares at somebody's request.
+// TestVerifyReplication runs an on-demand comparison.
 func TestVerifyReplication(t *testing.T) {
-	var m mends
+	var m repairCounter
 	inWorld(t, three, func(t *testing.T, w *world) {
 		w.found(three...)
 		for i := range 30 {
@@ -294,10 +292,9 @@ func TestVerifyReplication(t *testing.T) {
 	}, comparing(&m, func(c *config) { c.CompareEvery = -1 }))
 }
 
-// TestComparisonsNotice shows that they can: a region acknowledges items now and then that it
-// does not keep.
+// Comparisons detect a region that acknowledges some items without storing them.
 func TestComparisonsNotice(t *testing.T) {
-	var m mends
+	var m repairCounter
 	loses := func(w *world) { w.regions["birch"].faults = machine.Faults{LoseMerges: true} }
 	inWorld(t, three, func(t *testing.T, w *world) {
 		w.found(three...)

@@ -140,9 +140,9 @@ type Replicator struct {
 
 	mu struct {
 		sync.Mutex
-		senders map[route]*running
-		meters  map[receiver.Source]*sender.Meter // by region shipped to
-		turns   map[cluster.GroupID]turn
+		senders  map[route]*running
+		meters   map[receiver.Source]*sender.Meter // by region shipped to
+		gcRounds map[cluster.GroupID]gcRound
 	}
 }
 
@@ -152,7 +152,7 @@ func Start(c Config) (*Replicator, error) {
 	c.ensureDefaults()
 	r := &Replicator{config: c, links: map[string]*link.Link{}}
 	r.mu.senders = map[route]*running{}
-	r.mu.turns = map[cluster.GroupID]turn{}
+	r.mu.gcRounds = map[cluster.GroupID]gcRound{}
 	r.mu.meters = map[receiver.Source]*sender.Meter{}
 	r.receiver = receiver.New(receiver.Options{
 		Region:  c.Self.Region,

@@ -48,7 +48,7 @@ func TestConvergesUnderFaults(t *testing.T) {
 	var seen replication.Incoming
 	for seed := range *storms {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			var m mends
+			var m repairCounter
 			inWorld(t, three, func(t *testing.T, w *world) {
 				w.found(three...)
 				table, _ := w.regions["amber"].table()
@@ -65,7 +65,7 @@ func TestConvergesUnderFaults(t *testing.T) {
 					}
 				}
 				if seed%2 > 0 {
-					w.await("all deletions are forgotten", w.forgotten)
+					w.await("all deletions are forgotten", w.allCollected)
 					w.converged()
 				}
 				for _, r := range w.regions {

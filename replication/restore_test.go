@@ -25,9 +25,8 @@ func (r *region) backup() backup {
 	return b
 }
 
-// putBack stops a region and starts it with what it had at a backup, as if all of
-// its disks had been restored.
-func (w *world) putBack(name string, b backup) {
+// restoreBackup restarts a region with all its disks restored from a backup.
+func (w *world) restoreBackup(name string, b backup) {
 	w.t.Helper()
 	r := w.regions[name]
 	r.halt()
@@ -54,12 +53,12 @@ func (w *world) putBack(name string, b backup) {
 	}
 }
 
-// TestRegionIsPutBack restores a region from a backup while others go on. It gets
-// back what it had forgotten, its own writes included, before it serves anybody.
+// A region is restored from a backup while the others continue. It regains the lost writes,
+// including its own, before it serves clients.
 func TestRegionIsPutBack(t *testing.T) {
 	for _, tt := range []struct {
 		name string
-		// writers are who writes after the backup.
+		// writers are the regions that write after the backup.
 		regions, writers []string
 	}{
 		{"both write", three[:2], three[:2]},
@@ -87,7 +86,7 @@ func TestRegionIsPutBack(t *testing.T) {
 				w.pass(5 * time.Second) // cursors are stored
 				joined := w.member("amber", "birch").Version
 
-				w.putBack("birch", copied)
+				w.restoreBackup("birch", copied)
 				w.await("birch knows its table", func() bool { _, ok := birch.table(); return ok })
 				if w.difference() == "" {
 					t.Fatal("birch has forgotten nothing")

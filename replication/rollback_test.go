@@ -66,11 +66,11 @@ func TestWriteAfterTombstoneGCIsNoRollback(t *testing.T) {
 					w.note(k, state{version: w.execute("cedar", k, command.Command{Kind: command.Tend}).Version, tombstone: true})
 				}
 				w.converged()
-				w.await("tombstones are collected", w.forgotten)
+				w.await("tombstones are collected", w.allCollected)
 				w.isolate("amber", true)
 				w.write("amber", k, tt.again)
 				w.expectNoRefill("amber")
-			}, hasty)
+			}, fastGC)
 		})
 	}
 }
@@ -91,7 +91,7 @@ func TestRollbackIsDetectedByAnOverwrittenItem(t *testing.T) {
 		w.isolate("birch", true)
 		w.execute("amber", hot, command.Command{Kind: command.Turn, Turn: 1})
 		w.write("amber", hot, "overwritten")
-		w.putBack("birch", copied)
+		w.restoreBackup("birch", copied)
 		w.isolate("birch", false)
 		w.pass(time.Minute)
 		if w.member("amber", "birch").Version == joined {

@@ -59,7 +59,7 @@ func (r *Replicator) reconcile(ctx context.Context) {
 		forgetting.Go(func() {
 			r.updateFences(ctx)
 			r.forget(ctx)
-			r.beginTurns(ctx)
+			r.beginGCRounds(ctx)
 		})
 		timer := time.NewTimer(reconcileEvery)
 		select {
@@ -272,7 +272,7 @@ func (r *Replicator) Progress(globalID, remote string) []globaltable.Progress {
 		if at.remote == remote && s.table.Global.ID == globalID {
 			settings := s.partition.Meta().Settings
 			status := s.Status()
-			if !r.everywhere(at.group, s.term, status.Passed) {
+			if !r.onAllPeers(at.group, s.term, status.Passed) {
 				status.Passed = 0
 			}
 			p := globaltable.Progress{Status: status, Copied: s.copied(at)}

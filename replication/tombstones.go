@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// collectEvery is how often a node looks for tombstones that nobody needs.
+	// collectEvery is how often a node looks for collectable tombstones.
 	collectEvery = time.Minute
-	// collectItems is how many keys are looked at at once.
+	// collectItems is the number of keys per scan page.
 	collectItems = 1000
 )
 
@@ -28,7 +28,7 @@ func (r *Replicator) collect(ctx context.Context) {
 	every := min(collectEvery, r.config.TurnEvery)
 	ticker := time.NewTicker(every)
 	defer ticker.Stop()
-	looked := looks{every: every, at: map[uint64]look{}}
+	schedule := gcSchedule{every: every, at: map[uint64]gcScan{}}
 	for {
 		select {
 		case <-ticker.C:
@@ -36,53 +36,53 @@ func (r *Replicator) collect(ctx context.Context) {
 			return
 		}
 		for p := range r.led() {
-			if !looked.due(p.partition.Meta(), alone(p.table, r.config.Self.Region), time.Now()) {
+			if !schedule.due(p.partition.Meta(), isLastReplica(p.table, r.config.Self.Region), time.Now()) {
 				continue
 			}
-			if err := r.collectAt(ctx, p.table, p.group); err != nil && ctx.Err() == nil {
+			if err := r.collectPartition(ctx, p.table, p.group); err != nil && ctx.Err() == nil {
 				r.config.Logger.Info("replication: tombstone GC failed, will retry", "table", p.table.Name, "group", p.group, "error", err)
-				delete(looked.at, uint64(p.group))
+				delete(schedule.at, uint64(p.group))
 			}
 		}
 	}
 }
 
-// looks is when partitions were looked at, by their groups.
-type looks struct {
+// gcSchedule tracks the last GC scan of each partition, by group.
+type gcSchedule struct {
 	every time.Duration
-	at    map[uint64]look
+	at    map[uint64]gcScan
 }
 
-// look is when that was, and the time before which tombstones could be forgotten then.
-type look struct {
-	at     time.Time
-	forget int64
+// gcScan is the time of a scan and the GC threshold that it used.
+type gcScan struct {
+	at        time.Time
+	threshold int64
 }
 
 const (
-	// manyTombstones is the part of a partition's keys that makes it worth to look at all
-	// of them after each turn. Where there are fewer, it is done as much more seldom.
-	manyTombstones = 16
-	maxCollect     = 24 * time.Hour
+	// A partition is scanned after every round if it has more than one tombstone per
+	// itemsPerTombstone items. With fewer it is scanned proportionally less often.
+	itemsPerTombstone  = 16
+	maxCollectInterval = 24 * time.Hour
 )
 
-// due reports whether a partition is to be looked at now.
-func (l looks) due(m machine.Meta, alone bool, now time.Time) bool {
+// due reports whether to scan a partition now, and if so records the scan.
+func (l gcSchedule) due(m machine.Meta, alone bool, now time.Time) bool {
 	last, forget := l.at[m.Group], m.Turns.Forget
-	if m.Tombstones == 0 || !alone && forget <= last.forget {
+	if m.Tombstones == 0 || !alone && forget <= last.threshold {
 		return false
 	}
-	wait := min(maxCollect, time.Duration(m.Items/m.Tombstones/manyTombstones)*l.every)
+	wait := min(maxCollectInterval, time.Duration(m.Items/m.Tombstones/itemsPerTombstone)*l.every)
 	if !alone && now.Sub(last.at) < wait {
 		return false
 	}
-	l.at[m.Group] = look{now, forget}
+	l.at[m.Group] = gcScan{now, forget}
 	return true
 }
 
-// alone reports whether a table had replicas in other regions, of which none is
-// left. As in forgetAt, departures on record count, and not that there is nobody.
-func alone(t *catalog.Table, self string) bool {
+// isLastReplica reports whether all other replicas of a table were removed. Like forgetAt, it
+// requires recorded removals, not just the absence of other members.
+func isLastReplica(t *catalog.Table, self string) bool {
 	if t.Global == nil || len(t.Global.Members) < 2 {
 		return false
 	}
@@ -94,15 +94,15 @@ func alone(t *catalog.Table, self string) bool {
 	return true
 }
 
-// collectAt removes the tombstones of one partition.
-func (r *Replicator) collectAt(ctx context.Context, t *catalog.Table, group cluster.GroupID) error {
+// collectPartition removes the tombstones of one partition.
+func (r *Replicator) collectPartition(ctx context.Context, t *catalog.Table, group cluster.GroupID) error {
 	d := duty.New(ctx.Done())
 	for at := (machine.PageRequest{Limit: collectItems, WithTombstones: true}); ; d.Pause() {
 		partition, _, leads := r.config.Cluster.Lead(group)
 		if !leads || ctx.Err() != nil {
 			return nil
 		}
-		// Before the level is raised there is no way to remove them.
+		// Removing tombstones requires cluster version 2.
 		if m := partition.Meta(); m.Tombstones == 0 || m.Level < command.SecondLevel {
 			return nil
 		}
@@ -111,24 +111,24 @@ func (r *Replicator) collectAt(ctx context.Context, t *catalog.Table, group clus
 			return fmt.Errorf("look for tombstones: %w", err)
 		}
 		forget := partition.Meta().Turns.Forget
-		lonely := alone(t, r.config.Self.Region)
-		if now, ok := r.config.Cluster.State().TableByID(t.ID); !lonely && (!ok || !now.Global.Settled(r.config.Self.Region)) {
-			return nil // a region that is being filled may lack them
+		lastReplica := isLastReplica(t, r.config.Self.Region)
+		if now, ok := r.config.Cluster.State().TableByID(t.ID); !lastReplica && (!ok || !now.Global.Settled(r.config.Self.Region)) {
+			return nil // a region that is being backfilled may lack them
 		}
 		gone := slices.DeleteFunc(page.Stored, func(s machine.Stored) bool {
-			return !s.Tombstone || !lonely && s.MadeMillis >= forget
+			return !s.Tombstone || !lastReplica && s.MadeMillis >= forget
 		})
 		if len(gone) > 0 {
-			if lonely {
-				// A region may have come back meanwhile, and these be its deletions.
+			if lastReplica {
+				// A region may have rejoined in the meantime, and these may be its tombstones.
 				if err := r.config.Cluster.Refresh(ctx); err != nil {
 					return err
 				}
-				if now, ok := r.config.Cluster.State().TableByID(t.ID); !ok || !alone(now, r.config.Self.Region) {
+				if now, ok := r.config.Cluster.State().TableByID(t.ID); !ok || !isLastReplica(now, r.config.Self.Region) {
 					return nil
 				}
 			}
-			if err := forgetAll(ctx, partition, gone); err != nil {
+			if err := removeTombstones(ctx, partition, gone); err != nil {
 				return err
 			}
 		}
@@ -139,8 +139,8 @@ func (r *Replicator) collectAt(ctx context.Context, t *catalog.Table, group clus
 	}
 }
 
-// forgetAll removes tombstones, all in as few entries as they fit in.
-func forgetAll(ctx context.Context, p sender.Partition, tombstones []machine.Stored) error {
+// removeTombstones proposes the removals concurrently, so that they share log entries.
+func removeTombstones(ctx context.Context, p sender.Partition, tombstones []machine.Stored) error {
 	errs := make([]error, len(tombstones))
 	var wg sync.WaitGroup
 	for i, s := range tombstones {
@@ -155,7 +155,7 @@ func forgetAll(ctx context.Context, p sender.Partition, tombstones []machine.Sto
 	wg.Wait()
 	for _, err := range errs {
 		if err != nil {
-			return err // which the others are likely to be, too
+			return err // the other errors are probably the same
 		}
 	}
 	return nil

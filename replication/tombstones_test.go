@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// tombstones is how many a region keeps.
+// tombstones counts a region's tombstones.
 func (r *region) tombstones() (n int64) {
 	for _, id := range r.groups() {
 		n += r.partition(id).machine.Meta().Tombstones
@@ -14,8 +14,7 @@ func (r *region) tombstones() (n int64) {
 	return n
 }
 
-// TestTombstonesGoWithTheLastReplica: as long as any other region is left, deletions
-// are remembered, unless turns are taken.
+// Without GC rounds, tombstones are kept until the last other replica is removed.
 func TestTombstonesGoWithTheLastReplica(t *testing.T) {
 	inWorld(t, three, func(t *testing.T, w *world) {
 		w.found(three...)
@@ -39,7 +38,7 @@ func TestTombstonesGoWithTheLastReplica(t *testing.T) {
 		if held := w.regions["amber"].held(); len(held) != 1 {
 			t.Errorf("amber holds %v", held)
 		}
-		// A region that comes back begins anew.
+		// A region that rejoins starts from scratch.
 		w.add("amber", "birch")
 		w.write("birch", key("1", 1), "again")
 		w.converged()

@@ -10,21 +10,21 @@ import (
 	"github.com/roundtabledb/roundtable/replication/link"
 )
 
-// A write that is traced goes on in the regions that it is shipped to: "ship" is a
-// span from when a shipment leaves until the verdict on it, and "merge" one of the
-// other region, until all in the shipment is committed there or has lost.
+// A write's trace continues across regions. The "ship" span lasts from sending a
+// replication batch until its reply. The "merge" span, in the receiving region, lasts until
+// every write in the batch is committed or has lost a conflict.
 
-// maxTraces bounds the writes of one shipment that are told of.
+// maxTraces limits the traced writes per batch.
 const maxTraces = 16
 
-// tracedLink is a link whose shipments are told by spans.
+// tracedLink is a link that records spans for its batches.
 type tracedLink struct {
 	*link.Link
 	tracer *trace.Tracer
 	remote string
 }
 
-// Ship ships.
+// Ship sends a batch and ends its spans when the reply arrives.
 func (l tracedLink) Ship(s *link.Shipment, done func(link.Verdict, error)) {
 	ends := l.begin(s)
 	l.Link.Ship(s, func(v link.Verdict, err error) {
@@ -35,12 +35,12 @@ func (l tracedLink) Ship(s *link.Shipment, done func(link.Verdict, error)) {
 	})
 }
 
-// begin begins the spans of the writes in a shipment that are traced.
+// begin starts a span for each traced write in a batch.
 func (l tracedLink) begin(s *link.Shipment) (ends []func(error)) {
 	s.Traces = nil
 	states, err := s.States()
 	if err != nil {
-		return nil // the other region will say so
+		return nil // the receiver reports the malformed batch
 	}
 	group := cluster.GroupID(s.Source)
 	for _, st := range states {
@@ -57,7 +57,7 @@ func (l tracedLink) begin(s *link.Shipment) (ends []func(error)) {
 	return ends
 }
 
-// receive has a shipment merged, and tells of the writes in it that are traced.
+// receive merges a batch and records spans for its traced writes.
 func (r *Replicator) receive(ctx context.Context, from string, s *link.Shipment) link.Verdict {
 	if r.config.Tracer != nil {
 		for _, parent := range s.Traces[:min(len(s.Traces), maxTraces)] {

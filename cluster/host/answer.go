@@ -60,7 +60,7 @@ func (h *Host) serveConfirm(_ cluster.NodeID, _ cluster.GroupID, body []byte, re
 	for len(r.Rest) > 0 {
 		id := cluster.GroupID(r.Uvarint())
 		g, ok := h.Group(id)
-		if !ok || !h.trusts(id) {
+		if !ok || !h.knowsTerm(id) {
 			answer = append(answer, 0, 0)
 			continue
 		}
@@ -101,7 +101,7 @@ func (h *Host) Status(ctx context.Context, id cluster.GroupID, peer cluster.Peer
 	return s, nil
 }
 
-// report is what another voter answers a peer on probation.
+// report is what another voter answers a rollbackGuard.
 type report struct {
 	peer cluster.PeerID
 	term uint64
@@ -173,7 +173,7 @@ const (
 	flagEager
 )
 
-// appendReport appends what a peer on probation wants to know besides a status.
+// appendReport appends what a rollbackGuard wants to know besides a status.
 func (h *Host) appendReport(answer []byte, g *group.Group) []byte {
 	end, ok := g.End()
 	c, err := g.Configuration()
@@ -184,8 +184,8 @@ func (h *Host) appendReport(answer []byte, g *group.Group) []byte {
 	if known(g) {
 		flags |= flagLed
 	}
-	p := h.probations.of(g.ID())
-	if p == nil || p.free() {
+	p := h.guards.of(g.ID())
+	if p == nil || p.unrestricted() {
 		flags |= flagFree
 	}
 	if p != nil && p.eager.Load() {

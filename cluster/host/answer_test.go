@@ -89,7 +89,7 @@ func TestJudge(t *testing.T) {
 		{"has another leader's entry there", 6, 50, newLog(6, raft.Log{Index: 100, Term: 4}), true, false},
 	}
 	contradicting := machine.Meta{AppliedIndex: 100, AppliedTerm: 4}
-	if _, _, err := judge(offer{term: 6}, snapshot, contradicting, newLog(6), false); !errors.Is(err, errContradicted) {
+	if _, _, err := judge(offer{term: 6}, snapshot, contradicting, newLog(6), false); !errors.Is(err, errDiverged) {
 		t.Errorf("a peer that has applied another entry there: %v", err)
 	}
 	if needed, _, err := judge(offer{term: 6}, snapshot, contradicting, newLog(6), true); !needed || err != nil {

@@ -47,7 +47,7 @@ func TestLostResponseAfterSnapshot(t *testing.T) {
 		if err := leader.AddNonvoter(background, peer, 0); err != nil {
 			t.Fatal(err)
 		}
-		settle()
+		awaitDiskCheck()
 		snapshot := target.group(g1).Machine().Meta().AppliedIndex
 		log, _ := target.log.Lookup(g1)
 		if first, err := log.FirstIndex(); err != nil || first != 0 || snapshot != leader.LastIndex() {

@@ -42,14 +42,14 @@ func (h *Host) admitCandidate(id cluster.GroupID, request any) {
 		return
 	}
 	header.ID = []byte(v.peers[0].String())
-	if p := h.probations.of(id); p != nil {
+	if p := h.guards.of(id); p != nil {
 		p.candidate.Store(&candidate)
 	}
 }
 
-// askCandidate gets the report of an unknown candidate. It may be the only live peer that can tell
-// a peer on probation who the voters are now.
-func (h *Host) askCandidate(ctx context.Context, g *group.Group, p *probation) []report {
+// askCandidate gets the report of an unknown candidate. It may be the only live peer that
+// can tell a guarded peer who the voters are now.
+func (h *Host) askCandidate(ctx context.Context, g *group.Group, p *rollbackGuard) []report {
 	candidate := p.candidate.Load()
 	if candidate == nil {
 		return nil
@@ -64,9 +64,9 @@ func (h *Host) askCandidate(ctx context.Context, g *group.Group, p *probation) [
 	return []report{r}
 }
 
-// noteLeader makes the next survey ask the sender of a refused request who the voters are. All
-// voters that this peer knows may have been replaced while it was down.
-func (p *probation) noteLeader(request any) {
+// noteLeader makes the next poll ask the sender of a refused request who the voters are.
+// All voters that this peer knows may have been replaced while it was down.
+func (p *rollbackGuard) noteLeader(request any) {
 	if r, ok := request.(raft.WithRPCHeader); ok {
 		if leader, err := cluster.ParsePeerID(string(r.GetRPCHeader().ID)); err == nil {
 			p.candidate.Store(&leader)

@@ -68,7 +68,7 @@ func (h *Host) appendRewriter(p prepared) func(*raft.AppendEntriesRequest) {
 	state := p.partition.Meta
 	return func(req *raft.AppendEntriesRequest) {
 		if index := skipCompacted(req, p.log, state); index != 0 {
-			h.contradict(p.id, index)
+			h.markDiverged(p.id, index)
 		}
 	}
 }

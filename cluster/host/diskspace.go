@@ -15,27 +15,26 @@ import (
 	"github.com/roundtabledb/roundtable/storage/engine"
 )
 
-// spacer keeps a node's disk from filling up. Data fill the disks of all peers alike,
-// so the nodes would stop together, and nothing could be deleted any more.
+// diskMonitor keeps a node's disk from filling up. All peers' disks fill at the same rate, so
+// the nodes would otherwise stop together, and no data could be deleted.
 //
-// Every second it looks how much space is left. While the disk is tight, it tells the
-// nodes that share groups with this one, and once when it no longer is; from a roomy
-// node nobody hears. Of each group it then decides:
+// It measures free space every second. While the disk is nearly full (engine.Tight), it
+// notifies the nodes that share a group with this one, and once more when it recovers. A
+// node with enough space sends nothing. For each group:
 //
-//   - If those with room are no quorum of the voters, the leader refuses what grows.
-//   - If they are, a peer whose disk is full takes no entries, and one that leads hands
-//     over.
-//   - A peer that does not respond is not full. If the quorum with room depends on it, the
-//     leader protects the full disk by refusing growth with a retryable error.
+//   - If the voters with free space are not a quorum, the leader refuses writes that add data.
+//   - If they are, a peer with a full disk accepts no entries and transfers its leadership.
+//   - An unresponsive peer does not count as full. If the quorum with free space depends on
+//     it, the leader protects the full disk by refusing growth with a retryable error.
 //
-// The catalog is never refused anything: it is small, and tables are deleted through it.
-type spacer struct {
+// The catalog is exempt: it is small, and deleting a table requires it.
+type diskMonitor struct {
 	host *Host
-	ctx  context.Context // ends with close
+	ctx  context.Context // canceled by close
 	end  context.CancelFunc
 	done chan struct{}
-	// last is what the disk was at the last look, and bounded says that groups may have
-	// been told of a limit. They belong to run.
+	// last is the previous measurement, and bounded is set if groups may have a limit in
+	// force. Only run uses them.
 	last    engine.Room
 	bounded bool
 
@@ -43,47 +42,46 @@ type spacer struct {
 		sync.Mutex
 		space engine.Space
 		room  engine.Room
-		// tight is the nodes that have said so, and when last.
+		// tight records when each node last reported a nearly full disk.
 		tight map[cluster.NodeID]time.Time
-		// told is the nodes that this one has said so to, and when last.
-		told map[cluster.NodeID]time.Time
+		// notified records when each node was last notified that this disk is nearly full.
+		notified map[cluster.NodeID]time.Time
 	}
 }
 
 const (
-	lookAtSpace = time.Second
-	// tellAgain is how often a tight node repeats itself, for those who have started
-	// since. Who has not heard of it for forgetAfter takes it for roomy.
-	tellAgain   = 5 * time.Second
-	forgetAfter = 4 * tellAgain
-	// spaceTimeout bounds a question to another node, and how long one group's requests
-	// wait for another leader.
+	diskCheckInterval = time.Second
+	// noticeInterval is how often a notification is repeated, for nodes that have restarted. It
+	// expires after noticeTTL.
+	noticeInterval = 5 * time.Second
+	noticeTTL      = 4 * noticeInterval
+	// spaceTimeout bounds a call to another node, and how long a leadership transfer blocks requests.
 	spaceTimeout = 500 * time.Millisecond
-	// keptUp is how many entries a peer may lack that is to lead.
-	keptUp = 1_000
+	// maxTransferLag is how many entries the target of a leadership transfer may be behind.
+	maxTransferLag = 1_000
 )
 
-// What a node tells others of its room: one byte.
+// The one-byte body of a disk space notification.
 const (
-	saysRoomy byte = iota
-	saysTight
+	noticeHasSpace byte = iota
+	noticeNearlyFull
 )
 
-func newSpacer(h *Host) *spacer {
-	s := &spacer{host: h, done: make(chan struct{})}
+func newDiskMonitor(h *Host) *diskMonitor {
+	s := &diskMonitor{host: h, done: make(chan struct{})}
 	s.ctx, s.end = context.WithCancel(context.Background())
 	s.mu.tight = make(map[cluster.NodeID]time.Time)
-	s.mu.told = make(map[cluster.NodeID]time.Time)
+	s.mu.notified = make(map[cluster.NodeID]time.Time)
 	go s.run()
 	return s
 }
 
-func (s *spacer) run() {
+func (s *diskMonitor) run() {
 	defer close(s.done)
-	ticker := time.NewTicker(lookAtSpace)
+	ticker := time.NewTicker(diskCheckInterval)
 	defer ticker.Stop()
 	for {
-		s.look()
+		s.check()
 		select {
 		case <-ticker.C:
 		case <-s.ctx.Done():
@@ -92,13 +90,13 @@ func (s *spacer) run() {
 	}
 }
 
-func (s *spacer) close() {
+func (s *diskMonitor) close() {
 	s.end()
 	<-s.done
 }
 
-// look measures the disk, and acts on what it finds.
-func (s *spacer) look() {
+// check measures free space and updates the limits of all groups.
+func (s *diskMonitor) check() {
 	space, room, err := s.host.opts.Engine.Space()
 	if err != nil {
 		s.host.opts.Fatal(fmt.Errorf("host: %w", err))
@@ -108,11 +106,11 @@ func (s *spacer) look() {
 	s.mu.Lock()
 	s.mu.space, s.mu.room = space, room
 	for node, at := range s.mu.tight {
-		if now.Sub(at) > forgetAfter {
+		if now.Sub(at) > noticeTTL {
 			delete(s.mu.tight, node)
 		}
 	}
-	quiet := room < engine.Tight && len(s.mu.told) == 0 && len(s.mu.tight) == 0
+	quiet := room < engine.Tight && len(s.mu.notified) == 0 && len(s.mu.tight) == 0
 	s.mu.Unlock()
 	s.log(space, room)
 	s.host.opts.Log.Economize(room >= engine.Tight)
@@ -127,39 +125,39 @@ func (s *spacer) look() {
 		}
 		return
 	}
-	s.tell(groups, room >= engine.Tight, now)
+	s.notify(groups, room >= engine.Tight, now)
 	answers := make(map[cluster.NodeID]bool)
 	for _, g := range groups {
-		s.decide(g, room, answers)
+		s.limitGroup(g, room, answers)
 	}
 }
 
-// log tells operators when the disk passes a level, long before anything is refused.
-func (s *spacer) log(space engine.Space, room engine.Room) {
+// log reports each threshold crossing, so that operators are warned before writes are refused.
+func (s *diskMonitor) log(space engine.Space, room engine.Room) {
 	if room == s.last {
 		return
 	}
-	level, words := slog.LevelWarn, ""
+	level, msg := slog.LevelWarn, ""
 	switch {
 	case room == engine.Roomy:
-		level, words = slog.LevelInfo, "the disk has enough space again"
+		level, msg = slog.LevelInfo, "the disk has enough space again"
 	case room == engine.Low:
-		words = "the disk is filling up: add space or delete items before writes are refused"
+		msg = "the disk is filling up: add space or delete items before writes are refused"
 	case room == engine.Tight:
-		words = "the disk is nearly full: partitions without a quorum of nodes with free space refuse writes that add data; add space or delete items"
+		msg = "the disk is nearly full: partitions without a quorum of nodes with free space refuse writes that add data; add space or delete items"
 	default:
-		words = "the disk is full: this node accepts only deletes, and stops replicating partitions that have a quorum with free space elsewhere; add space"
+		msg = "the disk is full: this node accepts only deletes, and stops replicating partitions that have a quorum with free space elsewhere; add space"
 	}
 	s.last = room
-	s.host.opts.Logger.Log(context.Background(), level, words, "freeMiB", space.Free>>20, "ofMiB", space.Total>>20)
+	s.host.opts.Logger.Log(context.Background(), level, msg, "freeMiB", space.Free>>20, "ofMiB", space.Total>>20)
 }
 
-// tell tells the nodes that share groups with this one whether its disk is tight, if
-// they should know and do not, or might have forgotten.
-func (s *spacer) tell(groups []*group.Group, tight bool, now time.Time) {
-	says := saysRoomy
+// notify sends the disk status to the nodes that share a group with this one, if it has
+// changed or is due to be repeated.
+func (s *diskMonitor) notify(groups []*group.Group, tight bool, now time.Time) {
+	notice := noticeHasSpace
 	if tight {
-		says = saysTight
+		notice = noticeNearlyFull
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -170,21 +168,21 @@ func (s *spacer) tell(groups []*group.Group, tight bool, now time.Time) {
 		}
 		for _, m := range members {
 			node := m.Peer.Node
-			at, told := s.mu.told[node]
+			at, told := s.mu.notified[node]
 			switch {
-			case node == s.host.opts.Node, tight && told && now.Sub(at) < tellAgain, !tight && !told:
+			case node == s.host.opts.Node, tight && told && now.Sub(at) < noticeInterval, !tight && !told:
 				continue
 			case tight:
-				s.mu.told[node] = now
-			case now.Sub(at) > forgetAfter: // and so it has
-				delete(s.mu.told, node)
+				s.mu.notified[node] = now
+			case now.Sub(at) > noticeTTL: // the notification has expired there
+				delete(s.mu.notified, node)
 				continue
 			}
-			s.host.opts.Transport.Call(node, transport.Control, transport.Space, cluster.CatalogGroup, []byte{says}, spaceTimeout,
+			s.host.opts.Transport.Call(node, transport.Control, transport.Space, cluster.CatalogGroup, []byte{notice}, spaceTimeout,
 				func(_ []byte, err error) {
 					if !tight && err == nil {
 						s.mu.Lock()
-						delete(s.mu.told, node)
+						delete(s.mu.notified, node)
 						s.mu.Unlock()
 					}
 				})
@@ -192,16 +190,16 @@ func (s *spacer) tell(groups []*group.Group, tight bool, now time.Time) {
 	}
 }
 
-// serve takes in what another node says.
-func (s *spacer) serve(from cluster.NodeID, _ cluster.GroupID, body []byte, reply transport.Reply) {
+// serve handles another node's notification.
+func (s *diskMonitor) serve(from cluster.NodeID, _ cluster.GroupID, body []byte, reply transport.Reply) {
 	r := codec.Reader{Rest: body}
-	says := r.Byte()
+	notice := r.Byte()
 	if err := r.End(message); err != nil {
 		reply(nil, err)
 		return
 	}
 	s.mu.Lock()
-	if says == saysTight {
+	if notice == noticeNearlyFull {
 		s.mu.tight[from] = time.Now()
 	} else {
 		delete(s.mu.tight, from)
@@ -210,14 +208,14 @@ func (s *spacer) serve(from cluster.NodeID, _ cluster.GroupID, body []byte, repl
 	reply(nil, nil)
 }
 
-// decide says what a group may do. answers caches which nodes respond.
-func (s *spacer) decide(g *group.Group, own engine.Room, answers map[cluster.NodeID]bool) {
+// limitGroup sets the write limits of a group. answers caches which nodes respond.
+func (s *diskMonitor) limitGroup(g *group.Group, own engine.Room, answers map[cluster.NodeID]bool) {
 	members, err := g.Members()
 	if err != nil || g.ID() == cluster.CatalogGroup {
 		return
 	}
 	voters, tight, silent := 0, 0, 0
-	var roomy []cluster.PeerID // but for this one
+	var withSpace []cluster.PeerID // excluding the local peer
 	for _, m := range members {
 		if !m.Voter {
 			continue
@@ -230,32 +228,32 @@ func (s *spacer) decide(g *group.Group, own engine.Room, answers map[cluster.Nod
 			}
 		case s.tight(m.Peer.Node):
 			tight++
-		case s.answers(g, m.Peer, answers):
-			roomy = append(roomy, m.Peer)
+		case s.responds(g, m.Peer, answers):
+			withSpace = append(withSpace, m.Peer)
 		default:
 			silent++
 		}
 	}
 	quorum := voters/2 + 1
-	others := len(roomy) >= quorum
+	others := len(withSpace) >= quorum
 	g.SetRoom(group.Room{
 		Tight:   tight > 0 && voters-tight < quorum,
 		Waiting: tight > 0 && voters-tight-silent < quorum || own == engine.Full,
 		Away:    own == engine.Full && others,
 	})
 	if own >= engine.Tight && others && g.IsLeader() {
-		s.handOver(g, roomy)
+		s.transferLeadership(g, withSpace)
 	}
 }
 
-// handOver makes another peer lead a group, if one has kept up: requests wait
-// meanwhile.
-func (s *spacer) handOver(g *group.Group, to []cluster.PeerID) {
+// transferLeadership moves leadership to a peer that is caught up, if any. Requests block during the
+// transfer.
+func (s *diskMonitor) transferLeadership(g *group.Group, to []cluster.PeerID) {
 	ctx, cancel := context.WithTimeout(s.ctx, spaceTimeout)
 	defer cancel()
 	for _, peer := range to {
 		status, err := s.host.Status(ctx, g.ID(), peer)
-		if err != nil || status.LastIndex+keptUp < g.LastIndex() {
+		if err != nil || status.LastIndex+maxTransferLag < g.LastIndex() {
 			continue
 		}
 		if err := g.TransferLeadershipTo(ctx, peer); err != nil {
@@ -265,15 +263,15 @@ func (s *spacer) handOver(g *group.Group, to []cluster.PeerID) {
 	}
 }
 
-// tight reports whether a node has said that its disk is.
-func (s *spacer) tight(node cluster.NodeID) bool {
+// tight reports whether a node has announced a nearly full disk.
+func (s *diskMonitor) tight(node cluster.NodeID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	_, tight := s.mu.tight[node]
 	return tight
 }
 
-func (s *spacer) answers(g *group.Group, peer cluster.PeerID, known map[cluster.NodeID]bool) bool {
+func (s *diskMonitor) responds(g *group.Group, peer cluster.PeerID, known map[cluster.NodeID]bool) bool {
 	answers, asked := known[peer.Node]
 	if !asked {
 		ctx, cancel := context.WithTimeout(s.ctx, spaceTimeout)
@@ -287,15 +285,14 @@ func (s *spacer) answers(g *group.Group, peer cluster.PeerID, known map[cluster.
 	return answers
 }
 
-// Space is how much room the node's disk has, as of a second ago at most.
+// Space returns the disk's free space, measured at most a second ago.
 func (h *Host) Space() (engine.Space, engine.Room) {
 	h.space.mu.Lock()
 	defer h.space.mu.Unlock()
 	return h.space.mu.space, h.space.mu.room
 }
 
-// TightNode reports whether a node's disk has no room for what grows, as far as this
-// one has heard.
+// TightNode reports whether a node's disk is known to be too full for writes that add data.
 func (h *Host) TightNode(node cluster.NodeID) bool {
 	if node == h.opts.Node {
 		_, room := h.Space()

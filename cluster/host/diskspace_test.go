@@ -16,7 +16,7 @@ import (
 
 const mib = 1 << 20
 
-// Levels of a disk of 1 TiB and an engine of 32 MiB.
+// Free space thresholds for a 1 TiB disk and a 32 MiB engine.
 const (
 	plenty = 500 << 30
 	tight  = 500 * mib
@@ -36,13 +36,12 @@ func (n *node) remove(id cluster.GroupID, key string) error {
 	return <-done
 }
 
-// spaced is a region with a group on all of its nodes, and disks whose space a test
-// sets.
-func spaced(t *testing.T) (r *region, id cluster.GroupID) {
-	return spacedWithTap(t, nil)
+// newDiskRegion returns a region with one group on all nodes, and disks with adjustable free space.
+func newDiskRegion(t *testing.T) (r *region, id cluster.GroupID) {
+	return newDiskRegionWithTap(t, nil)
 }
 
-func spacedWithTap(t *testing.T, tap transport.Tap) (r *region, id cluster.GroupID) {
+func newDiskRegionWithTap(t *testing.T, tap transport.Tap) (r *region, id cluster.GroupID) {
 	r = newRegion(t, 3)
 	r.tap = tap
 	for _, n := range r.nodes {
@@ -54,24 +53,24 @@ func spacedWithTap(t *testing.T, tap transport.Tap) (r *region, id cluster.Group
 	return r, id
 }
 
-// settle lets all nodes see what has become of their disks.
-func settle() {
+// awaitDiskCheck waits until all nodes have measured their disks.
+func awaitDiskCheck() {
 	time.Sleep(10 * time.Second)
 	synctest.Wait()
 }
 
-// While a quorum has no room, a leader refuses what grows, by name, reads and deletes;
-// and takes all again when there is room.
+// Without a quorum with free space, a leader refuses growth with a specific error but
+// serves reads and deletes. It recovers when space is freed.
 func TestQuorumWithoutRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, id := spaced(t)
+		r, id := newDiskRegion(t)
 		if err := r.leader(id).put(id, "a", "1"); err != nil {
 			t.Fatal(err)
 		}
 		for _, n := range r.nodes[:2] {
 			n.free.Store(tight)
 		}
-		settle()
+		awaitDiskCheck()
 		leader := r.leader(id)
 		if err := leader.put(id, "b", "1"); storage.KindOf(err) != storage.Full || !strings.Contains(err.Error(), "nearly full") {
 			t.Errorf("a put: %v", err)
@@ -83,24 +82,24 @@ func TestQuorumWithoutRoom(t *testing.T) {
 			t.Errorf("a deletion: %v", err)
 		}
 		r.nodes[0].free.Store(plenty)
-		settle()
+		awaitDiskCheck()
 		if err := r.leader(id).put(id, "b", "1"); err != nil {
 			t.Errorf("a put with room again: %v", err)
 		}
 	})
 }
 
-// A node that alone is full leads no more and takes no entries; the others go on, and
-// it catches up when it has room.
+// A single full node gives up leadership and accepts no entries. The others continue, and
+// it catches up when it has space.
 func TestOneFullNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, id := spaced(t)
+		r, id := newDiskRegion(t)
 		alone := r.leader(id)
 		if err := alone.put(id, "a", "1"); err != nil {
 			t.Fatal(err)
 		}
 		alone.free.Store(full)
-		settle()
+		awaitDiskCheck()
 		leader := r.leader(id)
 		if leader == alone {
 			t.Fatal("the full node still leads")
@@ -111,7 +110,7 @@ func TestOneFullNode(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		settle()
+		awaitDiskCheck()
 		if after := alone.group(id).LastIndex(); after != before {
 			t.Errorf("the full node took entries %d to %d", before+1, after)
 		}
@@ -125,17 +124,17 @@ func TestOneFullNode(t *testing.T) {
 	})
 }
 
-// Where all are full, nobody waits for others: deletions go on.
+// Deletes succeed even when all disks are full.
 func TestAllFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, id := spaced(t)
+		r, id := newDiskRegion(t)
 		if err := r.leader(id).put(id, "a", "1"); err != nil {
 			t.Fatal(err)
 		}
 		for _, n := range r.nodes {
 			n.free.Store(full)
 		}
-		settle()
+		awaitDiskCheck()
 		leader := r.leader(id)
 		if err := leader.put(id, "b", "1"); storage.KindOf(err) != storage.Full {
 			t.Errorf("a put: %v", err)
@@ -164,7 +163,7 @@ func TestUnresponsivePeerIsNotFull(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				var slow atomic.Pointer[node]
-				r, id := spacedWithTap(t, func(m transport.Message) (v transport.Verdict) {
+				r, id := newDiskRegionWithTap(t, func(m transport.Message) (v transport.Verdict) {
 					if n := slow.Load(); n != nil && m.From == n.id && m.Reply && m.Method == transport.GroupStatus {
 						v.Delay = time.Second
 					}
@@ -181,7 +180,7 @@ func TestUnresponsivePeerIsNotFull(t *testing.T) {
 					slow.Store(unresponsive)
 				}
 				filled.free.Store(full)
-				settle()
+				awaitDiskCheck()
 				if err := leader.put(id, "a", "1"); storage.KindOf(err) != storage.Unavailable {
 					t.Errorf("put: %v, want a retryable error", err)
 				}
@@ -192,7 +191,7 @@ func TestUnresponsivePeerIsNotFull(t *testing.T) {
 				if c.down {
 					unresponsive.start()
 				}
-				settle()
+				awaitDiskCheck()
 				r.leader(id).mustPut(id, "a", "1")
 			})
 		})
@@ -202,7 +201,7 @@ func TestUnresponsivePeerIsNotFull(t *testing.T) {
 // A node that lacks its peer of one group still counts for its other groups.
 func TestMissingPeerAffectsOnlyItsGroup(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		r, id := spaced(t)
+		r, id := newDiskRegion(t)
 		other := id + 1
 		r.create(r.birth(other, 3))
 		leader := r.leader(other)
@@ -210,7 +209,7 @@ func TestMissingPeerAffectsOnlyItsGroup(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.others(leader)[1].free.Store(full)
-		settle()
+		awaitDiskCheck()
 		leader.mustPut(other, "a", "1")
 	})
 }

@@ -9,62 +9,61 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-// A peer may have committed entries that its group has lost: the disks of others were put
-// back, and they went on without this one. Its leader then wants to replace what was
-// acknowledged. The peer keeps it, and takes no part in the group. Whoever can tell what
-// the state is worth brings it to the group, and then has the peer
-// surrender: it tells its leader that its log is empty, and takes the leader's snapshot in
-// place of its own state. After a restart all of this begins anew.
+// A peer diverges when it has committed entries that its group has lost: the other peers'
+// disks were rolled back, and they continued without it. Its leader then tries to overwrite
+// acknowledged entries. The peer keeps them and stays out of the group. A higher layer
+// restores the peer's data to the group and calls Surrender. The peer then reports an empty
+// log, and replaces its state with the leader's snapshot. The stage is not persisted, so a
+// restart repeats the process.
 
-// The stages of a contradiction.
+// The stages of divergence.
 const (
-	agrees uint32 = iota
-	contradicted
-	surrendered
+	notDiverged uint32 = iota
+	diverged
+	awaitingSnapshot
 )
 
-var errContradicted = storage.Errorf(storage.Unavailable, "host: the peer has diverged: it holds committed entries that its group has lost")
+var errDiverged = storage.Errorf(storage.Unavailable, "host: the peer has diverged: it holds committed entries that its group has lost")
 
-// contradict notes that a leader wants to replace what this node's peer has committed.
-func (h *Host) contradict(id cluster.GroupID, index uint64) {
-	p := h.probations.of(id)
-	if p == nil || !p.stage.CompareAndSwap(agrees, contradicted) {
+// markDiverged records that a leader tried to overwrite entries that the local peer has committed.
+func (h *Host) markDiverged(id cluster.GroupID, index uint64) {
+	p := h.guards.of(id)
+	if p == nil || !p.stage.CompareAndSwap(notDiverged, diverged) {
 		return
 	}
 	h.opts.Logger.Error("this node has acknowledged writes that its region lost in a disk rollback on other nodes; it keeps them and stays out of the group until they are restored",
 		"group", id, "from", index)
 }
 
-// Contradicted reports whether this node's peer of a group holds what the group has lost.
+// Contradicted reports whether the local peer has diverged from its group.
 func (h *Host) Contradicted(id cluster.GroupID) bool {
-	p := h.probations.of(id)
-	return p != nil && p.stage.Load() != agrees
+	p := h.guards.of(id)
+	return p != nil && p.stage.Load() != notDiverged
 }
 
-// Surrender has a peer that holds what its group has lost take over the group's state.
-// What only it has is gone then.
+// Surrender lets a diverged peer adopt the group's state. Data that only this peer has is lost.
 func (h *Host) Surrender(id cluster.GroupID) {
-	if p := h.probations.of(id); p != nil {
-		p.stage.CompareAndSwap(contradicted, surrendered)
+	if p := h.guards.of(id); p != nil {
+		p.stage.CompareAndSwap(diverged, awaitingSnapshot)
 	}
 }
 
-// objects is refuses for a peer whose group has lost what it holds.
-func (p *probation) objects(request any) error {
+// rejectIfDiverged rejects Raft requests while the peer is diverged.
+func (p *rollbackGuard) rejectIfDiverged(request any) error {
 	switch p.stage.Load() {
-	case agrees:
+	case notDiverged:
 		return nil
-	case surrendered:
+	case awaitingSnapshot:
 		if a, ok := request.(*raft.AppendEntriesRequest); ok && !transport.IsHeartbeat(a) {
 			return transport.ErrStartOver
 		}
 	}
-	return errContradicted
+	return errDiverged
 }
 
-// Answers reports whether this node's peer may answer strong reads once it has applied
-// what its leader says. One that has started may hold what its group has lost.
+// Answers reports whether the local peer may serve strong reads once it has applied the
+// leader's read index. A restarted peer may have diverged without knowing it yet.
 func (h *Host) Answers(g *group.Group) bool {
-	p := h.probations.of(g.ID())
-	return p == nil || p.free() && p.stage.Load() == agrees
+	p := h.guards.of(g.ID())
+	return p == nil || p.unrestricted() && p.stage.Load() == notDiverged
 }

@@ -13,27 +13,25 @@ import (
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
-// A group whose quorum is lost for good can only go on from what one peer has, by
-// somebody's decision and without the promise that it is everything. That decision is
-// Options.Survive.
+// Forced recovery restarts a group that has permanently lost its quorum from a single peer.
+// Committed writes may be lost, so Options.Survive must approve it.
 
-// Survivor is a peer of a group that may go on without all others.
+// Survivor is a peer from which its group can be force-recovered.
 type Survivor struct {
 	Group cluster.GroupID
 	Peer  cluster.PeerID
-	// Table is the ID of the table, empty for a peer with Nothing.
+	// Table is the table ID. It is empty if Nothing is set.
 	Table string
-	// Last is the index of the newest entry, and Written the time that the newest one
-	// with commands was stamped with.
+	// Last is the index of the newest entry. Written is the timestamp of the newest entry with
+	// commands.
 	Last    uint64
 	Written time.Time
 	// Term is the term of the newest entry.
 	Term uint64
-	// Nothing says that the peer never got its first state, and Behind that it has no
-	// vote, since it was still catching up.
+	// Nothing is set if the peer never received its initial state. Behind is set if it is a
+	// non-voter that was still catching up.
 	Nothing, Behind bool
-	// State is what the peer had applied when its state was last made durable. It is to
-	// be read before Survive returns.
+	// State is the peer's state at its last checkpoint. It is valid only until Survive returns.
 	State *machine.Partition
 	// Discard may be set by Survive to destroy the peer, if its group continues from another copy.
 	Discard bool
@@ -42,9 +40,9 @@ type Survivor struct {
 	alone bool
 }
 
-// survive makes each of the peers, which have not started, the only member of its group,
-// if whoever asks for it agrees to what there is. It returns the peers to start.
-func (h *Host) survive(peers []prepared) ([]prepared, error) {
+// forceRecover makes each peer the only member of its group, if Options.Survive approves. The
+// peers must not be running. It returns those to start.
+func (h *Host) forceRecover(peers []prepared) ([]prepared, error) {
 	all, err := readSurvivors(peers)
 	if err != nil {
 		return nil, err
@@ -58,7 +56,7 @@ func (h *Host) survive(peers []prepared) ([]prepared, error) {
 			s.State.Close()
 			err = h.bury(s.Group, s.Peer)
 		} else {
-			kept, err = append(kept, *s.peer), s.enthrone()
+			kept, err = append(kept, *s.peer), s.forceSingleMember()
 		}
 		if err != nil {
 			return nil, fmt.Errorf("group %v: %w", s.Group, err)
@@ -89,8 +87,7 @@ func readSurvivors(peers []prepared) ([]Survivor, error) {
 	return all, nil
 }
 
-// read finds out what the log adds to the state: whom the group consists of, and how far
-// it goes.
+// read scans the unapplied log for the latest membership and the last entry.
 func (s *Survivor) read() error {
 	meta := s.State.Meta()
 	s.Table, s.Last, s.Nothing = meta.Table, meta.AppliedIndex, meta.ConfigIndex == 0
@@ -131,10 +128,10 @@ func (s *Survivor) read() error {
 	return nil
 }
 
-// enthrone makes the peer the only member of its group, by an entry at the end of its
-// log. All that is before that entry is committed as soon as the peer leads. A peer that
-// is alone already stays as it is, so that what was interrupted can be done again.
-func (s *Survivor) enthrone() error {
+// forceSingleMember appends a configuration with this peer as the only member. All earlier entries
+// commit once the peer leads. It does nothing if the peer is already alone, so an
+// interrupted recovery can be repeated.
+func (s *Survivor) forceSingleMember() error {
 	if s.alone || s.Nothing {
 		return nil
 	}
@@ -146,7 +143,7 @@ func (s *Survivor) enthrone() error {
 	if !begun {
 		return storage.Errorf(storage.Corrupt, "peer %v has no hard state", s.Peer)
 	}
-	// A term of its own: the entry is of none of the leaders that there have been.
+	// Use a new term, because no previous leader wrote this entry.
 	if err := log.SetUint64(keyCurrentTerm, term+1); err != nil {
 		return err
 	}

@@ -106,10 +106,10 @@ type Host struct {
 	checkpoints *checkpointer
 	sweeps      *sweeper
 	beats       *beater
-	space       *spacer
+	space       *diskMonitor
 	reads       *confirmer
 	watchers    watchers
-	probations  probations
+	guards      guardSet
 	sending     chan struct{} // one token per snapshot that may be sent
 	receiving   chan struct{}
 
@@ -153,18 +153,18 @@ func Open(o Options) (*Host, error) {
 		sending:   make(chan struct{}, maxSnapshots),
 		receiving: make(chan struct{}, maxSnapshots),
 	}
-	h.probations.init()
+	h.guards.init()
 	h.mu.running = make(map[cluster.GroupID]*group.Group)
 	h.mu.slots = make(map[cluster.GroupID]*slot)
 	h.checkpoints = newCheckpointer(o.CheckpointEvery, o.Engine.Checkpoint, h.Groups, o.Fatal)
 	h.sweeps = newSweeper(registry.Sweep, o.Fatal)
 	h.beats = newBeater(o.Tuning.WithDefaults().HeartbeatInterval, h.Groups)
 	h.reads = newConfirmer(o.Node, h.Group, o.Transport, o.Tuning)
-	h.space = newSpacer(h)
+	h.space = newDiskMonitor(h)
 
 	peers, err := h.load()
 	if err == nil && o.Survive != nil {
-		peers, err = h.survive(peers)
+		peers, err = h.forceRecover(peers)
 	}
 	if err == nil {
 		o.Transport.Handle(transport.ConfirmTerm, h.serveConfirm)
@@ -190,7 +190,7 @@ func (h *Host) Close() error {
 		s.life.Lock()
 		s.life.Unlock() //nolint:staticcheck // only to have waited
 	}
-	h.probations.close()
+	h.guards.close()
 	h.mu.Lock()
 	groups := h.mu.running
 	h.mu.running = make(map[cluster.GroupID]*group.Group)

@@ -35,7 +35,7 @@ import (
 // a marked peer, for which load repeats step 5. Nothing that the peer has
 // acknowledged is lost: either its log has no entry where the snapshot ends, or
 // another leader's entry, and then nothing from there on was ever committed. Only a
-// peer that has surrendered (contradiction.go) gives up what it had.
+// peer that has surrendered (divergence.go) gives up what it had.
 
 // offer is the header of a snapshot: numbers as unsigned varints, strings
 // behind their length.
@@ -195,16 +195,16 @@ type hardLog interface {
 
 // judge decides whether a snapshot is needed by a peer.
 func (h *Host) judge(o offer, snapshot machine.Meta, g *group.Group, log hardLog) (needed bool, answer []byte, err error) {
-	stage := agrees
-	if p := h.probations.of(o.group); p != nil {
+	stage := notDiverged
+	if p := h.guards.of(o.group); p != nil {
 		stage = p.stage.Load()
 	}
-	if stage == contradicted {
-		return false, nil, errContradicted // what the peer holds is still to be given back
+	if stage == diverged {
+		return false, nil, errDiverged // what the peer holds is still to be given back
 	}
-	needed, answer, err = judge(o, snapshot, g.Machine().Meta(), log, stage == surrendered)
-	if errors.Is(err, errContradicted) {
-		h.contradict(o.group, snapshot.AppliedIndex)
+	needed, answer, err = judge(o, snapshot, g.Machine().Meta(), log, stage == awaitingSnapshot)
+	if errors.Is(err, errDiverged) {
+		h.markDiverged(o.group, snapshot.AppliedIndex)
 	}
 	return needed, answer, err
 }
@@ -229,7 +229,7 @@ func judge(o offer, snapshot, own machine.Meta, log hardLog, surrendered bool) (
 	case err != nil:
 		return false, nil, err
 	case applied && known && has != snapshot.AppliedTerm:
-		return false, nil, errContradicted
+		return false, nil, errDiverged
 	case applied || known && has == snapshot.AppliedTerm:
 		return false, appendInstallReply(term, true), nil
 	}

@@ -92,9 +92,9 @@ func (h *Host) create(self cluster.PeerID, m machine.Meta) error {
 		return fmt.Errorf("host: %w", err)
 	}
 	if h.opts.Doubtful() {
-		h.onProbation(id) // the peer may have been here, and be forgotten
+		h.startGuard(id) // the peer may have been here, and be forgotten
 	} else {
-		h.probations.set(id, newborn(h.opts.Doubtful))
+		h.guards.set(id, newVerifiedGuard(h.opts.Doubtful))
 	}
 	return h.start(p)
 }
@@ -132,7 +132,7 @@ func (h *Host) Destroy(id cluster.GroupID) error {
 			return fmt.Errorf("host: destroy: %w", err)
 		}
 	}
-	h.probations.set(id, nil)
+	h.guards.set(id, nil)
 	if err := h.bury(id, h.self(peer)); err != nil {
 		return fmt.Errorf("host: destroy: %w", err)
 	}
@@ -168,7 +168,7 @@ type prepared struct {
 func (h *Host) start(p prepared) error {
 	p.partition.Inject(h.opts.MachineFaults)
 	facade := h.opts.Transport.Raft(p.id, p.self)
-	probation := h.probations.of(p.id)
+	probation := h.guards.of(p.id)
 	probation.facade.Store(facade)
 	facade.SetHooks(transport.GroupHooks{
 		HeartbeatTimeout: h.opts.Tuning.HeartbeatTimeoutOf(p.id),
@@ -194,7 +194,7 @@ func (h *Host) start(p prepared) error {
 			}
 			h.watchers.tell(p.id, leading, term)
 		},
-		Contradicted: func(index uint64) { h.contradict(p.id, index) },
+		Contradicted: func(index uint64) { h.markDiverged(p.id, index) },
 
 		Fatal:  h.opts.Fatal,
 		Now:    h.opts.Now,

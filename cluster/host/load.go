@@ -167,6 +167,6 @@ func (h *Host) startOne(p prepared) error {
 		return err
 	}
 	defer leave()
-	h.onProbation(p.id)
+	h.startGuard(p.id)
 	return h.start(p)
 }

@@ -10,12 +10,11 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/transport"
 )
 
-// soon is how long after a link is back a partition may still keep its writers
-// waiting.
-const soon = 500 * time.Millisecond
+// maxRecoveryDelay is how long writes may still block after a link recovers.
+const maxRecoveryDelay = 500 * time.Millisecond
 
-// blinker is a group of three, its leader, and the others.
-func blinker(t *testing.T) (r *region, leader *node, others []*node) {
+// startThreePeers starts a group of three and returns its leader and followers.
+func startThreePeers(t *testing.T) (r *region, leader *node, others []*node) {
 	r = newRegion(t, 3)
 	r.start()
 	r.create(r.birth(g1, 3))
@@ -24,13 +23,12 @@ func blinker(t *testing.T) (r *region, leader *node, others []*node) {
 	return r, leader, r.others(leader)
 }
 
-// A link that was cut for a moment, or whose connections were reset, holds writes up
-// for hardly longer than that.
+// A brief partition or connection reset blocks writes for little longer than it lasts.
 func TestWritesGoOnAfterABlink(t *testing.T) {
 	for name, blink := range map[string]struct {
 		cut     time.Duration
 		oneDown bool
-		silent  bool // the connections outlive it
+		silent  bool // connections survive the outage
 	}{
 		"reset":                   {},
 		"reset with a node down":  {oneDown: true},
@@ -41,7 +39,7 @@ func TestWritesGoOnAfterABlink(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				r, leader, others := blinker(t)
+				r, leader, others := startThreePeers(t)
 				if blink.oneDown {
 					others[1].stop()
 				}
@@ -56,10 +54,10 @@ func TestWritesGoOnAfterABlink(t *testing.T) {
 					time.AfterFunc(blink.cut, r.net.HealAll)
 					begun := time.Now()
 					leader.mustPut(g1, "k", fmt.Sprint(round))
-					if took := time.Since(begun) - blink.cut; took > soon {
+					if took := time.Since(begun) - blink.cut; took > maxRecoveryDelay {
 						t.Errorf("round %d: the next write took %v after the link was back", round, took)
 					}
-					// The rounds meet Raft's timers at different moments.
+					// Vary the phase relative to Raft's timers.
 					time.Sleep(3*time.Second + time.Duration(round)*170*time.Millisecond)
 				}
 			})
@@ -67,23 +65,23 @@ func TestWritesGoOnAfterABlink(t *testing.T) {
 	}
 }
 
-// A follower that is back has soon what it missed, however long it was away: the
-// other one may go at once, as when nodes are restarted in turn.
+// A follower catches up quickly after an outage of any length, so the other follower can
+// stop right away, as in a rolling restart.
 func TestFollowerIsSoonBack(t *testing.T) {
 	for _, away := range []time.Duration{2 * time.Second, 10 * time.Second, time.Minute} {
 		t.Run(fmt.Sprint(away), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				_, leader, others := blinker(t)
+				_, leader, others := startThreePeers(t)
 				others[0].stop()
 				for begun := time.Now(); time.Since(begun) < away; time.Sleep(50 * time.Millisecond) {
 					leader.mustPut(g1, "k", "meanwhile")
 				}
 				others[0].start()
-				time.Sleep(soon)
+				time.Sleep(maxRecoveryDelay)
 				others[1].stop()
 				begun := time.Now()
 				leader.mustPut(g1, "k", "after")
-				if took := time.Since(begun); took > soon {
+				if took := time.Since(begun); took > maxRecoveryDelay {
 					t.Errorf("the next write took %v", took)
 				}
 			})
@@ -91,13 +89,13 @@ func TestFollowerIsSoonBack(t *testing.T) {
 	}
 }
 
-// What a leader repeats ends with its term, and with the other's membership: nobody
-// hears of it any more, though he can be reached again.
+// A leader stops retrying when its term or the follower's membership ends, even if the
+// follower becomes reachable again.
 func TestNothingIsRepeatedForEver(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := newRegion(t, 3)
 		var mu sync.Mutex
-		appends := map[cluster.NodeID]int{} // by who sent them
+		appends := map[cluster.NodeID]int{} // by sender
 		r.tap = func(m transport.Message) transport.Verdict {
 			mu.Lock()
 			defer mu.Unlock()

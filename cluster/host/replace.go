@@ -32,7 +32,7 @@ func (h *Host) replace(o offer, g *group.Group, log *raftlog.GroupLog, installer
 		answer, err = h.swap(o, g, log, installer)
 	}
 	if surrendered && err == nil {
-		h.onProbation(o.group) // the state may lack entries that the peer has acknowledged
+		h.startGuard(o.group) // the state may lack entries that the peer has acknowledged
 	}
 	err = errors.Join(err, h.restart(o.group, g))
 	if surrendered && err == nil {

@@ -14,157 +14,155 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-// A disk may have been put back to an earlier copy of itself. Its peers have then
-// forgotten votes that they gave and entries that they acknowledged, and could form a
-// quorum with another peer that never had them. So a peer that is started from the disk
-// is on probation: it gives no vote and asks for none until one of these is known.
+// rollbackGuard protects a group against a disk that was rolled back to an earlier copy. A
+// peer on such a disk has forgotten votes and acknowledged entries, and could form a quorum
+// with a peer that never had them. A peer loaded from disk therefore neither grants nor
+// requests votes until it is in one of two states:
 //
-//   - It has all that it may have forgotten. Whatever was committed with its help is in
-//     the log of another voter, too, since a quorum is more than one. So it asks all
-//     others where their logs end: once its own log ends no earlier than the longest of
-//     them, it has every committed entry. Whoever was elected with its vote has been in
-//     that term. So it goes to the latest term of all others, and votes in later ones
-//     only. Until its log is long enough, it votes for those whose logs are.
-//   - It has forgotten nothing, as far as anybody knows who answers: nodes remember how
-//     far each other's disks had come (transport.Life), and tell it before they ask for
-//     anything. That is enough where some voter does not answer for a while, or an
-//     ordinary restart would have to wait for the last node. It is a presumption, and is
-//     over when somebody does remember more.
+//   - Verified: it has everything it may have forgotten. A quorum is larger than one, so
+//     each entry committed with its help is also in another voter's log. The peer polls all
+//     other voters, and has every committed entry once its log is as up to date as the best
+//     of theirs. Any leader it voted for has been in that term, so it adopts the highest
+//     term reported and votes only in later ones. While it catches up, it votes only for
+//     candidates whose logs are up to date in this sense.
+//   - Presumed intact: no reachable node has evidence of a rollback. Nodes remember the
+//     progress of each other's disks (transport.Life) and report it before any request.
+//     This applies when a voter stays unreachable, because an ordinary restart would
+//     otherwise wait for the last node. The presumption ends if evidence appears.
 //
-// The same goes for entries: a leader that was deposed with this peer's forgotten vote
-// must not commit anything with its help.
+// Appends are guarded too: a leader that was deposed by a forgotten vote must not commit
+// with this peer's help.
 //
-// What no node remembers that answers cannot be noticed. Another history of the group may
-// then begin, beside the one that a node which is away knows. So that their entries are
-// never taken for the same, a peer that only presumes, and has no leader, goes on in a
-// term that is far from all that the other history can have come to.
-type probation struct {
-	doubtful func() bool
-	facade   atomic.Pointer[transport.GroupTransport]
-	standing atomic.Pointer[standing]
-	// eager is set until the group has a leader after the start, as far as the peer can
-	// help it: see elect.
+// A rollback that no reachable node can attest is undetectable. The group's history may
+// then fork from the one on an unreachable node. A peer that is only presumed intact and
+// has no leader jumps to a term that the other history cannot have reached, so entries of
+// the two histories are never mistaken for each other.
+type rollbackGuard struct {
+	suspected func() bool
+	facade    atomic.Pointer[transport.GroupTransport]
+	state     atomic.Pointer[guardState]
+	// eager is set while the peer tries to speed up the first election after a start. See
+	// campaignEarly.
 	eager atomic.Bool
-	// reached is a term that raft has come to. It refuses candidates of earlier ones by
-	// itself, and tells them of its own: they would never hear of it otherwise.
+	// reached is a term that Raft has reached. Vote requests for earlier terms are let
+	// through, because Raft's rejection is how the candidate learns the current term.
 	reached atomic.Uint64
-	// stage is for a peer that holds what its group has lost: see contradiction.go.
+	// stage tracks divergence from the group. See divergence.go.
 	stage atomic.Uint32
 	// candidate is the latest unknown peer that asked for a vote (see admitCandidate), or the
 	// latest leader that was refused (see noteLeader).
 	candidate atomic.Pointer[cluster.PeerID]
 
-	// The rest belongs to the goroutine that surveys. since is when the peer began to
-	// miss a leader, or was started, and freed when it was free first.
+	// The polling goroutine owns these fields. since is when the peer started or last saw a
+	// leader, and freed is when it first became unrestricted.
 	since, freed time.Time
 }
 
-// standing is what a peer on probation knows.
-type standing struct {
-	// sure is set once the peer has all that it may have forgotten, and presumed if it
-	// has forgotten nothing as far as anybody knows.
-	sure, presumed bool
-	// heard is set once others have answered that are a quorum with this peer.
-	heard bool
-	// blank is set while the peer waits for its first state, and has no log to speak of.
-	blank bool
-	// surveyed is set once all other voters have: then longest is where the longest of
-	// their logs ends, and term the latest in which the peer may have voted.
-	surveyed bool
-	longest  group.End
-	term     uint64
-	// far is the term that a peer which presumes without a leader goes to.
-	far uint64
-	// missing are the voters that do not answer.
+// guardState is an immutable snapshot of what the polls have established.
+type guardState struct {
+	// verified and presumed are the two states that lift the guard. See rollbackGuard.
+	verified, presumed bool
+	// quorumReplied is set once the voters that replied form a quorum with this peer.
+	quorumReplied bool
+	// uninitialized is set while the peer has no log and waits for its first snapshot.
+	uninitialized bool
+	// allReplied is set once all other voters have replied. longest is then the end of their
+	// most up-to-date log, and term is the highest in which the peer may have voted.
+	allReplied bool
+	longest    group.End
+	term       uint64
+	// jumpTerm is the term to adopt if the peer is presumed intact and has no leader.
+	jumpTerm uint64
+	// missing lists the unreachable voters.
 	missing []cluster.PeerID
 }
 
-func newProbation(doubtful func() bool) *probation {
-	p := &probation{doubtful: doubtful, since: time.Now()}
-	p.standing.Store(&standing{})
+func newRollbackGuard(doubtful func() bool) *rollbackGuard {
+	p := &rollbackGuard{suspected: doubtful, since: time.Now()}
+	p.state.Store(&guardState{})
 	p.eager.Store(true)
 	return p
 }
 
-// newborn is the standing of a peer that was never here before.
-func newborn(doubtful func() bool) *probation {
-	p := newProbation(doubtful)
-	p.standing.Store(&standing{sure: true})
+// newVerifiedGuard returns the guard of a new peer, which cannot have forgotten anything.
+func newVerifiedGuard(doubtful func() bool) *rollbackGuard {
+	p := newRollbackGuard(doubtful)
+	p.state.Store(&guardState{verified: true})
 	p.eager.Store(false)
 	return p
 }
 
-// free reports whether the peer may do whatever any peer may.
-func (p *probation) free() bool {
-	s := p.standing.Load()
-	return s.sure || s.presumed && !p.doubtful()
+// unrestricted reports whether the peer may vote and campaign normally.
+func (p *rollbackGuard) unrestricted() bool {
+	s := p.state.Load()
+	return s.verified || s.presumed && !p.suspected()
 }
 
-// trusts reports whether the peer knows in which term it is: whether it may take
-// entries and confirm leaders.
-func (p *probation) trusts() bool {
-	s := p.standing.Load()
-	return s.sure || s.blank || s.surveyed || s.heard && !p.doubtful()
+// knowsTerm reports whether the peer can trust its term, and so may accept entries and confirm
+// leaders.
+func (p *rollbackGuard) knowsTerm() bool {
+	s := p.state.Load()
+	return s.verified || s.uninitialized || s.allReplied || s.quorumReplied && !p.suspected()
 }
 
-var errProbation = storage.Errorf(storage.Unavailable, "host: the peer has restarted and is still checking for a disk rollback")
+var errRollbackCheck = storage.Errorf(storage.Unavailable, "host: the peer has restarted and is still checking for a disk rollback")
 
-// refuses is transport.GroupHooks.Refuses.
-func (p *probation) refuses(request any, own bool) error {
-	if err := p.objects(request); err != nil {
+// refuses implements transport.GroupHooks.Refuses.
+func (p *rollbackGuard) refuses(request any, own bool) error {
+	if err := p.rejectIfDiverged(request); err != nil {
 		return err
 	}
 	ok := true
 	switch r := request.(type) {
 	case *raft.RequestVoteRequest:
-		ok = p.votes(r.Term, group.End{Term: r.LastLogTerm, Index: r.LastLogIndex}, own)
+		ok = p.allowsVote(r.Term, group.End{Term: r.LastLogTerm, Index: r.LastLogIndex}, own)
 	case *raft.RequestPreVoteRequest:
-		ok = p.votes(r.Term, group.End{Term: r.LastLogTerm, Index: r.LastLogIndex}, own)
+		ok = p.allowsVote(r.Term, group.End{Term: r.LastLogTerm, Index: r.LastLogIndex}, own)
 	case *raft.TimeoutNowRequest:
-		ok = p.free()
+		ok = p.unrestricted()
 	default:
-		if ok = p.trusts(); !ok {
+		if ok = p.knowsTerm(); !ok {
 			p.noteLeader(request)
 		}
 	}
 	if !ok {
-		return errProbation
+		return errRollbackCheck
 	}
 	return nil
 }
 
-func (p *probation) votes(term uint64, candidate group.End, own bool) bool {
-	s := p.standing.Load()
+func (p *rollbackGuard) allowsVote(term uint64, candidate group.End, own bool) bool {
+	s := p.state.Load()
 	if !own && term < p.reached.Load() {
 		return true
 	}
 	if term <= s.term {
 		return false
 	}
-	return p.free() || !own && s.surveyed && !candidate.Before(s.longest)
+	return p.unrestricted() || !own && s.allReplied && !candidate.Before(s.longest)
 }
 
-// probations are those of a host's peers, and what ends them.
-type probations struct {
+// guardSet holds the rollback guards of a host and owns their goroutines.
+type guardSet struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 	mu     sync.RWMutex
-	byID   map[cluster.GroupID]*probation
+	byID   map[cluster.GroupID]*rollbackGuard
 }
 
-func (ps *probations) init() {
+func (ps *guardSet) init() {
 	ps.ctx, ps.cancel = context.WithCancel(context.Background())
-	ps.byID = make(map[cluster.GroupID]*probation)
+	ps.byID = make(map[cluster.GroupID]*rollbackGuard)
 }
 
-func (ps *probations) of(id cluster.GroupID) *probation {
+func (ps *guardSet) of(id cluster.GroupID) *rollbackGuard {
 	ps.mu.RLock()
 	defer ps.mu.RUnlock()
 	return ps.byID[id]
 }
 
-func (ps *probations) set(id cluster.GroupID, p *probation) {
+func (ps *guardSet) set(id cluster.GroupID, p *rollbackGuard) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	if p == nil {
@@ -174,40 +172,38 @@ func (ps *probations) set(id cluster.GroupID, p *probation) {
 	}
 }
 
-func (ps *probations) close() {
+func (ps *guardSet) close() {
 	ps.cancel()
 	ps.wg.Wait()
 }
 
-// trusts reports whether this node's peer of a group knows in which term it is.
-func (h *Host) trusts(id cluster.GroupID) bool {
-	p := h.probations.of(id)
-	return p == nil || p.trusts()
+// knowsTerm reports whether the local peer of a group can trust its term.
+func (h *Host) knowsTerm(id cluster.GroupID) bool {
+	p := h.guards.of(id)
+	return p == nil || p.knowsTerm()
 }
 
-// TermTold is the term of this node's peer for leaders that want to be confirmed, 0
-// while the peer may have forgotten a later one.
+// TermTold returns the term to report to a leader that is confirming its leadership. It is
+// 0 while the peer may have forgotten a later term.
 func (h *Host) TermTold(g *group.Group) uint64 {
-	if !h.trusts(g.ID()) {
+	if !h.knowsTerm(g.ID()) {
 		return 0
 	}
 	return g.Term()
 }
 
-// Doubt is a peer that may have forgotten something, and who would have to answer for
-// that to be known.
+// Doubt identifies a peer whose rollback check is incomplete, and the voters it waits for.
 type Doubt struct {
 	Group   cluster.GroupID
 	Missing []cluster.PeerID
 }
 
-// Doubts are the peers of this node that are not known to have all that they may ever
-// have promised, by group.
+// Doubts lists the local peers that are not yet verified against a disk rollback.
 func (h *Host) Doubts() []Doubt {
 	var doubts []Doubt
 	for _, g := range h.Groups() {
-		if p := h.probations.of(g.ID()); p != nil {
-			if s := p.standing.Load(); !s.sure {
+		if p := h.guards.of(g.ID()); p != nil {
+			if s := p.state.Load(); !s.verified {
 				doubts = append(doubts, Doubt{Group: g.ID(), Missing: s.missing})
 			}
 		}
@@ -215,13 +211,13 @@ func (h *Host) Doubts() []Doubt {
 	return doubts
 }
 
-// onProbation puts a peer that is about to start on probation.
-func (h *Host) onProbation(id cluster.GroupID) {
+// startGuard starts the rollback check for a peer that is about to start.
+func (h *Host) startGuard(id cluster.GroupID) {
 	if h.opts.GroupFaults.TrustDisk {
-		h.probations.set(id, newborn(h.opts.Doubtful))
+		h.guards.set(id, newVerifiedGuard(h.opts.Doubtful))
 		return
 	}
-	p := newProbation(h.opts.Doubtful)
-	h.probations.set(id, p)
-	h.probations.wg.Go(func() { h.probe(h.probations.ctx, id, p) })
+	p := newRollbackGuard(h.opts.Doubtful)
+	h.guards.set(id, p)
+	h.guards.wg.Go(func() { h.runGuard(h.guards.ctx, id, p) })
 }

@@ -16,21 +16,21 @@ func TestWhatAPeerOnProbationRefuses(t *testing.T) {
 	}
 	prevote := &raft.RequestPreVoteRequest{Term: 9, LastLogTerm: 5, LastLogIndex: 70}
 	entries, now := &raft.AppendEntriesRequest{Term: 9}, &raft.TimeoutNowRequest{}
-	surveyed := standing{heard: true, surveyed: true, longest: group.End{Term: 5, Index: 70}, term: 8}
-	caughtUp, presumed := surveyed, standing{heard: true, presumed: true}
-	caughtUp.sure = true
+	surveyed := guardState{quorumReplied: true, allReplied: true, longest: group.End{Term: 5, Index: 70}, term: 8}
+	caughtUp, presumed := surveyed, guardState{quorumReplied: true, presumed: true}
+	caughtUp.verified = true
 	for _, tt := range []struct {
 		name     string
-		standing standing
+		standing guardState
 		doubt    bool
 		request  any
 		own      bool
 		takes    bool
 	}{
-		{"a vote at first", standing{}, false, vote(9, 5, 70), false, false},
-		{"entries at first", standing{}, false, entries, false, false},
-		{"entries once a quorum has nothing to say", standing{heard: true}, false, entries, false, true},
-		{"entries once it knows better", standing{heard: true}, true, entries, false, false},
+		{"a vote at first", guardState{}, false, vote(9, 5, 70), false, false},
+		{"entries at first", guardState{}, false, entries, false, false},
+		{"entries once a quorum has nothing to say", guardState{quorumReplied: true}, false, entries, false, true},
+		{"entries once it knows better", guardState{quorumReplied: true}, true, entries, false, false},
 		{"entries when all have answered", surveyed, true, entries, false, true},
 		{"a vote for the longest log", surveyed, true, vote(9, 5, 70), false, true},
 		{"a pre-vote for the longest log", surveyed, true, prevote, false, true},
@@ -45,19 +45,19 @@ func TestWhatAPeerOnProbationRefuses(t *testing.T) {
 		{"a vote if it presumes", presumed, false, vote(2, 1, 1), false, true},
 		{"a vote if somebody knows better", presumed, true, vote(2, 1, 1), false, false},
 	} {
-		p := newProbation(func() bool { return tt.doubt })
-		p.standing.Store(&tt.standing)
+		p := newRollbackGuard(func() bool { return tt.doubt })
+		p.state.Store(&tt.standing)
 		if err := p.refuses(tt.request, tt.own); (err == nil) != tt.takes {
 			t.Errorf("%s: %v", tt.name, err)
 		}
 	}
 }
 
-// Raft refuses a candidate of an earlier term by itself, and has to, or the candidate does
-// not hear that there is a later one.
+// A vote request for an old term must reach Raft, whose rejection tells the candidate the
+// current term.
 func TestCandidatesHearOfLaterTerms(t *testing.T) {
-	p := newProbation(func() bool { return true })
-	p.standing.Store(&standing{heard: true, term: 69, far: 70})
+	p := newRollbackGuard(func() bool { return true })
+	p.state.Store(&guardState{quorumReplied: true, term: 69, jumpTerm: 70})
 	vote := &raft.RequestVoteRequest{Term: 9}
 	if p.refuses(vote, false) == nil {
 		t.Error("raft may vote before it has come to its term")
@@ -72,7 +72,7 @@ func TestCandidatesHearOfLaterTerms(t *testing.T) {
 }
 
 func TestAPeerThatHoldsWhatIsLost(t *testing.T) {
-	p := newborn(func() bool { return false })
+	p := newVerifiedGuard(func() bool { return false })
 	entries := &raft.AppendEntriesRequest{Term: 9, PrevLogEntry: 3}
 	heartbeat := &raft.AppendEntriesRequest{Term: 9}
 	vote := &raft.RequestVoteRequest{Term: 9}
@@ -81,9 +81,9 @@ func TestAPeerThatHoldsWhatIsLost(t *testing.T) {
 		request         any
 		takes, startsIt bool
 	}{
-		{agrees, entries, true, false}, {agrees, vote, true, false},
-		{contradicted, entries, false, false}, {contradicted, vote, false, false},
-		{surrendered, entries, false, true}, {surrendered, heartbeat, false, false}, {surrendered, vote, false, false},
+		{notDiverged, entries, true, false}, {notDiverged, vote, true, false},
+		{diverged, entries, false, false}, {diverged, vote, false, false},
+		{awaitingSnapshot, entries, false, true}, {awaitingSnapshot, heartbeat, false, false}, {awaitingSnapshot, vote, false, false},
 	} {
 		p.stage.Store(tt.stage)
 		err := p.refuses(tt.request, false)
@@ -117,7 +117,7 @@ func TestWhoCampaignsAfterAStart(t *testing.T) {
 		{"nobody can vote", "c", []report{bound}, false},
 		{"nobody answers", "b", nil, false},
 	} {
-		if got := v.elects(peer(tt.self), end, tt.got); got != tt.want {
+		if got := v.shouldCampaign(peer(tt.self), end, tt.got); got != tt.want {
 			t.Errorf("%s campaigns: %t", tt.name, got)
 		}
 	}

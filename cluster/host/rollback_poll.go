@@ -10,37 +10,37 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/group"
 )
 
-// How probations end: see probation.go.
+// This file polls the other voters to lift a peer's rollbackGuard.
 
 const (
-	// Surveys follow each other so soon at first, then up to lastSurvey, and at leisure
-	// while the peer presumes and nothing waits for it.
-	firstSurvey   = 5 * time.Millisecond
-	lastSurvey    = 250 * time.Millisecond
-	leisureSurvey = 10 * time.Second
-	// presumeAfter is how many heartbeat timeouts a peer waits for voters that do not
-	// answer before it presumes, and presumeLate how many for a leader if all do: whoever
-	// has the longest log may be unable to lead.
+	// Polls back off from minPollInterval to maxPollInterval. idlePollInterval applies once
+	// the peer is presumed intact and nothing waits for the result.
+	minPollInterval  = 5 * time.Millisecond
+	maxPollInterval  = 250 * time.Millisecond
+	idlePollInterval = 10 * time.Second
+	// presumeAfter is how many heartbeat timeouts a peer waits for unreachable voters before
+	// it is presumed intact. presumeLate is the wait for a leader when all voters reply: the
+	// one with the longest log may be unable to lead.
 	presumeAfter = 1
 	presumeLate  = 10
-	// eagerFor is how many heartbeat timeouts a peer that is free helps to elect a leader.
+	// eagerFor is how many heartbeat timeouts an unrestricted peer keeps trying campaignEarly.
 	eagerFor = 2
-	// farTerm is how far apart the terms of two histories are, at least.
-	farTerm = 1 << 16
+	// forkTermGap is the minimum distance between the terms of two forked histories.
+	forkTermGap = 1 << 16
 )
 
-// probe surveys the other voters of a peer until that is sure.
-func (h *Host) probe(ctx context.Context, id cluster.GroupID, p *probation) {
-	for pause := firstSurvey; h.probations.of(id) == p; pause = min(2*pause, lastSurvey) {
+// runGuard polls the other voters until the peer is verified.
+func (h *Host) runGuard(ctx context.Context, id cluster.GroupID, p *rollbackGuard) {
+	for pause := minPollInterval; h.guards.of(id) == p; pause = min(2*pause, maxPollInterval) {
 		if g, ok := h.Group(id); ok {
-			h.survey(ctx, g, p)
+			h.pollVoters(ctx, g, p)
 		}
 		wait := pause
-		if !p.eager.Load() && p.free() {
-			if p.standing.Load().sure {
+		if !p.eager.Load() && p.unrestricted() {
+			if p.state.Load().verified {
 				return
 			}
-			wait = leisureSurvey
+			wait = idlePollInterval
 		}
 		timer := time.NewTimer(wait)
 		select {
@@ -52,29 +52,29 @@ func (h *Host) probe(ctx context.Context, id cluster.GroupID, p *probation) {
 	}
 }
 
-// survey asks all other voters of a peer once, and draws the conclusions.
-func (h *Host) survey(ctx context.Context, g *group.Group, p *probation) {
+// pollVoters queries all other voters once and acts on their reports.
+func (h *Host) pollVoters(ctx context.Context, g *group.Group, p *rollbackGuard) {
 	hint := h.askCandidate(ctx, g, p)
 	ctx, cancel := context.WithTimeout(ctx, h.opts.Tuning.HeartbeatTimeoutOf(g.ID())/2)
 	defer cancel()
 	v, ok := votersOf(g)
 	if !ok {
-		p.standing.Store(&standing{blank: true})
+		p.state.Store(&guardState{uninitialized: true})
 		return
 	}
 	v = v.latest(hint)
-	got := h.ask(ctx, g, p, v)
+	got := h.collectReports(ctx, g, p, v)
 	for newer := v.latest(got); newer.index > v.index; newer = v.latest(got) {
 		v = newer
-		got = h.ask(ctx, g, p, v)
+		got = h.collectReports(ctx, g, p, v)
 	}
-	h.conclude(ctx, g, p, v, got)
-	h.elect(ctx, g, p, v, got)
+	h.updateGuard(ctx, g, p, v, got)
+	h.campaignEarly(ctx, g, p, v, got)
 }
 
-// ask collects what the other voters report.
-func (h *Host) ask(ctx context.Context, g *group.Group, p *probation, v voters) []report {
-	others := v.but(g.Peer())
+// collectReports returns the reports of the other voters that reply.
+func (h *Host) collectReports(ctx context.Context, g *group.Group, p *rollbackGuard, v voters) []report {
+	others := v.except(g.Peer())
 	reports := make(chan report, len(others))
 	for _, peer := range others {
 		go func() { reports <- h.askEnd(ctx, g.ID(), peer) }()
@@ -83,39 +83,39 @@ func (h *Host) ask(ctx context.Context, g *group.Group, p *probation, v voters) 
 	for range others {
 		if r := <-reports; r.err == nil {
 			got = append(got, r)
-			p.noteHeard(len(got), len(others))
+			p.noteReplies(len(got), len(others))
 		}
 	}
 	return got
 }
 
-// noteHeard notes how many of the other voters have answered.
-func (p *probation) noteHeard(answered, others int) {
-	s := *p.standing.Load()
-	if !s.heard && answered+1 > (others+1)/2 {
-		s.heard = true
-		p.standing.Store(&s)
+// noteReplies notes how many of the other voters have answered.
+func (p *rollbackGuard) noteReplies(answered, others int) {
+	s := *p.state.Load()
+	if !s.quorumReplied && answered+1 > (others+1)/2 {
+		s.quorumReplied = true
+		p.state.Store(&s)
 	}
 }
 
-// conclude draws the conclusions from what other voters have answered.
-func (h *Host) conclude(ctx context.Context, g *group.Group, p *probation, v voters, got []report) {
-	s := *p.standing.Load()
+// updateGuard derives the guard's next state from the reports.
+func (h *Host) updateGuard(ctx context.Context, g *group.Group, p *rollbackGuard, v voters, got []report) {
+	s := *p.state.Load()
 	led := known(g) || slices.ContainsFunc(got, func(r report) bool { return r.led })
-	others := v.but(g.Peer())
-	s.blank, s.missing = false, silent(others, got)
+	others := v.except(g.Peer())
+	s.uninitialized, s.missing = false, missingVoters(others, got)
 	if len(s.missing) == 0 {
 		latest, longest := summary(got)
-		if latest > g.Term() && p.raise(ctx, g, latest, others) != nil {
+		if latest > g.Term() && p.raiseTerm(ctx, g, latest, others) != nil {
 			return
 		}
-		if !s.surveyed || longest.Before(s.longest) {
-			s.longest = longest // each survey is good, and the peer must not run after a leader
+		if !s.allReplied || longest.Before(s.longest) {
+			s.longest = longest // any complete poll is valid; the lowest avoids chasing a leader
 		}
 		s.term = max(s.term, latest)
-		s.surveyed = true
+		s.allReplied = true
 		end, ok := g.End()
-		s.sure = s.sure || ok && !end.Before(s.longest)
+		s.verified = s.verified || ok && !end.Before(s.longest)
 		if led {
 			p.since = time.Now() // the peer will catch up
 		}
@@ -124,33 +124,33 @@ func (h *Host) conclude(ctx context.Context, g *group.Group, p *probation, v vot
 	if len(s.missing) == 0 {
 		patience = presumeLate * h.opts.Tuning.HeartbeatTimeoutOf(g.ID())
 	}
-	if !s.sure && !s.presumed && s.heard && !p.doubtful() && time.Since(p.since) >= patience {
+	if !s.verified && !s.presumed && s.quorumReplied && !p.suspected() && time.Since(p.since) >= patience {
 		s.presumed = true
 		if !led && len(s.missing) > 0 {
-			s.far = farFrom(g.Term(), got, time.Now())
-			s.term = max(s.term, s.far-1)
+			s.jumpTerm = forkTerm(g.Term(), got, time.Now())
+			s.term = max(s.term, s.jumpTerm-1)
 		}
 	}
-	// Raft may campaign as soon as it is there, so the standing comes first.
-	p.standing.Store(&s)
-	if s.far > g.Term() {
-		_ = p.raise(ctx, g, s.far, others) // or with the next survey
+	// Publish the state first: Raft may campaign as soon as its term is raised.
+	p.state.Store(&s)
+	if s.jumpTerm > g.Term() {
+		_ = p.raiseTerm(ctx, g, s.jumpTerm, others) // retried by the next poll
 	}
 	p.reached.Store(g.Term())
 }
 
-// silent is those that have not said where their logs end.
-func silent(others []cluster.PeerID, got []report) []cluster.PeerID {
+// missingVoters returns the voters that did not report the end of their log.
+func missingVoters(others []cluster.PeerID, got []report) []cluster.PeerID {
 	return slices.DeleteFunc(slices.Clone(others), func(p cluster.PeerID) bool {
 		return slices.ContainsFunc(got, func(r report) bool { return r.peer == p && r.tells })
 	})
 }
 
-// elect has the peer campaign at once if it is the one to do so after a start: raft
-// would wait until a leader has been missed for long enough. Of those whose logs end
-// last it is the first of the configuration, which is where the group was to be led.
-func (h *Host) elect(ctx context.Context, g *group.Group, p *probation, v voters, got []report) {
-	if !p.free() || !p.eager.Load() {
+// campaignEarly starts an election after a restart without waiting for Raft's timeout. Among the
+// peers with the most up-to-date log, the first in the configuration campaigns, because it
+// is the preferred leader.
+func (h *Host) campaignEarly(ctx context.Context, g *group.Group, p *rollbackGuard, v voters, got []report) {
+	if !p.unrestricted() || !p.eager.Load() {
 		return
 	}
 	if p.freed.IsZero() {
@@ -159,28 +159,27 @@ func (h *Host) elect(ctx context.Context, g *group.Group, p *probation, v voters
 	heartbeat := h.opts.Tuning.HeartbeatTimeoutOf(g.ID())
 	alone := len(v.peers) == 1
 	if alone && !known(g) && v.peers[0] == g.Peer() {
-		_ = g.Campaign() // or raft does, a little later
+		_ = g.Campaign() // on failure, Raft campaigns after its timeout
 	}
 	if known(g) || alone || !slices.Contains(v.peers, g.Peer()) || time.Since(p.freed) >= eagerFor*heartbeat {
 		p.eager.Store(false)
 		return
 	}
 	end, ok := g.End()
-	if !ok || !v.elects(g.Peer(), end, got) {
+	if !ok || !v.shouldCampaign(g.Peer(), end, got) {
 		return
 	}
 	latest, _ := summary(got)
 	if !g.Follows() {
-		latest = max(latest, g.Term()+1) // one that campaigns already listens to later terms only
+		latest = max(latest, g.Term()+1) // a candidate only reacts to a higher term
 	}
-	if p.raise(ctx, g, latest, v.but(g.Peer())) == nil {
+	if p.raiseTerm(ctx, g, latest, v.except(g.Peer())) == nil {
 		_ = g.Campaign() // will try again
 	}
 }
 
-// elects reports whether a peer whose log ends there is the one to campaign, and others
-// that are a quorum with it can vote.
-func (v voters) elects(self cluster.PeerID, end group.End, got []report) bool {
+// shouldCampaign reports whether self is the preferred candidate and a quorum is able to vote.
+func (v voters) shouldCampaign(self cluster.PeerID, end group.End, got []report) bool {
 	can := 1
 	for _, r := range got {
 		switch {
@@ -195,8 +194,8 @@ func (v voters) elects(self cluster.PeerID, end group.End, got []report) bool {
 	return can > len(v.peers)/2
 }
 
-// raise brings the peer to a later term.
-func (p *probation) raise(ctx context.Context, g *group.Group, term uint64, others []cluster.PeerID) error {
+// raiseTerm advances the peer to at least the given term.
+func (p *rollbackGuard) raiseTerm(ctx context.Context, g *group.Group, term uint64, others []cluster.PeerID) error {
 	if term <= g.Term() {
 		return nil
 	}
@@ -204,12 +203,12 @@ func (p *probation) raise(ctx context.Context, g *group.Group, term uint64, othe
 		return err
 	}
 	if g.Term() < term {
-		return errProbation
+		return errRollbackCheck
 	}
 	return nil
 }
 
-// summary is the latest term of other voters, and where the longest of their logs ends.
+// summary returns the highest term and the most up-to-date log end in the reports.
 func summary(got []report) (latest uint64, longest group.End) {
 	for _, r := range got {
 		latest = max(latest, r.term)
@@ -220,32 +219,30 @@ func summary(got []report) (latest uint64, longest group.End) {
 	return latest, longest
 }
 
-// farFrom is a term that no other history of the group can have come to. It is later than
-// those that others went to before, as it goes by the time: whoever comes with an older
-// history must not win an election, or all peers would hold what the group has lost. Peers
-// that presume together agree on it, more or less: whoever sees that another has gone far
-// already follows.
-func farFrom(term uint64, got []report, now time.Time) uint64 {
-	if latest, _ := summary(got); latest >= term+farTerm/2 {
+// forkTerm returns a term that no other history of the group can have reached. It is based
+// on the clock, so it exceeds earlier jumps: if a peer with an older history won an
+// election, all other peers would diverge. A peer that sees that another has already jumped
+// adopts its term, so peers that restart together mostly agree.
+func forkTerm(term uint64, got []report, now time.Time) uint64 {
+	if latest, _ := summary(got); latest >= term+forkTermGap/2 {
 		return latest
 	}
-	return max(term+farTerm, uint64(now.Unix())*farTerm) + rand.Uint64N(farTerm)
+	return max(term+forkTermGap, uint64(now.Unix())*forkTermGap) + rand.Uint64N(forkTermGap)
 }
 
-// voters are those by the configuration with an index, in its order.
+// voters lists the voters of the configuration at a log index, in configuration order.
 type voters struct {
 	index uint64
 	peers []cluster.PeerID
 }
 
-// votersOf is the voters as a peer itself knows them, and false if it has no
-// configuration yet.
+// votersOf returns the voters known to the local peer, or false if it has no configuration yet.
 func votersOf(g *group.Group) (voters, bool) {
 	c, err := g.Configuration()
 	if err != nil || c.Index == 0 {
 		return voters{}, false
 	}
-	members, err := g.Members() // the newest counts for quorums, committed or not
+	members, err := g.Members() // quorums use the latest configuration, committed or not
 	if err != nil {
 		return voters{}, false
 	}
@@ -258,8 +255,8 @@ func votersOf(g *group.Group) (voters, bool) {
 	return v, true
 }
 
-// latest is the voters by the newest configuration that anybody knows: a peer that was
-// put back may have missed that others have come.
+// latest returns the newest configuration reported. A rolled-back peer may have missed
+// membership changes.
 func (v voters) latest(got []report) voters {
 	for _, r := range got {
 		if r.voters.index > v.index {
@@ -269,6 +266,6 @@ func (v voters) latest(got []report) voters {
 	return v
 }
 
-func (v voters) but(self cluster.PeerID) []cluster.PeerID {
+func (v voters) except(self cluster.PeerID) []cluster.PeerID {
 	return slices.DeleteFunc(slices.Clone(v.peers), func(p cluster.PeerID) bool { return p == self })
 }

@@ -5,8 +5,7 @@ import (
 	"sync"
 )
 
-// background runs what is left to do when a transaction has been answered. The zero value is
-// ready.
+// background runs transaction cleanup after the response. The zero value is ready to use.
 type background struct {
 	mu     sync.Mutex
 	ctx    context.Context
@@ -15,7 +14,7 @@ type background struct {
 	tasks  sync.WaitGroup
 }
 
-// run runs f, unless the router is closed. f has to end with its context.
+// run starts f unless the router is closed. f must return when its context is canceled.
 func (b *background) run(f func(context.Context)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
-// Digest adds up some items of a partition, as machine.Partition does.
+// Digest computes checksums over a range of a partition. See machine.Partition.
 func (r *Router) Digest(ctx context.Context, p *catalog.Partition, q machine.DigestRequest) (machine.Digest, error) {
 	return r.dispatcher.Digest(ctx, dispatch.Target{Group: p.Group, Peers: p.Peers}, q)
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
-// Each partition indexes its own items, so a page of an index is merged from all of
-// them. Most tables have one, which has the whole answer.
+// Each partition indexes its own items, so an index page is merged from all partitions.
+// Most tables have only one and need no merge.
 
 // indexPage is Page for entries of an index.
 func (r *Router) indexPage(ctx context.Context, t *catalog.Table, req machine.PageRequest, consistent bool) (machine.Page, error) {
@@ -34,7 +34,7 @@ func (r *Router) indexPage(ctx context.Context, t *catalog.Table, req machine.Pa
 	}
 	m := merger{reverse: req.Reverse}
 	for _, p := range current.Partitions {
-		s := &partEntries{next: portion(req, len(current.Partitions))}
+		s := &indexIterator{next: chunkRequest(req, len(current.Partitions))}
 		s.read = func(req machine.PageRequest) (machine.Page, error) { return read(p, req) }
 		m.sources = append(m.sources, s)
 	}
@@ -45,33 +45,33 @@ func (r *Router) indexPage(ctx context.Context, t *catalog.Table, req machine.Pa
 }
 
 const (
-	// leastItems and leastBytes are what a partition is asked for at least, if there is
-	// a limit: entries are not spread evenly.
-	leastItems = 8
-	leastBytes = 16 << 10
+	// minChunkItems and minChunkBytes keep the per-partition limits from getting too small,
+	// because entries are unevenly distributed.
+	minChunkItems = 8
+	minChunkBytes = 16 << 10
 )
 
-// portion asks one of n partitions for its part of a page, whole: what is filtered out
-// counts towards the limits, too.
-func portion(req machine.PageRequest, n int) machine.PageRequest {
+// chunkRequest builds the request for one of n partitions. It drops the filter and projection,
+// because filtered entries also count toward the page limits.
+func chunkRequest(req machine.PageRequest, n int) machine.PageRequest {
 	req.Filter, req.Projection, req.CountOnly, req.WithTombstones = nil, nil, false, true
 	if req.Limit > 0 {
-		req.Limit = min(req.Limit, req.Limit/n+leastItems)
+		req.Limit = min(req.Limit, req.Limit/n+minChunkItems)
 	}
-	req.MaxBytes = max(req.MaxBytes/n, leastBytes)
+	req.MaxBytes = max(req.MaxBytes/n, minChunkBytes)
 	return req
 }
 
-// partEntries is the entries of one partition, read a portion at a time.
-type partEntries struct {
+// indexIterator reads the index entries of one partition in chunks.
+type indexIterator struct {
 	read func(machine.PageRequest) (machine.Page, error)
 	next machine.PageRequest
-	// ready are entries that were read, and more says that others follow.
+	// ready buffers entries already read. more is set if the partition has further entries.
 	ready []machine.Stored
 	more  bool
 }
 
-func (s *partEntries) fill() error {
+func (s *indexIterator) fill() error {
 	page, err := s.read(s.next)
 	if err != nil {
 		return err
@@ -88,13 +88,13 @@ func (s *partEntries) fill() error {
 	return nil
 }
 
-// merger takes entries of several partitions in order.
+// merger merges the entries of several partitions in key order.
 type merger struct {
-	sources []*partEntries
+	sources []*indexIterator
 	reverse bool
 }
 
-// begin reads the first portion of each partition, side by side.
+// begin reads the first chunk of each partition concurrently.
 func (m *merger) begin() error {
 	errs := make([]error, len(m.sources))
 	var wg sync.WaitGroup
@@ -112,7 +112,7 @@ func (m *merger) begin() error {
 
 // take returns the next entry, false after the last.
 func (m *merger) take() (machine.Stored, bool, error) {
-	var first *partEntries
+	var first *indexIterator
 	for _, s := range m.sources {
 		for len(s.ready) == 0 && s.more {
 			if err := s.fill(); err != nil {

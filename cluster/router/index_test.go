@@ -17,9 +17,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
-// indexed makes a table of three partitions with an index by which its items have one
-// partition key and are in order of their number. It returns the names of those with an
-// odd one.
+// indexed creates a table with three partitions, and an index with one partition key sorted
+// by item number. It returns the names of the odd items.
 func indexed(t *testing.T, r *region) (odd []string) {
 	cuts := []string{"", "f", "m", ""}
 	var parts []*catalog.Partition
@@ -62,8 +61,8 @@ func indexed(t *testing.T, r *region) (odd []string) {
 	return odd
 }
 
-// TestPagesOfAnIndex follows an index over three partitions, page by page: each item that
-// a filter lets through comes once, in order.
+// TestPagesOfAnIndex pages through an index over three partitions. Each matching item
+// appears once, in order.
 func TestPagesOfAnIndex(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRegion(t)

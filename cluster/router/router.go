@@ -119,7 +119,7 @@ func (r *Router) Execute(ctx context.Context, t *catalog.Table, cmd *command.Com
 // transaction is tried again for a moment.
 func (r *Router) ExecuteAll(ctx context.Context, cmds []TableCommand) []Outcome {
 	outcomes := r.executeAll(ctx, cmds)
-	for wait := (patience{}); ; {
+	for wait := (conflictBackoff{}); ; {
 		var met []TableCommand
 		var at []int
 		for i := range outcomes {
@@ -127,10 +127,10 @@ func (r *Router) ExecuteAll(ctx context.Context, cmds []TableCommand) []Outcome 
 				met, at = append(met, cmds[i]), append(at, i)
 			}
 		}
-		if met == nil || !wait.on(ctx) {
+		if met == nil || !wait.retry(ctx) {
 			return outcomes
 		}
-		r.clear(ctx, met)
+		r.resolveBlocking(ctx, met)
 		for i, out := range r.executeAll(ctx, met) {
 			outcomes[at[i]] = out
 		}
@@ -238,7 +238,7 @@ func (r *Router) Stored(ctx context.Context, t *catalog.Table, key []byte, consi
 		return stored, err
 	}
 	// What has locked the item since then was committed after this read began.
-	decided, err := r.settle(ctx, t, []machine.Lock{*stored.Lock})
+	decided, err := r.resolveLocks(ctx, t, []machine.Lock{*stored.Lock})
 	if err != nil || !decided {
 		return stored, err
 	}
@@ -318,7 +318,7 @@ func (r *Router) partPage(ctx context.Context, t *catalog.Table, p *catalog.Part
 		return page, err
 	}
 	// As in Stored, what has locked items since then need not be seen.
-	decided, err := r.settle(ctx, t, page.Locks)
+	decided, err := r.resolveLocks(ctx, t, page.Locks)
 	if err != nil || !decided {
 		return page, err
 	}

@@ -21,8 +21,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
-// region is partitions that commit at once, all of the table's in one keyspace, and
-// the catalog that says where they are.
+// region is a fake with a catalog, and partitions that commit immediately and share a keyspace.
 type region struct {
 	t       *testing.T
 	engine  *engine.Engine
@@ -83,7 +82,7 @@ func (r *region) record(parts ...*catalog.Partition) {
 	}
 }
 
-// ExecuteAll, Get and Page are what a dispatcher does.
+// ExecuteAll, Get and Page implement the dispatcher.
 func (r *region) ExecuteAll(_ context.Context, writes []dispatch.Write) []dispatch.Outcome {
 	outcomes := make([]dispatch.Outcome, len(writes))
 	for i, w := range writes {
@@ -153,8 +152,8 @@ func (s source) Execute(_ context.Context, cmd *command.Command) (command.Result
 	return s.apply(cluster.CatalogGroup, cmd)
 }
 
-// TestPageByAnOldCatalog reads a table of which the router does not know yet that
-// its partition was divided. Nothing may be missing, and nothing come twice.
+// TestPageByAnOldCatalog reads with a catalog that predates a partition split. No item may
+// be missing or duplicated.
 func TestPageByAnOldCatalog(t *testing.T) {
 	for _, reverse := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {

@@ -9,14 +9,12 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
-// Transact carries out all commands or none. With the token of a client, which may be nil, it
-// is done once however often it is asked for. What each command was answered is in
-// Result.Results.
+// Transact executes commands atomically. A client token, which may be nil, makes it
+// idempotent. Result.Results holds the result of each command.
 //
-// Commands whose items lie in one partition are one command to that. For others see
-// attempt.
+// A transaction within one partition is a single command. Others use twoPhaseCommit.
 func (r *Router) Transact(ctx context.Context, cmds []TableCommand, token *command.Txn) (command.Result, error) {
-	for wait := (patience{}); ; {
+	for wait := (conflictBackoff{}); ; {
 		res, err := r.transact(ctx, cmds, token)
 		if err != nil || res.Err == nil || res.Err.Kind != storage.TransactionCanceled {
 			return res, err
@@ -31,14 +29,14 @@ func (r *Router) Transact(ctx context.Context, cmds []TableCommand, token *comma
 				return res, nil // it would be canceled anyway
 			}
 		}
-		if met == nil || !wait.on(ctx) {
+		if met == nil || !wait.retry(ctx) {
 			return res, nil
 		}
-		r.clear(ctx, met)
+		r.resolveBlocking(ctx, met)
 	}
 }
 
-// errorOf is a result's error, as one that can be nil.
+// errorOf returns a result's error, avoiding a typed nil.
 func errorOf(res *command.Result) error {
 	if res.Err == nil {
 		return nil
@@ -50,7 +48,7 @@ func errorOf(res *command.Result) error {
 func (r *Router) transact(ctx context.Context, cmds []TableCommand, token *command.Txn) (command.Result, error) {
 	for {
 		revision := r.catalog.State().Revision
-		target, together, err := r.together(len(cmds), func(i int) (*catalog.Table, []byte) { return cmds[i].Table, cmds[i].Command.Key })
+		target, together, err := r.singlePartition(len(cmds), func(i int) (*catalog.Table, []byte) { return cmds[i].Table, cmds[i].Command.Key })
 		if err != nil {
 			return command.Result{}, err
 		}
@@ -60,7 +58,7 @@ func (r *Router) transact(ctx context.Context, cmds []TableCommand, token *comma
 			}
 		}
 		if !together {
-			return r.attempt(ctx, cmds, token)
+			return r.twoPhaseCommit(ctx, cmds, token)
 		}
 		whole := &command.Command{Kind: command.Transact, Ops: make([]command.Command, len(cmds)), Txn: token}
 		for i, c := range cmds {
@@ -76,8 +74,8 @@ func (r *Router) transact(ctx context.Context, cmds []TableCommand, token *comma
 	}
 }
 
-// together finds the group that has all of some keys, if one has.
-func (r *Router) together(n int, key func(i int) (*catalog.Table, []byte)) (all dispatch.Target, together bool, err error) {
+// singlePartition returns the partition that holds all n keys, if there is one.
+func (r *Router) singlePartition(n int, key func(i int) (*catalog.Table, []byte)) (all dispatch.Target, together bool, err error) {
 	for i := range n {
 		target, err := r.locate(key(i))
 		switch {

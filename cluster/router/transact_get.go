@@ -12,21 +12,21 @@ import (
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
-// TableKey is the key of an item of a table.
+// TableKey identifies an item.
 type TableKey struct {
 	Table *catalog.Table
 	Key   []byte
 }
 
-// GetAll reads items as they were at one moment, with every write of this region that was
-// acknowledged before it began. It is refused with TransactionConflict if they change so often
-// that there is no such moment.
+// GetAll reads a consistent snapshot of items, including every write that this region
+// acknowledged before the call. It fails with TransactionConflict if the items change too
+// often.
 //
-// Items of one partition are read at once. Others are read until two rounds have found the
-// same versions: then they were all so between the two.
+// A single partition is read atomically. Several are reread until two rounds return the
+// same versions, which proves that those versions coexisted between the rounds.
 func (r *Router) GetAll(ctx context.Context, keys []TableKey) ([]machine.Stored, error) {
 	var before []machine.Stored
-	for wait := (patience{}); ; {
+	for wait := (conflictBackoff{}); ; {
 		found, parts, err := r.getAll(ctx, keys)
 		if err != nil {
 			// A node that predates transactions does not know the call.
@@ -37,16 +37,16 @@ func (r *Router) GetAll(ctx context.Context, keys []TableKey) ([]machine.Stored,
 		}
 		again := before != nil
 		if parts == 1 || again && sameVersions(before, found) {
-			decided, err := r.settleFound(ctx, keys, found)
+			decided, err := r.resolveReadLocks(ctx, keys, found)
 			if err != nil {
 				return nil, err
 			}
 			if !decided {
 				return found, checkSize(found)
 			}
-			again, found = true, nil // some items are others now
+			again, found = true, nil // resolving the locks may have changed items
 		}
-		if again && !wait.on(ctx) {
+		if again && !wait.retry(ctx) {
 			return nil, machine.Conflict()
 		}
 		before = found
@@ -70,14 +70,14 @@ func checkSize(found []machine.Stored) error {
 	return machine.CheckTransactSize(size)
 }
 
-// settleFound settles the locks that a read has met, and reports whether one was decided.
-func (r *Router) settleFound(ctx context.Context, keys []TableKey, found []machine.Stored) (bool, error) {
+// resolveReadLocks resolves the locks that a read encountered, and reports whether any was decided.
+func (r *Router) resolveReadLocks(ctx context.Context, keys []TableKey, found []machine.Stored) (bool, error) {
 	any := false
 	for i, s := range found {
 		if s.Lock == nil {
 			continue
 		}
-		decided, err := r.settle(ctx, keys[i].Table, []machine.Lock{*s.Lock})
+		decided, err := r.resolveLocks(ctx, keys[i].Table, []machine.Lock{*s.Lock})
 		if err != nil {
 			return false, err
 		}
@@ -86,12 +86,11 @@ func (r *Router) settleFound(ctx context.Context, keys []TableKey, found []machi
 	return any, nil
 }
 
-// getAll reads items, those of each partition at once, and says of how many partitions they
-// are.
+// getAll reads items, atomically within each partition, and returns the number of partitions.
 func (r *Router) getAll(ctx context.Context, keys []TableKey) ([]machine.Stored, int, error) {
 	for {
 		revision := r.catalog.State().Revision
-		parts, err := r.divide(keys)
+		parts, err := r.groupByPartition(keys)
 		if err != nil {
 			return nil, 0, err
 		}
@@ -124,27 +123,27 @@ func (r *Router) getAll(ctx context.Context, keys []TableKey) ([]machine.Stored,
 	}
 }
 
-// keysOf is the keys of one partition, and where they stand in the request.
-type keysOf struct {
+// partitionKeys holds the keys of one partition and their positions in the request.
+type partitionKeys struct {
 	target dispatch.Target
 	keys   [][]byte
 	at     []int
 }
 
-func (r *Router) divide(keys []TableKey) (parts []*keysOf, err error) {
+func (r *Router) groupByPartition(keys []TableKey) (parts []*partitionKeys, err error) {
 	for i, k := range keys {
 		target, err := r.locate(k.Table, k.Key)
 		if err != nil {
 			return nil, err
 		}
-		var part *keysOf
+		var part *partitionKeys
 		for _, p := range parts {
 			if p.target.Group == target.Group {
 				part = p
 			}
 		}
 		if part == nil {
-			part = &keysOf{target: target}
+			part = &partitionKeys{target: target}
 			parts = append(parts, part)
 		}
 		part.keys, part.at = append(part.keys, k.Key), append(part.at, i)

@@ -21,7 +21,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
-// bank is accounts in three partitions, each with the same amount at first.
+// bank holds accounts in three partitions, with equal opening balances.
 type bank struct {
 	*region
 	table *catalog.Table
@@ -52,13 +52,13 @@ func newBank(t *testing.T) *bank {
 	return b
 }
 
-// router is that of a node, whose steps may be lost.
+// router returns a router whose commands may be lost.
 func (b *bank) router(lose func() (before, after bool)) *Router {
 	now := func() (time.Time, error) { return time.Now(), nil }
 	return &Router{catalog: b.catalog, dispatcher: lossy{b.region, lose}, now: now}
 }
 
-// lossy carries out commands of which some are lost, or their answers are.
+// lossy drops some commands or their replies.
 type lossy struct {
 	*region
 	lose func() (before, after bool)
@@ -98,7 +98,7 @@ func (b *bank) move(from, to, n int) []TableCommand {
 	return []TableCommand{add(from, -n), add(to, n)}
 }
 
-// balances is what the accounts hold, all at one moment.
+// balances reads a snapshot of all accounts.
 func (b *bank) balances(r *Router) ([]int, error) {
 	found, err := r.GetAll(context.Background(), b.keys)
 	if err != nil {
@@ -122,7 +122,7 @@ func (b *bank) balances(r *Router) ([]int, error) {
 	return all, nil
 }
 
-// recover is what the leaders of partitions do now and then.
+// recover runs the periodic transaction recovery of the partition leaders.
 func (b *bank) recover(r *Router) {
 	for id := cluster.GroupID(2); id <= 4; id++ {
 		held, decided, err := b.part(id).Abandoned(time.Now().Add(-5 * time.Second).UnixMilli())
@@ -139,9 +139,8 @@ func (b *bank) locked() bool {
 	return b.part(2).Locked() || b.part(3).Locked() || b.part(4).Locked()
 }
 
-// TestCoordinatorDies has a coordinator die before and after each of its steps. The money is
-// moved or not, readers see one or the other from the first moment on, and nothing stays
-// locked.
+// TestCoordinatorDies crashes a coordinator before and after each step. The transfer is
+// atomic, readers see a single outcome throughout, and no lock remains.
 func TestCoordinatorDies(t *testing.T) {
 	moved := 0
 	for steps := range 9 {
@@ -181,8 +180,7 @@ func TestCoordinatorDies(t *testing.T) {
 	}
 }
 
-// TestBank moves money among accounts of several partitions, from several nodes whose steps
-// take time and are lost now and then, while others read.
+// TestBank runs concurrent transfers and reads across partitions, with delayed and lost commands.
 func TestBank(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBank(t)
@@ -238,7 +236,7 @@ func TestBank(t *testing.T) {
 	})
 }
 
-// TestTransactionsByToken: asked for by several nodes at once, one is carried out once.
+// TestTransactionsByToken submits one token from several nodes at once. It is applied once.
 func TestTransactionsByToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBank(t)
@@ -279,7 +277,7 @@ func TestTransactionsByToken(t *testing.T) {
 	})
 }
 
-// TestReadsAndWritesMeetATransaction that is committed, and whose coordinator is gone.
+// Reads and writes resolve the locks of a committed transaction whose coordinator has died.
 func TestReadsAndWritesMeetATransaction(t *testing.T) {
 	for name, meet := range map[string]func(*bank, *Router) error{
 		"get": func(b *bank, r *Router) error {
@@ -322,8 +320,7 @@ func TestReadsAndWritesMeetATransaction(t *testing.T) {
 	}
 }
 
-// TestTransactByAnOldCatalog asks for transactions where the items were before their partition
-// was divided.
+// TestTransactByAnOldCatalog routes transactions with a catalog that predates a partition split.
 func TestTransactByAnOldCatalog(t *testing.T) {
 	for name, others := range map[string]int{"together": 3, "apart": 0} {
 		t.Run(name, func(t *testing.T) {

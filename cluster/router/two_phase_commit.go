@@ -14,36 +14,37 @@ import (
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
-// finishFor bounds how long a coordinator tries to end its transaction. Then the leaders of
-// the partitions do.
-const finishFor = 10 * time.Second
+// finishTimeout bounds a coordinator's attempt to finish its transaction. Partition leaders
+// take over after that.
+const finishTimeout = 10 * time.Second
 
-// attempt is one attempt at a transaction over several partitions, in two phases. Each item
-// is locked by a command that evaluates what is to be done, and keeps the result. Once all are,
-// the transaction is committed at one of them, its anchor. That is the moment when it
-// happens: it is answered then, and the other items follow. protocol_test.go has a model of it.
-func (r *Router) attempt(ctx context.Context, cmds []TableCommand, token *command.Txn) (command.Result, error) {
+// twoPhaseCommit makes one attempt at a multi-partition transaction. Phase one locks each item
+// with a command that evaluates the operation and stores its result. Phase two commits at
+// one item, the primary (Txn.Anchor). That is the commit point: the client gets its
+// response, and the secondaries are finished in the background.
+// two_phase_commit_model_test.go checks a model of the protocol.
+func (r *Router) twoPhaseCommit(ctx context.Context, cmds []TableCommand, token *command.Txn) (command.Result, error) {
 	now, err := r.now()
 	if err != nil {
 		return command.Result{}, err
 	}
 	x := newTransaction(command.NewTxnID(now.UnixMilli(), random()), cmds, token)
-	res, err := x.verdict(r.executeAll(ctx, x.locks))
+	res, err := x.prepareResult(r.executeAll(ctx, x.locks))
 	if err != nil || res.Err != nil || !res.Applied {
-		x.abandon(ctx, r)
+		x.abort(ctx, r)
 		if err == nil && res.Err == nil {
-			return r.measure(ctx, cmds)
+			return r.replayResult(ctx, cmds)
 		}
 		return res, err
 	}
 	switch decision, err := r.commit(ctx, x); decision {
 	case command.Committed:
-		r.background.run(func(ctx context.Context) { x.end(ctx, r) })
+		r.background.run(func(ctx context.Context) { x.cleanUp(ctx, r) })
 		return res, nil
 	case command.Undecided:
-		return command.Result{}, err // its locks tell whoever meets them where to ask
+		return command.Result{}, err // the locks name the primary, so others can resolve them
 	default:
-		x.abandon(ctx, r)
+		x.abort(ctx, r)
 		if err != nil {
 			return command.Result{}, err
 		}
@@ -54,33 +55,33 @@ func (r *Router) attempt(ctx context.Context, cmds []TableCommand, token *comman
 	return command.Result{Err: machine.Cancel(res.Results), Results: res.Results}, nil
 }
 
-// finishAfter is when the other items of a transaction follow. Its client may want their
-// partitions at once, and would wait for a batch with nothing but this.
-const finishAfter = 2 * time.Millisecond
+// finishDelay delays finishing the secondaries. The client may write to their partitions
+// immediately, and would otherwise wait behind a batch that holds only the cleanup.
+const finishDelay = 2 * time.Millisecond
 
-// forgetAfter is when the anchor is told that all others have finished. There is no hurry, and
-// who has just been answered may want the partition.
-const forgetAfter = time.Second
+// releaseDelay delays releasing the commit record. That is not urgent, and would compete
+// with the client's next request.
+const releaseDelay = time.Second
 
-// end finishes a committed transaction. What it does not come to, Recover does.
-func (x *transaction) end(ctx context.Context, r *Router) {
-	ctx, cancel := context.WithTimeout(ctx, finishFor)
+// cleanUp finishes a committed transaction. Recover completes whatever it leaves undone.
+func (x *transaction) cleanUp(ctx context.Context, r *Router) {
+	ctx, cancel := context.WithTimeout(ctx, finishTimeout)
 	defer cancel()
-	if !pause(ctx, finishAfter) || r.finish(ctx, x.id, x.others()) != nil {
+	if !pause(ctx, finishDelay) || r.finish(ctx, x.id, x.secondaries()) != nil {
 		return
 	}
-	if pause(ctx, forgetAfter) {
-		_ = r.forget(ctx, x.places[x.anchor], x.id)
+	if pause(ctx, releaseDelay) {
+		_ = r.releaseCommitRecord(ctx, x.places[x.primary], x.id)
 	}
 }
 
-// measure is the answer to a transaction that was carried out before: the items' sizes.
-func (r *Router) measure(ctx context.Context, cmds []TableCommand) (command.Result, error) {
+// replayResult builds the response to a transaction that was already applied: the item sizes.
+func (r *Router) replayResult(ctx context.Context, cmds []TableCommand) (command.Result, error) {
 	keys := make([]TableKey, len(cmds))
 	for i, c := range cmds {
 		keys[i] = TableKey{Table: c.Table, Key: c.Command.Key}
 	}
-	found, _, err := r.getAll(ctx, keys) // at one moment or not: it is what they have come to since
+	found, _, err := r.getAll(ctx, keys) // current sizes, so no snapshot is needed
 	res := command.Result{Results: make([]command.Result, len(found))}
 	for i, s := range found {
 		res.Results[i] = command.Result{Existed: s.Exists, OldSize: s.Size, NewSize: s.Size, Version: s.Version}
@@ -93,13 +94,13 @@ func random() (b [8]byte) {
 	return b
 }
 
-// transaction is an attempt under way.
+// transaction is the coordinator's state for one attempt.
 type transaction struct {
-	id     command.TxnID
-	places []command.Place
-	anchor int // which of places
-	locks  []TableCommand
-	token  command.Txn
+	id      command.TxnID
+	places  []command.Place
+	primary int // index into places
+	locks   []TableCommand
+	token   command.Txn
 }
 
 func newTransaction(id command.TxnID, cmds []TableCommand, token *command.Txn) *transaction {
@@ -110,11 +111,11 @@ func newTransaction(id command.TxnID, cmds []TableCommand, token *command.Txn) *
 	for _, c := range cmds {
 		x.places = append(x.places, command.Place{Table: c.Table.ID, Key: c.Command.Key})
 	}
-	x.anchor = anchorOf(x.places)
+	x.primary = choosePrimary(x.places)
 	for i, c := range cmds {
 		lock := *c.Command
-		lock.Txn = &command.Txn{ID: id, Anchor: x.places[x.anchor]}
-		if i == x.anchor {
+		lock.Txn = &command.Txn{ID: id, Anchor: x.places[x.primary]}
+		if i == x.primary {
 			lock.Txn.Token, lock.Txn.Digest = x.token.Token, x.token.Digest
 		}
 		x.locks = append(x.locks, TableCommand{Table: c.Table, Command: &lock})
@@ -122,10 +123,10 @@ func newTransaction(id command.TxnID, cmds []TableCommand, token *command.Txn) *
 	return x
 }
 
-// anchorOf chooses the item where a transaction is decided, and where its token is remembered:
-// the first in the order of tables and keys. So a token that comes again with the same items is
-// known, in whichever order they are.
-func anchorOf(places []command.Place) (first int) {
+// choosePrimary chooses the item that holds the commit record and the idempotency token: the
+// first by table and key. A retry with the same items therefore finds the token in any
+// order.
+func choosePrimary(places []command.Place) (first int) {
 	for i, p := range places {
 		if f := places[first]; cmp.Or(cmp.Compare(p.Table, f.Table), bytes.Compare(p.Key, f.Key)) < 0 {
 			first = i
@@ -134,14 +135,14 @@ func anchorOf(places []command.Place) (first int) {
 	return first
 }
 
-// others is all items but the anchor.
-func (x *transaction) others() []command.Place {
-	return slices.Concat(x.places[:x.anchor], x.places[x.anchor+1:])
+// secondaries returns all items except the primary.
+func (x *transaction) secondaries() []command.Place {
+	return slices.Concat(x.places[:x.primary], x.places[x.primary+1:])
 }
 
-// verdict is what becomes of a transaction after all items were asked for: Applied says that
-// all are locked. If its token is known, it has been carried out before.
-func (x *transaction) verdict(outcomes []Outcome) (command.Result, error) {
+// prepareResult combines the outcomes of phase one. Applied means that all items are locked. If
+// the primary knows the token, the transaction was already applied.
+func (x *transaction) prepareResult(outcomes []Outcome) (command.Result, error) {
 	res := command.Result{Results: make([]command.Result, len(outcomes))}
 	canceled, size := false, 0
 	for i, out := range outcomes {
@@ -161,7 +162,7 @@ func (x *transaction) verdict(outcomes []Outcome) (command.Result, error) {
 		}
 	}
 	switch {
-	case command.Decision(outcomes[x.anchor].Result.Seq) == command.Committed:
+	case command.Decision(outcomes[x.primary].Result.Seq) == command.Committed:
 	case canceled:
 		res.Err = machine.Cancel(res.Results)
 	default:
@@ -171,28 +172,28 @@ func (x *transaction) verdict(outcomes []Outcome) (command.Result, error) {
 	return res, nil
 }
 
-// abandon releases what was locked. Nobody else can commit the transaction, and what is locked
-// later is released by whoever meets it.
-func (x *transaction) abandon(ctx context.Context, r *Router) {
+// abort releases the locks. Only the coordinator can commit, so a lock that arrives late
+// is released by the next request that encounters it.
+func (x *transaction) abort(ctx context.Context, r *Router) {
 	steps := make([]TableCommand, len(x.places))
 	for i, p := range x.places {
-		steps[i] = at(p, command.Finish, command.Txn{ID: x.id, Decision: command.Aborted})
+		steps[i] = txnStep(p, command.Finish, command.Txn{ID: x.id, Decision: command.Aborted})
 	}
-	_ = r.all(ctx, steps)
+	_ = r.executeSteps(ctx, steps)
 }
 
-// commit decides a transaction whose items are all locked, and returns what was decided:
-// somebody may have aborted it, because it took too long.
+// commit commits a fully locked transaction and returns the decision. Another node may have
+// aborted it after a timeout.
 func (r *Router) commit(ctx context.Context, x *transaction) (command.Decision, error) {
-	step := at(x.places[x.anchor], command.Commit, command.Txn{ID: x.id, Others: x.others(), Token: x.token.Token, Digest: x.token.Digest})
+	step := txnStep(x.places[x.primary], command.Commit, command.Txn{ID: x.id, Others: x.secondaries(), Token: x.token.Token, Digest: x.token.Digest})
 	out := r.executeAll(ctx, []TableCommand{step})[0]
 	if out.Err == nil {
 		return command.Decision(out.Result.Seq), refusalOf(&out)
 	}
-	// It may have been carried out or not, or be so yet, unless the anchor says what holds.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishFor)
+	// The commit may be applied, lost or still in flight. Force a decision at the primary.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
 	defer cancel()
-	asked := r.executeAll(ctx, []TableCommand{at(x.places[x.anchor], command.Resolve, command.Txn{ID: x.id, Force: true})})[0]
+	asked := r.executeAll(ctx, []TableCommand{txnStep(x.places[x.primary], command.Resolve, command.Txn{ID: x.id, Force: true})})[0]
 	if asked.Err != nil || refusalOf(&asked) != nil {
 		return command.Undecided, storage.Errorf(storage.Ambiguous, "the transaction's outcome is not known: %w", out.Err)
 	}

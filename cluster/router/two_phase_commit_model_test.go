@@ -6,11 +6,10 @@ import (
 	"testing"
 )
 
-// This is a model of how transactions over several partitions are to be done: two of them,
-// both on one item in each of two partitions, in every order in which their steps can be
-// taken. A coordinator may die at any step, which is no step of its own: what it would do
-// next just never comes. Messages may be late, and Prepare may come twice. The table of the first
-// partition may be deleted meanwhile.
+// This file model-checks two-phase commit. Two transactions each write the same item in
+// each of two partitions, in every interleaving. A coordinator crash needs no step of its
+// own: its next step just never runs. Messages may be delayed, Prepare may be duplicated,
+// and the first partition's table may be deleted.
 
 const (
 	open = iota
@@ -18,51 +17,50 @@ const (
 	aborted
 )
 
-// modelTxn is a transaction. Its decision lies in its anchor, the partition with its number.
+// modelTxn is a transaction. Its primary is the partition with the same index.
 type modelTxn struct {
 	decision int8
-	// prepares counts how often Prepare may still reach a partition, and prepared says that
-	// the coordinator knows it has a lock there.
+	// prepares counts the remaining deliveries of Prepare per partition. prepared is set once
+	// the coordinator knows that it holds the lock.
 	prepares [2]int8
 	prepared [2]bool
-	// committing says that Commit is under way.
+	// committing is set while Commit is in flight.
 	committing bool
-	// settled says that the coordinator has sent Commit, or has given the transaction up: it
-	// does one of them at most.
+	// settled is set once the coordinator has sent Commit or aborted. It never does both.
 	settled, givenUp bool
-	// old says that Prepare is refused for its age.
+	// old is set once Prepare is rejected as expired.
 	old bool
 }
 
 type modelRegion struct {
 	txns [2]modelTxn
-	// lock is who has locked a partition's item, -1 for nobody. done says that a partition
-	// remembers to be through with a transaction, and applied how often it was carried out.
+	// lock is the holder of each item's lock, or -1. done is set while a partition remembers a
+	// finished transaction, and applied counts how often it was applied.
 	lock    [2]int8
 	done    [2][2]bool
 	applied [2][2]int8
-	// end is how far the first partition has come towards its own.
+	// end is the deletion stage of the first partition.
 	end int8
 }
 
 const (
 	staying = iota
-	closed  // nothing is committed there any more
-	clear   // and all others have heard what was
+	closed  // accepts no more commits
+	clear   // all secondaries have its decisions
 	gone
 )
 
-// modelFaults are rules left out.
+// modelFaults disables protocol rules, for negative controls.
 type modelFaults struct {
-	sharedLocks  bool // a second transaction takes a lock that is taken
-	hasty        bool // Commit is sent before all have prepared
-	guesses      bool // a lock is released without a decision
-	relocks      bool // a partition does not remember what it is through with
-	forgetsEarly bool // a decision goes before all have finished
-	fickle       bool // a transaction is given up after Commit was sent
-	keepsAnchor  bool // to abort leaves the anchor's lock, which then outlives the decision
-	dropsDecided bool // a partition goes before others have heard what was committed there
-	dropsOpen    bool // a partition goes while transactions can be committed there
+	sharedLocks       bool // a second transaction takes a lock that is taken
+	commitsEarly      bool // Commit is sent before all have prepared
+	guesses           bool // a lock is released without a decision
+	relocks           bool // a partition forgets finished transactions
+	forgetsEarly      bool // the commit record is deleted before all have finished
+	abortsAfterCommit bool // a transaction is given up after Commit was sent
+	keepsPrimaryLock  bool // an abort leaves the primary lock, which outlives the decision
+	dropsDecided      bool // a partition is deleted before the secondaries have its decisions
+	dropsOpen         bool // a partition is deleted while it accepts commits
 }
 
 func newModelRegion() modelRegion {
@@ -73,7 +71,7 @@ func newModelRegion() modelRegion {
 	return r
 }
 
-// next is every state that one step leads to.
+// next returns all successor states.
 func (r modelRegion) next(f modelFaults) (states []modelRegion) {
 	step := func(change func(*modelRegion)) {
 		n := r
@@ -88,13 +86,13 @@ func (r modelRegion) next(f modelFaults) (states []modelRegion) {
 		}
 		step(func(n *modelRegion) {
 			x := &n.txns[t]
-			if all := x.prepared; !x.settled && (all == [2]bool{true, true} || f.hasty && all[t]) {
+			if all := x.prepared; !x.settled && (all == [2]bool{true, true} || f.commitsEarly && all[t]) {
 				x.settled, x.committing = true, true
 			}
 		})
 		step(func(n *modelRegion) {
 			x := &n.txns[t]
-			x.givenUp = x.givenUp || !x.settled || f.fickle
+			x.givenUp = x.givenUp || !x.settled || f.abortsAfterCommit
 			x.settled = true
 		})
 		step(func(n *modelRegion) { n.commit(t, f) })
@@ -120,7 +118,7 @@ func (r *modelRegion) prepare(t, p int, f modelFaults) {
 	x.prepared[p] = true
 }
 
-// commit is Commit at the anchor: the decision and the anchor's part in one.
+// commit records the decision and applies the primary's write atomically.
 func (r *modelRegion) commit(t int, f modelFaults) {
 	x := &r.txns[t]
 	if !x.committing {
@@ -128,7 +126,7 @@ func (r *modelRegion) commit(t int, f modelFaults) {
 	}
 	x.committing = false
 	if t == 0 && (r.end == gone || r.end != staying && !f.dropsOpen) {
-		return // who asks next aborts it
+		return // the next resolver aborts it
 	}
 	if x.decision == open && r.lock[t] == int8(t) {
 		x.decision = committed
@@ -136,7 +134,7 @@ func (r *modelRegion) commit(t int, f modelFaults) {
 	}
 }
 
-// abort is Abort at the anchor, which anybody may send at any time.
+// abort aborts at the primary. Any node may do so at any time.
 func (r *modelRegion) abort(t int, f modelFaults) {
 	x := &r.txns[t]
 	if x.decision != open || t == 0 && r.end == gone {
@@ -144,21 +142,20 @@ func (r *modelRegion) abort(t int, f modelFaults) {
 	}
 	x.decision = aborted
 	r.done[t][t] = true
-	if r.lock[t] == int8(t) && !f.keepsAnchor {
+	if r.lock[t] == int8(t) && !f.keepsPrimaryLock {
 		r.release(t, t)
 	}
 }
 
-// finish is Finish at a partition, from whoever knows the decision, or from the coordinator
-// that will not commit.
+// finish is sent by a node that knows the decision, or by a coordinator that will not commit.
 func (r *modelRegion) finish(t, p int, f modelFaults) {
-	lost := t == 0 && r.end == gone // with the anchor, the decision is gone
+	lost := t == 0 && r.end == gone // the decision was deleted with the primary
 	if r.lock[p] == int8(t) && (r.txns[t].decision != open || r.txns[t].givenUp || f.guesses || lost) {
 		r.release(t, p)
 	}
 }
 
-// drop takes the first partition a step towards its end.
+// drop advances the deletion of the first partition.
 func (r *modelRegion) drop(f modelFaults) {
 	asked := r.txns[0].decision == committed && !r.done[1][0]
 	if r.end == gone || r.end == closed && asked && !f.dropsDecided {
@@ -176,7 +173,7 @@ func (r *modelRegion) release(t, p int) {
 	}
 }
 
-// forget drops what is remembered of a transaction, when Prepare cannot come any more.
+// forget drops a transaction's records once Prepare can no longer arrive.
 func (r *modelRegion) forget(t int, f modelFaults) {
 	x := &r.txns[t]
 	finished := (r.done[0][t] || r.end == gone) && r.done[1][t]
@@ -186,9 +183,8 @@ func (r *modelRegion) forget(t int, f modelFaults) {
 	}
 }
 
-// wrong says what a strong read, which asks for the decision where it meets a lock, could
-// see that it must not.
-func (r *modelRegion) wrong() string {
+// violation describes an anomaly visible to a strong read that resolves locks, if any.
+func (r *modelRegion) violation() string {
 	for t := range r.txns {
 		var seen [2]int8
 		for p := range seen {
@@ -199,7 +195,7 @@ func (r *modelRegion) wrong() string {
 		}
 		switch {
 		case r.end == gone && r.txns[t].decision == committed && r.done[1][t]:
-			seen[0] = 1 // it was answered, whatever is left of it
+			seen[0] = 1 // it was acknowledged, even if its table is gone
 		case r.end == gone:
 			seen[0] = seen[1]
 		}
@@ -213,13 +209,13 @@ func (r *modelRegion) wrong() string {
 	return ""
 }
 
-// explore goes through all states, and returns the way to the first that is wrong.
+// explore visits all states and returns the path to the first violation.
 func explore(f modelFaults) (states int, way []modelRegion, fault string) {
 	first := newModelRegion()
 	from := map[modelRegion]modelRegion{first: first}
 	for queue := []modelRegion{first}; len(queue) > 0; queue = queue[1:] {
 		r := queue[0]
-		if fault := r.wrong(); fault != "" {
+		if fault := r.violation(); fault != "" {
 			for ; r != first; r = from[r] {
 				way = append(way, r)
 			}
@@ -240,8 +236,8 @@ func explore(f modelFaults) (states int, way []modelRegion, fault string) {
 	return len(from), nil, ""
 }
 
-// TestProtocol tries all orders of the protocol's steps, and then each rule's absence,
-// which has to do harm: else the rule, or the model, would be good for nothing.
+// TestProtocol checks all interleavings. It then disables each rule and expects a
+// violation, which shows that the rule is needed and that the model can fail.
 func TestProtocol(t *testing.T) {
 	states, way, fault := explore(modelFaults{})
 	if fault != "" {
@@ -251,7 +247,7 @@ func TestProtocol(t *testing.T) {
 		t.Errorf("%s after %d steps", fault, len(way))
 	}
 	t.Logf("%d states", states)
-	for _, f := range []modelFaults{{sharedLocks: true}, {hasty: true}, {guesses: true}, {relocks: true}, {forgetsEarly: true}, {fickle: true}, {keepsAnchor: true}, {dropsDecided: true}, {dropsOpen: true}} {
+	for _, f := range []modelFaults{{sharedLocks: true}, {commitsEarly: true}, {guesses: true}, {relocks: true}, {forgetsEarly: true}, {abortsAfterCommit: true}, {keepsPrimaryLock: true}, {dropsDecided: true}, {dropsOpen: true}} {
 		t.Run(fmt.Sprintf("%+v", f), func(t *testing.T) {
 			if _, way, fault := explore(f); fault == "" {
 				t.Error("nothing goes wrong without this rule")

@@ -14,31 +14,31 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
-// Verified is what a part of a table's indexes was like beside its items. What was wrong
-// has been mended.
+// Verified is the result of checking a range of a table's indexes against its items. The
+// differences it counts have been repaired.
 type Verified struct {
-	// Items and Entries are how many were looked at.
+	// Items and Entries count what was examined.
 	Items   int `json:"items"`
 	Entries int `json:"entries"`
-	// Missing entries were added. Stale ones, under which an item was once, and those that
-	// were LeftOver of items that the index does not have, were removed.
+	// Missing counts added entries. Stale counts removed entries under an item's former index
+	// key, and LeftOver removed entries of items that do not belong in the index.
 	Missing  int `json:"missing"`
 	Stale    int `json:"stale"`
 	LeftOver int `json:"leftOver"`
-	// Next is where to go on, empty at the end.
+	// Next is the cursor for the next call, empty at the end.
 	Next []byte `json:"next,omitempty"`
 }
 
 const (
 	// verifyItems is how many items and entries are compared at once.
 	verifyItems = 1000
-	// verifyFor is about how long one VerifyIndexes takes.
-	verifyFor = time.Second
+	// verifyDuration is the approximate duration of one VerifyIndexes call.
+	verifyDuration = time.Second
 )
 
-// VerifyIndexes compares a part of a table's indexes with its items, and mends what
-// differs. It begins where an earlier call has ended, nil for the start, and keeps to a
-// share of the time, so that writes go on beside it.
+// VerifyIndexes checks a range of a table's indexes against its items and repairs
+// differences. from is the previous cursor, or nil to start. It throttles itself so that
+// writes are not starved.
 func (r *Router) VerifyIndexes(ctx context.Context, table string, from []byte) (Verified, error) {
 	t, err := r.Lookup(table)
 	if err != nil {
@@ -47,10 +47,10 @@ func (r *Router) VerifyIndexes(ctx context.Context, table string, from []byte) (
 	if len(t.Indexes) == 0 {
 		return Verified{}, storage.Validationf("table %s has no indexes", table)
 	}
-	at, from, err := partitionAt(t, from)
+	at, from, err := parseVerifyCursor(t, from)
 	sum := Verified{}
 	d := duty.New(ctx.Done())
-	for end := time.Now().Add(verifyFor); err == nil; d.Pause() {
+	for end := time.Now().Add(verifyDuration); err == nil; d.Pause() {
 		if from, err = r.verify(ctx, t.Partitions[at], from, &sum); err != nil {
 			break
 		}
@@ -67,8 +67,8 @@ func (r *Router) VerifyIndexes(ctx context.Context, table string, from []byte) (
 	return Verified{}, err
 }
 
-// partitionAt is the partition at which to go on, and where in it.
-func partitionAt(t *catalog.Table, from []byte) (int, []byte, error) {
+// parseVerifyCursor decodes a cursor into a partition index and a position in that partition.
+func parseVerifyCursor(t *catalog.Table, from []byte) (int, []byte, error) {
 	if len(t.Partitions) == 0 {
 		return 0, nil, storage.Errorf(storage.Unavailable, "table %s has no partitions yet", t.Name)
 	}
@@ -83,7 +83,7 @@ func partitionAt(t *catalog.Table, from []byte) (int, []byte, error) {
 	return at, from[n:], nil
 }
 
-// verify compares a part of a partition, mends it, and returns where to go on.
+// verify checks and repairs one range of a partition, and returns the next position.
 func (r *Router) verify(ctx context.Context, p *catalog.Partition, from []byte, sum *Verified) ([]byte, error) {
 	target := dispatch.Target{Group: p.Group, Peers: p.Peers}
 	found, err := r.dispatcher.Compare(ctx, target, from, verifyItems)

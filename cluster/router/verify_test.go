@@ -12,7 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
-// verified is all parts of a table, added up.
+// verified verifies a whole table and sums the results.
 func verified(t *testing.T, r *Router) (sum Verified, parts int) {
 	t.Helper()
 	for {
@@ -28,7 +28,7 @@ func verified(t *testing.T, r *Router) (sum Verified, parts int) {
 	}
 }
 
-// TestVerifyIndexes has partitions leave entries where they were, and finds and mends that.
+// TestVerifyIndexes injects stale index entries and checks that they are repaired.
 func TestVerifyIndexes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRegion(t)

@@ -19,7 +19,7 @@ import (
 )
 
 // The rules by which deletions are forgotten, each with how it is broken here. All orders of what can
-// happen are in a model (package replication, turns_model_test.go).
+// happen are in a model (package replication, gc_model_test.go).
 const (
 	tooSoon = "too soon" // deletions are forgotten before all regions have them
 	tooLate = "too late" // a state that comes after its deletion was forgotten is taken for a new one

@@ -84,7 +84,7 @@ func worstTable(letter string) *catalog.Table {
 	}
 	for n := range limits.BudgetedDeletedIndexes {
 		for _, kind := range []string{indexSetting, unitsSetting, maxReadsSetting, maxWritesSetting, indexReadsSetting} {
-			put(t.Global, kind+wideIndex(100+n, "").Name, nil, v)
+			putSetting(t.Global, kind+wideIndex(100+n, "").Name, nil, v)
 		}
 	}
 	return t

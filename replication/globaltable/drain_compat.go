@@ -83,10 +83,10 @@ const remoteIdleFor = 5 * time.Second
 func (m *Manager) mayRepeatRound(t *catalog.Table) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if time.Since(m.mu.turned[t.ID]) < remoteIdleFor/2 {
+	if time.Since(m.mu.lastRound[t.ID]) < remoteIdleFor/2 {
 		return false
 	}
-	m.mu.turned[t.ID] = time.Now()
+	m.mu.lastRound[t.ID] = time.Now()
 	return true
 }
 

@@ -27,7 +27,7 @@ type record struct {
 
 // recordOf leaves out what every region has for itself.
 func recordOf(t *catalog.Table, region string) record {
-	r := record{Table: *common(t, region), Global: t.Global, Each: t.Global.Each}
+	r := record{Table: *withoutOverrides(t, region), Global: t.Global, Each: t.Global.Each}
 	r.Table.ID, r.Table.HashSeed, r.Table.CreatedMillis = "", [16]byte{}, 0
 	r.Table.Tags, r.Table.DeletionProtection = nil, false
 	return r
@@ -143,9 +143,9 @@ func (m *Manager) mergeInto(ctx context.Context, t *catalog.Table, theirs *catal
 		if equal(merged, t.Global) {
 			return errUnchanged
 		}
-		m.noteReturn(t.Global, merged)
+		m.noteRejoin(t.Global, merged)
 		t.Global = merged
-		settle(t, m.options.Self, m.options.Now().UnixMilli())
+		applySettings(t, m.options.Self, m.options.Now().UnixMilli())
 		if self := merged.Members[m.options.Self]; self.Present && self.Status == catalog.ReplicaCreating &&
 			(t.Status == catalog.Active || t.Status == catalog.Updating) {
 			t.Status = catalog.Creating // see Refill
@@ -216,7 +216,7 @@ func (m *Manager) create(ctx context.Context, r record) error {
 		t.Streams = nil // those that ended are not this region's
 	}
 	t.Disassociable = false
-	settle(&t, m.options.Self, m.options.Now().UnixMilli())
+	applySettings(&t, m.options.Self, m.options.Now().UnixMilli())
 	m.options.Logger.Info("globaltable: creating replica", "table", t.Name, "id", t.Global.ID)
 	if _, err := m.options.Tables.CreateTable(ctx, t.Table, t.Global); err != nil {
 		return fmt.Errorf("create replica: %w", err)

@@ -17,40 +17,38 @@ import (
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
-// place is a region whose catalog is a value, and in which everything that
-// others do happens at once.
-type place struct {
+// fakeRegion is a region with an in-memory catalog and synchronous dependencies.
+type fakeRegion struct {
 	name    string
 	state   *catalog.State
 	manager *Manager
-	world   *places
-	// cut says that the region does not answer whether it may be removed, old
-	// that it does not understand the question.
+	world   *fakeRegions
+	// cut makes Leave requests fail, and old makes them unsupported.
 	cut, old bool
-	// newest is the region's catalog where the node at hand is behind, nil where it
-	// is not. Nobody can tell while deaf is set.
+	// newest is the current catalog if the local copy is stale, otherwise nil. It cannot be
+	// fetched while deaf is set.
 	newest *catalog.State
 	deaf   bool
 }
 
-// places is some regions that can call each other.
-type places struct {
-	byName map[string]*place
+// fakeRegions is a set of connected regions.
+type fakeRegions struct {
+	byName map[string]*fakeRegion
 	names  []string
 	now    time.Time
 }
 
-func newPlaces(names ...string) *places {
-	ps := &places{byName: map[string]*place{}, names: names, now: time.UnixMilli(1_800_000_000_000)}
+func newFakeRegions(names ...string) *fakeRegions {
+	ps := &fakeRegions{byName: map[string]*fakeRegion{}, names: names, now: time.UnixMilli(1_800_000_000_000)}
 	for _, name := range names {
-		p := &place{name: name, world: ps, state: &catalog.State{
+		p := &fakeRegion{name: name, world: ps, state: &catalog.State{
 			Revision: 1, Region: catalog.Region{Level: command.NewestLevel}, Tables: map[string]*catalog.Table{},
 		}}
 		p.manager = newManager(Options{
 			Self:    name,
 			Remotes: slices.DeleteFunc(slices.Clone(names), func(n string) bool { return n == name }),
 			Catalog: p, Tables: p,
-			Link:        func(region string) Link { return call{from: name, to: ps.byName[region]} },
+			Link:        func(region string) Link { return directLink{from: name, to: ps.byName[region]} },
 			Coordinator: func() bool { return true },
 			Progress:    p.progress,
 			Now:         func() time.Time { return ps.now },
@@ -60,10 +58,10 @@ func newPlaces(names ...string) *places {
 	return ps
 }
 
-func (p *place) State() *catalog.State    { return p.state }
-func (p *place) Changed() <-chan struct{} { return nil }
+func (p *fakeRegion) State() *catalog.State    { return p.state }
+func (p *fakeRegion) Changed() <-chan struct{} { return nil }
 
-func (p *place) Refresh(context.Context) error {
+func (p *fakeRegion) Refresh(context.Context) error {
 	if p.deaf {
 		return storage.Errorf(storage.Unavailable, "nobody leads the catalog")
 	}
@@ -73,7 +71,7 @@ func (p *place) Refresh(context.Context) error {
 	return nil
 }
 
-func (p *place) CreateTable(_ context.Context, s schema.Table, g *catalog.Global) (*catalog.Table, error) {
+func (p *fakeRegion) CreateTable(_ context.Context, s schema.Table, g *catalog.Global) (*catalog.Table, error) {
 	if _, ok := p.state.Tables[s.Name]; ok {
 		return nil, storage.Errorf(storage.ResourceInUse, "Table already exists: %s", s.Name)
 	}
@@ -83,7 +81,7 @@ func (p *place) CreateTable(_ context.Context, s schema.Table, g *catalog.Global
 	return t, nil
 }
 
-func (p *place) UpdateTable(_ context.Context, name string, change func(*catalog.Table) error) (*catalog.Table, error) {
+func (p *fakeRegion) UpdateTable(_ context.Context, name string, change func(*catalog.Table) error) (*catalog.Table, error) {
 	old, ok := p.state.Tables[name]
 	if !ok {
 		return nil, storage.Errorf(storage.ResourceNotFound, "Requested resource not found: Table: %s not found", name)
@@ -97,7 +95,7 @@ func (p *place) UpdateTable(_ context.Context, name string, change func(*catalog
 	return &t, nil
 }
 
-func (p *place) put(t *catalog.Table) {
+func (p *fakeRegion) put(t *catalog.Table) {
 	next := &catalog.State{Revision: p.state.Revision + 1, Region: p.state.Region, Tables: map[string]*catalog.Table{t.Name: t}}
 	for name, other := range p.state.Tables {
 		if name != t.Name {
@@ -107,8 +105,8 @@ func (p *place) put(t *catalog.Table) {
 	p.state = next
 }
 
-// jobs does what a node does to tables.
-func (p *place) jobs() {
+// jobs simulates a node's table jobs.
+func (p *fakeRegion) jobs() {
 	for _, t := range p.state.Tables {
 		switch {
 		case t.Status == catalog.Deleting:
@@ -122,10 +120,10 @@ func (p *place) jobs() {
 	}
 }
 
-func (p *place) table() *catalog.Table { return p.state.Tables["orders"] }
+func (p *fakeRegion) table() *catalog.Table { return p.state.Tables["orders"] }
 
 // progress says that all senders are done.
-func (p *place) progress(_ context.Context, globalID, remote string) ([]Progress, error) {
+func (p *fakeRegion) progress(_ context.Context, globalID, remote string) ([]Progress, error) {
 	t, ok := p.manager.Table(globalID)
 	if !ok {
 		return nil, nil
@@ -136,13 +134,13 @@ func (p *place) progress(_ context.Context, globalID, remote string) ([]Progress
 	}, Fenced: t.Global.Members[p.name].Drain.Started}}, nil
 }
 
-// call is a link that calls.
-type call struct {
+// directLink is a link that calls the other region directly.
+type directLink struct {
 	from string
-	to   *place
+	to   *fakeRegion
 }
 
-func (c call) Leave(ctx context.Context, globalID string, dryRun bool) (link.Consent, error) {
+func (c directLink) Leave(ctx context.Context, globalID string, dryRun bool) (link.Consent, error) {
 	switch {
 	case c.to.cut:
 		return link.NoAnswer, storage.Errorf(storage.Unavailable, "region %s cannot be reached", c.to.name)
@@ -152,21 +150,21 @@ func (c call) Leave(ctx context.Context, globalID string, dryRun bool) (link.Con
 	return c.to.manager.GiveUp(ctx, c.from, globalID, dryRun)
 }
 
-func (c call) Up() bool                 { return true }
-func (c call) Reached() <-chan struct{} { return nil }
-func (c call) Exchange(ctx context.Context, tables []byte) ([]byte, error) {
+func (c directLink) Up() bool                 { return true }
+func (c directLink) Reached() <-chan struct{} { return nil }
+func (c directLink) Exchange(ctx context.Context, tables []byte) ([]byte, error) {
 	return c.to.manager.Exchange(ctx, c.from, tables)
 }
-func (c call) Inquire(ctx context.Context, table string) (link.Presence, error) {
+func (c directLink) Inquire(ctx context.Context, table string) (link.Presence, error) {
 	return c.to.manager.Inquire(ctx, table)
 }
 
-func (ps *places) exchange(a, b string) error {
-	return ps.byName[a].manager.exchange(context.Background(), b, call{from: a, to: ps.byName[b]})
+func (ps *fakeRegions) exchange(a, b string) error {
+	return ps.byName[a].manager.exchange(context.Background(), b, directLink{from: a, to: ps.byName[b]})
 }
 
-// settle lets everything happen that can happen.
-func (ps *places) settle(t interface{ Fatal(...any) }) {
+// settle runs all pending work.
+func (ps *fakeRegions) settle(t interface{ Fatal(...any) }) {
 	for range 12 {
 		ps.now = ps.now.Add(time.Second)
 		for _, a := range ps.names {
@@ -187,8 +185,8 @@ func (ps *places) settle(t interface{ Fatal(...any) }) {
 // id is the key of the table.
 var id = schema.KeyAttribute{Name: "id", Kind: item.S}
 
-// found makes a table in a region.
-func (ps *places) found(region string) {
+// createTable creates a table in a region.
+func (ps *fakeRegions) createTable(region string) {
 	p := ps.byName[region]
 	_, _ = p.CreateTable(context.Background(), schema.Table{
 		Name: "orders", BillingMode: "PAY_PER_REQUEST", Partition: id, Attributes: []schema.KeyAttribute{id},
@@ -196,10 +194,10 @@ func (ps *places) found(region string) {
 	p.jobs()
 }
 
-// replicated is a table in some regions.
-func replicated(t *testing.T, names ...string) *places {
-	ps := newPlaces(names...)
-	ps.found(names[0])
+// replicated creates a global table in the given regions.
+func replicated(t *testing.T, names ...string) *fakeRegions {
+	ps := newFakeRegions(names...)
+	ps.createTable(names[0])
 	for _, name := range names[1:] {
 		if err := ps.byName[names[0]].manager.AddReplica(context.Background(), "orders", name, schema.Overrides{}); err != nil {
 			t.Fatal(err)

@@ -8,69 +8,69 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
-// A deletion has to be remembered until all regions have it, and until no older state of the
-// item is under way. Regions find that out by taking turns. Each begins a turn in all of its
-// partitions, and is done with it once all that they had changed before has reached all
-// others. The next one begins only when all regions are done. What follows for tombstones is
-// said, and applied, in package machine (turns.go).
+// A tombstone must be kept until all regions have it and no older state of the item is in
+// flight. Regions establish this in tombstone GC rounds (catalog.Turn). A region begins a
+// round in all its partitions, and completes it once all their earlier changes have reached
+// all other regions. The next round begins only when every region is done. machine.Turns
+// defines which tombstones may then be collected.
 //
-// Turns are agreed on by one replica set. When its members change they are counted anew, from
-// a number that is higher than all before; a region that is away, is being filled, or runs
-// a version that knows no turns stops them for all, and nothing is forgotten. Each turn is in
-// the records that regions exchange anyway.
+// Rounds belong to one replica set. After a membership change, numbering restarts above all
+// earlier rounds. A region that is unreachable, is being backfilled or does not support
+// rounds stops GC everywhere. Rounds travel in the regular metadata exchange.
 
-// defaultTurnEvery is Options.TurnEvery where nothing is said.
-const defaultTurnEvery = 5 * time.Minute
+// defaultRoundInterval is the default of Options.TurnEvery.
+const defaultRoundInterval = 5 * time.Minute
 
-// turn carries a table one step on in its turns.
-func (m *Manager) turn(ctx context.Context, t *catalog.Table) error {
+// advanceGC advances a table's tombstone GC by one step.
+func (m *Manager) advanceGC(ctx context.Context, t *catalog.Table) error {
 	self, set := t.Global.Members[m.options.Self], t.Global.Set()
-	if !m.takesTurns() || !m.complete(t.Global) {
+	if !m.gcEnabled() || !m.complete(t.Global) {
 		return nil
 	}
 	if self.Turn.Set != set {
-		return m.takeTurn(ctx, t, m.enter(t.Global, set))
+		return m.recordRound(ctx, t, m.baseRound(t.Global, set))
 	}
 	if self.Turn.Began > self.Turn.Done {
-		done, _, err := m.passed(ctx, t, self.Turn.Began)
+		done, _, err := m.roundDelivered(ctx, t, self.Turn.Began)
 		if err != nil || !done {
 			return err
 		}
 		next := self.Turn
 		next.Done = next.Began
-		return m.takeTurn(ctx, t, next)
+		return m.recordRound(ctx, t, next)
 	}
-	next, called, ok := nextTurn(t.Global, m.options.Self)
+	next, called, ok := nextRound(t.Global, m.options.Self)
 	if !ok {
 		return nil
 	}
 	if !called && !awaitsBarrier(t.Global) {
-		if due, err := m.turnDue(ctx, t); err != nil || !due {
+		if due, err := m.roundDue(ctx, t); err != nil || !due {
 			return err
 		}
 	}
-	return m.takeTurn(ctx, t, next)
+	return m.recordRound(ctx, t, next)
 }
 
-// takesTurns reports whether all nodes of this region know turns: others would drop them when
-// they write the record anew.
-func (m *Manager) takesTurns() bool {
+// gcEnabled reports whether all nodes of this region support rounds. Older nodes would
+// drop the fields when rewriting the record.
+func (m *Manager) gcEnabled() bool {
 	return m.options.Catalog.State().Region.Level >= command.SixthLevel
 }
 
-// complete reports whether a table has several replicas, and all have everything.
+// complete reports whether a table has several replicas, all fully backfilled.
 func (m *Manager) complete(g *catalog.Global) bool {
 	return g.Shared(m.options.Self) && g.Complete(m.options.Self)
 }
 
-// apart is how far a count of turns begins from all that are known, since a region that was
-// put back may not know the last ones. It is 16 ms.
-const apart = 1 << 20
+// roundGap separates a new numbering from all known rounds, because a rolled-back region may
+// have forgotten the latest ones. As a timestamp it is 16 ms.
+const roundGap = 1 << 20
 
-// enter is this region's first turn in a replica set. It is none for the partitions.
-func (m *Manager) enter(g *catalog.Global, set string) catalog.Turn {
+// baseRound returns this region's starting point in a replica set. Partitions do not run it as
+// a round.
+func (m *Manager) baseRound(g *catalog.Global, set string) catalog.Turn {
 	last := g.Members[m.options.Self].Turn
-	base := uint64(g.Next(m.options.Self, m.options.Now().UnixMilli()).Time) + apart
+	base := uint64(g.Next(m.options.Self, m.options.Now().UnixMilli()).Time) + roundGap
 	after := last.After
 	if last.Done > last.Base {
 		after = last.Done
@@ -78,9 +78,9 @@ func (m *Manager) enter(g *catalog.Global, set string) catalog.Turn {
 	return catalog.Turn{Set: set, Base: base, Began: base, Done: base, After: after}
 }
 
-// nextTurn is the turn that a region takes next, if all are ready for it. called says that
-// another one has begun it.
-func nextTurn(g *catalog.Global, region string) (next catalog.Turn, called, ok bool) {
+// nextRound returns a region's next round, if all regions are ready for it. called is set if
+// another region has already begun it.
+func nextRound(g *catalog.Global, region string) (next catalog.Turn, called, ok bool) {
 	next = g.Members[region].Turn
 	first := uint64(0)
 	for _, member := range g.Members {
@@ -108,26 +108,26 @@ func nextTurn(g *catalog.Global, region string) (next catalog.Turn, called, ok b
 	return next, called, true
 }
 
-// turnDue reports whether this region has deletions to forget, and the last turn was a while ago.
-func (m *Manager) turnDue(ctx context.Context, t *catalog.Table) (bool, error) {
+// roundDue reports whether this region has tombstones and the round interval has elapsed.
+func (m *Manager) roundDue(ctx context.Context, t *catalog.Table) (bool, error) {
 	now := time.Now()
 	m.mu.Lock()
-	last, ok := m.mu.turned[t.ID]
+	last, ok := m.mu.lastRound[t.ID]
 	due := ok && now.Sub(last) >= m.options.TurnEvery
 	if due || !ok {
-		m.mu.turned[t.ID] = now
+		m.mu.lastRound[t.ID] = now
 	}
 	m.mu.Unlock()
 	if !due {
 		return false, nil
 	}
-	_, tombstones, err := m.passed(ctx, t, 0)
+	_, tombstones, err := m.roundDelivered(ctx, t, 0)
 	return tombstones > 0, err
 }
 
-// passed reports whether all that was changed before a turn has reached all other regions,
-// and how many tombstones there are.
-func (m *Manager) passed(ctx context.Context, t *catalog.Table, turn uint64) (done bool, tombstones int64, err error) {
+// roundDelivered reports whether all changes from before a round have reached all other regions,
+// and counts the tombstones.
+func (m *Manager) roundDelivered(ctx context.Context, t *catalog.Table, turn uint64) (done bool, tombstones int64, err error) {
 	done = len(t.Partitions) > 0
 	set := t.Global.Set()
 	for _, region := range t.Global.Others(m.options.Self) {
@@ -147,8 +147,8 @@ func (m *Manager) passed(ctx context.Context, t *catalog.Table, turn uint64) (do
 	return done, tombstones, nil
 }
 
-// takeTurn records a turn of this region, unless something has changed meanwhile.
-func (m *Manager) takeTurn(ctx context.Context, t *catalog.Table, next catalog.Turn) error {
+// recordRound stores this region's round, unless its round or the membership changed concurrently.
+func (m *Manager) recordRound(ctx context.Context, t *catalog.Table, next catalog.Turn) error {
 	last := t.Global.Members[m.options.Self]
 	return m.update(ctx, t, func(t *catalog.Table) error {
 		self := t.Global.Members[m.options.Self]
@@ -161,9 +161,9 @@ func (m *Manager) takeTurn(ctx context.Context, t *catalog.Table, next catalog.T
 	})
 }
 
-// noteReturn notes that this region has a new membership, with the table that it had before: it
-// was put back to an earlier copy, say. Deletions may be forgotten that it has missed.
-func (m *Manager) noteReturn(before, after *catalog.Global) {
+// noteRejoin records that this region has a new membership but kept its table, for example
+// after a rollback. It may have missed deletes whose tombstones are already collected.
+func (m *Manager) noteRejoin(before, after *catalog.Global) {
 	self := after.Members[m.options.Self]
 	if self.Present && self.Version != before.Members[m.options.Self].Version {
 		self.Again = true

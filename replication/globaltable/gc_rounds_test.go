@@ -11,8 +11,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
-// TestTurnsAreTaken by regions that hear of each other in any order: none begins a turn
-// before all are done with the one before, and whoever waits is waited for.
+// In any order of metadata exchanges, no region begins a GC round before all have completed
+// the previous one, and a slow region is waited for.
 func TestTurnsAreTaken(t *testing.T) {
 	names := []string{"amber", "birch", "cedar"}
 	rapid.Check(t, func(t *rapid.T) {
@@ -32,11 +32,11 @@ func TestTurnsAreTaken(t *testing.T) {
 			m := &Manager{options: Options{Self: name, Now: time.Now}}
 			switch {
 			case self.Turn.Set != g.Set():
-				self.Turn = m.enter(g, g.Set())
+				self.Turn = m.baseRound(g, g.Set())
 			case self.Turn.Began > self.Turn.Done:
 				self.Turn.Done = self.Turn.Began
 			default:
-				next, _, ok := nextTurn(g, name)
+				next, _, ok := nextRound(g, name)
 				if !ok {
 					return
 				}
@@ -77,8 +77,8 @@ func TestTurnsAreTaken(t *testing.T) {
 	})
 }
 
-// TestReturn: a region that hears of a new membership, or decides on one, notes that its table
-// is from before. Its turns are what the others know of them.
+// A region that gets a new membership, by its own decision or another's, records that its
+// table predates it. It adopts the others' record of its GC rounds.
 func TestReturn(t *testing.T) {
 	m := newManager(Options{Self: "amber"})
 	g := &catalog.Global{ID: "g", Members: map[string]catalog.Member{
@@ -90,14 +90,14 @@ func TestReturn(t *testing.T) {
 	self.Turn.Done = 7
 	theirs.Members["amber"] = self
 	merged := merge(g, theirs)
-	m.noteReturn(g, merged)
+	m.noteRejoin(g, merged)
 	if got := merged.Members["amber"]; got.Again || got.Turn != self.Turn {
 		t.Errorf("a turn that was lost: %+v", got)
 	}
 	theirs.Invite("birch", "birch", 3)
 	theirs.Invite("amber", "birch", 4)
 	merged = merge(g, theirs)
-	m.noteReturn(g, merged)
+	m.noteRejoin(g, merged)
 	if got := merged.Members["amber"]; !got.Again || got.Status != catalog.ReplicaCreating || got.Turn != (catalog.Turn{}) || got.Version.Time <= 7 {
 		t.Errorf("another membership: %+v", got)
 	}

@@ -63,7 +63,7 @@ func (m *Manager) bringTogether(ctx context.Context, s *catalog.State) {
 	}
 	m.looked.state, m.looked.at = s, now
 	for _, t := range s.Tables {
-		if t.Global == nil || t.Status == catalog.Deleting || agrees(t, m.options.Self) {
+		if t.Global == nil || t.Status == catalog.Deleting || settingsMatch(t, m.options.Self) {
 			continue
 		}
 		if err := m.update(ctx, t, func(*catalog.Table) error { return nil }); err != nil {
@@ -106,7 +106,7 @@ func (m *Manager) step(ctx context.Context, t *catalog.Table) error {
 	if err := m.drain(ctx, t); err != nil {
 		return err
 	}
-	return m.turn(ctx, t)
+	return m.advanceGC(ctx, t)
 }
 
 // leave deletes this region's table, once another member knows that it left.
@@ -287,7 +287,7 @@ func (m *Manager) Refill(ctx context.Context, globalID, region string, joined ve
 		}
 		before := t.Global.Clone()
 		t.Global.Invite(region, m.options.Self, m.options.Now().UnixMilli())
-		m.noteReturn(before, t.Global)
+		m.noteRejoin(before, t.Global)
 		return nil
 	})
 }

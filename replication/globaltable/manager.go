@@ -109,8 +109,8 @@ type Manager struct {
 		// heard is, by global table, the version of this region's own
 		// membership that some other present member is known to know.
 		heard map[string]version.Version
-		// turned is when this node looked last whether a turn is due, by table.
-		turned map[string]time.Time
+		// lastRound is when this node looked last whether a turn is due, by table.
+		lastRound map[string]time.Time
 	}
 }
 
@@ -135,12 +135,12 @@ func newManager(o Options) *Manager {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	if o.TurnEvery == 0 {
-		o.TurnEvery = defaultTurnEvery
+		o.TurnEvery = defaultRoundInterval
 	}
 	o.Remotes = slices.Sorted(slices.Values(o.Remotes))
 	m := &Manager{options: o}
 	m.mu.heard = map[string]version.Version{}
-	m.mu.turned = map[string]time.Time{}
+	m.mu.lastRound = map[string]time.Time{}
 	return m
 }
 
@@ -202,12 +202,12 @@ func (m *Manager) UpdateTable(ctx context.Context, name string, change func(*cat
 		}
 		if open := t.OpenStream(); implicit && open != nil && *open == *shown {
 			// Reading the implicit stream starts it. That must not override a client's choice elsewhere.
-			enter(t, m.options.Self)
+			seedSettings(t, m.options.Self)
 		}
 		now := m.options.Now()
-		decide(t, m.options.Self, now.UnixMilli())
+		recordSettings(t, m.options.Self, now.UnixMilli())
 		// If a deleted index determined the type of a key, the remaining ones now record that type.
-		decide(t, m.options.Self, now.UnixMilli())
+		recordSettings(t, m.options.Self, now.UnixMilli())
 		pruneDeletedIndexes(t.Global, t, now)
 		return nil
 	})
@@ -217,8 +217,8 @@ func (m *Manager) UpdateTable(ctx context.Context, name string, change func(*cat
 // earlier versions leave that to others.
 func (m *Manager) date(t *catalog.Table) {
 	if t.Global != nil {
-		enter(t, m.options.Self)
-		decide(t, m.options.Self, m.options.Now().UnixMilli())
+		seedSettings(t, m.options.Self)
+		recordSettings(t, m.options.Self, m.options.Now().UnixMilli())
 	}
 }
 

@@ -20,8 +20,8 @@ import (
 func TestRegionsAgree(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		ctx := context.Background()
-		ps := newPlaces("amber", "birch", "cedar", "dogwood")
-		ps.found("amber")
+		ps := newFakeRegions("amber", "birch", "cedar", "dogwood")
+		ps.createTable("amber")
 		region := rapid.SampledFrom(ps.names)
 		left := false
 		t.Repeat(map[string]func(*rapid.T){
@@ -85,8 +85,8 @@ func TestRegionsAgree(t *testing.T) {
 // TestRequests has the texts of the service.
 func TestRequests(t *testing.T) {
 	ctx := context.Background()
-	ps := newPlaces("amber", "birch", "cedar")
-	ps.found("amber")
+	ps := newFakeRegions("amber", "birch", "cedar")
+	ps.createTable("amber")
 	m := ps.byName["amber"].manager
 	check := func(what string, err error, kind storage.Kind, text string) {
 		t.Helper()
@@ -103,7 +103,7 @@ func TestRequests(t *testing.T) {
 		"Update global table operation failed because one or more replicas were not part of the global table. Please retry the request without these replicas: [birch].")
 
 	exists := "Failed to create a the new replica of table with name: 'orders' because one or more replicas already existed as tables."
-	ps.found("birch") // a table of its own
+	ps.createTable("birch") // a table of its own
 	check("a table of that name", m.AddReplica(ctx, "orders", "birch", schema.Overrides{}), storage.Validation, exists)
 
 	if err := m.AddReplica(ctx, "orders", "cedar", schema.Overrides{}); err != nil {
@@ -125,12 +125,12 @@ func TestRequests(t *testing.T) {
 
 // TestNameTaken invites a region in which another table gets the name first.
 func TestNameTaken(t *testing.T) {
-	ps := newPlaces("amber", "birch")
-	ps.found("amber")
+	ps := newFakeRegions("amber", "birch")
+	ps.createTable("amber")
 	if err := ps.byName["amber"].manager.AddReplica(context.Background(), "orders", "birch", schema.Overrides{}); err != nil {
 		t.Fatal(err)
 	}
-	ps.found("birch")
+	ps.createTable("birch")
 	ps.settle(t)
 	if g := ps.byName["amber"].table(); g.Global.Members["birch"].Present || g.Status != catalog.Active {
 		t.Errorf("%s %+v", g.Status, g.Global)
@@ -220,7 +220,7 @@ func TestRefill(t *testing.T) {
 }
 
 func TestViewsAreChecked(t *testing.T) {
-	ps := newPlaces("amber", "birch")
+	ps := newFakeRegions("amber", "birch")
 	for _, body := range []string{"", "{", `{"tables":[{"table":{"name":"orders"}}]}`, `{"tables":[{"table":{"name":"orders"},"global":{"id":"g"}}]}`} {
 		if _, err := ps.byName["amber"].manager.Exchange(context.Background(), "birch", []byte(body)); err == nil {
 			t.Errorf("accepted: %q", body)

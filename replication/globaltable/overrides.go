@@ -14,25 +14,26 @@ import (
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
-// This file is the settings that a replica may have for itself. Each is one more setting of the
-// replica set, so that all regions know it, and a region that was away hears of it:
+// This file implements per-replica overrides. Each is stored as a setting of the replica
+// set, so it reaches all regions, including those that were unreachable:
 //
 //	own/REGION/tableClass, own/REGION/key             a string
 //	own/REGION/readUnits, own/REGION/maxReadUnits,
 //	own/REGION/indexReads/NAME,
 //	own/REGION/indexMaxReads/NAME                     a number
 //
-// It holds until the same setting is changed for all regions, which is what the versions tell. Read
-// units are told together with write units, whose changes must not end it: so readUnits and
-// indexReads/NAME, which have no value, say when those were changed last.
+// An override holds until the shared setting gets a newer version. Read units are stored
+// together with write units, but a change of write units must not end a read override. The
+// valueless settings readUnits and indexReads/NAME therefore record when read units last
+// changed.
 const (
-	ownSetting        = "own/"
+	overridePrefix    = "own/"
 	readsSetting      = "readUnits"
 	indexReadsSetting = "indexReads/"
 )
 
-// mayDiffer is where a table has the settings that a replica may have for itself.
-func mayDiffer(t *schema.Table) map[string]any {
+// overridableFields returns pointers to the fields that a replica may override, by setting name.
+func overridableFields(t *schema.Table) map[string]any {
 	at := map[string]any{
 		readsSetting: &t.ReadUnits, "maxReadUnits": &t.MaxReadUnits, "tableClass": &t.TableClass, "key": &t.PretendedKey,
 	}
@@ -44,31 +45,30 @@ func mayDiffer(t *schema.Table) map[string]any {
 	return at
 }
 
-// own is what a region has for itself of a setting.
-func own(g *catalog.Global, region, name string) (json.RawMessage, bool) {
-	s := g.Each[ownSetting+region+"/"+name]
+// overrideOf returns a region's override of a setting, and whether it is in effect.
+func overrideOf(g *catalog.Global, region, name string) (json.RawMessage, bool) {
+	s := g.Each[overridePrefix+region+"/"+name]
 	return s.Value, s.Value != nil && s.Version.Newer(g.Each[name].Version)
 }
 
-// agreedOn is what all regions have of such a setting that have nothing for themselves, nil for the zero
-// value.
-func agreedOn(g *catalog.Global, name string) json.RawMessage {
+// sharedValue returns the value for regions without an override. nil means the zero value.
+func sharedValue(g *catalog.Global, name string) json.RawMessage {
 	if name == readsSetting {
 		return encode(g.Settings.ReadUnits)
 	}
 	if x, ok := strings.CutPrefix(name, indexReadsSetting); ok {
-		return encode(read[[2]int64](g, unitsSetting+x)[0])
+		return encode(settingValue[[2]int64](g, unitsSetting+x)[0])
 	}
 	return g.Each[name].Value
 }
 
-// ownKind is where a setting that a region has for itself can be read into, nil if nobody knows it.
-func ownKind(name string) any {
-	_, name, _ = strings.Cut(strings.TrimPrefix(name, ownSetting), "/")
+// overrideTarget returns a pointer to decode an override into, or nil if the setting is unknown.
+func overrideTarget(name string) any {
+	_, name, _ = strings.Cut(strings.TrimPrefix(name, overridePrefix), "/")
 	if strings.HasPrefix(name, indexReadsSetting) || strings.HasPrefix(name, maxReadsSetting) {
 		return new(int64)
 	}
-	return mayDiffer(&schema.Table{})[name]
+	return overridableFields(&schema.Table{})[name]
 }
 
 func assign(at any, value json.RawMessage) {
@@ -78,50 +78,50 @@ func assign(at any, value json.RawMessage) {
 	}
 }
 
-// common is the table that all regions share: t without what its region has for itself.
-func common(t *catalog.Table, region string) *schema.Table {
+// withoutOverrides returns t with the region's overrides replaced by the shared values.
+func withoutOverrides(t *catalog.Table, region string) *schema.Table {
 	out := t.Table
 	out.Indexes = slices.Clone(t.Indexes)
-	for name, at := range mayDiffer(&out) {
-		if value, ok := own(t.Global, region, name); ok && bytes.Equal(value, encode(at)) {
-			assign(at, agreedOn(t.Global, name))
+	for name, at := range overridableFields(&out) {
+		if value, ok := overrideOf(t.Global, region, name); ok && bytes.Equal(value, encode(at)) {
+			assign(at, sharedValue(t.Global, name))
 		}
 	}
 	return &out
 }
 
-// settleOwn gives a table, which has the settings of all, what a region has for itself.
-func settleOwn(t *schema.Table, g *catalog.Global, region string) {
+// applyOverrides applies a region's overrides on top of the shared settings.
+func applyOverrides(t *schema.Table, g *catalog.Global, region string) {
 	t.Indexes = slices.Clone(t.Indexes)
-	for name, at := range mayDiffer(t) {
-		if value, ok := own(g, region, name); ok && (name != readsSetting || t.BillingMode == schema.Provisioned) {
+	for name, at := range overridableFields(t) {
+		if value, ok := overrideOf(g, region, name); ok && (name != readsSetting || t.BillingMode == schema.Provisioned) {
 			assign(at, value)
 		}
 	}
 }
 
-// decideOwn: where a region's table has something else than what the region had for itself, that was
-// changed for all, if only to what all have.
-func decideOwn(t *catalog.Table, region string, v version.Version) {
-	for name, at := range mayDiffer(&t.Table) {
-		if value, ok := own(t.Global, region, name); ok && !bytes.Equal(value, encode(at)) {
-			put(t.Global, name, t.Global.Each[name].Value, v)
+// supersedeOverrides ends each override that the region's table no longer matches. A client changed
+// that setting for all regions, even if only to the value that the others already have.
+func supersedeOverrides(t *catalog.Table, region string, v version.Version) {
+	for name, at := range overridableFields(&t.Table) {
+		if value, ok := overrideOf(t.Global, region, name); ok && !bytes.Equal(value, encode(at)) {
+			putSetting(t.Global, name, t.Global.Each[name].Value, v)
 		}
 	}
 }
 
-// Elsewhere is a table with the settings that it has in another region.
+// Elsewhere returns the table with the settings that it has in another region.
 func (m *Manager) Elsewhere(t *catalog.Table, region string) *schema.Table {
-	there := common(t, m.options.Self)
-	settleOwn(there, t.Global, region)
+	there := withoutOverrides(t, m.options.Self)
+	applyOverrides(there, t.Global, region)
 	there.TableClassMillis = 0
-	for _, name := range []string{"tableClass", ownSetting + region + "/tableClass"} {
+	for _, name := range []string{"tableClass", overridePrefix + region + "/tableClass"} {
 		there.TableClassMillis = max(there.TableClassMillis, t.Global.Each[name].Version.Time.Millis())
 	}
 	return there
 }
 
-// UpdateReplicas gives regions settings for themselves. Errors have DynamoDB's texts for the Update
+// UpdateReplicas sets per-replica overrides. Errors use DynamoDB's texts for the Update
 // action of UpdateTable's ReplicaUpdates.
 func (m *Manager) UpdateReplicas(ctx context.Context, table string, overrides map[string]schema.Overrides) error {
 	_, err := m.options.Tables.UpdateTable(ctx, table, func(t *catalog.Table) error {
@@ -138,25 +138,24 @@ func (m *Manager) UpdateReplicas(ctx context.Context, table string, overrides ma
 		for region, o := range overrides {
 			override(t, region, o, t.Global.Next(m.options.Self, now))
 		}
-		settle(t, m.options.Self, now)
+		applySettings(t, m.options.Self, now)
 		return nil
 	})
 	return err
 }
 
-// override has a region of a replica set have settings for itself. One that is what all others have is
-// none.
+// override records a region's overrides. A value equal to the shared one clears the override.
 func override(t *catalog.Table, region string, o schema.Overrides, v version.Version) {
 	set := func(name string, value any) {
 		if _, ok := t.Global.Each[sharedName(name)]; !ok {
-			// Nobody has ever set it. That has to be known when the region has none of its own any more.
-			put(t.Global, sharedName(name), nil, version.Version{Time: 1, Region: v.Region})
+			// Record that the shared setting is unset, so the region can revert to that later.
+			putSetting(t.Global, sharedName(name), nil, version.Version{Time: 1, Region: v.Region})
 		}
-		encoded, all := encode(value), agreedOn(t.Global, name)
+		encoded, all := encode(value), sharedValue(t.Global, name)
 		if bytes.Equal(encoded, all) || all == nil && reflect.ValueOf(value).IsZero() {
 			encoded = nil
 		}
-		put(t.Global, ownSetting+region+"/"+name, encoded, v)
+		putSetting(t.Global, overridePrefix+region+"/"+name, encoded, v)
 	}
 	if o.TableClass != "" {
 		set("tableClass", o.TableClass)
@@ -184,7 +183,7 @@ func override(t *catalog.Table, region string, o schema.Overrides, v version.Ver
 	setAll(indexReadsSetting, o.IndexReadUnits)
 }
 
-// sharedName is the setting that has what all regions share of one that a region may have for itself.
+// sharedName returns the name of the setting that stores the shared value of an overridable one.
 func sharedName(name string) string {
 	if x, ok := strings.CutPrefix(name, indexReadsSetting); ok {
 		return unitsSetting + x
@@ -192,11 +191,11 @@ func sharedName(name string) string {
 	return name
 }
 
-// disown forgets what a region has for itself.
-func disown(g *catalog.Global, region string, v version.Version) {
+// clearOverrides removes all overrides of a region.
+func clearOverrides(g *catalog.Global, region string, v version.Version) {
 	for name, s := range g.Each {
-		if s.Value != nil && strings.HasPrefix(name, ownSetting+region+"/") {
-			put(g, name, nil, v)
+		if s.Value != nil && strings.HasPrefix(name, overridePrefix+region+"/") {
+			putSetting(g, name, nil, v)
 		}
 	}
 }

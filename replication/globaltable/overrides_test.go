@@ -11,8 +11,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
-// override gives a region settings for itself, by the word of another.
-func (ps *places) override(t *testing.T, by, region string, o schema.Overrides) {
+// override sets a region's overrides through another region.
+func (ps *fakeRegions) override(t *testing.T, by, region string, o schema.Overrides) {
 	t.Helper()
 	if err := ps.byName[by].manager.UpdateReplicas(context.Background(), "orders", map[string]schema.Overrides{region: o}); err != nil {
 		t.Fatal(err)
@@ -21,19 +21,19 @@ func (ps *places) override(t *testing.T, by, region string, o schema.Overrides) 
 	ps.agree(t)
 }
 
-// TestOverrides has one region keep settings for itself, until they are changed for all.
+// An override holds until the setting is changed for all regions.
 func TestOverrides(t *testing.T) {
 	ps := replicated(t, "amber", "birch", "cedar")
 	amber, birch, cedar := ps.byName["amber"], ps.byName["birch"], ps.byName["cedar"]
 	amber.set(t, func(t *catalog.Table) {
-		x := by("ages", "age", item.N)
+		x := indexOn("ages", "age", item.N)
 		x.ReadUnits, x.WriteUnits = 10, 10
 		t.AddIndex(x)
 		t.BillingMode, t.ReadUnits, t.WriteUnits = schema.Provisioned, 10, 10
 	})
 	ps.settle(t)
 
-	check := func(when string, p *place, reads, indexReads int64, class string) {
+	check := func(when string, p *fakeRegion, reads, indexReads int64, class string) {
 		t.Helper()
 		if got := p.table(); got.ReadUnits != reads || got.Index("ages").ReadUnits != indexReads || got.TableClass != class {
 			t.Errorf("%s, %s has %d read units, %d of the index, and is %q", when, p.name, got.ReadUnits, got.Index("ages").ReadUnits, got.TableClass)
@@ -80,8 +80,7 @@ func TestOverrides(t *testing.T) {
 	check("after a change to what all have", amber, 5, 6, "STANDARD")
 }
 
-// TestOverridesEnd: a region that comes back has only what it is given then, and one that is left
-// alone has what it had.
+// A region that rejoins loses its earlier overrides. The last remaining replica keeps its values.
 func TestOverridesEnd(t *testing.T) {
 	ctx, most := context.Background(), int64(100)
 	ps := replicated(t, "amber", "birch")

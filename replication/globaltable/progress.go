@@ -7,11 +7,10 @@ import (
 	"github.com/roundtabledb/roundtable/replication/sender"
 )
 
-// Progress is how far the sender of a partition toward a region is.
+// Progress is the replication progress of one partition toward one region.
 type Progress struct {
 	sender.Status
-	// Copied is how much of the partition the region has been shipped since it joined, from 0 to 1.
-	// Nodes of earlier versions do not say.
+	// Copied is the backfilled fraction of the partition, from 0 to 1. Older nodes omit it.
 	Copied float64
 	// Epoch is a settings epoch that the partition had applied before Status was taken.
 	Epoch uint64
@@ -21,8 +20,8 @@ type Progress struct {
 	Unsent uint64
 }
 
-// Copied is how much of a table this region has shipped to another since that joined, from 0 to 1.
-// It is false if nobody can tell.
+// Copied returns the fraction of a table that this region has backfilled to another, from 0
+// to 1, or false if it is unknown.
 func (m *Manager) Copied(ctx context.Context, t *catalog.Table, region string) (float64, bool) {
 	if t.Global == nil {
 		return 0, false // the replicas of a strong table are not backfilled

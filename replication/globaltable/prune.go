@@ -36,7 +36,7 @@ func pruneDeletedIndexes(g *catalog.Global, t *catalog.Table, now time.Time) {
 		expired[index] = g.Each[name].Version.Time.Millis() < horizon && t.Index(index) == nil
 	}
 	maps.DeleteFunc(g.Each, func(name string, _ catalog.Setting) bool {
-		if override, ok := strings.CutPrefix(name, ownSetting); ok {
+		if override, ok := strings.CutPrefix(name, overridePrefix); ok {
 			_, name, _ = strings.Cut(override, "/")
 		}
 		kind, index, _ := strings.Cut(name, "/")

@@ -9,22 +9,22 @@ import (
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
-// foundAnew takes everything from a region, as if all of its disks had been lost. An
-// older version does not write down when it founds a region.
-func (p *place) foundAnew(older bool) {
+// rebootstrap wipes a region, as if all its disks were lost. Older releases do not record the
+// bootstrap time.
+func (p *fakeRegion) rebootstrap(older bool) {
 	p.state = &catalog.State{Revision: 1, Tables: map[string]*catalog.Table{}}
 	if !older {
 		p.state.Region.FoundedMillis = p.world.now.UnixMilli()
 	}
 }
 
-// TestFoundedAnew: a region that was founded anew becomes a member again, and a new one.
+// A region that is bootstrapped again rejoins with a new membership.
 func TestFoundedAnew(t *testing.T) {
 	ps := replicated(t, "amber", "birch", "cedar")
 	birch := ps.byName["birch"]
 	before := birch.table().Global.Members["birch"].Version
 	ps.now = ps.now.Add(1e9)
-	birch.foundAnew(false)
+	birch.rebootstrap(false)
 	if err := ps.exchange("amber", "birch"); err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func TestFoundedAnew(t *testing.T) {
 	}
 }
 
-// TestFoundedAnewWhileJoining: what it had been sent of a table is lost, too.
+// A region that is bootstrapped again during a backfill also loses what it had received.
 func TestFoundedAnewWhileJoining(t *testing.T) {
 	ps := replicated(t, "amber", "birch")
 	birch := ps.byName["birch"]
@@ -64,20 +64,19 @@ func TestFoundedAnewWhileJoining(t *testing.T) {
 	})
 	before := birch.table().Global.Members["birch"].Version
 	ps.now = ps.now.Add(1e9)
-	birch.foundAnew(false)
+	birch.rebootstrap(false)
 	ps.settle(t)
 	if got := birch.table(); got == nil || got.Status != catalog.Active || !got.Global.Members["birch"].Version.Newer(before) {
 		t.Errorf("birch has %+v", got)
 	}
 }
 
-// TestFoundedAnewWithATableOfTheName: what clients have put into a table of the region's
-// own is left alone.
+// A regional table of the same name, created after the new bootstrap, is left alone.
 func TestFoundedAnewWithATableOfTheName(t *testing.T) {
 	ps := replicated(t, "amber", "birch")
 	birch := ps.byName["birch"]
 	ps.now = ps.now.Add(1e9)
-	birch.foundAnew(false)
+	birch.rebootstrap(false)
 	own, err := birch.CreateTable(context.Background(), schema.Table{Name: "orders"}, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -92,12 +91,11 @@ func TestFoundedAnewWithATableOfTheName(t *testing.T) {
 	}
 }
 
-// TestFoundedAnewByAnOlderVersion: nobody knows when, so the replica waits for somebody
-// to add it again.
+// Without a recorded bootstrap time, the replica must be added again by hand.
 func TestFoundedAnewByAnOlderVersion(t *testing.T) {
 	ps := replicated(t, "amber", "birch")
 	amber, birch := ps.byName["amber"], ps.byName["birch"]
-	birch.foundAnew(true)
+	birch.rebootstrap(true)
 	ps.settle(t)
 	if birch.table() != nil || amber.table().Global.Members["birch"].Present {
 		t.Error("birch is a member though it may have deleted its table")
@@ -111,8 +109,7 @@ func TestFoundedAnewByAnOlderVersion(t *testing.T) {
 	}
 }
 
-// TestLostWhileWaiting: a replica that waits for a region which is lost for good, too, is
-// complete as soon as that one is removed.
+// A replica that waits for a permanently lost region becomes complete once that region is removed.
 func TestLostWhileWaiting(t *testing.T) {
 	ps := replicated(t, "amber", "birch")
 	amber := ps.byName["amber"]

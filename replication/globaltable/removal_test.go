@@ -11,15 +11,15 @@ import (
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
-func (p *place) protect(protected bool) {
+func (p *fakeRegion) protect(protected bool) {
 	_, _ = p.UpdateTable(context.Background(), "orders", func(t *catalog.Table) error {
 		t.DeletionProtection = protected
 		return nil
 	})
 }
 
-// dismiss removes a region as one does that asks nobody.
-func (p *place) dismiss(region string) {
+// forceRemove removes a region without asking for its consent.
+func (p *fakeRegion) forceRemove(region string) {
 	_, _ = p.UpdateTable(context.Background(), "orders", func(t *catalog.Table) error {
 		t.Global.Members[region] = removed(t.Global, p.name, p.world.now.UnixMilli(), catalog.ReplicaDeleting)
 		t.Status = catalog.Updating
@@ -27,8 +27,7 @@ func (p *place) dismiss(region string) {
 	})
 }
 
-// TestProtectedReplica has a replica removed from each side while the other is
-// protected against deletion, and once it is not.
+// TestProtectedReplica removes a replica from each side, with and without deletion protection.
 func TestProtectedReplica(t *testing.T) {
 	ctx := context.Background()
 	for _, pair := range [][2]string{{"amber", "birch"}, {"birch", "amber"}} {
@@ -44,7 +43,7 @@ func TestProtectedReplica(t *testing.T) {
 		if target.table() == nil || by.table() != before {
 			t.Errorf("a refused removal changed something: %+v", by.table().Global)
 		}
-		by.protect(true) // which is about its own copy only
+		by.protect(true) // protects only its own replica
 		target.protect(false)
 		if err := by.manager.RemoveReplica(ctx, "orders", target.name); err != nil {
 			t.Errorf("%s removes a replica that is protected no more: %v", by.name, err)
@@ -75,20 +74,18 @@ func TestRemovalNeedsAnAnswer(t *testing.T) {
 	}
 }
 
-// TestProtectedInTheSameMoment removes a region that protects its table before
-// it hears of that.
+// A region enables deletion protection before it learns of its removal.
 func TestProtectedInTheSameMoment(t *testing.T) {
 	ps := replicated(t, "amber", "birch", "cedar")
 	birch := ps.byName["birch"]
-	ps.byName["amber"].dismiss("birch")
+	ps.byName["amber"].forceRemove("birch")
 	birch.protect(true)
 	ps.settle(t)
 	ps.ownTable(t, "birch", "amber", "cedar")
 }
 
-// ownTable checks that a region has a table of its own, and others go on
-// together.
-func (ps *places) ownTable(t *testing.T, region string, rest ...string) {
+// ownTable checks that a region has a regional table, and that the rest still replicate.
+func (ps *fakeRegions) ownTable(t *testing.T, region string, rest ...string) {
 	t.Helper()
 	own := ps.byName[region].table()
 	if own == nil {
@@ -108,8 +105,7 @@ func (ps *places) ownTable(t *testing.T, region string, rest ...string) {
 	}
 }
 
-// TestGivenUpForLost removes a region that this one is linked to no more. It
-// comes back, and keeps its table.
+// A region that is no longer a configured remote is removed. It keeps its table when it returns.
 func TestGivenUpForLost(t *testing.T) {
 	ps := replicated(t, "amber", "birch", "cedar")
 	amber := ps.byName["amber"]
@@ -150,12 +146,11 @@ func TestRemoveEachOther(t *testing.T) {
 	}
 }
 
-// TestBothDismissed brings two regions together that have removed each other
-// without asking.
+// TestBothDismissed reconnects two regions that removed each other without consent.
 func TestBothDismissed(t *testing.T) {
 	ps := replicated(t, "amber", "birch")
-	ps.byName["amber"].dismiss("birch")
-	ps.byName["birch"].dismiss("amber")
+	ps.byName["amber"].forceRemove("birch")
+	ps.byName["birch"].forceRemove("amber")
 	before := ps.byName["amber"].table().Global.Members["amber"].Version
 	ps.settle(t)
 	for _, name := range ps.names {
@@ -177,8 +172,8 @@ func TestBothDismissed(t *testing.T) {
 // TestUnheardOf removes a region that never answers.
 func TestUnheardOf(t *testing.T) {
 	ctx := context.Background()
-	ps := newPlaces("amber", "birch")
-	ps.found("amber")
+	ps := newFakeRegions("amber", "birch")
+	ps.createTable("amber")
 	if err := ps.byName["amber"].manager.AddReplica(ctx, "orders", "birch", schema.Overrides{}); err != nil {
 		t.Fatal(err)
 	}

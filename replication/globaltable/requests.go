@@ -42,11 +42,11 @@ func (m *Manager) AddReplica(ctx context.Context, table, region string, own sche
 			found(t, m.options.Self, now)
 		}
 		if !t.Global.Shared(m.options.Self) {
-			disown(t.Global, m.options.Self, t.Global.Next(m.options.Self, now)) // the table is what it is here
+			clearOverrides(t.Global, m.options.Self, t.Global.Next(m.options.Self, now)) // the table is what it is here
 		}
 		m.date(t)
 		t.Global.Invite(region, m.options.Self, now)
-		disown(t.Global, region, t.Global.Next(m.options.Self, now))
+		clearOverrides(t.Global, region, t.Global.Next(m.options.Self, now))
 		override(t, region, own, t.Global.Next(m.options.Self, now))
 		t.Status = catalog.Updating
 		return nil

@@ -25,7 +25,7 @@ func merge(a, b *catalog.Global) *catalog.Global {
 	}
 	for name, s := range b.Each {
 		if s.Version.Newer(out.Each[name].Version) {
-			put(out, name, s.Value, s.Version)
+			putSetting(out, name, s.Value, s.Version)
 		}
 	}
 	return out
@@ -105,8 +105,8 @@ func found(t *catalog.Table, region string, nowMillis int64) {
 	g := &catalog.Global{ID: t.ID, Members: map[string]catalog.Member{}}
 	g.Members[region] = catalog.Member{Version: g.Next(region, nowMillis), Present: true, Status: catalog.ReplicaActive}
 	t.Global = g
-	enter(t, region)
-	decide(t, region, nowMillis)
+	seedSettings(t, region)
+	recordSettings(t, region, nowMillis)
 }
 
 // alone is a replica set that begins with what one region has of another set,
@@ -115,7 +115,7 @@ func found(t *catalog.Table, region string, nowMillis int64) {
 func alone(g *catalog.Global, id, region string, nowMillis int64) *catalog.Global {
 	v := g.Next(region, nowMillis)
 	own := &catalog.Global{ID: id, Members: map[string]catalog.Member{}, Settings: g.Settings, Each: maps.Clone(g.Each)}
-	maps.DeleteFunc(own.Each, func(name string, _ catalog.Setting) bool { return strings.HasPrefix(name, ownSetting) })
+	maps.DeleteFunc(own.Each, func(name string, _ catalog.Setting) bool { return strings.HasPrefix(name, overridePrefix) })
 	for name := range g.Members {
 		own.Members[name] = catalog.Member{Version: v}
 	}

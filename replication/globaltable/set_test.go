@@ -50,9 +50,9 @@ func drawGlobal(t *rapid.T, label string) *catalog.Global {
 	g.Settings = catalog.Settings{Version: at(ms, "amber"), BillingMode: "PROVISIONED", ReadUnits: ms}
 	for _, name := range []string{"expires", "index/ages", "of a later version"} {
 		if ms := rapid.Int64Range(0, 3).Draw(t, name); ms > 1 {
-			put(g, name, encode(ms), at(ms, "amber"))
+			putSetting(g, name, encode(ms), at(ms, "amber"))
 		} else if ms == 1 {
-			put(g, name, nil, at(ms, "amber")) // taken away
+			putSetting(g, name, nil, at(ms, "amber")) // taken away
 		}
 	}
 	return g
@@ -118,7 +118,7 @@ func TestSettle(t *testing.T) {
 			Table:  schema.Table{BillingMode: tt.mode, Billing: tt.billing, CreatedMillis: 3},
 			Global: &catalog.Global{Settings: tt.settings},
 		}
-		settle(table, "amber", 0)
+		applySettings(table, "amber", 0)
 		if table.Billing != tt.want || table.BillingMode != tt.settings.BillingMode || table.ReadUnits != tt.settings.ReadUnits {
 			t.Errorf("%s: %+v, want %+v", tt.name, table.Table, tt.want)
 		}

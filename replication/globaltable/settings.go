@@ -17,20 +17,20 @@ import (
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
-// This file is the settings that all regions of a global table share. How it is billed is
-// one setting, which regions of all versions know. The others have a version each, so that
-// regions which change different ones at once lose neither. They are stored and told by
-// name, and neither their names nor their forms may change:
+// This file implements the settings shared by all replicas. Billing is a single setting
+// that every release understands. The others are versioned individually, so concurrent
+// changes to different settings all survive. They are stored and exchanged by name, so
+// names and encodings must not change:
 //
 //	expires, tableClass, key                 a string
-//	stream                                   what it shows, a string
+//	stream                                   the view type, a string
 //	maxReadUnits, maxWriteUnits,
 //	warmReadUnits, warmWriteUnits            a number
-//	index/NAME                               a schema.Index, without what a region gives it
+//	index/NAME                               a schema.Index, without region-local fields
 //	indexUnits/NAME                          [read units, write units]
 //	indexMaxReads/NAME, indexMaxWrites/NAME  a number
 //
-// What a replica may have for itself is in overrides.go, and TTL acknowledgments in ttl.go.
+// Per-replica overrides are in overrides.go, and TTL acknowledgments in ttl.go.
 const (
 	streamSetting    = "stream"
 	indexSetting     = "index/"
@@ -39,8 +39,8 @@ const (
 	maxWritesSetting = "indexMaxWrites/"
 )
 
-// plain is where a table has the settings that are nothing but a value.
-func plain(t *schema.Table) map[string]any {
+// scalarFields returns pointers to the table's scalar settings, by name.
+func scalarFields(t *schema.Table) map[string]any {
 	return map[string]any{
 		"expires": &t.Expires, "tableClass": &t.TableClass, "key": &t.PretendedKey,
 		"maxReadUnits": &t.MaxReadUnits, "maxWriteUnits": &t.MaxWriteUnits,
@@ -48,11 +48,10 @@ func plain(t *schema.Table) map[string]any {
 	}
 }
 
-// valuesOf is what a table has of the settings that have a version each. One that is not
-// set is missing.
+// valuesOf encodes the individually versioned settings of a table, omitting unset ones.
 func valuesOf(t *schema.Table) map[string]json.RawMessage {
 	values := map[string]json.RawMessage{}
-	for name, at := range plain(t) {
+	for name, at := range scalarFields(t) {
 		if v := reflect.ValueOf(at).Elem(); !v.IsZero() {
 			values[name] = encode(v.Interface())
 		}
@@ -62,28 +61,28 @@ func valuesOf(t *schema.Table) map[string]json.RawMessage {
 	}
 	for _, x := range t.Indexes {
 		if x.Local {
-			continue // it is as old as the table
+			continue // an LSI is fixed when the table is created
 		}
 		if units := [2]int64{x.ReadUnits, x.WriteUnits}; units != [2]int64{} {
 			values[unitsSetting+x.Name] = encode(units)
 		}
-		for name, at := range maximums(&x) {
+		for name, at := range onDemandLimits(&x) {
 			if *at != 0 {
 				values[name] = encode(*at)
 			}
 		}
-		values[indexSetting+x.Name] = encode(described(x))
+		values[indexSetting+x.Name] = encode(indexDefinition(x))
 	}
 	return values
 }
 
-// maximums is where an index has its units with on-demand billing.
-func maximums(x *schema.Index) map[string]*int64 {
+// onDemandLimits returns pointers to the on-demand throughput limits of an index, by setting name.
+func onDemandLimits(x *schema.Index) map[string]*int64 {
 	return map[string]*int64{maxReadsSetting + x.Name: &x.MaxReadUnits, maxWritesSetting + x.Name: &x.MaxWriteUnits}
 }
 
-// described is an index without what each region has for itself, and without its units.
-func described(x schema.Index) schema.Index {
+// indexDefinition returns an index without its region-local fields and throughput.
+func indexDefinition(x schema.Index) schema.Index {
 	x.ID, x.Building, x.ReadUnits, x.WriteUnits, x.MaxReadUnits, x.MaxWriteUnits = 0, false, 0, 0, 0, 0
 	return x
 }
@@ -96,15 +95,14 @@ func encode(value any) json.RawMessage {
 	return b
 }
 
-// checkSettings refuses settings that cannot be read. Unknown ones are kept for those who
-// know them.
+// checkSettings rejects malformed settings. Unknown ones are kept for newer releases.
 func checkSettings(each map[string]catalog.Setting) error {
-	known := plain(&schema.Table{})
+	known := scalarFields(&schema.Table{})
 	for name, s := range each {
 		into := known[name]
 		switch {
-		case strings.HasPrefix(name, ownSetting):
-			into = ownKind(name)
+		case strings.HasPrefix(name, overridePrefix):
+			into = overrideTarget(name)
 		case name == streamSetting:
 			into = new(string)
 		case strings.HasPrefix(name, indexSetting):
@@ -130,24 +128,24 @@ func checkSettings(each map[string]catalog.Setting) error {
 	return nil
 }
 
-// read is the value of a setting, the zero one where it is not set.
-func read[T any](g *catalog.Global, name string) (value T) {
+// settingValue returns the value of a setting, or the zero value if it is unset.
+func settingValue[T any](g *catalog.Global, name string) (value T) {
 	if s := g.Each[name]; s.Value != nil {
 		_ = json.Unmarshal(s.Value, &value) // see checkSettings
 	}
 	return value
 }
 
-// settle makes a table have the settings that its replica set has for a region. What its
-// partitions have to know of them follows.
-func settle(t *catalog.Table, region string, nowMillis int64) {
+// applySettings updates a region's table from the settings of its replica set. It advances the
+// epoch if the partitions must be reconfigured.
+func applySettings(t *catalog.Table, region string, nowMillis int64) {
 	before, _ := t.Settings()
 	class := t.TableClass
-	settleBilling(t)
-	settlePlain(t)
-	settleStream(t, nowMillis)
-	settleIndexes(t)
-	settleOwn(&t.Table, t.Global, region)
+	applyBilling(t)
+	applyScalars(t)
+	applyStream(t, nowMillis)
+	applyIndexes(t)
+	applyOverrides(&t.Table, t.Global, region)
 	if t.TableClass != class {
 		t.TableClassMillis = nowMillis
 	}
@@ -161,9 +159,9 @@ func settle(t *catalog.Table, region string, nowMillis int64) {
 	}
 }
 
-func settlePlain(t *catalog.Table) {
+func applyScalars(t *catalog.Table) {
 	reads, writes := t.WarmReadUnits, t.WarmWriteUnits
-	for name, at := range plain(&t.Table) {
+	for name, at := range scalarFields(&t.Table) {
 		s, ok := t.Global.Each[name]
 		if !ok {
 			continue
@@ -173,11 +171,11 @@ func settlePlain(t *catalog.Table) {
 	t.WarmReadUnits, t.WarmWriteUnits = max(reads, t.WarmReadUnits), max(writes, t.WarmWriteUnits) // they only grow
 }
 
-func settleStream(t *catalog.Table, nowMillis int64) {
+func applyStream(t *catalog.Table, nowMillis int64) {
 	if _, ok := t.Global.Each[streamSetting]; !ok {
 		return
 	}
-	want, has := read[string](t.Global, streamSetting), ""
+	want, has := settingValue[string](t.Global, streamSetting), ""
 	if open := t.OpenStream(); open != nil {
 		has = open.View
 	}
@@ -194,14 +192,14 @@ func settleStream(t *catalog.Table, nowMillis int64) {
 	}
 }
 
-// settleIndexes drops the global indexes that are no more, or another than they were, and
-// adds those that are missing. This region builds them from its own items.
-func settleIndexes(t *catalog.Table) {
+// applyIndexes drops GSIs that were deleted or redefined, and adds missing ones. This
+// region backfills them from its own items.
+func applyIndexes(t *catalog.Table) {
 	want := indexesOf(t)
 	for _, has := range t.Indexes {
 		at := slices.IndexFunc(want, func(x schema.Index) bool { return x.Name == has.Name })
 		_, known := t.Global.Each[indexSetting+has.Name]
-		if known && !has.Local && (at < 0 || !bytes.Equal(encode(want[at]), encode(described(has)))) {
+		if known && !has.Local && (at < 0 || !bytes.Equal(encode(want[at]), encode(indexDefinition(has)))) {
 			t.DropIndex(has.Name)
 		}
 	}
@@ -217,21 +215,20 @@ func settleIndexes(t *catalog.Table) {
 		if x.Local {
 			continue
 		}
-		for name, at := range maximums(x) {
+		for name, at := range onDemandLimits(x) {
 			if s, ok := t.Global.Each[name]; ok {
 				assign(at, s.Value)
 			}
 		}
 		if _, ok := t.Global.Each[unitsSetting+x.Name]; ok {
-			units := read[[2]int64](t.Global, unitsSetting+x.Name)
+			units := settingValue[[2]int64](t.Global, unitsSetting+x.Name)
 			x.ReadUnits, x.WriteUnits = units[0], units[1]
 		}
 	}
 }
 
-// indexesOf are the global indexes of a replica set, the earliest first. A key attribute has
-// one type in all of a table's keys: that of the earliest. Regions that could not hear each
-// other may have given it several.
+// indexesOf returns the GSIs of a replica set, oldest first. Disconnected regions may have
+// given one key attribute different types. The oldest definition wins.
 func indexesOf(t *catalog.Table) []schema.Index {
 	kinds := map[string]item.Kind{}
 	use := func(keys []schema.KeyAttribute) {
@@ -263,7 +260,7 @@ func indexesOf(t *catalog.Table) []schema.Index {
 	var all []schema.Index
 	for _, name := range names {
 		if strings.HasPrefix(name, indexSetting) && t.Global.Each[name].Value != nil {
-			x := read[schema.Index](t.Global, name)
+			x := settingValue[schema.Index](t.Global, name)
 			use(x.Partition)
 			use(x.Sort)
 			all = append(all, x)
@@ -272,18 +269,18 @@ func indexesOf(t *catalog.Table) []schema.Index {
 	return all
 }
 
-// changed are the settings that a region's table has otherwise than its replica set, with what
-// it has, nil for nothing.
-func changed(t *catalog.Table, region string) map[string]json.RawMessage {
-	// What the replica set alone makes of a table.
+// changedSettings returns the settings in which a region's table differs from its replica set, with
+// the local values. nil means unset.
+func changedSettings(t *catalog.Table, region string) map[string]json.RawMessage {
+	// Build the table that the replica set's settings alone would produce.
 	agreed := &catalog.Table{Table: schema.Table{Partition: t.Partition, Sort: t.Sort}, Global: t.Global}
 	for _, x := range t.Indexes {
 		if x.Local {
 			agreed.Indexes = append(agreed.Indexes, x)
 		}
 	}
-	settle(agreed, "", 0)
-	mine, theirs := valuesOf(common(t, region)), valuesOf(&agreed.Table)
+	applySettings(agreed, "", 0)
+	mine, theirs := valuesOf(withoutOverrides(t, region)), valuesOf(&agreed.Table)
 	differ := map[string]json.RawMessage{}
 	for name, value := range mine {
 		if !bytes.Equal(value, theirs[name]) {
@@ -298,64 +295,64 @@ func changed(t *catalog.Table, region string) map[string]json.RawMessage {
 	return differ
 }
 
-// agrees reports whether a region's table has the settings of its replica set.
-func agrees(t *catalog.Table, region string) bool {
-	return billingAgrees(t, region) && len(changed(t, region)) == 0
+// settingsMatch reports whether a region's table has the settings of its replica set.
+func settingsMatch(t *catalog.Table, region string) bool {
+	return billingMatches(t, region) && len(changedSettings(t, region)) == 0
 }
 
-// enter takes settings into the replica set that nobody has ever told of: those of a new one,
-// and those that regions had each for itself before they shared them. They are older than
-// all that is decided.
-func enter(t *catalog.Table, region string) {
-	for name, value := range changed(t, region) {
+// seedSettings adds settings that the replica set has never recorded: those of a new global table,
+// and those that older releases kept per region. Their version loses to any explicit
+// change.
+func seedSettings(t *catalog.Table, region string) {
+	for name, value := range changedSettings(t, region) {
 		if _, ok := t.Global.Each[name]; !ok {
-			put(t.Global, name, value, version.Version{Time: 1, Region: region})
+			putSetting(t.Global, name, value, version.Version{Time: 1, Region: region})
 		}
 	}
 }
 
-func put(g *catalog.Global, name string, value json.RawMessage, v version.Version) {
+func putSetting(g *catalog.Global, name string, value json.RawMessage, v version.Version) {
 	if g.Each == nil {
 		g.Each = map[string]catalog.Setting{}
 	}
 	g.Each[name] = catalog.Setting{Version: v, Value: value}
 }
 
-// decide takes settings that were changed in this region into the replica set. What replicas
-// have for themselves of these is no more.
-func decide(t *catalog.Table, region string, nowMillis int64) {
-	decideOwn(t, region, t.Global.Next(region, nowMillis))
-	if !billingAgrees(t, region) {
-		v, mine := t.Global.Next(region, nowMillis), billingOf(common(t, region))
+// recordSettings records this region's changes in the replica set, which ends all overrides of
+// those settings.
+func recordSettings(t *catalog.Table, region string, nowMillis int64) {
+	supersedeOverrides(t, region, t.Global.Next(region, nowMillis))
+	if !billingMatches(t, region) {
+		v, mine := t.Global.Next(region, nowMillis), billingOf(withoutOverrides(t, region))
 		if mine.ReadUnits != t.Global.Settings.ReadUnits {
-			put(t.Global, readsSetting, nil, v)
+			putSetting(t.Global, readsSetting, nil, v)
 		}
 		t.Global.Settings = mine
 		t.Global.Settings.Version = v
 	}
 	v := t.Global.Next(region, nowMillis)
-	for name, value := range changed(t, region) {
+	for name, value := range changedSettings(t, region) {
 		x, units := strings.CutPrefix(name, unitsSetting)
-		before := agreedOn(t.Global, indexReadsSetting+x)
-		put(t.Global, name, value, v)
-		if units && !bytes.Equal(before, agreedOn(t.Global, indexReadsSetting+x)) {
-			put(t.Global, indexReadsSetting+x, nil, v)
+		before := sharedValue(t.Global, indexReadsSetting+x)
+		putSetting(t.Global, name, value, v)
+		if units && !bytes.Equal(before, sharedValue(t.Global, indexReadsSetting+x)) {
+			putSetting(t.Global, indexReadsSetting+x, nil, v)
 		}
 	}
 }
 
-// billingOf is how a table is billed, without a version.
+// billingOf returns a table's billing settings, without a version.
 func billingOf(t *schema.Table) catalog.Settings {
 	return catalog.Settings{BillingMode: t.BillingMode, ReadUnits: t.ReadUnits, WriteUnits: t.WriteUnits, Billing: t.Billing}
 }
 
-func billingAgrees(t *catalog.Table, region string) bool {
-	mine := billingOf(common(t, region))
+func billingMatches(t *catalog.Table, region string) bool {
+	mine := billingOf(withoutOverrides(t, region))
 	mine.Version = t.Global.Settings.Version
 	return mine == t.Global.Settings
 }
 
-func settleBilling(t *catalog.Table) {
+func applyBilling(t *catalog.Table) {
 	s := t.Global.Settings
 	if s.Version.IsZero() {
 		return

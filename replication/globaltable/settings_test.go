@@ -15,8 +15,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
-// set has a client change a region's table.
-func (p *place) set(t interface{ Fatal(...any) }, change func(*catalog.Table)) {
+// set changes a region's table as a client would.
+func (p *fakeRegion) set(t interface{ Fatal(...any) }, change func(*catalog.Table)) {
 	_, err := p.manager.UpdateTable(context.Background(), "orders", func(t *catalog.Table) error {
 		change(t)
 		return nil
@@ -26,15 +26,15 @@ func (p *place) set(t interface{ Fatal(...any) }, change func(*catalog.Table)) {
 	}
 }
 
-// by is an index by one attribute.
-func by(name, attribute string, kind item.Kind) schema.Index {
+// indexOn returns an index on one attribute.
+func indexOn(name, attribute string, kind item.Kind) schema.Index {
 	return schema.Index{Name: name, Partition: []schema.KeyAttribute{{Name: attribute, Kind: kind}}, Projection: schema.ProjectAll}
 }
 
-// shared is what a region's table has of the settings that all share, in words.
-func (p *place) shared() map[string]string {
+// shared formats the shared settings of a region's table.
+func (p *fakeRegion) shared() map[string]string {
 	words := map[string]string{}
-	all := common(p.table(), p.name)
+	all := withoutOverrides(p.table(), p.name)
 	for name, value := range valuesOf(all) {
 		words[name] = string(value)
 	}
@@ -42,7 +42,7 @@ func (p *place) shared() map[string]string {
 	return words
 }
 
-func (ps *places) agree(t interface{ Fatalf(string, ...any) }) {
+func (ps *fakeRegions) agree(t interface{ Fatalf(string, ...any) }) {
 	first := ps.byName[ps.names[0]]
 	for _, name := range ps.names[1:] {
 		p := ps.byName[name]
@@ -59,21 +59,21 @@ func (ps *places) agree(t interface{ Fatalf(string, ...any) }) {
 	}
 }
 
-// differing is what a table has of the settings that a replica may have for itself, in words.
+// differing formats the overridable settings of a table.
 func differing(t *schema.Table) string {
 	has := map[string]string{}
-	for name, at := range mayDiffer(t) {
+	for name, at := range overridableFields(t) {
 		has[name] = string(encode(at))
 	}
 	return fmt.Sprint(has)
 }
 
-// TestSettingsConverge changes settings anywhere, while regions exchange views in any order.
-// In the end all have what was decided last of each.
+// TestSettingsConverge changes settings in random regions, with metadata exchanged in any
+// order. All regions converge on the latest value of each.
 func TestSettingsConverge(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		ps := newPlaces("amber", "birch", "cedar")
-		ps.found("amber")
+		ps := newFakeRegions("amber", "birch", "cedar")
+		ps.createTable("amber")
 		for _, name := range ps.names[1:] {
 			if err := ps.byName["amber"].manager.AddReplica(context.Background(), "orders", name, schema.Overrides{}); err != nil {
 				t.Fatal(err)
@@ -102,7 +102,7 @@ func TestSettingsConverge(t *testing.T) {
 			},
 			"index": func(t *rapid.T) {
 				name := rapid.SampledFrom([]string{"x", "y", "z"}).Draw(t, "name")
-				x := by(name, rapid.SampledFrom([]string{"a", "b"}).Draw(t, "attribute"), rapid.SampledFrom([]item.Kind{item.S, item.N}).Draw(t, "kind"))
+				x := indexOn(name, rapid.SampledFrom([]string{"a", "b"}).Draw(t, "attribute"), rapid.SampledFrom([]item.Kind{item.S, item.N}).Draw(t, "kind"))
 				change(t, func(t *catalog.Table) {
 					if t.Index(name) != nil {
 						t.DropIndex(name)
@@ -168,16 +168,16 @@ func TestSettingsConverge(t *testing.T) {
 	})
 }
 
-// TestNoSettingIsLost changes different settings in regions that do not hear each other.
+// TestNoSettingIsLost changes different settings in disconnected regions.
 func TestNoSettingIsLost(t *testing.T) {
 	ps := replicated(t, "amber", "birch")
 	amber, birch := ps.byName["amber"], ps.byName["birch"]
-	amber.set(t, func(t *catalog.Table) { t.AddIndex(by("ages", "age", item.N)) })
+	amber.set(t, func(t *catalog.Table) { t.AddIndex(indexOn("ages", "age", item.N)) })
 	ps.settle(t)
 
 	amber.set(t, func(t *catalog.Table) { t.Expires = "until" })
 	amber.set(t, func(t *catalog.Table) { t.DropIndex("ages") })
-	birch.set(t, func(t *catalog.Table) { t.AddIndex(by("names", "name", item.S)) })
+	birch.set(t, func(t *catalog.Table) { t.AddIndex(indexOn("names", "name", item.S)) })
 	birch.set(t, func(t *catalog.Table) { t.MaxReadUnits, t.TableClass = 7, "STANDARD_INFREQUENT_ACCESS" })
 	birch.set(t, func(t *catalog.Table) { t.BillingMode, t.ReadUnits, t.WriteUnits = schema.Provisioned, 3, 4 })
 	epoch := amber.table().Epoch
@@ -196,17 +196,17 @@ func TestNoSettingIsLost(t *testing.T) {
 	}
 }
 
-// TestSettingsOfBefore: regions that had settings each for itself bring them together once
-// they share them, and a node that knows nothing of that loses none.
+// Settings that older releases kept per region are merged after an upgrade, and an old node
+// loses none of them.
 func TestSettingsOfBefore(t *testing.T) {
 	ps := replicated(t, "amber", "birch")
-	old := func(p *place, change func(*catalog.Table)) {
+	old := func(p *fakeRegion, change func(*catalog.Table)) {
 		_, _ = p.UpdateTable(context.Background(), "orders", func(t *catalog.Table) error {
 			change(t)
 			return nil
 		})
 	}
-	old(ps.byName["amber"], func(t *catalog.Table) { t.AddIndex(by("ages", "age", item.N)) })
+	old(ps.byName["amber"], func(t *catalog.Table) { t.AddIndex(indexOn("ages", "age", item.N)) })
 	old(ps.byName["birch"], func(t *catalog.Table) { t.Expires = "until" })
 	ps.settle(t)
 	ps.agree(t)
@@ -222,19 +222,19 @@ func TestSettingsOfBefore(t *testing.T) {
 	}
 }
 
-// TestSettingsAreChecked refuses what cannot be read, and keeps what a later version may mean.
+// Malformed settings are rejected, and unknown ones are kept.
 func TestSettingsAreChecked(t *testing.T) {
 	for name, value := range map[string]string{
 		"expires": "1", "maxReadUnits": `"1"`, "stream": "{}", "index/ages": `{"name":"ages"}`, "indexUnits/ages": `"1"`,
 	} {
 		g := &catalog.Global{}
-		put(g, name, json.RawMessage(value), at(1, "amber"))
+		putSetting(g, name, json.RawMessage(value), at(1, "amber"))
 		if checkSettings(g.Each) == nil {
 			t.Errorf("%s may be %s", name, value)
 		}
 	}
 	ps := replicated(t, "amber", "birch")
-	ps.byName["amber"].set(t, func(t *catalog.Table) { put(t.Global, "colour", encode("red"), at(5, "amber")) })
+	ps.byName["amber"].set(t, func(t *catalog.Table) { putSetting(t.Global, "colour", encode("red"), at(5, "amber")) })
 	ps.settle(t)
 	ps.byName["birch"].set(t, func(t *catalog.Table) { t.Expires = "until" })
 	if got := string(ps.byName["birch"].table().Global.Each["colour"].Value); got != `"red"` {

@@ -30,7 +30,7 @@ func noError(t *testing.T, err error) {
 
 // wire is a link that counts bytes and enforces the message limit.
 type wire struct {
-	call
+	directLink
 	// legacy has the callee behave like a binary below cluster version 7.
 	legacy bool
 	bytes  int
@@ -40,7 +40,7 @@ func (w *wire) Exchange(ctx context.Context, request []byte) ([]byte, error) {
 	if len(request) > limits.MaxRegionMessageBytes {
 		return nil, link.ErrTooLarge
 	}
-	serve := w.call.Exchange
+	serve := w.directLink.Exchange
 	if w.legacy {
 		serve = w.serveLegacy
 	}
@@ -82,8 +82,8 @@ func wideIndex(n int, pad string) schema.Index {
 }
 
 // invited returns two regions, of which the first has invited the second to some tables.
-func invited(tables, indexes int) (amber, birch *place, w *wire) {
-	ps := newPlaces("amber", "birch")
+func invited(tables, indexes int) (amber, birch *fakeRegion, w *wire) {
+	ps := newFakeRegions("amber", "birch")
 	amber, birch = ps.byName["amber"], ps.byName["birch"]
 	for i := range tables {
 		name := fmt.Sprintf("table-%04d", i)
@@ -95,7 +95,7 @@ func invited(tables, indexes int) (amber, birch *place, w *wire) {
 		t.Global.Invite("birch", "amber", ps.now.UnixMilli())
 		amber.state.Tables[name] = t
 	}
-	return amber, birch, &wire{call: call{from: "amber", to: birch}}
+	return amber, birch, &wire{directLink: directLink{from: "amber", to: birch}}
 }
 
 func TestExchangeExceedsOneMessage(t *testing.T) {
@@ -126,7 +126,7 @@ func TestExchangeExceedsOneMessage(t *testing.T) {
 
 func TestDigestsArePaged(t *testing.T) {
 	amber, birch, _ := invited(digestsPerPage+1, 0)
-	s := syncer{m: birch.manager, region: "amber", link: call{from: "birch", to: amber}}
+	s := syncer{m: birch.manager, region: "amber", link: directLink{from: "birch", to: amber}}
 	if digests, err := s.list(t.Context()); err != nil || len(digests) != digestsPerPage+1 {
 		t.Errorf("%d digests, %v", len(digests), err)
 	}
@@ -134,7 +134,7 @@ func TestDigestsArePaged(t *testing.T) {
 
 // refusing cannot create one table, and enforces the catalog's size limits.
 type refusing struct {
-	*place
+	*fakeRegion
 	table string
 }
 
@@ -142,11 +142,11 @@ func (r refusing) CreateTable(ctx context.Context, s schema.Table, g *catalog.Gl
 	if s.Name == r.table {
 		return nil, storage.Validationf("cannot store %s", s.Name)
 	}
-	return r.place.CreateTable(ctx, s, g)
+	return r.fakeRegion.CreateTable(ctx, s, g)
 }
 
 func (r refusing) UpdateTable(ctx context.Context, name string, change func(*catalog.Table) error) (*catalog.Table, error) {
-	return r.place.UpdateTable(ctx, name, func(t *catalog.Table) error {
+	return r.fakeRegion.UpdateTable(ctx, name, func(t *catalog.Table) error {
 		if err := change(t); err != nil {
 			return err
 		}
@@ -158,10 +158,10 @@ func TestBadTableBlocksNoOther(t *testing.T) {
 	for _, mode := range []string{"push", "push to legacy", "pull", "pull from legacy"} {
 		amber, birch, w := invited(40, 0)
 		birch.manager.options.Tables = refusing{birch, "table-0001"}
-		put(amber.state.Tables["table-0002"].Global, "expires", encode(1), at(1, "amber"))
+		putSetting(amber.state.Tables["table-0002"].Global, "expires", encode(1), at(1, "amber"))
 		caller := amber
 		if strings.HasPrefix(mode, "pull") {
-			caller, w.call = birch, call{from: "birch", to: amber}
+			caller, w.directLink = birch, directLink{from: "birch", to: amber}
 		}
 		w.legacy = strings.HasSuffix(mode, "legacy")
 		err := caller.manager.exchange(t.Context(), w.to.name, w)
@@ -190,7 +190,7 @@ func TestOversizedMergeKeepsOtherChanges(t *testing.T) {
 	ps := replicated(t, "amber", "birch")
 	for i, name := range ps.names {
 		p := ps.byName[name]
-		p.manager.options.Tables = refusing{place: p}
+		p.manager.options.Tables = refusing{fakeRegion: p}
 		p.set(t, func(t *catalog.Table) {
 			for n := range limits.MaxGlobalIndexes {
 				t.AddIndex(wideIndex(100*i+n, "<"))
@@ -216,8 +216,8 @@ func TestOversizedMergeKeepsOtherChanges(t *testing.T) {
 }
 
 func TestLargeTableNeedsUpgradedReplica(t *testing.T) {
-	ps := newPlaces("amber", "birch")
-	ps.found("amber")
+	ps := newFakeRegions("amber", "birch")
+	ps.createTable("amber")
 	amber, birch := ps.byName["amber"], ps.byName["birch"]
 	for n := range limits.MaxGlobalIndexes {
 		amber.table().AddIndex(wideIndex(n, "<"))
@@ -236,13 +236,13 @@ func TestFirstSettingsAreOrderedByTime(t *testing.T) {
 		early, late := ps.byName[order[0]], ps.byName[order[1]]
 		early.set(t, func(t *catalog.Table) {
 			t.Expires = "early"
-			t.AddIndex(by("early", "g", item.S))
+			t.AddIndex(indexOn("early", "g", item.S))
 			t.StartStream("KEYS_ONLY", ps.now.UnixMilli())
 		})
 		ps.now = ps.now.Add(time.Second)
 		late.set(t, func(t *catalog.Table) {
 			t.Expires = "late"
-			t.AddIndex(by("late", "g", item.N))
+			t.AddIndex(indexOn("late", "g", item.N))
 		})
 		late.set(t, (*catalog.Table).BeginShown)
 		ps.settle(t)
@@ -265,7 +265,7 @@ func TestDeletedIndexesArePruned(t *testing.T) {
 	amber, birch := ps.byName["amber"], ps.byName["birch"]
 	const deleted = limits.BudgetedDeletedIndexes + 20
 	for i := range deleted {
-		x := by(fmt.Sprint("x", i), "g", item.S)
+		x := indexOn(fmt.Sprint("x", i), "g", item.S)
 		amber.set(t, func(t *catalog.Table) { t.AddIndex(x) })
 		amber.set(t, func(t *catalog.Table) {
 			override(t, "birch", schema.Overrides{IndexMaxReadUnits: map[string]int64{x.Name: 5}}, t.Global.Next("amber", 0))

@@ -96,7 +96,7 @@ func (m *Manager) acknowledgeTTL(ctx context.Context, s *catalog.State) {
 			if !want.Version.Newer(t.Global.Each[name].Version) {
 				return errUnchanged
 			}
-			put(t.Global, name, want.Value, want.Version)
+			putSetting(t.Global, name, want.Value, want.Version)
 			return nil
 		})
 		if err != nil && ctx.Err() == nil {

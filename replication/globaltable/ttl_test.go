@@ -10,7 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
-func (p *place) expectTTLInEffect(t *testing.T, when string, want bool) {
+func (p *fakeRegion) expectTTLInEffect(t *testing.T, when string, want bool) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -44,10 +44,10 @@ func TestTTLChangeWaitsForOtherReplicas(t *testing.T) {
 }
 
 func TestTTLChangeDoesNotWaitForOlderRegions(t *testing.T) {
-	ps := newPlaces("amber", "birch")
+	ps := newFakeRegions("amber", "birch")
 	amber := ps.byName["amber"]
 	ps.byName["birch"].state.Region.Level = command.SixthLevel
-	ps.found("amber")
+	ps.createTable("amber")
 	if err := amber.manager.AddReplica(t.Context(), "orders", "birch", schema.Overrides{}); err != nil {
 		t.Fatal(err)
 	}

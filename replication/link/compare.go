@@ -13,37 +13,37 @@ import (
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
-// Comparison asks a region for a part of what a table is like there.
+// Comparison requests one page of an anti-entropy comparison.
 type Comparison struct {
-	// Table is the id of the global table. CallerJoined and CalleeJoined are the versions
-	// with which the two regions are members, as the caller knows it.
+	// Table is the global table ID. CallerJoined and CalleeJoined are the membership versions
+	// of the two regions, as known to the caller.
 	Table                      string
 	CallerJoined, CalleeJoined version.Version
-	// Until is the time of the newest versions that count.
+	// Until excludes item versions newer than this time.
 	Until version.Timestamp
-	// From is the Next of an earlier part, nil for the start.
+	// From is the Next of the previous page, or nil to start.
 	From []byte
-	// Wanted is buckets in which the regions differ. The region looks for what the caller
-	// lacks of them, and ships it. None asks for sums.
+	// Wanted lists the buckets that differ. The callee sends the states in them that the
+	// caller lacks. If it is empty, the callee returns checksums.
 	Wanted machine.Buckets
 }
 
-// Compared is such a part.
+// Compared is the reply to a Comparison.
 type Compared struct {
-	// Items is how many were looked at.
+	// Items counts the items examined.
 	Items int
-	// Sums are in the encoding of replication.proto.
+	// Sums holds the bucket checksums, encoded as described in replication.proto.
 	Sums []byte
-	// Repaired is how many states the caller lacked, and has now.
+	// Repaired counts the item states restored at the caller.
 	Repaired int
-	// Next is where to go on, nil at the end.
+	// Next is the cursor of the next page, nil at the end.
 	Next []byte
 }
 
-// ErrOlder says that the other region runs a version from before comparisons.
+// ErrOlder means that the remote region's release predates anti-entropy repair.
 var ErrOlder = errors.New("the region runs an older version without anti-entropy repair: upgrade it")
 
-// Compare asks the other region for a part of a comparison.
+// Compare requests one page of a comparison from the remote region.
 func (l *Link) Compare(ctx context.Context, c Comparison) (Compared, error) {
 	s, err := l.session()
 	if err != nil {
@@ -88,9 +88,9 @@ func (v service) Compare(ctx context.Context, m *pb.CompareRequest) (*pb.Compare
 	}, nil
 }
 
-// Lack asks which of some states the other region lacks, by their numbers. It has something
-// older in place of them, or nothing. States have their key attributes in place of their
-// items; a deletion is lacked only where there is an item.
+// Lack returns the indexes of the states for which the remote region has an older version
+// or none. The states carry only key attributes. A tombstone counts as missing only if the
+// region has a live item.
 func (l *Link) Lack(ctx context.Context, states *Shipment) ([]int, error) {
 	s, err := l.session()
 	if err != nil {

@@ -13,26 +13,26 @@ import (
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
-// Conflict is a state that has lost against another one, which had not seen it.
+// Conflict is a write that lost to a concurrent write.
 type Conflict struct {
-	// Key is the item's key attributes, as each region makes other bytes of them. Item is what
-	// was lost, nil for a deletion.
+	// Key holds the key attributes, because encoded keys differ between regions. Item is the
+	// losing item, nil for a delete.
 	Key, Item item.Encoded
 	Lost, Won version.Version
-	// MetMillis is when the two met in the region that tells of it.
+	// MetMillis is when the reporting region detected the conflict.
 	MetMillis int64
 }
 
-// Journal is a part of the conflicts that a region keeps of a table.
+// Journal is a page of a region's conflict log for a table.
 type Journal struct {
 	Conflicts []Conflict
-	// Next is where to go on, and More says that there may be something there already.
+	// Next is the cursor of the next page. More is set if that page may already have entries.
 	Next string
 	More bool
 }
 
-// Conflicts asks the other region for its conflicts of a global table, from the Next of an earlier
-// part on; "" is the start.
+// Conflicts reads a page of the remote region's conflict log. from is the Next of the
+// previous page, or "" to start.
 func (l *Link) Conflicts(ctx context.Context, globalID, from string) (Journal, error) {
 	s, err := l.session()
 	if err != nil {

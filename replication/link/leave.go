@@ -10,26 +10,24 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-// Consent is what a region answers that is asked to leave a global table.
+// Consent is a region's reply to a request to leave a global table.
 type Consent uint8
 
-// The answers. The zero Consent is none: a region that runs a version from
-// before this question does not understand it.
+// The replies. NoAnswer, the zero value, means that the region's release does not support
+// the request.
 const (
 	NoAnswer Consent = Consent(pb.Consent_NO_ANSWER)
-	// Given says that the region leaves, or would.
+	// Given means that the region is leaving or, in a dry run, would leave.
 	Given Consent = Consent(pb.Consent_GIVEN)
-	// Protected says that its table is protected against deletion.
+	// Protected means that the replica has deletion protection.
 	Protected Consent = Consent(pb.Consent_PROTECTED)
-	// Busy says that its table is being changed, or does not take the asking
-	// region for a member.
+	// Busy means that the table is being updated, or does not list the caller as a member.
 	Busy Consent = Consent(pb.Consent_BUSY)
-	// Gone says that the region has no replica of the table any more.
+	// Gone means that the region no longer has a replica.
 	Gone Consent = Consent(pb.Consent_GONE)
 )
 
-// Leave asks the other region to give up its replica of a global table, and
-// with dryRun, whether it would.
+// Leave asks the remote region to delete its replica. With dryRun it only asks whether it would.
 func (l *Link) Leave(ctx context.Context, globalID string, dryRun bool) (Consent, error) {
 	s, err := l.await(ctx)
 	if err != nil {

@@ -10,9 +10,9 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-// Recall asks the other region how many of some states it does not hold, neither
-// as they were nor in a newer version. The states are tombstones, whatever the
-// items are. A region of a version from before this question misses none.
+// Recall checks the remote region for a rollback. It counts the states for which the region
+// has neither the same nor a newer version. All states are sent as tombstones, even for
+// live items. It returns 0 if the region's release lacks this call.
 func (l *Link) Recall(ctx context.Context, states *Shipment) (missing int, err error) {
 	s, err := l.session()
 	if err != nil {

@@ -9,17 +9,17 @@ import (
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
-// sums are those of the buckets that are not empty. Parts of a table are added up.
-type sums map[uint32]uint64
+// checksums maps non-empty buckets to checksums. The checksums of pages add up to those of the table.
+type checksums map[uint32]uint64
 
-func (s sums) add(part map[uint32]uint64) {
+func (s checksums) add(part map[uint32]uint64) {
 	for bucket, sum := range part {
 		s[bucket] += sum
 	}
 }
 
-// encode is the sums as replication.proto says.
-func (s sums) encode() []byte {
+// encode returns the encoding described in replication.proto.
+func (s checksums) encode() []byte {
 	var b []byte
 	last := uint32(0)
 	for _, bucket := range slices.Sorted(maps.Keys(s)) {
@@ -30,8 +30,8 @@ func (s sums) encode() []byte {
 	return b
 }
 
-func decodeSums(b []byte) (sums, error) {
-	s, bucket := sums{}, uint64(0)
+func decodeChecksums(b []byte) (checksums, error) {
+	s, bucket := checksums{}, uint64(0)
 	r := codec.Reader{Rest: b}
 	for len(r.Rest) > 0 {
 		step, sum := r.Uvarint(), r.Uint64()
@@ -45,8 +45,8 @@ func decodeSums(b []byte) (sums, error) {
 	return s, r.Err("sums")
 }
 
-// differ is the buckets whose sums differ.
-func (s sums) differ(t sums) (buckets machine.Buckets) {
+// differ returns the buckets whose checksums differ.
+func (s checksums) differ(t checksums) (buckets machine.Buckets) {
 	for bucket, sum := range s {
 		if t[bucket] != sum {
 			buckets.Add(bucket)

@@ -8,26 +8,26 @@ import (
 )
 
 func TestSumsTravelWhole(t *testing.T) {
-	want := sums{0: 1, 1: 1 << 63, 300: 7, machine.DigestBuckets - 1: 9}
+	want := checksums{0: 1, 1: 1 << 63, 300: 7, machine.DigestBuckets - 1: 9}
 	b := want.encode()
-	got, err := decodeSums(b)
+	got, err := decodeChecksums(b)
 	if err != nil || !maps.Equal(got, want) {
 		t.Errorf("%v, %v", got, err)
 	}
-	if got, err = decodeSums(nil); err != nil || len(got) != 0 {
+	if got, err = decodeChecksums(nil); err != nil || len(got) != 0 {
 		t.Errorf("of nothing: %v, %v", got, err)
 	}
-	if _, err := decodeSums(b[:len(b)-1]); err == nil {
+	if _, err := decodeChecksums(b[:len(b)-1]); err == nil {
 		t.Error("sums are read that are cut short")
 	}
-	if _, err := decodeSums(append(b, b...)); err == nil {
+	if _, err := decodeChecksums(append(b, b...)); err == nil {
 		t.Error("there are more buckets than there are")
 	}
 }
 
-// TestSumsOfPartsAreThoseOfTheWhole, in whichever order they come.
+// The checksums of pages add up to those of the table, in any order.
 func TestSumsOfPartsAreThoseOfTheWhole(t *testing.T) {
-	a, b := sums{}, sums{}
+	a, b := checksums{}, checksums{}
 	parts := []map[uint32]uint64{{1: 5, 2: 1 << 63}, {2: 1 << 63}, {3: 1}, {1: 6}}
 	for i := range parts {
 		a.add(parts[i])

@@ -10,39 +10,40 @@ import (
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
-// Result is what came of comparing a table with another region.
+// Result is the outcome of comparing a table with one remote region.
 type Result struct {
 	Region string `json:"region"`
-	// Items is how many this region has, without those of the last seconds.
+	// Items counts this region's items, excluding those written in the last few seconds.
 	Items int `json:"items"`
-	// Here and There are how many states the two regions lacked, and have now.
+	// Here and There count the item states repaired in the local and the remote region.
 	Here  int `json:"here"`
 	There int `json:"there"`
-	// Trouble is why the comparison is not complete, empty if it is.
+	// Trouble is why the comparison did not finish, or empty.
 	Trouble string `json:"trouble,omitempty"`
 }
 
 const (
-	// fresh is how old versions have to be to count: what is newer is likely to be under way.
-	// Where regions are compared more often, it is less.
-	fresh = 10 * time.Second
-	// partTimeout bounds the answer to one question.
-	partTimeout = 2 * time.Minute
+	// minAge excludes recent versions, which are probably still in flight. Options.Every caps it.
+	minAge = 10 * time.Second
+	// pageTimeout bounds the request for one page.
+	pageTimeout = 2 * time.Minute
 )
 
-// side is a region that is asked for parts of a comparison.
+// side fetches comparison pages from one of the two regions.
 type side func(context.Context, link.Comparison) (link.Compared, error)
 
-// compare compares a table with another region, and has both ship what the other lacks.
-// looked hears how many items of this region were looked at.
-func (r *Repairer) compare(ctx context.Context, t *catalog.Table, remote string, looked func(items int)) (result Result, err error) {
-	defer func() { r.note(Pair{remote, t.Global.ID}, err) }()
+// compare compares a table with a remote region and repairs both. It reports the number of
+// local items examined to progress.
+func (r *Repairer) compare(ctx context.Context, t *catalog.Table, remote string, progress func(items int)) (result Result, err error) {
+	defer func() { r.recordOutcome(Pair{remote, t.Global.ID}, err) }()
 	result.Region = remote
-	if err := r.caughtUp(ctx, t, remote); err != nil {
+	if err := r.checkCaughtUp(ctx, t, remote); err != nil {
 		return result, err
 	}
-	here := side(func(ctx context.Context, c link.Comparison) (link.Compared, error) { return r.part(ctx, t, remote, c) })
-	age := fresh
+	here := side(func(ctx context.Context, c link.Comparison) (link.Compared, error) {
+		return r.scanPage(ctx, t, remote, c)
+	})
+	age := minAge
 	if r.options.Every > 0 {
 		age = min(age, r.options.Every)
 	}
@@ -53,12 +54,12 @@ func (r *Repairer) compare(ctx context.Context, t *catalog.Table, remote string,
 		CalleeJoined: t.Global.Members[remote].Version,
 		Until:        version.FromMillis(r.options.Now().Add(-age).UnixMilli()),
 	}
-	// The other region first: it may not know the question.
+	// Start with the remote region, which may not support comparisons.
 	theirs, _, err := there.sum(ctx, c, func(int) {})
 	if err != nil {
 		return result, fmt.Errorf("compute the checksums of region %s: %w", remote, err)
 	}
-	mine, items, err := here.sum(ctx, c, looked)
+	mine, items, err := here.sum(ctx, c, progress)
 	if err != nil {
 		return result, fmt.Errorf("compute the checksums of this region: %w", err)
 	}
@@ -75,20 +76,20 @@ func (r *Repairer) compare(ctx context.Context, t *catalog.Table, remote string,
 	return result, nil
 }
 
-// sum adds up a table.
-func (s side) sum(ctx context.Context, c link.Comparison, looked func(items int)) (all sums, items int, err error) {
-	all = sums{}
+// sum computes the checksums of a whole table.
+func (s side) sum(ctx context.Context, c link.Comparison, progress func(items int)) (all checksums, items int, err error) {
+	all = checksums{}
 	err = s.each(ctx, c, func(part link.Compared) error {
-		some, err := decodeSums(part.Sums)
+		some, err := decodeChecksums(part.Sums)
 		all.add(some)
 		items += part.Items
-		looked(part.Items)
+		progress(part.Items)
 		return err
 	})
 	return all, items, err
 }
 
-// repair has a region ship what the other one lacks.
+// repair makes a region send the states that the other lacks.
 func (s side) repair(ctx context.Context, c link.Comparison) (repaired int, err error) {
 	err = s.each(ctx, c, func(part link.Compared) error {
 		repaired += part.Repaired
@@ -97,11 +98,11 @@ func (s side) repair(ctx context.Context, c link.Comparison) (repaired int, err 
 	return repaired, err
 }
 
-// each asks for one part after the other.
+// each calls f for every page in order.
 func (s side) each(ctx context.Context, c link.Comparison, f func(link.Compared) error) error {
 	for {
-		asking, cancel := context.WithTimeout(ctx, partTimeout)
-		part, err := s(asking, c)
+		callCtx, cancel := context.WithTimeout(ctx, pageTimeout)
+		part, err := s(callCtx, c)
 		cancel()
 		if err != nil {
 			return err

@@ -13,36 +13,37 @@ import (
 )
 
 const (
-	// deliverFor is how long changes get that are still under way.
-	deliverFor   = 30 * time.Second
-	deliverEvery = 250 * time.Millisecond
-	// shipmentBytes is the size at which a shipment goes.
-	shipmentBytes = limits.ReplicationBatchBytes
+	// deliveryTimeout bounds the wait for changes that are in flight.
+	deliveryTimeout      = 30 * time.Second
+	deliveryPollInterval = 250 * time.Millisecond
+	// batchBytes is the size at which a batch is sent.
+	batchBytes = limits.ReplicationBatchBytes
 )
 
-// mend ships what another region still lacks when it has all that was changed here before,
-// and returns how many states that made a difference for.
-func (r *Repairer) mend(ctx context.Context, t *catalog.Table, remote string, suspects []suspect) (repaired int, err error) {
-	if len(suspects) == 0 {
+// resendMissing waits for regular replication to deliver earlier changes, then sends the states that
+// the remote region still lacks. It returns how many were accepted.
+func (r *Repairer) resendMissing(ctx context.Context, t *catalog.Table, remote string, candidates []candidate) (repaired int, err error) {
+	if len(candidates) == 0 {
 		return 0, nil
 	}
 	heads := map[cluster.GroupID]uint64{}
-	for i := range suspects {
-		heads[suspects[i].group] = max(heads[suspects[i].group], suspects[i].head)
+	for i := range candidates {
+		heads[candidates[i].group] = max(heads[candidates[i].group], candidates[i].head)
 	}
-	turns, err := r.delivered(ctx, t, remote, heads)
+	rounds, err := r.awaitDelivery(ctx, t, remote, heads)
 	if err != nil {
 		return 0, err
 	}
-	// What the other region lacks by now, it has lost, or deleted and forgotten. The latter
-	// is known here: so what is read from here on, and is still the same, was not deleted.
-	if suspects, err = r.lacked(ctx, t, remote, suspects); err != nil {
+	// A state that is still missing was either lost, or deleted and its tombstone collected.
+	// In the second case this region has the delete too. So a state that is unchanged when
+	// reread below was not deleted.
+	if candidates, err = r.filterMissing(ctx, t, remote, candidates); err != nil {
 		return 0, err
 	}
 	for group := range heads {
-		s := r.shipment(t, remote)
-		s.Source, s.Turn, s.Repair = uint64(group), turns[group], true
-		n, err := r.ship(ctx, t, remote, s, suspects)
+		s := r.newBatch(t, remote)
+		s.Source, s.Turn, s.Repair = uint64(group), rounds[group], true
+		n, err := r.resendPartition(ctx, t, remote, s, candidates)
 		if repaired += n; err != nil {
 			return repaired, err
 		}
@@ -50,8 +51,8 @@ func (r *Repairer) mend(ctx context.Context, t *catalog.Table, remote string, su
 	return repaired, nil
 }
 
-// ship ships the states of the partition that s is from.
-func (r *Repairer) ship(ctx context.Context, t *catalog.Table, remote string, s link.Shipment, suspects []suspect) (repaired int, err error) {
+// resendPartition sends the candidates that belong to the source partition of s.
+func (r *Repairer) resendPartition(ctx context.Context, t *catalog.Table, remote string, s link.Shipment, candidates []candidate) (repaired int, err error) {
 	next := s
 	send := func() error {
 		if next.Count == 0 {
@@ -65,25 +66,25 @@ func (r *Repairer) ship(ctx context.Context, t *catalog.Table, remote string, s 
 		next = s
 		return err
 	}
-	for i := range suspects {
-		if uint64(suspects[i].group) != s.Source {
+	for i := range candidates {
+		if uint64(candidates[i].group) != s.Source {
 			continue
 		}
-		now, err := r.options.Tables.Stored(ctx, t, suspects[i].Key, true)
+		now, err := r.options.Tables.Stored(ctx, t, candidates[i].Key, true)
 		if err != nil {
 			return repaired, err
 		}
-		if now.Version != suspects[i].Version {
-			continue // it is on its way, as anything that was changed
+		if now.Version != candidates[i].Version {
+			continue // regular replication sends the newer version
 		}
 		st := link.State{Version: now.Version, Tombstone: now.Tombstone, Item: now.Item, Saw: now.Saw}
 		if now.Tombstone {
-			if st.Item, err = keyOf(t, suspects[i].Key); err != nil {
+			if st.Item, err = keyOf(t, candidates[i].Key); err != nil {
 				return repaired, err
 			}
 		}
 		next.Add(st)
-		if len(next.Body) >= shipmentBytes {
+		if len(next.Body) >= batchBytes {
 			if err := send(); err != nil {
 				return repaired, err
 			}
@@ -92,7 +93,7 @@ func (r *Repairer) ship(ctx context.Context, t *catalog.Table, remote string, s 
 	return repaired, send()
 }
 
-// send ships a shipment, and waits for the verdict.
+// send sends a batch and waits for the reply.
 func (r *Repairer) send(ctx context.Context, remote string, s *link.Shipment) (link.Verdict, error) {
 	type answer struct {
 		verdict link.Verdict
@@ -108,52 +109,52 @@ func (r *Repairer) send(ctx context.Context, remote string, s *link.Shipment) (l
 	}
 }
 
-// delivered waits until another region has all changes of partitions up to some, in the replica
-// set that there is. It returns a turn for each that the partition has begun by then: who reads
-// there later knows at least what was known in it.
-func (r *Repairer) delivered(ctx context.Context, t *catalog.Table, remote string, heads map[cluster.GroupID]uint64) (map[cluster.GroupID]uint64, error) {
+// awaitDelivery waits until the remote region has acknowledged each partition up to its head,
+// in the current replica set. It returns a GC round that each partition had begun by then.
+// Later reads reflect at least that round.
+func (r *Repairer) awaitDelivery(ctx context.Context, t *catalog.Table, remote string, heads map[cluster.GroupID]uint64) (map[cluster.GroupID]uint64, error) {
 	set := t.Global.Set()
-	for end := time.Now().Add(deliverFor); ; {
+	for end := time.Now().Add(deliveryTimeout); ; {
 		statuses, err := r.options.Tables.Progress(ctx, t.Global.ID, remote)
 		if err != nil {
 			return nil, err
 		}
-		turns := map[cluster.GroupID]uint64{}
+		rounds := map[cluster.GroupID]uint64{}
 		for _, st := range statuses {
 			group := cluster.GroupID(st.Group)
-			if head, ok := heads[group]; ok && follows(&st.Status, set) && st.Acked >= head {
-				turns[group] = max(turns[group], st.Turn)
+			if head, ok := heads[group]; ok && isStreaming(&st.Status, set) && st.Acked >= head {
+				rounds[group] = max(rounds[group], st.Turn)
 			}
 		}
-		if len(turns) == len(heads) {
-			return turns, nil
+		if len(rounds) == len(heads) {
+			return rounds, nil
 		}
 		if time.Now().After(end) {
 			return nil, storage.Errorf(storage.Unavailable, "timed out waiting for pending changes to reach region %s", remote)
 		}
 		select {
-		case <-time.After(deliverEvery):
+		case <-time.After(deliveryPollInterval):
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}
 	}
 }
 
-// follows reports whether a sender has shipped all that was there before it began to follow
-// changes, for a replica set, and the region has not lost it.
-func follows(st *sender.Status, set string) bool {
+// isStreaming reports whether a sender has finished its backfill for the replica set, and has
+// no rollback check pending.
+func isStreaming(st *sender.Status, set string) bool {
 	return st.Registered && st.Phase == sender.Feed && !st.Asking && st.Set == set
 }
 
-// caughtUp makes sure that a comparison with a region makes sense: it is not far behind.
-func (r *Repairer) caughtUp(ctx context.Context, t *catalog.Table, remote string) error {
+// checkCaughtUp returns an error if the remote region lags too far for a useful comparison.
+func (r *Repairer) checkCaughtUp(ctx context.Context, t *catalog.Table, remote string) error {
 	statuses, err := r.options.Tables.Progress(ctx, t.Global.ID, remote)
 	if err != nil {
 		return err
 	}
 	set, ready := t.Global.Set(), map[uint64]bool{}
 	for _, st := range statuses {
-		ready[st.Group] = ready[st.Group] || follows(&st.Status, set) && st.CaughtUp
+		ready[st.Group] = ready[st.Group] || isStreaming(&st.Status, set) && st.CaughtUp
 	}
 	for _, p := range t.Partitions {
 		if !ready[uint64(p.Group)] {

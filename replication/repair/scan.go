@@ -16,24 +16,23 @@ import (
 )
 
 const (
-	// partFor is about how long a part takes, and partKeys how many keys are looked at at once.
-	partFor  = 10 * time.Second
-	partKeys = 1000
-	// maxSuspects ends a part before that, and lackAtOnce is for how many states the other
-	// region is asked at once.
-	maxSuspects = 1000
-	lackAtOnce  = 500
+	// pageDuration is the approximate duration of a page, and scanKeys the number of keys per read.
+	pageDuration = 10 * time.Second
+	scanKeys     = 1000
+	// maxCandidates ends a page early. lackBatchSize is the number of states per Lack call.
+	maxCandidates = 1000
+	lackBatchSize = 500
 )
 
-// suspect is a state of this region that another one may lack.
-type suspect struct {
+// candidate is a local item state that the remote region may lack.
+type candidate struct {
 	machine.Stored
 	group cluster.GroupID
-	// head is a change of the partition, at or after the one that made the state.
+	// head is a change log position at or after the write of the state.
 	head uint64
 }
 
-// Answer answers another region that compares a table.
+// Answer serves a remote region's comparison request.
 func (r *Repairer) Answer(ctx context.Context, t *catalog.Table, remote string, c link.Comparison) (link.Compared, error) {
 	r.mu.Lock()
 	if r.ctx.Err() != nil {
@@ -46,35 +45,35 @@ func (r *Repairer) Answer(ctx context.Context, t *catalog.Table, remote string, 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(r.ctx, cancel)()
-	return r.part(ctx, t, remote, c)
+	return r.scanPage(ctx, t, remote, c)
 }
 
-// part is a part of a comparison: sums, or, if some buckets are wanted, what the other region
-// lacked of them, and has now. It works a quarter of the time.
-func (r *Repairer) part(ctx context.Context, t *catalog.Table, remote string, c link.Comparison) (part link.Compared, err error) {
+// scanPage processes one page of a comparison. It returns checksums or, if c.Wanted is set,
+// repairs those buckets in the remote region. It runs at a 25% duty cycle.
+func (r *Repairer) scanPage(ctx context.Context, t *catalog.Table, remote string, c link.Comparison) (part link.Compared, err error) {
 	if t.Status != catalog.Active || !t.Global.Settled(r.options.Self) {
 		return part, storage.Errorf(storage.Unavailable, "table %s is being updated or backfilled in region %s", t.Name, r.options.Self)
 	}
-	at, from, err := placeOf(t, c.From)
-	all, suspects := sums{}, []suspect(nil)
+	at, from, err := parseCursor(t, c.From)
+	all, candidates := checksums{}, []candidate(nil)
 	d := duty.New(ctx.Done())
-	for end := time.Now().Add(partFor); err == nil && at < len(t.Partitions); d.Pause() {
-		if time.Now().After(end) || len(suspects) >= maxSuspects {
+	for end := time.Now().Add(pageDuration); err == nil && at < len(t.Partitions); d.Pause() {
+		if time.Now().After(end) || len(candidates) >= maxCandidates {
 			part.Next = append(binary.AppendUvarint(nil, uint64(t.Partitions[at].Group)), from...)
 			break
 		}
-		q := machine.DigestRequest{From: from, Limit: partKeys, Until: c.Until, Wanted: c.Wanted}
+		q := machine.DigestRequest{From: from, Limit: scanKeys, Until: c.Until, Wanted: c.Wanted}
 		digest, err := r.options.Tables.Digest(ctx, t.Partitions[at], q)
 		if err != nil {
 			return part, err
 		}
 		part.Items += digest.Items
 		all.add(digest.Sums)
-		lacked, err := r.lacked(ctx, t, remote, r.suspects(t, remote, t.Partitions[at].Group, &digest))
+		lacked, err := r.filterMissing(ctx, t, remote, r.candidates(t, remote, t.Partitions[at].Group, &digest))
 		if err != nil {
 			return part, err
 		}
-		suspects = append(suspects, lacked...)
+		candidates = append(candidates, lacked...)
 		if from = digest.Next; from == nil {
 			at++
 		}
@@ -83,12 +82,12 @@ func (r *Repairer) part(ctx context.Context, t *catalog.Table, remote string, c 
 		return part, err
 	}
 	part.Sums = all.encode()
-	part.Repaired, err = r.mend(ctx, t, remote, suspects)
+	part.Repaired, err = r.resendMissing(ctx, t, remote, candidates)
 	return part, err
 }
 
-// placeOf is the partition at which to go on, and where in it.
-func placeOf(t *catalog.Table, from []byte) (int, []byte, error) {
+// parseCursor decodes a cursor into a partition index and a position in that partition.
+func parseCursor(t *catalog.Table, from []byte) (int, []byte, error) {
 	if len(t.Partitions) == 0 {
 		return 0, nil, storage.Errorf(storage.Unavailable, "table %s has no partitions yet", t.Name)
 	}
@@ -103,20 +102,20 @@ func placeOf(t *catalog.Table, from []byte) (int, []byte, error) {
 	return at, from[n:], nil
 }
 
-// suspects is the states of a digest that this region has to see to.
-func (r *Repairer) suspects(t *catalog.Table, remote string, group cluster.GroupID, d *machine.Digest) (all []suspect) {
+// candidates returns the states of a digest that this region is responsible for repairing.
+func (r *Repairer) candidates(t *catalog.Table, remote string, group cluster.GroupID, d *machine.Digest) (all []candidate) {
 	for _, s := range d.States {
 		if origin := s.Version.Region; origin == r.options.Self || origin == remote || !t.Global.Members[origin].Present {
-			all = append(all, suspect{Stored: s, group: group, head: d.Head})
+			all = append(all, candidate{Stored: s, group: group, head: d.Head})
 		}
 	}
 	return all
 }
 
-// lacked asks the other region which states it lacks.
-func (r *Repairer) lacked(ctx context.Context, t *catalog.Table, remote string, suspects []suspect) (all []suspect, err error) {
-	for some := range slices.Chunk(suspects, lackAtOnce) {
-		states := r.shipment(t, remote)
+// filterMissing returns the candidates that the remote region lacks.
+func (r *Repairer) filterMissing(ctx context.Context, t *catalog.Table, remote string, candidates []candidate) (all []candidate, err error) {
+	for some := range slices.Chunk(candidates, lackBatchSize) {
+		states := r.newBatch(t, remote)
 		for i := range some {
 			key, err := keyOf(t, some[i].Key)
 			if err != nil {
@@ -143,8 +142,8 @@ func keyOf(t *catalog.Table, key []byte) (item.Encoded, error) {
 	return item.Encode(attributes), nil
 }
 
-// shipment is an empty shipment to a region.
-func (r *Repairer) shipment(t *catalog.Table, remote string) link.Shipment {
+// newBatch returns an empty replication batch for a region.
+func (r *Repairer) newBatch(t *catalog.Table, remote string) link.Shipment {
 	return link.Shipment{
 		Table: t.Global.ID, SourceJoined: t.Global.Members[r.options.Self].Version, TargetJoined: t.Global.Members[remote].Version,
 	}

@@ -12,20 +12,20 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-// Verified is how far a comparison is that somebody asked for.
+// Verified is the progress of an on-demand comparison.
 type Verified struct {
-	// Run names it, for the next question.
+	// Run identifies the comparison in later calls.
 	Run string `json:"run"`
-	// Done says that it is over.
+	// Done is set when the comparison has ended.
 	Done bool `json:"done"`
-	// Items is how many were looked at so far.
+	// Items counts the items examined so far.
 	Items int64 `json:"items"`
-	// Results are by region, and complete once it is over.
+	// Results has one entry per region once Done is set.
 	Results []Result `json:"results"`
 }
 
-// run is a comparison that somebody asked for.
-type run struct {
+// verification is an on-demand comparison.
+type verification struct {
 	name  string
 	items atomic.Int64
 	// results is read after done is closed.
@@ -33,17 +33,18 @@ type run struct {
 	done    chan struct{}
 }
 
-// verifyFor is how long one question is kept waiting.
-const verifyFor = time.Second
+// verifyWait is how long one Verify call waits for completion.
+const verifyWait = time.Second
 
-// Verify compares a table with all other regions that have it, and waits for a while. It
-// begins anew if no run is named, unless one is under way; else it tells how far that run is.
+// Verify compares a table with all its other replicas, waits briefly, and returns the
+// progress. An empty name starts a run or joins the active one. Otherwise it polls the
+// named run.
 func (r *Repairer) Verify(ctx context.Context, table, name string) (Verified, error) {
-	v, err := r.runOf(table, name)
+	v, err := r.findOrStart(table, name)
 	if err != nil {
 		return Verified{}, err
 	}
-	timer := time.NewTimer(verifyFor)
+	timer := time.NewTimer(verifyWait)
 	defer timer.Stop()
 	select {
 	case <-v.done:
@@ -55,7 +56,7 @@ func (r *Repairer) Verify(ctx context.Context, table, name string) (Verified, er
 	}
 }
 
-func (r *Repairer) runOf(table, name string) (*run, error) {
+func (r *Repairer) findOrStart(table, name string) (*verification, error) {
 	t, ok := r.options.Tables.State().Tables[table]
 	if !ok {
 		return nil, storage.Errorf(storage.ResourceNotFound, "there is no table %s", table)
@@ -69,13 +70,13 @@ func (r *Repairer) runOf(table, name string) (*run, error) {
 	switch {
 	case name != "" && (last == nil || last.name != name):
 		return nil, storage.Validationf("comparison %s is unknown to this node: restart the verification", name)
-	case name != "", last != nil && !last.over():
+	case name != "", last != nil && !last.finished():
 		return last, nil
 	case r.ctx.Err() != nil:
 		return nil, storage.Errorf(storage.Unavailable, "the node is shutting down")
 	}
-	v := &run{name: strconv.FormatInt(time.Now().UnixNano(), 36), done: make(chan struct{})}
-	maps.DeleteFunc(r.mu.runs, func(id string, _ *run) bool { _, ok := r.options.Tables.State().TableByID(id); return !ok })
+	v := &verification{name: strconv.FormatInt(time.Now().UnixNano(), 36), done: make(chan struct{})}
+	maps.DeleteFunc(r.mu.runs, func(id string, _ *verification) bool { _, ok := r.options.Tables.State().TableByID(id); return !ok })
 	r.mu.runs[t.ID] = v
 	r.tasks.Go(func() {
 		defer close(v.done)
@@ -84,7 +85,7 @@ func (r *Repairer) runOf(table, name string) (*run, error) {
 	return v, nil
 }
 
-func (v *run) over() bool {
+func (v *verification) finished() bool {
 	select {
 	case <-v.done:
 		return true
@@ -93,7 +94,7 @@ func (v *run) over() bool {
 	}
 }
 
-func (r *Repairer) verify(t *catalog.Table, v *run) {
+func (r *Repairer) verify(t *catalog.Table, v *verification) {
 	v.results = []Result{}
 	for _, region := range t.Global.Others(r.options.Self) {
 		result, err := Result{Region: region}, errors.New("the table is being updated or backfilled, replication is paused, or the region is not among this node's remotes")

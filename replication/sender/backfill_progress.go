@@ -7,9 +7,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
-// Copied is how much of a partition with the keys from lo up to hi a region has been shipped
-// since it joined, from 0 to 1, as a stored consumer says. Keys begin with a hash, so they are
-// spread evenly.
+// Copied estimates the backfilled fraction of the key range [lo, hi) from a stored
+// consumer, from 0 to 1. Keys start with a hash, so they are evenly distributed.
 func Copied(c machine.ConsumerState, lo, hi []byte) float64 {
 	p, err := decodePosition(c.Seq, c.State)
 	switch {
@@ -18,15 +17,15 @@ func Copied(c machine.ConsumerState, lo, hi []byte) float64 {
 	case p.phase != Scan:
 		return 1
 	}
-	begin, end := place(lo), place(hi)
+	begin, end := hashPosition(lo), hashPosition(hi)
 	if len(hi) == 0 {
 		end = math.MaxUint64
 	}
-	return min(max(place([]byte(p.after))-begin, 0)/(end-begin), 1)
+	return min(max(hashPosition([]byte(p.after))-begin, 0)/(end-begin), 1)
 }
 
-// place is where a key is among all.
-func place(key []byte) float64 {
+// hashPosition maps a key to its position in the hash space.
+func hashPosition(key []byte) float64 {
 	var hash [8]byte
 	copy(hash[:], key)
 	return float64(binary.BigEndian.Uint64(hash[:]))

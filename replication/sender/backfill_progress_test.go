@@ -6,7 +6,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
-// TestCopied says how much of a partition a region has been shipped.
+// TestCopied checks the estimate of backfill progress.
 func TestCopied(t *testing.T) {
 	half := []byte{0x80}
 	for _, tt := range []struct {

@@ -8,22 +8,20 @@ import (
 )
 
 const (
-	// defaultBacklog is Options.MaxBacklog where nothing is said. minBacklog may
-	// always wait: to keep less is not worth a scan.
+	// defaultBacklog is the default of Options.MaxBacklog. A backlog below minBacklog is not
+	// worth replacing with a scan.
 	defaultBacklog = 1 << 30
 	minBacklog     = 16 << 20
-	// changeBytes is what the log takes for a change beside its record.
+	// changeBytes is the change log's overhead per record.
 	changeBytes = 32
-	// The backlog is measured once in measureEvery at the most, by the size of its
-	// first changes.
+	// The backlog is estimated from its first measureChanges changes, at most once per measureEvery.
 	measureEvery   = time.Second
 	measureChanges = 256
 )
 
-// hopeless reports whether more bytes of changes wait than a scan would read, or
-// than the partition may keep for a region. A scan under way is left alone while
-// it gets anywhere.
-func (s *Sender) hopeless(stuck bool) (bool, error) {
+// backlogTooLarge reports whether the backlog is larger than a full scan or than
+// Options.MaxBacklog. A scan that is making progress is never restarted.
+func (s *Sender) backlogTooLarge(stuck bool) (bool, error) {
 	if s.acked.phase != Feed && !(stuck && s.window.empty()) {
 		return false, nil
 	}

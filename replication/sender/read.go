@@ -114,13 +114,13 @@ func (s *Sender) readScan(f *flight) error {
 	if err != nil {
 		return fmt.Errorf("sender: scan: %w", err)
 	}
-	var last held
+	var last sampledState
 	for _, stored := range page.Stored {
 		if s.membership.ships(stored.Version.Region, stored.Tombstone, s.read) {
 			if err := s.add(f, stored.Key, stored); err != nil {
 				return err
 			}
-			last = held{stored.Version, string(stored.Key), stored.Exists}
+			last = sampledState{stored.Version, string(stored.Key), stored.Exists}
 		}
 	}
 	s.remember(last)
@@ -138,7 +138,7 @@ func (s *Sender) readFeed(f *flight) error {
 	if err != nil {
 		return fmt.Errorf("sender: feed: %w", err)
 	}
-	var last held
+	var last sampledState
 	now := time.Now()
 	for i := range changes {
 		c := &changes[i]
@@ -167,7 +167,7 @@ func (s *Sender) readFeed(f *flight) error {
 }
 
 // remember notes a state that the remote region holds once it has acknowledged s.read.
-func (s *Sender) remember(h held) {
+func (s *Sender) remember(h sampledState) {
 	h.live = h.live && s.options.Partition.Meta().Level >= command.SeventhLevel
 	s.read.held = remember(s.read.held, h)
 }
@@ -175,24 +175,24 @@ func (s *Sender) remember(h held) {
 // addChange adds the newest state of a changed item, unless it is not this
 // region's to ship or was shipped already. It returns the state that the remote
 // region holds once the flight is done, if that is known.
-func (s *Sender) addChange(f *flight, c *change.Change) (held, error) {
+func (s *Sender) addChange(f *flight, c *change.Change) (sampledState, error) {
 	if shipped, ok := s.newer[string(c.Key)]; ok {
 		if !shipped.Newer(c.Version) {
 			delete(s.newer, string(c.Key))
 		}
 		if !c.Version.Newer(shipped) {
-			return held{}, nil
+			return sampledState{}, nil
 		}
 	}
 	if c.Version.Region == s.options.Remote {
-		return held{c.Version, string(c.Key), !c.Tombstone}, nil
+		return sampledState{c.Version, string(c.Key), !c.Tombstone}, nil
 	}
 	if !s.membership.ships(c.Version.Region, c.Tombstone, s.read) {
-		return held{}, nil
+		return sampledState{}, nil
 	}
 	stored, err := s.options.Partition.Get(c.Key)
 	if err != nil {
-		return held{}, fmt.Errorf("sender: feed: %w", err)
+		return sampledState{}, fmt.Errorf("sender: feed: %w", err)
 	}
 	if stored.Version.Newer(c.Version) && len(s.newer) < maxNewer {
 		s.newer[string(c.Key)] = stored.Version
@@ -200,10 +200,10 @@ func (s *Sender) addChange(f *flight, c *change.Change) (held, error) {
 	// The item may have been overwritten by another region since, which then
 	// ships that state itself.
 	if !stored.Exists && !stored.Tombstone || !s.membership.ships(stored.Version.Region, stored.Tombstone, s.read) {
-		return held{}, nil
+		return sampledState{}, nil
 	}
 	f.made = append(f.made, c.TimeMillis)
-	return held{stored.Version, string(c.Key), stored.Exists}, s.add(f, c.Key, stored)
+	return sampledState{stored.Version, string(c.Key), stored.Exists}, s.add(f, c.Key, stored)
 }
 
 // add adds a state to a flight.

@@ -11,25 +11,23 @@ import (
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
-// A region that is put back to an earlier copy has forgotten states that it had
-// acknowledged, and the cursor is past them. So a sender remembers a few of the
-// last states that the region must hold, since it acknowledged or even made them,
-// and asks for them whenever there is a new connection, except those that tombstone GC
-// may have removed there.
+// A rolled-back region has lost states that it acknowledged, and the cursor is already past
+// them. To detect this, a sender samples recent states that the region acknowledged or
+// wrote. It checks them on every new connection, except those that tombstone GC may have
+// removed there.
 
 const (
-	// recallTimeout bounds the question. Nothing is shipped while it is asked. A region
-	// that has just started cannot answer yet, so one that fails is asked again after
-	// recallSoon, then after twice that, and so on up to recallAgain.
-	recallTimeout = 2 * time.Second
-	recallSoon    = 250 * time.Millisecond
-	recallAgain   = 10 * time.Second
+	// rollbackCheckTimeout bounds the check, which blocks replication. A region that has just started
+	// cannot answer yet, so retries back off from minCheckBackoff to maxCheckBackoff.
+	rollbackCheckTimeout = 2 * time.Second
+	minCheckBackoff      = 250 * time.Millisecond
+	maxCheckBackoff      = 10 * time.Second
 )
 
 // mustHold reports whether a healthy region still has a state or a newer one, so that its absence
 // proves a rollback. stored is what this region has under the key now. That alone does not tell:
 // the key may have been deleted, collected everywhere, and written here again.
-func (s *Sender) mustHold(h held, stored *machine.Stored, turns machine.Turns) bool {
+func (s *Sender) mustHold(h sampledState, stored *machine.Stored, turns machine.Turns) bool {
 	joined := s.membership.joined(s.options.Self).Time
 	switch {
 	case !stored.Exists && !(stored.Tombstone && turns.Recent(stored)):
@@ -44,25 +42,23 @@ func (s *Sender) mustHold(h held, stored *machine.Stored, turns machine.Turns) b
 	return h.version.Time >= max(version.FromMillis(turns.Began[0]), joined, s.membership.joined(s.options.Remote).Time)
 }
 
-// recallAnew has the region asked over the connection that there is now.
-func (s *Sender) recallAnew(now time.Time) {
-	s.reached, s.recallAt, s.recallWait = s.options.Link.Reached(), now, recallSoon
+// scheduleRollbackCheck schedules a check on the current connection.
+func (s *Sender) scheduleRollbackCheck(now time.Time) {
+	s.reached, s.checkAt, s.checkBackoff = s.options.Link.Reached(), now, minCheckBackoff
 }
 
-// recallDue reports whether there is a connection over which the region was not
-// asked yet.
-func (s *Sender) recallDue(now time.Time) bool {
+// rollbackCheckDue reports whether the current connection should be checked now.
+func (s *Sender) rollbackCheckDue(now time.Time) bool {
 	select {
 	case <-s.reached:
-		s.recallAnew(now)
+		s.scheduleRollbackCheck(now)
 	default:
 	}
-	return !s.recallAt.IsZero() && !now.Before(s.recallAt) && s.acked.phase == Feed
+	return !s.checkAt.IsZero() && !now.Before(s.checkAt) && s.acked.phase == Feed
 }
 
-// recall asks whether the region holds what it must. If it does not, it is filled
-// again.
-func (s *Sender) recall(ctx context.Context) error {
+// checkRollback verifies that the region has the sampled states, and restarts its backfill if not.
+func (s *Sender) checkRollback(ctx context.Context) error {
 	states := link.Shipment{
 		Table:        s.options.Global.ID,
 		Source:       s.options.Partition.ID(),
@@ -70,7 +66,7 @@ func (s *Sender) recall(ctx context.Context) error {
 		TargetJoined: s.membership.joined(s.options.Remote),
 	}
 	turns := s.options.Partition.Meta().Turns
-	for _, h := range decodeHeld(s.acked.held) {
+	for _, h := range decodeSamples(s.acked.held) {
 		stored, err := s.options.Partition.Get([]byte(h.key))
 		if err != nil {
 			return fmt.Errorf("sender: read an item for the rollback check: %w", err)
@@ -85,15 +81,15 @@ func (s *Sender) recall(ctx context.Context) error {
 		states.Add(link.State{Version: h.version, Tombstone: true, Item: item.Encode(attributes)})
 	}
 	if states.Count == 0 {
-		s.recallAt = time.Time{}
+		s.checkAt = time.Time{}
 		return nil
 	}
-	asking, cancel := context.WithTimeout(ctx, recallTimeout)
+	asking, cancel := context.WithTimeout(ctx, rollbackCheckTimeout)
 	defer cancel()
 	missing, err := s.options.Link.Recall(asking, &states)
 	if err != nil {
-		s.recallAt = time.Now().Add(s.recallWait)
-		s.recallWait = min(2*s.recallWait, recallAgain)
+		s.checkAt = time.Now().Add(s.checkBackoff)
+		s.checkBackoff = min(2*s.checkBackoff, maxCheckBackoff)
 		return nil
 	}
 	if missing > 0 {
@@ -105,6 +101,6 @@ func (s *Sender) recall(ctx context.Context) error {
 			return err
 		}
 	}
-	s.recallAt = time.Time{}
+	s.checkAt = time.Time{}
 	return nil
 }

@@ -14,25 +14,24 @@ import (
 func TestRemember(t *testing.T) {
 	states := ""
 	for i := range 6 {
-		states = remember(states, held{key: fmt.Sprint("k", i), version: at(int64(i+1), "amber")})
+		states = remember(states, sampledState{key: fmt.Sprint("k", i), version: at(int64(i+1), "amber")})
 	}
-	states = remember(states, held{key: "k4", version: at(9, "birch"), live: true})
-	states = remember(states, held{key: strings.Repeat("k", maxHeldKey+1), version: at(10, "amber")})
-	states = remember(states, held{})
+	states = remember(states, sampledState{key: "k4", version: at(9, "birch"), live: true})
+	states = remember(states, sampledState{key: strings.Repeat("k", maxSampleKey+1), version: at(10, "amber")})
+	states = remember(states, sampledState{})
 	found := map[string]int64{}
-	for _, h := range decodeHeld(states) {
+	for _, h := range decodeSamples(states) {
 		found[h.key] = h.version.Time.Millis()
 	}
-	if len(found) != maxHeld || found["k4"] != 9 || found["k5"] != 6 {
+	if len(found) != maxSamples || found["k4"] != 9 || found["k5"] != 6 {
 		t.Errorf("remembered are %v", found)
 	}
-	for n := range len(states) { // cut anywhere, the rest is no trouble
-		decodeHeld(states[:n])
+	for n := range len(states) { // truncation at any offset is tolerated
+		decodeSamples(states[:n])
 	}
 }
 
-// TestRecalls asks a region after each new connection for what it must hold, and
-// fills it again when it has lost something.
+// Each new connection triggers a rollback check, and a lost state restarts the backfill.
 func TestRecalls(t *testing.T) {
 	shipping(t, func(f *fixture) {
 		f.put("scanned", "v")
@@ -67,7 +66,7 @@ func TestRecalls(t *testing.T) {
 	})
 }
 
-// TestRecallsAfterRestart asks for what another leader had shipped.
+// The rollback check covers states sent by a previous leader.
 func TestRecallsAfterRestart(t *testing.T) {
 	shipping(t, nil, func(f *fixture) {
 		f.link.acknowledge()
@@ -84,7 +83,7 @@ func TestRecallsAfterRestart(t *testing.T) {
 	})
 }
 
-// reported counts what the sender says that the region has lost.
+// reported counts the rollbacks that the sender reports.
 func (f *fixture) reported(context.Context) error {
 	f.forgot++
 	return nil

@@ -9,17 +9,16 @@ import (
 )
 
 const (
-	// maxHeld is how many states are remembered. One can be overwritten by the
-	// region after it was put back, and then says nothing. Of keys longer than
-	// maxHeldKey none is.
-	maxHeld    = 4
-	maxHeldKey = 1 << 10
+	// maxSamples is how many states are sampled. One is not enough, because the region may
+	// overwrite it after a rollback. Keys longer than maxSampleKey are not sampled.
+	maxSamples   = 4
+	maxSampleKey = 1 << 10
 	// liveBit stores held.live in the time of the version, which never uses this bit.
 	liveBit = version.Timestamp(1) << 63
 )
 
-// held is a state that the remote region has acknowledged or written itself.
-type held struct {
+// sampledState is a state that the remote region has acknowledged or written itself.
+type sampledState struct {
 	version version.Version
 	key     string
 	// live says that the state is an item, and that the cursor has passed no deletion of it.
@@ -30,16 +29,16 @@ type held struct {
 
 // remember puts a state in front of those in a position, and drops the oldest if there are too
 // many. The last live state is kept, because the others prove nothing after tombstone GC.
-func remember(states string, h held) string {
-	if h.version.IsZero() || len(h.key) > maxHeldKey {
+func remember(states string, h sampledState) string {
+	if h.version.IsZero() || len(h.key) > maxSampleKey {
 		return states
 	}
-	all := slices.DeleteFunc(decodeHeld(states), func(old held) bool { return old.key == h.key })
+	all := slices.DeleteFunc(decodeSamples(states), func(old sampledState) bool { return old.key == h.key })
 	all = slices.Insert(all, 0, h)
-	if i := slices.IndexFunc(all, func(h held) bool { return h.live }); i >= maxHeld {
-		all[maxHeld-1] = all[i]
+	if i := slices.IndexFunc(all, func(h sampledState) bool { return h.live }); i >= maxSamples {
+		all[maxSamples-1] = all[i]
 	}
-	return encodeHeld(all[:min(len(all), maxHeld)])
+	return encodeSamples(all[:min(len(all), maxSamples)])
 }
 
 // noteDeletion records that a key was deleted at a version, by whichever region.
@@ -47,21 +46,21 @@ func noteDeletion(states, key string, v version.Version) string {
 	if !strings.Contains(states, key) {
 		return states
 	}
-	all := decodeHeld(states)
+	all := decodeSamples(states)
 	for i := range all {
 		all[i].noteDeletion(key, v)
 	}
-	return encodeHeld(all)
+	return encodeSamples(all)
 }
 
-func (h *held) noteDeletion(key string, v version.Version) {
+func (h *sampledState) noteDeletion(key string, v version.Version) {
 	if h.key == key && v.Newer(h.version) {
 		h.live = false
 	}
 }
 
-// encodeHeld writes each state as its version, and its key behind its length as a uvarint.
-func encodeHeld(all []held) string {
+// encodeSamples writes each state as its version, and its key behind its length as a uvarint.
+func encodeSamples(all []sampledState) string {
 	var b []byte
 	for _, h := range all {
 		if h.live {
@@ -72,11 +71,11 @@ func encodeHeld(all []held) string {
 	return string(b)
 }
 
-// decodeHeld reads states as far as they can be read: the rest are not asked for.
-func decodeHeld(states string) []held {
-	var all []held
+// decodeSamples reads states as far as they can be read: the rest are not asked for.
+func decodeSamples(states string) []sampledState {
+	var all []sampledState
 	for r := (codec.Reader{Rest: []byte(states)}); len(r.Rest) > 0; {
-		if h := (held{version: version.Read(&r), key: string(r.Bytes())}); !r.Failed() {
+		if h := (sampledState{version: version.Read(&r), key: string(r.Bytes())}); !r.Failed() {
 			h.live = h.version.Time&liveBit != 0
 			h.version.Time &^= liveBit
 			all = append(all, h)

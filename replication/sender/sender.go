@@ -131,14 +131,14 @@ type Sender struct {
 	flushAt time.Time
 	// measured is when the backlog was measured last.
 	measured time.Time
-	// reached is closed by the next connection. recallAt is when to ask over this
-	// one what the region still holds, zero when that is done, and recallWait how long
+	// reached is closed by the next connection. checkAt is when to ask over this
+	// one what the region still holds, zero when that is done, and checkBackoff how long
 	// to wait after the next time that it does not answer.
-	reached    <-chan struct{}
-	recallAt   time.Time
-	recallWait time.Duration
-	window     window
-	pace       pace
+	reached      <-chan struct{}
+	checkAt      time.Time
+	checkBackoff time.Duration
+	window       window
+	pace         pace
 	// newer is the keys of which a newer state was shipped than the change log
 	// said by then, with its version: changes up to it need not be shipped.
 	newer map[string]version.Version
@@ -259,7 +259,7 @@ func sleep(ctx context.Context, d time.Duration) bool {
 
 // follow ships from where the consumer stands, until an error or ctx ends it.
 func (s *Sender) follow(ctx context.Context) error {
-	s.recallAnew(time.Now())
+	s.scheduleRollbackCheck(time.Now())
 	if err := s.load(ctx); err != nil {
 		return err
 	}
@@ -267,9 +267,9 @@ func (s *Sender) follow(ctx context.Context) error {
 		// Taken before anything is read, so that no change is slept through.
 		changed := s.options.Partition.Changed()
 		s.takeVerdicts()
-		if s.recallDue(time.Now()) {
+		if s.rollbackCheckDue(time.Now()) {
 			s.publish() // until it has answered, nobody may count on what it had
-			if err := s.recall(ctx); err != nil {
+			if err := s.checkRollback(ctx); err != nil {
 				return err
 			}
 		}
@@ -277,7 +277,7 @@ func (s *Sender) follow(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		hopeless, err := s.hopeless(room != nil)
+		hopeless, err := s.backlogTooLarge(room != nil)
 		if err != nil {
 			return err
 		}
@@ -328,8 +328,8 @@ func (s *Sender) nextTime(full bool) (at time.Time, ok bool) {
 	if s.pace.waits && (!ok || s.pace.next.Before(at)) {
 		at, ok = s.pace.next, true
 	}
-	if !s.recallAt.IsZero() && s.acked.phase == Feed && (!ok || s.recallAt.Before(at)) {
-		at, ok = s.recallAt, true
+	if !s.checkAt.IsZero() && s.acked.phase == Feed && (!ok || s.checkAt.Before(at)) {
+		at, ok = s.checkAt, true
 	}
 	if !s.flushAt.IsZero() && (!ok || s.flushAt.Before(at)) {
 		return s.flushAt, true

@@ -67,7 +67,7 @@ func (s *Sender) publish() {
 	s.mu.status.loaded = true
 	s.mu.status.acked, s.mu.status.caughtUp = s.acked, s.caughtUp
 	s.mu.status.inFlight = len(s.window.flights)
-	s.mu.status.asking = !s.recallAt.IsZero()
+	s.mu.status.asking = !s.checkAt.IsZero()
 	s.mu.status.remoteWrote = s.remoteWrote
 }
 

@@ -40,10 +40,10 @@ var errRetired = errors.New("the multi-region cluster is retired")
 func (u *Unions) clusterFor(ctx context.Context, regions []string) (string, error) {
 	for generation := uint64(0); ; {
 		generation = max(generation, currentGeneration(u.options.Home.Catalog().State(), nameOf(regions)))
-		union, err := u.enrol(ctx, &pb.JoinRequest{Regions: regions, Generation: &generation})
-		var heard survey
+		union, err := u.registerCluster(ctx, &pb.JoinRequest{Regions: regions, Generation: &generation})
+		var heard joinReplies
 		if err == nil {
-			heard, err = u.convene(ctx, union)
+			heard, err = u.syncClusterState(ctx, union)
 		}
 		if errors.Is(err, errRetired) {
 			generation = max(generation+1, heard.next)
@@ -53,7 +53,7 @@ func (u *Unions) clusterFor(ctx context.Context, regions []string) (string, erro
 			err = heard.failure
 		}
 		if err == nil {
-			err = u.amend(ctx, union.Name, func(now *catalog.Union) { now.Suspended = false })
+			err = u.updateCluster(ctx, union.Name, func(now *catalog.Union) { now.Suspended = false })
 		}
 		switch {
 		case err == nil:
@@ -65,8 +65,8 @@ func (u *Unions) clusterFor(ctx context.Context, regions []string) (string, erro
 	}
 }
 
-// enrol merges what is known of a cluster into the region's record, which it creates if necessary.
-func (u *Unions) enrol(ctx context.Context, r *pb.JoinRequest) (*catalog.Union, error) {
+// registerCluster merges what is known of a cluster into the region's record, which it creates if necessary.
+func (u *Unions) registerCluster(ctx context.Context, r *pb.JoinRequest) (*catalog.Union, error) {
 	name, self := generationName(r.Regions, r.GetGeneration()), u.options.Region
 	var union *catalog.Union
 	err := u.options.Home.Catalog().Update(ctx, func(t *catalog.Txn) error {
@@ -88,7 +88,7 @@ func (u *Unions) enrol(ctx context.Context, r *pb.JoinRequest) (*catalog.Union, 
 		}
 		if !union.Founded && s.Region.Level >= command.SeventhLevel {
 			// A founder starts only when it knows the others, so this region has lost its earlier record.
-			union.Rejoining = r.Founded && len(union.Founders) < size
+			union.Rejoining = r.Founded && len(union.Founders) < regionsPerCluster
 			union.Aborting = !r.Founded && (union.Aborting || r.Abort)
 		}
 		union.Founded = union.Founded || r.Founded
@@ -115,8 +115,8 @@ func (u *Unions) chooseFounder(s *catalog.State) cluster.NodeID {
 	return u.options.Home.ID()
 }
 
-// amend changes the region's record of a cluster, unless that is retired.
-func (u *Unions) amend(ctx context.Context, name string, change func(*catalog.Union)) error {
+// updateCluster changes the region's record of a cluster, unless that is retired.
+func (u *Unions) updateCluster(ctx context.Context, name string, change func(*catalog.Union)) error {
 	return u.options.Home.Catalog().Update(ctx, func(t *catalog.Txn) error {
 		if known := clusterRecord(t.State(), name); known != nil && !known.Retired {
 			now := known.Clone()
@@ -128,8 +128,8 @@ func (u *Unions) amend(ctx context.Context, name string, change func(*catalog.Un
 	})
 }
 
-// survey sums up the other regions' replies to Join.
-type survey struct {
+// joinReplies sums up the other regions' replies to Join.
+type joinReplies struct {
 	// These count regions.
 	answered, aborting, rejoining, unused int
 	// failure is why regions did not answer.
@@ -139,9 +139,9 @@ type survey struct {
 }
 
 // quorumLost reports whether both other regions have lost their peers.
-func (s survey) quorumLost() bool { return s.rejoining == size-1 }
+func (s joinReplies) quorumLost() bool { return s.rejoining == regionsPerCluster-1 }
 
-func (s *survey) add(reply *pb.JoinReply) {
+func (s *joinReplies) add(reply *pb.JoinReply) {
 	s.answered++
 	if reply.Aborting {
 		s.aborting++
@@ -154,9 +154,9 @@ func (s *survey) add(reply *pb.JoinReply) {
 	}
 }
 
-// convene exchanges the state of a cluster with the other regions and records the result. It
+// syncClusterState exchanges the state of a cluster with the other regions and records the result. It
 // returns errRetired if the cluster has ended.
-func (u *Unions) convene(ctx context.Context, union *catalog.Union) (survey, error) {
+func (u *Unions) syncClusterState(ctx context.Context, union *catalog.Union) (joinReplies, error) {
 	r := &pb.JoinRequest{
 		Cluster: u.options.Cluster, Union: union.Name, Regions: union.Regions, Generation: &union.Generation,
 		Founders: map[string]string{}, Founded: union.Founded, Abort: union.Aborting,
@@ -165,8 +165,8 @@ func (u *Unions) convene(ctx context.Context, union *catalog.Union) (survey, err
 		r.Founders[region] = string(founder)
 	}
 	learned := &pb.JoinRequest{Regions: union.Regions, Generation: &union.Generation, Founders: map[string]string{}}
-	var heard survey
-	end := func(forced bool) (survey, error) {
+	var heard joinReplies
+	end := func(forced bool) (joinReplies, error) {
 		if err := u.recordRetired(ctx, union.Name, forced); err != nil {
 			return heard, err
 		}
@@ -188,15 +188,15 @@ func (u *Unions) convene(ctx context.Context, union *catalog.Union) (survey, err
 			learned.Founders[region], learned.Founded = reply.Founder, learned.Founded || reply.Founded
 		}
 	}
-	if union.Aborting && heard.aborting == size-1 || union.Suspended && heard.quorumLost() {
+	if union.Aborting && heard.aborting == regionsPerCluster-1 || union.Suspended && heard.quorumLost() {
 		return end(false)
 	}
-	_, err := u.enrol(ctx, learned)
+	_, err := u.registerCluster(ctx, learned)
 	return heard, err
 }
 
 func (u *Unions) callJoin(ctx context.Context, region string, r *pb.JoinRequest) (*pb.JoinReply, error) {
-	client, err := u.roads.to(place{region: region})
+	client, err := u.pool.clientFor(nodeAddress{region: region})
 	if err != nil {
 		return nil, err
 	}
@@ -215,17 +215,17 @@ func (s service) Join(ctx context.Context, r *pb.JoinRequest) (*pb.JoinReply, er
 	if r.Cluster != o.Cluster {
 		return nil, status.Errorf(codes.FailedPrecondition, "this is a region of cluster %q, not of %q", o.Cluster, r.Cluster)
 	}
-	if r.Union != generationName(r.Regions, r.GetGeneration()) || !slices.Contains(r.Regions, o.Region) || !s.unions.knows(r.Regions) {
+	if r.Union != generationName(r.Regions, r.GetGeneration()) || !slices.Contains(r.Regions, o.Region) || !s.unions.validRegions(r.Regions) {
 		return nil, status.Errorf(codes.FailedPrecondition, "region %s cannot form a multi-region cluster with %v: check --remotes", o.Region, r.Regions)
 	}
-	if err := certified(ctx, o.Region, r.Regions); err != nil {
+	if err := authorizeRegion(ctx, o.Region, r.Regions); err != nil {
 		return nil, err
 	}
 	// The caller may retire the cluster because of the reply.
 	if err := o.Home.Catalog().Refresh(ctx); err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
-	union, err := s.unions.enrol(ctx, r)
+	union, err := s.unions.registerCluster(ctx, r)
 	state := o.Home.Catalog().State()
 	switch {
 	case errors.Is(err, errRetired) && r.Generation == nil:
@@ -246,12 +246,12 @@ func (s service) Join(ctx context.Context, r *pb.JoinRequest) (*pb.JoinReply, er
 
 // completeJoin records that this region has a node in a bootstrapped cluster. It reports whether
 // the embedded node may be used.
-func (u *Unions) completeJoin(ctx context.Context, l *lent) bool {
+func (u *Unions) completeJoin(ctx context.Context, l *embeddedNode) bool {
 	ctx, cancel := context.WithTimeout(ctx, jobTimeout)
 	defer cancel()
 	usable := false
-	err := u.amend(ctx, l.name, func(now *catalog.Union) {
-		now.Founded = now.Founded || !now.Aborting && len(l.node.Catalog().State().Nodes) >= size
+	err := u.updateCluster(ctx, l.name, func(now *catalog.Union) {
+		now.Founded = now.Founded || !now.Aborting && len(l.node.Catalog().State().Nodes) >= regionsPerCluster
 		now.Rejoining, usable = false, now.Founded
 	})
 	return err == nil && usable

@@ -17,28 +17,28 @@ import (
 	"github.com/roundtabledb/roundtable/replication/link"
 )
 
-// place is a node of a region. Its text, the node's name, @ and the region's, is the node's name
-// and address in a union.
-type place struct {
+// nodeAddress identifies a node of a region. Its string form, NODE@REGION, is the name and
+// address of its embedded nodes.
+type nodeAddress struct {
 	node   cluster.NodeID
 	region string
 }
 
-func (p place) String() string { return string(p.node) + "@" + p.region }
+func (p nodeAddress) String() string { return string(p.node) + "@" + p.region }
 
-func placeOf(name string) (place, error) {
+func parseNodeAddress(name string) (nodeAddress, error) {
 	at := strings.LastIndexByte(name, '@')
 	if at <= 0 || at == len(name)-1 {
-		return place{}, fmt.Errorf("invalid embedded node name %q: expected NODE@REGION", name)
+		return nodeAddress{}, fmt.Errorf("invalid embedded node name %q: expected NODE@REGION", name)
 	}
-	return place{cluster.NodeID(name[:at]), name[at+1:]}, nil
+	return nodeAddress{cluster.NodeID(name[:at]), name[at+1:]}, nil
 }
 
 // addressTimeout is how long one address of a region is tried.
 const addressTimeout = 3 * time.Second
 
-// roads lead from this node to the others of its region, and to other regions.
-type roads struct {
+// connPool holds gRPC connections to the other nodes of this region and to remote regions.
+type connPool struct {
 	options *Options
 	// watchers are the health checks of the connections to other regions.
 	watchers sync.WaitGroup
@@ -51,17 +51,18 @@ type roads struct {
 	}
 }
 
-func newRoads(o *Options) *roads {
-	r := &roads{options: o}
+func newConnPool(o *Options) *connPool {
+	r := &connPool{options: o}
 	r.mu.conns = map[string]*grpc.ClientConn{}
 	r.mu.dials = map[string]int{}
 	return r
 }
 
-// to is the service that knows a node: its own, or that of any node of its region.
-func (r *roads) to(p place) (pb.UnionClient, error) {
+// clientFor returns a client that reaches a node: directly in this region, otherwise through any
+// node of its region.
+func (r *connPool) clientFor(p nodeAddress) (pb.UnionClient, error) {
 	if p.region != r.options.Region {
-		return r.client("@"+p.region, func(ctx context.Context, _ string) (net.Conn, error) { return r.across(ctx, p.region) })
+		return r.client("@"+p.region, func(ctx context.Context, _ string) (net.Conn, error) { return r.dialRegion(ctx, p.region) })
 	}
 	return r.client(p.String(), func(ctx context.Context, _ string) (net.Conn, error) {
 		address, ok := r.options.Home.AddressOf(p.node)
@@ -72,7 +73,7 @@ func (r *roads) to(p place) (pb.UnionClient, error) {
 	})
 }
 
-func (r *roads) client(name string, dial func(context.Context, string) (net.Conn, error)) (pb.UnionClient, error) {
+func (r *connPool) client(name string, dial func(context.Context, string) (net.Conn, error)) (pb.UnionClient, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.closed {
@@ -90,8 +91,8 @@ func (r *roads) client(name string, dial func(context.Context, string) (net.Conn
 	return pb.NewUnionClient(conn), nil
 }
 
-// across connects to the first node of a region that answers.
-func (r *roads) across(ctx context.Context, region string) (net.Conn, error) {
+// dialRegion connects to the first node of a region that answers.
+func (r *connPool) dialRegion(ctx context.Context, region string) (net.Conn, error) {
 	addresses := r.options.Remotes[region]
 	if len(addresses) == 0 {
 		return nil, fmt.Errorf("region %q is not configured in --remotes", region)
@@ -111,14 +112,14 @@ func (r *roads) across(ctx context.Context, region string) (net.Conn, error) {
 }
 
 // nextDial rotates through a region's addresses, so that a node that has just failed is tried last.
-func (r *roads) nextDial(region string) int {
+func (r *connPool) nextDial(region string) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.dials[region]++
 	return r.mu.dials[region] - 1
 }
 
-func (r *roads) close() {
+func (r *connPool) close() {
 	r.mu.Lock()
 	r.mu.closed = true
 	conns := r.mu.conns

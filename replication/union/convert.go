@@ -103,7 +103,7 @@ func (u *Unions) convert(ctx context.Context, t *catalog.Table, j *tableJob) err
 }
 
 // clusterRecord reads the latest record of a table from its cluster. It is nil if there is none.
-func (u *Unions) clusterRecord(ctx context.Context, t *catalog.Table) (*lent, *catalog.Table, error) {
+func (u *Unions) clusterRecord(ctx context.Context, t *catalog.Table) (*embeddedNode, *catalog.Table, error) {
 	l := u.running(t.Strong.Union)
 	if l == nil || !l.ready.Load() {
 		err := fmt.Errorf("the multi-region cluster of %v has not started", regionsOf(t.Strong))
@@ -184,10 +184,10 @@ func (u *Unions) commitConversion(ctx context.Context, t *catalog.Table, timeout
 	case there.Status == catalog.Creating:
 		return errNoLeaders
 	}
-	if err := u.tell(ctx, t, there, l); err != nil {
+	if err := u.publishReplica(ctx, t, there, l); err != nil {
 		return err
 	}
-	return u.follow(ctx, t, l)
+	return u.syncFromCluster(ctx, t, l)
 }
 
 // stepConversion changes the region's catalog, unless the conversion has moved on from t.
@@ -202,21 +202,21 @@ func (u *Unions) stepConversion(ctx context.Context, t *catalog.Table, step func
 }
 
 // create enters a table of this region into the multi-region cluster.
-func (u *Unions) create(ctx context.Context, t *catalog.Table, l *lent) error {
+func (u *Unions) create(ctx context.Context, t *catalog.Table, l *embeddedNode) error {
 	if err := nameFree(l, t); err != nil {
 		return err
 	}
 	if l.node.Catalog().State().Region.Level < command.SixthLevel {
 		return waitError{errors.New("not all regions have joined the multi-region cluster")}
 	}
-	there := common(&t.Table)
+	there := sharedFields(&t.Table)
 	there.ID = t.Strong.ID
 	_, err := l.node.EnterTable(ctx, &catalog.Table{Table: there, Strong: t.Strong.Clone(), Epoch: t.Epoch})
 	return err
 }
 
 // nameFree checks that no other table holds t's name in the multi-region cluster.
-func nameFree(l *lent, t *catalog.Table) error {
+func nameFree(l *embeddedNode, t *catalog.Table) error {
 	holder := l.node.Catalog().State().Tables[t.Name]
 	switch {
 	case holder == nil || holder.ID == t.Strong.ID:
@@ -275,11 +275,11 @@ func (u *Unions) replicasReady(there *catalog.Table) error {
 
 // nodesJoined checks that each live node of this region has the current catalog and has joined the
 // multi-region cluster, so that all of them serve a table once it is ACTIVE.
-func (u *Unions) nodesJoined(ctx context.Context, l *lent) error {
+func (u *Unions) nodesJoined(ctx context.Context, l *embeddedNode) error {
 	revision := u.options.Home.Catalog().State().Revision
 	joined := l.node.RegionStatus(ctx)
 	for _, n := range u.options.Home.RegionStatus(ctx) {
-		address := place{n.ID, u.options.Region}.String()
+		address := nodeAddress{n.ID, u.options.Region}.String()
 		switch {
 		case !n.Reachable:
 		case n.Catalog < revision:

@@ -18,12 +18,12 @@ import (
 	"github.com/roundtabledb/roundtable/storage/engine"
 )
 
-// lent is an embedded node: this process's member of a multi-region cluster.
-type lent struct {
-	name   string // of the cluster
-	node   *node.Node
-	door   *door
-	gossip *member.Carried
+// embeddedNode is an embedded node: this process's member of a multi-region cluster.
+type embeddedNode struct {
+	name     string // of the cluster
+	node     *node.Node
+	listener *tunnelListener
+	gossip   *member.Carried
 	// ready is set once the node has joined and the cluster is bootstrapped.
 	ready atomic.Bool
 	// ctx ends when the node has to stop, with the reason as its cause.
@@ -44,7 +44,7 @@ const (
 	// An embedded node is configured with a part of its host's memory budget, and at least the
 	// engine's minimum. shareResources then fits all nodes into the host's budget.
 	memoryShare = 4
-	leastMemory = 32 << 20
+	minMemory   = 32 << 20
 
 	maxJoinBackoff = 30 * time.Second
 )
@@ -77,9 +77,9 @@ func (u *Unions) supervise() {
 	}
 }
 
-// awaitChange waits for either channel, for at most lookEvery.
+// awaitChange waits for either channel, for at most pollInterval.
 func awaitChange(ctx context.Context, a, b <-chan struct{}) {
-	timer := time.NewTimer(lookEvery)
+	timer := time.NewTimer(pollInterval)
 	defer timer.Stop()
 	select {
 	case <-a:
@@ -90,19 +90,19 @@ func awaitChange(ctx context.Context, a, b <-chan struct{}) {
 }
 
 // reap closes an embedded node that has failed, or whose cluster is no longer active.
-func (u *Unions) reap(s *catalog.State, l *lent) {
+func (u *Unions) reap(s *catalog.State, l *embeddedNode) {
 	switch cause := context.Cause(l.ctx); {
 	case s.InactiveUnions[l.name] != nil || isRetired(s, l.name):
-		u.withdraw(l)
+		u.closeEmbedded(l)
 		u.options.Logger.Info("stopped the embedded node of an unused multi-region cluster", "cluster", l.name, "retired", isRetired(s, l.name))
 	case node.IsRemoved(cause):
-		u.withdraw(l)
+		u.closeEmbedded(l)
 		u.options.Logger.Info("stopped an embedded node that was removed from its cluster", "cluster", l.name)
 		if err := u.removeDir(l.name); err != nil {
 			u.backOff(l.name, err)
 		}
 	case cause != nil:
-		u.withdraw(l)
+		u.closeEmbedded(l)
 		u.backOff(l.name, cause)
 	}
 }
@@ -112,7 +112,7 @@ func (u *Unions) join(union *catalog.Union) {
 	if !u.applyRecovery(union) || u.running(union.Name) != nil || !u.mayOpen(union) {
 		return
 	}
-	l := &lent{name: union.Name, done: make(chan struct{})}
+	l := &embeddedNode{name: union.Name, done: make(chan struct{})}
 	l.ctx, l.stop = context.WithCancelCause(u.ctx)
 	var err error
 	if l.node, err = node.New(u.embeddedConfig(union, l)); err != nil {
@@ -121,7 +121,7 @@ func (u *Unions) join(union *catalog.Union) {
 		return
 	}
 	u.mu.Lock()
-	u.mu.lent[l.name] = l
+	u.mu.embedded[l.name] = l
 	u.mu.Unlock()
 	u.shareResources()
 	u.run(func() { u.start(l) })
@@ -130,7 +130,7 @@ func (u *Unions) join(union *catalog.Union) {
 // mayOpen reports whether this process should open its embedded node now.
 func (u *Unions) mayOpen(union *catalog.Union) bool {
 	home := u.options.Home
-	founder := len(union.Founders) == size && union.Founders[u.options.Region] == home.ID()
+	founder := len(union.Founders) == regionsPerCluster && union.Founders[u.options.Region] == home.ID()
 	if u.active.Err() != nil || !union.Founded && !founder || time.Now().Before(u.lastFailure(union.Name).retry) {
 		return false
 	}
@@ -157,20 +157,20 @@ func (u *Unions) mayOpen(union *catalog.Union) bool {
 
 // embeddedConfig derives the configuration of an embedded node from its host's, and gives l its
 // listener and gossip transport.
-func (u *Unions) embeddedConfig(union *catalog.Union, l *lent) node.Config {
-	self := place{u.options.Home.ID(), u.options.Region}.String()
-	l.door, l.gossip = newDoor(self), member.NewCarried(self, carrier{u, union.Name, self})
+func (u *Unions) embeddedConfig(union *catalog.Union, l *embeddedNode) node.Config {
+	self := nodeAddress{u.options.Home.ID(), u.options.Region}.String()
+	l.listener, l.gossip = newTunnelListener(self), member.NewCarried(self, gossipTunnel{u, union.Name, self})
 	c := u.options.Like
 	c.ID, c.Lent, c.Region, c.Zone = cluster.NodeID(self), true, union.Name, u.options.Region
 	c.Dir = u.dirOf(union.Name)
-	c.MemoryBudget = max(c.MemoryBudget/memoryShare, leastMemory)
+	c.MemoryBudget = max(c.MemoryBudget/memoryShare, minMemory)
 	c.Group.CrossRegion = true
-	c.LogCacheBytes = cmp.Or(c.LogCacheBytes, leastMemory) / memoryShare
-	c.Listener, c.Address, c.Peers, c.ServerOptions = l.door, self, nil, nil
+	c.LogCacheBytes = cmp.Or(c.LogCacheBytes, minMemory) / memoryShare
+	c.Listener, c.Address, c.Peers, c.ServerOptions = l.listener, self, nil, nil
 	c.Dial = func(ctx context.Context, address string) (net.Conn, error) {
 		return u.dial(ctx, &pb.Way{Union: union.Name, From: self, To: address})
 	}
-	c.Gossip, c.Expect, c.JoinOnly = &node.Gossip{Transport: l.gossip, Seeds: u.seeds(union, l)}, size, union.Founded
+	c.Gossip, c.Expect, c.JoinOnly = &node.Gossip{Transport: l.gossip, Seeds: u.seeds(union, l)}, regionsPerCluster, union.Founded
 	c.Logger, c.LogFS, c.Tap = u.options.Logger, nil, nil
 	c.Fatal = func(err error) {
 		// A refusal by the cluster concerns this node alone. A failing disk is the host's too.
@@ -187,7 +187,7 @@ func (u *Unions) embeddedConfig(union *catalog.Union, l *lent) node.Config {
 }
 
 // start joins the cluster, and then signals each change of its catalog.
-func (u *Unions) start(l *lent) {
+func (u *Unions) start(l *embeddedNode) {
 	defer close(l.done)
 	if err := l.node.Start(l.ctx); err != nil {
 		l.stop(err)
@@ -212,16 +212,16 @@ func (u *Unions) start(l *lent) {
 }
 
 // close stops the node. Node.Close must not run concurrently with Node.Start.
-func (l *lent) close() error {
+func (l *embeddedNode) close() error {
 	l.stop(nil)
 	<-l.done
 	return l.node.Close()
 }
 
-// withdraw closes an embedded node. Only the goroutine of supervise may call it.
-func (u *Unions) withdraw(l *lent) {
+// closeEmbedded closes an embedded node. Only the goroutine of supervise may call it.
+func (u *Unions) closeEmbedded(l *embeddedNode) {
 	u.mu.Lock()
-	delete(u.mu.lent, l.name)
+	delete(u.mu.embedded, l.name)
 	if l.ready.Load() {
 		delete(u.mu.failures, l.name)
 	}
@@ -251,7 +251,7 @@ func (u *Unions) lastFailure(name string) joinFailure {
 
 // backOff records why an embedded node failed, and delays the next attempt.
 func (u *Unions) backOff(name string, err error) {
-	wait := min(max(2*u.lastFailure(name).backoff, lookEvery), maxJoinBackoff)
+	wait := min(max(2*u.lastFailure(name).backoff, pollInterval), maxJoinBackoff)
 	u.options.Logger.Error("embedded node failed to open or join", "cluster", name, "retry_in", wait, "error", err)
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -45,7 +45,7 @@ func (u *Unions) sealEmpty(ctx context.Context, t *catalog.Table) error {
 }
 
 func (u *Unions) checkEmpty(ctx context.Context, t *catalog.Table) error {
-	err := u.vacant(ctx, t)
+	err := u.requireEmpty(ctx, t)
 	if storage.KindOf(err) == storage.Validation {
 		return abortError{err}
 	}

@@ -17,15 +17,15 @@ const anyNode cluster.NodeID = "*"
 
 // seeds lists the gossip seeds of an embedded node. The founders are for the bootstrap, and for
 // regions whose version does not resolve anyNode.
-func (u *Unions) seeds(union *catalog.Union, l *lent) []string {
+func (u *Unions) seeds(union *catalog.Union, l *embeddedNode) []string {
 	var regions, founders []string
 	for _, region := range union.Regions {
 		if recovered(union) && region != u.options.Region {
 			continue
 		}
-		regions = append(regions, l.gossip.Seed(place{anyNode, region}.String()))
+		regions = append(regions, l.gossip.Seed(nodeAddress{anyNode, region}.String()))
 		if founder := union.Founders[region]; founder != "" && region != u.options.Region {
-			founders = append(founders, l.gossip.Seed(place{founder, region}.String()))
+			founders = append(founders, l.gossip.Seed(nodeAddress{founder, region}.String()))
 		}
 	}
 	if recovered(union) {
@@ -41,8 +41,8 @@ func (u *Unions) seeds(union *catalog.Union, l *lent) []string {
 // resolveSeed replaces this region's anyNode in a way: by this node if it has joined the cluster,
 // and otherwise by a random one, so that retries reach a member.
 func (u *Unions) resolveSeed(way *pb.Way) {
-	self := place{u.options.Home.ID(), u.options.Region}
-	if way.GetTo() != (place{anyNode, self.region}).String() {
+	self := nodeAddress{u.options.Home.ID(), u.options.Region}
+	if way.GetTo() != (nodeAddress{anyNode, self.region}).String() {
 		return
 	}
 	way.To = self.String()
@@ -50,53 +50,53 @@ func (u *Unions) resolveSeed(way *pb.Way) {
 		return
 	}
 	others := slices.DeleteFunc(u.options.Home.Catalog().State().NodeIDs(), func(id cluster.NodeID) bool {
-		return place{id, self.region}.String() == way.From
+		return nodeAddress{id, self.region}.String() == way.From
 	})
 	if len(others) > 0 {
-		way.To = place{others[rand.IntN(len(others))], self.region}.String()
+		way.To = nodeAddress{others[rand.IntN(len(others))], self.region}.String()
 	}
 }
 
-// carrier carries the gossip of one union.
-type carrier struct {
+// gossipTunnel carries the gossip of one multi-region cluster.
+type gossipTunnel struct {
 	unions      *Unions
 	union, self string
 }
 
 const (
-	// maxTelling bounds the packets of gossip that are on their way, which take tellTimeout at most.
-	maxTelling  = 64
-	tellTimeout = 2 * time.Second
+	// maxGossipInFlight bounds the packets of gossip that are on their way, which take tellTimeout at most.
+	maxGossipInFlight = 64
+	tellTimeout       = 2 * time.Second
 )
 
-func (c carrier) way(to string) *pb.Way { return &pb.Way{Union: c.union, From: c.self, To: to} }
+func (c gossipTunnel) way(to string) *pb.Way { return &pb.Way{Union: c.union, From: c.self, To: to} }
 
 // Tell implements member.Carrier.
-func (c carrier) Tell(to string, packet []byte) {
+func (c gossipTunnel) Tell(to string, packet []byte) {
 	u := c.unions
 	select {
-	case u.telling <- struct{}{}:
+	case u.gossipSlots <- struct{}{}:
 	default:
 		return
 	}
 	if !u.run(func() {
-		defer func() { <-u.telling }()
+		defer func() { <-u.gossipSlots }()
 		ctx, cancel := context.WithTimeout(u.ctx, tellTimeout)
 		defer cancel()
-		at, err := placeOf(to)
+		at, err := parseNodeAddress(to)
 		if err != nil {
 			return
 		}
-		if client, err := u.roads.to(at); err == nil {
+		if client, err := u.pool.clientFor(at); err == nil {
 			_, _ = client.Tell(ctx, &pb.Packet{Way: c.way(to), Data: packet})
 		}
 	}) {
-		<-u.telling
+		<-u.gossipSlots
 	}
 }
 
 // Dial implements member.Carrier.
-func (c carrier) Dial(ctx context.Context, to string) (net.Conn, error) {
+func (c gossipTunnel) Dial(ctx context.Context, to string) (net.Conn, error) {
 	way := c.way(to)
 	way.Gossip = true
 	if c.unions.resolveSeed(way); way.To == c.self {

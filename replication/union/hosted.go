@@ -32,7 +32,7 @@ func (u *Unions) Clusters() hosted.List {
 type multiRegion struct {
 	unions   *Unions
 	record   *catalog.Union
-	embedded *lent // nil while it is not running
+	embedded *embeddedNode // nil while it is not running
 }
 
 func (c multiRegion) Name() string      { return c.record.Name }
@@ -46,7 +46,7 @@ func (c multiRegion) Node() *node.Node {
 }
 
 func (c multiRegion) MemberID(host cluster.NodeID) cluster.NodeID {
-	return cluster.NodeID(place{host, c.unions.options.Region}.String())
+	return cluster.NodeID(nodeAddress{host, c.unions.options.Region}.String())
 }
 
 func (c multiRegion) Drain(ctx context.Context) error {
@@ -101,7 +101,7 @@ func (c multiRegion) inUse() bool {
 
 // syncDepartures extends drain and remove to the embedded nodes while this node is the coordinator.
 func (u *Unions) syncDepartures() {
-	ticker := time.NewTicker(lookEvery)
+	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
 	for {
 		select {

@@ -32,7 +32,7 @@ type tableJob struct {
 // tableJobs is keyed by table ID: that in the multi-region cluster, if there is one.
 type tableJobs map[string]*tableJob
 
-// runTableJobs starts the jobs whenever a catalog changes, and every lookEvery.
+// runTableJobs starts the jobs whenever a catalog changes, and every pollInterval.
 func (u *Unions) runTableJobs() {
 	jobs := tableJobs{}
 	for u.ctx.Err() == nil {
@@ -44,13 +44,13 @@ func (u *Unions) runTableJobs() {
 		maps.DeleteFunc(jobs, func(_ string, j *tableJob) bool { return !j.wanted && !j.running.Load() })
 		// A round costs more the more tables there are, so changes are batched accordingly.
 		select {
-		case <-time.After(min(time.Duration(len(jobs))*pausePerJob, lookEvery)):
+		case <-time.After(min(time.Duration(len(jobs))*pausePerJob, pollInterval)):
 		case <-u.ctx.Done():
 		}
 		select {
 		case <-changed:
-		case <-u.news:
-		case <-time.After(lookEvery):
+		case <-u.catalogChanged:
+		case <-time.After(pollInterval):
 		case <-u.ctx.Done():
 		}
 	}
@@ -83,7 +83,7 @@ func (u *Unions) scheduleTables(jobs tableJobs) {
 		}
 		for _, there := range l.node.Catalog().State().Tables {
 			if there.Strong != nil && there.Status != catalog.Deleting && !here[there.ID] && slices.Contains(there.Strong.Regions, u.options.Region) {
-				start(there.ID, there.Name, func(ctx context.Context, _ *tableJob) error { return u.receive(ctx, there, l) })
+				start(there.ID, there.Name, func(ctx context.Context, _ *tableJob) error { return u.adoptTable(ctx, there, l) })
 			}
 		}
 	}
@@ -119,7 +119,7 @@ func (u *Unions) reconcileTable(ctx context.Context, t *catalog.Table, j *tableJ
 		return u.convert(ctx, t, j)
 	}
 	if l := u.running(t.Strong.Union); l != nil && l.ready.Load() && t.Status != catalog.Deleting {
-		return u.attune(ctx, t, l, j)
+		return u.reconcileReplica(ctx, t, l, j)
 	}
 	return nil
 }

@@ -43,7 +43,7 @@ func (c *watchedConn) Close() error {
 }
 
 // watch takes over a new connection to a region, and closes it when the other end goes silent.
-func (r *roads) watch(region string, conn net.Conn) (net.Conn, error) {
+func (r *connPool) watch(region string, conn net.Conn) (net.Conn, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.closed {
@@ -56,7 +56,7 @@ func (r *roads) watch(region string, conn net.Conn) (net.Conn, error) {
 	return c, nil
 }
 
-func (r *roads) keepalive(ctx context.Context, region string, c *watchedConn) {
+func (r *connPool) keepalive(ctx context.Context, region string, c *watchedConn) {
 	for misses := 0; misses < keepaliveMisses; {
 		select {
 		case <-time.After(keepaliveInterval):
@@ -74,10 +74,10 @@ func (r *roads) keepalive(ctx context.Context, region string, c *watchedConn) {
 }
 
 // probe provokes a response: nodes of every version reject an empty packet at once.
-func (r *roads) probe(ctx context.Context, region string) {
+func (r *connPool) probe(ctx context.Context, region string) {
 	ctx, cancel := context.WithTimeout(ctx, keepaliveMisses*keepaliveInterval)
 	defer cancel()
-	if client, err := r.to(place{region: region}); err == nil {
+	if client, err := r.clientFor(nodeAddress{region: region}); err == nil {
 		_, _ = client.Tell(ctx, new(pb.Packet))
 	}
 }

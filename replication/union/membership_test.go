@@ -119,10 +119,10 @@ func TestMembershipEndsWithShutdown(t *testing.T) {
 		before := a.opened.Load() + c.opened.Load()
 
 		// An embedded node that is slow to close must not be taken for one that has yet to open.
-		slow := &lent{name: "slow", node: a.all()[0].node, ctx: t.Context(), done: a.all()[0].done}
+		slow := &embeddedNode{name: "slow", node: a.all()[0].node, ctx: t.Context(), done: a.all()[0].done}
 		slow.stop = func(error) { time.Sleep(10 * time.Second); a.cancel() }
 		a.mu.Lock()
-		a.mu.lent[slow.name] = slow
+		a.mu.embedded[slow.name] = slow
 		a.mu.Unlock()
 		f.stop(a)
 		if n := a.opened.Load() + c.opened.Load() - before; n > 0 {

@@ -44,7 +44,7 @@ func (u *Unions) lastReplica(s *catalog.Strong) bool {
 }
 
 // canMove reports whether every node of the region and of the cluster supports moves.
-func (u *Unions) canMove(l *lent) bool {
+func (u *Unions) canMove(l *embeddedNode) bool {
 	return min(u.options.Home.Catalog().State().Region.Level, l.node.Catalog().State().Region.Level) >= command.SeventhLevel
 }
 
@@ -67,7 +67,7 @@ func (u *Unions) lostDuringMove(there *catalog.Table) bool {
 
 // mayFollow reports whether the region may copy the cluster's record. It must not adopt another
 // region's move, nor show a table as regional just before its own move begins.
-func (u *Unions) mayFollow(there *catalog.Table, l *lent) bool {
+func (u *Unions) mayFollow(there *catalog.Table, l *embeddedNode) bool {
 	if m := there.Moving(); m != nil {
 		return m.Region == u.options.Region
 	}
@@ -76,11 +76,11 @@ func (u *Unions) mayFollow(there *catalog.Table, l *lent) bool {
 
 // showDeletion returns once the region's record shows that the other replicas were deleted, so
 // that the client cannot mistake the earlier ACTIVE for the end of the move.
-func (u *Unions) showDeletion(ctx context.Context, t *catalog.Table, l *lent) error {
-	if err := u.follow(ctx, t, l); err != nil {
+func (u *Unions) showDeletion(ctx context.Context, t *catalog.Table, l *embeddedNode) error {
+	if err := u.syncFromCluster(ctx, t, l); err != nil {
 		return err
 	}
-	// follow yields to a concurrent change. The coordinator then repeats it.
+	// syncFromCluster yields to a concurrent change. The coordinator then repeats it.
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	_, err := u.options.Home.Catalog().Await(ctx, func(s *catalog.State) bool {
@@ -138,7 +138,7 @@ func (u *Unions) runMoves() {
 		}
 		select {
 		case <-changed:
-		case <-time.After(lookEvery):
+		case <-time.After(pollInterval):
 		case <-u.ctx.Done():
 		}
 	}
@@ -160,7 +160,7 @@ func (u *Unions) moveHome(ctx context.Context, id string, slots chan struct{}) {
 			}
 		}
 		select {
-		case <-time.After(lookEvery):
+		case <-time.After(pollInterval):
 		case <-ctx.Done():
 		}
 	}
@@ -201,7 +201,7 @@ func (u *Unions) moveStep(ctx context.Context, t *catalog.Table, slots chan stru
 }
 
 // beginMove marks a table that lost its replicas under an earlier release or by forced recovery.
-func (u *Unions) beginMove(ctx context.Context, t, there *catalog.Table, l *lent) error {
+func (u *Unions) beginMove(ctx context.Context, t, there *catalog.Table, l *embeddedNode) error {
 	ctx, cancel := context.WithTimeout(ctx, jobTimeout)
 	defer cancel()
 	_, err := l.node.UpdateTable(ctx, there.Name, func(now *catalog.Table) error {
@@ -216,7 +216,7 @@ func (u *Unions) beginMove(ctx context.Context, t, there *catalog.Table, l *lent
 	if err != nil {
 		return err
 	}
-	return u.follow(ctx, t, l)
+	return u.syncFromCluster(ctx, t, l)
 }
 
 // updateMove changes the region's record if the move is still in the state that t shows. So a
@@ -242,7 +242,7 @@ func (u *Unions) reportMove(ctx context.Context, t *catalog.Table, change func(*
 }
 
 // newAttempt replaces the table's partitions in the region with empty ones.
-func (u *Unions) newAttempt(ctx context.Context, t *catalog.Table, l *lent) error {
+func (u *Unions) newAttempt(ctx context.Context, t *catalog.Table, l *embeddedNode) error {
 	ctx, cancel := context.WithTimeout(ctx, jobTimeout)
 	defer cancel()
 	if err := l.node.Catalog().Refresh(ctx); err != nil {
@@ -262,7 +262,7 @@ func (u *Unions) newAttempt(ctx context.Context, t *catalog.Table, l *lent) erro
 	})
 }
 
-func (u *Unions) copyHome(ctx context.Context, t, there *catalog.Table, l *lent) error {
+func (u *Unions) copyHome(ctx context.Context, t, there *catalog.Table, l *embeddedNode) error {
 	if len(t.Partitions) != len(there.Partitions) {
 		return relocate.ErrRestart
 	}
@@ -311,7 +311,7 @@ func (u *Unions) completeMove(ctx context.Context, t *catalog.Table) error {
 func (u *Unions) releaseCopy(ctx context.Context, t *catalog.Table) error {
 	l := u.running(t.Strong.Union)
 	if l == nil || !l.ready.Load() {
-		return nil // receive deletes the copy once the embedded node runs
+		return nil // adoptTable deletes the copy once the embedded node runs
 	}
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()

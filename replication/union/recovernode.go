@@ -116,13 +116,13 @@ func (u *Unions) takeInventory(union *catalog.Union, stop bool, inv *inventory) 
 		disk, err = l.node.Inventory()
 		for _, p := range l.node.Status().Peers {
 			// The link may work in one direction only, or --remotes may be incomplete.
-			if at, err := placeOf(string(p.Leader)); err == nil && at.region != u.options.Region && !recovered(union) {
+			if at, err := parseNodeAddress(string(p.Leader)); err == nil && at.region != u.options.Region && !recovered(union) {
 				inv.Alive = at.region
 			}
 		}
 		inv.Serving = l.ready.Load() && !slices.ContainsFunc(l.node.Status().Peers, func(p node.PeerStatus) bool { return p.Leader == "" })
 	} else {
-		disk, err = node.Inspect(u.embeddedConfig(union, new(lent)))
+		disk, err = node.Inspect(u.embeddedConfig(union, new(embeddedNode)))
 	}
 	if err != nil {
 		return err
@@ -136,7 +136,7 @@ func (u *Unions) takeInventory(union *catalog.Union, stop bool, inv *inventory) 
 
 func (u *Unions) stopEmbedded(name string) {
 	if l := u.running(name); l != nil {
-		u.withdraw(l)
+		u.closeEmbedded(l)
 	}
 }
 
@@ -165,7 +165,7 @@ func (u *Unions) whyLost(ctx context.Context, union *catalog.Union, region strin
 	if len(u.options.Remotes[region]) == 0 {
 		return "could not be checked, because it is not in --remotes"
 	}
-	client, err := u.roads.to(place{region: region})
+	client, err := u.pool.clientFor(nodeAddress{region: region})
 	if err != nil {
 		return fmt.Sprint("could not be checked: ", err)
 	}
@@ -197,7 +197,7 @@ func (u *Unions) applyRecovery(union *catalog.Union) bool {
 		return false
 	}
 	home := dependents(u.options.Home.Catalog().State(), name)
-	err := node.ApplyRecovery(u.active, u.embeddedConfig(union, new(lent)), plan, func(t *catalog.Txn) bool {
+	err := node.ApplyRecovery(u.active, u.embeddedConfig(union, new(embeddedNode)), plan, func(t *catalog.Txn) bool {
 		return restoreTable(t, home) || u.isolateTable(t, home, plan)
 	})
 	if err != nil {
@@ -226,7 +226,7 @@ func restoreTable(txn *catalog.Txn, home map[string]*catalog.Table) (changed boo
 			return true
 		}
 		// The cluster's table job makes it ACTIVE once every partition has its indexes and stream.
-		there = &catalog.Table{Table: common(&t.Table), Strong: t.Strong.Clone(), Epoch: t.Epoch, Status: catalog.Updating}
+		there = &catalog.Table{Table: sharedFields(&t.Table), Strong: t.Strong.Clone(), Epoch: t.Epoch, Status: catalog.Updating}
 		there.ID, there.CreatedMillis = id, t.CreatedMillis
 		txn.PutTable(there)
 		return true
@@ -243,7 +243,7 @@ func (u *Unions) isolateTable(txn *catalog.Txn, home map[string]*catalog.Table, 
 		}
 		t = t.Clone()
 		s, aborted := t.Strong, awaitsCommit(t.Strong, self)
-		// Without a record in the region, as at a witness, an empty Ready makes receive create one.
+		// Without a record in the region, as at a witness, an empty Ready makes adoptTable create one.
 		s.Regions, s.Witness, s.Ready, s.Protected, s.Move, t.ConversionError = []string{self}, "", nil, nil, nil, ""
 		if home[t.ID] != nil {
 			s.Ready = []string{self}

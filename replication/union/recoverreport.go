@@ -146,7 +146,7 @@ func Inspect(c node.Config, home *catalog.State) ([]Stored, error) {
 	for _, name := range slices.Sorted(maps.Keys(unions)) {
 		s := Stored{RecoveryReport: RecoveryReport{Region: c.Region, Cluster: name, Started: recovered(unions[name])}}
 		s.Others = slices.DeleteFunc(slices.Clone(unions[name].Regions), func(r string) bool { return r == c.Region })
-		embedded := node.Config{Dir: filepath.Join(dir, name), Lent: true, Keys: c.Keys, MemoryBudget: leastMemory, Logger: c.Logger}
+		embedded := node.Config{Dir: filepath.Join(dir, name), Lent: true, Keys: c.Keys, MemoryBudget: minMemory, Logger: c.Logger}
 		var inv *node.Inventory
 		if err := embedded.Identify(); err == nil {
 			inv, s.Err = node.Inspect(embedded)

@@ -57,7 +57,7 @@ func fenceError(res *command.Result, err error) error {
 
 // routed runs a request on a strong table where the table's items are.
 func routed[T any](ctx context.Context, s *Store, t *catalog.Table, do func(*router.Router, *catalog.Table) (T, error)) (out T, err error) {
-	r, there, err := s.at(t)
+	r, there, err := s.routerFor(t)
 	if err == nil {
 		if out, err = do(r, there); err == nil {
 			return out, nil
@@ -91,7 +91,7 @@ func (s *Store) redirectAll(ctx context.Context, cmds []router.TableCommand, out
 
 // clusterEvents reads stream records in a multi-region cluster. Releasing a moved table closes
 // its shards there, but they continue in the region, so a reader must not see them end.
-func (s *Store) clusterEvents(ctx context.Context, l *lent, table string, p *catalog.Partition, req dispatch.EventsRequest) (machine.Events, error) {
+func (s *Store) clusterEvents(ctx context.Context, l *embeddedNode, table string, p *catalog.Partition, req dispatch.EventsRequest) (machine.Events, error) {
 	events, err := l.node.Router().Events(ctx, p, req)
 	if n := len(events.Streams); err != nil || n == 0 || events.Streams[n-1].End == 0 {
 		return events, err

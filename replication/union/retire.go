@@ -117,10 +117,10 @@ func (u *Unions) review(ctx context.Context, union *catalog.Union, o *observatio
 		return nil
 	}
 	o.surveyed = time.Now()
-	var heard survey
+	var heard joinReplies
 	if !recovered(union) {
 		var err error
-		if heard, err = u.convene(ctx, union); err != nil {
+		if heard, err = u.syncClusterState(ctx, union); err != nil {
 			return err
 		}
 	}
@@ -131,7 +131,7 @@ func (u *Unions) review(ctx context.Context, union *catalog.Union, o *observatio
 	tables := tablesIn(s, union.Name)
 	partners := 1 // that make a quorum possible
 	if !union.Founded || union.Rejoining {
-		partners = size - 1
+		partners = regionsPerCluster - 1
 	}
 	quorum := recovered(union) || heard.answered-heard.rejoining >= partners
 	unused := len(tables) == 0 && heard.unused == heard.answered
@@ -140,23 +140,23 @@ func (u *Unions) review(ctx context.Context, union *catalog.Union, o *observatio
 	isolated := o.isolated.held(!quorum && !slices.ContainsFunc(tables, established) && u.dispensable(union, l), idleTimeout)
 	switch {
 	case union.Suspended && (quorum || len(tables) > 0):
-		return u.amend(ctx, union.Name, func(now *catalog.Union) { now.Suspended = false })
+		return u.updateCluster(ctx, union.Name, func(now *catalog.Union) { now.Suspended = false })
 	case stalled:
-		return u.amend(ctx, union.Name, func(now *catalog.Union) { now.Aborting = !now.Founded })
+		return u.updateCluster(ctx, union.Name, func(now *catalog.Union) { now.Aborting = !now.Founded })
 	case empty:
 		return retireCluster(ctx, l.node.Catalog())
 	case isolated && heard.quorumLost():
 		return u.recordRetired(ctx, union.Name, false)
 	case isolated && len(tables) == 0 && !union.Suspended:
 		u.options.Logger.Info("suspending an unused multi-region cluster until its other regions are reachable", "cluster", union.Name)
-		return u.amend(ctx, union.Name, func(now *catalog.Union) { now.Suspended = !recovered(now) })
+		return u.updateCluster(ctx, union.Name, func(now *catalog.Union) { now.Suspended = !recovered(now) })
 	}
 	return nil
 }
 
 // dispensable reports whether this region's peers store no table that another region has. A
 // witness may hold the last copy of one.
-func (u *Unions) dispensable(union *catalog.Union, l *lent) bool {
+func (u *Unions) dispensable(union *catalog.Union, l *embeddedNode) bool {
 	if !union.Founded || union.Rejoining {
 		return true
 	}
@@ -234,7 +234,7 @@ func (u *Unions) resolveOrphan(ctx context.Context, t *catalog.Table) error {
 	}
 	if established(t) {
 		u.options.Logger.Warn("deleting the replica of a strong table whose cluster is retired", "table", t.Name, "cluster", t.Strong.Union)
-		return u.change(ctx, t, func(now *catalog.Table) { now.Status = catalog.Deleting })
+		return u.updateLocal(ctx, t, func(now *catalog.Table) { now.Status = catalog.Deleting })
 	}
 	if t.ConversionError != "" {
 		return nil // it is being rolled back
@@ -247,7 +247,7 @@ func (u *Unions) resolveOrphan(ctx context.Context, t *catalog.Table) error {
 	if err != nil {
 		return err
 	}
-	return u.change(ctx, t, func(now *catalog.Table) {
+	return u.updateLocal(ctx, t, func(now *catalog.Table) {
 		if now.Strong.Union == t.Strong.Union {
 			now.Strong.Union = next
 		}

@@ -47,7 +47,7 @@ func (u *Unions) finishRollback(ctx context.Context, t *catalog.Table, reason st
 }
 
 // discard deletes a table from the multi-region cluster, unless its origin has committed.
-func discard(ctx context.Context, l *lent, there *catalog.Table, origin string) error {
+func discard(ctx context.Context, l *embeddedNode, there *catalog.Table, origin string) error {
 	_, err := l.node.UpdateTable(ctx, there.Name, func(now *catalog.Table) error {
 		if now.ID != there.ID || !uncommitted(now.Strong, origin) {
 			return errSuperseded
@@ -65,7 +65,7 @@ func (u *Unions) overdue(there *catalog.Table) (origin string, ok bool) {
 }
 
 // refuseReplica tells the origin that the name is taken here. Below cluster version 7 it times out.
-func (u *Unions) refuseReplica(ctx context.Context, there, named *catalog.Table, l *lent) error {
+func (u *Unions) refuseReplica(ctx context.Context, there, named *catalog.Table, l *embeddedNode) error {
 	reason := fmt.Errorf("region %s has another table named %s", u.options.Region, there.Name)
 	// The replica of an aborted conversion is about to release the name.
 	leaving := named.Status == catalog.Deleting || named.Status == catalog.Creating && named.Strong != nil
@@ -85,7 +85,7 @@ func (u *Unions) refuseReplica(ctx context.Context, there, named *catalog.Table,
 
 // abandonReplicas ends a conversion that began below cluster version 7 and whose replicas do not
 // become ready. The origin may have accepted writes, so it keeps the table, which then moves home.
-func (u *Unions) abandonReplicas(ctx context.Context, t, there *catalog.Table, l *lent, j *tableJob) error {
+func (u *Unions) abandonReplicas(ctx context.Context, t, there *catalog.Table, l *embeddedNode, j *tableJob) error {
 	reason := u.replicasReady(there)
 	if _, abort := errors.AsType[abortError](reason); reason == nil || !abort && time.Since(j.firstSeen) < conversionTimeout {
 		return nil

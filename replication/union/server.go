@@ -15,8 +15,7 @@ import (
 	pb "github.com/roundtabledb/roundtable/proto/union"
 )
 
-// Register offers the service for other regions, and for the other nodes of this one, on a gRPC
-// server.
+// Register registers the gRPC service used by remote regions and by this region's other nodes.
 func (u *Unions) Register(s grpc.ServiceRegistrar) { pb.RegisterUnionServer(s, service{unions: u}) }
 
 type service struct {
@@ -24,43 +23,43 @@ type service struct {
 	unions *Unions
 }
 
-// certified refuses regions that have nothing to do with a union.
-func certified(ctx context.Context, self string, regions []string) error {
+// authorizeRegion rejects callers whose certificate names a region outside the cluster.
+func authorizeRegion(ctx context.Context, self string, regions []string) error {
 	if who := certs.Of(ctx).Region; who != "" && who != self && !slices.Contains(regions, who) {
 		return status.Errorf(codes.PermissionDenied, "region %q is not part of the multi-region cluster", who)
 	}
 	return nil
 }
 
-// enter checks a way to a node of this region, and says which.
-func (s service) enter(ctx context.Context, way *pb.Way) (place, *catalog.Union, error) {
+// checkRoute validates a route into this region, and returns the target node and its cluster.
+func (s service) checkRoute(ctx context.Context, way *pb.Way) (nodeAddress, *catalog.Union, error) {
 	s.unions.resolveSeed(way)
-	to, err := placeOf(way.GetTo())
+	to, err := parseNodeAddress(way.GetTo())
 	if err != nil {
-		return place{}, nil, status.Error(codes.InvalidArgument, err.Error())
+		return nodeAddress{}, nil, status.Error(codes.InvalidArgument, err.Error())
 	}
 	union, ok := s.unions.options.Home.Catalog().State().Unions[way.Union]
 	if !ok || to.region != s.unions.options.Region {
-		return place{}, nil, status.Errorf(codes.FailedPrecondition, "region %s has no node %s in multi-region cluster %q", s.unions.options.Region, way.To, way.Union)
+		return nodeAddress{}, nil, status.Errorf(codes.FailedPrecondition, "region %s has no node %s in multi-region cluster %q", s.unions.options.Region, way.To, way.Union)
 	}
-	if from, _ := placeOf(way.From); recovered(union) && from.region != to.region {
-		return place{}, nil, status.Errorf(codes.FailedPrecondition, "region %s has recovered cluster %s without the other regions", to.region, way.Union)
+	if from, _ := parseNodeAddress(way.From); recovered(union) && from.region != to.region {
+		return nodeAddress{}, nil, status.Errorf(codes.FailedPrecondition, "region %s has recovered cluster %s without the other regions", to.region, way.Union)
 	}
-	return to, union, certified(ctx, s.unions.options.Region, union.Regions)
+	return to, union, authorizeRegion(ctx, s.unions.options.Region, union.Regions)
 }
 
-// Connect serves connections to this node, and passes others on.
+// Connect accepts a tunnel to this node, or forwards it.
 func (s service) Connect(in pb.Union_ConnectServer) error {
 	first, err := in.Recv()
 	if err != nil {
 		return err
 	}
-	to, _, err := s.enter(in.Context(), first.Way)
+	to, _, err := s.checkRoute(in.Context(), first.Way)
 	if err != nil {
 		return err
 	}
 	if to.node != s.unions.options.Home.ID() {
-		return s.pass(in, first.Way)
+		return s.forward(in, first.Way)
 	}
 	n := s.unions.running(first.Way.Union)
 	if n == nil {
@@ -70,25 +69,25 @@ func (s service) Connect(in pb.Union_ConnectServer) error {
 		return err
 	}
 	near, far := net.Pipe()
-	accept := n.door.enter
+	accept := n.listener.deliver
 	if first.Way.Gossip {
 		accept = n.gossip.Accept
 	}
-	if !accept(conn{near, address(first.Way.To), address(first.Way.From)}) {
+	if !accept(tunnelConn{near, address(first.Way.To), address(first.Way.From)}) {
 		return status.Error(codes.Unavailable, "closed")
 	}
-	if !s.unions.run(func() { take(in, far) }) {
+	if !s.unions.run(func() { copyFromStream(in, far) }) {
 		_ = far.Close()
 		return status.Error(codes.Unavailable, "closed")
 	}
-	give(in, far)
+	copyToStream(in, far)
 	_ = far.Close()
 	return nil
 }
 
-// pass hands a connection on to another node of this region.
-func (s service) pass(in pb.Union_ConnectServer, way *pb.Way) error {
-	out, cancel, err := s.unions.open(in.Context(), way)
+// forward relays a tunnel to another node of this region.
+func (s service) forward(in pb.Union_ConnectServer, way *pb.Way) error {
+	out, cancel, err := s.unions.openTunnel(in.Context(), way)
 	if err != nil {
 		return status.Error(codes.Unavailable, fmt.Sprintf("forward a connection to %s: %v", way.To, err))
 	}
@@ -97,7 +96,7 @@ func (s service) pass(in pb.Union_ConnectServer, way *pb.Way) error {
 		return err
 	}
 	if !s.unions.run(func() {
-		if pass(in, out) != nil {
+		if relay(in, out) != nil {
 			cancel()
 			return
 		}
@@ -105,17 +104,17 @@ func (s service) pass(in pb.Union_ConnectServer, way *pb.Way) error {
 	}) {
 		return status.Error(codes.Unavailable, "closed")
 	}
-	return pass(out, in)
+	return relay(out, in)
 }
 
-// Tell serves a packet of gossip.
+// Tell delivers or forwards a gossip packet.
 func (s service) Tell(ctx context.Context, p *pb.Packet) (*pb.Told, error) {
-	to, _, err := s.enter(ctx, p.Way)
+	to, _, err := s.checkRoute(ctx, p.Way)
 	if err != nil {
 		return nil, err
 	}
 	if to.node != s.unions.options.Home.ID() {
-		client, err := s.unions.roads.to(to)
+		client, err := s.unions.pool.clientFor(to)
 		if err != nil {
 			return nil, status.Error(codes.Unavailable, err.Error())
 		}

@@ -12,25 +12,25 @@ import (
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
-// common is what a table has in common with its replicas. The rest is each region's own.
-func common(t *schema.Table) schema.Table {
+// sharedFields returns the table without its region-local fields.
+func sharedFields(t *schema.Table) schema.Table {
 	c := *t
 	c.ID, c.CreatedMillis, c.DeletionProtection, c.Disassociable = "", 0, false, false
 	c.Tags, c.Policies = nil, nil
 	return c
 }
 
-// whole is what tables have in common, with what is a region's own.
-func whole(c schema.Table, own *schema.Table) schema.Table {
+// withLocalFields combines the shared definition c with the region-local fields of own.
+func withLocalFields(c schema.Table, own *schema.Table) schema.Table {
 	c.ID, c.CreatedMillis, c.DeletionProtection, c.Disassociable = own.ID, own.CreatedMillis, own.DeletionProtection, own.Disassociable
 	c.Tags, c.Policies = own.Tags, own.Policies
 	return c
 }
 
-// seen is a table of a region as the union's catalog has it.
-func seen(t, there *catalog.Table) *catalog.Table {
+// mergedRecord returns the region's record t, updated from the multi-region cluster's record.
+func mergedRecord(t, there *catalog.Table) *catalog.Table {
 	now := t.Clone()
-	now.Table = whole(common(&there.Table), &t.Table)
+	now.Table = withLocalFields(sharedFields(&there.Table), &t.Table)
 	now.Strong, now.Epoch = there.Strong.Clone(), there.Epoch
 	switch {
 	case there.Status == catalog.Active && there.Strong.Settled() && there.Moving() == nil:
@@ -41,20 +41,20 @@ func seen(t, there *catalog.Table) *catalog.Table {
 	return now
 }
 
-// agree reports whether two records of a table say the same of what regions have in common.
-func agree(a, b *catalog.Table) bool {
+// sharedFieldsEqual reports whether two records of a table have the same shared fields.
+func sharedFieldsEqual(a, b *catalog.Table) bool {
 	text := func(t *catalog.Table) []byte {
-		b, err := json.Marshal(catalog.Table{Table: common(&t.Table), Status: t.Status, Epoch: t.Epoch, Strong: t.Strong})
+		b, err := json.Marshal(catalog.Table{Table: sharedFields(&t.Table), Status: t.Status, Epoch: t.Epoch, Strong: t.Strong})
 		if err != nil {
-			panic(err) // the catalog stores it so
+			panic(err) // the catalog stores the same encoding
 		}
 		return b
 	}
 	return bytes.Equal(text(a), text(b))
 }
 
-// UpdateTable changes a table's record. What strong tables have in common is changed in the
-// union, and all regions follow.
+// UpdateTable changes a table's record. Shared settings of a strong table change in the
+// multi-region cluster's catalog, and every region copies them from there.
 func (u *Unions) UpdateTable(ctx context.Context, name string, change func(*catalog.Table) error) (*catalog.Table, error) {
 	t, err := u.options.Home.Lookup(name)
 	if err != nil || t.Strong == nil || t.Moving() != nil {
@@ -64,7 +64,7 @@ func (u *Unions) UpdateTable(ctx context.Context, name string, change func(*cata
 	if err := change(asked); err != nil {
 		return nil, err
 	}
-	if agree(t, asked) {
+	if sharedFieldsEqual(t, asked) {
 		return u.options.Update(ctx, name, change)
 	}
 	l, there, err := u.find(t)
@@ -76,12 +76,12 @@ func (u *Unions) UpdateTable(ctx context.Context, name string, change func(*cata
 		if now.ID != there.ID || now.Status == catalog.Deleting || now.Moving() != nil {
 			return storage.Errorf(storage.ResourceInUse, "The resource which you are attempting to change is in use.")
 		}
-		changed = seen(t, now)
+		changed = mergedRecord(t, now)
 		if err := change(changed); err != nil {
 			return err
 		}
 		id, created := now.ID, now.CreatedMillis
-		now.Table, now.Epoch, now.Status = common(&changed.Table), changed.Epoch, changed.Status
+		now.Table, now.Epoch, now.Status = sharedFields(&changed.Table), changed.Epoch, changed.Status
 		now.ID, now.CreatedMillis = id, created
 		u.shareRetention(changed, now, l)
 		changed.Epoch = now.Epoch
@@ -90,9 +90,9 @@ func (u *Unions) UpdateTable(ctx context.Context, name string, change func(*cata
 	if err != nil {
 		return nil, err
 	}
-	err = u.change(ctx, t, func(now *catalog.Table) {
+	err = u.updateLocal(ctx, t, func(now *catalog.Table) {
 		// Other requests may have changed the region's own settings meanwhile.
-		now.Table, now.Epoch, now.Status = whole(changed.Table, &now.Table), changed.Epoch, changed.Status
+		now.Table, now.Epoch, now.Status = withLocalFields(changed.Table, &now.Table), changed.Epoch, changed.Status
 		now.Tags, now.Policies = patch(now.Tags, t.Tags, changed.Tags), patch(now.Policies, t.Policies, changed.Policies)
 		if changed.DeletionProtection != t.DeletionProtection {
 			now.DeletionProtection = changed.DeletionProtection
@@ -102,7 +102,7 @@ func (u *Unions) UpdateTable(ctx context.Context, name string, change func(*cata
 		}
 	})
 	if storage.KindOf(err) == storage.ResourceNotFound && changed.Status == catalog.Deleting {
-		err = nil // the region has followed already
+		err = nil // the region has already deleted its record
 	}
 	return changed, err
 }
@@ -125,13 +125,13 @@ func patch[V comparable](m, before, after map[string]V) map[string]V {
 }
 
 // retentionDiffers reports whether the cluster has yet to learn this region's stream retention.
-func (u *Unions) retentionDiffers(t, there *catalog.Table, l *lent) bool {
+func (u *Unions) retentionDiffers(t, there *catalog.Table, l *embeddedNode) bool {
 	return l.node.Catalog().State().Region.Level >= command.SeventhLevel &&
 		t.Table.StreamsKeep() != max(there.Strong.Retention[u.options.Region], schema.StreamRetention)
 }
 
 // shareRetention writes the stream retention of this region's tags into the cluster's record.
-func (u *Unions) shareRetention(t, there *catalog.Table, l *lent) {
+func (u *Unions) shareRetention(t, there *catalog.Table, l *embeddedNode) {
 	if !u.retentionDiffers(t, there, l) {
 		return
 	}

@@ -11,17 +11,17 @@ import (
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
-// Store is the items of a region's tables, wherever they are.
+// Store routes item operations to the region's cluster or to a multi-region cluster.
 type Store struct {
 	*router.Router
 	unions *Unions
 }
 
-// Store is what the node's clients read and write.
+// Store returns the store that serves this node's clients.
 func (u *Unions) Store() *Store { return &Store{u.options.Home.Router(), u} }
 
-// at is who has the items of a table, and the table as it is known there.
-func (s *Store) at(t *catalog.Table) (*router.Router, *catalog.Table, error) {
+// routerFor returns the router of the cluster that stores a table, and that cluster's record of it.
+func (s *Store) routerFor(t *catalog.Table) (*router.Router, *catalog.Table, error) {
 	if t.Local() {
 		return s.Router, t, nil
 	}
@@ -32,7 +32,7 @@ func (s *Store) at(t *catalog.Table) (*router.Router, *catalog.Table, error) {
 	return l.node.Router(), there, nil
 }
 
-// Execute carries out one command, exactly once.
+// Execute executes one command exactly once.
 func (s *Store) Execute(ctx context.Context, t *catalog.Table, cmd *command.Command) (command.Result, error) {
 	if t.Local() {
 		return s.Router.Execute(ctx, t, cmd)
@@ -43,7 +43,7 @@ func (s *Store) Execute(ctx context.Context, t *catalog.Table, cmd *command.Comm
 	})
 }
 
-// ExecuteAll carries out commands side by side, in no promised order.
+// ExecuteAll executes commands concurrently, in no particular order.
 func (s *Store) ExecuteAll(ctx context.Context, cmds []router.TableCommand) []router.Outcome {
 	strong := false
 	for i := range cmds {
@@ -55,7 +55,7 @@ func (s *Store) ExecuteAll(ctx context.Context, cmds []router.TableCommand) []ro
 	outcomes := make([]router.Outcome, len(cmds))
 	parts, at := map[*router.Router][]router.TableCommand{}, map[*router.Router][]int{}
 	for i, c := range cmds {
-		r, t, err := s.at(c.Table)
+		r, t, err := s.routerFor(c.Table)
 		if err != nil {
 			outcomes[i].Err = err
 			continue
@@ -71,7 +71,7 @@ func (s *Store) ExecuteAll(ctx context.Context, cmds []router.TableCommand) []ro
 	return outcomes
 }
 
-// noTransactions refuses transactions with tables of a union.
+// noTransactions rejects transactions on strong tables.
 func noTransactions(t *catalog.Table) error {
 	if t.Strong == nil {
 		return nil
@@ -79,7 +79,7 @@ func noTransactions(t *catalog.Table) error {
 	return storage.Validationf("Transactions are not supported on table %s, as its MultiRegionConsistency is STRONG.", t.Name)
 }
 
-// Transact carries out all commands or none, once for a token.
+// Transact executes commands atomically. A token makes it idempotent.
 func (s *Store) Transact(ctx context.Context, cmds []router.TableCommand, token *command.Txn) (command.Result, error) {
 	for i := range cmds {
 		if err := noTransactions(cmds[i].Table); err != nil {
@@ -89,7 +89,7 @@ func (s *Store) Transact(ctx context.Context, cmds []router.TableCommand, token 
 	return s.Router.Transact(ctx, cmds, token)
 }
 
-// GetAll reads items as they were at one moment.
+// GetAll reads a consistent snapshot of items.
 func (s *Store) GetAll(ctx context.Context, keys []router.TableKey) ([]machine.Stored, error) {
 	for i := range keys {
 		if err := noTransactions(keys[i].Table); err != nil {
@@ -119,7 +119,7 @@ func (s *Store) Page(ctx context.Context, t *catalog.Table, req machine.PageRequ
 	})
 }
 
-// TableSize is how many items a table has and how many bytes.
+// TableSize returns a table's item count and size in bytes.
 func (s *Store) TableSize(t *catalog.Table) (items, bytes int64) { return s.IndexSize(t, 0) }
 
 // IndexSize is TableSize of one of the table's indexes.

@@ -10,7 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
-// regionsOf are those whose nodes hold a table, in order.
+// regionsOf returns the sorted regions that store a table, including the witness.
 func regionsOf(s *catalog.Strong) []string {
 	regions := slices.Clone(s.Regions)
 	if s.Witness != "" {
@@ -20,8 +20,8 @@ func regionsOf(s *catalog.Strong) []string {
 	return regions
 }
 
-// Strengthen begins to make an empty table one and the same in this region and in others, which
-// may be one and a witness.
+// Strengthen starts converting an empty table to multi-region strong consistency, with two
+// other replicas or with one and a witness.
 func (u *Unions) Strengthen(ctx context.Context, table string, others []string, witness string) error {
 	t, err := u.options.Home.Lookup(table)
 	if err != nil {
@@ -35,10 +35,10 @@ func (u *Unions) Strengthen(ctx context.Context, table string, others []string, 
 	strong := &catalog.Strong{ID: u.newStrongID(), Regions: append([]string{u.options.Region}, others...), Witness: witness}
 	slices.Sort(strong.Regions)
 	regions := regionsOf(strong)
-	if !u.knows(regions) {
+	if !u.validRegions(regions) {
 		return storage.Validationf("Multi-region strong consistency requires three regions: %s and two of its remotes. Got %v.", u.options.Region, regions)
 	}
-	// The union's cluster version is the lowest of its regions, the witness included.
+	// A multi-region cluster's version is the lowest of its regions, including the witness.
 	for _, region := range regions {
 		if region == u.options.Region || u.options.Storable == nil {
 			continue
@@ -47,10 +47,10 @@ func (u *Unions) Strengthen(ctx context.Context, table string, others []string, 
 			return err
 		}
 	}
-	if err := u.vacant(ctx, t); err != nil {
+	if err := u.requireEmpty(ctx, t); err != nil {
 		return err
 	}
-	// Regions that cannot be reached, or do not know unions, say so here.
+	// This fails if a region is unreachable or does not support strong tables.
 	if strong.Union, err = u.clusterFor(ctx, regions); err != nil {
 		return err
 	}
@@ -67,16 +67,16 @@ func (u *Unions) Strengthen(ctx context.Context, table string, others []string, 
 	return err
 }
 
-// vacant refuses a table that has items.
-func (u *Unions) vacant(ctx context.Context, t *catalog.Table) error {
+// requireEmpty refuses a table that has items.
+func (u *Unions) requireEmpty(ctx context.Context, t *catalog.Table) error {
 	page, err := u.options.Home.Router().Page(ctx, t, machine.PageRequest{Limit: 1}, true)
 	if err == nil && page.Scanned > 0 {
-		err = notVacant(t.Name)
+		err = notEmptyError(t.Name)
 	}
 	return err
 }
 
-func notVacant(table string) error {
+func notEmptyError(table string) error {
 	return storage.Validationf("Table %s has items, and only an empty one can be given MultiRegionConsistency STRONG.", table)
 }
 
@@ -109,8 +109,9 @@ func (u *Unions) Weaken(ctx context.Context, table string) error {
 	return u.showDeletion(ctx, t, l)
 }
 
-// find is where the items of a table are.
-func (u *Unions) find(t *catalog.Table) (*lent, *catalog.Table, error) {
+// find returns the embedded node that serves a strong table, and its cluster's record of
+// the table.
+func (u *Unions) find(t *catalog.Table) (*embeddedNode, *catalog.Table, error) {
 	if !t.Strong.Serves(u.options.Region) {
 		return nil, nil, storage.Errorf(storage.Unavailable, "table %s is being made strongly consistent in %v", t.Name, t.Strong.Regions)
 	}
@@ -125,7 +126,8 @@ func (u *Unions) find(t *catalog.Table) (*lent, *catalog.Table, error) {
 	return l, there, nil
 }
 
-// Table is a table of this region as the union knows it, with its partitions; nil if that cannot be told.
+// Table returns the multi-region cluster's record of a table, with its partitions, or nil
+// if it is unavailable.
 func (u *Unions) Table(t *catalog.Table) *catalog.Table {
 	_, there, err := u.find(t)
 	if err != nil {
@@ -134,7 +136,7 @@ func (u *Unions) Table(t *catalog.Table) *catalog.Table {
 	return there
 }
 
-// Status asks the nodes of a union.
+// Status collects the status of the nodes of a multi-region cluster.
 func (u *Unions) Status(ctx context.Context, union string) []node.NodeStatus {
 	if l := u.running(union); l != nil {
 		return l.node.RegionStatus(ctx)
@@ -142,8 +144,8 @@ func (u *Unions) Status(ctx context.Context, union string) []node.NodeStatus {
 	return nil
 }
 
-// attune brings a table of this region and the union's together.
-func (u *Unions) attune(ctx context.Context, t *catalog.Table, l *lent, j *tableJob) error {
+// reconcileReplica reconciles the region's record of a table with the multi-region cluster's.
+func (u *Unions) reconcileReplica(ctx context.Context, t *catalog.Table, l *embeddedNode, j *tableJob) error {
 	there, ok := l.node.Catalog().State().TableByID(t.Strong.ID)
 	if !ok {
 		if err := l.node.Catalog().Refresh(ctx); err != nil {
@@ -153,18 +155,18 @@ func (u *Unions) attune(ctx context.Context, t *catalog.Table, l *lent, j *table
 	}
 	switch {
 	case !ok || there.Status == catalog.Deleting:
-		return u.change(ctx, t, func(t *catalog.Table) { t.Status = catalog.Deleting })
+		return u.updateLocal(ctx, t, func(t *catalog.Table) { t.Status = catalog.Deleting })
 	case there.Status == catalog.Creating:
 		return nil
 	case !slices.Contains(there.Strong.Regions, u.options.Region) && !t.DeletionProtection:
-		return u.change(ctx, t, func(t *catalog.Table) {
+		return u.updateLocal(ctx, t, func(t *catalog.Table) {
 			if !t.DeletionProtection {
 				t.Status = catalog.Deleting
 			}
 		})
 	}
 	if there.Moving() != nil {
-		return u.follow(ctx, t, l)
+		return u.syncFromCluster(ctx, t, l)
 	}
 	if origin, overdue := u.overdue(there); overdue {
 		return discard(ctx, l, there, origin)
@@ -179,15 +181,16 @@ func (u *Unions) attune(ctx context.Context, t *catalog.Table, l *lent, j *table
 			return err
 		}
 	}
-	if err := u.tell(ctx, t, there, l); err != nil {
+	if err := u.publishReplica(ctx, t, there, l); err != nil {
 		return err
 	}
-	return u.follow(ctx, t, l)
+	return u.syncFromCluster(ctx, t, l)
 }
 
-// tell has the union know that this region's replica serves clients, and whether it may be
-// deleted. One that was protected in the moment when others deleted it stays.
-func (u *Unions) tell(ctx context.Context, t, there *catalog.Table, l *lent) error {
+// publishReplica records in the cluster that this region's replica is serving, and whether it has
+// deletion protection. A replica that was protected concurrently with its removal is added
+// back.
+func (u *Unions) publishReplica(ctx context.Context, t, there *catalog.Table, l *embeddedNode) error {
 	self := u.options.Region
 	told := func(s *catalog.Strong) bool {
 		return slices.Contains(s.Regions, self) && s.Serves(self) && slices.Contains(s.Protected, self) == t.DeletionProtection
@@ -200,18 +203,18 @@ func (u *Unions) tell(ctx context.Context, t, there *catalog.Table, l *lent) err
 			return errSuperseded
 		}
 		u.shareRetention(t, now, l)
-		now.Strong.Regions, now.Strong.Ready = with(now.Strong.Regions, self), with(now.Strong.Ready, self)
+		now.Strong.Regions, now.Strong.Ready = insertSorted(now.Strong.Regions, self), insertSorted(now.Strong.Ready, self)
 		now.Strong.Protected = slices.DeleteFunc(now.Strong.Protected, func(region string) bool { return region == self })
 		if t.DeletionProtection {
-			now.Strong.Protected = with(now.Strong.Protected, self)
+			now.Strong.Protected = insertSorted(now.Strong.Protected, self)
 		}
 		return nil
 	})
 	return err
 }
 
-// with is a list of regions, in order, with one more if it lacks that.
-func with(regions []string, region string) []string {
+// insertSorted adds a region to a sorted list, unless it is present.
+func insertSorted(regions []string, region string) []string {
 	at, found := slices.BinarySearch(regions, region)
 	if found {
 		return regions
@@ -219,10 +222,10 @@ func with(regions []string, region string) []string {
 	return slices.Insert(regions, at, region)
 }
 
-// follow takes over what the union's catalog says of a table.
-func (u *Unions) follow(ctx context.Context, t *catalog.Table, l *lent) error {
+// syncFromCluster copies a table's shared fields from the cluster's catalog to the region's.
+func (u *Unions) syncFromCluster(ctx context.Context, t *catalog.Table, l *embeddedNode) error {
 	there, ok := l.node.Catalog().State().TableByID(t.Strong.ID)
-	if !ok || agree(t, seen(t, there)) {
+	if !ok || sharedFieldsEqual(t, mergedRecord(t, there)) {
 		return nil
 	}
 	// A stale record must not undo a change that UpdateTable has already made in both catalogs.
@@ -232,16 +235,16 @@ func (u *Unions) follow(ctx context.Context, t *catalog.Table, l *lent) error {
 	if there, ok = l.node.Catalog().State().TableByID(t.Strong.ID); !ok || !u.mayFollow(there, l) {
 		return nil
 	}
-	return u.change(ctx, t, func(now *catalog.Table) {
-		if agree(now, t) {
-			*now = *seen(now, there)
+	return u.updateLocal(ctx, t, func(now *catalog.Table) {
+		if sharedFieldsEqual(now, t) {
+			*now = *mergedRecord(now, there)
 		}
 	})
 }
 
-// change changes a table of this region, if it is still that one. A moving table no longer
-// depends on the cluster's record, and is left alone.
-func (u *Unions) change(ctx context.Context, t *catalog.Table, change func(*catalog.Table)) error {
+// updateLocal updates the region's record of a table, unless the table was replaced. A moving
+// table no longer depends on the cluster's record, and is left alone.
+func (u *Unions) updateLocal(ctx context.Context, t *catalog.Table, change func(*catalog.Table)) error {
 	_, err := u.options.Home.UpdateTable(ctx, t.Name, func(now *catalog.Table) error {
 		if now.ID == t.ID && now.Strong != nil && now.Strong.ID == t.Strong.ID && now.Moving() == nil {
 			change(now)
@@ -251,9 +254,9 @@ func (u *Unions) change(ctx context.Context, t *catalog.Table, change func(*cata
 	return err
 }
 
-// receive enters a table of the union into this region, or takes it out of the union if it was
-// deleted here and nobody else has it.
-func (u *Unions) receive(ctx context.Context, there *catalog.Table, l *lent) error {
+// adoptTable creates the region's record for a table of the cluster. If the table was deleted
+// here and has no other replica, it deletes the cluster's record instead.
+func (u *Unions) adoptTable(ctx context.Context, there *catalog.Table, l *embeddedNode) error {
 	if origin, overdue := u.overdue(there); there.Status == catalog.Creating && !overdue && origin != u.options.Region {
 		return nil
 	}
@@ -287,6 +290,6 @@ func (u *Unions) receive(ctx context.Context, there *catalog.Table, l *lent) err
 	case named != nil:
 		return u.refuseReplica(ctx, there, named, l)
 	}
-	_, err := u.options.Home.EnterTable(ctx, &catalog.Table{Table: common(&there.Table), Strong: there.Strong.Clone(), Epoch: there.Epoch})
+	_, err := u.options.Home.EnterTable(ctx, &catalog.Table{Table: sharedFields(&there.Table), Strong: there.Strong.Clone(), Epoch: there.Epoch})
 	return err
 }

@@ -9,21 +9,21 @@ import (
 	pb "github.com/roundtabledb/roundtable/proto/union"
 )
 
-// pieces is a stream in either direction.
-type pieces interface {
+// tunnelStream is either end of a gRPC stream that tunnels a connection.
+type tunnelStream interface {
 	Send(*pb.Piece) error
 	Recv() (*pb.Piece, error)
 }
 
 const (
-	pieceSize = 64 << 10
-	// linger is how long the other end may take to end a connection that was closed here.
+	chunkSize = 64 << 10
+	// linger is how long the remote end has to finish after a local close.
 	linger = 10 * time.Second
 )
 
-// give sends what a connection has to say, until that or the stream ends.
-func give(s pieces, conn net.Conn) {
-	buffer := make([]byte, pieceSize)
+// copyToStream copies from conn to the stream until either ends.
+func copyToStream(s tunnelStream, conn net.Conn) {
+	buffer := make([]byte, chunkSize)
 	for {
 		n, err := conn.Read(buffer)
 		if n > 0 && s.Send(&pb.Piece{Data: buffer[:n]}) != nil || err != nil {
@@ -32,8 +32,8 @@ func give(s pieces, conn net.Conn) {
 	}
 }
 
-// take writes to a connection what comes by a stream, and closes it when either ends.
-func take(s pieces, conn net.Conn) {
+// copyFromStream copies from the stream to conn, and closes conn when either ends.
+func copyFromStream(s tunnelStream, conn net.Conn) {
 	defer conn.Close()
 	for {
 		p, err := s.Recv()
@@ -46,8 +46,8 @@ func take(s pieces, conn net.Conn) {
 	}
 }
 
-// pass hands the pieces of one stream on to another, until either ends.
-func pass(from, to pieces) error {
+// relay copies one stream to another until either ends.
+func relay(from, to tunnelStream) error {
 	for {
 		p, err := from.Recv()
 		if err == io.EOF {
@@ -62,15 +62,15 @@ func pass(from, to pieces) error {
 	}
 }
 
-// dial connects to a node of a union: to its service, or to its gossip.
+// dial opens a tunnel to the RPC or gossip endpoint of an embedded node.
 func (u *Unions) dial(ctx context.Context, way *pb.Way) (net.Conn, error) {
-	stream, cancel, err := u.open(ctx, way)
+	stream, cancel, err := u.openTunnel(ctx, way)
 	if err != nil {
 		return nil, err
 	}
 	near, far := net.Pipe()
 	if !u.run(func() {
-		take(stream, far)
+		copyFromStream(stream, far)
 		cancel()
 	}) {
 		cancel()
@@ -78,7 +78,7 @@ func (u *Unions) dial(ctx context.Context, way *pb.Way) (net.Conn, error) {
 		return nil, net.ErrClosed
 	}
 	if !u.run(func() {
-		give(stream, far)
+		copyToStream(stream, far)
 		_ = stream.CloseSend()
 		select {
 		case <-stream.Context().Done():
@@ -89,17 +89,16 @@ func (u *Unions) dial(ctx context.Context, way *pb.Way) (net.Conn, error) {
 		_ = near.Close()
 		return nil, net.ErrClosed
 	}
-	return conn{near, address(way.From), address(way.To)}, nil
+	return tunnelConn{near, address(way.From), address(way.To)}, nil
 }
 
-// open opens the stream for a connection, and waits until the node has taken it. ctx bounds that
-// alone.
-func (u *Unions) open(ctx context.Context, way *pb.Way) (pb.Union_ConnectClient, context.CancelFunc, error) {
-	to, err := placeOf(way.To)
+// openTunnel opens a tunnel stream and waits until the target accepts it. ctx bounds only the opening.
+func (u *Unions) openTunnel(ctx context.Context, way *pb.Way) (pb.Union_ConnectClient, context.CancelFunc, error) {
+	to, err := parseNodeAddress(way.To)
 	if err != nil {
 		return nil, nil, err
 	}
-	client, err := u.roads.to(to)
+	client, err := u.pool.clientFor(to)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -110,7 +109,7 @@ func (u *Unions) open(ctx context.Context, way *pb.Way) (pb.Union_ConnectClient,
 		err = stream.Send(&pb.Piece{Way: way})
 	}
 	if err == nil || err == io.EOF {
-		_, err = stream.Recv() // which has the reason
+		_, err = stream.Recv() // after io.EOF, Recv returns the cause
 	}
 	if !opened() && err == nil {
 		err = context.Cause(ctx)
@@ -122,36 +121,36 @@ func (u *Unions) open(ctx context.Context, way *pb.Way) (pb.Union_ConnectClient,
 	return stream, cancel, nil
 }
 
-// address is a place as the net package wants it.
+// address is an embedded node's name as a net.Addr.
 type address string
 
 func (address) Network() string  { return "union" }
 func (a address) String() string { return string(a) }
 
-// conn is a connection that says between whom it is.
-type conn struct {
+// tunnelConn is a tunneled connection with the addresses of its endpoints.
+type tunnelConn struct {
 	net.Conn
 	local, remote address
 }
 
-func (c conn) LocalAddr() net.Addr  { return c.local }
-func (c conn) RemoteAddr() net.Addr { return c.remote }
+func (c tunnelConn) LocalAddr() net.Addr  { return c.local }
+func (c tunnelConn) RemoteAddr() net.Addr { return c.remote }
 
-// door is where connections to a node of a union come in.
-type door struct {
+// tunnelListener accepts tunneled connections for an embedded node.
+type tunnelListener struct {
 	name  address
 	conns chan net.Conn
 	ctx   context.Context
 	close context.CancelFunc
 }
 
-func newDoor(name string) *door {
-	d := &door{name: address(name), conns: make(chan net.Conn)}
+func newTunnelListener(name string) *tunnelListener {
+	d := &tunnelListener{name: address(name), conns: make(chan net.Conn)}
 	d.ctx, d.close = context.WithCancel(context.Background())
 	return d
 }
 
-func (d *door) enter(c net.Conn) bool {
+func (d *tunnelListener) deliver(c net.Conn) bool {
 	select {
 	case d.conns <- c:
 		return true
@@ -161,7 +160,7 @@ func (d *door) enter(c net.Conn) bool {
 }
 
 // Accept implements net.Listener.
-func (d *door) Accept() (net.Conn, error) {
+func (d *tunnelListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-d.conns:
 		return c, nil
@@ -171,7 +170,7 @@ func (d *door) Accept() (net.Conn, error) {
 }
 
 // Close implements net.Listener.
-func (d *door) Close() error {
+func (d *tunnelListener) Close() error {
 	if d.ctx.Err() != nil {
 		return net.ErrClosed
 	}
@@ -180,4 +179,4 @@ func (d *door) Close() error {
 }
 
 // Addr implements net.Listener.
-func (d *door) Addr() net.Addr { return d.name }
+func (d *tunnelListener) Addr() net.Addr { return d.name }

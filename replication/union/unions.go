@@ -1,20 +1,22 @@
-// Package union makes tables strongly consistent in several regions.
+// Package union implements strong tables: multi-region strong consistency (MRSC).
 //
-// Such a table has its items in a union: a region that is made of the nodes of three others. It
-// has a catalog and groups of its own, and as each node's zone there is the region that it comes from, each
-// group has a peer in every region. So a write is in a second region before it is acknowledged,
-// whichever region it came by, and a strong read sees it, with no other protocol than that of one
-// region. A node that is lent runs beside the process's own, with a directory of its own.
+// A strong table is stored in a multi-region cluster (a "union" in exported and stored
+// names) made of the nodes of three regions. Each process joins it with an embedded node
+// that has its own directory. The cluster has its own catalog and Raft groups. An embedded
+// node's zone is its region, so each group has a peer in every region. The ordinary
+// single-region protocol then ensures that a write is in two regions before it is
+// acknowledged, and that a strong read in any region sees it.
 //
-// Nodes of different regions cannot reach each other but by the ports for regions. So
-// connections and gossip of a union go there, in streams, and any node of a region passes on what is
-// for another.
+// Regions reach each other only through their replication ports. The cluster's connections
+// and gossip are tunneled there over gRPC, and any node forwards traffic to the others in
+// its region.
 //
-// The catalogs of the regions have the tables, too, with names, tags and protection of
-// their own. What they have in common, the union's catalog decides: each region compares the two.
+// Each region's catalog also records the table, with its name and region-local tags and
+// deletion protection. The cluster's catalog is authoritative for shared settings, and each
+// region reconciles its record with it.
 //
-// bootstrap.go starts a cluster, lent.go supervises its embedded node, and retire.go ends a cluster
-// that stores nothing. The same regions then continue with a new generation.
+// bootstrap.go starts a cluster, embedded.go supervises its embedded node, and retire.go
+// ends a cluster that stores nothing. The same regions then continue with a new generation.
 package union
 
 import (
@@ -32,12 +34,12 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/node"
 )
 
-// Options says what a node has to do with unions.
+// Options configures a node's participation in multi-region clusters.
 type Options struct {
-	// Region is the one that it is of, Cluster the name of the deployment, and Home the node.
+	// Region is the local region, Cluster the name of the deployment, and Home the host node.
 	Region, Cluster string
 	Home            *node.Node
-	// Like is how Home was configured. What is lent to unions is like it.
+	// Like is Home's configuration, from which that of the embedded nodes is derived.
 	Like node.Config
 	// Configure, if set, changes the configuration of each embedded node before it is opened.
 	// The simulator uses it to inject disk and network faults.
@@ -47,32 +49,32 @@ type Options struct {
 	Dial    func(ctx context.Context, region, address string) (net.Conn, error)
 	// Peers secure the connections. nil is plain text.
 	Peers *certs.Peers
-	// Coordinator reports whether this node does the jobs of its region now.
+	// Coordinator reports whether this node currently runs its region's background jobs.
 	Coordinator func() bool
-	// Update changes the record of a table of the region alone, as clients ask for it.
+	// Update applies a client's change to the region's own record of a table.
 	Update func(ctx context.Context, name string, change func(*catalog.Table) error) (*catalog.Table, error)
-	// Vacant says why another region cannot have a replica of a table.
+	// Vacant returns an error if another region cannot accept a replica of a table.
 	Vacant func(ctx context.Context, table, region string) error
-	// Storable says why another region cannot store a table's definition. It is optional.
+	// Storable returns an error if another region cannot store a table's definition. It is optional.
 	Storable func(ctx context.Context, t *catalog.Table, region string) error
 	// Logger. Default: none.
 	Logger *slog.Logger
 }
 
-// size is how many regions make up a union.
-const size = 3
+// regionsPerCluster is the number of regions in a multi-region cluster.
+const regionsPerCluster = 3
 
-// Unions is one node's part in the unions of its region. It is safe for concurrent use.
+// Unions manages a node's membership in multi-region clusters. It is safe for concurrent use.
 type Unions struct {
 	options Options
-	roads   *roads
+	pool    *connPool
 	ctx     context.Context
 	cancel  context.CancelFunc
 	tasks   sync.WaitGroup
-	// news has room for one signal that the catalog of a union has changed.
-	news chan struct{}
-	// telling has room for the packets that are on their way.
-	telling chan struct{}
+	// catalogChanged buffers one signal that the catalog of a multi-region cluster has changed.
+	catalogChanged chan struct{}
+	// gossipSlots limits the gossip packets in flight.
+	gossipSlots chan struct{}
 	// active ends when Drain or Close begins, and supervised is closed once no more embedded
 	// nodes can be opened.
 	active     context.Context
@@ -83,15 +85,15 @@ type Unions struct {
 
 	mu struct {
 		sync.Mutex
-		closed bool
-		lent   map[string]*lent // by union
-		// failures has the embedded nodes that failed to open or join, by union.
+		closed   bool
+		embedded map[string]*embeddedNode // by cluster
+		// failures has the embedded nodes that failed to open or join, by cluster.
 		failures map[string]joinFailure
 	}
 }
 
-// Start begins to take part. Unions are served once they are registered with a gRPC server. The
-// caller must Close them, before the node.
+// Start starts the background tasks. The caller must Register the result with a gRPC
+// server, and Close it before the host node.
 func Start(o Options) *Unions {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -107,12 +109,12 @@ func Start(o Options) *Unions {
 			return tcp.DialContext(ctx, "tcp", address)
 		}
 	}
-	u := &Unions{options: o, news: make(chan struct{}, 1), telling: make(chan struct{}, maxTelling)}
-	u.roads = newRoads(&u.options)
+	u := &Unions{options: o, catalogChanged: make(chan struct{}, 1), gossipSlots: make(chan struct{}, maxGossipInFlight)}
+	u.pool = newConnPool(&u.options)
 	u.ctx, u.cancel = context.WithCancel(context.Background())
 	u.active, u.deactivate = context.WithCancel(u.ctx)
 	u.supervised, u.mu.failures = make(chan struct{}), map[string]joinFailure{}
-	u.mu.lent = map[string]*lent{}
+	u.mu.embedded = map[string]*embeddedNode{}
 	u.initRecovery()
 	o.Home.DelayRemoval(func(id cluster.NodeID) bool { return u.Clusters().Needs(id) })
 	u.run(u.syncDepartures)
@@ -123,7 +125,7 @@ func Start(o Options) *Unions {
 	return u
 }
 
-// run has f run until the end of the unions, which waits for it. It is false once that has begun.
+// run starts f in a goroutine that Close waits for. It returns false once Close has begun.
 func (u *Unions) run(f func()) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -134,26 +136,26 @@ func (u *Unions) run(f func()) bool {
 	return true
 }
 
-// Close stops what is lent, and waits for everything.
+// Close stops the embedded nodes and waits for all goroutines.
 func (u *Unions) Close() error {
 	u.deactivate()
 	<-u.supervised
 	u.mu.Lock()
 	u.mu.closed = true
-	running := u.mu.lent
-	u.mu.lent = map[string]*lent{}
+	running := u.mu.embedded
+	u.mu.embedded = map[string]*embeddedNode{}
 	u.mu.Unlock()
 	var errs []error
 	for _, l := range running {
 		errs = append(errs, l.close())
 	}
 	u.cancel()
-	u.roads.close()
+	u.pool.close()
 	u.tasks.Wait()
 	return errors.Join(errs...)
 }
 
-// Drain hands over what this node leads in unions. No embedded node is opened afterwards.
+// Drain transfers leadership away from the embedded nodes. No embedded node is opened afterwards.
 func (u *Unions) Drain(ctx context.Context) error {
 	if err := u.Quiesce(ctx); err != nil {
 		return err
@@ -172,39 +174,40 @@ func (u *Unions) Quiesce(ctx context.Context) error {
 	}
 }
 
-// running is what is lent to a union, nil if nothing is yet.
-func (u *Unions) running(name string) *lent {
+// running returns the embedded node of a cluster, or nil.
+func (u *Unions) running(name string) *embeddedNode {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return u.mu.lent[name]
+	return u.mu.embedded[name]
 }
 
-func (u *Unions) all() []*lent {
+func (u *Unions) all() []*embeddedNode {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	all := make([]*lent, 0, len(u.mu.lent))
-	for _, l := range u.mu.lent {
+	all := make([]*embeddedNode, 0, len(u.mu.embedded))
+	for _, l := range u.mu.embedded {
 		all = append(all, l)
 	}
 	return all
 }
 
-// knows reports whether this region has links to all others of a union.
-func (u *Unions) knows(regions []string) bool {
-	return len(regions) == size && slices.IsSorted(regions) && len(slices.Compact(slices.Clone(regions))) == size &&
+// validRegions reports whether regions names three distinct regions in order, each local or a
+// configured remote.
+func (u *Unions) validRegions(regions []string) bool {
+	return len(regions) == regionsPerCluster && slices.IsSorted(regions) && len(slices.Compact(slices.Clone(regions))) == regionsPerCluster &&
 		!slices.ContainsFunc(regions, func(r string) bool { return r != u.options.Region && u.options.Remotes[r] == nil })
 }
 
 const (
-	// lookEvery is how often a node looks for work, besides at every change; jobTimeout bounds
+	// pollInterval is how often a node looks for work, besides at every change; jobTimeout bounds
 	// one round.
-	lookEvery  = time.Second
-	jobTimeout = 30 * time.Second
+	pollInterval = time.Second
+	jobTimeout   = 30 * time.Second
 )
 
 func (u *Unions) signal() {
 	select {
-	case u.news <- struct{}{}:
+	case u.catalogChanged <- struct{}{}:
 	default:
 	}
 }
