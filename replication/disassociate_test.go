@@ -9,7 +9,7 @@ import (
 )
 
 // A disassociated replica keeps all its data, and the other regions continue without it.
-func TestAReplicaParts(t *testing.T) {
+func TestDisassociateReplica(t *testing.T) {
 	inWorld(t, three, func(t *testing.T, w *world) {
 		w.found(three...)
 		cedar := w.regions["cedar"]

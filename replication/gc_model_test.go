@@ -452,7 +452,7 @@ func (f modelFlight) key() int64 {
 	return k
 }
 
-func TestModelOfForgetting(t *testing.T) {
+func TestTombstoneGCModel(t *testing.T) {
 	one, two := [modelRegions]int8{1}, [modelRegions]int8{1, 0, 1}
 	for _, tt := range []struct {
 		name  string

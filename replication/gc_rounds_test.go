@@ -27,7 +27,7 @@ func (w *world) allCollected() bool {
 }
 
 // All regions collect tombstones while items are written and deleted.
-func TestDeletionsAreForgotten(t *testing.T) {
+func TestTombstonesAreCollected(t *testing.T) {
 	inWorld(t, three, func(t *testing.T, w *world) {
 		w.found(three...)
 		for i := range 300 {
@@ -77,7 +77,7 @@ func TestDeletionsWaitForARegion(t *testing.T) {
 }
 
 // A region on an older release reports no rounds, which stops GC.
-func TestAnOlderRegionStopsForgetting(t *testing.T) {
+func TestOlderRegionStopsGC(t *testing.T) {
 	inWorld(t, three, func(t *testing.T, w *world) {
 		level := func(l command.Level) {
 			region := &catalog.Region{ID: "cedar", Level: l}
@@ -100,7 +100,7 @@ func TestAnOlderRegionStopsForgetting(t *testing.T) {
 }
 
 // A region that joins during GC gets the live items and none of the deleted ones.
-func TestARegionJoinsWhileOthersForget(t *testing.T) {
+func TestRegionJoinsDuringGC(t *testing.T) {
 	inWorld(t, three, func(t *testing.T, w *world) {
 		w.found(three[:2]...)
 		write := func(from, n int) {
@@ -133,7 +133,7 @@ func (w *world) allowResurrected() {
 
 // Restoring a backup that predates a collected tombstone resurrects the item. That is
 // undetectable, but all regions converge.
-func TestWhatWasForgottenComesBackToAll(t *testing.T) {
+func TestRestoreAfterGCConverges(t *testing.T) {
 	for _, origin := range three {
 		t.Run("written in "+origin, func(t *testing.T) {
 			inWorld(t, three, func(t *testing.T, w *world) {
@@ -189,7 +189,7 @@ func (r *region) restoreLostWrites(had map[cluster.GroupID]*partition) {
 // A region continues from rolled-back disks while one node is down, and that node later
 // restores the lost writes. None is mistaken for a deleted item, even if tombstones were
 // collected in between.
-func TestNothingIsLostWhereDisksGoBack(t *testing.T) {
+func TestDiskRollbackDuringGCLosesNothing(t *testing.T) {
 	for _, late := range []bool{false, true} {
 		t.Run(fmt.Sprintf("late %v", late), func(t *testing.T) {
 			inWorld(t, three, func(t *testing.T, w *world) {

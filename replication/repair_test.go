@@ -117,7 +117,7 @@ func (r *region) damage(k item.Item, record []byte) {
 }
 
 // Repair restores lost items, updates and deletes, whichever region wrote them.
-func TestDamageIsMended(t *testing.T) {
+func TestDamageIsRepaired(t *testing.T) {
 	for _, origin := range three {
 		for _, victim := range three {
 			t.Run(origin+"'s in "+victim, func(t *testing.T) {
@@ -157,7 +157,7 @@ func TestDamageIsMended(t *testing.T) {
 }
 
 // A tombstone that only one region has collected is not a difference.
-func TestForgottenDeletionsMakeNoDifference(t *testing.T) {
+func TestRepairIgnoresCollectedTombstones(t *testing.T) {
 	var m repairCounter
 	inWorld(t, three[:2], func(t *testing.T, w *world) {
 		w.found(three[:2]...)

@@ -61,7 +61,7 @@ func awaitDiskCheck() {
 
 // Without a quorum with free space, a leader refuses growth with a specific error but
 // serves reads and deletes. It recovers when space is freed.
-func TestQuorumWithoutRoom(t *testing.T) {
+func TestQuorumWithoutFreeSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, id := newDiskRegion(t)
 		if err := r.leader(id).put(id, "a", "1"); err != nil {

@@ -24,7 +24,7 @@ func startThreePeers(t *testing.T) (r *region, leader *node, others []*node) {
 }
 
 // A brief partition or connection reset blocks writes for little longer than it lasts.
-func TestWritesGoOnAfterABlink(t *testing.T) {
+func TestWritesResumeAfterBriefOutage(t *testing.T) {
 	for name, blink := range map[string]struct {
 		cut     time.Duration
 		oneDown bool
@@ -67,7 +67,7 @@ func TestWritesGoOnAfterABlink(t *testing.T) {
 
 // A follower catches up quickly after an outage of any length, so the other follower can
 // stop right away, as in a rolling restart.
-func TestFollowerIsSoonBack(t *testing.T) {
+func TestFollowerCatchesUpQuickly(t *testing.T) {
 	for _, away := range []time.Duration{2 * time.Second, 10 * time.Second, time.Minute} {
 		t.Run(fmt.Sprint(away), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
@@ -91,7 +91,7 @@ func TestFollowerIsSoonBack(t *testing.T) {
 
 // A leader stops retrying when its term or the follower's membership ends, even if the
 // follower becomes reachable again.
-func TestNothingIsRepeatedForEver(t *testing.T) {
+func TestRetriesEndWithTermOrMembership(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := newRegion(t, 3)
 		var mu sync.Mutex

@@ -10,7 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/transport"
 )
 
-func TestWhatAPeerOnProbationRefuses(t *testing.T) {
+func TestRollbackGuardRefusals(t *testing.T) {
 	vote := func(term, lastTerm, lastIndex uint64) any {
 		return &raft.RequestVoteRequest{Term: term, LastLogTerm: lastTerm, LastLogIndex: lastIndex}
 	}
@@ -71,7 +71,7 @@ func TestCandidatesHearOfLaterTerms(t *testing.T) {
 	}
 }
 
-func TestAPeerThatHoldsWhatIsLost(t *testing.T) {
+func TestDivergedPeer(t *testing.T) {
 	p := newVerifiedGuard(func() bool { return false })
 	entries := &raft.AppendEntriesRequest{Term: 9, PrevLogEntry: 3}
 	heartbeat := &raft.AppendEntriesRequest{Term: 9}

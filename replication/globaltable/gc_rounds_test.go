@@ -13,7 +13,7 @@ import (
 
 // In any order of metadata exchanges, no region begins a GC round before all have completed
 // the previous one, and a slow region is waited for.
-func TestTurnsAreTaken(t *testing.T) {
+func TestGCRoundsStayInStep(t *testing.T) {
 	names := []string{"amber", "birch", "cedar"}
 	rapid.Check(t, func(t *rapid.T) {
 		views := map[string]*catalog.Global{}

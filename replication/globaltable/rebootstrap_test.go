@@ -53,7 +53,7 @@ func TestFoundedAnew(t *testing.T) {
 }
 
 // A region that is bootstrapped again during a backfill also loses what it had received.
-func TestFoundedAnewWhileJoining(t *testing.T) {
+func TestRebootstrapWhileJoining(t *testing.T) {
 	ps := replicated(t, "amber", "birch")
 	birch := ps.byName["birch"]
 	_, _ = ps.byName["amber"].UpdateTable(context.Background(), "orders", func(t *catalog.Table) error {
@@ -72,7 +72,7 @@ func TestFoundedAnewWhileJoining(t *testing.T) {
 }
 
 // A regional table of the same name, created after the new bootstrap, is left alone.
-func TestFoundedAnewWithATableOfTheName(t *testing.T) {
+func TestRebootstrapWithNameCollision(t *testing.T) {
 	ps := replicated(t, "amber", "birch")
 	birch := ps.byName["birch"]
 	ps.now = ps.now.Add(1e9)
@@ -92,7 +92,7 @@ func TestFoundedAnewWithATableOfTheName(t *testing.T) {
 }
 
 // Without a recorded bootstrap time, the replica must be added again by hand.
-func TestFoundedAnewByAnOlderVersion(t *testing.T) {
+func TestRebootstrapByOlderVersion(t *testing.T) {
 	ps := replicated(t, "amber", "birch")
 	amber, birch := ps.byName["amber"], ps.byName["birch"]
 	birch.rebootstrap(true)

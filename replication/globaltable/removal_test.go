@@ -169,8 +169,8 @@ func TestBothDismissed(t *testing.T) {
 	}
 }
 
-// TestUnheardOf removes a region that never answers.
-func TestUnheardOf(t *testing.T) {
+// TestRemoveUnresponsiveRegion removes a region that never answers.
+func TestRemoveUnresponsiveRegion(t *testing.T) {
 	ctx := context.Background()
 	ps := newFakeRegions("amber", "birch")
 	ps.createTable("amber")

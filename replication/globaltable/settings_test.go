@@ -198,7 +198,7 @@ func TestNoSettingIsLost(t *testing.T) {
 
 // Settings that older releases kept per region are merged after an upgrade, and an old node
 // loses none of them.
-func TestSettingsOfBefore(t *testing.T) {
+func TestLegacySettingsAreMerged(t *testing.T) {
 	ps := replicated(t, "amber", "birch")
 	old := func(p *fakeRegion, change func(*catalog.Table)) {
 		_, _ = p.UpdateTable(context.Background(), "orders", func(t *catalog.Table) error {

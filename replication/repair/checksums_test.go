@@ -7,7 +7,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
-func TestSumsTravelWhole(t *testing.T) {
+func TestChecksumsRoundTrip(t *testing.T) {
 	want := checksums{0: 1, 1: 1 << 63, 300: 7, machine.DigestBuckets - 1: 9}
 	b := want.encode()
 	got, err := decodeChecksums(b)

@@ -32,7 +32,7 @@ func TestRemember(t *testing.T) {
 }
 
 // Each new connection triggers a rollback check, and a lost state restarts the backfill.
-func TestRecalls(t *testing.T) {
+func TestRollbackCheck(t *testing.T) {
 	shipping(t, func(f *fixture) {
 		f.put("scanned", "v")
 	}, func(f *fixture) {
@@ -67,7 +67,7 @@ func TestRecalls(t *testing.T) {
 }
 
 // The rollback check covers states sent by a previous leader.
-func TestRecallsAfterRestart(t *testing.T) {
+func TestRollbackCheckAfterRestart(t *testing.T) {
 	shipping(t, nil, func(f *fixture) {
 		f.link.acknowledge()
 		f.put("shipped", "v")
