@@ -9,7 +9,7 @@ import (
 )
 
 // Turn is how far a member of a replica set is with the turns by which regions find out
-// which deletions all of them have (package globaltable, turns.go). Only the member itself
+// which deletions all of them have (package globaltable, gc_rounds.go). Only the member itself
 // changes it.
 type Turn struct {
 	// Set is the replica set that the turns were agreed on by: Global.Set.
