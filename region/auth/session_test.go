@@ -65,7 +65,7 @@ func TestSessions(t *testing.T) {
 func TestRolesThatAreWrong(t *testing.T) {
 	for _, tc := range []struct{ old, new, want string }{
 		{`"SessionKeys": ["the first of all keys, long enough"]`, `"SessionKeys": []`, "SessionKeys"},
-		{"the first of all keys, long enough", "short", "32 letters"},
+		{"the first of all keys, long enough", "short", "32 characters"},
 		{`"Tags": {"Team": "shop"}`, `"MaxSessionDuration": 60`, `role "reader": MaxSessionDuration`},
 		{`"Principal": "*", `, ``, "Principal is required"},
 		{`"Principal": "*", `, `"Principal": "*", "Resource": "*", `, "cannot have a Resource"},

@@ -60,7 +60,7 @@ func TestUsersThatAreWrong(t *testing.T) {
 		{`"dynamodb:GetItem"`, `"dynamodb:GetItems"`, `Policies.read: statement 1: unknown Action "dynamodb:GetItems"`},
 		{`"nobody": {`, `"no body": {`, `"no body"`},
 		{`"nobody": {`, `"orders": {`, "duplicate"},
-		{`"Team": "shop"`, `"Team": "shop", "team": "x"`, "tags"},
+		{`"Team": "shop"`, `"Team": "shop", "team": "x"`, "duplicate tag"},
 		{`[{"AccessKeyId": "AKIDNOBODY", "SecretAccessKey": "three"}]`, `[]`, `"nobody": AccessKeys is required`},
 		{usersFile, `{}`, "AccessKeys"},
 		{usersFile, usersFile[:200], ""},

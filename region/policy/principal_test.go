@@ -44,8 +44,8 @@ func TestRefusedPrincipals(t *testing.T) {
 		`"Principal": {"AWS": "anna"}, `:  `"anna"`,
 		`"Principal": {"Service": "*"}, `: "Principal.Service",
 		`"Principal": {"AWS": "arn:aws:iam::000000000000:user/*"}, `: "user/*",
-		`"Principal": {}, `:          "nobody",
-		`"Principal": {"AWS": []}, `: "nobody",
+		`"Principal": {}, `:          "at least one principal",
+		`"Principal": {"AWS": []}, `: "at least one principal",
 		`"NotPrincipal": "*", `:      "NotPrincipal",
 	} {
 		_, err := policy.ParseResource([]byte(`{"Statement": {` + principal + `"Effect": "Allow", "Action": "*", "Resource": "*"}}`))
