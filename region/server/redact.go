@@ -58,10 +58,11 @@ func openCursor(table string, sealed []byte) ([]byte, bool) {
 // harmless matches the verify errors that are known to contain no item data. Others may come from
 // any layer, node or release, and quote a key.
 var harmless = regexp.MustCompile(`^(` +
-	`table [\w.-]+ has no (indexes|partitions yet|replicas in other regions that could differ|partition where this was to go on: begin anew)` +
-	`|this node knows nothing of comparison \w+ any more: begin anew` +
-	`|it is not complete, paused, or not among this node's remotes` +
-	`|the node stops)$`)
+	`table [\w.-]+ has no (indexes|partitions yet|replicas in other regions to compare with)` +
+	`|(the cursor matches no partition of table [\w.-]+|comparison \w+ is unknown to this node): restart the verification` +
+	`|the table is being updated or backfilled, replication is paused, or the region is not among this node's remotes` +
+	`|the node is shutting down` +
+	`|the node stops)$`) // from a region that runs an older release
 
 // redact returns the message of a verify error as the caller may see it.
 func (s *Server) redact(r *http.Request, message string) string {
