@@ -334,7 +334,7 @@ func (m *Members) passOver(n *memberlist.Node, reason error) {
 		clear(m.mu.strangers)
 	}
 	m.mu.strangers[n.Name] = reason.Error()
-	m.options.Logger.Warn("ignoring a gossip member that does not belong to this region", "name", n.Name, "addr", n.Address(), "error", reason)
+	m.options.Logger.Warn("ignoring a gossip member", "name", n.Name, "addr", n.Address(), "error", reason)
 }
 
 // tell passes changes on to the others and to OnChange. Once the node has left,

@@ -56,7 +56,7 @@ func TestAnotherClusterName(t *testing.T) {
 		}
 		// An older version wrote no name down, so the other nodes have to say it.
 		forget(t, r.dirs["c"], "cluster")
-		r.refused("c", "region eu belongs to cluster roundtable, and node c was started as one of cluster Roundtable")
+		r.refused("c", "region eu belongs to cluster roundtable, but node c has --cluster Roundtable")
 
 		delete(r.clusters, "c")
 		r.start(3, "c")
@@ -85,7 +85,7 @@ func TestTheFirstNodeOfAnUpgradeIsMisnamed(t *testing.T) {
 		}
 		r.start(3, "b", "c")
 		r.clusters = map[cluster.NodeID]string{"a": "Roundtable"}
-		r.refused("a", "start it with the name that the others have")
+		r.refused("a", "restart it with the same name as the other nodes")
 		delete(r.clusters, "a")
 		r.start(3, "a")
 		r.put("a", "orders", "k", "kept")

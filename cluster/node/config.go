@@ -220,7 +220,7 @@ func (c *Config) complete() error {
 	if c.Expect == 1 && c.Gossip != nil && slices.ContainsFunc(c.Gossip.Seeds, func(seed string) bool {
 		return seed != c.Gossip.Advertise && seed != c.Gossip.Bind
 	}) {
-		return errors.New("a node that expects no other would bootstrap a region of its own, whatever its seeds: expect more nodes, or give no seeds")
+		return errors.New("with --expect 1 this node would ignore its seeds and bootstrap a region of its own: raise --expect, or remove --seeds")
 	}
 	if c.Expect > 1 && c.Gossip == nil {
 		return errors.New("a region of several nodes needs gossip")

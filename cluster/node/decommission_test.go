@@ -156,7 +156,7 @@ func TestANodeIsDrainedAndRemoved(t *testing.T) {
 		}
 		r.stop("a")
 		r.seed = gossipOn("b")
-		r.refused("a", "was removed from region eu: to take it in again, start it with an empty data directory")
+		r.refused("a", "was removed from region eu: to add it again, start it with an empty data directory")
 		r.dirs["a"] = ""
 		r.start(0, "a")
 		r.settles("a is back", 5*time.Minute, func(peers map[cluster.NodeID]int) bool { return peers["a"] > 0 && even(peers) })

@@ -21,7 +21,7 @@ func exitStatus(err error) int {
 // logFatal logs why the node exits.
 func logFatal(logger *slog.Logger, err error) {
 	if errors.Is(err, node.ErrRemoved) {
-		logger.Warn("node was removed from its region; exiting, do not restart it with this data directory", "reason", err)
+		logger.Warn("node was removed from its region, or its disk was replaced; exiting, do not restart it with this data directory", "reason", err)
 		return
 	}
 	logger.Error("node stopped by a fatal error", "error", err)

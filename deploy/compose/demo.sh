@@ -67,7 +67,7 @@ fi
 if [ -z "$(containers)" ]; then # else the ports are the demo's own
   for kind in 8 9; do for row in 1 2 3; do for n in 1 2 3; do
     port=$ports$kind${row}0$n
-    ! taken "$port" || die "port $port is taken. A digit before all ports makes others of them: ROUNDTABLE_PORTS=1 make compose-demo"
+    ! taken "$port" || die "port $port is taken. To use other ports, prefix them with a digit: ROUNDTABLE_PORTS=1 make compose-demo"
   done; done; done
 fi
 

@@ -116,7 +116,7 @@ func (gate *Gate) checkOrigin(id cluster.NodeID, there origin) error {
 	case here.id != "" && here.id == there.id:
 		return gate.checkClusterName(id, there.cluster)
 	case here.id != "" && there.id != "":
-		return fmt.Errorf("node %s belongs to another region that is called %s, too: its id is %s, that of this region %s", id, there.region, there.id, here.id)
+		return fmt.Errorf("node %s belongs to another region also named %s: its region id is %s, ours is %s", id, there.region, there.id, here.id)
 	case there.cluster != here.cluster || there.region != here.region:
 		return fmt.Errorf("node %s belongs to region %s of cluster %s, this is region %s of cluster %s", id, there.region, there.cluster, here.region, here.cluster)
 	}
@@ -144,10 +144,10 @@ func (gate *Gate) checkClusterName(id cluster.NodeID, name string) error {
 	case name == "" || name == gate.opts.Cluster:
 		return nil
 	case gate.opts.Identity.Read().Cluster == "":
-		return fmt.Errorf("node %s was started as one of cluster %s, this one as one of cluster %s: all nodes of region %s need the same name",
+		return fmt.Errorf("node %s has --cluster %s, but this node has --cluster %s: all nodes of region %s need the same name",
 			id, name, gate.opts.Cluster, gate.opts.Region)
 	}
-	return storage.Validationf("region %s belongs to cluster %s, and node %s was started as one of cluster %s: start it with the name that the others have",
+	return storage.Validationf("region %s belongs to cluster %s, but node %s has --cluster %s: restart it with the same name as the other nodes",
 		gate.opts.Region, gate.opts.Cluster, id, name)
 }
 

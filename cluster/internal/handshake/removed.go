@@ -11,9 +11,9 @@ import (
 // nodes of other releases.
 func DepartedError(d *catalog.Departure, region string) error {
 	if d.Why == catalog.Removed {
-		return storage.Validationf("node %s was removed from region %s: to take it in again, start it with an empty data directory", d.Node, region)
+		return storage.Validationf("node %s was removed from region %s: to add it again, start it with an empty data directory", d.Node, region)
 	}
-	return storage.Validationf("this disk of node %s was taken for lost, and region %s has given another one its place: start the node with that, or with an empty data directory under a new id", d.Node, region)
+	return storage.Validationf("this disk of node %s was taken for lost, and region %s has replaced it: start the node with the replacement disk, or with an empty data directory under a new id", d.Node, region)
 }
 
 // IsRemoved recognizes a DepartedError. The handshake carries a refusal only as text.

@@ -69,6 +69,6 @@ func (gate *Gate) CheckSplitBrain(s *catalog.State) error {
 		return nil
 	}
 	return storage.Errorf(storage.Unavailable, "region %s was bootstrapped more than once (split brain): node %s is in %.8s, %s. "+
-		"Keep one, copy to it what only the others have, and start their nodes with empty data directories",
+		"Keep one, copy the others' data into it, and restart their nodes with empty data directories",
 		gate.opts.Region, gate.opts.ID, s.Region.ID, strings.Join(others, ", "))
 }

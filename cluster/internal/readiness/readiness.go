@@ -180,7 +180,7 @@ func (mon *Monitor) behind(s *catalog.State, had, now progress) (own, others err
 			err = nil
 			switch {
 			case !there:
-				err = fmt.Errorf("group %s misses its peer on node %s", id, peer.Node)
+				err = fmt.Errorf("group %s: the peer on node %s is not running", id, peer.Node)
 			case !slices.Contains(members, peer):
 				err = fmt.Errorf("group %s has not promoted its peer on node %s to voter yet", id, peer.Node)
 			case applied < leader:

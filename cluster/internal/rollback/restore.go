@@ -57,7 +57,7 @@ func (rep *Repairer) restoreGroup(ctx context.Context, id cluster.GroupID) error
 	}
 	if id == cluster.CatalogGroup {
 		if only := lostTables(rep.opts.Catalog.State(), region); len(only) > 0 {
-			return fmt.Errorf("the region does not know the tables %v any more: read them here, with eventually consistent reads, and write them to the region under other names; then let this node come back with an empty disk and a new id", only)
+			return fmt.Errorf("only this node has the tables %v: copy them to new tables using eventually consistent reads here, then restart this node with an empty data directory and a new id", only)
 		}
 	} else if err := rep.restoreItems(ctx, id, region); err != nil {
 		return err
@@ -93,7 +93,7 @@ func (rep *Repairer) restoreItems(ctx context.Context, id cluster.GroupID, regio
 	g, ok := rep.opts.Host.Group(id)
 	p := region.Groups[id]
 	if !ok || p == nil || p.TableID != g.Machine().Meta().Table {
-		return storage.Errorf(storage.Unavailable, "the region has no such group of this table")
+		return storage.Errorf(storage.Unavailable, "the region's catalog no longer lists this partition")
 	}
 	if err := g.ApplyRest(); err != nil {
 		return err
