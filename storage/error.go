@@ -8,6 +8,7 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"strings"
 )
 
 // Kind says what class of failure an Error is. Kinds cross the wire between
@@ -126,7 +127,7 @@ func (e *Error) Error() string {
 	if e.Op != "" {
 		s = e.Op + ": " + s
 	}
-	if e.Err != nil {
+	if e.Err != nil && !strings.Contains(e.Message, e.Err.Error()) { // Errorf has included it
 		s += ": " + e.Err.Error()
 	}
 	return s
