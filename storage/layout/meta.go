@@ -263,7 +263,7 @@ func DecodeMeta(b []byte) (Meta, error) {
 	}
 	if m.Level > command.NewestLevel {
 		return Meta{}, storage.Errorf(storage.Internal,
-			"the partition was written with newer rules (cluster version %d) than this binary supports; start the release that last ran on this node", m.Level)
+			"the partition's cluster version %d is newer than this binary supports; start the release that last ran on this node", m.Level)
 	}
 	return m, nil
 }
