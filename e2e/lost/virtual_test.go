@@ -218,7 +218,10 @@ func (w *world) becomesRegional(host string, items int) {
 
 // recoverStrong calls the route behind "recover --lost-regions eu,ap".
 func (w *world) recoverStrong(host, what string) (*union.RecoveryReport, error) {
-	reply, err := w.http.Post("http://"+host+":3/recover/eu,ap/"+what, "", nil)
+	req, err := http.NewRequest(http.MethodPost, "http://"+host+":3/recover/eu,ap/"+what, nil)
+	must(w.t, err)
+	req.Host = "localhost" // an operator on the node's machine
+	reply, err := w.http.Do(req)
 	must(w.t, err)
 	defer reply.Body.Close()
 	body, err := io.ReadAll(reply.Body)
