@@ -204,6 +204,8 @@ func TestATableThatTheRegionHasLost(t *testing.T) {
 		r.dirs["b"] = old
 		r.start(3, "a", "b")
 		r.put("a", "orders", "1", "new")
+		// Until the catalog has a leader without c, c can win the election, and nothing is lost.
+		r.isReady("a", "b")
 		r.launch("c")
 		time.Sleep(30 * time.Second)
 		if why := r.unready("c"); !strings.Contains(why, "catalog was rolled back") {
