@@ -243,6 +243,7 @@ func (p *Process) Start(ctx context.Context) error {
 		InPlaceOfLocal:  p.config.InPlaceOfLocal,
 		Store:           p.store,
 		Tables:          tables{p.node, p.unions},
+		Extensions:      p.extensions,
 		PastTables:      p.store.Past,
 		TableSize:       p.store.TableSize,
 		IndexSize:       p.store.IndexSize,
