@@ -1,0 +1,127 @@
+package format
+
+import (
+	"bytes"
+	"encoding/base64"
+	"io"
+	"slices"
+	"unicode/utf8"
+
+	"github.com/roundtabledb/roundtable/storage/item"
+)
+
+type column struct {
+	index    int
+	name     []byte
+	kind     item.Kind
+	required bool
+}
+
+// csvParser converts rows to items as DynamoDB does: key columns have their defined types,
+// other columns are strings, and empty fields are omitted.
+type csvParser struct {
+	*rowReader
+	header  []string
+	columns []column
+	// decimalComma means that the file may come from a locale where 1.234 is a whole number.
+	decimalComma bool
+	b            item.Builder
+}
+
+func (p *csvParser) next() (record, error) {
+	for p.nextRow() {
+		if !p.repeatsHeader() {
+			it, err := p.item()
+			return record{item: it}, err
+		}
+	}
+	return record{}, io.EOF
+}
+
+// repeatsHeader recognizes the joint of concatenated files.
+func (p *csvParser) repeatsHeader() bool {
+	return len(p.header) > 1 && string(bytes.TrimSpace(p.field(0))) == p.header[0] && slices.Equal(p.names(), p.header)
+}
+
+func (p *csvParser) checkEncoding() error {
+	for i := range p.ends {
+		if !utf8.Valid(p.field(i)) {
+			return fileError(p.start, notUTF8)
+		}
+	}
+	if bytes.IndexByte(p.text, 0) >= 0 {
+		return fileError(p.start, "found a NUL byte: the file is damaged, or partly UTF-16")
+	}
+	return nil
+}
+
+// isTotal recognizes the summary row with which spreadsheets end a table.
+func (p *csvParser) isTotal() bool {
+	switch string(p.field(0)) {
+	case "Total", "TOTAL", "Totals", "Grand Total":
+		return !p.firstQuoted && len(p.ends) > 1 && len(bytes.Trim(p.ahead(4096), " \r\n"+p.delimiter)) == 0
+	}
+	return false
+}
+
+func (p *csvParser) item() (item.Encoded, error) {
+	if len(p.text) > maxToken {
+		return nil, tooLarge(p.start)
+	}
+	if err := p.checkEncoding(); err != nil {
+		return nil, err
+	}
+	switch have, want := len(p.ends), len(p.columns); {
+	case have > want:
+		return nil, itemError(p.start, "the row has %d fields, but the header has %d: quote values that contain %q", have, want, p.delimiter)
+	case have < want:
+		return nil, itemError(p.start, "the row has only %d of the header's %d fields: it is truncated, or it is not data", have, want)
+	case p.isTotal():
+		return nil, itemError(p.start, "the last row looks like a total: remove it or, if it is an item, put %s in quotes", p.field(0))
+	}
+	p.b.Reset()
+	p.b.OpenItem()
+	for _, c := range p.columns {
+		if err := p.attribute(c, p.field(c.index)); err != nil {
+			return nil, err
+		}
+	}
+	return finish(&p.b), nil
+}
+
+var thousandsPoint = lazyRegexp(`^-?[1-9]\d{0,2}\.\d{3}$`)
+
+func (p *csvParser) attribute(c column, value []byte) error {
+	if c.kind != item.S || len(c.name) == 0 {
+		value = bytes.TrimSpace(value)
+	}
+	switch {
+	case len(value) == 0 && c.required:
+		return itemError(p.start, "the key column %q is empty", c.name)
+	case len(value) == 0:
+		return nil
+	case len(c.name) == 0:
+		return itemError(p.start, "column %d has the value %.40q, but no name in the header", c.index+1, value)
+	}
+	p.b.Name(c.name)
+	switch c.kind {
+	case item.N:
+		n, err := item.ParseNumberBytes(value)
+		if err != nil {
+			return itemError(p.start, "column %q: %.50q is not a number such as 1234.5, of up to 38 digits", c.name, value)
+		}
+		if p.decimalComma && thousandsPoint().Match(value) {
+			return itemError(p.start, "column %q: %s is ambiguous in a file with semicolons: remove a thousands separator, or declare the delimiter to confirm a decimal point", c.name, value)
+		}
+		p.b.Number(n)
+	case item.B:
+		decoded, err := base64.StdEncoding.AppendDecode(nil, value)
+		if err != nil {
+			return itemError(p.start, "column %q: %.40q is not base64", c.name, value)
+		}
+		p.b.Binary(decoded)
+	default:
+		p.b.String(value)
+	}
+	return nil
+}
