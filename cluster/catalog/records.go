@@ -186,6 +186,8 @@ type Table struct {
 	// ConversionError is why the latest conversion to STRONG was aborted. While Strong is still
 	// set, the rollback is in progress. It requires command.SeventhLevel.
 	ConversionError string `json:"conversionError,omitempty"`
+	// Loading is set while a restore or an import fills the table.
+	Loading *Loading `json:"loading,omitempty"`
 	// Epoch grows whenever the table's Settings change.
 	Epoch uint64 `json:"epoch,omitempty"`
 

@@ -15,7 +15,7 @@ import (
 //	kind     u8
 //	flags    u8
 //	request  session, seq, low as uvarints       if flagRequest
-//	key      uvarint length, bytes               unless Transact, Consumer, Configure, Turn, Trim or Import
+//	key      uvarint length, bytes               unless Transact, Consumer, Configure, Turn, Trim, Import or Load
 //	item     uvarint length, bytes               if flagItem
 //	cond     as package expr writes it           if flagCondition
 //	update   as package expr writes it           if flagUpdate
@@ -29,6 +29,7 @@ import (
 //	settings as Settings.Append writes them      Configure only
 //	trim     as TrimRequest.append writes it     Trim only
 //	import   as ImportBatch.Append writes it     Import only
+//	load     as LoadBatch.append writes it       Load only
 //
 // The codec version that covers this is the batch's.
 const (
@@ -107,6 +108,8 @@ func (c *Command) append(dst []byte, e expr.Encoder) []byte {
 		dst = c.Trim.append(dst)
 	case Import:
 		dst = c.Import.Append(dst)
+	case Load:
+		dst = c.Load.append(dst)
 	}
 	if c.Txn != nil {
 		dst = c.Txn.append(dst)
@@ -244,6 +247,8 @@ func readCommand(r *codec.Reader, c *Command, nested, shared bool) {
 		c.Trim = readTrim(r)
 	case Import:
 		c.Import = ReadImportBatch(r)
+	case Load:
+		c.Load = readLoad(r)
 	}
 	if flags&flagTxn != 0 {
 		c.Txn = readTxn(r)

@@ -87,11 +87,13 @@ const (
 	Trim
 	// Import writes a batch that another partition exported. It is of SeventhLevel.
 	Import
+	// Load writes items to a partition of a new table, or ends loading. It is of SeventhLevel.
+	Load
 )
 
 // hasKey reports whether a command of the kind is about one item.
 func (k Kind) hasKey() bool {
-	return k != Transact && k != Consumer && k != Configure && k != Turn && k != Trim && k != Import
+	return k != Transact && k != Consumer && k != Configure && k != Turn && k != Trim && k != Import && k != Load
 }
 
 // RequestID makes a command exactly-once: a partition remembers the outcome
@@ -150,7 +152,7 @@ type ConsumerChange struct {
 type Command struct {
 	Request RequestID
 	Kind    Kind
-	// Key is the encoded primary key. Transact, Consumer, Configure, Turn, Trim and Import have none.
+	// Key is the encoded primary key. Transact, Consumer, Configure, Turn, Trim, Import and Load have none.
 	Key []byte
 	// Turn is the number of a Turn. For a Merge it is the last that the partition had begun
 	// which the state was read at, 0 where that is not known.
@@ -181,6 +183,7 @@ type Command struct {
 	Settings Settings
 	Trim     TrimRequest
 	Import   *ImportBatch
+	Load     *LoadBatch
 }
 
 // Result is what a partition answered to a command.

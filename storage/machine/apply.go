@@ -283,6 +283,8 @@ func (a *applier) execute(c *command.Command, prior []byte, res *command.Result)
 		return a.applyTrim(c.Trim, res)
 	case command.Import:
 		return a.applyImport(c.Import, res)
+	case command.Load:
+		return a.applyLoad(c.Load, res)
 	case command.Reindex:
 		return a.reindexEntry(c.Key, res)
 	default:

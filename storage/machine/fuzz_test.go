@@ -19,6 +19,7 @@ func FuzzApply(f *testing.F) {
 	}
 	for seed := range 16 {
 		f.Add(fuzzSeed(seed), true)
+		f.Add(fuzzSeed(seed)[1:], true) // an odd length selects loads
 	}
 	f.Fuzz(func(t *testing.T, data []byte, imports bool) {
 		run := runFuzzLog(t, data, command.NewestLevel, imports)
@@ -51,7 +52,7 @@ func runFuzzLog(t *testing.T, data []byte, newest command.Level, imports bool) *
 		if s := r.p.Meta().Settings; s != nil {
 			in.indexes = s.Indexes
 		}
-		if imports {
+		if in.loads = imports && len(data)%2 == 1; imports && !in.loads {
 			in.target = new(r.p.Meta())
 		}
 		var cmds [][]byte
@@ -59,6 +60,9 @@ func runFuzzLog(t *testing.T, data []byte, newest command.Level, imports bool) *
 		for range 1 + in.below(3) {
 			c := in.command()
 			cmds, operations = append(cmds, in.encode(&c, r.level)), operations+max(1, len(c.Ops))
+			if c.Load != nil {
+				operations += len(c.Load.Items)
+			}
 			if c.Import != nil {
 				operations += len(c.Import.Items)
 			}

@@ -16,6 +16,7 @@ import (
 // fuzzInput turns bytes into commands. Each byte is one choice, so a short input reaches
 // every limit, and a mutation changes one aspect of a command.
 type fuzzInput struct {
+	loads  bool // generate Load commands
 	rest   []byte
 	millis int64
 	// epoch also numbers the indexes, as their IDs are never used again.
@@ -220,6 +221,13 @@ func (in *fuzzInput) importBatch() *command.ImportBatch {
 }
 
 func (in *fuzzInput) command() command.Command {
+	if in.loads && in.chance(2) {
+		b := &command.LoadBatch{End: in.chance(12)}
+		for range in.below(4) {
+			b.Items = append(b.Items, command.ImportItem{Key: in.key(), Item: in.item()})
+		}
+		return command.Command{Kind: command.Load, Load: b}
+	}
 	// Only an unused partition accepts the first batch.
 	if in.target != nil && (in.target.Import == nil || in.chance(2)) {
 		if in.target.Settings == nil && in.chance(2) {
@@ -271,7 +279,7 @@ func (in *fuzzInput) command() command.Command {
 func (in *fuzzInput) encode(c *command.Command, level command.Level) []byte {
 	c.Settings = c.Settings.At(level)
 	b := c.Append(nil)
-	if c.Kind > command.Turn && c.Import == nil { // Trim and unknown kinds: no flags, and two bytes of arguments
+	if c.Kind > command.Turn && c.Import == nil && c.Load == nil { // Trim and unknown kinds: no flags, and two bytes of arguments
 		b = []byte{byte(c.Kind), 0, byte(in.below(4)), byte(in.below(128))}
 	}
 	if in.chance(12) && c.Kind != command.Configure {
