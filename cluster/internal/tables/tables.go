@@ -38,11 +38,13 @@ type Manager struct {
 	opts Options
 	// dropping records since when the deletion of each table has been blocked.
 	dropping map[string]time.Time
+	// heldSince records since when it has waited for the backup of a region.
+	heldSince map[string]time.Time
 }
 
 // New returns a Manager.
 func New(o Options) *Manager {
-	return &Manager{opts: o, dropping: map[string]time.Time{}}
+	return &Manager{opts: o, dropping: map[string]time.Time{}, heldSince: map[string]time.Time{}}
 }
 
 // Create adds a table in status CREATING, and generates a missing id, creation time or hash seed. A
