@@ -95,6 +95,8 @@ const (
 	Digest Method = 36
 	// Export reads a batch of a partition that is being copied.
 	Export Method = 37
+	// Journal reads the state of a change journal.
+	Journal Method = 40
 
 	// ReplicationProgress asks how far a node's senders are.
 	ReplicationProgress Method = 64
