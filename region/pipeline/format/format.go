@@ -62,6 +62,8 @@ type Options struct {
 	Delimiter byte
 	// Header names the columns of a CSV file that has no header row.
 	Header []string
+	// Trusted skips the check for decompression bombs, for a file that the caller wrote itself.
+	Trusted bool
 }
 
 // Error is a fault in the content of a file. Errors of the underlying io.Reader are returned

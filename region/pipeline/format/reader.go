@@ -56,13 +56,14 @@ type Reader struct {
 	scanner *scanner
 	parser  parser
 	guard   bombGuard
+	trusted bool
 	err     error
 }
 
 // NewReader detects or verifies the compression, encoding and format of a file.
 // An empty file has no items, whatever the options say.
 func NewReader(file io.Reader, o Options) (*Reader, error) {
-	r := &Reader{source: source{r: file}}
+	r := &Reader{source: source{r: file}, trusted: o.Trusted}
 	content, err := decompress(&r.source, o.Compression)
 	if err != nil {
 		return nil, r.source.cause(err)
@@ -155,7 +156,7 @@ func (r *Reader) next() (record, error) {
 	}
 	if err != nil && !IsSkippable(err) {
 		r.err = r.source.cause(err)
-	} else if rec.Keys == nil && !r.guard.admit(rec.item, s.offset()-from, r.source.size) {
+	} else if !r.trusted && rec.Keys == nil && !r.guard.admit(rec.item, s.offset()-from, r.source.size) {
 		r.err = fileError(s.start, "the file is a decompression bomb: %d bytes expand to %d, mostly filler, invalid or repeated items", r.source.size, s.offset())
 	}
 	if r.err != nil {
