@@ -1,0 +1,136 @@
+package migrate
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+
+	"github.com/roundtabledb/roundtable/cmd/dynamo"
+	"github.com/roundtabledb/roundtable/region/awsjson"
+)
+
+// Client calls one endpoint. It bypasses the SDK's attribute values, which would cost more CPU
+// than the server spends on an item.
+type Client struct {
+	endpoint    dynamo.Endpoint
+	credentials aws.CredentialsProvider
+	reached     atomic.Bool
+	retries     atomic.Int64
+}
+
+// apiError is an error response.
+type apiError struct {
+	Type    string `json:"__type"`
+	Message string
+	status  int
+}
+
+func (e *apiError) Error() string { return e.Type + ": " + e.Message }
+
+func parseError(status int, body []byte) *apiError {
+	e := &apiError{status: status}
+	if json.Unmarshal(body, e) != nil || e.Type == "" {
+		e.Type, e.Message = fmt.Sprint("HTTP ", status), "not a response of the DynamoDB API"
+	}
+	e.Type = e.Type[strings.LastIndexByte(e.Type, '#')+1:]
+	return e
+}
+
+func isException(err error, names ...string) bool {
+	e, ok := errors.AsType[*apiError](err)
+	return ok && slices.Contains(names, e.Type)
+}
+
+// How long a request is retried without any progress.
+const (
+	outageTimeout   = 2 * time.Minute
+	throttleTimeout = 30 * time.Minute
+)
+
+func (c *Client) retryTimeout(err error) time.Duration {
+	response, answered := errors.AsType[*apiError](err)
+	switch {
+	case isException(err, "ProvisionedThroughputExceededException", "ThrottlingException", "RequestLimitExceeded"):
+		return throttleTimeout
+	case isException(err, "TransactionConflictException", "ReplicatedWriteConflictException"),
+		answered && (response.status >= 500 && response.status != http.StatusNotImplemented || response.status == http.StatusTooManyRequests),
+		!answered && c.reached.Load(): // a mistyped address fails at once
+		return outageTimeout
+	}
+	return 0
+}
+
+// backoff waits exponentially longer, with jitter.
+type backoff struct {
+	delay time.Duration
+	since time.Time
+}
+
+// wait reports false if ctx has ended, or if timeout has passed since the first call.
+func (b *backoff) wait(ctx context.Context, timeout time.Duration) bool {
+	if b.since.IsZero() {
+		b.since = time.Now()
+	}
+	if time.Since(b.since) >= timeout {
+		return false
+	}
+	b.delay = min(max(2*b.delay, 50*time.Millisecond), 10*time.Second)
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(b.delay/2 + rand.N(b.delay/2)):
+		return true
+	}
+}
+
+// call sends a request until it succeeds or fails for good.
+func (c *Client) call(ctx context.Context, operation string, request []byte) ([]byte, error) {
+	for b := (backoff{}); ; c.retries.Add(1) {
+		endpoint := c.endpoint
+		var err error
+		if endpoint.Credentials, err = c.credentials.Retrieve(ctx); err != nil {
+			return nil, fmt.Errorf("credentials for %s: %w", endpoint.URL, err)
+		}
+		status, body, err := endpoint.Call(ctx, awsjson.TargetPrefix+operation, string(request))
+		if err == nil {
+			c.reached.Store(true)
+			if status == http.StatusOK {
+				return body, nil
+			}
+			err = parseError(status, body)
+		}
+		if !b.wait(ctx, c.retryTimeout(err)) {
+			if ctx.Err() != nil {
+				return nil, context.Cause(ctx)
+			}
+			return nil, fmt.Errorf("%s at %s (region %s): %w", operation, endpoint.URL, endpoint.Region, err)
+		}
+	}
+}
+
+// do is call for the SDK's structs. It decodes the response into each of outputs.
+func (c *Client) do(ctx context.Context, operation string, input any, outputs ...any) error {
+	body, err := c.call(ctx, operation, awsjson.AppendShape(nil, input))
+	if err != nil {
+		return err
+	}
+	for _, output := range outputs {
+		if err := awsjson.Unmarshal(body, output); err != nil {
+			return c.malformed(operation, err)
+		}
+	}
+	return nil
+}
+
+func (c *Client) malformed(operation string, err error) error {
+	return fmt.Errorf("%s at %s: invalid response: %w", operation, c.endpoint.URL, err)
+}

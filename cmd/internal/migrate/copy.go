@@ -1,0 +1,218 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"sync/atomic"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
+	"github.com/cespare/xxhash/v2"
+	"golang.org/x/sync/errgroup"
+)
+
+// Copy copies a table with its schema from one endpoint to another.
+type Copy struct {
+	Source, Target *Client
+	// TargetTable defaults to the source table's name.
+	Table, TargetTable string
+	// Checkpoint is the file that makes the copy resumable. The default is in the working directory.
+	Checkpoint string
+	// Merge allows an existing target, which keeps its schema.
+	Merge    bool
+	Parallel int
+	Console  Console
+}
+
+// Run starts the copy, or resumes it if the checkpoint exists.
+func (c Copy) Run(ctx context.Context) error {
+	source, err := c.Source.describe(ctx, c.Table)
+	if err != nil {
+		return err
+	}
+	c.TargetTable = cmp.Or(c.TargetTable, source.TableName)
+	ttl, err := c.Source.ttlAttribute(ctx, c.Table)
+	if err = c.tolerate("TTL setting", err); err != nil {
+		return err
+	}
+	source.definition.Tags, err = c.Source.tags(ctx, &source.TableArn)
+	if err = c.tolerate("tags", err); err != nil {
+		return err
+	}
+	state, err := c.prepare(ctx, source)
+	if err != nil {
+		return err
+	}
+	if err = c.copyItems(ctx, state, source.ItemCount); err == nil && state.Creates {
+		err = c.applySettings(ctx, source.definition.StreamSpecification, ttl)
+	}
+	if err != nil {
+		return fmt.Errorf("%w\nthe copy is incomplete: run the same command again to resume from %s", err, state.path)
+	}
+	if len(source.Replicas) > 0 {
+		c.Console.printf("note: the source is a global table; add replicas of the copy with UpdateTable")
+	}
+	c.Console.printf("copied %s to %s", countItems(state.items()), c.TargetTable)
+	return os.Remove(state.path)
+}
+
+// tolerate accepts a source that lacks an operation, as DynamoDB Local lacks tagging.
+func (c Copy) tolerate(what string, err error) error {
+	if isException(err, "UnknownOperationException", "InvalidAction", "ValidationException", "AccessDeniedException") {
+		c.Console.printf("warning: continuing without the source's %s: %v", what, err)
+		return nil
+	}
+	return err
+}
+
+// prepare returns a saved checkpoint whose target exists.
+func (c Copy) prepare(ctx context.Context, source *table) (*checkpoint, error) {
+	route := fmt.Sprintf("%s at %s to %s at %s", c.Table, c.Source.endpoint.URL, c.TargetTable, c.Target.endpoint.URL)
+	path := cmp.Or(c.Checkpoint, fmt.Sprintf("roundtable-copy-%08x.json", uint32(xxhash.Sum64String(route))))
+	state, err := loadCheckpoint(path)
+	if err != nil {
+		return nil, err
+	}
+	target, err := c.Target.describe(ctx, c.TargetTable)
+	switch {
+	case err != nil && !isException(err, notFound):
+		return nil, err
+	case state != nil && state.Route != route:
+		return nil, fmt.Errorf("%s belongs to the copy of %s: choose another file with --checkpoint", path, state.Route)
+	case target == nil || state == nil:
+		state = &checkpoint{Version: checkpointVersion, Route: route, SourceID: source.identity(), Creates: target == nil, Segments: make([]cursor, c.Parallel), path: path}
+		err = c.start(ctx, state, source, target)
+	default:
+		err = c.resume(ctx, state, source, target)
+	}
+	if err == nil {
+		target, err = c.Target.awaitActive(ctx, c.TargetTable)
+	}
+	if err != nil {
+		return nil, err
+	}
+	state.TargetID = target.identity()
+	return state, state.save()
+}
+
+func (c Copy) start(ctx context.Context, state *checkpoint, source, target *table) error {
+	switch {
+	case target == nil:
+	case target.identity() == source.identity() && target.TableArn == source.TableArn:
+		return errors.New("the source and the target are the same table: pass --endpoint-url or --target-table")
+	case !c.Merge:
+		return fmt.Errorf("table %s already exists at %s: choose another --target-table, or use --merge to add to it, replacing items with the same key", c.TargetTable, c.Target.endpoint.URL)
+	default:
+		return target.checkKeys(source.definition)
+	}
+	// Saved first, so that a kill cannot leave a table that the next run does not recognize.
+	if err := state.save(); err != nil {
+		return err
+	}
+	definition := *source.definition
+	definition.StreamSpecification = nil
+	err := c.Target.create(ctx, c.TargetTable, definition)
+	if isException(err, "ValidationException", "AccessDeniedException") {
+		return errors.Join(err, os.Remove(state.path))
+	}
+	return err
+}
+
+func (c Copy) resume(ctx context.Context, state *checkpoint, source, target *table) (err error) {
+	ours := state.TargetID == target.identity()
+	if state.TargetID == "" { // interrupted during CreateTable
+		if _, err = c.Target.awaitActive(ctx, c.TargetTable); err == nil {
+			ours, err = c.Target.isEmpty(ctx, c.TargetTable)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if !ours || state.SourceID != source.identity() {
+		return fmt.Errorf("the source or target table was replaced since the copy began: delete %s to start over", state.path)
+	}
+	c.Console.printf("resuming after %s", countItems(state.items()))
+	return target.checkKeys(source.definition)
+}
+
+func (c Copy) copyItems(ctx context.Context, state *checkpoint, estimate int64) error {
+	var done atomic.Int64
+	done.Store(state.items())
+	defer c.Console.track("copying", &done, estimate, c.Source, c.Target)()
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(c.Parallel) // a resumed copy keeps its segments
+	for segment, at := range state.Segments {
+		group.Go(func() error {
+			for !at.Done {
+				items, err := c.Source.scanPage(ctx, scanRequest{TableName: c.Table, Segment: segment, TotalSegments: len(state.Segments)}, &at)
+				if err != nil {
+					return err
+				}
+				if err := c.Target.put(ctx, c.TargetTable, items); err != nil {
+					return err
+				}
+				if err := state.advance(segment, at); err != nil {
+					return err
+				}
+				done.Add(int64(len(items)))
+			}
+			return nil
+		})
+	}
+	return group.Wait()
+}
+
+// applySettings runs last, so that the copied items do not fill the stream. It is idempotent.
+func (c Copy) applySettings(ctx context.Context, stream *types.StreamSpecification, ttl string) error {
+	target, err := c.Target.awaitActive(ctx, c.TargetTable)
+	if err == nil && stream != nil && target.definition.StreamSpecification == nil {
+		if err = c.Target.do(ctx, "UpdateTable", &dynamodb.UpdateTableInput{TableName: &c.TargetTable, StreamSpecification: stream}); err == nil {
+			_, err = c.Target.awaitActive(ctx, c.TargetTable)
+		}
+	}
+	if err != nil || ttl == "" {
+		return err
+	}
+	if current, err := c.Target.ttlAttribute(ctx, c.TargetTable); err != nil || current == ttl {
+		return err
+	}
+	return c.Target.do(ctx, "UpdateTimeToLive", &dynamodb.UpdateTimeToLiveInput{
+		TableName: &c.TargetTable, TimeToLiveSpecification: &types.TimeToLiveSpecification{AttributeName: &ttl, Enabled: aws.Bool(true)},
+	})
+}
+
+// ttlAttribute returns "" if TTL is off.
+func (c *Client) ttlAttribute(ctx context.Context, table string) (string, error) {
+	var out struct{ TimeToLiveDescription *types.TimeToLiveDescription }
+	err := c.do(ctx, "DescribeTimeToLive", &dynamodb.DescribeTimeToLiveInput{TableName: &table}, &out)
+	if d := out.TimeToLiveDescription; d != nil && (d.TimeToLiveStatus == types.TimeToLiveStatusEnabled || d.TimeToLiveStatus == types.TimeToLiveStatusEnabling) {
+		return aws.ToString(d.AttributeName), err
+	}
+	return "", err
+}
+
+// tags omits those that only AWS may set.
+func (c *Client) tags(ctx context.Context, arn *string) (tags []types.Tag, err error) {
+	for in := (dynamodb.ListTagsOfResourceInput{ResourceArn: arn}); ; {
+		var out struct {
+			Tags      []types.Tag
+			NextToken *string
+		}
+		if err := c.do(ctx, "ListTagsOfResource", &in, &out); err != nil {
+			return nil, err
+		}
+		for _, tag := range out.Tags {
+			if !strings.HasPrefix(aws.ToString(tag.Key), "aws:") {
+				tags = append(tags, tag)
+			}
+		}
+		if in.NextToken = out.NextToken; aws.ToString(in.NextToken) == "" {
+			return tags, nil
+		}
+	}
+}

@@ -1,0 +1,191 @@
+package migrate
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"sync/atomic"
+
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
+	"github.com/cespare/xxhash/v2"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/roundtabledb/roundtable/region/pipeline/format"
+	"github.com/roundtabledb/roundtable/storage/item"
+)
+
+// Import loads files into a table.
+type Import struct {
+	Target *Client
+	Table  string
+	Paths  []string
+	// Definition creates the table if it does not exist. It may be nil.
+	Definition *dynamodb.CreateTableInput
+	// Options need no keys or attributes: those come from the table.
+	Options format.Options
+	// Merge allows a table that already has items.
+	Merge    bool
+	Parallel int
+	Stdin    io.Reader
+	Console  Console
+}
+
+// Run checks all input before it creates or writes anything.
+func (m Import) Run(ctx context.Context) error {
+	var inputs []input
+	for _, path := range m.Paths {
+		found, err := findInputs(path)
+		if err != nil {
+			return err
+		}
+		inputs = append(inputs, found...)
+	}
+	definition, exists, err := m.checkTarget(ctx)
+	if err != nil {
+		return err
+	}
+	spool, err := os.CreateTemp("", "roundtable-import-*")
+	if err != nil {
+		return err
+	}
+	if os.Remove(spool.Name()) != nil { // where an open file can be unlinked, not even a kill leaves it behind
+		defer os.Remove(spool.Name())
+	}
+	defer spool.Close()
+	staged, err := m.stage(ctx, definition, inputs, spool)
+	if err != nil {
+		return fmt.Errorf("%w\nnothing was imported", err)
+	}
+	if !exists {
+		if err := m.Target.create(ctx, m.Table, *definition); err != nil {
+			return err
+		}
+		if _, err := m.Target.awaitActive(ctx, m.Table); err != nil {
+			return err
+		}
+	}
+	if err := m.load(ctx, spool, staged); err != nil {
+		return fmt.Errorf("%w\nthe import is incomplete: run it again with --merge", err)
+	}
+	if staged.duplicates > 0 {
+		m.Console.printf("warning: %s repeats a key; later items replaced %s", staged.firstDuplicate, countItems(staged.duplicates))
+	}
+	if staged.count.Load() == 0 {
+		m.Console.printf("warning: the input contains no items")
+	}
+	m.Console.printf("imported %s into %s", countItems(staged.count.Load()-staged.duplicates), m.Table)
+	return nil
+}
+
+func (m Import) checkTarget(ctx context.Context) (d *dynamodb.CreateTableInput, exists bool, err error) {
+	t, err := m.Target.describe(ctx, m.Table)
+	switch {
+	case isException(err, notFound) && m.Definition == nil:
+		return nil, false, fmt.Errorf("table %s does not exist: to create it, pass --partition-key or --schema", m.Table)
+	case isException(err, notFound):
+		return m.Definition, false, nil
+	case err != nil:
+		return nil, false, err
+	case m.Definition != nil:
+		err = t.checkKeys(m.Definition)
+	}
+	if err == nil && !m.Merge {
+		var empty bool
+		if empty, err = m.Target.isEmpty(ctx, m.Table); err == nil && !empty {
+			err = fmt.Errorf("table %s is not empty: use --merge to add to it, replacing items with the same key", m.Table)
+		}
+	}
+	return t.definition, true, err
+}
+
+func (m Import) stage(ctx context.Context, d *dynamodb.CreateTableInput, inputs []input, spool io.Writer) (s *stager, err error) {
+	s = &stager{options: m.Options, stdin: m.Stdin, seen: map[uint64]struct{}{}}
+	if s.rules, err = rulesOf(d); err != nil {
+		return nil, err
+	}
+	s.options.Keys, s.options.Attributes = s.rules.keys, s.rules.table.Attributes
+	if s.spool, err = format.NewWriter(spool, format.JSON, format.Zstd); err != nil {
+		return nil, err
+	}
+	defer m.Console.track("checking", &s.count, 0)()
+	// A read of a terminal or pipe cannot be cancelled, so an interrupt abandons it to the exiting process.
+	done := make(chan error, 1)
+	go func() { done <- s.stage(ctx, inputs) }()
+	select {
+	case err = <-done:
+		return s, err
+	case <-ctx.Done():
+		return s, context.Cause(ctx)
+	}
+}
+
+// batch holds items by key, because BatchWriteItem rejects duplicates.
+type batch map[string]item.Encoded
+
+func (m Import) load(ctx context.Context, spool io.ReadSeeker, staged *stager) error {
+	if _, err := spool.Seek(0, io.SeekStart); err != nil {
+		return err
+	}
+	r, err := format.NewReader(spool, format.Options{Format: format.JSON, Trusted: true})
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	var done atomic.Int64
+	defer m.Console.track("importing", &done, staged.count.Load(), m.Target)()
+	group, ctx := errgroup.WithContext(ctx)
+	queues := make([]chan batch, m.Parallel)
+	for i := range queues {
+		queues[i] = make(chan batch, 1)
+		group.Go(func() error {
+			for b := range queues[i] {
+				if err := m.Target.put(ctx, m.Table, slices.Collect(maps.Values(b))); err != nil {
+					return err
+				}
+				done.Add(int64(len(b)))
+			}
+			return nil
+		})
+	}
+	group.Go(func() error { return distribute(ctx, r, staged.rules, queues) })
+	return group.Wait()
+}
+
+// distribute sends equal keys to the same queue, so that the last item wins. It closes the queues.
+func distribute(ctx context.Context, r *format.Reader, rules *keyRules, queues []chan batch) error {
+	pending := make([]batch, len(queues))
+	for i, queue := range queues {
+		pending[i] = batch{}
+		defer close(queue)
+	}
+	flush := func(i int) {
+		select {
+		case queues[i] <- pending[i]:
+			pending[i] = batch{}
+		case <-ctx.Done():
+		}
+	}
+	for ctx.Err() == nil {
+		it, err := r.Next()
+		if err == io.EOF {
+			break
+		} else if err != nil {
+			return err
+		}
+		key, err := rules.table.EncodeKeyOf(it)
+		if err != nil {
+			return err
+		}
+		i := int(xxhash.Sum64(key) % uint64(len(queues)))
+		if pending[i][string(key)] = it; len(pending[i]) == batchItems || len(pending[i])*len(it) > batchBytes/2 {
+			flush(i)
+		}
+	}
+	for i := range queues {
+		flush(i)
+	}
+	return context.Cause(ctx)
+}

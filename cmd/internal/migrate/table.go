@@ -1,0 +1,221 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
+
+	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/storage/index"
+	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/schema"
+	"github.com/roundtabledb/roundtable/storage/textfile"
+)
+
+const notFound = "ResourceNotFoundException"
+
+// table is an existing table, with the request that would create one like it.
+type table struct {
+	TableName, TableArn, TableID string
+	TableStatus                  types.TableStatus
+	// CreationDateTime is a number on the wire, but text in the AWS CLI's output.
+	CreationDateTime   json.RawMessage
+	ItemCount          int64
+	Replicas           []struct{}
+	BillingModeSummary struct{ BillingMode types.BillingMode }
+	TableClassSummary  struct{ TableClass types.TableClass }
+
+	definition *dynamodb.CreateTableInput
+}
+
+// identity distinguishes tables of the same name. DynamoDB Local has no TableId.
+func (t *table) identity() string {
+	return cmp.Or(t.TableID, string(t.CreationDateTime))
+}
+
+func (c *Client) describe(ctx context.Context, name string) (*table, error) {
+	body, err := c.call(ctx, "DescribeTable", awsjson.AppendShape(nil, &dynamodb.DescribeTableInput{TableName: &name}))
+	if err != nil {
+		return nil, fmt.Errorf("table %s: %w", name, err)
+	}
+	t, err := parseDescription(body)
+	if err != nil {
+		return nil, c.malformed("DescribeTable", err)
+	}
+	return t, nil
+}
+
+// parseDescription relies on DescribeTable and CreateTable naming most members alike.
+func parseDescription(body []byte) (*table, error) {
+	var described struct{ Table *table }
+	var defined struct{ Table *dynamodb.CreateTableInput }
+	if err := cmp.Or(json.Unmarshal(body, &described), json.Unmarshal(body, &defined)); err != nil {
+		return nil, err
+	}
+	t, d := described.Table, defined.Table
+	if t == nil {
+		return nil, errors.New(`no "Table" member`)
+	}
+	onDemand := t.BillingModeSummary.BillingMode == types.BillingModePayPerRequest ||
+		d.ProvisionedThroughput == nil || aws.ToInt64(d.ProvisionedThroughput.ReadCapacityUnits) == 0
+	d = &dynamodb.CreateTableInput{
+		KeySchema: d.KeySchema, AttributeDefinitions: d.AttributeDefinitions,
+		// An empty list would be rejected.
+		GlobalSecondaryIndexes: slices.Concat(d.GlobalSecondaryIndexes), LocalSecondaryIndexes: slices.Concat(d.LocalSecondaryIndexes),
+		ProvisionedThroughput: d.ProvisionedThroughput, DeletionProtectionEnabled: d.DeletionProtectionEnabled,
+	}
+	if onDemand {
+		d.BillingMode, d.ProvisionedThroughput = types.BillingModePayPerRequest, nil
+	}
+	for i := range d.GlobalSecondaryIndexes {
+		x := &d.GlobalSecondaryIndexes[i]
+		x.WarmThroughput, x.OnDemandThroughput = nil, nil
+		if onDemand {
+			x.ProvisionedThroughput = nil
+		}
+	}
+	d.TableClass = t.TableClassSummary.TableClass
+	if s := defined.Table.StreamSpecification; s != nil && aws.ToBool(s.StreamEnabled) {
+		d.StreamSpecification = s
+	}
+	t.definition = d
+	return t, nil
+}
+
+// ReadSchema reads the output of "aws dynamodb describe-table" or the input of "create-table".
+func ReadSchema(path string) (*dynamodb.CreateTableInput, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	if text, err = textfile.Decode(text); err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	if t, err := parseDescription(text); err == nil {
+		return t.definition, nil
+	}
+	var d dynamodb.CreateTableInput
+	if awsjson.Unmarshal(text, &d) != nil || d.KeySchema == nil {
+		return nil, fmt.Errorf("%s: expected the JSON that describe-table prints or that create-table accepts", path)
+	}
+	return &d, nil
+}
+
+// ParseKeys defines an on-demand table by its keys, each NAME or NAME:TYPE. sort may be empty.
+func ParseKeys(partition, sort string) (*dynamodb.CreateTableInput, error) {
+	d := &dynamodb.CreateTableInput{BillingMode: types.BillingModePayPerRequest}
+	roles := []types.KeyType{types.KeyTypeHash, types.KeyTypeRange}
+	for i, key := range []string{partition, sort} {
+		if i > 0 && key == "" {
+			break
+		}
+		name, kind := key, types.ScalarAttributeTypeS
+		if colon := strings.LastIndexByte(key, ':'); colon >= 0 {
+			name, kind = key[:colon], types.ScalarAttributeType(strings.ToUpper(key[colon+1:]))
+		}
+		if name == "" || !slices.Contains(kind.Values(), kind) {
+			return nil, fmt.Errorf("invalid key %q: use NAME, NAME:S, NAME:N or NAME:B", key)
+		}
+		d.KeySchema = append(d.KeySchema, types.KeySchemaElement{AttributeName: &name, KeyType: roles[i]})
+		d.AttributeDefinitions = append(d.AttributeDefinitions, types.AttributeDefinition{AttributeName: &name, AttributeType: kind})
+	}
+	return d, nil
+}
+
+func (c *Client) create(ctx context.Context, name string, d dynamodb.CreateTableInput) error {
+	d.TableName = &name
+	return c.do(ctx, "CreateTable", &d)
+}
+
+// awaitActive tolerates a missing table, because DescribeTable is eventually consistent.
+func (c *Client) awaitActive(ctx context.Context, name string) (*table, error) {
+	const timeout = 10 * time.Minute
+	for b := (backoff{}); ; {
+		t, err := c.describe(ctx, name)
+		if err == nil && t.TableStatus == types.TableStatusActive || err != nil && !isException(err, notFound) {
+			return t, err
+		}
+		if !b.wait(ctx, timeout) {
+			return nil, cmp.Or(context.Cause(ctx), err, fmt.Errorf("table %s is not ACTIVE after %v", name, timeout))
+		}
+	}
+}
+
+// keyRules validates items as the server would.
+type keyRules struct {
+	table   schema.Table
+	keys    []schema.KeyAttribute
+	indexes []index.Definition
+}
+
+func rulesOf(d *dynamodb.CreateTableInput) (*keyRules, error) {
+	r, kinds := &keyRules{}, map[string]item.Kind{}
+	for _, a := range d.AttributeDefinitions {
+		name := aws.ToString(a.AttributeName)
+		kinds[name] = item.ParseKind(string(a.AttributeType))
+		r.table.Attributes = append(r.table.Attributes, schema.KeyAttribute{Name: name, Kind: kinds[name]})
+	}
+	valid := true
+	define := func(name *string, elements []types.KeySchemaElement) index.Definition {
+		x := index.Definition{Name: aws.ToString(name)}
+		for _, e := range elements {
+			key := schema.KeyAttribute{Name: aws.ToString(e.AttributeName), Kind: kinds[aws.ToString(e.AttributeName)]}
+			valid = valid && (key.Kind == item.S || key.Kind == item.N || key.Kind == item.B)
+			if e.KeyType == types.KeyTypeHash {
+				x.Partition = append(x.Partition, key)
+			} else {
+				x.Sort = append(x.Sort, key)
+			}
+		}
+		return x
+	}
+	for _, x := range d.GlobalSecondaryIndexes {
+		r.indexes = append(r.indexes, define(x.IndexName, x.KeySchema))
+	}
+	for _, x := range d.LocalSecondaryIndexes {
+		r.indexes = append(r.indexes, define(x.IndexName, x.KeySchema))
+	}
+	primary := define(nil, d.KeySchema)
+	if !valid || len(primary.Partition) != 1 {
+		return nil, errors.New("invalid schema: it needs one partition key, and a type S, N or B for every key attribute")
+	}
+	r.keys, r.table.Partition = slices.Concat(primary.Partition, primary.Sort), primary.Partition[0]
+	if len(primary.Sort) > 0 {
+		r.table.Sort = &primary.Sort[0]
+	}
+	return r, nil
+}
+
+// check returns the item's encoded key.
+func (r *keyRules) check(it item.Encoded) ([]byte, error) {
+	key, err := r.table.EncodeKeyOf(it)
+	for i := 0; i < len(r.indexes) && err == nil; i++ {
+		if err = r.indexes[i].Check(it, nil); err == nil {
+			err = r.indexes[i].CheckSize(it, nil)
+		}
+	}
+	return key, err
+}
+
+// checkKeys fails unless t has the primary key of d.
+func (t *table) checkKeys(d *dynamodb.CreateTableInput) error {
+	have, err := rulesOf(t.definition)
+	if err != nil {
+		return err
+	}
+	want, err := rulesOf(d)
+	if err == nil && !slices.Equal(have.keys, want.keys) {
+		return fmt.Errorf("table %s exists with the key %v, not %v", t.TableName, have.keys, want.keys)
+	}
+	return err
+}

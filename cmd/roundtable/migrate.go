@@ -1,0 +1,170 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/roundtabledb/roundtable/cmd/internal/migrate"
+	"github.com/roundtabledb/roundtable/region/pipeline/format"
+)
+
+// migrationFlags adds the flags that export, import and copy share. It wraps cmd.RunE.
+func migrationFlags(cmd *cobra.Command, e *migrate.Endpoint, parallel *int, console *migrate.Console) {
+	f := cmd.Flags()
+	f.StringVar(&e.URL, "endpoint-url", "http://127.0.0.1:8000", "DynamoDB API of a node")
+	f.StringVar(&e.Region, "region", "", "region of that node (default: AWS_REGION, the profile's, or us-east-1)")
+	f.StringVar(&e.Profile, "profile", "", "AWS profile with the keys for that node (default: keys in the environment or the default profile)")
+	f.StringVar(&e.CAFile, "ca-file", "", "CA certificates for an https endpoint (default: AWS_CA_BUNDLE or the system's)")
+	f.IntVar(parallel, "parallel", 8, "number of concurrent requests")
+	beforeRun(cmd, func() error {
+		*console = migrate.NewConsole(cmd.ErrOrStderr())
+		if *parallel < 1 || *parallel > migrate.MaxParallel {
+			return fmt.Errorf("--parallel must be between 1 and %d", migrate.MaxParallel)
+		}
+		return nil
+	})
+}
+
+func parseFileFormat(name string) (format.Format, error) {
+	switch f := format.Format(strings.ToUpper(name)); f {
+	case "JSON":
+		return format.JSON, nil
+	case "", format.JSON, format.Ion, format.CSV:
+		return f, nil
+	}
+	return "", fmt.Errorf("unknown --format %q: use json, ion or csv", name)
+}
+
+func parseDelimiter(text string) (byte, error) {
+	switch {
+	case text == "":
+		return 0, nil
+	case text == "tab" || text == `\t`:
+		return '\t', nil
+	case len(text) != 1 || strings.ContainsAny(text, "\"\r\n"):
+		return 0, fmt.Errorf(`invalid --delimiter %q: use one ASCII character other than a quote, or "tab"`, text)
+	}
+	return text[0], nil
+}
+
+func exportCommand() *cobra.Command {
+	var job migrate.Export
+	var endpoint migrate.Endpoint
+	var formatName string
+	cmd := &cobra.Command{
+		Use:   "export TABLE FILE",
+		Short: "Write a table's items to a local file",
+		Long: `Scan a table into a file of DynamoDB JSON lines (.json) or Ion text (.ion). A further
+.gz or .zst compresses it, and "-" is standard output. The file appears only once it
+is complete. It is not a snapshot: writes during the scan may or may not be included.`,
+		Example: "  roundtable export orders orders.json.gz",
+		Args:    cobra.ExactArgs(2),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			job.Table, job.Path, job.Stdout = args[0], args[1], cmd.OutOrStdout()
+			if job.Format, err = parseFileFormat(formatName); err != nil {
+				return err
+			}
+			if job.Source, err = endpoint.Connect(cmd.Context()); err != nil {
+				return err
+			}
+			return job.Run(cmd.Context())
+		},
+	}
+	cmd.Flags().StringVar(&formatName, "format", "", "json or ion (default: by the file's extension)")
+	cmd.Flags().BoolVar(&job.Force, "force", false, "replace an existing file")
+	migrationFlags(cmd, &endpoint, &job.Parallel, &job.Console)
+	return cmd
+}
+
+func importCommand() *cobra.Command {
+	var job migrate.Import
+	var endpoint migrate.Endpoint
+	var formatName, delimiter, partitionKey, sortKey, schemaFile string
+	cmd := &cobra.Command{
+		Use:   "import TABLE PATH...",
+		Short: "Load local files into a table",
+		Long: `Load CSV, DynamoDB JSON, Ion text or the output of "aws dynamodb scan", plain or
+compressed with gzip or zstd. A path is a file, a folder, a downloaded export, or "-"
+for standard input. All input is checked first: if any is invalid, nothing changes.`,
+		Example: `  roundtable import orders orders.csv --partition-key customer --sort-key number:N
+  roundtable import orders ./AWSDynamoDB --schema describe-table.json`,
+		Args: cobra.MinimumNArgs(2),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			job.Table, job.Paths, job.Stdin = args[0], args[1:], cmd.InOrStdin()
+			switch {
+			case partitionKey != "":
+				job.Definition, err = migrate.ParseKeys(partitionKey, sortKey)
+			case sortKey != "":
+				err = errors.New("--sort-key needs --partition-key")
+			case schemaFile != "":
+				job.Definition, err = migrate.ReadSchema(schemaFile)
+			}
+			if err != nil {
+				return err
+			}
+			if job.Options.Format, err = parseFileFormat(formatName); err != nil {
+				return err
+			}
+			if job.Options.Delimiter, err = parseDelimiter(delimiter); err != nil {
+				return err
+			}
+			if job.Target, err = endpoint.Connect(cmd.Context()); err != nil {
+				return err
+			}
+			return job.Run(cmd.Context())
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&partitionKey, "partition-key", "", "create the table with this partition key: NAME (a string), NAME:N or NAME:B")
+	f.StringVar(&sortKey, "sort-key", "", "sort key of the new table, in the same form")
+	f.StringVar(&schemaFile, "schema", "", "create the table from this output of describe-table or input of create-table")
+	f.BoolVar(&job.Merge, "merge", false, "add to a table that has items, replacing those with the same key")
+	f.StringVar(&formatName, "format", "", "json, ion or csv (default: detected)")
+	f.StringVar(&delimiter, "delimiter", "", `CSV delimiter: one character or "tab" (default: detected)`)
+	f.StringSliceVar(&job.Options.Header, "header", nil, "column names for CSV without a header row")
+	cmd.MarkFlagsMutuallyExclusive("partition-key", "schema")
+	migrationFlags(cmd, &endpoint, &job.Parallel, &job.Console)
+	return cmd
+}
+
+func copyCommand() *cobra.Command {
+	var job migrate.Copy
+	var source, target migrate.Endpoint
+	cmd := &cobra.Command{
+		Use:   "copy TABLE --source aws|URL",
+		Short: "Copy a table from AWS, DynamoDB Local or another endpoint",
+		Long: `Create a table with the source's keys, indexes, TTL, stream settings and tags, and copy
+its items. If the copy is interrupted, the same command resumes it. The source is only
+read. Stop writing to it first: changes during the copy may be missed.`,
+		Example: `  roundtable copy orders --source aws --source-profile production
+  roundtable copy orders --source http://localhost:8001`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			job.Table = args[0]
+			if source.URL == "" {
+				return errors.New(`--source is required: "aws" or the URL of a DynamoDB endpoint`)
+			}
+			target.IgnoreDefaultKeys = source.URL == migrate.AWS && source.Profile == ""
+			if job.Source, err = source.Connect(cmd.Context()); err != nil {
+				return fmt.Errorf("source: %w", err)
+			}
+			if job.Target, err = target.Connect(cmd.Context()); err != nil {
+				return fmt.Errorf("target: %w", err)
+			}
+			return job.Run(cmd.Context())
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&source.URL, "source", "", `"aws", or the URL of the endpoint to copy from`)
+	f.StringVar(&source.Region, "source-region", "", "region of the source (default: AWS_REGION or the profile's)")
+	f.StringVar(&source.Profile, "source-profile", "", "AWS profile for the source (default for aws: the SDK's credential chain)")
+	f.StringVar(&source.CAFile, "source-ca-file", "", "CA certificates for an https source")
+	f.StringVar(&job.TargetTable, "target-table", "", "name of the copy (default: the source's)")
+	f.StringVar(&job.Checkpoint, "checkpoint", "", "file that records progress (default: roundtable-copy-HASH.json)")
+	f.BoolVar(&job.Merge, "merge", false, "add to an existing table, replacing items with the same key")
+	migrationFlags(cmd, &target, &job.Parallel, &job.Console)
+	return cmd
+}
