@@ -9,6 +9,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
@@ -21,6 +22,8 @@ type Env struct {
 	Clusters func() hosted.List
 	// Stores is nil if no object store is configured.
 	Stores *objstore.Stores
+	// Archive is nil if no object store is configured.
+	Archive *archive.Archive
 	// Keys are the operator's encryption keys, newest first; empty if disks are not encrypted.
 	Keys []seal.Key
 	// ScratchDir holds temporary files and is emptied at start. It is not encrypted. It is ""
