@@ -130,6 +130,7 @@ func show(out io.Writer, s process.Status) error {
 		}
 	}
 	showRetained(w, s)
+	showObjectStore(w, s)
 	for _, c := range s.StrongClusters {
 		showStrongCluster(w, c)
 	}

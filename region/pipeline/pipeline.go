@@ -7,8 +7,11 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/roundtabledb/roundtable/cluster/feed"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
+	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/storage/seal"
@@ -20,6 +23,12 @@ type Env struct {
 	Region string
 	// Clusters lists the clusters that the process hosts at this moment.
 	Clusters func() hosted.List
+	// Feed delivers the change journal to consumers.
+	Feed *feed.Runner
+	// Jobs runs resumable jobs.
+	Jobs *job.Manager
+	// System is the region's hidden system table.
+	System *systable.Table
 	// Stores is nil if no object store is configured.
 	Stores *objstore.Stores
 	// Archive is nil if no object store is configured.

@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
@@ -37,6 +38,8 @@ type Status struct {
 	Tables []TableStatus `json:"tables"`
 	// DeletedTables is the deleted tables whose streams are still retained.
 	DeletedTables []TableStatus `json:"deletedTables,omitempty"`
+	// ObjectStore is the health of the object store at each node that has one.
+	ObjectStore map[cluster.NodeID]objstore.Health `json:"objectStore,omitempty"`
 	// Replication is how far each other region is, in order of its name.
 	Replication []RemoteStatus `json:"replication"`
 }
@@ -99,6 +102,8 @@ type report struct {
 	// Repaired is by region, as in RemoteStatus.
 	Repaired map[string]uint64 `json:"repaired,omitempty"`
 	Older    []string          `json:"older,omitempty"`
+
+	ObjectStore objstore.Health `json:"objectStore,omitzero"`
 }
 
 type outgoing struct {
@@ -138,6 +143,9 @@ func (p *Process) report() any {
 			r.Repaired[in.Region] += in.Repaired
 		}
 	}
+	if p.env.Stores != nil {
+		r.ObjectStore = p.env.Stores.Health()
+	}
 	if err := p.ready(); err != nil {
 		r.NotReady = err.Error()
 	}
@@ -175,6 +183,7 @@ func (p *Process) Status(ctx context.Context) Status {
 	}
 	s.DeletedTables = p.deletedTables(clusters, members)
 	reports := reportsOf(s.Nodes)
+	s.ObjectStore = storeHealth(reports)
 	s.Replication = p.remotes(reports)
 	for i := range s.Replication {
 		s.Replication[i].describe(state)
