@@ -11,6 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/region/pipeline"
+	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
 
@@ -69,6 +70,7 @@ func (p *Process) openEnv() (err error) {
 			env.Logger.Warn("failed to prepare the scratch directory; large restores and exports may fail", "error", err)
 		}
 	}
+	env.Archive = archive.New(archive.Config{Store: env.Stores.Archive(), Keys: env.Keys, ScratchDir: env.ScratchDir, MemoryBytes: env.MemoryBudget / 2})
 	return nil
 }
 
