@@ -36,6 +36,8 @@ type Status struct {
 	StrongClusters []hosted.Status `json:"strongClusters,omitempty"`
 	// Tables is the region's tables in order of name.
 	Tables []TableStatus `json:"tables"`
+	// System is the partitions of the system table, once it exists.
+	System []PartitionStatus `json:"system,omitempty"`
 	// DeletedTables is the deleted tables whose streams are still retained.
 	DeletedTables []TableStatus `json:"deletedTables,omitempty"`
 	// ObjectStore is the health of the object store at each node that has one.
@@ -180,6 +182,9 @@ func (p *Process) Status(ctx context.Context) Status {
 			partitions = at.Table.Partitions
 		}
 		s.Tables = append(s.Tables, tableStatus(state.Tables[name], s.Region, partitions, members[at.Node]))
+	}
+	if t := state.System; t != nil {
+		s.System = tableStatus(t, s.Region, t.Partitions, members[p.node]).Partitions
 	}
 	s.DeletedTables = p.deletedTables(clusters, members)
 	reports := reportsOf(s.Nodes)

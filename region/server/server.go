@@ -131,6 +131,8 @@ type Options struct {
 	// VerifyReplicas compares a table with other regions, and tells how far a run is that is
 	// named, as JSON. nil is refused.
 	VerifyReplicas func(ctx context.Context, table, run string) (repair.Verified, error)
+	// Jobs lists and cancels jobs for operators. nil disables the routes.
+	Jobs Jobs
 	// Purge deletes stream and conflict records for operators. nil disables the route.
 	Purge PurgeFunc
 	// RemovePolicy removes resource policies for operators. nil disables the routes.
