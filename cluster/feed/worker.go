@@ -28,7 +28,7 @@ const (
 	lowDiskBatchBytes = 1 << 20
 )
 
-// errFinished ends a worker whose registration or table is gone.
+// errFinished ends a worker whose registration is gone.
 var errFinished = errors.New("the registration has ended")
 
 // worker delivers one partition to one consumer.
@@ -185,10 +185,6 @@ func (w *worker) deliver(ctx context.Context) (advance command.JournalRequest, r
 	page, err := w.peer.Machine().ReadJournal(s, c.Cursor, w.kind.BatchBytes)
 	if err != nil {
 		return advance, 0, err
-	}
-	// The deletions that empty a deleted table are not changes of that table.
-	if _, live := w.node.Catalog().State().TableByID(w.source.Stored.ID); !live {
-		return advance, 0, errFinished
 	}
 	b := Batch{
 		Records: page.Records, After: s.Position(c.Cursor.Seq), End: s.Position(page.End.Seq),
