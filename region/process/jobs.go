@@ -4,34 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/roundtabledb/roundtable/cluster/job"
-	"github.com/roundtabledb/roundtable/cluster/systable"
 )
-
-// Jobs is the node's job manager.
-func (p *Process) Jobs() *job.Manager { return p.jobs }
-
-func (p *Process) openJobs() (err error) {
-	p.system = systable.New(p.node)
-	p.jobs = job.New(job.Options{Node: p.node, Table: p.system, Requests: p.store.requests.Load, Logger: p.config.Logger})
-	p.jobMetrics, err = observeJobs(p.telemetry.Meters(), p.jobs.Stats)
-	return err
-}
-
-func (p *Process) startJobs() {
-	ctx, cancel := context.WithCancel(context.Background())
-	var wg sync.WaitGroup
-	wg.Go(func() { p.jobs.Run(ctx) })
-	p.stopJobs = func() {
-		cancel()
-		wg.Wait()
-	}
-}
 
 func observeJobs(meters metric.MeterProvider, stats func() job.Stats) (metric.Registration, error) {
 	meter := meters.Meter("github.com/roundtabledb/roundtable/node")

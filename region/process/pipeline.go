@@ -51,7 +51,12 @@ func (p *Process) openEnv() (err error) {
 		Logger:   p.config.Logger.With("region", p.node.Region(), "node", p.node.ID()),
 		System:   systable.New(p.node),
 	}
-	env.Jobs = job.New(job.Options{Node: p.node, Table: env.System, Logger: env.Logger})
+	env.Jobs = job.New(job.Options{Node: p.node, Table: env.System, Requests: p.store.requests.Load, Logger: env.Logger})
+	jobMetrics, err := observeJobs(env.Meters, env.Jobs.Stats)
+	if err != nil {
+		return err
+	}
+	p.closers = append(p.closers, jobMetrics.Unregister)
 	// All tasks together get half as much as the storage engine.
 	env.MemoryBudget = max(p.config.Node.MemoryBudget/2/int64(env.Jobs.Concurrency()), minTaskMemory)
 	env.Feed = feed.NewRunner(feed.Options{Clusters: p.Clusters, MemoryBytes: env.MemoryBudget, Logger: env.Logger})

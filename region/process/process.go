@@ -20,9 +20,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/certs"
-	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/region/audit"
 	"github.com/roundtabledb/roundtable/region/auth"
@@ -104,10 +102,6 @@ type Process struct {
 	regional   *regional.Node
 	unions     *union.Unions
 	store      *meteredStore
-	system     *systable.Table
-	jobs       *job.Manager
-	jobMetrics metric.Registration
-	stopJobs   func() // nil until Start
 	verifier   *auth.Verifier
 	audit      *audit.Log // nil for none
 	telemetry  *telemetry.Telemetry
@@ -191,9 +185,6 @@ func (p *Process) open() error {
 		Logger:      p.config.Logger,
 	})
 	p.store = &meteredStore{Store: p.unions.Store(), state: p.node.Catalog().State}
-	if err := p.openJobs(); err != nil {
-		return err
-	}
 	if p.units, err = p.observeUnits(); err != nil {
 		return err
 	}
@@ -281,7 +272,7 @@ func (p *Process) Start(ctx context.Context) error {
 		Nodes:           operator{p},
 		Status:          func(ctx context.Context) any { return p.Status(ctx) },
 		VerifyIndexes:   operator{p}.VerifyIndexes,
-		Jobs:            p.jobs,
+		Jobs:            p.env.Jobs,
 		Purge:           operator{p}.Purge,
 		RemovePolicy:    operator{p}.RemovePolicy,
 		Recover:         p.unions.Recover,
@@ -299,7 +290,6 @@ func (p *Process) Start(ctx context.Context) error {
 		return err
 	}
 	p.startPipeline()
-	p.startJobs()
 	p.server.Open()
 	return nil
 }
@@ -383,9 +373,6 @@ func (p *Process) Drain(ctx context.Context) error {
 func (p *Process) Close() error {
 	gone, cancel := context.WithCancel(context.Background())
 	cancel()
-	if p.stopJobs != nil {
-		p.stopJobs()
-	}
 	var errs []error
 	if p.server != nil {
 		if err := p.server.Close(gone); !errors.Is(err, context.Canceled) {
@@ -399,7 +386,7 @@ func (p *Process) Close() error {
 		}
 	}
 	errs = append(errs, p.stopPipeline()...)
-	for _, r := range []metric.Registration{p.observed, p.units, p.retained, p.jobMetrics} {
+	for _, r := range []metric.Registration{p.observed, p.units, p.retained} {
 		if r != nil {
 			errs = append(errs, r.Unregister())
 		}
