@@ -61,6 +61,11 @@ func (p *Process) openEnv() (err error) {
 	env.MemoryBudget = max(p.config.Node.MemoryBudget/2/int64(env.Jobs.Concurrency()), minTaskMemory)
 	env.Feed = feed.NewRunner(feed.Options{Clusters: p.Clusters, MemoryBytes: env.MemoryBudget, Logger: env.Logger})
 	p.loops = append(p.loops, env.Jobs.Run, env.Feed.Run)
+	journalMetrics, err := observeJournal(env.Meters, env.Feed.Stats)
+	if err != nil {
+		return err
+	}
+	p.closers = append(p.closers, journalMetrics.Unregister)
 
 	c := p.config.ObjectStore
 	c.Registry, c.Meters, c.Logger = storeRegistry{env}, env.Meters, env.Logger
