@@ -26,8 +26,9 @@ type Store interface {
 	// Get streams up to length bytes from offset; a negative length reads to the end. A range
 	// beyond the end is empty. ctx must outlive the reader.
 	Get(ctx context.Context, key string, offset, length int64) (io.ReadCloser, error)
-	// List returns, in byte order, up to limit objects whose keys start with prefix and are
-	// greater than after. limit must be positive. A shorter page is the last.
+	// List returns, in key order, up to limit objects whose keys start with prefix and follow
+	// after. limit must be positive. A shorter page is the last. The order is by bytes, except
+	// that some S3 servers sort the slash first.
 	List(ctx context.Context, prefix, after string, limit int) ([]Object, error)
 	// Delete removes an object. A missing object is not an error.
 	Delete(ctx context.Context, key string) error

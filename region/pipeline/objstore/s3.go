@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"path"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -115,7 +116,30 @@ func (b s3Bucket) Get(ctx context.Context, key string, offset, length int64) (io
 	return out.Body, nil
 }
 
-func (b s3Bucket) List(ctx context.Context, prefix, after string, limit int) (page []Object, err error) {
+func (b s3Bucket) List(ctx context.Context, prefix, after string, limit int) ([]Object, error) {
+	page, err := b.list(ctx, prefix, after, limit)
+	parent, _ := path.Split(prefix)
+	if err != nil || len(page) == limit || parent == prefix {
+		return page, err
+	}
+	// If the prefix "a" names a directory, SeaweedFS lists "a/1" but omits "a.csv". Continuing in
+	// the parent finds the rest. A policy may forbid that listing.
+	if after = max(after, prefix); len(page) > 0 {
+		after = page[len(page)-1].Key
+	}
+	rest, err := b.list(ctx, parent, after, limit-len(page))
+	if err != nil && !errors.Is(err, ErrDenied) {
+		return nil, err
+	}
+	for _, o := range rest {
+		if strings.HasPrefix(o.Key, prefix) {
+			page = append(page, o)
+		}
+	}
+	return page, nil
+}
+
+func (b s3Bucket) list(ctx context.Context, prefix, after string, limit int) (page []Object, err error) {
 	client, err := b.client.get(ctx)
 	if err != nil {
 		return nil, err
