@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/region/pipeline"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
+	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
 
@@ -20,7 +21,8 @@ const minTaskMemory = 8 << 20
 
 // services is the data pipeline of a process.
 type services struct {
-	env pipeline.Env
+	env     pipeline.Env
+	backups *backup.Service
 
 	// loops run from when the node has joined until stopPipeline.
 	loops []func(context.Context)
@@ -38,6 +40,8 @@ func (p *Process) openPipeline() error {
 	if err := p.openEnv(); err != nil {
 		return err
 	}
+	p.backups = backup.New(p.env)
+	p.loops = append(p.loops, p.backups.Run)
 	return nil
 }
 
@@ -93,6 +97,9 @@ func resetDir(dir string) error {
 
 // Pipeline returns the dependencies of the process's pipeline services.
 func (p *Process) Pipeline() pipeline.Env { return p.env }
+
+// Backups returns the backup service.
+func (p *Process) Backups() *backup.Service { return p.backups }
 
 func (s *services) startPipeline() {
 	s.lifecycle.Lock()

@@ -3,6 +3,7 @@ package archive
 import (
 	"bytes"
 	"crypto/sha256"
+	"encoding/json"
 	"time"
 
 	"github.com/roundtabledb/roundtable/storage/item"
@@ -164,6 +165,9 @@ type Manifest struct {
 	Snapshots  []Snapshot  `json:"snapshots,omitempty"`
 	Partitions []Partition `json:"partitions,omitempty"`
 	Gaps       []Gap       `json:"gaps,omitempty"`
+
+	// WriterState is what the next writer needs to continue. Readers ignore it.
+	WriterState json.RawMessage `json:"writerState,omitempty"`
 }
 
 // Source is the fixed set of objects that yields a table's state at From and its changes up to
