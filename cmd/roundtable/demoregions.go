@@ -17,7 +17,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/tour"
 	"github.com/roundtabledb/roundtable/cmd/wan"
-	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -28,7 +27,6 @@ type demo struct {
 	wanDelay time.Duration
 	data     demoData
 	logLevel string
-	store    objstore.Config
 
 	logger *slog.Logger
 	wan    *wan.Network
@@ -51,9 +49,6 @@ var _ tour.Environment = (*demo)(nil)
 func (d *demo) start(ctx context.Context) error {
 	keepPrivate()
 	if err := d.data.open(); err != nil {
-		return err
-	}
-	if _, err := defaultStore(&d.store, d.data.dir); err != nil {
 		return err
 	}
 	if err := d.secure(); err != nil {
@@ -116,7 +111,6 @@ func (d *demo) startNode(ctx context.Context, at place) error {
 		},
 		API:             api,
 		OperationsOnAPI: true,
-		ObjectStore:     d.store,
 		Logger:          d.logger,
 		Node: node.Config{
 			ID:     cluster.NodeID(fmt.Sprintf("%s-%c", region, 'a'+at.node)),

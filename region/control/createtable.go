@@ -39,9 +39,7 @@ type CreateTableInput struct {
 	TableThroughputMode types.BillingMode
 }
 
-// Define validates a CreateTable request and returns the table that it describes. It creates
-// nothing, and does not check whether the name is in use.
-func (a *Control) Define(in *CreateTableInput) (*schema.Table, error) {
+func (a *Control) createTable(ctx context.Context, in *CreateTableInput) (*tableOutput, error) {
 	name, err := a.tableName(in.TableName)
 	if err != nil {
 		return nil, err
@@ -68,14 +66,6 @@ func (a *Control) Define(in *CreateTableInput) (*schema.Table, error) {
 		table.StartStream(string(s.StreamViewType), a.now().UnixMilli())
 	}
 	if err := table.Validate(); err != nil {
-		return nil, err
-	}
-	return table, nil
-}
-
-func (a *Control) createTable(ctx context.Context, in *CreateTableInput) (*tableOutput, error) {
-	table, err := a.Define(in)
-	if err != nil {
 		return nil, err
 	}
 	switch _, err := a.tables.Lookup(table.Name); {

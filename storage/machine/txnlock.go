@@ -31,42 +31,6 @@ const (
 // A commit record with the zero ID marks the partition as closed to commits.
 const lockFormat = 1
 
-// timedLockFormat has the lock time or commit time as a uvarint before the other fields. It is used
-// from command.SeventhLevel on.
-const timedLockFormat = 2
-
-func appendLockHeader(dst []byte, millis int64) []byte {
-	if millis == 0 {
-		return append(dst, lockFormat)
-	}
-	return binary.AppendUvarint(append(dst, timedLockFormat), uint64(millis))
-}
-
-func readLockHeader(r *codec.Reader) (millis int64) {
-	if format := r.Byte(); format == timedLockFormat {
-		return int64(r.Uvarint())
-	} else if format != lockFormat {
-		r.Fail("unknown format")
-	}
-	return 0
-}
-
-// commitRecord is a committed transaction whose other participants may still be locked.
-type commitRecord struct {
-	others []command.Place
-	millis int64
-}
-
-// verdict is a transaction's decision with its commit time, which is 0 if it has none.
-type verdict struct {
-	decision command.Decision
-	millis   int64
-}
-
-var aborted = verdict{decision: command.Aborted}
-
-func (v verdict) answer(res *command.Result) { res.Seq, res.Millis = uint64(v.decision), v.millis }
-
 // Conflict returns the error for a request that hits a locked item.
 func Conflict() *storage.Error {
 	return storage.Errorf(storage.TransactionConflict, "Transaction is ongoing for the item")
@@ -78,8 +42,6 @@ type intent struct {
 	primary command.Place
 	action  action // nothing, write or remove
 	item    item.Encoded
-	// millis is the commit clock when the lock was taken.
-	millis int64
 }
 
 // locks is the applier's in-memory state of two-phase commits. Few are in progress at a time.
@@ -87,7 +49,7 @@ type locks struct {
 	// items holds the locks by item key. commitRecords holds the other participants of unfinished
 	// transactions that committed here, by primary item key and transaction ID.
 	items         map[string]*intent
-	commitRecords map[string]commitRecord
+	commitRecords map[string][]command.Place
 	// closed is set once the partition refuses to commit transactions.
 	closed bool
 	// dirty is set if locks or commit records changed since the last engine commit.
@@ -95,35 +57,35 @@ type locks struct {
 }
 
 func (i *intent) append(dst []byte) []byte {
-	dst = append(append(appendLockHeader(dst, i.millis), i.id[:]...), byte(i.action))
+	dst = append(append(append(dst, lockFormat), i.id[:]...), byte(i.action))
 	dst = codec.AppendBytes(codec.AppendBytes(dst, i.primary.Table), i.primary.Key)
 	return append(dst, i.item...)
 }
 
 func decodeIntent(b []byte) (*intent, error) {
 	r := codec.Reader{Rest: b}
-	i := &intent{millis: readLockHeader(&r)}
+	i := new(intent)
+	known := r.Byte() == lockFormat
 	copy(i.id[:], r.Take(uint64(len(i.id))))
 	i.action = action(r.Byte())
 	i.primary = command.Place{Table: string(r.Bytes()), Key: r.BytesOrNil()}
-	if i.item = r.Rest; r.Failed() || i.action > remove || (i.action == write) != (len(i.item) > 0) {
+	if i.item = r.Rest; r.Failed() || !known || i.action > remove || (i.action == write) != (len(i.item) > 0) {
 		return nil, storage.Errorf(storage.Corrupt, "malformed lock record of %d bytes", len(b))
 	}
 	return i, nil
 }
 
-func decodeCommitRecord(b []byte) (c commitRecord, err error) {
-	r := codec.Reader{Rest: b}
-	if c.millis = readLockHeader(&r); r.Failed() {
-		return c, r.Err("commit record")
+// decodeCommitRecord returns the other participants of a committed transaction.
+func decodeCommitRecord(b []byte) ([]command.Place, error) {
+	if len(b) == 0 || b[0] != lockFormat {
+		return nil, storage.Errorf(storage.Corrupt, "commit record: unknown format")
 	}
-	c.others, err = command.DecodePlaces(slices.Clone(r.Rest))
-	return c, err
+	return command.DecodePlaces(slices.Clone(b[1:]))
 }
 
 // loadLocks reads a partition's locks and commit records.
 func loadLocks(view *engine.View, ks Keyspace, m *Meta) (locks, error) {
-	l := locks{items: map[string]*intent{}, commitRecords: map[string]commitRecord{}}
+	l := locks{items: map[string]*intent{}, commitRecords: map[string][]command.Place{}}
 	err := layout.VisitSection(view, ks, layout.Locks, m, func(key, value []byte) (err error) {
 		l.items[string(key[1:])], err = decodeIntent(slices.Clone(value))
 		return err
@@ -156,7 +118,7 @@ func (a *applier) admitLock(c *command.Command, res *command.Result) (bool, erro
 		res.Err = storage.Errorf(storage.Unavailable, "the transaction began %d ms ago", age)
 		return false, nil
 	}
-	if d, err := a.txnOutcome(c.Key, id); err != nil || d.decision != command.Undecided {
+	if d, err := a.txnOutcome(c.Key, id); err != nil || d != command.Undecided {
 		res.Err = storage.Errorf(storage.StaleRequest, "the transaction is over")
 		return false, err
 	}
@@ -175,8 +137,7 @@ func (a *applier) admitLock(c *command.Command, res *command.Result) (bool, erro
 // lock locks an item and stores the effect to perform on commit.
 func (a *applier) lock(c *command.Command, e effect, res *command.Result) {
 	i := &intent{id: c.Txn.ID, primary: command.Place{Table: c.Txn.Anchor.Table, Key: slices.Clone(c.Txn.Anchor.Key)},
-		action: e.action, item: slices.Clone(e.item), millis: a.txnClock()}
-	res.Millis = i.millis
+		action: e.action, item: slices.Clone(e.item)}
 	a.locks.items[string(c.Key)], a.locks.dirty = i, true
 	a.batch.Put(layout.LockKey(a.p.ks, c.Key), i.append(nil))
 	if e.action != nothing {
@@ -185,18 +146,13 @@ func (a *applier) lock(c *command.Command, e effect, res *command.Result) {
 }
 
 // release unlocks an item and, if the transaction committed, performs its write.
-func (a *applier) release(key []byte, d verdict, res *command.Result) error {
+func (a *applier) release(key []byte, d command.Decision, res *command.Result) error {
 	i := a.locks.items[string(key)]
 	delete(a.locks.items, string(key))
 	a.locks.dirty = true
 	a.batch.Delete(layout.LockKey(a.p.ks, key))
 	a.recordOutcome(key, i.id, d)
-	if d.decision != command.Committed {
-		return nil
-	}
-	// Also for an item that was only checked: its next write must not precede the transaction.
-	a.recorder.Observe(d.millis)
-	if i.action == nothing {
+	if d != command.Committed || i.action == nothing {
 		return nil
 	}
 	old, err := a.stored(key)
@@ -213,9 +169,6 @@ func (a *applier) release(key []byte, d verdict, res *command.Result) error {
 	} else if !old.Exists && !a.restates() {
 		return nil
 	}
-	if d.millis >= i.millis { // an earlier time could be resolved already
-		e.millis = d.millis
-	}
 	return a.perform(key, &old, e, res)
 }
 
@@ -225,22 +178,17 @@ func outcomeToken(key []byte, id command.TxnID) []byte {
 	return binary.BigEndian.AppendUint64(append([]byte{tokenOfItem}, id[:]...), xxhash.Sum64(key))
 }
 
-func (a *applier) recordOutcome(key []byte, id command.TxnID, d verdict) {
-	value := []byte{byte(d.decision)}
-	if d.millis != 0 {
-		value = binary.AppendUvarint(value, uint64(d.millis))
-	}
-	a.putToken(outcomeToken(key, id), value)
+func (a *applier) recordOutcome(key []byte, id command.TxnID, d command.Decision) {
+	a.putToken(outcomeToken(key, id), []byte{byte(d)})
 }
 
 // txnOutcome returns a transaction's recorded outcome for an item, or Undecided.
-func (a *applier) txnOutcome(key []byte, id command.TxnID) (verdict, error) {
+func (a *applier) txnOutcome(key []byte, id command.TxnID) (command.Decision, error) {
 	d, known, err := a.lookupToken(outcomeToken(key, id))
-	if err != nil || !known || len(d) == 0 {
-		return verdict{}, err
+	if err != nil || !known || len(d) != 1 {
+		return command.Undecided, err
 	}
-	millis, _ := binary.Uvarint(d[1:])
-	return verdict{command.Decision(d[0]), int64(millis)}, nil
+	return command.Decision(d[0]), nil
 }
 
 // decide executes Commit, Resolve and Finish.
@@ -252,9 +200,9 @@ func (a *applier) decide(c *command.Command, res *command.Result) error {
 		return a.resolve(c, res)
 	}
 	if a.locks.holds(c.Key, c.Txn.ID) {
-		return a.release(c.Key, verdict{c.Txn.Decision, c.Txn.Millis}, res)
+		return a.release(c.Key, c.Txn.Decision, res)
 	}
-	if id := string(c.Key) + string(c.Txn.ID[:]); c.Txn.Force && a.locks.commitRecords[id].others != nil {
+	if id := string(c.Key) + string(c.Txn.ID[:]); c.Txn.Force && a.locks.commitRecords[id] != nil {
 		delete(a.locks.commitRecords, id)
 		a.locks.dirty = true
 		a.batch.Delete(layout.CommitRecordKey(a.p.ks, c.Key, c.Txn.ID))
@@ -267,8 +215,8 @@ func (a *applier) decide(c *command.Command, res *command.Result) error {
 func (a *applier) commitTxn(c *command.Command, res *command.Result) error {
 	t := c.Txn
 	d, err := a.txnOutcome(c.Key, t.ID)
-	if err != nil || d.decision != command.Undecided {
-		d.answer(res)
+	if err != nil || d != command.Undecided {
+		res.Seq = uint64(d)
 		return err
 	}
 	res.Seq = uint64(command.Aborted)
@@ -276,7 +224,7 @@ func (a *applier) commitTxn(c *command.Command, res *command.Result) error {
 		return nil
 	}
 	if a.locks.closed {
-		return a.release(c.Key, aborted, res)
+		return a.release(c.Key, command.Aborted, res)
 	}
 	if len(t.Token) > 0 {
 		// A retry through another node may have committed first.
@@ -285,14 +233,13 @@ func (a *applier) commitTxn(c *command.Command, res *command.Result) error {
 			return err
 		}
 		if known {
-			return a.release(c.Key, aborted, res)
+			return a.release(c.Key, command.Aborted, res)
 		}
 		a.putToken(clientToken(t.Token), t.Digest)
 	}
-	d = verdict{command.Committed, max(t.Millis, a.txnClock())}
-	d.answer(res)
+	res.Seq = uint64(command.Committed)
 	if len(t.Others) > 0 {
-		others := command.AppendPlaces(appendLockHeader(nil, d.millis), t.Others)
+		others := command.AppendPlaces([]byte{lockFormat}, t.Others)
 		a.batch.Put(layout.CommitRecordKey(a.p.ks, c.Key, t.ID), others)
 		kept, err := decodeCommitRecord(others)
 		if err != nil {
@@ -300,7 +247,7 @@ func (a *applier) commitTxn(c *command.Command, res *command.Result) error {
 		}
 		a.locks.commitRecords[string(c.Key)+string(t.ID[:])] = kept
 	}
-	return a.release(c.Key, d, res)
+	return a.release(c.Key, command.Committed, res)
 }
 
 // resolve returns a transaction's outcome. It aborts one that has been undecided for too long.
@@ -314,18 +261,18 @@ func (a *applier) resolve(c *command.Command, res *command.Result) error {
 	if err != nil {
 		return err
 	}
-	if record, ok := a.locks.commitRecords[string(c.Key)+string(id[:])]; ok {
-		d = verdict{command.Committed, record.millis} // commit records do not expire
+	if a.locks.commitRecords[string(c.Key)+string(id[:])] != nil {
+		d = command.Committed // commit records do not expire
 	}
-	if d.decision == command.Undecided && (c.Txn.Force || a.locks.closed || a.millis-id.Millis() > LockTimeout) {
-		d = aborted
+	if d == command.Undecided && (c.Txn.Force || a.locks.closed || a.millis-id.Millis() > LockTimeout) {
+		d = command.Aborted
 		if a.locks.holds(c.Key, id) {
 			err = a.release(c.Key, d, res)
 		} else {
 			a.recordOutcome(c.Key, id, d)
 		}
 	}
-	d.answer(res)
+	res.Seq = uint64(d)
 	return err
 }
 
