@@ -14,17 +14,30 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
-	"github.com/google/go-cmp/cmp"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
-func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
+func TestMain(m *testing.M) {
+	// The nodes inherit this.
+	if err := os.Setenv("AWS_EC2_METADATA_DISABLED", "true"); err != nil {
+		panic(err)
+	}
+	os.Exit(harness.Main(m))
+}
+
+// deadline returns a context that ends a test that hangs. It is far longer than a slow machine needs.
+func deadline(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	t.Cleanup(cancel)
+	return ctx
+}
 
 // What a released version has written is there, every byte of it, and can be
 // split and written on.
 func TestDataOpens(t *testing.T) {
+	t.Parallel()
 	for _, archive := range []struct {
 		name           string
 		regions, nodes int
@@ -35,14 +48,14 @@ func TestDataOpens(t *testing.T) {
 		{"07ee965-two-regions", 2, 1, perRegion},
 	} {
 		t.Run(archive.name, func(t *testing.T) {
+			t.Parallel()
 			dir := harness.Dir(t)
 			unpack(t, filepath.Join("testdata", archive.name+".tar.gz"), dir)
 			d := harness.Start(t, harness.Options{
 				Regions: archive.regions, Nodes: archive.nodes,
 				Dir: func(region, node string) string { return filepath.Join(dir, archive.dir(region, node)) },
 			})
-			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
-			defer cancel()
+			ctx := deadline(t)
 			want := recorded(t, archive.name)
 			for _, r := range d.Regions {
 				awaitItems(ctx, t, r, want)
@@ -61,6 +74,14 @@ func perRegion(region, _ string) string  { return region[:2] }
 type items map[string]map[string]any
 
 func (l items) add(it map[string]any) { l[keyOf(it)] = it }
+
+func itemsOf(list []map[string]any) items {
+	all := items{}
+	for _, it := range list {
+		all.add(it)
+	}
+	return all
+}
 
 func keyOf(it map[string]any) string {
 	key, _ := json.Marshal([]any{it["pk"], it["sk"]})
@@ -83,10 +104,7 @@ func recorded(t *testing.T, archive string) items {
 	t.Helper()
 	var tables map[string][]map[string]any
 	readRecord(t, archive, &tables)
-	list := items{}
-	for _, it := range tables["types"] {
-		list.add(it)
-	}
+	list := itemsOf(tables["types"])
 	if len(list) < 90 {
 		t.Fatalf("%s records %d items only", archive, len(list))
 	}
@@ -97,15 +115,14 @@ func recorded(t *testing.T, archive string) items {
 // behind another catches up first.
 func awaitItems(ctx context.Context, t *testing.T, r *harness.Region, want items) {
 	t.Helper()
-	client, diff := sdk.Client(r), ""
-	err := harness.Until(ctx, "the items in "+r.Name, func(ctx context.Context) (bool, error) {
+	client := sdk.Client(r)
+	eventually(ctx, t, "the items in "+r.Name, func() error {
 		got, err := scan(ctx, client)
-		diff = cmp.Diff(want, got)
-		return err == nil && diff == "", err
+		if err != nil {
+			return err
+		}
+		return compare("items", want, got)
 	})
-	if err != nil {
-		t.Fatalf("%v (-written +found):\n%.4000s", err, diff)
-	}
 }
 
 func scan(ctx context.Context, c *dynamodb.Client) (items, error) {
@@ -190,9 +207,7 @@ func writeOn(ctx context.Context, t *testing.T, d *harness.Deployment) {
 func writeTo(ctx context.Context, t *testing.T, regions []*harness.Region, table string) {
 	t.Helper()
 	for _, from := range regions {
-		key := map[string]types.AttributeValue{
-			"pk": &types.AttributeValueMemberS{Value: "written on in " + from.Name}, "sk": &types.AttributeValueMemberN{Value: "1"},
-		}
+		key := primaryKey("written on in "+from.Name, "1")
 		if _, err := sdk.Client(from).PutItem(ctx, &dynamodb.PutItemInput{TableName: &table, Item: key}); err != nil {
 			t.Fatal(err)
 		}

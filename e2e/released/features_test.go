@@ -7,13 +7,14 @@ import (
 	"maps"
 	"net/http"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
@@ -22,9 +23,10 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
-// contents is what a directory of 78477bb holds. testdata/README.md describes the fields.
+// contents is what a directory of 78477bb or later holds. testdata/README.md describes the fields.
 type contents struct {
 	Items        map[string][]map[string]any
+	Deleted      map[string][]struct{ PK, SK struct{ S, N string } }
 	Unanswered   [][][2]any
 	Descriptions map[string]map[string]map[string]any
 }
@@ -32,10 +34,7 @@ type contents struct {
 // Directories with indexes, streams, TTL, policies, transactions in flight, encryption, and
 // global and strong tables open whole, split and take writes.
 func TestFeaturesOpen(t *testing.T) {
-	serve := func(t *testing.T, dir string, o harness.Options) []*harness.Region {
-		o.Dir = func(region, node string) string { return filepath.Join(dir, perNode(region, node)) }
-		return harness.Start(t, o).Regions
-	}
+	t.Parallel()
 	for archive, start := range map[string]func(t *testing.T, dir string) []*harness.Region{
 		"78477bb-dev":    startDev,
 		"78477bb-killed": func(t *testing.T, dir string) []*harness.Region { return serve(t, dir, harness.Options{}) },
@@ -47,21 +46,16 @@ func TestFeaturesOpen(t *testing.T) {
 		},
 	} {
 		t.Run(archive, func(t *testing.T) {
-			dir := harness.Dir(t)
-			unpack(t, filepath.Join("testdata", archive+".tar.gz"), dir)
+			t.Parallel()
 			var want contents
-			readRecord(t, archive, &want)
+			dir := load(t, archive, &want)
 			if len(want.Items["orders"]) < 85 {
 				t.Fatalf("only %d items are recorded", len(want.Items["orders"]))
 			}
 			regions := start(t, dir)
-			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
-			defer cancel()
+			ctx := deadline(t)
 			for _, r := range regions {
-				eventually(ctx, t, "the items in "+r.Name, func() error { return want.checkItems(ctx, sdk.Client(r)) })
-				for table := range want.Items {
-					eventually(ctx, t, "the description of "+table, func() error { return want.checkDescription(ctx, r, table) })
-				}
+				want.await(ctx, t, r)
 			}
 			// Transactions that end before the cluster version rises hold a split back for ten minutes.
 			if len(want.Unanswered) == 0 {
@@ -72,6 +66,21 @@ func TestFeaturesOpen(t *testing.T) {
 			}
 		})
 	}
+}
+
+// load unpacks an archive into a new directory, and decodes its record.
+func load(t *testing.T, archive string, record any) (dir string) {
+	t.Helper()
+	dir = harness.Dir(t)
+	unpack(t, filepath.Join("testdata", archive+".tar.gz"), dir)
+	readRecord(t, archive, record)
+	return dir
+}
+
+// serve starts the nodes of an unpacked archive.
+func serve(t *testing.T, dir string, o harness.Options) []*harness.Region {
+	o.Dir = func(region, node string) string { return filepath.Join(dir, perNode(region, node)) }
+	return harness.Start(t, o).Regions
 }
 
 func startDev(t *testing.T, dir string) []*harness.Region {
@@ -93,13 +102,42 @@ func eventually(ctx context.Context, t *testing.T, what string, check func() err
 	}))
 }
 
+// await waits until a region has the recorded items and descriptions.
+func (c *contents) await(ctx context.Context, t *testing.T, r *harness.Region) {
+	t.Helper()
+	if len(c.Items["orders"]) == 0 || len(c.indexes("orders")) == 0 {
+		t.Fatal("the record lacks the items or indexes of orders")
+	}
+	client := sdk.Client(r)
+	eventually(ctx, t, "the items in "+r.Name, func() error { return c.checkItems(ctx, client) })
+	for table := range c.Items {
+		eventually(ctx, t, "the description of "+table, func() error { return c.checkDescription(ctx, r, table) })
+	}
+}
+
+// writeIndexed puts an item into every table, waits for it in the indexes, and returns it.
+func (c *contents) writeIndexed(ctx context.Context, t *testing.T, r *harness.Region) map[string]any {
+	t.Helper()
+	client := sdk.Client(r)
+	it := primaryKey("new", "1")
+	it["g"], it["rank"] = it["pk"], it["sk"]
+	for table := range c.Items {
+		_, err := client.PutItem(ctx, &dynamodb.PutItemInput{TableName: &table, Item: it})
+		must(t, err)
+		c.Items[table] = append(c.Items[table], plainMap(it))
+	}
+	eventually(ctx, t, "the new items", func() error { return c.checkItems(ctx, client) })
+	return plainMap(it)
+}
+
+func primaryKey(pk, sk string) map[string]types.AttributeValue {
+	return map[string]types.AttributeValue{"pk": &types.AttributeValueMemberS{Value: pk}, "sk": &types.AttributeValueMemberN{Value: sk}}
+}
+
 func (c *contents) checkItems(ctx context.Context, client *dynamodb.Client) error {
 	want, got := map[string]items{}, map[string]items{}
 	for table, list := range c.Items {
-		want[table] = items{}
-		for _, it := range list {
-			want[table].add(it)
-		}
+		want[table] = itemsOf(list)
 		var err error
 		if got[table], err = scanAll(ctx, client, &dynamodb.ScanInput{TableName: &table, ConsistentRead: aws.Bool(true)}); err != nil {
 			return err
@@ -113,23 +151,69 @@ func (c *contents) checkItems(ctx context.Context, client *dynamodb.Client) erro
 			}
 		}
 	}
-	if diff := cmp.Diff(want, got); diff != "" {
-		return fmt.Errorf("items (-written +found):\n%.4000s", diff)
+	if err := compare("items", want, got); err != nil {
+		return err
 	}
-	return checkIndexes(ctx, client, want["orders"])
+	for table := range c.Items {
+		for _, key := range c.Deleted[table] {
+			out, err := client.GetItem(ctx, &dynamodb.GetItemInput{TableName: &table, Key: primaryKey(key.PK.S, key.SK.N), ConsistentRead: aws.Bool(true)})
+			if err != nil {
+				return err
+			}
+			if len(out.Item) > 0 {
+				return fmt.Errorf("%s has the deleted item %v", table, plainMap(out.Item))
+			}
+		}
+		if err := checkIndexes(ctx, client, table, want[table], c.indexes(table)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-func checkIndexes(ctx context.Context, client *dynamodb.Client, orders items) error {
-	for index, keys := range map[string][2]string{"byRank": {"pk", "rank"}, "byGroup": {"g", "rank"}, "addedLater": {"g", "sk"}} {
-		got, err := scanAll(ctx, client, &dynamodb.ScanInput{TableName: aws.String("orders"), IndexName: &index})
+// index describes a local or global secondary index.
+type index struct {
+	IndexName  string
+	KeySchema  [2]struct{ AttributeName string }
+	Projection types.Projection
+}
+
+// indexes returns the indexes in a table's recorded description.
+func (c *contents) indexes(table string) []index {
+	var described struct{ LocalSecondaryIndexes, GlobalSecondaryIndexes []index }
+	text, _ := json.Marshal(c.Descriptions["us-east-1"][table]["table"])
+	if err := json.Unmarshal(text, &described); err != nil {
+		panic(err)
+	}
+	return append(described.LocalSecondaryIndexes, described.GlobalSecondaryIndexes...)
+}
+
+// project returns what the index holds of a table's items.
+func (x index) project(all items) items {
+	hashKey, rangeKey := x.KeySchema[0].AttributeName, x.KeySchema[1].AttributeName
+	projected := append([]string{"pk", "sk", hashKey, rangeKey}, x.Projection.NonKeyAttributes...)
+	entries := items{}
+	for _, it := range all {
+		if it[hashKey] == nil || it[rangeKey] == nil {
+			continue
+		}
+		entry := maps.Clone(it)
+		if x.Projection.ProjectionType != types.ProjectionTypeAll {
+			maps.DeleteFunc(entry, func(name string, _ any) bool { return !slices.Contains(projected, name) })
+		}
+		entries.add(entry)
+	}
+	return entries
+}
+
+func checkIndexes(ctx context.Context, client *dynamodb.Client, table string, want items, indexes []index) error {
+	for _, x := range indexes {
+		got, err := scanAll(ctx, client, &dynamodb.ScanInput{TableName: &table, IndexName: &x.IndexName})
 		if err != nil {
 			return err
 		}
-		want := maps.Clone(orders)
-		maps.DeleteFunc(want, func(_ string, it map[string]any) bool { return it[keys[0]] == nil || it[keys[1]] == nil })
-		onlyKeys := cmp.Transformer("keys", func(it map[string]any) string { return fmt.Sprint(it[keys[0]], it[keys[1]]) })
-		if diff := cmp.Diff(want, got, onlyKeys); diff != "" {
-			return fmt.Errorf("index %s (-written +found):\n%.4000s", index, diff)
+		if err := compare("index "+x.IndexName+" of "+table, x.project(want), got); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -143,17 +227,7 @@ func (c *contents) checkDescription(ctx context.Context, r *harness.Region, tabl
 		return strings.Compare(a.(map[string]any)["AttributeName"].(string), b.(map[string]any)["AttributeName"].(string))
 	})
 	byName, byARN := fmt.Sprintf(`{"TableName":%q}`, table), fmt.Sprintf(`{"ResourceArn":%q}`, described["TableArn"])
-	unrecorded := cmpopts.IgnoreMapEntries(func(name string, _ any) bool {
-		// Sizes and shards vary, and the SDK that made the record does not know the last two.
-		return slices.Contains([]string{
-			"ItemCount", "TableSizeBytes", "IndexSizeBytes", "Shards", "TableThroughputModeSummary", "DisassociationProtectionEnabled",
-		}, name)
-	})
-	endpoint := dynamo.Endpoint{
-		URL: r.Nodes[0].Endpoint(), Region: r.Name, Client: http.DefaultClient,
-		Credentials: aws.Credentials{AccessKeyID: "test", SecretAccessKey: "test"},
-	}
-	for part, call := range map[string]struct{ target, body, member string }{
+	for part, call := range map[string]describeCall{
 		"table":  {"DynamoDB_20120810.DescribeTable", byName, "Table"},
 		"ttl":    {"DynamoDB_20120810.DescribeTimeToLive", byName, ""},
 		"tags":   {"DynamoDB_20120810.ListTagsOfResource", byARN, "Tags"},
@@ -163,20 +237,57 @@ func (c *contents) checkDescription(ctx context.Context, r *harness.Region, tabl
 		if want[part] == nil {
 			continue
 		}
-		_, body, err := endpoint.Call(ctx, call.target, call.body)
-		if err != nil {
+		if err := call.check(ctx, r, want[part]); err != nil {
 			return err
 		}
-		var got any
-		if err := json.Unmarshal(body, &got); err != nil {
-			return err
-		}
-		if call.member != "" {
-			got = got.(map[string]any)[call.member]
-		}
-		if diff := cmp.Diff(want[part], got, unrecorded); diff != "" {
-			return fmt.Errorf("%s in %s (-recorded +found):\n%.4000s", call.target, r.Name, diff)
-		}
+	}
+	return nil
+}
+
+var dummyKeys = aws.Credentials{AccessKeyID: "test", SecretAccessKey: "test"}
+
+// describeCall is a request, and the member of its response that was recorded, or "" for all of it.
+type describeCall struct{ target, body, member string }
+
+func (c describeCall) check(ctx context.Context, r *harness.Region, want any) error {
+	endpoint := dynamo.Endpoint{URL: r.Nodes[0].Endpoint(), Region: r.Name, Client: http.DefaultClient, Credentials: dummyKeys}
+	status, body, err := endpoint.Call(ctx, c.target, c.body)
+	if err != nil {
+		return err
+	}
+	got, err := decode(status, body, c.member)
+	if err != nil {
+		return err
+	}
+	// Sizes and shards vary, and the SDK that made the record does not know the last two.
+	unrecorded := ignore("ItemCount", "TableSizeBytes", "IndexSizeBytes", "Shards", "TableThroughputModeSummary", "DisassociationProtectionEnabled")
+	return compare(c.target+" in "+r.Name, want, got, unrecorded)
+}
+
+// decode returns a member of a successful JSON response, or all of it for "".
+func decode(status int, body []byte, member string) (any, error) {
+	if status != http.StatusOK {
+		return nil, fmt.Errorf("status %d: %s", status, body)
+	}
+	var response map[string]any
+	err := json.Unmarshal(body, &response)
+	if member == "" {
+		return response, err
+	}
+	return response[member], err
+}
+
+func ignore(members ...string) cmp.Option {
+	return cmpopts.IgnoreMapEntries(func(name string, _ any) bool { return slices.Contains(members, name) })
+}
+
+func compare(what string, want, got any, options ...cmp.Option) error {
+	// cmp is slow on large values, so it runs only if there is a difference.
+	if reflect.DeepEqual(want, got) {
+		return nil
+	}
+	if diff := cmp.Diff(want, got, options...); diff != "" {
+		return fmt.Errorf("%s (-recorded +found):\n%.4000s", what, diff)
 	}
 	return nil
 }

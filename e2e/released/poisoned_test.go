@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
@@ -51,6 +50,7 @@ func poisonedDirectories() []poisoned {
 
 // A poisoned directory starts, directly or after recover, with all acknowledged writes.
 func TestPoisonedDirectories(t *testing.T) {
+	t.Parallel()
 	for _, p := range poisonedDirectories() {
 		for i := range 20 {
 			p.items[fmt.Sprint(i)] = map[string]types.AttributeValue{"g": repeatedString("short", 1)}
@@ -62,8 +62,7 @@ func TestPoisonedDirectories(t *testing.T) {
 
 func (p poisoned) run(t *testing.T, recoverFirst bool) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
+	ctx := deadline(t)
 	dir := harness.Dir(t)
 	unpack(t, filepath.Join("testdata", "78477bb-poisoned-"+p.name+".tar.gz"), dir)
 	if recoverFirst {

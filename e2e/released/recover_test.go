@@ -1,23 +1,22 @@
 package released
 
 import (
-	"context"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
 // One disk of a released version is left: a region is made of what it has.
 func TestRecover(t *testing.T) {
+	t.Parallel()
 	for _, archive := range []string{"07ee965", "07ee965-killed"} {
 		t.Run(archive, func(t *testing.T) {
+			t.Parallel()
 			dir := harness.Dir(t)
 			unpack(t, filepath.Join("testdata", archive+".tar.gz"), dir)
 			d := harness.New(t, harness.Options{Dir: func(region, node string) string { return filepath.Join(dir, perNode(region, node)) }})
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-			defer cancel()
+			ctx := deadline(t)
 			left := d.Regions[0].Nodes[2]
 			recovery := harness.Run(t, "recover", "recover", "--data-dir", left.Dir, "--yes")
 			if err := recovery.Wait(ctx); err != nil {

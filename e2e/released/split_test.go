@@ -17,7 +17,6 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/harness"
-	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 // split gives a table two more partitions, once the cluster version allows it.
@@ -36,7 +35,7 @@ func split(ctx context.Context, t *testing.T, r *harness.Region, table string) {
 }
 
 // splitsWhole splits the tables of an archive in its first region, and checks items, indexes and the stream.
-// The archive's own stream records have expired, so upgradeAndSplit covers those of an earlier release.
+// The archive's own stream records expire, so upgradeAndSplit covers those of an earlier release.
 func (c *contents) splitsWhole(ctx context.Context, t *testing.T, regions []*harness.Region) {
 	t.Helper()
 	m := markers{region: regions[0], table: "orders"}
@@ -68,8 +67,8 @@ func (u *upgrade) refusesSplit(upgraded *harness.Node, outdated string) {
 }
 
 // upgradeAndSplit upgrades one of two regions and splits their global table there, while clients write in both.
-func upgradeAndSplit(t *testing.T, old string) {
-	u := startRelease(t, old, command.SixthLevel, harness.Options{Regions: 2, NodesIn: map[string]int{"eu-west-1": 1}})
+func upgradeAndSplit(t *testing.T, old release) {
+	u := startRelease(t, old, harness.Options{Regions: 2, NodesIn: map[string]int{"eu-west-1": 1}})
 	ctx, upgraded := u.ctx, u.Regions[0]
 	_, err := sdk.Client(upgraded).UpdateTable(ctx, &dynamodb.UpdateTableInput{
 		TableName:           aws.String("shared"),
@@ -127,9 +126,7 @@ type markers struct {
 }
 
 func (m *markers) key(i int) map[string]types.AttributeValue {
-	return map[string]types.AttributeValue{
-		"pk": &types.AttributeValueMemberS{Value: fmt.Sprint(markerPrefix, i)}, "sk": &types.AttributeValueMemberN{Value: "1"},
-	}
+	return primaryKey(fmt.Sprint(markerPrefix, i), "1")
 }
 
 // write inserts the markers, or modifies them.
@@ -234,9 +231,14 @@ func readStream(ctx context.Context, c *dynamodbstreams.Client, stream *string) 
 	if err != nil {
 		return nil, err
 	}
+	// A shard whose parent has expired is read like one without a parent.
+	listed := map[string]string{}
+	for _, shard := range described.StreamDescription.Shards {
+		listed[*shard.ShardId] = *shard.ShardId
+	}
 	for parents := []string{""}; len(parents) > 0; parents = parents[1:] {
 		for _, shard := range described.StreamDescription.Shards {
-			if aws.ToString(shard.ParentShardId) != parents[0] {
+			if listed[aws.ToString(shard.ParentShardId)] != parents[0] {
 				continue
 			}
 			more, err := readShard(ctx, c, stream, shard.ShardId)

@@ -4,12 +4,9 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
@@ -27,27 +24,89 @@ func TestUpgrade(t *testing.T) {
 	if testing.Short() {
 		t.Skip("to build another version is not short")
 	}
-	t.Run("07ee965", func(t *testing.T) {
-		u := startRelease(t, build(t, "07ee965"), command.FirstLevel, harness.Options{Regions: 2})
-		u.roll(func(upgraded *harness.Node) { refusesNewFeatures(u.ctx, t, sdk.NodeClient(upgraded, sdk.Once)) })
-	})
-	t.Run("78477bb", func(t *testing.T) {
-		old := build(t, "78477bb")
-		t.Run("global table and transactions", func(t *testing.T) {
-			u := startRelease(t, old, command.SixthLevel, harness.Options{Regions: 2})
-			client := sdk.Client(u.Regions[0])
-			must(t, sdk.CreateTable(u.ctx, client, "accounts"))
-			must(t, enableTTL(u.ctx, client, "shared"))
-			u.eachStep = func() { must(t, transact(u.ctx, client, "accounts", "shared")) }
-			u.roll(func(upgraded *harness.Node) {
-				must(t, enableTTL(u.ctx, sdk.NodeClient(upgraded), "made-midway"))
-				u.refusesBackup(upgraded, "shared")
-			})
-			u.restores("shared")
+	t.Parallel()
+	first := release{"07ee965", command.FirstLevel}
+	second := release{"78477bb", command.SixthLevel}
+	third := release{"a7c88cf7", command.EighthLevel}
+	for _, test := range []struct {
+		from release
+		name string
+		run  func(*testing.T, release)
+	}{
+		{first, "global table", upgradeGlobalTable},
+		{second, "global table and transactions", upgradeWithTransactions},
+		{second, "splits beside an old region", upgradeAndSplit},
+		{second, "strong table", upgradeStrongTable},
+		{third, "global table, transactions, splits and backups", upgradeWithSplitsAndBackups},
+		{third, "strong table", upgradeStrongTable},
+	} {
+		t.Run(test.from.commit+"/"+test.name, func(t *testing.T) {
+			t.Parallel()
+			test.run(t, test.from)
 		})
-		t.Run("splits beside an old region", func(t *testing.T) { upgradeAndSplit(t, old) })
-		t.Run("strong table", func(t *testing.T) { upgradeStrongTable(t, old) })
+	}
+}
+
+// release is an earlier release and the highest cluster version that it supports.
+type release struct {
+	commit string
+	level  command.Level
+}
+
+func (r release) hasSplitsAndBackups() bool { return r.level >= command.EighthLevel }
+
+func upgradeGlobalTable(t *testing.T, old release) {
+	u := startRelease(t, old, harness.Options{Regions: 2})
+	u.roll(func(upgraded *harness.Node) {
+		u.refusesSplit(upgraded, "b, c")
+		refusesNewFeatures(u.ctx, t, sdk.NodeClient(upgraded, sdk.Once))
 	})
+}
+
+func upgradeWithTransactions(t *testing.T, old release) {
+	u := startRelease(t, old, harness.Options{Regions: 2})
+	client := sdk.Client(u.Regions[0])
+	must(t, sdk.CreateTable(u.ctx, client, "accounts"))
+	must(t, enableTTL(u.ctx, client, "shared"))
+	u.eachStep = func() { must(t, transact(u.ctx, client, "accounts", "shared")) }
+	u.roll(func(upgraded *harness.Node) {
+		u.refusesSplit(upgraded, "b, c")
+		must(t, enableTTL(u.ctx, sdk.NodeClient(upgraded), "made-midway"))
+		u.refusesBackup(upgraded, "shared")
+	})
+	client = sdk.Client(u.Regions[0])
+	u.restores(client, u.backUp(client, "shared"), "restored")
+}
+
+// upgradeWithSplitsAndBackups splits, backs up and restores tables in a mixed region, while transactions move money.
+func upgradeWithSplitsAndBackups(t *testing.T, old release) {
+	u := startRelease(t, old, harness.Options{Regions: 2})
+	ctx, region, client := u.ctx, u.Regions[0], sdk.Client(u.Regions[0])
+	must(t, sdk.CreateTable(ctx, client, "accounts"))
+	must(t, sdk.CreateTable(ctx, client, "ledger"))
+	bank, err := sdk.StartBank(ctx, sdk.Client(region), 1, "accounts", "shared")
+	must(t, err)
+	u.eachStep = func() {
+		must(t, transact(ctx, client, "ledger", "shared"))
+		moved := bank.Moved()
+		must(t, harness.Until(ctx, "a transfer", func(context.Context) (bool, error) { return bank.Moved() > moved, nil }))
+	}
+	u.eachStep()
+	before := u.backUp(client, "ledger")
+	var midway backup
+	u.roll(func(upgraded *harness.Node) {
+		split(ctx, t, region, "shared")
+		viaNew, viaOld := sdk.NodeClient(upgraded), sdk.NodeClient(region.Nodes[2])
+		u.restores(viaNew, before, "restored-via-new")
+		midway = u.backUp(viaNew, "ledger")
+		u.restores(viaOld, midway, "restored-via-old")
+	})
+	must(t, bank.Stop())
+	client = sdk.Client(region)
+	eventually(ctx, t, "the sum of the accounts", func() error { return bank.Check(ctx) })
+	_, err = sdk.Converge(ctx, u.Regions, "shared")
+	must(t, err)
+	u.restores(client, midway, "restored-afterwards")
 }
 
 // upgrade is a deployment that runs a released binary and has the global table "shared".
@@ -56,19 +115,27 @@ type upgrade struct {
 	t        *testing.T
 	ctx      context.Context
 	current  string
-	from     command.Level
+	from     release
+	store    string // the flag for the object store
 	eachStep func()
 }
 
-func startRelease(t *testing.T, binary string, level command.Level, o harness.Options) *upgrade {
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-	t.Cleanup(cancel)
-	d := harness.New(t, o)
-	u := &upgrade{Deployment: d, t: t, ctx: ctx, current: d.Nodes()[0].Binary, from: level, eachStep: func() {}}
+func startRelease(t *testing.T, old release, o harness.Options) *upgrade {
+	binary := build(t, old.commit)
+	// Made before the deployment, so that it is removed after the nodes have stopped.
+	store := "--object-store=file://" + harness.Dir(t)
+	if old.hasSplitsAndBackups() {
+		o.Args = append(o.Args, store)
+	}
+	ctx, d := deadline(t), harness.New(t, o)
+	u := &upgrade{Deployment: d, t: t, ctx: ctx, current: d.Nodes()[0].Binary, from: old, store: store, eachStep: func() {}}
 	for _, n := range d.Nodes() {
 		n.Binary = binary
 	}
 	must(t, harness.Restart(ctx, d.Nodes()...))
+	if old.hasSplitsAndBackups() {
+		u.awaitVersion(old.level)
+	}
 	must(t, sdk.GlobalTable(ctx, d.Regions, "shared"))
 	return u
 }
@@ -88,25 +155,28 @@ func (u *upgrade) roll(midway func(upgraded *harness.Node)) {
 		u.eachStep()
 	}
 	progress()
-	store := "--object-store=file://" + harness.Dir(t)
 	for i, n := range u.Nodes() {
 		must(t, n.Process().Terminate(ctx))
 		progress()
-		n.Binary, n.Args = u.current, append(n.Args, store)
+		n.Binary = u.current
+		if !u.from.hasSplitsAndBackups() {
+			n.Args = append(n.Args, u.store)
+		}
 		must(t, n.Restart(ctx))
 		progress()
 		if i == 0 {
 			// A mixed region makes tables, wherever their peers are.
 			must(t, sdk.CreateTable(ctx, sdk.Client(u.Regions[0]), "made-midway"))
 			must(t, put(ctx, sdk.NodeClient(n), "made-midway", "k"))
-			u.awaitStatus(n, fmt.Sprintf("Cluster version %d; to reach version %d, upgrade these nodes: b, c\n", u.from, command.NewestLevel))
-			u.refusesSplit(n, "b, c")
+			line := fmt.Sprint("Cluster version ", u.from.level)
+			if u.from.level < command.NewestLevel {
+				line += fmt.Sprintf("; to reach version %d, upgrade these nodes: b, c", command.NewestLevel)
+			}
+			u.awaitStatus(n, line+"\n")
 			midway(n)
 		}
 	}
-	for _, r := range u.Regions {
-		u.awaitStatus(r.Nodes[0], fmt.Sprintf("Cluster version %d\n", command.NewestLevel))
-	}
+	u.awaitVersion(command.NewestLevel)
 	progress()
 	for _, w := range writers {
 		w.Stop()
@@ -124,6 +194,13 @@ func (u *upgrade) awaitWrites(w *sdk.Counters) {
 	}
 }
 
+// awaitVersion waits until all regions have a cluster version, and no node supports a higher one.
+func (u *upgrade) awaitVersion(level command.Level) {
+	for _, r := range u.Regions {
+		u.awaitStatus(r.Nodes[0], fmt.Sprintf("Cluster version %d\n", level))
+	}
+}
+
 // awaitStatus waits until `roundtable status` prints a line.
 func (u *upgrade) awaitStatus(n *harness.Node, line string) {
 	eventually(u.ctx, u.t, line, func() error {
@@ -136,8 +213,8 @@ func (u *upgrade) awaitStatus(n *harness.Node, line string) {
 }
 
 // upgradeStrongTable upgrades three regions of one node, each while clients write in the next.
-func upgradeStrongTable(t *testing.T, old string) {
-	u := startRelease(t, old, command.SixthLevel, harness.Options{Regions: 3, Nodes: 1})
+func upgradeStrongTable(t *testing.T, old release) {
+	u := startRelease(t, old, harness.Options{Regions: 3, Nodes: 1})
 	first := sdk.Client(u.Regions[0])
 	must(t, sdk.CreateTable(u.ctx, first, "strong"))
 	in := &dynamodb.UpdateTableInput{TableName: aws.String("strong"), MultiRegionConsistency: types.MultiRegionConsistencyStrong}
@@ -159,6 +236,10 @@ func upgradeStrongTable(t *testing.T, old string) {
 		n.Binary = u.current
 		must(t, n.Restart(u.ctx))
 		must(t, w.Progress(u.ctx, 10))
+		if i == 0 && old.hasSplitsAndBackups() {
+			split(u.ctx, t, u.Regions[0], "strong")
+			must(t, w.Progress(u.ctx, 10))
+		}
 		w.Stop()
 		u.awaitWrites(w)
 		writers = append(writers, w)
@@ -205,33 +286,6 @@ func put(ctx context.Context, c *dynamodb.Client, table, key string) error {
 		Item:      map[string]types.AttributeValue{sdk.PK: &types.AttributeValueMemberS{Value: key}},
 	})
 	return err
-}
-
-// build builds the binary of a commit. Where there is no history, as in a source
-// archive, the test is skipped.
-func build(t *testing.T, commit string) string {
-	t.Helper()
-	if err := exec.Command("git", "cat-file", "-e", commit+"^{commit}").Run(); err != nil {
-		t.Skipf("commit %s is not here, so nothing is known of upgrades from it: %v", commit, err)
-	}
-	dir := t.TempDir()
-	archive, source, binary := filepath.Join(dir, "source.tar"), filepath.Join(dir, "source"), filepath.Join(dir, "roundtable")
-	must(t, os.Mkdir(source, 0o700))
-	root, err := exec.Command("git", "rev-parse", "--show-toplevel").Output()
-	must(t, err)
-	for _, step := range []*exec.Cmd{
-		{Args: []string{"git", "archive", "--output", archive, commit}, Dir: string(root[:len(root)-1])},
-		{Args: []string{"tar", "-xf", archive, "-C", source}},
-		// With the flags of the tests, so that the libraries are compiled already.
-		{Args: []string{"go", "build", "-pgo=off", "-o", binary, "./cmd/roundtable"}, Dir: source},
-	} {
-		cmd := exec.Command(step.Args[0], step.Args[1:]...)
-		cmd.Dir = step.Dir
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %v\n%s", step.Args, err, out)
-		}
-	}
-	return binary
 }
 
 func must(t testing.TB, err error) {

@@ -1,0 +1,79 @@
+package released
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"syscall"
+	"testing"
+)
+
+// builds maps a commit to a function that builds it once per process.
+var builds sync.Map
+
+// build returns the binary of a commit. It skips the test if the history lacks the commit, as in a source archive.
+func build(t *testing.T, commit string) string {
+	t.Helper()
+	if err := exec.Command("git", "cat-file", "-e", commit+"^{commit}").Run(); err != nil {
+		t.Skipf("commit %s is not here, so nothing is known of upgrades from it: %v", commit, err)
+	}
+	once, _ := builds.LoadOrStore(commit, sync.OnceValues(func() (string, error) { return compile(commit) }))
+	binary, err := once.(func() (string, error))()
+	must(t, err)
+	return binary
+}
+
+// compile builds a commit under .roundtable/released. The paths are stable, so a later run finds the binary up to date.
+func compile(commit string) (string, error) {
+	root, err := filepath.Abs("../..")
+	if err != nil {
+		return "", err
+	}
+	dir := filepath.Join(root, ".roundtable", "released")
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return "", err
+	}
+	// One build runs at a time, across processes. That also lets releases share the libraries that only they use.
+	lock, err := os.Create(filepath.Join(dir, "lock"))
+	if err != nil {
+		return "", err
+	}
+	defer lock.Close()
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
+		return "", err
+	}
+	source, binary := filepath.Join(dir, commit), filepath.Join(dir, "roundtable-"+commit)
+	// The build cache needs only the same path and contents. Tools that walk the checkout should not find old sources.
+	defer os.RemoveAll(source)
+	if err := extract(root, commit, source); err != nil {
+		return "", err
+	}
+	// Libraries keep the environment and flags of the tests, so they come from the build cache.
+	// The release's own packages are compiled without optimisation and debug information.
+	return binary, run(source, "go", "build", "-pgo=off", "-buildvcs=false", "-ldflags=-s -w",
+		"-gcflags=github.com/roundtabledb/roundtable/...=-N -l -dwarf=false", "-o", binary, "./cmd/roundtable")
+}
+
+// extract writes a commit's files to dir, replacing what an interrupted run has left there.
+func extract(repository, commit, dir string) error {
+	if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o755)); err != nil {
+		return err
+	}
+	archive := filepath.Join(dir, "source.tar")
+	if err := run(repository, "git", "archive", "--output", archive, commit); err != nil {
+		return err
+	}
+	return run(dir, "tar", "-xf", archive)
+}
+
+func run(dir, program string, args ...string) error {
+	cmd := exec.Command(program, args...)
+	cmd.Dir = dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%v: %w\n%s", cmd.Args, err, out)
+	}
+	return nil
+}
