@@ -18,6 +18,9 @@ func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 // defaultSeeds have one table of each kind.
 var defaultSeeds = []uint64{1, 2, 3}
 
+// regressionSeeds have found bugs. They run as they do with MODEL_SEED, slow actions included.
+var regressionSeeds []uint64
+
 // setting parses an environment variable.
 func setting[T any](t *testing.T, name, fallback string, parse func(string) (T, error)) T {
 	v, err := parse(cmp.Or(os.Getenv(name), fallback))
@@ -56,6 +59,9 @@ func TestSeeds(t *testing.T) {
 				t.Parallel()
 				runSeed(t, seed, slow|rare, command(t, ""))
 			})
+		}
+		for _, seed := range regressionSeeds {
+			t.Run(fmt.Sprint(seed), func(t *testing.T) { runSeed(t, seed, rare, command(t, "")) })
 		}
 		return
 	}

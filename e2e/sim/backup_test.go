@@ -2,7 +2,6 @@ package sim_test
 
 import (
 	"errors"
-	"os"
 	"strconv"
 	"testing"
 	"time"
@@ -15,13 +14,9 @@ import (
 // only SIM_SEED.
 func TestBackupSeeds(t *testing.T) {
 	t.Parallel()
-	first, count := number(t, "SIM_FROM", 1), number(t, "SIM_BACKUPS", 6)
-	single := os.Getenv("SIM_SEED") != ""
-	if single {
-		first, count = number(t, "SIM_SEED", 0), 1
-	}
+	seeds, single := chosenSeeds(t, "SIM_BACKUPS", 6)
 	storm := time.Duration(number(t, "SIM_STORM", 0)) * time.Second
-	for seed := first; seed < first+count; seed++ {
+	for _, seed := range seeds {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			t.Parallel()
 			rec := run(t, sim.DrawBackups(seed, storm), sim.Twist{})

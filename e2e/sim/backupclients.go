@@ -52,7 +52,7 @@ func (r *Region) call(ctx context.Context, request func(context.Context, *Proces
 	if len(up) == 0 {
 		return storage.Errorf(storage.Unavailable, "%s is down", r.Name)
 	}
-	p := up[rand.IntN(len(up))]
+	p := up[r.world.random.below(int64(len(up)))]
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	defer context.AfterFunc(p.ctx, cancel)()

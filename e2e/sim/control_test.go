@@ -111,11 +111,11 @@ func disksBack(seed uint64) sim.Plan {
 // they had lost. SIM_DISKS says how often: it takes minutes each time, until the region is
 // filled again and all deletions are forgotten, so that "make sim" does it.
 func TestDisksGoBack(t *testing.T) {
-	times := number(t, "SIM_DISKS", 0)
-	if times == 0 {
+	seeds, _ := chosenSeeds(t, "SIM_DISKS", 0)
+	if len(seeds) == 0 {
 		t.Skip("SIM_DISKS does not say how often")
 	}
-	for seed := range times {
+	for _, seed := range seeds {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			t.Parallel()
 			plan := disksBack(seed)
@@ -130,11 +130,11 @@ func TestDisksGoBack(t *testing.T) {
 // TestNights cuts regions off for hours. SIM_NIGHTS says how often: it takes a minute or more each time, so
 // that "make sim" does it.
 func TestNights(t *testing.T) {
-	times := number(t, "SIM_NIGHTS", 0)
-	if times == 0 {
+	seeds, _ := chosenSeeds(t, "SIM_NIGHTS", 0)
+	if len(seeds) == 0 {
 		t.Skip("SIM_NIGHTS does not say how often")
 	}
-	for seed := range times {
+	for _, seed := range seeds {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			t.Parallel()
 			rec := run(t, sim.Draw(seed, 0).WithNight(), sim.Twist{})

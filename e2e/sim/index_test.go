@@ -17,15 +17,13 @@ import (
 // SIM_SEED. Without either setting it runs one short seed.
 func TestIndexSeeds(t *testing.T) {
 	t.Parallel()
-	first, count := number(t, "SIM_FROM", 1), number(t, "SIM_INDEXES", 1)
+	seeds, single := chosenSeeds(t, "SIM_INDEXES", 1)
 	storm := time.Duration(number(t, "SIM_STORM", 0)) * time.Second
-	single := os.Getenv("SIM_SEED") != ""
-	if single {
-		first, count = number(t, "SIM_SEED", 0), 1
-	} else if os.Getenv("SIM_INDEXES") == "" && storm == 0 {
-		storm = 8 * time.Second
-	}
-	for seed := first; seed < first+count; seed++ {
+	for _, seed := range seeds {
+		storm := storm
+		if seed == 1 && storm == 0 && !single && os.Getenv("SIM_INDEXES") == "" {
+			storm = 8 * time.Second
+		}
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			t.Parallel()
 			rec := run(t, sim.DrawIndexes(seed, storm), sim.Twist{})

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -128,11 +127,11 @@ func (s faultyStore) do(ctx context.Context, request func(objstore.Store) error)
 		return errStoreDown
 	}
 	if fault.Kind == StoreSlow {
-		delay += rand.N(fault.Amount + 1)
+		delay += time.Duration(region.world.random.below(int64(fault.Amount) + 1))
 	}
 	time.Sleep(delay)
 	err := request(region.world.objects)
-	if err == nil && fault.Kind == StoreLossy && rand.IntN(3) == 0 {
+	if err == nil && fault.Kind == StoreLossy && region.world.random.below(3) == 0 {
 		return errStoreDown
 	}
 	return errors.Join(err, ctx.Err())

@@ -37,36 +37,38 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// regressionSeeds have found bugs.
-var regressionSeeds = []uint64{
-	116, // a response is lost directly after a new peer's snapshot
+// regressionSeeds have found bugs. They are listed by test.
+var regressionSeeds = map[string][]uint64{
+	"TestSeeds": {
+		116, // a response is lost directly after a new peer's snapshot
+	},
 }
 
-// chosenSeeds returns the seeds that the environment asks for.
-func chosenSeeds(t *testing.T) []uint64 {
+// chosenSeeds returns a test's seeds: only SIM_SEED, or as many as a variable says, beginning at
+// SIM_FROM. Without SIM_FROM they begin at 1 and include the test's regression seeds.
+func chosenSeeds(t *testing.T, variable string, otherwise uint64) (seeds []uint64, single bool) {
 	if os.Getenv("SIM_SEED") != "" {
-		return []uint64{number(t, "SIM_SEED", 0)}
+		return []uint64{number(t, "SIM_SEED", 0)}, true
 	}
-	first, count := number(t, "SIM_FROM", 1), number(t, "SIM_SEEDS", 12)
+	first, count := number(t, "SIM_FROM", 1), number(t, variable, otherwise)
 	if testing.Short() {
 		count = min(count, 10)
 	}
-	var seeds []uint64
 	for i := range count {
 		seeds = append(seeds, first+i)
 	}
 	if os.Getenv("SIM_FROM") == "" {
-		seeds = append(seeds, regressionSeeds...)
+		seeds = append(seeds, regressionSeeds[t.Name()]...)
 	}
 	slices.Sort(seeds)
-	return slices.Compact(seeds)
+	return slices.Compact(seeds), false
 }
 
 // TestSeeds runs many seeds. SIM_SEEDS says how many, SIM_FROM where to begin,
 // SIM_STORM how many seconds each storm lasts. SIM_SEED runs one again. Without
 // SIM_FROM, the regression seeds run too.
 func TestSeeds(t *testing.T) {
-	seeds, single := chosenSeeds(t), os.Getenv("SIM_SEED") != ""
+	seeds, single := chosenSeeds(t, "SIM_SEEDS", 12)
 	storm := time.Duration(number(t, "SIM_STORM", 0)) * time.Second
 	began := time.Now()
 	total := summary{seeds: uint64(len(seeds)), began: began}

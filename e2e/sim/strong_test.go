@@ -1,7 +1,6 @@
 package sim_test
 
 import (
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,13 +15,9 @@ import (
 // SIM_SEED. Eight successive seeds cover all scenarios.
 func TestStrongSeeds(t *testing.T) {
 	t.Parallel()
-	first, count := number(t, "SIM_FROM", 1), number(t, "SIM_STRONG", 8)
-	single := os.Getenv("SIM_SEED") != ""
-	if single {
-		first, count = number(t, "SIM_SEED", 0), 1
-	}
+	seeds, single := chosenSeeds(t, "SIM_STRONG", 8)
 	storm := time.Duration(number(t, "SIM_STORM", 0)) * time.Second
-	for seed := first; seed < first+count; seed++ {
+	for _, seed := range seeds {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			t.Parallel()
 			rec := run(t, sim.DrawStrong(seed, storm), sim.Twist{})

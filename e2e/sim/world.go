@@ -102,6 +102,7 @@ type World struct {
 	net     *simnet.Network
 	gossip  *memnet.Network
 	loss    *loss
+	random  *sharedRandom
 	objects *objstore.Memory
 	Regions []*Region
 	// repaired is how many items regions have lost and got back, and compared how many pairs
@@ -153,7 +154,7 @@ func New(o Options) *World {
 	w := &World{
 		options: o, log: o.Log, begin: time.Now(),
 		net: net, gossip: memnet.New(net.Link), loss: newLoss(o.Seed), removedNodes: make(chan *Node),
-		objects: objstore.NewMemory(),
+		objects: objstore.NewMemory(), random: newSharedRandom(o.Seed),
 	}
 	o.Log.begin = w.begin
 	for i := range o.Regions {
