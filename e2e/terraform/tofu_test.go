@@ -47,13 +47,11 @@ func newWorkspace(t *testing.T, endpoint string, patterns ...string) *workspace 
 		}
 	}
 
-	// No registry is listed, so nothing is downloaded. With the override OpenTofu needs no init,
-	// and does not hash the provider, which is over 1 GB, for each command.
+	// No registry is listed, so nothing is downloaded. With a running provider OpenTofu needs no init.
 	settings := filepath.Join(home, "tofurc")
 	check(t, os.WriteFile(settings, fmt.Appendf(nil, `provider_installation {
-		dev_overrides { "hashicorp/aws" = %q }
 		filesystem_mirror { path = %q }
-	}`, provider, home), 0o600))
+	}`, home), 0o600))
 
 	// Requests to a service for which the configuration has no endpoint arrive here, not at AWS.
 	stray := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -68,14 +66,15 @@ func newWorkspace(t *testing.T, endpoint string, patterns ...string) *workspace 
 		"TF_VAR_endpoint=" + endpoint,
 		"GOGC=400", // the provider spends much of its start in garbage collection
 	}
+	w.env = append(w.env, startProvider(t, provider, w.env))
 	return w
 }
 
-// findTofu returns the program and the directory of the provider.
+// findTofu returns the programs of OpenTofu and the provider.
 func findTofu(t *testing.T) (binary, provider string) {
 	root, err := filepath.Abs(installed)
 	check(t, err)
-	found, err := filepath.Glob(filepath.Join(root, "plugins/*/hashicorp/aws/*", runtime.GOOS+"_"+runtime.GOARCH))
+	found, err := filepath.Glob(filepath.Join(root, "plugins/*/hashicorp/aws/*", runtime.GOOS+"_"+runtime.GOARCH, "terraform-provider-aws*"))
 	check(t, err)
 	if len(found) == 0 {
 		harness.Missing(t, "OpenTofu and the AWS provider are not installed: run e2e/terraform/setup.sh")
@@ -95,7 +94,7 @@ func (w *workspace) run(command string, args ...string) string {
 	var stdout, stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, w.binary, append([]string{command, "-no-color"}, args...)...)
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = w.dir, w.env, &stdout, &stderr
-	// When interrupted, OpenTofu also stops the provider.
+	// When interrupted, OpenTofu also cancels the provider's work.
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, 30*time.Second
 	begin := time.Now()
 	if err := cmd.Run(); err != nil {
