@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"sync"
 	"testing"
 	"time"
 
@@ -31,12 +32,19 @@ func TestClients(t *testing.T) {
 	t.Run("boto3", func(t *testing.T) { boto3(t, d) })
 }
 
+// found holds the probes of needs that have succeeded.
+var found sync.Map
+
 // needs skips a test whose client is not installed. Where everything has to be
 // tested, that is a failure.
 func needs(t *testing.T, what string, probe ...string) {
 	t.Helper()
+	if _, ok := found.Load(fmt.Sprint(probe)); ok {
+		return
+	}
 	err := exec.Command(probe[0], probe[1:]...).Run()
 	if err == nil {
+		found.Store(fmt.Sprint(probe), true)
 		return
 	}
 	message := fmt.Sprintf("%s is not installed (%v: %v): e2e/clients/setup.sh installs it", what, probe, err)

@@ -26,8 +26,10 @@ func python(t *testing.T, endpoint string, c known.Client) {
 
 func java(t *testing.T, endpoint string, c known.Client) {
 	path, classes := filepath.Join(libraries(t, "java", "javac"), "*"), t.TempDir()
-	program(t, nil, "javac", "-cp", path, "-d", classes, c.Shown)
-	program(t, nil, "java", "-cp", path+string(os.PathListSeparator)+classes, "Orders", endpoint)
+	// These programs end before the optimizing compiler would pay off.
+	env := []string{"JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"}
+	program(t, env, "javac", "-proc:none", "-cp", path, "-d", classes, c.Shown)
+	program(t, env, "java", "-cp", path+string(os.PathListSeparator)+classes, "Orders", endpoint)
 }
 
 // libraries is the folder with the libraries of a language, which the command given

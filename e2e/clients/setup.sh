@@ -14,7 +14,7 @@ packages() {
   [ "$(id -u)" = 0 ] && have apt-get || return 0
   echo "installing Debian's $*"
   export DEBIAN_FRONTEND=noninteractive
-  apt-get update -qq && apt-get install -y -qq "$@" >/dev/null || true
+  { apt-get update -qq && apt-get install -y -qq "$@" >/dev/null; } || true
 }
 
 # missing says what will not be tested.
@@ -53,16 +53,27 @@ libraries() {
   { "$1" "$folder" || "$1" "$folder"; } && cp "$1/$2" "$folder/installed"
 }
 
+# pyenv's shims add a tenth of a second to each of the tests' commands.
+bypass_shims() {
+  [ ! -e "$venv" ] && have pyenv && [ "$(command -v aws)" = "$(pyenv root)/shims/aws" ] || return 0
+  mkdir -p "$venv/bin" && ln -s "$(pyenv which aws)" "$(pyenv which python3)" "$venv/bin"
+}
+
+# The downloads run in the background. apt runs only in the foreground, because it takes a lock.
+trap wait EXIT
+{ have mvn && have javac; } || packages maven default-jdk-headless
+{ # in sequence, because they share Maven's local repository
+  libraries java pom.xml || missing "libraries of Java are"
+  libraries kcl pom.xml || missing "the Kinesis Client Library and its adapter are"
+} &
+have npm || packages nodejs npm
+{ libraries javascript package-lock.json || missing "libraries of JavaScript are"; } &
+
 commands || aws_clients || true
 if ! commands; then
   missing "the AWS CLI and boto3 are"
   [ "${CI:-}" != true ] || exit 1 # which every change has to work with
 fi
-
-have npm || packages nodejs npm
-libraries javascript package-lock.json || missing "libraries of JavaScript are"
+bypass_shims || true
 python3 -m pip --version >/dev/null 2>&1 || packages python3-pip
 libraries python requirements.txt || missing "libraries of Python are"
-have mvn && have javac || packages maven default-jdk-headless
-libraries java pom.xml || missing "libraries of Java are"
-libraries kcl pom.xml || missing "the Kinesis Client Library and its adapter are"
