@@ -24,7 +24,7 @@ func TestConsole(t *testing.T) {
 	node := findProgram(t, "node")
 	chromium := os.Getenv("CHROMIUM")
 	if chromium == "" {
-		chromium = findProgram(t, "chromium", "chromium-browser")
+		chromium = findProgram(t, "chromium-headless-shell", "chromium", "chromium-browser")
 	}
 	if _, err := os.Stat("node_modules/playwright-core"); err != nil {
 		harness.Missing(t, "the npm packages are not installed: run e2e/console/setup.sh")

@@ -8,8 +8,10 @@ cd "$(dirname "$0")"
 # shellcheck source=e2e/harness/apt.sh
 . ../harness/apt.sh
 
+# The headless shell is Chromium without the browser's own interface, and needs much less CPU.
 browser() {
-  [ -n "${CHROMIUM:-}" ] || have chromium || have chromium-browser || packages chromium fonts-dejavu-core
+  [ -n "${CHROMIUM:-}" ] || have chromium-headless-shell || packages chromium-headless-shell fonts-dejavu-core ||
+    have chromium || have chromium-browser || packages chromium fonts-dejavu-core
 }
 
 modules() {

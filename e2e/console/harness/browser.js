@@ -18,7 +18,8 @@ const remoteHost = "console.test";
 function findChromium() {
   if (process.env.CHROMIUM) return process.env.CHROMIUM;
   const dirs = (process.env.PATH ?? "").split(delimiter);
-  const paths = ["chromium", "chromium-browser"].flatMap((name) => dirs.map((dir) => join(dir, name)));
+  const names = ["chromium-headless-shell", "chromium", "chromium-browser"];
+  const paths = names.flatMap((name) => dirs.map((dir) => join(dir, name)));
   return paths.find(existsSync) ?? assert.fail("chromium is not on PATH: install it, or set CHROMIUM");
 }
 
