@@ -1,8 +1,9 @@
 package sim_test
 
 import (
-	"cmp"
+	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,30 +20,60 @@ import (
 // A checker that never fails proves nothing. These tests break one rule each
 // in the nodes of one region, and see to it that the checkers notice.
 
-// during makes a storm of one kind: what begins happens to the nodes of the
-// first region in turn, and ends after a while. It comes to each node more than
-// once, because it means little to one that leads nothing.
-func during(seed uint64, begins, ends sim.Kind, lasts time.Duration) sim.Plan {
-	const calm, times = 2 * time.Second, 7
-	p := sim.Draw(seed, max(25*time.Second, times*(lasts+calm)))
-	p.Regions, p.Shared = 3, 3
-	p.Tuning, p.Leaders, p.Checkpoint = group.Tuning{}, placement.LeadTuning{}, 300*time.Millisecond
-	p.Clients, p.Diarists, p.Pause = 4, 3, 30*time.Millisecond
-	p.Events, p.Forget, p.Compare = nil, false, false
-	// The last one is still on when the clients stop.
-	for at := calm; at < p.Storm; at += lasts + calm {
-		p.Events = append(p.Events,
-			sim.Event{At: at, Kind: begins, Node: len(p.Events) / 2 % 3},
-			sim.Event{At: min(at+lasts, p.Storm), Kind: ends},
-		)
-	}
+// small is a plan with two regions whose leaders stay where they are.
+func small(storm time.Duration, events ...sim.Event) sim.Plan {
+	p := calm(storm)
+	p.Regions, p.Shared, p.Compare, p.Events = 2, 2, false, events
+	p.Leaders = placement.LeadTuning{Stay: time.Hour, Home: time.Hour}
+	p.Checkpoint, p.Diarists = 300*time.Millisecond, 2
 	return p
 }
 
-// foreseen has leaders look up what commands will find.
-func foreseen(p sim.Plan) sim.Plan {
-	p.Tuning.AlwaysPriors = true
-	return p
+// The nodes of the first region, for the events of aimedAt.
+const leader, follower, otherFollower = 0, 1, 2
+
+// aimedAt applies events whose Node is counted from the node that leads a table in the first
+// region. It finds that node before the first event, and again after each HealNodes.
+func aimedAt(table string, events []sim.Event) func(context.Context, *sim.World) error {
+	return func(ctx context.Context, w *sim.World) error {
+		ctx, cancel := context.WithTimeout(ctx, time.Minute)
+		defer cancel()
+		begin, first := time.Now(), -1
+		found := func() bool {
+			if first < 0 {
+				first = slices.IndexFunc(w.Regions[0].Nodes, func(n *sim.Node) bool { return leadsTable(n, table) })
+			}
+			return first >= 0
+		}
+		for _, e := range events {
+			time.Sleep(time.Until(begin.Add(e.At)))
+			if err := w.Await(ctx, 10*time.Millisecond, found); err != nil {
+				return fmt.Errorf("table %s has no leader: %w", table, err)
+			}
+			e.Node = (first + e.Node) % 3
+			if err := w.Apply(ctx, e); err != nil {
+				return err
+			}
+			if e.Kind == sim.HealNodes {
+				first = -1
+			}
+		}
+		return nil
+	}
+}
+
+// leadsTable reports whether a node leads the first partition of a table.
+func leadsTable(n *sim.Node, table string) bool {
+	p, ok := n.Up()
+	if !ok {
+		return false
+	}
+	t, ok := p.Node.Router().Table(table)
+	if !ok {
+		return false
+	}
+	g, ok := p.Node.Host().Group(t.Partitions[0].Group)
+	return ok && g.IsLeader()
 }
 
 // derived has the orders keep an index and a stream.
@@ -51,42 +82,114 @@ func derived(p sim.Plan) sim.Plan {
 	return p
 }
 
-// ahead lets clocks jump a year ahead, and back.
-func ahead(p sim.Plan) sim.Plan {
-	for i := range p.Events {
-		if i%2 == 0 {
-			p.Events[i].Amount = sim.Year
-			p.Events[i+1].Node = p.Events[i].Node
-		}
-	}
+// conflicts has both regions write the same items while they are cut off, and across a long distance.
+func conflicts() sim.Plan {
+	p := small(5*time.Second,
+		sim.Event{At: time.Second, Kind: sim.Isolate},
+		sim.Event{At: 2 * time.Second, Kind: sim.HealRegions},
+	)
+	p.Network.Far, p.Clients, p.Pause = 200*time.Millisecond, 6, 30*time.Millisecond
 	return p
 }
 
-// twoSlowDisks takes power from all nodes of the first region again and again,
-// while two disks of three are far behind. Those two are the first to be back. The third
-// then gives back what they have lost, so it is missing for a while only.
-func twoSlowDisks(seed uint64) sim.Plan {
-	p := during(seed, sim.PowerLossAll, sim.BootAll, 7*time.Second)
-	p.Checkpoint = time.Hour // or a node finds that its state is ahead of its log, and does not start
-	for _, e := range p.Events {
-		if e.Kind == sim.PowerLossAll {
-			for node := range 2 {
-				p.Events = append(p.Events, sim.Event{At: e.At + 100*time.Millisecond, Kind: sim.Boot, Node: node})
-			}
-		}
+// leadersCutOff cuts off three leaders in turn. Each takes one more batch, which is lost. Commits
+// take no time, so that no batch is in flight at a cut, and nearly all writes are the diarists'.
+func leadersCutOff() sim.Plan {
+	p := small(15 * time.Second)
+	for at := time.Second; at < p.Storm; at += 5 * time.Second {
+		p.Events = append(p.Events,
+			sim.Event{At: at, Kind: sim.CutNode, Node: leader},
+			sim.Event{At: at + 4*time.Second, Kind: sim.HealNodes})
 	}
-	for node := range 2 {
-		p.Events = append(p.Events, sim.Event{Kind: sim.Disk, Node: node, Amount: time.Second})
-	}
-	slices.SortStableFunc(p.Events, func(a, b sim.Event) int { return cmp.Compare(a.At, b.At) })
+	p.Network.Near, p.Network.NearJitter, p.Network.Sync = 0, 0, 0
+	p.Clients, p.Diarists, p.Pause = 2, 20, 300*time.Millisecond
 	return p
+}
+
+// twoSlowDisks cuts the power of the first region while the disks of the leader and a follower
+// are far behind. Those two return first, and continue without what only the third has synced.
+// The region is isolated meanwhile: if another had received the lost writes, replication would
+// not come to rest, and nothing would be checked.
+func twoSlowDisks() sim.Plan {
+	p := small(9*time.Second,
+		sim.Event{At: 500 * time.Millisecond, Kind: sim.Isolate},
+		sim.Event{At: time.Second, Kind: sim.Disk, Node: leader, Amount: 5 * time.Second},
+		sim.Event{At: time.Second, Kind: sim.Disk, Node: follower, Amount: 5 * time.Second},
+		sim.Event{At: 2 * time.Second, Kind: sim.PowerLossAll},
+		sim.Event{At: 2 * time.Second, Kind: sim.Disk, Node: leader},
+		sim.Event{At: 2 * time.Second, Kind: sim.Disk, Node: follower},
+		sim.Event{At: 2 * time.Second, Kind: sim.Boot, Node: leader},
+		sim.Event{At: 2 * time.Second, Kind: sim.Boot, Node: follower},
+	)
+	p.Checkpoint = time.Hour // or a node finds that its state is ahead of its log, and does not start
+	p.Clients = 6
+	return p
+}
+
+// diskBack is one round of disksBack, in a region that is isolated as in twoSlowDisks.
+func diskBack() sim.Plan {
+	p := small(14*time.Second,
+		sim.Event{Kind: sim.Isolate},
+		sim.Event{At: 500 * time.Millisecond, Kind: sim.Restart, Node: follower},
+		sim.Event{At: 600 * time.Millisecond, Kind: sim.Copy, Node: follower},
+		sim.Event{At: 700 * time.Millisecond, Kind: sim.Boot, Node: follower},
+		sim.Event{At: 4 * time.Second, Kind: sim.Kill, Node: otherFollower},
+		sim.Event{At: 7 * time.Second, Kind: sim.Kill, Node: leader},
+		sim.Event{At: 7 * time.Second, Kind: sim.PutBack, Node: follower},
+		sim.Event{At: 7 * time.Second, Kind: sim.Boot, Node: otherFollower},
+		sim.Event{At: 7 * time.Second, Kind: sim.Boot, Node: follower},
+	)
+	p.Checkpoint = time.Hour
+	return p
+}
+
+// restarts restarts a follower more often than its peers. All restart when the clients have
+// stopped, so that no later write covers what they replay.
+func restarts() sim.Plan {
+	return small(4*time.Second,
+		sim.Event{At: 2 * time.Second, Kind: sim.Kill, Node: follower},
+		sim.Event{At: 2 * time.Second, Kind: sim.Boot, Node: follower},
+		sim.Event{At: 4 * time.Second, Kind: sim.KillAll},
+	)
+}
+
+// laggingFollower has a follower that applies entries long after they are acknowledged.
+func laggingFollower() sim.Plan {
+	p := small(6*time.Second, sim.Event{At: 2 * time.Second, Kind: sim.Disk, Node: follower, Amount: time.Second})
+	p.Clients, p.Pause = 6, 30*time.Millisecond
+	return p
+}
+
+// batches has leaders look up what commands will find, and disks so slow that an entry often has
+// several commands for one item. Wrong counts can cancel out in one partition, but hardly in all.
+func batches() sim.Plan {
+	p := small(4 * time.Second)
+	p.Tuning.AlwaysPriors, p.Network.Sync, p.Clients = true, 100*time.Millisecond, 24
+	p.Partitions = 3
+	return p
+}
+
+// failover kills the leader of a table with an index and a stream.
+func failover() sim.Plan {
+	return derived(small(5*time.Second, sim.Event{At: 2 * time.Second, Kind: sim.Kill, Node: leader}))
+}
+
+// leaderAhead sets the leader's clock a year ahead for a second.
+func leaderAhead() sim.Plan {
+	return small(3*time.Second,
+		sim.Event{At: time.Second, Kind: sim.Clock, Node: leader, Amount: sim.Year},
+		sim.Event{At: 2 * time.Second, Kind: sim.Clock, Node: leader},
+	)
 }
 
 // disksBack puts disks of the first region back to earlier copies, each while one of the
 // other nodes has missed what was written since, and the third is down.
 func disksBack(seed uint64) sim.Plan {
-	p := during(seed, sim.Blink, sim.HealNodes, 0)
-	p.Events, p.Storm = nil, 60*time.Second
+	p := sim.Draw(seed, 25*time.Second)
+	p.Regions, p.Shared = 3, 3
+	p.Tuning, p.Leaders, p.Checkpoint = group.Tuning{}, placement.LeadTuning{}, 300*time.Millisecond
+	p.Clients, p.Diarists, p.Pause = 4, 3, 30*time.Millisecond
+	p.Events, p.Storm, p.Forget, p.Compare = nil, 60*time.Second, false, false
 	at := 2 * time.Second
 	then := func(kind sim.Kind, node int, wait time.Duration) {
 		p.Events = append(p.Events, sim.Event{At: at, Kind: kind, Node: node % 3})
@@ -144,42 +247,43 @@ func TestNights(t *testing.T) {
 	}
 }
 
+// TestCheckersNotice runs each plan once without its fault and once with it.
 func TestCheckersNotice(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
-		name   string
-		plan   sim.Plan
+		name string
+		plan sim.Plan
+		// table is the one at whose leader the plan's events are aimed.
+		table  string
 		faults node.Faults
 		// broken are words of promises that must be seen broken, nil for any.
 		broken []string
 	}{
-		{"blind merges", during(1, sim.Isolate, sim.HealRegions, 2*time.Second), node.Faults{MergeBlindly: true}, []string{"only moves to newer versions"}},
-		{"early acknowledgements", during(2, sim.CutNode, sim.HealNodes, 6*time.Second), node.Faults{AckBeforeCommit: true}, []string{"no acknowledged write vanishes", "linearizable"}},
-		{"unsynced leaders", twoSlowDisks(4), node.Faults{CountUnsynced: true, TrustDisk: true}, nil},
-		{"disks that are trusted", disksBack(8), node.Faults{TrustDisk: true}, []string{"linearizable"}},
-		{"entries applied twice", during(3, sim.KillAll, sim.BootAll, time.Second), node.Faults{SkipAppliedCheck: true}, []string{"peers of a group", "newest version"}},
-		{"reads that do not wait", during(6, sim.CutNode, sim.HealNodes, 2*time.Second), node.Faults{ReadBehind: true}, []string{"linearizable"}},
-		{"priors that are not true any more", foreseen(during(5, sim.KillLeader, sim.BootAll, time.Second)), node.Faults{BelievePriors: true}, []string{"as many items as it says"}},
-		{"an index that keeps what has left", derived(during(8, sim.KillLeader, sim.BootAll, time.Second)), node.Faults{LeaveEntries: true}, []string{"an index equals its table"}},
-		{"a stream that forgets", derived(during(9, sim.KillLeader, sim.BootAll, time.Second)), node.Faults{ForgetOld: true}, []string{"a stream has each change once"}},
-		{"wall clocks that are trusted", ahead(during(7, sim.Clock, sim.Clock, time.Second)), node.Faults{TrustClock: true}, []string{"when it was written"}},
+		{"blind merges", conflicts(), sim.Orders, node.Faults{MergeBlindly: true}, []string{"only moves to newer versions"}},
+		{"early acknowledgements", leadersCutOff(), sim.Ledger, node.Faults{AckBeforeCommit: true}, []string{"no acknowledged write vanishes", "linearizable"}},
+		{"unsynced leaders", twoSlowDisks(), sim.Ledger, node.Faults{CountUnsynced: true, TrustDisk: true}, nil},
+		{"disks that are trusted", diskBack(), sim.Ledger, node.Faults{TrustDisk: true}, []string{"linearizable"}},
+		{"entries applied twice", restarts(), sim.Orders, node.Faults{SkipAppliedCheck: true}, []string{"peers of a group", "newest version"}},
+		{"reads that do not wait", laggingFollower(), sim.Ledger, node.Faults{ReadBehind: true}, []string{"linearizable"}},
+		{"priors that are not true any more", batches(), sim.Orders, node.Faults{BelievePriors: true}, []string{"as many items as it says"}},
+		{"an index that keeps what has left", failover(), sim.Orders, node.Faults{LeaveEntries: true}, []string{"an index equals its table"}},
+		{"a stream that forgets", failover(), sim.Orders, node.Faults{ForgetOld: true}, []string{"a stream has each change once"}},
+		{"wall clocks that are trusted", leaderAhead(), sim.Orders, node.Faults{TrustClock: true}, []string{"when it was written"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
+			with := func(faults node.Faults) *sim.Record {
+				return run(t, tt.plan, sim.Twist{Faults: map[string]node.Faults{"amber": faults}, Story: aimedAt(tt.table, tt.plan.Events)})
+			}
 			// Disks that are not trusted hide that leaders count what is not synced.
-			beside := node.Faults{TrustDisk: tt.faults.CountUnsynced}
-			rec := run(t, tt.plan, sim.Twist{Faults: map[string]node.Faults{"amber": beside}})
+			rec := with(node.Faults{TrustDisk: tt.faults.CountUnsynced})
 			if err := rec.Check(); err != nil {
 				explain(t, rec, err)
 				t.Fatal("this is without the fault")
 			}
-			// What a fault does depends on who happens to lead, so it has several chances.
-			var violation *check.Violation
-			var err error
-			for try := 0; try < 4 && !errors.As(err, &violation); try++ {
-				rec = run(t, tt.plan, sim.Twist{Faults: map[string]node.Faults{"amber": tt.faults}})
-				err = rec.Check()
-			}
-			if violation == nil {
+			rec = with(tt.faults)
+			err := rec.Check()
+			if violation := (*check.Violation)(nil); !errors.As(err, &violation) {
 				explain(t, rec, err)
 				t.Fatalf("nobody notices: %v", err)
 			}
