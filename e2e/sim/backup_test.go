@@ -11,7 +11,7 @@ import (
 )
 
 // TestBackupSeeds runs SIM_BACKUPS seeds with backups and restores, beginning at SIM_FROM, or
-// only SIM_SEED.
+// only SIM_SEED, or else its defaultSeeds.
 func TestBackupSeeds(t *testing.T) {
 	t.Parallel()
 	seeds, single := chosenSeeds(t, "SIM_BACKUPS", 6)

@@ -45,7 +45,8 @@ var regressionSeeds = map[string][]uint64{
 }
 
 // chosenSeeds returns a test's seeds: only SIM_SEED, or as many as a variable says, beginning at
-// SIM_FROM. Without SIM_FROM they begin at 1 and include the test's regression seeds.
+// SIM_FROM. Without SIM_FROM they begin at 1 and include the test's regression seeds. If no
+// variable is set, a test that has defaultSeeds runs those and its regression seeds.
 func chosenSeeds(t *testing.T, variable string, otherwise uint64) (seeds []uint64, single bool) {
 	if os.Getenv("SIM_SEED") != "" {
 		return []uint64{number(t, "SIM_SEED", 0)}, true
@@ -58,6 +59,9 @@ func chosenSeeds(t *testing.T, variable string, otherwise uint64) (seeds []uint6
 		seeds = append(seeds, first+i)
 	}
 	if os.Getenv("SIM_FROM") == "" {
+		if fixed, ok := defaultSeeds[t.Name()]; ok && os.Getenv(variable) == "" {
+			seeds = slices.Clone(fixed)
+		}
 		seeds = append(seeds, regressionSeeds[t.Name()]...)
 	}
 	slices.Sort(seeds)
@@ -66,7 +70,7 @@ func chosenSeeds(t *testing.T, variable string, otherwise uint64) (seeds []uint6
 
 // TestSeeds runs many seeds. SIM_SEEDS says how many, SIM_FROM where to begin,
 // SIM_STORM how many seconds each storm lasts. SIM_SEED runs one again. Without
-// SIM_FROM, the regression seeds run too.
+// SIM_FROM, the regression seeds run too. Without any setting, it runs its defaultSeeds.
 func TestSeeds(t *testing.T) {
 	seeds, single := chosenSeeds(t, "SIM_SEEDS", 12)
 	storm := time.Duration(number(t, "SIM_STORM", 0)) * time.Second

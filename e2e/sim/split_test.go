@@ -12,7 +12,7 @@ import (
 )
 
 // TestSplitSeeds runs SIM_SPLITS seeds with splits, moves and hibernation, beginning at SIM_FROM, or
-// only SIM_SEED.
+// only SIM_SEED, or else its defaultSeeds.
 func TestSplitSeeds(t *testing.T) {
 	t.Parallel()
 	seeds, single := chosenSeeds(t, "SIM_SPLITS", 8)

@@ -12,7 +12,7 @@ import (
 )
 
 // TestStrongSeeds runs SIM_STRONG seeds with a strong table, beginning at SIM_FROM, or only
-// SIM_SEED. Eight successive seeds cover all scenarios.
+// SIM_SEED, or else its defaultSeeds. Eight successive seeds cover all scenarios.
 func TestStrongSeeds(t *testing.T) {
 	t.Parallel()
 	seeds, single := chosenSeeds(t, "SIM_STRONG", 8)

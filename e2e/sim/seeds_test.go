@@ -1,0 +1,81 @@
+package sim_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/e2e/sim"
+)
+
+// defaultSeeds are what a test runs when no variable chooses its seeds. They are cheap seeds that
+// together pass TestDefaultSeedsCover. "make soak" runs new ones.
+var defaultSeeds = map[string][]uint64{
+	"TestSeeds":       {9, 153, 159, 200, 203, 261},
+	"TestStrongSeeds": {7, 8, 34, 36, 62, 69, 129, 227},
+	"TestSplitSeeds":  {6, 7, 36, 52, 200, 203, 269},
+	"TestBackupSeeds": {73, 164, 244, 291, 294},
+}
+
+// TestDefaultSeedsCover checks, without running them, that the seeds of a default run have every
+// feature that the first seeds of their kind have. After a change to how plans are drawn, it
+// names the features for which a seed must be added.
+func TestDefaultSeedsCover(t *testing.T) {
+	for _, tt := range []struct {
+		test  string
+		draw  func(uint64, time.Duration) sim.Plan
+		first uint64
+	}{
+		{"TestSeeds", sim.Draw, 12},
+		{"TestStrongSeeds", sim.DrawStrong, 8},
+		{"TestSplitSeeds", sim.DrawSplits, 8},
+		{"TestBackupSeeds", sim.DrawBackups, 6},
+	} {
+		var covered []string
+		for _, seed := range slices.Concat(defaultSeeds[tt.test], regressionSeeds[tt.test]) {
+			covered = append(covered, features(tt.draw(seed, 0))...)
+		}
+		for seed := uint64(1); seed <= tt.first; seed++ {
+			for _, f := range features(tt.draw(seed, 0)) {
+				if !slices.Contains(covered, f) {
+					t.Errorf("%s: no default seed has %q, which seed %d has", tt.test, f, seed)
+					covered = append(covered, f)
+				}
+			}
+		}
+	}
+}
+
+// features names a plan's kinds of table, scenario, options and faults.
+func features(p sim.Plan) []string {
+	all := []string{
+		fmt.Sprintf("strong=%t backups=%t", p.Strong != nil, p.Backups != nil),
+		fmt.Sprint("regions=", p.Regions), fmt.Sprint("partitions=", p.Partitions),
+		fmt.Sprint("derive=", p.Derive), fmt.Sprint("compare=", p.Compare), fmt.Sprint("forget=", p.Forget),
+	}
+	add := func(feature string, has bool) {
+		if has {
+			all = append(all, feature)
+		}
+	}
+	add("short logs", p.Tuning.SnapshotThreshold > 0)
+	add("priors", p.Tuning.AlwaysPriors)
+	add("hibernation", p.Tuning.HibernateAfter > 0)
+	add("moving leaders", p.Leaders.Stay > 0)
+	add("fast clock tuning", p.Clock.Every > 0)
+	add("fast clients", p.Backups == nil && p.Pause < 50*time.Millisecond)
+	if p.Strong != nil {
+		all = append(all, p.Strong.Scenario, fmt.Sprint("witness=", p.Strong.Witness))
+	}
+	if p.Backups != nil {
+		all = append(all, fmt.Sprint("encrypt=", p.Backups.Encrypt))
+		add("flood", p.Backups.Flood > 0)
+	}
+	for _, e := range p.Events {
+		all = append(all, string(e.Kind))
+		add("aimed at the "+string(e.Role), e.Role != "")
+		add("far clock", e.Kind == sim.Clock && e.Amount.Abs() > time.Minute)
+	}
+	return all
+}
