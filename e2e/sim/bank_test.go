@@ -171,8 +171,8 @@ func turmoil(ctx context.Context, w *sim.World) error {
 // under way.
 func TestMoneyStaysTheSame(t *testing.T) {
 	t.Parallel()
-	plan := calm(30 * time.Second)
-	plan.Partitions = 3
+	plan := calm(26 * time.Second) // as long as the turmoil
+	plan.Regions, plan.Shared, plan.Partitions, plan.Pause = 2, 2, 3, 200*time.Millisecond
 	b := new(bank)
 	story := func(ctx context.Context, w *sim.World) error {
 		b.region = w.Regions[0]

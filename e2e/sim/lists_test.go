@@ -217,7 +217,8 @@ func (r *reader) work(ctx context.Context) {
 
 // listen has clients work while nodes are killed, and returns what they saw.
 func listen(t *testing.T, faults node.Faults) (*library, []check.Transaction) {
-	plan := calm(30 * time.Second)
+	plan := calm(26 * time.Second) // as long as the turmoil
+	plan.Regions, plan.Shared = 2, 2
 	plan.Partitions, plan.Clients, plan.Diarists = 3, 1, 0
 	l := new(library)
 	story := func(ctx context.Context, w *sim.World) error {

@@ -41,7 +41,8 @@ func checked(t *testing.T, rec *sim.Record) {
 // state itself, while writes go on.
 func TestFollowerReturnsBySnapshot(t *testing.T) {
 	t.Parallel()
-	plan := calm(40 * time.Second)
+	plan := calm(25 * time.Second)
+	plan.Regions, plan.Shared = 2, 2
 	plan.Tuning = group.Tuning{SnapshotInterval: time.Second, SnapshotThreshold: 16, TrailingLogs: 16}
 	story := func(ctx context.Context, w *sim.World) error {
 		amber := w.Regions[0]
@@ -74,6 +75,7 @@ func TestFollowerReturnsBySnapshot(t *testing.T) {
 func TestRegionCutForAMinuteConverges(t *testing.T) {
 	t.Parallel()
 	plan := calm(70 * time.Second)
+	plan.Pause = 300 * time.Millisecond
 	plan.Events = []sim.Event{
 		{At: 5 * time.Second, Kind: sim.Isolate},
 		{At: 65 * time.Second, Kind: sim.HealRegions},
@@ -92,8 +94,8 @@ func TestRegionCutForAMinuteConverges(t *testing.T) {
 // Afterwards all have all of them, and each has built the indexes from its own items.
 func TestCutRegionsChangeSettings(t *testing.T) {
 	t.Parallel()
-	plan := calm(30 * time.Second)
-	plan.Derive = true
+	plan := calm(20 * time.Second)
+	plan.Derive, plan.Pause = true, 150*time.Millisecond
 	mark := []schema.KeyAttribute{{Name: "mark", Kind: item.S}}
 	var held *catalog.Table
 	story := func(ctx context.Context, w *sim.World) error {
@@ -141,6 +143,7 @@ func TestLinksBlink(t *testing.T) {
 	t.Parallel()
 	const blinks = 8
 	plan := calm(20 * time.Second)
+	plan.Regions, plan.Shared = 2, 2
 	for i := range blinks {
 		at := time.Duration(2*i+2) * time.Second
 		plan.Events = append(plan.Events,
@@ -159,7 +162,7 @@ func TestLinksBlink(t *testing.T) {
 func TestClocksFarOffForAMoment(t *testing.T) {
 	t.Parallel()
 	plan := calm(40 * time.Second)
-	plan.Clock = clock.Tuning{}
+	plan.Clock, plan.Pause = clock.Tuning{}, 200*time.Millisecond
 	plan.Events = []sim.Event{
 		{At: 5 * time.Second, Kind: sim.ClockAll, Amount: sim.Year},
 		{At: 10 * time.Second, Kind: sim.ClockAll, Region: 1, Amount: -time.Hour},

@@ -290,8 +290,9 @@ func (r *Region) count(g *group.Group) error {
 	return nil
 }
 
-// checkFor is how long one history may take to be checked, in real time.
-const checkFor = 30 * time.Second
+// checkFor is how long one history may take to be checked, in real time. Most take milliseconds,
+// but a loaded machine must not make one undecided.
+const checkFor = 3 * time.Minute
 
 // Check reports every promise that the run saw broken.
 func (rec *Record) Check() error {

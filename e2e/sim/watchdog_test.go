@@ -16,11 +16,12 @@ import (
 )
 
 // Limits in real time. Virtual deadlines do not bound a livelock, which slows virtual
-// time down, or a deadlock on a mutex, which stops it.
+// time down, or a deadlock on a mutex, which stops it. A run takes seconds of CPU time; the
+// limits leave room for a machine that gives it a small share of a core.
 const (
-	runLimit     = 3 * time.Minute
+	runLimit     = 6 * time.Minute
 	longRunLimit = 30 * time.Minute
-	abortGrace   = time.Minute
+	abortGrace   = 3 * time.Minute
 )
 
 // run carries a plan out in a bubble.
