@@ -108,8 +108,7 @@ func leadersCutOff() sim.Plan {
 
 // twoSlowDisks cuts the power of the first region while the disks of the leader and a follower
 // are far behind. Those two return first, and continue without what only the third has synced.
-// The region is isolated meanwhile: if another had received the lost writes, replication would
-// not come to rest, and nothing would be checked.
+// The region is isolated meanwhile, so that no other region has the lost writes.
 func twoSlowDisks() sim.Plan {
 	p := small(9*time.Second,
 		sim.Event{At: 500 * time.Millisecond, Kind: sim.Isolate},
