@@ -1,4 +1,4 @@
-package routing_test
+package integration_test
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package warehouse_test
+package integration_test
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package trigger_test
+package integration_test
 
 import (
 	"testing"

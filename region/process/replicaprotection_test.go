@@ -1,4 +1,4 @@
-package control_test
+package process_test
 
 import (
 	"errors"

@@ -1,4 +1,4 @@
-package gsi_test
+package integration_test
 
 import (
 	"fmt"

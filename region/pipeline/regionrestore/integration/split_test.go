@@ -1,4 +1,4 @@
-package regionrestore_test
+package integration_test
 
 import (
 	"fmt"

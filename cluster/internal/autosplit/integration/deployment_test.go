@@ -1,4 +1,4 @@
-package autosplit_test
+package integration_test
 
 import (
 	"fmt"

@@ -1,4 +1,4 @@
-package cloudwatch_test
+package integration_test
 
 import (
 	"os"
@@ -10,7 +10,7 @@ import (
 )
 
 func TestManualListsEveryMetric(t *testing.T) {
-	page := string(must(os.ReadFile("../../docs/cloudwatch.md"))(t))
+	page := string(must(os.ReadFile("../../../docs/cloudwatch.md"))(t))
 	for _, m := range history.Metrics() {
 		_, section, _ := strings.Cut(page, "\n### "+m.Namespace+"\n")
 		section, _, _ = strings.Cut(section, "\n#")

@@ -1,4 +1,4 @@
-package gather_test
+package integration_test
 
 import (
 	"context"
