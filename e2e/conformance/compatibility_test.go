@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -79,16 +78,8 @@ func has(t *testing.T, name string) bool {
 // shown is the parameters that cases use, by operation and parameter.
 func shown(t *testing.T) map[string]bool {
 	t.Helper()
-	files, err := filepath.Glob("cases/*.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
 	used := map[string]bool{}
-	for _, file := range files {
-		script, err := ReadScript(file)
-		if err != nil {
-			t.Fatal(err)
-		}
+	for _, script := range readScripts(t) {
 		for _, c := range script.Cases {
 			for _, step := range c.Steps {
 				var members map[string]json.RawMessage

@@ -15,8 +15,8 @@ import (
 // partitions, each region leads one, so requests are served both locally and through the tunnel.
 func TestStrongTables(t *testing.T) {
 	t.Parallel()
-	rs := startRegions(t, 3, "us-east-1", "eu-north-1", "ap-south-1")
-	suite{regions: rs, differences: strongDifferences, staleReads: true, create: func(t *testing.T, tables []Table) {
+	start := func(t *testing.T) regions { return startRegions(t, 3, "us-east-1", "eu-north-1", "ap-south-1") }
+	suite{start: start, differences: strongDifferences, staleReads: true, create: func(t *testing.T, rs regions, tables []Table) {
 		for _, table := range tables {
 			// Strong tables have no local indexes, and get their stream after the conversion.
 			table.Indexes = slices.DeleteFunc(slices.Clone(table.Indexes), func(x Index) bool { return x.Local })
@@ -36,8 +36,8 @@ func TestStrongTables(t *testing.T) {
 // TestGlobalTables runs the cases against eventually consistent global tables with 8 partitions.
 func TestGlobalTables(t *testing.T) {
 	t.Parallel()
-	rs := startRegions(t, 8, "us-east-1", "eu-north-1")
-	suite{regions: rs, differences: globalDifferences, create: func(t *testing.T, tables []Table) {
+	start := func(t *testing.T) regions { return startRegions(t, 8, "us-east-1", "eu-north-1") }
+	suite{start: start, differences: globalDifferences, create: func(t *testing.T, rs regions, tables []Table) {
 		for _, table := range tables {
 			rs.replicate(t, table, "EVENTUAL")
 		}
@@ -49,36 +49,41 @@ func TestGlobalTables(t *testing.T) {
 
 // suite runs all cases against one kind of replicated table.
 type suite struct {
-	regions     regions
-	create      func(*testing.T, []Table)
+	start       func(*testing.T) regions
+	regions     regions // those of the current batch
+	create      func(*testing.T, regions, []Table)
 	differences []difference
 	// staleReads allows eventually consistent reads to lag, because a follower may serve them.
 	staleReads bool
 }
 
+// run gives each batch of files its own regions. Idle tables cost CPU time too, and those of all
+// files would starve a slow machine.
 func (s suite) run(t *testing.T) {
-	// Creating replicas is mostly waiting, so more files run at once than t.Parallel would allow.
-	running := make(chan struct{}, 6)
-	var files sync.WaitGroup
-	defer files.Wait()
-	for name, script := range readScripts(t) {
-		files.Go(func() {
-			t.Run(name, func(t *testing.T) {
-				running <- struct{}{}
-				defer func() { <-running }()
-				s.create(t, script.Tables)
-				for _, c := range script.Cases {
-					t.Run(c.Title, func(t *testing.T) { s.play(t, name, c) })
-				}
-				for _, table := range script.Tables {
-					s.converges(t, table)
-				}
-			})
+	for batch := range slices.Chunk(slices.Sorted(maps.Keys(readScripts(t))), 8) {
+		t.Run("from "+batch[0], func(t *testing.T) {
+			s.regions = s.start(t)
+			// Creating replicas is mostly waiting, so more files run at once than t.Parallel would allow.
+			var files sync.WaitGroup
+			defer files.Wait()
+			for _, name := range batch {
+				files.Go(func() { t.Run(name, func(t *testing.T) { s.runFile(t, name) }) })
+			}
 		})
 	}
 }
 
-// readScripts returns the files of cases by name. Callers must not change them.
+func (s suite) runFile(t *testing.T, name string) {
+	script := readScripts(t)[name]
+	s.create(t, s.regions, script.Tables)
+	for _, c := range script.Cases {
+		t.Run(c.Title, func(t *testing.T) { s.play(t, name, c) })
+	}
+	for _, table := range script.Tables {
+		s.converges(t, table)
+	}
+}
+
 func readScripts(t *testing.T) map[string]*Script {
 	scripts, err := parsedScripts()
 	if err != nil || len(scripts) == 0 {

@@ -152,6 +152,9 @@ func expand(s string) string {
 		if m[2] == "," {
 			separator = ","
 		}
+		if !strings.Contains(m[3], "%d") {
+			return strings.TrimSuffix(strings.Repeat(m[3]+separator, n), separator)
+		}
 		var b strings.Builder
 		for i := range n {
 			if i > 0 {

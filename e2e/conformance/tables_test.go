@@ -24,8 +24,9 @@ func newLife(t *testing.T, name string) life {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		// What is gone already is no matter.
-		_, _, _ = endpoint.Call(context.Background(), "DeleteTable", fmt.Sprintf(`{"TableName":%q}`, name))
+		if err := endpoint.Drop(context.Background(), l.table); err != nil {
+			t.Error(err)
+		}
 	})
 	return l
 }
