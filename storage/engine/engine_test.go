@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -17,10 +18,10 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-// TestMain makes property tests short unless -rapid.checks says otherwise: each
+// TestMain makes property tests short unless -rapid.checks or RAPID_CHECKS says otherwise: each
 // check opens several stores.
 func TestMain(m *testing.M) {
-	if err := flag.Set("rapid.checks", "20"); err != nil {
+	if err := flag.Set("rapid.checks", cmp.Or(os.Getenv("RAPID_CHECKS"), "20")); err != nil {
 		panic(err)
 	}
 	flag.Parse()

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"encoding/binary"
 	"flag"
 	"fmt"
@@ -23,9 +24,9 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the golden files")
 
-// TestMain makes property tests short unless -rapid.checks says otherwise.
+// TestMain makes property tests short unless -rapid.checks or RAPID_CHECKS says otherwise.
 func TestMain(m *testing.M) {
-	if err := flag.Set("rapid.checks", "150"); err != nil {
+	if err := flag.Set("rapid.checks", cmp.Or(os.Getenv("RAPID_CHECKS"), "150")); err != nil {
 		panic(err)
 	}
 	flag.Parse()
