@@ -1,0 +1,120 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"time"
+)
+
+// kind is one way to search for failures, with its totals so far.
+type kind struct {
+	name string
+	// step returns the step for a seed. Successive seeds take turns at packages, targets or scenarios.
+	step func(seed uint64) step
+
+	steps, failed, inconclusive int
+	spent                       time.Duration
+}
+
+// simulations are the simulator's tests that take seeds, with the variable that says how many.
+var simulations = []struct {
+	test, variable string
+	seeds          uint64
+}{
+	{"TestSeeds", "SIM_SEEDS", 16},
+	{"TestStrongSeeds", "SIM_STRONG", 8},
+	{"TestSplitSeeds", "SIM_SPLITS", 8},
+	{"TestBackupSeeds", "SIM_BACKUPS", 6},
+	{"TestIndexSeeds", "SIM_INDEXES", 2},
+	{"TestDisksGoBack", "SIM_DISKS", 1},
+	{"TestNights", "SIM_NIGHTS", 1},
+}
+
+func allKinds(ctx context.Context) ([]*kind, error) {
+	t, err := findTargets(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return []*kind{
+		{name: "sim", step: func(seed uint64) step {
+			s := pick(simulations, seed)
+			return step{env: fmt.Sprintf("SIM_FROM=%d %s=%d", seed*100, s.variable, s.seeds), tests: "^" + s.test + "$", pkg: "./e2e/sim"}
+		}},
+		{name: "property", step: func(seed uint64) step {
+			return step{env: fmt.Sprintf("RAPID_SEED=%d RAPID_CHECKS=500", seed*1e6), pkg: pick(t.property, seed)}
+		}},
+		{name: "fuzz", step: func(seed uint64) step { return pick(t.fuzz, seed) }},
+		{name: "model", step: func(seed uint64) step {
+			if seed%8 == 0 {
+				return step{env: "MODEL_DURATION=1s", tests: "^TestHazardsUnderLoad$", pkg: "./e2e/model"}
+			}
+			return step{env: fmt.Sprintf("MODEL_SEED=%d", seed), tests: "^TestSeeds$", pkg: "./e2e/model"}
+		}},
+		{name: "chaos", step: func(seed uint64) step {
+			return step{command: fmt.Sprintf("make chaos DURATION=1m ARGS=--seed=%d", seed)}
+		}},
+		{name: "race", step: func(seed uint64) step {
+			return step{env: fmt.Sprintf("CGO_ENABLED=1 RAPID_SEED=%d", seed*1e6), flags: "-race", pkg: pick(t.race, seed)}
+		}},
+	}, nil
+}
+
+func pick[T any](list []T, seed uint64) T { return list[seed%uint64(len(list))] }
+
+// targets are what the module's test files offer to the kinds.
+type targets struct {
+	property, race []string // packages
+	fuzz           []step
+}
+
+var fuzzTarget = regexp.MustCompile(`(?m)^func (Fuzz\w*)\(`)
+
+func findTargets(ctx context.Context) (targets, error) {
+	var t targets
+	list := exec.CommandContext(ctx, "go", "list", "-json=Dir,ImportPath,Module,TestGoFiles,XTestGoFiles", "./...")
+	list.Stderr = os.Stderr
+	out, err := list.Output()
+	if err != nil {
+		return t, fmt.Errorf("go list: %w", err)
+	}
+	for d := json.NewDecoder(bytes.NewReader(out)); d.More(); {
+		var p struct {
+			Dir, ImportPath           string
+			Module                    struct{ Path string }
+			TestGoFiles, XTestGoFiles []string
+		}
+		if err := d.Decode(&p); err != nil {
+			return t, fmt.Errorf("go list: %w", err)
+		}
+		var source []byte
+		for _, name := range append(p.TestGoFiles, p.XTestGoFiles...) {
+			text, err := os.ReadFile(filepath.Join(p.Dir, name))
+			if err != nil {
+				return t, err
+			}
+			source = append(source, text...)
+		}
+		t.add("."+strings.TrimPrefix(p.ImportPath, p.Module.Path), source)
+	}
+	return t, nil
+}
+
+// add records what the test files of a package contain.
+func (t *targets) add(pkg string, source []byte) {
+	if len(source) > 0 && !strings.HasPrefix(pkg, "./e2e/") {
+		t.race = append(t.race, pkg)
+	}
+	if bytes.Contains(source, []byte(`"pgregory.net/rapid"`)) {
+		t.property = append(t.property, pkg)
+	}
+	for _, m := range fuzzTarget.FindAllSubmatch(source, -1) {
+		t.fuzz = append(t.fuzz, step{fuzz: string(m[1]), pkg: pkg})
+	}
+}

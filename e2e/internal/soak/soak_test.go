@@ -1,0 +1,109 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+const failingTests = `package m
+import ("os"; "testing")
+func TestPasses(t *testing.T) {}
+func TestSeeds(t *testing.T) {
+	t.Run("passes", func(t *testing.T) {})
+	t.Run("it's (bad)", func(t *testing.T) {
+		if os.Getenv("SEED") == "7" { t.Fatal("seed 7 is bad") }
+	})
+}
+`
+
+func TestPrintedCommandReproducesTheFailure(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for name, text := range map[string]string{"go.mod": "module m\n", "m_test.go": failingTests} {
+		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	kinds := []*kind{
+		{name: "seeds", step: func(uint64) step { return step{env: "SEED=7", flags: "-vet=off", pkg: "."} }},
+		{name: "fine", step: func(uint64) step { return step{command: "true"} }},
+	}
+	var out strings.Builder
+	if err := soak(t.Context(), &out, kinds, 1, 0, "logs"); err == nil {
+		t.Fatalf("no error after a failure:\n%s", &out)
+	}
+	if kinds[0].failed != 1 || kinds[1].steps != 1 || kinds[1].failed != 0 {
+		t.Errorf("wrong totals:\n%s", &out)
+	}
+	lines := strings.Split(strings.TrimSpace(out.String()), "\n")
+	command := lines[len(lines)-1]
+	again, err := exec.Command("sh", "-c", command+" -v").CombinedOutput()
+	if err == nil || !strings.Contains(string(again), "seed 7 is bad") || strings.Contains(strings.ToLower(string(again)), "passes") {
+		t.Errorf("%s: %v, want only the failed test:\n%s", command, err, again)
+	}
+	logs, _ := filepath.Glob("logs/*")
+	if len(logs) != 1 {
+		t.Fatalf("logs: %v", logs)
+	}
+	if text, err := os.ReadFile(logs[0]); err != nil || !strings.Contains(string(text), "seed 7 is bad") {
+		t.Errorf("%s: %v\n%s", logs[0], err, text)
+	}
+}
+
+func TestFailuresOutsideTests(t *testing.T) {
+	for command, fails := range map[string]bool{
+		"true":   false,
+		"exit 2": true,
+		"echo 'ThreadSanitizer: CHECK failed'; exit 66":                     false,
+		"echo 'WARNING: DATA RACE; ThreadSanitizer: CHECK failed'; exit 66": true,
+	} {
+		var want []string
+		if fails {
+			want = []string{command}
+		}
+		if diff := cmp.Diff(want, step{command: command}.run(t.Context()).reproduce); diff != "" {
+			t.Errorf("%s: %s", command, diff)
+		}
+	}
+}
+
+func TestFuzzFailureIsReplayed(t *testing.T) {
+	got := step{fuzz: "FuzzParse", pkg: "./p"}.only("FuzzParse", "    Failing input written to testdata/fuzz/FuzzParse/0a1b\n").String()
+	if want := "go test -count=1 -timeout=30m -run='^FuzzParse$/^0a1b$' ./p"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+// A pattern that matches no test would pass without running anything.
+func TestSimulationsExist(t *testing.T) {
+	var source strings.Builder
+	files, _ := filepath.Glob("../../sim/*_test.go")
+	for _, name := range files {
+		text, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		source.Write(text)
+	}
+	for _, s := range simulations {
+		for _, want := range []string{"func " + s.test + "(", `"` + s.variable + `"`} {
+			if !strings.Contains(source.String(), want) {
+				t.Errorf("the simulator's tests lack %s", want)
+			}
+		}
+	}
+}
+
+func TestUnknownKindIsRefused(t *testing.T) {
+	kinds := []*kind{{name: "sim"}, {name: "fuzz"}}
+	if got, err := choose(kinds, "fuzz"); err != nil || len(got) != 1 || got[0] != kinds[1] {
+		t.Errorf("got %v, %v", got, err)
+	}
+	if _, err := choose(kinds, "fuzz,smi"); err == nil || !strings.Contains(err.Error(), `"smi"`) {
+		t.Errorf("got %v", err)
+	}
+}
