@@ -18,6 +18,7 @@ var archiveTime = regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:.]+Z`)
 
 // Each node that the page starts is killed before the next.
 func TestDisasterRecovery(t *testing.T) {
+	t.Parallel() // it mostly waits
 	needClients(t)
 	d, ports, addresses := installed(t), harness.ClaimPorts(t), map[string]string{}
 	here := func(address string) string {

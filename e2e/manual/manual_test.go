@@ -48,6 +48,7 @@ func TestReadme(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the whole README is not short")
 	}
+	t.Parallel()
 	needClients(t)
 	blocks := readPages(t, developerPages)
 	d := developersDesk(t)
