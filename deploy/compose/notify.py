@@ -2,9 +2,10 @@
 
 import json
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from typing import Any
 
 
-def handler(event, context):
+def handler(event: dict[str, Any], context: object) -> None:
     for record in event["Records"]:
         if record["eventName"] == "INSERT":
             order = record["dynamodb"]["NewImage"]
@@ -12,7 +13,7 @@ def handler(event, context):
 
 
 class Invocation(BaseHTTPRequestHandler):
-    def do_POST(self):
+    def do_POST(self) -> None:
         try:
             handler(json.loads(self.rfile.read(int(self.headers["Content-Length"]))), None)
             status, body = 200, b""
@@ -23,7 +24,7 @@ class Invocation(BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(body)
 
-    def log_request(self, *_):
+    def log_request(self, code: object = "-", size: object = "-") -> None:
         pass
 
 

@@ -33,7 +33,7 @@ for target in $targets; do
   tar -czf "$out/$name.tar.gz" -C "$work" "$name"
   [ "$system" != linux ] || package "$work/$name" "$arch"
 done
-(cd "$out" && { command -v sha256sum >/dev/null && sha256sum -- * || shasum -a 256 -- *; } > "$work/SHA256SUMS")
+(cd "$out" && if command -v sha256sum >/dev/null; then sha256sum -- *; else shasum -a 256 -- *; fi > "$work/SHA256SUMS")
 mv "$work/SHA256SUMS" "$out"
 
 folder=$work/roundtable-$VERSION-linux-$(go env GOARCH)

@@ -25,6 +25,6 @@ if [ "$status" -gt 1 ] || { [ "$status" = 1 ] && ! grep -qE '^[^ :]+\.go:[0-9]+:
   echo "$found" >&2
   exit 1
 fi
-if grep -F -f <(sed 's,$,:,' <<<"$files") <<<"$found"; then
+if grep -F -f <(awk '{ print $0 ":" }' <<<"$files") <<<"$found"; then
   exit 1
 fi

@@ -76,8 +76,14 @@ var (
 	made = regexp.MustCompile(`(?m)^// Code generated .* DO NOT EDIT\.$`)
 )
 
+// parsed holds the result of sources, so that the tree is parsed once.
+var parsed []source
+
 func sources(t *testing.T) []source {
 	t.Helper()
+	if parsed != nil {
+		return parsed
+	}
 	root, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)
@@ -121,6 +127,7 @@ func sources(t *testing.T) []source {
 	if len(list) == 0 {
 		t.Fatal("no Go files found: the test looks in the wrong place")
 	}
+	parsed = list
 	return list
 }
 
@@ -274,7 +281,14 @@ func TestRoot(t *testing.T) {
 // Code is formatted and modules are tidy, so that a diff shows only what
 // changed.
 func TestFormatted(t *testing.T) {
-	out, err := exec.Command("gofmt", "-l", "../..").Output()
+	// Naming the files leaves out hidden directories, and makes the test cache depend on them.
+	args := []string{"-l"}
+	for _, s := range sources(t) {
+		args = append(args, s.name)
+	}
+	gofmt := exec.Command("gofmt", args...)
+	gofmt.Dir = "../.."
+	out, err := gofmt.Output()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,39 @@
+#!/usr/bin/env bash
+# Runs ShellCheck and Ruff on the scripts added since the first release, and mypy on those that are
+# not tests. It installs the tools if they are missing.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+
+# shellcheck source=e2e/harness/apt.sh
+. e2e/harness/apt.sh
+
+first=07ee965
+tools=(ruff==0.17.8 mypy==2.5.0)
+venv=.roundtable/linters
+
+skip() {
+  echo "the scripts are not checked: $1"
+  [ "${CI:-}" != true ]
+  exit
+}
+
+# check runs a command on the new files that match a pattern.
+check() {
+  { git diff -z --name-only --no-renames --diff-filter=A "$first" -- "$1" && git ls-files -z --others --exclude-standard -- "$1"; } |
+    xargs -0 "${@:2}"
+}
+
+if ! git cat-file -e "$first^{commit}" 2>/dev/null; then
+  echo "the scripts are not checked: there is no history that tells new files"
+  exit 0
+fi
+have shellcheck || packages shellcheck || skip "ShellCheck could not be installed"
+if [ "$(cat "$venv/installed" 2>/dev/null)" != "${tools[*]}" ]; then
+  python3 -m venv --clear "$venv" || skip "Python's venv module is missing"
+  "$venv/bin/pip" install --quiet --disable-pip-version-check --no-compile "${tools[@]}" || skip "Ruff and mypy could not be installed"
+  echo "${tools[*]}" >"$venv/installed"
+fi
+
+check '*.sh' shellcheck -x .ci/run
+check '*.py' "$venv/bin/ruff" check --quiet --no-cache --select E4,E7,E9,F
+check 'deploy/*.py' "$venv/bin/mypy" --strict --no-error-summary --cache-dir=/dev/null
