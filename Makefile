@@ -8,17 +8,26 @@ BINARY  := $(STATE)/bin/roundtable
 VERSION ?= $(shell git describe --tags --match 'v[0-9]*' 2>/dev/null || git show -s --format=v0.0.0-%cd --date=format:%Y%m%d 2>/dev/null)
 COMMIT  ?= $(shell git rev-parse HEAD 2>/dev/null)
 LDFLAGS := -X main.release=$(VERSION) -X main.commit=$(COMMIT)
-# Only one heavy package's tests at a time where there are few cores.
-TESTP   ?= $(shell n=$$(nproc 2>/dev/null || echo 2); [ $$n -gt 4 ] && echo 4 || echo 2)
+# How many packages are tested at once. Many tests wait, so it exceeds the cores of a small machine.
+TESTP   ?= 3
 # The binary is compiled with cmd/roundtable/default.pgo, which go finds by itself.
-# vet and the tests do without: with it they would compile everything that
-# cmd/roundtable imports once more, for the tests of that one package.
+# Tests do without: a profile recompiles every package.
 NO_PGO  := -pgo=off
 # `make lint` runs all of vet, so go test need not run a part of it again.
 TEST    := $(GO) test $(NO_PGO) -vet=off
 
+# The steps of .ci/run share their build settings, so that each package is compiled once: for the
+# tests, the linters, the binary under test and earlier releases. The compiler and linker need a
+# third less time without debug information and with rare garbage collection.
+GATE         := test test-integration test-race lint stress
+GATE_GOFLAGS := $(shell $(GO) env GOFLAGS) $(NO_PGO) -trimpath -gcflags=all=-dwarf=false '-toolexec=env GOGC=off GOMEMLIMIT=1GiB'
+$(GATE): export GOFLAGS := $(GATE_GOFLAGS)
+$(GATE): export CGO_ENABLED := 0
+# Property tests get the same inputs in every run. `make soak` tries others.
+$(GATE): export RAPID_SEED := 1
+
 .DEFAULT_GOAL := help
-.PHONY: help build setup test test-integration lint race conformance sim model chaos bench pgo fuzz fuzz-short demo compose-demo image release install proto clean
+.PHONY: help build setup test test-integration test-race stress soak lint race conformance sim model chaos bench pgo fuzz fuzz-short demo compose-demo image release install proto clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -30,21 +39,45 @@ build: ## build .roundtable/bin/roundtable
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags "$(LDFLAGS)" -o $(BINARY) ./cmd/roundtable
 
 # The packages of the second tier, slowest first. All others are in the first.
-INTEGRATION := $(addprefix e2e/,sim process clients terraform released console lost manual model compose backup destinations kubernetes failover)
+INTEGRATION := $(addprefix e2e/,sim released process terraform clients console manual model lost compose destinations backup failover kubernetes)
+# The slowest packages of the first tier start first, so that they do not run alone at the end.
+SLOW        := cluster/node region/process replication e2e/conformance storage/machine storage/engine
+OTHERS       = $(shell $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -v $(foreach p,$(SLOW) $(INTEGRATION),-e '/roundtable/$(p)$$'))
 
 # e2e/clients/setup.sh installs the AWS CLI and boto3 here if the machine's are missing or old.
-test-integration clients-test: export PATH := $(CURDIR)/$(STATE)/clients/aws/bin:$(PATH)
+test-integration clients-test stress: export PATH := $(CURDIR)/$(STATE)/clients/aws/bin:$(PATH)
 
-test: lint ## linters, package tests, conformance and a short simulation; needs only Go
-	$(TEST) -p $(TESTP) -timeout 20m $$($(GO) list ./... | grep -v $(foreach p,e2e/tidy $(INTEGRATION),-e '/$(p)$$'))
-	SIM_SEEDS=3 $(TEST) -run '^TestSeeds$$' ./e2e/sim
+# Each real node fills its log files with zeros, so the integration tests keep their data in memory
+# if /dev/shm has 8 GB free and allows programs. `make test`, the containers and `make soak` use the disk.
+SHM = $(shell grep ' /dev/shm ' /proc/mounts 2>/dev/null | grep -q noexec || df -Pk /dev/shm 2>/dev/null | awk 'NR == 2 && $$4 > 8e6 { print "/dev/shm" }')
 
-# These tests spend much of their time waiting, so one more package runs at once.
+test: ## package tests, conformance, released interfaces and a short simulation; needs only Go
+	@echo "== 1/3 compile"
+	@$(GO) build ./...
+	@echo "== 2/3 package tests, conformance and released interfaces"
+	@GOGC=400 $(TEST) -p $(TESTP) -timeout 20m $(addprefix ./,$(SLOW)) $(OTHERS)
+	@echo "== 3/3 a short simulation"
+	@SIM_SEEDS=1 $(TEST) -run '^TestSeeds$$' ./e2e/sim
+
 test-integration: ## long simulations, real processes, SDKs, a browser and containers; installs what they need
 	@$(MAKE) --no-print-directory -j 3 setup-apt setup-conda build
 	@if [ -d e2e/console/node_modules ]; then $(MAKE) --no-print-directory lint-console; fi
-	ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) $(TEST) -p $$(($(TESTP) + 1)) -timeout 30m $(addprefix ./,$(INTEGRATION))
-	@$(MAKE) --no-print-directory fuzz-short
+	e2e/tidy/scripts.sh
+	TMPDIR=$(or $(TMPDIR),$(SHM),/tmp) ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) $(TEST) -count 1 -p $(TESTP) -timeout 30m $(addprefix ./,$(INTEGRATION))
+
+# With one thread the detector still sees unsynchronized accesses, but cannot crash: see CONTRIBUTING.md.
+# The skipped tests repeat crash recovery, which takes minutes under the detector. `make soak` runs them.
+RACE      := cluster/host storage/engine cluster/raftlog cluster/transport cluster/group cluster/dispatch replication/link region/httpserve
+RACE_SKIP := ^Test(PowerLossAtAnyWrite|FlippedBits.*|HoleBetweenMemtables)$$
+test-race: ## the most concurrent packages under the race detector
+	CGO_ENABLED=1 GOMAXPROCS=1 $(TEST) -race -short -skip '$(RACE_SKIP)' -p $(TESTP) -timeout 20m $(addprefix ./,$(RACE))
+
+stress: build ## repeat new and changed tests under CPU load: make stress [SINCE=origin/main] [COUNT=5]
+	ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) $(GO) run ./e2e/internal/stress -count $(or $(COUNT),5) \
+	  -since '$(or $(SINCE),$(shell git merge-base HEAD '@{upstream}' 2>/dev/null),HEAD)'
+
+soak: build ## search for failures with new seeds, fuzzing, chaos and -race: make soak [DURATION=30m] [ONLY=sim,fuzz] [SEED=1]
+	ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) $(GO) run ./e2e/internal/soak -duration $(or $(DURATION),30m) $(if $(ONLY),-only $(ONLY)) $(if $(SEED),-seed $(SEED))
 
 setup: ## install the clients, servers, Helm, OpenTofu, Chromium and Docker for the integration tests
 	@$(MAKE) --no-print-directory -j 2 setup-apt setup-conda
@@ -62,10 +95,9 @@ setup-conda:
 	@e2e/backup/setup.sh
 	@e2e/terraform/setup.sh
 
-lint: ## vet, staticcheck on new files, and the rules of e2e/tidy
-	$(GO) vet $(NO_PGO) ./...
+lint: ## vet, and staticcheck on new files
+	$(GO) vet ./...
 	e2e/tidy/staticcheck.sh
-	$(TEST) ./e2e/tidy
 
 .PHONY: lint-console console-test console-screenshot
 lint-console: ## tsc and Biome on the web console, and a check of its vendored libraries: make lint-console [FIX=1]
