@@ -6,6 +6,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
+	"os"
 	"runtime"
 	"syscall"
 )
@@ -26,6 +27,11 @@ const (
 
 // ClaimPorts claims a block until Close. Its first port is bound to keep others away.
 func ClaimPorts() (*Ports, error) {
+	// On its first use package os forks without ForkLock, to test for pidfd support. Have it do so
+	// now: during a probe, the child would keep the port bound.
+	if self, err := os.FindProcess(os.Getpid()); err == nil {
+		_ = self.Release()
+	}
 	from := rand.IntN(portBlocks)
 	for i := range portBlocks {
 		base := firstPort + (from+i)%portBlocks*portsOfBlock
