@@ -31,8 +31,9 @@ import (
 var endpoint *Endpoint
 
 func TestMain(m *testing.M) {
-	stop, err := open()
-	if err != nil {
+	var stop func() error
+	var err error
+	if endpoint, stop, err = open(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
@@ -45,7 +46,7 @@ func TestMain(m *testing.M) {
 }
 
 // open finds the endpoint that the environment names, or starts one.
-func open() (stop func() error, err error) {
+func open() (endpoint *Endpoint, stop func() error, err error) {
 	transport := &http.Transport{MaxIdleConnsPerHost: 16}
 	endpoint = &Endpoint{dynamo.Endpoint{
 		URL:    os.Getenv("ENDPOINT"),
@@ -58,11 +59,11 @@ func open() (stop func() error, err error) {
 		Client: &http.Client{Transport: transport},
 	}}
 	if endpoint.URL != "" {
-		return func() error { transport.CloseIdleConnections(); return nil }, nil
+		return endpoint, func() error { transport.CloseIdleConnections(); return nil }, nil
 	}
 	p, url, err := startNode(endpoint.Region)
 	endpoint.URL = url
-	return func() error { transport.CloseIdleConnections(); return p.Close() }, err
+	return endpoint, func() error { transport.CloseIdleConnections(); return p.Close() }, err
 }
 
 // startNode starts a node of a region in memory. Its tables have several
@@ -101,6 +102,16 @@ func memoryDestinations() process.Destinations {
 }
 
 func TestCases(t *testing.T) {
+	// Each run has its own node, because the streams and backups of deleted tables stay listed.
+	endpoint, stop, err := open()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := stop(); err != nil {
+			t.Error(err)
+		}
+	})
 	for name, script := range readScripts(t) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -116,14 +127,14 @@ func TestCases(t *testing.T) {
 				})
 			}
 			for _, c := range script.Cases {
-				t.Run(c.Title, func(t *testing.T) { play(t, file, c) })
+				t.Run(c.Title, func(t *testing.T) { play(t, endpoint, file, c) })
 			}
 		})
 	}
 }
 
 // play asks what a case asks and compares the answers.
-func play(t *testing.T, file string, c Case) {
+func play(t *testing.T, endpoint *Endpoint, file string, c Case) {
 	var prev json.RawMessage
 	for _, step := range c.Steps {
 		body := withPrevious(step.Body, prev)
