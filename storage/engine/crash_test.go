@@ -280,7 +280,11 @@ func TestHoleBetweenMemtables(t *testing.T) {
 	}
 	const newer = "00002.mem"
 	value := bytes.Repeat([]byte("v"), maxCached) // not for the value log
-	for i := 0; logs(t, dir)[newer] == nil; i++ {
+	for i := 0; ; i++ {
+		// Reading the logs is slow, so first see whether the file is there.
+		if _, err := os.Stat(filepath.Join(dir, newer)); err == nil && logs(t, dir)[newer] != nil {
+			break
+		}
 		var b Batch
 		b.Put(fmt.Appendf(nil, "later%03d", i), value)
 		b.Put([]byte("first"), fmt.Appendf(nil, "later%03d", i))
