@@ -26,7 +26,7 @@ func main() {
 	logs := flag.String("logs", ".roundtable/soak", "directory for the output of failed steps")
 	flag.Parse()
 
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
 	kinds, err := allKinds(ctx)
 	if err == nil {

@@ -24,6 +24,7 @@ var changes = []struct {
 	{"removed alias", "type T int; type A = T", "type T int", "p.A type"},
 	{"removed method", "type T int; func (*T) M()", "type T int", "p.T pointer-method M"},
 	{"removed field", "type T struct{ A int }", "type T struct{ a int }", "p.T field A"},
+	{"changed JSON name", "type T struct{ A int `json:\"a\"` }", "type T struct{ A int `json:\"b\"` }", "p.T json A"},
 	{"removed constant", "const C = 1", "var C = 1", "p.C const"},
 	{"removed variable", "var V int", "", "p.V var"},
 	{"removed interface method", "type I interface{ M(); m() }", "type I interface{ m() }", "p.I method M"},

@@ -14,6 +14,7 @@ package stable
 import (
 	"fmt"
 	"go/types"
+	"reflect"
 	"slices"
 	"strings"
 )
@@ -111,13 +112,16 @@ func (l *lister) members(t *types.Named) {
 // fields lists the fields that t has through s, which is its own struct or an embedded one.
 func (l *lister) fields(t *types.Named, s *types.Struct, seen map[*types.Struct]bool) {
 	seen[s] = true
-	for f := range s.Fields() {
+	for i, f := range slices.Collect(s.Fields()) {
 		if found, path, _ := types.LookupFieldOrMethod(t, true, nil, f.Name()); f.Exported() && found == f {
 			kind := "field"
 			if len(path) > 1 {
 				kind = "promoted-field"
 			}
 			l.add("%s %s %s: %s", l.name(t.Obj()), kind, f.Name(), l.format(f.Type()))
+			if name, _, _ := strings.Cut(reflect.StructTag(s.Tag(i)).Get("json"), ","); name != "" {
+				l.add("%s json %s: %s", l.name(t.Obj()), f.Name(), name)
+			}
 		}
 		inner := f.Type().Underlying()
 		if p, ok := inner.(*types.Pointer); ok {

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"go/ast"
+	"go/build"
 	"go/parser"
 	"go/token"
 	"maps"
@@ -76,6 +77,10 @@ func loadBoth(commit, dir string) (before, after declarations, err error) {
 	}
 	names, _ := filepath.Glob(filepath.Join(dir, "*_test.go"))
 	for _, name := range names {
+		if built, err := build.Default.MatchFile(dir, filepath.Base(name)); err == nil && !built {
+			fmt.Printf("%s is left out by its build constraints\n", name)
+			continue
+		}
 		source, err := os.ReadFile(name)
 		if err == nil {
 			err = after.add(name, string(source))

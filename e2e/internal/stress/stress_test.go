@@ -55,6 +55,7 @@ func TestChangedSince(t *testing.T) {
 		"a helper's data": {"p/p_test.go", strings.Replace(committed, "size = 1", "size = 2", 1), tests{"p": {"TestFixture"}}},
 		"TestMain":        {"p/main_test.go", "package p\nfunc TestMain(m *testing.M) {}", tests{"p": {"TestAlone", "TestFixture"}}},
 		"a new package":   {"q/q_test.go", "package q\nfunc FuzzNew() {}\nfunc Testify() {}\nfunc BenchmarkNew() {}", tests{"q": {"FuzzNew"}}},
+		"another system":  {"p/p_plan9_test.go", "package p\nfunc TestPlan9() {}", tests{}},
 		"test data":       {"p/testdata/x_test.go", "not Go", tests{}},
 	} {
 		t.Run(name, func(t *testing.T) {
