@@ -40,15 +40,15 @@ func StartBank(ctx context.Context, client *dynamodb.Client, clients int, tables
 		}
 	}
 	ctx, b.stop = context.WithCancel(ctx)
-	for range clients {
-		b.running.Go(func() { b.work(ctx) })
+	for i := range clients {
+		b.running.Go(func() { b.work(ctx, rand.New(rand.NewPCG(uint64(i), 0))) })
 	}
 	return b, nil
 }
 
-func (b *Bank) work(ctx context.Context) {
+func (b *Bank) work(ctx context.Context, random *rand.Rand) {
 	for ctx.Err() == nil {
-		n, both := 1+rand.IntN(20), rand.Perm(accounts)[:2]
+		n, both := 1+random.IntN(20), random.Perm(accounts)[:2]
 		if b.transfer(ctx, both, []int{-n, n}) == nil {
 			b.moved.Add(1)
 		} else {
