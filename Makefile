@@ -23,7 +23,7 @@ GATE         := test test-integration test-race lint stress
 GATE_GOFLAGS := $(shell $(GO) env GOFLAGS) $(NO_PGO) -trimpath -gcflags=all=-dwarf=false '-toolexec=env GOGC=off GOMEMLIMIT=1GiB'
 $(GATE): export GOFLAGS := $(GATE_GOFLAGS)
 $(GATE): export CGO_ENABLED := 0
-# Property tests get the same inputs in every run. `make soak` tries others.
+# Property tests get the same inputs in every run; `make soak` tries others. The test cache ignores this variable.
 $(GATE): export RAPID_SEED := 1
 
 .DEFAULT_GOAL := help
@@ -55,7 +55,7 @@ test: ## package tests, conformance, released interfaces and a short simulation;
 	@echo "== 1/3 compile"
 	@$(GO) build ./...
 	@echo "== 2/3 package tests, conformance and released interfaces"
-	@GOGC=400 $(TEST) -p $(TESTP) -timeout 20m $(addprefix ./,$(SLOW)) $(OTHERS)
+	@GOGC=400 $(TEST) -p $(TESTP) -timeout 20m $(addprefix ./,$(SLOW)) $(or $(OTHERS),$(error go list found no packages))
 	@echo "== 3/3 a short simulation"
 	@SIM_SEEDS=1 $(TEST) -run '^TestSeeds$$' ./e2e/sim
 
@@ -63,7 +63,7 @@ test-integration: ## long simulations, real processes, SDKs, a browser and conta
 	@$(MAKE) --no-print-directory -j 3 setup-apt setup-conda build
 	@if [ -d e2e/console/node_modules ]; then $(MAKE) --no-print-directory lint-console; fi
 	e2e/tidy/scripts.sh
-	TMPDIR=$(or $(TMPDIR),$(SHM),/tmp) ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) $(TEST) -count 1 -p $(TESTP) -timeout 30m $(addprefix ./,$(INTEGRATION))
+	TMPDIR="$(or $(TMPDIR),$(SHM),/tmp)" ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) $(TEST) -count 1 -p $(TESTP) -timeout 30m $(addprefix ./,$(INTEGRATION))
 
 # With one thread the detector still sees unsynchronized accesses, but cannot crash: see CONTRIBUTING.md.
 # The skipped tests repeat crash recovery, which takes minutes under the detector. `make soak` runs them.
@@ -95,9 +95,10 @@ setup-conda:
 	@e2e/backup/setup.sh
 	@e2e/terraform/setup.sh
 
-lint: ## vet, and staticcheck on new files
+lint: ## vet, staticcheck on new files, and a check of the PGO profile
 	$(GO) vet ./...
 	e2e/tidy/staticcheck.sh
+	$(GO) tool preprofile -i cmd/roundtable/default.pgo >/dev/null
 
 .PHONY: lint-console console-test console-screenshot
 lint-console: ## tsc and Biome on the web console, and a check of its vendored libraries: make lint-console [FIX=1]
