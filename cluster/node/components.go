@@ -160,6 +160,7 @@ func (n *Node) wireStatus() {
 		Topology:      n.topology,
 		Requests:      n.requests,
 		AutoSplit:     n.AutoSplitStatus,
+		Integrity:     n.Integrity,
 		Logger:        n.logger,
 	})
 	n.sizes = status.NewSizes(status.SizesOptions{

@@ -115,6 +115,8 @@ type Config struct {
 	Group group.Tuning
 	// CheckpointEvery is how often state is made durable; 0 means the default.
 	CheckpointEvery time.Duration
+	// Integrity schedules the scrub and the comparison of peers.
+	Integrity IntegrityConfig
 	// Now is the wall clock; the default is time.Now. The node goes by it as far as
 	// the region's other nodes confirm it: see package clock.
 	Now func() time.Time
@@ -205,6 +207,8 @@ type Faults struct {
 	OwnCommitTimes bool
 	// BootstrapChildren starts the children of a split empty, like the groups of a new table.
 	BootstrapChildren bool
+	// IgnoreDamage reads SSTables without noticing damage.
+	IgnoreDamage bool
 }
 
 var (

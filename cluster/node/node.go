@@ -134,6 +134,7 @@ func (n *Node) open() error {
 		Logger:       n.logger,
 		Sealer:       n.sealer,
 		Background:   n.config.Background,
+		IgnoreDamage: n.config.Faults.IgnoreDamage,
 		Pause:        duty.New(n.ctx.Done()).Pause,
 	})
 	if err != nil {
@@ -241,6 +242,7 @@ func (n *Node) openServices() error {
 	n.wireMembership()
 	n.wireJobs()
 	n.wireSplitter()
+	n.wireIntegrity()
 	n.transport.Handle(transport.Catalog, n.catalogServer.Serve)
 	n.transport.Handle(transport.NodeStatus, n.status.Serve)
 	n.transport.Handle(transport.Found, n.joiner.Serve)
@@ -302,6 +304,7 @@ func (n *Node) start(ctx context.Context) error {
 	n.task(n.maintenance.Run)
 	n.task(n.splitter.Run)
 	n.task(n.readiness.Run)
+	n.task(n.runIntegrity)
 	n.moving.Add(1)
 	n.task(func(context.Context) {
 		defer n.moving.Done()

@@ -56,6 +56,7 @@ type serveSettings struct {
 	memoryMB                      int64
 	maxSkew                       time.Duration
 	compareEvery                  time.Duration
+	scrubEvery, comparePeersEvery time.Duration
 	replaceAfter, hibernateAfter  time.Duration
 	shutdownDelay, drainTimeout   time.Duration
 	idleTimeout                   time.Duration
@@ -159,6 +160,8 @@ func (s *serveSettings) flags(cmd *cobra.Command) {
 	f.Int64Var(&s.memoryMB, "memory-mb", 0, "memory budget in MiB, excluding the page cache (default: half of the container's limit, or 1024 without a limit)")
 	f.DurationVar(&s.maxSkew, "max-skew", 500*time.Millisecond, "maximum clock skew; replicated changes with timestamps further in the future are delayed")
 	f.DurationVar(&s.compareEvery, "compare-every", time.Hour, "interval of anti-entropy repair for global tables; 0 disables it")
+	f.DurationVar(&s.scrubEvery, "scrub-every", 7*24*time.Hour, "interval at which the node verifies the checksums of all its data; 0 disables it")
+	f.DurationVar(&s.comparePeersEvery, "compare-peers-every", 24*time.Hour, "interval at which the peers of each partition compare their state; 0 disables it")
 	f.DurationVar(&s.replaceAfter, "replace-after", 15*time.Minute, "how long a node may be down before its data is re-replicated, in regions with more than three nodes; 0 disables it")
 	f.DurationVar(&s.hibernateAfter, "hibernate-after", 5*time.Minute, "how long a partition must go without writes before its Raft group hibernates; 0 disables it")
 	f.DurationVar(&s.shutdownDelay, "shutdown-delay", 5*time.Second, "how long to keep serving at shutdown after /readyz starts failing")
@@ -356,6 +359,7 @@ func (s *serveSettings) config(logger *slog.Logger) (process.Config, error) {
 			Dir: s.dataDir, MemoryBudget: memory.engine, LogCacheBytes: memory.log,
 			Address: s.peerAdvertise, Expect: s.expect, Partitions: s.partitions, ReplaceAfter: cmp.Or(s.replaceAfter, -1),
 			Group: tuning, CheckpointEvery: s.checkpointEvery, Throttling: s.throttling,
+			Integrity: node.IntegrityConfig{ScrubEvery: cmp.Or(s.scrubEvery, -1), ComparePeersEvery: cmp.Or(s.comparePeersEvery, -1)},
 			AutoSplit: s.splits.config(), CPU: newCPUMeter().Usage,
 			Gossip: &node.Gossip{
 				Bind: s.gossipListen, Advertise: s.gossipAdvertise,

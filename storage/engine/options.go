@@ -61,6 +61,8 @@ type Options struct {
 	// Sync makes a file or directory durable. The default opens it and calls
 	// fsync; tests inject faults.
 	Sync func(path string) error
+	// IgnoreDamage injects a fault for tests: damage to SSTables goes unnoticed, as in Badger alone.
+	IgnoreDamage bool
 
 	// large is the length from which on values go to the value log, valueFile that
 	// of its files, and sweep how much is appended to it at least between two looks

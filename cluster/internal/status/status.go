@@ -43,6 +43,8 @@ type Options struct {
 	Requests func(cluster.GroupID) uint64
 	// AutoSplit supplies Node.AutoSplit. It may be nil.
 	AutoSplit func() AutoSplit
+	// Integrity supplies Node.Integrity. It may be nil.
+	Integrity func() Integrity
 	Logger    *slog.Logger
 }
 
@@ -104,6 +106,9 @@ func (col *Collector) Local() Node {
 	slices.SortFunc(status.Peers, func(a, b Peer) int { return cmp.Compare(a.Group, b.Group) })
 	if col.opts.AutoSplit != nil {
 		status.AutoSplit = col.opts.AutoSplit()
+	}
+	if col.opts.Integrity != nil {
+		status.Integrity = col.opts.Integrity()
 	}
 	if describe := col.describe.Load(); describe != nil {
 		extra, err := json.Marshal((*describe)())

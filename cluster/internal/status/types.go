@@ -35,6 +35,8 @@ type Node struct {
 	Peers []Peer `json:"peers,omitempty"`
 	// AutoSplit is reported by the leader of the catalog.
 	AutoSplit AutoSplit `json:"autoSplit,omitzero"`
+	// Integrity is what the node's checks have found. Older releases omit it.
+	Integrity Integrity `json:"integrity,omitzero"`
 	// Extra is supplied by higher layers through Describe.
 	Extra json.RawMessage `json:"extra,omitempty"`
 }
