@@ -26,6 +26,9 @@ type Conditions struct {
 	Ahead time.Duration
 	// Sync is how much longer the log's disk takes to make writes durable.
 	Sync time.Duration
+	// IgnoreDamage switches off the detection of damaged SSTables, to test checkers. A node reads it
+	// only when it starts.
+	IgnoreDamage bool `json:",omitempty"`
 }
 
 // Write writes conditions to a file. A node that follows it goes by them soon.
@@ -85,6 +88,9 @@ func Follow(ctx context.Context, file string) (*Trial, error) {
 
 // Now is what the machine's clock says.
 func (t *Trial) Now() time.Time { return time.Now().Add(t.now.Load().Ahead) }
+
+// IgnoreDamage returns Conditions.IgnoreDamage.
+func (t *Trial) IgnoreDamage() bool { return t.now.Load().IgnoreDamage }
 
 // Way is where the way to an address of another node begins.
 func (t *Trial) Way(address string) string { return cmp.Or(t.now.Load().Ways[address], address) }
