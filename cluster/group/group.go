@@ -71,6 +71,9 @@ type Options struct {
 	// transferred only to a peer that has everything. Without it there is no
 	// transfer of leadership.
 	Progress func(context.Context, cluster.PeerID) (lastIndex uint64, err error)
+	// SlowDisk reports whether a node is known to have a slow disk, which rules it out as the target
+	// of a transfer. It may be nil.
+	SlowDisk func(cluster.NodeID) bool
 	// Announce sends a request of this leader's to another peer, and lets nobody
 	// wait for the answer. It is how followers learn soon of the last commit
 	// before a pause; without it they do after Tuning.CommitTimeout.

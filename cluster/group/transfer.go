@@ -26,6 +26,12 @@ func (g *Group) TransferLeadership(ctx context.Context) error {
 // TransferLeadershipTo is TransferLeadership to one peer. The zero PeerID means
 // any.
 func (g *Group) TransferLeadershipTo(ctx context.Context, to cluster.PeerID) error {
+	return g.TransferLeadershipWithin(ctx, to, g.opts.Tuning.HeartbeatTimeout)
+}
+
+// TransferLeadershipWithin is TransferLeadershipTo with a time limit other than the heartbeat
+// timeout. A leader with a slow disk needs longer to commit the batch in flight.
+func (g *Group) TransferLeadershipWithin(ctx context.Context, to cluster.PeerID, limit time.Duration) error {
 	if !g.handingOver.TryLock() {
 		return storage.Errorf(storage.Unavailable, "group %v: a leadership transfer is already in progress", g.opts.ID)
 	}
@@ -38,7 +44,7 @@ func (g *Group) TransferLeadershipTo(ctx context.Context, to cluster.PeerID) err
 	if !leads {
 		return g.ErrNotLeader()
 	}
-	ctx, cancel := context.WithTimeout(ctx, g.opts.Tuning.HeartbeatTimeout)
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	ctx, detach := g.untilStopped(ctx)
 	defer detach()
@@ -62,10 +68,14 @@ func (g *Group) TransferLeadershipTo(ctx context.Context, to cluster.PeerID) err
 		if now, leads := g.Leading(); !leads || now != term {
 			return nil
 		}
-		if err := wait(ctx, changed); err != nil {
-			return g.transferFailed(err)
+		// Raft steps down at once, but announces it only after it has synced its term and its vote.
+		select {
+		case <-changed:
+			changed = g.LeadershipChanged()
+		case <-time.After(retryProgress):
+		case <-ctx.Done():
+			return g.transferFailed(context.Cause(ctx))
 		}
-		changed = g.LeadershipChanged()
 	}
 }
 
@@ -128,18 +138,24 @@ func (g *Group) upToDate(ctx context.Context, want cluster.PeerID) (cluster.Peer
 		if err != nil {
 			return cluster.PeerID{}, err
 		}
-		candidates := 0
+		candidates, slow := 0, 0
 		for _, m := range members {
 			if !m.Voter || m.Peer == g.opts.Peer || (want != (cluster.PeerID{}) && m.Peer != want) {
 				continue
 			}
 			candidates++
-			if last, err := g.opts.Progress(ctx, m.Peer); err == nil && last >= g.raft.LastIndex() {
+			last, err := g.opts.Progress(ctx, m.Peer)
+			if g.opts.SlowDisk != nil && g.opts.SlowDisk(m.Peer.Node) {
+				slow++
+			} else if err == nil && last >= g.raft.LastIndex() {
 				return m.Peer, nil
 			}
 		}
 		if candidates == 0 {
 			return cluster.PeerID{}, errors.New("no voter is available for a leadership transfer")
+		}
+		if slow == candidates {
+			return cluster.PeerID{}, errors.New("every candidate has a slow disk")
 		}
 		if err := sleep(ctx, retryProgress); err != nil {
 			return cluster.PeerID{}, err

@@ -21,7 +21,7 @@ import (
 //	             answer    (replica term) …           one for each group
 //	             answer    the node's time, see package clock, if about no group
 //	GroupStatus  question  empty; the group is in the frame
-//	             answer    replica term last applied
+//	             answer    replica term last applied, and 1 if the disk is slow
 //	             question  1
 //	             answer    as above, and what report.tells is about, if it is known:
 //	                       flags, term and index of the log's end, index
@@ -81,6 +81,8 @@ type Status struct {
 	Term uint64
 	// LastIndex is that of its last log entry, Applied of the last one applied.
 	LastIndex, Applied uint64
+	// SlowDisk is set if the node's disk is slow, or its latest syncs were. Older releases never set it.
+	SlowDisk bool
 }
 
 // Status asks a peer, on this node or another, how far it is.
@@ -97,6 +99,9 @@ func (h *Host) Status(ctx context.Context, id cluster.GroupID, peer cluster.Peer
 	}
 	if replica != peer.Replica+1 {
 		return Status{}, storage.Errorf(storage.Unavailable, "peer %v of group %v: %w", peer, id, errNotRunning)
+	}
+	if s.SlowDisk = len(r.Rest) > 0 && r.Rest[0] == 1; s.SlowDisk {
+		h.space.noteSlow(peer.Node)
 	}
 	return s, nil
 }
@@ -221,6 +226,8 @@ func (h *Host) serveStatus(_ cluster.NodeID, id cluster.GroupID, question []byte
 	answer = binary.AppendUvarint(answer, g.Machine().Meta().AppliedIndex)
 	if len(question) > 0 {
 		answer = h.appendReport(answer, g)
+	} else if latency := h.DiskLatency(); latency.Slow || latency.Suspect {
+		answer = append(answer, 1)
 	}
 	reply(answer, nil)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"sync"
 	"time"
 
@@ -33,7 +34,7 @@ type diskMonitor struct {
 	host *Host
 	ctx  context.Context // canceled by close
 	end  context.CancelFunc
-	done chan struct{}
+	wg   sync.WaitGroup
 	// last is the previous measurement, and bounded is set if groups may have a limit in
 	// force. Only run uses them.
 	last    engine.Room
@@ -47,6 +48,8 @@ type diskMonitor struct {
 		tight map[cluster.NodeID]time.Time
 		// notified records when each node was last notified that this disk is nearly full.
 		notified map[cluster.NodeID]time.Time
+		// slow records when each node last reported a slow disk.
+		slow map[cluster.NodeID]time.Time
 	}
 }
 
@@ -69,16 +72,17 @@ const (
 )
 
 func newDiskMonitor(h *Host) *diskMonitor {
-	s := &diskMonitor{host: h, done: make(chan struct{})}
+	s := &diskMonitor{host: h}
 	s.ctx, s.end = context.WithCancel(context.Background())
 	s.mu.tight = make(map[cluster.NodeID]time.Time)
 	s.mu.notified = make(map[cluster.NodeID]time.Time)
-	go s.run()
+	s.mu.slow = make(map[cluster.NodeID]time.Time)
+	s.wg.Go(s.run)
+	s.wg.Go(s.watchLatency)
 	return s
 }
 
 func (s *diskMonitor) run() {
-	defer close(s.done)
 	ticker := time.NewTicker(diskCheckInterval)
 	defer ticker.Stop()
 	for {
@@ -93,7 +97,7 @@ func (s *diskMonitor) run() {
 
 func (s *diskMonitor) close() {
 	s.end()
-	<-s.done
+	s.wg.Wait()
 }
 
 // check measures free space and updates the limits of all groups.
@@ -111,6 +115,7 @@ func (s *diskMonitor) check() {
 			delete(s.mu.tight, node)
 		}
 	}
+	maps.DeleteFunc(s.mu.slow, func(_ cluster.NodeID, at time.Time) bool { return now.Sub(at) > slowTTL })
 	quiet := room < engine.Tight && len(s.mu.notified) == 0 && len(s.mu.tight) == 0
 	s.mu.Unlock()
 	s.log(space, room)
@@ -258,7 +263,7 @@ func (s *diskMonitor) transferLeadership(g *group.Group, to []cluster.PeerID) {
 	defer cancel()
 	for _, peer := range to {
 		status, err := s.host.Status(ctx, g.ID(), peer)
-		if err != nil || status.LastIndex+maxTransferLag < g.LastIndex() {
+		if err != nil || status.SlowDisk || status.LastIndex+maxTransferLag < g.LastIndex() {
 			continue
 		}
 		if err := g.TransferLeadershipTo(ctx, peer); err != nil {

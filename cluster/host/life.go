@@ -177,6 +177,9 @@ func (h *Host) start(p prepared) error {
 	probation.facade.Store(facade)
 	var started atomic.Pointer[group.Group]
 	refuses := func(request any, own bool) error {
+		if err := h.refuseIfSlow(request, p.self); err != nil {
+			return err
+		}
 		err := probation.refuses(request, own)
 		if req, ok := request.(*raft.AppendEntriesRequest); ok && err == nil && started.Load() != nil {
 			err = started.Load().AdmitAppend(req)
@@ -198,6 +201,7 @@ func (h *Host) start(p prepared) error {
 		Machine: p.partition, Log: p.log, Transport: facade,
 		Checkpoint: h.checkpoints.next,
 		Progress:   h.progressOf(p.id),
+		SlowDisk:   h.SlowNode,
 		Announce:   facade.Announce,
 		Deposed:    facade.Deposed,
 		Removed:    facade.Removed,

@@ -56,6 +56,7 @@ type committer struct {
 	closing  chan struct{}      // closed to end the goroutine
 	finished chan struct{}      // closed when it has ended
 	watch    *watchdog.Watchdog // fails the log when a commit is stuck
+	latency  latencyMeter       // has its own lock
 
 	segment *segment // the one being written
 	offset  int64    // of the next frame in it
@@ -251,7 +252,7 @@ func (c *committer) flush() error {
 		return diskFailed(err)
 	}
 	if l.options.Sync {
-		if err := c.segment.file.Sync(); err != nil {
+		if err := c.latency.sync(c.segment.file); err != nil {
 			return diskFailed(err)
 		}
 	}

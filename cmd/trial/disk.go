@@ -17,6 +17,9 @@ type disk struct {
 
 func (d disk) at(name string) string { return filepath.Join(d.dir, name) }
 
+// For returns the same disk for the log of an embedded node with the given data directory.
+func (d disk) For(dir string) raftlog.FS { return d.trial.Disk(dir) }
+
 // MkdirAll makes a folder and those above it.
 func (d disk) MkdirAll(dir string) error { return d.FS.MkdirAll(d.at(dir)) }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/member"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/raftlog"
 	pb "github.com/roundtabledb/roundtable/proto/union"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/engine"
@@ -172,6 +173,9 @@ func (u *Unions) embeddedConfig(union *catalog.Union, l *embeddedNode) node.Conf
 	}
 	c.Gossip, c.Expect, c.JoinOnly = &node.Gossip{Transport: l.gossip, Seeds: u.seeds(union, l)}, regionsPerCluster, union.Founded
 	c.Logger, c.LogFS, c.Tap = u.options.Logger, nil, nil
+	if disk, ok := u.options.Like.LogFS.(interface{ For(dir string) raftlog.FS }); ok {
+		c.LogFS = disk.For(c.Dir) // injected faults affect the whole disk
+	}
 	c.Fatal = func(err error) {
 		// A refusal by the cluster concerns this node alone. A failing disk is the host's too.
 		if storage.KindOf(err) == storage.Validation {

@@ -22,6 +22,7 @@ type Catalog interface {
 // Host is the part of host.Host that this package uses.
 type Host interface {
 	Groups() []*group.Group
+	SlowNode(node cluster.NodeID) bool
 	Status(ctx context.Context, id cluster.GroupID, peer cluster.PeerID) (host.Status, error)
 	TightNode(node cluster.NodeID) bool
 }

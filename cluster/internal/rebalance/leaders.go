@@ -2,7 +2,9 @@ package rebalance
 
 import (
 	"context"
+	"errors"
 	"log/slog"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -10,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/host"
 	"github.com/roundtabledb/roundtable/cluster/placement"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -21,6 +24,10 @@ const (
 	moveTimeout = 500 * time.Millisecond
 	// maxLag is how many entries the target of a transfer may lag.
 	maxLag = 100
+	// maxSlowTransfers limits concurrent transfers away from a slow disk, and slowTimeout bounds each.
+	// They mostly wait for two syncs: the one under way, and that of the group's last batch.
+	maxSlowTransfers = 256
+	slowTimeout      = 10 * time.Second
 )
 
 // LeaderBalancerOptions configures a LeaderBalancer.
@@ -35,7 +42,7 @@ type LeaderBalancerOptions struct {
 }
 
 // LeaderBalancer transfers leadership to the node that gets a group's requests, or to its preferred
-// node.
+// node, and away from a slow disk.
 type LeaderBalancer struct {
 	opts LeaderBalancerOptions
 	// mu guards changes of groups. Only Run makes them.
@@ -90,6 +97,10 @@ func (lb *LeaderBalancer) balance(ctx context.Context) {
 	groups := lb.refresh(now)
 	s := lb.opts.Catalog.State()
 	up := lb.opts.Discovery.Up()
+	if lb.opts.Host.SlowNode(lb.opts.ID) {
+		lb.leaveSlowDisk(ctx, s, up, groups)
+		return
+	}
 	moves := 0
 	for _, g := range groups {
 		p, known := s.Groups[g.ID()]
@@ -97,7 +108,7 @@ func (lb *LeaderBalancer) balance(ctx context.Context) {
 			continue
 		}
 		candidates := slices.DeleteFunc(p.Nodes(), func(id cluster.NodeID) bool {
-			return !up[id] || lb.opts.Host.TightNode(id) || s.Witnesses(id, p)
+			return !up[id] || lb.opts.Host.TightNode(id) || lb.opts.Host.SlowNode(id) || s.Witnesses(id, p)
 		})
 		l := lb.groups[g.ID()]
 		to, why, move := l.leading.Look(now, l.requests, p.Home(), candidates)
@@ -109,7 +120,9 @@ func (lb *LeaderBalancer) balance(ctx context.Context) {
 			continue
 		}
 		moves++
-		if err := lb.transfer(ctx, g, p, to); err != nil {
+		if err := lb.transfer(ctx, g, p, to); errors.Is(err, host.ErrSlowDisk) {
+			l.leading.Failed(now) // that node reports it
+		} else if err != nil {
 			l.leading.Failed(now)
 			lb.opts.Logger.Info("failed to transfer leadership; will retry", "group", g.ID(), "to", to, "because", why, "error", err)
 		} else {
@@ -161,8 +174,84 @@ func (lb *LeaderBalancer) transfer(ctx context.Context, g *group.Group, p *catal
 	if err != nil {
 		return err
 	}
+	if remote.SlowDisk {
+		return host.ErrSlowDisk
+	}
 	if remote.LastIndex+maxLag < g.LastIndex() {
 		return storage.Errorf(storage.Unavailable, "the target peer lags %d entries behind", g.LastIndex()-remote.LastIndex)
 	}
 	return g.TransferLeadershipTo(ctx, peer)
+}
+
+// leaveSlowDisk transfers the leadership of all groups that are better led elsewhere.
+func (lb *LeaderBalancer) leaveSlowDisk(ctx context.Context, s *catalog.State, up map[cluster.NodeID]bool, groups []*group.Group) {
+	var wg sync.WaitGroup
+	var mu sync.Mutex
+	var moved, failed int
+	var lastErr error
+	slots := make(chan struct{}, maxSlowTransfers)
+	for _, g := range groups {
+		slots <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-slots }()
+			to, ok := lb.healthySuccessor(ctx, s, up, g)
+			if !ok {
+				return
+			}
+			err := g.TransferLeadershipWithin(ctx, to, slowTimeout)
+			mu.Lock()
+			defer mu.Unlock()
+			if err != nil {
+				failed, lastErr = failed+1, err
+			} else {
+				moved++
+			}
+		})
+	}
+	wg.Wait()
+	if moved > 0 {
+		lb.opts.Logger.Info("transferred leadership away from a slow disk", "groups", moved)
+	}
+	if failed > 0 && ctx.Err() == nil {
+		lb.opts.Logger.Info("failed to transfer leadership away from a slow disk; will retry", "groups", failed, "error", lastErr)
+	}
+}
+
+// healthySuccessor picks a group's next leader. There is none unless the other voters with healthy
+// disks are a quorum: commits would still wait for a slow disk, and an election that needs the vote
+// of one may time out again and again.
+func (lb *LeaderBalancer) healthySuccessor(ctx context.Context, s *catalog.State, up map[cluster.NodeID]bool, g *group.Group) (cluster.PeerID, bool) {
+	p, known := s.Groups[g.ID()]
+	members, err := g.Members()
+	if !known || err != nil {
+		return cluster.PeerID{}, false
+	}
+	members = slices.DeleteFunc(slices.Clone(members), func(m group.Member) bool { return !m.Voter })
+	quorum := len(members)/2 + 1
+	members = slices.DeleteFunc(members, func(m group.Member) bool {
+		return m.Peer == g.Peer() || !up[m.Peer.Node] || lb.opts.Host.SlowNode(m.Peer.Node)
+	})
+	if len(members) < quorum {
+		return cluster.PeerID{}, false
+	}
+	var candidates []cluster.PeerID
+	for _, m := range members {
+		asking, cancel := context.WithTimeout(ctx, time.Second)
+		remote, err := lb.opts.Host.Status(asking, g.ID(), m.Peer)
+		cancel()
+		if err != nil || remote.SlowDisk || remote.LastIndex+maxLag < g.LastIndex() {
+			continue
+		}
+		quorum--
+		if !lb.opts.Host.TightNode(m.Peer.Node) && !s.Witnesses(m.Peer.Node, p) {
+			candidates = append(candidates, m.Peer)
+		}
+	}
+	if quorum > 0 || len(candidates) == 0 {
+		return cluster.PeerID{}, false
+	}
+	if home, _ := p.PeerOn(p.Home()); slices.Contains(candidates, home) {
+		return home, true
+	}
+	return candidates[rand.IntN(len(candidates))], true
 }

@@ -28,6 +28,7 @@ type Host interface {
 	Destroyed(id cluster.GroupID, peer cluster.PeerID) bool
 	Group(id cluster.GroupID) (*group.Group, bool)
 	Groups() []*group.Group
+	SlowNode(node cluster.NodeID) bool
 	Status(ctx context.Context, id cluster.GroupID, peer cluster.PeerID) (host.Status, error)
 }
 

@@ -110,11 +110,12 @@ func (rec *Reconciler) replaceVoter(ctx context.Context, s *catalog.State, g *gr
 	return nil
 }
 
-// successor returns the first assigned peer that is up and has a vote, if possible not a witness.
+// successor returns the first assigned peer that is up, has a vote and is not known to have a slow
+// disk, if possible not a witness.
 func (rec *Reconciler) successor(s *catalog.State, p *catalog.Partition, current group.Configuration) (next cluster.PeerID, ok bool) {
 	up := rec.opts.Discovery.Up()
 	for _, peer := range p.Peers {
-		if !up[peer.Node] || !slices.Contains(current.Members, group.Member{Peer: peer, Voter: true}) {
+		if !up[peer.Node] || rec.opts.Host.SlowNode(peer.Node) || !slices.Contains(current.Members, group.Member{Peer: peer, Voter: true}) {
 			continue
 		}
 		if next, ok = peer, true; !s.Witnesses(peer.Node, p) {

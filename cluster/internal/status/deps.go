@@ -8,6 +8,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/clock"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/placement"
+	"github.com/roundtabledb/roundtable/cluster/raftlog"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/machine"
@@ -20,6 +21,7 @@ type Catalog interface {
 
 // Host is the part of host.Host that this package uses.
 type Host interface {
+	DiskLatency() raftlog.Latency
 	Group(id cluster.GroupID) (*group.Group, bool)
 	Groups() []*group.Group
 	Space() (engine.Space, engine.Room)

@@ -77,6 +77,8 @@ func (col *Collector) Local() Node {
 		space, room := col.opts.Host.Space()
 		status.Disk = Disk{FreeBytes: space.Free, TotalBytes: space.Total, Room: room.String(), Key: col.opts.EncryptionKey}
 	}
+	latency := col.opts.Host.DiskLatency()
+	status.Disk.Slow, status.Disk.SyncMillis = latency.Slow, latency.Last.Milliseconds()
 	for _, g := range col.opts.Host.Groups() {
 		meta := g.Machine().Meta()
 		leader, _ := g.Leader()

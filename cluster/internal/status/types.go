@@ -41,7 +41,7 @@ type Node struct {
 	Extra json.RawMessage `json:"extra,omitempty"`
 }
 
-// Disk describes a node's disk. It is zero for an in-memory or unreachable node.
+// Disk describes a node's disk. It is zero for an unreachable node. One in memory has no sizes.
 type Disk struct {
 	FreeBytes  uint64 `json:"freeBytes"`
 	TotalBytes uint64 `json:"totalBytes"`
@@ -50,6 +50,10 @@ type Disk struct {
 	Room string `json:"room,omitempty"`
 	// Key is the ID of the operator's key that the disk is encrypted with, if it is.
 	Key string `json:"key,omitempty"`
+	// Slow is set while the node avoids leading because its log's syncs are slow. SyncMillis is
+	// how long the latest one took. Older releases omit both.
+	Slow       bool  `json:"slow,omitempty"`
+	SyncMillis int64 `json:"syncMillis,omitempty"`
 }
 
 // Peer is one peer of a group, as the node that holds it sees it.
