@@ -29,6 +29,8 @@ type Conditions struct {
 	// IgnoreDamage switches off the detection of damaged SSTables, to test checkers. A node reads it
 	// only when it starts.
 	IgnoreDamage bool `json:",omitempty"`
+	// SegmentBytes is the size of WAL segments, or 0 for the default. A node reads it only when it starts.
+	SegmentBytes int64 `json:",omitempty"`
 }
 
 // Write writes conditions to a file. A node that follows it goes by them soon.
@@ -91,6 +93,9 @@ func (t *Trial) Now() time.Time { return time.Now().Add(t.now.Load().Ahead) }
 
 // IgnoreDamage returns Conditions.IgnoreDamage.
 func (t *Trial) IgnoreDamage() bool { return t.now.Load().IgnoreDamage }
+
+// SegmentBytes returns Conditions.SegmentBytes.
+func (t *Trial) SegmentBytes() int64 { return t.now.Load().SegmentBytes }
 
 // Way is where the way to an address of another node begins.
 func (t *Trial) Way(address string) string { return cmp.Or(t.now.Load().Ways[address], address) }
