@@ -182,3 +182,18 @@ func BenchmarkIterate(b *testing.B) {
 		})
 	}
 }
+
+// BenchmarkGetFromTables reads SSTables, as a lookup does that misses the cache.
+func BenchmarkGetFromTables(b *testing.B) {
+	const items = 400_000
+	view := filled(b, items).View()
+	defer view.Close()
+	chance := rand.New(rand.NewPCG(1, 0))
+	report := processorTime(b)
+	for b.Loop() {
+		if _, err := view.Get(benchKey(0, chance.IntN(items))); err != nil {
+			b.Fatal(err)
+		}
+	}
+	report()
+}

@@ -101,7 +101,7 @@ func (e *Engine) checkpoint() error {
 	if err != nil {
 		return e.fail(&storage.Error{Op: "engine.Checkpoint", Message: "failed to sync the store", Err: err})
 	}
-	if err := e.timed(func() error { return e.writeCheckpoint(covered{durable, values}) }); err != nil {
+	if err := e.timed(func() error { return writeCheckpoint(e.opts.Dir, covered{durable, values}, e.opts.Sync) }); err != nil {
 		return e.fail(&storage.Error{Op: "engine.Checkpoint", Message: "failed to write the checkpoint", Err: err})
 	}
 	e.durable = durable
@@ -141,8 +141,8 @@ func (e *Engine) checkWitness(durable uint64) error {
 		return err
 	}
 	if len(witness) != 8 || binary.BigEndian.Uint64(witness) != durable {
-		return storage.Errorf(storage.Corrupt,
-			"engine: the store does not match the checkpoint at %d: files are missing or were restored from a different point in time", durable)
+		return storage.Damaged(e.opts.Dir,
+			fmt.Errorf("the store does not match the checkpoint at %d: files are missing or were restored from a different point in time", durable))
 	}
 	return nil
 }
@@ -170,40 +170,34 @@ func (e *Engine) syncLogs() (values valuelog.Position, err error) {
 	return values, e.opts.Sync(e.opts.Dir)
 }
 
-func (e *Engine) writeCheckpoint(c covered) error {
+func writeCheckpoint(dir string, c covered, sync func(path string) error) error {
 	b := []byte(checkpointMagic)
 	b = binary.BigEndian.AppendUint64(b, c.ts)
 	b = binary.BigEndian.AppendUint64(b, c.values.File)
 	b = binary.BigEndian.AppendUint64(b, c.values.Length)
 	b = append(b, checksum(b)...)
-	path := filepath.Join(e.opts.Dir, checkpointName)
+	path := filepath.Join(dir, checkpointName)
 	fresh := path + ".new"
 	if err := os.WriteFile(fresh, b, 0o600); err != nil {
 		return err
 	}
-	if err := e.opts.Sync(fresh); err != nil {
+	if err := sync(fresh); err != nil {
 		return err
 	}
 	if err := os.Rename(fresh, path); err != nil {
 		return err
 	}
-	return e.opts.Sync(e.opts.Dir)
+	return sync(dir)
 }
 
 func checksum(b []byte) []byte {
 	return binary.BigEndian.AppendUint32(nil, crc32.Checksum(b, castagnoli))
 }
 
-// readCheckpoint returns what the last checkpoint covers, nothing before the
-// first.
-func (e *Engine) readCheckpoint() (c covered, err error) {
-	if e.opts.InMemory {
-		return c, nil
-	}
-	b, err := os.ReadFile(filepath.Join(e.opts.Dir, checkpointName))
-	if errors.Is(err, fs.ErrNotExist) {
-		return c, nil
-	}
+// readCheckpoint returns what the last checkpoint covers.
+func readCheckpoint(dir string) (c covered, err error) {
+	path := filepath.Join(dir, checkpointName)
+	b, err := os.ReadFile(path)
 	if err != nil {
 		return c, fmt.Errorf("engine: read checkpoint: %w", err)
 	}
@@ -216,7 +210,7 @@ func (e *Engine) readCheckpoint() (c covered, err error) {
 		}
 	}
 	if numbers == nil || !bytes.Equal(b[len(body):], checksum(body)) {
-		return c, storage.Errorf(storage.Corrupt, "engine: file %s is damaged", checkpointName)
+		return c, storage.Damaged(path, errors.New("checksum mismatch"))
 	}
 	c.ts = numbers[0]
 	if len(numbers) == 3 {
@@ -252,7 +246,13 @@ func (e *Engine) writeBack(durable, newest uint64) error {
 	defer out.discard()
 
 	last := ""
-	for it.Rewind(); it.Valid(); it.Next() {
+	for move := it.Rewind; ; move = it.Next {
+		if err := e.guard.Read(nil, move); err != nil {
+			return err
+		}
+		if !it.Valid() {
+			return out.commit()
+		}
 		key := it.Item().Key()
 		if string(key) == last || key[0] == reserved {
 			continue // another late version of it, or what the next checkpoint sets anyway
@@ -266,5 +266,4 @@ func (e *Engine) writeBack(durable, newest uint64) error {
 			return err
 		}
 	}
-	return out.commit()
 }

@@ -46,12 +46,16 @@
 // through Options.Fatal, and every later call that writes returns it. A full disk is
 // not: what is committed stays in memory, as far as there is some, until there is room,
 // and reads go on. Space says long before that it is time to write less.
+//
+// A damaged file never causes a wrong result. Open or the read that meets it returns a
+// storage.DamageError, and that is fatal too.
 package engine
 
 import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -59,6 +63,7 @@ import (
 	"github.com/dgraph-io/badger/v4"
 
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/engine/internal/badgercheck"
 	"github.com/roundtabledb/roundtable/storage/engine/valuelog"
 	"github.com/roundtabledb/roundtable/storage/limits"
 )
@@ -89,6 +94,10 @@ const (
 type Engine struct {
 	opts Options
 	db   *badger.DB
+	// guard detects damage to SSTables, so every read of Badger goes through it. Compactions wait
+	// until guarded is closed before they finish.
+	guard   *badgercheck.Guard
+	guarded chan struct{}
 	// plan is what the memory budget and the machine came to.
 	plan plan
 	// sharedReserve is the disk reserve of the other stores on the same disk.
@@ -148,19 +157,23 @@ func Open(opts Options) (*Engine, error) {
 	if err := opts.ensureDefaults(); err != nil {
 		return nil, err
 	}
-	e := &Engine{opts: opts, plan: opts.plan(), idle: make(chan struct{}, 1), broken: make(chan struct{})}
+	e := &Engine{opts: opts, plan: opts.plan(), idle: make(chan struct{}, 1), broken: make(chan struct{}), guarded: make(chan struct{})}
 	e.initStall()
 	e.mu.active = newDelta()
 	e.room = sync.NewCond(&e.mu)
 	e.views.open = make(map[uint64]int)
 	e.cache.init(e.plan.cache)
-	covered, err := e.readCheckpoint()
+	covered, report, err := e.prepare()
+	if err == nil {
+		err = e.openBadger()
+	}
 	if err != nil {
-		return nil, err
+		return nil, convert("engine.Open", err)
 	}
 	durable := covered.ts
-	if err := e.openBadger(); err != nil {
-		return nil, err
+	if report.Complete < report.Newest {
+		// A power cut has left a gap in the logs. Below the next checkpoint it would be damage.
+		e.awaitTable(e.db.MaxVersion())
 	}
 	// The newest version may be older than the checkpoint: compaction drops
 	// deletions, their timestamps with them.
@@ -181,34 +194,53 @@ func Open(opts Options) (*Engine, error) {
 	return e, nil
 }
 
-// openBadger opens Badger, with all that it holds: it leaves a damaged table out, and
-// only logs that it does.
-func (e *Engine) openBadger() (err error) {
-	if err := e.checkKey(); err != nil {
-		return convert("engine.Open", err)
+// prepare checks the files before Badger changes any, and returns the checkpoint.
+func (e *Engine) prepare() (c covered, report badgercheck.Report, err error) {
+	if e.opts.InMemory {
+		return c, report, nil
 	}
-	e.db, err = badger.OpenManaged(e.plan.badger.WithLogger(badgerLog{
-		to: e.opts.Logger, failed: func(err error) { _ = e.fail(err) }, writes: e.beforeTable,
-	}))
+	if err := os.MkdirAll(e.opts.Dir, 0o700); err != nil {
+		return c, report, err
+	}
+	unlock, err := badgercheck.Lock(e.opts.Dir)
 	if err != nil {
-		return convert("engine.Open", err)
+		return c, report, err
 	}
-	if failed := e.failed.Load(); failed != nil {
-		return errors.Join(convert("engine.Open", *failed), e.closeStores())
+	defer unlock()
+	if c, report, err = e.opts.inspect(nil, nil); err != nil {
+		return c, report, err
 	}
-	return nil
+	if len(report.Damage) > 0 {
+		return c, report, report.Damage[0]
+	}
+	if err := valuelog.NewSizes(e.opts.Dir).CheckLength(c.values); err != nil {
+		return c, report, err
+	}
+	if c.ts == 0 { // from here on, a missing checkpoint is damage
+		err = writeCheckpoint(e.opts.Dir, c, syncPath)
+	}
+	return c, report, errors.Join(err, e.opts.store(c).RemoveUnused())
 }
 
-// checkKey compares the key with the one that Badger's own keys are encrypted with. Badger does
-// so, too, but then speaks of it as of a disk that failed.
-func (e *Engine) checkKey() error {
-	if e.opts.InMemory {
-		return nil
+// openBadger opens Badger and attaches the guard.
+func (e *Engine) openBadger() (err error) {
+	failed := func(err error) { _ = e.fail(err) }
+	e.db, err = badger.OpenManaged(e.plan.badger.WithLogger(badgerLog{
+		to: e.opts.Logger, failed: failed, writes: e.beforeTable, finishes: func() { <-e.guarded },
+	}))
+	if err != nil {
+		return err
 	}
-	_, err := badger.OpenKeyRegistry(badger.KeyRegistryOptions{
-		Dir: e.opts.Dir, ReadOnly: true, EncryptionKey: e.plan.badger.EncryptionKey,
-	})
-	return err
+	if !e.opts.InMemory && !e.opts.IgnoreDamage {
+		if e.guard, err = badgercheck.Attach(e.db, failed); err != nil {
+			return err // a compaction is blocked, so Badger cannot be closed
+		}
+	}
+	close(e.guarded)
+	if failed := e.failed.Load(); failed != nil {
+		return errors.Join(*failed, e.closeStores())
+	}
+	return nil
 }
 
 // Close checkpoints and closes the store, after it has waited for open views. If the
@@ -361,7 +393,7 @@ func (e *Engine) read(key []byte) ([]byte, error) {
 		// overtook ts meanwhile, the version looked for, or the file of its value,
 		// may have gone.
 		if e.discarded.Load() <= ts {
-			return value, err
+			return value, e.observe(err)
 		}
 	}
 }
@@ -369,11 +401,19 @@ func (e *Engine) read(key []byte) ([]byte, error) {
 // get reads one key. The value is the caller's: Badger copies it into an Item
 // that nobody else sees.
 func (e *Engine) get(txn *badger.Txn, key []byte) ([]byte, error) {
-	item, err := txn.Get(key)
+	item, err := e.lookUp(txn, key)
 	if err != nil {
 		return nil, convert("engine.Get", err)
 	}
 	return e.valueOf("engine.Get", item)
+}
+
+// lookUp is txn.Get, but fails on damage instead of returning an older version.
+func (e *Engine) lookUp(txn *badger.Txn, key []byte) (item *badger.Item, err error) {
+	if damage := e.guard.Read(key, func() { item, err = txn.Get(key) }); damage != nil {
+		return nil, damage
+	}
+	return item, err
 }
 
 // valueOf is the value of an item, for as long as that is valid. It is not nil.

@@ -28,6 +28,8 @@ type badgerLog struct {
 	// failed is told of an error, writes that a compaction is about to write a table.
 	failed func(error)
 	writes func(compactor int)
+	// finishes, if set, is told that a compaction has read its input. It may block.
+	finishes func()
 }
 
 // Errorf stops the engine.
@@ -64,17 +66,20 @@ func (l badgerLog) Debugf(f string, a ...any) {
 		compactor, _ := a[0].(int)
 		l.writes(compactor)
 	}
+	if strings.HasPrefix(f, compactionFinishes) && l.finishes != nil {
+		l.finishes()
+	}
 }
 
-// What Badger says when a compaction has failed, and when one is about to write a
-// table. Tests notice if a new version of it says something else.
+// What Badger says when a compaction has failed, is about to write a table, or has read its
+// input. Tests notice if a new version of it says something else.
 const (
-	compactionFailed = "[Compactor: %d] LOG Compact FAILED"
-	compactionWrites = "[%d] LOG Compact. Added"
+	compactionFailed   = "[Compactor: %d] LOG Compact FAILED"
+	compactionWrites   = "[%d] LOG Compact. Added"
+	compactionFinishes = "Discard stats:"
 )
 
 // cacheTalk is in what Badger says of a cache of blocks that were read once, as by a scan.
-// There is one where blocks are encrypted, and no setting for it.
 var cacheTalk = [...]string{"might be too small", "Cache life expectancy"}
 
 func line(f string, a []any) string { return strings.TrimSpace(fmt.Sprintf(f, a...)) }

@@ -141,7 +141,7 @@ func (e *Engine) writeOut(d *delta) (err error) {
 		e.cache.replace(w)
 		if w.deleted {
 			var item *badger.Item
-			item, err = now.Get([]byte(w.key))
+			item, err = e.lookUp(now, []byte(w.key))
 			if errors.Is(err, badger.ErrKeyNotFound) {
 				err = nil
 				return true

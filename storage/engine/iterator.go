@@ -74,7 +74,7 @@ func (i *Iterator) Next() bool {
 		i.nextBase()
 		return i.inBase
 	}
-	for i.step() {
+	for i.step() && i.err == nil {
 		if i.current == nil || !i.current.deleted {
 			return true
 		}
@@ -128,13 +128,15 @@ func (i *Iterator) leave() {
 
 func (i *Iterator) nextBase() {
 	switch {
+	case !i.started && i.reverse:
+		i.err = i.engine.guard.Read(i.hi, i.seekBase)
 	case !i.started:
-		i.started = true
-		i.seekBase()
+		i.err = i.engine.guard.Read(i.lo, i.seekBase)
 	case i.inBase:
-		i.base.Next()
+		i.err = i.engine.guard.Read(nil, i.base.Next)
 	}
-	i.inBase = i.base.Valid()
+	i.started = true
+	i.inBase = i.err == nil && i.base.Valid()
 	if !i.inBase {
 		return
 	}
@@ -173,7 +175,8 @@ func (i *Iterator) Value() ([]byte, error) {
 	if i.current != nil {
 		return i.current.value, nil
 	}
-	return i.engine.valueOf("engine.Iterate", i.base.Item())
+	value, err := i.engine.valueOf("engine.Iterate", i.base.Item())
+	return value, i.engine.observe(err)
 }
 
 // Err is what ended the iteration early, nil if nothing did.

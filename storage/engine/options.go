@@ -199,11 +199,14 @@ func (o *Options) plan() plan {
 		WithCompactL0OnClose(false).
 		WithMetricsEnabled(true)
 	p := plan{badger: bo, delta: staggered(b / 8), cache: b / 4, reserve: max(leastReserve, 2*int64(memtables+1)*memtable)}
+	if !o.InMemory {
+		// The guard and decryption need a block cache, however small.
+		p.badger = bo.WithBlockCacheSize(1 << 20)
+	}
 	if o.Sealer != nil {
 		// Indexes are no longer read where the file is mapped, and take their eighth in
-		// memory. Blocks have to be decrypted, too, but that takes less than to look for a
-		// key: they get the least of a cache, without which Badger does not open.
-		p.badger = bo.WithEncryptionKey(o.Sealer.Derive("state")).WithBlockCacheSize(1 << 20)
+		// memory. Blocks have to be decrypted, too, but that takes less than to look for a key.
+		p.badger = p.badger.WithEncryptionKey(o.Sealer.Derive("state"))
 		p.cache = b / 8
 	}
 	return p
@@ -233,6 +236,8 @@ func convert(op string, err error) error {
 	case errors.Is(err, badger.ErrEncryptionKeyMismatch):
 		return &storage.Error{Kind: storage.Validation, Op: op, Err: err,
 			Message: "the encryption key does not match the store: the store uses another key or none, or its KEYREGISTRY file is damaged"}
+	case storage.AsDamage(err) != nil:
+		return err
 	case strings.Contains(strings.ToLower(err.Error()), "checksum"):
 		return &storage.Error{Kind: storage.Corrupt, Op: op, Message: "a stored block is damaged", Err: err}
 	default:

@@ -123,7 +123,7 @@ func (e *Engine) follow(key, pointer []byte) ([]byte, error) {
 	}
 	value, err := e.values.Read(p, key)
 	if errors.Is(err, valuelog.ErrGone) {
-		return nil, &storage.Error{Kind: storage.Corrupt, Op: "engine", Message: "a large value is missing", Err: err}
+		return nil, storage.Damaged(valuelog.PathOf(e.opts.Dir, p.File), err)
 	}
 	return value, err
 }
@@ -175,7 +175,7 @@ func (e *Engine) sweepFile(file valuelog.File) error {
 		if seen++; seen%pauseEvery == 0 {
 			e.pause()
 		}
-		item, err := now.Get(key)
+		item, err := e.lookUp(now, key)
 		if errors.Is(err, badger.ErrKeyNotFound) || err == nil && item.UserMeta() != pointerMeta {
 			return nil
 		}

@@ -3,7 +3,6 @@ package engine
 import (
 	"bytes"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -121,34 +120,31 @@ func TestDeletedValuesGo(t *testing.T) {
 // Damage to a large value is reported where it is read, and when it would be
 // copied by a sweep.
 func TestDamagedValue(t *testing.T) {
-	var fatal error
-	opts := Options{Dir: t.TempDir(), large: 1000, valueFile: 10_000, sweep: 1, Fatal: func(err error) { fatal = err }}
-	e, err := Open(opts)
-	if err != nil {
-		t.Fatal(err)
+	for name, meet := range map[string]func(*testing.T, *Engine) error{
+		"read": func(_ *testing.T, e *Engine) error {
+			_, err := e.Get([]byte("a"))
+			return err
+		},
+		"sweep": func(t *testing.T, e *Engine) error {
+			// Less than half of the file is then of use, so that the value is to be copied.
+			commit(t, e, "z", strings.Repeat("w", 9000))
+			checkpoint(t, e)
+			commit(t, e, "c", strings.Repeat("x", 5000))
+			return e.Checkpoint()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var fatal error
+			opts := Options{Dir: t.TempDir(), large: 1000, valueFile: 10_000, sweep: 1, Fatal: func(err error) { fatal = err }}
+			e := open(t, opts)
+			commit(t, e, "a", strings.Repeat("v", 5000), "z", strings.Repeat("v", 9000))
+			checkpoint(t, e)
+			flipBit(t, filepath.Join(opts.Dir, "00000001.values"), 8*12)
+			if err := meet(t, e); storage.KindOf(err) != storage.Corrupt || storage.AsDamage(fatal) == nil {
+				t.Errorf("got %v, fatal %v", err, fatal)
+			}
+		})
 	}
-	commit(t, e, "a", strings.Repeat("v", 5000), "z", strings.Repeat("v", 9000))
-	checkpoint(t, e)
-	path := filepath.Join(opts.Dir, "00000001.values")
-	b, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	b[12] ^= 1
-	if err := os.WriteFile(path, b, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := e.Get([]byte("a")); storage.KindOf(err) != storage.Corrupt {
-		t.Errorf("read: %v", err)
-	}
-	// Less than half of the file is then of use, so that the value is to be copied.
-	commit(t, e, "z", strings.Repeat("w", 9000))
-	checkpoint(t, e)
-	commit(t, e, "c", strings.Repeat("x", 5000))
-	if err := e.Checkpoint(); storage.KindOf(err) != storage.Corrupt || storage.KindOf(fatal) != storage.Corrupt {
-		t.Errorf("sweep: %v, fatal %v", err, fatal)
-	}
-	_ = e.Close()
 }
 
 // A checkpoint covers no value that was not synced.

@@ -1,22 +1,255 @@
 package engine
 
-import "context"
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/engine/internal/badgercheck"
+	"github.com/roundtabledb/roundtable/storage/engine/valuelog"
+)
+
+// pointersPerView is how many keys Verify passes before it lets Badger discard old versions again.
+const pointersPerView = 4096
 
 // Verify reads all SSTables, the value log and the store's small files, and checks their checksums.
 // progress is told how many more bytes were read, about every megabyte. It may block to set the pace.
 // Damage stops the engine, as it does when a read finds it.
 func (e *Engine) Verify(ctx context.Context, progress func(bytes int64)) error {
-	return convert("engine.Verify", e.db.VerifyChecksum())
+	if err := e.acquire(); err != nil {
+		return err
+	}
+	defer e.release()
+	if err := e.failure(); err != nil || e.opts.InMemory {
+		return err
+	}
+	return e.observe(e.verify(func(bytes int64) error {
+		if e.closing.Load() {
+			return ErrClosed
+		}
+		progress(bytes)
+		return context.Cause(ctx)
+	}))
+}
+
+func (e *Engine) verify(progress badgercheck.Progress) error {
+	c, err := readCheckpoint(e.opts.Dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return storage.Damaged(filepath.Join(e.opts.Dir, checkpointName), err)
+	}
+	if err != nil {
+		return err
+	}
+	if err := e.guard.Verify(e.opts.store(c), progress); err != nil {
+		return err
+	}
+	damage, err := verifyValues(e.opts.Dir, c.values, progress)
+	if len(damage) > 0 {
+		return damage[0]
+	}
+	// No checksum shows that a whole file is gone.
+	for from := []byte{0}; from != nil && c.values.File != 0 && err == nil; {
+		if from, err = e.verifyPointers(from); err == nil {
+			err = progress(0)
+		}
+	}
+	return err
+}
+
+// verifyPointers checks that the value log has the large values of some keys. It returns where to
+// continue, or nil.
+func (e *Engine) verifyPointers(from []byte) (next []byte, err error) {
+	view := e.View()
+	defer view.Close()
+	view.layers = nil
+	it := view.Iterate(from, nil, false)
+	defer it.Close()
+	files := valuelog.NewSizes(e.opts.Dir)
+	for n := 0; it.Next(); n++ {
+		item := it.base.Item()
+		if n == pointersPerView {
+			return bytes.Clone(item.Key()), nil
+		}
+		if item.UserMeta() != pointerMeta {
+			continue
+		}
+		if err := item.Value(func(stored []byte) error { return checkPointer(files, stored) }); err != nil {
+			return nil, err
+		}
+	}
+	return nil, it.Err()
+}
+
+func checkPointer(files *valuelog.Sizes, stored []byte) error {
+	p, err := decodePointer(stored)
+	if err != nil {
+		return err
+	}
+	return files.Check(p)
+}
+
+// verifyValues checks the durable records of the value log, and returns an error for each damaged file.
+func verifyValues(dir string, durable valuelog.Position, progress badgercheck.Progress) (damage []error, err error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	numbers := map[uint64]bool{durable.File: true}
+	for _, entry := range entries {
+		numbers[valuelog.NumberOf(entry.Name())] = true
+	}
+	for _, number := range slices.Sorted(maps.Keys(numbers)) {
+		if number == 0 || number > durable.File {
+			continue
+		}
+		f, err := badgercheck.OpenFile(valuelog.PathOf(dir, number), progress)
+		if err == nil {
+			length := f.Size
+			if number == durable.File {
+				length = int64(durable.Length)
+			}
+			err = valuelog.VerifyFile(f.Path, length, f.Bytes)
+			f.Close()
+		}
+		switch {
+		case err == nil || errors.Is(err, fs.ErrNotExist): // the pointers show whether it is needed
+		case storage.AsDamage(err) != nil:
+			damage = append(damage, err)
+		default:
+			return damage, err
+		}
+	}
+	return damage, nil
 }
 
 // Size is about how many bytes Verify reads.
-func (e *Engine) Size() int64 {
-	lsm, _ := e.db.Size()
-	return lsm
+func (e *Engine) Size() (size int64) {
+	entries, _ := os.ReadDir(e.opts.Dir) // an in-memory store has none
+	for _, entry := range entries {
+		if info, err := entry.Info(); err == nil && (filepath.Ext(entry.Name()) == ".sst" || valuelog.NumberOf(entry.Name()) != 0) {
+			size += info.Size()
+		}
+	}
+	return size
 }
 
 // VerifyDir is Verify for a store that is not open. It changes nothing, and reports each damaged
-// file. Only Dir and Sealer of the options matter.
+// file. Only Dir and Sealer of the options matter. A missing or empty directory is a new store.
 func VerifyDir(ctx context.Context, opts Options, progress func(bytes int64)) (damage []error, err error) {
-	return nil, nil
+	unlock, err := badgercheck.Lock(opts.Dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	step := func(bytes int64) error {
+		progress(bytes)
+		return context.Cause(ctx)
+	}
+	lost := lostValues{files: valuelog.NewSizes(opts.Dir), keys: make(map[string]lostValue)}
+	c, report, err := opts.inspect(step, lost.find)
+	if err != nil {
+		return nil, convert("engine.VerifyDir", err)
+	}
+	damage, err = verifyValues(opts.Dir, c.values, step)
+	if damage = append(report.Damage, damage...); len(damage) > 0 || err != nil {
+		return damage, err
+	}
+	if err := lost.files.CheckLength(c.values); err != nil || len(lost.keys) == 0 {
+		return slices.DeleteFunc([]error{err}, func(err error) bool { return err == nil }), nil
+	}
+	_, _, err = opts.inspect(step, lost.excuse)
+	return lost.damage(), err
+}
+
+// lostValues finds the pointers of a closed store whose values are gone. That is normal for
+// overwritten versions, so a second pass removes those.
+type lostValues struct {
+	files *valuelog.Sizes
+	keys  map[string]lostValue
+}
+
+type lostValue struct {
+	version uint64
+	err     error
+}
+
+func (l *lostValues) find(e badgercheck.Entry) {
+	if e.UserMeta != pointerMeta || e.Version < l.keys[string(e.Key)].version {
+		return
+	}
+	if err := checkPointer(l.files, e.Value); err != nil {
+		l.keys[string(e.Key)] = lostValue{e.Version, err}
+	}
+}
+
+func (l *lostValues) excuse(e badgercheck.Entry) {
+	if e.Version > l.keys[string(e.Key)].version {
+		delete(l.keys, string(e.Key))
+	}
+}
+
+// damage returns one error for each file.
+func (l *lostValues) damage() (damage []error) {
+	byText := make(map[string]error)
+	for _, v := range l.keys {
+		byText[v.err.Error()] = v.err
+	}
+	for _, text := range slices.Sorted(maps.Keys(byText)) {
+		damage = append(damage, byText[text])
+	}
+	return damage
+}
+
+// store describes Badger's part of the directory.
+func (o *Options) store(c covered) badgercheck.Store {
+	s := badgercheck.Store{Dir: o.Dir, Durable: c.ts}
+	if o.Sealer != nil {
+		s.Key = o.Sealer.Derive("state")
+	}
+	return s
+}
+
+// inspect checks the checkpoint and Badger's files in a locked directory. See badgercheck.Store.Inspect.
+// visit, if not nil, sees only the entries that the checkpoint covers.
+func (o *Options) inspect(progress badgercheck.Progress, visit func(badgercheck.Entry)) (covered, badgercheck.Report, error) {
+	c, problem := readCheckpoint(o.Dir)
+	missing := errors.Is(problem, fs.ErrNotExist)
+	if problem != nil && !missing && storage.AsDamage(problem) == nil {
+		return c, badgercheck.Report{}, problem
+	}
+	var durable func(badgercheck.Entry)
+	if visit != nil {
+		durable = func(e badgercheck.Entry) {
+			if e.Version <= c.ts {
+				visit(e)
+			}
+		}
+	}
+	report, err := o.store(c).Inspect(progress, durable)
+	if missing && report.Newest > 0 {
+		// Opening the store would roll back all of it.
+		problem = storage.Damaged(filepath.Join(o.Dir, checkpointName), fmt.Errorf("it is missing, but the store has data: %w", problem))
+	}
+	if storage.AsDamage(problem) != nil {
+		report.Damage = append(report.Damage, problem)
+	}
+	return c, report, err
+}
+
+// observe stops the engine if err is damage.
+func (e *Engine) observe(err error) error {
+	if err != nil && storage.AsDamage(err) != nil {
+		_ = e.fail(err)
+	}
+	return err
 }

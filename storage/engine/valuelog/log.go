@@ -37,7 +37,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 
@@ -117,12 +116,11 @@ func Open(opts Options, durable Position) (_ *Log, err error) {
 		return nil, err
 	}
 	for _, entry := range entries {
-		digits, ok := strings.CutSuffix(entry.Name(), suffix)
-		if !ok {
+		if !strings.HasSuffix(entry.Name(), suffix) {
 			continue
 		}
-		number, err := strconv.ParseUint(digits, 10, 64)
-		if err != nil || number == 0 {
+		number := NumberOf(entry.Name())
+		if number == 0 {
 			return nil, storage.Errorf(storage.Corrupt, "valuelog: unexpected file name %s", entry.Name())
 		}
 		if err := l.openFile(number, filepath.Join(opts.Dir, entry.Name())); err != nil {
@@ -130,7 +128,7 @@ func Open(opts Options, durable Position) (_ *Log, err error) {
 		}
 	}
 	if durable.File != 0 && l.files[durable.File] == nil {
-		return nil, storage.Errorf(storage.Corrupt, "valuelog: file %d is missing", durable.File)
+		return nil, storage.Damaged(PathOf(opts.Dir, durable.File), errMissing)
 	}
 	return l, nil
 }
@@ -155,7 +153,7 @@ func (l *Log) openFile(number uint64, path string) error {
 		return nil
 	}
 	if v.length < l.durable.Length {
-		return storage.Errorf(storage.Corrupt, "valuelog: %s is truncated: %d bytes, expected %d", path, v.length, l.durable.Length)
+		return storage.Damaged(path, fmt.Errorf("it is truncated: %d bytes, expected %d", v.length, l.durable.Length))
 	}
 	v.length, v.synced = l.durable.Length, false
 	return f.Truncate(int64(v.length))
@@ -208,7 +206,7 @@ func (l *Log) makeRoom() error {
 	if l.active != nil && int64(l.active.length) < l.opts.FileSize {
 		return nil
 	}
-	path := filepath.Join(l.opts.Dir, fmt.Sprintf("%08d%s", l.next, suffix))
+	path := PathOf(l.opts.Dir, l.next)
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
@@ -268,8 +266,7 @@ func (l *Log) Read(p Pointer, key []byte) ([]byte, error) {
 }
 
 func (v *file) damaged(offset uint64, err error) error {
-	return &storage.Error{Kind: storage.Corrupt, Op: "valuelog", Err: err,
-		Message: fmt.Sprintf("the record at %d of %s is damaged", offset, v.path)}
+	return storage.Damaged(v.path, fmt.Errorf("the record at byte %d: %w", offset, err))
 }
 
 type header struct{ head, body, key, value uint32 }

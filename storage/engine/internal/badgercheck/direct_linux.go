@@ -1,0 +1,5 @@
+package badgercheck
+
+import "syscall"
+
+const directIO = syscall.O_DIRECT

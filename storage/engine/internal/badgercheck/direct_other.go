@@ -1,0 +1,5 @@
+//go:build !linux
+
+package badgercheck
+
+const directIO = 0

@@ -1,0 +1,269 @@
+package badgercheck
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"runtime/debug"
+	"slices"
+	"sort"
+	"sync"
+
+	"github.com/dgraph-io/badger/v4"
+	"github.com/dgraph-io/badger/v4/table"
+	"github.com/dgraph-io/badger/v4/y"
+
+	"github.com/roundtabledb/roundtable/storage"
+)
+
+// Guard checks what an open Badger reads of its SSTables. Badger asks its block cache before it reads
+// any block, in lookups, iterators and compactions alike. The Guard hooks into that call, and verifies
+// the block and the index entries that led to it. If they are damaged, the call does not return: a
+// read is unwound to Guard.Read, and a compaction is blocked for ever, so it deletes nothing.
+//
+// A nil Guard checks nothing.
+type Guard struct {
+	internals
+	dir     string
+	damaged func(error)
+
+	mu     sync.RWMutex
+	tables map[uint64]*mappedTable
+}
+
+// Attach guards a Badger that has a block cache. damaged is told of each damage that is found. No
+// compaction may finish before Attach has returned without an error.
+func Attach(db *badger.DB, damaged func(error)) (*Guard, error) {
+	g := &Guard{internals: internalsOf(db), dir: db.Opts().Dir, damaged: damaged, tables: make(map[uint64]*mappedTable)}
+	hash := *g.blockCacheHash
+	g.setHook(func(key []byte) (uint64, uint64) {
+		g.beforeBlock(uint64(binary.BigEndian.Uint32(key)), int(binary.BigEndian.Uint32(key[4:])))
+		return hash(key)
+	})
+	// A compaction may have begun to read already.
+	g.compactionsMu.RLock()
+	early := slices.Collect(maps.Keys(*g.compacting))
+	g.compactionsMu.RUnlock()
+	for _, id := range early {
+		if err := g.verifyTable(id, func(int64) error { return nil }); err != nil {
+			return g, err
+		}
+	}
+	return g, nil
+}
+
+// abortedRead is the value of the panic that unwinds a read.
+type abortedRead struct{ err error }
+
+func (g *Guard) beforeBlock(id uint64, n int) {
+	err := g.checkBlock(id, n)
+	if err == nil {
+		return
+	}
+	if bytes.Contains(debug.Stack(), []byte("(*levelsController).subcompact")) {
+		g.damaged(err)
+		select {}
+	}
+	panic(abortedRead{err})
+}
+
+func (g *Guard) checkBlock(id uint64, n int) (err error) {
+	t := g.known(id)
+	if t == nil {
+		found := g.find(id)
+		if found == nil {
+			return nil // Badger is opening a table that it has just written
+		}
+		defer release(found)
+		if t, err = g.mapped(found); err != nil {
+			return err
+		}
+	}
+	if t.references.Load() == 0 { // Badger is removing a deleted table's blocks from the cache
+		if n == len(t.entries)-1 {
+			g.mu.Lock()
+			delete(g.tables, id)
+			g.mu.Unlock()
+		}
+		return nil
+	}
+	return t.checkBlock(n)
+}
+
+func (g *Guard) known(id uint64) *mappedTable {
+	g.mu.RLock()
+	defer g.mu.RUnlock()
+	return g.tables[id]
+}
+
+// mapped returns the checksums of a table that is in use, and computes them at the first call.
+func (g *Guard) mapped(of *table.Table) (*mappedTable, error) {
+	if t := g.known(of.ID()); t != nil {
+		return t, nil
+	}
+	t := newMappedTable(of, dataKey(g.keys, of.KeyID()), g.indexes)
+	if err := t.summarize(); err != nil {
+		return nil, err
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.tables[of.ID()] = t
+	return t, nil
+}
+
+// find returns a table of the tree, which the caller must release, or nil.
+func (g *Guard) find(id uint64) (found *table.Table) {
+	g.each(func(t *table.Table) {
+		if t.ID() == id && found == nil {
+			t.IncrRef()
+			found = t
+		}
+	})
+	return found
+}
+
+func release(t *table.Table) {
+	_ = t.DecrRef() // Badger removes the file of an unused table at the next start
+}
+
+// each calls f for every table, from the top level down, with the level locked.
+func (g *Guard) each(f func(*table.Table)) {
+	for _, l := range g.levels {
+		l.mu.RLock()
+		for _, t := range *l.tables {
+			f(t)
+		}
+		l.mu.RUnlock()
+	}
+}
+
+// Read calls read, which may use Badger's lookups and iterators, and returns any damage that it meets.
+// seek is the key that read looks up or seeks, or nil if it only advances an iterator.
+func (g *Guard) Read(seek []byte, read func()) (err error) {
+	if g == nil {
+		read()
+		return nil
+	}
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	defer func() {
+		if cause := recover(); cause != nil {
+			err = g.explain(cause)
+		}
+		if err != nil {
+			g.damaged(err)
+		}
+	}()
+	if seek != nil {
+		hash := y.Hash(seek)
+		for i := range g.levels {
+			if err := g.beforeSeek(i, seek, hash); err != nil {
+				return err
+			}
+		}
+	}
+	read()
+	return nil
+}
+
+// beforeSeek checks the tables of a level that a seek in either direction may begin in. If a Bloom
+// filter excludes the key, Badger reads no block, so beforeBlock is not called.
+func (g *Guard) beforeSeek(level int, key []byte, hash uint32) error {
+	l := g.levels[level]
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	tables := *l.tables
+	if level > 0 {
+		i := sort.Search(len(tables), func(i int) bool { return bytes.Compare(y.ParseKey(tables[i].Biggest()), key) >= 0 })
+		first := i
+		if i > 0 && (i == len(tables) || bytes.Compare(key, y.ParseKey(tables[i].Smallest())) <= 0) {
+			first--
+		}
+		tables = tables[first:min(i+1, len(tables))]
+	}
+	for _, of := range tables {
+		t, err := g.mapped(of)
+		if err == nil {
+			err = t.checkFilter(hash)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// explain finds the damage that caused a panic. Badger searches an index before any block is checked,
+// and may crash on it. Any other panic is a bug, and continues.
+func (g *Guard) explain(cause any) (err error) {
+	if aborted, ok := cause.(abortedRead); ok {
+		return aborted.err
+	}
+	g.each(func(t *table.Table) {
+		if err == nil {
+			err = newMappedTable(t, dataKey(g.keys, t.KeyID()), g.indexes).summarize()
+		}
+	})
+	if _, fault := cause.(interface{ Addr() uintptr }); fault && err == nil {
+		return storage.Damaged(g.dir, fmt.Errorf("a mapped file cannot be read: %v", cause))
+	}
+	if err == nil {
+		panic(cause)
+	}
+	return err
+}
+
+// Verify reads all files of the open store from the disk, and returns the first damage.
+func (g *Guard) Verify(s Store, progress Progress) error {
+	if g == nil {
+		return nil
+	}
+	g.manifestMu.Lock()
+	tables, err := s.readManifest()
+	same := maps.Equal(tables, g.manifest.Tables)
+	g.manifestMu.Unlock()
+	if err != nil {
+		return err
+	}
+	if !same {
+		return storage.Damaged(filepath.Join(s.Dir, badger.ManifestFilename), errors.New("it does not list the store's SSTables"))
+	}
+	keys, err := s.readKeys(tables)
+	if err != nil {
+		return err
+	}
+	if err := g.verifyMemtables(s, keys, progress); err != nil {
+		return err
+	}
+	for _, id := range slices.Sorted(maps.Keys(tables)) {
+		if err := g.verifyTable(id, progress); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// verifyMemtables looks at the SSTables last, because a log is removed only once it is flushed.
+func (g *Guard) verifyMemtables(s Store, keys *badger.KeyRegistry, progress Progress) error {
+	logs, err := s.readMemtables(keys, progress, nil)
+	if err != nil {
+		return err
+	}
+	var flushed uint64
+	g.each(func(t *table.Table) { flushed = max(flushed, t.MaxVersion()) })
+	_, _, err = s.checkCommits(flushed, logs)
+	return err
+}
+
+// verifyTable skips a table that a compaction has replaced, and thereby checked.
+func (g *Guard) verifyTable(id uint64, progress Progress) error {
+	t := g.find(id)
+	if t == nil {
+		return nil
+	}
+	defer release(t)
+	_, err := verifyTable(t.Filename(), dataKey(g.keys, t.KeyID()), progress, nil)
+	return err
+}

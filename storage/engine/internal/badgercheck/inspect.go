@@ -1,0 +1,211 @@
+package badgercheck
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/dgraph-io/badger/v4"
+	"github.com/dgraph-io/badger/v4/table"
+
+	"github.com/roundtabledb/roundtable/storage"
+)
+
+// Store identifies a Badger directory and what it must contain.
+type Store struct {
+	Dir string
+	// Key is nil without encryption.
+	Key []byte
+	// Durable is the timestamp up to which every commit was synced. Timestamps have no gaps.
+	Durable uint64
+}
+
+// Report is what Inspect has found.
+type Report struct {
+	// Damage has an error for each damaged file.
+	Damage []error
+	// Complete is the timestamp up to which the files hold every commit. Newest is the last that they hold.
+	Complete, Newest uint64
+}
+
+// note records damage, and returns any other error.
+func (r *Report) note(err error) error {
+	if storage.AsDamage(err) == nil {
+		return err
+	}
+	r.Damage = append(r.Damage, err)
+	return nil
+}
+
+// Inspect checks a store that is locked and not open, and changes nothing. With progress it reads all
+// blocks and passes every entry to visit, if that is not nil. Without, it checks only what opening needs.
+func (s Store) Inspect(progress Progress, visit func(Entry)) (r Report, err error) {
+	manifest, err := s.readManifest()
+	if err != nil {
+		return r, r.note(err)
+	}
+	keys, err := s.readKeys(manifest)
+	if err != nil {
+		return r, r.note(err)
+	}
+	var flushed uint64
+	for _, id := range slices.Sorted(maps.Keys(manifest)) {
+		newest, err := verifyTable(table.NewFilename(id, s.Dir), dataKey(keys, manifest[id].KeyID), progress, visit)
+		if err := r.note(err); err != nil {
+			return r, err
+		}
+		flushed = max(flushed, newest)
+	}
+	logs, err := s.readMemtables(keys, progress, visit)
+	if err != nil {
+		return r, r.note(err)
+	}
+	if r.Complete, r.Newest, err = s.checkCommits(flushed, logs); len(r.Damage) > 0 {
+		return r, nil // a damaged SSTable may hold the missing commits
+	}
+	return r, r.note(err)
+}
+
+func (s Store) readManifest() (map[uint64]badger.TableManifest, error) {
+	path := filepath.Join(s.Dir, badger.ManifestFilename)
+	f, err := os.Open(path)
+	if errors.Is(err, fs.ErrNotExist) && s.Durable == 0 {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, classify(path, err)
+	}
+	defer f.Close()
+	m, _, err := badger.ReplayManifestFile(f, 0, badger.Options{})
+	if err != nil {
+		return nil, storage.Damaged(path, err)
+	}
+	return m.Tables, nil
+}
+
+// emptyRegistry is the size of a key registry without data keys: an IV and a known text.
+const emptyRegistry = 16 + 12
+
+// readKeys reads the key registry, and checks that it has the keys of all tables.
+func (s Store) readKeys(tables map[uint64]badger.TableManifest) (*badger.KeyRegistry, error) {
+	path := filepath.Join(s.Dir, badger.KeyRegistryFileName)
+	var size int64
+	switch f, err := OpenFile(path, nil); {
+	case err == nil:
+		size = f.Size
+		f.Close()
+	case s.Durable > 0 || !errors.Is(err, fs.ErrNotExist):
+		return nil, err
+	}
+	keys, err := badger.OpenKeyRegistry(badger.KeyRegistryOptions{Dir: s.Dir, ReadOnly: true, EncryptionKey: s.Key})
+	if errors.Is(err, badger.ErrEncryptionKeyMismatch) {
+		// Encryption that is wrongly on or off is no damage. Another key cannot be told from damage.
+		if s.Key == nil && size <= emptyRegistry || s.Key != nil && size != emptyRegistry {
+			err = storage.Damaged(path, err)
+		}
+		return nil, err
+	}
+	for _, t := range tables {
+		if err == nil {
+			_, err = keys.DataKey(t.KeyID)
+		}
+	}
+	if err != nil {
+		return nil, storage.Damaged(path, err)
+	}
+	return keys, nil
+}
+
+// dataKey returns a key that is known to exist, or nil for ID 0.
+func dataKey(keys *badger.KeyRegistry, id uint64) []byte {
+	key, _ := keys.DataKey(id)
+	return key.GetData()
+}
+
+// memtableLog is the commits in one log.
+type memtableLog struct {
+	path    string
+	commits []uint64
+}
+
+// readMemtables reads the logs, oldest first.
+func (s Store) readMemtables(keys *badger.KeyRegistry, progress Progress, visit func(Entry)) ([]memtableLog, error) {
+	paths, err := s.list(".mem")
+	if err != nil {
+		return nil, err
+	}
+	if progress == nil {
+		progress = func(int64) error { return nil } // to read ahead
+	}
+	var logs []memtableLog
+	for _, path := range paths {
+		log := memtableLog{path: path}
+		f, err := OpenFile(path, progress)
+		if err == nil {
+			log.commits, err = readMemtable(f, keys, visit)
+			f.Close()
+		}
+		// An open store truncates and removes a log once it is flushed. checkCommits finds real losses.
+		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, errShortRead) {
+			return nil, err
+		}
+		logs = append(logs, log)
+	}
+	return logs, nil
+}
+
+// list returns the files with a suffix in the order of their numbers.
+func (s Store) list(suffix string) ([]string, error) {
+	entries, err := os.ReadDir(s.Dir)
+	var paths []string
+	for _, e := range entries {
+		if strings.HasSuffix(e.Name(), suffix) {
+			paths = append(paths, filepath.Join(s.Dir, e.Name()))
+		}
+	}
+	slices.SortStableFunc(paths, func(a, b string) int { return len(a) - len(b) })
+	return paths, err
+}
+
+// checkCommits reports damage unless the logs continue the SSTables up to the durable timestamp.
+func (s Store) checkCommits(flushed uint64, logs []memtableLog) (complete, newest uint64, err error) {
+	complete, newest = flushed, flushed
+	culprit := s.Dir // a missing log, or a manifest that has lost its end
+	for _, log := range logs {
+		for _, ts := range log.commits {
+			if ts == complete+1 {
+				complete, culprit = ts, log.path
+			}
+			newest = max(newest, ts)
+		}
+	}
+	if complete < s.Durable {
+		err = storage.Damaged(culprit, fmt.Errorf("commit %d is missing, although the checkpoint covers all up to %d", complete+1, s.Durable))
+	}
+	return complete, newest, err
+}
+
+// RemoveUnused removes files that hold no data, but can keep Badger from opening: those of its own
+// value log, which the engine never uses, and empty memtable logs, which a crash may leave.
+func (s Store) RemoveUnused() error {
+	for _, suffix := range []string{".vlog", "DISCARD", ".mem"} {
+		paths, err := s.list(suffix)
+		if err != nil {
+			return err
+		}
+		for _, path := range paths {
+			if info, err := os.Stat(path); suffix == ".mem" && (err != nil || info.Size() > 0) {
+				continue
+			}
+			if err := os.Remove(path); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,28 @@
+//go:build linux || darwin
+
+package badgercheck
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"syscall"
+)
+
+// Lock takes the lock that Badger holds while it is open. The files of an open store change, and
+// would look damaged.
+func Lock(dir string) (unlock func(), err error) {
+	f, err := os.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		// The command line recognizes Badger's wording.
+		return nil, errors.Join(fmt.Errorf("badger: Cannot acquire directory lock on %q: %w", dir, err), f.Close())
+	}
+	return func() {
+		// Closing is not enough while a child process is between fork and exec.
+		_ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN)
+		_ = f.Close()
+	}, nil
+}

@@ -1,0 +1,168 @@
+package badgercheck
+
+import (
+	"bytes"
+	"crypto/aes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+
+	"github.com/dgraph-io/badger/v4/fb"
+	"github.com/dgraph-io/badger/v4/y"
+
+	"github.com/roundtabledb/roundtable/storage"
+)
+
+// An SSTable is
+//
+//	block … | index | u32 length of the index | checksum | u32 length of the checksum
+//
+// and a block is
+//
+//	entry … | u32 offset of each entry … | u32 count | checksum | u32 length of the checksum
+//
+// A checksum is a protobuf message with a CRC-32C in field 2. Encrypted blocks and indexes end with
+// their IV. A block is checksummed before encryption, and the index after it.
+
+// maxFooter bounds what follows the index.
+const maxFooter = 4 + 1 + binary.MaxVarintLen32 + 4
+
+func crc(b []byte) uint32 { return crc32.Checksum(b, y.CastagnoliCrcTable) }
+
+// cutChecksum removes a checksum and its length from the end of b.
+func cutChecksum(b []byte) (rest []byte, sum uint32, ok bool) {
+	end := int64(len(b)) - 4
+	if end < 0 {
+		return nil, 0, false
+	}
+	start := end - int64(binary.BigEndian.Uint32(b[end:]))
+	switch {
+	case start < 4: // both formats have a u32 here
+		return nil, 0, false
+	case start == end: // protobuf omits a zero
+		return b[:start], 0, true
+	}
+	const field2 = 2 << 3
+	value, n := binary.Uvarint(b[start+1 : end])
+	return b[:start], uint32(value), b[start] == field2 && n > 0 && int64(n) == end-start-1 && value>>32 == 0
+}
+
+// sstable reads an SSTable from a file or from Badger's mapping of it.
+type sstable struct {
+	path  string
+	size  int64
+	key   []byte // nil without encryption
+	bytes func(offset, n int64) ([]byte, error)
+}
+
+func (t *sstable) damaged(format string, args ...any) error {
+	return storage.Damaged(t.path, fmt.Errorf(format, args...))
+}
+
+// decrypt returns b itself without encryption, and nil if it is too short.
+func (t *sstable) decrypt(b []byte) []byte {
+	if t.key == nil {
+		return b
+	}
+	end := len(b) - aes.BlockSize
+	if end < 0 {
+		return nil
+	}
+	plain, _ := y.XORBlockAllocate(b[:end], t.key, b[end:]) // the key registry has checked the key
+	return plain
+}
+
+// readIndex verifies the index and returns it decrypted.
+func (t *sstable) readIndex() ([]byte, error) {
+	n := min(t.size, maxFooter)
+	footer, err := t.bytes(t.size-n, n)
+	if err != nil {
+		return nil, err
+	}
+	rest, sum, ok := cutChecksum(footer)
+	if !ok {
+		return nil, t.damaged("invalid footer")
+	}
+	length := int64(binary.BigEndian.Uint32(rest[len(rest)-4:]))
+	index, err := t.bytes(t.size-n+int64(len(rest))-4-length, length)
+	if err != nil {
+		return nil, err
+	}
+	if length == 0 || crc(index) != sum {
+		return nil, t.damaged("checksum mismatch in the index")
+	}
+	return t.decrypt(index), nil
+}
+
+// openBlock verifies a stored block, and returns it decrypted and without its checksum.
+func (t *sstable) openBlock(stored []byte, at *fb.BlockOffset) ([]byte, error) {
+	block, sum, ok := cutChecksum(t.decrypt(stored))
+	if !ok || crc(block) != sum {
+		return nil, t.damaged("checksum mismatch in the block at byte %d", at.Offset())
+	}
+	return block, nil
+}
+
+// Entry is one version of a key. Its slices are valid only during the call that is given it.
+type Entry struct {
+	Key, Value []byte
+	Version    uint64
+	UserMeta   byte
+}
+
+// verifyTable checks an SSTable's file and returns its newest version. Without progress it checks
+// only what Badger reads to open it: the index and the last block. visit may be nil.
+func verifyTable(path string, key []byte, progress Progress, visit func(Entry)) (newest uint64, err error) {
+	f, err := OpenFile(path, progress)
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
+	t := sstable{path: path, size: f.Size, key: key, bytes: f.Bytes}
+	plain, err := t.readIndex()
+	if err != nil {
+		return 0, err
+	}
+	index := fb.GetRootAsTableIndex(bytes.Clone(plain), 0)
+	first := 0
+	if progress == nil {
+		first = index.OffsetsLength() - 1
+	}
+	var at fb.BlockOffset
+	for i := first; i < index.OffsetsLength(); i++ {
+		if !index.Offsets(&at, i) {
+			return 0, storage.Damaged(path, errors.New("the index has no blocks"))
+		}
+		block, err := t.bytes(int64(at.Offset()), int64(at.Len()))
+		if err == nil {
+			block, err = t.openBlock(block, &at)
+		}
+		if err != nil {
+			return 0, err
+		}
+		if visit != nil {
+			visitBlock(block, at.KeyBytes(), visit)
+		}
+	}
+	return index.MaxVersion(), nil
+}
+
+// visitBlock decodes a verified block. An entry is two native u16, the lengths of the prefix that its
+// key shares with the block's first key and of the rest, then that rest and the value.
+func visitBlock(block, firstKey []byte, visit func(Entry)) {
+	count := int(binary.BigEndian.Uint32(block[len(block)-4:]))
+	end := len(block) - 4 - 4*count
+	offsets := block[end:]
+	var key []byte
+	for i := count - 1; i >= 0; i-- {
+		start := int(binary.NativeEndian.Uint32(offsets[4*i:]))
+		entry := block[start:end]
+		end = start
+		shared, own := binary.NativeEndian.Uint16(entry), int(binary.NativeEndian.Uint16(entry[2:]))
+		key = append(append(key[:0], firstKey[:shared]...), entry[4:4+own]...)
+		var v y.ValueStruct
+		v.Decode(entry[4+own:])
+		visit(Entry{Key: y.ParseKey(key), Version: y.ParseTs(key), Value: v.Value, UserMeta: v.UserMeta})
+	}
+}
