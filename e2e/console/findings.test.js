@@ -26,6 +26,11 @@ const index = (fields) => ({ partitionedIndexes: [{ table: "t", index: "i", phas
 const strong = (fields) => ({ strongClusters: [{ regions: ["eu", "us"], nodes: [], ...fields }] });
 const pitr = (fields) => ({ pitr: [{ table: "t", lagNanos: 0, ...fields }] });
 const destination = (kind, lag) => ({ destinations: [{ kind, name: "d", table: "t", lag }] });
+const found = (...list) =>
+  node({ integrity: { findings: list.map((fields) => ({ time: ago(5), node: "n2", group: 9, ...fields })) } });
+const check = (name, intervalSeconds, due) => node({ integrity: { [name]: { intervalSeconds, due } } });
+const damaged = { kind: "damaged-file", state: "blocked" };
+const diverged = { kind: "divergent-peer", state: "repaired" };
 const split = (began) => ({ splits: [{ table: "t", group: 9, began }] });
 const oversized = { oversized: [{ table: "t", group: 9, waiting: "no room" }] };
 const failedJob = (ended) => ({ jobList: [{ kind: "export", state: "FAILED", error: "denied", ended }] });
@@ -48,6 +53,22 @@ const cases = [
   [node({ clock: { known: true, offNanos: -300e6 } }), "warn: The clock of node n2 is 300 ms behind"],
   [node({ maxClusterVersion: 9 }), "neutral: An upgrade is incomplete"],
   [{ plain: ["api"] }, "warn: Node n1 does not use TLS"],
+
+  [node({ disk: { slow: true } }), "warn: Node n2 has a slow disk"],
+  [found(damaged), "bad: Node n2 has a damaged file (repair blocked)"],
+  [
+    { ...found(damaged), waiting: "for a quorum" },
+    "bad: Node n1 has not joined its region",
+    "bad: Node n2 has a damaged file (repair blocked)",
+  ],
+  [strong(found({ ...damaged, state: "repairing" })), "warn: Node n2 has a damaged file (repairing)"],
+  [found({ kind: "no-majority", state: "blocked" }), "bad: The peers of partition g9 disagree (repair blocked)"],
+  [found(diverged, diverged), "neutral: The peer of partition g9 on node n2 has diverged, and 1 more (repaired)"],
+  [found({ ...diverged, time: ago(25 * 60) })],
+  [check("scrub", 7200, ago(119))],
+  [check("scrub", 7200, ago(121)), "warn: The scrub of node n2 is overdue"],
+  [check("comparison", 60, ago(59))],
+  [node({ integrity: { comparison: { incomplete: "n1 is down" } } }), "warn: The comparison of node n2 is incomplete"],
 
   [remote({ linked: 1 }), "warn: Only 1 of 2 nodes are connected to eu"],
   [remote({ lagNanos: minute })],
@@ -96,7 +117,7 @@ const cases = [
 test("each problem causes its finding, and only beyond its threshold", async (t) => {
   const page = await openPage(t, dev);
   const base = { region: "us", node: "n1", clusterVersion: 8, tables: [], ...node(), ...remote() };
-  const found = await page.evaluate(
+  const titles = await page.evaluate(
     async ([statuses, at]) => {
       const { findingsOf } = await import("/console/pages/overview/findings.js");
       return statuses.map(({ jobList = [], ...status }) =>
@@ -106,6 +127,6 @@ test("each problem causes its finding, and only beyond its threshold", async (t)
     [cases.map(([change]) => ({ ...base, ...change })), now],
   );
   for (const [i, [change, ...want]] of cases.entries()) {
-    assert.deepEqual({ change, findings: found[i] }, { change, findings: want });
+    assert.deepEqual({ change, findings: titles[i] }, { change, findings: want });
   }
 });

@@ -32,6 +32,7 @@ test("an empty deployment says how to begin, and is navigated by keyboard", asyn
   await row(page, "Regions", "eu-west-1").getByText("Connected").waitFor();
   await row(page, "Nodes", "node-1").getByText("Healthy").waitFor();
   await page.getByRole("progressbar", { name: "Disk usage of node-1" }).waitFor();
+  await row(page, "Data integrity", "node-1").getByText("None", { exact: true }).waitFor();
   await screenshots(page, "overview-empty");
 
   await page.keyboard.press("Tab");
@@ -88,6 +89,7 @@ test("500 tables in trouble make a few findings, and all background work shows i
   await page.route("**/jobs", (route) => route.fulfill({ json: jobs }));
   await page.getByRole("link", { name: "Overview", exact: true }).click();
   await page.getByText("No problems found in us-east-1.").waitFor();
+  await row(page, "Data integrity", "node-1").getByText("Not reported").first().waitFor();
 
   const partition = { group: 9, peers: ["node-1"], items: 100, bytes: 1000 };
   status.tables = Array.from({ length: 500 }, (_, i) => ({

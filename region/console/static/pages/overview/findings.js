@@ -2,7 +2,7 @@
 // covers all the tables that it applies to, so an outage does not bury its cause.
 
 import { count, duration, plural, time } from "../../lib/format.js";
-import { diskTone, isLagging, millis, sum } from "./status.js";
+import { allNodes, diskTone, isLagging, isOverdue, millis, sum } from "./status.js";
 
 /** @typedef {import("./status.js").Status} Status */
 
@@ -33,9 +33,11 @@ export function findingsOf(status, jobs, now) {
   if (status.waiting) {
     return [
       { tone: "bad", title: `Node ${status.node} has not joined its region`, detail: status.waiting, manual: nodeHelp },
+      ...integrity(status, now),
     ];
   }
   const sources = [
+    integrity,
     catalog,
     nodes,
     links,
@@ -113,6 +115,60 @@ function* nodes(status) {
         title: `The clock of node ${id} is ${duration(Math.abs(offset))} ${offset > 0 ? "ahead" : "behind"}`,
         detail: "Check its time synchronization.",
         manual: "global-tables.md#clocks",
+      };
+    }
+  }
+}
+
+/** @param {import("./status.js").Damage} damage */
+function damageTitle({ kind, node, group }) {
+  if (kind === "damaged-file") {
+    return `Node ${node} has a damaged file`;
+  }
+  return kind === "divergent-peer"
+    ? `The peer of partition g${group} on node ${node} has diverged`
+    : `The peers of partition g${group} disagree`;
+}
+
+/**
+ * @param {Status} status
+ * @param {number} now
+ * @returns {Generator<Finding>}
+ */
+function* integrity(status, now) {
+  for (const { id, disk, integrity: { scrub = {}, comparison = {}, findings = [] } = {} } of allNodes(status)) {
+    // A release that skipped writes can leave many peers divergent, so each state is shown once.
+    for (const state of ["blocked", "repairing", "repaired"]) {
+      const all = findings.filter(
+        (found) => found.state === state && (state !== "repaired" || now - Date.parse(found.time) < 24 * 60 * minute),
+      );
+      const latest = all.at(-1);
+      if (latest) {
+        const more = all.length > 1 ? `, and ${count(all.length - 1)} more` : "";
+        yield {
+          tone: state === "blocked" ? "bad" : state === "repairing" ? "warn" : "neutral",
+          title: `${damageTitle(latest)}${more} (${state === "blocked" ? "repair blocked" : state})`,
+          detail: [latest.file, latest.detail, latest.remedy].filter(Boolean).join(" – "),
+          manual: state === "blocked" ? "data-integrity.md#when-a-repair-is-blocked" : "data-integrity.md#repair",
+        };
+      }
+    }
+    for (const [name, check] of Object.entries({ scrub, comparison })) {
+      if (isOverdue(check, now) || check.incomplete) {
+        yield {
+          tone: "warn",
+          title: `The ${name} of node ${id} is ${isOverdue(check, now) ? "overdue" : "incomplete"}`,
+          detail: check.incomplete ?? "Damage may go unnoticed until it has run.",
+          manual: "data-integrity.md#checks",
+        };
+      }
+    }
+    if (disk?.slow) {
+      yield {
+        tone: "warn",
+        title: `Node ${id} has a slow disk`,
+        detail: `Its latest fsync took ${duration(disk.syncMillis ?? 0)}. It leads only partitions that lack a quorum of healthy disks.`,
+        manual: "data-integrity.md#slow-disks",
       };
     }
   }

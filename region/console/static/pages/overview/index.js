@@ -5,6 +5,7 @@ import { html, useRef } from "../../lib/preact.js";
 import { tableHref } from "../../lib/route.js";
 import { Badge, ErrorNotice, ManualLink, Notice, Panel } from "../../lib/ui.js";
 import { findingsOf } from "./findings.js";
+import { Integrity } from "./integrity.js";
 import { Jobs } from "./jobs.js";
 import { Nodes } from "./nodes.js";
 import { Regions } from "./regions.js";
@@ -144,6 +145,7 @@ export default function Overview() {
           <${Regions} status=${status} actions=${config.routing && html`<${ConflictHint} status=${status} />`} />
           <${Nodes} status=${status} />
           <${Jobs} status=${status} jobs=${error ? { ...jobs, error: undefined } : jobs} />
+          <${Integrity} status=${status} />
         `
       }
       <small class="muted">Reported by node ${status.node} at ${time(updated)}</small>

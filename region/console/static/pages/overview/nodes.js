@@ -13,6 +13,9 @@ function Health({ node, notReady }) {
   if (!node.reachable) {
     return html`<${Badge} tone="bad">Unreachable<//>`;
   }
+  if (node.disk.slow && !notReady) {
+    return html`<${Badge} tone="warn">Slow disk<//>`;
+  }
   return notReady ? html`<${Badge} tone="warn">Not ready<//>` : html`<${Badge} tone="ok">Healthy<//>`;
 }
 

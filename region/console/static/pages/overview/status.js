@@ -2,6 +2,10 @@
 
 /** @typedef {{group: number, leader?: string, peers: string[], items: number, bytes: number, behind?: number}} Partition */
 
+/** @typedef {{intervalSeconds?: number, completed?: string, due?: string, running?: boolean, incomplete?: string}} Check */
+
+/** @typedef {{time: string, kind: string, state: string, node?: string, file?: string, group?: number, detail: string, remedy?: string}} Damage */
+
 /**
  * @typedef {object} Node
  * @property {string} id
@@ -13,7 +17,8 @@
  * @property {string} [leaving]
  * @property {number} assigned
  * @property {{known: boolean, offNanos: number}} [clock]
- * @property {{freeBytes: number, totalBytes: number, room?: string}} disk
+ * @property {{freeBytes: number, totalBytes: number, room?: string, slow?: boolean, syncMillis?: number}} disk
+ * @property {{scrub?: Check, comparison?: Check, findings?: Damage[]}} [integrity]
  * @property {{group: number, leads?: boolean}[]} [peers]
  */
 
@@ -104,4 +109,21 @@ export function isLagging(remote) {
  */
 export function diskTone({ room }) {
   return room === "tight" || room === "full" ? "bad" : room === "low" ? "warn" : undefined;
+}
+
+/**
+ * Lists the region's nodes, followed by those of its strong tables.
+ * @param {Status} status
+ */
+export function allNodes({ nodes, strongClusters = [] }) {
+  return [...(nodes ?? []), ...strongClusters.flatMap((cluster) => cluster.nodes ?? [])];
+}
+
+/**
+ * Mirrors Check.Overdue in Go.
+ * @param {Check} check
+ * @param {number} now
+ */
+export function isOverdue({ intervalSeconds = 0, due }, now) {
+  return intervalSeconds > 0 && due !== undefined && now - Date.parse(due) > Math.max(intervalSeconds, 3600) * 1000;
 }
