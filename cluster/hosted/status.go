@@ -19,7 +19,7 @@ type Status struct {
 	NotReady string `json:"notReady,omitempty"`
 	// Misplaced lists the groups that violate the rule of one voter per region.
 	Misplaced []cluster.GroupID `json:"misplaced,omitempty"`
-	// Nodes is empty until this process has joined the cluster.
+	// Nodes is empty until this process has joined the cluster, unless its member has findings.
 	Nodes []node.NodeStatus `json:"nodes"`
 }
 
@@ -53,6 +53,12 @@ func statusOf(ctx context.Context, c Cluster) Status {
 	}
 	if n := c.Node(); n != nil {
 		s.Nodes, s.Misplaced = n.RegionStatus(ctx), n.Misplaced()
+		// A node that waits to be rebuilt has no catalog, and only it knows why.
+		if !slices.ContainsFunc(s.Nodes, func(m node.NodeStatus) bool { return m.ID == n.ID() }) {
+			if own := n.Status(); len(own.Integrity.Findings) > 0 {
+				s.Nodes = append(s.Nodes, own)
+			}
+		}
 		s.ClusterVersion = max(n.Catalog().State().Region.Level, n.Level())
 	}
 	return s

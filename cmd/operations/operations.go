@@ -40,6 +40,20 @@ func Ask(ctx context.Context, method, endpoint, path string) ([]byte, error) {
 }
 
 func exchange(ctx context.Context, method, endpoint, path string, content []byte) ([]byte, error) {
+	body, err := open(ctx, method, endpoint, path, content)
+	if err != nil {
+		return nil, err
+	}
+	defer body.Close()
+	return io.ReadAll(io.LimitReader(body, mostBytes))
+}
+
+// Stream is Ask for a response that is read while it is being sent. The caller closes it.
+func Stream(ctx context.Context, method, endpoint, path string) (io.ReadCloser, error) {
+	return open(ctx, method, endpoint, path, nil)
+}
+
+func open(ctx context.Context, method, endpoint, path string, content []byte) (io.ReadCloser, error) {
 	if !strings.Contains(endpoint, "://") {
 		endpoint = "http://" + endpoint
 	}
@@ -59,16 +73,19 @@ func exchange(ctx context.Context, method, endpoint, path string, content []byte
 	if err != nil {
 		return nil, err
 	}
+	if resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusNoContent {
+		return resp.Body, nil
+	}
 	defer resp.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(resp.Body, mostBytes))
-	if err == nil && resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusNoContent {
-		text := strings.TrimSpace(string(body))
-		if resp.StatusCode == http.StatusForbidden && unsigned != nil {
-			text += "\nthe request was not signed: " + unsigned.Error()
-		}
-		err = &Refusal{resp.StatusCode, text}
+	if err != nil {
+		return nil, err
 	}
-	return body, err
+	text := strings.TrimSpace(string(body))
+	if resp.StatusCode == http.StatusForbidden && unsigned != nil {
+		text += "\nthe request was not signed: " + unsigned.Error()
+	}
+	return nil, &Refusal{resp.StatusCode, text}
 }
 
 // Read asks for JSON.

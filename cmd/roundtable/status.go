@@ -29,8 +29,8 @@ func statusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show the status of regions",
-		Long: `Shows a region's nodes, tables, partitions, leaders and replication lag. One node
-collects the status from the others. The endpoint is the operations port for serve,
+		Long: `Shows a region's nodes, tables, partitions, leaders, integrity checks and replication lag.
+One node collects the status from the others. The endpoint is the operations port for serve,
 and the API port for dev and demo.`,
 		Example: `  roundtable status
   roundtable status --endpoint http://10.0.1.5:8080
@@ -83,6 +83,7 @@ func show(out io.Writer, s process.Status) error {
 	fmt.Fprintf(w, "REGION %s\treported by node %s\n\n", s.Region, s.Node)
 	if s.Waiting != "" {
 		fmt.Fprintf(w, "Waiting: %s\n", s.Waiting)
+		showIntegrityWarnings(w, s)
 		return w.Flush()
 	}
 	fmt.Fprintln(w, "NODE\tZONE\tADDRESS\tSTATE\tPEERS\tLEADS\tDISK\tCLOCK\tVERSION")
@@ -93,6 +94,9 @@ func show(out io.Writer, s process.Status) error {
 		}
 		if !n.Reachable {
 			state = "unreachable"
+		}
+		if n.Disk.Slow {
+			state += ", slow disk"
 		}
 		if n.Leaving != "" {
 			state += fmt.Sprintf(", %s: %d peers left to move", n.Leaving, n.Assigned)
@@ -131,6 +135,7 @@ func show(out io.Writer, s process.Status) error {
 			fmt.Fprintf(w, "\nConversion of table %s to STRONG was rolled back: %s\n", t.Name, t.ConversionError)
 		}
 	}
+	showIntegrity(w, s, time.Now())
 	showSplits(w, s, time.Now())
 	showIndexes(w, s)
 	showRetained(w, s)

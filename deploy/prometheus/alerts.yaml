@@ -52,6 +52,25 @@ groups:
         for: 5m
         annotations:
           summary: "the disk of {{ $labels.instance }} in {{ $labels.region }} has {{ $value | humanizePercentage }} free: writes that add data are rejected once two nodes are full"
+      - alert: RoundtableDiskSlow
+        expr: roundtable_disk_slow > 0
+        for: 2m
+        annotations:
+          summary: "the disk of {{ $labels.instance }} in {{ $labels.region }} is slow, so the node gives up its leaderships: see docs/data-integrity.md#slow-disks"
+      - alert: RoundtableDataDamaged
+        expr: time() - roundtable_integrity_found_timestamp_seconds < 86400
+        annotations:
+          summary: "{{ $labels.instance }} in {{ $labels.region }} has found a damaged file or a divergent peer: run roundtable status, and see docs/data-integrity.md#repair"
+      - alert: RoundtableRepairBlocked
+        expr: sum by (region, instance) (roundtable_integrity_findings{state="blocked"}) > 0
+        for: 5m
+        annotations:
+          summary: "{{ $labels.instance }} in {{ $labels.region }} cannot repair what it has found: run roundtable status against it for the remedy, and see docs/data-integrity.md#when-a-repair-is-blocked"
+      - alert: RoundtableIntegrityCheckOverdue
+        expr: roundtable_integrity_overdue > 0
+        for: 15m
+        annotations:
+          summary: "the {{ $labels.check }} of {{ $labels.instance }} in {{ $labels.region }} is overdue: run roundtable status for the reason, and see docs/data-integrity.md#checks"
       - alert: RoundtableClockWrong
         expr: abs(roundtable_clock_ahead_seconds) > 0.25
         for: 5m

@@ -42,6 +42,9 @@ type nodeFacts struct {
 	// certificate does; zero without one.
 	plain   int64
 	expires time.Time
+	// now is the region's time.
+	now       time.Time
+	integrity integrityFacts
 }
 
 // tableSize has also how many of the items are still to be taken into new indexes.
@@ -54,11 +57,12 @@ const usualPeers = 3
 func factsOf(clusters hosted.List) nodeFacts {
 	n := clusters[0].Node()
 	f := nodeFacts{ready: clusters.Ready() == nil, clock: n.Clock(), clusterVersion: n.Level(), tables: map[string]tableSize{}}
-	f.indexBytes = map[[2]string]int64{}
+	f.indexBytes, f.now = map[[2]string]int64{}, n.Now()
 	space, _ := n.Host().Space()
 	f.freeBytes, f.totalBytes = space.Free, space.Total
 	for _, member := range clusters.Nodes() {
 		f.addGroups(member)
+		f.integrity.add(member)
 	}
 	for name, t := range n.Catalog().State().Tables {
 		if at, err := clusters.Locate(t); err == nil {
@@ -171,7 +175,7 @@ var nodeGauges = []struct {
 // unregistered.
 func observeNode(meters metric.MeterProvider, read func() nodeFacts) (metric.Registration, error) {
 	meter := meters.Meter("github.com/roundtabledb/roundtable/node")
-	var errs [9]error
+	var errs [10]error
 	ahead, err := meter.Float64ObservableGauge("roundtable.clock.ahead", metric.WithUnit("s"),
 		metric.WithDescription("Offset of this machine's clock from the region's agreed time, which the node uses. Positive if the machine is ahead."))
 	errs[0] = err
@@ -196,7 +200,9 @@ func observeNode(meters metric.MeterProvider, read func() nodeFacts) (metric.Reg
 	wakeups, err := meter.Int64ObservableCounter("roundtable.partitions.wakeups", metric.WithUnit("{wakeup}"),
 		metric.WithDescription("Times that a hibernating Raft group led by this node has woken."))
 	errs[8] = err
-	all := []metric.Observable{wakeups, indexBytes, build, ahead, items, bytes, behind, expires}
+	integrity, all, err := newIntegrityMetrics(meter)
+	errs[9] = err
+	all = append(all, wakeups, indexBytes, build, ahead, items, bytes, behind, expires)
 	gauges := make([]metric.Int64ObservableGauge, len(nodeGauges))
 	for i, g := range nodeGauges {
 		gauges[i], err = meter.Int64ObservableGauge(g.name, metric.WithUnit(g.unit), metric.WithDescription(g.description))
@@ -210,6 +216,7 @@ func observeNode(meters metric.MeterProvider, read func() nodeFacts) (metric.Reg
 		f := read()
 		o.ObserveInt64(build, 1, metric.WithAttributes(attribute.String("version", f.version)))
 		o.ObserveInt64(wakeups, f.wakeups)
+		integrity.observe(o, f.integrity, f.now)
 		if f.clock.Known {
 			o.ObserveFloat64(ahead, f.clock.Off.Seconds())
 		}

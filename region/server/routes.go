@@ -117,6 +117,10 @@ func (s *Server) operatorRoutes(o Options) (routes []opsguard.Route) {
 		add(o.Restore != nil, pattern, "RestoreRegion", cluster, h)
 	}
 
+	verify := s.verifyData(o.Verify)
+	add(o.Verify != nil, "POST "+integrityPath, "VerifyData", cluster, verify)
+	add(o.Verify != nil, "POST "+integrityPath+"/{table}", "VerifyData", table, verify)
+
 	add(o.Conflicts != nil, "GET /conflicts/{table}", "ReadConflicts", replica, s.readConflicts(o))
 	add(o.HotKeys != nil, "GET /hot-keys/{table}", "ReadHotKeys", table, s.readHotKeys(o))
 	add(o.HotKeys != nil, "GET /advice/{table}", "GetAdvice", table, newAdvisor(o, s.inProcess))

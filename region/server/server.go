@@ -155,6 +155,8 @@ type Options struct {
 	// VerifyReplicas compares a table with other regions, and tells how far a run is that is
 	// named, as JSON. nil is refused.
 	VerifyReplicas func(ctx context.Context, table, run string) (repair.Verified, error)
+	// Verify runs the integrity checks for operators. nil disables the routes.
+	Verify VerifyFunc
 	// Jobs lists and cancels jobs for operators. nil disables the routes.
 	Jobs Jobs
 	// Routes are additional routes of the operations port.

@@ -78,6 +78,7 @@ routing:
 # load-splits: false turns off splits by load and by throttling.
 # partitioned-indexes: true is recommended: the GSIs of tables with more than eight partitions get
 # their own, and then lag as on AWS.
+# scrub-every and compare-peers-every are the intervals of the data integrity checks, or 0 for never.
 settings: {}
 
 # More environment variables: [{name: OTEL_EXPORTER_OTLP_ENDPOINT, value: "http://collector:4318"}]

@@ -1,0 +1,50 @@
+package hosted
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/roundtabledb/roundtable/cluster/node"
+)
+
+// Verify is node.Verify for all clusters or, unless table is empty, for that table and its
+// partitioned indexes. The clusters share disks, so they take turns. It fails only if the table
+// cannot be found. Whatever else goes wrong is listed as unchecked.
+func (l List) Verify(ctx context.Context, table string, progress func(node.Verification)) (sum node.Verification, _ error) {
+	var tableIDs []string
+	if table != "" {
+		at, err := l.LocateByName(ctx, table)
+		if err != nil {
+			return sum, err
+		}
+		tableIDs = []string{at.Table.ID}
+		for _, hidden := range at.Table.IndexTables {
+			tableIDs = append(tableIDs, hidden.ID)
+		}
+		l = slices.DeleteFunc(slices.Clone(l), func(c Cluster) bool { return c.Node() != at.Node })
+	}
+	for _, c := range l {
+		if c.Node() == nil {
+			sum.Unchecked = append(sum.Unchecked, fmt.Sprintf("cluster %s: this node's member is not running: %v", c.Name(), c.Ready()))
+			continue
+		}
+		result, err := c.Node().Verify(ctx, tableIDs, func(v node.Verification) { progress(addVerifications(sum, v)) })
+		sum = addVerifications(sum, result)
+		if err != nil {
+			sum.Unchecked = append(sum.Unchecked, fmt.Sprintf("cluster %s: %v", c.Name(), err))
+		} else if result.Nodes == 0 {
+			sum.Unchecked = append(sum.Unchecked, fmt.Sprintf("cluster %s: found no node to check", c.Name()))
+		}
+	}
+	return sum, nil
+}
+
+func addVerifications(a, b node.Verification) node.Verification {
+	return node.Verification{
+		Nodes: a.Nodes + b.Nodes, NodesScrubbed: a.NodesScrubbed + b.NodesScrubbed,
+		Groups: a.Groups + b.Groups, GroupsCompared: a.GroupsCompared + b.GroupsCompared,
+		Bytes: a.Bytes + b.Bytes, BytesScrubbed: a.BytesScrubbed + b.BytesScrubbed,
+		Findings: slices.Concat(a.Findings, b.Findings), Unchecked: slices.Concat(a.Unchecked, b.Unchecked),
+	}
+}

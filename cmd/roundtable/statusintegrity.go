@@ -1,0 +1,113 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/region/process"
+)
+
+// allNodes lists the nodes of a region, followed by those of its strong tables' clusters.
+func allNodes(s process.Status) []node.NodeStatus {
+	nodes := slices.Clone(s.Nodes)
+	for _, c := range s.StrongClusters {
+		nodes = append(nodes, c.Nodes...)
+	}
+	return nodes
+}
+
+// showIntegrity prints when each node last checked its data, and what needs attention.
+func showIntegrity(w io.Writer, s process.Status, now time.Time) {
+	fmt.Fprintln(w, "\nINTEGRITY\tLAST SCRUB\tLAST COMPARISON\tFINDINGS")
+	for _, n := range allNodes(s) {
+		if i := n.Integrity; i.Scrub == (node.CheckStatus{}) && i.Comparison == (node.CheckStatus{}) && len(i.Findings) == 0 {
+			fmt.Fprintf(w, "%s\tnot reported\tnot reported\tnot reported\n", n.ID)
+		} else {
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", n.ID, checkState(i.Scrub, now), checkState(i.Comparison, now), countFindings(i.Findings))
+		}
+	}
+	showIntegrityWarnings(w, s)
+}
+
+func showIntegrityWarnings(w io.Writer, s process.Status) {
+	for _, n := range allNodes(s) {
+		if n.Disk.Slow {
+			fmt.Fprintf(w, "Warning: node %s has a slow disk (latest fsync: %d ms), and leads only partitions that lack a quorum of healthy disks. Check or replace the disk.\n", n.ID, n.Disk.SyncMillis)
+		}
+		if why := n.Integrity.Scrub.Incomplete; why != "" {
+			fmt.Fprintf(w, "Warning: the last scrub of node %s was incomplete: %s\n", n.ID, oneLine(why))
+		}
+		if why := n.Integrity.Comparison.Incomplete; why != "" {
+			fmt.Fprintf(w, "Warning: the last comparison by node %s was incomplete: %s\n", n.ID, oneLine(why))
+		}
+		var repaired node.Finding
+		for _, f := range n.Integrity.Findings {
+			if f.State == node.Repaired {
+				repaired = f
+			} else {
+				fmt.Fprintln(w, "Warning:", describeFinding(f))
+			}
+		}
+		if repaired.State != "" {
+			fmt.Fprintf(w, "Latest repair, found at %s: %s\n", repaired.Time.UTC().Format(time.RFC3339), describeFinding(repaired))
+		}
+	}
+}
+
+func checkState(c node.CheckStatus, now time.Time) string {
+	state := "never"
+	if !c.Completed.IsZero() {
+		state = c.Completed.UTC().Format(time.RFC3339)
+	}
+	if c.Overdue(now) {
+		state += ", overdue"
+	}
+	if c.Running {
+		state += fmt.Sprintf(", running %d%%", min(99, 100*c.Done/max(c.Total, 1)))
+	} else if c.IntervalSeconds == 0 {
+		state += ", not scheduled"
+	}
+	return state
+}
+
+func countFindings(findings []node.Finding) string {
+	counts := map[string]int{}
+	for _, f := range findings {
+		counts[string(f.State)]++
+	}
+	var parts []string
+	for _, state := range []string{string(node.Blocked), string(node.Repairing), string(node.Repaired)} {
+		if counts[state] > 0 {
+			parts = append(parts, fmt.Sprintf("%d %s", counts[state], state))
+		}
+	}
+	return cmp.Or(strings.Join(parts, ", "), "none")
+}
+
+// describeFinding says what was found, where, and what becomes of it.
+func describeFinding(f node.Finding) string {
+	var text string
+	switch f.Kind {
+	case node.DamagedFile:
+		text = "damaged file " + f.File
+	case node.DivergentPeer:
+		text = fmt.Sprintf("divergent peer of partition %s", f.Group)
+	case node.NoMajority:
+		text = fmt.Sprintf("no majority among the peers of partition %s", f.Group)
+	default:
+		text = string(f.Kind)
+	}
+	if f.Node != "" {
+		text += " on node " + string(f.Node)
+	}
+	text += fmt.Sprintf(" (%s): %s", f.State, oneLine(f.Detail))
+	if f.Remedy != "" {
+		text += "\n  " + oneLine(f.Remedy)
+	}
+	return text
+}

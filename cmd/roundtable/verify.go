@@ -1,0 +1,258 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/server"
+)
+
+const (
+	// verifySilence is how long a node may go without reporting progress, or take to restart.
+	verifySilence = time.Minute
+	// verifyProgressEvery is how often progress is printed.
+	verifyProgressEvery = 2 * time.Second
+)
+
+func verifyCommand() *cobra.Command {
+	var endpoint, dir string
+	var asJSON bool
+	var encryption encryptionSettings
+	var trust *operations.Trust
+	cmd := &cobra.Command{
+		Use:   "verify [TABLE]",
+		Short: "Check the stored data for damage and for differences between peers",
+		Long: `Verifies the checksums of all files on the region's nodes, and compares the peers of each
+partition, strong tables included. With TABLE, it compares only the partitions of that table
+and of its partitioned indexes, and scrubs the nodes that hold them. The region keeps serving
+requests, and repairs what is found if it has a healthy majority. Interrupt the command to
+stop the checks.
+
+With --data-dir, it verifies the files of a stopped node instead, and changes nothing.
+
+The exit status is 0 only if everything was checked and nothing was found.`,
+		Example: `  roundtable verify
+  roundtable verify orders --endpoint http://10.0.1.5:8080 --json
+  sudo -u roundtable roundtable verify --data-dir /var/lib/roundtable`,
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			offline := cmd.Flags().Changed("data-dir")
+			switch {
+			case offline && (len(args) > 0 || cmd.Flags().Changed("endpoint")):
+				return errors.New("--data-dir checks all files of a stopped node: use it without TABLE and --endpoint")
+			case offline && dir == "", slices.Contains(args, ""):
+				return errors.New("TABLE and --data-dir must not be empty")
+			}
+			err := settle(cmd)
+			if err == nil && !offline && endpoint == "" {
+				endpoint, err = defaultPorts.Discover(cmd.Context(), operations.Unambiguous)
+			}
+			if err != nil {
+				return err
+			}
+			var result node.Verification
+			if offline {
+				result, err = verifyDir(cmd.Context(), dir, &encryption, cmd.ErrOrStderr())
+			} else {
+				result, err = verifyRegion(operations.WithTrust(cmd.Context(), *trust), endpoint, args, cmd.ErrOrStderr())
+			}
+			if err != nil {
+				return err
+			}
+			return showVerification(cmd.OutOrStdout(), result, asJSON)
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&endpoint, "endpoint", "", endpointUsage)
+	f.BoolVar(&asJSON, "json", false, "print the result as JSON")
+	f.StringVar(&dir, "data-dir", "", "data directory of a stopped node")
+	// A node's container sets the variable, and the command must still reach that node there.
+	f.Lookup("data-dir").Annotations = map[string][]string{commandLineAnnotation: {}}
+	encryption.flags(f)
+	trust = declareTrust(cmd)
+	return cmd
+}
+
+func verifyDir(ctx context.Context, dir string, encryption *encryptionSettings, progress io.Writer) (node.Verification, error) {
+	keys, err := encryption.keys(ctx)
+	if err != nil {
+		return node.Verification{}, err
+	}
+	v, show := node.Verification{Nodes: 1}, progressPrinter(progress)
+	v.Findings, err = node.VerifyDir(ctx, node.Config{Dir: dir, Keys: keys}, func(bytes int64) {
+		v.BytesScrubbed += bytes
+		show(v)
+	})
+	if err != nil {
+		v.Unchecked = []string{fmt.Sprintf("%s: %v", dir, err)}
+	} else {
+		v.Bytes, v.NodesScrubbed = v.BytesScrubbed, 1
+	}
+	return v, nil
+}
+
+// verifyRegion returns an error only if the checks could not begin.
+func verifyRegion(ctx context.Context, endpoint string, table []string, progress io.Writer) (node.Verification, error) {
+	before, err := ask(ctx, endpoint)
+	if err != nil {
+		return node.Verification{}, fmt.Errorf("%s: %w", endpoint, err)
+	}
+	path := "/verify"
+	if len(table) > 0 {
+		path += "/" + url.PathEscape(table[0])
+	}
+	last, err := followVerification(ctx, endpoint, path, progressPrinter(progress))
+	v, attempts := last.Verification, 1
+	refusal, refused := errors.AsType[*operations.Refusal](err)
+	switch {
+	case err == nil:
+	case ctx.Err() != nil:
+		v.Unchecked = append(v.Unchecked, "the rest: interrupted")
+		return v, nil
+	case refused && refusal.Code != http.StatusServiceUnavailable:
+		return v, explain(err)
+	case refused:
+		v.Unchecked = append(v.Unchecked, "everything: "+oneLine(refusal.Text))
+	default:
+		fmt.Fprintf(progress, "lost the connection to node %s; a node restarts if it finds damage in its own files, so waiting for its status\n", before.Node)
+		v.Unchecked = append(v.Unchecked, fmt.Sprintf("the rest: lost the connection to node %s: %v", before.Node, err))
+		attempts = 10
+	}
+	if len(v.Unchecked) > 0 {
+		for _, f := range awaitFindings(ctx, endpoint, before, attempts) {
+			if !containsFinding(v.Findings, f) {
+				v.Findings = append(v.Findings, f)
+			}
+		}
+	}
+	return v, nil
+}
+
+// followVerification returns the last report that the node has sent.
+func followVerification(ctx context.Context, endpoint, path string, show func(node.Verification)) (last server.VerifyProgress, _ error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	silence := time.AfterFunc(verifySilence, func() { cancel(fmt.Errorf("no progress report for %v", verifySilence)) })
+	defer silence.Stop()
+	body, err := operations.Stream(ctx, http.MethodPost, endpoint, path)
+	if err != nil {
+		return last, err
+	}
+	defer body.Close()
+	for lines := json.NewDecoder(body); !last.Done; silence.Reset(verifySilence) {
+		var next server.VerifyProgress
+		if err := lines.Decode(&next); err != nil {
+			return last, cmp.Or(context.Cause(ctx), err)
+		}
+		if last = next; !last.Done {
+			show(last.Verification)
+		}
+	}
+	return last, nil
+}
+
+// awaitFindings returns the findings in the status that are new or not repaired. It waits for a
+// node that restarts, and stops at the first new finding or after the given number of answers.
+func awaitFindings(ctx context.Context, endpoint string, before process.Status, attempts int) []node.Finding {
+	ctx, cancel := context.WithTimeout(ctx, verifySilence)
+	defer cancel()
+	known := findingsOf(before)
+	isNew := func(f node.Finding) bool { return !containsFinding(known, f) }
+	found := slices.Clone(known)
+	for ctx.Err() == nil {
+		if s, err := ask(ctx, endpoint); err == nil {
+			found = findingsOf(s)
+			if attempts--; attempts == 0 || slices.ContainsFunc(found, isNew) {
+				break
+			}
+		}
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+		}
+	}
+	return slices.DeleteFunc(found, func(f node.Finding) bool { return f.State == node.Repaired && !isNew(f) })
+}
+
+func findingsOf(s process.Status) (all []node.Finding) {
+	for _, n := range allNodes(s) {
+		all = append(all, n.Integrity.Findings...)
+	}
+	return all
+}
+
+// containsFinding ignores what changes during a repair.
+func containsFinding(list []node.Finding, f node.Finding) bool {
+	return slices.ContainsFunc(list, func(o node.Finding) bool {
+		return o.Time.Equal(f.Time) && o.Kind == f.Kind && o.Node == f.Node && o.File == f.File && o.Group == f.Group
+	})
+}
+
+func progressPrinter(w io.Writer) func(node.Verification) {
+	var printed time.Time
+	return func(v node.Verification) {
+		if time.Since(printed) >= verifyProgressEvery {
+			printed = time.Now()
+			fmt.Fprintln(w, "in progress:", verified(v))
+		}
+	}
+}
+
+func verified(v node.Verification) string {
+	text := fmt.Sprintf("scrubbed %d of %d nodes (%.1f", v.NodesScrubbed, v.Nodes, float64(v.BytesScrubbed)/(1<<20))
+	if v.Bytes > v.BytesScrubbed && v.NodesScrubbed < v.Nodes {
+		text += fmt.Sprintf(" of about %.1f", float64(v.Bytes)/(1<<20))
+	}
+	if text += " MiB)"; v.Groups > 0 {
+		text += fmt.Sprintf(", compared %d of %d partitions", v.GroupsCompared, v.Groups)
+	}
+	return text
+}
+
+// showVerification prints the result, and returns an error unless everything was checked and is intact.
+func showVerification(out io.Writer, v node.Verification, asJSON bool) error {
+	complete := len(v.Unchecked) == 0 && v.NodesScrubbed >= v.Nodes && v.GroupsCompared >= v.Groups
+	var verdict error
+	switch {
+	case len(v.Findings) > 0 && !complete:
+		verdict = errors.New("found damage or divergence, and could not check everything: follow the repair with roundtable status, then verify again")
+	case len(v.Findings) > 0:
+		verdict = errors.New("found damage or divergence")
+	case !complete:
+		verdict = errors.New("could not check everything")
+	}
+	if asJSON {
+		enc := json.NewEncoder(out)
+		enc.SetIndent("", "  ")
+		return errors.Join(verdict, enc.Encode(struct {
+			OK       bool `json:"ok"`
+			Complete bool `json:"complete"`
+			node.Verification
+		}{verdict == nil, complete, v}))
+	}
+	text := verified(v)
+	if verdict == nil {
+		text += ": no findings"
+	}
+	for _, f := range v.Findings {
+		text += "\nFinding: " + describeFinding(f)
+	}
+	for _, what := range v.Unchecked {
+		text += "\nNot checked: " + oneLine(what)
+	}
+	_, err := fmt.Fprintln(out, text)
+	return errors.Join(verdict, err)
+}

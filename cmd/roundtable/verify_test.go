@@ -1,0 +1,123 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/hosted"
+	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/server"
+)
+
+var (
+	foundAt     = time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)
+	oldFinding  = node.Finding{Time: foundAt, Kind: node.DivergentPeer, State: node.Repaired, Node: "b", Group: 7, Detail: "outvoted"}
+	lastCopyBad = node.Finding{Time: foundAt, Kind: node.DamagedFile, State: node.Blocked, Node: "a", File: "1.sst", Detail: "bad checksum", Remedy: "restore a backup"}
+)
+
+func runVerify(t *testing.T, args ...string) (string, error) {
+	var out strings.Builder
+	cmd := verifyCommand()
+	cmd.SilenceUsage = true
+	cmd.SetArgs(args)
+	cmd.SetOut(&out)
+	cmd.SetErr(io.Discard)
+	err := cmd.ExecuteContext(t.Context())
+	return out.String(), err
+}
+
+func TestVerifyReportsEveryOutcome(t *testing.T) {
+	t.Setenv("ROUNDTABLE_DATA_DIR", "/data") // as in a node's container
+	const counts = "scrubbed 3 of 3 nodes (0.0 MiB), compared 4 of 4 partitions"
+	const damage = "\nFinding: damaged file 1.sst on node a (blocked): bad checksum\n  restore a backup\n"
+	for name, c := range map[string]struct {
+		edit        func(*server.VerifyProgress)
+		refusal     int
+		restarts    bool
+		flag        string
+		output, err string
+	}{
+		"intact":    {output: counts + ": no findings\n"},
+		"json":      {flag: "--json", output: "{\n  \"ok\": true,\n  \"complete\": true,\n  \"nodes\": 3,"},
+		"finding":   {edit: func(p *server.VerifyProgress) { p.Findings = []node.Finding{lastCopyBad} }, output: counts + damage, err: "found damage"},
+		"unchecked": {edit: func(p *server.VerifyProgress) { p.Unchecked = []string{"node c"} }, output: counts + "\nNot checked: node c\n", err: "could not check"},
+		"short":     {edit: func(p *server.VerifyProgress) { p.GroupsCompared-- }, flag: "--json", output: "{\n  \"ok\": false,\n  \"complete\": false", err: "could not check"},
+		"restart":   {restarts: true, output: counts + damage + "Not checked: the rest: lost the connection to node a", err: "found damage"},
+		"waiting":   {restarts: true, refusal: http.StatusServiceUnavailable, output: "scrubbed 0 of 0 nodes (0.0 MiB)" + damage + "Not checked: everything: no", err: "found damage"},
+		"refused":   {refusal: http.StatusBadRequest, err: "no"},
+		"both":      {flag: "--data-dir=/data", err: "--data-dir checks all files"},
+	} {
+		var called atomic.Bool
+		mux := http.NewServeMux()
+		mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) {
+			findings := []node.Finding{oldFinding}
+			if c.restarts && called.Load() {
+				findings = append(findings, lastCopyBad)
+			}
+			_ = json.NewEncoder(w).Encode(process.Status{Region: "eu", Node: "a", Nodes: []node.NodeStatus{{Integrity: node.IntegrityStatus{Findings: findings}}}})
+		})
+		mux.HandleFunc("POST /verify/orders", func(w http.ResponseWriter, _ *http.Request) {
+			if called.Store(true); c.refusal != 0 {
+				http.Error(w, "no", c.refusal)
+				return
+			}
+			p := server.VerifyProgress{Verification: node.Verification{Nodes: 3, NodesScrubbed: 3, Groups: 4, GroupsCompared: 4}, Done: !c.restarts}
+			if c.edit != nil {
+				c.edit(&p)
+			}
+			_ = json.NewEncoder(w).Encode(p)
+		})
+		port := httptest.NewServer(mux)
+		out, err := runVerify(t, strings.Fields("orders --endpoint "+port.URL+" "+c.flag)...)
+		port.Close()
+		if !strings.HasPrefix(out, c.output) || (err == nil) != (c.err == "") || !strings.HasPrefix(fmt.Sprint(err), c.err) {
+			t.Errorf("%s: printed %q with error %v; want %q and %q", name, out, err, c.output, c.err)
+		}
+	}
+}
+
+func TestStatusShowsIntegrity(t *testing.T) {
+	s := process.Status{
+		Nodes: []node.NodeStatus{
+			{ID: "a", Reachable: true, Integrity: node.IntegrityStatus{Findings: []node.Finding{oldFinding, lastCopyBad}}},
+			{ID: "b", Reachable: true, Disk: node.DiskStatus{Slow: true, SyncMillis: 1200}},
+		},
+		StrongClusters: []hosted.Status{{Nodes: []node.NodeStatus{{ID: "a@eu", Integrity: node.IntegrityStatus{
+			Scrub:      node.CheckStatus{IntervalSeconds: 60, Running: true, Done: 1, Total: 4},
+			Comparison: node.CheckStatus{IntervalSeconds: 60, Completed: foundAt, Due: time.Unix(1, 0), Incomplete: "g7 has no leader"},
+		}}}}},
+	}
+	const blocked = "Warning: damaged file 1.sst on node a (blocked): bad checksum\n restore a backup\n"
+	for waiting, lines := range map[string][]string{
+		"for a quorum": {blocked},
+		"": {
+			blocked,
+			"\na never, not scheduled never, not scheduled 1 blocked, 1 repaired\n",
+			"\nb not reported not reported not reported\n",
+			"\na@eu never, running 25% 2026-01-02T03:00:00Z, overdue none\n",
+			"up, slow disk", "node b has a slow disk (latest fsync: 1200 ms)",
+			"comparison by node a@eu was incomplete: g7 has no leader",
+			"Latest repair, found at 2026-01-02T03:00:00Z: divergent peer of partition g7 on node b",
+		},
+	} {
+		var out strings.Builder
+		s.Waiting = waiting
+		if err := show(&out, s); err != nil {
+			t.Fatal(err)
+		}
+		for _, want := range lines {
+			if !strings.Contains(regexp.MustCompile(` +`).ReplaceAllString(out.String(), " "), want) {
+				t.Errorf("%q is missing from:\n%s", want, &out)
+			}
+		}
+	}
+}
