@@ -58,7 +58,7 @@ func (f *fsm) apply(logs []*raft.Log) ([][]command.Result, error) {
 		g.fail(err)
 		return nil, err
 	}
-	return f.applyLocked(logs)
+	return f.applyPinned(logs)
 }
 
 // checkContiguous returns an error if applying logs would skip an entry for the state machine.

@@ -185,6 +185,10 @@ type Group struct {
 	pipelining atomic.Bool
 
 	hibernation hibernation
+
+	pin      atomic.Pointer[Pin]
+	padTo    atomic.Uint64
+	withheld atomic.Bool
 }
 
 // leadership is what the proposer has found out about this peer's role.

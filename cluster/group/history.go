@@ -45,6 +45,9 @@ var errOvertaken = errors.New("the rest of the log was applied without raft")
 // group has another history, before its state is read: raft must have no more of it, until
 // the group is started anew on another state.
 func (g *Group) ApplyRest() error {
+	if g.Withheld() {
+		return fmt.Errorf("group %v: the state of this peer is wrong", g.opts.ID)
+	}
 	g.applying.Lock()
 	defer g.applying.Unlock()
 	g.overtaken = true

@@ -111,7 +111,7 @@ func (g *Group) propose() {
 		case leads && p.term == 0 && p.knowsTime():
 			p.inaugurate(term)
 			continue
-		case leads && p.step():
+		case leads && (p.step() || p.pad()):
 			continue
 		}
 		select {

@@ -30,6 +30,51 @@ func Hash(e *engine.Engine, ks layout.Keyspace, group uint64) (index, sum uint64
 	return m.AppliedIndex, h.sum(), nil
 }
 
+// pauseBytes is about how much Snapshot.Hash reads between two pauses. A key counts as keyCost more
+// than its length.
+const (
+	pauseBytes = 256 << 10
+	keyCost    = 256
+)
+
+// Hash returns a hash of the snapshot. Each key and value goes through normalize, which passes what
+// should count to add. pause is called every millisecond or so, and ends the hash with its error.
+func (s *Snapshot) Hash(normalize func(key, value []byte, add func(key, value []byte)), pause func() error) (uint64, error) {
+	h := newContentHash()
+	add := h.add
+	add([]byte{layout.Metadata}, s.meta.Append(nil))
+	read := 0
+	// Unlike layout.Visit, this also pauses among the keys of other groups in the keyspace.
+	hashSection := func(section byte) error {
+		lo, hi := layout.SectionRange(s.ks, section, &s.meta)
+		it := s.view.Iterate(lo, hi, false)
+		defer it.Close()
+		for it.Next() {
+			if s.meta.Owns(it.Key()) {
+				value, err := it.Value()
+				if err != nil {
+					return err
+				}
+				normalize(it.Key()[layout.KeyspaceSize:], value, add)
+				read += len(value)
+			}
+			if read += len(it.Key()) + keyCost; read >= pauseBytes {
+				read = 0
+				if err := pause(); err != nil {
+					return err
+				}
+			}
+		}
+		return it.Err()
+	}
+	for _, section := range layout.ReplicatedSections() {
+		if err := hashSection(section); err != nil {
+			return 0, err
+		}
+	}
+	return h.sum(), nil
+}
+
 // contentHash hashes a list of pairs. Length prefixes make the input unambiguous.
 type contentHash struct {
 	digest  *xxhash.Digest
