@@ -228,6 +228,28 @@ func (c *Catalog) Forget() {
 	c.mu.changed = make(chan struct{})
 }
 
+// Reload replaces the state by a complete copy from another node. Unlike Forget, it never leaves the
+// catalog empty or older than it was.
+func (c *Catalog) Reload(ctx context.Context) error {
+	delta, err := c.source.Watch(ctx, 0)
+	if err != nil {
+		return err
+	}
+	next, err := delta.State()
+	if err != nil {
+		return err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if next.Revision < c.State().Revision {
+		return storage.Errorf(storage.Unavailable, "catalog: the other node has an older revision")
+	}
+	c.state.Store(next)
+	close(c.mu.changed)
+	c.mu.changed = make(chan struct{})
+	return nil
+}
+
 // WatchLocal answers a Watch of another node: it waits until this node holds a
 // revision after the one given, or for a few seconds.
 func (c *Catalog) WatchLocal(ctx context.Context, after uint64) (Delta, error) {

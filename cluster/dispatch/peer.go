@@ -10,9 +10,12 @@ import (
 // host's lookup. UsePeers must be called before the node serves or calls.
 func (d *Dispatcher) UsePeers(find func(cluster.GroupID) (*group.Group, bool)) { d.find = find }
 
-func (d *Dispatcher) peer(id cluster.GroupID) (*group.Group, bool) {
+// peer returns the local peer of a group, unless its state is known to be wrong.
+func (d *Dispatcher) peer(id cluster.GroupID) (g *group.Group, ok bool) {
 	if d.find == nil {
-		return d.host.Group(id)
+		g, ok = d.host.Group(id)
+	} else {
+		g, ok = d.find(id)
 	}
-	return d.find(id)
+	return g, ok && !g.Withheld()
 }

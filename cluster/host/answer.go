@@ -222,7 +222,11 @@ func (h *Host) serveStatus(_ cluster.NodeID, id cluster.GroupID, question []byte
 	}
 	answer := binary.AppendUvarint(nil, g.Peer().Replica+1)
 	answer = binary.AppendUvarint(answer, g.Term())
-	answer = binary.AppendUvarint(answer, g.LastIndex())
+	last := g.LastIndex()
+	if g.Withheld() {
+		last = 0 // so that no leader tries to hand over to it
+	}
+	answer = binary.AppendUvarint(answer, last)
 	answer = binary.AppendUvarint(answer, g.Machine().Meta().AppliedIndex)
 	if len(question) > 0 {
 		answer = h.appendReport(answer, g)

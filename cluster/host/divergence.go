@@ -27,6 +27,9 @@ var errDiverged = storage.Errorf(storage.Unavailable, "host: the peer has diverg
 
 // markDiverged records that a leader tried to overwrite entries that the local peer has committed.
 func (h *Host) markDiverged(id cluster.GroupID, index uint64) {
+	if g, ok := h.Group(id); ok && g.Withheld() {
+		return // its state is wrong, and must not be merged into the group
+	}
 	p := h.guards.of(id)
 	if p == nil || !p.stage.CompareAndSwap(notDiverged, diverged) {
 		return

@@ -159,7 +159,7 @@ func (hb *hibernator) candidate(g *group.Group) *idleGroup {
 // mayHibernate reports whether a peer has passed its rollback check and agrees with its group.
 func (h *Host) mayHibernate(g *group.Group) bool {
 	guard := h.guards.of(g.ID())
-	return guard != nil && guard.state.Load().verified && !h.Contradicted(g.ID())
+	return guard != nil && guard.state.Load().verified && !h.Contradicted(g.ID()) && !g.Withheld()
 }
 
 // advance pauses or wakes a leader as its followers' responses require. It reports false if the

@@ -91,6 +91,9 @@ func (h *Host) snapshotSender(id cluster.GroupID) transport.SnapshotSender {
 		if !ok {
 			return nil, errClosed
 		}
+		if g.Withheld() {
+			return nil, errOutvoted
+		}
 		snapshot, release, ok := g.TakeSnapshot(req.LastLogIndex)
 		if !ok {
 			return nil, storage.Errorf(storage.Internal, "host: group %v: no snapshot is open at index %d", id, req.LastLogIndex)
@@ -195,6 +198,9 @@ type hardLog interface {
 
 // judge decides whether a snapshot is needed by a peer.
 func (h *Host) judge(o offer, snapshot machine.Meta, g *group.Group, log hardLog) (needed bool, answer []byte, err error) {
+	if g.Withheld() {
+		return h.judgeAsOutvoted(o, snapshot, g.Machine().Meta(), log)
+	}
 	stage := notDiverged
 	if p := h.guards.of(o.group); p != nil {
 		stage = p.stage.Load()

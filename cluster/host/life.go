@@ -176,11 +176,19 @@ func (h *Host) start(p prepared) error {
 	probation := h.guards.of(p.id)
 	probation.facade.Store(facade)
 	var started atomic.Pointer[group.Group]
+	outvoted := isOutvoted(p.log)
+	if outvoted {
+		p.partition.Close()
+		probation.eager.Store(false)
+	}
 	refuses := func(request any, own bool) error {
 		if err := h.refuseIfSlow(request, p.self); err != nil {
 			return err
 		}
 		err := probation.refuses(request, own)
+		if outvoted && err == nil {
+			return probation.rejectAsOutvoted(request, own)
+		}
 		if req, ok := request.(*raft.AppendEntriesRequest); ok && err == nil && started.Load() != nil {
 			err = started.Load().AdmitAppend(req)
 		}
@@ -228,6 +236,9 @@ func (h *Host) start(p prepared) error {
 	if err != nil {
 		p.partition.Close()
 		return errors.Join(fmt.Errorf("host: start: %w", err), facade.Close())
+	}
+	if outvoted {
+		g.Withhold()
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -25,7 +25,7 @@ func (h *Host) replace(o offer, g *group.Group, log *raftlog.GroupLog, installer
 	}
 	needed, answer, err := h.judge(o, installer.Meta(), g, log)
 	surrendered := h.Contradicted(o.group) && needed
-	if surrendered {
+	if surrendered || g.Withheld() {
 		installer.Instead()
 	}
 	if err == nil && needed {
@@ -91,12 +91,20 @@ func (h *Host) settle(p prepared) error {
 	if err := h.checkpoints.now(context.Background()); err != nil {
 		return err
 	}
-	applied := p.partition.Meta().AppliedIndex
-	if err := p.log.Reset(applied + 1); err != nil {
+	// An outvoted peer may have acknowledged entries beyond its snapshot.
+	state, outvoted := p.partition.Meta(), isOutvoted(p.log)
+	keep, err := continues(p.log, state)
+	if err == nil && !(outvoted && keep) {
+		err = p.log.Reset(state.AppliedIndex + 1)
+	}
+	if err != nil {
 		return fmt.Errorf("group %v: reset the log of peer %v: %w", p.id, p.self, err)
 	}
 	if err := h.registry.Settled(uint64(p.id)); err != nil {
 		return fmt.Errorf("group %v: finish the snapshot installation of peer %v: %w", p.id, p.self, err)
 	}
-	return h.checkpoints.now(context.Background())
+	if err := h.checkpoints.now(context.Background()); err != nil || !outvoted {
+		return err
+	}
+	return p.log.SetUint64(keyOutvoted, 0)
 }

@@ -49,6 +49,8 @@ type rollbackGuard struct {
 	reached atomic.Uint64
 	// stage tracks divergence from the group. See divergence.go.
 	stage atomic.Uint32
+	// noRebuild makes an outvoted peer refuse snapshots. See outvoted.go.
+	noRebuild atomic.Bool
 	// candidate is the latest unknown peer that asked for a vote (see admitCandidate), or the
 	// latest leader that was refused (see noteLeader).
 	candidate atomic.Pointer[cluster.PeerID]

@@ -41,7 +41,7 @@ func NewClient(o ClientOptions) *Client {
 // Local is the state of this node's catalog peer, or nil.
 func (cl *Client) Local() *machine.Partition {
 	g, ok := cl.opts.Host.Group(cluster.CatalogGroup)
-	if !ok {
+	if !ok || g.Withheld() {
 		return nil
 	}
 	return g.Machine()

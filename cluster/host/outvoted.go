@@ -1,0 +1,110 @@
+package host
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/raftlog"
+	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/machine"
+)
+
+// An outvoted peer has a state that differs from that of a majority at the same index. Its log and
+// votes are sound, so it keeps them and goes on voting for others. But its partition is closed, it
+// never campaigns, and it answers entries as if its log were empty, so the leader sends a snapshot.
+// A mark in the hard state keeps it so across restarts, until the snapshot is durable.
+
+var keyOutvoted = []byte("Outvoted")
+
+var errOutvoted = storage.Errorf(storage.Unavailable, "host: the peer's state differs from its group's and has not been rebuilt yet")
+
+// Outvote takes a running peer out of service until the leader's snapshot has replaced its state.
+// Without rebuild, it accepts no snapshot before the node restarts.
+func (h *Host) Outvote(ctx context.Context, g *group.Group, rebuild bool) error {
+	id := g.ID()
+	leave, err := h.enter(id)
+	if err != nil {
+		return err
+	}
+	defer leave()
+	log, hasLog := h.opts.Log.Lookup(id)
+	if now, ok := h.Group(id); !ok || now != g || !hasLog || h.Contradicted(id) {
+		return storage.Errorf(storage.Unavailable, "host: the peer of group %v has changed since it was compared", id)
+	}
+	g.Withhold()
+	h.guards.of(id).noRebuild.Store(!rebuild)
+	if err := log.SetUint64(keyOutvoted, 1); err != nil {
+		err = fmt.Errorf("host: group %v: mark the peer as outvoted: %w", id, err)
+		h.opts.Fatal(err) // the log has failed
+		return err
+	}
+	if g.IsLeader() {
+		_ = g.TransferLeadership(ctx) // otherwise the others hold an election
+	}
+	h.remove(id)
+	return errors.Join(g.Close(), h.restart(id, g))
+}
+
+func isOutvoted(log hardLog) bool {
+	mark, _ := log.GetUint64(keyOutvoted) // 0 if there is none
+	return mark != 0
+}
+
+// rejectAsOutvoted returns why an outvoted peer takes no part in a Raft request, or nil.
+func (p *rollbackGuard) rejectAsOutvoted(request any, own bool) error {
+	switch r := request.(type) {
+	case *raft.AppendEntriesRequest:
+		if transport.IsHeartbeat(r) {
+			return nil
+		}
+		if !p.noRebuild.Load() {
+			return transport.ErrStartOver
+		}
+	case *raft.RequestVoteRequest, *raft.RequestPreVoteRequest:
+		if !own {
+			return nil
+		}
+	}
+	return errOutvoted
+}
+
+// judgeAsOutvoted is judge for an outvoted peer. It takes any snapshot that leaves no gap before the
+// entries that it has acknowledged.
+func (h *Host) judgeAsOutvoted(o offer, snapshot, own machine.Meta, log hardLog) (needed bool, answer []byte, err error) {
+	if p := h.guards.of(o.group); p == nil || p.noRebuild.Load() {
+		return false, nil, errOutvoted
+	}
+	first, err := log.FirstIndex()
+	if err != nil {
+		return false, nil, err
+	}
+	if snapshot.AppliedIndex < own.AppliedIndex && (first == 0 || first > snapshot.AppliedIndex+1) {
+		return false, nil, storage.Errorf(storage.Unavailable, "host: the snapshot ends before the log of the outvoted peer begins")
+	}
+	return judge(o, snapshot, own, log, true)
+}
+
+// continues reports whether a log has the entries that follow a state.
+func continues(log hardLog, state machine.Meta) (bool, error) {
+	first, err := log.FirstIndex()
+	if err != nil || first == state.AppliedIndex+1 {
+		return err == nil, err
+	}
+	term, known, err := termAt(state.AppliedIndex, machine.Meta{}, log)
+	return known && term == state.AppliedTerm, err
+}
+
+// reinstate returns an outvoted peer to service as it is, because it is the last copy of its group.
+func (h *Host) reinstate(id cluster.GroupID, log *raftlog.GroupLog) error {
+	if !isOutvoted(log) {
+		return nil
+	}
+	h.opts.Logger.Warn("recovering a group from a peer whose state differed from the other peers'; it may lack writes", "group", id)
+	return log.SetUint64(keyOutvoted, 0)
+}
