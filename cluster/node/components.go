@@ -8,6 +8,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/internal/catalogrpc"
 	"github.com/roundtabledb/roundtable/cluster/internal/discovery"
 	"github.com/roundtabledb/roundtable/cluster/internal/handshake"
+	"github.com/roundtabledb/roundtable/cluster/internal/integrity"
 	"github.com/roundtabledb/roundtable/cluster/internal/jobs"
 	"github.com/roundtabledb/roundtable/cluster/internal/load"
 	"github.com/roundtabledb/roundtable/cluster/internal/readiness"
@@ -46,6 +47,7 @@ type components struct {
 	autoSplit      *autosplit.Controller
 	jobs           *jobs.Runner
 	splitter       *splitter.Splitter
+	checker        *integrity.Checker
 }
 
 // lateSource breaks a cycle: the catalog must exist before the groups open, and its source needs

@@ -1,11 +1,14 @@
 package node
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/internal/integrity"
 	"github.com/roundtabledb/roundtable/cluster/internal/status"
+	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/storage"
 )
 
 type (
@@ -15,6 +18,8 @@ type (
 	CheckStatus = status.Check
 	// Finding is a damaged file, or a difference between the peers of a group.
 	Finding = status.Finding
+	// Verification is the progress or the result of Node.Verify.
+	Verification = integrity.Verification
 )
 
 // The kinds of findings and the states of their repairs.
@@ -28,36 +33,60 @@ const (
 	Blocked   = status.Blocked
 )
 
+const (
+	defaultScrubEvery        = 7 * 24 * time.Hour
+	defaultComparePeersEvery = 24 * time.Hour
+)
+
 // IntegrityConfig schedules the background checks. 0 means the default, and less than 0 never.
 type IntegrityConfig struct {
 	ScrubEvery, ComparePeersEvery time.Duration
 }
 
-// Verification is the progress or the result of Node.Verify.
-type Verification struct {
-	// Nodes have to be scrubbed, and Groups compared.
-	Nodes          int `json:"nodes"`
-	NodesScrubbed  int `json:"nodesScrubbed"`
-	Groups         int `json:"groups"`
-	GroupsCompared int `json:"groupsCompared"`
-	// BytesScrubbed of about Bytes have been read on all nodes.
-	Bytes         int64     `json:"bytes"`
-	BytesScrubbed int64     `json:"bytesScrubbed"`
-	Findings      []Finding `json:"findings,omitempty"`
-	// Unchecked names each node or group that could not be checked, and why.
-	Unchecked []string `json:"unchecked,omitempty"`
-}
-
 // Verify scrubs the nodes of this node's cluster and compares the peers of its groups, now. With
 // tableIDs it covers only the groups of those tables and the nodes that hold them. progress is
-// called about once a second, on the caller's goroutine.
+// called about once a second, on the caller's goroutine. The findings are those of this call and all
+// earlier ones that are not repaired. If ctx ends, Verify returns the result so far and an error.
 func (n *Node) Verify(ctx context.Context, tableIDs []string, progress func(Verification)) (Verification, error) {
-	return Verification{}, errors.ErrUnsupported
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(n.ctx, func() { cancel(storage.Errorf(storage.Unavailable, "node %s is stopping", n.config.ID)) })()
+	return n.checker.Verify(ctx, tableIDs, progress)
 }
 
 // Integrity returns what this node's checks have found.
-func (n *Node) Integrity() IntegrityStatus { return IntegrityStatus{Findings: n.damageFindings()} }
+func (n *Node) Integrity() IntegrityStatus { return n.checker.Status() }
 
-func (n *Node) wireIntegrity() {}
+func (n *Node) wireIntegrity() {
+	dir := n.config.Dir
+	if n.config.InMemory {
+		dir = ""
+	}
+	n.checker = integrity.New(integrity.Options{
+		ID:           n.config.ID,
+		Dir:          dir,
+		ScrubEvery:   max(0, cmp.Or(n.config.Integrity.ScrubEvery, defaultScrubEvery)),
+		CompareEvery: max(0, cmp.Or(n.config.Integrity.ComparePeersEvery, defaultComparePeersEvery)),
+		Catalog:      n.catalog,
+		Host:         n.host,
+		Transport:    n.transport,
+		Peer:         n.Peer,
+		Scrub:        n.scrub,
+		ScrubBytes:   n.scrubBytes,
+		Damage:       n.damageFindings,
+		Now:          n.bestTime,
+		Go:           n.task,
+		Logger:       n.logger,
+	})
+	n.transport.Handle(transport.Integrity, n.checker.Serve)
+}
 
-func (n *Node) runIntegrity(context.Context) {}
+// bestTime is the region's time or, while that is unknown, the node's.
+func (n *Node) bestTime() time.Time {
+	if now, err := n.stamp(); err == nil {
+		return now.Round(0)
+	}
+	return n.config.Now().Round(0)
+}
+
+func (n *Node) runIntegrity(ctx context.Context) { n.checker.Run(ctx) }

@@ -99,6 +99,8 @@ const (
 	Load Method = 56
 	// IdleHeartbeat stands in for the heartbeats of hibernating groups.
 	IdleHeartbeat Method = 58
+	// Integrity carries the requests of the scrub and of the comparison of peers.
+	Integrity Method = 59
 	// Events reads what a partition tells in streams.
 	Events Method = 32
 	// GetAll reads items as they were at one moment.

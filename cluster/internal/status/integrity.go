@@ -10,7 +10,7 @@ import (
 type Integrity struct {
 	// Scrub verifies the checksums of the node's files.
 	Scrub Check `json:"scrub,omitzero"`
-	// Comparison compares the peers of the groups that the node leads.
+	// Comparison compares the peers of the groups that have a peer on the node.
 	Comparison Check `json:"comparison,omitzero"`
 	// Findings are the most recent ones, oldest first. They survive a restart.
 	Findings []Finding `json:"findings,omitempty"`

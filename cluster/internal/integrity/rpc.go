@@ -1,0 +1,207 @@
+package integrity
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/absence"
+	"github.com/roundtabledb/roundtable/cluster/internal/status"
+	"github.com/roundtabledb/roundtable/cluster/internal/wait"
+	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/storage"
+)
+
+// The operations of transport.Integrity. Requests and responses are JSON.
+const (
+	// opScrub and opCompare queue a check and return its ID. With that ID, they poll it.
+	opScrub   = "scrub"
+	opCompare = "compare"
+	// opHash starts a peer's hash, opPollHash polls it, and opConclude ends it with an outcome, if any.
+	opHash     = "hash"
+	opPollHash = "poll-hash"
+	opConclude = "conclude"
+	// opFindings lists the node's findings.
+	opFindings = "findings"
+	// opReloadCatalog replaces the node's cached catalog.
+	opReloadCatalog = "reload-catalog"
+)
+
+const (
+	// pollFor is how long a poll waits for its result before it reports progress.
+	pollFor = time.Second
+	// A poll is sent up to pollAttempts times, so that a lost connection does not end a long check.
+	pollAttempts = 3
+	callTimeout  = 5 * time.Second
+)
+
+type request struct {
+	Op      string `json:"op"`
+	ID      uint64 `json:"id,omitempty"`
+	Replica uint64 `json:"replica,omitempty"`
+	Index   uint64 `json:"index,omitempty"`
+	// Scheduled lets a comparison that has already begun answer the request.
+	Scheduled bool `json:"scheduled,omitempty"`
+	// AllVoters skips the comparison if a voter cannot take part.
+	AllVoters bool     `json:"allVoters,omitempty"`
+	Outcome   *outcome `json:"outcome,omitempty"`
+}
+
+type response struct {
+	ID uint64 `json:"id,omitempty"`
+	// Failure is why the node cannot do what was asked.
+	Failure string `json:"failure,omitempty"`
+	// Busy and Passed ask the leader to start the comparison again: later, or at a higher index.
+	Busy   bool    `json:"busy,omitempty"`
+	Passed bool    `json:"passed,omitempty"`
+	Digest *digest `json:"digest,omitempty"`
+	// Read of about Total bytes have been scrubbed.
+	Read     int64            `json:"read,omitempty"`
+	Total    int64            `json:"total,omitempty"`
+	Outcome  *outcome         `json:"outcome,omitempty"`
+	Findings []status.Finding `json:"findings,omitempty"`
+}
+
+// outcome is the result of a scrub or a comparison.
+type outcome struct {
+	Findings []status.Finding `json:"findings,omitempty"`
+	// Incomplete is why not everything was checked.
+	Incomplete string `json:"incomplete,omitempty"`
+	// NotLeader says that no leader took the request.
+	NotLeader bool `json:"notLeader,omitempty"`
+	// Hashed says that at least two peers were compared. Majority lists the nodes of those that agree,
+	// if they are a majority of the voters.
+	Hashed   bool             `json:"hashed,omitempty"`
+	Majority []cluster.NodeID `json:"majority,omitempty"`
+	// Retired says that the group has split, so its children have the items.
+	Retired bool `json:"retired,omitempty"`
+}
+
+var (
+	errOldRelease  = errors.New("it runs a release without integrity checks")
+	errUnreachable = errors.New("it is unreachable")
+	errStarting    = errors.New("it is still starting")
+	errForgotten   = errors.New("it has restarted or abandoned the check")
+)
+
+// Serve answers transport.Integrity.
+func (c *Checker) Serve(from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
+	var req request
+	if err := json.Unmarshal(body, &req); err != nil {
+		reply(nil, storage.Errorf(storage.Corrupt, "integrity: malformed request: %w", err))
+		return
+	}
+	c.opts.Go(func(ctx context.Context) {
+		resp, err := c.handle(ctx, from, id, req)
+		if err != nil {
+			resp = response{Failure: err.Error()}
+		}
+		reply(json.Marshal(resp))
+	})
+}
+
+func (c *Checker) handle(ctx context.Context, from cluster.NodeID, id cluster.GroupID, req request) (response, error) {
+	if (req.Op == opScrub || req.Op == opCompare) && !c.running() {
+		return response{}, errStarting
+	}
+	switch req.Op {
+	case opScrub:
+		resp, err := c.scrubs.poll(ctx, 0, req)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		resp.Read, resp.Total = c.scrub.Done, c.scrub.Total
+		return resp, err
+	case opCompare:
+		if _, leads := c.led(id); !leads && req.ID == 0 {
+			return response{Outcome: &outcome{NotLeader: true}}, nil
+		}
+		return c.comparisons.poll(ctx, id, req)
+	case opHash:
+		return c.startHash(id, req)
+	case opPollHash:
+		return c.pollHash(ctx, id, req)
+	case opConclude:
+		return c.conclude(ctx, from, id, req)
+	case opFindings:
+		return response{Findings: c.findings()}, nil
+	case opReloadCatalog:
+		c.opts.Go(func(ctx context.Context) { c.reloadCatalog(ctx) })
+		return response{}, nil
+	}
+	return response{}, errOldRelease
+}
+
+// call sends one request. Its errors complete a sentence that names the node.
+func (c *Checker) call(ctx context.Context, to cluster.NodeID, id cluster.GroupID, req request) (resp response, err error) {
+	body, err := json.Marshal(req)
+	if err != nil {
+		return resp, err
+	}
+	timeout := callTimeout
+	if req.Op == opConclude {
+		timeout = hashLease / 2 // an outvoted leader first hands over its group
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	body, err = c.opts.Transport.CallWait(ctx, to, transport.Control, transport.Integrity, id, body)
+	switch {
+	case transport.IsUnknownMethod(err):
+		return resp, errOldRelease
+	case err != nil:
+		return resp, fmt.Errorf("%w: %s", errUnreachable, absence.Reason(err))
+	}
+	if err = json.Unmarshal(body, &resp); err == nil && resp.Failure != "" {
+		err = errors.New(resp.Failure)
+	}
+	return resp, err
+}
+
+// poll is call for a request that may be repeated.
+func (c *Checker) poll(ctx context.Context, to cluster.NodeID, id cluster.GroupID, req request) (response, error) {
+	for attempt := 1; ; attempt++ {
+		resp, err := c.call(ctx, to, id, req)
+		if !errors.Is(err, errUnreachable) || attempt == pollAttempts || ctx.Err() != nil {
+			return resp, err
+		}
+		wait.For(ctx, nil, pollFor)
+	}
+}
+
+// await queues a check on a node and waits for its outcome. progress may be nil.
+func (c *Checker) await(ctx context.Context, node cluster.NodeID, id cluster.GroupID, req request, progress func(response)) (outcome, error) {
+	for resp, err := c.call(ctx, node, id, req); ; resp, err = c.poll(ctx, node, id, req) {
+		if err != nil {
+			return outcome{}, err
+		}
+		if progress != nil {
+			progress(resp)
+		}
+		if resp.Outcome != nil {
+			return *resp.Outcome, nil
+		}
+		req.ID = resp.ID
+	}
+}
+
+// each calls f for all elements concurrently, and waits.
+func each[T any](all []T, f func(T)) {
+	var wg sync.WaitGroup
+	for _, one := range all {
+		wg.Go(func() { f(one) })
+	}
+	wg.Wait()
+}
+
+// closed reports whether a channel that carries no values is closed.
+func closed(ch <-chan struct{}) bool {
+	select {
+	case <-ch:
+		return true
+	default:
+		return false
+	}
+}

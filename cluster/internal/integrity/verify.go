@@ -1,0 +1,290 @@
+package integrity
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/internal/status"
+	"github.com/roundtabledb/roundtable/cluster/internal/wait"
+	"github.com/roundtabledb/roundtable/storage"
+)
+
+const (
+	// Groups that could not be compared are tried in up to verifyRounds rounds, roundPause apart. That
+	// outlasts an election.
+	verifyRounds = 5
+	roundPause   = 2 * time.Second
+	// restartPatience is how long a node that stops answering during its scrub may take to return.
+	restartPatience = time.Minute
+	scrubAttempts   = 3
+	// maxUnchecked bounds the groups that a Verification names.
+	maxUnchecked = 100
+)
+
+// Verification is the progress or the result of a check on demand.
+type Verification struct {
+	// Nodes have to be scrubbed, and Groups compared.
+	Nodes          int `json:"nodes"`
+	NodesScrubbed  int `json:"nodesScrubbed"`
+	Groups         int `json:"groups"`
+	GroupsCompared int `json:"groupsCompared"`
+	// BytesScrubbed of about Bytes have been read on all nodes.
+	Bytes         int64            `json:"bytes"`
+	BytesScrubbed int64            `json:"bytesScrubbed"`
+	Findings      []status.Finding `json:"findings,omitempty"`
+	// Unchecked names each node or group that could not be checked, and why.
+	Unchecked []string `json:"unchecked,omitempty"`
+}
+
+// verifier is the state of one call of Verify.
+type verifier struct {
+	*Checker
+	// tables is nil for all.
+	tables map[string]bool
+	began  time.Time
+
+	progress sync.Mutex
+	nodes    []*nodeCheck
+	groups   map[cluster.GroupID]*groupCheck
+	found    []status.Finding
+}
+
+type nodeCheck struct {
+	id cluster.NodeID
+	// earlier is the node's findings at the start, if it answered then.
+	earlier     []status.Finding
+	answered    bool
+	read, total int64
+	scrubbed    bool
+	why         string
+}
+
+type groupCheck struct {
+	compared, hashed bool
+	why              string
+}
+
+// Verify scrubs the nodes and compares the groups of the given tables, or all if there are none. It
+// calls progress every second. If ctx ends, it returns the result so far and an error.
+func (c *Checker) Verify(ctx context.Context, tableIDs []string, progress func(Verification)) (Verification, error) {
+	v, err := c.newVerifier(ctx, tableIDs)
+	if err != nil {
+		return Verification{}, err
+	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		v.run(ctx)
+	}()
+	for !closed(done) {
+		if progress != nil {
+			progress(v.result(false))
+		}
+		wait.For(context.WithoutCancel(ctx), done, time.Second)
+	}
+	return v.result(true), context.Cause(ctx)
+}
+
+func (c *Checker) newVerifier(ctx context.Context, tableIDs []string) (*verifier, error) {
+	refreshing, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	_ = c.opts.Catalog.Refresh(refreshing) // without a quorum, the cached catalog still names the nodes
+	s := c.opts.Catalog.State()
+	if s.Groups[cluster.CatalogGroup] == nil {
+		return nil, storage.Errorf(storage.Unavailable, "the catalog is not known yet")
+	}
+	v := &verifier{Checker: c, began: c.opts.Now(), groups: map[cluster.GroupID]*groupCheck{}}
+	if len(tableIDs) > 0 {
+		v.tables = map[string]bool{}
+	}
+	for _, id := range tableIDs {
+		table := s.TableOf(id)
+		if table == nil {
+			return nil, storage.Errorf(storage.ResourceNotFound, "no table has the ID %s", id)
+		}
+		v.tables[id] = true
+		for _, index := range table.IndexTables {
+			v.tables[index.ID] = true
+		}
+	}
+	holders := map[cluster.NodeID]bool{}
+	for id, p := range s.Groups {
+		if v.covers(p.TableID) {
+			v.groups[id] = &groupCheck{}
+			for _, peer := range p.Peers {
+				holders[peer.Node] = true
+			}
+		}
+	}
+	for _, id := range s.NodeIDs() {
+		if v.tables == nil || holders[id] {
+			v.nodes = append(v.nodes, &nodeCheck{id: id})
+		}
+	}
+	return v, nil
+}
+
+func (v *verifier) covers(tableID string) bool { return v.tables == nil || v.tables[tableID] }
+
+func (v *verifier) update(f func()) {
+	v.progress.Lock()
+	defer v.progress.Unlock()
+	f()
+}
+
+func (v *verifier) run(ctx context.Context) {
+	each(v.nodes, func(n *nodeCheck) {
+		resp, err := v.poll(ctx, n.id, 0, request{Op: opFindings})
+		n.earlier, n.answered = resp.Findings, err == nil
+	})
+	var wg sync.WaitGroup
+	wg.Go(func() { each(v.nodes, func(n *nodeCheck) { v.scrubNode(ctx, n) }) })
+	for round := 1; !v.compareGroups(ctx) && round < verifyRounds; round++ {
+		wait.For(ctx, nil, roundPause)
+	}
+	wg.Wait()
+	each(v.nodes, func(n *nodeCheck) {
+		if _, err := v.gather(ctx, n); err != nil {
+			v.update(func() { n.why = cmp.Or(n.why, "its findings could not be read: "+err.Error()) })
+		}
+	})
+}
+
+// scrubNode has a node scrubbed. A node that finds damage restarts, and may not get to report it before.
+func (v *verifier) scrubNode(ctx context.Context, n *nodeCheck) {
+	for attempt := 1; ; attempt++ {
+		out, err := v.await(ctx, n.id, 0, request{Op: opScrub}, func(resp response) {
+			v.update(func() { n.read, n.total = resp.Read, resp.Total })
+		})
+		if err != nil {
+			out.Incomplete = err.Error()
+		}
+		v.update(func() {
+			v.merge(out.Findings)
+			n.scrubbed, n.why = out.Incomplete == "", out.Incomplete
+		})
+		if n.scrubbed || len(out.Findings) > 0 || !n.answered {
+			return
+		}
+		damaged, err := v.gather(ctx, n)
+		for deadline := time.Now().Add(restartPatience); err != nil && ctx.Err() == nil && time.Now().Before(deadline); {
+			wait.For(ctx, nil, pollFor)
+			damaged, err = v.gather(ctx, n)
+		}
+		if damaged {
+			v.update(func() { n.why = "the scrub stopped at a damaged file" })
+		}
+		if damaged || err != nil || attempt == scrubAttempts {
+			return
+		}
+		wait.For(ctx, nil, roundPause)
+	}
+}
+
+// gather adds a node's findings that are new or not repaired, and reports whether one is a damaged file.
+func (v *verifier) gather(ctx context.Context, n *nodeCheck) (damaged bool, err error) {
+	resp, err := v.poll(ctx, n.id, 0, request{Op: opFindings})
+	findings := slices.DeleteFunc(resp.Findings, func(f status.Finding) bool {
+		old := slices.ContainsFunc(n.earlier, func(e status.Finding) bool { return sameSubject(e, f) && e.Time.Equal(f.Time) })
+		old = old || !n.answered && f.Time.Before(v.began)
+		return old && f.State == status.Repaired || f.Kind != status.DamagedFile && !v.covers(f.TableID)
+	})
+	v.update(func() { v.merge(findings) })
+	return slices.ContainsFunc(findings, func(f status.Finding) bool { return f.Kind == status.DamagedFile }), err
+}
+
+func sameSubject(a, b status.Finding) bool {
+	return a.Kind == b.Kind && a.Node == b.Node && a.Group == b.Group
+}
+
+// merge adds findings in place of earlier reports about the same subjects.
+func (v *verifier) merge(findings []status.Finding) {
+	v.found = append(slices.DeleteFunc(v.found, func(old status.Finding) bool {
+		return slices.ContainsFunc(findings, func(f status.Finding) bool { return sameSubject(old, f) })
+	}), findings...)
+}
+
+// compareGroups tries each remaining group once, and reports whether none is left.
+func (v *verifier) compareGroups(ctx context.Context) (finished bool) {
+	remaining := v.remaining()
+	work := make(chan *catalog.Partition, len(remaining))
+	for _, p := range remaining {
+		work <- p
+	}
+	close(work)
+	// Each leader runs one comparison at a time, so more workers than nodes would only wait.
+	each(v.nodes, func(*nodeCheck) {
+		for p := range work {
+			if ctx.Err() != nil {
+				return
+			}
+			check := v.groups[p.Group]
+			out := v.compareAtLeader(ctx, p, request{AllVoters: check.hashed})
+			if out.Incomplete == "" && out.Retired && !p.Retired() {
+				out.Incomplete = "it is splitting"
+			}
+			v.update(func() {
+				v.merge(out.Findings)
+				check.compared, check.hashed, check.why = out.Incomplete == "", check.hashed || out.Hashed, out.Incomplete
+			})
+		}
+	})
+	return ctx.Err() != nil || len(v.remaining()) == 0
+}
+
+// remaining lists the groups that have not been compared. It replaces those that have split by their
+// children, and forgets those that were deleted.
+func (v *verifier) remaining() (groups []*catalog.Partition) {
+	s := v.opts.Catalog.State()
+	v.progress.Lock()
+	defer v.progress.Unlock()
+	for _, id := range slices.Sorted(maps.Keys(s.Groups)) {
+		p := s.Groups[id]
+		if parent := v.groups[p.Parent]; v.groups[id] == nil && parent != nil && !parent.compared {
+			v.groups[id] = &groupCheck{}
+		}
+		if check := v.groups[id]; check != nil && !check.compared {
+			groups = append(groups, p)
+		}
+	}
+	if s.Revision > 0 {
+		maps.DeleteFunc(v.groups, func(id cluster.GroupID, check *groupCheck) bool { return s.Groups[id] == nil && !check.compared })
+	}
+	return groups
+}
+
+// result sums up the progress. Only the final result lists what is unchecked.
+func (v *verifier) result(final bool) Verification {
+	v.progress.Lock()
+	defer v.progress.Unlock()
+	r := Verification{Nodes: len(v.nodes), Groups: len(v.groups), Findings: slices.Clone(v.found)}
+	slices.SortStableFunc(r.Findings, func(a, b status.Finding) int { return a.Time.Compare(b.Time) })
+	for _, n := range v.nodes {
+		r.Bytes, r.BytesScrubbed = r.Bytes+n.total, r.BytesScrubbed+n.read
+		if n.scrubbed {
+			r.NodesScrubbed++
+		}
+		if final && n.why != "" {
+			r.Unchecked = append(r.Unchecked, fmt.Sprintf("node %s: %s", n.id, n.why))
+		}
+	}
+	unchecked := 0
+	for _, id := range slices.Sorted(maps.Keys(v.groups)) {
+		if check := v.groups[id]; check.compared {
+			r.GroupsCompared++
+		} else if unchecked++; final && unchecked <= maxUnchecked {
+			r.Unchecked = append(r.Unchecked, fmt.Sprintf("group %s: %s", id, cmp.Or(check.why, "it was not reached")))
+		}
+	}
+	if final && unchecked > maxUnchecked {
+		r.Unchecked = append(r.Unchecked, fmt.Sprintf("%d more groups", unchecked-maxUnchecked))
+	}
+	return r
+}

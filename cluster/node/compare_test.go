@@ -1,0 +1,376 @@
+package node_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/storage/machine"
+)
+
+func (r *splitRig) verify(at cluster.NodeID) node.Verification {
+	r.t.Helper()
+	v, err := r.nodes[at].Verify(r.t.Context(), nil, func(node.Verification) {})
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	return v
+}
+
+func (r *splitRig) verifyClean(at cluster.NodeID) {
+	r.t.Helper()
+	v := r.verify(at)
+	if len(v.Findings)+len(v.Unchecked) > 0 || v.NodesScrubbed != len(r.nodes) || v.GroupsCompared != v.Groups || v.Groups < 2 {
+		r.t.Fatalf("verification of healthy nodes: %+v", v)
+	}
+}
+
+// finds verifies, and returns the one finding that it expects.
+func (r *splitRig) finds(at cluster.NodeID, want node.Finding) node.Finding {
+	r.t.Helper()
+	v := r.verify(at)
+	if len(v.Findings) != 1 || v.Findings[0].Kind != want.Kind || v.Findings[0].Node != want.Node || v.Findings[0].Group != want.Group {
+		r.t.Fatalf("verification: %+v; want the finding %+v", v, want)
+	}
+	return v.Findings[0]
+}
+
+func (r *splitRig) peer(at cluster.NodeID, id cluster.GroupID) (g *group.Group) {
+	r.await("the peer to run", func() (ok bool) {
+		g, ok = r.nodes[at].Host().Group(id)
+		return ok
+	})
+	return g
+}
+
+// lose removes an item from one node's copy of the table.
+func (r *splitRig) lose(at cluster.NodeID, id string) {
+	r.t.Helper()
+	_, k := key(r.t, r.orders(at), id)
+	g := r.peer(at, r.orders(at).Find(k).Group)
+	r.await("the item to arrive", func() bool {
+		stored, err := g.Machine().Get(k)
+		return err == nil && stored.Exists
+	})
+	if err := r.nodes[at].LoseItem(g.ID(), k); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+// repaired waits until no node has an open finding, and checks each node's own copy.
+func (r *splitRig) repaired(partitions int) {
+	r.t.Helper()
+	for id, n := range r.nodes {
+		r.await(fmt.Sprintf("the findings of node %s to be repaired", id), func() bool {
+			return !slices.ContainsFunc(n.Integrity().Findings, func(f node.Finding) bool { return f.State != node.Repaired })
+		})
+		r.intact(id, partitions, "old")
+		r.readsAll(id, false)
+	}
+	r.verifyClean("a")
+}
+
+func (r *splitRig) readsAll(at cluster.NodeID, consistent bool) {
+	r.t.Helper()
+	for i := range splitItems {
+		if got := r.read(at, "orders", fmt.Sprint(i), consistent); got != "old" {
+			r.t.Fatalf("item %d is %q at node %s", i, got, at)
+		}
+	}
+}
+
+// stallRebuild keeps a group's leader from reaching a peer, and so from sending it a snapshot.
+func (r *splitRig) stallRebuild(at cluster.NodeID, id cluster.GroupID) {
+	r.drop(func(m transport.Message) bool {
+		return m.To == at && m.Group == id && !m.Reply && (m.Method == transport.RaftIdle || m.Method == transport.RaftAppend)
+	})
+}
+
+// keepWriting rewrites items from several goroutines until stop is called.
+func (r *splitRig) keepWriting(at cluster.NodeID) (stop func()) {
+	var stopped atomic.Bool
+	var wg sync.WaitGroup
+	for i := range 3 {
+		wg.Go(func() {
+			for !stopped.Load() {
+				r.put(at, "orders", fmt.Sprint(10+i), "old")
+				time.Sleep(time.Duration(20+i) * time.Millisecond)
+			}
+		})
+	}
+	return func() {
+		stopped.Store(true)
+		wg.Wait()
+	}
+}
+
+func TestOutvotedPeerIsRebuilt(t *testing.T) {
+	withSplitRig(t, func(r *splitRig) {
+		r.verifyClean("a")
+		for _, role := range []string{"follower", "leader"} {
+			victim, others := r.roles(r.parent)
+			if role == "follower" {
+				victim = others[0]
+			}
+			r.lose(victim, "3")
+			stop := r.keepWriting("a")
+			r.finds("b", node.Finding{Kind: node.DivergentPeer, Node: victim, Group: r.parent})
+			r.readsAll(victim, true)
+			stop()
+			r.repaired(1)
+			if f := r.nodes[victim].Integrity().Findings; len(f) == 0 || f[len(f)-1].TableID != r.orders("a").ID {
+				r.t.Errorf("the findings of the outvoted %s: %+v", role, f)
+			}
+		}
+	})
+}
+
+func TestOutvotedPeerStaysOutOfServiceAfterRestart(t *testing.T) {
+	withSplitRig(t, func(r *splitRig) {
+		leader, others := r.roles(r.parent)
+		victim := others[0]
+		r.lose(victim, "3")
+		r.await("the peer to catch up", func() bool {
+			return r.peer(victim, r.parent).Holds(r.peer(leader, r.parent).LastIndex())
+		})
+		r.stallRebuild(victim, r.parent)
+		if f := r.finds(leader, node.Finding{Kind: node.DivergentPeer, Node: victim, Group: r.parent}); f.State != node.Repairing {
+			r.t.Errorf("finding: %+v", f)
+		}
+		r.readsAll(victim, false)
+
+		r.stop(victim)
+		if err := os.WriteFile(filepath.Join(r.dirs[victim], "integrity.json"), []byte("{}\n"), 0o600); err != nil {
+			r.t.Fatal(err)
+		}
+		r.start(3, victim)
+		if _, err := r.peer(victim, r.parent).Machine().Scan(machine.PageRequest{}); err == nil {
+			r.t.Error("the outvoted peer can be scanned after a restart")
+		}
+		r.readsAll(victim, false)
+		r.finds(leader, node.Finding{Kind: node.DivergentPeer, Node: victim, Group: r.parent})
+
+		// The group now needs the outvoted peer's vote, and then its acknowledgements.
+		r.stop(leader)
+		r.dropNothing()
+		r.await("the rebuild", func() bool { return !r.peer(victim, r.parent).Withheld() })
+		r.fill(victim, "old")
+		r.start(3, leader)
+		r.repaired(1)
+	})
+}
+
+func TestOutvotedCatalogPeerIsRebuilt(t *testing.T) {
+	withSplitRig(t, func(r *splitRig) {
+		victim, _ := r.roles(cluster.CatalogGroup)
+		page, err := r.peer(victim, cluster.CatalogGroup).Machine().Scan(machine.PageRequest{WithTombstones: true})
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		for _, stored := range page.Stored {
+			if strings.Contains(string(stored.Key), "table/orders") {
+				err = r.nodes[victim].LoseItem(cluster.CatalogGroup, stored.Key)
+			}
+		}
+		r.stop(victim)
+		r.start(3, victim)
+		r.await("the wrong catalog", func() bool { return r.nodes[victim].Catalog().State().Revision > 0 })
+		if err != nil || r.orders(victim) != nil {
+			r.t.Fatalf("the node still knows the table: %v", err)
+		}
+		_, others := r.roles(cluster.CatalogGroup)
+		r.finds(slices.DeleteFunc(others, func(id cluster.NodeID) bool { return id == victim })[0],
+			node.Finding{Kind: node.DivergentPeer, Node: victim, Group: cluster.CatalogGroup})
+		r.repaired(1)
+	})
+}
+
+func TestNothingIsRebuiltWithoutMajority(t *testing.T) {
+	withSplitRig(t, func(r *splitRig) {
+		leader, others := r.roles(r.parent)
+		r.lose(others[0], "3")
+		r.lose(others[1], "4")
+		r.stop(others[1])
+		want := node.Finding{Kind: node.NoMajority, Group: r.parent}
+		if f := r.finds(leader, want); f.State != node.Blocked || !strings.Contains(f.Remedy, "available") {
+			r.t.Errorf("with an absent peer: %+v", f)
+		}
+		r.start(3, others[1])
+		r.isReady(abc...)
+		if f := r.finds(leader, want); f.State != node.Blocked || !strings.Contains(f.Remedy, "backup") {
+			r.t.Errorf("with three different peers: %+v", f)
+		}
+		if r.read(others[0], "orders", "3", false) != "" || r.read(others[1], "orders", "4", false) != "" {
+			r.t.Error("a peer was overwritten")
+		}
+
+		// The remedy: an empty node copies the leader, and the two outvote the third.
+		r.stop(others[0])
+		r.dirs[others[0]] = ""
+		r.start(3, others[0])
+		r.isReady(abc...)
+		r.verify(leader)
+		r.repaired(1)
+	})
+}
+
+func TestAbsentAndOldNodesAreUnchecked(t *testing.T) {
+	withSplitRig(t, func(r *splitRig) {
+		expect := func(reason string) {
+			r.t.Helper()
+			v := r.verify("a")
+			if len(v.Findings) > 0 || v.NodesScrubbed != 2 || v.GroupsCompared != 0 || len(v.Unchecked) != 1+v.Groups ||
+				slices.ContainsFunc(v.Unchecked, func(s string) bool { return !strings.Contains(s, "node c") || !strings.Contains(s, reason) }) {
+				r.t.Errorf("verification: %+v; want all about node c to say %q", v, reason)
+			}
+			if s := r.nodes["a"].Integrity().Comparison; !s.Completed.IsZero() {
+				r.t.Errorf("the comparison counts as complete: %+v", s)
+			}
+		}
+		r.stop("c")
+		expect("unreachable")
+
+		old, err := r.open("c", 3)
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		r.nodes["c"] = old
+		old.Transport().Handle(transport.Integrity, nil)
+		if err := old.Start(r.t.Context()); err != nil {
+			r.t.Fatal(err)
+		}
+		r.isReady(abc...)
+		expect("without integrity checks")
+	})
+}
+
+func TestPeerIsNotRebuiltForEver(t *testing.T) {
+	withSplitRig(t, func(r *splitRig) {
+		_, others := r.roles(r.parent)
+		victim := others[0]
+		var f node.Finding
+		for range 4 {
+			r.repaired(1)
+			r.lose(victim, "3")
+			f = r.finds("a", node.Finding{Kind: node.DivergentPeer, Node: victim, Group: r.parent})
+		}
+		time.Sleep(20 * time.Second)
+		if f.State != node.Blocked || f.Remedy == "" || !r.peer(victim, r.parent).Withheld() {
+			r.t.Fatalf("after the fourth difference: %+v", f)
+		}
+		r.fill(victim, "old")
+		r.readsAll(victim, false)
+		r.stop(victim)
+		r.start(3, victim)
+		r.repaired(1)
+	})
+}
+
+func TestDifferenceFollowsASplit(t *testing.T) {
+	withSplitRig(t, func(r *splitRig) {
+		leader, others := r.roles(r.parent)
+		victim := others[0]
+		r.lose(victim, "3")
+		// The parent splits after its peers have taken their views, and before the verdict.
+		var replies atomic.Int32
+		var split atomic.Bool
+		r.drop(func(m transport.Message) bool {
+			return m.Method == transport.Integrity && m.Group == r.parent && m.From == victim && m.Reply && replies.Add(1) > 1 && !split.Load()
+		})
+		verified := make(chan node.Verification)
+		go func() { verified <- r.verify(leader) }()
+		r.await("the hashes", func() bool { return replies.Load() > 1 })
+		if _, err := r.nodes[leader].Split(r.t.Context(), r.parent, nil, catalog.SplitManual); err != nil {
+			r.t.Fatal(err)
+		}
+		split.Store(true)
+		v := <-verified
+		if v.Groups != 4 || !slices.ContainsFunc(v.Findings, func(f node.Finding) bool { return f.Node == victim && f.Group > r.parent }) {
+			r.t.Errorf("no child was outvoted: %+v", v)
+		}
+		r.repaired(2)
+	})
+}
+
+func TestScheduledChecks(t *testing.T) {
+	withSplitRig(t, func(r *splitRig) {
+		const every = 40 * time.Second
+		configure := r.configure
+		r.configure = func(c *node.Config) {
+			configure(c)
+			c.Integrity = node.IntegrityConfig{ScrubEvery: 2 * every, ComparePeersEvery: every}
+			c.Group.HibernateAfter = 5 * time.Second
+		}
+		restart := func() {
+			r.stopAll()
+			r.start(3, abc...)
+			r.isReady(abc...)
+		}
+		restart()
+		began := time.Now()
+		if s := r.nodes["a"].Integrity(); !s.Scrub.Completed.IsZero() || !s.Comparison.Completed.IsZero() || !s.Comparison.Due.After(began) {
+			r.t.Errorf("at the start: %+v", s)
+		}
+		leader, others := r.roles(r.parent)
+		g := r.peer(leader, r.parent)
+		r.await("hibernation", g.Hibernating)
+		last, wakeups := g.LastIndex(), r.nodes[leader].Host().Hibernation().Wakeups
+		for id, n := range r.nodes {
+			r.await(fmt.Sprintf("the checks of node %s", id), func() bool {
+				s := n.Integrity()
+				return s.Scrub.Completed.After(began) && s.Comparison.Completed.After(began)
+			})
+		}
+		if !g.Hibernating() || g.LastIndex() != last || r.nodes[leader].Host().Hibernation().Wakeups != wakeups {
+			r.t.Error("the comparison woke a hibernating group")
+		}
+
+		r.lose(others[0], "3")
+		r.await("a finding", func() bool { return len(r.nodes[others[0]].Integrity().Findings) > 0 })
+		r.repaired(1)
+		before := r.nodes[others[0]].Integrity()
+		restart()
+		after := r.nodes[others[0]].Integrity()
+		if !after.Scrub.Completed.Equal(before.Scrub.Completed) || !after.Comparison.Completed.Equal(before.Comparison.Completed) || len(after.Findings) != 1 {
+			r.t.Errorf("before a restart: %+v\nafter: %+v", before, after)
+		}
+	})
+}
+
+func TestVerifyCoversOnlyTheNamedTables(t *testing.T) {
+	withSplitRig(t, func(r *splitRig) {
+		r.table("a", "other")
+		r.lose("b", "3")
+		other := r.nodes["a"].Catalog().State().Tables["other"].ID
+		var wg sync.WaitGroup
+		for _, at := range abc {
+			wg.Go(func() {
+				v, err := r.nodes[at].Verify(r.t.Context(), []string{other}, nil)
+				if err != nil || v.Groups != 1 || v.GroupsCompared != 1 || v.NodesScrubbed != 3 || len(v.Findings)+len(v.Unchecked) > 0 {
+					r.t.Errorf("verification at node %s: %+v, %v", at, v, err)
+				}
+			})
+		}
+		wg.Wait()
+		if _, err := r.nodes["a"].Verify(r.t.Context(), []string{"unknown"}, nil); err == nil {
+			r.t.Error("an unknown table was verified")
+		}
+		ctx, cancel := context.WithCancel(r.t.Context())
+		cancel()
+		if v, err := r.nodes["a"].Verify(ctx, nil, nil); err == nil || len(v.Unchecked) == 0 {
+			r.t.Errorf("a canceled verification: %+v, %v", v, err)
+		}
+	})
+}
