@@ -203,6 +203,9 @@ func (o *Options) plan() plan {
 		// The guard and decryption need a block cache, however small.
 		p.badger = bo.WithBlockCacheSize(1 << 20)
 	}
+	if !o.InMemory && !o.IgnoreDamage {
+		p.badger = p.badger.WithChecksumVerificationMode(options.NoVerification) // the guard does it
+	}
 	if o.Sealer != nil {
 		// Indexes are no longer read where the file is mapped, and take their eighth in
 		// memory. Blocks have to be decrypted, too, but that takes less than to look for a key.

@@ -2,7 +2,6 @@ package badgercheck
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
@@ -38,11 +37,7 @@ type Guard struct {
 // compaction may finish before Attach has returned without an error.
 func Attach(db *badger.DB, damaged func(error)) (*Guard, error) {
 	g := &Guard{internals: internalsOf(db), dir: db.Opts().Dir, damaged: damaged, tables: make(map[uint64]*mappedTable)}
-	hash := *g.blockCacheHash
-	g.setHook(func(key []byte) (uint64, uint64) {
-		g.beforeBlock(uint64(binary.BigEndian.Uint32(key)), int(binary.BigEndian.Uint32(key[4:])))
-		return hash(key)
-	})
+	hookBlockCache(db, g.beforeBlock)
 	// A compaction may have begun to read already.
 	g.compactionsMu.RLock()
 	early := slices.Collect(maps.Keys(*g.compacting))

@@ -1,6 +1,7 @@
 package badgercheck
 
 import (
+	"encoding/binary"
 	"fmt"
 	"reflect"
 	"sync"
@@ -18,8 +19,6 @@ type internals struct {
 	levels  []level
 	keys    *badger.KeyRegistry
 	indexes *ristretto.Cache[uint64, *fb.TableIndex]
-	// blockCacheHash is called before Badger reads a block, with the table's ID and the block's number.
-	blockCacheHash *func([]byte) (uint64, uint64)
 
 	compactionsMu *sync.RWMutex
 	compacting    *map[uint64]struct{}
@@ -34,13 +33,12 @@ type level struct {
 
 func internalsOf(db *badger.DB) internals {
 	in := internals{
-		keys:           *field[*badger.KeyRegistry](db, "registry"),
-		indexes:        *field[*ristretto.Cache[uint64, *fb.TableIndex]](db, "indexCache"),
-		blockCacheHash: field[func([]byte) (uint64, uint64)](db, "blockCache", "keyToHash"),
-		compactionsMu:  field[sync.RWMutex](db, "lc", "cstatus", "RWMutex"),
-		compacting:     field[map[uint64]struct{}](db, "lc", "cstatus", "tables"),
-		manifestMu:     field[sync.Mutex](db, "manifest", "appendLock"),
-		manifest:       field[badger.Manifest](db, "manifest", "manifest"),
+		keys:          *field[*badger.KeyRegistry](db, "registry"),
+		indexes:       *field[*ristretto.Cache[uint64, *fb.TableIndex]](db, "indexCache"),
+		compactionsMu: field[sync.RWMutex](db, "lc", "cstatus", "RWMutex"),
+		compacting:    field[map[uint64]struct{}](db, "lc", "cstatus", "tables"),
+		manifestMu:    field[sync.Mutex](db, "manifest", "appendLock"),
+		manifest:      field[badger.Manifest](db, "manifest", "manifest"),
 	}
 	for _, l := range walk(reflect.ValueOf(db), "lc", "levels").Seq2() {
 		in.levels = append(in.levels, level{pointerTo[sync.RWMutex](l, "RWMutex"), pointerTo[[]*table.Table](l, "tables")})
@@ -51,11 +49,35 @@ func internalsOf(db *badger.DB) internals {
 // references returns a table's reference count. Badger deletes the table when it is 0.
 func references(t *table.Table) *atomic.Int32 { return field[atomic.Int32](t, "ref") }
 
-// setHook replaces the block cache's hash function. Badger's goroutines are already running. They
-// see either function, and both return the same hashes.
+// hookBlockCache makes Badger call hook before it reads a block, and when it caches or deletes one.
+// The cache hashes its key for each of those, which is the table's ID and the block's number.
+//
+// Nothing is cached from then on. Blocks are mapped, and waking the cache's goroutine for each would
+// double the cost of a lookup, so that goroutine is stopped and each caller discards one queued update.
+func hookBlockCache(db *badger.DB, hook func(id uint64, block int)) {
+	cache := *field[*ristretto.Cache[[]byte, *table.Block]](db, "blockCache")
+	stop, done := *field[chan struct{}](cache, "stop"), *field[chan struct{}](cache, "done")
+	stop <- struct{}{}
+	<-done
+	go func() { done <- <-stop }() // closing Badger stops the cache's goroutine, and now ends this one
+
+	updates := *field[chan *ristretto.Item[*table.Block]](cache, "setBuf")
+	setHash(field[hashFunc](cache, "keyToHash"), func(key []byte) (uint64, uint64) {
+		select {
+		case <-updates:
+		default:
+		}
+		hook(uint64(binary.BigEndian.Uint32(key)), int(binary.BigEndian.Uint32(key[4:])))
+		return binary.BigEndian.Uint64(key), 0
+	})
+}
+
+type hashFunc = func(key []byte) (uint64, uint64)
+
+// setHash writes one word that Badger's goroutines may be reading. Either function will do for them.
 //
 //go:norace
-func (in *internals) setHook(hook func([]byte) (uint64, uint64)) { *in.blockCacheHash = hook }
+func setHash(in *hashFunc, hash hashFunc) { *in = hash }
 
 func field[T any](of any, path ...string) *T { return pointerTo[T](reflect.ValueOf(of), path...) }
 
