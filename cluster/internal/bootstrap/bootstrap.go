@@ -98,7 +98,7 @@ func (j *Joiner) accept(req request) error {
 		case j.opts.JoinOnly && len(f.InitialMembers) == 0:
 			refusal = storage.Validationf("node %s only joins the existing cluster %s", f.Node, f.Region)
 		default:
-			f.InitialMembers = req.InitialMembers
+			f.InitialMembers, f.Proposed = req.InitialMembers, req.RegionID
 			if req.Commit {
 				f.RegionID = req.RegionID
 			}
@@ -135,6 +135,11 @@ func (j *Joiner) commitLate() error {
 	}
 	initial := InitialCatalog(f.InitialMembers)
 	for _, m := range j.opts.Discovery.Alive() {
+		// A new disk may have proposed a region before it heard that one exists. It must not
+		// recreate the lost disk's peer, whose votes and entries it lacks.
+		if f.Proposed != "" && f.Proposed != m.RegionID {
+			continue
+		}
 		if len(m.Catalog) > 0 && len(m.Catalog) <= len(initial.Peers) && slices.Equal(m.Catalog, initial.Peers[:len(m.Catalog)]) {
 			return j.accept(request{InitialMembers: f.InitialMembers, RegionID: m.RegionID, Commit: true})
 		}

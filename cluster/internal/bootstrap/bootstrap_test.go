@@ -2,11 +2,14 @@ package bootstrap
 
 import (
 	"encoding/json"
+	"errors"
 	"testing"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/host"
 	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/member"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
@@ -21,6 +24,27 @@ func TestOnlyOneMemberSetIsAccepted(t *testing.T) {
 	if got, want := o.Identity.Read().RegionID, ""; got != want {
 		t.Errorf("region id before the commit = %q, want %q", got, want)
 	}
+}
+
+type announcing struct {
+	Discovery
+	others []member.Meta
+}
+
+func (a announcing) Alive() []member.Meta { return a.others }
+
+type failingHost struct{ Host }
+
+func (failingHost) Create(host.Birth) error { return errors.New("created") }
+
+func TestOnlyTheAcceptedRegionIsCommittedLate(t *testing.T) {
+	members := []cluster.NodeID{"a", "b", "c"}
+	others := []member.Meta{{NodeID: "b", RegionID: "existing", Catalog: InitialCatalog(members).Peers}}
+	j := New(Options{ID: "a", Identity: clustertest.Identity(t), Host: failingHost{}, Discovery: announcing{others: others}})
+	clustertest.Must(t, j.accept(request{InitialMembers: members, RegionID: "refused by the others"}))
+	clustertest.Must(t, j.commitLate())
+	clustertest.Must(t, j.accept(request{InitialMembers: members, RegionID: "existing"}))
+	clustertest.WantError(t, j.commitLate(), "created")
 }
 
 func TestRequestWireFormat(t *testing.T) {

@@ -67,6 +67,8 @@ type Record struct {
 	Level command.Level `json:"level,omitempty"`
 	// InitialMembers is the only set of nodes that this node will bootstrap with.
 	InitialMembers []cluster.NodeID `json:"founders,omitempty"`
+	// Proposed is the region id of the last bootstrap proposal that this node accepted.
+	Proposed string `json:"proposed,omitempty"`
 	// Catalog is the peers of the catalog group, as last heard.
 	Catalog []cluster.PeerID `json:"catalog,omitempty"`
 	// Addresses lets nodes find each other without gossip after all have restarted.
