@@ -12,6 +12,14 @@ import (
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
+// ErrMismatch matches an error of Open if the log and the state do not belong together, because one of
+// them has lost data.
+var ErrMismatch = errors.New("the log does not match the state")
+
+func mismatch(format string, args ...any) error {
+	return storage.Errorf(storage.Corrupt, "%w: %s", ErrMismatch, fmt.Sprintf(format, args...))
+}
+
 // load finds the peers that live on this node, finishes what a crash has
 // interrupted, and checks that log and state belong together. It starts
 // nothing. An error means that the node must not run: a peer that has forgotten
@@ -61,7 +69,7 @@ func (h *Host) checkStray(log *raftlog.GroupLog) error {
 		return err
 	}
 	if begun {
-		return storage.Errorf(storage.Corrupt, "group %v: peer %v has its log on this node, but no state", id, self)
+		return mismatch("group %v: peer %v has its log on this node, but no state", id, self)
 	}
 	return nil
 }
@@ -83,7 +91,7 @@ func hardState(log *raftlog.GroupLog) (term uint64, ok bool, err error) {
 func (h *Host) prepare(peer machine.Peer, log *raftlog.GroupLog) (prepared, error) {
 	p := prepared{id: cluster.GroupID(peer.Group), self: h.self(peer), log: log}
 	if log.Peer() != p.self {
-		return p, storage.Errorf(storage.Corrupt, "group %v: the log belongs to peer %v, but the state belongs to %v", p.id, log.Peer(), p.self)
+		return p, mismatch("group %v: the log belongs to peer %v, but the state belongs to %v", p.id, log.Peer(), p.self)
 	}
 	partition, err := h.registry.Open(peer.Group)
 	if err != nil {
@@ -112,8 +120,7 @@ func (h *Host) finishBirth(p prepared) error {
 	}
 	m := p.partition.Meta()
 	if applied := m.AppliedIndex; applied > birthIndex {
-		return storage.Errorf(storage.Corrupt,
-			"group %v: peer %v has applied entries up to %d, but has no hard state: it may have forgotten its votes", p.id, p.self, applied)
+		return mismatch("group %v: peer %v has applied entries up to %d, but has no hard state: it may have forgotten its votes", p.id, p.self, applied)
 	}
 	if !createdBySplit(m) { // a child has been loaded from a checkpoint, or has just had one
 		if err := h.checkpoints.now(context.Background()); err != nil {
@@ -138,8 +145,7 @@ func (p *prepared) check() error {
 	}
 	applied := p.partition.Meta().AppliedIndex
 	if first != 0 && (first > applied+1 || last < applied) {
-		return storage.Errorf(storage.Corrupt,
-			"group %v: peer %v has applied entries up to %d, but its log holds %d to %d", p.id, p.self, applied, first, last)
+		return mismatch("group %v: peer %v has applied entries up to %d, but its log holds %d to %d", p.id, p.self, applied, first, last)
 	}
 	return nil
 }

@@ -166,7 +166,7 @@ func (h *Host) createMissingLog(peer machine.Peer) (*raftlog.GroupLog, error) {
 		return nil, fmt.Errorf("group %v: %w", id, err)
 	}
 	if !createdBySplit(m) {
-		return nil, storage.Errorf(storage.Corrupt, "group %v: peer %v has its state on this node, but no log", id, h.self(peer))
+		return nil, mismatch("group %v: peer %v has its state on this node, but no log", id, h.self(peer))
 	}
 	return h.opts.Log.Group(id, h.self(peer))
 }

@@ -25,7 +25,7 @@ func forget(t *testing.T, dir string, facts ...string) {
 	if err := json.Unmarshal(text, &all); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range facts {
+	for _, name := range append(facts, "checksum") {
 		if all[name] == nil {
 			t.Fatalf("%s holds no %s", path, name)
 		}

@@ -199,6 +199,7 @@ func (n *Node) wireMembership() {
 		Process:    n.process,
 		Expect:     n.config.Expect,
 		JoinOnly:   n.config.JoinOnly,
+		Replacing:  n.standIn,
 		Identity:   n.identity,
 		Catalog:    n.catalog,
 		Host:       n.host,

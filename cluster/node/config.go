@@ -143,6 +143,7 @@ type Config struct {
 	Tracer *trace.Tracer
 	// Fatal is called once when the node can no longer keep its promises, from
 	// any goroutine. The process should end: what is acknowledged is durable.
+	// If the error matches ErrRestart, it should start again at once.
 	Fatal func(error)
 	// Logger is where the node logs; the default discards.
 	Logger *slog.Logger

@@ -58,6 +58,7 @@ type Node struct {
 	maintenance *maintenance.Scheduler
 	source      lateSource
 	components
+	repair
 
 	members atomic.Pointer[member.Members] // nil without gossip, and before Start
 	server  *transport.Server
@@ -87,37 +88,71 @@ func New(c Config) (*Node, error) {
 	if err := c.complete(); err != nil {
 		return nil, err
 	}
-	fatal := c.Fatal
-	c.Fatal = func(err error) { fatal(markRemoved(err)) }
-	n := &Node{config: c, logger: c.Logger, refusals: make(chan error, 1), process: rand.Uint64()}
-	n.ctx, n.cancel = context.WithCancel(context.Background())
-	n.moves, n.stopMoves = context.WithCancel(n.ctx)
-	if err := n.open(); err != nil {
+	n := newNode(c, nil)
+	err := n.stopped(n.open())
+	if errors.Is(err, ErrRestart) && !n.fatalCalled.Load() {
+		// The damage is on record now, so this opens a stand-in.
+		_ = n.closeParts() // damaged parts fail to close
+		n = newNode(c, n.lock)
+		err = n.open()
+	}
+	if err != nil {
 		return nil, errors.Join(err, n.Close())
 	}
 	return n, nil
 }
 
+// newNode returns a node that has opened nothing yet. lock is the directory's, if it is held already.
+func newNode(c Config, lock io.Closer) *Node {
+	n := &Node{config: c, logger: c.Logger, refusals: make(chan error, 1), process: rand.Uint64()}
+	n.lock, n.recorded = lock, make(chan struct{})
+	n.config.Fatal = func(err error) {
+		n.fatalCalled.Store(true)
+		c.Fatal(n.stopped(err))
+	}
+	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.moves, n.stopMoves = context.WithCancel(n.ctx)
+	return n
+}
+
+func (c *Config) dirOptions() *datadir.Options {
+	return &datadir.Options{
+		ID: c.ID, Region: c.Region, Cluster: c.Cluster,
+		Dir: c.Dir, InMemory: c.InMemory, Keys: c.Keys, LogFS: c.LogFS,
+		Recovering: c.survive != nil, Logger: c.Logger,
+	}
+}
+
 // open opens what is on disk, from the bottom up.
 func (n *Node) open() error {
-	if !n.config.InMemory {
-		if err := datadir.MakePrivate(n.config.Dir, n.logger); err != nil {
-			return err
-		}
-	}
-	var err error
-	dir := &datadir.Options{
-		ID: n.config.ID, Region: n.config.Region, Cluster: n.config.Cluster,
-		Dir: n.config.Dir, InMemory: n.config.InMemory, Keys: n.config.Keys,
-		Recovering: n.config.survive != nil, Logger: n.logger,
-	}
-	if n.identity, err = datadir.LoadIdentity(dir); err != nil {
+	if err := n.openDir(); err != nil {
 		return err
 	}
 	if err := version.Check(n.config.Region, n.config.ID, version.Stored(n.identity), n.config.Level); err != nil {
 		return err
 	}
-	if n.sealer, err = datadir.LoadSealer(dir); err != nil {
+	var err error
+	if n.sealer, err = datadir.LoadSealer(n.config.dirOptions()); err != nil {
+		return err
+	}
+	if n.config.InMemory && n.config.LogFS == nil {
+		n.config.LogFS = memfs.New()
+	}
+	logFS, logDir := n.config.dirOptions().Log()
+	n.log, err = raftlog.Open(raftlog.Options{
+		FS:           logFS,
+		Dir:          logDir,
+		SegmentBytes: n.config.LogSegmentBytes,
+		CacheBytes:   n.config.LogCacheBytes,
+		Fatal:        n.config.Fatal,
+		Sealer:       n.sealer,
+		Sync:         true,
+		AtLeast:      n.identity.Read().Log,
+	})
+	if err != nil {
+		return fmt.Errorf("open log: %w", err)
+	}
+	if err := n.beginRun(); err != nil {
 		return err
 	}
 	state := ""
@@ -140,29 +175,13 @@ func (n *Node) open() error {
 	if err != nil {
 		return fmt.Errorf("open state: %w", err)
 	}
-	logOptions := raftlog.Options{
-		Dir:          filepath.Join(n.config.Dir, datadir.LogDir),
-		SegmentBytes: n.config.LogSegmentBytes,
-		CacheBytes:   n.config.LogCacheBytes,
-		Fatal:        n.config.Fatal,
-		Sealer:       n.sealer,
-		Sync:         true,
-	}
-	if n.config.InMemory && n.config.LogFS == nil {
-		n.config.LogFS = memfs.New()
-	}
-	if n.config.LogFS != nil {
-		logOptions.FS, logOptions.Dir = n.config.LogFS, "log"
-	}
-	if n.log, err = raftlog.Open(logOptions); err != nil {
-		return fmt.Errorf("open log: %w", err)
-	}
 	if err := rollback.RecordStart(n.identity, n.process, n.log.Position()); err != nil {
 		return err
 	}
 	// Groups send messages as soon as they are opened, and the catalog knows
 	// addresses.
 	n.catalog = catalog.New(&n.source, n.logger)
+	n.opened.Store(true)
 	n.wireTransport()
 	return n.openGroups()
 }
@@ -212,6 +231,10 @@ func (n *Node) openGroups() error {
 			OwnCommitTimes:   n.config.Faults.OwnCommitTimes,
 		},
 	})
+	if errors.Is(err, host.ErrMismatch) {
+		first, _, _ := strings.Cut(err.Error(), "\n") // there may be a line for each of thousands of groups
+		return storage.Damaged(n.config.Dir, errors.New(first))
+	}
 	if err != nil {
 		return fmt.Errorf("open groups: %w", err)
 	}
@@ -244,7 +267,7 @@ func (n *Node) openServices() error {
 	n.wireSplitter()
 	n.wireIntegrity()
 	n.transport.Handle(transport.Catalog, n.catalogServer.Serve)
-	n.transport.Handle(transport.NodeStatus, n.status.Serve)
+	n.transport.Handle(transport.NodeStatus, n.serveStatus)
 	n.transport.Handle(transport.Found, n.joiner.Serve)
 	n.server = transport.NewServer(n.config.Peers, n.config.ServerOptions...)
 	n.transport.Register(n.server)
@@ -255,9 +278,14 @@ func (n *Node) openServices() error {
 // and begins to do the node's part. It returns when the node holds the
 // region's catalog and knows its time, or with ctx. A node of which the others are gone
 // starts with what it has: see package bootstrap.
-func (n *Node) Start(ctx context.Context) error { return markRemoved(n.start(ctx)) }
+//
+// A node with damaged files returns ErrRestart once the region has agreed to replace its disk.
+func (n *Node) Start(ctx context.Context) error { return n.stopped(n.start(ctx)) }
 
 func (n *Node) start(ctx context.Context) error {
+	if n.standIn && n.repairs.Read().Failures > maxFailedRebuilds {
+		return n.awaitOperator(ctx)
+	}
 	n.task(func(context.Context) {
 		if err := n.server.Serve(n.config.Listener); err != nil && n.ctx.Err() == nil {
 			n.config.Fatal(fmt.Errorf("serve other nodes on %s: %w", n.config.Listener.Addr(), err))
@@ -280,6 +308,10 @@ func (n *Node) start(ctx context.Context) error {
 	// Join may depend on these two, because both get a node past its own outdated catalog.
 	n.task(n.reconciler.PruneCatalogPeer)
 	n.task(func(ctx context.Context) { n.replacer.Run(ctx, n.status, n.catalogClient) })
+	if n.standIn {
+		return n.awaitReplacement(ctx)
+	}
+	n.task(n.endShortRun)
 	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
 	n.task(func(context.Context) { n.stopOnRefusal(giveUp) })
@@ -305,6 +337,7 @@ func (n *Node) start(ctx context.Context) error {
 	n.task(n.splitter.Run)
 	n.task(n.readiness.Run)
 	n.task(n.runIntegrity)
+	n.task(n.finishRepair)
 	n.moving.Add(1)
 	n.task(func(context.Context) {
 		defer n.moving.Done()
@@ -315,6 +348,9 @@ func (n *Node) start(ctx context.Context) error {
 
 func (n *Node) gossip() member.Options {
 	facts := n.identity.Read()
+	if n.standIn {
+		facts.Catalog = nil // others admit a disk that announces the catalog, as one that has joined
+	}
 	return member.Options{
 		Self: member.Meta{
 			NodeID:   n.config.ID,
@@ -380,7 +416,12 @@ func (n *Node) Region() string { return n.config.Region }
 
 // Encryption is the ID of the operator's key that the node's disk is encrypted with, empty if
 // it is not encrypted.
-func (n *Node) Encryption() string { return n.sealer.Key() }
+func (n *Node) Encryption() string {
+	if n.standIn && len(n.config.Keys) > 0 {
+		return n.config.Keys[0].ID()
+	}
+	return n.sealer.Key()
+}
 
 // Drain hands leadership to other nodes and tells the region that this one
 // goes away.
@@ -402,8 +443,22 @@ func (n *Node) Close() error {
 	return n.closed
 }
 
-// close takes apart what New and Start put together, in reverse.
 func (n *Node) close() error {
+	errs := []error{n.closeParts()}
+	if n.recording.Load() {
+		<-n.recorded // while the directory is still locked
+	}
+	if n.lock != nil {
+		errs = append(errs, n.lock.Close())
+	}
+	if err := n.config.Listener.Close(); !errors.Is(err, net.ErrClosed) {
+		errs = append(errs, err) // the server has closed it if it ever served
+	}
+	return errors.Join(errs...)
+}
+
+// closeParts takes apart what New and Start put together, in reverse.
+func (n *Node) closeParts() error {
 	n.cancel()
 	var errs []error
 	if n.catalog != nil {
@@ -435,10 +490,7 @@ func (n *Node) close() error {
 		errs = append(errs, n.log.Close())
 	}
 	if n.engine != nil {
-		errs = append(errs, n.engine.Close())
-	}
-	if err := n.config.Listener.Close(); !errors.Is(err, net.ErrClosed) {
-		errs = append(errs, err) // the server has closed it if it ever served
+		errs = append(errs, n.engine.Close(), n.endRun())
 	}
 	return errors.Join(errs...)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/host"
 	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
 	"github.com/roundtabledb/roundtable/cluster/internal/recovery"
+	"github.com/roundtabledb/roundtable/storage"
 )
 
 type (
@@ -32,7 +33,7 @@ type (
 //
 // c.Cluster may rename the cluster. agree sees the data as of the last checkpoint before anything
 // changes, and aborts by returning an error. Recover refuses while the other nodes have a catalog
-// leader. If interrupted, it must be repeated before the node can start.
+// leader, and if a file is damaged or the disk is being rebuilt. If interrupted, it must be repeated before the node can start.
 func Recover(ctx context.Context, c Config, agree func(*Remains) error) (*Remains, error) {
 	f, err := datadir.ReadRecord(c.Dir)
 	if err != nil {
@@ -56,6 +57,10 @@ func Recover(ctx context.Context, c Config, agree func(*Remains) error) (*Remain
 	switch {
 	case refusal != nil:
 		return nil, refusal
+	case storage.AsDamage(err) != nil:
+		return nil, fmt.Errorf("%w: recover the region from a node whose files are intact", err)
+	case storage.KindOf(err) == storage.Validation:
+		return nil, err
 	case err != nil:
 		return nil, fmt.Errorf("open the disk of node %s, which must not be running: %w", c.ID, err)
 	}

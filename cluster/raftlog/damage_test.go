@@ -50,7 +50,7 @@ func tryOpen(t testing.TB, o raftlog.Options) *raftlog.Log {
 	if err == nil {
 		return l
 	}
-	if storage.KindOf(err) != storage.Corrupt || !strings.Contains(err.Error(), "Remove the node") {
+	if storage.KindOf(err) != storage.Corrupt || storage.AsDamage(err) == nil {
 		t.Fatalf("the error is not that of a damaged log: %v", err)
 	}
 	return nil
@@ -149,7 +149,7 @@ func TestMissingFiles(t *testing.T) {
 		t.Fatalf("only %d segments", segments)
 	}
 	missing := map[string][]string{"the identity": {"identity"}, "all segments": nil}
-	for i := range segments - 1 { // of the last nothing else tells
+	for i := range segments {
 		name := fmt.Sprintf("%010d.log", i+1)
 		missing[fmt.Sprint("segment ", i+1)] = []string{name}
 	}
@@ -190,8 +190,8 @@ func TestForeignFiles(t *testing.T) {
 	if _, err := fs.Create(filepath.Join(dir, "7.log")); err != nil {
 		t.Fatal(err)
 	}
-	if tryOpen(t, o) != nil {
-		t.Error("a segment that is none was accepted")
+	if _, err := raftlog.Open(o); err == nil || storage.AsDamage(err) != nil {
+		t.Errorf("a log with a misnamed segment opens with %v", err)
 	}
 }
 

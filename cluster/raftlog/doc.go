@@ -18,13 +18,13 @@
 //     LastVoteTerm and LastVoteCand, become durable together: a term with the
 //     candidate of an older vote would be taken for a vote given.
 //   - A write that was not finished when the power went is cut off when the log
-//     is opened. Any other damage is refused: Open fails, and says what to do.
+//     is opened. Any other damage gives a storage.DamageError.
 //   - After an error of the disk, or a commit that takes longer than
 //     Options.StuckAfter (not counting pauses of the process), Options.Fatal is
 //     called, once, and every call fails.
 //   - One flipped bit in a log that was closed is found, or harmless. In a log
 //     that was not, damage to the very last commit reads like an interrupted
-//     write.
+//     write. So does a zeroed end, beyond Options.AtLeast.
 //
 // # Duties of the caller
 //

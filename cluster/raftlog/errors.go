@@ -2,6 +2,9 @@ package raftlog
 
 import (
 	"errors"
+	"fmt"
+	"io"
+	"io/fs"
 	"syscall"
 
 	"github.com/roundtabledb/roundtable/storage"
@@ -17,14 +20,25 @@ var errClosed = &storage.Error{Kind: storage.Unavailable, Op: "raftlog", Message
 // errDestroyed is the error of calls on a peer that was destroyed.
 var errDestroyed = &storage.Error{Kind: storage.Unavailable, Op: "raftlog", Message: "the peer was destroyed on this node"}
 
-// damaged makes the error of a log whose bytes are not what was written.
-func damaged(format string, args ...any) error {
+// damaged makes the error of a file that is missing, or whose bytes are not what was written.
+func damaged(path, format string, args ...any) error {
+	return storage.Damaged(path, fmt.Errorf(format, args...))
+}
+
+// inconsistent makes the error of a log that has valid checksums but makes no sense. A bug or a newer
+// format would affect all nodes alike, so this is not damage.
+func inconsistent(format string, args ...any) error {
 	e := storage.Errorf(storage.Corrupt, format, args...)
 	e.Op = "raftlog"
-	e.Message = "the log is damaged: " + e.Message + ". This node may have lost acknowledged Raft entries or votes, " +
-		"so it must not rejoin its groups. Remove the node from the region, empty its data directories, and let it " +
-		"join under a new name: its data will be restored from its peers"
 	return e
+}
+
+// readFailed makes the error of a failed read.
+func readFailed(path string, err error) error {
+	if errors.Is(err, syscall.EIO) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return storage.Damaged(path, err)
+	}
+	return diskFailed(err)
 }
 
 // broken makes the error of a call that breaks the contract of the log.

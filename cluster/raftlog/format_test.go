@@ -12,6 +12,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/raftlog"
 	"github.com/roundtabledb/roundtable/cluster/raftlog/memfs"
+	"github.com/roundtabledb/roundtable/storage"
 )
 
 var update = flag.Bool("update", false, "write the golden files")
@@ -112,8 +113,11 @@ func FuzzOpen(f *testing.F) {
 		}
 		failed := false
 		o.Fatal = func(error) { failed = true }
-		l := tryOpen(t, o)
-		if l == nil {
+		l, err := raftlog.Open(o)
+		if err != nil {
+			if storage.KindOf(err) != storage.Corrupt {
+				t.Fatal(err)
+			}
 			return
 		}
 		for _, g := range l.Groups() {

@@ -5,6 +5,8 @@ import (
 	"os"
 	"runtime"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
 // dataSync is fdatasync.
@@ -26,6 +28,13 @@ func (f *osFile) dataSync() error {
 		f.aio, f.noAIO = nil, true
 	}
 	return control(f.File, "fdatasync", syscall.Fdatasync)
+}
+
+// evict makes the next reads of a file go to the disk. It is only advice.
+func evict(f File) {
+	if f, ok := f.(*osFile); ok {
+		_ = control(f.File, "fadvise", func(fd int) error { return unix.Fadvise(fd, 0, 0, unix.FADV_DONTNEED) })
+	}
 }
 
 // reserve reserves space for a file in one stretch, where the file system can.

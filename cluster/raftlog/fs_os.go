@@ -30,6 +30,11 @@ func (osFS) Create(name string) (File, error) {
 
 func (osFS) Open(name string) (File, error) { return osOpen(name, os.O_RDWR) }
 
+// readOnlyOS opens files for reading only.
+type readOnlyOS struct{ osFS }
+
+func (readOnlyOS) Open(name string) (File, error) { return osOpen(name, os.O_RDONLY) }
+
 func osOpen(name string, flags int) (File, error) {
 	f, err := os.OpenFile(name, flags, 0o600)
 	if err != nil {

@@ -42,6 +42,9 @@ type Options struct {
 	// hung and Fatal is called; 0 means 10 seconds.
 	StuckAfter time.Duration
 
+	// AtLeast is the Bounds of an earlier run. A log that falls short of them is damaged.
+	AtLeast Bounds
+
 	// salt is the salt of a new log, for tests; 0 means a random one.
 	salt uint64
 }
@@ -86,7 +89,9 @@ type Log struct {
 	fs      FS
 	salt    uint64
 	lock    io.Closer
-	cache   cache
+	// shortest is Bounds.SegmentBytes.
+	shortest int64
+	cache    cache
 
 	// committer, allocator and cleaner each have one goroutine, which Close
 	// waits for.

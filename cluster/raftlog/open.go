@@ -1,10 +1,12 @@
 package raftlog
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
 	"io"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -26,7 +28,7 @@ func Open(o Options) (*Log, error) {
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
-	l := &Log{options: o, fs: o.FS, dead: make(chan struct{}), wake: make(chan struct{}, 1), births: make(chan struct{}, 1)}
+	l := &Log{options: o, fs: o.FS, shortest: o.SegmentBytes, dead: make(chan struct{}), wake: make(chan struct{}, 1), births: make(chan struct{}, 1)}
 	l.cache.limit = o.CacheBytes
 	l.mu.state = newState()
 	l.allocator.init(l)
@@ -71,10 +73,18 @@ func (l *Log) load() (uint32, error) {
 	if files.identity {
 		return l.recover(files)
 	}
-	if len(files.segments) > 0 && !files.identityNew {
-		return 0, damaged("there are segments, but the file %q is missing", identityName)
+	if err := l.checkUnused(files); err != nil {
+		return 0, err
 	}
 	return l.create(files)
+}
+
+// checkUnused refuses a log that has lost its identity file.
+func (l *Log) checkUnused(f files) error {
+	if len(f.segments) > 0 && !f.identityNew || l.options.AtLeast.Position > 0 {
+		return damaged(l.path(identityName), "the file is missing")
+	}
+	return nil
 }
 
 // files are the files of a log.
@@ -87,7 +97,7 @@ type files struct {
 func (l *Log) list() (files, error) {
 	var f files
 	names, err := l.fs.List(l.options.Dir)
-	if err != nil {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return f, diskFailed(err)
 	}
 	slices.Sort(names)
@@ -103,7 +113,7 @@ func (l *Log) list() (files, error) {
 		case isSegment:
 			n, err := strconv.ParseUint(number, 10, 32)
 			if err != nil || segmentName(uint32(n)) != name {
-				return f, damaged("unexpected file %q", name)
+				return f, inconsistent("unexpected file %s", l.path(name))
 			}
 			f.segments = append(f.segments, uint32(n))
 		}
@@ -174,43 +184,37 @@ func (l *Log) writeIdentity(replace bool) error {
 	return err
 }
 
-// readIdentity reads the salt.
-func (l *Log) readIdentity() error {
-	f, err := l.fs.Open(l.path(identityName))
+// readIdentity reads the salt, and whether entries are encrypted.
+func (l *Log) readIdentity() (salt uint64, sealed bool, err error) {
+	path := l.path(identityName)
+	f, err := l.fs.Open(path)
 	if err != nil {
-		return diskFailed(err)
+		return 0, false, readFailed(path, err)
 	}
 	defer f.Close()
 	b, err := readAll(f, nil)
 	if err != nil {
-		return err
+		return 0, false, readFailed(path, err)
 	}
 	salt, sealed, ok := record.ParseIdentity(b)
-	if !ok {
-		return damaged("the file %q is corrupt or was written by an incompatible version", identityName)
-	}
 	switch {
-	case sealed && l.options.Sealer == nil:
-		return storage.Validationf("the log is encrypted, but no key was given")
-	case !sealed && l.options.Sealer != nil:
-		return storage.Validationf("the log is not encrypted, but a key was given")
+	case ok:
+		return salt, sealed, nil
+	case record.IntactIdentity(b):
+		return 0, false, storage.Validationf("%s was written by a newer release", path)
 	}
-	l.salt = salt
-	return nil
+	return 0, false, damaged(path, "checksum mismatch")
 }
 
 // readAll reads a file into b, which it may use again.
 func readAll(f File, b []byte) ([]byte, error) {
 	size, err := f.Size()
 	if err != nil {
-		return nil, diskFailed(err)
+		return nil, err
 	}
 	b = slices.Grow(b[:0], int(size))[:size]
 	if n, err := f.ReadAt(b, 0); int64(n) < size {
-		if err == nil || errors.Is(err, io.EOF) {
-			err = io.ErrUnexpectedEOF
-		}
-		return nil, diskFailed(err)
+		return nil, cmp.Or(err, io.ErrUnexpectedEOF)
 	}
 	return b, nil
 }

@@ -79,10 +79,10 @@ func (g *GroupLog) read(at location, index uint64, entry *raft.Log) error {
 		return err
 	}
 	if r.Slot != g.slot || r.Index != index {
-		return damaged("the record at byte %d of segment %d is not entry %d of group %v", at.offset, at.segment, index, g.id)
+		return inconsistent("the record at byte %d of segment %d is not entry %d of group %v", at.offset, at.segment, index, g.id)
 	}
 	if err := r.Entry(entry, g.log.options.Sealer); err != nil {
-		return damaged("entry %d of group %v, at byte %d of segment %d: %w", index, g.id, at.offset, at.segment, err)
+		return inconsistent("entry %d of group %v, at byte %d of segment %d: %w", index, g.id, at.offset, at.segment, err)
 	}
 	if at.size <= maxRecentBytes {
 		g.recent.Store(&recentEntry{at: at, entry: *entry})
@@ -96,18 +96,18 @@ func (l *Log) readRecord(at location) ([]byte, record.Record, error) {
 	seg := l.mu.segment(at.segment)
 	l.mu.RUnlock()
 	if seg == nil {
-		return nil, record.Record{}, damaged("segment %d is missing but still referenced", at.segment)
+		return nil, record.Record{}, inconsistent("segment %d is missing but still referenced", at.segment)
 	}
 	raw := make([]byte, at.size)
 	if _, err := seg.file.ReadAt(raw, int64(at.offset)); err != nil && !errors.Is(err, io.EOF) {
-		return nil, record.Record{}, diskFailed(err)
+		return nil, record.Record{}, readFailed(seg.name, err)
 	}
 	r, size, err := record.Parse(raw, seg.seed)
 	if err == nil && size != len(raw) {
 		err = record.ErrShort
 	}
 	if err != nil {
-		return nil, record.Record{}, damaged("the record at byte %d of segment %d: %w", at.offset, at.segment, err)
+		return nil, record.Record{}, damaged(seg.name, "the record at byte %d: %w", at.offset, err)
 	}
 	return raw, r, nil
 }

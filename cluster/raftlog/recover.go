@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/roundtabledb/roundtable/cluster/raftlog/record"
+	"github.com/roundtabledb/roundtable/storage"
 )
 
 // recovery reads a log back.
@@ -25,17 +26,19 @@ type extent struct{ from, to int64 }
 
 // recover reads the segments in order, and returns the number of the next.
 func (l *Log) recover(files files) (uint32, error) {
-	if err := l.readIdentity(); err != nil {
+	salt, sealed, err := l.readIdentity()
+	switch {
+	case err != nil:
 		return 0, err
+	case sealed && l.options.Sealer == nil:
+		return 0, storage.Validationf("the log is encrypted, but no key was given")
+	case !sealed && l.options.Sealer != nil:
+		return 0, storage.Validationf("the log is not encrypted, but a key was given")
 	}
+	l.salt = salt
 	r := &recovery{log: l}
-	for _, number := range files.segments {
-		if err := r.open(number); err != nil {
-			return 0, err
-		}
-	}
-	if r.segments == 0 {
-		return 0, damaged("its segments are missing")
+	if _, err := r.openAll(files.segments); err != nil {
+		return 0, err
 	}
 	if err := r.complete(); err != nil {
 		return 0, err
@@ -46,15 +49,29 @@ func (l *Log) recover(files files) (uint32, error) {
 	return l.committer.segment.number + 1, r.keepSpares(files.spares)
 }
 
+// openAll reads segments in order. After an error it returns those that it has not read.
+func (r *recovery) openAll(numbers []uint32) (rest []uint32, _ error) {
+	for i, number := range numbers {
+		// The next segment is allocated ahead of its use, so the loss of the last used one leaves a gap too.
+		if i > 0 && number != numbers[i-1]+1 {
+			return numbers[i:], damaged(r.log.path(segmentName(number-1)), "the file is missing")
+		}
+		if err := r.open(number, i == len(numbers)-1); err != nil {
+			return numbers[i+1:], err
+		}
+	}
+	return nil, nil
+}
+
 // open reads a segment. One without frames comes after all others, if at all.
-func (r *recovery) open(number uint32) error {
+func (r *recovery) open(number uint32, last bool) error {
 	l := r.log
 	seg := &segment{number: number, name: l.path(segmentName(number)), seed: record.NewSeed(l.salt, number)}
 	var err error
 	if seg.file, err = l.fs.Open(seg.name); err != nil {
-		return diskFailed(err)
+		return readFailed(seg.name, err)
 	}
-	begun, err := r.read(seg)
+	begun, err := r.read(seg, last)
 	if err != nil || !begun {
 		seg.file.Close() // it was read at most
 	}
@@ -65,20 +82,26 @@ func (r *recovery) open(number uint32) error {
 }
 
 // read reads the frames of a segment, if it has any.
-func (r *recovery) read(seg *segment) (begun bool, err error) {
+func (r *recovery) read(seg *segment, last bool) (begun bool, err error) {
 	if r.buf, err = readAll(seg.file, r.buf); err != nil {
-		return false, err
+		return false, readFailed(seg.name, err)
 	}
 	b := r.buf
 	number, _, ok := record.ParseFrame(b[min(len(b), record.SegmentHeaderSize):], seg.seed)
+	if ok || !last { // a crash may have interrupted the allocation of the last one
+		if int64(len(b)) < r.log.options.AtLeast.SegmentBytes {
+			return false, damaged(seg.name, "the file was truncated to %d bytes", len(b))
+		}
+		r.log.shortest = min(r.log.shortest, int64(len(b)))
+	}
 	if !ok || !record.ValidSegmentHeader(b, seg.seed, seg.number) {
 		// A frame that was synced is followed by another, or is the last of all.
 		at, found := record.LaterFrame(b, seg.seed, r.last+2)
 		if found || ok {
-			return false, damaged("the beginning of segment %d is unreadable, but a frame after it is not (byte %d)", seg.number, at)
+			return false, damaged(seg.name, "its beginning is unreadable, but the frame at byte %d is not", at)
 		}
 		if r.suspect == nil {
-			r.suspect = damaged("segment %d has no frames, but one after it has", seg.number)
+			r.suspect = damaged(seg.name, "it has no frames, but a later segment has")
 		}
 		return false, nil
 	}
@@ -94,11 +117,7 @@ func (r *recovery) read(seg *segment) (begun bool, err error) {
 // follow checks that a segment comes right after the one before.
 func (r *recovery) follow(seg *segment, number uint64) error {
 	l := r.log
-	if r.segments > 0 {
-		if len(r.unused) > 0 || seg.number != l.committer.segment.number+1 {
-			return damaged("segment %d does not follow segment %d", seg.number, l.committer.segment.number)
-		}
-	} else if len(r.unused) > 0 {
+	if len(r.unused) > 0 {
 		return r.suspect
 	}
 	r.segments++
@@ -118,7 +137,7 @@ func (r *recovery) frames(seg *segment) error {
 		}
 		from := at + record.FrameHeaderSize
 		if err := r.apply(seg, from, records, at == record.SegmentHeaderSize); err != nil {
-			return damaged("frame %d at byte %d of segment %d: %w", number, at, seg.number, err)
+			return inconsistent("frame %d at byte %d of %s: %w", number, at, seg.name, err)
 		}
 		r.last = number
 		r.tail = extent{at, from + int64(len(records))}
@@ -129,9 +148,9 @@ func (r *recovery) frames(seg *segment) error {
 	}
 	seg.used = at
 	if later, found := record.LaterFrame(r.buf[at:], seg.seed, r.last+2); found {
-		return damaged("byte %d of segment %d is unreadable, but byte %d is not", at, seg.number, at+int64(later))
+		return damaged(seg.name, "the frame at byte %d is unreadable, but the one at byte %d is not", at, at+int64(later))
 	}
-	r.suspect = damaged("segment %d ends at byte %d with frame %d, before the end of the log", seg.number, at, r.last)
+	r.suspect = damaged(seg.name, "it ends at byte %d with frame %d, before the end of the log", at, r.last)
 	return nil
 }
 
@@ -239,10 +258,16 @@ func (r *recovery) applyPeer(rec record.Record, head bool) error {
 
 // complete checks that all live entries were found, and readies the groups.
 func (r *recovery) complete() error {
-	s := &r.log.mu.state
+	l, s := r.log, &r.log.mu.state
+	if r.segments == 0 {
+		return damaged(l.options.Dir, "the log has no readable segment")
+	}
+	if r.last < l.options.AtLeast.Position {
+		return damaged(l.committer.segment.name, "the log ends with frame %d, but frame %d was durable", r.last, l.options.AtLeast.Position)
+	}
 	for _, g := range s.groups {
 		if i := slices.Index(g.mu.at, location{}); i >= 0 {
-			return damaged("entry %d of group %v is missing", g.mu.first+uint64(i), g.id)
+			return damaged(l.options.Dir, "entry %d of group %v is missing", g.mu.first+uint64(i), g.id)
 		}
 		g.staged = g.mu.span
 	}
@@ -276,7 +301,7 @@ func (r *recovery) secure() error {
 // keepSpares keeps old files to be written over.
 func (r *recovery) keepSpares(names []string) error {
 	l := r.log
-	for _, seg := range r.unused {
+	for _, seg := range slices.Backward(r.unused) { // so that a crash leaves no gap
 		names = append(names, segmentName(seg.number))
 	}
 	for _, name := range names {

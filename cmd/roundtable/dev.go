@@ -167,14 +167,16 @@ func (s *devSettings) run(ctx context.Context) error {
 			LogSegmentBytes: devLogFile, LogCacheBytes: devLogFile,
 			Background: procs.background,
 			Listener:   peer, Expect: 1, Partitions: 1, Group: devTuning, Throttling: s.throttling,
-			Fatal:  endAtOnce(logger),
+			Fatal:  endAtOnce(ctx, logger),
 			Logger: logger,
 		},
 	})
 	if err != nil {
+		restartIfAsked(ctx, logger, err)
 		return inUse(err, dir, "or choose another --data directory")
 	}
 	if err := p.Start(ctx); err != nil {
+		err = cmp.Or(p.Node().Damage(), err)
 		p.Close()
 		return err
 	}
@@ -209,8 +211,7 @@ func anyCredentials(region string) string {
 // inUse says in plain words that another process has a data directory, if that is
 // why a node did not open, and what else can be done than to stop that one.
 func inUse(err error, dir, otherwise string) error {
-	// Badger has no error of its own for it.
-	if strings.Contains(err.Error(), "Cannot acquire directory lock") {
+	if errors.Is(err, node.ErrLocked) {
 		return fmt.Errorf("%s is in use by another roundtable process: stop it, %s", dir, otherwise)
 	}
 	return err

@@ -2,10 +2,14 @@ package main
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"os"
 	"sync"
+	"syscall"
 	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/node"
 )
 
 // closeTimeout is how long a process may take to close what it has open, once it
@@ -16,14 +20,29 @@ const closeTimeout = 8 * time.Second
 // ends the process, also while that starts or stops. What is acknowledged is
 // durable, and nothing that the process could still do would make it more so. It may
 // even hang, if a disk does.
-func endAtOnce(logger *slog.Logger) func(error) {
+func endAtOnce(ctx context.Context, logger *slog.Logger) func(error) {
 	var once sync.Once
 	return func(err error) {
 		once.Do(func() {
+			restartIfAsked(ctx, logger, err)
 			logFatal(logger, err)
 			os.Exit(exitStatus(err))
 		})
 	}
+}
+
+// restartIfAsked replaces the process with a new one if err asks for that, so that a node repairs itself
+// without a service manager. It returns if the process is shutting down or cannot be replaced.
+func restartIfAsked(ctx context.Context, logger *slog.Logger, err error) {
+	if !errors.Is(err, node.ErrRestart) || ctx.Err() != nil {
+		return
+	}
+	logger.Warn("restarting to repair damaged files", "reason", err)
+	binary, err := os.Executable()
+	if err == nil {
+		err = syscall.Exec(binary, os.Args, os.Environ())
+	}
+	logger.Error("failed to restart; start the node again to continue the repair", "error", err)
 }
 
 // endAfter ends the process if it still runs so long after ctx has ended, and with it

@@ -36,7 +36,8 @@ nodes can still start with their disks, start them instead: that loses no data.
 It reports the disk's contents and the possible data loss, and asks for confirmation.
 Stop the node, run this command as the node's user, and then start the node normally.
 New nodes join it with empty data directories. Strong tables are listed but not changed:
-they remain available while their other two regions are up.
+they remain available while their other two regions are up. All files are verified first,
+and a disk that is damaged or being rebuilt is refused.
 
 Use --lost-regions if those two regions are permanently lost. It converts the strong tables
 to regional tables, using the copies on all nodes of this region. Run it once, on any node's

@@ -93,6 +93,9 @@ for --shutdown-delay, so that load balancers notice. It then transfers leadershi
 finishes requests in flight and exits. A second signal skips the delay. SIGHUP reloads
 the credentials file and reopens the audit log.
 
+A node that finds a damaged file restarts itself and is rebuilt from the other nodes.
+If they cannot rebuild it, it keeps its files, fails /readyz and logs what to do.
+
 A node that was removed from its region exits with status 78 and should not be
 restarted. Other errors exit with status 1.`,
 		Example: `  roundtable serve --node-id a --region eu-west-1 --data-dir /var/lib/roundtable \
@@ -207,7 +210,7 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 		return err
 	}
 	config.Node.Keys = keys
-	config.Node.Fatal = endAtOnce(logger)
+	config.Node.Fatal = endAtOnce(ctx, logger)
 	endAfter(ctx, s.shutdownDelay+s.drainTimeout+closeTimeout, logger)
 	keepPrivate()
 	limitMemory(s.memoryMB)
@@ -216,6 +219,7 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 	config.Node.Background = procs.background
 	p, err := newProcess(config)
 	if err != nil {
+		restartIfAsked(ctx, logger, err)
 		return inUse(err, s.dataDir, "or give each node its own --data-dir")
 	}
 
@@ -233,7 +237,9 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 		select {
 		case err := <-started:
 			if err != nil && ctx.Err() == nil {
-				return startFailed(logger, errors.Join(err, p.Close()))
+				err = errors.Join(err, p.Close())
+				restartIfAsked(ctx, logger, err)
+				return startFailed(logger, err)
 			}
 			if up = true; err == nil {
 				logger.Info("ready", "api", s.apiListen)
@@ -271,6 +277,7 @@ func (s *serveSettings) try(ctx context.Context, c *process.Config) error {
 		return err
 	}
 	c.Node.Now, c.Node.Dial, c.Node.Gossip.Via, c.Node.LogFS = t.Now, t.Dial, t.Way, t.Disk(s.dataDir)
+	c.Node.Faults.IgnoreDamage, c.Node.LogSegmentBytes = t.IgnoreDamage(), t.SegmentBytes()
 	return nil
 }
 

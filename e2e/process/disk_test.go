@@ -142,7 +142,7 @@ func TestTornLog(t *testing.T) {
 }
 
 // What was durable and is unreadable now may have been acknowledged: the node
-// must not pretend otherwise, and says what to do.
+// must not pretend otherwise, and is rebuilt from the others.
 func TestDamagedLog(t *testing.T) {
 	d := harness.Start(t, harness.Options{})
 	r := d.Regions[0]
@@ -153,12 +153,14 @@ func TestDamagedLog(t *testing.T) {
 	n := r.Nodes[1]
 	must(t, n.Process().Kill())
 	must(t, fault.Flip(n.Dir))
-	must(t, n.Start())
-	ended(t, ctx, n, "the log is damaged", "join under a new name")
+	must(t, n.Restart(ctx))
+	if said := n.Process().Output(); !strings.Contains(said, ".log is damaged") {
+		t.Errorf("the node does not report the damage:\n%s", said)
+	}
 	must(t, c.Progress(ctx, 20))
 	c.Stop()
 	t.Log(c)
-	must(t, c.Check(ctx, sdk.Client(r)))
+	must(t, c.Check(ctx, sdk.NodeClient(n)))
 }
 
 // No other account of the machine can read what a node keeps: neither what it writes

@@ -329,6 +329,7 @@ func (p *Process) Start(ctx context.Context) error {
 		Nodes:           operator{p},
 		Status:          func(ctx context.Context) any { return p.Status(ctx) },
 		VerifyIndexes:   operator{p}.VerifyIndexes,
+		Verify:          operator{p}.Verify,
 		Jobs:            p.env.Jobs,
 		Routes:          p.routes,
 		Restore:         regionrestore.New(p.env, p.backups, p.restores),

@@ -38,13 +38,18 @@ func (p *Process) sayWaiting(ctx context.Context) {
 			return
 		}
 		p.missing.Store(&missing)
-		p.config.Logger.Warn("waiting for the region to become available", "missing", missing)
+		if p.node.Damage() == nil { // the node logs that itself
+			p.config.Logger.Warn("waiting for the region to become available", "missing", missing)
+		}
 		next = sayEvery
 	}
 }
 
 // lookForOthers says what the node needs to join its region and does not have.
 func (p *Process) lookForOthers(ctx context.Context) string {
+	if err := p.node.Damage(); err != nil {
+		return err.Error()
+	}
 	region := p.node.Region()
 	catalog, ok := p.node.Host().Group(cluster.CatalogGroup)
 	if !ok {
@@ -82,6 +87,9 @@ func (p *Process) ready() error { return p.readyIn(p.Clusters()) }
 func (p *Process) regionReady() error { return p.readyIn(p.Clusters()[:1]) }
 
 func (p *Process) readyIn(clusters hosted.List) error {
+	if err := p.node.Damage(); err != nil {
+		return err
+	}
 	if missing := p.missing.Load(); missing != nil {
 		return fmt.Errorf("%s", *missing)
 	}

@@ -3,6 +3,7 @@ package union
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -102,6 +103,8 @@ func (u *Unions) reap(s *catalog.State, l *embeddedNode) {
 		if err := u.removeDir(l.name); err != nil {
 			u.backOff(l.name, err)
 		}
+	case errors.Is(cause, node.ErrRestart):
+		u.closeEmbedded(l) // join opens it again, with a new disk
 	case cause != nil:
 		u.closeEmbedded(l)
 		u.backOff(l.name, cause)
@@ -119,6 +122,10 @@ func (u *Unions) join(union *catalog.Union) {
 	if l.node, err = node.New(u.embeddedConfig(union, l)); err != nil {
 		l.stop(err)
 		u.backOff(l.name, err)
+		if errors.Is(err, node.ErrLocked) {
+			// The host's lock keeps other processes out, so a damaged store of this one has failed to close.
+			u.options.Like.Fatal(fmt.Errorf("%w: %w", err, node.ErrRestart))
+		}
 		return
 	}
 	u.mu.Lock()
@@ -178,7 +185,7 @@ func (u *Unions) embeddedConfig(union *catalog.Union, l *embeddedNode) node.Conf
 	}
 	c.Fatal = func(err error) {
 		// A refusal by the cluster concerns this node alone. A failing disk is the host's too.
-		if storage.KindOf(err) == storage.Validation {
+		if storage.KindOf(err) == storage.Validation && storage.AsDamage(err) == nil {
 			l.stop(err)
 		} else {
 			u.options.Like.Fatal(err)
@@ -265,8 +272,11 @@ func (u *Unions) backOff(name string, err error) {
 // joinError is why this process's embedded node last failed to open or join. It is nil once the
 // node has joined, and while its first attempt is under way.
 func (u *Unions) joinError(union string) error {
-	err := u.lastFailure(union).err
-	if l := u.running(union); err == nil || l != nil && l.ready.Load() {
+	err, l := u.lastFailure(union).err, u.running(union)
+	if l != nil {
+		err = cmp.Or(l.node.Damage(), err)
+	}
+	if err == nil || l != nil && l.ready.Load() {
 		return nil
 	}
 	return fmt.Errorf("node %s cannot join multi-region cluster %s: %w", u.options.Home.ID(), union, err)

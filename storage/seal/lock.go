@@ -17,24 +17,25 @@ type lock struct {
 	Secret []byte `json:"secret"`
 }
 
+// lockVersion is not authenticated, and Unlock ignores it if the secret decrypts. A later version must
+// therefore encrypt the secret differently, for example with additional data.
 const lockVersion = 1
 
 // New makes the secret of a new disk, and the text that keeps it there, locked with a key.
 func New(key Key) (*Sealer, []byte, error) {
-	s := &Sealer{}
+	s := &Sealer{key: key.ID()}
 	rand.Read(s.secret[:])
-	text, err := s.lock(key)
+	text, err := s.Wrap(key)
 	return s, text, err
 }
 
-// lock locks the secret with a key.
-func (s *Sealer) lock(key Key) ([]byte, error) {
-	s.key = key.ID()
+// Wrap returns the text that keeps the secret on disk, encrypted with a key.
+func (s *Sealer) Wrap(key Key) ([]byte, error) {
 	aead := newGCM(key[:])
 	nonce := make([]byte, aead.NonceSize())
 	rand.Read(nonce)
 	return json.MarshalIndent(lock{
-		Version: lockVersion, Key: s.key, Secret: aead.Seal(nonce, nonce, s.secret[:], nil),
+		Version: lockVersion, Key: key.ID(), Secret: aead.Seal(nonce, nonce, s.secret[:], nil),
 	}, "", "  ")
 }
 
@@ -45,22 +46,23 @@ func Unlock(text []byte, keys []Key) (s *Sealer, fresh []byte, err error) {
 	if err := json.Unmarshal(text, &l); err != nil {
 		return nil, nil, storage.Errorf(storage.Corrupt, "the file is damaged: %w", err)
 	}
-	if l.Version != lockVersion {
-		return nil, nil, storage.Validationf("unsupported format version %d: this binary supports %d", l.Version, lockVersion)
+	// All keys are tried, so that a damaged key ID or version is not mistaken for a wrong key or release.
+	for i, key := range keys {
+		if secret, ok := unwrap(key, l.Secret); ok {
+			s = &Sealer{secret: secret, key: keys[0].ID()}
+			if i > 0 {
+				fresh, err = s.Wrap(keys[0])
+			}
+			return s, fresh, err
+		}
 	}
-	i := slices.IndexFunc(keys, func(k Key) bool { return k.ID() == l.Key })
-	if i < 0 {
+	switch {
+	case l.Version > lockVersion:
+		return nil, nil, storage.Validationf("unsupported format version %d: this binary supports %d", l.Version, lockVersion)
+	case l.Version == lockVersion && !slices.ContainsFunc(keys, func(k Key) bool { return k.ID() == l.Key }):
 		return nil, nil, storage.Validationf("it needs the key %s, but the configured keys are %s", l.Key, keys)
 	}
-	secret, ok := unwrap(keys[i], l.Secret)
-	if !ok {
-		return nil, nil, storage.Errorf(storage.Corrupt, "the file is damaged: the key %s does not decrypt it", l.Key)
-	}
-	s = &Sealer{secret: secret, key: l.Key}
-	if i > 0 {
-		fresh, err = s.lock(keys[0])
-	}
-	return s, fresh, err
+	return nil, nil, storage.Errorf(storage.Corrupt, "the file is damaged: the key %s does not decrypt it", l.Key)
 }
 
 func unwrap(key Key, wrapped []byte) (secret [KeySize]byte, ok bool) {

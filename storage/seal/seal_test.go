@@ -154,6 +154,8 @@ func TestLock(t *testing.T) {
 	}
 	fresh := unlock(text, second, first)
 	unlock(fresh, second)
+	unlock(bytes.Replace(text, []byte(first.ID()), []byte("damaged"), 1), first)
+	unlock(bytes.Replace(text, []byte(`"version": 1`), []byte(`"version": 3`), 1), first)
 	for name, tt := range map[string]struct {
 		text string
 		kind storage.Kind

@@ -40,7 +40,9 @@ type Options struct {
 	// Expect is the number of initial members.
 	Expect int
 	// JoinOnly forbids bootstrapping.
-	JoinOnly  bool
+	JoinOnly bool
+	// Replacing forbids joining as a new node: the disk must take the place of a registered one.
+	Replacing bool
 	Identity  *datadir.Identity
 	Catalog   Catalog
 	Host      Host
@@ -194,6 +196,9 @@ func (j *Joiner) register(ctx context.Context) error {
 			t.PutRegion(&r)
 		}
 		known, ok := t.State().Nodes[self.ID]
+		if !ok && j.opts.Replacing {
+			return storage.Validationf("node %s is not a member of region %s", self.ID, self.Region)
+		}
 		if ok && known.Store != self.Store {
 			return handshake.DiskMismatchError(known)
 		}

@@ -22,18 +22,12 @@ func LoadSealer(c *Options) (*seal.Sealer, error) {
 		return nil, nil
 	}
 	path := filepath.Join(c.Dir, encryptionFile)
-	text, err := os.ReadFile(path)
-	switch {
-	case errors.Is(err, os.ErrNotExist):
-		return newSealer(c, path)
-	case err != nil:
-		return nil, fmt.Errorf("read the encryption key file: %w", err)
-	case len(c.Keys) == 0:
-		return nil, storage.Validationf("%s is encrypted: start the node with its key", c.Dir)
-	}
-	sealer, fresh, err := seal.Unlock(text, c.Keys)
+	sealer, fresh, err := ReadSealer(c)
 	if err != nil {
-		return nil, fmt.Errorf("%s is encrypted, and %s does not open: %w", c.Dir, path, err)
+		return nil, err
+	}
+	if sealer == nil {
+		return newSealer(c, path)
 	}
 	if err := rotateEmbedded(c); err != nil {
 		return nil, fmt.Errorf("rotate the key of an embedded node: %w", err)
@@ -46,6 +40,56 @@ func LoadSealer(c *Options) (*seal.Sealer, error) {
 	}
 	c.Logger.Info("encryption key rotated; this disk no longer needs the old key, but backups may: see roundtable backup keys", "key", sealer.Key())
 	return sealer, nil
+}
+
+// ReadSealer returns the sealer of an encrypted directory, else nil, and changes nothing. fresh is the
+// key file's new content if the key has to be rotated.
+func ReadSealer(c *Options) (sealer *seal.Sealer, fresh []byte, err error) {
+	path := filepath.Join(c.Dir, encryptionFile)
+	text, err := os.ReadFile(path)
+	missing := errors.Is(err, os.ErrNotExist)
+	if missing {
+		if f, _ := ReadRecord(c.Dir); !f.Encrypted {
+			return nil, nil, nil
+		}
+	}
+	switch {
+	case len(c.Keys) == 0:
+		return nil, nil, errNoKey(c.Dir)
+	case missing:
+		return nil, nil, storage.Damaged(path, errMissing)
+	case err != nil:
+		return nil, nil, fmt.Errorf("read the encryption key file: %w", readFailed(path, err))
+	}
+	sealer, fresh, err = seal.Unlock(text, c.Keys)
+	if storage.KindOf(err) == storage.Corrupt {
+		return nil, nil, storage.Damaged(path, errors.New("it does not hold a valid data key"))
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s is encrypted, and %s does not open: %w", c.Dir, path, err)
+	}
+	return sealer, fresh, nil
+}
+
+func errNoKey(dir string) error {
+	return storage.Validationf("%s is encrypted: start the node with its key", dir)
+}
+
+// ScrubSealer checks the key file of a running node. It rewrites a damaged one, and returns the damage.
+func ScrubSealer(c *Options, sealer *seal.Sealer) (*storage.DamageError, error) {
+	if sealer == nil {
+		return nil, nil
+	}
+	_, _, err := ReadSealer(c)
+	damage := storage.AsDamage(err)
+	if damage == nil {
+		return nil, err
+	}
+	text, err := sealer.Wrap(c.Keys[0])
+	if err != nil {
+		return damage, err
+	}
+	return damage, replaceFile(damage.File, text)
 }
 
 // newSealer enables encryption for an unused directory, if there are keys.
@@ -61,6 +105,11 @@ func newSealer(c *Options, path string) (*seal.Sealer, error) {
 		return nil, storage.Validationf("%s has data that is not encrypted, and cannot be encrypted in place: start the node without a key, "+
 			"or with an empty directory to rebuild it from the other nodes", c.Dir)
 	}
+	return createSealer(c, path)
+}
+
+// createSealer generates and stores a data key.
+func createSealer(c *Options, path string) (*seal.Sealer, error) {
 	sealer, text, err := seal.New(c.Keys[0])
 	if err == nil {
 		err = replaceFile(path, text)

@@ -1,21 +1,19 @@
 // Package datadir manages the files that a node keeps beside its log and state: its identity, its
-// encryption key, and their permissions.
+// encryption key, the record of repairs, and their permissions.
 package datadir
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
-	"sync"
-	"sync/atomic"
 
 	"github.com/google/uuid"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/raftlog"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/seal"
@@ -30,19 +28,24 @@ type Options struct {
 	InMemory bool
 	// Keys encrypt the directory, newest first.
 	Keys []seal.Key
+	// LogFS holds the log instead of Dir, if it is set.
+	LogFS raftlog.FS
 	// Recovering allows an interrupted recovery and a different cluster name.
 	Recovering bool
 	Logger     *slog.Logger
 }
 
+// Log returns where the log is.
+func (c *Options) Log() (_ raftlog.FS, dir string) {
+	if c.LogFS != nil {
+		return c.LogFS, LogDir
+	}
+	return raftlog.OS(), filepath.Join(c.Dir, LogDir)
+}
+
 // Identity is what a node knows before it contacts any other. It is one small file, replaced
 // atomically. It is safe for concurrent use.
-type Identity struct {
-	path string // empty in memory
-	// writing serializes updates. Readers do not take it.
-	writing sync.Mutex
-	current atomic.Pointer[Record]
-}
+type Identity struct{ file[Record] }
 
 // Record is the content of the identity file.
 type Record struct {
@@ -73,6 +76,12 @@ type Record struct {
 	Catalog []cluster.PeerID `json:"catalog,omitempty"`
 	// Addresses lets nodes find each other without gossip after all have restarted.
 	Addresses map[cluster.NodeID]string `json:"addresses,omitempty"`
+	// Encrypted tells a lost key file from a directory that never had one.
+	Encrypted bool `json:"encrypted,omitempty"`
+	// Log is what the log is known to have reached.
+	Log raftlog.Bounds `json:"log,omitzero"`
+	// ShortRuns counts the latest starts that led neither to a clean stop nor to a long run.
+	ShortRuns int `json:"shortRuns,omitempty"`
 	History
 }
 
@@ -81,14 +90,20 @@ const identityFile = "node.json"
 // LoadIdentity reads a directory's identity, or creates one. It refuses a directory that belongs to
 // another node or cluster.
 func LoadIdentity(c *Options) (*Identity, error) {
-	id := &Identity{}
 	f := Record{Node: c.ID, Region: c.Region}
-	if !c.InMemory {
-		id.path = filepath.Join(c.Dir, identityFile)
-		if err := f.read(id.path); err != nil && !errors.Is(err, os.ErrNotExist) {
-			return nil, err
-		}
+	if c.InMemory {
+		return NewIdentity(c, f)
 	}
+	if stored, err := ReadRecord(c.Dir); err == nil {
+		f = stored
+	} else if !errors.Is(err, os.ErrNotExist) {
+		return nil, err
+	}
+	return NewIdentity(c, f)
+}
+
+// NewIdentity is LoadIdentity with a given record. The first Update stores it.
+func NewIdentity(c *Options, f Record) (*Identity, error) {
 	if f.Node != c.ID || f.Region != c.Region {
 		return nil, fmt.Errorf("%s belongs to node %s of region %s, not to node %s of region %s: give the node its own data directory",
 			c.Dir, f.Node, f.Region, c.ID, c.Region)
@@ -102,50 +117,24 @@ func LoadIdentity(c *Options) (*Identity, error) {
 	if f.Recovering != "" && !c.Recovering {
 		return nil, fmt.Errorf("the recovery of %s was interrupted: run roundtable recover again", c.Dir)
 	}
-	id.current.Store(&f)
+	id := &Identity{}
+	id.init(c, identityFile, f)
 	return id, nil
 }
 
-// ReadRecord reads the identity file of a directory without validating it.
+// ReadRecord reads the identity file of a directory, whichever node it belongs to. The error matches
+// os.ErrNotExist only if the directory has no data.
 func ReadRecord(dir string) (Record, error) {
-	var f Record
-	err := f.read(filepath.Join(dir, identityFile))
-	return f, err
-}
-
-// read overwrites the fields that the file has.
-func (f *Record) read(path string) error {
-	text, err := os.ReadFile(path)
+	path := filepath.Join(dir, identityFile)
+	f, err := readFile[Record](path)
+	if errors.Is(err, os.ErrNotExist) && exists(filepath.Join(dir, StateDir, checkpointFile)) {
+		return f, storage.Damaged(path, errMissing)
+	}
 	if err != nil {
-		return fmt.Errorf("read the node's identity: %w", err)
+		return f, fmt.Errorf("read the node's identity: %w", err)
 	}
-	if err := json.Unmarshal(text, f); err != nil {
-		return fmt.Errorf("the node's identity in %s is damaged: %w", path, err)
-	}
-	return nil
+	return f, nil
 }
-
-// Update changes the record. The change is durable before readers see it.
-func (id *Identity) Update(change func(*Record)) error {
-	id.writing.Lock()
-	defer id.writing.Unlock()
-	next := *id.current.Load()
-	change(&next)
-	if id.path != "" {
-		text, err := json.MarshalIndent(&next, "", "  ")
-		if err == nil {
-			err = replaceFile(id.path, text)
-		}
-		if err != nil {
-			return fmt.Errorf("write the node's identity: %w", err)
-		}
-	}
-	id.current.Store(&next)
-	return nil
-}
-
-// Read returns the record. Its slices and maps are shared and must not be modified.
-func (id *Identity) Read() Record { return *id.current.Load() }
 
 // CheckRegion refuses a catalog of a different region than the one that the disk belongs to.
 func (id *Identity) CheckRegion(r catalog.Region) error {
@@ -176,26 +165,4 @@ func wasMember(s *catalog.State, id cluster.NodeID) bool {
 		}
 	}
 	return false
-}
-
-// replaceFile writes a file atomically and durably.
-func replaceFile(path string, text []byte) error {
-	tmp := path + ".new"
-	f, err := os.OpenFile(tmp, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(text)
-	err = errors.Join(err, f.Sync(), f.Close())
-	if err != nil {
-		return err
-	}
-	if err := os.Rename(tmp, path); err != nil {
-		return err
-	}
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
 }

@@ -21,7 +21,8 @@ func TestIdentityFileKeepsItsFields(t *testing.T) {
 	if err := id.Update(func(*Record) {}); err != nil {
 		t.Fatal(err)
 	}
-	if text, err := os.ReadFile(path); strings.Join(strings.Fields(string(text)), "") != stored {
+	want := strings.TrimSuffix(stored, "}") + `,"checksum":"`
+	if text, err := os.ReadFile(path); !strings.HasPrefix(strings.Join(strings.Fields(string(text)), ""), want) {
 		t.Errorf("rewritten as %s, %v", text, err)
 	}
 	o.ID = "b"

@@ -18,8 +18,12 @@ func DepartedError(d *catalog.Departure, region string) error {
 
 // IsRemoved recognizes a DepartedError. The handshake carries a refusal only as text.
 func IsRemoved(err error) bool {
-	return storage.KindOf(err) == storage.Validation &&
-		(strings.Contains(err.Error(), " was removed from region ") || strings.Contains(err.Error(), " was taken for lost, "))
+	return IsReplaced(err) || storage.KindOf(err) == storage.Validation && strings.Contains(err.Error(), " was removed from region ")
+}
+
+// IsReplaced recognizes the DepartedError of a replaced disk.
+func IsReplaced(err error) bool {
+	return storage.KindOf(err) == storage.Validation && strings.Contains(err.Error(), " was taken for lost, ")
 }
 
 // DiskMismatchError refuses a new disk that was admitted by nodes that had not read the catalog

@@ -61,6 +61,20 @@ func TestReplacementReportsOnlyALastingLossOfQuorum(t *testing.T) {
 	})
 }
 
+func TestReplacementIsCanceledIfTheOldDiskReturns(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+		f := &fakeCluster{survey: healthy}
+		f.survey.Holders = map[cluster.GroupID][]cluster.NodeID{cluster.CatalogGroup: {"a", "c"}}
+		clustertest.Update(t, c, func(x *catalog.Txn) {
+			x.PutDeparture(&catalog.Departure{Node: "c", Store: "disk-c", Why: catalog.Replaced, By: "new"})
+		})
+		clustertest.Must(t, newRebalancer(c, f).Rebalance(t.Context(), c.State()))
+		if s := c.State(); s.Nodes["c"].Store != "disk-c" || s.Leaving("c") != nil {
+			t.Errorf("the node has disk %s, and departure %+v", s.Nodes["c"].Store, s.Leaving("c"))
+		}
+	})
+}
+
 func TestRemovalWaitsUntilTheNodeIsNotNeeded(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
 		rb := newRebalancer(c, &fakeCluster{survey: healthy})

@@ -43,6 +43,9 @@ func (rb *Rebalancer) renewPeers(ctx context.Context, s *catalog.State) (bool, e
 		return false, nil
 	}
 	groups := rb.opts.Status.SurveyGroups(ctx, s)
+	if d.Upto == 0 && holdsPeers(groups, d.Node) {
+		return true, rb.cancelReplacement(ctx, d)
+	}
 	for _, id := range slices.Sorted(maps.Keys(s.Groups)) {
 		if _, ok := s.Groups[id].PeerOn(d.Node); ok && id > d.Upto && !groups.HasLeader(id) {
 			return true, rb.reportBlocked(d, id, groups)
@@ -52,6 +55,28 @@ func (rb *Rebalancer) renewPeers(ctx context.Context, s *catalog.State) (bool, e
 	return true, rb.opts.Catalog.Update(ctx, func(t *catalog.Txn) error {
 		if d := pendingReplacement(t.State()); d != nil {
 			replacePeers(t, *d)
+		}
+		return nil
+	})
+}
+
+// holdsPeers reports whether a node answered the survey with peers, which only its registered disk can.
+func holdsPeers(groups status.Survey, id cluster.NodeID) bool {
+	for _, holders := range groups.Holders {
+		if slices.Contains(holders, id) {
+			return true
+		}
+	}
+	return false
+}
+
+// cancelReplacement keeps an old disk that has returned. Its groups may have leaders only because of it.
+func (rb *Rebalancer) cancelReplacement(ctx context.Context, d *catalog.Departure) error {
+	rb.blocked = blockedReplacement{}
+	rb.opts.Logger.Info("node returned with its old disk; canceling the replacement", "peer_node", d.Node)
+	return rb.opts.Catalog.Update(ctx, func(t *catalog.Txn) error {
+		if now := t.State().Departures[d.Store]; now != nil && *now == *d {
+			t.DeleteDeparture(d.Store)
 		}
 		return nil
 	})

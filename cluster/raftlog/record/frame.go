@@ -61,6 +61,12 @@ func ParseIdentity(b []byte) (salt uint64, sealed, ok bool) {
 	return salt, sealed, bytes.Equal(b, AppendIdentity(nil, salt, sealed))
 }
 
+// IntactIdentity reports whether an identity file of any version matches its checksum.
+func IntactIdentity(b []byte) bool {
+	return len(b) >= identitySize && string(b[:8]) == identityMagic &&
+		Seed(Seed(0).sum(b[:12])).sum(b[16:]) == binary.LittleEndian.Uint32(b[12:])
+}
+
 // SealFrame fills in the header of the frame that b is.
 func SealFrame(b []byte, s Seed, number uint64) {
 	copy(b, frameMagic)
@@ -78,6 +84,14 @@ func frameNumber(b []byte, s Seed) (number uint64, ok bool) {
 		return 0, false
 	}
 	return binary.LittleEndian.Uint64(b[8:]), true
+}
+
+// FrameSize returns the size of the frame that b begins with, judged by its header alone.
+func FrameSize(b []byte, s Seed) (size int64, ok bool) {
+	if _, ok := frameNumber(b, s); !ok {
+		return 0, false
+	}
+	return FrameHeaderSize + int64(binary.LittleEndian.Uint32(b[16:])), true
 }
 
 // ParseFrame returns the number and the records of the frame that b begins
