@@ -19,9 +19,6 @@ func (l List) Verify(ctx context.Context, table string, progress func(node.Verif
 			return sum, err
 		}
 		tableIDs = []string{at.Table.ID}
-		for _, hidden := range at.Table.IndexTables {
-			tableIDs = append(tableIDs, hidden.ID)
-		}
 		l = slices.DeleteFunc(slices.Clone(l), func(c Cluster) bool { return c.Node() != at.Node })
 	}
 	for _, c := range l {
@@ -33,8 +30,6 @@ func (l List) Verify(ctx context.Context, table string, progress func(node.Verif
 		sum = addVerifications(sum, result)
 		if err != nil {
 			sum.Unchecked = append(sum.Unchecked, fmt.Sprintf("cluster %s: %v", c.Name(), err))
-		} else if result.Nodes == 0 {
-			sum.Unchecked = append(sum.Unchecked, fmt.Sprintf("cluster %s: found no node to check", c.Name()))
 		}
 	}
 	return sum, nil

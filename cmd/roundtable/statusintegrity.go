@@ -43,7 +43,7 @@ func showIntegrityWarnings(w io.Writer, s process.Status) {
 			fmt.Fprintf(w, "Warning: the last scrub of node %s was incomplete: %s\n", n.ID, oneLine(why))
 		}
 		if why := n.Integrity.Comparison.Incomplete; why != "" {
-			fmt.Fprintf(w, "Warning: the last comparison by node %s was incomplete: %s\n", n.ID, oneLine(why))
+			fmt.Fprintf(w, "Warning: the last comparison of node %s was incomplete: %s\n", n.ID, oneLine(why))
 		}
 		var repaired node.Finding
 		for _, f := range n.Integrity.Findings {

@@ -2,10 +2,13 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"sync/atomic"
@@ -85,6 +88,51 @@ func TestVerifyReportsEveryOutcome(t *testing.T) {
 	}
 }
 
+func TestVerifyFindsDamageOnItsOwnNode(t *testing.T) {
+	ctx, nodes := startTestRegion(t, 3)
+	n := nodes[0]
+	expect := func(ok bool, want string, args ...string) {
+		t.Helper()
+		if out, err := runVerify(t, args...); (err == nil) != ok || !strings.Contains(fmt.Sprint(out, err), want) {
+			t.Fatalf("verify %s: %s%v; want %q", args, out, err, want)
+		}
+	}
+	expect(false, "table absent not found", "absent", "--endpoint", n.Operations)
+	expect(true, "scrubbed 3 of 3 nodes", "--endpoint", n.Operations)
+	expect(false, "Not checked: "+n.Dir, "--data-dir", n.Dir)
+
+	// A clean stop leaves an SSTable.
+	if err := n.Process().Terminate(ctx); err != nil {
+		t.Fatal(err)
+	}
+	expect(true, "no findings", "--data-dir", n.Dir)
+	tables, _ := filepath.Glob(filepath.Join(n.Dir, "state", "*.sst"))
+	if len(tables) == 0 {
+		t.Fatal("the node has no SSTable")
+	}
+	flip := func() {
+		t.Helper()
+		f, err := os.OpenFile(tables[0], os.O_RDWR, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		b := make([]byte, 1)
+		_, read := f.ReadAt(b, 20)
+		_, written := f.WriteAt([]byte{^b[0]}, 20)
+		if err := errors.Join(read, written, f.Close()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	flip()
+	expect(false, filepath.Base(tables[0]), "--data-dir", n.Dir)
+	flip()
+	if err := n.Restart(ctx); err != nil {
+		t.Fatal(err)
+	}
+	flip()
+	expect(false, "Finding: damaged file", "--endpoint", n.Operations)
+}
+
 func TestStatusShowsIntegrity(t *testing.T) {
 	s := process.Status{
 		Nodes: []node.NodeStatus{
@@ -105,7 +153,7 @@ func TestStatusShowsIntegrity(t *testing.T) {
 			"\nb not reported not reported not reported\n",
 			"\na@eu never, running 25% 2026-01-02T03:00:00Z, overdue none\n",
 			"up, slow disk", "node b has a slow disk (latest fsync: 1200 ms)",
-			"comparison by node a@eu was incomplete: g7 has no leader",
+			"comparison of node a@eu was incomplete: g7 has no leader",
 			"Latest repair, found at 2026-01-02T03:00:00Z: divergent peer of partition g7 on node b",
 		},
 	} {

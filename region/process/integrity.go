@@ -40,7 +40,7 @@ func newIntegrityMetrics(meter metric.Meter) (*integrityMetrics, []metric.Observ
 	m := new(integrityMetrics)
 	var errs [6]error
 	m.checked, errs[0] = meter.Int64ObservableGauge("roundtable.integrity.checked.timestamp", metric.WithUnit("s"),
-		metric.WithDescription("Unix time of the node's last complete check, or 0 if there has been none. The check is scrub (its files) or comparison (the peers of the partitions that it leads)."))
+		metric.WithDescription("Unix time of the node's last complete check, or 0 if there has been none. The check is scrub (its files) or comparison (the peers of its partitions)."))
 	m.overdue, errs[1] = meter.Int64ObservableGauge("roundtable.integrity.overdue",
 		metric.WithDescription("1 if the check is late by more than its interval, and by at least an hour, otherwise 0."))
 	m.findings, errs[2] = meter.Int64ObservableGauge("roundtable.integrity.findings", metric.WithUnit("{finding}"),
