@@ -52,6 +52,7 @@ type run struct {
 // no result.
 func Run(ctx context.Context, o Options) (*Result, error) {
 	r := &run{Options: o, random: rand.New(rand.NewPCG(o.Seed, 0)), result: &Result{Seed: o.Seed}}
+	o.Plan.tell = o.Tell
 	bank, err := r.open(ctx)
 	if err != nil {
 		return nil, errors.Join(err, r.drop(ctx))

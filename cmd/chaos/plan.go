@@ -17,8 +17,11 @@ type Plan struct {
 	deployment *local.Deployment // nil for somebody else's
 	delay      time.Duration
 	disks      map[*local.Node]*fault.Disk
-	kinds      []string
-	own        []fault.Fault
+	damage     map[*local.Region]func(fault.Damage, int) fault.Fault
+	// tell reports what became of damage.
+	tell  func(string)
+	kinds []string
+	own   []fault.Fault
 }
 
 // draw is something that breaks for a while.
@@ -92,6 +95,12 @@ var kinds = map[string][]func(t target) (string, fault.Fault){
 		func(t target) (string, fault.Fault) {
 			n := t.regions[0].Nodes[fullNode]
 			return "full disk of a node", fault.FullDisk(t.disks[n], n)
+		},
+	},
+	"damage": {
+		func(t target) (string, fault.Fault) {
+			r := t.regions[0]
+			return "damaged file of a node", t.damage[r](fault.DrawDamage(t.random.Uint64(), false), slices.Index(r.Nodes, t.nodes[0]))
 		},
 	},
 	"clock": {

@@ -25,6 +25,8 @@ type Process struct {
 		sync.Mutex
 		told bool // to end: by a signal, or by what is expected of it
 		err  error
+		// mayCrash is set by ExpectCrash.
+		mayCrash bool
 	}
 }
 
@@ -94,13 +96,23 @@ func (p *Process) ID() int { return p.cmd.Process.Pid }
 // panic.
 func (p *Process) Failure() error {
 	p.mu.Lock()
-	told := p.mu.told
+	told, mayCrash := p.mu.told, p.mu.mayCrash
 	p.mu.Unlock()
+	if mayCrash {
+		return nil
+	}
 	var errs []error
 	if p.ended() && !told {
 		errs = append(errs, fmt.Errorf("%s exited unexpectedly: %v", p.name, p.exit()))
 	}
 	return errors.Join(append(errs, CheckLog(p.name, p.Output()))...)
+}
+
+// ExpectCrash says that an injected fault may crash the process, so that Failure returns nil.
+func (p *Process) ExpectCrash() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.mu.mayCrash = true
 }
 
 // crashMarkers identify crashes, data races and recovered panics in a log.

@@ -52,6 +52,8 @@ on exit. After a violation it keeps their data and logs and prints the location.
   slow-net   added latency between regions
   slow-disk  slow Raft log syncs on one node or in a whole region
   full-disk  a full disk on one node (needs Linux and permission to mount)
+  damage     a flipped bit, zeroed page, truncation or missing file on one node,
+             which must give no wrong response and repair itself
   clock      clock skew of up to 10 minutes for a node, or 2 seconds for a region
 
 With --endpoints, it uses temporary tables in existing regions. Inject faults
