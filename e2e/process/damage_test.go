@@ -1,0 +1,124 @@
+package process
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cmd/chaos"
+	"github.com/roundtabledb/roundtable/cmd/chaos/fault"
+	"github.com/roundtabledb/roundtable/cmd/trial"
+	"github.com/roundtabledb/roundtable/e2e/harness"
+)
+
+// TestDamage is a fixed sample with every kind of file, of damage and of node state.
+func TestDamage(t *testing.T) {
+	t.Run("plain", func(t *testing.T) {
+		t.Parallel()
+		runDamage(t, damageRegion(t, false, nil),
+			fault.Damage{Seed: 1, File: "SSTable data", Kind: "bit flip", State: "running"},
+			fault.Damage{Seed: 2, File: "SSTable index or filter", Kind: "zeroed page", State: "running"},
+			fault.Damage{Seed: 3, File: "MANIFEST", Kind: "truncation", State: "stopped"},
+			fault.Damage{Seed: 4, File: "WAL segment", Kind: "bit flip", State: "killed"},
+			fault.Damage{Seed: 5, File: "node.json", Kind: "missing file", State: "stopped"},
+			fault.Damage{Seed: 6, File: "other file", Kind: "zeroed page", State: "killed"},
+		)
+	})
+	t.Run("encrypted", func(t *testing.T) {
+		t.Parallel()
+		runDamage(t, damageRegion(t, true, nil),
+			fault.Damage{Seed: 7, File: "value log", Kind: "bit flip", State: "running"},
+			fault.Damage{Seed: 8, File: "memtable", Kind: "zeroed page", State: "killed"},
+			fault.Damage{Seed: 9, File: "KEYREGISTRY", Kind: "bit flip", State: "stopped"},
+			fault.Damage{Seed: 10, File: "CHECKPOINT", Kind: "missing file", State: "stopped"},
+			fault.Damage{Seed: 11, File: "WAL identity", Kind: "truncation", State: "running"},
+			fault.Damage{Seed: 12, File: "encryption.json", Kind: "bit flip", State: "stopped"},
+		)
+	})
+}
+
+// TestDamageSeeds runs DAMAGE_REGIONS regions, with seeds from DAMAGE_FROM on, through 25 cases
+// each. DAMAGE_CASES changes that number. Regions with odd seeds are encrypted. `make soak` runs it.
+func TestDamageSeeds(t *testing.T) {
+	number := func(name string, otherwise uint64) uint64 {
+		if os.Getenv(name) == "" {
+			return otherwise
+		}
+		n, err := strconv.ParseUint(os.Getenv(name), 10, 64)
+		must(t, err)
+		return n
+	}
+	from, regions, count := number("DAMAGE_FROM", 1), number("DAMAGE_REGIONS", 0), number("DAMAGE_CASES", 25)
+	if regions == 0 {
+		t.Skip("DAMAGE_REGIONS is not set")
+	}
+	for seed := from; seed < from+regions; seed++ {
+		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
+			t.Parallel()
+			encrypted := seed%2 == 1
+			var cases []fault.Damage
+			for i := range count {
+				cases = append(cases, fault.DrawDamage(seed*1000+i, encrypted))
+			}
+			var conditions *trial.Conditions
+			if seed%8 >= 2 {
+				// These nodes start much faster, have several WAL segments, and reuse old ones.
+				conditions = &trial.Conditions{SegmentBytes: 512 << 10}
+			}
+			runDamage(t, damageRegion(t, encrypted, conditions), cases...)
+		})
+	}
+}
+
+func damageRegion(t *testing.T, encrypted bool, conditions *trial.Conditions) *harness.Region {
+	dir := harness.Dir(t)
+	// With short logs, a new peer needs a snapshot.
+	args := []string{"--checkpoint-every", "1s", "--trailing-logs", "64", "--snapshot-threshold", "64", "--snapshot-interval", "1s"}
+	if encrypted {
+		key := filepath.Join(dir, "key")
+		must(t, os.WriteFile(key, []byte(strings.Repeat("0a", 32)), 0o600))
+		args = append(args, "--encryption-key-file", key)
+	}
+	if conditions != nil {
+		file := filepath.Join(dir, "trial")
+		must(t, conditions.Write(file))
+		args = append(args, "--trial", file)
+	}
+	return harness.Start(t, harness.Options{Args: args}).Regions[0]
+}
+
+// runDamage ends at the first failure, which may leave a node damaged.
+func runDamage(t *testing.T, r *harness.Region, cases ...fault.Damage) {
+	var outcome string
+	damage := fault.DamagedDisks(r, func(line string) { outcome = line })
+	for i, d := range cases {
+		begin := time.Now()
+		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+		err := damage(d, int(d.Seed)%len(r.Nodes)).During(ctx, func() error { return nil })
+		cancel()
+		if err != nil {
+			t.Fatalf("case %d, seed %d: %v", i+1, d.Seed, err)
+		}
+		t.Logf("case %d, seed %d, %v: %v: %s", i+1, d.Seed, time.Since(begin).Round(100*time.Millisecond), d, outcome)
+	}
+}
+
+// TestChaosNoticesDamage is the negative control of TestDamage and of chaos, which share their checks.
+func TestChaosNoticesDamage(t *testing.T) {
+	r := damageRegion(t, false, &trial.Conditions{IgnoreDamage: true})
+	d := fault.Damage{Seed: 1, File: "SSTable data", Kind: "bit flip", State: "running", Extra: 30}
+	result, err := chaos.Run(within(t, 3*time.Minute), chaos.Options{
+		Duration: time.Second, Regions: []*harness.Region{r}, Table: "chaos", Tell: func(line string) { t.Log(line) },
+		Plan: chaos.Given(fault.DamagedDisks(r, func(line string) { t.Log(line) })(d, 0)),
+	})
+	must(t, err)
+	r.Nodes[0].Process().ExpectCrash()
+	if !errors.Is(result.Err(), chaos.ErrBroken) || !strings.Contains(strings.Join(result.Broken, "\n"), "never causes a wrong response") {
+		t.Errorf("no wrong response was noticed: %q", result.Broken)
+	}
+}
