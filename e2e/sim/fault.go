@@ -38,6 +38,8 @@ func (w *World) apply(ctx context.Context, e Event) error {
 		return n.PutBack()
 	case LoseDisk:
 		return n.LoseDisk()
+	case DamageFile:
+		return n.damage(e.Damage)
 	case Boot:
 		return n.bootIfDown()
 	case BootAll:

@@ -22,6 +22,7 @@ import (
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/replication/regional"
 	"github.com/roundtabledb/roundtable/replication/union"
+	"github.com/roundtabledb/roundtable/storage"
 )
 
 // logSegment is the size of the log's files: so small that nodes fill, clean
@@ -48,6 +49,8 @@ type Node struct {
 	full atomic.Bool
 	// founder is set if the node has bootstrapped the multi-region cluster.
 	founder bool
+	// restarts counts those that its processes have requested.
+	restarts int
 
 	mu      sync.Mutex
 	running *Process // nil while the machine is off
@@ -63,6 +66,7 @@ type Process struct {
 	pipeline   *services     // nil in a world without backups
 	dir        string
 	killed     atomic.Bool
+	restarting atomic.Bool
 	// ctx ends with the process.
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -119,7 +123,14 @@ func (n *Node) Boot() error {
 	if err := n.disk.mount(p.dir); err != nil {
 		return fmt.Errorf("boot %s: %w", n.host, err)
 	}
-	if err := p.open(); err != nil {
+	if err := p.open(); errors.Is(err, node.ErrRestart) && n.region.damaged.Load() && n.restarts < maxRestarts {
+		n.restarts++
+		p.cancel()
+		w.net.Crash(n.host)
+		_ = p.gossip.Shutdown()
+		n.disk.unmount(p.dir)
+		return n.Boot()
+	} else if err != nil {
 		return fmt.Errorf("boot %s: %w", n.host, err)
 	}
 	n.mu.Lock()
@@ -225,6 +236,10 @@ func (p *Process) dial(ctx context.Context, address string) (net.Conn, error) {
 func (p *Process) fatal(err error) {
 	if p.ctx.Err() != nil {
 		return // nobody hears the dead
+	}
+	if errors.Is(err, node.ErrRestart) && p.node.region.damaged.Load() {
+		p.requestRestart(err)
+		return
 	}
 	if p.node.removing.Load() && strings.Contains(err.Error(), "was removed from region "+p.node.region.Name) {
 		return
@@ -339,7 +354,7 @@ func (n *Node) Stop(drain bool) error {
 	n.mu.Unlock()
 	err := p.close()
 	n.disk.unmount(p.dir)
-	if err != nil {
+	if err != nil && (storage.AsDamage(err) == nil || !n.region.damaged.Load()) {
 		return fmt.Errorf("stop %s: %w", n.host, err)
 	}
 	return nil

@@ -81,6 +81,10 @@ func (w *World) pause(ctx context.Context, d time.Duration) error {
 			if p := n.process(); p != nil {
 				p.die()
 			}
+		case p := <-w.restarts:
+			if err := p.restart(); err != nil {
+				return err
+			}
 		case <-over:
 			return nil
 		case <-ctx.Done():

@@ -10,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/clock"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/placement"
+	"github.com/roundtabledb/roundtable/cmd/chaos/fault"
 )
 
 // Plan is all that a seed decides.
@@ -70,6 +71,7 @@ type Event struct {
 	// Amount is by how much a clock jumps, or what a disk or a way takes.
 	Amount  time.Duration
 	Weather Weather
+	Damage  fault.Damage
 }
 
 // Kind is what happens.
@@ -126,6 +128,8 @@ func (e Event) String() string {
 	switch e.Kind {
 	case Kill, PowerLoss, Restart, Copy, PutBack, LoseDisk, Boot, CutNode, Blink, Handover, StandStill, DrainNode, RemoveNode, DiskFull:
 		return s + " " + at(e.Region, e.Node)
+	case DamageFile:
+		return fmt.Sprintf("%s %s: %v", s, at(e.Region, e.Node), e.Damage)
 	case KillLeader:
 		return fmt.Sprintf("%s of partition %d of %s", s, e.Node, regionNames[e.Region])
 	case CutPath, CutWay, Reset:

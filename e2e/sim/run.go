@@ -51,6 +51,9 @@ type Record struct {
 	Splits, Scans int64
 	// Rebuilds counts the partitioned indexes that were found damaged.
 	Rebuilds uint64
+	// Damaged is set if a file was damaged. DamageFound counts those that nodes have found and repaired.
+	Damaged     bool
+	DamageFound int
 
 	Tally Tally
 	// Virtual is how long the run took, Settling how long the regions took to
@@ -108,6 +111,7 @@ func Run(plan Plan, dir string, twist Twist) *Record {
 	}
 	rec.Err = errors.Join(w.aborted, rec.Err, w.Close(), w.Surprises(), w.checkRebuilds(rec))
 	rec.Virtual = w.Elapsed()
+	rec.Damaged = slices.ContainsFunc(w.Regions, func(r *Region) bool { return r.damaged.Load() })
 	rec.Repaired, rec.Compared = w.repaired.Load(), w.compared.Load()
 	rec.Splits, rec.Scans = w.splits.Load(), w.scans.Load()
 	return rec
@@ -144,6 +148,9 @@ func (w *World) run(rec *Record, twist Twist) error {
 		twist.Story = func(ctx context.Context, w *World) error { return w.weather(ctx, rec.Plan.Events) }
 	}
 	broken := twist.Story(ctx, w)
+	if end, _ := storm.Deadline(); broken == nil {
+		broken = w.pause(ctx, time.Until(end)) // a damaged node may still need a restart
+	}
 	<-done
 	rec.Tally = t.Tally()
 	// Regions do not come to rest before the newest version's time.
@@ -152,6 +159,9 @@ func (w *World) run(rec *Record, twist Twist) error {
 	}
 	healed := time.Now()
 	w.log.Notef("the storm is over")
+	if err := w.repairDamage(ctx, rec); err != nil {
+		return err
+	}
 	if err := w.settle(ctx, t); err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ var defaultSeeds = map[string][]uint64{
 	"TestStrongSeeds": {7, 8, 34, 36, 62, 69, 129, 227},
 	"TestSplitSeeds":  {6, 7, 36, 52, 200, 203, 269},
 	"TestBackupSeeds": {73, 164, 244, 291, 294},
+	"TestDamageSeeds": {28, 54},
 }
 
 // TestDefaultSeedsCover checks, without running them, that the seeds of a default run have every

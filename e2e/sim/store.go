@@ -174,6 +174,9 @@ func (s Store) failed(op traffic.Operation, err error) traffic.Answer {
 	case storage.Ambiguous:
 		return traffic.Answer{Outcome: check.Unknown}
 	}
+	if storage.KindOf(err) == storage.Corrupt && s.process.node.region.damaged.Load() {
+		return traffic.Answer{Outcome: check.Unknown} // the API answers 500, which clients retry
+	}
 	if s.process.ctx.Err() == nil {
 		s.process.node.region.world.unexpected(fmt.Errorf("%s: %v of %v: %w", s.process.node.host, op.Kind, op.Key, err))
 	}

@@ -15,7 +15,8 @@
 // strong table, and add operator procedures such as node removal. Their checks of
 // durability and placement are in this package, because they inspect disks and peers.
 // Plans from DrawBackups add backups and restores to either kind, and those from DrawSplits
-// add splits, moves and hibernation to all three. Those from DrawIndexes have partitioned indexes.
+// add splits, moves and hibernation to all three. Those from DrawIndexes have partitioned indexes,
+// and those from DrawDamage damaged files.
 package sim
 
 import (
@@ -119,6 +120,8 @@ type World struct {
 	moving atomic.Int64
 	// removedNodes passes machines to the controller, which destroys them.
 	removedNodes chan *Node
+	// restarts passes processes that have found damage to the controller.
+	restarts chan *Process
 	// weakened is set once the deletion of the strong table's other replicas is requested.
 	weakened   atomic.Bool
 	durability durability
@@ -146,6 +149,8 @@ type Region struct {
 	storeFault atomic.Pointer[Event]
 	// rebuilds counts the partitioned indexes that ended processes had found damaged.
 	rebuilds atomic.Uint64
+	// damaged is set once a file of one of its nodes has been damaged.
+	damaged atomic.Bool
 }
 
 // New makes a World in which nothing runs yet.
@@ -154,7 +159,7 @@ func New(o Options) *World {
 	w := &World{
 		options: o, log: o.Log, begin: time.Now(),
 		net: net, gossip: memnet.New(net.Link), loss: newLoss(o.Seed), removedNodes: make(chan *Node),
-		objects: objstore.NewMemory(), random: newSharedRandom(o.Seed),
+		restarts: make(chan *Process, 64), objects: objstore.NewMemory(), random: newSharedRandom(o.Seed),
 	}
 	o.Log.begin = w.begin
 	for i := range o.Regions {
