@@ -18,6 +18,8 @@ type kind struct {
 	name string
 	// step returns the step for a seed. Successive seeds take turns at packages, targets or scenarios.
 	step func(seed uint64) step
+	// extra is how many steps must follow the first, even after the duration.
+	extra int
 
 	steps, failed, inconclusive int
 	spent                       time.Duration
@@ -33,6 +35,7 @@ var simulations = []struct {
 	{"TestSplitSeeds", "SIM_SPLITS", 8},
 	{"TestBackupSeeds", "SIM_BACKUPS", 6},
 	{"TestIndexSeeds", "SIM_INDEXES", 2},
+	{"TestDamageSeeds", "SIM_DAMAGE", 8},
 	{"TestDisksGoBack", "SIM_DISKS", 1},
 	{"TestNights", "SIM_NIGHTS", 1},
 }
@@ -59,6 +62,10 @@ func allKinds(ctx context.Context) ([]*kind, error) {
 		}},
 		{name: "chaos", step: func(seed uint64) step {
 			return step{command: fmt.Sprintf("make chaos DURATION=1m ARGS=--seed=%d", seed)}
+		}},
+		// Five steps of eight regions with 25 cases each make 1,000 cases.
+		{name: "damage", extra: 4, step: func(seed uint64) step {
+			return step{env: fmt.Sprintf("DAMAGE_FROM=%d DAMAGE_REGIONS=8", seed*8), flags: "-parallel=8", tests: "^TestDamageSeeds$", pkg: "./e2e/process"}
 		}},
 		{name: "race", step: func(seed uint64) step {
 			return step{env: fmt.Sprintf("CGO_ENABLED=1 RAPID_SEED=%d", seed*1e6), flags: "-race", pkg: pick(t.race, seed)}

@@ -20,7 +20,7 @@ import (
 )
 
 func main() {
-	duration := flag.Duration("duration", 30*time.Minute, "start no step after this time, except the first of each kind")
+	duration := flag.Duration("duration", 30*time.Minute, "start no step after this time, except those that each kind must run")
 	seed := flag.Uint64("seed", rand.Uint64N(1<<40)+1, "the first seed")
 	only := flag.String("only", "", "comma-separated kinds to run, instead of all")
 	logs := flag.String("logs", ".roundtable/soak", "directory for the output of failed steps")
@@ -68,10 +68,14 @@ func soak(ctx context.Context, out io.Writer, kinds []*kind, seed uint64, durati
 	}
 	var failures []string
 	for start := time.Now(); ; {
-		k := slices.MinFunc(kinds, func(a, b *kind) int { return cmp.Compare(a.spent, b.spent) })
-		if k.steps > 0 && time.Since(start) >= duration {
+		due := kinds
+		if time.Since(start) >= duration {
+			due = slices.DeleteFunc(slices.Clone(kinds), func(k *kind) bool { return k.steps > k.extra })
+		}
+		if len(due) == 0 {
 			break
 		}
+		k := slices.MinFunc(due, func(a, b *kind) int { return cmp.Compare(a.spent, b.spent) })
 		s := k.step(seed + uint64(k.steps))
 		fmt.Fprintf(out, "[%v] %s: %s\n", time.Since(start).Round(time.Second), k.name, s)
 		began := time.Now()

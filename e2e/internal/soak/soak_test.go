@@ -30,13 +30,13 @@ func TestPrintedCommandReproducesTheFailure(t *testing.T) {
 	}
 	kinds := []*kind{
 		{name: "seeds", step: func(uint64) step { return step{env: "SEED=7", flags: "-vet=off", pkg: "."} }},
-		{name: "fine", step: func(uint64) step { return step{command: "true"} }},
+		{name: "fine", extra: 2, step: func(uint64) step { return step{command: "true"} }},
 	}
 	var out strings.Builder
 	if err := soak(t.Context(), &out, kinds, 1, 0, "logs"); err == nil {
 		t.Fatalf("no error after a failure:\n%s", &out)
 	}
-	if kinds[0].failed != 1 || kinds[1].steps != 1 || kinds[1].failed != 0 {
+	if kinds[0].failed != 1 || kinds[0].steps != 1 || kinds[1].steps != 3 || kinds[1].failed != 0 {
 		t.Errorf("wrong totals:\n%s", &out)
 	}
 	lines := strings.Split(strings.TrimSpace(out.String()), "\n")
