@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -102,50 +103,66 @@ func (l *lab) putsDuringBackup(ctx context.Context) error {
 	if err := e.fill(ctx, l, l.scaledCount(largeBackup), plainItem); err != nil {
 		return err
 	}
-	most, err := foreground(ctx, l, e, 0, l.duration)
+	p, err := l.putsDuring(ctx, e, "a backup", func() error { _, err := e.createBackup(ctx); return err })
 	if err != nil {
 		return err
 	}
-	var usual, during, seconds []float64
-	for n := range l.rounds {
-		l.progress.say("round %d of %d: puts with and without a backup", n+1, l.rounds)
-		begin := time.Now()
-		busy, err := l.whileBackingUp(ctx, e, most.PerSecond/2)
-		if err != nil {
-			return err
-		}
-		seconds = append(seconds, time.Since(begin).Seconds())
-		var quiet series
-		for range busy {
-			s, err := foreground(ctx, l, e, most.PerSecond/2, foregroundWindow)
-			if err != nil {
-				return err
-			}
-			quiet = append(quiet, s)
-		}
-		usual, during = append(usual, judge.Median(quiet.p99())), append(during, judge.Median(busy.p99()))
-	}
 	l.tell(
-		l.noteScale(judge.Beside(l.goal, "PutItem p99 at half load during a backup", "ms", during, "without one", usual, judge.Below(2))),
-		l.noteScale(judge.Alone(l.goal, "duration of that backup", "s", seconds, judge.Target{})),
+		l.noteScale(judge.Beside(l.goal, "PutItem p99 at half load during a backup", "ms", p.during, "without one", p.usual, judge.Below(2))),
+		l.noteScale(judge.Alone(l.goal, "duration of that backup", "s", p.seconds, judge.Target{})),
 	)
 	return nil
 }
 
-// whileBackingUp measures puts in consecutive windows until a backup is complete.
-func (l *lab) whileBackingUp(ctx context.Context, e endpoints, rate float64) (windows series, err error) {
+// interference is the p99 of puts with and without a background task, by round.
+type interference struct {
+	// usual and during are medians over consecutive windows, usualWorst and duringWorst the maxima.
+	usual, during, usualWorst, duringWorst []float64
+	// seconds is how long the task took.
+	seconds []float64
+}
+
+// putsDuring measures puts at half load during a task, and then for as long without it.
+func (l *lab) putsDuring(ctx context.Context, e endpoints, name string, task func() error) (p interference, _ error) {
+	most, err := foreground(ctx, l, e, 0, l.duration)
+	if err != nil {
+		return p, err
+	}
+	for n := range l.rounds {
+		l.progress.say("round %d of %d: puts with and without %s", n+1, l.rounds, name)
+		begin := time.Now()
+		busy, err := l.putWindows(ctx, e, most.PerSecond/2, task)
+		if err != nil {
+			return p, err
+		}
+		p.seconds = append(p.seconds, time.Since(begin).Seconds())
+		var quiet series
+		for range busy {
+			s, err := foreground(ctx, l, e, most.PerSecond/2, foregroundWindow)
+			if err != nil {
+				return p, err
+			}
+			quiet = append(quiet, s)
+		}
+		p.usual, p.during = append(p.usual, judge.Median(quiet.p99())), append(p.during, judge.Median(busy.p99()))
+		p.usualWorst, p.duringWorst = append(p.usualWorst, slices.Max(quiet.p99())), append(p.duringWorst, slices.Max(busy.p99()))
+	}
+	return p, nil
+}
+
+// putWindows measures puts in consecutive windows until a task is complete.
+func (l *lab) putWindows(ctx context.Context, e endpoints, rate float64, task func() error) (windows series, err error) {
 	running, complete := context.WithCancel(ctx)
-	var backup errgroup.Group
-	backup.Go(func() error {
+	var background errgroup.Group
+	background.Go(func() error {
 		defer complete()
 		load.Pause(ctx, l.warmUp)
-		_, err := e.createBackup(ctx)
-		return err
+		return task()
 	})
-	for err == nil && running.Err() == nil {
+	for err == nil && (running.Err() == nil || len(windows) == 0) {
 		var s load.Sample
 		s, err = foreground(ctx, l, e, rate, foregroundWindow)
 		windows, err = append(windows, s), errors.Join(err, s.First)
 	}
-	return windows, errors.Join(err, backup.Wait())
+	return windows, errors.Join(err, background.Wait())
 }

@@ -103,31 +103,40 @@ func (l *lab) sampleVariants(ctx context.Context, variants []variant, taken map[
 		regions = append(regions, e)
 	}
 	for _, workload := range capacityWorkloads {
-		round := make([]load.Sample, len(regions))
-		var all errgroup.Group
-		for i, e := range regions {
-			o := processorOf(e.processes)
-			o.Clients, o.WarmUp, o.Duration = capacityClients, l.warmUp, l.duration
-			all.Go(func() (err error) {
-				round[i], err = load.Run(ctx, o, e.callers(itemRequest(workload)))
-				return err
-			})
-		}
-		if err := all.Wait(); err != nil {
+		if err := l.sampleAtOnce(ctx, regions, workload, itemRequest(workload, capacityKeys), taken); err != nil {
 			return err
-		}
-		for i, e := range regions {
-			name := e.name + " " + workload
-			taken[name] = append(taken[name], round[i])
 		}
 	}
 	return nil
 }
 
+// sampleAtOnce loads all regions at once, and adds a sample of each to taken.
+func (l *lab) sampleAtOnce(ctx context.Context, regions []endpoints, workload string,
+	request func(*caller) (string, func([]byte) error), taken map[string]series) error {
+	round := make([]load.Sample, len(regions))
+	var all errgroup.Group
+	for i, e := range regions {
+		o := processorOf(e.processes)
+		o.Clients, o.WarmUp, o.Duration = capacityClients, l.warmUp, l.duration
+		all.Go(func() (err error) {
+			round[i], err = load.Run(ctx, o, e.callers(request))
+			return err
+		})
+	}
+	if err := all.Wait(); err != nil {
+		return err
+	}
+	for i, e := range regions {
+		name := e.name + " " + workload
+		taken[name] = append(taken[name], round[i])
+	}
+	return nil
+}
+
 // itemRequest makes a PutItem or an eventually consistent GetItem.
-func itemRequest(operation string) func(*caller) (string, func([]byte) error) {
+func itemRequest(operation string, keys int) func(*caller) (string, func([]byte) error) {
 	return func(c *caller) (string, func([]byte) error) {
-		key := peer.Key(c.random.Uint64N(capacityKeys))
+		key := peer.Key(c.random.Uint64N(uint64(keys)))
 		if operation == "GetItem" {
 			c.get(key, false)
 			return operation, hasItem

@@ -75,6 +75,7 @@ func goals() []goal {
 		{22, "warehouse-lag", "the lag of a zero-ETL integration", durationOfWarehouseLag, measureWarehouseLag},
 		{23, "warehouse-load", "the initial load of a zero-ETL integration", durationOfWarehouseLoad, measureWarehouseLoad},
 		{24, "trigger-latency", "the latency of a trigger", durationOfTriggerLatency, measureTriggerLatency},
+		{25, "integrity", "the cost of integrity checks", durationOfIntegrity, measureIntegrity},
 	}
 }
 
@@ -98,12 +99,12 @@ func run(ctx context.Context, arguments []string) error {
 	f.BoolVar(&s.quick, "quick", false, "run puts, reads and dev in less than two minutes")
 	f.StringVar(&s.goals, "goals", "", "comma-separated benchmarks, by name or number (default: all): "+listGoals(goals()))
 	f.StringVar(&s.binary, "binary", ".roundtable/bin/roundtable", "the program to measure")
-	f.StringVar(&s.previous, "previous", "", "the binary of an earlier release, as a baseline for pitr and capacity")
+	f.StringVar(&s.previous, "previous", "", "the binary of an earlier release, as a baseline for pitr, capacity and integrity")
 	f.StringVar(&s.dir, "dir", ".roundtable/bench", "where servers keep their data; on the disk that is to be measured")
 	f.StringVar(&s.json, "json", ".roundtable/bench/latest.json", "file to write the results to")
 	f.IntVar(&s.rounds, "rounds", 0, "rounds over everything (default: 5, quick 3)")
 	f.DurationVar(&s.duration, "duration", 0, "how long to measure each time (default: 3s, quick 0.8s)")
-	f.Float64Var(&s.scale, "scale", 1, "fraction of the full duration and data size for partitions, replication, growth, memory, large-items, backfill, backups, pitr, split, warehouse-lag and warehouse-load")
+	f.Float64Var(&s.scale, "scale", 1, "fraction of the full duration and data size for partitions, replication, growth, memory, large-items, backfill, backups, pitr, split, warehouse-lag, warehouse-load and integrity")
 	if err := f.Parse(arguments); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			return nil

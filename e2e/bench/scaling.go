@@ -53,7 +53,7 @@ func measurePartitionPuts(ctx context.Context, l *lab) error {
 			return err
 		}
 		for _, clients := range []int{1, partitionClients} {
-			all = append(all, l.one(name(partitions, clients), clients, processorOf(e.processes), e.callers(itemRequest("PutItem"))))
+			all = append(all, l.one(name(partitions, clients), clients, processorOf(e.processes), e.callers(itemRequest("PutItem", capacityKeys))))
 		}
 	}
 	taken, err := l.inRounds(ctx, all)
@@ -92,7 +92,7 @@ func measureScaleOut(ctx context.Context, l *lab) error {
 			return err
 		}
 		method = limitedBy
-		all = append(all, l.one(r.name, clientsPerNode*r.nodes, processorOf(e.processes), e.callers(itemRequest("PutItem"))))
+		all = append(all, l.one(r.name, clientsPerNode*r.nodes, processorOf(e.processes), e.callers(itemRequest("PutItem", capacityKeys))))
 	}
 	taken, err := l.inRounds(ctx, all)
 	if err != nil {
