@@ -1,5 +1,3 @@
-//go:build linux || darwin
-
 package badgercheck
 
 import (
@@ -17,8 +15,7 @@ func Lock(dir string) (unlock func(), err error) {
 		return nil, err
 	}
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		// The command line recognizes Badger's wording.
-		return nil, errors.Join(fmt.Errorf("badger: Cannot acquire directory lock on %q: %w", dir, err), f.Close())
+		return nil, errors.Join(fmt.Errorf("lock %s, which another process may be using: %w", dir, err), f.Close())
 	}
 	return func() {
 		// Closing is not enough while a child process is between fork and exec.
