@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
@@ -371,6 +372,28 @@ func TestVerifyCoversOnlyTheNamedTables(t *testing.T) {
 		cancel()
 		if v, err := r.nodes["a"].Verify(ctx, nil, nil); err == nil || len(v.Unchecked) == 0 {
 			r.t.Errorf("a canceled verification: %+v, %v", v, err)
+		}
+	})
+}
+
+// A clock that was far ahead must not postpone the checks until it is reached again.
+func TestChecksOutliveAWrongClock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &splitRig{region: newRegion(t)}
+		defer r.stopAll()
+		r.configure = func(c *node.Config) {
+			c.Gossip.Seeds, c.Integrity = nil, node.IntegrityConfig{ScrubEvery: time.Minute, ComparePeersEvery: time.Minute}
+		}
+		for _, offset := range []time.Duration{365 * 24 * time.Hour, 0} {
+			r.stop("a")
+			r.wall = func(cluster.NodeID) time.Time { return time.Now().Add(offset) }
+			r.start(1, "a")
+			began := r.wall("a")
+			r.await("both checks", func() bool {
+				s := r.nodes["a"].Integrity()
+				recent := func(c node.CheckStatus) bool { return c.Completed.After(began) && !c.Completed.After(r.wall("a")) }
+				return recent(s.Scrub) && recent(s.Comparison)
+			})
 		}
 	})
 }

@@ -63,6 +63,7 @@ func TestDataOpens(t *testing.T) {
 			split(ctx, t, d.Regions[0], "types")
 			awaitItems(ctx, t, d.Regions[0], want)
 			writeOn(ctx, t, d)
+			peersAgree(ctx, t, d.Regions[0])
 		})
 	}
 }

@@ -64,6 +64,7 @@ func TestFeaturesOpen(t *testing.T) {
 			for table := range want.Items {
 				writeTo(ctx, t, regions, table)
 			}
+			peersAgree(ctx, t, regions[0])
 		})
 	}
 }

@@ -53,6 +53,7 @@ func TestSplitTablesOpen(t *testing.T) {
 	want.splitsWhole(ctx, t, regions)
 	written := want.writeIndexed(ctx, t, r)
 	eventually(ctx, t, "the trigger's new record", func() error { return notify.received(written) })
+	peersAgree(ctx, t, r)
 }
 
 func (c *splitContents) checkShape(ctx context.Context, r *harness.Region) error {

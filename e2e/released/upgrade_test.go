@@ -95,6 +95,7 @@ func upgradeWithSplitsAndBackups(t *testing.T, old release) {
 	before := u.backUp(client, "ledger")
 	var midway backup
 	u.roll(func(upgraded *harness.Node) {
+		u.oldNodesAreUnchecked(upgraded)
 		split(ctx, t, region, "shared")
 		viaNew, viaOld := sdk.NodeClient(upgraded), sdk.NodeClient(region.Nodes[2])
 		u.restores(viaNew, before, "restored-via-new")
@@ -186,6 +187,7 @@ func (u *upgrade) roll(midway func(upgraded *harness.Node)) {
 		}
 		u.awaitWrites(w)
 	}
+	peersAgree(ctx, t, u.Regions[0])
 }
 
 func (u *upgrade) awaitWrites(w *sdk.Counters) {
@@ -247,6 +249,7 @@ func upgradeStrongTable(t *testing.T, old release) {
 	for _, w := range writers {
 		u.awaitWrites(w)
 	}
+	peersAgree(u.ctx, t, u.Regions[0])
 }
 
 // refusesNewFeatures expects errors that SDKs do not retry and that name the outdated nodes.

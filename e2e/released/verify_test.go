@@ -1,0 +1,51 @@
+package released
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/e2e/harness"
+)
+
+// verify runs `roundtable verify` at an upgraded node until accept takes the result. Any finding fails
+// the test: peers must hash equal whichever releases applied their entries.
+func verify(ctx context.Context, t *testing.T, n *harness.Node, accept func(node.Verification) bool) {
+	t.Helper()
+	var v node.Verification
+	eventually(ctx, t, "the verification at "+n.Name(), func() error {
+		// The exit status is not 0 if something is unchecked.
+		out, _ := exec.CommandContext(ctx, n.Binary, "verify", "--json", "--endpoint", "http://"+n.Operations).Output()
+		v = node.Verification{}
+		if err := json.Unmarshal(out, &v); err != nil || len(v.Findings) == 0 && !accept(v) {
+			return fmt.Errorf("%v: %s", err, out)
+		}
+		return nil
+	})
+	if len(v.Findings) > 0 {
+		t.Errorf("the verification at %s has found %+v", n.Name(), v.Findings)
+	}
+}
+
+// peersAgree checks all files and partitions of a region, its strong tables included.
+func peersAgree(ctx context.Context, t *testing.T, r *harness.Region) {
+	t.Helper()
+	if n := r.Nodes[0]; n.Binary != "" { // `roundtable dev` has no other peers
+		verify(ctx, t, n, func(v node.Verification) bool { return len(v.Unchecked) == 0 && v.GroupsCompared > 1 })
+	}
+}
+
+// oldNodesAreUnchecked verifies a region in which only one node is upgraded.
+func (u *upgrade) oldNodesAreUnchecked(upgraded *harness.Node) {
+	u.t.Helper()
+	verify(u.ctx, u.t, upgraded, func(v node.Verification) bool {
+		return v.NodesScrubbed == 1 && v.GroupsCompared == 0 && slices.ContainsFunc(v.Unchecked, func(s string) bool {
+			return strings.Contains(s, "node c: it runs a release without integrity checks")
+		})
+	})
+}
