@@ -38,6 +38,8 @@ var ErrLocked = datadir.ErrLocked
 const (
 	// blockedAfter is how long a repair may wait for other nodes before it is reported as blocked.
 	blockedAfter = time.Minute
+	// joinAttempt is how often a stand-in looks for a refusal.
+	joinAttempt = 5 * time.Second
 	// recordTimeout keeps a hung disk from delaying the end of the process.
 	recordTimeout = 10 * time.Second
 	// A rebuilding node looks at its own peers every repairPollInterval, and at the others' less often.
@@ -375,8 +377,8 @@ func (n *Node) awaitOperator(ctx context.Context) error {
 // a stand-in, because its files may be the last copy, and a restart would change nothing.
 func (n *Node) awaitReplacement(ctx context.Context) error {
 	n.logger.Warn("waiting for the region to replace this node's damaged disk", "file", n.lastFinding().File)
-	for {
-		attempt, cancel := context.WithTimeout(ctx, blockedAfter)
+	for start := time.Now(); ; {
+		attempt, cancel := context.WithTimeout(ctx, joinAttempt)
 		_, err := n.joiner.Join(attempt)
 		cancel()
 		if err == nil {
@@ -392,7 +394,7 @@ func (n *Node) awaitReplacement(ctx context.Context) error {
 		if storage.KindOf(err) == storage.Validation {
 			n.block(fmt.Sprintf("The region refuses this node: %v. %sMove them away to add the node again.", err, n.filesInPlace()))
 			wait.For(ctx, n.ctx.Done(), repairPollInterval)
-		} else if n.remedy.Load() == nil {
+		} else if time.Since(start) >= blockedAfter && n.remedy.Load() == nil {
 			n.block("The region has not replaced this disk, which needs a quorum without it. " + n.filesInPlace() + remedyRetry + n.remedyQuorum())
 		}
 	}

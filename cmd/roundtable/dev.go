@@ -176,7 +176,9 @@ func (s *devSettings) run(ctx context.Context) error {
 		return inUse(err, dir, "or choose another --data directory")
 	}
 	if err := p.Start(ctx); err != nil {
-		err = cmp.Or(p.Node().Damage(), err)
+		if ctx.Err() != nil && p.Node().Damage() != nil {
+			return p.Close() // the log has said why the node never became ready
+		}
 		p.Close()
 		return err
 	}

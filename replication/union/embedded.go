@@ -104,7 +104,10 @@ func (u *Unions) reap(s *catalog.State, l *embeddedNode) {
 			u.backOff(l.name, err)
 		}
 	case errors.Is(cause, node.ErrRestart):
-		u.closeEmbedded(l) // join opens it again, with a new disk
+		u.closeEmbedded(l)
+		u.mu.Lock()
+		u.mu.failures[l.name] = joinFailure{err: cause} // join opens it again at once, with a new disk
+		u.mu.Unlock()
 	case cause != nil:
 		u.closeEmbedded(l)
 		u.backOff(l.name, cause)
@@ -121,11 +124,10 @@ func (u *Unions) join(union *catalog.Union) {
 	var err error
 	if l.node, err = node.New(u.embeddedConfig(union, l)); err != nil {
 		l.stop(err)
-		u.backOff(l.name, err)
-		if errors.Is(err, node.ErrLocked) {
-			// The host's lock keeps other processes out, so a damaged store of this one has failed to close.
-			u.options.Like.Fatal(fmt.Errorf("%w: %w", err, node.ErrRestart))
+		if last := u.lastFailure(l.name).err; errors.Is(err, node.ErrLocked) && errors.Is(last, node.ErrRestart) {
+			u.options.Like.Fatal(last) // the damaged store has failed to close
 		}
+		u.backOff(l.name, err)
 		return
 	}
 	u.mu.Lock()

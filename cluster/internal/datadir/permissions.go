@@ -27,7 +27,10 @@ func MakePrivate(dir string, logger *slog.Logger) error {
 	if err != nil {
 		return fmt.Errorf("read the data directory: %w", err)
 	}
-	files := []string{identityFile, identityFile + ".new", encryptionFile, encryptionFile + ".new", repairFile, repairFile + ".new"}
+	var files []string
+	for _, name := range []string{identityFile, encryptionFile, repairFile, "integrity.json"} {
+		files = append(files, name, name+".new")
+	}
 	folders := []string{StateDir, LogDir, EmbeddedDir, DamagedDir}
 	ours := slices.Concat(files, folders, []string{"roundtable-scratch"}) // which the process recreates
 	foreign := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !slices.Contains(ours, e.Name()) })
