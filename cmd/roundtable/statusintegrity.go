@@ -47,6 +47,9 @@ func showIntegrityWarnings(w io.Writer, s process.Status) {
 		}
 		var repaired node.Finding
 		for _, f := range n.Integrity.Findings {
+			if strings.Contains(s.Waiting, f.Remedy) {
+				f.Remedy = "" // already printed
+			}
 			if f.State == node.Repaired {
 				repaired = f
 			} else {
@@ -105,7 +108,10 @@ func describeFinding(f node.Finding) string {
 	if f.Node != "" {
 		text += " on node " + string(f.Node)
 	}
-	text += fmt.Sprintf(" (%s): %s", f.State, oneLine(f.Detail))
+	if f.State != "" {
+		text += fmt.Sprintf(" (%s)", f.State)
+	}
+	text += ": " + oneLine(f.Detail)
 	if f.Remedy != "" {
 		text += "\n  " + oneLine(f.Remedy)
 	}

@@ -96,6 +96,11 @@ func verifyDir(ctx context.Context, dir string, encryption *encryptionSettings, 
 		v.BytesScrubbed += bytes
 		show(v)
 	})
+	for i, f := range v.Findings {
+		if f.State == node.Repairing {
+			v.Findings[i].State = "" // nothing is repaired while the node is stopped
+		}
+	}
 	if err != nil {
 		v.Unchecked = []string{fmt.Sprintf("%s: %v", dir, err)}
 	} else {

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"sync"
 
 	"github.com/roundtabledb/roundtable/region/audit"
 	"github.com/roundtabledb/roundtable/region/awsjson"
@@ -120,7 +121,8 @@ func Caller(r *http.Request) *awsjson.Request {
 
 func (g *Guard) serve(route Route, w http.ResponseWriter, r *http.Request) {
 	call := &awsjson.Request{Remote: r.RemoteAddr, Secure: r.TLS != nil}
-	response := &statusRecorder{w, http.StatusOK}
+	response := &statusRecorder{ResponseWriter: w, code: http.StatusOK}
+	response.audit = sync.OnceFunc(func() { g.audit(route, r, call, response.code) })
 	if operator, err := g.admit(route, r, call); err != nil {
 		http.Error(response, err.Error(), http.StatusForbidden)
 	} else {
@@ -130,13 +132,17 @@ func (g *Guard) serve(route Route, w http.ResponseWriter, r *http.Request) {
 		}
 		route.Handler.ServeHTTP(response, r.WithContext(ctx))
 	}
+	response.audit()
+}
+
+func (g *Guard) audit(route Route, r *http.Request, call *awsjson.Request, code int) {
 	if g.o.Audit == nil {
 		return
 	}
 	e := audit.Event{Source: call.Source(), Operation: operation(r), Resource: route.Resource(r), Outcome: "success"}
 	e.SetCaller(call.Caller)
-	if response.code >= http.StatusBadRequest {
-		e.Outcome = http.StatusText(response.code)
+	if code >= http.StatusBadRequest {
+		e.Outcome = http.StatusText(code)
 	}
 	g.o.Audit(e)
 }
@@ -159,7 +165,14 @@ func operation(r *http.Request) string {
 
 type statusRecorder struct {
 	http.ResponseWriter
-	code int
+	code  int
+	audit func()
+}
+
+// FlushError audits a streamed response when it begins, because the process may end before it does.
+func (s *statusRecorder) FlushError() error {
+	s.audit()
+	return http.NewResponseController(s.ResponseWriter).Flush()
 }
 
 func (s *statusRecorder) WriteHeader(code int) {

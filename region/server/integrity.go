@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"sync"
 	"time"
@@ -38,7 +39,7 @@ func (s *Server) verifyData(verify VerifyFunc) http.HandlerFunc {
 		select {
 		case <-s.opened:
 		default:
-			http.Error(w, errors.Join(errors.New("the node has not joined its region"), s.notReady()).Error(), http.StatusServiceUnavailable)
+			http.Error(w, fmt.Sprint("the node is not ready: ", s.notReady()), http.StatusServiceUnavailable)
 			return
 		}
 		if !running.TryLock() {

@@ -92,7 +92,7 @@ func TestVerifyRoute(t *testing.T) {
 		for _, e := range events(t, name) {
 			outcomes = append(outcomes, e.Operation+": "+e.Outcome)
 		}
-		if !slices.Equal(outcomes, []string{"POST /verify: Forbidden", "POST /verify/absent: Bad Request", "POST /verify: Conflict", "POST /verify/orders: success"}) {
+		if !slices.Equal(outcomes, []string{"POST /verify: Forbidden", "POST /verify/absent: Bad Request", "POST /verify/orders: success", "POST /verify: Conflict"}) {
 			t.Errorf("audit log: %q", outcomes)
 		}
 
