@@ -305,6 +305,33 @@ func TestDifferenceFollowsASplit(t *testing.T) {
 	})
 }
 
+func TestComparisonOfALostLeaderYields(t *testing.T) {
+	withSplitRig(t, func(r *splitRig) {
+		leader, others := r.roles(r.parent)
+		var replies atomic.Int32
+		r.drop(func(m transport.Message) bool {
+			return m.Method == transport.Integrity && m.Group == r.parent && m.To == leader && m.Reply && replies.Add(1) > 0
+		})
+		interrupted, lost := make(chan error), r.nodes[leader]
+		go func() {
+			_, err := lost.Verify(r.t.Context(), nil, nil)
+			interrupted <- err
+		}()
+		r.await("the hashes", func() bool { return replies.Load() >= 2 })
+		r.stop(leader)
+		if err := <-interrupted; err == nil {
+			r.t.Error("a verification succeeded although its node stopped")
+		}
+		r.dropNothing()
+		r.start(3, leader)
+		r.isReady(abc...)
+		began := time.Now()
+		if r.verifyClean(others[0]); time.Since(began) > 20*time.Second {
+			r.t.Errorf("the next comparison waited for %v of virtual time", time.Since(began))
+		}
+	})
+}
+
 func TestScheduledChecks(t *testing.T) {
 	withSplitRig(t, func(r *splitRig) {
 		const every = 40 * time.Second

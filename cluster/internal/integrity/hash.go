@@ -18,6 +18,8 @@ const (
 	maxHashes = 4
 	// hashLease is how long a hash goes on without a poll from the leader.
 	hashLease = 45 * time.Second
+	// yieldAfter replaces hashLease once another leader wants to compare the group.
+	yieldAfter = 5 * time.Second
 	// catchUpFor is how long a peer may take to reach the index of a comparison.
 	catchUpFor = 15 * time.Second
 )
@@ -40,6 +42,7 @@ type hashJob struct {
 	id     uint64
 	peer   *group.Group
 	began  time.Time
+	polled time.Time
 	lease  *time.Timer
 	cancel context.CancelFunc
 	// done is closed once the view is released, and digest or err is set.
@@ -56,10 +59,13 @@ func (c *Checker) startHash(id cluster.GroupID, req request) (response, error) {
 	case g.Withheld() || c.opts.Host.Contradicted(id):
 		return response{}, errRebuilding
 	}
-	job := &hashJob{id: req.ID, peer: g, began: c.opts.Now(), done: make(chan struct{})}
+	job := &hashJob{id: req.ID, peer: g, began: c.opts.Now(), polled: time.Now(), done: make(chan struct{})}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if other := c.hashes[id]; other != nil || len(c.hashes) >= maxHashes {
+		if other != nil && time.Since(other.polled) > yieldAfter {
+			other.cancel()
+		}
 		return response{Busy: other == nil || other.id != req.ID}, nil
 	}
 	pin, err := g.Pin(req.Index)
@@ -121,6 +127,7 @@ func (c *Checker) renew(id cluster.GroupID, req request) (*hashJob, error) {
 	if job == nil || job.id != req.ID {
 		return nil, errForgotten
 	}
+	job.polled = time.Now()
 	job.lease.Reset(hashLease)
 	return job, nil
 }
