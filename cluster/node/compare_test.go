@@ -332,6 +332,38 @@ func TestComparisonOfALostLeaderYields(t *testing.T) {
 	})
 }
 
+// The damaged node restarts before it can answer, so its finding has to be fetched afterwards.
+func TestVerifyReportsDamageOnAnotherNode(t *testing.T) {
+	withSplitRig(t, func(r *splitRig) {
+		failed := make(chan struct{})
+		fail := sync.OnceFunc(func() {
+			r.drop(func(m transport.Message) bool { return m.Method == transport.Integrity && m.From == "b" })
+			close(failed)
+		})
+		r.fatal = func(cluster.NodeID, error) { fail() }
+		r.stop("b")
+		r.start(3, "b")
+		r.isReady(abc...)
+		path := r.flipBit("b", firstSegment)
+		verified, a := make(chan node.Verification), r.nodes["a"]
+		go func() {
+			v, _ := a.Verify(r.t.Context(), nil, nil)
+			verified <- v
+		}()
+		<-failed
+		_ = r.nodes["b"].Close() // it may report the damage again
+		delete(r.nodes, "b")
+		r.dropNothing()
+		r.repair("b")
+		v := <-verified
+		if len(v.Findings) != 1 || v.Findings[0].Node != "b" || v.Findings[0].File != path || v.NodesScrubbed != 2 {
+			r.t.Errorf("verification after damage to %s: %+v", path, v)
+		}
+		r.isReady(abc...)
+		r.verifyClean("a")
+	})
+}
+
 func TestScheduledChecks(t *testing.T) {
 	withSplitRig(t, func(r *splitRig) {
 		const every = 40 * time.Second
