@@ -75,7 +75,10 @@ func (n *Node) damageFindings() []Finding {
 	return findings
 }
 
-const remedyStopped = "Start the node: it is rebuilt if its region has a quorum without it, and keeps its files otherwise."
+const (
+	remedyStopped = "Start the node: it is rebuilt if its region has a quorum without it, and keeps its files otherwise."
+	remedyIntact  = "Start the node to finish the repair."
+)
 
 // VerifyDir checks the files of a stopped node and of its embedded nodes, and changes nothing. It
 // needs c.Dir and c.Keys. progress is told how many more bytes were read. The findings include those
@@ -124,15 +127,20 @@ func findDamage(ctx context.Context, dir *datadir.Options, progress func(bytes i
 	} else {
 		err = errors.Join(err, unreadable)
 	}
-	f, _ := datadir.ReadRecord(dir.Dir) // only for the node's name
+	identity, _ := datadir.ReadRecord(dir.Dir) // only for the node's name
 	for _, e := range damage {
 		d := storage.AsDamage(e)
 		if !slices.ContainsFunc(findings, func(f Finding) bool { return f.File == d.File }) {
-			findings = append(findings, Finding{Time: time.Now().UTC(), Kind: DamagedFile, State: Blocked, Node: f.Node, File: d.File, Detail: d.Err.Error()})
+			findings = append(findings, Finding{Time: time.Now().UTC(), Kind: DamagedFile, Node: identity.Node, File: d.File, Detail: d.Err.Error()})
 		}
 	}
 	for i := range findings {
-		findings[i].Remedy = remedyStopped
+		f := &findings[i]
+		if len(damage) > 0 || err != nil {
+			f.State, f.Remedy = Blocked, remedyStopped
+		} else {
+			f.Detail, f.Remedy = "no damage was found now; the node recorded earlier: "+f.Detail, remedyIntact
+		}
 	}
 	return findings, err
 }

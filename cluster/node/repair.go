@@ -115,13 +115,10 @@ func (n *Node) continueRepair() error {
 	}
 	switch r.Phase {
 	case datadir.Waiting:
-		if r.Waited || dir.Recovering {
-			err := n.retryFiles()
-			if misconfigured := storage.KindOf(err) == storage.Validation && storage.AsDamage(err) == nil; err == nil || misconfigured || dir.Recovering {
-				return err
-			}
+		if dir.Recovering {
+			return n.retryFiles()
 		}
-		return n.becomeStandIn()
+		return n.retryOrWait()
 	case datadir.Replacing:
 		if err := n.repairs.Replace(dir); err != nil {
 			return err
@@ -134,6 +131,28 @@ func (n *Node) continueRepair() error {
 		}
 	}
 	return nil
+}
+
+// retryOrWait makes the node a stand-in. If it has been one before, it tries its files first.
+func (n *Node) retryOrWait() error {
+	dir := n.config.dirOptions()
+	if _, err := n.repairs.NewDisk(dir); err != nil { // the node's names must be right
+		return err
+	}
+	if _, _, err := datadir.ReadSealer(dir); err != nil && storage.AsDamage(err) == nil { // and its key
+		return err
+	}
+	if !n.repairs.Read().Waited {
+		return n.becomeStandIn()
+	}
+	// If a supervisor kills this start for being slow, the next one skips the verification.
+	if err := n.repairs.Update(func(r *datadir.Repair) { r.Waited, r.Failures = false, 0 }); err != nil {
+		return err
+	}
+	if n.retryFiles() == nil {
+		return nil
+	}
+	return n.becomeStandIn()
 }
 
 // retryFiles goes back to the old files if they pass verification, as after a temporary fault.
@@ -286,9 +305,6 @@ func (n *Node) becomeStandIn() (err error) {
 		return err
 	}
 	err = n.repairs.Update(func(r *datadir.Repair) {
-		if r.Waited {
-			r.Failures = 0 // an operator has restarted the node
-		}
 		r.Waited = true
 		r.Disk.Boot++ // as the start in memory is about to
 	})

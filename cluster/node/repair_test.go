@@ -372,11 +372,45 @@ func TestTheOnlyCopyStaysInPlace(t *testing.T) {
 		clustertest.WantError(r.t, err, path+" is damaged")
 
 		r.flipBit("a", firstSegment)
+		found, err := node.VerifyDir(r.t.Context(), r.disk("a"), nil)
+		if err != nil || len(found) != 1 || !strings.HasPrefix(found[0].Detail, "no damage was found now") {
+			r.t.Errorf("with the restored file, VerifyDir reports %+v, %v", found, err)
+		}
 		r.flipBit("a", "damage.json")
 		r.start(1, "a")
 		r.awaitFinding("a", node.Repaired)
 		if got := r.get("a", "orders", "k"); got != "v" {
 			r.t.Errorf("with the restored file, the item is %q", got)
+		}
+	})
+}
+
+// onLog calls a function with each line of a log.
+type onLog func(line string)
+
+func (f onLog) Write(b []byte) (int, error) {
+	f(string(b))
+	return len(b), nil
+}
+
+func TestAnInterruptedVerificationIsNotRepeated(t *testing.T) {
+	withSingleNode(t, nil, func(r *region) {
+		r.stop("a")
+		r.flipBit("a", firstSegment)
+		killed, verifications := r.t.TempDir(), 0
+		r.logger = slog.New(slog.NewTextHandler(onLog(func(line string) {
+			if strings.Contains(line, "verifying all files") {
+				verifications++
+				clustertest.Must(r.t, os.CopyFS(killed, os.DirFS(r.dirs["a"])))
+			}
+		}), nil))
+		for _, dir := range []string{r.dirs["a"], r.dirs["a"], killed} {
+			r.dirs["a"] = dir
+			r.standIn("a", 1)
+			r.stop("a")
+		}
+		if verifications != 1 {
+			r.t.Errorf("the files were verified %d times", verifications)
 		}
 	})
 }
