@@ -225,11 +225,10 @@ func (g *Guard) Verify(s Store, progress Progress) error {
 	if !same {
 		return storage.Damaged(filepath.Join(s.Dir, badger.ManifestFilename), errors.New("it does not list the store's SSTables"))
 	}
-	keys, err := s.readKeys(tables)
-	if err != nil {
+	if _, err := s.readKeys(tables); err != nil {
 		return err
 	}
-	if err := g.verifyMemtables(s, keys, progress); err != nil {
+	if err := g.verifyMemtables(s, progress); err != nil {
 		return err
 	}
 	for _, id := range slices.Sorted(maps.Keys(tables)) {
@@ -241,8 +240,8 @@ func (g *Guard) Verify(s Store, progress Progress) error {
 }
 
 // verifyMemtables looks at the SSTables last, because a log is removed only once it is flushed.
-func (g *Guard) verifyMemtables(s Store, keys *badger.KeyRegistry, progress Progress) error {
-	logs, err := s.readMemtables(keys, progress, nil)
+func (g *Guard) verifyMemtables(s Store, progress Progress) error {
+	logs, err := s.readMemtables(g.keys, progress, nil)
 	if err != nil {
 		return err
 	}

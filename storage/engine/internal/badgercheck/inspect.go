@@ -82,6 +82,9 @@ func (s Store) readManifest() (map[uint64]badger.TableManifest, error) {
 	}
 	defer f.Close()
 	m, _, err := badger.ReplayManifestFile(f, 0, badger.Options{})
+	if _, system := errors.AsType[*fs.PathError](err); system {
+		return nil, classify(path, err)
+	}
 	if err != nil {
 		return nil, storage.Damaged(path, err)
 	}
@@ -108,6 +111,9 @@ func (s Store) readKeys(tables map[uint64]badger.TableManifest) (*badger.KeyRegi
 		if s.Key == nil && size <= emptyRegistry || s.Key != nil && size != emptyRegistry {
 			err = storage.Damaged(path, err)
 		}
+		return nil, err
+	}
+	if err != nil && strings.Contains(err.Error(), "while opening") { // Badger keeps only the text of the cause
 		return nil, err
 	}
 	for _, t := range tables {
