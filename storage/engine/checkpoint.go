@@ -83,7 +83,8 @@ func (e *Engine) checkpoint() error {
 		return e.fail(err)
 	}
 	tight := room >= Tight
-	if e.durable == e.visible.Load() && !e.sweepDue() && !(tight && (e.collector.wants() || e.reclaimer.wants())) {
+	lost := e.checkpointLost.Swap(false)
+	if !lost && e.durable == e.visible.Load() && !e.sweepDue() && !(tight && (e.collector.wants() || e.reclaimer.wants())) {
 		return nil
 	}
 	if err := e.sweep(tight); err != nil {

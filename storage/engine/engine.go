@@ -131,6 +131,8 @@ type Engine struct {
 	// discarded is the timestamp up to which Badger may drop versions that a
 	// newer one, also up to it, has replaced.
 	discarded atomic.Uint64
+	// checkpointLost forces the next checkpoint, even if nothing has changed.
+	checkpointLost atomic.Bool
 
 	// What follows belongs to the flusher's goroutine. next and durable are the
 	// timestamps of the next transaction and of the last checkpoint.

@@ -41,8 +41,13 @@ func (e *Engine) Verify(ctx context.Context, progress func(bytes int64)) error {
 
 func (e *Engine) verify(progress badgercheck.Progress) error {
 	c, err := readCheckpoint(e.opts.Dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return storage.Damaged(filepath.Join(e.opts.Dir, checkpointName), err)
+	if errors.Is(err, fs.ErrNotExist) || storage.AsDamage(err) != nil {
+		// Only Open reads it, so the next checkpoint repairs it.
+		e.opts.Logger.Error("found a damaged checkpoint file; writing a new one", "error", err)
+		e.checkpointLost.Store(true)
+		if err = e.Checkpoint(); err == nil {
+			c, err = readCheckpoint(e.opts.Dir)
+		}
 	}
 	if err != nil {
 		return err
