@@ -43,6 +43,9 @@ func DrawDamage(seed uint64, storm time.Duration) Plan {
 			then(0, Boot)
 			e.At += upTo(d.Rand, 2*time.Second)
 		}
+		if e.Damage.File == "memtable" {
+			e.At += p.Checkpoint // it is empty until then
+		}
 		then(0, DamageFile)
 		then(upTo(d.Rand, time.Second), Boot)
 	}

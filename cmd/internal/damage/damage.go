@@ -124,7 +124,7 @@ func (c Case) Apply(dir string) (Result, error) {
 	}
 	// The newest file is preferred: older ones mostly hold overwritten data.
 	slices.Reverse(names)
-	if random.IntN(2) == 0 && c.Extra == 0 {
+	if random.IntN(2) == 0 && c.Extra == 0 || c.File == Other {
 		random.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 	}
 	for _, name := range names {
