@@ -40,6 +40,7 @@ func restartIfAsked(ctx context.Context, logger *slog.Logger, err error) {
 	logger.Warn("restarting to repair damaged files", "reason", err)
 	binary, err := os.Executable()
 	if err == nil {
+		keepParentDeathSignal()
 		err = syscall.Exec(binary, os.Args, os.Environ())
 	}
 	logger.Error("failed to restart; start the node again to continue the repair", "error", err)
