@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -386,6 +387,33 @@ func TestCompactionKeepsDamagedTable(t *testing.T) {
 			t.Error("the compaction has ended")
 		}
 	})
+}
+
+// Files are written, flushed and removed while Verify reads them.
+func TestVerifyBesideWrites(t *testing.T) {
+	e := open(t, Options{Dir: t.TempDir(), memtable: 1 << 20, large: 9000, valueFile: 64 << 10, sweep: 64 << 10})
+	var writing sync.WaitGroup
+	var done atomic.Bool
+	writing.Go(func() {
+		defer done.Store(true)
+		for round := range 40 {
+			var b Batch
+			for i := range 100 {
+				b.Put([]byte(damageKey(round%5*100+i)), make([]byte, 2000+i%20/19*8000))
+			}
+			if err := errors.Join(e.Commit(&b), e.Checkpoint()); err != nil {
+				t.Error(err)
+				return
+			}
+		}
+	})
+	for !done.Load() {
+		if err := e.Verify(t.Context(), func(int64) {}); err != nil {
+			t.Error(err)
+			break
+		}
+	}
+	writing.Wait()
 }
 
 // Pointers of overwritten versions may lead to files that the sweep has removed.

@@ -27,6 +27,7 @@ type File struct {
 	Size int64
 
 	file     *os.File
+	direct   bool
 	progress Progress
 	window   []byte // the bytes from start on
 	start    int64
@@ -35,14 +36,18 @@ type File struct {
 // OpenFile opens a file. With progress, it is for a scrub: it reads ahead and bypasses the page
 // cache, which would hide damage to the disk.
 func OpenFile(path string, progress Progress) (*File, error) {
-	f := &File{Path: path, progress: progress}
+	return openFile(path, progress, progress != nil)
+}
+
+func openFile(path string, progress Progress, direct bool) (*File, error) {
+	f := &File{Path: path, progress: progress, direct: direct}
 	flags := os.O_RDONLY
-	if progress != nil {
+	if direct {
 		flags |= directIO
 	}
 	var err error
-	if f.file, err = os.OpenFile(path, flags, 0); errors.Is(err, syscall.EINVAL) {
-		f.file, err = os.Open(path) // the file system has no direct I/O
+	if f.file, err = os.OpenFile(path, flags, 0); direct && errors.Is(err, syscall.EINVAL) {
+		return openFile(path, progress, false) // the file system has no direct I/O
 	}
 	if err != nil {
 		return nil, classify(path, err)
@@ -98,6 +103,16 @@ func (f *File) load(offset, n int64) error {
 	}
 	got, err := f.file.ReadAt(f.window[:size], f.start)
 	f.window = f.window[:got]
+	if int64(got) < need && f.direct {
+		// Direct I/O may fail with EIO beside a write. Only an ordinary read proves damage.
+		cached, err := openFile(f.Path, f.progress, false)
+		if err != nil {
+			return err
+		}
+		f.Close()
+		*f = *cached
+		return f.load(offset, n)
+	}
 	if int64(got) < need {
 		return classify(f.Path, err)
 	}

@@ -151,7 +151,7 @@ func (s Store) readMemtables(keys *badger.KeyRegistry, progress Progress, visit 
 	var logs []memtableLog
 	for _, path := range paths {
 		log := memtableLog{path: path}
-		f, err := OpenFile(path, progress)
+		f, err := openFile(path, progress, false) // direct I/O fails while Badger writes to its mapping
 		if err == nil {
 			log.commits, err = readMemtable(f, keys, visit)
 			f.Close()
