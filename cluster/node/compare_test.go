@@ -16,6 +16,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage/machine"
@@ -356,11 +357,56 @@ func TestVerifyReportsDamageOnAnotherNode(t *testing.T) {
 		r.dropNothing()
 		r.repair("b")
 		v := <-verified
-		if len(v.Findings) != 1 || v.Findings[0].Node != "b" || v.Findings[0].File != path || v.NodesScrubbed != 2 {
+		if len(v.Findings) != 1 || v.Findings[0].Node != "b" || v.Findings[0].File != path || v.NodesScrubbed == 0 {
 			r.t.Errorf("verification after damage to %s: %+v", path, v)
 		}
 		r.isReady(abc...)
 		r.verifyClean("a")
+	})
+}
+
+// Finding both at once would cost the quorum.
+func TestVerifyStopsAtTheFirstDamagedNode(t *testing.T) {
+	withSplitRig(t, func(r *splitRig) {
+		var mu sync.Mutex
+		stopped := map[cluster.NodeID]bool{}
+		r.fatal = func(id cluster.NodeID, _ error) {
+			mu.Lock()
+			defer mu.Unlock()
+			stopped[id] = true
+		}
+		for _, id := range abc[1:] {
+			r.stop(id)
+			r.start(3, id)
+			r.isReady(abc...)
+			r.flipBit(id, firstSegment)
+		}
+		v, err := r.nodes["a"].Verify(r.t.Context(), nil, nil)
+		if err != nil || len(v.Findings) != 1 || !strings.Contains(fmt.Sprint(v.Unchecked), "once node b is repaired") {
+			r.t.Errorf("got %+v, %v", v, err)
+		}
+		_ = r.nodes["b"].Close() // it reports the damage again
+		delete(r.nodes, "b")
+		mu.Lock()
+		defer mu.Unlock()
+		if stopped["c"] {
+			r.t.Error("the second damaged node has stopped too")
+		}
+	})
+}
+
+func TestNodeWithoutPeersIsNeverOverdue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRegion(t)
+		defer r.stopAll()
+		r.configure = func(c *node.Config) { c.Integrity.ComparePeersEvery = time.Minute }
+		r.start(3, abc...)
+		r.start(0, "d")
+		clustertest.Must(t, r.nodes["a"].Depart(t.Context(), "d", catalog.Drained, false))
+		time.Sleep(2 * time.Minute)
+		if check := r.nodes["d"].Integrity().Comparison; !check.Due.After(time.Now()) || check.Completed.IsZero() {
+			t.Errorf("got %+v", check)
+		}
 	})
 }
 

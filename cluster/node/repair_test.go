@@ -385,6 +385,29 @@ func TestTheOnlyCopyStaysInPlace(t *testing.T) {
 	})
 }
 
+// The manual's way to copy data out of a single node.
+func TestSalvageOfTheOnlyCopy(t *testing.T) {
+	withSingleNode(t, nil, func(r *region) {
+		r.put("a", "orders", "large", strings.Repeat("v", 20_000))
+		r.stop("a")
+		r.flipBit("a", "state/*.values")
+		r.fatal = func(cluster.NodeID, error) {}
+		r.start(1, "a")
+		if _, _, err := r.nodes["a"].ScrubFiles(r.t.Context()); storage.AsDamage(err) == nil {
+			r.t.Fatalf("the scrub returns %v", err)
+		}
+		_ = r.nodes["a"].Close() // it may report the damage again
+		delete(r.nodes, "a")
+		r.standIn("a", 1)
+		r.stop("a")
+		clustertest.Must(r.t, os.Remove(r.path("a", "damage.json")))
+		r.start(1, "a")
+		if got := r.get("a", "orders", "k"); got != "v" {
+			r.t.Errorf("the undamaged item is %q", got)
+		}
+	})
+}
+
 // onLog calls a function with each line of a log.
 type onLog func(line string)
 

@@ -41,6 +41,9 @@ func (c *Checker) Status() status.Integrity {
 	scrub, pass := c.scrub, c.pass
 	scrub.Completed = timeOf(c.state.Scrubbed)
 	oldest := c.oldestLocked()
+	if len(c.state.Compared) == 0 && !c.started.IsZero() && len(c.opts.Host.Groups()) == 0 {
+		oldest = now.UnixMilli() // a node without peers has nothing to compare
+	}
 	pass.Completed = timeOf(max(oldest, c.state.AllCompared))
 	pass.Running = pass.Running || len(c.hashes) > 0
 	if len(c.attempts) > 0 {

@@ -54,6 +54,8 @@ type verifier struct {
 	nodes    []*nodeCheck
 	groups   map[cluster.GroupID]*groupCheck
 	found    []status.Finding
+	// suspended is why the checks have ended early.
+	suspended string
 }
 
 type nodeCheck struct {
@@ -144,17 +146,58 @@ func (v *verifier) run(ctx context.Context) {
 		resp, err := v.poll(ctx, n.id, 0, request{Op: opFindings})
 		n.earlier, n.answered = resp.Findings, err == nil
 	})
-	var wg sync.WaitGroup
-	wg.Go(func() { each(v.nodes, func(n *nodeCheck) { v.scrubNode(ctx, n) }) })
-	for round := 1; !v.compareGroups(ctx) && round < verifyRounds; round++ {
+	// A node stops when it finds damage. Two of a group at once would cost it the quorum.
+	for _, batch := range v.batches() {
+		if v.suspend() {
+			break
+		}
+		each(batch, func(n *nodeCheck) { v.scrubNode(ctx, n) })
+	}
+	for round := 1; !v.suspend() && !v.compareGroups(ctx) && round < verifyRounds; round++ {
 		wait.For(ctx, nil, roundPause)
 	}
-	wg.Wait()
 	each(v.nodes, func(n *nodeCheck) {
 		if _, err := v.gather(ctx, n); err != nil {
 			v.update(func() { n.why = cmp.Or(n.why, "its findings could not be read: "+err.Error()) })
 		}
 	})
+}
+
+// batches divides the nodes so that those in a batch share no group.
+func (v *verifier) batches() (batches [][]*nodeCheck) {
+	shared := map[[2]cluster.NodeID]bool{}
+	for _, p := range v.opts.Catalog.State().Groups {
+		for _, a := range p.Peers {
+			for _, b := range p.Peers {
+				shared[[2]cluster.NodeID{a.Node, b.Node}] = true
+			}
+		}
+	}
+	for _, n := range v.nodes {
+		i := slices.IndexFunc(batches, func(batch []*nodeCheck) bool {
+			return !slices.ContainsFunc(batch, func(other *nodeCheck) bool { return shared[[2]cluster.NodeID{n.id, other.id}] })
+		})
+		if i < 0 {
+			i, batches = len(batches), append(batches, nil)
+		}
+		batches[i] = append(batches[i], n)
+	}
+	return batches
+}
+
+// suspend reports whether a damaged node has yet to be repaired, and then marks the rest as unchecked.
+func (v *verifier) suspend() bool {
+	v.progress.Lock()
+	defer v.progress.Unlock()
+	findings := slices.Clone(v.found)
+	for _, n := range v.nodes {
+		findings = append(findings, n.earlier...)
+	}
+	i := slices.IndexFunc(findings, func(f status.Finding) bool { return f.Kind == status.DamagedFile && f.State != status.Repaired })
+	if i >= 0 {
+		v.suspended = fmt.Sprintf("the remaining nodes and groups: verify again once node %s is repaired", findings[i].Node)
+	}
+	return i >= 0
 }
 
 // scrubNode has a node scrubbed. A node that finds damage restarts, and may not get to report it before.
@@ -274,6 +317,9 @@ func (v *verifier) result(final bool) Verification {
 		if final && n.why != "" {
 			r.Unchecked = append(r.Unchecked, fmt.Sprintf("node %s: %s", n.id, n.why))
 		}
+	}
+	if final && v.suspended != "" {
+		r.Unchecked, final = append(r.Unchecked, v.suspended), false
 	}
 	unchecked := 0
 	for _, id := range slices.Sorted(maps.Keys(v.groups)) {
