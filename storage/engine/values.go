@@ -137,7 +137,11 @@ func (e *Engine) sweep(tight bool) error {
 		enough, files = e.opts.sweep/4, 1
 	}
 	if len(c.queue) == 0 && c.changed >= enough {
-		c.changed, c.found, c.queue = 0, 0, e.values.Closed()
+		// A file that is already useless may be removed before its turn.
+		c.changed, c.found, c.queue = 0, 0, slices.DeleteFunc(e.values.Closed(), func(f valuelog.File) bool {
+			_, useless := c.useless[f.Number]
+			return useless
+		})
 	}
 	if len(c.queue) == 0 {
 		return nil
@@ -149,9 +153,6 @@ func (e *Engine) sweep(tight bool) error {
 		}
 		file := c.queue[0]
 		c.queue = c.queue[1:]
-		if _, ok := c.useless[file.Number]; ok {
-			continue
-		}
 		if err := e.sweepFile(file); err != nil {
 			return err
 		}

@@ -207,3 +207,21 @@ func TestBadgersValueLogIsEmpty(t *testing.T) {
 		}
 	}
 }
+
+// A view keeps useless files until a later sweep has begun.
+func TestSweepOutlastsRemovedFiles(t *testing.T) {
+	e := open(t, Options{Dir: t.TempDir(), large: 1000, valueFile: 1000, sweep: 1})
+	view := e.View()
+	for range 8 * filesASweep {
+		commit(t, e, "key", strings.Repeat("v", 2000))
+		checkpoint(t, e)
+	}
+	commit(t, e, "key", strings.Repeat("v", 2000))
+	view.Close()
+	for range 8 {
+		checkpoint(t, e)
+	}
+	if files, _ := valueFiles(t, e.opts.Dir); files > 2 {
+		t.Errorf("%d files are left", files)
+	}
+}
