@@ -316,7 +316,7 @@ func (n *Node) becomeStandIn() (err error) {
 }
 
 const (
-	remedyRetry = "If the fault was temporary, or you can put back an intact copy of the file, restart this node: it verifies its files and uses them if they are intact. "
+	remedyRetry = "If the fault was temporary, or you can put back an intact copy of this node's own file, restart this node: it verifies its files and uses them if they are intact. "
 	remedyStart = "If other nodes of the region are down, start them, and the repair continues. "
 	// remedyRecover and remedyRestore are in order of increasing loss.
 	remedyRecover = "If the quorum is lost for good, run roundtable recover on an undamaged node, and start this one with an empty data directory. "

@@ -8,6 +8,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/internal/wait"
+	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
@@ -27,6 +28,7 @@ const (
 var (
 	errNoPeer     = errors.New("its peer is not running")
 	errRebuilding = errors.New("its peer is waiting to be rebuilt")
+	errNoRoom     = errors.New("its disk is nearly full")
 	errLagging    = errors.New("its peer lags behind the leader")
 )
 
@@ -97,6 +99,9 @@ func (c *Checker) hash(ctx context.Context, g *group.Group, pin *group.Pin) (dig
 	sum, err := machine.ComparisonHash(snapshot, func() error {
 		if closed(g.Done()) {
 			return errNoPeer
+		}
+		if _, room := c.opts.Host.Space(); room >= engine.Tight {
+			return errNoRoom // the view keeps deleted data on disk
 		}
 		return pause()
 	})
