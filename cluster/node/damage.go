@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
-	"github.com/roundtabledb/roundtable/cluster/internal/status"
 	"github.com/roundtabledb/roundtable/cluster/raftlog"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/engine"
@@ -59,7 +59,7 @@ func (n *Node) scrubSmallFiles() error {
 // scrubBytes is about how many bytes scrub reads.
 func (n *Node) scrubBytes() int64 { return n.engine.Size() + n.log.Stats().Bytes }
 
-func (n *Node) newFinding(damage *storage.DamageError, state status.RepairState) Finding {
+func (n *Node) newFinding(damage *storage.DamageError, state checkresult.RepairState) Finding {
 	return Finding{Time: n.config.Now().UTC(), Kind: DamagedFile, State: state, Node: n.config.ID, File: damage.File, Detail: damage.Err.Error()}
 }
 

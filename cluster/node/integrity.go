@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/internal/integrity"
 	"github.com/roundtabledb/roundtable/cluster/internal/status"
 	"github.com/roundtabledb/roundtable/cluster/transport"
@@ -17,20 +18,20 @@ type (
 	// CheckStatus is the state of the scrub or of the comparison of peers.
 	CheckStatus = status.Check
 	// Finding is a damaged file, or a difference between the peers of a group.
-	Finding = status.Finding
+	Finding = checkresult.Finding
 	// Verification is the progress or the result of Node.Verify.
 	Verification = integrity.Verification
 )
 
 // The kinds of findings and the states of their repairs.
 const (
-	DamagedFile   = status.DamagedFile
-	DivergentPeer = status.DivergentPeer
-	NoMajority    = status.NoMajority
+	DamagedFile   = checkresult.DamagedFile
+	DivergentPeer = checkresult.DivergentPeer
+	NoMajority    = checkresult.NoMajority
 
-	Repairing = status.Repairing
-	Repaired  = status.Repaired
-	Blocked   = status.Blocked
+	Repairing = checkresult.Repairing
+	Repaired  = checkresult.Repaired
+	Blocked   = checkresult.Blocked
 )
 
 const (

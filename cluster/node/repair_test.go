@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
-	"github.com/roundtabledb/roundtable/cluster/internal/status"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/raftlog/memfs"
 	"github.com/roundtabledb/roundtable/cluster/transport"
@@ -92,7 +92,7 @@ func (r *region) finding(id cluster.NodeID) (last node.Finding) {
 	return last
 }
 
-func (r *region) awaitFinding(id cluster.NodeID, state status.RepairState) node.Finding {
+func (r *region) awaitFinding(id cluster.NodeID, state checkresult.RepairState) node.Finding {
 	r.t.Helper()
 	for end := time.Now().Add(3 * time.Minute); r.finding(id).State != state; time.Sleep(250 * time.Millisecond) {
 		if time.Now().After(end) {

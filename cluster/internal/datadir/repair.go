@@ -10,7 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/roundtabledb/roundtable/cluster/internal/status"
+	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/raftlog"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/engine"
@@ -54,8 +54,8 @@ type Repair struct {
 	// Kept says, in phase Replacing, that an earlier copy is set aside already.
 	Kept bool `json:"kept,omitempty"`
 	// Failures counts the rebuilds in a row that damage has interrupted.
-	Failures int              `json:"failures,omitempty"`
-	Findings []status.Finding `json:"findings,omitempty"`
+	Failures int                   `json:"failures,omitempty"`
+	Findings []checkresult.Finding `json:"findings,omitempty"`
 }
 
 // Repairs is the file that stores a Repair. It exists once damage has been found.
@@ -83,8 +83,8 @@ func LoadRepairs(c *Options) (*Repairs, error) {
 func (r *Repairs) Path() string { return r.path }
 
 // Add appends a finding, unless its file is being repaired already, and drops the oldest beyond the limit.
-func (r *Repair) Add(f status.Finding) {
-	if !slices.ContainsFunc(r.Findings, func(old status.Finding) bool { return old.File == f.File && old.State != status.Repaired }) {
+func (r *Repair) Add(f checkresult.Finding) {
+	if !slices.ContainsFunc(r.Findings, func(old checkresult.Finding) bool { return old.File == f.File && old.State != checkresult.Repaired }) {
 		r.Findings = append(slices.Clone(r.Findings[max(0, len(r.Findings)-maxFindings+1):]), f)
 	}
 }
@@ -115,7 +115,7 @@ func (r *Repair) Admit(c *Options, disk Record) {
 func (r *Repair) Finish() {
 	*r = Repair{Findings: slices.Clone(r.Findings)}
 	for i := range r.Findings {
-		r.Findings[i].State = status.Repaired
+		r.Findings[i].State = checkresult.Repaired
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/roundtabledb/roundtable/cluster/internal/status"
+	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/raftlog"
 	"github.com/roundtabledb/roundtable/cluster/raftlog/memfs"
 	"github.com/roundtabledb/roundtable/storage"
@@ -123,7 +123,7 @@ func TestReplaceCanBeRepeated(t *testing.T) {
 func TestFindingsAreBounded(t *testing.T) {
 	var r Repair
 	for i := range 2 * maxFindings {
-		f := status.Finding{File: "a", State: status.Repairing, Detail: string(rune('A' + i))}
+		f := checkresult.Finding{File: "a", State: checkresult.Repairing, Detail: string(rune('A' + i))}
 		r.Add(f)
 		r.Add(f)
 		r.Finish()

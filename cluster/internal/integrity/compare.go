@@ -12,7 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/group"
-	"github.com/roundtabledb/roundtable/cluster/internal/status"
+	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 )
 
@@ -215,14 +215,14 @@ func (c *comparison) judge() outcome {
 		}
 		states = append(states, fmt.Sprintf("node %s has %d items and hash %016x", v.peer.Node, v.Digest.Items, v.Digest.Sum))
 	}
-	finding := status.Finding{
+	finding := checkresult.Finding{
 		Time: c.opts.Now(), Group: c.group.ID(), TableID: meta.Table,
 		Detail: fmt.Sprintf("at index %d, %s", c.index, strings.Join(states, ", ")),
 	}
 	switch {
 	case len(bySum) == 1:
 	case out.Majority == nil:
-		finding.Kind, finding.State, finding.Remedy = status.NoMajority, status.Blocked, remedyDiffer
+		finding.Kind, finding.State, finding.Remedy = checkresult.NoMajority, checkresult.Blocked, remedyDiffer
 		if out.Incomplete != "" {
 			finding.Detail, finding.Remedy = finding.Detail+"; "+out.Incomplete, remedyAbsent
 		}
@@ -230,7 +230,7 @@ func (c *comparison) judge() outcome {
 	default:
 		for _, v := range c.present() {
 			if !slices.Contains(out.Majority, v.peer.Node) {
-				finding.Kind, finding.State, finding.Node = status.DivergentPeer, status.Repairing, v.peer.Node
+				finding.Kind, finding.State, finding.Node = checkresult.DivergentPeer, checkresult.Repairing, v.peer.Node
 				out.Findings = append(out.Findings, finding)
 			}
 		}

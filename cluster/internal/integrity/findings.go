@@ -10,7 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/group"
-	"github.com/roundtabledb/roundtable/cluster/internal/status"
+	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 )
 
@@ -33,7 +33,7 @@ const remedyRepeated = "The peer stays out of service. Check the node's memory a
 
 // record is a finding and the state of its repair.
 type record struct {
-	status.Finding
+	checkresult.Finding
 	// Outvoted counts how often the peer was outvoted lately.
 	Outvoted int `json:"outvoted,omitempty"`
 
@@ -41,26 +41,26 @@ type record struct {
 	backoff time.Duration
 }
 
-func (r *record) open() bool { return r.State != status.Repaired }
+func (r *record) open() bool { return r.State != checkresult.Repaired }
 
 // resolvedBy reports whether a comparison of the record's group shows that the difference is gone.
 func (r *record) resolvedBy(out *outcome) bool {
-	if r.Kind == status.DivergentPeer && slices.Contains(out.Majority, r.Node) {
+	if r.Kind == checkresult.DivergentPeer && slices.Contains(out.Majority, r.Node) {
 		return true
 	}
-	outvoted := slices.ContainsFunc(out.Findings, func(f status.Finding) bool { return f.Node == r.Node })
+	outvoted := slices.ContainsFunc(out.Findings, func(f checkresult.Finding) bool { return f.Node == r.Node })
 	return out.Majority != nil && out.Incomplete == "" && !outvoted
 }
 
 // findings lists the node's findings, oldest first.
-func (c *Checker) findings() []status.Finding {
+func (c *Checker) findings() []checkresult.Finding {
 	all := slices.Clone(c.opts.Damage())
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, r := range c.state.Findings {
 		all = append(all, r.Finding)
 	}
-	slices.SortStableFunc(all, func(a, b status.Finding) int { return a.Time.Compare(b.Time) })
+	slices.SortStableFunc(all, func(a, b checkresult.Finding) int { return a.Time.Compare(b.Time) })
 	return all
 }
 
@@ -71,19 +71,19 @@ func (c *Checker) addLocked(r *record) {
 		oldest := max(0, slices.IndexFunc(all, func(old *record) bool { return !old.open() }))
 		c.state.Findings = slices.Delete(all, oldest, oldest+1)
 	}
-	if r.Kind == status.NoMajority {
+	if r.Kind == checkresult.NoMajority {
 		r.recheck = time.Now().Add(maxRecheck)
 	}
 	c.state.Findings = append(c.state.Findings, r)
 	signal(c.found)
 }
 
-func (c *Checker) dropLocked(kind status.FindingKind, id cluster.GroupID) {
+func (c *Checker) dropLocked(kind checkresult.Kind, id cluster.GroupID) {
 	c.state.Findings = slices.DeleteFunc(c.state.Findings, func(r *record) bool { return r.open() && r.Kind == kind && r.Group == id })
 }
 
 // outvote takes a local peer out of service, and returns the finding as it is recorded.
-func (c *Checker) outvote(ctx context.Context, g *group.Group, f status.Finding) (status.Finding, error) {
+func (c *Checker) outvote(ctx context.Context, g *group.Group, f checkresult.Finding) (checkresult.Finding, error) {
 	f.Time = c.opts.Now()
 	r := &record{Finding: f, Outvoted: 1}
 	c.mu.Lock()
@@ -94,10 +94,10 @@ func (c *Checker) outvote(ctx context.Context, g *group.Group, f status.Finding)
 	}
 	c.mu.Unlock()
 	if r.Outvoted > maxRebuilds {
-		r.State, r.Remedy = status.Blocked, remedyRepeated
+		r.State, r.Remedy = checkresult.Blocked, remedyRepeated
 		r.Detail += fmt.Sprintf("; the peer differs again after %d rebuilds", r.Outvoted-1)
 	}
-	if err := c.opts.Host.Outvote(ctx, g, r.State == status.Repairing); err != nil {
+	if err := c.opts.Host.Outvote(ctx, g, r.State == checkresult.Repairing); err != nil {
 		return f, err
 	}
 	c.opts.Logger.Error("this node's peer differs from the majority of its group and was taken out of service",
@@ -119,10 +119,10 @@ func (c *Checker) recordWithheldPeers() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, g := range c.opts.Host.Groups() {
-		recorded := func(r *record) bool { return r.open() && r.Kind == status.DivergentPeer && r.Group == g.ID() }
+		recorded := func(r *record) bool { return r.open() && r.Kind == checkresult.DivergentPeer && r.Group == g.ID() }
 		if g.Withheld() && !slices.ContainsFunc(c.state.Findings, recorded) {
-			c.addLocked(&record{Outvoted: 1, Finding: status.Finding{
-				Time: now, Kind: status.DivergentPeer, State: status.Repairing, Node: c.opts.ID,
+			c.addLocked(&record{Outvoted: 1, Finding: checkresult.Finding{
+				Time: now, Kind: checkresult.DivergentPeer, State: checkresult.Repairing, Node: c.opts.ID,
 				Group: g.ID(), TableID: g.Machine().Meta().Table, Detail: "the peer was outvoted before the node restarted",
 			}})
 		}
@@ -176,7 +176,7 @@ func (c *Checker) noteOutcome(id cluster.GroupID, began time.Time, out *outcome,
 		}
 	}
 	for _, f := range out.Findings {
-		if f.Kind != status.NoMajority {
+		if f.Kind != checkresult.NoMajority {
 			continue
 		}
 		changed = true
@@ -192,7 +192,7 @@ func (c *Checker) noteOutcome(id cluster.GroupID, began time.Time, out *outcome,
 }
 
 func (c *Checker) closeLocked(r *record) {
-	r.State, r.Remedy = status.Repaired, ""
+	r.State, r.Remedy = checkresult.Repaired, ""
 	c.opts.Logger.Info("a difference between the peers of a group is resolved", "group", r.Group, "kind", r.Kind)
 }
 
@@ -237,7 +237,7 @@ func (c *Checker) recheck(ctx context.Context, r *record) {
 	}
 	c.mu.Lock()
 	r.backoff = min(max(minRecheck, 2*r.backoff), maxRecheck)
-	if r.Kind == status.NoMajority {
+	if r.Kind == checkresult.NoMajority {
 		r.backoff = maxRecheck // it waits for an operator
 	}
 	r.recheck = time.Now().Add(r.backoff)

@@ -17,6 +17,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/host"
+	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/internal/status"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 )
@@ -37,7 +38,7 @@ type Options struct {
 	// Scrub verifies the node's files, which hold about ScrubBytes. Damage lists what was found in them.
 	Scrub      func(ctx context.Context, progress func(bytes int64)) error
 	ScrubBytes func() int64
-	Damage     func() []status.Finding
+	Damage     func() []checkresult.Finding
 	Now        func() time.Time
 	// Go starts a goroutine that the node cancels and waits for when it closes.
 	Go     func(func(context.Context))

@@ -10,7 +10,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/absence"
-	"github.com/roundtabledb/roundtable/cluster/internal/status"
+	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
@@ -60,15 +60,15 @@ type response struct {
 	Passed bool    `json:"passed,omitempty"`
 	Digest *digest `json:"digest,omitempty"`
 	// Read of about Total bytes have been scrubbed.
-	Read     int64            `json:"read,omitempty"`
-	Total    int64            `json:"total,omitempty"`
-	Outcome  *outcome         `json:"outcome,omitempty"`
-	Findings []status.Finding `json:"findings,omitempty"`
+	Read     int64                 `json:"read,omitempty"`
+	Total    int64                 `json:"total,omitempty"`
+	Outcome  *outcome              `json:"outcome,omitempty"`
+	Findings []checkresult.Finding `json:"findings,omitempty"`
 }
 
 // outcome is the result of a scrub or a comparison.
 type outcome struct {
-	Findings []status.Finding `json:"findings,omitempty"`
+	Findings []checkresult.Finding `json:"findings,omitempty"`
 	// Incomplete is why not everything was checked.
 	Incomplete string `json:"incomplete,omitempty"`
 	// NotLeader says that no leader took the request.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/internal/status"
 	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 	"github.com/roundtabledb/roundtable/storage"
@@ -145,8 +146,8 @@ func (c *Checker) runScrub(ctx context.Context, _ *run) (out outcome) {
 		_ = pause() // Scrub watches ctx itself
 	})
 	if damage := storage.AsDamage(err); damage != nil {
-		out.Findings = []status.Finding{{
-			Time: c.opts.Now(), Kind: status.DamagedFile, State: status.Repairing, Node: c.opts.ID, File: damage.File, Detail: damage.Err.Error(),
+		out.Findings = []checkresult.Finding{{
+			Time: c.opts.Now(), Kind: checkresult.DamagedFile, State: checkresult.Repairing, Node: c.opts.ID, File: damage.File, Detail: damage.Err.Error(),
 		}}
 	}
 	c.mu.Lock()

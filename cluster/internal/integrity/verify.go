@@ -11,7 +11,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/internal/status"
+	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -36,9 +36,9 @@ type Verification struct {
 	Groups         int `json:"groups"`
 	GroupsCompared int `json:"groupsCompared"`
 	// BytesScrubbed of about Bytes have been read on all nodes.
-	Bytes         int64            `json:"bytes"`
-	BytesScrubbed int64            `json:"bytesScrubbed"`
-	Findings      []status.Finding `json:"findings,omitempty"`
+	Bytes         int64                 `json:"bytes"`
+	BytesScrubbed int64                 `json:"bytesScrubbed"`
+	Findings      []checkresult.Finding `json:"findings,omitempty"`
 	// Unchecked names each node or group that could not be checked, and why.
 	Unchecked []string `json:"unchecked,omitempty"`
 }
@@ -53,7 +53,7 @@ type verifier struct {
 	progress sync.Mutex
 	nodes    []*nodeCheck
 	groups   map[cluster.GroupID]*groupCheck
-	found    []status.Finding
+	found    []checkresult.Finding
 	// suspended is why the checks have ended early.
 	suspended string
 }
@@ -61,7 +61,7 @@ type verifier struct {
 type nodeCheck struct {
 	id cluster.NodeID
 	// earlier is the node's findings at the start, if it answered then.
-	earlier     []status.Finding
+	earlier     []checkresult.Finding
 	answered    bool
 	read, total int64
 	scrubbed    bool
@@ -193,7 +193,9 @@ func (v *verifier) suspend() bool {
 	for _, n := range v.nodes {
 		findings = append(findings, n.earlier...)
 	}
-	i := slices.IndexFunc(findings, func(f status.Finding) bool { return f.Kind == status.DamagedFile && f.State != status.Repaired })
+	i := slices.IndexFunc(findings, func(f checkresult.Finding) bool {
+		return f.Kind == checkresult.DamagedFile && f.State != checkresult.Repaired
+	})
 	if i >= 0 {
 		v.suspended = fmt.Sprintf("the remaining nodes and groups: verify again once node %s is repaired", findings[i].Node)
 	}
@@ -234,23 +236,23 @@ func (v *verifier) scrubNode(ctx context.Context, n *nodeCheck) {
 // gather adds a node's findings that are new or not repaired, and reports whether one is a damaged file.
 func (v *verifier) gather(ctx context.Context, n *nodeCheck) (damaged bool, err error) {
 	resp, err := v.poll(ctx, n.id, 0, request{Op: opFindings})
-	findings := slices.DeleteFunc(resp.Findings, func(f status.Finding) bool {
-		old := slices.ContainsFunc(n.earlier, func(e status.Finding) bool { return sameSubject(e, f) && e.Time.Equal(f.Time) })
+	findings := slices.DeleteFunc(resp.Findings, func(f checkresult.Finding) bool {
+		old := slices.ContainsFunc(n.earlier, func(e checkresult.Finding) bool { return sameSubject(e, f) && e.Time.Equal(f.Time) })
 		old = old || !n.answered && f.Time.Before(v.began)
-		return old && f.State == status.Repaired || f.Kind != status.DamagedFile && !v.covers(f.TableID)
+		return old && f.State == checkresult.Repaired || f.Kind != checkresult.DamagedFile && !v.covers(f.TableID)
 	})
 	v.update(func() { v.merge(findings) })
-	return slices.ContainsFunc(findings, func(f status.Finding) bool { return f.Kind == status.DamagedFile }), err
+	return slices.ContainsFunc(findings, func(f checkresult.Finding) bool { return f.Kind == checkresult.DamagedFile }), err
 }
 
-func sameSubject(a, b status.Finding) bool {
+func sameSubject(a, b checkresult.Finding) bool {
 	return a.Kind == b.Kind && a.Node == b.Node && a.Group == b.Group
 }
 
 // merge adds findings in place of earlier reports about the same subjects.
-func (v *verifier) merge(findings []status.Finding) {
-	v.found = append(slices.DeleteFunc(v.found, func(old status.Finding) bool {
-		return slices.ContainsFunc(findings, func(f status.Finding) bool { return sameSubject(old, f) })
+func (v *verifier) merge(findings []checkresult.Finding) {
+	v.found = append(slices.DeleteFunc(v.found, func(old checkresult.Finding) bool {
+		return slices.ContainsFunc(findings, func(f checkresult.Finding) bool { return sameSubject(old, f) })
 	}), findings...)
 }
 
@@ -308,7 +310,7 @@ func (v *verifier) result(final bool) Verification {
 	v.progress.Lock()
 	defer v.progress.Unlock()
 	r := Verification{Nodes: len(v.nodes), Groups: len(v.groups), Findings: slices.Clone(v.found)}
-	slices.SortStableFunc(r.Findings, func(a, b status.Finding) int { return a.Time.Compare(b.Time) })
+	slices.SortStableFunc(r.Findings, func(a, b checkresult.Finding) int { return a.Time.Compare(b.Time) })
 	for _, n := range v.nodes {
 		r.Bytes, r.BytesScrubbed = r.Bytes+n.total, r.BytesScrubbed+n.read
 		if n.scrubbed {

@@ -5,33 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/catalog/catalogtest"
 	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 )
-
-// withThreeNodes stands in for clustertest.Run, whose package depends on this one.
-func withThreeNodes(t *testing.T, test func(*testing.T, *catalog.Catalog)) {
-	synctest.Test(t, func(t *testing.T) {
-		c, end := catalogtest.Open(t)
-		defer end()
-		err := c.Update(t.Context(), func(x *catalog.Txn) error {
-			for _, id := range []cluster.NodeID{"a", "b", "c"} {
-				x.PutNode(&catalog.Node{ID: id})
-			}
-			return nil
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		test(t, c)
-	})
-}
 
 type reports map[cluster.NodeID]Node
 
@@ -43,7 +24,7 @@ func (r reports) CallWait(_ context.Context, to cluster.NodeID, _ transport.Lane
 }
 
 func TestSurveyGroups(t *testing.T) {
-	withThreeNodes(t, func(t *testing.T, c *catalog.Catalog) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
 		r := reports{"a": {ID: "a", Reachable: true, Catalog: c.State().Revision, Peers: []Peer{{Group: 5, Leads: true}, {Group: 6, Leads: true, Changing: true}, {Group: 7}}}}
 		col := New(Options{Catalog: c, Transport: r})
 		if s := col.SurveyGroups(t.Context(), c.State()); s.Stale || !s.Settled[5] || !s.Changing[6] || s.HasLeader(7) {
@@ -57,7 +38,7 @@ func TestSurveyGroups(t *testing.T) {
 }
 
 func TestSizeCache(t *testing.T) {
-	withThreeNodes(t, func(t *testing.T, c *catalog.Catalog) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
 		r := reports{"a": {Peers: []Peer{{Group: 5, Items: 1}}}, "b": {Peers: []Peer{{Group: 5, Items: 2, Leads: true}}}}
 		sz := NewSizes(SizesOptions{Status: New(Options{Catalog: c, Transport: r})})
 		if got := sz.remote(t.Context())[5].items; got != 2 {
@@ -84,7 +65,7 @@ type noPeers struct{ Host }
 func (noPeers) Group(cluster.GroupID) (*group.Group, bool) { return nil, false }
 
 func TestSizeIsUnchangedByASplit(t *testing.T) {
-	withThreeNodes(t, func(t *testing.T, c *catalog.Catalog) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
 		whole := []Peer{{Group: 5, Items: 7}}
 		split := []Peer{{Group: 5, Children: []cluster.GroupID{6, 7}}, {Group: 6, Items: 3}, {Group: 7, Items: 4}}
 		before := &catalog.Table{Partitions: []*catalog.Partition{{Group: 5}}}
