@@ -33,13 +33,30 @@ func TestNodeIsMeasured(t *testing.T) {
 		}
 		return strings.Join(lines, "")
 	}
+	const unchecked = `roundtable_disk_slow 0
+roundtable_disk_sync_seconds 0
+roundtable_integrity_checked_timestamp_seconds{check="comparison"} 0
+roundtable_integrity_checked_timestamp_seconds{check="scrub"} 0
+roundtable_integrity_findings{kind="damaged-file",state="blocked"} 0
+roundtable_integrity_findings{kind="damaged-file",state="repaired"} 0
+roundtable_integrity_findings{kind="damaged-file",state="repairing"} 0
+roundtable_integrity_findings{kind="divergent-peer",state="blocked"} 0
+roundtable_integrity_findings{kind="divergent-peer",state="repaired"} 0
+roundtable_integrity_findings{kind="divergent-peer",state="repairing"} 0
+roundtable_integrity_findings{kind="no-majority",state="blocked"} 0
+roundtable_integrity_findings{kind="no-majority",state="repaired"} 0
+roundtable_integrity_findings{kind="no-majority",state="repairing"} 0
+roundtable_integrity_found_timestamp_seconds 0
+roundtable_integrity_overdue{check="comparison"} 0
+roundtable_integrity_overdue{check="scrub"} 0
+`
 	// Neither the time nor a disk is known, as in memory.
 	want := `roundtable_build_info{version="v1"} 1
 roundtable_cluster_version 1
 roundtable_cluster_version_supported 8
 roundtable_disk_free_bytes 0
 roundtable_disk_size_bytes 0
-roundtable_node_plain 0
+` + unchecked + `roundtable_node_plain 0
 roundtable_node_ready 0
 roundtable_partitions_hibernating 0
 roundtable_partitions_leaderless 0
@@ -63,7 +80,7 @@ roundtable_cluster_version 6
 roundtable_cluster_version_supported 8
 roundtable_disk_free_bytes 3
 roundtable_disk_size_bytes 10
-roundtable_node_plain 2
+` + unchecked + `roundtable_node_plain 2
 roundtable_node_ready 1
 roundtable_partitions_hibernating 4
 roundtable_partitions_leaderless 1
