@@ -141,6 +141,21 @@ func (h *Host) Everywhere(ctx context.Context, g *group.Group, index uint64, pee
 	})
 }
 
+// Removed reports whether one of the given peers has applied a configuration in which the local peer
+// no longer votes. A release that does not report its configuration counts as one.
+func (h *Host) Removed(ctx context.Context, g *group.Group, peers []cluster.PeerID) bool {
+	own := g.Machine().Meta().ConfigIndex
+	return slices.ContainsFunc(peers, func(peer cluster.PeerID) bool {
+		if peer.Node == h.opts.Node {
+			return false
+		}
+		ctx, cancel := context.WithTimeout(ctx, h.opts.Tuning.HeartbeatTimeoutOf(g.ID()))
+		defer cancel()
+		r := h.askEnd(ctx, g.ID(), peer)
+		return r.err == nil && (!r.tells || r.voters.index >= max(own, 1) && !slices.Contains(r.voters.peers, g.Peer()))
+	})
+}
+
 func decodeReport(peer cluster.PeerID, body []byte) report {
 	r := codec.Reader{Rest: body}
 	replica := r.Uvarint()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
 	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/transport"
 )
 
 // withoutCheckpoints runs a test on nodes a, b and c, which take no periodic checkpoints.
@@ -87,6 +89,31 @@ func TestCatalogPeerIsRemovedBeforeItsFirstCheckpoint(t *testing.T) {
 		r.isReady("a")
 		if _, ok := r.nodes["a"].Host().Group(cluster.CatalogGroup); ok {
 			r.t.Error("node a still has its removed peer")
+		}
+	})
+}
+
+// The catalog has reassigned a peer that hears from no leader. Its successor is down, so it still votes.
+func TestReassignedCatalogPeerStaysWhileItVotes(t *testing.T) {
+	withSplitRig(t, func(r *splitRig) {
+		r.start(0, "d")
+		r.stop("d")
+		old := cluster.NodeID("c")
+		if g, _ := r.nodes[old].Host().Group(cluster.CatalogGroup); g.IsLeader() {
+			old = "b"
+		}
+		r.drop(func(m transport.Message) bool {
+			return m.To == old && m.Group <= cluster.CatalogGroup && m.Lane != transport.Client && !m.Reply
+		})
+		clustertest.Update(r.t, r.nodes["a"].Catalog(), func(x *catalog.Txn) {
+			p, _ := x.Partition(cluster.CatalogGroup)
+			p.Peers[slices.Index(p.Nodes(), old)] = cluster.PeerID{Node: "d", Replica: p.NextReplica}
+			p.NextReplica++
+			x.PutPartition(p)
+		})
+		time.Sleep(30 * time.Second)
+		if _, ok := r.nodes[old].Host().Group(cluster.CatalogGroup); !ok {
+			r.t.Error("a voter has destroyed its peer")
 		}
 	})
 }

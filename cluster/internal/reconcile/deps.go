@@ -28,12 +28,14 @@ type Host interface {
 	Destroyed(id cluster.GroupID, peer cluster.PeerID) bool
 	Group(id cluster.GroupID) (*group.Group, bool)
 	Groups() []*group.Group
+	Removed(ctx context.Context, g *group.Group, peers []cluster.PeerID) bool
 	SlowNode(node cluster.NodeID) bool
 	Status(ctx context.Context, id cluster.GroupID, peer cluster.PeerID) (host.Status, error)
 }
 
 // Discovery is the part of discovery.Directory that this package uses.
 type Discovery interface {
+	CatalogCandidates() []cluster.PeerID
 	PublishCatalog(peers []cluster.PeerID) error
 	Up() map[cluster.NodeID]bool
 }

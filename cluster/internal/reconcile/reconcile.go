@@ -204,7 +204,8 @@ func (rec *Reconciler) PruneCatalogPeer(ctx context.Context) {
 		attempt, cancel := context.WithTimeout(ctx, pruneInterval)
 		holds, err := rec.opts.Catalog.Holds(attempt, g.ID(), g.Peer())
 		cancel()
-		if err == nil && !holds {
+		// The catalog reassigns a peer first. The quorum may need it until its successor votes.
+		if err == nil && !holds && rec.opts.Host.Removed(ctx, g, rec.opts.Discovery.CatalogCandidates()) {
 			err = rec.opts.Host.Destroy(g.ID())
 		}
 		if err != nil && ctx.Err() == nil {
