@@ -62,14 +62,18 @@ func hookBlockCache(db *badger.DB, hook func(id uint64, block int)) {
 	go func() { done <- <-stop }() // closing Badger stops the cache's goroutine, and now ends this one
 
 	updates := *field[chan *ristretto.Item[*table.Block]](cache, "setBuf")
-	setHash(field[hashFunc](cache, "keyToHash"), func(key []byte) (uint64, uint64) {
+	var published atomic.Bool // orders Badger's goroutines, which run already, after the hook's set-up
+	hash := func(key []byte) (uint64, uint64) {
+		published.Load()
 		select {
 		case <-updates:
 		default:
 		}
 		hook(uint64(binary.BigEndian.Uint32(key)), int(binary.BigEndian.Uint32(key[4:])))
 		return binary.BigEndian.Uint64(key), 0
-	})
+	}
+	published.Swap(true)
+	setHash(field[hashFunc](cache, "keyToHash"), hash)
 }
 
 type hashFunc = func(key []byte) (uint64, uint64)
