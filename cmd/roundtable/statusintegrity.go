@@ -70,9 +70,12 @@ func checkState(c node.CheckStatus, now time.Time) string {
 	if c.Overdue(now) {
 		state += ", overdue"
 	}
-	if c.Running {
-		state += fmt.Sprintf(", running %d%%", min(99, 100*c.Done/max(c.Total, 1)))
-	} else if c.IntervalSeconds == 0 {
+	switch {
+	case c.Running && c.Total == 0: // a comparison that another node has asked for
+		state += ", running"
+	case c.Running:
+		state += fmt.Sprintf(", running %d%%", min(99, 100*c.Done/c.Total))
+	case c.IntervalSeconds == 0:
 		state += ", not scheduled"
 	}
 	return state

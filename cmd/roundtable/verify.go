@@ -38,8 +38,8 @@ func verifyCommand() *cobra.Command {
 		Long: `Verifies the checksums of all files on the region's nodes, and compares the peers of each
 partition, strong tables included. With TABLE, it compares only the partitions of that table
 and of its partitioned indexes, and scrubs the nodes that hold them. The region keeps serving
-requests, and repairs what is found if it has a healthy majority. Interrupt the command to
-stop the checks.
+requests, and repairs what is found if it has a healthy majority. If you interrupt the
+command, the checks under way finish and no others begin.
 
 With --data-dir, it verifies the files of a stopped node instead, and changes nothing.
 
