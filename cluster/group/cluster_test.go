@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -39,8 +40,10 @@ type peer struct {
 	log       *countingLog
 	transport *raft.InmemTransport
 	group     *Group
-	fatal     chan error
-	clock     func() time.Time
+	// running is group for the goroutines of other peers.
+	running atomic.Pointer[Group]
+	fatal   chan error
+	clock   func() time.Time
 
 	mu    sync.Mutex
 	roles []string // what OnLeader was told
@@ -161,6 +164,7 @@ func (p *peer) start() {
 	if p.group, err = Start(o); err != nil {
 		p.net.t.Fatal(err)
 	}
+	p.running.Store(p.group)
 }
 
 // announce sends over raft's own transport, which knows nothing but calls that
@@ -183,6 +187,7 @@ func (p *peer) stop() {
 	}
 	p.partition.Close()
 	p.group = nil
+	p.running.Store(nil)
 }
 
 func (n *net) close() {
@@ -219,8 +224,8 @@ func (n *net) cutOff(p *peer) {
 
 func (n *net) progress(_ context.Context, id cluster.PeerID) (uint64, error) {
 	for _, p := range n.peers {
-		if p.id == id && p.group != nil {
-			return p.group.LastIndex(), nil
+		if g := p.running.Load(); p.id == id && g != nil {
+			return g.LastIndex(), nil
 		}
 	}
 	return 0, errors.New("no such peer")
