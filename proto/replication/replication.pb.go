@@ -147,7 +147,10 @@ type Hello struct {
 	KnowsId string `protobuf:"bytes,6,opt,name=knows_id,json=knowsId,proto3" json:"knows_id,omitempty"`
 	// max_item_bytes is the longest encoded item that may be sent to the speaker.
 	// It is 0 where the node is older than this field.
-	MaxItemBytes  uint32 `protobuf:"varint,7,opt,name=max_item_bytes,json=maxItemBytes,proto3" json:"max_item_bytes,omitempty"`
+	MaxItemBytes uint32 `protobuf:"varint,7,opt,name=max_item_bytes,json=maxItemBytes,proto3" json:"max_item_bytes,omitempty"`
+	// credit is set in the reply that opens a Ship stream: see ShipReply. It is 0
+	// where the node has neither credits nor heartbeats.
+	Credit        uint64 `protobuf:"varint,8,opt,name=credit,proto3" json:"credit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -231,10 +234,19 @@ func (x *Hello) GetMaxItemBytes() uint32 {
 	return 0
 }
 
+func (x *Hello) GetCredit() uint64 {
+	if x != nil {
+		return x.Credit
+	}
+	return 0
+}
+
 type ShipRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Hello         *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
-	Shipment      *Shipment              `protobuf:"bytes,2,opt,name=shipment,proto3" json:"shipment,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Hello    *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
+	Shipment *Shipment              `protobuf:"bytes,2,opt,name=shipment,proto3" json:"shipment,omitempty"`
+	// heartbeats, in a message of its own, starts or stops a ShipReply every second.
+	Heartbeats    *bool `protobuf:"varint,3,opt,name=heartbeats,proto3,oneof" json:"heartbeats,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -283,6 +295,13 @@ func (x *ShipRequest) GetShipment() *Shipment {
 	return nil
 }
 
+func (x *ShipRequest) GetHeartbeats() bool {
+	if x != nil && x.Heartbeats != nil {
+		return *x.Heartbeats
+	}
+	return false
+}
+
 // Shipment is states of items of one table, read at one partition.
 type Shipment struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -318,7 +337,9 @@ type Shipment struct {
 	Saw []byte `protobuf:"bytes,12,opt,name=saw,proto3" json:"saw,omitempty"`
 	// repair says that these states were found to be missing when the regions were
 	// compared, though all had been delivered.
-	Repair        bool `protobuf:"varint,13,opt,name=repair,proto3" json:"repair,omitempty"`
+	Repair bool `protobuf:"varint,13,opt,name=repair,proto3" json:"repair,omitempty"`
+	// priority is 0 for live changes, 1 for a backlog, 2 for backfill and repair.
+	Priority      uint32 `protobuf:"varint,14,opt,name=priority,proto3" json:"priority,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -444,10 +465,20 @@ func (x *Shipment) GetRepair() bool {
 	return false
 }
 
+func (x *Shipment) GetPriority() uint32 {
+	if x != nil {
+		return x.Priority
+	}
+	return 0
+}
+
 type ShipReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Hello         *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
-	Verdict       *Verdict               `protobuf:"bytes,2,opt,name=verdict,proto3" json:"verdict,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Hello   *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
+	Verdict *Verdict               `protobuf:"bytes,2,opt,name=verdict,proto3" json:"verdict,omitempty"`
+	// credit bounds the batches that may await their verdicts on this stream. Each
+	// counts with its raw_size plus 512 bytes per state.
+	Credit        uint64 `protobuf:"varint,3,opt,name=credit,proto3" json:"credit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -494,6 +525,13 @@ func (x *ShipReply) GetVerdict() *Verdict {
 		return x.Verdict
 	}
 	return nil
+}
+
+func (x *ShipReply) GetCredit() uint64 {
+	if x != nil {
+		return x.Credit
+	}
+	return 0
 }
 
 // Verdict is what became of a shipment.
@@ -1887,7 +1925,7 @@ var File_replication_replication_proto protoreflect.FileDescriptor
 
 const file_replication_replication_proto_rawDesc = "" +
 	"\n" +
-	"\x1dreplication/replication.proto\x12\x19roundtable.replication.v1\"\xc7\x01\n" +
+	"\x1dreplication/replication.proto\x12\x19roundtable.replication.v1\"\xdf\x01\n" +
 	"\x05Hello\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x1a\n" +
@@ -1895,10 +1933,15 @@ const file_replication_replication_proto_rawDesc = "" +
 	"\x04node\x18\x04 \x01(\tR\x04node\x12\x1b\n" +
 	"\tregion_id\x18\x05 \x01(\tR\bregionId\x12\x19\n" +
 	"\bknows_id\x18\x06 \x01(\tR\aknowsId\x12$\n" +
-	"\x0emax_item_bytes\x18\a \x01(\rR\fmaxItemBytes\"\x86\x01\n" +
+	"\x0emax_item_bytes\x18\a \x01(\rR\fmaxItemBytes\x12\x16\n" +
+	"\x06credit\x18\b \x01(\x04R\x06credit\"\xba\x01\n" +
 	"\vShipRequest\x126\n" +
 	"\x05hello\x18\x01 \x01(\v2 .roundtable.replication.v1.HelloR\x05hello\x12?\n" +
-	"\bshipment\x18\x02 \x01(\v2#.roundtable.replication.v1.ShipmentR\bshipment\"\xf7\x02\n" +
+	"\bshipment\x18\x02 \x01(\v2#.roundtable.replication.v1.ShipmentR\bshipment\x12#\n" +
+	"\n" +
+	"heartbeats\x18\x03 \x01(\bH\x00R\n" +
+	"heartbeats\x88\x01\x01B\r\n" +
+	"\v_heartbeats\"\x93\x03\n" +
 	"\bShipment\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05table\x18\x02 \x01(\tR\x05table\x12\x16\n" +
@@ -1913,10 +1956,12 @@ const file_replication_replication_proto_rawDesc = "" +
 	" \x03(\tR\x06traces\x12\x12\n" +
 	"\x04turn\x18\v \x01(\x04R\x04turn\x12\x10\n" +
 	"\x03saw\x18\f \x01(\fR\x03saw\x12\x16\n" +
-	"\x06repair\x18\r \x01(\bR\x06repair\"\x81\x01\n" +
+	"\x06repair\x18\r \x01(\bR\x06repair\x12\x1a\n" +
+	"\bpriority\x18\x0e \x01(\rR\bpriority\"\x99\x01\n" +
 	"\tShipReply\x126\n" +
 	"\x05hello\x18\x01 \x01(\v2 .roundtable.replication.v1.HelloR\x05hello\x12<\n" +
-	"\averdict\x18\x02 \x01(\v2\".roundtable.replication.v1.VerdictR\averdict\"\xdf\x01\n" +
+	"\averdict\x18\x02 \x01(\v2\".roundtable.replication.v1.VerdictR\averdict\x12\x16\n" +
+	"\x06credit\x18\x03 \x01(\x04R\x06credit\"\xdf\x01\n" +
 	"\aVerdict\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04done\x18\x02 \x01(\bR\x04done\x12$\n" +
@@ -2137,6 +2182,7 @@ func file_replication_replication_proto_init() {
 	if File_replication_replication_proto != nil {
 		return
 	}
+	file_replication_replication_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

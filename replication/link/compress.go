@@ -8,6 +8,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/trace"
 	pb "github.com/roundtabledb/roundtable/proto/replication"
+	"github.com/roundtabledb/roundtable/replication/internal/flow"
 	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
@@ -56,7 +57,11 @@ func (c *compressor) pack(s *Shipment) *pb.Shipment {
 		RawSize:      uint32(len(s.Body)),
 		Turn:         s.Turn,
 		Repair:       s.Repair,
+		Priority:     uint32(s.Priority),
 		Saw:          bytes.Clone(s.Saw),
+	}
+	if s.Repair {
+		m.Priority = uint32(flow.Backfill)
 	}
 	for _, parent := range s.Traces {
 		m.Traces = append(m.Traces, string(parent))

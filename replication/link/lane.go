@@ -4,15 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"net"
 	"sync"
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/status"
 
-	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
@@ -22,6 +24,9 @@ const (
 	// The wait between two attempts doubles from the first to the second.
 	firstBackoff = 100 * time.Millisecond
 	maxBackoff   = 5 * time.Second
+
+	minLanes = 2
+	maxLanes = 16
 
 	maxMessage   = limits.MaxRegionMessageBytes
 	streamWindow = 32 << 20
@@ -33,18 +38,15 @@ const (
 type lane struct {
 	link  *Link
 	index int
-
-	mu struct {
-		sync.Mutex
-		session *session      // nil while there is no connection
-		space   chan struct{} // closed and replaced when there may be room again
-	}
 }
 
-func newLane(l *Link, index int) *lane {
-	ln := &lane{link: l, index: index}
-	ln.mu.space = make(chan struct{})
-	return ln
+// address is where a lane tries to connect. Each lane has its own addresses, so a node that returns
+// is used again. Nodes begin at different places, which spreads a list that is longer than the lanes.
+func (ln *lane) address(try int) string {
+	o := &ln.link.options
+	first := int(crc32.ChecksumIEEE([]byte(o.Self.Node)) % uint32(len(o.Addresses)))
+	own := (max(len(o.Addresses)-ln.index, 1) + o.Lanes - 1) / o.Lanes
+	return o.Addresses[(first+ln.index+try%own*o.Lanes)%len(o.Addresses)]
 }
 
 // run connects, again and again, until ctx ends. After a connection that
@@ -55,7 +57,7 @@ func (ln *lane) run(ctx context.Context) {
 		return // the link is closed
 	}
 	backoff := firstBackoff
-	for try := ln.index; ; try++ {
+	for try := 0; ; try++ {
 		resumed, _ := ln.link.gates()
 		select {
 		case <-resumed:
@@ -63,13 +65,13 @@ func (ln *lane) run(ctx context.Context) {
 			return
 		}
 		met := ln.link.met()
-		address := ln.link.options.Addresses[try%len(ln.link.options.Addresses)]
+		address := ln.address(try)
 		worked, err := ln.connect(ctx, address)
 		if ctx.Err() != nil {
 			return
 		}
 		if !worked && !errors.Is(err, errPaused) {
-			ln.link.away.Failed(ln.link.options.Remote, err)
+			ln.link.connectFailed(address, err)
 		}
 		if worked {
 			backoff = firstBackoff
@@ -106,22 +108,44 @@ func (ln *lane) connect(ctx context.Context, address string) (worked bool, err e
 	if err != nil {
 		return false, err
 	}
-	ln.setSession(s)
+	ln.link.add(s)
 	ln.link.away.Reached(ln.link.options.Remote)
+	ln.link.unreachable.Reached(address)
 	ln.link.options.Logger.Debug("link: connected", "remote_region", ln.link.options.Remote, "address", address, "peer_node", s.peer.Node)
-	ln.link.announce()
 
-	var sending sync.WaitGroup
-	sending.Go(func() { s.send(ctx) })
+	var tasks sync.WaitGroup
+	tasks.Go(func() { cancel(s.send(ctx)) })
+	tasks.Go(func() { cancel(s.watch(ctx)) })
 	err = s.receive()
-	ln.setSession(nil)
-	cancel(err)
-	sending.Wait()
-	if cause := context.Cause(ctx); errors.Is(cause, errPaused) {
+	if cause := context.Cause(ctx); cause != nil {
 		err = cause
 	}
+	ln.link.remove(s, err)
+	cancel(err)
+	tasks.Wait()
 	s.lose(err)
 	return true, err
+}
+
+// connectFailed records and logs a failed attempt.
+func (l *Link) connectFailed(address string, err error) {
+	l.mu.Lock()
+	up := len(l.mu.sessions) > 0
+	// A node that answered has more to say than one that is down.
+	if isRefusal(err) || !isRefusal(l.mu.failure) || address == l.mu.failedAt {
+		l.mu.failure, l.mu.failedAt = err, address
+	}
+	l.mu.Unlock()
+	if up {
+		l.unreachable.Failed(address, err)
+	} else {
+		l.away.Failed(l.options.Remote, err)
+	}
+}
+
+func isRefusal(err error) bool {
+	code := status.Code(err)
+	return code == codes.PermissionDenied || code == codes.FailedPrecondition
 }
 
 var errPaused = errors.New("link: paused")
@@ -175,46 +199,4 @@ func DialOptions(dial func(ctx context.Context, address string) (net.Conn, error
 		grpc.WithDefaultCallOptions(
 			grpc.MaxCallRecvMsgSize(maxMessage), grpc.MaxCallSendMsgSize(maxMessage)),
 	}
-}
-
-func (ln *lane) setSession(s *session) {
-	ln.mu.Lock()
-	defer ln.mu.Unlock()
-	ln.mu.session = s
-	ln.signalLocked()
-}
-
-func (ln *lane) signalLocked() {
-	close(ln.mu.space)
-	ln.mu.space = make(chan struct{})
-}
-
-func (ln *lane) current() *session {
-	ln.mu.Lock()
-	defer ln.mu.Unlock()
-	return ln.mu.session
-}
-
-func (ln *lane) room() (bool, <-chan struct{}) {
-	ln.mu.Lock()
-	defer ln.mu.Unlock()
-	s := ln.mu.session
-	return s != nil && s.bytes < ln.link.options.Window, ln.mu.space
-}
-
-func (ln *lane) ship(s *Shipment, done func(Verdict, error)) {
-	message := ln.link.codec.pack(s)
-	ln.mu.Lock()
-	if ln.mu.session != nil {
-		if verdict, ok := ln.mu.session.withhold(s); ok {
-			ln.mu.Unlock()
-			done(verdict, nil)
-			return
-		}
-		ln.mu.session.enqueueLocked(message, done)
-		ln.mu.Unlock()
-		return
-	}
-	ln.mu.Unlock()
-	done(Verdict{}, storage.Errorf(storage.Unavailable, "region %s cannot be reached", ln.link.options.Remote))
 }

@@ -21,10 +21,12 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/absence"
+	"github.com/roundtabledb/roundtable/replication/internal/flow"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -98,13 +100,18 @@ type Options struct {
 	Registry Registry
 	// Dial opens a connection to an address.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
-	// Lanes is how many connections the link keeps. They begin at different
-	// addresses. Default 2.
+	// Lanes is how many connections the link keeps. They share the addresses
+	// among them. Default: one for each address, from 2 to 16.
 	Lanes int
 	// Window is how many bytes of shipments may wait for their verdict on one
-	// lane before Room says no. It must cover the bandwidth-delay product of
-	// the way. Default 32 MiB.
+	// lane before Room says no. It is also the credit of a node that grants
+	// none. Default 32 MiB.
 	Window int
+	// Throttle blocks until a batch of so many compressed bytes may be sent. It is
+	// called concurrently. Default: no limit.
+	Throttle func(ctx context.Context, bytes int) error
+	// Pacer slows backlogs and backfills for this node's clients. Default: none.
+	Pacer *flow.Pacer
 	// Logger hears when the region cannot be reached, and when it can again. Default:
 	// none.
 	Logger *slog.Logger
@@ -112,7 +119,7 @@ type Options struct {
 
 func (o *Options) ensureDefaults() {
 	if o.Lanes == 0 {
-		o.Lanes = 2
+		o.Lanes = min(max(len(o.Addresses), minLanes), maxLanes)
 	}
 	if o.Window == 0 {
 		o.Window = 32 << 20
@@ -145,8 +152,11 @@ func (o *Options) Validate() error {
 type Link struct {
 	options Options
 	codec   *compressor
-	lanes   []*lane
 	away    *absence.Log // of the other region
+	// unreachable logs single addresses, while others answer.
+	unreachable *absence.Log
+	// live admits live changes, and background everything else.
+	live, background *flow.Window
 	// forwarding has the connections for client requests.
 	forwarding forwardConns
 
@@ -160,6 +170,11 @@ type Link struct {
 		resumed, paused chan struct{}
 		reached         chan struct{} // closed and replaced by every new connection
 		met             chan struct{} // closed and replaced by every Met
+		space           chan struct{} // closed and replaced when there may be room again
+		// sessions is the lanes that are connected, and failure why the last attempt of one failed.
+		sessions []*session
+		failure  error
+		failedAt string
 	}
 }
 
@@ -175,14 +190,16 @@ func Open(o Options) (*Link, error) {
 		return nil, fmt.Errorf("link: %w", err)
 	}
 	l := &Link{options: o, codec: codec, away: absence.New(o.Logger, "region")}
+	l.unreachable = absence.New(o.Logger.With("remote_region", o.Remote), "peer")
+	l.live, l.background = flow.NewPathWindow(liveBounds, nil), flow.NewPathWindow(backgroundBounds, o.Pacer)
+	l.mu.space = make(chan struct{})
 	l.mu.resumed, l.mu.paused = make(chan struct{}), make(chan struct{})
 	l.mu.reached, l.mu.met = make(chan struct{}), make(chan struct{})
 	close(l.mu.resumed)
 	ctx, cancel := context.WithCancel(context.Background())
 	l.cancel = cancel
 	for i := range o.Lanes {
-		ln := newLane(l, i)
-		l.lanes = append(l.lanes, ln)
+		ln := &lane{link: l, index: i}
 		l.done.Go(func() { ln.run(ctx) })
 	}
 	return l, nil
@@ -195,21 +212,6 @@ func (l *Link) Close() {
 	l.done.Wait()
 	l.forwarding.close()
 	l.codec.close()
-}
-
-// Room reports whether a source may ship now. If not, the channel is closed
-// when that may have changed.
-func (l *Link) Room(source uint64) (bool, <-chan struct{}) { return l.lane(source).room() }
-
-// Ship sends a shipment and later calls done with the verdict on it, or with
-// an error when it was lost with its connection. Without a connection done is
-// called before Ship returns. done must not block. The link reads s.Body until
-// Ship returns.
-func (l *Link) Ship(s *Shipment, done func(Verdict, error)) { l.lane(s.Source).ship(s, done) }
-
-func (l *Link) lane(source uint64) *lane {
-	// Group ids are given out one after another, so this spreads them.
-	return l.lanes[source%uint64(len(l.lanes))]
 }
 
 // ErrTooLarge is wrapped by the error of an Exchange whose request or reply exceeds a message.
@@ -234,14 +236,27 @@ func (l *Link) Inquire(ctx context.Context, table string) (Presence, error) {
 	return s.inquire(ctx, table)
 }
 
-// session returns any lane's connection.
+// session returns the connection that has been silent for the shortest time.
 func (l *Link) session() (*session, error) {
-	for _, ln := range l.lanes {
-		if s := ln.current(); s != nil {
-			return s, nil
-		}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.mu.sessions) == 0 {
+		return nil, l.errDownLocked()
 	}
-	return nil, storage.Errorf(storage.Unavailable, "region %s cannot be reached", l.options.Remote)
+	return slices.MaxFunc(l.mu.sessions, func(a, b *session) int { return a.heard.Compare(b.heard) }), nil
+}
+
+// Err returns nil while the link is connected, and otherwise why it is not.
+func (l *Link) Err() error {
+	_, err := l.session()
+	return err
+}
+
+func (l *Link) errDownLocked() error {
+	if l.mu.failure == nil {
+		return storage.Errorf(storage.Unavailable, "region %s cannot be reached", l.options.Remote)
+	}
+	return storage.Errorf(storage.Unavailable, "region %s cannot be reached: %s", l.options.Remote, absence.Reason(l.mu.failure))
 }
 
 // patience is how long a question waits for a connection. Somebody asks it by hand,
@@ -267,10 +282,7 @@ func (l *Link) await(ctx context.Context) (*session, error) {
 }
 
 // Up reports whether any lane is connected.
-func (l *Link) Up() bool {
-	_, err := l.session()
-	return err == nil
-}
+func (l *Link) Up() bool { return l.Err() == nil }
 
 // Reached returns a channel that is closed by the next connection to the other
 // region.
@@ -278,13 +290,6 @@ func (l *Link) Reached() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.mu.reached
-}
-
-func (l *Link) announce() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	close(l.mu.reached)
-	l.mu.reached = make(chan struct{})
 }
 
 // Met says that the other region has just connected to this one, so that it can

@@ -15,6 +15,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/certs"
 	pb "github.com/roundtabledb/roundtable/proto/replication"
+	"github.com/roundtabledb/roundtable/replication/internal/flow"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -56,20 +57,20 @@ type ServerOptions struct {
 	Handler Handler
 	// Met is told of each region that connects. Default: nobody.
 	Met func(region string)
+	// MemoryBytes bounds the batches that have been received and not answered. Default 128 MiB.
+	MemoryBytes int64
+	// Pacer slows the merging of backlogs and backfills for this node's clients. Default: none.
+	Pacer *flow.Pacer
 	// Logger gets refusals. Default: none.
 	Logger *slog.Logger
 }
-
-// maxConcurrent bounds the shipments of one stream that are being applied.
-// One that waits for a partition without a leader takes one place until it
-// gives up, so there are many.
-const maxConcurrent = 1024
 
 // Server is the end of the links that lead here. It is safe for concurrent
 // use.
 type Server struct {
 	options ServerOptions
 	codec   *compressor
+	admission
 
 	mu struct {
 		sync.Mutex
@@ -98,11 +99,11 @@ func (in *incoming) stop() { in.once.Do(func() { close(in.end) }) }
 // send answers a shipment, unless the stream has been ended here. A stream
 // that cannot be written to cannot be read from either, so that errors show up
 // there.
-func (in *incoming) send(stream grpc.BidiStreamingServer[pb.ShipRequest, pb.ShipReply], v *pb.Verdict) {
+func (in *incoming) send(stream grpc.BidiStreamingServer[pb.ShipRequest, pb.ShipReply], reply *pb.ShipReply) {
 	in.turn <- struct{}{}
 	defer func() { <-in.turn }()
 	if !in.ended {
-		_ = stream.Send(&pb.ShipReply{Verdict: v})
+		_ = stream.Send(reply)
 	}
 }
 
@@ -127,7 +128,7 @@ func NewServer(o ServerOptions) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("link: %w", err)
 	}
-	s := &Server{options: o, codec: codec}
+	s := &Server{options: o, codec: codec, admission: newAdmission(&o)}
 	s.mu.paused = map[string]bool{}
 	s.mu.streams = map[*incoming]struct{}{}
 	return s, nil
@@ -287,7 +288,9 @@ func (v service) Ship(stream grpc.BidiStreamingServer[pb.ShipRequest, pb.ShipRep
 	if err != nil {
 		return err
 	}
-	if err := stream.Send(&pb.ShipReply{Hello: s.hello(ctx, peer.Region)}); err != nil {
+	hello := s.hello(ctx, peer.Region)
+	hello.Credit = s.credit()
+	if err := stream.Send(&pb.ShipReply{Hello: hello}); err != nil {
 		return err
 	}
 	in, err := s.enter(peer.Region)
@@ -311,43 +314,6 @@ func (v service) Ship(stream grpc.BidiStreamingServer[pb.ShipRequest, pb.ShipRep
 		return err
 	case <-in.end:
 		return status.Error(codes.Unavailable, "the receiving node closed the stream")
-	}
-}
-
-// read takes shipments off a stream and applies them side by side until it
-// breaks.
-func (s *Server) read(stream grpc.BidiStreamingServer[pb.ShipRequest, pb.ShipReply], in *incoming) error {
-	var applying sync.WaitGroup
-	defer applying.Wait()
-	places := make(chan struct{}, maxConcurrent)
-	for {
-		m, err := stream.Recv()
-		if err != nil {
-			return err
-		}
-		places <- struct{}{}
-		applying.Go(func() {
-			defer func() { <-places }()
-			in.send(stream, s.apply(stream.Context(), in.region, m.GetShipment()))
-		})
-	}
-}
-
-func (s *Server) apply(ctx context.Context, from string, m *pb.Shipment) *pb.Verdict {
-	shipment, err := s.codec.unpack(m)
-	if err != nil {
-		s.options.Logger.Error("link: failed to decode a replication batch", "remote_region", from, "group", m.GetSource(), "error", err)
-		return &pb.Verdict{Id: m.GetId(), RetryAfterMs: 1000, Reason: err.Error()}
-	}
-	v := s.options.Handler.Receive(ctx, from, &shipment)
-	return &pb.Verdict{
-		Id:                m.GetId(),
-		Done:              v.Done,
-		RetryAfterMs:      uint32(v.RetryAfter.Milliseconds()),
-		Reason:            v.Reason,
-		Accepted:          uint32(v.Accepted),
-		RejectedBehind:    uint32(v.Behind),
-		RejectedIdentical: uint32(v.Identical),
 	}
 }
 

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -12,16 +13,18 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/roundtabledb/roundtable/proto/replication"
+	"github.com/roundtabledb/roundtable/replication/internal/flow"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
 // session is one connection of a lane, from hello to its end. Its mutable
-// fields are guarded by the lane's mutex.
+// fields are guarded by the link's mutex.
 type session struct {
 	lane   *lane
 	self   *pb.Hello
 	peer   Identity
+	conn   *grpc.ClientConn
 	client pb.ReplicationClient
 	stream grpc.BidiStreamingClient[pb.ShipRequest, pb.ShipReply]
 	// maxItemBytes is from the handshake, 0 if the peer did not say.
@@ -29,23 +32,38 @@ type session struct {
 	// warnWithheld logs the first batch that is withheld because of it.
 	warnWithheld sync.Once
 
-	wake    chan struct{} // tells send that queue is not empty
-	queue   []*pb.ShipRequest
+	// heartbeats says that the peer sends them on request. patience is how many may be missed.
+	heartbeats bool
+	patience   int
+
+	wake chan struct{} // tells send that it may have work
+	busy chan struct{} // tells watch that there are flights
+	// queues has the batches that are not written yet.
+	queues  [flow.Priorities][]*pb.Shipment
 	flights map[uint64]flight
-	bytes   int // of all flights
+	bytes   int // of all flights, compressed
 	nextID  uint64
+	// cost is that of all flights, and written that of the written ones, which credit bounds.
+	cost, written, credit int
+	// heard is when the peer last sent anything, and missed how many heartbeats it has missed since.
+	heard  time.Time
+	missed int
+	// watched says that heartbeats are expected, and requested that the peer has been told so.
+	watched, requested bool
 }
 
 // flight is a shipment that waits for its verdict.
 type flight struct {
-	size int
-	done func(Verdict, error)
+	size, cost int
+	done       func(Verdict, error)
 }
 
 func openSession(ctx context.Context, ln *lane, conn *grpc.ClientConn) (*session, error) {
 	s := &session{
 		lane:    ln,
 		self:    helloMessage(ln.link.options.Self),
+		conn:    conn,
+		busy:    make(chan struct{}, 1),
 		client:  pb.NewReplicationClient(conn),
 		wake:    make(chan struct{}, 1),
 		flights: map[uint64]flight{},
@@ -60,6 +78,7 @@ func openSession(ctx context.Context, ln *lane, conn *grpc.ClientConn) (*session
 	if err != nil {
 		return nil, fmt.Errorf("link: open stream: %w", err)
 	}
+	began := time.Now()
 	if err := stream.Send(&pb.ShipRequest{Hello: s.self}); err != nil && err != io.EOF {
 		return nil, fmt.Errorf("link: send handshake: %w", err)
 	}
@@ -68,6 +87,8 @@ func openSession(ctx context.Context, ln *lane, conn *grpc.ClientConn) (*session
 	if err != nil {
 		return nil, fmt.Errorf("link: handshake: %w", err)
 	}
+	s.heard = time.Now()
+	s.patience = missedHeartbeats + int(2*s.heard.Sub(began)/heartbeatEvery)
 	if s.peer, err = s.check(reply.GetHello()); err != nil {
 		return nil, err
 	}
@@ -75,6 +96,8 @@ func openSession(ctx context.Context, ln *lane, conn *grpc.ClientConn) (*session
 		return nil, fmt.Errorf("link: %w", err)
 	}
 	s.stream, s.maxItemBytes = stream, int(reply.GetHello().GetMaxItemBytes())
+	credit := creditOf(reply.GetHello().GetCredit())
+	s.heartbeats, s.credit = credit > 0, cmp.Or(credit, max(ln.link.options.Window, minCredit))
 	return s, nil
 }
 
@@ -109,92 +132,6 @@ func parseHello(h *pb.Hello, self Identity) (Identity, error) {
 	return Identity{
 		Region: h.GetRegion(), Cluster: h.GetCluster(), Node: h.GetNode(), RegionID: h.GetRegionId(), Knows: h.GetKnowsId(),
 	}, nil
-}
-
-func (s *session) enqueueLocked(m *pb.Shipment, done func(Verdict, error)) {
-	s.nextID++
-	m.Id = s.nextID
-	s.flights[m.Id] = flight{size: len(m.Body), done: done}
-	s.bytes += len(m.Body)
-	s.queue = append(s.queue, &pb.ShipRequest{Shipment: m})
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
-}
-
-// send writes what is queued until ctx ends or the stream breaks, which
-// receive notices too.
-func (s *session) send(ctx context.Context) {
-	for {
-		select {
-		case <-s.wake:
-		case <-ctx.Done():
-			return
-		}
-		s.lane.mu.Lock()
-		queue := s.queue
-		s.queue = nil
-		s.lane.mu.Unlock()
-		for _, m := range queue {
-			if s.stream.Send(m) != nil {
-				return
-			}
-		}
-	}
-}
-
-// receive hands verdicts to those who wait for them until the stream breaks.
-func (s *session) receive() error {
-	for {
-		reply, err := s.stream.Recv()
-		if err != nil {
-			return fmt.Errorf("link: %w", err)
-		}
-		m := reply.GetVerdict()
-		if f, ok := s.land(m.GetId()); ok {
-			f.done(Verdict{
-				Done:       m.GetDone(),
-				RetryAfter: time.Duration(m.GetRetryAfterMs()) * time.Millisecond,
-				Reason:     m.GetReason(),
-				Accepted:   int(m.GetAccepted()),
-				Behind:     int(m.GetRejectedBehind()),
-				Identical:  int(m.GetRejectedIdentical()),
-			}, nil)
-		}
-	}
-}
-
-// land takes a flight out.
-func (s *session) land(id uint64) (flight, bool) {
-	s.lane.mu.Lock()
-	defer s.lane.mu.Unlock()
-	f, ok := s.flights[id]
-	if !ok {
-		return flight{}, false
-	}
-	delete(s.flights, id)
-	window := s.lane.link.options.Window
-	full := s.bytes >= window
-	s.bytes -= f.size
-	if full && s.bytes < window {
-		s.lane.signalLocked()
-	}
-	return f, true
-}
-
-// lose reports every flight as lost. The session must not be the lane's any
-// more.
-func (s *session) lose(cause error) {
-	s.lane.mu.Lock()
-	flights := s.flights
-	s.flights = map[uint64]flight{}
-	s.bytes = 0
-	s.lane.mu.Unlock()
-	err := &storage.Error{Kind: storage.Unavailable, Op: "link.Ship", Message: "connection lost", Err: cause}
-	for _, f := range flights {
-		f.done(Verdict{}, err)
-	}
 }
 
 func (s *session) exchange(ctx context.Context, tables []byte) ([]byte, error) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/roundtabledb/roundtable/cluster/trace"
+	"github.com/roundtabledb/roundtable/replication/internal/flow"
 	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/version"
@@ -45,6 +46,8 @@ type Shipment struct {
 	Turn uint64
 	// Repair says that the states were found to be missing when the regions were compared.
 	Repair bool
+	// Priority decides what is sent and merged first.
+	Priority flow.Priority
 	// Count is the number of states.
 	Count int
 	// Body is the states, encoded, and Saw what they had seen, as replication.proto says.

@@ -1,0 +1,251 @@
+package link
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	pb "github.com/roundtabledb/roundtable/proto/replication"
+	"github.com/roundtabledb/roundtable/replication/internal/flow"
+	"github.com/roundtabledb/roundtable/storage"
+)
+
+// Live changes tolerate a longer queue than background traffic, so the latter yields to them. Their
+// window is never small, so that a burst on an idle link need not wait for it to grow.
+var (
+	liveBounds       = flow.Bounds{Min: 4 << 20, Initial: 4 << 20, Queue: 300 * time.Millisecond}
+	backgroundBounds = flow.Bounds{Min: 32 << 10, Initial: 128 << 10, Queue: 150 * time.Millisecond}
+)
+
+// Window returns the window from which senders take room for batches of a priority.
+func (l *Link) Window(p flow.Priority) *flow.Window {
+	if p == flow.Live {
+		return l.live
+	}
+	return l.background
+}
+
+// Room reports whether a source may ship now. If not, the channel is closed
+// when that may have changed.
+func (l *Link) Room(source uint64) (bool, <-chan struct{}) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s := l.chooseLocked(source, flow.Live)
+	return s != nil && s.bytes < l.options.Window, l.mu.space
+}
+
+// Ship sends a shipment and later calls done with the verdict on it, or with
+// an error when it was lost with its connection. Without a connection done is
+// called before Ship returns. done must not block. The link reads s.Body until
+// Ship returns.
+func (l *Link) Ship(s *Shipment, done func(Verdict, error)) {
+	m := l.codec.pack(s)
+	l.mu.Lock()
+	to := l.chooseLocked(s.Source, priorityOf(m))
+	if to == nil {
+		err := l.errDownLocked()
+		l.mu.Unlock()
+		done(Verdict{}, err)
+		return
+	}
+	if verdict, ok := to.withhold(s); ok {
+		l.mu.Unlock()
+		done(verdict, nil)
+		return
+	}
+	defer l.mu.Unlock()
+	to.nextID++
+	m.Id = to.nextID
+	to.flights[m.Id] = flight{size: len(m.Body), cost: costOf(m), done: done}
+	to.bytes += len(m.Body)
+	to.cost += costOf(m)
+	to.queues[priorityOf(m)] = append(to.queues[priorityOf(m)], m)
+	if to.heartbeats && !to.watched {
+		to.watched, to.missed = true, 0
+		notify(to.busy)
+	}
+	notify(to.wake)
+}
+
+// chooseLocked returns the connection for a batch, or nil if there is none. A partition's live changes
+// keep to one, so that they rarely overtake each other. The rest takes the least loaded.
+func (l *Link) chooseLocked(source uint64, p flow.Priority) *session {
+	all := l.mu.sessions
+	if len(all) == 0 {
+		return nil
+	}
+	// Group ids are given out one after another. Leaders take turns too, so the ids are mixed first.
+	chosen := all[(source*0x9e3779b97f4a7c15>>32)%uint64(len(all))]
+	if p == flow.Live && chosen.cost < chosen.credit {
+		return chosen
+	}
+	for _, s := range all {
+		if s.cost < chosen.cost {
+			chosen = s
+		}
+	}
+	return chosen
+}
+
+func priorityOf(m *pb.Shipment) flow.Priority {
+	return flow.Priority(min(m.GetPriority(), uint32(flow.Backfill)))
+}
+
+func costOf(m *pb.Shipment) int {
+	size := min(m.GetRawSize(), maxBody)
+	return flow.Cost(int(min(m.GetCount(), size)), max(int(size), len(m.GetBody())))
+}
+
+func creditOf(granted uint64) int { return int(min(granted, math.MaxInt32)) }
+
+func notify(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// add puts a new connection to use.
+func (l *Link) add(s *session) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.mu.sessions, l.mu.failure = append(l.mu.sessions, s), nil
+	slices.SortFunc(l.mu.sessions, func(a, b *session) int { return cmp.Compare(a.lane.index, b.lane.index) })
+	l.creditChangedLocked()
+	l.signalSpaceLocked()
+	close(l.mu.reached)
+	l.mu.reached = make(chan struct{})
+}
+
+// remove takes a connection out of use.
+func (l *Link) remove(s *session, cause error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.mu.sessions = slices.DeleteFunc(l.mu.sessions, func(other *session) bool { return other == s })
+	l.mu.failure = cause
+	l.creditChangedLocked()
+	l.signalSpaceLocked()
+}
+
+// creditChangedLocked bounds the windows. Background traffic leaves credit for live changes.
+func (l *Link) creditChangedLocked() {
+	credit := 0
+	for _, s := range l.mu.sessions {
+		credit += s.credit
+	}
+	l.live.SetMax(credit)
+	l.background.SetMax(credit * 3 / 4)
+}
+
+func (l *Link) signalSpaceLocked() {
+	close(l.mu.space)
+	l.mu.space = make(chan struct{})
+}
+
+// send writes what is queued. It returns when ctx ends, or with an error that ends the connection.
+func (s *session) send(ctx context.Context) error {
+	throttle := s.lane.link.options.Throttle
+	for {
+		m := s.nextRequest()
+		if m == nil {
+			select {
+			case <-s.wake:
+				continue
+			case <-ctx.Done():
+				return nil
+			}
+		}
+		if throttle != nil && m.Shipment != nil {
+			if err := throttle(ctx, len(m.Shipment.Body)+len(m.Shipment.Saw)); err != nil {
+				return fmt.Errorf("link: wait for bandwidth: %w", err)
+			}
+		}
+		if s.stream.Send(m) != nil {
+			<-ctx.Done() // receive learns the reason
+			return nil
+		}
+	}
+}
+
+// nextRequest takes the most urgent message that the credit allows, or returns nil.
+func (s *session) nextRequest() *pb.ShipRequest {
+	l := s.lane.link
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if watched := s.watched; s.requested != watched {
+		s.requested = watched
+		return &pb.ShipRequest{Heartbeats: &watched}
+	}
+	if s.written >= s.credit {
+		return nil
+	}
+	for p, queue := range s.queues {
+		if len(queue) > 0 {
+			m := queue[0]
+			queue[0], s.queues[p] = nil, queue[1:]
+			s.written += costOf(m)
+			return &pb.ShipRequest{Shipment: m}
+		}
+	}
+	return nil
+}
+
+// receive hands verdicts to those who wait for them until the stream breaks.
+func (s *session) receive() error {
+	for {
+		reply, err := s.stream.Recv()
+		if err != nil {
+			return fmt.Errorf("link: %w", err)
+		}
+		if f, ok := s.land(reply); ok {
+			m := reply.GetVerdict()
+			f.done(Verdict{
+				Done:       m.GetDone(),
+				RetryAfter: time.Duration(m.GetRetryAfterMs()) * time.Millisecond,
+				Reason:     m.GetReason(),
+				Accepted:   int(m.GetAccepted()),
+				Behind:     int(m.GetRejectedBehind()),
+				Identical:  int(m.GetRejectedIdentical()),
+			}, nil)
+		}
+	}
+}
+
+// land takes in a reply, and returns the flight that it answers, if any.
+func (s *session) land(reply *pb.ShipReply) (flight, bool) {
+	l := s.lane.link
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s.heard, s.missed = time.Now(), 0
+	if s.written >= s.credit {
+		notify(s.wake)
+	}
+	if credit := creditOf(reply.GetCredit()); credit > 0 && credit != s.credit {
+		s.credit = credit
+		l.creditChangedLocked()
+	}
+	id := reply.GetVerdict().GetId()
+	f, ok := s.flights[id]
+	if !ok {
+		return flight{}, false
+	}
+	delete(s.flights, id)
+	if s.bytes >= l.options.Window && s.bytes-f.size < l.options.Window {
+		l.signalSpaceLocked()
+	}
+	s.bytes -= f.size
+	s.cost -= f.cost
+	s.written -= f.cost
+	return f, true
+}
+
+// lose reports every flight as lost. The session must have been removed from its link.
+func (s *session) lose(cause error) {
+	err := &storage.Error{Kind: storage.Unavailable, Op: "link.Ship", Message: "connection lost", Err: cause}
+	for _, f := range s.flights {
+		f.done(Verdict{}, err)
+	}
+}
