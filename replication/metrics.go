@@ -23,6 +23,10 @@ type Metrics struct {
 	Older []string
 	// Drains is the replicas that are being deleted, in any region. Only the catalog leader has them.
 	Drains []Drain
+	// Paced is for how long backlogs and backfills have been slowed because they delayed this node's
+	// clients. Pacing says that they are now.
+	Paced  time.Duration
+	Pacing bool
 }
 
 // Drain is a replica that hands over its writes before it is deleted.
@@ -65,6 +69,7 @@ type Incoming struct {
 // so that a counter is seen to rise from 0.
 func (r *Replicator) Metrics() Metrics {
 	m := Metrics{Links: map[string]bool{}, Older: r.repairer.Older(), Drains: r.drains()}
+	m.Paced, m.Pacing = r.pacer.Limited()
 	for region, l := range r.links {
 		m.Links[region] = l.Up()
 	}

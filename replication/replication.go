@@ -34,6 +34,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/certs"
 	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/replication/globaltable"
+	"github.com/roundtabledb/roundtable/replication/internal/flow"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/replication/receiver"
 	"github.com/roundtabledb/roundtable/replication/repair"
@@ -98,8 +99,13 @@ type Config struct {
 	// CompareEvery is how often a table is compared with each other region. Default an hour;
 	// negative is never.
 	CompareEvery time.Duration
-	// Lanes is how many connections lead to each region. Default 2.
+	// Lanes is how many connections lead to each region. Default: one for each address, from 2 to 16.
 	Lanes int
+	// MemoryBytes bounds the batches from other regions that wait to be merged. Default 128 MiB.
+	MemoryBytes int64
+	// Clients returns how many client requests this node has completed, and their total duration.
+	// Backlogs and backfills slow down while they delay these. Default: they do not.
+	Clients func() (requests uint64, duration time.Duration)
 	// Now is this node's clock. Default time.Now.
 	Now func() time.Time
 	// Tracer tells of writes that are traced. nil traces nothing.
@@ -134,6 +140,7 @@ type Replicator struct {
 	receiver *receiver.Receiver
 	tables   *globaltable.Manager
 	repairer *repair.Repairer
+	pacer    *flow.Pacer
 
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup
@@ -150,7 +157,7 @@ type Replicator struct {
 // Replicator is registered with a gRPC server. The caller must Close it.
 func Start(c Config) (*Replicator, error) {
 	c.ensureDefaults()
-	r := &Replicator{config: c, links: map[string]*link.Link{}}
+	r := &Replicator{config: c, links: map[string]*link.Link{}, pacer: flow.NewPacer(c.Clients)}
 	r.mu.senders = map[route]*running{}
 	r.mu.gcRounds = map[cluster.GroupID]gcRound{}
 	r.mu.meters = map[receiver.Source]*sender.Meter{}
@@ -209,7 +216,9 @@ func (r *Replicator) connect() error {
 				l.Met()
 			}
 		},
-		Logger: r.config.Logger,
+		MemoryBytes: r.config.MemoryBytes,
+		Pacer:       r.pacer,
+		Logger:      r.config.Logger,
 	})
 	if err != nil {
 		return err
@@ -224,6 +233,7 @@ func (r *Replicator) connect() error {
 				return r.config.Peers.Connect(ctx, region, func(ctx context.Context) (net.Conn, error) { return r.config.Dial(ctx, region, address) })
 			},
 			Lanes:  r.config.Lanes,
+			Pacer:  r.pacer,
 			Logger: r.config.Logger,
 		})
 		if err != nil {

@@ -211,6 +211,8 @@ type unlinked struct{ why error }
 
 func (unlinked) Room(uint64) (bool, <-chan struct{}) { return false, make(chan struct{}) }
 
+func (u unlinked) Err() error { return u.why }
+
 func (unlinked) Reached() <-chan struct{} { return make(chan struct{}) }
 
 func (u unlinked) Recall(context.Context, *link.Shipment) (int, error) {

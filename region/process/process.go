@@ -182,6 +182,7 @@ func (p *Process) open() error {
 		return err
 	}
 	p.regional = regional.New(p.node)
+	clients := new(clientTime)
 	p.replicator, err = replication.Start(replication.Config{
 		Cluster: p.regional,
 		Self:    link.Identity{Region: p.node.Region(), Cluster: p.config.Cluster, Node: string(p.node.ID())},
@@ -195,6 +196,8 @@ func (p *Process) open() error {
 		Logger:  p.config.Logger,
 
 		CompareEvery: p.config.CompareEvery,
+		MemoryBytes:  p.config.RequestMemory / 2,
+		Clients:      clients.totals,
 	})
 	if err != nil {
 		return err
@@ -216,7 +219,7 @@ func (p *Process) open() error {
 
 		RequireLevel: p.replicator.Tables().RequireLevel,
 	})
-	p.store = &meteredStore{Store: p.unions.Store(), state: p.node.Catalog().State}
+	p.store = &meteredStore{Store: p.unions.Store(), state: p.node.Catalog().State, clients: clients}
 	if err := p.observe(); err != nil {
 		return err
 	}

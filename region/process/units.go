@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
@@ -25,28 +26,45 @@ type meteredStore struct {
 	units sync.Map // the id of a table: *atomic.Uint64
 	// requests counts reads and writes. Jobs slow down while it grows.
 	requests atomic.Uint64
+	clients  *clientTime
+}
+
+// clientTime adds up how long clients' calls take. Replication is paced by it.
+type clientTime struct{ calls, nanos atomic.Uint64 }
+
+func (c *clientTime) add(began time.Time) {
+	c.nanos.Add(uint64(time.Since(began)))
+	c.calls.Add(1)
+}
+
+func (c *clientTime) totals() (uint64, time.Duration) {
+	return c.calls.Load(), time.Duration(c.nanos.Load())
 }
 
 // Get reads one item.
 func (s *meteredStore) Get(ctx context.Context, t *catalog.Table, key []byte, consistent bool) (item.Encoded, error) {
+	defer s.clients.add(time.Now())
 	s.requests.Add(1)
 	return s.Store.Get(ctx, t, key, consistent)
 }
 
 // GetAll reads items as of one moment.
 func (s *meteredStore) GetAll(ctx context.Context, keys []router.TableKey) ([]machine.Stored, error) {
+	defer s.clients.add(time.Now())
 	s.requests.Add(1)
 	return s.Store.GetAll(ctx, keys)
 }
 
 // Page reads a range of items.
 func (s *meteredStore) Page(ctx context.Context, t *catalog.Table, req machine.PageRequest, consistent bool) (machine.Page, error) {
+	defer s.clients.add(time.Now())
 	s.requests.Add(1)
 	return s.Store.Page(ctx, t, req, consistent)
 }
 
 // Execute carries out one command, exactly once.
 func (s *meteredStore) Execute(ctx context.Context, t *catalog.Table, cmd *command.Command) (command.Result, error) {
+	defer s.clients.add(time.Now())
 	res, err := s.Store.Execute(ctx, t, cmd)
 	if err == nil {
 		s.count(t, &res, 1)
@@ -56,6 +74,7 @@ func (s *meteredStore) Execute(ctx context.Context, t *catalog.Table, cmd *comma
 
 // ExecuteAll carries out commands side by side, in no promised order.
 func (s *meteredStore) ExecuteAll(ctx context.Context, cmds []router.TableCommand) []router.Outcome {
+	defer s.clients.add(time.Now())
 	outcomes := s.Store.ExecuteAll(ctx, cmds)
 	for i := range outcomes {
 		if outcomes[i].Err == nil {
@@ -67,6 +86,7 @@ func (s *meteredStore) ExecuteAll(ctx context.Context, cmds []router.TableComman
 
 // Transact carries out all commands or none, once for a token. Each counts twice, as on DynamoDB.
 func (s *meteredStore) Transact(ctx context.Context, cmds []router.TableCommand, token *command.Txn) (command.Result, error) {
+	defer s.clients.add(time.Now())
 	res, err := s.Store.Transact(ctx, cmds, token)
 	if repeated := token != nil && res.Err == nil && !res.Applied; err == nil && !repeated {
 		for i := range res.Results {

@@ -19,16 +19,16 @@ const (
 	measureChanges = 256
 )
 
-// backlogTooLarge reports whether the backlog is larger than a full scan or than
-// Options.MaxBacklog. A scan that is making progress is never restarted.
-func (s *Sender) backlogTooLarge(stuck bool) (bool, error) {
-	if s.acked.phase != Feed && !(stuck && s.window.empty()) {
-		return false, nil
+// backlogTooLarge reports whether the backlog is larger than a full scan, or the changes that are
+// kept exceed Options.MaxBacklog. Only the latter makes a scan that has begun start over.
+func (s *Sender) backlogTooLarge() (bool, error) {
+	kept := int64(s.options.Partition.Head() - s.acked.seq)
+	unsent, scan := kept-int64(s.recentAcked()), max(minBacklog, s.options.Partition.ScanBytes())
+	exceeds := func(perChange int64) bool {
+		return kept*perChange > s.options.MaxBacklog || s.acked.after == "" && unsent*perChange > scan
 	}
-	waiting := int64(s.options.Partition.Head() - s.acked.seq)
-	limit := min(s.options.MaxBacklog, max(minBacklog, s.options.Partition.ScanBytes()))
 	now := time.Now()
-	if waiting*command.MaxKeySize <= limit || now.Sub(s.measured) < measureEvery {
+	if !exceeds(command.MaxKeySize) || now.Sub(s.measured) < measureEvery {
 		return false, nil
 	}
 	s.measured = now
@@ -40,5 +40,13 @@ func (s *Sender) backlogTooLarge(stuck bool) (bool, error) {
 	for i := range first {
 		bytes += len(first[i].Append(nil)) + changeBytes
 	}
-	return waiting*int64(bytes) > limit*int64(len(first)), nil
+	return exceeds(int64(bytes / max(len(first), 1))), nil
+}
+
+// recentAcked counts the changes that have passed the backlog and are acknowledged.
+func (s *Sender) recentAcked() uint64 {
+	if s.recent == nil {
+		return 0
+	}
+	return s.recent.acked.seq - s.changes.end
 }

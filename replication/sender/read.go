@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/roundtabledb/roundtable/replication/internal/flow"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage/change"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -25,192 +26,250 @@ const (
 	maxNewer = 1 << 16
 )
 
-// fill ships until the window or the link is full or there is nothing more to
-// ship. When the link was full, room says when that may have changed. again
-// says that there may be more, but that it read for a while without finding
-// anything to ship. A backlog that is held back goes on at s.pace.next.
-func (s *Sender) fill() (room <-chan struct{}, again bool, err error) {
-	s.pace.waits = false
-	for {
-		now := time.Now()
-		s.pace.look(s.options.Partition.Writes(), now)
-		ok, space := s.options.Link.Room(s.options.Partition.ID())
-		if !ok {
-			return space, false, nil
+// sentState is a state that was read when the change log ended at head, and so includes all changes up to it.
+type sentState struct {
+	version version.Version
+	head    uint64
+}
+
+// batch is a flight while it is being read.
+type batch struct {
+	*flight
+	link.Shipment
+	// maxItems and maxBytes end it.
+	maxItems, maxBytes int
+}
+
+// fill sends one batch from each cursor that has room and something to send. When the link is full or
+// down, room says when that may have changed. again says that there is more to do at once.
+func (s *Sender) fill(now time.Time) (room <-chan struct{}, again bool, err error) {
+	if ok, space := s.options.Link.Room(s.options.Partition.ID()); !ok {
+		s.releaseAll()
+		if s.linkErr() != nil {
+			s.rejoinBacklog()
 		}
-		if f := s.window.due(now); f != nil {
-			s.ship(f)
+		return space, false, nil
+	}
+	s.splitOffBacklog(now)
+	for _, c := range s.cursors() {
+		if c == nil {
 			continue
 		}
-		if s.window.full() {
-			return nil, false, nil
+		if !s.hasWork(c, now) {
+			c.release()
+			continue
 		}
-		if s.pace.hold(s.behind(), now) {
-			return nil, false, nil
+		if !s.reserve(c) {
+			continue
 		}
-		before := s.read
-		f, err := s.next()
-		switch {
-		case err != nil:
+		if err := s.sendNext(c, now); err != nil {
 			return nil, false, err
-		case f != nil:
-			f.mark = s.read
-			s.pace.took(f.shipment.Count, now)
-			s.window.add(f)
-			s.ship(f)
-		case s.read == before:
-			return nil, false, nil
-		case s.window.empty():
-			s.setAcked(s.read)
-			return nil, true, nil
-		default:
-			s.window.last().mark = s.read
-			return nil, true, nil
 		}
+		again = again || s.hasWork(c, now)
 	}
+	s.land()
+	return nil, again, nil
 }
 
-// next reads on from s.read and moves it. It returns nil when nothing of what
-// it read is to be shipped.
-func (s *Sender) next() (*flight, error) {
-	for {
-		from, turn := s.read, s.turn()
-		f, err := s.readOn(turn)
-		if err != nil || turn == s.turn() {
-			return f, err
-		}
-		// Another turn has begun meanwhile, and who knows before which states.
-		s.read, s.newer = from, map[string]version.Version{}
-	}
+func (s *Sender) hasWork(c *cursor, now time.Time) bool {
+	return c.window.due(now) != nil || s.hasMore(c) && !c.window.full(s.windows != nil)
 }
 
-func (s *Sender) turn() uint64 { return s.membership.turn(s.options.Partition.Meta().Turns) }
+// liveReservation is the room that a batch of live changes asks for. Most are far below the maximum.
+const liveReservation = 32 << 10
 
-func (s *Sender) readOn(turn uint64) (*flight, error) {
-	f := &flight{shipment: link.Shipment{
-		Turn:         turn,
-		Table:        s.options.Global.ID,
-		Source:       s.options.Partition.ID(),
-		SourceJoined: s.membership.joined(s.options.Self),
-		TargetJoined: s.membership.joined(s.options.Remote),
-	}}
-	var err error
-	if s.read.phase == Feed {
-		err = s.readFeed(f)
-	} else {
-		err = s.readScan(f)
+// reserve reports whether a cursor has room in the link's window. If not, s.wake is signaled when it has.
+func (s *Sender) reserve(c *cursor) bool {
+	if s.windows == nil {
+		c.size = flow.MaxBatch
+		return true
 	}
-	if err != nil || f.shipment.Count == 0 {
-		return nil, err
+	if c.ticket == nil {
+		w := s.windows.Window(c.priority)
+		reserved := liveReservation
+		if c.size = flow.MaxBatch; c.priority != flow.Live {
+			c.size = w.BatchSize()
+			reserved = c.size
+		}
+		c.ticket = w.Request(flow.Class{Table: s.options.Global.ID, Priority: c.priority}, reserved, s.signal)
 	}
-	return f, nil
+	return c.ticket.Granted()
+}
+
+// sendNext sends a flight that is due again, or else reads on.
+func (s *Sender) sendNext(c *cursor, now time.Time) error {
+	defer c.release()
+	b := batch{
+		flight:   c.window.due(now),
+		maxItems: min(readItems, c.size/flow.ItemCost),
+		maxBytes: min(shipmentBytes, c.size/2),
+		Shipment: link.Shipment{
+			// Taken before the states are read. If another round begins meanwhile, the worst is a refusal.
+			Turn:         s.membership.turn(s.options.Partition.Meta().Turns),
+			Priority:     c.priority,
+			Table:        s.options.Global.ID,
+			Source:       s.options.Partition.ID(),
+			SourceJoined: s.membership.joined(s.options.Self),
+			TargetJoined: s.membership.joined(s.options.Remote),
+		},
+	}
+	if b.flight != nil {
+		if err := s.readAgain(c, &b); err != nil {
+			return err
+		}
+		s.ship(c, &b)
+		return nil
+	}
+	b.flight = &flight{from: c.read}
+	read := s.readFeed
+	if c == s.scan {
+		read = s.readScan
+	}
+	if err := read(c, &b); err != nil {
+		return err
+	}
+	b.mark, b.sent, b.bytes = c.read, len(b.keys), len(b.Body)
+	if b.Count == 0 && !c.window.empty() {
+		c.window.last().mark = c.read
+		return nil
+	}
+	c.window.add(b.flight)
+	s.ship(c, &b)
+	return nil
 }
 
 // readScan reads the next keys.
-func (s *Sender) readScan(f *flight) error {
+func (s *Sender) readScan(c *cursor, b *batch) error {
 	page, err := s.options.Partition.Scan(machine.PageRequest{
-		Lo: s.read.nextKey(), Limit: s.pace.atMost(readItems), MaxBytes: shipmentBytes, WithTombstones: true,
+		Lo: c.read.nextKey(), Limit: b.maxItems, MaxBytes: b.maxBytes, WithTombstones: true,
 	})
 	if err != nil {
 		return fmt.Errorf("sender: scan: %w", err)
 	}
-	var last sampledState
 	for _, stored := range page.Stored {
-		if s.membership.ships(stored.Version.Region, stored.Tombstone, s.read) {
-			if err := s.add(f, stored.Key, stored); err != nil {
+		if s.membership.ships(stored.Version.Region, stored.Tombstone, c.read) {
+			if err := s.add(b, stored.Key, stored); err != nil {
 				return err
 			}
-			last = sampledState{stored.Version, string(stored.Key), stored.Exists}
+			b.keys = append(b.keys, string(stored.Key))
+			b.sample = sampledState{version: stored.Version, key: string(stored.Key)}
 		}
 	}
-	s.remember(last)
+	s.remember(c, b.sample)
 	if page.More {
-		s.read.after = string(page.Last)
+		c.read.after = string(page.Last)
 	} else {
-		s.read = s.membership.finish(s.read)
+		c.read = s.membership.finish(c.read)
 	}
 	return nil
 }
 
 // readFeed reads the next changes.
-func (s *Sender) readFeed(f *flight) error {
-	changes, err := s.options.Partition.Changes(s.read.seq, s.pace.atMost(readChanges))
+func (s *Sender) readFeed(c *cursor, b *batch) error {
+	changes, err := s.options.Partition.Changes(c.read.seq, int(min(uint64(b.maxItems), c.end-c.read.seq)))
 	if err != nil {
 		return fmt.Errorf("sender: feed: %w", err)
 	}
-	var last sampledState
 	now := time.Now()
 	for i := range changes {
-		c := &changes[i]
-		s.read.seq = c.Seq
-		s.pace.made = time.UnixMilli(c.TimeMillis)
-		if !s.keys.Contains(c.Key) {
+		ch := &changes[i]
+		c.read.seq = ch.Seq
+		if !s.keys.Contains(ch.Key) {
 			continue // inherited in a split
 		}
-		h, err := s.addChange(f, c)
+		h, err := s.addChange(c, b, ch)
 		if err != nil {
 			return err
 		}
-		if c.Tombstone {
-			key := string(c.Key)
-			last.noteDeletion(key, c.Version)
-			s.read.held = noteDeletion(s.read.held, key, c.Version)
-		} else if c.Version.Region == s.options.Remote {
+		if ch.Tombstone {
+			key := string(ch.Key)
+			b.sample.noteDeletion(key, ch.Version)
+			c.read.held = noteDeletion(c.read.held, key, ch.Version)
+		} else if ch.Version.Region == s.options.Remote {
 			s.remoteWrote = now
 		}
 		if !h.version.IsZero() {
-			last = h
+			b.sample = h
 		}
-		if len(f.shipment.Body) >= shipmentBytes {
+		if len(b.Body) >= b.maxBytes {
 			break
 		}
 	}
-	s.remember(last)
+	s.remember(c, b.sample)
 	return nil
 }
 
-// remember notes a state that the remote region holds once it has acknowledged s.read.
-func (s *Sender) remember(h sampledState) {
+// remember notes a state that the remote region holds once it has acknowledged c.read.
+func (s *Sender) remember(c *cursor, h sampledState) {
 	h.live = h.live && s.options.Partition.Meta().Level >= command.SeventhLevel
-	s.read.held = remember(s.read.held, h)
+	c.read.held = remember(c.read.held, h)
 }
 
 // addChange adds the newest state of a changed item, unless it is not this
 // region's to ship or was shipped already. It returns the state that the remote
 // region holds once the flight is done, if that is known.
-func (s *Sender) addChange(f *flight, c *change.Change) (sampledState, error) {
-	if shipped, ok := s.newer[string(c.Key)]; ok {
-		if !shipped.Newer(c.Version) {
-			delete(s.newer, string(c.Key))
+func (s *Sender) addChange(c *cursor, b *batch, ch *change.Change) (sampledState, error) {
+	if sent, ok := c.newer[string(ch.Key)]; ok {
+		if ch.Seq >= sent.head || ch.Version == sent.version {
+			delete(c.newer, string(ch.Key))
 		}
-		if !c.Version.Newer(shipped) {
+		if ch.Seq <= sent.head {
 			return sampledState{}, nil
 		}
 	}
-	if c.Version.Region == s.options.Remote {
-		return sampledState{c.Version, string(c.Key), !c.Tombstone}, nil
+	if ch.Version.Region == s.options.Remote {
+		return sampledState{ch.Version, string(ch.Key), !ch.Tombstone}, nil
 	}
-	if !s.membership.ships(c.Version.Region, c.Tombstone, s.read) {
+	if !s.membership.ships(ch.Version.Region, ch.Tombstone, c.read) {
 		return sampledState{}, nil
 	}
-	stored, err := s.options.Partition.Get(c.Key)
+	head := s.options.Partition.Head()
+	stored, err := s.options.Partition.Get(ch.Key)
 	if err != nil {
 		return sampledState{}, fmt.Errorf("sender: feed: %w", err)
 	}
-	if stored.Version.Newer(c.Version) && len(s.newer) < maxNewer {
-		s.newer[string(c.Key)] = stored.Version
+	key := string(ch.Key)
+	if stored.Version != ch.Version && head > ch.Seq && len(c.newer) < maxNewer {
+		c.newer[key] = sentState{stored.Version, head}
 	}
-	// The item may have been overwritten by another region since, which then
-	// ships that state itself.
-	if !stored.Exists && !stored.Tombstone || !s.membership.ships(stored.Version.Region, stored.Tombstone, s.read) {
+	if !s.sends(&stored, c.read) {
 		return sampledState{}, nil
 	}
-	f.made = append(f.made, c.TimeMillis)
-	return sampledState{stored.Version, string(c.Key), stored.Exists}, s.add(f, c.Key, stored)
+	b.keys, b.made = append(b.keys, key), append(b.made, ch.TimeMillis)
+	return sampledState{stored.Version, key, stored.Exists}, s.add(b, ch.Key, stored)
 }
 
-// add adds a state to a flight.
-func (s *Sender) add(f *flight, key []byte, stored machine.Stored) error {
+// sends reports whether the state that a key has now is to be sent. Another region may have
+// overwritten the item, and then sends that state itself.
+func (s *Sender) sends(stored *machine.Stored, p position) bool {
+	return (stored.Exists || stored.Tombstone) && s.membership.ships(stored.Version.Region, stored.Tombstone, p)
+}
+
+// readAgain reads the current states of a flight that was refused or lost. The old ones may belong to
+// an earlier GC round, or have versions that were reset since. If they no longer fit in one batch, the
+// rest follows when this one is done.
+func (s *Sender) readAgain(c *cursor, b *batch) error {
+	for b.sent = 0; b.sent < len(b.keys) && b.sent < b.maxItems && len(b.Body) < b.maxBytes; b.sent++ {
+		key := b.keys[b.sent]
+		stored, err := s.options.Partition.Get([]byte(key))
+		if err != nil {
+			return fmt.Errorf("sender: read an item again: %w", err)
+		}
+		if key == b.sample.key && stored.Version != b.sample.version {
+			c.dropSample(key)
+			b.sample = sampledState{}
+		}
+		if s.sends(&stored, b.from) {
+			if err := s.add(b, []byte(key), stored); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// add adds a state to a batch.
+func (s *Sender) add(b *batch, key []byte, stored machine.Stored) error {
 	st := link.State{Version: stored.Version, Tombstone: stored.Tombstone, Item: stored.Item, Saw: stored.Saw}
 	if stored.Tombstone {
 		attributes, err := s.options.Table.DecodeKey(key)
@@ -219,6 +278,6 @@ func (s *Sender) add(f *flight, key []byte, stored machine.Stored) error {
 		}
 		st.Item = item.Encode(attributes)
 	}
-	f.shipment.Add(st)
+	b.Add(st)
 	return nil
 }

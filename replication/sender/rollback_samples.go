@@ -59,6 +59,43 @@ func (h *sampledState) noteDeletion(key string, v version.Version) {
 	}
 }
 
+// dropSample removes a key from the samples that a cursor has read but the region has not acknowledged.
+// The sampled state will not be sent after all.
+func (c *cursor) dropSample(key string) {
+	without := func(states string) string {
+		return encodeSamples(slices.DeleteFunc(decodeSamples(states), func(h sampledState) bool { return h.key == key }))
+	}
+	c.read.held = without(c.read.held)
+	for _, f := range c.window.flights {
+		f.mark.held = without(f.mark.held)
+	}
+}
+
+// keepSamples keeps the samples of a cursor that has finished. They are not live, because the
+// remaining cursor may have passed their deletion.
+func (s *Sender) keepSamples(c *cursor) {
+	for _, h := range slices.Backward(decodeSamples(c.acked.held)) {
+		h.live = false
+		s.otherSamples = remember(s.otherSamples, h)
+	}
+}
+
+// samples returns those of the change cursor, filled up with those of finished cursors.
+func (s *Sender) samples() string {
+	own := s.changes.acked.held
+	if s.otherSamples == "" {
+		return own
+	}
+	all, states := s.otherSamples, decodeSamples(own)
+	if len(states) == maxSamples {
+		s.otherSamples = ""
+	}
+	for _, h := range slices.Backward(states) {
+		all = remember(all, h)
+	}
+	return all
+}
+
 // encodeSamples writes each state as its version, and its key behind its length as a uvarint.
 func encodeSamples(all []sampledState) string {
 	var b []byte

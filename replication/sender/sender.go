@@ -5,8 +5,8 @@
 // says how far the region has everything. So a sender can stop anywhere and go
 // on anywhere: at another leader, after a restart, after weeks.
 //
-// It begins with a scan of all keys, tombstones included, and then follows the
-// change log. It ships the newest state of an item, not each of its changes,
+// It begins with a scan of all keys, tombstones included, and follows the
+// change log beside it. It ships the newest state of an item, not each of its changes,
 // and only states made in this region; what other regions made they ship
 // themselves, to everybody. The cursor moves only past what the other region
 // has acknowledged as durable.
@@ -24,13 +24,13 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/replication/internal/flow"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/change"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // Partition is what a sender needs of the partition that this node leads. What
@@ -69,7 +69,23 @@ type Link interface {
 	Recall(ctx context.Context, states *link.Shipment) (missing int, err error)
 }
 
-var _ Link = (*link.Link)(nil)
+// windows is a Link that shares its capacity between tables and priorities.
+type windows interface {
+	Window(flow.Priority) *flow.Window
+}
+
+var (
+	_ Link    = (*link.Link)(nil)
+	_ windows = (*link.Link)(nil)
+)
+
+// linkErr returns why the link is down, if it is and can tell.
+func (s *Sender) linkErr() error {
+	if l, ok := s.options.Link.(interface{ Err() error }); ok {
+		return l.Err()
+	}
+	return nil
+}
 
 // Options says what a Sender ships and where.
 type Options struct {
@@ -119,16 +135,23 @@ type Sender struct {
 	set        string
 	// keys is the partition's key range.
 	keys catalog.Partition
+	// windows is nil if the link has none.
+	windows windows
 
 	cancel context.CancelCauseFunc
 	done   chan struct{}
-	wake   chan struct{} // verdicts have come
+	wake   chan struct{} // verdicts have come, or room in the link's window
 
 	// What follows up to mu belongs to the goroutine of run.
 
-	// durable is what the consumer holds, acked what the other region has, and
-	// read what has been shipped: durable ≤ acked ≤ read.
-	durable, acked, read position
+	// durable is what the consumer holds, and acked what the other region has.
+	durable, acked position
+	// The cursors: see cursor.go. otherSamples has the rollback samples of those that have finished.
+	changes, recent, scan *cursor
+	otherSamples          string
+	pending               pendingMark
+	// staleSince is since when the region lacks changes that a scan has replaced; zero if it does not.
+	staleSince time.Time
 	// flushAt is when acked must be stored; zero while it is.
 	flushAt time.Time
 	// measured is when the backlog was measured last.
@@ -139,11 +162,6 @@ type Sender struct {
 	reached      <-chan struct{}
 	checkAt      time.Time
 	checkBackoff time.Duration
-	window       window
-	pace         pace
-	// newer is the keys of which a newer state was shipped than the change log
-	// said by then, with its version: changes up to it need not be shipped.
-	newer map[string]version.Version
 	// goal is the change that must be acknowledged for the sender to be caught
 	// up: the newest when it began to follow changes.
 	goal     uint64
@@ -189,6 +207,7 @@ func Start(o Options) *Sender {
 		done:       make(chan struct{}),
 		wake:       make(chan struct{}, 1),
 	}
+	s.windows, _ = o.Link.(windows)
 	s.remoteWrote = time.Now() // an earlier sender may just have seen one
 	go func() {
 		defer close(s.done)
@@ -268,26 +287,31 @@ func (s *Sender) follow(ctx context.Context) error {
 	if err := s.load(ctx); err != nil {
 		return err
 	}
+	defer s.releaseAll()
 	for ctx.Err() == nil {
 		// Taken before anything is read, so that no change is slept through.
 		changed := s.options.Partition.Changed()
 		s.takeVerdicts()
 		if s.rollbackCheckDue(time.Now()) {
 			s.publish() // until it has answered, nobody may count on what it had
+			s.releaseAll()
 			if err := s.checkRollback(ctx); err != nil {
 				return err
 			}
 		}
-		room, again, err := s.fill()
+		now := time.Now()
+		s.notePending(now)
+		room, again, err := s.fill(now)
 		if err != nil {
 			return err
 		}
-		hopeless, err := s.backlogTooLarge(room != nil)
+		hopeless, err := s.backlogTooLarge()
 		if err != nil {
 			return err
 		}
 		if hopeless {
 			s.options.Logger.Warn("sender: backlog is too large; switching to a full scan", "after", s.acked.seq)
+			s.noteStale(now.Add(-s.oldestAge(s.inherited, s.acked.seq)))
 			if err := s.restart(ctx); err != nil {
 				return err
 			}
@@ -300,16 +324,16 @@ func (s *Sender) follow(ctx context.Context) error {
 		}
 		s.publish()
 		if !again {
-			s.await(ctx, changed, room)
+			s.await(ctx, changed, room, now)
 		}
 	}
 	return nil
 }
 
 // await waits for anything that gives the sender work.
-func (s *Sender) await(ctx context.Context, changed, room <-chan struct{}) {
+func (s *Sender) await(ctx context.Context, changed, room <-chan struct{}, filled time.Time) {
 	var due <-chan time.Time
-	if at, ok := s.nextTime(room != nil); ok {
+	if at := s.nextTime(filled); !at.IsZero() {
 		timer := time.NewTimer(time.Until(at))
 		defer timer.Stop()
 		due = timer.C
@@ -324,22 +348,19 @@ func (s *Sender) await(ctx context.Context, changed, room <-chan struct{}) {
 	}
 }
 
-// nextTime is when there is something to do if nothing happens before. While
-// the link is full, flights whose time has come wait for it.
-func (s *Sender) nextTime(full bool) (at time.Time, ok bool) {
-	if !full {
-		at, ok = s.window.nextRetry()
+// nextTime is when there is something to do if nothing happens before, or zero. Flights that were due
+// at the last fill wait for the link.
+func (s *Sender) nextTime(filled time.Time) time.Time {
+	at := s.flushAt
+	for _, c := range s.cursors() {
+		if c != nil {
+			at = earlier(at, c.window.nextRetry(filled))
+		}
 	}
-	if s.pace.waits && (!ok || s.pace.next.Before(at)) {
-		at, ok = s.pace.next, true
+	if s.acked.phase == Feed {
+		at = earlier(at, s.checkAt)
 	}
-	if !s.checkAt.IsZero() && s.acked.phase == Feed && (!ok || s.checkAt.Before(at)) {
-		at, ok = s.checkAt, true
-	}
-	if !s.flushAt.IsZero() && (!ok || s.flushAt.Before(at)) {
-		return s.flushAt, true
-	}
-	return at, ok
+	return at
 }
 
 // load finds out where to go on, and registers the consumer if there is none.
@@ -371,6 +392,7 @@ func (s *Sender) load(ctx context.Context) error {
 	}
 	if meta := s.options.Partition.Meta(); p.seq < meta.InheritedSeq && p.seq+1 < meta.FirstSeq {
 		s.options.Logger.Warn("sender: backlog was too large for a split; switching to a full scan", "after", p.seq)
+		s.noteStale(time.Now())
 		return s.restart(ctx)
 	}
 	if s.inherited, err = s.readInherited(p.seq); err != nil {
@@ -378,6 +400,12 @@ func (s *Sender) load(ctx context.Context) error {
 	}
 	p.held = s.ownSamples(p.held)
 	s.moveTo(p)
+	if age := s.oldestAge(s.inherited, p.seq); age > 0 {
+		s.pending = pendingMark{s.inherited.skipForeign(p.seq) + 1, time.Now().Add(-age)}
+	}
+	if p.phase == Scan && s.membership.members[s.options.Remote].Status == catalog.ReplicaActive {
+		s.noteStale(time.Now())
+	}
 	return nil
 }
 
@@ -400,19 +428,16 @@ func (s *Sender) restart(ctx context.Context) error {
 	return nil
 }
 
-// moveTo forgets everything under way and goes on from p.
-func (s *Sender) moveTo(p position) {
-	s.window.clear()
-	s.newer = map[string]version.Version{}
-	s.read = p
-	s.setAcked(p)
-}
+// noteStale records that the region lacks changes from a time on, which the scan will deliver.
+func (s *Sender) noteStale(since time.Time) { s.staleSince = earlier(s.staleSince, since) }
 
 func (s *Sender) setAcked(p position) {
 	if p.phase != Feed || s.acked.phase != Feed {
 		s.goal, s.caughtUp = s.options.Partition.Head(), false
 	}
-	s.acked = p
+	if s.acked = p; p.phase != Scan {
+		s.staleSince = time.Time{}
+	}
 	if p.seq >= s.inherited.last {
 		s.inherited = inheritedLog{}
 	}

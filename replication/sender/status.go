@@ -22,8 +22,8 @@ type Status struct {
 	// oldest.
 	Pending uint64
 	Lag     time.Duration
-	// Foreign counts the changes after Acked that were inherited in a split and belong to other
-	// partitions. They are not in Pending.
+	// Foreign counts the changes after Acked that are not in Pending: those that were inherited in a
+	// split and belong to other partitions, and new ones that have passed a backlog.
 	Foreign uint64 `json:",omitempty"`
 	// CaughtUp says that scans are over and that the region was close behind at
 	// least once since.
@@ -62,9 +62,13 @@ type status struct {
 	asking      bool
 	remoteWrote time.Time
 	inherited   inheritedLog
+	recentAcked uint64
+	pending     pendingMark
+	staleSince  time.Time
 }
 
 func (s *Sender) publish() {
+	s.notePending(time.Now())
 	if s.acked.phase == Feed && s.acked.seq >= s.goal && !s.caughtUp {
 		s.goal = s.options.Partition.Head()
 		s.caughtUp = s.goal <= s.acked.seq+fewChanges
@@ -73,7 +77,13 @@ func (s *Sender) publish() {
 	defer s.mu.Unlock()
 	s.mu.status.loaded = true
 	s.mu.status.acked, s.mu.status.caughtUp = s.acked, s.caughtUp
-	s.mu.status.inFlight = len(s.window.flights)
+	s.mu.status.inFlight = 0
+	for _, c := range s.cursors() {
+		if c != nil {
+			s.mu.status.inFlight += len(c.window.flights)
+		}
+	}
+	s.mu.status.recentAcked, s.mu.status.pending, s.mu.status.staleSince = s.recentAcked(), s.pending, s.staleSince
 	s.mu.status.asking = !s.checkAt.IsZero()
 	s.mu.status.remoteWrote = s.remoteWrote
 	s.mu.status.inherited = s.inherited
@@ -105,6 +115,9 @@ func (s *Sender) Status() Status {
 		Trouble:    st.trouble,
 		Set:        s.set,
 	}
+	if err := s.linkErr(); err != nil {
+		out.Trouble = err.Error()
+	}
 	if !st.loaded {
 		return out
 	}
@@ -115,11 +128,14 @@ func (s *Sender) Status() Status {
 		out.Passed = meta.Turns.Last
 	}
 	if head := s.options.Partition.Head(); head > st.acked.seq {
-		out.Foreign = st.inherited.foreignAfter(st.acked.seq)
+		out.Foreign = st.inherited.foreignAfter(st.acked.seq) + st.recentAcked
 		out.Pending = head - st.acked.seq - out.Foreign
 	}
-	if oldest, err := s.options.Partition.Changes(st.inherited.skipForeign(st.acked.seq), 1); err == nil && len(oldest) > 0 {
-		out.Lag = max(0, time.Duration(s.options.Now().UnixMilli()-oldest[0].TimeMillis)*time.Millisecond)
+	if out.Pending > 0 {
+		out.Lag = max(s.oldestAge(st.inherited, st.acked.seq), st.pending.age(st.acked.seq, time.Now()))
+	}
+	if !st.staleSince.IsZero() {
+		out.Lag = max(out.Lag, time.Since(st.staleSince))
 	}
 	return out
 }

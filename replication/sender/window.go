@@ -3,13 +3,14 @@ package sender
 import (
 	"time"
 
+	"github.com/roundtabledb/roundtable/replication/internal/flow"
 	"github.com/roundtabledb/roundtable/replication/link"
 )
 
 const (
-	// maxFlightBytes bounds what a sender has under way, here and at the other
-	// end, so that one that stands still (a target without a leader, a parked
-	// state) leaves the link to the others. A partition that ships a shipment
+	// maxFlightBytes bounds what a cursor has under way while the other region refuses some of it (a
+	// partition without a leader, a parked state), so that it leaves the link to the others. Otherwise
+	// the link's window is the limit. A partition that ships a shipment
 	// for each of its commits has hundreds of small ones under way over a long
 	// way, and must not wait for a round trip before the next: maxFlights is out
 	// of its reach, and bounds what flights cost beside their bytes.
@@ -22,23 +23,31 @@ const (
 
 // flight is a shipment under way, or waiting to go again.
 type flight struct {
-	shipment link.Shipment
+	// keys are those of the states that are not acknowledged. The batch under way covers the first
+	// sent of them, with count states.
+	keys        []string
+	sent, count int
+	// bytes is the size of the first batch, and sample the state that was sampled from it.
+	bytes  int
+	sample sampledState
+	// from is where the cursor stood before.
+	from position
 	// mark is where the cursor stands once this flight and all before it are
 	// done.
 	mark position
 	// made is when the changes in it were made, in milliseconds.
 	made []int64
 
-	done    bool
-	retryAt time.Time // when it should go again; zero while it is under way
+	done, refused bool
+	retryAt       time.Time // when it should go again; zero while it is under way
 }
 
 // verdict is what the link reported about a flight.
 type verdict struct {
-	flight     *flight
-	generation uint64
-	verdict    link.Verdict
-	err        error
+	cursor  *cursor
+	flight  *flight
+	verdict link.Verdict
+	err     error
 }
 
 // window is the flights under way, in the order in which they were read.
@@ -47,23 +56,20 @@ type window struct {
 	bytes   int
 	// waiting counts the flights that wait to go again.
 	waiting int
-	// generation counts the clears: verdicts on flights from before the last
-	// one are too late.
-	generation uint64
-}
-
-func (w *window) clear() {
-	w.flights, w.bytes, w.waiting = nil, 0, 0
-	w.generation++
+	// refused counts the flights that were refused and are not done yet.
+	refused int
 }
 
 func (w *window) empty() bool { return len(w.flights) == 0 }
 
-func (w *window) full() bool { return len(w.flights) >= maxFlights || w.bytes >= maxFlightBytes }
+// full reports whether no more may be read. linkLimits says that the link has a window of its own.
+func (w *window) full(linkLimits bool) bool {
+	return len(w.flights) >= maxFlights || w.bytes >= maxFlightBytes && (w.refused > 0 || !linkLimits)
+}
 
 func (w *window) add(f *flight) {
 	w.flights = append(w.flights, f)
-	w.bytes += len(f.shipment.Body)
+	w.bytes += f.bytes
 }
 
 // last is the flight read last. The window must not be empty.
@@ -75,7 +81,7 @@ func (w *window) land() (mark position, ok bool) {
 	n := 0
 	for n < len(w.flights) && w.flights[n].done {
 		mark, ok = w.flights[n].mark, true
-		w.bytes -= len(w.flights[n].shipment.Body)
+		w.bytes -= w.flights[n].bytes
 		w.flights[n] = nil
 		n++
 	}
@@ -94,17 +100,25 @@ func (w *window) setRetry(f *flight, at time.Time) {
 	f.retryAt = at
 }
 
-// nextRetry is when the next flight should go again.
-func (w *window) nextRetry() (at time.Time, ok bool) {
+// nextRetry is when the next flight should go again, of those that were not due at a time.
+func (w *window) nextRetry(after time.Time) (at time.Time) {
 	if w.waiting == 0 {
-		return at, false
+		return at
 	}
 	for _, f := range w.flights {
-		if !f.retryAt.IsZero() && (!ok || f.retryAt.Before(at)) {
-			at, ok = f.retryAt, true
+		if f.retryAt.After(after) {
+			at = earlier(at, f.retryAt)
 		}
 	}
-	return at, ok
+	return at
+}
+
+// earlier returns the earlier of two times. The zero time is never.
+func earlier(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
 }
 
 // due returns a flight that should go again by now, nil when there is none.
@@ -120,12 +134,24 @@ func (w *window) due(now time.Time) *flight {
 	return nil
 }
 
-// ship gives a flight to the link.
-func (s *Sender) ship(f *flight) {
-	s.window.setRetry(f, time.Time{})
-	generation := s.window.generation
-	s.options.Link.Ship(&f.shipment, func(v link.Verdict, err error) {
-		s.deliver(verdict{flight: f, generation: generation, verdict: v, err: err})
+// ship gives a batch to the link, with the cursor's ticket. An empty one is done at once.
+func (s *Sender) ship(c *cursor, b *batch) {
+	f := b.flight
+	c.window.setRetry(f, time.Time{})
+	if f.count = b.Count; f.count == 0 {
+		s.acknowledge(c, f, time.Now())
+		return
+	}
+	ticket, sent := c.ticket, time.Now()
+	c.ticket = nil
+	ticket.Resize(flow.Cost(b.Count, len(b.Body)))
+	s.options.Link.Ship(&b.Shipment, func(v link.Verdict, err error) {
+		if err == nil && v.Done {
+			ticket.Delivered(sent)
+		} else {
+			ticket.Release()
+		}
+		s.deliver(verdict{cursor: c, flight: f, verdict: v, err: err})
 	})
 }
 
@@ -134,6 +160,11 @@ func (s *Sender) deliver(v verdict) {
 	s.mu.Lock()
 	s.mu.verdicts = append(s.mu.verdicts, v)
 	s.mu.Unlock()
+	s.signal()
+}
+
+// signal wakes the sender's goroutine.
+func (s *Sender) signal() {
 	select {
 	case s.wake <- struct{}{}:
 	default:
@@ -149,34 +180,46 @@ func (s *Sender) takeVerdicts() {
 
 	now := time.Now()
 	for _, v := range verdicts {
-		switch f := v.flight; {
-		case v.generation != s.window.generation:
+		switch c, f := v.cursor, v.flight; {
+		case c != s.changes && c != s.recent && c != s.scan: // abandoned
 		case v.err != nil:
-			// With the connection all flights are lost. Reading again is better
-			// than keeping them: by then there are newer states.
-			s.land()
+			c.window.setRetry(f, now)
 			s.fail(v.err)
-			s.moveTo(s.acked)
 		case v.verdict.Done:
-			f.done = true
-			s.options.Meter.acknowledged(f.shipment.Count, f.made, s.options.Now())
-		case f.shipment.Turn != s.turn():
-			// It may be refused for that.
-			s.land()
-			s.options.Meter.retried()
-			s.moveTo(s.acked)
+			s.acknowledge(c, f, now)
 		default:
-			s.window.setRetry(f, now.Add(min(max(v.verdict.RetryAfter, minRetry), maxRetry)))
+			if !f.refused {
+				f.refused = true
+				c.window.refused++
+			}
+			c.window.setRetry(f, now.Add(min(max(v.verdict.RetryAfter, minRetry), maxRetry)))
 			s.options.Meter.retried()
 			s.note(v.verdict.Reason)
 		}
 	}
-	s.land()
+	if len(verdicts) > 0 {
+		s.land()
+	}
 }
 
-func (s *Sender) land() {
-	if mark, ok := s.window.land(); ok {
-		s.setAcked(mark)
-		s.note("")
+// acknowledge takes the states of a flight's last batch as delivered.
+func (s *Sender) acknowledge(c *cursor, f *flight, now time.Time) {
+	if f.keys = f.keys[f.sent:]; len(f.keys) > 0 {
+		s.options.Meter.acknowledged(f.count, nil, s.options.Now())
+		c.window.setRetry(f, now)
+		return
 	}
+	if f.count > 0 {
+		s.options.Meter.acknowledged(f.count, f.made, s.options.Now())
+	}
+	if f.refused {
+		c.window.refused--
+	}
+	f.done, f.keys, f.made = true, nil, nil
+	for _, c := range s.cursors() {
+		if c != nil && c.window.refused > 0 {
+			return
+		}
+	}
+	s.note("")
 }
