@@ -140,6 +140,10 @@ func TestGoldenBatches(t *testing.T) {
 	golden(t, "batch-fifth", b.Append(nil))
 	b.Level = SixthLevel
 	golden(t, "batch-turn", b.Append(nil))
+	b.Level = EighthLevel
+	golden(t, "batch-eighth", b.Append(nil))
+	b.Level = NinthLevel
+	golden(t, "batch-ninth", b.Append(nil))
 }
 
 func TestWrites(t *testing.T) {
@@ -285,9 +289,9 @@ func TestBatch(t *testing.T) {
 		want := Batch{
 			Time:     version.Timestamp(rapid.Uint64().Draw(t, "time")),
 			Commands: rapid.SliceOf(itemtest.Bytes()).Draw(t, "commands"),
-			Level:    rapid.SampledFrom([]Level{FirstLevel, SecondLevel}).Draw(t, "level"),
+			Level:    Level(rapid.IntRange(int(FirstLevel), int(NewestLevel)).Draw(t, "level")),
 		}
-		if want.Level == SecondLevel {
+		if want.Level >= SecondLevel {
 			want.WallMillis = rapid.Int64Min(0).Draw(t, "wall")
 		}
 		if rapid.Bool().Draw(t, "priors") {
@@ -326,7 +330,7 @@ func TestBatch(t *testing.T) {
 
 // TestUnknownRules: a batch by newer rules is no damage, and says what to do.
 func TestUnknownRules(t *testing.T) {
-	for _, b := range [][]byte{{loadBatch + 1}, append([]byte{255}, make([]byte, 30)...)} {
+	for _, b := range [][]byte{{ninthBatch + 1}, append([]byte{255}, make([]byte, 30)...)} {
 		if _, err := DecodeBatch(b); storage.KindOf(err) != storage.Internal || !strings.Contains(err.Error(), "newer than this binary") {
 			t.Errorf("codec version %d: %v", b[0], err)
 		}

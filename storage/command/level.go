@@ -28,8 +28,10 @@ const (
 	SeventhLevel Level = 7
 	// EighthLevel is batches of the codec version 9, with Load, Journal, Split and commit times.
 	EighthLevel Level = 8
+	// NinthLevel is batches of the codec version 10. docs/design/formats.md lists what it adds.
+	NinthLevel Level = 9
 	// NewestLevel is the highest that this program reads and writes.
-	NewestLevel = EighthLevel
+	NewestLevel = NinthLevel
 )
 
 // MaxKeySize is the bound of an encoded key by the rules of a level.

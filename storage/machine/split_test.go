@@ -508,10 +508,12 @@ func TestSnapshotOfARetiredParentCreatesNoChildren(t *testing.T) {
 
 func TestGoldenSplit(t *testing.T) {
 	reg, r := newParent(t)
+	r.level = command.EighthLevel
 	settings := indexOn("g", "").Settings
 	settings.Stream.ID = 1
 	r.do(configuring(settings), consumer(command.Register, "region:us", 0, ""), follow("c", false), tokened("t", "d", put("a", "g", "1"), put("x")))
 	left, _ := r.split(reg, "m")
+	left.level = command.EighthLevel
 	left.prepare(attempt("c", 12))
 	left.must(del("a"))
 	goldenStore(t, "keyspace-split", r.p.engine)
