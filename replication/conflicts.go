@@ -13,15 +13,16 @@ import (
 // Conflicts returns a page of a table's conflict log from any region with a replica. place
 // is the Next of that region's previous page, or "" to start.
 func (r *Replicator) Conflicts(ctx context.Context, t *catalog.Table, region, place string) (link.Journal, error) {
+	l := r.Link(region)
 	switch {
 	case region == r.config.Self.Region:
 		return r.localConflicts(ctx, t, place)
 	case t.Global == nil || !t.Global.Members[region].Present:
 		return link.Journal{}, storage.Validationf("table %s has no replica in region %q", t.Name, region)
-	case r.links[region] == nil:
+	case l == nil:
 		return link.Journal{}, storage.Validationf("region %s is not among this node's remotes", region)
 	}
-	return r.links[region].Conflicts(ctx, t.Global.ID, place)
+	return l.Conflicts(ctx, t.Global.ID, place)
 }
 
 // Conflicts serves regions that have a replica, even while replication is paused.

@@ -70,7 +70,7 @@ type Incoming struct {
 func (r *Replicator) Metrics() Metrics {
 	m := Metrics{Links: map[string]bool{}, Older: r.repairer.Older(), Drains: r.drains()}
 	m.Paced, m.Pacing = r.pacer.Limited()
-	for region, l := range r.links {
+	for region, l := range r.Links() {
 		m.Links[region] = l.Up()
 	}
 	outgoing, incoming, compared := r.outgoing(), r.receiver.Counters(), r.repairer.Compared()

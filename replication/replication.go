@@ -19,11 +19,8 @@ package replication
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
-	"maps"
 	"net"
-	"slices"
 	"sync"
 	"time"
 
@@ -80,7 +77,7 @@ type Config struct {
 	// Catalog is the catalog of this node's region, which remembers what other regions
 	// there are. Without one they are known by their names only, as in tests.
 	Catalog *catalog.Catalog
-	// Remotes is the addresses of nodes in each other region.
+	// Remotes is the addresses of nodes in each other region. The links in the catalog override it.
 	Remotes map[string][]string
 	// Dial opens a connection to an address in a region. Default: TCP.
 	Dial func(ctx context.Context, region, address string) (net.Conn, error)
@@ -135,7 +132,7 @@ func (c *Config) ensureDefaults() {
 // Replicator is one node's part in replication. It is safe for concurrent use.
 type Replicator struct {
 	config   Config
-	links    map[string]*link.Link
+	links    linkSet
 	server   *link.Server
 	receiver *receiver.Receiver
 	tables   *globaltable.Manager
@@ -157,7 +154,7 @@ type Replicator struct {
 // Replicator is registered with a gRPC server. The caller must Close it.
 func Start(c Config) (*Replicator, error) {
 	c.ensureDefaults()
-	r := &Replicator{config: c, links: map[string]*link.Link{}, pacer: flow.NewPacer(c.Clients)}
+	r := &Replicator{config: c, pacer: flow.NewPacer(c.Clients)}
 	r.mu.senders = map[route]*running{}
 	r.mu.gcRounds = map[cluster.GroupID]gcRound{}
 	r.mu.meters = map[receiver.Source]*sender.Meter{}
@@ -172,32 +169,28 @@ func Start(c Config) (*Replicator, error) {
 		Logger:  c.Logger,
 	})
 	if err := r.connect(); err != nil {
-		for _, l := range r.links {
-			l.Close()
-		}
 		return nil, err
 	}
 	r.tables = globaltable.Start(globaltable.Options{
 		Self:        c.Self.Region,
-		Remotes:     slices.Collect(maps.Keys(c.Remotes)),
 		Catalog:     c.Cluster,
 		Tables:      c.Cluster,
-		Link:        func(region string) globaltable.Link { return r.links[region] },
+		Link:        func(region string) globaltable.Link { return r.linkOrNone(region) },
 		Coordinator: c.Cluster.Coordinator,
 		Progress:    c.Cluster.Progress,
 		TurnEvery:   c.TurnEvery,
 		Now:         c.Now,
 		Logger:      c.Logger,
+
+		LinkedRegions: r.LinkedRegions,
 	})
-	links := map[string]repair.Link{}
-	for region, l := range r.links {
-		links[region] = l
-	}
 	r.repairer = repair.Start(repair.Options{
-		Self: c.Self.Region, Tables: c.Cluster, Links: links, Every: c.CompareEvery, Now: c.Now, Logger: c.Logger,
+		Self: c.Self.Region, Tables: c.Cluster, Every: c.CompareEvery, Now: c.Now, Logger: c.Logger,
+		LinkedRegions: r.LinkedRegions, Link: func(region string) repair.Link { return r.linkOrNone(region) },
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	r.cancel = cancel
+	r.tasks.Go(func() { r.links.follow(ctx) })
 	r.tasks.Go(func() { r.reconcile(ctx) })
 	r.tasks.Go(func() { r.collect(ctx) })
 	return r, nil
@@ -208,11 +201,11 @@ func (r *Replicator) connect() error {
 	var err error
 	r.server, err = link.NewServer(link.ServerOptions{
 		Self:     r.config.Self,
-		Known:    func(region string) bool { return r.config.Remotes[region] != nil },
+		Known:    func(region string) bool { return r.Link(region) != nil },
 		Registry: registryOf(&r.config),
 		Handler:  handler{r},
 		Met: func(region string) {
-			if l := r.links[region]; l != nil {
+			if l := r.Link(region); l != nil {
 				l.Met()
 			}
 		},
@@ -223,25 +216,11 @@ func (r *Replicator) connect() error {
 	if err != nil {
 		return err
 	}
-	for region, addresses := range r.config.Remotes {
-		r.links[region], err = link.Open(link.Options{
-			Self:      r.config.Self,
-			Remote:    region,
-			Addresses: addresses,
-			Registry:  registryOf(&r.config),
-			Dial: func(ctx context.Context, address string) (net.Conn, error) {
-				return r.config.Peers.Connect(ctx, region, func(ctx context.Context) (net.Conn, error) { return r.config.Dial(ctx, region, address) })
-			},
-			Lanes:  r.config.Lanes,
-			Pacer:  r.pacer,
-			Logger: r.config.Logger,
-		})
-		if err != nil {
-			delete(r.links, region)
-			return fmt.Errorf("replication: %w", err)
-		}
+	if err = r.links.open(&r.config, r.server, r.pacer); err != nil {
+		r.links.close()
+		r.server.Close()
 	}
-	return nil
+	return err
 }
 
 // Close stops replicating, with cursors stored where this node still leads,
@@ -252,17 +231,12 @@ func (r *Replicator) Close() {
 	r.repairer.Close()
 	r.tables.Close()
 	r.server.Close()
-	for _, l := range r.links {
-		l.Close()
-	}
+	r.links.close()
 }
 
 // Register offers the service for other regions on a gRPC server, which should
 // be made with link.GRPCServerOptions.
 func (r *Replicator) Register(s grpc.ServiceRegistrar) { r.server.Register(s) }
-
-// Links returns the link to each other region.
-func (r *Replicator) Links() map[string]*link.Link { return maps.Clone(r.links) }
 
 // ServeRequests sets the handler of client requests that other regions forward to this one.
 func (r *Replicator) ServeRequests(h link.RequestHandler) { r.server.ServeRequests(h) }
@@ -272,33 +246,6 @@ func (r *Replicator) Tables() *globaltable.Manager { return r.tables }
 
 // Repairer compares global tables with other regions.
 func (r *Replicator) Repairer() *repair.Repairer { return r.repairer }
-
-// Pause cuts the links to and from a region at this node, as if the network
-// had failed, until Resume.
-func (r *Replicator) Pause(region string) error {
-	l, ok := r.links[region]
-	if !ok {
-		return errUnknownRegion(region)
-	}
-	l.Pause()
-	r.server.Pause(region)
-	return nil
-}
-
-// Resume ends a Pause.
-func (r *Replicator) Resume(region string) error {
-	l, ok := r.links[region]
-	if !ok {
-		return errUnknownRegion(region)
-	}
-	r.server.Resume(region)
-	l.Resume()
-	return nil
-}
-
-func errUnknownRegion(region string) error {
-	return fmt.Errorf("replication: region %q is not configured", region)
-}
 
 // handler is what the server does with requests of other regions.
 type handler struct{ r *Replicator }

@@ -38,6 +38,8 @@ type plan struct {
 	// members is the replica set as far as it matters to senders. When it
 	// changes, the sender is replaced.
 	members string
+	// link is nil if the region is not linked. When it changes, the sender is replaced.
+	link *link.Link
 }
 
 // running is a sender and what it was started with.
@@ -92,7 +94,7 @@ func (r *Replicator) plans() map[route]plan {
 			}
 			for remote, member := range t.Global.Members {
 				if member.Present && remote != r.config.Self.Region {
-					plans[route{p.Group, remote}] = plan{table: t, partition: partition, term: term, members: members}
+					plans[route{p.Group, remote}] = plan{table: t, partition: partition, term: term, members: members, link: r.Link(remote)}
 				}
 			}
 		}
@@ -145,7 +147,7 @@ func (r *Replicator) stop(plans map[route]plan) (stopping []*running) {
 	defer r.mu.Unlock()
 	for at, s := range r.mu.senders {
 		p, ok := plans[at]
-		if ok && p.term == s.term && p.members == s.members && !s.Ended() {
+		if ok && p.term == s.term && p.members == s.members && p.link == s.link && !s.Ended() {
 			continue
 		}
 		_, term, leads := r.lead(at.group)
@@ -196,7 +198,7 @@ func (r *Replicator) returns(g *catalog.Global) bool {
 // configuration does not name has a sender, too: changes and tombstones are kept
 // for it, and not for ever.
 func (r *Replicator) linkTo(region string) sender.Link {
-	l := r.links[region]
+	l := r.Link(region)
 	switch {
 	case l == nil:
 		return unlinked{errUnknownRegion(region)}

@@ -83,6 +83,8 @@ type State struct {
 	Nodes map[cluster.NodeID]*Node
 	// Remotes, by the names of their regions.
 	Remotes map[string]*Remote
+	// Links has what operators have set for the links to other regions, by region.
+	Links map[string]*Link
 	// Departures, by the names of disks.
 	Departures map[string]*Departure
 	// Unions that the region is part of, by name.
@@ -146,6 +148,7 @@ func emptyState() *State {
 		Region:     Region{Level: command.FirstLevel},
 		Nodes:      map[cluster.NodeID]*Node{},
 		Remotes:    map[string]*Remote{},
+		Links:      map[string]*Link{},
 		Departures: map[string]*Departure{},
 		Unions:     map[string]*Union{},
 		Tables:     map[string]*Table{},
@@ -208,6 +211,8 @@ func (s *State) add(old *State, key string, rec record, fresh bool) error {
 		r := new(Remote)
 		s.Remotes[key[len(remotePrefix):]] = r
 		return parse(key, rec, r)
+	case strings.HasPrefix(key, linkPrefix):
+		return s.addLink(key, rec)
 	case strings.HasPrefix(key, leavingPrefix):
 		d := new(Departure)
 		s.Departures[key[len(leavingPrefix):]] = d

@@ -70,6 +70,8 @@ type Options struct {
 	Remotes []string
 	Catalog Catalog
 	Tables  Tables
+	// LinkedRegions, if set, replaces Remotes. Its result is sorted, and may change with the catalog.
+	LinkedRegions func() []string
 	// Link finds the link to a remote region.
 	Link func(region string) Link
 	// Coordinator reports whether this node is the one of its region that does
@@ -120,9 +122,7 @@ func Start(o Options) *Manager {
 	m := newManager(o)
 	ctx, cancel := context.WithCancel(context.Background())
 	m.cancel = cancel
-	for _, region := range m.options.Remotes {
-		m.tasks.Go(func() { m.tell(ctx, region) })
-	}
+	m.tasks.Go(func() { m.exchangeWithAll(ctx) })
 	m.tasks.Go(func() { m.work(ctx) })
 	return m
 }
@@ -151,7 +151,7 @@ func (m *Manager) Close() {
 }
 
 // Linked reports whether a region is one that this one is to have links to.
-func (m *Manager) Linked(region string) bool { return slices.Contains(m.options.Remotes, region) }
+func (m *Manager) Linked(region string) bool { return slices.Contains(m.remotes(), region) }
 
 // index is the global tables of a state of the catalog.
 type index struct {

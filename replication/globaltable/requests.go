@@ -328,7 +328,7 @@ func (m *Manager) checkRegion(region string) error {
 		return storage.Validationf("Cannot add or delete the local region through ReplicaUpdates. Use CreateTable, DeleteTable, or UpdateTable as required.")
 	}
 	if !m.Linked(region) {
-		all := slices.Sorted(slices.Values(append([]string{m.options.Self}, m.options.Remotes...)))
+		all := slices.Sorted(slices.Values(append([]string{m.options.Self}, m.remotes()...)))
 		return storage.Validationf("Region %s is not supported. The latest version of global tables are only supported in the following regions: [%s]", region, strings.Join(all, ", "))
 	}
 	return nil

@@ -38,9 +38,10 @@ func (m *Manager) tell(ctx context.Context, region string) {
 		at       time.Time
 	}
 	var failing failureStreak
-	l := m.options.Link(region)
 	for ctx.Err() == nil {
-		changed, reached := m.options.Catalog.Changed(), l.Reached()
+		changed := m.options.Catalog.Changed()
+		l := m.options.Link(region)
+		reached := l.Reached()
 		revision, now := m.options.Catalog.State().Revision, time.Now()
 		if !m.options.Coordinator() || !l.Up() {
 			failing = failureStreak{} // the link logs its own outages

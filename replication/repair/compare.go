@@ -47,7 +47,7 @@ func (r *Repairer) compare(ctx context.Context, t *catalog.Table, remote string,
 	if r.options.Every > 0 {
 		age = min(age, r.options.Every)
 	}
-	there := side(r.options.Links[remote].Compare)
+	there := side(r.options.Link(remote).Compare)
 	c := link.Comparison{
 		Table:        t.Global.ID,
 		CallerJoined: t.Global.Members[r.options.Self].Version,

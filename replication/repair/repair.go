@@ -64,6 +64,10 @@ type Options struct {
 	Tables Tables
 	// Links holds the link to each remote region.
 	Links map[string]Link
+	// LinkedRegions and Link, if set, replace Links with a set that can change. Link must not
+	// return nil, even for a region that is no longer linked.
+	LinkedRegions func() []string
+	Link          func(region string) Link
 	// Every is how often a table is compared with each other region. Default an hour;
 	// negative is never.
 	Every time.Duration
@@ -124,6 +128,10 @@ func Start(o Options) *Repairer {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
+	if o.Link == nil {
+		o.LinkedRegions = func() []string { return slices.Collect(maps.Keys(o.Links)) }
+		o.Link = func(region string) Link { return o.Links[region] }
+	}
 	r := &Repairer{options: o, schedule: map[Pair]scheduleEntry{}, downSince: map[string]time.Time{}}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.mu.compared, r.mu.older, r.mu.runs = map[Pair]time.Time{}, map[string]bool{}, map[string]*verification{}
@@ -169,7 +177,7 @@ func (r *Repairer) runDue(now time.Time) {
 			p := Pair{region, t.Global.ID}
 			switch {
 			case region < r.options.Self: // the remote region runs this comparison
-			case !r.comparable(t, region) || !r.options.Links[region].Up():
+			case !r.comparable(t, region) || !r.options.Link(region).Up():
 			case r.due(p, t.Global.Set(), back[region], now):
 				r.runScheduled(p, t)
 			}
@@ -194,7 +202,10 @@ func (r *Repairer) prune(s *catalog.State) {
 // reconnected returns the regions that have just recovered from a long outage.
 func (r *Repairer) reconnected(now time.Time) map[string]bool {
 	back := map[string]bool{}
-	for region, l := range r.options.Links {
+	regions := r.options.LinkedRegions()
+	maps.DeleteFunc(r.downSince, func(region string, _ time.Time) bool { return !slices.Contains(regions, region) })
+	for _, region := range regions {
+		l := r.options.Link(region)
 		since, away := r.downSince[region]
 		switch {
 		case !l.Up() && !away:
@@ -209,7 +220,8 @@ func (r *Repairer) reconnected(now time.Time) map[string]bool {
 
 // comparable reports whether a table can be compared with a region now.
 func (r *Repairer) comparable(t *catalog.Table, region string) bool {
-	return t.Status == catalog.Active && t.Global.Settled(r.options.Self) && r.options.Links[region] != nil && !slices.Contains(t.Paused, region)
+	return t.Status == catalog.Active && t.Global.Settled(r.options.Self) &&
+		slices.Contains(r.options.LinkedRegions(), region) && !slices.Contains(t.Paused, region)
 }
 
 // due reports whether to compare a table now: the interval has elapsed, the replica set has

@@ -96,7 +96,7 @@ func (r *Repairer) send(ctx context.Context, remote string, s *link.Shipment) (l
 		err     error
 	}
 	answers := make(chan answer, 1)
-	r.options.Links[remote].Ship(s, func(v link.Verdict, err error) { answers <- answer{v, err} })
+	r.options.Link(remote).Ship(s, func(v link.Verdict, err error) { answers <- answer{v, err} })
 	select {
 	case a := <-answers:
 		return a.verdict, a.err

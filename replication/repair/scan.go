@@ -131,7 +131,7 @@ func (r *Repairer) filterMissing(ctx context.Context, t *catalog.Table, remote s
 			}
 			states.Add(link.State{Version: some[i].Version, Tombstone: some[i].Tombstone, Item: key})
 		}
-		lacking, err := r.options.Links[remote].Lack(ctx, &states)
+		lacking, err := r.options.Link(remote).Lack(ctx, &states)
 		if err != nil {
 			return nil, err
 		}
