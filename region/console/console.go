@@ -7,6 +7,7 @@ package console
 import (
 	"encoding/json"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/roundtabledb/roundtable/region/console/manual"
@@ -41,6 +42,8 @@ type Config struct {
 // Options configure the console on one port.
 type Options struct {
 	Config Config
+	// LinkedRegions, if set, returns the regions to add to Config.Regions for each request.
+	LinkedRegions func() []string
 	// API is the API port's handler, or the routing endpoint's if Config.Routing is set.
 	API http.Handler
 	// OperationsPort is set if the port does not otherwise serve the API.
@@ -106,6 +109,9 @@ func (h *handler) serveConfig(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	config := h.o.Config
+	if h.o.LinkedRegions != nil {
+		config.Regions = slices.Concat(config.Regions, h.o.LinkedRegions())
+	}
 	config.APIRefusal = h.refusal(r)
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")

@@ -25,6 +25,8 @@ type Env struct {
 	Region string
 	// Remotes are the names of the other regions in the configuration.
 	Remotes []string
+	// LinkedRegions returns the regions that are linked now, in order.
+	LinkedRegions func() []string
 	// Clusters lists the clusters that the process hosts at this moment.
 	Clusters func() hosted.List
 	// Feed delivers the change journal to consumers.

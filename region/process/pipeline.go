@@ -94,6 +94,8 @@ func (p *Process) openEnv() (err error) {
 		Meters:   p.telemetry.Meters(),
 		Logger:   p.config.Logger.With("region", p.node.Region(), "node", p.node.ID()),
 		System:   systable.New(p.node),
+
+		LinkedRegions: p.replicator.LinkedRegions,
 	}
 	env.Jobs = job.New(job.Options{Node: p.node, Table: env.System, Requests: p.store.requests.Load, Logger: env.Logger})
 	jobMetrics, err := observeJobs(env.Meters, env.Jobs.Stats)

@@ -46,7 +46,7 @@ type Config struct {
 	// Cluster is the name that all regions of the deployment share. The default
 	// is "roundtable".
 	Cluster string
-	// Remotes is addresses of nodes in each other region.
+	// Remotes is addresses of nodes in each other region. The links in the catalog override it.
 	Remotes map[string][]string
 	// DialRemote opens connections to them; the default dials TCP.
 	DialRemote func(ctx context.Context, region, address string) (net.Conn, error)
@@ -207,7 +207,7 @@ func (p *Process) open() error {
 		Cluster:     p.config.Cluster,
 		Home:        p.node,
 		Like:        p.config.Node,
-		Remotes:     p.config.Remotes,
+		Addresses:   p.replicator.Addresses,
 		Dial:        p.config.DialRemote,
 		Peers:       p.config.Node.Peers,
 		Coordinator: p.regional.Coordinator,

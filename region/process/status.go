@@ -322,7 +322,7 @@ func reportsOf(nodes []node.NodeStatus) map[cluster.NodeID]report {
 // remotes adds up what the nodes report of each other region.
 func (p *Process) remotes(reports map[cluster.NodeID]report) []RemoteStatus {
 	all, partitions := map[string]*RemoteStatus{}, map[string]int{}
-	for region := range p.config.Remotes {
+	for _, region := range p.replicator.LinkedRegions() {
 		all[region] = &RemoteStatus{Region: region}
 	}
 	for _, r := range reports {

@@ -46,23 +46,35 @@ type Link interface {
 
 // Forwarder is the handler of requests that are signed for a linked region.
 type Forwarder struct {
-	regions  map[string]*remote
+	link     func(region string) Link
+	regions  perRegion[remote]
 	requests metric.Int64Counter
 	log      *slog.Logger
 }
 
+// remote is the limits of one region.
 type remote struct {
-	name         string
-	link         Link
 	small, large chan struct{}
 	warnings     logLimiter
 }
 
 // NewForwarder returns a Forwarder to the regions that links has.
 func NewForwarder[L Link](links map[string]L, meters metric.MeterProvider, log *slog.Logger) (*Forwarder, error) {
-	f := &Forwarder{regions: map[string]*remote{}, log: log}
-	for name, l := range links {
-		f.regions[name] = &remote{name: name, link: l, small: make(chan struct{}, smallSlots), large: make(chan struct{}, largeSlots)}
+	return NewDynamicForwarder(func(region string) Link {
+		if l, ok := links[region]; ok {
+			return l
+		}
+		return nil
+	}, meters, log)
+}
+
+// NewDynamicForwarder returns a Forwarder whose regions can change. current returns the link to a
+// region, or nil if there is none.
+func NewDynamicForwarder(current func(region string) Link, meters metric.MeterProvider, log *slog.Logger) (*Forwarder, error) {
+	f := &Forwarder{link: current, log: log}
+	f.regions.linked = func(region string) bool { return current(region) != nil }
+	f.regions.create = func() *remote {
+		return &remote{small: make(chan struct{}, smallSlots), large: make(chan struct{}, largeSlots)}
 	}
 	meter := meters.Meter("github.com/roundtabledb/roundtable/routing")
 	var err error
@@ -75,19 +87,20 @@ func NewForwarder[L Link](links map[string]L, meters metric.MeterProvider, log *
 }
 
 // Handles reports whether a request is signed for a linked region.
-func (f *Forwarder) Handles(r *http.Request) bool { return f.regions[auth.SignedRegion(r)] != nil }
+func (f *Forwarder) Handles(r *http.Request) bool { return f.link(auth.SignedRegion(r)) != nil }
 
 // ServeHTTP forwards a request for which Handles is true.
 func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	to := f.regions[auth.SignedRegion(r)]
+	region := auth.SignedRegion(r)
+	to := f.regions.get(region)
 	ctx, cancel := context.WithTimeout(r.Context(), timeout)
 	defer cancel()
 	x := &exchange{w: w, r: r, finish: func() {}}
-	err := x.run(ctx, to)
-	outcome, exception := classify(to.name, err)
-	f.requests.Add(ctx, 1, metric.WithAttributes(attribute.String("remote_region", to.name), attribute.String("outcome", outcome)))
+	err := x.run(ctx, to, func() Link { return f.link(region) })
+	outcome, exception := classify(region, err)
+	f.requests.Add(ctx, 1, metric.WithAttributes(attribute.String("remote_region", region), attribute.String("outcome", outcome)))
 	if err != nil && outcome != outcomeClientError && r.Context().Err() == nil && to.warnings.allow() {
-		f.log.Warn("failed to forward a request", "remote_region", to.name, "outcome", outcome, "error", err)
+		f.log.Warn("failed to forward a request", "remote_region", region, "outcome", outcome, "error", err)
 	}
 	switch {
 	case err == nil:
@@ -110,7 +123,7 @@ type exchange struct {
 	finish    func()
 }
 
-func (x *exchange) run(ctx context.Context, to *remote) error {
+func (x *exchange) run(ctx context.Context, to *remote, current func() Link) error {
 	request, err := x.request()
 	if err != nil {
 		return err
@@ -129,7 +142,11 @@ func (x *exchange) run(ctx context.Context, to *remote) error {
 	case <-ctx.Done():
 		return errBusy
 	}
-	response, err := to.link.Forward(ctx, request)
+	l := current()
+	if l == nil {
+		return fmt.Errorf("%w: the region was unlinked", link.ErrUnreachable)
+	}
+	response, err := l.Forward(ctx, request)
 	if err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package routing
 import (
 	"log/slog"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -38,23 +39,26 @@ func IsChange(target string) bool {
 
 // Warner logs table changes that are signed for a linked region but were not forwarded.
 type Warner struct {
-	regions map[string]*logLimiter
+	regions perRegion[logLimiter]
 	log     *slog.Logger
 }
 
 // NewWarner returns a Warner for the linked regions.
 func NewWarner(regions []string, log *slog.Logger) *Warner {
-	w := &Warner{regions: map[string]*logLimiter{}, log: log}
-	for _, name := range regions {
-		w.regions[name] = new(logLimiter)
-	}
+	return NewDynamicWarner(func(region string) bool { return slices.Contains(regions, region) }, log)
+}
+
+// NewDynamicWarner returns a Warner whose regions can change.
+func NewDynamicWarner(linked func(region string) bool, log *slog.Logger) *Warner {
+	w := &Warner{log: log}
+	w.regions.linked, w.regions.create = linked, func() *logLimiter { return new(logLimiter) }
 	return w
 }
 
 // Check logs a table change if it is signed for a linked region.
 func (w *Warner) Check(r *http.Request) {
 	region := auth.SignedRegion(r)
-	if limiter := w.regions[region]; limiter != nil && limiter.allow() {
+	if w.regions.linked(region) && w.regions.get(region).allow() {
 		_, operation, _ := strings.Cut(awsjson.Target(r), ".")
 		w.log.Warn("a table change signed for another region is handled by this region; to forward it, set --routing-listen and send it to that port",
 			"operation", operation, "signed_region", region, "client", r.RemoteAddr)

@@ -27,15 +27,15 @@ func withConsole(o Options, port, api http.Handler, operationsPort bool) http.Ha
 	if o.Console == nil || !operationsPort && !o.OperationsOnAPI {
 		return port
 	}
-	regions := []string{o.Region}
+	var linked func() []string
 	if o.Regions != nil {
-		regions = append(regions, slices.Sorted(maps.Keys(o.Regions.Links()))...)
+		linked = func() []string { return slices.Sorted(maps.Keys(o.Regions.Links())) }
 	}
 	return console.Mount(console.Options{
 		Config: console.Config{
 			Region: o.Region, Node: o.Node, Account: cmp.Or(o.Account, defaultAccount), Version: o.Console.Version,
-			SignIn: o.checksCredentials(), Regions: regions, Routing: o.forwards(),
+			SignIn: o.checksCredentials(), Regions: []string{o.Region}, Routing: o.forwards(),
 		},
-		API: api, OperationsPort: operationsPort, APIHasTLS: o.TLS != nil,
+		LinkedRegions: linked, API: api, OperationsPort: operationsPort, APIHasTLS: o.TLS != nil,
 	}, port)
 }

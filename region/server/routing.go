@@ -2,9 +2,7 @@ package server
 
 import (
 	"context"
-	"maps"
 	"net/http"
-	"slices"
 
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/metric/noop"
@@ -21,6 +19,17 @@ type Regions interface {
 	ServeRequests(link.RequestHandler)
 }
 
+// linkTo returns the current link to a region, or nil.
+func (o *Options) linkTo(region string) routing.Link {
+	if region == o.Region { // most requests, which need no copy of the links
+		return nil
+	}
+	if l := o.Regions.Links()[region]; l != nil {
+		return l
+	}
+	return nil
+}
+
 // routingMiddleware returns a function that makes a handler forward the requests that are signed for
 // a linked region, if the node forwards any. All such handlers share one set of limits.
 func (s *Server) routingMiddleware(o Options) (func(local http.Handler) http.Handler, error) {
@@ -31,7 +40,7 @@ func (s *Server) routingMiddleware(o Options) (func(local http.Handler) http.Han
 	if o.Telemetry != nil {
 		meters = o.Telemetry.Meters()
 	}
-	forwarder, err := routing.NewForwarder(o.Regions.Links(), meters, o.Logger)
+	forwarder, err := routing.NewDynamicForwarder(o.linkTo, meters, o.Logger)
 	if err != nil {
 		return nil, err
 	}
@@ -58,10 +67,10 @@ func (s *Server) preferred() bool {
 // warnOfMisdirectedChanges logs control-plane changes that are signed for a linked region, whether
 // they are executed or refused. It wraps only those operations, so others parse no credential scope.
 func warnOfMisdirectedChanges(o Options, wire *awsjson.Options, controlPlane awsjson.Targets) {
-	if o.Regions == nil || len(o.Regions.Links()) == 0 {
+	if o.Regions == nil {
 		return
 	}
-	warner := routing.NewWarner(slices.Collect(maps.Keys(o.Regions.Links())), o.Logger)
+	warner := routing.NewDynamicWarner(func(region string) bool { return o.linkTo(region) != nil }, o.Logger)
 	changes := map[string]bool{}
 	for target := range controlPlane {
 		if !routing.IsChange(target) {

@@ -216,7 +216,7 @@ func (s service) Join(ctx context.Context, r *pb.JoinRequest) (*pb.JoinReply, er
 		return nil, status.Errorf(codes.FailedPrecondition, "this is a region of cluster %q, not of %q", o.Cluster, r.Cluster)
 	}
 	if r.Union != generationName(r.Regions, r.GetGeneration()) || !slices.Contains(r.Regions, o.Region) || !s.unions.validRegions(r.Regions) {
-		return nil, status.Errorf(codes.FailedPrecondition, "region %s cannot form a multi-region cluster with %v: check --remotes", o.Region, r.Regions)
+		return nil, status.Errorf(codes.FailedPrecondition, "region %s cannot form a multi-region cluster with %v: link it to the other two with --remotes or \"roundtable region link\"", o.Region, r.Regions)
 	}
 	if err := authorizeRegion(ctx, o.Region, r.Regions); err != nil {
 		return nil, err

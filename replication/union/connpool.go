@@ -93,9 +93,9 @@ func (r *connPool) client(name string, dial func(context.Context, string) (net.C
 
 // dialRegion connects to the first node of a region that answers.
 func (r *connPool) dialRegion(ctx context.Context, region string) (net.Conn, error) {
-	addresses := r.options.Remotes[region]
+	addresses := r.options.addresses(region)
 	if len(addresses) == 0 {
-		return nil, fmt.Errorf("region %q is not configured in --remotes", region)
+		return nil, fmt.Errorf("region %s is not linked", region)
 	}
 	var errs []error
 	for range addresses {
@@ -104,7 +104,7 @@ func (r *connPool) dialRegion(ctx context.Context, region string) (net.Conn, err
 		conn, err := r.options.Peers.Connect(trying, region, func(ctx context.Context) (net.Conn, error) { return r.options.Dial(ctx, region, address) })
 		cancel()
 		if err == nil {
-			return r.watch(region, conn)
+			return r.watch(region, address, conn)
 		}
 		errs = append(errs, err)
 	}

@@ -3,6 +3,7 @@ package union
 import (
 	"context"
 	"net"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -42,8 +43,9 @@ func (c *watchedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// watch takes over a new connection to a region, and closes it when the other end goes silent.
-func (r *connPool) watch(region string, conn net.Conn) (net.Conn, error) {
+// watch takes over a new connection to a region, and closes it when the other end goes silent
+// or its address is removed from the link.
+func (r *connPool) watch(region, address string, conn net.Conn) (net.Conn, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.closed {
@@ -52,15 +54,19 @@ func (r *connPool) watch(region string, conn net.Conn) (net.Conn, error) {
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	c := &watchedConn{Conn: conn, stop: stop}
-	r.watchers.Go(func() { r.keepalive(ctx, region, c) })
+	r.watchers.Go(func() { r.keepalive(ctx, region, address, c) })
 	return c, nil
 }
 
-func (r *connPool) keepalive(ctx context.Context, region string, c *watchedConn) {
+func (r *connPool) keepalive(ctx context.Context, region, address string, c *watchedConn) {
 	for misses := 0; misses < keepaliveMisses; {
 		select {
 		case <-time.After(keepaliveInterval):
 		case <-ctx.Done():
+			return
+		}
+		if !slices.Contains(r.options.addresses(region), address) {
+			_ = c.Close()
 			return
 		}
 		if c.received.Swap(false) {

@@ -170,8 +170,8 @@ func (u *Unions) probeRegions(ctx context.Context, union *catalog.Union, inv *in
 
 // whyLost says why a region seems to have lost its part of a cluster, or "" if it has not.
 func (u *Unions) whyLost(ctx context.Context, union *catalog.Union, region string) string {
-	if len(u.options.Remotes[region]) == 0 {
-		return "could not be checked, because it is not in --remotes"
+	if len(u.options.addresses(region)) == 0 {
+		return "could not be checked, because it is not linked"
 	}
 	client, err := u.pool.clientFor(nodeAddress{region: region})
 	if err != nil {

@@ -48,6 +48,8 @@ type Options struct {
 	// Remotes is the addresses of nodes in each other region, and Dial connects to one.
 	Remotes map[string][]string
 	Dial    func(ctx context.Context, region, address string) (net.Conn, error)
+	// Addresses, if set, replaces Remotes. It returns nil for a region that is not linked now.
+	Addresses func(region string) []string
 	// Peers secure the connections. nil is plain text.
 	Peers *certs.Peers
 	// Coordinator reports whether this node currently runs its region's background jobs.
@@ -64,6 +66,14 @@ type Options struct {
 	Archiver Archiver
 	// Logger. Default: none.
 	Logger *slog.Logger
+}
+
+// addresses returns where the nodes of a linked region listen.
+func (o *Options) addresses(region string) []string {
+	if o.Addresses != nil {
+		return o.Addresses(region)
+	}
+	return o.Remotes[region]
 }
 
 // regionsPerCluster is the number of regions in a multi-region cluster.
@@ -200,7 +210,7 @@ func (u *Unions) all() []*embeddedNode {
 // configured remote.
 func (u *Unions) validRegions(regions []string) bool {
 	return len(regions) == regionsPerCluster && slices.IsSorted(regions) && len(slices.Compact(slices.Clone(regions))) == regionsPerCluster &&
-		!slices.ContainsFunc(regions, func(r string) bool { return r != u.options.Region && u.options.Remotes[r] == nil })
+		!slices.ContainsFunc(regions, func(r string) bool { return r != u.options.Region && u.options.addresses(r) == nil })
 }
 
 const (

@@ -162,11 +162,18 @@ func (s *Service) check(ctx context.Context, state *catalog.State, t *Table, set
 	return nil
 }
 
+func (s *Service) linkedRegions() []string {
+	if s.env.LinkedRegions != nil {
+		return s.env.LinkedRegions()
+	}
+	return s.env.Remotes
+}
+
 // awaitedRegions returns the regions that will recreate a lost replica here, if they have survived.
 // A restored table would take its name, and diverge from the other replicas.
 func (s *Service) awaitedRegions(settings *archive.Manifest) (regions []string) {
 	for _, region := range definition(settings).Replicas {
-		if settings.Dir.Region == s.env.Region && slices.Contains(s.env.Remotes, region) {
+		if settings.Dir.Region == s.env.Region && slices.Contains(s.linkedRegions(), region) {
 			regions = append(regions, region)
 		}
 	}

@@ -26,7 +26,7 @@ func (s *Service) source(ctx context.Context, state *catalog.State, r Request) (
 	if len(regions) == 0 {
 		return archive.Dir{}, nil, storage.Validationf("the object store has no backups of another region: check --object-store on the nodes")
 	}
-	lost, err := chooseRegion(regions, r, s.env.Region, s.env.Remotes)
+	lost, err := chooseRegion(regions, r, s.env.Region, s.linkedRegions())
 	if err != nil {
 		return lost, nil, s.refuse(ctx, err.Error(), regions)
 	}
@@ -111,7 +111,7 @@ func (s *Service) refuse(ctx context.Context, reason string, regions []archive.D
 		if last := lastTime(entries); last != 0 {
 			note = "last archived " + formatTime(last)
 		}
-		if slices.Contains(s.env.Remotes, d.Region) {
+		if slices.Contains(s.linkedRegions(), d.Region) {
 			note += ", linked to this region"
 		}
 		fmt.Fprintf(&choices, "\n  --source-region %s --source-region-id %s  (%s)", d.Region, d.RegionID, note)

@@ -241,7 +241,7 @@ function* replicas(status) {
   yield {
     tone: "bad",
     title: "Replicas are disabled",
-    detail: "Their region is missing from --remotes.",
+    detail: "Their region is not linked. See roundtable region list.",
     manual: replicationHelp,
     tables: status.tables
       .filter((table) => Object.values(table.replicas ?? {}).includes("REGION_DISABLED"))
