@@ -6,6 +6,7 @@
 package wan
 
 import (
+	"bytes"
 	"context"
 	"net"
 	"strings"
@@ -229,34 +230,25 @@ type chunk struct {
 	bytes []byte
 }
 
-// chunksUnderWay bounds what is on a way, so that the sender waits beyond it. It is
-// more than a window of TCP would be.
-const chunksUnderWay = 1024
-
 // pump moves what one end sends to the other, late, until one is gone.
 func (w *Network) pump(ctx context.Context, on way, from, to net.Conn) {
-	under := make(chan chunk, chunksUnderWay)
+	under := newQueue()
+	defer context.AfterFunc(ctx, under.close)()
 	var read sync.WaitGroup
 	read.Go(func() {
-		defer close(under)
+		defer under.close()
+		b := make([]byte, 256<<10)
 		for {
-			b := make([]byte, 32<<10)
 			n, err := from.Read(b)
-			if n > 0 {
-				select {
-				case under <- chunk{w.due(on), b[:n]}:
-				case <-ctx.Done():
-					return
-				}
-			}
-			if err != nil {
+			if n > 0 && !under.push(chunk{w.due(on), bytes.Clone(b[:n])}) || err != nil {
 				return
 			}
 		}
 	})
 	defer read.Wait()
 	defer from.Close()
-	for c := range under {
+	defer under.close()
+	for c, ok := under.pop(); ok; c, ok = under.pop() {
 		if !sleep(ctx, time.Until(c.due)) || !w.pass(ctx, on, len(c.bytes)) {
 			return
 		}
