@@ -121,7 +121,7 @@ func (w *strongWorld) createTable(ctx context.Context) error {
 		return err
 	}
 	for _, e := range replicas {
-		if err := e.awaitReplicas(ctx, len(replicas)-1); err != nil {
+		if err := e.awaitReplicas(ctx, table, len(replicas)-1); err != nil {
 			return err
 		}
 		w.replicas = append(w.replicas, e.items(0))

@@ -19,19 +19,14 @@ import (
 )
 
 // Goal 5: three regions at half load; a write is seen in the others, beyond the
-// delay of the network, 10 ms after it was acknowledged (p50), 100 ms (p99). A
-// backlog of a million changes drains at no less than half the rate of the
-// foreground's writes, while the p99 of these less than doubles.
+// delay of the network, 10 ms after it was acknowledged (p50), 100 ms (p99).
 
 const (
 	// wanDelay is how long bytes take from region to region, one way.
 	wanDelay = 40 * time.Millisecond
 	// lagTime is for how long writes are followed in each round.
 	lagTime = 10 * time.Second
-	// backlogItems are written while a region is cut off.
-	backlogItems = 1_000_000
-	// foregroundWindow is how long the foreground is measured at a time, while
-	// the backlog drains.
+	// foregroundWindow is how long clients are measured at a time beside background work.
 	foregroundWindow = 3 * time.Second
 	// drainPatience bounds the drain.
 	drainPatience = 15 * time.Minute
@@ -44,8 +39,7 @@ const (
 var worldRegions = []string{"us-east-1", "eu-west-1", "ap-northeast-1"}
 
 func durationOfReplication(l *lab) time.Duration {
-	backlog := time.Duration(l.scaledCount(backlogItems)) * time.Second / 10_000
-	return 20*time.Second + time.Duration(l.rounds)*(l.scaled(lagTime)+foregroundWindow+2*time.Second) + 2*backlog
+	return 20*time.Second + time.Duration(l.rounds)*(l.scaled(lagTime)+2*time.Second)
 }
 
 // world is regions and the network between them.
@@ -59,28 +53,30 @@ type world struct {
 }
 
 func measureReplication(ctx context.Context, l *lab) error {
-	w, err := l.newWorld(ctx, worldRegions...)
+	w, err := l.startWorld(ctx, wanDelay, worldRegions)
 	if err != nil {
 		return err
 	}
-	if err := w.createGlobalTable(ctx); err != nil {
+	if err := w.createGlobalTable(ctx, table); err != nil {
 		return err
 	}
 	if err := w.findHalfLoad(ctx, l); err != nil {
 		return err
 	}
-	if err := w.lag(ctx, l); err != nil {
-		return err
-	}
-	return w.backlog(ctx, l)
-}
-
-func (l *lab) newWorld(ctx context.Context, names ...string) (*world, error) {
-	return l.startWorld(ctx, wanDelay, names)
+	return w.lag(ctx, l)
 }
 
 // startWorld starts single-node regions with a one-way delay between them and extra arguments of serve.
 func (l *lab) startWorld(ctx context.Context, delay time.Duration, names []string, arguments ...string) (*world, error) {
+	w, err := l.prepareWorld(delay, names, arguments...)
+	if err != nil {
+		return nil, err
+	}
+	return w, w.start(ctx)
+}
+
+// prepareWorld is startWorld without the start, so that regions can get arguments of their own.
+func (l *lab) prepareWorld(delay time.Duration, names []string, arguments ...string) (*world, error) {
 	l.progress.say("start %d regions", len(names))
 	w := &world{wan: server.NewWAN(delay)}
 	l.keep(w.wan)
@@ -96,30 +92,31 @@ func (l *lab) startWorld(ctx context.Context, delay time.Duration, names []strin
 		w.regions = append(w.regions, r)
 		l.keepRegion(r)
 	}
-	if err := w.wan.Connect(w.regions...); err != nil {
-		return nil, err
-	}
+	return w, w.wan.Connect(w.regions...)
+}
+
+func (w *world) start(ctx context.Context) error {
 	for _, r := range w.regions {
 		if err := r.Start(ctx); err != nil {
-			return nil, err
+			return err
 		}
 		e := endpointsOf(r)
 		e.name = r.Name
 		w.ends = append(w.ends, e)
 	}
-	return w, nil
+	return nil
 }
 
-func (w *world) createGlobalTable(ctx context.Context) error {
+func (w *world) createGlobalTable(ctx context.Context, table string) error {
 	if err := w.ends[0].createTable(ctx, table, hashed); err != nil {
 		return err
 	}
 	for i := range w.ends[1:] {
-		if err := w.ends[0].addReplica(ctx, w.ends[i+1].region); err != nil {
+		if err := w.ends[0].addReplica(ctx, table, w.ends[i+1].region); err != nil {
 			return err
 		}
 		for j := range w.ends[:i+2] {
-			if err := w.ends[j].awaitReplicas(ctx, i+1); err != nil {
+			if err := w.ends[j].awaitReplicas(ctx, table, i+1); err != nil {
 				return err
 			}
 		}
@@ -127,7 +124,7 @@ func (w *world) createGlobalTable(ctx context.Context) error {
 	return nil
 }
 
-func (e *endpoints) addReplica(ctx context.Context, region string) error {
+func (e *endpoints) addReplica(ctx context.Context, table, region string) error {
 	_, err := e.client(0).UpdateTable(ctx, &dynamodb.UpdateTableInput{
 		TableName: aws.String(table),
 		ReplicaUpdates: []types.ReplicationGroupUpdate{
@@ -141,7 +138,7 @@ func (e *endpoints) addReplica(ctx context.Context, region string) error {
 }
 
 // awaitReplicas waits until a table and its other replicas are active.
-func (e *endpoints) awaitReplicas(ctx context.Context, replicas int) error {
+func (e *endpoints) awaitReplicas(ctx context.Context, table string, replicas int) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	c := e.client(0)
@@ -298,110 +295,12 @@ func follow(ctx context.Context, from, at *items, key string) (time.Duration, er
 	}
 }
 
-// backlog cuts one region off, writes, and watches the changes drain.
-func (w *world) backlog(ctx context.Context, l *lab) error {
-	if err := w.awaitDrained(ctx, l); err != nil {
-		return err
-	}
-	source, lost := w.ends[0], w.regions[2].Name
-	w.wan.Cut(lost)
-	n := l.scaledCount(backlogItems)
-	if err := source.fill(ctx, l, n, backlogItem); err != nil {
-		return err
-	}
-	if err := w.awaitPending(ctx, l, w.ends[1].region); err != nil {
-		return err // the region that is not cut off has its own to catch up with
-	}
-	before, err := w.before(ctx, l)
-	if err != nil {
-		return err
-	}
-	pending, err := w.pending(ctx, lost)
-	if err != nil {
-		return err
-	}
-	if pending < uint64(n)*9/10 {
-		return fmt.Errorf("only %d of %d changes are pending", pending, n)
-	}
-	w.wan.Heal(lost)
-	d, err := w.drain(ctx, l, lost, pending)
-	if err != nil {
-		return err
-	}
-	l.tell(
-		l.noteScale(judge.Beside(l.goal, fmt.Sprintf("backlog of %d changes: drained", pending), "changes/s", d.rates,
-			"foreground writes", d.foreground.perSecond(), judge.AtLeast(0.5))),
-		l.noteScale(judge.Beside(l.goal, "foreground p99 while it drains", "ms", d.foreground.p99(),
-			"the same before", repeated(judge.Median(before.p99()), len(d.foreground)), judge.Below(2))),
-	)
-	return nil
-}
-
-// before measures the foreground while the region is still cut off.
-func (w *world) before(ctx context.Context, l *lab) (series, error) {
-	var all series
-	for n := range l.rounds {
-		l.progress.say("round %d of %d: the foreground alone", n+1, l.rounds)
-		s, err := foreground(ctx, l, w.ends[0], w.rate, foregroundWindow)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, s)
-	}
-	return all, nil
-}
-
-func backlogItem(i int) string {
-	return fmt.Sprintf(`{"pk":{"S":"backlog-%d"},"v":{"S":%q}}`, i, fixedValue(i, plainValue))
-}
-
 func repeated(x float64, n int) []float64 {
 	all := make([]float64, n)
 	for i := range all {
 		all[i] = x
 	}
 	return all
-}
-
-// drained is what happened in each window of a drain.
-type drained struct {
-	rates      []float64
-	foreground series
-}
-
-// caughtUp is how many changes may be pending of a region that keeps up.
-const caughtUp = 2000
-
-// drain measures the foreground, window by window, until the backlog is gone.
-// The foreground's own changes come on top of the backlog and have to be shipped
-// as well, so they count as drained.
-func (w *world) drain(ctx context.Context, l *lab, lost string, pending uint64) (drained, error) {
-	var d drained
-	var o = pending
-	giveUp := time.Now().Add(drainPatience)
-	for pending > caughtUp {
-		l.progress.tick("%d of %d changes have to be drained", pending, o)
-		begin := time.Now()
-		s, err := foreground(ctx, l, w.ends[0], w.rate, foregroundWindow)
-		if err != nil {
-			return d, err
-		}
-		left, err := w.pending(ctx, lost)
-		if err != nil {
-			return d, err
-		}
-		elapsed := time.Since(begin).Seconds()
-		if left > caughtUp || len(d.rates) == 0 {
-			// The last window is one in which there was nothing left to drain.
-			d.rates = append(d.rates, (float64(pending)-float64(left))/elapsed+s.PerSecond)
-			d.foreground = append(d.foreground, s)
-		}
-		pending = left
-		if time.Now().After(giveUp) {
-			return d, fmt.Errorf("%d changes are still pending after %v", pending, drainPatience)
-		}
-	}
-	return d, nil
 }
 
 // pending is how many changes of the first region another has not acknowledged.

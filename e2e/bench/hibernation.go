@@ -3,10 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
-	"net/http"
-	"regexp"
-	"strconv"
 	"time"
 
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
@@ -59,11 +55,11 @@ func awaitHibernation(ctx context.Context, r *server.Region, groups int) error {
 	for samples := 0; samples < 3; samples++ {
 		total := 0
 		for _, n := range r.Nodes {
-			count, err := hibernatingGroups(ctx, n)
+			count, err := n.Metric(ctx, "roundtable_partitions_hibernating")
 			if err != nil {
 				return err
 			}
-			total += count
+			total += int(count)
 		}
 		if total < groups {
 			samples = -1
@@ -73,27 +69,4 @@ func awaitHibernation(ctx context.Context, r *server.Region, groups int) error {
 		}
 	}
 	return nil
-}
-
-var hibernatingMetric = regexp.MustCompile(`(?m)^roundtable_partitions_hibernating\S* (\d+)$`)
-
-func hibernatingGroups(ctx context.Context, n *server.Node) (int, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.Operations+"/metrics", nil)
-	if err != nil {
-		return 0, err
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return 0, err
-	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(resp.Body)
-	if err != nil {
-		return 0, err
-	}
-	match := hibernatingMetric.FindSubmatch(body)
-	if match == nil {
-		return 0, fmt.Errorf("%s does not report hibernating groups", n.Operations)
-	}
-	return strconv.Atoi(string(match[1]))
 }

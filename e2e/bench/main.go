@@ -62,7 +62,7 @@ func goals() []goal {
 		{9, "emulators", "roundtable dev beside other emulators", durationOfEmulators, measureEmulators},
 		{10, "indexes-streams", "indexes and streams", durationOfFollowed, measureFollowed},
 		{11, "transactions", "transactions", durationOfTransactions, measureTransactions},
-		{12, "backfill", "a replica of a large table", durationOfReplica, measureReplica},
+		{12, "flow-control", "backfill, backlog and large items between regions", durationOfFlowControl, measureFlowControl},
 		{13, "tls", "TLS", durationOfTLS, measureTLS},
 		{14, "strong-tables", "strong tables", durationOfStrong, measureStrong},
 		{15, "backups", "backup, restore, export and import", durationOfBackups, measureBackups},
@@ -88,6 +88,8 @@ type settings struct {
 	rounds            int
 	duration          time.Duration
 	scale             float64
+	cases             string
+	items             int
 }
 
 func run(ctx context.Context, arguments []string) error {
@@ -104,7 +106,9 @@ func run(ctx context.Context, arguments []string) error {
 	f.StringVar(&s.json, "json", ".roundtable/bench/latest.json", "file to write the results to")
 	f.IntVar(&s.rounds, "rounds", 0, "rounds over everything (default: 5, quick 3)")
 	f.DurationVar(&s.duration, "duration", 0, "how long to measure each time (default: 3s, quick 0.8s)")
-	f.Float64Var(&s.scale, "scale", 1, "fraction of the full duration and data size for partitions, replication, growth, memory, large-items, backfill, backups, pitr, split, warehouse-lag, warehouse-load and integrity")
+	f.Float64Var(&s.scale, "scale", 1, "fraction of the full duration and data size for partitions, replication, growth, memory, large-items, flow-control, backups, pitr, split, warehouse-lag, warehouse-load and integrity")
+	f.StringVar(&s.cases, "cases", "", "comma-separated cases of flow-control: backfill, backlog, long-link (default: all)")
+	f.IntVar(&s.items, "items", 0, "how many items each case of flow-control transfers (default: depends on the case and on -quick)")
 	if err := f.Parse(arguments); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			return nil
@@ -113,6 +117,9 @@ func run(ctx context.Context, arguments []string) error {
 	}
 	chosen, err := choose(goals(), s)
 	if err != nil {
+		return err
+	}
+	if _, err := chooseFlowCases(s); err != nil {
 		return err
 	}
 	l, err := newLab(s)

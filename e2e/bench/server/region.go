@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cmd/local"
@@ -158,4 +160,32 @@ func (n *Node) Process() *Process { return n.process }
 // Status is what the node says of its region.
 func (n *Node) Status(ctx context.Context) (process.Status, error) {
 	return (&local.Node{Operations: n.Operations}).Status(ctx)
+}
+
+// Metric returns the sum of a metric's series that have all the labels, each given as name="value".
+func (n *Node) Metric(ctx context.Context, name string, labels ...string) (float64, error) {
+	page, err := (&local.Node{Operations: n.Operations}).Ask(ctx, "/metrics")
+	if err != nil {
+		return 0, err
+	}
+	return sumMetric(string(page), name, labels)
+}
+
+func sumMetric(page, name string, labels []string) (sum float64, err error) {
+	found := false
+	for line := range strings.Lines(page) {
+		if !strings.HasPrefix(line, name+"{") && !strings.HasPrefix(line, name+" ") ||
+			slices.ContainsFunc(labels, func(label string) bool { return !strings.Contains(line, label) }) {
+			continue
+		}
+		value, err := strconv.ParseFloat(strings.TrimSpace(line[strings.LastIndexByte(line, ' '):]), 64)
+		if err != nil {
+			return 0, err
+		}
+		sum, found = sum+value, true
+	}
+	if !found {
+		return 0, fmt.Errorf("no metric %s with labels %v", name, labels)
+	}
+	return sum, nil
 }
