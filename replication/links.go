@@ -11,6 +11,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/replication/globaltable"
+	"github.com/roundtabledb/roundtable/replication/internal/bandwidth"
 	"github.com/roundtabledb/roundtable/replication/internal/flow"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/replication/repair"
@@ -157,10 +158,24 @@ func (s *linkSet) dial(region string, addresses []string) (*link.Link, error) {
 		Dial: func(ctx context.Context, address string) (net.Conn, error) {
 			return c.Peers.Connect(ctx, region, func(ctx context.Context) (net.Conn, error) { return c.Dial(ctx, region, address) })
 		},
-		Lanes:  c.Lanes,
-		Pacer:  s.pacer,
-		Logger: c.Logger,
+		Throttle: s.throttle(region),
+		Lanes:    c.Lanes,
+		Pacer:    s.pacer,
+		Logger:   c.Logger,
 	})
+}
+
+// throttle applies whichever cap the catalog has for a region at the time of each batch.
+func (s *linkSet) throttle(region string) func(context.Context, int) error {
+	if s.config.Buckets == nil {
+		return nil
+	}
+	return bandwidth.New(s.config.Buckets, region, func() int64 {
+		if state := s.current.Load().state; state != nil && state.Links[region] != nil {
+			return state.Links[region].Bandwidth
+		}
+		return 0
+	}).Wait
 }
 
 // setPaused pauses or resumes both directions. A pause outlasts a change of the addresses.

@@ -29,6 +29,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/certs"
+	"github.com/roundtabledb/roundtable/cluster/quota"
 	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/replication/globaltable"
 	"github.com/roundtabledb/roundtable/replication/internal/flow"
@@ -79,6 +80,8 @@ type Config struct {
 	Catalog *catalog.Catalog
 	// Remotes is the addresses of nodes in each other region. The links in the catalog override it.
 	Remotes map[string][]string
+	// Buckets enforces the links' bandwidth caps across the region. Without it there are no caps.
+	Buckets *quota.Limiter
 	// Dial opens a connection to an address in a region. Default: TCP.
 	Dial func(ctx context.Context, region, address string) (net.Conn, error)
 	// Peers secure the connections. nil is plain text.

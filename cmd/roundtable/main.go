@@ -75,6 +75,6 @@ wins. To connect, point any AWS SDK or the AWS CLI at a node's endpoint.`,
 	}
 	cmd.AddCommand(devCommand(), serveCommand(hangups), demoCommand(), tourCommand(), labCommand(), chaosCommand(), statusCommand(), healthCommand(), indexCommand(), nodeCommand(), replicationCommand(), conflictsCommand(), purgeCommand(), jobsCommand(), policyCommand(), recoverCommand(), certCommand(), benchCommand(), versionCommand(), manCommand())
 	cmd.AddCommand(exportCommand(), importCommand(), copyCommand(), backupCommand(), adviseCommand())
-	cmd.AddCommand(topCommand(), tableCommand(), integrationCommand(), triggerCommand(), verifyCommand())
+	cmd.AddCommand(topCommand(), tableCommand(), integrationCommand(), triggerCommand(), verifyCommand(), regionCommand())
 	return cmd
 }

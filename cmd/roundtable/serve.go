@@ -148,7 +148,7 @@ func (s *serveSettings) flags(cmd *cobra.Command) {
 	f.BoolVar(&s.pprof, "pprof", false, "serve Go profiles at /debug/pprof/ on the operations port")
 	f.StringSliceVar(&s.seeds, "seeds", nil, "gossip addresses of other nodes of the region")
 	f.IntVar(&s.expect, "expect", 0, "number of nodes needed to bootstrap the region (default: 1 without seeds, 3 with seeds)")
-	f.StringArrayVar(&s.remotes, "remotes", nil, "peer address of a node in another region, as region=host:port (repeatable)")
+	f.StringArrayVar(&s.remotes, "remotes", nil, "peer address of a node in another region, as region=host:port (repeatable); \"roundtable region\" overrides it")
 	f.StringVar(&s.credentials, "credentials", "", "file with access keys in the format of ~/.aws/credentials, or with users and IAM policies in JSON")
 	f.BoolVar(&s.anyCredentials, "any-credentials", false, "accept any credentials; for tests only")
 	f.BoolVar(&s.metricHistory, "metric-history", true, metricHistoryUsage)

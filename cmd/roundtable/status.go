@@ -217,6 +217,9 @@ func news(r process.RemoteStatus) string {
 	if r.Older {
 		all = append(all, "older version, anti-entropy skipped")
 	}
+	if r.Bandwidth > 0 {
+		all = append(all, "capped at "+formatBandwidth(r.Bandwidth))
+	}
 	if len(r.Paused) > 0 {
 		all = append(all, "paused for "+strings.Join(r.Paused, ", "))
 	}

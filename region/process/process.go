@@ -21,6 +21,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/certs"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/quota"
 	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/region/audit"
 	"github.com/roundtabledb/roundtable/region/auth"
@@ -134,6 +135,7 @@ type Process struct {
 	// observers are told what requests consume. Services append themselves before Start.
 	observers usage.Observers
 	throttle  *throttle.Limiter
+	buckets   *quota.Limiter
 	// missing is what the node waits for while it joins its region, nil at other times.
 	missing atomic.Pointer[string]
 }
@@ -183,11 +185,13 @@ func (p *Process) open() error {
 	}
 	p.regional = regional.New(p.node)
 	clients := new(clientTime)
+	p.openBuckets()
 	p.replicator, err = replication.Start(replication.Config{
 		Cluster: p.regional,
 		Self:    link.Identity{Region: p.node.Region(), Cluster: p.config.Cluster, Node: string(p.node.ID())},
 		Catalog: p.node.Catalog(),
 		Remotes: p.config.Remotes,
+		Buckets: p.buckets,
 		Dial:    p.config.DialRemote,
 		Peers:   p.config.Node.Peers,
 		MaxSkew: p.config.MaxSkew,
@@ -330,6 +334,7 @@ func (p *Process) Start(ctx context.Context) error {
 		Ready:           p.ready,
 		RegionReady:     p.regionReady,
 		Nodes:           operator{p},
+		Links:           operator{p},
 		Status:          func(ctx context.Context) any { return p.Status(ctx) },
 		VerifyIndexes:   operator{p}.VerifyIndexes,
 		Verify:          operator{p}.Verify,

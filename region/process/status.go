@@ -110,6 +110,8 @@ type RemoteStatus struct {
 	Copied map[string]float64 `json:"copied,omitempty"`
 	// Paused is the tables whose changes are not exchanged with it for now.
 	Paused []string `json:"paused,omitempty"`
+	// Bandwidth is the cap on what this region sends to it, or 0 for none.
+	Bandwidth int64 `json:"bandwidthBytesPerSecond,omitempty"`
 	// Repaired is how many items this region has got back from it, which it had lost. Older
 	// says that it runs a version that cannot be compared.
 	Repaired uint64 `json:"repaired,omitempty"`
@@ -124,6 +126,8 @@ type report struct {
 	// Repaired is by region, as in RemoteStatus.
 	Repaired map[string]uint64 `json:"repaired,omitempty"`
 	Older    []string          `json:"older,omitempty"`
+
+	LinkDetails linkReport `json:"linkDetails,omitzero"`
 
 	ObjectStore objstore.Health     `json:"objectStore,omitzero"`
 	PITR        []backup.TableStats `json:"pitr,omitempty"`
@@ -173,6 +177,7 @@ func (p *Process) report() any {
 	if p.env.Stores != nil {
 		r.ObjectStore = p.env.Stores.Health()
 	}
+	r.LinkDetails = p.linkReport()
 	r.PITR, r.Jobs = p.backups.Stats(), countJobs(p.env.Jobs.Stats())
 	r.IndexLags, r.Destinations = p.indexes.Lags(), p.localDestinations()
 	if err := p.ready(); err != nil {
@@ -292,6 +297,9 @@ func partitionStatus(p *catalog.Partition, nodes []node.NodeStatus) PartitionSta
 
 // describe adds what the catalog knows of the region.
 func (r *RemoteStatus) describe(s *catalog.State) {
+	if l := s.Links[r.Region]; l != nil {
+		r.Bandwidth = l.Bandwidth
+	}
 	if known := s.Remotes[r.Region]; known != nil && known.AnewMillis != 0 {
 		r.FoundedAnew = time.UnixMilli(known.AnewMillis).UTC()
 	}

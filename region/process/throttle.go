@@ -11,17 +11,20 @@ import (
 	"github.com/roundtabledb/roundtable/region/throttle"
 )
 
-// openThrottle creates the node's token buckets. Every node has them, whatever mode it gives new
+// openBuckets creates the node's token buckets. Every node has them, whatever mode it gives new
 // tables, because any node can own a bucket.
-func (p *Process) openThrottle() error {
-	buckets := quota.New(quota.Options{Self: p.node.ID(), Nodes: p.node.LiveNodes, Transport: p.node.Transport()})
+func (p *Process) openBuckets() {
+	p.buckets = quota.New(quota.Options{Self: p.node.ID(), Nodes: p.node.LiveNodes, Transport: p.node.Transport()})
 	p.closers = append(p.closers, func() error {
-		buckets.Close()
+		p.buckets.Close()
 		return nil
 	})
-	p.throttle = throttle.New(buckets, p.now)
+}
+
+func (p *Process) openThrottle() error {
+	p.throttle = throttle.New(p.buckets, p.now)
 	p.throttle.UsePartitions(storedPartitions{p})
-	metrics, err := observeQuota(p.telemetry.Meters(), buckets.Stats)
+	metrics, err := observeQuota(p.telemetry.Meters(), p.buckets.Stats)
 	if err != nil {
 		return err
 	}

@@ -138,6 +138,11 @@ func (s *Server) operatorRoutes(o Options) (routes []opsguard.Route) {
 		add(o.Recover != nil, "POST "+recoverPath+"{regions}/"+verb, action, cluster, s.recoverStrong(o.Recover, verb))
 	}
 
+	link := func(r *http.Request) string { return prefix + "link/" + r.PathValue("region") }
+	add(o.Links != nil, "GET "+linksPath, "ListRegions", cluster, s.listLinks(o.Links))
+	add(o.Links != nil, "POST "+linksPath+"/{region}/link", "LinkRegion", link, linkRegion(o.Links))
+	add(o.Links != nil, "POST "+linksPath+"/{region}/unlink", "UnlinkRegion", link, unlinkRegion(o.Links))
+
 	const replication = "POST " + pausePath + "{table}/{region}/"
 	add(true, replication+"pause", "PauseReplication", table, pauseReplication(o.Region, o.Tables, "pause"))
 	add(true, replication+"resume", "ResumeReplication", table, pauseReplication(o.Region, o.Tables, "resume"))

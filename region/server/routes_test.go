@@ -108,7 +108,7 @@ func TestOperatorAccess(t *testing.T) {
 }
 
 func TestOperatorRoutesRefuseForeignHost(t *testing.T) {
-	o := Options{Profile: true, Nodes: struct{ Nodes }{}, Drains: struct{ Drains }{}}
+	o := Options{Profile: true, Nodes: struct{ Nodes }{}, Drains: struct{ Drains }{}, Links: struct{ Links }{}}
 	for _, route := range new(Server).operatorRoutes(o) {
 		method, path, _ := strings.Cut(route.Pattern, " ")
 		r := httptest.NewRequest(method, path, nil)

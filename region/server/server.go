@@ -108,6 +108,8 @@ type Options struct {
 	Replicas control.Replicas
 	// Drains ends the drains of deleted replicas for operators. nil means one region.
 	Drains Drains
+	// Links manages the links to other regions for operators. It is optional.
+	Links Links
 	// Unions has tables that are strongly consistent in several regions. nil means none.
 	Unions control.Unions
 	// TablesChanged returns a channel that is closed when a table's record changes.

@@ -25,9 +25,10 @@ export function Regions({ status, actions }) {
   const columns = [
     {
       title: "Link",
-      cell: ({ region, foundedAnew }) => html`
+      cell: ({ region, foundedAnew, bandwidthBytesPerSecond }) => html`
         <span class="overview-name"><span class="muted overview-origin">${status.region} → </span><strong>${region}</strong></span>
         ${foundedAnew && html`<div class="muted">Bootstrapped again, first seen ${time(foundedAnew)}</div>`}
+        ${bandwidthBytesPerSecond && html`<div class="muted">Capped at ${bandwidthBytesPerSecond / 1e6} MB/s</div>`}
       `,
     },
     { title: "State", cell: (remote) => html`<${LinkState} remote=${remote} reachable=${reachable} />` },

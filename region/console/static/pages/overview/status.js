@@ -41,6 +41,7 @@
  * @property {string} [foundedAnew]
  * @property {Record<string, number>} [copied]
  * @property {string[]} [paused]
+ * @property {number} [bandwidthBytesPerSecond]
  * @property {number} [repaired]
  * @property {boolean} [older]
  */

@@ -1,0 +1,148 @@
+package process
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/region/server"
+	"github.com/roundtabledb/roundtable/replication"
+	"github.com/roundtabledb/roundtable/storage"
+)
+
+// linkRefreshTimeout bounds the wait for the newest catalog. Links are listed without a quorum too.
+const linkRefreshTimeout = 2 * time.Second
+
+// linkReport is what a node tells the others of its links, besides which of them are up.
+type linkReport struct {
+	// Remotes is the node's configuration.
+	Remotes map[string][]string `json:"remotes,omitempty"`
+	// Errors says why links are down, by region.
+	Errors map[string]string `json:"errors,omitempty"`
+}
+
+func (p *Process) linkReport() linkReport {
+	r := linkReport{Remotes: p.config.Remotes, Errors: map[string]string{}}
+	for region, l := range p.replicator.Links() {
+		if err := l.Err(); err != nil {
+			r.Errors[region] = err.Error()
+		}
+	}
+	return r
+}
+
+// linkSurvey is what the catalog and the nodes of the region say about links.
+type linkSurvey struct {
+	state *catalog.State
+	// reports lacks the nodes that do not answer.
+	reports map[cluster.NodeID]report
+}
+
+func (o operator) surveyLinks(ctx context.Context) (linkSurvey, error) {
+	refreshing, cancel := context.WithTimeout(ctx, linkRefreshTimeout)
+	defer cancel()
+	if o.process.node.Catalog().State().Revision == 0 {
+		return linkSurvey{}, storage.Errorf(storage.Unavailable, "this node has not joined its region yet")
+	}
+	_ = o.process.node.Catalog().Refresh(refreshing)
+	return linkSurvey{o.process.node.Catalog().State(), reportsOf(o.process.node.RegionStatus(ctx))}, nil
+}
+
+// ListLinks implements server.Links.
+func (o operator) ListLinks(ctx context.Context) ([]server.LinkStatus, error) {
+	survey, err := o.surveyLinks(ctx)
+	if err != nil {
+		return nil, err
+	}
+	list := []server.LinkStatus{}
+	for _, region := range survey.regions() {
+		list = append(list, survey.status(region))
+	}
+	return list, nil
+}
+
+// LinkRegion implements server.Links.
+func (o operator) LinkRegion(ctx context.Context, region string, change replication.LinkChange) error {
+	return o.process.replicator.LinkRegion(ctx, region, change)
+}
+
+// UnlinkRegion implements server.Links. A node that does not answer may have the region in --remotes.
+func (o operator) UnlinkRegion(ctx context.Context, region string, force bool) error {
+	survey, err := o.surveyLinks(ctx)
+	if err != nil {
+		return err
+	}
+	if region != o.process.node.Region() && !slices.Contains(survey.regions(), region) {
+		return storage.Validationf("region %.80q is not linked: see roundtable region list", region)
+	}
+	inRemotes := survey.status(region).InRemotes || len(survey.reports) < len(survey.state.Nodes)
+	return o.process.replicator.UnlinkRegion(ctx, region, replication.UnlinkOptions{Force: force, InRemotes: inRemotes})
+}
+
+// regions returns those that the catalog or any node names, in order.
+func (s linkSurvey) regions() []string {
+	regions := slices.Collect(maps.Keys(s.state.Links))
+	for _, r := range s.reports {
+		regions = slices.AppendSeq(regions, maps.Keys(r.LinkDetails.Remotes))
+		regions = slices.AppendSeq(regions, maps.Keys(r.Links)) // older nodes send no details
+	}
+	slices.Sort(regions)
+	return slices.Compact(regions)
+}
+
+func (s linkSurvey) status(region string) server.LinkStatus {
+	status := server.LinkStatus{Region: region, Source: server.SourceRemotes, Addresses: []string{}, Nodes: []server.NodeLink{}}
+	for _, r := range s.reports {
+		status.Addresses = append(status.Addresses, r.LinkDetails.Remotes[region]...)
+	}
+	slices.Sort(status.Addresses)
+	status.Addresses, status.InRemotes = slices.Compact(status.Addresses), len(status.Addresses) > 0
+	if stored := s.state.Links[region]; stored != nil {
+		status.Bandwidth = stored.Bandwidth
+		if stored.Unlinked {
+			status.Source, status.Addresses, status.State = server.SourceCatalog, []string{}, server.LinkUnlinked
+			return status
+		}
+		if len(stored.Addresses) > 0 {
+			status.Source, status.Addresses = server.SourceCatalog, stored.Addresses
+		}
+	}
+	connected := 0
+	for _, id := range s.state.NodeIDs() {
+		reason := s.whyDown(id, region, status.Source)
+		status.Nodes = append(status.Nodes, server.NodeLink{Node: id, Connected: reason == "", Reason: reason})
+		if reason == "" {
+			connected++
+		}
+	}
+	switch connected {
+	case 0:
+		status.State = server.LinkDown
+	case len(status.Nodes):
+		status.State = server.LinkUp
+	default:
+		status.State = server.LinkPartial
+	}
+	return status
+}
+
+// whyDown says why a node is not connected to a region, or returns "".
+func (s linkSurvey) whyDown(id cluster.NodeID, region, source string) string {
+	r, answered := s.reports[id]
+	switch up, linked := r.Links[region]; {
+	case up:
+		return ""
+	case !answered:
+		return "the node does not answer"
+	case !linked && source == server.SourceRemotes && r.LinkDetails.Remotes[region] == nil:
+		return "the region is not in the node's --remotes"
+	case !linked:
+		return "the node has not received the link from the catalog yet"
+	case r.LinkDetails.Errors[region] != "":
+		return r.LinkDetails.Errors[region]
+	}
+	return "not connected"
+}
