@@ -219,10 +219,6 @@ func (s *Server) identify(ctx context.Context, h *pb.Hello) (Identity, error) {
 		s.options.Logger.Warn("link: refused a region that presented another region's certificate", "remote_region", peer.Region, "peer_node", peer.Node, "certificate", certified)
 		return Identity{}, status.Errorf(codes.PermissionDenied, "the certificate is that of %q, not of %q", certified, peer.Region)
 	}
-	if peer.Region == s.options.Self.Region || !s.options.Known(peer.Region) {
-		s.options.Logger.Warn("link: refused a region that is not in --remotes", "remote_region", peer.Region, "peer_node", peer.Node)
-		return Identity{}, status.Errorf(codes.PermissionDenied, "region %q is not known here", peer.Region)
-	}
 	if err := s.meet(ctx, peer); err != nil {
 		return Identity{}, err
 	}
@@ -233,12 +229,17 @@ func (s *Server) identify(ctx context.Context, h *pb.Hello) (Identity, error) {
 // down the other.
 const meetTimeout = time.Second
 
-// meet refuses a region that belongs to another deployment.
+// meet refuses a region that is not linked, or belongs to another deployment. Which regions are
+// linked is known only once this node has its catalog.
 func (s *Server) meet(ctx context.Context, peer Identity) error {
 	ctx, cancel := context.WithTimeout(ctx, meetTimeout)
 	defer cancel()
 	if _, err := s.options.Registry.ID(ctx); err != nil {
 		return unavailable(err)
+	}
+	if peer.Region == s.options.Self.Region || !s.options.Known(peer.Region) {
+		s.options.Logger.Warn("link: refused a region that is not linked", "remote_region", peer.Region, "peer_node", peer.Node)
+		return status.Errorf(codes.PermissionDenied, "region %q is not known here: link it in region %s", peer.Region, s.options.Self.Region)
 	}
 	err := s.options.Registry.Meet(ctx, peer)
 	switch {
