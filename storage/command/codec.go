@@ -34,6 +34,8 @@ import (
 //	index    as IndexUpdate.append writes it     UpdateIndex only
 //	split    as SplitRequest.append writes it    Split only
 //	cursor   as CursorRequest.append writes it   Cursor only
+//	until    uvarint                             Tend, if it has an ExpireUntil
+//	reset    as ResetRequest.append writes it    ResetVersion only
 //	millis   uvarint                             if flagMillis
 //
 // The codec version that covers this is the batch's.
@@ -66,11 +68,7 @@ func (c *Command) Append(dst []byte) []byte { return c.append(dst, expr.Encoder{
 
 func (c *Command) append(dst []byte, e expr.Encoder) []byte {
 	dst = slices.Grow(dst, commandRoom+len(c.Key)+len(c.Item))
-	kind := c.Kind
-	if kind == Merge && (c.Turn != 0 || c.Saw != nil) {
-		kind = turnedMerge
-	}
-	flags := c.flags(e.Shared)
+	kind, flags := c.encodedKind(), c.flags(e.Shared)
 	dst = append(dst, byte(kind), flags)
 	if c.Request != (RequestID{}) {
 		dst = binary.AppendUvarint(dst, c.Request.Session)
@@ -92,12 +90,15 @@ func (c *Command) append(dst []byte, e expr.Encoder) []byte {
 	if c.Return != ReturnNone {
 		dst = append(dst, byte(c.Return))
 	}
-	switch c.Kind {
+	switch kind {
 	case Merge, Forget:
 		dst = c.Version.Append(dst)
-		if kind == turnedMerge {
-			dst = codec.AppendOptional(binary.AppendUvarint(dst, c.Turn), c.Saw)
-		}
+	case turnedMerge:
+		dst = codec.AppendOptional(binary.AppendUvarint(c.Version.Append(dst), c.Turn), c.Saw)
+	case boundedTend:
+		dst = binary.AppendUvarint(dst, uint64(c.ExpireUntil))
+	case ResetVersion:
+		dst = c.Reset.append(dst)
 	case Turn:
 		dst = binary.AppendUvarint(dst, c.Turn)
 	case Transact:
@@ -134,6 +135,17 @@ func (c *Command) append(dst []byte, e expr.Encoder) []byte {
 		}
 	}
 	return dst
+}
+
+// encodedKind is Kind, or its variant for a command with fields of a later level.
+func (c *Command) encodedKind() Kind {
+	switch {
+	case c.Kind == Merge && (c.Turn != 0 || c.Saw != nil):
+		return turnedMerge
+	case c.Kind == Tend && c.ExpireUntil != 0:
+		return boundedTend
+	}
+	return c.Kind
 }
 
 func (c *Command) flags(shared bool) (flags byte) {
@@ -211,11 +223,8 @@ func DecodeInto(c *Command, b []byte, level Level) error {
 
 // readCommand reads one command, an op of a transaction if nested.
 func readCommand(r *codec.Reader, c *Command, nested, shared bool) {
-	c.Kind = Kind(r.Byte())
-	turned := c.Kind == turnedMerge
-	if turned {
-		c.Kind = Merge
-	}
+	c.Kind = KindOf(r.Rest)
+	encoded := Kind(r.Byte())
 	flags := r.Byte()
 	switch {
 	case c.Kind < Put || c.Kind > newestKind:
@@ -251,12 +260,28 @@ func readCommand(r *codec.Reader, c *Command, nested, shared bool) {
 		}
 	}
 	c.ReturnOnFailure = flags&flagReturnOnFailure != 0
-	switch c.Kind {
+	readArgument(r, c, encoded, shared)
+	if flags&flagTxn != 0 {
+		c.Txn = readTxn(r)
+		if c.Kind.inTxn() && flags&flagMillis != 0 {
+			c.Txn.Millis = readMillis(r)
+		}
+	}
+}
+
+// readArgument reads the fields that only some kinds have.
+func readArgument(r *codec.Reader, c *Command, encoded Kind, shared bool) {
+	switch encoded {
 	case Merge, Forget:
 		c.Version = version.Read(r)
-		if turned {
-			c.Turn, c.Saw = r.Uvarint(), r.Optional()
+	case turnedMerge:
+		c.Version, c.Turn, c.Saw = version.Read(r), r.Uvarint(), r.Optional()
+	case boundedTend:
+		if c.ExpireUntil = readMillis(r); c.ExpireUntil == 0 {
+			r.Fail("no expiry bound")
 		}
+	case ResetVersion:
+		c.Reset = readReset(r)
 	case Turn:
 		c.Turn = r.Uvarint()
 	case Transact:
@@ -279,12 +304,6 @@ func readCommand(r *codec.Reader, c *Command, nested, shared bool) {
 		c.Index = readIndexUpdate(r)
 	case Split:
 		c.Split = readSplit(r)
-	}
-	if flags&flagTxn != 0 {
-		c.Txn = readTxn(r)
-		if c.Kind.inTxn() && flags&flagMillis != 0 {
-			c.Txn.Millis = readMillis(r)
-		}
 	}
 }
 

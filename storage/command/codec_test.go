@@ -104,6 +104,8 @@ func examples(t testing.TB) map[string]*Command {
 		"configure":      {Kind: Configure, Settings: settings.At(ThirdLevel)},
 		"configure-told": {Kind: Configure, Settings: settings},
 		"configure-kept": {Kind: Configure, Settings: kept},
+		"tend-bounded":   {Kind: Tend, Key: []byte("k5"), ExpireUntil: 1000},
+		"reset-version":  {Kind: ResetVersion, Key: []byte("k5"), Reset: ResetRequest{LeadMillis: 1000, TakeOver: true}},
 		"turn":           {Kind: Turn, Turn: 300},
 		"merge-saw":      {Kind: Merge, Key: []byte("k5"), Version: v, Turn: 300, Saw: v.Append(nil)},
 		"merge-turn":     {Kind: Merge, Key: []byte("k5"), Version: v, Item: full, Turn: 300},
@@ -343,6 +345,8 @@ func TestLevelOf(t *testing.T) {
 		b := c.Append(nil)
 		want := FirstLevel
 		switch {
+		case c.Kind == ResetVersion, c.ExpireUntil != 0:
+			want = NinthLevel
 		case c.Kind == Journal, c.Kind == Split, c.Kind == Cursor, name == "finish-timed":
 			want = EighthLevel
 		case c.Kind == Forget:

@@ -97,6 +97,11 @@ const (
 	Split
 	// Cursor changes a stream cursor, as its CursorRequest says. It is of EighthLevel.
 	Cursor
+	// boundedTend is the encoding of a Tend that has an ExpireUntil. It is of NinthLevel.
+	boundedTend
+	// ResetVersion removes times that are far in the future from the partition's clock and from one
+	// key, as its ResetRequest says. It is of NinthLevel.
+	ResetVersion
 )
 
 // hasKey reports whether a command of the kind is about one item.
@@ -184,6 +189,9 @@ type Command struct {
 	ReturnOnFailure bool
 	// Version is the state's, for Merge, and the tombstone's, for Forget.
 	Version version.Version
+	// ExpireUntil keeps a Tend from deleting an item that expires after this time, in Unix
+	// milliseconds. 0 is no bound.
+	ExpireUntil int64
 	// Ops are the parts of a Transact: Put, Update, Delete or Check, each on
 	// another key of this partition.
 	Ops []Command
@@ -194,6 +202,7 @@ type Command struct {
 	Consumer ConsumerChange
 	Settings Settings
 	Trim     TrimRequest
+	Reset    ResetRequest
 	Import   *ImportBatch
 	Journal  *JournalRequest
 	Load     *LoadBatch

@@ -72,12 +72,14 @@ func KindOf(b []byte) Kind {
 		return 0
 	case Kind(b[0]) == turnedMerge:
 		return Merge
+	case Kind(b[0]) == boundedTend:
+		return Tend
 	}
 	return Kind(b[0])
 }
 
 // newestKind is the last of the kinds.
-const newestKind = Cursor
+const newestKind = ResetVersion
 
 // level is since when there are commands of a kind.
 func (k Kind) level() Level {
@@ -92,8 +94,10 @@ func (k Kind) level() Level {
 		return SixthLevel
 	case k <= Import:
 		return SeventhLevel
-	case k <= newestKind:
+	case k <= Cursor:
 		return EighthLevel
+	case k <= newestKind:
+		return NinthLevel
 	default:
 		return NewestLevel + 1
 	}

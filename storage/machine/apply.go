@@ -85,6 +85,8 @@ type applier struct {
 	millis int64
 	logged int
 	start  int
+	// entryMillis is the entry's own wall time, which the partition clock may be ahead of.
+	entryMillis int64
 	// spent is what the commands of the entry at hand have used of its budget.
 	spent spending
 	// changes is what the entry at hand has changed since the last record, and fresh
@@ -180,7 +182,7 @@ func (a *applier) entry(e *Entry) ([]command.Result, error) {
 	a.setTime(&batch)
 	a.recorder.Begin(e.Term, a.time, a.meta.WallMillis)
 	if a.level >= command.EighthLevel {
-		a.recorder.CheckClock(min(batch.WallMillis, maxTime.Millis()))
+		a.recorder.CheckClock(a.entryMillis)
 	}
 	a.trimming = newTrimBudget(&a.meta)
 	if a.meta.Counting() && slices.ContainsFunc(batch.Commands, isConfigure) {
@@ -229,6 +231,7 @@ func (a *applier) finishEntry() error {
 
 // setTime begins an entry: by its own rules, and at its own time.
 func (a *applier) setTime(b *command.Batch) {
+	a.entryMillis = min(b.WallMillis, maxTime.Millis())
 	a.level, a.time = b.Level, min(b.Time, maxTime)
 	a.tokens.newPeriod = false
 	a.meta.Level = max(a.meta.Level, b.Level)
@@ -239,9 +242,12 @@ func (a *applier) setTime(b *command.Batch) {
 	before := tokenPeriod(a.meta.WallMillis)
 	// Neither time goes back when a leader is behind the one before it, whether or
 	// not that one's entries have made versions.
-	a.meta.WallMillis = max(a.meta.WallMillis, min(b.WallMillis, maxTime.Millis()))
+	a.meta.WallMillis = max(a.meta.WallMillis, a.entryMillis)
 	a.millis = a.meta.WallMillis
 	a.tokens.newPeriod = tokenPeriod(a.millis) != before
+	if a.inFuture(a.time.Millis()) {
+		a.time = 0 // the leader's hybrid clock remembers a time that was wrong, and may have been reset
+	}
 	a.time = max(a.time, version.FromMillis(a.millis))
 	a.meta.MaxTime = max(a.meta.MaxTime, a.time)
 }
@@ -319,6 +325,8 @@ func (a *applier) execute(c *command.Command, prior []byte, res *command.Result)
 		return a.applyIndexUpdate(c.Index, res)
 	case command.Split:
 		return a.applySplit(c.Split, res)
+	case command.ResetVersion:
+		return a.applyReset(c, res)
 	case command.Reindex:
 		return a.reindexEntry(c.Key, res)
 	default:

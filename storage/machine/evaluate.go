@@ -75,7 +75,7 @@ func (a *applier) evaluate(c *command.Command, old *Stored, foreseen bool, res *
 		}
 		return effect{action: forget}, nil
 	case command.Tend:
-		return a.evaluateTend(old), nil
+		return a.evaluateTend(c, old), nil
 	}
 	if c.Condition != nil && !foreseen {
 		// Where there is no item, that is of an empty one.
@@ -245,6 +245,7 @@ func (a *applier) evaluateMerge(c *command.Command, old *Stored, res *command.Re
 		}
 	}
 	if !c.Version.Newer(old.Version) && !a.faults.MergeBlindly {
+		res.Err = a.awaitReset(c, old)
 		return effect{}
 	}
 	if c.Turn != 0 && c.Turn < a.meta.Turns.Old && !a.faults.MergeBlindly {

@@ -56,7 +56,10 @@ func runFuzzLog(t *testing.T, data []byte, newest command.Level, imports bool) *
 		if replica != nil {
 			in.journal = r.p.Journal()
 		}
-		in.millis += choose[int64](in, 0, 1, 1, 1, 1, 1, 6000, 25*3600_000)
+		// A journal has a gap when the clock is set back.
+		if step := choose[int64](in, 0, 1, 1, 1, 1, 1, 6000, 25*3600_000, -3600_000); step > 0 || replica == nil {
+			in.millis += step
+		}
 		r.wall, r.now = in.millis, version.FromMillis(in.millis)
 		r.level = choose(in, newest, newest, command.SixthLevel, command.Level(1+in.below(int(newest))))
 		r.priors = in.chance(2)
@@ -80,6 +83,9 @@ func runFuzzLog(t *testing.T, data []byte, newest command.Level, imports bool) *
 		}
 		r.applyBounded(cmds, operations)
 		checkMeta(t, r.p)
+		if replica != nil && r.p.Journal().Consumer("", "replica").Gap == command.GapClock {
+			replica = nil // a request has moved the commit clock far ahead, and the next entry has set it back
+		}
 		if replica != nil {
 			replica.verify(r.rig)
 		}

@@ -262,7 +262,10 @@ func (in *fuzzInput) command() command.Command {
 	// The range includes kinds that do not exist.
 	kind := choose(in, command.Put, command.Put, command.Update, command.Update, command.Merge, command.Configure, 0, 0, 0, 0, 0)
 	if kind == 0 {
-		kind = command.Kind(in.below(20))
+		kind = command.Kind(in.below(22))
+	}
+	if kind >= 20 {
+		kind = command.ResetVersion
 	}
 	c := command.Command{Kind: kind}
 	switch kind {
@@ -287,6 +290,8 @@ func (in *fuzzInput) command() command.Command {
 		c = consumer(command.ConsumerOp(in.below(4)), in.label(RegionPrefix+"us"), uint64(in.below(8)), in.label(""))
 	case command.Configure:
 		c.Settings = in.settings()
+	case command.ResetVersion:
+		c.Key, c.Reset = in.key(), command.ResetRequest{LeadMillis: choose[int64](in, 0, 1000, command.FutureMillis), TakeOver: in.chance(2)}
 	case command.Commit, command.Resolve, command.Finish:
 		c.Key, c.Txn = in.key(), in.txn()
 	default:
@@ -303,7 +308,7 @@ func (in *fuzzInput) command() command.Command {
 func (in *fuzzInput) encode(c *command.Command, level command.Level) []byte {
 	c.Settings = c.Settings.At(level)
 	b := c.Append(nil)
-	if c.Kind > command.Turn && c.Import == nil && c.Load == nil && c.Journal == nil { // Trim and unknown kinds: no flags, and two bytes of arguments
+	if c.Kind > command.Turn && c.Kind != command.ResetVersion && c.Import == nil && c.Load == nil && c.Journal == nil { // Trim and unknown kinds: no flags, and two bytes of arguments
 		b = []byte{byte(c.Kind), 0, byte(in.below(4)), byte(in.below(128))}
 	}
 	if in.chance(12) && c.Kind != command.Configure {

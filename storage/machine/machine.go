@@ -86,6 +86,8 @@
 // From command.EighthLevel on, Split divides the partition into two children in the same keyspace
 // and retires it; see split.go. Transaction tokens are stored by item key; see keyedtoken.go.
 //
+// From command.NinthLevel on, ResetVersion lowers times and versions that are far in the future; see reset.go.
+//
 // Formats of what is stored follow: the first entry of a level is the first to
 // write what only peers of that level read.
 package machine

@@ -43,15 +43,19 @@ func (a *applier) trimLimit(added uint64) int {
 func (a *applier) applyTrim(req command.TrimRequest, res *command.Result) (err error) {
 	b := &a.trimming
 	var deleted int
+	now := a.millis
+	if req.MinAgeMillis == 0 && a.level >= command.NinthLevel {
+		now = maxTime.Millis() // records from before a reset of the partition clock are in the future
+	}
 	switch req.Target {
 	case command.TrimExpired:
 		b.extra = trimBatch
 	case command.PurgeStream:
-		deleted, err = a.journal.DeleteEvents(&a.batch, &a.meta, a.millis, req.MinAgeMillis-1, trimBatch-b.purgedEvents)
+		deleted, err = a.journal.DeleteEvents(&a.batch, &a.meta, now, req.MinAgeMillis-1, trimBatch-b.purgedEvents)
 		b.purgedEvents += deleted
 		res.Applied = b.purgedEvents < trimBatch
 	case command.PurgeConflicts:
-		deleted, err = a.journal.DeleteConflicts(&a.batch, &a.meta, a.millis, req.MinAgeMillis-1, conflictBatch-b.purgedConflicts)
+		deleted, err = a.journal.DeleteConflicts(&a.batch, &a.meta, now, req.MinAgeMillis-1, conflictBatch-b.purgedConflicts)
 		b.purgedConflicts += deleted
 		res.Applied = b.purgedConflicts < conflictBatch
 	}

@@ -4,6 +4,7 @@ import (
 	"math"
 	"strconv"
 
+	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/layout"
 )
@@ -49,12 +50,12 @@ func ttlSeconds(n item.Number) int64 {
 
 // evaluateTend expires or backfills an item. It reads the TTL from the item, because the settings
 // may have changed since the item was queued.
-func (a *applier) evaluateTend(old *Stored) effect {
+func (a *applier) evaluateTend(c *command.Command, old *Stored) effect {
 	if !old.Exists {
 		return effect{}
 	}
 	switch t := a.expiry(old.Item); {
-	case t != 0 && t*1000 <= a.millis:
+	case t != 0 && t*1000 <= a.millis && (c.ExpireUntil == 0 || t*1000 <= c.ExpireUntil):
 		return effect{action: expire}
 	}
 	return effect{action: note}

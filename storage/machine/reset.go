@@ -1,0 +1,122 @@
+package machine
+
+import (
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/layout"
+	"github.com/roundtabledb/roundtable/storage/version"
+)
+
+// A region whose time was far ahead leaves that time in its partition clocks and item versions.
+// command.ResetVersion removes it, and is the only command that lowers either. docs/design/clocks.md
+// explains why that is safe.
+
+// yieldedTime is the time of a version that loses against every write.
+const yieldedTime version.Timestamp = 1
+
+// inFuture reports whether a time is far ahead of the entry's own wall time.
+func (a *applier) inFuture(millis int64) bool {
+	return a.level >= command.NinthLevel && a.entryMillis > 0 && millis > a.entryMillis+command.FutureMillis
+}
+
+// applyReset executes a ResetVersion command. The item does not change, so locks and fences do not
+// matter, and streams, journals and indexes are not told.
+func (a *applier) applyReset(c *command.Command, res *command.Result) error {
+	if res.Err = a.checkKey(c.Key); res.Err != nil {
+		return nil
+	}
+	lead := version.FromMillis(a.entryMillis + c.Reset.LeadMillis)
+	if a.resetClock(lead) {
+		res.Seq = command.ResetClock
+	}
+	old, err := a.stored(c.Key)
+	if err != nil {
+		return err
+	}
+	res.Version = old.Version
+	if !a.inFuture(old.Version.Time.Millis()) {
+		if a.inFuture(old.MadeMillis) { // a tombstone that arrived meanwhile, which GC would keep until then
+			old.MadeMillis = a.millis
+			a.scratch = layout.AppendRecord(a.scratch[:0], &old)
+			a.overlay[string(c.Key)] = a.batch.Put(a.itemKey(c.Key), a.scratch)
+		}
+		return nil
+	}
+	e := effect{action: adopt, item: old.Item, size: old.Size, oversizedKey: old.OversizedKey, same: true}
+	if old.Version.Region == a.p.region || c.Reset.TakeOver {
+		var seen version.Timestamp
+		e.saw, seen = a.resetVector(a.versionVector(&old))
+		res.Version = version.Version{Time: max(lead, a.time, seen.Next().Next(), a.meta.GCFloor.Next()), Region: a.p.region}
+		res.Seq |= command.ResetRenewed
+	} else {
+		// The writer renews its own version, and may have overwritten the item since. A new version
+		// from here could win against that.
+		e.saw, _ = a.resetVector(old.Saw)
+		res.Version.Time = yieldedTime
+		res.Seq |= command.ResetYielded
+	}
+	res.Applied = true
+	a.write(c.Key, &old, res.Version, e)
+	return nil
+}
+
+// resetClock sets the partition's times back to that of the entry, and its version floors to lead.
+// It reports whether any was far in the future.
+func (a *applier) resetClock(lead version.Timestamp) bool {
+	m := &a.meta
+	if !a.inFuture(max(m.WallMillis, m.MaxTime.Millis(), m.GCFloor.Millis())) {
+		return false
+	}
+	if a.inFuture(m.WallMillis) {
+		now := a.entryMillis
+		m.WallMillis, a.millis, a.time = now, now, version.FromMillis(now)
+		m.UnkeyedTokensUntil = min(m.UnkeyedTokensUntil, now+TokenWindow)
+		// A GC threshold in the future would cover tombstones that are yet to be written.
+		m.Turns.Forget = min(m.Turns.Forget, now)
+		for i, began := range m.Turns.Began {
+			m.Turns.Began[i] = min(began, now)
+		}
+		// The queues are not replicated state. They must not skip what a restarted peer would find.
+		a.tokens.byGroup, a.tokens.keyed, a.tokens.newPeriod = tokenQueue{}, tokenQueue{}, true
+		for i := range a.p.tokenCursors {
+			a.p.tokenCursors[i].Store(nil)
+		}
+	}
+	if a.inFuture(m.GCFloor.Millis()) {
+		m.GCFloor = lead
+	}
+	if a.inFuture(m.MaxTime.Millis()) {
+		m.MaxTime = max(lead, a.time)
+	}
+	return true
+}
+
+// resetVector returns a version vector without future times, which would hide later conflicts, and
+// its newest time.
+func (a *applier) resetVector(saw []byte) (reset []byte, newest version.Timestamp) {
+	if saw == nil {
+		return nil, 0
+	}
+	reset = make([]byte, 0, len(saw))
+	for len(saw) > 0 {
+		v, rest, err := version.Decode(saw)
+		if err != nil {
+			break // vectorCovers reports malformed vectors
+		}
+		if a.inFuture(v.Time.Millis()) {
+			v.Time = version.FromMillis(a.millis)
+		}
+		reset, newest, saw = v.Append(reset), max(newest, v.Time), rest
+	}
+	return reset, newest
+}
+
+// awaitReset refuses a merge that would lose against another region's version from the far future.
+// That version is about to yield, and the sender would not send the item again.
+func (a *applier) awaitReset(c *command.Command, old *Stored) *storage.Error {
+	if old.Version.Region == a.p.region || !a.inFuture(old.Version.Time.Millis()) || a.inFuture(c.Version.Time.Millis()) {
+		return nil
+	}
+	return storage.Errorf(storage.Unavailable,
+		"region %s holds item versions that are far in the future: check its clocks, then run roundtable replication reset-versions there", a.p.region)
+}
