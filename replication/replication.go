@@ -196,6 +196,7 @@ func Start(c Config) (*Replicator, error) {
 	r.tasks.Go(func() { r.links.follow(ctx) })
 	r.tasks.Go(func() { r.reconcile(ctx) })
 	r.tasks.Go(func() { r.collect(ctx) })
+	r.tasks.Go(func() { r.compareClocks(ctx) })
 	return r, nil
 }
 
@@ -239,7 +240,10 @@ func (r *Replicator) Close() {
 
 // Register offers the service for other regions on a gRPC server, which should
 // be made with link.GRPCServerOptions.
-func (r *Replicator) Register(s grpc.ServiceRegistrar) { r.server.Register(s) }
+func (r *Replicator) Register(s grpc.ServiceRegistrar) {
+	r.server.Register(s)
+	r.registerClock(s)
+}
 
 // ServeRequests sets the handler of client requests that other regions forward to this one.
 func (r *Replicator) ServeRequests(h link.RequestHandler) { r.server.ServeRequests(h) }

@@ -47,6 +47,12 @@ type view struct {
 	slack time.Duration
 	// complete is set when nobody else will answer.
 	complete bool
+
+	// remotes is what other regions have told. The remaining fields matter only for a first time:
+	// awaited says that a linked region has yet to answer, and stored is Options.Stored.
+	remotes remotes
+	awaited bool
+	stored  origin
 }
 
 func (v *view) add(t told) {
@@ -118,8 +124,30 @@ type belief struct {
 	leaving  bool
 	departed origin
 	since    time.Duration
+	// refused says that the jump has lasted long enough, but other regions contradict it.
+	refused bool
+	// waiting is set once a first time has been held back for other regions, until waitUntil.
+	waiting   bool
+	waitUntil time.Duration
 
 	heard, voters int
+}
+
+// start sets the first time, given that the region's nodes suggest t. Unless a running node vouches
+// for t, the whole region has restarted, and other regions are the only check on its wall clocks.
+func (b *belief) start(v *view, t origin, now time.Duration) (ok bool) {
+	if slices.ContainsFunc(v.sights, func(s sight) bool { return s.knows && v.near(s.agreed, t) }) {
+		b.time = t
+		return true
+	}
+	if !b.waiting {
+		b.waiting, b.waitUntil = true, now+remoteWait
+	}
+	if v.awaited && !v.remotes.support(t) && now < b.waitUntil {
+		return false
+	}
+	b.time = v.remotes.startAt(t, v.stored)
+	return true
 }
 
 // after is what to believe after a round of questions.
@@ -132,9 +160,13 @@ func (b belief) after(v *view, now, settle time.Duration) belief {
 		b.time = region
 	case b.known: // and goes on: to follow each other's readings, none exact, would be to drift
 	case agree:
-		b.time = walls
+		if !b.start(v, walls, now) {
+			return b
+		}
 	case v.complete && len(v.sights) > 1:
-		b.time = v.earliest()
+		if !b.start(v, v.earliest(), now) {
+			return b
+		}
 	default:
 		return b
 	}
@@ -143,14 +175,17 @@ func (b belief) after(v *view, now, settle time.Duration) belief {
 	switch {
 	case !agree: // which says nothing
 	case v.near(walls, b.time):
-		b.leaving = false
+		b.leaving, b.refused = false, false
 	case !b.leaving || !v.near(walls, b.departed):
-		b.leaving, b.departed, b.since = true, walls, now
-	case now-b.since >= settle:
+		b.leaving, b.refused, b.departed, b.since = true, false, walls, now
+	case walls > b.time && v.remotes.contradict(walls):
+		b.refused = now-b.since >= settle
+	case now-b.since >= settle, v.remotes.confirm(walls) && !v.remotes.confirm(b.time):
 		// It is still leaving until a majority has followed, or the next round
 		// would take this node back.
 		b.time = walls
 	}
+	b.time = v.remotes.outvote(b.time)
 
 	own := v.sights[0].wall
 	if b.wrong = !v.near(own, b.time); !b.wrong {

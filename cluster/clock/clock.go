@@ -13,6 +13,8 @@
 //     Tuning.Settle: somebody has corrected them, or a machine has slept.
 //   - Nodes that cannot tell their time do not count. A node that hears nobody
 //     goes on by monotonic time.
+//   - Other regions can veto a time that is far ahead of theirs, after a jump and
+//     when the whole region restarts.
 //
 // There is no time before the first answers. It does not know what times are
 // used for, nor how questions travel.
@@ -57,7 +59,12 @@ type Options struct {
 	Others func() ([]cluster.NodeID, bool)
 	// Ask asks a node for its Answer. done is called once, on any goroutine, with
 	// no bytes where the node cannot tell.
-	Ask    func(to cluster.NodeID, timeout time.Duration, done func([]byte, error))
+	Ask func(to cluster.NodeID, timeout time.Duration, done func([]byte, error))
+	// Linked returns the other regions whose Reading is worth a short wait before the first time.
+	// It reports false while they are not known. The default is none.
+	Linked func() ([]string, bool)
+	// Stored returns the latest time in the node's data. The default is the Unix epoch.
+	Stored func() time.Time
 	Tuning Tuning
 	// Logger hears of clocks that are wrong. The default is silent.
 	Logger *slog.Logger
@@ -82,6 +89,8 @@ type Clock struct {
 	known chan struct{}
 	// belief is replaced by the one goroutine of Run.
 	belief atomic.Pointer[belief]
+	// remotes is replaced whenever another region is heard.
+	remotes atomic.Pointer[remotes]
 }
 
 // New makes a clock. It knows no time before Run has asked for it.
@@ -90,11 +99,18 @@ func New(o Options) *Clock {
 	if o.Wall == nil {
 		o.Wall = time.Now
 	}
+	if o.Linked == nil {
+		o.Linked = func() ([]string, bool) { return nil, true }
+	}
+	if o.Stored == nil {
+		o.Stored = func() time.Time { return time.Unix(0, 0) }
+	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	c := &Clock{options: o, begin: time.Now(), wanted: make(chan struct{}, 1), known: make(chan struct{})}
 	c.belief.Store(&belief{})
+	c.remotes.Store(&remotes{})
 	return c
 }
 
@@ -103,13 +119,18 @@ func New(o Options) *Clock {
 func (c *Clock) Now() (time.Time, error) {
 	b := c.belief.Load()
 	if !b.known {
-		select {
-		case c.wanted <- struct{}{}:
-		default:
-		}
+		c.want()
 		return time.Time{}, errUnknown
 	}
 	return b.time.at(c.elapsed()), nil
+}
+
+// want starts the next round early if there is no time yet.
+func (c *Clock) want() {
+	select {
+	case c.wanted <- struct{}{}:
+	default:
+	}
 }
 
 // Await waits until the time is known.
@@ -123,6 +144,9 @@ func (c *Clock) Await(ctx context.Context) error {
 }
 
 var errUnknown = storage.Errorf(storage.Unavailable, "clock: the time is not known yet")
+
+// Interval is how often clocks are compared.
+func (c *Clock) Interval() time.Duration { return c.options.Tuning.Every }
 
 // elapsed is what the monotonic clock reads.
 func (c *Clock) elapsed() time.Duration { return time.Since(c.begin) }
@@ -268,7 +292,10 @@ func (c *Clock) round(ctx context.Context) {
 // believe draws the conclusion from what was heard.
 func (c *Clock) believe(v *view) {
 	before := c.belief.Load()
-	v.sights[0] = c.sight(before)
+	v.sights[0], v.remotes = c.sight(before), *c.remotes.Load()
+	if !before.known {
+		v.awaited, v.stored = c.awaitsRemotes(v.remotes), originOf(c.options.Stored(), c.elapsed())
+	}
 	after := before.after(v, c.elapsed(), c.options.Tuning.Settle)
 	c.belief.Store(&after)
 	if after.known && !before.known {
@@ -284,8 +311,10 @@ func (c *Clock) report(before, after *belief, wall origin) {
 	}
 	log := c.options.Logger.With("ahead", wall.sub(after.time))
 	switch {
+	case after.refused && !before.refused:
+		log.Warn("the region's clocks are ahead of other regions; keeping the previous time, check NTP in this region")
 	case after.leaving && !before.leaving:
-		log.Warn("the region's clocks jumped; the new time will be adopted if it persists", "for", c.options.Tuning.Settle)
+		log.Warn("the region's clocks jumped; the new time will be adopted if it persists and no other region contradicts it", "for", c.options.Tuning.Settle)
 	case after.wrong && !before.wrong:
 		log.Warn("local clock is skewed; using the region's time instead, check NTP on this machine")
 	case !after.wrong && before.wrong:

@@ -17,6 +17,8 @@ func (n *Node) newClock() *clock.Clock {
 		Ask: func(to cluster.NodeID, timeout time.Duration, done func([]byte, error)) {
 			n.transport.Call(to, transport.Control, transport.ConfirmTerm, 0, nil, timeout, done)
 		},
+		Linked: n.linkedRegions,
+		Stored: n.storedTime,
 		Tuning: n.config.Clock,
 		Logger: n.logger,
 	})
@@ -48,6 +50,28 @@ func (n *Node) clockPeers() ([]cluster.NodeID, bool) {
 	delete(nodes, n.config.ID)
 	return slices.Sorted(maps.Keys(nodes)), len(voters) > 0
 }
+
+// linkedRegions lists the regions that this one had met before the node restarted. It reports false
+// until the catalog is loaded. A multi-region cluster compares the regions' clocks by itself.
+func (n *Node) linkedRegions() ([]string, bool) {
+	if !n.restarted || n.config.Lent {
+		return nil, true
+	}
+	state := n.catalog.State()
+	return slices.Collect(maps.Keys(state.Remotes)), state.Region.ID != ""
+}
+
+// storedTime is the latest partition clock on this node.
+func (n *Node) storedTime() time.Time {
+	var millis int64
+	for _, g := range n.host.Groups() {
+		millis = max(millis, g.Machine().Meta().WallMillis)
+	}
+	return time.UnixMilli(millis)
+}
+
+// RegionClock is the clock that replication compares with those of other regions.
+func (n *Node) RegionClock() *clock.Clock { return n.clock }
 
 // stamp is the time that entries get.
 func (n *Node) stamp() (time.Time, error) {

@@ -18,6 +18,7 @@ func (n *Node) newMaintenance() *maintenance.Scheduler {
 		ResolveLocks: n.router.Recover,
 		Expired:      n.config.Expired,
 		Now:          n.clock.Now,
+		Passed:       n.passed,
 		Level:        n.Level,
 		Logger:       n.logger,
 	})

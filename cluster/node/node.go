@@ -73,6 +73,8 @@ type Node struct {
 	moving    sync.WaitGroup
 	// process tells this process from others that run from the same disk, or a copy.
 	process uint64
+	// restarted says that the node had Raft groups when it was opened.
+	restarted bool
 	// refusals has room for one reason why the region refuses this node, and joined
 	// says whether that has come to nothing so far.
 	refusals chan error
@@ -238,6 +240,7 @@ func (n *Node) openGroups() error {
 	if err != nil {
 		return fmt.Errorf("open groups: %w", err)
 	}
+	n.restarted = len(n.host.Groups()) > 0
 	n.task(n.clock.Run)
 	return n.openServices()
 }

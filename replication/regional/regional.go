@@ -14,6 +14,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/clock"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/router"
@@ -93,6 +94,9 @@ func (r *Node) State() *catalog.State { return r.node.Catalog().State() }
 
 // Refresh waits until State is what it was in the region when it was called.
 func (r *Node) Refresh(ctx context.Context) error { return r.node.Catalog().Refresh(ctx) }
+
+// RegionClock is the node's clock, which replication compares with those of other regions.
+func (r *Node) RegionClock() *clock.Clock { return r.node.RegionClock() }
 
 // Changed is closed at the next change of State.
 func (r *Node) Changed() <-chan struct{} { return r.node.Catalog().Changed() }

@@ -56,7 +56,7 @@ func (w *worker) backfillItems(ctx context.Context) (bool, error) {
 		if !w.group.TakesGrowth() && (building || has.Expiry == "") {
 			return false, nil
 		}
-		n, err := w.advance(ctx, &b.items, command.Tend)
+		n, err := w.advance(ctx, &b.items, w.tend())
 		w.backfilled.Add(int64(n))
 		if err != nil || !b.items.done {
 			return true, err

@@ -36,7 +36,7 @@ func (w *worker) emptyDeleted(ctx context.Context) (bool, error) {
 	if _, err := w.propose(ctx, cmds...); err != nil || m.Retired() || m.Meta().Items <= w.undeletable {
 		return false, err
 	}
-	if _, err := w.advance(ctx, &w.emptying, command.Delete); err != nil || !w.emptying.done {
+	if _, err := w.advance(ctx, &w.emptying, command.Command{Kind: command.Delete}); err != nil || !w.emptying.done {
 		return true, err
 	}
 	if w.emptying = (cursor{}); m.Locked() {

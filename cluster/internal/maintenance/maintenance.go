@@ -57,6 +57,8 @@ type Options struct {
 	ResolveLocks func(context.Context, *catalog.Table, []machine.Lock, []machine.Unfinished) error
 	// Expired is told how many items of a table TTL has deleted.
 	Expired func(table string, items int)
+	// Passed returns the time up to which a table's items may expire, or why none may.
+	Passed func(*catalog.Table) (t time.Time, whyNot string)
 	// Now returns the region's time, and Level its cluster version.
 	Now    func() (time.Time, error)
 	Level  func() command.Level

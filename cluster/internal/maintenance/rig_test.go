@@ -33,6 +33,9 @@ type rig struct {
 	state     atomic.Pointer[catalog.State]
 	// ahead is added to the wall clock.
 	ahead, resolved, tended atomic.Int64
+	// unconfirmed is how far other regions are behind the wall clock, and suspended stops TTL.
+	unconfirmed atomic.Int64
+	suspended   atomic.Bool
 	// remote hides the local peer, and down makes the leader unreachable. waiting refuses growth
 	// because a peer with free space is down.
 	full, waiting, remote, down atomic.Bool
@@ -51,6 +54,12 @@ func withRig(t *testing.T, level command.Level, test func(*testing.T, *rig)) {
 			Catalog: r, Execute: r.execute, Logger: slog.New(slog.DiscardHandler),
 			Group: func(cluster.GroupID) (Group, bool) { return r, !r.remote.Load() },
 			Now:   func() (time.Time, error) { return r.now(), nil },
+			Passed: func(*catalog.Table) (time.Time, string) {
+				if r.suspended.Load() {
+					return time.Time{}, "suspended"
+				}
+				return r.now().Add(-time.Duration(r.unconfirmed.Load())), ""
+			},
 			Level: func() command.Level { return level },
 			ResolveLocks: func(context.Context, *catalog.Table, []machine.Lock, []machine.Unfinished) error {
 				r.resolved.Add(1)

@@ -16,11 +16,12 @@ func (w *worker) expire(ctx context.Context) (bool, error) {
 	if w.table.Loading != nil {
 		return false, nil // a restore counts its items before it finishes
 	}
-	now, err := w.opts.Now()
-	if err != nil {
-		return false, err
+	passed, whyNot := w.opts.Passed(w.table)
+	if whyNot != "" {
+		return false, nil // the node's status has the reason
 	}
-	due, err := w.group.Machine().Due(now.UnixMilli(), stepItems)
+	tend := w.tend()
+	due, err := w.group.Machine().Due(passed.UnixMilli(), stepItems)
 	if err != nil {
 		return false, err
 	}
@@ -32,12 +33,26 @@ func (w *worker) expire(ctx context.Context) (bool, error) {
 			return false, err
 		}
 		if stored.Lock == nil {
-			cmds = append(cmds, command.Command{Kind: command.Tend, Key: due[i]})
+			tend.Key = due[i]
+			cmds = append(cmds, tend)
 			size += len(due[i]) + len(stored.Item)
 		}
 	}
 	deleted, err := w.propose(ctx, cmds...)
 	return deleted > 0, err
+}
+
+// tend returns a Tend command without its key. Apply would otherwise judge expiry by the partition
+// clock, which no other region has confirmed, and which stays ahead after a wrong time is corrected.
+func (w *worker) tend() command.Command {
+	cmd := command.Command{Kind: command.Tend}
+	if w.opts.Level() >= command.NinthLevel {
+		cmd.ExpireUntil = 1 // nothing expires
+		if passed, whyNot := w.opts.Passed(w.table); whyNot == "" {
+			cmd.ExpireUntil = max(passed.UnixMilli(), 1)
+		}
+	}
+	return cmd
 }
 
 // frozen reports whether items must not expire, because a backup would be wrong. A deleted table is

@@ -140,8 +140,8 @@ type cursor struct {
 	done bool
 }
 
-// advance proposes a command for each item of the next page, and returns their number.
-func (w *worker) advance(ctx context.Context, c *cursor, kind command.Kind) (int, error) {
+// advance proposes cmd for each item of the next page, and returns their number.
+func (w *worker) advance(ctx context.Context, c *cursor, cmd command.Command) (int, error) {
 	page, err := w.group.Machine().Scan(machine.PageRequest{Lo: c.next, Limit: stepItems, MaxBytes: stepBytes, WithTombstones: true})
 	if err != nil {
 		return 0, err
@@ -149,7 +149,8 @@ func (w *worker) advance(ctx context.Context, c *cursor, kind command.Kind) (int
 	var cmds []command.Command
 	for _, s := range page.Stored {
 		if s.Exists {
-			cmds = append(cmds, command.Command{Kind: kind, Key: s.Key})
+			cmd.Key = s.Key
+			cmds = append(cmds, cmd)
 		}
 	}
 	if _, err := w.propose(ctx, cmds...); err != nil {

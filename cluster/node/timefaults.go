@@ -1,0 +1,71 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/clock"
+	"github.com/roundtabledb/roundtable/cluster/internal/versionreset"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+// passed is the time up to which a table's items may expire.
+func (n *Node) passed(t *catalog.Table) (time.Time, string) {
+	return n.clock.Passed(t.Global.Others(n.config.Region))
+}
+
+// ClockReport is how a node's time compares with other regions, and what that does to the tables of
+// which it leads a partition.
+type ClockReport struct {
+	// Remotes is the clocks of the other regions, by name.
+	Remotes map[string]clock.Remote `json:"remotes,omitempty"`
+	// TTLSuspended is why no item expires, by table.
+	TTLSuspended map[string]string `json:"ttlSuspended,omitempty"`
+	// VersionsAhead is how far new item versions are in the future, by table. It lists the tables that
+	// need ResetVersions.
+	VersionsAhead map[string]time.Duration `json:"versionsAheadNanos,omitempty"`
+}
+
+// ClockReport describes the node as it is now.
+func (n *Node) ClockReport() ClockReport {
+	r := ClockReport{Remotes: n.clock.Remotes(), TTLSuspended: map[string]string{}, VersionsAhead: map[string]time.Duration{}}
+	now, err := n.clock.Now()
+	if err != nil {
+		return r
+	}
+	for name, t := range n.catalog.State().Tables {
+		for _, p := range t.Partitions {
+			g, ok := n.host.Group(p.Group)
+			if !ok || !g.IsLeader() {
+				continue
+			}
+			m := g.Machine().Meta()
+			if ahead := time.UnixMilli(max(m.WallMillis, m.MaxTime.Millis())).Sub(now); ahead.Milliseconds() > command.FutureMillis {
+				r.VersionsAhead[name] = max(r.VersionsAhead[name], ahead)
+			}
+			if t.Expires == "" {
+				continue
+			}
+			if _, whyNot := n.passed(t); whyNot != "" {
+				r.TTLSuspended[name] = whyNot
+			}
+		}
+	}
+	return r
+}
+
+// VersionReset is the result of one call of ResetVersions.
+type VersionReset = versionreset.Progress
+
+// ResetVersions gives present versions to the items of a table whose versions are far in the future.
+// It continues a pass over the table from a position, nil for the start, until the deadline. The table
+// is clean once a whole pass has changed nothing. maxSkew is how far ahead of its clock the region
+// accepts replicated versions.
+func (n *Node) ResetVersions(ctx context.Context, table string, from []byte, maxSkew time.Duration, deadline time.Time) (VersionReset, error) {
+	if err := n.catalog.State().RequireLevel(command.NinthLevel, "Resetting versions"); err != nil {
+		return VersionReset{}, err
+	}
+	o := versionreset.Options{Region: n.config.Region, Router: n.router, Clock: n.clock, MaxSkew: maxSkew}
+	return versionreset.Run(ctx, o, table, from, deadline)
+}

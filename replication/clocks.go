@@ -1,0 +1,74 @@
+package replication
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/roundtabledb/roundtable/cluster/clock"
+)
+
+const (
+	// timeTimeout is how long another region may take to tell its time.
+	timeTimeout = 2 * time.Second
+	// A region that has not told its time is asked again after retryTime, or after retryFirstTime
+	// while this node waits for its own first time.
+	retryTime      = time.Second
+	retryFirstTime = 50 * time.Millisecond
+)
+
+// Clocked is a Cluster whose clock is compared with those of other regions. To them, any other
+// Cluster looks like a release that cannot tell its time.
+type Clocked interface {
+	RegionClock() *clock.Clock
+}
+
+func (r *Replicator) registerClock(s grpc.ServiceRegistrar) {
+	if c, ok := r.config.Cluster.(Clocked); ok {
+		r.server.RegisterClock(s, c.RegionClock().Tell)
+	}
+}
+
+// compareClocks passes the time of every linked region to the node's clock, until ctx ends.
+func (r *Replicator) compareClocks(ctx context.Context) {
+	clocked, ok := r.config.Cluster.(Clocked)
+	if !ok {
+		return
+	}
+	for c := clocked.RegionClock(); ; {
+		wait := c.Interval()
+		if links := r.askTime(ctx, c); !c.Status().Known {
+			wait = retryFirstTime
+		} else if len(c.Remotes()) < links {
+			wait = min(wait, retryTime)
+		}
+		select {
+		case <-time.After(wait):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// askTime asks all linked regions at once, and returns their number. One that does not answer keeps
+// its last reading.
+func (r *Replicator) askTime(ctx context.Context, c *clock.Clock) int {
+	ctx, cancel := context.WithTimeout(ctx, timeTimeout)
+	defer cancel()
+	links := r.Links()
+	c.Retain(slices.Collect(maps.Keys(links)))
+	var asking sync.WaitGroup
+	for region, l := range links {
+		asking.Go(func() {
+			if reading, err := l.Time(ctx); err == nil {
+				c.Hear(region, reading)
+			}
+		})
+	}
+	asking.Wait()
+	return len(links)
+}

@@ -1,0 +1,62 @@
+package link
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/roundtabledb/roundtable/cluster/clock"
+	pb "github.com/roundtabledb/roundtable/proto/replication"
+	"github.com/roundtabledb/roundtable/storage"
+)
+
+// Time asks the other region for its time. The Reading is zero if that region runs a release that
+// cannot tell.
+func (l *Link) Time(ctx context.Context) (clock.Reading, error) {
+	s, err := l.session()
+	if err != nil {
+		return clock.Reading{}, err
+	}
+	reply, err := pb.NewClockClient(s.conn).Time(ctx, &pb.TimeRequest{Hello: s.self})
+	if status.Code(err) == codes.Unimplemented {
+		return clock.Reading{}, nil
+	}
+	if err != nil {
+		return clock.Reading{}, &storage.Error{Kind: storage.Unavailable, Op: "link.Time", Err: err}
+	}
+	if _, err := l.check(reply.GetHello()); err != nil {
+		return clock.Reading{}, err
+	}
+	r := clock.Reading{Wall: time.UnixMicro(reply.GetWallMicros()), Disputed: reply.GetDisputed()}
+	if reply.RegionMicros != nil {
+		r.Time = time.UnixMicro(reply.GetRegionMicros())
+	}
+	return r, nil
+}
+
+// RegisterClock offers the other end of Link.Time on a gRPC server.
+func (s *Server) RegisterClock(r grpc.ServiceRegistrar, tell func() clock.Reading) {
+	pb.RegisterClockServer(r, clockService{server: s, tell: tell})
+}
+
+type clockService struct {
+	pb.UnimplementedClockServer
+	server *Server
+	tell   func() clock.Reading
+}
+
+func (c clockService) Time(ctx context.Context, req *pb.TimeRequest) (*pb.TimeReply, error) {
+	peer, err := c.server.admit(ctx, req.GetHello())
+	if err != nil {
+		return nil, err
+	}
+	r := c.tell()
+	reply := &pb.TimeReply{Hello: c.server.hello(ctx, peer.Region), WallMicros: r.Wall.UnixMicro(), Disputed: r.Disputed}
+	if !r.Time.IsZero() {
+		reply.RegionMicros = new(r.Time.UnixMicro())
+	}
+	return reply, nil
+}
