@@ -72,7 +72,7 @@ const (
 // due reports whether to scan a partition now, and if so records the scan.
 func (l gcSchedule) due(m machine.Meta, alone bool, now time.Time) bool {
 	last, forget := l.at[m.Group], m.Turns.Forget
-	if m.Tombstones == 0 || !alone && forget <= last.threshold {
+	if m.Tombstones == 0 || !alone && forget == last.threshold {
 		return false
 	}
 	wait := min(maxCollectInterval, time.Duration(m.Items/m.Tombstones/itemsPerTombstone)*l.every)

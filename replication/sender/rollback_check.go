@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/replication/link"
+	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/machine"
 	"github.com/roundtabledb/roundtable/storage/version"
@@ -32,6 +33,8 @@ func (s *Sender) mustHold(h sampledState, stored *machine.Stored, turns machine.
 	switch {
 	case !stored.Exists && !(stored.Tombstone && turns.Recent(stored)):
 		return false
+	case h.version.Newer(stored.Version), h.version.Time.Millis() > s.options.Now().UnixMilli()+command.FutureMillis:
+		return false // a version from the far future has been reset, or may have been in the other region
 	case h.version.Time < joined && s.membership.members[s.options.Self].Draining():
 		return false // before this region rejoined to drain, the other may have deleted without a tombstone
 	case h.live, stored.Exists && stored.Version == h.version:
