@@ -53,7 +53,7 @@ The verify command can be run from anywhere.`,
 		endpointFlag(sub, &endpoint)
 		cmd.AddCommand(sub)
 	}
-	cmd.AddCommand(replicationVerifyCommand())
+	cmd.AddCommand(replicationVerifyCommand(), resetVersionsCommand())
 	return cmd
 }
 

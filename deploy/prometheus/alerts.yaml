@@ -76,6 +76,21 @@ groups:
         for: 5m
         annotations:
           summary: "the clock of {{ $labels.instance }} in {{ $labels.region }} is off by {{ $value | humanizeDuration }}: check NTP"
+      - alert: RoundtableRegionClocksDisagree
+        expr: max by (region) (roundtable_clock_remote_offset_seconds) > 30
+        for: 1m
+        annotations:
+          summary: "the time of {{ $labels.region }} differs from another region's by {{ $value | humanizeDuration }}, which delays TTL and replication: run roundtable status, and check NTP in both"
+      - alert: RoundtableTTLSuspended
+        expr: max by (region) (roundtable_ttl_suspended_tables) > 0
+        for: 5m
+        annotations:
+          summary: "TTL is suspended in {{ $labels.region }}, because its time is ahead of the other regions or none of them can be reached: run roundtable status, and see docs/global-tables.md#clocks"
+      - alert: RoundtableFutureVersions
+        expr: max by (region) (roundtable_future_version_tables) > 0
+        for: 5m
+        annotations:
+          summary: "tables in {{ $labels.region }} issue versions in the future, so their writes do not replicate: run roundtable status for their names, then roundtable replication reset-versions"
       - alert: RoundtableStreamReaderBehind
         expr: >-
           sum by (region, table) (increase(roundtable_stream_reader_behind_seconds_count[10m]))

@@ -253,6 +253,9 @@ func (p *Process) observe() (err error) {
 	if p.retained, err = p.observeRetained(); err != nil {
 		return err
 	}
+	if err := p.observeClocks(); err != nil {
+		return err
+	}
 	if p.splits, err = p.observeSplits(); err != nil {
 		return err
 	}
@@ -343,6 +346,7 @@ func (p *Process) Start(ctx context.Context) error {
 		Restore:         regionrestore.New(p.env, p.backups, p.restores),
 		HotKeys:         p.insights.HotKeys,
 		Purge:           operator{p}.Purge,
+		ResetVersions:   p.resetVersions,
 		Partitions:      operator{p},
 		RemovePolicy:    operator{p}.RemovePolicy,
 		Recover:         p.unions.Recover,

@@ -55,6 +55,8 @@ type Status struct {
 	PITR []backup.TableStats `json:"pitr,omitempty"`
 	// Destinations is the zero-ETL integrations and the enabled triggers.
 	Destinations []DestinationStatus `json:"destinations,omitempty"`
+	// Clocks compares the region's time with that of other regions.
+	Clocks node.ClockReport `json:"clocks,omitzero"`
 	// Jobs counts the unfinished jobs by kind. Their details need the ListJobs permission.
 	Jobs map[string]JobCount `json:"jobs,omitempty"`
 	// Replication is how far each other region is, in order of its name.
@@ -135,6 +137,7 @@ type report struct {
 
 	IndexLags    map[string]time.Duration `json:"indexLags,omitempty"`
 	Destinations []DestinationStatus      `json:"destinations,omitempty"`
+	Clocks       node.ClockReport         `json:"clocks,omitzero"`
 }
 
 type outgoing struct {
@@ -180,6 +183,7 @@ func (p *Process) report() any {
 	r.LinkDetails = p.linkReport()
 	r.PITR, r.Jobs = p.backups.Stats(), countJobs(p.env.Jobs.Stats())
 	r.IndexLags, r.Destinations = p.indexes.Lags(), p.localDestinations()
+	r.Clocks = p.node.ClockReport()
 	if err := p.ready(); err != nil {
 		r.NotReady = err.Error()
 	}
@@ -223,7 +227,7 @@ func (p *Process) Status(ctx context.Context) Status {
 	reports := reportsOf(s.Nodes)
 	s.ObjectStore, s.PITR, s.Jobs = storeHealth(reports), pitrStatus(state, reports), activeJobs(reports)
 	s.PartitionedIndexes, s.FanOutTables = indexStatus(state, members[p.node], reports)
-	s.Destinations = destinationStatus(reports)
+	s.Destinations, s.Clocks = destinationStatus(reports), clockStatus(reports)
 	s.Replication = p.remotes(reports)
 	for i := range s.Replication {
 		s.Replication[i].describe(state)

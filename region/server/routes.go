@@ -143,6 +143,8 @@ func (s *Server) operatorRoutes(o Options) (routes []opsguard.Route) {
 	add(o.Links != nil, "POST "+linksPath+"/{region}/link", "LinkRegion", link, linkRegion(o.Links))
 	add(o.Links != nil, "POST "+linksPath+"/{region}/unlink", "UnlinkRegion", link, unlinkRegion(o.Links))
 
+	add(o.ResetVersions != nil, "POST "+pausePath+"{table}/reset-versions", "ResetVersions", table, s.resetVersions(o.ResetVersions))
+
 	const replication = "POST " + pausePath + "{table}/{region}/"
 	add(true, replication+"pause", "PauseReplication", table, pauseReplication(o.Region, o.Tables, "pause"))
 	add(true, replication+"resume", "ResumeReplication", table, pauseReplication(o.Region, o.Tables, "resume"))

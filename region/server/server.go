@@ -169,6 +169,8 @@ type Options struct {
 	HotKeys HotKeysFunc
 	// Purge deletes stream and conflict records for operators. nil disables the route.
 	Purge PurgeFunc
+	// ResetVersions replaces item versions that are far in the future. nil disables the route.
+	ResetVersions ResetVersionsFunc
 	// RemovePolicy removes resource policies for operators. nil disables the routes.
 	RemovePolicy RemovePolicyFunc
 	// Recover recovers strong tables for operators. nil disables the route.

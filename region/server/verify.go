@@ -1,7 +1,6 @@
 package server
 
 import (
-	"encoding/base64"
 	"encoding/json"
 	"net/http"
 	"slices"
@@ -28,16 +27,9 @@ func refuse(w http.ResponseWriter, err error, toBlame int) {
 
 func (s *Server) verifyIndexes(o Options) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		query := r.URL.Query()
-		from, err := base64.StdEncoding.DecodeString(query.Get("from"))
-		if err != nil {
-			http.Error(w, "from is not a valid cursor: pass the next value of the previous response", http.StatusBadRequest)
-			return
-		}
-		table := query.Get("table")
-		from, ok := openCursor(table, from)
+		table := r.URL.Query().Get("table")
+		from, ok := cursorOf(w, r, table)
 		if !ok {
-			http.Error(w, "from is not a cursor of this node and table, or the node has restarted: start again, at a single node's address", http.StatusMisdirectedRequest)
 			return
 		}
 		verified, err := o.VerifyIndexes(r.Context(), table, from)

@@ -1,0 +1,96 @@
+package main
+
+import (
+	"context"
+	"encoding/base64"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/roundtabledb/roundtable/cluster/clock"
+	"github.com/roundtabledb/roundtable/cluster/node"
+)
+
+// maxResetPasses is when a reset gives up. The second pass normally finds nothing.
+const maxResetPasses = 5
+
+func resetVersionsCommand() *cobra.Command {
+	var endpoint string
+	cmd := &cobra.Command{
+		Use:   "reset-versions TABLE",
+		Short: "Recover a table from item versions that are far in the future",
+		Long: `Recovers a table after this region's clocks were ahead. Items and deletions whose versions
+are more than a minute in the future get present versions, and then replicate. Their contents
+do not change. They win against writes that other regions made to the same items meanwhile;
+"roundtable conflicts" lists those.
+
+Correct the clocks first, then run it in each region that was ahead. The table stays available.
+The command can be interrupted and repeated, and succeeds only after a scan of the whole table
+has found no such version.`,
+		Example: `  roundtable replication reset-versions orders`,
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return resetVersions(cmd.Context(), endpoint, args[0], cmd.OutOrStdout(), cmd.ErrOrStderr())
+		},
+	}
+	endpointFlag(cmd, &endpoint)
+	return cmd
+}
+
+// resetVersions makes passes over a table until one changes nothing.
+func resetVersions(ctx context.Context, endpoint, table string, out, progress io.Writer) error {
+	total := node.VersionReset{Yielded: map[string]int64{}}
+	for pass := 1; pass <= maxResetPasses; pass++ {
+		changed := false
+		total.Scanned = 0
+		for from, more := []byte(nil), true; more; {
+			var part node.VersionReset
+			path := "/replication/" + url.PathEscape(table) + "/reset-versions?from=" + url.QueryEscape(base64.StdEncoding.EncodeToString(from))
+			if err := read(ctx, http.MethodPost, endpoint, path, &part); err != nil {
+				return fmt.Errorf("%s: %w", endpoint, err)
+			}
+			changed = changed || part.Partitions+part.Renewed > 0 || len(part.Yielded) > 0
+			total.Scanned += part.Scanned
+			total.Renewed += part.Renewed
+			for region, n := range part.Yielded {
+				total.Yielded[region] += n
+			}
+			if from, more = part.Next, len(part.Next) > 0; more {
+				fmt.Fprintf(progress, "%s: pass %d has scanned %d items\n", table, pass, total.Scanned)
+			}
+		}
+		if changed {
+			continue
+		}
+		for _, region := range slices.Sorted(maps.Keys(total.Yielded)) {
+			fmt.Fprintf(out, "%s: %d future versions came from %s: run this command there too\n", table, total.Yielded[region], region)
+		}
+		_, err := fmt.Fprintf(out, "%s: reset %d versions; checked %d items, and none is in the future\n", table, total.Renewed, total.Scanned)
+		return err
+	}
+	return fmt.Errorf("table %s still gets future versions after %d passes: check the clocks in roundtable status, and repeat", table, maxResetPasses)
+}
+
+// showClocks is the part of "roundtable status" about clocks that disagree between regions.
+func showClocks(w io.Writer, r node.ClockReport) {
+	for _, region := range slices.Sorted(maps.Keys(r.Remotes)) {
+		switch ahead := r.Remotes[region].Ahead; {
+		case ahead > clock.Tolerance:
+			fmt.Fprintf(w, "\nWarning: the time of %s is %v ahead of this region's: check NTP in both\n", region, ahead.Round(time.Second))
+		case ahead < -clock.Tolerance:
+			fmt.Fprintf(w, "\nWarning: the time of %s is %v behind this region's, which delays TTL: check NTP in both\n", region, -ahead.Round(time.Second))
+		}
+	}
+	for _, table := range slices.Sorted(maps.Keys(r.TTLSuspended)) {
+		fmt.Fprintf(w, "\nTTL of table %s is suspended: %s\n", table, r.TTLSuspended[table])
+	}
+	for _, table := range slices.Sorted(maps.Keys(r.VersionsAhead)) {
+		fmt.Fprintf(w, "\nTable %s issues versions %v in the future: run roundtable replication reset-versions %s\n", table, r.VersionsAhead[table].Round(time.Second), table)
+	}
+}

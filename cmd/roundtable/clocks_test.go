@@ -1,0 +1,55 @@
+package main
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/clock"
+	"github.com/roundtabledb/roundtable/cluster/node"
+)
+
+func TestResetVersionsEndsWithACleanPass(t *testing.T) {
+	var passes atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		answer := `{"scanned":2}`
+		switch {
+		case r.URL.Path == "/replication/endless/reset-versions":
+			answer = `{"partitions":1}`
+		case r.FormValue("from") != "+/8=":
+			passes.Add(1)
+			answer = `{"scanned":3,"next":"+/8="}`
+		case passes.Load() == 1:
+			answer = `{"scanned":2,"renewed":1,"yielded":{"us":1}}`
+		}
+		_, _ = io.WriteString(w, answer)
+	}))
+	defer server.Close()
+	var out strings.Builder
+	err := resetVersions(t.Context(), server.URL, "t", &out, io.Discard)
+	want := "t: 1 future versions came from us: run this command there too\nt: reset 1 versions; checked 5 items, and none is in the future\n"
+	if err != nil || passes.Load() != 2 || out.String() != want {
+		t.Errorf("%d passes: %v, %q", passes.Load(), err, out.String())
+	}
+	if err := resetVersions(t.Context(), server.URL, "endless", io.Discard, io.Discard); err == nil {
+		t.Error("success without a clean pass")
+	}
+}
+
+func TestStatusExplainsClocks(t *testing.T) {
+	var out strings.Builder
+	showClocks(&out, node.ClockReport{
+		Remotes:       map[string]clock.Remote{"ap": {Ahead: time.Second}, "us": {Ahead: -time.Hour}},
+		TTLSuspended:  map[string]string{"a": "the reason"},
+		VersionsAhead: map[string]time.Duration{"b": time.Hour},
+	})
+	for text, want := range map[string]bool{"of ap": false, "us is 1h0m0s behind": true, "table a is suspended: the reason": true, "reset-versions b": true} {
+		if strings.Contains(out.String(), text) != want {
+			t.Errorf("%q should be shown: %v\n%s", text, want, out.String())
+		}
+	}
+}

@@ -1,0 +1,132 @@
+package process_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/clock"
+	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/region/process"
+)
+
+// startWithClock starts a region whose wall clock is off by ahead.
+func startWithClock(t *testing.T, name string, peers map[string]net.Listener, ahead *atomic.Int64) *region {
+	remotes := map[string][]string{}
+	for other, l := range peers {
+		if other != name {
+			remotes[other] = []string{l.Addr().String()}
+		}
+	}
+	api := listen(t)
+	p, err := process.New(process.Config{
+		API: api, OperationsOnAPI: true, Remotes: remotes,
+		Node: node.Config{
+			ID: "a", Region: name, InMemory: true, MemoryBudget: 32 << 20, Listener: peers[name], Expect: 1, Partitions: 2,
+			Group: group.Tuning{HeartbeatTimeout: 250 * time.Millisecond}, Clock: clock.Tuning{Every: 50 * time.Millisecond},
+			Now:   func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) },
+			Fatal: func(err error) { t.Errorf("region %s has failed: %v", name, err) },
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := p.Close(); err != nil {
+			t.Errorf("close region %s: %v", name, err)
+		}
+	})
+	if err := p.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	url := "http://" + api.Addr().String()
+	return &region{name: name, process: p, node: p.Node(), url: url, client: client(name, url)}
+}
+
+func (r *region) resetVersions(t *testing.T, table string) (result node.VersionReset, refusal string) {
+	t.Helper()
+	answer, err := http.Post(r.url+"/replication/"+table+"/reset-versions", "", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer answer.Body.Close()
+	body, err := io.ReadAll(answer.Body)
+	if err != nil || answer.StatusCode != http.StatusOK || json.Unmarshal(body, &result) != nil {
+		return result, fmt.Sprintf("%d %s", answer.StatusCode, body)
+	}
+	return result, ""
+}
+
+// A new region has met nobody who could veto its fast clock.
+func TestRegionWithAFastClock(t *testing.T) {
+	var ahead atomic.Int64
+	ahead.Store(int64(5 * time.Hour))
+	peers := map[string]net.Listener{"eu": listen(t), "us": listen(t)}
+	us, eu := startWithClock(t, "us", peers, new(atomic.Int64)), startWithClock(t, "eu", peers, &ahead)
+	shows(t, us, `roundtable_replication_link_up{remote_region="eu"} 1`)
+	table(t, []*region{us, eu}, "orders")
+	name := aws.String("orders")
+	put := func(r *region, pk string, expires time.Duration) {
+		t.Helper()
+		_, err := r.client.PutItem(t.Context(), &dynamodb.PutItemInput{TableName: name, Item: map[string]types.AttributeValue{
+			"pk": &types.AttributeValueMemberS{Value: pk}, "ttl": &types.AttributeValueMemberN{Value: fmt.Sprint(time.Now().Add(expires).Unix())},
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	holds := func(n int, regions ...*region) {
+		t.Helper()
+		for _, r := range regions {
+			shows(t, r, fmt.Sprintf(`roundtable_table_items{table="orders"} %d`, n))
+		}
+	}
+	put(us, "live", time.Hour)
+	put(us, "expired", -time.Hour)
+	holds(2, eu)
+	spec := &types.TimeToLiveSpecification{AttributeName: aws.String("ttl"), Enabled: aws.Bool(true)}
+	if _, err := us.client.UpdateTimeToLive(t.Context(), &dynamodb.UpdateTimeToLiveInput{TableName: name, TimeToLiveSpecification: spec}); err != nil {
+		t.Fatal(err)
+	}
+	eu.until(t, "TTL", func(s *catalog.State) bool { return s.Tables["orders"].Expires != "" })
+	shows(t, eu, "roundtable_ttl_suspended_tables 1")
+	holds(1, us, eu)
+	if s := eu.process.Status(t.Context()).Clocks; !strings.Contains(s.TTLSuspended["orders"], "ahead") || s.Remotes["us"].Ahead.Round(time.Hour) != -5*time.Hour {
+		t.Errorf("status: %+v", s)
+	}
+	for i := range 10 {
+		put(eu, fmt.Sprint(i), time.Hour)
+	}
+	for _, r := range []*region{us, eu} {
+		if _, refusal := r.resetVersions(t, "orders"); !strings.Contains(refusal, "409") || !strings.Contains(refusal, "differ by") {
+			t.Errorf("a reset in %s while the clocks disagree: %q", r.name, refusal)
+		}
+	}
+
+	ahead.Store(0)
+	shows(t, eu, "roundtable_ttl_suspended_tables 0", "roundtable_future_version_tables 1")
+	if _, refusal := eu.resetVersions(t, "missing"); !strings.Contains(refusal, "not found") {
+		t.Errorf("a reset of a missing table: %q", refusal)
+	}
+	if got, refusal := eu.resetVersions(t, "orders"); got.Partitions != 2 || got.Renewed != 10 || got.Next != nil {
+		t.Errorf("first pass: %+v %s", got, refusal)
+	}
+	if got, refusal := eu.resetVersions(t, "orders"); got.Partitions+got.Renewed != 0 || got.Scanned != 12 {
+		t.Errorf("second pass: %+v %s", got, refusal)
+	}
+	shows(t, eu, "roundtable_future_version_tables 0")
+	put(eu, "new", time.Hour)
+	holds(12, us, eu)
+}
