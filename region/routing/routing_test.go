@@ -105,7 +105,10 @@ func expect(t *testing.T, w *httptest.ResponseRecorder, status int, text string)
 func ok(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") }
 
 func TestHandles(t *testing.T) {
-	f := &Forwarder{regions: map[string]*remote{"eu": {}}}
+	f, err := NewForwarder(map[string]*link.Link{"eu": {}}, noop.NewMeterProvider(), slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, c := range []struct {
 		uri, authorization string
 		want               bool
