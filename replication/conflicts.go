@@ -20,7 +20,7 @@ func (r *Replicator) Conflicts(ctx context.Context, t *catalog.Table, region, pl
 	case t.Global == nil || !t.Global.Members[region].Present:
 		return link.Journal{}, storage.Validationf("table %s has no replica in region %q", t.Name, region)
 	case l == nil:
-		return link.Journal{}, storage.Validationf("region %s is not among this node's remotes", region)
+		return link.Journal{}, storage.Validationf("region %s is not linked", region)
 	}
 	return l.Conflicts(ctx, t.Global.ID, place)
 }

@@ -128,10 +128,19 @@ func (s *linkSet) updateLocked(state *catalog.State) (failure error) {
 		if next.links[region] == nil {
 			s.server.Pause(region) // ends its incoming streams
 			delete(s.mu.paused, region)
-			s.config.Logger.Info("replication: unlinked a region", "remote_region", region, "in_remotes", s.config.Remotes[region] != nil)
+			s.logUnlinked(region)
 		}
 	}
 	return failure
+}
+
+func (s *linkSet) logUnlinked(region string) {
+	if s.config.Remotes[region] == nil {
+		s.config.Logger.Info("replication: unlinked a region", "remote_region", region)
+		return
+	}
+	s.config.Logger.Warn(`replication: ignoring a region in --remotes that an operator has unlinked; remove it there, or run "roundtable region link"`,
+		"remote_region", region)
 }
 
 // linkedAddresses returns the addresses of each linked region. The catalog overrides the configuration.

@@ -261,15 +261,44 @@ func TestStrongTableOverCatalogLinks(t *testing.T) {
 		o.awaitState("eu", "ap", server.LinkUp)
 		o.awaitState("eu", "us", server.LinkUp)
 		d.At("eu").CreateTable("accounts")
-		d.At("eu").MakeStrong("accounts", "ap", "us")
+		update := func(in *dynamodb.UpdateTableInput) {
+			in.TableName = aws.String("accounts")
+			if _, err := d.At("eu").Client.UpdateTable(t.Context(), in); err != nil {
+				t.Fatal(err)
+			}
+		}
+		update(&dynamodb.UpdateTableInput{
+			MultiRegionConsistency:    types.MultiRegionConsistencyStrong,
+			ReplicaUpdates:            []types.ReplicationGroupUpdate{{Create: &types.CreateReplicationGroupMemberAction{RegionName: aws.String("us")}}},
+			GlobalTableWitnessUpdates: []types.GlobalTableWitnessGroupUpdate{{Create: &types.CreateGlobalTableWitnessGroupMemberAction{RegionName: aws.String("ap")}}},
+		})
+		d.At("us").AwaitActive("accounts")
+		d.At("eu").AwaitActive("accounts")
 		o.replicates("accounts", "eu", "us")
 		o.refused("eu", "us/unlink", "region us still stores the strong tables accounts")
+		o.refused("eu", "ap/unlink", "region ap still stores the strong tables accounts")
+		o.refused("ap", "us/unlink", "region us still ")
 
 		o.change("eu", "us/unlink?force")
 		o.change("us", "eu/unlink?force")
 		time.Sleep(2 * time.Second)
 		if n := d.Net.Conns("eu-1", "us-1"); n > 0 {
 			t.Errorf("unlinked regions keep %d connections", n)
+		}
+
+		o.change("eu", "us/link?addresses=us-1:1")
+		o.change("us", "eu/link?addresses=eu-1:1")
+		o.replicates("accounts", "us", "eu")
+		update(&dynamodb.UpdateTableInput{
+			ReplicaUpdates:            []types.ReplicationGroupUpdate{{Delete: &types.DeleteReplicationGroupMemberAction{RegionName: aws.String("us")}}},
+			GlobalTableWitnessUpdates: []types.GlobalTableWitnessGroupUpdate{{Delete: &types.DeleteGlobalTableWitnessGroupMemberAction{RegionName: aws.String("ap")}}},
+		})
+		d.Await("the region to be free to unlink", func() bool {
+			code, _ := o.call(http.MethodPost, "eu", "/regions/us/unlink")
+			return code == http.StatusNoContent
+		})
+		if n := len(d.At("eu").Scan("accounts")); n != 16 {
+			t.Errorf("the table has %d items after unlinking, want 16", n)
 		}
 	})
 }
