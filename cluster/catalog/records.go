@@ -396,7 +396,7 @@ func (g *Global) Complete(region string) bool {
 		if m.Present && m.Status != ReplicaActive && (name == region || m.Status == ReplicaCreating) {
 			return false
 		}
-		if !m.Present && m.Status == ReplicaDeleting {
+		if !m.Present && (m.Status == ReplicaDeleting || name == region) {
 			return false
 		}
 	}

@@ -88,10 +88,10 @@ func (t *Table) AllPartitions() []*Partition {
 // Splitting reports whether a split of one of the table's partitions is in progress.
 func (t *Table) Splitting() bool { return slices.ContainsFunc(t.Partitions, (*Partition).Splitting) }
 
-// MaySplit reports whether the table's status allows splits. It must be ACTIVE, or UPDATING while a
-// replica is added or removed: that can wait for an unreachable region indefinitely.
+// MaySplit reports whether the table's status allows splits. It must be ACTIVE, or wait for a replica,
+// possibly its own, to be added or removed: that can take indefinitely long.
 func (t *Table) MaySplit() bool {
-	return t.Status == Active || t.Status == Updating && (t.Parting || !t.Global.Settled(""))
+	return t.Status == Active || t.Status != Deleting && (t.Parting || !t.Global.Settled(""))
 }
 
 // HasLocalIndex reports whether the table has an LSI. Its item collections must then stay whole.

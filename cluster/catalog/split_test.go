@@ -87,6 +87,7 @@ func TestSplitRefusals(t *testing.T) {
 		"unknown group":          {active, 9, "m", storage.ResourceNotFound},
 		"deleting table":         {catalog.Table{Status: catalog.Deleting}, 2, "m", storage.ResourceInUse},
 		"updating table":         {catalog.Table{Status: catalog.Updating}, 2, "m", storage.ResourceInUse},
+		"creating table":         {catalog.Table{Status: catalog.Creating}, 2, "m", storage.ResourceInUse},
 		"within an LSI's prefix": {local, 2, "123456789", storage.Validation},
 	} {
 		t.Run(name, func(t *testing.T) {

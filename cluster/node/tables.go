@@ -21,6 +21,21 @@ func (n *Node) EnterTable(ctx context.Context, record *catalog.Table) (*catalog.
 	return n.tables.Create(ctx, record)
 }
 
+// maxInitialPartitions is how many partitions fit into the catalog transaction that creates a table.
+const maxInitialPartitions = 256
+
+// PartitionsFor returns the number of partitions for a new table that is about to receive the given bytes.
+func (n *Node) PartitionsFor(bytes int64) int {
+	partitionBytes := max(n.PartitionBytes()/2, 1) // leaves room to grow before the first split
+	return int(min(max(bytes, 0)/partitionBytes, maxInitialPartitions-1)) + 1
+}
+
+// CreateReplica is CreateTable for a copy of a table that has the given partitions and bytes elsewhere.
+func (n *Node) CreateReplica(ctx context.Context, table schema.Table, global *catalog.Global, partitions int, bytes int64) (*catalog.Table, error) {
+	partitions = max(min(partitions, maxInitialPartitions), n.PartitionsFor(bytes))
+	return n.tables.CreateAtLeast(ctx, &catalog.Table{Table: table, Global: global}, partitions)
+}
+
 // UpdateTable changes a table's record and returns it as changed.
 func (n *Node) UpdateTable(ctx context.Context, name string, change func(*catalog.Table) error) (*catalog.Table, error) {
 	return n.tables.Update(ctx, name, change)

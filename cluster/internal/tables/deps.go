@@ -36,7 +36,6 @@ type Clock interface {
 
 // Topology is the part of topology.Planner that this package uses.
 type Topology interface {
-	AddPartitions(t *catalog.Txn, tableID string)
 	AddAtLeast(t *catalog.Txn, tableID string, minimum int)
 	RequireRegions(s *catalog.State) error
 }

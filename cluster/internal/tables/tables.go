@@ -53,6 +53,14 @@ func New(o Options) *Manager {
 // Create adds a table in status CREATING, and generates a missing id, creation time or hash seed. A
 // table stored in a multi-region cluster gets no partitions here.
 func (tm *Manager) Create(ctx context.Context, record *catalog.Table) (*catalog.Table, error) {
+	if record.Loading != nil {
+		return tm.CreateAtLeast(ctx, record, record.Loading.MinPartitions)
+	}
+	return tm.CreateAtLeast(ctx, record, 1)
+}
+
+// CreateAtLeast is Create with a minimum number of partitions.
+func (tm *Manager) CreateAtLeast(ctx context.Context, record *catalog.Table, partitions int) (*catalog.Table, error) {
 	table := &record.Table
 	if table.ID == "" {
 		table.ID = uuid.NewString()
@@ -91,10 +99,8 @@ func (tm *Manager) Create(ctx context.Context, record *catalog.Table) (*catalog.
 			return err
 		}
 		t.PutTable(record)
-		if record.Loading != nil {
-			tm.opts.Topology.AddAtLeast(t, table.ID, record.Loading.MinPartitions)
-		} else if !record.Lent(tm.opts.Region) {
-			tm.opts.Topology.AddPartitions(t, table.ID)
+		if !record.Lent(tm.opts.Region) {
+			tm.opts.Topology.AddAtLeast(t, table.ID, partitions)
 		}
 		return nil
 	})

@@ -18,9 +18,6 @@ import (
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
-// maxPartitions is how many fit into the catalog transaction that creates a table.
-const maxPartitions = 256
-
 // Errors that a retry cannot fix.
 var (
 	ErrEnded      = errors.New("the table is no longer loading")
@@ -46,8 +43,7 @@ func New(n *node.Node) Loader { return Loader{n} }
 // the job ends without calling Finish.
 func (l Loader) Create(ctx context.Context, table schema.Table, state catalog.Loading, bytes int64) (*catalog.Table, error) {
 	state.RegionID = l.node.Catalog().State().Region.ID
-	partitionBytes := max(l.node.PartitionBytes()/2, 1) // leaves room to grow before the first split
-	state.MinPartitions = int(min(bytes/partitionBytes+1, maxPartitions))
+	state.MinPartitions = l.node.PartitionsFor(bytes)
 	table.CreatedMillis = 0
 	// NewWriter's ApplySettings takes epoch 0 as already applied.
 	return l.node.EnterTable(ctx, &catalog.Table{Table: table, Epoch: 1, Loading: &state})
