@@ -252,6 +252,13 @@ func (l *Link) Err() error {
 	return err
 }
 
+// Refused reports whether the link is down because the other region rejects its handshake.
+func (l *Link) Refused() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.mu.sessions) == 0 && isRefusal(l.mu.failure)
+}
+
 func (l *Link) errDownLocked() error {
 	if l.mu.failure == nil {
 		return storage.Errorf(storage.Unavailable, "region %s cannot be reached", l.options.Remote)
