@@ -124,13 +124,18 @@ func refusal(name string, e *storage.Error) *Exception {
 	return &Exception{Status: http.StatusBadRequest, Name: name, Message: e.Message, Err: e}
 }
 
+// explained is an internal error whose cause clients may see.
+type explained interface {
+	error
+	ClientMessage() string
+}
+
 func internalError(err error) *Exception {
-	return &Exception{
-		Status:  http.StatusInternalServerError,
-		Name:    "InternalServerError",
-		Message: "The server encountered an internal error trying to fulfill the request.",
-		Err:     err,
+	message := "The server encountered an internal error trying to fulfill the request."
+	if e, ok := errors.AsType[explained](err); ok {
+		message = e.ClientMessage()
 	}
+	return &Exception{Status: http.StatusInternalServerError, Name: "InternalServerError", Message: message, Err: err}
 }
 
 // The namespaces of exception names. Most belong to DynamoDB's own model; the
