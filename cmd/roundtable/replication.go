@@ -18,7 +18,7 @@ func replicationCommand() *cobra.Command {
 		Short: "Pause, resume and verify replication between regions",
 		Long: `Pauses and resumes a table's replication between this region and another, for maintenance
 or to test an application under a network partition. Also runs anti-entropy repair, and
-forces or cancels the deletion of a replica that cannot deliver its remaining writes.
+ends the drain or the backfill of a replica that cannot finish.
 
 Run it on any running node's machine, or remotely with authorized AWS credentials.
 The verify command can be run from anywhere.`,
@@ -30,13 +30,17 @@ The verify command can be run from anywhere.`,
 			"Pauses a table's replication with another region, in both directions. Both regions keep serving reads and writes. Pending changes and tombstones are retained.",
 			"replication of %s with %s is paused\n"},
 		{"resume", "Resume paused replication", "Resumes replication and delivers all changes made during the pause.", "replication of %s with %s is resumed\n"},
-		{"force-delete", "Stop waiting for a deleted replica to hand over its writes",
-			"Ends the drain of the replica in REGION, whose deletion was requested before. Run in REGION, it deletes the replica and DISCARDS its unsent writes. " +
-				"Run in another region, it removes the replica from the global table; if REGION returns, it keeps its items in a table of its own.",
+		{"force-delete", "Remove a replica without waiting for its drain or backfill",
+			"Removes the replica in REGION, which must be CREATING or DELETING. Run in REGION, it deletes the replica and DISCARDS its unsent writes. " +
+				"Run in another region, it removes the replica from the global table; if REGION returns, it keeps its items in a table of its own, " +
+				"unless the replica has never been ACTIVE.",
 			"the replica of %s in %s is removed without its unsent writes\n"},
 		{"cancel-delete", "Keep a deleted replica that is still handing over its writes",
 			"Cancels the deletion of the replica in REGION, which accepts writes again. Run it in REGION.",
 			"the replica of %s in %s is kept\n"},
+		{"accept-incomplete", "Activate a replica whose backfill has lost all its sources",
+			"Makes the replica in REGION ACTIVE although it LACKS ITEMS. It is refused while another replica can finish the backfill. Run it in REGION.",
+			"the replica of %s in %s becomes ACTIVE with the items that it has\n"},
 	} {
 		var endpoint string
 		sub := &cobra.Command{

@@ -150,13 +150,19 @@ func show(out io.Writer, s process.Status) error {
 	if len(s.Plain) > 0 {
 		fmt.Fprintf(w, "\nWarning: node %s is reachable from other machines without TLS (%s): see roundtable cert --help\n", s.Node, strings.Join(s.Plain, ", "))
 	}
+	showRemotes(w, s)
+	showReplicaWaits(w, s)
+	return w.Flush()
+}
+
+// showRemotes prints how far each other region is.
+func showRemotes(w io.Writer, s process.Status) {
 	if len(s.Replication) > 0 {
 		fmt.Fprintln(w, "\nTO REGION\tLINKED NODES\tPENDING CHANGES\tLAG\tNOTES")
 		for _, r := range s.Replication {
 			fmt.Fprintf(w, "%s\t%d of %d\t%d\t%s\t%s\n", r.Region, r.Linked, len(s.Nodes), r.Pending, r.Lag.Round(time.Millisecond), news(r))
 		}
 	}
-	return w.Flush()
 }
 
 // showStrongCluster prints the members of a cluster that stores strong tables.

@@ -72,11 +72,11 @@ var Notes = map[string]Note{
 	"UpdateTable.GlobalSecondaryIndexUpdates":        {Differs, warmIndex + "; each replica counts an index's throughput decreases separately", ""},
 	"UpdateTable.VectorIndexUpdates":                 {NotYet, "", changed + `"VectorIndexUpdates":[{}]}`},
 	"UpdateTable.MultiRegionConsistency":             {Differs, "with `STRONG`, a witness stores the items, too; deleted replicas stay `DELETING` until the data has moved to the remaining region, which ends with a short write pause", ""},
-	"UpdateTable.ReplicaUpdates":                     {Differs, "the region must be linked to this one and reachable; a replica is `CREATING`, `ACTIVE`, `DELETING` or `REGION_DISABLED`, never `UPDATING`, because settings apply immediately; replicas of a `STRONG` table can override only capacity", ""},
+	"UpdateTable.ReplicaUpdates":                     {Differs, "the region must be linked to this one and reachable, except to delete a `CREATING` replica, which is possible at any time; a replica is `CREATING`, `ACTIVE`, `DELETING` or `REGION_DISABLED`, never `UPDATING`, because settings apply immediately; replicas of a `STRONG` table can override only capacity", ""},
 	"UpdateTable.GlobalTableSettingsReplicationMode": {NotYet, "", changed + `"GlobalTableSettingsReplicationMode":"ENABLED"}`},
 
 	"DescribeTable": {Differs, "item counts and sizes are updated within a minute (DynamoDB: six hours)", ""},
-	"DeleteTable":   {Differs, "a replica stays `DELETING` until another replica has all its writes; the source of a new replica can be deleted at any time (DynamoDB: after a day)", ""},
+	"DeleteTable":   {Differs, "a replica stays `DELETING` until another replica has all its writes; a `CREATING` replica can be deleted; the source of a new replica can be deleted at any time (DynamoDB: after a day)", ""},
 
 	"TagResource":                  {Differs, "changes are visible immediately; the tag `roundtable:stream-retention` sets the retention of stream records, up to `7d`, and `roundtable:conflict-retention` that of writes that lost a conflict; `roundtable:throttling` sets the [throttling mode](throttling.md); `roundtable:partitioned-indexes` turns [partitioned indexes](partitioned-indexes.md) on or off", ""},
 	"UntagResource":                {Differs, "changes are visible immediately", ""},

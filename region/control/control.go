@@ -61,6 +61,12 @@ type Replicas interface {
 	Copied(ctx context.Context, t *catalog.Table, region string) (float64, bool)
 }
 
+// ReplicaWaits is an optional interface of Replicas, for ReplicaStatusDescription.
+type ReplicaWaits interface {
+	// Waits says what each region's replica of a table is waiting for, and why.
+	Waits(t *catalog.Table) map[string][]string
+}
+
 // Unions makes tables strongly consistent in several regions. What its methods begin goes on
 // in the background. Their errors are storage.Errors.
 type Unions interface {

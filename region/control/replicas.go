@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
@@ -195,9 +196,9 @@ func (a *Control) updateReplicas(ctx context.Context, t *catalog.Table, asked []
 		return nil, awsjson.Validationf("Region %s is not known: no remote regions are configured", region)
 	}
 	// A replica that is not complete may wait for a region that is lost for good, which
-	// can be removed then. So may a drain.
+	// can be removed then. So may a drain. A backfill can be canceled.
 	busy := idle(t)
-	if busy != nil && (first.name != "delete" || t.Status != catalog.Creating && !t.Global.Draining()) {
+	if busy != nil && (first.name != "delete" || t.Status != catalog.Creating && t.Global.Settled(a.region)) {
 		return nil, busy
 	}
 	switch first.name {
@@ -210,6 +211,9 @@ func (a *Control) updateReplicas(ctx context.Context, t *catalog.Table, asked []
 	default:
 		err = a.replicas.RemoveReplica(ctx, t.Name, region)
 	}
+	if err != nil && busy != nil && t.Global != nil && t.Global.Members[region].Status == catalog.ReplicaCreating {
+		return nil, err // says why the backfill cannot be canceled
+	}
 	if err != nil {
 		return nil, cmp.Or(busy, err)
 	}
@@ -221,10 +225,17 @@ func (a *Control) updateReplicas(ctx context.Context, t *catalog.Table, asked []
 
 // protectsBusyReplica reports whether a request sets the deletion protection of a replica that is
 // UPDATING and stays in its global table. That setting is the replica's own, so it need not wait:
-// Terraform sends it once the first region has finished a change, and does not retry.
+// Terraform sends it once the first region has finished a change, and does not retry. A replica that
+// is being backfilled again can lose its protection, so that it can be deleted.
 func protectsBusyReplica(t *catalog.Table, in *dynamodb.UpdateTableInput) bool {
+	if in.DeletionProtectionEnabled != nil && backfilling(t) {
+		return t.DeletionProtection && !*in.DeletionProtectionEnabled
+	}
 	return in.DeletionProtectionEnabled != nil && t.Status == catalog.Updating && t.Global.Several() && !t.Global.Draining() && !t.Parting
 }
+
+// backfilling reports whether a table is an incomplete replica.
+func backfilling(t *catalog.Table) bool { return t.Status == catalog.Creating && t.Global != nil }
 
 // addReplica adds a replica. Settings that its table cannot have, and those of indexes that there are
 // not, are passed over, as DynamoDB does.
@@ -281,8 +292,14 @@ func (a *Control) describeReplicas(d *tableDescription, t *catalog.Table) {
 	slices.SortFunc(regions, func(r, s string) int {
 		return cmp.Or(t.Global.Members[r].Version.Compare(t.Global.Members[s].Version), cmp.Compare(r, s))
 	})
+	var waits map[string][]string
+	if replicas, ok := a.replicas.(ReplicaWaits); ok {
+		waits = replicas.Waits(t)
+	}
 	for _, region := range regions {
-		d.Replicas = append(d.Replicas, a.describeReplica(t, region))
+		r := a.describeReplica(t, region)
+		describeWaits(&r, waits[a.region], waits[region])
+		d.Replicas = append(d.Replicas, r)
 	}
 	d.DisassociationProtectionEnabled = aws.Bool(!t.Disassociable)
 	d.GlobalTableVersion = aws.String(globalTableVersion)
@@ -308,7 +325,9 @@ func (a *Control) describeReplica(t *catalog.Table, region string) types.Replica
 		},
 		GlobalTableSettingsReplicationMode: types.GlobalTableSettingsReplicationModeEnabledWithOverrides,
 	}
-	a.describeDrain(&r, t.Global, region)
+	if m := t.Global.Members[region]; m.Draining() {
+		r.ReplicaStatusPercentProgress = aws.String(fmt.Sprint(m.Drain.Report.Percent()))
+	}
 	if there.TableClass != "" {
 		r.ReplicaTableClassSummary = &types.TableClassSummary{TableClass: types.TableClass(there.TableClass), LastUpdateDateTime: moment(there.TableClassMillis)}
 	}
@@ -347,24 +366,12 @@ func describeOverrides(r *types.ReplicaDescription, t, there *schema.Table) {
 	}
 }
 
-// describeDrain shows the progress of a replica that is being deleted. This region's own replica
-// is not listed, so its drain is described at the replicas that it hands over to.
-func (a *Control) describeDrain(r *types.ReplicaDescription, g *catalog.Global, region string) {
-	switch {
-	case g.Members[region].Draining():
-		r.ReplicaStatusPercentProgress = aws.String(fmt.Sprint(g.Members[region].Drain.Report.Percent()))
-	case g.Members[a.region].Draining():
-		region = a.region
-	default:
-		return
+// describeWaits shows what another replica is waiting for. This region's own replica is not listed,
+// so its backfill or drain is described at the others.
+func describeWaits(r *types.ReplicaDescription, own, theirs []string) {
+	if text := strings.Join(slices.Concat(own, theirs), "; "); text != "" {
+		r.ReplicaStatusDescription = aws.String(text)
 	}
-	text := fmt.Sprintf("The replica in %s is handing over its writes before it is deleted", region)
-	if report := g.Members[region].Drain.Report; report.Detail != "" {
-		text += fmt.Sprintf(": about %d changes left, %s", report.Unsent, report.Detail)
-	} else if m := g.Members[region]; !m.CanDrain && !m.Drain.Started {
-		text += ": its region is below cluster version 7, so this waits until clients stop writing there and replication has caught up between all replicas"
-	}
-	r.ReplicaStatusDescription = aws.String(text)
 }
 
 // describeProgress shows how much of the table replicas have that are being created.

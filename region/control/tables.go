@@ -149,10 +149,11 @@ func (a *Control) remove(ctx context.Context, t *catalog.Table) (*catalog.Table,
 }
 
 // deletable refuses to delete a table that is being changed, or protected. A moving table can be
-// deleted, since its move may be waiting for disk space or for lost regions.
+// deleted, since its move may be waiting for disk space or for lost regions. So can a replica that
+// is being backfilled.
 func deletable(t *catalog.Table, region string) error {
 	switch err := idle(t); {
-	case err != nil && (t.Moving() == nil || t.Status == catalog.Deleting):
+	case err != nil && !backfilling(t) && (t.Moving() == nil || t.Status == catalog.Deleting):
 		return err
 	case t.Strong != nil && len(t.Strong.Regions) > 1:
 		return errOneReplica

@@ -357,6 +357,7 @@ func (p *Process) Start(ctx context.Context) error {
 		VerifyReplicas:  p.replicator.Repairer().Verify,
 		Logger:          p.config.Logger,
 
+		AcceptIncomplete:  p.replicator.Tables().AcceptIncomplete,
 		RefreshPartitions: p.refreshPartitions,
 		RequireUpgrade:    p.requireUpgrade,
 	})

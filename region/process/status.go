@@ -72,8 +72,10 @@ type TableStatus struct {
 	// Move is set while a formerly strong table is still stored in a multi-region cluster.
 	Move *catalog.Move `json:"move,omitempty"`
 	// Replicas is the status of each other region's replica.
-	Replicas   map[string]string `json:"replicas,omitempty"`
-	Partitions []PartitionStatus `json:"partitions"`
+	Replicas map[string]string `json:"replicas,omitempty"`
+	// Waits says what each region's replica, including this region's, is waiting for.
+	Waits      map[string][]string `json:"waits,omitempty"`
+	Partitions []PartitionStatus   `json:"partitions"`
 	// Retired is the partitions that have split, and still hold stream and conflict records.
 	Retired []PartitionStatus `json:"retired,omitempty"`
 }
@@ -100,6 +102,8 @@ type RemoteStatus struct {
 	Region string `json:"region"`
 	// Linked is how many nodes of this region have a working link to it.
 	Linked int `json:"linked"`
+	// LinkProblem is why the reporting node has none.
+	LinkProblem string `json:"linkProblem,omitempty"`
 	// Pending is how many changes it has not acknowledged, Lag the age of the
 	// oldest of them.
 	Pending uint64        `json:"pending"`
@@ -217,7 +221,9 @@ func (p *Process) Status(ctx context.Context) Status {
 		if err == nil {
 			partitions = at.Table.AllPartitions()
 		}
-		s.Tables = append(s.Tables, tableStatus(state.Tables[name], s.Region, partitions, members[at.Node]))
+		table := tableStatus(state.Tables[name], s.Region, partitions, members[at.Node])
+		table.Waits = p.replicator.Tables().Waits(state.Tables[name])
+		s.Tables = append(s.Tables, table)
 	}
 	if t := state.System; t != nil {
 		s.System = tableStatus(t, s.Region, t.Partitions, members[p.node]).Partitions
@@ -231,6 +237,7 @@ func (p *Process) Status(ctx context.Context) Status {
 	s.Replication = p.remotes(reports)
 	for i := range s.Replication {
 		s.Replication[i].describe(state)
+		s.Replication[i].LinkProblem = p.replicator.Tables().LinkProblem(s.Replication[i].Region)
 	}
 	for id, r := range reports {
 		if r.NotReady != "" {

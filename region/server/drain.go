@@ -13,7 +13,7 @@ type Drains interface {
 	CancelDelete(ctx context.Context, table, region string) error
 }
 
-// endDrain serves POST /replication/{table}/{region}/{force-delete or cancel-delete}.
+// endDrain serves POST /replication/{table}/{region}/{force-delete, cancel-delete or accept-incomplete}.
 func endDrain(end func(ctx context.Context, table, region string) error) http.Handler {
 	return operated(func(ctx context.Context, r *http.Request) error {
 		return end(ctx, r.PathValue("table"), r.PathValue("region"))

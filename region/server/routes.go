@@ -152,6 +152,7 @@ func (s *Server) operatorRoutes(o Options) (routes []opsguard.Route) {
 		add(true, replication+"force-delete", "ForceDeleteReplica", table, endDrain(o.Drains.ForceDelete))
 		add(true, replication+"cancel-delete", "CancelDeleteReplica", table, endDrain(o.Drains.CancelDelete))
 	}
+	add(o.AcceptIncomplete != nil, replication+"accept-incomplete", "AcceptIncompleteReplica", table, endDrain(o.AcceptIncomplete))
 	return routes
 }
 

@@ -110,6 +110,8 @@ type Options struct {
 	Drains Drains
 	// Links manages the links to other regions for operators. It is optional.
 	Links Links
+	// AcceptIncomplete activates a replica whose backfill has lost all its sources. It may be nil.
+	AcceptIncomplete func(ctx context.Context, table, region string) error
 	// Unions has tables that are strongly consistent in several regions. nil means none.
 	Unions control.Unions
 	// TablesChanged returns a channel that is closed when a table's record changes.

@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // A replica is drained before it is deleted:
@@ -83,7 +85,7 @@ func (m *Manager) drain(ctx context.Context, t *catalog.Table) error {
 	case self.Drain.Request.Region != m.options.Self && stranded(g, m.options.Self):
 		m.options.Logger.Warn("globaltable: replica deletion canceled, because no other replica would remain", "table", t.Name)
 		return m.updateMember(ctx, t, m.options.Self, func(t *catalog.Table, self *catalog.Member) error {
-			*self = m.reinstated(t.Global)
+			*self = m.reinstated(t)
 			return nil
 		})
 	}
@@ -192,24 +194,53 @@ func (m *Manager) report(ctx context.Context, t *catalog.Table, h handover) erro
 	})
 }
 
-// reinstated is this region as a new member that keeps the table it has.
-func (m *Manager) reinstated(g *catalog.Global) catalog.Member {
-	return catalog.Member{
-		Version: g.Next(m.options.Self, m.options.Now().UnixMilli()), Present: true, Status: catalog.ReplicaActive, Again: true,
+// reinstated is this region as a new member that keeps the table it has. An incomplete table is
+// backfilled again.
+func (m *Manager) reinstated(t *catalog.Table) catalog.Member {
+	self := catalog.Member{
+		Version: t.Global.Next(m.options.Self, m.options.Now().UnixMilli()), Present: true, Status: catalog.ReplicaActive, Again: true,
 		CanDrain: m.canDrain(),
 	}
+	if t.Status == catalog.Creating {
+		self.Status = catalog.ReplicaCreating
+	}
+	return self
 }
 
-// ForceDelete stops waiting for the drain of a region's replica. This region's own replica is
-// deleted with its unsent writes. Another region's is removed from the global table, and
-// becomes a table of its own if that region returns.
-func (m *Manager) ForceDelete(ctx context.Context, table, region string) error {
-	status := catalog.ReplicaDetached
-	if region == m.options.Self {
-		status = catalog.ReplicaDeleting
+// drainAsNewMember starts the drain of a replica that is no ACTIVE member. An incomplete table stays
+// CREATING, so that it serves no clients.
+func (m *Manager) drainAsNewMember(t *catalog.Table, request version.Version) catalog.Member {
+	self := m.reinstated(t)
+	// Only the backlog is to be sent. A sweep would bring back what others have deleted since.
+	self.Status, self.Again, self.Drain = catalog.ReplicaActive, false, catalog.Drain{Request: request, Started: true}
+	if t.Status != catalog.Creating {
+		t.Status = catalog.Updating
 	}
-	return m.endDrain(ctx, table, region, "forced", func(g *catalog.Global) catalog.Member {
-		return removed(g, m.options.Self, m.options.Now().UnixMilli(), status)
+	return self
+}
+
+// ForceDelete stops waiting for a replica that is being drained, backfilled or deleted. This region's
+// own replica is deleted with its unsent writes. Another region's is removed from the global table. If
+// that region returns, it keeps a replica that has served clients as a table of its own.
+func (m *Manager) ForceDelete(ctx context.Context, table, region string) error {
+	return m.intervene(ctx, table, region, "force-delete", func(t *catalog.Table, member *catalog.Member) error {
+		own, backfill := region == m.options.Self, member.Present && member.Status == catalog.ReplicaCreating
+		status := catalog.ReplicaDetached
+		switch {
+		case !own && !member.Present && member.Status == catalog.ReplicaDeleting:
+			member.Status = ""
+			return nil
+		case !backfill && (!member.Draining() || own && !member.Drain.Started):
+			return storage.Validationf("table %s has no replica in region %q that is being backfilled, or drained for deletion", table, region)
+		case own && backfill && t.DeletionProtection:
+			return refusal(link.Protected, table, region)
+		case own:
+			status = catalog.ReplicaDeleting
+		case backfill && !rejoined(region, *member):
+			status = ""
+		}
+		*member = removed(t.Global, m.options.Self, m.options.Now().UnixMilli(), status)
+		return nil
 	})
 }
 
@@ -218,21 +249,32 @@ func (m *Manager) CancelDelete(ctx context.Context, table, region string) error 
 	if region != m.options.Self {
 		return storage.Validationf("only the region of a replica can cancel its deletion: this is %s, not %q", m.options.Self, region)
 	}
-	return m.endDrain(ctx, table, region, "canceled", m.reinstated)
-}
-
-func (m *Manager) endDrain(ctx context.Context, table, region, outcome string, next func(*catalog.Global) catalog.Member) error {
-	var unsent uint64
-	_, err := m.options.Tables.UpdateTable(ctx, table, func(t *catalog.Table) error {
-		if t.Global == nil || !t.Global.Members[region].Draining() || region == m.options.Self && !t.Global.Members[region].Drain.Started {
+	return m.intervene(ctx, table, region, "cancel-delete", func(t *catalog.Table, self *catalog.Member) error {
+		if !self.Draining() || !self.Drain.Started {
 			return storage.Validationf("table %s has no replica in region %q that is being drained for deletion", table, region)
 		}
-		unsent = t.Global.Members[region].Drain.Report.Unsent
-		t.Global.Members[region] = next(t.Global)
+		*self = m.reinstated(t)
+		return nil
+	})
+}
+
+// intervene applies an operator's action to a member, and logs it.
+func (m *Manager) intervene(ctx context.Context, table, region, action string, change func(*catalog.Table, *catalog.Member) error) error {
+	var unsent uint64
+	_, err := m.options.Tables.UpdateTable(ctx, table, func(t *catalog.Table) error {
+		if t.Global == nil {
+			return storage.Validationf("table %s has no replica in region %q", table, region)
+		}
+		member := t.Global.Members[region]
+		unsent = member.Drain.Report.Unsent
+		if err := change(t, &member); err != nil {
+			return err
+		}
+		t.Global.Members[region] = member
 		return nil
 	})
 	if err == nil {
-		m.options.Logger.Warn("globaltable: operator ended the drain of a replica", "table", table, "replica", region, "deletion", outcome, "unsent", unsent)
+		m.options.Logger.Warn("globaltable: operator ended the wait for a replica", "table", table, "replica", region, "action", action, "unsent", unsent)
 	}
 	return err
 }

@@ -31,11 +31,7 @@ func (m *Manager) rejoinToDrain(ctx context.Context, t *catalog.Table) error {
 		if m.keeps(t) {
 			return errUnchanged
 		}
-		drain := catalog.Drain{Request: self.Version, Started: true}
-		*self = m.reinstated(t.Global)
-		// Only the backlog is to be sent. A sweep would bring back what others have deleted since.
-		self.Drain, self.Again = drain, false
-		t.Status = catalog.Updating
+		*self = m.drainAsNewMember(t, self.Version)
 		return nil
 	})
 }

@@ -23,6 +23,8 @@ type record struct {
 	Global *catalog.Global `json:"global"`
 	// Each is Global's. Regions of earlier versions do not send it.
 	Each map[string]catalog.Setting `json:"each,omitempty"`
+	// Size is the sender's, if the recipient may have to create the table. Older releases omit it.
+	Size tableSize `json:"size,omitzero"`
 }
 
 // recordOf leaves out what every region has for itself.
@@ -30,6 +32,20 @@ func recordOf(t *catalog.Table, region string) record {
 	r := record{Table: *withoutOverrides(t, region), Global: t.Global, Each: t.Global.Each}
 	r.Table.ID, r.Table.HashSeed, r.Table.CreatedMillis = "", [16]byte{}, 0
 	r.Table.Tags, r.Table.DeletionProtection = nil, false
+	return r
+}
+
+// recordFor is the record of a table that is sent to a region.
+func (m *Manager) recordFor(t *catalog.Table, region string) record {
+	r := recordOf(t, m.options.Self)
+	switch member := t.Global.Members[region]; {
+	case member.Present && member.Status == catalog.ReplicaCreating:
+		r.Size = m.sizeOf(t)
+	case !member.Present && member.Status == "" && member.Version.Region != region:
+		// An older release would activate an incomplete replica whose removal waits for nothing.
+		member.Status, r.Global = catalog.ReplicaDeleting, t.Global.Clone()
+		r.Global.Members[region] = member
+	}
 	return r
 }
 
@@ -144,6 +160,7 @@ func (m *Manager) mergeInto(ctx context.Context, t *catalog.Table, theirs *catal
 			return errUnchanged
 		}
 		m.noteRejoin(t.Global, merged)
+		m.noteRemoval(t, merged)
 		t.Global = merged
 		applySettings(t, m.options.Self, m.options.Now().UnixMilli())
 		if self := merged.Members[m.options.Self]; self.Present && self.Status == catalog.ReplicaCreating &&
@@ -164,7 +181,9 @@ func (m *Manager) adoptStranger(ctx context.Context, r record) (*record, error) 
 	lost := self.Present && m.foundedSince(self)
 	switch {
 	case !ok:
-	case lost || self.Present && self.Status == catalog.ReplicaCreating:
+	case lost || self.Present && self.Status == catalog.ReplicaCreating && !self.CanDrain:
+		// Only this region sets CanDrain, so with it the table has existed here. A second one would
+		// lack whatever the backfill had sent to the first.
 		named, taken := m.options.Catalog.State().Tables[r.Table.Name]
 		if taken && named.Global != nil && named.Global.ID == r.Global.ID {
 			return nil, nil // a concurrent exchange has just created it
@@ -216,9 +235,12 @@ func (m *Manager) create(ctx context.Context, r record) error {
 		t.Streams = nil // those that ended are not this region's
 	}
 	t.Disassociable = false
+	self := t.Global.Members[m.options.Self]
+	self.CanDrain = m.canDrain() // see adoptStranger
+	t.Global.Members[m.options.Self] = self
 	applySettings(&t, m.options.Self, m.options.Now().UnixMilli())
 	m.options.Logger.Info("globaltable: creating replica", "table", t.Name, "id", t.Global.ID)
-	if _, err := m.options.Tables.CreateTable(ctx, t.Table, t.Global); err != nil {
+	if _, err := m.createSized(ctx, &t, r.Size); err != nil {
 		return fmt.Errorf("create replica: %w", err)
 	}
 	return nil

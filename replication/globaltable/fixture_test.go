@@ -29,6 +29,8 @@ type fakeRegion struct {
 	// fetched while deaf is set.
 	newest *catalog.State
 	deaf   bool
+	// stalled is why this region's senders make no progress, or "".
+	stalled string
 }
 
 // fakeRegions is a set of connected regions.
@@ -75,7 +77,7 @@ func (p *fakeRegion) CreateTable(_ context.Context, s schema.Table, g *catalog.G
 	if _, ok := p.state.Tables[s.Name]; ok {
 		return nil, storage.Errorf(storage.ResourceInUse, "Table already exists: %s", s.Name)
 	}
-	s.ID = fmt.Sprintf("%s-%d", p.name, p.state.Revision)
+	s.ID, s.CreatedMillis = fmt.Sprintf("%s-%d", p.name, p.state.Revision), p.world.now.UnixMilli()
 	t := &catalog.Table{Table: s, Status: catalog.Creating, Global: g, Partitions: []*catalog.Partition{{Group: 2}}}
 	p.put(t)
 	return t, nil
@@ -122,14 +124,17 @@ func (p *fakeRegion) jobs() {
 
 func (p *fakeRegion) table() *catalog.Table { return p.state.Tables["orders"] }
 
-// progress says that all senders are done.
+// progress says that all senders are done, unless they are stalled.
 func (p *fakeRegion) progress(_ context.Context, globalID, remote string) ([]Progress, error) {
+	if globalID == StalledTables && p.stalled != "" {
+		return []Progress{{Status: sender.Status{TableID: p.table().Global.ID, Trouble: p.stalled, Pending: 1}}}, nil
+	}
 	t, ok := p.manager.Table(globalID)
 	if !ok {
 		return nil, nil
 	}
 	return []Progress{{Status: sender.Status{
-		Group: uint64(cluster.GroupID(2)), Joined: t.Global.Members[remote].Version, Registered: true, CaughtUp: true,
+		Group: uint64(cluster.GroupID(2)), Joined: t.Global.Members[remote].Version, Registered: true, CaughtUp: p.stalled == "",
 		Set: t.Global.Set(), Phase: sender.Feed,
 	}, Fenced: t.Global.Members[p.name].Drain.Started}}, nil
 }
@@ -150,7 +155,7 @@ func (c directLink) Leave(ctx context.Context, globalID string, dryRun bool) (li
 	return c.to.manager.GiveUp(ctx, c.from, globalID, dryRun)
 }
 
-func (c directLink) Up() bool                 { return true }
+func (c directLink) Up() bool                 { return !c.to.cut }
 func (c directLink) Reached() <-chan struct{} { return nil }
 func (c directLink) Exchange(ctx context.Context, tables []byte) ([]byte, error) {
 	return c.to.manager.Exchange(ctx, c.from, tables)

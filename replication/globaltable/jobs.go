@@ -82,6 +82,9 @@ func (m *Manager) step(ctx context.Context, t *catalog.Table) error {
 	if err := m.announceDrains(ctx, t); err != nil {
 		return err
 	}
+	if self.Status == catalog.ReplicaCreating && self.Draining() {
+		return m.acceptCancellation(ctx, t)
+	}
 	if self.Status == catalog.ReplicaCreating {
 		return m.arrive(ctx, t)
 	}
@@ -114,16 +117,16 @@ func (m *Manager) leave(ctx context.Context, t *catalog.Table) error {
 	self := t.Global.Members[m.options.Self]
 	last := len(t.Global.Others(m.options.Self)) == 0
 	told := last || m.knows(t.Global.ID, self.Version) || m.overdue(self.Version)
-	if m.keeps(t) {
+	switch {
+	case !m.hasServed(t): // it has no writes of its own, and must not outlive its backfill
+	case m.keeps(t):
 		if self.Version.Region == m.options.Self && !told {
 			return nil
 		}
 		return m.part(ctx, t)
-	}
-	if orphaned(t.Global, m.options.Self) {
+	case orphaned(t.Global, m.options.Self):
 		return m.stay(ctx, t)
-	}
-	if self.Version.Region != m.options.Self && t.Status != catalog.Creating && m.canDrain() {
+	case self.Version.Region != m.options.Self && m.canDrain():
 		return m.rejoinToDrain(ctx, t)
 	}
 	if !told {
@@ -184,7 +187,11 @@ func (m *Manager) part(ctx context.Context, t *catalog.Table) error {
 		if !m.keeps(t) {
 			return errUnchanged
 		}
-		t.Global = alone(t.Global, id, m.options.Self, m.options.Now().UnixMilli())
+		by, now := t.Global.Members[m.options.Self].Version.Region, m.options.Now().UnixMilli()
+		t.Global = alone(t.Global, id, m.options.Self, now)
+		if t.Status == catalog.Creating {
+			t.Global.Invite(m.options.Self, by, now) // a backfill without sources, for the operator to end
+		}
 		t.Disassociable = false
 		return nil
 	})
@@ -198,7 +205,7 @@ func (m *Manager) stay(ctx context.Context, t *catalog.Table) error {
 		if !orphaned(t.Global, m.options.Self) {
 			return errUnchanged
 		}
-		t.Global.Members[m.options.Self] = m.reinstated(t.Global)
+		t.Global.Members[m.options.Self] = m.reinstated(t)
 		return nil
 	})
 }
@@ -228,7 +235,7 @@ func (m *Manager) overdue(decided version.Version) bool {
 // arrive makes this region's replica ACTIVE once it has everything, and once
 // its own writes and deletes are kept for every other member.
 func (m *Manager) arrive(ctx context.Context, t *catalog.Table) error {
-	if !filled(t.Global, m.options.Self) {
+	if !m.backfilled(t) {
 		return nil
 	}
 	for _, region := range t.Global.Others(m.options.Self) {
@@ -241,7 +248,7 @@ func (m *Manager) arrive(ctx context.Context, t *catalog.Table) error {
 	m.options.Logger.Info("globaltable: replica finished its backfill", "table", t.Name, "id", t.Global.ID)
 	return m.update(ctx, t, func(t *catalog.Table) error {
 		self := t.Global.Members[m.options.Self]
-		if self.Version != joined || self.Status != catalog.ReplicaCreating || !filled(t.Global, m.options.Self) {
+		if self.Version != joined || self.Status != catalog.ReplicaCreating || !m.backfilled(t) {
 			return errUnchanged
 		}
 		self.Status = catalog.ReplicaActive
@@ -250,12 +257,14 @@ func (m *Manager) arrive(ctx context.Context, t *catalog.Table) error {
 	})
 }
 
-// vouch says that a new member has everything that this region can give it.
+// vouch says that a new member has everything that this region can give it: its own writes, and
+// those of the regions that have left.
 func (m *Manager) vouch(ctx context.Context, t *catalog.Table, region string) error {
-	if slices.Contains(t.Global.Members[region].Sources, m.options.Self) {
+	sent, set := append(missingDeparted(t.Global, region), m.options.Self), t.Global.Set()
+	if len(sent) == 1 && slices.Contains(t.Global.Members[region].Sources, m.options.Self) {
 		return nil
 	}
-	ready, err := m.shipping(ctx, t, region, closeBehind)
+	ready, err := m.shipping(ctx, t, region, func(p Progress) bool { return p.Set == set && p.CaughtUp })
 	if err != nil || !ready {
 		return err
 	}
@@ -265,7 +274,7 @@ func (m *Manager) vouch(ctx context.Context, t *catalog.Table, region string) er
 		if member.Version != joined || member.Status != catalog.ReplicaCreating {
 			return errUnchanged
 		}
-		member.Sources = union(member.Sources, []string{m.options.Self})
+		member.Sources = union(member.Sources, sent)
 		t.Global.Members[region] = member
 		return nil
 	})
@@ -285,17 +294,20 @@ func (m *Manager) Refill(ctx context.Context, globalID, region string, joined ve
 		if member.Version != joined || !member.Present || member.Status != catalog.ReplicaActive {
 			return errUnchanged
 		}
-		before := t.Global.Clone()
 		t.Global.Invite(region, m.options.Self, m.options.Now().UnixMilli())
-		m.noteRejoin(before, t.Global)
+		member = t.Global.Members[region]
+		member.Again = true
+		t.Global.Members[region] = member
+		if region == m.options.Self && t.Status != catalog.Deleting {
+			t.Status = catalog.Creating
+		}
 		return nil
 	})
 }
 
 // How far a region may be behind a partition to pass.
-func begun(Progress) bool          { return true }
-func closeBehind(st Progress) bool { return st.CaughtUp }
-func done(st Progress) bool        { return st.CaughtUp && st.Pending == 0 }
+func begun(Progress) bool   { return true }
+func done(st Progress) bool { return st.CaughtUp && st.Pending == 0 }
 
 // shipping reports whether every partition of a table has a sender toward a
 // region that keeps its changes, and has come far enough.

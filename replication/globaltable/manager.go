@@ -29,6 +29,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/replication/link"
+	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/schema"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
@@ -113,6 +114,10 @@ type Manager struct {
 		heard map[string]version.Version
 		// lastRound is when this node looked last whether a turn is due, by table.
 		lastRound map[string]time.Time
+		// levels is the cluster version of each region at its last exchange.
+		levels map[string]command.Level
+		// failures has the tables that the last exchange could not merge, by region and name.
+		failures map[string]map[string]tableFailure
 	}
 }
 
@@ -124,6 +129,7 @@ func Start(o Options) *Manager {
 	m.cancel = cancel
 	m.tasks.Go(func() { m.exchangeWithAll(ctx) })
 	m.tasks.Go(func() { m.work(ctx) })
+	m.tasks.Go(func() { m.publishReports(ctx) })
 	return m
 }
 
@@ -141,6 +147,8 @@ func newManager(o Options) *Manager {
 	m := &Manager{options: o}
 	m.mu.heard = map[string]version.Version{}
 	m.mu.lastRound = map[string]time.Time{}
+	m.mu.levels = map[string]command.Level{}
+	m.mu.failures = map[string]map[string]tableFailure{}
 	return m
 }
 

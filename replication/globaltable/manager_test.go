@@ -112,7 +112,7 @@ func TestRequests(t *testing.T) {
 	check("a member", m.AddReplica(ctx, "orders", "cedar", schema.Overrides{}), storage.Validation, exists)
 	check("a region that is no member", m.RemoveReplica(ctx, "orders", "birch"), storage.Validation,
 		"Update global table operation failed because one or more replicas were not part of the global table. Please retry the request without these replicas: [birch].")
-	check("while another joins", m.RemoveReplica(ctx, "orders", "cedar"), storage.ResourceInUse,
+	check("while another joins", m.Part(ctx, "orders"), storage.ResourceInUse,
 		"The resource which you are attempting to change is in use.")
 	ps.settle(t)
 	if err := m.RemoveReplica(ctx, "orders", "cedar"); err != nil {

@@ -20,6 +20,13 @@ type Progress struct {
 	Unsent uint64
 }
 
+// StalledTables, in place of a global ID, asks for the progress of one stalled sender per table.
+// Older nodes answer with none.
+const StalledTables = "*"
+
+// Stalled reports whether the sender has something to send, and cannot.
+func (p Progress) Stalled() bool { return p.Trouble != "" && (p.Pending > 0 || p.Phase != sender.Feed) }
+
 // Copied returns the fraction of a table that this region has backfilled to another, from 0
 // to 1, or false if it is unknown.
 func (m *Manager) Copied(ctx context.Context, t *catalog.Table, region string) (float64, bool) {

@@ -83,7 +83,8 @@ func addable(t *catalog.Table, region string) error {
 // ReplicaUpdates.
 //
 // A region that this one is not linked to any more cannot be asked. It is taken
-// for lost, and its copy, should it still exist, is left to it.
+// for lost, and its copy, should it still exist, is left to it. For a replica that is
+// still being backfilled, see cancelBackfill.
 func (m *Manager) RemoveReplica(ctx context.Context, table, region string) error {
 	unlinked := m.checkRegion(region)
 	if region == m.options.Self {
@@ -99,10 +100,12 @@ func (m *Manager) RemoveReplica(ctx context.Context, table, region string) error
 		return unlinked
 	case !errors.Is(err, errUnchanged):
 		return err
+	case t.Global.Members[region].Status == catalog.ReplicaCreating:
+		return m.cancelBackfill(ctx, t, region)
 	case unlinked != nil:
 		return m.dismiss(ctx, t, region, catalog.ReplicaDetached)
 	}
-	consent, decided, err := m.ask(ctx, t, region)
+	consent, decided, err := m.ask(ctx, t, region, m.options.Self < region || m.canDrain() && !t.Global.Members[region].CanDrain)
 	if err != nil {
 		return err
 	}
@@ -119,7 +122,8 @@ func (m *Manager) RemoveReplica(ctx context.Context, table, region string) error
 
 // removable reports whether this region can remove another from a table. A replica that is
 // not complete waits for all others, so that those which are lost must be removable. The
-// same holds while the table waits for a drain.
+// same holds while the table waits for a drain or for another replica's backfill, which can also
+// be canceled.
 func (m *Manager) removable(t *catalog.Table, region string, lost bool) error {
 	if len(t.Global.Others(m.options.Self)) == 0 {
 		// Terraform looks for this text. It deletes a table's replicas again before the table.
@@ -128,8 +132,9 @@ func (m *Manager) removable(t *catalog.Table, region string, lost bool) error {
 	if !t.Global.Members[region].Present || t.Global.Members[region].Draining() && !lost {
 		return noMember(region)
 	}
-	self, waits := t.Global.Members[m.options.Self], t.Status == catalog.Creating || t.Global.Draining()
-	if t.Status != catalog.Active && !(lost && waits) || !self.Present || self.Draining() {
+	self, waits := t.Global.Members[m.options.Self], t.Status == catalog.Creating || !t.Global.Settled(m.options.Self)
+	cancels := t.Status == catalog.Updating && t.Global.Members[region].Status == catalog.ReplicaCreating
+	if t.Status != catalog.Active && !(lost && waits) && !cancels || !self.Present || self.Draining() {
 		return inUse()
 	}
 	return nil
@@ -192,13 +197,12 @@ func (m *Manager) recordRemoval(ctx context.Context, t *catalog.Table, region st
 // decided by the catalog of the one whose name comes first, so that only one of
 // them is. So that region is asked to leave, and the other only whether it would.
 // A region that cannot drain would leave at once, so it is only asked whether it would.
-func (m *Manager) ask(ctx context.Context, t *catalog.Table, region string) (consent link.Consent, decided bool, err error) {
+func (m *Manager) ask(ctx context.Context, t *catalog.Table, region string, dryRun bool) (consent link.Consent, decided bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
-	dryRun := m.options.Self < region || m.canDrain() && !t.Global.Members[region].CanDrain
 	consent, err = m.options.Link(region).Leave(ctx, t.Global.ID, dryRun)
 	if err != nil {
-		return consent, false, err
+		return consent, false, m.explainCall(region, err)
 	}
 	if consent == link.NoAnswer {
 		return consent, false, storage.Validationf("Region %s runs an older version and cannot say whether its replica is protected against deletion. Delete the table in that region instead.", region)
@@ -243,7 +247,7 @@ func (m *Manager) consent(t *catalog.Table) link.Consent {
 	switch {
 	case !t.Global.Members[m.options.Self].Present:
 		return link.Gone
-	case t.Status != catalog.Active:
+	case t.Status != catalog.Active && !m.cancelable(t):
 		return link.Busy
 	case t.DeletionProtection:
 		return link.Protected
@@ -266,6 +270,10 @@ func refusal(c link.Consent, table, region string) error {
 // depart records that this region leaves a table, at the request of a region.
 func (m *Manager) depart(t *catalog.Table, by string) {
 	self, now := t.Global.Members[m.options.Self], m.options.Now().UnixMilli()
+	if t.Status == catalog.Creating {
+		t.Global.Members[m.options.Self] = m.endBackfill(t, by)
+		return
+	}
 	if m.canDrain() {
 		self.CanDrain, self.Drain.Request, self.Drain.Started = true, t.Global.Next(by, now), true
 	} else {
@@ -358,7 +366,7 @@ func (m *Manager) ExistsIn(ctx context.Context, table, region string) bool {
 func (m *Manager) checkAbsent(ctx context.Context, table, region string) error {
 	presence, err := m.options.Link(region).Inquire(ctx, table)
 	if err != nil {
-		return err
+		return m.explainCall(region, err)
 	}
 	if presence.Exists {
 		return alreadyThere(table)

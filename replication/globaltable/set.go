@@ -115,7 +115,9 @@ func found(t *catalog.Table, region string, nowMillis int64) {
 func alone(g *catalog.Global, id, region string, nowMillis int64) *catalog.Global {
 	v := g.Next(region, nowMillis)
 	own := &catalog.Global{ID: id, Members: map[string]catalog.Member{}, Settings: g.Settings, Each: maps.Clone(g.Each)}
-	maps.DeleteFunc(own.Each, func(name string, _ catalog.Setting) bool { return strings.HasPrefix(name, overridePrefix) })
+	maps.DeleteFunc(own.Each, func(name string, _ catalog.Setting) bool {
+		return strings.HasPrefix(name, overridePrefix) || strings.HasPrefix(name, blockedSetting)
+	})
 	for name := range g.Members {
 		own.Members[name] = catalog.Member{Version: v}
 	}
@@ -139,15 +141,4 @@ func orphaned(g *catalog.Global, region string) bool {
 		}
 	}
 	return len(rest) == 0
-}
-
-// filled reports whether all regions that a new member can get states from
-// have shipped them.
-func filled(g *catalog.Global, region string) bool {
-	for name, m := range g.Members {
-		if name != region && m.Present && m.Status == catalog.ReplicaActive && !slices.Contains(g.Members[region].Sources, name) {
-			return false
-		}
-	}
-	return true
 }

@@ -31,7 +31,8 @@ import (
 //	indexUnits/NAME, indexWarm/NAME          [read units, write units]
 //	indexMaxReads/NAME, indexMaxWrites/NAME  a number
 //
-// Per-replica overrides are in overrides.go, auto scaling in scaling.go, and TTL acknowledgments in ttl.go.
+// Per-replica overrides are in overrides.go, auto scaling in scaling.go, TTL acknowledgments in ttl.go,
+// and the reports of blocked replication in reports.go.
 const (
 	streamSetting    = "stream"
 	indexSetting     = "index/"

@@ -123,6 +123,7 @@ func (m *Manager) exchange(ctx context.Context, region string, l Link) error {
 	for ids := range slices.Chunk(want, recordsPerPage) {
 		s.send(ctx, view{Want: ids})
 	}
+	m.recordFailures(region, s.failures)
 	return summarize(s.failures)
 }
 
@@ -144,6 +145,9 @@ func (s *syncer) list(ctx context.Context) (map[string]digest, error) {
 			return nil, err
 		}
 		s.legacy = reply.Level == 0
+		s.m.mu.Lock()
+		s.m.mu.levels[s.region] = reply.Level
+		s.m.mu.Unlock()
 		for _, r := range reply.Tables {
 			digests[r.Global.ID] = digestOf(r.Global, r.Each, "") // merged already, so not wanted
 		}
@@ -173,7 +177,7 @@ func (s *syncer) compare(theirs map[string]digest) (send []record, want []string
 		case !listed && !s.legacy && !member.Present && member.Status == "":
 			// It was removed and has deleted its replica.
 		default:
-			send = append(send, recordOf(t, s.m.options.Self))
+			send = append(send, s.m.recordFor(t, s.region))
 		}
 	}
 	s.m.heard(s.region, same)
@@ -253,7 +257,7 @@ func (m *Manager) CheckStorable(ctx context.Context, t *catalog.Table, region st
 func (m *Manager) RequireLevel(ctx context.Context, region string, level command.Level, feature string) error {
 	reply, err := m.roundTrip(ctx, m.options.Link(region), view{}, exchangeTimeout)
 	if err != nil && !errors.Is(err, link.ErrTooLarge) {
-		return err
+		return m.explainCall(region, err)
 	}
 	if reply.Level < level {
 		return storage.Validationf("%s requires cluster version %d. Upgrade all nodes of region %s.", feature, level, region)

@@ -51,15 +51,19 @@ func (m *Manager) AwaitTTL(ctx context.Context, t *catalog.Table) error {
 // pendingTTL names a region that may still act on a setting older than want, or "" if none may.
 func pendingTTL(g *catalog.Global, want catalog.Setting, self string) string {
 	for _, region := range g.Others(self) {
-		member := g.Members[region]
-		ack, acked := g.Each[ttlAckSetting+region]
-		// CanDrain identifies cluster version 7. A replica added later never had an older setting.
-		expected := member.CanDrain && (acked || want.Version.Newer(member.Version))
-		if expected && supersedes(want, ack) {
+		if ttlPendingIn(g, want, region) {
 			return region
 		}
 	}
 	return ""
+}
+
+func ttlPendingIn(g *catalog.Global, want catalog.Setting, region string) bool {
+	member := g.Members[region]
+	ack, acked := g.Each[ttlAckSetting+region]
+	// CanDrain identifies cluster version 7. A replica added later never had an older setting.
+	expected := member.CanDrain && (acked || want.Version.Newer(member.Version))
+	return expected && supersedes(want, ack)
 }
 
 // supersedes reports whether want ends deletions that a region may have made since ack. Enabling

@@ -105,7 +105,7 @@ func (m *Manager) replyRecords(caller string, request view, strangers []record) 
 		if t, ok := m.Table(id); ok && !seen[id] {
 			seen[id] = true
 			if _, ok := t.Global.Members[caller]; ok {
-				records = append(records, recordOf(t, m.options.Self))
+				records = append(records, m.recordFor(t, caller))
 			}
 		}
 	}

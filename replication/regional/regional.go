@@ -84,6 +84,23 @@ func (r *Node) CreateTable(ctx context.Context, table schema.Table, global *cata
 	return r.node.CreateTable(ctx, table, global)
 }
 
+var _ globaltable.Sizer = (*Node)(nil)
+
+// TableBytes implements globaltable.Sizer.
+func (r *Node) TableBytes(t *catalog.Table) int64 {
+	_, bytes := r.node.TableSize(t)
+	for _, x := range t.Indexes {
+		_, more := r.node.IndexSize(t, x.ID)
+		bytes += more
+	}
+	return bytes
+}
+
+// CreateReplica implements globaltable.Sizer.
+func (r *Node) CreateReplica(ctx context.Context, table schema.Table, global *catalog.Global, partitions int, bytes int64) (*catalog.Table, error) {
+	return r.node.CreateReplica(ctx, table, global, partitions, bytes)
+}
+
 // UpdateTable changes a table's record.
 func (r *Node) UpdateTable(ctx context.Context, name string, change func(*catalog.Table) error) (*catalog.Table, error) {
 	return r.node.UpdateTable(ctx, name, change)

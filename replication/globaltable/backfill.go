@@ -1,0 +1,145 @@
+package globaltable
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+// This file decides when a backfill is complete, and ends those that are not. An incomplete table
+// is CREATING and serves no clients. It becomes ACTIVE only through a complete backfill or an
+// operator's AcceptIncomplete.
+
+// rejoined reports whether a region had been a member before, so that it may hold writes that no
+// other region has.
+func rejoined(region string, member catalog.Member) bool {
+	return member.Again || member.Version.Region == region
+}
+
+// hasServed reports whether this region's table has ever been open to clients.
+func (m *Manager) hasServed(t *catalog.Table) bool {
+	self := t.Global.Members[m.options.Self]
+	// After a forced recovery, the table is older than the membership. After a new bootstrap it is not.
+	recovered := self.Present && self.Version.Region == m.options.Self && t.CreatedMillis < self.Version.Time.Millis()
+	return t.Status != catalog.Creating || self.Again || recovered
+}
+
+// noteRemoval preserves hasServed when another region's removal replaces this region's membership.
+func (m *Manager) noteRemoval(t *catalog.Table, merged *catalog.Global) {
+	self := merged.Members[m.options.Self]
+	if !self.Present && self.Version.Region != m.options.Self && t.Status == catalog.Creating && m.hasServed(t) {
+		self.Again = true
+		merged.Members[m.options.Self] = self
+	}
+}
+
+// pendingSources lists the regions that have yet to backfill a region. A new replica also waits for
+// those that are being backfilled again, because only they send their own writes.
+func pendingSources(g *catalog.Global, region string) []string {
+	target := g.Members[region]
+	return slices.DeleteFunc(g.Others(region), func(name string) bool {
+		member := g.Members[name]
+		source := member.Status == catalog.ReplicaActive || rejoined(name, member) && !rejoined(region, target)
+		return !source || slices.Contains(target.Sources, name)
+	})
+}
+
+// missingDeparted lists the former members whose writes have not been sent to a region.
+func missingDeparted(g *catalog.Global, region string) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(g.Members)), func(name string) bool {
+		return g.Members[name].Present || slices.Contains(g.Members[region].Sources, name)
+	})
+}
+
+// activeOthers lists the other regions with a complete replica.
+func activeOthers(g *catalog.Global, region string) []string {
+	return slices.DeleteFunc(g.Others(region), func(name string) bool { return g.Members[name].Status != catalog.ReplicaActive })
+}
+
+// backfilled reports whether this region has received the writes of all regions.
+func (m *Manager) backfilled(t *catalog.Table) bool {
+	g := t.Global
+	if len(pendingSources(g, m.options.Self)) > 0 || m.sourcesLost(t) {
+		return false
+	}
+	// Older releases pass on the writes of former members too, but do not say when they have.
+	return len(missingDeparted(g, m.options.Self)) == 0 || !slices.ContainsFunc(activeOthers(g, m.options.Self), func(region string) bool {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		level, known := m.mu.levels[region]
+		return !known || level >= command.NinthLevel
+	})
+}
+
+// sourcesLost reports whether this region's first backfill cannot finish, because no complete replica is left.
+func (m *Manager) sourcesLost(t *catalog.Table) bool {
+	g := t.Global
+	self := g.Members[m.options.Self]
+	if !self.Present || self.Status != catalog.ReplicaCreating || m.hasServed(t) {
+		return false
+	}
+	if len(activeOthers(g, m.options.Self))+len(pendingSources(g, m.options.Self)) > 0 {
+		return false
+	}
+	return len(self.Sources) == 0 || len(missingDeparted(g, m.options.Self)) > 0
+}
+
+// AcceptIncomplete activates this region's replica with the items that it has, if its sources are lost.
+func (m *Manager) AcceptIncomplete(ctx context.Context, table, region string) error {
+	if region != m.options.Self {
+		return storage.Validationf("only the region of a replica can accept it as incomplete: this is %s, not %q", m.options.Self, region)
+	}
+	return m.intervene(ctx, table, region, "accept-incomplete", func(t *catalog.Table, self *catalog.Member) error {
+		if !m.sourcesLost(t) {
+			return storage.Validationf("the replica of table %s in region %s is complete, or another replica can still backfill it", table, region)
+		}
+		self.Status = catalog.ReplicaActive
+		return nil
+	})
+}
+
+// cancelBackfill removes another region whose replica is CREATING. A new replica has neither writes
+// nor deletion protection, so its region is not asked and may be unreachable. If it has become ACTIVE
+// in the meantime, it rejoins to drain.
+func (m *Manager) cancelBackfill(ctx context.Context, t *catalog.Table, region string) error {
+	status := catalog.ReplicaDeleting
+	switch again := rejoined(region, t.Global.Members[region]); {
+	case again && !m.Linked(region):
+		status = catalog.ReplicaDetached
+	case again:
+		if _, _, err := m.ask(ctx, t, region, true); err != nil {
+			return err
+		}
+	case !m.Linked(region) || !m.options.Link(region).Up():
+		status = "" // no confirmation can arrive
+	}
+	return m.recordRemoval(ctx, t, region, !m.Linked(region), func(g *catalog.Global) catalog.Member {
+		return removed(g, m.options.Self, m.options.Now().UnixMilli(), status)
+	})
+}
+
+// cancelable reports whether this region's replica is incomplete, and can leave without losing writes.
+func (m *Manager) cancelable(t *catalog.Table) bool {
+	return t.Status == catalog.Creating && !t.Global.Members[m.options.Self].Drain.Started && (m.canDrain() || !m.hasServed(t))
+}
+
+// endBackfill returns this region's membership once a region has deleted its incomplete replica.
+func (m *Manager) endBackfill(t *catalog.Table, by string) catalog.Member {
+	now := m.options.Now().UnixMilli()
+	if m.hasServed(t) && m.canDrain() {
+		return m.drainAsNewMember(t, t.Global.Next(by, now))
+	}
+	return removed(t.Global, m.options.Self, now, catalog.ReplicaDeleting)
+}
+
+// acceptCancellation follows an older release, which requests a drain of an incomplete replica.
+func (m *Manager) acceptCancellation(ctx context.Context, t *catalog.Table) error {
+	return m.updateMember(ctx, t, m.options.Self, func(t *catalog.Table, self *catalog.Member) error {
+		*self = m.endBackfill(t, self.Drain.Request.Region)
+		return nil
+	})
+}

@@ -1,0 +1,175 @@
+package globaltable
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/version"
+)
+
+// Each region reports what blocks a table's replication with each other region, in the setting
+// "blocked/REGION". Its value maps region names to reasons. Older releases pass it on like any unknown
+// setting, so every node of every region can show it without asking.
+const blockedSetting = "blocked/"
+
+const (
+	// pollEvery is how often the coordinator looks for stalled senders. A stall is reported once
+	// two consecutive polls have found it.
+	pollEvery = 2 * time.Second
+	// rewordEvery limits the catalog writes for reasons that change only in their wording.
+	rewordEvery = 30 * time.Second
+	// maxReasonBytes bounds one reason in a report.
+	maxReasonBytes = 400
+)
+
+// route is a global table and a remote region.
+type route struct{ globalID, region string }
+
+// reporter publishes this region's reports. It belongs to one goroutine.
+type reporter struct {
+	m *Manager
+	// previous and stalled have the cause of each route that the last two polls found stalled.
+	previous, stalled map[route]string
+	// written is when each table's report was last written, by global ID.
+	written map[string]time.Time
+}
+
+// publishReports keeps this region's reports current while this node is the coordinator.
+func (m *Manager) publishReports(ctx context.Context) {
+	r := reporter{m: m}
+	for await(ctx, pollEvery, nil, nil) {
+		if m.options.Coordinator() && m.clusterVersion() >= command.SeventhLevel {
+			r.round(ctx)
+		} else {
+			r = reporter{m: m}
+		}
+	}
+}
+
+func (r *reporter) round(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, jobTimeout)
+	defer cancel()
+	tables := slices.DeleteFunc(r.m.globalTables(), func(t *catalog.Table) bool { return t.Status == catalog.Deleting })
+	r.previous, r.stalled = r.stalled, r.m.stalledRoutes(ctx, tables)
+	if r.previous == nil {
+		return // an earlier coordinator's reports hold until they can be confirmed
+	}
+	written, now := map[string]time.Time{}, time.Now()
+	for _, t := range tables {
+		last, next := reportOf(t.Global, r.m.options.Self), r.reasons(t)
+		sameRegions := maps.EqualFunc(last, next, func(string, string) bool { return true })
+		written[t.Global.ID] = r.written[t.Global.ID]
+		if maps.Equal(last, next) || sameRegions && now.Sub(written[t.Global.ID]) < rewordEvery {
+			continue
+		}
+		written[t.Global.ID] = now
+		if err := r.m.storeReport(ctx, t, next); err != nil {
+			r.m.options.Logger.Debug("globaltable: failed to report blocked replication, will retry", "table", t.Name, "error", err)
+		}
+	}
+	r.written = written
+}
+
+// stalledRoutes asks all nodes for their stalled senders.
+func (m *Manager) stalledRoutes(ctx context.Context, tables []*catalog.Table) map[route]string {
+	regions, stalled := map[string]bool{}, map[route]string{}
+	for _, t := range tables {
+		for _, region := range t.Global.Others(m.options.Self) {
+			regions[region] = true
+		}
+	}
+	for region := range regions {
+		senders, _ := m.options.Progress(ctx, StalledTables, region) // it fails only if ctx ends
+		for _, s := range senders {
+			if at := (route{s.TableID, region}); s.Stalled() {
+				stalled[at] = max(stalled[at], s.Trouble)
+			}
+		}
+	}
+	return stalled
+}
+
+// reasons returns what this region has to report about a table. An outage is reported only where it
+// holds something up, so that it does not rewrite the records of idle tables.
+func (r *reporter) reasons(t *catalog.Table) map[string]string {
+	m, reasons := r.m, map[string]string{}
+	self := m.options.Self
+	for _, region := range t.Global.Others(self) {
+		at, reason := route{t.Global.ID, region}, ""
+		stalled := r.stalled[at] != "" && r.previous[at] != ""
+		switch obstacle, failure := m.blockedHere(t, region), m.exchangeFailure(region, t.Name); {
+		case obstacle != "" && (stalled || slices.Contains(t.Paused, region) || !t.Global.Settled(self)):
+			reason = obstacle
+		case failure != "":
+			reason = fmt.Sprintf("%s and %s cannot synchronize the table's definition: %s", self, region, failure)
+		case stalled && t.Status != catalog.Creating: // an incomplete replica holds back its writes on purpose
+			reason = fmt.Sprintf("changes from %s to %s are held up: %s", self, region, r.stalled[at])
+		case t.Parting:
+			reason = fmt.Sprintf("the replica in %s is disassociated once %s has all its writes", self, region)
+		default:
+			continue
+		}
+		reasons[region] = strings.ToValidUTF8(reason[:min(len(reason), maxReasonBytes)], "")
+	}
+	return reasons
+}
+
+// storeReport replaces this region's report. Its version is a counter that starts at the region's
+// membership, so that a wrong clock cannot carry over into the versions of other settings.
+func (m *Manager) storeReport(ctx context.Context, t *catalog.Table, reasons map[string]string) error {
+	return m.update(ctx, t, func(t *catalog.Table) error {
+		name := blockedSetting + m.options.Self
+		last := max(t.Global.Each[name].Version.Time, t.Global.Members[m.options.Self].Version.Time)
+		var value []byte
+		if len(reasons) > 0 {
+			value = encode(reasons)
+		}
+		putSetting(t.Global, name, value, version.Version{Time: last.Next(), Region: m.options.Self})
+		return nil
+	})
+}
+
+// reportOf returns the report of a region's current membership.
+func reportOf(g *catalog.Global, region string) map[string]string {
+	if g.Each[blockedSetting+region].Version.Time <= g.Members[region].Version.Time {
+		return nil
+	}
+	return settingValue[map[string]string](g, blockedSetting+region)
+}
+
+// recordFailures remembers the tables that failed in two consecutive exchanges with a region. The
+// errors of the other region arrive as text.
+func (m *Manager) recordFailures(region string, failures []error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	byTable := map[string]tableFailure{}
+	for _, err := range failures {
+		if text, ok := strings.CutPrefix(strings.TrimPrefix(err.Error(), "region "+region+": "), "table "); ok {
+			table, cause, _ := strings.Cut(text, ": ")
+			_, repeated := m.mu.failures[region][table]
+			byTable[table] = tableFailure{cause, repeated}
+		}
+	}
+	m.mu.failures[region] = byTable
+}
+
+// tableFailure is why the last exchange could not merge a table.
+type tableFailure struct {
+	cause    string
+	repeated bool
+}
+
+func (m *Manager) exchangeFailure(region, table string) string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if f := m.mu.failures[region][table]; f.repeated {
+		return f.cause
+	}
+	return ""
+}

@@ -1,0 +1,108 @@
+package globaltable
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/storage/schema"
+)
+
+// poll runs polls of a new coordinator in a region, and spreads its report.
+func (p *fakeRegion) poll(t *testing.T, times int) {
+	r := reporter{m: p.manager}
+	for range times {
+		r.round(t.Context())
+	}
+	p.world.settle(t)
+}
+
+func TestStallIsVisibleInAllRegions(t *testing.T) {
+	ps := replicated(t, "amber", "birch", "cedar")
+	amber := ps.byName["amber"]
+	amber.stalled = "ahead of the clock" + strings.Repeat("é", 1000)
+	amber.poll(t, 1)
+	amber.expectWait(t, "birch", "")
+	amber.poll(t, 2)
+	const want = "changes from amber to birch are held up: ahead of the clock"
+	amber.expectWait(t, "birch", want)
+	ps.byName["birch"].expectWait(t, "amber", want)
+	ps.byName["cedar"].expectWait(t, "birch", want)
+	if reason := reportOf(amber.table().Global, "amber")["birch"]; len(reason) > maxReasonBytes {
+		t.Errorf("the reason takes %d bytes", len(reason))
+	}
+
+	amber.stalled = ""
+	amber.poll(t, 2)
+	for _, p := range ps.byName {
+		if waits := p.manager.Waits(p.table()); len(waits) > 0 || p.table().Status != catalog.Active {
+			t.Errorf("%s is %s and waits for %v", p.name, p.table().Status, waits)
+		}
+	}
+}
+
+func TestOutageDoesNotRewriteIdleTables(t *testing.T) {
+	ps := replicated(t, "amber", "birch")
+	amber := ps.byName["amber"]
+	ps.byName["birch"].cut = true
+	before := amber.state.Revision
+	amber.poll(t, 3)
+	amber.expectWait(t, "birch", "amber cannot reach birch")
+	if amber.state.Revision != before {
+		t.Error("the catalog has changed")
+	}
+}
+
+func TestUnappliedSettingsAreVisible(t *testing.T) {
+	ps := replicated(t, "amber", "birch")
+	amber, birch := ps.byName["amber"], ps.byName["birch"]
+	for range 2 {
+		amber.manager.recordFailures("birch", []error{errors.New("region birch: table orders: too many indexes")})
+	}
+	amber.poll(t, 2)
+	birch.expectWait(t, "amber", "cannot synchronize the table's definition: too many indexes")
+
+	for _, attribute := range []string{"ttl", ""} {
+		ps.settle(t)
+		_, err := amber.manager.UpdateTable(t.Context(), "orders", func(t *catalog.Table) error { t.Expires = attribute; return nil })
+		noError(t, err)
+	}
+	noError(t, ps.exchange("amber", "birch"))
+	amber.expectWait(t, "birch", "waiting for birch to apply the TTL setting")
+	birch.expectWait(t, "birch", "waiting for birch to apply the TTL setting")
+}
+
+// sizedRegion has tables of 5 GB, and records the size that a replica is created for.
+type sizedRegion struct {
+	*fakeRegion
+	created tableSize
+}
+
+func (*sizedRegion) TableBytes(*catalog.Table) int64 { return 5e9 }
+
+func (r *sizedRegion) CreateReplica(ctx context.Context, s schema.Table, g *catalog.Global, partitions int, bytes int64) (*catalog.Table, error) {
+	r.created = tableSize{partitions, bytes}
+	return r.CreateTable(ctx, s, g)
+}
+
+func TestReplicaIsSizedFromItsSource(t *testing.T) {
+	for older, want := range map[bool]tableSize{false: {1, 5e9}, true: {3, 0}} {
+		ps := newFakeRegions("amber", "birch")
+		amber, birch := &sizedRegion{fakeRegion: ps.byName["amber"]}, &sizedRegion{fakeRegion: ps.byName["birch"]}
+		amber.manager.options.Tables, birch.manager.options.Tables = amber, birch
+		birch.state.Nodes = map[cluster.NodeID]*catalog.Node{"a": {}, "b": {}, "c": {}}
+		ps.createTable("amber")
+		noError(t, amber.manager.AddReplica(t.Context(), "orders", "birch", schema.Overrides{}))
+		if older {
+			_, err := birch.manager.Exchange(t.Context(), "amber", encode(view{Tables: []record{recordOf(amber.table(), "amber")}}))
+			noError(t, err)
+		}
+		ps.settle(t)
+		if birch.created != want {
+			t.Errorf("older source %v: created for %+v, want %+v", older, birch.created, want)
+		}
+	}
+}
