@@ -295,6 +295,9 @@ func forgetAt(ctx context.Context, p sender.Partition, g *catalog.Global) error 
 // Progress is how far this node's senders for a global table toward a region
 // are.
 func (r *Replicator) Progress(globalID, remote string) []globaltable.Progress {
+	if globalID == globaltable.StalledTables {
+		return r.stalled(remote)
+	}
 	var all []globaltable.Progress
 	for at, s := range r.senders() {
 		if at.remote == remote && s.table.Global.ID == globalID {
