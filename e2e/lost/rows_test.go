@@ -128,10 +128,10 @@ func regionBack(_ *testing.T, p *place) {
 func regionGone(t *testing.T, p *place) {
 	here, there := p.regions()
 	must(t, there.Process().Kill())
-	p.stop(here)
-	at := slices.Index(here.Args, "--remotes")
-	here.Args = slices.Delete(slices.Clone(here.Args), at, at+2)
-	p.start(here)
+	must(t, harness.Until(p.ctx, "the region to be unlinked", func(context.Context) (bool, error) {
+		_, ok := p.run("region", "unlink", there.Region, "--force", "--endpoint", "http://"+here.Operations)
+		return ok, nil // it fails until a new region has raised its cluster version
+	}))
 	_, err := p.client(0).UpdateTable(p.ctx, &dynamodb.UpdateTableInput{
 		TableName: aws.String(table),
 		ReplicaUpdates: []types.ReplicationGroupUpdate{{
