@@ -26,6 +26,7 @@ type replicationMetrics struct {
 	shipped, retried                          metric.Int64ObservableCounter
 	received, conflicts, repairs              metric.Int64ObservableCounter
 	unsent                                    metric.Int64ObservableGauge
+	paced                                     metric.Float64ObservableCounter
 	latency                                   *prometheus.Desc
 
 	registration metric.Registration
@@ -36,7 +37,7 @@ type replicationMetrics struct {
 func observeReplication(t *telemetry.Telemetry, read func() replication.Metrics) (*replicationMetrics, error) {
 	m := &replicationMetrics{read: read, registry: t.Registry()}
 	meter := t.Meters().Meter("github.com/roundtabledb/roundtable/replication")
-	var errs [15]error
+	var errs [16]error
 	m.up, errs[0] = meter.Int64ObservableGauge("roundtable.replication.link.up",
 		metric.WithDescription("1 if this node has a working replication link to the remote region, otherwise 0."))
 	m.pending, errs[1] = meter.Int64ObservableGauge("roundtable.replication.pending.changes", metric.WithUnit("{change}"),
@@ -67,11 +68,13 @@ func observeReplication(t *telemetry.Telemetry, read func() replication.Metrics)
 		metric.WithDescription("Unix time of this node's last complete anti-entropy comparison of the table with the remote region. Absent if it has completed none."))
 	m.unsent, errs[14] = meter.Int64ObservableGauge("roundtable.replication.drain.unsent.changes", metric.WithUnit("{change}"),
 		metric.WithDescription("Changes that a draining replica must still send before it is deleted. Reported by the catalog leader."))
+	m.paced, errs[15] = meter.Float64ObservableCounter("roundtable.replication.paced", metric.WithUnit("s"),
+		metric.WithDescription("Time for which this node has slowed backlogs and backfills, because they delayed its clients."))
 	if err := errors.Join(errs[:]...); err != nil {
 		return nil, fmt.Errorf("metrics of replication: %w", err)
 	}
 	var err error
-	m.registration, err = meter.RegisterCallback(m.observe, m.unsent, m.up, m.pending, m.scanning, m.tombstones, m.parked, m.copied, m.lag, m.ahead, m.shipped, m.retried, m.received, m.conflicts, m.repairs, m.compared)
+	m.registration, err = meter.RegisterCallback(m.observe, m.paced, m.unsent, m.up, m.pending, m.scanning, m.tombstones, m.parked, m.copied, m.lag, m.ahead, m.shipped, m.retried, m.received, m.conflicts, m.repairs, m.compared)
 	if err != nil {
 		return nil, fmt.Errorf("metrics of replication: %w", err)
 	}
@@ -90,6 +93,7 @@ func (m *replicationMetrics) close() error {
 
 func (m *replicationMetrics) observe(_ context.Context, o metric.Observer) error {
 	now := m.read()
+	o.ObserveFloat64(m.paced, now.Paced.Seconds())
 	for region, up := range now.Links {
 		var n int64
 		if up {

@@ -46,7 +46,8 @@ type Pacer struct {
 	work     int
 	// limited is the total length of the intervals in which work waited.
 	limited time.Duration
-	waited  bool
+	// waited is when work last had to wait.
+	waited time.Time
 }
 
 // NewPacer returns a pacer, or nil if clients is nil.
@@ -66,7 +67,7 @@ func (p *Pacer) Limited() (total time.Duration, now bool) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.limited, p.rate > 0 && time.Since(p.next) < paceInterval
+	return p.limited, time.Since(p.waited) < time.Second
 }
 
 // take charges work that may begin now. Otherwise it returns when to ask again.
@@ -81,7 +82,7 @@ func (p *Pacer) take(cost int) (wait time.Duration) {
 		p.adjustLocked(now)
 	}
 	if p.next.After(now) {
-		p.waited = true
+		p.waited = now
 		return p.next.Sub(now)
 	}
 	p.chargeLocked(cost, now)
@@ -142,11 +143,12 @@ func (p *Pacer) adjustLocked(now time.Time) {
 	case p.rate < 2*achieved:
 		p.rate *= speedUp
 	}
-	if p.waited {
+	waited := !p.waited.Before(p.began)
+	if waited {
 		p.limited += min(elapsed, 2*paceInterval)
 	}
-	if p.probing = p.rate > 0 && (p.waited || p.baseline == 0) && now.Sub(p.probed) >= probeEvery; p.probing {
+	if p.probing = p.rate > 0 && (waited || p.baseline == 0) && now.Sub(p.probed) >= probeEvery; p.probing {
 		p.probed, p.next = now, now.Add(paceInterval)
 	}
-	p.began, p.requests, p.duration, p.work, p.waited = now, requests, duration, 0, false
+	p.began, p.requests, p.duration, p.work = now, requests, duration, 0
 }
