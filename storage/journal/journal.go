@@ -38,7 +38,11 @@ func (w *Writer) Committed() {
 }
 
 // recordInfo is a record's creation time and, for a stream record, its share of Meta.EventBytes.
-type recordInfo struct{ millis, size int64 }
+type recordInfo struct {
+	millis, size int64
+	// compact says that a stream record has a single part.
+	compact bool
+}
 
 // infoCache holds what trimming needs to know about the records of one log.
 type infoCache struct {

@@ -48,11 +48,12 @@ func (j *Journal) Events(m *layout.Meta, from uint64, limit, maxBytes int) (Even
 			if len(found.Events) == limit || size >= maxBytes {
 				break
 			}
-			e, _, err := decodeHead(number, value)
+			e, _, err := decodePart(number, value, true)
 			if err != nil {
 				return Events{}, err
 			}
 			found.Events = append(found.Events, e)
+			size += max(0, len(e.Key)+len(e.Old)+len(e.New)-len(value)) // a compact record expands
 		} else if last := len(found.Events) - 1; last >= 0 && part == partOld {
 			found.Events[last].Old = bytes.Clone(value)
 		} else if last >= 0 {

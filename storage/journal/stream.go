@@ -45,25 +45,38 @@ type Event struct {
 //
 // Part 0 is format u8, kind u8, expired u8, Millis uvarint and the key. Parts 1 and 2 are the old
 // and the new image. From command.SeventhLevel on the format is sizedHeadFormat, which has the
-// record's share of Meta.EventBytes as a uvarint before the key.
+// record's share of Meta.EventBytes as a uvarint before the key. From command.NinthLevel on, a small
+// record has only part 0, in compactFormat.
 const (
 	headFormat      = 1
 	sizedHeadFormat = 2
+	compactFormat   = 3
 	partHead        = 0
 	partOld         = 1
 	partNew         = 2
 )
 
+// decodeHead decodes part 0 without any images.
 func decodeHead(number uint64, b []byte) (_ Event, size int64, _ error) {
+	return decodePart(number, b, false)
+}
+
+func decodePart(number uint64, b []byte, withImages bool) (_ Event, size int64, _ error) {
 	r := codec.Reader{Rest: b}
 	format, kind, expired, millis := r.Byte(), EventKind(r.Byte()), r.Byte(), int64(r.Uvarint())
-	if format == sizedHeadFormat {
+	if format >= sizedHeadFormat {
 		size = int64(r.Uvarint())
 	}
-	if r.Failed() || format < headFormat || format > sizedHeadFormat || kind < Inserted || kind > Removed || expired > 1 {
+	e := Event{Seq: number, Kind: kind, Expired: expired == 1, Millis: millis}
+	if format != compactFormat {
+		e.Key = bytes.Clone(r.Rest)
+	} else if e.Key = bytes.Clone(r.Bytes()); withImages {
+		e.Old, e.New = readCompactImages(&r)
+	}
+	if r.Failed() || format < headFormat || format > compactFormat || kind < Inserted || kind > Removed || expired > 1 {
 		return Event{}, 0, storage.Errorf(storage.Corrupt, "stream record %d cannot be read", number)
 	}
-	return Event{Seq: number, Kind: kind, Expired: expired == 1, Millis: millis, Key: bytes.Clone(r.Rest)}, size, nil
+	return e, size, nil
 }
 
 // StreamRetention returns how long a partition keeps stream records, in milliseconds.
@@ -122,14 +135,21 @@ func (w *Writer) AppendEvent(b *engine.Batch, m *layout.Meta, level command.Leve
 		w.buf[0] = sizedHeadFormat
 		w.buf = binary.AppendUvarint(w.buf, uint64(info.size))
 	}
-	w.buf = append(w.buf, key...)
 	ks, group, number := w.ks, w.group, m.NextEvent
-	b.Put(layout.StreamKey(ks, group, number, partHead), w.buf)
-	if before != nil {
-		b.Put(layout.StreamKey(ks, group, number, partOld), before)
+	if level >= command.NinthLevel {
+		w.buf, info.compact = appendCompact(w.buf, e)
 	}
-	if after != nil {
-		b.Put(layout.StreamKey(ks, group, number, partNew), after)
+	if info.compact {
+		w.buf[0] = compactFormat
+		b.Put(layout.StreamKey(ks, group, number, partHead), w.buf, after)
+	} else {
+		b.Put(layout.StreamKey(ks, group, number, partHead), w.buf, key)
+		if before != nil {
+			b.Put(layout.StreamKey(ks, group, number, partOld), before)
+		}
+		if after != nil {
+			b.Put(layout.StreamKey(ks, group, number, partNew), after)
+		}
 	}
 	w.events.pending = append(w.events.pending, info)
 	m.EventBytes += info.size
@@ -156,8 +176,10 @@ func (w *Writer) DeleteEvents(b *engine.Batch, m *layout.Meta, now, keep int64, 
 }
 
 func (w *Writer) deleteOldest(b *engine.Batch, m *layout.Meta, info recordInfo) {
-	for part := range byte(partNew + 1) {
-		b.Delete(layout.StreamKey(w.ks, w.group, m.FirstEvent, part))
+	b.Delete(layout.StreamKey(w.ks, w.group, m.FirstEvent, partHead))
+	if !info.compact {
+		b.Delete(layout.StreamKey(w.ks, w.group, m.FirstEvent, partOld))
+		b.Delete(layout.StreamKey(w.ks, w.group, m.FirstEvent, partNew))
 	}
 	m.EventBytes -= info.size
 	m.FirstEvent++
@@ -177,5 +199,5 @@ func (w *Writer) readInfo(number uint64) (recordInfo, error) {
 		return recordInfo{}, err
 	}
 	e, size, err := decodeHead(number, record)
-	return recordInfo{millis: e.Millis, size: size}, err
+	return recordInfo{millis: e.Millis, size: size, compact: err == nil && record[0] == compactFormat}, err
 }
