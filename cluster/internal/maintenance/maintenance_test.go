@@ -100,6 +100,21 @@ func TestBackfillRestarts(t *testing.T) {
 	}
 }
 
+func TestEnablingAStreamTouchesNoItem(t *testing.T) {
+	withRig(t, command.EighthLevel, func(t *testing.T, r *rig) {
+		r.fill(10, 0)
+		complete := func() bool { return r.meta().Settings.Noted }
+		r.change(enableStream)
+		if r.until("the stream", complete); r.tended.Load() != 0 {
+			t.Errorf("%d items were backfilled for a stream", r.tended.Load())
+		}
+		r.change(addIndex)
+		if r.until("the index", complete); r.tended.Load() != 10 {
+			t.Errorf("%d of 10 items were backfilled for an index", r.tended.Load())
+		}
+	})
+}
+
 func TestIndexBackfillWaitsForDiskSpace(t *testing.T) {
 	withRig(t, command.NewestLevel, func(t *testing.T, r *rig) {
 		r.fill(10, 0)

@@ -27,10 +27,15 @@ func (w *worker) updateSettings(ctx context.Context) error {
 	if !w.hasSettings {
 		return nil
 	}
+	has := w.group.Machine().Meta().Settings
+	if last := cmp.Or(has, &command.Settings{Noted: true}); last.Noted && last.Epoch < w.want.Epoch {
+		// The items are in line with the partition's settings, whichever leader saw to that.
+		w.backfill = backfill{settings: *last, items: cursor{done: true}}
+	}
 	if restarted := w.backfill.retarget(w.want); restarted {
 		w.backfilled.Store(0)
 	}
-	if has := w.group.Machine().Meta().Settings; has != nil && has.Epoch >= w.want.Epoch {
+	if has != nil && has.Epoch >= w.want.Epoch {
 		return nil
 	}
 	if err := w.configure(ctx, w.want); storage.KindOf(err) != storage.WrongPartition {
