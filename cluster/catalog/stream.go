@@ -7,17 +7,19 @@ import (
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
-// On AWS a table with replicas always has a stream, and keeps it when the last of them leaves. Here one that nobody has asked for costs
-// nothing until somebody reads it: it is shown, and no partition knows of it.
+// As on AWS, a table with replicas always has a stream, and keeps it when the last of them leaves.
+// The stream starts in the catalog transaction that adds the first replica. Nodes of a7c88cf7 and
+// earlier only report it, and start it at its first read. It is idle until a newer node sees it.
 
-// ShownStream is the newest stream of t as clients see it, nil for none. idle says that it
-// is one that no partition knows of.
+// ShownStream is the newest stream of t as clients see it, or nil. idle says that it has yet to be
+// started with BeginShown.
 func (t *Table) ShownStream() (s *schema.Stream, idle bool) {
 	if t.OpenStream() != nil || !t.unasked() {
 		return t.LatestStream(), false
 	}
 	shown := t.Table
 	shown.StartStream("NEW_AND_OLD_IMAGES", t.CreatedMillis)
+	shown.LatestStream().Automatic = true
 	return shown.LatestStream(), true
 }
 

@@ -1,6 +1,8 @@
 package control
 
 import (
+	"slices"
+
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
@@ -18,13 +20,20 @@ func (a *Control) updateStream(t *catalog.Table, s *types.StreamSpecification) e
 	}
 	t.PruneStreams(a.now().UnixMilli())
 	_, idle := t.ShownStream()
-	on := t.OpenStream() != nil
+	open := t.OpenStream()
+	on := open != nil
 	switch {
-	case *s.StreamEnabled && on:
+	case *s.StreamEnabled && on && open.Automatic && open.View == string(s.StreamViewType):
+		t.Streams = slices.Clone(t.Streams)
+		t.OpenStream().Automatic = false
+	case *s.StreamEnabled && on && !open.Automatic:
 		return awsjson.Validationf("Table already has an enabled stream: TableName: %s", t.Name)
 	case *s.StreamEnabled && len(t.Streams) >= limits.MaxStreams:
 		return storage.Errorf(storage.LimitExceeded, "Subscriber limit exceeded: A table can have %d streams, including disabled ones whose retention has not ended: TableName: %s", limits.MaxStreams, t.Name)
 	case *s.StreamEnabled:
+		if on { // a replica's stream cannot be disabled, so this is the only way to another view type
+			t.StopStream(a.now().UnixMilli())
+		}
 		t.StartStream(string(s.StreamViewType), a.now().UnixMilli())
 	case t.Global != nil && t.Global.Shared(a.region):
 		return awsjson.Validationf(invalid + "Disabling Stream is not allowed for a Global Table replica.")

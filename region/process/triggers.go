@@ -8,7 +8,6 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/pipeline/function"
 	"github.com/roundtabledb/roundtable/region/pipeline/trigger"
 )
@@ -29,9 +28,6 @@ func (p *Process) openTriggers() error {
 	p.closers = append(p.closers, func() error { functions.Close(); return nil })
 	service := trigger.New(trigger.Options{
 		Env: p.env, Functions: functions, MemoryBytes: max(p.config.Node.MemoryBudget/8, minTriggerMemory),
-		UpdateTable: func(ctx context.Context, name string, change func(*catalog.Table) error) (*catalog.Table, error) {
-			return p.unions.UpdateTable(ctx, name, change)
-		},
 	})
 	metrics, err := observeTriggers(p.env.Meters, service.Stats)
 	if err != nil {

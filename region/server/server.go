@@ -332,7 +332,7 @@ func newHandlers(o Options) (public, inProcess http.Handler, err error) {
 	}
 	maps.Copy(targets, onTables)
 	read := streams.Options{
-		Region: o.Region, Account: account, Store: o.Store, TableNames: o.Tables.TableNames, UpdateTable: o.Tables.UpdateTable, Past: o.PastTables, Now: o.Now,
+		Region: o.Region, Account: account, Store: o.Store, TableNames: o.Tables.TableNames, Past: o.PastTables, Now: o.Now,
 		Record: o.Tables.Lookup, Report: o.StreamReads, Refresh: o.RefreshPartitions, RequireUpgrade: o.RequireUpgrade,
 	}
 	if o.Telemetry != nil {

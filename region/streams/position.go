@@ -20,7 +20,7 @@ func (s *Streams) getShardIterator(ctx context.Context, in *dynamodbstreams.GetS
 	if err := checkPosition(in); err != nil {
 		return nil, err
 	}
-	x, err := s.begin(ctx, in.StreamArn)
+	x, err := s.find(in.StreamArn)
 	if err != nil {
 		return nil, err
 	}

@@ -18,7 +18,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodbstreams"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodbstreams/types"
 
-	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
 	"github.com/roundtabledb/roundtable/region/awsjson"
@@ -43,7 +42,7 @@ type Options struct {
 	Store           Store
 	// Record returns a table without waiting for its partitions. The default is Store.Lookup.
 	Record func(name string) (*catalog.Table, error)
-	// UpdateTable changes a table's record.
+	// Deprecated: UpdateTable is not used, because reading a stream no longer starts it.
 	UpdateTable func(ctx context.Context, name string, change func(*catalog.Table) error) (*catalog.Table, error)
 	// TableNames lists the region's tables in order of name.
 	TableNames func() []string
@@ -119,7 +118,6 @@ type named struct {
 	arn    string
 	table  *catalog.Table
 	stream *schema.Stream
-	idle   bool
 }
 
 var errNoStream = storage.Errorf(storage.ResourceNotFound, "Requested resource not found: Stream does not exist")
@@ -155,68 +153,18 @@ func (s *Streams) find(arn *string) (named, error) {
 
 // shown is the streams of a table that clients see.
 func (s *Streams) shown(t *catalog.Table) (all []named) {
-	add := func(x *schema.Stream, idle bool) {
+	add := func(x *schema.Stream) {
 		if !t.StreamOver(x, s.Now().UnixMilli()) {
-			all = append(all, named{ARN(s.Region, s.Account, t.Name, x), t, x, idle})
+			all = append(all, named{ARN(s.Region, s.Account, t.Name, x), t, x})
 		}
 	}
 	for i := range t.Streams {
-		add(&t.Streams[i], false)
+		add(&t.Streams[i])
 	}
 	if x, idle := t.ShownStream(); idle {
-		add(x, true)
+		add(x)
 	}
 	return all
-}
-
-const (
-	beginWithin = 5 * time.Second
-	beginEvery  = 5 * time.Millisecond
-)
-
-// begin finds a stream that somebody is about to read. One that was shown only begins with that.
-func (s *Streams) begin(ctx context.Context, arn *string) (named, error) {
-	x, err := s.find(arn)
-	if err != nil || !x.idle {
-		return x, err
-	}
-	_, err = s.UpdateTable(ctx, x.table.Name, func(t *catalog.Table) error {
-		t.BeginShown()
-		return nil
-	})
-	if err != nil {
-		return x, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, beginWithin)
-	defer cancel()
-	// A partition that splits meanwhile leaves the stream to its children, so the table is looked up again.
-	for begun := map[cluster.GroupID]bool{}; ; {
-		if x, err = s.find(arn); err != nil {
-			return x, err
-		}
-		if err = s.checkBegun(ctx, x, begun); err == nil {
-			return x, nil
-		}
-		select {
-		case <-time.After(beginEvery):
-		case <-ctx.Done():
-			return x, err
-		}
-	}
-}
-
-// checkBegun returns an error unless all partitions know of a stream. begun records those that do.
-func (s *Streams) checkBegun(ctx context.Context, x named, begun map[cluster.GroupID]bool) error {
-	for _, p := range x.table.Partitions {
-		if begun[p.Group] {
-			continue
-		}
-		if _, _, err := s.span(ctx, x, p); storage.KindOf(err) == storage.Unavailable {
-			return err
-		}
-		begun[p.Group] = true
-	}
-	return nil
 }
 
 // called are the tables that have a name, or had it.
@@ -310,7 +258,7 @@ func (s *Streams) describeStream(ctx context.Context, in *dynamodbstreams.Descri
 	if err := checkShardFilter(in.ShardFilter); err != nil {
 		return nil, err
 	}
-	x, err := s.begin(ctx, in.StreamArn)
+	x, err := s.find(in.StreamArn)
 	if err != nil {
 		return nil, err
 	}
@@ -365,6 +313,11 @@ func (s *Streams) span(ctx context.Context, x named, p *catalog.Partition) (mach
 		return machine.Stream{}, events, errNoShard
 	}
 	if x.stream.ClosedMillis == 0 {
+		if s.RequireUpgrade != nil {
+			if err := s.RequireUpgrade(command.ThirdLevel, "The stream of a replica"); err != nil {
+				return machine.Stream{}, events, err
+			}
+		}
 		return machine.Stream{}, events, storage.Errorf(storage.Unavailable, "the stream is still being enabled")
 	}
 	// It had no event here that is still kept.

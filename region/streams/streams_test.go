@@ -37,7 +37,7 @@ type world struct {
 func newWorld(t *testing.T) *world {
 	w := &world{T: t, store: apitest.New(t), version: command.NewestLevel}
 	w.handler = awsjson.NewHandler(awsjson.Options{Region: apitest.Region, Targets: streams.New(streams.Options{
-		Region: apitest.Region, Store: w.store, TableNames: w.store.TableNames, UpdateTable: w.store.UpdateTable,
+		Region: apitest.Region, Store: w.store, TableNames: w.store.TableNames,
 		Now:  func() time.Time { return time.Now().Add(w.ahead) },
 		Past: func() map[string]*catalog.Table { return w.past },
 		RequireUpgrade: func(level command.Level, _ string) error {
@@ -214,8 +214,8 @@ func TestLongRetention(t *testing.T) {
 	w.answer("DescribeStream", arn, http.StatusBadRequest)
 }
 
-// TestReplicasHaveAStream that nobody has asked for. It keeps records from when somebody
-// looks at it.
+// TestReplicasHaveAStream: one that an earlier release has left idle keeps its ARN when a node starts it,
+// and holds the writes from then on, before any read.
 func TestReplicasHaveAStream(t *testing.T) {
 	w := newWorld(t)
 	w.turn(false)
@@ -226,13 +226,16 @@ func TestReplicasHaveAStream(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.put("a")
 	var list struct{ Streams []struct{ StreamArn string } }
 	w.call("ListStreams", `{"TableName":"tab"}`, &list)
 	if table, _ := w.store.Table("tab"); len(list.Streams) != 2 || len(table.Streams) != 1 {
 		t.Fatalf("streams are shown as %v, and there are %v", list.Streams, table.Streams)
 	}
 	arn := list.Streams[slices.IndexFunc(list.Streams, func(s struct{ StreamArn string }) bool { return s.StreamArn != w.arn(0) })].StreamArn
+	if _, err := w.store.UpdateTable(t.Context(), "tab", func(t *catalog.Table) error { t.BeginShown(); return nil }); err != nil {
+		t.Fatal(err)
+	}
+	w.put("a")
 	var described struct {
 		StreamDescription struct {
 			StreamViewType string
@@ -247,7 +250,7 @@ func TestReplicasHaveAStream(t *testing.T) {
 		t.Errorf("it was %s, and is %s", arn, w.arn(1))
 	}
 	w.put("b")
-	if ids, open := w.read(w.iterator(1, fromStart)); ids != "b" || !open {
+	if ids, open := w.read(w.iterator(1, fromStart)); ids != "ab" || !open {
 		t.Errorf("it has %s, open %v", ids, open)
 	}
 }

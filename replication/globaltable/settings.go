@@ -199,6 +199,9 @@ func applyStream(t *catalog.Table, nowMillis int64) {
 		return
 	}
 	want, has := settingValue[string](t.Global, streamSetting), ""
+	if want == "" && t.Global.Several() {
+		return // it was disabled before the table got its current replicas
+	}
 	if open := t.OpenStream(); open != nil {
 		has = open.View
 	}

@@ -14,6 +14,9 @@ type Stream struct {
 	CreatedMillis int64  `json:"createdMillis"`
 	// ClosedMillis is when it was turned off, 0 while it is on.
 	ClosedMillis int64 `json:"closedMillis,omitempty"`
+	// Automatic marks a stream that was started for a replica, whose view type no client has chosen.
+	// It only affects responses, so an older node may drop it.
+	Automatic bool `json:"automatic,omitempty"`
 }
 
 // Label names the stream among those of its table.

@@ -35,4 +35,5 @@ type Rebalancer interface {
 type Tables interface {
 	Advance(ctx context.Context, table *catalog.Table) error
 	DropExpiredStreams(ctx context.Context, s *catalog.State) error
+	StartIdleStreams(ctx context.Context, s *catalog.State) error
 }

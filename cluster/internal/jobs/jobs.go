@@ -44,6 +44,8 @@ func (run *Runner) Run(ctx context.Context) {
 		changed := run.opts.Catalog.Changed()
 		s := run.opts.Catalog.State()
 		run.opts.Rebalancer.TrackNodes(s)
+		// Every node does this, because a leader of an earlier release does not.
+		run.do(ctx, "start idle streams", func(ctx context.Context) error { return run.opts.Tables.StartIdleStreams(ctx, s) })
 		if g, ok := run.opts.Host.Group(cluster.CatalogGroup); ok && g.IsLeader() {
 			run.round(ctx, s)
 		}
@@ -51,20 +53,22 @@ func (run *Runner) Run(ctx context.Context) {
 	}
 }
 
-// round runs each job once.
+// do runs a job once, and logs its failure.
+func (run *Runner) do(ctx context.Context, what string, job func(context.Context) error) {
+	attempt, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if err := job(attempt); err != nil && ctx.Err() == nil {
+		run.opts.Logger.Warn("background job failed; will retry", "job", what, "error", err)
+	}
+}
+
+// round runs each job of the leader once.
 func (run *Runner) round(ctx context.Context, s *catalog.State) {
-	do := func(what string, job func(context.Context) error) {
-		attempt, cancel := context.WithTimeout(ctx, timeout)
-		defer cancel()
-		if err := job(attempt); err != nil && ctx.Err() == nil {
-			run.opts.Logger.Warn("background job failed; will retry", "job", what, "error", err)
-		}
-	}
-	do("raise cluster version", func(ctx context.Context) error { return run.opts.Versions.Raise(ctx, s) })
+	run.do(ctx, "raise cluster version", func(ctx context.Context) error { return run.opts.Versions.Raise(ctx, s) })
 	for _, name := range s.TableNames() {
-		do("table "+name, func(ctx context.Context) error { return run.opts.Tables.Advance(ctx, s.Tables[name]) })
+		run.do(ctx, "table "+name, func(ctx context.Context) error { return run.opts.Tables.Advance(ctx, s.Tables[name]) })
 	}
-	do("drop expired streams", func(ctx context.Context) error { return run.opts.Tables.DropExpiredStreams(ctx, s) })
-	do("add missing peers", func(ctx context.Context) error { return run.opts.Rebalancer.AddPeers(ctx, s) })
-	do("rebalance peers", func(ctx context.Context) error { return run.opts.Rebalancer.Rebalance(ctx, s) })
+	run.do(ctx, "drop expired streams", func(ctx context.Context) error { return run.opts.Tables.DropExpiredStreams(ctx, s) })
+	run.do(ctx, "add missing peers", func(ctx context.Context) error { return run.opts.Rebalancer.AddPeers(ctx, s) })
+	run.do(ctx, "rebalance peers", func(ctx context.Context) error { return run.opts.Rebalancer.Rebalance(ctx, s) })
 }

@@ -22,11 +22,12 @@ func (s *stuck) do(ctx context.Context, job string) error {
 	return ctx.Err()
 }
 
-func (s *stuck) TrackNodes(*catalog.State)                             {}
-func (s *stuck) Raise(ctx context.Context, _ *catalog.State) error     { return s.do(ctx, "version") }
-func (s *stuck) AddPeers(ctx context.Context, _ *catalog.State) error  { return s.do(ctx, "add") }
-func (s *stuck) Rebalance(ctx context.Context, _ *catalog.State) error { return s.do(ctx, "move") }
-func (s *stuck) Advance(ctx context.Context, t *catalog.Table) error   { return s.do(ctx, t.Name) }
+func (s *stuck) TrackNodes(*catalog.State)                              {}
+func (s *stuck) StartIdleStreams(context.Context, *catalog.State) error { return nil }
+func (s *stuck) Raise(ctx context.Context, _ *catalog.State) error      { return s.do(ctx, "version") }
+func (s *stuck) AddPeers(ctx context.Context, _ *catalog.State) error   { return s.do(ctx, "add") }
+func (s *stuck) Rebalance(ctx context.Context, _ *catalog.State) error  { return s.do(ctx, "move") }
+func (s *stuck) Advance(ctx context.Context, t *catalog.Table) error    { return s.do(ctx, t.Name) }
 func (s *stuck) DropExpiredStreams(ctx context.Context, _ *catalog.State) error {
 	return s.do(ctx, "streams")
 }

@@ -87,6 +87,7 @@ func (tm *Manager) CreateAtLeast(ctx context.Context, record *catalog.Table, par
 		if _, ok := t.Table(table.Name); ok {
 			return storage.Errorf(storage.ResourceInUse, "Table already exists: %s", table.Name)
 		}
+		startReplicaStream(t.State(), record)
 		if err := tm.checkVersion(t.State(), record); err != nil {
 			return err
 		}
@@ -123,6 +124,7 @@ func (tm *Manager) Update(ctx context.Context, name string, change func(*catalog
 		if err := change(table); err != nil {
 			return err
 		}
+		startReplicaStream(t.State(), table)
 		if throttled(table) && !wasThrottled {
 			if err := t.State().RequireLevel(command.EighthLevel, "Throttling"); err != nil {
 				return err

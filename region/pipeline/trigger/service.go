@@ -50,7 +50,7 @@ type Functions interface {
 type Options struct {
 	pipeline.Env
 	Functions Functions
-	// UpdateTable changes a table's record, in the cluster that stores it.
+	// Deprecated: UpdateTable is not used, because a replica's stream no longer waits for a reader.
 	UpdateTable func(ctx context.Context, name string, change func(*catalog.Table) error) (*catalog.Table, error)
 	// MemoryBytes is shared by the batches of all mappings on this node.
 	MemoryBytes int64

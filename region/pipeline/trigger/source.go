@@ -70,9 +70,7 @@ func (s *Service) findStream(ctx context.Context, r *record) error {
 		}
 	}
 	if shown, idle := t.ShownStream(); idle && shown.Label() == label {
-		if at.Table, err = s.opts.UpdateTable(ctx, t.Name, func(t *catalog.Table) error { t.BeginShown(); return nil }); err != nil {
-			return err
-		}
+		return errorf(ErrInUse, "The stream of table %s is being enabled. Try again", t.Name)
 	}
 	i := slices.IndexFunc(at.Table.Streams, func(x schema.Stream) bool { return x.Label() == label })
 	if i < 0 || at.Table.StreamOver(&at.Table.Streams[i], s.now().UnixMilli()) {
