@@ -5,10 +5,18 @@ import (
 	"fmt"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/item"
 )
+
+// ConflictLog is an optional interface of a Cluster. Without it, the number of dropped conflict
+// records is unknown.
+type ConflictLog interface {
+	// Conflicts is router.Router.Conflicts.
+	Conflicts(ctx context.Context, table, from string) (router.ConflictPage, error)
+}
 
 // Conflicts returns a page of a table's conflict log from any region with a replica. place
 // is the Next of that region's previous page, or "" to start.
@@ -35,17 +43,23 @@ func (h handler) Conflicts(ctx context.Context, from, globalID, place string) (l
 }
 
 func (r *Replicator) localConflicts(ctx context.Context, t *catalog.Table, place string) (link.Journal, error) {
-	clashes, next, more, err := r.config.Cluster.Clashes(ctx, t.Name, place)
+	var page router.ConflictPage
+	var err error
+	if log, ok := r.config.Cluster.(ConflictLog); ok {
+		page, err = log.Conflicts(ctx, t.Name, place)
+	} else {
+		page.Conflicts, page.Next, page.More, err = r.config.Cluster.Clashes(ctx, t.Name, place)
+	}
 	if err != nil {
 		return link.Journal{}, err
 	}
-	j := link.Journal{Conflicts: make([]link.Conflict, len(clashes)), Next: next, More: more}
-	for i, c := range clashes {
+	j := link.Journal{Conflicts: make([]link.Conflict, len(page.Conflicts)), Next: page.Next, More: page.More, Dropped: page.Dropped}
+	for i, c := range page.Conflicts {
 		key, err := t.DecodeKey(c.Key)
 		if err != nil {
 			return link.Journal{}, fmt.Errorf("key of a conflict: %w", err)
 		}
-		j.Conflicts[i] = link.Conflict{Key: item.Encode(key), Item: c.Item, Lost: c.Lost, Won: c.Won, MetMillis: c.Millis}
+		j.Conflicts[i] = link.Conflict{Key: item.Encode(key), Item: c.Item, Lost: c.Lost, Won: c.Won, MetMillis: c.Millis, Equal: c.Equal}
 	}
 	return j, nil
 }

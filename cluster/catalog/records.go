@@ -245,7 +245,10 @@ func (t *Table) Settings() (command.Settings, bool) {
 	if keep := t.ClashesKeep(); keep != schema.ClashRetention {
 		s.ClashMillis = keep
 	}
-	return s, s.Epoch > 0 || s.Expiry != "" || s.Indexes != nil || s.Stream.ID != 0 || s.ClashMillis != 0
+	if limit := t.ConflictLimit(); limit != schema.DefaultConflictLimit {
+		s.ConflictLimit = limit
+	}
+	return s, s.Epoch > 0 || s.Expiry != "" || s.Indexes != nil || s.Stream.ID != 0 || s.ClashMillis != 0 || s.ConflictLimit != 0
 }
 
 // views are the API's names of what streams show.

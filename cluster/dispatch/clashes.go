@@ -2,10 +2,12 @@ package dispatch
 
 import (
 	"context"
+	"slices"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage/codec"
+	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/machine"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
@@ -15,6 +17,8 @@ type Clashes struct {
 	Clashes []machine.Clash
 	// Next is the number to go on from.
 	Next uint64
+	// Dropped is zero if the answering node runs an earlier release.
+	Dropped journal.Dropped
 }
 
 // ClashesRequest asks for clashes from a number on, at most Limit and about MaxBytes long.
@@ -31,6 +35,7 @@ func (d *Dispatcher) Clashes(ctx context.Context, t Target, req ClashesRequest) 
 
 func (q *ClashesRequest) read(m *machine.Partition) (found Clashes, err error) {
 	found.Clashes, found.Next, err = m.Clashes(q.From, q.Limit, q.MaxBytes)
+	found.Dropped = m.DroppedConflicts()
 	return found, err
 }
 
@@ -55,6 +60,25 @@ func appendClashes(dst []byte, c Clashes) []byte {
 		}
 		dst = codec.AppendBytes(codec.AppendBytes(dst, x.Key), x.Item)
 	}
+	return appendConflictDetails(dst, c)
+}
+
+// appendConflictDetails appends what earlier releases neither send nor read, unless it is all zero:
+// Dropped.Count, and a byte each for Dropped.Exact and for every conflict's Equal.
+func appendConflictDetails(dst []byte, c Clashes) []byte {
+	flags := []bool{c.Dropped.Exact}
+	for i := range c.Clashes {
+		flags = append(flags, c.Clashes[i].Equal)
+	}
+	if c.Dropped.Count == 0 && !slices.Contains(flags, true) {
+		return dst
+	}
+	dst = codec.AppendUvarints(dst, c.Dropped.Count)
+	for _, set := range flags {
+		if dst = append(dst, 0); set {
+			dst[len(dst)-1] = 1
+		}
+	}
 	return dst
 }
 
@@ -68,6 +92,12 @@ func decodeClashes(b []byte) (Clashes, error) {
 		}
 		x.Key, x.Item = r.BytesOrNil(), r.BytesOrNil() // an item has a key, so it is not empty
 		c.Clashes = append(c.Clashes, x)
+	}
+	if len(r.Rest) > 0 {
+		c.Dropped = journal.Dropped{Count: r.Uvarint(), Exact: r.Byte() != 0}
+		for i := range c.Clashes {
+			c.Clashes[i].Equal = r.Byte() != 0
+		}
 	}
 	return c, r.Err(message)
 }

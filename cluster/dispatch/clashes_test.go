@@ -1,10 +1,13 @@
 package dispatch
 
 import (
+	"bytes"
+	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/machine"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
@@ -23,6 +26,20 @@ func TestClashesTravelWhole(t *testing.T) {
 	for n := range b {
 		if _, err := decodeClashes(b[:n]); err == nil {
 			t.Errorf("%d of %d bytes are read as a whole", n, len(b))
+		}
+	}
+}
+
+// Earlier releases stop reading after the conflicts, and send nothing after them.
+func TestConflictDetailsExtendTheReleasedReply(t *testing.T) {
+	released := Clashes{Next: 3, Clashes: []machine.Clash{{Seq: 1, Key: []byte("k")}, {Seq: 2, Key: []byte("l")}}}
+	for _, dropped := range []journal.Dropped{{}, {Exact: true}, {Count: 300}} {
+		want := Clashes{Next: 3, Clashes: slices.Clone(released.Clashes), Dropped: dropped}
+		want.Clashes[1].Equal = true
+		b := appendClashes(nil, want)
+		got, err := decodeClashes(b)
+		if diff := cmp.Diff(want, got); diff != "" || err != nil || !bytes.HasPrefix(b, appendClashes(nil, released)) {
+			t.Errorf("%x: %v (-want +got):\n%s", b, err, diff)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
@@ -22,18 +23,29 @@ const (
 	conflictPageBytes = limits.MaxPageSize
 )
 
-// Clashes returns a page of this region's conflict log for a table: writes that lost to a
+// ConflictPage is a page of a region's conflict log for a table.
+type ConflictPage struct {
+	Conflicts []machine.Clash
+	// Next is the cursor of the next page. More reports whether that page may have entries already.
+	Next string
+	More bool
+	// Dropped is the total of all partitions. It is set unless More is.
+	Dropped journal.Dropped
+}
+
+// Conflicts returns a page of this region's conflict log for a table: writes that lost to a
 // concurrent write, partition by partition, parents first. from is the cursor of the previous page, or ""
-// to start. more reports whether another page may follow.
-func (r *Router) Clashes(ctx context.Context, table, from string) (found []machine.Clash, next string, more bool, err error) {
+// to start.
+func (r *Router) Conflicts(ctx context.Context, table, from string) (ConflictPage, error) {
 	t, err := r.Lookup(table)
 	if err != nil {
-		return nil, "", false, err
+		return ConflictPage{}, err
 	}
 	positions, ok := parseConflictCursor(from, t)
 	if !ok {
-		return nil, "", false, storage.Validationf("invalid cursor %q: use the one from the previous page", from)
+		return ConflictPage{}, storage.Validationf("invalid cursor %q: use the one from the previous page", from)
 	}
+	page := ConflictPage{Dropped: journal.Dropped{Exact: true}}
 	for _, p := range t.AllPartitions() {
 		req := dispatch.ClashesRequest{From: positions[p.Group], Limit: conflictPageItems, MaxBytes: conflictPageBytes}
 		some, err := r.dispatcher.Clashes(ctx, r.target(p), req)
@@ -41,15 +53,22 @@ func (r *Router) Clashes(ctx context.Context, table, from string) (found []machi
 			continue // deleted just now, so its conflicts have expired
 		}
 		if err != nil {
-			return nil, "", false, err
+			return ConflictPage{}, err
 		}
-		found, positions[p.Group] = append(found, some.Clashes...), some.Next
-		if len(some.Clashes) > 0 {
-			more = true
+		if positions[p.Group] = some.Next; len(some.Clashes) > 0 {
+			page = ConflictPage{Conflicts: some.Clashes, More: true}
 			break
 		}
+		page.Dropped = page.Dropped.Plus(some.Dropped)
 	}
-	return found, positions.encode(r.catalog.State(), t), more, nil
+	page.Next = positions.encode(r.catalog.State(), t)
+	return page, nil
+}
+
+// Clashes is Conflicts without the number of dropped records.
+func (r *Router) Clashes(ctx context.Context, table, from string) (found []machine.Clash, next string, more bool, err error) {
+	page, err := r.Conflicts(ctx, table, from)
+	return page.Conflicts, page.Next, page.More, err
 }
 
 // conflictPositions is the position in the conflict log of each partition.

@@ -10,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
@@ -64,6 +65,35 @@ func TestConflictCursorAcrossSplits(t *testing.T) {
 			if _, _, _, err := r.Clashes(t.Context(), "t", bad); storage.KindOf(err) != storage.Validation {
 				t.Errorf("cursor %q: %v", bad, err)
 			}
+		}
+	})
+}
+
+// dropping is partitions without conflicts that have dropped some. The others run an earlier release.
+type dropping struct {
+	*region
+	counts map[cluster.GroupID]uint64
+}
+
+func (d dropping) Clashes(_ context.Context, t dispatch.Target, _ dispatch.ClashesRequest) (dispatch.Clashes, error) {
+	count, known := d.counts[t.Group]
+	return dispatch.Clashes{Dropped: journal.Dropped{Count: count, Exact: known}}, nil
+}
+
+func TestDroppedConflictsIncludeRetiredPartitions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBank(t)
+		defer b.close()
+		b.intend(3, "d")
+		b.publish(3)
+		counts := map[cluster.GroupID]uint64{2: 1, 3: 20, 4: 0, 30: 300, 31: 0}
+		r := &Router{catalog: b.catalog, dispatcher: dropping{b.region, counts}}
+		for _, exact := range []bool{true, false} {
+			page, err := r.Conflicts(t.Context(), "t", "")
+			if want := (journal.Dropped{Count: 321, Exact: exact}); err != nil || page.Dropped != want {
+				t.Errorf("got %+v, %v; want %+v", page.Dropped, err, want)
+			}
+			delete(counts, 4)
 		}
 	})
 }

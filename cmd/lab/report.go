@@ -142,7 +142,11 @@ func (r *replay) judge(apart map[string]states) []Conflict {
 		c := Conflict{Table: p.table.Name, Won: Write{Region: writes[won].version.Region, Item: r.text(p, writes[won])}}
 		for i, w := range writes {
 			if i != won && (w.item != nil || writes[won].item != nil) {
-				c.Lost = append(c.Lost, Write{Region: w.version.Region, Item: r.text(p, w), Why: r.why(writes[won], w)})
+				why := r.why(writes[won], w)
+				if w.item.Equal(writes[won].item) {
+					why += ", with the same result"
+				}
+				c.Lost = append(c.Lost, Write{Region: w.version.Region, Item: r.text(p, w), Why: why})
 			}
 		}
 		if c.Lost != nil {

@@ -16,18 +16,21 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/region/server"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 func conflictsCommand() *cobra.Command {
-	l := listing{seen: map[string]bool{}, journals: map[source]*journal{}}
+	l := newListing()
 	var follow bool
 	cmd := &cobra.Command{
 		Use:   "conflicts TABLE",
 		Short: "List writes that lost a conflict between regions",
 		Long: `Lists the writes to a global table that lost a conflict: two regions wrote the same item
 concurrently, and the last writer won. Conflict records are kept for one day, or as set by
-the table's roundtable:conflict-retention tag. A conflict may be recorded in only one region,
-so all replicas are queried. Unreachable regions are reported on standard error and skipped.
+the table's roundtable:conflict-retention tag. Each partition keeps the newest 10,000, or as
+many as the roundtable:conflict-limit tag says. A conflict may be recorded in only one region,
+so all replicas are queried. Dropped records and unreachable regions are reported on standard
+error.
 
 Run it on any node's machine, or remotely with authorized AWS credentials.`,
 		Example: `  roundtable conflicts orders
@@ -71,6 +74,12 @@ type listing struct {
 	// seen is the conflicts that were found, and rows those of them that are yet to be shown.
 	seen map[string]bool
 	rows []server.Conflict
+	// notices is what each region last said about dropped records, and shownNotices what was printed of that.
+	notices, shownNotices map[string]string
+}
+
+func newListing() *listing {
+	return &listing{seen: map[string]bool{}, journals: map[source]*journal{}, notices: map[string]string{}, shownNotices: map[string]string{}}
 }
 
 // source is a node, and the region that it is asked about: "" for its own.
@@ -132,13 +141,42 @@ func (l *listing) read(ctx context.Context, s source) (server.Conflicts, error) 
 			}
 		}
 		if !found.More {
+			l.notices[found.Region] = droppedNotice(found.Region, found.Dropped)
 			return found, nil
 		}
 	}
 }
 
-// show prints the conflicts that were found, in the order in which they were written.
+// droppedNotice says which records a region's log lacks. It is empty if there are none.
+func droppedNotice(region string, d *server.DroppedConflicts) string {
+	switch {
+	case d == nil:
+		return fmt.Sprintf("%s cannot tell whether it has dropped conflict records: releases before cluster version 9 do not count them", region)
+	case d.Count == 0:
+		return ""
+	}
+	count := fmt.Sprint(d.Count)
+	if !d.Exact {
+		count = "at least " + count
+	}
+	return fmt.Sprintf("%s has dropped %s of its oldest conflict records because the log was full; the table tag %s raises the limit",
+		region, count, schema.ConflictLimitTag)
+}
+
+// show prints the new conflicts, and after them the new notices, which a long list would hide.
 func (l *listing) show() error {
+	err := l.showRows()
+	for _, region := range slices.Sorted(maps.Keys(l.notices)) {
+		if notice := l.notices[region]; notice != "" && notice != l.shownNotices[region] {
+			fmt.Fprintln(l.warnings, notice)
+		}
+	}
+	maps.Copy(l.shownNotices, l.notices)
+	return err
+}
+
+// showRows prints the conflicts that were found, in the order in which they were written.
+func (l *listing) showRows() error {
 	rows := l.rows
 	l.rows = nil
 	slices.SortStableFunc(rows, func(a, b server.Conflict) int { return a.Lost.At.Compare(b.Lost.At) })
@@ -159,6 +197,9 @@ func (l *listing) show() error {
 		lost := "(delete)"
 		if item := string(c.Item); item != "null" {
 			lost = item
+		}
+		if c.Equal {
+			lost += " (same result as the winner)"
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t%v\t%s\t%s\n",
 			c.Lost.At.Format("2006-01-02 15:04:05.000"), c.Lost.Region, c.Won.Region, c.Won.At.Sub(c.Lost.At), c.Key, lost)

@@ -33,6 +33,10 @@ groups:
         expr: sum by (region, remote_region, table) (increase(roundtable_replication_repairs_total[1h])) > 0
         annotations:
           summary: "anti-entropy repair restored lost items of {{ $labels.table }} in {{ $labels.region }} from {{ $labels.remote_region }}: check the disks in {{ $labels.region }}"
+      - alert: RoundtableConflictRecordsDropped
+        expr: sum by (region, table) (roundtable_conflict_dropped_records) > 0
+        annotations:
+          summary: "the conflict log of {{ $labels.table }} in {{ $labels.region }} was full and lacks {{ $value }} lost writes: see docs/CONFLICTS.md#dropped-records"
       - alert: RoundtablePartitionsWithoutLeader
         expr: max by (region) (roundtable_partitions_leaderless) > 0
         for: 1m

@@ -78,7 +78,7 @@ var Notes = map[string]Note{
 	"DescribeTable": {Differs, "item counts and sizes are updated within a minute (DynamoDB: six hours)", ""},
 	"DeleteTable":   {Differs, "a replica stays `DELETING` until another replica has all its writes; a `CREATING` replica can be deleted; the source of a new replica can be deleted at any time (DynamoDB: after a day)", ""},
 
-	"TagResource":                  {Differs, "changes are visible immediately; the tag `roundtable:stream-retention` sets the retention of stream records, up to `7d`, and `roundtable:conflict-retention` that of writes that lost a conflict; `roundtable:throttling` sets the [throttling mode](throttling.md); `roundtable:partitioned-indexes` turns [partitioned indexes](partitioned-indexes.md) on or off", ""},
+	"TagResource":                  {Differs, "changes are visible immediately; the tag `roundtable:stream-retention` sets the retention of stream records, up to `7d`, and `roundtable:conflict-retention` that of writes that lost a conflict; `roundtable:conflict-limit` sets [how many of those](CONFLICTS.md#dropped-records) are kept; `roundtable:throttling` sets the [throttling mode](throttling.md); `roundtable:partitioned-indexes` turns [partitioned indexes](partitioned-indexes.md) on or off", ""},
 	"UntagResource":                {Differs, "changes are visible immediately", ""},
 	"ListTagsOfResource.NextToken": {Differs, "ignored: all tags fit in one response", ""},
 

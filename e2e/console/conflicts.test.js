@@ -28,6 +28,7 @@ await Promise.all([
   createGlobal("typed", [eu], numberAndBinaryKey),
   createGlobal("large", [eu]),
   createGlobal("guarded", [eu]),
+  createGlobal("full", [eu]),
   us.createTable("regional"),
 ]);
 
@@ -263,6 +264,23 @@ async function createConflict(t) {
   assert.deepEqual(await pausedRegions("typed"), []);
 }
 
+async function droppedRecords(t) {
+  const { Table } = await eu.dynamodb("DescribeTable", { TableName: "full" });
+  const Tags = [{ Key: "roundtable:conflict-limit", Value: "100" }];
+  await eu.dynamodb("TagResource", { ResourceArn: Table.TableArn, Tags });
+  await whilePaused(async () => {
+    const putAll = (node) => Promise.all(Array.from({ length: 103 }, (_, i) => put(node, `item-${i}`, {}, "full")));
+    await putAll(eu);
+    await later(() => putAll(us));
+  }, "full");
+  const page = await open(t, "full");
+  await page.getByText("eu-west-1 has dropped 3 of its oldest records").waitFor();
+  await panel(page, "Lost writes").getByText("same result").first().waitFor();
+  await panel(page, "Lost writes").getByRole("button", { name: /^pk:/ }).first().click();
+  await comparison(page).getByText("Both writes left the same item").waitFor();
+  assert.equal(await page.getByText(/us-east-1 (has dropped|cannot tell)/).count(), 0);
+}
+
 async function largeConflicts(t) {
   const count = 44;
   await whilePaused(async () => {
@@ -333,6 +351,7 @@ describe("three regions", { concurrency: true }, () => {
   });
   test("a conflict is created with any key type, and an earlier pause stays", createConflict);
   test("large conflicts make the list partial", largeConflicts);
+  test("dropped records and equal results are reported", droppedRecords);
   test("a user without permission is told so and pauses nothing", denied);
   test("a strong table explains why it has no conflicts", strongTable);
 });

@@ -1426,8 +1426,12 @@ type ConflictsReply struct {
 	Hello     *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
 	Conflicts []*Conflict            `protobuf:"bytes,2,rep,name=conflicts,proto3" json:"conflicts,omitempty"`
 	// next is where to go on, and more says that there may be something there already.
-	Next          string `protobuf:"bytes,3,opt,name=next,proto3" json:"next,omitempty"`
-	More          bool   `protobuf:"varint,4,opt,name=more,proto3" json:"more,omitempty"`
+	Next string `protobuf:"bytes,3,opt,name=next,proto3" json:"next,omitempty"`
+	More bool   `protobuf:"varint,4,opt,name=more,proto3" json:"more,omitempty"`
+	// dropped is how many records the log lacks because it was full. It is only a lower bound
+	// unless dropped_exact is set, which earlier releases never do. Neither is set beside more.
+	Dropped       uint64 `protobuf:"varint,5,opt,name=dropped,proto3" json:"dropped,omitempty"`
+	DroppedExact  bool   `protobuf:"varint,6,opt,name=dropped_exact,json=droppedExact,proto3" json:"dropped_exact,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1490,6 +1494,20 @@ func (x *ConflictsReply) GetMore() bool {
 	return false
 }
 
+func (x *ConflictsReply) GetDropped() uint64 {
+	if x != nil {
+		return x.Dropped
+	}
+	return 0
+}
+
+func (x *ConflictsReply) GetDroppedExact() bool {
+	if x != nil {
+		return x.DroppedExact
+	}
+	return false
+}
+
 // Conflict is a state that has lost against another one.
 type Conflict struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1501,7 +1519,9 @@ type Conflict struct {
 	Lost []byte `protobuf:"bytes,3,opt,name=lost,proto3" json:"lost,omitempty"`
 	Won  []byte `protobuf:"bytes,4,opt,name=won,proto3" json:"won,omitempty"`
 	// met_ms is when they met, since the Unix epoch.
-	MetMs         int64 `protobuf:"varint,5,opt,name=met_ms,json=metMs,proto3" json:"met_ms,omitempty"`
+	MetMs int64 `protobuf:"varint,5,opt,name=met_ms,json=metMs,proto3" json:"met_ms,omitempty"`
+	// equal says that the winning state has the same item.
+	Equal         bool `protobuf:"varint,6,opt,name=equal,proto3" json:"equal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1569,6 +1589,13 @@ func (x *Conflict) GetMetMs() int64 {
 		return x.MetMs
 	}
 	return 0
+}
+
+func (x *Conflict) GetEqual() bool {
+	if x != nil {
+		return x.Equal
+	}
+	return false
 }
 
 // ForwardRequest is the handshake, the request's head with the start of its body,
@@ -2021,18 +2048,21 @@ const file_replication_replication_proto_rawDesc = "" +
 	"\x10ConflictsRequest\x126\n" +
 	"\x05hello\x18\x01 \x01(\v2 .roundtable.replication.v1.HelloR\x05hello\x12\x14\n" +
 	"\x05table\x18\x02 \x01(\tR\x05table\x12\x12\n" +
-	"\x04from\x18\x03 \x01(\tR\x04from\"\xb3\x01\n" +
+	"\x04from\x18\x03 \x01(\tR\x04from\"\xf2\x01\n" +
 	"\x0eConflictsReply\x126\n" +
 	"\x05hello\x18\x01 \x01(\v2 .roundtable.replication.v1.HelloR\x05hello\x12A\n" +
 	"\tconflicts\x18\x02 \x03(\v2#.roundtable.replication.v1.ConflictR\tconflicts\x12\x12\n" +
 	"\x04next\x18\x03 \x01(\tR\x04next\x12\x12\n" +
-	"\x04more\x18\x04 \x01(\bR\x04more\"m\n" +
+	"\x04more\x18\x04 \x01(\bR\x04more\x12\x18\n" +
+	"\adropped\x18\x05 \x01(\x04R\adropped\x12#\n" +
+	"\rdropped_exact\x18\x06 \x01(\bR\fdroppedExact\"\x83\x01\n" +
 	"\bConflict\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x12\n" +
 	"\x04item\x18\x02 \x01(\fR\x04item\x12\x12\n" +
 	"\x04lost\x18\x03 \x01(\fR\x04lost\x12\x10\n" +
 	"\x03won\x18\x04 \x01(\fR\x03won\x12\x15\n" +
-	"\x06met_ms\x18\x05 \x01(\x03R\x05metMs\"\x98\x01\n" +
+	"\x06met_ms\x18\x05 \x01(\x03R\x05metMs\x12\x14\n" +
+	"\x05equal\x18\x06 \x01(\bR\x05equal\"\x98\x01\n" +
 	"\x0eForwardRequest\x126\n" +
 	"\x05hello\x18\x01 \x01(\v2 .roundtable.replication.v1.HelloR\x05hello\x12:\n" +
 	"\x04head\x18\x02 \x01(\v2&.roundtable.replication.v1.RequestHeadR\x04head\x12\x12\n" +

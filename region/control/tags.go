@@ -47,6 +47,10 @@ func checkTags(tags []types.Tag) error {
 		if !schema.CheckRetention(*t.Key, *t.Value) {
 			return awsjson.Validationf("The Tag Value provided is invalid, Value: %s: expected 1d to 7d, in days or hours (such as 36h)", *t.Value)
 		}
+		if _, ok := schema.ParseConflictLimit(*t.Value); *t.Key == schema.ConflictLimitTag && !ok {
+			return awsjson.Validationf("The Tag Value provided is invalid, Value: %s: expected a whole number from %d to %d",
+				*t.Value, schema.MinConflictLimit, schema.MaxConflictLimit)
+		}
 		if *t.Key == catalog.ThrottlingTag && !catalog.ThrottlingMode(*t.Value).Valid() {
 			return awsjson.Validationf("The Tag Value provided is invalid, Value: %s: expected off, observe or enforce", *t.Value)
 		}
@@ -159,7 +163,7 @@ func (a *Control) setTags(t *catalog.Table, tags map[string]string) {
 		t.PruneStreams(a.now().UnixMilli())
 	}
 	t.Tags = tags
-	if after, _ := t.Settings(); after.Stream != before.Stream || after.ClashMillis != before.ClashMillis {
+	if after, _ := t.Settings(); after.Stream != before.Stream || after.ClashMillis != before.ClashMillis || after.ConflictLimit != before.ConflictLimit {
 		t.Epoch++
 	}
 }

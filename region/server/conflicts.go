@@ -24,6 +24,15 @@ type Conflicts struct {
 	// Next is the from of the part that follows, and More says that there is something in it.
 	Next string `json:"next"`
 	More bool   `json:"more"`
+	// Dropped is in the last part, unless the region cannot tell whether it has dropped any records.
+	Dropped *DroppedConflicts `json:"dropped,omitempty"`
+}
+
+// DroppedConflicts is how many records a region's conflict log lacks because it was full.
+type DroppedConflicts struct {
+	Count uint64 `json:"count"`
+	// Exact is false if an earlier release may have dropped more.
+	Exact bool `json:"exact"`
 }
 
 // Conflict is two writes of an item in two regions, neither of which had seen the other. Readers
@@ -38,6 +47,8 @@ type Conflict struct {
 	Lost Write     `json:"lost"`
 	// Item is what was lost, nil for a deletion.
 	Item json.RawMessage `json:"item"`
+	// Equal says that the winning write left the same item, as two equal increments do.
+	Equal bool `json:"equal,omitempty"`
 }
 
 // Write says where and when something was written. The last digits of Version tell writes of
@@ -55,7 +66,7 @@ func writeOf(v version.Version) Write {
 func conflictOf(table string, c *link.Conflict) Conflict {
 	shown := Conflict{
 		Table: table, Key: awsjson.AppendItem(nil, c.Key), Met: time.UnixMilli(c.MetMillis).UTC(),
-		Won: writeOf(c.Won), Lost: writeOf(c.Lost), Item: json.RawMessage("null"),
+		Won: writeOf(c.Won), Lost: writeOf(c.Lost), Item: json.RawMessage("null"), Equal: c.Equal,
 	}
 	if c.Item != nil {
 		shown.Item = awsjson.AppendItem(nil, c.Item)
@@ -112,6 +123,9 @@ func conflicts(ctx context.Context, o Options, table, region, from string) (Conf
 		return Conflicts{}, err
 	}
 	out := Conflicts{Region: region, Replicas: t.Global.Others(region), Conflicts: make([]Conflict, len(j.Conflicts)), Next: j.Next, More: j.More}
+	if j.Dropped.Exact || j.Dropped.Count > 0 {
+		out.Dropped = &DroppedConflicts{Count: j.Dropped.Count, Exact: j.Dropped.Exact}
+	}
 	for i := range j.Conflicts {
 		out.Conflicts[i] = conflictOf(t.Name, &j.Conflicts[i])
 	}

@@ -10,6 +10,7 @@ import (
 	pb "github.com/roundtabledb/roundtable/proto/replication"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
@@ -21,6 +22,8 @@ type Conflict struct {
 	Lost, Won version.Version
 	// MetMillis is when the reporting region detected the conflict.
 	MetMillis int64
+	// Equal says that the winning write left the same item.
+	Equal bool
 }
 
 // Journal is a page of a region's conflict log for a table.
@@ -29,6 +32,8 @@ type Journal struct {
 	// Next is the cursor of the next page. More is set if that page may already have entries.
 	Next string
 	More bool
+	// Dropped is how many records the log lacks because it was full. It is unknown while More is set.
+	Dropped journal.Dropped
 }
 
 // Conflicts reads a page of the remote region's conflict log. from is the Next of the
@@ -49,6 +54,7 @@ func (l *Link) Conflicts(ctx context.Context, globalID, from string) (Journal, e
 		return Journal{}, err
 	}
 	j := Journal{Conflicts: make([]Conflict, len(reply.GetConflicts())), Next: reply.GetNext(), More: reply.GetMore()}
+	j.Dropped = journal.Dropped{Count: reply.GetDropped(), Exact: reply.GetDroppedExact()}
 	for i, m := range reply.GetConflicts() {
 		if j.Conflicts[i], err = parseConflict(m); err != nil {
 			return Journal{}, &storage.Error{Kind: storage.Corrupt, Op: "link.Conflicts", Err: err}
@@ -58,7 +64,7 @@ func (l *Link) Conflicts(ctx context.Context, globalID, from string) (Journal, e
 }
 
 func parseConflict(m *pb.Conflict) (Conflict, error) {
-	c := Conflict{Key: m.GetKey(), MetMillis: m.GetMetMs()}
+	c := Conflict{Key: m.GetKey(), MetMillis: m.GetMetMs(), Equal: m.GetEqual()}
 	var errs [4]error
 	c.Lost, _, errs[0] = version.Decode(m.GetLost())
 	c.Won, _, errs[1] = version.Decode(m.GetWon())
@@ -81,10 +87,10 @@ func (v service) Conflicts(ctx context.Context, m *pb.ConflictsRequest) (*pb.Con
 	if err != nil {
 		return nil, unavailable(err)
 	}
-	reply := &pb.ConflictsReply{Hello: s.hello(ctx, peer.Region), Next: j.Next, More: j.More}
+	reply := &pb.ConflictsReply{Hello: s.hello(ctx, peer.Region), Next: j.Next, More: j.More, Dropped: j.Dropped.Count, DroppedExact: j.Dropped.Exact}
 	for _, c := range j.Conflicts {
 		reply.Conflicts = append(reply.Conflicts, &pb.Conflict{
-			Key: c.Key, Item: c.Item, Lost: c.Lost.Append(nil), Won: c.Won.Append(nil), MetMs: c.MetMillis,
+			Key: c.Key, Item: c.Item, Lost: c.Lost.Append(nil), Won: c.Won.Append(nil), MetMs: c.MetMillis, Equal: c.Equal,
 		})
 	}
 	return reply, nil

@@ -23,6 +23,8 @@ type Settings struct {
 	Stream StreamSettings
 	// ClashMillis is how long clashes with other regions are kept, 0 for schema.ClashRetention.
 	ClashMillis int64
+	// ConflictLimit is how many conflict records are kept, 0 for schema.DefaultConflictLimit. It is of NinthLevel.
+	ConflictLimit uint64
 	// Noted says that the partition has noted the times, and has the index entries, of
 	// all its items, of those too that were there before the settings.
 	Noted bool
@@ -61,7 +63,8 @@ func (v StreamView) HasOld() bool { return v&ViewOld != 0 }
 //	indexes  uvarint count, then for each: id uvarint, flags u8, name, partition and
 //	         sort attributes, each a uvarint count and for each attribute its kind u8 and name,
 //	         and, if flagged, a uvarint count of names that it shows
-//	stream   id uvarint, view u8, and, if that has settingsKeep, two uvarints of milliseconds
+//	stream   id uvarint, view u8, and, if that has settingsKeep, two uvarints of milliseconds,
+//	         and, if it has settingsConflictLimit, a uvarint
 func (s *Settings) Append(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, s.Epoch)
 	dst = codec.AppendBytes(appendBool(dst, s.Noted), s.Expiry)
@@ -78,15 +81,24 @@ func (s *Settings) Append(dst []byte) []byte {
 		}
 	}
 	dst = binary.AppendUvarint(dst, s.Stream.ID)
-	if !s.keeps() {
-		return append(dst, byte(s.Stream.View))
+	view := len(dst)
+	dst = append(dst, byte(s.Stream.View))
+	if s.keeps() {
+		dst[view] |= settingsKeep
+		dst = codec.AppendUvarints(dst, uint64(s.Stream.KeepMillis), uint64(s.ClashMillis))
 	}
-	dst = binary.AppendUvarint(append(dst, byte(s.Stream.View)|settingsKeep), uint64(s.Stream.KeepMillis))
-	return binary.AppendUvarint(dst, uint64(s.ClashMillis))
+	if s.ConflictLimit != 0 {
+		dst[view] |= settingsConflictLimit
+		dst = binary.AppendUvarint(dst, s.ConflictLimit)
+	}
+	return dst
 }
 
 // settingsKeep beside a view says that the times follow for which events and clashes are kept.
 const settingsKeep = 1 << 7
+
+// settingsConflictLimit beside a view says that ConflictLimit follows.
+const settingsConflictLimit = 1 << 6
 
 // keeps reports whether settings say how long anything is kept.
 func (s *Settings) keeps() bool { return s.Stream.KeepMillis != 0 || s.ClashMillis != 0 }
@@ -112,6 +124,9 @@ func indexFlags(d *index.Definition) (flags byte) {
 
 // At is s as the rules of a level have it.
 func (s Settings) At(level Level) Settings {
+	if level < NinthLevel {
+		s.ConflictLimit = 0
+	}
 	if level < SixthLevel {
 		s.Stream.KeepMillis, s.ClashMillis = 0, 0
 	}
@@ -127,6 +142,8 @@ func (s Settings) At(level Level) Settings {
 // Level is since when there are such settings.
 func (s *Settings) Level() Level {
 	switch {
+	case s.ConflictLimit != 0:
+		return NinthLevel
 	case slices.ContainsFunc(s.Indexes, func(d index.Definition) bool { return d.Partitioned }):
 		return EighthLevel
 	case s.keeps():
@@ -189,6 +206,10 @@ func ReadSettings(r *codec.Reader) Settings {
 	if s.Stream.View&settingsKeep != 0 {
 		s.Stream.View &^= settingsKeep
 		s.Stream.KeepMillis, s.ClashMillis = int64(r.Uvarint()), int64(r.Uvarint())
+	}
+	if s.Stream.View&settingsConflictLimit != 0 {
+		s.Stream.View &^= settingsConflictLimit
+		s.ConflictLimit = r.Uvarint()
 	}
 	return s
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/codec"
+	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/layout"
@@ -22,24 +23,33 @@ type Conflict struct {
 	Lost, Won version.Version
 	// Item is the losing item, or nil for a deletion.
 	Item item.Encoded
+	// Equal says that the winning write left the same item, as two equal increments do.
+	Equal bool
 }
 
-// MaxConflicts is how many conflicts a partition retains. The oldest are deleted first.
-const MaxConflicts = 10_000
+// MaxConflicts is how many conflicts a partition retains by default. The oldest are deleted first.
+const MaxConflicts = schema.DefaultConflictLimit
 
 // A conflict is stored as:
 //
-//	keyspace u64 | 'k' | group u64 | number u64 → format u8, deleted u8, Millis uvarint, Lost, Won, key, item
+//	keyspace u64 | 'k' | group u64 | number u64 → format u8, kind u8, Millis uvarint, Lost, Won, key, item
 const conflictFormat = 1
+
+// What the losing write was.
+const (
+	lostItem = iota
+	lostDeletion
+	lostEqualItem // from command.NinthLevel on
+)
 
 func decodeConflict(number uint64, b []byte) (Conflict, error) {
 	r := codec.Reader{Rest: b}
-	format, deleted := r.Byte(), r.Byte()
+	format, kind := r.Byte(), r.Byte()
 	c := Conflict{Seq: number, Millis: int64(r.Uvarint()), Lost: version.Read(&r), Won: version.Read(&r), Key: r.BytesOrNil()}
-	if deleted == 0 {
+	if c.Equal = kind == lostEqualItem; kind != lostDeletion {
 		c.Item = r.Rest
 	}
-	if r.Failed() || format != conflictFormat || deleted > 1 || deleted == 1 && len(r.Rest) > 0 {
+	if r.Failed() || format != conflictFormat || kind > lostEqualItem || kind == lostDeletion && len(r.Rest) > 0 {
 		return Conflict{}, storage.Errorf(storage.Corrupt, "conflict record %d cannot be read", number)
 	}
 	return c, nil
@@ -58,11 +68,13 @@ func (w *Writer) AppendConflict(b *engine.Batch, m *layout.Meta, c *Conflict) ui
 	if m.NextClash == 0 {
 		m.FirstClash, m.NextClash = 1, 1
 	}
-	deleted := byte(0)
+	kind := byte(lostItem)
 	if c.Item == nil {
-		deleted = 1
+		kind = lostDeletion
+	} else if c.Equal {
+		kind = lostEqualItem
 	}
-	w.buf = binary.AppendUvarint(append(w.buf[:0], conflictFormat, deleted), uint64(c.Millis))
+	w.buf = binary.AppendUvarint(append(w.buf[:0], conflictFormat, kind), uint64(c.Millis))
 	w.buf = codec.AppendBytes(c.Won.Append(c.Lost.Append(w.buf)), c.Key)
 	b.Put(layout.ConflictKey(w.ks, w.group, m.NextClash), w.buf, c.Item)
 	w.conflicts.pending = append(w.conflicts.pending, recordInfo{millis: c.Millis})
@@ -71,14 +83,20 @@ func (w *Writer) AppendConflict(b *engine.Batch, m *layout.Meta, c *Conflict) ui
 }
 
 // DeleteConflicts deletes up to limit conflicts that are older than keep milliseconds or in excess
-// of MaxConflicts.
+// of the partition's limit. From command.NinthLevel on, it counts the latter in m.Dropped.
 func (w *Writer) DeleteConflicts(b *engine.Batch, m *layout.Meta, now, keep int64, limit int) (deleted int, err error) {
+	if now-m.Dropped.Millis > keep {
+		m.Dropped = layout.DroppedConflicts{}
+	}
 	for ; deleted < limit && m.FirstClash < m.NextClash; deleted++ {
-		if m.NextClash-m.FirstClash <= MaxConflicts {
-			info, err := w.conflictInfo(m, m.FirstClash)
-			if err != nil || now-info.millis <= keep {
-				return deleted, err
-			}
+		info, err := w.conflictInfo(m, m.FirstClash)
+		expired := now-info.millis > keep
+		if err != nil || !expired && m.NextClash-m.FirstClash <= conflictLimit(m) {
+			return deleted, err
+		}
+		if !expired && m.Level >= command.NinthLevel {
+			m.Dropped.Count++
+			m.Dropped.Millis = max(m.Dropped.Millis, info.millis)
 		}
 		b.Delete(layout.ConflictKey(w.ks, w.group, m.FirstClash))
 		m.FirstClash++
@@ -125,7 +143,10 @@ func (j *Journal) Conflicts(m *layout.Meta, from uint64, limit, maxBytes int) (f
 
 // ConflictsDue is EventsDue for conflicts.
 func (j *Journal) ConflictsDue(m *layout.Meta, now int64) (bool, error) {
-	if count := m.NextClash - m.FirstClash; count == 0 || count > MaxConflicts {
+	if m.Dropped != (layout.DroppedConflicts{}) && now-m.Dropped.Millis > ConflictRetention(m) {
+		return true, nil
+	}
+	if count := m.NextClash - m.FirstClash; count == 0 || count > conflictLimit(m) {
 		return count > 0, nil
 	}
 	record, err := j.engine.Get(layout.ConflictKey(j.ks, j.group, m.FirstClash))

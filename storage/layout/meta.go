@@ -66,6 +66,8 @@ type Meta struct {
 	// FirstClash is the number of the oldest retained conflict and NextClash that of the next. Both
 	// are 0 before the first conflict.
 	FirstClash, NextClash uint64
+	// Dropped counts the conflicts that were deleted before they expired. It is zero below command.NinthLevel.
+	Dropped DroppedConflicts
 	// EventBytes is the size of the keys and images in retained stream records. Records written
 	// before command.SeventhLevel are not counted.
 	EventBytes int64
@@ -104,12 +106,13 @@ type Stream struct {
 // The formats of Meta. Append uses the oldest that can hold the value, so that peers of older
 // releases can read the partition's snapshots.
 const (
-	metaFirst  = 1
-	metaSecond = 2
-	metaThird  = 3
-	metaFourth = 4
-	metaFifth  = 5
-	metaSixth  = 6
+	metaFirst   = 1
+	metaSecond  = 2
+	metaThird   = 3
+	metaFourth  = 4
+	metaFifth   = 5
+	metaSixth   = 6
+	metaSeventh = 7
 )
 
 // Flags for the optional parts of the sixth format.
@@ -153,21 +156,8 @@ func (m *Meta) optionalParts() (parts byte) {
 	return parts
 }
 
-// HasCursorState reports whether the partition has stream cursors, or records that one has held.
-func (m *Meta) HasCursorState() bool { return len(m.Cursors) > 0 || m.HeldEvents > 0 }
-
-// Append appends the encoding of m. Format 1 is a format byte and the fields from Group to
-// Tombstones in declaration order, without Level and WallMillis. Numbers are uvarints and byte
-// strings are length-prefixed. Hi is preceded by a byte that is 0 for no bound. Later formats add:
-//
-//   - 2: Level and WallMillis.
-//   - 3: Settings and the streams.
-//   - 4: Counts.
-//   - 5: Counts.Collections, as one byte.
-//   - 6: a flags byte before Settings, which makes the parts of 3 to 5 optional. They are
-//     followed by Turns and, if flagged, the conflict numbers, EventBytes, Import, IndexState,
-//     the state of splits, and the stream cursors with HeldEvents and HeldBytes.
-func (m *Meta) Append(dst []byte) []byte {
+// format returns the oldest format that can hold m.
+func (m *Meta) format() byte {
 	format := byte(metaFirst)
 	if m.Level > command.FirstLevel {
 		format = metaSecond
@@ -184,6 +174,29 @@ func (m *Meta) Append(dst []byte) []byte {
 	if m.Turns != (GCRounds{}) || m.optionalParts()&^(metaSettings|metaCounts) != 0 {
 		format = metaSixth
 	}
+	if m.Dropped != (DroppedConflicts{}) {
+		format = metaSeventh
+	}
+	return format
+}
+
+// HasCursorState reports whether the partition has stream cursors, or records that one has held.
+func (m *Meta) HasCursorState() bool { return len(m.Cursors) > 0 || m.HeldEvents > 0 }
+
+// Append appends the encoding of m. Format 1 is a format byte and the fields from Group to
+// Tombstones in declaration order, without Level and WallMillis. Numbers are uvarints and byte
+// strings are length-prefixed. Hi is preceded by a byte that is 0 for no bound. Later formats add:
+//
+//   - 2: Level and WallMillis.
+//   - 3: Settings and the streams.
+//   - 4: Counts.
+//   - 5: Counts.Collections, as one byte.
+//   - 6: a flags byte before Settings, which makes the parts of 3 to 5 optional. They are
+//     followed by Turns and, if flagged, the conflict numbers, EventBytes, Import, IndexState,
+//     the state of splits, and the stream cursors with HeldEvents and HeldBytes.
+//   - 7: Dropped, at the end.
+func (m *Meta) Append(dst []byte) []byte {
+	format := m.format()
 	dst = append(dst, format)
 	dst = binary.AppendUvarint(dst, m.Group)
 	dst = codec.AppendBytes(dst, m.Table)
@@ -206,7 +219,7 @@ func (m *Meta) Append(dst []byte) []byte {
 	if format >= metaSecond {
 		dst = binary.AppendUvarint(append(dst, byte(m.Level)), uint64(m.WallMillis))
 	}
-	if format == metaSixth {
+	if format >= metaSixth {
 		dst = append(dst, m.optionalParts())
 	}
 	if m.Settings != nil {
@@ -218,7 +231,7 @@ func (m *Meta) Append(dst []byte) []byte {
 			dst = append(dst, byte(m.Counts.Collections))
 		}
 	}
-	if format == metaSixth {
+	if format >= metaSixth {
 		dst = m.Turns.append(dst)
 	}
 	if m.NextClash > 0 {
@@ -239,6 +252,9 @@ func (m *Meta) Append(dst []byte) []byte {
 	if m.HasCursorState() {
 		dst = codec.AppendUvarints(m.Cursors.Append(dst), m.HeldEvents, uint64(m.HeldBytes))
 	}
+	if format >= metaSeventh {
+		dst = m.Dropped.append(dst)
+	}
 	return dst
 }
 
@@ -246,7 +262,7 @@ func (m *Meta) Append(dst []byte) []byte {
 func DecodeMeta(b []byte) (Meta, error) {
 	r := codec.Reader{Rest: b}
 	format := r.Byte()
-	if format < metaFirst || format > metaSixth {
+	if format < metaFirst || format > metaSeventh {
 		return Meta{}, storage.Errorf(storage.Corrupt, "meta: unknown format %d", format)
 	}
 	m := Meta{Level: command.FirstLevel, Group: r.Uvarint(), Table: string(r.Bytes()), Lo: r.BytesOrNil()}
@@ -261,19 +277,7 @@ func DecodeMeta(b []byte) (Meta, error) {
 	if format >= metaSecond {
 		m.Level, m.WallMillis = command.Level(r.Byte()), int64(r.Uvarint())
 	}
-	var parts byte
-	switch format {
-	case metaThird:
-		parts = metaSettings
-	case metaFourth, metaFifth:
-		parts = metaSettings | metaCounts
-	case metaSixth:
-		parts = r.Byte()
-		if parts&(metaSettings|metaCounts) == metaCounts {
-			r.Fail("unknown parts")
-			parts = 0
-		}
-	}
+	parts := readParts(&r, format)
 	if parts&metaSettings != 0 {
 		settings := command.ReadSettings(&r)
 		m.Settings = &settings
@@ -288,7 +292,7 @@ func DecodeMeta(b []byte) (Meta, error) {
 			r.Fail("counts of other indexes")
 		}
 	}
-	if format == metaSixth {
+	if format >= metaSixth {
 		m.Turns.read(&r)
 	}
 	if parts&metaConflicts != 0 {
@@ -309,6 +313,9 @@ func DecodeMeta(b []byte) (Meta, error) {
 	if parts&metaCursors != 0 {
 		m.Cursors, m.HeldEvents, m.HeldBytes = command.ReadStreamCursors(&r), r.Uvarint(), int64(r.Uvarint())
 	}
+	if format >= metaSeventh {
+		m.Dropped.read(&r)
+	}
 	if err := r.End("meta"); err != nil {
 		return Meta{}, err
 	}
@@ -317,6 +324,23 @@ func DecodeMeta(b []byte) (Meta, error) {
 			"the partition's cluster version %d is newer than this binary supports; start the release that last ran on this node", m.Level)
 	}
 	return m, nil
+}
+
+// readParts returns the flags of the optional parts, which formats before the sixth imply.
+func readParts(r *codec.Reader, format byte) (parts byte) {
+	switch format {
+	case metaThird:
+		parts = metaSettings
+	case metaFourth, metaFifth:
+		parts = metaSettings | metaCounts
+	case metaSixth, metaSeventh:
+		parts = r.Byte()
+		if parts&(metaSettings|metaCounts) == metaCounts {
+			r.Fail("unknown parts")
+			parts = 0
+		}
+	}
+	return parts
 }
 
 // appendStreams appends the record bounds, the number of streams and the streams, as uvarints.

@@ -234,6 +234,9 @@ func (a *applier) setTime(b *command.Batch) {
 	a.entryMillis = min(b.WallMillis, maxTime.Millis())
 	a.level, a.time = b.Level, min(b.Time, maxTime)
 	a.tokens.newPeriod = false
+	if a.meta.Level < command.NinthLevel && b.Level >= command.NinthLevel {
+		journal.BeginCountingDropped(&a.meta)
+	}
 	a.meta.Level = max(a.meta.Level, b.Level)
 	if b.Level < command.SecondLevel {
 		a.millis = a.time.Millis()

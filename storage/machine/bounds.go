@@ -8,6 +8,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/expr"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/limits"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 // ErrDeferred is the result of a command that was not evaluated, because those before it
@@ -82,6 +83,9 @@ func checkFields(c *command.Command) *storage.Error {
 func checkSettings(s *command.Settings) *storage.Error {
 	if size := len(s.Append(nil)); size > limits.MaxSettingsBytes {
 		return storage.Validationf("table settings of %d bytes are too large", size)
+	}
+	if s.ConflictLimit > schema.MaxConflictLimit {
+		return storage.Validationf("a limit of %d conflict records is too high", s.ConflictLimit)
 	}
 	for _, d := range s.Indexes {
 		if len(d.Partition) == 0 || max(len(d.Partition), len(d.Sort)) > limits.MaxKeyAttributes {

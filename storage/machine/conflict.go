@@ -84,14 +84,16 @@ func (a *applier) detectConflict(c *command.Command, old *Stored, foreseen bool)
 		}
 		old = &full
 	}
-	if old.Holds(c.Item) {
-		return 0, nil // nothing is lost
+	// Equal items may hide a lost update, such as one of two increments. Two deletions lose nothing.
+	equal := old.Holds(c.Item)
+	if equal && (c.Item == nil || a.level < command.NinthLevel) {
+		return 0, nil
 	}
 	lost := Clash{Lost: c.Version, Won: old.Version, Item: c.Item}
 	if won {
 		lost = Clash{Lost: old.Version, Won: c.Version, Item: old.Item}
 	}
-	lost.Key, lost.Millis = c.Key, a.millis
+	lost.Key, lost.Millis, lost.Equal = c.Key, a.millis, equal
 	return a.journal.AppendConflict(&a.batch, &a.meta, &lost), nil
 }
 
@@ -112,4 +114,9 @@ func (p *Partition) Clashes(from uint64, limit, maxBytes int) (found []Clash, ne
 		return nil, 0, p.readError(err)
 	}
 	return found, next, p.usable()
+}
+
+// DroppedConflicts returns how many records are missing from the conflict log because it was full.
+func (p *Partition) DroppedConflicts() journal.Dropped {
+	return journal.DroppedConflicts(p.meta.Load())
 }

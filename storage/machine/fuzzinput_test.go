@@ -165,7 +165,8 @@ func (in *fuzzInput) settings() command.Settings {
 	}
 	kept := in.indexes[min(in.below(2), len(in.indexes)):]
 	return command.Settings{Epoch: in.epoch, Indexes: append(slices.Clone(kept), d), Expiry: choose(in, "", "t"),
-		Stream: command.StreamSettings{ID: uint64(in.below(3)), View: command.ViewBoth, KeepMillis: choose[int64](in, 0, 1)}}
+		Stream:        command.StreamSettings{ID: uint64(in.below(3)), View: command.ViewBoth, KeepMillis: choose[int64](in, 0, 1)},
+		ConflictLimit: in.epoch % 3}
 }
 
 func (in *fuzzInput) txn() *command.Txn {

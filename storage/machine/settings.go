@@ -15,6 +15,12 @@ func (a *applier) configure(s *command.Settings, res *command.Result) {
 		a.adoptProjections(s.Indexes)
 		now = a.meta.Settings
 	}
+	if now != nil && s.Epoch == now.Epoch && now.ConflictLimit == 0 && s.ConflictLimit != 0 {
+		// The limit was set below command.NinthLevel, when settings could not carry it.
+		now = new(*now)
+		now.ConflictLimit = s.ConflictLimit
+		a.meta.Settings = now
+	}
 	if now != nil && (s.Epoch < now.Epoch || s.Epoch == now.Epoch && (now.Noted || !s.Noted)) {
 		return
 	}

@@ -239,6 +239,7 @@ func (a *applier) adoptRetention(s *command.Settings) {
 	}
 	if s.Epoch > next.Epoch {
 		next.Epoch, next.Stream.KeepMillis, next.ClashMillis = s.Epoch, s.Stream.KeepMillis, s.ClashMillis
+		next.ConflictLimit = s.ConflictLimit
 		a.meta.Settings = &next
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/index"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/machine"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 func TestTTLChangeStopsExpiryWithinAStep(t *testing.T) {
@@ -113,6 +114,19 @@ func TestEnablingAStreamTouchesNoItem(t *testing.T) {
 			t.Errorf("%d of 10 items were backfilled for an index", r.tended.Load())
 		}
 	})
+}
+
+// An earlier release stores the tag like any other, without a new epoch.
+func TestConflictLimitOfAnEarlierRelease(t *testing.T) {
+	for level, want := range map[command.Level]uint64{command.EighthLevel: 0, command.NinthLevel: 500} {
+		withRig(t, level, func(t *testing.T, r *rig) {
+			r.change(enableStream)
+			r.change(func(t *catalog.Table) { t.Tags, t.Epoch = map[string]string{schema.ConflictLimitTag: "500"}, t.Epoch-1 })
+			if r.staysIdle(); r.meta().Settings.ConflictLimit != want {
+				t.Errorf("version %d: the limit is %d, want %d", level, r.meta().Settings.ConflictLimit, want)
+			}
+		})
+	}
 }
 
 func TestIndexBackfillWaitsForDiskSpace(t *testing.T) {

@@ -35,13 +35,20 @@ func (w *worker) updateSettings(ctx context.Context) error {
 	if restarted := w.backfill.retarget(w.want); restarted {
 		w.backfilled.Store(0)
 	}
-	if has != nil && has.Epoch >= w.want.Epoch {
+	if has != nil && has.Epoch >= w.want.Epoch && !w.lacksConflictLimit() {
 		return nil
 	}
 	if err := w.configure(ctx, w.want); storage.KindOf(err) != storage.WrongPartition {
 		return err
 	}
 	return nil // a retired partition has taken the retention of its records
+}
+
+// lacksConflictLimit reports whether the partition got its settings before they could carry the limit.
+func (w *worker) lacksConflictLimit() bool {
+	has := w.current()
+	return has != nil && has.ConflictLimit == 0 && w.want.ConflictLimit != 0 &&
+		w.opts.Level() >= command.NinthLevel && !w.group.Machine().Retired()
 }
 
 func (w *worker) configure(ctx context.Context, s command.Settings) error {

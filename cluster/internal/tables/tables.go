@@ -17,6 +17,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/internal/version"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 // Options configures a Manager.
@@ -96,6 +97,9 @@ func (tm *Manager) CreateAtLeast(ctx context.Context, record *catalog.Table, par
 				return err
 			}
 		}
+		if err := checkConflictLimit(t.State(), schema.DefaultConflictLimit, record); err != nil {
+			return err
+		}
 		if err := tm.opts.Topology.RequireRegions(t.State()); err != nil {
 			return err
 		}
@@ -120,7 +124,7 @@ func (tm *Manager) Update(ctx context.Context, name string, change func(*catalog
 			return storage.Errorf(storage.ResourceNotFound, "Requested resource not found: Table: %s not found", name)
 		}
 		// Earlier releases accept the throttling tag like any other, so only a change is refused.
-		wasThrottled := throttled(table)
+		wasThrottled, conflictLimit := throttled(table), table.ConflictLimit()
 		if err := change(table); err != nil {
 			return err
 		}
@@ -129,6 +133,9 @@ func (tm *Manager) Update(ctx context.Context, name string, change func(*catalog
 			if err := t.State().RequireLevel(command.EighthLevel, "Throttling"); err != nil {
 				return err
 			}
+		}
+		if err := checkConflictLimit(t.State(), conflictLimit, table); err != nil {
+			return err
 		}
 		if err := tm.checkVersion(t.State(), table); err != nil {
 			return err
@@ -176,7 +183,7 @@ func (tm *Manager) awaitVersion(ctx context.Context, t *catalog.Table) {
 	settings, some := t.Settings()
 	needed := settings.Level()
 	if t.Loading != nil || throttled(t) {
-		needed = command.EighthLevel
+		needed = max(needed, command.EighthLevel)
 	} else if !some {
 		return
 	}
@@ -190,6 +197,15 @@ func (tm *Manager) awaitVersion(ctx context.Context, t *catalog.Table) {
 // throttled reports whether a table has a throttling mode, by its tag or from its creation.
 func throttled(t *catalog.Table) bool {
 	return t.Throttling != "" || t.ThrottlingMode() != catalog.ThrottlingOff
+}
+
+// checkConflictLimit refuses a new limit that partitions cannot apply yet. One that an earlier
+// release has stored takes effect when they can.
+func checkConflictLimit(s *catalog.State, before uint64, t *catalog.Table) error {
+	if limit := t.ConflictLimit(); limit == before || limit == schema.DefaultConflictLimit {
+		return nil
+	}
+	return s.RequireLevel(command.NinthLevel, "Setting the limit of conflict records")
 }
 
 // checkVersion refuses settings that need a higher cluster version.

@@ -1,7 +1,8 @@
 title: "Counter: two visits at once, one of them counted"
 about: |
   A region adds to what it knows. Regions that add at the same time write the same
-  number, and one of the two writes replaces the other.
+  number, and one of the two writes replaces the other. `roundtable conflicts` lists it
+  as having the same result as the winner.
 regions: [us-east-1, eu-west-1]
 tables:
   visits:

@@ -152,7 +152,14 @@ function Difference({ conflict, current, busy, error, onWriteBack, onReload }) {
     ${
       current.hasWinner &&
       differing.size === 0 &&
+      !conflict.equal &&
       html`<${Notice} tone="ok">The item now matches the losing write. There is nothing to write back.<//>`
+    }
+    ${
+      conflict.equal &&
+      html`<${Notice} tone="warn">
+        Both writes left the same item. If they were increments, only one of them counted, and writing the loser back does not repair that.
+      <//>`
     }
     <${Sides} conflict=${conflict} current=${current} differing=${differing} />
     <p class="muted">

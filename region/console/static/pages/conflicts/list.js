@@ -5,7 +5,7 @@ import { count, duration, time } from "../../lib/format.js";
 import { nameText, truncate, valueText } from "../../lib/item.js";
 import { useLoad } from "../../lib/load.js";
 import { html, useEffect, useMemo, useState } from "../../lib/preact.js";
-import { DataTable, ManualLink, Notice, Panel } from "../../lib/ui.js";
+import { Badge, DataTable, ManualLink, Notice, Panel } from "../../lib/ui.js";
 import { LogReader } from "./log.js";
 
 /** @typedef {import("../../lib/types.js").Item} Item */
@@ -33,8 +33,13 @@ export function summary(item, except = {}) {
  */
 function RegionLog({ table, region, add, onComplete }) {
   const reader = useMemo(() => new LogReader(table, region, (records) => add(region, records)), [table, region, add]);
-  const load = useLoad((signal) => reader.read(signal), [reader], { refresh: pollInterval });
-  const { data: state, error } = load;
+  const read = async (/** @type {AbortSignal} */ signal) => ({
+    state: await reader.read(signal),
+    dropped: reader.dropped,
+  });
+  const load = useLoad(read, [reader], { refresh: pollInterval });
+  const { data, error } = load;
+  const state = data?.state;
   useEffect(() => {
     onComplete(region, !error && state === "complete");
   }, [region, state, error, onComplete]);
@@ -57,7 +62,22 @@ function RegionLog({ table, region, add, onComplete }) {
       ${" "}<button type="button" onClick=${readMore}>Read more from ${region}</button>
     <//>`;
   }
-  return state === "complete" ? null : html`<p class="muted" role="status">Reading the log of ${region}…</p>`;
+  if (state !== "complete") return html`<p class="muted" role="status">Reading the log of ${region}…</p>`;
+  return html`<${DroppedRecords} region=${region} dropped=${data?.dropped} />`;
+}
+
+/** @param {{region: string, dropped?: import("./log.js").Dropped}} props */
+function DroppedRecords({ region, dropped }) {
+  if (!dropped) {
+    return html`<p class="muted">
+      ${region} cannot tell whether it has dropped records: releases before cluster version 9 do not count them.
+    </p>`;
+  }
+  if (dropped.count === 0) return null;
+  return html`<${Notice} tone="warn">
+    ${region} has dropped ${dropped.exact ? "" : "at least "}${count(dropped.count)} of its oldest records because the log was full.
+    ${" "}<${ManualLink} page="CONFLICTS.md#dropped-records">Raise the limit<//>
+  <//>`;
 }
 
 /**
@@ -80,7 +100,8 @@ function columns(openID, onOpen) {
       title: "Lost write",
       cell: (c) =>
         c.item
-          ? html`<span class="mono conflict-summary">${summary(c.item, c.key) || "Only the key"}</span>`
+          ? html`<span class="mono conflict-summary">${summary(c.item, c.key) || "Only the key"}</span>
+              ${c.equal && html`<${Badge} tone="neutral">same result<//>`}`
           : html`<em>Deletion</em>`,
     },
   ];

@@ -4,8 +4,9 @@ import { operator } from "../../lib/api.js";
 
 /** @typedef {import("../../lib/types.js").Item} Item */
 /** @typedef {{region: string, at: string, version: string}} Write */
-/** @typedef {{key: Item, won: Write, lost: Write, item: Item | null}} ConflictRecord item is the loser, null for a deletion */
-/** @typedef {{conflicts: ConflictRecord[], next: string, more: boolean}} Page */
+/** @typedef {{key: Item, won: Write, lost: Write, item: Item | null, equal?: boolean}} ConflictRecord item is the loser, null for a deletion */
+/** @typedef {{count: number, exact: boolean}} Dropped */
+/** @typedef {{conflicts: ConflictRecord[], next: string, more: boolean, dropped?: Dropped}} Page */
 /** @typedef {ConflictRecord & {id: string, size: number, recordedIn: string[]}} Conflict */
 /** @typedef {"complete" | "reading" | "stopped"} ReadState */
 
@@ -72,6 +73,8 @@ export class LogReader {
   #cursor = "";
   #pages = 0;
   #size = 0;
+  /** @type {Dropped | undefined} as of the last complete read; undefined if the region cannot tell */
+  dropped;
 
   /**
    * @param {string} table
@@ -103,6 +106,7 @@ export class LogReader {
       if (page.conflicts.length > 0) this.#size += this.add(page.conflicts);
       this.#pages++;
       if (!page.more) {
+        this.dropped = page.dropped;
         this.resetLimits();
         return "complete";
       }

@@ -1,0 +1,44 @@
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+)
+
+func TestConflictsReportsDroppedRecords(t *testing.T) {
+	pages := map[string]string{
+		"": `"region":"eu","replicas":["ap","old","us"],"dropped":{"count":2000,"exact":true},
+			"conflicts":[{"key":{"pk":{"S":"k"}},"item":{"n":{"N":"200"}},"equal":true}]`,
+		"ap":  `"region":"ap","dropped":{"count":7,"exact":false}`,
+		"old": `"region":"old"`,
+		"us":  `"region":"us","dropped":{"count":0,"exact":true}`,
+	}
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprintf(w, "{%s}", pages[r.URL.Query().Get("region")])
+	}))
+	defer node.Close()
+	t.Setenv("AWS_ACCESS_KEY_ID", "key")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
+	var out, warnings strings.Builder
+	l := newListing()
+	l.endpoints, l.table, l.out, l.warnings = []string{node.URL}, "orders", &out, &warnings
+	for range 2 { // as with --follow, which repeats nothing
+		if err := l.list(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if strings.Count(out.String(), `{"n":{"N":"200"}} (same result as the winner)`) != 1 {
+		t.Errorf("the listing is:\n%s", &out)
+	}
+	want := []string{"ap has dropped at least 7 of", "eu has dropped 2000 of", "old cannot tell"}
+	got := strings.Split(strings.TrimSpace(warnings.String()), "\n")
+	for i := range want {
+		if len(got) != len(want) || !strings.HasPrefix(got[i], want[i]) {
+			t.Fatalf("the notices are %q, want %q", got, want)
+		}
+	}
+}
