@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
 
 	"github.com/roundtabledb/roundtable/region/process"
@@ -53,11 +54,28 @@ func Stream(ctx context.Context, method, endpoint, path string) (io.ReadCloser, 
 	return open(ctx, method, endpoint, path, nil)
 }
 
-func open(ctx context.Context, method, endpoint, path string, content []byte) (io.ReadCloser, error) {
-	if !strings.Contains(endpoint, "://") {
-		endpoint = "http://" + endpoint
+// baseURL returns an endpoint with a scheme and without a final slash. It needs a host or a port,
+// because a path that is appended to "http:/" would name the host.
+func baseURL(endpoint string) (string, error) {
+	base := endpoint
+	if !strings.Contains(base, "://") {
+		base = "http://" + base
 	}
-	endpoint = strings.TrimSuffix(endpoint, "/")
+	u, err := url.Parse(base)
+	if err != nil {
+		return "", fmt.Errorf("invalid endpoint: %w", err)
+	}
+	if u.Hostname() == "" && u.Port() == "" {
+		return "", fmt.Errorf("the endpoint %q has no host: use a form such as http://127.0.0.1:8080", endpoint)
+	}
+	return strings.TrimSuffix(base, "/"), nil
+}
+
+func open(ctx context.Context, method, endpoint, path string, content []byte) (io.ReadCloser, error) {
+	endpoint, err := baseURL(endpoint)
+	if err != nil {
+		return nil, err
+	}
 	req, err := http.NewRequestWithContext(ctx, method, endpoint+path, bytes.NewReader(content))
 	if err != nil {
 		return nil, err
