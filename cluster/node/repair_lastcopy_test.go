@@ -1,0 +1,105 @@
+package node_test
+
+import (
+	"maps"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/storage"
+)
+
+func TestTheOnlyCopyStaysInPlace(t *testing.T) {
+	withSingleNode(t, nil, func(r *region) {
+		r.stop("a")
+		path := r.flipBit("a", firstSegment)
+		before := files(r.t, r.dirs["a"])
+		for range 2 {
+			ended := r.standIn("a", 1)
+			time.Sleep(3 * time.Minute)
+			f := r.finding("a")
+			if len(ended) > 0 || f.State != node.Blocked || f.File != path || !strings.Contains(f.Remedy, "backup restore") {
+				r.t.Errorf("the finding is %+v", f)
+			}
+			clustertest.WantError(r.t, r.nodes["a"].Damage(), path+" is damaged, and cannot be repaired")
+			if r.nodes["a"].Catalog().State().Revision > 0 {
+				r.t.Error("the node has bootstrapped another region")
+			}
+			r.stop("a")
+		}
+		after := files(r.t, r.dirs["a"])
+		if delete(after, r.path("a", "damage.json")); !maps.Equal(before, after) {
+			r.t.Error("the files have changed")
+		}
+		_, err := node.Recover(r.t.Context(), r.disk("a"), func(*node.Remains) error { return nil })
+		clustertest.WantError(r.t, err, path+" is damaged")
+
+		r.flipBit("a", firstSegment)
+		found, err := node.VerifyDir(r.t.Context(), r.disk("a"), nil)
+		if err != nil || len(found) != 1 || !strings.HasPrefix(found[0].Detail, "no damage was found now") {
+			r.t.Errorf("with the restored file, VerifyDir reports %+v, %v", found, err)
+		}
+		r.flipBit("a", "damage.json")
+		r.start(1, "a")
+		r.awaitFinding("a", node.Repaired)
+		if got := r.get("a", "orders", "k"); got != "v" {
+			r.t.Errorf("with the restored file, the item is %q", got)
+		}
+	})
+}
+
+// The manual's way to copy data out of a single node.
+func TestSalvageOfTheOnlyCopy(t *testing.T) {
+	withSingleNode(t, nil, func(r *region) {
+		r.put("a", "orders", "large", strings.Repeat("v", 20_000))
+		r.stop("a")
+		r.flipBit("a", "state/*.values")
+		r.fatal = func(cluster.NodeID, error) {}
+		r.start(1, "a")
+		if _, _, err := r.nodes["a"].ScrubFiles(r.t.Context()); storage.AsDamage(err) == nil {
+			r.t.Fatalf("the scrub returns %v", err)
+		}
+		_ = r.nodes["a"].Close() // it may report the damage again
+		delete(r.nodes, "a")
+		r.standIn("a", 1)
+		r.stop("a")
+		clustertest.Must(r.t, os.Remove(r.path("a", "damage.json")))
+		r.start(1, "a")
+		if got := r.get("a", "orders", "k"); got != "v" {
+			r.t.Errorf("the undamaged item is %q", got)
+		}
+	})
+}
+
+func TestDamagedNodesWaitForAQuorum(t *testing.T) {
+	withSplitRig(t, func(r *splitRig) {
+		r.stopAll()
+		for _, id := range abc {
+			r.flipBit(id, "node.json") // so they do not even know that the region exists
+		}
+		ended := map[cluster.NodeID]<-chan error{}
+		for _, id := range abc {
+			ended[id] = r.standIn(id, 3)
+		}
+		for _, id := range abc {
+			if f := r.awaitFinding(id, node.Blocked); !strings.Contains(f.Remedy, "roundtable recover") || len(r.setAside(id)) > 0 {
+				r.t.Errorf("the finding of node %s is %+v", id, f)
+			}
+		}
+		for _, id := range abc[:2] {
+			r.stop(id)
+			r.flipBit(id, "node.json")
+		}
+		r.start(3, "a", "b")
+		r.admitted("c", ended["c"], 2*time.Minute)
+		r.start(3, "c")
+		for _, id := range abc {
+			r.awaitFinding(id, node.Repaired)
+			r.intact(id, 1, "old")
+		}
+	})
+}
