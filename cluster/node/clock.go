@@ -61,11 +61,16 @@ func (n *Node) linkedRegions() ([]string, bool) {
 	return slices.Collect(maps.Keys(state.Remotes)), state.Region.ID != ""
 }
 
-// storedTime is the latest partition clock on this node.
+// storedTime is the latest commit clock on this node. Unlike a partition clock, that follows the
+// correction of a wrong time.
 func (n *Node) storedTime() time.Time {
 	var millis int64
 	for _, g := range n.host.Groups() {
-		millis = max(millis, g.Machine().Meta().WallMillis)
+		journal := g.Machine().Journal()
+		if wall := g.Machine().Meta().WallMillis; wall != journal.DiscardedClock {
+			millis = max(millis, wall)
+		}
+		millis = max(millis, journal.ClockFloor)
 	}
 	return time.UnixMilli(millis)
 }
