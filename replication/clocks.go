@@ -33,13 +33,18 @@ func (r *Replicator) registerClock(s grpc.ServiceRegistrar) {
 	}
 }
 
-// compareClocks passes the time of every linked region to the node's clock, until ctx ends.
-func (r *Replicator) compareClocks(ctx context.Context) {
-	clocked, ok := r.config.Cluster.(Clocked)
-	if !ok {
-		return
+// startClocks begins to compare clocks. The node's clock knows of it on return, before TTL can run.
+func (r *Replicator) startClocks(ctx context.Context) {
+	if clocked, ok := r.config.Cluster.(Clocked); ok {
+		c := clocked.RegionClock()
+		c.Retain(r.LinkedRegions())
+		r.tasks.Go(func() { r.compareClocks(ctx, c) })
 	}
-	for c := clocked.RegionClock(); ; {
+}
+
+// compareClocks passes the time of every linked region to the node's clock, until ctx ends.
+func (r *Replicator) compareClocks(ctx context.Context, c *clock.Clock) {
+	for {
 		wait := c.Interval()
 		if links := r.askTime(ctx, c); !c.Status().Known {
 			wait = retryFirstTime

@@ -196,7 +196,7 @@ func Start(c Config) (*Replicator, error) {
 	r.tasks.Go(func() { r.links.follow(ctx) })
 	r.tasks.Go(func() { r.reconcile(ctx) })
 	r.tasks.Go(func() { r.collect(ctx) })
-	r.tasks.Go(func() { r.compareClocks(ctx) })
+	r.startClocks(ctx)
 	return r, nil
 }
 

@@ -91,6 +91,8 @@ type Clock struct {
 	belief atomic.Pointer[belief]
 	// remotes is replaced whenever another region is heard.
 	remotes atomic.Pointer[remotes]
+	// compared is set by Retain.
+	compared atomic.Bool
 }
 
 // New makes a clock. It knows no time before Run has asked for it.

@@ -133,8 +133,10 @@ func (c *Clock) Hear(region string, r Reading) {
 	c.want()
 }
 
-// Retain forgets all other regions but the linked ones.
+// Retain forgets all other regions but the linked ones. Its first call announces that somebody asks
+// them for their time: without that, Passed does not wait for them.
 func (c *Clock) Retain(linked []string) {
+	c.compared.Store(true)
 	c.updateRemotes(func(rs remotes) {
 		maps.DeleteFunc(rs, func(region string, _ remote) bool { return !slices.Contains(linked, region) })
 	})
@@ -209,7 +211,7 @@ func (c *Clock) Passed(replicas []string) (t time.Time, whyNot string) {
 			silent = append(silent, region)
 		}
 	}
-	if len(silent) > 0 && !witnessed {
+	if len(silent) > 0 && !witnessed && c.compared.Load() {
 		return time.Time{}, fmt.Sprintf("no other replica has told its time since the node started; waiting for %s", strings.Join(silent, " or "))
 	}
 	return passed.at(c.elapsed()), ""

@@ -77,6 +77,7 @@ func (d *deployment) restart(regions ...string) {
 			Linked: func() ([]string, bool) { return others, true },
 			Stored: func() time.Time { return stored },
 		})
+		c.Retain(others)
 		ctx, cancel := context.WithCancel(context.Background())
 		var running sync.WaitGroup
 		running.Go(func() { c.Run(ctx) })

@@ -3,12 +3,16 @@ package node_test
 import (
 	"context"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/clock"
+	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/item"
 )
@@ -50,6 +54,50 @@ func TestWrongWallClocks(t *testing.T) {
 			})
 		})
 	}
+}
+
+// All nodes restart with fast clocks, and hear a linked region only after they have met each other.
+func TestRestartWaitsForTheTimeOfLinkedRegions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRegion(t)
+		defer r.stopAll()
+		r.start(3, "a", "b", "c")
+		r.table("a", "orders")
+		err := r.nodes["a"].Catalog().Update(t.Context(), func(txn *catalog.Txn) error {
+			txn.PutRemote(&catalog.Remote{Region: "us", ID: "id"})
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		r.stopAll()
+
+		r.wall = func(cluster.NodeID) time.Time { return time.Now().Add(5 * time.Hour) }
+		r.configure = func(c *node.Config) { c.Clock = clock.Tuning{Every: time.Second, Settle: time.Second} }
+		var starting sync.WaitGroup
+		for _, id := range []cluster.NodeID{"a", "b", "c"} {
+			n, err := r.open(id, 3)
+			if err != nil {
+				t.Fatal(err)
+			}
+			r.nodes[id] = n
+			starting.Go(func() {
+				time.Sleep(2 * time.Second)
+				n.RegionClock().Hear("us", clock.Reading{Time: time.Now(), Wall: time.Now()})
+			})
+			starting.Go(func() {
+				if err := n.Start(t.Context()); err != nil {
+					t.Errorf("start %s: %v", id, err)
+				}
+			})
+		}
+		starting.Wait()
+		time.Sleep(10 * time.Second)
+		for id := range r.nodes {
+			r.stampedRight(id, string(id))
+		}
+	})
 }
 
 // stampedRight puts an item and checks the time in its version.
