@@ -39,6 +39,8 @@ func TestVersions(t *testing.T) {
 			plan.Tuning = group.Tuning{SnapshotInterval: time.Second, SnapshotThreshold: 4, TrailingLogs: 4}
 			n := notesOf([]string{following, refreshed, unchanged, adopted, dropped})
 			twist := sim.Twist{Story: n.stamp}
+			// The regions do not compare clocks, or they would refuse the jump that makes future versions.
+			twist.Replicate = func(c *replication.Config) { c.Cluster = struct{ replication.Cluster }{c.Cluster} }
 			if broken {
 				faults := node.Faults{StampByTime: true, KeepVersions: true, ShedTombstones: true}
 				twist.Faults = map[string]node.Faults{"amber": faults, "birch": faults}
