@@ -22,7 +22,7 @@ const (
 	// pollEvery is how often the coordinator looks for stalled senders. A stall is reported once
 	// two consecutive polls have found it.
 	pollEvery = 2 * time.Second
-	// rewordEvery limits the catalog writes for reasons that change only in their wording.
+	// rewordEvery limits the catalog writes for reasons that change only in their details.
 	rewordEvery = 30 * time.Second
 	// maxReasonBytes bounds one reason in a report.
 	maxReasonBytes = 400
@@ -63,9 +63,8 @@ func (r *reporter) round(ctx context.Context) {
 	written, now := map[string]time.Time{}, time.Now()
 	for _, t := range tables {
 		last, next := reportOf(t.Global, r.m.options.Self), r.reasons(t)
-		sameRegions := maps.EqualFunc(last, next, func(string, string) bool { return true })
 		written[t.Global.ID] = r.written[t.Global.ID]
-		if maps.Equal(last, next) || sameRegions && now.Sub(written[t.Global.ID]) < rewordEvery {
+		if maps.Equal(last, next) || maps.EqualFunc(last, next, sameKind) && now.Sub(written[t.Global.ID]) < rewordEvery {
 			continue
 		}
 		written[t.Global.ID] = now
@@ -74,6 +73,13 @@ func (r *reporter) round(ctx context.Context) {
 		}
 	}
 	r.written = written
+}
+
+// sameKind reports whether two reasons differ at most in the cause after the colon.
+func sameKind(a, b string) bool {
+	a, _, _ = strings.Cut(a, ":")
+	b, _, _ = strings.Cut(b, ":")
+	return a == b
 }
 
 // stalledRoutes asks all nodes for their stalled senders.
@@ -108,7 +114,7 @@ func (r *reporter) reasons(t *catalog.Table) map[string]string {
 			reason = obstacle
 		case failure != "":
 			reason = fmt.Sprintf("%s and %s cannot synchronize the table's definition: %s", self, region, failure)
-		case stalled && t.Status != catalog.Creating: // an incomplete replica holds back its writes on purpose
+		case stalled && t.Global.Members[self].Status == catalog.ReplicaActive: // others hold back their writes on purpose
 			reason = fmt.Sprintf("changes from %s to %s are held up: %s", self, region, r.stalled[at])
 		case t.Parting:
 			reason = fmt.Sprintf("the replica in %s is disassociated once %s has all its writes", self, region)

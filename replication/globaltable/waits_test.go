@@ -44,6 +44,20 @@ func TestStallIsVisibleInAllRegions(t *testing.T) {
 	}
 }
 
+func TestOnlyNewKindsOfReasonAreReportedAtOnce(t *testing.T) {
+	amber := replicated(t, "amber", "birch").byName["amber"]
+	r := reporter{m: amber.manager}
+	for _, amber.stalled = range []string{"9 s ahead", "9 s ahead", "7 s ahead"} {
+		r.round(t.Context())
+	}
+	amber.expectWait(t, "birch", "9 s ahead")
+	_, err := amber.UpdateTable(t.Context(), "orders", func(t *catalog.Table) error { t.Paused = []string{"birch"}; return nil })
+	noError(t, err)
+	r.round(t.Context())
+	amber.world.settle(t)
+	amber.world.byName["birch"].expectWait(t, "amber", "amber has paused replication with birch")
+}
+
 func TestOutageDoesNotRewriteIdleTables(t *testing.T) {
 	ps := replicated(t, "amber", "birch")
 	amber := ps.byName["amber"]
