@@ -30,6 +30,9 @@ type Writer struct {
 	Journal
 	events, unexpired, conflicts infoCache
 	buf                          []byte
+	// ahead describes the committed stream records from number aheadFrom on.
+	ahead     []recordInfo
+	aheadFrom uint64
 }
 
 // Committed tells w that the records appended so far can be read from the engine.

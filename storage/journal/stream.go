@@ -159,7 +159,7 @@ func (w *Writer) AppendEvent(b *engine.Batch, m *layout.Meta, level command.Leve
 // SkipEvents advances the numbering to next. The partition must hold no stream records.
 func (w *Writer) SkipEvents(m *layout.Meta, next uint64) {
 	m.FirstEvent, m.NextEvent = next, next
-	w.events.pending = w.events.pending[:0]
+	w.events.pending, w.ahead = w.events.pending[:0], w.ahead[:0]
 }
 
 // DeleteEvents deletes up to limit stream records that are older than keep milliseconds, even if a
@@ -190,7 +190,46 @@ func (w *Writer) deleteOldest(b *engine.Batch, m *layout.Meta, info recordInfo) 
 }
 
 func (w *Writer) eventInfo(m *layout.Meta, number uint64) (recordInfo, error) {
-	return w.events.get(number, m.NextEvent, func() (recordInfo, error) { return w.readInfo(number) })
+	return w.events.get(number, m.NextEvent, func() (recordInfo, error) {
+		if number-w.aheadFrom >= uint64(len(w.ahead)) {
+			if err := w.readAhead(number); err != nil {
+				return recordInfo{}, err
+			}
+		}
+		if len(w.ahead) == 0 {
+			return w.readInfo(number) // which reports what is wrong with the record
+		}
+		return w.ahead[number-w.aheadFrom], nil
+	})
+}
+
+// readAheadRecords is how many stream records are described by one scan. A lookup for each would be
+// most of the cost of a write to a table whose records are expiring.
+const readAheadRecords = 128
+
+// readAhead describes consecutive committed records, starting at from.
+func (w *Writer) readAhead(from uint64) error {
+	w.aheadFrom, w.ahead = from, w.ahead[:0]
+	view := w.engine.View()
+	defer view.Close()
+	it := view.Iterate(layout.StreamKey(w.ks, w.group, from, partHead), layout.StreamKey(w.ks, w.group, from+readAheadRecords, partHead), false)
+	defer it.Close()
+	for it.Next() {
+		if it.Key()[len(it.Key())-1] != partHead {
+			continue
+		}
+		record, err := it.Value()
+		if err != nil {
+			return err
+		}
+		number := layout.Sequence(it.Key())
+		info, err := decodeInfo(number, record)
+		if err != nil || number != from+uint64(len(w.ahead)) {
+			break
+		}
+		w.ahead = append(w.ahead, info)
+	}
+	return it.Err()
 }
 
 func (w *Writer) readInfo(number uint64) (recordInfo, error) {
@@ -198,6 +237,10 @@ func (w *Writer) readInfo(number uint64) (recordInfo, error) {
 	if err != nil {
 		return recordInfo{}, err
 	}
+	return decodeInfo(number, record)
+}
+
+func decodeInfo(number uint64, record []byte) (recordInfo, error) {
 	e, size, err := decodeHead(number, record)
 	return recordInfo{millis: e.Millis, size: size, compact: err == nil && record[0] == compactFormat}, err
 }

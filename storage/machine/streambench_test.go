@@ -3,6 +3,7 @@ package machine
 import (
 	"fmt"
 	"math/rand/v2"
+	"syscall"
 	"testing"
 
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -55,8 +56,18 @@ func benchmarkStream(b *testing.B, level command.Level, stream uint64, wholeItem
 	for n < retainedEntries {
 		apply()
 	}
+	before := cpuTime(b)
 	for b.Loop() {
 		apply()
 	}
-	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*batch), "ns/put")
+	b.ReportMetric(float64(cpuTime(b)-before)/float64(b.N*batch), "cpu-ns/put")
+}
+
+// cpuTime includes the engine's flushes and compactions, where most of a stream's cost is.
+func cpuTime(b *testing.B) int64 {
+	var u syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
+		b.Fatal(err)
+	}
+	return u.Utime.Nano() + u.Stime.Nano()
 }
