@@ -22,7 +22,7 @@ const (
 	// pollEvery is how often the coordinator looks for stalled senders. A stall is reported once
 	// two consecutive polls have found it.
 	pollEvery = 2 * time.Second
-	// rewordEvery limits the catalog writes for reasons that change only in their details.
+	// rewordEvery limits the catalog writes for reasons that change only in their numbers.
 	rewordEvery = 30 * time.Second
 	// maxReasonBytes bounds one reason in a report.
 	maxReasonBytes = 400
@@ -75,11 +75,10 @@ func (r *reporter) round(ctx context.Context) {
 	r.written = written
 }
 
-// sameKind reports whether two reasons differ at most in the cause after the colon.
+// sameKind reports whether two reasons differ at most in numbers, such as durations or addresses.
 func sameKind(a, b string) bool {
-	a, _, _ = strings.Cut(a, ":")
-	b, _, _ = strings.Cut(b, ":")
-	return a == b
+	numeric := func(word string) bool { return strings.ContainsAny(word, "0123456789") }
+	return slices.Equal(slices.DeleteFunc(strings.Fields(a), numeric), slices.DeleteFunc(strings.Fields(b), numeric))
 }
 
 // stalledRoutes asks all nodes for their stalled senders.

@@ -51,6 +51,9 @@ func TestOnlyNewKindsOfReasonAreReportedAtOnce(t *testing.T) {
 		r.round(t.Context())
 	}
 	amber.expectWait(t, "birch", "9 s ahead")
+	amber.stalled = "no leader"
+	r.round(t.Context())
+	amber.expectWait(t, "birch", "no leader")
 	_, err := amber.UpdateTable(t.Context(), "orders", func(t *catalog.Table) error { t.Paused = []string{"birch"}; return nil })
 	noError(t, err)
 	r.round(t.Context())
