@@ -69,6 +69,24 @@ func TestScanSurvivesWritesAndFailover(t *testing.T) {
 	})
 }
 
+func TestBusyPartitionCatchesUpOnALongLink(t *testing.T) {
+	shipping(t, func(f *fixture) { f.put("scanned", "v") }, func(f *fixture) {
+		inFlight := f.link.take()
+		for round := range 3 {
+			if f.sender.Status().CaughtUp != (round == 2) {
+				f.t.Fatalf("after %d round trips: %+v", round, f.sender.Status())
+			}
+			f.link.setDown(true)
+			f.putMany(fewChanges+1, "v")
+			f.link.setDown(false)
+			next := f.link.take()
+			time.Sleep(300 * time.Millisecond)
+			finish(inFlight...)
+			inFlight = next
+		}
+	})
+}
+
 func TestNewChangesPassABacklog(t *testing.T) {
 	for name, failover := range map[string]bool{"after an outage": false, "at a new leader": true} {
 		t.Run(name, func(t *testing.T) {

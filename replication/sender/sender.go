@@ -164,8 +164,9 @@ type Sender struct {
 	checkBackoff time.Duration
 	// goal is the change that must be acknowledged for the sender to be caught
 	// up: the newest when it began to follow changes.
-	goal     uint64
-	caughtUp bool
+	goal      uint64
+	goalSince time.Time
+	caughtUp  bool
 	// remoteWrote is when an item written by the remote region was last seen in the change log.
 	remoteWrote time.Time
 	inherited   inheritedLog
@@ -433,7 +434,7 @@ func (s *Sender) noteStale(since time.Time) { s.staleSince = earlier(s.staleSinc
 
 func (s *Sender) setAcked(p position) {
 	if p.phase != Feed || s.acked.phase != Feed {
-		s.goal, s.caughtUp = s.options.Partition.Head(), false
+		s.goal, s.goalSince, s.caughtUp = s.options.Partition.Head(), time.Now(), false
 	}
 	if s.acked = p; p.phase != Scan {
 		s.staleSince = time.Time{}

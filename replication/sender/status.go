@@ -70,8 +70,10 @@ type status struct {
 func (s *Sender) publish() {
 	s.notePending(time.Now())
 	if s.acked.phase == Feed && s.acked.seq >= s.goal && !s.caughtUp {
-		s.goal = s.options.Partition.Head()
-		s.caughtUp = s.goal <= s.acked.seq+fewChanges
+		// A busy partition on a long link always has many changes in flight, so time counts too.
+		prompt := time.Since(s.goalSince) <= backlogAge
+		s.goal, s.goalSince = s.options.Partition.Head(), time.Now()
+		s.caughtUp = prompt || s.goal <= s.acked.seq+fewChanges
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
