@@ -2,6 +2,7 @@ package globaltable
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -228,8 +229,20 @@ func (m *Manager) knows(globalID string, v version.Version) bool {
 	return ok && !v.Newer(heard)
 }
 
+// overdue reports whether a decision is older than farewell. A fast clock leaves a table's versions in
+// the future, so the age of such a version counts from when this node first asked.
 func (m *Manager) overdue(decided version.Version) bool {
-	return m.options.Now().Sub(time.UnixMilli(decided.Time.Millis())) > farewell
+	if age := m.options.Now().Sub(time.UnixMilli(decided.Time.Millis())); age >= 0 {
+		return age > farewell
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	first, ok := m.mu.futureSince[decided]
+	if !ok {
+		maps.DeleteFunc(m.mu.futureSince, func(_ version.Version, at time.Time) bool { return time.Since(at) > 10*farewell })
+		m.mu.futureSince[decided] = time.Now()
+	}
+	return ok && time.Since(first) > farewell
 }
 
 // arrive makes this region's replica ACTIVE once it has everything, and once

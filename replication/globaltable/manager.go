@@ -112,6 +112,8 @@ type Manager struct {
 		// heard is, by global table, the version of this region's own
 		// membership that some other present member is known to know.
 		heard map[string]version.Version
+		// futureSince is when overdue first met each version that lies in the future.
+		futureSince map[version.Version]time.Time
 		// lastRound is when this node looked last whether a turn is due, by table.
 		lastRound map[string]time.Time
 		// levels is the cluster version of each region at its last exchange.
@@ -146,6 +148,7 @@ func newManager(o Options) *Manager {
 	o.Remotes = slices.Sorted(slices.Values(o.Remotes))
 	m := &Manager{options: o}
 	m.mu.heard = map[string]version.Version{}
+	m.mu.futureSince = map[version.Version]time.Time{}
 	m.mu.lastRound = map[string]time.Time{}
 	m.mu.levels = map[string]command.Level{}
 	m.mu.failures = map[string]map[string]tableFailure{}
