@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/e2e/sim/simnet"
 )
 
 // Apply makes an event happen. Those that find nothing to happen to, such as a
@@ -139,6 +140,9 @@ func (w *World) applyToNetwork(e Event, n *Node) {
 				w.between(a, b, w.net.Heal)
 			}
 		}
+	case Bandwidth:
+		bottleneck := simnet.NewBottleneck(e.Rate)
+		w.between(a, b, func(x, y string) { w.net.SetBottleneck(x, y, bottleneck) })
 	case Distance:
 		jitter := w.options.Network.FarJitter
 		w.between(a, b, func(x, y string) {

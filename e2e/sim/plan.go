@@ -47,6 +47,8 @@ type Plan struct {
 	Splits bool
 	// Indexes, if set, moves the indexes of the orders to partitions of their own.
 	Indexes *IndexPlan
+	// Replicas, if set, replaces the clients by writers that go on while replicas are added and deleted.
+	Replicas *ReplicaPlan
 }
 
 // Night is hours in which no client works. What is broken when it falls stays so, and a region
@@ -72,6 +74,8 @@ type Event struct {
 	Amount  time.Duration
 	Weather Weather
 	Damage  fault.Damage
+	// Rate is a bandwidth, in bytes per second.
+	Rate int
 }
 
 // Kind is what happens.
@@ -138,6 +142,8 @@ func (e Event) String() string {
 		return s + " " + regionNames[e.Region] + " " + regionNames[e.Other]
 	case Distance:
 		return fmt.Sprintf("%s %s %s %v", s, regionNames[e.Region], regionNames[e.Other], e.Amount)
+	case Bandwidth:
+		return fmt.Sprintf("%s %s to %s: %d B/s", s, regionNames[e.Region], regionNames[e.Other], e.Rate)
 	case Disk, Clock, Drift:
 		return fmt.Sprintf("%s %s %v", s, at(e.Region, e.Node), e.Amount)
 	case ClockAll, DriftAll, Leave, StoreSlow:

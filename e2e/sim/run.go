@@ -54,6 +54,8 @@ type Record struct {
 	// Damaged is set if a file was damaged. DamageFound counts those that nodes have found and repaired.
 	Damaged     bool
 	DamageFound int
+	// FutureVersions is set if a wrong clock has given a write a version far in the future.
+	FutureVersions bool
 
 	Tally Tally
 	// Virtual is how long the run took, Settling how long the regions took to
@@ -89,7 +91,7 @@ func Run(plan Plan, dir string, twist Twist) *Record {
 	rec := &Record{Plan: plan, Log: log, Histories: map[string][]check.Operation{}}
 	watching, stop := context.WithCancel(context.Background())
 	var watchers sync.WaitGroup
-	if plan.Splits {
+	if plan.Splits || plan.Replicas != nil {
 		watchers.Go(func() { w.watchRanges(watching) })
 	}
 	if plan.Strong != nil && plan.Strong.TimeMoves {
@@ -98,6 +100,8 @@ func Run(plan Plan, dir string, twist Twist) *Record {
 	switch {
 	case plan.Backups != nil:
 		rec.Err = w.runBackups(rec, twist)
+	case plan.Replicas != nil:
+		rec.Err = w.runReplicas(rec, twist)
 	case plan.Strong != nil:
 		rec.Err = w.runStrong(rec, twist)
 	default:

@@ -42,6 +42,9 @@ var regressionSeeds = map[string][]uint64{
 	"TestSeeds": {
 		116, // a response is lost directly after a new peer's snapshot
 	},
+	"TestReplicaSeeds": {
+		4, // an unreachable replica is removed after a fast clock has left its membership's version in the future
+	},
 }
 
 // chosenSeeds returns a test's seeds: only SIM_SEED, or as many as a variable says, beginning at

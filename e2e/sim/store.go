@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/router"
@@ -22,6 +23,7 @@ const (
 	attributeValue  = "v"
 	attributeNumber = "n"
 	attributeTag    = "mark"
+	attributeExpiry = "until"
 )
 
 // keyOf is the key attributes of an item.
@@ -38,6 +40,8 @@ type Store struct {
 	process *Process
 	// paged has strong reads ask for a range of one key.
 	paged bool
+	// expiry, if set, is the TTL attribute of the items that it writes.
+	expiry time.Time
 }
 
 var _ traffic.Store = Store{}
@@ -75,6 +79,9 @@ func (s Store) do(ctx context.Context, op traffic.Operation) traffic.Answer {
 			return s.failed(op, err)
 		}
 		return s.shown(op, stored)
+	}
+	if !s.expiry.IsZero() {
+		attributes = attributes.With(attributeExpiry, item.Num(item.NumberFromInt(s.expiry.Unix())))
 	}
 	cmd, err := commandOf(op, key, attributes)
 	if err != nil {

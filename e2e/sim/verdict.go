@@ -299,6 +299,9 @@ func (rec *Record) Check() error {
 	if rec.Plan.Backups != nil {
 		return errors.Join(rec.Err, rec.Peers, rec.Backups.Check())
 	}
+	if rec.Plan.Replicas != nil {
+		return errors.Join(rec.Err, rec.Peers)
+	}
 	if rec.Plan.Strong != nil {
 		return rec.checkStrong()
 	}

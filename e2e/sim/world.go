@@ -16,7 +16,8 @@
 // durability and placement are in this package, because they inspect disks and peers.
 // Plans from DrawBackups add backups and restores to either kind, and those from DrawSplits
 // add splits, moves and hibernation to all three. Those from DrawIndexes have partitioned indexes,
-// and those from DrawDamage damaged files.
+// and those from DrawDamage damaged files. Plans from DrawReplicas add and delete replicas over slow
+// links, and may have a region whose clock is wrong by hours.
 package sim
 
 import (

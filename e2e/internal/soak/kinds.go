@@ -36,6 +36,7 @@ var simulations = []struct {
 	{"TestBackupSeeds", "SIM_BACKUPS", 6},
 	{"TestIndexSeeds", "SIM_INDEXES", 2},
 	{"TestDamageSeeds", "SIM_DAMAGE", 8},
+	{"TestReplicaSeeds", "SIM_REPLICAS", 6},
 	{"TestDisksGoBack", "SIM_DISKS", 1},
 	{"TestNights", "SIM_NIGHTS", 1},
 }

@@ -27,6 +27,8 @@ type half struct {
 		bytes    int
 		// lastAt is when the last segment arrives.
 		lastAt time.Time
+		// sentAt is when it has passed the path's bottleneck. The writer waits until then.
+		sentAt time.Time
 		// finished is set when the writer has closed: its last segment says so.
 		finished bool
 		// abandoned is set when the reader has closed.
@@ -41,9 +43,9 @@ type half struct {
 		readBy, writeBy time.Time
 	}
 	// changed wakes readers and writers. alarm signals it when the next segment
-	// arrives, readAlarm and writeAlarm at the deadlines.
-	changed                      sync.Cond
-	alarm, readAlarm, writeAlarm *time.Timer
+	// arrives, readAlarm and writeAlarm at the deadlines, and sentAlarm at sentAt.
+	changed                                 sync.Cond
+	alarm, readAlarm, writeAlarm, sentAlarm *time.Timer
 }
 
 // segment is what one write, or a part of one, has put on the path.
@@ -123,8 +125,11 @@ func (h *half) write(b []byte) (int, error) {
 		if written == len(b) {
 			return written, nil
 		}
-		if room := window - h.mu.bytes; room > 0 {
-			n := min(room, len(b)-written)
+		if wait := time.Until(h.mu.sentAt); wait > 0 {
+			h.sentAlarm = rearm(h.sentAlarm, wait, h.wake)
+		} else if room := window - h.mu.bytes; room > 0 {
+			var n int
+			n, h.mu.sentAt = h.path.bottleneck.Load().reserve(min(room, len(b)-written))
 			h.pushLocked(segment{data: append([]byte(nil), b[written:written+n]...)})
 			written += n
 			continue
@@ -134,7 +139,7 @@ func (h *half) write(b []byte) (int, error) {
 }
 
 func (h *half) pushLocked(s segment) {
-	s.at = time.Now().Add(h.path.delayed(h.mu.rng))
+	s.at = time.Now().Add(max(0, time.Until(h.mu.sentAt)) + h.path.delayed(h.mu.rng))
 	if s.at.Before(h.mu.lastAt) {
 		s.at = h.mu.lastAt
 	}
@@ -152,6 +157,7 @@ func (h *half) finish() {
 		h.mu.finished = true
 		h.pushLocked(segment{last: true})
 		stop(h.writeAlarm)
+		stop(h.sentAlarm)
 	}
 }
 

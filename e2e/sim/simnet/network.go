@@ -16,6 +16,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -49,6 +50,8 @@ type path struct {
 	cut           bool
 	// heldUntil is when bytes that were held back by a cut arrive.
 	heldUntil time.Time
+
+	bottleneck atomic.Pointer[Bottleneck]
 }
 
 func (p *path) state() (cut bool, heldUntil time.Time) {

@@ -1,0 +1,281 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cmd/chaos/check"
+	"github.com/roundtabledb/roundtable/replication"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/schema"
+)
+
+// replicaRun is a run of a plan from DrawReplicas.
+type replicaRun struct {
+	*World
+	plan   Plan
+	writes *writeLog
+	// stormEnd is when the faults end. Bandwidths stay limited, and clients write until the last change has finished.
+	stormEnd time.Time
+	// members are the regions that have a replica after the changes so far. The operator's goroutine owns it.
+	members []*Region
+	// futureVersions is set once a write has got a version far in the future.
+	futureVersions atomic.Bool
+}
+
+func (w *World) runReplicas(rec *Record, twist Twist) error {
+	plan := rec.Plan
+	r := &replicaRun{World: w, plan: plan, writes: newWriteLog(), members: slices.Clone(w.Regions[:plan.Shared])}
+	w.options.Replicate = func(c *replication.Config) {
+		c.MaxBacklog = plan.Replicas.MaxBacklog
+		if twist.Replicate != nil {
+			twist.Replicate(c)
+		}
+	}
+	ctx, cancel := w.abortable(twist.Abort)
+	defer w.tasks.Wait()
+	defer cancel()
+	if err := w.founding(ctx, plan.Shared); err != nil {
+		return err
+	}
+	if err := r.preload(ctx); err != nil {
+		return err
+	}
+	err := r.storm(ctx, twist)
+	rec.Tally, rec.FutureVersions = r.writes.tally, r.futureVersions.Load()
+	if err != nil {
+		return err
+	}
+	ended := time.Now()
+	if err := r.converge(ctx, rec); err != nil {
+		return err
+	}
+	rec.Settling, rec.Peers = time.Since(ended), w.ComparePeers(ctx)
+	return nil
+}
+
+// storm runs the faults, the writers and the replica changes.
+func (r *replicaRun) storm(ctx context.Context, twist Twist) error {
+	r.log.Notef("the storm begins: %+v", *r.plan.Replicas)
+	r.stormEnd = time.Now().Add(r.plan.Storm)
+	working, stop := context.WithCancel(ctx)
+	var workers sync.WaitGroup
+	defer workers.Wait()
+	defer stop()
+	for _, region := range r.Regions {
+		workers.Go(func() { r.writer(working, region) })
+	}
+	workers.Go(func() { r.watchExpiry(working) })
+	changed := make(chan error, 1)
+	workers.Go(func() { changed <- r.changeReplicas(working) })
+
+	if twist.Story == nil {
+		twist.Story = func(ctx context.Context, w *World) error { return w.weather(ctx, r.plan.Events) }
+	}
+	if err := errors.Join(twist.Story(ctx, r.World), r.pause(ctx, time.Until(r.stormEnd))); err != nil {
+		return err
+	}
+	r.log.Notef("the storm is over")
+	soon, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	if err := r.Calm(soon); err != nil {
+		return err
+	}
+	if err := r.resetVersions(ctx); err != nil {
+		return err
+	}
+	return <-changed
+}
+
+// resetVersions does what `roundtable replication reset-versions` does, in the region whose clock was wrong.
+func (r *replicaRun) resetVersions(ctx context.Context) error {
+	if r.plan.Replicas.WrongClock < 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.plan.Replicas.Patience)
+	defer cancel()
+	region := r.Regions[r.plan.Replicas.WrongClock]
+	err := r.retry(ctx, func(ctx context.Context) error {
+		p, t := region.catalogLeader()
+		if p == nil {
+			return fmt.Errorf("%s has no catalog leader", region.Name)
+		}
+		if t == nil {
+			return nil
+		}
+		done, err := p.Node.ResetVersions(ctx, Orders, nil, 500*time.Millisecond, time.Now().Add(attemptTimeout))
+		if err == nil && (done.Partitions+done.Renewed > 0 || len(done.Yielded) > 0 || len(done.Next) > 0) {
+			r.log.Notef("%s resets versions: %+v", p.node.host, done)
+			return fmt.Errorf("the last pass found %+v", done)
+		}
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("reset the versions in %s: %w", region.Name, err)
+	}
+	return nil
+}
+
+func (r *replicaRun) changeReplicas(ctx context.Context) error {
+	for _, c := range r.plan.Replicas.Changes {
+		begin := time.Now()
+		r.log.Notef("begin: %v", c)
+		soon, cancel := context.WithTimeout(ctx, max(0, time.Until(r.stormEnd))+r.plan.Replicas.Patience)
+		err := r.change(soon, c)
+		cancel()
+		if err != nil {
+			return &check.Violation{Promise: ChangesFinish, Detail: fmt.Sprintf("%v: after %v: %v", c, time.Since(begin), err)}
+		}
+		r.log.Notef("finished after %v: %v", time.Since(begin), c)
+	}
+	return nil
+}
+
+func (r *replicaRun) change(ctx context.Context, c ReplicaChange) error {
+	target, by := r.Regions[c.Region], r.Regions[c.By]
+	switch c.Action {
+	case AddReplica:
+		r.members = append(r.members, target)
+		return r.retry(ctx, func(ctx context.Context) error { return errors.Join(by.requestAdd(ctx, target), r.agreed(nil)) })
+	case DeleteReplica:
+		r.members = slices.DeleteFunc(r.members, func(m *Region) bool { return m == target })
+	default:
+		if err := r.beginCreation(ctx, c); err != nil {
+			return err
+		}
+	}
+	if c.Action == LoseReplica {
+		if err := r.cancelUnreachable(ctx, by, target); err != nil {
+			return err
+		}
+	}
+	return r.retry(ctx, func(ctx context.Context) error { return errors.Join(by.requestDelete(ctx, target), r.agreed(nil)) })
+}
+
+// beginCreation adds a replica, and returns a while after its region has the table.
+func (r *replicaRun) beginCreation(ctx context.Context, c ReplicaChange) error {
+	target, by := r.Regions[c.Region], r.Regions[c.By]
+	err := r.retry(ctx, func(ctx context.Context) error {
+		if err := by.requestAdd(ctx, target); err != nil {
+			return err
+		}
+		if _, t := target.catalogLeader(); t == nil {
+			return fmt.Errorf("%s does not have the table", target.Name)
+		}
+		return nil
+	})
+	time.Sleep(c.After)
+	return err
+}
+
+// cancelUnreachable deletes a replica whose region is cut off, unless its backfill has already finished.
+func (r *replicaRun) cancelUnreachable(ctx context.Context, by, target *Region) error {
+	paths := func(do func(from, to string)) {
+		for _, other := range r.Regions {
+			if other != target {
+				r.between(target, other, do)
+			}
+		}
+	}
+	defer paths(r.net.Heal)
+	return r.retry(ctx, func(ctx context.Context) error {
+		paths(r.net.Cut) // again, because the end of another fault heals all paths
+		if _, t := by.catalogLeader(); replicaIn(t, target).Present && replicaIn(t, target).Status != catalog.ReplicaCreating {
+			r.log.Notef("the backfill of %s has finished before it could be canceled", target.Name)
+			return nil
+		}
+		return errors.Join(by.requestDelete(ctx, target), r.agreed(target))
+	})
+}
+
+// catalogLeader returns the process that leads the region's catalog and its record of the orders. Both may be nil.
+func (r *Region) catalogLeader() (*Process, *catalog.Table) {
+	for _, p := range r.processes() {
+		if p.leadsCatalog() {
+			return p, p.Node.Catalog().State().Tables[Orders]
+		}
+	}
+	return nil, nil
+}
+
+func replicaIn(t *catalog.Table, r *Region) catalog.Member {
+	if t == nil || t.Global == nil {
+		return catalog.Member{}
+	}
+	return t.Global.Members[r.Name]
+}
+
+// requestAdd asks for a replica, unless the region's catalog already lists it.
+func (r *Region) requestAdd(ctx context.Context, target *Region) error {
+	p, t := r.catalogLeader()
+	if p == nil {
+		return fmt.Errorf("%s has no catalog leader", r.Name)
+	}
+	if replicaIn(t, target).Present {
+		return nil
+	}
+	return p.Replicator.Tables().AddReplica(ctx, Orders, target.Name, schema.Overrides{})
+}
+
+// requestDelete asks for the deletion of a replica, unless the region's catalog already shows it.
+func (r *Region) requestDelete(ctx context.Context, target *Region) error {
+	p, t := r.catalogLeader()
+	if p == nil {
+		return fmt.Errorf("%s has no catalog leader", r.Name)
+	}
+	before := replicaIn(t, target)
+	if !before.Present || before.Draining() {
+		return nil
+	}
+	err := p.Replicator.Tables().RemoveReplica(ctx, Orders, target.Name)
+	after := replicaIn(p.Node.Catalog().State().Tables[Orders], target)
+	if storage.KindOf(err) == storage.ResourceInUse && after.Status == catalog.ReplicaCreating && after.Version == before.Version && !after.Draining() {
+		r.world.violated(CreationCancels, "%s refuses to delete the replica in %s: %v", p.node.host, target.Name, err)
+	}
+	return err
+}
+
+// agreed returns nil if every running node, except those of one region, sees the expected replicas and no change in progress.
+func (r *replicaRun) agreed(except *Region) error {
+	for _, region := range r.Regions {
+		if region == except {
+			continue
+		}
+		if p, _ := region.catalogLeader(); p == nil {
+			return fmt.Errorf("%s has no catalog leader", region.Name)
+		}
+		for _, p := range region.processes() {
+			if err := r.checkRecord(p.Node.Catalog().State().Tables[Orders], region); err != nil {
+				return fmt.Errorf("%s: %w", p.node.host, err)
+			}
+		}
+	}
+	return nil
+}
+
+func (r *replicaRun) checkRecord(t *catalog.Table, in *Region) error {
+	switch expected := slices.Contains(r.members, in); {
+	case t == nil && expected:
+		return errors.New("the table is missing")
+	case t == nil:
+		return nil
+	}
+	var states []string
+	finished := t.Status == catalog.Active && slices.Contains(r.members, in)
+	for _, region := range r.Regions {
+		m, expected := replicaIn(t, region), slices.Contains(r.members, region)
+		finished = finished && (region == in || m.Present == expected && (!expected || m.ReplicaStatus() == catalog.ReplicaActive))
+		states = append(states, fmt.Sprintf("%s is %q (present %t, %d unsent)", region.Name, m.ReplicaStatus(), m.Present, m.Drain.Report.Unsent))
+	}
+	if finished {
+		return nil
+	}
+	return fmt.Errorf("the table is %v; %s", t.Status, strings.Join(states, ", "))
+}
