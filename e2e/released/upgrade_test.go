@@ -94,6 +94,7 @@ func upgradeWithSplitsAndBackups(t *testing.T, old release) {
 	u.eachStep()
 	before := u.backUp(client, "ledger")
 	var midway backup
+	u.afterFirstRegion = u.replicatesBesideOldRegion
 	u.roll(func(upgraded *harness.Node) {
 		u.oldNodesAreUnchecked(upgraded)
 		split(ctx, t, region, "shared")
@@ -119,6 +120,8 @@ type upgrade struct {
 	from     release
 	store    string // the flag for the object store
 	eachStep func()
+	// afterFirstRegion, if set, is called when the first region is upgraded and the others are not.
+	afterFirstRegion func()
 }
 
 func startRelease(t *testing.T, old release, o harness.Options) *upgrade {
@@ -175,6 +178,10 @@ func (u *upgrade) roll(midway func(upgraded *harness.Node)) {
 			}
 			u.awaitStatus(n, line+"\n")
 			midway(n)
+		}
+		if i == len(u.Regions[0].Nodes)-1 && u.afterFirstRegion != nil {
+			u.awaitStatus(n, fmt.Sprintf("Cluster version %d\n", command.NewestLevel))
+			u.afterFirstRegion()
 		}
 	}
 	u.awaitVersion(command.NewestLevel)
