@@ -14,8 +14,10 @@ import (
 type ReplicaPlan struct {
 	// Items of ItemBytes each are written before the storm.
 	Items, ItemBytes int
-	// Changes are made one after the other, each as soon as the one before has finished.
+	// Changes are made one after the other, each as soon as the one before has finished. The first
+	// begins Delay into the storm.
 	Changes []ReplicaChange
+	Delay   time.Duration
 	// WrongClock is the region whose clock is wrong for a while, or -1.
 	WrongClock int
 	// MaxBacklog is that of all nodes, or 0 for the default.
@@ -108,6 +110,10 @@ func (d *drawer) wrongClock(by time.Duration) {
 	}
 	wrong := upTo(d.Rand, d.plan.Storm/4)
 	if isolated {
+		if d.plan.Seed%4 > 0 {
+			// Otherwise its replica is often deleted before it has issued any future versions.
+			d.plan.Replicas.Delay = wrong + 6*time.Second
+		}
 		// No other region can tell it the time.
 		d.add(Event{At: wrong, Kind: Isolate, Region: region}, Event{At: wrong + 8*time.Second + upTo(d.Rand, 10*time.Second), Kind: HealRegions})
 	}

@@ -124,6 +124,7 @@ func (r *replicaRun) resetVersions(ctx context.Context) error {
 }
 
 func (r *replicaRun) changeReplicas(ctx context.Context) error {
+	time.Sleep(r.plan.Replicas.Delay)
 	for _, c := range r.plan.Replicas.Changes {
 		begin := time.Now()
 		r.log.Notef("begin: %v", c)
