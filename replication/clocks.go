@@ -35,7 +35,7 @@ func (r *Replicator) registerClock(s grpc.ServiceRegistrar) {
 
 // startClocks begins to compare clocks. The node's clock knows of it on return, before TTL can run.
 func (r *Replicator) startClocks(ctx context.Context) {
-	if clocked, ok := r.config.Cluster.(Clocked); ok {
+	if clocked, ok := r.config.Cluster.(Clocked); ok && !clocked.RegionClock().Tuning().IgnoreRegions {
 		c := clocked.RegionClock()
 		c.Retain(r.LinkedRegions())
 		r.tasks.Go(func() { r.compareClocks(ctx, c) })
@@ -45,7 +45,7 @@ func (r *Replicator) startClocks(ctx context.Context) {
 // compareClocks passes the time of every linked region to the node's clock, until ctx ends.
 func (r *Replicator) compareClocks(ctx context.Context, c *clock.Clock) {
 	for {
-		wait := c.Interval()
+		wait := c.Tuning().Every
 		if links := r.askTime(ctx, c); !c.Status().Known {
 			wait = retryFirstTime
 		} else if len(c.Remotes()) < links {

@@ -39,6 +39,9 @@ type Tuning struct {
 	// Settle is how long a jump that a majority's wall clocks have made together
 	// must last before it is followed. The default is 5 minutes.
 	Settle time.Duration
+	// IgnoreRegions keeps the node from asking other regions for their time. It is
+	// for simulations that move the clocks on purpose.
+	IgnoreRegions bool
 }
 
 func (t *Tuning) ensureDefaults() {
@@ -101,7 +104,7 @@ func New(o Options) *Clock {
 	if o.Wall == nil {
 		o.Wall = time.Now
 	}
-	if o.Linked == nil {
+	if o.Linked == nil || o.Tuning.IgnoreRegions {
 		o.Linked = func() ([]string, bool) { return nil, true }
 	}
 	if o.Stored == nil {
@@ -147,8 +150,8 @@ func (c *Clock) Await(ctx context.Context) error {
 
 var errUnknown = storage.Errorf(storage.Unavailable, "clock: the time is not known yet")
 
-// Interval is how often clocks are compared.
-func (c *Clock) Interval() time.Duration { return c.options.Tuning.Every }
+// Tuning returns the clock's settings, with the defaults filled in.
+func (c *Clock) Tuning() Tuning { return c.options.Tuning }
 
 // elapsed is what the monotonic clock reads.
 func (c *Clock) elapsed() time.Duration { return time.Since(c.begin) }
