@@ -2,6 +2,7 @@ package machine
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -135,19 +136,37 @@ func (p *Partition) Changes(after uint64, limit int) ([]change.Change, error) {
 	return changes, p.serving()
 }
 
+// fewChanges is how many changes are read without an iterator.
+const fewChanges = 24
+
 // changes returns the changes numbered above after, reading from the record that starts at first.
 // It returns nothing if no record starts there.
 func (p *Partition) changes(view *engine.View, first, next, after uint64, limit int) ([]change.Change, error) {
-	it := view.Iterate(layout.ChangeKey(p.ks, p.group, first), layout.ChangeKey(p.ks, p.group, next), false)
-	defer it.Close()
+	// A reader that keeps up wants a few records, which are still in memory. An iterator would seek
+	// in every SSTable for them.
+	record := func() ([]byte, error) { return view.Get(layout.ChangeKey(p.ks, p.group, first)) }
+	if min(uint64(limit), next-first) > fewChanges {
+		it := view.Iterate(layout.ChangeKey(p.ks, p.group, first), layout.ChangeKey(p.ks, p.group, next), false)
+		defer it.Close()
+		record = func() ([]byte, error) {
+			if !it.Next() || layout.Sequence(it.Key()) != first {
+				return nil, cmp.Or(it.Err(), engine.ErrNotFound)
+			}
+			value, err := it.Value()
+			return slices.Clone(value), err
+		}
+	}
 	var changes []change.Change
-	for len(changes) < limit && it.Next() && layout.Sequence(it.Key()) == first {
-		value, err := it.Value()
+	for len(changes) < limit && first < next {
+		value, err := record()
+		if errors.Is(err, engine.ErrNotFound) {
+			break
+		}
 		if err != nil {
 			return nil, err
 		}
 		begin := len(changes)
-		if changes, err = change.AppendChanges(changes, first, slices.Clone(value)); err != nil {
+		if changes, err = change.AppendChanges(changes, first, value); err != nil {
 			return nil, err
 		}
 		first += uint64(len(changes) - begin)
@@ -155,7 +174,7 @@ func (p *Partition) changes(view *engine.View, first, next, after uint64, limit 
 			changes = slices.DeleteFunc(changes, func(c change.Change) bool { return c.Seq <= after })
 		}
 	}
-	return changes[:min(limit, len(changes))], it.Err()
+	return changes[:min(limit, len(changes))], nil
 }
 
 // recordBefore returns the start of the last record that starts before seq.
