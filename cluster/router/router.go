@@ -9,6 +9,7 @@ package router
 import (
 	"bytes"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
@@ -18,6 +19,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/machine"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 // staleFor is how long a router waits for a newer revision of the catalog
@@ -107,6 +109,18 @@ func (r *Router) Lookup(name string) (*catalog.Table, error) {
 		return nil, storage.Errorf(storage.ResourceNotFound, "Requested resource not found: Table: %s not found", name)
 	}
 	return t, nil
+}
+
+// Serving returns a table whose items can be served from the cached catalog although it is UPDATING,
+// or nil. That holds while only its replica set changes, which can take hours. Lookup would ask the
+// catalog's leader for every request.
+func (r *Router) Serving(name, region string) *catalog.Table {
+	t := r.catalog.State().Tables[name]
+	if t == nil || t.Status != catalog.Updating || t.Strong != nil || t.Global.Settled(region) || t.Closed(region) ||
+		slices.ContainsFunc(t.Indexes, func(x schema.Index) bool { return x.Building }) {
+		return nil
+	}
+	return t
 }
 
 // Table is Lookup for those who do not ask why.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
 	"github.com/roundtabledb/roundtable/region/request"
@@ -176,12 +177,25 @@ func (in *itemRequest) requireOlder(c *constraint.Set, subject bool) {
 
 var errNoTable = storage.Errorf(storage.ResourceNotFound, "Requested resource not found")
 
+// servingTables is a Store that can tell without a round trip that an UPDATING table serves items.
+type servingTables interface {
+	Serving(name, region string) *catalog.Table
+}
+
+var _ servingTables = (*router.Router)(nil)
+
 // table finds the table that an operation on items names.
 func (a *API) table(name string) (*catalog.Table, error) {
 	if err := a.home.Check(name); err != nil {
 		return nil, err
 	}
-	t, err := a.store.Lookup(constraint.TableName(name))
+	name = constraint.TableName(name)
+	if s, ok := a.store.(servingTables); ok {
+		if t := s.Serving(name, a.Region); t != nil {
+			return t, nil
+		}
+	}
+	t, err := a.store.Lookup(name)
 	switch {
 	case storage.KindOf(err) == storage.ResourceNotFound:
 		return nil, errNoTable

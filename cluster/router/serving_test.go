@@ -1,0 +1,30 @@
+package router
+
+import (
+	"testing"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/storage/schema"
+)
+
+func TestServingNeedsOnlyAChangingReplicaSet(t *testing.T) {
+	for name, test := range map[string]struct {
+		change func(*catalog.Table)
+		want   bool
+	}{
+		"another replica is backfilled": {func(*catalog.Table) {}, true},
+		"this one is":                   {func(t *catalog.Table) { t.Status = catalog.Creating }, false},
+		"an index is being built too":   {func(t *catalog.Table) { t.Indexes = []schema.Index{{Building: true}} }, false},
+		"a regional table is updated":   {func(t *catalog.Table) { t.Global = nil }, false},
+		"the replica set is settled":    {func(t *catalog.Table) { delete(t.Global.Members, "birch") }, false},
+	} {
+		table := &catalog.Table{Status: catalog.Updating, Global: &catalog.Global{Members: map[string]catalog.Member{
+			"amber": {Present: true, Status: catalog.ReplicaActive}, "birch": {Present: true, Status: catalog.ReplicaCreating},
+		}}}
+		test.change(table)
+		r := &Router{catalog: &staleCatalog{cached: &catalog.State{Tables: map[string]*catalog.Table{"t": table}}}}
+		if got := r.Serving("t", "amber") != nil; got != test.want || r.Serving("missing", "amber") != nil {
+			t.Errorf("%s: served from the cache: %v", name, got)
+		}
+	}
+}
