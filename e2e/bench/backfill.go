@@ -37,38 +37,35 @@ func measureBackfill(ctx context.Context, l *lab, items int) error {
 	if err != nil {
 		return err
 	}
-	wait := func() error {
-		l.progress.say("%.0f puts/s without a backfill", w.rate)
-		load.Pause(ctx, 7*l.duration)
-		return ctx.Err()
-	}
-	before, err := w.observe(ctx, "before", wait)
-	if err != nil {
-		return err
-	}
 	during, unfinished := w.observe(ctx, "during", func() error { return w.backfill(ctx, l, items) })
 	failed, err := w.received(ctx, "failed")
 	if err != nil {
 		return errors.Join(unfinished, err)
 	}
 	// These rows also help to explain a backfill that did not finish.
-	l.tellBackfill(w, before, during, failed)
+	l.tellBackfill(during, failed)
 	if unfinished != nil {
 		return unfinished
 	}
 	l.tell(judge.Alone(l.goal, fmt.Sprintf("backfill of %d items from %d partitions", items, backfillPartitions),
 		"items/s", []float64{float64(items) / during.took.Seconds()}, judge.Target{}).With("finished in %v", during.took.Round(time.Second)))
 
-	// Before the backfill the table was regional, so its puts cost less than they do from now on.
-	after, err := w.observe(ctx, "after", wait)
+	// The baseline comes afterwards. Before the backfill the table was regional, and its puts cost less.
+	after, err := w.observe(ctx, "after", func() error {
+		l.progress.say("%.0f puts/s without a backfill", w.rate)
+		load.Pause(ctx, max(7*l.duration, min(during.took, time.Minute)))
+		return ctx.Err()
+	})
 	if err != nil {
 		return err
 	}
-	l.tell(judge.Beside(l.goal, "backfill: client p99", "ms", []float64{during.puts.P99}, "after it", []float64{after.puts.P99}, judge.Target{}))
+	l.beside(fmt.Sprintf("backfill: client p99 at %.0f puts/s", w.rate), "ms", series{during.puts}, "after it", series{after.puts},
+		nil, series.p99, judge.AtMost(2))
 	return w.awaitSameCount(ctx)
 }
 
-// prepareBackfill fills the table in the first region and finds half of its maximum load.
+// prepareBackfill fills the table in the first region and finds half of the maximum load of a global
+// table. Both regions share the machine, so that of a regional table would overload it.
 func (l *lab) prepareBackfill(ctx context.Context, items int) (*world, error) {
 	w, err := l.prepareWorld(wanDelay, worldRegions[:2], "--memory-mb", strconv.Itoa(budgetMB))
 	if err != nil {
@@ -87,9 +84,14 @@ func (l *lab) prepareBackfill(ctx context.Context, items int) (*world, error) {
 	if err := w.ends[0].fill(ctx, l, items, plainItem); err != nil {
 		return nil, err
 	}
-	most, err := foreground(ctx, l, w.ends[0], 0, 2*l.duration)
-	w.rate = most.PerSecond / 2
-	return w, err
+	o := l.options(w.ends[0])
+	o.Table, o.Keys, o.Duration, o.Clients = otherTable, foregroundKeys, 4*l.duration, []int{32}
+	most, err := samples(ctx, o, []string{"put"})
+	if err != nil {
+		return nil, err
+	}
+	w.rate = most[0].PerSecond / 2
+	return w, w.awaitDrained(ctx, l)
 }
 
 // observe runs clients at half load, and measures the lag of the other table, until phase returns.
@@ -129,17 +131,14 @@ func (w *world) backfill(ctx context.Context, l *lab, items int) error {
 	return ctx.Err()
 }
 
-func (l *lab) tellBackfill(w *world, before, during observation, failed float64) {
+func (l *lab) tellBackfill(during observation, failed float64) {
 	l.tell(judge.Alone(l.goal, "backfill: failed merges", "items", []float64{failed}, judge.AtMost(0)))
 	for i, side := range []string{"sender", "receiver"} {
 		l.tell(judge.Beside(l.goal, "backfill: peak anonymous memory of the "+side, "MB", []float64{float64(during.memory[i].Anonymous) / megabyte},
 			"--memory-mb", []float64{budgetMB << 20 / megabyte}, judge.AtMost(1)))
 	}
-	l.beside(fmt.Sprintf("backfill: client p99 at %.0f puts/s", w.rate), "ms", series{during.puts}, "before it", series{before.puts},
-		nil, series.p99, judge.AtMost(2))
-	lag := judge.Alone(l.goal, "backfill: p99 lag of another table", "ms", []float64{during.lag.P99}, judge.Below(1000)).
-		With("%.0f ms before it", before.lag.P99)
-	if e := (series{before.lag, during.lag}).errors(); e != "" {
+	lag := judge.Alone(l.goal, "backfill: p99 lag of another table", "ms", []float64{during.lag.P99}, judge.Below(1000))
+	if e := (series{during.lag}).errors(); e != "" {
 		lag = lag.With("%s", e)
 	}
 	l.tell(lag)
