@@ -6,6 +6,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/limits"
+	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // Room for the header of a batch, and for the lengths of a command and of a prior
@@ -36,6 +37,21 @@ func (g *Group) unwritable(cmd []byte) error {
 	return nil
 }
 
+// timestamp reads the hybrid clock, which follows a reset of the partition's versions. Apply ignores
+// the old time only while it is far away: in its last minute, versions would be ahead again.
+func (p *proposer) timestamp(nowMillis int64) version.Timestamp {
+	t, limit := p.clock.Now(nowMillis), nowMillis+command.FutureMillis
+	if t.Millis() <= limit {
+		return t
+	}
+	if latest := p.opts.Machine.Meta().MaxTime; latest.Millis() <= limit {
+		p.clock = version.Clock{}
+		p.clock.Observe(latest)
+		return p.clock.Now(nowMillis)
+	}
+	return t
+}
+
 // entry is what the log gets for a batch that is proposed now.
 func (p *proposer) entry(batch []proposal, now time.Time) []byte {
 	size := entryOverhead
@@ -46,7 +62,7 @@ func (p *proposer) entry(batch []proposal, now time.Time) []byte {
 	}
 	entry := command.Batch{
 		Level:      p.level(),
-		Time:       p.clock.Now(now.UnixMilli()),
+		Time:       p.timestamp(now.UnixMilli()),
 		WallMillis: now.UnixMilli(),
 		Commands:   p.cmds,
 	}

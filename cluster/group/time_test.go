@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 // A leader that does not know the time proposes nothing, says so at once, and
@@ -56,6 +57,30 @@ func TestLeaderWithoutTheTime(t *testing.T) {
 		// raft's own may come with the term.
 		if grown := leader.group.LastIndex() - last; grown < 3 || grown > 5 {
 			t.Errorf("%d entries for two puts", grown)
+		}
+	})
+}
+
+func TestLeaderForgetsATimeThatWasReset(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		var ahead atomic.Int64
+		leader := newNet(t, 1, func(o *Options) {
+			o.Level = func() command.Level { return command.NewestLevel }
+			o.Now = func() (time.Time, error) { return time.Now().Add(time.Duration(ahead.Load())), nil }
+		}).leader()
+		ahead.Store(int64(90 * time.Second))
+		leader.mustPropose("a", "1")
+		ahead.Store(0)
+		reset, done := command.Command{Kind: command.ResetVersion, Key: []byte("a")}, make(chan error, 2)
+		for range 2 { // the second pass finds nothing
+			leader.group.Propose(reset.Append(nil), func(_ command.Result, err error) { done <- err })
+			if err := <-done; err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(time.Minute)
+		if v := leader.mustPropose("b", "1").Version; v.Time.Millis() > time.Now().UnixMilli() {
+			t.Errorf("a new version is %v ahead", time.Until(time.UnixMilli(v.Time.Millis())))
 		}
 	})
 }
