@@ -11,6 +11,10 @@ import (
 // The stream starts in the catalog transaction that adds the first replica. Nodes of a7c88cf7 and
 // earlier only report it, and start it at its first read. It is idle until a newer node sees it.
 
+// StreamSetting is the entry of Global.Each with the stream's view type. It has no value once the
+// stream is disabled.
+const StreamSetting = "stream"
+
 // ShownStream is the newest stream of t as clients see it, or nil. idle says that it has yet to be
 // started with BeginShown.
 func (t *Table) ShownStream() (s *schema.Stream, idle bool) {
@@ -29,9 +33,11 @@ func (t *Table) unasked() bool {
 	if t.Global == nil || t.Global.Several() {
 		return t.Global != nil
 	}
-	latest := t.LatestStream()
+	latest, setting := t.LatestStream(), t.Global.Each[StreamSetting]
 	for _, m := range t.Global.Members {
-		if !m.Present && (latest == nil || latest.ClosedMillis < m.Version.Time.Millis()) {
+		// After a fast clock, a member's version stays in the future. Only another version can follow it.
+		disabled := setting.Value == nil && setting.Version.Newer(m.Version)
+		if !m.Present && (latest == nil || !disabled && latest.ClosedMillis < m.Version.Time.Millis()) {
 			return true
 		}
 	}

@@ -23,9 +23,13 @@ func rejoined(region string, member catalog.Member) bool {
 // hasServed reports whether this region's table has ever been open to clients.
 func (m *Manager) hasServed(t *catalog.Table) bool {
 	self := t.Global.Members[m.options.Self]
-	// After a forced recovery, the table is older than the membership. After a new bootstrap it is not.
-	recovered := self.Present && self.Version.Region == m.options.Self && t.CreatedMillis < self.Version.Time.Millis()
-	return t.Status != catalog.Creating || self.Again || recovered
+	if t.Status != catalog.Creating || self.Again {
+		return true
+	}
+	// A region invites itself to drain, after a forced recovery, and after a new bootstrap. Only the last
+	// gives it a new table. Times alone cannot tell, because a fast clock leaves versions in the future.
+	recovered := len(m.options.Catalog.State().Region.Former) > 0 && t.CreatedMillis < self.Version.Time.Millis()
+	return self.Present && self.Version.Region == m.options.Self && (self.Draining() || recovered)
 }
 
 // noteRemoval preserves hasServed when another region's removal replaces this region's membership.

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/replication/link"
@@ -25,7 +26,13 @@ type record struct {
 	Each map[string]catalog.Setting `json:"each,omitempty"`
 	// Size is the sender's, if the recipient may have to create the table. Older releases omit it.
 	Size tableSize `json:"size,omitzero"`
+	// Replaced says that the sender first met the recipient's current cluster within restoreWindow, and
+	// knew another one before. Older releases omit it.
+	Replaced bool `json:"replaced,omitempty"`
 }
+
+// restoreWindow is ample time for a region that was bootstrapped again to hear of all its tables.
+const restoreWindow = time.Hour
 
 // recordOf leaves out what every region has for itself.
 func recordOf(t *catalog.Table, region string) record {
@@ -38,6 +45,9 @@ func recordOf(t *catalog.Table, region string) record {
 // recordFor is the record of a table that is sent to a region.
 func (m *Manager) recordFor(t *catalog.Table, region string) record {
 	r := recordOf(t, m.options.Self)
+	if known := m.options.Catalog.State().Remotes[region]; known != nil {
+		r.Replaced = m.options.Now().Sub(time.UnixMilli(known.AnewMillis)).Abs() < restoreWindow
+	}
 	switch member := t.Global.Members[region]; {
 	case member.Present && member.Status == catalog.ReplicaCreating:
 		r.Size = m.sizeOf(t)
@@ -178,7 +188,7 @@ func (m *Manager) mergeInto(ctx context.Context, t *catalog.Table, theirs *catal
 func (m *Manager) adoptStranger(ctx context.Context, r record) (*record, error) {
 	self, ok := r.Global.Members[m.options.Self]
 	answer := record{Table: r.Table, Global: r.Global.Clone()}
-	lost := self.Present && m.foundedSince(self)
+	lost := self.Present && m.foundedSince(self, r.Replaced)
 	switch {
 	case !ok:
 	case lost || self.Present && self.Status == catalog.ReplicaCreating && !self.CanDrain:
@@ -207,9 +217,11 @@ func (m *Manager) adoptStranger(ctx context.Context, r record) (*record, error) 
 }
 
 // foundedSince reports whether this region was founded anew after it became a member:
-// what it had then is lost.
-func (m *Manager) foundedSince(self catalog.Member) bool {
-	return self.Version.Time.Millis() < m.options.Catalog.State().Region.FoundedMillis
+// what it had then is lost. A version in the future does not say when that was. The table then counts
+// as lost if it has existed here, and the region has just been replaced.
+func (m *Manager) foundedSince(self catalog.Member, replaced bool) bool {
+	joined, existed := self.Version.Time.Millis(), self.Status != catalog.ReplicaCreating || self.CanDrain
+	return joined < m.options.Catalog.State().Region.FoundedMillis || replaced && existed && joined > m.options.Now().UnixMilli()
 }
 
 // rejoin is a replica set with this region as a new member, to whom all others ship

@@ -98,7 +98,7 @@ func (p *fakeRegion) UpdateTable(_ context.Context, name string, change func(*ca
 }
 
 func (p *fakeRegion) put(t *catalog.Table) {
-	next := &catalog.State{Revision: p.state.Revision + 1, Region: p.state.Region, Tables: map[string]*catalog.Table{t.Name: t}}
+	next := &catalog.State{Revision: p.state.Revision + 1, Region: p.state.Region, Remotes: p.state.Remotes, Tables: map[string]*catalog.Table{t.Name: t}}
 	for name, other := range p.state.Tables {
 		if name != t.Name {
 			next.Tables[name] = other

@@ -3,6 +3,7 @@ package globaltable
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/storage"
@@ -113,6 +114,7 @@ func TestRebootstrapByOlderVersion(t *testing.T) {
 func TestLostWhileWaiting(t *testing.T) {
 	ps := replicated(t, "amber", "birch")
 	amber := ps.byName["amber"]
+	amber.state.Region.Former = []string{"before the recovery"}
 	_, _ = amber.UpdateTable(context.Background(), "orders", func(t *catalog.Table) error {
 		t.Global.Invite("amber", "amber", ps.now.UnixMilli())
 		t.Status = catalog.Creating
@@ -136,5 +138,50 @@ func TestLostWhileWaiting(t *testing.T) {
 	}
 	if got := amber.table(); got.Status != catalog.Active || got.Global.Members["amber"].Status != catalog.ReplicaActive {
 		t.Errorf("the table is %s: %+v", got.Status, got.Global)
+	}
+}
+
+// replicatedAhead returns amber and birch, whose member versions a fast clock has left in the future.
+func replicatedAhead(t *testing.T) (ps *fakeRegions, amber, birch *fakeRegion) {
+	ps = replicated(t, "amber", "birch")
+	ps.now = ps.now.Add(-4 * time.Hour)
+	return ps, ps.byName["amber"], ps.byName["birch"]
+}
+
+func TestRebootstrapAfterAFastClock(t *testing.T) {
+	for met, want := range map[time.Duration]catalog.Status{time.Second: catalog.Active, 2 * restoreWindow: ""} {
+		ps, amber, birch := replicatedAhead(t)
+		birch.rebootstrap(false)
+		amber.state.Remotes = map[string]*catalog.Remote{"birch": {AnewMillis: ps.now.Add(-met).UnixMilli()}}
+		ps.settle(t)
+		birch.expect(t, want) // a table that is missing long after the bootstrap was deleted
+	}
+}
+
+func TestRestoredReplicaStaysIncompleteAfterAFastClock(t *testing.T) {
+	ps, amber, birch := replicatedAhead(t)
+	amber.stalled = "slow"
+	birch.rebootstrap(false)
+	birch.state.Region.FoundedMillis += (5 * time.Hour).Milliseconds()
+	ps.settle(t)
+	birch.unlink("amber")
+	noError(t, birch.manager.RemoveReplica(t.Context(), "orders", "amber"))
+	ps.settleWithout(t, "amber")
+	birch.expect(t, catalog.Creating)
+	birch.expectWait(t, "birch", "accept-incomplete")
+}
+
+func TestStreamCanBeDisabledAfterAFastClock(t *testing.T) {
+	ps, amber, _ := replicatedAhead(t)
+	update := func(change func(*catalog.Table)) {
+		_, err := amber.manager.UpdateTable(t.Context(), "orders", func(t *catalog.Table) error { change(t); return nil })
+		noError(t, err)
+	}
+	update((*catalog.Table).BeginShown)
+	noError(t, amber.manager.RemoveReplica(t.Context(), "orders", "birch"))
+	ps.settle(t)
+	update(func(t *catalog.Table) { t.StopStream(ps.now.UnixMilli()) })
+	if s, idle := amber.table().ShownStream(); idle || s.ClosedMillis == 0 {
+		t.Errorf("the table has the stream %+v", s)
 	}
 }

@@ -34,7 +34,7 @@ import (
 // Per-replica overrides are in overrides.go, auto scaling in scaling.go, TTL acknowledgments in ttl.go,
 // and the reports of blocked replication in reports.go.
 const (
-	streamSetting    = "stream"
+	streamSetting    = catalog.StreamSetting
 	indexSetting     = "index/"
 	unitsSetting     = "indexUnits/"
 	warmSetting      = "indexWarm/"
