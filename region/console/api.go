@@ -76,7 +76,7 @@ func (h *handler) check(r *http.Request) *awsjson.Exception {
 		return &awsjson.Exception{Status: http.StatusForbidden, Name: "AccessDeniedException", Message: refusal}
 	}
 	// A node that accepts any credentials would run such a request in the wrong region.
-	config := &h.o.Config
+	config := h.config()
 	if region := auth.SignedRegion(r); !config.Routing && region != config.Region && slices.Contains(config.Regions, region) {
 		return &awsjson.Exception{Status: http.StatusBadRequest, Name: "ValidationException", Message: fmt.Sprintf(
 			"This node does not forward requests to region %s. Open that region's console, or set --routing-listen.", region)}

@@ -103,15 +103,21 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// config returns the configuration with the regions that are linked now.
+func (h *handler) config() Config {
+	config := h.o.Config
+	if h.o.LinkedRegions != nil {
+		config.Regions = slices.Concat(config.Regions, h.o.LinkedRegions())
+	}
+	return config
+}
+
 func (h *handler) serveConfig(w http.ResponseWriter, r *http.Request) {
 	if h.crossSite(r) {
 		http.Error(w, crossSiteRefusal, http.StatusForbidden)
 		return
 	}
-	config := h.o.Config
-	if h.o.LinkedRegions != nil {
-		config.Regions = slices.Concat(config.Regions, h.o.LinkedRegions())
-	}
+	config := h.config()
 	config.APIRefusal = h.refusal(r)
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
