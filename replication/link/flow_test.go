@@ -147,6 +147,26 @@ func TestThrottledLinkSendsByPriority(t *testing.T) {
 	})
 }
 
+func TestBurstOnASlowLinkDelaysNoOtherTable(t *testing.T) {
+	throttle := func(context.Context, int) error { time.Sleep(time.Second); return nil }
+	linked(t, Options{Throttle: throttle}, func(t *testing.T, l *Link, far *far) {
+		far.receive = func(context.Context, *Shipment) Verdict { return Verdict{Done: true} }
+		up(l)
+		var last chan answer
+		for range 20 {
+			last = sendBatch(l, "burst", 1, flow.Live, 10)
+			synctest.Wait()
+		}
+		began := time.Now()
+		if got := <-sendBatch(l, "other", 1, flow.Live, 10); !got.verdict.Done || time.Since(began) > 3*time.Second {
+			t.Errorf("after %v: %+v", time.Since(began), got)
+		}
+		if got := <-last; !got.verdict.Done {
+			t.Errorf("the end of the burst: %+v", got)
+		}
+	})
+}
+
 // farNode is one of several nodes of the other region.
 type farNode struct {
 	*far
@@ -272,6 +292,19 @@ func TestErrNamesTheRefusal(t *testing.T) {
 			if err := l.Err(); err == nil || !strings.Contains(err.Error(), `region "cedar" is not known here`) {
 				t.Fatalf("the link is down because: %v", err)
 			}
+		}
+	})
+}
+
+func TestErrNamesAnAddressInTheOwnRegion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		own := newFar(t, here)
+		defer own.close()
+		l := own.open(t, Options{})
+		defer l.Close()
+		synctest.Wait()
+		if err := l.Err(); err == nil || !strings.Contains(err.Error(), "of region "+here.Region+" itself") {
+			t.Errorf("the link is down because: %v", err)
 		}
 	})
 }

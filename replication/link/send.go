@@ -62,7 +62,7 @@ func (l *Link) Ship(s *Shipment, done func(Verdict, error)) {
 	to.flights[m.Id] = flight{size: len(m.Body), cost: costOf(m), done: done}
 	to.bytes += len(m.Body)
 	to.cost += costOf(m)
-	to.queues[priorityOf(m)] = append(to.queues[priorityOf(m)], m)
+	to.queues[priorityOf(m)].push(m)
 	if to.heartbeats && !to.watched {
 		to.watched, to.missed = true, 0
 		notify(to.busy)
@@ -182,10 +182,8 @@ func (s *session) nextRequest() *pb.ShipRequest {
 	if s.written >= s.credit {
 		return nil
 	}
-	for p, queue := range s.queues {
-		if len(queue) > 0 {
-			m := queue[0]
-			queue[0], s.queues[p] = nil, queue[1:]
+	for p := range s.queues {
+		if m := s.queues[p].pop(); m != nil {
 			s.written += costOf(m)
 			return &pb.ShipRequest{Shipment: m}
 		}

@@ -237,7 +237,10 @@ func (s *Server) meet(ctx context.Context, peer Identity) error {
 	if _, err := s.options.Registry.ID(ctx); err != nil {
 		return unavailable(err)
 	}
-	if peer.Region == s.options.Self.Region || !s.options.Known(peer.Region) {
+	if peer.Region == s.options.Self.Region {
+		return status.Errorf(codes.PermissionDenied, "the address is that of node %s of region %s itself", s.options.Self.Node, peer.Region)
+	}
+	if !s.options.Known(peer.Region) {
 		s.options.Logger.Warn("link: refused a region that is not linked", "remote_region", peer.Region, "peer_node", peer.Node)
 		return status.Errorf(codes.PermissionDenied, "region %q is not known here: link it in region %s", peer.Region, s.options.Self.Region)
 	}

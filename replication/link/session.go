@@ -39,7 +39,7 @@ type session struct {
 	wake chan struct{} // tells send that it may have work
 	busy chan struct{} // tells watch that there are flights
 	// queues has the batches that are not written yet.
-	queues  [flow.Priorities][]*pb.Shipment
+	queues  [flow.Priorities]fairQueue
 	flights map[uint64]flight
 	bytes   int // of all flights, compressed
 	nextID  uint64

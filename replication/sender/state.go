@@ -53,8 +53,8 @@ func (p Phase) String() string {
 // with the sequence number beside it.
 type position struct {
 	phase Phase
-	// seq is the last change that the remote region needs no more. During a
-	// Scan or Sweep it stands still.
+	// seq is the last change that the remote region needs no more, unless a
+	// Scan or Sweep has yet to deliver it.
 	seq uint64
 	// joined is the version with which the remote region is a member. What was
 	// shipped to an earlier member of its name counts for nothing.
