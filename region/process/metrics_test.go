@@ -27,6 +27,7 @@ func TestReplicationIsMeasuredByRegionAndTable(t *testing.T) {
 		latency.Buckets[0], latency.Buckets[1], latency.Buckets[3] = 1, 1, 1
 		return replication.Metrics{
 			Links: map[string]bool{"eu": true, "ap": false},
+			Paced: 2500 * time.Millisecond,
 			Outgoing: []replication.Outgoing{
 				{Table: "a", Region: "eu", Pending: 3, Lag: 2 * time.Second, Senders: 2, Scanning: 1, Copied: .75, Tombstones: 8, Totals: sender.Totals{States: 9, Retries: 1, Latency: latency}},
 				{Table: "b", Region: "eu"},
@@ -71,6 +72,7 @@ func TestReplicationIsMeasuredByRegionAndTable(t *testing.T) {
 		`latency_seconds_sum{remote_region="eu",table="b"} 0`,
 		`link_up{remote_region="ap"} 0`,
 		`link_up{remote_region="eu"} 1`,
+		`paced_seconds_total 2.5`,
 		`parked{remote_region="eu",table="a"} 7`,
 		`pending_changes{remote_region="eu",table="a"} 3`,
 		`pending_changes{remote_region="eu",table="b"} 0`,
