@@ -164,13 +164,22 @@ func (s *linkSet) dial(region string, addresses []string) (*link.Link, error) {
 		Remote:    region,
 		Addresses: addresses,
 		Registry:  registryOf(c),
-		Dial: func(ctx context.Context, address string) (net.Conn, error) {
-			return c.Peers.Connect(ctx, region, func(ctx context.Context) (net.Conn, error) { return c.Dial(ctx, region, address) })
-		},
-		Throttle: s.throttle(region),
-		Lanes:    c.Lanes,
-		Pacer:    s.pacer,
-		Logger:   c.Logger,
+		Dial:      func(ctx context.Context, address string) (net.Conn, error) { return s.connect(ctx, region, address) },
+		Throttle:  s.throttle(region),
+		Lanes:     c.Lanes,
+		Pacer:     s.pacer,
+		Logger:    c.Logger,
+	})
+}
+
+// connect opens a connection to a node of a region.
+func (s *linkSet) connect(ctx context.Context, region, address string) (net.Conn, error) {
+	return s.config.Peers.Connect(ctx, region, func(ctx context.Context) (net.Conn, error) {
+		conn, err := s.config.Dial(ctx, region, address)
+		if err == nil {
+			limitUnsent(conn)
+		}
+		return conn, err
 	})
 }
 

@@ -1,0 +1,7 @@
+//go:build !linux
+
+package replication
+
+import "net"
+
+func limitUnsent(net.Conn) {}
