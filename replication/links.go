@@ -184,7 +184,7 @@ func (s *linkSet) connect(ctx context.Context, region, address string) (net.Conn
 }
 
 // throttle applies whichever cap the catalog has for a region at the time of each batch.
-func (s *linkSet) throttle(region string) func(context.Context, int) error {
+func (s *linkSet) throttle(region string) link.Throttle {
 	if s.config.Buckets == nil {
 		return nil
 	}
@@ -193,7 +193,7 @@ func (s *linkSet) throttle(region string) func(context.Context, int) error {
 			return state.Links[region].Bandwidth
 		}
 		return 0
-	}).Wait
+	})
 }
 
 // setPaused pauses or resumes both directions. A pause outlasts a change of the addresses.

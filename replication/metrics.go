@@ -24,9 +24,10 @@ type Metrics struct {
 	// Drains is the replicas that are being deleted, in any region. Only the catalog leader has them.
 	Drains []Drain
 	// Paced is for how long backlogs and backfills have been slowed because they delayed this node's
-	// clients. Pacing says that they are now.
-	Paced  time.Duration
-	Pacing bool
+	// clients.
+	Paced time.Duration
+	// Throttled is for how long batches have waited for the bandwidth cap, by region.
+	Throttled map[string]time.Duration
 }
 
 // Drain is a replica that hands over its writes before it is deleted.
@@ -68,10 +69,11 @@ type Incoming struct {
 // global table that there is and each other region that has it, from the beginning,
 // so that a counter is seen to rise from 0.
 func (r *Replicator) Metrics() Metrics {
-	m := Metrics{Links: map[string]bool{}, Older: r.repairer.Older(), Drains: r.drains()}
-	m.Paced, m.Pacing = r.pacer.Limited()
+	m := Metrics{Links: map[string]bool{}, Throttled: map[string]time.Duration{}, Older: r.repairer.Older(), Drains: r.drains()}
+	m.Paced, _ = r.pacer.Limited()
 	for region, l := range r.Links() {
 		m.Links[region] = l.Up()
+		m.Throttled[region], _ = l.Throttled()
 	}
 	outgoing, incoming, compared := r.outgoing(), r.receiver.Counters(), r.repairer.Compared()
 	for source, name := range r.routes() {

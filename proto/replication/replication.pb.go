@@ -543,7 +543,7 @@ type Verdict struct {
 	Done bool `protobuf:"varint,2,opt,name=done,proto3" json:"done,omitempty"`
 	// retry_after_ms is when it should come again.
 	RetryAfterMs uint32 `protobuf:"varint,3,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"`
-	// reason is why it was not done, for logs and status pages.
+	// reason is why it was not done, or was done slowly, for logs and status pages.
 	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	// How many states replaced what was there, were older than what was there,
 	// and were there already.

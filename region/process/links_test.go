@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -222,13 +223,14 @@ func TestBandwidthCapSlowsReplication(t *testing.T) {
 		eu.CreateTable("orders")
 		eu.AddReplicas("orders", "us")
 		// replicate returns how long 2 MB of incompressible items take.
-		replicate := func() time.Duration {
+		replicate := func(meanwhile func()) time.Duration {
 			start := time.Now()
 			for range 40 {
 				value := make([]byte, 50_000)
 				_, _ = rand.Read(value)
 				eu.Put("orders", processtest.Item{"pk": processtest.S(rand.Text()), "v": &types.AttributeValueMemberB{Value: value}})
 			}
+			meanwhile()
 			d.Await("the backlog to drain", func() bool { return eu.Status(t.Context()).Replication[0].Pending == 0 })
 			return time.Since(start)
 		}
@@ -236,14 +238,23 @@ func TestBandwidthCapSlowsReplication(t *testing.T) {
 		if got := eu.Status(t.Context()).Replication[0].Bandwidth; got != 100_000 {
 			t.Errorf("status shows a cap of %d", got)
 		}
+		bothSidesShowIt := func() {
+			const reason = "changes from eu to us are held up: the link has reached its bandwidth cap"
+			awaitReason(t, d, eu, "us", reason)
+			awaitReason(t, d, d.At("us"), "eu", reason)
+			if _, metrics := o.call(http.MethodGet, "eu", "/metrics"); !regexp.MustCompile(`link_throttled_seconds_total{remote_region="us"} [1-9]`).MatchString(metrics) {
+				t.Error("the wait for the cap is not counted")
+			}
+		}
 		// The last batch is sent on credit.
-		if took := replicate(); took < 8*time.Second || took > 25*time.Second {
+		if took := replicate(bothSidesShowIt); took < 8*time.Second || took > 25*time.Second {
 			t.Errorf("2 MB took %v at 100 KB/s", took)
 		}
 		o.change("eu", "us/link?bandwidth=0")
-		if took := replicate(); took > 4*time.Second {
+		if took := replicate(func() {}); took > 4*time.Second {
 			t.Errorf("2 MB took %v without a cap", took)
 		}
+		d.Await("the wait to end", func() bool { return len(d.At("us").Status(t.Context()).Tables[0].Waits) == 0 })
 	})
 }
 

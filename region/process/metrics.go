@@ -26,7 +26,7 @@ type replicationMetrics struct {
 	shipped, retried                          metric.Int64ObservableCounter
 	received, conflicts, repairs              metric.Int64ObservableCounter
 	unsent                                    metric.Int64ObservableGauge
-	paced                                     metric.Float64ObservableCounter
+	paced, throttled                          metric.Float64ObservableCounter
 	latency                                   *prometheus.Desc
 
 	registration metric.Registration
@@ -37,7 +37,7 @@ type replicationMetrics struct {
 func observeReplication(t *telemetry.Telemetry, read func() replication.Metrics) (*replicationMetrics, error) {
 	m := &replicationMetrics{read: read, registry: t.Registry()}
 	meter := t.Meters().Meter("github.com/roundtabledb/roundtable/replication")
-	var errs [16]error
+	var errs [17]error
 	m.up, errs[0] = meter.Int64ObservableGauge("roundtable.replication.link.up",
 		metric.WithDescription("1 if this node has a working replication link to the remote region, otherwise 0."))
 	m.pending, errs[1] = meter.Int64ObservableGauge("roundtable.replication.pending.changes", metric.WithUnit("{change}"),
@@ -70,11 +70,13 @@ func observeReplication(t *telemetry.Telemetry, read func() replication.Metrics)
 		metric.WithDescription("Changes that a draining replica must still send before it is deleted. Reported by the catalog leader."))
 	m.paced, errs[15] = meter.Float64ObservableCounter("roundtable.replication.paced", metric.WithUnit("s"),
 		metric.WithDescription("Time for which this node has slowed backlogs and backfills, because they delayed its clients."))
+	m.throttled, errs[16] = meter.Float64ObservableCounter("roundtable.replication.link.throttled", metric.WithUnit("s"),
+		metric.WithDescription("Time for which this node has waited for the bandwidth cap of its link to the remote region."))
 	if err := errors.Join(errs[:]...); err != nil {
 		return nil, fmt.Errorf("metrics of replication: %w", err)
 	}
 	var err error
-	m.registration, err = meter.RegisterCallback(m.observe, m.paced, m.unsent, m.up, m.pending, m.scanning, m.tombstones, m.parked, m.copied, m.lag, m.ahead, m.shipped, m.retried, m.received, m.conflicts, m.repairs, m.compared)
+	m.registration, err = meter.RegisterCallback(m.observe, m.paced, m.throttled, m.unsent, m.up, m.pending, m.scanning, m.tombstones, m.parked, m.copied, m.lag, m.ahead, m.shipped, m.retried, m.received, m.conflicts, m.repairs, m.compared)
 	if err != nil {
 		return nil, fmt.Errorf("metrics of replication: %w", err)
 	}
@@ -99,7 +101,9 @@ func (m *replicationMetrics) observe(_ context.Context, o metric.Observer) error
 		if up {
 			n = 1
 		}
-		o.ObserveInt64(m.up, n, metric.WithAttributes(attribute.String("remote_region", region)))
+		to := metric.WithAttributes(attribute.String("remote_region", region))
+		o.ObserveInt64(m.up, n, to)
+		o.ObserveFloat64(m.throttled, now.Throttled[region].Seconds(), to)
 	}
 	for _, out := range now.Outgoing {
 		whose := labels(out.Region, out.Table)

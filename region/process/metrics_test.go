@@ -26,8 +26,9 @@ func TestReplicationIsMeasuredByRegionAndTable(t *testing.T) {
 		latency := sender.Latency{Count: 3, Sum: 7 * time.Millisecond, Max: 5 * time.Millisecond}
 		latency.Buckets[0], latency.Buckets[1], latency.Buckets[3] = 1, 1, 1
 		return replication.Metrics{
-			Links: map[string]bool{"eu": true, "ap": false},
-			Paced: 2500 * time.Millisecond,
+			Links:     map[string]bool{"eu": true, "ap": false},
+			Paced:     2500 * time.Millisecond,
+			Throttled: map[string]time.Duration{"eu": 4 * time.Second},
 			Outgoing: []replication.Outgoing{
 				{Table: "a", Region: "eu", Pending: 3, Lag: 2 * time.Second, Senders: 2, Scanning: 1, Copied: .75, Tombstones: 8, Totals: sender.Totals{States: 9, Retries: 1, Latency: latency}},
 				{Table: "b", Region: "eu"},
@@ -70,6 +71,8 @@ func TestReplicationIsMeasuredByRegionAndTable(t *testing.T) {
 		`latency_seconds_count{remote_region="eu",table="b"} 0`,
 		`latency_seconds_sum{remote_region="eu",table="a"} 0.007`,
 		`latency_seconds_sum{remote_region="eu",table="b"} 0`,
+		`link_throttled_seconds_total{remote_region="ap"} 0`,
+		`link_throttled_seconds_total{remote_region="eu"} 4`,
 		`link_up{remote_region="ap"} 0`,
 		`link_up{remote_region="eu"} 1`,
 		`paced_seconds_total 2.5`,

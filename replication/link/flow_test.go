@@ -127,9 +127,52 @@ func TestStuckTableDelaysNoOther(t *testing.T) {
 	})
 }
 
+// batchPerSecond is a Throttle that delays every batch by a second.
+type batchPerSecond struct{}
+
+func (batchPerSecond) Wait(context.Context, int) error { time.Sleep(time.Second); return nil }
+func (batchPerSecond) Limited() (time.Duration, bool)  { return 0, true }
+
+func TestSlowdownNamesThePacingRegion(t *testing.T) {
+	for _, region := range []string{here.Region, there.Region} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			pacer := flow.NewPacer(func() (uint64, time.Duration) { // ever slower requests
+				age := time.Since(began)
+				return uint64(age.Milliseconds()), 100 * age * time.Duration(age.Milliseconds())
+			})
+			far, o := newFar(t, there), Options{}
+			defer far.close()
+			far.receive = func(context.Context, *Shipment) Verdict {
+				time.Sleep(50 * time.Millisecond)
+				return Verdict{Done: true}
+			}
+			if region == here.Region {
+				o.Pacer = pacer
+			} else {
+				far.server.options.Pacer = pacer
+				far.server.admission = newAdmission(&far.server.options)
+			}
+			l := far.open(t, o)
+			defer l.Close()
+			up(l)
+			for range 30 {
+				ticket, _ := l.Window(flow.Backfill).Acquire(t.Context(), flow.Class{Priority: flow.Backfill}, 200<<10)
+				<-sendBatch(l, "t", 1, flow.Backfill, 200<<10)
+				ticket.Release()
+			}
+			if got := l.Slowdown(); !strings.HasPrefix(got, "region "+region+" is slowing") {
+				t.Errorf("while %s paces: %q", region, got)
+			}
+			if time.Sleep(slowedFor); l.Slowdown() != "" {
+				t.Errorf("afterwards: %q", l.Slowdown())
+			}
+		})
+	}
+}
+
 func TestThrottledLinkSendsByPriority(t *testing.T) {
-	throttle := func(context.Context, int) error { time.Sleep(time.Second); return nil }
-	linked(t, Options{Throttle: throttle}, func(t *testing.T, l *Link, far *far) {
+	linked(t, Options{Throttle: batchPerSecond{}}, func(t *testing.T, l *Link, far *far) {
 		var order []string
 		far.receive = func(_ context.Context, s *Shipment) Verdict {
 			order = append(order, s.Table)
@@ -148,8 +191,7 @@ func TestThrottledLinkSendsByPriority(t *testing.T) {
 }
 
 func TestBurstOnASlowLinkDelaysNoOtherTable(t *testing.T) {
-	throttle := func(context.Context, int) error { time.Sleep(time.Second); return nil }
-	linked(t, Options{Throttle: throttle}, func(t *testing.T, l *Link, far *far) {
+	linked(t, Options{Throttle: batchPerSecond{}}, func(t *testing.T, l *Link, far *far) {
 		far.receive = func(context.Context, *Shipment) Verdict { return Verdict{Done: true} }
 		up(l)
 		var last chan answer

@@ -73,7 +73,7 @@ type Verdict struct {
 	Done bool
 	// RetryAfter is when it should come again.
 	RetryAfter time.Duration
-	// Reason is why it was not done, in words.
+	// Reason is why it was not done, or was done slowly, in words.
 	Reason string
 	// Accepted is how many states replaced what was there, Behind how many
 	// were older than what was there, Identical how many were there already.
@@ -107,9 +107,8 @@ type Options struct {
 	// lane before Room says no. It is also the credit of a node that grants
 	// none. Default 32 MiB.
 	Window int
-	// Throttle blocks until a batch of so many compressed bytes may be sent. It is
-	// called concurrently. Default: no limit.
-	Throttle func(ctx context.Context, bytes int) error
+	// Throttle caps the bandwidth. Default: no limit.
+	Throttle Throttle
 	// Pacer slows backlogs and backfills for this node's clients. Default: none.
 	Pacer *flow.Pacer
 	// Logger hears when the region cannot be reached, and when it can again. Default:
@@ -175,6 +174,9 @@ type Link struct {
 		sessions []*session
 		failure  error
 		failedAt string
+		// slowed is the last reason that the other region gave for merging slowly, and slowedAt when.
+		slowed   string
+		slowedAt time.Time
 	}
 }
 

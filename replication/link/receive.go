@@ -102,6 +102,9 @@ func (s *Server) apply(ctx context.Context, from string, m *pb.Shipment) *pb.Ver
 		return &pb.Verdict{Id: m.GetId(), RetryAfterMs: 1000, Reason: err.Error()}
 	}
 	v := s.options.Handler.Receive(ctx, from, &shipment)
+	if v.Done {
+		v.Reason = pacing(s.options.Self.Region, s.options.Pacer)
+	}
 	return &pb.Verdict{
 		Id:                m.GetId(),
 		Done:              v.Done,

@@ -159,7 +159,7 @@ func (s *session) send(ctx context.Context) error {
 			}
 		}
 		if throttle != nil && m.Shipment != nil {
-			if err := throttle(ctx, len(m.Shipment.Body)+len(m.Shipment.Saw)); err != nil {
+			if err := throttle.Wait(ctx, len(m.Shipment.Body)+len(m.Shipment.Saw)); err != nil {
 				return fmt.Errorf("link: wait for bandwidth: %w", err)
 			}
 		}
@@ -224,6 +224,9 @@ func (s *session) land(reply *pb.ShipReply) (flight, bool) {
 	if credit := creditOf(reply.GetCredit()); credit > 0 && credit != s.credit {
 		s.credit = credit
 		l.creditChangedLocked()
+	}
+	if v := reply.GetVerdict(); v.GetDone() && v.GetReason() != "" {
+		l.mu.slowed, l.mu.slowedAt = v.GetReason(), s.heard
 	}
 	id := reply.GetVerdict().GetId()
 	f, ok := s.flights[id]

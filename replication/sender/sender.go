@@ -74,9 +74,15 @@ type windows interface {
 	Window(flow.Priority) *flow.Window
 }
 
+// slowedLink is a Link that can tell why it slows backlogs and backfills.
+type slowedLink interface {
+	Slowdown() string
+}
+
 var (
-	_ Link    = (*link.Link)(nil)
-	_ windows = (*link.Link)(nil)
+	_ slowedLink = (*link.Link)(nil)
+	_ Link       = (*link.Link)(nil)
+	_ windows    = (*link.Link)(nil)
 )
 
 // linkErr returns why the link is down, if it is and can tell.

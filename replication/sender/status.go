@@ -30,7 +30,7 @@ type Status struct {
 	CaughtUp bool
 	// InFlight is how many shipments wait for a verdict.
 	InFlight int
-	// Trouble is why nothing moves, as far as something is known.
+	// Trouble is why nothing moves, or why it is slowed on purpose, as far as something is known.
 	Trouble string
 	// Set names the replica set that the sender works for. Passed is the last turn of the
 	// partition before which all changes have reached the region, and Tombstones how many
@@ -138,6 +138,9 @@ func (s *Sender) Status() Status {
 	}
 	if !st.staleSince.IsZero() {
 		out.Lag = max(out.Lag, time.Since(st.staleSince))
+	}
+	if l, ok := s.options.Link.(slowedLink); ok && out.Trouble == "" && (out.Phase != Feed || out.Lag > backlogAge) {
+		out.Trouble = l.Slowdown()
 	}
 	return out
 }

@@ -8,6 +8,7 @@ package bandwidth
 import (
 	"context"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/quota"
@@ -17,6 +18,9 @@ import (
 // tokens, so none are lost meanwhile.
 const retryInterval = 20 * time.Millisecond
 
+// limitedFor is how long a cap counts as reached after the last wait for it.
+const limitedFor = 3 * time.Second
+
 // Throttle is one node's part of the cap on the link to one region. It is safe for concurrent use.
 type Throttle struct {
 	buckets *quota.Limiter
@@ -24,6 +28,11 @@ type Throttle struct {
 	rate    func() int64
 	// head is held by the caller that asks for tokens. The others queue for it in order.
 	head chan struct{}
+
+	mu sync.Mutex
+	// limited is the total wait for tokens, and waited when the last one began.
+	limited time.Duration
+	waited  time.Time
 }
 
 // New returns the throttle for a region. rate returns the current cap in bytes a second, or 0 for none.
@@ -45,11 +54,22 @@ func (t *Throttle) Wait(ctx context.Context, bytes int) error {
 		return context.Cause(ctx)
 	}
 	for !t.buckets.Admit([]quota.Charge{{Key: t.key, Limit: quota.Limit{Rate: float64(t.rate())}, Units: float64(bytes)}}) {
+		wait := retryInterval/2 + rand.N(retryInterval) // jitter keeps one node from always asking first
+		t.mu.Lock()
+		t.limited, t.waited = t.limited+wait, time.Now()
+		t.mu.Unlock()
 		select {
-		case <-time.After(retryInterval/2 + rand.N(retryInterval)): // jitter keeps one node from always asking first
+		case <-time.After(wait):
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
 	return nil
+}
+
+// Limited returns for how long batches have waited for the cap in total, and whether they do now.
+func (t *Throttle) Limited() (total time.Duration, now bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.limited, time.Since(t.waited) < limitedFor
 }
