@@ -56,7 +56,7 @@ type Options struct {
 	// it over at once would let a clock that is wrong win against every write
 	// of the time until then. Default 500 ms.
 	MaxSkew time.Duration
-	// Now is this node's clock. Default time.Now.
+	// Now is this node's clock, or the Unix epoch while the time is unknown. Default time.Now.
 	Now func() time.Time
 	// Logger hears of parked states and failed merges. Default: none.
 	Logger *slog.Logger
@@ -160,6 +160,9 @@ func (r *Receiver) Receive(ctx context.Context, from string, s *link.Shipment) l
 	table, err := r.Admit(from, s)
 	if err != nil {
 		return later(retryTable, "%v", err)
+	}
+	if r.options.Now().Unix() == 0 { // every version would seem decades ahead
+		return later(retryMerge, "region %s is starting, and does not know its time yet", r.options.Region)
 	}
 	m, err := r.merges(table, s)
 	if err != nil {

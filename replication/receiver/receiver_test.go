@@ -293,6 +293,17 @@ func TestParksWhatIsAhead(t *testing.T) {
 	}
 }
 
+func TestUnknownTimeParksNothing(t *testing.T) {
+	f := newFixture(t, machinetest.Engine(t), 1)
+	f.receiver.options.Now = func() time.Time { return time.Unix(0, 0) }
+	if v := f.receive(shipment(live(1, at(noon.UnixMilli(), "amber")))); v.Done || v.RetryAfter != retryMerge {
+		t.Errorf("verdict: %+v", v)
+	}
+	if got := f.receiver.Counters()[Source{Region: "amber", TableID: "g"}]; got != (Counters{}) {
+		t.Errorf("the sender's clock is blamed: %+v", got)
+	}
+}
+
 func TestWhatCannotBeDoneComesAgain(t *testing.T) {
 	one := func() *link.Shipment { return shipment(live(1, at(1, "amber"))) }
 	for _, tt := range []struct {
