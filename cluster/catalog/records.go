@@ -193,6 +193,9 @@ type Table struct {
 	// Parting says that this region is to keep its replica as a table of its own, once the others
 	// have what was written here.
 	Parting bool `json:"parting,omitempty"`
+	// Partial says that the table was created as a replica, and has been CREATING ever since. An older
+	// node may drop it, so its absence proves nothing.
+	Partial bool `json:"partial,omitempty"`
 	// Strong says that the table is one and the same in several regions, and where its items
 	// are; nil for all others.
 	Strong *Strong `json:"strong,omitempty"`

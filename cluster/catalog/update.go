@@ -91,6 +91,9 @@ func (t *Txn) DeleteDeparture(store string) { t.writes[leavingKey(store)] = nil 
 
 // PutTable writes a table's record, without its partitions.
 func (t *Txn) PutTable(table *Table) {
+	if table.Partial && table.Status != Creating {
+		table.Partial = false
+	}
 	t.writes[tableKey(table.Name)] = table
 	if table.Global != nil && table.Global.Each != nil {
 		t.writes[settingsKey(table.Name)] = &shared{TableID: table.ID, Each: table.Global.Each}

@@ -33,7 +33,7 @@ func (n *Node) PartitionsFor(bytes int64) int {
 // CreateReplica is CreateTable for a copy of a table that has the given partitions and bytes elsewhere.
 func (n *Node) CreateReplica(ctx context.Context, table schema.Table, global *catalog.Global, partitions int, bytes int64) (*catalog.Table, error) {
 	partitions = max(min(partitions, maxInitialPartitions), n.PartitionsFor(bytes))
-	return n.tables.CreateAtLeast(ctx, &catalog.Table{Table: table, Global: global}, partitions)
+	return n.tables.CreateAtLeast(ctx, &catalog.Table{Table: table, Global: global, Partial: true}, partitions)
 }
 
 // UpdateTable changes a table's record and returns it as changed.

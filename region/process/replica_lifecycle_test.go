@@ -144,8 +144,12 @@ func TestReplicaIsPresplitAndSplitsDuringBackfill(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+		partial := eu.Record("orders").Partial
 		operate(t, d, us, "eu/resume")
 		eu.AwaitActive("orders")
+		if after := eu.Record("orders").Partial; !partial || after {
+			t.Errorf("Partial is %v during the backfill and %v after it", partial, after)
+		}
 		if partitions, got := len(eu.Record("orders").Partitions), len(eu.Scan("orders")); partitions != 4 || got != len(items) {
 			t.Errorf("the replica has %d partitions and %d items, want 4 and %d", partitions, got, len(items))
 		}

@@ -22,6 +22,10 @@ func rejoined(region string, member catalog.Member) bool {
 
 // hasServed reports whether this region's table has ever been open to clients.
 func (m *Manager) hasServed(t *catalog.Table) bool {
+	if t.Partial {
+		return false
+	}
+	// The membership has to tell if an older node has written the record.
 	self := t.Global.Members[m.options.Self]
 	if t.Status != catalog.Creating || self.Again {
 		return true
@@ -70,12 +74,20 @@ func (m *Manager) backfilled(t *catalog.Table) bool {
 	if len(pendingSources(g, m.options.Self)) > 0 || m.sourcesLost(t) {
 		return false
 	}
-	// Older releases pass on the writes of former members too, but do not say when they have.
+	// Older releases do not say when they have passed on the writes of former members: see needsRescan.
 	return len(missingDeparted(g, m.options.Self)) == 0 || !slices.ContainsFunc(activeOthers(g, m.options.Self), func(region string) bool {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		level, known := m.mu.levels[region]
 		return !known || level >= command.NinthLevel
+	})
+}
+
+// needsRescan reports whether a backfilled region may lack the writes of one that left meanwhile.
+// Sources that run an older release confirm those only as part of a backfill that starts later.
+func needsRescan(g *catalog.Global, region string) bool {
+	return len(activeOthers(g, region)) > 0 && slices.ContainsFunc(missingDeparted(g, region), func(name string) bool {
+		return g.Members[name].Version.Newer(g.Members[region].Version)
 	})
 }
 

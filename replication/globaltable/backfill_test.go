@@ -171,20 +171,41 @@ func TestOnlySourceIsLost(t *testing.T) {
 }
 
 func TestBackfillWaitsForTheWritesOfALostSource(t *testing.T) {
-	for _, level := range []command.Level{command.NewestLevel, command.EighthLevel} {
+	for level, want := range map[command.Level]string{
+		command.NewestLevel: "the writes of the former replicas in amber",
+		command.EighthLevel: "its backfill from birch",
+	} {
 		ps := backfilling(t, "amber", "birch", "cedar")
 		birch, cedar := ps.byName["birch"], ps.byName["cedar"]
 		birch.state.Region.Level, birch.stalled = level, "slow"
 		birch.unlink("amber")
 		noError(t, birch.manager.RemoveReplica(t.Context(), "orders", "amber"))
 		ps.settleWithout(t, "amber")
-		if level == command.NewestLevel { // an older region would never confirm
-			cedar.expect(t, catalog.Creating)
-			birch.expectWait(t, "cedar", "the writes of the former replicas in amber")
-			birch.stalled = ""
-			ps.settleWithout(t, "amber")
-		}
+		cedar.expect(t, catalog.Creating)
+		birch.expectWait(t, "cedar", want)
+		birch.stalled = ""
+		ps.settleWithout(t, "amber")
 		cedar.expect(t, catalog.Active)
+	}
+}
+
+// A new membership does not make a replica complete.
+func TestReinvitedReplicaStaysIncomplete(t *testing.T) {
+	for _, by := range []string{"amber", "birch"} { // a concurrent invitation, and a forced recovery
+		ps := backfilling(t, "amber", "birch")
+		birch := ps.byName["birch"]
+		birch.state.Region.Former = []string{"before the recovery"}
+		_, err := ps.byName[by].UpdateTable(t.Context(), "orders", func(t *catalog.Table) error {
+			t.Global.Invite("birch", by, ps.now.UnixMilli())
+			return nil
+		})
+		noError(t, err)
+		ps.settle(t)
+		birch.unlink("amber")
+		noError(t, birch.manager.RemoveReplica(t.Context(), "orders", "amber"))
+		ps.settleWithout(t, "amber")
+		birch.expect(t, catalog.Creating)
+		birch.expectWait(t, "birch", "accept-incomplete")
 	}
 }
 

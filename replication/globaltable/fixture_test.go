@@ -78,7 +78,7 @@ func (p *fakeRegion) CreateTable(_ context.Context, s schema.Table, g *catalog.G
 		return nil, storage.Errorf(storage.ResourceInUse, "Table already exists: %s", s.Name)
 	}
 	s.ID, s.CreatedMillis = fmt.Sprintf("%s-%d", p.name, p.state.Revision), p.world.now.UnixMilli()
-	t := &catalog.Table{Table: s, Status: catalog.Creating, Global: g, Partitions: []*catalog.Partition{{Group: 2}}}
+	t := &catalog.Table{Table: s, Status: catalog.Creating, Global: g, Partial: g != nil, Partitions: []*catalog.Partition{{Group: 2}}}
 	p.put(t)
 	return t, nil
 }
@@ -98,6 +98,7 @@ func (p *fakeRegion) UpdateTable(_ context.Context, name string, change func(*ca
 }
 
 func (p *fakeRegion) put(t *catalog.Table) {
+	t.Partial = t.Partial && t.Status == catalog.Creating
 	next := &catalog.State{Revision: p.state.Revision + 1, Region: p.state.Region, Remotes: p.state.Remotes, Tables: map[string]*catalog.Table{t.Name: t}}
 	for name, other := range p.state.Tables {
 		if name != t.Name {

@@ -258,10 +258,20 @@ func (m *Manager) arrive(ctx context.Context, t *catalog.Table) error {
 		}
 	}
 	joined := t.Global.Members[m.options.Self].Version
+	if needsRescan(t.Global, m.options.Self) {
+		m.options.Logger.Warn("globaltable: restarting the backfill, because a source has left and the others run an older release", "table", t.Name)
+		return m.updateMember(ctx, t, m.options.Self, func(t *catalog.Table, self *catalog.Member) error {
+			if self.Status != catalog.ReplicaCreating || self.Draining() {
+				return errUnchanged
+			}
+			self.Version, self.Sources = t.Global.Next(m.options.Self, m.options.Now().UnixMilli()), nil
+			return nil
+		})
+	}
 	m.options.Logger.Info("globaltable: replica finished its backfill", "table", t.Name, "id", t.Global.ID)
 	return m.update(ctx, t, func(t *catalog.Table) error {
 		self := t.Global.Members[m.options.Self]
-		if self.Version != joined || self.Status != catalog.ReplicaCreating || !m.backfilled(t) {
+		if self.Version != joined || self.Status != catalog.ReplicaCreating || !m.backfilled(t) || needsRescan(t.Global, m.options.Self) {
 			return errUnchanged
 		}
 		self.Status = catalog.ReplicaActive
