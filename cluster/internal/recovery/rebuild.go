@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/internal/topology"
 	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 const (
@@ -42,11 +43,13 @@ type Rebuilder struct {
 	survivors map[cluster.GroupID]host.Survivor
 	// begun is the start of the recovery in Unix milliseconds.
 	begun int64
+	// joined is the region's membership before the recovery, by table ID.
+	joined map[string]version.Version
 }
 
 // NewRebuilder returns a Rebuilder.
 func NewRebuilder(o RebuilderOptions) *Rebuilder {
-	return &Rebuilder{opts: o}
+	return &Rebuilder{opts: o, joined: map[string]version.Version{}}
 }
 
 // FromDisk makes this node the only member of the region, and waits until it leads every group.
@@ -156,8 +159,10 @@ func (rb *Rebuilder) rejoin(t *catalog.Txn, atMost int) (changed int) {
 			continue
 		}
 		member := table.Global.Members[self]
-		invited := member.Status == catalog.ReplicaCreating && member.Version.Region == self && member.Version.Time.Millis() >= rb.begun
-		if !member.Present || invited {
+		if _, ok := rb.joined[table.ID]; !ok {
+			rb.joined[table.ID] = member.Version
+		}
+		if !member.Present || member.Version != rb.joined[table.ID] {
 			continue
 		}
 		if changed++; changed > atMost || t.Full() {

@@ -10,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/host"
 	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
 	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 func TestRewriteChangesTheRegionIDLast(t *testing.T) {
@@ -32,6 +33,30 @@ func TestRewriteChangesTheRegionIDLast(t *testing.T) {
 		}
 		if s := c.State(); len(s.Nodes) != 1 || len(s.Region.LeftStores) != 2 || !slices.Contains(s.Region.Former, "old") {
 			t.Errorf("the lost nodes are not excluded: %v, %+v", s.NodeIDs(), s.Region)
+		}
+	})
+}
+
+// A fast clock leaves member versions in the future, where they must not pass for this recovery's.
+func TestRejoinRenewsAFutureMembershipOnce(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+		g := &catalog.Global{ID: "global", Members: map[string]catalog.Member{"birch": {Present: true, Status: catalog.ReplicaActive}}}
+		g.Invite("amber", "amber", 2000)
+		before := g.Members["amber"].Version
+		clustertest.Update(t, c, func(x *catalog.Txn) {
+			x.PutTable(&catalog.Table{Table: schema.Table{ID: "id", Name: "orders"}, Status: catalog.Creating, Global: g, Partial: true})
+		})
+		rb := NewRebuilder(RebuilderOptions{Region: "amber"})
+		rb.begun = 1000
+		for _, want := range []int{1, 0} {
+			clustertest.Update(t, c, func(x *catalog.Txn) {
+				if got := rb.rejoin(x, 10); got != want {
+					t.Errorf("rejoined %d tables, want %d", got, want)
+				}
+			})
+		}
+		if got := c.State().Tables["orders"]; !got.Global.Members["amber"].Version.Newer(before) || !got.Partial {
+			t.Errorf("the table is %+v with %+v", got, got.Global)
 		}
 	})
 }
