@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/roundtabledb/roundtable/cluster/clock"
+	"github.com/roundtabledb/roundtable/storage"
 )
 
 const (
@@ -35,11 +36,39 @@ func (r *Replicator) registerClock(s grpc.ServiceRegistrar) {
 
 // startClocks begins to compare clocks. The node's clock knows of it on return, before TTL can run.
 func (r *Replicator) startClocks(ctx context.Context) {
-	if clocked, ok := r.config.Cluster.(Clocked); ok && !clocked.RegionClock().Tuning().IgnoreRegions {
-		c := clocked.RegionClock()
+	if c := r.comparedClock(); c != nil {
 		c.Retain(r.LinkedRegions())
 		r.tasks.Go(func() { r.compareClocks(ctx, c) })
 	}
+}
+
+// comparedClock is the node's clock, or nil if it is not compared with other regions.
+func (r *Replicator) comparedClock() *clock.Clock {
+	if clocked, ok := r.config.Cluster.(Clocked); ok && !clocked.RegionClock().Tuning().IgnoreRegions {
+		return clocked.RegionClock()
+	}
+	return nil
+}
+
+// checkTime refuses a new replica in a region whose time disagrees. No other region has vetted the
+// time of a new one, and whichever of the two is ahead would issue future versions.
+func (r *Replicator) checkTime(ctx context.Context, region string) error {
+	c, l := r.comparedClock(), r.Link(region)
+	if c == nil || l == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeTimeout)
+	defer cancel()
+	reading, err := l.Time(ctx)
+	if err != nil || reading.Time.IsZero() {
+		return err
+	}
+	now, err := c.Now()
+	if off := reading.Time.Sub(now).Abs(); err == nil && off > clock.Tolerance {
+		return storage.Validationf("The times of regions %s and %s differ by %v. Correct the clocks, and retry when roundtable status shows no difference.",
+			r.config.Self.Region, region, off.Round(time.Second))
+	}
+	return err
 }
 
 // compareClocks passes the time of every linked region to the node's clock, until ctx ends.

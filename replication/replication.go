@@ -181,6 +181,7 @@ func Start(c Config) (*Replicator, error) {
 		Link:        func(region string) globaltable.Link { return r.linkOrNone(region) },
 		Coordinator: c.Cluster.Coordinator,
 		Progress:    c.Cluster.Progress,
+		CheckTime:   r.checkTime,
 		TurnEvery:   c.TurnEvery,
 		Now:         c.Now,
 		Logger:      c.Logger,

@@ -76,8 +76,30 @@ func TestRegionWithAFastClock(t *testing.T) {
 	peers := map[string]net.Listener{"eu": listen(t), "us": listen(t)}
 	us, eu := startWithClock(t, "us", peers, new(atomic.Int64)), startWithClock(t, "eu", peers, &ahead)
 	shows(t, us, `roundtable_replication_link_up{remote_region="eu"} 1`)
-	table(t, []*region{us, eu}, "orders")
+	table(t, []*region{us}, "orders")
 	name := aws.String("orders")
+	_, err := us.client.UpdateTable(t.Context(), &dynamodb.UpdateTableInput{
+		TableName: name, ReplicaUpdates: []types.ReplicationGroupUpdate{{Create: &types.CreateReplicationGroupMemberAction{RegionName: &eu.name}}},
+	})
+	if err == nil || !strings.Contains(err.Error(), "ValidationException: The times of regions us and eu differ by") {
+		t.Fatalf("adding a replica while the clocks disagree: %v", err)
+	}
+	// A node of an older release invites without that check.
+	_, err = us.process.Replicator().Tables().UpdateTable(t.Context(), "orders", func(t *catalog.Table) error {
+		now := time.Now().UnixMilli()
+		t.Global, t.Status = &catalog.Global{ID: t.ID, Members: map[string]catalog.Member{}}, catalog.Updating
+		t.Global.Members["us"] = catalog.Member{Version: t.Global.Next("us", now), Present: true, Status: catalog.ReplicaActive}
+		t.Global.Invite("eu", "us", now)
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, r := range []*region{eu, us} {
+		r.until(t, "the replica", func(s *catalog.State) bool {
+			return s.Tables["orders"] != nil && s.Tables["orders"].Status == catalog.Active
+		})
+	}
 	put := func(r *region, pk string, expires time.Duration) {
 		t.Helper()
 		_, err := r.client.PutItem(t.Context(), &dynamodb.PutItemInput{TableName: name, Item: map[string]types.AttributeValue{

@@ -81,6 +81,8 @@ type Options struct {
 	// Progress asks all nodes of the region how far their senders for a global
 	// table toward a remote region are.
 	Progress func(ctx context.Context, globalID, remote string) ([]Progress, error)
+	// CheckTime, if set, says why a region's time keeps it from getting a new replica.
+	CheckTime func(ctx context.Context, region string) error
 	// TurnEvery is how often at the most a region with deletions to forget begins a turn.
 	// Default 5 minutes.
 	TurnEvery time.Duration

@@ -30,6 +30,11 @@ func (m *Manager) AddReplica(ctx context.Context, table, region string, own sche
 		if err := m.checkAbsent(ctx, table, region); err != nil {
 			return err
 		}
+		if m.options.CheckTime != nil {
+			if err := m.options.CheckTime(ctx, region); err != nil {
+				return m.explainCall(region, err)
+			}
+		}
 		if err := m.CheckStorable(ctx, t, region); err != nil {
 			return err
 		}
