@@ -31,6 +31,7 @@ do not change. They win against writes that other regions made to the same items
 "roundtable conflicts" lists those.
 
 Correct the clocks first, then run it in each region that was ahead. The table stays available.
+If several regions were ahead, write to only one of them until all are reset, and reset it last.
 The command can be interrupted and repeated, and succeeds only after a scan of the whole table
 has found no such version.`,
 		Example: `  roundtable replication reset-versions orders`,
