@@ -86,14 +86,14 @@ test("a replica that could not be added is reported and can be retried", async (
   await page.goto("./#/tables");
   await page.getByRole("row", { name: /^carts ACTIVE .* eu-west-1/ }).waitFor();
 
-  await t.test("opening the Streams tab does not start the implicit stream", async () => {
+  await t.test("a replica's stream has records and shards before its first read", async () => {
+    await us.dynamodb("PutItem", { TableName: "carts", Item: { pk: { S: "a" } } });
+    await eventually(async () => {
+      const { tables } = await us.operator("GET", "/status");
+      return tables[0].partitions.some((p) => p.retained?.streamRecords === 1);
+    });
     await page.goto("./#/tables/carts/streams");
     await panel(page, "Stream readers").getByText("No client has read the stream").waitFor();
-    await button(page, "List shards").waitFor();
-    await us.dynamodb("PutItem", { TableName: "carts", Item: { pk: { S: "a" } } });
-    const { tables } = await us.operator("GET", "/status");
-    assert.ok(tables[0].partitions.every((p) => !p.retained?.streamRecords));
-    await button(page, "List shards").click();
     await panel(page, "Shards")
       .getByRole("row", { name: /shardId-.* Open/ })
       .waitFor();

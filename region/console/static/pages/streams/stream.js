@@ -2,7 +2,7 @@
 import { dynamodb, operator, streams } from "../../lib/api.js";
 import { bytes, count } from "../../lib/format.js";
 import { useLoad } from "../../lib/load.js";
-import { html, useState } from "../../lib/preact.js";
+import { html } from "../../lib/preact.js";
 import { Badge, DataTable, Facts, ManualLink, Panel } from "../../lib/ui.js";
 
 /**
@@ -132,20 +132,9 @@ const shardColumns = [
 
 /** @param {{table: TableDescription}} props */
 export function Shards({ table }) {
-  // The implicit stream of a current or former global table stores nothing until it is first
-  // described. The API does not tell it from other streams of its view type, and opening a page must not start it.
-  const [wanted, setWanted] = useState(table.StreamSpecification?.StreamViewType !== "NEW_AND_OLD_IMAGES");
-  const load = useLoad(async (signal) => (wanted ? listShards(table.LatestStreamArn, signal) : []), [wanted], {
+  const load = useLoad((signal) => listShards(table.LatestStreamArn, signal), [table.LatestStreamArn], {
     refresh: 30_000,
   });
-  if (!wanted) {
-    return html`<${Panel} title="Shards" actions=${html`<button type="button" onClick=${() => setWanted(true)}>List shards</button>`}>
-      <p class="muted">
-        Each partition has one open shard. Listing shards counts as reading the stream. A stream that was turned on only by adding a
-        replica then starts to store records.
-      </p>
-    <//>`;
-  }
   /** @param {Shard[]} shards */
   const list = (shards) =>
     html`<${DataTable} label="Shards" columns=${shardColumns} rows=${shards} pageSize=${10} empty="No shards are left. Turn the stream on to get new ones." />`;
