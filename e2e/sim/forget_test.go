@@ -114,6 +114,9 @@ type forgetful struct {
 
 // ExecuteAll carries out merges, unless they go astray.
 func (f forgetful) ExecuteAll(ctx context.Context, merges []router.TableCommand) []router.Outcome {
+	if configures(merges) {
+		return f.Cluster.ExecuteAll(ctx, merges)
+	}
 	for _, m := range merges {
 		if f.broken && ruleOf(m.Table, m.Command.Key) == tooLate {
 			m.Command.Turn = 0 // which says that it may have been read at any time

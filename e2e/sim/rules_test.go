@@ -149,8 +149,17 @@ type negligent struct {
 	drops func(context.Context, router.TableCommand) bool
 }
 
-// ExecuteAll carries out merges, as replication asks for nothing else.
+// configures reports whether the commands set up the partitions of a new replica. Replication sends
+// no other commands but merges.
+func configures(cmds []router.TableCommand) bool {
+	return len(cmds) > 0 && cmds[0].Command.Kind == command.Configure
+}
+
+// ExecuteAll carries out the merges that are not dropped.
 func (n negligent) ExecuteAll(ctx context.Context, merges []router.TableCommand) []router.Outcome {
+	if configures(merges) {
+		return n.Cluster.ExecuteAll(ctx, merges)
+	}
 	outcomes := make([]router.Outcome, len(merges))
 	var kept []router.TableCommand
 	var at []int

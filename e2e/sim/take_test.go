@@ -130,6 +130,9 @@ type wrongTaker struct {
 // ExecuteAll carries out merges, and writes some anew instead: not without an end, or the regions would never
 // come to rest.
 func (w wrongTaker) ExecuteAll(ctx context.Context, merges []router.TableCommand) []router.Outcome {
+	if configures(merges) {
+		return w.Cluster.ExecuteAll(ctx, merges)
+	}
 	for i, m := range merges {
 		if ruleOf(m.Table, m.Command.Key) == echoed && w.echoes.Add(1) < 10*some {
 			merges[i].Command = &command.Command{Kind: command.Put, Key: m.Command.Key, Item: m.Command.Item}
@@ -221,4 +224,14 @@ func (s wrongSource) Scan(q machine.PageRequest) (machine.Page, error) {
 	}
 	page.Stored = kept
 	return page, err
+}
+
+// Get is how the items of a refused scan page are read again.
+func (s wrongSource) Get(key []byte) (machine.Stored, error) {
+	stored, err := s.Partition.Get(key)
+	table, ok := s.region.State().TableByID(s.Meta().Table)
+	if stored.Exists && ok && ruleOf(table, key) == restamped {
+		stored.Version.Time = stored.Version.Time.Next()
+	}
+	return stored, err
 }
