@@ -77,6 +77,7 @@ type Server struct {
 		paused  map[string]bool
 		streams map[*incoming]struct{}
 		closed  bool
+		warned  time.Time // see warnOfRefusal
 		// requests is nil until ServeRequests.
 		requests RequestHandler
 	}
@@ -241,7 +242,7 @@ func (s *Server) meet(ctx context.Context, peer Identity) error {
 		return status.Errorf(codes.PermissionDenied, "the address is that of node %s of region %s itself", s.options.Self.Node, peer.Region)
 	}
 	if !s.options.Known(peer.Region) {
-		s.options.Logger.Warn("link: refused a region that is not linked", "remote_region", peer.Region, "peer_node", peer.Node)
+		s.warnOfRefusal("link: refused a region that is not linked", "remote_region", peer.Region, "peer_node", peer.Node)
 		return status.Errorf(codes.PermissionDenied, "region %q is not known here: link it in region %s", peer.Region, s.options.Self.Region)
 	}
 	err := s.options.Registry.Meet(ctx, peer)
@@ -253,6 +254,16 @@ func (s *Server) meet(ctx context.Context, peer Identity) error {
 	}
 	s.options.Logger.Warn("link: refused a connection from another region", "remote_region", peer.Region, "peer_node", peer.Node, "error", err)
 	return status.Error(codes.FailedPrecondition, err.Error())
+}
+
+// warnOfRefusal logs at most once a minute, because every node of a refused region keeps trying.
+func (s *Server) warnOfRefusal(message string, args ...any) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if time.Since(s.mu.warned) >= time.Minute {
+		s.mu.warned = time.Now()
+		s.options.Logger.Warn(message, args...)
+	}
 }
 
 // enter makes a stream known, so that it can be ended.
