@@ -72,6 +72,10 @@ func baseURL(endpoint string) (string, error) {
 }
 
 func open(ctx context.Context, method, endpoint, path string, content []byte) (io.ReadCloser, error) {
+	// A node would redirect such a path to another route.
+	if route, _, _ := strings.Cut(path, "?"); strings.Contains(route, "//") {
+		return nil, errors.New("a name is empty")
+	}
 	endpoint, err := baseURL(endpoint)
 	if err != nil {
 		return nil, err

@@ -70,7 +70,7 @@ func resetVersions(ctx context.Context, endpoint, table string, out, progress io
 			continue
 		}
 		for _, region := range slices.Sorted(maps.Keys(total.Yielded)) {
-			fmt.Fprintf(out, "%s: %d future versions came from %s: run this command there too\n", table, total.Yielded[region], region)
+			fmt.Fprintf(out, "%s: %d future versions came from %s: run this command there too, unless you have\n", table, total.Yielded[region], region)
 		}
 		_, err := fmt.Fprintf(out, "%s: reset %d versions; checked %d items, and none is in the future\n", table, total.Renewed, total.Scanned)
 		return err

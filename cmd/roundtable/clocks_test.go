@@ -31,7 +31,7 @@ func TestResetVersionsEndsWithACleanPass(t *testing.T) {
 	defer server.Close()
 	var out strings.Builder
 	err := resetVersions(t.Context(), server.URL, "t", &out, io.Discard)
-	want := "t: 1 future versions came from us: run this command there too\nt: reset 1 versions; checked 5 items, and none is in the future\n"
+	want := "t: 1 future versions came from us: run this command there too, unless you have\nt: reset 1 versions; checked 5 items, and none is in the future\n"
 	if err != nil || passes.Load() != 2 || out.String() != want {
 		t.Errorf("%d passes: %v, %q", passes.Load(), err, out.String())
 	}

@@ -8,6 +8,15 @@ import (
 	"testing"
 )
 
+// An unset shell variable gives an empty argument.
+func TestEmptyNameIsRefused(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { t.Errorf("got a request for %s", r.URL) }))
+	defer server.Close()
+	if err := changeNode(t.Context(), server.URL, "", "drain", false); err == nil || !strings.Contains(err.Error(), "a name is empty") {
+		t.Errorf("got %v", err)
+	}
+}
+
 // What people type in the place of an operations port, and what they are told.
 func TestStatusOfSomethingElse(t *testing.T) {
 	clients := httptest.NewServer(http.NotFoundHandler())
