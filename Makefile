@@ -52,7 +52,8 @@ test-integration clients-test stress: export PATH := $(CURDIR)/$(STATE)/clients/
 SHM = $(shell grep ' /dev/shm ' /proc/mounts 2>/dev/null | grep -q noexec || df -Pk /dev/shm 2>/dev/null | awk 'NR == 2 && $$4 > 8e6 { print "/dev/shm" }')
 
 test: ## package tests, conformance, released interfaces and a short simulation; needs only Go
-	@echo "== 1/3 compile"
+	@echo "== 1/3 download and compile"
+	@e2e/harness/retry.sh $(GO) mod download
 	@$(GO) build ./...
 	@echo "== 2/3 package tests, conformance and released interfaces"
 	@GOGC=400 $(TEST) -p $(TESTP) -timeout 20m $(addprefix ./,$(SLOW)) $(or $(OTHERS),$(error go list found no packages))

@@ -25,7 +25,7 @@ lambda() {
   local dir=$state/lambda
   if [ "$(cat "$dir/installed" 2>/dev/null)" != "$emulator" ]; then
     echo "building the Lambda runtime interface emulator into .roundtable/lambda"
-    GOBIN=$dir go install "$emulator" && echo "$emulator" >"$dir/installed" || return 1
+    GOBIN=$dir e2e/harness/retry.sh go install "$emulator" && echo "$emulator" >"$dir/installed" || return 1
   fi
   go build -buildvcs=false -o "$dir/function" ./e2e/destinations/servers/function
 }

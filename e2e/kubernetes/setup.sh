@@ -18,7 +18,7 @@ for conda in micromamba mamba conda; do
 done
 
 echo "building helm into .roundtable/helm, which takes a few minutes once"
-CGO_ENABLED=0 GOBIN=$dir/bin go install "helm.sh/helm/v4/cmd/helm@v$version" && exit 0
+CGO_ENABLED=0 GOBIN=$dir/bin e2e/harness/retry.sh go install "helm.sh/helm/v4/cmd/helm@v$version" && exit 0
 
 echo "helm could not be installed: the tests that need it are skipped, or fail in CI"
 [ "${CI:-}" != true ]

@@ -51,6 +51,9 @@ func compile(commit string) (string, error) {
 	if err := extract(root, commit, source); err != nil {
 		return "", err
 	}
+	if err := run(source, filepath.Join(root, "e2e", "harness", "retry.sh"), "go", "mod", "download"); err != nil {
+		return "", err
+	}
 	// Libraries keep the environment and flags of the tests, so they come from the build cache.
 	// The release's own packages are compiled without optimisation and debug information.
 	return binary, run(source, "go", "build", "-pgo=off", "-buildvcs=false", "-ldflags=-s -w",

@@ -5,7 +5,6 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 first=07ee965
-tool=honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
 if ! git cat-file -e "$first^{commit}" 2>/dev/null; then
   echo "staticcheck does not run: there is no history that tells new files"
@@ -20,7 +19,7 @@ while read -r package; do packages+=("$package"); done < <(xargs -n 1 dirname <<
 export GOGC=${GOGC:-400}
 
 status=0
-found=$(go run "$tool" "${packages[@]}" 2>&1) || status=$?
+found=$(go tool -modfile=e2e/tidy/tools.mod staticcheck "${packages[@]}" 2>&1) || status=$?
 if [ "$status" -gt 1 ] || { [ "$status" = 1 ] && ! grep -qE '^[^ :]+\.go:[0-9]+:' <<<"$found"; }; then
   echo "$found" >&2
   exit 1
