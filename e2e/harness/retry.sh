@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
-# Runs a command that downloads something, and repeats it if it fails. The go command, unlike apt,
-# npm, pip and conda, gives up after one network error.
+# Runs a go command that downloads modules, and repeats it if it fails: go gives up after one network error.
 set -uo pipefail
 
 for pause in 2 10 30; do
