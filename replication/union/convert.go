@@ -284,13 +284,24 @@ func (u *Unions) replicasReady(there *catalog.Table) error {
 // nodesJoined checks that each live node of this region has the current catalog and has joined the
 // multi-region cluster, so that all of them serve a table once it is ACTIVE.
 func (u *Unions) nodesJoined(ctx context.Context, l *embeddedNode) error {
+	// The revision is fixed while nodes catch up. In a busy catalog they never have the latest one.
 	revision := u.options.Home.Catalog().State().Revision
+	nodes := u.options.Home.RegionStatus(ctx)
+	outdated := func(n node.NodeStatus) bool { return n.Reachable && n.Catalog < revision }
+	for pause := 50 * time.Millisecond; pause < time.Second && slices.ContainsFunc(nodes, outdated); pause *= 2 {
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+		nodes = u.options.Home.RegionStatus(ctx)
+	}
 	joined := l.node.RegionStatus(ctx)
-	for _, n := range u.options.Home.RegionStatus(ctx) {
+	for _, n := range nodes {
 		address := nodeAddress{n.ID, u.options.Region}.String()
 		switch {
 		case !n.Reachable:
-		case n.Catalog < revision:
+		case outdated(n):
 			return waitError{fmt.Errorf("node %s has an outdated catalog", n.ID)}
 		case n.Leaving == "" && !slices.ContainsFunc(joined, func(e node.NodeStatus) bool { return e.Reachable && e.Address == address }):
 			return waitError{fmt.Errorf("node %s has not joined the multi-region cluster", n.ID)}

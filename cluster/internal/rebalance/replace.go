@@ -43,11 +43,11 @@ func (rb *Rebalancer) renewPeers(ctx context.Context, s *catalog.State) (bool, e
 		return false, nil
 	}
 	groups := rb.opts.Status.SurveyGroups(ctx, s)
-	if d.Upto == 0 && holdsPeers(groups, d.Node) {
+	if d.Upto == 0 && !groups.Stale && holdsPeers(groups, d.Node) {
 		return true, rb.cancelReplacement(ctx, d)
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.Groups)) {
-		if _, ok := s.Groups[id].PeerOn(d.Node); ok && id > d.Upto && !groups.HasLeader(id) {
+		if _, ok := s.Groups[id].PeerOn(d.Node); ok && id > d.Upto && (groups.Stale || !groups.HasLeader(id)) {
 			return true, rb.reportBlocked(d, id, groups)
 		}
 	}

@@ -25,14 +25,25 @@ func (r reports) CallWait(_ context.Context, to cluster.NodeID, _ transport.Lane
 
 func TestSurveyGroups(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+		clustertest.Update(t, c, func(x *catalog.Txn) { x.PutPartition(&catalog.Partition{Group: 5}) })
 		r := reports{"a": {ID: "a", Reachable: true, Catalog: c.State().Revision, Peers: []Peer{{Group: 5, Leads: true}, {Group: 6, Leads: true, Changing: true}, {Group: 7}}}}
 		col := New(Options{Catalog: c, Transport: r})
 		if s := col.SurveyGroups(t.Context(), c.State()); s.Stale || !s.Settled[5] || !s.Changing[6] || s.HasLeader(7) {
 			t.Errorf("survey = %+v", s)
 		}
-		r["b"] = Node{ID: "b", Reachable: true}
-		if s := col.SurveyGroups(t.Context(), c.State()); !s.Stale || s.HasLeader(5) {
-			t.Errorf("survey with an outdated node = %+v", s)
+		clustertest.Update(t, c, func(x *catalog.Txn) { x.PutNode(&catalog.Node{ID: "d"}) })
+		if s := col.SurveyGroups(t.Context(), c.State()); s.Stale || !s.Settled[5] {
+			t.Errorf("survey after an unrelated change = %+v", s)
+		}
+		clustertest.Update(t, c, func(x *catalog.Txn) { x.PutPartition(&catalog.Partition{Group: 5}) })
+		if s := col.SurveyGroups(t.Context(), c.State()); s.Settled[5] || !s.Changing[5] {
+			t.Errorf("survey of a leader that has not seen its group's record = %+v", s)
+		}
+		clustertest.Update(t, c, func(x *catalog.Txn) {
+			x.PutDeparture(&catalog.Departure{Node: "c", Store: "disk-c", Why: catalog.Replaced})
+		})
+		if s := col.SurveyGroups(t.Context(), c.State()); !s.Stale {
+			t.Errorf("survey of a node that has not seen a disk replacement = %+v", s)
 		}
 	})
 }
