@@ -45,6 +45,7 @@ type Catalog struct {
 	mu struct {
 		sync.Mutex
 		changed chan struct{} // closed and replaced when state moves
+		recent  [recentRevisions]pastRecords
 	}
 
 	ctx       context.Context // ends with Close
@@ -153,11 +154,9 @@ func (c *Catalog) followLocal(ctx context.Context, local *machine.Partition) err
 		return err
 	}
 	if old := c.State(); newest > old.Revision {
-		delta, ok := readNext(local, old, stored)
-		if !ok {
-			if delta, err = readAll(local, old.Revision); err != nil {
-				return err
-			}
+		delta, err := readChanges(local, old)
+		if err != nil {
+			return err
 		}
 		if err := c.advance(old, delta); err != nil {
 			return err
@@ -181,7 +180,11 @@ func (c *Catalog) followRemote(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return c.advance(old, delta)
+	if err = c.advance(old, delta); errors.Is(err, errDiverged) {
+		c.logger.Warn("the cached catalog differs from the region's; reading it again", "revision", old.Revision)
+		return c.Reload(ctx)
+	}
+	return err
 }
 
 // advance moves from a state to the revision of delta, unless it is not newer, or the
@@ -190,7 +193,7 @@ func (c *Catalog) advance(old *State, d Delta) error {
 	if d.Revision <= old.Revision {
 		return nil
 	}
-	next, err := old.next(d.Revision, d.Keys, d.Changed)
+	next, err := old.apply(d)
 	if err != nil {
 		return err
 	}
@@ -199,33 +202,44 @@ func (c *Catalog) advance(old *State, d Delta) error {
 	if c.State() != old {
 		return nil
 	}
-	c.state.Store(next)
+	c.publishLocked(next)
+	return nil
+}
+
+// publishLocked makes s the state and wakes those who wait for a change.
+func (c *Catalog) publishLocked(s *State) {
+	c.mu.recent[s.Revision%recentRevisions] = pastRecords{s.Revision, s.records}
+	c.state.Store(s)
 	close(c.mu.changed)
 	c.mu.changed = make(chan struct{})
-	return nil
 }
 
 // Delta is how one revision of the catalog differs from an earlier one.
 type Delta struct {
 	// Revision is the revision it leads to.
 	Revision uint64 `json:"revision"`
-	// Keys names every record of that revision.
+	// Keys names every record of that revision, unless the delta is Partial.
 	Keys []string `json:"keys"`
 	// Changed is the records written after the earlier revision.
 	Changed map[string]record `json:"changed"`
+	// Partial says that Deleted names the records that are gone, and that all others remain.
+	Partial bool     `json:"partial,omitempty"`
+	Deleted []string `json:"deleted,omitempty"`
+	// Checksum covers all records of the revision, or is 0. It reveals an earlier revision that
+	// belongs to another history.
+	Checksum uint64 `json:"checksum,omitempty"`
 }
 
 // State is the catalog of a Delta from revision 0.
-func (d Delta) State() (*State, error) { return emptyState().next(d.Revision, d.Keys, d.Changed) }
+func (d Delta) State() (*State, error) { return emptyState().apply(d) }
 
 // Forget has the catalog start over from what its source holds: revisions may mean
 // another thing there than they did.
 func (c *Catalog) Forget() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.state.Store(emptyState())
-	close(c.mu.changed)
-	c.mu.changed = make(chan struct{})
+	clear(c.mu.recent[:])
+	c.publishLocked(emptyState())
 }
 
 // Reload replaces the state by a complete copy from another node. Unlike Forget, it never leaves the
@@ -244,32 +258,37 @@ func (c *Catalog) Reload(ctx context.Context) error {
 	if next.Revision < c.State().Revision {
 		return storage.Errorf(storage.Unavailable, "catalog: the other node has an older revision")
 	}
-	c.state.Store(next)
-	close(c.mu.changed)
-	c.mu.changed = make(chan struct{})
+	clear(c.mu.recent[:])
+	c.publishLocked(next)
 	return nil
 }
 
 // WatchLocal answers a Watch of another node: it waits until this node holds a
 // revision after the one given, or for a few seconds.
 func (c *Catalog) WatchLocal(ctx context.Context, after uint64) (Delta, error) {
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
-	defer cancel()
-	s, err := c.Await(ctx, func(s *State) bool { return s.Revision > after })
-	if err != nil {
-		if errors.Is(err, context.DeadlineExceeded) {
-			return Delta{Revision: after}, nil
-		}
-		return Delta{}, err
+	s, err := c.awaitAfter(ctx, after)
+	if s == nil {
+		return Delta{Revision: after}, err
 	}
-	d := Delta{Revision: s.Revision, Changed: map[string]record{}}
-	for key, rec := range s.records {
+	d := Delta{Revision: s.Revision, Changed: map[string]record{}, Checksum: s.records.checksum}
+	for key, rec := range s.records.all {
 		d.Keys = append(d.Keys, key)
 		if rec.Revision > after {
 			d.Changed[key] = rec
 		}
 	}
 	return d, nil
+}
+
+// awaitAfter returns a state after a revision, or nil if there is none within a few seconds.
+func (c *Catalog) awaitAfter(ctx context.Context, revision uint64) (*State, error) {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	s, err := c.Await(ctx, func(s *State) bool { return s.Revision > revision })
+	if errors.Is(err, context.DeadlineExceeded) {
+		return nil, nil
+	}
+	return s, err
 }
 
 // The attributes of a record's item.
@@ -285,7 +304,7 @@ func Read(p *machine.Partition) (*State, error) {
 	if err != nil {
 		return nil, err
 	}
-	return emptyState().next(d.Revision, d.Keys, d.Changed)
+	return d.State()
 }
 
 // readAll reads the catalog from a peer, all of it at one applied index.

@@ -43,7 +43,7 @@ func (s *State) replaceRecord(key string, body []byte) ([]command.Command, error
 	for chunk := range slices.Chunk(body, size) {
 		ops = append(ops, command.Command{Kind: command.Put, Key: chunkKey(key, len(ops)), Item: item.Encode(recordItem(key, revision, chunk))})
 	}
-	for len(ops)*limits.CatalogChunkBytes < len(s.records[key].Body) {
+	for len(ops)*limits.CatalogChunkBytes < len(s.records.body(key)) {
 		ops = append(ops, command.Command{Kind: command.Delete, Key: chunkKey(key, len(ops))})
 	}
 	return ops, nil

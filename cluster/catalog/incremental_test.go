@@ -1,7 +1,6 @@
 package catalog
 
 import (
-	"reflect"
 	"strings"
 	"testing"
 
@@ -45,9 +44,9 @@ func TestReadNextEqualsAScan(t *testing.T) {
 		if !ok {
 			t.Fatalf("change %d needs a scan", i)
 		}
-		got, err := before.next(d.Revision, d.Keys, d.Changed)
+		got, err := before.apply(d)
 		must(err)
-		if !reflect.DeepEqual(got, state) {
+		if !sameState(got, state) {
 			t.Errorf("change %d: the state differs from that of a scan", i)
 		}
 	}
@@ -56,6 +55,12 @@ func TestReadNextEqualsAScan(t *testing.T) {
 	_, second := commit(put(2))
 	if _, ok := readNext(p, before, first); ok {
 		t.Error("a change during the read went unnoticed")
+	}
+	if _, ok := readNext(p, before, second); !ok {
+		t.Error("two revisions need a scan")
+	}
+	for range maxEarlierBytes / len(nodeKey("a")) {
+		_, second = commit(put(3))
 	}
 	if _, ok := readNext(p, before, second); ok {
 		t.Error("a revision was skipped")

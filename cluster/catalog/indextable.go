@@ -1,10 +1,6 @@
 package catalog
 
 import (
-	"cmp"
-	"slices"
-	"strings"
-
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/storage/index"
 	"github.com/roundtabledb/roundtable/storage/schema"
@@ -134,29 +130,5 @@ func (t *Txn) deleteIndexTables(name string) {
 func (t *Txn) PutIndexNodes(nodes []cluster.NodeID) {
 	if t.writes[indexNodesKey] = nil; len(nodes) > 0 {
 		t.writes[indexNodesKey] = nodes
-	}
-}
-
-func (s *State) addIndexTable(old *State, key string, rec record, fresh bool) error {
-	t := new(Table)
-	if known := old.IndexTables[strings.TrimPrefix(key, indexTablePrefix)]; known != nil && !fresh {
-		*t = *known
-		t.Partitions, t.Retired = nil, nil
-	} else if err := parse(key, rec, t); err != nil {
-		return err
-	}
-	if s.IndexTables == nil {
-		s.IndexTables = map[string]*Table{}
-	}
-	s.IndexTables[t.ID], s.tables[t.ID] = t, t
-	return nil
-}
-
-func (s *State) assembleIndexTables() {
-	for _, hidden := range s.IndexTables {
-		if base := s.tables[hidden.IndexOf.TableID]; base != nil {
-			base.IndexTables = append(base.IndexTables, hidden)
-			slices.SortFunc(base.IndexTables, func(a, b *Table) int { return cmp.Compare(a.IndexOf.IndexID, b.IndexOf.IndexID) })
-		}
 	}
 }

@@ -19,9 +19,3 @@ func (t *Txn) PutLink(l *Link) { t.writes[linkPrefix+l.Region] = l }
 
 // DeleteLink removes the record of a link.
 func (t *Txn) DeleteLink(region string) { t.writes[linkPrefix+region] = nil }
-
-func (s *State) addLink(key string, rec record) error {
-	l := new(Link)
-	s.Links[key[len(linkPrefix):]] = l
-	return parse(key, rec, l)
-}

@@ -55,8 +55,45 @@ func (c *Catalog) WatchPage(ctx context.Context, after Cursor) (Page, error) {
 			return page, nil
 		}
 	}
-	page.Keys = d.Keys
+	page.Keys, page.Checksum = d.Keys, d.Checksum
 	return page, nil
+}
+
+// recentRevisions is how far a watcher may be behind and still get a partial delta.
+const recentRevisions = 64
+
+// pastRecords is the records of a recent revision.
+type pastRecords struct {
+	revision uint64
+	records  recordSet
+}
+
+// WatchChanges is WatchPage for the first page of a watcher that accepts a partial delta. It
+// returns one if this node remembers the watcher's revision and the changes fit in a page.
+func (c *Catalog) WatchChanges(ctx context.Context, after uint64) (Page, error) {
+	s, err := c.awaitAfter(ctx, after)
+	if s == nil {
+		return Page{Delta: Delta{Revision: after}}, err
+	}
+	c.mu.Lock()
+	past := c.mu.recent[after%recentRevisions]
+	c.mu.Unlock()
+	if after == 0 || past.revision != after {
+		return c.WatchPage(ctx, Cursor{Revision: after})
+	}
+	d, size := Delta{Revision: s.Revision, Changed: map[string]record{}, Partial: true, Checksum: s.records.checksum}, 0
+	for key := range s.records.changedSince(past.records) {
+		rec, ok := s.records.get(key)
+		if size += len(key) + len(rec.Body); size >= limits.MetadataPageBytes {
+			return c.WatchPage(ctx, Cursor{Revision: after})
+		}
+		if ok {
+			d.Changed[key] = rec
+		} else {
+			d.Deleted = append(d.Deleted, key)
+		}
+	}
+	return Page{Delta: d}, nil
 }
 
 // JoinPages fetches all pages after a revision. They must come from one node.
@@ -71,7 +108,8 @@ func JoinPages(after uint64, fetch func(Cursor) (Page, error)) (Delta, error) {
 			return Delta{}, storage.Errorf(storage.Unavailable, "catalog: revision fell from %d to %d between pages", d.Revision, page.Revision)
 		}
 		maps.Copy(d.Changed, page.Changed)
-		d.Revision, d.Keys, at = page.Revision, page.Keys, page.Next
+		page.Changed = d.Changed
+		d, at = page.Delta, page.Next
 	}
 	return d, nil
 }

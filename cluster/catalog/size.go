@@ -90,7 +90,7 @@ func jsonSize(v any) int {
 func (t *Txn) Full() bool {
 	size := 0
 	for key := range t.writes {
-		size += len(key) + len(t.state.records[key].Body)
+		size += len(key) + len(t.state.records.body(key))
 	}
 	return size >= limits.MetadataPageBytes || len(t.writes) >= command.MaxTransactOps/10
 }

@@ -64,18 +64,6 @@ func (p *Partition) Children() [2]*Partition {
 	return [2]*Partition{child(p.Split.Left, p.Lo, p.Split.Key), child(p.Split.Right, p.Split.Key, p.Hi)}
 }
 
-func (s *State) addPending(parent *Partition) {
-	if !parent.Splitting() {
-		return
-	}
-	if s.Pending == nil {
-		s.Pending = map[cluster.GroupID]*Partition{}
-	}
-	for _, child := range parent.Children() {
-		s.Pending[child.Group] = child
-	}
-}
-
 // AllPartitions returns the retired partitions followed by the current ones, so a parent precedes
 // its children. The result must not be changed.
 func (t *Table) AllPartitions() []*Partition {

@@ -1,13 +1,10 @@
 package catalog
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -55,6 +52,8 @@ type head struct {
 	NextGroup cluster.GroupID `json:"nextGroup"`
 	// Written lists the other items that the last change put or deleted, if it is not empty.
 	Written []string `json:"written,omitempty"`
+	// Earlier is Written of the revisions before, newest first. It requires command.NinthLevel.
+	Earlier [][]string `json:"earlier,omitempty"`
 }
 
 // shared is the record of a table's Global.Each. Older nodes leave it behind when they
@@ -71,7 +70,7 @@ type policies struct {
 }
 
 // State is the catalog at one revision. It is immutable and shared: what it
-// points to must not be changed.
+// points to must not be changed. It shares with earlier states whatever did not change.
 type State struct {
 	// Revision is the number of the last change it includes; 0 when nothing is
 	// known yet.
@@ -110,7 +109,7 @@ type State struct {
 	Pending map[cluster.GroupID]*Partition
 
 	head    head
-	records map[string]record
+	records recordSet
 	tables  map[string]*Table  // by id
 	shared  map[string]*shared // by the table's name
 	// policies is by the table's name, too.
@@ -154,155 +153,12 @@ func emptyState() *State {
 		Tables:     map[string]*Table{},
 		Past:       map[string]*Table{},
 		Groups:     map[cluster.GroupID]*Partition{},
-		records:    map[string]record{},
 		tables:     map[string]*Table{},
 		shared:     map[string]*shared{},
 		policies:   map[string]*policies{},
 		head:       head{NextGroup: cluster.CatalogGroup + 1},
 
 		InactiveUnions: map[string]*Union{},
-	}
-}
-
-// next builds the state that has exactly the keys given, with the records of s
-// replaced by those in changed. Bodies that did not change are not parsed
-// again.
-func (s *State) next(revision uint64, keys []string, changed map[string]record) (*State, error) {
-	n := emptyState()
-	n.Revision = revision
-	for _, key := range keys {
-		rec, ok := changed[key]
-		fresh := ok
-		if !ok {
-			if rec, ok = s.records[key]; !ok {
-				return nil, fmt.Errorf("catalog: revision %d names %q without its record", revision, key)
-			}
-		}
-		n.records[key] = rec
-		if err := n.add(s, key, rec, fresh); err != nil {
-			return nil, err
-		}
-	}
-	n.assemble()
-	return n, nil
-}
-
-func (s *State) add(old *State, key string, rec record, fresh bool) error {
-	switch {
-	case key == headKey:
-		return parse(key, rec, &s.head)
-	case key == systemKey:
-		return s.addSystem(rec)
-	case key == indexNodesKey:
-		return parse(key, rec, &s.IndexNodes)
-	case strings.HasPrefix(key, indexTablePrefix):
-		return s.addIndexTable(old, key, rec, fresh)
-	case key == regionKey:
-		return parse(key, rec, &s.Region)
-	case strings.HasPrefix(key, nodePrefix):
-		id := cluster.NodeID(key[len(nodePrefix):])
-		if n, ok := old.Nodes[id]; ok && !fresh {
-			s.Nodes[id] = n
-			return nil
-		}
-		s.Nodes[id] = new(Node)
-		return parse(key, rec, s.Nodes[id])
-	case strings.HasPrefix(key, remotePrefix):
-		r := new(Remote)
-		s.Remotes[key[len(remotePrefix):]] = r
-		return parse(key, rec, r)
-	case strings.HasPrefix(key, linkPrefix):
-		return s.addLink(key, rec)
-	case strings.HasPrefix(key, leavingPrefix):
-		d := new(Departure)
-		s.Departures[key[len(leavingPrefix):]] = d
-		return parse(key, rec, d)
-	case strings.HasPrefix(key, unionPrefix):
-		return s.addUnion(key, rec)
-	case strings.HasPrefix(key, settingsPrefix):
-		name := key[len(settingsPrefix):]
-		if known, ok := old.shared[name]; ok && !fresh {
-			s.shared[name] = known
-			return nil
-		}
-		s.shared[name] = new(shared)
-		return parse(key, rec, s.shared[name])
-	case strings.HasPrefix(key, policiesPrefix):
-		name := key[len(policiesPrefix):]
-		if known, ok := old.policies[name]; ok && !fresh {
-			s.policies[name] = known
-			return nil
-		}
-		s.policies[name] = new(policies)
-		return parse(key, rec, s.policies[name])
-	case strings.HasPrefix(key, pastPrefix):
-		t := new(Table)
-		s.Past[key[len(pastPrefix):]] = t
-		return parse(key, rec, t)
-	case strings.HasPrefix(key, groupPrefix):
-		id, err := strconv.ParseUint(key[len(groupPrefix):], 10, 64)
-		if err != nil {
-			return fmt.Errorf("catalog: record key %q: %w", key, err)
-		}
-		if p, ok := old.Groups[cluster.GroupID(id)]; ok && !fresh {
-			s.Groups[p.Group] = p
-			return nil
-		}
-		p := new(Partition)
-		s.Groups[cluster.GroupID(id)] = p
-		return parse(key, rec, p)
-	case strings.HasPrefix(key, tablePrefix):
-		t := new(Table)
-		if o, ok := old.Tables[key[len(tablePrefix):]]; ok && !fresh {
-			*t = *o
-			t.Partitions, t.Retired, t.Policies, t.IndexTables = nil, nil, nil, nil
-		} else if err := parse(key, rec, t); err != nil {
-			return err
-		}
-		s.Tables[t.Name] = t
-		s.tables[t.ID] = t
-		return nil
-	default:
-		// A newer node may store records that this one does not know.
-		return nil
-	}
-}
-
-// assemble hangs the partitions under their tables, in order, the settings that the regions
-// share, and the policies.
-func (s *State) assemble() {
-	s.assembleIndexTables()
-	for name, record := range s.policies {
-		if t, ok := s.Tables[name]; ok && t.ID == record.TableID {
-			t.Policies = record.Policies
-		} else if t, ok := s.Past[record.TableID]; ok && name == pastPoliciesName(t.ID) {
-			t.Policies = record.Policies
-		}
-	}
-	for name, settings := range s.shared {
-		if t, ok := s.Tables[name]; ok && t.Global != nil && t.ID == settings.TableID {
-			g := *t.Global // which an earlier state has too
-			g.Each = settings.Each
-			t.Global = &g
-		}
-	}
-	for _, p := range s.Groups {
-		switch t := cmp.Or(s.tables[p.TableID], s.Past[p.TableID]); {
-		case t == nil:
-		case p.Retired():
-			t.Retired = append(t.Retired, p)
-		default:
-			t.Partitions = append(t.Partitions, p)
-		}
-		s.addPending(p)
-	}
-	for _, tables := range []map[string]*Table{s.tables, s.Past} {
-		for _, t := range tables {
-			slices.SortFunc(t.Partitions, func(a, b *Partition) int {
-				return strings.Compare(string(a.Lo), string(b.Lo))
-			})
-			slices.SortFunc(t.Retired, func(a, b *Partition) int { return cmp.Compare(a.Group, b.Group) })
-		}
 	}
 }
 

@@ -7,15 +7,6 @@ const systemKey = "system"
 // SystemTableName names the system table in logs and reports. It is not a valid table name.
 const SystemTableName = "$system"
 
-func (s *State) addSystem(rec record) error {
-	s.System = new(Table)
-	if err := parse(systemKey, rec, s.System); err != nil {
-		return err
-	}
-	s.tables[s.System.ID] = s.System
-	return nil
-}
-
 // PutSystem writes the system table's record. It requires command.EighthLevel.
 func (t *Txn) PutSystem(table *Table) { t.writes[systemKey] = table }
 

@@ -42,19 +42,6 @@ func (u *Union) Clone() *Union {
 	return &dup
 }
 
-func (s *State) addUnion(key string, rec record) error {
-	u := new(Union)
-	if err := parse(key, rec, u); err != nil {
-		return err
-	}
-	if name := key[len(unionPrefix):]; u.Suspended || u.Retired {
-		s.InactiveUnions[name] = u
-	} else {
-		s.Unions[name] = u
-	}
-	return nil
-}
-
 // Strong is how a table is one and the same in several regions. Their catalogs have it, and
 // that of the union, which decides.
 type Strong struct {

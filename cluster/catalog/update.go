@@ -254,7 +254,7 @@ func (t *Txn) command() (*command.Command, error) {
 		}
 		ops = append(ops, more...)
 	}
-	t.head.Written = t.state.writtenBy(ops)
+	t.head.Written, t.head.Earlier = t.state.writtenBy(ops), t.state.earlierWrites()
 	first, err := t.write(headKey, t.head)
 	if err != nil {
 		return nil, err
@@ -283,7 +283,7 @@ func (t *Txn) write(key string, body any) ([]command.Command, error) {
 	if err != nil {
 		return nil, fmt.Errorf("catalog: record %q: %w", key, err)
 	}
-	if _, ok := body.(*shared); ok && bytes.Equal(text, t.state.records[key].Body) {
+	if _, ok := body.(*shared); ok && bytes.Equal(text, t.state.records.body(key)) {
 		return nil, nil // state changes need not rewrite the settings
 	}
 	return t.state.replaceRecord(key, text)

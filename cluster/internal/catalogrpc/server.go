@@ -37,7 +37,8 @@ func NewServer(o ServerOptions) *Server {
 // Serve answers a watch. Watches block, so each gets a goroutine; a node sends one at a time.
 func (srv *Server) Serve(_ cluster.NodeID, _ cluster.GroupID, body []byte, reply transport.Reply) {
 	paged := len(body) > 8 && body[8] == pagedWatch
-	if len(body) != 8 && !paged {
+	partial := len(body) == 9 && body[8] == partialWatch
+	if len(body) != 8 && !paged && !partial {
 		reply(nil, storage.Errorf(storage.Corrupt, "catalog: malformed watch request"))
 		return
 	}
@@ -53,9 +54,12 @@ func (srv *Server) Serve(_ cluster.NodeID, _ cluster.GroupID, body []byte, reply
 	srv.opts.Go(func(ctx context.Context) {
 		var page catalog.Page
 		var err error
-		if paged {
+		switch {
+		case partial:
+			page, err = srv.opts.Catalog.WatchChanges(ctx, after.Revision)
+		case paged:
 			page, err = srv.opts.Catalog.WatchPage(ctx, after)
-		} else {
+		default:
 			page.Delta, err = srv.opts.Catalog.WatchLocal(ctx, after.Revision)
 		}
 		if err != nil {
