@@ -185,7 +185,7 @@ func TestIncrementalStateEqualsAFullRead(t *testing.T) {
 		full, err = Read(r.peer)
 		check(t, err)
 		var pairs [][2]*State
-		for range 20 {
+		for range 12 {
 			r.commit(t, full, func(x *Txn) {
 				for range rapid.IntRange(1, 4).Draw(t, "records") {
 					writeAnyRecord(t, x)

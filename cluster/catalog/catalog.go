@@ -40,6 +40,7 @@ type Source interface {
 type Catalog struct {
 	source Source
 	logger *slog.Logger
+	now    func() time.Time // nil without UseClock
 	state  atomic.Pointer[State]
 
 	mu struct {

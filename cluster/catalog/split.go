@@ -126,9 +126,9 @@ func (t *Txn) BeginSplit(id cluster.GroupID, key []byte, reason SplitReason, now
 		return storage.Validationf("Table %s has a local secondary index, so its item collections cannot be split", table.Name)
 	}
 	// A child's group ID is its shard number. It must exceed those that the table brought from
-	// another cluster.
+	// another cluster, and its parent's even if a recovery has lost the counter.
 	for _, other := range table.AllPartitions() {
-		t.head.NextGroup = max(t.head.NextGroup, other.Shard+1)
+		t.head.NextGroup = max(t.head.NextGroup, other.Shard+1, other.Group+1)
 	}
 	p.Split = &Split{Key: key, Left: t.NewGroup(), Right: t.NewGroup(), Reason: reason, BeganMillis: nowMillis}
 	p.SplitFailure = ""

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/storage"
@@ -21,6 +22,8 @@ type Txn struct {
 	state  *State
 	head   head
 	writes map[string]any // a record's new body, nil to delete it
+	// now is the clock for group IDs, until the first one is allocated.
+	now func() time.Time
 }
 
 // State is the catalog that the change starts from.
@@ -56,13 +59,6 @@ func (t *Txn) Partition(id cluster.GroupID) (*Partition, bool) {
 	dup := *p
 	dup.Peers = slices.Clone(p.Peers)
 	return &dup, true
-}
-
-// NewGroup gives out a group id that was never used.
-func (t *Txn) NewGroup() cluster.GroupID {
-	id := t.head.NextGroup
-	t.head.NextGroup++
-	return id
 }
 
 // PutRegion writes the region's own record.
@@ -178,7 +174,7 @@ func (t *Txn) PutPartition(p *Partition) { t.writes[groupKey(p.Group)] = p }
 // includes the change.
 func (c *Catalog) Update(ctx context.Context, change func(*Txn) error) error {
 	for queued := false; ; {
-		t := &Txn{state: c.State(), writes: map[string]any{}}
+		t := &Txn{state: c.State(), writes: map[string]any{}, now: c.now}
 		t.head = t.state.head
 		if err := change(t); err != nil {
 			if err := c.verdict(ctx, t.state, err); err != nil {

@@ -183,6 +183,7 @@ func (n *Node) open() error {
 	// Groups send messages as soon as they are opened, and the catalog knows
 	// addresses.
 	n.catalog = catalog.New(&n.source, n.logger)
+	n.catalog.UseClock(n.Now)
 	n.opened.Store(true)
 	n.wireTransport()
 	return n.openGroups()

@@ -93,7 +93,10 @@ func TestDiskRolledBackByTwoGenerations(t *testing.T) {
 
 // loseSplit splits the table and writes "new", then restarts a and b from disks that predate both. The
 // disks are copied at one moment, so neither remembers a later state of the other.
-func (r *splitRig) loseSplit() {
+func (r *splitRig) loseSplit() { r.loseSplitAnd(func() {}) }
+
+// loseSplitAnd is loseSplit, and also loses what more does after the split.
+func (r *splitRig) loseSplitAnd(more func()) {
 	r.stop("a")
 	r.stop("b")
 	a, b := r.t.TempDir(), r.t.TempDir()
@@ -105,6 +108,7 @@ func (r *splitRig) loseSplit() {
 	r.splitAll("a")
 	r.fill("c", "new")
 	r.intact("c", 2, "new")
+	more()
 	r.stopAll()
 	r.dirs["a"], r.dirs["b"] = a, b
 	r.start(3, "a", "b")
@@ -129,7 +133,7 @@ func (r *splitRig) awaitRepair(groups int) {
 	})
 }
 
-// The region has assigned a child's id to another table by the time the node returns with the children.
+// The region has created another table by the time the node returns with the children.
 func TestLostSplitIsRestored(t *testing.T) {
 	withSplitRig(t, func(r *splitRig) {
 		r.loseSplit()

@@ -49,7 +49,15 @@ func orphaned(s *catalog.State, m *machine.Meta) bool {
 	// A peer that merely lags has been replaced by descendants, which have higher ids, and its record
 	// is deleted after its parent's. Its items must not be restored: some have been deleted since.
 	parent := s.Groups[cluster.GroupID(m.Parent)]
-	return parent != nil && parent.TableID == m.Table || table.Find(m.Lo).Group <= id
+	if parent != nil && parent.TableID == m.Table {
+		return true
+	}
+	// The owner's own id says nothing: the region may have split the range again since the rollback.
+	oldest := table.Find(m.Lo)
+	for p := oldest; p != nil && p.TableID == m.Table && p.Parent < p.Group; p = s.Groups[p.Parent] {
+		oldest = p
+	}
+	return oldest.Group <= id || oldest.Parent != 0 && oldest.Parent < id
 }
 
 // restoreOrphan hands an orphan's items to the region and destroys it.
