@@ -9,4 +9,7 @@ func (s *State) GroupRevision(id cluster.GroupID) uint64 { return s.writtenAt(gr
 // DepartureRevision is GroupRevision for the departure of a disk.
 func (s *State) DepartureRevision(store string) uint64 { return s.writtenAt(leavingKey(store)) }
 
-func (s *State) writtenAt(key string) uint64 { return s.records[key].Revision }
+func (s *State) writtenAt(key string) uint64 {
+	rec, _ := s.records.get(key)
+	return rec.Revision
+}
