@@ -19,6 +19,8 @@ type Status struct {
 	NotReady string `json:"notReady,omitempty"`
 	// Misplaced lists the groups that violate the rule of one voter per region.
 	Misplaced []cluster.GroupID `json:"misplaced,omitempty"`
+	// Redundancy says how well the cluster's partitions are replicated. Older releases omit it.
+	Redundancy node.Redundancy `json:"redundancy,omitzero"`
 	// Nodes is empty until this process has joined the cluster, unless its member has findings.
 	Nodes []node.NodeStatus `json:"nodes"`
 }
@@ -47,12 +49,13 @@ func (l List) Status(ctx context.Context) []Status {
 func (l List) RegionStatus(ctx context.Context) []node.NodeStatus { return l.Status(ctx)[0].Nodes }
 
 func statusOf(ctx context.Context, c Cluster) Status {
-	s := Status{Name: c.Name(), Regions: c.Regions()}
+	s := Status{Name: c.Name(), Regions: c.Regions(), Redundancy: node.Redundancy{Unchecked: notRunning}}
 	if err := c.Ready(); err != nil {
 		s.NotReady = err.Error()
 	}
 	if n := c.Node(); n != nil {
 		s.Nodes, s.Misplaced = n.RegionStatus(ctx), n.Misplaced()
+		s.Redundancy = n.Redundancy(s.Nodes)
 		// A node that waits to be rebuilt has no catalog, and only it knows why.
 		if !slices.ContainsFunc(s.Nodes, func(m node.NodeStatus) bool { return m.ID == n.ID() }) {
 			if own := n.Status(); len(own.Integrity.Findings) > 0 {

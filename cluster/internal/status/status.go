@@ -104,6 +104,7 @@ func (col *Collector) Local() Node {
 			Retained: retained(&meta),
 			Children: childrenOf(&meta),
 		})
+		col.addStanding(&status.Peers[len(status.Peers)-1], g)
 	}
 	slices.SortFunc(status.Peers, func(a, b Peer) int { return cmp.Compare(a.Group, b.Group) })
 	if col.opts.AutoSplit != nil {
