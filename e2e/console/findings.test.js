@@ -33,6 +33,12 @@ const damaged = { kind: "damaged-file", state: "blocked" };
 const diverged = { kind: "divergent-peer", state: "repaired" };
 const split = (began) => ({ splits: [{ table: "t", group: 9, began }] });
 const oversized = { oversized: [{ table: "t", group: 9, waiting: "no room" }] };
+const none = { count: 0 };
+const one = { count: 1, first: [{ group: 9, table: "t" }] };
+const redundancy = (fields) => ({
+  redundancy: { leaderless: none, unknown: none, underReplicated: none, misplaced: none, ...fields },
+});
+const critical = [{ name: "a", partitions: one }];
 const failedJob = (ended) => ({ jobList: [{ kind: "export", state: "FAILED", error: "denied", ended }] });
 
 /** Each case is what differs from a healthy region, and the findings that it must cause. */
@@ -88,6 +94,20 @@ const cases = [
   [oversized, "warn: Oversized partitions are waiting to split"],
   [{ ...oversized, ...split(ago(29)) }],
   [split(ago(31)), "warn: Splits are stuck"],
+
+  [redundancy({})],
+  [redundancy({ criticalNodes: [{ ...critical[0], unavoidable: true }] })],
+  [redundancy({ criticalNodes: critical }), "warn: Region us would not survive the loss of one node"],
+  [redundancy({ criticalZones: critical }), "warn: Region us would not survive the loss of one zone"],
+  [redundancy({ underReplicated: one }), "warn: Region us: 1 under-replicated partition"],
+  [redundancy({ misplaced: { count: 20 } }), "warn: Region us: 20 misplaced partitions"],
+  [redundancy({ unknown: one }), "warn: Region us: redundancy is unknown"],
+  [redundancy({ leaderless: one }), "warn: Region us: redundancy is unknown"],
+  [strong(redundancy({ unchecked: "not running" })), "warn: Strong tables of eu, us: redundancy is unknown"],
+  [
+    strong(redundancy({ criticalZones: critical })),
+    "warn: Strong tables of eu, us would not survive the loss of one region",
+  ],
 
   [strong({ notReady: "no quorum" }), "bad: Strong tables of eu, us are not ready"],
   [strong({ nodes: [{ id: "eu/n1" }] }), "warn: Strong tables of eu, us have unreachable nodes"],

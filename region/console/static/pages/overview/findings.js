@@ -2,6 +2,7 @@
 // covers all the tables that it applies to, so an outage does not bury its cause.
 
 import { count, duration, plural, time } from "../../lib/format.js";
+import { redundancyFindings } from "./redundancy.js";
 import { allNodes, diskTone, isLagging, isOverdue, millis, sum } from "./status.js";
 
 /** @typedef {import("./status.js").Status} Status */
@@ -43,6 +44,7 @@ export function findingsOf(status, jobs, now) {
     links,
     replicas,
     partitions,
+    redundancyFindings,
     splits,
     indexes,
     strongTables,

@@ -46,6 +46,21 @@
  * @property {boolean} [older]
  */
 
+/** @typedef {{count: number, first?: {group: number, table?: string, reason?: string}[]}} PartitionList */
+
+/** @typedef {{name: string, unavoidable?: boolean, partitions: PartitionList}} Critical */
+
+/**
+ * @typedef {object} Redundancy
+ * @property {string} [unchecked]
+ * @property {PartitionList} leaderless
+ * @property {PartitionList} unknown
+ * @property {PartitionList} underReplicated
+ * @property {PartitionList} misplaced
+ * @property {Critical[]} [criticalNodes]
+ * @property {Critical[]} [criticalZones]
+ */
+
 /**
  * @typedef {object} Status
  * @property {string} region
@@ -55,7 +70,8 @@
  * @property {string} [waiting]
  * @property {Node[] | null} nodes
  * @property {Record<string, string>} [notReady]
- * @property {{regions: string[], clusterVersion?: number, notReady?: string, misplaced?: unknown[], nodes: Node[] | null}[]} [strongClusters]
+ * @property {{regions: string[], clusterVersion?: number, notReady?: string, misplaced?: unknown[], redundancy?: Redundancy, nodes: Node[] | null}[]} [strongClusters]
+ * @property {Redundancy} [redundancy]
  * @property {Table[]} tables
  * @property {Partition[]} [system]
  * @property {{table: string, index: string, phase: string, percent?: number, lagNanos: number, damage?: string, partitions: Partition[] | null}[]} [partitionedIndexes]
