@@ -10,10 +10,21 @@ import (
 // exitRemoved is EX_CONFIG of sysexits.h. The systemd unit lists it in RestartPreventExitStatus.
 const exitRemoved = 78
 
+// The verdicts of "node safe-to-stop" are EX_UNAVAILABLE and EX_TEMPFAIL.
+const (
+	exitUnsafe        = 69
+	exitSafetyUnknown = 75
+)
+
 // exitStatus returns the status of a process that fails with err.
 func exitStatus(err error) int {
-	if errors.Is(err, node.ErrRemoved) {
+	switch {
+	case errors.Is(err, node.ErrRemoved):
 		return exitRemoved
+	case errors.Is(err, errUnsafeToStop):
+		return exitUnsafe
+	case errors.Is(err, errSafetyUnknown):
+		return exitSafetyUnknown
 	}
 	return 1
 }

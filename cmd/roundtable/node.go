@@ -22,9 +22,9 @@ import (
 func nodeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "node",
-		Short: "Drain and decommission nodes",
-		Long: `Drains nodes and removes them from a region. Run it on any running node's machine,
-or remotely with authorized AWS credentials.`,
+		Short: "Check, drain and decommission nodes",
+		Long: `Checks whether nodes are safe to stop, drains them, and removes them from a region.
+Run it on any running node's machine, or remotely with authorized AWS credentials.`,
 	}
 	for _, verb := range []struct{ name, short, long, done string }{
 		{"drain", "Move a node's data to other nodes",
@@ -52,6 +52,7 @@ or remotely with authorized AWS credentials.`,
 		}
 		cmd.AddCommand(sub)
 	}
+	cmd.AddCommand(safeToStopCommand())
 	return cmd
 }
 
@@ -114,7 +115,7 @@ func awaitNode(ctx context.Context, out io.Writer, endpoint string, id cluster.N
 		if left == 0 && what == "drain" {
 			return nil
 		}
-		if progress := fmt.Sprintf("node %s has %d partitions left\n%s", id, left, strongObstacles(s.StrongClusters)); progress != told {
+		if progress := fmt.Sprintf("node %s has %s left\n%s", id, plural(left, "partition"), strongObstacles(s.StrongClusters)); progress != told {
 			fmt.Fprint(out, progress)
 			told = progress
 		}

@@ -35,7 +35,7 @@ func TestDrainReportsALostStrongQuorum(t *testing.T) {
 	defer server.Close()
 	var out strings.Builder
 	err := awaitNode(t.Context(), &out, server.URL, "a", "drain")
-	want := strings.Repeat("node a has 1 partitions left\n", 2) + "waiting for a quorum of the strong tables of ap, eu, us; unreachable: a@ap, a@eu\n"
+	want := strings.Repeat("node a has 1 partition left\n", 2) + "waiting for a quorum of the strong tables of ap, eu, us; unreachable: a@ap, a@eu\n"
 	if err != nil || out.String() != want {
 		t.Errorf("got %q, %v; want %q", out.String(), err, want)
 	}

@@ -29,9 +29,9 @@ func statusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show the status of regions",
-		Long: `Shows a region's nodes, tables, partitions, leaders, integrity checks and replication lag.
-One node collects the status from the others. The endpoint is the operations port for serve,
-and the API port for dev and demo.`,
+		Long: `Shows a region's nodes, tables, partitions, leaders, redundancy, integrity checks and
+replication lag. One node collects the status from the others. The endpoint is the operations
+port for serve, and the API port for dev and demo.`,
 		Example: `  roundtable status
   roundtable status --endpoint http://10.0.1.5:8080
   roundtable status --endpoint http://127.0.0.1:8001 --endpoint http://127.0.0.1:8002 --json`,
@@ -99,7 +99,7 @@ func show(out io.Writer, s process.Status) error {
 			state += ", slow disk"
 		}
 		if n.Leaving != "" {
-			state += fmt.Sprintf(", %s: %d peers left to move", n.Leaving, n.Assigned)
+			state += fmt.Sprintf(", %s: %s left to move", n.Leaving, plural(n.Assigned, "peer"))
 		}
 		for _, p := range n.Peers {
 			if p.Leads {
@@ -109,6 +109,7 @@ func show(out io.Writer, s process.Status) error {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\n", n.ID, orDash(n.Zone), n.Address, state, len(n.Peers), leads, disk(n.Disk), timeOf(n.Clock), orDash(n.Version))
 	}
 	showClusterVersion(w, s.ClusterVersion, s.Nodes)
+	showRedundancy(w, s.Redundancy, "zone")
 	fmt.Fprintln(w, "\nTABLE\tSTATUS\tGROUP\tLEADER\tPEERS\tITEMS\tBYTES")
 	system := process.TableStatus{Name: catalog.SystemTableName, Status: catalog.Active, Partitions: s.System}
 	for _, t := range append([]process.TableStatus{system}, s.Tables...) {
@@ -179,8 +180,9 @@ func showStrongCluster(w io.Writer, c hosted.Status) {
 		fmt.Fprintf(w, "%s\t%s\t%d\t%s\n", n.ID, state, n.Assigned, orDash(n.Version))
 	}
 	showClusterVersion(w, c.ClusterVersion, c.Nodes)
+	showRedundancy(w, c.Redundancy, "region")
 	if len(c.Misplaced) > 0 {
-		fmt.Fprintf(w, "Warning: %d groups have a quorum in one region. They are repaired once all three regions are up and upgraded.\n", len(c.Misplaced))
+		fmt.Fprintf(w, "Warning: the quorum of %s is in one region. This is repaired once all three regions are up and upgraded.\n", plural(len(c.Misplaced), "group"))
 	}
 }
 
@@ -213,7 +215,7 @@ func news(r process.RemoteStatus) string {
 		all = append(all, "bootstrapped again, first seen at "+r.FoundedAnew.Format(time.RFC3339))
 	}
 	if r.Filling > 0 {
-		all = append(all, fmt.Sprintf("backfilling %d tables", r.Filling))
+		all = append(all, "backfilling "+plural(r.Filling, "table"))
 		for _, table := range slices.Sorted(maps.Keys(r.Copied)) {
 			all = append(all, fmt.Sprintf("copied %.0f%% of %s", 100*r.Copied[table], table))
 		}

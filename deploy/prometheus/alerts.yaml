@@ -47,6 +47,26 @@ groups:
         for: 15m
         annotations:
           summary: "{{ $value }} partitions in {{ $labels.region }} are under-replicated: another node failure may cost them their quorum"
+      - alert: RoundtablePartitionsUnderReplicated
+        expr: max by (region, cluster_name) (roundtable_redundancy_partitions{problem="under_replicated"}) > 0
+        for: 30m
+        annotations:
+          summary: "partitions of {{ $labels.cluster_name }} have lacked an up-to-date voter for 30 minutes ({{ $value }} now): run roundtable status, and see docs/monitoring.md#redundancy"
+      - alert: RoundtablePartitionsMisplaced
+        expr: max by (region, cluster_name) (roundtable_redundancy_partitions{problem="misplaced"}) > 0
+        for: 1h
+        annotations:
+          summary: "partitions of {{ $labels.cluster_name }} have been in too few zones for an hour ({{ $value }} now): run roundtable status, and see docs/monitoring.md#redundancy"
+      - alert: RoundtableSinglePointOfFailure
+        expr: count by (region, cluster_name, kind) (roundtable_redundancy_at_risk > 0)
+        for: 15m
+        annotations:
+          summary: "{{ $labels.cluster_name }} would not survive the loss of one {{ $labels.kind }}: run roundtable status to see which, and do not stop it"
+      - alert: RoundtableRedundancyUnknown
+        expr: max by (region, cluster_name) (roundtable_redundancy_partitions{problem="unknown"}) > 0
+        for: 15m
+        annotations:
+          summary: "the redundancy of some partitions of {{ $labels.cluster_name }} cannot be checked ({{ $value }} now): run roundtable status for the reason"
       - alert: RoundtableStrongTableMisplaced
         expr: max by (region) (roundtable_partitions_misplaced) > 0
         annotations:

@@ -41,6 +41,10 @@ func (o operator) Keep(ctx context.Context, id cluster.NodeID) error {
 	return o.process.Clusters().Keep(ctx, id)
 }
 
+func (o operator) CheckStop(ctx context.Context, id cluster.NodeID) (hosted.StopReport, error) {
+	return o.process.Clusters().CheckStop(ctx, id)
+}
+
 func (o operator) VerifyIndexes(ctx context.Context, table string, from []byte) (router.Verified, error) {
 	return o.process.indexes.Verify(ctx, table, from, o.process.Clusters().VerifyIndexes)
 }

@@ -250,6 +250,11 @@ func (p *Process) observe() (err error) {
 		return err
 	}
 	p.closers = append(p.closers, splitMetrics.Unregister)
+	redundancyMetrics, err := p.observeRedundancy()
+	if err != nil {
+		return err
+	}
+	p.closers = append(p.closers, redundancyMetrics.Unregister)
 	if p.retained, err = p.observeRetained(); err != nil {
 		return err
 	}
@@ -337,6 +342,7 @@ func (p *Process) Start(ctx context.Context) error {
 		Ready:           p.ready,
 		RegionReady:     p.regionReady,
 		Nodes:           operator{p},
+		CheckStop:       operator{p}.CheckStop,
 		Links:           operator{p},
 		Status:          func(ctx context.Context) any { return p.Status(ctx) },
 		VerifyIndexes:   operator{p}.VerifyIndexes,

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"sort"
 	"strings"
 	"time"
 
@@ -33,6 +34,8 @@ type Status struct {
 	Nodes   []node.NodeStatus `json:"nodes"`
 	// NotReady is why nodes that answer should not be counted on.
 	NotReady map[cluster.NodeID]string `json:"notReady,omitempty"`
+	// Redundancy says how well the region's own partitions are replicated. Older releases omit it.
+	Redundancy node.Redundancy `json:"redundancy,omitzero"`
 	// StrongClusters is the multi-region clusters that store strong tables.
 	StrongClusters []hosted.Status `json:"strongClusters,omitempty"`
 	// Tables is the region's tables in order of name.
@@ -211,6 +214,7 @@ func (p *Process) Status(ctx context.Context) Status {
 	}
 	state := p.node.Catalog().State()
 	s.ClusterVersion, s.StrongClusters = statuses[0].ClusterVersion, statuses[1:]
+	s.Redundancy = statuses[0].Redundancy
 	members := map[*node.Node][]node.NodeStatus{}
 	for i, c := range clusters {
 		members[c.Node()] = statuses[i].Nodes
@@ -289,13 +293,16 @@ func tableStatus(t *catalog.Table, region string, partitions []*catalog.Partitio
 func partitionStatus(p *catalog.Partition, nodes []node.NodeStatus) PartitionStatus {
 	status := PartitionStatus{Group: p.Group, Peers: p.Nodes()}
 	var children []cluster.GroupID
-	for _, n := range nodes {
-		for _, peer := range n.Peers {
-			if peer.Group == p.Group && peer.Leads && peer.Term >= status.Term {
-				status.Term, status.Requests = peer.Term, peer.Requests
-				status.Leader, status.Items, status.Bytes, status.Behind = n.ID, peer.Items, peer.Bytes, peer.Behind
-				status.Retained, children = peer.Retained, peer.Children
-			}
+	for i := range nodes {
+		peers := nodes[i].Peers // in order of group
+		at := sort.Search(len(peers), func(j int) bool { return peers[j].Group >= p.Group })
+		if at == len(peers) {
+			continue
+		}
+		if peer := &peers[at]; peer.Group == p.Group && peer.Leads && peer.Term >= status.Term {
+			status.Term, status.Requests = peer.Term, peer.Requests
+			status.Leader, status.Items, status.Bytes, status.Behind = nodes[i].ID, peer.Items, peer.Bytes, peer.Behind
+			status.Retained, children = peer.Retained, peer.Children
 		}
 	}
 	// Until a split is published, the parent stands for its children.

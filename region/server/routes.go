@@ -134,6 +134,7 @@ func (s *Server) operatorRoutes(o Options) (routes []opsguard.Route) {
 	for verb, action := range map[string]string{"drain": "DrainNode", "remove": "RemoveNode", "keep": "KeepNode"} {
 		add(o.Nodes != nil, "POST /nodes/{id}/"+verb, action, node, changeNodes(o.Nodes, verb))
 	}
+	add(o.CheckStop != nil, "GET /nodes/{id}/safe-to-stop", "CheckNodeStop", node, s.checkStop(o.CheckStop))
 	for verb, action := range map[string]string{"report": "DescribeRecovery", "confirm": "RecoverStrongTables", "accept-missing": "RecoverStrongTables"} {
 		add(o.Recover != nil, "POST "+recoverPath+"{regions}/"+verb, action, cluster, s.recoverStrong(o.Recover, verb))
 	}

@@ -21,6 +21,7 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/region/api/apitest"
 	"github.com/roundtabledb/roundtable/region/audit"
@@ -109,6 +110,7 @@ func TestOperatorAccess(t *testing.T) {
 
 func TestOperatorRoutesRefuseForeignHost(t *testing.T) {
 	o := Options{Profile: true, Nodes: struct{ Nodes }{}, Drains: struct{ Drains }{}, Links: struct{ Links }{}}
+	o.CheckStop = hosted.List{}.CheckStop
 	for _, route := range new(Server).operatorRoutes(o) {
 		method, path, _ := strings.Cut(route.Pattern, " ")
 		r := httptest.NewRequest(method, path, nil)

@@ -183,6 +183,8 @@ type Options struct {
 	AwaitTTL func(ctx context.Context, t *catalog.Table) error
 	// Nodes lets operators move its region's peers. nil lets nobody.
 	Nodes Nodes
+	// CheckStop tells operators whether a node is safe to stop. nil disables the route.
+	CheckStop CheckStopFunc
 	// Logger is where trouble is told. nil means slog.Default.
 	Logger *slog.Logger
 }
