@@ -145,7 +145,8 @@ func (c *census) copiesOf(p *catalog.Partition) copies {
 
 func (c *census) votersOf(p *catalog.Partition, leader peerReport) (voters []cluster.PeerID, ok bool) {
 	if leader.Replica == 0 { // an older release only says whether the members are those of its catalog
-		return p.Peers, !leader.Changing && leader.node.Catalog == c.state.Revision
+		sameRecord := c.state.GroupRevision(p.Group) <= leader.node.Catalog && leader.node.Catalog <= c.state.Revision
+		return p.Peers, sameRecord && !leader.Changing
 	}
 	for _, text := range leader.Voters {
 		voter, err := cluster.ParsePeerID(text)

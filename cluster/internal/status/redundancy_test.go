@@ -116,7 +116,7 @@ func TestVotersAreJudgedByTheirReports(t *testing.T) {
 		{"older release", func(f *fixture) { f.downgrade("a1", "b1", "c1") }, "", "", ""},
 		{"older follower with a new disk", func(f *fixture) { f.move("c1"); f.downgrade("c1") }, lacksC1, needsBoth, ""},
 		{"older leader during a move", func(f *fixture) { f.move("c2"); f.downgrade("a1") }, "unknown", "", "a1 b1 c1 c2"},
-		{"older leader with another catalog", func(f *fixture) { f.downgrade("a1"); f.node("a1").Catalog-- }, "unknown", "", "a1 b1 c1"},
+		{"older leader with a newer catalog", func(f *fixture) { f.downgrade("a1"); f.node("a1").Catalog++ }, "unknown", "", "a1 b1 c1"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			f := newFixture("a1 a2 b1 c1 c2")
