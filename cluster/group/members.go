@@ -26,6 +26,8 @@ type Configuration struct {
 	// name as its predecessor.
 	Index   uint64
 	Members []Member
+	// Replacement is set while the configuration is joint.
+	Replacement Replacement
 }
 
 // Consists reports whether a group has just these peers, and each has a vote.
@@ -39,12 +41,11 @@ func (c Configuration) Consists(peers []cluster.PeerID) bool {
 // here.
 func (g *Group) Configuration() (Configuration, error) {
 	meta := g.opts.Machine.Meta()
-	c := Configuration{Index: meta.ConfigIndex}
 	if len(meta.Config) == 0 {
-		return c, nil
+		return Configuration{Index: meta.ConfigIndex}, nil
 	}
-	members, err := membersOf(raft.DecodeConfiguration(meta.Config))
-	c.Members = members
+	c, err := configurationOf(raft.DecodeConfiguration(meta.Config))
+	c.Index = meta.ConfigIndex
 	return c, err
 }
 
@@ -93,6 +94,9 @@ func (g *Group) AddNonvoter(ctx context.Context, peer cluster.PeerID, prev uint6
 // not wait for the peer to catch up: add it without a vote first, and see that
 // its Progress is near the leader's. See AddNonvoter for prev.
 func (g *Group) AddVoter(ctx context.Context, peer cluster.PeerID, prev uint64) error {
+	if err := g.checkVoterChange(peer, true); err != nil {
+		return err
+	}
 	return g.change(ctx, "add voter", peer, func(id raft.ServerID, wait time.Duration) raft.IndexFuture {
 		return g.raft.AddVoter(id, raft.ServerAddress(id), prev, wait)
 	})
@@ -101,6 +105,9 @@ func (g *Group) AddVoter(ctx context.Context, peer cluster.PeerID, prev uint64) 
 // RemovePeer removes a peer, which may be this one: it then stops leading. See
 // AddNonvoter for prev.
 func (g *Group) RemovePeer(ctx context.Context, peer cluster.PeerID, prev uint64) error {
+	if err := g.checkVoterChange(peer, false); err != nil {
+		return err
+	}
 	return g.change(ctx, "remove", peer, func(id raft.ServerID, wait time.Duration) raft.IndexFuture {
 		return g.raft.RemoveServer(id, prev, wait)
 	})

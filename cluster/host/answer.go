@@ -25,7 +25,8 @@ import (
 //	             question  1
 //	             answer    as above, and what report.tells is about, if it is known:
 //	                       flags, term and index of the log's end, index
-//	                       of the configuration, count of its voters, each with its length
+//	                       of the configuration, count of its voters, each with its length,
+//	                       and in a joint configuration the outgoing and the incoming voter
 //
 // ConfirmTerm reads the terms after the question has come: see confirmer.
 
@@ -173,12 +174,18 @@ func decodeReport(peer cluster.PeerID, body []byte) report {
 	answer.led, answer.free, answer.eager = flags&flagLed != 0, flags&flagFree != 0, flags&flagEager != 0
 	answer.end = group.End{Term: r.Uvarint(), Index: r.Uvarint()}
 	answer.voters.index = r.Uvarint()
-	for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
+	readVoter := func() cluster.PeerID {
 		voter, err := cluster.ParsePeerID(string(r.Bytes()))
 		if err != nil {
 			r.Fail(err.Error())
 		}
-		answer.voters.peers = append(answer.voters.peers, voter)
+		return voter
+	}
+	for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
+		answer.voters.peers = append(answer.voters.peers, readVoter())
+	}
+	if len(r.Rest) > 0 {
+		answer.voters.replacement = group.Replacement{Outgoing: readVoter(), Incoming: readVoter()}
 	}
 	answer.err = r.Err(message)
 	return answer
@@ -218,6 +225,9 @@ func (h *Host) appendReport(answer []byte, g *group.Group) []byte {
 	answer = binary.AppendUvarint(answer, uint64(len(c.Members)))
 	for _, m := range c.Members {
 		answer = codec.AppendBytes(answer, m.Peer.String())
+	}
+	if r := c.Replacement; r.Active() {
+		answer = codec.AppendBytes(codec.AppendBytes(answer, r.Outgoing.String()), r.Incoming.String())
 	}
 	return answer
 }

@@ -167,32 +167,18 @@ func (c *confirmer) confirm(id cluster.GroupID, asks Asker, done func(uint64, er
 
 // isQuorum says whether the leader of a group and another voter are one.
 func isQuorum(leader *group.Group, other cluster.PeerID) bool {
-	return reachedByQuorum(leader, func(p cluster.PeerID) uint64 {
-		if p == leader.Peer() || p == other {
-			return 1
-		}
-		return 0
-	}) == 1
+	q, err := leader.Quorum()
+	return err == nil && q.FormedBy(func(p cluster.PeerID) bool { return p == leader.Peer() || p == other })
 }
 
-// reachedByQuorum is the greatest number that a majority of a group's voters has
+// reachedByQuorum is the greatest number that a quorum of a group's voters has
 // reached, 0 if it is not known who they are.
 func reachedByQuorum(g *group.Group, number func(cluster.PeerID) uint64) uint64 {
-	members, err := g.Members()
+	q, err := g.Quorum()
 	if err != nil {
 		return 0
 	}
-	var reached []uint64
-	for _, m := range members {
-		if m.Voter {
-			reached = append(reached, number(m.Peer))
-		}
-	}
-	if len(reached) == 0 {
-		return 0
-	}
-	slices.Sort(reached)
-	return reached[(len(reached)-1)/2]
+	return q.Reached(number)
 }
 
 func (c *confirmer) errNoPeer(id cluster.GroupID) error {

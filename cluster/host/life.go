@@ -175,7 +175,7 @@ func (h *Host) start(p prepared) error {
 	facade := h.opts.Transport.Raft(p.id, p.self)
 	probation := h.guards.of(p.id)
 	probation.facade.Store(facade)
-	var started atomic.Pointer[group.Group]
+	var started startingGroup
 	outvoted := isOutvoted(p.log)
 	if outvoted {
 		p.partition.Close()
@@ -189,8 +189,8 @@ func (h *Host) start(p prepared) error {
 		if outvoted && err == nil {
 			return probation.rejectAsOutvoted(request, own)
 		}
-		if req, ok := request.(*raft.AppendEntriesRequest); ok && err == nil && started.Load() != nil {
-			err = started.Load().AdmitAppend(req)
+		if req, ok := request.(*raft.AppendEntriesRequest); ok && err == nil {
+			err = started.admitAppend(req)
 		}
 		return err
 	}
@@ -203,6 +203,7 @@ func (h *Host) start(p prepared) error {
 		RewriteAppend:    h.appendRewriter(p),
 		RewriteVote:      func(request any) { h.admitCandidate(p.id, request) },
 		Persist:          true,
+		JointPartner:     started.jointPartner,
 	})
 	g, err := group.Start(group.Options{
 		ID: p.id, Peer: p.self,
@@ -249,6 +250,27 @@ func (h *Host) start(p prepared) error {
 		h.mu.ordered = slices.Insert(h.mu.ordered, at, g)
 	}
 	return nil
+}
+
+// startingGroup gives transport hooks access to a group. Raft may call them before group.Start returns.
+type startingGroup struct{ atomic.Pointer[group.Group] }
+
+func (s *startingGroup) admitAppend(req *raft.AppendEntriesRequest) error {
+	g := s.Load()
+	if g == nil {
+		return nil
+	}
+	if err := g.RefuseOwnRemoval(req); err != nil {
+		return err
+	}
+	return g.AdmitAppend(req)
+}
+
+func (s *startingGroup) jointPartner() (partner, outgoing cluster.PeerID, ok bool) {
+	if g := s.Load(); g != nil {
+		return g.JointPartner()
+	}
+	return partner, outgoing, false
 }
 
 // durable is what a leader's own log says of entries that followers have.

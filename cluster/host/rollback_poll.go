@@ -82,16 +82,23 @@ func (h *Host) collectReports(ctx context.Context, g *group.Group, p *rollbackGu
 	for range others {
 		if r := <-reports; r.err == nil {
 			got = append(got, r)
-			p.noteReplies(len(got), len(others))
+			p.noteReplies(v, g.Peer(), got)
 		}
 	}
 	return got
 }
 
-// noteReplies notes how many of the other voters have answered.
-func (p *rollbackGuard) noteReplies(answered, others int) {
+// noteReplies notes whether the voters that have answered form a quorum with this peer.
+func (p *rollbackGuard) noteReplies(v voters, self cluster.PeerID, got []report) {
 	s := *p.state.Load()
-	if !s.quorumReplied && answered+1 > (others+1)/2 {
+	q := group.Quorum{Voters: append(v.except(self), self)}
+	if slices.Contains(v.peers, self) {
+		q.Replacement = v.replacement
+	}
+	replied := func(peer cluster.PeerID) bool {
+		return peer == self || slices.ContainsFunc(got, func(r report) bool { return r.peer == peer })
+	}
+	if !s.quorumReplied && q.FormedBy(replied) {
 		s.quorumReplied = true
 		p.state.Store(&s)
 	}
@@ -235,6 +242,8 @@ func forkTerm(term uint64, got []report, now time.Time) uint64 {
 type voters struct {
 	index uint64
 	peers []cluster.PeerID
+	// replacement is set if the configuration is joint.
+	replacement group.Replacement
 }
 
 // votersOf returns the voters known to the local peer, or false if it has no configuration yet.
@@ -243,17 +252,11 @@ func votersOf(g *group.Group) (voters, bool) {
 	if err != nil || c.Index == 0 {
 		return voters{}, false
 	}
-	members, err := g.Members() // quorums use the latest configuration, committed or not
+	q, err := g.Quorum() // quorums use the latest configuration, committed or not
 	if err != nil {
 		return voters{}, false
 	}
-	v := voters{index: c.Index}
-	for _, m := range members {
-		if m.Voter {
-			v.peers = append(v.peers, m.Peer)
-		}
-	}
-	return v, true
+	return voters{index: c.Index, peers: q.Voters, replacement: q.Replacement}, true
 }
 
 // latest returns the newest configuration reported. A rolled-back peer may have missed

@@ -64,6 +64,9 @@ type GroupHooks struct {
 	// Persist has a leader's requests repeated until they have an answer, as far as
 	// Deposed and Removed do not say that they are over. Without it each is tried once.
 	Persist bool
+	// JointPartner returns the other staying voter and the outgoing voter, if this peer is a staying
+	// voter of a joint configuration. It must not block. The default says that it is not.
+	JointPartner func() (partner, outgoing cluster.PeerID, ok bool)
 }
 
 // ErrStartOver refuses entries so that their leader takes the peer's log for empty, and
@@ -82,6 +85,7 @@ var ErrStartOver = storage.Errorf(storage.Unavailable, "the peer is being restor
 //   - A pipeline that fails delivers nothing more; see pipeline.
 //   - Snapshots go out of band.
 //   - An idle leader can be paused; see Pause.
+//   - The two staying voters of a joint configuration are a quorum; see joint.go.
 type GroupTransport struct {
 	t       *Transport
 	group   cluster.GroupID
@@ -90,6 +94,8 @@ type GroupTransport struct {
 	hooks   atomic.Pointer[GroupHooks]
 	duties  duties
 	pauser  pauser
+
+	candidacy atomic.Pointer[jointTerm]
 
 	// ctx ends with Close, or with the Transport.
 	ctx    context.Context
@@ -166,6 +172,9 @@ func (g *GroupTransport) SetHooks(h GroupHooks) {
 	if h.Durable == nil {
 		h.Durable = func(uint64, func()) bool { return true }
 	}
+	if h.JointPartner == nil {
+		h.JointPartner = func() (_, _ cluster.PeerID, ok bool) { return }
+	}
 	g.hooks.Store(&h)
 }
 
@@ -210,11 +219,11 @@ func (g *GroupTransport) SetHeartbeatHandler(func(raft.RPC)) {}
 
 // AppendEntriesPipeline implements raft.Transport.
 func (g *GroupTransport) AppendEntriesPipeline(_ raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
-	peer, err := cluster.ParsePeerID(string(target))
+	peer, err := peerAt(target)
 	if err != nil {
 		return nil, err
 	}
-	if g.duties.setReturned(peer, false) {
+	if g.duties.setReturned(peer, false) || g.hasPartner(peer) {
 		return nil, raft.ErrPipelineReplicationNotSupported // Raft will ask again
 	}
 	p := newPipeline(g, peer)
@@ -224,7 +233,7 @@ func (g *GroupTransport) AppendEntriesPipeline(_ raft.ServerID, target raft.Serv
 
 // AppendEntries implements raft.Transport.
 func (g *GroupTransport) AppendEntries(_ raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	peer, err := cluster.ParsePeerID(string(target))
+	peer, err := peerAt(target)
 	if err != nil {
 		return err
 	}
@@ -233,8 +242,9 @@ func (g *GroupTransport) AppendEntries(_ raft.ServerID, target raft.ServerAddres
 	if IsHeartbeat(args) {
 		lane = Control
 	}
-	err = g.appendAll(peer, lane, args, resp)
-	if mayPass(err) && g.hooks.Load().Persist {
+	if _, ok := g.partnerInTerm(peer, args.Term); ok {
+		err = g.appendJointly(peer, lane, args, resp)
+	} else if err = g.appendAll(peer, lane, args, resp); mayPass(err) && g.hooks.Load().Persist {
 		err = g.persistAppend(peer, lane, args, resp, err)
 	}
 	if err != nil || !resp.Success {
@@ -306,33 +316,38 @@ func (g *GroupTransport) sendAnnouncement(to cluster.PeerID, args *raft.AppendEn
 
 // RequestVote implements raft.Transport.
 func (g *GroupTransport) RequestVote(_ raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	peer, err := cluster.ParsePeerID(string(target))
+	peer, err := peerAt(target)
 	if err != nil {
 		return err
 	}
 	if err := g.hooks.Load().Refuses(args, true); err != nil {
 		return err
 	}
-	body := wire.EncodeVote(g.head(peer, args.RPCHeader), args)
-	return g.ask(peer, Control, g.hooks.Load().HeartbeatTimeout, &call{method: RaftVote, body: body}, resp)
+	g.noteCandidacy(args.Term)
+	return askVoter(g, peer, resp, func(to cluster.PeerID, r *raft.RequestVoteResponse) error {
+		body := wire.EncodeVote(g.head(to, args.RPCHeader), args)
+		return g.ask(to, Control, g.hooks.Load().HeartbeatTimeout, &call{method: RaftVote, body: body}, r)
+	}, func(r *raft.RequestVoteResponse) bool { return r.Granted })
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (g *GroupTransport) RequestPreVote(_ raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	peer, err := cluster.ParsePeerID(string(target))
+	peer, err := peerAt(target)
 	if err != nil {
 		return err
 	}
 	if err := g.hooks.Load().Refuses(args, true); err != nil {
 		return err
 	}
-	body := wire.EncodePreVote(g.head(peer, args.RPCHeader), args)
-	return g.ask(peer, Control, g.hooks.Load().HeartbeatTimeout, &call{method: RaftPreVote, body: body}, resp)
+	return askVoter(g, peer, resp, func(to cluster.PeerID, r *raft.RequestPreVoteResponse) error {
+		body := wire.EncodePreVote(g.head(to, args.RPCHeader), args)
+		return g.ask(to, Control, g.hooks.Load().HeartbeatTimeout, &call{method: RaftPreVote, body: body}, r)
+	}, func(r *raft.RequestPreVoteResponse) bool { return r.Granted })
 }
 
 // TimeoutNow implements raft.Transport.
 func (g *GroupTransport) TimeoutNow(_ raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	peer, err := cluster.ParsePeerID(string(target))
+	peer, err := peerAt(target)
 	if err != nil {
 		return err
 	}
@@ -343,10 +358,11 @@ func (g *GroupTransport) TimeoutNow(_ raft.ServerID, target raft.ServerAddress, 
 // InstallSnapshot implements raft.Transport. The data are not read: the hook
 // sends the state itself.
 func (g *GroupTransport) InstallSnapshot(_ raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, _ io.Reader) error {
-	peer, err := cluster.ParsePeerID(string(target))
+	peer, err := peerAt(target)
 	if err != nil {
 		return err
 	}
+	g.beforeSnapshot(peer)
 	send := g.hooks.Load().Snapshot
 	if send == nil {
 		return storage.Errorf(storage.Unavailable, "group %s cannot send snapshots", g.group)

@@ -2,9 +2,7 @@ package sim
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
@@ -43,22 +41,4 @@ func (w *World) timeMoves(ctx context.Context) (spans []time.Duration) {
 		return false
 	})
 	return spans
-}
-
-// noMoveWithin reports a group that has two members in a region. Such a group has four voters for
-// a moment, and has no quorum if the region is lost just then.
-func (w *World) noMoveWithin(r *Region) error {
-	for id := range w.strongCatalog().Groups {
-		for _, g := range w.strongPeers(id) {
-			members, err := g.Members()
-			if err != nil {
-				return err
-			}
-			members = slices.DeleteFunc(members, func(m group.Member) bool { return !strings.HasSuffix(string(m.Peer.Node), "@"+r.Name) })
-			if len(members) > 1 {
-				return fmt.Errorf("%v is moving a peer within %s: %v", id, r.Name, members)
-			}
-		}
-	}
-	return nil
 }

@@ -169,10 +169,6 @@ func (w *World) loseRegions(ctx context.Context, t *strongTraffic, rec *Record) 
 		lost = []*Region{w.Regions[w.options.Seed%strongRegions]}
 	}
 	for _, r := range lost {
-		// The rebalancer may have started more moves since the placement settled.
-		if err := w.eventually(ctx, func(context.Context) error { return w.noMoveWithin(r) }); err != nil {
-			return err
-		}
 		w.log.Notef("%s is lost for good", r.Name)
 		for _, p := range r.processes() {
 			p.die()

@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -82,8 +83,7 @@ func (rec *Reconciler) step(ctx context.Context, s *catalog.State, g *group.Grou
 }
 
 // replaceVoter promotes a peer and removes an old one without a pause. In between the group has four
-// voters, and would lose its quorum with a zone that holds two of them. hashicorp/raft has no joint
-// consensus, so that state cannot be skipped.
+// voters in a joint configuration, which survives the loss of both peers.
 func (rec *Reconciler) replaceVoter(ctx context.Context, s *catalog.State, g *group.Group, current group.Configuration, peer cluster.PeerID) error {
 	p := s.Groups[g.ID()]
 	// A leader does not remove itself, so it steps down first. If it cannot, the move still goes on.
@@ -93,7 +93,7 @@ func (rec *Reconciler) replaceVoter(ctx context.Context, s *catalog.State, g *gr
 			return nil
 		}
 	}
-	if err := g.AddVoter(ctx, peer, current.Index); err != nil {
+	if err := rec.promote(ctx, s, g, current, peer); err != nil {
 		return err
 	}
 	promoted, err := g.Configuration()
@@ -108,6 +108,29 @@ func (rec *Reconciler) replaceVoter(ctx context.Context, s *catalog.State, g *gr
 		_ = g.TransferLeadershipTo(ctx, peer) // the leader balancer tries again
 	}
 	return nil
+}
+
+// promote gives a peer its vote, in place of an unwanted voter if there is one.
+func (rec *Reconciler) promote(ctx context.Context, s *catalog.State, g *group.Group, current group.Configuration, peer cluster.PeerID) error {
+	outgoing, ok := replacedBy(peer, current, s.Groups[g.ID()].Peers, s.Nodes)
+	if !ok {
+		return g.AddVoter(ctx, peer, current.Index)
+	}
+	return g.BeginReplacement(ctx, group.Replacement{Outgoing: outgoing, Incoming: peer}, current.Index)
+}
+
+// replacedBy returns the unwanted voter that a new peer replaces. One in the same zone is preferred,
+// because the two would be lost together.
+func replacedBy(peer cluster.PeerID, current group.Configuration, want []cluster.PeerID, nodes map[cluster.NodeID]*catalog.Node) (cluster.PeerID, bool) {
+	unwanted := slices.DeleteFunc(current.Quorum().Voters, func(p cluster.PeerID) bool { return slices.Contains(want, p) })
+	if len(unwanted) == 0 {
+		return cluster.PeerID{}, false
+	}
+	at := slices.IndexFunc(unwanted, func(p cluster.PeerID) bool {
+		from, to := nodes[p.Node], nodes[peer.Node]
+		return from != nil && to != nil && from.Zone == to.Zone
+	})
+	return unwanted[max(at, 0)], true
 }
 
 // successor returns the first assigned peer that is up, has a vote and is not known to have a slow
@@ -139,9 +162,12 @@ func countVoters(members []group.Member) (count int) {
 func (rec *Reconciler) removeMember(ctx context.Context, s *catalog.State, g *group.Group, current group.Configuration) error {
 	p := s.Groups[g.ID()]
 	extra := removable(current.Members, p.Peers, rec.opts.Topology.Constraint(s))
+	if at := slices.IndexFunc(extra, func(m group.Member) bool { return current.Replacement.Involves(m.Peer) }); at > 0 {
+		extra[0], extra[at] = extra[at], extra[0] // its removal completes the replacement
+	}
 	for _, m := range extra {
 		if len(extra) > 1 && m.Peer != g.Peer() && !rec.answers(ctx, g.ID(), m.Peer) {
-			return g.RemovePeer(ctx, m.Peer, current.Index)
+			return rec.removePeer(ctx, g, current, m)
 		}
 	}
 	for _, m := range extra {
@@ -153,10 +179,28 @@ func (rec *Reconciler) removeMember(ctx context.Context, s *catalog.State, g *gr
 			}
 			return g.TransferLeadershipTo(ctx, next)
 		default:
-			return g.RemovePeer(ctx, m.Peer, current.Index)
+			return rec.removePeer(ctx, g, current, m)
 		}
 	}
 	return nil
+}
+
+// removePeer removes a member. A staying voter of a joint configuration can be removed only after the
+// group has changed to four ordinary voters, which needs a third one to commit.
+func (rec *Reconciler) removePeer(ctx context.Context, g *group.Group, current group.Configuration, m group.Member) error {
+	if r := current.Replacement; r.Active() && m.Voter && !r.Involves(m.Peer) {
+		if !rec.answers(ctx, g.ID(), r.Incoming) && !rec.answers(ctx, g.ID(), r.Outgoing) {
+			return fmt.Errorf("cannot remove %v while neither %v nor %v answers", m.Peer, r.Incoming, r.Outgoing)
+		}
+		err := g.AddVoter(ctx, r.Incoming, current.Index)
+		if err != nil {
+			return err
+		}
+		if current, err = g.Configuration(); err != nil {
+			return err
+		}
+	}
+	return g.RemovePeer(ctx, m.Peer, current.Index)
 }
 
 // removable returns the unwanted members that may be removed next. If possible, it excludes those whose

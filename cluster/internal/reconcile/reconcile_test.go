@@ -95,6 +95,25 @@ func TestRemovableMembers(t *testing.T) {
 	}
 }
 
+func TestNewPeerReplacesTheVoterInItsZone(t *testing.T) {
+	nodes := map[cluster.NodeID]*catalog.Node{"a1": {Zone: "a"}, "b1": {Zone: "b"}, "b2": {Zone: "b"}, "d1": {Zone: "d"}}
+	var current group.Configuration
+	for _, peer := range peersOn("a1 gone b1") {
+		current.Members = append(current.Members, group.Member{Peer: peer, Voter: true})
+	}
+	for _, tt := range []struct{ peer, keep, want cluster.NodeID }{
+		{"b2", "b2", "b1"},
+		{"b2", "a1 b1 b2", "gone"},
+		{"d1", "gone d1", "a1"},
+		{"d1", "a1 gone b1 d1", ""},
+	} {
+		got, ok := replacedBy(cluster.PeerID{Node: tt.peer}, current, peersOn(string(tt.keep)), nodes)
+		if got.Node != tt.want || ok != (tt.want != "") {
+			t.Errorf("towards %q, %s replaces %q (%v), want %q", tt.keep, tt.peer, got.Node, ok, tt.want)
+		}
+	}
+}
+
 func peersOn(nodes string) []cluster.PeerID {
 	var peers []cluster.PeerID
 	for node := range strings.FieldsSeq(nodes) {
