@@ -203,6 +203,7 @@ func (h *Host) start(p prepared) error {
 		RewriteAppend:    h.appendRewriter(p),
 		RewriteVote:      func(request any) { h.admitCandidate(p.id, request) },
 		Persist:          true,
+		ElectionBackoff:  p.id != cluster.CatalogGroup,
 		JointPartner:     started.jointPartner,
 	})
 	g, err := group.Start(group.Options{

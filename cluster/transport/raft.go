@@ -64,6 +64,8 @@ type GroupHooks struct {
 	// Persist has a leader's requests repeated until they have an answer, as far as
 	// Deposed and Removed do not say that they are over. Without it each is tried once.
 	Persist bool
+	// ElectionBackoff makes the peer campaign less often while its elections keep failing.
+	ElectionBackoff bool
 	// JointPartner returns the other staying voter and the outgoing voter, if this peer is a staying
 	// voter of a joint configuration. It must not block. The default says that it is not.
 	JointPartner func() (partner, outgoing cluster.PeerID, ok bool)
@@ -96,6 +98,7 @@ type GroupTransport struct {
 	pauser  pauser
 
 	candidacy atomic.Pointer[jointTerm]
+	backoff   electionBackoff
 
 	// ctx ends with Close, or with the Transport.
 	ctx    context.Context
@@ -238,6 +241,7 @@ func (g *GroupTransport) AppendEntries(_ raft.ServerID, target raft.ServerAddres
 		return err
 	}
 	g.holdWhilePaused(args)
+	g.backoff.leaderKnown()
 	lane := DataLane(g.group)
 	if IsHeartbeat(args) {
 		lane = Control
@@ -341,7 +345,9 @@ func (g *GroupTransport) RequestPreVote(_ raft.ServerID, target raft.ServerAddre
 	}
 	return askVoter(g, peer, resp, func(to cluster.PeerID, r *raft.RequestPreVoteResponse) error {
 		body := wire.EncodePreVote(g.head(to, args.RPCHeader), args)
-		return g.ask(to, Control, g.hooks.Load().HeartbeatTimeout, &call{method: RaftPreVote, body: body}, r)
+		return g.withBackoff(args, to, func() error {
+			return g.ask(to, Control, g.hooks.Load().HeartbeatTimeout, &call{method: RaftPreVote, body: body}, r)
+		})
 	}, func(r *raft.RequestPreVoteResponse) bool { return r.Granted })
 }
 
@@ -477,6 +483,7 @@ func (g *GroupTransport) take(target uint64, command any, reply Reply) error {
 		return err
 	}
 	if a, ok := command.(*raft.AppendEntriesRequest); ok {
+		g.backoff.leaderKnown()
 		g.hooks.Load().RewriteAppend(a)
 	}
 	return g.pass(command, reply)
