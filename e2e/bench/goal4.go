@@ -16,7 +16,8 @@ import (
 
 // Goal 4: 300 idle groups cost a node 5 % of a core, and leave neither an idle
 // follower nor a deposed leader stale for longer than 2 s; 1,000 groups start
-// within 20 s and work; 3,000 hibernating groups cost a node 10 % of a core.
+// within 20 s and work; 3,000 hibernating groups cost a node 10 % of a core, and
+// all have leaders 30 s after a restart.
 
 const (
 	idleGroups, mostGroups = 300, 1000
