@@ -181,25 +181,12 @@ func (h *Host) start(p prepared) error {
 		p.partition.Close()
 		probation.eager.Store(false)
 	}
-	refuses := func(request any, own bool) error {
-		if err := h.refuseIfSlow(request, p.self); err != nil {
-			return err
-		}
-		err := probation.refuses(request, own)
-		if outvoted && err == nil {
-			return probation.rejectAsOutvoted(request, own)
-		}
-		if req, ok := request.(*raft.AppendEntriesRequest); ok && err == nil {
-			err = started.admitAppend(req)
-		}
-		return err
-	}
 	facade.SetHooks(transport.GroupHooks{
 		HeartbeatTimeout: h.opts.Tuning.HeartbeatTimeoutOf(p.id),
 		Snapshot:         h.snapshotSender(p.id),
 		Initialized:      func() bool { return mayVote(p.partition.Meta()) },
 		Durable:          h.durable(p.log),
-		Refuses:          refuses,
+		Refuses:          h.refuser(p.self, probation, &started, outvoted),
 		RewriteAppend:    h.appendRewriter(p),
 		RewriteVote:      func(request any) { h.admitCandidate(p.id, request) },
 		Persist:          true,
@@ -251,6 +238,23 @@ func (h *Host) start(p prepared) error {
 		h.mu.ordered = slices.Insert(h.mu.ordered, at, g)
 	}
 	return nil
+}
+
+// refuser returns a peer's transport.GroupHooks.Refuses.
+func (h *Host) refuser(self cluster.PeerID, guard *rollbackGuard, started *startingGroup, outvoted bool) func(any, bool) error {
+	return func(request any, own bool) error {
+		if err := h.refuseIfSlow(request, self); err != nil {
+			return err
+		}
+		err := guard.refuses(request, own)
+		if outvoted && err == nil {
+			return guard.rejectAsOutvoted(request, own)
+		}
+		if req, ok := request.(*raft.AppendEntriesRequest); ok && err == nil {
+			err = started.admitAppend(req)
+		}
+		return err
+	}
 }
 
 // startingGroup gives transport hooks access to a group. Raft may call them before group.Start returns.
