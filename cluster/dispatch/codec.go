@@ -37,6 +37,8 @@ const (
 	flagTombstone
 	flagMore
 	flagLocked
+	// flagIncluded says that a page covers further groups. It is set only if the request named some.
+	flagIncluded
 )
 
 func appendGet(dst, key []byte, consistent bool) []byte {
@@ -99,7 +101,26 @@ func appendPageRequest(dst []byte, q machine.PageRequest, flags byte) []byte {
 	if q.View != nil {
 		view = e.Projection(nil, q.View)
 	}
-	return codec.AppendBytes(binary.AppendUvarint(dst, uint64(q.Index)), view)
+	dst = codec.AppendBytes(binary.AppendUvarint(dst, uint64(q.Index)), view)
+	if len(q.Include) == 0 {
+		return dst
+	}
+	return appendGroups(dst, q.Include) // earlier releases ignore it, and answer for one group
+}
+
+func appendGroups(dst []byte, groups []uint64) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(groups)))
+	for _, id := range groups {
+		dst = binary.AppendUvarint(dst, id)
+	}
+	return dst
+}
+
+func readGroups(r *codec.Reader) (groups []uint64) {
+	for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
+		groups = append(groups, r.Uvarint())
+	}
+	return groups
 }
 
 func decodePageRequest(b []byte) (q machine.PageRequest, flags byte, err error) {
@@ -116,6 +137,9 @@ func decodePageRequest(b []byte) (q machine.PageRequest, flags byte, err error) 
 	var view []byte
 	if len(r.Rest) > 0 {
 		q.Index, view = uint16(r.Uvarint()), r.BytesOrNil()
+	}
+	if len(r.Rest) > 0 {
+		q.Include = readGroups(&r)
 	}
 	if err := r.Err(message); err != nil {
 		return q, 0, err
@@ -143,7 +167,10 @@ func decodeProjection(d *expr.Decoder, b []byte) (*expr.Projection, error) {
 }
 
 func appendPage(dst []byte, p machine.Page) []byte {
-	dst = append(dst, flagIf(p.More, flagMore))
+	dst = append(dst, flagIf(p.More, flagMore)|flagIf(len(p.Included) > 0, flagIncluded))
+	if len(p.Included) > 0 {
+		dst = appendGroups(dst, p.Included)
+	}
 	dst = binary.AppendUvarint(dst, uint64(p.Count))
 	dst = binary.AppendUvarint(dst, uint64(p.Scanned))
 	dst = binary.AppendUvarint(dst, uint64(p.ScannedBytes))
@@ -165,7 +192,10 @@ func appendPage(dst []byte, p machine.Page) []byte {
 func decodePage(b []byte) (machine.Page, error) {
 	r := codec.Reader{Rest: b}
 	var p machine.Page
-	p.More = r.Byte()&flagMore != 0
+	flags := r.Byte()
+	if p.More = flags&flagMore != 0; flags&flagIncluded != 0 {
+		p.Included = readGroups(&r)
+	}
 	p.Count = int(r.Uvarint())
 	p.Scanned = int(r.Uvarint())
 	p.ScannedBytes = int(r.Uvarint())

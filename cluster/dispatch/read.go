@@ -25,16 +25,36 @@ func (d *Dispatcher) Get(ctx context.Context, t Target, key []byte, consistent b
 
 // Page reads a page of a group.
 func (d *Dispatcher) Page(ctx context.Context, t Target, req machine.PageRequest, consistent bool) (machine.Page, error) {
+	page := d.pageReader(req, consistent)
 	if g, ok := d.readable(t, consistent); ok {
-		return g.Machine().Page(req)
+		return page(g.Machine())
 	}
 	body, err := encodePageRequest(req, consistent, d.version)
 	if err != nil {
 		return machine.Page{}, err
 	}
 	c := &call{target: t, method: transport.Page, body: body}
-	page := func(m *machine.Partition) (machine.Page, error) { return m.Page(req) }
 	return read(ctx, d, c, consistent, page, decodePage)
+}
+
+// pageReader returns a function that reads a page at this node. The page includes the requested
+// groups whose local peers could answer by themselves.
+func (d *Dispatcher) pageReader(req machine.PageRequest, consistent bool) func(*machine.Partition) (machine.Page, error) {
+	return func(m *machine.Partition) (machine.Page, error) {
+		var others []*machine.Partition
+		for _, id := range req.Include {
+			if g, ok := d.readable(Target{Group: cluster.GroupID(id)}, consistent); ok {
+				others = append(others, g.Machine())
+			}
+		}
+		return m.PageWith(req, others)
+	}
+}
+
+// HasPeer reports whether this node has a peer that answers a group's eventually consistent reads.
+func (d *Dispatcher) HasPeer(id cluster.GroupID) bool {
+	_, ok := d.readable(Target{Group: id}, false)
+	return ok
 }
 
 // read carries out a read: by here at this node's peer, or at another node, whose
@@ -163,7 +183,7 @@ func (d *Dispatcher) servePage(from cluster.NodeID, id cluster.GroupID, body []b
 		reply(nil, err)
 		return
 	}
-	serveMuch(d, from, id, flags, reply, func(m *machine.Partition) (machine.Page, error) { return m.Page(req) }, appendPage)
+	serveMuch(d, from, id, flags, reply, d.pageReader(req, flags&flagConsistent != 0), appendPage)
 }
 
 // serveMuch answers with what is read of this node's peer of a group, on a goroutine of its own:

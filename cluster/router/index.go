@@ -6,8 +6,10 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 
+	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/index"
@@ -52,16 +54,37 @@ func (r *Router) mergedPage(ctx context.Context, t *catalog.Table, req machine.P
 	if len(partitions) == 1 {
 		return read(partitions[0], req)
 	}
-	m := merger{reverse: req.Reverse}
-	for _, p := range partitions {
-		s := &indexIterator{next: chunkRequest(req, len(partitions))}
-		s.read = func(req machine.PageRequest) (machine.Page, error) { return read(p, req) }
-		m.sources = append(m.sources, s)
-	}
-	if err := m.begin(); err != nil {
+	m := merger{read: read, request: req, partitions: len(partitions)}
+	if err := m.start(r.batches(partitions, consistent), req.Lo, req.Hi); err != nil {
 		return machine.Page{}, err
 	}
 	return machine.Select(req, m.take)
+}
+
+// batches groups the partitions that one node can read in one scan: those with a peer on this node,
+// and those that are on the same other nodes. The children of a split share their index entries, and
+// separate reads would each pass all of them. A consistent read needs each partition's own leader.
+func (r *Router) batches(partitions []*catalog.Partition, consistent bool) (batches [][]*catalog.Partition) {
+	if consistent {
+		return slices.Collect(slices.Chunk(partitions, 1))
+	}
+	local, _ := r.dispatcher.(interface{ HasPeer(cluster.GroupID) bool })
+	at := make(map[string]int)
+	for _, p := range partitions {
+		var nodes []string
+		if local == nil || !local.HasPeer(p.Group) {
+			for _, peer := range p.Peers {
+				nodes = append(nodes, string(peer.Node))
+			}
+			slices.Sort(nodes)
+		}
+		key := strings.Join(nodes, " ")
+		if _, ok := at[key]; !ok {
+			at[key], batches = len(batches), append(batches, nil)
+		}
+		batches[at[key]] = append(batches[at[key]], p)
+	}
+	return batches
 }
 
 // indexPartitions returns the partitions that can have entries in the range of req. A query of a
@@ -93,25 +116,26 @@ const (
 	minChunkBytes = 16 << 10
 )
 
-// chunkRequest builds the request for one of n partitions. It drops the filter and projection,
+// chunkRequest builds the request for some of n partitions. It drops the filter and projection,
 // because filtered entries also count toward the page limits.
-func chunkRequest(req machine.PageRequest, n int) machine.PageRequest {
+func chunkRequest(req machine.PageRequest, some, n int) machine.PageRequest {
 	req.Filter, req.Projection, req.CountOnly, req.WithTombstones = nil, nil, false, true
 	if req.Limit > 0 {
-		req.Limit = min(req.Limit, req.Limit/n+minChunkItems)
+		req.Limit = min(req.Limit, req.Limit/n*some+req.Limit%n*some/n+minChunkItems)
 	}
-	req.MaxBytes = max(req.MaxBytes/n, minChunkBytes)
+	req.MaxBytes = max(req.MaxBytes/n*some, minChunkBytes)
 	return req
 }
 
-// indexIterator reads the index entries of one partition in chunks.
+// indexIterator reads the index entries of a batch of partitions in chunks.
 type indexIterator struct {
-	read func(machine.PageRequest) (machine.Page, error)
-	next machine.PageRequest
-	// ready buffers entries already read. more is set if the partition has further entries.
+	// partitions are read by requests to the first. lo and hi bound the entries that are left.
+	partitions []*catalog.Partition
+	lo, hi     []byte
+	// ready buffers entries already read. more is set if the partitions have further entries.
 	ready []machine.Stored
 	more  bool
-	// last is how far the partition has scanned. After a split, that may be a sibling's entry.
+	// last is how far they were scanned. After a split, that may be a sibling's entry.
 	last []byte
 }
 
@@ -123,43 +147,76 @@ func (s *indexIterator) position() []byte {
 	return s.last
 }
 
-func (s *indexIterator) fill() error {
-	page, err := s.read(s.next)
-	if err != nil {
+// merger merges the entries of several partitions in key order.
+type merger struct {
+	read       func(*catalog.Partition, machine.PageRequest) (machine.Page, error)
+	request    machine.PageRequest
+	partitions int
+	sources    []*indexIterator
+}
+
+// start adds a source for each batch, and reads their first chunks concurrently.
+func (m *merger) start(batches [][]*catalog.Partition, lo, hi []byte) error {
+	sources := make([]*indexIterator, len(batches))
+	for i, batch := range batches {
+		sources[i] = &indexIterator{partitions: batch, lo: lo, hi: hi}
+	}
+	m.sources = append(m.sources, sources...)
+	return m.fill(sources...)
+}
+
+// fill reads the next chunk of sources that are at the same position. Partitions that the answering
+// node has left out become sources of their own.
+func (m *merger) fill(sources ...*indexIterator) error {
+	lo, hi := sources[0].lo, sources[0].hi
+	omitted, errs := make([][]*catalog.Partition, len(sources)), make([]error, len(sources))
+	var wg sync.WaitGroup
+	for i, s := range sources[1:] {
+		wg.Go(func() { omitted[i+1], errs[i+1] = m.readChunk(s) })
+	}
+	omitted[0], errs[0] = m.readChunk(sources[0])
+	wg.Wait()
+	rest := slices.Concat(omitted...)
+	if err := cmp.Or(errs...); err != nil || len(rest) == 0 {
 		return err
+	}
+	return m.start(slices.Collect(slices.Chunk(rest, 1)), lo, hi)
+}
+
+// readChunk advances s, and removes and returns the partitions that the chunk does not cover.
+func (m *merger) readChunk(s *indexIterator) (omitted []*catalog.Partition, err error) {
+	req := chunkRequest(m.request, len(s.partitions), m.partitions)
+	req.Lo, req.Hi, req.Include = s.lo, s.hi, nil
+	for _, p := range s.partitions[1:] {
+		req.Include = append(req.Include, uint64(p.Group))
+	}
+	page, err := m.read(s.partitions[0], req)
+	if err != nil {
+		return nil, err
 	}
 	s.ready, s.more, s.last = page.Stored, page.More, page.Last
 	if s.more && page.Last == nil {
-		return storage.Errorf(storage.Internal, "a page of an index has more but no last key")
+		return nil, storage.Errorf(storage.Internal, "a page of an index has more but no last key")
 	}
-	if s.next.Reverse {
-		s.next.Hi = page.Last
+	if req.Reverse {
+		s.hi = page.Last
 	} else {
-		s.next.Lo = append(slices.Clone(page.Last), 0)
+		s.lo = append(slices.Clone(page.Last), 0)
 	}
-	return nil
-}
-
-// merger merges the entries of several partitions in key order.
-type merger struct {
-	sources []*indexIterator
-	reverse bool
-}
-
-// begin reads the first chunk of each partition concurrently.
-func (m *merger) begin() error {
-	errs := make([]error, len(m.sources))
-	var wg sync.WaitGroup
-	for i, s := range m.sources {
-		wg.Go(func() { errs[i] = s.fill() })
+	if len(page.Included) == len(req.Include) {
+		return nil, nil
 	}
-	wg.Wait()
-	for _, err := range errs {
-		if err != nil {
-			return err
+	slices.Sort(page.Included)
+	covered := []*catalog.Partition{s.partitions[0]}
+	for _, p := range s.partitions[1:] {
+		if _, ok := slices.BinarySearch(page.Included, uint64(p.Group)); ok {
+			covered = append(covered, p)
+		} else {
+			omitted = append(omitted, p)
 		}
 	}
-	return nil
+	s.partitions = covered
+	return omitted, nil
 }
 
 // take returns the next entry, false after the last. It reads only from partitions that may have
@@ -180,7 +237,7 @@ func (m *merger) take() (machine.Stored, bool, error) {
 			first.ready = first.ready[1:]
 			return next, true, nil
 		}
-		if err := first.fill(); err != nil {
+		if err := m.fill(first); err != nil {
 			return machine.Stored{}, false, err
 		}
 	}
@@ -192,5 +249,5 @@ func (m *merger) before(a, b *indexIterator) bool {
 	if order == 0 {
 		return len(a.ready) > 0
 	}
-	return (order < 0) != m.reverse
+	return (order < 0) != m.request.Reverse
 }

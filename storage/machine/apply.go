@@ -109,6 +109,9 @@ type applier struct {
 	// collections is the sizes of those that changed since the last commit.
 	collections map[string]int64
 
+	// earliestExpiry is the least time that was put in the TTL queue since the last commit, or 0.
+	earliestExpiry int64
+
 	tokens tokens
 	locks  locks
 
@@ -506,6 +509,8 @@ func (a *applier) commit() error {
 		p.undone.Store(int64(len(a.locks.commitRecords)))
 		a.locks.dirty = false
 	}
+	p.due.rewind(a.earliestExpiry)
+	a.earliestExpiry = 0
 	a.batch.Reset()
 	a.fresh = a.fresh[:0]
 	a.journal.Committed()

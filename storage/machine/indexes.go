@@ -130,47 +130,6 @@ func indexOfEntry(m *Meta, entry []byte) *index.Definition {
 	return m.Index(binary.BigEndian.Uint16(entry))
 }
 
-// skipsPerEntry is how many entries of siblings an index page may pass for each one that it asks
-// for, so that a small page is cheap even if the siblings own the whole range.
-const skipsPerEntry = 64
-
-// scanIndex fills a page from an index.
-func (p *Partition) scanIndex(view *engine.View, r *PageRequest, b *pageBuilder) error {
-	m := p.meta.Load()
-	if d := m.Index(r.Index); d != nil && d.Partitioned {
-		return ErrIndexPartitioned
-	} else if d == nil || d.Building {
-		return storage.Errorf(storage.Unavailable, "the partition has not built index %d yet", r.Index)
-	}
-	lo, hi := layout.IndexKey(p.ks, r.Index, r.Lo), layout.IndexKey(p.ks, r.Index, r.Hi)
-	if len(r.Hi) == 0 {
-		hi = layout.PrefixEnd(hi)
-	}
-	skipLimit := p.skipLimit
-	if r.Limit > 0 && r.Limit < skipLimit/skipsPerEntry {
-		skipLimit = r.Limit * skipsPerEntry
-	}
-	it := view.Iterate(lo, hi, r.Reverse)
-	defer it.Close()
-	for skipped := 0; !b.page.More && it.Next(); {
-		entry := it.Key()[layout.PrefixSize+layout.IndexIDSize:]
-		if !m.Owns(it.Key()) {
-			if skipped++; skipped >= skipLimit {
-				b.page.Last, b.page.More = slices.Clone(entry), true
-			}
-			continue
-		}
-		s, err := p.indexedItem(view, entry, r)
-		if err != nil {
-			return err
-		}
-		if err := b.add(entry, &s); err != nil {
-			return err
-		}
-	}
-	return p.iterated(it)
-}
-
 // indexedItem returns the projected item of an index entry.
 func (p *Partition) indexedItem(view *engine.View, entry []byte, r *PageRequest) (Stored, error) {
 	record, err := view.Get(layout.ItemKey(p.ks, index.ItemKey(entry)))
@@ -230,7 +189,10 @@ func (p *Partition) Strays(limit int) ([][]byte, error) {
 			next = layout.PrefixEnd(hi)
 		}
 	}
-	if len(scan.keys) == 0 && scan.resume != nil {
+	// Starting over would pass all entries that earlier calls have had deleted.
+	if scan.first != nil {
+		p.strayCursor.Store(&strayCursor{epoch: cursor.epoch, key: scan.first})
+	} else if scan.resume != nil {
 		p.strayCursor.Store(&strayCursor{epoch: cursor.epoch, key: scan.resume})
 		return nil, ErrScanIncomplete
 	}
@@ -258,8 +220,8 @@ type ownedScan struct {
 	// limit bounds keys. skips is how many more keys of other partitions it may pass.
 	limit, skips int
 	keys         [][]byte
-	// resume is set if the skips ran out.
-	resume []byte
+	// first is the first of keys, untrimmed. resume is set if the skips ran out.
+	first, resume []byte
 }
 
 // collect adds the keys in a range, without their first trim bytes.
@@ -269,6 +231,9 @@ func (s *ownedScan) collect(lo, hi []byte, trim int) error {
 	for len(s.keys) < s.limit && s.resume == nil && it.Next() {
 		switch {
 		case s.meta.Owns(it.Key()):
+			if s.first == nil {
+				s.first = slices.Clone(it.Key())
+			}
 			s.keys = append(s.keys, slices.Clone(it.Key()[trim:]))
 		case s.skips > 0:
 			s.skips--

@@ -155,6 +155,9 @@ type PageRequest struct {
 	// View is the attributes that the index has, nil for all. Filter, Projection and
 	// MaxBytes see no others.
 	View *expr.Projection
+	// Include names other groups of the table whose index entries the page should have too, as far as
+	// the node that answers can serve them. It applies only to eventually consistent reads.
+	Include []uint64
 }
 
 // Page is the answer to a PageRequest.
@@ -173,6 +176,10 @@ type Page struct {
 	// Locks are of items that the page has, or would have once their transactions are
 	// committed.
 	Locks []Lock
+	// Included is the part of the request's Include that the page covers.
+	Included []uint64
+	// Skipped is how many index entries of other partitions were passed. It is not sent to other nodes.
+	Skipped int
 }
 
 // Faults makes the machine wrong on purpose, so that the simulator can prove

@@ -39,6 +39,13 @@ func (p *Partition) Page(r PageRequest) (Page, error) {
 // Scan is Page for whoever wants what the partition has of a range, and not the
 // range.
 func (p *Partition) Scan(r PageRequest) (Page, error) {
+	if r.Index != 0 {
+		return p.scan(r, p.scanIndex)
+	}
+	return p.scan(r, p.scanItems)
+}
+
+func (p *Partition) scan(r PageRequest, fill func(*engine.View, *PageRequest, *pageBuilder) error) (Page, error) {
 	if err := p.serving(); err != nil {
 		return Page{}, err
 	}
@@ -49,10 +56,6 @@ func (p *Partition) Scan(r PageRequest) (Page, error) {
 	view := p.engine.View()
 	defer view.Close()
 	b := pageBuilder{request: &r}
-	fill := p.scanItems
-	if r.Index != 0 {
-		fill = p.scanIndex
-	}
 	if err := fill(view, &r, &b); err != nil {
 		return Page{}, err
 	}

@@ -40,8 +40,8 @@ type Partition struct {
 	undone atomic.Int64
 	// tokenCursors holds for both sections of tokens a key below which TrimDue has found none.
 	tokenCursors [2]atomic.Pointer[[]byte]
-	// dueCursor and strayCursor are where Due and Strays resume among the keys of other partitions.
-	dueCursor   atomic.Pointer[[]byte]
+	due          dueCursor
+	// strayCursor is where Strays resumes.
 	strayCursor atomic.Pointer[strayCursor]
 	// skipLimit is maxSkippedKeys, except in tests.
 	skipLimit int

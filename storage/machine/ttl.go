@@ -1,8 +1,11 @@
 package machine
 
 import (
+	"bytes"
 	"math"
 	"strconv"
+	"sync"
+	"sync/atomic"
 
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/item"
@@ -84,6 +87,29 @@ func (a *applier) moveTTLEntry(key []byte, from, to int64) {
 	}
 	if to != 0 {
 		a.batch.Put(layout.TTLKey(a.p.ks, to, key))
+		if a.earliestExpiry == 0 || to < a.earliestExpiry {
+			a.earliestExpiry = to
+		}
+	}
+}
+
+// dueCursor lets Due skip the start of the TTL queue, where the engine would have to pass the
+// deleted entry of every item that has expired, in any partition of the keyspace.
+type dueCursor struct {
+	// earliest is the least expiry time that was committed since Due last began, or 0.
+	earliest atomic.Int64
+	mu       sync.Mutex // held by Due
+	// from is a key below which the partition has no entry, except from earliest on.
+	from []byte
+}
+
+// rewind is called after entries from an expiry time on were committed. 0 means none.
+func (c *dueCursor) rewind(seconds int64) {
+	for seconds != 0 {
+		old := c.earliest.Load()
+		if old != 0 && old <= seconds || c.earliest.CompareAndSwap(old, seconds) {
+			return
+		}
 	}
 }
 
@@ -94,20 +120,33 @@ func (p *Partition) Due(nowMillis int64, limit int) ([][]byte, error) {
 	if err := p.usable(); err != nil || m.Retired() {
 		return nil, err
 	}
+	c := &p.due
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	// This precedes the view, so a commit that the view lacks rewinds the next call.
+	earliest := c.earliest.Swap(0)
+	if c.from == nil {
+		c.from = layout.AppendSection(nil, p.ks, layout.TTLQueue)
+	} else if key := layout.TTLKey(p.ks, earliest, nil); earliest != 0 && bytes.Compare(key, c.from) < 0 {
+		c.from = key
+	}
+	end := layout.TTLKey(p.ks, nowMillis/1000+1, nil)
+	if limit <= 0 || nowMillis < 0 || bytes.Compare(c.from, end) >= 0 {
+		return nil, nil
+	}
 	view := p.engine.View()
 	defer view.Close()
-	lo := layout.AppendSection(nil, p.ks, layout.TTLQueue)
-	if cursor := p.dueCursor.Load(); cursor != nil {
-		lo = *cursor
-	}
 	scan := ownedScan{view: view, meta: m, limit: limit, skips: p.skipLimit}
-	if err := scan.collect(lo, layout.TTLKey(p.ks, nowMillis/1000+1, nil), layout.PrefixSize+8); err != nil {
+	if err := scan.collect(c.from, end, layout.PrefixSize+8); err != nil {
 		return nil, p.readError(err)
 	}
-	if scan.resume != nil {
-		p.dueCursor.Store(&scan.resume)
-	} else if len(scan.keys) < limit {
-		p.dueCursor.Store(nil)
+	switch {
+	case scan.first != nil:
+		c.from = scan.first
+	case scan.resume != nil:
+		c.from = scan.resume
+	default:
+		c.from = end
 	}
 	return scan.keys, p.usable()
 }

@@ -1,10 +1,13 @@
 package machine
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
@@ -78,4 +81,37 @@ func TestARefreshWins(t *testing.T) {
 	if res := r.must(expireKey("a")); res.Applied || !r.get("a").Exists {
 		t.Errorf("an item is gone before its time: %+v", res)
 	}
+}
+
+// Due does not return to the entries of expired items, unless an earlier expiry time is written.
+func TestDueSkipsDeletedEntries(t *testing.T) {
+	r := expiring(t)
+	expectDue := func(want ...string) {
+		t.Helper()
+		due, err := r.p.Due(now*1000, 10)
+		if fmt.Sprintf("%s", due) != fmt.Sprint(want) || err != nil {
+			t.Fatalf("due: %s, %v; want %s", due, err, want)
+		}
+	}
+	r.must(put("a", "ends", now-10))
+	r.must(put("b", "ends", now-5))
+	r.must(put("later", "ends", now+5))
+	expectDue("a", "b")
+	r.must(expireKey("b"))
+	expectDue("a") // it stays due until it is deleted
+	r.must(expireKey("a"))
+	expectDue()
+
+	// An entry that bypasses Apply shows whether Due passes that part of the queue.
+	var b engine.Batch
+	b.Put(layout.TTLKey(r.p.ks, now-10, []byte("marker")))
+	if err := r.p.engine.Commit(&b); err != nil {
+		t.Fatal(err)
+	}
+	expectDue()
+	r.do(put("c", "ends", now), put("d", "ends", now-7), put("e", "ends", now+9))
+	r.must(put("later", "ends", now-1))
+	expectDue("d", "later", "c")
+	r.must(put("f", "ends", now-20))
+	expectDue("f", "marker", "d", "later", "c")
 }
