@@ -83,8 +83,11 @@ func (e *Engine) checkpoint() error {
 		return e.fail(err)
 	}
 	tight := room >= Tight
+	if e.reclaimer.update(tight) {
+		e.sweepDeleted()
+	}
 	lost := e.checkpointLost.Swap(false)
-	if !lost && e.durable == e.visible.Load() && !e.sweepDue() && !(tight && (e.collector.wants() || e.reclaimer.wants())) {
+	if !lost && e.durable == e.visible.Load() && !e.sweepDue() && !(tight && e.collector.wants()) && !e.reclaimDue(tight) {
 		return nil
 	}
 	if err := e.sweep(tight); err != nil {
@@ -123,7 +126,10 @@ func (e *Engine) leaveWitness() (ts uint64, err error) {
 	out := writer{engine: e}
 	defer out.discard()
 	out.begin()
-	if err := out.commit(); err != nil {
+	if err = e.reclaimer.save(&out); err == nil {
+		err = out.commit()
+	}
+	if err != nil {
 		return 0, e.fail(convert("engine.Checkpoint", err))
 	}
 	e.visible.Store(ts)
@@ -227,7 +233,11 @@ func (e *Engine) rollBack(durable, newest uint64) error {
 	if newest == durable {
 		return nil
 	}
-	if err := e.writeBack(durable, newest); err != nil {
+	err := e.roomToRollBack(durable, newest)
+	if err == nil {
+		err = e.writeBack(durable, newest)
+	}
+	if err != nil {
 		return convert("engine.Open", err)
 	}
 	e.visible.Store(e.next - 1)
@@ -235,16 +245,44 @@ func (e *Engine) rollBack(durable, newest uint64) error {
 	return e.checkpoint()
 }
 
+// roomToRollBack reports ErrDiskFull before a rollback uses up space that it cannot finish in.
+func (e *Engine) roomToRollBack(durable, newest uint64) error {
+	if e.roomFor(2*(e.Size()+e.margin())+e.plan.reserve) == nil {
+		return nil // far more than it can write
+	}
+	var bytes int64
+	err := e.visitUndo(durable, newest, func(w *write, _ int64) error {
+		bytes += int64(len(w.key) + len(w.value) + writeOverhead)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return e.roomFor(bytes)
+}
+
 // writeBack writes what rollBack needs to.
 func (e *Engine) writeBack(durable, newest uint64) error {
+	out := writer{engine: e}
+	defer out.discard()
+	err := e.visitUndo(durable, newest, func(w *write, replaced int64) error {
+		e.reclaimer.deleted += replaced
+		return out.write(w)
+	})
+	if err != nil {
+		return err
+	}
+	return out.commit()
+}
+
+// visitUndo calls visit with each write of a rollback, and the size of the version that it replaces.
+func (e *Engine) visitUndo(durable, newest uint64, visit func(w *write, replaced int64) error) error {
 	now := e.db.NewTransactionAt(newest, false)
 	defer now.Discard()
 	then := e.db.NewTransactionAt(durable, false)
 	defer then.Discard()
 	it := now.NewIterator(badger.IteratorOptions{AllVersions: true, SinceTs: durable})
 	defer it.Close()
-	out := writer{engine: e}
-	defer out.discard()
 
 	last := ""
 	for move := it.Rewind; ; move = it.Next {
@@ -252,7 +290,7 @@ func (e *Engine) writeBack(durable, newest uint64) error {
 			return err
 		}
 		if !it.Valid() {
-			return out.commit()
+			return nil
 		}
 		key := it.Item().Key()
 		if string(key) == last || key[0] == reserved {
@@ -263,7 +301,7 @@ func (e *Engine) writeBack(durable, newest uint64) error {
 		if err != nil && !errors.Is(err, ErrNotFound) {
 			return err
 		}
-		if err := out.write(&write{key: last, value: value, deleted: err != nil}); err != nil {
+		if err := visit(&write{key: last, value: value, deleted: err != nil}, it.Item().EstimatedSize()); err != nil {
 			return err
 		}
 	}

@@ -291,6 +291,11 @@ func TestHoleBetweenMemtables(t *testing.T) {
 		if err := e.Commit(&b); err != nil {
 			t.Fatal(err)
 		}
+		e.mu.Lock()
+		for e.mu.frozen != nil { // or the flush could fill and remove the newer log while it is copied
+			e.room.Wait()
+		}
+		e.mu.Unlock()
 	}
 	if err := writeSparse(filepath.Join(dir, newer), filepath.Join(cut, newer), logs(t, dir)[newer]); err != nil {
 		t.Fatal(err)

@@ -102,11 +102,13 @@ type Engine struct {
 	plan plan
 	// sharedReserve is the disk reserve of the other stores on the same disk.
 	sharedReserve atomic.Int64
+	reserved      reservations
 
 	mu struct {
 		sync.RWMutex
-		active *delta
-		frozen *delta // nil while nothing is to be flushed
+		active  *delta
+		frozen  *delta // nil while nothing is to be flushed
+		waiting int    // commits that wait for frozen to go
 	}
 	// room is where Commit waits for the frozen delta to go. Its lock is mu.
 	room *sync.Cond
@@ -154,7 +156,7 @@ type Engine struct {
 }
 
 // Open opens the store in Options.Dir, or creates it, and takes back what no
-// checkpoint covers.
+// checkpoint covers. It returns ErrDiskFull if there is no space for that.
 func Open(opts Options) (*Engine, error) {
 	if err := opts.ensureDefaults(); err != nil {
 		return nil, err
@@ -166,6 +168,9 @@ func Open(opts Options) (*Engine, error) {
 	e.views.open = make(map[uint64]int)
 	e.cache.init(e.plan.cache)
 	covered, report, err := e.prepare()
+	if err == nil {
+		err = e.roomToOpen()
+	}
 	if err == nil {
 		err = e.openBadger()
 	}
@@ -187,10 +192,13 @@ func Open(opts Options) (*Engine, error) {
 		err = e.checkWitness(durable)
 	}
 	if err == nil {
+		err = e.openReclaimer()
+	}
+	if err == nil {
 		err = e.rollBack(durable, newest)
 	}
 	if err != nil {
-		return nil, errors.Join(err, e.closeStores())
+		return nil, errors.Join(err, e.unlessStarved(e.closeStores))
 	}
 	e.startFlusher()
 	return e, nil
@@ -228,7 +236,7 @@ func (e *Engine) prepare() (c covered, report badgercheck.Report, err error) {
 func (e *Engine) openBadger() (err error) {
 	failed := func(err error) { _ = e.fail(err) }
 	e.db, err = badger.OpenManaged(e.plan.badger.WithLogger(badgerLog{
-		to: e.opts.Logger, failed: failed, writes: e.beforeTable, finishes: func() { <-e.guarded },
+		to: e.opts.Logger, failed: failed, writes: e.beforeTable, reserves: e.reserveTable, finishes: func() { <-e.guarded },
 	}))
 	if err != nil {
 		return err
@@ -247,13 +255,14 @@ func (e *Engine) openBadger() (err error) {
 
 // Close checkpoints and closes the store, after it has waited for open views. If the
 // disk has failed, or fails now, there are goroutines of Badger that never end. Close
-// leaves them behind, and returns an error: the process must end.
+// leaves them behind, and returns an error: the process must end. On a full disk it
+// returns ErrDiskFull, and may finish closing in the background once there is space.
 func (e *Engine) Close() error {
 	if e.closing.Swap(true) {
 		return ErrClosed
 	}
 	done := make(chan error, 1)
-	go func() { done <- e.close() }()
+	go func() { done <- e.unlessStarved(e.close) }()
 	select {
 	case err := <-done:
 		return err
@@ -279,6 +288,7 @@ func (e *Engine) close() error {
 }
 
 func (e *Engine) closeStores() error {
+	e.awaitSpace("closing the store", e.memtableBytes())
 	err := e.timed(e.db.Close)
 	if e.values != nil {
 		err = errors.Join(err, e.values.Close())
@@ -329,7 +339,9 @@ func (e *Engine) makeRoomLocked() error {
 			e.freezeFullLocked()
 			return nil
 		}
+		e.mu.waiting++
 		e.room.Wait()
+		e.mu.waiting--
 	}
 	return nil
 }
@@ -485,6 +497,7 @@ func (e *Engine) moveDiscard(ts uint64) {
 	}
 	if e.anchor.holds(e) {
 		e.db.SetDiscardTs(e.discarded.Load())
+		e.reclaimer.discardable.Store(e.discarded.Load())
 	}
 }
 

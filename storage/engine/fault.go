@@ -28,6 +28,8 @@ type badgerLog struct {
 	// failed is told of an error, writes that a compaction is about to write a table.
 	failed func(error)
 	writes func(compactor int)
+	// reserves, if set, is told after writes unless the table is empty. It may block.
+	reserves func()
 	// finishes, if set, is told that a compaction has read its input. It may block.
 	finishes func()
 }
@@ -65,6 +67,9 @@ func (l badgerLog) Debugf(f string, a ...any) {
 	if strings.HasPrefix(f, compactionWrites) {
 		compactor, _ := a[0].(int)
 		l.writes(compactor)
+		if keys, _ := a[1].(uint64); keys > 0 && l.reserves != nil {
+			l.reserves()
+		}
 	}
 	if strings.HasPrefix(f, compactionFinishes) && l.finishes != nil {
 		l.finishes()
@@ -96,6 +101,10 @@ func (e *Engine) beforeTable(compactor int) {
 		return
 	}
 	for err := e.tryTable(); err != nil; err = e.tryTable() {
+		if e.require(leastFree) != nil {
+			e.awaitSpace("a compaction", leastFree)
+			continue
+		}
 		_ = e.fail(&storage.Error{Op: "engine", Message: "compaction failed: cannot create files on the data disk", Err: err})
 		time.Sleep(time.Second) // the process is about to end
 	}
@@ -160,6 +169,9 @@ func (e *Engine) timed(work func() error) error {
 func (e *Engine) suspect() (again bool) {
 	e.stall.looking.Add(1)
 	defer e.stall.looking.Done()
+	if e.reserved.starved.Load() > 0 {
+		return true // the work waits for a compaction, and that for space
+	}
 	hangs := watchdog.New(e.stall.patience, func() bool {
 		_ = e.fail(storage.Errorf(storage.Other, "engine: the data disk is stalled: a test write did not finish within %v", e.stall.patience))
 		return false

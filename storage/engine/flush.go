@@ -44,7 +44,11 @@ func (e *Engine) runFlusher() error {
 	again.Stop()
 	defer again.Stop()
 	flush := func() {
-		if e.failed.Load() == nil && errors.Is(e.flush(), ErrDiskFull) {
+		if e.failed.Load() != nil {
+			return
+		}
+		if err := e.flush(); errors.Is(err, ErrDiskFull) {
+			e.failIfStopping(err)
 			again.Reset(lookForRoom)
 		}
 	}
@@ -55,13 +59,32 @@ func (e *Engine) runFlusher() error {
 		case <-again.C:
 			flush()
 		case reply := <-e.flusher.checkpoints:
-			reply <- e.checkpoint()
+			err := e.checkpoint()
+			if errors.Is(err, ErrDiskFull) {
+				again.Reset(lookForRoom) // it may have frozen a delta
+			}
+			reply <- err
 		case <-e.flusher.stop:
 			if e.failed.Load() != nil {
 				return nil
 			}
 			return e.checkpoint()
 		}
+	}
+}
+
+// failIfStopping releases the commits that wait for space and thereby hold up a shutdown.
+func (e *Engine) failIfStopping(err error) {
+	select {
+	case <-e.opts.Stopping:
+	default:
+		return
+	}
+	e.mu.RLock()
+	waiting := e.mu.waiting > 0
+	e.mu.RUnlock()
+	if waiting {
+		_ = e.fail(err)
 	}
 }
 
@@ -111,6 +134,8 @@ func (e *Engine) flush() error {
 	if err := e.roomFor(frozen.bytes); err != nil {
 		return err
 	}
+	e.reserved.flush.Store(frozen.bytes)
+	defer e.reserved.flush.Store(0)
 	defer e.opts.Background()()
 	if err := e.writeOut(frozen); err != nil {
 		return e.fail(convert("engine.flush", err))
@@ -229,6 +254,7 @@ func (o *writer) commit() error {
 	if err := o.txn.Set([]byte(witnessKey), binary.BigEndian.AppendUint64(nil, o.engine.next)); err != nil {
 		return err
 	}
+	o.engine.reclaimer.written += int64(o.bytes)
 	err := o.engine.timed(func() error { return o.txn.CommitAt(o.engine.next, nil) })
 	o.engine.next++
 	o.discard()

@@ -51,6 +51,9 @@ type Options struct {
 	// values that were looked at, unless commits are about to wait for it. It may let others go first for a while.
 	// The default does nothing.
 	Pause func()
+	// Stopping is closed when the owner shuts down. From then on, a commit that has to wait for
+	// disk space stops the store with ErrDiskFull. The default is never closed.
+	Stopping <-chan struct{}
 	// StuckAfter is how long Badger may take for a small write, or the disk to make a
 	// file durable, before the disk is looked at. One that does not take a small file
 	// within the same time again is fatal. The default is 10 s.
@@ -72,6 +75,8 @@ type Options struct {
 	// that is about to write a table. Tests set them.
 	memtable int64
 	compacts func(compactor int)
+	// baseLevel is the size of the base level, for tests that need several levels.
+	baseLevel int64
 	// abandonAfter is how long Close waits for Badger once the disk has failed.
 	abandonAfter time.Duration
 }
@@ -198,6 +203,9 @@ func (o *Options) plan() plan {
 		WithChecksumVerificationMode(options.OnBlockRead).
 		WithCompactL0OnClose(false).
 		WithMetricsEnabled(true)
+	if o.baseLevel != 0 {
+		bo = bo.WithBaseLevelSize(o.baseLevel).WithBaseTableSize(o.baseLevel / 16).WithNumLevelZeroTables(2)
+	}
 	p := plan{badger: bo, delta: staggered(b / 8), cache: b / 4, reserve: max(leastReserve, 2*int64(memtables+1)*memtable)}
 	if !o.InMemory {
 		// The guard and decryption need a block cache, however small.
@@ -239,7 +247,7 @@ func convert(op string, err error) error {
 	case errors.Is(err, badger.ErrEncryptionKeyMismatch):
 		return &storage.Error{Kind: storage.Validation, Op: op, Err: err,
 			Message: "the encryption key does not match the store: the store uses another key or none, or its KEYREGISTRY file is damaged"}
-	case storage.AsDamage(err) != nil:
+	case storage.AsDamage(err) != nil, errors.Is(err, ErrDiskFull):
 		return err
 	case strings.Contains(strings.ToLower(err.Error()), "checksum"):
 		return &storage.Error{Kind: storage.Corrupt, Op: op, Message: "a stored block is damaged", Err: err}

@@ -1,106 +1,251 @@
 package engine
 
 import (
-	"bytes"
+	"encoding/binary"
 	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/dgraph-io/badger/v4"
+
+	"github.com/roundtabledb/roundtable/storage/engine/internal/badgercheck"
 )
 
-// reclaimer has Badger give back the room of what was deleted, where the disk is tight.
-// By itself Badger merges a deletion with what it hides only when enough is written
-// after it, and then nothing may grow. Its fields but the last two belong to the
-// flusher's goroutine.
+// reclaimer frees the disk space of deleted keys on a store that is idle or low on space. Badger
+// merges a deletion with the value that it hides only once enough has been written after it.
+//
+// A round writes out the memtable, merges level 0, and then moves each SSTable that has deletions
+// down, one at a time, until they vanish in the last level. Each checkpoint starts or resumes a round.
 type reclaimer struct {
-	// deleted is how many bytes were deleted from Badger since they were last given
-	// back, and before how many it were at the last look.
-	deleted, before int64
-	running         atomic.Bool
-	done            sync.WaitGroup
+	compactor *badgercheck.Compactor // nil if there is none
+
+	// These belong to the flusher's goroutine. deleted is how many bytes were deleted since the last
+	// round began, inRound how many before, if that is unfinished, and saved is the value of
+	// deletedKey. written is how many bytes were flushed since the last checkpoint.
+	deleted, inRound, saved, written int64
+
+	// memtable is a timestamp in the round's memtable, or 0 once that has left level 0. It and
+	// finished belong to the round's goroutine while running is set.
+	memtable uint64
+	finished bool
+
+	// allowed is set while the store is idle or low on space.
+	allowed, running atomic.Bool
+	// discardable is the timestamp up to which Badger drops deletions.
+	discardable atomic.Uint64
+	done        sync.WaitGroup
 }
 
-// leastReclaim is how much must have been deleted: to give room back, upper levels are
-// written anew.
-const leastReclaim = 1 << 20
+const (
+	// A round may rewrite the whole store, so it requires deletions of leastReclaim bytes and, unless
+	// space is low, of 1/reclaimShare of the store.
+	leastReclaim = 1 << 20
+	reclaimShare = 10
+	// idleBytes is the most that an idle store flushes between two checkpoints.
+	idleBytes = 1 << 20
+	// stepFiles limits the input of one compaction, in SSTables of the target level's size.
+	stepFiles = 16
+	// An SSTable that overlaps too much is split into splitParts, down to single blocks.
+	splitParts = 4
+	// Compactions take a quarter of the time, but pause for maxReclaimPause at most.
+	reclaimPauseFactor, maxReclaimPause = 3, 10 * time.Second
+)
 
-// fillerKeys are written, and written over, to fill a memtable: Badger writes none
-// out before. They are below witnessKey.
-var fillerKeys = [...]string{"\xffa0", "\xffa1", "\xffa2", "\xffa3", "\xffa4", "\xffa5", "\xffa6", "\xffa7"}
+// deletedKey holds the deleted bytes that no round has freed, so that a restart does not forget them.
+// It is below witnessKey.
+var deletedKey = string([]byte{reserved, 'b'})
 
-// wants reports whether there is something to give back, or about to be.
-func (r *reclaimer) wants() bool { return r.deleted >= leastReclaim || r.running.Load() }
-
-// reclaim begins to give room back, if the disk is tight and clients pause with their
-// deletions, or have made many.
-func (e *Engine) reclaim(tight bool) error {
+func (e *Engine) openReclaimer() error {
 	r := &e.reclaimer
-	pause := r.deleted == r.before
-	r.before = r.deleted
-	memtable := e.plan.badger.MemTableSize
-	if !tight || r.deleted < leastReclaim || r.running.Load() || !pause && r.deleted < memtable || e.roomFor(memtable) != nil {
+	if e.opts.InMemory {
 		return nil
 	}
-	first := e.next
-	out := writer{engine: e}
-	defer out.discard()
-	if err := e.widen(&out); err != nil {
-		return err
+	var err error
+	if r.compactor, err = badgercheck.NewCompactor(e.db); err != nil {
+		e.opts.Logger.Warn("the disk space of deleted items will be freed only by later writes", "error", err)
 	}
-	filler := make([]byte, 8<<10)
-	for written := int64(0); written <= memtable; written += int64(len(fillerKeys) * len(filler)) {
-		for _, key := range fillerKeys {
-			if err := out.write(&write{key: key, value: filler}); err != nil {
-				return err
-			}
-		}
-		if err := out.commit(); err != nil {
+	value, err := e.read([]byte(deletedKey))
+	if len(value) == 8 {
+		r.saved = int64(binary.BigEndian.Uint64(value))
+		r.deleted = r.saved
+	}
+	if errors.Is(err, ErrNotFound) {
+		return nil
+	}
+	return err
+}
+
+// update is called at each checkpoint, and reports whether the store is idle.
+func (r *reclaimer) update(tight bool) (idle bool) {
+	idle, r.written = r.written < idleBytes, 0
+	r.allowed.Store(r.compactor != nil && (idle || tight))
+	if !r.running.Load() && r.finished {
+		r.inRound, r.finished = 0, false
+	}
+	return idle
+}
+
+// pending is what deletedKey should hold.
+func (r *reclaimer) pending() int64 { return (r.deleted + r.inRound) / leastReclaim * leastReclaim }
+
+func (r *reclaimer) save(out *writer) error {
+	if r.saved == r.pending() {
+		return nil
+	}
+	r.saved = r.pending()
+	return out.write(&write{key: deletedKey, value: binary.BigEndian.AppendUint64(nil, uint64(r.saved))})
+}
+
+// reclaimDue reports whether the reclaimer needs a checkpoint, even without new commits.
+func (e *Engine) reclaimDue(tight bool) bool {
+	r := &e.reclaimer
+	return r.saved != r.pending() || r.allowed.Load() && (r.inRound > 0 || e.roundDue(tight))
+}
+
+func (e *Engine) roundDue(tight bool) bool {
+	if e.reclaimer.deleted < leastReclaim {
+		return false
+	}
+	var size int64
+	for _, l := range e.db.Levels() {
+		size += l.Size
+	}
+	return tight || e.reclaimer.deleted >= size/reclaimShare
+}
+
+// reclaim starts or resumes a round. It follows a checkpoint, which lets Badger drop the deletions.
+func (e *Engine) reclaim(tight bool) error {
+	r := &e.reclaimer
+	if !r.allowed.Load() || r.running.Load() || e.closing.Load() {
+		return nil
+	}
+	if e.roundDue(tight) {
+		r.inRound, r.deleted, r.memtable, r.finished = r.inRound+r.deleted, 0, e.durable, false
+		r.compactor.EndMemtable()
+		if _, err := e.leaveWitness(); err != nil {
 			return err
 		}
 	}
-	e.visible.Store(e.next - 1)
-	if e.anchor == anchored { // or Badger may not discard anything yet, and it takes another round
-		r.deleted, r.before = 0, 0
+	if r.inRound == 0 {
+		return nil
 	}
+	deleted := r.inRound
 	r.running.Store(true)
 	r.done.Go(func() {
 		defer r.running.Store(false)
-		if e.awaitTable(first) {
-			if err := e.db.Flatten(1); err != nil {
-				e.opts.Logger.Warn("failed to reclaim disk space, will retry", "error", err)
-			}
+		err := e.mergeLevel0(deleted)
+		if err == nil {
+			err = e.mergeDeletions()
+		}
+		if r.finished = err == nil; err != nil && !errors.Is(err, errPostponed) {
+			_ = e.fail(convert("engine.reclaim", err))
 		}
 	})
 	return nil
 }
 
-// widen makes what is merged next reach over all that there is, where that is in one
-// level and there is room to write it anew. A deletion may have got there before Badger
-// was told that it may discard what it hides, and nothing else would bring the two
-// together again. On a large disk there are levels between, and what is to be merged at
-// a time must stay small.
-func (e *Engine) widen(out *writer) error {
-	var smallest []byte
-	var size uint64
-	level := 0
-	for _, t := range e.db.Tables() {
-		if t.Level > 0 && level > 0 && t.Level != level {
-			return nil
-		}
-		level = max(level, t.Level)
-		size += uint64(t.OnDiskSize)
-		if key := t.Left[:len(t.Left)-8]; smallest == nil || bytes.Compare(key, smallest) < 0 {
-			smallest = key
-		}
-	}
-	if level == 0 || e.roomFor(int64(size)) != nil {
+// errPostponed ends the work of a round until the next checkpoint.
+var errPostponed = errors.New("engine: reclaiming is postponed")
+
+// mergeLevel0 moves the round's memtable below level 0, where Badger counts an SSTable's deletions.
+func (e *Engine) mergeLevel0(deleted int64) error {
+	r := &e.reclaimer
+	if r.memtable == 0 {
 		return nil
 	}
-	value, err := e.read(smallest)
-	if err != nil && !errors.Is(err, ErrNotFound) {
-		return err
+	if !e.awaitTable(r.memtable) {
+		return errPostponed
 	}
-	return out.write(&write{key: string(smallest), value: value, deleted: err != nil})
+	if levels := e.db.Levels(); levels[0].NumTables > 0 {
+		output := levels[0].Size
+		for _, l := range levels[1:] {
+			if l.IsBaseLevel {
+				output += l.Size
+			}
+		}
+		if r.discardable.Load() > 0 {
+			output -= deleted
+		}
+		if max(output, 0) > e.spareRoom() {
+			return errPostponed
+		}
+		if err := e.compactPaced(r.compactor.MergeLevel0); err != nil {
+			return err
+		}
+	}
+	r.memtable = 0
+	return nil
+}
+
+// mergeDeletions compacts the SSTables below level 0 that have deletions, until none is left.
+func (e *Engine) mergeDeletions() error {
+	split := make(map[string]bool)
+	for {
+		var postponed error
+		progress := false
+		for _, t := range e.db.Tables() {
+			if t.Level == 0 || t.StaleDataSize == 0 {
+				continue
+			}
+			switch changed, err := e.mergeTable(t, split); {
+			case err == nil:
+				progress = progress || changed
+			case errors.Is(err, errPostponed):
+				postponed = err
+			default:
+				return err
+			}
+		}
+		if !progress {
+			return postponed
+		}
+	}
+}
+
+// mergeTable moves the deletions of an SSTable one step towards the values that they hide. split
+// records the key ranges that were split before.
+func (e *Engine) mergeTable(t badger.TableInfo, split map[string]bool) (changed bool, err error) {
+	r, size, room := &e.reclaimer, int64(t.OnDiskSize), e.spareRoom()
+	if t.MaxVersion > r.discardable.Load() || size > room {
+		return false, errPostponed
+	}
+	levels := e.db.Levels()
+	if t.Level == len(levels)-1 {
+		return true, e.compactPaced(func() error { return r.compactor.Rewrite(t.Level, t.ID, levels[t.Level].TargetFileSize) })
+	}
+	limit := stepFiles * levels[t.Level+1].TargetFileSize
+	err = e.compactPaced(func() error { return r.compactor.MergeDown(t.Level, t.ID, min(limit, room)) })
+	if !errors.Is(err, badgercheck.ErrTooLarge) {
+		return true, err
+	}
+	if keys := string(t.Left) + string(t.Right); size > int64(e.plan.badger.BlockSize) && !split[keys] {
+		err = e.compactPaced(func() error { return r.compactor.Rewrite(t.Level, t.ID, size/splitParts) })
+		split[keys] = err == nil
+		return true, err
+	}
+	if room < limit {
+		return false, errPostponed
+	}
+	return false, nil // so few deletions are not worth so large a compaction
+}
+
+// compactPaced runs one compaction and pauses after it.
+func (e *Engine) compactPaced(compact func() error) error {
+	if !e.reclaimer.allowed.Load() || e.closing.Load() || e.failed.Load() != nil {
+		return errPostponed
+	}
+	began, end := time.Now(), e.opts.Background()
+	err := compact()
+	end()
+	if errors.Is(err, badgercheck.ErrBusy) {
+		return errPostponed
+	}
+	select {
+	case <-time.After(min(reclaimPauseFactor*time.Since(began), maxReclaimPause)):
+	case <-e.flusher.stop:
+	}
+	return err
 }
 
 // awaitTable waits until the memtable is written out that was the active one at a

@@ -1,10 +1,6 @@
 package engine
 
-import (
-	"fmt"
-
-	"github.com/roundtabledb/roundtable/storage"
-)
+import "fmt"
 
 // Space is how many bytes are left on a disk, and how many it has.
 type Space struct{ Free, Total uint64 }
@@ -60,25 +56,4 @@ func (e *Engine) Space() (Space, Room, error) {
 		return s, Low, nil
 	}
 	return s, Roomy, nil
-}
-
-// leastFree is what must be left on the disk besides what is about to be written:
-// Badger writes through mapped sparse files, and where the disk cannot back a page
-// the process is killed.
-const leastFree = 16 << 20
-
-// roomFor reports ErrDiskFull if there is no room to write so many bytes to Badger: to
-// a memtable's log and to a table.
-func (e *Engine) roomFor(bytes int64) error {
-	if e.opts.InMemory {
-		return nil
-	}
-	s, err := e.opts.FreeSpace(e.opts.Dir)
-	if err != nil {
-		return e.fail(&storage.Error{Op: "engine", Message: "the data disk failed", Err: err})
-	}
-	if need := uint64(2*bytes + leastFree); s.Free < need {
-		return fmt.Errorf("%w: %d MiB are free in %s, and %d MiB are required", ErrDiskFull, s.Free>>20, e.opts.Dir, need>>20)
-	}
-	return nil
 }

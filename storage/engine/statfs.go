@@ -25,3 +25,6 @@ func freeSpace(dir string) (Space, error) {
 		dir = parent
 	}
 }
+
+// allocated is the disk space of a file, which may be sparse.
+func allocated(info os.FileInfo) int64 { return info.Sys().(*syscall.Stat_t).Blocks * 512 }

@@ -2,7 +2,12 @@
 
 package engine
 
-import "math"
+import (
+	"math"
+	"os"
+)
 
 // freeSpace is not known on this system: the disk is taken for a large one.
 func freeSpace(string) (Space, error) { return Space{Free: math.MaxUint64, Total: math.MaxUint64}, nil }
+
+func allocated(info os.FileInfo) int64 { return info.Size() }

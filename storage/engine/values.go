@@ -48,6 +48,8 @@ type collector struct {
 	// changed counts the bytes that were appended or deleted since the last sweep
 	// began.
 	changed int
+	// deleted is the part of changed that was deleted.
+	deleted int
 	// left is how much of use the last sweep found, and found what this one has.
 	left, found int
 	// queue is the files that this sweep has yet to look at.
@@ -69,6 +71,13 @@ func (c *collector) wants() bool { return c.changed > 0 || len(c.queue) > 0 || l
 func (e *Engine) sweepDue() bool {
 	c := &e.collector
 	return len(c.queue) > 0 || len(c.useless) > 0 || c.changed >= max(e.opts.sweep, c.left)
+}
+
+// sweepDeleted makes a sweep due on an idle store, if deletions may have emptied enough files.
+func (e *Engine) sweepDeleted() {
+	if c := &e.collector; c.deleted > 0 && c.deleted >= max(e.opts.valueFile/2, int(e.values.Length()/reclaimShare)) {
+		c.changed = max(c.changed, e.opts.sweep, c.left)
+	}
 }
 
 // pauseEvery is after how many records that are looked at, of some 10 µs each, others
@@ -108,6 +117,7 @@ func (e *Engine) deleted(item *badger.Item) error {
 	return item.Value(func(stored []byte) error {
 		p, err := decodePointer(stored)
 		e.collector.changed += int(p.Value)
+		e.collector.deleted += int(p.Value)
 		return err
 	})
 }
@@ -138,7 +148,7 @@ func (e *Engine) sweep(tight bool) error {
 	}
 	if len(c.queue) == 0 && c.changed >= enough {
 		// A file that is already useless may be removed before its turn.
-		c.changed, c.found, c.queue = 0, 0, slices.DeleteFunc(e.values.Closed(), func(f valuelog.File) bool {
+		c.changed, c.deleted, c.found, c.queue = 0, 0, 0, slices.DeleteFunc(e.values.Closed(), func(f valuelog.File) bool {
 			_, useless := c.useless[f.Number]
 			return useless
 		})
@@ -153,7 +163,10 @@ func (e *Engine) sweep(tight bool) error {
 		}
 		file := c.queue[0]
 		c.queue = c.queue[1:]
-		if err := e.sweepFile(file); err != nil {
+		// A file whose live values do not fit waits for the next sweep.
+		if err := e.sweepFile(file); errors.Is(err, ErrDiskFull) {
+			c.changed += int(file.Length)
+		} else if err != nil {
 			return err
 		}
 	}
@@ -198,6 +211,11 @@ func (e *Engine) sweepFile(file valuelog.File) error {
 	e.collector.found += used
 	if uint64(used) > file.Length/2 {
 		return nil
+	}
+	if used > 0 {
+		if err := e.roomFor(int64(used)); err != nil {
+			return err
+		}
 	}
 	out := writer{engine: e}
 	defer out.discard()

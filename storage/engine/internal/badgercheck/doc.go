@@ -8,4 +8,6 @@
 // Inspect therefore checks the files before Badger opens them, and a Guard checks the bytes that
 // Badger is about to read. Both depend on Badger's file formats, and the Guard on private fields too.
 // The engine's damage tests fail if an upgrade changes either.
+//
+// All other use of Badger's private parts is here too: a Compactor calls its compaction functions.
 package badgercheck

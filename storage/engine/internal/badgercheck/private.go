@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"sync"
 	"sync/atomic"
+	"unsafe"
 
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/fb"
@@ -13,7 +14,7 @@ import (
 	"github.com/dgraph-io/ristretto/v2"
 )
 
-// internals holds every private field of Badger that this package uses. Badger has no interface for
+// internals holds the private fields of Badger that the Guard uses. Badger has no interface for
 // any of this, and a replace directive would not apply to programs that import Roundtable.
 type internals struct {
 	levels  []level
@@ -27,8 +28,9 @@ type internals struct {
 }
 
 type level struct {
-	mu     *sync.RWMutex
-	tables *[]*table.Table
+	mu      *sync.RWMutex
+	tables  *[]*table.Table
+	handler unsafe.Pointer
 }
 
 func internalsOf(db *badger.DB) internals {
@@ -41,7 +43,7 @@ func internalsOf(db *badger.DB) internals {
 		manifest:      field[badger.Manifest](db, "manifest", "manifest"),
 	}
 	for _, l := range walk(reflect.ValueOf(db), "lc", "levels").Seq2() {
-		in.levels = append(in.levels, level{pointerTo[sync.RWMutex](l, "RWMutex"), pointerTo[[]*table.Table](l, "tables")})
+		in.levels = append(in.levels, level{pointerTo[sync.RWMutex](l, "RWMutex"), pointerTo[[]*table.Table](l, "tables"), l.UnsafePointer()})
 	}
 	return in
 }
