@@ -98,6 +98,9 @@ func New(c Config) (*Node, error) {
 		n = newNode(c, n.lock)
 		err = n.open()
 	}
+	if IsDiskFull(err) {
+		n.freeSpareSegments()
+	}
 	if err != nil {
 		return nil, errors.Join(err, n.Close())
 	}
@@ -173,9 +176,13 @@ func (n *Node) open() error {
 		Background:   n.config.Background,
 		IgnoreDamage: n.config.Faults.IgnoreDamage,
 		Pause:        duty.New(n.ctx.Done()).Pause,
+		Stopping:     n.ctx.Done(),
 	})
 	if err != nil {
 		return fmt.Errorf("open state: %w", err)
+	}
+	if err := n.checkLogSpace(); err != nil {
+		return err
 	}
 	if err := rollback.RecordStart(n.identity, n.process, n.log.Position()); err != nil {
 		return err

@@ -33,6 +33,8 @@ type allocator struct {
 	wanted chan struct{}
 	quit   chan struct{}
 	done   sync.WaitGroup
+	// first returns the outcome of the first preparation, and waits for it.
+	first func() error
 
 	mu struct {
 		sync.Mutex
@@ -59,6 +61,10 @@ func (l *Log) Economize(thrifty bool) {
 	}
 }
 
+// AwaitSegment waits until the segment that follows the one in use at Open has been allocated, and
+// returns the error if the disk had no space for it.
+func (l *Log) AwaitSegment() error { return l.allocator.first() }
+
 // prepared is a segment ready for use, or why there is none.
 type prepared struct {
 	segment *segment
@@ -74,9 +80,14 @@ func (a *allocator) init(l *Log) {
 
 // start prepares segments from the given number on, one ahead of its use.
 func (a *allocator) start(number uint32) {
+	outcome := make(chan error, 1)
+	a.first = sync.OnceValue(func() error { return <-outcome })
 	a.done.Go(func() {
-		for {
+		for first := true; ; first = false {
 			seg, err := a.prepare(number, duty.New(a.wanted).Pause)
+			if first {
+				outcome <- err
+			}
 			if err != nil && !errors.Is(err, syscall.ENOSPC) {
 				a.log.fail(err)
 			}

@@ -25,6 +25,9 @@ func endAtOnce(ctx context.Context, logger *slog.Logger) func(error) {
 	return func(err error) {
 		once.Do(func() {
 			restartIfAsked(ctx, logger, err)
+			if ctx.Err() != nil && ignoreFullDisk(err, logger) == nil {
+				os.Exit(0)
+			}
 			logFatal(logger, err)
 			os.Exit(exitStatus(err))
 		})
@@ -38,12 +41,17 @@ func restartIfAsked(ctx context.Context, logger *slog.Logger, err error) {
 		return
 	}
 	logger.Warn("restarting to repair damaged files", "reason", err)
+	logger.Error("failed to restart; start the node again to continue the repair", "error", execSelf())
+}
+
+// execSelf replaces the process with a new one. It returns only if that fails.
+func execSelf() error {
 	binary, err := os.Executable()
-	if err == nil {
-		keepParentDeathSignal()
-		err = syscall.Exec(binary, os.Args, os.Environ())
+	if err != nil {
+		return err
 	}
-	logger.Error("failed to restart; start the node again to continue the repair", "error", err)
+	keepParentDeathSignal()
+	return syscall.Exec(binary, os.Args, os.Environ())
 }
 
 // endAfter ends the process if it still runs so long after ctx has ended, and with it

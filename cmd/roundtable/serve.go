@@ -218,6 +218,9 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 	defer procs.close()
 	config.Node.Background = procs.background
 	p, err := newProcess(config)
+	if node.IsDiskFull(err) {
+		return s.restartWhenSpaceIsFree(ctx, config, err)
+	}
 	if err != nil {
 		restartIfAsked(ctx, logger, err)
 		return inUse(err, s.dataDir, "or give each node its own --data-dir")
@@ -237,9 +240,7 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 		select {
 		case err := <-started:
 			if err != nil && ctx.Err() == nil {
-				err = errors.Join(err, p.Close())
-				restartIfAsked(ctx, logger, err)
-				return startFailed(logger, err)
+				return s.endFailedStart(ctx, config, errors.Join(err, p.Close()), node.IsDiskFull(err))
 			}
 			if up = true; err == nil {
 				logger.Info("ready", "api", s.apiListen)
@@ -265,6 +266,15 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 			return stop(p, s.drainTimeout, logger)
 		}
 	}
+}
+
+// endFailedStart handles the error of a node that has opened its files, failed to start and been closed.
+func (s *serveSettings) endFailedStart(ctx context.Context, c process.Config, err error, diskFull bool) error {
+	restartIfAsked(ctx, c.Logger, err)
+	if diskFull {
+		return s.restartWhenSpaceIsFree(ctx, c, err)
+	}
+	return startFailed(c.Logger, err)
 }
 
 // try puts the node to the trial that it was given, if any.
@@ -312,7 +322,7 @@ func stop(p *process.Process, patience time.Duration, logger *slog.Logger) error
 	if err := p.Drain(ctx); err != nil {
 		logger.Warn("drain did not finish within --drain-timeout", "error", err)
 	}
-	err := p.Close()
+	err := ignoreFullDisk(p.Close(), logger)
 	logger.Info("stopped")
 	return err
 }
