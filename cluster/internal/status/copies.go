@@ -26,15 +26,19 @@ func (col *Collector) addStanding(p *Peer, g *group.Group) {
 		return
 	}
 	applied, appliedErr := g.Configuration()
-	latest, latestErr := g.Members()
+	q, latestErr := g.Quorum()
 	if appliedErr != nil || latestErr != nil {
 		return // the group is reported as unknown
 	}
-	// Until a change commits, the next leader may have either configuration.
-	for _, m := range slices.Concat(applied.Members, latest) {
-		if id := m.Peer.String(); m.Voter && !slices.Contains(p.Voters, id) {
-			p.Voters = append(p.Voters, id)
-		}
+	// Until a removal commits, the next leader may still need the removed voter.
+	if before := applied.Quorum(); len(before.Voters) > len(q.Voters) {
+		q = before
+	}
+	for _, voter := range q.Voters {
+		p.Voters = append(p.Voters, voter.String())
+	}
+	if r := q.Replacement; r.Active() {
+		p.Outgoing, p.Incoming = r.Outgoing.String(), r.Incoming.String()
 	}
 	p.LogStart = g.FirstIndex()
 }
@@ -99,7 +103,7 @@ func (c *census) leader(id cluster.GroupID) (leader peerReport, ok bool) {
 
 // copies is the state of a group's voters.
 type copies struct {
-	voters []cluster.PeerID
+	group.Quorum
 	// live is the voters that can acknowledge a write now.
 	live []cluster.PeerID
 	// unknown, if set, is why the voters could not be determined.
@@ -122,7 +126,7 @@ func (c *census) copiesOf(p *catalog.Partition) copies {
 		}
 		return copies{unknown: "it has no leader", leaderless: true}
 	}
-	voters, ok := c.votersOf(p, leader)
+	q, ok := c.quorumOf(p, leader)
 	if !ok {
 		return copies{unknown: fmt.Sprintf("its members may be changing, and its leader, node %s, does not report its voters", leader.node.ID)}
 	}
@@ -133,29 +137,35 @@ func (c *census) copiesOf(p *catalog.Partition) copies {
 			required = max(required, before.Applied)
 		}
 	}
-	out := copies{voters: voters}
+	out := copies{Quorum: q}
 	for _, r := range c.peers[p.Group] {
-		at := slices.IndexFunc(voters, func(voter cluster.PeerID) bool { return r.is(voter, p) })
+		at := slices.IndexFunc(q.Voters, func(voter cluster.PeerID) bool { return r.is(voter, p) })
 		if at >= 0 && !r.Impaired && r.Leader != "" && r.Applied > 0 && r.Applied >= required {
-			out.live = append(out.live, voters[at])
+			out.live = append(out.live, q.Voters[at])
 		}
 	}
 	return out
 }
 
-func (c *census) votersOf(p *catalog.Partition, leader peerReport) (voters []cluster.PeerID, ok bool) {
+func (c *census) quorumOf(p *catalog.Partition, leader peerReport) (q group.Quorum, ok bool) {
 	if leader.Replica == 0 { // an older release only says whether the members are those of its catalog
 		sameRecord := c.state.GroupRevision(p.Group) <= leader.node.Catalog && leader.node.Catalog <= c.state.Revision
-		return p.Peers, sameRecord && !leader.Changing
+		return group.Quorum{Voters: p.Peers}, sameRecord && !leader.Changing
 	}
 	for _, text := range leader.Voters {
 		voter, err := cluster.ParsePeerID(text)
 		if err != nil {
-			return nil, false
+			return q, false
 		}
-		voters = append(voters, voter)
+		q.Voters = append(q.Voters, voter)
+		switch text {
+		case leader.Outgoing:
+			q.Replacement.Outgoing = voter
+		case leader.Incoming:
+			q.Replacement.Incoming = voter
+		}
 	}
-	return voters, len(voters) > 0
+	return q, len(q.Voters) > 0
 }
 
 // is reports whether a report comes from the given voter. Older releases do not identify their peers,
@@ -173,11 +183,5 @@ func (r peerReport) is(voter cluster.PeerID, p *catalog.Partition) bool {
 
 // quorateWithout reports whether the live voters on the nodes that are not lost form a quorum.
 func (c copies) quorateWithout(lost func(cluster.NodeID) bool) bool {
-	left := 0
-	for _, voter := range c.live {
-		if !lost(voter.Node) {
-			left++
-		}
-	}
-	return 2*left > len(c.voters)
+	return c.FormedBy(func(voter cluster.PeerID) bool { return !lost(voter.Node) && slices.Contains(c.live, voter) })
 }

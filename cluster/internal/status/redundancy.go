@@ -63,7 +63,7 @@ func (l *Partitions) add(s *catalog.State, p *catalog.Partition, c copies) {
 	if l.Count++; len(l.First) == maxListed {
 		return
 	}
-	described := Partition{Group: p.Group, Voters: nodesOf(c.voters), Live: nodesOf(c.live), Reason: c.unknown}
+	described := Partition{Group: p.Group, Voters: nodesOf(c.Voters), Live: nodesOf(c.live), Reason: c.unknown}
 	if t := s.TableOf(p.TableID); t != nil {
 		described.Table = t.Name
 	} else if p.Group != cluster.CatalogGroup {
@@ -161,7 +161,7 @@ func (c *census) redundancy(multiRegion bool) (r Redundancy) {
 		if len(found.live) < max(len(p.Peers), l.peers) {
 			r.UnderReplicated.add(c.state, p, found)
 		}
-		if len(c.zonesOf(found.voters)) < min(len(found.voters), len(p.Peers), len(l.usable)) {
+		if len(c.zonesOf(found.Voters)) < min(len(found.Voters), len(p.Peers), len(l.usable)) {
 			r.Misplaced.add(c.state, p, found)
 		}
 		for _, voter := range found.live {

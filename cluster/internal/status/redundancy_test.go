@@ -64,6 +64,15 @@ func (f *fixture) move(to string) {
 	f.peer("a1").Changing = true
 }
 
+// promote makes the peer that move added on c2 a fourth voter.
+func (f *fixture) promote(joint bool) {
+	leader := f.peer("a1")
+	leader.Voters = append(leader.Voters, "c2/4")
+	if joint {
+		leader.Outgoing, leader.Incoming = "c1/3", "c2/4"
+	}
+}
+
 // downgrade removes what release a7c88cf7 does not report.
 func (f *fixture) downgrade(ids ...string) {
 	for _, id := range ids {
@@ -106,6 +115,13 @@ func TestVotersAreJudgedByTheirReports(t *testing.T) {
 		{"needs a snapshot", func(f *fixture) { f.peer("c1").Applied, f.peer("a1").LogStart = 9_900, 9_902 }, lacksC1, needsBoth, ""},
 		{"moving", func(f *fixture) { f.move("c2") }, "", "", ""},
 		{"replacement is a nonvoter", func(f *fixture) { f.move("c2"); f.node("c1").Reachable = false }, lacksC1, needsBoth, ""},
+		{"four voters", func(f *fixture) { f.move("c2"); f.promote(false) }, "c", "", ""},
+		{"joint configuration", func(f *fixture) { f.move("c2"); f.promote(true) }, "", "", ""},
+		{"joint, outgoing voter down", func(f *fixture) {
+			f.move("c2")
+			f.promote(true)
+			f.node("c1").Reachable = false
+		}, "a1 b1 a b", needsBoth, ""},
 		{"deposed leader", func(f *fixture) {
 			*f.peer("c1") = Peer{Group: 1, Replica: 3, Leads: true, Leader: "c1", Term: 1, Applied: 5, Voters: []string{"c1/3"}}
 		}, lacksC1, needsBoth, ""},

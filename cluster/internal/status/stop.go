@@ -47,7 +47,7 @@ func (c *census) checkStop(id cluster.NodeID) (check StopCheck) {
 			if assigned || holds || c.reachable[id] == nil {
 				check.Unknown.add(c.state, p, found)
 			}
-		} else if slices.Contains(nodesOf(found.voters), id) {
+		} else if slices.Contains(nodesOf(found.Voters), id) {
 			check.Partitions++
 			if !found.quorateWithout(func(other cluster.NodeID) bool { return other == id }) {
 				check.Unsafe.add(c.state, p, found)

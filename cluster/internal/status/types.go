@@ -65,7 +65,7 @@ type Peer struct {
 	Changing bool `json:"changing,omitempty"`
 	// Members is the applied configuration of a changing group. Older releases omit it.
 	Members []cluster.PeerID `json:"members,omitempty"`
-	// Replica is the number in the peer's ID. Older releases omit it, and the next three fields.
+	// Replica is the number in the peer's ID. Older releases omit it, and the fields up to Incoming.
 	Replica uint64 `json:"replica,omitempty"`
 	// Impaired is set if the peer cannot be counted on for a quorum: it has no state or a wrong one,
 	// no contact with a leader, no room for entries, or may not vote yet after a restart.
@@ -74,6 +74,9 @@ type Peer struct {
 	// leader reports them.
 	Voters   []string `json:"voters,omitempty"`
 	LogStart uint64   `json:"logStart,omitempty"`
+	// Outgoing and Incoming are two of the Voters while one replaces the other in a joint configuration.
+	Outgoing string `json:"outgoing,omitempty"`
+	Incoming string `json:"incoming,omitempty"`
 	// Leader is the node that leads the group, as far as the peer knows.
 	Leader  cluster.NodeID `json:"leader,omitempty"`
 	Term    uint64         `json:"term"`
