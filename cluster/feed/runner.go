@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -120,24 +121,59 @@ func (r *Runner) Run(ctx context.Context) {
 	// These wait for other nodes, and must not delay deliveries or each other.
 	r.tasks.Go(func() { r.every(ctx, pollInterval, (&diskGuard{runner: r}).protect) })
 	r.tasks.Go(func() { r.every(ctx, collectInterval, (&collector{runner: r}).collect) })
+	ticker := time.NewTicker(pollInterval)
+	defer ticker.Stop()
+	var seen map[*node.Node]*catalog.State
 	for ctx.Err() == nil {
 		// A catalog changes when the children of a split have leaders. They need not wait for a poll.
-		wake := []any{r.registered, ctx.Done(), time.After(pollInterval)}
+		wake, states := []any{r.registered, ctx.Done(), ticker.C}, map[*node.Node]*catalog.State{}
+		firstCatalog := len(wake)
 		for _, n := range r.opts.Clusters().Nodes() {
 			wake = append(wake, n.Catalog().Changed())
+			states[n] = n.Catalog().State()
 		}
-		r.schedule(ctx, r.registrations())
-		awaitAny(wake)
+		if peers, all := affectedPeers(seen, states); all {
+			r.schedule(ctx, r.registrations(), func(*group.Group) bool { return true })
+		} else {
+			affected := r.registrationsAt(func(n *node.Node) []*group.Group { return peers[n] })
+			covered := map[*group.Group]bool{}
+			for _, g := range slices.Concat(slices.Collect(maps.Values(peers))...) {
+				covered[g] = true
+			}
+			r.schedule(ctx, affected, func(g *group.Group) bool { return covered[g] })
+		}
+		if seen = states; awaitAny(wake) < firstCatalog {
+			seen = nil
+		}
 	}
 }
 
-// awaitAny receives from one of the channels.
-func awaitAny(channels []any) {
+// affectedPeers returns the local peers that the changes of the catalogs concern, or reports that
+// they may concern all.
+func affectedPeers(seen, states map[*node.Node]*catalog.State) (peers map[*node.Node][]*group.Group, all bool) {
+	peers = map[*node.Node][]*group.Group{}
+	for n, s := range states {
+		if s == seen[n] {
+			continue
+		}
+		// The partitions of a strong table are in another cluster than the region's record.
+		c := s.ChangesSince(seen[n])
+		if c.All || slices.ContainsFunc(c.Tables, func(t *catalog.Table) bool { return t.Strong != nil }) {
+			return nil, true
+		}
+		peers[n] = catalog.AffectedPeers(c.WithTablePartitions(), n.Host().Groups, n.Host().Group)
+	}
+	return peers, len(seen) != len(states) || seen == nil
+}
+
+// awaitAny receives from one of the channels, and returns its index.
+func awaitAny(channels []any) int {
 	cases := make([]reflect.SelectCase, len(channels))
 	for i, c := range channels {
 		cases[i] = reflect.SelectCase{Dir: reflect.SelectRecv, Chan: reflect.ValueOf(c)}
 	}
-	reflect.Select(cases)
+	chosen, _, _ := reflect.Select(cases)
+	return chosen
 }
 
 func (r *Runner) every(ctx context.Context, interval time.Duration, f func(context.Context, []registration)) {
@@ -150,8 +186,8 @@ func (r *Runner) every(ctx context.Context, interval time.Duration, f func(conte
 	}
 }
 
-// schedule starts and stops workers.
-func (r *Runner) schedule(ctx context.Context, all []registration) {
+// schedule starts and stops the workers of the covered peers, given all their registrations.
+func (r *Runner) schedule(ctx context.Context, all []registration, covered func(*group.Group) bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	current := map[registrationID]bool{}
@@ -175,14 +211,19 @@ func (r *Runner) schedule(ctx context.Context, all []registration) {
 		})
 	}
 	for id, w := range r.mu.workers {
-		if !current[id] {
+		if covered(id.peer) && !current[id] {
 			w.stop()
 		}
 	}
 }
 
 // registrations lists the consumers of all local peers, of any region.
-func (r *Runner) registrations() (all []registration) {
+func (r *Runner) registrations() []registration {
+	return r.registrationsAt(func(n *node.Node) []*group.Group { return n.Host().Groups() })
+}
+
+// registrationsAt lists the consumers of some peers of each node.
+func (r *Runner) registrationsAt(peers func(*node.Node) []*group.Group) (all []registration) {
 	clusters := r.opts.Clusters()
 	home := clusters[0].Node()
 	for _, c := range clusters {
@@ -190,7 +231,7 @@ func (r *Runner) registrations() (all []registration) {
 		if n == nil {
 			continue
 		}
-		for _, peer := range n.Host().Groups() {
+		for _, peer := range peers(n) {
 			s := peer.Machine().Journal()
 			if len(s.Consumers) == 0 || n.Host().Contradicted(peer.ID()) {
 				continue

@@ -110,7 +110,7 @@ func (s *Scheduler) Run(ctx context.Context) {
 	defer s.tasks.Wait()
 	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
-	changed := s.opts.Catalog.Changed()
+	changed, seen := s.opts.Catalog.Changed(), s.opts.Catalog.State()
 	s.poll(ctx)
 	for {
 		select {
@@ -119,12 +119,21 @@ func (s *Scheduler) Run(ctx context.Context) {
 			continue
 		case <-changed:
 		case <-s.wake:
+			seen = nil
 		case <-ticker.C:
+			seen = nil
 		case <-ctx.Done():
 			return
 		}
 		changed = s.opts.Catalog.Changed()
-		s.poll(ctx)
+		state := s.opts.Catalog.State()
+		changes := state.ChangesSince(seen).WithTablePartitions()
+		if seen = state; changes.All {
+			s.poll(ctx)
+		}
+		for _, id := range changes.Groups {
+			s.pollOne(ctx, id)
+		}
 	}
 }
 

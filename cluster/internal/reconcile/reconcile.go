@@ -11,6 +11,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/internal/status"
 	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 )
@@ -52,25 +53,38 @@ func New(o Options) *Reconciler {
 func (rec *Reconciler) Run(ctx context.Context) {
 	unelected := map[cluster.GroupID]*catalog.Partition{}
 	settled := map[cluster.GroupID]membership{}
+	// Between full scans, a round covers only the groups that have changed or are unsettled.
+	var seen *catalog.State
+	var scanned time.Time
+	var unsettled []cluster.GroupID
 	for ctx.Err() == nil {
 		changed := rec.opts.Catalog.Changed()
-		if !rec.opts.Repairer.RestoreLostWrites() {
-			wait.For(ctx, changed, interval)
-			continue // the local catalog has diverged from the region's
-		}
 		s := rec.opts.Catalog.State()
+		changes := s.ChangesSince(seen).With(unsettled)
+		if changes.All || time.Since(scanned) >= interval {
+			changes, scanned, seen = catalog.Changes{All: true}, time.Now(), nil
+			if !rec.opts.Repairer.RestoreLostWrites() {
+				wait.For(ctx, changed, interval)
+				continue // the local catalog has diverged from the region's
+			}
+			s = rec.opts.Catalog.State()
+			maps.DeleteFunc(settled, func(id cluster.GroupID, m membership) bool { return s.Groups[id] != m.wanted })
+		}
+		seen, unsettled = s, nil
 		_ = rec.opts.Versions.Adopt(s.Region) // an error is fatal and has been reported
 		_ = rec.opts.Gate.PinClusterName(s)   // the same
 		if !rec.opts.Gate.StillMember(s) {
 			return
 		}
-		rec.createPeers(ctx, s, unelected)
+		rec.createPeers(ctx, s.AffectedPartitions(changes), unelected)
 		rec.createPendingPeers(ctx, s)
 		rec.campaign(ctx, unelected)
-		rec.destroyPeers(ctx, s)
-		maps.DeleteFunc(settled, func(id cluster.GroupID, m membership) bool { return s.Groups[id] != m.wanted })
-		for _, g := range rec.opts.Host.Groups() {
+		rec.destroyPeers(ctx, s, rec.peers(changes))
+		for _, g := range rec.peers(changes) {
 			rec.changeMembers(ctx, s, g, settled)
+			if g.IsLeader() && settled[g.ID()].wanted != s.Groups[g.ID()] {
+				unsettled = append(unsettled, g.ID())
+			}
 		}
 		if p, ok := s.Groups[cluster.CatalogGroup]; ok {
 			_ = rec.opts.Discovery.PublishCatalog(p.Peers) // an error is fatal and has been reported
@@ -81,6 +95,11 @@ func (rec *Reconciler) Run(ctx context.Context) {
 			wait.For(ctx, changed, interval)
 		}
 	}
+}
+
+// peers returns the local peers of the changed groups.
+func (rec *Reconciler) peers(c catalog.Changes) []*group.Group {
+	return catalog.AffectedPeers(c, rec.opts.Host.Groups, rec.opts.Host.Group)
 }
 
 // campaign starts the first election of new groups once all their peers exist. This saves an
@@ -112,8 +131,8 @@ func (rec *Reconciler) present(ctx context.Context, p *catalog.Partition) bool {
 
 // createPeers creates the missing local peers, and adds the groups that this node should lead first
 // to unelected.
-func (rec *Reconciler) createPeers(ctx context.Context, s *catalog.State, unelected map[cluster.GroupID]*catalog.Partition) {
-	for id, p := range s.Groups {
+func (rec *Reconciler) createPeers(ctx context.Context, partitions, unelected map[cluster.GroupID]*catalog.Partition) {
+	for id, p := range partitions {
 		peer, ok := p.PeerOn(rec.opts.ID)
 		if !ok {
 			continue
@@ -146,12 +165,12 @@ func (rec *Reconciler) CreatePeer(p *catalog.Partition, peer cluster.PeerID) err
 
 // destroyPeers destroys unassigned peers once their groups no longer need them. This is
 // irreversible, so the catalog's leader must confirm it.
-func (rec *Reconciler) destroyPeers(ctx context.Context, s *catalog.State) {
+func (rec *Reconciler) destroyPeers(ctx context.Context, s *catalog.State, peers []*group.Group) {
 	if s.Revision == 0 {
 		return
 	}
 	var survey *status.Survey
-	for _, g := range rec.opts.Host.Groups() {
+	for _, g := range peers {
 		p := s.GroupOrPending(g.ID())
 		ok := p != nil
 		if ok && slices.Contains(p.Peers, g.Peer()) {

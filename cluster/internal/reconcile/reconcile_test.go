@@ -39,7 +39,7 @@ func TestCreatePeers(t *testing.T) {
 		5: {Group: 5, Birth: peers{a, b}, Peers: peers{b}},
 	}}
 	h, unelected := fakeHost{created: map[cluster.GroupID]string{}}, map[cluster.GroupID]*catalog.Partition{}
-	New(Options{ID: "a", Host: h}).createPeers(t.Context(), s, unelected)
+	New(Options{ID: "a", Host: h}).createPeers(t.Context(), s.Groups, unelected)
 	if want := (map[cluster.GroupID]string{2: "initial", 3: "initial", 4: "empty"}); !maps.Equal(h.created, want) {
 		t.Errorf("created %v, want %v", h.created, want)
 	}

@@ -112,15 +112,17 @@ func (s *Splitter) Run(ctx context.Context) {
 	defer s.workers.Wait()
 	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
-	for {
-		changed := s.opts.Catalog.Changed()
-		for _, g := range s.opts.Host.Groups() {
+	for seen := (*catalog.State)(nil); ; {
+		changed, state := s.opts.Catalog.Changed(), s.opts.Catalog.State()
+		for _, g := range catalog.AffectedPeers(state.ChangesSince(seen).WithTablePartitions(), s.opts.Host.Groups, s.opts.Host.Group) {
 			if s.nextStep(g) != nil {
 				s.start(ctx, g)
 			}
 		}
+		seen = nil
 		select {
 		case <-changed:
+			seen = state
 		case <-s.wake:
 		case <-ticker.C:
 		case <-ctx.Done():
