@@ -1,7 +1,6 @@
 package node
 
 import (
-	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/internal/autosplit"
 	"github.com/roundtabledb/roundtable/cluster/internal/load"
 	"github.com/roundtabledb/roundtable/cluster/internal/status"
@@ -38,12 +37,9 @@ func (n *Node) wireAutoSplit() {
 		Config:  n.config.AutoSplit,
 		Catalog: n.catalog,
 		Tracker: n.loadTracker,
-		Leads: func() bool {
-			g, ok := n.host.Group(cluster.CatalogGroup)
-			return ok && g.IsLeader()
-		},
-		Split:  n.Split,
-		Logger: n.logger,
+		Leads:   n.leadsCatalog,
+		Split:   n.Split,
+		Logger:  n.logger,
 	})
 	n.transport.Handle(transport.Load, n.loadReporter.Serve)
 }

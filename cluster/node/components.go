@@ -162,6 +162,8 @@ func (n *Node) wireStatus() {
 		Topology:      n.topology,
 		Requests:      n.requests,
 		AutoSplit:     n.AutoSplitStatus,
+		MoveWaits:     n.moveWaits,
+		Usable:        func() (uint64, bool) { return n.engine.Usable() },
 		Integrity:     n.Integrity,
 		Logger:        n.logger,
 	})
@@ -287,7 +289,7 @@ func (n *Node) wireJobs() {
 	})
 	n.jobs = jobs.New(jobs.Options{
 		Catalog:    n.catalog,
-		Host:       n.host,
+		Leads:      n.leadsCatalog,
 		Versions:   n.versions,
 		Rebalancer: n.rebalancer,
 		Tables:     n.tables,

@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/storage/engine"
 )
 
 // withoutCheckpoints runs a test on nodes a, b and c, which take no periodic checkpoints.
@@ -96,6 +97,11 @@ func TestCatalogPeerIsRemovedBeforeItsFirstCheckpoint(t *testing.T) {
 // The catalog has reassigned a peer that hears from no leader. Its successor is down, so it still votes.
 func TestReassignedCatalogPeerStaysWhileItVotes(t *testing.T) {
 	withSplitRig(t, func(r *splitRig) {
+		configure := r.configure
+		r.configure = func(c *node.Config) { // a low disk keeps the balancer from moving the peer first
+			configure(c)
+			c.FreeSpace = func(string) (engine.Space, error) { return engine.Space{Free: 8 << 30, Total: 200 << 30}, nil }
+		}
 		r.start(0, "d")
 		r.stop("d")
 		old := cluster.NodeID("c")

@@ -65,6 +65,9 @@ type balancer struct {
 	bins       []bin
 	// allows reports whether the placement rules permit a move.
 	allows func(u *unit, from, to int) bool
+	// accepts, if set, reports whether a node can take any unit. moved, if set, is told of each move.
+	accepts func(to int) bool
+	moved   func(u *unit, to int)
 	// nodes describes bins.
 	nodes []Node
 }
@@ -130,6 +133,9 @@ func (b *balancer) next(d int, exhausted []bool) (Move, bool) {
 			if heavy-b.bins[to].total[d] <= dim.allowedGap(heavy) {
 				break
 			}
+			if b.accepts != nil && !b.accepts(to) {
+				continue
+			}
 			if u := b.choose(d, from, to); u != nil {
 				return b.move(u, from, to), true
 			}
@@ -187,5 +193,8 @@ func (b *balancer) move(u *unit, from, to int) Move {
 		b.bins[to].total[d] += u.weight[d]
 	}
 	u.fixed = true
+	if b.moved != nil {
+		b.moved(u, to)
+	}
 	return Move{Group: u.group.ID, From: b.nodes[from].ID, To: b.nodes[to].ID}
 }

@@ -1,8 +1,6 @@
 package placement
 
 import (
-	"slices"
-
 	"github.com/roundtabledb/roundtable/cluster"
 )
 
@@ -14,6 +12,13 @@ type Group struct {
 	// and not to one of Holders, which have a copy of the group on disk.
 	Changing bool
 	Holders  []cluster.NodeID
+	// Leader is the node that leads the group and sends its snapshots, if that is known.
+	Leader cluster.NodeID
+	// Incoming lists the nodes of Peers that are still receiving their copy.
+	Incoming []cluster.NodeID
+	// Outgoing is the node that the move in progress leaves, while its peer is a member and has its
+	// copy. A move to that node undoes the one in progress.
+	Outgoing cluster.NodeID
 	// Frozen is set for a group that counts towards its nodes' loads, but must not move.
 	Frozen bool
 	// Retired is set for the parent of a split.
@@ -35,73 +40,31 @@ type Region struct {
 	Groups    []Group
 	// Zones, if set, makes one peer per zone a requirement instead of a preference.
 	Zones Zones
+	// NodeZones has the zone of every node, open or not. Without it or Zones, no peer moves only to
+	// reach another zone.
+	NodeZones map[cluster.NodeID]string
+	// Stalled is the nodes that can take no peer and cannot complete the moves to them. An open one lacks space.
+	Stalled map[cluster.NodeID]bool
+	// Copies is how many peers a group should have at least.
+	Copies int
 	// RepairOnly suspends the moves that only even out nodes.
 	RepairOnly bool
 }
 
 // Move gives the place of a group's peer to another node. Without To, the group has one
-// peer less.
+// peer less, and without From one more.
 type Move struct {
 	Group    cluster.GroupID
 	From, To cluster.NodeID
 }
 
-// Moves is the next moves that bring all peers from the nodes that are left to open ones,
-// and then even out the open nodes as far as zones allow: at most so many, one for a group,
-// and none in a group that could lose its quorum meanwhile. It changes the loads in r.
+// Moves is Plan without a limit per node. It changes the loads in r.
 func (r *Region) Moves(most int) []Move {
-	var moves []Move
-	for _, g := range r.Groups {
-		if len(moves) == most {
-			break
-		}
-		if g.Frozen {
-			continue
-		}
-		if m, ok := r.repair(g); ok {
-			moves = append(moves, m)
-		} else if m, ok := r.leave(g); ok {
-			moves = append(moves, m)
-		}
+	moves := r.Plan(Limits{Total: most}).Moves
+	for _, m := range moves {
+		r.shift(m)
 	}
-	if len(moves) > 0 || r.RepairOnly {
-		return moves
-	}
-	return r.spreadPeers(most)
-}
-
-// leave moves a peer of a group away from a node that is left.
-func (r *Region) leave(g Group) (Move, bool) {
-	if len(r.Left) == 0 || !r.quorate(g) {
-		return Move{}, false
-	}
-	for _, up := range []bool{false, true} { // unreachable nodes first
-		for _, from := range g.Peers {
-			if !r.Left[from] || r.Up[from] != up || up && g.Changing {
-				continue
-			}
-			// Under Zones, a peer that has nowhere to go must not block those in other zones.
-			if m, ok := r.replace(g, from); ok || r.Zones == nil {
-				return m, ok
-			}
-		}
-	}
-	return Move{}, false
-}
-
-// replace finds another node for one peer.
-func (r *Region) replace(g Group, from cluster.NodeID) (Move, bool) {
-	m := Move{Group: g.ID, From: from}
-	candidates := slices.DeleteFunc(slices.Clone(r.Open), func(n Node) bool {
-		return !r.Zones.allows(g.Peers, from, n.ID) || slices.Contains(g.Holders, n.ID) && !slices.Contains(g.Peers, n.ID)
-	})
-	to, ok := Addition(candidates, g.Peers)
-	if !ok {
-		return m, r.Zones == nil && r.Few[from] && len(g.Peers) > 1
-	}
-	m.To = to
-	r.shift(m)
-	return m, true
+	return moves
 }
 
 // quorate reports whether more than half of a group's peers answer.

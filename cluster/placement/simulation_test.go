@@ -13,8 +13,7 @@ import (
 
 const (
 	gigabyte = 1e9
-	// A round of the simulation is a minute. The rebalancer has four peers in flight, and changes
-	// leaders several times a minute.
+	// A round of the simulation is a minute. The rebalancer moves peers and leaders several times a minute.
 	peerMovesPerRound, leaderMovesPerRound = 64, 128
 	// flapRounds is how long a move is remembered.
 	flapRounds = 10
@@ -28,6 +27,7 @@ type simulation struct {
 	t      *testing.T
 	random *rand.Rand
 	round  int
+	zones  int
 	nodes  []Node
 	left   map[cluster.NodeID]bool
 	groups []Group
@@ -54,8 +54,8 @@ type departure struct {
 
 // newSimulation places groups by count alone. Sizes are log-normal, and larger on the first ten
 // nodes. Rates follow a power law.
-func newSimulation(t *testing.T, seed uint64, nodes, groups int) *simulation {
-	s := &simulation{t: t, random: rand.New(rand.NewPCG(seed, 0)), left: map[cluster.NodeID]bool{}, departed: map[departure]int{}}
+func newSimulation(t *testing.T, seed uint64, nodes, zones, groups int) *simulation {
+	s := &simulation{t: t, zones: zones, random: rand.New(rand.NewPCG(seed, 0)), left: map[cluster.NodeID]bool{}, departed: map[departure]int{}}
 	s.facts = make([]groupFacts, cluster.CatalogGroup+1)
 	s.join(nodes)
 	for range groups {
@@ -73,7 +73,7 @@ func newSimulation(t *testing.T, seed uint64, nodes, groups int) *simulation {
 func (s *simulation) join(count int) {
 	for range count {
 		n := len(s.nodes)
-		s.nodes = append(s.nodes, Node{ID: cluster.NodeID(fmt.Sprint("n", n)), Zone: fmt.Sprint(n % 4)})
+		s.nodes = append(s.nodes, Node{ID: cluster.NodeID(fmt.Sprint("n", n)), Zone: fmt.Sprint(n % s.zones)})
 	}
 }
 
@@ -160,7 +160,11 @@ func (s *simulation) record(m Move, leader bool) *Group {
 		s.t.Errorf("round %d: %v is flapping (leader: %v)", s.round, m, leader)
 	}
 	s.departed[departure{m.Group, m.From, leader}] = s.round
-	i, _ := slices.BinarySearchFunc(s.groups, m.Group, func(g Group, id cluster.GroupID) int { return int(g.ID) - int(id) })
+	return s.group(m.Group)
+}
+
+func (s *simulation) group(id cluster.GroupID) *Group {
+	i, _ := slices.BinarySearchFunc(s.groups, id, func(g Group, id cluster.GroupID) int { return int(g.ID) - int(id) })
 	return &s.groups[i]
 }
 
@@ -207,7 +211,7 @@ func (s *simulation) run(phase string, rounds, checked int, growing bool) (moves
 }
 
 func TestLargeRegionStaysBalanced(t *testing.T) {
-	s := newSimulation(t, 1, 100, 10_000)
+	s := newSimulation(t, 1, 100, 4, 10_000)
 	if bytes, requests := s.imbalance(); bytes < 1.2 || requests < 1.5 {
 		t.Fatalf("the region starts too even to show anything: %.2f, %.2f", bytes, requests)
 	}

@@ -45,7 +45,8 @@ func (r *Rate) Add(count float64, period time.Duration) {
 }
 
 // spreadPeers plans moves that even out writes, then bytes, then the number of peers.
-func (r *Region) spreadPeers(limit int) []Move {
+func (p *planner) spreadPeers(limit int) []Move {
+	r := p.region
 	b, units, _ := r.newBalancer(writesDimension, bytesDimension, countDimension)
 	zones := r.zoneNumbers()
 	// With one zone for each peer, no peer can leave its zone, and a smaller zone has fuller nodes.
@@ -55,9 +56,17 @@ func (r *Region) spreadPeers(limit int) []Move {
 		}
 	}
 	b.allows = func(u *unit, from, to int) bool {
-		return keepsZones(zones, u.peers, from, to) && r.Open[to].fits(u.group.Bytes) &&
+		if !keepsZones(zones, u.peers, from, to) {
+			return false
+		}
+		u.fixed = !p.maySend(u.group, p.balanceSlots) // for the rest of this plan
+		return !u.fixed && p.mayBalance(u.group, &p.open[to]) &&
 			(r.Zones == nil || r.Zones.allows(u.group.Peers, r.Open[from].ID, r.Open[to].ID))
 	}
+	b.accepts = func(to int) bool {
+		return !r.Open[to].LowSpace && !p.open[to].stalled && p.open[to].receiving < p.balanceSlots
+	}
+	b.moved = func(u *unit, to int) { p.reserve(u.group, &p.open[to]) }
 	for i := range units {
 		u := &units[i]
 		u.weight = weights{writesDimension.weigh(u.group.Writes), bytesDimension.weigh(float64(u.group.Bytes)), u.group.count()}
@@ -123,11 +132,6 @@ func (g *Group) count() float64 {
 		return 0
 	}
 	return 1
-}
-
-// fits reports whether a node can take a peer and stay well clear of a full disk.
-func (n *Node) fits(bytes int64) bool {
-	return !n.LowSpace && (n.FreeBytes == 0 || 2*bytes < n.FreeBytes)
 }
 
 // zoneNumbers numbers the zones of the open nodes.

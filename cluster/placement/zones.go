@@ -43,21 +43,3 @@ func (z Zones) Concentrated(voters []cluster.NodeID) bool {
 func (z Zones) allows(peers []cluster.NodeID, from, to cluster.NodeID) bool {
 	return z[from] == z[to] || z.shared(to, peers) == 0
 }
-
-// repair moves a peer from a zone that has several to one that has none.
-func (r *Region) repair(g Group) (Move, bool) {
-	m := Move{Group: g.ID}
-	for _, id := range g.Peers {
-		if r.Zones.shared(id, g.Peers) > 1 && (m.From == "" || r.Up[m.From] && !r.Left[m.From]) {
-			m.From = id
-		}
-	}
-	if m.From == "" || g.Changing || !r.quorate(g) {
-		return Move{}, false
-	}
-	to, ok := Addition(r.Zones.Vacant(r.Open, g.Peers), g.Peers)
-	if m.To = to; ok {
-		r.shift(m)
-	}
-	return m, ok
-}

@@ -3,20 +3,13 @@ package jobs
 import (
 	"context"
 
-	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/group"
 )
 
 // Catalog is the part of catalog.Catalog that this package uses.
 type Catalog interface {
 	Changed() <-chan struct{}
 	State() *catalog.State
-}
-
-// Host is the part of host.Host that this package uses.
-type Host interface {
-	Group(id cluster.GroupID) (*group.Group, bool)
 }
 
 // Versions is the part of version.Manager that this package uses.
@@ -26,7 +19,6 @@ type Versions interface {
 
 // Rebalancer is the part of rebalance.Rebalancer that this package uses.
 type Rebalancer interface {
-	AddPeers(ctx context.Context, s *catalog.State) error
 	Rebalance(ctx context.Context, s *catalog.State) error
 	TrackNodes(s *catalog.State)
 }

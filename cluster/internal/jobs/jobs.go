@@ -5,9 +5,9 @@ package jobs
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 )
@@ -15,13 +15,17 @@ import (
 // interval is the time between rounds if the catalog does not change.
 const interval = time.Second
 
+// rebalancePause is the least time between two rounds of the rebalancer, which look at every group.
+const rebalancePause = 250 * time.Millisecond
+
 // timeout keeps a job that waits for an unavailable partition from blocking the others.
 const timeout = 5 * time.Second
 
 // Options configures a Runner.
 type Options struct {
-	Catalog    Catalog
-	Host       Host
+	Catalog Catalog
+	// Leads reports whether this node leads the catalog.
+	Leads      func() bool
 	Versions   Versions
 	Rebalancer Rebalancer
 	Tables     Tables
@@ -38,18 +42,35 @@ func New(o Options) *Runner {
 	return &Runner{opts: o}
 }
 
-// Run runs rounds of jobs whenever this node leads the catalog group, until ctx ends.
+// Run runs rounds of jobs whenever this node leads the catalog group, until ctx ends. Peers move in
+// a loop of their own, because the jobs of tables wait for the very partitions that need repair.
 func (run *Runner) Run(ctx context.Context) {
+	var rebalancing sync.WaitGroup
+	defer rebalancing.Wait()
+	rebalancing.Go(func() { run.rebalance(ctx) })
+	for ctx.Err() == nil {
+		changed := run.opts.Catalog.Changed()
+		s := run.opts.Catalog.State()
+		// Every node does this, because a leader of an earlier release does not.
+		run.do(ctx, "start idle streams", func(ctx context.Context) error { return run.opts.Tables.StartIdleStreams(ctx, s) })
+		if run.opts.Leads() {
+			run.round(ctx, s)
+		}
+		wait.For(ctx, changed, interval)
+	}
+}
+
+// rebalance runs the rebalancer until ctx ends.
+func (run *Runner) rebalance(ctx context.Context) {
 	for ctx.Err() == nil {
 		changed := run.opts.Catalog.Changed()
 		s := run.opts.Catalog.State()
 		run.opts.Rebalancer.TrackNodes(s)
-		// Every node does this, because a leader of an earlier release does not.
-		run.do(ctx, "start idle streams", func(ctx context.Context) error { return run.opts.Tables.StartIdleStreams(ctx, s) })
-		if g, ok := run.opts.Host.Group(cluster.CatalogGroup); ok && g.IsLeader() {
-			run.round(ctx, s)
+		if run.opts.Leads() {
+			run.do(ctx, "rebalance peers", func(ctx context.Context) error { return run.opts.Rebalancer.Rebalance(ctx, s) })
 		}
-		wait.For(ctx, changed, interval)
+		wait.For(ctx, nil, rebalancePause)
+		wait.For(ctx, changed, interval-rebalancePause)
 	}
 }
 
@@ -69,6 +90,4 @@ func (run *Runner) round(ctx context.Context, s *catalog.State) {
 		run.do(ctx, "table "+name, func(ctx context.Context) error { return run.opts.Tables.Advance(ctx, s.Tables[name]) })
 	}
 	run.do(ctx, "drop expired streams", func(ctx context.Context) error { return run.opts.Tables.DropExpiredStreams(ctx, s) })
-	run.do(ctx, "add missing peers", func(ctx context.Context) error { return run.opts.Rebalancer.AddPeers(ctx, s) })
-	run.do(ctx, "rebalance peers", func(ctx context.Context) error { return run.opts.Rebalancer.Rebalance(ctx, s) })
 }

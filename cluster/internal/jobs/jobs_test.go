@@ -4,7 +4,9 @@ import (
 	"context"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
@@ -12,7 +14,11 @@ import (
 )
 
 // stuck records each job and blocks it until its deadline.
-type stuck struct{ ran []string }
+type stuck struct {
+	ran []string
+	// rebalanced counts rounds of the rebalancer, which do not block.
+	rebalanced atomic.Int64
+}
 
 func (s *stuck) do(ctx context.Context, job string) error {
 	if ctx.Err() == nil {
@@ -25,8 +31,7 @@ func (s *stuck) do(ctx context.Context, job string) error {
 func (s *stuck) TrackNodes(*catalog.State)                              {}
 func (s *stuck) StartIdleStreams(context.Context, *catalog.State) error { return nil }
 func (s *stuck) Raise(ctx context.Context, _ *catalog.State) error      { return s.do(ctx, "version") }
-func (s *stuck) AddPeers(ctx context.Context, _ *catalog.State) error   { return s.do(ctx, "add") }
-func (s *stuck) Rebalance(ctx context.Context, _ *catalog.State) error  { return s.do(ctx, "move") }
+func (s *stuck) Rebalance(context.Context, *catalog.State) error        { s.rebalanced.Add(1); return nil }
 func (s *stuck) Advance(ctx context.Context, t *catalog.Table) error    { return s.do(ctx, t.Name) }
 func (s *stuck) DropExpiredStreams(ctx context.Context, _ *catalog.State) error {
 	return s.do(ctx, "streams")
@@ -40,11 +45,23 @@ func TestStuckJobsAreLoggedAndBlockNoOthers(t *testing.T) {
 		var log strings.Builder
 		s := new(stuck)
 		New(Options{Versions: s, Rebalancer: s, Tables: s, Logger: slog.New(slog.NewTextHandler(&log, nil))}).round(t.Context(), c.State())
-		if got, want := strings.Join(s.ran, " "), "version orders streams add move"; got != want {
+		if got, want := strings.Join(s.ran, " "), "version orders streams"; got != want {
 			t.Errorf("jobs = %q, want %q", got, want)
 		}
-		if got := strings.Count(log.String(), "job failed"); got != 5 {
-			t.Errorf("warnings = %d, want 5", got)
+		if got := strings.Count(log.String(), "job failed"); got != 3 {
+			t.Errorf("warnings = %d, want 3", got)
+		}
+	})
+}
+
+func TestStuckJobsDoNotDelayRepair(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+		ctx, cancel := context.WithTimeout(t.Context(), 10*interval-time.Millisecond)
+		defer cancel()
+		s := new(stuck)
+		New(Options{Catalog: c, Leads: func() bool { return true }, Versions: s, Rebalancer: s, Tables: s, Logger: clustertest.Logger}).Run(ctx)
+		if got := s.rebalanced.Load(); got != 10 {
+			t.Errorf("rounds of the rebalancer = %d, want 10", got)
 		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/internal/status"
 	"github.com/roundtabledb/roundtable/cluster/internal/topology"
 	"github.com/roundtabledb/roundtable/cluster/placement"
 	"github.com/roundtabledb/roundtable/storage"
@@ -71,12 +72,26 @@ func (rb *Rebalancer) removable(s *catalog.State) *catalog.Departure {
 	return nil
 }
 
-func removeNode(t *catalog.Txn, d *catalog.Departure) {
-	if known, ok := t.State().Nodes[d.Node]; !ok || known.Store != d.Store || t.State().Departures[d.Store] == nil {
-		return
+// hasLeftGroups reports whether no group counts on a node any more.
+func (rb *Rebalancer) hasLeftGroups(s *catalog.State, survey status.Survey, id cluster.NodeID) bool {
+	for group := range s.Groups {
+		// A group without a leader may still count the node as a voter. In a multi-region cluster
+		// that is an ordinary state, caused by another region's outage.
+		if survey.MayInclude(group, id) || rb.opts.MultiRegion && !survey.HasLeader(group) {
+			return false
+		}
+	}
+	return len(survey.Settled) > 0
+}
+
+// removeNode completes a removal, and reports whether it was still valid.
+func removeNode(t *catalog.Txn, d *catalog.Departure) bool {
+	if now := t.State().Leaving(d.Node); now == nil || *now != *d || topology.AssignedPeers(t.State(), d.Node) > 0 {
+		return false
 	}
 	t.DeleteNode(d.Node)
 	gone := *d
 	gone.Done = true
 	t.PutDeparture(&gone)
+	return true
 }

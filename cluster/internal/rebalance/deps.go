@@ -34,7 +34,7 @@ type Discovery interface {
 
 // Topology is the part of topology.Planner that this package uses.
 type Topology interface {
-	Candidates(s *catalog.State) []placement.Node
+	NodeZones(s *catalog.State) map[cluster.NodeID]string
 	Constraint(s *catalog.State) placement.Zones
 }
 

@@ -1,7 +1,8 @@
 // Package rebalance moves peers and leaders between nodes, and decommissions nodes.
 //
-// Peers move when their node is down for long, is decommissioned, has lost its disk, or has more
-// writes, bytes or peers than others. A move only changes the catalog; package reconcile carries it out.
+// Peers move when their node is down for long, is decommissioned, has lost its disk, shares a zone
+// with another peer, or has more writes, bytes or peers than others. Package placement decides. A move
+// only changes the catalog; package reconcile carries it out.
 package rebalance
 
 import (
@@ -19,8 +20,11 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/placement"
 )
 
-// maxPeerMoves limits concurrent membership changes, so that snapshots do not saturate disks and network.
-const maxPeerMoves = 4
+// limits keeps snapshots from saturating any node's disk and network.
+var limits = placement.Limits{Total: topology.MaxPartitionsPerTxn, PerNode: 4}
+
+// maxPause is the longest time between two rounds of one leader of the catalog.
+const maxPause = 5 * time.Second
 
 // Options configures a Rebalancer.
 type Options struct {
@@ -45,6 +49,14 @@ type Rebalancer struct {
 	down    downSince
 	blocked blockedReplacement
 	needed  atomic.Pointer[func(cluster.NodeID) bool] // see DelayRemoval
+
+	waits atomic.Pointer[[]status.MoveWait]
+	// lacksSpace is set while a move waits for space.
+	lacksSpace bool
+	// starved records since when a node has had too little space for an incoming peer.
+	starved map[cluster.NodeID]time.Time
+	// quietAt is when a round last found no move in progress, or zero if the latest round found one.
+	quietAt time.Time
 
 	movedPeers, movedLeaders recentMoves
 	// leadersPlanned is the time of the last poll that leaders were planned for.
@@ -81,41 +93,91 @@ func (rb *Rebalancer) Rebalance(ctx context.Context, s *catalog.State) error {
 	if changed, err := rb.spreadLeaders(ctx, s); changed || err != nil {
 		return err // the change starts the next round
 	}
-	removed := rb.removable(s)
-	if len(rb.placementInput(s, rb.movedPeers).Moves(1)) == 0 && removed == nil {
+	r, removed := rb.placementInput(s, rb.movedPeers), rb.removable(s)
+	if plan := r.Plan(placement.Limits{Total: 1}); removed == nil && !rb.needsSurvey(plan) {
+		rb.quietAt = time.Now()
+		rb.reportWaits(r, plan.Waits)
 		return nil
 	}
-	groups := rb.opts.Status.SurveyGroups(ctx, s)
-	moves := planMoves(groups, rb.placementInput(s, rb.movedPeers))
-	// A group without a leader may still count the node as a voter. In a multi-region cluster
-	// that is an ordinary state, caused by another region's outage.
-	if len(groups.Changing) > 0 || len(groups.Settled) == 0 || rb.opts.MultiRegion && len(groups.Settled) < len(s.Groups) {
+	survey := rb.opts.Status.SurveyGroups(ctx, s)
+	addSurvey(r, s, survey)
+	rb.markStarved(r, survey)
+	plan := r.Plan(limits)
+	rb.reportWaits(r, plan.Waits)
+	if rb.quietAt = (time.Time{}); len(plan.Moves) == 0 && len(survey.Changing) == 0 {
+		rb.quietAt = time.Now()
+	}
+	if removed != nil && !rb.hasLeftGroups(s, survey, removed.Node) {
 		removed = nil
 	}
-	if len(moves) == 0 && removed == nil {
+	if len(plan.Moves) == 0 && removed == nil {
 		return nil
 	}
-	err := rb.opts.Catalog.Update(ctx, func(t *catalog.Txn) error {
-		for _, m := range moves {
-			// A move is valid only for the peers that it was planned for.
-			if p := t.State().Groups[m.Group]; p != nil && slices.Equal(p.Peers, s.Groups[m.Group].Peers) {
-				movePeer(t, m)
+	return rb.commit(ctx, s, survey, plan.Moves, removed)
+}
+
+// needsSurvey reports whether a round must ask the nodes, given the plan that it made without them.
+// A move in progress may stall, and after a pause another node may have led the catalog and begun one.
+func (rb *Rebalancer) needsSurvey(plan placement.Plan) bool {
+	if len(plan.Moves) > 0 || time.Since(rb.quietAt) > maxPause ||
+		slices.ContainsFunc(plan.Waits, func(w placement.Wait) bool { return w.Obstacle == placement.NoSpace }) {
+		return true
+	}
+	if rb.opts.Load != nil {
+		if poll := rb.opts.Load.Latest(); poll != nil {
+			for _, g := range poll.Groups {
+				if g.Changing {
+					return true
+				}
 			}
 		}
-		if removed != nil {
-			removeNode(t, removed)
+	}
+	return false
+}
+
+// commit records moves and a removal. Each depends only on the records of its group and its target.
+func (rb *Rebalancer) commit(ctx context.Context, s *catalog.State, survey status.Survey, moves []placement.Move, removed *catalog.Departure) error {
+	var recorded []placement.Move
+	var gone bool
+	err := rb.opts.Catalog.Update(ctx, func(t *catalog.Txn) error {
+		recorded = nil
+		now := t.State()
+		for _, m := range moves {
+			planned, p := s.Groups[m.Group], now.Groups[m.Group]
+			if p == nil || p.Splitting() || !slices.Equal(p.Peers, planned.Peers) || m.To != "" && now.Nodes[m.To] == nil {
+				continue
+			}
+			switch old, ok := outgoing(planned, survey); {
+			case ok && old.Node == m.To:
+				undoMove(t, m, old)
+			case now.Leaving(m.To) != nil:
+				continue
+			default:
+				movePeer(t, m)
+			}
+			recorded = append(recorded, m)
 		}
+		gone = removed != nil && removeNode(t, removed)
 		return nil
 	})
-	switch {
-	case err != nil:
-	case removed != nil:
-		rb.opts.Logger.Info("node removed from the region", "peer_node", removed.Node)
-	default:
-		rb.movedPeers.add(moves, time.Now())
-		rb.opts.Logger.Info("rebalancing peers", "moves", moves)
+	if err != nil {
+		return err
 	}
-	return err
+	if gone {
+		rb.opts.Logger.Info("node removed from the region", "peer_node", removed.Node)
+	}
+	if len(recorded) > 0 {
+		rb.movedPeers.add(recorded, time.Now())
+		rb.opts.Logger.Info("rebalancing peers", "moves", recorded)
+	}
+	return nil
+}
+
+// undoMove assigns the peer that a move was to replace again. The group's leader then removes the new one.
+func undoMove(t *catalog.Txn, m placement.Move, old cluster.PeerID) {
+	p, _ := t.Partition(m.Group)
+	p.Peers[slices.Index(p.Nodes(), m.From)] = old
+	t.PutPartition(p)
 }
 
 // movePeer records a move if it is still valid. The new peer takes the old one's position, and with
@@ -126,101 +188,19 @@ func movePeer(t *catalog.Txn, m placement.Move) {
 		return
 	}
 	at := slices.IndexFunc(p.Peers, func(peer cluster.PeerID) bool { return peer.Node == m.From })
-	if _, taken := p.PeerOn(m.To); at < 0 || taken && m.To != m.From {
+	if _, taken := p.PeerOn(m.To); at < 0 && m.From != "" || taken && m.To != m.From {
 		return
 	}
-	if m.To == "" {
+	next := cluster.PeerID{Node: m.To, Replica: p.NextReplica}
+	switch {
+	case m.To == "":
 		p.Peers = slices.Delete(p.Peers, at, at+1)
-	} else {
-		p.Peers[at] = cluster.PeerID{Node: m.To, Replica: p.NextReplica}
+	case m.From == "":
+		p.Peers = append(p.Peers, next)
+		p.NextReplica++
+	default:
+		p.Peers[at] = next
 		p.NextReplica++
 	}
 	t.PutPartition(p)
-}
-
-func (rb *Rebalancer) placementInput(s *catalog.State, recent recentMoves) *placement.Region {
-	r := &placement.Region{Up: rb.opts.Discovery.Up(), Zones: rb.opts.Topology.Constraint(s), Left: map[cluster.NodeID]bool{}, Few: map[cluster.NodeID]bool{}}
-	for id := range s.Nodes {
-		d := s.Leaving(id)
-		since, missing := rb.down[id]
-		r.Few[id] = d != nil && d.Fewer
-		if d != nil || missing && rb.opts.ReplaceAfter > 0 && time.Since(since) >= rb.opts.ReplaceAfter {
-			r.Left[id] = true
-		}
-	}
-	for _, node := range topology.ActiveNodes(s) {
-		if r.Up[node.ID] && !r.Left[node.ID] && !rb.opts.Host.TightNode(node.ID) {
-			r.Open = append(r.Open, node)
-		}
-	}
-	for _, id := range slices.Sorted(maps.Keys(s.Groups)) {
-		p := s.Groups[id]
-		r.Groups = append(r.Groups, placement.Group{ID: id, Peers: p.Nodes(), Frozen: p.Splitting(), Retired: p.Retired()})
-	}
-	rb.addUsage(r, s, recent)
-	return r
-}
-
-// planMoves plans the next moves. Redirecting a move whose target is lost takes no further slot.
-func planMoves(s status.Survey, r *placement.Region) []placement.Move {
-	// A node that did not answer may still have a peer of any group.
-	silent := func(n placement.Node) bool { return slices.Contains(s.Silent, n.ID) }
-	if slices.ContainsFunc(r.Open, silent) {
-		r.Open = slices.DeleteFunc(r.Open, silent)
-		r.Few = nil // no peer is given up for lack of a target that may answer next time
-	}
-	var changing []placement.Group
-	all := r.Groups
-	for i, g := range all {
-		if s.Changing[g.ID] {
-			g.Changing, g.Holders = true, s.Holders[g.ID]
-			changing = append(changing, g)
-		}
-		all[i].Frozen = g.Frozen || g.Changing || !s.Settled[g.ID]
-	}
-	r.Groups = changing
-	moves := r.Moves(maxPeerMoves)
-	r.Groups = all
-	for _, m := range r.Moves(max(0, maxPeerMoves-len(changing))) {
-		// A node that has just given up a peer must destroy it first. In older releases it does so
-		// only while the group is settled, so the move would never end.
-		if m.To == m.From || !slices.Contains(s.Holders[m.Group], m.To) {
-			moves = append(moves, m)
-		}
-	}
-	return moves
-}
-
-// AddPeers adds one peer to each under-replicated partition. The catalog change triggers the next
-// round, which handles the rest.
-func (rb *Rebalancer) AddPeers(ctx context.Context, s *catalog.State) error {
-	want := min(placement.Replication, len(topology.ActiveNodes(s)))
-	if zones := rb.opts.Topology.Constraint(s); zones != nil {
-		want = min(want, zones.Count())
-	}
-	short := func(p *catalog.Partition) bool { return len(p.Peers) < want && !p.Splitting() }
-	if !slices.ContainsFunc(slices.Collect(maps.Values(s.Groups)), short) {
-		return nil
-	}
-	return rb.opts.Catalog.Update(ctx, func(t *catalog.Txn) error {
-		nodes, zones := rb.opts.Topology.Candidates(t.State()), rb.opts.Topology.Constraint(t.State())
-		added := 0
-		for _, id := range slices.Sorted(maps.Keys(t.State().Groups)) {
-			p, _ := t.Partition(id)
-			if !short(p) {
-				continue
-			}
-			if added++; added > topology.MaxPartitionsPerTxn {
-				break
-			}
-			node, ok := placement.Addition(zones.Vacant(nodes, p.Nodes()), p.Nodes())
-			if !ok {
-				continue
-			}
-			p.Peers = append(p.Peers, cluster.PeerID{Node: node, Replica: p.NextReplica})
-			p.NextReplica++
-			t.PutPartition(p)
-		}
-		return nil
-	})
 }

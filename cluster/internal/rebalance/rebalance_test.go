@@ -107,6 +107,16 @@ func TestPeersLeaveANodeThatStaysDown(t *testing.T) {
 	})
 }
 
+// planMoves plans for a region of groups whose records have only peers.
+func planMoves(survey status.Survey, r *placement.Region) []placement.Move {
+	s := &catalog.State{Groups: map[cluster.GroupID]*catalog.Partition{}}
+	for _, g := range r.Groups {
+		s.Groups[g.ID] = &catalog.Partition{Group: g.ID}
+	}
+	addSurvey(r, s, survey)
+	return r.Plan(limits).Moves
+}
+
 func TestMoveWaitsUntilItsTargetHasDestroyedAnOldPeer(t *testing.T) {
 	plan := func(holders ...cluster.NodeID) []placement.Move {
 		survey := status.Survey{Settled: map[cluster.GroupID]bool{2: true}, Holders: map[cluster.GroupID][]cluster.NodeID{2: holders}}

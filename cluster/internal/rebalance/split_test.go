@@ -35,7 +35,6 @@ func TestPeersDoNotChangeDuringASplit(t *testing.T) {
 				rb := newRebalancer(c, &fakeCluster{survey: status.Survey{Settled: settled}})
 				rounds := func() {
 					for range 3 {
-						clustertest.Must(t, rb.AddPeers(t.Context(), c.State()))
 						clustertest.Must(t, rb.Rebalance(t.Context(), c.State()))
 					}
 				}

@@ -82,6 +82,7 @@ func (rb *Rebalancer) spreadLeaders(ctx context.Context, s *catalog.State) (chan
 	}
 	rb.leadersPlanned = poll.Time
 	r := rb.placementInput(s, rb.movedLeaders)
+	r.Open = slices.DeleteFunc(r.Open, func(n placement.Node) bool { return r.Stalled[n.ID] })
 	for i := range r.Groups {
 		g := &r.Groups[i]
 		reported := poll.Groups[g.ID]

@@ -43,6 +43,9 @@ type Options struct {
 	Requests func(cluster.GroupID) uint64
 	// AutoSplit supplies Node.AutoSplit. It may be nil.
 	AutoSplit func() AutoSplit
+	// MoveWaits supplies Node.MoveWaits, and Usable measures Disk.UsableBytes. Both may be nil.
+	MoveWaits func() []MoveWait
+	Usable    func() (uint64, bool)
 	// Integrity supplies Node.Integrity. It may be nil.
 	Integrity func() Integrity
 	Logger    *slog.Logger
@@ -107,6 +110,15 @@ func (col *Collector) Local() Node {
 		col.addStanding(&status.Peers[len(status.Peers)-1], g)
 	}
 	slices.SortFunc(status.Peers, func(a, b Peer) int { return cmp.Compare(a.Group, b.Group) })
+	// Measured after the peers are listed, so that it accounts for every peer that has its data.
+	if col.opts.Usable != nil {
+		if usable, ok := col.opts.Usable(); ok {
+			status.Disk.UsableBytes = &usable
+		}
+	}
+	if col.opts.MoveWaits != nil {
+		status.MoveWaits = col.opts.MoveWaits()
+	}
 	if col.opts.AutoSplit != nil {
 		status.AutoSplit = col.opts.AutoSplit()
 	}
@@ -153,11 +165,13 @@ func (col *Collector) Region(ctx context.Context) []Node {
 	}
 	wg.Wait()
 	slices.SortFunc(all, func(a, b Node) int { return strings.Compare(string(a.ID), string(b.ID)) })
+	survey := sync.OnceValue(func() Survey { return newSurvey(s, all) })
 	for i := range all {
 		if d := s.Leaving(all[i].ID); d != nil {
-			all[i].Leaving = string(d.Why)
+			all[i].Leaving, all[i].Assigned = string(d.Why), remainingPeers(s, survey(), all[i].ID)
+		} else {
+			all[i].Assigned = topology.AssignedPeers(s, all[i].ID)
 		}
-		all[i].Assigned = topology.AssignedPeers(s, all[i].ID)
 		if record := s.Nodes[all[i].ID]; record != nil {
 			all[i].MaxClusterVersion = cmp.Or(all[i].MaxClusterVersion, record.Level, command.FirstLevel)
 		}

@@ -23,7 +23,7 @@ type Node struct {
 	// status is what the catalog knows.
 	Reachable bool `json:"reachable"`
 	// Leaving is a catalog.Leaving if the node is being decommissioned. Assigned counts its
-	// peers in the catalog. The collecting node sets both.
+	// peers in the catalog and, if it is leaving, those whose move has not ended. The collecting node sets both.
 	Leaving  string `json:"leaving,omitempty"`
 	Assigned int    `json:"assigned"`
 	// Catalog is the revision of the catalog that the node holds.
@@ -35,6 +35,8 @@ type Node struct {
 	Peers []Peer `json:"peers,omitempty"`
 	// AutoSplit is reported by the leader of the catalog.
 	AutoSplit AutoSplit `json:"autoSplit,omitzero"`
+	// MoveWaits is reported by the leader of the catalog.
+	MoveWaits []MoveWait `json:"moveWaits,omitempty"`
 	// Integrity is what the node's checks have found. Older releases omit it.
 	Integrity Integrity `json:"integrity,omitzero"`
 	// Extra is supplied by higher layers through Describe.
@@ -45,6 +47,8 @@ type Node struct {
 type Disk struct {
 	FreeBytes  uint64 `json:"freeBytes"`
 	TotalBytes uint64 `json:"totalBytes"`
+	// UsableBytes is how much may be added before the disk is tight. Older releases omit it.
+	UsableBytes *uint64 `json:"usableBytes,omitempty"`
 	// Room classifies free space: "roomy" (enough), "low" (needs attention), "tight" (data
 	// must not grow) or "full".
 	Room string `json:"room,omitempty"`

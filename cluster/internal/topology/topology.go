@@ -43,7 +43,19 @@ func (pl *Planner) Regions(s *catalog.State) placement.Zones {
 	if !pl.opts.MultiRegion {
 		return nil
 	}
-	zones := make(placement.Zones, len(s.Nodes))
+	return zonesOf(s)
+}
+
+// NodeZones maps all nodes to the zones that groups are spread over.
+func (pl *Planner) NodeZones(s *catalog.State) map[cluster.NodeID]string {
+	if pl.opts.MultiRegion {
+		return pl.Constraint(s)
+	}
+	return zonesOf(s)
+}
+
+func zonesOf(s *catalog.State) map[cluster.NodeID]string {
+	zones := make(map[cluster.NodeID]string, len(s.Nodes))
 	for id, node := range s.Nodes {
 		zones[id] = node.Zone
 	}

@@ -51,6 +51,9 @@ func allKinds(ctx context.Context) ([]*kind, error) {
 			s := pick(simulations, seed)
 			return step{env: fmt.Sprintf("SIM_FROM=%d %s=%d", seed*100, s.variable, s.seeds), tests: "^" + s.test + "$", pkg: "./e2e/sim"}
 		}},
+		{name: "placement", step: func(seed uint64) step {
+			return step{env: fmt.Sprintf("PLACEMENT_FROM=%d PLACEMENT_SEEDS=50", seed*50), tests: "^TestRegionHeals$", pkg: "./cluster/placement"}
+		}},
 		{name: "property", step: func(seed uint64) step {
 			return step{env: fmt.Sprintf("RAPID_SEED=%d RAPID_CHECKS=500", seed*1e6), pkg: pick(t.property, seed)}
 		}},

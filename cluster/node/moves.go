@@ -1,0 +1,22 @@
+package node
+
+import (
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/internal/status"
+)
+
+// MoveWait is a set of groups whose peers must move and cannot, for one reason.
+type MoveWait = status.MoveWait
+
+func (n *Node) leadsCatalog() bool {
+	g, ok := n.host.Group(cluster.CatalogGroup)
+	return ok && g.IsLeader()
+}
+
+// moveWaits is empty unless this node leads the catalog.
+func (n *Node) moveWaits() []MoveWait {
+	if !n.leadsCatalog() {
+		return nil
+	}
+	return n.rebalancer.Waits()
+}
