@@ -115,7 +115,8 @@ func awaitNode(ctx context.Context, out io.Writer, endpoint string, id cluster.N
 		if left == 0 && what == "drain" {
 			return nil
 		}
-		if progress := fmt.Sprintf("node %s has %s left\n%s", id, plural(left, "partition"), strongObstacles(s.StrongClusters)); progress != told {
+		obstacles := moveWaits(s.Nodes, id) + strongMoveWaits(s.StrongClusters, s.Region) + strongObstacles(s.StrongClusters)
+		if progress := fmt.Sprintf("node %s has %s left\n%s", id, plural(left, "partition"), obstacles); progress != told {
 			fmt.Fprint(out, progress)
 			told = progress
 		}

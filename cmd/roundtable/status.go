@@ -99,7 +99,7 @@ func show(out io.Writer, s process.Status) error {
 			state += ", slow disk"
 		}
 		if n.Leaving != "" {
-			state += fmt.Sprintf(", %s: %s left to move", n.Leaving, plural(n.Assigned, "peer"))
+			state += ", " + leavingState(n)
 		}
 		for _, p := range n.Peers {
 			if p.Leads {
@@ -110,6 +110,7 @@ func show(out io.Writer, s process.Status) error {
 	}
 	showClusterVersion(w, s.ClusterVersion, s.Nodes)
 	showRedundancy(w, s.Redundancy, "zone")
+	fmt.Fprint(w, moveWaits(s.Nodes, ""))
 	fmt.Fprintln(w, "\nTABLE\tSTATUS\tGROUP\tLEADER\tPEERS\tITEMS\tBYTES")
 	system := process.TableStatus{Name: catalog.SystemTableName, Status: catalog.Active, Partitions: s.System}
 	for _, t := range append([]process.TableStatus{system}, s.Tables...) {
@@ -181,6 +182,7 @@ func showStrongCluster(w io.Writer, c hosted.Status) {
 	}
 	showClusterVersion(w, c.ClusterVersion, c.Nodes)
 	showRedundancy(w, c.Redundancy, "region")
+	fmt.Fprint(w, moveWaits(c.Nodes, ""))
 	if len(c.Misplaced) > 0 {
 		fmt.Fprintf(w, "Warning: the quorum of %s is in one region. This is repaired once all three regions are up and upgraded.\n", plural(len(c.Misplaced), "group"))
 	}

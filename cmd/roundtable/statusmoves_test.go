@@ -1,0 +1,29 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/region/process"
+)
+
+func TestStatusShowsWhyADrainWaits(t *testing.T) {
+	nodes := []node.NodeStatus{
+		{ID: "a", Reachable: true, MoveWaits: []node.MoveWait{{Node: "b", Groups: 2, Reason: "no space"}, {Groups: 1, Reason: "no node"}}},
+		{ID: "b", Reachable: true, Leaving: "drained", Peers: make([]node.PeerStatus, 2)},
+	}
+	var out strings.Builder
+	if err := show(&out, process.Status{Nodes: nodes}); err != nil {
+		t.Fatal(err)
+	}
+	const drain = "Waiting to move 2 partitions off node b: no space\n"
+	for _, want := range []string{"draining: 2 peers left to move", drain, "copies or zones of 1 partition: no node"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("status lacks %q:\n%s", want, &out)
+		}
+	}
+	if got := moveWaits(nodes, "b"); got != drain {
+		t.Errorf("waits of node b = %q, want %q", got, drain)
+	}
+}
