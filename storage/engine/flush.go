@@ -19,6 +19,7 @@ const lookForRoom = time.Second
 type flusher struct {
 	frozen      chan struct{}   // one token when a delta was frozen for its size
 	checkpoints chan chan error // who waits for one
+	bulk        chan bulkCommit
 	stop, done  chan struct{}
 	err         error // of the last checkpoint, when done
 }
@@ -27,6 +28,7 @@ func (e *Engine) startFlusher() {
 	e.flusher = flusher{
 		frozen:      make(chan struct{}, 1),
 		checkpoints: make(chan chan error),
+		bulk:        make(chan bulkCommit),
 		stop:        make(chan struct{}),
 		done:        make(chan struct{}),
 	}
@@ -56,6 +58,8 @@ func (e *Engine) runFlusher() error {
 		select {
 		case <-e.flusher.frozen:
 			flush()
+		case c := <-e.flusher.bulk:
+			c.reply <- e.writeBulk(c.batch)
 		case <-again.C:
 			flush()
 		case reply := <-e.flusher.checkpoints:
