@@ -102,6 +102,7 @@ func (f *fsm) applyLocked(logs []*raft.Log) ([][]command.Result, error) {
 		})
 		f.sizes.add(len(l.Data))
 		f.grown += len(l.Data)
+		g.snapshots.appliedBytes.Add(uint64(len(l.Data)))
 	}
 	f.sizes.adjust(g)
 	if f.grown >= g.opts.Tuning.TrailingBytes && g.cutLog() {

@@ -217,7 +217,7 @@ func Start(o Options) (*Group, error) {
 	if o.Faults.ReplayLog {
 		g.snapshots.forgetful = o.Log
 	}
-	g.log = newGuardedLog(o.Log, g.runsAhead, g.snapshots.oldestOpen, g.committed)
+	g.log = newGuardedLog(o.Log, g.runsAhead, g.oldestRetained, g.committed)
 	g.log.contradicted = o.Contradicted
 	g.log.refuses = g.refusesEntries
 	g.log.keep = o.KeepLog

@@ -7,9 +7,11 @@ import (
 	"io"
 	"strconv"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
@@ -25,18 +27,24 @@ type snapshotStore struct {
 	machine *machine.Partition
 	// forgetful is the log, for Faults.ReplayLog.
 	forgetful Log
-	mu        struct {
+	// appliedBytes is the size of the entries applied since the start.
+	appliedBytes atomic.Uint64
+	mu           struct {
 		sync.Mutex
-		open map[*openSnapshot]struct{}
+		open     map[*openSnapshot]struct{}
+		retained map[*retention]struct{}
 	}
 }
 
 // openSnapshot is a view that raft has opened in order to have it sent. While
-// it is open the log keeps every entry after it.
+// it is open the log keeps every entry after it, within a limit (retain.go).
 type openSnapshot struct {
 	*machine.Snapshot
-	store *snapshotStore
-	once  sync.Once
+	retention retention
+	// usable ends when the log no longer continues the snapshot.
+	usable context.Context
+	store  *snapshotStore
+	once   sync.Once
 	// refs and taken are guarded by the store's mutex. refs counts raft and the
 	// sender, taken says that it has its sender.
 	refs  int
@@ -46,6 +54,7 @@ type openSnapshot struct {
 func newSnapshotStore(m *machine.Partition) *snapshotStore {
 	s := &snapshotStore{machine: m}
 	s.mu.open = make(map[*openSnapshot]struct{})
+	s.mu.retained = make(map[*retention]struct{})
 	return s
 }
 
@@ -86,8 +95,11 @@ func (s *snapshotStore) Open(string) (*raft.SnapshotMeta, io.ReadCloser, error) 
 		return nil, nil, fmt.Errorf("group: open snapshot: %w", err)
 	}
 	snap := &openSnapshot{Snapshot: view, store: s, refs: 1}
+	index := view.Meta().AppliedIndex
+	snap.retention = retention{index: index, firstIndex: index, firstBytes: s.appliedBytes.Load()}
+	snap.usable, snap.retention.cancel = context.WithCancelCause(context.Background())
 	s.mu.Lock()
-	s.mu.open[snap] = struct{}{}
+	s.mu.open[snap], s.mu.retained[&snap.retention] = struct{}{}, struct{}{}
 	s.mu.Unlock()
 	return snapshotMeta(view.Meta()), snap, nil
 }
@@ -98,7 +110,7 @@ func (s *snapshotStore) Create(_ raft.SnapshotVersion, index, _ uint64, _ raft.C
 }
 
 // take finds a snapshot at an index that has no sender yet. Two that raft has
-// opened for two peers at one index are alike, but each can be read once.
+// opened for two peers at one index are alike, but each has one reader at a time.
 func (s *snapshotStore) take(index uint64) (*openSnapshot, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -117,20 +129,17 @@ func (s *snapshotStore) release(snap *openSnapshot) {
 	defer s.mu.Unlock()
 	if snap.refs--; snap.refs == 0 {
 		delete(s.mu.open, snap)
+		delete(s.mu.retained, &snap.retention)
 		snap.Snapshot.Close()
 	}
 }
 
-// oldestOpen is the index at which the oldest open snapshot ends.
-func (s *snapshotStore) oldestOpen() (index uint64, ok bool) {
+// giveBack ends a take, so that an interrupted transfer can take the snapshot again.
+func (s *snapshotStore) giveBack(snap *openSnapshot) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	for snap := range s.mu.open {
-		if at := snap.Meta().AppliedIndex; !ok || at < index {
-			index, ok = at, true
-		}
-	}
-	return index, ok
+	snap.taken = false
+	s.mu.Unlock()
+	s.release(snap)
 }
 
 // Read implements io.Reader for raft, which never reads: the state travels out
@@ -150,7 +159,35 @@ func (g *Group) TakeSnapshot(index uint64) (s *machine.Snapshot, release func(),
 	if !ok {
 		return nil, nil, false
 	}
-	return snap.Snapshot, func() { g.snapshots.release(snap) }, true
+	return snap.Snapshot, func() { g.snapshots.giveBack(snap) }, true
+}
+
+// Transfer is one attempt to send a snapshot to a follower.
+type Transfer struct {
+	group *Group
+	open  *openSnapshot
+	stop  func()
+}
+
+// BeginTransfer is TakeSnapshot for a transfer that may take long. The context that it returns also
+// ends when the log no longer continues the snapshot. The caller must call Release.
+func (g *Group) BeginTransfer(ctx context.Context, index uint64) (*Transfer, context.Context, error) {
+	snap, ok := g.snapshots.take(index)
+	if !ok {
+		return nil, nil, storage.Errorf(storage.Internal, "group %v: no snapshot is open at index %d", g.opts.ID, index)
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	stop := context.AfterFunc(snap.usable, func() { cancel(context.Cause(snap.usable)) })
+	return &Transfer{group: g, open: snap, stop: func() { stop(); cancel(nil) }}, ctx, nil
+}
+
+// Snapshot returns what is to be sent. It is valid until Release.
+func (t *Transfer) Snapshot() *machine.Snapshot { return t.open.Snapshot }
+
+// Release ends the attempt.
+func (t *Transfer) Release() {
+	t.stop()
+	t.group.snapshots.giveBack(t.open)
 }
 
 func snapshotID(index uint64) string { return "applied-" + strconv.FormatUint(index, 10) }

@@ -127,15 +127,20 @@ func (c *checkpointer) next(ctx context.Context) error { return c.wait(ctx, fals
 // now makes a checkpoint at once and waits for it.
 func (c *checkpointer) now(ctx context.Context) error { return c.wait(ctx, true) }
 
+// request starts a checkpoint without waiting for it.
+func (c *checkpointer) request() {
+	select {
+	case c.demand <- struct{}{}:
+	default:
+	}
+}
+
 func (c *checkpointer) wait(ctx context.Context, demand bool) error {
 	c.mu.Lock()
 	number := c.mu.begun + 1
 	c.mu.Unlock()
 	if demand {
-		select {
-		case c.demand <- struct{}{}:
-		default:
-		}
+		c.request()
 	}
 	for {
 		c.mu.Lock()

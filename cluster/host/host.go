@@ -57,6 +57,8 @@ type Options struct {
 	// CheckpointEvery is how often state is made durable. Restarting after a
 	// crash replays at most that much. The default is 10 s.
 	CheckpointEvery time.Duration
+	// SnapshotBandwidth limits snapshot transfers. The default is no limit.
+	SnapshotBandwidth *Bandwidth
 	// Fatal is told of an error after which the node must end. It must not
 	// Close the host.
 	Fatal func(error)
@@ -88,6 +90,9 @@ type Options struct {
 func (o *Options) ensureDefaults() {
 	if o.CheckpointEvery == 0 {
 		o.CheckpointEvery = 10 * time.Second
+	}
+	if o.SnapshotBandwidth == nil {
+		o.SnapshotBandwidth = new(Bandwidth)
 	}
 	if o.Fatal == nil {
 		o.Fatal = func(error) {}
@@ -126,6 +131,8 @@ type Host struct {
 	logLimiter  group.LogLimiter
 	sending     chan struct{} // one token per snapshot that may be sent
 	receiving   chan struct{}
+	partials    *partials
+	traffic     snapshotCounters
 
 	mu struct {
 		sync.RWMutex
@@ -142,6 +149,8 @@ type slot struct {
 	life lock
 	// install is held while a snapshot is received.
 	install sync.Mutex
+	// outOfSpace is when a snapshot last ran out of disk space midway. install guards it.
+	outOfSpace time.Time
 }
 
 // lock is a mutex that can be held for seconds: to wait for it is to wait in
@@ -178,6 +187,7 @@ func Open(o Options) (*Host, error) {
 	h.hibernator = newHibernator(h)
 	h.reads = newConfirmer(o.Node, h.Group, o.Transport, o.Tuning)
 	h.space = newDiskMonitor(h)
+	h.partials = newPartials(h)
 
 	peers, err := h.load()
 	if err == nil && o.Survive != nil {
@@ -227,6 +237,7 @@ func (h *Host) Close() error {
 	}
 	wg.Wait()
 	h.adoptions.close()
+	h.partials.close()
 	h.space.close()
 	h.beats.close()
 	h.hibernator.close()

@@ -6,12 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
+	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/group"
-	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/engine"
@@ -24,6 +25,7 @@ import (
 // peer's raft is started anew on it:
 //
 //  1. The receiver fills a new keyspace while its raft runs on as a follower.
+//     An interrupted transfer continues in the same keyspace.
 //  2. It stops raft, and looks again whether the snapshot is still needed.
 //  3. It makes the leader's term durable, for the state holds its entries.
 //  4. One commit swaps the keyspaces and marks the peer as Installed; a
@@ -37,38 +39,68 @@ import (
 // another leader's entry, and then nothing from there on was ever committed. Only a
 // peer that has surrendered (divergence.go) gives up what it had.
 
-// offer is the header of a snapshot: numbers as unsigned varints, strings
-// behind their length.
+// offer is the header of a snapshot, with numbers as unsigned varints. Version 2 is resumable, and
+// needs cluster version 9.
 //
 //	version 1 | group | replica of the receiver | term of the leader | the machine's header
+//	version 2 | group | replica of the receiver | term of the leader | first chunk | the machine's header
 type offer struct {
-	group   cluster.GroupID
-	replica uint64
-	term    uint64
+	group     cluster.GroupID
+	replica   uint64
+	term      uint64
+	resumable bool
+	// first is the number of the first chunk that follows. If the receiver expects another, it
+	// answers with that number.
+	first   uint32
 	machine []byte
 }
 
-const offerVersion = 1
+const (
+	offerVersion   = 1
+	offerResumable = 2
+	// askPosition is an offer.first that no receiver expects.
+	askPosition = math.MaxUint32
+	// checkpointBytes is after how much of a snapshot the receiver requests a checkpoint. It bounds
+	// what is sent again after a crash.
+	checkpointBytes = 128 << 20
+)
 
 func (o *offer) append(dst []byte) []byte {
-	dst = append(dst, offerVersion)
+	version := byte(offerVersion)
+	if o.resumable {
+		version = offerResumable
+	}
+	dst = append(dst, version)
 	dst = binary.AppendUvarint(dst, uint64(o.group))
 	dst = binary.AppendUvarint(dst, o.replica)
 	dst = binary.AppendUvarint(dst, o.term)
+	if o.resumable {
+		dst = binary.AppendUvarint(dst, uint64(o.first))
+	}
 	return append(dst, o.machine...)
 }
 
 func decodeOffer(b []byte) (offer, error) {
-	if len(b) == 0 || b[0] != offerVersion {
+	if len(b) == 0 || b[0] != offerVersion && b[0] != offerResumable {
 		return offer{}, storage.Errorf(storage.Corrupt, "host: unknown snapshot format")
 	}
 	r := codec.Reader{Rest: b[1:]}
-	o := offer{group: cluster.GroupID(r.Uvarint()), replica: r.Uvarint(), term: r.Uvarint()}
+	o := offer{group: cluster.GroupID(r.Uvarint()), replica: r.Uvarint(), term: r.Uvarint(), resumable: b[0] == offerResumable}
+	if o.resumable {
+		o.first = uint32(r.Uvarint())
+	}
 	o.machine = r.Rest
 	return o, r.Err(message)
 }
 
-// reply is the answer to a snapshot: the receiver's term, and 1 for success.
+// installReply is the answer to a snapshot: the receiver's term, and 1 for success. If a resumable
+// offer starts at the wrong chunk, the number of the expected one follows.
+type installReply struct {
+	raft.InstallSnapshotResponse
+	incomplete bool
+	next       uint32
+}
+
 func appendInstallReply(term uint64, success bool) []byte {
 	b := binary.AppendUvarint(nil, term)
 	if success {
@@ -77,41 +109,14 @@ func appendInstallReply(term uint64, success bool) []byte {
 	return append(b, 0)
 }
 
-func decodeInstallReply(b []byte) (*raft.InstallSnapshotResponse, error) {
+func decodeInstallReply(b []byte) (installReply, error) {
 	r := codec.Reader{Rest: b}
-	resp := &raft.InstallSnapshotResponse{Term: r.Uvarint(), Success: r.Uvarint() == 1}
-	return resp, r.Err(message)
-}
-
-// snapshotSender serves raft's InstallSnapshot for a group led here. It sends
-// the very snapshot that raft has opened, because raft goes on right after it.
-func (h *Host) snapshotSender(id cluster.GroupID) transport.SnapshotSender {
-	return func(ctx context.Context, target cluster.PeerID, req *raft.InstallSnapshotRequest) (*raft.InstallSnapshotResponse, error) {
-		g, ok := h.Group(id)
-		if !ok {
-			return nil, errClosed
-		}
-		if g.Withheld() {
-			return nil, errOutvoted
-		}
-		snapshot, release, ok := g.TakeSnapshot(req.LastLogIndex)
-		if !ok {
-			return nil, storage.Errorf(storage.Internal, "host: group %v: no snapshot is open at index %d", id, req.LastLogIndex)
-		}
-		defer release()
-		select {
-		case h.sending <- struct{}{}:
-			defer func() { <-h.sending }()
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		}
-		o := offer{group: id, replica: target.Replica, term: req.Term, machine: snapshot.Header()}
-		answer, err := h.opts.Transport.SendSnapshot(ctx, target.Node, o.append(nil), snapshot.Chunks())
-		if err != nil {
-			return nil, fmt.Errorf("host: send snapshot of group %v to %v: %w", id, target, err)
-		}
-		return decodeInstallReply(answer)
+	var reply installReply
+	reply.Term, reply.Success = r.Uvarint(), r.Uvarint() == 1
+	if reply.incomplete = len(r.Rest) > 0; reply.incomplete {
+		reply.next = uint32(r.Uvarint())
 	}
+	return reply, r.Err(message)
 }
 
 // receiveSnapshot is the transport's SnapshotHandler.
@@ -119,9 +124,6 @@ func (h *Host) receiveSnapshot(ctx context.Context, _ cluster.NodeID, header []b
 	o, err := decodeOffer(header)
 	if err != nil {
 		return nil, err
-	}
-	if _, room := h.Space(); room == engine.Full {
-		return nil, storage.Errorf(storage.Unavailable, "host: not enough disk space for a snapshot of group %v", o.group)
 	}
 	select {
 	case h.receiving <- struct{}{}:
@@ -142,40 +144,53 @@ func (h *Host) receiveSnapshot(ctx context.Context, _ cluster.NodeID, header []b
 	if !ok || g.Peer().Replica != o.replica {
 		return nil, storage.Errorf(storage.Unavailable, "host: peer %d of group %v is not running here", o.replica, o.group)
 	}
-	installer, err := h.registry.Install(uint64(o.group), o.machine)
-	if err != nil {
-		return nil, fmt.Errorf("host: receive snapshot of group %v: %w", o.group, err)
-	}
-	defer h.sweeps.wake() // for what was replaced or, after Abort, what came
-	defer installer.Abort()
-	answer, err := h.receive(o, g, installer, next)
+	answer, err := h.receive(ctx, o, s, g, next)
 	if err != nil {
 		return nil, fmt.Errorf("host: receive snapshot of group %v: %w", o.group, err)
 	}
 	return answer, nil
 }
 
-// receive fills the installer and puts it in place of g.
-func (h *Host) receive(o offer, g *group.Group, installer *machine.Installer, next func() ([]byte, error)) ([]byte, error) {
+// receive fills an installer and puts it in place of g. The caller holds s.install.
+func (h *Host) receive(ctx context.Context, o offer, s *slot, g *group.Group, next func() ([]byte, error)) ([]byte, error) {
 	log, ok := h.opts.Log.Lookup(o.group)
 	if !ok {
 		return nil, storage.Errorf(storage.Internal, "no log")
 	}
+	if time.Since(s.outOfSpace) < noSpacePause {
+		return nil, storage.Errorf(storage.Unavailable, "not enough disk space: the previous attempt ran out of it")
+	}
+	if _, room := h.Space(); room == engine.Full {
+		return nil, storage.Errorf(storage.Unavailable, "not enough disk space: the disk is full")
+	}
+	// A deposed leader must not displace the incomplete snapshot of its successor.
+	if term, err := log.GetUint64(keyCurrentTerm); err == nil && o.term < term {
+		return appendInstallReply(term, false), nil
+	}
+	installer, err := h.installer(o)
+	if err != nil {
+		return nil, err
+	}
+	defer h.sweeps.wake() // for what was replaced or, after Abort, what came
+	defer installer.Abort()
 	needed, answer, err := h.judge(o, installer.Meta(), g, log)
 	if err != nil || !needed {
 		return answer, err
 	}
-	for {
-		chunk, err := next()
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err != nil {
-			return nil, err
-		}
-		if err := installer.Add(chunk); err != nil {
-			return nil, err
-		}
+	if err := h.checkSpace(installer); err != nil {
+		return nil, err
+	}
+	if o.first != installer.Next() {
+		answer = binary.AppendUvarint(appendInstallReply(o.term, false), uint64(installer.Next()))
+		h.partials.suspend(o.group, installer)
+		return answer, nil
+	}
+	if o.first > 0 {
+		h.traffic.resumed.Add(1)
+		h.opts.Logger.Info("resuming a snapshot", "group", o.group, "receivedMiB", installer.Received()>>20)
+	}
+	if err := h.fill(ctx, o, s, installer, next); err != nil {
+		return nil, err
 	}
 	leave, err := h.enter(o.group)
 	if err != nil {
@@ -184,10 +199,48 @@ func (h *Host) receive(o offer, g *group.Group, installer *machine.Installer, ne
 	defer leave()
 	answer, err = h.replace(o, g, log, installer)
 	if err == nil {
+		h.traffic.installed.Add(1)
 		h.opts.Logger.Info("installed a snapshot to catch up past the compacted log",
 			"group", o.group, "index", installer.Meta().AppliedIndex)
 	}
 	return answer, err
+}
+
+func (h *Host) installer(o offer) (*machine.Installer, error) {
+	if o.resumable {
+		return h.registry.Resume(uint64(o.group), o.term, o.machine)
+	}
+	return h.registry.Install(uint64(o.group), o.machine)
+}
+
+// fill adds the incoming chunks. It suspends the installer if the stream breaks.
+func (h *Host) fill(ctx context.Context, o offer, s *slot, installer *machine.Installer, next func() ([]byte, error)) error {
+	for checkpointed := installer.Received(); ; {
+		chunk, err := next()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err == nil {
+			err = h.opts.SnapshotBandwidth.in.wait(ctx, len(chunk))
+		}
+		if err != nil {
+			h.partials.suspend(o.group, installer)
+			return err
+		}
+		h.traffic.received.Add(uint64(len(chunk)))
+		if err := installer.Add(chunk); err != nil {
+			return err
+		}
+		if err := h.checkSpace(installer); err != nil {
+			s.outOfSpace = time.Now()
+			h.opts.Logger.Warn("discarded an incomplete snapshot", "group", o.group, "reason", err, "receivedMiB", installer.Received()>>20)
+			return err
+		}
+		if installer.Received()-checkpointed >= checkpointBytes {
+			checkpointed = installer.Received()
+			h.checkpoints.request()
+		}
+	}
 }
 
 // hardLog is what judge needs of a peer's log.

@@ -85,7 +85,8 @@ func (h *Host) judgeAsOutvoted(o offer, snapshot, own machine.Meta, log hardLog)
 		return false, nil, err
 	}
 	if snapshot.AppliedIndex < own.AppliedIndex && (first == 0 || first > snapshot.AppliedIndex+1) {
-		return false, nil, storage.Errorf(storage.Unavailable, "host: the snapshot ends before the log of the outvoted peer begins")
+		// Not Unavailable: the leader must take a newer snapshot instead of retrying this one.
+		return false, nil, storage.Errorf(storage.Internal, "host: the snapshot ends before the log of the outvoted peer begins")
 	}
 	return judge(o, snapshot, own, log, true)
 }

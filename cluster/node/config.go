@@ -115,6 +115,9 @@ type Config struct {
 	Group group.Tuning
 	// CheckpointEvery is how often state is made durable; 0 means the default.
 	CheckpointEvery time.Duration
+	// SnapshotBandwidth limits snapshot transfers, together with those of the nodes that share it.
+	// nil is no limit.
+	SnapshotBandwidth *host.Bandwidth
 	// Integrity schedules the scrub and the comparison of peers.
 	Integrity IntegrityConfig
 	// Now is the wall clock; the default is time.Now. The node goes by it as far as

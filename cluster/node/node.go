@@ -221,6 +221,8 @@ func (n *Node) openGroups() error {
 		Replaced:        n.replaced,
 		Tuning:          n.config.Group,
 		Logger:          n.logger,
+
+		SnapshotBandwidth: n.config.SnapshotBandwidth,
 		GroupFaults: group.Faults{
 			AckBeforeCommit: n.config.Faults.AckBeforeCommit,
 			ReplayLog:       n.config.Faults.SkipAppliedCheck,

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"sync"
@@ -172,17 +173,46 @@ func (d *duties) setReturned(peer cluster.PeerID, returned bool) (before bool) {
 	return before
 }
 
-// snapshotPatience bounds how long a snapshot is tried in one go: until then the
-// leader's log is kept for it.
-const snapshotPatience = time.Minute
+// ErrSnapshotInterrupted marks the error of a SnapshotSender whose attempt got further than those
+// before it, and can be resumed.
+var ErrSnapshotInterrupted = errors.New("the transfer was interrupted")
 
-// persistSnapshot repeats a snapshot that has not arrived: the other node may be away,
-// or busy with those of other groups.
-func (g *GroupTransport) persistSnapshot(peer cluster.PeerID, term uint64, err error, attempt func() error) error {
+// These bound how long a snapshot is retried, and so how long the leader keeps its view. Once a
+// transfer has made progress, it waits long enough for the receiver to restart.
+const (
+	snapshotPatience = time.Minute
+	resumePatience   = 5 * time.Minute
+)
+
+// persistSnapshot sends a snapshot and repeats it until it has arrived: the other node may be away,
+// or busy with those of other groups. An attempt is canceled when the leader is deposed or the peer
+// removed, so that it does not hold up the next leader's.
+func (g *GroupTransport) persistSnapshot(peer cluster.PeerID, term uint64, attempt func(context.Context) error) error {
 	over, leave := g.duties.begin(term, peer)
+	ctx, cancel := context.WithCancel(g.ctx)
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		<-over
+		cancel()
+	})
+	defer watching.Wait()
 	defer leave()
-	defer time.AfterFunc(snapshotPatience, leave).Stop()
-	return g.persist(peer, Control, err, over, attempt)
+
+	err := attempt(ctx)
+	deadline := time.Now().Add(snapshotPatience)
+	for pause := firstPause; mayPass(err); pause = min(2*pause, lastPause) {
+		if errors.Is(err, ErrSnapshotInterrupted) {
+			deadline = time.Now().Add(resumePatience)
+		}
+		patient, stop := context.WithDeadline(ctx, deadline)
+		again := patient.Err() == nil && g.await(peer, Control, err, time.Now().Add(pause), patient.Done())
+		stop()
+		if !again {
+			break
+		}
+		err = attempt(ctx)
+	}
+	return err
 }
 
 // probe sends an AppendEntries request without its entries.

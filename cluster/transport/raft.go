@@ -373,18 +373,17 @@ func (g *GroupTransport) InstallSnapshot(_ raft.ServerID, target raft.ServerAddr
 	if send == nil {
 		return storage.Errorf(storage.Unavailable, "group %s cannot send snapshots", g.group)
 	}
-	attempt := func() error {
-		r, err := send(g.ctx, peer, args)
+	attempt := func(ctx context.Context) error {
+		r, err := send(ctx, peer, args)
 		if err == nil {
 			*resp = *r
 		}
 		return err
 	}
-	err = attempt()
-	if mayPass(err) && g.hooks.Load().Persist {
-		err = g.persistSnapshot(peer, args.Term, err, attempt)
+	if g.hooks.Load().Persist {
+		return g.persistSnapshot(peer, args.Term, attempt)
 	}
-	return err
+	return attempt(g.ctx)
 }
 
 func (g *GroupTransport) head(target cluster.PeerID, h raft.RPCHeader) wire.Head {

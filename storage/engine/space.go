@@ -37,7 +37,10 @@ func (p *plan) levels(total uint64) levels {
 }
 
 // Space measures the disk. A store in memory is Roomy.
-func (e *Engine) Space() (Space, Room, error) {
+func (e *Engine) Space() (Space, Room, error) { return e.SpaceAfter(0) }
+
+// SpaceAfter is Space, with the Room that would be left after writing so many bytes.
+func (e *Engine) SpaceAfter(bytes uint64) (Space, Room, error) {
 	if e.opts.InMemory {
 		return Space{}, Roomy, nil
 	}
@@ -46,7 +49,7 @@ func (e *Engine) Space() (Space, Room, error) {
 		return s, Roomy, fmt.Errorf("engine: free space: %w", err)
 	}
 	l := e.plan.levels(s.Total)
-	others := uint64(e.sharedReserve.Load())
+	others := uint64(e.sharedReserve.Load()) + bytes
 	switch {
 	case s.Free < l.full+others:
 		return s, Full, nil

@@ -80,8 +80,20 @@ func (m *Meta) Owns(key []byte) bool {
 // Visit calls f with every key and value of a partition except its Meta. Keys omit the keyspace.
 // Both slices are valid only during the call.
 func Visit(view *engine.View, ks Keyspace, m *Meta, f func(key, value []byte) error) error {
+	return VisitFrom(view, ks, m, nil, f)
+}
+
+// VisitFrom is Visit from a key that Visit yields on. An empty start is the beginning.
+func VisitFrom(view *engine.View, ks Keyspace, m *Meta, start []byte, f func(key, value []byte) error) error {
 	for _, section := range ReplicatedSections() {
-		if err := VisitSection(view, ks, section, m, f); err != nil {
+		lo, hi := SectionRange(ks, section, m)
+		if len(start) > 0 {
+			if start[0] != section {
+				continue
+			}
+			lo, start = append(KeyspacePrefix(ks), start...), nil
+		}
+		if err := visitRange(view, lo, hi, m, f); err != nil {
 			return err
 		}
 	}
@@ -91,6 +103,10 @@ func Visit(view *engine.View, ks Keyspace, m *Meta, f func(key, value []byte) er
 // VisitSection is Visit for one section.
 func VisitSection(view *engine.View, ks Keyspace, section byte, m *Meta, f func(key, value []byte) error) error {
 	lo, hi := SectionRange(ks, section, m)
+	return visitRange(view, lo, hi, m, f)
+}
+
+func visitRange(view *engine.View, lo, hi []byte, m *Meta, f func(key, value []byte) error) error {
 	it := view.Iterate(lo, hi, false)
 	defer it.Close()
 	for it.Next() {

@@ -93,4 +93,9 @@ func (h *contentHash) add(key, value []byte) {
 	h.pairs++
 }
 
+func (h *contentHash) clone() *contentHash {
+	digest := *h.digest
+	return &contentHash{digest: &digest, pairs: h.pairs}
+}
+
 func (h *contentHash) sum() uint64 { return h.digest.Sum64() }

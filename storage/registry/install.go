@@ -7,16 +7,17 @@ import (
 )
 
 // Installer receives a snapshot for a peer. The peer is unchanged until Finish, and a crash or
-// Abort leaves only garbage for Sweep. It is not safe for concurrent use.
+// Abort leaves only garbage for Sweep, unless it comes from Resume. It is not safe for concurrent use.
 type Installer struct {
 	registry *Registry
 	peer     Peer // as it was when the installation began
 	keyspace layout.Keyspace
 	meta     layout.Meta
-	chunks   chunkReader
-	batch    engine.Batch
-	ended    bool
-	force    bool
+	// position has a source only if the installation is resumable.
+	position
+	batch engine.Batch
+	ended bool
+	force bool
 }
 
 // Instead forces the snapshot to replace the peer's state even if that is as new or newer. Use it
@@ -26,6 +27,10 @@ func (i *Installer) Instead() { i.force = true }
 // Install starts receiving a snapshot into a new keyspace. A group can have only one installation
 // at a time.
 func (r *Registry) Install(group uint64, header []byte) (*Installer, error) {
+	return r.install(group, header, nil)
+}
+
+func (r *Registry) install(group uint64, header, source []byte) (*Installer, error) {
 	m, err := decodeHeader(header)
 	if err != nil {
 		return nil, err
@@ -39,13 +44,18 @@ func (r *Registry) Install(group uint64, header []byte) (*Installer, error) {
 	if m.Group != group {
 		return nil, storage.Errorf(storage.Internal, "snapshot of group %d was sent to group %d", m.Group, group)
 	}
+	i := &Installer{registry: r, peer: p, keyspace: r.mu.next, meta: m}
+	i.position = position{group: group, replica: p.Replica, source: source, chunks: chunkReader{hash: newContentHash()}}
+	if resumed, err := r.resumeLocked(i); err != nil {
+		return nil, err
+	} else if resumed {
+		return i, nil
+	}
 	for _, busy := range r.mu.installing {
 		if busy == group {
 			return nil, storage.Errorf(storage.Unavailable, "group %d is already receiving a snapshot", group)
 		}
 	}
-	i := &Installer{registry: r, peer: p, keyspace: r.mu.next, meta: m}
-	i.chunks.hash = newContentHash()
 	// The keyspace starts as garbage, so that Sweep deletes it after a crash before Finish.
 	var b engine.Batch
 	putNext(&b, i.keyspace+1)
@@ -62,7 +72,7 @@ func (r *Registry) Install(group uint64, header []byte) (*Installer, error) {
 // Meta returns the snapshot's metadata.
 func (i *Installer) Meta() layout.Meta { return i.meta }
 
-// Add verifies and stores the next chunk.
+// Add verifies and stores the next chunk. After an error, call Abort.
 func (i *Installer) Add(chunk []byte) error {
 	if i.ended {
 		return errInstallEnded
@@ -71,7 +81,7 @@ func (i *Installer) Add(chunk []byte) error {
 	prefix := layout.KeyspacePrefix(i.keyspace)
 	var full []byte
 	err := i.chunks.read(chunk, func(key, value []byte) error {
-		if len(key) == 0 || key[0] == layout.Metadata {
+		if len(key) == 0 || key[0] == layout.Metadata || key[0] == positionSection {
 			return storage.Errorf(storage.Corrupt, "snapshot: contains an empty or reserved key")
 		}
 		full = append(append(full[:0], prefix...), key...)
@@ -81,7 +91,11 @@ func (i *Installer) Add(chunk []byte) error {
 	if err != nil {
 		return err
 	}
-	return i.registry.engine.Commit(&i.batch)
+	// The end chunk is not recorded, so a resumed transfer always verifies the content hash.
+	if i.source != nil && !i.chunks.ended {
+		i.batch.Put(positionKey(i.keyspace), i.encode())
+	}
+	return i.registry.engine.CommitBulk(&i.batch)
 }
 
 // Finish checks that the snapshot is complete. In one commit it switches the peer to the new
@@ -112,6 +126,7 @@ func (i *Installer) Finish() error {
 	i.batch.Reset()
 	layout.InitMeta(&i.batch, i.keyspace, i.meta)
 	putPeer(&i.batch, next)
+	i.batch.Delete(positionKey(i.keyspace))
 	i.batch.Delete(garbage{keyspace: i.keyspace}.key())
 	i.batch.Put(old.key())
 	if err := r.engine.Commit(&i.batch); err != nil {

@@ -73,7 +73,7 @@ func TestDamagedSnapshots(t *testing.T) {
 
 // lastChunk is an end chunk with another number, as if all before were lost.
 func lastChunk(end []byte, number uint32) []byte {
-	w := chunkWriter{number: number}
+	w := chunkWriter{snapshot: new(Snapshot), number: number}
 	var out []byte
 	w.yield = func(b []byte, _ error) bool { out = b; return true }
 	w.begin()

@@ -63,6 +63,8 @@ type Registry struct {
 		// installing lists keyspaces that are receiving a snapshot. They count as garbage until it is
 		// complete, but Sweep skips them.
 		installing map[layout.Keyspace]uint64 // to group
+		// suspended lists, by group, those of them that wait for Resume.
+		suspended map[uint64]layout.Keyspace
 	}
 }
 
@@ -74,6 +76,7 @@ func Open(e *engine.Engine) (*Registry, error) {
 	r.mu.destroyed = make(map[[2]uint64]struct{})
 	r.mu.garbage = make(map[garbage][]byte)
 	r.mu.installing = make(map[layout.Keyspace]uint64)
+	r.mu.suspended = make(map[uint64]layout.Keyspace)
 	view := e.View()
 	defer view.Close()
 	it := view.Iterate(binary.BigEndian.AppendUint64(nil, 0), binary.BigEndian.AppendUint64(nil, 1), false)
@@ -87,7 +90,10 @@ func Open(e *engine.Engine) (*Registry, error) {
 			return nil, err
 		}
 	}
-	return r, it.Err()
+	if err := it.Err(); err != nil {
+		return nil, err
+	}
+	return r, r.loadSuspended()
 }
 
 func (r *Registry) load(key, value []byte) error {
@@ -225,6 +231,7 @@ func (r *Registry) Destroy(group, replica uint64) error {
 	r.mu.destroyed[[2]uint64{group, replica}] = struct{}{}
 	if here {
 		delete(r.mu.peers, group)
+		r.discardLocked(group)
 		r.mu.garbage[left] = nil
 	}
 	return nil

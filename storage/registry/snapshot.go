@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 	"iter"
+	"slices"
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/codec"
@@ -33,6 +34,8 @@ const (
 	chunkHead      = 1 + 4 + 4
 	// chunkBytes is the target size of a chunk. A single large pair may exceed it.
 	chunkBytes = 256 << 10
+	// markEvery is the number of chunks between two marks.
+	markEvery = 64
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -44,6 +47,16 @@ type Snapshot struct {
 	ks             layout.Keyspace
 	meta           layout.Meta
 	omitTombstones bool
+	// marks[n] is the start of chunk (n+1) × markEvery. reached counts the chunks read so far.
+	marks   []mark
+	reached uint32
+}
+
+// mark is a place from which chunks can be read again: the first key of a chunk, and the hash of all
+// pairs before it.
+type mark struct {
+	key  []byte
+	hash *contentHash
 }
 
 // NewSnapshot takes a snapshot of a group as of the last commit. The engine retains overwritten
@@ -84,11 +97,20 @@ func decodeHeader(b []byte) (layout.Meta, error) {
 }
 
 // Chunks yields the content in order and stops after an error. The caller owns each chunk.
-func (s *Snapshot) Chunks() iter.Seq2[[]byte, error] {
+func (s *Snapshot) Chunks() iter.Seq2[[]byte, error] { return s.ChunksFrom(0) }
+
+// ChunksFrom is Chunks without those before number first. The content hash still covers them, and
+// comes from this snapshot's own data.
+func (s *Snapshot) ChunksFrom(first uint32) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
-		w := chunkWriter{yield: yield, hash: newContentHash()}
+		w := chunkWriter{snapshot: s, yield: yield, first: first, hash: newContentHash()}
+		var start []byte
+		if n := min(int(first/markEvery), len(s.marks)); n > 0 {
+			m := s.marks[n-1]
+			start, w.hash, w.number = m.key, m.hash.clone(), uint32(n*markEvery)
+		}
 		w.begin()
-		err := layout.Visit(s.view, s.ks, &s.meta, func(key, value []byte) error {
+		err := layout.VisitFrom(s.view, s.ks, &s.meta, start, func(key, value []byte) error {
 			if s.omitTombstones && key[0] == layout.Items && layout.IsTombstone(value) {
 				return nil
 			}
@@ -103,14 +125,20 @@ func (s *Snapshot) Chunks() iter.Seq2[[]byte, error] {
 	}
 }
 
-// chunkWriter cuts pairs into chunks.
+// Reached returns how many different chunks have been read.
+func (s *Snapshot) Reached() uint32 { return s.reached }
+
+// chunkWriter cuts pairs into chunks, and yields those from number first on.
 type chunkWriter struct {
-	yield   func([]byte, error) bool
-	chunk   []byte
-	number  uint32
-	hash    *contentHash
-	stopped bool
+	snapshot      *Snapshot
+	yield         func([]byte, error) bool
+	chunk         []byte
+	first, number uint32
+	hash          *contentHash
+	stopped       bool
 }
+
+var errBeyondEnd = storage.Errorf(storage.Corrupt, "snapshot: the receiver has more chunks than the snapshot")
 
 var errStopped = storage.Errorf(storage.Unavailable, "snapshot: the receiver has stopped")
 
@@ -122,6 +150,9 @@ func (w *chunkWriter) pair(key, value []byte) error {
 	if len(w.chunk) > chunkHead && len(w.chunk)+len(key)+len(value) > chunkBytes {
 		if err := w.send(chunkPairs); err != nil {
 			return err
+		}
+		if s := w.snapshot; int(w.number) == (len(s.marks)+1)*markEvery {
+			s.marks = append(s.marks, mark{slices.Clone(key), w.hash.clone()})
 		}
 	}
 	w.chunk = binary.AppendUvarint(w.chunk, uint64(len(key)))
@@ -137,6 +168,9 @@ func (w *chunkWriter) end() error {
 			return err
 		}
 	}
+	if w.number < w.first {
+		return errBeyondEnd
+	}
 	w.chunk = binary.BigEndian.AppendUint64(w.chunk, w.hash.pairs)
 	w.chunk = binary.BigEndian.AppendUint64(w.chunk, w.hash.sum())
 	return w.send(chunkEnd)
@@ -147,7 +181,8 @@ func (w *chunkWriter) send(kind byte) error {
 	binary.BigEndian.PutUint32(w.chunk[5:], w.number)
 	binary.BigEndian.PutUint32(w.chunk[1:], crc32.Checksum(w.chunk[5:], castagnoli))
 	w.number++
-	if !w.yield(w.chunk, nil) {
+	w.snapshot.reached = max(w.snapshot.reached, w.number)
+	if w.number > w.first && !w.yield(w.chunk, nil) {
 		w.stopped = true
 		return errStopped
 	}
@@ -158,6 +193,7 @@ func (w *chunkWriter) send(kind byte) error {
 // chunkReader verifies and decodes the output of a chunkWriter.
 type chunkReader struct {
 	number uint32
+	bytes  uint64
 	hash   *contentHash
 	ended  bool
 }
@@ -171,6 +207,7 @@ func (r *chunkReader) read(chunk []byte, f func(key, value []byte) error) error 
 		return storage.Errorf(storage.Corrupt, "snapshot: received chunk %d, expected chunk %d", number, r.number)
 	}
 	r.number++
+	r.bytes += uint64(len(chunk))
 	content := codec.Reader{Rest: chunk[chunkHead:]}
 	switch chunk[0] {
 	case chunkPairs:

@@ -1,0 +1,225 @@
+package host_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/host"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/layout"
+)
+
+const (
+	// transferItem fills a chunk.
+	transferItem = 200_000
+	plentyOfDisk = 1 << 39
+)
+
+// transfer is a leader with data, and a new peer that needs a snapshot of it.
+type transfer struct {
+	*region
+	leader, target *node
+	size           uint64
+}
+
+// newTransfer prepares a snapshot that takes 20 s because of the bandwidth of one node.
+func newTransfer(t *testing.T, items int, level command.Level, limited cluster.NodeID, trailingBytes int) *transfer {
+	r := newRegion(t, 2)
+	x := &transfer{region: r, leader: r.nodes[0], target: r.nodes[1], size: uint64(items * transferItem)}
+	r.tuning = group.Tuning{SnapshotInterval: time.Second, SnapshotThreshold: 2, TrailingLogs: 2, TrailingBytes: trailingBytes}
+	r.configure = func(o *host.Options) {
+		o.Level = func() command.Level { return level }
+		if o.Node == limited {
+			o.SnapshotBandwidth = host.NewBandwidth(int64(x.size / 20))
+		}
+	}
+	x.target.free.Store(plentyOfDisk)
+	r.start()
+	r.create(r.birth(g1, 1))
+	r.leader(g1)
+	for i := range items {
+		x.leader.mustPut(g1, fmt.Sprint("k", i), strings.Repeat("v", transferItem))
+	}
+	return x
+}
+
+func (x *transfer) begin() {
+	peer := cluster.PeerID{Node: x.target.id, Replica: 2}
+	if err := x.target.host.CreateEmpty(g1, peer); err != nil {
+		x.t.Fatal(err)
+	}
+	c, err := x.leader.group(g1).Configuration()
+	if err == nil {
+		err = x.leader.group(g1).AddNonvoter(background, peer, c.Index)
+	}
+	if err != nil {
+		x.t.Fatal(err)
+	}
+}
+
+func (x *transfer) awaitHalf() {
+	x.t.Helper()
+	x.eventually("half of the snapshot arrives", func() bool { return x.target.host.SnapshotStats().ReceivedBytes >= x.size/2 })
+}
+
+func (x *transfer) awaitEnd() {
+	x.t.Helper()
+	x.eventually("the peer catches up", func() bool {
+		g, ok := x.target.host.Group(g1)
+		return ok && g.Machine().Meta().AppliedIndex == x.leader.group(g1).Machine().Meta().AppliedIndex
+	})
+	x.same(g1, x.nodes...)
+}
+
+// write adds small entries for a while, so that the leader compacts its log.
+func (x *transfer) write(d time.Duration) {
+	for begun := time.Now(); time.Since(begun) < d; time.Sleep(500 * time.Millisecond) {
+		x.leader.mustPut(g1, "small", time.Now().String())
+	}
+}
+
+// holdsPartial reports whether the target stores anything beyond its empty peer's keyspace.
+func (x *transfer) holdsPartial() bool {
+	view := x.target.engine.View()
+	defer view.Close()
+	it := view.Iterate(layout.KeyspacePrefix(keyspaceOf(x.target)+1), nil, false)
+	defer it.Close()
+	return it.Next()
+}
+
+func TestInterruptedSnapshot(t *testing.T) {
+	cut := func(x *transfer) { x.cutOff(x.target); x.write(20 * time.Second); x.net.HealAll() }
+	// The node is away for longer than a snapshot without progress is retried.
+	kill := func(x *transfer) { x.target.kill(seeded()); x.write(70 * time.Second); x.target.start() }
+	for name, test := range map[string]struct {
+		level     command.Level
+		interrupt func(*transfer)
+		resumed   uint64
+	}{
+		"broken connection": {command.NinthLevel, cut, 1},
+		"kill":              {command.NinthLevel, kill, 1},
+		"cluster version 8": {command.NinthLevel - 1, cut, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				x := newTransfer(t, 20, test.level, "n1", 0)
+				x.begin()
+				x.awaitHalf()
+				test.interrupt(x)
+				x.awaitEnd()
+				got, sent := x.target.host.SnapshotStats(), x.leader.host.SnapshotStats().SentBytes
+				if got.Resumed != test.resumed || got.Installed != 1 || (sent < x.size*13/10) != (test.resumed > 0) {
+					t.Errorf("%+v after %d bytes were sent for a snapshot of %d", got, sent, x.size)
+				}
+			})
+		})
+	}
+}
+
+func TestReceiverLimitsSnapshotBandwidth(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		x := newTransfer(t, 10, command.NinthLevel, "n2", 0)
+		begun := time.Now()
+		x.begin()
+		x.awaitEnd()
+		if took := time.Since(begun); took < 19*time.Second || took > 25*time.Second {
+			t.Errorf("the transfer took %v, want about 20 s", took)
+		}
+	})
+}
+
+func TestAbandonedSnapshotIsDeleted(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		x := newTransfer(t, 4, command.NinthLevel, "n1", 0)
+		x.begin()
+		x.awaitHalf()
+		x.leader.stop()
+		x.target.stop()
+		x.target.start()
+		time.Sleep(9*time.Minute + 30*time.Second)
+		if !x.holdsPartial() {
+			t.Fatal("the incomplete snapshot was deleted too early")
+		}
+		x.eventually("the incomplete snapshot is deleted", func() bool { return !x.holdsPartial() })
+	})
+}
+
+// The leader keeps its log while the follower catches up after the snapshot.
+func TestLogIsKeptAfterSnapshot(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		x := newTransfer(t, 4, command.NinthLevel, "n1", 0)
+		x.net.SetDelay("n1", "n2", 100*time.Millisecond, 0)
+		x.begin()
+		x.awaitHalf()
+		for i := range 6000 { // several seconds of round trips
+			x.leader.mustPut(g1, "small", fmt.Sprint(i))
+		}
+		for begun := time.Now(); x.target.host.SnapshotStats().Installed == 0 && time.Since(begun) < time.Minute; {
+			x.write(time.Second)
+		}
+		x.write(10 * time.Second)
+		x.awaitEnd()
+		if got := x.target.host.SnapshotStats(); got.Installed != 1 {
+			t.Errorf("%+v, want one snapshot", got)
+		}
+		x.write(10 * time.Second)
+		log, _ := x.leader.log.Lookup(g1)
+		if first, err := log.FirstIndex(); err != nil || first < 6000 {
+			t.Errorf("the log still starts at %d: %v", first, err)
+		}
+	})
+}
+
+func TestLogIsKeptWithinALimit(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		x := newTransfer(t, 4, command.NinthLevel, "n1", 10_000)
+		x.begin()
+		x.awaitHalf()
+		index := x.leader.group(g1).LastIndex()
+		for range 8 { // twice the partition's size
+			x.leader.mustPut(g1, "k0", strings.Repeat("w", transferItem))
+		}
+		x.write(7 * time.Second)
+		log, _ := x.leader.log.Lookup(g1)
+		if first, err := log.FirstIndex(); err != nil || first <= index {
+			t.Errorf("the log still starts at %d: %v", first, err)
+		}
+		x.awaitEnd()
+		if got := x.target.host.SnapshotStats(); got.Installed != 1 || got.Resumed != 0 {
+			t.Errorf("%+v, want only a new snapshot to be installed", got)
+		}
+	})
+}
+
+func TestSnapshotNeedsDiskSpace(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		x := newTransfer(t, 90, command.NinthLevel, "n1", 0)
+		// tight is within 1 MiB of where the disk begins to be nearly full.
+		tight := uint64(0)
+		for room := engine.Full; room >= engine.Tight; _, room, _ = x.target.engine.Space() {
+			tight += 1 << 20
+			x.target.free.Store(tight)
+		}
+		x.target.free.Store(tight + x.size/2)
+		x.begin()
+		time.Sleep(5 * time.Second)
+		if sent := x.leader.host.SnapshotStats().SentBytes; sent > 0 {
+			t.Fatalf("%d bytes were sent of a snapshot that does not fit", sent)
+		}
+		x.target.free.Store(plentyOfDisk)
+		x.eventually("the snapshot starts to arrive", x.holdsPartial)
+		x.target.free.Store(tight + x.size/2)
+		x.eventually("the incomplete snapshot is deleted", func() bool { return !x.holdsPartial() })
+		if got := x.target.host.SnapshotStats(); got.Installed != 0 {
+			t.Fatalf("%+v, want the snapshot to be stopped", got)
+		}
+		x.target.free.Store(plentyOfDisk)
+		time.Sleep(time.Minute)
+		x.awaitEnd()
+	})
+}

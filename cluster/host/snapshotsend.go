@@ -1,0 +1,122 @@
+package host
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"sync/atomic"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/machine"
+)
+
+// SnapshotStats counts a host's snapshot traffic since it was opened.
+type SnapshotStats struct {
+	SentBytes, ReceivedBytes uint64
+	// Resumed counts the incoming transfers that continued an interrupted one, and Installed those
+	// that were completed.
+	Resumed, Installed uint64
+}
+
+type snapshotCounters struct{ sent, received, resumed, installed atomic.Uint64 }
+
+// SnapshotStats returns the current counts.
+func (h *Host) SnapshotStats() SnapshotStats {
+	c := &h.traffic
+	return SnapshotStats{SentBytes: c.sent.Load(), ReceivedBytes: c.received.Load(), Resumed: c.resumed.Load(), Installed: c.installed.Load()}
+}
+
+// snapshotSender serves raft's InstallSnapshot for a group led here. It sends
+// the very snapshot that raft has opened, because raft goes on right after it.
+// The transport calls it again after an interruption.
+func (h *Host) snapshotSender(id cluster.GroupID) transport.SnapshotSender {
+	return func(ctx context.Context, target cluster.PeerID, req *raft.InstallSnapshotRequest) (*raft.InstallSnapshotResponse, error) {
+		g, ok := h.Group(id)
+		if !ok {
+			return nil, errClosed
+		}
+		if g.Withheld() {
+			return nil, errOutvoted
+		}
+		transfer, ctx, err := g.BeginTransfer(ctx, req.LastLogIndex)
+		if err != nil {
+			return nil, err
+		}
+		defer transfer.Release()
+		snapshot := transfer.Snapshot()
+		reached := snapshot.Reached()
+		o := offer{group: id, replica: target.Replica, term: req.Term, resumable: h.resumesSnapshots(), machine: snapshot.Header()}
+		resp, err := h.send(ctx, target.Node, o, snapshot)
+		switch {
+		case err == nil && resp.Success:
+			transfer.Delivered(func(ctx context.Context) (uint64, error) {
+				status, err := h.Status(ctx, id, target)
+				return status.LastIndex, err
+			})
+		case err == nil:
+		case ctx.Err() != nil:
+			err = context.Cause(ctx)
+		case o.resumable && storage.KindOf(err) == storage.Ambiguous && snapshot.Reached() > reached:
+			err = fmt.Errorf("%w: %w", transport.ErrSnapshotInterrupted, err)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("host: send snapshot of group %v to %v: %w", id, target, err)
+		}
+		return resp, nil
+	}
+}
+
+// send makes one attempt. With a resumable offer, it first asks the receiver where to start.
+func (h *Host) send(ctx context.Context, to cluster.NodeID, o offer, snapshot *machine.Snapshot) (*raft.InstallSnapshotResponse, error) {
+	select {
+	case h.sending <- struct{}{}:
+		defer func() { <-h.sending }()
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	exchange := func(chunks iter.Seq2[[]byte, error]) (installReply, error) {
+		answer, err := h.opts.Transport.SendSnapshot(ctx, to, o.append(nil), chunks)
+		if err != nil {
+			return installReply{}, err
+		}
+		return decodeInstallReply(answer)
+	}
+	if o.resumable {
+		o.first = askPosition
+		reply, err := exchange(func(func([]byte, error) bool) {})
+		if err != nil || !reply.incomplete {
+			return &reply.InstallSnapshotResponse, err
+		}
+		o.first = reply.next
+	}
+	reply, err := exchange(h.paced(ctx, snapshot.ChunksFrom(o.first)))
+	if err == nil && reply.incomplete {
+		err = storage.Errorf(storage.Unavailable, "the receiver expects chunk %d instead of %d", reply.next, o.first)
+	}
+	return &reply.InstallSnapshotResponse, err
+}
+
+// paced limits and counts outgoing chunks.
+func (h *Host) paced(ctx context.Context, chunks iter.Seq2[[]byte, error]) iter.Seq2[[]byte, error] {
+	return func(yield func([]byte, error) bool) {
+		for chunk, err := range chunks {
+			if err == nil {
+				err = h.opts.SnapshotBandwidth.out.wait(ctx, len(chunk))
+			}
+			if !yield(chunk, err) || err != nil {
+				return
+			}
+			h.traffic.sent.Add(uint64(len(chunk)))
+		}
+	}
+}
+
+// resumesSnapshots reports whether all nodes understand resumable offers.
+func (h *Host) resumesSnapshots() bool {
+	return h.opts.Level != nil && h.opts.Level() >= command.NinthLevel
+}
