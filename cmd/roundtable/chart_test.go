@@ -53,6 +53,23 @@ var schemaByFlag = map[string]string{
 	"log-level":  `{"enum": ["debug", "info", "warn", "error"]}`,
 	"partitions": `{"type": "integer", "minimum": 1}`,
 	"throttling": `{"enum": ["off", "observe", "enforce"]}`,
+
+	"snapshot-bandwidth": `{"type": "string", "pattern": "` + bandwidthPattern + `"}`,
+}
+
+const bandwidthPattern = `^none$|^([1-9][0-9]{0,8}([.][0-9]+)?|0[.]0?[1-9][0-9]*) ?([kKMG](B|bit)|[KMG]iB)(/s)?$`
+
+func TestChartBandwidthMatchesServe(t *testing.T) {
+	pattern := regexp.MustCompile(bandwidthPattern)
+	for _, number := range []string{"", "none", "0", "0.0", "0.0001", "0.01", "0.5", "1.", "50", "-1", "999999999", "1000000000"} {
+		for _, unit := range []string{"", "B", "kB", "MB", " MB/s", "Mb", "mb", "kiB", "GiB", "kbit", "Gbit", "TB"} {
+			_, err := parseBandwidth("snapshot-bandwidth", number+unit)
+			// The schema is stricter only for tiny fractions.
+			if ok := pattern.MatchString(number + unit); ok != (err == nil) && (ok || number != "0.0001") {
+				t.Errorf("%q: accepted by the schema: %v; serve: %v", number+unit, ok, err)
+			}
+		}
+	}
 }
 
 // settingsSchema returns one JSON property for each flag that the chart passes through.

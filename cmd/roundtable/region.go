@@ -66,7 +66,7 @@ It does not limit strong tables, forwarded requests, or the other direction.`,
 				query.Set("use-remotes", "")
 			}
 			if cmd.Flags().Changed("bandwidth") {
-				bytes, err := parseBandwidth(bandwidth)
+				bytes, err := parseBandwidth("bandwidth", bandwidth)
 				if err != nil {
 					return err
 				}
@@ -222,7 +222,7 @@ var bandwidthUnits = map[string]float64{
 var bandwidthSyntax = regexp.MustCompile(`^(\d{1,9}(?:\.\d+)?) ?([A-Za-z]+)(?:/s)?$`)
 
 // parseBandwidth returns bytes a second, or 0 for no cap.
-func parseBandwidth(text string) (int64, error) {
+func parseBandwidth(flag, text string) (int64, error) {
 	if text == "none" {
 		return 0, nil
 	}
@@ -232,7 +232,7 @@ func parseBandwidth(text string) (int64, error) {
 			return bytes, nil
 		}
 	}
-	return 0, fmt.Errorf("invalid --bandwidth %q: expected none, or a positive number with KB, MB, GB, KiB, MiB, GiB, Kbit, Mbit or Gbit", text)
+	return 0, fmt.Errorf("invalid --%s %q: expected none, or a positive number with KB, MB, GB, KiB, MiB, GiB, Kbit, Mbit or Gbit", flag, text)
 }
 
 func formatBandwidth(bytes int64) string {

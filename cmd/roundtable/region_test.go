@@ -74,12 +74,12 @@ sa, from a, c: refused
 
 func TestParseBandwidth(t *testing.T) {
 	for text, want := range map[string]int64{"none": 0, "10MB": 10e6, "1.5 GB/s": 1.5e9, "8MiB": 8 << 20, "100Mbit": 12.5e6, "500kB": 500e3} {
-		if got, err := parseBandwidth(text); err != nil || got != want {
+		if got, err := parseBandwidth("bandwidth", text); err != nil || got != want {
 			t.Errorf("%q = %d, %v; want %d", text, got, err, want)
 		}
 	}
 	for _, text := range []string{"", "10", "10Mb", "10mb", "-1MB", "0MB", "MB", "1e3MB", "9999999999999999999GB"} {
-		if got, err := parseBandwidth(text); err == nil {
+		if got, err := parseBandwidth("bandwidth", text); err == nil {
 			t.Errorf("%q = %d, want an error", text, got)
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/host"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/internal/logkeys"
 	"github.com/roundtabledb/roundtable/cmd/trial"
@@ -63,6 +64,7 @@ type serveSettings struct {
 	logLevel, logFormat           string
 	group                         group.Tuning
 	checkpointEvery               time.Duration
+	snapshotBandwidth             string
 	trial                         string
 	// warnings are about likely mistakes in the settings.
 	warnings []string
@@ -167,6 +169,7 @@ func (s *serveSettings) flags(cmd *cobra.Command) {
 	f.DurationVar(&s.comparePeersEvery, "compare-peers-every", 24*time.Hour, "interval at which the peers of each partition compare their state; 0 disables it")
 	f.DurationVar(&s.replaceAfter, "replace-after", 15*time.Minute, "how long a node may be down before its data is re-replicated, in regions with more than three nodes; 0 disables it")
 	f.DurationVar(&s.hibernateAfter, "hibernate-after", 5*time.Minute, "how long a partition must go without writes before its Raft group hibernates; 0 disables it")
+	f.StringVar(&s.snapshotBandwidth, "snapshot-bandwidth", "none", "cap per second on the Raft snapshots that the node sends, and on those that it receives, such as 50MB or 400Mbit")
 	f.DurationVar(&s.shutdownDelay, "shutdown-delay", 5*time.Second, "how long to keep serving at shutdown after /readyz starts failing")
 	f.DurationVar(&s.drainTimeout, "drain-timeout", 20*time.Second, "time limit for transferring leadership and finishing requests at shutdown")
 	f.DurationVar(&s.idleTimeout, "idle-timeout", 5*time.Minute, "idle timeout for client connections; set it higher than the load balancer's")
@@ -385,6 +388,11 @@ func (s *serveSettings) config(logger *slog.Logger) (process.Config, error) {
 			Logger: logger,
 		},
 	}
+	bandwidth, err := parseBandwidth("snapshot-bandwidth", s.snapshotBandwidth)
+	if err != nil {
+		return c, err
+	}
+	c.Node.SnapshotBandwidth = host.NewBandwidth(bandwidth)
 	if c.Node.Gossip.Key, err = parseGossipKey(s.gossipKey); err != nil {
 		return c, err
 	}

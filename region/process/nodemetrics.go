@@ -45,6 +45,7 @@ type nodeFacts struct {
 	// now is the region's time.
 	now       time.Time
 	integrity integrityFacts
+	snapshots snapshotFacts
 }
 
 // tableSize has also how many of the items are still to be taken into new indexes.
@@ -63,6 +64,7 @@ func factsOf(clusters hosted.List) nodeFacts {
 	for _, member := range clusters.Nodes() {
 		f.addGroups(member)
 		f.integrity.add(member)
+		f.snapshots.add(member)
 	}
 	for name, t := range n.Catalog().State().Tables {
 		if at, err := clusters.Locate(t); err == nil {
@@ -203,6 +205,9 @@ func observeNode(meters metric.MeterProvider, read func() nodeFacts) (metric.Reg
 	integrity, all, err := newIntegrityMetrics(meter)
 	errs[9] = err
 	all = append(all, wakeups, indexBytes, build, ahead, items, bytes, behind, expires)
+	snapshots, err := newSnapshotMetrics(meter)
+	errs[9] = errors.Join(errs[9], err)
+	all = append(all, snapshots.sent, snapshots.received, snapshots.resumed, snapshots.installed)
 	gauges := make([]metric.Int64ObservableGauge, len(nodeGauges))
 	for i, g := range nodeGauges {
 		gauges[i], err = meter.Int64ObservableGauge(g.name, metric.WithUnit(g.unit), metric.WithDescription(g.description))
@@ -216,6 +221,7 @@ func observeNode(meters metric.MeterProvider, read func() nodeFacts) (metric.Reg
 		f := read()
 		o.ObserveInt64(build, 1, metric.WithAttributes(attribute.String("version", f.version)))
 		o.ObserveInt64(wakeups, f.wakeups)
+		snapshots.observe(o, f.snapshots)
 		integrity.observe(o, f.integrity, f.now)
 		if f.clock.Known {
 			o.ObserveFloat64(ahead, f.clock.Off.Seconds())

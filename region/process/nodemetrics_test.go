@@ -63,6 +63,10 @@ roundtable_partitions_leaderless 0
 roundtable_partitions_misplaced 0
 roundtable_partitions_short 0
 roundtable_partitions_wakeups_total 0
+roundtable_snapshot_installed_total 0
+roundtable_snapshot_received_bytes_total 0
+roundtable_snapshot_resumed_total 0
+roundtable_snapshot_sent_bytes_total 0
 `
 	if diff := cmp.Diff(want, page()); diff != "" {
 		t.Errorf("before the start (-want +got):\n%s", diff)
@@ -73,6 +77,7 @@ roundtable_partitions_wakeups_total 0
 		leaderless: 1, short: 2, misplaced: 3, tables: map[string]tableSize{"orders": {items: 5, bytes: 70, behind: 2}}, plain: 2, expires: time.Unix(1_800_000_000, 0),
 	}
 	facts.hibernating, facts.wakeups = 4, 9
+	facts.snapshots = snapshotFacts{installed: 1, received: 20, resumed: 3, sent: 40}
 	want = `roundtable_build_info{version="v1"} 1
 roundtable_certificate_expires_seconds 1.8e+09
 roundtable_clock_ahead_seconds -5400
@@ -87,6 +92,10 @@ roundtable_partitions_leaderless 1
 roundtable_partitions_misplaced 3
 roundtable_partitions_short 2
 roundtable_partitions_wakeups_total 9
+roundtable_snapshot_installed_total 1
+roundtable_snapshot_received_bytes_total 20
+roundtable_snapshot_resumed_total 3
+roundtable_snapshot_sent_bytes_total 40
 roundtable_table_items{table="orders"} 5
 roundtable_table_size_bytes{table="orders"} 70
 roundtable_table_unindexed{table="orders"} 2
