@@ -94,16 +94,24 @@ func (r *Region) AddArguments(arguments ...string) {
 // startPatience is how long a region may take to be ready.
 const startPatience = 2 * time.Minute
 
-// Start starts all nodes and waits until they are ready.
-func (r *Region) Start(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, startPatience)
-	defer cancel()
+// Launch starts all nodes without waiting for them.
+func (r *Region) Launch() error {
 	for _, n := range r.Nodes {
 		p, err := Start(n.log, n.binary, n.arguments...)
 		if err != nil {
 			return err
 		}
 		n.process = p
+	}
+	return nil
+}
+
+// Start starts all nodes and waits until they are ready.
+func (r *Region) Start(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, startPatience)
+	defer cancel()
+	if err := r.Launch(); err != nil {
+		return err
 	}
 	for _, n := range r.Nodes {
 		if err := n.process.Await(ctx, Fetched("http://"+n.Operations+"/readyz")); err != nil {
