@@ -25,6 +25,8 @@ const (
 	// spacePollInterval also limits the rate of restarts if the disk has space but refuses writes.
 	spacePollInterval = 2 * time.Second
 	spaceLogInterval  = time.Minute
+
+	stoppingOnFullDisk = "stopping on a full disk; acknowledged writes are safe, and the next start replays more of the Raft log"
 )
 
 // restartWhenSpaceIsFree keeps a process alive whose node has failed to start on a full disk, and
@@ -113,6 +115,6 @@ func ignoreFullDisk(err error, logger *slog.Logger) error {
 	if !node.IsDiskFull(err) {
 		return err
 	}
-	logger.Warn("stopping on a full disk; acknowledged writes are safe, and the next start replays more of the Raft log", "error", err)
+	logger.Warn(stoppingOnFullDisk, "error", err)
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/storage/engine"
 )
 
 // closeTimeout is how long a process may take to close what it has open, once it
@@ -25,7 +26,8 @@ func endAtOnce(ctx context.Context, logger *slog.Logger) func(error) {
 	return func(err error) {
 		once.Do(func() {
 			restartIfAsked(ctx, logger, err)
-			if ctx.Err() != nil && ignoreFullDisk(err, logger) == nil {
+			if ctx.Err() != nil && errors.Is(err, engine.ErrDiskFull) { // a commit was waiting for space
+				logger.Warn(stoppingOnFullDisk, "error", err)
 				os.Exit(0)
 			}
 			logFatal(logger, err)
