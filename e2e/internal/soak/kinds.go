@@ -71,6 +71,9 @@ func allKinds(ctx context.Context) ([]*kind, error) {
 		{name: "damage", extra: 4, step: func(seed uint64) step {
 			return step{env: fmt.Sprintf("DAMAGE_FROM=%d DAMAGE_REGIONS=8", seed*8), flags: "-parallel=8", tests: "^TestDamageSeeds$", pkg: "./e2e/process"}
 		}},
+		{name: "zones", step: func(uint64) step {
+			return step{env: "ZONE_OUTAGES=1", tests: "^TestSuccessiveZoneOutages$", pkg: "./e2e/process"}
+		}},
 		{name: "race", step: func(seed uint64) step {
 			return step{env: fmt.Sprintf("CGO_ENABLED=1 RAPID_SEED=%d", seed*1e6), flags: "-race", pkg: pick(t.race, seed)}
 		}},
