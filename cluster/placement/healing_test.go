@@ -138,20 +138,26 @@ func (h *healing) leader(g *Group, f *flight) (leader cluster.NodeID) {
 	return leader
 }
 
-// observe advances the moves in progress, and describes the region as the rebalancer does.
+// advance continues the moves in progress.
+func (h *healing) advance() {
+	for i := range h.groups {
+		g := &h.groups[i]
+		if f := h.flights[g.ID]; f != nil && h.leader(g, f) != "" && h.hosts[f.to].up() && !h.hosts[f.to].full() {
+			if f.rounds--; f.rounds == 0 {
+				h.store(f.from, g, -1)
+				h.store(f.to, g, 1)
+				delete(h.flights, g.ID)
+			}
+		}
+	}
+}
+
+// observe describes the region as the rebalancer does.
 func (h *healing) observe(traffic bool) *Region {
 	for i := range h.groups {
 		g := &h.groups[i]
 		f := h.flights[g.ID]
 		g.Leader = h.leader(g, f)
-		if f != nil && g.Leader != "" && h.hosts[f.to].up() && !h.hosts[f.to].full() {
-			if f.rounds--; f.rounds == 0 {
-				h.store(f.from, g, -1)
-				h.store(f.to, g, 1)
-				delete(h.flights, g.ID)
-				f = nil
-			}
-		}
 		// A leader that has not seen its group's latest record counts as changing.
 		g.Frozen, g.Changing = g.Leader == "", g.Leader != "" && (f != nil || traffic && h.random.IntN(50) == 0)
 		g.Incoming, g.Holders, g.Outgoing = nil, nil, ""
@@ -183,6 +189,7 @@ func (h *healing) step(traffic bool) (rests bool) {
 	if traffic {
 		h.changeCatalog()
 	}
+	h.advance()
 	r := h.observe(traffic)
 	plan := r.Plan(Limits{Total: 5000, PerNode: healingMovesPerNode})
 	moved, targets, senders := map[cluster.GroupID]bool{}, map[cluster.NodeID]bool{}, map[cluster.NodeID]bool{}

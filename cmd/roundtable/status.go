@@ -176,7 +176,7 @@ func showStrongCluster(w io.Writer, c hosted.Status) {
 			state = "unreachable"
 		}
 		if n.Leaving != "" {
-			state += ", " + n.Leaving
+			state += ", " + leavingState(n)
 		}
 		fmt.Fprintf(w, "%s\t%s\t%d\t%s\n", n.ID, state, n.Assigned, orDash(n.Version))
 	}
