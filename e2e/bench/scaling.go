@@ -8,6 +8,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
+	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
 
 // partition-puts: with 64 clients, 8 partitions keep 0.75 of the put throughput of one, and 32 keep 0.6.
@@ -75,7 +76,7 @@ func measurePartitionPuts(ctx context.Context, l *lab) error {
 func durationOfScaleOut(l *lab) time.Duration { return l.durationOf(3) + 20*time.Second }
 
 func measureScaleOut(ctx context.Context, l *lab) error {
-	cores := min(1, cappedShare*float64(runtime.NumCPU())/scaleOutNodes)
+	cores := cappedCores()
 	regions := []struct {
 		name              string
 		nodes, partitions int
@@ -87,7 +88,11 @@ func measureScaleOut(ctx context.Context, l *lab) error {
 	var all []measurement
 	var method string
 	for _, r := range regions {
-		e, limitedBy, err := l.cappedRegion(ctx, r.nodes, r.partitions, cores)
+		region, err := l.region(ctx, r.nodes, fmt.Sprint("--partitions=", r.partitions), noLoadSplits)
+		if err != nil {
+			return err
+		}
+		e, limitedBy, err := l.capWithTable(ctx, region, cores)
 		if err != nil {
 			return err
 		}
@@ -112,12 +117,11 @@ func measureScaleOut(ctx context.Context, l *lab) error {
 	return nil
 }
 
-// cappedRegion starts a region with a table, and limits each node to so many cores.
-func (l *lab) cappedRegion(ctx context.Context, nodes, partitions int, cores float64) (e endpoints, method string, err error) {
-	r, err := l.region(ctx, nodes, fmt.Sprint("--partitions=", partitions), noLoadSplits)
-	if err != nil {
-		return e, "", err
-	}
+// cappedCores is the CPU share of each of six nodes.
+func cappedCores() float64 { return min(1, cappedShare*float64(runtime.NumCPU())/scaleOutNodes) }
+
+// capWithTable creates the table, and limits each node to so many cores.
+func (l *lab) capWithTable(ctx context.Context, r *server.Region, cores float64) (e endpoints, method string, err error) {
 	e = endpointsOf(r)
 	if err := e.createTable(ctx, table, hashed); err != nil {
 		return e, "", err
