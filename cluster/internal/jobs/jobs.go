@@ -5,6 +5,7 @@ package jobs
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -63,14 +64,27 @@ func (run *Runner) Run(ctx context.Context) {
 // rebalance runs the rebalancer until ctx ends.
 func (run *Runner) rebalance(ctx context.Context) {
 	for ctx.Err() == nil {
-		changed := run.opts.Catalog.Changed()
 		s := run.opts.Catalog.State()
 		run.opts.Rebalancer.TrackNodes(s)
 		if run.opts.Leads() {
 			run.do(ctx, "rebalance peers", func(ctx context.Context) error { return run.opts.Rebalancer.Rebalance(ctx, s) })
 		}
 		wait.For(ctx, nil, rebalancePause)
-		wait.For(ctx, changed, interval-rebalancePause)
+		run.awaitPlacementChange(ctx, s, interval-rebalancePause)
+	}
+}
+
+// awaitPlacementChange waits at most d for a change since s of anything but the records of tables.
+func (run *Runner) awaitPlacementChange(ctx context.Context, s *catalog.State, d time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, d)
+	defer cancel()
+	for ctx.Err() == nil {
+		changed, now := run.opts.Catalog.Changed(), run.opts.Catalog.State()
+		if c := now.ChangesSince(s); now != s && (c.All || len(c.Groups) > 0) {
+			return
+		}
+		s = now
+		wait.For(ctx, changed, d)
 	}
 }
 
@@ -86,7 +100,14 @@ func (run *Runner) do(ctx context.Context, what string, job func(context.Context
 // round runs each job of the leader once.
 func (run *Runner) round(ctx context.Context, s *catalog.State) {
 	run.do(ctx, "raise cluster version", func(ctx context.Context) error { return run.opts.Versions.Raise(ctx, s) })
-	for _, name := range s.TableNames() {
+	var inProgress []string
+	for name, table := range s.Tables {
+		if table.Status != catalog.Active {
+			inProgress = append(inProgress, name)
+		}
+	}
+	slices.Sort(inProgress)
+	for _, name := range inProgress {
 		run.do(ctx, "table "+name, func(ctx context.Context) error { return run.opts.Tables.Advance(ctx, s.Tables[name]) })
 	}
 	run.do(ctx, "drop expired streams", func(ctx context.Context) error { return run.opts.Tables.DropExpiredStreams(ctx, s) })

@@ -65,3 +65,20 @@ func TestStuckJobsDoNotDelayRepair(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyPlacementChangesWakeTheRebalancer(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+		waited := func(change func(*catalog.Txn)) time.Duration {
+			s, begin := c.State(), time.Now()
+			clustertest.Update(t, c, change)
+			New(Options{Catalog: c}).awaitPlacementChange(t.Context(), s, interval)
+			return time.Since(begin)
+		}
+		table := waited(func(x *catalog.Txn) { x.PutTable(&catalog.Table{Table: schema.Table{Name: "orders", ID: "1"}}) })
+		group := waited(func(x *catalog.Txn) { x.PutPartition(&catalog.Partition{Group: x.NewGroup(), TableID: "1"}) })
+		node := waited(func(x *catalog.Txn) { x.PutNode(&catalog.Node{ID: "d"}) })
+		if table != interval || group != 0 || node != 0 {
+			t.Errorf("waited %v after a change of a table, %v of a group and %v of a node", table, group, node)
+		}
+	})
+}
