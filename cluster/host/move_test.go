@@ -80,7 +80,14 @@ func (m *move) requireService(value string, lost ...*node) *node {
 		m.t.Fatalf("read %q, want %q", got, value)
 	}
 	time.Sleep(3 * time.Second)
-	leader.mustPut(g1, "k", value+"+")
+	written := make(chan error, 1)
+	go func() { written <- leader.put(g1, "k", value+"+") }()
+	select {
+	case err := <-written:
+		m.must(err)
+	case <-time.After(10 * time.Second):
+		m.t.Fatal("the leader stays in office but cannot commit")
+	}
 	if now := leader.group(g1).Term(); now != term {
 		m.t.Fatalf("the term went from %d to %d", term, now)
 	}
@@ -147,6 +154,24 @@ func TestJointConfigurationSurvivesRestartsWithoutTheZone(t *testing.T) {
 		m.same(g1, m.a, m.b, m.c)
 		leader.stop()
 		m.requireService("before++")
+	})
+}
+
+// A leader that was elected during one replacement has an ordinary pipeline to the outgoing voter of the next.
+func TestSecondReplacementInATermSurvivesZoneLoss(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		m := newMove(t, command.NinthLevel, group.Tuning{})
+		m.must(m.promote(background))
+		m.must(m.a.group(g1).TransferLeadershipTo(background, m.b.group(g1).Peer()))
+		g := m.leader(g1, m.a).group(g1)
+		m.must(g.RemovePeer(background, m.replacement.Outgoing, 0))
+		back := group.Replacement{Outgoing: m.replacement.Incoming, Incoming: cluster.PeerID{Node: m.c.id, Replica: 5}}
+		m.must(errors.Join(m.c.host.Destroy(g1), m.c.host.CreateEmpty(g1, back.Incoming), g.AddNonvoter(background, back.Incoming, 0)))
+		m.same(g1, m.nodes...)
+		m.must(g.BeginReplacement(background, back, 0))
+		m.cutOff(m.c)
+		m.cutOff(m.d)
+		m.requireService("before", m.c, m.d)
 	})
 }
 

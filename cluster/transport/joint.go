@@ -15,14 +15,15 @@ import (
 // staying voter, its partner, as well. If the partner agrees first, Raft gets that as the outgoing
 // voter's answer, so the third vote exists only when both staying voters have really given theirs.
 //
-// This applies only in a term for which the peer campaigned in the joint configuration. A leader from
+// This applies only to the joint configuration in which the peer campaigned. A leader from
 // before may have requests to the outgoing voter that wait indefinitely. If it loses both the
 // outgoing and the incoming voter, it steps down, and the staying voters hold an election.
 
 // jointTerm is the latest term in which this peer has asked for votes.
 type jointTerm struct {
-	term uint64
-	// joint is set if the partner may answer for the outgoing voter in that term.
+	term     uint64
+	outgoing cluster.PeerID
+	// joint is set while the partner may answer for the outgoing voter. It is never set again in a term.
 	joint atomic.Bool
 }
 
@@ -39,8 +40,8 @@ func peerAt(address raft.ServerAddress) (cluster.PeerID, error) {
 
 // noteCandidacy records, before the first vote request of a term, whether the configuration is joint.
 func (g *GroupTransport) noteCandidacy(term uint64) {
-	next := &jointTerm{term: term}
-	_, _, joint := g.hooks.Load().JointPartner()
+	_, outgoing, joint := g.hooks.Load().JointPartner()
+	next := &jointTerm{term: term, outgoing: outgoing}
 	next.joint.Store(joint)
 	for {
 		last := g.candidacy.Load()
@@ -58,10 +59,15 @@ func (g *GroupTransport) partnerFor(peer cluster.PeerID) (cluster.PeerID, bool) 
 
 // partnerInTerm is partnerFor for the leader of a term.
 func (g *GroupTransport) partnerInTerm(peer cluster.PeerID, term uint64) (cluster.PeerID, bool) {
-	if c := g.candidacy.Load(); c == nil || c.term != term || !c.joint.Load() {
+	c := g.candidacy.Load()
+	if c == nil || c.term != term || c.outgoing != peer || !c.joint.Load() {
 		return cluster.PeerID{}, false
 	}
-	return g.partnerFor(peer)
+	partner, ok := g.partnerFor(peer)
+	if !ok {
+		c.joint.Store(false) // this request takes the ordinary path, where it may wait indefinitely
+	}
+	return partner, ok
 }
 
 // hasPartner reports whether another voter may answer for peer in the current term.
