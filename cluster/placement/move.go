@@ -67,15 +67,19 @@ func (r *Region) Moves(most int) []Move {
 	return moves
 }
 
-// quorate reports whether more than half of a group's peers answer.
-func (r *Region) quorate(g Group) bool {
-	up := 0
-	for _, id := range g.Peers {
-		if r.Up[id] {
-			up++
+// quorate reports whether more than half of some peers answer. It ignores the one on node without.
+func (r *Region) quorate(peers []cluster.NodeID, without cluster.NodeID) bool {
+	lead := 0
+	for _, id := range peers {
+		switch {
+		case id == without:
+		case r.Up[id]:
+			lead++
+		default:
+			lead--
 		}
 	}
-	return 2*up > len(g.Peers)
+	return lead > 0
 }
 
 func (r *Region) open(id cluster.NodeID) *Node {

@@ -46,7 +46,7 @@ type Obstacle string
 const (
 	NoSpace  Obstacle = "noSpace"  // the eligible nodes lack free space
 	NoTarget Obstacle = "noTarget" // no open node is eligible
-	NoQuorum Obstacle = "noQuorum" // half of the group's peers or more are down
+	NoQuorum Obstacle = "noQuorum" // half of the group's peers or more are down, or would be
 	Frozen   Obstacle = "frozen"   // see Group.Frozen
 
 	// busy means that the move can start once others have ended.

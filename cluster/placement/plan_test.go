@@ -34,6 +34,7 @@ func TestPlan(t *testing.T) {
 	}
 	free := func(id cluster.NodeID, bytes int64, r *Region) *Region { r.open(id).FreeBytes = bytes; return r }
 	full := func(id cluster.NodeID, r *Region) *Region { r.Stalled[id] = true; return r }
+	fewer := func(id cluster.NodeID, r *Region) *Region { r.Few = map[cluster.NodeID]bool{id: true}; return r }
 	strict := func(r *Region) *Region { r.Zones = r.NodeZones; return r }
 	balancing := func(r *Region) *Region { r.RepairOnly = false; return r }
 	for name, test := range map[string]struct {
@@ -59,6 +60,10 @@ func TestPlan(t *testing.T) {
 		"a missing peer needs space": {free("c", gigabyte, regionWith("a1 b2 c3", on("ab", big), on("ab", none))), 4, "{[{g11  c}] [{g10  noSpace}]}"},
 		"no quorum":                  {regionWith("a1 -b2 !c3 d3", on("abc", none)), 4, "{[] [{g10 c noQuorum}]}"},
 		"no other node":              {regionWith("a1 b2 !c3", on("abc", none)), 4, "{[] [{g10 c noTarget}]}"},
+
+		"fewer peers":                {fewer("c", regionWith("a1 b2 <c3", on("abc", none))), 4, "{[{g10 c }] []}"},
+		"fewer peers, another down":  {fewer("c", regionWith("a1 -b2 <c3", on("abc", none))), 4, "{[] [{g10 c noQuorum}]}"},
+		"fewer peers, that one down": {fewer("c", regionWith("a1 b2 !c3", on("abc", none))), 4, "{[{g10 c }] []}"},
 
 		"undo a drain":    {full("d", regionWith("a1 b2 <c3 d3", on("abd", big, moving("c", "d")))), 4, "{[{g10 d c}] []}"},
 		"redirect it":     {full("d", regionWith("a1 b2 <c3 d3 e3", on("abd", big, moving("c", "d")))), 4, "{[{g10 d e}] []}"},

@@ -89,6 +89,9 @@ func (p *planner) meet(n need) (Move, Obstacle) {
 			return m, o
 		}
 		if o == NoTarget && p.region.Zones == nil && p.region.Few[from] && len(g.Peers) > 1 {
+			if !p.region.quorate(g.Peers, from) {
+				return m, NoQuorum
+			}
 			return m, ""
 		}
 		obstacle = cmp.Or(obstacle, o)

@@ -70,7 +70,7 @@ func (p *planner) spreadPeers(limit int) []Move {
 	for i := range units {
 		u := &units[i]
 		u.weight = weights{writesDimension.weigh(u.group.Writes), bytesDimension.weigh(float64(u.group.Bytes)), u.group.count()}
-		u.fixed = u.fixed || slices.Contains(u.peers, -1) && !r.quorate(*u.group)
+		u.fixed = u.fixed || slices.Contains(u.peers, -1) && !r.quorate(u.group.Peers, "")
 		for _, node := range u.peers {
 			if node >= 0 {
 				b.add(u, node)
