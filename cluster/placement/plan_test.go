@@ -65,9 +65,11 @@ func TestPlan(t *testing.T) {
 		"fewer peers, another down":  {fewer("c", regionWith("a1 -b2 <c3", on("abc", none))), 4, "{[] [{g10 c noQuorum}]}"},
 		"fewer peers, that one down": {fewer("c", regionWith("a1 b2 !c3", on("abc", none))), 4, "{[{g10 c }] []}"},
 
-		"undo a drain":    {full("d", regionWith("a1 b2 <c3 d3", on("abd", big, moving("c", "d")))), 4, "{[{g10 d c}] []}"},
-		"redirect it":     {full("d", regionWith("a1 b2 <c3 d3 e3", on("abd", big, moving("c", "d")))), 4, "{[{g10 d e}] []}"},
-		"undo balancing":  {regionWith("a1 b2 c3 !d3 e3", on("abd", big, moving("c", "d"))), 4, "{[{g10 d c}] []}"},
+		"undo a drain":   {full("d", regionWith("a1 b2 <c3 d3", on("abd", big, moving("c", "d")))), 4, "{[{g10 d c}] []}"},
+		"redirect it":    {full("d", regionWith("a1 b2 <c3 d3 e3", on("abd", big, moving("c", "d")))), 4, "{[{g10 d e}] []}"},
+		"undo balancing": {regionWith("a1 b2 c3 !d3 e3", on("abd", big, moving("c", "d"))), 4, "{[{g10 d c}] []}"},
+		"no undo into another peer's region": {
+			strict(full("e", regionWith("a1 !b2 c3 d3 e2", on("aed", big, moving("c", "e"))))), 4, "{[] [{g10 e noTarget}]}"},
 		"nothing to undo": {full("d", regionWith("a1 b2 !c3 d3", on("abd", big, moving("", "d")))), 4, "{[] [{g10 d noTarget}]}"},
 
 		"limit of a sender": {

@@ -134,14 +134,16 @@ func (p *planner) sources(n need, sources []cluster.NodeID) []cluster.NodeID {
 func (p *planner) abandon(n need) (Move, Obstacle) {
 	g := n.group
 	undo := Move{Group: g.ID, From: n.stalled.ID, To: g.Outgoing}
-	if g.Outgoing != "" && !p.node(g.Outgoing).left {
+	// With two moves in progress, Outgoing may belong to the other one, in another zone.
+	undoable := undo.To != "" && (p.region.Zones == nil || p.region.Zones.allows(g.Peers, undo.From, undo.To))
+	if undoable && !p.node(g.Outgoing).left {
 		return undo, ""
 	}
 	m, obstacle := Move{Group: g.ID, From: n.stalled.ID}, NoQuorum
 	if n.quorate {
 		m, obstacle = p.replace(g, n.stalled.ID, false)
 	}
-	if obstacle != "" && obstacle != busy && g.Outgoing != "" {
+	if obstacle != "" && obstacle != busy && undoable {
 		return undo, ""
 	}
 	return m, obstacle
