@@ -45,6 +45,8 @@ type Region struct {
 	NodeZones map[cluster.NodeID]string
 	// Stalled is the nodes that can take no peer and cannot complete the moves to them. An open one lacks space.
 	Stalled map[cluster.NodeID]bool
+	// Busy is the open nodes that can take no peer now, but are worth waiting for.
+	Busy map[cluster.NodeID]bool
 	// Copies is how many peers a group should have at least.
 	Copies int
 	// RepairOnly suspends the moves that only even out nodes.

@@ -90,8 +90,8 @@ func (r *Region) Plan(limits Limits) Plan {
 type nodeState struct {
 	Node
 	// zone numbers Node.Zone.
-	zone              int
-	up, left, stalled bool
+	zone                    int
+	up, left, stalled, busy bool
 	// sending and receiving are the slots in use, and reserved the bytes on their way here.
 	sending, receiving int
 	reserved           int64
@@ -152,7 +152,7 @@ func (p *planner) addNode(state *nodeState, n Node) {
 		zone, p.zoneNumbers[n.Zone] = len(p.zones), len(p.zones)
 		p.zones = append(p.zones, nil)
 	}
-	*state = nodeState{Node: n, zone: zone, up: r.Up[n.ID], left: r.Left[n.ID], stalled: r.Stalled[n.ID]}
+	*state = nodeState{Node: n, zone: zone, up: r.Up[n.ID], left: r.Left[n.ID], stalled: r.Stalled[n.ID], busy: r.Busy[n.ID]}
 	p.nodes[n.ID] = state
 }
 

@@ -225,7 +225,7 @@ func (p *planner) obstacleAt(n *nodeState, g *Group) Obstacle {
 		return NoTarget
 	case slices.Contains(g.Holders, n.ID): // it destroys its old peer soon
 		return busy
-	case n.receiving+g.slots() > p.slots:
+	case n.busy || n.receiving+g.slots() > p.slots:
 		return busy
 	}
 	return ""

@@ -64,7 +64,7 @@ func (p *planner) spreadPeers(limit int) []Move {
 			(r.Zones == nil || r.Zones.allows(u.group.Peers, r.Open[from].ID, r.Open[to].ID))
 	}
 	b.accepts = func(to int) bool {
-		return !r.Open[to].LowSpace && !p.open[to].stalled && p.open[to].receiving < p.balanceSlots
+		return !r.Open[to].LowSpace && !p.open[to].stalled && !p.open[to].busy && p.open[to].receiving < p.balanceSlots
 	}
 	b.moved = func(u *unit, to int) { p.reserve(u.group, &p.open[to]) }
 	for i := range units {

@@ -18,6 +18,10 @@ import (
 // takes, before the move is abandoned. A restart or the installation of a snapshot is shorter.
 const stallTimeout = 5 * time.Minute
 
+// silenceTimeout is how long moves wait for a node that is up but misses surveys, before they go to
+// another zone instead.
+const silenceTimeout = 15 * time.Second
+
 // placementInput describes the region as far as that needs no survey.
 func (rb *Rebalancer) placementInput(s *catalog.State, recent recentMoves) *placement.Region {
 	r := &placement.Region{
@@ -51,7 +55,7 @@ func addSurvey(r *placement.Region, s *catalog.State, survey status.Survey) {
 	// A node that did not answer may still have a peer of any group.
 	silent := func(n placement.Node) bool { return slices.Contains(survey.Silent, n.ID) }
 	if slices.ContainsFunc(r.Open, silent) {
-		r.Open = slices.DeleteFunc(r.Open, silent)
+		r.Open = slices.DeleteFunc(r.Open, func(n placement.Node) bool { return silent(n) && !r.Busy[n.ID] })
 		r.Few = nil // no peer is given up for lack of a target that may answer next time
 	}
 	for i := range r.Open {
@@ -74,6 +78,16 @@ func addSurvey(r *placement.Region, s *catalog.State, survey status.Survey) {
 		if old, ok := outgoing(s.Groups[g.ID], survey); ok && !r.Stalled[old.Node] {
 			g.Outgoing = old.Node
 		}
+	}
+}
+
+// markBusy marks the nodes as busy that have missed surveys for less than silenceTimeout.
+func (rb *Rebalancer) markBusy(r *placement.Region, survey status.Survey) {
+	before := rb.silent
+	rb.silent, r.Busy = map[cluster.NodeID]time.Time{}, map[cluster.NodeID]bool{}
+	for _, id := range survey.Silent {
+		rb.silent[id] = cmp.Or(before[id], time.Now())
+		r.Busy[id] = time.Since(rb.silent[id]) < silenceTimeout
 	}
 }
 

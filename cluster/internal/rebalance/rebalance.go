@@ -55,6 +55,8 @@ type Rebalancer struct {
 	lacksSpace bool
 	// starved records since when a node has had too little space for an incoming peer.
 	starved map[cluster.NodeID]time.Time
+	// silent records since when a node has missed every survey.
+	silent map[cluster.NodeID]time.Time
 	// quietAt is when a round last found no move in progress, or zero if the latest round found one.
 	quietAt time.Time
 
@@ -95,11 +97,12 @@ func (rb *Rebalancer) Rebalance(ctx context.Context, s *catalog.State) error {
 	}
 	r, removed := rb.placementInput(s, rb.movedPeers), rb.removable(s)
 	if plan := r.Plan(placement.Limits{Total: 1}); removed == nil && !rb.needsSurvey(plan) {
-		rb.quietAt = time.Now()
+		rb.quietAt, rb.silent = time.Now(), nil
 		rb.reportWaits(r, plan.Waits)
 		return nil
 	}
 	survey := rb.opts.Status.SurveyGroups(ctx, s)
+	rb.markBusy(r, survey)
 	addSurvey(r, s, survey)
 	rb.markStarved(r, survey)
 	plan := r.Plan(limits)

@@ -147,3 +147,28 @@ func TestNoMoveToANodeThatDidNotAnswer(t *testing.T) {
 		t.Errorf("got %v, want a move to e", moves)
 	}
 }
+
+func TestDrainKeepsItsZoneIfTheTargetMissesASurvey(t *testing.T) {
+	for silence, want := range map[time.Duration]string{time.Second: "[d b c]", 2 * silenceTimeout: "[e b c]"} {
+		clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+			clustertest.Update(t, c, func(x *catalog.Txn) {
+				x.PutNode(&catalog.Node{ID: "d", Zone: "a", Store: "disk-d"})
+				x.PutNode(&catalog.Node{ID: "e", Zone: "b", Store: "disk-e"})
+				x.PutDeparture(&catalog.Departure{Node: "a", Store: "disk-a", Why: catalog.Drained})
+			})
+			f := &fakeCluster{survey: healthy}
+			rb := newRebalancer(c, f)
+			rb.opts.Discovery = clustertest.Live{"a", "b", "c", "d", "e"}
+			f.survey.Silent = []cluster.NodeID{"d"}
+			for start := time.Now(); c.State().Groups[cluster.CatalogGroup].Home() == "a" && time.Since(start) < time.Minute; time.Sleep(time.Second) {
+				if time.Since(start) >= silence {
+					f.survey.Silent = nil
+				}
+				clustertest.Must(t, rb.Rebalance(t.Context(), c.State()))
+			}
+			if got := fmt.Sprint(c.State().Groups[cluster.CatalogGroup].Nodes()); got != want {
+				t.Errorf("peers = %v after %v of silence, want %v", got, silence, want)
+			}
+		})
+	}
+}
