@@ -74,10 +74,10 @@ func (rb *Rebalancer) removable(s *catalog.State) *catalog.Departure {
 
 // hasLeftGroups reports whether no group counts on a node any more.
 func (rb *Rebalancer) hasLeftGroups(s *catalog.State, survey status.Survey, id cluster.NodeID) bool {
-	for group := range s.Groups {
+	for group, p := range s.Groups {
 		// A group without a leader may still count the node as a voter. In a multi-region cluster
 		// that is an ordinary state, caused by another region's outage.
-		if survey.MayInclude(group, id) || rb.opts.MultiRegion && !survey.HasLeader(group) {
+		if survey.MayInclude(p, id) || rb.opts.MultiRegion && !survey.HasLeader(group) {
 			return false
 		}
 	}

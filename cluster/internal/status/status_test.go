@@ -48,6 +48,29 @@ func TestSurveyGroups(t *testing.T) {
 	})
 }
 
+func TestDrainIsNotOverWhileALeaderlessGroupMayNeedTheNode(t *testing.T) {
+	follower := Peer{Group: 5, Applied: 9}
+	for name, test := range map[string]struct {
+		a, b, d []Peer // d is drained, and silent if nil
+		want    int
+	}{
+		"it leads and does not answer": {a: []Peer{{Group: 5, Applied: 9, Leader: "d"}}, b: []Peer{follower}, want: 1},
+		"its successor is empty":       {a: []Peer{follower}, b: []Peer{{Group: 5}}, want: 1},
+		"its successor does not exist": {a: []Peer{follower}, want: 1},
+		"it has its peer":              {a: []Peer{follower}, b: []Peer{follower}, d: []Peer{follower}, want: 1},
+		"it has no peer":               {a: []Peer{follower}, d: []Peer{}},
+		"an unrelated election":        {a: []Peer{follower}, b: []Peer{follower}},
+	} {
+		s := &catalog.State{Groups: map[cluster.GroupID]*catalog.Partition{5: {Group: 5, Peers: []cluster.PeerID{{Node: "a"}, {Node: "b"}, {Node: "c"}}}}}
+		survey := newSurvey(s, []Node{
+			{ID: "a", Reachable: true, Peers: test.a}, {ID: "b", Reachable: true, Peers: test.b}, {ID: "c"}, {ID: "d", Reachable: test.d != nil, Peers: test.d},
+		})
+		if got := remainingPeers(s, survey, "d"); got != test.want {
+			t.Errorf("%s: %d peers remain, want %d", name, got, test.want)
+		}
+	}
+}
+
 func TestSizeCache(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
 		r := reports{"a": {Peers: []Peer{{Group: 5, Items: 1}}}, "b": {Peers: []Peer{{Group: 5, Items: 2, Leads: true}}}}

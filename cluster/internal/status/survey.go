@@ -24,6 +24,8 @@ type Survey struct {
 	// Holders is the nodes that have a peer of each group, and Empty those of them whose peer still
 	// waits for its snapshot.
 	Holders, Empty map[cluster.GroupID][]cluster.NodeID
+	// Followed is the nodes that the followers of each group take for its leader.
+	Followed map[cluster.GroupID][]cluster.NodeID
 	// Bytes is the size of each group's largest peer.
 	Bytes map[cluster.GroupID]int64
 	// Disks has the disks of the nodes that answered.
@@ -40,10 +42,21 @@ func (s Survey) HasData(id cluster.GroupID, node cluster.NodeID) bool {
 	return slices.Contains(s.Holders[id], node) && !slices.Contains(s.Empty[id], node)
 }
 
-// MayInclude reports whether a node may be among the members of a changing group.
-func (s Survey) MayInclude(id cluster.GroupID, node cluster.NodeID) bool {
-	members := s.Members[id]
-	return s.Changing[id] && (members == nil || slices.ContainsFunc(members, func(m cluster.PeerID) bool { return m.Node == node }))
+// MayInclude reports whether a node without an assigned peer may still be a member of a group.
+func (s Survey) MayInclude(p *catalog.Partition, node cluster.NodeID) bool {
+	id := p.Group
+	if s.HasLeader(id) {
+		members := s.Members[id]
+		return s.Changing[id] && (members == nil || slices.ContainsFunc(members, func(m cluster.PeerID) bool { return m.Node == node }))
+	}
+	if !slices.Contains(s.Silent, node) {
+		return slices.Contains(s.Holders[id], node)
+	}
+	// No report lists the members. The node may be the leader, or the source of an unfinished move.
+	return slices.Contains(s.Followed[id], node) || slices.ContainsFunc(p.Peers, func(peer cluster.PeerID) bool {
+		_, answered := s.Disks[peer.Node]
+		return answered && !s.HasData(id, peer.Node)
+	})
 }
 
 // SurveyGroups asks all nodes. A report on a group depends only on that group's record, so changes
@@ -57,6 +70,7 @@ func newSurvey(s *catalog.State, nodes []Node) Survey {
 		Settled: map[cluster.GroupID]bool{}, Changing: map[cluster.GroupID]bool{}, Leaders: map[cluster.GroupID]cluster.NodeID{},
 		Members: map[cluster.GroupID][]cluster.PeerID{}, Bytes: map[cluster.GroupID]int64{}, Disks: map[cluster.NodeID]Disk{},
 		Holders: map[cluster.GroupID][]cluster.NodeID{}, Empty: map[cluster.GroupID][]cluster.NodeID{},
+		Followed: map[cluster.GroupID][]cluster.NodeID{},
 	}
 	var replacement uint64
 	for store, d := range s.Departures {
@@ -78,6 +92,9 @@ func newSurvey(s *catalog.State, nodes []Node) Survey {
 			out.Bytes[id] = max(out.Bytes[id], storedBytes(s, &peer))
 			if peer.Applied == 0 {
 				out.Empty[id] = append(out.Empty[id], node.ID)
+			}
+			if !peer.Leads && peer.Leader != "" && !slices.Contains(out.Followed[id], peer.Leader) {
+				out.Followed[id] = append(out.Followed[id], peer.Leader)
 			}
 			if !peer.Leads || peer.Term < terms[id] { // a deposed leader may still claim its group
 				continue

@@ -23,7 +23,7 @@ func remainingPeers(s *catalog.State, survey Survey, id cluster.NodeID) (count i
 	silent := slices.Contains(survey.Silent, id)
 	for group, p := range s.Groups {
 		// A node that answers lists its peers itself, which is exact even if the members are unknown.
-		if _, assigned := p.PeerOn(id); assigned || survey.MayInclude(group, id) && (silent || slices.Contains(survey.Holders[group], id)) {
+		if _, assigned := p.PeerOn(id); assigned || survey.MayInclude(p, id) && (silent || slices.Contains(survey.Holders[group], id)) {
 			count++
 		}
 	}
