@@ -56,7 +56,7 @@ Requests continue, and writes to a partition pause briefly. It affects this regi
 for a strongly consistent table, whose regions share their partitions. If you interrupt it,
 the splits in progress still finish.`,
 		Example: `  roundtable table split orders --partitions 16
-  roundtable table split orders --group g12`,
+  roundtable table split orders --group g1798443038120417`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s.table, s.out, s.progress = args[0], cmd.OutOrStdout(), cmd.ErrOrStderr()
@@ -79,7 +79,7 @@ the splits in progress still finish.`,
 func (s *tableSplit) splitGroup(ctx context.Context) error {
 	id, err := strconv.ParseUint(strings.TrimPrefix(s.group, "g"), 10, 64)
 	if err != nil {
-		return fmt.Errorf("--group must be a group such as g12, not %q", s.group)
+		return fmt.Errorf(`--group must be a group that "roundtable table partitions" lists, not %q`, s.group)
 	}
 	return s.split(ctx, cluster.GroupID(id))
 }
