@@ -64,6 +64,21 @@ func (g *Group) oldestRetained() (index uint64, ok bool) {
 	return index, ok
 }
 
+// SendsSnapshot reports whether a follower has received part of a snapshot, or is catching up after
+// one. Another leader would have to start over. A snapshot that the follower refuses does not count.
+func (g *Group) SendsSnapshot() bool {
+	s := g.snapshots
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	useful := len(s.mu.retained)
+	for snap := range s.mu.open {
+		if _, kept := s.mu.retained[&snap.retention]; kept && snap.Reached() == 0 {
+			useful--
+		}
+	}
+	return useful > 0
+}
+
 // Delivered keeps the log for the follower that has installed the snapshot, until it has caught up
 // or stalls. lastIndex asks the follower for the end of its log. Call it before Release.
 func (t *Transfer) Delivered(lastIndex func(context.Context) (uint64, error)) {

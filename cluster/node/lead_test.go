@@ -2,12 +2,16 @@ package node_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/host"
+	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/storage/seal"
 )
 
 // leaders says for each partition of a table who leads it, as all nodes that
@@ -169,4 +173,54 @@ func TestHomeOfAPartition(t *testing.T) {
 	if home := (&catalog.Partition{}).Home(); home != "" {
 		t.Errorf("home without peers %q", home)
 	}
+}
+
+// An encrypted node restarts during a slow snapshot, while the clients are at another follower.
+func TestLeaderStaysUntilItsSnapshotHasArrived(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const itemBytes = 130_000
+		r := newRegion(t)
+		defer r.stopAll()
+		r.leading.Few = few
+		r.keys = map[cluster.NodeID][]seal.Key{"a": {{1}}, "b": {{2}}, "c": {{3}}}
+		r.configure = func(c *node.Config) {
+			c.Partitions, c.SnapshotBandwidth = 1, host.NewBandwidth(itemBytes) // an item a second
+			c.Group.SnapshotInterval, c.Group.SnapshotThreshold, c.Group.TrailingLogs = time.Second, 2, 2
+		}
+		r.start(3, "a", "b", "c")
+		r.table("a", "orders")
+		r.stop("c")
+		for i := range items {
+			r.put("a", "orders", fmt.Sprint("large", i), strings.Repeat("v", itemBytes))
+		}
+		write := func(at cluster.NodeID, lasts time.Duration) {
+			busy(lasts, 100*time.Millisecond, func(id string) { r.put(at, "orders", id, string(at)) })
+		}
+		write("a", 15*time.Second)
+		table, _ := r.nodes["a"].Router().Table("orders")
+		id := table.Partitions[0].Group
+		leader, _ := r.nodes["a"].Host().Group(id)
+
+		r.start(3, "c")
+		write("a", 5*time.Second)
+		write("b", 15*time.Second)
+		if !leader.IsLeader() {
+			t.Fatal("the leader moved during its snapshot")
+		}
+		r.stop("c")
+		r.start(3, "c")
+		write("b", 30*time.Second)
+		if got := r.nodes["c"].Host().SnapshotStats(); got.Resumed != 1 || got.ReceivedBytes > items*itemBytes*2/3 {
+			t.Errorf("%+v, want the snapshot to be resumed", got)
+		}
+		time.Sleep(time.Second)
+		if now := r.leaders("orders")[id]; now != "b" {
+			t.Errorf("after the snapshot, %s leads instead of b", now)
+		}
+		follower, _ := r.nodes["c"].Host().Group(id)
+		_, want, errWant := leader.Machine().Hash()
+		if _, got, err := follower.Machine().Hash(); err != nil || errWant != nil || got != want {
+			t.Errorf("the hash is %x (%v), want %x (%v)", got, err, want, errWant)
+		}
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"hash/crc32"
 	"iter"
 	"slices"
+	"sync/atomic"
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/codec"
@@ -49,7 +50,7 @@ type Snapshot struct {
 	omitTombstones bool
 	// marks[n] is the start of chunk (n+1) × markEvery. reached counts the chunks read so far.
 	marks   []mark
-	reached uint32
+	reached atomic.Uint32
 }
 
 // mark is a place from which chunks can be read again: the first key of a chunk, and the hash of all
@@ -125,8 +126,8 @@ func (s *Snapshot) ChunksFrom(first uint32) iter.Seq2[[]byte, error] {
 	}
 }
 
-// Reached returns how many different chunks have been read.
-func (s *Snapshot) Reached() uint32 { return s.reached }
+// Reached returns how many different chunks have been read. Any goroutine may call it.
+func (s *Snapshot) Reached() uint32 { return s.reached.Load() }
 
 // chunkWriter cuts pairs into chunks, and yields those from number first on.
 type chunkWriter struct {
@@ -181,7 +182,7 @@ func (w *chunkWriter) send(kind byte) error {
 	binary.BigEndian.PutUint32(w.chunk[5:], w.number)
 	binary.BigEndian.PutUint32(w.chunk[1:], crc32.Checksum(w.chunk[5:], castagnoli))
 	w.number++
-	w.snapshot.reached = max(w.snapshot.reached, w.number)
+	w.snapshot.reached.Store(max(w.snapshot.Reached(), w.number))
 	if w.number > w.first && !w.yield(w.chunk, nil) {
 		w.stopped = true
 		return errStopped

@@ -112,7 +112,8 @@ func (lb *LeaderBalancer) balance(ctx context.Context) {
 		})
 		l := lb.groups[g.ID()]
 		to, why, move := l.leading.Look(now, l.requests, p.Home(), candidates)
-		move = move && !p.Splitting() // a new leader would have to count the partition again
+		// A new leader would have to count the partition again, or send the snapshot from the start.
+		move = move && !p.Splitting() && !g.SendsSnapshot()
 		if s.Witnesses(lb.opts.ID, p) {
 			to, why, move = l.leading.Relieve(candidates)
 		}
