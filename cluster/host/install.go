@@ -65,6 +65,10 @@ const (
 	checkpointBytes = 128 << 20
 )
 
+// limited reports whether the snapshot counts towards maxSnapshots. The catalog's must not wait for
+// those of large partitions, which can take hours.
+func (o *offer) limited() bool { return o.group != cluster.CatalogGroup }
+
 func (o *offer) append(dst []byte) []byte {
 	version := byte(offerVersion)
 	if o.resumable {
@@ -125,11 +129,13 @@ func (h *Host) receiveSnapshot(ctx context.Context, _ cluster.NodeID, header []b
 	if err != nil {
 		return nil, err
 	}
-	select {
-	case h.receiving <- struct{}{}:
-		defer func() { <-h.receiving }()
-	default:
-		return nil, storage.Errorf(storage.Unavailable, "host: too many concurrent incoming snapshots")
+	if o.limited() {
+		select {
+		case h.receiving <- struct{}{}:
+			defer func() { <-h.receiving }()
+		default:
+			return nil, storage.Errorf(storage.Unavailable, "host: too many concurrent incoming snapshots")
+		}
 	}
 	s, err := h.slot(o.group)
 	if err != nil {

@@ -1,6 +1,7 @@
 package host_test
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -221,5 +222,33 @@ func TestSnapshotNeedsDiskSpace(t *testing.T) {
 		x.target.free.Store(plentyOfDisk)
 		time.Sleep(time.Minute)
 		x.awaitEnd()
+	})
+}
+
+func TestCatalogSnapshotDoesNotWaitForOthers(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := newRegion(t, 2)
+		r.configure = func(o *host.Options) { o.SnapshotBandwidth = host.NewBandwidth(transferItem) }
+		r.start()
+		leader, target := r.nodes[0], r.nodes[1]
+		ids := []cluster.GroupID{g1, g1 + 1, g1 + 2, g1 + 3, cluster.CatalogGroup}
+		for _, id := range ids {
+			r.create(r.birth(id, 1))
+			r.leader(id)
+			for i := 0; i < 6 && id != cluster.CatalogGroup; i++ {
+				leader.mustPut(id, fmt.Sprint("k", i), strings.Repeat("v", transferItem))
+			}
+		}
+		for _, id := range ids {
+			peer := cluster.PeerID{Node: target.id, Replica: 2}
+			if err := errors.Join(target.host.CreateEmpty(id, peer), leader.group(id).AddNonvoter(background, peer, 0)); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(500 * time.Millisecond)
+		}
+		r.eventually("a snapshot arrives", func() bool { return target.host.SnapshotStats().Installed > 0 })
+		if target.group(cluster.CatalogGroup).Machine().Meta().AppliedIndex == 0 {
+			t.Error("a large snapshot arrived before that of the catalog")
+		}
 	})
 }

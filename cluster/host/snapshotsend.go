@@ -73,11 +73,13 @@ func (h *Host) snapshotSender(id cluster.GroupID) transport.SnapshotSender {
 
 // send makes one attempt. With a resumable offer, it first asks the receiver where to start.
 func (h *Host) send(ctx context.Context, to cluster.NodeID, o offer, snapshot *machine.Snapshot) (*raft.InstallSnapshotResponse, error) {
-	select {
-	case h.sending <- struct{}{}:
-		defer func() { <-h.sending }()
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+	if o.limited() {
+		select {
+		case h.sending <- struct{}{}:
+			defer func() { <-h.sending }()
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
 	}
 	exchange := func(chunks iter.Seq2[[]byte, error]) (installReply, error) {
 		answer, err := h.opts.Transport.SendSnapshot(ctx, to, o.append(nil), chunks)
