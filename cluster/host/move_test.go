@@ -175,6 +175,24 @@ func TestSecondReplacementInATermSurvivesZoneLoss(t *testing.T) {
 	})
 }
 
+// The same holds if the first replacement was undone, and the second has the same outgoing voter.
+func TestRepeatedReplacementInATermSurvivesZoneLoss(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		m := newMove(t, command.NinthLevel, group.Tuning{})
+		m.must(m.promote(background))
+		m.must(m.a.group(g1).TransferLeadershipTo(background, m.b.group(g1).Peer()))
+		g := m.leader(g1, m.a).group(g1)
+		m.must(g.RemovePeer(background, m.replacement.Incoming, 0))
+		m.replacement.Incoming.Replica++
+		m.must(errors.Join(m.d.host.Destroy(g1), m.d.host.CreateEmpty(g1, m.replacement.Incoming), g.AddNonvoter(background, m.replacement.Incoming, 0)))
+		m.same(g1, m.nodes...)
+		m.must(g.BeginReplacement(background, m.replacement, 0))
+		m.cutOff(m.c)
+		m.cutOff(m.d)
+		m.requireService("before", m.c, m.d)
+	})
+}
+
 func TestJointConfigurationHasNoOtherQuorumOfTwo(t *testing.T) {
 	for _, lost := range []string{"bc", "bd", "ab"} {
 		t.Run(lost, func(t *testing.T) {
