@@ -13,7 +13,7 @@ import (
 // With these limits a progress fits in feed.MaxStateBytes.
 const (
 	maxResumeBytes = 1024
-	maxReceipts    = 200
+	maxReceipts    = 190
 )
 
 // progress is what a sink commits with its cursor.

@@ -245,13 +245,14 @@ func TestRollbackOfEitherSideIsDamage(t *testing.T) {
 }
 
 func TestLargestProgressFitsTheCursor(t *testing.T) {
-	p := progress{resume: make([]byte, command.MaxKeySize), source: math.MaxUint32}
+	const largestGroup = 1<<53 - 1
+	p := progress{resume: make([]byte, command.MaxKeySize), source: largestGroup}
 	for i := range 1000 {
-		p.add(receipt{math.MaxUint32 - cluster.GroupID(i), 1 << 55})
+		p.add(receipt{largestGroup - cluster.GroupID(i), 1 << 55})
 	}
 	state := p.encode()
 	read, err := decodeProgress(state, p.source)
-	if err != nil || len(state) > feed.MaxStateBytes || read.accepted(&catalog.Partition{Parent: math.MaxUint32 - 999}) != 1<<55 {
+	if err != nil || len(state) > feed.MaxStateBytes || read.accepted(&catalog.Partition{Parent: largestGroup - 999}) != 1<<55 {
 		t.Errorf("%d bytes, %d receipts, %v", len(state), len(read.receipts), err)
 	}
 	if child, _ := decodeProgress(state, 7); len(child.receipts) > 0 || len(child.resume) != maxResumeBytes {
