@@ -22,6 +22,9 @@ const interval = time.Second
 // electionInterval replaces interval while a new group awaits its first election.
 const electionInterval = 20 * time.Millisecond
 
+// confirmTimeout is how long a round waits for the catalog to confirm that a peer may be destroyed.
+const confirmTimeout = 2 * time.Second
+
 // Options configures a Reconciler.
 type Options struct {
 	ID        cluster.NodeID
@@ -182,14 +185,20 @@ func (rec *Reconciler) destroyPeers(ctx context.Context, s *catalog.State, peers
 		if ok && !survey.Settled[g.ID()] && !superseded(g.Peer(), p, survey.Members[g.ID()]) {
 			continue // its copy is needed until another one has a vote
 		}
-		attempt, cancel := context.WithTimeout(ctx, 5*time.Second)
+		attempt, cancel := context.WithTimeout(ctx, confirmTimeout)
 		holds, err := rec.opts.Catalog.Holds(attempt, g.ID(), g.Peer())
+		timedOut := err != nil && attempt.Err() != nil
 		cancel()
 		if err == nil && !holds && !rec.neededChild(g) {
 			err = rec.opts.Host.Destroy(g.ID())
 		}
 		if err != nil && ctx.Err() == nil {
 			rec.opts.Logger.Warn("cannot destroy a peer, will try again", "group", g.ID(), "error", err)
+		}
+		// The others would time out too. The cause may be that the local catalog peer has just been
+		// removed: the cache then stands still until the next round destroys that peer.
+		if timedOut {
+			return
 		}
 	}
 }

@@ -2,10 +2,12 @@ package reconcile
 
 import (
 	"context"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
@@ -60,6 +62,23 @@ func TestDivergedCatalogIsNotApplied(t *testing.T) {
 		New(Options{ID: "a", Catalog: c, Host: h, Repairer: diverged{}}).Run(ctx)
 		if got := len(h.created); got != 0 {
 			t.Errorf("created peers = %d, want 0", got)
+		}
+	})
+}
+
+type stalledCatalog struct{ Catalog }
+
+func (stalledCatalog) Holds(ctx context.Context, _ cluster.GroupID, _ cluster.PeerID) (bool, error) {
+	<-ctx.Done()
+	return false, ctx.Err()
+}
+
+func TestStalledCatalogDelaysARoundOnlyOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		rec, began := New(Options{Catalog: stalledCatalog{}, Logger: slog.New(slog.DiscardHandler)}), time.Now()
+		rec.destroyPeers(t.Context(), &catalog.State{Revision: 1}, []*group.Group{{}, {}, {}})
+		if took := time.Since(began); took != confirmTimeout {
+			t.Errorf("the round took %v, want %v", took, confirmTimeout)
 		}
 	})
 }
