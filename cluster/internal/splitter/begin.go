@@ -7,6 +7,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -14,12 +15,15 @@ import (
 // maxStaleness is how long ago a peer that picks a key may have heard from its leader.
 const maxStaleness = 10 * time.Second
 
+// electionWait is how long the start of a split waits for its group to have a leader.
+const electionWait = 5 * time.Second
+
 // Begin records the intent to split a group at key or, if key is nil, at the key that halves its data.
 // It returns the group's record with the intent.
 func (s *Splitter) Begin(ctx context.Context, id cluster.GroupID, key []byte, reason catalog.SplitReason) (*catalog.Partition, error) {
 	if key == nil {
 		var err error
-		if key, err = s.askForKey(ctx, id, reason); err != nil {
+		if key, err = s.awaitKey(ctx, id, reason); err != nil {
 			return nil, err
 		}
 	}
@@ -64,6 +68,16 @@ func (s *Splitter) Await(ctx context.Context, parent *catalog.Partition) error {
 		return storage.Errorf(storage.Unavailable, "the split of partition %v was canceled: %s", parent.Group, p.SplitFailure)
 	}
 	return storage.Errorf(storage.Unavailable, "the split of partition %v was canceled", parent.Group)
+}
+
+// awaitKey repeats askForKey for a while, because a group may be electing a leader, as after a restart.
+func (s *Splitter) awaitKey(ctx context.Context, id cluster.GroupID, reason catalog.SplitReason) ([]byte, error) {
+	for deadline := time.Now().Add(electionWait); ; wait.For(ctx, nil, retryInterval) {
+		key, err := s.askForKey(ctx, id, reason)
+		if storage.KindOf(err) != storage.Unavailable || ctx.Err() != nil || time.Now().After(deadline) {
+			return key, err
+		}
+	}
 }
 
 // askForKey asks the peers of a group in turn, because any of them can estimate the middle.

@@ -141,7 +141,7 @@ func TestRetiredPartitionsExpire(t *testing.T) {
 	})
 }
 
-// The restored disk splits again into groups with the same IDs, but after other writes.
+// The restored disk splits the same parents again, but after other writes.
 func TestRollbackOfASplitIsAGap(t *testing.T) {
 	backup.ShortenDays(t, time.Hour)
 	runWithClone(t, func(r *rig, c *clone) {
