@@ -181,6 +181,7 @@ func (n *Node) wireCatalog() {
 		Transport:  n.transport,
 		Dispatcher: n.dispatcher,
 		Discovery:  n.discovery,
+		State:      n.catalog.State,
 	})
 	n.catalogServer = catalogrpc.NewServer(catalogrpc.ServerOptions{
 		ID:      n.config.ID,

@@ -123,3 +123,47 @@ func TestReassignedCatalogPeerStaysWhileItVotes(t *testing.T) {
 		}
 	})
 }
+
+// The group has removed a catalog peer, which its node keeps because the successor is down.
+func TestNodeWithARemovedCatalogPeerFollowsTheCatalog(t *testing.T) {
+	withSplitRig(t, func(r *splitRig) {
+		configure := r.configure
+		r.configure = func(c *node.Config) { // a low disk keeps the balancer from moving the peer first
+			configure(c)
+			c.FreeSpace = func(string) (engine.Space, error) { return engine.Space{Free: 8 << 30, Total: 200 << 30}, nil }
+		}
+		r.start(0, "d")
+		r.stop("d")
+		var leader, old *node.Node
+		for _, id := range []cluster.NodeID{"a", "b", "c"} {
+			if g, _ := r.nodes[id].Host().Group(cluster.CatalogGroup); g.IsLeader() {
+				leader = r.nodes[id]
+			} else {
+				old = r.nodes[id]
+			}
+		}
+		removed, _ := old.Host().Group(cluster.CatalogGroup)
+		clustertest.Update(r.t, leader.Catalog(), func(x *catalog.Txn) {
+			p, _ := x.Partition(cluster.CatalogGroup)
+			p.Peers[slices.Index(p.Peers, removed.Peer())] = cluster.PeerID{Node: "d", Replica: p.NextReplica}
+			p.NextReplica++
+			x.PutPartition(p)
+		})
+		time.Sleep(time.Second)
+		g, _ := leader.Host().Group(cluster.CatalogGroup)
+		if err := g.RemovePeer(r.t.Context(), removed.Peer(), 0); err != nil {
+			r.t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		clustertest.Update(r.t, leader.Catalog(), func(x *catalog.Txn) {
+			p, _ := x.Partition(cluster.CatalogGroup)
+			p.NextReplica++
+			x.PutPartition(p)
+		})
+		ctx, cancel := context.WithTimeout(r.t.Context(), 2*time.Second)
+		defer cancel()
+		if err := old.Catalog().Refresh(ctx); err != nil {
+			r.t.Error(err)
+		}
+	})
+}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/binary"
 	"encoding/json"
+	"slices"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
@@ -26,7 +27,13 @@ type ClientOptions struct {
 	Transport  Transport
 	Dispatcher Dispatcher
 	Discovery  Discovery
+	// State returns the cached catalog.
+	State func() *catalog.State
 }
+
+// removedAfter is how long a reassigned peer may go without hearing from a leader before the node
+// watches another one. A removed peer gets no notice, and is destroyed only later.
+const removedAfter = 500 * time.Millisecond
 
 // Client implements catalog.Source.
 type Client struct {
@@ -38,10 +45,14 @@ func NewClient(o ClientOptions) *Client {
 	return &Client{opts: o}
 }
 
-// Local is the state of this node's catalog peer, or nil.
+// Local is the state of this node's catalog peer, or nil if it has none that is kept up to date.
 func (cl *Client) Local() *machine.Partition {
 	g, ok := cl.opts.Host.Group(cluster.CatalogGroup)
 	if !ok || g.Withheld() {
+		return nil
+	}
+	p := cl.opts.State().Groups[cluster.CatalogGroup]
+	if p != nil && !slices.Contains(p.Peers, g.Peer()) && !cl.opts.Recovering && !g.Fresh(removedAfter) {
 		return nil
 	}
 	return g.Machine()
