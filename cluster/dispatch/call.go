@@ -281,6 +281,7 @@ func (d *Dispatcher) aim(c *call) {
 		d.leaders.CompareAndDelete(group, c.node) // stop believing it
 	}
 	c.node = ""
+	lastTerm := c.term
 	if g, ok := d.peer(group); ok {
 		c.term = g.Term()
 		if leader, ok := g.Leader(); ok && leader.Node != c.silent {
@@ -294,7 +295,8 @@ func (d *Dispatcher) aim(c *call) {
 		c.node = c.hint
 		return
 	}
-	if c.err != nil && c.silent == "" {
+	// A refusal says nothing about a leader that was elected since.
+	if c.err != nil && c.silent == "" && c.term <= lastTerm {
 		c.node = "" // the leader that all believe in refuses to lead
 	}
 	if c.node != "" {
