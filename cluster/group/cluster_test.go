@@ -337,5 +337,8 @@ func (p *peer) get(key string) string {
 // bubble runs a test in virtual time.
 func bubble(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) { f(t) })
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(time.Second) }) // announcements to stopped peers must time out
+		f(t)
+	})
 }
