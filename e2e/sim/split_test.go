@@ -95,10 +95,18 @@ func TestSplitCheckersNotice(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			rec := run(t, tt.plan, sim.Twist{Faults: map[string]node.Faults{"amber": tt.faults}})
-			if err := rec.Check(); err == nil || !strings.Contains(err.Error(), tt.broken) {
-				explain(t, rec, err)
-				t.Fatalf("no violation of %q was reported", tt.broken)
+			// Every run must be found wrong. Which checker notices depends on scheduling: a lost
+			// write that is overwritten before any read leaves a linearizable history.
+			for runs := 1; ; runs++ {
+				rec := run(t, tt.plan, sim.Twist{Faults: map[string]node.Faults{"amber": tt.faults}})
+				err := rec.Check()
+				if err != nil && strings.Contains(err.Error(), tt.broken) {
+					return
+				}
+				if err == nil || runs == 4 {
+					explain(t, rec, err)
+					t.Fatalf("no violation of %q was reported", tt.broken)
+				}
 			}
 		})
 	}
