@@ -232,7 +232,7 @@ func (d *Dispatcher) putLookTimer(t *time.Timer) {
 // without a word would otherwise be waited for until attemptTimeout.
 func (d *Dispatcher) deposed(c *call) bool {
 	g, ok := d.peer(c.target.Group)
-	if !ok {
+	if !ok || g.Machine().Meta().ConfigIndex == 0 { // a peer that awaits its snapshot sees no elections
 		return !c.anyPeer && d.hasSuccessor(c)
 	}
 	if c.node == d.self || g.Term() <= c.term {
