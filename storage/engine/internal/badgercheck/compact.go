@@ -37,8 +37,9 @@ const CompactorID = 176
 const mirroredVersion = "v4.9.6"
 
 type targets struct {
-	baseLevel        int
-	targetSz, fileSz []int64
+	_      int     // baseLevel
+	_      []int64 // targetSz
+	fileSz []int64
 }
 
 type compactionPriority struct {
