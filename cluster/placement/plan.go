@@ -98,7 +98,7 @@ type nodeState struct {
 }
 
 // fits reports whether a node has room for a peer besides those on their way. A peer needs twice its
-// size, for the snapshot's file and for the data installed from it.
+// size, which leaves a margin for compactions and for an underestimate.
 func (n *nodeState) fits(bytes int64) bool {
 	return n.FreeBytes == 0 || 2*(n.reserved+bytes) < n.FreeBytes
 }

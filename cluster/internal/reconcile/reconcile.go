@@ -195,9 +195,7 @@ func (rec *Reconciler) destroyPeers(ctx context.Context, s *catalog.State, peers
 		if err != nil && ctx.Err() == nil {
 			rec.opts.Logger.Warn("cannot destroy a peer, will try again", "group", g.ID(), "error", err)
 		}
-		// The others would time out too. The cause may be that the local catalog peer has just been
-		// removed: the cache then stands still until the next round destroys that peer.
-		if timedOut {
+		if timedOut { // the others would time out too
 			return
 		}
 	}
