@@ -230,6 +230,7 @@ func (h *Host) fill(ctx context.Context, o offer, s *slot, installer *machine.In
 			err = h.opts.SnapshotBandwidth.in.wait(ctx, len(chunk))
 		}
 		if err != nil {
+			_ = installer.Flush() // otherwise the next attempt starts at an earlier chunk
 			h.partials.suspend(o.group, installer)
 			return err
 		}

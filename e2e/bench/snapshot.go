@@ -163,6 +163,7 @@ func (b *snapshotBench) killedTransfer(ctx context.Context, size float64) (bytes
 func (b *snapshotBench) awaitInstalled(ctx context.Context, before float64) (bytes float64, err error) {
 	var others float64 // snapshots of the catalog and the system table
 	err = awaitSnapshotStep(ctx, "the installation", func() (bool, error) {
+		load.Pause(ctx, 400*time.Millisecond) // frequent scrapes would take a tenth of the CPU time
 		installed := b.received(ctx, "installed")
 		sent, err := b.sent(ctx)
 		if bytes = sent - before; bytes < b.payload {

@@ -135,6 +135,8 @@ type Engine struct {
 	discarded atomic.Uint64
 	// checkpointLost forces the next checkpoint, even if nothing has changed.
 	checkpointLost atomic.Bool
+	// ingesting admits one ingestion at a time, which bounds their memory.
+	ingesting chan struct{}
 
 	// What follows belongs to the flusher's goroutine. next and durable are the
 	// timestamps of the next transaction and of the last checkpoint.
@@ -162,6 +164,7 @@ func Open(opts Options) (*Engine, error) {
 		return nil, err
 	}
 	e := &Engine{opts: opts, plan: opts.plan(), idle: make(chan struct{}, 1), broken: make(chan struct{}), guarded: make(chan struct{})}
+	e.ingesting = make(chan struct{}, 1)
 	e.initStall()
 	e.mu.active = newDelta()
 	e.room = sync.NewCond(&e.mu)

@@ -15,10 +15,17 @@ type Installer struct {
 	meta     layout.Meta
 	// position has a source only if the installation is resumable.
 	position
+	// batch holds the chunks that are not stored yet.
 	batch engine.Batch
-	ended bool
-	force bool
+	// reserved is set once a checkpoint covers the allocation of the keyspace.
+	reserved bool
+	ended    bool
+	force    bool
 }
+
+// loadAfter is how much of a snapshot is stored chunk by chunk. The rest is collected for engine.Load,
+// which costs a checkpoint.
+const loadAfter = 16 << 20
 
 // Instead forces the snapshot to replace the peer's state even if that is as new or newer. Use it
 // when the peer's history has diverged from its group's.
@@ -72,12 +79,11 @@ func (r *Registry) install(group uint64, header, source []byte) (*Installer, err
 // Meta returns the snapshot's metadata.
 func (i *Installer) Meta() layout.Meta { return i.meta }
 
-// Add verifies and stores the next chunk. After an error, call Abort.
+// Add verifies the next chunk, and stores it or keeps it until Flush. After an error, call Abort.
 func (i *Installer) Add(chunk []byte) error {
 	if i.ended {
 		return errInstallEnded
 	}
-	i.batch.Reset()
 	prefix := layout.KeyspacePrefix(i.keyspace)
 	var full []byte
 	err := i.chunks.read(chunk, func(key, value []byte) error {
@@ -91,11 +97,40 @@ func (i *Installer) Add(chunk []byte) error {
 	if err != nil {
 		return err
 	}
-	// The end chunk is not recorded, so a resumed transfer always verifies the content hash.
-	if i.source != nil && !i.chunks.ended {
-		i.batch.Put(positionKey(i.keyspace), i.encode())
+	if i.chunks.bytes > loadAfter && !i.chunks.ended && i.batch.Bytes() < i.registry.engine.LoadBytes() {
+		return nil
 	}
-	return i.registry.engine.CommitBulk(&i.batch)
+	return i.Flush()
+}
+
+// Flush stores the chunks that Add has kept, and then the position after them. After an error, call
+// Abort or Suspend.
+func (i *Installer) Flush() error {
+	if i.ended || i.batch.Len() == 0 {
+		return nil
+	}
+	e := i.registry.engine
+	// A load may outlast a crash. The keyspace must then still be garbage, and not be allocated again.
+	if !i.reserved && i.chunks.bytes > loadAfter {
+		if err := e.Checkpoint(); err != nil {
+			return err
+		}
+		i.reserved = true
+	}
+	var err error
+	if i.reserved {
+		err = e.Load(&i.batch)
+	} else {
+		err = e.CommitBulk(&i.batch)
+		i.batch.Reset()
+	}
+	// The end chunk is not recorded, so a resumed transfer always verifies the content hash.
+	if err != nil || i.source == nil || i.chunks.ended {
+		return err
+	}
+	var b engine.Batch
+	b.Put(positionKey(i.keyspace), i.encode())
+	return e.CommitBulk(&b)
 }
 
 // Finish checks that the snapshot is complete. In one commit it switches the peer to the new

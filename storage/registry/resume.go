@@ -12,8 +12,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage/layout"
 )
 
-// A resumable installation stores its position in the commit of each chunk, so the two agree after
-// a crash:
+// A resumable installation stores its position after the chunks before it. A crash may leave later
+// chunks too, which are then written again:
 //
 //	keyspace u64 | 0 → format u8 1 | group u64 | replica u64 | chunks u64 | bytes u64 | pairs u64 |
 //	                   uvarint length, state of the content hash | term u64 | header
@@ -115,7 +115,7 @@ func (i *Installer) Next() uint32 { return i.chunks.number }
 // Received returns the size of the chunks added so far, including those before a Resume.
 func (i *Installer) Received() uint64 { return i.chunks.bytes }
 
-// Suspend ends the installer and keeps its chunks for Resume, until Discard. It is Abort if there
+// Suspend ends the installer and keeps its stored chunks for Resume, until Discard. It is Abort if there
 // is nothing to resume.
 func (i *Installer) Suspend() {
 	if i.ended || i.source == nil || i.chunks.number == 0 {

@@ -2,8 +2,11 @@ package registry
 
 import (
 	"bytes"
+	"encoding/binary"
+	"os"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/engine"
@@ -129,4 +132,58 @@ func TestChunksFrom(t *testing.T) {
 	if _, err := read(s.Reached()); storage.KindOf(err) != storage.Corrupt {
 		t.Errorf("beyond the end: %v", err)
 	}
+}
+
+// A crash leaves ingested chunks beyond the stored position.
+func TestLargeSnapshotResumesAfterACrash(t *testing.T) {
+	dir, crashed := t.TempDir(), t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		source := memory(t)
+		var b engine.Batch
+		layout.InitMeta(&b, 1, layout.Meta{Group: 7, AppliedIndex: sampleIndex})
+		const itemBytes, size = 4096, loadAfter + 8<<20
+		for n := range uint32(size / itemBytes) {
+			key := binary.BigEndian.AppendUint32(nil, n)
+			b.Put(layout.ItemKey(1, key), bytes.Repeat(key, itemBytes/len(key)))
+		}
+		check(t, source.Commit(&b))
+		s, err := NewSnapshot(source, 1, 7)
+		check(t, err)
+		defer s.Close()
+		receive := func(r *Registry, limit uint64) *Installer {
+			i, err := r.Resume(7, 3, s.Header())
+			check(t, err)
+			for chunk, err := range s.ChunksFrom(i.Next()) {
+				check(t, err)
+				if check(t, i.Add(chunk)); i.Received() > limit {
+					break
+				}
+			}
+			return i
+		}
+
+		e, err := engine.Open(engine.Options{Dir: dir})
+		check(t, err)
+		r := openRegistry(t, e)
+		_, err = r.Create(1, layout.Meta{Group: 7})
+		check(t, err)
+		keyspace := receive(r, loadAfter+5<<20).keyspace
+		synctest.Wait()
+		check(t, os.CopyFS(crashed, os.DirFS(dir)))
+		check(t, e.Close())
+
+		e, err = engine.Open(engine.Options{Dir: crashed})
+		check(t, err)
+		defer func() { check(t, e.Close()) }()
+		p, err := readPosition(e, keyspace)
+		if stored := len(dump(t, e, keyspace)); p == nil || stored <= int(p.chunks.hash.pairs)+1 {
+			t.Fatalf("%d keys at position %+v: %v", stored, p, err)
+		}
+		check(t, receive(openRegistry(t, e), 2*size).Finish())
+		_, want, err := Hash(source, 1, 7)
+		check(t, err)
+		if _, got, err := Hash(e, keyspace, 7); err != nil || got != want {
+			t.Errorf("hash %x, want %x: %v", got, want, err)
+		}
+	})
 }

@@ -32,8 +32,8 @@ var (
 // CompactorID identifies these compactions in Badger's log.
 const CompactorID = 176
 
-// mirroredVersion is the version of Badger whose private types and functions are declared below.
-// The compiler cannot check them, so compare them with levels.go and compaction.go before changing it.
+// mirroredVersion is the version of Badger whose private types and functions are declared here and in ingest.go.
+// The compiler cannot check them, so compare them with its source before changing it.
 const mirroredVersion = "v4.9.6"
 
 type targets struct {
@@ -62,7 +62,7 @@ type compactDef struct {
 	thisLevel, nextLevel unsafe.Pointer
 	top, bot             []*table.Table
 	thisRange, nextRange keyRange
-	_                    []keyRange // splits
+	splits               []keyRange
 	thisSize             int64
 	_                    [][]byte // dropPrefixes
 }
@@ -147,34 +147,34 @@ func (c *Compactor) Rewrite(level int, id uint64, fileSize int64) error {
 	})
 }
 
-// run calls choose with both levels locked, to complete the definition of a compaction.
 func (c *Compactor) run(from, to int, id uint64, choose func(*compactDef, *table.Table) error) error {
-	cd := compactDef{compactorID: CompactorID, t: levelTargets(c.levelsOf), thisLevel: c.levels[from].handler, nextLevel: c.levels[to].handler}
-	register := func() error {
-		for _, l := range c.levels[from : to+1] {
-			l.mu.RLock()
-			defer l.mu.RUnlock()
-		}
-		tables := *c.levels[from].tables
-		i := slices.IndexFunc(tables, func(t *table.Table) bool { return t.ID() == id })
-		if i < 0 {
-			return ErrBusy
-		}
-		cd.thisRange = rangeOf(tables[i], tables[i])
-		cd.nextRange = cd.thisRange
-		if err := choose(&cd, tables[i]); err != nil {
-			return err
-		}
-		if !compareAndAdd(c.busy, struct{}{}, cd) {
-			return ErrBusy
-		}
-		return nil
-	}
-	if err := register(); err != nil {
+	cd, err := c.register(from, to, id, choose)
+	if err != nil {
 		return err
 	}
 	defer deleteStatus(c.busy, cd)
 	return runCompactDef(c.levelsOf, CompactorID, from, cd)
+}
+
+// register reserves the input of a compaction. It calls choose with both levels locked, to complete the definition.
+func (c *Compactor) register(from, to int, id uint64, choose func(*compactDef, *table.Table) error) (compactDef, error) {
+	cd := compactDef{compactorID: CompactorID, t: levelTargets(c.levelsOf), thisLevel: c.levels[from].handler, nextLevel: c.levels[to].handler}
+	for _, l := range c.levels[from : to+1] {
+		l.mu.RLock()
+		defer l.mu.RUnlock()
+	}
+	tables := *c.levels[from].tables
+	i := slices.IndexFunc(tables, func(t *table.Table) bool { return t.ID() == id })
+	if i < 0 {
+		return cd, ErrBusy
+	}
+	cd.thisRange = rangeOf(tables[i], tables[i])
+	cd.nextRange = cd.thisRange
+	err := choose(&cd, tables[i])
+	if err == nil && !compareAndAdd(c.busy, struct{}{}, cd) {
+		err = ErrBusy
+	}
+	return cd, err
 }
 
 // rangeOf covers all versions of the keys from one SSTable to another.

@@ -30,6 +30,7 @@ type internals struct {
 type level struct {
 	mu      *sync.RWMutex
 	tables  *[]*table.Table
+	size    *int64
 	handler unsafe.Pointer
 }
 
@@ -43,7 +44,9 @@ func internalsOf(db *badger.DB) internals {
 		manifest:      field[badger.Manifest](db, "manifest", "manifest"),
 	}
 	for _, l := range walk(reflect.ValueOf(db), "lc", "levels").Seq2() {
-		in.levels = append(in.levels, level{pointerTo[sync.RWMutex](l, "RWMutex"), pointerTo[[]*table.Table](l, "tables"), l.UnsafePointer()})
+		in.levels = append(in.levels, level{
+			pointerTo[sync.RWMutex](l, "RWMutex"), pointerTo[[]*table.Table](l, "tables"), pointerTo[int64](l, "totalSize"), l.UnsafePointer(),
+		})
 	}
 	return in
 }

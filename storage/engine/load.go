@@ -1,0 +1,144 @@
+package engine
+
+import (
+	"bytes"
+	"errors"
+	"math"
+
+	"github.com/dgraph-io/badger/v4"
+
+	"github.com/roundtabledb/roundtable/storage/engine/internal/badgercheck"
+)
+
+const (
+	// maxIngestedTables ends ingestion in a store whose last level has so many SSTables. Each takes a
+	// file descriptor and a mapping, and compactions write larger ones.
+	maxIngestedTables = 8192
+	// loadCommitBytes is how much of a load occupies the flusher at a time, if it is not ingested.
+	loadCommitBytes = 256 << 10
+)
+
+// LoadBytes is the size that batches for Load should have.
+func (e *Engine) LoadBytes() int { return int(clamp(e.opts.MemoryBudget/64, 2<<20, 32<<20)) }
+
+// Load is CommitBulk without atomicity or isolation: earlier views may see any part of the batch, and any
+// part may remain after an error or a crash. In exchange, ascending keys of an unused range are
+// ingested as one SSTable. They are then written once, instead of to a memtable's log and to every level.
+//
+// Load empties the batch, which keeps its memory.
+func (e *Engine) Load(b *Batch) error {
+	defer func() { b.ops, b.buf = b.ops[:0], b.buf[:0] }()
+	if e.opts.InMemory || b.err != nil {
+		return e.Commit(b)
+	}
+	if err := e.acquire(); err != nil {
+		return err
+	}
+	defer e.release()
+	// A crash truncates the value log, so an ingested SSTable must not point into it.
+	var small, rest []operation
+	size := 0
+	for i, op := range b.ops {
+		switch {
+		case i > 0 && bytes.Compare(b.key(b.ops[i-1]), b.key(op)) >= 0:
+			return e.commitInParts(b, b.ops)
+		case op.deleted || len(b.value(op)) >= e.opts.large:
+			rest = append(rest, op)
+		default:
+			small, size = append(small, op), size+op.end-op.start
+		}
+	}
+	if size < e.LoadBytes()/2 {
+		return e.commitInParts(b, b.ops)
+	}
+	switch err := e.ingest(&Batch{ops: small, buf: b.buf}); {
+	case err == nil:
+		return e.commitInParts(b, rest)
+	case errors.Is(err, errNotIngested), errors.Is(err, badgercheck.ErrBusy), errors.Is(err, badgercheck.ErrTooLarge):
+		return e.commitInParts(b, b.ops)
+	case errors.Is(err, ErrClosed):
+		return err
+	default:
+		return e.fail(convert("engine.Load", err))
+	}
+}
+
+// commitInParts commits some writes of a batch.
+func (e *Engine) commitInParts(b *Batch, ops []operation) error {
+	first, size := 0, 0
+	for i, op := range ops {
+		if size += op.end - op.start; size >= loadCommitBytes || i == len(ops)-1 {
+			if err := e.CommitBulk(&Batch{ops: ops[first : i+1], buf: b.buf}); err != nil {
+				return err
+			}
+			first, size = i+1, 0
+		}
+	}
+	return nil
+}
+
+var errNotIngested = errors.New("engine: the batch cannot be ingested")
+
+// ingest adds a batch of ascending keys to the last level.
+func (e *Engine) ingest(b *Batch) error {
+	e.ingesting <- struct{}{}
+	defer func() { <-e.ingesting }()
+	if err := e.failure(); err != nil {
+		return err
+	}
+	compactor, levels := e.reclaimer.compactor, e.db.Levels()
+	// Before its first commit, a store is read at a timestamp below that of ingested keys.
+	if compactor == nil || levels[len(levels)-1].NumTables >= maxIngestedTables || e.visible.Load() == 0 {
+		return errNotIngested
+	}
+	first, last := b.key(b.ops[0]), b.key(b.ops[len(b.ops)-1])
+	if err := e.checkUnused(first, last); err != nil {
+		return err
+	}
+	if int64(b.Bytes()+b.Len()*writeOverhead) > e.spareRoom() {
+		return errNotIngested
+	}
+	defer e.opts.Background()()
+	if err := e.splitAt(first); err != nil {
+		return err
+	}
+	return compactor.Ingest(func(yield func(key, value []byte) bool) {
+		for _, op := range b.ops {
+			e.cache.replace(&write{key: string(b.key(op)), value: b.value(op)})
+			if !yield(b.key(op), b.value(op)) {
+				return
+			}
+		}
+	}, b.Bytes(), e.opts.Sync)
+}
+
+// checkUnused returns errNotIngested if Badger has a version of a key from first to last. Even a deletion,
+// such as a rollback leaves, would hide an ingested value.
+func (e *Engine) checkUnused(first, last []byte) error {
+	txn := e.db.NewTransactionAt(math.MaxUint64, false)
+	defer txn.Discard()
+	it := txn.NewIterator(badger.IteratorOptions{AllVersions: true})
+	defer it.Close()
+	if err := e.guard.Read(first, func() { it.Seek(first) }); err != nil {
+		return err
+	}
+	if it.Valid() && bytes.Compare(it.Item().Key(), last) <= 0 {
+		return errNotIngested
+	}
+	return nil
+}
+
+// splitAt makes a gap in the last level. Like any compaction it blocks on damage and on a full disk,
+// so the caller may leave it to Close.
+func (e *Engine) splitAt(key []byte) error {
+	key, done := bytes.Clone(key), make(chan error, 1)
+	e.reclaimer.done.Go(func() { done <- e.reclaimer.compactor.SplitAt(key, e.spareRoom()) })
+	select {
+	case err := <-done:
+		return err
+	case <-e.broken:
+		return e.failure()
+	case <-e.opts.Stopping:
+		return ErrClosed
+	}
+}

@@ -1,0 +1,181 @@
+package engine
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+
+	"github.com/dgraph-io/badger/v4/y"
+)
+
+// loadKeys is how many values of 1 kB are enough for ingestion.
+const loadKeys = 1100
+
+func loadValue(key string) string { return key + strings.Repeat("v", 1000) }
+
+func loadBatch(prefix string) *Batch {
+	b := new(Batch)
+	for i := range loadKeys {
+		key := fmt.Sprintf("%s%08d", prefix, i)
+		b.Put([]byte(key), []byte(loadValue(key)))
+	}
+	return b
+}
+
+// load reports whether a batch was ingested.
+func load(t *testing.T, e *Engine, b *Batch) bool {
+	t.Helper()
+	first := []byte(string(b.key(b.ops[0])))
+	if err := e.Load(b); err != nil {
+		t.Error(err)
+	}
+	txn := e.db.NewTransactionAt(1, false)
+	defer txn.Discard()
+	_, err := txn.Get(first)
+	return err == nil
+}
+
+// checkLoaded checks the values of batches, and that the SSTables of each level are disjoint.
+func checkLoaded(t *testing.T, e *Engine, prefixes ...string) {
+	t.Helper()
+	for _, prefix := range prefixes {
+		for i := range loadKeys {
+			key := fmt.Sprintf("%s%08d", prefix, i)
+			if got, err := e.Get([]byte(key)); err != nil || string(got) != loadValue(key) {
+				t.Fatalf("%s is %.20q: %v", key, got, err)
+			}
+		}
+	}
+	tables := e.db.Tables()
+	for i, a := range tables {
+		for _, b := range tables[:i] {
+			if a.Level > 0 && a.Level == b.Level && y.CompareKeys(a.Left, b.Right) <= 0 && y.CompareKeys(b.Left, a.Right) <= 0 {
+				t.Fatalf("SSTables %d and %d of level %d overlap", a.ID, b.ID, a.Level)
+			}
+		}
+	}
+}
+
+func TestLoadIngestsIntoAGap(t *testing.T) {
+	for name, opts := range map[string]Options{"plain": {}, "encrypted": {Sealer: newSealer(t)}} {
+		t.Run(name, func(t *testing.T) {
+			opts.Dir = t.TempDir()
+			synctest.Test(t, func(t *testing.T) {
+				d := newDisk(1 << 40)
+				e := openOn(t, d, opts)
+				putRange(t, e, "a", 100)
+				putRange(t, e, "z", 1500)
+				synctest.Wait()
+				if err := e.reclaimer.compactor.MergeLevel0(); err != nil { // one SSTable spans the load
+					t.Fatal(err)
+				}
+				_, _ = e.Get([]byte("m00000000")) // the cache remembers its absence
+				if !load(t, e, loadBatch("m")) || !load(t, e, loadBatch("n")) {
+					t.Error("a batch was not ingested")
+				}
+				checkLoaded(t, e, "m", "n")
+				if visible := onTheDisk(t, opts.Dir, loadValue("m00000007")); visible != (opts.Sealer == nil) {
+					t.Errorf("plaintext on the disk: %v", visible)
+				}
+				deleteRange(t, e, "m", loadKeys)
+				idle(t, e)
+				mustClose(t, e)
+				e = openOn(t, d, opts)
+				checkLoaded(t, e, "n")
+				checkKeys(t, e, 1600+loadKeys)
+				mustClose(t, e)
+			})
+		})
+	}
+}
+
+func TestLoadOfUnsuitableKeys(t *testing.T) {
+	e := onDisk(t)
+	putRange(t, e, "deleted", 1)
+	deleteRange(t, e, "deleted", 1)
+	checkpoint(t, e)
+	load(t, e, loadBatch("deleted"))
+	unordered := loadBatch("unordered")
+	unordered.Put([]byte("a"))
+	if load(t, e, unordered) {
+		t.Error("keys out of order were ingested")
+	}
+	checkLoaded(t, e, "deleted", "unordered")
+	checkKeys(t, e, 2*loadKeys+1)
+}
+
+// Ingested keys outlast a crash, while the others are rolled back.
+func TestLoadIsRepeatedAfterAPowerCut(t *testing.T) {
+	dir, large := t.TempDir(), strings.Repeat("L", 2*maxCached)
+	batch := func() *Batch {
+		b := loadBatch("m")
+		b.Put([]byte("n"), []byte(large))
+		return b
+	}
+	e := open(t, Options{Dir: dir})
+	putRange(t, e, "a", 10)
+	synced := logs(t, dir)
+	if !load(t, e, batch()) {
+		t.Error("the batch was not ingested")
+	}
+	e = open(t, Options{Dir: powerCut(t, dir, synced, rand.New(rand.NewPCG(1, 2)))})
+	checkKeys(t, e, 10+loadKeys)
+	load(t, e, batch())
+	checkLoaded(t, e, "m")
+	if got, err := e.Get([]byte("n")); err != nil || string(got) != large {
+		t.Errorf("the large value has %d bytes: %v", len(got), err)
+	}
+}
+
+// The compaction has no input in the last level near the load, but its output spans it.
+func TestLoadDuringACompactionIntoTheLastLevel(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		proceed := make(chan struct{})
+		e := openOn(t, newDisk(1<<40), Options{Dir: dir, compacts: func(int) { <-proceed }})
+		putRange(t, e, "a", 1)
+		load(t, e, loadBatch("b"))
+		putRange(t, e, "z", 1500)
+		synctest.Wait()
+		var compaction sync.WaitGroup
+		compaction.Go(func() {
+			if err := e.reclaimer.compactor.MergeLevel0(); err != nil {
+				t.Error(err)
+			}
+		})
+		synctest.Wait()
+		if load(t, e, loadBatch("m")) {
+			t.Error("the batch was ingested")
+		}
+		close(proceed)
+		compaction.Wait()
+		checkLoaded(t, e, "b", "m")
+		checkKeys(t, e, 1501+2*loadKeys)
+		mustClose(t, e)
+	})
+}
+
+func TestLoadsBesideWritesAndCompactions(t *testing.T) {
+	d, opts := newDisk(1<<40), Options{Dir: t.TempDir(), baseLevel: 2 << 20}
+	e := openOn(t, d, opts)
+	var prefixes []string
+	for round := range 4 {
+		var loads sync.WaitGroup
+		for _, keyspace := range []string{"m", "n"} {
+			prefix := fmt.Sprint(keyspace, round)
+			prefixes = append(prefixes, prefix)
+			loads.Go(func() { load(t, e, loadBatch(prefix)) })
+		}
+		putRange(t, e, "a", 1000)
+		putRange(t, e, "z", 1000)
+		loads.Wait()
+	}
+	mustClose(t, e)
+	e = openOn(t, d, opts)
+	checkLoaded(t, e, prefixes...)
+	checkKeys(t, e, 2000+len(prefixes)*loadKeys)
+	mustClose(t, e)
+}
