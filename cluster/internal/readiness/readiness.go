@@ -110,16 +110,15 @@ func (mon *Monitor) Run(ctx context.Context) {
 }
 
 // catchUp returns once the local peers have caught up, and the remote ones have too or others has
-// elapsed.
+// elapsed. An election does not restart that wait: with many groups there is one every minute.
 func (mon *Monitor) catchUp(ctx context.Context, others time.Duration) {
 	var had progress
-	var asked, complete time.Time // when had was sampled; since when the local peers are up to date
+	var asked, complete time.Time // when had was sampled; when the local peers first were up to date
 	for ctx.Err() == nil {
 		now := mon.survey(ctx)
 		s := mon.opts.Catalog.State()
 		own, theirs := mon.behind(s, had, now)
 		if own != nil {
-			complete = time.Time{}
 			mon.setLag(own)
 		} else {
 			if complete.IsZero() {

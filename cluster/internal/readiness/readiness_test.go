@@ -50,3 +50,29 @@ func TestCatchUpGivesUpOnlyOnOtherNodes(t *testing.T) {
 		}
 	})
 }
+
+// electing has no leader for three seconds of every forty.
+type electing struct {
+	lagging
+	start time.Time
+}
+
+func (e electing) Region(ctx context.Context) []status.Node {
+	all := e.lagging.Region(ctx)
+	if time.Since(e.start)%(40*time.Second) > 37*time.Second {
+		for _, n := range all {
+			n.Peers[0].Leads = false
+		}
+	}
+	return all
+}
+
+func TestElectionsDoNotProlongTheWaitForOtherNodes(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+		mon := New(Options{ID: "a", Catalog: c, Status: electing{lagging{"c", c.State().Groups[cluster.CatalogGroup].Peers}, time.Now()}})
+		ctx, cancel := context.WithTimeout(t.Context(), remoteTimeout+time.Second)
+		defer cancel()
+		mon.catchUp(ctx, remoteTimeout)
+		clustertest.Must(t, mon.lag)
+	})
+}
