@@ -129,8 +129,8 @@ type Host struct {
 	guards      guardSet
 	adoptions   adoptions
 	logLimiter  group.LogLimiter
-	sending     chan struct{} // one token per snapshot that may be sent
-	receiving   chan struct{}
+	sending     snapshotSlots
+	receiving   snapshotSlots
 	partials    *partials
 	traffic     snapshotCounters
 
@@ -160,9 +160,6 @@ type lock chan struct{}
 func (l lock) Lock()   { l <- struct{}{} }
 func (l lock) Unlock() { <-l }
 
-// maxSnapshots is how many snapshots a node sends, and receives, at a time.
-const maxSnapshots = 4
-
 // Open opens the groups that live on this node and starts them. It registers
 // its handlers with the transport.
 func Open(o Options) (*Host, error) {
@@ -174,8 +171,8 @@ func Open(o Options) (*Host, error) {
 	h := &Host{
 		opts:      o,
 		registry:  registry,
-		sending:   make(chan struct{}, maxSnapshots),
-		receiving: make(chan struct{}, maxSnapshots),
+		sending:   newSnapshotSlots(),
+		receiving: newSnapshotSlots(),
 	}
 	h.guards.init()
 	h.adoptions.init()

@@ -17,6 +17,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/machine"
+	"github.com/roundtabledb/roundtable/storage/registry"
 )
 
 // A peer that lags behind its leader's log gets the leader's state. Raft would
@@ -64,10 +65,6 @@ const (
 	// what is sent again after a crash.
 	checkpointBytes = 128 << 20
 )
-
-// limited reports whether the snapshot counts towards maxSnapshots. The catalog's must not wait for
-// those of large partitions, which can take hours.
-func (o *offer) limited() bool { return o.group != cluster.CatalogGroup }
 
 func (o *offer) append(dst []byte) []byte {
 	version := byte(offerVersion)
@@ -129,13 +126,16 @@ func (h *Host) receiveSnapshot(ctx context.Context, _ cluster.NodeID, header []b
 	if err != nil {
 		return nil, err
 	}
-	if o.limited() {
-		select {
-		case h.receiving <- struct{}{}:
-			defer func() { <-h.receiving }()
-		default:
-			return nil, storage.Errorf(storage.Unavailable, "host: too many concurrent incoming snapshots")
-		}
+	meta, err := registry.DecodeHeader(o.machine)
+	if err != nil {
+		return nil, err
+	}
+	slots := h.receiving.of(meta)
+	select {
+	case slots <- struct{}{}:
+		defer func() { <-slots }()
+	default:
+		return nil, storage.Errorf(storage.Unavailable, "host: too many concurrent incoming snapshots")
 	}
 	s, err := h.slot(o.group)
 	if err != nil {

@@ -134,6 +134,23 @@ func TestReceiverLimitsSnapshotBandwidth(t *testing.T) {
 	})
 }
 
+// The receiver stops reading, but its connection stays up.
+func TestStalledSnapshotIsRetried(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		x := newTransfer(t, 10, command.NinthLevel, "", 0)
+		x.target.stop()
+		x.configure = func(o *host.Options) { o.SnapshotBandwidth = host.NewBandwidth(1) }
+		x.target.start()
+		x.begin()
+		for want, pause := range []time.Duration{4 * time.Minute, 2 * time.Minute} {
+			time.Sleep(pause)
+			if got := x.target.host.SnapshotStats(); got.Resumed != uint64(want) {
+				t.Errorf("%+v, want %d resumed", got, want)
+			}
+		}
+	})
+}
+
 func TestAbandonedSnapshotIsDeleted(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		x := newTransfer(t, 4, command.NinthLevel, "n1", 0)

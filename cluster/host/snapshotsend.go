@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -14,6 +15,9 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
+
+// snapshotStall is how long an attempt may wait for the receiver to take a chunk, or to answer.
+const snapshotStall = 5 * time.Minute
 
 // SnapshotStats counts a host's snapshot traffic since it was opened.
 type SnapshotStats struct {
@@ -73,14 +77,21 @@ func (h *Host) snapshotSender(id cluster.GroupID) transport.SnapshotSender {
 
 // send makes one attempt. With a resumable offer, it first asks the receiver where to start.
 func (h *Host) send(ctx context.Context, to cluster.NodeID, o offer, snapshot *machine.Snapshot) (*raft.InstallSnapshotResponse, error) {
-	if o.limited() {
-		select {
-		case h.sending <- struct{}{}:
-			defer func() { <-h.sending }()
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		}
+	slots := h.sending.of(snapshot.Meta())
+	select {
+	case slots <- struct{}{}:
+		defer func() { <-slots }()
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stalled := time.AfterFunc(snapshotStall, func() {
+		h.opts.Logger.Warn("a snapshot has stalled and will be retried; check the receiver's disk and --snapshot-bandwidth",
+			"group", o.group, "peer_node", to, "after", snapshotStall)
+		cancel()
+	})
+	defer stalled.Stop()
 	exchange := func(chunks iter.Seq2[[]byte, error]) (installReply, error) {
 		answer, err := h.opts.Transport.SendSnapshot(ctx, to, o.append(nil), chunks)
 		if err != nil {
@@ -96,15 +107,15 @@ func (h *Host) send(ctx context.Context, to cluster.NodeID, o offer, snapshot *m
 		}
 		o.first = reply.next
 	}
-	reply, err := exchange(h.paced(ctx, snapshot.ChunksFrom(o.first)))
+	reply, err := exchange(h.paced(ctx, snapshot.ChunksFrom(o.first), stalled))
 	if err == nil && reply.incomplete {
 		err = storage.Errorf(storage.Unavailable, "the receiver expects chunk %d instead of %d", reply.next, o.first)
 	}
 	return &reply.InstallSnapshotResponse, err
 }
 
-// paced limits and counts outgoing chunks.
-func (h *Host) paced(ctx context.Context, chunks iter.Seq2[[]byte, error]) iter.Seq2[[]byte, error] {
+// paced limits and counts outgoing chunks. Each restarts the timer.
+func (h *Host) paced(ctx context.Context, chunks iter.Seq2[[]byte, error], stalled *time.Timer) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		for chunk, err := range chunks {
 			if err == nil {
@@ -113,6 +124,7 @@ func (h *Host) paced(ctx context.Context, chunks iter.Seq2[[]byte, error]) iter.
 			if !yield(chunk, err) || err != nil {
 				return
 			}
+			stalled.Reset(snapshotStall)
 			h.traffic.sent.Add(uint64(len(chunk)))
 		}
 	}

@@ -38,7 +38,7 @@ func (r *Registry) Install(group uint64, header []byte) (*Installer, error) {
 }
 
 func (r *Registry) install(group uint64, header, source []byte) (*Installer, error) {
-	m, err := decodeHeader(header)
+	m, err := DecodeHeader(header)
 	if err != nil {
 		return nil, err
 	}

@@ -90,7 +90,8 @@ func (s *Snapshot) Header() []byte {
 	return b
 }
 
-func decodeHeader(b []byte) (layout.Meta, error) {
+// DecodeHeader returns the metadata in the header of a snapshot.
+func DecodeHeader(b []byte) (layout.Meta, error) {
 	if len(b) < 5 || b[0] != snapshotFormat || binary.BigEndian.Uint32(b[1:]) != crc32.Checksum(b[5:], castagnoli) {
 		return layout.Meta{}, storage.Errorf(storage.Corrupt, "snapshot: the header is damaged or of an unknown format")
 	}
