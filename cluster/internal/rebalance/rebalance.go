@@ -7,6 +7,7 @@ package rebalance
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"maps"
 	"slices"
@@ -57,6 +58,8 @@ type Rebalancer struct {
 	starved map[cluster.NodeID]time.Time
 	// silent records since when a node has missed every survey.
 	silent map[cluster.NodeID]time.Time
+	// moving records when each move in progress was first seen.
+	moving map[placement.Move]time.Time
 	// quietAt is when a round last found no move in progress, or zero if the latest round found one.
 	quietAt time.Time
 
@@ -89,15 +92,21 @@ func (rb *Rebalancer) TrackNodes(s *catalog.State) {
 
 // Rebalance starts the next few moves and completes removals.
 func (rb *Rebalancer) Rebalance(ctx context.Context, s *catalog.State) error {
-	if renewed, err := rb.renewPeers(ctx, s); renewed || err != nil {
+	pending, err := rb.renewPeers(ctx, s)
+	if pending && !rb.blocked.lasting() {
 		return err
 	}
+	// A replacement may be blocked until an operator acts. Other groups are repaired meanwhile.
+	return errors.Join(err, rb.movePeers(ctx, s))
+}
+
+func (rb *Rebalancer) movePeers(ctx context.Context, s *catalog.State) error {
 	if changed, err := rb.spreadLeaders(ctx, s); changed || err != nil {
 		return err // the change starts the next round
 	}
 	r, removed := rb.placementInput(s, rb.movedPeers), rb.removable(s)
 	if plan := r.Plan(placement.Limits{Total: 1}); removed == nil && !rb.needsSurvey(plan) {
-		rb.quietAt, rb.silent = time.Now(), nil
+		rb.quietAt, rb.silent, rb.moving = time.Now(), nil, nil
 		rb.reportWaits(r, plan.Waits)
 		return nil
 	}
@@ -106,7 +115,7 @@ func (rb *Rebalancer) Rebalance(ctx context.Context, s *catalog.State) error {
 	addSurvey(r, s, survey)
 	rb.markStarved(r, survey)
 	plan := r.Plan(limits)
-	rb.reportWaits(r, plan.Waits)
+	rb.reportWaits(r, append(plan.Waits, rb.slowMoves(r)...))
 	if rb.quietAt = (time.Time{}); len(plan.Moves) == 0 && len(survey.Changing) == 0 {
 		rb.quietAt = time.Now()
 	}

@@ -61,6 +61,24 @@ func TestReplacementReportsOnlyALastingLossOfQuorum(t *testing.T) {
 	})
 }
 
+func TestBlockedReplacementDoesNotStopOtherRepairs(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+		clustertest.Update(t, c, func(x *catalog.Txn) {
+			x.PutNode(&catalog.Node{ID: "d", Store: "disk-d"})
+			x.PutPartition(&catalog.Partition{Group: 10, Peers: c.State().Groups[cluster.CatalogGroup].Peers, NextReplica: 4})
+			x.PutDeparture(&catalog.Departure{Node: "c", Store: "disk-c", Why: catalog.Replaced, By: "new"})
+		})
+		rb := newRebalancer(c, &fakeCluster{survey: healthy}) // group 10 has no leader
+		for _, step := range []struct{ err, peers string }{{"", "[a b c] [a b c]"}, {"no majority", "[a b d] [a b c]"}} {
+			clustertest.WantError(t, rb.Rebalance(t.Context(), c.State()), step.err)
+			if got := fmt.Sprint(c.State().Groups[cluster.CatalogGroup].Nodes(), c.State().Groups[10].Nodes()); got != step.peers {
+				t.Errorf("peers = %v, want %v", got, step.peers)
+			}
+			time.Sleep(electionGrace)
+		}
+	})
+}
+
 func TestReplacementIsCanceledIfTheOldDiskReturns(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
 		f := &fakeCluster{survey: healthy}

@@ -24,6 +24,11 @@ type blockedReplacement struct {
 	since time.Time
 }
 
+// lasting reports whether a replacement has been blocked for longer than an election takes.
+func (b blockedReplacement) lasting() bool {
+	return b.store != "" && time.Since(b.since) >= electionGrace
+}
+
 // pendingReplacement returns a lost disk whose node is waiting to join with a new one, or nil.
 func pendingReplacement(s *catalog.State) *catalog.Departure {
 	for _, id := range s.NodeIDs() {
@@ -88,7 +93,7 @@ func (rb *Rebalancer) reportBlocked(d *catalog.Departure, id cluster.GroupID, gr
 		rb.blocked = blockedReplacement{d.Store, time.Now()}
 	}
 	switch {
-	case time.Since(rb.blocked.since) < electionGrace:
+	case !rb.blocked.lasting():
 		return nil
 	case groups.Stale:
 		return storage.Errorf(storage.Unavailable, "node %s has a new disk, and cannot join while another node has an outdated catalog: check roundtable status", d.Node)

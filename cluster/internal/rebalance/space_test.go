@@ -84,3 +84,20 @@ func TestMoveToADiskWithoutRoomIsUndone(t *testing.T) {
 		})
 	}
 }
+
+func TestSlowMoveIsReported(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+		f, _ := drainInProgress(t, c)
+		rb := newRebalancer(c, f)
+		for _, want := range []bool{false, false, true} {
+			clustertest.Must(t, rb.Rebalance(t.Context(), c.State()))
+			got := slices.ContainsFunc(rb.Waits(), func(w status.MoveWait) bool {
+				return w.Node == "a" && w.Group == 1 && strings.Contains(w.Reason, "node d has not caught up")
+			})
+			if got != want {
+				t.Errorf("waits = %+v, want the slow move: %v", rb.Waits(), want)
+			}
+			time.Sleep(slowMoveAfter / 2)
+		}
+	})
+}

@@ -5,19 +5,42 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/internal/status"
 	"github.com/roundtabledb/roundtable/cluster/placement"
 )
 
-// Waits returns the necessary moves that could not start in the latest round. It is safe for
-// concurrent use.
+// A move that has been in progress for slowMoveAfter is reported with the obstacle catchingUp.
+const (
+	slowMoveAfter                    = 15 * time.Minute
+	catchingUp    placement.Obstacle = "catchingUp"
+)
+
+// Waits returns the necessary moves that could not start in the latest round, and the slow ones. It is
+// safe for concurrent use.
 func (rb *Rebalancer) Waits() []status.MoveWait {
 	if waits := rb.waits.Load(); waits != nil {
 		return *waits
 	}
 	return nil
+}
+
+// slowMoves notes the moves in progress, and returns those that have taken too long. They are not
+// abandoned, because a large partition behind a bandwidth limit takes as long on any target.
+func (rb *Rebalancer) slowMoves(r *placement.Region) (waits []placement.Wait) {
+	before := rb.moving
+	rb.moving = map[placement.Move]time.Time{}
+	for i := range r.Groups {
+		if g := &r.Groups[i]; len(g.Incoming) > 0 {
+			m := placement.Move{Group: g.ID, To: g.Incoming[0]}
+			if rb.moving[m] = cmp.Or(before[m], time.Now()); g.Changing && time.Since(rb.moving[m]) >= slowMoveAfter {
+				waits = append(waits, placement.Wait{Group: g.ID, Node: g.Outgoing, Obstacle: catchingUp})
+			}
+		}
+	}
+	return waits
 }
 
 // reportWaits publishes one entry for each node and obstacle, and logs the beginning of a wait for space.
@@ -59,6 +82,9 @@ func explain(obstacle placement.Obstacle, g *placement.Group) string {
 		return "no eligible node is available; start or add one"
 	case placement.NoQuorum:
 		return "too few peers are up for a quorum; start their nodes"
+	case catchingUp:
+		return fmt.Sprintf("the new peer of %v on node %s has not caught up in %.0f minutes; check that node's log, disk and --snapshot-bandwidth",
+			g.ID, g.Incoming[0], slowMoveAfter.Minutes())
 	default:
 		return "a split or an election is in progress"
 	}
