@@ -73,8 +73,11 @@ func baseURL(endpoint string) (string, error) {
 
 func open(ctx context.Context, method, endpoint, path string, content []byte) (io.ReadCloser, error) {
 	// A node would redirect such a path to another route.
-	if route, _, _ := strings.Cut(path, "?"); strings.Contains(route, "//") {
+	switch route, _, _ := strings.Cut(path, "?"); {
+	case strings.Contains(route, "//"):
 		return nil, errors.New("a name is empty")
+	case strings.Contains(route+"/", "/./"), strings.Contains(route+"/", "/../"):
+		return nil, errors.New(`"." and ".." are not valid names`)
 	}
 	endpoint, err := baseURL(endpoint)
 	if err != nil {

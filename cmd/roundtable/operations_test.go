@@ -15,6 +15,11 @@ func TestEmptyNameIsRefused(t *testing.T) {
 	if err := changeNode(t.Context(), server.URL, "", "drain", false); err == nil || !strings.Contains(err.Error(), "a name is empty") {
 		t.Errorf("got %v", err)
 	}
+	for _, name := range []string{".", ".."} {
+		if err := changeNode(t.Context(), server.URL, name, "drain", false); err == nil || !strings.Contains(err.Error(), "not valid names") {
+			t.Errorf("node %q: got %v", name, err)
+		}
+	}
 }
 
 // What people type in the place of an operations port, and what they are told.
