@@ -95,6 +95,8 @@ const cases = [
   [{ ...oversized, ...split(ago(29)) }],
   [split(ago(31)), "warn: Splits are stuck"],
 
+  [node({ moveWaits: [{ node: "n1", groups: 2 }] }), "warn: Region us: waiting to move 2 partitions off node n1"],
+  [node({ moveWaits: [{ groups: 1 }] }), "warn: Region us: waiting to restore the copies or zones of 1 partition"],
   [redundancy({})],
   [redundancy({ criticalNodes: [{ ...critical[0], unavoidable: true }] })],
   [redundancy({ criticalNodes: critical }), "warn: Region us would not survive the loss of one node"],

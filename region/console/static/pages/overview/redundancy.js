@@ -56,16 +56,32 @@ function* ofCluster(redundancy, subject, zone) {
 }
 
 /**
+ * @param {import("./status.js").Node[] | null} nodes
+ * @param {string} subject
+ * @returns {Generator<Finding>}
+ */
+function* waitingMoves(nodes, subject) {
+  for (const { node, groups, reason } of (nodes ?? []).flatMap(({ moveWaits = [] }) => moveWaits)) {
+    const partitions = plural(groups, "partition");
+    const goal = node ? `move ${partitions} off node ${node}` : `restore the copies or zones of ${partitions}`;
+    yield { tone: "warn", title: `${subject}: waiting to ${goal}`, detail: reason, manual };
+  }
+}
+
+/**
  * @param {import("./status.js").Status} status
  * @returns {Generator<Finding>}
  */
-export function* redundancyFindings({ region, redundancy, strongClusters = [] }) {
+export function* redundancyFindings({ region, nodes, redundancy, strongClusters = [] }) {
   if (redundancy) {
     yield* ofCluster(redundancy, `Region ${region}`, "zone");
   }
+  yield* waitingMoves(nodes, `Region ${region}`);
   for (const cluster of strongClusters) {
+    const subject = `Strong tables of ${cluster.regions.join(", ")}`;
     if (cluster.redundancy) {
-      yield* ofCluster(cluster.redundancy, `Strong tables of ${cluster.regions.join(", ")}`, "region");
+      yield* ofCluster(cluster.redundancy, subject, "region");
     }
+    yield* waitingMoves(cluster.nodes, subject);
   }
 }

@@ -20,6 +20,7 @@
  * @property {{freeBytes: number, totalBytes: number, room?: string, slow?: boolean, syncMillis?: number}} disk
  * @property {{scrub?: Check, comparison?: Check, findings?: Damage[]}} [integrity]
  * @property {{group: number, leads?: boolean}[]} [peers]
+ * @property {{node?: string, groups: number, reason: string}[]} [moveWaits]
  */
 
 /**
