@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 )
 
 // raftLogger passes raft's warnings and errors on. Raft reports an election
@@ -35,6 +37,10 @@ func (s logSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	case hclog.Warn:
 		l = slog.LevelInfo
 	default:
+		l = slog.LevelDebug
+	}
+	// That is how a leader finds that a follower needs a snapshot, as in every move.
+	if l == slog.LevelWarn && msg == "failed to get log" && slices.Contains(args, any(raft.ErrLogNotFound)) {
 		l = slog.LevelDebug
 	}
 	ctx := context.Background()

@@ -1,0 +1,20 @@
+package group
+
+import (
+	"io"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/raft"
+)
+
+func TestCompactedLogIsNoWarning(t *testing.T) {
+	for err, want := range map[error]bool{raft.ErrLogNotFound: false, io.ErrUnexpectedEOF: true} {
+		var out strings.Builder
+		raftLogger(slog.New(slog.NewTextHandler(&out, nil)), new(LogLimiter)).Error("failed to get log", "index", 1, "error", err)
+		if got := strings.Contains(out.String(), "level=WARN"); got != want {
+			t.Errorf("%v is logged as %q", err, &out)
+		}
+	}
+}
