@@ -149,6 +149,8 @@ type Group struct {
 	applied   appliedWaiters
 	load      loadCounters
 
+	configuration atomic.Pointer[decodedConfiguration]
+
 	// wake tells the proposer that something has changed: the queue, the
 	// leadership, or a pause.
 	wake chan struct{}

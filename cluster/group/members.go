@@ -1,6 +1,7 @@
 package group
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -37,6 +38,12 @@ func (c Configuration) Consists(peers []cluster.PeerID) bool {
 	})
 }
 
+// decodedConfiguration saves decoding the configurations of all groups for each status report.
+type decodedConfiguration struct {
+	Configuration
+	encoded []byte
+}
+
 // Configuration returns the newest configuration that is committed and applied
 // here.
 func (g *Group) Configuration() (Configuration, error) {
@@ -44,9 +51,16 @@ func (g *Group) Configuration() (Configuration, error) {
 	if len(meta.Config) == 0 {
 		return Configuration{Index: meta.ConfigIndex}, nil
 	}
-	c, err := configurationOf(raft.DecodeConfiguration(meta.Config))
-	c.Index = meta.ConfigIndex
-	return c, err
+	known := g.configuration.Load()
+	if known == nil || !bytes.Equal(known.encoded, meta.Config) {
+		c, err := configurationOf(raft.DecodeConfiguration(meta.Config))
+		if err != nil {
+			return Configuration{Index: meta.ConfigIndex}, err
+		}
+		known = &decodedConfiguration{c, bytes.Clone(meta.Config)}
+		g.configuration.Store(known)
+	}
+	return Configuration{Index: meta.ConfigIndex, Members: slices.Clone(known.Members), Replacement: known.Replacement}, nil
 }
 
 // Members returns the newest configuration in the peer's log, committed or
