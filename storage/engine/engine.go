@@ -240,6 +240,7 @@ func (e *Engine) openBadger() (err error) {
 	failed := func(err error) { _ = e.fail(err) }
 	e.db, err = badger.OpenManaged(e.plan.badger.WithLogger(badgerLog{
 		to: e.opts.Logger, failed: failed, writes: e.beforeTable, reserves: e.reserveTable, finishes: func() { <-e.guarded },
+		done: e.splitWideTables,
 	}))
 	if err != nil {
 		return err
@@ -249,6 +250,7 @@ func (e *Engine) openBadger() (err error) {
 			return err // a compaction is blocked, so Badger cannot be closed
 		}
 	}
+	e.openCompactor()
 	close(e.guarded)
 	if failed := e.failed.Load(); failed != nil {
 		return errors.Join(*failed, e.closeStores())

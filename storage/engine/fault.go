@@ -32,6 +32,8 @@ type badgerLog struct {
 	reserves func()
 	// finishes, if set, is told that a compaction has read its input. It may block.
 	finishes func()
+	// done, if set, is told that a compaction has installed its output and still holds its range.
+	done func()
 }
 
 // Errorf stops the engine.
@@ -74,14 +76,18 @@ func (l badgerLog) Debugf(f string, a ...any) {
 	if strings.HasPrefix(f, compactionFinishes) && l.finishes != nil {
 		l.finishes()
 	}
+	if f == compactionDone && l.done != nil {
+		l.done()
+	}
 }
 
-// What Badger says when a compaction has failed, is about to write a table, or has read its
-// input. Tests notice if a new version of it says something else.
+// What Badger says when a compaction has failed, is about to write a table, has read its
+// input, or is done. Tests notice if a new version of it says something else.
 const (
 	compactionFailed   = "[Compactor: %d] LOG Compact FAILED"
 	compactionWrites   = "[%d] LOG Compact. Added"
 	compactionFinishes = "Discard stats:"
+	compactionDone     = "[Compactor: %d] Compaction for level: %d DONE"
 )
 
 // cacheTalk is in what Badger says of a cache of blocks that were read once, as by a scan.

@@ -95,12 +95,12 @@ func (e *Engine) ingest(b *Batch) error {
 	if err := e.checkUnused(first, last); err != nil {
 		return err
 	}
-	if int64(b.Bytes()+b.Len()*writeOverhead) > e.spareRoom() {
-		return errNotIngested
-	}
 	defer e.opts.Background()()
 	if err := e.splitAt(first); err != nil {
 		return err
+	}
+	if e.reserved.starved.Load() > 0 || int64(b.Bytes()+b.Len()*writeOverhead) > e.spareRoom() {
+		return errNotIngested
 	}
 	return compactor.Ingest(func(yield func(key, value []byte) bool) {
 		for _, op := range b.ops {
@@ -132,7 +132,10 @@ func (e *Engine) checkUnused(first, last []byte) error {
 // so the caller may leave it to Close.
 func (e *Engine) splitAt(key []byte) error {
 	key, done := bytes.Clone(key), make(chan error, 1)
-	e.reclaimer.done.Go(func() { done <- e.reclaimer.compactor.SplitAt(key, e.spareRoom()) })
+	e.reclaimer.done.Go(func() {
+		e.splitWideTables() // earlier batches have added to what they overlap
+		done <- e.reclaimer.compactor.SplitAt(key, e.spareRoom())
+	})
 	select {
 	case err := <-done:
 		return err

@@ -3,11 +3,15 @@ package engine
 import (
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"github.com/dgraph-io/badger/v4/table"
 	"github.com/dgraph-io/badger/v4/y"
 )
 
@@ -178,4 +182,39 @@ func TestLoadsBesideWritesAndCompactions(t *testing.T) {
 	checkLoaded(t, e, prefixes...)
 	checkKeys(t, e, 2000+len(prefixes)*loadKeys)
 	mustClose(t, e)
+}
+
+func TestFullDiskDuringIngestionIsNotFatal(t *testing.T) {
+	e := open(t, Options{Dir: t.TempDir(), Sync: func(path string) error {
+		if strings.HasSuffix(path, ".sst") {
+			return syscall.ENOSPC
+		}
+		return nil
+	}})
+	putRange(t, e, "a", 1)
+	load(t, e, loadBatch("m"))
+	checkLoaded(t, e, "m")
+}
+
+func TestWritesOnBothSidesDoNotRewriteALoad(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		e := openOn(t, newDisk(1<<40), Options{Dir: dir, baseLevel: 1 << 20})
+		putRange(t, e, "a", 1)
+		const batches, rounds = 6, 4
+		for i := range batches {
+			load(t, e, loadBatch(fmt.Sprint("m", i)))
+		}
+		middle := table.NewFilename(e.db.Tables()[batches/2].ID, dir)
+		for round := range rounds {
+			putRange(t, e, fmt.Sprint("z", round), 1400)
+			time.Sleep(5 * time.Second)
+		}
+		if _, err := os.Stat(middle); err != nil {
+			t.Errorf("a compaction has spanned the load: %v", err)
+		}
+		checkLoaded(t, e, "m3")
+		checkKeys(t, e, 1+batches*loadKeys+rounds*1400)
+		mustClose(t, e)
+	})
 }

@@ -61,10 +61,6 @@ func (e *Engine) openReclaimer() error {
 	if e.opts.InMemory {
 		return nil
 	}
-	var err error
-	if r.compactor, err = badgercheck.NewCompactor(e.db); err != nil {
-		e.opts.Logger.Warn("the disk space of deleted items will be freed only by later writes", "error", err)
-	}
 	value, err := e.read([]byte(deletedKey))
 	if len(value) == 8 {
 		r.saved = int64(binary.BigEndian.Uint64(value))

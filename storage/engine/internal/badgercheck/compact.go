@@ -18,8 +18,8 @@ import (
 // Compactor runs single compactions beside Badger's own. Badger's public calls cannot: Flatten may
 // rewrite the whole store in one step and ignores a store with one level, and DropPrefix blocks reads.
 type Compactor struct {
+	internals
 	db             *badger.DB
-	levels         []level
 	levelsOf, busy unsafe.Pointer // Badger's levelsController and compactStatus
 }
 
@@ -32,7 +32,7 @@ var (
 // CompactorID identifies these compactions in Badger's log.
 const CompactorID = 176
 
-// mirroredVersion is the version of Badger whose private types and functions are declared here and in ingest.go.
+// mirroredVersion is the version of Badger whose private types and functions this package declares.
 // The compiler cannot check them, so compare them with its source before changing it.
 const mirroredVersion = "v4.9.6"
 
@@ -93,7 +93,7 @@ func NewCompactor(db *badger.DB) (*Compactor, error) {
 	}
 	controller := walk(reflect.ValueOf(db), "lc")
 	return &Compactor{
-		db: db, levels: internalsOf(db).levels,
+		db: db, internals: internalsOf(db),
 		levelsOf: controller.UnsafePointer(), busy: walk(controller, "cstatus").Addr().UnsafePointer(),
 	}, nil
 }
@@ -121,14 +121,7 @@ func (c *Compactor) MergeLevel0() error {
 func (c *Compactor) MergeDown(level int, id uint64, limit int64) error {
 	return c.run(level, level+1, id, func(cd *compactDef, t *table.Table) error {
 		cd.top, cd.thisSize = []*table.Table{t}, t.Size()
-		size := t.Size()
-		for _, below := range *c.levels[level+1].tables {
-			if y.CompareKeys(below.Biggest(), cd.thisRange.left) >= 0 && y.CompareKeys(below.Smallest(), cd.thisRange.right) <= 0 {
-				cd.bot = append(cd.bot, below)
-				size += below.Size()
-			}
-		}
-		if size > limit {
+		if _, cd.bot = c.levels[level+1].find(cd.thisRange); t.Size()+sizeOf(cd.bot) > limit {
 			return ErrTooLarge
 		}
 		if len(cd.bot) > 0 {
@@ -147,34 +140,34 @@ func (c *Compactor) Rewrite(level int, id uint64, fileSize int64) error {
 	})
 }
 
+// run calls choose with both levels locked, to complete the definition of a compaction.
 func (c *Compactor) run(from, to int, id uint64, choose func(*compactDef, *table.Table) error) error {
-	cd, err := c.register(from, to, id, choose)
-	if err != nil {
+	cd := compactDef{compactorID: CompactorID, t: levelTargets(c.levelsOf), thisLevel: c.levels[from].handler, nextLevel: c.levels[to].handler}
+	register := func() error {
+		for _, l := range c.levels[from : to+1] {
+			l.mu.RLock()
+			defer l.mu.RUnlock()
+		}
+		tables := *c.levels[from].tables
+		i := slices.IndexFunc(tables, func(t *table.Table) bool { return t.ID() == id })
+		if i < 0 {
+			return ErrBusy
+		}
+		cd.thisRange = rangeOf(tables[i], tables[i])
+		cd.nextRange = cd.thisRange
+		if err := choose(&cd, tables[i]); err != nil {
+			return err
+		}
+		if !compareAndAdd(c.busy, struct{}{}, cd) {
+			return ErrBusy
+		}
+		return nil
+	}
+	if err := register(); err != nil {
 		return err
 	}
 	defer deleteStatus(c.busy, cd)
 	return runCompactDef(c.levelsOf, CompactorID, from, cd)
-}
-
-// register reserves the input of a compaction. It calls choose with both levels locked, to complete the definition.
-func (c *Compactor) register(from, to int, id uint64, choose func(*compactDef, *table.Table) error) (compactDef, error) {
-	cd := compactDef{compactorID: CompactorID, t: levelTargets(c.levelsOf), thisLevel: c.levels[from].handler, nextLevel: c.levels[to].handler}
-	for _, l := range c.levels[from : to+1] {
-		l.mu.RLock()
-		defer l.mu.RUnlock()
-	}
-	tables := *c.levels[from].tables
-	i := slices.IndexFunc(tables, func(t *table.Table) bool { return t.ID() == id })
-	if i < 0 {
-		return cd, ErrBusy
-	}
-	cd.thisRange = rangeOf(tables[i], tables[i])
-	cd.nextRange = cd.thisRange
-	err := choose(&cd, tables[i])
-	if err == nil && !compareAndAdd(c.busy, struct{}{}, cd) {
-		err = ErrBusy
-	}
-	return cd, err
 }
 
 // rangeOf covers all versions of the keys from one SSTable to another.

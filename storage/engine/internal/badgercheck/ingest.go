@@ -3,13 +3,12 @@ package badgercheck
 import (
 	"errors"
 	"iter"
-	"math"
 	"os"
 	"reflect"
 	"slices"
 	"sort"
-	"sync"
 	"sync/atomic"
+	"syscall"
 	"unsafe"
 
 	"github.com/dgraph-io/badger/v4"
@@ -23,16 +22,8 @@ import (
 // conclude that the memtables before it have been flushed.
 const ingestedVersion = 1
 
-// These belong to mirroredVersion too.
-
 //go:linkname buildTableOptions github.com/dgraph-io/badger/v4.buildTableOptions
 func buildTableOptions(db *badger.DB) table.Options
-
-//go:linkname compactBuildTables github.com/dgraph-io/badger/v4.(*levelsController).compactBuildTables
-func compactBuildTables(levels unsafe.Pointer, level int, cd compactDef) ([]*table.Table, func() error, error)
-
-//go:linkname replaceTables github.com/dgraph-io/badger/v4.(*levelHandler).replaceTables
-func replaceTables(level unsafe.Pointer, deleted, added []*table.Table) error
 
 //go:linkname addChanges github.com/dgraph-io/badger/v4.(*manifestFile).addChanges
 func addChanges(manifest unsafe.Pointer, changes []*pb.ManifestChange, opts badger.Options) error
@@ -41,9 +32,13 @@ func addChanges(manifest unsafe.Pointer, changes []*pb.ManifestChange, opts badg
 // StreamWriter would block all other writes. The keys must ascend, and Badger must have no version of
 // any key from the first to the last. size is about the sum of the pairs' lengths.
 //
-// ErrBusy says that an SSTable or a compaction spans the keys, and that nothing has changed.
+// ErrBusy says that an SSTable or a compaction spans the keys, and ErrTooLarge that the disk is full.
+// Nothing has changed then.
 func (c *Compactor) Ingest(pairs iter.Seq2[[]byte, []byte], size int, syncPath func(string) error) error {
 	t, err := c.writeTable(pairs, size, syncPath)
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		return ErrTooLarge
+	}
 	if err != nil {
 		return err
 	}
@@ -53,8 +48,8 @@ func (c *Compactor) Ingest(pairs iter.Seq2[[]byte, []byte], size int, syncPath f
 	cd := compactDef{thisLevel: last.handler, nextLevel: last.handler, bot: []*table.Table{t}, thisRange: keys, nextRange: keys}
 
 	last.mu.Lock() // no compaction into this level can start
-	at, other := last.find(keys)
-	if other != nil || c.mayWriteLastLevel(keys) || !compareAndAdd(c.busy, struct{}{}, cd) {
+	at, others := last.find(keys)
+	if len(others) > 0 || c.mayWriteLastLevel(keys) || !compareAndAdd(c.busy, struct{}{}, cd) {
 		last.mu.Unlock()
 		return ErrBusy
 	}
@@ -64,7 +59,7 @@ func (c *Compactor) Ingest(pairs iter.Seq2[[]byte, []byte], size int, syncPath f
 	last.mu.Unlock()
 
 	defer deleteStatus(c.busy, cd)
-	return c.recordLastLevel(nil, cd.bot)
+	return c.record(len(c.levels)-1, nil, cd.bot)
 }
 
 // writeTable does not use table.CreateTable, which takes a page fault for every 4 KiB.
@@ -93,31 +88,26 @@ func (c *Compactor) writeTable(pairs iter.Seq2[[]byte, []byte], size int, syncPa
 	return table.OpenTable(file, opts)
 }
 
-// find returns the position of a range in a locked level, and the first SSTable that overlaps it.
-func (l level) find(keys keyRange) (at int, overlapping *table.Table) {
+// find returns the position of a range in a locked level, and the SSTables that overlap it.
+func (l level) find(keys keyRange) (at int, overlapping []*table.Table) {
 	tables := *l.tables
 	at = sort.Search(len(tables), func(i int) bool { return y.CompareKeys(tables[i].Biggest(), keys.left) >= 0 })
-	if at < len(tables) && y.CompareKeys(tables[at].Smallest(), keys.right) <= 0 {
-		return at, tables[at]
-	}
-	return at, nil
+	end := sort.Search(len(tables), func(i int) bool { return y.CompareKeys(tables[i].Smallest(), keys.right) > 0 })
+	return at, slices.Clone(tables[at:end])
 }
 
 // mayWriteLastLevel reports whether a running compaction may put an SSTable that spans some keys into
 // the last level. Its output covers the ranges of both of its levels, and Badger does not record
 // which two belong together.
 func (c *Compactor) mayWriteLastLevel(keys keyRange) bool {
-	mu := field[sync.RWMutex](c.db, "lc", "cstatus", "RWMutex")
-	mu.RLock()
-	defer mu.RUnlock()
-	levels := walk(reflect.ValueOf(c.db), "lc", "cstatus", "levels")
-	if walk(levels.Index(levels.Len()-1), "ranges").Len() == 0 {
+	c.compactionsMu.RLock()
+	defer c.compactionsMu.RUnlock()
+	if len(*c.reservedRanges(len(c.levels) - 1)) == 0 {
 		return false
 	}
-	for _, l := range levels.Seq2() {
-		for _, r := range walk(l, "ranges").Seq2() {
-			left, right := walk(r, "left").Bytes(), walk(r, "right").Bytes()
-			if len(left) > 0 && y.CompareKeys(left, keys.right) <= 0 && y.CompareKeys(right, keys.left) >= 0 {
+	for n := range c.levels {
+		for _, r := range *c.reservedRanges(n) {
+			if len(r.left) > 0 && y.CompareKeys(r.left, keys.right) <= 0 && y.CompareKeys(r.right, keys.left) >= 0 {
 				return true
 			}
 		}
@@ -125,44 +115,12 @@ func (c *Compactor) mayWriteLastLevel(keys keyRange) bool {
 	return false
 }
 
-// SplitAt splits the SSTable of the last level that spans a key, if there is one and it has at most
-// limit bytes.
-func (c *Compactor) SplitAt(key []byte, limit int64) error {
-	n, boundary := len(c.levels)-1, y.KeyWithTs(key, math.MaxUint64)
-	last := c.levels[n]
-	last.mu.RLock()
-	_, spanning := last.find(keyRange{left: boundary, right: boundary})
-	last.mu.RUnlock()
-	if spanning == nil {
-		return nil
-	}
-	if spanning.Size() > limit {
-		return ErrTooLarge
-	}
-	cd, err := c.register(n, n, spanning.ID(), func(cd *compactDef, t *table.Table) error {
-		cd.bot, cd.splits = []*table.Table{t}, []keyRange{{right: boundary}, {left: boundary}}
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	defer deleteStatus(c.busy, cd)
-	parts, releaseParts, err := compactBuildTables(c.levelsOf, n, cd)
-	if err == nil {
-		err = c.recordLastLevel(cd.bot, parts)
-	}
-	if err != nil {
-		return err // the parts stay, because the manifest may list them
-	}
-	return errors.Join(replaceTables(last.handler, cd.bot, parts), releaseParts())
-}
-
-// recordLastLevel writes a change of the last level to the manifest.
-func (c *Compactor) recordLastLevel(deleted, added []*table.Table) error {
+// record writes a change of level n to the manifest.
+func (c *Compactor) record(n int, deleted, added []*table.Table) error {
 	var changes []*pb.ManifestChange
 	for _, t := range added {
 		changes = append(changes, &pb.ManifestChange{
-			Op: pb.ManifestChange_CREATE, Id: t.ID(), Level: uint32(len(c.levels) - 1), KeyId: t.KeyID(), Compression: uint32(t.CompressionType()),
+			Op: pb.ManifestChange_CREATE, Id: t.ID(), Level: uint32(n), KeyId: t.KeyID(), Compression: uint32(t.CompressionType()),
 		})
 	}
 	for _, t := range deleted {
