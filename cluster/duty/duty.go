@@ -4,6 +4,9 @@
 // zeros. And since all peers of a group get the same commands, it comes to all
 // of them at the same time, and no quorum is quick.
 //
+// It also has the building blocks of all background loops: interruptible waits,
+// exponential backoff, and a supervisor that keeps one worker per key.
+//
 // It knows nothing of the work.
 package duty
 
