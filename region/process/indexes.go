@@ -45,7 +45,7 @@ func (p *Process) openIndexes() error {
 		return fmt.Errorf("index metrics: %w", err)
 	}
 	p.indexes = gsi.New(gsi.Options{
-		Node: p.node, Feed: p.env.Feed, Default: p.config.PartitionedIndexes, Logger: p.env.Logger,
+		Node: p.node, Feed: p.env.Feed, Default: p.config.PartitionedIndexes, Tuning: p.config.Tuning.Indexes, Logger: p.env.Logger,
 		Delivered: func(lag time.Duration) { delay.Record(context.Background(), lag.Seconds()) },
 	})
 	p.loops = append(p.loops, p.indexes.Run)

@@ -97,7 +97,7 @@ func (p *Process) openEnv() (err error) {
 
 		LinkedRegions: p.replicator.LinkedRegions,
 	}
-	env.Jobs = job.New(job.Options{Node: p.node, Table: env.System, Requests: p.store.requests.Load, Logger: env.Logger})
+	env.Jobs = job.New(job.Options{Node: p.node, Table: env.System, Concurrency: p.config.Tuning.JobConcurrency, Requests: p.store.requests.Load, Logger: env.Logger})
 	jobMetrics, err := observeJobs(env.Meters, env.Jobs.Stats)
 	if err != nil {
 		return err

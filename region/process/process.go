@@ -20,6 +20,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/certs"
+	"github.com/roundtabledb/roundtable/cluster/gsi"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/quota"
 	"github.com/roundtabledb/roundtable/cluster/trace"
@@ -109,7 +110,27 @@ type Config struct {
 	MaxConns    int
 	IdleTimeout time.Duration
 
+	// Tuning is for simulations. Production leaves it zero.
+	Tuning Tuning
+
 	Logger *slog.Logger
+}
+
+// Tuning lets a simulation shorten intervals, shrink batches and replace disks.
+type Tuning struct {
+	// Replication and Unions, if set, may change the options of those components.
+	Replication func(*replication.Config)
+	Unions      func(*union.Options)
+	Indexes     gsi.Tuning
+	// JobConcurrency replaces the default, which depends on the number of CPUs.
+	JobConcurrency int
+}
+
+func tuned[T any](tune func(*T), options T) T {
+	if tune != nil {
+		tune(&options)
+	}
+	return options
 }
 
 // Process is a running process. It is safe for concurrent use.
@@ -186,7 +207,7 @@ func (p *Process) open() error {
 	p.regional = regional.New(p.node)
 	clients := new(clientTime)
 	p.openBuckets()
-	p.replicator, err = replication.Start(replication.Config{
+	p.replicator, err = replication.Start(tuned(p.config.Tuning.Replication, replication.Config{
 		Cluster: p.regional,
 		Self:    link.Identity{Region: p.node.Region(), Cluster: p.config.Cluster, Node: string(p.node.ID())},
 		Catalog: p.node.Catalog(),
@@ -202,11 +223,11 @@ func (p *Process) open() error {
 		CompareEvery: p.config.CompareEvery,
 		MemoryBytes:  p.config.RequestMemory / 2,
 		Clients:      clients.totals,
-	})
+	}))
 	if err != nil {
 		return err
 	}
-	p.unions = union.Start(union.Options{
+	p.unions = union.Start(tuned(p.config.Tuning.Unions, union.Options{
 		Region:      p.node.Region(),
 		Cluster:     p.config.Cluster,
 		Home:        p.node,
@@ -222,7 +243,7 @@ func (p *Process) open() error {
 		Logger:      p.config.Logger,
 
 		RequireLevel: p.replicator.Tables().RequireLevel,
-	})
+	}))
 	p.store = &meteredStore{Store: p.unions.Store(), state: p.node.Catalog().State, clients: clients}
 	if err := p.observe(); err != nil {
 		return err
@@ -426,6 +447,12 @@ func (p *Process) Node() *node.Node { return p.node }
 
 // Replicator is the node's part in replication.
 func (p *Process) Replicator() *replication.Replicator { return p.replicator }
+
+// Unions is the node's part in strong tables.
+func (p *Process) Unions() *union.Unions { return p.unions }
+
+// Indexes returns the service of partitioned indexes.
+func (p *Process) Indexes() *gsi.Service { return p.indexes }
 
 // Reload reads the credentials file again.
 func (p *Process) Reload() error { return p.verifier.Reload() }
