@@ -80,7 +80,7 @@ func hardState(log *raftlog.GroupLog) (term uint64, ok bool, err error) {
 	switch {
 	case err == nil:
 		return term, true, nil
-	case err.Error() == "not found": // as raft tells
+	case errors.Is(err, raftlog.ErrNotFound):
 		return 0, false, nil
 	default:
 		return 0, false, fmt.Errorf("group %v: read the hard state: %w", log.ID(), err)

@@ -34,12 +34,12 @@ func TestShareReportsWhatDoesNotFit(t *testing.T) {
 
 func TestIsRemoved(t *testing.T) {
 	for _, why := range []catalog.Leaving{catalog.Removed, catalog.Replaced} {
-		if err := handshake.DepartedError(&catalog.Departure{Node: "a", Why: why}, "eu"); !IsRemoved(err) || !errors.Is(markRemoved(err), ErrRemoved) {
+		if err := handshake.DepartedError(&catalog.Departure{Node: "a", Why: why}, "eu"); !IsRemoved(err) || !errors.Is(err, ErrRemoved) {
 			t.Errorf("not recognised: %v", err)
 		}
 	}
 	for _, err := range []error{nil, errors.New("disk failed"), version.Check("eu", "a", 2, 1), handshake.DiskMismatchError(new(catalog.Node))} {
-		if IsRemoved(err) || errors.Is(markRemoved(err), ErrRemoved) {
+		if IsRemoved(err) || errors.Is(err, ErrRemoved) {
 			t.Errorf("taken for a removal: %v", err)
 		}
 	}

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
-	"github.com/roundtabledb/roundtable/cluster/internal/handshake"
 	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
@@ -223,10 +223,10 @@ func (n *Node) endShortRun(ctx context.Context) {
 // stopped turns the reason why the node cannot go on into the error that its owner gets.
 func (n *Node) stopped(err error) error {
 	if err == nil || errors.Is(err, ErrRestart) || n.config.survive != nil || n.config.InMemory {
-		return markRemoved(err)
+		return err
 	}
 	damage := storage.AsDamage(err)
-	if handshake.IsReplaced(err) && n.repairs.Read().Phase == datadir.Retrying {
+	if errors.Is(err, errcode.DiskReplaced) && n.repairs.Read().Phase == datadir.Retrying {
 		damage = &storage.DamageError{File: n.config.Dir, Err: errors.New("the region has replaced it after earlier damage")}
 	}
 	if damage != nil && n.recording.CompareAndSwap(false, true) {
@@ -236,7 +236,7 @@ func (n *Node) stopped(err error) error {
 		}()
 	}
 	if !n.recording.Load() {
-		return markRemoved(err)
+		return err
 	}
 	// Errors that follow from the damage must not end the process before it is recorded.
 	select {

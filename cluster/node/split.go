@@ -17,6 +17,7 @@ type (
 )
 
 // SplitPeersMoving is in the error of a split that can be repeated once its partition has moved.
+// Test for that error with errcode.SplitPeersMoving.
 const SplitPeersMoving = splitter.PeersMoving
 
 func (n *Node) wireSplitter() {

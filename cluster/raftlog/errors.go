@@ -10,9 +10,9 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-// errNotFound is what Raft takes for a stable value that is missing. It
+// ErrNotFound is what Raft takes for a stable value that is missing. It
 // compares the text.
-var errNotFound = errors.New("not found")
+var ErrNotFound = errors.New("not found")
 
 // errClosed is the error of calls after Close.
 var errClosed = &storage.Error{Kind: storage.Unavailable, Op: "raftlog", Message: "the log is closed"}

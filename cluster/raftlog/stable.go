@@ -65,7 +65,7 @@ func (g *GroupLog) Get(key []byte) ([]byte, error) {
 		value, ok = g.mu.vote, true
 	}
 	if !ok {
-		return nil, errNotFound
+		return nil, ErrNotFound
 	}
 	return append([]byte{}, value...), nil
 }

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/proto/peer"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -101,7 +102,8 @@ func greetingOf(h *peer.Hello) Greeting {
 }
 
 // greet introduces this node on a new connection and makes sure that the node
-// there is the one that is wanted, and of the same region.
+// there is the one that is wanted, and of the same region. Its errors have no code: they
+// reach callers on any node, which would take a removal for their own.
 func (t *Transport) greet(ctx context.Context, conn *grpc.ClientConn, to cluster.NodeID) (Greeting, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
@@ -111,9 +113,9 @@ func (t *Transport) greet(ctx context.Context, conn *grpc.ClientConn, to cluster
 	case codes.Unimplemented:
 		h = &peer.Hello{From: string(to)}
 	case codes.PermissionDenied:
-		err = storage.Validationf("%s", status.Convert(err).Message())
-		t.options.Refused(err)
-		return Greeting{}, err
+		refusal := storage.Validationf("%s", status.Convert(err).Message())
+		t.options.Refused(errcode.FromText(errcode.OfStatus(err).Wrap(refusal), errcode.DiskReplaced, errcode.NodeRemoved))
+		return Greeting{}, refusal
 	default:
 		return Greeting{}, err
 	}
@@ -122,7 +124,7 @@ func (t *Transport) greet(ctx context.Context, conn *grpc.ClientConn, to cluster
 	}
 	g := greetingOf(h)
 	if err := t.options.Admit(g); err != nil {
-		return Greeting{}, err
+		return Greeting{}, storage.Errorf(storage.KindOf(err), "%v", err)
 	}
 	t.hear(g)
 	t.record(to).note(g.life())
@@ -194,7 +196,7 @@ func (t *Transport) check(h *peer.Hello) (Greeting, error) {
 	}
 	t.tellRefused(g, err)
 	if storage.KindOf(err) == storage.Validation {
-		return Greeting{}, status.Error(codes.PermissionDenied, err.Error())
+		return Greeting{}, errcode.Status(codes.PermissionDenied, err)
 	}
 	return Greeting{}, status.Error(codes.FailedPrecondition, err.Error())
 }

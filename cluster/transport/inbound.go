@@ -3,7 +3,6 @@ package transport
 import (
 	"errors"
 	"runtime"
-	"strings"
 	"sync"
 	"time"
 
@@ -12,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/cluster/transport/wire"
 	"github.com/roundtabledb/roundtable/proto/peer"
@@ -365,15 +365,7 @@ func (t *Transport) dispatch(from cluster.NodeID, m Method, g cluster.GroupID, b
 		h(from, g, body, reply)
 		return
 	}
-	reply(nil, storage.Errorf(storage.Unavailable, "node %s"+unknownMethod+"%d", t.options.Self, m))
-}
-
-// unknownMethod must not change: it is all that identifies the error of earlier releases.
-const unknownMethod = " does not serve method "
-
-// IsUnknownMethod reports whether a call failed because the other node's release lacks its method.
-func IsUnknownMethod(err error) bool {
-	return err != nil && strings.Contains(err.Error(), unknownMethod)
+	reply(nil, errcode.UnknownMethod.Wrap(storage.Errorf(storage.Unavailable, "node %s does not serve method %d", t.options.Self, m)))
 }
 
 // gate returns the gate of a node and lane.

@@ -13,6 +13,7 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -110,7 +111,7 @@ func open(ctx context.Context, method, endpoint, path string, content []byte) (i
 	if resp.StatusCode == http.StatusForbidden && unsigned != nil {
 		text += "\nthe request was not signed: " + unsigned.Error()
 	}
-	return nil, &Refusal{resp.StatusCode, text}
+	return nil, errcode.Code(resp.Header.Get(errcode.Header)).Wrap(&Refusal{resp.StatusCode, text})
 }
 
 // Read asks for JSON.

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/region/server"
@@ -43,7 +44,12 @@ func (n *splittingNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if n.moves > 0 && r.URL.RawQuery != "" {
 		n.moves--
-		http.Error(w, "the split was canceled: "+node.SplitPeersMoving, http.StatusServiceUnavailable)
+		why := node.SplitPeersMoving // all that an earlier release sends
+		if n.moves%2 == 0 {
+			why = "any wording"
+			w.Header().Set(errcode.Header, string(errcode.SplitPeersMoving))
+		}
+		http.Error(w, "the split was canceled: "+why, http.StatusServiceUnavailable)
 		return
 	}
 	progress := server.SplitProgress{Left: group * 10, Right: group*10 + 1}

@@ -17,7 +17,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/errcode"
+	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/server"
 )
 
@@ -159,7 +160,7 @@ func (s *tableSplit) split(ctx context.Context, group cluster.GroupID) error {
 	for start := time.Now(); ; {
 		// The node has waited for the move before it cancels, so this loop needs no pause.
 		err := s.splitOnce(ctx, group)
-		if err == nil || !strings.Contains(err.Error(), node.SplitPeersMoving) || time.Since(start) > maxMoveWait {
+		if !errors.Is(err, errcode.SplitPeersMoving) || time.Since(start) > maxMoveWait {
 			return err
 		}
 		s.print(s.progress, "waiting for %v to move to its new nodes", group)
@@ -172,7 +173,11 @@ func (s *tableSplit) splitOnce(ctx context.Context, group cluster.GroupID) error
 	start, query := time.Now(), ""
 	for {
 		var p server.SplitProgress
-		if err := read(ctx, http.MethodPost, s.endpoint, path+query, &p); err != nil {
+		request, cancel := context.WithTimeout(ctx, time.Minute)
+		err := operations.Read(request, http.MethodPost, s.endpoint, path+query, &p)
+		cancel()
+		if err != nil {
+			err = errcode.FromText(errcode.Of(err).Wrap(explain(err)), errcode.SplitPeersMoving)
 			return fmt.Errorf("%s: split %v: %w", s.endpoint, group, err)
 		}
 		if p.Done {

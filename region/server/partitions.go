@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -92,6 +93,9 @@ func (s *Server) partitionsHandler(serve func(context.Context, *http.Request) (a
 		ctx, cancel := context.WithTimeout(r.Context(), changeTimeout+splitSlice)
 		defer cancel()
 		result, err := serve(ctx, r)
+		if code := errcode.Of(err); code != "" {
+			w.Header().Set(errcode.Header, string(code))
+		}
 		switch {
 		case storage.KindOf(err) == storage.ResourceInUse:
 			http.Error(w, err.Error(), http.StatusConflict)

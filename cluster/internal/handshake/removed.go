@@ -1,29 +1,17 @@
 package handshake
 
 import (
-	"strings"
-
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-// DepartedError refuses a disk that was removed or replaced. IsRemoved matches its text, also on
-// nodes of other releases.
+// DepartedError refuses a disk that was removed or replaced. Earlier releases match its text.
 func DepartedError(d *catalog.Departure, region string) error {
 	if d.Why == catalog.Removed {
-		return storage.Validationf("node %s was removed from region %s: to add it again, start it with an empty data directory", d.Node, region)
+		return errcode.NodeRemoved.Wrap(storage.Validationf("node %s was removed from region %s: to add it again, start it with an empty data directory", d.Node, region))
 	}
-	return storage.Validationf("this disk of node %s was taken for lost, and region %s has replaced it: start the node with the replacement disk, or with an empty data directory under a new id", d.Node, region)
-}
-
-// IsRemoved recognizes a DepartedError. The handshake carries a refusal only as text.
-func IsRemoved(err error) bool {
-	return IsReplaced(err) || storage.KindOf(err) == storage.Validation && strings.Contains(err.Error(), " was removed from region ")
-}
-
-// IsReplaced recognizes the DepartedError of a replaced disk.
-func IsReplaced(err error) bool {
-	return storage.KindOf(err) == storage.Validation && strings.Contains(err.Error(), " was taken for lost, ")
+	return errcode.DiskReplaced.Wrap(storage.Validationf("this disk of node %s was taken for lost, and region %s has replaced it: start the node with the replacement disk, or with an empty data directory under a new id", d.Node, region))
 }
 
 // DiskMismatchError refuses a new disk that was admitted by nodes that had not read the catalog

@@ -10,6 +10,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/absence"
+	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 	"github.com/roundtabledb/roundtable/cluster/transport"
@@ -149,7 +150,7 @@ func (c *Checker) call(ctx context.Context, to cluster.NodeID, id cluster.GroupI
 	defer cancel()
 	body, err = c.opts.Transport.CallWait(ctx, to, transport.Control, transport.Integrity, id, body)
 	switch {
-	case transport.IsUnknownMethod(err):
+	case errors.Is(err, errcode.UnknownMethod):
 		return resp, errOldRelease
 	case err != nil:
 		return resp, fmt.Errorf("%w: %s", errUnreachable, absence.Reason(err))

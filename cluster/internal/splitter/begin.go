@@ -7,6 +7,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
@@ -65,7 +66,8 @@ func (s *Splitter) Await(ctx context.Context, parent *catalog.Partition) error {
 	case p == nil || same(p):
 		return nil
 	case p.SplitFailure != "":
-		return storage.Errorf(storage.Unavailable, "the split of partition %v was canceled: %s", parent.Group, p.SplitFailure)
+		err := storage.Errorf(storage.Unavailable, "the split of partition %v was canceled: %s", parent.Group, p.SplitFailure)
+		return errcode.FromText(err, errcode.SplitPeersMoving) // the catalog stores only the text
 	}
 	return storage.Errorf(storage.Unavailable, "the split of partition %v was canceled", parent.Group)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/codec"
 )
@@ -18,7 +19,9 @@ import (
 //
 // and an error is
 //
-//	kind u8 | op | message | item | cause     each: length uvarint | bytes
+//	kind u8 | op | message | item | cause | code     each: length uvarint | bytes
+//
+// The code is optional, and earlier releases ignore it.
 //
 // A frame ends with a message; gRPC has seen to its integrity.
 const (
@@ -91,7 +94,11 @@ func AppendError(dst []byte, err error) []byte {
 	dst = codec.AppendBytes(dst, e.Op)
 	dst = codec.AppendBytes(dst, e.Message)
 	dst = codec.AppendBytes(dst, e.Item)
-	return codec.AppendBytes(dst, cause)
+	dst = codec.AppendBytes(dst, cause)
+	if code := errcode.Of(err); code != "" {
+		dst = codec.AppendBytes(dst, string(code))
+	}
+	return dst
 }
 
 // DecodeError is the inverse of AppendError. The cause survives as text.
@@ -106,8 +113,15 @@ func DecodeError(b []byte) error {
 	if cause := d.Bytes(); len(cause) > 0 {
 		e.Err = errors.New(string(cause))
 	}
+	var code errcode.Code
+	if len(d.Rest) > 0 {
+		code = errcode.Code(d.Bytes())
+	}
 	if d.Failed() {
 		return storage.Errorf(storage.Internal, "an error that cannot be decoded, of %d bytes", len(b))
 	}
-	return e
+	if code == "" && e.Kind == storage.Unavailable {
+		return errcode.FromText(e, errcode.UnknownMethod)
+	}
+	return code.Wrap(e)
 }

@@ -1,0 +1,103 @@
+// Package errcode names the errors that another process acts on. A code is tested with errors.Is, and
+// travels beside the error's message, where earlier releases ignore it: at the end of a transport error,
+// in the details of a gRPC status, or in an HTTP header. Codes are never stored or replicated.
+package errcode
+
+import (
+	"errors"
+	"strings"
+
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+)
+
+// Code identifies an error. Its value is part of the wire format. The empty Code means none.
+type Code string
+
+const (
+	// NodeRemoved says that the receiver's disk no longer belongs to its region.
+	NodeRemoved Code = "NODE_REMOVED"
+	// DiskReplaced says that another disk has taken its place. It also matches NodeRemoved.
+	DiskReplaced Code = "DISK_REPLACED"
+	// UnknownMethod says that the other node's release lacks a transport method.
+	UnknownMethod Code = "UNKNOWN_METHOD"
+	// SplitPeersMoving says that a split can be repeated once its partition has moved.
+	SplitPeersMoving Code = "SPLIT_PEERS_MOVING"
+)
+
+// legacyText identifies the errors of releases that send no codes. Those releases search our messages
+// for the same texts, so the messages must keep them.
+var legacyText = map[Code]string{
+	NodeRemoved:      " was removed from region ",
+	DiskReplaced:     " was taken for lost, ",
+	UnknownMethod:    " does not serve method ",
+	SplitPeersMoving: "its peers are still being moved",
+}
+
+// Header carries the code of a failed HTTP request.
+const Header = "Roundtable-Error-Code"
+
+// domain marks our details in a gRPC status.
+const domain = "roundtable"
+
+func (c Code) Error() string { return strings.ToLower(strings.ReplaceAll(string(c), "_", " ")) }
+
+// Is makes a specific code match the general one.
+func (c Code) Is(target error) bool { return c == DiskReplaced && target == NodeRemoved }
+
+// Wrap adds the code to err, and keeps its message and chain. It returns nil for nil.
+func (c Code) Wrap(err error) error {
+	if c == "" || err == nil {
+		return err
+	}
+	return &coded{err, c}
+}
+
+type coded struct {
+	error
+	code Code
+}
+
+func (e *coded) Unwrap() []error { return []error{e.code, e.error} }
+
+// Of returns the first code in err's chain.
+func Of(err error) Code {
+	c, _ := errors.AsType[Code](err)
+	return c
+}
+
+// FromText gives an error that arrived without a code the expected one that its message stands for, if any.
+// Callers name the codes, because other messages may quote a user's input or a third node's error.
+func FromText(err error, expected ...Code) error {
+	if err == nil || Of(err) != "" {
+		return err
+	}
+	for _, c := range expected {
+		if text, ok := legacyText[c]; ok && strings.Contains(err.Error(), text) {
+			return c.Wrap(err)
+		}
+	}
+	return err
+}
+
+// Status returns a gRPC error with err's message and code.
+func Status(grpcCode codes.Code, err error) error {
+	s := status.New(grpcCode, err.Error())
+	if c := Of(err); c != "" {
+		if detailed, err := s.WithDetails(&errdetails.ErrorInfo{Domain: domain, Reason: string(c)}); err == nil {
+			s = detailed
+		}
+	}
+	return s.Err()
+}
+
+// OfStatus returns the code in a gRPC error that Status made.
+func OfStatus(err error) Code {
+	for _, detail := range status.Convert(err).Details() {
+		if info, ok := detail.(*errdetails.ErrorInfo); ok && info.Domain == domain {
+			return Code(info.Reason)
+		}
+	}
+	return ""
+}

@@ -1,0 +1,63 @@
+package errcode_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/errcode"
+	"github.com/roundtabledb/roundtable/cluster/internal/handshake"
+	"github.com/roundtabledb/roundtable/cluster/internal/splitter"
+	"github.com/roundtabledb/roundtable/cluster/transport/wire"
+	"github.com/roundtabledb/roundtable/storage"
+)
+
+func TestCodeCrossesTheWire(t *testing.T) {
+	plain := storage.Validationf("any wording")
+	for _, code := range []errcode.Code{"", errcode.DiskReplaced, "OF_A_LATER_RELEASE"} {
+		sent := fmt.Errorf("%w", code.Wrap(plain))
+		encoded := wire.AppendError(nil, sent)
+		if !strings.HasPrefix(string(encoded), string(wire.AppendError(nil, plain))) {
+			t.Errorf("%q changes the fields that earlier releases read", code)
+		}
+		got := wire.DecodeError(encoded)
+		if errcode.Of(got) != code || got.Error() != plain.Error() || storage.KindOf(got) != storage.Validation {
+			t.Errorf("transport: %q arrives as %q: %v", code, errcode.Of(got), got)
+		}
+		if errors.Is(got, errcode.NodeRemoved) != (code == errcode.DiskReplaced) {
+			t.Errorf("%q: wrong match with NodeRemoved", code)
+		}
+		s := status.Convert(errcode.Status(codes.PermissionDenied, sent))
+		if errcode.OfStatus(s.Err()) != code || s.Message() != plain.Error() || s.Code() != codes.PermissionDenied {
+			t.Errorf("gRPC: %q arrives as %v", code, s)
+		}
+	}
+}
+
+// TestUnknownMethodHasCodeAndText in package transport pins the remaining text.
+func TestTextsOfEarlierReleases(t *testing.T) {
+	departed := func(why catalog.Leaving) string {
+		return handshake.DepartedError(&catalog.Departure{Node: "a", Why: why}, "eu").Error()
+	}
+	for code, c := range map[errcode.Code]struct{ message, text string }{
+		"NODE_REMOVED":       {departed(catalog.Removed), " was removed from region "},
+		"DISK_REPLACED":      {departed(catalog.Replaced), " was taken for lost, "},
+		"SPLIT_PEERS_MOVING": {splitter.PeersMoving, "its peers are still being moved"},
+	} {
+		if !strings.Contains(c.message, c.text) {
+			t.Errorf("earlier releases look for %q in %q", c.text, c.message)
+		}
+		old := errors.New(c.text)
+		if !errors.Is(errcode.FromText(old, errcode.UnknownMethod, code), code) {
+			t.Errorf("%q is not recognized", c.text)
+		}
+		if errors.Is(errcode.FromText(old, errcode.UnknownMethod), code) || errors.Is(errcode.FromText(errcode.UnknownMethod.Wrap(old), code), code) {
+			t.Errorf("%q is recognized where it is not expected, or overrides a code", c.text)
+		}
+	}
+}
