@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/item"
@@ -119,29 +120,13 @@ func (c *Catalog) follow(ctx context.Context) {
 		}
 		if err != nil && ctx.Err() == nil {
 			c.logger.Debug("failed to refresh the catalog, will retry", "error", err)
-			c.rest(ctx)
+			duty.Wait(ctx, retryEvery, c.born)
 		}
 	}
 }
 
 // Born says that the source has a local peer now, so that it is not found only later.
-func (c *Catalog) Born() {
-	select {
-	case c.born <- struct{}{}:
-	default:
-	}
-}
-
-// rest waits until it is worth trying again to follow.
-func (c *Catalog) rest(ctx context.Context) {
-	timer := time.NewTimer(retryEvery)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-c.born:
-	case <-ctx.Done():
-	}
-}
+func (c *Catalog) Born() { duty.Signal(c.born) }
 
 // followLocal waits for one change of the local peer and takes it over.
 func (c *Catalog) followLocal(ctx context.Context, local *machine.Partition) error {
@@ -165,13 +150,7 @@ func (c *Catalog) followLocal(ctx context.Context, local *machine.Partition) err
 	}
 	// The peer may be replaced by a snapshot that it receives, so look again
 	// now and then even when this one says nothing.
-	timer := time.NewTimer(time.Second)
-	defer timer.Stop()
-	select {
-	case <-changed:
-	case <-timer.C:
-	case <-ctx.Done():
-	}
+	duty.Wait(ctx, time.Second, changed)
 	return nil
 }
 

@@ -29,6 +29,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -131,12 +132,7 @@ func (c *Clock) Now() (time.Time, error) {
 }
 
 // want starts the next round early if there is no time yet.
-func (c *Clock) want() {
-	select {
-	case c.wanted <- struct{}{}:
-	default:
-	}
-}
+func (c *Clock) want() { duty.Signal(c.wanted) }
 
 // Await waits until the time is known.
 func (c *Clock) Await(ctx context.Context) error {
@@ -231,23 +227,12 @@ func (c *Clock) Run(ctx context.Context) {
 		c.round(ctx)
 		wait := c.options.Tuning.Every
 		if !c.belief.Load().known {
-			if !sleep(ctx, askAgain) {
+			if !duty.Sleep(ctx, askAgain) {
 				return
 			}
 			wait = lookAgain
 		}
 		timer.Reset(wait)
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 

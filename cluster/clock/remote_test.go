@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 )
 
 // deployment is regions of one node each, which tell each other their time.
@@ -82,7 +83,7 @@ func (d *deployment) restart(regions ...string) {
 		var running sync.WaitGroup
 		running.Go(func() { c.Run(ctx) })
 		running.Go(func() {
-			for sleep(ctx, time.Second) {
+			for duty.Sleep(ctx, time.Second) {
 				d.ask(region, c, others)
 			}
 		})

@@ -2,11 +2,11 @@ package dispatch
 
 import (
 	"context"
-	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/cluster/transport"
@@ -137,7 +137,7 @@ type attempt func(c *call, done chan<- answer)
 // again. Where ctx ends first, calls still under way end as Ambiguous.
 func (d *Dispatcher) retry(ctx context.Context, pending []*call, try attempt) {
 	start := time.Now()
-	backoff := firstBackoff
+	backoff := duty.Backoff{Min: firstBackoff, Max: maxBackoff}
 	for {
 		// A channel for each round: an attempt that was given up in an earlier
 		// one must find room for its answer, and nobody must take it for another.
@@ -160,13 +160,14 @@ func (d *Dispatcher) retry(ctx context.Context, pending []*call, try attempt) {
 		if len(pending) == 0 || time.Since(start) > giveUpAfter {
 			return
 		}
-		if time.Since(start) < startingFor && slices.ContainsFunc(pending, (*call).isStarting) {
-			backoff = min(backoff, startingBackoff)
+		delay := backoff.Next()
+		if delay > startingBackoff && time.Since(start) < startingFor && slices.ContainsFunc(pending, (*call).isStarting) {
+			backoff = duty.Backoff{Min: startingBackoff, Max: maxBackoff}
+			delay = backoff.Next()
 		}
-		if !pause(ctx, backoff) {
+		if !duty.Sleep(ctx, delay) {
 			return
 		}
-		backoff = min(2*backoff, maxBackoff)
 	}
 }
 
@@ -248,19 +249,6 @@ func retryable(err error) bool {
 		return true
 	}
 	return false
-}
-
-// pause waits about d, and reports false when ctx ended first. The jitter
-// keeps callers that failed together from coming back together.
-func pause(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d/2 + rand.N(d))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // aim decides where the next attempt of a call goes: where the last refusal

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/storage"
@@ -123,18 +123,11 @@ func (c *Client) Consumers(ctx context.Context, t *catalog.Table) (names []strin
 // Register adds a consumer to the partitions that lack it, and returns a Barrier. Every change
 // after that time is delivered. A partition that has too many consumers refuses with storage.Full.
 func (c *Client) Register(ctx context.Context, t *catalog.Table, r Registration) (millis int64, err error) {
-	defer c.wakeRunner()
+	defer duty.Signal(c.registered)
 	return c.barrier(ctx, t, command.JournalRequest{
 		Op: command.JournalRegister, Name: r.Name, OldImages: r.OldImages, State: r.State, Millis: r.AfterMillis + 1,
 		MaxBacklog: uint64(cmp.Or(r.MaxBacklogBytes, DefaultMaxBacklogBytes)),
 	})
-}
-
-func (c *Client) wakeRunner() {
-	select {
-	case c.registered <- struct{}{}:
-	default:
-	}
 }
 
 // SetOldImages switches a consumer's old images, and returns a Barrier. The setting holds for every
@@ -188,8 +181,8 @@ func (c *Client) resolve(ctx context.Context, p partition, millis int64) (comman
 		if err != nil || reply.Resolved >= millis {
 			return reply, err
 		}
-		if err := pause.wait(ctx); err != nil {
-			return reply, err
+		if !pause.Sleep(ctx) {
+			return reply, context.Cause(ctx)
 		}
 	}
 }
@@ -224,8 +217,8 @@ func (c *Client) awaitResolved(ctx context.Context, p partition, name string, mi
 		case status.ResolvedMillis >= millis:
 			return status, nil
 		}
-		if err := pause.wait(ctx); err != nil {
-			return status, err
+		if !pause.Sleep(ctx) {
+			return status, context.Cause(ctx)
 		}
 	}
 }
@@ -350,22 +343,6 @@ func execute(ctx context.Context, g node.GroupClient, req command.JournalRequest
 	return res.JournalReply(), nil
 }
 
-// backoff is a pause that doubles up to a limit.
-type backoff struct{ next, limit time.Duration }
-
-func pollBackoff() backoff { return backoff{5 * time.Millisecond, 250 * time.Millisecond} }
-
-func (b *backoff) wait(ctx context.Context) error { return b.waitOrWake(ctx, nil) }
-
-func (b *backoff) waitOrWake(ctx context.Context, wake <-chan struct{}) error {
-	pause := b.next/2 + rand.N(b.next/2)
-	b.next = min(2*b.next, b.limit)
-	select {
-	case <-time.After(pause):
-		return nil
-	case <-wake:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+func pollBackoff() duty.Backoff {
+	return duty.Backoff{Min: 5 * time.Millisecond, Max: 250 * time.Millisecond}
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/node"
@@ -49,14 +50,14 @@ type Options struct {
 // Runner runs the sinks that one process is responsible for. It is safe for concurrent use.
 type Runner struct {
 	*Client
-	opts   Options
-	memory *semaphore.Weighted
-	tasks  sync.WaitGroup
+	opts    Options
+	memory  *semaphore.Weighted
+	tasks   sync.WaitGroup
+	workers duty.Workers[registrationID, *worker]
 
 	mu struct {
 		sync.Mutex
-		kinds   map[string]*kind
-		workers map[registrationID]*worker
+		kinds map[string]*kind
 	}
 }
 
@@ -92,7 +93,7 @@ func NewRunner(o Options) *Runner {
 	}
 	r := &Runner{Client: NewClient(o.Clusters), opts: o, memory: semaphore.NewWeighted(o.MemoryBytes)}
 	r.registered = make(chan struct{}, 1)
-	r.mu.kinds, r.mu.workers = map[string]*kind{}, map[registrationID]*worker{}
+	r.mu.kinds = map[string]*kind{}
 	return r
 }
 
@@ -117,6 +118,7 @@ func kindOf(consumer string) string {
 
 // Run delivers until ctx ends, then waits for the sinks.
 func (r *Runner) Run(ctx context.Context) {
+	defer r.workers.Wait()
 	defer r.tasks.Wait()
 	// These wait for other nodes, and must not delay deliveries or each other.
 	r.tasks.Go(func() { r.every(ctx, pollInterval, (&diskGuard{runner: r}).protect) })
@@ -179,10 +181,7 @@ func awaitAny(channels []any) int {
 func (r *Runner) every(ctx context.Context, interval time.Duration, f func(context.Context, []registration)) {
 	for ctx.Err() == nil {
 		f(ctx, r.registrations())
-		select {
-		case <-time.After(interval):
-		case <-ctx.Done():
-		}
+		duty.Sleep(ctx, interval)
 	}
 }
 
@@ -196,25 +195,13 @@ func (r *Runner) schedule(ctx context.Context, all []registration, covered func(
 		if !g.responsible || g.source.Table == nil || k == nil || g.consumer.Drained && k.KeepDrained {
 			continue
 		}
-		if current[g.registrationID] = true; r.mu.workers[g.registrationID] != nil {
-			continue
-		}
-		ctx, stop := context.WithCancel(ctx)
-		w := &worker{registration: g, runner: r, kind: k, stop: stop}
-		r.mu.workers[g.registrationID] = w
-		r.tasks.Go(func() {
-			defer stop()
-			w.run(ctx)
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			delete(r.mu.workers, w.registrationID)
-		})
-	}
-	for id, w := range r.mu.workers {
-		if covered(id.peer) && !current[id] {
-			w.stop()
+		current[g.registrationID] = true
+		if _, running := r.workers.Get(g.registrationID); !running {
+			w := &worker{registration: g, runner: r, kind: k}
+			r.workers.Start(ctx, g.registrationID, w, w.run)
 		}
 	}
+	r.workers.Retain(func(id registrationID, _ *worker) bool { return current[id] || !covered(id.peer) })
 }
 
 // registrations lists the consumers of all local peers, of any region.

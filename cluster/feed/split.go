@@ -9,6 +9,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -86,7 +87,7 @@ func (c *Client) RemoveDrained(ctx context.Context, t *catalog.Table, name strin
 // awaitParent waits until the consumer has had every record of the partition's ancestors. It is
 // enough to ask the parent, which has waited for its own parent in the same way.
 func (w *worker) awaitParent(ctx context.Context) error {
-	for pause := (backoff{5 * time.Millisecond, maxParentPoll}); ; {
+	for pause := (duty.Backoff{Min: 5 * time.Millisecond, Max: maxParentPoll}); ; {
 		s, c, err := w.current()
 		if err != nil || !c.Inherited {
 			return err
@@ -110,8 +111,8 @@ func (w *worker) awaitParent(ctx context.Context) error {
 		if w.hasDrained(latest) {
 			return nil
 		}
-		if err := pause.waitOrWake(ctx, changed); err != nil {
-			return err
+		if !duty.Wait(ctx, pause.Next(), changed) {
+			return context.Cause(ctx)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
@@ -37,7 +38,6 @@ type worker struct {
 	registration
 	runner  *Runner
 	kind    *kind
-	stop    context.CancelFunc
 	failing atomic.Bool
 
 	sink Sink
@@ -46,13 +46,13 @@ type worker struct {
 }
 
 func (w *worker) run(ctx context.Context) {
-	for retry := (backoff{firstRetry, maxRetry}); ; {
+	for retry := (duty.Backoff{Min: firstRetry, Max: maxRetry}); ; {
 		err := w.step(ctx)
 		switch {
 		case ctx.Err() != nil, errors.Is(err, errFinished):
 			return
 		case err == nil:
-			if retry.next = firstRetry; w.failing.Swap(false) {
+			if retry.Reset(); w.failing.Swap(false) {
 				w.runner.logger(&w.registration).Info("journal delivery resumed")
 			}
 			continue
@@ -60,7 +60,7 @@ func (w *worker) run(ctx context.Context) {
 			w.runner.logger(&w.registration).Warn("journal delivery failed, will retry", "error", err)
 		}
 		w.kind.failures.Add(1)
-		if w.due = (time.Time{}); retry.wait(ctx) != nil {
+		if w.due = (time.Time{}); !retry.Sleep(ctx) {
 			return
 		}
 	}
@@ -159,15 +159,15 @@ func (w *worker) awaitBatch(ctx context.Context) error {
 			return err
 		}
 		if c.Flush > c.Resolved { // the clock is behind, or a lock is held
-			if err := errors.Join(pause.wait(ctx), w.tick(ctx)); err != nil {
+			if !pause.Sleep(ctx) {
+				return context.Cause(ctx)
+			}
+			if err := w.tick(ctx); err != nil {
 				return err
 			}
 			continue
 		}
-		select {
-		case <-changed:
-		case <-time.After(time.Until(w.due)):
-		case <-ctx.Done():
+		if !duty.Wait(ctx, time.Until(w.due), changed) {
 			return context.Cause(ctx)
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
 )
 
 // Raft checks for a silent leader at random intervals, and so notices one after one to three
@@ -21,7 +23,7 @@ import (
 func (g *Group) watchLeader() {
 	timeout := g.opts.Tuning.HeartbeatTimeoutOf(g.opts.ID)
 	suspectAfter, stagger := timeout*2/3, timeout/6
-	for wait := suspectAfter; sleep(g.ctx, wait) == nil; {
+	for wait := suspectAfter; duty.Sleep(g.ctx, wait); {
 		contact := g.raft.LastContact()
 		if wait = suspectAfter - time.Since(contact); wait > 0 {
 			continue
@@ -36,7 +38,7 @@ func (g *Group) watchLeader() {
 		if g.bestCandidate(due) {
 			due = due.Add(stagger)
 		}
-		if sleep(g.ctx, time.Until(due)) == nil && g.raft.LastContact().Equal(contact) {
+		if duty.Sleep(g.ctx, time.Until(due)) && g.raft.LastContact().Equal(contact) {
 			g.checkLeader()
 		}
 		wait = 0

@@ -36,6 +36,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
@@ -276,12 +277,7 @@ func (g *Group) startRaft() error {
 }
 
 // notify wakes the proposer. It never blocks.
-func (g *Group) notify() {
-	select {
-	case g.wake <- struct{}{}:
-	default:
-	}
-}
+func (g *Group) notify() { duty.Signal(g.wake) }
 
 // Close stops the peer and waits for all of it. Commands that wait in the
 // queue end as Unavailable, one in flight as Ambiguous unless it is known to

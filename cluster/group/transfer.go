@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -111,17 +112,6 @@ func wait(ctx context.Context, ch <-chan struct{}) error {
 	}
 }
 
-func sleep(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
-
 // retryProgress is how long a transfer waits before it asks a peer that lagged
 // behind again.
 const retryProgress = 20 * time.Millisecond
@@ -157,8 +147,8 @@ func (g *Group) upToDate(ctx context.Context, want cluster.PeerID) (cluster.Peer
 		if slow == candidates {
 			return cluster.PeerID{}, errors.New("every candidate has a slow disk")
 		}
-		if err := sleep(ctx, retryProgress); err != nil {
-			return cluster.PeerID{}, err
+		if !duty.Sleep(ctx, retryProgress) {
+			return cluster.PeerID{}, context.Cause(ctx)
 		}
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -19,6 +18,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/feed"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/node"
@@ -67,8 +67,6 @@ type Service struct {
 	scans    *semaphore.Weighted
 	lags     lagTracker
 	rebuilds atomic.Uint64
-	// migrating has the IDs of the hidden tables that have a goroutine on this node.
-	migrating sync.Map
 }
 
 // New returns a Service whose deliveries start with o.Feed. Migrations start with Run.
@@ -84,7 +82,7 @@ func New(o Options) *Service {
 
 // Run starts and drives migrations whenever this node leads the catalog, until ctx ends.
 func (s *Service) Run(ctx context.Context) {
-	var migrations sync.WaitGroup
+	var migrations duty.Workers[string, struct{}]
 	defer migrations.Wait()
 	var planned *catalog.State
 	for ctx.Err() == nil {
@@ -100,20 +98,11 @@ func (s *Service) Run(ctx context.Context) {
 					planned = state
 				}
 			}
-			s.startMigrations(ctx, state, &migrations)
+			for id := range state.IndexTables {
+				migrations.Start(ctx, id, struct{}{}, (&migration{Service: s, id: id}).run)
+			}
 		}
-		pause(ctx, changed)
-	}
-}
-
-func (s *Service) startMigrations(ctx context.Context, state *catalog.State, migrations *sync.WaitGroup) {
-	for id := range state.IndexTables {
-		if _, running := s.migrating.LoadOrStore(id, true); !running {
-			migrations.Go(func() {
-				defer s.migrating.Delete(id)
-				(&migration{Service: s, id: id}).run(ctx)
-			})
-		}
+		duty.Wait(ctx, pollInterval, changed)
 	}
 }
 
@@ -141,13 +130,5 @@ func (s *Service) update(ctx context.Context, change func(*catalog.Txn) error) e
 func (s *Service) report(ctx context.Context, message string, err error) {
 	if err != nil && ctx.Err() == nil {
 		s.opts.Logger.Info(message, "error", err)
-	}
-}
-
-func pause(ctx context.Context, wake <-chan struct{}) {
-	select {
-	case <-wake:
-	case <-time.After(pollInterval):
-	case <-ctx.Done():
 	}
 }

@@ -75,7 +75,7 @@ func (m *migration) run(ctx context.Context) {
 			m.opts.Logger.Info("partitioned index is waiting; will retry", "table", x.hidden.Name, "state", x.Phase, "error", err)
 		}
 		if failing = err != nil; failing || x.Phase != catalog.IndexVerifying || x.base.Strong != nil || x.base.Status == catalog.Deleting {
-			pause(ctx, changed)
+			duty.Wait(ctx, pollInterval, changed)
 		}
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
 )
 
 // Bandwidth limits the snapshot traffic of the hosts that share it, in each direction. The zero
@@ -42,10 +44,6 @@ func (p *pacer) wait(ctx context.Context, bytes int) error {
 	if delay <= 0 {
 		return nil
 	}
-	select {
-	case <-time.After(delay):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	duty.Sleep(ctx, delay)
+	return context.Cause(ctx)
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/storage/engine"
 )
@@ -128,12 +129,7 @@ func (c *checkpointer) next(ctx context.Context) error { return c.wait(ctx, fals
 func (c *checkpointer) now(ctx context.Context) error { return c.wait(ctx, true) }
 
 // request starts a checkpoint without waiting for it.
-func (c *checkpointer) request() {
-	select {
-	case c.demand <- struct{}{}:
-	default:
-	}
-}
+func (c *checkpointer) request() { duty.Signal(c.demand) }
 
 func (c *checkpointer) wait(ctx context.Context, demand bool) error {
 	c.mu.Lock()
@@ -194,12 +190,7 @@ func (s *sweeper) close() {
 	<-s.done
 }
 
-func (s *sweeper) wake() {
-	select {
-	case s.woken <- struct{}{}:
-	default:
-	}
-}
+func (s *sweeper) wake() { duty.Signal(s.woken) }
 
 func (s *sweeper) run() {
 	timer := time.NewTimer(sweepPause)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
 )
 
@@ -31,22 +32,18 @@ const (
 
 // runGuard polls the other voters until the peer is verified.
 func (h *Host) runGuard(ctx context.Context, id cluster.GroupID, p *rollbackGuard) {
-	for pause := minPollInterval; h.guards.of(id) == p; pause = min(2*pause, maxPollInterval) {
+	for pause := (duty.Backoff{Min: minPollInterval, Max: maxPollInterval}); h.guards.of(id) == p; {
 		if g, ok := h.Group(id); ok {
 			h.pacedPoll(ctx, g, p)
 		}
-		wait := pause
+		wait := pause.Next()
 		if !p.eager.Load() && p.unrestricted() {
 			if p.state.Load().verified {
 				return
 			}
 			wait = idlePollInterval
 		}
-		timer := time.NewTimer(wait)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
+		if !duty.Sleep(ctx, wait) {
 			return
 		}
 	}

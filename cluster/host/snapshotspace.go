@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/machine"
@@ -72,10 +73,7 @@ func (p *partials) suspend(group cluster.GroupID, installer *machine.Installer) 
 	defer p.mu.Unlock()
 	installer.Suspend()
 	p.attempted[uint64(group)] = time.Now()
-	select {
-	case p.woken <- struct{}{}:
-	default:
-	}
+	duty.Signal(p.woken)
 }
 
 func (p *partials) run() {

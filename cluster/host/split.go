@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/internal/wait"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/raftlog"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/engine"
@@ -89,8 +89,7 @@ func (h *Host) adoptWithRetries(children [2]cluster.GroupID, verified bool) bool
 			}
 			return err == nil
 		}
-		wait.For(h.adoptions.ctx, nil, diskFullRetry)
-		if h.adoptions.ctx.Err() != nil {
+		if !duty.Sleep(h.adoptions.ctx, diskFullRetry) {
 			return false
 		}
 	}
@@ -188,7 +187,7 @@ func (h *Host) electFirstLeader(id cluster.GroupID) {
 	for _, peer := range v.except(g.Peer()) {
 		asking.Go(func() {
 			for interval := voterPollInterval; !h.askEnd(ctx, id, peer).free; interval += time.Millisecond {
-				wait.For(ctx, nil, interval)
+				duty.Sleep(ctx, interval)
 				if ctx.Err() != nil {
 					return
 				}

@@ -2,14 +2,13 @@ package job
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 )
 
@@ -34,7 +33,7 @@ func (m *Manager) followLeadership(ctx context.Context) {
 	moved := m.opts.Node.Catalog().Changed()
 	p := m.partition()
 	if p == nil {
-		_ = sleep(ctx, moved, scanInterval)
+		duty.Wait(ctx, scanInterval, moved)
 		return
 	}
 	g, ok := m.opts.Node.Host().Group(p.Group)
@@ -43,7 +42,7 @@ func (m *Manager) followLeadership(ctx context.Context) {
 		if _, expected := p.PeerOn(m.opts.Node.ID()); expected {
 			wait = peerWait
 		}
-		_ = sleep(ctx, moved, wait)
+		duty.Wait(ctx, wait, moved)
 		return
 	}
 	var wg sync.WaitGroup
@@ -62,7 +61,7 @@ func (m *Manager) followLeadership(ctx context.Context) {
 		case <-changed:
 			return
 		case <-g.Done():
-			_ = sleep(ctx, nil, peerWait)
+			duty.Sleep(ctx, peerWait)
 			return
 		case <-ctx.Done():
 			return
@@ -79,23 +78,23 @@ type coordinator struct {
 	rescan    chan struct{}
 	elected   time.Time
 	busyUntil atomic.Int64 // as a duration since elected
-	wg        sync.WaitGroup
-
-	mu      sync.Mutex
-	drivers map[string]*driver
-	probing map[cluster.NodeID]bool
+	drivers   duty.Workers[string, *driver]
+	probes    duty.Workers[cluster.NodeID, struct{}]
+	// mu keeps a scan from relying on a probe that has decided to end.
+	mu sync.Mutex
 }
 
 func newCoordinator(m *Manager) *coordinator {
 	return &coordinator{
 		Manager: m, slots: newSlots(), hooks: make(chan struct{}, maxHooks), rescan: make(chan struct{}, 1),
-		elected: time.Now(), drivers: map[string]*driver{}, probing: map[cluster.NodeID]bool{},
+		elected: time.Now(),
 	}
 }
 
 func (c *coordinator) run(ctx context.Context) {
 	c.coordinator.Store(c)
-	defer c.wg.Wait()
+	defer c.probes.Wait()
+	defer c.drivers.Wait()
 	defer c.coordinator.Store(nil)
 	for {
 		wait := scanInterval
@@ -103,25 +102,17 @@ func (c *coordinator) run(ctx context.Context) {
 			c.opts.Logger.Debug("failed to list active jobs, will retry", "error", err)
 			wait = probeInterval
 		}
-		if sleep(ctx, c.rescan, wait) != nil {
+		if !duty.Wait(ctx, wait, c.rescan) {
 			return
 		}
 	}
 }
 
-func (c *coordinator) active() []*driver {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return slices.Collect(maps.Values(c.drivers))
-}
-
 func (c *coordinator) changed(id string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if d := c.drivers[id]; d != nil {
-		signal(d.wake)
+	if d, ok := c.drivers.Get(id); ok {
+		duty.Signal(d.wake)
 	} else {
-		signal(c.rescan)
+		duty.Signal(c.rescan)
 	}
 }
 
@@ -134,23 +125,11 @@ func (c *coordinator) scan(ctx context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, r := range active {
-		if c.drivers[r.Key] != nil {
-			continue
-		}
 		d := &driver{coordinator: c, id: r.Key, kind: string(r.Value), marker: r.Revision, wake: make(chan struct{}, 1)}
-		c.drivers[d.id] = d
-		c.wg.Go(func() {
-			d.drive(ctx)
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			delete(c.drivers, d.id)
-		})
+		c.drivers.Start(ctx, d.id, d, d.drive)
 	}
 	for id := range c.opts.Node.Catalog().State().Nodes {
-		if !c.probing[id] {
-			c.probing[id] = true
-			c.wg.Go(func() { c.probe(ctx, id) })
-		}
+		c.probes.Start(ctx, id, struct{}{}, func(ctx context.Context) { c.probe(ctx, id) })
 	}
 	return nil
 }
@@ -166,7 +145,7 @@ func (c *coordinator) probe(ctx context.Context, id cluster.NodeID) {
 			resp.Slots = 0
 		}
 		c.slots.resize(id, resp.Slots)
-		if sleep(ctx, nil, probeInterval) != nil {
+		if !duty.Sleep(ctx, probeInterval) {
 			return
 		}
 	}
@@ -175,10 +154,10 @@ func (c *coordinator) probe(ctx context.Context, id cluster.NodeID) {
 func (c *coordinator) keepProbing(id cluster.NodeID) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.drivers) > 0 && c.opts.Node.Catalog().State().Nodes[id] != nil {
+	if len(c.drivers.All()) > 0 && c.opts.Node.Catalog().State().Nodes[id] != nil {
 		return true
 	}
-	delete(c.probing, id)
+	c.probes.Retain(func(other cluster.NodeID, _ struct{}) bool { return other != id })
 	c.slots.resize(id, 0)
 	return false
 }

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 )
 
@@ -54,7 +55,7 @@ func (d *driver) drive(ctx context.Context) {
 			continue
 		}
 		d.noteRetry(wholeJob, &tries, err)
-		_ = sleep(ctx, d.wake, tries.backoff())
+		duty.Wait(ctx, tries.backoff(), d.wake)
 	}
 }
 
@@ -112,7 +113,7 @@ func (d *driver) advance(ctx context.Context, j *jobRecord) error {
 
 // publish stores the job's progress until the job leaves a state, as it does when canceled.
 func (d *driver) publish(ctx context.Context, state State) {
-	for sleep(ctx, d.wake, publishInterval) == nil {
+	for duty.Wait(ctx, publishInterval, d.wake) {
 		if j, err := d.store.updateJob(ctx, d.id, d.status.fill); err == nil && j.State != state {
 			return
 		}
@@ -197,7 +198,8 @@ func (d *driver) awaitOldLeases(ctx context.Context, j *jobRecord) error {
 	if j.Plan == d.ownPlan || j.Tasks == 0 || j.State == Succeeded {
 		return nil
 	}
-	return sleep(ctx, nil, lease+pollInterval-time.Since(d.elected))
+	duty.Sleep(ctx, lease+pollInterval-time.Since(d.elected))
+	return context.Cause(ctx)
 }
 
 func (d *driver) cleanUp(ctx context.Context, kind *Kind, j *jobRecord) error {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/cluster/transport"
@@ -163,8 +164,8 @@ func (m *Manager) Wait(ctx context.Context, id string) (*Job, error) {
 		if errors.Is(err, ErrNotFound) || IsPermanent(err) || err == nil && !j.Active() {
 			return j, err
 		}
-		if err := sleep(ctx, nil, min(5*time.Millisecond+time.Since(start)/8, time.Second)); err != nil {
-			return nil, err
+		if !duty.Sleep(ctx, min(5*time.Millisecond+time.Since(start)/8, time.Second)) {
+			return nil, context.Cause(ctx)
 		}
 	}
 }

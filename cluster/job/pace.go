@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
 )
 
 const (
@@ -103,5 +105,6 @@ func Pace(ctx context.Context) error {
 		return ctx.Err()
 	}
 	p.budget.throttled.Add(int64(pause))
-	return sleep(ctx, nil, pause)
+	duty.Sleep(ctx, pause)
+	return context.Cause(ctx)
 }

@@ -1,12 +1,12 @@
 package job
 
 import (
-	"context"
 	"fmt"
-	"math/rand/v2"
 	"runtime/debug"
 	"strings"
 	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
 )
 
 const (
@@ -14,34 +14,11 @@ const (
 	maxTextBytes           = 1024
 )
 
-// backoff is the delay after a number of consecutive failures.
-func backoff(failures int) time.Duration {
-	d := min(minBackoff<<min(failures, 16), maxBackoff)
-	return d/2 + rand.N(d/2)
-}
-
 // retries counts the calls since the last progress that failed or had to wait.
 type retries struct{ failures, waits int }
 
-func (r retries) backoff() time.Duration { return backoff(r.failures + r.waits) }
-
-// sleep waits for d or for wake, which may be nil. It returns an error if ctx has ended.
-func sleep(ctx context.Context, wake <-chan struct{}, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-wake:
-	case <-ctx.Done():
-	}
-	return context.Cause(ctx)
-}
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
+func (r retries) backoff() time.Duration {
+	return duty.Backoff{Min: minBackoff, Max: maxBackoff}.Delay(r.failures + r.waits)
 }
 
 // truncate bounds a text that is stored with a job.

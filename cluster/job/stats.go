@@ -57,7 +57,7 @@ func (m *Manager) Stats() Stats {
 	}
 	m.counters.mu.Unlock()
 	if c := m.coordinator.Load(); c != nil {
-		for _, d := range c.active() {
+		for _, d := range c.drivers.All() {
 			var j jobRecord
 			d.status.fill(&j)
 			s := stats.Kinds[d.kind]

@@ -7,6 +7,8 @@ import (
 	"io"
 	"sync"
 	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
 )
 
 var errFenced = errors.New("the task was reassigned or its job has stopped")
@@ -80,7 +82,7 @@ func (w *worker) poll(req request, respond func(response)) {
 	a.yield = req.Yield
 	ctx := w.ctx
 	w.wg.Go(func() {
-		_ = sleep(ctx, a.ended, pollInterval) // respond in any case
+		duty.Wait(ctx, pollInterval, a.ended) // respond in any case
 		w.mu.Lock()
 		status := a.status
 		w.mu.Unlock()

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
 )
 
 // delegate is what memberlist calls. It does so under its own locks, so nothing
@@ -75,7 +77,7 @@ func (d delegate) saw(n *memberlist.Node) {
 	if latest, ok := m.mu.latest[meta.NodeID]; !ok || latest.Boot <= meta.Boot {
 		m.mu.latest[meta.NodeID] = meta
 	}
-	signal(m.changed)
+	duty.Signal(m.changed)
 }
 
 // NotifyLeave implements memberlist.EventDelegate.
@@ -89,7 +91,7 @@ func (d delegate) NotifyLeave(n *memberlist.Node) {
 		s.at = time.Now()
 		m.mu.lost[n.Name] = s
 	}
-	signal(m.changed)
+	duty.Signal(m.changed)
 }
 
 // logWriter passes memberlist's log lines on. They look like

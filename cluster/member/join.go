@@ -3,6 +3,8 @@ package member
 import (
 	"slices"
 	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
 )
 
 const (
@@ -17,17 +19,12 @@ const (
 
 // join looks for nodes that are not in the list, until this one leaves or closes.
 func (m *Members) join() {
-	wait := time.Duration(0)
-	for {
-		timer := time.NewTimer(wait)
+	backoff := duty.Backoff{Min: firstRejoin, Max: lastRejoin}
+	for ; m.ctx.Err() == nil; duty.Wait(m.ctx, backoff.Next(), m.left) {
 		select {
-		case <-timer.C:
 		case <-m.left:
-			timer.Stop()
 			return
-		case <-m.ctx.Done():
-			timer.Stop()
-			return
+		default:
 		}
 		seeds, lost := m.missing()
 		for _, seed := range seeds {
@@ -45,7 +42,6 @@ func (m *Members) join() {
 				m.options.Logger.Debug("failed to join gossip", "addr", addr, "error", err)
 			}
 		}
-		wait = min(max(2*wait, firstRejoin), lastRejoin)
 	}
 }
 

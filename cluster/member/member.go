@@ -24,6 +24,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 )
 
 const (
@@ -273,7 +274,7 @@ func (m *Members) Announce(regionID string, catalog []cluster.PeerID) error {
 		return nil
 	}
 	m.mu.self, m.mu.encoded = self, encoded
-	signal(m.announce)
+	duty.Signal(m.announce)
 	return nil
 }
 
@@ -354,12 +355,5 @@ func (m *Members) tell() {
 		case <-m.ctx.Done():
 			return
 		}
-	}
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }

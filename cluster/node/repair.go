@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
-	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/engine"
@@ -212,7 +212,7 @@ func (n *Node) endRun() error {
 }
 
 func (n *Node) endShortRun(ctx context.Context) {
-	if wait.For(ctx, nil, shortRun); ctx.Err() != nil {
+	if !duty.Sleep(ctx, shortRun) {
 		return
 	}
 	if err := n.endRun(); err != nil {
@@ -409,7 +409,7 @@ func (n *Node) awaitReplacement(ctx context.Context) error {
 		}
 		if storage.KindOf(err) == storage.Validation {
 			n.block(fmt.Sprintf("The region refuses this node: %v. %sMove them away to add the node again.", err, n.filesInPlace()))
-			wait.For(ctx, n.ctx.Done(), repairPollInterval)
+			duty.Wait(ctx, repairPollInterval, n.ctx.Done())
 		} else if time.Since(start) >= blockedAfter && n.remedy.Load() == nil {
 			n.block("The region has not replaced this disk, which needs a quorum without it. " + n.filesInPlace() + remedyRetry + n.remedyQuorum())
 		}
@@ -435,7 +435,7 @@ func (n *Node) makeRoom() error {
 func (n *Node) finishRepair(ctx context.Context) {
 	var failed string
 	led, surveyed := time.Now(), time.Now()
-	for ; n.repairs.Read().Phase != "" && ctx.Err() == nil; wait.For(ctx, nil, repairPollInterval) {
+	for ; n.repairs.Read().Phase != "" && ctx.Err() == nil; duty.Sleep(ctx, repairPollInterval) {
 		var err error
 		if n.rebuilt() {
 			err = n.completeRepair()

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"sync"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
 )
 
 const (
@@ -38,7 +40,7 @@ func (c *cleaner) init(l *Log) {
 
 // start cleans whenever it is woken.
 func (c *cleaner) start() {
-	notify(c.wake)
+	duty.Signal(c.wake)
 	c.done.Go(func() {
 		for {
 			select {

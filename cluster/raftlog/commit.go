@@ -3,6 +3,7 @@ package raftlog
 import (
 	"runtime"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/raftlog/record"
 	"github.com/roundtabledb/roundtable/storage/watchdog"
 )
@@ -282,6 +283,6 @@ func (c *committer) publish() {
 		}
 	}
 	if l.mu.overdue() {
-		notify(l.cleaner.wake)
+		duty.Signal(l.cleaner.wake)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/raftlog/record"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/seal"
@@ -271,7 +272,7 @@ func (l *Log) submitAhead(a *appendEntries) error {
 	l.queue.waiting = append(l.queue.waiting, &request{change: a, ahead: a.group})
 	if !l.queue.held {
 		l.queue.held = true
-		notify(l.wake)
+		duty.Signal(l.wake)
 	}
 	return nil
 }
@@ -294,7 +295,7 @@ func (l *Log) await(r *request, hold bool) error {
 	if hold {
 		l.committer.commitWaiting()
 		if !l.committer.release() {
-			notify(l.wake)
+			duty.Signal(l.wake)
 		}
 		l.holders.Done()
 	}
@@ -306,14 +307,6 @@ func (l *Log) await(r *request, hold bool) error {
 	case <-l.dead:
 		// The committer may still have r, so r is not used again.
 		return &storage.Error{Kind: storage.Ambiguous, Op: "raftlog", Err: l.usable()}
-	}
-}
-
-// notify wakes the goroutine that waits on a channel of capacity 1.
-func notify(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
@@ -34,20 +35,8 @@ func (p *conflictBackoff) retry(ctx context.Context) bool {
 	}
 	p.next = min(max(2*p.next, firstWait), maxWait)
 	p.total += p.next
-	// Jitter keeps two conflicting requests from colliding again.
-	return pause(ctx, p.next/2+rand.N(p.next))
-}
-
-// pause sleeps for d. It returns false if ctx ends first.
-func pause(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	// Jitter keeps two conflicting requests from colliding again. That of duty.Backoff is narrower.
+	return duty.Sleep(ctx, p.next/2+rand.N(p.next))
 }
 
 // resolveLocks finishes the locks whose transactions are decided, and reports whether there were any.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
@@ -67,10 +68,10 @@ const releaseDelay = time.Second
 func (x *transaction) cleanUp(ctx context.Context, r *Router) {
 	ctx, cancel := context.WithTimeout(ctx, finishTimeout)
 	defer cancel()
-	if !pause(ctx, finishDelay) || r.finish(ctx, x.id, x.millis, x.secondaries()) != nil {
+	if !duty.Sleep(ctx, finishDelay) || r.finish(ctx, x.id, x.millis, x.secondaries()) != nil {
 		return
 	}
-	if pause(ctx, releaseDelay) {
+	if duty.Sleep(ctx, releaseDelay) {
 		_ = r.releaseCommitRecord(ctx, x.places[x.primary], x.id)
 	}
 }

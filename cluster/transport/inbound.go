@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/cluster/transport/wire"
@@ -255,12 +256,7 @@ func (in *inbound) send(a answer) {
 }
 
 // signal wakes the writer.
-func (in *inbound) signal() {
-	select {
-	case in.wake <- struct{}{}:
-	default:
-	}
-}
+func (in *inbound) signal() { duty.Signal(in.wake) }
 
 // write sends answers until the stream breaks, the reader has ended or the
 // transport is closed.
@@ -319,10 +315,7 @@ func (in *inbound) take(batch []answer) []answer {
 		in.mu.waiting = false
 		in.mu.company.Stop()
 	}
-	select {
-	case in.room <- struct{}{}:
-	default:
-	}
+	duty.Signal(in.room)
 	return taken
 }
 

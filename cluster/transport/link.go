@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/transport/wire"
 	"github.com/roundtabledb/roundtable/proto/peer"
 	"github.com/roundtabledb/roundtable/storage"
@@ -44,7 +45,7 @@ type link struct {
 	session uint64
 	// retryAt is when a stream may be opened again, after backoff.
 	retryAt time.Time
-	backoff time.Duration
+	retries int
 }
 
 // presence says whether a lane has a stream.
@@ -129,14 +130,14 @@ func (l *link) run() {
 func (l *link) lost(worked bool, err error) {
 	if worked {
 		l.t.options.Logger.Debug("lost the stream to a node", "peer_node", l.to, "lane", l.lane, "error", err)
-		l.backoff = 0
+		l.retries = 0
 		l.fail(false, err)
 		l.signal()
 		return
 	}
 	l.t.away.Failed(string(l.to), err)
-	l.backoff = min(max(2*l.backoff, firstBackoff), lastBackoff)
-	l.retryAt = time.Now().Add(l.backoff)
+	l.retryAt = time.Now().Add(duty.Backoff{Min: firstBackoff, Max: lastBackoff}.Delay(l.retries))
+	l.retries++
 	l.fail(true, err)
 	if l.presence.isAwaited() {
 		l.signal()

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/transport/wire"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -34,13 +35,13 @@ type duties struct {
 	// the peers that have gone since.
 	deposed uint64
 	removed []cluster.PeerID
-	open    []*duty
+	open    []*obligation
 	// returned are peers that have just been reached again.
 	returned map[cluster.PeerID]bool
 }
 
-// duty is a request that is being repeated.
-type duty struct {
+// obligation is a request that is being repeated.
+type obligation struct {
 	term uint64
 	to   cluster.PeerID
 	over chan struct{}
@@ -62,7 +63,7 @@ func (d *duties) end(change func()) {
 	d.Lock()
 	defer d.Unlock()
 	change()
-	d.open = slices.DeleteFunc(d.open, func(one *duty) bool {
+	d.open = slices.DeleteFunc(d.open, func(one *obligation) bool {
 		over := d.overLocked(one)
 		if over {
 			close(one.over)
@@ -71,14 +72,14 @@ func (d *duties) end(change func()) {
 	})
 }
 
-func (d *duties) overLocked(one *duty) bool {
+func (d *duties) overLocked(one *obligation) bool {
 	return one.term <= d.deposed || slices.Contains(d.removed, one.to)
 }
 
 // begin returns a channel that is closed when a request is no longer to be
 // repeated, also by leave, which the caller must call.
 func (d *duties) begin(term uint64, to cluster.PeerID) (over <-chan struct{}, leave func()) {
-	one := &duty{term: term, to: to, over: make(chan struct{})}
+	one := &obligation{term: term, to: to, over: make(chan struct{})}
 	d.Lock()
 	defer d.Unlock()
 	if d.overLocked(one) {
@@ -99,10 +100,9 @@ func (d *duties) begin(term uint64, to cluster.PeerID) (over <-chan struct{}, le
 // persist repeats an attempt at a request that has failed with err, until it has an
 // answer or over is closed. It returns the last outcome.
 func (g *GroupTransport) persist(peer cluster.PeerID, lane Lane, err error, over <-chan struct{}, attempt func() error) error {
-	pause := firstPause
+	pause := duty.Backoff{Min: firstPause, Max: lastPause}
 	begun := time.Now()
-	for mayPass(err) && g.await(peer, lane, err, begun.Add(pause), over) {
-		pause = min(2*pause, lastPause)
+	for mayPass(err) && g.await(peer, lane, err, begun.Add(pause.Next()), over) {
 		begun = time.Now()
 		err = attempt()
 	}
@@ -200,12 +200,12 @@ func (g *GroupTransport) persistSnapshot(peer cluster.PeerID, term uint64, attem
 
 	err := attempt(ctx)
 	deadline := time.Now().Add(snapshotPatience)
-	for pause := firstPause; mayPass(err); pause = min(2*pause, lastPause) {
+	for pause := (duty.Backoff{Min: firstPause, Max: lastPause}); mayPass(err); {
 		if errors.Is(err, ErrSnapshotInterrupted) {
 			deadline = time.Now().Add(resumePatience)
 		}
 		patient, stop := context.WithDeadline(ctx, deadline)
-		again := patient.Err() == nil && g.await(peer, Control, err, time.Now().Add(pause), patient.Done())
+		again := patient.Err() == nil && g.await(peer, Control, err, time.Now().Add(pause.Next()), patient.Done())
 		stop()
 		if !again {
 			break

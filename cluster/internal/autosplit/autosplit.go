@@ -17,9 +17,9 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/internal/load"
 	"github.com/roundtabledb/roundtable/cluster/internal/status"
-	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
@@ -108,7 +108,7 @@ func (c *Controller) Run(ctx context.Context) {
 		if !c.opts.Leads() || s.Region.Level < command.EighthLevel {
 			c.reset()
 			sample = nil
-			wait.For(ctx, nil, min(c.opts.Config.Interval, time.Second))
+			duty.Sleep(ctx, min(c.opts.Config.Interval, time.Second))
 			continue
 		}
 		d := c.plan(c.opts.Tracker.Poll(ctx, s, sample))
@@ -116,7 +116,7 @@ func (c *Controller) Run(ctx context.Context) {
 			splits.Go(func() { c.split(ctx, next) })
 		}
 		sample = d.sample
-		wait.For(ctx, nil, c.opts.Config.Interval)
+		duty.Sleep(ctx, c.opts.Config.Interval)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
 	"github.com/roundtabledb/roundtable/cluster/internal/handshake"
 	"github.com/roundtabledb/roundtable/cluster/internal/version"
@@ -142,12 +143,7 @@ func (j *Joiner) RegisterLate(ctx context.Context) {
 }
 
 // Wake makes a waiting Join retry at once.
-func (j *Joiner) Wake() {
-	select {
-	case j.wake <- struct{}{}:
-	default:
-	}
-}
+func (j *Joiner) Wake() { duty.Signal(j.wake) }
 
 func (j *Joiner) awaitRetry(ctx context.Context) error {
 	timer := time.NewTimer(retryInterval)

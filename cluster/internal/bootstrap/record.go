@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/internal/rollback"
-	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 )
 
 const (
@@ -35,7 +35,7 @@ func (j *Joiner) MaintainRecords(ctx context.Context) {
 		if err := j.updateRecords(ctx, s); err != nil && ctx.Err() == nil {
 			j.opts.Logger.Warn("failed to update node records; will retry", "error", err)
 		}
-		wait.For(ctx, changed, recordInterval)
+		duty.Wait(ctx, recordInterval, changed)
 	}
 }
 

@@ -11,9 +11,9 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
-	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 )
 
 // This file is the leader's part in a comparison.
@@ -89,7 +89,7 @@ func (c *Checker) runComparison(ctx context.Context, r *run) outcome {
 		case errors.Is(err, group.ErrPassed) && ahead < maxAhead:
 			ahead = max(minAhead, 4*ahead)
 		case errors.Is(err, errBusy) && time.Now().Before(deadline):
-			wait.For(ctx, nil, pollFor+rand.N(2*pollFor))
+			duty.Sleep(ctx, pollFor+rand.N(2*pollFor))
 		default:
 			return outcome{Incomplete: err.Error()}
 		}

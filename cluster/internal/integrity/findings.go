@@ -9,9 +9,9 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
-	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 )
 
 // A DivergentPeer finding is kept by the outvoted node, and a NoMajority finding by the node that led
@@ -37,8 +37,8 @@ type record struct {
 	// Outvoted counts how often the peer was outvoted lately.
 	Outvoted int `json:"outvoted,omitempty"`
 
-	recheck time.Time
-	backoff time.Duration
+	recheck  time.Time
+	rechecks int
 }
 
 func (r *record) open() bool { return r.State != checkresult.Repaired }
@@ -75,7 +75,7 @@ func (c *Checker) addLocked(r *record) {
 		r.recheck = time.Now().Add(maxRecheck)
 	}
 	c.state.Findings = append(c.state.Findings, r)
-	signal(c.found)
+	duty.Signal(c.found)
 }
 
 func (c *Checker) dropLocked(kind checkresult.Kind, id cluster.GroupID) {
@@ -156,7 +156,7 @@ func (c *Checker) reloadCatalog(ctx context.Context) (ok bool) {
 			c.opts.Logger.Error("failed to replace the cached catalog, which may come from an outvoted peer; restart this node", "error", err)
 			return false
 		}
-		wait.For(ctx, nil, time.Second)
+		duty.Sleep(ctx, time.Second)
 	}
 }
 
@@ -206,9 +206,9 @@ func (c *Checker) followUp(ctx context.Context) {
 			c.recheck(ctx, r)
 		}
 		if len(records) > 0 {
-			wait.For(ctx, nil, minRecheck)
+			duty.Sleep(ctx, minRecheck)
 		} else {
-			wait.For(ctx, c.found, maxRecheck)
+			duty.Wait(ctx, maxRecheck, c.found)
 		}
 	}
 }
@@ -236,11 +236,12 @@ func (c *Checker) recheck(ctx context.Context, r *record) {
 		resolved = resolved && out.Retired == p.Retired() // or the children are not listed yet
 	}
 	c.mu.Lock()
-	r.backoff = min(max(minRecheck, 2*r.backoff), maxRecheck)
+	delay := duty.Backoff{Min: minRecheck, Max: maxRecheck}.Delay(r.rechecks)
+	r.rechecks++
 	if r.Kind == checkresult.NoMajority {
-		r.backoff = maxRecheck // it waits for an operator
+		delay = maxRecheck // it waits for an operator
 	}
-	r.recheck = time.Now().Add(r.backoff)
+	r.recheck = time.Now().Add(delay)
 	if resolved && r.open() {
 		c.closeLocked(r)
 	}

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
-	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
@@ -142,7 +142,7 @@ func (c *Checker) pollHash(ctx context.Context, id cluster.GroupID, req request)
 	if err != nil {
 		return response{}, err
 	}
-	wait.For(ctx, job.done, pollFor)
+	duty.Wait(ctx, pollFor, job.done)
 	switch {
 	case !closed(job.done):
 		return response{}, nil

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/internal/wait"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 )
 
 const (
@@ -28,7 +28,7 @@ func (p *pacer) start(ctx context.Context) (pause func() error) {
 	resumed := time.Now()
 	return func() error {
 		if rest := p.charge(min(time.Since(resumed), maxCharge)); rest > 0 {
-			wait.For(ctx, nil, rest)
+			duty.Sleep(ctx, rest)
 		}
 		resumed = time.Now()
 		return context.Cause(ctx)

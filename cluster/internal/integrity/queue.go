@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/internal/wait"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 )
 
 // keptRuns is how many runs stay available to polls after they have begun.
@@ -57,7 +57,7 @@ func (q *queue) find(id cluster.GroupID, req request) *run {
 	}
 	r := &run{id: rand.Uint64() | 1, group: id, allVoters: req.AllVoters, done: make(chan struct{})}
 	q.waiting = append(q.waiting, r)
-	signal(q.added)
+	duty.Signal(q.added)
 	return r
 }
 
@@ -67,7 +67,7 @@ func (q *queue) poll(ctx context.Context, id cluster.GroupID, req request) (resp
 	if r == nil {
 		return response{}, errForgotten
 	}
-	if wait.For(ctx, r.done, pollFor); !closed(r.done) {
+	if duty.Wait(ctx, pollFor, r.done); !closed(r.done) {
 		return response{ID: r.id}, nil
 	}
 	return response{ID: r.id, Outcome: &r.outcome}, nil
@@ -98,12 +98,4 @@ func (q *queue) next() *run {
 	q.waiting = slices.Delete(q.waiting, 0, 1)
 	q.begun = append(q.begun[max(0, len(q.begun)+1-keptRuns):], r)
 	return r
-}
-
-// signal wakes the receiver of a channel with a buffer of one.
-func signal(ch chan<- struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
-	}
 }

@@ -10,9 +10,9 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/absence"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
-	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -168,7 +168,7 @@ func (c *Checker) poll(ctx context.Context, to cluster.NodeID, id cluster.GroupI
 		if !errors.Is(err, errUnreachable) || attempt == pollAttempts || ctx.Err() != nil {
 			return resp, err
 		}
-		wait.For(ctx, nil, pollFor)
+		duty.Sleep(ctx, pollFor)
 	}
 }
 

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/internal/status"
-	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -120,7 +120,7 @@ func tickOf(every time.Duration) time.Duration {
 }
 
 func (c *Checker) scheduleScrubs(ctx context.Context) {
-	for every := c.opts.ScrubEvery; every > 0 && ctx.Err() == nil; wait.For(ctx, nil, tickOf(every)) {
+	for every := c.opts.ScrubEvery; every > 0 && ctx.Err() == nil; duty.Sleep(ctx, tickOf(every)) {
 		now := c.opts.Now()
 		c.mu.Lock()
 		c.state.Scrubbed = discardFuture(c.state.Scrubbed, now)
@@ -210,7 +210,7 @@ func (c *Checker) scheduleComparisons(ctx context.Context) {
 	close(passed)
 	defer func() { <-passed }()
 	for every := c.opts.CompareEvery; ; {
-		if wait.For(ctx, nil, tickOf(every)); ctx.Err() != nil {
+		if !duty.Sleep(ctx, tickOf(every)) {
 			return
 		}
 		c.trackGroups(false)

@@ -11,8 +11,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
-	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -89,7 +89,7 @@ func (c *Checker) Verify(ctx context.Context, tableIDs []string, progress func(V
 		if progress != nil {
 			progress(v.result(false))
 		}
-		wait.For(context.WithoutCancel(ctx), done, time.Second)
+		duty.Wait(context.WithoutCancel(ctx), time.Second, done)
 	}
 	return v.result(true), context.Cause(ctx)
 }
@@ -154,7 +154,7 @@ func (v *verifier) run(ctx context.Context) {
 		each(batch, func(n *nodeCheck) { v.scrubNode(ctx, n) })
 	}
 	for round := 1; !v.suspend() && !v.compareGroups(ctx) && round < verifyRounds; round++ {
-		wait.For(ctx, nil, roundPause)
+		duty.Sleep(ctx, roundPause)
 	}
 	each(v.nodes, func(n *nodeCheck) {
 		if _, err := v.gather(ctx, n); err != nil {
@@ -220,7 +220,7 @@ func (v *verifier) scrubNode(ctx context.Context, n *nodeCheck) {
 		}
 		damaged, err := v.gather(ctx, n)
 		for deadline := time.Now().Add(restartPatience); err != nil && ctx.Err() == nil && time.Now().Before(deadline); {
-			wait.For(ctx, nil, pollFor)
+			duty.Sleep(ctx, pollFor)
 			damaged, err = v.gather(ctx, n)
 		}
 		if damaged {
@@ -229,7 +229,7 @@ func (v *verifier) scrubNode(ctx context.Context, n *nodeCheck) {
 		if damaged || err != nil || attempt == scrubAttempts {
 			return
 		}
-		wait.For(ctx, nil, roundPause)
+		duty.Sleep(ctx, roundPause)
 	}
 }
 

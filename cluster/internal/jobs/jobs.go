@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/internal/wait"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 )
 
 // interval is the time between rounds if the catalog does not change.
@@ -57,7 +57,7 @@ func (run *Runner) Run(ctx context.Context) {
 		if run.opts.Leads() {
 			run.round(ctx, s)
 		}
-		wait.For(ctx, changed, interval)
+		duty.Wait(ctx, interval, changed)
 	}
 }
 
@@ -69,7 +69,7 @@ func (run *Runner) rebalance(ctx context.Context) {
 		if run.opts.Leads() {
 			run.do(ctx, "rebalance peers", func(ctx context.Context) error { return run.opts.Rebalancer.Rebalance(ctx, s) })
 		}
-		wait.For(ctx, nil, rebalancePause)
+		duty.Sleep(ctx, rebalancePause)
 		run.awaitPlacementChange(ctx, s, interval-rebalancePause)
 	}
 }
@@ -84,7 +84,7 @@ func (run *Runner) awaitPlacementChange(ctx context.Context, s *catalog.State, d
 			return
 		}
 		s = now
-		wait.For(ctx, changed, d)
+		duty.Wait(ctx, d, changed)
 	}
 }
 

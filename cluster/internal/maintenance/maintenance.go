@@ -20,6 +20,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
@@ -89,12 +90,7 @@ func New(o Options) *Scheduler {
 }
 
 // Wake requests an immediate check of all partitions. It does not block.
-func (s *Scheduler) Wake() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
-}
+func (s *Scheduler) Wake() { duty.Signal(s.wake) }
 
 // Elected requests an immediate check of a partition that this node has begun to lead. It does not block.
 func (s *Scheduler) Elected(id cluster.GroupID) {

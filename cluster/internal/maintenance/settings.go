@@ -8,7 +8,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
-	"github.com/roundtabledb/roundtable/cluster/internal/wait"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -72,7 +72,7 @@ func (s *Scheduler) ApplySettings(ctx context.Context, table *catalog.Table) err
 			return err
 		}
 		// A partition has split, and its children need the settings once they are published.
-		if wait.For(ctx, changed, publicationPoll); ctx.Err() != nil {
+		if !duty.Wait(ctx, publicationPoll, changed) {
 			return storage.Errorf(storage.Unavailable, "a partition of table %s is splitting: %w", table.Name, context.Cause(ctx))
 		}
 		if table = s.opts.Catalog.State().TableOf(table.ID); table == nil {

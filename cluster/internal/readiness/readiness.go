@@ -17,8 +17,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
-	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -102,10 +102,10 @@ func (mon *Monitor) Run(ctx context.Context) {
 	for others := remoteTimeout; ctx.Err() == nil; others = 0 {
 		mon.catchUp(ctx, others)
 		for ctx.Err() == nil && !mon.cutOff() {
-			wait.For(ctx, nil, checkInterval)
+			duty.Sleep(ctx, checkInterval)
 		}
 		mon.setLag(errNotCompared)
-		wait.For(ctx, nil, surveyEvery) // a peer can be up to date and still have no leader
+		duty.Sleep(ctx, surveyEvery) // a peer can be up to date and still have no leader
 	}
 }
 
@@ -133,7 +133,7 @@ func (mon *Monitor) catchUp(ctx context.Context, others time.Duration) {
 		if time.Since(asked) > maxLag {
 			had, asked = now, time.Now()
 		}
-		wait.For(ctx, nil, max(surveyEvery, time.Duration(len(s.Groups))*surveyPerGroup))
+		duty.Sleep(ctx, max(surveyEvery, time.Duration(len(s.Groups))*surveyPerGroup))
 	}
 }
 

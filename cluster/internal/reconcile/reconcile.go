@@ -11,9 +11,9 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/internal/status"
-	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 )
 
 // interval is the time between passes if the catalog does not change.
@@ -67,7 +67,7 @@ func (rec *Reconciler) Run(ctx context.Context) {
 		if changes.All || time.Since(scanned) >= interval {
 			changes, scanned, seen = catalog.Changes{All: true}, time.Now(), nil
 			if !rec.opts.Repairer.RestoreLostWrites() {
-				wait.For(ctx, changed, interval)
+				duty.Wait(ctx, interval, changed)
 				continue // the local catalog has diverged from the region's
 			}
 			s = rec.opts.Catalog.State()
@@ -93,9 +93,9 @@ func (rec *Reconciler) Run(ctx context.Context) {
 			_ = rec.opts.Discovery.PublishCatalog(p.Peers) // an error is fatal and has been reported
 		}
 		if len(unelected) > 0 {
-			wait.For(ctx, changed, electionInterval)
+			duty.Wait(ctx, electionInterval, changed)
 		} else {
-			wait.For(ctx, changed, interval)
+			duty.Wait(ctx, interval, changed)
 		}
 	}
 }
@@ -215,7 +215,7 @@ const pruneInterval = 5 * time.Second
 func (rec *Reconciler) PruneCatalogPeer(ctx context.Context) {
 	leaderless := 0
 	for ctx.Err() == nil {
-		wait.For(ctx, nil, pruneInterval)
+		duty.Sleep(ctx, pruneInterval)
 		g, ok := rec.opts.Host.Group(cluster.CatalogGroup)
 		if !ok {
 			continue

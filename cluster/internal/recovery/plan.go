@@ -13,10 +13,10 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/host"
 	"github.com/roundtabledb/roundtable/cluster/internal/bootstrap"
 	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
-	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -153,7 +153,7 @@ func (rb *Rebuilder) recoverCatalog(ctx context.Context, plan *catalog.Recovery,
 			return err
 		case err != nil: // no leader yet
 			done = false
-			wait.For(ctx, nil, retryInterval)
+			duty.Sleep(ctx, retryInterval)
 		}
 	}
 	return nil

@@ -7,10 +7,10 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/host"
 	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
 	"github.com/roundtabledb/roundtable/cluster/internal/topology"
-	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
@@ -81,7 +81,7 @@ func (rb *Rebuilder) FromDisk(ctx context.Context, confirmed *Assessor) error {
 		}
 		if err != nil { // nobody leads yet
 			done = false
-			wait.For(ctx, nil, retryInterval)
+			duty.Sleep(ctx, retryInterval)
 		}
 	}
 	rb.opts.Go(rb.opts.Reconciler.Run)
@@ -89,7 +89,7 @@ func (rb *Rebuilder) FromDisk(ctx context.Context, confirmed *Assessor) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		wait.For(ctx, nil, pollInterval)
+		duty.Sleep(ctx, pollInterval)
 	}
 	return rb.opts.Host.Checkpoint(ctx)
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/internal/wait"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 )
 
 const catchUpInterval = time.Second
@@ -57,7 +57,7 @@ func (rep *Repairer) Run(ctx context.Context) {
 func (rep *Repairer) awaitCatchUp(ctx context.Context) {
 	told := ""
 	for ctx.Err() == nil {
-		wait.For(ctx, nil, catchUpInterval)
+		duty.Sleep(ctx, catchUpInterval)
 		if why := rep.waitingFor(); why != "" && why != told {
 			told = why
 			rep.opts.Logger.Warn(why)

@@ -16,8 +16,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
-	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 )
 
@@ -55,7 +55,7 @@ func NewDetector(o DetectorOptions) *Detector {
 	det := &Detector{opts: o, detected: make(chan struct{}, 1)}
 	if o.Identity.Read().RolledBack {
 		det.suspected.Store(true)
-		det.signalRollback()
+		duty.Signal(det.detected)
 	}
 	return det
 }
@@ -93,14 +93,7 @@ func (det *Detector) Observe(by cluster.NodeID, l transport.Life) {
 	}
 	det.opts.Logger.Error("disk rollback detected: acknowledged writes are missing; this node will not vote until it has caught up",
 		"start", now.Boot, "known", l.Boot, "by", by)
-	det.signalRollback()
-}
-
-func (det *Detector) signalRollback() {
-	select {
-	case det.detected <- struct{}{}:
-	default:
-	}
+	duty.Signal(det.detected)
 }
 
 // clear ends the suspicion, on disk first.
@@ -151,7 +144,7 @@ func (det *Detector) Save(all bool) error {
 func (det *Detector) Run(ctx context.Context) {
 	noted := time.Now()
 	for ctx.Err() == nil {
-		wait.For(ctx, nil, restartCheckInterval)
+		duty.Sleep(ctx, restartCheckInterval)
 		all := time.Since(noted) >= positionSaveInterval
 		if all {
 			noted = time.Now()

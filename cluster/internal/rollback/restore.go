@@ -9,8 +9,8 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
-	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
@@ -46,7 +46,7 @@ func (rep *Repairer) RestoreLostWrites() bool {
 				}
 				if err := restore(ctx, g); err != nil && ctx.Err() == nil {
 					rep.opts.Logger.Warn("failed to restore writes lost in a disk rollback; will retry", "group", g.ID(), "error", err)
-					wait.For(ctx, nil, restoreRetryInterval)
+					duty.Sleep(ctx, restoreRetryInterval)
 				}
 			})
 		}
@@ -72,7 +72,7 @@ func (rep *Repairer) restoreGroup(ctx context.Context, g *group.Group) error {
 	}
 	rep.opts.Host.Surrender(id)
 	for rep.opts.Host.Contradicted(id) && ctx.Err() == nil {
-		wait.For(ctx, nil, 100*time.Millisecond) // for the leader's snapshot
+		duty.Sleep(ctx, 100*time.Millisecond) // for the leader's snapshot
 	}
 	return nil
 }

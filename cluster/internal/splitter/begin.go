@@ -7,8 +7,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/errcode"
-	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -74,7 +74,7 @@ func (s *Splitter) Await(ctx context.Context, parent *catalog.Partition) error {
 
 // awaitKey repeats askForKey for a while, because a group may be electing a leader, as after a restart.
 func (s *Splitter) awaitKey(ctx context.Context, id cluster.GroupID, reason catalog.SplitReason) ([]byte, error) {
-	for deadline := time.Now().Add(electionWait); ; wait.For(ctx, nil, retryInterval) {
+	for deadline := time.Now().Add(electionWait); ; duty.Sleep(ctx, retryInterval) {
 		key, err := s.askForKey(ctx, id, reason)
 		if storage.KindOf(err) != storage.Unavailable || ctx.Err() != nil || time.Now().After(deadline) {
 			return key, err

@@ -11,7 +11,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/internal/wait"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -60,7 +60,7 @@ func (r *run) supervise(ctx context.Context) (_ context.Context, stop func()) {
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		for ctx.Err() == nil {
-			wait.For(ctx, r.opts.Catalog.Changed(), retryInterval)
+			duty.Wait(ctx, retryInterval, r.opts.Catalog.Changed())
 			check()
 		}
 	})
@@ -125,7 +125,7 @@ func (r *run) commitWithRetries(ctx context.Context) (proposed time.Time, err er
 		} else if time.Now().After(deadline) {
 			return proposed, err
 		}
-		wait.For(ctx, nil, retryInterval)
+		duty.Sleep(ctx, retryInterval)
 	}
 	return proposed, context.Cause(ctx)
 }
@@ -166,7 +166,7 @@ func (r *run) checkVoters(ctx context.Context) error {
 	applied := r.group.Machine().Meta().AppliedIndex
 	return r.eachVoter(ctx, catchUpTimeout, func(ctx context.Context, peer cluster.PeerID) error {
 		for !r.opts.Host.Everywhere(ctx, r.group, applied, []cluster.PeerID{peer}) {
-			if wait.For(ctx, nil, catchUpInterval); ctx.Err() != nil {
+			if !duty.Sleep(ctx, catchUpInterval) {
 				return storage.Errorf(storage.Unavailable, "the peer on node %s is down or behind", peer.Node)
 			}
 		}

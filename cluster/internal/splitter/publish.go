@@ -7,8 +7,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
-	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/layout"
 )
@@ -52,7 +52,7 @@ func (r *run) awaitChild(ctx context.Context, id cluster.GroupID) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	for start := time.Now(); !r.opts.Host.Established(ctx, id, r.parent.Peers); {
-		if wait.For(ctx, nil, childPollInterval+time.Since(start)/16); ctx.Err() != nil {
+		if !duty.Sleep(ctx, childPollInterval+time.Since(start)/16) {
 			return storage.Errorf(storage.Unavailable, "child %v has not committed an entry yet", id)
 		}
 	}

@@ -9,8 +9,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
-	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -59,30 +59,23 @@ type Stats struct {
 type Splitter struct {
 	opts    Options
 	wake    chan struct{}
-	workers sync.WaitGroup
+	workers duty.Workers[cluster.GroupID, struct{}]
 
 	mu struct {
 		sync.Mutex
-		working map[cluster.GroupID]bool
-		stats   Stats
+		stats Stats
 	}
 }
 
 // New returns a Splitter. Background work starts with Run.
 func New(o Options) *Splitter {
 	s := &Splitter{opts: o, wake: make(chan struct{}, 1)}
-	s.mu.working = map[cluster.GroupID]bool{}
 	s.mu.stats.Outcomes = map[Outcome]uint64{}
 	return s
 }
 
 // Wake requests an immediate check of all groups. It does not block.
-func (s *Splitter) Wake() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
-}
+func (s *Splitter) Wake() { duty.Signal(s.wake) }
 
 // Stats returns the counters since New.
 func (s *Splitter) Stats() Stats {
@@ -116,7 +109,7 @@ func (s *Splitter) Run(ctx context.Context) {
 		changed, state := s.opts.Catalog.Changed(), s.opts.Catalog.State()
 		for _, g := range catalog.AffectedPeers(state.ChangesSince(seen).WithTablePartitions(), s.opts.Host.Groups, s.opts.Host.Group) {
 			if s.nextStep(g) != nil {
-				s.start(ctx, g)
+				s.workers.Start(ctx, g.ID(), struct{}{}, func(ctx context.Context) { s.work(ctx, g) })
 			}
 		}
 		seen = nil
@@ -131,22 +124,6 @@ func (s *Splitter) Run(ctx context.Context) {
 	}
 }
 
-// start gives a group a worker, unless it has one.
-func (s *Splitter) start(ctx context.Context, g *group.Group) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.mu.working[g.ID()] {
-		return
-	}
-	s.mu.working[g.ID()] = true
-	s.workers.Go(func() {
-		s.work(ctx, g)
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		delete(s.mu.working, g.ID())
-	})
-}
-
 // work takes steps until none is left or one fails. The next poll retries.
 func (s *Splitter) work(ctx context.Context, g *group.Group) {
 	for step := s.nextStep(g); step != nil && ctx.Err() == nil; step = s.nextStep(g) {
@@ -156,7 +133,7 @@ func (s *Splitter) work(ctx context.Context, g *group.Group) {
 		}
 		if ctx.Err() == nil && storage.KindOf(err) != storage.NotLeader {
 			s.opts.Logger.Info("a step of a split failed, will retry", "group", g.ID(), "error", err)
-			wait.For(ctx, nil, retryInterval)
+			duty.Sleep(ctx, retryInterval)
 		}
 		return
 	}

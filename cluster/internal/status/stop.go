@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/internal/wait"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 )
 
 // catchUpTime separates the two surveys of CheckStop. A follower that lags by more is not live.
@@ -27,7 +27,7 @@ type StopCheck struct {
 // CheckStop surveys the cluster twice, and finds the partitions that need a node for their quorum.
 func (col *Collector) CheckStop(ctx context.Context, id cluster.NodeID) StopCheck {
 	earlier := newCensus(col.opts.Catalog.State(), col.Region(ctx))
-	wait.For(ctx, nil, catchUpTime)
+	duty.Sleep(ctx, catchUpTime)
 	nodes := col.Region(ctx)
 	if err := ctx.Err(); err != nil {
 		return StopCheck{Unchecked: "the check was interrupted: " + err.Error()}

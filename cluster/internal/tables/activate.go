@@ -8,6 +8,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
@@ -62,9 +63,7 @@ func (tm *Manager) configured(ctx context.Context, table *catalog.Table) bool {
 	defer cancel()
 	return how.all(ctx, len(table.Partitions)*settings, func(ctx context.Context, i int) bool {
 		for !tm.hasSetting(ctx, table, table.Partitions[i/settings], i%settings) {
-			select {
-			case <-time.After(how.retryEvery):
-			case <-ctx.Done():
+			if !duty.Sleep(ctx, how.retryEvery) {
 				return false
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -102,9 +103,7 @@ func (tm *Manager) resolveTransactions(ctx context.Context, table *catalog.Table
 		if !waits {
 			return nil
 		}
-		select {
-		case <-time.After(dropEvery):
-		case <-ctx.Done():
+		if !duty.Sleep(ctx, dropEvery) {
 			return context.Cause(ctx)
 		}
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/clock"
 	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/internal/wait"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -74,7 +73,7 @@ func Run(ctx context.Context, o Options, table string, from []byte, deadline tim
 			err = o.step(ctx, t, &p)
 		}
 		if storage.KindOf(err) == storage.WrongPartition && ctx.Err() == nil {
-			wait.For(ctx, nil, splitPoll)
+			duty.Sleep(ctx, splitPoll)
 			continue
 		}
 		if err != nil || len(p.Next) == 0 || !time.Now().Before(deadline) {
