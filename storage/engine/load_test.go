@@ -6,6 +6,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -13,6 +14,8 @@ import (
 
 	"github.com/dgraph-io/badger/v4/table"
 	"github.com/dgraph-io/badger/v4/y"
+
+	"github.com/roundtabledb/roundtable/storage/engine/internal/badgercheck"
 )
 
 // loadKeys is how many values of 1 kB are enough for ingestion.
@@ -215,6 +218,44 @@ func TestWritesOnBothSidesDoNotRewriteALoad(t *testing.T) {
 		}
 		checkLoaded(t, e, "m3")
 		checkKeys(t, e, 1+batches*loadKeys+rounds*1400)
+		mustClose(t, e)
+	})
+}
+
+func TestSplitOfWideTablesKeepsDeletionsAndEncryption(t *testing.T) {
+	var splits atomic.Int32
+	opts := Options{Dir: t.TempDir(), baseLevel: 1 << 20, Sealer: newSealer(t), compacts: func(id int) {
+		if id == badgercheck.CompactorID {
+			splits.Add(1)
+		}
+	}}
+	synctest.Test(t, func(t *testing.T) {
+		d := newDisk(1 << 40)
+		e := openOn(t, d, opts)
+		putRange(t, e, "a", 1)
+		const batches, rounds, deleted = 6, 4, 10
+		for i := range batches {
+			load(t, e, loadBatch(fmt.Sprint("m", i)))
+		}
+		deleteRange(t, e, "m2", deleted) // too few for the reclaimer
+		splits.Store(0)
+		for round := range rounds {
+			putRange(t, e, fmt.Sprint("z", round), 1400)
+			time.Sleep(5 * time.Second)
+		}
+		if splits.Swap(0) == 0 {
+			t.Error("no SSTable was split")
+		}
+		if e.splitWideTables(); splits.Load() > 0 {
+			t.Error("the parts were split again")
+		}
+		mustClose(t, e)
+		if onTheDisk(t, opts.Dir, "m200000000") {
+			t.Error("a key is on the disk in plaintext")
+		}
+		e = openOn(t, d, opts)
+		checkLoaded(t, e, "m3")
+		checkKeys(t, e, 1+batches*loadKeys+rounds*1400-deleted)
 		mustClose(t, e)
 	})
 }
