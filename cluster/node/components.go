@@ -7,6 +7,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/internal/bootstrap"
 	"github.com/roundtabledb/roundtable/cluster/internal/catalogrpc"
 	"github.com/roundtabledb/roundtable/cluster/internal/discovery"
+	"github.com/roundtabledb/roundtable/cluster/internal/diskrepair"
 	"github.com/roundtabledb/roundtable/cluster/internal/handshake"
 	"github.com/roundtabledb/roundtable/cluster/internal/integrity"
 	"github.com/roundtabledb/roundtable/cluster/internal/jobs"
@@ -48,6 +49,7 @@ type components struct {
 	jobs           *jobs.Runner
 	splitter       *splitter.Splitter
 	checker        *integrity.Checker
+	scrubber       *diskrepair.Scrubber
 }
 
 // lateSource breaks a cycle: the catalog must exist before the groups open, and its source needs
@@ -202,7 +204,7 @@ func (n *Node) wireMembership() {
 		Process:    n.process,
 		Expect:     n.config.Expect,
 		JoinOnly:   n.config.JoinOnly,
-		Replacing:  n.standIn,
+		Replacing:  n.disk.StandIn(),
 		Identity:   n.identity,
 		Catalog:    n.catalog,
 		Host:       n.host,

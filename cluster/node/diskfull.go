@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"syscall"
 
+	"github.com/roundtabledb/roundtable/cluster/raftlog"
 	"github.com/roundtabledb/roundtable/storage/engine"
 )
 
@@ -16,20 +17,20 @@ func IsDiskFull(err error) bool {
 
 // checkLogSpace fails if the Raft log has no next segment, because the node would stop again as soon
 // as it needs one.
-func (n *Node) checkLogSpace() error {
-	if _, room, err := n.engine.Space(); err != nil || room < engine.Tight {
+func checkLogSpace(store *engine.Engine, log *raftlog.Log) error {
+	if _, room, err := store.Space(); err != nil || room < engine.Tight {
 		return err
 	}
-	if err := n.log.AwaitSegment(); err != nil {
+	if err := log.AwaitSegment(); err != nil {
 		return fmt.Errorf("open log: %w", err)
 	}
 	return nil
 }
 
 // freeSpareSegments deletes the log's unused files after the node has failed to open.
-func (n *Node) freeSpareSegments() {
-	if n.log != nil {
-		_ = n.log.AwaitSegment() // the next segment may be one of them
-		n.log.Economize(true)
+func freeSpareSegments(log *raftlog.Log) {
+	if log != nil {
+		_ = log.AwaitSegment() // the next segment may be one of them
+		log.Economize(true)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
+	"github.com/roundtabledb/roundtable/cluster/internal/diskrepair"
 	"github.com/roundtabledb/roundtable/cluster/internal/integrity"
 	"github.com/roundtabledb/roundtable/cluster/internal/status"
 	"github.com/roundtabledb/roundtable/cluster/transport"
@@ -63,6 +64,7 @@ func (n *Node) wireIntegrity() {
 	if n.config.InMemory {
 		dir = ""
 	}
+	n.scrubber = &diskrepair.Scrubber{Disk: n.disk, Engine: n.engine, Sealer: n.sealer, Fatal: n.config.Fatal}
 	n.checker = integrity.New(integrity.Options{
 		ID:           n.config.ID,
 		Dir:          dir,
@@ -72,22 +74,12 @@ func (n *Node) wireIntegrity() {
 		Host:         n.host,
 		Transport:    n.transport,
 		Peer:         n.Peer,
-		Scrub:        n.scrub,
-		ScrubBytes:   n.scrubBytes,
-		Damage:       n.damageFindings,
-		Now:          n.bestTime,
+		Scrub:        n.scrubber.Scrub,
+		ScrubBytes:   n.scrubber.Bytes,
+		Damage:       n.disk.Findings,
+		Now:          n.time.bestTime,
 		Go:           n.task,
 		Logger:       n.logger,
 	})
 	n.transport.Handle(transport.Integrity, n.checker.Serve)
 }
-
-// bestTime is the region's time or, while that is unknown, the node's.
-func (n *Node) bestTime() time.Time {
-	if now, err := n.stamp(); err == nil {
-		return now.Round(0)
-	}
-	return n.config.Now().Round(0)
-}
-
-func (n *Node) runIntegrity(ctx context.Context) { n.checker.Run(ctx) }

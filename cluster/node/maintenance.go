@@ -18,7 +18,7 @@ func (n *Node) newMaintenance() *maintenance.Scheduler {
 		ResolveLocks: n.router.Recover,
 		Expired:      n.config.Expired,
 		Now:          n.clock.Now,
-		Passed:       n.passed,
+		Passed:       n.time.passed,
 		Level:        n.Level,
 		Logger:       n.logger,
 	})

@@ -24,6 +24,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/host"
 	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
+	"github.com/roundtabledb/roundtable/cluster/internal/diskrepair"
 	"github.com/roundtabledb/roundtable/cluster/internal/maintenance"
 	"github.com/roundtabledb/roundtable/cluster/internal/rollback"
 	"github.com/roundtabledb/roundtable/cluster/internal/version"
@@ -49,6 +50,7 @@ type Node struct {
 	engine     *engine.Engine
 	log        *raftlog.Log
 	clock      *clock.Clock
+	time       *timekeeper
 	transport  *transport.Transport
 	host       *host.Host
 	dispatcher *dispatch.Dispatcher
@@ -58,7 +60,10 @@ type Node struct {
 	maintenance *maintenance.Scheduler
 	source      lateSource
 	components
-	repair
+
+	disk        *diskrepair.Disk
+	lock        io.Closer // of the data directory; nil without one
+	fatalCalled atomic.Bool
 
 	members atomic.Pointer[member.Members] // nil without gossip, and before Start
 	server  *transport.Server
@@ -73,8 +78,6 @@ type Node struct {
 	moving    sync.WaitGroup
 	// process tells this process from others that run from the same disk, or a copy.
 	process uint64
-	// restarted says that the node had Raft groups when it was opened.
-	restarted bool
 	// refusals has room for one reason why the region refuses this node, and joined
 	// says whether that has come to nothing so far.
 	refusals chan error
@@ -91,7 +94,7 @@ func New(c Config) (*Node, error) {
 		return nil, err
 	}
 	n := newNode(c, nil)
-	err := n.stopped(n.open())
+	err := n.disk.Stopped(n.open())
 	if errors.Is(err, ErrRestart) && !n.fatalCalled.Load() {
 		// The damage is on record now, so this opens a stand-in.
 		_ = n.closeParts() // damaged parts fail to close
@@ -99,7 +102,7 @@ func New(c Config) (*Node, error) {
 		err = n.open()
 	}
 	if IsDiskFull(err) {
-		n.freeSpareSegments()
+		freeSpareSegments(n.log)
 	}
 	if err != nil {
 		return nil, errors.Join(err, n.Close())
@@ -109,14 +112,16 @@ func New(c Config) (*Node, error) {
 
 // newNode returns a node that has opened nothing yet. lock is the directory's, if it is held already.
 func newNode(c Config, lock io.Closer) *Node {
-	n := &Node{config: c, logger: c.Logger, refusals: make(chan error, 1), process: rand.Uint64()}
-	n.lock, n.recorded = lock, make(chan struct{})
+	n := &Node{config: c, logger: c.Logger, lock: lock, refusals: make(chan error, 1), process: rand.Uint64()}
 	n.config.Fatal = func(err error) {
 		n.fatalCalled.Store(true)
-		c.Fatal(n.stopped(err))
+		c.Fatal(n.disk.Stopped(err))
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.moves, n.stopMoves = context.WithCancel(n.ctx)
+	n.disk = diskrepair.New(n.ctx, c.dirOptions(), diskrepair.Options{
+		MultiRegion: c.Lent, Alone: c.Gossip == nil, IgnoreDamage: c.Faults.IgnoreDamage, FreeSpace: c.FreeSpace, Now: c.Now,
+	})
 	return n
 }
 
@@ -157,7 +162,7 @@ func (n *Node) open() error {
 	if err != nil {
 		return fmt.Errorf("open log: %w", err)
 	}
-	if err := n.beginRun(); err != nil {
+	if err := n.disk.BeginRun(n.log, n.sealer != nil); err != nil {
 		return err
 	}
 	state := ""
@@ -181,7 +186,7 @@ func (n *Node) open() error {
 	if err != nil {
 		return fmt.Errorf("open state: %w", err)
 	}
-	if err := n.checkLogSpace(); err != nil {
+	if err := checkLogSpace(n.engine, n.log); err != nil {
 		return err
 	}
 	if err := rollback.RecordStart(n.identity, n.process, n.log.Position()); err != nil {
@@ -191,14 +196,14 @@ func (n *Node) open() error {
 	// addresses.
 	n.catalog = catalog.New(&n.source, n.logger)
 	n.catalog.UseClock(n.Now)
-	n.opened.Store(true)
+	n.disk.Opened(n.catalog)
 	n.wireTransport()
 	return n.openGroups()
 }
 
 func (n *Node) openGroups() error {
 	var err error
-	n.clock = n.newClock()
+	n.wireClock()
 	var survive func([]host.Survivor) error
 	if n.config.survive != nil {
 		survive = func(s []host.Survivor) error { return n.config.survive(n, s) }
@@ -211,7 +216,7 @@ func (n *Node) openGroups() error {
 		Transport:       n.transport,
 		Fatal:           n.config.Fatal,
 		CheckpointEvery: n.config.CheckpointEvery,
-		Now:             n.stamp,
+		Now:             n.time.stamp,
 		TellTime:        n.clock.Answer,
 		Level:           n.versions.Current,
 		Survive:         survive,
@@ -250,7 +255,7 @@ func (n *Node) openGroups() error {
 	if err != nil {
 		return fmt.Errorf("open groups: %w", err)
 	}
-	n.restarted = len(n.host.Groups()) > 0
+	n.time.useHost(n.host)
 	n.task(n.clock.Run)
 	return n.openServices()
 }
@@ -293,11 +298,14 @@ func (n *Node) openServices() error {
 // starts with what it has: see package bootstrap.
 //
 // A node with damaged files returns ErrRestart once the region has agreed to replace its disk.
-func (n *Node) Start(ctx context.Context) error { return n.stopped(n.start(ctx)) }
+func (n *Node) Start(ctx context.Context) error { return n.disk.Stopped(n.start(ctx)) }
 
 func (n *Node) start(ctx context.Context) error {
-	if n.standIn && n.repairs.Read().Failures > maxFailedRebuilds {
-		return n.awaitOperator(ctx)
+	if n.disk.GaveUp() {
+		if g := n.config.Gossip; g != nil && g.Transport != nil {
+			_ = g.Transport.Shutdown() // gossip would request the replacement
+		}
+		return n.disk.AwaitOperator(ctx)
 	}
 	n.task(func(context.Context) {
 		if err := n.server.Serve(n.config.Listener); err != nil && n.ctx.Err() == nil {
@@ -321,10 +329,10 @@ func (n *Node) start(ctx context.Context) error {
 	// Join may depend on these two, because both get a node past its own outdated catalog.
 	n.task(n.reconciler.PruneCatalogPeer)
 	n.task(func(ctx context.Context) { n.replacer.Run(ctx, n.status, n.catalogClient) })
-	if n.standIn {
-		return n.awaitReplacement(ctx)
+	if n.disk.StandIn() {
+		return n.disk.AwaitReplacement(ctx, n.joiner.Join, n.refusals)
 	}
-	n.task(n.endShortRun)
+	n.task(n.disk.EndShortRun)
 	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
 	n.task(func(context.Context) { n.stopOnRefusal(giveUp) })
@@ -349,8 +357,9 @@ func (n *Node) start(ctx context.Context) error {
 	n.task(n.maintenance.Run)
 	n.task(n.splitter.Run)
 	n.task(n.readiness.Run)
-	n.task(n.runIntegrity)
-	n.task(n.finishRepair)
+	n.task(n.checker.Run)
+	rebuild := diskrepair.Rebuild{Disk: n.disk, Catalog: n.catalog, Host: n.host, Status: n.status, Ready: n.readiness.Ready}
+	n.task(rebuild.Run)
 	n.moving.Add(1)
 	n.task(func(context.Context) {
 		defer n.moving.Done()
@@ -361,7 +370,7 @@ func (n *Node) start(ctx context.Context) error {
 
 func (n *Node) gossip() member.Options {
 	facts := n.identity.Read()
-	if n.standIn {
+	if n.disk.StandIn() {
 		facts.Catalog = nil // others admit a disk that announces the catalog, as one that has joined
 	}
 	return member.Options{
@@ -388,13 +397,7 @@ func (n *Node) gossip() member.Options {
 }
 
 // task runs f until the node closes. f must end with n.ctx.
-func (n *Node) task(f func(context.Context)) {
-	n.tasks.Add(1)
-	go func() {
-		defer n.tasks.Done()
-		f(n.ctx)
-	}()
-}
+func (n *Node) task(f func(context.Context)) { n.tasks.Go(func() { f(n.ctx) }) }
 
 // AddressOf is where another node of the region serves nodes, as far as that is known.
 func (n *Node) AddressOf(id cluster.NodeID) (string, bool) { return n.discovery.Resolve(id) }
@@ -430,7 +433,7 @@ func (n *Node) Region() string { return n.config.Region }
 // Encryption is the ID of the operator's key that the node's disk is encrypted with, empty if
 // it is not encrypted.
 func (n *Node) Encryption() string {
-	if n.standIn && len(n.config.Keys) > 0 {
+	if n.disk.StandIn() && len(n.config.Keys) > 0 {
 		return n.config.Keys[0].ID()
 	}
 	return n.sealer.Key()
@@ -458,9 +461,7 @@ func (n *Node) Close() error {
 
 func (n *Node) close() error {
 	errs := []error{n.closeParts()}
-	if n.recording.Load() {
-		<-n.recorded // while the directory is still locked
-	}
+	n.disk.Close()
 	if n.lock != nil {
 		errs = append(errs, n.lock.Close())
 	}
@@ -503,7 +504,7 @@ func (n *Node) closeParts() error {
 		errs = append(errs, n.log.Close())
 	}
 	if n.engine != nil {
-		errs = append(errs, n.engine.Close(), n.endRun())
+		errs = append(errs, n.engine.Close(), n.disk.EndRun())
 	}
 	return errors.Join(errs...)
 }

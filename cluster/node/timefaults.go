@@ -4,16 +4,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/clock"
 	"github.com/roundtabledb/roundtable/cluster/internal/versionreset"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
-
-// passed is the time up to which a table's items may expire.
-func (n *Node) passed(t *catalog.Table) (time.Time, string) {
-	return n.clock.Passed(t.Global.Others(n.config.Region))
-}
 
 // ClockReport is how a node's time compares with other regions, and what that does to the tables of
 // which it leads a partition.
@@ -28,32 +22,7 @@ type ClockReport struct {
 }
 
 // ClockReport describes the node as it is now.
-func (n *Node) ClockReport() ClockReport {
-	r := ClockReport{Remotes: n.clock.Remotes(), TTLSuspended: map[string]string{}, VersionsAhead: map[string]time.Duration{}}
-	now, err := n.clock.Now()
-	if err != nil {
-		return r
-	}
-	for name, t := range n.catalog.State().Tables {
-		for _, p := range t.Partitions {
-			g, ok := n.host.Group(p.Group)
-			if !ok || !g.IsLeader() {
-				continue
-			}
-			m := g.Machine().Meta()
-			if ahead := time.UnixMilli(max(m.WallMillis, m.MaxTime.Millis())).Sub(now); ahead.Milliseconds() > command.FutureMillis {
-				r.VersionsAhead[name] = max(r.VersionsAhead[name], ahead)
-			}
-			if t.Expires == "" {
-				continue
-			}
-			if _, whyNot := n.passed(t); whyNot != "" {
-				r.TTLSuspended[name] = whyNot
-			}
-		}
-	}
-	return r
-}
+func (n *Node) ClockReport() ClockReport { return n.time.report() }
 
 // VersionReset is the result of one call of ResetVersions.
 type VersionReset = versionreset.Progress

@@ -1,4 +1,4 @@
-package node
+package diskrepair
 
 import (
 	"context"
@@ -15,39 +15,49 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/raftlog"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/seal"
 )
 
-// scrub verifies the checksums of all of the node's files. Damage stops the node, except in a small
-// file that it can rewrite from memory. progress is told how many more bytes were read, and may block.
-func (n *Node) scrub(ctx context.Context, progress func(bytes int64)) error {
-	if err := n.Damage(); err != nil {
-		return err
-	}
-	if err := n.scrubSmallFiles(); err != nil {
-		return err
-	}
-	if err := n.log.Verify(ctx, progress); err != nil {
-		return err
-	}
-	return n.engine.Verify(ctx, progress)
+// Scrubber checks the files of a running node.
+type Scrubber struct {
+	Disk   *Disk
+	Engine *engine.Engine
+	Sealer *seal.Sealer
+	// Fatal stops the node.
+	Fatal func(error)
 }
 
-func (n *Node) scrubSmallFiles() error {
-	checks := []func() (*storage.DamageError, error){
-		n.identity.Scrub,
-		func() (*storage.DamageError, error) { return datadir.ScrubSealer(n.config.dirOptions(), n.sealer) },
+// Scrub verifies the checksums of all of the node's files. Damage stops the node, except in a small
+// file that it can rewrite from memory. progress is told how many more bytes were read, and may block.
+func (s *Scrubber) Scrub(ctx context.Context, progress func(bytes int64)) error {
+	if err := s.Disk.Damage(); err != nil {
+		return err
 	}
-	if len(n.repairs.Read().Findings) > 0 { // else the file does not exist
-		checks = append(checks, n.repairs.Scrub)
+	if err := s.scrubSmallFiles(); err != nil {
+		return err
+	}
+	if err := s.Disk.log.Verify(ctx, progress); err != nil {
+		return err
+	}
+	return s.Engine.Verify(ctx, progress)
+}
+
+func (s *Scrubber) scrubSmallFiles() error {
+	checks := []func() (*storage.DamageError, error){
+		s.Disk.identity.Scrub,
+		func() (*storage.DamageError, error) { return datadir.ScrubSealer(s.Disk.dir, s.Sealer) },
+	}
+	if len(s.Disk.repairs.Read().Findings) > 0 { // else the file does not exist
+		checks = append(checks, s.Disk.repairs.Scrub)
 	}
 	for _, check := range checks {
 		damage, err := check()
 		if damage != nil && err != nil {
 			err = errors.Join(storage.Damaged(damage.File, damage.Err), err)
-			n.config.Fatal(err)
+			s.Fatal(err)
 		} else if damage != nil {
-			n.logger.Error("found a damaged file, and rewrote it from memory", "file", damage.File, "detail", damage.Err)
-			err = n.repairs.Update(func(r *datadir.Repair) { r.Add(n.newFinding(damage, Repaired)) })
+			s.Disk.dir.Logger.Error("found a damaged file, and rewrote it from memory", "file", damage.File, "detail", damage.Err)
+			err = s.Disk.repairs.Update(func(r *datadir.Repair) { r.Add(s.Disk.newFinding(damage, checkresult.Repaired)) })
 		}
 		if err != nil {
 			return err
@@ -56,34 +66,16 @@ func (n *Node) scrubSmallFiles() error {
 	return nil
 }
 
-// scrubBytes is about how many bytes scrub reads.
-func (n *Node) scrubBytes() int64 { return n.engine.Size() + n.log.Stats().Bytes }
-
-func (n *Node) newFinding(damage *storage.DamageError, state checkresult.RepairState) Finding {
-	return Finding{Time: n.config.Now().UTC(), Kind: DamagedFile, State: state, Node: n.config.ID, File: damage.File, Detail: damage.Err.Error()}
-}
-
-// damageFindings lists the recent damage to this node's files, oldest first.
-func (n *Node) damageFindings() []Finding {
-	findings := slices.Clone(n.repairs.Read().Findings)
-	remedy := n.remedy.Load()
-	for i, f := range findings {
-		if remedy != nil && f.State == Repairing {
-			findings[i].State, findings[i].Remedy = Blocked, *remedy
-		}
-	}
-	return findings
-}
+// Bytes is about how many bytes Scrub reads.
+func (s *Scrubber) Bytes() int64 { return s.Engine.Size() + s.Disk.log.Stats().Bytes }
 
 const (
 	remedyStopped = "Start the node: it is rebuilt if its region has a quorum without it, and keeps its files otherwise."
 	remedyIntact  = "Start the node to finish the repair."
 )
 
-// VerifyDir checks the files of a stopped node and of its embedded nodes, and changes nothing. It
-// needs c.Dir and c.Keys. progress is told how many more bytes were read. The findings include those
-// of an unfinished repair.
-func VerifyDir(ctx context.Context, c Config, progress func(bytes int64)) ([]Finding, error) {
+// VerifyDir checks the files of a stopped node and of its embedded nodes, and changes nothing.
+func VerifyDir(ctx context.Context, c *datadir.Options, progress func(bytes int64)) ([]checkresult.Finding, error) {
 	lock, err := datadir.Lock(c.Dir)
 	if err != nil {
 		return nil, err
@@ -92,11 +84,11 @@ func VerifyDir(ctx context.Context, c Config, progress func(bytes int64)) ([]Fin
 	if progress == nil {
 		progress = func(int64) {}
 	}
-	findings, err := findDamage(ctx, c.dirOptions(), progress)
+	findings, err := findDamage(ctx, c, progress)
 	if err != nil {
 		return findings, err
 	}
-	embedded, err := os.ReadDir(filepath.Join(c.Dir, EmbeddedDir))
+	embedded, err := os.ReadDir(filepath.Join(c.Dir, datadir.EmbeddedDir))
 	if errors.Is(err, os.ErrNotExist) {
 		return findings, nil
 	}
@@ -104,7 +96,7 @@ func VerifyDir(ctx context.Context, c Config, progress func(bytes int64)) ([]Fin
 		if e.Type().IsRegular() || strings.HasSuffix(e.Name(), ".deleted") || strings.HasSuffix(e.Name(), ".abandoned") {
 			continue
 		}
-		more, failure := findDamage(ctx, &datadir.Options{Dir: filepath.Join(c.Dir, EmbeddedDir, e.Name()), Keys: c.Keys}, progress)
+		more, failure := findDamage(ctx, &datadir.Options{Dir: filepath.Join(c.Dir, datadir.EmbeddedDir, e.Name()), Keys: c.Keys}, progress)
 		findings = append(findings, more...)
 		if !errors.Is(failure, errNoNode) { // a crash may have interrupted its creation
 			err = errors.Join(err, failure)
@@ -114,9 +106,9 @@ func VerifyDir(ctx context.Context, c Config, progress func(bytes int64)) ([]Fin
 }
 
 // findDamage is VerifyDir for one node.
-func findDamage(ctx context.Context, dir *datadir.Options, progress func(bytes int64)) ([]Finding, error) {
+func findDamage(ctx context.Context, dir *datadir.Options, progress func(bytes int64)) ([]checkresult.Finding, error) {
 	repairs, unreadable := datadir.LoadRepairs(dir)
-	findings := slices.DeleteFunc(repairs.Read().Findings, func(f Finding) bool { return f.State == Repaired })
+	findings := slices.DeleteFunc(repairs.Read().Findings, func(f checkresult.Finding) bool { return f.State == checkresult.Repaired })
 	var damage []error
 	var err error
 	if repairs.Read().Phase != datadir.Replacing { // else the files are partly set aside
@@ -130,14 +122,14 @@ func findDamage(ctx context.Context, dir *datadir.Options, progress func(bytes i
 	identity, _ := datadir.ReadRecord(dir.Dir) // only for the node's name
 	for _, e := range damage {
 		d := storage.AsDamage(e)
-		if !slices.ContainsFunc(findings, func(f Finding) bool { return f.File == d.File }) {
-			findings = append(findings, Finding{Time: time.Now().UTC(), Kind: DamagedFile, Node: identity.Node, File: d.File, Detail: d.Err.Error()})
+		if !slices.ContainsFunc(findings, func(f checkresult.Finding) bool { return f.File == d.File }) {
+			findings = append(findings, checkresult.Finding{Time: time.Now().UTC(), Kind: checkresult.DamagedFile, Node: identity.Node, File: d.File, Detail: d.Err.Error()})
 		}
 	}
 	for i := range findings {
 		f := &findings[i]
 		if len(damage) > 0 || err != nil {
-			f.State, f.Remedy = Blocked, remedyStopped
+			f.State, f.Remedy = checkresult.Blocked, remedyStopped
 		} else {
 			f.Detail, f.Remedy = "no damage was found now; the node recorded earlier: "+f.Detail, remedyIntact
 		}
