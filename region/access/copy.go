@@ -58,3 +58,10 @@ func fullRead(key string) ([]string, error) {
 	}
 	return nil, nil
 }
+
+// FullScan is the need of a Scan of all items and attributes of a table.
+func FullScan(table, hint string) Need {
+	return Need{Action: "Scan", Resource: "table/" + table, AllItems: true, Hint: hint, Values: func(key string) ([]string, error) {
+		return map[string][]string{"dynamodb:select": {"ALL_ATTRIBUTES"}, "dynamodb:fulltablescan": {"true"}}[key], nil
+	}}
+}

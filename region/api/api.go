@@ -15,6 +15,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/router"
+	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
 	"github.com/roundtabledb/roundtable/region/throttle"
@@ -72,27 +73,31 @@ func New(store Store, home constraint.Home) *API {
 	return &API{store: store, home: home, Now: time.Now}
 }
 
-// Targets is the operations by X-Amz-Target.
-func (a *API) Targets() awsjson.Targets {
-	targets := awsjson.Targets{}
-	for name, op := range map[string]handler{
-		"PutItem":        writing(putItem),
-		"GetItem":        (*apiCall).getItem,
-		"DeleteItem":     writing(deleteItem),
-		"UpdateItem":     writing(updateItem),
-		"Query":          (*apiCall).query,
-		"Scan":           (*apiCall).scan,
-		"BatchGetItem":   (*apiCall).batchGetItem,
-		"BatchWriteItem": (*apiCall).batchWriteItem,
-
-		"ExecuteStatement":      (*apiCall).executeStatement,
-		"BatchExecuteStatement": (*apiCall).batchExecuteStatement,
-		"ExecuteTransaction":    (*apiCall).executeTransaction,
-
-		"TransactGetItems":   (*apiCall).transactGetItems,
-		"TransactWriteItems": (*apiCall).transactWriteItems,
-	} {
-		targets[awsjson.TargetPrefix+name] = a.metered(name, op)
+// Operations returns the operations with their permissions. Both parse a request with the same
+// code, so they cannot disagree on what it does.
+func (a *API) Operations() access.Operations {
+	declare := func(name string, permissions access.Permissions, h handler) access.Operation {
+		return access.DynamoDB(name, permissions, a.metered(name, h)).AsDataEvent()
 	}
-	return targets
+	return access.Operations{
+		declare("PutItem", a.itemNeeds(putItem), writing(putItem)),
+		declare("GetItem", a.itemNeeds(getItem), (*apiCall).getItem),
+		declare("DeleteItem", a.itemNeeds(deleteItem), writing(deleteItem)),
+		declare("UpdateItem", a.itemNeeds(updateItem), writing(updateItem)),
+		declare("Query", a.pageNeeds(queryInput), (*apiCall).query),
+		declare("Scan", a.pageNeeds(scanInput), (*apiCall).scan),
+		declare("BatchGetItem", a.batchGetNeeds, (*apiCall).batchGetItem),
+		declare("BatchWriteItem", a.batchWriteNeeds, (*apiCall).batchWriteItem),
+		declare("ExecuteStatement", a.executeNeeds, (*apiCall).executeStatement),
+		declare("BatchExecuteStatement", a.batchExecuteNeeds, (*apiCall).batchExecuteStatement),
+		declare("ExecuteTransaction", a.executeTransactionNeeds, (*apiCall).executeTransaction),
+		declare("TransactGetItems", a.transactGetNeeds, (*apiCall).transactGetItems),
+		declare("TransactWriteItems", a.transactWriteNeeds, (*apiCall).transactWriteItems),
+	}
 }
+
+// Deprecated: Use Operations.
+func (a *API) Targets() awsjson.Targets { return a.Operations().Targets() }
+
+// Deprecated: Use Operations.
+func (a *API) Needs() access.Needs { return a.Operations().Needs() }

@@ -25,32 +25,6 @@ const (
 	fullScanKey   = "dynamodb:fulltablescan"
 )
 
-// Needs is what the requests of each operation do. They are read as the operations read
-// them, so that both see the same: what is refused here would be refused there.
-func (a *API) Needs() access.Needs {
-	needs := access.Needs{}
-	for name, of := range map[string]func(body []byte) ([]access.Need, error){
-		"PutItem":        a.itemNeeds(putItem),
-		"GetItem":        a.itemNeeds(getItem),
-		"DeleteItem":     a.itemNeeds(deleteItem),
-		"UpdateItem":     a.itemNeeds(updateItem),
-		"Query":          a.pageNeeds(queryInput),
-		"Scan":           a.pageNeeds(scanInput),
-		"BatchGetItem":   a.batchGetNeeds,
-		"BatchWriteItem": a.batchWriteNeeds,
-
-		"ExecuteStatement":      a.executeNeeds,
-		"BatchExecuteStatement": a.batchExecuteNeeds,
-		"ExecuteTransaction":    a.executeTransactionNeeds,
-
-		"TransactGetItems":   a.transactGetNeeds,
-		"TransactWriteItems": a.transactWriteNeeds,
-	} {
-		needs[awsjson.TargetPrefix+name] = of
-	}
-	return needs
-}
-
 // said is what a request says about what it does to one table, each worked out only where a
 // policy asks for it. nil says nothing.
 type said struct {

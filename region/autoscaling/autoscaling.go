@@ -9,13 +9,14 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/autoscaling/controller"
 	"github.com/roundtabledb/roundtable/region/autoscaling/store"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-// API is a server.Extension. It is safe for concurrent use.
+// API serves the operations. It is safe for concurrent use.
 type API struct {
 	env             controller.Env
 	region, account string
@@ -26,29 +27,34 @@ func New(env controller.Env, region, account string) *API {
 	return &API{env: env, region: region, account: account}
 }
 
-// Targets returns the operations by X-Amz-Target.
-func (a *API) Targets() awsjson.Targets {
-	targets := awsjson.Targets{}
-	for name, operation := range map[string]awsjson.Operation{
-		"RegisterScalableTarget":       awsjson.Shaped(a.register),
-		"DeregisterScalableTarget":     a.auditTarget(awsjson.Shaped(a.deregister)),
-		"DescribeScalableTargets":      awsjson.Shaped(a.describeTargets),
-		"PutScalingPolicy":             awsjson.Shaped(a.putPolicy),
-		"DeleteScalingPolicy":          awsjson.Shaped(a.deletePolicy),
-		"DescribeScalingPolicies":      awsjson.Shaped(a.describePolicies),
-		"PutScheduledAction":           awsjson.Shaped(a.putAction),
-		"DeleteScheduledAction":        awsjson.Shaped(a.deleteAction),
-		"DescribeScheduledActions":     awsjson.Shaped(a.describeActions),
-		"DescribeScalingActivities":    awsjson.Shaped(a.describeActivities),
-		"TagResource":                  awsjson.Shaped(a.tag),
-		"UntagResource":                awsjson.Shaped(a.untag),
-		"ListTagsForResource":          awsjson.Shaped(a.listTags),
-		"GetPredictiveScalingForecast": refuseForecast,
-	} {
-		targets[awsjson.AutoScalingPrefix+name] = operation
+// Operations returns the operations with their permissions.
+func (a *API) Operations() access.Operations {
+	const prefix = awsjson.AutoScalingPrefix
+	onTarget, onARN := access.Decoded(a.targetNeeds), access.Decoded(arnNeeds)
+	onNoResource := access.Always(access.Need{Service: awsjson.AutoScaling.Name, ARN: "*"})
+	return access.Operations{
+		access.Declare(prefix+"RegisterScalableTarget", access.Decoded(a.registrationNeeds), awsjson.Shaped(a.register)),
+		access.Declare(prefix+"DeregisterScalableTarget", onTarget, a.auditTarget(awsjson.Shaped(a.deregister))),
+		access.Declare(prefix+"DescribeScalableTargets", onNoResource, awsjson.Shaped(a.describeTargets)),
+		access.Declare(prefix+"PutScalingPolicy", onTarget, awsjson.Shaped(a.putPolicy)),
+		access.Declare(prefix+"DeleteScalingPolicy", onTarget, awsjson.Shaped(a.deletePolicy)),
+		access.Declare(prefix+"DescribeScalingPolicies", onNoResource, awsjson.Shaped(a.describePolicies)),
+		access.Declare(prefix+"PutScheduledAction", onTarget, awsjson.Shaped(a.putAction)),
+		access.Declare(prefix+"DeleteScheduledAction", onTarget, awsjson.Shaped(a.deleteAction)),
+		access.Declare(prefix+"DescribeScheduledActions", onNoResource, awsjson.Shaped(a.describeActions)),
+		access.Declare(prefix+"DescribeScalingActivities", onNoResource, awsjson.Shaped(a.describeActivities)),
+		access.Declare(prefix+"TagResource", onARN, awsjson.Shaped(a.tag)),
+		access.Declare(prefix+"UntagResource", onARN, awsjson.Shaped(a.untag)),
+		access.Declare(prefix+"ListTagsForResource", onARN, awsjson.Shaped(a.listTags)),
+		access.Declare(prefix+"GetPredictiveScalingForecast", onNoResource, refuseForecast),
 	}
-	return targets
 }
+
+// Deprecated: Use Operations.
+func (a *API) Targets() awsjson.Targets { return a.Operations().Targets() }
+
+// Deprecated: Use Operations.
+func (a *API) Needs() access.Needs { return a.Operations().Needs() }
 
 // empty is the response of an operation that returns nothing.
 type empty struct{}

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
 	"github.com/roundtabledb/roundtable/region/control"
@@ -35,7 +36,7 @@ type Options struct {
 	ExistsIn func(ctx context.Context, table, region string) bool
 }
 
-// API is a server.Extension. It is safe for concurrent use.
+// API serves the operations. It is safe for concurrent use.
 type API struct {
 	tables   *control.Control
 	backups  *backup.Service
@@ -49,20 +50,27 @@ func New(o Options) *API {
 	return &API{tables: o.Tables, backups: o.Backups, restores: o.Restores, hasStore: o.HasStore, existsIn: o.ExistsIn}
 }
 
-// Targets returns the operations by X-Amz-Target.
-func (a *API) Targets() awsjson.Targets {
-	const prefix = awsjson.TargetPrefix
-	return awsjson.Targets{
-		prefix + "CreateBackup":              awsjson.Shaped(a.createBackup),
-		prefix + "DescribeBackup":            awsjson.Shaped(a.describeBackup),
-		prefix + "ListBackups":               awsjson.Shaped(a.listBackups),
-		prefix + "DeleteBackup":              awsjson.Shaped(a.deleteBackup),
-		prefix + "UpdateContinuousBackups":   awsjson.Shaped(a.updateContinuousBackups),
-		prefix + "DescribeContinuousBackups": awsjson.Shaped(a.describeContinuousBackups),
-		prefix + "RestoreTableFromBackup":    awsjson.Shaped(a.restoreFromBackup),
-		prefix + "RestoreTableToPointInTime": awsjson.Shaped(a.restoreToPointInTime),
+// Operations returns the operations with their permissions. A restore also calls access.CheckCopy
+// once it has found its source.
+func (a *API) Operations() access.Operations {
+	onTable, onBackup := access.Decoded(a.onTable), access.Decoded(a.onBackup)
+	return access.Operations{
+		access.DynamoDB("CreateBackup", onTable, awsjson.Shaped(a.createBackup)),
+		access.DynamoDB("DescribeBackup", onBackup, awsjson.Shaped(a.describeBackup)),
+		access.DynamoDB("ListBackups", access.Always(access.Need{Resource: "table/*/backup/*"}), awsjson.Shaped(a.listBackups)),
+		access.DynamoDB("DeleteBackup", onBackup, awsjson.Shaped(a.deleteBackup)),
+		access.DynamoDB("UpdateContinuousBackups", onTable, awsjson.Shaped(a.updateContinuousBackups)),
+		access.DynamoDB("DescribeContinuousBackups", onTable, awsjson.Shaped(a.describeContinuousBackups)),
+		access.DynamoDB("RestoreTableFromBackup", restoreNeeds(a.parseFromBackup), awsjson.Shaped(a.restoreFromBackup)),
+		access.DynamoDB("RestoreTableToPointInTime", restoreNeeds(a.parseToPointInTime), awsjson.Shaped(a.restoreToPointInTime)),
 	}
 }
+
+// Deprecated: Use Operations.
+func (a *API) Targets() awsjson.Targets { return a.Operations().Targets() }
+
+// Deprecated: Use Operations.
+func (a *API) Needs() access.Needs { return a.Operations().Needs() }
 
 func (a *API) requireStore(feature string) error {
 	if a.hasStore {

@@ -33,7 +33,7 @@ type Options struct {
 	Now func() time.Time
 }
 
-// API is a server.Extension.
+// API serves the operations.
 type API struct {
 	o     Options
 	slots *semaphore.Weighted
@@ -45,26 +45,25 @@ func New(o Options) *API {
 	return &API{o: o, slots: semaphore.NewWeighted(maxConcurrent)}
 }
 
-// Targets returns the operations by X-Amz-Target.
-func (a *API) Targets() awsjson.Targets {
-	return awsjson.Targets{
-		awsjson.CloudWatchPrefix + "ListMetrics":         a.limited(awsjson.Shaped(a.listMetrics)),
-		awsjson.CloudWatchPrefix + "GetMetricStatistics": a.limited(awsjson.Shaped(a.getMetricStatistics)),
-		awsjson.CloudWatchPrefix + "GetMetricData":       a.limited(awsjson.Shaped(a.getMetricData)),
+// Operations returns the operations with their permissions. As in AWS, metrics are not resources,
+// and reading them is not audited.
+func (a *API) Operations() access.Operations {
+	declare := func(name string, handler awsjson.Operation) access.Operation {
+		permissions := access.Always(access.Need{Service: awsjson.CloudWatch.Name, ARN: "*"})
+		return access.Declare(awsjson.CloudWatchPrefix+name, permissions, a.limited(handler)).AsDataEvent()
+	}
+	return access.Operations{
+		declare("ListMetrics", awsjson.Shaped(a.listMetrics)),
+		declare("GetMetricStatistics", awsjson.Shaped(a.getMetricStatistics)),
+		declare("GetMetricData", awsjson.Shaped(a.getMetricData)),
 	}
 }
 
-// Needs returns the permissions of the operations. As in AWS, metrics are not resources.
-func (a *API) Needs() access.Needs {
-	needs := access.Needs{}
-	for target := range a.Targets() {
-		action := target[len(awsjson.CloudWatchPrefix):]
-		needs[target] = func([]byte) ([]access.Need, error) {
-			return []access.Need{{Service: awsjson.CloudWatch.Name, Action: action, ARN: "*"}}, nil
-		}
-	}
-	return needs
-}
+// Deprecated: Use Operations.
+func (a *API) Targets() awsjson.Targets { return a.Operations().Targets() }
+
+// Deprecated: Use Operations.
+func (a *API) Needs() access.Needs { return a.Operations().Needs() }
 
 // limited runs an operation in a concurrency slot, and accounts for the memory of its response.
 func (a *API) limited(operation awsjson.Operation) awsjson.Operation {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
 	"github.com/roundtabledb/roundtable/storage/schema"
@@ -166,41 +167,43 @@ func New(o Options) *Control {
 	return a
 }
 
-// Targets is the operations by X-Amz-Target.
-func (a *Control) Targets() awsjson.Targets {
-	targets := awsjson.Targets{}
-	for name, op := range map[string]awsjson.Operation{
-		"CreateTable":   awsjson.Shaped(a.createTable),
-		"DescribeTable": awsjson.Shaped(a.describeTable),
-		"ListTables":    awsjson.Shaped(a.listTables),
-		"UpdateTable":   awsjson.Shaped(a.updateTable),
-		"DeleteTable":   awsjson.Shaped(a.deleteTable),
+// Operations returns the operations with their permissions.
+func (a *Control) Operations() access.Operations {
+	return access.Operations{
+		access.DynamoDB("CreateTable", also(onTable, createTableNeeds), awsjson.Shaped(a.createTable)),
+		access.DynamoDB("DescribeTable", onTable, awsjson.Shaped(a.describeTable)),
+		access.DynamoDB("ListTables", onAllTables, awsjson.Shaped(a.listTables)),
+		access.DynamoDB("UpdateTable", also(onTable, a.updateTableNeeds), awsjson.Shaped(a.updateTable)),
+		access.DynamoDB("DeleteTable", onTable, awsjson.Shaped(a.deleteTable)),
 
-		"TagResource":        silent(a.tagResource),
-		"UntagResource":      silent(a.untagResource),
-		"ListTagsOfResource": awsjson.Shaped(a.listTags),
+		access.DynamoDB("TagResource", onNamed, silent(a.tagResource)),
+		access.DynamoDB("UntagResource", onNamed, silent(a.untagResource)),
+		access.DynamoDB("ListTagsOfResource", onNamed, awsjson.Shaped(a.listTags)),
 
-		"PutResourcePolicy":    awsjson.Shaped(a.putResourcePolicy),
-		"GetResourcePolicy":    awsjson.Shaped(a.getResourcePolicy),
-		"DeleteResourcePolicy": awsjson.Shaped(a.deleteResourcePolicy),
+		access.DynamoDB("PutResourcePolicy", also(onNamed, putPolicyNeeds), awsjson.Shaped(a.putResourcePolicy)),
+		access.DynamoDB("GetResourcePolicy", onNamed, awsjson.Shaped(a.getResourcePolicy)),
+		access.DynamoDB("DeleteResourcePolicy", onNamed, awsjson.Shaped(a.deleteResourcePolicy)),
 
-		"DescribeEndpoints":         a.describeEndpoints,
-		"DescribeLimits":            awsjson.Shaped(a.describeLimits),
-		"DescribeTimeToLive":        awsjson.Shaped(a.describeTimeToLive),
-		"UpdateTimeToLive":          awsjson.Shaped(a.updateTimeToLive),
-		"DescribeContinuousBackups": awsjson.Shaped(a.describeContinuousBackups),
+		access.DynamoDB("DescribeEndpoints", onAllTables, a.describeEndpoints),
+		access.DynamoDB("DescribeLimits", onAllTables, awsjson.Shaped(a.describeLimits)),
+		access.DynamoDB("DescribeTimeToLive", onTable, awsjson.Shaped(a.describeTimeToLive)),
+		access.DynamoDB("UpdateTimeToLive", also(onTable, a.updateTimeToLiveNeeds), awsjson.Shaped(a.updateTimeToLive)),
+		access.DynamoDB("DescribeContinuousBackups", onTable, awsjson.Shaped(a.describeContinuousBackups)),
 
-		"CreateGlobalTable":           awsjson.Shaped(a.createGlobalTable),
-		"UpdateGlobalTable":           awsjson.Shaped(a.updateGlobalTable),
-		"DescribeGlobalTable":         awsjson.Shaped(a.describeGlobalTable),
-		"ListGlobalTables":            awsjson.Shaped(a.listGlobalTables),
-		"DescribeGlobalTableSettings": awsjson.Shaped(a.describeGlobalTableSettings),
-		"UpdateGlobalTableSettings":   awsjson.Shaped(a.updateGlobalTableSettings),
-	} {
-		targets[awsjson.TargetPrefix+name] = op
+		access.DynamoDB("CreateGlobalTable", also(onReplica, createGlobalTableNeeds), awsjson.Shaped(a.createGlobalTable)),
+		access.DynamoDB("UpdateGlobalTable", also(onReplica, updateGlobalTableNeeds), awsjson.Shaped(a.updateGlobalTable)),
+		access.DynamoDB("DescribeGlobalTable", onGlobalTable, awsjson.Shaped(a.describeGlobalTable)),
+		access.DynamoDB("ListGlobalTables", onAllTables, awsjson.Shaped(a.listGlobalTables)),
+		access.DynamoDB("DescribeGlobalTableSettings", onGlobalTable, awsjson.Shaped(a.describeGlobalTableSettings)),
+		access.DynamoDB("UpdateGlobalTableSettings", onReplica, awsjson.Shaped(a.updateGlobalTableSettings)),
 	}
-	return targets
 }
+
+// Deprecated: Use Operations.
+func (a *Control) Targets() awsjson.Targets { return a.Operations().Targets() }
+
+// Deprecated: Use Operations.
+func (a *Control) Needs() access.Needs { return a.Operations().Needs() }
 
 // silent makes an operation of a function whose success has no body: DynamoDB's
 // answer is empty, not an empty object.

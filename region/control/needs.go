@@ -5,7 +5,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
 	"github.com/roundtabledb/roundtable/region/access"
-	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
 	"github.com/roundtabledb/roundtable/region/policy"
 )
@@ -15,100 +14,34 @@ type subject struct {
 	TableName, GlobalTableName, ResourceArn *string
 }
 
-func (s *subject) table() []string {
-	return []string{"table/" + constraint.TableName(aws.ToString(s.TableName))}
+// The permissions of an operation's own action, by the kind of resource.
+var (
+	onTable       = on(func(s *subject) string { return "table/" + constraint.TableName(aws.ToString(s.TableName)) })
+	onAllTables   = on(func(*subject) string { return "table/*" })
+	onGlobalTable = on(func(s *subject) string { return "global-table/" + aws.ToString(s.GlobalTableName) })
+	onReplica     = also(onGlobalTable, func(s *subject) ([]access.Need, error) {
+		return []access.Need{{Resource: "table/" + aws.ToString(s.GlobalTableName)}}, nil
+	})
+	onNamed = on(func(s *subject) string {
+		arn, _ := constraint.ParseARN(aws.ToString(s.ResourceArn))
+		return arn.Resource
+	})
+)
+
+func on(resource func(*subject) string) access.Permissions {
+	return access.Decoded(func(s *subject) ([]access.Need, error) { return []access.Need{{Resource: resource(s)}}, nil })
 }
 
-func (s *subject) globalTable() []string {
-	return []string{"global-table/" + aws.ToString(s.GlobalTableName)}
-}
-
-// replica is a global table and the table that it has here.
-func (s *subject) replica() []string {
-	return append(s.globalTable(), "table/"+aws.ToString(s.GlobalTableName))
-}
-
-func (s *subject) named() []string {
-	arn, _ := constraint.ParseARN(aws.ToString(s.ResourceArn))
-	return []string{arn.Resource}
-}
-
-// allTables is what operations are about that name none.
-func (s *subject) allTables() []string { return []string{"table/*"} }
-
-// Needs is what the requests of each operation do.
-func (a *Control) Needs() access.Needs {
-	needs := access.Needs{}
-	for name, resources := range map[string]func(*subject) []string{
-		"CreateTable":   (*subject).table,
-		"DescribeTable": (*subject).table,
-		"ListTables":    (*subject).allTables,
-		"UpdateTable":   (*subject).table,
-		"DeleteTable":   (*subject).table,
-
-		"TagResource":        (*subject).named,
-		"UntagResource":      (*subject).named,
-		"ListTagsOfResource": (*subject).named,
-
-		"PutResourcePolicy":    (*subject).named,
-		"GetResourcePolicy":    (*subject).named,
-		"DeleteResourcePolicy": (*subject).named,
-
-		"DescribeEndpoints":         (*subject).allTables,
-		"DescribeLimits":            (*subject).allTables,
-		"DescribeTimeToLive":        (*subject).table,
-		"UpdateTimeToLive":          (*subject).table,
-		"DescribeContinuousBackups": (*subject).table,
-
-		"CreateGlobalTable":           (*subject).replica,
-		"UpdateGlobalTable":           (*subject).replica,
-		"DescribeGlobalTable":         (*subject).globalTable,
-		"ListGlobalTables":            (*subject).allTables,
-		"DescribeGlobalTableSettings": (*subject).globalTable,
-		"UpdateGlobalTableSettings":   (*subject).replica,
-	} {
-		needs[awsjson.TargetPrefix+name] = func(body []byte) ([]access.Need, error) {
-			s := new(subject)
-			if err := awsjson.Unmarshal(body, s); err != nil {
-				return nil, err
-			}
-			var all []access.Need
-			for _, resource := range resources(s) {
-				all = append(all, access.Need{Action: name, Resource: resource})
-			}
-			more, err := a.furtherNeeds(name, body)
-			return append(all, more...), err
+// also adds further needs. They take the operation's own input type, so that both see the same request.
+func also[In any](first access.Permissions, further func(*In) ([]access.Need, error)) access.Permissions {
+	return func(body []byte) ([]access.Need, error) {
+		needs, err := first(body)
+		if err != nil {
+			return nil, err
 		}
+		more, err := access.Decoded(further)(body)
+		return append(needs, more...), err
 	}
-	return needs
-}
-
-// furtherNeeds returns what a request needs besides the action named after its operation.
-func (a *Control) furtherNeeds(operation string, body []byte) ([]access.Need, error) {
-	switch operation {
-	case "CreateTable":
-		return decodeNeeds(body, createTableNeeds)
-	case "UpdateTable":
-		return decodeNeeds(body, a.updateTableNeeds)
-	case "UpdateTimeToLive":
-		return decodeNeeds(body, a.updateTimeToLiveNeeds)
-	case "PutResourcePolicy":
-		return decodeNeeds(body, putPolicyNeeds)
-	case "CreateGlobalTable":
-		return decodeNeeds(body, createGlobalTableNeeds)
-	case "UpdateGlobalTable":
-		return decodeNeeds(body, updateGlobalTableNeeds)
-	}
-	return nil, nil
-}
-
-// decodeNeeds decodes into the operation's own input type, so that both see the same request.
-func decodeNeeds[In any](body []byte, of func(*In) ([]access.Need, error)) ([]access.Need, error) {
-	in := new(In)
-	if err := awsjson.Unmarshal(body, in); err != nil {
-		return nil, err
-	}
-	return of(in)
 }
 
 func createTableNeeds(in *CreateTableInput) (needs []access.Need, _ error) {

@@ -26,7 +26,7 @@ const defaultPageSize, maxPageSize = 10, 25
 
 var exportID = regexp.MustCompile(`^[0-9]{14}-[0-9a-f]{8}$`)
 
-// API is a server.Extension.
+// API serves the operations.
 type API struct {
 	tables  *control.Control
 	service *export.Service
@@ -37,14 +37,20 @@ func New(tables *control.Control, service *export.Service) *API {
 	return &API{tables: tables, service: service}
 }
 
-// Targets returns the operations by X-Amz-Target.
-func (a *API) Targets() awsjson.Targets {
-	return awsjson.Targets{
-		awsjson.TargetPrefix + "ExportTableToPointInTime": a.exportTable,
-		awsjson.TargetPrefix + "DescribeExport":           awsjson.Shaped(a.describeExport),
-		awsjson.TargetPrefix + "ListExports":              awsjson.Shaped(a.listExports),
+// Operations returns the operations with their permissions.
+func (a *API) Operations() access.Operations {
+	return access.Operations{
+		access.DynamoDB("ExportTableToPointInTime", access.Decoded(exportNeeds), a.exportTable),
+		access.DynamoDB("DescribeExport", access.Decoded(describeNeeds), awsjson.Shaped(a.describeExport)),
+		access.DynamoDB("ListExports", access.Decoded(listNeeds), awsjson.Shaped(a.listExports)),
 	}
 }
+
+// Deprecated: Use Operations.
+func (a *API) Targets() awsjson.Targets { return a.Operations().Targets() }
+
+// Deprecated: Use Operations.
+func (a *API) Needs() access.Needs { return a.Operations().Needs() }
 
 func (a *API) exportTable(ctx context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
 	request, err := a.parseRequest(r.Body)

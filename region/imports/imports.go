@@ -14,6 +14,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cluster/job"
+	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
 	"github.com/roundtabledb/roundtable/region/control"
@@ -28,7 +29,7 @@ const (
 	tokenBytes = 56
 )
 
-// API is a server.Extension. It is safe for concurrent use.
+// API serves the operations. It is safe for concurrent use.
 type API struct {
 	tables  *control.Control
 	service *importer.Service
@@ -39,14 +40,20 @@ func New(tables *control.Control, service *importer.Service) *API {
 	return &API{tables: tables, service: service}
 }
 
-// Targets is the operations by X-Amz-Target.
-func (a *API) Targets() awsjson.Targets {
-	return awsjson.Targets{
-		awsjson.TargetPrefix + "ImportTable":    awsjson.Shaped(a.importTable),
-		awsjson.TargetPrefix + "DescribeImport": awsjson.Shaped(a.describeImport),
-		awsjson.TargetPrefix + "ListImports":    awsjson.Shaped(a.listImports),
+// Operations returns the operations with their permissions.
+func (a *API) Operations() access.Operations {
+	return access.Operations{
+		access.DynamoDB("ImportTable", access.Decoded(importNeeds), awsjson.Shaped(a.importTable)),
+		access.DynamoDB("DescribeImport", access.Decoded(describeNeeds), awsjson.Shaped(a.describeImport)),
+		access.DynamoDB("ListImports", access.Decoded(listNeeds), awsjson.Shaped(a.listImports)),
 	}
 }
+
+// Deprecated: Use Operations.
+func (a *API) Targets() awsjson.Targets { return a.Operations().Targets() }
+
+// Deprecated: Use Operations.
+func (a *API) Needs() access.Needs { return a.Operations().Needs() }
 
 func (a *API) importTable(ctx context.Context, in *dynamodb.ImportTableInput) (*output, error) {
 	request, err := a.parse(in)

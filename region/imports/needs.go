@@ -5,18 +5,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
 	"github.com/roundtabledb/roundtable/region/access"
-	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
 )
-
-// Needs is the permissions that each operation requires.
-func (a *API) Needs() access.Needs {
-	return access.Needs{
-		awsjson.TargetPrefix + "ImportTable":    access.Decoded(importNeeds),
-		awsjson.TargetPrefix + "DescribeImport": access.Decoded(describeNeeds),
-		awsjson.TargetPrefix + "ListImports":    access.Decoded(listNeeds),
-	}
-}
 
 // importNeeds tolerates missing members, which the operation refuses.
 func importNeeds(in *dynamodb.ImportTableInput) ([]access.Need, error) {
@@ -24,7 +14,7 @@ func importNeeds(in *dynamodb.ImportTableInput) ([]access.Need, error) {
 	if p := in.TableCreationParameters; p != nil {
 		table = constraint.TableName(aws.ToString(p.TableName))
 	}
-	needs := []access.Need{{Action: "ImportTable", Resource: "table/" + table}}
+	needs := []access.Need{{Resource: "table/" + table}}
 	if s := in.S3BucketSource; s != nil {
 		needs = append(needs, access.ReadObjects(aws.ToString(s.S3Bucket), aws.ToString(s.S3KeyPrefix))...)
 	}
@@ -33,7 +23,7 @@ func importNeeds(in *dynamodb.ImportTableInput) ([]access.Need, error) {
 
 func describeNeeds(in *dynamodb.DescribeImportInput) ([]access.Need, error) {
 	arn, _ := constraint.ParseARN(aws.ToString(in.ImportArn))
-	return []access.Need{{Action: "DescribeImport", Resource: arn.Resource}}, nil
+	return []access.Need{{Resource: arn.Resource}}, nil
 }
 
 func listNeeds(in *dynamodb.ListImportsInput) ([]access.Need, error) {
@@ -41,5 +31,5 @@ func listNeeds(in *dynamodb.ListImportsInput) ([]access.Need, error) {
 	if in.TableArn != nil {
 		table = constraint.TableName(*in.TableArn)
 	}
-	return []access.Need{{Action: "ListImports", Resource: "table/" + table}}, nil
+	return []access.Need{{Resource: "table/" + table}}, nil
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/control"
 )
 
-// API is a server.Extension with DynamoDB's and CloudWatch's operations on Contributor Insights.
+// API serves DynamoDB's and CloudWatch's operations on Contributor Insights.
 type API struct {
 	service *Service
 	tables  *control.Control
@@ -19,46 +19,43 @@ type API struct {
 // NewAPI returns an API.
 func NewAPI(s *Service, tables *control.Control) *API { return &API{service: s, tables: tables} }
 
-// Targets returns the operations by X-Amz-Target.
-func (a *API) Targets() awsjson.Targets {
-	return awsjson.Targets{
-		awsjson.TargetPrefix + "UpdateContributorInsights":   awsjson.Shaped(a.update),
-		awsjson.TargetPrefix + "DescribeContributorInsights": awsjson.Shaped(a.describe),
-		awsjson.TargetPrefix + "ListContributorInsights":     awsjson.Shaped(a.list),
-		awsjson.CloudWatchPrefix + "GetInsightRuleReport":    awsjson.Shaped(a.ruleReport),
-		awsjson.CloudWatchPrefix + "DescribeInsightRules":    awsjson.Shaped(a.describeRules),
+// Operations returns the operations with their permissions. GetInsightRuleReport also calls
+// access.CheckKeys once it has found the rule's table.
+func (a *API) Operations() access.Operations {
+	const prefix = awsjson.CloudWatchPrefix
+	allRules := access.Always(access.Need{Service: "cloudwatch", Resource: "insight-rule/*"})
+	return access.Operations{
+		access.DynamoDB("UpdateContributorInsights", access.Decoded(a.onSubject), awsjson.Shaped(a.update)),
+		access.DynamoDB("DescribeContributorInsights", access.Decoded(a.onSubject), awsjson.Shaped(a.describe)),
+		access.DynamoDB("ListContributorInsights", access.Decoded(a.onTables), awsjson.Shaped(a.list)),
+		access.Declare(prefix+"GetInsightRuleReport", access.Decoded(onRule), awsjson.Shaped(a.ruleReport)),
+		access.Declare(prefix+"DescribeInsightRules", allRules, awsjson.Shaped(a.describeRules)),
 	}
 }
 
-// Needs returns the permissions of each operation. GetInsightRuleReport also calls access.CheckKeys
-// once it has found the rule's table.
-func (a *API) Needs() access.Needs {
-	return access.Needs{
-		awsjson.TargetPrefix + "UpdateContributorInsights":   a.onSubject("UpdateContributorInsights"),
-		awsjson.TargetPrefix + "DescribeContributorInsights": a.onSubject("DescribeContributorInsights"),
-		awsjson.TargetPrefix + "ListContributorInsights": access.Decoded(func(in *dynamodb.ListContributorInsightsInput) ([]access.Need, error) {
-			if in.TableName == nil {
-				return []access.Need{{Action: "ListContributorInsights", Resource: "table/*"}}, nil
-			}
-			table, err := a.tables.TableName(in.TableName)
-			return []access.Need{{Action: "ListContributorInsights", Resource: "table/" + table}}, err
-		}),
-		awsjson.CloudWatchPrefix + "GetInsightRuleReport": access.Decoded(func(in *cloudwatch.GetInsightRuleReportInput) ([]access.Need, error) {
-			return []access.Need{{Service: "cloudwatch", Action: "GetInsightRuleReport", Resource: "insight-rule/" + aws.ToString(in.RuleName)}}, nil
-		}),
-		awsjson.CloudWatchPrefix + "DescribeInsightRules": func([]byte) ([]access.Need, error) {
-			return []access.Need{{Service: "cloudwatch", Action: "DescribeInsightRules", Resource: "insight-rule/*"}}, nil
-		},
+// Deprecated: Use Operations.
+func (a *API) Targets() awsjson.Targets { return a.Operations().Targets() }
+
+// Deprecated: Use Operations.
+func (a *API) Needs() access.Needs { return a.Operations().Needs() }
+
+func (a *API) onSubject(in *dynamodb.DescribeContributorInsightsInput) ([]access.Need, error) {
+	table, err := a.tables.TableName(in.TableName)
+	resource := "table/" + table
+	if in.IndexName != nil {
+		resource += "/index/" + *in.IndexName
 	}
+	return []access.Need{{Resource: resource}}, err
 }
 
-func (a *API) onSubject(action string) func([]byte) ([]access.Need, error) {
-	return access.Decoded(func(in *dynamodb.DescribeContributorInsightsInput) ([]access.Need, error) {
-		table, err := a.tables.TableName(in.TableName)
-		resource := "table/" + table
-		if in.IndexName != nil {
-			resource += "/index/" + *in.IndexName
-		}
-		return []access.Need{{Action: action, Resource: resource}}, err
-	})
+func (a *API) onTables(in *dynamodb.ListContributorInsightsInput) ([]access.Need, error) {
+	if in.TableName == nil {
+		return []access.Need{{Resource: "table/*"}}, nil
+	}
+	table, err := a.tables.TableName(in.TableName)
+	return []access.Need{{Resource: "table/" + table}}, err
+}
+
+func onRule(in *cloudwatch.GetInsightRuleReportInput) ([]access.Need, error) {
+	return []access.Need{{Service: "cloudwatch", Resource: "insight-rule/" + aws.ToString(in.RuleName)}}, nil
 }

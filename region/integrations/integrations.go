@@ -47,12 +47,7 @@ func Routes(s *warehouse.Service, region, account string) []opsguard.Route {
 
 // authorizeRead requires the right to scan all items and attributes, and no Deny of any read.
 func authorizeRead(ctx context.Context, t *catalog.Table) error {
-	scan := access.Need{
-		Action: "Scan", Resource: "table/" + t.Name, AllItems: true, Hint: " (an integration copies all items of the table)",
-		Values: func(key string) ([]string, error) {
-			return map[string][]string{"dynamodb:select": {"ALL_ATTRIBUTES"}, "dynamodb:fulltablescan": {"true"}}[key], nil
-		},
-	}
+	scan := access.FullScan(t.Name, " (an integration copies all items of the table)")
 	if err := access.Require(ctx, scan); err != nil {
 		return err
 	}

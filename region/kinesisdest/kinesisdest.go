@@ -24,7 +24,7 @@ import (
 // invalidState starts DynamoDB's message for every operation, not only for Enable.
 const invalidState = "Table is not in a valid state to enable Kinesis Streaming Destination: "
 
-// API is a server.Extension.
+// API serves the operations.
 type API struct {
 	service *kinesis.Service
 	tables  *control.Control
@@ -33,15 +33,22 @@ type API struct {
 // New returns an API.
 func New(s *kinesis.Service, tables *control.Control) *API { return &API{service: s, tables: tables} }
 
-// Targets returns the operations by X-Amz-Target.
-func (a *API) Targets() awsjson.Targets {
-	return awsjson.Targets{
-		awsjson.TargetPrefix + "EnableKinesisStreamingDestination":   awsjson.Shaped(a.enable),
-		awsjson.TargetPrefix + "DisableKinesisStreamingDestination":  awsjson.Shaped(a.disable),
-		awsjson.TargetPrefix + "UpdateKinesisStreamingDestination":   awsjson.Shaped(a.update),
-		awsjson.TargetPrefix + "DescribeKinesisStreamingDestination": awsjson.Shaped(a.describe),
+// Operations returns the operations with their permissions. Enable also calls access.CheckCopy.
+func (a *API) Operations() access.Operations {
+	onTable := access.Decoded(a.onTable)
+	return access.Operations{
+		access.DynamoDB("EnableKinesisStreamingDestination", access.Decoded(a.enableNeeds), awsjson.Shaped(a.enable)),
+		access.DynamoDB("DisableKinesisStreamingDestination", onTable, awsjson.Shaped(a.disable)),
+		access.DynamoDB("UpdateKinesisStreamingDestination", onTable, awsjson.Shaped(a.update)),
+		access.DynamoDB("DescribeKinesisStreamingDestination", onTable, awsjson.Shaped(a.describe)),
 	}
 }
+
+// Deprecated: Use Operations.
+func (a *API) Targets() awsjson.Targets { return a.Operations().Targets() }
+
+// Deprecated: Use Operations.
+func (a *API) Needs() access.Needs { return a.Operations().Needs() }
 
 func (a *API) enable(ctx context.Context, in *dynamodb.EnableKinesisStreamingDestinationInput) (*dynamodb.EnableKinesisStreamingDestinationOutput, error) {
 	settings := cmp.Or(in.EnableKinesisStreamingConfiguration, &types.EnableKinesisStreamingConfiguration{})

@@ -11,28 +11,30 @@ import (
 	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
-const describeKeyTarget = awsjson.KMSPrefix + "DescribeKey"
-
-// API is a server.Extension. It is safe for concurrent use.
+// API serves the operations. It is safe for concurrent use.
 type API struct{ keys Keys }
 
 // New returns the KMS API of a region.
 func New(keys Keys) *API { return &API{keys: keys} }
 
-// Targets returns the operations by X-Amz-Target.
-func (a *API) Targets() awsjson.Targets {
-	return awsjson.Targets{describeKeyTarget: awsjson.Shaped(a.describeKey)}
+// Operations returns the operations with their permissions.
+func (a *API) Operations() access.Operations {
+	return access.Operations{access.Declare(awsjson.KMSPrefix+"DescribeKey", access.Decoded(a.onKey), awsjson.Shaped(a.describeKey))}
 }
 
-// Needs returns the permissions of the operations. As in AWS, an alias is authorized as its key.
-func (a *API) Needs() access.Needs {
-	return access.Needs{describeKeyTarget: access.Decoded(func(in *describeKeyInput) ([]access.Need, error) {
-		arn := a.keys.ARN("key/*")
-		if in.KeyId != nil && a.keys.IsDefault(*in.KeyId) {
-			arn = a.keys.Resolve(DefaultAlias)
-		}
-		return []access.Need{{Service: awsjson.KMS.Name, Action: "DescribeKey", ARN: arn}}, nil
-	})}
+// Deprecated: Use Operations.
+func (a *API) Targets() awsjson.Targets { return a.Operations().Targets() }
+
+// Deprecated: Use Operations.
+func (a *API) Needs() access.Needs { return a.Operations().Needs() }
+
+// onKey authorizes an alias as its key, as AWS does.
+func (a *API) onKey(in *describeKeyInput) ([]access.Need, error) {
+	arn := a.keys.ARN("key/*")
+	if in.KeyId != nil && a.keys.IsDefault(*in.KeyId) {
+		arn = a.keys.Resolve(DefaultAlias)
+	}
+	return []access.Need{{Service: awsjson.KMS.Name, ARN: arn}}, nil
 }
 
 // The field names are those on the wire.

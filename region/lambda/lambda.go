@@ -39,35 +39,31 @@ type Options struct {
 	Refresh func(ctx context.Context) error
 }
 
-// API is a server.Extension. It is safe for concurrent use.
+// API serves the operations. It is safe for concurrent use.
 type API struct{ o Options }
 
 // New returns an API.
 func New(o Options) *API { return &API{o} }
 
-// Targets returns the operations.
-func (a *API) Targets() awsjson.Targets {
-	return awsjson.Targets{
-		awsjson.LambdaPrefix + "CreateEventSourceMapping": operation(a.createMapping),
-		awsjson.LambdaPrefix + "GetEventSourceMapping":    operation(a.getMapping),
-		awsjson.LambdaPrefix + "ListEventSourceMappings":  operation(a.listMappings),
-		awsjson.LambdaPrefix + "UpdateEventSourceMapping": operation(a.updateMapping),
-		awsjson.LambdaPrefix + "DeleteEventSourceMapping": operation(a.deleteMapping),
-		awsjson.LambdaPrefix + "ListTags":                 operation(a.listTags),
-		awsjson.LambdaPrefix + "TagResource":              operation(a.tagResource),
-		awsjson.LambdaPrefix + "UntagResource":            operation(a.untagResource),
+// Operations returns the operations with their permissions. These depend on the stored mapping.
+func (a *API) Operations() access.Operations {
+	return access.Operations{
+		access.Deferred(awsjson.LambdaPrefix+"CreateEventSourceMapping", operation(a.createMapping)),
+		access.Deferred(awsjson.LambdaPrefix+"GetEventSourceMapping", operation(a.getMapping)),
+		access.Deferred(awsjson.LambdaPrefix+"ListEventSourceMappings", operation(a.listMappings)),
+		access.Deferred(awsjson.LambdaPrefix+"UpdateEventSourceMapping", operation(a.updateMapping)),
+		access.Deferred(awsjson.LambdaPrefix+"DeleteEventSourceMapping", operation(a.deleteMapping)),
+		access.Deferred(awsjson.LambdaPrefix+"ListTags", operation(a.listTags)),
+		access.Deferred(awsjson.LambdaPrefix+"TagResource", operation(a.tagResource)),
+		access.Deferred(awsjson.LambdaPrefix+"UntagResource", operation(a.untagResource)),
 	}
 }
 
-// Needs declares nothing in advance. Permissions depend on the stored mapping, so every operation
-// checks them itself.
-func (a *API) Needs() access.Needs {
-	needs := access.Needs{}
-	for target := range a.Targets() {
-		needs[target] = func([]byte) ([]access.Need, error) { return nil, nil }
-	}
-	return needs
-}
+// Deprecated: Use Operations.
+func (a *API) Targets() awsjson.Targets { return a.Operations().Targets() }
+
+// Deprecated: Use Operations.
+func (a *API) Needs() access.Needs { return a.Operations().Needs() }
 
 // operation decodes a request and encodes its response, which is empty if call returns nil.
 func operation[In, Out any](call func(context.Context, *awsjson.Request, *In) (*Out, error)) awsjson.Operation {

@@ -18,10 +18,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-const (
-	describeAction = "DescribeTableReplicaAutoScaling"
-	updateAction   = "UpdateTableReplicaAutoScaling"
-)
+const updateAction = "UpdateTableReplicaAutoScaling"
 
 // Options configures an API.
 type Options struct {
@@ -31,7 +28,7 @@ type Options struct {
 	Now       func() time.Time
 }
 
-// API is a server.Extension.
+// API serves the operations.
 type API struct {
 	tables    *control.Control
 	noHistory bool
@@ -43,28 +40,22 @@ func New(o Options) *API {
 	return &API{tables: o.Tables, noHistory: o.NoHistory, now: o.Now}
 }
 
-// Targets returns the operations by X-Amz-Target.
-func (a *API) Targets() awsjson.Targets {
-	return awsjson.Targets{
-		awsjson.TargetPrefix + describeAction: awsjson.Shaped(a.describe),
-		awsjson.TargetPrefix + updateAction:   awsjson.Shaped(a.update),
+// Operations returns the operations with their permissions.
+func (a *API) Operations() access.Operations {
+	return access.Operations{
+		access.DynamoDB("DescribeTableReplicaAutoScaling", access.Decoded(describeNeeds), awsjson.Shaped(a.describe)),
+		access.DynamoDB(updateAction, a.updateNeeds, awsjson.Shaped(a.update)),
 	}
 }
 
-// Needs returns the permissions that each operation requires.
-func (a *API) Needs() access.Needs {
-	return access.Needs{
-		awsjson.TargetPrefix + describeAction: describeNeeds,
-		awsjson.TargetPrefix + updateAction:   a.updateNeeds,
-	}
-}
+// Deprecated: Use Operations.
+func (a *API) Targets() awsjson.Targets { return a.Operations().Targets() }
 
-func describeNeeds(body []byte) ([]access.Need, error) {
-	var in dynamodb.DescribeTableReplicaAutoScalingInput
-	if err := awsjson.Unmarshal(body, &in); err != nil {
-		return nil, err
-	}
-	return []access.Need{{Action: describeAction, Resource: "table/" + constraint.TableName(aws.ToString(in.TableName))}}, nil
+// Deprecated: Use Operations.
+func (a *API) Needs() access.Needs { return a.Operations().Needs() }
+
+func describeNeeds(in *dynamodb.DescribeTableReplicaAutoScalingInput) ([]access.Need, error) {
+	return []access.Need{{Resource: "table/" + constraint.TableName(aws.ToString(in.TableName))}}, nil
 }
 
 // updateNeeds requires the action in this region and in each region whose settings change.

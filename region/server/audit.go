@@ -18,14 +18,6 @@ var refusals = map[string]bool{
 	"UnrecognizedClientException":         true,
 }
 
-// dataEvents are the operations of extensions that CloudTrail does not log by default. Like
-// operations on items, they are audited only when they are refused.
-var dataEvents = map[string]bool{
-	awsjson.CloudWatchPrefix + "GetMetricData":       true,
-	awsjson.CloudWatchPrefix + "GetMetricStatistics": true,
-	awsjson.CloudWatchPrefix + "ListMetrics":         true,
-}
-
 // auditing has an audit log hear of refusals, and of what is on a list whatever comes of it.
 // An empty eventSource means that of each request's target.
 func auditing(o Options, guard *access.Guard, eventSource string, listed func(r *awsjson.Request) bool) func(r *awsjson.Request, exception string) {

@@ -124,9 +124,9 @@ const (
 )
 
 func TestEveryOperationIsAuthorized(t *testing.T) {
-	targets := api.New(nil, constraint.Home{}).Targets()
-	maps.Copy(targets, control.New(control.Options{}).Targets())
-	maps.Copy(targets, streams.New(streams.Options{}).Targets())
+	targets := api.New(nil, constraint.Home{}).Operations().Targets()
+	maps.Copy(targets, control.New(control.Options{}).Operations().Targets())
+	maps.Copy(targets, streams.New(streams.Options{}).Operations().Targets())
 	if len(targets) != len(operationCases) {
 		t.Errorf("%d operations are registered, and operationCases has %d", len(targets), len(operationCases))
 	}
@@ -219,7 +219,7 @@ func TestResourcePolicyLockout(t *testing.T) {
 // Parsing takes many times the size of a statement, so limits must be checked first.
 func TestOversizedStatementsAreNotParsed(t *testing.T) {
 	const size = 15 << 20
-	needs := api.New(nil, constraint.Home{}).Needs()
+	needs := api.New(nil, constraint.Home{}).Operations().Needs()
 	statements := func(n int) string {
 		one := `{"Statement": "SELECT * FROM games WHERE a IN [` + strings.Repeat("1,", size/n/2) + `1]"}`
 		return strings.Repeat(one+",", n-1) + one

@@ -17,6 +17,7 @@ import (
 	"net"
 	"net/http"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -88,8 +89,12 @@ type Options struct {
 	StreamReads func(usage.StreamRead)
 	// Tables is the tables.
 	Tables control.Tables
-	// Extensions add control-plane operations. They are authorized and audited like those on
-	// tables, and replace operations of the same name. Their targets may be of any awsjson.Service.
+	// Control carries out the operations on tables. The default is made from these options.
+	Control *control.Control
+	// Features are further control-plane operations, of any awsjson.Service. They replace operations
+	// of the same name.
+	Features access.Operations
+	// Extensions are like Features, for callers that have no Control.
 	Extensions func(*control.Control) []Extension
 	// PastTables are those that were deleted, by id, whose streams are still there. nil means
 	// none.
@@ -318,21 +323,7 @@ func newHandlers(o Options) (public, inProcess http.Handler, err error) {
 	items.TableSize = o.TableSize
 	items.Observers, items.Now = o.Observers, o.Now
 	items.Throttle, items.ARNPrefix = o.Throttle, "arn:aws:dynamodb:"+o.Region+":"+account+":table/"
-	targets, needs := items.Targets(), items.Needs()
-	tables := control.New(control.Options{
-		Region: o.Region, Account: account, Home: home, Tables: o.Tables, TableSize: o.TableSize, IndexSize: o.IndexSize, Replicas: o.Replicas, Unions: o.Unions,
-		Changed: o.TablesChanged, AwaitTTL: o.AwaitTTL, Refresh: o.RefreshTables,
-		Prompt: o.Prompt, Encrypted: o.Encrypted, PretendKeys: o.PretendKeys, Logger: o.Logger, Now: o.Now,
-	})
-	onTables := tables.Targets()
-	maps.Copy(needs, tables.Needs())
-	if o.Extensions != nil {
-		for _, e := range o.Extensions(tables) {
-			maps.Copy(onTables, e.Targets())
-			maps.Copy(needs, e.Needs())
-		}
-	}
-	maps.Copy(targets, onTables)
+	controlPlane := o.controlPlane(account, home)
 	read := streams.Options{
 		Region: o.Region, Account: account, Store: o.Store, TableNames: o.Tables.TableNames, Past: o.PastTables, Now: o.Now,
 		Record: o.Tables.Lookup, Report: o.StreamReads, Refresh: o.RefreshPartitions, RequireUpgrade: o.RequireUpgrade,
@@ -343,19 +334,18 @@ func newHandlers(o Options) (public, inProcess http.Handler, err error) {
 			return nil, nil, fmt.Errorf("server: %w", err)
 		}
 	}
-	reader := streams.New(read)
-	maps.Copy(targets, reader.Targets())
-	maps.Copy(needs, reader.Needs())
-	guard := &access.Guard{Region: o.Region, Account: account, Needs: needs, Tables: o.Tables, PastTables: o.PastTables, Now: o.Now}
-	targets, err = guard.Operations(targets)
+	all := slices.Concat(items.Operations(), controlPlane, streams.New(read).Operations())
+	audited := all.Audited()
+	guard := &access.Guard{Region: o.Region, Account: account, Needs: all.Needs(), Tables: o.Tables, PastTables: o.PastTables, Now: o.Now}
+	targets, err := guard.Operations(all.Targets())
 	if err != nil {
 		return nil, nil, fmt.Errorf("server: %w", err)
 	}
 	wire := awsjson.Options{
 		Targets: targets, Region: o.Region, Authenticate: o.Authenticate, Plausible: o.Plausible, Shares: o.Shares, Logger: o.Logger,
-		Audit: auditing(o, guard, "", func(r *awsjson.Request) bool { return onTables[r.Target] != nil && !dataEvents[r.Target] }),
+		Audit: auditing(o, guard, "", func(r *awsjson.Request) bool { return audited[r.Target] }),
 	}
-	warnOfMisdirectedChanges(o, &wire, onTables)
+	warnOfMisdirectedChanges(o, &wire, controlPlane.Targets())
 	if o.Telemetry != nil {
 		requests, err := telemetry.NewRequests(o.Telemetry.Meters(), targets.Operations())
 		if err != nil {
@@ -364,6 +354,34 @@ func newHandlers(o Options) (public, inProcess http.Handler, err error) {
 		wire.Observe = o.Telemetry.TraceOutcomes(requests.Observe)
 	}
 	return withSessions(awsjson.NewHandler(wire), o, guard), newInProcessHandler(wire), nil
+}
+
+// controlPlane returns the operations on tables, followed by those of features and extensions.
+func (o *Options) controlPlane(account string, home constraint.Home) access.Operations {
+	tables := o.Control
+	if tables == nil {
+		tables = control.New(control.Options{
+			Region: o.Region, Account: account, Home: home, Tables: o.Tables, TableSize: o.TableSize, IndexSize: o.IndexSize, Replicas: o.Replicas, Unions: o.Unions,
+			Changed: o.TablesChanged, AwaitTTL: o.AwaitTTL, Refresh: o.RefreshTables,
+			Prompt: o.Prompt, Encrypted: o.Encrypted, PretendKeys: o.PretendKeys, Logger: o.Logger, Now: o.Now,
+		})
+	}
+	all := append(tables.Operations(), o.Features...)
+	if o.Extensions == nil {
+		return all
+	}
+	for _, e := range o.Extensions(tables) {
+		if declared, ok := e.(interface{ Operations() access.Operations }); ok {
+			all = append(all, declared.Operations()...)
+			continue
+		}
+		needs := all.Needs() // an extension may replace only the handler
+		maps.Copy(needs, e.Needs())
+		for target, handler := range e.Targets() {
+			all = append(all, access.Declare(target, needs[target], handler))
+		}
+	}
+	return all
 }
 
 // Times that a client may take. Requests are small, and the handler gives large ones

@@ -6,27 +6,29 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"github.com/roundtabledb/roundtable/region/access"
-	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
 )
 
 // subject is the members of requests that say which stream they are about.
 type subject struct{ TableName, StreamArn, ShardIterator *string }
 
-// resource is the stream; ListStreams is about all of a table, or of every table.
-func (s *Streams) resource(in *subject, name string) (string, error) {
-	switch name {
-	case "ListStreams":
-		return "table/" + cmp.Or(constraint.TableName(aws.ToString(in.TableName)), "*") + "/stream/*", nil
-	case "GetRecords":
-		it, err := s.redeem(in.ShardIterator)
-		if err != nil {
-			return "", err
-		}
-		in.StreamArn = &it.Stream
-	}
+func onAllStreams(in *subject) ([]access.Need, error) {
+	return []access.Need{{Resource: "table/" + cmp.Or(constraint.TableName(aws.ToString(in.TableName)), "*") + "/stream/*"}}, nil
+}
+
+func onStream(in *subject) ([]access.Need, error) {
 	arn, _ := constraint.ParseARN(aws.ToString(in.StreamArn))
-	return arn.Resource, nil
+	return []access.Need{{Resource: arn.Resource}}, nil
+}
+
+func (s *Streams) onIterator(in *subject) ([]access.Need, error) {
+	it, err := s.redeem(in.ShardIterator)
+	if err != nil {
+		return nil, err
+	}
+	needs, err := onStream(&subject{StreamArn: &it.Stream})
+	needs[0].Values = func(key string) ([]string, error) { return s.recordValues(&it.Stream, key) }
+	return needs, err
 }
 
 // recordValues returns the condition keys of GetRecords. Images are whole items, so a policy that
@@ -40,24 +42,4 @@ func (s *Streams) recordValues(arn *string, key string) ([]string, error) {
 		return nil, err
 	}
 	return []string{"ALL_ATTRIBUTES"}, nil
-}
-
-// Needs is what the requests of each operation do.
-func (s *Streams) Needs() access.Needs {
-	needs := access.Needs{}
-	for _, name := range []string{"ListStreams", "DescribeStream", "GetShardIterator", "GetRecords"} {
-		needs[targetPrefix+name] = func(body []byte) ([]access.Need, error) {
-			in := new(subject)
-			if err := awsjson.Unmarshal(body, in); err != nil {
-				return nil, err
-			}
-			resource, err := s.resource(in, name)
-			need := access.Need{Action: name, Resource: resource}
-			if name == "GetRecords" && err == nil {
-				need.Values = func(key string) ([]string, error) { return s.recordValues(in.StreamArn, key) }
-			}
-			return []access.Need{need}, err
-		}
-	}
-	return needs
 }

@@ -20,6 +20,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
+	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
 	"github.com/roundtabledb/roundtable/region/pipeline/shard"
@@ -87,15 +88,21 @@ func New(o Options) *Streams {
 // targetPrefix begins the targets of the API.
 const targetPrefix = "DynamoDBStreams_20120810."
 
-// Targets is the operations by X-Amz-Target.
-func (s *Streams) Targets() awsjson.Targets {
-	return awsjson.Targets{
-		targetPrefix + "ListStreams":      awsjson.Shaped(s.listStreams),
-		targetPrefix + "DescribeStream":   awsjson.Shaped(s.describeStream),
-		targetPrefix + "GetShardIterator": awsjson.Shaped(s.getShardIterator),
-		targetPrefix + "GetRecords":       awsjson.Shaped(s.getRecords),
+// Operations returns the operations with their permissions.
+func (s *Streams) Operations() access.Operations {
+	return access.Operations{
+		access.Declare(targetPrefix+"ListStreams", access.Decoded(onAllStreams), awsjson.Shaped(s.listStreams)).AsDataEvent(),
+		access.Declare(targetPrefix+"DescribeStream", access.Decoded(onStream), awsjson.Shaped(s.describeStream)).AsDataEvent(),
+		access.Declare(targetPrefix+"GetShardIterator", access.Decoded(onStream), awsjson.Shaped(s.getShardIterator)).AsDataEvent(),
+		access.Declare(targetPrefix+"GetRecords", access.Decoded(s.onIterator), awsjson.Shaped(s.getRecords)).AsDataEvent(),
 	}
 }
+
+// Deprecated: Use Operations.
+func (s *Streams) Targets() awsjson.Targets { return s.Operations().Targets() }
+
+// Deprecated: Use Operations.
+func (s *Streams) Needs() access.Needs { return s.Operations().Needs() }
 
 // ARN is the name of a stream of a table.
 func ARN(region, account, table string, s *schema.Stream) string {
