@@ -29,6 +29,8 @@ var (
 	importsMetrics = regexp.MustCompile(`/otel/metric"|/client_golang/prometheus"`)
 	// instrumentCall matches OpenTelemetry's constructors, and those of Prometheus so that they are not overlooked.
 	instrumentCall = regexp.MustCompile(`(?:64|prometheus\.New)(?:Observable)?(Gauge|UpDownCounter|Counter|Histogram|Summary)(?:Vec|Func)?$`)
+	// setCall matches the declarations of a metrics.Set.
+	setCall = regexp.MustCompile(`\.(?:Int|Float)(Gauge|Counter)$`)
 	// labelSource matches the functions through which labels are traced.
 	labelSource = regexp.MustCompile(`^(metric\.WithAttribute|labels$|report)`)
 )
@@ -86,6 +88,7 @@ func (s metricSource) metrics() (all []metricDoc) {
 	for _, call := range nodesOf[*ast.CallExpr](s.file) {
 		callee := types.ExprString(call.Fun)
 		m := instrumentCall.FindStringSubmatch(callee)
+		inSet := setCall.FindStringSubmatch(callee)
 		switch {
 		case callee == "prometheus.NewDesc": // only histograms bypass OpenTelemetry
 			doc := s.describe(stringOf(call.Args[0]), "Histogram", "", stringOf(call.Args[1]))
@@ -93,6 +96,10 @@ func (s metricSource) metrics() (all []metricDoc) {
 				doc.labels = append(doc.labels, stringOf(label))
 			}
 			all = append(all, doc)
+		case inSet != nil && stringOf(call.Args[0]) == "":
+			all = append(all, s.tableRows(inSet[1])...)
+		case inSet != nil:
+			all = append(all, s.describe(stringOf(call.Args[0]), inSet[1], stringOf(call.Args[1]), stringOf(call.Args[2]), s.measurements(call)...))
 		case m == nil:
 		case stringOf(call.Args[0]) == "":
 			all = append(all, s.tableRows(m[1])...)

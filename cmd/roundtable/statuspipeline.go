@@ -66,7 +66,7 @@ func oneLine(text string) string {
 	return strings.Join(strings.FieldsFunc(text, unicode.IsControl), " ")
 }
 
-// showDestinations prints the lag of each integration and enabled trigger.
+// showDestinations prints the lag of each integration, Kinesis destination and enabled trigger.
 func showDestinations(w io.Writer, s process.Status) {
 	if len(s.Destinations) == 0 {
 		return
@@ -74,7 +74,9 @@ func showDestinations(w io.Writer, s process.Status) {
 	fmt.Fprintln(w, "\nDESTINATION\tTABLE\tLAG\tSTATE")
 	for _, d := range s.Destinations {
 		state := "ok"
-		if d.Failing {
+		if d.Failing && d.Kind == "kinesis" {
+			state = "failing: see the logs of the nodes"
+		} else if d.Failing {
 			state = fmt.Sprintf("failing: run roundtable %s describe %s", d.Kind, d.Name)
 		}
 		fmt.Fprintf(w, "%s %s\t%s\t%s\t%s\n", d.Kind, d.Name, d.Table, d.Lag.Round(time.Second), state)

@@ -13,6 +13,8 @@ import (
 	"github.com/roundtabledb/roundtable/region/autoscaling/controller"
 	"github.com/roundtabledb/roundtable/region/autoscaling/store"
 	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/history"
+	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -25,6 +27,18 @@ type API struct {
 // New returns an API whose ARNs name a region and an account.
 func New(env controller.Env, region, account string) *API {
 	return &API{env: env, region: region, account: account}
+}
+
+// Feature is Application Auto Scaling. The catalog's leader runs its controller.
+func Feature(env *service.Env) (service.Service, error) {
+	scaling := controller.Env{
+		Catalog: env.Node().Catalog(), Tables: env.Tables, Store: store.New(env.System),
+		History: service.Use[*history.Recorder](env), Now: env.Node().Now, Logger: env.Logger,
+	}
+	return service.Service{
+		Operations: New(scaling, env.Region, env.Account).Operations(),
+		Run:        controller.New(scaling, env.LeadsCatalog).Run,
+	}, nil
 }
 
 // Operations returns the operations with their permissions.

@@ -14,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/history"
+	"github.com/roundtabledb/roundtable/region/internal/service"
 )
 
 // At most maxConcurrent requests run on a node, so that dashboards cannot take the memory and CPU
@@ -43,6 +44,12 @@ type API struct {
 func New(o Options) *API {
 	o.Account = cmp.Or(o.Account, "000000000000")
 	return &API{o: o, slots: semaphore.NewWeighted(maxConcurrent)}
+}
+
+// Feature is the CloudWatch API.
+func Feature(env *service.Env) (service.Service, error) {
+	api := New(Options{History: service.Use[*history.Recorder](env), Region: env.Region, Account: env.Account, Now: env.Node().Now})
+	return service.Service{Operations: api.Operations()}, nil
 }
 
 // Operations returns the operations with their permissions. As in AWS, metrics are not resources,

@@ -17,6 +17,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
 	"github.com/roundtabledb/roundtable/region/control"
+	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/pipeline/export"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
@@ -35,6 +36,12 @@ type API struct {
 // New returns the API of a region's exports.
 func New(tables *control.Control, service *export.Service) *API {
 	return &API{tables: tables, service: service}
+}
+
+// Feature is exports.
+func Feature(env *service.Env) (service.Service, error) {
+	api := New(env.Tables, export.New(env.Env, service.Use[*backup.Service](env)))
+	return service.Service{Operations: api.Operations()}, nil
 }
 
 // Operations returns the operations with their permissions.

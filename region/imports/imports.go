@@ -18,7 +18,9 @@ import (
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
 	"github.com/roundtabledb/roundtable/region/control"
+	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/pipeline/importer"
+	"github.com/roundtabledb/roundtable/region/pipeline/load"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
 
@@ -38,6 +40,14 @@ type API struct {
 // New returns an API.
 func New(tables *control.Control, service *importer.Service) *API {
 	return &API{tables: tables, service: service}
+}
+
+// Feature is imports. It also deletes the tables that failed imports and restores have left.
+func Feature(env *service.Env) (service.Service, error) {
+	return service.Service{
+		Operations: New(env.Tables, importer.New(env.Env)).Operations(),
+		Run:        func(ctx context.Context) { load.New(env.Node()).DeleteOrphans(ctx, env.Jobs, env.Logger) },
+	}, nil
 }
 
 // Operations returns the operations with their permissions.

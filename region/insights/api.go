@@ -8,6 +8,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/control"
+	"github.com/roundtabledb/roundtable/region/internal/service"
 )
 
 // API serves DynamoDB's and CloudWatch's operations on Contributor Insights.
@@ -18,6 +19,12 @@ type API struct {
 
 // NewAPI returns an API.
 func NewAPI(s *Service, tables *control.Control) *API { return &API{service: s, tables: tables} }
+
+// Feature is Contributor Insights. It exports the *Service.
+func Feature(env *service.Env) (service.Service, error) {
+	s := New(env.Node(), env.Logger)
+	return service.Service{Operations: NewAPI(s, env.Tables).Operations(), Observer: s.Observer(), Run: s.Run, Exports: []any{s}}, nil
+}
 
 // Operations returns the operations with their permissions. GetInsightRuleReport also calls
 // access.CheckKeys once it has found the rule's table.

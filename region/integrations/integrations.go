@@ -5,14 +5,39 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/opsguard"
+	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/pipeline/warehouse"
 	"github.com/roundtabledb/roundtable/storage"
 )
+
+// Feature is zero-ETL integrations. It exports the *warehouse.Service.
+func Feature(c warehouse.Config) service.Feature {
+	return func(env *service.Env) (service.Service, error) {
+		s, err := warehouse.New(env.Env, service.Use[*backup.Service](env), c)
+		if err != nil {
+			return service.Service{}, err
+		}
+		return service.Service{
+			Routes: Routes(s, env.Region, env.Account),
+			Run:    s.Run,
+			Destinations: func() (all []service.Destination) {
+				for _, i := range s.Stats() {
+					lag := time.Duration(i.LagSeconds * float64(time.Second))
+					all = append(all, service.Destination{Kind: "integration", Name: i.Name, Table: i.Table, Lag: lag, Failing: i.Failing})
+				}
+				return all
+			},
+			Exports: []any{s},
+		}, nil
+	}
+}
 
 // Routes returns the routes of a region's integrations. Their arguments are query parameters, which
 // the audit log records.

@@ -420,3 +420,22 @@ func TestWhoMayEnable(t *testing.T) {
 		r.await(types.DestinationStatusActive)
 	})
 }
+
+func TestStatusShowsAFailingDestination(t *testing.T) {
+	run(t, processtest.Options{Regions: map[string]int{"eu": 3}}, func(r *rig) {
+		r.enable("changes")
+		r.service.SetFault(kinesistest.Hanging)
+		r.write()
+		time.Sleep(3 * time.Minute)
+		for _, name := range r.d.NodesOf("eu") {
+			if all := r.d.At(name).Status(r.t.Context()).Destinations; len(all) != 1 || !all[0].Failing || all[0].Lag < 2*time.Minute {
+				r.t.Errorf("%s reports %+v", name, all)
+			}
+		}
+		r.service.SetFault(kinesistest.Healthy)
+		healthy := []process.DestinationStatus{{Kind: "kinesis", Name: "changes", Table: table}}
+		r.d.Await("the recovery", func() bool { return slices.Equal(r.n.Status(r.t.Context()).Destinations, healthy) })
+		r.disable()
+		r.d.Await("the end of the destination", func() bool { return len(r.n.Status(r.t.Context()).Destinations) == 0 })
+	})
+}

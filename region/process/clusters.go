@@ -7,6 +7,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
+	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -46,9 +47,13 @@ func (o operator) CheckStop(ctx context.Context, id cluster.NodeID) (hosted.Stop
 }
 
 func (o operator) VerifyIndexes(ctx context.Context, table string, from []byte) (router.Verified, error) {
-	return o.process.indexes.Verify(ctx, table, from, o.process.Clusters().VerifyIndexes)
+	return o.process.Indexes().Verify(ctx, table, from, o.process.Clusters().VerifyIndexes)
 }
 
 func (o operator) Purge(ctx context.Context, table string, deleted bool, req command.TrimRequest, deadline time.Time) (uint64, bool, error) {
 	return o.process.Clusters().Purge(ctx, table, deleted, req, deadline)
+}
+
+func (o operator) Verify(ctx context.Context, table string, progress func(node.Verification)) (node.Verification, error) {
+	return o.process.Clusters().Verify(ctx, table, progress)
 }

@@ -3,14 +3,9 @@ package process
 import (
 	"maps"
 	"slices"
-
-	"github.com/roundtabledb/roundtable/region/control"
 )
 
 // ExtensionTargets returns the X-Amz-Target of every operation that an extension adds.
-func (p *Process) ExtensionTargets() (targets []string) {
-	for _, e := range p.extensions(control.New(control.Options{})) {
-		targets = slices.AppendSeq(targets, maps.Keys(e.Targets()))
-	}
-	return targets
+func (p *Process) ExtensionTargets() []string {
+	return slices.Collect(maps.Keys(p.services.Operations.Targets()))
 }

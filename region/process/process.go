@@ -2,7 +2,7 @@
 // region, its part in replication, and its front door.
 //
 // It decides nothing: it starts the parts in an order in which each finds what
-// it needs, and stops them in reverse.
+// it needs, and stops them in reverse. features.go lists the features.
 package process
 
 import (
@@ -10,30 +10,33 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"go.opentelemetry.io/otel/metric"
-
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/certs"
-	"github.com/roundtabledb/roundtable/cluster/gsi"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/quota"
+	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/region/audit"
 	"github.com/roundtabledb/roundtable/region/auth"
+	"github.com/roundtabledb/roundtable/region/constraint"
+	"github.com/roundtabledb/roundtable/region/control"
 	"github.com/roundtabledb/roundtable/region/fair"
 	"github.com/roundtabledb/roundtable/region/history"
-	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
+	"github.com/roundtabledb/roundtable/region/insights"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
+	"github.com/roundtabledb/roundtable/region/internal/service"
+	"github.com/roundtabledb/roundtable/region/pipeline"
 	"github.com/roundtabledb/roundtable/region/pipeline/regionrestore"
 	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/region/telemetry"
 	"github.com/roundtabledb/roundtable/region/throttle"
-	"github.com/roundtabledb/roundtable/region/usage"
 	"github.com/roundtabledb/roundtable/replication"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/replication/regional"
@@ -41,101 +44,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
-// Config says what a process runs.
-type Config struct {
-	// Node is the node of the region.
-	Node node.Config
-	// Cluster is the name that all regions of the deployment share. The default
-	// is "roundtable".
-	Cluster string
-	// Remotes is addresses of nodes in each other region. The links in the catalog override it.
-	Remotes map[string][]string
-	// DialRemote opens connections to them; the default dials TCP.
-	DialRemote func(ctx context.Context, region, address string) (net.Conn, error)
-	// MaxSkew is how far clocks of other regions may be ahead of this node's.
-	// 0 means the default.
-	MaxSkew time.Duration
-	// CompareEvery is how often global tables are compared with each other region. 0 means
-	// the default; negative is never.
-	CompareEvery time.Duration
-	// ObjectStore holds backups, exports and imports. The zero value is none.
-	ObjectStore objstore.Config
-	// Destinations may receive the changes of tables. The zero value is none.
-	Destinations Destinations
-	// MetricHistory stores the metrics of tables, for the CloudWatch API and auto scaling.
-	MetricHistory bool
-	// PartitionedIndexes gives the GSIs of tables with many partitions their own, unless a tag says otherwise.
-	PartitionedIndexes bool
-
-	// API is where clients connect, Operations where operators do; nil for
-	// nowhere. The process closes both.
-	API, Operations net.Listener
-	// Routing is the routing endpoint: a second API port that forwards a request signed for a
-	// linked region to that region. The process closes it. If it is nil, the process listens on
-	// RoutingListen, unless that is empty.
-	Routing       net.Listener
-	RoutingListen string
-	// Certificate has clients connect by TLS, and operators if OperationsTLS says so. nil
-	// serves plain text.
-	Certificate   *certs.Keeper
-	OperationsTLS bool
-	// OperationsOnAPI serves operators where clients connect, too.
-	OperationsOnAPI bool
-	// Console serves the web console wherever operators are served. ConsoleRouting forwards its
-	// requests to linked regions even without a routing endpoint.
-	Console, ConsoleRouting bool
-	// InPlaceOfLocal has the API answer as DynamoDB Local does where programs that
-	// start that one look whether it is there.
-	InPlaceOfLocal bool
-	// Profile serves Go's profiles to operators.
-	Profile bool
-	// Credentials is the file of access keys or users. Empty lets everybody in, and takes
-	// requests and ARNs of any region for this one's.
-	Credentials string
-	// AuditLog is the file that hears who changes tables and who is refused, "-" for standard
-	// error. Empty is none.
-	AuditLog string
-	// Prompt has operations on tables answer when what they ask for is done, as tests
-	// written for DynamoDB Local expect.
-	Prompt bool
-	// PretendKeys takes tables that are to be encrypted with a key of the key
-	// management service, as many templates ask for, and shows the key. Nothing is
-	// encrypted with it.
-	PretendKeys bool
-	// RequestMemory is how many bytes the requests under way may take. 0 is without
-	// a limit.
-	RequestMemory int64
-	// MaxConns bounds the clients' connections; 0 is no bound. IdleTimeout is how
-	// long they may be idle; 0 means the default.
-	MaxConns    int
-	IdleTimeout time.Duration
-
-	// Tuning is for simulations. Production leaves it zero.
-	Tuning Tuning
-
-	Logger *slog.Logger
-}
-
-// Tuning lets a simulation shorten intervals, shrink batches and replace disks.
-type Tuning struct {
-	// Replication and Unions, if set, may change the options of those components.
-	Replication func(*replication.Config)
-	Unions      func(*union.Options)
-	Indexes     gsi.Tuning
-	// JobConcurrency replaces the default, which depends on the number of CPUs.
-	JobConcurrency int
-}
-
-func tuned[T any](tune func(*T), options T) T {
-	if tune != nil {
-		tune(&options)
-	}
-	return options
-}
-
 // Process is a running process. It is safe for concurrent use.
 type Process struct {
-	services
 	config     Config
 	node       *node.Node
 	replicator *replication.Replicator
@@ -145,18 +55,11 @@ type Process struct {
 	verifier   *auth.Verifier
 	audit      *audit.Log // nil for none
 	telemetry  *telemetry.Telemetry
-	observed   metric.Registration // of the node
-	units      metric.Registration // of the store
-	retained   metric.Registration // of stream retention
-	splits     metric.Registration
-	metrics    *replicationMetrics
 	server     *server.Server
 	collector  *history.Collector
-	recorder   *history.Recorder
-	// observers are told what requests consume. Services append themselves before Start.
-	observers usage.Observers
-	throttle  *throttle.Limiter
-	buckets   *quota.Limiter
+	env        service.Env
+	services   service.Registry
+	buckets    *quota.Limiter
 	// missing is what the node waits for while it joins its region, nil at other times.
 	missing atomic.Pointer[string]
 }
@@ -206,7 +109,7 @@ func (p *Process) open() error {
 	}
 	p.regional = regional.New(p.node)
 	clients := new(clientTime)
-	p.openBuckets()
+	p.buckets = quota.New(quota.Options{Self: p.node.ID(), Nodes: p.node.LiveNodes, Transport: p.node.Transport()})
 	p.replicator, err = replication.Start(tuned(p.config.Tuning.Replication, replication.Config{
 		Cluster: p.regional,
 		Self:    link.Identity{Region: p.node.Region(), Cluster: p.config.Cluster, Node: string(p.node.ID())},
@@ -239,56 +142,44 @@ func (p *Process) open() error {
 		Update:      p.replicator.Tables().UpdateTable,
 		Vacant:      p.replicator.Tables().Vacant,
 		Storable:    p.replicator.Tables().CheckStorable,
-		Archiver:    archiver{p},
+		Archiver:    &p.services,
 		Logger:      p.config.Logger,
 
 		RequireLevel: p.replicator.Tables().RequireLevel,
 	}))
 	p.store = &meteredStore{Store: p.unions.Store(), state: p.node.Catalog().State, clients: clients}
-	if err := p.observe(); err != nil {
-		return err
-	}
 	p.regional.Serve(p.replicator)
 	p.replicator.Register(p.node.Server())
 	p.unions.Register(p.node.Server())
-	if err := p.openPipeline(); err != nil {
-		return err
-	}
 	p.node.Describe(p.report)
-	return nil
+	p.env = p.newEnv()
+	return p.services.Open(&p.env, p.features()...)
 }
 
-// observe registers the metrics that are read at each scrape.
-func (p *Process) observe() (err error) {
-	if p.units, err = p.observeUnits(); err != nil {
-		return err
+func (p *Process) newEnv() service.Env {
+	c := &p.config
+	var home constraint.Home
+	if !p.anybody() {
+		home = constraint.Home{Region: p.node.Region(), Account: arn.DefaultAccount}
 	}
-	if p.observed, err = observeNode(p.telemetry.Meters(), p.facts); err != nil {
-		return err
+	env := service.Env{
+		Env: pipeline.Env{
+			Region: p.node.Region(), Remotes: slices.Sorted(maps.Keys(c.Remotes)), LinkedRegions: p.replicator.LinkedRegions,
+			Clusters: p.Clusters, System: systable.New(p.node), Keys: c.Node.Keys,
+			Meters: p.telemetry.Meters(), Logger: c.Logger.With("region", p.node.Region(), "node", p.node.ID()),
+		},
+		Tables: control.New(control.Options{
+			Region: p.node.Region(), Home: home, Tables: tables{p.node, p.unions}, Replicas: p.replicator.Tables(), Unions: p.unions,
+			TableSize: p.store.TableSize, IndexSize: p.store.IndexSize,
+			Changed: p.node.Catalog().Changed, Refresh: p.node.Catalog().Refresh, AwaitTTL: p.awaitTTL,
+			Prompt: c.Prompt, Encrypted: p.node.Encryption() != "", PretendKeys: c.PretendKeys, Logger: c.Logger, Now: p.now,
+		}),
+		Account: arn.DefaultAccount, Store: p.store.Store, Replicator: p.replicator, Telemetry: p.telemetry, NodeMemory: c.Node.MemoryBudget,
 	}
-	splitMetrics, err := p.observeAutoSplit(p.telemetry.Meters())
-	if err != nil {
-		return err
+	if !c.Node.InMemory {
+		env.Dir = c.Node.Dir
 	}
-	p.closers = append(p.closers, splitMetrics.Unregister)
-	redundancyMetrics, err := p.observeRedundancy()
-	if err != nil {
-		return err
-	}
-	p.closers = append(p.closers, redundancyMetrics.Unregister)
-	if p.retained, err = p.observeRetained(); err != nil {
-		return err
-	}
-	if err := p.observeClocks(); err != nil {
-		return err
-	}
-	if p.splits, err = p.observeSplits(); err != nil {
-		return err
-	}
-	if p.metrics, err = observeReplication(p.telemetry, p.replicator.Metrics); err != nil {
-		return err
-	}
-	return nil
+	return env
 }
 
 // openAudit opens the audit log, if there is to be one. What it loses is shown as 0 otherwise.
@@ -301,14 +192,6 @@ func (p *Process) openAudit() (err error) {
 		lost = p.audit.Lost
 	}
 	return telemetry.ObserveAudit(p.telemetry.Meters(), lost)
-}
-
-// facts are the node's, and how safe the ways to it are.
-func (p *Process) facts() nodeFacts {
-	f := factsOf(p.Clusters())
-	f.version = p.config.Node.Version
-	f.plain, f.expires = int64(len(p.Plain())), p.certificateExpires()
-	return f
 }
 
 // now is the region's time, which clients meet only once there is a node.
@@ -337,19 +220,13 @@ func (p *Process) Start(ctx context.Context) error {
 		InPlaceOfLocal:  p.config.InPlaceOfLocal,
 		Store:           p.store,
 		StreamReads:     p.collector.ObserveStreamRead,
-		Observers:       p.observers,
-		Throttle:        p.throttle,
+		Observers:       p.services.Observers,
+		Throttle:        service.Use[*throttle.Limiter](&p.env),
 		Tables:          tables{p.node, p.unions},
-		Extensions:      p.extensions,
+		Control:         p.env.Tables,
+		Features:        p.services.Operations,
 		PastTables:      p.store.Past,
 		TableSize:       p.store.TableSize,
-		IndexSize:       p.store.IndexSize,
-		Replicas:        p.replicator.Tables(),
-		Unions:          p.unions,
-		TablesChanged:   p.node.Catalog().Changed,
-		Prompt:          p.config.Prompt,
-		Encrypted:       p.node.Encryption() != "",
-		PretendKeys:     p.config.PretendKeys,
 		Authenticate:    p.verifier.Verify,
 		Plausible:       p.verifier.Plausible,
 		Sessions:        p.verifier,
@@ -369,16 +246,14 @@ func (p *Process) Start(ctx context.Context) error {
 		VerifyIndexes:   operator{p}.VerifyIndexes,
 		Verify:          operator{p}.Verify,
 		Jobs:            p.env.Jobs,
-		Routes:          p.routes,
-		Restore:         regionrestore.New(p.env, p.backups, p.restores),
-		HotKeys:         p.insights.HotKeys,
+		Routes:          p.services.Routes,
+		Restore:         regionrestore.New(p.env.Env, p.Backups(), p.Restores()),
+		HotKeys:         service.Use[*insights.Service](&p.env).HotKeys,
 		Purge:           operator{p}.Purge,
 		ResetVersions:   p.resetVersions,
 		Partitions:      operator{p},
 		RemovePolicy:    operator{p}.RemovePolicy,
 		Recover:         p.unions.Recover,
-		AwaitTTL:        p.awaitTTL,
-		RefreshTables:   p.node.Catalog().Refresh,
 		Conflicts:       p.replicator.Conflicts,
 		Drains:          p.replicator.Tables(),
 		VerifyReplicas:  p.replicator.Repairer().Verify,
@@ -394,7 +269,7 @@ func (p *Process) Start(ctx context.Context) error {
 	if err := p.join(ctx); err != nil {
 		return err
 	}
-	p.startPipeline()
+	p.services.Start()
 	p.server.Open()
 	return nil
 }
@@ -451,9 +326,6 @@ func (p *Process) Replicator() *replication.Replicator { return p.replicator }
 // Unions is the node's part in strong tables.
 func (p *Process) Unions() *union.Unions { return p.unions }
 
-// Indexes returns the service of partitioned indexes.
-func (p *Process) Indexes() *gsi.Service { return p.indexes }
-
 // Reload reads the credentials file again.
 func (p *Process) Reload() error { return p.verifier.Reload() }
 
@@ -479,16 +351,13 @@ func (p *Process) Retire() {
 // Drain finishes what is under way and hands over what the node leads.
 func (p *Process) Drain(ctx context.Context) error {
 	p.Retire()
-	// A drained node may be unable to create or reach the system table, so most is stored first.
-	flushed := p.flushHistory(ctx, false)
+	p.services.Flush(ctx, false)
 	err := errors.Join(p.unions.Quiesce(ctx), p.Clusters().Drain(ctx))
 	if p.server != nil {
 		err = errors.Join(err, p.server.Close(ctx))
 		p.server = nil
 	}
-	if flushed {
-		p.flushHistory(ctx, true)
-	}
+	p.services.Flush(ctx, true)
 	return err
 }
 
@@ -508,14 +377,9 @@ func (p *Process) Close() error {
 			}
 		}
 	}
-	errs = append(errs, p.stopPipeline()...)
-	for _, r := range []metric.Registration{p.observed, p.units, p.retained, p.splits} {
-		if r != nil {
-			errs = append(errs, r.Unregister())
-		}
-	}
-	if p.metrics != nil {
-		errs = append(errs, p.metrics.close())
+	errs = append(errs, p.services.Close())
+	if p.buckets != nil {
+		p.buckets.Close()
 	}
 	if p.unions != nil {
 		errs = append(errs, p.unions.Close())

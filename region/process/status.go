@@ -1,6 +1,7 @@
 package process
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
@@ -13,6 +14,8 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/region/internal/jobs"
+	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -56,7 +59,7 @@ type Status struct {
 	ObjectStore map[cluster.NodeID]objstore.Health `json:"objectStore,omitempty"`
 	// PITR is the archive of each table with point-in-time recovery, in order of name.
 	PITR []backup.TableStats `json:"pitr,omitempty"`
-	// Destinations is the zero-ETL integrations and the enabled triggers.
+	// Destinations is the zero-ETL integrations, Kinesis destinations and enabled triggers.
 	Destinations []DestinationStatus `json:"destinations,omitempty"`
 	// Clocks compares the region's time with that of other regions.
 	Clocks node.ClockReport `json:"clocks,omitzero"`
@@ -64,7 +67,15 @@ type Status struct {
 	Jobs map[string]JobCount `json:"jobs,omitempty"`
 	// Replication is how far each other region is, in order of its name.
 	Replication []RemoteStatus `json:"replication"`
+	// Features has the sections of the features that have no field above.
+	Features map[string]any `json:"features,omitempty"`
 }
+
+// DestinationStatus is the progress of a delivery to an external system.
+type DestinationStatus = service.Destination
+
+// JobCount counts the unfinished jobs of one kind.
+type JobCount = jobs.Count
 
 // TableStatus is one table.
 type TableStatus struct {
@@ -138,13 +149,7 @@ type report struct {
 
 	LinkDetails linkReport `json:"linkDetails,omitzero"`
 
-	ObjectStore objstore.Health     `json:"objectStore,omitzero"`
-	PITR        []backup.TableStats `json:"pitr,omitempty"`
-	Jobs        map[string]JobCount `json:"jobs,omitempty"`
-
-	IndexLags    map[string]time.Duration `json:"indexLags,omitempty"`
-	Destinations []DestinationStatus      `json:"destinations,omitempty"`
-	Clocks       node.ClockReport         `json:"clocks,omitzero"`
+	Clocks node.ClockReport `json:"clocks,omitzero"`
 }
 
 type outgoing struct {
@@ -184,17 +189,20 @@ func (p *Process) report() any {
 			r.Repaired[in.Region] += in.Repaired
 		}
 	}
-	if p.env.Stores != nil {
-		r.ObjectStore = p.env.Stores.Health()
-	}
 	r.LinkDetails = p.linkReport()
-	r.PITR, r.Jobs = p.backups.Stats(), countJobs(p.env.Jobs.Stats())
-	r.IndexLags, r.Destinations = p.indexes.Lags(), p.localDestinations()
 	r.Clocks = p.node.ClockReport()
 	if err := p.ready(); err != nil {
 		r.NotReady = err.Error()
 	}
-	return r
+	// Older nodes expect the features' sections beside the fields of the report.
+	all := p.services.Report()
+	var fields service.Report
+	encoded, _ := json.Marshal(r) // the error leaves out only these fields
+	_ = json.Unmarshal(encoded, &fields)
+	for key, value := range fields {
+		all[key] = value
+	}
+	return all
 }
 
 // Status asks every node of the region.
@@ -234,10 +242,12 @@ func (p *Process) Status(ctx context.Context) Status {
 	}
 	s.DeletedTables = p.deletedTables(clusters, members)
 	s.addSplits(clusters, statuses)
-	reports := reportsOf(s.Nodes)
-	s.ObjectStore, s.PITR, s.Jobs = storeHealth(reports), pitrStatus(state, reports), activeJobs(reports)
-	s.PartitionedIndexes, s.FanOutTables = indexStatus(state, members[p.node], reports)
-	s.Destinations, s.Clocks = destinationStatus(reports), clockStatus(reports)
+	s.addSections(p.services.Status(reportsOf[service.Report](s.Nodes)), state)
+	reports := reportsOf[report](s.Nodes)
+	for i := range s.Nodes {
+		s.Nodes[i].Extra = nil
+	}
+	s.Clocks = clockStatus(reports)
 	s.Replication = p.remotes(reports)
 	for i := range s.Replication {
 		s.Replication[i].describe(state)
@@ -252,6 +262,23 @@ func (p *Process) Status(ctx context.Context) Status {
 		}
 	}
 	return s
+}
+
+// addSections puts the released sections into their fields, and the others into Features.
+func (s *Status) addSections(sections map[string]any, state *catalog.State) {
+	var indexLags map[string]time.Duration
+	take(sections, "indexLags", &indexLags)
+	take(sections, "objectStore", &s.ObjectStore)
+	take(sections, "pitr", &s.PITR)
+	take(sections, "jobs", &s.Jobs)
+	take(sections, "destinations", &s.Destinations)
+	s.PartitionedIndexes, s.FanOutTables = indexStatus(state, s.Nodes, indexLags)
+	s.Features = sections
+}
+
+func take[T any](sections map[string]any, key string, field *T) {
+	*field = sections[key].(T)
+	delete(sections, key)
 }
 
 func tableStatus(t *catalog.Table, region string, partitions []*catalog.Partition, nodes []node.NodeStatus) TableStatus {
@@ -332,15 +359,14 @@ func (r *RemoteStatus) describe(s *catalog.State) {
 	slices.Sort(r.Paused)
 }
 
-// reportsOf takes the reports out of what nodes have told.
-func reportsOf(nodes []node.NodeStatus) map[cluster.NodeID]report {
-	all := map[cluster.NodeID]report{}
+// reportsOf decodes the reports of the nodes that have answered.
+func reportsOf[R any](nodes []node.NodeStatus) map[cluster.NodeID]R {
+	all := map[cluster.NodeID]R{}
 	for i := range nodes {
-		var r report
-		if n := &nodes[i]; len(n.Extra) > 0 && json.Unmarshal(n.Extra, &r) == nil {
-			all[n.ID] = r
+		var r R
+		if json.Unmarshal(nodes[i].Extra, &r) == nil {
+			all[nodes[i].ID] = r
 		}
-		nodes[i].Extra = nil
 	}
 	return all
 }
@@ -391,4 +417,16 @@ func (p *Process) remotes(reports map[cluster.NodeID]report) []RemoteStatus {
 	}
 	slices.SortFunc(list, func(a, b RemoteStatus) int { return strings.Compare(a.Region, b.Region) })
 	return list
+}
+
+// deletedTables describes the deleted tables that still retain a stream.
+func (p *Process) deletedTables(clusters hosted.List, members map[*node.Node][]node.NodeStatus) (tables []TableStatus) {
+	for _, at := range clusters.Deleted() {
+		status := tableStatus(at.Table, p.node.Region(), at.Table.AllPartitions(), members[at.Node])
+		status.Replicas = nil
+		status.Status = "DELETED"
+		tables = append(tables, status)
+	}
+	slices.SortFunc(tables, func(a, b TableStatus) int { return cmp.Compare(a.Name, b.Name) })
+	return tables
 }

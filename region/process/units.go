@@ -11,6 +11,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/router"
+	"github.com/roundtabledb/roundtable/region/internal/metrics"
+	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/replication/union"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -126,22 +128,22 @@ func (s *meteredStore) consumed(t *catalog.Table) uint64 {
 	return units.(*atomic.Uint64).Load()
 }
 
-// observeUnits shows CloudWatch's ConsumedWriteCapacityUnits, until it is unregistered.
-func (p *Process) observeUnits() (metric.Registration, error) {
-	meter := p.telemetry.Meters().Meter("github.com/roundtabledb/roundtable/node")
-	counter, err := meter.Int64ObservableCounter("roundtable.table.write.units", metric.WithUnit("{unit}"),
-		metric.WithDescription("Write capacity units consumed through this node, by table and source: Customer for client writes, GlobalTable for replicated writes."))
-	if err != nil {
-		return nil, err
-	}
-	return meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
-		for name, t := range p.node.Catalog().State().Tables {
-			o.ObserveInt64(counter, int64(p.store.consumed(t)), labels("", name, attribute.String("source", "Customer")))
+// feature exports CloudWatch's ConsumedWriteCapacityUnits.
+func (s *meteredStore) feature(env *service.Env) (service.Service, error) {
+	m := metrics.NewSet(env.Meters, "node")
+	counter := m.IntCounter("roundtable.table.write.units", "{unit}", "Write capacity units consumed through this node, by table and source: Customer for client writes, GlobalTable for replicated writes.")
+	m.OnScrape(func(_ context.Context, o metric.Observer) {
+		for name, t := range s.state().Tables {
+			o.ObserveInt64(counter, int64(s.consumed(t)), labels("", name, "Customer"))
 		}
 		// By region, or the sum would fall when one of them leaves.
-		for _, in := range p.replicator.Metrics().Incoming {
-			o.ObserveInt64(counter, int64(in.WriteUnits), labels(in.Region, in.Table, attribute.String("source", "GlobalTable")))
+		for _, in := range env.Replicator.Metrics().Incoming {
+			o.ObserveInt64(counter, int64(in.WriteUnits), labels(in.Region, in.Table, "GlobalTable"))
 		}
-		return nil
-	}, counter)
+	})
+	return service.Service{Metrics: m}, nil
+}
+
+func labels(region, table, source string) metric.MeasurementOption {
+	return metric.WithAttributes(attribute.String("remote_region", region), attribute.String("table", table), attribute.String("source", source))
 }

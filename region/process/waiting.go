@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 )
@@ -24,15 +25,7 @@ const (
 // ends.
 func (p *Process) sayWaiting(ctx context.Context) {
 	defer p.missing.Store(nil)
-	next := sayAfter
-	for {
-		timer := time.NewTimer(next)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
-			return
-		}
+	for next := sayAfter; duty.Sleep(ctx, next); next = sayEvery {
 		missing := p.lookForOthers(ctx)
 		if ctx.Err() != nil {
 			return
@@ -41,7 +34,6 @@ func (p *Process) sayWaiting(ctx context.Context) {
 		if p.node.Damage() == nil { // the node logs that itself
 			p.config.Logger.Warn("waiting for the region to become available", "missing", missing)
 		}
-		next = sayEvery
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
 	"github.com/roundtabledb/roundtable/region/control"
+	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -38,6 +39,14 @@ type API struct {
 // New returns the API of a region.
 func New(o Options) *API {
 	return &API{tables: o.Tables, noHistory: o.NoHistory, now: o.Now}
+}
+
+// Feature is the auto scaling settings of replicas.
+func Feature(metricHistory bool) service.Feature {
+	return func(env *service.Env) (service.Service, error) {
+		api := New(Options{Tables: env.Tables, NoHistory: !metricHistory, Now: env.Node().Now})
+		return service.Service{Operations: api.Operations()}, nil
+	}
 }
 
 // Operations returns the operations with their permissions.

@@ -2,8 +2,6 @@ package telemetry
 
 import (
 	"context"
-	"errors"
-	"fmt"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/attribute"
@@ -11,6 +9,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/history"
+	"github.com/roundtabledb/roundtable/region/internal/metrics"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -35,22 +34,16 @@ type tableReport func(t *catalog.Table, o observe)
 // Recorder.Backlog.
 func (t *Telemetry) ObserveTables(state func() *catalog.State, c *history.Collector, backlog func() (pending, dropped int64)) (unregister func() error, err error) {
 	m := &tableMetrics{state: state, collector: c}
-	meter := t.Meters().Meter("github.com/roundtabledb/roundtable/region")
-	counters, countersErr := m.observeCounters(meter)
-	gauges, gaugesErr := m.observeGauges(meter, backlog)
+	set := metrics.NewSet(t.Meters(), "region")
+	m.observeCounters(set)
+	m.observeGauges(set, backlog)
 	m.duration = prometheus.NewDesc("roundtable_table_request_duration_seconds",
 		"Latency of successful item operations and GetRecords (CloudWatch's SuccessfulRequestLatency).", []string{"operation", "table"}, nil)
-	if err := errors.Join(countersErr, gaugesErr, t.native.Register(m)); err != nil {
-		return nil, fmt.Errorf("metrics of tables: %w", err)
-	}
-	return func() error {
-		t.native.Unregister(m)
-		return errors.Join(counters.Unregister(), gauges.Unregister())
-	}, nil
+	set.Adopt(func() error { t.native.Unregister(m); return nil }, t.native.Register(m))
+	return set.Unregister, set.Err()
 }
 
-func (m *tableMetrics) observeCounters(meter metric.Meter) (metric.Registration, error) {
-	var instruments []metric.Observable
+func (m *tableMetrics) observeCounters(set *metrics.Set) {
 	reports := map[metric.Float64Observable]tableReport{}
 	for _, c := range []struct {
 		name, unit, description string
@@ -69,13 +62,9 @@ func (m *tableMetrics) observeCounters(meter metric.Meter) (metric.Registration,
 		{"roundtable.stream.returned.records", "{record}", "Stream records returned by GetRecords.", m.reportPerTable(history.ReturnedRecordsCount)},
 		{"roundtable.stream.returned", "By", "Size of the stream records returned by GetRecords.", m.reportPerTable(history.ReturnedBytes)},
 	} {
-		counter, err := meter.Float64ObservableCounter(c.name, metric.WithUnit(c.unit), metric.WithDescription(c.description))
-		if err != nil {
-			return nil, err
-		}
-		instruments, reports[counter] = append(instruments, counter), c.report
+		reports[set.FloatCounter(c.name, c.unit, c.description)] = c.report
 	}
-	return meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
+	set.OnScrape(func(_ context.Context, o metric.Observer) {
 		for _, t := range m.state().Tables {
 			for counter, each := range reports {
 				each(t, func(v float64, labels ...attribute.KeyValue) {
@@ -83,23 +72,15 @@ func (m *tableMetrics) observeCounters(meter metric.Meter) (metric.Registration,
 				})
 			}
 		}
-		return nil
-	}, instruments...)
+	})
 }
 
-func (m *tableMetrics) observeGauges(meter metric.Meter, backlog func() (pending, dropped int64)) (metric.Registration, error) {
-	provisioned, provisionedErr := meter.Int64ObservableGauge("roundtable.table.provisioned.units", metric.WithUnit("{unit}"),
-		metric.WithDescription("Provisioned capacity of a table or GSI, per second. Every node reports the region's value."))
-	maximum, maximumErr := meter.Int64ObservableGauge("roundtable.table.on_demand.max.units", metric.WithUnit("{unit}"),
-		metric.WithDescription("Maximum on-demand throughput of a table or GSI, per second. Every node reports the region's value."))
-	pending, pendingErr := meter.Int64ObservableGauge("roundtable.metric_history.pending.minutes", metric.WithUnit("{minute}"),
-		metric.WithDescription("Minutes of metric history that this node has not stored yet."))
-	dropped, droppedErr := meter.Int64ObservableCounter("roundtable.metric_history.dropped.minutes", metric.WithUnit("{minute}"),
-		metric.WithDescription("Minutes of metric history that this node discarded because it could not store them."))
-	if err := errors.Join(provisionedErr, maximumErr, pendingErr, droppedErr); err != nil {
-		return nil, err
-	}
-	return meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
+func (m *tableMetrics) observeGauges(set *metrics.Set, backlog func() (pending, dropped int64)) {
+	provisioned := set.IntGauge("roundtable.table.provisioned.units", "{unit}", "Provisioned capacity of a table or GSI, per second. Every node reports the region's value.")
+	maximum := set.IntGauge("roundtable.table.on_demand.max.units", "{unit}", "Maximum on-demand throughput of a table or GSI, per second. Every node reports the region's value.")
+	pending := set.IntGauge("roundtable.metric_history.pending.minutes", "{minute}", "Minutes of metric history that this node has not stored yet.")
+	dropped := set.IntCounter("roundtable.metric_history.dropped.minutes", "{minute}", "Minutes of metric history that this node discarded because it could not store them.")
+	set.OnScrape(func(_ context.Context, o metric.Observer) {
 		waiting, lost := backlog()
 		o.ObserveInt64(pending, waiting)
 		o.ObserveInt64(dropped, lost)
@@ -112,8 +93,7 @@ func (m *tableMetrics) observeGauges(meter metric.Meter, backlog func() (pending
 				}
 			}
 		}
-		return nil
-	}, provisioned, maximum, pending, dropped)
+	})
 }
 
 // capacity is the read or write capacity of a table or a GSI.

@@ -13,6 +13,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/region/internal/metrics"
 )
 
 // TableStats is the health of one table's PITR archive.
@@ -81,25 +82,19 @@ func (a *archiver) forgetStats() {
 	delete(a.stats, a.dir.Name)
 }
 
-// observe exports Stats until the result is unregistered.
+// observe exports Stats.
 func (s *Service) observe() (metric.Registration, error) {
-	meter := s.env.Meters.Meter("github.com/roundtabledb/roundtable/backup")
-	lag, lagErr := meter.Float64ObservableGauge("roundtable.pitr.lag", metric.WithUnit("s"),
-		metric.WithDescription("Age of the latest state that can be restored from the object store, by table."))
-	gaps, gapsErr := meter.Int64ObservableGauge("roundtable.pitr.gaps", metric.WithUnit("{gap}"),
-		metric.WithDescription("Periods within the recovery window that cannot be restored, by table."))
-	failing, failingErr := meter.Int64ObservableGauge("roundtable.pitr.failing",
-		metric.WithDescription("1 if the last attempt to update the archive failed, by table."))
-	if err := errors.Join(lagErr, gapsErr, failingErr); err != nil {
-		return nil, err
-	}
-	return meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
+	m := metrics.NewSet(s.env.Meters, "backup")
+	lag := m.FloatGauge("roundtable.pitr.lag", "s", "Age of the latest state that can be restored from the object store, by table.")
+	gaps := m.IntGauge("roundtable.pitr.gaps", "{gap}", "Periods within the recovery window that cannot be restored, by table.")
+	failing := m.IntGauge("roundtable.pitr.failing", "", "1 if the last attempt to update the archive failed, by table.")
+	m.OnScrape(func(_ context.Context, o metric.Observer) {
 		for _, stats := range s.Stats() {
 			table := metric.WithAttributes(attribute.String("table", stats.Table))
 			o.ObserveFloat64(lag, stats.Lag.Seconds(), table)
 			o.ObserveInt64(gaps, int64(len(stats.Gaps)), table)
 			o.ObserveInt64(failing, int64(min(1, len(stats.Error))), table)
 		}
-		return nil
-	}, lag, gaps, failing)
+	})
+	return m, m.Err()
 }

@@ -2,14 +2,15 @@ package kinesis
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/region/internal/metrics"
 )
 
 // retryWindow is longer than the pause before a failed batch is retried. A sink that has not come
@@ -38,7 +39,8 @@ type stats struct {
 type unsentBatch struct {
 	oldestMillis int64
 	// failed is zero during an attempt.
-	failed time.Time
+	failed  time.Time
+	retried bool
 }
 
 func (s *stats) begin(k *sink, oldestMillis int64) {
@@ -47,14 +49,14 @@ func (s *stats) begin(k *sink, oldestMillis int64) {
 	if s.mu.batches == nil {
 		s.mu.batches = map[*sink]unsentBatch{}
 	}
-	s.mu.batches[k] = unsentBatch{oldestMillis: oldestMillis}
+	s.mu.batches[k] = unsentBatch{oldestMillis: oldestMillis, retried: s.mu.batches[k].retried}
 }
 
 func (s *stats) end(k *sink, failed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if failed {
-		s.mu.batches[k] = unsentBatch{s.mu.batches[k].oldestMillis, time.Now()}
+		s.mu.batches[k] = unsentBatch{s.mu.batches[k].oldestMillis, time.Now(), true}
 		s.pruneLocked()
 	} else {
 		delete(s.mu.batches, k)
@@ -77,29 +79,49 @@ func (s *Service) Stats() Stats {
 	return all
 }
 
+// Delivery is this node's share of the progress of a destination.
+type Delivery struct {
+	Table, Stream string
+	// Lag is the age of the oldest change that is being sent, and Failing says that it is being retried.
+	Lag     time.Duration
+	Failing bool
+}
+
+// Deliveries lists the destinations that receive changes.
+func (s *Service) Deliveries() (all []Delivery) {
+	byConsumer := map[string]Delivery{}
+	s.stats.mu.Lock()
+	s.stats.pruneLocked()
+	for k, b := range s.stats.mu.batches {
+		worst, lag := byConsumer[k.source.Consumer], time.Duration(s.nowMillis()-b.oldestMillis)*time.Millisecond
+		byConsumer[k.source.Consumer] = Delivery{Lag: max(worst.Lag, lag), Failing: worst.Failing || b.retried}
+	}
+	s.stats.mu.Unlock()
+	for name, t := range s.catalog().State().Tables {
+		if d, live := t.LiveKinesis(); live && d.Status != catalog.KinesisEnabling {
+			delivery := byConsumer[consumerName(d)]
+			delivery.Table, delivery.Stream = name, streamName(d.StreamARN)
+			all = append(all, delivery)
+		}
+	}
+	return all
+}
+
 // Observe exports Stats as metrics.
 func (s *Service) Observe() (metric.Registration, error) {
-	meter := s.env.Meters.Meter("github.com/roundtabledb/roundtable/kinesis")
-	lag, lagErr := meter.Float64ObservableGauge("roundtable.kinesis.lag", metric.WithUnit("s"),
-		metric.WithDescription("Age of the oldest change that this node is trying to send to Kinesis."))
-	sent, sentErr := meter.Int64ObservableCounter("roundtable.kinesis.sent", metric.WithUnit("{record}"),
-		metric.WithDescription("Records that Kinesis has accepted from this node."))
-	rejected, rejectedErr := meter.Int64ObservableCounter("roundtable.kinesis.rejected", metric.WithUnit("{record}"),
-		metric.WithDescription("Records that failed within a PutRecords call, usually by throttling, and were retried."))
-	skipped, skippedErr := meter.Int64ObservableCounter("roundtable.kinesis.skipped", metric.WithUnit("{record}"),
-		metric.WithDescription("Records that were too large for their Kinesis stream and were left out."))
-	gaps, gapsErr := meter.Int64ObservableCounter("roundtable.kinesis.gaps", metric.WithUnit("{gap}"),
-		metric.WithDescription("Periods of which changes may be missing in a Kinesis stream. Normally 0."))
-	if err := errors.Join(lagErr, sentErr, rejectedErr, skippedErr, gapsErr); err != nil {
-		return nil, fmt.Errorf("create the Kinesis metrics: %w", err)
-	}
-	return meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
+	m := metrics.NewSet(s.env.Meters, "kinesis")
+	lag := m.FloatGauge("roundtable.kinesis.lag", "s", "Age of the oldest change that this node is trying to send to Kinesis.")
+	sent := m.IntCounter("roundtable.kinesis.sent", "{record}", "Records that Kinesis has accepted from this node.")
+	rejected := m.IntCounter("roundtable.kinesis.rejected", "{record}", "Records that failed within a PutRecords call, usually by throttling, and were retried.")
+	skipped := m.IntCounter("roundtable.kinesis.skipped", "{record}", "Records that were too large for their Kinesis stream and were left out.")
+	gaps := m.IntCounter("roundtable.kinesis.gaps", "{gap}", "Periods of which changes may be missing in a Kinesis stream. Normally 0.")
+	m.OnScrape(func(_ context.Context, o metric.Observer) {
 		stats := s.Stats()
 		o.ObserveFloat64(lag, stats.Lag.Seconds())
 		o.ObserveInt64(sent, stats.Sent)
 		o.ObserveInt64(rejected, stats.Rejected)
 		o.ObserveInt64(skipped, stats.Skipped)
 		o.ObserveInt64(gaps, stats.Gaps)
-		return nil
-	}, lag, sent, rejected, skipped, gaps)
+	})
+	return m, m.Err()
 }

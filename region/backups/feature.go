@@ -1,0 +1,55 @@
+package backups
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/region/internal/service"
+	"github.com/roundtabledb/roundtable/region/pipeline/backup"
+	"github.com/roundtabledb/roundtable/region/pipeline/restore"
+)
+
+// Feature is backups, PITR and restores. It exports the *backup.Service and the *restore.Service.
+func Feature(env *service.Env) (service.Service, error) {
+	backups := backup.New(env.Env)
+	restores := restore.New(env.Env, backups)
+	api := New(Options{
+		Tables: env.Tables, Backups: backups, Restores: restores, HasStore: env.Archive != nil, ExistsIn: env.Replicator.Tables().ExistsIn,
+	})
+	return service.Service{
+		Operations: api.Operations(),
+		Run:        backups.Run,
+		Status: service.NewSection("pitr", backups.Stats, func(reports map[cluster.NodeID][]backup.TableStats) []backup.TableStats {
+			return pitrStatus(env.Node().Catalog().State(), reports)
+		}),
+		CatchUp:  backups.CatchUp,
+		HandOver: backups.HandOver,
+		Exports:  []any{backups, restores},
+	}, nil
+}
+
+// pitrStatus lists every table with PITR, and the deleted ones that are still being archived.
+// Archived is zero for a table that no node reports.
+func pitrStatus(state *catalog.State, reports map[cluster.NodeID][]backup.TableStats) (all []backup.TableStats) {
+	newest := map[string]backup.TableStats{}
+	for _, r := range reports {
+		for _, stats := range r {
+			if !stats.Archived.Before(newest[stats.Table].Archived) {
+				newest[stats.Table] = stats
+			}
+		}
+	}
+	for name, t := range state.Tables {
+		if t.PITR != nil {
+			stats := newest[name]
+			stats.Table, stats.Days = name, t.PITR.Days
+			newest[name] = stats
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(newest)) {
+		all = append(all, newest[name])
+	}
+	return all
+}

@@ -1,0 +1,122 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/hosted"
+	"github.com/roundtabledb/roundtable/region/access"
+	"github.com/roundtabledb/roundtable/region/opsguard"
+	"github.com/roundtabledb/roundtable/region/usage"
+)
+
+// Registry runs the services of a process. It is safe for concurrent use once Open has returned.
+type Registry struct {
+	// Operations, Routes and Observers are those of all services.
+	Operations access.Operations
+	Routes     []opsguard.Route
+	Observers  usage.Observers
+
+	services []Service
+
+	mu      sync.Mutex // Close may interrupt the start of a process
+	closed  bool
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+}
+
+// Open constructs the features in order. Close must be called even if it fails.
+func (r *Registry) Open(env *Env, features ...Feature) error {
+	for _, feature := range features {
+		s, err := feature(env)
+		if err != nil {
+			return err
+		}
+		taken := slices.ContainsFunc(r.sections(), func(other Section) bool { return other.key == s.Status.key })
+		r.services, env.exports = append(r.services, s), append(env.exports, s.Exports...)
+		if taken {
+			return fmt.Errorf("status section %q is declared twice", s.Status.key)
+		}
+		if s.Metrics != nil && s.Metrics.Err() != nil {
+			return fmt.Errorf("register metrics: %w", s.Metrics.Err())
+		}
+		r.Operations, r.Routes = append(r.Operations, s.Operations...), append(r.Routes, s.Routes...)
+		if s.Observer != nil {
+			r.Observers = append(r.Observers, s.Observer)
+		}
+	}
+	return r.Operations.Validate()
+}
+
+// Start starts the background work, unless Close has been called.
+func (r *Registry) Start() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var ctx context.Context
+	ctx, r.cancel = context.WithCancel(context.Background())
+	for _, s := range r.services {
+		if s.Run != nil && !r.closed {
+			r.running.Go(func() { s.Run(ctx) })
+		}
+	}
+}
+
+// CatchUp implements union.Archiver.
+func (r *Registry) CatchUp(ctx context.Context, t *catalog.Table) error {
+	for _, s := range r.services {
+		if s.CatchUp != nil {
+			if err := s.CatchUp(ctx, t); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// HandOver implements union.Archiver. The handovers run concurrently, so that none uses up another's time.
+func (r *Registry) HandOver(ctx context.Context, t *catalog.Table, from, to hosted.Located) error {
+	var handovers sync.WaitGroup
+	errs := make([]error, len(r.services))
+	for i, s := range r.services {
+		if s.HandOver != nil {
+			handovers.Go(func() { errs[i] = s.HandOver(ctx, t, from, to) })
+		}
+	}
+	handovers.Wait()
+	return errors.Join(errs...)
+}
+
+// Flush calls Service.Flush.
+func (r *Registry) Flush(ctx context.Context, final bool) {
+	for _, s := range r.services {
+		if s.Flush != nil {
+			s.Flush(ctx, final)
+		}
+	}
+}
+
+// Close interrupts the background work, waits for it, and closes the services in reverse order.
+func (r *Registry) Close() (err error) {
+	r.mu.Lock()
+	repeated := r.closed
+	if r.closed = true; r.cancel != nil {
+		r.cancel()
+	}
+	r.mu.Unlock()
+	if r.running.Wait(); repeated {
+		return nil
+	}
+	for _, s := range slices.Backward(r.services) {
+		if s.Metrics != nil {
+			err = errors.Join(err, s.Metrics.Unregister())
+		}
+		if s.Close != nil {
+			err = errors.Join(err, s.Close())
+		}
+	}
+	return err
+}

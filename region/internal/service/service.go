@@ -1,0 +1,91 @@
+// Package service is the contract between a process and its features. A feature is a function that
+// returns a Service; region/process lists the features, and knows nothing else of them.
+package service
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/hosted"
+	"github.com/roundtabledb/roundtable/region/access"
+	"github.com/roundtabledb/roundtable/region/control"
+	"github.com/roundtabledb/roundtable/region/internal/metrics"
+	"github.com/roundtabledb/roundtable/region/opsguard"
+	"github.com/roundtabledb/roundtable/region/pipeline"
+	"github.com/roundtabledb/roundtable/region/telemetry"
+	"github.com/roundtabledb/roundtable/region/usage"
+	"github.com/roundtabledb/roundtable/replication"
+	"github.com/roundtabledb/roundtable/replication/union"
+)
+
+// Feature constructs a service. The node has not joined its region yet, so it must neither use the
+// cluster nor start goroutines.
+type Feature func(*Env) (Service, error)
+
+// Service is all that one feature adds to a node. Every field is optional.
+type Service struct {
+	// Operations are served on the API port, and Routes on the operations port. Both are authorized
+	// and audited.
+	Operations access.Operations
+	Routes     []opsguard.Route
+	// Observer is told what item operations consume.
+	Observer usage.Observer
+
+	// Run is the background work. It starts once the node has joined, and returns when ctx ends.
+	Run func(ctx context.Context)
+
+	// Status is the feature's section of /status.
+	Status Section
+	// Destinations returns this node's share of the deliveries to external systems.
+	Destinations func() []Destination
+	Metrics      *metrics.Set
+
+	// CatchUp and HandOver are those of union.Archiver, for consumers of the change journal. An
+	// error of CatchUp refuses or delays the conversion of a table.
+	CatchUp  func(ctx context.Context, t *catalog.Table) error
+	HandOver func(ctx context.Context, t *catalog.Table, from, to hosted.Located) error
+
+	// Flush stores what is only in memory. A graceful shutdown calls it before the node gives up its
+	// leaderships, and with final set after the last request.
+	Flush func(ctx context.Context, final bool)
+	// Close releases resources, after every Run has returned.
+	Close func() error
+
+	// Exports are for later features and the process, which find them with Use.
+	Exports []any
+}
+
+// Env is what a process gives to its features. The first features complete the pipeline.Env.
+type Env struct {
+	pipeline.Env
+	// Account is the account in ARNs.
+	Account    string
+	Tables     *control.Control
+	Store      *union.Store
+	Replicator *replication.Replicator
+	Telemetry  *telemetry.Telemetry
+	// NodeMemory is the memory budget of the storage engine, from which features derive theirs.
+	NodeMemory int64
+	// Dir is the data directory, or "" for an in-memory node.
+	Dir string
+
+	exports []any
+}
+
+// LeadsCatalog reports whether this node leads the region's catalog.
+func (e *Env) LeadsCatalog() bool {
+	g, ok := e.Node().Host().Group(cluster.CatalogGroup)
+	return ok && g.IsLeader()
+}
+
+// Use returns the export of type T. It panics if the list of features is in the wrong order.
+func Use[T any](env *Env) T {
+	for _, export := range env.exports {
+		if found, ok := export.(T); ok {
+			return found
+		}
+	}
+	panic(fmt.Sprintf("service: no earlier feature exports %T", *new(T)))
+}

@@ -1,0 +1,99 @@
+package service
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+)
+
+// Section is a part of /status. Every node reports its share, and the node that was asked merges them.
+type Section struct {
+	key    string
+	report func() any
+	merge  func(map[cluster.NodeID]Report) any
+}
+
+// Report is what one node reports, by the keys of the sections.
+type Report map[string]json.RawMessage
+
+// NewSection returns a section. The key and the JSON form of R are a wire format between releases.
+// merge gets no entry for a node that is unreachable or lacks the feature. /status is public, so the
+// result must hold no item data and no secrets.
+func NewSection[R, S any](key string, report func() R, merge func(map[cluster.NodeID]R) S) Section {
+	return Section{key, func() any { return report() }, func(reports map[cluster.NodeID]Report) any {
+		decoded := map[cluster.NodeID]R{}
+		for id, r := range reports {
+			var share R
+			if json.Unmarshal(r[key], &share) == nil {
+				decoded[id] = share
+			}
+		}
+		return merge(decoded)
+	}}
+}
+
+func (r *Registry) sections() []Section {
+	all := []Section{NewSection("destinations", r.destinations, worstDestinations)}
+	for _, s := range r.services {
+		if s.Status.key != "" {
+			all = append(all, s.Status)
+		}
+	}
+	return all
+}
+
+// Report returns this node's share of each section.
+func (r *Registry) Report() map[string]any {
+	all := map[string]any{}
+	for _, s := range r.sections() {
+		all[s.key] = s.report()
+	}
+	return all
+}
+
+// Status merges the reports of the nodes into the sections, by key.
+func (r *Registry) Status(reports map[cluster.NodeID]Report) map[string]any {
+	all := map[string]any{}
+	for _, s := range r.sections() {
+		all[s.key] = s.merge(reports)
+	}
+	return all
+}
+
+// Destination is the progress of a delivery to an external system. It has no error text, because
+// the status is public and an error may quote an item.
+type Destination struct {
+	// Kind is "integration", "kinesis" or "trigger".
+	Kind    string        `json:"kind"`
+	Name    string        `json:"name"`
+	Table   string        `json:"table"`
+	Lag     time.Duration `json:"lag"`
+	Failing bool          `json:"failing,omitempty"`
+}
+
+func (r *Registry) destinations() (all []Destination) {
+	for _, s := range r.services {
+		if s.Destinations != nil {
+			all = append(all, s.Destinations()...)
+		}
+	}
+	return all
+}
+
+func worstDestinations(reports map[cluster.NodeID][]Destination) []Destination {
+	worst := map[[3]string]Destination{}
+	for _, share := range reports {
+		for _, d := range share {
+			key := [3]string{d.Kind, d.Name, d.Table}
+			d.Lag, d.Failing = max(d.Lag, worst[key].Lag), d.Failing || worst[key].Failing
+			worst[key] = d
+		}
+	}
+	return slices.SortedFunc(maps.Values(worst), func(a, b Destination) int {
+		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Table, b.Table), cmp.Compare(a.Name, b.Name))
+	})
+}

@@ -1,0 +1,118 @@
+package process
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/certs"
+	"github.com/roundtabledb/roundtable/cluster/gsi"
+	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/region/pipeline/function"
+	"github.com/roundtabledb/roundtable/region/pipeline/kinesis"
+	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
+	"github.com/roundtabledb/roundtable/region/pipeline/warehouse"
+	"github.com/roundtabledb/roundtable/replication"
+	"github.com/roundtabledb/roundtable/replication/union"
+)
+
+// Config says what a process runs.
+type Config struct {
+	// Node is the node of the region.
+	Node node.Config
+	// Cluster is the name that all regions of the deployment share. The default
+	// is "roundtable".
+	Cluster string
+	// Remotes is addresses of nodes in each other region. The links in the catalog override it.
+	Remotes map[string][]string
+	// DialRemote opens connections to them; the default dials TCP.
+	DialRemote func(ctx context.Context, region, address string) (net.Conn, error)
+	// MaxSkew is how far clocks of other regions may be ahead of this node's.
+	// 0 means the default.
+	MaxSkew time.Duration
+	// CompareEvery is how often global tables are compared with each other region. 0 means
+	// the default; negative is never.
+	CompareEvery time.Duration
+	// ObjectStore holds backups, exports and imports. The zero value is none.
+	ObjectStore objstore.Config
+	// Destinations may receive the changes of tables. The zero value is none.
+	Destinations Destinations
+	// MetricHistory stores the metrics of tables, for the CloudWatch API and auto scaling.
+	MetricHistory bool
+	// PartitionedIndexes gives the GSIs of tables with many partitions their own, unless a tag says otherwise.
+	PartitionedIndexes bool
+
+	// API is where clients connect, Operations where operators do; nil for
+	// nowhere. The process closes both.
+	API, Operations net.Listener
+	// Routing is the routing endpoint: a second API port that forwards a request signed for a
+	// linked region to that region. The process closes it. If it is nil, the process listens on
+	// RoutingListen, unless that is empty.
+	Routing       net.Listener
+	RoutingListen string
+	// Certificate has clients connect by TLS, and operators if OperationsTLS says so. nil
+	// serves plain text.
+	Certificate   *certs.Keeper
+	OperationsTLS bool
+	// OperationsOnAPI serves operators where clients connect, too.
+	OperationsOnAPI bool
+	// Console serves the web console wherever operators are served. ConsoleRouting forwards its
+	// requests to linked regions even without a routing endpoint.
+	Console, ConsoleRouting bool
+	// InPlaceOfLocal has the API answer as DynamoDB Local does where programs that
+	// start that one look whether it is there.
+	InPlaceOfLocal bool
+	// Profile serves Go's profiles to operators.
+	Profile bool
+	// Credentials is the file of access keys or users. Empty lets everybody in, and takes
+	// requests and ARNs of any region for this one's.
+	Credentials string
+	// AuditLog is the file that hears who changes tables and who is refused, "-" for standard
+	// error. Empty is none.
+	AuditLog string
+	// Prompt has operations on tables answer when what they ask for is done, as tests
+	// written for DynamoDB Local expect.
+	Prompt bool
+	// PretendKeys takes tables that are to be encrypted with a key of the key
+	// management service, as many templates ask for, and shows the key. Nothing is
+	// encrypted with it.
+	PretendKeys bool
+	// RequestMemory is how many bytes the requests under way may take. 0 is without
+	// a limit.
+	RequestMemory int64
+	// MaxConns bounds the clients' connections; 0 is no bound. IdleTimeout is how
+	// long they may be idle; 0 means the default.
+	MaxConns    int
+	IdleTimeout time.Duration
+
+	// Tuning is for simulations. Production leaves it zero.
+	Tuning Tuning
+
+	Logger *slog.Logger
+}
+
+// Destinations are the external systems that may receive the changes of tables. API callers select
+// them by name, and never supply an address.
+type Destinations struct {
+	Warehouses warehouse.Config
+	Functions  function.Config
+	Kinesis    kinesis.Config
+}
+
+// Tuning lets a simulation shorten intervals, shrink batches and replace disks.
+type Tuning struct {
+	// Replication and Unions, if set, may change the options of those components.
+	Replication func(*replication.Config)
+	Unions      func(*union.Options)
+	Indexes     gsi.Tuning
+	// JobConcurrency replaces the default, which depends on the number of CPUs.
+	JobConcurrency int
+}
+
+func tuned[T any](tune func(*T), options T) T {
+	if tune != nil {
+		tune(&options)
+	}
+	return options
+}

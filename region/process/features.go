@@ -1,0 +1,93 @@
+package process
+
+import (
+	"github.com/roundtabledb/roundtable/cluster/gsi"
+	"github.com/roundtabledb/roundtable/region/autoscaling"
+	"github.com/roundtabledb/roundtable/region/backups"
+	"github.com/roundtabledb/roundtable/region/cloudwatch"
+	"github.com/roundtabledb/roundtable/region/exports"
+	"github.com/roundtabledb/roundtable/region/history"
+	"github.com/roundtabledb/roundtable/region/imports"
+	"github.com/roundtabledb/roundtable/region/insights"
+	"github.com/roundtabledb/roundtable/region/integrations"
+	"github.com/roundtabledb/roundtable/region/internal/consumers"
+	"github.com/roundtabledb/roundtable/region/internal/indexes"
+	"github.com/roundtabledb/roundtable/region/internal/jobs"
+	"github.com/roundtabledb/roundtable/region/internal/nodemetrics"
+	"github.com/roundtabledb/roundtable/region/internal/objectstore"
+	"github.com/roundtabledb/roundtable/region/internal/replicationmetrics"
+	"github.com/roundtabledb/roundtable/region/internal/service"
+	"github.com/roundtabledb/roundtable/region/internal/tablemetrics"
+	"github.com/roundtabledb/roundtable/region/internal/throttling"
+	"github.com/roundtabledb/roundtable/region/kinesisdest"
+	"github.com/roundtabledb/roundtable/region/kms"
+	"github.com/roundtabledb/roundtable/region/lambda"
+	"github.com/roundtabledb/roundtable/region/pipeline"
+	"github.com/roundtabledb/roundtable/region/pipeline/backup"
+	"github.com/roundtabledb/roundtable/region/pipeline/kinesis"
+	"github.com/roundtabledb/roundtable/region/pipeline/restore"
+	"github.com/roundtabledb/roundtable/region/pipeline/trigger"
+	"github.com/roundtabledb/roundtable/region/pipeline/warehouse"
+	"github.com/roundtabledb/roundtable/region/replicascaling"
+)
+
+// features lists the features in start order. Each may use those before it.
+func (p *Process) features() []service.Feature {
+	c := &p.config
+	return []service.Feature{
+		nodemetrics.Feature(c.Node.Version, p.Plain, p.certificateExpires),
+		replicationmetrics.Feature,
+		p.store.feature,
+
+		jobs.Feature(c.Tuning.JobConcurrency, p.store.requests.Load),
+		consumers.Feature,
+		objectstore.Feature(c.ObjectStore),
+		indexes.Feature(c.PartitionedIndexes, c.Tuning.Indexes),
+
+		throttling.Feature(p.buckets),
+		tablemetrics.Feature(p.collector, c.MetricHistory),
+		cloudwatch.Feature,
+		autoscaling.Feature,
+		replicascaling.Feature(c.MetricHistory),
+		insights.Feature,
+		kmsFeature,
+
+		backups.Feature,
+		exports.Feature,
+		imports.Feature,
+
+		integrations.Feature(c.Destinations.Warehouses),
+		lambda.Feature(c.Destinations.Functions),
+		kinesisdest.Feature(c.Destinations.Kinesis),
+	}
+}
+
+// kmsFeature cannot be in package kms, which service imports through control.
+func kmsFeature(env *service.Env) (service.Service, error) {
+	return service.Service{Operations: kms.New(env.Tables.Keys()).Operations()}, nil
+}
+
+// Pipeline returns the dependencies of the process's pipeline services.
+func (p *Process) Pipeline() pipeline.Env { return p.env.Env }
+
+// Indexes returns the service of partitioned indexes.
+func (p *Process) Indexes() *gsi.Service { return service.Use[*gsi.Service](&p.env) }
+
+// History returns the region's metric history. Without Config.MetricHistory, its methods return
+// history.ErrDisabled.
+func (p *Process) History() history.Reader { return service.Use[*history.Recorder](&p.env) }
+
+// Backups returns the backup service.
+func (p *Process) Backups() *backup.Service { return service.Use[*backup.Service](&p.env) }
+
+// Restores returns the restore service.
+func (p *Process) Restores() *restore.Service { return service.Use[*restore.Service](&p.env) }
+
+// Warehouses returns the service of zero-ETL integrations.
+func (p *Process) Warehouses() *warehouse.Service { return service.Use[*warehouse.Service](&p.env) }
+
+// Triggers returns the service of event source mappings.
+func (p *Process) Triggers() *trigger.Service { return service.Use[*trigger.Service](&p.env) }
+
+// Kinesis returns the service of Kinesis streaming destinations.
+func (p *Process) Kinesis() *kinesis.Service { return service.Use[*kinesis.Service](&p.env) }
