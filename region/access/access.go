@@ -20,6 +20,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/policy"
 )
 
@@ -195,7 +196,7 @@ func (g *Guard) RelatedResource(r *awsjson.Request) string {
 	for _, n := range g.needsOf(r) {
 		switch {
 		case n.Related && n.Objects != nil:
-			return s3ARNPrefix + n.Objects.Bucket + "/" + n.Objects.Prefix + "*"
+			return arn.S3Prefix + n.Objects.Bucket + "/" + n.Objects.Prefix + "*"
 		case n.Related:
 			return g.arn(&n)
 		}
@@ -225,7 +226,7 @@ func (g *Guard) arn(n *Need) string {
 	if strings.HasPrefix(resource, "global-table/") {
 		region = ""
 	}
-	return "arn:aws:" + n.service() + ":" + region + ":" + g.Account + ":" + resource
+	return arn.Format(n.service(), region, g.Account, resource)
 }
 
 // values is what is known of a condition key.

@@ -2,6 +2,7 @@ package access
 
 import (
 	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/policy"
 )
 
@@ -9,8 +10,7 @@ import (
 // checked here, once, for every key that the request could touch.
 
 const (
-	s3ARNPrefix = "arn:aws:s3:::"
-	listBucket  = "ListBucket"
+	listBucket = "ListBucket"
 )
 
 // Objects is the keys of a bucket that start with a prefix.
@@ -29,7 +29,7 @@ func ReadObjects(bucket, prefix string) []Need {
 
 // decideObjects authorizes an S3 action. Only identity-based policies count.
 func (g *Guard) decideObjects(r *awsjson.Request, n *Need) error {
-	request := policy.Request{Action: "s3:" + n.Action, Resource: s3ARNPrefix + n.Objects.Bucket, Caller: r.Caller}
+	request := policy.Request{Action: "s3:" + n.Action, Resource: arn.S3Prefix + n.Objects.Bucket, Caller: r.Caller}
 	if n.Action != listBucket {
 		request.Resource += "/" + n.Objects.Prefix
 		request.Prefix = true

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/policy"
 )
 
@@ -23,11 +24,11 @@ type Key struct {
 }
 
 // account is the number in the ARNs of users.
-const account = "000000000000"
+const account = arn.DefaultAccount
 
 // principal is whoever has the key: a user, without policies yet.
 func (k *Key) principal() *policy.Principal {
-	return &policy.Principal{ARN: "arn:aws:iam::" + account + ":user/" + k.Profile, User: k.Profile, Key: k.ID}
+	return &policy.Principal{ARN: arn.IAM(account, "user/"+k.Profile), User: k.Profile, Key: k.ID}
 }
 
 // Keys is keys by their ids.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/policy"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -116,7 +117,7 @@ func (v *Verifier) BeginFor(caller *policy.Principal, role, name, sessionPolicy 
 // key is the key of a session.
 func (s *session) key(role *Role, token string) (Key, error) {
 	p := role.principal
-	p.ARN, p.Role, p.Key = "arn:aws:sts::"+account+":assumed-role/"+s.Role+"/"+s.Name, role.ARN, s.Key
+	p.ARN, p.Role, p.Key = arn.Format("sts", "", account, "assumed-role/"+s.Role+"/"+s.Name), role.ARN, s.Key
 	if o := s.Origin; o != nil {
 		p.Provider, p.Subject, p.Audience, p.Chained = o.Provider, o.Subject, o.Audience, o.Chained
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/policy"
 )
 
@@ -176,7 +177,7 @@ func (f *usersText) role(name string) (*Role, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Role{ARN: "arn:aws:iam::" + account + ":role/" + name, principal: *p, MaxDuration: time.Duration(text.MaxDuration) * time.Second}
+	r := &Role{ARN: arn.IAM(account, "role/"+name), principal: *p, MaxDuration: time.Duration(text.MaxDuration) * time.Second}
 	switch {
 	case text.Trust == nil:
 		return nil, errors.New("AssumeRolePolicyDocument is required")

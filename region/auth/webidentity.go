@@ -16,6 +16,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 )
 
 // provider vouches for others than users: it signs tokens that say who they are, as Kubernetes
@@ -28,7 +29,7 @@ type provider struct {
 	keys      *keyCache
 }
 
-func (p *provider) arn() string { return "arn:aws:iam::" + account + ":oidc-provider/" + p.name }
+func (p *provider) arn() string { return arn.IAM(account, "oidc-provider/"+p.name) }
 
 // providerText is how a file describes one: whom its tokens have to be for, and its public keys,
 // a JWKS or the name of a file or a URL that has one.

@@ -14,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/autoscaling/store"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/history"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -135,13 +136,12 @@ func (a *API) updateTarget(ctx context.Context, ref targetRef, change func(store
 }
 
 func (a *API) targetARN(t store.Target) string {
-	return "arn:aws:application-autoscaling:" + a.region + ":" + a.account + ":" + targetResource + t.ID()
+	return arn.Format("application-autoscaling", a.region, a.account, targetResource+t.ID())
 }
 
 // childARN is the ARN of a policy or a scheduled action. kind is "scalingPolicy" or "scheduledAction".
 func (a *API) childARN(t store.Target, kind, suffix string) string {
-	return "arn:aws:autoscaling:" + a.region + ":" + a.account + ":" + kind + ":" + stableUUID(t.Key()) +
-		":resource/dynamodb/" + t.ResourceID() + ":" + suffix
+	return arn.Format("autoscaling", a.region, a.account, kind+":"+stableUUID(t.Key())+":resource/dynamodb/"+t.ResourceID()+":"+suffix)
 }
 
 func stableUUID(name string) string { return uuid.NewSHA1(uuid.Nil, []byte(name)).String() }

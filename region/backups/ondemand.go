@@ -10,6 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
 	"github.com/roundtabledb/roundtable/region/control"
@@ -48,12 +49,8 @@ func (a *API) createBackup(ctx context.Context, in *dynamodb.CreateBackupInput) 
 func (a *API) await(ctx context.Context, b *backup.Backup, timeout time.Duration) *backup.Backup {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	for delay := 5 * time.Millisecond; b.Status == backup.Creating; delay = min(2*delay, 100*time.Millisecond) {
-		select {
-		case <-time.After(delay):
-		case <-ctx.Done():
-			return b
-		}
+	backoff := duty.Backoff{Min: 5 * time.Millisecond, Max: 100 * time.Millisecond}
+	for b.Status == backup.Creating && backoff.Sleep(ctx) {
 		latest, err := a.backups.Describe(ctx, a.refOf(b))
 		if err != nil {
 			return b

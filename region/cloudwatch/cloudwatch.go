@@ -14,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/history"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 )
 
@@ -42,7 +43,7 @@ type API struct {
 
 // New returns the CloudWatch API of a region.
 func New(o Options) *API {
-	o.Account = cmp.Or(o.Account, "000000000000")
+	o.Account = cmp.Or(o.Account, arn.DefaultAccount)
 	return &API{o: o, slots: semaphore.NewWeighted(maxConcurrent)}
 }
 

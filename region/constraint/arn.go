@@ -6,24 +6,17 @@ import (
 	"unicode/utf16"
 
 	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 )
 
 // Home is the region and the account that ARNs name. The zero Home takes any.
 type Home struct{ Region, Account string }
 
 // ARN is an Amazon Resource Name in parts: arn:aws:dynamodb:eu-1:0123:table/t.
-type ARN struct {
-	Partition, Service, Region, Account, Resource string
-}
+type ARN = arn.ARN
 
 // ParseARN reads an ARN; it is false where s is none.
-func ParseARN(s string) (ARN, bool) {
-	parts := strings.SplitN(s, ":", 6)
-	if len(parts) < 6 || parts[0] != "arn" {
-		return ARN{}, false
-	}
-	return ARN{Partition: parts[1], Service: parts[2], Region: parts[3], Account: parts[4], Resource: parts[5]}, true
-}
+func ParseARN(s string) (ARN, bool) { return arn.Parse(s) }
 
 // Table is the name in a TableName, of which DynamoDB takes ARNs too. name is
 // how errors call the member; a table's name has at least 3 letters.
@@ -38,7 +31,7 @@ func (h Home) Table(t awsjson.Text, name string) (string, error) {
 // Check refuses an ARN that is not of a table of this region and account. What
 // is no ARN passes.
 func (h Home) Check(s string) error {
-	if !strings.HasPrefix(s, "arn:") {
+	if !arn.Is(s) {
 		return nil
 	}
 	arn, ok := ParseARN(s)

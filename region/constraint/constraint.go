@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 )
 
 // Set collects the constraints that a request breaks. The zero Set is empty.
@@ -183,7 +184,7 @@ func (c *Set) OlderTable(t awsjson.Text) {
 
 // TableName is the name in a TableName that may be an ARN.
 func TableName(s string) string {
-	if strings.HasPrefix(s, "arn:") {
+	if arn.Is(s) {
 		if _, name, ok := strings.Cut(s, ":table/"); ok {
 			return name
 		}

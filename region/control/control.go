@@ -18,6 +18,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -156,7 +157,7 @@ func New(o Options) *Control {
 		a.now = time.Now
 	}
 	if a.account == "" {
-		a.account = "000000000000"
+		a.account = arn.DefaultAccount
 	}
 	if a.tableSize == nil {
 		a.tableSize = func(*catalog.Table) (int64, int64) { return 0, 0 }

@@ -11,6 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/kms"
 	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/schema"
@@ -122,7 +123,7 @@ func (a *Control) keyIn(region string, named *string) string {
 		return verbatim + id
 	case id == "" || keys.IsDefault(id):
 		return keys.ARN(kms.DefaultAlias)
-	case strings.HasPrefix(id, "arn:"):
+	case arn.Is(id):
 		return id
 	case strings.HasPrefix(id, "alias/"):
 		return keys.Resolve(id)

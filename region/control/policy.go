@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/policy"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/limits"
@@ -55,7 +56,7 @@ func (a *Control) governed(resource *string) (governed, error) {
 		return governed{}, c.Err()
 	}
 	g := governed{arn: *resource}
-	if !strings.HasPrefix(g.arn, "arn:") {
+	if !arn.Is(g.arn) {
 		return g, awsjson.Validationf(invalid+"ARNs must start with 'arn:': %s", g.arn)
 	}
 	arn, ok := constraint.ParseARN(g.arn)

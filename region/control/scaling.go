@@ -9,6 +9,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
@@ -30,7 +31,7 @@ func IsRoleARN(text string) bool { return rolePattern.MatchString(text) }
 
 // ScalingRoleARN returns the role to show for a target: its own, or else the service-linked role.
 func ScalingRoleARN(target catalog.ScalingTarget, account string) string {
-	return cmp.Or(target.RoleARN, "arn:aws:iam::"+account+":"+scalingRole)
+	return cmp.Or(target.RoleARN, arn.IAM(account, scalingRole))
 }
 
 // ReplicaCapacity reads and edits the capacity settings in which the replicas of a table differ.

@@ -1,9 +1,7 @@
 package control
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -13,6 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -195,5 +194,5 @@ func idle(t *catalog.Table) error {
 func (a *Control) arn(table string) string { return a.arnIn(a.region, table) }
 
 func (a *Control) arnIn(region, table string) string {
-	return fmt.Sprintf("arn:aws:dynamodb:%s:%s:table/%s", cmp.Or(region, "local"), a.account, table)
+	return arn.Table(region, a.account, table)
 }

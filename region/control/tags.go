@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/schema"
@@ -101,7 +102,7 @@ func (a *Control) taggedTable(resource *string) (*catalog.Table, error) {
 	if aws.ToString(resource) == "" {
 		return nil, awsjson.Validationf("Invalid TableArn")
 	}
-	if !strings.HasPrefix(*resource, "arn:") {
+	if !arn.Is(*resource) {
 		return nil, awsjson.Validationf(invalid+"ARNs must start with 'arn:': %s", *resource)
 	}
 	arn, ok := constraint.ParseARN(*resource)

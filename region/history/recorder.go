@@ -10,6 +10,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/replication"
 )
 
@@ -120,17 +121,15 @@ func (r *Recorder) Run(ctx context.Context) {
 	}
 	for {
 		now := r.opts.Now()
-		select {
-		case <-ctx.Done():
+		if !duty.Sleep(ctx, now.Truncate(sampleInterval).Add(sampleInterval).Sub(now)) {
 			return
-		case <-time.After(now.Truncate(sampleInterval).Add(sampleInterval).Sub(now)):
 		}
 		closed := r.tick(false)
 		if closed {
-			signal(maintain)
+			duty.Signal(maintain)
 		}
 		if pending, _ := r.Backlog(); closed || pending > 0 {
-			signal(flush)
+			duty.Signal(flush)
 		}
 	}
 }
@@ -142,13 +141,6 @@ func (r *Recorder) begin() {
 	if r.mu.coverage.From == 0 {
 		now := minuteOf(r.opts.Now())
 		r.mu.coverage = coverage{Node: r.opts.Node, Process: rand.Uint64(), From: now, Until: now, Off: r.opts.Store == nil}
-	}
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -93,9 +94,7 @@ func (s *Service) sample(ctx context.Context, ids []ruleID, duration time.Durati
 		return nil, err
 	}
 	defer stop()
-	select {
-	case <-time.After(duration):
-	case <-ctx.Done():
+	if !duty.Sleep(ctx, duration) {
 		return nil, storage.Errorf(storage.Unavailable, "the node is stopping")
 	}
 	for _, series := range sample {

@@ -10,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/opsguard"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
@@ -42,7 +43,7 @@ func Feature(c warehouse.Config) service.Feature {
 // Routes returns the routes of a region's integrations. Their arguments are query parameters, which
 // the audit log records.
 func Routes(s *warehouse.Service, region, account string) []opsguard.Route {
-	prefix := "arn:aws:" + opsguard.Service + ":" + region + ":" + account + ":"
+	prefix := arn.Format(opsguard.Service, region, account, "")
 	all := func(*http.Request) string { return prefix + "cluster" }
 	one := func(r *http.Request) string { return prefix + "integration/" + r.PathValue("name") }
 	route := func(pattern, action string, resource func(*http.Request) string, h handler) opsguard.Route {

@@ -1,6 +1,10 @@
 package kms
 
-import "github.com/google/uuid"
+import (
+	"github.com/google/uuid"
+
+	"github.com/roundtabledb/roundtable/region/internal/arn"
+)
 
 // DefaultAlias is the alias of the AWS managed key for DynamoDB.
 const DefaultAlias = "alias/aws/dynamodb"
@@ -10,7 +14,7 @@ type Keys struct{ Region, Account string }
 
 // ARN returns the ARN of a resource such as "key/ID" or "alias/NAME".
 func (k Keys) ARN(resource string) string {
-	return "arn:aws:kms:" + k.Region + ":" + k.Account + ":" + resource
+	return arn.Format("kms", k.Region, k.Account, resource)
 }
 
 // ID returns the ID of the key behind an alias. It is derived from the alias's ARN, so all nodes

@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/pipeline/function"
 	"github.com/roundtabledb/roundtable/region/pipeline/trigger"
 )
@@ -100,7 +101,7 @@ func exceptionOf(err error) error {
 }
 
 func (a *API) mappingARN(uuid string) string {
-	return "arn:aws:lambda:" + a.o.Region + ":" + a.o.Account + ":event-source-mapping:" + uuid
+	return arn.Format("lambda", a.o.Region, a.o.Account, "event-source-mapping:"+uuid)
 }
 
 // functionARN returns the only ARN of a function. Functions are invoked by name, so an ARN of another
@@ -119,9 +120,7 @@ func (a *API) functionARN(nameOrARN string) (string, error) {
 // streamName identifies a stream of this region.
 type streamName struct{ table, label string }
 
-func (a *API) streamPrefix() string {
-	return "arn:aws:dynamodb:" + a.o.Region + ":" + a.o.Account + ":table/"
-}
+func (a *API) streamPrefix() string { return arn.Table(a.o.Region, a.o.Account, "") }
 
 func (a *API) parseStream(arn string) (streamName, error) {
 	rest, ours := strings.CutPrefix(arn, a.streamPrefix())

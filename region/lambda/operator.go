@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/opsguard"
 	"github.com/roundtabledb/roundtable/region/pipeline/trigger"
 	"github.com/roundtabledb/roundtable/region/streams"
@@ -50,9 +51,7 @@ type Status struct {
 // Routes returns the routes of the operations port, for "roundtable trigger". A signed caller needs
 // the route's action in place of Lambda's, and the same permissions for delivery as in the API.
 func (a *API) Routes() []opsguard.Route {
-	cluster := func(*http.Request) string {
-		return "arn:aws:" + opsguard.Service + ":" + a.o.Region + ":" + a.o.Account + ":cluster"
-	}
+	cluster := func(*http.Request) string { return arn.Format(opsguard.Service, a.o.Region, a.o.Account, "cluster") }
 	route := func(pattern, action string, serve func(context.Context, *http.Request) (any, error)) opsguard.Route {
 		return opsguard.Route{Pattern: pattern, Class: opsguard.Operator, Action: action, Resource: cluster, Handler: serveJSON(serve)}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/pipeline/trigger"
 )
 
@@ -71,7 +72,7 @@ func (a *API) requireDelivery(ctx context.Context, streamARN, functionARN, onFai
 	}
 	needs = append(needs, access.Need{Service: awsjson.Lambda.Name, Action: "InvokeFunction", ARN: functionARN, Hint: hint})
 	if onFailure != "" {
-		path, ok := strings.CutPrefix(onFailure, "arn:aws:s3:::")
+		path, ok := strings.CutPrefix(onFailure, arn.S3Prefix)
 		if !ok {
 			return invalidf("The on-failure destination must be a bucket: arn:aws:s3:::BUCKET or arn:aws:s3:::BUCKET/PREFIX. SQS, SNS and Kafka are not supported")
 		}

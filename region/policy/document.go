@@ -9,6 +9,8 @@ import (
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 )
 
 // Document is a policy that was read: one of users, or of a resource. It does not change.
@@ -245,7 +247,7 @@ func readResources(is, not []string, variables bool) (patterns, error) {
 	texts, negated, err := either("Resource", is, not)
 	p := patterns{not: negated}
 	for _, text := range texts {
-		if text != "*" && (!strings.HasPrefix(text, "arn:") || strings.Count(text, ":") < 5 && !strings.HasSuffix(text, "*")) {
+		if text != "*" && (!arn.Is(text) || strings.Count(text, ":") < 5 && !strings.HasSuffix(text, "*")) {
 			return p, fmt.Errorf(`the Resource %q must be "*" or an ARN such as arn:aws:dynamodb:*:*:table/orders`, text)
 		}
 		resource, err := readPattern(text, true, variables)

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 )
 
 // Scope describes where a policy is used.
@@ -71,13 +73,13 @@ func (s *statement) lint(k kind, scope *Scope) string {
 }
 
 func (scope *Scope) lintPrincipal(k kind, name string) string {
-	arn := name
+	principal := name
 	if _, session, ok := strings.Cut(name, ":assumed-role/"); ok {
 		role, _, named := strings.Cut(session, "/")
 		if !named {
 			return fmt.Sprintf("principal %s has no session name", name)
 		}
-		arn = "arn:aws:iam::" + scope.Account + ":role/" + role
+		principal = arn.IAM(scope.Account, "role/"+role)
 	}
 	switch {
 	case name == "*":
@@ -85,7 +87,7 @@ func (scope *Scope) lintPrincipal(k kind, name string) string {
 		return fmt.Sprintf("principal %s is not in account %s", name, scope.Account)
 	case k == ofResource && isProvider(name):
 		return fmt.Sprintf("principal %s is an OIDC provider, which only matches in a trust policy", name)
-	case scope.Principals != nil && !isAccount(name) && !slices.Contains(scope.Principals, arn):
+	case scope.Principals != nil && !isAccount(name) && !slices.Contains(scope.Principals, principal):
 		return fmt.Sprintf("principal %s does not exist", name)
 	}
 	return ""

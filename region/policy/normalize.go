@@ -7,6 +7,8 @@ import (
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 )
 
 // The elements of a resource policy, in the order in which DynamoDB returns them.
@@ -86,7 +88,7 @@ func normalPrincipal(value jsontext.Value) (jsontext.Value, error) {
 	var unique list[string]
 	for _, name := range of.AWS {
 		if isAccount(name) {
-			name = "arn:aws:iam::" + accountOf(name) + ":root"
+			name = arn.IAM(accountOf(name), "root")
 		}
 		if !slices.Contains(unique, name) {
 			unique = append(unique, name)

@@ -3,13 +3,13 @@ package server
 import (
 	"cmp"
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"net/http/pprof"
 	"slices"
 
 	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/audit"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/opsguard"
 )
 
@@ -99,7 +99,7 @@ func (s *Server) operatorRoutes(o Options) (routes []opsguard.Route) {
 			routes = append(routes, opsguard.Route{Pattern: pattern, Class: opsguard.Operator, Action: action, Resource: resource, Handler: h})
 		}
 	}
-	prefix := fmt.Sprintf("arn:aws:%s:%s:%s:", opsguard.Service, o.Region, o.Account)
+	prefix := arn.Format(opsguard.Service, o.Region, o.Account, "")
 	cluster := func(*http.Request) string { return prefix + "cluster" }
 	node := func(r *http.Request) string { return prefix + "node/" + cmp.Or(r.PathValue("id"), o.Node) }
 	table := func(r *http.Request) string { return o.tableARN(o.Region, r.PathValue("table")) }
@@ -157,6 +157,4 @@ func (s *Server) operatorRoutes(o Options) (routes []opsguard.Route) {
 	return routes
 }
 
-func (o *Options) tableARN(region, table string) string {
-	return fmt.Sprintf("arn:aws:dynamodb:%s:%s:table/%s", region, o.Account, table)
-}
+func (o *Options) tableARN(region, table string) string { return arn.Table(region, o.Account, table) }

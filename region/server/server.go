@@ -33,6 +33,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/control"
 	"github.com/roundtabledb/roundtable/region/fair"
 	"github.com/roundtabledb/roundtable/region/httpserve"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/opsguard"
 	"github.com/roundtabledb/roundtable/region/pipeline/regionrestore"
 	"github.com/roundtabledb/roundtable/region/policy"
@@ -309,7 +310,7 @@ func (s *Server) Open() {
 	s.forwarded.Open()
 }
 
-const defaultAccount = "000000000000"
+const defaultAccount = arn.DefaultAccount
 
 // newHandlers makes the handlers of the API: for clients, and for operator routes.
 func newHandlers(o Options) (public, inProcess http.Handler, err error) {
@@ -322,7 +323,7 @@ func newHandlers(o Options) (public, inProcess http.Handler, err error) {
 	items.Region = o.Region
 	items.TableSize = o.TableSize
 	items.Observers, items.Now = o.Observers, o.Now
-	items.Throttle, items.ARNPrefix = o.Throttle, "arn:aws:dynamodb:"+o.Region+":"+account+":table/"
+	items.Throttle, items.ARNPrefix = o.Throttle, arn.Table(o.Region, account, "")
 	controlPlane := o.controlPlane(account, home)
 	read := streams.Options{
 		Region: o.Region, Account: account, Store: o.Store, TableNames: o.Tables.TableNames, Past: o.PastTables, Now: o.Now,

@@ -10,6 +10,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/pipeline/shard"
 	"github.com/roundtabledb/roundtable/region/usage"
@@ -140,9 +141,7 @@ func (s *Streams) read(ctx context.Context, x named, p *catalog.Partition, from 
 		if time.Until(until) <= lookEvery {
 			return nil, 0, nil
 		}
-		select {
-		case <-time.After(lookEvery):
-		case <-ctx.Done():
+		if !duty.Sleep(ctx, lookEvery) {
 			return nil, 0, context.Cause(ctx)
 		}
 	}

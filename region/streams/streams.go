@@ -9,7 +9,6 @@ package streams
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -23,6 +22,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/pipeline/shard"
 	"github.com/roundtabledb/roundtable/region/usage"
 	"github.com/roundtabledb/roundtable/storage"
@@ -69,7 +69,7 @@ type Streams struct{ Options }
 
 // New makes a Streams.
 func New(o Options) *Streams {
-	o.Region, o.Account = cmp.Or(o.Region, "local"), cmp.Or(o.Account, "000000000000")
+	o.Region, o.Account = cmp.Or(o.Region, "local"), cmp.Or(o.Account, arn.DefaultAccount)
 	if o.Now == nil {
 		o.Now = time.Now
 	}
@@ -106,7 +106,7 @@ func (s *Streams) Needs() access.Needs { return s.Operations().Needs() }
 
 // ARN is the name of a stream of a table.
 func ARN(region, account, table string, s *schema.Stream) string {
-	return fmt.Sprintf("arn:aws:dynamodb:%s:%s:table/%s/stream/%s", cmp.Or(region, "local"), account, table, s.Label())
+	return arn.Table(region, account, table) + "/stream/" + s.Label()
 }
 
 // parseARN splits the ARN of a stream, which need not exist.

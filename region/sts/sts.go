@@ -22,6 +22,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/auth"
 	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/policy"
 )
 
@@ -155,7 +156,7 @@ type identity struct {
 
 // identify says who calls. Where everybody may, that is the account.
 func (h *Handler) identify(r *awsjson.Request) any {
-	out := identity{Arn: "arn:aws:iam::" + h.Account + ":root", UserID: h.Account, Account: h.Account, RequestID: r.ID}
+	out := identity{Arn: arn.IAM(h.Account, "root"), UserID: h.Account, Account: h.Account, RequestID: r.ID}
 	if p := r.Caller; p != nil {
 		out.Arn, out.UserID = p.ARN, userID(p)
 	}
@@ -203,7 +204,7 @@ func (h *Handler) assumeRole(r *awsjson.Request, form url.Values) (any, error) {
 func (h *Handler) begin(r *awsjson.Request, form url.Values) (*assumed, error) {
 	session := form.Get("RoleSessionName")
 	r.Resource = form.Get("RoleArn")
-	name, ok := strings.CutPrefix(r.Resource, "arn:aws:iam::"+h.Account+":role/")
+	name, ok := strings.CutPrefix(r.Resource, arn.IAM(h.Account, "role/"))
 	role := h.Verifier.Role(name)
 	if !ok || role == nil {
 		// As if there were one, which is nobody's business but of those who may take it on.
