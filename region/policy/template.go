@@ -50,12 +50,14 @@ func groupActions() []actionGroup {
 		{"s3", []string{"listbucket"}, []string{"#"}},
 		{"s3", []string{"getobject", "putobject"}, []string{"#/*"}},
 		{"sts", []string{"assumerole", "assumerolewithwebidentity"}, []string{"role/#"}},
-		{"roundtable", strings.Fields("drainnode removenode keepnode profile"), []string{"node/#"}},
-		{"roundtable", strings.Fields("listjobs canceljob restoreregion describerecovery recoverstrongtables"), []string{"cluster"}},
+		{"roundtable", strings.Fields("drainnode removenode keepnode checknodestop profile"), []string{"node/#"}},
+		{"roundtable", strings.Fields("listjobs canceljob restoreregion describerecovery recoverstrongtables listregions verifydata"), []string{"cluster"}},
+		{"roundtable", strings.Fields("linkregion unlinkregion"), []string{"link/#"}},
 		{"roundtable", strings.Fields("createtrigger listtriggers describetrigger updatetrigger deletetrigger listintegrations"), []string{"cluster"}},
 		{"roundtable", strings.Fields("createintegration describeintegration deleteintegration"), []string{"integration/#"}},
 		{"roundtable", strings.Fields(`readconflicts purgerecords pausereplication resumereplication forcedeletereplica
-			canceldeletereplica verifyindexes verifyreplicas removeresourcepolicy readhotkeys getadvice listpartitions splitpartition`), []string{tableTemplate}},
+			canceldeletereplica verifyindexes verifyreplicas removeresourcepolicy readhotkeys getadvice listpartitions splitpartition
+			verifydata resetversions acceptincompletereplica`), []string{tableTemplate}},
 	}
 }
 
