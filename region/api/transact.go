@@ -2,9 +2,9 @@ package api
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/awsjson"
@@ -14,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/machine"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 // maxActions is how many items a transaction may have.
@@ -150,9 +151,7 @@ func distinctItems[P part](parts []P) error {
 
 // isInvalid reports whether a fault of a key refuses the whole request: that a value is
 // empty does, and that it does not match the schema cancels the transaction.
-func isInvalid(err error) bool {
-	return err != nil && strings.HasPrefix(awsjson.ExceptionOf(err).Message, "One or more parameter values are not valid.")
-}
+func isInvalid(err error) bool { return errors.Is(err, schema.ErrEmptyKey) }
 
 // refusals is the cancellation of a transaction with parts that cannot be done, nil if
 // there is none.

@@ -203,5 +203,5 @@ func (d *Definition) refusal(a schema.KeyAttribute, v item.Raw) error {
 		kind = "binary"
 	}
 	return storage.Validationf("One or more parameter values are not valid. A value specified for a secondary index key is not supported. "+
-		"The AttributeValue for a key attribute cannot contain an empty %s value. IndexName: %s, IndexKey: %s", kind, d.Name, a.Name)
+		"The AttributeValue for a key attribute cannot contain an %w %s value. IndexName: %s, IndexKey: %s", schema.ErrEmptyKey, kind, d.Name, a.Name)
 }

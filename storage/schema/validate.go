@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"errors"
 	"regexp"
 	"slices"
 
@@ -72,6 +73,9 @@ func (t *Table) checkSort(v item.Value) error {
 	return nil
 }
 
+// ErrEmptyKey is the cause of the errors about an empty value of a table's or an index's key.
+var ErrEmptyKey = errors.New("empty")
+
 func checkKeyValue(k KeyAttribute, v item.Value) error {
 	switch {
 	case v.IsZero():
@@ -79,9 +83,9 @@ func checkKeyValue(k KeyAttribute, v item.Value) error {
 	case v.Kind() != k.Kind:
 		return storage.Validationf("One or more parameter values were invalid: Type mismatch for key %s expected: %s actual: %s", k.Name, k.Kind, v.Kind())
 	case v.Kind() == item.S && v.Str() == "":
-		return storage.Validationf("One or more parameter values are not valid. The AttributeValue for a key attribute cannot contain an empty string value. Key: %s", k.Name)
+		return storage.Validationf("One or more parameter values are not valid. The AttributeValue for a key attribute cannot contain an %w string value. Key: %s", ErrEmptyKey, k.Name)
 	case v.Kind() == item.B && v.Str() == "":
-		return storage.Validationf("One or more parameter values are not valid. The AttributeValue for a key attribute cannot contain an empty binary value. Key: %s", k.Name)
+		return storage.Validationf("One or more parameter values are not valid. The AttributeValue for a key attribute cannot contain an %w binary value. Key: %s", ErrEmptyKey, k.Name)
 	}
 	return nil
 }
