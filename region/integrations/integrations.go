@@ -3,19 +3,17 @@ package integrations
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/access"
-	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/internal/arn"
+	"github.com/roundtabledb/roundtable/region/internal/route"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/opsguard"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/pipeline/warehouse"
-	"github.com/roundtabledb/roundtable/storage"
 )
 
 // Feature is zero-ETL integrations. It exports the *warehouse.Service.
@@ -46,27 +44,27 @@ func Routes(s *warehouse.Service, region, account string) []opsguard.Route {
 	prefix := arn.Format(opsguard.Service, region, account, "")
 	all := func(*http.Request) string { return prefix + "cluster" }
 	one := func(r *http.Request) string { return prefix + "integration/" + r.PathValue("name") }
-	route := func(pattern, action string, resource func(*http.Request) string, h handler) opsguard.Route {
-		return opsguard.Route{Pattern: pattern, Class: opsguard.Operator, Action: action, Resource: resource, Handler: h}
+	declare := func(pattern, action string, resource func(*http.Request) string, serve route.Func) opsguard.Route {
+		return opsguard.Route{Pattern: pattern, Class: opsguard.Operator, Action: action, Resource: resource, Handler: route.JSON(0, http.StatusBadRequest, serve)}
 	}
 	return []opsguard.Route{
-		route("GET /integrations", "ListIntegrations", all, func(r *http.Request) (any, error) {
-			return s.List(r.Context())
+		declare("GET /integrations", "ListIntegrations", all, func(ctx context.Context, r *http.Request) (any, error) {
+			return s.List(ctx)
 		}),
-		route("GET /integrations/{name}", "DescribeIntegration", one, func(r *http.Request) (any, error) {
-			return s.Describe(r.Context(), r.PathValue("name"))
+		declare("GET /integrations/{name}", "DescribeIntegration", one, func(ctx context.Context, r *http.Request) (any, error) {
+			return s.Describe(ctx, r.PathValue("name"))
 		}),
-		route("POST /integrations/{name}/create", "CreateIntegration", one, func(r *http.Request) (any, error) {
+		declare("POST /integrations/{name}/create", "CreateIntegration", one, func(ctx context.Context, r *http.Request) (any, error) {
 			q := r.URL.Query()
-			return s.Create(r.Context(), warehouse.Request{
+			return s.Create(ctx, warehouse.Request{
 				Name: r.PathValue("name"), Table: q.Get("source"), Warehouse: q.Get("warehouse"),
 				TargetSchema: q.Get("target-schema"), TargetTable: q.Get("target-table"),
-			}, func(t *catalog.Table) error { return authorizeRead(r.Context(), t) })
+			}, func(t *catalog.Table) error { return authorizeRead(ctx, t) })
 		}),
-		route("POST /integrations/{name}/delete", "DeleteIntegration", one, func(r *http.Request) (any, error) {
+		declare("POST /integrations/{name}/delete", "DeleteIntegration", one, func(ctx context.Context, r *http.Request) (any, error) {
 			q := r.URL.Query()
 			o := warehouse.DeleteOptions{DropTable: q.Get("drop-table") == "true", Force: q.Get("force") == "true"}
-			return struct{}{}, s.Delete(r.Context(), r.PathValue("name"), o)
+			return struct{}{}, s.Delete(ctx, r.PathValue("name"), o)
 		}),
 	}
 }
@@ -78,22 +76,4 @@ func authorizeRead(ctx context.Context, t *catalog.Table) error {
 		return err
 	}
 	return access.CheckCopy(ctx, access.Source{Table: t.Name, Policy: t.Policies[""].Text})
-}
-
-// handler responds with its result as JSON.
-type handler func(*http.Request) (any, error)
-
-func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	result, err := h(r)
-	switch kind := storage.KindOf(err); {
-	case err == nil:
-		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(result) // fails only if the caller has left
-	case awsjson.ExceptionOf(err).Name == "AccessDeniedException":
-		http.Error(w, err.Error(), http.StatusForbidden)
-	case kind == storage.Validation || kind == storage.ResourceNotFound: // 404 would mean an unknown route
-		http.Error(w, err.Error(), http.StatusBadRequest)
-	default:
-		http.Error(w, err.Error(), http.StatusServiceUnavailable)
-	}
 }

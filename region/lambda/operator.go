@@ -2,7 +2,6 @@ package lambda
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"io"
 	"net/http"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/internal/arn"
+	"github.com/roundtabledb/roundtable/region/internal/route"
 	"github.com/roundtabledb/roundtable/region/opsguard"
 	"github.com/roundtabledb/roundtable/region/pipeline/trigger"
 	"github.com/roundtabledb/roundtable/region/streams"
@@ -52,38 +52,33 @@ type Status struct {
 // the route's action in place of Lambda's, and the same permissions for delivery as in the API.
 func (a *API) Routes() []opsguard.Route {
 	cluster := func(*http.Request) string { return arn.Format(opsguard.Service, a.o.Region, a.o.Account, "cluster") }
-	route := func(pattern, action string, serve func(context.Context, *http.Request) (any, error)) opsguard.Route {
+	declare := func(pattern, action string, serve route.Func) opsguard.Route {
 		return opsguard.Route{Pattern: pattern, Class: opsguard.Operator, Action: action, Resource: cluster, Handler: serveJSON(serve)}
 	}
 	return []opsguard.Route{
-		route("POST /triggers", "CreateTrigger", a.operatorCreate),
-		route("GET /triggers", "ListTriggers", a.operatorList),
-		route("GET /triggers/{id}", "DescribeTrigger", a.operatorDescribe),
-		route("POST /triggers/{id}/update", "UpdateTrigger", a.operatorUpdate),
-		route("POST /triggers/{id}/delete", "DeleteTrigger", a.operatorDelete),
+		declare("POST /triggers", "CreateTrigger", a.operatorCreate),
+		declare("GET /triggers", "ListTriggers", a.operatorList),
+		declare("GET /triggers/{id}", "DescribeTrigger", a.operatorDescribe),
+		declare("POST /triggers/{id}/update", "UpdateTrigger", a.operatorUpdate),
+		declare("POST /triggers/{id}/delete", "DeleteTrigger", a.operatorDelete),
 	}
 }
 
-func serveJSON(serve func(context.Context, *http.Request) (any, error)) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), operatorTimeout)
-		defer cancel()
+func serveJSON(serve route.Func) http.HandlerFunc {
+	return route.JSON(operatorTimeout, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {
 		out, err := serve(ctx, r)
 		if err == nil {
-			w.Header().Set("Content-Type", "application/json")
-			_ = json.NewEncoder(w).Encode(out) // the client may have gone
-			return
+			return out, nil
 		}
-		// A 404 would tell the command line that the node lacks the route.
 		switch x := awsjson.ExceptionOf(exceptionOf(err)); {
 		case x.Status >= http.StatusInternalServerError:
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			return nil, err
 		case x.Name == "AccessDeniedException":
-			http.Error(w, x.Message, http.StatusForbidden)
+			return nil, route.WithStatus(http.StatusForbidden, errors.New(x.Message))
 		default:
-			http.Error(w, x.Message, http.StatusBadRequest)
+			return nil, storage.Validationf("%s", x.Message)
 		}
-	}
+	})
 }
 
 func readBody(r *http.Request, in any) error {

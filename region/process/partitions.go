@@ -11,6 +11,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/region/server"
@@ -86,7 +87,8 @@ func findOrBeginSplit(ctx context.Context, at hosted.Located, table string, grou
 	}
 	switch p := all[i]; {
 	case left != 0 && (p.Split == nil || p.Split.Left != left):
-		return nil, storage.Errorf(storage.Unavailable, "the split of partition %v was canceled: %s", group, cmp.Or(p.SplitFailure, "see the log of its leader"))
+		err := storage.Errorf(storage.Unavailable, "the split of partition %v was canceled: %s", group, cmp.Or(p.SplitFailure, "see the log of its leader"))
+		return nil, errcode.FromText(err, errcode.SplitPeersMoving) // the catalog stores only the text
 	case left == 0 && p.Retired():
 		return nil, storage.Errorf(storage.ResourceInUse, "partition %v has already split into %v and %v", group, p.Split.Left, p.Split.Right)
 	case p.Split != nil:

@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -18,7 +17,9 @@ import (
 	"github.com/roundtabledb/roundtable/region/audit"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/insights"
+	"github.com/roundtabledb/roundtable/region/internal/route"
 	"github.com/roundtabledb/roundtable/region/opsguard"
+	"github.com/roundtabledb/roundtable/storage"
 )
 
 // A report reads up to 14 days of metrics. The timeout includes the wait for a slot.
@@ -36,26 +37,30 @@ type advisor struct {
 	slots chan struct{}
 }
 
-func newAdvisor(o Options, api http.Handler) *advisor {
+func newAdvisor(o Options, api http.Handler) http.Handler {
 	guard := &access.Guard{Region: o.Region, Account: o.Account, Tables: o.Tables, Now: o.Now}
-	return &advisor{o: o, api: api, guard: guard, slots: make(chan struct{}, adviceSlots)}
+	a := &advisor{o: o, api: api, guard: guard, slots: make(chan struct{}, adviceSlots)}
+	return route.JSON(0, http.StatusBadRequest, a.serve)
 }
 
-func (a *advisor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (a *advisor) serve(_ context.Context, r *http.Request) (any, error) {
 	options, err := parseAdviceQuery(r)
 	if err != nil {
-		http.Error(w, err.Error(), http.StatusBadRequest)
-		return
+		return nil, route.WithStatus(http.StatusBadRequest, err)
 	}
 	report, err := a.report(r, options)
-	if err != nil {
-		refuseAdvice(w, err)
-		return
+	x, fromAPI := errors.AsType[smithy.APIError](err) // only that of DescribeTable can be
+	switch {
+	case err == nil:
+		return report, nil
+	case !fromAPI:
+		return nil, route.WithStatus(http.StatusServiceUnavailable, err)
+	case x.ErrorCode() == "AccessDeniedException":
+		return nil, route.WithStatus(http.StatusForbidden, errors.New(x.ErrorMessage()))
+	case x.ErrorCode() == "ResourceNotFoundException" || x.ErrorCode() == "ValidationException":
+		return nil, storage.Validationf("%s", x.ErrorMessage())
 	}
-	w.Header().Set("Content-Type", "application/json")
-	if err := json.NewEncoder(w).Encode(report); err != nil {
-		a.o.Logger.Debug("failed to send the advice", "err", err)
-	}
+	return nil, errors.New(x.ErrorMessage())
 }
 
 func parseAdviceQuery(r *http.Request) (o gather.Options, err error) {
@@ -122,19 +127,4 @@ func (a *advisor) hotKeys(ctx context.Context, caller *awsjson.Request, table st
 		a.o.Audit.Write(e)
 	}
 	return nil, &smithy.GenericAPIError{Code: x.Name, Message: x.Message}
-}
-
-// refuseAdvice reports an error. Only that of DescribeTable can be the API's.
-func refuseAdvice(w http.ResponseWriter, err error) {
-	status, text := http.StatusServiceUnavailable, err.Error()
-	if x, ok := errors.AsType[smithy.APIError](err); ok {
-		text = x.ErrorMessage()
-		switch x.ErrorCode() {
-		case "AccessDeniedException":
-			status = http.StatusForbidden
-		case "ResourceNotFoundException", "ValidationException":
-			status = http.StatusBadRequest
-		}
-	}
-	http.Error(w, text, status)
 }

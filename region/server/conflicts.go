@@ -9,6 +9,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/internal/route"
 	"github.com/roundtabledb/roundtable/region/opsguard"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage/version"
@@ -75,30 +76,15 @@ func conflictOf(table string, c *link.Conflict) Conflict {
 }
 
 // readConflicts answers with what a table has lost against other regions.
-func (s *Server) readConflicts(o Options) http.HandlerFunc {
+func readConflicts(o Options) http.HandlerFunc {
 	guard := &access.Guard{Region: o.Region, Account: o.Account, Tables: o.Tables, Now: o.Now}
-	return func(w http.ResponseWriter, r *http.Request) {
+	return route.JSON(changeTimeout, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {
 		table, region := r.PathValue("table"), cmp.Or(r.URL.Query().Get("region"), o.Region)
 		if err := checkItemAccess(r, guard, table, region); err != nil {
-			if awsjson.ExceptionOf(err).Name == "AccessDeniedException" {
-				http.Error(w, err.Error(), http.StatusForbidden)
-			} else {
-				refuse(w, err, http.StatusBadRequest)
-			}
-			return
+			return nil, err
 		}
-		ctx, cancel := context.WithTimeout(r.Context(), changeTimeout)
-		defer cancel()
-		found, err := conflicts(ctx, o, table, region, r.URL.Query().Get("from"))
-		if err != nil {
-			refuse(w, err, http.StatusBadRequest)
-			return
-		}
-		w.Header().Set("Content-Type", "application/json")
-		if err := json.NewEncoder(w).Encode(found); err != nil {
-			s.log.Debug("failed to send the conflict list", "err", err)
-		}
-	}
+		return conflicts(ctx, o, table, region, r.URL.Query().Get("from"))
+	})
 }
 
 // checkItemAccess refuses a caller whom policies keep from some items or attributes, here or in the

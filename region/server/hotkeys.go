@@ -2,12 +2,11 @@ package server
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
 
 	"github.com/roundtabledb/roundtable/region/access"
-	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/insights"
+	"github.com/roundtabledb/roundtable/region/internal/route"
 	"github.com/roundtabledb/roundtable/region/opsguard"
 )
 
@@ -15,25 +14,13 @@ import (
 type HotKeysFunc func(ctx context.Context, table string, q insights.Query) (*insights.Report, error)
 
 // readHotKeys serves GET /hot-keys/{table}, with an insights.Query.
-func (s *Server) readHotKeys(o Options) http.HandlerFunc {
+func readHotKeys(o Options) http.HandlerFunc {
 	guard := &access.Guard{Region: o.Region, Account: o.Account, Tables: o.Tables, Now: o.Now}
-	return func(w http.ResponseWriter, r *http.Request) {
+	return route.JSON(0, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {
 		q, err := insights.ParseQuery(r.URL.RawQuery)
 		if err != nil {
-			refuse(w, err, http.StatusBadRequest)
-			return
+			return nil, err
 		}
-		report, err := o.HotKeys(guard.WithCaller(r.Context(), opsguard.Caller(r)), r.PathValue("table"), q)
-		switch {
-		case err == nil:
-			w.Header().Set("Content-Type", "application/json")
-			if err := json.NewEncoder(w).Encode(report); err != nil {
-				s.log.Debug("failed to send the hot keys", "err", err)
-			}
-		case awsjson.ExceptionOf(err).Name == "AccessDeniedException":
-			http.Error(w, err.Error(), http.StatusForbidden)
-		default:
-			refuse(w, err, http.StatusBadRequest)
-		}
-	}
+		return o.HotKeys(guard.WithCaller(ctx, opsguard.Caller(r)), r.PathValue("table"), q)
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/region/internal/route"
 )
 
 // integrityPath is where operators run the scrub and the comparison of peers:
@@ -64,7 +65,7 @@ func (s *Server) verifyData(verify VerifyFunc) http.HandlerFunc {
 			}
 		})
 		if err != nil {
-			refuse(w, err, http.StatusBadRequest)
+			route.Refuse(w, err, http.StatusBadRequest)
 			return
 		}
 		if errors.Is(context.Cause(ctx), errVerifyStopped) {

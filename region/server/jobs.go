@@ -2,11 +2,11 @@ package server
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"net/http"
 
 	"github.com/roundtabledb/roundtable/cluster/job"
+	"github.com/roundtabledb/roundtable/region/internal/route"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -16,20 +16,10 @@ type Jobs interface {
 	Cancel(ctx context.Context, id string) error
 }
 
-func (s *Server) listJobs(jobs Jobs) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), changeTimeout)
-		defer cancel()
-		list, err := jobs.List(ctx)
-		if err != nil {
-			refuse(w, err, http.StatusBadRequest)
-			return
-		}
-		w.Header().Set("Content-Type", "application/json")
-		if err := json.NewEncoder(w).Encode(list); err != nil {
-			s.log.Debug("failed to send the job list", "err", err)
-		}
-	}
+func listJobs(jobs Jobs) http.HandlerFunc {
+	return route.JSON(changeTimeout, http.StatusBadRequest, func(ctx context.Context, _ *http.Request) (any, error) {
+		return jobs.List(ctx)
+	})
 }
 
 func cancelJob(jobs Jobs) http.HandlerFunc {
@@ -42,7 +32,7 @@ func cancelJob(jobs Jobs) http.HandlerFunc {
 			err = storage.Validationf("cancel %s: %v", id, err)
 		}
 		if err != nil {
-			refuse(w, err, http.StatusBadRequest)
+			route.Refuse(w, err, http.StatusBadRequest)
 		}
 	}
 }

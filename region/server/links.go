@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
 	"net/url"
 	"slices"
@@ -10,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/region/internal/route"
 	"github.com/roundtabledb/roundtable/replication"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -66,20 +66,10 @@ type NodeLink struct {
 	Reason string `json:"reason,omitempty"`
 }
 
-func (s *Server) listLinks(links Links) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), changeTimeout)
-		defer cancel()
-		list, err := links.ListLinks(ctx)
-		if err != nil {
-			refuse(w, err, http.StatusBadRequest)
-			return
-		}
-		w.Header().Set("Content-Type", "application/json")
-		if err := json.NewEncoder(w).Encode(list); err != nil {
-			s.log.Debug("failed to send the list of links", "err", err)
-		}
-	}
+func listLinks(links Links) http.HandlerFunc {
+	return route.JSON(changeTimeout, http.StatusBadRequest, func(ctx context.Context, _ *http.Request) (any, error) {
+		return links.ListLinks(ctx)
+	})
 }
 
 func linkRegion(links Links) http.Handler {

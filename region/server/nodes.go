@@ -8,6 +8,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/region/internal/route"
 )
 
 // Nodes decides which nodes of the region hold data.
@@ -53,7 +54,7 @@ func operated(change func(context.Context, *http.Request) error) http.Handler {
 		case errors.Is(err, errNoChange):
 			http.NotFound(w, r)
 		default:
-			refuse(w, err, http.StatusConflict)
+			route.Refuse(w, err, http.StatusConflict)
 		}
 	})
 }

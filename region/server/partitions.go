@@ -2,14 +2,13 @@ package server
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
 	"net/url"
 	"strconv"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/errcode"
+	"github.com/roundtabledb/roundtable/region/internal/route"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -69,8 +68,8 @@ type SplitProgress struct {
 	Done  bool            `json:"done"`
 }
 
-func (s *Server) listPartitions(partitions Partitions) http.Handler {
-	return s.partitionsHandler(func(ctx context.Context, r *http.Request) (any, error) {
+func listPartitions(partitions Partitions) http.Handler {
+	return partitionsHandler(func(ctx context.Context, r *http.Request) (any, error) {
 		if r.URL.RawQuery != "" {
 			return nil, storage.Validationf("this route has no parameters")
 		}
@@ -78,8 +77,8 @@ func (s *Server) listPartitions(partitions Partitions) http.Handler {
 	})
 }
 
-func (s *Server) splitPartition(partitions Partitions) http.Handler {
-	return s.partitionsHandler(func(ctx context.Context, r *http.Request) (any, error) {
+func splitPartition(partitions Partitions) http.Handler {
+	return partitionsHandler(func(ctx context.Context, r *http.Request) (any, error) {
 		group, left, err := parseSplit(r)
 		if err != nil {
 			return nil, err
@@ -88,25 +87,13 @@ func (s *Server) splitPartition(partitions Partitions) http.Handler {
 	})
 }
 
-func (s *Server) partitionsHandler(serve func(context.Context, *http.Request) (any, error)) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), changeTimeout+splitSlice)
-		defer cancel()
+func partitionsHandler(serve func(context.Context, *http.Request) (any, error)) http.Handler {
+	return route.JSON(changeTimeout+splitSlice, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {
 		result, err := serve(ctx, r)
-		if code := errcode.Of(err); code != "" {
-			w.Header().Set(errcode.Header, string(code))
+		if storage.KindOf(err) == storage.ResourceInUse {
+			err = route.WithStatus(http.StatusConflict, err)
 		}
-		switch {
-		case storage.KindOf(err) == storage.ResourceInUse:
-			http.Error(w, err.Error(), http.StatusConflict)
-		case err != nil:
-			refuse(w, err, http.StatusBadRequest)
-		default:
-			w.Header().Set("Content-Type", "application/json")
-			if err := json.NewEncoder(w).Encode(result); err != nil {
-				s.log.Debug("failed to send a response about partitions", "err", err)
-			}
-		}
+		return result, err
 	})
 }
 

@@ -2,12 +2,12 @@ package server
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
 	"net/url"
 	"strconv"
 	"time"
 
+	"github.com/roundtabledb/roundtable/region/internal/route"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -33,9 +33,7 @@ type Purged struct {
 }
 
 func (s *Server) purge(purge PurgeFunc) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), changeTimeout)
-		defer cancel()
+	return route.JSON(changeTimeout, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {
 		var result Purged
 		table := r.PathValue("table")
 		req, deleted, err := parsePurge(r)
@@ -45,14 +43,7 @@ func (s *Server) purge(purge PurgeFunc) http.Handler {
 		if result.Records > 0 {
 			s.log.Info("purged records", "table", table, "deletedTable", deleted, "kind", r.PathValue("kind"), "records", result.Records)
 		}
-		if err != nil {
-			refuse(w, err, http.StatusBadRequest)
-			return
-		}
-		w.Header().Set("Content-Type", "application/json")
-		if err := json.NewEncoder(w).Encode(result); err != nil {
-			s.log.Debug("failed to send the purge result", "err", err)
-		}
+		return result, err
 	})
 }
 

@@ -73,7 +73,7 @@ func (s *Server) redact(r *http.Request, message string) string {
 	return "verification failed: see the node's log, or run the command locally or with operator credentials"
 }
 
-func (s *Server) refuseVerify(w http.ResponseWriter, r *http.Request, err error) {
+func (s *Server) redactError(r *http.Request, err error) error {
 	if kind := storage.KindOf(err); kind != storage.ResourceNotFound && !opsguard.IsOperator(r) {
 		message := err.Error()
 		if cause, ok := errors.AsType[*storage.Error](err); ok && harmless.MatchString(cause.Message) {
@@ -81,5 +81,5 @@ func (s *Server) refuseVerify(w http.ResponseWriter, r *http.Request, err error)
 		}
 		err = storage.Errorf(kind, "%s", s.redact(r, message))
 	}
-	refuse(w, err, http.StatusBadRequest)
+	return err
 }

@@ -3,11 +3,12 @@ package server
 import (
 	"context"
 	"encoding/base64"
-	"encoding/json"
+	"errors"
 	"net/http"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/region/internal/route"
 )
 
 // resetSlice is how long one request keeps starting new steps.
@@ -23,39 +24,30 @@ type ResetVersionsFunc func(ctx context.Context, table string, from []byte, dead
 // The response is a node.VersionReset, as JSON. Its next is the from of the following request. It is
 // encrypted, and other nodes answer it with 421 Misdirected Request.
 func (s *Server) resetVersions(reset ResetVersionsFunc) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return route.JSON(changeTimeout, http.StatusConflict, func(ctx context.Context, r *http.Request) (any, error) {
 		table := r.PathValue("table")
-		from, ok := cursorOf(w, r, table)
-		if !ok {
-			return
+		from, err := cursorOf(r, table)
+		if err != nil {
+			return nil, err
 		}
-		ctx, cancel := context.WithTimeout(r.Context(), changeTimeout)
-		defer cancel()
 		result, err := reset(ctx, table, from, time.Now().Add(resetSlice))
 		if result.Partitions+result.Renewed > 0 || len(result.Yielded) > 0 {
 			s.log.Info("reset versions that were far in the future", "table", table, "partitions", result.Partitions, "count", result.Renewed)
 		}
-		if err != nil {
-			refuse(w, err, http.StatusConflict)
-			return
-		}
 		result.Next = sealCursor(table, result.Next)
-		w.Header().Set("Content-Type", "application/json")
-		if err := json.NewEncoder(w).Encode(result); err != nil {
-			s.log.Debug("failed to send the result of a version reset", "err", err)
-		}
+		return result, err
 	})
 }
 
-// cursorOf decrypts the parameter "from". If that fails, it responds with the reason.
-func cursorOf(w http.ResponseWriter, r *http.Request, table string) (from []byte, ok bool) {
+// cursorOf decrypts the parameter "from".
+func cursorOf(r *http.Request, table string) ([]byte, error) {
 	sealed, err := base64.StdEncoding.DecodeString(r.URL.Query().Get("from"))
 	if err != nil {
-		http.Error(w, "from is not a valid cursor: pass the next value of the previous response", http.StatusBadRequest)
-		return nil, false
+		return nil, route.WithStatus(http.StatusBadRequest, errors.New("from is not a valid cursor: pass the next value of the previous response"))
 	}
-	if from, ok = openCursor(table, sealed); !ok {
-		http.Error(w, "from is not a cursor of this node and table, or the node has restarted: start again, at a single node's address", http.StatusMisdirectedRequest)
+	from, ok := openCursor(table, sealed)
+	if !ok {
+		return nil, route.WithStatus(http.StatusMisdirectedRequest, errors.New("from is not a cursor of this node and table, or the node has restarted: start again, at a single node's address"))
 	}
-	return from, ok
+	return from, nil
 }

@@ -2,10 +2,11 @@ package server
 
 import (
 	"context"
-	"encoding/json"
+	"errors"
 	"net/http"
 	"time"
 
+	"github.com/roundtabledb/roundtable/region/internal/route"
 	"github.com/roundtabledb/roundtable/region/pipeline/regionrestore"
 )
 
@@ -36,23 +37,12 @@ func (s *Server) restoreHandlers(region regionrestore.Region) map[string]http.Ha
 }
 
 func (s *Server) restoreHandler(call func(context.Context, *http.Request) (any, error)) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
+	return route.JSON(restoreTimeout, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {
 		select {
 		case <-s.opened:
+			return call(ctx, r)
 		default:
-			http.Error(w, "the node has not joined its region yet", http.StatusServiceUnavailable)
-			return
+			return nil, errors.New("the node has not joined its region yet")
 		}
-		ctx, cancel := context.WithTimeout(r.Context(), restoreTimeout)
-		defer cancel()
-		result, err := call(ctx, r)
-		if err != nil {
-			refuse(w, err, http.StatusBadRequest)
-			return
-		}
-		w.Header().Set("Content-Type", "application/json")
-		if err := json.NewEncoder(w).Encode(result); err != nil {
-			s.log.Debug("failed to send the restore status", "err", err)
-		}
-	}
+	})
 }

@@ -111,7 +111,7 @@ func (s *Server) operatorRoutes(o Options) (routes []opsguard.Route) {
 	add(o.Profile, "GET /debug/pprof/profile", "Profile", node, http.HandlerFunc(pprof.Profile))
 	add(o.Profile, "GET /debug/pprof/trace", "Profile", node, http.HandlerFunc(pprof.Trace))
 
-	add(o.Jobs != nil, "GET /jobs", "ListJobs", cluster, s.listJobs(o.Jobs))
+	add(o.Jobs != nil, "GET /jobs", "ListJobs", cluster, listJobs(o.Jobs))
 	add(o.Jobs != nil, "POST /jobs/{job}/cancel", "CancelJob", cluster, cancelJob(o.Jobs))
 	for pattern, h := range s.restoreHandlers(o.Restore) {
 		add(o.Restore != nil, pattern, "RestoreRegion", cluster, h)
@@ -121,12 +121,12 @@ func (s *Server) operatorRoutes(o Options) (routes []opsguard.Route) {
 	add(o.Verify != nil, "POST "+integrityPath, "VerifyData", cluster, verify)
 	add(o.Verify != nil, "POST "+integrityPath+"/{table}", "VerifyData", table, verify)
 
-	add(o.Conflicts != nil, "GET /conflicts/{table}", "ReadConflicts", replica, s.readConflicts(o))
-	add(o.HotKeys != nil, "GET /hot-keys/{table}", "ReadHotKeys", table, s.readHotKeys(o))
+	add(o.Conflicts != nil, "GET /conflicts/{table}", "ReadConflicts", replica, readConflicts(o))
+	add(o.HotKeys != nil, "GET /hot-keys/{table}", "ReadHotKeys", table, readHotKeys(o))
 	add(o.HotKeys != nil, "GET /advice/{table}", "GetAdvice", table, newAdvisor(o, s.inProcess))
 	add(o.Purge != nil, "POST "+purgePath+"{table}/{kind}", "PurgeRecords", table, s.purge(o.Purge))
-	add(o.Partitions != nil, "GET "+partitionsPath+"{table}", "ListPartitions", table, s.listPartitions(o.Partitions))
-	add(o.Partitions != nil, "POST "+partitionsPath+"{table}/{group}/split", "SplitPartition", table, s.splitPartition(o.Partitions))
+	add(o.Partitions != nil, "GET "+partitionsPath+"{table}", "ListPartitions", table, listPartitions(o.Partitions))
+	add(o.Partitions != nil, "POST "+partitionsPath+"{table}/{group}/split", "SplitPartition", table, splitPartition(o.Partitions))
 	for _, pattern := range []string{"POST /policies/{table}/remove", "POST /policies/{table}/stream/{label}/remove"} {
 		add(o.RemovePolicy != nil, pattern, "RemoveResourcePolicy", table, removePolicy(o.RemovePolicy))
 	}
@@ -134,13 +134,13 @@ func (s *Server) operatorRoutes(o Options) (routes []opsguard.Route) {
 	for verb, action := range map[string]string{"drain": "DrainNode", "remove": "RemoveNode", "keep": "KeepNode"} {
 		add(o.Nodes != nil, "POST /nodes/{id}/"+verb, action, node, changeNodes(o.Nodes, verb))
 	}
-	add(o.CheckStop != nil, "GET /nodes/{id}/safe-to-stop", "CheckNodeStop", node, s.checkStop(o.CheckStop))
+	add(o.CheckStop != nil, "GET /nodes/{id}/safe-to-stop", "CheckNodeStop", node, checkStop(o.CheckStop))
 	for verb, action := range map[string]string{"report": "DescribeRecovery", "confirm": "RecoverStrongTables", "accept-missing": "RecoverStrongTables"} {
-		add(o.Recover != nil, "POST "+recoverPath+"{regions}/"+verb, action, cluster, s.recoverStrong(o.Recover, verb))
+		add(o.Recover != nil, "POST "+recoverPath+"{regions}/"+verb, action, cluster, recoverStrong(o.Recover, verb))
 	}
 
 	link := func(r *http.Request) string { return prefix + "link/" + r.PathValue("region") }
-	add(o.Links != nil, "GET "+linksPath, "ListRegions", cluster, s.listLinks(o.Links))
+	add(o.Links != nil, "GET "+linksPath, "ListRegions", cluster, listLinks(o.Links))
 	add(o.Links != nil, "POST "+linksPath+"/{region}/link", "LinkRegion", link, linkRegion(o.Links))
 	add(o.Links != nil, "POST "+linksPath+"/{region}/unlink", "UnlinkRegion", link, unlinkRegion(o.Links))
 

@@ -1,11 +1,11 @@
 package server
 
 import (
-	"encoding/json"
+	"context"
 	"net/http"
 	"slices"
 
-	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/region/internal/route"
 )
 
 // verifyPath is where operators have a part of a table's indexes compared with its items:
@@ -16,33 +16,20 @@ import (
 // It is encrypted, and other nodes answer it with 421 Misdirected Request.
 const verifyPath = "/indexes/verify"
 
-// refuse answers with an error: with a status of its own if the request is to blame.
-func refuse(w http.ResponseWriter, err error, toBlame int) {
-	status := http.StatusServiceUnavailable
-	if kind := storage.KindOf(err); kind == storage.Validation || kind == storage.ResourceNotFound {
-		status = toBlame
-	}
-	http.Error(w, err.Error(), status)
-}
-
 func (s *Server) verifyIndexes(o Options) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
+	return route.JSON(0, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {
 		table := r.URL.Query().Get("table")
-		from, ok := cursorOf(w, r, table)
-		if !ok {
-			return
-		}
-		verified, err := o.VerifyIndexes(r.Context(), table, from)
+		from, err := cursorOf(r, table)
 		if err != nil {
-			s.refuseVerify(w, r, err)
-			return
+			return nil, err
+		}
+		verified, err := o.VerifyIndexes(ctx, table, from)
+		if err != nil {
+			return nil, s.redactError(r, err)
 		}
 		verified.Next = sealCursor(table, verified.Next)
-		w.Header().Set("Content-Type", "application/json")
-		if err := json.NewEncoder(w).Encode(verified); err != nil {
-			s.log.Debug("failed to send the index verification result", "err", err)
-		}
-	}
+		return verified, nil
+	})
 }
 
 // verifyReplicas has a table compared with other regions, in the background:
@@ -51,19 +38,15 @@ func (s *Server) verifyIndexes(o Options) http.HandlerFunc {
 //
 // The answer is a repair.Verified, as JSON. Its run is for asking how far it is.
 func (s *Server) verifyReplicas(o Options) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		verified, err := o.VerifyReplicas(r.Context(), r.PathValue("table"), r.URL.Query().Get("run"))
+	return route.JSON(0, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {
+		verified, err := o.VerifyReplicas(ctx, r.PathValue("table"), r.URL.Query().Get("run"))
 		if err != nil {
-			s.refuseVerify(w, r, err)
-			return
+			return nil, s.redactError(r, err)
 		}
 		verified.Results = slices.Clone(verified.Results) // shared by all callers of the run
 		for i, result := range verified.Results {
 			verified.Results[i].Trouble = s.redact(r, result.Trouble)
 		}
-		w.Header().Set("Content-Type", "application/json")
-		if err := json.NewEncoder(w).Encode(verified); err != nil {
-			s.log.Debug("failed to send the replica verification result", "err", err)
-		}
-	}
+		return verified, nil
+	})
 }
