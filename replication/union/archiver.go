@@ -3,10 +3,12 @@ package union
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 )
 
@@ -26,55 +28,58 @@ type Archiver interface {
 	HandOver(ctx context.Context, t *catalog.Table, from, to hosted.Located) error
 }
 
-func (u *Unions) catchUp(ctx context.Context, t *catalog.Table) error {
-	if u.options.Archiver == nil || !t.Held() {
+// archives calls an optional Archiver.
+type archives struct {
+	archiver Archiver
+	logger   *slog.Logger
+}
+
+func (a archives) catchUp(ctx context.Context, t *catalog.Table) error {
+	if a.archiver == nil || !t.Held() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, archiverTimeout)
 	defer cancel()
-	return u.options.Archiver.CatchUp(ctx, t)
+	return a.archiver.CatchUp(ctx, t)
 }
 
 // handOver runs while clients wait, so a failure costs a gap in the archive and stops nothing.
-func (u *Unions) handOver(ctx context.Context, t *catalog.Table, from, to hosted.Located) {
-	if u.options.Archiver == nil {
+func (a archives) handOver(ctx context.Context, t *catalog.Table, from, to hosted.Located) {
+	if a.archiver == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, archiverTimeout)
 	defer cancel()
-	if err := u.options.Archiver.HandOver(ctx, t, from, to); err != nil {
-		u.options.Logger.Warn("failed to continue backups in a table's new partitions", "table", t.Name, "error", err)
+	if err := a.archiver.HandOver(ctx, t, from, to); err != nil {
+		a.logger.Warn("failed to continue backups in a table's new partitions", "table", t.Name, "error", err)
 	}
 }
 
 // awaitArchives delays the start of a move while that would cost a backup: this region's archive is
 // behind, or a deleted replica is still being archived. Clients are served meanwhile.
-func (u *Unions) awaitArchives(ctx context.Context, t *catalog.Table) {
+func (mv *mover) awaitArchives(ctx context.Context, t *catalog.Table) {
 	reported := false
 	for began := time.Now(); time.Since(began) < maxArchiveWait && ctx.Err() == nil; {
-		err := u.archivesReady(ctx, t)
+		err := mv.archivesReady(ctx, t)
 		if err == nil {
 			return
 		}
 		if !reported && time.Since(began) > quietArchiveWait {
 			reported = true
-			u.reportMove(ctx, t, func(m *catalog.Move) { m.Stalled = fmt.Sprintf("%.300s", err) })
+			mv.reportMove(ctx, t, func(m *catalog.Move) { m.Stalled = fmt.Sprintf("%.300s", err) })
 		}
-		select {
-		case <-time.After(pollInterval):
-		case <-ctx.Done():
-		}
+		duty.Sleep(ctx, pollInterval)
 	}
 }
 
-func (u *Unions) archivesReady(ctx context.Context, t *catalog.Table) error {
-	now, ok := u.options.Home.Catalog().State().TableByID(t.ID)
-	there := u.stored(t)
+func (mv *mover) archivesReady(ctx context.Context, t *catalog.Table) error {
+	now, ok := mv.state().TableByID(t.ID)
+	there := mv.nodes.Stored(t)
 	if !ok || there == nil {
 		return nil // the next step reports it
 	}
 	if i := slices.IndexFunc(t.Moving().Replicas, there.HeldBy); i >= 0 {
 		return fmt.Errorf("waiting for region %s to back up its replica", t.Moving().Replicas[i])
 	}
-	return u.catchUp(ctx, now)
+	return mv.archives.catchUp(ctx, now)
 }

@@ -7,12 +7,16 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	pb "github.com/roundtabledb/roundtable/proto/union"
+	"github.com/roundtabledb/roundtable/replication/union/internal/embedded"
+	"github.com/roundtabledb/roundtable/replication/union/internal/generation"
+	"github.com/roundtabledb/roundtable/replication/union/internal/tunnel"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -35,25 +39,47 @@ const (
 // errRetired refuses a generation that has ended.
 var errRetired = errors.New("the multi-region cluster is retired")
 
+// remotes is how a node calls other regions.
+type remotes struct {
+	deployment string // Options.Cluster
+	addresses  func(region string) []string
+	pool       *tunnel.Pool
+}
+
+// membership agrees with the other regions on when their clusters begin and end.
+type membership struct {
+	site
+	remotes     remotes
+	nodes       *embedded.Supervisor
+	coordinator func() bool
+}
+
+// validRegions reports whether regions names three distinct regions in order, each local or a
+// configured remote.
+func (m *membership) validRegions(regions []string) bool {
+	return len(regions) == generation.Regions && slices.IsSorted(regions) && len(slices.Compact(slices.Clone(regions))) == generation.Regions &&
+		!slices.ContainsFunc(regions, func(r string) bool { return r != m.region && m.remotes.addresses(r) == nil })
+}
+
 // clusterFor names the cluster that takes new tables of three regions, and starts its bootstrap
 // if necessary. Its errors are for clients.
-func (u *Unions) clusterFor(ctx context.Context, regions []string) (string, error) {
-	for generation := uint64(0); ; {
-		generation = max(generation, currentGeneration(u.options.Home.Catalog().State(), nameOf(regions)))
-		union, err := u.registerCluster(ctx, &pb.JoinRequest{Regions: regions, Generation: &generation})
+func (m *membership) clusterFor(ctx context.Context, regions []string) (string, error) {
+	for number := uint64(0); ; {
+		number = max(number, generation.Current(m.state(), generation.Series(regions)))
+		union, err := m.registerCluster(ctx, &pb.JoinRequest{Regions: regions, Generation: &number})
 		var heard joinReplies
 		if err == nil {
-			heard, err = u.syncClusterState(ctx, union)
+			heard, err = m.syncClusterState(ctx, union)
 		}
 		if errors.Is(err, errRetired) {
-			generation = max(generation+1, heard.next)
+			number = max(number+1, heard.next)
 			continue
 		}
 		if err == nil && (union.Suspended || !union.Founded) {
 			err = heard.failure
 		}
 		if err == nil {
-			err = u.updateCluster(ctx, union.Name, func(now *catalog.Union) { now.Suspended = false })
+			err = generation.Update(ctx, m.home.Catalog(), union.Name, func(now *catalog.Union) { now.Suspended = false })
 		}
 		switch {
 		case err == nil:
@@ -66,10 +92,10 @@ func (u *Unions) clusterFor(ctx context.Context, regions []string) (string, erro
 }
 
 // registerCluster merges what is known of a cluster into the region's record, which it creates if necessary.
-func (u *Unions) registerCluster(ctx context.Context, r *pb.JoinRequest) (*catalog.Union, error) {
-	name, self := generationName(r.Regions, r.GetGeneration()), u.options.Region
+func (m *membership) registerCluster(ctx context.Context, r *pb.JoinRequest) (*catalog.Union, error) {
+	name, self := generation.Name(r.Regions, r.GetGeneration()), m.region
 	var union *catalog.Union
-	err := u.options.Home.Catalog().Update(ctx, func(t *catalog.Txn) error {
+	err := m.home.Catalog().Update(ctx, func(t *catalog.Txn) error {
 		s, level := t.State(), command.SixthLevel
 		if r.GetGeneration() > 0 {
 			level = command.SeventhLevel
@@ -77,18 +103,18 @@ func (u *Unions) registerCluster(ctx context.Context, r *pb.JoinRequest) (*catal
 		if err := s.RequireLevel(level, "Multi-region strong consistency"); err != nil {
 			return err
 		}
-		known := clusterRecord(s, name)
+		known := generation.Record(s, name)
 		switch {
-		case isRetired(s, name) || known != nil && recovered(known):
+		case generation.IsRetired(s, name) || known != nil && generation.Recovered(known):
 			return errRetired
 		case known != nil:
 			union = known.Clone()
 		default:
-			union = &catalog.Union{Name: name, Regions: r.Regions, Generation: r.GetGeneration(), Founders: map[string]cluster.NodeID{self: u.chooseFounder(s)}}
+			union = &catalog.Union{Name: name, Regions: r.Regions, Generation: r.GetGeneration(), Founders: map[string]cluster.NodeID{self: m.chooseFounder(s)}}
 		}
 		if !union.Founded && s.Region.Level >= command.SeventhLevel {
 			// A founder starts only when it knows the others, so this region has lost its earlier record.
-			union.Rejoining = r.Founded && len(union.Founders) < regionsPerCluster
+			union.Rejoining = r.Founded && len(union.Founders) < generation.Regions
 			union.Aborting = !r.Founded && (union.Aborting || r.Abort)
 		}
 		union.Founded = union.Founded || r.Founded
@@ -106,26 +132,13 @@ func (u *Unions) registerCluster(ctx context.Context, r *pb.JoinRequest) (*catal
 }
 
 // chooseFounder prefers this node, which is known to be up, unless it is leaving.
-func (u *Unions) chooseFounder(s *catalog.State) cluster.NodeID {
-	for _, id := range append([]cluster.NodeID{u.options.Home.ID()}, s.NodeIDs()...) {
+func (m *membership) chooseFounder(s *catalog.State) cluster.NodeID {
+	for _, id := range append([]cluster.NodeID{m.home.ID()}, s.NodeIDs()...) {
 		if s.Leaving(id) == nil {
 			return id
 		}
 	}
-	return u.options.Home.ID()
-}
-
-// updateCluster changes the region's record of a cluster, unless that is retired.
-func (u *Unions) updateCluster(ctx context.Context, name string, change func(*catalog.Union)) error {
-	return u.options.Home.Catalog().Update(ctx, func(t *catalog.Txn) error {
-		if known := clusterRecord(t.State(), name); known != nil && !known.Retired {
-			now := known.Clone()
-			if change(now); !reflect.DeepEqual(now, known) {
-				t.PutUnion(now)
-			}
-		}
-		return nil
-	})
+	return m.home.ID()
 }
 
 // joinReplies sums up the other regions' replies to Join.
@@ -139,7 +152,7 @@ type joinReplies struct {
 }
 
 // quorumLost reports whether both other regions have lost their peers.
-func (s joinReplies) quorumLost() bool { return s.rejoining == regionsPerCluster-1 }
+func (s joinReplies) quorumLost() bool { return s.rejoining == generation.Regions-1 }
 
 func (s *joinReplies) add(reply *pb.JoinReply) {
 	s.answered++
@@ -156,9 +169,9 @@ func (s *joinReplies) add(reply *pb.JoinReply) {
 
 // syncClusterState exchanges the state of a cluster with the other regions and records the result. It
 // returns errRetired if the cluster has ended.
-func (u *Unions) syncClusterState(ctx context.Context, union *catalog.Union) (joinReplies, error) {
+func (m *membership) syncClusterState(ctx context.Context, union *catalog.Union) (joinReplies, error) {
 	r := &pb.JoinRequest{
-		Cluster: u.options.Cluster, Union: union.Name, Regions: union.Regions, Generation: &union.Generation,
+		Cluster: m.remotes.deployment, Union: union.Name, Regions: union.Regions, Generation: &union.Generation,
 		Founders: map[string]string{}, Founded: union.Founded, Abort: union.Aborting,
 	}
 	for region, founder := range union.Founders {
@@ -167,16 +180,16 @@ func (u *Unions) syncClusterState(ctx context.Context, union *catalog.Union) (jo
 	learned := &pb.JoinRequest{Regions: union.Regions, Generation: &union.Generation, Founders: map[string]string{}}
 	var heard joinReplies
 	end := func(forced bool) (joinReplies, error) {
-		if err := u.recordRetired(ctx, union.Name, forced); err != nil {
+		if err := m.recordRetired(ctx, union.Name, forced); err != nil {
 			return heard, err
 		}
 		return heard, errRetired
 	}
 	for _, region := range union.Regions {
-		if region == u.options.Region {
+		if region == m.region {
 			continue
 		}
-		reply, err := u.callJoin(ctx, region, r)
+		reply, err := m.callJoin(ctx, region, r)
 		switch {
 		case err != nil:
 			heard.failure = errors.Join(heard.failure, err)
@@ -188,15 +201,15 @@ func (u *Unions) syncClusterState(ctx context.Context, union *catalog.Union) (jo
 			learned.Founders[region], learned.Founded = reply.Founder, learned.Founded || reply.Founded
 		}
 	}
-	if union.Aborting && heard.aborting == regionsPerCluster-1 || union.Suspended && heard.quorumLost() {
+	if union.Aborting && heard.aborting == generation.Regions-1 || union.Suspended && heard.quorumLost() {
 		return end(false)
 	}
-	_, err := u.registerCluster(ctx, learned)
+	_, err := m.registerCluster(ctx, learned)
 	return heard, err
 }
 
-func (u *Unions) callJoin(ctx context.Context, region string, r *pb.JoinRequest) (*pb.JoinReply, error) {
-	client, err := u.pool.clientFor(nodeAddress{region: region})
+func (m *membership) callJoin(ctx context.Context, region string, r *pb.JoinRequest) (*pb.JoinReply, error) {
+	client, err := m.remotes.pool.Client(tunnel.Address{Region: region})
 	if err != nil {
 		return nil, err
 	}
@@ -209,50 +222,46 @@ func (u *Unions) callJoin(ctx context.Context, region string, r *pb.JoinRequest)
 	return reply, err
 }
 
+// service is the Union gRPC service.
+type service struct {
+	tunnel.Server
+	membership *membership
+}
+
+// Register registers the gRPC service used by remote regions and by this region's other nodes.
+func (u *Unions) Register(s grpc.ServiceRegistrar) { pb.RegisterUnionServer(s, u.service) }
+
 // Join records another region's view of a cluster, and replies with this region's.
 func (s service) Join(ctx context.Context, r *pb.JoinRequest) (*pb.JoinReply, error) {
-	o := &s.unions.options
-	if r.Cluster != o.Cluster {
-		return nil, status.Errorf(codes.FailedPrecondition, "this is a region of cluster %q, not of %q", o.Cluster, r.Cluster)
+	m := s.membership
+	if r.Cluster != m.remotes.deployment {
+		return nil, status.Errorf(codes.FailedPrecondition, "this is a region of cluster %q, not of %q", m.remotes.deployment, r.Cluster)
 	}
-	if r.Union != generationName(r.Regions, r.GetGeneration()) || !slices.Contains(r.Regions, o.Region) || !s.unions.validRegions(r.Regions) {
-		return nil, status.Errorf(codes.FailedPrecondition, "region %s cannot form a multi-region cluster with %v: link it to the other two with --remotes or \"roundtable region link\"", o.Region, r.Regions)
+	if r.Union != generation.Name(r.Regions, r.GetGeneration()) || !slices.Contains(r.Regions, m.region) || !m.validRegions(r.Regions) {
+		return nil, status.Errorf(codes.FailedPrecondition, "region %s cannot form a multi-region cluster with %v: link it to the other two with --remotes or \"roundtable region link\"", m.region, r.Regions)
 	}
-	if err := authorizeRegion(ctx, o.Region, r.Regions); err != nil {
+	if err := tunnel.Authorize(ctx, m.region, r.Regions); err != nil {
 		return nil, err
 	}
 	// The caller may retire the cluster because of the reply.
-	if err := o.Home.Catalog().Refresh(ctx); err != nil {
+	if err := m.home.Catalog().Refresh(ctx); err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
-	union, err := s.unions.registerCluster(ctx, r)
-	state := o.Home.Catalog().State()
+	union, err := m.registerCluster(ctx, r)
+	state := m.home.Catalog().State()
 	switch {
 	case errors.Is(err, errRetired) && r.Generation == nil:
 		return nil, status.Errorf(codes.FailedPrecondition, "multi-region cluster %s is retired, and its successor requires cluster version 7 in all regions", r.Union)
 	case errors.Is(err, errRetired):
-		known := clusterRecord(state, r.Union)
-		return &pb.JoinReply{Retired: true, Forced: known == nil || known.Forced || recovered(known), NextGeneration: currentGeneration(state, nameOf(r.Regions))}, nil
+		known := generation.Record(state, r.Union)
+		return &pb.JoinReply{Retired: true, Forced: known == nil || known.Forced || generation.Recovered(known), NextGeneration: generation.Current(state, generation.Series(r.Regions))}, nil
 	case storage.KindOf(err) == storage.Validation:
 		return nil, status.Error(codes.Unimplemented, err.Error()) // as the outdated nodes answer
 	case err != nil:
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
 	return &pb.JoinReply{
-		Founder: string(union.Founders[o.Region]), Founded: union.Founded, Aborting: union.Aborting, Rejoining: union.Rejoining,
+		Founder: string(union.Founders[m.region]), Founded: union.Founded, Aborting: union.Aborting, Rejoining: union.Rejoining,
 		Unused: state.Region.Level >= command.SeventhLevel && len(tablesIn(state, union.Name)) == 0,
 	}, nil
-}
-
-// completeJoin records that this region has a node in a bootstrapped cluster. It reports whether
-// the embedded node may be used.
-func (u *Unions) completeJoin(ctx context.Context, l *embeddedNode) bool {
-	ctx, cancel := context.WithTimeout(ctx, jobTimeout)
-	defer cancel()
-	usable := false
-	err := u.updateCluster(ctx, l.name, func(now *catalog.Union) {
-		now.Founded = now.Founded || !now.Aborting && len(l.node.Catalog().State().Nodes) >= regionsPerCluster
-		now.Rejoining, usable = false, now.Founded
-	})
-	return err == nil && usable
 }

@@ -148,7 +148,7 @@ func (u *Unions) SetReadScaling(t *catalog.Table, region string, targets []catal
 func (u *Unions) RequestedWrites(t *catalog.Table, index string) int64 {
 	d := catalog.ScalingDimension{Index: index, Write: true}
 	if at := findUnits(t.Strong, catalog.ReplicaUnits{ScalingDimension: d}); at >= 0 {
-		if units, ok := t.Strong.Units[at].Regions[u.options.Region]; ok {
+		if units, ok := t.Strong.Units[at].Regions[u.region]; ok {
 			return units
 		}
 	}
@@ -164,13 +164,18 @@ func (u *Unions) RequestWrites(t *catalog.Table, index string, units, limit int6
 		for region, requested := range byRegion {
 			byRegion[region] = min(requested, limit)
 		}
-		byRegion[u.options.Region] = units
+		byRegion[u.region] = units
 	})
-	applyUnits(t, u.options.Region)
+	applyUnits(t, u.region)
 }
 
 // Override sets a replica's read capacity or on-demand maxima. Call it within UpdateTable.
 func (u *Unions) Override(t *catalog.Table, region string, o schema.Overrides) {
+	override(t, region, o)
+	applyUnits(t, u.region)
+}
+
+func override(t *catalog.Table, region string, o schema.Overrides) {
 	set := func(onDemand bool, table *int64, indexes map[string]int64) {
 		values := map[string]int64{}
 		maps.Copy(values, indexes)
@@ -187,17 +192,16 @@ func (u *Unions) Override(t *catalog.Table, region string, o schema.Overrides) {
 	} else {
 		set(true, o.MaxReadUnits, o.IndexMaxReadUnits)
 	}
-	applyUnits(t, u.options.Region)
 }
 
 // initialCapacity returns strong with t's targets for every replica, and with the overrides.
-func (u *Unions) initialCapacity(t *catalog.Table, strong *catalog.Strong, overrides map[string]schema.Overrides) *catalog.Strong {
+func initialCapacity(t *catalog.Table, strong *catalog.Strong, overrides map[string]schema.Overrides) *catalog.Strong {
 	t = t.Clone()
 	t.Strong = strong.Clone()
 	t.Strong.WriteScaling = targetsFor(t, true)
 	for _, region := range strong.Regions {
 		setReadScaling(t.Strong, region, targetsFor(t, false))
-		u.Override(t, region, overrides[region])
+		override(t, region, overrides[region])
 	}
 	return t.Strong
 }

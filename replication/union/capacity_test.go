@@ -11,8 +11,8 @@ import (
 type sharedRecord struct{ there *catalog.Table }
 
 func (s *sharedRecord) in(region string) (*Unions, *catalog.Table) {
-	u := &Unions{options: Options{Region: region}}
-	return u, u.mergedRecord(new(catalog.Table), s.there)
+	u := &Unions{site: site{region: region}}
+	return u, mergedRecord(region, new(catalog.Table), s.there)
 }
 
 // change does what UpdateTable does to the record.

@@ -8,6 +8,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/replication/union/internal/embedded"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
@@ -21,13 +23,13 @@ const (
 
 // requireHandled refuses a table whose triggers have a backlog, because a conversion drops the
 // regional partitions and their stream records.
-func (u *Unions) requireHandled(ctx context.Context, t *catalog.Table) error {
-	if u.options.Home.Catalog().State().Region.Triggers == 0 {
+func (f fences) requireHandled(ctx context.Context, t *catalog.Table) error {
+	if f.home.Catalog().State().Region.Triggers == 0 {
 		return nil
 	}
 	deadline := time.Now().Add(cursorWait)
 	for pending := t.AllPartitions(); len(pending) > 0; {
-		events, err := u.options.Home.Router().Events(ctx, pending[0], dispatch.EventsRequest{})
+		events, err := f.home.Router().Events(ctx, pending[0], dispatch.EventsRequest{})
 		switch {
 		case err != nil:
 			return err
@@ -37,7 +39,7 @@ func (u *Unions) requireHandled(ctx context.Context, t *catalog.Table) error {
 			return storage.Validationf("Table %s has stream records that a trigger has not handled. "+
 				"Let it catch up or delete it before giving the table MultiRegionConsistency STRONG.", t.Name)
 		default:
-			time.Sleep(cursorPoll) // the next read notices the end of ctx
+			duty.Sleep(ctx, cursorPoll) // the next read notices the end of ctx
 		}
 	}
 	return nil
@@ -45,19 +47,19 @@ func (u *Unions) requireHandled(ctx context.Context, t *catalog.Table) error {
 
 // copyCursors gives the new partitions of a moving table this region's stream cursors. A copy also has
 // the records of its closed shards, so its cursor is the oldest of theirs that has not finished.
-func (u *Unions) copyCursors(ctx context.Context, t, there *catalog.Table, l *embeddedNode) error {
-	if u.options.Home.Catalog().State().Region.Triggers == 0 {
+func (mv *mover) copyCursors(ctx context.Context, t, there *catalog.Table, l *embedded.Node) error {
+	if mv.state().Region.Triggers == 0 {
 		return nil
 	}
 	for _, target := range t.Partitions {
-		if err := u.copyCursorsTo(ctx, target, there, l); err != nil {
+		if err := mv.copyCursorsTo(ctx, target, there, l); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (u *Unions) copyCursorsTo(ctx context.Context, target *catalog.Partition, there *catalog.Table, l *embeddedNode) error {
+func (mv *mover) copyCursorsTo(ctx context.Context, target *catalog.Partition, there *catalog.Table, l *embedded.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, jobTimeout)
 	defer cancel()
 	copied := map[string]bool{}
@@ -65,18 +67,18 @@ func (u *Unions) copyCursorsTo(ctx context.Context, target *catalog.Partition, t
 		if !bytes.Equal(source.Lo, target.Lo) {
 			continue
 		}
-		events, err := l.node.Router().Events(ctx, source, dispatch.EventsRequest{})
+		events, err := l.Router().Events(ctx, source, dispatch.EventsRequest{})
 		if err != nil {
 			return err
 		}
 		for _, c := range events.Cursors {
 			unfinished := func(s machine.Stream) bool { return s.ID == c.Stream && (s.End == 0 || c.Next < s.End) }
-			if c.Region != u.options.Region || copied[c.Name] || !slices.ContainsFunc(events.Streams, unfinished) {
+			if c.Region != mv.region || copied[c.Name] || !slices.ContainsFunc(events.Streams, unfinished) {
 				continue
 			}
 			copied[c.Name] = true
 			req := &command.CursorRequest{Op: command.ImportStreamCursor, StreamCursor: c}
-			res, err := u.options.Home.GroupClient(target.Group).Execute(ctx, &command.Command{Kind: command.Cursor, Cursor: req})
+			res, err := mv.home.GroupClient(target.Group).Execute(ctx, &command.Command{Kind: command.Cursor, Cursor: req})
 			if err != nil {
 				return err
 			}

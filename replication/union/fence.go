@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -20,20 +21,23 @@ func conversionFence(t *catalog.Table) string {
 	return conversionFencePrefix + id
 }
 
+// fences keeps the regional partitions of a table empty during its conversion.
+type fences struct{ home *node.Node }
+
 // sealEmpty stops writes to the regional partitions of a table, including those in flight and
 // those from nodes with a stale catalog, and checks that no write got in first.
-func (u *Unions) sealEmpty(ctx context.Context, t *catalog.Table) error {
-	if u.options.Home.Catalog().State().Region.Level < command.SeventhLevel {
-		return u.checkEmpty(ctx, t)
+func (f fences) sealEmpty(ctx context.Context, t *catalog.Table) error {
+	if f.home.Catalog().State().Region.Level < command.SeventhLevel {
+		return f.checkEmpty(ctx, t)
 	}
 	name := conversionFence(t)
-	fences, err := u.changeFence(ctx, t, t.Partitions, command.ConsumerChange{Op: command.Register, Name: name, State: []byte{1}})
+	fences, err := f.changeFence(ctx, t, t.Partitions, command.ConsumerChange{Op: command.Register, Name: name, State: []byte{1}})
 	if err != nil {
 		return err
 	}
 	for i := range fences {
 		// Only a sealed fence has a state, so only then does clearing it change anything.
-		cleared, err := u.changeFence(ctx, t, t.Partitions[i:i+1], command.ConsumerChange{Op: command.Advance, Name: name, Seq: fences[i].Result.Seq})
+		cleared, err := f.changeFence(ctx, t, t.Partitions[i:i+1], command.ConsumerChange{Op: command.Advance, Name: name, Seq: fences[i].Result.Seq})
 		if err != nil {
 			return err
 		}
@@ -41,24 +45,36 @@ func (u *Unions) sealEmpty(ctx context.Context, t *catalog.Table) error {
 			return waitError{errors.New("a transaction on the table is still in progress")}
 		}
 	}
-	return u.checkEmpty(ctx, t)
+	return f.checkEmpty(ctx, t)
 }
 
-func (u *Unions) checkEmpty(ctx context.Context, t *catalog.Table) error {
-	err := u.requireEmpty(ctx, t)
+func (f fences) checkEmpty(ctx context.Context, t *catalog.Table) error {
+	err := f.requireEmpty(ctx, t)
 	if storage.KindOf(err) == storage.Validation {
 		return abortError{err}
 	}
 	return err
 }
 
+// requireEmpty refuses a table that has items, or stream records that a trigger still needs.
+func (f fences) requireEmpty(ctx context.Context, t *catalog.Table) error {
+	page, err := f.home.Router().Page(ctx, t, machine.PageRequest{Limit: 1}, true)
+	if err == nil && page.Scanned > 0 {
+		err = storage.Validationf("Table %s has items, and only an empty one can be given MultiRegionConsistency STRONG.", t.Name)
+	}
+	if err != nil {
+		return err
+	}
+	return f.requireHandled(ctx, t)
+}
+
 // changeFence applies a change to regional partitions of a table.
-func (u *Unions) changeFence(ctx context.Context, t *catalog.Table, partitions []*catalog.Partition, change command.ConsumerChange) ([]router.Outcome, error) {
+func (f fences) changeFence(ctx context.Context, t *catalog.Table, partitions []*catalog.Partition, change command.ConsumerChange) ([]router.Outcome, error) {
 	cmds := make([]router.TableCommand, len(partitions))
 	for i, p := range partitions {
 		cmds[i] = router.TableCommand{Table: t, Group: p.Group, Command: &command.Command{Kind: command.Consumer, Key: p.Lo, Consumer: change}}
 	}
-	outcomes := u.options.Home.Router().ExecuteAll(ctx, cmds)
+	outcomes := f.home.Router().ExecuteAll(ctx, cmds)
 	for _, out := range outcomes {
 		if out.Err != nil {
 			return nil, out.Err
@@ -72,8 +88,8 @@ func (u *Unions) changeFence(ctx context.Context, t *catalog.Table, partitions [
 
 // removeLateFences removes fences that a former coordinator set after the rollback of a table,
 // from the partitions that this node leads.
-func (u *Unions) removeLateFences(ctx context.Context, t *catalog.Table) error {
-	home := u.options.Home
+func (f fences) removeLateFences(ctx context.Context, t *catalog.Table) error {
+	home := f.home
 	for i, p := range t.Partitions {
 		g, ok := home.Host().Group(p.Group)
 		if !ok || !g.IsLeader() {
@@ -90,7 +106,7 @@ func (u *Unions) removeLateFences(ctx context.Context, t *catalog.Table) error {
 			if now, ok := home.Catalog().State().TableByID(t.ID); !ok || now.Strong != nil {
 				return nil
 			}
-			if _, err := u.changeFence(ctx, t, t.Partitions[i:i+1], command.ConsumerChange{Op: command.Remove, Name: name}); err != nil {
+			if _, err := f.changeFence(ctx, t, t.Partitions[i:i+1], command.ConsumerChange{Op: command.Remove, Name: name}); err != nil {
 				return err
 			}
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/e2e/sim/simnet"
 	"github.com/roundtabledb/roundtable/replication/link"
+	"github.com/roundtabledb/roundtable/replication/union/internal/generation"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/schema"
@@ -110,6 +111,13 @@ func (f *fleet) boot(hosts ...*fleetHost) {
 
 func (h *fleetHost) dir() string { return filepath.Join(h.f.dir, fleetIP(h.region, h.slot)) }
 
+func (h *fleetHost) dirOf(name string) string { return filepath.Join(h.dir(), node.EmbeddedDir, name) }
+
+func (h *fleetHost) hasDir(name string) bool {
+	_, err := os.Stat(h.dirOf(name))
+	return err == nil
+}
+
 func (h *fleetHost) assemble() {
 	f, ip := h.f, fleetIP(h.region, h.slot)
 	listener, err := f.net.Listen(ip + ":1")
@@ -185,7 +193,7 @@ func (h *fleetHost) begin(table string) {
 }
 
 // serve waits until the processes write to a strong table in the given generation.
-func (f *fleet) serve(table string, generation uint64, hosts ...*fleetHost) {
+func (f *fleet) serve(table string, number uint64, hosts ...*fleetHost) {
 	f.t.Helper()
 	for _, h := range hosts {
 		f.await("a write to "+table+" at "+fleetIP(h.region, h.slot), func() bool {
@@ -201,7 +209,7 @@ func (f *fleet) serve(table string, generation uint64, hosts ...*fleetHost) {
 			result, err := h.Store().Execute(ctx, t, &command.Command{Kind: command.Put, Key: key, Item: it})
 			return err == nil && result.Err == nil
 		})
-		if got, want := h.state().Tables[table].Strong.Union, generationName(f.regions, generation); got != want {
+		if got, want := h.state().Tables[table].Strong.Union, generation.Name(f.regions, number); got != want {
 			f.t.Fatalf("table %s is in %s, want %s", table, got, want)
 		}
 	}
@@ -220,7 +228,7 @@ func (f *fleet) quiet(dirs []string, hosts ...*fleetHost) {
 	for _, h := range hosts {
 		f.await("the end of the embedded node at "+fleetIP(h.region, h.slot), func() bool {
 			entries, _ := os.ReadDir(h.dirOf(""))
-			return len(h.all()) == 0 && len(h.state().Unions) == 0 && len(h.state().InactiveUnions) == 1 && h.Clusters().Ready() == nil &&
+			return len(h.nodes.All()) == 0 && len(h.state().Unions) == 0 && len(h.state().InactiveUnions) == 1 && h.Clusters().Ready() == nil &&
 				slices.EqualFunc(entries, dirs, func(e os.DirEntry, name string) bool { return e.Name() == name })
 		})
 	}

@@ -5,24 +5,27 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/replication/union/internal/embedded"
+	"github.com/roundtabledb/roundtable/replication/union/internal/tunnel"
 )
 
 // Clusters lists the clusters that this process is, or has yet to become, a member of.
 func (u *Unions) Clusters() hosted.List {
-	list := hosted.List{hosted.Regional(u.options.Home)}
-	records := u.options.Home.Catalog().State().Unions
+	list := hosted.List{hosted.Regional(u.home)}
+	records := u.state().Unions
 	for _, name := range slices.Sorted(maps.Keys(records)) {
 		if records[name].Founded {
-			list = append(list, multiRegion{u, records[name], u.running(name)})
+			list = append(list, multiRegion{u.site, u.nodes, records[name], u.nodes.Running(name)})
 		}
 	}
 	return list
@@ -30,9 +33,10 @@ func (u *Unions) Clusters() hosted.List {
 
 // multiRegion implements hosted.Cluster.
 type multiRegion struct {
-	unions   *Unions
+	site
+	nodes    *embedded.Supervisor
 	record   *catalog.Union
-	embedded *embeddedNode // nil while it is not running
+	embedded *embedded.Node // nil while it is not running
 }
 
 func (c multiRegion) Name() string      { return c.record.Name }
@@ -42,15 +46,15 @@ func (c multiRegion) Node() *node.Node {
 	if c.embedded == nil {
 		return nil
 	}
-	return c.embedded.node
+	return c.embedded.Node
 }
 
 func (c multiRegion) MemberID(host cluster.NodeID) cluster.NodeID {
-	return cluster.NodeID(nodeAddress{host, c.unions.options.Region}.String())
+	return cluster.NodeID(tunnel.Address{Node: host, Region: c.region}.String())
 }
 
 func (c multiRegion) Drain(ctx context.Context) error {
-	if c.embedded == nil || !c.embedded.ready.Load() {
+	if !c.embedded.Joined() {
 		return nil
 	}
 	return c.Node().Drain(ctx)
@@ -65,14 +69,14 @@ func (c multiRegion) Table(t *catalog.Table) *catalog.Table {
 }
 
 func (c multiRegion) serves(t *catalog.Table) bool {
-	return !t.Local() && t.Strong.Union == c.Name() && t.Strong.Serves(c.unions.options.Region)
+	return !t.Local() && t.Strong.Union == c.Name() && t.Strong.Serves(c.region)
 }
 
 var errNotJoined = errors.New("this node has not joined their cluster yet")
 
 func (c multiRegion) Ready() error {
-	err := cmp.Or(c.unions.joinError(c.Name()), errNotJoined)
-	if c.embedded != nil && c.embedded.ready.Load() {
+	err := cmp.Or(c.nodes.JoinError(c.Name()), errNotJoined)
+	if c.embedded.Joined() {
 		err = c.Node().Ready()
 	}
 	if err == nil || !c.inUse() {
@@ -87,11 +91,11 @@ func (c multiRegion) inUse() bool {
 		return true // only the cluster's catalog names the witnesses
 	}
 	for _, t := range c.Node().Catalog().State().Tables {
-		if t.Strong != nil && t.Strong.Witness == c.unions.options.Region && t.Status != catalog.Deleting {
+		if t.Strong != nil && t.Strong.Witness == c.region && t.Status != catalog.Deleting {
 			return true
 		}
 	}
-	for _, t := range c.unions.options.Home.Catalog().State().Tables {
+	for _, t := range c.state().Tables {
 		if c.serves(t) {
 			return true
 		}
@@ -100,20 +104,13 @@ func (c multiRegion) inUse() bool {
 }
 
 // syncDepartures extends drain and remove to the embedded nodes while this node is the coordinator.
-func (u *Unions) syncDepartures() {
-	ticker := time.NewTicker(pollInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-		case <-u.ctx.Done():
-			return
-		}
-		if !u.options.Coordinator() {
+func syncDepartures(ctx context.Context, clusters func() hosted.List, coordinator func() bool, logger *slog.Logger) {
+	for duty.Sleep(ctx, pollInterval) {
+		if !coordinator() {
 			continue
 		}
-		if err := u.Clusters().SyncDepartures(u.ctx); err != nil && u.ctx.Err() == nil {
-			u.options.Logger.Warn("failed to decommission a node from strong tables; retrying", "error", err)
+		if err := clusters().SyncDepartures(ctx); err != nil && ctx.Err() == nil {
+			logger.Warn("failed to decommission a node from strong tables; retrying", "error", err)
 		}
 	}
 }

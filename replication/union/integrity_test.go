@@ -26,7 +26,7 @@ func TestDivergentPeerOfAStrongTableIsRebuilt(t *testing.T) {
 			t.Fatalf("verification of healthy nodes: %+v", v)
 		}
 
-		embedded := c.all()[0].node
+		embedded := c.nodes.All()[0].Node
 		id, dir := embedded.ID(), filepath.Join(c.dirOf(embedded.Region()), "state")
 		at, err := c.Clusters().LocateByName(t.Context(), "orders")
 		f.must(err)
@@ -39,7 +39,7 @@ func TestDivergentPeerOfAStrongTableIsRebuilt(t *testing.T) {
 		if v := verify(); len(v.Findings) != 1 || v.Findings[0].Kind != node.DivergentPeer || v.Findings[0].Node != id {
 			t.Fatalf("verification with a divergent peer on %s: %+v", id, v)
 		}
-		f.await("the repair", func() bool { return c.all()[0].node.Integrity().Findings[0].State == node.Repaired })
+		f.await("the repair", func() bool { return c.nodes.All()[0].Integrity().Findings[0].State == node.Repaired })
 		if v := verify(); len(v.Findings)+len(v.Unchecked) > 0 {
 			t.Errorf("verification after the repair: %+v", v)
 		}

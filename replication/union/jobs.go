@@ -3,12 +3,12 @@ package union
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/replication/union/internal/embedded"
 )
 
 // tableJobTimeout bounds one run of a table's job.
@@ -17,109 +17,115 @@ const tableJobTimeout = 15 * time.Second
 // pausePerJob is each job's share of the pause between two rounds.
 const pausePerJob = 5 * time.Millisecond
 
-// tableJob reconciles one table. Each runs in its own goroutine, one run at a time, so a table or
-// a cluster that is stuck delays no other.
-type tableJob struct {
-	running   atomic.Bool
-	wanted    bool // belongs to runTableJobs
-	firstSeen time.Time
-
-	// These belong to the current run. sealed says that sealEmpty has succeeded.
-	lastErr error
-	sealed  bool
+// scheduler runs one worker per table, so a table or a cluster that is stuck delays no other.
+type scheduler struct {
+	site
+	nodes       *embedded.Supervisor
+	converter   *converter
+	replicas    *replicas
+	fences      fences
+	coordinator func() bool
 }
 
-// tableJobs is keyed by table ID: that in the multi-region cluster, if there is one.
-type tableJobs map[string]*tableJob
+// tableKey identifies a table. The ID is that in the multi-region cluster, if there is one.
+type tableKey struct{ id, name string }
 
-// runTableJobs starts the jobs whenever a catalog changes, and every pollInterval.
-func (u *Unions) runTableJobs() {
-	jobs := tableJobs{}
-	for u.ctx.Err() == nil {
-		changed := u.options.Home.Catalog().Changed()
-		for _, j := range jobs {
-			j.wanted = false
+// tableJob is what a table's worker remembers between runs.
+type tableJob struct {
+	firstSeen time.Time
+	lastErr   error
+	sealed    bool // sealEmpty has succeeded
+}
+
+// run wakes the workers whenever a catalog changes, and every pollInterval.
+func (s *scheduler) run(ctx context.Context, clusterChanged <-chan struct{}) {
+	var workers duty.Workers[tableKey, chan struct{}]
+	defer workers.Wait()
+	for ctx.Err() == nil {
+		changed := s.home.Catalog().Changed()
+		due := s.due()
+		workers.Retain(func(key tableKey, _ chan struct{}) bool { return due[key] })
+		for key := range due {
+			wake, ok := workers.Get(key)
+			if !ok {
+				wake = make(chan struct{}, 1)
+				workers.Start(ctx, key, wake, func(wanted context.Context) { s.work(ctx, key, wake, wanted.Done()) })
+			}
+			duty.Signal(wake)
 		}
-		u.scheduleTables(jobs)
-		maps.DeleteFunc(jobs, func(_ string, j *tableJob) bool { return !j.wanted && !j.running.Load() })
 		// A round costs more the more tables there are, so changes are batched accordingly.
-		select {
-		case <-time.After(min(time.Duration(len(jobs))*pausePerJob, pollInterval)):
-		case <-u.ctx.Done():
-		}
+		duty.Sleep(ctx, min(time.Duration(len(due))*pausePerJob, pollInterval))
 		select {
 		case <-changed:
-		case <-u.catalogChanged:
+		case <-clusterChanged:
 		case <-time.After(pollInterval):
-		case <-u.ctx.Done():
+		case <-ctx.Done():
 		}
 	}
 }
 
-func (u *Unions) scheduleTables(jobs tableJobs) {
-	revisions := u.revisions()
-	start := func(id, name string, job func(context.Context, *tableJob) error) {
-		if jobs[id] == nil {
-			jobs[id] = &tableJob{firstSeen: time.Now()}
-		}
-		j := jobs[id]
-		if j.wanted = true; j.running.CompareAndSwap(false, true) {
-			u.run(func() { u.runTableJob(j, name, revisions, job) })
-		}
-	}
-	coordinator, here := u.options.Coordinator(), map[string]bool{}
-	for _, t := range u.options.Home.Catalog().State().Tables {
-		switch {
-		case t.Strong == nil && t.ConversionError != "":
-			start(t.ID, t.Name, func(ctx context.Context, _ *tableJob) error { return u.removeLateFences(ctx, t) })
-		case t.Strong != nil && coordinator:
-			here[t.Strong.ID] = true
-			start(t.Strong.ID, t.Name, func(ctx context.Context, j *tableJob) error { return u.reconcileTable(ctx, t, j) })
+// due returns the tables that need a worker on this node.
+func (s *scheduler) due() map[tableKey]bool {
+	coordinator, due := s.coordinator(), map[tableKey]bool{}
+	for _, t := range s.state().Tables {
+		if t.Strong == nil && t.ConversionError != "" {
+			due[tableKey{t.ID, t.Name}] = true
+		} else if t.Strong != nil && coordinator {
+			due[tableKey{t.Strong.ID, t.Name}] = true
 		}
 	}
-	for _, l := range u.all() {
-		if !coordinator || !l.ready.Load() {
+	for _, l := range s.nodes.All() {
+		if !coordinator || !l.Joined() {
 			continue
 		}
-		for _, there := range l.node.Catalog().State().Tables {
-			if there.Strong != nil && there.Status != catalog.Deleting && !here[there.ID] && slices.Contains(there.Strong.Regions, u.options.Region) {
-				start(there.ID, there.Name, func(ctx context.Context, _ *tableJob) error { return u.adoptTable(ctx, there, l) })
+		for _, there := range l.Catalog().State().Tables {
+			if hasReplica(there, s.region) {
+				due[tableKey{there.ID, there.Name}] = true
 			}
 		}
 	}
+	return due
 }
 
-func (u *Unions) runTableJob(j *tableJob, name string, revisions uint64, job func(context.Context, *tableJob) error) {
-	ctx, cancel := context.WithTimeout(u.ctx, tableJobTimeout)
+func hasReplica(there *catalog.Table, region string) bool {
+	return there.Strong != nil && there.Status != catalog.Deleting && slices.Contains(there.Strong.Regions, region)
+}
+
+// work reconciles a table at each wake-up. stop does not interrupt a run, whose own change may have caused it.
+func (s *scheduler) work(ctx context.Context, key tableKey, wake, stop <-chan struct{}) {
+	for j := (&tableJob{firstSeen: time.Now()}); ctx.Err() == nil; {
+		select {
+		case <-wake:
+		case <-stop:
+			return
+		}
+		j.lastErr = s.reconcile(ctx, key, j)
+		if _, waits := errors.AsType[waitError](j.lastErr); j.lastErr != nil && !waits && ctx.Err() == nil {
+			s.logger.Warn("failed to reconcile a strong table, will retry", "table", key.name, "error", j.lastErr)
+		}
+	}
+}
+
+func (s *scheduler) reconcile(ctx context.Context, key tableKey, j *tableJob) error {
+	ctx, cancel := context.WithTimeout(ctx, tableJobTimeout)
 	defer cancel()
-	j.lastErr = job(ctx, j)
-	if _, waits := errors.AsType[waitError](j.lastErr); j.lastErr != nil && !waits && u.ctx.Err() == nil {
-		u.options.Logger.Warn("failed to reconcile a strong table, will retry", "table", name, "error", j.lastErr)
-	}
-	j.running.Store(false)
-	if u.revisions() != revisions {
-		u.signal() // the job was skipped for that change
-	}
-}
-
-// revisions changes whenever one of this process's catalogs does.
-func (u *Unions) revisions() uint64 {
-	sum := u.options.Home.Catalog().State().Revision
-	for _, l := range u.all() {
-		sum += l.node.Catalog().State().Revision
-	}
-	return sum
-}
-
-func (u *Unions) reconcileTable(ctx context.Context, t *catalog.Table, j *tableJob) error {
-	if t.Moving() != nil {
-		return nil // see runMoves
-	}
-	if converting(t) {
-		return u.convert(ctx, t, j)
-	}
-	if l := u.running(t.Strong.Union); l != nil && l.ready.Load() && t.Status != catalog.Deleting {
-		return u.reconcileReplica(ctx, t, l, j)
+	switch t := s.state().Tables[key.name]; {
+	case t != nil && t.Strong == nil && t.ID == key.id:
+		return s.fences.removeLateFences(ctx, t)
+	case !s.coordinator():
+	case t == nil || t.Strong == nil || t.Strong.ID != key.id:
+		for _, l := range s.nodes.All() {
+			if there, ok := l.Catalog().State().TableByID(key.id); ok && l.Joined() && hasReplica(there, s.region) {
+				return s.replicas.adoptTable(ctx, there, l)
+			}
+		}
+	case t.Moving() != nil: // see runMoves
+	case converting(t):
+		return s.converter.convert(ctx, t, j)
+	case t.Status != catalog.Deleting:
+		if l := s.nodes.Running(t.Strong.Union); l.Joined() {
+			return s.replicas.reconcileReplica(ctx, t, l, j)
+		}
 	}
 	return nil
 }

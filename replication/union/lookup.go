@@ -7,6 +7,8 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/replication/union/internal/embedded"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
@@ -28,19 +30,16 @@ func (s *Store) Lookup(name string) (*catalog.Table, error) {
 	if view, ok := s.view(t); ok {
 		return view, nil
 	}
-	ctx, cancel := context.WithTimeout(s.unions.ctx, catchUpTimeout)
+	ctx, cancel := context.WithTimeout(s.ctx, catchUpTimeout)
 	defer cancel()
 	if t.Status == catalog.Creating {
-		if _, there, _ := s.unions.clusterRecord(ctx, t); there == nil || !there.Strong.Settled() {
+		if _, there, _ := latestRecord(ctx, s.nodes, t); there == nil || !there.Strong.Settled() {
 			return t, nil
 		}
 	}
 	for {
-		select {
-		case <-time.After(catchUpEvery):
-		case <-ctx.Done():
-		}
-		if t = s.unions.options.Home.Catalog().State().Tables[name]; t == nil || t.Strong == nil {
+		duty.Sleep(ctx, catchUpEvery)
+		if t = s.state().Tables[name]; t == nil || t.Strong == nil {
 			return s.Router.Lookup(name)
 		}
 		if view, ok := s.view(t); ok || ctx.Err() != nil {
@@ -57,7 +56,7 @@ func (s *Store) view(t *catalog.Table) (*catalog.Table, bool) {
 	}
 	view := *t
 	view.Partitions, view.Retired = nil, nil
-	there := s.unions.stored(t)
+	there := s.nodes.Stored(t)
 	if there == nil {
 		return &view, t.Status == catalog.Deleting
 	}
@@ -71,25 +70,10 @@ func (s *Store) view(t *catalog.Table) (*catalog.Table, bool) {
 	return &view, t.Status != catalog.Creating && !converting(t)
 }
 
-// stored is the cluster's record of a strong table, deleted or not, if this node has it.
-func (u *Unions) stored(t *catalog.Table) *catalog.Table {
-	if l := u.running(t.Strong.Union); l != nil {
-		return tableOrPast(l.node.Catalog().State(), t.Strong.ID)
-	}
-	return nil
-}
-
-func tableOrPast(s *catalog.State, id string) *catalog.Table {
-	if t, ok := s.TableByID(id); ok {
-		return t
-	}
-	return s.Past[id]
-}
-
 // Past returns the region's deleted tables by ID, with the partitions that retain their streams.
 // A strong table has none while this node is not connected to its multi-region cluster.
 func (s *Store) Past() map[string]*catalog.Table {
-	state := s.unions.options.Home.Catalog().State()
+	state := s.state()
 	past := maps.Clone(state.Past)
 	for id, t := range state.Past {
 		if t.Local() {
@@ -97,9 +81,9 @@ func (s *Store) Past() map[string]*catalog.Table {
 		}
 		view := *t
 		view.Partitions, view.Retired, past[id] = nil, nil, &view
-		if there := s.unions.stored(t); there != nil {
+		if there := s.nodes.Stored(t); there != nil {
 			view.Partitions, view.Retired = there.Partitions, there.Retired
-		} else if l := s.unions.running(t.Strong.Union); state.Unions[t.Strong.Union] == nil || l != nil && l.ready.Load() {
+		} else if l := s.nodes.Running(t.Strong.Union); state.Unions[t.Strong.Union] == nil || l.Joined() {
 			delete(past, id) // the cluster no longer retains the stream
 		}
 	}
@@ -108,11 +92,11 @@ func (s *Store) Past() map[string]*catalog.Table {
 
 // Events reads stream records from a partition of an existing or deleted table.
 func (s *Store) Events(ctx context.Context, p *catalog.Partition, req dispatch.EventsRequest) (machine.Events, error) {
-	if tableOrPast(s.unions.options.Home.Catalog().State(), p.TableID) != nil {
+	if embedded.TableOrPast(s.state(), p.TableID) != nil {
 		return s.Router.Events(ctx, p, req)
 	}
-	for _, l := range s.unions.all() {
-		if there := tableOrPast(l.node.Catalog().State(), p.TableID); there != nil {
+	for _, l := range s.nodes.All() {
+		if there := embedded.TableOrPast(l.Catalog().State(), p.TableID); there != nil {
 			return s.clusterEvents(ctx, l, there.Name, p, req)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/replication/union/internal/generation"
 )
 
 // The names have the maximum length, for founders and for the nodes that join later.
@@ -50,14 +51,14 @@ func TestMembershipOfEmptyRegion(t *testing.T) {
 		f.serve("users", 0, a, b, c)
 
 		// Three empty nodes that see only each other must not bootstrap a second cluster.
-		name := nameOf(f.regions)
+		name := generation.Series(f.regions)
 		f.stop(a, b, c)
 		for _, h := range f.hosts {
-			f.must(h.removeDir(name))
+			f.must(os.RemoveAll(h.dirOf(name)))
 		}
 		f.boot(a, b, c)
 		time.Sleep(30 * time.Second)
-		if a.running(name).node.Catalog().State().Revision > 0 {
+		if a.nodes.Running(name).Catalog().State().Revision > 0 {
 			t.Error("the cluster was bootstrapped twice")
 		}
 	})
@@ -66,7 +67,7 @@ func TestMembershipOfEmptyRegion(t *testing.T) {
 // block makes the directory of the first generation impossible to open.
 func (h *fleetHost) block() {
 	h.f.must(os.MkdirAll(h.dirOf(""), 0o700))
-	h.f.must(os.WriteFile(h.dirOf(nameOf(h.f.regions)), nil, 0o600))
+	h.f.must(os.WriteFile(h.dirOf(generation.Series(h.f.regions)), nil, 0o600))
 }
 
 func TestMembershipWithFailedFounder(t *testing.T) {
@@ -75,7 +76,7 @@ func TestMembershipWithFailedFounder(t *testing.T) {
 		c.block()
 		a.begin("orders")
 		time.Sleep(bootstrapTimeout * 3 / 4)
-		if err := c.joinError(nameOf(f.regions)); !errors.Is(err, syscall.ENOTDIR) || c.opened.Load() > 5 {
+		if err := c.nodes.JoinError(generation.Series(f.regions)); !errors.Is(err, syscall.ENOTDIR) || c.opened.Load() > 5 {
 			t.Errorf("after %d attempts, the reason is %v", c.opened.Load(), err)
 		}
 		f.serve("orders", 1, a, b, c)
@@ -87,9 +88,9 @@ func TestMembershipAfterRemoval(t *testing.T) {
 	f.run(t, func(t *testing.T, a, b, c *fleetHost) {
 		a.begin("orders")
 		f.serve("orders", 0, a, b, c)
-		h, name := f.add(0, 1), nameOf(f.regions)
+		h, name := f.add(0, 1), generation.Series(f.regions)
 		f.serve("orders", 0, h)
-		id, shared := h.running(name).node.ID(), b.running(name).node.Catalog()
+		id, shared := h.nodes.Running(name).ID(), b.nodes.Running(name).Catalog()
 		f.must(shared.Refresh(t.Context()))
 		store := shared.State().Nodes[id].Store
 		f.must(shared.Update(t.Context(), func(txn *catalog.Txn) error {
@@ -114,16 +115,14 @@ func TestMembershipEndsWithShutdown(t *testing.T) {
 	f.run(t, func(t *testing.T, a, b, c *fleetHost) {
 		c.block()
 		a.begin("orders")
-		f.await("the first attempts", func() bool { return len(a.all()) == 1 && c.joinError(nameOf(f.regions)) != nil })
+		f.await("the first attempts", func() bool { return len(a.nodes.All()) == 1 && c.nodes.JoinError(generation.Series(f.regions)) != nil })
 		f.must(c.Drain(t.Context()))
 		before := a.opened.Load() + c.opened.Load()
 
 		// An embedded node that is slow to close must not be taken for one that has yet to open.
-		slow := &embeddedNode{name: "slow", node: a.all()[0].node, ctx: t.Context(), done: a.all()[0].done}
-		slow.stop = func(error) { time.Sleep(10 * time.Second); a.cancel() }
-		a.mu.Lock()
-		a.mu.embedded[slow.name] = slow
-		a.mu.Unlock()
+		slow := a.nodes.All()[0]
+		stop := slow.Stop
+		slow.Stop = func(cause error) { time.Sleep(10 * time.Second); stop(cause) }
 		f.stop(a)
 		if n := a.opened.Load() + c.opened.Load() - before; n > 0 {
 			t.Errorf("%d embedded nodes were opened during shutdown", n)

@@ -12,8 +12,10 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/replication/union/internal/generation"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -45,39 +47,50 @@ type RecoverRequest struct {
 	AcceptMissing bool
 }
 
+// recovery drives a forced recovery from the node that the operator has asked.
+type recovery struct {
+	site
+	inMemory  bool
+	inspector *inspector
+}
+
 // Recover reports what this region holds of a multi-region cluster and, if confirmed, makes the
 // cluster continue in this region alone. Repeated calls report the progress.
 func (u *Unions) Recover(ctx context.Context, req RecoverRequest) (*RecoveryReport, error) {
+	return u.recovery.force(ctx, req)
+}
+
+func (r *recovery) force(ctx context.Context, req RecoverRequest) (*RecoveryReport, error) {
 	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()
-	union, err := u.recoverable(ctx, req.Lost)
+	union, err := r.recoverable(ctx, req.Lost)
 	if err != nil {
 		return nil, err
 	}
 	if union.Retired {
-		return &RecoveryReport{Region: u.options.Region, Cluster: union.Name, Started: true}, nil
+		return &RecoveryReport{Region: r.region, Cluster: union.Name, Started: true}, nil
 	}
 	var report *RecoveryReport
 	var plan *catalog.Recovery
 	for _, stop := range []bool{false, true} {
-		nodes, err := u.collectInventories(ctx, inventoryRequest{Cluster: union.Name, Stop: stop})
+		nodes, err := r.collectInventories(ctx, inventoryRequest{Cluster: union.Name, Stop: stop})
 		if err != nil {
 			return nil, err
 		}
-		if report = u.recoveryProgress(union, nodes); report != nil {
+		if report = r.recoveryProgress(union, nodes); report != nil {
 			return report, nil
 		}
-		if report, plan = u.planRecovery(union, nodes); !req.Confirm {
+		if report, plan = r.planRecovery(union, nodes); !req.Confirm {
 			return report, nil
 		}
 		if report.Incomplete() && !req.AcceptMissing {
 			return nil, ErrIncomplete
 		}
 	}
-	if err := u.commitRecovery(ctx, union, plan); err != nil {
+	if err := r.commitRecovery(ctx, union, plan); err != nil {
 		return nil, err
 	}
-	u.options.Logger.Warn("started the forced recovery of a multi-region cluster", "cluster", union.Name, "lost_regions", req.Lost, "incomplete", report.Incomplete())
+	r.logger.Warn("started the forced recovery of a multi-region cluster", "cluster", union.Name, "lost_regions", req.Lost, "incomplete", report.Incomplete())
 	report.Started, report.Waiting = true, "the nodes are applying the plan"
 	return report, nil
 }
@@ -86,21 +99,21 @@ func (u *Unions) Recover(ctx context.Context, req RecoverRequest) (*RecoveryRepo
 var ErrIncomplete error = storage.Validationf("some partitions or table definitions have no copy in this region, and nothing was changed: add --accept-missing to recover the rest")
 
 // recoverable finds the newest cluster that this region shares with the lost ones.
-func (u *Unions) recoverable(ctx context.Context, lost []string) (*catalog.Union, error) {
-	if u.options.Like.InMemory {
+func (r *recovery) recoverable(ctx context.Context, lost []string) (*catalog.Union, error) {
+	if r.inMemory {
 		return nil, storage.Validationf("a node without a data directory cannot be recovered")
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*joinTimeout)
 	defer cancel()
-	if err := u.options.Home.Catalog().Refresh(ctx); err != nil {
-		return nil, fmt.Errorf("region %s has no quorum itself: start its nodes or, if they are lost, run roundtable recover --data-dir first: %w", u.options.Region, err)
+	if err := r.home.Catalog().Refresh(ctx); err != nil {
+		return nil, fmt.Errorf("region %s has no quorum itself: start its nodes or, if they are lost, run roundtable recover --data-dir first: %w", r.region, err)
 	}
-	s := u.options.Home.Catalog().State()
-	regions := slices.Sorted(slices.Values(append([]string{u.options.Region}, lost...)))
+	s := r.state()
+	regions := slices.Sorted(slices.Values(append([]string{r.region}, lost...)))
 	var found *catalog.Union
 	var known [][]string
-	for union := range clusterRecords(s) {
-		if s.Unions[union.Name] == nil && !recovered(union) {
+	for union := range generation.Records(s) {
+		if s.Unions[union.Name] == nil && !generation.Recovered(union) {
 			continue
 		}
 		known = append(known, union.Regions)
@@ -109,23 +122,23 @@ func (u *Unions) recoverable(ctx context.Context, lost []string) (*catalog.Union
 		}
 	}
 	if found == nil {
-		return nil, storage.Validationf("region %s shares no strong tables with exactly %v: name the other two regions of one of %v", u.options.Region, lost, known)
+		return nil, storage.Validationf("region %s shares no strong tables with exactly %v: name the other two regions of one of %v", r.region, lost, known)
 	}
 	return found, s.RequireLevel(command.SeventhLevel, "Recovering strong tables")
 }
 
 // collectInventories asks every node of the region. Only one that is being removed may be down.
-func (u *Unions) collectInventories(ctx context.Context, req inventoryRequest) ([]*inventory, error) {
-	s := u.options.Home.Catalog().State()
+func (r *recovery) collectInventories(ctx context.Context, req inventoryRequest) ([]*inventory, error) {
+	s := r.state()
 	ids := s.NodeIDs()
 	nodes, errs := make([]*inventory, len(ids)), make([]error, len(ids))
 	var asking sync.WaitGroup
 	for i, id := range ids {
 		asking.Go(func() {
-			inv, err := u.inventoryOf(ctx, id, req)
+			inv, err := r.inventoryOf(ctx, id, req)
 			if d := s.Leaving(id); err == nil {
 				nodes[i] = inv
-			} else if d == nil || d.Why != catalog.Removed || id == u.options.Home.ID() {
+			} else if d == nil || d.Why != catalog.Removed || id == r.home.ID() {
 				errs[i] = storage.Errorf(storage.Unavailable, "node %s may hold the only copy of a partition: start it, or give it up with roundtable node remove: %w", id, err)
 			}
 		})
@@ -143,18 +156,18 @@ func (u *Unions) collectInventories(ctx context.Context, req inventoryRequest) (
 	return nodes, errors.Join(errs...)
 }
 
-func (u *Unions) inventoryOf(ctx context.Context, id cluster.NodeID, req inventoryRequest) (*inventory, error) {
+func (r *recovery) inventoryOf(ctx context.Context, id cluster.NodeID, req inventoryRequest) (*inventory, error) {
 	ctx, cancel := context.WithTimeout(ctx, inventoryTimeout)
 	defer cancel()
-	if id == u.options.Home.ID() {
-		return u.localInventory(ctx, req)
+	if id == r.home.ID() {
+		return r.inspector.localInventory(ctx, req)
 	}
 	body, err := json.Marshal(req)
 	if err != nil {
 		return nil, err
 	}
-	for deadline := time.Now().Add(reconnectTimeout); ; time.Sleep(reconnectInterval) {
-		reply, err := u.options.Home.Transport().CallWait(ctx, id, transport.Control, transport.RecoveryInventory, 0, body)
+	for deadline := time.Now().Add(reconnectTimeout); ; duty.Sleep(ctx, reconnectInterval) {
+		reply, err := r.home.Transport().CallWait(ctx, id, transport.Control, transport.RecoveryInventory, 0, body)
 		if err == nil {
 			inv := new(inventory)
 			return inv, json.Unmarshal(reply, inv)
@@ -167,11 +180,11 @@ func (u *Unions) inventoryOf(ctx context.Context, id cluster.NodeID, req invento
 
 // recoveryProgress reports on the stored plan. It returns nil if a new plan is needed, because
 // there is none or because one of its disks has been lost since.
-func (u *Unions) recoveryProgress(union *catalog.Union, nodes []*inventory) *RecoveryReport {
-	if !recovered(union) {
+func (r *recovery) recoveryProgress(union *catalog.Union, nodes []*inventory) *RecoveryReport {
+	if !generation.Recovered(union) {
 		return nil
 	}
-	report := &RecoveryReport{Region: u.options.Region, Cluster: union.Name, Started: true}
+	report := &RecoveryReport{Region: r.region, Cluster: union.Name, Started: true}
 	absent := maps.Clone(union.Recovery.Stores)
 	for _, n := range nodes {
 		if absent[n.Node] != n.Store {
@@ -191,30 +204,30 @@ func (u *Unions) recoveryProgress(union *catalog.Union, nodes []*inventory) *Rec
 	return report
 }
 
-func (u *Unions) planRecovery(union *catalog.Union, nodes []*inventory) (*RecoveryReport, *catalog.Recovery) {
+func (r *recovery) planRecovery(union *catalog.Union, nodes []*inventory) (*RecoveryReport, *catalog.Recovery) {
 	var disks []*node.Inventory
 	for _, n := range nodes {
 		disks = append(disks, &n.Inventory)
 	}
 	plan := node.PlanRecovery(disks, union.Recovery)
-	report := &RecoveryReport{Region: u.options.Region, Cluster: union.Name, Lost: nodes[0].Lost}
+	report := &RecoveryReport{Region: r.region, Cluster: union.Name, Lost: nodes[0].Lost}
 	var listed map[string]string
 	for _, n := range nodes {
 		if n.Node == plan.Groups[cluster.CatalogGroup].Peers[0].Node {
 			listed = n.Tables
 		}
 	}
-	report.addTables(u.options.Home.Catalog().State(), listed, plan, node.BestCopies(disks))
+	report.addTables(r.state(), listed, plan, node.BestCopies(disks))
 	for _, t := range report.Tables {
 		plan.Tables = append(plan.Tables, t.ID)
 	}
 	return report, plan
 }
 
-func (u *Unions) commitRecovery(ctx context.Context, union *catalog.Union, plan *catalog.Recovery) error {
-	return u.options.Home.Catalog().Update(ctx, func(t *catalog.Txn) error {
+func (r *recovery) commitRecovery(ctx context.Context, union *catalog.Union, plan *catalog.Recovery) error {
+	return r.home.Catalog().Update(ctx, func(t *catalog.Txn) error {
 		now := t.State().Unions[union.Name]
-		if now == nil || recovered(now) && (!recovered(union) || now.Recovery.ID != union.Recovery.ID) {
+		if now == nil || generation.Recovered(now) && (!generation.Recovered(union) || now.Recovery.ID != union.Recovery.ID) {
 			return storage.Errorf(storage.ResourceInUse, "cluster %s has changed meanwhile: run the command again", union.Name)
 		}
 		now = now.Clone()

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/replication/union/internal/generation"
 )
 
 // forceRecovery gives up two regions.
@@ -42,7 +43,7 @@ func TestRecoveryDuringConversion(t *testing.T) {
 			f.run(t, func(t *testing.T, a, b, c *fleetHost) {
 				f.delayFrom(a)
 				a.begin("orders")
-				f.await(step, func() bool { here := a.state().Tables["orders"]; return reached(here, a.stored(here)) })
+				f.await(step, func() bool { here := a.state().Tables["orders"]; return reached(here, a.nodes.Stored(here)) })
 				f.stop(b, c)
 				if !converting(a.state().Tables["orders"]) {
 					t.Fatal("the conversion ended before the regions were lost")
@@ -69,7 +70,7 @@ func TestRecoveryOfMoveAfterRecoveryElsewhere(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		b.forceRecovery("ap", "us")
 		f.boot(c)
-		f.quiet([]string{nameOf(f.regions) + abandonedSuffix}, c)
+		f.quiet([]string{generation.Series(f.regions) + ".abandoned"}, c)
 		f.boot(a)
 		time.Sleep(20 * time.Second)
 		a.forceRecovery("eu", "us")

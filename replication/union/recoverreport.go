@@ -13,6 +13,8 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/replication/union/internal/embedded"
+	"github.com/roundtabledb/roundtable/replication/union/internal/generation"
 )
 
 // RecoveryReport describes the copies that a region, or one disk, holds of a multi-region cluster.
@@ -138,15 +140,15 @@ func Inspect(c node.Config, home *catalog.State) ([]Stored, error) {
 	}
 	unions := maps.Clone(home.Unions)
 	for _, e := range entries {
-		if name := e.Name(); clusterRecord(home, name) == nil && !strings.Contains(name, ".") {
+		if name := e.Name(); generation.Record(home, name) == nil && !strings.Contains(name, ".") {
 			unions[name] = new(catalog.Union)
 		}
 	}
 	var all []Stored
 	for _, name := range slices.Sorted(maps.Keys(unions)) {
-		s := Stored{RecoveryReport: RecoveryReport{Region: c.Region, Cluster: name, Started: recovered(unions[name])}}
+		s := Stored{RecoveryReport: RecoveryReport{Region: c.Region, Cluster: name, Started: generation.Recovered(unions[name])}}
 		s.Others = slices.DeleteFunc(slices.Clone(unions[name].Regions), func(r string) bool { return r == c.Region })
-		embedded := node.Config{Dir: filepath.Join(dir, name), Lent: true, Keys: c.Keys, MemoryBudget: minMemory, Logger: c.Logger}
+		embedded := node.Config{Dir: filepath.Join(dir, name), Lent: true, Keys: c.Keys, MemoryBudget: embedded.MinMemory, Logger: c.Logger}
 		var inv *node.Inventory
 		if err := embedded.Identify(); err == nil {
 			inv, s.Err = node.Inspect(embedded)

@@ -7,6 +7,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
 	"github.com/roundtabledb/roundtable/cluster/router"
+	"github.com/roundtabledb/roundtable/replication/union/internal/embedded"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
@@ -24,9 +25,9 @@ func (s *Store) redirect(ctx context.Context, t *catalog.Table, cause error) err
 	if kind != storage.ResourceNotFound && kind != storage.Unavailable {
 		return cause
 	}
-	home := s.unions.options.Home.Catalog()
+	home := s.home.Catalog()
 	state := home.State()
-	if kind == storage.ResourceNotFound || t.Strong.Serves(s.unions.options.Region) && s.unions.Table(t) == nil {
+	if _, there, _ := s.nodes.Find(t); kind == storage.ResourceNotFound || t.Strong.Serves(s.region) && there == nil {
 		// The table is fenced or released, which this node's catalog may not show yet.
 		ctx, cancel := context.WithTimeout(ctx, cutOverTimeout)
 		defer cancel()
@@ -91,12 +92,12 @@ func (s *Store) redirectAll(ctx context.Context, cmds []router.TableCommand, out
 
 // clusterEvents reads stream records in a multi-region cluster. Releasing a moved table closes
 // its shards there, but they continue in the region, so a reader must not see them end.
-func (s *Store) clusterEvents(ctx context.Context, l *embeddedNode, table string, p *catalog.Partition, req dispatch.EventsRequest) (machine.Events, error) {
-	events, err := l.node.Router().Events(ctx, p, req)
+func (s *Store) clusterEvents(ctx context.Context, l *embedded.Node, table string, p *catalog.Partition, req dispatch.EventsRequest) (machine.Events, error) {
+	events, err := l.Router().Events(ctx, p, req)
 	if n := len(events.Streams); err != nil || p.Retired() || n == 0 || events.Streams[n-1].End == 0 {
 		return events, err
 	}
-	home := s.unions.options.Home.Catalog()
+	home := s.home.Catalog()
 	if err := home.Refresh(ctx); err != nil {
 		return machine.Events{}, err
 	}

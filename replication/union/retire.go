@@ -10,6 +10,9 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/replication/union/internal/embedded"
+	"github.com/roundtabledb/roundtable/replication/union/internal/generation"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
@@ -59,112 +62,112 @@ type observation struct {
 }
 
 // manage drives the bootstrap, suspension and retirement of the region's clusters.
-func (u *Unions) manage() {
+func (m *membership) manage(ctx context.Context, resolveOrphan func(context.Context, *catalog.Table) error) {
 	observed := map[string]*observation{}
-	for u.active.Err() == nil {
-		changed := u.options.Home.Catalog().Changed()
-		s := u.options.Home.Catalog().State()
-		maps.DeleteFunc(observed, func(name string, _ *observation) bool { return !u.manages(clusterRecord(s, name)) })
-		for union := range clusterRecords(s) {
-			if !u.manages(union) {
+	for ctx.Err() == nil {
+		changed := m.home.Catalog().Changed()
+		s := m.state()
+		maps.DeleteFunc(observed, func(name string, _ *observation) bool { return !m.manages(generation.Record(s, name)) })
+		for union := range generation.Records(s) {
+			if !m.manages(union) {
 				continue
 			}
 			if observed[union.Name] == nil {
 				observed[union.Name] = new(observation)
 			}
-			u.attempt(union.Name, func(ctx context.Context) error { return u.review(ctx, union, observed[union.Name]) })
+			m.attempt(ctx, union.Name, func(ctx context.Context) error { return m.review(ctx, union, observed[union.Name]) })
 		}
-		if len(s.InactiveUnions) > 0 && u.options.Coordinator() {
+		if len(s.InactiveUnions) > 0 && m.coordinator() {
 			for _, t := range s.Tables {
-				if t.Strong != nil && t.Status != catalog.Deleting && isRetired(s, t.Strong.Union) {
-					u.attempt(t.Strong.Union, func(ctx context.Context) error { return u.resolveOrphan(ctx, t) })
+				if t.Strong != nil && t.Status != catalog.Deleting && generation.IsRetired(s, t.Strong.Union) {
+					m.attempt(ctx, t.Strong.Union, func(ctx context.Context) error { return resolveOrphan(ctx, t) })
 				}
 			}
 		}
-		awaitChange(u.active, changed, nil)
+		duty.Wait(ctx, pollInterval, changed)
 	}
 }
 
 // manages reports whether this node reviews a cluster. Besides the coordinator, the node with a
 // peer of the cluster's catalog does: after a restart without a quorum, no other can read it.
-func (u *Unions) manages(union *catalog.Union) bool {
+func (m *membership) manages(union *catalog.Union) bool {
 	if union == nil || union.Retired {
 		return false
 	}
-	if l := u.running(union.Name); l != nil {
-		if _, ok := l.node.Host().Group(cluster.CatalogGroup); ok {
+	if l := m.nodes.Running(union.Name); l != nil {
+		if _, ok := l.Host().Group(cluster.CatalogGroup); ok {
 			return true
 		}
 	}
-	return u.options.Coordinator()
+	return m.coordinator()
 }
 
-func (u *Unions) attempt(name string, job func(context.Context) error) {
-	ctx, cancel := context.WithTimeout(u.active, jobTimeout)
+func (m *membership) attempt(ctx context.Context, name string, job func(context.Context) error) {
+	bounded, cancel := context.WithTimeout(ctx, jobTimeout)
 	defer cancel()
-	if err := job(ctx); err != nil && !errors.Is(err, errRetired) && u.active.Err() == nil {
-		u.options.Logger.Warn("failed to update a multi-region cluster; retrying", "cluster", name, "error", err)
+	if err := job(bounded); err != nil && !errors.Is(err, errRetired) && ctx.Err() == nil {
+		m.logger.Warn("failed to update a multi-region cluster; retrying", "cluster", name, "error", err)
 	}
 }
 
 // review takes the next step in the life of a cluster.
-func (u *Unions) review(ctx context.Context, union *catalog.Union, o *observation) error {
-	l := u.running(union.Name)
-	if l != nil && l.node.Catalog().State().Region.Retired {
-		return u.recordRetired(ctx, union.Name, false)
+func (m *membership) review(ctx context.Context, union *catalog.Union, o *observation) error {
+	l := m.nodes.Running(union.Name)
+	if l != nil && l.Catalog().State().Region.Retired {
+		return m.recordRetired(ctx, union.Name, false)
 	}
 	if (union.Founded || union.Suspended) && time.Since(o.surveyed) < surveyEvery {
 		return nil
 	}
 	o.surveyed = time.Now()
 	var heard joinReplies
-	if !recovered(union) {
+	if !generation.Recovered(union) {
 		var err error
-		if heard, err = u.syncClusterState(ctx, union); err != nil {
+		if heard, err = m.syncClusterState(ctx, union); err != nil {
 			return err
 		}
 	}
-	s := u.options.Home.Catalog().State()
+	s := m.state()
 	if s.Region.Level < command.SeventhLevel {
 		return nil
 	}
 	tables := tablesIn(s, union.Name)
 	partners := 1 // that make a quorum possible
 	if !union.Founded || union.Rejoining {
-		partners = regionsPerCluster - 1
+		partners = generation.Regions - 1
 	}
-	quorum := recovered(union) || heard.answered-heard.rejoining >= partners
+	quorum := generation.Recovered(union) || heard.answered-heard.rejoining >= partners
 	unused := len(tables) == 0 && heard.unused == heard.answered
 	stalled := o.stalled.held(quorum && !union.Founded, bootstrapTimeout)
-	empty := o.empty.held(quorum && unused && l != nil && l.ready.Load() && retirable(l.node.Catalog().State()), idleTimeout)
-	isolated := o.isolated.held(!quorum && !slices.ContainsFunc(tables, established) && u.dispensable(union, l), idleTimeout)
+	empty := o.empty.held(quorum && unused && l.Joined() && retirable(l.Catalog().State()), idleTimeout)
+	isolated := o.isolated.held(!quorum && !slices.ContainsFunc(tables, established) && m.dispensable(union, l), idleTimeout)
 	switch {
 	case union.Suspended && (quorum || len(tables) > 0):
-		return u.updateCluster(ctx, union.Name, func(now *catalog.Union) { now.Suspended = false })
+		return generation.Update(ctx, m.home.Catalog(), union.Name, func(now *catalog.Union) { now.Suspended = false })
 	case stalled:
-		return u.updateCluster(ctx, union.Name, func(now *catalog.Union) { now.Aborting = !now.Founded })
+		return generation.Update(ctx, m.home.Catalog(), union.Name, func(now *catalog.Union) { now.Aborting = !now.Founded })
 	case empty:
-		return retireCluster(ctx, l.node.Catalog())
+		return retireCluster(ctx, l.Catalog())
 	case isolated && heard.quorumLost():
-		return u.recordRetired(ctx, union.Name, false)
+		return m.recordRetired(ctx, union.Name, false)
 	case isolated && len(tables) == 0 && !union.Suspended:
-		u.options.Logger.Info("suspending an unused multi-region cluster until its other regions are reachable", "cluster", union.Name)
-		return u.updateCluster(ctx, union.Name, func(now *catalog.Union) { now.Suspended = !recovered(now) })
+		m.logger.Info("suspending an unused multi-region cluster until its other regions are reachable", "cluster", union.Name)
+		return generation.Update(ctx, m.home.Catalog(), union.Name, func(now *catalog.Union) { now.Suspended = !generation.Recovered(now) })
 	}
 	return nil
 }
 
 // dispensable reports whether this region's peers store no table that another region has. A
 // witness may hold the last copy of one.
-func (u *Unions) dispensable(union *catalog.Union, l *embeddedNode) bool {
+func (m *membership) dispensable(union *catalog.Union, l *embedded.Node) bool {
 	if !union.Founded || union.Rejoining {
 		return true
 	}
-	if l == nil || !l.ready.Load() {
+	if !l.Joined() {
 		return false
 	}
-	for _, t := range l.node.Catalog().State().Tables {
-		if t.Status != catalog.Deleting && t.Strong != nil && !slices.Equal(t.Strong.Regions, []string{u.options.Region}) {
+	for _, t := range l.Catalog().State().Tables {
+		if t.Status != catalog.Deleting && t.Strong != nil && !slices.Equal(t.Strong.Regions, []string{m.region}) {
 			return false
 		}
 	}
@@ -190,9 +193,9 @@ func retireCluster(ctx context.Context, c *catalog.Catalog) error {
 }
 
 // unmovedTable returns a table in a cluster whose only replica is this region's, or nil.
-func (u *Unions) unmovedTable(s *catalog.State, name string) *catalog.Table {
+func unmovedTable(region string, s *catalog.State, name string) *catalog.Table {
 	for _, t := range tablesIn(s, name) {
-		if t.Status != catalog.Deleting && onlyIn(t.Strong, u.options.Region) {
+		if t.Status != catalog.Deleting && onlyIn(t.Strong, region) {
 			return t
 		}
 	}
@@ -200,17 +203,17 @@ func (u *Unions) unmovedTable(s *catalog.State, name string) *catalog.Table {
 }
 
 // recordRetired turns the region's record of a cluster into a tombstone, and deletes older ones.
-func (u *Unions) recordRetired(ctx context.Context, name string, forced bool) error {
-	return u.options.Home.Catalog().Update(ctx, func(t *catalog.Txn) error {
+func (m *membership) recordRetired(ctx context.Context, name string, forced bool) error {
+	return m.home.Catalog().Update(ctx, func(t *catalog.Txn) error {
 		s := t.State()
-		known := clusterRecord(s, name)
-		if known == nil || known.Retired || forced && recovered(known) {
+		known := generation.Record(s, name)
+		if known == nil || known.Retired || forced && generation.Recovered(known) {
 			return nil
 		}
 		if err := s.RequireLevel(command.SeventhLevel, "Retiring a multi-region cluster"); err != nil {
 			return err
 		}
-		if table := u.unmovedTable(s, name); forced && table != nil {
+		if table := unmovedTable(m.region, s, name); forced && table != nil {
 			return fmt.Errorf("another region has force-recovered the cluster, but table %s has yet to move to this region: "+
 				"if the move has stalled, run roundtable recover --lost-regions here too, or delete the table", table.Name)
 		}
@@ -223,33 +226,5 @@ func (u *Unions) recordRetired(ctx context.Context, name string, forced bool) er
 		now.Retired, now.Forced, now.Suspended, now.Founders = true, forced, false, nil
 		t.PutUnion(now)
 		return nil
-	})
-}
-
-// resolveOrphan handles a table whose cluster is retired. A pending conversion continues in the
-// next generation. Any other table is a replica that was deleted while this region was away.
-func (u *Unions) resolveOrphan(ctx context.Context, t *catalog.Table) error {
-	if established(t) && len(t.Partitions) > 0 {
-		return nil // its data has moved to this region
-	}
-	if established(t) {
-		u.options.Logger.Warn("deleting the replica of a strong table whose cluster is retired", "table", t.Name, "cluster", t.Strong.Union)
-		return u.updateLocal(ctx, t, func(now *catalog.Table) { now.Status = catalog.Deleting })
-	}
-	if t.ConversionError != "" {
-		return nil // it is being rolled back
-	}
-	if len(t.Partitions) == 0 {
-		// At this step the conversion cannot time out without a cluster.
-		return u.rollBack(ctx, t, errRetired.Error())
-	}
-	next, err := u.clusterFor(ctx, regionsOf(t.Strong))
-	if err != nil {
-		return err
-	}
-	return u.updateLocal(ctx, t, func(now *catalog.Table) {
-		if now.Strong.Union == t.Strong.Union {
-			now.Strong.Union = next
-		}
 	})
 }

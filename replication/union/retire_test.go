@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/replication/union/internal/generation"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/schema"
@@ -14,9 +15,9 @@ import (
 func TestRetireWhileRegionIsDown(t *testing.T) {
 	f := new(fleet)
 	f.run(t, func(t *testing.T, a, b, c *fleetHost) {
-		for generation, table := range []string{"orders", "users"} {
+		for number, table := range []string{"orders", "users"} {
 			a.begin(table)
-			f.serve(table, uint64(generation), a, b, c)
+			f.serve(table, uint64(number), a, b, c)
 			f.stop(c)
 			a.moveTable(table)
 			f.quiet(nil, a, b)
@@ -33,13 +34,13 @@ func TestRetireWhileRegionIsDown(t *testing.T) {
 // emptyCluster bootstraps a cluster and returns its catalog.
 func (h *fleetHost) emptyCluster() *catalog.Catalog {
 	time.Sleep(3 * time.Second)
-	name, err := h.clusterFor(h.f.t.Context(), h.f.regions)
+	name, err := h.service.membership.clusterFor(h.f.t.Context(), h.f.regions)
 	h.f.must(err)
 	h.f.await("the bootstrap", func() bool {
-		l := h.running(name)
-		return l != nil && l.ready.Load() && l.node.Level() >= command.SixthLevel
+		l := h.nodes.Running(name)
+		return l.Joined() && l.Level() >= command.SixthLevel
 	})
-	return h.running(name).node.Catalog()
+	return h.nodes.Running(name).Catalog()
 }
 
 func TestRetireRacesWithConversion(t *testing.T) {
@@ -59,7 +60,7 @@ func TestRetireRacesWithConversion(t *testing.T) {
 		}
 		a.begin("orders")
 		f.serve("orders", 1, a, b, c)
-		shared = a.running(generationName(f.regions, 1)).node.Catalog()
+		shared = a.nodes.Running(generation.Name(f.regions, 1)).Catalog()
 		if f.must(retireCluster(t.Context(), shared)); shared.State().Region.Retired {
 			t.Error("a cluster with a table was retired")
 		}
@@ -90,7 +91,7 @@ func TestRetireWithoutPartners(t *testing.T) {
 				f.serve("orders", 0, a, b, c)
 				a.moveTable("orders")
 				f.stop(b, c)
-				f.quiet([]string{nameOf(f.regions)}, a)
+				f.quiet([]string{generation.Series(f.regions)}, a)
 
 				// Key rotation covers the directory although its node is closed.
 				for _, f.keys = range [][]seal.Key{{{2}, {1}}, {{2}}} {
@@ -102,7 +103,7 @@ func TestRetireWithoutPartners(t *testing.T) {
 					f.wipe(b, c)
 				} else {
 					f.boot(b, c)
-					f.await("the cluster to resume", func() bool { return len(a.all()) == 1 })
+					f.await("the cluster to resume", func() bool { return len(a.nodes.All()) == 1 })
 					f.quiet(nil, a, b, c)
 				}
 				b.begin("users")
@@ -128,11 +129,11 @@ func TestRetireAfterRecovery(t *testing.T) {
 					f.wipe(b, c)
 				} else {
 					f.boot(b, c)
-					f.quiet([]string{nameOf(f.regions) + abandonedSuffix}, b, c)
+					f.quiet([]string{generation.Series(f.regions) + ".abandoned"}, b, c)
 				}
 				b.begin("users")
 				f.serve("users", 1, a, b, c)
-				f.await("the end of the recovered cluster", func() bool { return !a.hasDir(nameOf(f.regions)) })
+				f.await("the end of the recovered cluster", func() bool { return !a.hasDir(generation.Series(f.regions)) })
 				if got := a.state().Tables["orders"]; got == nil || got.Strong != nil || b.state().Tables["orders"] != nil {
 					t.Errorf("the recovered table is not regional: %+v", got)
 				}

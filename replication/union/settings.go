@@ -7,6 +7,7 @@ import (
 	"maps"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/replication/union/internal/embedded"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/schema"
@@ -28,11 +29,11 @@ func withLocalFields(c schema.Table, own *schema.Table) schema.Table {
 }
 
 // mergedRecord returns the region's record t, updated from the multi-region cluster's record.
-func (u *Unions) mergedRecord(t, there *catalog.Table) *catalog.Table {
+func mergedRecord(region string, t, there *catalog.Table) *catalog.Table {
 	now := t.Clone()
 	now.Table = withLocalFields(sharedFields(&there.Table), &t.Table)
 	now.Strong, now.Epoch = there.Strong.Clone(), there.Epoch
-	applyCapacity(now, u.options.Region)
+	applyCapacity(now, region)
 	switch {
 	case there.Status == catalog.Active && there.Strong.Settled() && there.Moving() == nil:
 		now.Status = catalog.Active
@@ -57,35 +58,39 @@ func sharedFieldsEqual(a, b *catalog.Table) bool {
 // UpdateTable changes a table's record. Shared settings of a strong table change in the
 // multi-region cluster's catalog, and every region copies them from there.
 func (u *Unions) UpdateTable(ctx context.Context, name string, change func(*catalog.Table) error) (*catalog.Table, error) {
-	t, err := u.options.Home.Lookup(name)
+	return u.replicas.updateTable(ctx, name, change)
+}
+
+func (r *replicas) updateTable(ctx context.Context, name string, change func(*catalog.Table) error) (*catalog.Table, error) {
+	t, err := r.home.Lookup(name)
 	if err != nil || t.Strong == nil || t.Moving() != nil {
-		return u.options.Update(ctx, name, change)
+		return r.update(ctx, name, change)
 	}
 	asked := t.Clone()
 	if err := change(asked); err != nil {
 		return nil, err
 	}
-	recordCapacity(t, asked, u.options.Region)
+	recordCapacity(t, asked, r.region)
 	if sharedFieldsEqual(t, asked) {
-		return u.options.Update(ctx, name, change)
+		return r.update(ctx, name, change)
 	}
-	l, there, err := u.find(t)
+	l, there, err := r.nodes.Find(t)
 	if err != nil {
 		return nil, err
 	}
 	var changed *catalog.Table
-	_, err = l.node.UpdateTable(ctx, there.Name, func(now *catalog.Table) error {
+	_, err = l.UpdateTable(ctx, there.Name, func(now *catalog.Table) error {
 		if now.ID != there.ID || now.Status == catalog.Deleting || now.Moving() != nil {
-			return storage.Errorf(storage.ResourceInUse, "The resource which you are attempting to change is in use.")
+			return inUseError()
 		}
-		changed = u.mergedRecord(t, now)
+		changed = mergedRecord(r.region, t, now)
 		before := changed.Clone()
 		if err := change(changed); err != nil {
 			return err
 		}
-		recordCapacity(before, changed, u.options.Region)
+		recordCapacity(before, changed, r.region)
 		if hasCapacity(changed.Strong) {
-			if err := l.node.Catalog().State().RequireLevel(command.EighthLevel, capacityFeature); err != nil {
+			if err := l.Catalog().State().RequireLevel(command.EighthLevel, capacityFeature); err != nil {
 				return err
 			}
 		}
@@ -96,18 +101,18 @@ func (u *Unions) UpdateTable(ctx context.Context, name string, change func(*cata
 			now.Status = changed.Status
 		}
 		now.ID, now.CreatedMillis = id, created
-		u.shareRetention(changed, now, l)
+		r.shareRetention(changed, now, l)
 		changed.Epoch = now.Epoch
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	err = u.updateLocal(ctx, t, func(now *catalog.Table) {
+	err = r.updateLocal(ctx, t, func(now *catalog.Table) {
 		// Other requests may have changed the region's own settings meanwhile.
 		now.Table, now.Epoch, now.Status = withLocalFields(changed.Table, &now.Table), changed.Epoch, changed.Status
 		copyCapacity(now.Strong, changed.Strong)
-		applyCapacity(now, u.options.Region)
+		applyCapacity(now, r.region)
 		now.Tags, now.Policies = patch(now.Tags, t.Tags, changed.Tags), patch(now.Policies, t.Policies, changed.Policies)
 		if changed.DeletionProtection != t.DeletionProtection {
 			now.DeletionProtection = changed.DeletionProtection
@@ -143,20 +148,20 @@ func patch[V comparable](m, before, after map[string]V) map[string]V {
 }
 
 // retentionDiffers reports whether the cluster has yet to learn this region's stream retention.
-func (u *Unions) retentionDiffers(t, there *catalog.Table, l *embeddedNode) bool {
-	return l.node.Catalog().State().Region.Level >= command.SeventhLevel &&
-		t.Table.StreamsKeep() != max(there.Strong.Retention[u.options.Region], schema.StreamRetention)
+func (r *replicas) retentionDiffers(t, there *catalog.Table, l *embedded.Node) bool {
+	return l.Catalog().State().Region.Level >= command.SeventhLevel &&
+		t.Table.StreamsKeep() != max(there.Strong.Retention[r.region], schema.StreamRetention)
 }
 
 // shareRetention writes the stream retention of this region's tags into the cluster's record.
-func (u *Unions) shareRetention(t, there *catalog.Table, l *embeddedNode) {
-	if !u.retentionDiffers(t, there, l) {
+func (r *replicas) shareRetention(t, there *catalog.Table, l *embedded.Node) {
+	if !r.retentionDiffers(t, there, l) {
 		return
 	}
 	before := there.StreamsKeep()
-	delete(there.Strong.Retention, u.options.Region)
+	delete(there.Strong.Retention, r.region)
 	if keep := t.Table.StreamsKeep(); keep != schema.StreamRetention {
-		there.Strong.Retention = patch(there.Strong.Retention, nil, map[string]int64{u.options.Region: keep})
+		there.Strong.Retention = patch(there.Strong.Retention, nil, map[string]int64{r.region: keep})
 	}
 	if len(there.Streams) > 0 && there.StreamsKeep() != before {
 		there.Epoch++

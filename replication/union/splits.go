@@ -10,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
 	"github.com/roundtabledb/roundtable/replication/internal/relocate"
+	"github.com/roundtabledb/roundtable/replication/union/internal/embedded"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
@@ -24,10 +25,10 @@ var (
 
 // withClosedShards returns the partitions of a table that is about to move. Each lists the retired
 // partitions whose stream records its copy will hold.
-func (u *Unions) withClosedShards(ctx context.Context, there *catalog.Table, l *embeddedNode) ([]*catalog.Partition, error) {
+func (mv *mover) withClosedShards(ctx context.Context, there *catalog.Table, l *embedded.Node) ([]*catalog.Partition, error) {
 	byLo, shards := map[string][]catalog.ClosedShard{}, map[cluster.GroupID]cluster.GroupID{}
 	for _, p := range there.Retired { // parents first
-		events, err := l.node.Router().Events(ctx, p, dispatch.EventsRequest{})
+		events, err := l.Router().Events(ctx, p, dispatch.EventsRequest{})
 		if err != nil {
 			return nil, err
 		}
@@ -39,7 +40,7 @@ func (u *Unions) withClosedShards(ctx context.Context, there *catalog.Table, l *
 			byLo[string(p.Lo)], shards[p.Group] = append(byLo[string(p.Lo)], closed), closed.Shard
 		}
 	}
-	if len(shards) > 0 && u.options.Home.Catalog().State().Region.Level < command.EighthLevel {
+	if len(shards) > 0 && mv.state().Region.Level < command.EighthLevel {
 		return nil, errOldRegion
 	}
 	like := make([]*catalog.Partition, len(there.Partitions))
@@ -52,14 +53,14 @@ func (u *Unions) withClosedShards(ctx context.Context, there *catalog.Table, l *
 }
 
 // ancestorsOf returns the sources of a copy's closed shards, except those that have expired since.
-func ancestorsOf(target *catalog.Partition, there *catalog.Table, l *embeddedNode) (ancestors []relocate.Ancestor) {
+func ancestorsOf(target *catalog.Partition, there *catalog.Table, l *embedded.Node) (ancestors []relocate.Ancestor) {
 	for _, closed := range target.ClosedShards {
 		i := slices.IndexFunc(there.Retired, func(p *catalog.Partition) bool { return p.ShardNumber() == closed.Shard })
 		if i < 0 {
 			continue
 		}
 		read := func(ctx context.Context, from uint64, limit, maxBytes int) (machine.Events, error) {
-			return l.node.Router().Events(ctx, there.Retired[i], dispatch.EventsRequest{From: from, Limit: limit, MaxBytes: maxBytes})
+			return l.Router().Events(ctx, there.Retired[i], dispatch.EventsRequest{From: from, Limit: limit, MaxBytes: maxBytes})
 		}
 		ancestors = append(ancestors, relocate.Ancestor{End: closed.Spans[len(closed.Spans)-1].End, Events: read})
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/router"
+	"github.com/roundtabledb/roundtable/replication/union/internal/embedded"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/item"
@@ -14,22 +15,24 @@ import (
 // Store routes item operations to the region's cluster or to a multi-region cluster.
 type Store struct {
 	*router.Router
-	unions *Unions
+	site
+	nodes *embedded.Supervisor
+	ctx   context.Context // ends at Close
 }
 
 // Store returns the store that serves this node's clients.
-func (u *Unions) Store() *Store { return &Store{u.options.Home.Router(), u} }
+func (u *Unions) Store() *Store { return &Store{u.home.Router(), u.site, u.nodes, u.ctx} }
 
 // routerFor returns the router of the cluster that stores a table, and that cluster's record of it.
 func (s *Store) routerFor(t *catalog.Table) (*router.Router, *catalog.Table, error) {
 	if t.Local() {
 		return s.Router, t, nil
 	}
-	l, there, err := s.unions.find(t)
+	l, there, err := s.nodes.Find(t)
 	if err != nil {
 		return nil, nil, err
 	}
-	return l.node.Router(), there, nil
+	return l.Router(), there, nil
 }
 
 // Execute executes one command exactly once.
@@ -125,11 +128,11 @@ func (s *Store) TableSize(t *catalog.Table) (items, bytes int64) { return s.Inde
 // IndexSize is TableSize of one of the table's indexes.
 func (s *Store) IndexSize(t *catalog.Table, index uint16) (items, bytes int64) {
 	if t.Local() {
-		return s.unions.options.Home.IndexSize(t, index)
+		return s.home.IndexSize(t, index)
 	}
-	l, there, err := s.unions.find(t)
+	l, there, err := s.nodes.Find(t)
 	if err != nil {
 		return 0, 0
 	}
-	return l.node.IndexSize(there, index)
+	return l.IndexSize(there, index)
 }

@@ -7,24 +7,17 @@
 // single-region protocol then ensures that a write is in two regions before it is
 // acknowledged, and that a strong read in any region sees it.
 //
-// Regions reach each other only through their replication ports. The cluster's connections
-// and gossip are tunneled there over gRPC, and any node forwards traffic to the others in
-// its region.
-//
 // Each region's catalog also records the table, with its name and region-local tags and
 // deletion protection. The cluster's catalog is authoritative for shared settings, and each
 // region reconciles its record with it.
 //
-// bootstrap.go starts a cluster, embedded.go supervises its embedded node, and retire.go
-// ends a cluster that stores nothing. The same regions then continue with a new generation.
+// Start wires one type per responsibility. docs/design/strong-tables.md lists them.
 package union
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"net"
-	"slices"
 	"sync"
 	"time"
 
@@ -32,6 +25,9 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/certs"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/replication/union/internal/embedded"
+	"github.com/roundtabledb/roundtable/replication/union/internal/tunnel"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
@@ -68,48 +64,37 @@ type Options struct {
 	Logger *slog.Logger
 }
 
-// addresses returns where the nodes of a linked region listen.
-func (o *Options) addresses(region string) []string {
-	if o.Addresses != nil {
-		return o.Addresses(region)
-	}
-	return o.Remotes[region]
+// site is where this process runs: its region, and its node there.
+type site struct {
+	region string
+	home   *node.Node
+	logger *slog.Logger
 }
 
-// regionsPerCluster is the number of regions in a multi-region cluster.
-const regionsPerCluster = 3
+func (s site) state() *catalog.State { return s.home.Catalog().State() }
 
 // Unions manages a node's membership in multi-region clusters. It is safe for concurrent use.
 type Unions struct {
-	options Options
-	pool    *connPool
-	ctx     context.Context
-	cancel  context.CancelFunc
-	tasks   sync.WaitGroup
-	// catalogChanged buffers one signal that the catalog of a multi-region cluster has changed.
-	catalogChanged chan struct{}
-	// gossipSlots limits the gossip packets in flight.
-	gossipSlots chan struct{}
-	// active ends when Drain or Close begins, and supervised is closed once no more embedded
-	// nodes can be opened.
-	active     context.Context
+	site
+	nodes     *embedded.Supervisor
+	service   service
+	admission *admission
+	replicas  *replicas
+	mover     *mover
+	recovery  *recovery
+
+	ctx    context.Context
+	cancel context.CancelFunc
+	tasks  sync.WaitGroup
+	// deactivate begins a shutdown. supervised is closed once no more embedded nodes can be opened.
 	deactivate context.CancelFunc
 	supervised chan struct{}
-	// recovery is the state of forced recoveries.
-	recovery recoveries
-
-	mu struct {
-		sync.Mutex
-		closed   bool
-		embedded map[string]*embeddedNode // by cluster
-		// failures has the embedded nodes that failed to open or join, by cluster.
-		failures map[string]joinFailure
-	}
 }
 
-// Start starts the background tasks. The caller must Register the result with a gRPC
-// server, and Close it before the host node.
-func Start(o Options) *Unions {
+func (o *Options) setDefaults() {
+	if static := o.Remotes; o.Addresses == nil {
+		o.Addresses = func(region string) []string { return static[region] }
+	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -124,50 +109,58 @@ func Start(o Options) *Unions {
 			return tcp.DialContext(ctx, "tcp", address)
 		}
 	}
-	u := &Unions{options: o, catalogChanged: make(chan struct{}, 1), gossipSlots: make(chan struct{}, maxGossipInFlight)}
-	u.pool = newConnPool(&u.options)
-	u.ctx, u.cancel = context.WithCancel(context.Background())
-	u.active, u.deactivate = context.WithCancel(u.ctx)
-	u.supervised, u.mu.failures = make(chan struct{}), map[string]joinFailure{}
-	u.mu.embedded = map[string]*embeddedNode{}
-	u.initRecovery()
-	o.Home.DelayRemoval(func(id cluster.NodeID) bool { return u.Clusters().Needs(id) })
-	u.run(u.syncDepartures)
-	u.run(u.runTableJobs)
-	u.run(u.runMoves)
-	u.run(u.supervise)
-	u.run(u.manage)
-	return u
 }
 
-// run starts f in a goroutine that Close waits for. It returns false once Close has begun.
-func (u *Unions) run(f func()) bool {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.mu.closed {
-		return false
+// Start starts the background tasks. The caller must Register the result with a gRPC
+// server, and Close it before the host node.
+func Start(o Options) *Unions {
+	o.setDefaults()
+	ctx, cancel := context.WithCancel(context.Background())
+	active, deactivate := context.WithCancel(ctx)
+	at, changed := site{o.Region, o.Home, o.Logger}, make(chan struct{}, 1)
+	pool := tunnel.NewPool(ctx, tunnel.Options{
+		Region: o.Region, Home: o.Home, Peers: o.Peers, Addresses: o.Addresses, DialRegion: o.Dial, DialNode: o.Like.Dial, Logger: o.Logger,
+	})
+	nodes := embedded.New(embedded.Options{
+		Region: o.Region, Home: o.Home, Like: o.Like, Configure: o.Configure, Logger: o.Logger, Tunnels: pool, Changed: changed,
+		Repair: func(union *catalog.Union) func(*catalog.Txn) bool { return repairTables(at, union) },
+	})
+	remotes, fences, archives := remotes{o.Cluster, o.Addresses, pool}, fences{o.Home}, archives{o.Archiver, o.Logger}
+	membership := &membership{at, remotes, nodes, o.Coordinator}
+	replicas := &replicas{at, nodes, o.Update}
+	converter := &converter{at, nodes, replicas, fences, archives, membership.clusterFor}
+	scheduler := &scheduler{at, nodes, converter, replicas, fences, o.Coordinator}
+	u := &Unions{
+		site: at, nodes: nodes, replicas: replicas, ctx: ctx, cancel: cancel, deactivate: deactivate, supervised: make(chan struct{}),
+		service:   service{tunnel.Server{Pool: pool, Endpoint: nodes.Endpoint}, membership},
+		admission: &admission{at, nodes, membership, fences, archives, o.Vacant, o.Storable, o.RequireLevel},
+		mover:     &mover{at, nodes, replicas, archives, make(chan struct{}, maxMoves)},
+		recovery:  &recovery{at, o.Like.InMemory, &inspector{site: at, remotes: remotes, nodes: nodes, ctx: active}},
 	}
-	u.tasks.Go(f)
-	return true
+	o.Home.Transport().Handle(transport.RecoveryInventory, u.recovery.inspector.serveInventory)
+	o.Home.DelayRemoval(func(id cluster.NodeID) bool { return u.Clusters().Needs(id) })
+	u.tasks.Go(func() { syncDepartures(ctx, u.Clusters, o.Coordinator, o.Logger) })
+	u.tasks.Go(func() { scheduler.run(ctx, changed) })
+	u.tasks.Go(func() { u.mover.runMoves(ctx, o.Coordinator) })
+	u.tasks.Go(func() { membership.manage(active, converter.resolveOrphan) })
+	u.tasks.Go(func() {
+		defer close(u.supervised)
+		nodes.Run(active)
+	})
+	return u
 }
 
 // Close stops the embedded nodes and waits for all goroutines.
 func (u *Unions) Close() error {
 	u.deactivate()
 	<-u.supervised
-	u.mu.Lock()
-	u.mu.closed = true
-	running := u.mu.embedded
-	u.mu.embedded = map[string]*embeddedNode{}
-	u.mu.Unlock()
-	var errs []error
-	for _, l := range running {
-		errs = append(errs, l.close())
-	}
+	u.service.Pool.Refuse()
+	err := u.nodes.Close()
 	u.cancel()
-	u.pool.close()
+	u.service.Pool.Close()
+	u.recovery.inspector.close()
 	u.tasks.Wait()
-	return errors.Join(errs...)
+	return err
 }
 
 // Drain transfers leadership away from the embedded nodes. No embedded node is opened afterwards.
@@ -189,40 +182,9 @@ func (u *Unions) Quiesce(ctx context.Context) error {
 	}
 }
 
-// running returns the embedded node of a cluster, or nil.
-func (u *Unions) running(name string) *embeddedNode {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	return u.mu.embedded[name]
-}
-
-func (u *Unions) all() []*embeddedNode {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	all := make([]*embeddedNode, 0, len(u.mu.embedded))
-	for _, l := range u.mu.embedded {
-		all = append(all, l)
-	}
-	return all
-}
-
-// validRegions reports whether regions names three distinct regions in order, each local or a
-// configured remote.
-func (u *Unions) validRegions(regions []string) bool {
-	return len(regions) == regionsPerCluster && slices.IsSorted(regions) && len(slices.Compact(slices.Clone(regions))) == regionsPerCluster &&
-		!slices.ContainsFunc(regions, func(r string) bool { return r != u.options.Region && u.options.addresses(r) == nil })
-}
-
 const (
 	// pollInterval is how often a node looks for work, besides at every change; jobTimeout bounds
 	// one round.
 	pollInterval = time.Second
 	jobTimeout   = 30 * time.Second
 )
-
-func (u *Unions) signal() {
-	select {
-	case u.catalogChanged <- struct{}{}:
-	default:
-	}
-}

@@ -1,4 +1,4 @@
-package union
+package embedded
 
 import (
 	"errors"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/replication/union/internal/generation"
 )
 
 const (
@@ -20,28 +21,28 @@ const (
 )
 
 // dirOf is the data directory of an embedded node.
-func (u *Unions) dirOf(name string) string {
-	return filepath.Join(u.options.Like.Dir, node.EmbeddedDir, name)
+func (sv *Supervisor) dirOf(name string) string {
+	return filepath.Join(sv.options.Like.Dir, node.EmbeddedDir, name)
 }
 
-func (u *Unions) hasDir(name string) bool {
-	if u.options.Like.InMemory {
+func (sv *Supervisor) hasDir(name string) bool {
+	if sv.options.Like.InMemory {
 		return false
 	}
-	_, err := os.Stat(u.dirOf(name))
+	_, err := os.Stat(sv.dirOf(name))
 	return err == nil
 }
 
 // removeDir deletes the directory of an embedded node that is closed.
-func (u *Unions) removeDir(name string) error {
-	if !u.hasDir(name) {
+func (sv *Supervisor) removeDir(name string) error {
+	if !sv.hasDir(name) {
 		return nil
 	}
-	trash := u.dirOf(name + deletedSuffix)
+	trash := sv.dirOf(name + deletedSuffix)
 	if err := os.RemoveAll(trash); err != nil {
 		return err
 	}
-	if err := os.Rename(u.dirOf(name), trash); err != nil {
+	if err := os.Rename(sv.dirOf(name), trash); err != nil {
 		return err
 	}
 	return os.RemoveAll(trash)
@@ -49,11 +50,11 @@ func (u *Unions) removeDir(name string) error {
 
 // sweepDirs cleans up after retired clusters and interrupted deletions. It leaves directories
 // that the catalog says nothing about, because the catalog may be stale.
-func (u *Unions) sweepDirs(s *catalog.State) error {
-	if u.options.Like.InMemory || len(s.Unions)+len(s.InactiveUnions) == 0 {
+func (sv *Supervisor) sweepDirs(s *catalog.State) error {
+	if sv.options.Like.InMemory || len(s.Unions)+len(s.InactiveUnions) == 0 {
 		return nil
 	}
-	entries, err := os.ReadDir(u.dirOf(""))
+	entries, err := os.ReadDir(sv.dirOf(""))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
@@ -61,14 +62,14 @@ func (u *Unions) sweepDirs(s *catalog.State) error {
 		name := entry.Name()
 		switch tombstone := s.InactiveUnions[name]; {
 		case strings.HasSuffix(name, deletedSuffix):
-			err = errors.Join(err, os.RemoveAll(u.dirOf(name)))
-		case !isRetired(s, name):
+			err = errors.Join(err, os.RemoveAll(sv.dirOf(name)))
+		case !generation.IsRetired(s, name):
 		case tombstone != nil && tombstone.Forced && !tombstone.Rejoining:
-			kept := u.dirOf(name + abandonedSuffix)
-			u.options.Logger.Warn("another region force-recovered a multi-region cluster; its directory here is unused and can be deleted", "path", kept)
-			err = errors.Join(err, os.Rename(u.dirOf(name), kept))
+			kept := sv.dirOf(name + abandonedSuffix)
+			sv.options.Logger.Warn("another region force-recovered a multi-region cluster; its directory here is unused and can be deleted", "path", kept)
+			err = errors.Join(err, os.Rename(sv.dirOf(name), kept))
 		default:
-			err = errors.Join(err, u.removeDir(name))
+			err = errors.Join(err, sv.removeDir(name))
 		}
 	}
 	return err

@@ -1,4 +1,4 @@
-package union
+package tunnel
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	pb "github.com/roundtabledb/roundtable/proto/union"
 )
 
@@ -63,13 +64,13 @@ func relay(from, to tunnelStream) error {
 }
 
 // dial opens a tunnel to the RPC or gossip endpoint of an embedded node.
-func (u *Unions) dial(ctx context.Context, way *pb.Way) (net.Conn, error) {
-	stream, cancel, err := u.openTunnel(ctx, way)
+func (r *Pool) dial(ctx context.Context, way *pb.Way) (net.Conn, error) {
+	stream, cancel, err := r.openTunnel(ctx, way)
 	if err != nil {
 		return nil, err
 	}
 	near, far := net.Pipe()
-	if !u.run(func() {
+	if !r.run(func() {
 		copyFromStream(stream, far)
 		cancel()
 	}) {
@@ -77,12 +78,10 @@ func (u *Unions) dial(ctx context.Context, way *pb.Way) (net.Conn, error) {
 		_ = far.Close()
 		return nil, net.ErrClosed
 	}
-	if !u.run(func() {
+	if !r.run(func() {
 		copyToStream(stream, far)
 		_ = stream.CloseSend()
-		select {
-		case <-stream.Context().Done():
-		case <-time.After(linger):
+		if duty.Sleep(stream.Context(), linger) {
 			cancel()
 		}
 	}) {
@@ -93,16 +92,16 @@ func (u *Unions) dial(ctx context.Context, way *pb.Way) (net.Conn, error) {
 }
 
 // openTunnel opens a tunnel stream and waits until the target accepts it. ctx bounds only the opening.
-func (u *Unions) openTunnel(ctx context.Context, way *pb.Way) (pb.Union_ConnectClient, context.CancelFunc, error) {
-	to, err := parseNodeAddress(way.To)
+func (r *Pool) openTunnel(ctx context.Context, way *pb.Way) (pb.Union_ConnectClient, context.CancelFunc, error) {
+	to, err := ParseAddress(way.To)
 	if err != nil {
 		return nil, nil, err
 	}
-	client, err := u.pool.clientFor(to)
+	client, err := r.Client(to)
 	if err != nil {
 		return nil, nil, err
 	}
-	streaming, cancel := context.WithCancel(u.ctx)
+	streaming, cancel := context.WithCancel(r.ctx)
 	opened := context.AfterFunc(ctx, cancel)
 	stream, err := client.Connect(streaming)
 	if err == nil {
@@ -136,21 +135,15 @@ type tunnelConn struct {
 func (c tunnelConn) LocalAddr() net.Addr  { return c.local }
 func (c tunnelConn) RemoteAddr() net.Addr { return c.remote }
 
-// tunnelListener accepts tunneled connections for an embedded node.
-type tunnelListener struct {
+// listener accepts tunneled connections for an embedded node.
+type listener struct {
 	name  address
 	conns chan net.Conn
 	ctx   context.Context
 	close context.CancelFunc
 }
 
-func newTunnelListener(name string) *tunnelListener {
-	d := &tunnelListener{name: address(name), conns: make(chan net.Conn)}
-	d.ctx, d.close = context.WithCancel(context.Background())
-	return d
-}
-
-func (d *tunnelListener) deliver(c net.Conn) bool {
+func (d *listener) deliver(c net.Conn) bool {
 	select {
 	case d.conns <- c:
 		return true
@@ -160,7 +153,7 @@ func (d *tunnelListener) deliver(c net.Conn) bool {
 }
 
 // Accept implements net.Listener.
-func (d *tunnelListener) Accept() (net.Conn, error) {
+func (d *listener) Accept() (net.Conn, error) {
 	select {
 	case c := <-d.conns:
 		return c, nil
@@ -170,7 +163,7 @@ func (d *tunnelListener) Accept() (net.Conn, error) {
 }
 
 // Close implements net.Listener.
-func (d *tunnelListener) Close() error {
+func (d *listener) Close() error {
 	if d.ctx.Err() != nil {
 		return net.ErrClosed
 	}
@@ -179,4 +172,4 @@ func (d *tunnelListener) Close() error {
 }
 
 // Addr implements net.Listener.
-func (d *tunnelListener) Addr() net.Addr { return d.name }
+func (d *listener) Addr() net.Addr { return d.name }

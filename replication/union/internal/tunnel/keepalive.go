@@ -1,4 +1,4 @@
-package union
+package tunnel
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	pb "github.com/roundtabledb/roundtable/proto/union"
 )
 
@@ -45,34 +46,29 @@ func (c *watchedConn) Close() error {
 
 // watch takes over a new connection to a region, and closes it when the other end goes silent
 // or its address is removed from the link.
-func (r *connPool) watch(region, address string, conn net.Conn) (net.Conn, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.mu.closed {
-		_ = conn.Close()
-		return nil, net.ErrClosed
-	}
+func (r *Pool) watch(region, address string, conn net.Conn) (net.Conn, error) {
 	ctx, stop := context.WithCancel(context.Background())
 	c := &watchedConn{Conn: conn, stop: stop}
-	r.watchers.Go(func() { r.keepalive(ctx, region, address, c) })
+	if !r.run(func() { r.keepalive(ctx, region, address, c) }) {
+		_ = c.Close()
+		return nil, net.ErrClosed
+	}
 	return c, nil
 }
 
-func (r *connPool) keepalive(ctx context.Context, region, address string, c *watchedConn) {
+func (r *Pool) keepalive(ctx context.Context, region, address string, c *watchedConn) {
 	for misses := 0; misses < keepaliveMisses; {
-		select {
-		case <-time.After(keepaliveInterval):
-		case <-ctx.Done():
+		if !duty.Sleep(ctx, keepaliveInterval) {
 			return
 		}
-		if !slices.Contains(r.options.addresses(region), address) {
+		if !slices.Contains(r.options.Addresses(region), address) {
 			_ = c.Close()
 			return
 		}
 		if c.received.Swap(false) {
 			misses = 0
 		} else if misses++; misses == 1 {
-			r.watchers.Go(func() { r.probe(ctx, region) })
+			r.tasks.Go(func() { r.probe(ctx, region) })
 		}
 	}
 	r.options.Logger.Debug("closing an unresponsive connection of a multi-region cluster", "remote_region", region)
@@ -80,10 +76,10 @@ func (r *connPool) keepalive(ctx context.Context, region, address string, c *wat
 }
 
 // probe provokes a response: nodes of every version reject an empty packet at once.
-func (r *connPool) probe(ctx context.Context, region string) {
+func (r *Pool) probe(ctx context.Context, region string) {
 	ctx, cancel := context.WithTimeout(ctx, keepaliveMisses*keepaliveInterval)
 	defer cancel()
-	if client, err := r.clientFor(nodeAddress{region: region}); err == nil {
+	if client, err := r.Client(Address{Region: region}); err == nil {
 		_, _ = client.Tell(ctx, new(pb.Packet))
 	}
 }
