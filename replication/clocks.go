@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/roundtabledb/roundtable/cluster/clock"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -80,9 +81,7 @@ func (r *Replicator) compareClocks(ctx context.Context, c *clock.Clock) {
 		} else if len(c.Remotes()) < links {
 			wait = min(wait, retryTime)
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if !duty.Sleep(ctx, wait) {
 			return
 		}
 	}

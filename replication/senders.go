@@ -63,17 +63,14 @@ func (r *Replicator) reconcile(ctx context.Context) {
 			r.forget(ctx)
 			r.beginGCRounds(ctx)
 		})
-		timer := time.NewTimer(reconcileEvery)
 		select {
 		case <-changed:
 		case <-led:
-		case <-timer.C:
+		case <-time.After(reconcileEvery):
 		case <-ctx.Done():
-			timer.Stop()
 			r.apply(nil)
 			return
 		}
-		timer.Stop()
 		// One at a time: what it proposes must not pile up.
 		forgetting.Wait()
 	}

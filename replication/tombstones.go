@@ -27,15 +27,8 @@ const (
 // leads, until ctx ends.
 func (r *Replicator) collect(ctx context.Context) {
 	every := min(collectEvery, r.config.TurnEvery)
-	ticker := time.NewTicker(every)
-	defer ticker.Stop()
 	schedule := gcSchedule{every: every, at: map[uint64]gcScan{}}
-	for {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
+	for duty.Sleep(ctx, every) {
 		groups := r.config.Cluster.State().Groups
 		maps.DeleteFunc(schedule.at, func(id uint64, _ gcScan) bool { return groups[cluster.GroupID(id)] == nil })
 		for p := range r.led() {

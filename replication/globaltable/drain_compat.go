@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/replication/sender"
 )
 
@@ -144,7 +145,7 @@ func (m *Manager) undrainable(ctx context.Context, t *catalog.Table) bool {
 		return ok && err == nil && time.Since(changed) >= idleFor
 	}
 	for deadline := time.Now().Add(backlogWait); !slices.ContainsFunc(t.Global.Others(m.options.Self), hasAll); {
-		if time.Now().After(deadline) || !await(ctx, backlogEvery, nil, nil) {
+		if time.Now().After(deadline) || !duty.Sleep(ctx, backlogEvery) {
 			return true
 		}
 	}

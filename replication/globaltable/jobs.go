@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
@@ -31,7 +32,7 @@ func (m *Manager) work(ctx context.Context) {
 		if m.options.Coordinator() {
 			m.round(ctx)
 		}
-		if !await(ctx, jobEvery, changed, nil) {
+		if !duty.Wait(ctx, jobEvery, changed) {
 			return
 		}
 	}

@@ -189,21 +189,6 @@ func (m *Manager) Table(globalID string) (*catalog.Table, bool) {
 	return t, ok
 }
 
-// await waits for one of the channels, for a time, or for ctx, of whose end
-// false tells.
-func await(ctx context.Context, d time.Duration, a, b <-chan struct{}) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-a:
-	case <-b:
-	case <-timer.C:
-	case <-ctx.Done():
-		return false
-	}
-	return true
-}
-
 // UpdateTable changes a table's record, as Tables does, for a client. What changes of the
 // settings that all regions share, they hear of.
 func (m *Manager) UpdateTable(ctx context.Context, name string, change func(*catalog.Table) error) (*catalog.Table, error) {

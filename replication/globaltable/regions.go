@@ -3,6 +3,8 @@ package globaltable
 import (
 	"context"
 	"slices"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
 )
 
 // remotes returns the linked regions, in order.
@@ -15,23 +17,11 @@ func (m *Manager) remotes() []string {
 
 // exchangeWithAll runs one metadata exchange for each linked region, until ctx ends.
 func (m *Manager) exchangeWithAll(ctx context.Context) {
-	running := map[string]context.CancelFunc{}
+	var exchanges duty.Workers[string, struct{}]
+	defer exchanges.Wait()
 	for {
 		changed := m.options.Catalog.Changed()
-		remotes := m.remotes()
-		for region, stop := range running {
-			if !slices.Contains(remotes, region) {
-				stop()
-				delete(running, region)
-			}
-		}
-		for _, region := range remotes {
-			if running[region] == nil {
-				ctx, stop := context.WithCancel(ctx)
-				running[region] = stop
-				m.tasks.Go(func() { m.tell(ctx, region) })
-			}
-		}
+		exchanges.Sync(ctx, slices.Values(m.remotes()), m.tell)
 		select {
 		case <-changed:
 		case <-ctx.Done():

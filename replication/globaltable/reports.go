@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
@@ -43,7 +44,7 @@ type reporter struct {
 // publishReports keeps this region's reports current while this node is the coordinator.
 func (m *Manager) publishReports(ctx context.Context) {
 	r := reporter{m: m}
-	for await(ctx, pollEvery, nil, nil) {
+	for duty.Sleep(ctx, pollEvery) {
 		if m.options.Coordinator() && m.clusterVersion() >= command.SeventhLevel {
 			r.round(ctx)
 		} else {

@@ -55,8 +55,11 @@ func (m *Manager) tell(ctx context.Context, region string) {
 			}
 			m.pruneCaches()
 		}
-		if !await(ctx, time.Second, changed, reached) {
-			return
+		select {
+		case <-changed:
+		case <-reached:
+		case <-time.After(time.Second):
+		case <-ctx.Done():
 		}
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
 )
 
 // gRPC's keepalive takes 13 s to notice a silent node, and cannot be made faster. While batches are in
@@ -24,9 +26,7 @@ func (s *session) watch(ctx context.Context) error {
 			return nil
 		}
 		for watched := true; watched; {
-			select {
-			case <-time.After(heartbeatEvery):
-			case <-ctx.Done():
+			if !duty.Sleep(ctx, heartbeatEvery) {
 				return nil
 			}
 			var err error
@@ -45,7 +45,7 @@ func (s *session) expectHeartbeat() (watched bool, err error) {
 	defer l.mu.Unlock()
 	if len(s.flights) == 0 {
 		s.watched = false
-		notify(s.wake)
+		duty.Signal(s.wake)
 		return false, nil
 	}
 	s.missed++

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
@@ -56,7 +57,7 @@ func (ln *lane) run(ctx context.Context) {
 	if _, err := ln.link.options.Registry.ID(ctx); err != nil {
 		return // the link is closed
 	}
-	backoff := firstBackoff
+	backoff := duty.Backoff{Min: firstBackoff, Max: maxBackoff}
 	for try := 0; ; try++ {
 		resumed, _ := ln.link.gates()
 		select {
@@ -74,19 +75,12 @@ func (ln *lane) run(ctx context.Context) {
 			ln.link.connectFailed(address, err)
 		}
 		if worked {
-			backoff = firstBackoff
+			backoff.Reset()
 			try--
 		}
-		timer := time.NewTimer(backoff)
-		select {
-		case <-timer.C:
-		case <-met:
-			timer.Stop()
-		case <-ctx.Done():
-			timer.Stop()
+		if !duty.Wait(ctx, backoff.Next(), met) {
 			return
 		}
-		backoff = min(2*backoff, maxBackoff)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	pb "github.com/roundtabledb/roundtable/proto/replication"
 	"github.com/roundtabledb/roundtable/replication/internal/flow"
 	"github.com/roundtabledb/roundtable/storage"
@@ -65,9 +66,9 @@ func (l *Link) Ship(s *Shipment, done func(Verdict, error)) {
 	to.queues[priorityOf(m)].push(m)
 	if to.heartbeats && !to.watched {
 		to.watched, to.missed = true, 0
-		notify(to.busy)
+		duty.Signal(to.busy)
 	}
-	notify(to.wake)
+	duty.Signal(to.wake)
 }
 
 // chooseLocked returns the connection for a batch, or nil if there is none. A partition's live changes
@@ -100,13 +101,6 @@ func costOf(m *pb.Shipment) int {
 }
 
 func creditOf(granted uint64) int { return int(min(granted, math.MaxInt32)) }
-
-func notify(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
 
 // add puts a new connection to use.
 func (l *Link) add(s *session) {
@@ -219,7 +213,7 @@ func (s *session) land(reply *pb.ShipReply) (flight, bool) {
 	defer l.mu.Unlock()
 	s.heard, s.missed = time.Now(), 0
 	if s.written >= s.credit {
-		notify(s.wake)
+		duty.Signal(s.wake)
 	}
 	if credit := creditOf(reply.GetCredit()); credit > 0 && credit != s.credit {
 		s.credit = credit

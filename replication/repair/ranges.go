@@ -6,6 +6,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
@@ -40,9 +41,7 @@ func (r *Repairer) digest(ctx context.Context, t *catalog.Table, q machine.Diges
 		if time.Now().After(end) {
 			return nil, machine.Digest{}, storage.Errorf(storage.Unavailable, "timed out waiting for the split of partition %v", p.Group)
 		}
-		select {
-		case <-time.After(deliveryPollInterval):
-		case <-ctx.Done():
+		if !duty.Sleep(ctx, deliveryPollInterval) {
 			return nil, machine.Digest{}, context.Cause(ctx)
 		}
 	}

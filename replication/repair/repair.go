@@ -29,6 +29,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/replication/globaltable"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage/machine"
@@ -150,15 +151,8 @@ func (r *Repairer) Close() {
 }
 
 func (r *Repairer) run() {
-	ticker := time.NewTicker(min(scheduleInterval, r.options.Every))
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-			r.runDue(time.Now())
-		case <-r.ctx.Done():
-			return
-		}
+	for duty.Sleep(r.ctx, min(scheduleInterval, r.options.Every)) {
+		r.runDue(time.Now())
 	}
 }
 

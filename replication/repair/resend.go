@@ -6,6 +6,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/replication/sender"
 	"github.com/roundtabledb/roundtable/storage"
@@ -129,9 +130,7 @@ func (r *Repairer) awaitDelivery(ctx context.Context, t *catalog.Table, remote s
 		if time.Now().After(end) {
 			return nil, storage.Errorf(storage.Unavailable, "timed out waiting for pending changes to reach region %s", remote)
 		}
-		select {
-		case <-time.After(deliveryPollInterval):
-		case <-ctx.Done():
+		if !duty.Sleep(ctx, deliveryPollInterval) {
 			return nil, context.Cause(ctx)
 		}
 	}

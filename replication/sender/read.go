@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/replication/internal/flow"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage/change"
@@ -91,7 +92,7 @@ func (s *Sender) reserve(c *cursor) bool {
 			c.size = w.BatchSize()
 			reserved = c.size
 		}
-		c.ticket = w.Request(flow.Class{Table: s.options.Global.ID, Priority: c.priority}, reserved, s.signal)
+		c.ticket = w.Request(flow.Class{Table: s.options.Global.ID, Priority: c.priority}, reserved, func() { duty.Signal(s.wake) })
 	}
 	return c.ticket.Granted()
 }

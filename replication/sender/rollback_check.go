@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/item"
@@ -47,7 +48,7 @@ func (s *Sender) mustHold(h sampledState, stored *machine.Stored, turns machine.
 
 // scheduleRollbackCheck schedules a check on the current connection.
 func (s *Sender) scheduleRollbackCheck(now time.Time) {
-	s.reached, s.checkAt, s.checkBackoff = s.options.Link.Reached(), now, minCheckBackoff
+	s.reached, s.checkAt, s.checkBackoff = s.options.Link.Reached(), now, duty.Backoff{Min: minCheckBackoff, Max: maxCheckBackoff}
 }
 
 // rollbackCheckDue reports whether the current connection should be checked now.
@@ -91,8 +92,7 @@ func (s *Sender) checkRollback(ctx context.Context) error {
 	defer cancel()
 	missing, err := s.options.Link.Recall(asking, &states)
 	if err != nil {
-		s.checkAt = time.Now().Add(s.checkBackoff)
-		s.checkBackoff = min(2*s.checkBackoff, maxCheckBackoff)
+		s.checkAt = time.Now().Add(s.checkBackoff.Next())
 		return nil
 	}
 	if missing > 0 {

@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/replication/internal/flow"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage"
@@ -167,7 +168,7 @@ type Sender struct {
 	// to wait after the next time that it does not answer.
 	reached      <-chan struct{}
 	checkAt      time.Time
-	checkBackoff time.Duration
+	checkBackoff duty.Backoff
 	// goal is the change that must be acknowledged for the sender to be caught
 	// up: the newest when it began to follow changes.
 	goal      uint64
@@ -262,7 +263,7 @@ func (s *Sender) run(ctx context.Context) {
 			return
 		}
 		s.options.Logger.Warn("sender: replication interrupted, will retry", "error", err)
-		if !sleep(ctx, retryEvery) {
+		if !duty.Sleep(ctx, retryEvery) {
 			break
 		}
 	}
@@ -274,17 +275,6 @@ func (s *Sender) run(ctx context.Context) {
 	s.takeVerdicts()
 	if err := s.flush(ctx); err != nil {
 		s.options.Logger.Debug("sender: failed to store the cursor while stopping", "error", err)
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 

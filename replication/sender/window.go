@@ -3,6 +3,7 @@ package sender
 import (
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/replication/internal/flow"
 	"github.com/roundtabledb/roundtable/replication/link"
 )
@@ -160,15 +161,7 @@ func (s *Sender) deliver(v verdict) {
 	s.mu.Lock()
 	s.mu.verdicts = append(s.mu.verdicts, v)
 	s.mu.Unlock()
-	s.signal()
-}
-
-// signal wakes the sender's goroutine.
-func (s *Sender) signal() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	duty.Signal(s.wake)
 }
 
 // takeVerdicts draws the conclusions from the verdicts that have come.

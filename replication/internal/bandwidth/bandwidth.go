@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/quota"
 )
 
@@ -58,9 +59,7 @@ func (t *Throttle) Wait(ctx context.Context, bytes int) error {
 		t.mu.Lock()
 		t.limited, t.waited = t.limited+wait, time.Now()
 		t.mu.Unlock()
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if !duty.Sleep(ctx, wait) {
 			return context.Cause(ctx)
 		}
 	}
