@@ -84,6 +84,9 @@ func (m *Manager) Exchange(ctx context.Context, from string, tables []byte) ([]b
 	failures = append(failures, invalid...)
 	for _, err := range failures[:min(len(failures), recordsPerPage)] {
 		reply.Errors = append(reply.Errors, fmt.Sprintf("%.1024s", err))
+		if failed, ok := errors.AsType[tableError](err); ok {
+			reply.Failed = append(reply.Failed, tableError{Table: fmt.Sprintf("%.1024s", failed.Table), Cause: fmt.Sprintf("%.1024s", failed.Cause)})
+		}
 	}
 	return json.Marshal(reply)
 }
@@ -96,7 +99,7 @@ func (m *Manager) dropInvalid(v *view) (failures []error) {
 			err = errors.New("no replica set")
 		}
 		if err != nil {
-			failures = append(failures, fmt.Errorf("table %s: %w", r.Table.Name, err))
+			failures = append(failures, tableError{r.Table.Name, err.Error(), err})
 		} else if m.clusterVersion() >= command.ThirdLevel {
 			r.Global.Each = r.Each // else the partitions could not follow yet, and it is told again
 		}
@@ -122,7 +125,7 @@ func (m *Manager) adoptAll(ctx context.Context, v view) (strangers []record, fai
 		}
 		stranger, err := m.adopt(ctx, r)
 		if err != nil {
-			failures = append(failures, fmt.Errorf("table %s: %w", r.Table.Name, err))
+			failures = append(failures, tableError{r.Table.Name, err.Error(), err})
 		}
 		if stranger != nil {
 			strangers = append(strangers, *stranger)

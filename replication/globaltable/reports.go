@@ -2,6 +2,7 @@ package globaltable
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -149,17 +150,15 @@ func reportOf(g *catalog.Global, region string) map[string]string {
 	return settingValue[map[string]string](g, blockedSetting+region)
 }
 
-// recordFailures remembers the tables that failed in two consecutive exchanges with a region. The
-// errors of the other region arrive as text.
+// recordFailures remembers the tables that failed in two consecutive exchanges with a region.
 func (m *Manager) recordFailures(region string, failures []error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	byTable := map[string]tableFailure{}
 	for _, err := range failures {
-		if text, ok := strings.CutPrefix(strings.TrimPrefix(err.Error(), "region "+region+": "), "table "); ok {
-			table, cause, _ := strings.Cut(text, ": ")
-			_, repeated := m.mu.failures[region][table]
-			byTable[table] = tableFailure{cause, repeated}
+		if failed, ok := errors.AsType[tableError](err); ok {
+			_, repeated := m.mu.failures[region][failed.Table]
+			byTable[failed.Table] = tableFailure{failed.Cause, repeated}
 		}
 	}
 	m.mu.failures[region] = byTable

@@ -213,8 +213,8 @@ func (s *syncer) call(ctx context.Context, request view, timeout time.Duration) 
 	if err != nil {
 		return view{}, err
 	}
-	for _, text := range reply.Errors {
-		s.failures = append(s.failures, fmt.Errorf("region %s: %s", s.region, text))
+	for _, failed := range reply.failures() {
+		s.failures = append(s.failures, fmt.Errorf("region %s: %w", s.region, failed))
 	}
 	s.failures = append(s.failures, s.m.dropInvalid(&reply)...)
 	s.m.heard(s.region, reply)

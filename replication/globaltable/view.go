@@ -32,8 +32,32 @@ type view struct {
 	// Digests answers ListAfter, in order of ID. More says that another page follows.
 	Digests []digest `json:"digests,omitempty"`
 	More    bool     `json:"more,omitempty"`
-	// Errors has one message for each record that the callee could not merge.
-	Errors []string `json:"errors,omitempty"`
+	// Failed has the records that the callee could not merge. Errors has their messages, for older releases.
+	Failed []tableError `json:"failed,omitempty"`
+	Errors []string     `json:"errors,omitempty"`
+}
+
+// tableError is why a table's record could not be merged.
+type tableError struct {
+	Table string `json:"table"`
+	Cause string `json:"cause"`
+	err   error  // nil if another region has failed
+}
+
+func (e tableError) Unwrap() error { return e.err }
+
+// Error returns the text that older releases send and parse.
+func (e tableError) Error() string { return "table " + e.Table + ": " + e.Cause }
+
+// failures returns Failed, or its equivalent in the reply of an older release.
+func (v view) failures() []tableError {
+	if v.Failed == nil {
+		for _, text := range v.Errors {
+			table, cause, _ := strings.Cut(strings.TrimPrefix(text, "table "), ": ")
+			v.Failed = append(v.Failed, tableError{Table: table, Cause: cause})
+		}
+	}
+	return v.Failed
 }
 
 // digest identifies a region's state of one global table.

@@ -2,6 +2,7 @@ package globaltable
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -107,8 +108,8 @@ func (m *Manager) LinkProblem(region string) string {
 		return ""
 	}
 	if l, ok := l.(diagnosedLink); ok {
-		if err := l.Err(); err != nil {
-			return fmt.Sprintf("%s cannot reach %s%s", m.options.Self, region, strings.TrimPrefix(err.Error(), "region "+region+" cannot be reached"))
+		if cause := errors.Unwrap(l.Err()); cause != nil {
+			return fmt.Sprintf("%s cannot reach %s: %v", m.options.Self, region, cause)
 		}
 	}
 	return fmt.Sprintf("%s cannot reach %s", m.options.Self, region)

@@ -2,7 +2,10 @@ package globaltable
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -77,7 +80,7 @@ func TestUnappliedSettingsAreVisible(t *testing.T) {
 	ps := replicated(t, "amber", "birch")
 	amber, birch := ps.byName["amber"], ps.byName["birch"]
 	for range 2 {
-		amber.manager.recordFailures("birch", []error{errors.New("region birch: table orders: too many indexes")})
+		amber.manager.recordFailures("birch", []error{fmt.Errorf("reworded: %w", tableError{Table: "orders", Cause: "too many indexes"})})
 	}
 	amber.poll(t, 2)
 	birch.expectWait(t, "amber", "cannot synchronize the table's definition: too many indexes")
@@ -90,6 +93,41 @@ func TestUnappliedSettingsAreVisible(t *testing.T) {
 	noError(t, ps.exchange("amber", "birch"))
 	amber.expectWait(t, "birch", "waiting for birch to apply the TTL setting")
 	birch.expectWait(t, "birch", "waiting for birch to apply the TTL setting")
+}
+
+func TestReplyNamesFailedTablesForEveryRelease(t *testing.T) {
+	ps := replicated(t, "amber", "birch")
+	request := view{Tables: []record{recordOf(ps.byName["amber"].table(), "amber"), {Table: schema.Table{Name: "users"}}}}
+	body, err := ps.byName["birch"].manager.Exchange(t.Context(), "amber", encode(request))
+	noError(t, err)
+	var reply view
+	noError(t, json.Unmarshal(body, &reply))
+	if want := []string{"table users: no replica set"}; !slices.Equal(reply.Errors, want) {
+		t.Errorf("older releases get %q, want %q", reply.Errors, want)
+	}
+	for _, v := range []view{reply, {Failed: reply.Failed}, {Errors: reply.Errors}} {
+		if got := v.failures(); !slices.Equal(got, []tableError{{Table: "users", Cause: "no replica set"}}) {
+			t.Errorf("%+v has the failures %v", v, got)
+		}
+	}
+}
+
+// brokenLink is down with an error.
+type brokenLink struct {
+	Link
+	err error
+}
+
+func (brokenLink) Up() bool      { return false }
+func (brokenLink) Refused() bool { return false }
+func (l brokenLink) Err() error  { return l.err }
+
+func TestLinkProblemShowsOnlyTheCause(t *testing.T) {
+	m := replicated(t, "amber", "birch").byName["amber"].manager
+	m.options.Link = func(string) Link { return brokenLink{err: fmt.Errorf("reworded: %w", errors.New("refused"))} }
+	if got, want := m.LinkProblem("birch"), "amber cannot reach birch: refused"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }
 
 // sizedRegion has tables of 5 GB, and records the size that a replica is created for.

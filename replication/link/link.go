@@ -248,7 +248,8 @@ func (l *Link) session() (*session, error) {
 	return slices.MaxFunc(l.mu.sessions, func(a, b *session) int { return a.heard.Compare(b.heard) }), nil
 }
 
-// Err returns nil while the link is connected, and otherwise why it is not.
+// Err returns nil while the link is connected, and otherwise why it is not. The error wraps the
+// cause of the last failure, if there was one.
 func (l *Link) Err() error {
 	_, err := l.session()
 	return err
@@ -265,7 +266,7 @@ func (l *Link) errDownLocked() error {
 	if l.mu.failure == nil {
 		return storage.Errorf(storage.Unavailable, "region %s cannot be reached", l.options.Remote)
 	}
-	return storage.Errorf(storage.Unavailable, "region %s cannot be reached: %s", l.options.Remote, absence.Reason(l.mu.failure))
+	return storage.Errorf(storage.Unavailable, "region %s cannot be reached: %w", l.options.Remote, errors.New(absence.Reason(l.mu.failure)))
 }
 
 // patience is how long a question waits for a connection. Somebody asks it by hand,
