@@ -9,6 +9,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/bench/workload"
 )
 
@@ -196,7 +197,7 @@ func (c *client) loop(ctx context.Context, m *meter, p pace) {
 			return
 		case err != nil:
 			m.fail(err)
-			pause(ctx, errorPause)
+			duty.Sleep(ctx, errorPause)
 			continue
 		}
 		m.done.Add(1)
@@ -210,12 +211,5 @@ func (c *client) loop(ctx context.Context, m *meter, p pace) {
 			m.add(samples)
 			samples = samples[:0]
 		}
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/bench/wire"
 	"github.com/roundtabledb/roundtable/cmd/bench/workload"
 )
@@ -75,9 +76,7 @@ func (b *bench) awaitActive(ctx context.Context, target int, name string) error 
 		if err == nil && (bytes.Contains(answer, []byte(`"TableStatus":"ACTIVE"`)) || bytes.Contains(answer, []byte(`"TableStatus":"UPDATING"`))) {
 			return nil
 		}
-		select {
-		case <-time.After(50 * time.Millisecond):
-		case <-ctx.Done():
+		if !duty.Sleep(ctx, 50*time.Millisecond) {
 			return errors.Join(fmt.Errorf("table %s did not become ACTIVE", name), err)
 		}
 	}
@@ -143,13 +142,12 @@ func (b *bench) loadSome(ctx context.Context, c *client, next *atomic.Uint64) er
 // retry carries out a request, more than once if need be.
 func (c *client) retry(ctx context.Context, q *workload.Request) error {
 	var err error
-	for attempt := range 8 {
+	pause := duty.Backoff{Min: 20 * time.Millisecond, Max: 3 * time.Second}
+	for range 8 {
 		if _, err = c.Do(ctx, q); err == nil {
 			return nil
 		}
-		select {
-		case <-time.After(20 * time.Millisecond << attempt):
-		case <-ctx.Done():
+		if !pause.Sleep(ctx) {
 			return context.Cause(ctx)
 		}
 	}

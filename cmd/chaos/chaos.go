@@ -13,6 +13,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/cmd/local"
 )
@@ -127,7 +128,7 @@ func (r *run) round(ctx context.Context, d draw) {
 	if err == nil {
 		err = d.During(working, func() error {
 			begin := time.Now()
-			wait(ctx, d.lasts)
+			duty.Sleep(ctx, d.lasts)
 			d.lasts = time.Since(begin)
 			return nil
 		})
@@ -144,14 +145,4 @@ func (r *run) round(ctx context.Context, d draw) {
 	}
 	r.Tell(fmt.Sprintf("  %d writes acknowledged, longest write outage %v; regions converged after %v",
 		outcome.Acknowledged, short(outcome.Writes), short(outcome.Converge)))
-}
-
-// wait lets a time pass.
-func wait(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
 }

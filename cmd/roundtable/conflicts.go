@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
@@ -46,9 +47,7 @@ Run it on any node's machine, or remotely with authorized AWS credentials.`,
 				if err != nil || !follow {
 					return err
 				}
-				select {
-				case <-time.After(followEvery):
-				case <-cmd.Context().Done():
+				if !duty.Sleep(cmd.Context(), followEvery) {
 					return nil
 				}
 			}

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/storage/engine"
@@ -88,9 +89,7 @@ func (w *spaceWait) wait(ctx context.Context) bool {
 			w.logger.Error(w.reason(), "cause", w.cause)
 			logged = time.Now()
 		}
-		select {
-		case <-time.After(spacePollInterval):
-		case <-ctx.Done():
+		if !duty.Sleep(ctx, spacePollInterval) {
 			return false
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 )
 
@@ -45,14 +46,7 @@ func health(ctx context.Context, endpoint, strong string, wait time.Duration) er
 	giveUp := time.Now().Add(wait)
 	for {
 		err := ready(ctx, endpoint, strong)
-		if err == nil || time.Now().After(giveUp) {
-			return err
-		}
-		timer := time.NewTimer(200 * time.Millisecond)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
+		if err == nil || time.Now().After(giveUp) || !duty.Sleep(ctx, 200*time.Millisecond) {
 			return err
 		}
 	}

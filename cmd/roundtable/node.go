@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/node"
 )
@@ -120,9 +121,7 @@ func awaitNode(ctx context.Context, out io.Writer, endpoint string, id cluster.N
 			fmt.Fprint(out, progress)
 			told = progress
 		}
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
+		if !duty.Sleep(ctx, time.Second) {
 			return errors.New("stopped waiting; the operation continues, run roundtable status to follow it")
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/replication/union"
 )
@@ -58,10 +59,7 @@ func (o *strongRecovery) run(ctx context.Context, yes bool, in io.Reader, out io
 			shown = report.Waiting
 			fmt.Fprintln(out, "Waiting:", shown)
 		}
-		select {
-		case <-time.After(200 * time.Millisecond):
-		case <-ctx.Done():
-		}
+		duty.Sleep(ctx, 200*time.Millisecond)
 		if report, err = o.call(ctx, "report"); err != nil {
 			return fmt.Errorf("the recovery continues; run the command again to follow it: %w", err)
 		}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/region/server"
 )
 
@@ -164,9 +165,7 @@ func listLinks(ctx context.Context, endpoint string) (links []server.LinkStatus,
 // awaitLink lists one link, once it is up or has had time to connect.
 func awaitLink(ctx context.Context, endpoint, region string) ([]server.LinkStatus, error) {
 	for deadline := time.Now().Add(connectWait); ; {
-		select {
-		case <-time.After(connectPoll):
-		case <-ctx.Done():
+		if !duty.Sleep(ctx, connectPoll) {
 			return nil, context.Cause(ctx)
 		}
 		links, err := listLinks(ctx, endpoint)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -184,10 +185,7 @@ func awaitFindings(ctx context.Context, endpoint string, before process.Status, 
 				break
 			}
 		}
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
-		}
+		duty.Sleep(ctx, time.Second)
 	}
 	return slices.DeleteFunc(found, func(f node.Finding) bool { return f.State == node.Repaired && !isNew(f) })
 }

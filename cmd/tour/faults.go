@@ -12,6 +12,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
 )
 
 func isNotFound(err error) bool {
@@ -91,15 +93,15 @@ func (t *Tour) killNode(ctx context.Context) (string, error) {
 	region := t.options.Regions[0].Name
 	l := t.startLoad(ctx, 0, "kill")
 	defer l.end()
-	wait(ctx, time.Second)
+	duty.Sleep(ctx, time.Second)
 	if err := t.options.Environment.StopNode(ctx, region); err != nil {
 		return "", err
 	}
-	wait(ctx, 5*time.Second)
+	duty.Sleep(ctx, 5*time.Second)
 	if err := t.options.Environment.StartNode(ctx, region); err != nil {
 		return "", err
 	}
-	wait(ctx, 2*time.Second)
+	duty.Sleep(ctx, 2*time.Second)
 	l.end()
 	if err := l.kept(ctx, 0); err != nil {
 		return "", err
@@ -118,7 +120,7 @@ func (t *Tour) cutRegion(ctx context.Context) (string, error) {
 		return "", err
 	}
 	inside, outside := t.startLoad(ctx, cut, "cut-inside"), t.startLoad(ctx, 0, "cut-outside")
-	wait(ctx, t.options.CutFor)
+	duty.Sleep(ctx, t.options.CutFor)
 	inside.end()
 	outside.end()
 	apart, err := t.get(ctx, 0, "cut-inside-0")
@@ -145,15 +147,6 @@ func (t *Tour) cutRegion(ctx context.Context) (string, error) {
 	})
 	return fmt.Sprintf("%d writes acknowledged inside and %d outside during %s, everywhere %s after healing",
 		inside.writes, outside.writes, round(t.options.CutFor), round(time.Since(begin))), err
-}
-
-func wait(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
 }
 
 // compare reads all items of all regions until they are the same.

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
 )
 
 // Network has each place reach nodes elsewhere through ways of its own. Bytes take
@@ -249,7 +251,10 @@ func (w *Network) pump(ctx context.Context, on way, from, to net.Conn) {
 	defer from.Close()
 	defer under.close()
 	for c, ok := under.pop(); ok; c, ok = under.pop() {
-		if !sleep(ctx, time.Until(c.due)) || !w.pass(ctx, on, len(c.bytes)) {
+		if d := time.Until(c.due); d > 0 {
+			duty.Sleep(ctx, d)
+		}
+		if ctx.Err() != nil || !w.pass(ctx, on, len(c.bytes)) {
 			return
 		}
 		if _, err := to.Write(c.bytes); err != nil {
@@ -257,18 +262,4 @@ func (w *Network) pump(ctx context.Context, on way, from, to net.Conn) {
 		}
 	}
 	w.pass(ctx, on, 0) // the end of a connection is not heard of either
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	if d <= 0 {
-		return ctx.Err() == nil
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

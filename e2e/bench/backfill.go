@@ -10,6 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
@@ -53,7 +54,7 @@ func measureBackfill(ctx context.Context, l *lab, items int) error {
 	// The baseline comes afterwards. Before the backfill the table was regional, and its puts cost less.
 	after, err := w.observe(ctx, "after", func() error {
 		l.progress.say("%.0f puts/s without a backfill", w.rate)
-		load.Pause(ctx, max(7*l.duration, min(during.took, time.Minute)))
+		duty.Sleep(ctx, max(7*l.duration, min(during.took, time.Minute)))
 		return ctx.Err()
 	})
 	if err != nil {
@@ -114,7 +115,7 @@ func (w *world) backfill(ctx context.Context, l *lab, items int) error {
 		return err
 	}
 	client := w.ends[0].client(0)
-	for begin := time.Now(); load.Pause(ctx, 250*time.Millisecond); {
+	for begin := time.Now(); duty.Sleep(ctx, 250*time.Millisecond); {
 		out, err := client.DescribeTable(ctx, &dynamodb.DescribeTableInput{TableName: aws.String(table)})
 		if err != nil || activeReplicas(out.Table) == 1 {
 			return err
@@ -162,7 +163,7 @@ func (w *world) awaitSameCount(ctx context.Context) error {
 		if items[0] == items[1] {
 			return nil
 		}
-		if time.Since(begin) > time.Minute || !load.Pause(ctx, 250*time.Millisecond) {
+		if time.Since(begin) > time.Minute || !duty.Sleep(ctx, 250*time.Millisecond) {
 			return fmt.Errorf("the regions hold %d and %d items", items[0], items[1])
 		}
 	}

@@ -10,10 +10,10 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/bench"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
-	"github.com/roundtabledb/roundtable/e2e/bench/load"
 )
 
 const (
@@ -118,7 +118,7 @@ func (c *catalogRegion) change(ctx context.Context, other *catalogRegion) (busy,
 		if _, err := client.TagResource(ctx, &dynamodb.TagResourceInput{ResourceArn: c.tableARN, Tags: []types.Tag{tag}}); err != nil {
 			return busy, idle, err
 		}
-		if !load.Pause(ctx, catalogPause) {
+		if !duty.Sleep(ctx, catalogPause) {
 			return busy, idle, ctx.Err()
 		}
 	}

@@ -13,9 +13,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
-	"github.com/roundtabledb/roundtable/e2e/bench/load"
 )
 
 // Goal 12: bulk transfers between two regions use the link and leave room for clients. A backlog
@@ -156,7 +156,7 @@ func (d drain) measure(ctx context.Context, l *lab, items int) (rate float64, er
 		stop := w.ends[0].putSteadily(ctx, d.clientRate)
 		defer func() { err = errors.Join(err, stop().First) }()
 	}
-	load.Pause(ctx, 2*l.warmUp)
+	duty.Sleep(ctx, 2*l.warmUp)
 	if err := w.operateReplication(ctx, "resume"); err != nil {
 		return 0, err
 	}
@@ -178,7 +178,7 @@ func (w *world) arrivalRate(ctx context.Context, l *lab, items int) (float64, er
 	}
 	before, err := w.received(ctx, "accepted")
 	resumed := time.Now()
-	for begin := resumed; err == nil && load.Pause(ctx, 50*time.Millisecond); {
+	for begin := resumed; err == nil && duty.Sleep(ctx, 50*time.Millisecond); {
 		var arrived float64
 		arrived, err = w.received(ctx, "accepted")
 		l.progress.tick("%.0f of %d items have arrived", arrived, items)

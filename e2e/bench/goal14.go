@@ -15,8 +15,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
-	"github.com/roundtabledb/roundtable/e2e/bench/load"
 )
 
 // Goal 14: with a 40 ms round trip between regions, a write to a strong table in the leader's
@@ -96,7 +96,7 @@ func measureStrong(ctx context.Context, l *lab) error {
 // retry calls f until it succeeds, for a minute at most.
 func retry(ctx context.Context, f func() error) error {
 	for begin := time.Now(); ; {
-		if err := f(); err == nil || time.Since(begin) > time.Minute || !load.Pause(ctx, 50*time.Millisecond) {
+		if err := f(); err == nil || time.Since(begin) > time.Minute || !duty.Sleep(ctx, 50*time.Millisecond) {
 			return err
 		}
 	}
@@ -201,7 +201,7 @@ func openLoop(ctx context.Context, rate int, duration time.Duration, request fun
 	begin := time.Now()
 	for i := range latencies {
 		due := begin.Add(time.Duration(i) * interval)
-		load.Pause(ctx, time.Until(due))
+		duty.Sleep(ctx, time.Until(due))
 		requests.Go(func() {
 			errs[i] = request(strconv.Itoa(i % failoverKeys))
 			latencies[i] = time.Since(due).Seconds() * 1e3
@@ -231,7 +231,7 @@ func (w *strongWorld) failovers(ctx context.Context, l *lab, lost role) error {
 
 // failover loses a region, measures how long the others cannot write, and brings the region back.
 func (w *strongWorld) failover(ctx context.Context, r role, kill bool) (time.Duration, error) {
-	load.Pause(ctx, rejoinTime)
+	duty.Sleep(ctx, rejoinTime)
 	lost, err := w.find(ctx, r)
 	if err != nil {
 		return 0, err

@@ -12,8 +12,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
-	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
 
@@ -134,7 +134,7 @@ func (l *lab) runBulk(ctx context.Context, count int, results bulkResults) error
 }
 
 func (r *bulkRun) measure(ctx context.Context, name string, run func(context.Context) error, results bulkResults) error {
-	load.Pause(ctx, jobPause)
+	duty.Sleep(ctx, jobPause)
 	watch, begin := watchMemory(ctx, r.processes), time.Now()
 	err := run(ctx)
 	took, peak := time.Since(begin), watch()
@@ -147,7 +147,7 @@ func (r *bulkRun) measure(ctx context.Context, name string, run func(context.Con
 func poll(ctx context.Context, done func() (bool, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, jobTimeout)
 	defer cancel()
-	for load.Pause(ctx, 25*time.Millisecond) {
+	for duty.Sleep(ctx, 25*time.Millisecond) {
 		if ok, err := done(); ok || err != nil {
 			return err
 		}

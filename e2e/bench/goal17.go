@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/peer"
@@ -238,7 +239,7 @@ func (o *overload) measure(ctx context.Context, l *lab, e endpoints) (s load.Sam
 		clients.Go(func() error { return o.offer(ctx, e, n) })
 	}
 	for o.rate > overloadedUnits && o.throttled.Load() < int64(o.rate) && ctx.Err() == nil {
-		load.Pause(ctx, 100*time.Millisecond)
+		duty.Sleep(ctx, 100*time.Millisecond)
 	}
 	begin, admitted, throttled := time.Now(), o.admitted.Load(), o.throttled.Load()
 	s, err = foreground(ctx, l, e, neighbourRate, l.duration)
@@ -261,7 +262,7 @@ func (o *overload) offer(ctx context.Context, e endpoints, n int) error {
 	defer client.Close()
 	interval := time.Second * overloadClients / time.Duration(o.rate)
 	next := time.Now().Add(interval * time.Duration(n) / overloadClients)
-	for ; load.Pause(ctx, time.Until(next)); next = next.Add(interval) {
+	for ; duty.Sleep(ctx, time.Until(next)); next = next.Add(interval) {
 		switch err := client.Do(ctx); {
 		case err == nil:
 			o.admitted.Add(1)

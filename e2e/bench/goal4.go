@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/bench"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
-	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
 
@@ -71,7 +71,7 @@ func (l *lab) idle(ctx context.Context) error {
 		return err
 	}
 	l.progress.say("leave %d groups alone", l.scaledCount(idleGroups))
-	load.Pause(ctx, settleTime)
+	duty.Sleep(ctx, settleTime)
 	var cost, follower, deposed []float64
 	for n := range l.rounds {
 		l.progress.say("round %d of %d: %d idle groups", n+1, l.rounds, l.scaledCount(idleGroups))
@@ -89,7 +89,7 @@ func (l *lab) idle(ctx context.Context) error {
 			return err
 		}
 		deposed = append(deposed, stale.Seconds())
-		load.Pause(ctx, 2*time.Second)
+		duty.Sleep(ctx, 2*time.Second)
 	}
 	l.tell(
 		l.noteScale(judge.Alone(l.goal, "300 idle groups: a node's CPU", "% of a core", cost, judge.AtMost(5))),
@@ -106,7 +106,7 @@ func costOf(ctx context.Context, processes []int) float64 {
 		before = append(before, bench.CPU(p))
 	}
 	begin := time.Now()
-	load.Pause(ctx, idleWindow)
+	duty.Sleep(ctx, idleWindow)
 	elapsed := time.Since(begin)
 	var most time.Duration
 	for i, p := range processes {
@@ -159,7 +159,7 @@ func (s *staleness) await(ctx context.Context, node int) error {
 			if err == nil && value == s.value {
 				return nil
 			}
-			if !load.Pause(ctx, 5*time.Millisecond) {
+			if !duty.Sleep(ctx, 5*time.Millisecond) {
 				return errors.Join(fmt.Errorf("%q is read where %q was written", value, s.value), err)
 			}
 		}
@@ -198,7 +198,7 @@ func (s *staleness) deposed(ctx context.Context, n *server.Node, index int) (tim
 	}
 	begin := time.Now()
 	wrote := s.write(ctx, (index+1)%len(s.items))
-	load.Pause(ctx, deposeTime-time.Since(begin))
+	duty.Sleep(ctx, deposeTime-time.Since(begin))
 	err := errors.Join(wrote, n.Process().Resume())
 	if err != nil {
 		return 0, err
@@ -273,7 +273,7 @@ func (i *items) insist(ctx context.Context, key, value string) error {
 		if err == nil {
 			return nil
 		}
-		if !load.Pause(ctx, 20*time.Millisecond) {
+		if !duty.Sleep(ctx, 20*time.Millisecond) {
 			return fmt.Errorf("%s cannot be written: %w", key, err)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
@@ -147,7 +148,7 @@ func (e *endpoints) awaitReplicas(ctx context.Context, table string, replicas in
 		if err == nil && out.Table.TableStatus == types.TableStatusActive && activeReplicas(out.Table) >= replicas {
 			return nil
 		}
-		if !load.Pause(ctx, 50*time.Millisecond) {
+		if !duty.Sleep(ctx, 50*time.Millisecond) {
 			return errors.Join(fmt.Errorf("%s: the replicas do not become active", e.name), err)
 		}
 	}
@@ -263,7 +264,7 @@ func (w *world) probe(ctx context.Context) func() (*hdrhistogram.Histogram, erro
 				}
 				mu.Unlock()
 				if err != nil {
-					load.Pause(ctx, 100*time.Millisecond)
+					duty.Sleep(ctx, 100*time.Millisecond)
 				}
 			}
 		})
@@ -280,7 +281,7 @@ func follow(ctx context.Context, from, at *items, key string) (time.Duration, er
 		return 0, err
 	}
 	begin := time.Now()
-	load.Pause(ctx, wanDelay*3/4) // it cannot be there yet
+	duty.Sleep(ctx, wanDelay*3/4) // it cannot be there yet
 	for {
 		value, err := at.get(ctx, key)
 		if err == nil && value != "" {
@@ -289,7 +290,7 @@ func follow(ctx context.Context, from, at *items, key string) (time.Duration, er
 		if time.Since(begin) > time.Minute {
 			return 0, errors.Join(fmt.Errorf("%s is not there after a minute", key), err)
 		}
-		if !load.Pause(ctx, time.Millisecond) {
+		if !duty.Sleep(ctx, time.Millisecond) {
 			return 0, ctx.Err()
 		}
 	}
@@ -342,7 +343,7 @@ func (w *world) awaitPending(ctx context.Context, l *lab, region string) error {
 			}
 		}
 		l.progress.tick("wait until %s has %d changes more", region, n)
-		if !load.Pause(ctx, 100*time.Millisecond) {
+		if !duty.Sleep(ctx, 100*time.Millisecond) {
 			return errors.Join(fmt.Errorf("%s does not catch up: %d changes are pending", region, n), err)
 		}
 	}

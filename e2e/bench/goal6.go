@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/peer"
@@ -64,7 +65,7 @@ func (l *lab) pages(ctx context.Context) error {
 		return err
 	}
 	// Followers that know the last writes hear soon that they are committed.
-	load.Pause(ctx, 2*time.Second)
+	duty.Sleep(ctx, 2*time.Second)
 	pages := processorOf(e.processes)
 	pages.Weight = pageItems
 	const clients = 16

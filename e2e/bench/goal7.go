@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
-	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
 
@@ -61,7 +61,7 @@ func (l *lab) devMemory(ctx context.Context) error {
 		if err := dev.createTable(ctx, table, hashed); err != nil {
 			return err
 		}
-		load.Pause(ctx, idleTime)
+		duty.Sleep(ctx, idleTime)
 		m, err := server.MemoryOf(p.ID())
 		if err != nil {
 			return err
@@ -100,7 +100,7 @@ func (l *lab) idleMemory(ctx context.Context) error {
 		if err := e.createTable(ctx, table, hashed); err != nil {
 			return err
 		}
-		load.Pause(ctx, idleTime)
+		duty.Sleep(ctx, idleTime)
 		worst, err := mostMemory(e.processes)
 		if err != nil {
 			return err
@@ -166,7 +166,7 @@ func watchMemory(ctx context.Context, processes []int) func() server.Memory {
 	var peak server.Memory
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		for load.Pause(ctx, 200*time.Millisecond) {
+		for duty.Sleep(ctx, 200*time.Millisecond) {
 			m, err := mostMemory(processes)
 			if err != nil {
 				return // a process that has ended is missed elsewhere

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
-	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
 
@@ -86,7 +86,7 @@ func awaitLeaders(ctx context.Context, r *server.Region, groups int) error {
 		if err == nil && led >= groups {
 			return nil
 		}
-		if !load.Pause(ctx, time.Second) {
+		if !duty.Sleep(ctx, time.Second) {
 			return errors.Join(fmt.Errorf("%d of %d groups have a leader: %w", led, groups, ctx.Err()), err)
 		}
 	}
@@ -125,7 +125,7 @@ func awaitHibernation(ctx context.Context, r *server.Region, groups int) error {
 		if total < groups {
 			samples = -1
 		}
-		if !load.Pause(ctx, 2*time.Second) {
+		if !duty.Sleep(ctx, 2*time.Second) {
 			return fmt.Errorf("%d of %d groups hibernate: %w", total, groups, ctx.Err())
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/bench/wire"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/peer"
@@ -178,7 +179,7 @@ func fillBatch(ctx context.Context, c *wire.Client, from, to int, name func(i in
 			}
 			err = errors.New("some items were not written")
 		}
-		if !load.Pause(ctx, 20*time.Millisecond<<attempt) {
+		if !duty.Sleep(ctx, 20*time.Millisecond<<attempt) {
 			return ctx.Err()
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
-	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/peer"
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
@@ -107,7 +107,7 @@ func (b *snapshotBench) leaveBehind(ctx context.Context, l *lab, items int) erro
 	if err != nil {
 		return err
 	}
-	load.Pause(ctx, logCutTime)
+	duty.Sleep(ctx, logCutTime)
 	return ctx.Err()
 }
 
@@ -163,7 +163,7 @@ func (b *snapshotBench) killedTransfer(ctx context.Context, size float64) (bytes
 func (b *snapshotBench) awaitInstalled(ctx context.Context, before float64) (bytes float64, err error) {
 	var others float64 // snapshots of the catalog and the system table
 	err = awaitSnapshotStep(ctx, "the installation", func() (bool, error) {
-		load.Pause(ctx, 400*time.Millisecond) // frequent scrapes would take a tenth of the CPU time
+		duty.Sleep(ctx, 400*time.Millisecond) // frequent scrapes would take a tenth of the CPU time
 		installed := b.received(ctx, "installed")
 		sent, err := b.sent(ctx)
 		if bytes = sent - before; bytes < b.payload {
@@ -198,7 +198,7 @@ func snapshotCounter(ctx context.Context, n *server.Node, name string) (float64,
 }
 
 func awaitSnapshotStep(ctx context.Context, what string, done func() (bool, error)) error {
-	for deadline := time.Now().Add(transferTimeout); time.Now().Before(deadline); load.Pause(ctx, 100*time.Millisecond) {
+	for deadline := time.Now().Add(transferTimeout); time.Now().Before(deadline); duty.Sleep(ctx, 100*time.Millisecond) {
 		ok, err := done()
 		if err := errors.Join(err, ctx.Err()); err != nil {
 			return fmt.Errorf("wait for %s: %w", what, err)

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/peer"
@@ -72,17 +73,17 @@ func (l *lab) splitOnce(ctx context.Context) (s splitSample, err error) {
 		fmt.Fprintf(&c.body, `{"TableName":%q,"Item":%s}`, table, item(c.random.IntN(items), c.random.IntN(splitItems)))
 		return "PutItem", anything
 	})
-	if _, err := slowestWhile(ctx, open, func() error { load.Pause(ctx, l.warmUp); return nil }); err != nil {
+	if _, err := slowestWhile(ctx, open, func() error { duty.Sleep(ctx, l.warmUp); return nil }); err != nil {
 		return s, err
 	}
-	if s.before, err = slowestWhile(ctx, open, func() error { load.Pause(ctx, l.duration); return nil }); err != nil {
+	if s.before, err = slowestWhile(ctx, open, func() error { duty.Sleep(ctx, l.duration); return nil }); err != nil {
 		return s, err
 	}
 	s.during, err = slowestWhile(ctx, open, func() error {
 		begin := time.Now()
 		err := l.split(ctx, r)
 		s.took = time.Since(begin)
-		load.Pause(ctx, l.warmUp) // other nodes learn of the children a little later
+		duty.Sleep(ctx, l.warmUp) // other nodes learn of the children a little later
 		return err
 	})
 	return s, err

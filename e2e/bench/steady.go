@@ -12,6 +12,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/peer"
 )
@@ -68,7 +69,7 @@ func (e *endpoints) putSteadily(ctx context.Context, rate float64) (stop func() 
 			for running.Err() == nil {
 				due := begin.Add(time.Duration(float64(scheduled.Add(1)) / rate * float64(time.Second)))
 				if early := time.Until(due); early > 0 {
-					if !load.Pause(running, early) {
+					if !duty.Sleep(running, early) {
 						return
 					}
 					due = time.Now() // a late timer is not the server's latency
@@ -107,7 +108,7 @@ func sampleLag(ctx context.Context, from, to endpoints, prefix string) (stop fun
 			return
 		}
 		defer c.Close()
-		for n := 0; len(written) < cap(written) && load.Pause(running, 50*time.Millisecond); n++ {
+		for n := 0; len(written) < cap(written) && duty.Sleep(running, 50*time.Millisecond); n++ {
 			key := fmt.Sprintf(`{"pk":{"S":"%s-%d"}}`, prefix, n)
 			if _, err := c.Call(ctx, "PutItem", fmt.Appendf(nil, `{"TableName":%q,"Item":%s}`, otherTable, key)); err != nil {
 				r.record(0, err)
@@ -135,14 +136,14 @@ func awaitWrites(ctx context.Context, e endpoints, written <-chan lagWrite, r *r
 	defer c.Close()
 	for w := range written {
 		request := fmt.Appendf(nil, `{"TableName":%q,"Key":%s}`, otherTable, w.key)
-		load.Pause(ctx, wanDelay-time.Since(w.acknowledged))
+		duty.Sleep(ctx, wanDelay-time.Since(w.acknowledged))
 		for {
 			answer, err := c.Call(ctx, "GetItem", request)
 			if err != nil || bytes.Contains(answer, []byte(`"Item"`)) {
 				r.record(time.Since(w.acknowledged), err)
 				break
 			}
-			load.Pause(ctx, 10*time.Millisecond)
+			duty.Sleep(ctx, 10*time.Millisecond)
 		}
 	}
 }

@@ -17,9 +17,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
-	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/region/lambda"
 )
 
@@ -75,7 +75,7 @@ func measureTriggerLatency(ctx context.Context, l *lab) error {
 		var acknowledged map[string]time.Time
 		var probe errgroup.Group
 		probe.Go(func() (err error) {
-			load.Pause(ctx, l.warmUp)
+			duty.Sleep(ctx, l.warmUp)
 			acknowledged, err = writeProbes(ctx, e, n, time.Now().Add(l.duration))
 			return err
 		})
@@ -124,7 +124,7 @@ func writeProbes(ctx context.Context, e endpoints, round int, end time.Time) (ma
 			return nil, err
 		}
 		acknowledged[key] = time.Now()
-		load.Pause(ctx, triggerProbeInterval)
+		duty.Sleep(ctx, triggerProbeInterval)
 	}
 	return acknowledged, nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
@@ -102,7 +103,7 @@ func (r *warehouseRun) integrate(ctx context.Context) error {
 		return err
 	}
 	err = poll(ctx, func() (bool, error) {
-		load.Pause(ctx, clockInterval)
+		duty.Sleep(ctx, clockInterval)
 		err := operations.Read(ctx, http.MethodGet, node, path, &d)
 		return d.State == warehouse.Active, err
 	})
@@ -191,7 +192,7 @@ type scheduledClient struct {
 }
 
 func (c *scheduledClient) Do(ctx context.Context) error {
-	if !load.Pause(ctx, time.Until(c.next)) {
+	if !duty.Sleep(ctx, time.Until(c.next)) {
 		return ctx.Err()
 	}
 	c.next = c.next.Add(c.interval)
@@ -209,7 +210,7 @@ func (r *warehouseRun) probeLag(ctx, probing context.Context) (lags []float64, _
 	client := r.items(0)
 	// Until the item arrives, the lag is the age of its first write.
 	query := fmt.Sprintf(`SELECT coalesce(max(value->'v'->>'S'), '%d') FROM %s WHERE pk = 'clock'`, time.Now().UnixMilli(), table)
-	for ok := true; ok; ok = load.Pause(probing, clockInterval) {
+	for ok := true; ok; ok = duty.Sleep(probing, clockInterval) {
 		if err := client.put(ctx, "clock", fmt.Sprint(time.Now().UnixMilli())); err != nil {
 			return nil, err
 		}
@@ -231,7 +232,7 @@ func measureWarehouseLoad(ctx context.Context, l *lab) error {
 	if err := r.fill(ctx, l, count, plainItem); err != nil {
 		return err
 	}
-	load.Pause(ctx, jobPause)
+	duty.Sleep(ctx, jobPause)
 	l.progress.say("take PITR's first snapshot of %d items, and load them", count)
 	watch, begin := watchMemory(ctx, r.processes), time.Now()
 	if err = r.enablePITR(ctx); err == nil {

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/bench/wire"
 	"github.com/roundtabledb/roundtable/cmd/chaos/check"
 	"github.com/roundtabledb/roundtable/cmd/local"
@@ -141,19 +142,9 @@ func (c *client) call(ctx context.Context, node int, operation, body string) (re
 			err = errors.New("some items are unprocessed")
 		}
 		c.retried++
-		if attempt > 0 && !sleep(ctx, 20*time.Millisecond) {
+		if attempt > 0 && !duty.Sleep(ctx, 20*time.Millisecond) {
 			return r, fmt.Errorf("no node completed a request; the last attempt was %s: %w", r.node, err)
 		}
-	}
-}
-
-// sleep returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return ctx.Err() == nil
-	case <-ctx.Done():
-		return false
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/cmd/local"
@@ -266,7 +267,7 @@ func (r *Region) awaitHealthy(ctx context.Context, cause string) error {
 		}
 		findings, err := r.health(ctx)
 		if err != nil {
-			sleep(ctx, 100*time.Millisecond) // a status is costly
+			duty.Sleep(ctx, 100*time.Millisecond) // a status is costly
 			return false, err
 		}
 		if findings > 0 && r.outcome.FoundBy == "" {

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 )
@@ -72,27 +72,18 @@ func (c *Client) retryTimeout(err error) time.Duration {
 	return 0
 }
 
-// backoff waits exponentially longer, with jitter.
+// backoff is a duty.Backoff with a time limit.
 type backoff struct {
-	delay time.Duration
+	delay duty.Backoff
 	since time.Time
 }
 
 // wait reports false if ctx has ended, or if timeout has passed since the first call.
 func (b *backoff) wait(ctx context.Context, timeout time.Duration) bool {
 	if b.since.IsZero() {
-		b.since = time.Now()
+		b.since, b.delay = time.Now(), duty.Backoff{Min: 50 * time.Millisecond, Max: 10 * time.Second}
 	}
-	if time.Since(b.since) >= timeout {
-		return false
-	}
-	b.delay = min(max(2*b.delay, 50*time.Millisecond), 10*time.Second)
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(b.delay/2 + rand.N(b.delay/2)):
-		return true
-	}
+	return time.Since(b.since) < timeout && b.delay.Sleep(ctx)
 }
 
 // call sends a request until it succeeds or fails for good.

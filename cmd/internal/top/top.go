@@ -14,6 +14,7 @@ import (
 	"time"
 	"unicode/utf16"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/insights"
 )
@@ -54,10 +55,7 @@ func (v *View) Run(ctx context.Context) error {
 			return err
 		default:
 			fmt.Fprintln(v.Warnings, "retrying:", printable(err.Error()))
-			select {
-			case <-time.After(v.Interval):
-			case <-ctx.Done():
-			}
+			duty.Sleep(ctx, v.Interval)
 		}
 	}
 }

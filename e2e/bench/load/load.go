@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
 )
 
 // Sample is what was measured once.
@@ -89,11 +91,11 @@ func Run(ctx context.Context, o Options, open func(n int) (Client, error)) (Samp
 			m.loop(running, c)
 		})
 	}
-	Pause(running, o.WarmUp)
+	duty.Sleep(running, o.WarmUp)
 	cpu := o.cpu()
 	begin := time.Now()
 	m.measuring.Store(true)
-	Pause(running, o.Duration)
+	duty.Sleep(running, o.Duration)
 	m.measuring.Store(false)
 	elapsed, cpu := time.Since(begin), o.cpu()-cpu
 	stop()
@@ -123,7 +125,7 @@ func (m *meter) loop(ctx context.Context, c Client) {
 		case err != nil:
 			if ctx.Err() == nil {
 				m.fail(err, counts)
-				Pause(ctx, 10*time.Millisecond)
+				duty.Sleep(ctx, 10*time.Millisecond)
 			}
 		case counts && m.measuring.Load():
 			m.done.Add(1)
@@ -169,15 +171,7 @@ func (m *meter) sample(elapsed, cpu time.Duration, weight int) (Sample, error) {
 	}, nil
 }
 
-// Pause waits, but not longer than ctx, and reports whether it waited to the
-// end.
-func Pause(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
+// Pause waits for d, and reports whether ctx is still live.
+//
+// Deprecated: Use duty.Sleep.
+func Pause(ctx context.Context, d time.Duration) bool { return duty.Sleep(ctx, d) }

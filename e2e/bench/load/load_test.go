@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
 )
 
 // In a bubble an operation takes exactly as long as it says.
@@ -46,7 +48,7 @@ type slow struct {
 	closed *atomic.Int64
 }
 
-func (s *slow) Do(ctx context.Context) error { Pause(ctx, s.takes); return ctx.Err() }
+func (s *slow) Do(ctx context.Context) error { duty.Sleep(ctx, s.takes); return ctx.Err() }
 func (s *slow) Close()                       { s.closed.Add(1) }
 
 func TestErrors(t *testing.T) {
@@ -56,7 +58,7 @@ func TestErrors(t *testing.T) {
 		var n atomic.Int64
 		s, err := Run(t.Context(), o, func(int) (Client, error) {
 			return Func(func(ctx context.Context) error {
-				Pause(ctx, time.Millisecond)
+				duty.Sleep(ctx, time.Millisecond)
 				if n.Add(1)%10 == 0 {
 					return broken
 				}

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/raftlog"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 )
@@ -96,7 +97,7 @@ func (r *Raft) awaitLeader(ctx context.Context) error {
 				return nil
 			}
 		}
-		if !load.Pause(ctx, 20*time.Millisecond) {
+		if !duty.Sleep(ctx, 20*time.Millisecond) {
 			return errors.New("nobody leads")
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/local"
-	"github.com/roundtabledb/roundtable/e2e/bench/load"
 )
 
 // Process is a process that was started.
@@ -53,7 +53,7 @@ func (p *Process) Await(ctx context.Context, ready func(context.Context) error) 
 		if err := p.Ended(); err != nil {
 			return err
 		}
-		if !load.Pause(ctx, awaitEvery) {
+		if !duty.Sleep(ctx, awaitEvery) {
 			return fmt.Errorf("%s does not become ready: %w\n%s", p.Name(), err, p.Tail(shownLines))
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
@@ -56,44 +57,36 @@ func (s *Service) superviseArchivers(ctx context.Context) {
 		local, moving bool
 	}
 	type handle struct {
-		stop context.CancelFunc
 		wake chan struct{}
 		last trigger
 	}
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	for running := map[string]*handle{}; ctx.Err() == nil; {
-		changed, leads, wanted := s.catalog().Changed(), s.leads(), map[string]*handle{}
+	var archivers duty.Workers[string, *handle]
+	defer archivers.Wait()
+	for ctx.Err() == nil {
+		changed, leads, wanted := s.catalog().Changed(), s.env.LeadsCatalog(), map[string]bool{}
 		for _, t := range s.storedTables() {
 			if !leads || t.PITR == nil {
 				continue
 			}
-			h, now := running[t.PITR.ID], trigger{t.Status, t.PITR.Days, t.Local(), t.Moving() != nil}
-			if h == nil {
+			wanted[t.PITR.ID] = true
+			now := trigger{t.Status, t.PITR.Days, t.Local(), t.Moving() != nil}
+			if h, ok := archivers.Get(t.PITR.ID); !ok {
 				a := &archiver{Service: s, dir: s.pitrDir(t), wake: make(chan struct{}, 1), collectedAt: time.UnixMilli(t.PITR.SinceMillis)}
-				ctx, stop := context.WithCancel(ctx)
-				h = &handle{stop, a.wake, now}
-				wg.Go(func() { a.run(ctx) })
-			}
-			if h.last != now && len(h.wake) == 0 {
-				h.wake <- struct{}{}
-			}
-			h.last, wanted[t.PITR.ID] = now, h
-		}
-		for id, h := range running {
-			if wanted[id] == nil {
-				h.stop()
+				archivers.Start(ctx, t.PITR.ID, &handle{a.wake, now}, a.run)
+			} else if h.last != now {
+				h.last = now
+				duty.Signal(h.wake)
 			}
 		}
-		running = wanted
-		sleep(ctx, time.Second, changed)
+		archivers.Retain(func(id string, _ *handle) bool { return wanted[id] })
+		duty.Wait(ctx, time.Second, changed)
 	}
 }
 
 func (a *archiver) run(ctx context.Context) {
 	defer a.forgetStats()
 	defer a.collector.Wait()
-	for pause := minPause; ; {
+	for pause := (duty.Backoff{Min: minPause, Max: archiveInterval}); ; {
 		began, wait := time.Now(), archiveInterval
 		if t, ok := a.catalog().State().Stored(a.dir.TableID); ok && archivesTo(t, a.dir.Name) {
 			err := a.rounds.do(ctx, requestTimeout, func(ctx context.Context) error { return a.round(ctx, t) })
@@ -103,20 +96,22 @@ func (a *archiver) run(ctx context.Context) {
 			a.report(t, err)
 			switch {
 			case errors.Is(err, errWatching):
-				wait, pause = archiveInterval/4, minPause
+				wait = archiveInterval / 4
+				pause.Reset()
 			case err != nil || t.Status == catalog.Deleting || !a.line.state.Based || a.oldImages:
-				wait, pause = pause, min(pause*3/2, archiveInterval)
+				wait = pause.Next()
 			case t.Moving() != nil:
 				wait = time.Second
 			default:
-				wait, pause = max(time.Second, archiveInterval-time.Since(began)), minPause
+				wait = max(time.Second, archiveInterval-time.Since(began))
+				pause.Reset()
 				a.collect(ctx, t)
 			}
 		}
 		select {
 		case <-time.After(wait):
 		case <-a.wake:
-			pause = minPause
+			pause.Reset()
 		case <-ctx.Done():
 			return
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/feed"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/storage"
@@ -146,7 +147,7 @@ func (s *Service) formerPartitions(ctx context.Context, c capture, state *sinkSt
 func (s *Service) atPartitions(ctx context.Context, t *catalog.Table, f func(hosted.Located) error) error {
 	for {
 		if t.CuttingOver() {
-			if !sleep(ctx, time.Second, s.catalog().Changed()) {
+			if !duty.Wait(ctx, time.Second, s.catalog().Changed()) {
 				return storage.Errorf(storage.Unavailable, "table %s is switching to other partitions: %w", t.Name, ctx.Err())
 			}
 		}

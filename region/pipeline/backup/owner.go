@@ -8,6 +8,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
@@ -172,7 +173,7 @@ func (s *Service) recordConflict(ctx context.Context, dir archive.Dir) error {
 // seconds old looks like a restart. Of two that wait, the one that started first goes first.
 func (s *Service) awaitTurn(ctx context.Context, last intent) {
 	if age := s.now().Sub(last.Time); last.Writer != s.writer && age < overdue {
-		sleep(ctx, (overdue-max(age, 0))*3/4, nil)
+		duty.Sleep(ctx, (overdue-max(age, 0))*3/4)
 	}
 }
 
@@ -229,7 +230,7 @@ func (s *Service) checkArchive(ctx context.Context, sum *summary) error {
 		if archive.Permanent(err) {
 			return nil // a missing or damaged archive says nothing about its writer
 		}
-		if !errors.Is(err, errWatching) || !sleep(ctx, archiveInterval/2, nil) {
+		if !errors.Is(err, errWatching) || !duty.Sleep(ctx, archiveInterval/2) {
 			return err
 		}
 	}

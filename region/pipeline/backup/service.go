@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/feed"
 	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/region/pipeline"
@@ -114,8 +114,8 @@ func (s *Service) Run(ctx context.Context) {
 
 // every runs a task periodically on the catalog leader, and logs the first of a series of failures.
 func (s *Service) every(ctx context.Context, interval time.Duration, name string, task func(context.Context) error) {
-	for failing := false; sleep(ctx, interval, nil); {
-		if !s.leads() {
+	for failing := false; duty.Sleep(ctx, interval); {
+		if !s.env.LeadsCatalog() {
 			continue
 		}
 		err := task(ctx)
@@ -134,15 +134,10 @@ func (s *Service) rewrap(ctx context.Context) {
 			return
 		}
 		s.env.Logger.Warn("failed to rewrap archive keys; keep the old encryption keys", "error", err)
-		if archive.Permanent(err) || !sleep(ctx, time.Minute, nil) {
+		if archive.Permanent(err) || !duty.Sleep(ctx, time.Minute) {
 			return
 		}
 	}
-}
-
-func (s *Service) leads() bool {
-	g, ok := s.env.Node().Host().Group(cluster.CatalogGroup)
-	return ok && g.IsLeader()
 }
 
 func (s *Service) now() time.Time            { return s.env.Node().Now() }
@@ -238,16 +233,6 @@ func (s *Service) newID() string { return formatID(s.now().UnixMilli(), rand.Tex
 func formatID(millis int64, seed string) string {
 	sum := sha256.Sum256([]byte(seed))
 	return fmt.Sprintf("%014d-%x", millis, sum[:4])
-}
-
-// sleep waits for d or a signal, and reports whether ctx is still live.
-func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
-	select {
-	case <-time.After(d):
-	case <-wake:
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }
 
 func ignore(err, expected error) error {

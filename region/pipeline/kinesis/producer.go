@@ -11,6 +11,7 @@ import (
 	sdk "github.com/aws/aws-sdk-go-v2/service/kinesis"
 	"github.com/aws/aws-sdk-go-v2/service/kinesis/types"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/feed"
 )
 
@@ -129,12 +130,8 @@ func (p *producer) put(ctx context.Context, records []*feed.Record, entries []ty
 	if len(p.done) == before {
 		return fmt.Errorf("PutRecords rejected the records: %s", code)
 	}
-	select {
-	case <-time.After(throttlePause):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	duty.Sleep(ctx, throttlePause)
+	return context.Cause(ctx)
 }
 
 func (p *producer) leaveOut(ctx context.Context, r *feed.Record) error {

@@ -6,15 +6,14 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	sdk "github.com/aws/aws-sdk-go-v2/service/kinesis"
 	"github.com/aws/aws-sdk-go-v2/service/kinesis/types"
 
-	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/feed"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -44,7 +43,6 @@ func (f enableFailure) Error() string { return string(f) }
 
 // task is the work on one live destination. Only its running step writes to it.
 type task struct {
-	running sync.Mutex
 	// next is the earliest time of another attempt after a failure.
 	next     time.Time
 	verified time.Time
@@ -53,7 +51,7 @@ type task struct {
 // Run carries out the state changes of destinations until ctx ends. Every step is idempotent and
 // ends in a conditional change of the catalog, so several nodes may attempt it.
 func (s *Service) Run(ctx context.Context) {
-	var steps sync.WaitGroup
+	var steps duty.Workers[string, struct{}]
 	defer steps.Wait()
 	for tasks := map[string]*task{}; ctx.Err() == nil; {
 		changed, known := s.catalog().Changed(), tasks
@@ -67,17 +65,10 @@ func (s *Service) Run(ctx context.Context) {
 			if k == nil {
 				k = &task{verified: time.Now()}
 			}
-			if tasks[d.ID] = k; !k.running.TryLock() {
-				continue
+			tasks[d.ID] = k
+			if _, running := steps.Get(d.ID); !running && s.due(t, d, k) {
+				steps.Start(ctx, d.ID, struct{}{}, func(ctx context.Context) { s.step(ctx, t, d, k) })
 			}
-			if !s.due(t, d, k) {
-				k.running.Unlock()
-				continue
-			}
-			steps.Go(func() {
-				defer k.running.Unlock()
-				s.step(ctx, t, d, k)
-			})
 		}
 		var poll <-chan time.Time
 		if len(tasks) > 0 {
@@ -93,8 +84,7 @@ func (s *Service) Run(ctx context.Context) {
 
 // due reports whether this node should take a step now.
 func (s *Service) due(t *catalog.Table, d catalog.KinesisDestination, k *task) bool {
-	g, ok := s.env.Node().Host().Group(cluster.CatalogGroup)
-	leads := ok && g.IsLeader()
+	leads := s.env.LeadsCatalog()
 	switch {
 	case t.CuttingOver() || time.Now().Before(k.next):
 		return false

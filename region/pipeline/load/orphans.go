@@ -6,9 +6,10 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/job"
+	"github.com/roundtabledb/roundtable/region/pipeline"
 )
 
 // orphanInterval is the time that a request has between Create and the submission of its job.
@@ -17,17 +18,10 @@ const orphanInterval = time.Minute
 // DeleteOrphans deletes loading tables that have no active job, until ctx ends. A node that fails
 // after Create leaves one, and clients cannot delete it. Only the catalog leader does the work.
 func (l Loader) DeleteOrphans(ctx context.Context, jobs *job.Manager, log *slog.Logger) {
-	ticker := time.NewTicker(orphanInterval)
-	defer ticker.Stop()
 	// A table must be found in two rounds, which does not depend on clocks.
 	var suspects map[string]bool
-	for {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
-		if g, ok := l.node.Host().Group(cluster.CatalogGroup); ok && g.IsLeader() {
+	for duty.Sleep(ctx, orphanInterval) {
+		if pipeline.LeadsCatalog(l.node) {
 			suspects = l.sweep(ctx, jobs, suspects, log)
 		}
 	}

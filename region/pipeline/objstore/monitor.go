@@ -14,6 +14,8 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/metric/noop"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
 )
 
 // State summarizes a node's recent operations on the store.
@@ -129,10 +131,7 @@ func (m *monitor) record(ctx context.Context, c class, err error) {
 	}
 	now := time.Now()
 	m.failures[c] = failure{err, cmp.Or(m.failures[c].first, now), now}
-	select {
-	case m.failed <- struct{}{}:
-	default:
-	}
+	duty.Signal(m.failed)
 }
 
 // forget drops failures. The caller holds mu.
@@ -182,10 +181,8 @@ func (m *monitor) awaitRecovery(ctx context.Context, probe func() error) {
 			m.mu.Unlock()
 		}
 		reproduced = err != nil
-		select {
-		case <-ctx.Done():
+		if !duty.Sleep(ctx, probeEvery) {
 			return
-		case <-time.After(probeEvery):
 		}
 	}
 }

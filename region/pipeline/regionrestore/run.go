@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -21,7 +22,7 @@ const (
 // that fails does not stop the others. After an error, restores that have begun continue.
 func Run(ctx context.Context, region Region, p *Plan, progress func()) error {
 	failingSince := map[*Table]time.Time{}
-	for pause := minPause; ; pause = min(pause*3/2, maxPause) {
+	for pause := (duty.Backoff{Min: minPause, Max: maxPause}); ; {
 		active := p.next()
 		if len(active) == 0 {
 			return nil
@@ -39,13 +40,11 @@ func Run(ctx context.Context, region Region, p *Plan, progress func()) error {
 				return fmt.Errorf("table %s: %w", t.Name, err)
 			}
 			if t.Ended() {
-				pause = minPause
+				pause.Reset()
 			}
 		}
 		progress()
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !pause.Sleep(ctx) {
 			return ctx.Err()
 		}
 	}

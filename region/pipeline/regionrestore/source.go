@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -90,9 +91,7 @@ func (s *Service) growing(ctx context.Context, region archive.Dir, last archive.
 	if wait <= 0 {
 		return false, nil
 	}
-	select {
-	case <-time.After(min(wait, liveLag)):
-	case <-ctx.Done():
+	if !duty.Sleep(ctx, min(wait, liveLag)) {
 		return false, ctx.Err()
 	}
 	entries, err := s.env.Archive.Inventory(ctx, region)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/feed"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/node"
@@ -97,7 +98,7 @@ func hasLeft(s *catalog.State, id cluster.GroupID, region string) bool {
 // guardDisk deletes held records, oldest first, while they take too much of this node's free space.
 // It protects every node that has a peer, whichever delivers.
 func (s *Service) guardDisk(ctx context.Context) {
-	for sleep(ctx, diskInterval, nil) {
+	for duty.Sleep(ctx, diskInterval) {
 		for warned := map[localPeer]bool{}; ; {
 			peer, ok := s.overBudget()
 			if !ok {
@@ -110,7 +111,7 @@ func (s *Service) guardDisk(ctx context.Context) {
 			}
 			purge := command.TrimRequest{Target: command.PurgeStream, MinAgeMillis: s.heldAge(peer, &m)}
 			res, err := executeCommand(ctx, peer.node, peer.ID(), &command.Command{Kind: command.Trim, Trim: purge})
-			if err != nil || res.Seq == 0 || !sleep(ctx, 100*time.Millisecond, nil) { // the local peer may be a follower
+			if err != nil || res.Seq == 0 || !duty.Sleep(ctx, 100*time.Millisecond) { // the local peer may be a follower
 				break
 			}
 		}

@@ -64,7 +64,7 @@ func (l *lane) discard(ctx context.Context, c *config, b *batch, count int, cond
 	l.mapping.discarded.Add(uint64(count))
 	l.setProblem(fmt.Errorf("records were discarded: %s", condition))
 	l.retrying.Store(false)
-	l.pause = retryBackoff
+	l.pause.Reset()
 	if count < len(b.records) {
 		l.advance(b.records[count].seq)
 	} else {

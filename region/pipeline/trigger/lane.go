@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/region/pipeline/function"
 )
 
@@ -18,7 +19,7 @@ const (
 	leadPoll = 200 * time.Millisecond
 )
 
-var retryBackoff = backoff{100 * time.Millisecond, 10 * time.Second}
+var retryBackoff = duty.Backoff{Min: 100 * time.Millisecond, Max: 10 * time.Second}
 
 // lane delivers the items of a shard whose keys hash to its index, one batch at a time. It keeps no
 // records between attempts, but reads them again. So a failing function takes no memory, and a purge
@@ -35,7 +36,7 @@ type lane struct {
 
 	// attempts has the unfinished batch last. Those before it are the ones that it was split from.
 	attempts []attempt
-	pause    backoff
+	pause    duty.Backoff
 }
 
 // attempt is the history of the batch that ends before end.
@@ -68,7 +69,7 @@ func (l *lane) run(ctx context.Context) error {
 		case next >= end, !c.Enabled:
 			if l.retrying.Store(false); next < end {
 				// A paused lane still follows changes: its shard ends if the backlog is deleted.
-				sleep(ctx, pollInterval, c.replaced)
+				duty.Wait(ctx, pollInterval, c.replaced)
 			}
 			select {
 			case <-changed:
@@ -76,13 +77,13 @@ func (l *lane) run(ctx context.Context) error {
 			case <-ctx.Done():
 			}
 		case next >= l.limit(c, end):
-			sleep(ctx, leadPoll, c.replaced)
+			duty.Wait(ctx, leadPoll, c.replaced)
 		default:
 			if err := l.step(ctx, c); errors.Is(err, errStopped) {
 				return err
 			} else if err != nil && ctx.Err() == nil {
 				l.fail(err)
-				sleep(ctx, l.pause.next(), c.replaced)
+				duty.Wait(ctx, l.pause.Next(), c.replaced)
 			}
 		}
 	}
@@ -101,10 +102,7 @@ func (l *lane) advance(to uint64) {
 	}
 	l.next.Store(to)
 	l.attempts = slices.DeleteFunc(l.attempts, func(a attempt) bool { return a.end <= to })
-	select {
-	case l.progress <- struct{}{}:
-	default:
-	}
+	duty.Signal(l.progress)
 }
 
 // fail records why the lane has to wait before it goes on.
@@ -205,7 +203,7 @@ func (l *lane) invoke(ctx context.Context, c *config, b *batch, a attempt) error
 	handled, err := interpret(result, b.records, c.ReportBatchItemFailures)
 	l.mapping.delivered.Add(uint64(handled))
 	if handled > 0 {
-		l.pause = retryBackoff
+		l.pause.Reset()
 	}
 	if err == nil {
 		l.advance(b.end)

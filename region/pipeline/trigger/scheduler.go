@@ -29,6 +29,7 @@ type workerID struct {
 func (s *Service) Run(ctx context.Context) {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
+	defer s.workers.Wait()
 	// These wait for other nodes, and must not delay the scheduler or each other.
 	tasks.Go(func() { (&watcher{Service: s}).run(ctx) })
 	tasks.Go(func() { s.guardDisk(ctx) })
@@ -42,7 +43,7 @@ func (s *Service) Run(ctx context.Context) {
 				wake = append(wake, n.Catalog().Changed())
 			}
 		}
-		s.schedule(ctx, &tasks, mappings)
+		s.schedule(ctx, mappings)
 		cases := make([]reflect.SelectCase, len(wake))
 		for i, c := range wake {
 			cases[i] = reflect.SelectCase{Dir: reflect.SelectRecv, Chan: reflect.ValueOf(c)}
@@ -52,7 +53,7 @@ func (s *Service) Run(ctx context.Context) {
 }
 
 // schedule starts and stops workers, and divides the memory among their mappings.
-func (s *Service) schedule(ctx context.Context, tasks *sync.WaitGroup, mappings []*delivery) {
+func (s *Service) schedule(ctx context.Context, mappings []*delivery) {
 	wanted := map[workerID]assignment{}
 	var active []*delivery
 	for _, d := range mappings {
@@ -64,26 +65,15 @@ func (s *Service) schedule(ctx context.Context, tasks *sync.WaitGroup, mappings 
 	for _, d := range active {
 		d.memory.setLimit(max(s.opts.MemoryBytes/int64(len(active)), minMemoryBytes))
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for id, w := range s.mu.workers {
-		if _, ok := wanted[id]; !ok {
-			w.stop()
-		}
-	}
+	s.workers.Retain(func(id workerID, _ *worker) bool {
+		_, ok := wanted[id]
+		return ok
+	})
 	for id, a := range wanted {
-		if s.mu.workers[id] != nil {
-			continue
+		if _, running := s.workers.Get(id); !running {
+			w := newWorker(s, a)
+			s.workers.Start(ctx, id, w, w.run)
 		}
-		ctx, stop := context.WithCancel(ctx)
-		w := newWorker(s, a, stop)
-		s.mu.workers[id] = w
-		tasks.Go(func() {
-			w.run(ctx)
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			delete(s.mu.workers, id)
-		})
 	}
 }
 
@@ -122,13 +112,11 @@ func (s *Service) deliveries() (all []*delivery) {
 
 // workersByMapping also has the mappings without workers.
 func (s *Service) workersByMapping() map[*delivery][]*worker {
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	all := map[*delivery][]*worker{}
-	for _, d := range s.mu.mappings {
+	for _, d := range s.deliveries() {
 		all[d] = nil
 	}
-	for id, w := range s.mu.workers {
+	for id, w := range s.workers.All() {
 		if workers, ok := all[id.mapping]; ok {
 			all[id.mapping] = append(workers, w)
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/region/pipeline"
 	"github.com/roundtabledb/roundtable/region/pipeline/eventfilter"
@@ -64,12 +65,12 @@ type Service struct {
 	// readers has a slot for each page of records that is being read and encoded.
 	readers chan struct{}
 	// wake asks the scheduler for a pass.
-	wake chan struct{}
+	wake    chan struct{}
+	workers duty.Workers[workerID, *worker]
 
 	mu struct {
 		sync.Mutex
 		mappings map[string]*delivery
-		workers  map[workerID]*worker
 	}
 }
 
@@ -79,7 +80,7 @@ func New(o Options) *Service {
 		o.Space = func() (engine.Space, engine.Room) { return o.Node().Host().Space() }
 	}
 	s := &Service{opts: o, readers: make(chan struct{}, maxReaders), wake: make(chan struct{}, 1)}
-	s.mu.mappings, s.mu.workers = map[string]*delivery{}, map[workerID]*worker{}
+	s.mu.mappings = map[string]*delivery{}
 	return s
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 )
 
@@ -45,11 +46,7 @@ func (w *watcher) run(ctx context.Context) {
 		if w.marker != 0 {
 			pause = reportInterval
 		}
-		select {
-		case <-changed:
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
+		duty.Wait(ctx, pause, changed)
 	}
 }
 
@@ -105,10 +102,7 @@ func (w *watcher) load(ctx context.Context, marker uint64) error {
 	w.mu.Lock()
 	w.mu.mappings, w.marker = loaded, marker
 	w.mu.Unlock()
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
+	duty.Signal(w.wake)
 	switch {
 	case len(records) > 0 && marker == 0: // the catalog was rolled back, or Create is about to do this
 		return w.announce(ctx)

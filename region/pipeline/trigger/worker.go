@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
-	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
@@ -66,10 +66,10 @@ type worker struct {
 	}
 }
 
-func newWorker(s *Service, a assignment, stop context.CancelFunc) *worker {
+func newWorker(s *Service, a assignment) *worker {
 	r := a.mapping.config.Load().record
 	return &worker{
-		assignment: a, service: s, source: r, stop: stop, progress: make(chan struct{}, 1),
+		assignment: a, service: s, source: r, progress: make(chan struct{}, 1),
 		logger: s.opts.Logger.With("mapping", r.UUID, "table", r.Table, "group", a.partition.Group),
 	}
 }
@@ -77,6 +77,7 @@ func newWorker(s *Service, a assignment, stop context.CancelFunc) *worker {
 // run returns when the partition is finished or something fails. The scheduler then starts another
 // worker if one is needed.
 func (w *worker) run(ctx context.Context) {
+	ctx, w.stop = context.WithCancel(ctx)
 	defer w.stop()
 	err := w.ensureCursor(ctx)
 	if err == nil {
@@ -123,7 +124,7 @@ func (w *worker) ensureCursor(ctx context.Context) error {
 			return errStopped
 		}
 		if added { // a follower applies it later
-			if sleep(ctx, pollInterval, changed); ctx.Err() != nil {
+			if !duty.Wait(ctx, pollInterval, changed) {
 				return ctx.Err()
 			}
 		}
@@ -178,7 +179,7 @@ func (w *worker) deliver(ctx context.Context) error {
 // awaitFinished waits until the mapping has handled all records of a closed shard. A local peer could
 // be too far behind to have the cursor, so the reads are consistent.
 func (w *worker) awaitFinished(ctx context.Context, p *catalog.Partition) error {
-	for pause := (backoff{10 * time.Millisecond, 2 * time.Second}); ; {
+	for pause := (duty.Backoff{Min: 10 * time.Millisecond, Max: 2 * time.Second}); ; {
 		log, err := readEvents(ctx, w.Node, p, dispatch.EventsRequest{})
 		if err != nil {
 			return err
@@ -187,11 +188,11 @@ func (w *worker) awaitFinished(ctx context.Context, p *catalog.Partition) error 
 		if x, ok := spanOf(p, log.Streams, w.source.Stream.ID); !ok || c == nil || x.end != 0 && c.Next >= x.end {
 			return nil
 		}
-		delay, config := pause.next(), w.mapping.config.Load()
+		delay, config := pause.Next(), w.mapping.config.Load()
 		if !config.Enabled {
 			delay = reloadInterval
 		}
-		if !sleep(ctx, delay, config.replaced) {
+		if !duty.Wait(ctx, delay, config.replaced) {
 			return ctx.Err()
 		}
 	}
@@ -302,7 +303,7 @@ func (w *worker) checkpointPeriodically(ctx context.Context) {
 				continue
 			}
 		}
-		sleep(ctx, busyInterval, nil)
+		duty.Sleep(ctx, busyInterval)
 		waited += busyInterval
 	}
 }
@@ -344,23 +345,4 @@ func (w *worker) health() (problem string, retrying bool) {
 		retrying = retrying || l.retrying.Load()
 	}
 	return problem, retrying
-}
-
-// backoff is an exponential delay with jitter.
-type backoff struct{ delay, limit time.Duration }
-
-func (b *backoff) next() time.Duration {
-	delay := b.delay
-	b.delay = min(2*delay, b.limit)
-	return delay - rand.N(delay/4)
-}
-
-// sleep waits for d or for wake, which may be nil. It reports whether ctx is still live.
-func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
-	select {
-	case <-time.After(d):
-	case <-wake:
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }

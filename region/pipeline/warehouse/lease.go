@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
 )
 
 const (
@@ -27,10 +29,9 @@ func (s *Service) Run(ctx context.Context) {
 	} else {
 		defer func() { _ = metrics.Unregister() }()
 	}
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	var running sync.Map // by ID
-	for ok := true; ok; ok = sleep(ctx, scanInterval, s.wake) {
+	var holders duty.Workers[string, struct{}]
+	defer holders.Wait()
+	for ok := true; ok; ok = duty.Wait(ctx, scanInterval, s.wake) {
 		all, err := s.list(ctx)
 		if err != nil {
 			continue // the metrics keep their watermarks, so the lag grows
@@ -38,14 +39,8 @@ func (s *Service) Run(ctx context.Context) {
 		all = slices.DeleteFunc(all, func(i *Integration) bool { return s.mayRun(i) != nil })
 		s.observed.Store(&all)
 		for _, i := range all {
-			if s.warehouses[i.Warehouse] == nil {
-				continue
-			}
-			if _, found := running.LoadOrStore(i.id(), true); !found {
-				wg.Go(func() {
-					defer running.Delete(i.id())
-					s.hold(ctx, i)
-				})
+			if s.warehouses[i.Warehouse] != nil {
+				holders.Start(ctx, i.id(), struct{}{}, func(ctx context.Context) { s.hold(ctx, i) })
 			}
 		}
 	}
@@ -93,7 +88,7 @@ func (s *Service) hold(ctx context.Context, i *Integration) {
 		defer stop()
 		r.run(work)
 	})
-	for wait := renewInterval; sleep(work, wait, r.changed); {
+	for wait := renewInterval; duty.Wait(work, wait, r.changed); {
 		switch _, err := s.renew(ctx, i, lease, r.reported.Load()); {
 		case isNotFound(err) || errors.Is(err, errLeased):
 			return
@@ -107,5 +102,5 @@ func (s *Service) hold(ctx context.Context, i *Integration) {
 	release, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
 	_, _ = s.renew(release, i, 0, nil)
-	sleep(ctx, 2*scanInterval, nil) // lets the other nodes go first
+	duty.Sleep(ctx, 2*scanInterval) // lets the other nodes go first
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/warehouse/sqldb"
 	"github.com/roundtabledb/roundtable/storage/schema"
@@ -64,7 +65,7 @@ func (r *runner) run(ctx context.Context) {
 			r.checked, wait = time.Time{}, roundInterval
 		}
 		r.report(err)
-		if !sleep(ctx, wait-time.Since(began), nil) {
+		if !duty.Sleep(ctx, wait-time.Since(began)) {
 			return
 		}
 	}
@@ -88,7 +89,7 @@ func (r *runner) report(err error) {
 	}
 	if last := r.reported.Load(); last == nil || *last != r.status {
 		r.reported.Store(new(r.status))
-		signal(r.changed)
+		duty.Signal(r.changed)
 	}
 }
 

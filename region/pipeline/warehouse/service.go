@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/region/pipeline"
@@ -103,7 +104,7 @@ func (s *Service) Create(ctx context.Context, r Request, authorize func(*catalog
 		i.Node = s.env.Node().ID()
 		return nil
 	})
-	signal(s.wake)
+	duty.Signal(s.wake)
 	return new(i.describe(s.now())), nil
 }
 
@@ -253,20 +254,3 @@ func (s *Service) now() time.Time { return s.env.Node().Now() }
 
 // newID returns 80 random bits in a form that suits an SQL identifier.
 func newID() string { return "i" + strings.ToLower(rand.Text()[:16]) }
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
-// sleep waits for d or a signal, and reports whether ctx is still live.
-func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
-	select {
-	case <-time.After(d):
-	case <-wake:
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
-}

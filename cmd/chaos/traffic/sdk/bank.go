@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/chaos/check"
 )
 
@@ -52,7 +53,7 @@ func (b *Bank) work(ctx context.Context, random *rand.Rand) {
 		if b.transfer(ctx, both, []int{-n, n}) == nil {
 			b.moved.Add(1)
 		} else {
-			pause(ctx)
+			duty.Sleep(ctx, errorPause)
 		}
 		b.note(b.Check(ctx))
 	}

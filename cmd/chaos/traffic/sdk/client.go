@@ -131,13 +131,5 @@ func blames(err error) bool {
 // busy is the exceptions that only ask to try again later.
 var busy = []string{"ThrottlingException", "ProvisionedThroughputExceededException", "RequestLimitExceeded"}
 
-// pause waits a moment after a failure, so that clients of a region that is
-// down do not turn in circles.
-func pause(ctx context.Context) {
-	timer := time.NewTimer(50 * time.Millisecond)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
-}
+// errorPause keeps the clients of an unavailable region from spinning.
+const errorPause = 50 * time.Millisecond

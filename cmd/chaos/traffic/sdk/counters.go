@@ -15,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/chaos/check"
 	"github.com/roundtabledb/roundtable/cmd/local"
 )
@@ -71,7 +72,7 @@ func (w *Counters) count(ctx context.Context, c *dynamodb.Client, key string) {
 		})
 		if err != nil {
 			w.fail(key, n, err)
-			pause(ctx)
+			duty.Sleep(ctx, errorPause)
 			continue
 		}
 		found := number(out.Attributes)

@@ -12,6 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/chaos/check"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
 	"github.com/roundtabledb/roundtable/cmd/local"
@@ -71,7 +72,7 @@ func startRegisters(ctx context.Context, r *local.Region, table, prefix string, 
 				op := script.Next(time.Since(begin))
 				answer := journal.Do(ctx, store, id, op)
 				if script.Learn(op, answer); answer.Outcome == check.Unknown {
-					pause(ctx)
+					duty.Sleep(ctx, errorPause)
 				}
 			}
 		})
