@@ -15,12 +15,12 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
 	"github.com/roundtabledb/roundtable/cluster/certs"
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
+	"github.com/roundtabledb/roundtable/region/pipeline"
 )
 
 // AWS is the Endpoint.URL of Amazon's DynamoDB.
@@ -48,7 +48,7 @@ func (e Endpoint) Connect(ctx context.Context) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	region := cmp.Or(e.Region, cfg.Region)
+	region := cfg.Region
 	if e.URL == AWS {
 		if region == "" {
 			return nil, errors.New("no AWS region is configured: name one with a flag, AWS_REGION or the profile")
@@ -78,26 +78,16 @@ func (e Endpoint) Connect(ctx context.Context) (*Client, error) {
 
 func (e Endpoint) config(ctx context.Context) (aws.Config, error) {
 	if e.URL == AWS || e.Profile != "" {
-		return config.LoadDefaultConfig(ctx, config.WithSharedConfigProfile(e.Profile), config.WithRegion(e.Region))
+		return pipeline.LoadAWSConfig(ctx, pipeline.AWSOptions{Sources: pipeline.AWSAllSources, Profile: e.Profile, Region: e.Region, UseDefaultsMode: true})
 	}
-	env, err := config.NewEnvConfig()
+	c, err := pipeline.LoadAWSConfig(ctx, pipeline.AWSOptions{Sources: pipeline.AWSStaticKeys, Region: e.Region})
 	if err != nil {
-		return aws.Config{}, err
+		return c, err
 	}
-	shared, err := config.LoadSharedConfigProfile(ctx, cmp.Or(env.SharedConfigProfile, "default"), func(o *config.LoadSharedConfigOptions) {
-		o.ConfigFiles = []string{cmp.Or(env.SharedConfigFile, config.DefaultSharedConfigFilename())}
-		o.CredentialsFiles = []string{cmp.Or(env.SharedCredentialsFile, config.DefaultSharedCredentialsFilename())}
-	})
-	if err != nil && env.SharedConfigProfile != "" {
-		return aws.Config{}, err
+	if _, err := c.Credentials.Retrieve(ctx); err != nil || e.IgnoreDefaultKeys {
+		c.Credentials = credentials.NewStaticCredentialsProvider("any", "any", "") // for servers that accept all keys
 	}
-	keys := aws.Credentials{AccessKeyID: "any", SecretAccessKey: "any"} // for servers that accept all keys
-	for _, k := range []aws.Credentials{shared.Credentials, env.Credentials} {
-		if k.HasKeys() && !e.IgnoreDefaultKeys {
-			keys = k
-		}
-	}
-	return aws.Config{Region: cmp.Or(env.Region, shared.Region), Credentials: credentials.StaticCredentialsProvider{Value: keys}}, nil
+	return c, nil
 }
 
 // SDKConfig returns the client's endpoint and credentials for the clients of the AWS SDK.

@@ -13,9 +13,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
-	"github.com/aws/aws-sdk-go-v2/config"
-	"github.com/aws/aws-sdk-go-v2/credentials/ec2rolecreds"
-	"github.com/aws/smithy-go/logging"
+
+	"github.com/roundtabledb/roundtable/region/internal/awsconfig"
 )
 
 // awsHost matches Lambda's public, FIPS, dual-stack and VPC endpoints, and captures the region.
@@ -42,21 +41,19 @@ func (s *signer) load(ctx context.Context) (*aws.Config, error) {
 	if c := s.loaded.Load(); c != nil {
 		return c, nil
 	}
-	// The defaults mode "auto" would ask the instance metadata service.
-	c, err := config.LoadDefaultConfig(ctx, config.WithRegion(s.region), config.WithDefaultRegion("us-east-1"),
-		config.WithDefaultsMode(aws.DefaultsModeStandard), config.WithLogger(logging.Nop{}))
+	sources := awsconfig.Configured // an emulator needs no credentials
+	if s.onAWS {
+		sources = awsconfig.All
+	}
+	c, err := awsconfig.Load(ctx, awsconfig.Options{Sources: sources, Region: s.region, DefaultRegion: "us-east-1"})
 	if err != nil {
 		return nil, err
-	}
-	// The chain ends at instance metadata when nothing is configured. An emulator needs no credentials.
-	if !s.onAWS && aws.IsCredentialsProvider(c.Credentials, (*ec2rolecreds.Provider)(nil)) {
-		c.Credentials = nil
 	}
 	s.loaded.CompareAndSwap(nil, &c)
 	return s.loaded.Load(), nil
 }
 
-// sign drops the SDK's errors, which may quote the output of a credential_process.
+// sign drops the SDK's errors, which describe the operator's setup.
 func (s *signer) sign(r *http.Request, payload []byte) error {
 	c, err := s.load(r.Context())
 	if err != nil {

@@ -11,11 +11,10 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
-	"github.com/aws/aws-sdk-go-v2/config"
-	"github.com/aws/aws-sdk-go-v2/feature/ec2/imds"
 	sdk "github.com/aws/aws-sdk-go-v2/service/kinesis"
 	"github.com/aws/smithy-go"
-	"github.com/aws/smithy-go/logging"
+
+	"github.com/roundtabledb/roundtable/region/internal/awsconfig"
 )
 
 // requestTimeout bounds one request to Kinesis.
@@ -48,13 +47,11 @@ func (c *lazyClient) get(ctx context.Context) (Client, error) {
 	if client := c.loaded.Load(); client != nil {
 		return client, nil
 	}
-	metadata := imds.ClientDisabled
+	sources := awsconfig.NoMetadata
 	if c.config.InstanceRole {
-		metadata = imds.ClientDefaultEnableState
+		sources = awsconfig.All
 	}
-	shared, err := config.LoadDefaultConfig(ctx, config.WithRegion(cmp.Or(c.config.Region, c.region)), config.WithLogger(logging.Nop{}),
-		config.WithEC2IMDSClientEnableState(metadata), config.WithHTTPClient(awshttp.NewBuildableClient()),
-		config.WithDefaultsMode(aws.DefaultsModeStandard)) // the mode "auto" asks the metadata service
+	shared, err := awsconfig.Load(ctx, awsconfig.Options{Sources: sources, Region: cmp.Or(c.config.Region, c.region)})
 	if err == nil {
 		_, err = shared.Credentials.Retrieve(ctx)
 	}

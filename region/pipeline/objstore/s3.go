@@ -15,12 +15,11 @@ import (
 	"sync/atomic"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/config"
-	"github.com/aws/aws-sdk-go-v2/credentials/processcreds"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/smithy-go"
-	"github.com/aws/smithy-go/logging"
+
+	"github.com/roundtabledb/roundtable/region/internal/awsconfig"
 )
 
 // s3Client loads the AWS configuration on first use, and again after a failure.
@@ -33,8 +32,7 @@ func (c *s3Client) get(ctx context.Context) (*s3.Client, error) {
 	if client := c.loaded.Load(); client != nil {
 		return client, nil
 	}
-	shared, err := config.LoadDefaultConfig(ctx,
-		config.WithRegion(c.config.Region), config.WithDefaultRegion("us-east-1"), config.WithLogger(logging.Nop{}))
+	shared, err := awsconfig.Load(ctx, awsconfig.Options{Sources: awsconfig.All, Region: c.config.Region, DefaultRegion: "us-east-1", UseDefaultsMode: true})
 	if err != nil {
 		return nil, fmt.Errorf("load the AWS configuration: %w", err)
 	}
@@ -194,9 +192,6 @@ func (b s3Bucket) translate(key string, err error) error {
 		return nil
 	}
 	at := "s3://" + b.name + "/" + key
-	if errors.As(err, new(*processcreds.ProviderError)) { // it may quote the command's output
-		return fmt.Errorf("%s: the credential_process of the AWS configuration failed or printed invalid credentials", at)
-	}
 	switch errorCode(err) {
 	case "NoSuchKey":
 		return fmt.Errorf("%w: %s", ErrNotFound, at)
