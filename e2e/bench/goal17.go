@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -266,7 +265,7 @@ func (o *overload) offer(ctx context.Context, e endpoints, n int) error {
 		switch err := client.Do(ctx); {
 		case err == nil:
 			o.admitted.Add(1)
-		case strings.Contains(err.Error(), "ProvisionedThroughputExceededException"):
+		case hasCode(err, "ProvisionedThroughputExceededException"):
 			o.throttled.Add(1)
 		case ctx.Err() == nil:
 			return err

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -41,12 +42,27 @@ type caller struct {
 	body    bytes.Buffer
 }
 
+// hasCode reports whether a response has one of the codes, as its exception or a cancellation reason.
+func hasCode(err error, codes ...string) bool {
+	type reason struct{ Code string }
+	var body struct {
+		Type                string `json:"__type"`
+		CancellationReasons []reason
+	}
+	if response, ok := errors.AsType[*wire.StatusError](err); !ok || json.Unmarshal([]byte(response.Body), &body) != nil {
+		return false
+	}
+	return slices.ContainsFunc(codes, func(code string) bool {
+		return strings.HasSuffix(body.Type, "#"+code) || slices.Contains(body.CancellationReasons, reason{code})
+	})
+}
+
 // Do makes the next request, and again as long as others are at its items.
 func (c *caller) Do(ctx context.Context) error {
 	c.body.Reset()
 	target, check := c.request(c)
 	answer, err := c.Call(ctx, target, c.body.Bytes())
-	for err != nil && strings.Contains(err.Error(), "TransactionConflict") {
+	for err != nil && hasCode(err, "TransactionConflictException", "TransactionConflict") {
 		answer, err = c.Call(ctx, target, c.body.Bytes())
 	}
 	if err != nil {

@@ -4,7 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"strings"
+
+	"github.com/aws/smithy-go"
 
 	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/region/pipeline"
@@ -53,7 +54,7 @@ func (s *Service) open(j *job.Job) (*spec, objstore.Store, error) {
 }
 
 func bucketError(err error) error {
-	if err != nil && strings.Contains(err.Error(), "KMS.NotFoundException") {
+	if api, ok := errors.AsType[smithy.APIError](err); ok && api.ErrorCode() == "KMS.NotFoundException" {
 		return job.Fail(codeNoKey, err)
 	}
 	return pipeline.BucketError(err)
