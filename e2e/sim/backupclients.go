@@ -10,31 +10,17 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/cmd/chaos/check"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
+	"github.com/roundtabledb/roundtable/replication/union"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/expr"
 	"github.com/roundtabledb/roundtable/storage/item"
-	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
 // Each region has registers that are overwritten and deleted, and bank accounts.
 const registersPerRegion, accountsPerRegion = 4, 8
 
-// itemStore is what the router and the store of strong tables have in common.
-type itemStore interface {
-	Lookup(name string) (*catalog.Table, error)
-	Execute(context.Context, *catalog.Table, *command.Command) (command.Result, error)
-	Transact(context.Context, []router.TableCommand, *command.Txn) (command.Result, error)
-	Get(ctx context.Context, t *catalog.Table, key []byte, consistent bool) (item.Encoded, error)
-	Page(ctx context.Context, t *catalog.Table, req machine.PageRequest, consistent bool) (machine.Page, error)
-}
-
-func (p *Process) items() itemStore {
-	if p.unions != nil {
-		return p.unions.Store()
-	}
-	return p.Node.Router()
-}
+func (p *Process) items() *union.Store { return p.server.Unions().Store() }
 
 // lookup finds a table for a client. Like the API, it refuses a replica of a conversion that is not
 // committed: the store would accept writes that the origin's backups miss, and that a rollback discards.

@@ -95,7 +95,7 @@ func (o *backupOperator) restoreToTime(ctx context.Context, r *Restore) error {
 	r.name = "to " + stamp(r.Time)
 	for _, s := range o.from {
 		resolve := func(ctx context.Context, p *Process) (backup.Point, error) {
-			point, err := p.pipeline.backups.ResolveTime(ctx, regionNames[s.region], s.table, r.Time)
+			point, err := p.server.Backups().ResolveTime(ctx, regionNames[s.region], s.table, r.Time)
 			if refusal, ok := errors.AsType[*backup.TimeError](err); ok && !r.Time.After(refusal.Latest) {
 				return point, fmt.Errorf("%w: %w", errGap, err)
 			}
@@ -117,7 +117,7 @@ func (b *backupRun) restoreLatest(ctx context.Context) error {
 			continue
 		}
 		if err := o.restore(ctx, r, s.table, func(ctx context.Context, p *Process) (backup.Point, error) {
-			return p.pipeline.backups.ResolveTime(ctx, regionNames[0], s.table, time.Time{})
+			return p.server.Backups().ResolveTime(ctx, regionNames[0], s.table, time.Time{})
 		}); err != nil {
 			return err
 		}
@@ -132,7 +132,7 @@ func (o *backupOperator) backUpAndRestore(ctx context.Context, r *Restore) error
 	var b *backup.Backup
 	if err := o.at(ctx, s.region, func(ctx context.Context, p *Process) (err error) {
 		r.began = time.Now()
-		b, err = p.pipeline.backups.Create(ctx, s.table, fmt.Sprint("backup-", o.id))
+		b, err = p.server.Backups().Create(ctx, s.table, fmt.Sprint("backup-", o.id))
 		r.ended = time.Now()
 		return err
 	}); err != nil {
@@ -141,7 +141,7 @@ func (o *backupOperator) backUpAndRestore(ctx context.Context, r *Restore) error
 	r.name = fmt.Sprintf("from backup %s of %s, requested from %s to %s", b.ID, stamp(b.Created), stamp(r.began), stamp(r.ended))
 	ref := backup.Ref{Region: regionNames[s.region], Table: s.table, ID: b.ID}
 	if err := o.at(ctx, s.region, func(ctx context.Context, p *Process) (err error) {
-		if b, err = p.pipeline.backups.Describe(ctx, ref); err == nil && b.Status == backup.Creating {
+		if b, err = p.server.Backups().Describe(ctx, ref); err == nil && b.Status == backup.Creating {
 			return backup.ErrCreating
 		}
 		return err
@@ -152,7 +152,7 @@ func (o *backupOperator) backUpAndRestore(ctx context.Context, r *Restore) error
 		return fmt.Errorf("%w: the backup is %s", errGap, b.Status)
 	}
 	return o.restore(ctx, r, s.table, func(ctx context.Context, p *Process) (backup.Point, error) {
-		return p.pipeline.backups.ResolveBackup(ctx, ref)
+		return p.server.Backups().ResolveBackup(ctx, ref)
 	})
 }
 
@@ -172,7 +172,7 @@ func (o *backupOperator) restore(ctx context.Context, r *Restore, table string, 
 		}
 		attempts++
 		t := point.Table
-		target, err = p.pipeline.restores.Start(ctx, restore.Request{Point: point, Table: schema.Table{
+		target, err = p.server.Restores().Start(ctx, restore.Request{Point: point, Table: schema.Table{
 			Name: fmt.Sprint(table, "-", o.id, "-", attempts), Partition: t.Partition, Sort: t.Sort, Attributes: t.Attributes, BillingMode: t.BillingMode,
 		}})
 		return err
@@ -181,7 +181,7 @@ func (o *backupOperator) restore(ctx context.Context, r *Restore, table string, 
 	}
 	var j *job.Job
 	if err := o.at(ctx, o.into, func(ctx context.Context, p *Process) (err error) {
-		if j, err = p.pipeline.env.Jobs.Get(ctx, target.Loading.Job); err == nil && !j.State.Terminal() {
+		if j, err = p.server.Pipeline().Jobs.Get(ctx, target.Loading.Job); err == nil && !j.State.Terminal() {
 			return fmt.Errorf("the job does not end: %+v", j)
 		}
 		return err

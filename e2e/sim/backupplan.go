@@ -9,7 +9,7 @@ import (
 
 // BackupPlan is the part of a Plan that only runs with backups have.
 type BackupPlan struct {
-	// Encrypt gives the archive a key.
+	// Encrypt gives the nodes a key for their disks and the archive.
 	Encrypt bool
 	// During is how many restores and backups begin in the storm, and After how many restores
 	// follow it, besides one to the latest time.

@@ -93,7 +93,7 @@ func (b *backupRun) prepare(ctx context.Context, twist Twist) (err error) {
 	time.Sleep(time.Second)
 	for _, s := range plan.sources() {
 		if err := b.at(ctx, s.region, func(ctx context.Context, p *Process) error {
-			_, err := p.pipeline.backups.EnablePITR(ctx, s.table, 1)
+			_, err := p.server.Backups().EnablePITR(ctx, s.table, 1)
 			return err
 		}); err != nil {
 			return fmt.Errorf("enable PITR for %v: %w", s, err)
@@ -168,7 +168,7 @@ func (b *backupRun) sampleClocks(ctx context.Context) {
 			if p == nil {
 				continue
 			}
-			for _, member := range p.pipeline.env.Clusters().Nodes() {
+			for _, member := range p.server.Clusters().Nodes() {
 				// A node that does not know the time reports the epoch, and writes nothing.
 				if t := member.Now(); t.Unix() > 0 && t.Sub(now) < maxAhead {
 					times = append(times, t)
@@ -188,7 +188,7 @@ func (b *backupRun) checkEnd(ctx context.Context) error {
 	for _, s := range b.rec.plan.sources() {
 		var window backup.Window
 		if err := b.at(ctx, s.region, func(ctx context.Context, p *Process) (err error) {
-			window, err = p.pipeline.backups.Window(ctx, s.table)
+			window, err = p.server.Backups().Window(ctx, s.table)
 			open := slices.ContainsFunc(window.Gaps, func(g backup.Gap) bool { return g.To.IsZero() })
 			if lag := p.Node.Now().Sub(window.Latest); err == nil && (open || lag > maxLag) {
 				return fmt.Errorf("the latest restorable time trails by %v: %+v", lag, window)
@@ -218,7 +218,7 @@ func (b *backupRun) checkEnd(ctx context.Context) error {
 
 // pipelineIdle reports what is left of the region's backups and restores.
 func (p *Process) pipelineIdle(ctx context.Context) error {
-	jobs, err := p.pipeline.env.Jobs.List(ctx)
+	jobs, err := p.server.Pipeline().Jobs.List(ctx)
 	if err != nil {
 		return err
 	}

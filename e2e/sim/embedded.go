@@ -10,31 +10,20 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/raftlog"
-	"github.com/roundtabledb/roundtable/replication"
-	"github.com/roundtabledb/roundtable/replication/regional"
 	"github.com/roundtabledb/roundtable/replication/union"
 )
 
-// startUnions lets the process host embedded nodes, as package process does. Their state is
-// below the process's directory and their log on its simulated disk, so every disk fault
-// reaches both.
-func (p *Process) startUnions(home node.Config, part replication.Config, adapter *regional.Node) {
-	tables := p.Replicator.Tables()
-	p.unions = union.Start(union.Options{
-		Region: home.Region, Cluster: part.Self.Cluster, Home: p.Node, Like: home,
-		Remotes: part.Remotes, Dial: part.Dial, Coordinator: adapter.Coordinator,
-		Update: tables.UpdateTable, Vacant: tables.Vacant, Storable: tables.CheckStorable,
-		Archiver: p.archiver(),
-		Logger:   p.logger().With("embedded", true),
-		Configure: func(c *node.Config) {
-			root, err := logRoot(c.Dir)
-			if err != nil {
-				p.fatal(err)
-			}
-			c.LogFS, c.Tap = embeddedFS{disk: home.LogFS, root: root, process: p}, home.Tap
-		},
-	})
-	p.unions.Register(p.Node.Server())
+// tuneUnions puts the logs of embedded nodes on the process's simulated disk. Their state is below
+// its directory, so every disk fault reaches both.
+func (p *Process) tuneUnions(o *union.Options) {
+	o.Logger = o.Logger.With("embedded", true)
+	o.Configure = func(c *node.Config) {
+		root, err := logRoot(c.Dir)
+		if err != nil {
+			p.fatal(err)
+		}
+		c.LogFS, c.Tap = embeddedFS{disk: o.Like.LogFS, root: root, process: p}, o.Like.Tap
+	}
 }
 
 // logRoot names the directory of an embedded node's log on the simulated disk. The name is
@@ -84,10 +73,7 @@ func (f embeddedFS) observe(file raftlog.File, err error) (raftlog.File, error) 
 
 // embedded is the process's node of the multi-region cluster, nil if none runs.
 func (p *Process) embedded() *node.Node {
-	if p.unions == nil {
-		return nil
-	}
-	if nodes := p.unions.Clusters().Nodes(); len(nodes) > 1 {
+	if nodes := p.server.Clusters().Nodes(); len(nodes) > 1 {
 		return nodes[1]
 	}
 	return nil

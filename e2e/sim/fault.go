@@ -259,11 +259,7 @@ func (n *Node) ready() error {
 	if !ok {
 		return fmt.Errorf("%s is not a member of its region", n.host)
 	}
-	ready := p.Node.Ready
-	if p.unions != nil {
-		ready = p.unions.Clusters().Ready
-	}
-	if err := ready(); err != nil {
+	if err := p.server.Clusters().Ready(); err != nil {
 		return fmt.Errorf("%s: %w", n.host, err)
 	}
 	return nil

@@ -5,13 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/feed"
-	"github.com/roundtabledb/roundtable/cluster/gsi"
-	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cmd/chaos/check"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -19,26 +15,6 @@ import (
 
 // preloadedItems is how many orders exist before any migration.
 const preloadedItems = 16
-
-// runIndexes runs the service of partitioned indexes until the process ends.
-func (p *Process) runIndexes() {
-	plan := p.node.region.world.options.Indexes
-	if plan == nil {
-		return
-	}
-	runner := feed.NewRunner(feed.Options{
-		Clusters: func() hosted.List { return hosted.List{hosted.Regional(p.Node)} }, MemoryBytes: 8 << 20, Logger: p.logger(),
-	})
-	service := gsi.New(gsi.Options{
-		Node: p.Node, Feed: runner, Delivered: func(time.Duration) {}, Logger: p.logger(),
-		Tuning: gsi.Tuning{MinPartitions: 1, ScanItems: plan.ScanItems},
-	})
-	var loops sync.WaitGroup
-	loops.Go(func() { runner.Run(p.ctx) })
-	service.Run(p.ctx)
-	loops.Wait()
-	p.node.region.rebuilds.Add(service.Rebuilds())
-}
 
 // prepareIndexes writes the orders that every scan of their index must return, whatever its lag.
 // Then it migrates the index, if the plan wants that before the storm.

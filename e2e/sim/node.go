@@ -9,20 +9,21 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing/synctest"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/errcode"
+	"github.com/roundtabledb/roundtable/cluster/gsi"
 	"github.com/roundtabledb/roundtable/cluster/member/memnet"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
+	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/replication"
-	"github.com/roundtabledb/roundtable/replication/link"
-	"github.com/roundtabledb/roundtable/replication/regional"
-	"github.com/roundtabledb/roundtable/replication/union"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/seal"
 )
 
 // logSegment is the size of the log's files: so small that nodes fill, clean
@@ -62,8 +63,7 @@ type Process struct {
 	node       *Node
 	Node       *node.Node
 	Replicator *replication.Replicator
-	unions     *union.Unions // nil in a world without a strong table
-	pipeline   *services     // nil in a world without backups
+	server     *process.Process
 	dir        string
 	killed     atomic.Bool
 	restarting atomic.Bool
@@ -85,6 +85,8 @@ func newNode(r *Region, index int) *Node {
 }
 
 func (n *Node) address() string { return n.host + ":7000" }
+
+func (n *Node) apiAddress() string { return n.host + ":8000" }
 
 // now is the machine's clock.
 func (n *Node) now() time.Time {
@@ -137,10 +139,8 @@ func (n *Node) Boot() error {
 	n.running = p
 	n.mu.Unlock()
 	p.joining.Go(func() {
-		if err := p.Node.Start(p.ctx); err == nil {
+		if err := p.server.Start(p.ctx); err == nil {
 			close(p.started)
-			p.runPipeline()
-			p.runIndexes()
 		} else if p.ctx.Err() == nil {
 			p.fatal(fmt.Errorf("start: %w", err))
 		}
@@ -148,74 +148,71 @@ func (n *Node) Boot() error {
 	return nil
 }
 
-// open makes the node and its part in replication, as package process does.
-func (p *Process) open() error {
-	n := p.node
+// open constructs the production process on the simulated network.
+func (p *Process) open() (err error) {
+	n, c := p.node, p.config()
 	w := n.region.world
-	listener, err := w.net.Listen(n.address())
-	if err != nil {
+	if c.Node.Listener, err = w.net.Listen(n.address()); err != nil {
+		return err
+	}
+	if c.API, err = w.net.Listen(n.apiAddress()); err != nil {
 		return err
 	}
 	if p.gossip, err = w.gossip.Attach(n.host, n.gossip); err != nil {
 		return err
 	}
-	seeds := n.region.inService()
-	config := node.Config{
-		ID: n.id, Region: n.region.Name, Dir: p.dir, LogFS: n.disk.log,
-		MemoryBudget: 32 << 20, LogSegmentBytes: logSegment,
-		Listener: listener, Dial: p.dial, ServerOptions: link.GRPCServerOptions(),
-		Gossip: &node.Gossip{
-			Bind: n.gossip, Advertise: n.gossip, Transport: p.gossip,
-			Seeds: []string{seeds[0].gossip, seeds[1].gossip},
-		},
-		Expect: nodesPerRegion, Partitions: w.options.Partitions,
-		Group: w.options.Tuning, Leaders: w.options.Leaders, CheckpointEvery: w.options.CheckpointEvery,
-		Now: n.now, Clock: w.options.Clock, Tap: w.loss.tap(n.region),
-		Faults: w.options.Faults[n.region.Name],
-		Fatal:  p.fatal, Logger: p.logger(),
-	}
-	if w.options.Strong != nil {
-		config.ReplaceAfter = w.options.Strong.ReplaceAfter
-	}
-	if w.options.Backups != nil || w.options.Indexes != nil {
-		config.FreeSpace = n.freeSpace
-	}
-	if p.Node, err = node.New(config); err != nil {
+	c.Node.Gossip.Transport = p.gossip
+	if p.server, err = process.New(c); err != nil {
 		return err
 	}
-	adapter := regional.New(p.Node)
-	turnEvery := 100 * time.Hour
-	if w.options.Forget {
-		turnEvery = time.Second
-	}
-	every := time.Duration(-1)
-	if w.options.Compare {
-		every = compareEvery
-	}
-	part := replication.Config{
-		Cluster: adapter,
-		Self:    link.Identity{Region: n.region.Name, Cluster: "sim", Node: string(n.id)},
-		Catalog: p.Node.Catalog(),
-		Remotes: w.remotes(n.region),
-		Dial:    func(ctx context.Context, _, address string) (net.Conn, error) { return p.dial(ctx, address) },
-		Now:     p.Node.Now,
-		Logger:  p.logger(),
+	p.Node, p.Replicator = p.server.Node(), p.server.Replicator()
+	return nil
+}
 
-		TurnEvery: turnEvery, CompareEvery: every,
+// config applies the world's options, and the machine's disk and clock.
+func (p *Process) config() process.Config {
+	n, w := p.node, p.node.region.world
+	o, seeds := &w.options, n.region.inService()
+	c := process.Config{
+		Cluster: "sim", Remotes: w.remotes(n.region), CompareEvery: -1, Logger: p.logger(),
+		DialRemote: func(ctx context.Context, _, address string) (net.Conn, error) { return p.dial(ctx, address) },
+		Tuning:     process.Tuning{Replication: o.tuneReplication, Unions: p.tuneUnions, JobConcurrency: 2},
+		Node: node.Config{
+			ID: n.id, Region: n.region.Name, Dir: p.dir, LogFS: n.disk.log, FreeSpace: n.freeSpace,
+			MemoryBudget: 32 << 20, LogSegmentBytes: logSegment,
+			Gossip: &node.Gossip{Bind: n.gossip, Advertise: n.gossip, Seeds: []string{seeds[0].gossip, seeds[1].gossip}},
+			Expect: nodesPerRegion, Partitions: o.Partitions,
+			Group: o.Tuning, Leaders: o.Leaders, CheckpointEvery: o.CheckpointEvery,
+			Now: n.now, Clock: o.Clock, Dial: p.dial, Tap: w.loss.tap(n.region),
+			Faults: o.Faults[n.region.Name], Fatal: p.fatal,
+		},
 	}
-	if w.options.Replicate != nil {
-		w.options.Replicate(&part)
+	if o.Compare {
+		c.CompareEvery = compareEvery
 	}
-	p.Replicator, err = replication.Start(part)
-	if err != nil {
-		return errors.Join(err, p.Node.Close())
+	if o.Strong != nil {
+		c.Node.ReplaceAfter = o.Strong.ReplaceAfter
 	}
-	adapter.Serve(p.Replicator)
-	p.Replicator.Register(p.Node.Server())
-	if w.options.Strong != nil {
-		p.startUnions(config, part, adapter)
+	if o.Indexes != nil {
+		c.Tuning.Indexes = gsi.Tuning{MinPartitions: 1, ScanItems: o.Indexes.ScanItems}
 	}
-	return p.openPipeline()
+	if o.Backups != nil {
+		c.ObjectStore = objstore.Config{Backend: faultyStore{p}, Buckets: []string{"*"}}
+		if o.Backups.Encrypt {
+			c.Node.Keys = []seal.Key{{1}}
+		}
+	}
+	return c
+}
+
+func (o *Options) tuneReplication(c *replication.Config) {
+	c.TurnEvery = 100 * time.Hour
+	if o.Forget {
+		c.TurnEvery = time.Second
+	}
+	if o.Replicate != nil {
+		o.Replicate(c)
+	}
 }
 
 // dial connects for as long as the process lives: what is left of one that was
@@ -241,7 +238,7 @@ func (p *Process) fatal(err error) {
 		p.requestRestart(err)
 		return
 	}
-	if p.node.removing.Load() && strings.Contains(err.Error(), "was removed from region "+p.node.region.Name) {
+	if p.node.removing.Load() && errcode.Of(err) == errcode.NodeRemoved {
 		return
 	}
 	p.node.region.world.unexpected(fmt.Errorf("%s gives up: %w", p.node.host, err))
@@ -342,11 +339,7 @@ func (n *Node) Stop(drain bool) error {
 	if _, up := n.Up(); up && drain {
 		ctx, cancel := context.WithTimeout(p.ctx, 5*time.Second)
 		defer cancel()
-		if p.unions != nil {
-			_ = p.unions.Clusters().Drain(ctx)
-		} else {
-			_ = p.Node.Drain(ctx) // others may be gone
-		}
+		_ = p.server.Drain(ctx) // others may be gone
 	}
 	p.cancel()
 	n.mu.Lock()
@@ -368,16 +361,9 @@ func (p *Process) close() error {
 			p.node.region.world.compared.Add(1)
 		}
 	}
-	if p.pipeline != nil || p.node.region.world.options.Indexes != nil {
-		p.joining.Wait() // the pipeline stops before the node
-	}
-	var err error
-	if p.unions != nil {
-		err = p.unions.Close()
-	}
-	p.Replicator.Close()
-	err = errors.Join(err, p.Node.Close())
 	p.joining.Wait()
+	err := p.server.Close()
+	p.node.region.rebuilds.Add(p.server.Indexes().Rebuilds())
 	return err
 }
 

@@ -116,7 +116,7 @@ func (n *Node) decommission(ctx context.Context, why catalog.Leaving) error {
 		if p.knowsRemoved(n) {
 			return nil // the answer to an earlier attempt was lost
 		}
-		return p.unions.Clusters().Depart(ctx, n.id, why, false)
+		return p.server.Clusters().Depart(ctx, n.id, why, false)
 	}
 	finish := n.drained
 	if why == catalog.Removed {
@@ -179,7 +179,7 @@ func (w *World) convert(ctx context.Context, p *Process) error {
 		if w.options.Strong.Witness {
 			witness = regionNames[strongRegions-1]
 		}
-		err = p.unions.Strengthen(ctx, Accounts, others, witness)
+		err = p.server.Unions().Strengthen(ctx, Accounts, others, witness)
 	}
 	return errors.Join(err, fmt.Errorf("the table is %s: %+v", t.Status, t.Strong))
 }
@@ -193,7 +193,7 @@ func (w *World) deleteReplicas(ctx context.Context) {
 			return err
 		}
 		if len(t.Strong.Regions) > 1 {
-			err = p.unions.Weaken(ctx, Accounts)
+			err = p.server.Unions().Weaken(ctx, Accounts)
 		}
 		return errors.Join(err, fmt.Errorf("the table is still in the multi-region cluster: %+v", t.Strong))
 	})

@@ -4,95 +4,11 @@ import (
 	"context"
 	"errors"
 	"io"
-	"sync"
 	"time"
 
-	"go.opentelemetry.io/otel/metric/noop"
-
-	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/feed"
-	"github.com/roundtabledb/roundtable/cluster/hosted"
-	"github.com/roundtabledb/roundtable/cluster/job"
-	"github.com/roundtabledb/roundtable/cluster/systable"
-	"github.com/roundtabledb/roundtable/region/pipeline"
-	"github.com/roundtabledb/roundtable/region/pipeline/archive"
-	"github.com/roundtabledb/roundtable/region/pipeline/backup"
-	"github.com/roundtabledb/roundtable/region/pipeline/load"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
-	"github.com/roundtabledb/roundtable/region/pipeline/restore"
-	"github.com/roundtabledb/roundtable/replication/union"
 	"github.com/roundtabledb/roundtable/storage/engine"
-	"github.com/roundtabledb/roundtable/storage/seal"
 )
-
-// services is the data pipeline of a process.
-type services struct {
-	env      pipeline.Env
-	backups  *backup.Service
-	restores *restore.Service
-}
-
-// openPipeline constructs the services as package process does.
-func (p *Process) openPipeline() (err error) {
-	w := p.node.region.world
-	if w.options.Backups == nil {
-		return nil
-	}
-	env := pipeline.Env{
-		Region: p.node.region.Name, System: systable.New(p.Node), MemoryBudget: 8 << 20,
-		Clusters: func() hosted.List { return hosted.List{hosted.Regional(p.Node)} },
-		Meters:   noop.NewMeterProvider(), Logger: p.logger(),
-	}
-	if p.unions != nil {
-		env.Clusters = p.unions.Clusters
-	}
-	if w.options.Backups.Encrypt {
-		env.Keys = []seal.Key{{1}}
-	}
-	env.Jobs = job.New(job.Options{Node: p.Node, Table: env.System, Concurrency: 2, Logger: env.Logger})
-	env.Feed = feed.NewRunner(feed.Options{Clusters: env.Clusters, MemoryBytes: env.MemoryBudget, Logger: env.Logger})
-	if env.Stores, err = objstore.Open(objstore.Config{Backend: faultyStore{p}, Logger: env.Logger}); err != nil {
-		return err
-	}
-	env.Archive = archive.New(archive.Config{Store: env.Stores.Archive(), Keys: env.Keys, MemoryBytes: env.MemoryBudget / 2, Pace: job.Pace})
-	backups := backup.New(env)
-	p.pipeline = &services{env: env, backups: backups, restores: restore.New(env, backups)}
-	return nil
-}
-
-// archiver implements union.Archiver with the backup service, which is constructed after the unions.
-type archiver struct{ process *Process }
-
-func (p *Process) archiver() union.Archiver {
-	if p.node.region.world.options.Backups == nil {
-		return nil
-	}
-	return archiver{p}
-}
-
-// CatchUp implements union.Archiver.
-func (a archiver) CatchUp(ctx context.Context, t *catalog.Table) error {
-	return a.process.pipeline.backups.CatchUp(ctx, t)
-}
-
-// HandOver implements union.Archiver.
-func (a archiver) HandOver(ctx context.Context, t *catalog.Table, from, to hosted.Located) error {
-	return a.process.pipeline.backups.HandOver(ctx, t, from, to)
-}
-
-// runPipeline runs the services until the process ends.
-func (p *Process) runPipeline() {
-	s := p.pipeline
-	if s == nil {
-		return
-	}
-	var loops sync.WaitGroup
-	defer loops.Wait()
-	for _, loop := range []func(context.Context){s.env.Jobs.Run, s.env.Feed.Run, s.env.Stores.Run, s.backups.Run} {
-		loops.Go(func() { loop(p.ctx) })
-	}
-	load.New(p.Node).DeleteOrphans(p.ctx, s.env.Jobs, s.env.Logger)
-}
 
 func (n *Node) freeSpace(string) (engine.Space, error) {
 	space := engine.Space{Free: 1 << 40, Total: 1 << 40}

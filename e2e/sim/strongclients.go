@@ -98,7 +98,7 @@ func (t *strongTraffic) awaitWrites(ctx context.Context, regions []*Region) erro
 
 // doStrong carries out an operation on the strong table, through the store that the API uses.
 func (s Store) doStrong(ctx context.Context, op traffic.Operation) traffic.Answer {
-	store, w := s.process.unions.Store(), s.process.node.region.world
+	store, w := s.process.items(), s.process.node.region.world
 	t, err := s.process.lookup(Accounts)
 	if err != nil {
 		return s.failed(op, err)
@@ -138,7 +138,7 @@ func (s Store) doStrong(ctx context.Context, op traffic.Operation) traffic.Answe
 }
 
 func (s Store) readStrong(ctx context.Context, t *catalog.Table, key []byte, consistent bool) (item.Encoded, error) {
-	store := s.process.unions.Store()
+	store := s.process.items()
 	if !s.paged {
 		return store.Get(ctx, t, key, consistent)
 	}

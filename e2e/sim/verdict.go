@@ -54,12 +54,8 @@ func (p *Process) hold(ctx context.Context, table string, h *Holding) error {
 	if !ok {
 		return errors.New("no such table")
 	}
-	read := p.Node.Router().Page
-	if p.unions != nil {
-		read = p.unions.Store().Page
-	}
 	for at := (machine.PageRequest{WithTombstones: true, Limit: 100}); ; {
-		page, err := read(ctx, t, at, true)
+		page, err := p.items().Page(ctx, t, at, true)
 		if err != nil {
 			return err
 		}

@@ -1,5 +1,5 @@
-// Package sim runs whole deployments in virtual time: regions of real nodes
-// with real replication, on a simulated network and simulated disks, while
+// Package sim runs whole deployments in virtual time: regions of production
+// processes (package process), on a simulated network and simulated disks, while
 // clients work and things break. It is for testing/synctest bubbles.
 //
 // What breaks, when and where, and what the clients attempt, all come from a
@@ -73,11 +73,11 @@ type Options struct {
 	// in replication: negative controls.
 	Faults    map[string]node.Faults
 	Replicate func(*replication.Config)
-	// Strong, if set, lets processes host embedded nodes and gives each region a spare machine.
+	// Strong, if set, gives each region a spare machine.
 	Strong *StrongPlan
-	// Backups, if set, lets processes run the data pipeline.
+	// Backups, if set, gives processes an object store.
 	Backups *BackupPlan
-	// Indexes, if set, lets processes run the service of partitioned indexes.
+	// Indexes, if set, allows partitioned indexes on tables of any size.
 	Indexes *IndexPlan
 	// Spares gives each region a spare machine.
 	Spares bool
