@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/replication/globaltable"
 	"github.com/roundtabledb/roundtable/replication/internal/bandwidth"
 	"github.com/roundtabledb/roundtable/replication/internal/flow"
@@ -58,14 +59,8 @@ func (s *linkSet) open(c *Config, server *link.Server, pacer *flow.Pacer) error 
 
 // follow applies changes of the catalog until ctx ends.
 func (s *linkSet) follow(ctx context.Context) {
-	for {
-		changed := s.config.Cluster.Changed()
+	for range duty.Changes(ctx, s.config.Cluster.Changed) {
 		s.snapshot()
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return
-		}
 	}
 }
 

@@ -95,17 +95,12 @@ func (c *Catalog) Changed() <-chan struct{} {
 
 // Await waits until State satisfies a condition, and returns that state.
 func (c *Catalog) Await(ctx context.Context, ok func(*State) bool) (*State, error) {
-	for {
-		changed := c.Changed()
+	for range duty.Changes(ctx, c.Changed) {
 		if s := c.State(); ok(s) {
 			return s, nil
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		}
 	}
+	return nil, context.Cause(ctx)
 }
 
 // follow keeps the state up to date until ctx ends: from this node's own peer

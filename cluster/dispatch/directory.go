@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -36,15 +37,8 @@ const pruneEvery = time.Minute
 
 // Prune drops the state of groups that no longer exist, periodically until ctx ends.
 func (d *Dispatcher) Prune(ctx context.Context, directory Directory) {
-	ticker := time.NewTicker(pruneEvery)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-			d.prune(directory)
-		case <-ctx.Done():
-			return
-		}
+	for range duty.Ticks(ctx, pruneEvery) {
+		d.prune(directory)
 	}
 }
 

@@ -21,6 +21,45 @@ func Wait(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
 	return ctx.Err() == nil
 }
 
+// Ticks yields after each interval until ctx ends. It drops the ticks that a slow loop misses.
+func Ticks(ctx context.Context, interval time.Duration) func(yield func() bool) {
+	return func(yield func() bool) {
+		ticker := time.NewTicker(interval)
+		defer ticker.Stop()
+		for receive(ctx, ticker.C) && yield() {
+		}
+	}
+}
+
+// Changes yields at once and after each change, until ctx ends. It gets the channel of the next
+// change before it yields, so that none is missed.
+func Changes(ctx context.Context, changed func() <-chan struct{}) func(yield func() bool) {
+	return func(yield func() bool) {
+		for next := changed(); yield() && receive(ctx, next); next = changed() {
+		}
+	}
+}
+
+func receive[T any](ctx context.Context, c <-chan T) bool {
+	select {
+	case <-c:
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
+
+// Poll calls done at once and after each interval, until it reports true or an error, or ctx ends.
+func Poll(ctx context.Context, interval time.Duration, done func() (bool, error)) error {
+	for {
+		if ok, err := done(); ok || err != nil {
+			return err
+		}
+		if !Sleep(ctx, interval) {
+			return context.Cause(ctx)
+		}
+	}
+}
+
 // Signal wakes the receiver of a buffered channel. It never blocks: pending signals are merged.
 func Signal(wake chan<- struct{}) {
 	select {

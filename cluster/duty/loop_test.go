@@ -83,3 +83,38 @@ func TestWorkerThatReturnsCanStartAgain(t *testing.T) {
 		ws.Wait()
 	}
 }
+
+func TestLoopsEndWithTheirContext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		limited := func() context.Context {
+			ctx, cancel := context.WithTimeout(t.Context(), 3500*time.Millisecond)
+			t.Cleanup(cancel)
+			return ctx
+		}
+		var ticks, changes, polls int
+		for range Ticks(limited(), time.Second) {
+			ticks++
+			time.Sleep(900 * time.Millisecond)
+		}
+		changed := make(chan struct{})
+		for range Changes(limited(), func() <-chan struct{} { return changed }) {
+			if changes++; changes == 1 { // a change during the loop's body
+				close(changed)
+				changed = make(chan struct{})
+			}
+		}
+		err := Poll(limited(), time.Second, func() (bool, error) { polls++; return false, nil })
+		if ticks != 3 || changes != 2 || polls != 4 || err != context.DeadlineExceeded {
+			t.Errorf("%d ticks, %d changes, %d polls, %v; want 3, 2, 4 and the deadline", ticks, changes, polls, err)
+		}
+	})
+}
+
+func TestMapIsConcurrentAndOrdered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start, delays := time.Now(), []time.Duration{3, 1, 2}
+		if got := Map(delays, func(d time.Duration) time.Duration { time.Sleep(d); return time.Since(start) }); !slices.Equal(got, delays) {
+			t.Errorf("got %v, want %v", got, delays)
+		}
+	})
+}

@@ -106,3 +106,14 @@ func (ws *Workers[K, V]) All() map[K]V {
 
 // Wait waits until all workers have returned. It does not stop them.
 func (ws *Workers[K, V]) Wait() { ws.running.Wait() }
+
+// Map calls f for all items concurrently, and returns the results in order.
+func Map[T, R any](items []T, f func(T) R) []R {
+	results := make([]R, len(items))
+	var calls sync.WaitGroup
+	for i, item := range items {
+		calls.Go(func() { results[i] = f(item) })
+	}
+	calls.Wait()
+	return results
+}

@@ -263,17 +263,12 @@ func (w *worker) moveCursor(ctx context.Context, req command.JournalRequest) (ap
 func (w *worker) awaitLocal(ctx context.Context, applied func(*journal.State, *journal.Consumer) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	for {
-		changed := w.peer.Machine().Changed()
+	for range duty.Changes(ctx, func() <-chan struct{} { return w.peer.Machine().Changed() }) {
 		if s, c, err := w.current(); err != nil || applied(s, c) {
 			return err
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return fmt.Errorf("wait for the local peer: %w", context.Cause(ctx))
-		}
 	}
+	return fmt.Errorf("wait for the local peer: %w", context.Cause(ctx))
 }
 
 func (g *registration) execute(ctx context.Context, req command.JournalRequest) (command.JournalReply, error) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage/codec"
@@ -83,15 +84,9 @@ func newDiskMonitor(h *Host) *diskMonitor {
 }
 
 func (s *diskMonitor) run() {
-	ticker := time.NewTicker(diskCheckInterval)
-	defer ticker.Stop()
-	for {
+	s.check()
+	for range duty.Ticks(s.ctx, diskCheckInterval) {
 		s.check()
-		select {
-		case <-ticker.C:
-		case <-s.ctx.Done():
-			return
-		}
 	}
 }
 

@@ -34,6 +34,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/raftlog"
 	"github.com/roundtabledb/roundtable/cluster/transport"
@@ -221,18 +222,7 @@ func (h *Host) Close() error {
 	h.mu.running, h.mu.ordered = make(map[cluster.GroupID]*group.Group), nil
 	h.mu.Unlock()
 
-	var err error
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	for _, g := range groups {
-		wg.Go(func() {
-			failed := stop(g)
-			mu.Lock()
-			err = errors.Join(err, failed)
-			mu.Unlock()
-		})
-	}
-	wg.Wait()
+	err := errors.Join(duty.Map(groups, stop)...)
 	h.adoptions.close()
 	h.partials.close()
 	h.space.close()

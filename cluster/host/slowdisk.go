@@ -6,6 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/raftlog"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -23,16 +24,9 @@ var ErrSlowDisk error = storage.Errorf(storage.Unavailable, "host: the peer's di
 // watchLatency probes the log's disk and logs changes. It has its own goroutine because a probe
 // takes as long as the disk does.
 func (s *diskMonitor) watchLatency() {
-	ticker := time.NewTicker(diskCheckInterval)
-	defer ticker.Stop()
 	log, logger := s.host.opts.Log, s.host.opts.Logger
 	var slow, failing bool
-	for s.ctx.Err() == nil {
-		select {
-		case <-ticker.C:
-		case <-s.ctx.Done():
-			return
-		}
+	for range duty.Ticks(s.ctx, diskCheckInterval) {
 		if err := log.Probe(); err != nil && !failing {
 			failing = true
 			logger.Warn("failed to measure the latency of the disk; only writes will show whether it is slow", "error", err)

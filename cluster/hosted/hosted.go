@@ -8,10 +8,10 @@ package hosted
 import (
 	"context"
 	"errors"
-	"sync"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/storage"
@@ -142,11 +142,5 @@ func (l List) VerifyIndexes(ctx context.Context, table string, from []byte) (rou
 // Drain transfers leadership away from all members before a shutdown. They drain concurrently, so
 // that an unreachable region cannot use up the deadline.
 func (l List) Drain(ctx context.Context) error {
-	errs := make([]error, len(l))
-	var wg sync.WaitGroup
-	for i, c := range l {
-		wg.Go(func() { errs[i] = c.Drain(ctx) })
-	}
-	wg.Wait()
-	return errors.Join(errs...)
+	return errors.Join(duty.Map(l, func(c Cluster) error { return c.Drain(ctx) })...)
 }

@@ -3,9 +3,9 @@ package hosted
 import (
 	"context"
 	"slices"
-	"sync"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -30,12 +30,7 @@ type Status struct {
 // For a node that is leaving the region, Assigned in the first status covers all clusters, so it
 // reaches zero only when the node can be switched off.
 func (l List) Status(ctx context.Context) []Status {
-	all := make([]Status, len(l))
-	var wg sync.WaitGroup
-	for i, c := range l {
-		wg.Go(func() { all[i] = statusOf(ctx, c) })
-	}
-	wg.Wait()
+	all := duty.Map(l, func(c Cluster) Status { return statusOf(ctx, c) })
 	for i := range all[0].Nodes {
 		host := &all[0].Nodes[i]
 		for j := 1; j < len(l) && host.Leaving != ""; j++ {

@@ -2,10 +2,10 @@ package hosted
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -46,12 +46,10 @@ const refreshTimeout = 5 * time.Second
 // CheckStop finds out whether all clusters keep their quorums without a node of the region. It fails
 // only if the region has no such node.
 func (l List) CheckStop(ctx context.Context, id cluster.NodeID) (StopReport, error) {
-	report := StopReport{Node: id, Verdict: Safe, Clusters: make([]ClusterStopCheck, len(l))}
-	var wg sync.WaitGroup
-	for i, c := range l {
-		wg.Go(func() { report.Clusters[i] = ClusterStopCheck{c.Name(), c.Regions(), checkStop(ctx, c, id)} })
-	}
-	wg.Wait()
+	report := StopReport{Node: id, Verdict: Safe}
+	report.Clusters = duty.Map(l, func(c Cluster) ClusterStopCheck {
+		return ClusterStopCheck{c.Name(), c.Regions(), checkStop(ctx, c, id)}
+	})
 	if s := l.home().Catalog().State(); s.Nodes[id] == nil && report.Clusters[0].Unchecked == "" {
 		return StopReport{}, storage.Errorf(storage.ResourceNotFound, "region %s has no node %q", l.home().Region(), id)
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/version"
@@ -63,21 +64,8 @@ const (
 func until(ctx context.Context, what string, ok func(context.Context) (bool, error)) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, patience, fmt.Errorf("timed out after %s waiting for %s", patience, what))
 	defer cancel()
-	tick := time.NewTicker(poll)
-	defer tick.Stop()
-	for {
-		done, err := ok(ctx)
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		if done || err != nil {
-			return err
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-		}
-	}
+	err := duty.Poll(ctx, poll, func() (bool, error) { return ok(ctx) })
+	return cmp.Or(context.Cause(ctx), err)
 }
 
 func (r *replay) region(name string) *region {

@@ -9,10 +9,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/trial"
 	"github.com/roundtabledb/roundtable/cmd/wan"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -235,15 +235,7 @@ func Kill(nodes ...*Node) error {
 }
 
 // each does something with all nodes side by side.
-func each(nodes []*Node, do func(*Node) error) error {
-	errs := make([]error, len(nodes))
-	var wg sync.WaitGroup
-	for i, n := range nodes {
-		wg.Go(func() { errs[i] = do(n) })
-	}
-	wg.Wait()
-	return errors.Join(errs...)
-}
+func each(nodes []*Node, do func(*Node) error) error { return errors.Join(duty.Map(nodes, do)...) }
 
 // Status is what a node of the region that runs says of it.
 func (r *Region) Status(ctx context.Context) (process.Status, error) {

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
 )
 
 // poll is how often something is looked at that does not tell by itself.
@@ -14,8 +16,6 @@ const poll = 20 * time.Millisecond
 // what it waited for, with the last error: that is why ok said no. It is no
 // reason to stop asking, unless it is a GiveUp.
 func Until(ctx context.Context, what string, ok func(ctx context.Context) (bool, error)) error {
-	tick := time.NewTicker(poll)
-	defer tick.Stop()
 	for {
 		done, err := ok(ctx)
 		if done {
@@ -25,9 +25,7 @@ func Until(ctx context.Context, what string, ok func(ctx context.Context) (bool,
 		if errors.As(err, &final) {
 			return errors.Join(fmt.Errorf("gave up waiting for %s", what), err)
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if !duty.Sleep(ctx, poll) {
 			return errors.Join(fmt.Errorf("timed out waiting for %s", what), err)
 		}
 	}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -212,7 +211,5 @@ func (s *benchSettings) report(results []bench.Result) error {
 		defer f.Close()
 		out = f
 	}
-	e := json.NewEncoder(out)
-	e.SetIndent("", "  ")
-	return e.Encode(results)
+	return printIndented(out, results)
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -198,9 +197,7 @@ func (s *chaosSettings) attempt(ctx context.Context, o chaos.Options, out io.Wri
 	}
 	complete(result)
 	if s.json {
-		e := json.NewEncoder(out)
-		e.SetIndent("", "  ")
-		err = e.Encode(result)
+		err = printIndented(out, result)
 	} else {
 		fmt.Fprintln(out)
 		err = result.Write(out)

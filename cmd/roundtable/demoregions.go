@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"path/filepath"
 	"slices"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/certs"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/tour"
 	"github.com/roundtabledb/roundtable/cmd/wan"
@@ -242,18 +244,7 @@ func (d *demo) close() error {
 	nodes := d.nodes
 	d.nodes = nil
 	d.mu.Unlock()
-	var mu sync.Mutex
-	var all []error
-	var wg sync.WaitGroup
-	for _, p := range nodes {
-		wg.Go(func() {
-			err := p.Close()
-			mu.Lock()
-			defer mu.Unlock()
-			all = append(all, err)
-		})
-	}
-	wg.Wait()
+	all := duty.Map(slices.Collect(maps.Values(nodes)), (*process.Process).Close)
 	for _, f := range d.fronts {
 		f.close()
 	}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -98,7 +97,7 @@ func listIntegrationsCommand() *cobra.Command {
 				return err
 			}
 			if asJSON {
-				return showIntegrationJSON(cmd.OutOrStdout(), all)
+				return printIndented(cmd.OutOrStdout(), all)
 			}
 			return showIntegrations(cmd.OutOrStdout(), all)
 		},
@@ -123,7 +122,7 @@ func describeIntegrationCommand() *cobra.Command {
 				return err
 			}
 			if asJSON {
-				return showIntegrationJSON(cmd.OutOrStdout(), d)
+				return printIndented(cmd.OutOrStdout(), d)
 			}
 			return showIntegration(cmd.OutOrStdout(), d)
 		},
@@ -162,12 +161,6 @@ func deleteIntegrationCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&o.DropTable, "drop-table", false, "also drop the target table and its view")
 	cmd.Flags().BoolVar(&o.Force, "force", false, "delete the integration even if the warehouse cannot be cleaned up")
 	return cmd
-}
-
-func showIntegrationJSON(out io.Writer, v any) error {
-	enc := json.NewEncoder(out)
-	enc.SetIndent("", "  ")
-	return enc.Encode(v)
 }
 
 func integrationState(d warehouse.Description) string {

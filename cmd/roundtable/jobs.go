@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -36,9 +35,7 @@ then those that ended recently. Jobs resume by themselves after a node fails.`,
 			if !asJSON {
 				return showJobs(cmd.OutOrStdout(), jobs)
 			}
-			enc := json.NewEncoder(cmd.OutOrStdout())
-			enc.SetIndent("", "  ")
-			return enc.Encode(jobs)
+			return printIndented(cmd.OutOrStdout(), jobs)
 		},
 	}
 	endpointFlag(cmd, &endpoint)

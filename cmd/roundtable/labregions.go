@@ -15,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"github.com/roundtabledb/roundtable/cluster/clock"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
 	"github.com/roundtabledb/roundtable/cmd/lab"
@@ -170,12 +171,8 @@ func (r *labRegion) now() time.Time { return time.Now().Add(time.Duration(r.ahea
 func (l *labRegions) SetClock(ctx context.Context, region string, ahead time.Duration) error {
 	r := l.regions[region]
 	r.ahead.Store(int64(ahead))
-	tick := time.NewTicker(labClock.Every)
-	defer tick.Stop()
 	for r.process != nil && r.process.Node().Now().Sub(r.now()).Abs() > labClock.Every {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if !duty.Sleep(ctx, labClock.Every) {
 			return context.Cause(ctx)
 		}
 	}

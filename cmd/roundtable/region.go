@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"math"
@@ -138,9 +137,7 @@ Every node is asked whether it is connected, and why not.`,
 				return fmt.Errorf("%s: %w", endpoint, err)
 			}
 			if asJSON {
-				enc := json.NewEncoder(cmd.OutOrStdout())
-				enc.SetIndent("", "  ")
-				return enc.Encode(links)
+				return printIndented(cmd.OutOrStdout(), links)
 			}
 			return showLinks(cmd.OutOrStdout(), links)
 		},

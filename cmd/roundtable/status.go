@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
@@ -55,9 +54,7 @@ func status(ctx context.Context, endpoints []string, asJSON bool) error {
 		all = append(all, s)
 	}
 	if asJSON {
-		enc := json.NewEncoder(os.Stdout)
-		enc.SetIndent("", "  ")
-		return enc.Encode(all)
+		return printIndented(os.Stdout, all)
 	}
 	for i, s := range all {
 		if i > 0 {

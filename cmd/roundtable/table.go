@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -46,9 +45,7 @@ stream and conflict records.`,
 			if !asJSON {
 				return showPartitionList(cmd.OutOrStdout(), list)
 			}
-			enc := json.NewEncoder(cmd.OutOrStdout())
-			enc.SetIndent("", "  ")
-			return enc.Encode(list)
+			return printIndented(cmd.OutOrStdout(), list)
 		},
 	}
 	endpointFlag(cmd, &endpoint)

@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/server"
@@ -104,13 +105,7 @@ func (s *tableSplit) splitLargest(ctx context.Context) error {
 			return nil
 		}
 		groups := nextSplits(list.Partitions, s.partitions-count)
-		errs := make([]error, len(groups))
-		var wg sync.WaitGroup
-		for i, group := range groups {
-			wg.Go(func() { errs[i] = s.split(ctx, group) })
-		}
-		wg.Wait()
-		if err := errors.Join(errs...); err != nil {
+		if err := errors.Join(duty.Map(groups, func(group cluster.GroupID) error { return s.split(ctx, group) })...); err != nil {
 			return err
 		}
 	}

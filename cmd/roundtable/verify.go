@@ -238,9 +238,7 @@ func showVerification(out io.Writer, v node.Verification, asJSON bool) error {
 		verdict = errors.New("could not check everything")
 	}
 	if asJSON {
-		enc := json.NewEncoder(out)
-		enc.SetIndent("", "  ")
-		return errors.Join(verdict, enc.Encode(struct {
+		return errors.Join(verdict, printIndented(out, struct {
 			OK       bool `json:"ok"`
 			Complete bool `json:"complete"`
 			node.Verification

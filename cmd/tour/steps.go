@@ -9,6 +9,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
 )
 
 // poll is how often a tour looks whether something has happened.
@@ -17,16 +19,12 @@ const poll = 5 * time.Millisecond
 // until asks again and again until ok, an error, or the end of ctx. What it
 // waits for is named in the error.
 func until(ctx context.Context, what string, ok func() (bool, error)) error {
-	tick := time.NewTicker(poll)
-	defer tick.Stop()
 	for {
 		done, err := ok()
 		if done || err != nil {
 			return err
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if !duty.Sleep(ctx, poll) {
 			return fmt.Errorf("timed out waiting for %s", what)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/raftlog"
 )
 
@@ -72,14 +73,7 @@ func Follow(ctx context.Context, file string) (*Trial, error) {
 	t := new(Trial)
 	t.now.Store(c)
 	go func() {
-		tick := time.NewTicker(Every)
-		defer tick.Stop()
-		for {
-			select {
-			case <-tick.C:
-			case <-ctx.Done():
-				return
-			}
+		for range duty.Ticks(ctx, Every) {
 			if c, err := read(file); err == nil { // or all stays as it is
 				t.now.Store(c)
 			}

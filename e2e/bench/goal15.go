@@ -147,12 +147,7 @@ func (r *bulkRun) measure(ctx context.Context, name string, run func(context.Con
 func poll(ctx context.Context, done func() (bool, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, jobTimeout)
 	defer cancel()
-	for duty.Sleep(ctx, 25*time.Millisecond) {
-		if ok, err := done(); ok || err != nil {
-			return err
-		}
-	}
-	return ctx.Err()
+	return duty.Poll(ctx, 25*time.Millisecond, done)
 }
 
 func (r *bulkRun) backUp(ctx context.Context) (err error) {

@@ -198,16 +198,12 @@ func snapshotCounter(ctx context.Context, n *server.Node, name string) (float64,
 }
 
 func awaitSnapshotStep(ctx context.Context, what string, done func() (bool, error)) error {
-	for deadline := time.Now().Add(transferTimeout); time.Now().Before(deadline); duty.Sleep(ctx, 100*time.Millisecond) {
-		ok, err := done()
-		if err := errors.Join(err, ctx.Err()); err != nil {
-			return fmt.Errorf("wait for %s: %w", what, err)
-		}
-		if ok {
-			return nil
-		}
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
+	defer cancel()
+	if err := duty.Poll(ctx, 100*time.Millisecond, done); err != nil {
+		return fmt.Errorf("wait for %s: %w", what, err)
 	}
-	return fmt.Errorf("wait for %s: timed out after %v", what, transferTimeout)
+	return nil
 }
 
 // sequentialRate writes and syncs a file, and returns the bytes per second.

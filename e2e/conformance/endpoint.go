@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
 )
 
@@ -92,8 +93,6 @@ func (e *Endpoint) Drop(ctx context.Context, t Table) error {
 
 // await waits until a table has a status, the empty one when it is not there.
 func (e *Endpoint) await(ctx context.Context, t Table, want string) error {
-	poll := time.NewTicker(50 * time.Millisecond)
-	defer poll.Stop()
 	for {
 		status, body, err := e.Call(ctx, "DescribeTable", fmt.Sprintf(`{"TableName":%q}`, t.Name))
 		if err != nil {
@@ -106,9 +105,7 @@ func (e *Endpoint) await(ctx context.Context, t Table, want string) error {
 		if d.Table.TableStatus == want && (want != "" || status != http.StatusOK) {
 			return nil
 		}
-		select {
-		case <-poll.C:
-		case <-ctx.Done():
+		if !duty.Sleep(ctx, 50*time.Millisecond) {
 			return fmt.Errorf("table %s is %q: %w", t.Name, d.Table.TableStatus, ctx.Err())
 		}
 	}

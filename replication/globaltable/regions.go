@@ -19,13 +19,7 @@ func (m *Manager) remotes() []string {
 func (m *Manager) exchangeWithAll(ctx context.Context) {
 	var exchanges duty.Workers[string, struct{}]
 	defer exchanges.Wait()
-	for {
-		changed := m.options.Catalog.Changed()
+	for range duty.Changes(ctx, m.options.Catalog.Changed) {
 		exchanges.Sync(ctx, slices.Values(m.remotes()), m.tell)
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return
-		}
 	}
 }

@@ -8,6 +8,7 @@ package regional
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/clock"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/router"
@@ -175,23 +177,14 @@ func (r *Node) Progress(ctx context.Context, globalID, remote string) ([]globalt
 	}
 	asking, cancel := context.WithTimeout(ctx, progressTimeout)
 	defer cancel()
-	var mu sync.Mutex
-	var all []globaltable.Progress
-	var wg sync.WaitGroup
-	for _, id := range r.State().NodeIDs() {
-		wg.Go(func() {
-			var some []globaltable.Progress
-			body, err := r.node.Transport().CallWait(asking, id, transport.Control, transport.ReplicationProgress, 0, query)
-			if err != nil || json.Unmarshal(body, &some) != nil {
-				return
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			all = append(all, some...)
-		})
-	}
-	wg.Wait()
-	return all, ctx.Err()
+	all := duty.Map(r.State().NodeIDs(), func(id cluster.NodeID) (some []globaltable.Progress) {
+		body, err := r.node.Transport().CallWait(asking, id, transport.Control, transport.ReplicationProgress, 0, query)
+		if err != nil || json.Unmarshal(body, &some) != nil {
+			return nil
+		}
+		return some
+	})
+	return slices.Concat(all...), ctx.Err()
 }
 
 func (r *Node) serveProgress(_ cluster.NodeID, _ cluster.GroupID, body []byte, reply transport.Reply) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/internal/status"
 	"github.com/roundtabledb/roundtable/cluster/member"
@@ -206,13 +207,7 @@ func (dr *DiskReplacer) statusOfAlive(ctx context.Context, nodes StatusSource) [
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	others := slices.DeleteFunc(slices.Clone(dr.opts.Discovery.Alive()), func(m member.Meta) bool { return m.NodeID == dr.opts.ID })
-	all := make([]status.Node, len(others))
-	var wg sync.WaitGroup
-	for i, m := range others {
-		wg.Go(func() { all[i] = nodes.Of(ctx, &catalog.Node{ID: m.NodeID}) })
-	}
-	wg.Wait()
-	return all
+	return duty.Map(others, func(m member.Meta) status.Node { return nodes.Of(ctx, &catalog.Node{ID: m.NodeID}) })
 }
 
 // isReplacement reports whether store is the confirmed successor of a node's known disk.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/host"
 	"github.com/roundtabledb/roundtable/cluster/placement"
@@ -79,15 +80,8 @@ func (lb *LeaderBalancer) Demand(id cluster.GroupID) (requests uint64, followed 
 
 // Run balances leaders until ctx ends.
 func (lb *LeaderBalancer) Run(ctx context.Context) {
-	ticker := time.NewTicker(placement.LeadEvery)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-			lb.balance(ctx)
-		case <-ctx.Done():
-			return
-		}
+	for range duty.Ticks(ctx, placement.LeadEvery) {
+		lb.balance(ctx)
 	}
 }
 

@@ -185,13 +185,7 @@ func (r *run) checkpoint(ctx context.Context, peer cluster.PeerID) error {
 func (r *run) eachVoter(ctx context.Context, timeout time.Duration, f func(context.Context, cluster.PeerID) error) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	errs := make([]error, len(r.parent.Peers))
-	var wg sync.WaitGroup
-	for i, peer := range r.parent.Peers {
-		wg.Go(func() { errs[i] = f(ctx, peer) })
-	}
-	wg.Wait()
-	return cmp.Or(errs...)
+	return cmp.Or(duty.Map(r.parent.Peers, func(peer cluster.PeerID) error { return f(ctx, peer) })...)
 }
 
 // cancel rules the split out in the parent's log, and only then removes the intent. An earlier commit

@@ -15,6 +15,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/internal/topology"
 	"github.com/roundtabledb/roundtable/cluster/transport"
@@ -157,13 +158,7 @@ func (col *Collector) Region(ctx context.Context) []Node {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	s := col.opts.Catalog.State()
-	ids := s.NodeIDs()
-	all := make([]Node, len(ids))
-	var wg sync.WaitGroup
-	for i, id := range ids {
-		wg.Go(func() { all[i] = col.Of(ctx, s.Nodes[id]) })
-	}
-	wg.Wait()
+	all := duty.Map(s.NodeIDs(), func(id cluster.NodeID) Node { return col.Of(ctx, s.Nodes[id]) })
 	slices.SortFunc(all, func(a, b Node) int { return strings.Compare(string(a.ID), string(b.ID)) })
 	survey := sync.OnceValue(func() Survey { return newSurvey(s, all) })
 	for i := range all {

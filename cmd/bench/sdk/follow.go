@@ -16,6 +16,7 @@ import (
 	streamtypes "github.com/aws/aws-sdk-go-v2/service/dynamodbstreams/types"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/bench/wire"
 )
 
@@ -124,14 +125,8 @@ func (f *follower) read(ctx context.Context, iterator *string) error {
 }
 
 func (f *follower) write(ctx context.Context) error {
-	tick := time.NewTicker(probeEvery)
-	defer tick.Stop()
-	for run := time.Now().UnixNano(); ; {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
+	run := time.Now().UnixNano()
+	for range duty.Ticks(ctx, probeEvery) {
 		key := fmt.Sprint(probe, run, "-", time.Now().UnixNano())
 		_, err := f.service.client.PutItem(ctx, &dynamodb.PutItemInput{
 			TableName: &f.service.Table, Item: map[string]types.AttributeValue{"pk": text(key), "sk": text(key)},
@@ -141,6 +136,7 @@ func (f *follower) write(ctx context.Context) error {
 		}
 		f.note(key, time.Now(), -1)
 	}
+	return ctx.Err()
 }
 
 // note notes that an item was seen (1) or acknowledged (-1). The second of the two gives

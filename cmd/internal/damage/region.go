@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -175,17 +174,11 @@ func (r *Region) finish(err error) error {
 
 // each interrupts the background work of all clients with a task.
 func (r *Region) each(task func(*client) error) error {
-	errs := make([]error, len(r.clients))
-	var wg sync.WaitGroup
-	for i, c := range r.clients {
-		wg.Go(func() {
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			errs[i] = task(c)
-		})
-	}
-	wg.Wait()
-	return errors.Join(errs...)
+	return errors.Join(duty.Map(r.clients, func(c *client) error {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		return task(c)
+	})...)
 }
 
 // prepare leaves the node in the case's state, with empty caches and two generations of every item

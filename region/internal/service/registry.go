@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/opsguard"
@@ -79,15 +80,12 @@ func (r *Registry) CatchUp(ctx context.Context, t *catalog.Table) error {
 
 // HandOver implements union.Archiver. The handovers run concurrently, so that none uses up another's time.
 func (r *Registry) HandOver(ctx context.Context, t *catalog.Table, from, to hosted.Located) error {
-	var handovers sync.WaitGroup
-	errs := make([]error, len(r.services))
-	for i, s := range r.services {
-		if s.HandOver != nil {
-			handovers.Go(func() { errs[i] = s.HandOver(ctx, t, from, to) })
+	return errors.Join(duty.Map(r.services, func(s Service) error {
+		if s.HandOver == nil {
+			return nil
 		}
-	}
-	handovers.Wait()
-	return errors.Join(errs...)
+		return s.HandOver(ctx, t, from, to)
+	})...)
 }
 
 // Flush calls Service.Flush.

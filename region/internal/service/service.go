@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/region/access"
@@ -72,12 +71,6 @@ type Env struct {
 	Dir string
 
 	exports []any
-}
-
-// LeadsCatalog reports whether this node leads the region's catalog.
-func (e *Env) LeadsCatalog() bool {
-	g, ok := e.Node().Host().Group(cluster.CatalogGroup)
-	return ok && g.IsLeader()
 }
 
 // Use returns the export of type T. It panics if the list of features is in the wrong order.

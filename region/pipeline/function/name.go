@@ -3,6 +3,8 @@ package function
 import (
 	"errors"
 	"regexp"
+
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 )
 
 var (
@@ -40,5 +42,5 @@ func (n Name) String() string {
 
 // ARN returns the function's ARN in a region and an account.
 func (n Name) ARN(region, account string) string {
-	return "arn:aws:lambda:" + region + ":" + account + ":function:" + n.String()
+	return arn.Format("lambda", region, account, "function:"+n.String())
 }

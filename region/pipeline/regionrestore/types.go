@@ -9,6 +9,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 )
 
@@ -97,11 +98,9 @@ type Status struct {
 }
 
 // account is the account of all ARNs.
-const account = "000000000000"
+const account = arn.DefaultAccount
 
-func tableARN(region, table string) string {
-	return "arn:aws:dynamodb:" + region + ":" + account + ":table/" + table
-}
+func tableARN(region, table string) string { return arn.Table(region, account, table) }
 
 // BackupARN returns the ARN of the backup that a manifest describes, or "".
 func BackupARN(m *archive.Manifest) string {

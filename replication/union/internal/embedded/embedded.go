@@ -261,13 +261,8 @@ func (sv *Supervisor) start(l *Node) {
 		case <-l.ctx.Done():
 		}
 	}
-	for l.ctx.Err() == nil {
-		changed := l.Catalog().Changed()
+	for range duty.Changes(l.ctx, l.Catalog().Changed) {
 		duty.Signal(sv.options.Changed)
-		select {
-		case <-changed:
-		case <-l.ctx.Done():
-		}
 	}
 }
 
