@@ -58,17 +58,32 @@ func diskFailed(err error) error {
 }
 
 // ending is why the log takes no more calls.
-type ending struct{ err error }
+type ending struct {
+	err error
+	// reported is closed once Options.Fatal has returned. It is nil after Close.
+	reported chan struct{}
+}
 
 // fail records the first reason to stop, makes every call fail, and calls
 // Options.Fatal.
 func (l *Log) fail(cause error) {
 	err := &storage.Error{Kind: storage.Unavailable, Op: "raftlog", Message: "the log has failed", Err: cause}
-	if !l.ended.CompareAndSwap(nil, &ending{err}) {
+	reported := make(chan struct{})
+	defer close(reported)
+	if !l.ended.CompareAndSwap(nil, &ending{err, reported}) {
 		return
 	}
 	close(l.dead)
 	l.options.Fatal(cause)
+}
+
+// afterFatal holds back an error on which Raft panics, so that Options.Fatal can record the damage
+// and end the process first.
+func (l *Log) afterFatal(err error) error {
+	if e := l.ended.Load(); err != nil && e != nil && e.reported != nil {
+		<-e.reported
+	}
+	return err
 }
 
 // usable returns nil until the log has failed or was closed.

@@ -329,7 +329,7 @@ func (l *Log) Close() error {
 	close(l.committer.closing)
 	<-l.committer.finished
 	l.allocator.stop()
-	l.ended.CompareAndSwap(nil, &ending{errClosed})
+	l.ended.CompareAndSwap(nil, &ending{err: errClosed})
 	return errors.Join(err, l.closeFiles())
 }
 

@@ -26,7 +26,7 @@ func (g *GroupLog) GetLog(index uint64, entry *raft.Log) error {
 	for {
 		at, ahead, err := g.locate(index)
 		if err != nil {
-			return err
+			return g.log.afterFatal(err)
 		}
 		if ahead != nil {
 			*entry = *ahead
@@ -49,7 +49,7 @@ func (g *GroupLog) GetLog(index uint64, entry *raft.Log) error {
 			continue
 		}
 		g.log.fail(err)
-		return err
+		return g.log.afterFatal(err)
 	}
 }
 

@@ -72,7 +72,7 @@ func (g *GroupLog) Get(key []byte) ([]byte, error) {
 
 // SetUint64 stores a stable number.
 func (g *GroupLog) SetUint64(key []byte, value uint64) error {
-	return g.Set(key, binary.BigEndian.AppendUint64(nil, value))
+	return g.log.afterFatal(g.Set(key, binary.BigEndian.AppendUint64(nil, value)))
 }
 
 // GetUint64 returns a stable number, and 0 with the error "not found" when it
