@@ -16,9 +16,8 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/feed"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
-	"github.com/roundtabledb/roundtable/cluster/member/memnet"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/e2e/sim/simnet"
+	"github.com/roundtabledb/roundtable/e2e/sim/simregion"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/item"
@@ -34,12 +33,10 @@ const (
 // rig runs clusters on virtual time, and is the sink of their runners.
 type rig struct {
 	*testing.T
-	net    *simnet.Network
-	gossip *memnet.Network
-	hosts  int
-	all    []*node.Node
-	tasks  sync.WaitGroup
-	ctx    context.Context
+	sim   *simregion.Region
+	hosts int
+	tasks sync.WaitGroup
+	ctx   context.Context
 
 	node  *node.Node
 	table *catalog.Table
@@ -58,17 +55,10 @@ type rig struct {
 
 func run(t *testing.T, test func(*rig)) {
 	synctest.Test(t, func(t *testing.T) {
-		net := simnet.New(1)
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
-		r := &rig{T: t, net: net, gossip: memnet.New(net.Link), ctx: ctx}
-		defer func() {
-			cancel()
-			r.tasks.Wait()
-			for _, n := range r.all {
-				_ = n.Close()
-			}
-			time.Sleep(time.Minute) // memberlist's timers outlive it
-		}()
+		r := &rig{T: t, sim: simregion.New(t), ctx: ctx}
+		defer r.tasks.Wait()
+		defer cancel()
 		test(r)
 	})
 }
@@ -81,29 +71,20 @@ func (r *rig) must(err error) {
 }
 
 func (r *rig) cluster(region string, size int) (nodes []*node.Node) {
-	var started sync.WaitGroup
-	seed := fmt.Sprintf("10.0.0.%d:7001", r.hosts+1)
+	var ids []cluster.NodeID
 	for range size {
 		r.hosts++
-		host := fmt.Sprint("10.0.0.", r.hosts)
-		listener, err := r.net.Listen(host + ":7000")
-		r.must(err)
-		packets, err := r.gossip.Attach(host, host+":7001")
-		r.must(err)
-		n, err := node.New(node.Config{
-			ID: cluster.NodeID(fmt.Sprint("n", r.hosts)), Region: region, InMemory: true, MemoryBudget: 64 << 20, Partitions: partitions,
-			Listener: listener, Dial: r.net.Dialer(host), Expect: size, Fatal: func(err error) { r.Error(err) },
-			Gossip: &node.Gossip{Bind: host + ":7001", Advertise: host + ":7001", Seeds: []string{seed}, Transport: packets},
-		})
-		r.must(err)
-		nodes, r.all = append(nodes, n), append(r.all, n)
-		started.Go(func() {
-			if err := n.Start(r.ctx); err != nil {
-				r.Error(err)
-			}
-		})
+		ids = append(ids, cluster.NodeID(fmt.Sprint("n", r.hosts)))
 	}
-	started.Wait()
+	r.sim.Configure = func(c *node.Config) {
+		c.Region, c.Expect, c.Gossip.Seeds = region, size, []string{r.sim.GossipAddress(ids[0])}
+		c.Dir, c.InMemory, c.MemoryBudget, c.Partitions = "", true, 64<<20, partitions
+		c.Fatal = func(err error) { r.Error(err) }
+	}
+	r.sim.Start(ids...)
+	for _, id := range ids {
+		nodes = append(nodes, r.sim.Nodes[id])
+	}
 	return nodes
 }
 

@@ -38,7 +38,7 @@ func TestCutKeepsTransactionsWhole(t *testing.T) {
 		for i := range 10 {
 			r.skew(r.table, i%partitions, 200*time.Millisecond)
 			if time.Sleep(100 * time.Millisecond); i == 4 {
-				r.must(r.all[0].Close())
+				r.sim.Stop("n1")
 			}
 			r.drain()
 		}

@@ -120,7 +120,7 @@ func TestGenerationsDeliverInOrder(t *testing.T) {
 			r.split(key)
 		}
 		r.writeRound(4)
-		r.must(r.all[0].Close()) // the partitions that it led elect different nodes
+		r.sim.Stop("n1") // the partitions that it led elect different nodes
 		all := r.status()
 		if len(all) != partitions+8 {
 			r.Errorf("%d partitions have the consumer", len(all))

@@ -11,10 +11,10 @@ import (
 
 // twoHosts starts hosts a and b in region eu, and returns b's clusters.
 func (d *deployment) twoHosts() hosted.List {
-	d.start("a", "b", "a@ap", "a@eu", "a@us")
-	d.start("b@eu")
-	for _, host := range []string{"a", "b"} {
-		d.nodes[host].DelayRemoval(d.clusters(host).Needs)
+	d.Start("a", "b", "a@ap", "a@eu", "a@us")
+	d.Start("b@eu")
+	for _, host := range []cluster.NodeID{"a", "b"} {
+		d.Nodes[host].DelayRemoval(d.clusters(host).Needs)
 	}
 	return d.clusters("b")
 }
@@ -34,7 +34,7 @@ func TestDecommissionWaitsForEveryCluster(t *testing.T) {
 				if err := list.SyncDepartures(ctx); err == nil || done() {
 					d.t.Fatalf("without a quorum: done = %v, error = %v", done(), err)
 				}
-				d.start("a@ap", "a@us")
+				d.Start("a@ap", "a@us")
 				d.await("the decommission", func() bool { return list.SyncDepartures(ctx) == nil && done() })
 				if got := d.members(); got != "a@ap a@us b@eu" {
 					d.t.Errorf("done while the members are %s", got)
@@ -56,7 +56,7 @@ func TestOtherClustersFollowTheRegion(t *testing.T) {
 		d.must(list.Keep(ctx, "a"))
 		await("its cancellation", func() bool { return state().Leaving("a@eu") == nil })
 
-		d.start("c@eu")
+		d.Start("c@eu")
 		await("a member without a host", func() bool { return state().Nodes["c@eu"] != nil })
 		d.stop("c@eu")
 		await("its removal", func() bool { return state().Nodes["c@eu"] == nil })
@@ -70,20 +70,20 @@ func TestOtherClustersFollowTheRegion(t *testing.T) {
 func TestReturningPeerAcceptsALeaderWithANewDisk(t *testing.T) {
 	run(t, func(d *deployment) {
 		ctx := d.t.Context()
-		d.start("a@ap", "a@eu", "a@us")
-		d.start("b@ap")
-		us := d.nodes["a@us"]
-		d.must(d.nodes["a@eu"].Catalog().Refresh(ctx))
+		d.Start("a@ap", "a@eu", "a@us")
+		d.Start("b@ap")
+		us := d.Nodes["a@us"]
+		d.must(d.Nodes["a@eu"].Catalog().Refresh(ctx))
 		d.stop("a@eu")
 		d.await("a leader", func() bool { return us.Depart(ctx, "a@ap", catalog.Removed, true) == nil })
 		d.await("the removal", func() bool { return us.Catalog().State().Nodes["a@ap"] == nil })
 		d.stop("a@ap")
-		delete(d.dirs, "a@ap")
-		d.start("a@ap")
+		d.Wipe("a@ap")
+		d.Start("a@ap")
 		d.must(us.Depart(ctx, "b@ap", catalog.Drained, true))
 		d.awaitMembers("a@ap a@eu a@us")
 		d.await("the new disk to lead", func() bool {
-			leader, ok := d.nodes["a@ap"].Host().Group(cluster.CatalogGroup) // a snapshot replaces it
+			leader, ok := d.Nodes["a@ap"].Host().Group(cluster.CatalogGroup) // a snapshot replaces it
 			if !ok {
 				return false
 			}
@@ -92,24 +92,24 @@ func TestReturningPeerAcceptsALeaderWithANewDisk(t *testing.T) {
 			}
 			return leader.IsLeader()
 		})
-		d.start("a@eu")
-		d.await("the peer to catch up", func() bool { return d.nodes["a@eu"].Ready() == nil })
+		d.Start("a@eu")
+		d.await("the peer to catch up", func() bool { return d.Nodes["a@eu"].Ready() == nil })
 	})
 }
 
 func TestPeerReturnsAfterBothOtherVotersMoved(t *testing.T) {
 	run(t, func(d *deployment) {
-		d.start("a@ap", "a@eu", "a@us")
-		d.start("b@ap", "b@us")
+		d.Start("a@ap", "a@eu", "a@us")
+		d.Start("b@ap", "b@us")
 		d.stop("a@eu")
 		for _, id := range []cluster.NodeID{"a@ap", "a@us"} {
-			d.await("a leader", func() bool { return d.nodes["b@us"].Depart(d.t.Context(), id, catalog.Drained, true) == nil })
+			d.await("a leader", func() bool { return d.Nodes["b@us"].Depart(d.t.Context(), id, catalog.Drained, true) == nil })
 		}
 		d.awaitMembers("a@eu b@ap b@us")
 		d.await("the old peers to be deleted", func() bool {
-			return len(d.nodes["a@ap"].Host().Groups())+len(d.nodes["a@us"].Host().Groups()) == 0
+			return len(d.Nodes["a@ap"].Host().Groups())+len(d.Nodes["a@us"].Host().Groups()) == 0
 		})
-		d.start("a@eu")
-		d.await("the peer to catch up", func() bool { return d.nodes["a@eu"].Ready() == nil })
+		d.Start("a@eu")
+		d.await("the peer to catch up", func() bool { return d.Nodes["a@eu"].Ready() == nil })
 	})
 }

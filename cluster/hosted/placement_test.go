@@ -13,11 +13,11 @@ import (
 
 func TestAnOutageLeavesOneVoterPerRegion(t *testing.T) {
 	run(t, func(d *deployment) {
-		d.start("a@ap", "a@eu", "a@us")
-		d.start("b@eu")
+		d.Start("a@ap", "a@eu", "a@us")
+		d.Start("b@eu")
 		d.stop("a@ap")
 		time.Sleep(3 * replaceAfter)
-		n := d.nodes["a@us"]
+		n := d.Nodes["a@us"]
 		_, err := n.CreateTable(d.t.Context(), schema.Table{Name: "orders"}, nil)
 		d.must(err)
 		for id, p := range n.Catalog().State().Groups {
@@ -38,19 +38,19 @@ func TestAnOutageLeavesOneVoterPerRegion(t *testing.T) {
 func TestMisplacedVotersAreReportedAndRepaired(t *testing.T) {
 	run(t, func(d *deployment) {
 		d.faults.IgnoreRegions = true
-		d.start("a@ap", "a@eu", "a@us")
-		d.start("b@eu")
+		d.Start("a@ap", "a@eu", "a@us")
+		d.Start("b@eu")
 		d.stop("a@ap")
 		d.awaitMembers("a@eu a@us b@eu")
 		d.stop("a@eu", "a@us", "b@eu")
 		d.faults.IgnoreRegions = false
-		d.start("a@eu", "a@us", "b@eu")
-		if got := d.nodes["a@us"].Misplaced(); len(got) != 1 {
+		d.Start("a@eu", "a@us", "b@eu")
+		if got := d.Nodes["a@us"].Misplaced(); len(got) != 1 {
 			d.t.Errorf("misplaced groups: %v", got)
 		}
-		d.start("a@ap")
+		d.Start("a@ap")
 		d.await("the repair", func() bool { return d.members() == "a@ap a@eu a@us" || d.members() == "a@ap a@us b@eu" })
-		d.await("the alert to end", func() bool { return len(d.nodes["a@us"].Misplaced()) == 0 })
+		d.await("the alert to end", func() bool { return len(d.Nodes["a@us"].Misplaced()) == 0 })
 	})
 }
 
@@ -58,13 +58,13 @@ func TestAMoveSurvivesTheLossOfItsTarget(t *testing.T) {
 	for name, successor := range map[string]string{"node": "c@eu", "disk": "b@eu"} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(d *deployment) {
-				d.start("a@ap", "a@eu", "a@us")
-				d.start("b@eu")
+				d.Start("a@ap", "a@eu", "a@us")
+				d.Start("b@eu")
 				time.Sleep(5 * time.Second)
 				d.stop("b@eu") // gossip still reports it alive
-				d.must(d.nodes["a@us"].Depart(d.t.Context(), "a@eu", catalog.Drained, false))
+				d.must(d.Nodes["a@us"].Depart(d.t.Context(), "a@eu", catalog.Drained, false))
 				// The move as it is planned if b@eu fails just after it has answered the balancer.
-				d.must(d.nodes["a@us"].Catalog().Update(d.t.Context(), func(t *catalog.Txn) error {
+				d.must(d.Nodes["a@us"].Catalog().Update(d.t.Context(), func(t *catalog.Txn) error {
 					p, _ := t.Partition(cluster.CatalogGroup)
 					p.Peers[slices.Index(p.Nodes(), "a@eu")] = cluster.PeerID{Node: "b@eu", Replica: p.NextReplica}
 					p.NextReplica++
@@ -72,8 +72,8 @@ func TestAMoveSurvivesTheLossOfItsTarget(t *testing.T) {
 					return nil
 				}))
 				d.awaitMembers("a@ap a@eu a@us b@eu?")
-				delete(d.dirs, "b@eu")
-				d.start(successor)
+				d.Wipe("b@eu")
+				d.Start(cluster.NodeID(successor))
 				d.awaitMembers("a@ap a@us " + successor)
 			})
 		})
@@ -83,9 +83,9 @@ func TestAMoveSurvivesTheLossOfItsTarget(t *testing.T) {
 // Removing the unreachable voter first would leave region ap with two of three voters.
 func TestAVoterIsLostWhileAnotherMoves(t *testing.T) {
 	run(t, func(d *deployment) {
-		d.start("a@ap", "a@eu", "a@us")
-		d.start("b@ap", "b@eu")
-		d.must(d.nodes["a@us"].Catalog().Update(d.t.Context(), func(t *catalog.Txn) error {
+		d.Start("a@ap", "a@eu", "a@us")
+		d.Start("b@ap", "b@eu")
+		d.must(d.Nodes["a@us"].Catalog().Update(d.t.Context(), func(t *catalog.Txn) error {
 			p, _ := t.Partition(cluster.CatalogGroup)
 			p.Peers = []cluster.PeerID{{Node: "b@ap", Replica: 4}, {Node: "b@eu", Replica: 5}, {Node: "a@us", Replica: 3}}
 			p.NextReplica = 6
@@ -94,7 +94,7 @@ func TestAVoterIsLostWhileAnotherMoves(t *testing.T) {
 		}))
 		d.stop("a@eu")
 		d.await("both moves", func() bool {
-			for id, n := range d.nodes {
+			for id, n := range d.Nodes {
 				if len(n.Misplaced()) > 0 {
 					d.t.Fatalf("node %s sees a quorum in one region; members: %s", id, d.members())
 				}
@@ -107,16 +107,16 @@ func TestAVoterIsLostWhileAnotherMoves(t *testing.T) {
 // Another region's voter leads during the move, and must not wait for the leader balancer.
 func TestLeadershipFollowsAMovedHome(t *testing.T) {
 	run(t, func(d *deployment) {
-		d.start("a@ap", "a@eu", "a@us")
-		home := d.nodes["a@us"].Catalog().State().Groups[cluster.CatalogGroup].Home()
+		d.Start("a@ap", "a@eu", "a@us")
+		home := d.Nodes["a@us"].Catalog().State().Groups[cluster.CatalogGroup].Home()
 		leads := func(id cluster.NodeID) bool {
-			g, ok := d.nodes[string(id)].Host().Group(cluster.CatalogGroup)
+			g, ok := d.Nodes[id].Host().Group(cluster.CatalogGroup)
 			return ok && g.IsLeader()
 		}
 		d.await("the leader to be at home", func() bool { return leads(home) })
 		next := "b" + home[1:]
-		d.start(string(next))
-		d.must(d.nodes["a@us"].Depart(d.t.Context(), home, catalog.Drained, false))
+		d.Start(next)
+		d.must(d.Nodes["a@us"].Depart(d.t.Context(), home, catalog.Drained, false))
 		d.await("the move", func() bool { return !strings.Contains(d.members(), string(home)) && d.members() != "" })
 		time.Sleep(3 * time.Second)
 		if !leads(next) {

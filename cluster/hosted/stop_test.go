@@ -12,7 +12,7 @@ import (
 func TestCheckStopCoversEveryCluster(t *testing.T) {
 	run(t, func(d *deployment) {
 		ctx, list := d.t.Context(), d.twoHosts()
-		d.start("c")
+		d.Start("c")
 		verdict := func(id cluster.NodeID) hosted.Verdict {
 			report, err := list.CheckStop(ctx, id)
 			d.must(err)
@@ -42,7 +42,7 @@ func TestCheckStopCoversEveryCluster(t *testing.T) {
 		if got := verdict("a"); got != hosted.Unknown {
 			d.t.Errorf("without a leader, a is %s", got)
 		}
-		d.start("a@ap", "a@us")
+		d.Start("a@ap", "a@us")
 		d.await("full redundancy after the restarts", healthy)
 	})
 }

@@ -26,7 +26,7 @@ const (
 	patience = 5 * time.Minute
 )
 
-// Region is a set of nodes, each named by one letter. Its methods are for the test's goroutine.
+// Region is a set of nodes, whose seed is node "a". Its methods are for the test's goroutine.
 type Region struct {
 	// Net connects the nodes.
 	Net *simnet.Network
@@ -44,6 +44,7 @@ type Region struct {
 	gossip *memnet.Network
 	dirs   map[cluster.NodeID]string
 	stops  map[cluster.NodeID]func()
+	hosts  []cluster.NodeID
 	expect int
 }
 
@@ -60,7 +61,13 @@ func New(t *testing.T) *Region {
 	return r
 }
 
-func gossipAddress(id cluster.NodeID) string { return fmt.Sprintf("10.0.0.%d:7001", id[0]-'a'+1) }
+// GossipAddress returns a node's address for use as a seed.
+func (r *Region) GossipAddress(id cluster.NodeID) string {
+	if !slices.Contains(r.hosts, id) {
+		r.hosts = append(r.hosts, id)
+	}
+	return fmt.Sprintf("10.0.0.%d:7001", slices.Index(r.hosts, id)+1)
+}
 
 // Start starts nodes and waits until they have joined. The first call bootstraps the region.
 func (r *Region) Start(ids ...cluster.NodeID) {
@@ -108,7 +115,7 @@ func (r *Region) open(id cluster.NodeID) *node.Node {
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	address := gossipAddress(id)
+	address := r.GossipAddress(id)
 	packets, err := r.gossip.Attach(string(id), address)
 	if err != nil {
 		r.t.Fatal(err)
@@ -116,7 +123,7 @@ func (r *Region) open(id cluster.NodeID) *node.Node {
 	config := node.Config{
 		ID: id, Region: "eu", Dir: r.dirs[id], Expect: r.expect, MemoryBudget: 32 << 20, LogSegmentBytes: 1 << 20,
 		Listener: listener, Dial: r.Net.Dialer(string(id)),
-		Gossip: &node.Gossip{Bind: address, Advertise: address, Transport: packets, Seeds: []string{gossipAddress("a")}},
+		Gossip: &node.Gossip{Bind: address, Advertise: address, Transport: packets, Seeds: []string{r.GossipAddress("a")}},
 		FreeSpace: func(string) (engine.Space, error) {
 			return engine.Space{Free: r.FreeBytes.Load(), Total: diskBytes}, nil
 		},
@@ -144,6 +151,9 @@ func (r *Region) Stop(id cluster.NodeID) {
 	}
 	delete(r.Nodes, id)
 }
+
+// Wipe gives a stopped node an empty disk.
+func (r *Region) Wipe(id cluster.NodeID) { delete(r.dirs, id) }
 
 // StopAll stops every node.
 func (r *Region) StopAll() {
