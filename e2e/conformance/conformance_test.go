@@ -6,11 +6,12 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"log/slog"
-	"net"
+	"io"
+	"log"
 	"net/http"
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -19,11 +20,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"github.com/roundtabledb/roundtable/cluster/group"
-	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
-	"github.com/roundtabledb/roundtable/region/pipeline/kinesis"
+	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/pipeline/kinesis/kinesistest"
-	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -31,24 +30,33 @@ import (
 var endpoint *Endpoint
 
 func TestMain(m *testing.M) {
-	var stop func() error
-	var err error
-	if endpoint, stop, err = open(); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
+	var t mainT
+	defer t.cleanUp()
+	endpoint = open(&t)
+	m.Run()
+}
+
+// mainT owns the node that the tests share. It is in memory, so it needs no directory.
+type mainT struct{ cleanups []func() }
+
+func (*mainT) Helper()                           {}
+func (*mainT) Context() context.Context          { return context.Background() }
+func (*mainT) Errorf(format string, args ...any) { log.Panicf(format, args...) }
+func (*mainT) Fatalf(format string, args ...any) { log.Panicf(format, args...) }
+func (*mainT) Output() io.Writer                 { return os.Stderr }
+func (*mainT) TempDir() string                   { return os.DevNull }
+func (t *mainT) Cleanup(f func())                { t.cleanups = append(t.cleanups, f) }
+
+func (t *mainT) cleanUp() {
+	for _, f := range slices.Backward(t.cleanups) {
+		f()
 	}
-	code := m.Run()
-	if err := stop(); err != nil && code == 0 {
-		fmt.Fprintln(os.Stderr, err)
-		code = 1
-	}
-	os.Exit(code)
 }
 
 // open finds the endpoint that the environment names, or starts one.
-func open() (endpoint *Endpoint, stop func() error, err error) {
+func open(t processtest.T) *Endpoint {
 	transport := &http.Transport{MaxIdleConnsPerHost: 16}
-	endpoint = &Endpoint{dynamo.Endpoint{
+	endpoint := &Endpoint{dynamo.Endpoint{
 		URL:    os.Getenv("ENDPOINT"),
 		Region: cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), "us-east-1"),
 		Credentials: aws.Credentials{
@@ -58,60 +66,32 @@ func open() (endpoint *Endpoint, stop func() error, err error) {
 		},
 		Client: &http.Client{Transport: transport},
 	}}
-	if endpoint.URL != "" {
-		return endpoint, func() error { transport.CloseIdleConnections(); return nil }, nil
+	if endpoint.URL == "" {
+		// Tables have several partitions, as they have in a region of several nodes.
+		d := deploy(t, 3, group.Tuning{HeartbeatTimeout: 100 * time.Millisecond}, endpoint.Region)
+		endpoint.URL = d.At(endpoint.Region).URL
 	}
-	p, url, err := startNode(endpoint.Region)
-	endpoint.URL = url
-	return endpoint, func() error { transport.CloseIdleConnections(); return p.Close() }, err
+	t.Cleanup(transport.CloseIdleConnections)
+	return endpoint
 }
 
-// startNode starts a node of a region in memory. Its tables have several
-// partitions, as they have in a region of several nodes.
-func startNode(region string) (*process.Process, string, error) {
-	api, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return nil, "", err
+// deploy starts regions of one node each.
+func deploy(t processtest.T, partitions int, tuning group.Tuning, regions ...string) *processtest.Deployment {
+	o := processtest.Options{Regions: map[string]int{}, Partitions: partitions, Loopback: true, CheckClose: true, Configure: func(c *process.Config) {
+		c.Node.ID, c.Node.MemoryBudget, c.Node.Group = "conformance", 48<<20, tuning
+		c.Destinations.Kinesis.Client = &kinesistest.Service{}
+	}}
+	for _, name := range regions {
+		o.Regions[name] = 1
 	}
-	peer, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return nil, "", err
-	}
-	p, err := process.New(process.Config{
-		API: api, OperationsOnAPI: true, Logger: slog.New(slog.DiscardHandler), ObjectStore: memoryStore(), Destinations: memoryDestinations(),
-		Node: node.Config{
-			ID: "conformance", Region: region, InMemory: true, MemoryBudget: 48 << 20,
-			Listener: peer, Expect: 1, Partitions: 3, Group: group.Tuning{HeartbeatTimeout: 100 * time.Millisecond},
-			Fatal: func(err error) { panic(err) },
-		},
-	})
-	if err != nil {
-		return nil, "", err
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
-	return p, "http://" + api.Addr().String(), p.Start(ctx)
-}
-
-func memoryStore() objstore.Config {
-	return objstore.Config{Backend: objstore.NewMemory(), Buckets: []string{"*"}}
-}
-
-func memoryDestinations() process.Destinations {
-	return process.Destinations{Kinesis: kinesis.Config{Client: &kinesistest.Service{}}}
+	d := processtest.New(t, o)
+	d.StartAll()
+	return d
 }
 
 func TestCases(t *testing.T) {
 	// Each run has its own node, because the streams and backups of deleted tables stay listed.
-	endpoint, stop, err := open()
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := stop(); err != nil {
-			t.Error(err)
-		}
-	})
+	endpoint := open(t)
 	for name, script := range readScripts(t) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

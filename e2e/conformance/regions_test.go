@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"strings"
@@ -13,9 +12,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
-	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
-	"github.com/roundtabledb/roundtable/region/process"
 )
 
 // regions is a deployment of single-node regions in this process. Cases run against the first.
@@ -26,55 +24,15 @@ func startRegions(t *testing.T, partitions int, names ...string) regions {
 	if os.Getenv("ENDPOINT") != "" {
 		t.Skip("this test starts its own regions")
 	}
-	listen := func() net.Listener {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		return l
-	}
-	peers := map[string]net.Listener{}
-	for _, name := range names {
-		peers[name] = listen()
-	}
-	store := memoryStore()
+	d := deploy(t, partitions, group.Tuning{}, names...)
 	var all regions
-	var processes []*process.Process
 	for _, name := range names {
-		remotes := map[string][]string{}
-		for other, l := range peers {
-			if other != name {
-				remotes[other] = []string{l.Addr().String()}
-			}
-		}
-		api := listen()
-		p, err := process.New(process.Config{API: api, Remotes: remotes, ObjectStore: store, Destinations: memoryDestinations(), Node: node.Config{
-			ID: "conformance", Region: name, InMemory: true, MemoryBudget: 48 << 20,
-			Listener: peers[name], Expect: 1, Partitions: partitions,
-			Fatal: func(err error) { t.Errorf("region %s failed: %v", name, err) },
-		}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 32}}
-		t.Cleanup(func() {
-			client.CloseIdleConnections()
-			if err := p.Close(); err != nil {
-				t.Error(err)
-			}
-		})
-		if err := p.Start(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		processes = append(processes, p)
 		all = append(all, &Endpoint{dynamo.Endpoint{
-			URL: "http://" + api.Addr().String(), Region: name, Client: client,
+			URL: d.At(name).URL, Region: name, Client: d.HTTP,
 			Credentials: aws.Credentials{AccessKeyID: "conformance", SecretAccessKey: "conformance"},
 		}})
-	}
-	for _, p := range processes {
 		eventually(t, func() string {
-			for _, r := range p.Status(t.Context()).Replication {
+			for _, r := range d.At(name).Status(t.Context()).Replication {
 				if r.Linked == 0 {
 					return "no link to " + r.Region
 				}

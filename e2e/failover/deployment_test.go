@@ -5,21 +5,18 @@ package failover_test
 import (
 	"context"
 	"fmt"
-	"net"
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
-	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/member/memnet"
-	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
+	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/e2e/sim/simnet"
+	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -29,7 +26,7 @@ var regions = []string{"ap", "eu", "us"}
 
 type host struct {
 	name, region string
-	process      *process.Process
+	process      *processtest.Node
 	endpoint     dynamo.Endpoint
 }
 
@@ -50,68 +47,29 @@ type options struct {
 }
 
 func start(t *testing.T, o options) *deployment {
-	d := &deployment{t: t, net: simnet.New(1)}
-	gossip := memnet.New(d.net.Link)
-	sizes := []int{o.nodes, 1, 1}
-	for i, region := range regions {
-		for n := range sizes[i] {
-			d.hosts = append(d.hosts, &host{name: fmt.Sprintf("10.0.%d.%d", i, n+1), region: region})
+	all := processtest.New(t, processtest.Options{
+		Regions: map[string]int{"ap": o.nodes, "eu": 1, "us": 1}, Gossip: regions, CheckClose: true,
+		Configure: func(c *process.Config) {
+			c.Node.Partitions, c.Node.MemoryBudget, c.ObjectStore = o.partitions, 32<<20, objstore.Config{}
+		},
+	})
+	d := &deployment{t: t, net: all.Net}
+	for _, region := range regions {
+		remote := d.hosts
+		for _, name := range all.NodesOf(region) {
+			for _, other := range remote {
+				d.net.SetDelay(name, other.name, roundTrip/2, 0)
+				d.net.SetDelay(other.name, name, roundTrip/2, 0)
+			}
+			n := all.At(name)
+			d.hosts = append(d.hosts, &host{name: name, region: region, process: n, endpoint: dynamo.Endpoint{
+				URL: n.URL, Region: region, Client: all.HTTP, Credentials: aws.Credentials{AccessKeyID: "key", SecretAccessKey: "secret"},
+			}})
 		}
 	}
-	var started sync.WaitGroup
-	for _, h := range d.hosts {
-		i := slices.Index(regions, h.region)
-		transport, err := gossip.Attach(h.name, h.name+":7946")
-		d.check(err)
-		d.open(h, node.Config{Expect: sizes[i], Partitions: o.partitions, Gossip: &node.Gossip{
-			Bind: h.name + ":7946", Advertise: h.name + ":7946", Transport: transport, Seeds: []string{fmt.Sprintf("10.0.%d.1:7946", i)},
-		}})
-		started.Go(func() {
-			if err := h.process.Start(t.Context()); err != nil {
-				t.Error(err)
-			}
-		})
-	}
-	started.Wait()
+	all.StartAll()
 	d.createTable(o.witness)
 	return d
-}
-
-func (d *deployment) check(err error) {
-	d.t.Helper()
-	if err != nil {
-		d.t.Fatal(err)
-	}
-}
-
-func (d *deployment) open(h *host, c node.Config) {
-	remotes := map[string][]string{}
-	for _, other := range d.hosts {
-		if other.region != h.region {
-			remotes[other.region] = append(remotes[other.region], other.name+":7000")
-			d.net.SetDelay(h.name, other.name, roundTrip/2, 0)
-		}
-	}
-	api, err := d.net.Listen(h.name + ":8000")
-	d.check(err)
-	c.Listener, err = d.net.Listen(h.name + ":7000")
-	d.check(err)
-	c.ID, c.Region, c.InMemory, c.MemoryBudget, c.Dial = cluster.NodeID(h.name), h.region, true, 32<<20, d.net.Dialer(h.name)
-	c.Fatal = func(err error) { d.t.Errorf("%s failed: %v", h.name, err) }
-	dial := func(ctx context.Context, _, address string) (net.Conn, error) { return c.Dial(ctx, address) }
-	h.process, err = process.New(process.Config{Node: c, API: api, Remotes: remotes, DialRemote: dial})
-	d.check(err)
-	h.endpoint = dynamo.Endpoint{
-		URL: "http://" + h.name + ":8000", Region: h.region, Credentials: aws.Credentials{AccessKeyID: "key", SecretAccessKey: "secret"},
-		Client: &http.Client{Transport: &http.Transport{DialContext: dial, MaxIdleConnsPerHost: 64}},
-	}
-	d.t.Cleanup(func() {
-		h.endpoint.Client.CloseIdleConnections()
-		d.check(h.process.Close())
-		if h == d.hosts[0] {
-			time.Sleep(time.Minute) // gossip's timers must expire before virtual time stops
-		}
-	})
 }
 
 func (h *host) call(operation, body string) (string, error) {

@@ -18,7 +18,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/harness"
-	"github.com/roundtabledb/roundtable/region/process"
 )
 
 // damage flips a bit in the first file of a data directory that matches a pattern.
@@ -202,36 +201,35 @@ func TestHostAndEmbeddedNodeAreRepairedSeparately(t *testing.T) {
 	inWorld(t, abc, func(w *world) {
 		w.deploy(false)
 		stores := func() (host, embedded string) {
-			return w.running["a"].Node().Catalog().State().Nodes["c"].Store, w.embedded("eu").Catalog().State().Nodes["c@us"].Store
+			return w.At("a").Node().Catalog().State().Nodes["c"].Store, w.embedded("eu").Catalog().State().Nodes["c@us"].Store
 		}
 		embedded := func() *node.Node {
-			if clusters := w.running["c"].Clusters(); len(clusters) > 1 {
+			if clusters := w.At("c").Clusters(); len(clusters) > 1 {
 				return clusters[1].Node()
 			}
 			return nil
 		}
 		host1, embedded1 := stores()
-		w.stop("c")
-		damage(w.t, filepath.Join(w.dir, "c"), "unions/*/log/*.log")
-		w.start("c")
+		w.Stop("c")
+		damage(w.t, w.At("c").Dir(), "unions/*/log/*.log")
+		w.Start("c")
 		w.repaired("the embedded node", embedded)
 		host2, embedded2 := stores()
 
-		w.stop("c")
-		damage(w.t, filepath.Join(w.dir, "c"), "log/*.log")
-		standIn, err := process.New(w.config("c"))
+		w.Stop("c")
+		damage(w.t, w.At("c").Dir(), "log/*.log")
+		standIn, err := w.Open("c")
 		must(w.t, err)
-		w.running["c"] = standIn
 		if err := standIn.Start(w.t.Context()); !errors.Is(err, node.ErrRestart) {
 			w.t.Fatalf("the damaged host starts with %v", err)
 		}
-		w.stop("c")
-		w.start("c")
-		w.repaired("the host", w.running["c"].Node)
+		w.Stop("c")
+		w.Start("c")
+		w.repaired("the host", w.At("c").Node)
 		if host3, embedded3 := stores(); host2 != host1 || embedded2 == embedded1 || host3 == host2 || embedded3 != embedded2 {
 			w.t.Errorf("the host had disks %s, the embedded node %s", []string{host1, host2, host3}, []string{embedded1, embedded2, embedded3})
 		}
-		w.stop("ap")
+		w.Stop("ap")
 		time.Sleep(10 * time.Second)
 		w.holds("c", strongItems)
 	})

@@ -16,13 +16,13 @@ func TestRegionalRecoveryKeepsStrongTables(t *testing.T) {
 		w.deploy(false)
 		lost := w.recoverRegion(w.withoutCatalog())
 		must(w.t, w.put("eu", "meanwhile"))
-		w.start(lost...)
+		w.Start(lost...)
 		for _, host := range abc {
 			w.await("a write at "+host, func() bool { return w.put(host, host) == nil })
 		}
 		w.holds("ap", strongItems+4)
 		time.Sleep(time.Minute) // for the lost peers to be replaced
-		w.stop("ap")
+		w.Stop("ap")
 		time.Sleep(10 * time.Second)
 		w.holds("a", strongItems+4)
 	})
@@ -43,28 +43,28 @@ func TestStrongRecoveryUsesAllNodes(t *testing.T) {
 	inWorld(t, abc, func(w *world) {
 		w.deploy(false)
 		w.withoutCatalog()
-		region := w.running["a"].Node().Catalog().State().Region.ID
-		w.stop("eu")
+		region := w.At("a").Node().Catalog().State().Region.ID
+		w.Stop("eu")
 		w.refuses("a", "is not lost")
-		w.stop("ap", "c")
+		w.Stop("ap", "c")
 		time.Sleep(5 * time.Second)
 		w.refuses("a", "node c may hold the only copy")
-		w.start("c")
+		w.Start("c")
 		if r := w.recovers("b", "report"); r.Started || r.Incomplete() || len(r.Tables) != 1 || len(r.Tables[0].Copies) != 3 || len(r.Lost) != 2 {
 			w.t.Fatalf("the report is %+v", r)
 		}
 
 		w.recovers("b", "confirm")
-		w.stop(abc...) // while the nodes apply the plan
-		w.start(abc...)
-		w.start("eu", "ap")
+		w.Stop(abc...) // while the nodes apply the plan
+		w.Start(abc...)
+		w.Start("eu", "ap")
 		if r := w.recovers("a", "confirm"); !r.Started {
 			w.t.Errorf("a repeated recovery reports %+v", r)
 		}
 		w.becomesRegional("c", strongItems)
-		w.await("the old replicas to go", func() bool { return w.record("eu") == nil && w.record("ap") == nil })
-		w.await("the cluster to retire", func() bool { return len(w.running["a"].Clusters()) == 1 })
-		if s := w.running["a"].Node().Catalog().State(); s.Region.ID != region || len(s.Nodes) != 3 {
+		w.await("the old replicas to go", func() bool { return w.At("eu").Record(table) == nil && w.At("ap").Record(table) == nil })
+		w.await("the cluster to retire", func() bool { return len(w.At("a").Clusters()) == 1 })
+		if s := w.At("a").Node().Catalog().State(); s.Region.ID != region || len(s.Nodes) != 3 {
 			w.t.Errorf("the healthy region has become %+v with nodes %v", s.Region, s.NodeIDs())
 		}
 	})
@@ -74,7 +74,7 @@ func TestStrongRecoveryAtWitnessBesideRebuiltRegions(t *testing.T) {
 	inWorld(t, abc[:1], func(w *world) {
 		w.deploy(true)
 		w.lose("eu", "ap")
-		w.start("eu", "ap")
+		w.Start("eu", "ap")
 		time.Sleep(150 * time.Second) // beyond every timeout of a conversion
 		if r := w.recovers("a", "confirm"); len(r.Tables) != 1 || r.Tables[0].Name != table {
 			w.t.Errorf("the report is %+v", r)
@@ -91,7 +91,7 @@ func TestStrongRecoveryFromOneDiskWithoutCatalog(t *testing.T) {
 			items += int(p.Items)
 		}
 		w.lose("eu", "ap")
-		w.start(w.recoverRegion(host)...)
+		w.Start(w.recoverRegion(host)...)
 		w.refuses(host, "--accept-missing")
 		if r := w.recovers(host, "report"); r.Started || !slices.Contains(r.Tables[0].Copies, nil) {
 			w.t.Fatalf("the report is %+v", r)
@@ -108,7 +108,7 @@ func TestStrongRecoveryUsesDisksThatTheRegionGaveUp(t *testing.T) {
 		host := w.withoutCatalog()
 		w.lose("eu", "ap")
 		w.keepEmbedded = true
-		w.start(w.recoverRegion(host)...)
+		w.Start(w.recoverRegion(host)...)
 		w.recovers(host, "confirm")
 		w.becomesRegional(host, strongItems)
 	})
@@ -135,19 +135,19 @@ func TestStrongRecoveryPicksNewestCopy(t *testing.T) {
 			}
 			return nil
 		}))
-		w.stop("ap")
+		w.Stop("ap")
 		time.Sleep(20 * time.Second)
-		w.stop("a")
+		w.Stop("a")
 		w.await("a write without a", func() bool { return w.put("eu", "late") == nil })
-		w.stop("eu")
-		w.net.Cut("a", "b")
-		w.start("a")
+		w.Stop("eu")
+		w.Net.Cut("a", "b")
+		w.Start("a")
 		time.Sleep(10 * time.Second)
 		if got := len(w.embedded("a").Host().Groups()) + len(w.embedded("b").Host().Groups()) + len(w.embedded("c").Host().Groups()); got < 8 {
 			w.t.Fatalf("the region has %d peers of 4 groups", got)
 		}
 		w.recovers("c", "confirm")
-		w.net.HealAll()
+		w.Net.HealAll()
 		w.becomesRegional("c", strongItems+1)
 	})
 }

@@ -1,11 +1,12 @@
 // Package processtest runs whole deployments inside a test, on virtual time and a simulated
-// network, with an object store in memory.
+// network or on real time and loopback ports, with an object store in memory.
 package processtest
 
 import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"maps"
 	"net"
@@ -39,19 +40,41 @@ const (
 	routingPort    = ":4"
 )
 
+const anyPort = "127.0.0.1:0"
+
 // Options describes a deployment.
 type Options struct {
 	// Regions maps each region to its number of nodes. The default is one node in "eu". The nodes
 	// of "eu" are "eu-1", "eu-2" and so on.
 	Regions map[string]int
+	// Names replaces Regions for a test that names the nodes of each region itself.
+	Names map[string][]string
+	// Gossip lists the regions that run gossip even if they have only one node.
+	Gossip []string
 	// Partitions is the number of partitions of a new table, 2 by default.
 	Partitions int
 	// Durable gives the nodes data directories, so that they can restart. It is slower.
 	Durable bool
 	// Routing gives every node a routing endpoint, at its RoutingAddress.
 	Routing bool
+	// Loopback makes New use real ports, outside a synctest bubble. The API's port also serves
+	// operations, and changes at each start. Gossip stays on Net, and Routing is not supported.
+	Loopback bool
+	// CheckClose fails the test if a node returns an error when it stops.
+	CheckClose bool
 	// Configure may change a node's configuration before each start.
 	Configure func(*process.Config)
+}
+
+// T is the part of testing.T that a Deployment uses, so that TestMain can provide it too.
+type T interface {
+	Helper()
+	Context() context.Context
+	Errorf(format string, args ...any)
+	Fatalf(format string, args ...any)
+	Output() io.Writer
+	TempDir() string
+	Cleanup(func())
 }
 
 // Deployment is a set of linked regions that share an object store with all buckets allowed.
@@ -61,7 +84,7 @@ type Deployment struct {
 	// HTTP reaches the nodes from 127.0.0.1.
 	HTTP *http.Client
 
-	t       *testing.T
+	t       T
 	opts    Options
 	dir     string
 	gossip  *memnet.Network
@@ -78,66 +101,123 @@ type Node struct {
 	// Client signs with a dummy key and does not retry.
 	Client *dynamodb.Client
 
-	d *Deployment
+	d           *Deployment
+	peerAddress string
+	// reserved holds the loopback port of peerAddress until the first start.
+	reserved net.Listener
 }
 
 // Run starts a deployment in a synctest bubble, calls test, and stops the nodes. Set
 // PROCESSTEST_LOG to a level such as info to see more than their errors.
 func Run(t *testing.T, o Options, test func(*testing.T, *Deployment)) {
 	t.Helper()
-	dir := t.TempDir()
-	if len(o.Regions) == 0 {
-		o.Regions = map[string]int{"eu": 1}
-	}
 	synctest.Test(t, func(t *testing.T) {
-		d := newDeployment(t, o, dir)
-		defer func() {
-			d.Stop(slices.Collect(maps.Keys(d.running))...)
-			time.Sleep(time.Minute) // memberlist's timers outlive it
-		}()
-		d.Start(slices.Sorted(maps.Keys(d.nodes))...)
+		d := newDeployment(t, o)
+		defer d.close()
+		d.StartAll()
 		time.Sleep(5 * time.Second) // for the links between regions and the cluster version
 		test(t, d)
 	})
 }
 
-func newDeployment(t *testing.T, o Options, dir string) *Deployment {
+// New returns a deployment whose nodes have not started. They stop when the test ends. Without
+// Options.Loopback, call it in a synctest bubble.
+func New(t T, o Options) *Deployment {
+	d := newDeployment(t, o)
+	t.Cleanup(d.close)
+	return d
+}
+
+func (o Options) names() map[string][]string {
+	if o.Names != nil {
+		return o.Names
+	}
+	if len(o.Regions) == 0 {
+		o.Regions = map[string]int{"eu": 1}
+	}
+	names := map[string][]string{}
+	for region, size := range o.Regions {
+		for i := range size {
+			names[region] = append(names[region], fmt.Sprintf("%s-%d", region, i+1))
+		}
+	}
+	return names
+}
+
+func newDeployment(t T, o Options) *Deployment {
+	o.Names = o.names()
 	d := &Deployment{
 		Net: simnet.New(1), Store: objstore.NewMemory(),
-		t: t, opts: o, dir: dir, nodes: map[string]*Node{}, running: map[string]bool{},
+		t: t, opts: o, dir: t.TempDir(), nodes: map[string]*Node{}, running: map[string]bool{},
 	}
 	d.gossip = memnet.New(d.Net.Link)
 	dial := func(ctx context.Context, _, address string) (net.Conn, error) {
 		return d.Net.Dial(ctx, "127.0.0.1", address)
 	}
 	d.HTTP = &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}
-	for region := range o.Regions {
-		for _, name := range d.NodesOf(region) {
-			n := &Node{Name: name, Region: region, URL: "http://" + name + apiPort, OperationsURL: "http://" + name + operationsPort, d: d}
-			n.Client = n.ClientAs("key", "secret")
+	if o.Loopback {
+		d.HTTP.Transport = &http.Transport{MaxIdleConnsPerHost: 32}
+	}
+	for region, names := range o.Names {
+		for _, name := range names {
+			n := &Node{Name: name, Region: region, d: d}
+			if o.Loopback {
+				n.reserved = d.listen(anyPort)
+				n.peerAddress = n.reserved.Addr().String()
+			} else {
+				n.URL, n.OperationsURL, n.peerAddress = "http://"+name+apiPort, "http://"+name+operationsPort, name+peerPort
+				n.Client = n.ClientAs("key", "secret")
+			}
 			d.nodes[name] = n
 		}
 	}
 	return d
 }
 
-// NodesOf returns the names of a region's nodes.
-func (d *Deployment) NodesOf(region string) []string {
-	names := make([]string, d.opts.Regions[region])
-	for i := range names {
-		names[i] = fmt.Sprintf("%s-%d", region, i+1)
+func (d *Deployment) close() {
+	d.HTTP.CloseIdleConnections()
+	d.Stop(slices.Collect(maps.Keys(d.running))...)
+	for _, n := range d.nodes {
+		if n.reserved != nil {
+			_ = n.reserved.Close()
+		}
 	}
-	return names
+	if !d.opts.Loopback {
+		time.Sleep(time.Minute) // memberlist's timers outlive it
+	}
 }
+
+// NodesOf returns the names of a region's nodes.
+func (d *Deployment) NodesOf(region string) []string { return slices.Clone(d.opts.Names[region]) }
 
 // At returns the node of that name, or the first node of the region of that name.
 func (d *Deployment) At(name string) *Node {
 	d.t.Helper()
-	n := cmp.Or(d.nodes[name], d.nodes[name+"-1"])
+	n := d.nodes[name]
+	if names := d.opts.Names[name]; n == nil && len(names) > 0 {
+		n = d.nodes[names[0]]
+	}
 	if n == nil {
 		d.t.Fatalf("there is no node or region %q", name)
 	}
 	return n
+}
+
+// Open assembles a node's process without starting it.
+func (d *Deployment) Open(name string) (*process.Process, error) {
+	d.t.Helper()
+	n := d.At(name)
+	p, err := process.New(d.config(n))
+	if err == nil {
+		n.Process, d.running[n.Name] = p, true
+	}
+	return p, err
+}
+
+// StartAll starts every node.
+func (d *Deployment) StartAll() {
+	d.t.Helper()
+	d.Start(slices.Sorted(maps.Keys(d.nodes))...)
 }
 
 // Start starts nodes, and waits until they serve clients.
@@ -146,10 +226,8 @@ func (d *Deployment) Start(names ...string) {
 	var starting sync.WaitGroup
 	defer starting.Wait()
 	for _, name := range names {
-		n := d.At(name)
-		p, err := process.New(d.config(n))
+		p, err := d.Open(name)
 		d.must(err)
-		n.Process, d.running[n.Name] = p, true
 		starting.Go(func() {
 			ctx, cancel := context.WithTimeout(d.t.Context(), 2*time.Minute)
 			defer cancel()
@@ -164,7 +242,9 @@ func (d *Deployment) Start(names ...string) {
 func (d *Deployment) Stop(names ...string) {
 	for _, name := range names {
 		n := d.At(name)
-		_ = n.Close() // the test may have cut it off
+		if err := n.Close(); err != nil && d.opts.CheckClose {
+			d.t.Errorf("close %s: %v", n.Name, err)
+		}
 		d.Net.Crash(n.Name)
 		delete(d.running, n.Name)
 	}
@@ -174,7 +254,7 @@ func (d *Deployment) Stop(names ...string) {
 func (d *Deployment) Wipe(names ...string) {
 	d.Stop(names...)
 	for _, name := range names {
-		d.must(os.RemoveAll(filepath.Join(d.dir, d.At(name).Name)))
+		d.must(os.RemoveAll(d.At(name).Dir()))
 	}
 }
 
@@ -191,11 +271,16 @@ func (d *Deployment) Await(what string, ok func() bool) {
 func (d *Deployment) must(err error) {
 	d.t.Helper()
 	if err != nil {
-		d.t.Fatal(err)
+		d.t.Fatalf("%v", err)
 	}
 }
 
 func (d *Deployment) listen(address string) net.Listener {
+	if d.opts.Loopback {
+		l, err := net.Listen("tcp", address)
+		d.must(err)
+		return l
+	}
 	l, err := d.Net.Listen(address)
 	d.must(err)
 	return l
@@ -208,30 +293,26 @@ func (d *Deployment) logger() *slog.Logger {
 }
 
 func (d *Deployment) config(n *Node) process.Config {
-	dial := d.Net.Dialer(n.Name)
 	c := process.Config{
-		API: d.listen(n.Name + apiPort), Operations: d.listen(n.Name + operationsPort), Remotes: map[string][]string{},
-		DialRemote:  func(ctx context.Context, _, address string) (net.Conn, error) { return dial(ctx, address) },
+		Remotes:     map[string][]string{},
 		ObjectStore: objstore.Config{Backend: d.Store, Buckets: []string{"*"}},
 		Logger:      d.logger(),
 		Node: node.Config{
 			ID: cluster.NodeID(n.Name), Region: n.Region, InMemory: !d.opts.Durable, MemoryBudget: 64 << 20, LogSegmentBytes: 1 << 20,
-			Listener: d.listen(n.Name + peerPort), Dial: dial, Expect: d.opts.Regions[n.Region], Partitions: cmp.Or(d.opts.Partitions, 2),
+			Expect: len(d.opts.Names[n.Region]), Partitions: cmp.Or(d.opts.Partitions, 2),
 			Fatal: func(err error) { d.t.Errorf("node %s failed: %v", n.Name, err) },
 		},
 	}
-	if d.opts.Routing {
-		c.Routing = d.listen(n.RoutingAddress())
-	}
+	d.connect(n, &c)
 	if d.opts.Durable {
-		c.Node.Dir = filepath.Join(d.dir, n.Name)
+		c.Node.Dir = n.Dir()
 	}
 	for _, other := range slices.Sorted(maps.Keys(d.nodes)) {
 		if region := d.nodes[other].Region; region != n.Region {
-			c.Remotes[region] = append(c.Remotes[region], other+peerPort)
+			c.Remotes[region] = append(c.Remotes[region], d.nodes[other].peerAddress)
 		}
 	}
-	if c.Node.Expect > 1 {
+	if c.Node.Expect > 1 || slices.Contains(d.opts.Gossip, n.Region) {
 		c.Node.Gossip = d.joinGossip(n)
 	}
 	if d.opts.Configure != nil {
@@ -240,8 +321,27 @@ func (d *Deployment) config(n *Node) process.Config {
 	return c
 }
 
+// connect gives a node its listeners and dialers.
+func (d *Deployment) connect(n *Node, c *process.Config) {
+	if c.Node.Listener, n.reserved = n.reserved, nil; c.Node.Listener == nil {
+		c.Node.Listener = d.listen(n.peerAddress)
+	}
+	if d.opts.Loopback {
+		c.API, c.OperationsOnAPI = d.listen(anyPort), true
+		n.URL = "http://" + c.API.Addr().String()
+		n.OperationsURL, n.Client = n.URL, n.ClientAs("key", "secret")
+		return
+	}
+	dial := d.Net.Dialer(n.Name)
+	c.API, c.Operations, c.Node.Dial = d.listen(n.Name+apiPort), d.listen(n.Name+operationsPort), dial
+	c.DialRemote = func(ctx context.Context, _, address string) (net.Conn, error) { return dial(ctx, address) }
+	if d.opts.Routing {
+		c.Routing = d.listen(n.RoutingAddress())
+	}
+}
+
 func (d *Deployment) joinGossip(n *Node) *node.Gossip {
-	subnet := slices.Index(slices.Sorted(maps.Keys(d.opts.Regions)), n.Region)
+	subnet := slices.Index(slices.Sorted(maps.Keys(d.opts.Names)), n.Region)
 	g := new(node.Gossip)
 	for i, name := range d.NodesOf(n.Region) {
 		address := fmt.Sprintf("10.0.%d.%d:7001", subnet, i+1)
@@ -255,6 +355,9 @@ func (d *Deployment) joinGossip(n *Node) *node.Gossip {
 	d.must(err)
 	return g
 }
+
+// Dir returns the data directory of a durable node.
+func (n *Node) Dir() string { return filepath.Join(n.d.dir, n.Name) }
 
 // RoutingAddress returns the host and port of the node's routing endpoint.
 func (n *Node) RoutingAddress() string { return n.Name + routingPort }

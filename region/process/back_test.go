@@ -2,77 +2,34 @@ package process_test
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"testing"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
-	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/group"
-	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/region/process"
 )
-
-// stored starts a region of one node on a disk. It is stopped by what stop does.
-func stored(t *testing.T, name, dir, address, other, otherAddress string) (r *region, stop func()) {
-	t.Helper()
-	peer, err := net.Listen("tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	api := listen(t)
-	p, err := process.New(process.Config{
-		API: api, Remotes: map[string][]string{other: {otherAddress}},
-		Node: node.Config{
-			ID: cluster.NodeID("node-of-" + name), Region: name, Dir: dir, MemoryBudget: 32 << 20, LogSegmentBytes: 1 << 20,
-			Listener: peer, Expect: 1, Partitions: 1, Group: group.Tuning{HeartbeatTimeout: 40 * time.Millisecond},
-			Fatal: func(err error) { t.Errorf("region %s cannot go on: %v", name, err) },
-		},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := p.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	return &region{name: name, node: p.Node(), client: dynamodb.New(dynamodb.Options{
-			Region: name, BaseEndpoint: aws.String("http://" + api.Addr().String()), RetryMaxAttempts: 1,
-			Credentials: credentials.NewStaticCredentialsProvider("key", "secret", ""),
-		})}, func() {
-			if err := p.Close(); err != nil {
-				t.Errorf("close region %s: %v", name, err)
-			}
-		}
-}
 
 // TestRegionIsPutBack restores the disk of a region from a copy. An item that it
 // had forgotten is whole when it is updated there again.
 func TestRegionIsPutBack(t *testing.T) {
-	addresses := map[string]string{}
-	for _, name := range []string{"eu", "us"} {
-		l := listen(t)
-		addresses[name] = l.Addr().String()
-		if err := l.Close(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	eu, stopEU := stored(t, "eu", t.TempDir(), addresses["eu"], "us", addresses["us"])
-	defer stopEU()
-	disk, copied := t.TempDir(), t.TempDir()+"/copy"
-	us, stopUS := stored(t, "us", disk, addresses["us"], "eu", addresses["eu"])
+	disks, copied := map[string]string{"eu": t.TempDir(), "us": t.TempDir()}, t.TempDir()+"/copy"
+	d := onLoopback(t, func(c *process.Config) {
+		c.Node.InMemory, c.Node.Dir = false, disks[c.Node.Region]
+		c.Node.Partitions, c.Node.Group.HeartbeatTimeout = 1, 40*time.Millisecond
+	}, "eu", "us")
+	eu, us := startRegion(d, "eu"), startRegion(d, "us")
 	table(t, []*region{eu, us}, "orders")
-	stopUS()
-	if err := os.CopyFS(copied, os.DirFS(disk)); err != nil {
+	d.Stop("us")
+	if err := os.CopyFS(copied, os.DirFS(disks["us"])); err != nil {
 		t.Fatal(err)
 	}
 
-	us, stopUS = stored(t, "us", disk, addresses["us"], "eu", addresses["eu"])
+	us = startRegion(d, "us")
 	text := func(s string) types.AttributeValue { return &types.AttributeValueMemberS{Value: s} }
 	for i := range 20 {
 		if _, err := us.client.PutItem(t.Context(), &dynamodb.PutItemInput{
@@ -91,10 +48,10 @@ func TestRegionIsPutBack(t *testing.T) {
 		<-time.After(20 * time.Millisecond)
 	}
 	joined := eu.node.Catalog().State().Tables["orders"].Global.Members["us"].Version
-	stopUS()
+	d.Stop("us")
 
-	us, stopUS = stored(t, "us", copied, addresses["us"], "eu", addresses["eu"])
-	defer func() { stopUS() }()
+	disks["us"] = copied
+	us = startRegion(d, "us")
 	us.until(t, "its items", func(s *catalog.State) bool {
 		orders := s.Tables["orders"]
 		return orders.Global.Members["us"].Version != joined && orders.Status == catalog.Active

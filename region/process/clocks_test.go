@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"strings"
 	"sync/atomic"
@@ -16,44 +15,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/clock"
-	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/region/process"
 )
-
-// startWithClock starts a region whose wall clock is off by ahead.
-func startWithClock(t *testing.T, name string, peers map[string]net.Listener, ahead *atomic.Int64) *region {
-	remotes := map[string][]string{}
-	for other, l := range peers {
-		if other != name {
-			remotes[other] = []string{l.Addr().String()}
-		}
-	}
-	api := listen(t)
-	p, err := process.New(process.Config{
-		API: api, OperationsOnAPI: true, Remotes: remotes,
-		Node: node.Config{
-			ID: "a", Region: name, InMemory: true, MemoryBudget: 32 << 20, Listener: peers[name], Expect: 1, Partitions: 2,
-			Group: group.Tuning{HeartbeatTimeout: 250 * time.Millisecond}, Clock: clock.Tuning{Every: 50 * time.Millisecond},
-			Now:   func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) },
-			Fatal: func(err error) { t.Errorf("region %s has failed: %v", name, err) },
-		},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := p.Close(); err != nil {
-			t.Errorf("close region %s: %v", name, err)
-		}
-	})
-	if err := p.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	url := "http://" + api.Addr().String()
-	return &region{name: name, process: p, node: p.Node(), url: url, client: client(name, url)}
-}
 
 func (r *region) resetVersions(t *testing.T, table string) (result node.VersionReset, refusal string) {
 	t.Helper()
@@ -73,8 +37,13 @@ func (r *region) resetVersions(t *testing.T, table string) (result node.VersionR
 func TestRegionWithAFastClock(t *testing.T) {
 	var ahead atomic.Int64
 	ahead.Store(int64(5 * time.Hour))
-	peers := map[string]net.Listener{"eu": listen(t), "us": listen(t)}
-	us, eu := startWithClock(t, "us", peers, new(atomic.Int64)), startWithClock(t, "eu", peers, &ahead)
+	d := onLoopback(t, func(c *process.Config) {
+		c.Node.ID, c.Node.Clock.Every = "a", 50*time.Millisecond
+		if c.Node.Region == "eu" {
+			c.Node.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+		}
+	}, "eu", "us")
+	us, eu := startRegion(d, "us"), startRegion(d, "eu")
 	shows(t, us, `roundtable_replication_link_up{remote_region="eu"} 1`)
 	table(t, []*region{us}, "orders")
 	name := aws.String("orders")

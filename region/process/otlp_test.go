@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -21,10 +20,8 @@ import (
 	collecttraces "go.opentelemetry.io/proto/otlp/collector/trace/v1"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/e2e/processtest"
 )
 
 // collector takes what is sent by OpenTelemetry's protocol.
@@ -187,45 +184,9 @@ func TestExportsMeasurements(t *testing.T) {
 // threeNodes starts a region of three nodes, and returns it as each sees it.
 func threeNodes(t *testing.T) []*region {
 	t.Helper()
-	var ports [9]net.Listener // all at a time, so that none is given out twice
-	for i := range ports {
-		ports[i] = listen(t)
-	}
-	var gossip []string
-	for _, l := range ports[6:] {
-		gossip = append(gossip, l.Addr().String())
-		_ = l.Close()
-	}
-	nodes := make([]*region, 3)
-	started := make(chan error, 3)
-	for i, address := range gossip {
-		api := ports[i]
-		p, err := process.New(process.Config{
-			API: api, OperationsOnAPI: true,
-			Node: node.Config{
-				ID: cluster.NodeID([]string{"a", "b", "c"}[i]), Region: "eu", InMemory: true, MemoryBudget: 32 << 20,
-				Listener: ports[3+i], Expect: 3, Partitions: 1,
-				Gossip: &node.Gossip{Bind: address, Advertise: address, Seeds: gossip},
-				Fatal:  func(err error) { t.Errorf("a node cannot go on: %v", err) },
-			},
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() {
-			if err := p.Close(); err != nil {
-				t.Errorf("close: %v", err)
-			}
-		})
-		go func() { started <- p.Start(t.Context()) }()
-		nodes[i] = &region{name: "eu", node: p.Node(), client: client("eu", "http://"+api.Addr().String())}
-	}
-	for range nodes {
-		if err := <-started; err != nil {
-			t.Fatal(err)
-		}
-	}
-	return nodes
+	d := processtest.New(t, processtest.Options{Names: map[string][]string{"eu": {"a", "b", "c"}}, Partitions: 1, Loopback: true, CheckClose: true})
+	d.StartAll()
+	return []*region{regionAt(d.At("a")), regionAt(d.At("b")), regionAt(d.At("c"))}
 }
 
 // TestTraceOverNodes: a request is one trace, whichever node of the region commits

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -22,25 +21,14 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodbstreams"
 
-	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/certs"
-	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
+	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/replication/repair"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
-
-func listen(t *testing.T) net.Listener {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return l
-}
 
 // region is a region of one node in memory.
 type region struct {
@@ -52,6 +40,31 @@ type region struct {
 	process *process.Process
 }
 
+// onLoopback prepares regions of one node each, on real time.
+func onLoopback(t *testing.T, configure func(*process.Config), regions ...string) *processtest.Deployment {
+	return processtest.New(t, processtest.Options{Names: oneNodeEach(regions), Loopback: true, CheckClose: true, Configure: func(c *process.Config) {
+		c.Node.MemoryBudget, c.Node.Group.HeartbeatTimeout, c.ObjectStore.Buckets = 32<<20, 250*time.Millisecond, nil
+		configure(c)
+	}})
+}
+
+func oneNodeEach(regions []string) map[string][]string {
+	names := map[string][]string{}
+	for _, name := range regions {
+		names[name] = []string{"node-of-" + name}
+	}
+	return names
+}
+
+func startRegion(d *processtest.Deployment, name string) *region {
+	d.Start(name)
+	return regionAt(d.At(name))
+}
+
+func regionAt(n *processtest.Node) *region {
+	return &region{name: n.Region, process: n.Process, node: n.Node(), url: n.URL, client: n.Client}
+}
+
 // start starts regions that know each other.
 func start(t *testing.T, names ...string) []*region {
 	t.Helper()
@@ -61,41 +74,13 @@ func start(t *testing.T, names ...string) []*region {
 // startMixed is start with some regions held at an older cluster version.
 func startMixed(t *testing.T, levels map[string]command.Level, names ...string) []*region {
 	t.Helper()
-	peers := map[string]net.Listener{}
-	for _, name := range names {
-		peers[name] = listen(t)
-	}
+	dir := t.TempDir()
+	d := onLoopback(t, func(c *process.Config) {
+		c.Destinations, c.Node.Level, c.Node.Peers = downDestinations(), levels[c.Node.Region], certified(t, dir, c.Node.Region)
+	}, names...)
 	var regions []*region
-	dir, store := t.TempDir(), objstore.NewMemory()
 	for _, name := range names {
-		remotes := map[string][]string{}
-		for other, l := range peers {
-			if other != name {
-				remotes[other] = []string{l.Addr().String()}
-			}
-		}
-		api := listen(t)
-		p, err := process.New(process.Config{
-			API: api, OperationsOnAPI: true, Remotes: remotes, ObjectStore: objstore.Config{Backend: store}, Destinations: downDestinations(),
-			Node: node.Config{
-				ID: cluster.NodeID("node-of-" + name), Region: name, InMemory: true, MemoryBudget: 32 << 20, Level: levels[name],
-				Listener: peers[name], Peers: certified(t, dir, name), Expect: 1, Partitions: 2, Group: group.Tuning{HeartbeatTimeout: 250 * time.Millisecond},
-				Fatal: func(err error) { t.Errorf("region %s cannot go on: %v", name, err) },
-			},
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() {
-			if err := p.Close(); err != nil {
-				t.Errorf("close region %s: %v", name, err)
-			}
-		})
-		if err := p.Start(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		url := "http://" + api.Addr().String()
-		regions = append(regions, &region{name: name, process: p, node: p.Node(), url: url, client: client(name, url)})
+		regions = append(regions, startRegion(d, name))
 	}
 	for _, r := range regions {
 		for _, other := range regions {
@@ -127,13 +112,6 @@ func certified(t *testing.T, dir, region string) *certs.Peers {
 		t.Fatal(err)
 	}
 	return p
-}
-
-func client(region, url string) *dynamodb.Client {
-	return dynamodb.New(dynamodb.Options{
-		Region: region, BaseEndpoint: &url, RetryMaxAttempts: 1,
-		Credentials: credentials.NewStaticCredentialsProvider("key", "secret", ""),
-	})
 }
 
 func createTable(t *testing.T, client *dynamodb.Client, name string) {

@@ -1,13 +1,9 @@
 package process_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
-	"net/http"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -19,23 +15,22 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
-	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/e2e/sim/simnet"
+	"github.com/roundtabledb/roundtable/e2e/processtest"
+	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 // virtualRegion is a region of one node, on virtual time and a simulated network.
 type virtualRegion struct {
-	t         *testing.T
-	name, dir string
-	net       *simnet.Network
-	level     command.Level
-	skipped   *atomic.Int64 // added to the clocks of all regions
-	p         *process.Process
-	client    *dynamodb.Client
+	t       *testing.T
+	name    string
+	d       *processtest.Deployment
+	level   command.Level
+	skipped *atomic.Int64 // added to the clocks of all regions
+	p       *process.Process
+	client  *dynamodb.Client
 
 	credentials string // file; empty lets everybody in
 }
@@ -44,23 +39,18 @@ var virtualNames = []string{"ap", "eu", "us"}
 
 // withVirtualRegions runs a test on three regions, 40 ms apart. Level 0 is the latest.
 func withVirtualRegions(t *testing.T, level command.Level, test func(t *testing.T, ap, eu, us *virtualRegion)) {
-	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		network, skipped := simnet.New(1), new(atomic.Int64)
-		transport := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
-			return network.Dial(ctx, "client", address)
-		}}
-		defer time.Sleep(time.Minute) // for the goroutines that wait on timers
-		var all []*virtualRegion
+		all, skipped := map[string]*virtualRegion{}, new(atomic.Int64)
+		d := processtest.New(t, processtest.Options{
+			Names: oneNodeEach(virtualNames), Durable: true, Configure: func(c *process.Config) { all[c.Node.Region].configure(c) },
+		})
 		for _, name := range virtualNames {
-			r := &virtualRegion{t: t, name: name, dir: filepath.Join(dir, name), net: network, level: level, skipped: skipped}
-			r.client = dynamodb.New(client(name, "http://"+name+":2").Options(), func(o *dynamodb.Options) { o.HTTPClient = &http.Client{Transport: transport} })
-			defer r.stop()
-			r.start()
-			all = append(all, r)
+			all[name] = &virtualRegion{t: t, name: name, d: d, level: level, skipped: skipped, client: d.At(name).Client}
+			defer all[name].stop()
+			all[name].start()
 		}
 		time.Sleep(5 * time.Second)
-		test(t, all[0], all[1], all[2])
+		test(t, all["ap"], all["eu"], all["us"])
 	})
 }
 
@@ -72,42 +62,30 @@ func (r *virtualRegion) must(err error) {
 }
 
 func (r *virtualRegion) start() {
-	remotes := map[string][]string{}
 	for _, other := range virtualNames {
 		if other != r.name {
-			remotes[other] = []string{other + ":1"}
-			r.net.SetDelay(r.name, other, 20*time.Millisecond, 0)
+			r.d.Net.SetDelay(r.d.At(r.name).Name, r.d.At(other).Name, 20*time.Millisecond, 0)
 		}
 	}
-	peers, err := r.net.Listen(r.name + ":1")
-	r.must(err)
-	api, err := r.net.Listen(r.name + ":2")
-	r.must(err)
-	dial := r.net.Dialer(r.name)
-	r.p, err = process.New(process.Config{
-		API: api, Remotes: remotes, Credentials: r.credentials,
-		DialRemote: func(ctx context.Context, _, address string) (net.Conn, error) { return dial(ctx, address) },
-		Logger:     slog.New(slog.NewTextHandler(r.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})).With("at", r.name),
-		Node: node.Config{
-			ID: cluster.NodeID("node-of-" + r.name), Region: r.name, Dir: r.dir, MemoryBudget: 32 << 20, LogSegmentBytes: 1 << 20,
-			Level: r.level, Listener: peers, Dial: dial, Expect: 1, Partitions: 2,
-			Now: func() time.Time { return time.Now().Add(time.Duration(r.skipped.Load())) },
-			Fatal: func(err error) {
-				if !errors.Is(err, net.ErrClosed) { // stop closes the listener first
-					r.t.Errorf("region %s failed: %v", r.name, err)
-				}
-			},
-		},
-	})
-	r.must(err)
-	r.must(r.p.Start(r.t.Context()))
+	r.d.Start(r.name)
+	r.p = r.d.At(r.name).Process
+}
+
+func (r *virtualRegion) configure(c *process.Config) {
+	c.Credentials, c.ObjectStore, c.Node.Level, c.Node.MemoryBudget = r.credentials, objstore.Config{}, r.level, 32<<20
+	c.Node.Now = func() time.Time { return time.Now().Add(time.Duration(r.skipped.Load())) }
+	c.Node.Fatal = func(err error) {
+		if !errors.Is(err, net.ErrClosed) { // stop closes the listener first
+			r.t.Errorf("region %s failed: %v", r.name, err)
+		}
+	}
 }
 
 // stop ends the process without draining it.
 func (r *virtualRegion) stop() {
 	if r.p != nil {
-		r.net.Crash(r.name)
-		_ = r.p.Close()
+		r.d.Net.Crash(r.d.At(r.name).Name)
+		r.d.Stop(r.name)
 		r.p = nil
 	}
 }
