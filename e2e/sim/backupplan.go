@@ -104,7 +104,7 @@ type source struct {
 
 // sources lists the tables of the first two regions that exist throughout the run.
 func (p *Plan) sources() (all []source) {
-	for region := range 2 {
+	for region := range min(2, p.Regions) {
 		moves := slices.ContainsFunc(p.Events, func(e Event) bool {
 			return (e.Kind == JoinEvent || e.Kind == Leave) && e.Region == region ||
 				(e.Kind == Convert || e.Kind == DeleteReplicas) && region > 0

@@ -202,6 +202,9 @@ func (p *Process) config() process.Config {
 			c.Node.Keys = []seal.Key{{1}}
 		}
 	}
+	if w.configure != nil {
+		w.configure(p, &c)
+	}
 	return c
 }
 

@@ -76,6 +76,9 @@ type Twist struct {
 	Log *Log
 	// Abort ends the run with ErrAborted once it is true. It may be set from outside the bubble.
 	Abort *atomic.Bool
+
+	// run, if set, is a kind of run that the package's tests define.
+	run func(*World, *Record, Twist) error
 }
 
 // Run carries a plan out, within a bubble of testing/synctest, with the state
@@ -98,6 +101,8 @@ func Run(plan Plan, dir string, twist Twist) *Record {
 		watchers.Go(func() { rec.FourVoters = w.timeMoves(watching) })
 	}
 	switch {
+	case twist.run != nil:
+		rec.Err = twist.run(w, rec, twist)
 	case plan.Backups != nil:
 		rec.Err = w.runBackups(rec, twist)
 	case plan.Replicas != nil:

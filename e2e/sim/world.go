@@ -17,7 +17,8 @@
 // Plans from DrawBackups add backups and restores to either kind, and those from DrawSplits
 // add splits, moves and hibernation to all three. Those from DrawIndexes have partitioned indexes,
 // and those from DrawDamage damaged files. Plans from DrawReplicas add and delete replicas over slow
-// links, and may have a region whose clock is wrong by hours.
+// links, and may have a region whose clock is wrong by hours. TestDeliverySeeds adds triggers, Kinesis,
+// zero-ETL, exports and auto scaling to the plans of DrawBackups.
 package sim
 
 import (
@@ -38,6 +39,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/placement"
 	"github.com/roundtabledb/roundtable/e2e/sim/simnet"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
+	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/replication"
 )
 
@@ -107,6 +109,8 @@ type World struct {
 	random  *sharedRandom
 	objects *objstore.Memory
 	Regions []*Region
+	// configure, if set, may change the configuration of each process.
+	configure func(*Process, *process.Config)
 	// repaired is how many items regions have lost and got back, and compared how many pairs
 	// of them processes had compared when they ended.
 	repaired, compared atomic.Int64

@@ -37,6 +37,7 @@ var simulations = []struct {
 	{"TestIndexSeeds", "SIM_INDEXES", 2},
 	{"TestDamageSeeds", "SIM_DAMAGE", 8},
 	{"TestReplicaSeeds", "SIM_REPLICAS", 6},
+	{"TestDeliverySeeds", "SIM_DELIVERY", 3},
 	{"TestDisksGoBack", "SIM_DISKS", 1},
 	{"TestNights", "SIM_NIGHTS", 1},
 }

@@ -1,0 +1,184 @@
+package sim
+
+import (
+	"bytes"
+	"cmp"
+	"compress/gzip"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"path"
+	"strings"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/region/pipeline/backup"
+	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
+)
+
+const exportBucket = "exports"
+
+// startExports schedules exports in the storm, each of an earlier moment of it.
+func (d *Delivery) startExports(ctx context.Context) {
+	for id := range 4 {
+		random := rand.New(rand.NewPCG(d.Plan.Seed, uint64(0xe400+id)))
+		s, wait := d.sinks[random.IntN(len(d.sinks))], upTo(random, d.Plan.Storm)
+		at := time.Now().Add(upTo(random, wait)).Truncate(time.Second / 8) // exact as a float
+		o := &backupOperator{backupRun: d.backupRun, id: id, from: []source{s.source}, into: s.region}
+		d.operators.Go(func() {
+			if duty.Sleep(ctx, wait) {
+				o.run(ctx, func(ctx context.Context, r *Restore) error { return d.exportAt(ctx, s, id, at, r) })
+			}
+		})
+	}
+}
+
+func epochSeconds(t time.Time) float64 { return float64(t.UnixMilli()) / 1000 }
+
+// exportAt fills r with the table that an export describes, for BackupRecord.Check.
+func (d *Delivery) exportAt(ctx context.Context, s *sink, id int, at time.Time, r *Restore) (err error) {
+	r.Time, r.name = at, "as an export at "+stamp(at)
+	// Once the archive has passed the time, only a gap is a reason to refuse it.
+	if err := d.at(ctx, s.region, func(ctx context.Context, p *Process) error {
+		_, err := p.server.Backups().ResolveTime(ctx, regionNames[s.region], s.table, at)
+		if refusal, ok := errors.AsType[*backup.TimeError](err); ok && !at.After(refusal.Latest) {
+			return nil
+		}
+		return err
+	}); err != nil {
+		return err
+	}
+	name := fmt.Sprint("export-", id)
+	if !d.Long || id%2 == 0 {
+		r.tables[s.table], err = d.exportAndImport(ctx, s, name, fmt.Sprintf(`"ExportTime": %.3f`, epochSeconds(at)))
+		return err
+	}
+	r.Time, r.name = at.Add(-time.Millisecond), "as an incremental export until "+stamp(at)
+	r.tables[s.table], _, err = d.export(ctx, s, name, s.baseline, fmt.Sprintf(`"ExportType": "INCREMENTAL_EXPORT",
+		"IncrementalExportSpecification": {"ExportFromTime": %.3f, "ExportToTime": %.3f}`, epochSeconds(d.since), epochSeconds(at)))
+	if err == nil {
+		d.incrementalExports.Add(1)
+	}
+	return err
+}
+
+// exportLatest exports and imports a table after healing, which no fault excuses.
+func (d *Delivery) exportLatest(ctx context.Context) error {
+	s, began := d.sinks[0], time.Now()
+	rows, err := d.exportAndImport(ctx, s, "export-latest", `"ExportType": "FULL_EXPORT"`)
+	if err == nil {
+		d.rec.Restores = append(d.rec.Restores, &Restore{name: "the last export", began: began, ended: time.Now(), tables: map[string]map[string]string{s.table: rows}})
+	}
+	return labeled("the last export", err)
+}
+
+// export returns the baseline with an export's records applied, and the folder of its manifests.
+func (d *Delivery) export(ctx context.Context, s *sink, token string, baseline map[string]string, parameters string) (rows map[string]string, dir string, _ error) {
+	var out struct {
+		ExportDescription struct {
+			ExportArn, ExportStatus, ExportManifest, FailureMessage string
+			ItemCount                                               int
+		}
+	}
+	e := &out.ExportDescription
+	var refused error
+	if err := d.at(ctx, s.region, func(ctx context.Context, p *Process) error {
+		err := p.post(ctx, dynamoDB+"ExportTableToPointInTime",
+			fmt.Sprintf(`{"TableArn": %q, "S3Bucket": %q, "ClientToken": %q, %s}`, s.tableARN, exportBucket, token, parameters), &out)
+		if isException(err, "InvalidExportTimeException") && d.gapExplained(s.region) {
+			refused, err = fmt.Errorf("%w: %w", errGap, err), nil
+		}
+		return err
+	}); err != nil || refused != nil {
+		return nil, "", cmp.Or(err, refused)
+	}
+	if err := d.awaitJob(ctx, s.region, "Export", e.ExportArn, &out, &e.ExportStatus); err != nil {
+		return nil, "", err
+	}
+	if e.ExportStatus != "COMPLETED" {
+		return nil, "", fmt.Errorf("%w: %+v", errGap, *e)
+	}
+	dir = path.Dir(e.ExportManifest)
+	records, err := d.readExport(ctx, dir)
+	return applied(baseline, records), dir, cmp.Or(err, checkExported(baseline, records, e.ItemCount))
+}
+
+// awaitJob describes an export or an import into out, until the status in it is final.
+func (d *Delivery) awaitJob(ctx context.Context, region int, kind, arn string, out any, status *string) error {
+	return poll(ctx, patience, func() error {
+		err := d.request(ctx, region, dynamoDB+"Describe"+kind, fmt.Sprintf(`{"%sArn": %q}`, kind, arn), out)
+		if err == nil && *status == "IN_PROGRESS" {
+			return fmt.Errorf("%s does not end", arn)
+		}
+		return err
+	})
+}
+
+func (d *Delivery) readExport(ctx context.Context, dir string) (records []change, _ error) {
+	files, err := readLines[struct{ DataFileS3Key string }](ctx, d.objects, dir+"/manifest-files.json")
+	for _, f := range files {
+		lines, err := readLines[struct {
+			images
+			Item image
+		}](ctx, d.objects, f.DataFileS3Key)
+		if err != nil {
+			return nil, err
+		}
+		for _, l := range lines {
+			if l.Item != nil {
+				l.Keys, l.NewImage = l.Item, l.Item
+			}
+			records = append(records, l.change(f.DataFileS3Key))
+		}
+	}
+	return records, err
+}
+
+func readLines[T any](ctx context.Context, store objstore.Store, key string) (lines []T, _ error) {
+	data, err := objstore.GetBytes(ctx, store, exportBucket+"/"+key, 64<<20)
+	var text io.Reader = bytes.NewReader(data)
+	if err == nil && strings.HasSuffix(key, ".gz") {
+		text, err = gzip.NewReader(text)
+	}
+	for decoder := json.NewDecoder(text); err == nil && decoder.More(); {
+		var line T
+		err = decoder.Decode(&line)
+		lines = append(lines, line)
+	}
+	return lines, labeled(key, err)
+}
+
+// keyedByID is the key schema of a table whose only key is "id".
+const keyedByID = `"KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}], "AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}]`
+
+// exportAndImport returns the items of a full export, after it has checked that an import yields the same.
+func (d *Delivery) exportAndImport(ctx context.Context, s *sink, name, parameters string) (map[string]string, error) {
+	rows, dir, err := d.export(ctx, s, name, nil, parameters)
+	if err != nil {
+		return nil, err
+	}
+	var out struct {
+		ImportTableDescription struct {
+			ImportArn, ImportStatus, FailureMessage string
+			ImportedItemCount                       int
+		}
+	}
+	i := &out.ImportTableDescription
+	if err := d.request(ctx, s.region, dynamoDB+"ImportTable", fmt.Sprintf(`{"ClientToken": %q, "InputFormat": "DYNAMODB_JSON", "InputCompressionType": "GZIP",
+		"TableCreationParameters": {"TableName": %[1]q, "BillingMode": "PAY_PER_REQUEST", %s},
+		"S3BucketSource": {"S3Bucket": %q, "S3KeyPrefix": "%s/data/"}}`, name, keyedByID, exportBucket, dir), &out); err != nil {
+		return nil, err
+	}
+	if err := d.awaitJob(ctx, s.region, "Import", i.ImportArn, &out, &i.ImportStatus); err != nil {
+		return nil, err
+	}
+	if i.ImportStatus != "COMPLETED" || i.ImportedItemCount != len(rows) {
+		return nil, fmt.Errorf("import of %d items: %+v", len(rows), *i)
+	}
+	d.fullExports.Add(1)
+	imported, err := d.scan(ctx, source{s.region, name})
+	return rows, labeled("import", cmp.Or(err, checkEqual(imported, rows)))
+}
