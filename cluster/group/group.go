@@ -81,9 +81,11 @@ type Options struct {
 	Announce func(to cluster.PeerID, args *raft.AppendEntriesRequest)
 	// Deposed is told when this peer ceases to lead: in no term up to this one will
 	// anything more be asked of others. Removed is told of a peer that this leader has
-	// removed. Both are called on raft's main loop, and must not block.
+	// removed, and Added of one to which it begins to replicate. All are called on
+	// raft's main loop, and must not block.
 	Deposed func(term uint64)
 	Removed func(peer cluster.PeerID)
+	Added   func(peer cluster.PeerID)
 	// OnLeader is told when this peer begins to lead in a term, and when it no
 	// longer does. Calls come one at a time; they must not block, nor Close the
 	// group.
@@ -268,6 +270,8 @@ func (g *Group) startRaft() error {
 		case raft.PeerObservation:
 			if peer, err := cluster.ParsePeerID(string(news.Peer.ID)); news.Removed && err == nil {
 				g.opts.Removed(peer)
+			} else if err == nil && g.opts.Added != nil {
+				g.opts.Added(peer)
 			}
 		}
 		return false

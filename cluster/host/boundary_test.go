@@ -113,3 +113,23 @@ func TestReplaceFirstEntryAfterSnapshot(t *testing.T) {
 		r.same(g1, first, second)
 	})
 }
+
+func TestPeerThatIsAddedAgainGetsItsSnapshot(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := newRegion(t, 4)
+		r.start()
+		r.create(r.birth(g1, 3))
+		leader, target := r.leader(g1).group(g1), r.nodes[3]
+		peer := cluster.PeerID{Node: target.id, Replica: 4}
+		for _, change := range []func(context.Context, cluster.PeerID, uint64) error{leader.AddNonvoter, leader.RemovePeer, leader.AddNonvoter} {
+			if err := change(background, peer, 0); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := target.host.CreateEmpty(g1, peer); err != nil {
+			t.Fatal(err)
+		}
+		r.leader(g1).mustPut(g1, "k", "v")
+		r.same(g1, r.nodes...)
+	})
+}

@@ -202,6 +202,7 @@ func (h *Host) start(p prepared) error {
 		Announce:   facade.Announce,
 		Deposed:    facade.Deposed,
 		Removed:    facade.Removed,
+		Added:      facade.Added,
 		OnLeader: func(leading bool, term uint64) {
 			if !leading {
 				h.reads.lost(p.id)

@@ -58,6 +58,13 @@ func (g *GroupTransport) Removed(peer cluster.PeerID) {
 	g.duties.end(func() { g.duties.removed = append(g.duties.removed, peer) })
 }
 
+// Added undoes Removed. A leader with an outdated catalog can remove a new peer, and add it again in the same term.
+func (g *GroupTransport) Added(peer cluster.PeerID) {
+	g.duties.Lock()
+	defer g.duties.Unlock()
+	g.duties.removed = slices.DeleteFunc(g.duties.removed, func(p cluster.PeerID) bool { return p == peer })
+}
+
 // end ends what is over after a change.
 func (d *duties) end(change func()) {
 	d.Lock()
