@@ -27,13 +27,14 @@ func (p *Process) tuneUnions(o *union.Options) {
 }
 
 // logRoot names the directory of an embedded node's log on the simulated disk. The name is
-// stored where the real log would be, so deleting the node's directory discards its log too.
+// stored in the node's directory, so deleting that discards its log too. In the real log's
+// folder, a node with a key would take it for unencrypted data.
 func logRoot(dir string) (string, error) {
-	marker := filepath.Join(dir, "log", "simulated")
+	marker := filepath.Join(dir, "simulated-log")
 	if root, err := os.ReadFile(marker); !errors.Is(err, fs.ErrNotExist) {
 		return string(root), err
 	}
-	if err := os.MkdirAll(filepath.Dir(marker), 0o700); err != nil {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", err
 	}
 	root := rand.Text()
