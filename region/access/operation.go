@@ -3,7 +3,6 @@ package access
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/roundtabledb/roundtable/region/awsjson"
@@ -14,8 +13,8 @@ import (
 type Permissions = func(body []byte) ([]Need, error)
 
 // Always returns the permissions of an operation whose requests all need the same.
-func Always(needs ...Need) Permissions {
-	return func([]byte) ([]Need, error) { return slices.Clone(needs), nil }
+func Always(first Need, more ...Need) Permissions {
+	return func([]byte) ([]Need, error) { return append([]Need{first}, more...), nil }
 }
 
 // Operation is an API operation: its name, permissions and handler.
@@ -24,6 +23,7 @@ type Operation struct {
 	permissions Permissions
 	handler     awsjson.Operation
 	dataEvent   bool
+	fallback    bool
 }
 
 // Declare returns the operation with an X-Amz-Target.
@@ -54,9 +54,11 @@ func DynamoDB(name string, permissions Permissions, handler awsjson.Operation) O
 type requiredKey struct{}
 
 // Deferred declares an operation whose permissions depend on stored state, so that its handler has
-// to call Require. A handler that does not call it fails for every caller, and so in its first test.
+// to call Require before it changes anything. The response of a handler that has not called it is
+// replaced by an error for every caller, so that its first test fails.
 func Deferred(target string, handler awsjson.Operation) Operation {
-	return Declare(target, Always(), func(ctx context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
+	none := func([]byte) ([]Need, error) { return nil, nil }
+	return Declare(target, none, func(ctx context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
 		required := false
 		out, err := handler(context.WithValue(ctx, requiredKey{}, &required), r, dst)
 		if err == nil && !required {
@@ -72,7 +74,13 @@ func (o Operation) AsDataEvent() Operation {
 	return o
 }
 
-// Operations is a list of operations. Of two with the same target, the later one counts.
+// AsFallback marks an operation that a later one with the same target may replace.
+func (o Operation) AsFallback() Operation {
+	o.fallback = true
+	return o
+}
+
+// Operations is a list of operations.
 type Operations []Operation
 
 // Validate refuses an operation without permissions or a handler, and a repeated target.
@@ -85,7 +93,7 @@ func (ops Operations) Validate() error {
 		case seen[o.target]:
 			return fmt.Errorf("access: operation %q is declared twice", o.target)
 		}
-		seen[o.target] = true
+		seen[o.target] = !o.fallback
 	}
 	return nil
 }

@@ -189,7 +189,7 @@ func (a *Control) Operations() access.Operations {
 		access.DynamoDB("DescribeLimits", onAllTables, awsjson.Shaped(a.describeLimits)),
 		access.DynamoDB("DescribeTimeToLive", onTable, awsjson.Shaped(a.describeTimeToLive)),
 		access.DynamoDB("UpdateTimeToLive", also(onTable, a.updateTimeToLiveNeeds), awsjson.Shaped(a.updateTimeToLive)),
-		access.DynamoDB("DescribeContinuousBackups", onTable, awsjson.Shaped(a.describeContinuousBackups)),
+		access.DynamoDB("DescribeContinuousBackups", onTable, awsjson.Shaped(a.describeContinuousBackups)).AsFallback(),
 
 		access.DynamoDB("CreateGlobalTable", also(onReplica, createGlobalTableNeeds), awsjson.Shaped(a.createGlobalTable)),
 		access.DynamoDB("UpdateGlobalTable", also(onReplica, updateGlobalTableNeeds), awsjson.Shaped(a.updateGlobalTable)),

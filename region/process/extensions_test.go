@@ -3,6 +3,8 @@ package process_test
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,6 +17,7 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/audit"
 	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/policy"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -150,6 +153,20 @@ func TestForbiddenBucketIsAuditedWithItsTable(t *testing.T) {
 		}
 		if e := call("key", awsjson.TargetPrefix+"ExportTableToPointInTime"); e.Outcome != "AccessDeniedException" || e.Resource != ordersARN {
 			t.Errorf("audited as %+v", e)
+		}
+	})
+}
+
+func TestPolicyLinterKnowsTheRoutesOfFeatures(t *testing.T) {
+	processtest.Run(t, processtest.Options{}, func(t *testing.T, d *processtest.Deployment) {
+		r := httptest.NewRequest(http.MethodGet, "/", nil)
+		r.SetPathValue("name", "orders")
+		for _, route := range d.At("eu").FeatureRoutes() {
+			doc, err := policy.Parse(fmt.Appendf(nil, `{"Version": "2012-10-17", "Statement": {"Effect": "Allow", "Action": "roundtable:%s", "Resource": %q}}`,
+				route.Action, route.Resource(r)))
+			if err != nil || len(doc.Lint(policy.Scope{Account: "000000000000"})) > 0 {
+				t.Errorf("add %s to actionGroups in region/policy (error: %v)", route.Action, err)
+			}
 		}
 	})
 }

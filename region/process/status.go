@@ -194,13 +194,9 @@ func (p *Process) report() any {
 	if err := p.ready(); err != nil {
 		r.NotReady = err.Error()
 	}
-	// Older nodes expect the features' sections beside the fields of the report.
-	all := p.services.Report()
-	var fields service.Report
-	encoded, _ := json.Marshal(r) // the error leaves out only these fields
-	_ = json.Unmarshal(encoded, &fields)
-	for key, value := range fields {
-		all[key] = value
+	all, err := p.services.Report(r)
+	if err != nil {
+		p.env.Logger.Error("failed to report a part of the status", "error", err)
 	}
 	return all
 }

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/roundtabledb/roundtable/region/integrations"
-	"github.com/roundtabledb/roundtable/region/lambda"
 	"github.com/roundtabledb/roundtable/region/pipeline/regionrestore"
 	"github.com/roundtabledb/roundtable/region/policy"
 )
@@ -30,8 +28,8 @@ func TestPolicyLinterKnowsEveryRoute(t *testing.T) {
 	for _, name := range []string{"table", "region", "name"} {
 		r.SetPathValue(name, "orders")
 	}
-	s, triggers := new(Server), lambda.New(lambda.Options{Region: o.Region, Account: o.Account})
-	for _, route := range slices.Concat(s.verifyRoutes(o), s.operatorRoutes(o), triggers.Routes(), integrations.Routes(nil, o.Region, o.Account)) {
+	s := new(Server)
+	for _, route := range slices.Concat(s.verifyRoutes(o), s.operatorRoutes(o)) {
 		d, err := policy.Parse(fmt.Appendf(nil, `{"Version": "2012-10-17", "Statement": {"Effect": "Allow", "Action": "roundtable:%s", "Resource": %q}}`,
 			route.Action, route.Resource(r)))
 		if err != nil {

@@ -66,14 +66,14 @@ func (s *Server) preferred() bool {
 
 // warnOfMisdirectedChanges logs control-plane changes that are signed for a linked region, whether
 // they are executed or refused. It wraps only those operations, so others parse no credential scope.
-func warnOfMisdirectedChanges(o Options, wire *awsjson.Options, controlPlane awsjson.Targets) {
+func warnOfMisdirectedChanges(o Options, wire *awsjson.Options, controlPlane map[string]bool) {
 	if o.Regions == nil {
 		return
 	}
 	warner := routing.NewDynamicWarner(func(region string) bool { return o.linkTo(region) != nil }, o.Logger)
 	changes := map[string]bool{}
 	for target := range controlPlane {
-		if !routing.IsChange(target) {
+		if !controlPlane[target] || !routing.IsChange(target) {
 			continue
 		}
 		changes[target] = true

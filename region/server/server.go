@@ -92,10 +92,9 @@ type Options struct {
 	Tables control.Tables
 	// Control carries out the operations on tables. The default is made from these options.
 	Control *control.Control
-	// Features are further control-plane operations, of any awsjson.Service. They replace operations
-	// of the same name.
+	// Features are further control-plane operations, of any awsjson.Service.
 	Features access.Operations
-	// Extensions are like Features, for callers that have no Control.
+	// Extensions are like Features, but replace the handlers and permissions of the same targets.
 	Extensions func(*control.Control) []Extension
 	// PastTables are those that were deleted, by id, whose streams are still there. nil means
 	// none.
@@ -324,7 +323,7 @@ func newHandlers(o Options) (public, inProcess http.Handler, err error) {
 	items.TableSize = o.TableSize
 	items.Observers, items.Now = o.Observers, o.Now
 	items.Throttle, items.ARNPrefix = o.Throttle, arn.Table(o.Region, account, "")
-	controlPlane := o.controlPlane(account, home)
+	tables := o.control(account, home)
 	read := streams.Options{
 		Region: o.Region, Account: account, Store: o.Store, TableNames: o.Tables.TableNames, Past: o.PastTables, Now: o.Now,
 		Record: o.Tables.Lookup, Report: o.StreamReads, Refresh: o.RefreshPartitions, RequireUpgrade: o.RequireUpgrade,
@@ -335,10 +334,24 @@ func newHandlers(o Options) (public, inProcess http.Handler, err error) {
 			return nil, nil, fmt.Errorf("server: %w", err)
 		}
 	}
-	all := slices.Concat(items.Operations(), controlPlane, streams.New(read).Operations())
-	audited := all.Audited()
-	guard := &access.Guard{Region: o.Region, Account: account, Needs: all.Needs(), Tables: o.Tables, PastTables: o.PastTables, Now: o.Now}
-	targets, err := guard.Operations(all.Targets())
+	all := slices.Concat(items.Operations(), tables.Operations(), o.Features, streams.New(read).Operations())
+	if err := all.Validate(); err != nil {
+		return nil, nil, fmt.Errorf("server: %w", err)
+	}
+	targets, needs, audited := all.Targets(), all.Needs(), all.Audited()
+	if o.Extensions != nil {
+		for _, e := range o.Extensions(tables) {
+			maps.Copy(needs, e.Needs())
+			for target, handler := range e.Targets() {
+				targets[target], audited[target] = handler, true
+			}
+			if declared, ok := e.(interface{ Operations() access.Operations }); ok {
+				maps.Copy(audited, declared.Operations().Audited())
+			}
+		}
+	}
+	guard := &access.Guard{Region: o.Region, Account: account, Needs: needs, Tables: o.Tables, PastTables: o.PastTables, Now: o.Now}
+	targets, err = guard.Operations(targets)
 	if err != nil {
 		return nil, nil, fmt.Errorf("server: %w", err)
 	}
@@ -346,7 +359,7 @@ func newHandlers(o Options) (public, inProcess http.Handler, err error) {
 		Targets: targets, Region: o.Region, Authenticate: o.Authenticate, Plausible: o.Plausible, Shares: o.Shares, Logger: o.Logger,
 		Audit: auditing(o, guard, "", func(r *awsjson.Request) bool { return audited[r.Target] }),
 	}
-	warnOfMisdirectedChanges(o, &wire, controlPlane.Targets())
+	warnOfMisdirectedChanges(o, &wire, audited)
 	if o.Telemetry != nil {
 		requests, err := telemetry.NewRequests(o.Telemetry.Meters(), targets.Operations())
 		if err != nil {
@@ -357,32 +370,15 @@ func newHandlers(o Options) (public, inProcess http.Handler, err error) {
 	return withSessions(awsjson.NewHandler(wire), o, guard), newInProcessHandler(wire), nil
 }
 
-// controlPlane returns the operations on tables, followed by those of features and extensions.
-func (o *Options) controlPlane(account string, home constraint.Home) access.Operations {
-	tables := o.Control
-	if tables == nil {
-		tables = control.New(control.Options{
-			Region: o.Region, Account: account, Home: home, Tables: o.Tables, TableSize: o.TableSize, IndexSize: o.IndexSize, Replicas: o.Replicas, Unions: o.Unions,
-			Changed: o.TablesChanged, AwaitTTL: o.AwaitTTL, Refresh: o.RefreshTables,
-			Prompt: o.Prompt, Encrypted: o.Encrypted, PretendKeys: o.PretendKeys, Logger: o.Logger, Now: o.Now,
-		})
+func (o *Options) control(account string, home constraint.Home) *control.Control {
+	if o.Control != nil {
+		return o.Control
 	}
-	all := append(tables.Operations(), o.Features...)
-	if o.Extensions == nil {
-		return all
-	}
-	for _, e := range o.Extensions(tables) {
-		if declared, ok := e.(interface{ Operations() access.Operations }); ok {
-			all = append(all, declared.Operations()...)
-			continue
-		}
-		needs := all.Needs() // an extension may replace only the handler
-		maps.Copy(needs, e.Needs())
-		for target, handler := range e.Targets() {
-			all = append(all, access.Declare(target, needs[target], handler))
-		}
-	}
-	return all
+	return control.New(control.Options{
+		Region: o.Region, Account: account, Home: home, Tables: o.Tables, TableSize: o.TableSize, IndexSize: o.IndexSize, Replicas: o.Replicas, Unions: o.Unions,
+		Changed: o.TablesChanged, AwaitTTL: o.AwaitTTL, Refresh: o.RefreshTables,
+		Prompt: o.Prompt, Encrypted: o.Encrypted, PretendKeys: o.PretendKeys, Logger: o.Logger, Now: o.Now,
+	})
 }
 
 // Times that a client may take. Requests are small, and the handler gives large ones

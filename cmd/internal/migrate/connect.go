@@ -80,7 +80,7 @@ func (e Endpoint) config(ctx context.Context) (aws.Config, error) {
 	if e.URL == AWS || e.Profile != "" {
 		return pipeline.LoadAWSConfig(ctx, pipeline.AWSOptions{Sources: pipeline.AWSAllSources, Profile: e.Profile, Region: e.Region, UseDefaultsMode: true})
 	}
-	c, err := pipeline.LoadAWSConfig(ctx, pipeline.AWSOptions{Sources: pipeline.AWSStaticKeys, Region: e.Region})
+	c, err := pipeline.LoadAWSConfig(ctx, pipeline.AWSOptions{Sources: pipeline.AWSStaticKeys, Region: e.Region, RequireProfile: true})
 	if err != nil {
 		return c, err
 	}

@@ -41,6 +41,8 @@ type Options struct {
 	UseDefaultsMode bool
 	// IgnoreAliases makes StaticKeys skip AWS_ACCESS_KEY and AWS_SECRET_KEY.
 	IgnoreAliases bool
+	// RequireProfile makes StaticKeys refuse an unknown profile even if the environment has keys.
+	RequireProfile bool
 }
 
 // Load returns a configuration whose Region may be empty. Missing credentials are reported when they

@@ -53,6 +53,7 @@ func TestOrderOfSources(t *testing.T) {
 		"aliases":         {file, aliases, Options{}, All, "alias "},
 		"missing profile": {file, "AWS_PROFILE=q", Options{}, All, "invalid"},
 		"unused profile":  {file, keys + "AWS_PROFILE=q", Options{}, StaticKeys, "env "},
+		"needed profile":  {file, aliases + " AWS_PROFILE=q", Options{RequireProfile: true}, StaticKeys, "invalid"},
 		"ignored aliases": {file, aliases, Options{IgnoreAliases: true}, StaticKeys, "file "},
 		"BOM":             {"\ufeff" + file, "", Options{}, StaticKeys, "file "},
 		"UTF-16":          {utf16, "", Options{}, StaticKeys, "file "},

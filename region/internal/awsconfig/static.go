@@ -24,13 +24,17 @@ func loadStatic(ctx context.Context, o Options) (aws.Config, error) {
 		l.ConfigFiles = []string{cmp.Or(os.Getenv("AWS_CONFIG_FILE"), config.DefaultSharedConfigFilename())}
 	})
 	keys, missing := profileKeys(profile)
-	if env := environmentKeys(o); env.HasKeys() && o.Profile == "" {
+	env := environmentKeys(o)
+	useEnv := env.HasKeys() && o.Profile == ""
+	if unknown := missing != nil && invalid != nil && named != ""; unknown && o.RequireProfile {
+		return aws.Config{}, invalid
+	} else if unknown && !useEnv {
+		return aws.Config{}, missing
+	}
+	if useEnv {
 		keys, missing = env, nil
 	} else if missing != nil && shared.Credentials.HasKeys() { // in a syntax that only the SDK accepts
 		keys, missing = shared.Credentials, nil
-	}
-	if missing != nil && invalid != nil && named != "" {
-		return aws.Config{}, missing
 	}
 	return aws.Config{
 		Region:      cmp.Or(o.Region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), shared.Region, o.DefaultRegion),

@@ -101,10 +101,14 @@ func TestStatusMergesTheReportsOfTwoReleases(t *testing.T) {
 	r := open(t, fixed(Service{Status: counting(7), Destinations: func() []Destination {
 		return []Destination{{Kind: "trigger", Name: "x", Table: "a", Lag: 9}, {Kind: "kinesis", Name: "s", Table: "b"}, {Kind: "kinesis", Name: "s", Table: "a"}}
 	}}))
-	own, err := json.Marshal(r.Report())
+	if clash, err := r.Report(map[string]int{"count": 1}); err == nil || string(clash["count"]) != "1" || clash["destinations"] == nil {
+		t.Errorf("with a reserved key: %s, %v", clash, err)
+	}
+	report, reportErr := r.Report(struct{}{})
+	own, err := json.Marshal(report)
 	var reports map[cluster.NodeID]Report
 	const older = `{"destinations": [{"kind": "trigger", "name": "x", "table": "a", "lag": 5, "failing": true}]}`
-	if err := errors.Join(err, json.Unmarshal([]byte(`{"new": `+string(own)+`, "old": `+older+`}`), &reports)); err != nil {
+	if err := errors.Join(reportErr, err, json.Unmarshal([]byte(`{"new": `+string(own)+`, "old": `+older+`}`), &reports)); err != nil {
 		t.Fatal(err)
 	}
 	want := map[string]any{

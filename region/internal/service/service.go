@@ -1,5 +1,5 @@
 // Package service is the contract between a process and its features. A feature is a function that
-// returns a Service; region/process lists the features, and knows nothing else of them.
+// returns a Service, and region/process lists the features.
 package service
 
 import (
@@ -26,7 +26,7 @@ type Feature func(*Env) (Service, error)
 // Service is all that one feature adds to a node. Every field is optional.
 type Service struct {
 	// Operations are served on the API port, and Routes on the operations port. Both are authorized
-	// and audited.
+	// and audited, except for public routes.
 	Operations access.Operations
 	Routes     []opsguard.Route
 	// Observer is told what item operations consume.

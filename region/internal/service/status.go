@@ -3,6 +3,8 @@ package service
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -46,13 +48,20 @@ func (r *Registry) sections() []Section {
 	return all
 }
 
-// Report returns this node's share of each section.
-func (r *Registry) Report() map[string]any {
-	all := map[string]any{}
+// Report returns this node's share of each section, beside the fields of core, as older nodes expect it.
+// It leaves out the parts that the error names.
+func (r *Registry) Report(core any) (Report, error) {
+	all := Report{}
+	encoded, err := json.Marshal(core)
+	err = errors.Join(err, json.Unmarshal(encoded, &all))
 	for _, s := range r.sections() {
-		all[s.key] = s.report()
+		if share, failed := json.Marshal(s.report()); failed != nil || all[s.key] != nil {
+			err = errors.Join(err, fmt.Errorf("section %q: %w", s.key, cmp.Or(failed, errors.New("the key is reserved"))))
+		} else {
+			all[s.key] = share
+		}
 	}
-	return all
+	return all, err
 }
 
 // Status merges the reports of the nodes into the sections, by key.

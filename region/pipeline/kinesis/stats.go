@@ -11,6 +11,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
+	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 // retryWindow is longer than the pause before a failed batch is retried. A sink that has not come
@@ -89,6 +90,9 @@ type Delivery struct {
 
 // Deliveries lists the destinations that receive changes.
 func (s *Service) Deliveries() (all []Delivery) {
+	if s.env.Node().Level() < command.NinthLevel {
+		return nil // older nodes do not report their share, so a failure could look healthy
+	}
 	byConsumer := map[string]Delivery{}
 	s.stats.mu.Lock()
 	s.stats.pruneLocked()
