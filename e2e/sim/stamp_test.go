@@ -83,13 +83,14 @@ func (n notes) stamp(ctx context.Context, w *sim.World) error {
 	for i, step := range []func() error{
 		func() error { return amber.Change(ctx, func(t *catalog.Table) { t.Expires = "until" }) },
 		put(amber, refreshed, soon), put(amber, unchanged),
+		// A little ahead, as clocks may be. This needs prompt replication, so no node is cut off yet.
+		do(sim.Event{Kind: sim.ClockAll, Region: 1, Amount: 400 * time.Millisecond}), wait(5 * time.Second),
+		put(birch, following), wait(100 * time.Millisecond), put(amber, following),
+		do(sim.Event{Kind: sim.ClockAll, Region: 1}),
 		// A peer of the first region is away while there are deletions.
 		do(sim.Event{Kind: sim.CutNode, Node: 2}),
 		func() error { return errors.Join(fill(ctx, amber, 0, 10), each(ctx, amber, command.Delete, 0, 10)) },
-		// A little ahead, as clocks may be.
-		do(sim.Event{Kind: sim.ClockAll, Region: 1, Amount: 400 * time.Millisecond}), wait(5 * time.Second),
-		put(birch, following), wait(100 * time.Millisecond), put(amber, following),
-		do(sim.Event{Kind: sim.ClockAll, Region: 1}), wait(5 * time.Second),
+		wait(5 * time.Second),
 
 		do(sim.Event{Kind: sim.CutRegions, Other: 1}),
 		put(birch, unchanged, other), wait(time.Second), put(amber, unchanged), put(amber, refreshed, late),
