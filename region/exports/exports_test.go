@@ -113,7 +113,8 @@ func TestLayoutAndDescription(t *testing.T) {
 			t.Errorf("got %+v, want %+v", *out.description, want)
 		}
 		var keys []string
-		for _, name := range []string{"_started", "data/" + path.Base(out.files[0].DataFileS3Key), "manifest-files.checksum", "manifest-files.json", "manifest-summary.checksum", "manifest-summary.json"} {
+		for _, name := range []string{"_started", "data/" + path.Base(out.files[0].DataFileS3Key), "manifest-files.checksum", "manifest-files.json", "manifest-files.md5",
+			"manifest-summary.checksum", "manifest-summary.json", "manifest-summary.md5"} {
 			keys = append(keys, "exports/"+dir+name)
 		}
 		f.expectLines(f.keys("exports/"), keys)

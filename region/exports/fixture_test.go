@@ -209,6 +209,9 @@ func (f *fixture) read(e *description) output {
 		if sum := f.object(bucket + strings.TrimSuffix(key, "json") + "checksum"); string(sum) != fmt.Sprintf("%x", md5.Sum(text)) {
 			f.t.Errorf("the checksum of %s is wrong", key)
 		}
+		if sum := md5.Sum(text); string(f.object(bucket+strings.TrimSuffix(key, "json")+"md5")) != base64.StdEncoding.EncodeToString(sum[:]) {
+			f.t.Errorf("the .md5 file of %s is wrong", key)
+		}
 		return text
 	}
 	var err error

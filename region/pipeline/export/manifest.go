@@ -37,6 +37,8 @@ func (s *Service) finish(ctx context.Context, j *job.Job, tasks []job.Task) erro
 		{format.FilesName, list},
 		{format.FilesChecksumName, format.Checksum(list)},
 		{format.SummaryChecksumName, format.Checksum(summary)},
+		{format.FilesMD5Name, format.MD5(list)},
+		{format.SummaryMD5Name, format.MD5(summary)},
 		{format.SummaryName, summary},
 	} {
 		if err := objstore.PutBytes(ctx, bucket, sp.key(object.name), object.data); err != nil {
@@ -117,7 +119,10 @@ func (s *Service) discard(ctx context.Context, e *Export) error {
 	if err != nil {
 		return ignoreRefusal(err)
 	}
-	for _, name := range []string{format.SummaryName, format.SummaryChecksumName, format.FilesName, format.FilesChecksumName, format.StartedName} {
+	for _, name := range []string{
+		format.SummaryName, format.SummaryChecksumName, format.SummaryMD5Name,
+		format.FilesName, format.FilesChecksumName, format.FilesMD5Name, format.StartedName,
+	} {
 		if err := bucket.Delete(ctx, e.key(name)); err != nil {
 			return ignoreRefusal(err)
 		}

@@ -3,6 +3,7 @@ package format
 import (
 	"bytes"
 	"crypto/md5"
+	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
@@ -17,6 +18,8 @@ const (
 	SummaryChecksumName = "manifest-summary.checksum"
 	FilesName           = "manifest-files.json"
 	FilesChecksumName   = "manifest-files.checksum"
+	SummaryMD5Name      = "manifest-summary.md5"
+	FilesMD5Name        = "manifest-files.md5"
 	StartedName         = "_started"
 )
 
@@ -124,10 +127,16 @@ func Checksum(manifest []byte) []byte {
 	return hex.AppendEncode(nil, sum[:])
 }
 
+// MD5 returns the content of a manifest's .md5 file.
+func MD5(manifest []byte) []byte {
+	sum := md5.Sum(manifest)
+	return base64.StdEncoding.AppendEncode(nil, sum[:])
+}
+
 // IsManifest reports whether an object key names a file of an export that holds no items.
 func IsManifest(key string) bool {
 	switch path.Base(key) {
-	case SummaryName, SummaryChecksumName, FilesName, FilesChecksumName, StartedName, "manifest-summary.md5", "manifest-files.md5":
+	case SummaryName, SummaryChecksumName, FilesName, FilesChecksumName, StartedName, SummaryMD5Name, FilesMD5Name:
 		return true
 	}
 	return false
