@@ -204,7 +204,7 @@ func TestPermissions(t *testing.T) {
 	user := func(lacks string) string { return strings.ReplaceAll(lacks, ":", "") }
 	var users []string
 	for _, lacks := range []string{"nothing", "dynamodb:ImportTable", "dynamodb:DescribeImport", "dynamodb:ListImports", "s3:ListBucket", "s3:GetObject"} {
-		var statements []string
+		statements := []string{`{"Effect":"Allow","Action":"dynamodb:*","Resource":"` + table + `2*"}`}
 		for action, resource := range grants {
 			if action != lacks {
 				statements = append(statements, fmt.Sprintf(`{"Effect":"Allow","Action":%q,"Resource":%q}`, action, resource))
@@ -240,5 +240,19 @@ func TestPermissions(t *testing.T) {
 		lack("dynamodb:DescribeImport")
 		_, err = f.node.Client.DescribeImport(t.Context(), &dynamodb.DescribeImportInput{ImportArn: d.ImportArn})
 		f.expectError(err, denied, "dynamodb:DescribeImport")
+
+		lack("nothing")
+		f.put("orders/1", "confidential")
+		invalid := request("orders")
+		invalid.TableCreationParameters.TableName = aws.String("orders2")
+		d = f.expect(f.start(invalid), "ItemValidationError", 0, 1)
+		for action, quoted := range map[string]bool{"nothing": true, "s3:GetObject": false} {
+			lack(action)
+			out, err := f.node.Client.DescribeImport(t.Context(), &dynamodb.DescribeImportInput{ImportArn: d.ImportArn})
+			f.must(err)
+			if message := *out.ImportTableDescription.FailureMessage; strings.Contains(message, "confidential") != quoted {
+				t.Errorf("a caller who lacks %s sees %q", action, message)
+			}
+		}
 	})
 }

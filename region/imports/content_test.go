@@ -65,6 +65,9 @@ func TestCSV(t *testing.T) {
 			if got := f.node.Scan(table); d.ImportStatus != types.ImportStatusCompleted || !reflect.DeepEqual(got, want) {
 				t.Errorf("%s: %s with %v: %s", table, d.ImportStatus, got, aws.ToString(d.FailureMessage))
 			}
+			if got, want := aws.ToString(d.FailureMessage), map[string]string{"excel": "excel/file.csv: skipped line 1 above the header"}[table]; got != want {
+				t.Errorf("%s: the message is %q, want %q", table, got, want)
+			}
 			if c.options != nil && !reflect.DeepEqual(d.InputFormatOptions.Csv, c.options) {
 				t.Errorf("%s: the options are shown as %+v", table, d.InputFormatOptions.Csv)
 			}

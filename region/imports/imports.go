@@ -104,6 +104,9 @@ func (a *API) describeImport(ctx context.Context, in *dynamodb.DescribeImportInp
 	} else if err != nil {
 		return nil, err
 	}
+	if found.FailureCode == importer.CodeInvalidItems && access.Require(ctx, access.ReadObjects(found.Source.Bucket, found.Source.Prefix)...) != nil {
+		found.FailureMessage = importer.InvalidItemsMessage + " The causes quote the source, so they need s3:ListBucket and s3:GetObject on it."
+	}
 	return a.describe(found)
 }
 

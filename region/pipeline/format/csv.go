@@ -30,6 +30,8 @@ type csvParser struct {
 	// decimalComma means that the file may come from a locale where 1.234 is a whole number.
 	decimalComma bool
 	b            item.Builder
+	// titles and headers are the skipped lines above and below the header.
+	titles, headers lineList
 }
 
 func (p *csvParser) next() (record, error) {
@@ -41,6 +43,7 @@ func (p *csvParser) next() (record, error) {
 		if !slices.EqualFunc(p.names(), p.header, strings.EqualFold) {
 			return record{}, fileError(p.start, "this row is a header with the columns in another order than %.200s", strings.Join(p.header, p.delimiter))
 		}
+		p.headers.add(p.start)
 	}
 	return record{}, io.EOF
 }

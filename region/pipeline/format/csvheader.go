@@ -70,7 +70,25 @@ func hasKeys(names []string, keys []schema.KeyAttribute) bool {
 }
 
 func countFilled(fields []string) int {
-	return len(slices.DeleteFunc(fields, func(f string) bool { return f == "" }))
+	return len(slices.DeleteFunc(slices.Clone(fields), func(f string) bool { return f == "" }))
+}
+
+// couldBeData reports whether a row above the header fills every column, or has every column and a
+// valid key. A title that a spreadsheet has padded with delimiters may be indistinguishable from that.
+func couldBeData(fields, header []string, keys []schema.KeyAttribute) bool {
+	filled := countFilled(fields)
+	if len(fields) < len(header) || filled == 0 {
+		return false
+	}
+	invalid := func(key schema.KeyAttribute) bool {
+		column := slices.Index(header, key.Name)
+		if column < 0 {
+			column = slices.IndexFunc(header, func(name string) bool { return sameName(name, key.Name) })
+		}
+		_, err := item.ParseNumberBytes([]byte(fields[column]))
+		return fields[column] == "" || key.Kind == item.N && err != nil
+	}
+	return filled >= max(len(header), 2) || !slices.ContainsFunc(keys, invalid)
 }
 
 // readHeader finds the first row that names all keys, and the delimiter with which it does.
@@ -91,9 +109,14 @@ func (p *csvParser) readHeader(head, delimiters []byte, keys []schema.KeyAttribu
 	if width == 0 {
 		return p.noHeader(head, delimiters, keys)
 	}
+	header := splitRow(head[offsets[row]:], delimiter)
 	for i, offset := range offsets[:row] {
-		if width > 1 && countFilled(splitRow(head[offset:], delimiter)) >= width {
-			return fileError(p.line()+int64(i), "this row looks like data, but the header is on line %d: remove the rows above the header", p.line()+int64(row))
+		line, fields := p.line()+int64(i), splitRow(head[offset:], delimiter)
+		if couldBeData(fields, header, keys) {
+			return fileError(line, "this row looks like data, but the header is on line %d: move the row below the header, or remove it if it is a title", p.line()+int64(row))
+		}
+		if fields == nil || countFilled(fields) > 0 {
+			p.titles.add(line)
 		}
 	}
 	p.pos += offsets[row]

@@ -8,6 +8,9 @@ import (
 	"testing/iotest"
 
 	"golang.org/x/text/encoding/unicode"
+
+	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 // A fileCase wants an outcome, or its beginning if want ends in "…".
@@ -56,6 +59,11 @@ var csvCases = []fileCase{
 	{"id,v,v\n", `stop line 1: columns 2 and 3 are both named "v"`},
 	{"Id,ID\n", `stop line 1: both "Id" and "ID"…`},
 	{"a,1\nb,2\n", "stop line 1: found no CSV header…"},
+	{"a,1,\n" + cleanCSV, "stop line 1: this row looks like data…"},
+	{"Orders\na,,\n\n" + cleanCSV, "stop line 2: this row looks like data…"},
+	{"a,,\"x\ny\"\n" + cleanCSV, "stop line 1: this row looks like data…"},
+	{"a\nid\nb\n", "stop line 1: this row looks like data…"},
+	{"Orders,\n,\nn,id\n2,b", itemB},
 	{"a,1\nid,2\nb,3\n", "stop line 1: this row looks like data…"},
 	{"id,v\na,\"x\nb,y\n", "stop line 2: a quoted field is never closed…"},
 	{"id,v\na,\"x\nb,\"y\"\n", "stop line 2: text follows a closing quote on line 3…"},
@@ -161,6 +169,23 @@ func TestBuffersAreReusedAfterDamage(t *testing.T) {
 				t.Fatalf("%s cut at %d: %s", c, n, got)
 			}
 			expect(t, file, o, both)
+		}
+	}
+}
+
+func TestSkippedLinesAreReported(t *testing.T) {
+	for file, want := range map[string]string{
+		"\n,\nn,v\n1,a\n\n":              "",
+		"Stock,\n,\n\"May\" 1\nn,v\n1,a": "skipped lines 1, 3 above the header",
+		"\nStock\nn,v\n1,a\nN,V":         "skipped line 2 above the header; skipped the repeated header on line 5",
+		strings.Repeat("n,v\n", 13):      "skipped the repeated header on lines 2, 3, 4, 5, 6, 7, 8, 9, 10, 11 and 2 more",
+	} {
+		r, err := NewReader(strings.NewReader(file), Options{Keys: []schema.KeyAttribute{{Name: "n", Kind: item.N}}})
+		for must(t, err); err == nil; {
+			_, err = r.Next()
+		}
+		if got := r.Skipped(); got != want || err != io.EOF {
+			t.Errorf("%q: got %q, %v; want %q", file, got, err, want)
 		}
 	}
 }

@@ -35,7 +35,8 @@ type Import struct {
 	// Imported includes items that a later one replaced. An object that cannot be read to its end
 	// counts once in Errors. Bytes is uncompressed.
 	Imported, Errors, Bytes int64
-	// FailureMessage may quote the source, so it must not be logged.
+	// FailureMessage may quote the source, so it must not be logged. It also lists skipped titles and
+	// headers, even if the import has completed.
 	FailureCode, FailureMessage string
 }
 
@@ -63,7 +64,7 @@ func describe(j *job.Job) (*Import, error) {
 	case m.Errors > 0:
 		m.Status, m.FailureCode, m.FailureMessage = Failed, CodeInvalidItems, string(j.Result)
 	default:
-		m.Status = Completed
+		m.Status, m.FailureMessage = Completed, string(j.Result)
 	}
 	return m, nil
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -127,13 +128,14 @@ func (s *Service) createTable(ctx context.Context, j *job.Job, sp *spec, bytes i
 	return job.Fail(CodeTableExists, errors.New("Table already exists: "+sp.Table.Name))
 }
 
-// finish activates the table. If items were skipped, the job's Result explains the first of them.
+// finish activates the table. If items or lines were skipped, the job's Result explains the first of them.
 func (s *Service) finish(ctx context.Context, j *job.Job, tasks []job.Task) error {
 	sp, err := decode[spec](j.Spec)
 	if err != nil {
 		return err
 	}
-	var causes []string
+	var causes, notes []string
+	var noted int
 	var skipped int64
 	for _, t := range tasks {
 		c, err := decode[checkpoint](t.Checkpoint)
@@ -141,21 +143,36 @@ func (s *Service) finish(ctx context.Context, j *job.Job, tasks []job.Task) erro
 			return err
 		}
 		causes = append(causes, c.Causes[:min(len(c.Causes), maxCauses-len(causes))]...)
+		notes = append(notes, c.Notes[:min(len(c.Notes), maxCauses-len(notes))]...)
+		noted += c.Noted
 		skipped += t.Progress.Skipped
 	}
 	if err := s.loader().Finish(ctx, sp.Table.ID); err != nil {
 		return classify(err)
 	}
+	if len(tasks) == 0 {
+		s.env.Logger.Warn("import found no objects; the table is empty", "job", j.ID, "table", sp.Table.Name)
+	}
+	if noted > 0 {
+		s.env.Logger.Warn("import skipped titles or repeated headers; DescribeImport has the lines", "job", j.ID, "table", sp.Table.Name, "objects", noted)
+	}
+	if rest := noted - len(notes); rest > 0 {
+		notes = append(notes, fmt.Sprintf("Lines were skipped in %d more objects.", rest))
+	}
 	if skipped > 0 {
-		j.Result = []byte(explain(causes, skipped))
+		notes = slices.Insert(notes, 0, explain(causes, skipped))
 		s.env.Logger.Warn("import skipped invalid items; DescribeImport has the causes", "job", j.ID, "table", sp.Table.Name, "count", skipped)
 	}
+	j.Result = []byte(strings.Join(notes, "\n"))
 	return nil
 }
 
+// InvalidItemsMessage begins the FailureMessage of CodeInvalidItems. The lines after it may quote the source.
+const InvalidItemsMessage = "Some of the items failed validation checks and were not imported."
+
 // explain begins like DynamoDB's message, which then refers to CloudWatch Logs.
 func explain(causes []string, total int64) string {
-	lines := append([]string{"Some of the items failed validation checks and were not imported."}, causes...)
+	lines := append([]string{InvalidItemsMessage}, causes...)
 	if rest := total - int64(len(causes)); rest > 0 {
 		lines = append(lines, fmt.Sprintf("%d more errors are not shown.", rest))
 	}

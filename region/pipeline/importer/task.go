@@ -42,6 +42,9 @@ type checkpoint struct {
 	Stored int64    `json:"stored,omitempty"`
 	Bytes  int64    `json:"bytes,omitempty"`
 	Causes []string `json:"causes,omitempty"`
+	// Noted counts the earlier objects with skipped titles or headers, and Notes describes the first ones.
+	Noted int      `json:"noted,omitempty"`
+	Notes []string `json:"notes,omitempty"`
 }
 
 // task imports one batch. It lasts from step to step as job.Task.Local.
@@ -246,6 +249,11 @@ func (t *task) nextObject() {
 	t.Stored += t.source.Objects[t.Object].Size
 	if t.reader != nil {
 		t.Bytes += t.reader.Size()
+		if note := t.reader.Skipped(); note != "" {
+			if t.Noted++; len(t.Notes) < maxCauses {
+				t.Notes = append(t.Notes, t.source.key(t.Object)+": "+note)
+			}
+		}
 	}
 	t.closeObject()
 	t.Object++
