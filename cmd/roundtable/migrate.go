@@ -169,6 +169,7 @@ read. Stop writing to it first: changes during the copy may be missed.`,
 	f.StringVar(&source.CAFile, "source-ca-file", "", "CA certificates for an https source")
 	f.StringVar(&job.TargetTable, "target-table", "", "name of the copy (default: the source's)")
 	f.StringVar(&job.Checkpoint, "checkpoint", "", "file that records progress (default: roundtable-copy-HASH.json)")
+	f.StringVar(&job.SkipRejected, "skip-rejected", "", "skip the items that the target rejects, and list their keys in this file")
 	f.BoolVar(&job.Merge, "merge", false, "add to an existing table, replacing items with the same key")
 	migrationFlags(cmd, &target, &job.Parallel, &job.Console)
 	return cmd

@@ -226,3 +226,23 @@ func TestMigrateCopyResumesAfterKill(t *testing.T) {
 	noTagging.Store(true)
 	to.run(true, "without the source's tags", append(args, "--merge")...)
 }
+
+func TestMigrateReportsWhatItSkips(t *testing.T) {
+	m := newMigration(t)
+	m.importOrders()
+	m.file("in/.hidden.csv", "")
+	in := filepath.Dir(m.file("in/a.csv", "Title\nid,n\na,1\nb,1\n"))
+	if out := m.run(true, "a.csv: skipped line 1 above", "import", "plain", in, "--partition-key", "id", "--sort-key", "n:N"); !strings.Contains(out, ".hidden.csv") {
+		t.Errorf("the hidden file is not reported: %s", out)
+	}
+	const key = `"id":{"S":"misfit"},"n":{"N":"1"}`
+	m.expect("PutItem", `{"TableName":"plain","Item":{`+key+`,"v":{"N":"1"}}}`, "{}")
+	args := []string{"copy", "plain", "--source", m.url, "--target-table", "orders", "--merge", "--checkpoint", filepath.Join(m.dir, "state"), "--parallel", "1"}
+	m.run(false, "{"+key+"}", args...)
+	list := filepath.Join(m.dir, "skipped")
+	m.run(true, list+"\ncopied 2 items", append(args, "--skip-rejected", list)...)
+	text, err := os.ReadFile(list)
+	if must(t, err); !strings.HasPrefix(string(text), `{"Key":{`+key+`},"Reason":"ValidationException`) || len(m.items("orders")) != 302 {
+		t.Errorf("items are missing, or the list is wrong: %s", text)
+	}
+}

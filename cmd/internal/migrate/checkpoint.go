@@ -23,6 +23,7 @@ type checkpoint struct {
 	// Creates means that the copy creates the target, and so also applies the source's settings.
 	Creates  bool     `json:"creates"`
 	Segments []cursor `json:"segments"`
+	Skipped  skipList `json:"skipped,omitzero"`
 
 	mu   sync.Mutex
 	path string
@@ -47,9 +48,14 @@ func (c *checkpoint) save() error {
 	return writeAtomically(c.path, true, func(w io.Writer) error { return json.NewEncoder(w).Encode(c) })
 }
 
-func (c *checkpoint) advance(segment int, to cursor) error {
+func (c *checkpoint) advance(segment int, to cursor, skipped []*rejection) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if len(skipped) > 0 {
+		if err := c.Skipped.add(skipped); err != nil {
+			return err
+		}
+	}
 	c.Segments[segment] = to
 	return c.save()
 }

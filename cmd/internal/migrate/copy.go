@@ -23,6 +23,8 @@ type Copy struct {
 	Table, TargetTable string
 	// Checkpoint is the file that makes the copy resumable. The default is in the working directory.
 	Checkpoint string
+	// SkipRejected is a file that lists the items that the target rejects. Without it, the first one ends the copy.
+	SkipRejected string
 	// Merge allows an existing target, which keeps its schema.
 	Merge    bool
 	Parallel int
@@ -48,10 +50,12 @@ func (c Copy) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err = c.copyItems(ctx, state, source.ItemCount); err == nil && state.Creates {
+	if err = c.copyItems(ctx, state, source); err == nil && state.Creates {
 		err = c.applySettings(ctx, source.definition.StreamSpecification, ttl)
 	}
-	if err != nil {
+	if errors.As(err, new(*rejection)) {
+		return fmt.Errorf("%w\nthe copy is incomplete: correct the item in the source, or add --skip-rejected FILE to skip and list such items; the command then resumes from %s", err, state.path)
+	} else if err != nil {
 		return fmt.Errorf("%w\nthe copy is incomplete: run the same command again to resume from %s", err, state.path)
 	}
 	if len(source.Replicas) > 0 {
@@ -60,7 +64,10 @@ func (c Copy) Run(ctx context.Context) error {
 	for _, x := range source.VectorIndexes {
 		c.Console.printf("warning: the vector index %s was not copied", x.IndexName)
 	}
-	c.Console.printf("copied %s to %s", countItems(state.items()), c.TargetTable)
+	if state.Skipped.Items > 0 {
+		c.Console.printf("warning: skipped %s that the target rejected: see %s", countItems(state.Skipped.Items), state.Skipped.Path)
+	}
+	c.Console.printf("copied %s to %s", countItems(state.items()-state.Skipped.Items), c.TargetTable)
 	return os.Remove(state.path)
 }
 
@@ -98,6 +105,14 @@ func (c Copy) prepare(ctx context.Context, source *table) (*checkpoint, error) {
 	}
 	if err != nil {
 		return nil, err
+	}
+	if c.SkipRejected != "" {
+		if err := state.Skipped.choose(c.SkipRejected); err != nil {
+			return nil, err
+		}
+		if err := state.Skipped.add(nil); err != nil {
+			return nil, err
+		}
 	}
 	state.TargetID = target.identity()
 	return state, state.save()
@@ -143,10 +158,14 @@ func (c Copy) resume(ctx context.Context, state *checkpoint, source, target *tab
 	return target.checkKeys(source.definition)
 }
 
-func (c Copy) copyItems(ctx context.Context, state *checkpoint, estimate int64) error {
+func (c Copy) copyItems(ctx context.Context, state *checkpoint, source *table) error {
+	rules, err := rulesOf(source.definition)
+	if err != nil {
+		return err
+	}
 	var done atomic.Int64
 	done.Store(state.items())
-	defer c.Console.track("copying", &done, estimate, c.Source, c.Target)()
+	defer c.Console.track("copying", &done, source.ItemCount, c.Source, c.Target)()
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(c.Parallel) // a resumed copy keeps its segments
 	for segment, at := range state.Segments {
@@ -156,10 +175,11 @@ func (c Copy) copyItems(ctx context.Context, state *checkpoint, estimate int64) 
 				if err != nil {
 					return err
 				}
-				if err := c.Target.put(ctx, c.TargetTable, items); err != nil {
+				skipped, err := c.Target.putAll(ctx, c.TargetTable, rules.keys, items, c.SkipRejected != "")
+				if err != nil {
 					return err
 				}
-				if err := state.advance(segment, at); err != nil {
+				if err := state.advance(segment, at, skipped); err != nil {
 					return err
 				}
 				done.Add(int64(len(items)))

@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -59,6 +60,9 @@ func (m Import) Run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w\nnothing was imported", err)
 	}
+	for _, warning := range staged.warnings {
+		m.Console.printf("warning: %s", warning)
+	}
 	if !exists {
 		if err := m.Target.create(ctx, m.Table, *definition); err != nil {
 			return err
@@ -67,7 +71,9 @@ func (m Import) Run(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := m.load(ctx, spool, staged); err != nil {
+	if err := m.load(ctx, spool, staged); errors.As(err, new(*rejection)) {
+		return fmt.Errorf("%w\nthe import is incomplete: correct or remove the item, and run it again with --merge", err)
+	} else if err != nil {
 		return fmt.Errorf("%w\nthe import is incomplete: run it again with --merge", err)
 	}
 	if staged.duplicates > 0 {
@@ -142,7 +148,7 @@ func (m Import) load(ctx context.Context, spool io.ReadSeeker, staged *stager) e
 		queues[i] = make(chan batch, 1)
 		group.Go(func() error {
 			for b := range queues[i] {
-				if err := m.Target.put(ctx, m.Table, slices.Collect(maps.Values(b))); err != nil {
+				if _, err := m.Target.putAll(ctx, m.Table, staged.rules.keys, slices.Collect(maps.Values(b)), false); err != nil {
 					return err
 				}
 				done.Add(int64(len(b)))

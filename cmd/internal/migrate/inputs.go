@@ -37,11 +37,14 @@ func findInputs(root string, console Console) ([]input, error) {
 		switch hidden := name != "." && strings.HasPrefix(path.Base(name), "."); {
 		case err != nil:
 			return fmt.Errorf("%s: %w", root, err)
-		case hidden && d.IsDir():
-			return fs.SkipDir
+		case hidden:
+			console.printf("warning: skipped %s, which is hidden", filepath.Join(root, name))
+			if d.IsDir() {
+				return fs.SkipDir
+			}
 		case format.IsManifest(name):
 			exports[filepath.Join(root, path.Dir(name))] = true
-		case !hidden && !d.IsDir():
+		case !d.IsDir():
 			files = append(files, input{path: filepath.Join(root, name)})
 		}
 		return nil

@@ -91,3 +91,17 @@ func TestProgress(t *testing.T) {
 		})
 	}
 }
+
+func TestRepeatedPageIsListedOnce(t *testing.T) {
+	path, page := filepath.Join(t.TempDir(), "skipped"), []*rejection{{Key: []byte("{}"), Reason: "r"}}
+	list := skipList{Path: path}
+	err := list.add(page)
+	resumed := list
+	err = errors.Join(err, list.add(page), list.add(page), resumed.choose(path), resumed.add(page))
+	if text, _ := os.ReadFile(path); err != nil || resumed.Items != 2 || string(text) != strings.Repeat(`{"Key":{},"Reason":"r"}`+"\n", 2) {
+		t.Errorf("%+v: %q, %v", resumed, text, err)
+	}
+	if list.add(nil) == nil || resumed.choose(path+"2") == nil || new(skipList).choose(path) == nil {
+		t.Error("a shortened list, a second list or another copy's list was accepted")
+	}
+}

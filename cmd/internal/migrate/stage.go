@@ -33,6 +33,7 @@ type stager struct {
 
 	count          atomic.Int64
 	problems       []error
+	warnings       []string
 	seen           map[uint64]struct{}
 	duplicates     int64
 	firstDuplicate string
@@ -73,6 +74,9 @@ func (s *stager) stageFile(ctx context.Context, in input) error {
 		}
 		switch {
 		case err == io.EOF:
+			if note := r.Skipped(); note != "" {
+				s.warnings = append(s.warnings, in.path+": "+note)
+			}
 			return in.verify(count, digest.Sum(nil))
 		case format.IsSkippable(err) && len(s.problems) == maxProblems:
 			return errors.New("more items are invalid")
