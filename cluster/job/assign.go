@@ -14,6 +14,9 @@ import (
 // if its slot is wanted. The latter doubles with each failure, so a slow step still completes.
 const minSilence, maxSilence = 30 * time.Second, 16 * time.Minute
 
+// reportSilence is when such a step shows as the job's error.
+const reportSilence = time.Minute
+
 // runTasks runs the job's unfinished tasks. When work ends, it uses term, the coordinator's
 // context, to wait until they have stopped.
 func (d *driver) runTasks(term, work context.Context, j *jobRecord) error {
@@ -112,6 +115,10 @@ func (d *driver) supervise(term, work context.Context, node cluster.NodeID, t *t
 		}
 		if last = resp; last.Steps > 0 {
 			t.Progress, t.Done = last.Progress, last.Done
+		}
+		if last.Silence > reportSilence {
+			d.status.setError(t.Index, fmt.Errorf("task %d on node %s: no progress for %s", t.Index, node, last.Silence.Truncate(reportSilence)))
+		} else if last.Steps > 0 {
 			d.status.setError(t.Index, nil)
 		}
 		if last.Ended {

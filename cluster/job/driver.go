@@ -96,6 +96,9 @@ func (d *driver) advance(ctx context.Context, j *jobRecord) error {
 	case Planning:
 		err = d.plan(work, kind, j)
 	case Running:
+		if kind.Destination != nil {
+			d.share.destination = kind.Destination(&j.Job)
+		}
 		err = d.runTasks(ctx, work, j)
 	case Finishing:
 		err = d.finish(work, kind, j)

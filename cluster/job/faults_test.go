@@ -3,6 +3,7 @@ package job_test
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -109,6 +110,34 @@ func TestSilentStepIsInterrupted(t *testing.T) {
 		f.submit("other")
 		f.wantOutcome("other", job.Succeeded)
 		f.Await("an interrupted job has succeeded", func() bool { return f.manager().Stats().Kinds[kindName].Succeeded > 1 })
+	})
+}
+
+func TestStalledDestinationBlocksOnlyItself(t *testing.T) {
+	run(t, func(t *testing.T, f *fixture) {
+		var stalled atomic.Int64
+		f.start(oneNode, job.Kind{
+			Destination: func(j *job.Job) string { return strings.TrimPrefix(j.ID, "local") },
+			Plan:        func(context.Context, *job.Job) ([]job.Task, error) { return make([]job.Task, 32), nil },
+			Step: func(ctx context.Context, j *job.Job, _ *job.Task) (bool, error) {
+				if strings.HasPrefix(j.ID, "stalled") {
+					stalled.Add(1)
+					<-ctx.Done()
+				}
+				return true, ctx.Err()
+			},
+		})
+		f.submit("stalled")
+		f.Await("all slots are taken", func() bool { return stalled.Load() == concurrency })
+		f.await("stalled", "reports it", func(j *job.Job) bool { return strings.Contains(j.Retrying, "no progress for 1m") })
+		began := time.Now()
+		for _, id := range []string{"local", "healthy"} {
+			f.submit(id)
+			f.wantOutcome(id, job.Succeeded)
+		}
+		if took := time.Since(began); took > 10*time.Second {
+			t.Errorf("the other jobs took %v", took)
+		}
 	})
 }
 

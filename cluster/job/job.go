@@ -50,6 +50,9 @@ type Kind struct {
 	Finish func(ctx context.Context, j *Job, tasks []Task) error
 	// Cleanup is optional. It runs after every outcome, which is in j.State.
 	Cleanup func(ctx context.Context, j *Job) error
+	// Destination is optional. It names the external system that a job's steps wait for. Each
+	// destination always gets one slot on each node, as do the jobs without one, so there must be few.
+	Destination func(j *Job) string
 	// MaxActive limits the unfinished jobs of this kind, if positive.
 	MaxActive int
 	// Retention overrides DefaultRetention.

@@ -14,17 +14,33 @@ const timeSlice = 15 * time.Second
 
 // slots shares the nodes' capacity among jobs. A free slot goes to the waiting job that holds the
 // fewest, and among those to the one that was served longest ago.
+//
+// A lane without a slot gets one beyond the node's capacity, so that a destination that stalls
+// cannot block other jobs.
 type slots struct {
 	mu             sync.Mutex
 	capacity, used map[cluster.NodeID]int
+	lanes          map[lane]int
 	waiting        []*claim
 	grants         uint64
+}
+
+// lane is the work of one node for one Kind.Destination.
+type lane struct {
+	node        cluster.NodeID
+	destination string
 }
 
 // share is one job's use of slots. It is guarded by slots.mu.
 type share struct {
 	held      int
 	lastGrant uint64
+	// destination is set only while the job neither holds nor awaits a slot.
+	destination string
+}
+
+func (a *share) precedes(b *share) bool {
+	return a.held < b.held || a.held == b.held && a.lastGrant < b.lastGrant
 }
 
 type claim struct {
@@ -34,7 +50,7 @@ type claim struct {
 }
 
 func newSlots() *slots {
-	return &slots{capacity: map[cluster.NodeID]int{}, used: map[cluster.NodeID]int{}}
+	return &slots{capacity: map[cluster.NodeID]int{}, used: map[cluster.NodeID]int{}, lanes: map[lane]int{}}
 }
 
 func (s *slots) resize(node cluster.NodeID, capacity int) {
@@ -72,20 +88,31 @@ func (s *slots) release(sh *share, node cluster.NodeID) {
 	defer s.mu.Unlock()
 	sh.held--
 	s.used[node]--
+	s.lanes[lane{node, sh.destination}]--
 	s.grant()
 }
 
 func (s *slots) grant() {
-	for len(s.waiting) > 0 && s.freeNode("") != "" {
-		next := 0
+	full := map[string]bool{} // by destination
+	for {
+		next := -1
 		for i, c := range s.waiting {
-			if a, b := c.share, s.waiting[next].share; a.held < b.held || a.held == b.held && a.lastGrant < b.lastGrant {
+			if full[c.share.destination] || next >= 0 && !c.share.precedes(s.waiting[next].share) {
+				continue
+			}
+			if s.freeNode(c) == "" {
+				full[c.share.destination] = true
+			} else {
 				next = i
 			}
 		}
+		if next < 0 {
+			return
+		}
 		c := s.waiting[next]
 		s.waiting = slices.Delete(s.waiting, next, next+1)
-		node := s.freeNode(c.avoid)
+		node := s.freeNode(c)
+		s.lanes[lane{node, c.share.destination}]++
 		s.used[node]++
 		s.grants++
 		c.share.held++
@@ -95,9 +122,10 @@ func (s *slots) grant() {
 }
 
 // freeNode returns the least used node with a free slot, or "".
-func (s *slots) freeNode(avoid cluster.NodeID) (best cluster.NodeID) {
+func (s *slots) freeNode(c *claim) (best cluster.NodeID) {
 	for node, capacity := range s.capacity {
-		if s.used[node] < capacity && (best == "" || best == avoid || node != avoid && s.used[node] < s.used[best]) {
+		free := s.used[node] < capacity || s.lanes[lane{node, c.share.destination}] == 0
+		if free && (best == "" || best == c.avoid || node != c.avoid && s.used[node] < s.used[best]) {
 			best = node
 		}
 	}
