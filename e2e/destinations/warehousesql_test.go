@@ -114,6 +114,7 @@ func TestWarehouseSQL(t *testing.T) {
 	server := startDatabase(t)
 	for name, test := range map[string]func(*database){
 		"values": testSQLValues, "exactly once": testSQLExactlyOnce, "reload": testSQLReload, "ownership": testSQLOwnership, "settings": testSQLSettings,
+		"errors": testSQLErrors, "reuse": testSQLReuse, "view": testSQLView,
 	} {
 		t.Run(name, func(t *testing.T) {
 			db := *server
@@ -299,4 +300,77 @@ func testSQLOwnership(db *database) {
 	must(t, c.Release(ctx, true))
 	db.expect(objects, "orders")
 	db.expect("SELECT pk FROM orders", "a")
+}
+
+func testSQLErrors(db *database) {
+	t, ctx := db.t, db.t.Context()
+	c := db.openCopy("ia", "orders", item.S, item.N)
+	db.expect(`CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ DECLARE k text := (SELECT max(pk) FROM orders);
+		BEGIN RAISE '%', k USING ERRCODE = '42501', COLUMN = k; END $$`, "")
+	for obstacle, want := range map[string]string{
+		"CREATE INDEX ON orders ((pk::numeric))":                                                                       "SQLSTATE 22P02",
+		"ALTER TABLE orders ADD CONSTRAINT short CHECK (length(pk) < 3)":                                               `constraint "short"`,
+		"ALTER TABLE orders ADD extra int NOT NULL":                                                                    `column "extra"`,
+		"CREATE TRIGGER t AFTER UPDATE ON orders_sync EXECUTE FUNCTION refuse()":                                       "UPDATE failed",
+		"CREATE CONSTRAINT TRIGGER t AFTER INSERT ON orders INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION refuse()": "COMMIT failed",
+	} {
+		must(t, c.Claim(ctx))
+		c.load()
+		db.expect(obstacle, "")
+		_, err := c.Apply(ctx, c.state(), 5, c.stream(nil, orderItem("secret", 1)))
+		if text := fmt.Sprintf("%v %#[1]v", err); strings.Contains(text, "secret") || !strings.Contains(text, want) {
+			t.Errorf("%s: %s", obstacle, text)
+		}
+		must(t, c.Release(ctx, true))
+	}
+}
+
+func testSQLReuse(db *database) {
+	t, ctx := db.t, db.t.Context()
+	old, c := db.openCopy("ia", "orders", item.S, item.N), db.openCopy("ib", "orders", item.S, item.N)
+	db.expect("CREATE TABLE orders (pk text, sk numeric, value jsonb)", "")
+	c.refused(c.Reclaim(ctx), sqldb.ErrTaken)
+	db.expect("DROP TABLE orders", "")
+	must(t, old.Reclaim(ctx))
+	old.load(orderItem("old", 1))
+	db.expect("CREATE VIEW report AS SELECT item->>'pk' AS pk, item->'l' AS l FROM orders_json", "")
+	c.refused(c.Reclaim(ctx), sqldb.ErrTaken)
+	must(t, old.Release(ctx, false))
+	c.refused(c.Claim(ctx), sqldb.ErrTaken)
+	c.refused(db.openCopy("ic", "orders", item.S, item.B).Reclaim(ctx), sqldb.ErrTaken)
+	must(t, c.Reclaim(ctx))
+	must(t, old.Release(ctx, true))
+	db.expect("SELECT pk FROM report", "old")
+	c.load(`{"pk":{"S":"new"},"sk":{"N":"1"},"l":{"L":[{"N":"1"}]}}`)
+	db.expect("SELECT * FROM report", "new|[1]")
+	db.expect("DROP VIEW report", "")
+	must(t, c.Release(ctx, true))
+	db.expect(objects, "")
+}
+
+func testSQLView(db *database) {
+	t, ctx := db.t, db.t.Context()
+	c := db.openCopy("ia", "orders", item.S, item.N)
+	must(t, c.Claim(ctx))
+	c.stage()
+	must(t, c.Release(ctx, false))
+	db.expect(objects, "")
+
+	const report = `SELECT sum((item->>'total')::numeric), pg_get_viewdef('orders_json') LIKE '%roundtable_plain%' AS converts FROM orders_json`
+	must(t, c.Claim(ctx))
+	c.load(orderItem("a", 1))
+	db.expect(report, "1|f")
+
+	// A target of cluster version 8 lacks the column.
+	db.expect("ALTER TABLE orders DROP _plain_item CASCADE", "")
+	c.load(orderItem("a", 2))
+	c.apply(orderItem("b", 3))
+	db.expect(report, "5|t")
+
+	// The upgrade in the manual.
+	db.expect(`ALTER TABLE orders SET (toast_tuple_target = 4080),
+		ADD _plain_item jsonb GENERATED ALWAYS AS (roundtable_plain_ia(jsonb_set('{}', '{M}', value))) STORED;
+		CREATE OR REPLACE VIEW orders_json AS SELECT pk, sk, _plain_item AS item FROM orders`, "")
+	c.apply(orderItem("c", 4))
+	db.expect(report, "9|f")
 }

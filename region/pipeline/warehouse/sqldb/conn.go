@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -66,9 +67,10 @@ func (x *tx) fail(err error) {
 	}
 }
 
-func (x *tx) send(sql string, params [][]byte) (r result) {
+func (x *tx) send(sql string, params [][]byte, handlesItems bool) (r result) {
 	if x.err == nil {
 		r, x.err = x.ask(x.ctx, sql, params)
+		x.err = redact(x.err, sql, handlesItems)
 	}
 	if x.err != nil {
 		return result{}
@@ -76,18 +78,20 @@ func (x *tx) send(sql string, params [][]byte) (r result) {
 	return r
 }
 
+// run runs a statement that handles no items.
 func (x *tx) run(sql string, args ...any) result {
 	var params [][]byte
 	for _, arg := range args {
 		params = append(params, fmt.Append([]byte{}, arg))
 	}
-	return x.send(sql, params)
+	return x.send(sql, params, false)
 }
 
 // bulk runs a statement that may take as long as the transaction's context allows.
 func (x *tx) bulk(sql string) (r result) {
 	if x.err == nil {
 		r, x.err = x.session.run(x.ctx, sql, nil)
+		x.err = redact(x.err, sql, true)
 	}
 	if x.err != nil {
 		return result{}
@@ -125,12 +129,13 @@ func (x *tx) insert(table string, changes iter.Seq2[Change, error], markDeleted 
 		columns, types = columns+", "+quote(deletedColumn), append(types, boolean)
 	}
 	var params [][]byte
+	var rows []string
 	size := 0
 	flush := func() {
 		if len(params) > 0 {
-			x.send("INSERT INTO "+table+" ("+columns+") "+values(types, len(params)/len(types)), params)
+			x.send("INSERT INTO "+table+" ("+columns+") VALUES "+strings.Join(rows, ", "), params, true)
 		}
-		params, size = slices.Delete(params, 0, len(params)), 0
+		params, rows, size = slices.Delete(params, 0, len(params)), rows[:0], 0
 	}
 	for change, err := range changes {
 		if x.fail(err); x.err != nil {
@@ -143,10 +148,13 @@ func (x *tx) insert(table string, changes iter.Seq2[Change, error], markDeleted 
 		if counts.Rows++; altered {
 			counts.Altered++
 		}
-		for _, param := range row {
-			params, size = append(params, param), size+len(param)
+		values := make([]string, len(row))
+		for i, value := range row {
+			values[i], params = x.dialect.bind(types[i], value, params)
+			size += len(value)
 		}
-		if size >= statementBytes || len(params) >= statementRows*len(types) {
+		rows = append(rows, "("+strings.Join(values, ", ")+")")
+		if size >= statementBytes || len(rows) >= statementRows {
 			flush()
 		}
 	}

@@ -1,8 +1,10 @@
 package sqldb
 
 import (
+	"encoding/hex"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/roundtabledb/roundtable/storage/item"
@@ -31,8 +33,8 @@ type dialect struct {
 	// indexes says that the database has indexes, and plainView that it can define the JSON view.
 	indexes, plainView bool
 
-	// maxText limits a text parameter, in bytes.
-	maxText int
+	// maxText limits a text parameter and each string in an item, and maxValue an item's JSON, in bytes.
+	maxText, maxValue int
 	// integerDigits and fractionDigits limit a number in a key column.
 	integerDigits, fractionDigits int
 	// rejects reports whether the database cannot store a character.
@@ -51,7 +53,7 @@ var postgres = &dialect{
 	lockTarget: "LOCK TABLE %s IN ROW EXCLUSIVE MODE",
 	analyze:    "ANALYZE %s (" + quote(hashColumn) + ")",
 	indexes:    true, plainView: true,
-	maxText: math.MaxInt, integerDigits: math.MaxInt, fractionDigits: math.MaxInt,
+	maxText: math.MaxInt, maxValue: math.MaxInt, integerDigits: math.MaxInt, fractionDigits: math.MaxInt,
 	rejects: func(r rune) bool { return r == 0 },
 }
 
@@ -63,8 +65,11 @@ var redshift = &dialect{
 	value: sqlType{"SUPER", "JSON_PARSE(CAST(%s AS VARCHAR(65535)))"}, hash: cast("CHAR(64)"), text: cast("VARCHAR(65535)"),
 	tableOptions: " DISTKEY (" + quote(hashColumn) + ")",
 	begin:        "BEGIN",
-	lockState:    "LOCK %s", lockBatches: "LOCK %s",
-	maxText: 65535, integerDigits: 28, fractionDigits: 10,
+	// LOCK would block queries of the watermark, and wait for them. An UPDATE excludes only writers,
+	// and takes its snapshot once it has the table's write lock.
+	lockState: "UPDATE %s SET watermark_ms = watermark_ms", lockBatches: "LOCK %s",
+	// SUPER and VARBYTE hold 16 MB, but only 1 MB in older versions.
+	maxText: 65535, maxValue: 30 * varbytePiece, integerDigits: 28, fractionDigits: 10,
 	rejects: func(r rune) bool { return r == 0 || r >= 0xFDD0 && r <= 0xFDEF || r == 0xFFFE || r == 0xFFFF },
 }
 
@@ -87,37 +92,19 @@ func (d *dialect) definition(t Table, extra string) string {
 	return "(" + strings.Join(columns, ", ") + extra + ")" + d.tableOptions
 }
 
-// values returns a VALUES list with a parameter for each column of each row.
-func values(types []sqlType, rows int) string {
-	var b strings.Builder
-	for i := range rows * len(types) {
-		switch {
-		case i == 0:
-			b.WriteString("VALUES (")
-		case i%len(types) == 0:
-			b.WriteString("), (")
-		default:
-			b.WriteString(", ")
-		}
-		fmt.Fprintf(&b, types[i%len(types)].parse, fmt.Sprint("$", i+1))
+// bind appends a value to params, and returns the expression for it.
+func (d *dialect) bind(typ sqlType, value []byte, params [][]byte) (string, [][]byte) {
+	if len(value) <= d.maxText {
+		return fmt.Sprintf(typ.parse, fmt.Sprint("$", len(params)+1)), append(params, value)
 	}
-	return b.String() + ")"
+	// Only an item on Redshift can exceed maxText. JSON_PARSE also takes a VARBYTE, which can be longer.
+	var pieces []string
+	for piece := range slices.Chunk(value, varbytePiece) {
+		params = append(params, hex.AppendEncode(nil, piece))
+		pieces = append(pieces, fmt.Sprintf("FROM_HEX(CAST($%d AS VARCHAR(%d)))", len(params), 2*varbytePiece))
+	}
+	return "JSON_PARSE(" + strings.Join(pieces, " || ") + ")", params
 }
 
-// plainFunction converts a value from DynamoDB JSON to plain JSON. jsonb holds numbers as numeric,
-// so they stay exact.
-const plainFunction = `CREATE OR REPLACE FUNCTION %[1]s(v jsonb) RETURNS jsonb LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE AS $$
-BEGIN
-	IF v ? 'S' THEN
-		RETURN v->'S';
-	ELSIF v ? 'N' THEN
-		RETURN to_jsonb((v->>'N')::numeric);
-	ELSIF v ? 'M' THEN
-		RETURN (SELECT coalesce(jsonb_object_agg(key, %[1]s(value)), '{}') FROM jsonb_each(v->'M'));
-	ELSIF v ? 'L' THEN
-		RETURN (SELECT coalesce(jsonb_agg(%[1]s(e) ORDER BY i), '[]') FROM jsonb_array_elements(v->'L') WITH ORDINALITY AS l(e, i));
-	ELSIF v ? 'NS' THEN
-		RETURN (SELECT jsonb_agg(e::numeric ORDER BY i) FROM jsonb_array_elements_text(v->'NS') WITH ORDINALITY AS l(e, i));
-	END IF;
-	RETURN coalesce(v->'BOOL', v->'B', v->'SS', v->'BS', 'null');
-END $$`
+// varbytePiece is a number of bytes that fits a VARCHAR in hexadecimal.
+const varbytePiece = 32_000

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/sha256"
+	"encoding/base64"
 	"encoding/hex"
 	"slices"
 	"strconv"
@@ -87,10 +88,25 @@ func (d *dialect) fit(t Table, e item.Encoded, exact []byte) ([]byte, error) {
 	if it, err = d.cleanItem(it); err != nil {
 		return nil, err
 	}
-	if text := itemJSON(it); len(text) <= d.maxText {
+	if text := itemJSON(it); len(text) <= d.maxValue && d.holds(item.Map(it)) {
 		return text, nil
 	}
 	return itemJSON(d.shrink(t, it)), nil
+}
+
+// holds reports whether all strings in a value's JSON are within maxText.
+func (d *dialect) holds(v item.Value) bool {
+	switch v.Kind() {
+	case item.S:
+		return len(v.Str()) <= d.maxText
+	case item.B:
+		return base64.StdEncoding.EncodedLen(len(v.Str())) <= d.maxText
+	case item.M:
+		return !slices.ContainsFunc(v.Doc().All(), func(a item.Attribute) bool { return len(a.Name) > d.maxText || !d.holds(a.Value) })
+	case item.L, item.SS, item.BS:
+		return !slices.ContainsFunc(v.Elems(), func(e item.Value) bool { return !d.holds(e) })
+	}
+	return true
 }
 
 func itemJSON(it item.Item) []byte { return awsjson.AppendItem(nil, item.Encode(it)) }
@@ -103,12 +119,12 @@ func (d *dialect) shrink(t Table, it item.Item) item.Item {
 	}
 	var kept []item.Attribute
 	var others []sized
-	free := d.maxText
+	free := d.maxValue
 	for _, a := range it.All() {
 		size := len(itemJSON(item.NewItem(a)))
 		if slices.ContainsFunc(t.Keys, func(c Column) bool { return c.Attribute == a.Name }) {
 			kept, free = append(kept, a), free-size
-		} else {
+		} else if len(a.Name) <= d.maxText && d.holds(a.Value) {
 			others = append(others, sized{a, size})
 		}
 	}

@@ -73,7 +73,7 @@ func (r *recorder) run(_ context.Context, sql string, params [][]byte) (result, 
 		return result{rows: [][][]byte{r.state}}, nil
 	case has("SELECT COUNT"):
 		return row("1", "0")
-	case has("UPDATE"):
+	case has("UPDATE") && params != nil:
 		r.state = params
 	case has(`INSERT INTO "public"."orders_sync"`):
 		r.relations["orders_sync"], r.state = true, [][]byte{{}, {'0'}, {}, {'0'}, {'0'}, {'0'}}
@@ -148,6 +148,9 @@ func TestRedshiftStatements(t *testing.T) {
 	}
 	s, err = c.Apply(ctx, s, 2000, each(put(`{"pk":{"B":"Ag=="},"sk":{"N":"1e100"}}`), Change{Key: order.Key}))
 	step("Apply", err)
+	long := `{"S":"` + strings.Repeat("x", 40_000) + `"}`
+	s, err = c.Apply(ctx, s, 2500, each(put(`{"pk":{"B":"Ag=="},"sk":{"N":"1"},"a":`+long+`,"b":`+long+`}`)))
+	step("Apply of an item that exceeds a VARCHAR", err)
 	step("Release", c.Release(ctx, true))
 
 	const golden = "testdata/redshift.sql"
@@ -193,7 +196,10 @@ func TestRows(t *testing.T) {
 		{"widest decimal", redshift, `{"pk":{"S":"a"},"sk":{"N":"-` + digits + `"}}`, "a", "-" + digits, "", false, false},
 		{"large number", redshift, `{"pk":{"S":"a"},"sk":{"N":"1` + strings.Repeat("0", 28) + `"}}`, "a", null, "", true, false},
 		{"small number", redshift, `{"pk":{"S":"a"},"sk":{"N":"0.00000000001"}}`, "a", null, "", true, false},
-		{"large item", redshift, `{"a":{"S":"` + long + `x"},"b":{"S":"` + long + `"},` + key + `}`, "a", "1", `{"b":{"S":"` + long + `"},` + key + `}`, true, false},
+		{"large item", redshift, `{"a":{"S":"` + long + `x"},"b":{"S":"` + long + `"},` + key + `}`, "a", "1", "", false, false},
+		{"long string", redshift, `{"a":{"L":[{"SS":["` + long + long + `"]}]},"b":{"S":"` + long + `"},` + key + `}`, "a", "1", `{"b":{"S":"` + long + `"},` + key + `}`, true, false},
+		{"long base64", redshift, `{"a":{"B":"` + long + long + `"},` + key + `}`, "a", "1", `{` + key + `}`, true, false},
+		{"long JSON", redshift, `{"a":{"L":[` + strings.Repeat(`{"NULL":true},`, 70_000) + `{"N":"1"}]},` + key + `}`, "a", "1", `{` + key + `}`, true, false},
 	} {
 		change := put(tt.item)
 		row, altered, err := tt.dialect.row(tableWith(item.S, item.N), change)

@@ -1,9 +1,14 @@
 package sqldb
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/roundtabledb/roundtable/storage/item"
 )
 
 // Errors that callers match with errors.Is.
@@ -52,6 +57,8 @@ type relation struct {
 	oid int64
 	// marked says that it has the integration's comment.
 	marked bool
+	// owner is the ID of the integration that its comment names, if any.
+	owner string
 }
 
 func (x *tx) lookup(name string) relation {
@@ -60,7 +67,11 @@ func (x *tx) lookup(name string) relation {
 	if len(rows) == 0 {
 		return relation{}
 	}
-	return relation{x.integer(rows[0][0]), string(rows[0][1]) == x.table.comment()}
+	r := relation{oid: x.integer(rows[0][0]), marked: string(rows[0][1]) == x.table.comment()}
+	if owner, ok := strings.CutPrefix(string(rows[0][1]), commentPrefix); ok && identifier.MatchString(owner) {
+		r.owner = owner
+	}
+	return r
 }
 
 // foreign reports whether the integration did not create the relation. A user may have replaced the
@@ -135,23 +146,62 @@ func (c *Conn) State(ctx context.Context) (s State, err error) {
 
 // Claim reserves the target's name by creating the state table. The target table appears with the
 // first load. It returns ErrTaken if one of the names is in use.
-func (c *Conn) Claim(ctx context.Context) error {
+func (c *Conn) Claim(ctx context.Context) error { return c.transact(ctx, (*tx).claim) }
+
+// Reclaim is Claim, but also takes over a target with the same keys that another integration has
+// released. The target keeps its rows until the first load is published.
+func (c *Conn) Reclaim(ctx context.Context) error {
 	return c.transact(ctx, func(x *tx) {
 		t := x.table
-		for _, name := range []string{t.Name, t.Name + viewSuffix, t.Name + stateSuffix} {
-			if x.lookup(name).foreign(0) {
-				x.taken(name)
+		if r := x.lookup(t.Name); r.owner != "" && !r.marked && x.lookup(t.Name+stateSuffix).oid == 0 {
+			x.checkKeys(r.oid)
+			x.mark("TABLE", t.target())
+			if x.lookup(t.Name+viewSuffix).owner == r.owner {
+				x.mark("VIEW", t.view())
 			}
+			x.inheritFunction(r.owner)
 		}
-		x.run("CREATE TABLE " + t.state() + " (archive VARCHAR(256) NOT NULL, watermark_ms BIGINT NOT NULL, load_id VARCHAR(32) NOT NULL, " +
-			"rows_written BIGINT NOT NULL, rows_altered BIGINT NOT NULL, table_oid BIGINT NOT NULL)")
-		x.mark("TABLE", t.state())
-		x.optional(x.dialect.identify, t.state())
-		x.run("INSERT INTO " + t.state() + " VALUES ('', 0, '', 0, 0, 0)")
-		// A user without the right to create this should learn it now, and not after the load.
-		x.createChanges()
-		x.run("DROP TABLE " + changesTable)
+		x.claim()
 	})
+}
+
+// checkKeys compares the integration's key columns with those of a table, which precede valueColumn.
+func (x *tx) checkKeys(oid int64) {
+	kinds := map[string]item.Kind{"text": item.S, "varchar": item.S, "numeric": item.N}
+	var have, want []string
+	for _, row := range x.run("SELECT a.attname, t.typname FROM pg_catalog.pg_attribute a JOIN pg_catalog.pg_type t ON t.oid = a.atttypid "+
+		"WHERE a.attrelid = $1 AND a.attnum > 0 ORDER BY a.attnum", oid).rows {
+		if string(row[0]) == valueColumn {
+			break
+		}
+		have = append(have, fmt.Sprintf("%s:%s", row[0], cmp.Or(kinds[string(row[1])], item.B)))
+	}
+	for _, c := range x.table.Keys {
+		want = append(want, fmt.Sprintf("%s:%s", c.Name, c.Kind))
+	}
+	if !slices.Equal(have, want) {
+		x.fail(fmt.Errorf("%w: %s has the key columns %v, but the source needs %v; drop it, or choose another target table", ErrTaken, x.table, have, want))
+	}
+}
+
+func (x *tx) claim() {
+	t := x.table
+	for _, name := range []string{t.Name, t.Name + viewSuffix, t.Name + stateSuffix} {
+		if r := x.lookup(name); r.foreign(0) && r.owner != "" {
+			x.fail(fmt.Errorf("%w: %s.%s was created by another integration; once that is deleted and %s%s is gone, --reuse-target replaces the table's rows",
+				ErrTaken, t.Schema, name, t, stateSuffix))
+		} else if r.foreign(0) {
+			x.taken(name)
+		}
+	}
+	x.run("CREATE TABLE " + t.state() + " (archive VARCHAR(256) NOT NULL, watermark_ms BIGINT NOT NULL, load_id VARCHAR(32) NOT NULL, " +
+		"rows_written BIGINT NOT NULL, rows_altered BIGINT NOT NULL, table_oid BIGINT NOT NULL)")
+	x.mark("TABLE", t.state())
+	x.optional(x.dialect.identify, t.state())
+	x.run("INSERT INTO " + t.state() + " VALUES ('', 0, '', 0, 0, 0)")
+	// A user without the right to create this should learn it now, and not after the load.
+	x.createChanges()
+	x.run("DROP TABLE " + changesTable)
 }
 
 // mark sets the integration's comment. COMMENT takes no parameters.
@@ -177,6 +227,7 @@ func (c *Conn) Release(ctx context.Context, dropTable bool) error {
 			x.dropStaging(s.Load)
 			x.run("DROP TABLE " + t.state())
 		}
+		defer x.dropUnusedFunction()
 		if !dropTable {
 			return
 		}
@@ -186,9 +237,6 @@ func (c *Conn) Release(ctx context.Context, dropTable bool) error {
 		if r := x.lookup(t.Name); r.oid != 0 && !r.foreign(s.oid) {
 			x.lockTarget(s)
 			x.run("DROP TABLE " + t.target())
-		}
-		if x.dialect.plainView {
-			x.run("DROP FUNCTION IF EXISTS " + t.function() + "(jsonb)")
 		}
 	})
 }

@@ -21,6 +21,8 @@ const (
 	viewSuffix     = "_json"
 	stateSuffix    = "_sync"
 	internalPrefix = "roundtable_"
+	functionPrefix = internalPrefix + "plain_"
+	commentPrefix  = "Roundtable integration "
 
 	hashColumn     = "_key_hash"
 	valueColumn    = "value"
@@ -40,7 +42,7 @@ var identifier = regexp.MustCompile(`^[a-z_][a-z0-9_]*$`)
 
 // reservedColumns are this package's columns, and the system columns of both databases.
 var reservedColumns = []string{
-	hashColumn, valueColumn, alteredColumn, originalColumn, deletedColumn, "item", "partition_key", "sort_key",
+	hashColumn, valueColumn, alteredColumn, originalColumn, deletedColumn, plainColumn, "item", "partition_key", "sort_key",
 	"tableoid", "xmin", "cmin", "xmax", "cmax", "ctid", "oid", "insertxid", "deletexid", "rowid",
 }
 
@@ -114,14 +116,14 @@ func (t Table) qualify(name string) string { return quote(t.Schema) + "." + quot
 func (t Table) target() string   { return t.qualify(t.Name) }
 func (t Table) view() string     { return t.qualify(t.Name + viewSuffix) }
 func (t Table) state() string    { return t.qualify(t.Name + stateSuffix) }
-func (t Table) function() string { return t.qualify(internalPrefix + "plain_" + t.Owner) }
+func (t Table) function() string { return t.qualify(functionPrefix + t.Owner) }
 
 // staging holds the rows of a load, and batches lists the batches that it contains.
 func (t Table) staging(load string) string { return t.qualify(internalPrefix + "load_" + load) }
 func (t Table) batches(load string) string { return t.qualify(internalPrefix + "batches_" + load) }
 
 // comment marks the objects that the integration has created. Unlike an OID, it survives a dump.
-func (t Table) comment() string { return "Roundtable integration " + deriveIdentifier(t.Owner) }
+func (t Table) comment() string { return commentPrefix + deriveIdentifier(t.Owner) }
 
 func (t Table) keyColumns() string {
 	var names []string

@@ -44,6 +44,9 @@ func (c *Conn) BeginLoad(ctx context.Context, from State, load string) (State, e
 		x.dropStaging(from.Load)
 		x.run("CREATE TABLE " + x.table.staging(load) + " " + x.dialect.definition(x.table, ""))
 		x.run("CREATE TABLE " + x.table.batches(load) + " (task INTEGER NOT NULL, batch INTEGER NOT NULL, PRIMARY KEY (task, batch))")
+		if x.dialect.plainView && x.lookup(x.table.Name).oid == 0 {
+			x.storePlain(x.table.staging(load)) // while that needs no rewrite
+		}
 		s.Load = load
 	})
 }
@@ -117,7 +120,7 @@ func (c *Conn) Publish(ctx context.Context, from State, at Position, rows int64)
 		if x.dialect.plainView {
 			// A view follows its table through a rename, so it may be showing an earlier target.
 			if view := x.lookup(t.Name + viewSuffix); view.oid == 0 || view.marked && s.oid != from.oid {
-				x.createView()
+				x.createView(s.oid)
 			}
 		}
 	})
@@ -127,6 +130,7 @@ func (c *Conn) Publish(ctx context.Context, from State, at Position, rows int64)
 // promote turns a staging table into the target.
 func (x *tx) promote(staging string) {
 	t := x.table
+	x.storePlain(staging)
 	x.run("ALTER TABLE " + staging + " RENAME TO " + quote(t.Name))
 	x.mark("TABLE", t.target())
 	if x.dialect.indexes {
@@ -134,12 +138,4 @@ func (x *tx) promote(staging string) {
 		// A B-tree entry holds 2,704 bytes: any partition key, but not every pair of keys.
 		x.bulk("CREATE INDEX ON " + t.target() + " (" + quote(t.Keys[0].Name) + ")")
 	}
-}
-
-func (x *tx) createView() {
-	t := x.table
-	x.run(fmt.Sprintf(plainFunction, t.function()))
-	x.run(fmt.Sprintf("CREATE OR REPLACE VIEW %s AS SELECT %s, %s(jsonb_build_object('M', %s)) AS item FROM %s",
-		t.view(), t.keyColumns(), t.function(), quote(valueColumn), t.target()))
-	x.mark("VIEW", t.view())
 }

@@ -28,7 +28,7 @@ COMMIT;
 -- end of State
 
 BEGIN;
-LOCK "public"."orders_sync";
+UPDATE "public"."orders_sync" SET watermark_ms = watermark_ms;
 SELECT c.oid, d.description FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace LEFT JOIN pg_catalog.pg_description d ON d.objoid = c.oid AND d.objsubid = 0 WHERE n.nspname = $1 AND c.relname = $2;
 --   $1 = "public"
 --   $2 = "orders_sync"
@@ -64,7 +64,7 @@ COMMIT;
 -- end of Stage
 
 BEGIN;
-LOCK "public"."orders_sync";
+UPDATE "public"."orders_sync" SET watermark_ms = watermark_ms;
 SELECT c.oid, d.description FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace LEFT JOIN pg_catalog.pg_description d ON d.objoid = c.oid AND d.objsubid = 0 WHERE n.nspname = $1 AND c.relname = $2;
 --   $1 = "public"
 --   $2 = "orders_sync"
@@ -90,7 +90,7 @@ COMMIT;
 -- end of Publish
 
 BEGIN;
-LOCK "public"."orders_sync";
+UPDATE "public"."orders_sync" SET watermark_ms = watermark_ms;
 SELECT c.oid, d.description FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace LEFT JOIN pg_catalog.pg_description d ON d.objoid = c.oid AND d.objsubid = 0 WHERE n.nspname = $1 AND c.relname = $2;
 --   $1 = "public"
 --   $2 = "orders_sync"
@@ -126,7 +126,7 @@ COMMIT;
 -- end of Stage
 
 BEGIN;
-LOCK "public"."orders_sync";
+UPDATE "public"."orders_sync" SET watermark_ms = watermark_ms;
 SELECT c.oid, d.description FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace LEFT JOIN pg_catalog.pg_description d ON d.objoid = c.oid AND d.objsubid = 0 WHERE n.nspname = $1 AND c.relname = $2;
 --   $1 = "public"
 --   $2 = "orders_sync"
@@ -153,7 +153,7 @@ COMMIT;
 -- end of Publish
 
 BEGIN;
-LOCK "public"."orders_sync";
+UPDATE "public"."orders_sync" SET watermark_ms = watermark_ms;
 SELECT c.oid, d.description FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace LEFT JOIN pg_catalog.pg_description d ON d.objoid = c.oid AND d.objsubid = 0 WHERE n.nspname = $1 AND c.relname = $2;
 --   $1 = "public"
 --   $2 = "orders_sync"
@@ -191,12 +191,45 @@ COMMIT;
 -- end of Apply
 
 BEGIN;
+UPDATE "public"."orders_sync" SET watermark_ms = watermark_ms;
+SELECT c.oid, d.description FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace LEFT JOIN pg_catalog.pg_description d ON d.objoid = c.oid AND d.objsubid = 0 WHERE n.nspname = $1 AND c.relname = $2;
+--   $1 = "public"
+--   $2 = "orders_sync"
+SELECT archive, watermark_ms, load_id, rows_written, rows_altered, table_oid FROM "public"."orders_sync";
+SELECT c.oid, d.description FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace LEFT JOIN pg_catalog.pg_description d ON d.objoid = c.oid AND d.objsubid = 0 WHERE n.nspname = $1 AND c.relname = $2;
+--   $1 = "public"
+--   $2 = "orders"
+CREATE TEMPORARY TABLE "roundtable_changes" ("pk" VARBYTE(2048), "sk" DECIMAL(38,10), "value" SUPER, "_key_hash" CHAR(64), "_altered" BOOLEAN, "_original" VARCHAR(65535), "_deleted" BOOLEAN) DISTKEY ("_key_hash");
+INSERT INTO "roundtable_changes" ("pk", "sk", "value", "_key_hash", "_altered", "_original", "_deleted") VALUES (FROM_HEX(CAST($1 AS VARCHAR(4096))), CAST($2 AS DECIMAL(38,10)), JSON_PARSE(FROM_HEX(CAST($3 AS VARCHAR(64000))) || FROM_HEX(CAST($4 AS VARCHAR(64000))) || FROM_HEX(CAST($5 AS VARCHAR(64000)))), CAST($6 AS CHAR(64)), CAST($7 AS BOOLEAN), CAST($8 AS VARCHAR(65535)), CAST($9 AS BOOLEAN));
+--   $1 = "02"
+--   $2 = "1"
+--   $3 = "7b2261223a7b2253223a22787878787878787878787878787878787878787878787878787878787878787878787878787878"
+--   $4 = "7878787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878"
+--   $5 = "7878787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878"
+--   $6 = "ead44e6d146e97debc755b7ae10fb27e599dac907ef6edb67933862ebcf04dc1"
+--   $7 = "false"
+--   $8 = NULL
+--   $9 = "false"
+DELETE FROM "public"."orders" USING "roundtable_changes" WHERE "public"."orders"."_key_hash" = "roundtable_changes"."_key_hash";
+INSERT INTO "public"."orders" ("pk", "sk", "value", "_key_hash", "_altered", "_original") SELECT "pk", "sk", "value", "_key_hash", "_altered", "_original" FROM "roundtable_changes" WHERE NOT "_deleted";
+DROP TABLE "roundtable_changes";
+UPDATE "public"."orders_sync" SET archive = $1, watermark_ms = $2, load_id = $3, rows_written = $4, rows_altered = $5, table_oid = $6;
+--   $1 = "pitr-1"
+--   $2 = "2500"
+--   $3 = ""
+--   $4 = "5"
+--   $5 = "1"
+--   $6 = "7"
+COMMIT;
+-- end of Apply of an item that exceeds a VARCHAR
+
+BEGIN;
 SELECT c.oid, d.description FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace LEFT JOIN pg_catalog.pg_description d ON d.objoid = c.oid AND d.objsubid = 0 WHERE n.nspname = $1 AND c.relname = $2;
 --   $1 = "public"
 --   $2 = "orders_sync"
 COMMIT;
 BEGIN;
-LOCK "public"."orders_sync";
+UPDATE "public"."orders_sync" SET watermark_ms = watermark_ms;
 SELECT c.oid, d.description FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace LEFT JOIN pg_catalog.pg_description d ON d.objoid = c.oid AND d.objsubid = 0 WHERE n.nspname = $1 AND c.relname = $2;
 --   $1 = "public"
 --   $2 = "orders_sync"
