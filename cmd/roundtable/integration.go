@@ -54,7 +54,8 @@ func createIntegrationCommand() *cobra.Command {
 		Use:   "create NAME",
 		Short: "Start copying a table to a warehouse",
 		Long: `Reserves the target table's name and starts the initial load. The target table appears once
-the load is complete. An existing table is never overwritten.`,
+the load is complete. An existing table is refused, except that --reuse-target takes over one
+that a deleted integration has left.`,
 		Example: `  roundtable integration create orders --table Orders --to reports
   roundtable integration create orders-eu --table Orders --to reports --target-schema eu`,
 		Args: integrationName,
@@ -64,6 +65,9 @@ the load is complete. An existing table is never overwritten.`,
 				return errors.New("set --table to the source table, and --to to the name of a warehouse in the nodes' --warehouse")
 			}
 			query := url.Values{"source": {r.Table}, "warehouse": {r.Warehouse}, "target-schema": {r.TargetSchema}, "target-table": {r.TargetTable}}
+			if r.ReuseTarget {
+				query.Set("reuse-target", "true")
+			}
 			var d warehouse.Description
 			if err := read(cmd.Context(), http.MethodPost, endpoint, integrationPath(args[0])+"/create?"+query.Encode(), &d); err != nil {
 				return err
@@ -79,6 +83,7 @@ the load is complete. An existing table is never overwritten.`,
 	f.StringVar(&r.Warehouse, "to", "", "name of a warehouse that is configured on the nodes")
 	f.StringVar(&r.TargetSchema, "target-schema", warehouse.DefaultSchema, "existing schema of the target table")
 	f.StringVar(&r.TargetTable, "target-table", "", "name of the target table (default: the source's, in lower case)")
+	f.BoolVar(&r.ReuseTarget, "reuse-target", false, "replace the rows of a target table that a deleted integration has left, keeping its views and grants")
 	return cmd
 }
 

@@ -123,6 +123,8 @@ func TestIntegrationCommands(t *testing.T) {
 	integration(false, "does not exist", "describe", "orders")
 	integration(true, "No integrations", "list")
 	db.expect(objects, "function\norders\norders_json")
+	integration(false, "--reuse-target", create...)
+	integration(true, "public.orders", append(create, "--reuse-target")...)
 	if strings.Contains(node.Process().Output(), db.Password) {
 		t.Error("the log contains the password")
 	}

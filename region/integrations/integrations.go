@@ -58,7 +58,7 @@ func Routes(s *warehouse.Service, region, account string) []opsguard.Route {
 			q := r.URL.Query()
 			return s.Create(ctx, warehouse.Request{
 				Name: r.PathValue("name"), Table: q.Get("source"), Warehouse: q.Get("warehouse"),
-				TargetSchema: q.Get("target-schema"), TargetTable: q.Get("target-table"),
+				TargetSchema: q.Get("target-schema"), TargetTable: q.Get("target-table"), ReuseTarget: q.Get("reuse-target") == "true",
 			}, func(t *catalog.Table) error { return authorizeRead(ctx, t) })
 		}),
 		declare("POST /integrations/{name}/delete", "DeleteIntegration", one, func(ctx context.Context, r *http.Request) (any, error) {

@@ -25,3 +25,17 @@ func TestConfig(t *testing.T) {
 		}
 	}
 }
+
+func TestStoredErrorsOfOlderNodesAreRedacted(t *testing.T) {
+	const withheld = "the message may quote an item, and is withheld"
+	for stored, want := range map[string]string{
+		`ERROR: invalid input: "secret" (SQLSTATE 22P02)`: withheld + " (SQLSTATE 22P02)",
+		"ERROR: " + strings.Repeat("secret", 165):         withheld,
+		"ERROR: lock timeout (SQLSTATE 55P03)":            "ERROR: lock timeout (SQLSTATE 55P03)",
+	} {
+		i := Integration{Status: Status{LastError: stored}}
+		if got := i.describe(i.LeaseExpires).LastError; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
@@ -75,8 +76,12 @@ type Description struct {
 
 func (i *Integration) id() string { return i.Target.Owner }
 
+// unredacted matches a data error that a node of cluster version 8 has stored, whole or truncated.
+var unredacted = regexp.MustCompile(`(?s)ERROR: (?:.*( \(SQLSTATE (?:22|23|P0|XX)...\))$|.{800,})`)
+
 func (i *Integration) describe(now time.Time) Description {
 	d := Description{Integration: *i}
+	d.LastError = unredacted.ReplaceAllString(d.LastError, "the message may quote an item, and is withheld$1")
 	since := i.Watermark
 	if since.IsZero() {
 		since = i.Created

@@ -53,6 +53,14 @@ func classify(err error) error {
 	return err
 }
 
+func warehouseOf(j *job.Job) string {
+	spec, err := decode[loadSpec](j.Spec)
+	if err != nil {
+		return "" // the first step fails the job
+	}
+	return spec.Integration.Warehouse
+}
+
 // openLoad returns a job's spec and its data.
 func (s *Service) openLoad(ctx context.Context, j *job.Job) (*loadSpec, *archive.Source, error) {
 	spec, err := decode[loadSpec](j.Spec)

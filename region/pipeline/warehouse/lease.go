@@ -15,13 +15,15 @@ const (
 	lease, renewInterval = 20 * time.Second, 12 * time.Second
 	// scanInterval is the period at which a node looks for integrations without a runner.
 	scanInterval = 5 * time.Second
+	// observeInterval replaces it on a node without warehouses, which only reports such integrations.
+	observeInterval = time.Minute
 )
 
 var errLeased = errors.New("another node runs the integration")
 
 // Run takes over and runs the integrations of this node's warehouses, until ctx ends.
 func (s *Service) Run(ctx context.Context) {
-	if len(s.warehouses) == 0 || s.env.System.Await(ctx) != nil {
+	if s.env.System.Await(ctx) != nil {
 		return
 	}
 	if metrics, err := s.observe(); err != nil {
@@ -31,12 +33,18 @@ func (s *Service) Run(ctx context.Context) {
 	}
 	var holders duty.Workers[string, struct{}]
 	defer holders.Wait()
-	for ok := true; ok; ok = duty.Wait(ctx, scanInterval, s.wake) {
+	interval := scanInterval
+	if len(s.warehouses) == 0 {
+		interval = observeInterval
+	}
+	for ok := true; ok; ok = duty.Wait(ctx, interval, s.wake) {
 		all, err := s.list(ctx)
 		if err != nil {
 			continue // the metrics keep their watermarks, so the lag grows
 		}
-		all = slices.DeleteFunc(all, func(i *Integration) bool { return s.mayRun(i) != nil })
+		all = slices.DeleteFunc(all, func(i *Integration) bool {
+			return s.mayRun(i) != nil || len(s.warehouses) == 0 && s.now().Before(i.LeaseExpires.Add(lease))
+		})
 		s.observed.Store(&all)
 		for _, i := range all {
 			if s.warehouses[i.Warehouse] != nil {
@@ -88,8 +96,9 @@ func (s *Service) hold(ctx context.Context, i *Integration) {
 		defer stop()
 		r.run(work)
 	})
+	var watch watchdog
 	for wait := renewInterval; duty.Wait(work, wait, r.changed); {
-		switch _, err := s.renew(ctx, i, lease, r.reported.Load()); {
+		switch _, err := s.renew(ctx, i, lease, watch.status(r)); {
 		case isNotFound(err) || errors.Is(err, errLeased):
 			return
 		case err != nil:

@@ -13,7 +13,7 @@ import (
 func (s *Service) observe() (metric.Registration, error) {
 	m := metrics.NewSet(s.env.Meters, "warehouse")
 	lag := m.FloatGauge("roundtable.integration.lag", "s", "Age of the table's state in the warehouse, by integration.")
-	failing := m.IntGauge("roundtable.integration.failing", "", "1 if the last attempt to update the warehouse failed, by integration.")
+	failing := m.IntGauge("roundtable.integration.failing", "", "1 if the last attempt to update the warehouse failed or has stalled, by integration.")
 	loading := m.IntGauge("roundtable.integration.loading", "", "1 during the initial load or a reload, by integration.")
 	rows := m.IntCounter("roundtable.integration.rows", "{row}", "Rows written to or deleted from the warehouse, by integration.")
 	altered := m.IntCounter("roundtable.integration.altered_rows", "{row}", "Rows written with a value that the warehouse cannot hold exactly, by integration.")

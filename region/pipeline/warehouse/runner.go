@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -27,6 +26,8 @@ const (
 	roundTimeout, publishTimeout = 15 * time.Minute, 12 * time.Hour
 )
 
+const awaitsArchive = "the point-in-time archive"
+
 // runner keeps one integration's target up to date. The warehouse has the authoritative state, so a
 // runner needs nothing from its predecessor.
 type runner struct {
@@ -36,6 +37,8 @@ type runner struct {
 	// reported is the latest complete status, and changed signals a new one.
 	reported atomic.Pointer[Status]
 	changed  chan struct{}
+	// awaits is a string that names what the runner depends on at the moment.
+	awaits atomic.Value
 
 	// manifest is the last one that was read, and stale says if it was behind at that time.
 	manifest *archive.Manifest
@@ -50,7 +53,10 @@ type runner struct {
 }
 
 func newRunner(s *Service, i *Integration) *runner {
-	return &runner{Service: s, integration: i, status: i.Status, changed: make(chan struct{}, 1), roundBytes: maxRoundBytes}
+	r := &runner{Service: s, integration: i, status: i.Status, changed: make(chan struct{}, 1), roundBytes: maxRoundBytes}
+	r.reported.Store(new(r.status))
+	r.awaits.Store(awaitsArchive)
+	return r
 }
 
 // run works until ctx ends, or until another node should try to reach the warehouse.
@@ -65,6 +71,11 @@ func (r *runner) run(ctx context.Context) {
 			r.checked, wait = time.Time{}, roundInterval
 		}
 		r.report(err)
+		if r.state.Load != "" {
+			r.awaits.Store("job " + jobID(r.state.Load))
+		} else if err == nil {
+			r.awaits.Store(awaitsArchive)
+		}
 		if !duty.Sleep(ctx, wait-time.Since(began)) {
 			return
 		}
@@ -87,7 +98,7 @@ func (r *runner) report(err error) {
 		log.Info("integration has recovered")
 		r.status.Failing = false
 	}
-	if last := r.reported.Load(); last == nil || *last != r.status {
+	if *r.reported.Load() != r.status {
 		r.reported.Store(new(r.status))
 		duty.Signal(r.changed)
 	}
@@ -110,13 +121,12 @@ func (r *runner) step(ctx context.Context) (wait time.Duration, err error) {
 		}
 	}
 	// Waiting with a connection open would use up the warehouse's connections when it is slow.
-	slots := r.rounds[r.integration.Warehouse]
-	select {
-	case slots <- struct{}{}:
-	case <-ctx.Done():
-		return 0, ctx.Err()
+	r.awaits.Store("other integrations, which use all connections to the warehouse")
+	limit, release, err := r.rounds[r.integration.Warehouse].acquire(ctx)
+	if err != nil {
+		return 0, err
 	}
-	release := sync.OnceFunc(func() { <-slots })
+	r.awaits.Store("the warehouse")
 	defer release()
 	r.connectFailures++
 	err = r.withTarget(ctx, r.integration, publishTimeout, func(ctx context.Context, target Target) (err error) {
@@ -128,7 +138,7 @@ func (r *runner) step(ctx context.Context) (wait time.Duration, err error) {
 			release() // publishing takes long, and no memory
 			wait, err = r.continueLoad(ctx, target)
 		} else {
-			wait, err = r.round(ctx, target)
+			wait, err = r.round(ctx, target, min(limit, r.roundBytes))
 		}
 		return err
 	})
@@ -141,7 +151,7 @@ func (r *runner) idle(ctx context.Context) (wait time.Duration, ok bool) {
 		j, err := r.loadJob(ctx)
 		return loadInterval, err == nil && !j.State.Terminal() && j.spec.Point.Archive == r.manifest.Dir.Name
 	}
-	switch p, err := r.nextPeriod(ctx); {
+	switch p, err := r.nextPeriod(ctx, r.roundBytes); {
 	case err != nil:
 		return 0, false
 	case p.reload != "":
@@ -197,7 +207,7 @@ type period struct {
 	reload string
 }
 
-func (r *runner) nextPeriod(ctx context.Context) (period, error) {
+func (r *runner) nextPeriod(ctx context.Context, limit int64) (period, error) {
 	m, s := r.manifest, r.state
 	switch {
 	case s.Archive == "":
@@ -222,15 +232,16 @@ func (r *runner) nextPeriod(ctx context.Context) (period, error) {
 	if err != nil {
 		return period{}, err
 	}
-	size, err := r.env.Archive.LimitChanges(ctx, src, r.roundBytes)
-	return period{source: src, until: src.Time, bytes: size, partial: size >= r.roundBytes}, err
+	size, err := r.env.Archive.LimitChanges(ctx, src, limit)
+	return period{source: src, until: src.Time, bytes: size, partial: size >= limit}, err
 }
 
 // round applies the next period, or starts a load.
-func (r *runner) round(ctx context.Context, target Target) (wait time.Duration, err error) {
+func (r *runner) round(ctx context.Context, target Target, limit int64) (wait time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
-	p, err := r.nextPeriod(ctx)
+	r.awaits.Store(awaitsArchive)
+	p, err := r.nextPeriod(ctx, limit)
 	if err == nil && p.reload == "" {
 		r.status.State = Active
 		began := time.Now()
@@ -282,6 +293,7 @@ func (r *runner) apply(ctx context.Context, target Target, p period) error {
 			}
 		}
 	}
+	r.awaits.Store("the warehouse")
 	state, err := target.Apply(ctx, r.state, p.until, changes)
 	if err == nil {
 		r.adopt(state)

@@ -36,8 +36,6 @@ const (
 
 	// requestTimeout bounds the warehouse's part in Create and Delete.
 	requestTimeout = 20 * time.Second
-	// maxRounds limits a node's concurrent rounds for one warehouse, and with it their memory and connections.
-	maxRounds = 2
 )
 
 // Service runs a region's integrations. Its methods work on every node that has the warehouse.
@@ -45,8 +43,8 @@ type Service struct {
 	env        pipeline.Env
 	backups    *backup.Service
 	warehouses map[string]Warehouse
-	// rounds has a semaphore for each warehouse, so that a slow one does not delay the others.
-	rounds map[string]chan struct{}
+	// rounds has slots for each warehouse, so that a slow one does not delay the others.
+	rounds map[string]roundSlots
 	// wake makes Run look for new integrations.
 	wake chan struct{}
 	// observed are the integrations whose metrics this node exports.
@@ -59,12 +57,12 @@ func New(env pipeline.Env, backups *backup.Service, c Config) (*Service, error) 
 	if err != nil {
 		return nil, err
 	}
-	s := &Service{env: env, backups: backups, warehouses: warehouses, rounds: map[string]chan struct{}{}, wake: make(chan struct{}, 1)}
+	s := &Service{env: env, backups: backups, warehouses: warehouses, rounds: map[string]roundSlots{}, wake: make(chan struct{}, 1)}
 	for name := range warehouses {
-		s.rounds[name] = make(chan struct{}, maxRounds)
+		s.rounds[name] = newRoundSlots()
 	}
 	s.observed.Store(new([]*Integration))
-	env.Jobs.Register(job.Kind{Name: loadJob, Plan: s.planLoad, Step: s.stepLoad, Finish: finishLoad, Cleanup: s.cleanUpLoad})
+	env.Jobs.Register(job.Kind{Name: loadJob, Plan: s.planLoad, Step: s.stepLoad, Finish: finishLoad, Cleanup: s.cleanUpLoad, Destination: warehouseOf})
 	return s, nil
 }
 
@@ -73,6 +71,16 @@ type Request struct {
 	Name, Table, Warehouse string
 	// TargetSchema defaults to DefaultSchema, and TargetTable to a name derived from Table.
 	TargetSchema, TargetTable string
+	// ReuseTarget allows a target table that a deleted integration has left. The load replaces its rows.
+	ReuseTarget bool
+}
+
+// claim reserves the request's target.
+func (r Request) claim(ctx context.Context, t Target) error {
+	if reusable, ok := t.(interface{ Reclaim(context.Context) error }); ok && r.ReuseTarget {
+		return reusable.Reclaim(ctx)
+	}
+	return t.Claim(ctx)
 }
 
 // Create reserves the target and starts an integration. authorize may refuse the source table.
@@ -93,7 +101,7 @@ func (s *Service) Create(ctx context.Context, r Request, authorize func(*catalog
 	// The outcome must not depend on the caller's patience.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*requestTimeout)
 	defer cancel()
-	err = s.withTarget(ctx, i, requestTimeout, func(ctx context.Context, t Target) error { return t.Claim(ctx) })
+	err = s.withTarget(ctx, i, requestTimeout, r.claim)
 	if err != nil {
 		// A commit may have succeeded without a reply.
 		_ = s.withTarget(ctx, i, requestTimeout/4, func(ctx context.Context, t Target) error { return t.Release(ctx, false) })
@@ -207,6 +215,8 @@ func (s *Service) Delete(ctx context.Context, name string, o DeleteOptions) erro
 	err = s.withTarget(ctx, i, requestTimeout, func(ctx context.Context, t Target) error { return t.Release(ctx, o.DropTable) })
 	if err != nil && !o.Force {
 		return fmt.Errorf("the integration is stopped, but its cleanup failed: %w; delete it again, or use --force to leave the warehouse as it is", err)
+	} else if err != nil {
+		s.env.Logger.Warn("deleting an integration without cleaning up its warehouse", "integration", name, "error", err)
 	}
 	return s.remove(ctx, i)
 }

@@ -71,11 +71,12 @@ func (r *runner) exhausted(ctx context.Context) bool {
 	if r.checked.IsZero() || r.state.Load != "" && r.loadSource() != nil {
 		return false
 	}
-	p, err := r.nextPeriod(ctx)
+	p, err := r.nextPeriod(ctx, r.roundBytes)
 	return err == nil && p.bytes == 0 && (p.reload == "" || r.loadSource() == nil)
 }
 
 func (r *runner) stop() error {
 	r.status.State = Stopped
-	return fmt.Errorf("table %s was deleted; the target stays at its watermark until the integration is deleted", r.integration.Table)
+	return fmt.Errorf("table %s was deleted; the target stays at its watermark. "+
+		"To copy a new table into it, delete the integration and create it with --reuse-target", r.integration.Table)
 }
