@@ -40,7 +40,10 @@ func (r *Router) twoPhaseCommit(ctx context.Context, cmds []TableCommand, token 
 	}
 	switch decision, err := r.commit(ctx, x); decision {
 	case command.Committed:
-		r.background.run(func(ctx context.Context) { x.cleanUp(ctx, r) })
+		// Applications that are tested on one node expect every read to see their writes, and
+		// eventually consistent reads ignore locks.
+		finished := len(r.catalog.State().Nodes) == 1 && r.finish(ctx, x.id, x.millis, x.secondaries()) == nil
+		r.background.run(func(ctx context.Context) { x.cleanUp(ctx, r, finished) })
 		return res, nil
 	case command.Undecided:
 		return command.Result{}, err // the locks name the primary, so others can resolve them
@@ -65,10 +68,10 @@ const finishDelay = 2 * time.Millisecond
 const releaseDelay = time.Second
 
 // cleanUp finishes a committed transaction. Recover completes whatever it leaves undone.
-func (x *transaction) cleanUp(ctx context.Context, r *Router) {
+func (x *transaction) cleanUp(ctx context.Context, r *Router, finished bool) {
 	ctx, cancel := context.WithTimeout(ctx, finishTimeout)
 	defer cancel()
-	if !duty.Sleep(ctx, finishDelay) || r.finish(ctx, x.id, x.millis, x.secondaries()) != nil {
+	if !finished && (!duty.Sleep(ctx, finishDelay) || r.finish(ctx, x.id, x.millis, x.secondaries()) != nil) {
 		return
 	}
 	if duty.Sleep(ctx, releaseDelay) {
