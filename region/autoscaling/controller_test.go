@@ -301,3 +301,27 @@ func TestRecordsGoWithTheirTableAndIdleControllerIsFree(t *testing.T) {
 		}
 	})
 }
+
+func TestRetriesDoNotInflateCapacity(t *testing.T) {
+	for _, offered := range []float64{12, 25, 60, 300} {
+		run(t, func(t *testing.T, f *fixture) {
+			f.do("RegisterScalableTarget", writes+bounds(1, 10000))
+			f.do("PutScalingPolicy", writes+policy("Write", ""))
+			f.start(f.env)
+			for range 10 {
+				start := time.Now()
+				pass(30 * time.Second)
+				served := min(offered, float64(f.orders().WriteUnits))
+				pass(30 * time.Second)
+				// Each of a request's ten attempts is rejected with this probability.
+				p := math.Pow(1-served/offered, 0.1)
+				events := 60 * served * p / (1 - p)
+				f.history.record(history.ConsumedWriteCapacityUnits, "", start, 60*served, 60*served)
+				f.history.record(history.WriteProvisionedThroughputThrottleEvents, "", start, events, events)
+			}
+			if units, needed := float64(f.orders().WriteUnits), offered/0.7; units < needed || units > 1.35*needed {
+				t.Errorf("%v writes a second got %v units, and need %.0f", offered, units, needed)
+			}
+		})
+	}
+}

@@ -31,25 +31,26 @@ func queries(t store.Target, end time.Time) []history.Query {
 	return all
 }
 
+// eventsPerRequest is how many throttle events count as one request that was not served. SDKs send
+// a throttled request up to about ten times. A lower value overshoots for them, and a higher one takes
+// more steps for clients that do not retry.
+const eventsPerRequest = 9
+
 // minutes combines the results of queries. A throttled request is taken to cost as much as an
-// average served one.
+// average one that was served in its minute.
 func (r *round) minutes(consumed, throttled history.Result) []tracking.Minute {
 	minutes := make([]tracking.Minute, len(r.complete))
 	for i, complete := range r.complete {
 		minutes[i].Complete = complete
 	}
 	at := func(p history.Point) *tracking.Minute { return &minutes[p.Time.Sub(windowStart(r.end))/time.Minute] }
-	var units, requests float64
-	for _, p := range consumed.Points {
-		at(p).Consumed = p.Sum
-		units, requests = units+p.Sum, requests+p.Count
-	}
-	cost := 1.0
-	if units > 0 && requests > 0 {
-		cost = units / requests
-	}
 	for _, p := range throttled.Points {
-		at(p).Throttled = p.Sum * cost
+		at(p).Throttled = p.Sum / eventsPerRequest
+	}
+	for _, p := range consumed.Points {
+		if at(p).Consumed = p.Sum; p.Sum > 0 && p.Count > 0 {
+			at(p).Throttled *= p.Sum / p.Count
+		}
 	}
 	return minutes
 }

@@ -76,13 +76,20 @@ type Decision struct {
 // has caused one change does not cause another.
 func Decide(in Input) Decision {
 	threshold := float64(in.Units) * in.Target.Policy.TargetPercent / 100
-	if low, peak, _ := summarize(in.Minutes, ScaleOutMinutes); low > threshold {
+	if low, peak, _ := summarize(in.Minutes, ScaleOutMinutes); low > threshold || stillThrottled(in.Minutes, threshold) {
 		return in.scaleOut(peak)
 	}
 	if _, peak, complete := summarize(in.Minutes, ScaleInMinutes); complete && peak < threshold*scaleInRatio {
 		return in.scaleIn(peak)
 	}
 	return in.unchanged()
+}
+
+// stillThrottled reports whether the last two minutes were throttled, and the last is above the threshold.
+// The demand of a throttled minute is a low estimate, so a scale-out may have fallen short.
+func stillThrottled(minutes []Minute, threshold float64) bool {
+	n := len(minutes)
+	return n >= 2 && minutes[n-2].Throttled > 0 && minutes[n-1].Throttled > 0 && minutes[n-1].demand() > threshold
 }
 
 // summarize returns the extremes of demand in the last n minutes, or zeros if there are fewer.
