@@ -162,6 +162,11 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, out *answer, see
 		return
 	case err == nil:
 		out.body, err = h.call(r, request, contentType, sent, out.body, seen)
+	case h.o.Audit != nil && h.o.Authenticate != nil:
+		// The signature cannot be verified without the body, but the audit log needs the key that it names.
+		if claimed, _ := h.o.Authenticate(r, nil); claimed != nil {
+			request.Caller = &policy.Principal{Key: claimed.Key}
+		}
 	}
 	if err != nil {
 		x := ExceptionOf(err)

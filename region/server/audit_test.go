@@ -41,7 +41,7 @@ func TestAudit(t *testing.T) {
 	event := func(user, operation, resource, outcome string) audit.Event {
 		e := audit.Event{Region: apitest.Region, AccessKey: user, Source: "127.0.0.1", Operation: operation, Resource: resource, Outcome: outcome}
 		e.EventSource = "dynamodb.amazonaws.com"
-		if user != "stranger" && user != "" {
+		if user != "stranger" {
 			e.Principal = "arn:aws:iam::000000000000:user/" + user
 		}
 		return e
@@ -52,7 +52,7 @@ func TestAudit(t *testing.T) {
 		event("nobody", "GetItem", arn+"games", "AccessDeniedException"),
 		event("stranger", "GetItem", "", "UnrecognizedClientException"),
 		event("nobody", "DeleteTable", arn+"games", "AccessDeniedException"),
-		event("", "PutItem", "", "UnrecognizedClientException"), // its body was not read
+		event("stranger", "PutItem", "", "UnrecognizedClientException"), // its body was not read
 	}
 	got := events(t, name)
 	for _, e := range got {
