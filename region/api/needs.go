@@ -9,6 +9,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
+	"github.com/roundtabledb/roundtable/region/policy"
 	"github.com/roundtabledb/roundtable/region/request"
 	"github.com/roundtabledb/roundtable/storage/expr"
 	"github.com/roundtabledb/roundtable/storage/item"
@@ -17,7 +18,6 @@ import (
 
 // The condition keys that policies may ask the operations for.
 const (
-	leadingKeys   = "dynamodb:leadingkeys"
 	attributeKeys = "dynamodb:attributes"
 	selectKey     = "dynamodb:select"
 	returnKey     = "dynamodb:returnvalues"
@@ -28,7 +28,9 @@ const (
 // said is what a request says about what it does to one table, each worked out only where a
 // policy asks for it. nil says nothing.
 type said struct {
-	keys              func() ([]item.Value, error)
+	keys func() ([]item.Value, error)
+	// queried replaces keys in a Query, whose partition key may have several attributes.
+	queried           func(position int) ([]item.Value, error)
 	attributes        func() ([]string, error)
 	selects, fullScan func() (string, error)
 	returns           string
@@ -46,12 +48,13 @@ func (s *said) values(key string) ([]string, error) {
 		}
 		return []string{text}, nil
 	}
-	switch key {
-	case leadingKeys:
-		if s.keys == nil {
-			return nil, nil
-		}
+	switch position, ok := policy.PartitionKeyPosition(key); {
+	case ok && s.queried != nil:
+		return texts(s.queried(position))
+	case ok && position == 0 && s.keys != nil:
 		return texts(s.keys())
+	}
+	switch key {
 	case attributeKeys:
 		return s.attributes()
 	case selectKey:
@@ -252,7 +255,7 @@ func (a *API) pageNeeds(class string) func(body []byte) ([]access.Need, error) {
 		action := "Scan"
 		if in.isQuery {
 			action = "Query"
-			s.keys = func() ([]item.Value, error) { return a.queried(in) }
+			s.queried = func(position int) ([]item.Value, error) { return a.queried(in, position) }
 		}
 		withKeys := func() ([]string, error) { return a.pageAttributes(in) }
 		return paginatedNeeds(action, in.table.Value, in.index, s, withKeys, len(in.startKey.Item) > 0), nil
@@ -303,8 +306,8 @@ func (in *pageRequest) attributes() ([]string, error) {
 	return names(paths)
 }
 
-// queried are the values of the partition key that a Query reads.
-func (a *API) queried(in *pageRequest) ([]item.Value, error) {
+// queried returns the values that a Query gives for one attribute of the partition key.
+func (a *API) queried(in *pageRequest, position int) ([]item.Value, error) {
 	condition, _, err := in.queryPage()
 	if err != nil {
 		return nil, err
@@ -319,7 +322,7 @@ func (a *API) queried(in *pageRequest) ([]item.Value, error) {
 	}
 	var values []item.Value
 	for _, term := range condition.Terms {
-		if term.Op == expr.KeyEQ && slices.ContainsFunc(partition, func(k schema.KeyAttribute) bool { return k.Name == term.Name }) {
+		if term.Op == expr.KeyEQ && position < len(partition) && partition[position].Name == term.Name {
 			values = append(values, term.Value)
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
 	"github.com/roundtabledb/roundtable/region/internal/arn"
+	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -109,6 +110,8 @@ type Options struct {
 	AwaitTTL func(ctx context.Context, t *catalog.Table) error
 	// Refresh waits until Tables has every change committed so far. nil means that it always has.
 	Refresh func(ctx context.Context) error
+	// RequireUpgrade returns an error while a node does not support a cluster version. nil means that all do.
+	RequireUpgrade func(level command.Level, feature string) error
 	// Prompt has operations answer when what they ask for is done: a table that was
 	// created takes items, and one that was deleted is gone.
 	Prompt bool
@@ -136,6 +139,7 @@ type Control struct {
 	changed         func() <-chan struct{}
 	refresh         func(ctx context.Context) error
 	awaitTTL        func(ctx context.Context, t *catalog.Table) error
+	requireUpgrade  func(level command.Level, feature string) error
 	prompt          bool
 	encrypted       bool
 	pretendKeys     bool
@@ -146,7 +150,7 @@ type Control struct {
 // New makes a Control.
 func New(o Options) *Control {
 	a := &Control{
-		region: o.Region, account: o.Account, home: o.Home,
+		region: o.Region, account: o.Account, home: o.Home, requireUpgrade: o.RequireUpgrade,
 		tables: o.Tables, tableSize: o.TableSize, indexSize: o.IndexSize, replicas: o.Replicas, unions: o.Unions,
 		changed: o.Changed, awaitTTL: o.AwaitTTL, refresh: o.Refresh, prompt: o.Prompt, encrypted: o.Encrypted, pretendKeys: o.PretendKeys, log: o.Logger, now: o.Now,
 	}

@@ -257,7 +257,7 @@ func (a *Control) newTable(name string, in *dynamodb.CreateTableInput) (*schema.
 		}
 	}
 	if in.ResourcePolicy != nil {
-		document, err := normalizePolicy(*in.ResourcePolicy, false)
+		document, err := a.normalizePolicy(*in.ResourcePolicy, false)
 		if err != nil {
 			return nil, err
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/policy"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
@@ -27,7 +28,7 @@ const (
 )
 
 // normalizePolicy validates a new policy of a table or a stream, and returns the text to store.
-func normalizePolicy(text string, ofStream bool) (string, error) {
+func (a *Control) normalizePolicy(text string, ofStream bool) (string, error) {
 	if len(text) > maxPolicy {
 		return "", awsjson.Validationf(invalid+"Maximum policy size of %d bytes exceeded", maxPolicy)
 	}
@@ -37,6 +38,9 @@ func normalizePolicy(text string, ofStream bool) (string, error) {
 	}
 	if err != nil {
 		return "", awsjson.Validationf(invalid+"Invalid policy document: %v", err)
+	}
+	if d, err := policy.ParseResource([]byte(text)); err == nil && d.UsesPositionalKeys() && a.requireUpgrade != nil {
+		return text, a.requireUpgrade(command.NinthLevel, "A condition on an attribute of the partition key by its position")
 	}
 	return text, nil
 }
@@ -145,7 +149,7 @@ func (a *Control) putResourcePolicy(ctx context.Context, in *dynamodb.PutResourc
 	if err != nil {
 		return nil, err
 	}
-	text, err := normalizePolicy(*in.Policy, g.label != "")
+	text, err := a.normalizePolicy(*in.Policy, g.label != "")
 	if err != nil {
 		return nil, err
 	}

@@ -42,8 +42,25 @@ var keys = []string{
 	"lambda:functionarn", "s3:prefix", "sts:externalid", "sts:rolesessionname",
 }
 
-// several are the keys of which a request may have several values.
-var several = map[string]bool{"dynamodb:attributes": true, "dynamodb:leadingkeys": true}
+// positionalKeys name the attributes of a partition key, of which an index can have four.
+var positionalKeys = []string{
+	"dynamodb:firstpartitionkeyvalues", "dynamodb:secondpartitionkeyvalues", "dynamodb:thirdpartitionkeyvalues", "dynamodb:fourthpartitionkeyvalues",
+}
+
+// PartitionKeyPosition returns the attribute of the partition key, counted from 0, that a condition
+// key in lower case refers to.
+func PartitionKeyPosition(key string) (int, bool) {
+	i := slices.Index(positionalKeys, key)
+	return max(i, 0), i >= 0 || key == "dynamodb:leadingkeys"
+}
+
+// UsesPositionalKeys reports whether d has a condition on dynamodb:FirstPartitionKeyValues or its
+// siblings. Nodes below cluster version 9 cannot parse such a policy.
+func (d *Document) UsesPositionalKeys() bool {
+	return slices.ContainsFunc(d.statements, func(s statement) bool {
+		return slices.ContainsFunc(s.conditions, func(c condition) bool { return slices.Contains(positionalKeys, c.key) })
+	})
+}
 
 // readKey is a condition key in lower case, which is how requests are asked for it.
 func readKey(name string) (string, error) {
@@ -51,7 +68,7 @@ func readKey(name string) (string, error) {
 	known := func(k string) bool {
 		return k == key && k[len(k)-1] != '/' || k[len(k)-1] == '/' && strings.HasPrefix(key, k) && len(key) > len(k)
 	}
-	if !slices.ContainsFunc(keys, known) && !isClaim(key) {
+	if !slices.ContainsFunc(keys, known) && !slices.Contains(positionalKeys, key) && !isClaim(key) {
 		return "", fmt.Errorf("the condition key %q is not known", name)
 	}
 	return key, nil

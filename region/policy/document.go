@@ -208,6 +208,7 @@ func (t *statementText) compile(k kind, variables bool) (s statement, err error)
 	if s.resources, err = readResources(t.Resource, t.NotResource, variables); err != nil {
 		return s, err
 	}
+	s.addUnpadded()
 	s.conditions, err = readConditions(t.Condition, variables)
 	return s, err
 }

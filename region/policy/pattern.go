@@ -101,7 +101,7 @@ func readVariable(text string) (*variable, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the variable ${%s}: %w", text, err)
 	}
-	if several[key] {
+	if selectsItemData(key) {
 		return nil, fmt.Errorf("the variable ${%s} is multivalued and cannot be substituted", text)
 	}
 	v := &variable{key: key}

@@ -217,3 +217,36 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestWhiteSpaceNeverWidensAccess(t *testing.T) {
+	const bob = "arn:aws:iam::000000000000:user/bob"
+	for statement, want := range map[string]policy.Decision{
+		`"Effect": "Deny", "Principal": "*", "Action": " dynamodb:Scan", "Resource": "*"`:         policy.Denied,
+		`"Effect": "Deny", "Principal": "*", "Action": "\u200bdynamodb\u00a0:*", "Resource": "*"`: policy.Denied,
+		`"Effect": "Deny", "Principal": "*", "Action": " dynamodb:Query", "Resource": "*"`:        policy.Unmentioned,
+		`"Effect": "Deny", "Principal": "*", "Action": "*", "Resource": "` + orders + ` "`:        policy.Denied,
+		`"Effect": "Deny", "Principal": {"AWS": "` + bob + ` "}, "Action": "*", "Resource": "*"`:  policy.Denied,
+		`"Effect": "Deny", "Principal": "*", "NotAction": " dynamodb:Scan", "Resource": "*"`:      policy.Denied,
+		`"Effect": "Allow", "Principal": "*", "Action": " dynamodb:Scan", "Resource": "*"`:        policy.Unmentioned,
+		`"Effect": "Allow", "Principal": "*", "NotAction": " dynamodb:Scan", "Resource": "*"`:     policy.Unmentioned,
+		`"Effect": "Allow", "Principal": "*", "Action": "*", "NotResource": "` + orders + `\t"`:   policy.Unmentioned,
+	} {
+		d, err := policy.ParseResource([]byte(`{"Statement": {` + statement + `}}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		request := policy.Request{Action: "dynamodb:Scan", Resource: orders, Caller: &policy.Principal{ARN: bob}}
+		if got, err := policy.Decide([]*policy.Document{d}, &request); got != want || err != nil {
+			t.Errorf("%s: got %v, %v; want %v", statement, got, err, want)
+		}
+	}
+}
+
+func TestNewDenyMustNameDynamoDB(t *testing.T) {
+	for action, valid := range map[string]bool{" dynamodb:Scan": false, "dynamdb:Scan": false, "DynamoDB:Scan": true, "*": true, "*:*": true} {
+		err := policy.Validate(`{"Statement": {"Effect": "Deny", "Principal": "*", "Action": "`+action+`", "Resource": "*"}}`, false)
+		if (err == nil) != valid {
+			t.Errorf("%q: %v", action, err)
+		}
+	}
+}

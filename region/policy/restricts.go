@@ -23,6 +23,8 @@ func Restricts(documents []*Document, r *Request) (bool, error) {
 	return false, nil
 }
 
+// selectsItemData reports whether a condition key names items or attributes. Only these are multivalued.
 func selectsItemData(conditionKey string) bool {
-	return conditionKey == "dynamodb:leadingkeys" || conditionKey == "dynamodb:attributes"
+	_, isKey := PartitionKeyPosition(conditionKey)
+	return isKey || conditionKey == "dynamodb:attributes"
 }

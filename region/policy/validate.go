@@ -42,6 +42,9 @@ func Validate(text string, ofStream bool) error {
 		if field := s.missingField(); field != "" {
 			return iamError("Missing required field " + field)
 		}
+		if err := s.checkDeniedServices(); err != nil {
+			return err
+		}
 		if err := s.checkNoStream(); err != nil && !ofStream {
 			return err
 		}
@@ -62,6 +65,19 @@ func (t *statementText) missingField() string {
 		return "Resource"
 	}
 	return ""
+}
+
+// checkDeniedServices refuses a Deny of an action whose service is not DynamoDB. It is a typing
+// mistake that would protect nothing.
+func (t *statementText) checkDeniedServices() error {
+	for _, action := range t.Action {
+		service, _, named := strings.Cut(strings.ToLower(action), ":")
+		p, err := readPattern(service, true, false)
+		if named && err == nil && normalEffect(t.Effect) == "Deny" && !p[0].text.match("dynamodb") {
+			return iamError("The following action names are invalid: " + strconv.Quote(action))
+		}
+	}
+	return nil
 }
 
 // checkNoStream refuses a statement that names a stream or its actions. A table's policy does not

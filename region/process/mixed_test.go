@@ -97,3 +97,17 @@ func TestWidestStrongTableNeedsAnUpgradedWitness(t *testing.T) {
 		t.Errorf("a table that the witness cannot store: %v", err)
 	}
 }
+
+// An older node that cannot parse a table's policy would fail every request to the table.
+func TestPositionalConditionKeysNeedAnUpgrade(t *testing.T) {
+	us := startMixed(t, olderUS, "eu", "us")[1:]
+	table(t, us, "orders")
+	_, err := us[0].client.PutResourcePolicy(t.Context(), &dynamodb.PutResourcePolicyInput{
+		ResourceArn: aws.String("arn:aws:dynamodb:us:000000000000:table/orders"),
+		Policy: aws.String(`{"Statement": {"Effect": "Deny", "Principal": "*", "Action": "dynamodb:Query", "Resource": "*",
+			"Condition": {"ForAnyValue:StringEquals": {"dynamodb:SecondPartitionKeyValues": "x"}}}}`),
+	})
+	if err == nil || !strings.Contains(err.Error(), "version 9") {
+		t.Errorf("got %v, want a request to upgrade", err)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -301,4 +302,25 @@ func TestResourcePolicies(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect("reader", api+"GetItem", get, "")
+}
+
+func TestKeyConditionsOnAMultiAttributeIndex(t *testing.T) {
+	url := lockedDoor(t, users)
+	call := func(user, operation, body, want string) {
+		t.Helper()
+		if got, text, _ := callAs(t, url, user, "DynamoDB_20120810."+operation, body); got != want {
+			t.Errorf("%s: got %q (%s), want %q", body, got, text, want)
+		}
+	}
+	deny := `{"Statement": {"Effect": "Deny", "Principal": "*", "Action": "dynamodb:Query", "Resource": "*",
+		"Condition": {"ForAnyValue:StringEquals": {"dynamodb:SecondPartitionKeyValues": "poker"}}}}`
+	call("admin", "CreateTable", `{"TableName": "games", "BillingMode": "PAY_PER_REQUEST", "ResourcePolicy": `+strconv.Quote(deny)+`,
+		"AttributeDefinitions": [{"AttributeName": "pk", "AttributeType": "S"}, {"AttributeName": "game", "AttributeType": "S"}],
+		"KeySchema": [{"AttributeName": "pk", "KeyType": "HASH"}],
+		"GlobalSecondaryIndexes": [{"IndexName": "both", "Projection": {"ProjectionType": "ALL"},
+			"KeySchema": [{"AttributeName": "pk", "KeyType": "HASH"}, {"AttributeName": "game", "KeyType": "HASH"}]}]}`, "")
+	for key, want := range map[[2]string]string{{"anna", "chess"}: "", {"otto", "anna"}: "AccessDeniedException", {"anna", "poker"}: "AccessDeniedException"} {
+		call("anna", "Query", `{"TableName": "games", "IndexName": "both", "KeyConditionExpression": "game = :g AND pk = :p",
+			"ExpressionAttributeValues": {":p": {"S": "`+key[0]+`"}, ":g": {"S": "`+key[1]+`"}}}`, want)
+	}
 }

@@ -376,7 +376,7 @@ func (o *Options) control(account string, home constraint.Home) *control.Control
 	}
 	return control.New(control.Options{
 		Region: o.Region, Account: account, Home: home, Tables: o.Tables, TableSize: o.TableSize, IndexSize: o.IndexSize, Replicas: o.Replicas, Unions: o.Unions,
-		Changed: o.TablesChanged, AwaitTTL: o.AwaitTTL, Refresh: o.RefreshTables,
+		Changed: o.TablesChanged, AwaitTTL: o.AwaitTTL, Refresh: o.RefreshTables, RequireUpgrade: o.RequireUpgrade,
 		Prompt: o.Prompt, Encrypted: o.Encrypted, PretendKeys: o.PretendKeys, Logger: o.Logger, Now: o.Now,
 	})
 }
