@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -41,11 +42,11 @@ Run it on any node's machine, or remotely with authorized AWS credentials.`,
 			l.table, l.out, l.warnings = args[0], cmd.OutOrStdout(), cmd.ErrOrStderr()
 			for {
 				err := l.list(cmd.Context())
-				if cmd.Context().Err() != nil {
+				if follow && cmd.Context().Err() != nil {
 					return nil
 				}
 				if err != nil || !follow {
-					return err
+					return cmp.Or(err, context.Cause(cmd.Context()))
 				}
 				if !duty.Sleep(cmd.Context(), followEvery) {
 					return nil

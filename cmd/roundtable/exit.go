@@ -10,7 +10,7 @@ import (
 // exitRemoved is EX_CONFIG of sysexits.h. The systemd unit lists it in RestartPreventExitStatus.
 const exitRemoved = 78
 
-// The verdicts of "node safe-to-stop" are EX_UNAVAILABLE and EX_TEMPFAIL.
+// The verdicts of "node safe-to-stop" are EX_UNAVAILABLE and EX_TEMPFAIL. "status --check" uses the first.
 const (
 	exitUnsafe        = 69
 	exitSafetyUnknown = 75
@@ -21,7 +21,7 @@ func exitStatus(err error) int {
 	switch {
 	case errors.Is(err, node.ErrRemoved):
 		return exitRemoved
-	case errors.Is(err, errUnsafeToStop):
+	case errors.Is(err, errUnsafeToStop), errors.Is(err, errDegraded):
 		return exitUnsafe
 	case errors.Is(err, errSafetyUnknown):
 		return exitSafetyUnknown

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -60,7 +61,9 @@ func verifyIndexes(ctx context.Context, endpoint, table string, out, progress io
 		sum.LeftOver += part.LeftOver
 		sum.Rebuilding += part.Rebuilding
 		if sum.Next = part.Next; len(sum.Next) == 0 {
-			_, err = fmt.Fprintln(out, told(table, sum))
+			if _, err = fmt.Fprintln(out, told(table, sum)); err == nil && sum.Rebuilding > 0 {
+				return errors.New("an index still differs from its table")
+			}
 			return err
 		}
 		fmt.Fprintln(progress, told(table, sum)+", in progress")

@@ -36,7 +36,20 @@ func execute(ctx context.Context, cmd *cobra.Command, typed []string) error {
 		return err
 	}
 	cmd.SetArgs(args)
+	refuseUnknownSubcommands(cmd)
 	return cmd.ExecuteContext(ctx)
+}
+
+// refuseUnknownSubcommands covers the commands that only group others. Cobra answers any argument
+// of theirs with the help text and status 0.
+func refuseUnknownSubcommands(root *cobra.Command) {
+	root.InitDefaultCompletionCmd()
+	for _, group := range root.Commands() {
+		if !group.Runnable() {
+			group.Args = cobra.NoArgs
+			group.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
+		}
+	}
 }
 
 // errReported is an error that the user has been told of already.

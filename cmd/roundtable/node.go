@@ -107,6 +107,8 @@ func awaitNode(ctx context.Context, out io.Writer, endpoint string, id cluster.N
 			}
 		}
 		switch {
+		case s.Waiting != "":
+			return fmt.Errorf("%s has restarted and does not know its region yet; the operation continues, run roundtable status to follow it", endpoint)
 		case found == nil:
 			return nil
 		case found.Leaving == "":

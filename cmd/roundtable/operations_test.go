@@ -57,8 +57,8 @@ func TestIndexVerifyReportsAPendingRebuild(t *testing.T) {
 	}))
 	defer node.Close()
 	var out, progress strings.Builder
-	if err := verifyIndexes(t.Context(), node.URL, "orders", &out, &progress); err != nil {
-		t.Fatal(err)
+	if err := verifyIndexes(t.Context(), node.URL, "orders", &out, &progress); err == nil {
+		t.Error("the command succeeded although differences remain")
 	}
 	if got := out.String(); strings.Contains(got, "repaired") || !strings.Contains(got, "2 remain until a partitioned index is rebuilt") {
 		t.Errorf("got %q", got)

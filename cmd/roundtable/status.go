@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/clock"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
@@ -24,7 +25,7 @@ import (
 
 func statusCommand() *cobra.Command {
 	var endpoints []string
-	var asJSON bool
+	var asJSON, check bool
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show the status of regions",
@@ -32,39 +33,44 @@ func statusCommand() *cobra.Command {
 replication lag. One node collects the status from the others. The endpoint is the operations
 port for serve, and the API port for dev and demo.`,
 		Example: `  roundtable status
-  roundtable status --endpoint http://10.0.1.5:8080
+  roundtable status --endpoint http://10.0.1.5:8080 --check
   roundtable status --endpoint http://127.0.0.1:8001 --endpoint http://127.0.0.1:8002 --json`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return status(cmd.Context(), endpoints, asJSON)
+			all, err := status(cmd.Context(), endpoints, asJSON)
+			if err != nil || !check {
+				return err
+			}
+			return checkRegions(all, time.Now())
 		},
 	}
 	endpointsFlag(cmd, &endpoints)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	cmd.Flags().BoolVar(&check, "check", false, "exit with status 69 and list the causes if a region is degraded")
 	return cmd
 }
 
-func status(ctx context.Context, endpoints []string, asJSON bool) error {
+func status(ctx context.Context, endpoints []string, asJSON bool) ([]process.Status, error) {
 	var all []process.Status
 	for _, e := range endpoints {
 		s, err := ask(ctx, e)
 		if err != nil {
-			return fmt.Errorf("%s: %w", e, err)
+			return nil, fmt.Errorf("%s: %w", e, err)
 		}
 		all = append(all, s)
 	}
 	if asJSON {
-		return printIndented(os.Stdout, all)
+		return all, printIndented(os.Stdout, all)
 	}
 	for i, s := range all {
 		if i > 0 {
 			fmt.Println()
 		}
 		if err := show(os.Stdout, s); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	return nil
+	return all, nil
 }
 
 func ask(ctx context.Context, endpoint string) (process.Status, error) {
@@ -120,7 +126,7 @@ func show(out io.Writer, s process.Status) error {
 			if p.Behind > 0 {
 				state += fmt.Sprintf(", indexes %d%%", 100*(p.Items-p.Behind)/p.Items)
 			}
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%d\n", t.Name, state, p.Group, orDash(leader), strings.Join(peers, " "), p.Items, p.Bytes)
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", t.Name, state, p.Group, orDash(leader), strings.Join(peers, " "), sizeColumns(p.Leader, p.Items, p.Bytes))
 		}
 	}
 	for _, t := range s.Tables {
@@ -152,6 +158,14 @@ func show(out io.Writer, s process.Status) error {
 	showRemotes(w, s)
 	showReplicaWaits(w, s)
 	return w.Flush()
+}
+
+// sizeColumns formats a partition's items and bytes. They are unknown unless its leader has answered.
+func sizeColumns(leader cluster.NodeID, items, bytes int64) string {
+	if leader == "" {
+		return "-\t-"
+	}
+	return fmt.Sprintf("%d\t%d", items, bytes)
 }
 
 // showRemotes prints how far each other region is.

@@ -33,7 +33,7 @@ func showRedundancy(w io.Writer, r node.Redundancy, zone string) {
 
 // redundancyState tells a cluster with known problems from one that could not be checked completely.
 func redundancyState(r node.Redundancy) string {
-	if r.Unknown = (node.PartitionList{}); r.Healthy() {
+	if r.Unknown = (node.PartitionList{}); r.Partitions == 0 || r.Healthy() {
 		return "unknown"
 	}
 	return "degraded"

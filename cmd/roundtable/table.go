@@ -68,8 +68,8 @@ func showPartitionList(out io.Writer, list server.PartitionList) error {
 		for i, id := range p.Nodes {
 			nodes[i] = string(id)
 		}
-		fmt.Fprintf(w, "%v\t%s\t%s-%s\t%d\t%d\t%s\t%s\n",
-			p.Group, state, p.FirstHash, p.LastHash, p.Items, p.Bytes, orDash(string(p.Leader)), strings.Join(nodes, ","))
+		fmt.Fprintf(w, "%v\t%s\t%s-%s\t%s\t%s\t%s\n",
+			p.Group, state, p.FirstHash, p.LastHash, sizeColumns(p.Leader, p.Items, p.Bytes), orDash(string(p.Leader)), strings.Join(nodes, ","))
 	}
 	for _, p := range list.Partitions {
 		if p.Splitting {
