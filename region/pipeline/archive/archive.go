@@ -46,6 +46,7 @@ type Archive struct {
 	scratchDir  string
 	memoryBytes int64
 	pace        func(context.Context) error
+	onLoss      func(context.Context, Dir, string)
 	// blockBytes and pageRefs are smaller in tests.
 	blockBytes, pageRefs int
 }
@@ -74,6 +75,8 @@ const (
 	garbageArea   = "garbage/"
 	deletedArea   = "deleted/"
 	overrideArea  = "overrides/"
+	damageArea    = "damage/"
+	suspectArea   = "suspects/"
 	keyArea       = "keys/"
 )
 

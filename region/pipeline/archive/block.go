@@ -36,7 +36,7 @@ func (a *Archive) readBlock(ctx context.Context, dir Dir, ref Ref) (block, error
 	name := dir.in(dataArea) + ref.ID
 	payload, encrypted, err := a.get(ctx, name, ref.Sum)
 	if err != nil {
-		return block{}, err
+		return block{}, a.reportLoss(ctx, dir, ref, err)
 	}
 	b, err := openBlock(name, payload)
 	b.encrypted = encrypted

@@ -90,7 +90,7 @@ func (a *Archive) appendBlocks(ctx context.Context, dir Dir, folder string, star
 func (a *Archive) extendIndex(ctx context.Context, dir Dir, folder string, c Chain) (ref Ref, err error) {
 	var p page
 	if c.Index.ID != "" {
-		err := a.getJSON(ctx, dir.in(dataArea)+c.Index.ID, c.Index.Sum, &p)
+		p, err = a.readPage(ctx, dir, c.Index)
 		if Permanent(err) || len(p.Refs) >= a.pageRefs {
 			p = page{Previous: c.Index}
 		} else if err != nil {
@@ -117,18 +117,26 @@ func (a *Archive) walk(ctx context.Context, dir Dir, c Chain, from uint64, visit
 		if next.ID == "" || next.Max < from {
 			return nil
 		}
-		if !next.valid() { // checksums rule out cycles
-			return damaged(dir.in(dataArea)+next.ID, "its reference has no checksum")
-		}
 		if err := a.pace(ctx); err != nil {
 			return err
 		}
 		visit(next, true)
-		p = page{}
-		if err := a.getJSON(ctx, dir.in(dataArea)+next.ID, next.Sum, &p); err != nil {
+		var err error
+		if p, err = a.readPage(ctx, dir, next); err != nil {
 			return err
 		}
 	}
+}
+
+func (a *Archive) readPage(ctx context.Context, dir Dir, ref Ref) (p page, _ error) {
+	name := dir.in(dataArea) + ref.ID
+	if !ref.valid() { // checksums rule out cycles
+		return p, damaged(name, "its reference has no checksum")
+	}
+	if err := a.getJSON(ctx, name, ref.Sum, &p); err != nil {
+		return page{}, a.reportLoss(ctx, dir, ref, err)
+	}
+	return p, nil
 }
 
 // blocks returns, oldest first, the blocks that may have records at positions in [from, to].
@@ -162,7 +170,7 @@ func (a *Archive) FinishSnapshot(ctx context.Context, dir Dir, s Snapshot, parts
 func (a *Archive) readParts(ctx context.Context, dir Dir, s Snapshot) (parts []Part, err error) {
 	name := dir.in(dataArea) + s.Parts.ID
 	if err := a.getJSON(ctx, name, s.Parts.Sum, &parts); err != nil {
-		return nil, err
+		return nil, a.reportLoss(ctx, dir, s.Parts, err)
 	}
 	if !contiguous(parts) {
 		return nil, damaged(name, "its parts do not cover each key once")

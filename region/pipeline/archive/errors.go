@@ -57,11 +57,15 @@ type TimeError struct {
 	Gap *Gap
 	// Pending is set if a later manifest may serve the time.
 	Pending bool
+	// Damaged says that Gap is due to a lost object.
+	Damaged bool
 }
 
 func (e *TimeError) Error() string {
 	at := time.UnixMilli(e.Time).UTC().Format(time.RFC3339Nano)
 	switch {
+	case e.Gap != nil && e.Damaged:
+		return fmt.Sprintf("the state at %s cannot be read: %s", at, e.Gap.Reason)
 	case e.Gap != nil:
 		return fmt.Sprintf("changes needed for %s were not archived: %s", at, e.Gap.Reason)
 	case e.Pending:

@@ -238,7 +238,7 @@ func (a *Archive) Delete(ctx context.Context, dir Dir) error {
 			return err
 		}
 	}
-	for _, area := range []string{dataArea, garbageArea, heartbeatArea} {
+	for _, area := range []string{dataArea, garbageArea, heartbeatArea, damageArea, suspectArea} {
 		if _, err := a.sweep(ctx, dir.in(area), func(string) bool { return true }); err != nil {
 			return err
 		}

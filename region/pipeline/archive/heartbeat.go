@@ -30,10 +30,16 @@ func (a *Archive) ReadManifest(ctx context.Context, dir Dir) (*Manifest, error) 
 		return nil, err
 	}
 	m, err := a.readManifest(ctx, dir)
-	if err == nil && m.Epoch == beat.Epoch && m.Sequence == beat.Sequence {
+	if err != nil {
+		return nil, err
+	}
+	if m.Epoch == beat.Epoch && m.Sequence == beat.Sequence {
 		m.Resolved = max(m.Resolved, beat.Resolved)
 	}
-	return m, err
+	if err := a.readDamage(ctx, m); err != nil {
+		return nil, err
+	}
+	return m, nil
 }
 
 // RefreshManifest is ReadManifest for a reader that polls and already has m. While the table is idle

@@ -3,10 +3,13 @@ package archive
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
 
 // clockMargin allows for the difference between a node's clock and commit times.
@@ -25,21 +28,62 @@ type Entry struct {
 // Inventory reads the manifests of the directories that List returns. It returns an error only if
 // the store fails.
 func (a *Archive) Inventory(ctx context.Context, filter Dir) ([]Entry, error) {
-	dirs, err := a.List(ctx, filter)
+	return a.inventory(ctx, filter, func(*Manifest) {})
+}
+
+// Outline is Inventory without the partitions, which take most of a manifest's memory. Its manifests
+// tell which times can be restored, but their sources must not be read.
+func (a *Archive) Outline(ctx context.Context, filter Dir) ([]Entry, error) {
+	return a.inventory(ctx, filter, func(m *Manifest) { m.Partitions = nil })
+}
+
+// listAmended returns the directories that have a heartbeat or a record of damage.
+func (a *Archive) listAmended(ctx context.Context, filter Dir) (map[Dir]bool, error) {
+	amended := map[Dir]bool{}
+	for _, area := range []string{heartbeatArea, damageArea} {
+		for o, err := range objstore.All(ctx, a.store, filter.filter(area)) {
+			if err != nil {
+				return nil, fmt.Errorf("list the archive: %w", err)
+			}
+			if dir, ok := parseDir(o.Key); ok {
+				amended[dir] = true
+			}
+		}
+	}
+	return amended, nil
+}
+
+// inventory shares its listings among all directories, so that a backup costs one request.
+func (a *Archive) inventory(ctx context.Context, filter Dir, trim func(*Manifest)) ([]Entry, error) {
+	dirs, newest, err := a.listNewest(ctx, filter)
+	if err != nil {
+		return nil, err
+	}
+	amended, err := a.listAmended(ctx, filter)
 	if err != nil {
 		return nil, err
 	}
 	entries, marked := make([]Entry, len(dirs)), make([]Time, len(dirs))
+	firstOfTable := func(i int) bool { return i == 0 || dirs[i-1].table() != dirs[i].table() }
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(maxRequests)
 	for i, dir := range dirs {
 		group.Go(func() (err error) {
 			e := &entries[i]
-			e.Dir = dir
-			if e.Manifest, e.Err = a.ReadManifest(ctx, dir); e.Err != nil && !Permanent(e.Err) {
+			if e.Dir = dir; !amended[dir] {
+				e.Manifest, e.Err = a.readVersion(ctx, dir, dir.in(manifestArea)+newest[dir])
+			}
+			if amended[dir] || errors.Is(e.Err, ErrMissing) { // a writer may have replaced it
+				e.Manifest, e.Err = a.ReadManifest(ctx, dir)
+			}
+			if e.Err == nil {
+				trim(e.Manifest)
+			} else if !Permanent(e.Err) {
 				return e.Err
 			}
-			marked[i], err = a.deletedAt(ctx, dir)
+			if firstOfTable(i) {
+				marked[i], err = a.deletedAt(ctx, dir)
+			}
 			return err
 		})
 	}
@@ -54,6 +98,9 @@ func (a *Archive) Inventory(ctx context.Context, filter Dir) ([]Entry, error) {
 		}
 	}
 	for i, e := range entries {
+		if !firstOfTable(i) {
+			marked[i] = marked[i-1]
+		}
 		entries[i].Deleted = marked[i] != 0 && archived[e.Dir.table()]-clockMargin.Milliseconds() <= marked[i]
 	}
 	// A running region may have deleted a directory since the listing.

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"path"
 	"regexp"
@@ -84,26 +85,31 @@ func (a *Archive) readManifest(ctx context.Context, dir Dir) (*Manifest, error) 
 			return nil, fmt.Errorf("%s: %w", dir, ErrNotFound)
 		}
 		name := dir.in(manifestArea) + versions[len(versions)-1]
-		payload, encrypted, err := a.get(ctx, name, nil)
+		m, err := a.readVersion(ctx, dir, name)
 		if isMissing(err, name) && name != tried {
 			tried = name // a writer may have replaced it since the listing
 			continue
 		}
-		if err != nil {
-			return nil, err
-		}
-		m := &Manifest{Unauthenticated: !encrypted && len(a.keys.keys) > 0}
-		if err := json.Unmarshal(payload, m); err != nil {
-			return nil, damaged(name, err)
-		}
-		if m.Dir != dir {
-			return nil, damaged(name, "it describes "+m.Dir.String())
-		}
-		if err := m.validate(); err != nil {
-			return nil, damaged(name, err)
-		}
-		return m, nil
+		return m, err
 	}
+}
+
+func (a *Archive) readVersion(ctx context.Context, dir Dir, name string) (*Manifest, error) {
+	payload, encrypted, err := a.get(ctx, name, nil)
+	if err != nil {
+		return nil, err
+	}
+	m := &Manifest{Unauthenticated: !encrypted && len(a.keys.keys) > 0}
+	if err := json.Unmarshal(payload, m); err != nil {
+		return nil, damaged(name, err)
+	}
+	if m.Dir != dir {
+		return nil, damaged(name, "it describes "+m.Dir.String())
+	}
+	if err := m.validate(); err != nil {
+		return nil, damaged(name, err)
+	}
+	return m, nil
 }
 
 func (m *Manifest) validate() error {
@@ -147,19 +153,25 @@ func coverAllKeys(partitions []Partition) bool {
 // List returns the directories that have or should have a manifest and that match the leading
 // non-empty fields of filter.
 func (a *Archive) List(ctx context.Context, filter Dir) ([]Dir, error) {
-	var dirs []Dir
+	dirs, _, err := a.listNewest(ctx, filter)
+	return dirs, err
+}
+
+// listNewest is List, and also returns the current version of each manifest.
+func (a *Archive) listNewest(ctx context.Context, filter Dir) ([]Dir, map[Dir]string, error) {
+	newest := map[Dir]string{}
 	for _, area := range []string{commitArea, manifestArea} {
 		for o, err := range objstore.All(ctx, a.store, filter.filter(area)) {
 			if err != nil {
-				return nil, fmt.Errorf("list the archive: %w", err)
+				return nil, nil, fmt.Errorf("list the archive: %w", err)
 			}
 			if dir, ok := parseDir(o.Key); ok && versionPattern.MatchString(path.Base(o.Key)) {
-				dirs = append(dirs, dir)
+				newest[dir] = max(newest[dir], path.Base(o.Key))
 			}
 		}
 	}
-	slices.SortFunc(dirs, func(d, e Dir) int { return strings.Compare(d.String(), e.String()) })
-	return slices.Compact(dirs), nil
+	dirs := slices.SortedFunc(maps.Keys(newest), func(d, e Dir) int { return strings.Compare(d.String(), e.String()) })
+	return dirs, newest, nil
 }
 
 // table returns the filter for all directories of d's table.

@@ -6,65 +6,92 @@ import (
 	"slices"
 )
 
+// work is the cost of reading some objects.
+type work struct{ bytes, requests int64 }
+
+func (w *work) add(other work) { w.bytes, w.requests = w.bytes+other.bytes, w.requests+other.requests }
+
+// span is work that belongs to a key range.
+type span struct {
+	keys Range
+	work
+}
+
+// planner holds the possible ends of tasks, each with the work that ends there, and the work that
+// every task within a range repeats.
+type planner struct{ cuts, shared []span }
+
 // Plan divides a source into consecutive ranges of about taskBytes that cover all keys.
 //
 // Segments are unsorted, so a cut inside a partition makes one more task read all of its changes.
-// Plan cuts only after at least that much data, which keeps the total work within twice the input.
+// Plan cuts only after at least as many bytes and requests, which keeps both within twice the input.
 func (a *Archive) Plan(ctx context.Context, src *Source, taskBytes int64) ([]Task, error) {
-	chunks, err := a.chunks(ctx, src, Range{})
+	parts, err := a.readParts(ctx, src.Dir, src.Snapshot)
 	if err != nil {
 		return nil, err
 	}
-	// A cut is a possible end of a task, with the data that ends there.
-	type cut struct {
-		key   []byte
-		bytes int64
-	}
-	var cuts []cut
-	var total, uncut int64
-	for i, chunk := range chunks {
-		if i > 0 && chunks[i-1].Max < chunk.Min {
-			cuts, uncut = append(cuts, cut{hashKey(chunk.Min), uncut}), 0
-		}
-		uncut += chunk.Bytes
-		total += chunk.Bytes
-	}
-	changes := make([]int64, len(src.Partitions))
-	for i, p := range src.Partitions {
-		segments, err := a.segments(ctx, src, p)
+	var pl planner
+	for _, p := range parts {
+		index, uncut := span{keys: p.Range}, span{keys: p.Range}
+		var following Ref
+		err := a.walk(ctx, src.Dir, p.Items, 0, func(ref Ref, isPage bool) {
+			if isPage {
+				index.requests++
+				return
+			}
+			// A few cuts per task suffice, and keep the memory independent of the table's size.
+			if ref.Max < following.Min && uncut.bytes >= taskBytes/16 {
+				pl.cuts, uncut = append(pl.cuts, uncut), span{keys: Range{Hi: hashKey(following.Min)}}
+			}
+			uncut.add(work{ref.Bytes, 1})
+			following = ref
+		})
 		if err != nil {
 			return nil, err
 		}
-		for _, segment := range segments {
-			changes[i] += segment.Bytes
-		}
-		total += changes[i]
-		if len(p.Range.Hi) > 0 {
-			cuts = append(cuts, cut{p.Range.Hi, changes[i]})
-		}
+		pl.cuts, pl.shared = append(pl.cuts, uncut), append(pl.shared, index)
 	}
-	slices.SortStableFunc(cuts, func(c, d cut) int { return bytes.Compare(c.key, d.key) })
-
-	var tasks []Task
-	var task Task
-	for _, c := range cuts {
-		task.Bytes += c.bytes
-		if task.Bytes < max(1, taskBytes) || bytes.Equal(c.key, task.Range.Lo) || task.Bytes < rereadBytes(src.Partitions, changes, c.key) {
-			continue
+	for _, p := range src.Partitions {
+		changes := span{keys: p.Range}
+		err := a.walk(ctx, src.Dir, p.Changes, src.Snapshot.firstChange(), func(ref Ref, isPage bool) {
+			if isPage || src.needs(ref) {
+				changes.add(work{ref.Bytes, 1})
+			}
+		})
+		if err != nil {
+			return nil, err
 		}
-		task.Range.Hi = c.key
-		total -= task.Bytes
-		tasks, task = append(tasks, task), Task{Range: Range{Lo: c.key}}
+		pl.cuts, pl.shared = append(pl.cuts, changes), append(pl.shared, changes)
 	}
-	task.Bytes = total
-	return append(tasks, task), nil
+	return pl.tasks(max(1, taskBytes)), nil
 }
 
-// rereadBytes is the size of the changes that the tasks on both sides of key need.
-func rereadBytes(partitions []Partition, changes []int64, key []byte) (sum int64) {
-	for i, p := range partitions {
-		if p.Range.Contains(key) && !bytes.Equal(p.Range.Lo, key) {
-			sum += changes[i]
+func (pl *planner) tasks(taskBytes int64) (tasks []Task) {
+	slices.SortStableFunc(pl.cuts, func(c, d span) int { return bytes.Compare(c.keys.Hi, d.keys.Hi) })
+	var lo []byte
+	var task, last work
+	for i, c := range pl.cuts {
+		key := c.keys.Hi
+		if len(key) == 0 {
+			last.add(c.work)
+			continue
+		}
+		if task.add(c.work); task.bytes < taskBytes || i+1 < len(pl.cuts) && bytes.Equal(key, pl.cuts[i+1].keys.Hi) {
+			continue
+		}
+		if again := pl.repeated(key); task.bytes >= again.bytes && task.requests >= again.requests {
+			tasks = append(tasks, Task{Range: Range{Lo: lo, Hi: key}, Bytes: task.bytes})
+			lo, task = key, work{}
+		}
+	}
+	return append(tasks, Task{Range: Range{Lo: lo}, Bytes: task.bytes + last.bytes})
+}
+
+// repeated is the work that the tasks on both sides of key need.
+func (pl *planner) repeated(key []byte) (sum work) {
+	for _, s := range pl.shared {
+		if s.keys.Contains(key) && !bytes.Equal(s.keys.Lo, key) {
+			sum.add(s.work)
 		}
 	}
 	return sum

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"math"
 	"os"
+	"slices"
 	"sync"
 )
 
@@ -103,22 +104,54 @@ func (it *Iterator) open(ctx context.Context) (err error) {
 		if !p.Range.overlaps(it.keys) {
 			continue
 		}
-		segments, err := a.segments(ctx, src, p)
-		if err != nil {
+		if err := it.addPartition(ctx, p); err != nil {
 			return err
-		}
-		for b, err := range a.fetch(ctx, src.Dir, segments) {
-			if err == nil {
-				err = it.addSegment(ctx, b, p)
-			}
-			if err != nil {
-				return err
-			}
 		}
 	}
 	it.changes = it.sorter.sorted()
 	it.change, err = it.changes()
 	return err
+}
+
+// addPartition sorts a partition's segments, oldest first. The index links from the newest page, so
+// it is read twice rather than held in memory.
+func (it *Iterator) addPartition(ctx context.Context, p Partition) error {
+	a, src := it.archive, it.source
+	var pages []Ref
+	var unlisted Ref
+	err := a.walk(ctx, src.Dir, p.Changes, src.Snapshot.firstChange(), func(ref Ref, isPage bool) {
+		if isPage {
+			unlisted = ref
+		} else if unlisted.ID != "" && src.needs(ref) {
+			pages, unlisted = append(pages, unlisted), Ref{}
+		}
+	})
+	if err != nil {
+		return err
+	}
+	for _, ref := range slices.Backward(pages) {
+		listed, err := a.readPage(ctx, src.Dir, ref)
+		if err == nil {
+			err = it.addSegments(ctx, listed.Refs, p)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return it.addSegments(ctx, p.Changes.Recent, p)
+}
+
+func (it *Iterator) addSegments(ctx context.Context, refs []Ref, p Partition) error {
+	refs = slices.DeleteFunc(slices.Clone(refs), func(ref Ref) bool { return !it.source.needs(ref) })
+	for b, err := range it.archive.fetch(ctx, it.source.Dir, refs) {
+		if err == nil {
+			err = it.addSegment(ctx, b, p)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // addSegment sorts the relevant changes, without the images that cannot matter.
@@ -254,6 +287,10 @@ func (c *snapshotCursor) seek(ctx context.Context, key []byte) (_ Record, err er
 
 // end is the time of the last change that the source needs.
 func (s *Source) end() Time { return max(s.Time, s.Snapshot.End) }
+
+func (s *Source) needs(segment Ref) bool {
+	return segment.Max >= s.Snapshot.firstChange() && segment.Min <= uint64(s.end())
+}
 
 func (a *Archive) segments(ctx context.Context, src *Source, p Partition) ([]Ref, error) {
 	return a.blocks(ctx, src.Dir, p.Changes, src.Snapshot.firstChange(), uint64(src.end()))

@@ -57,7 +57,11 @@ func (m *Manifest) Between(from, to Time) (*Source, error) {
 		}
 		end := max(to, s.End)
 		g := m.gap(s.Start, end)
-		switch {
+		switch loss := m.Damage.Breaks(s, end); {
+		case g == nil && loss != nil:
+			if !failure.Pending && failure.Gap == nil {
+				failure.Gap, failure.Damaged = &Gap{From: loss.From, To: loss.To, Reason: loss.Describe(m.Dir)}, true
+			}
 		case g == nil && end <= m.Resolved:
 			def := m.SchemaAt(to)
 			return &Source{Dir: m.Dir, Table: def.Table, Policy: def.Policy, From: from, Time: to,
@@ -86,6 +90,9 @@ func (m *Manifest) LatestUntil(limit Time) (latest Time, ok bool) {
 	for _, g := range m.Gaps {
 		candidates = append(candidates, g.From)
 	}
+	for _, l := range m.Damage {
+		candidates = append(candidates, l.From)
+	}
 	if m.Backup != nil {
 		candidates = []Time{m.Backup.Time}
 	}
@@ -104,7 +111,7 @@ func (m *Manifest) Expire(earliest Time) {
 		m.Schemas = m.Schemas[1:]
 	}
 	for i, s := range slices.Backward(m.Snapshots) {
-		if s.first() <= m.Earliest && s.End <= m.Resolved && m.gap(s.Start, s.End) == nil {
+		if s.first() <= m.Earliest && s.End <= m.Resolved && m.gap(s.Start, s.End) == nil && m.Damage.Breaks(s, s.End) == nil {
 			m.Snapshots = m.Snapshots[i:]
 			break
 		}

@@ -184,6 +184,9 @@ type Manifest struct {
 	// WriterState is what the next writer needs to continue. Readers ignore it.
 	WriterState json.RawMessage `json:"writerState,omitempty"`
 
+	// Damage is set by ReadManifest. At, Between and Latest do not offer the times that it affects.
+	Damage Damage `json:"-"`
+
 	// Unauthenticated is set by ReadManifest if the reader has keys but the manifest is not
 	// encrypted. Anyone with access to the store could have written it.
 	Unauthenticated bool `json:"-"`
