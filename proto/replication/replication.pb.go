@@ -796,9 +796,14 @@ type InquireReply struct {
 	Exists bool                   `protobuf:"varint,2,opt,name=exists,proto3" json:"exists,omitempty"`
 	// global_id is the id of the global table that the table belongs to, empty
 	// when it belongs to none.
-	GlobalId      string `protobuf:"bytes,3,opt,name=global_id,json=globalId,proto3" json:"global_id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	GlobalId string `protobuf:"bytes,3,opt,name=global_id,json=globalId,proto3" json:"global_id,omitempty"`
+	// table_id is empty from older releases, and if the callee's catalog may be stale.
+	TableId string `protobuf:"bytes,4,opt,name=table_id,json=tableId,proto3" json:"table_id,omitempty"`
+	// archive and archive_region_id name the table's point-in-time archive, if any.
+	Archive         string `protobuf:"bytes,5,opt,name=archive,proto3" json:"archive,omitempty"`
+	ArchiveRegionId string `protobuf:"bytes,6,opt,name=archive_region_id,json=archiveRegionId,proto3" json:"archive_region_id,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *InquireReply) Reset() {
@@ -848,6 +853,27 @@ func (x *InquireReply) GetExists() bool {
 func (x *InquireReply) GetGlobalId() string {
 	if x != nil {
 		return x.GlobalId
+	}
+	return ""
+}
+
+func (x *InquireReply) GetTableId() string {
+	if x != nil {
+		return x.TableId
+	}
+	return ""
+}
+
+func (x *InquireReply) GetArchive() string {
+	if x != nil {
+		return x.Archive
+	}
+	return ""
+}
+
+func (x *InquireReply) GetArchiveRegionId() string {
+	if x != nil {
+		return x.ArchiveRegionId
 	}
 	return ""
 }
@@ -2006,11 +2032,14 @@ const file_replication_replication_proto_rawDesc = "" +
 	"\x0eInquireRequest\x126\n" +
 	"\x05hello\x18\x01 \x01(\v2 .roundtable.replication.v1.HelloR\x05hello\x12\x1d\n" +
 	"\n" +
-	"table_name\x18\x02 \x01(\tR\ttableName\"{\n" +
+	"table_name\x18\x02 \x01(\tR\ttableName\"\xdc\x01\n" +
 	"\fInquireReply\x126\n" +
 	"\x05hello\x18\x01 \x01(\v2 .roundtable.replication.v1.HelloR\x05hello\x12\x16\n" +
 	"\x06exists\x18\x02 \x01(\bR\x06exists\x12\x1b\n" +
-	"\tglobal_id\x18\x03 \x01(\tR\bglobalId\"u\n" +
+	"\tglobal_id\x18\x03 \x01(\tR\bglobalId\x12\x19\n" +
+	"\btable_id\x18\x04 \x01(\tR\atableId\x12\x18\n" +
+	"\aarchive\x18\x05 \x01(\tR\aarchive\x12*\n" +
+	"\x11archive_region_id\x18\x06 \x01(\tR\x0farchiveRegionId\"u\n" +
 	"\fLeaveRequest\x126\n" +
 	"\x05hello\x18\x01 \x01(\v2 .roundtable.replication.v1.HelloR\x05hello\x12\x14\n" +
 	"\x05table\x18\x02 \x01(\tR\x05table\x12\x17\n" +

@@ -263,15 +263,24 @@ func (m *Manager) create(ctx context.Context, r record) error {
 
 // Inquire says what this region has under a table's name.
 func (m *Manager) Inquire(ctx context.Context, table string) (link.Presence, error) {
+	if m.options.Catalog.State().Tables[table] != nil {
+		// That a table exists is answered even without a catalog leader.
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Second)
+		defer cancel()
+	}
+	err := m.options.Catalog.Refresh(ctx)
 	t, ok := m.options.Catalog.State().Tables[table]
 	if !ok {
-		if err := m.options.Catalog.Refresh(ctx); err != nil {
-			return link.Presence{}, err
-		}
-		t, ok = m.options.Catalog.State().Tables[table]
+		return link.Presence{}, err
 	}
-	p := link.Presence{Exists: ok}
-	if ok && t.Global != nil {
+	p := link.Presence{Exists: true}
+	if err == nil {
+		if p.TableID = t.ID; t.PITR != nil {
+			p.Archive, p.ArchiveRegionID = t.PITR.ID, t.PITR.RegionID
+		}
+	}
+	if t.Global != nil {
 		p.GlobalID = t.Global.ID
 	}
 	return p, nil

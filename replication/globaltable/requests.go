@@ -357,13 +357,18 @@ func (m *Manager) Vacant(ctx context.Context, table, region string) error {
 
 // ExistsIn reports whether a linked region answers that it has a table of that name.
 func (m *Manager) ExistsIn(ctx context.Context, table, region string) bool {
+	presence, err := m.PresenceIn(ctx, table, region)
+	return err == nil && presence.Exists
+}
+
+// PresenceIn asks a linked region what it has under a table's name.
+func (m *Manager) PresenceIn(ctx context.Context, table, region string) (link.Presence, error) {
 	if !m.Linked(region) {
-		return false
+		return link.Presence{}, storage.Validationf("region %s is not linked", region)
 	}
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
-	presence, err := m.options.Link(region).Inquire(ctx, table)
-	return err == nil && presence.Exists
+	return m.options.Link(region).Inquire(ctx, table)
 }
 
 // checkAbsent makes sure that the region has no table of that name, one that

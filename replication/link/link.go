@@ -86,6 +86,10 @@ type Presence struct {
 	Exists bool
 	// GlobalID is the id of the global table that it belongs to, if any.
 	GlobalID string
+	// TableID is empty from older releases, and if the region's catalog may be stale.
+	TableID string
+	// Archive and ArchiveRegionID name the table's point-in-time archive, if it has one.
+	Archive, ArchiveRegionID string
 }
 
 // Options says where a Link leads and how.

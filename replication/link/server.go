@@ -357,7 +357,10 @@ func (v service) Inquire(ctx context.Context, m *pb.InquireRequest) (*pb.Inquire
 	if err != nil {
 		return nil, unavailable(err)
 	}
-	return &pb.InquireReply{Hello: s.hello(ctx, peer.Region), Exists: p.Exists, GlobalId: p.GlobalID}, nil
+	return &pb.InquireReply{
+		Hello: s.hello(ctx, peer.Region), Exists: p.Exists, GlobalId: p.GlobalID,
+		TableId: p.TableID, Archive: p.Archive, ArchiveRegionId: p.ArchiveRegionID,
+	}, nil
 }
 
 func unavailable(err error) error {

@@ -156,5 +156,8 @@ func (s *session) inquire(ctx context.Context, table string) (Presence, error) {
 	if _, err := s.check(reply.GetHello()); err != nil {
 		return Presence{}, err
 	}
-	return Presence{Exists: reply.GetExists(), GlobalID: reply.GetGlobalId()}, nil
+	return Presence{
+		Exists: reply.GetExists(), GlobalID: reply.GetGlobalId(),
+		TableID: reply.GetTableId(), Archive: reply.GetArchive(), ArchiveRegionID: reply.GetArchiveRegionId(),
+	}, nil
 }
