@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
+	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
 
 func backupKeysCommand() *cobra.Command {
@@ -93,7 +95,10 @@ func retireKeyCommand() *cobra.Command {
 		Short: "Stop an old encryption key from opening the backups",
 		Long: `Deletes the copies of the archive keys that an old encryption key opens. It deletes nothing
 unless the newest key opens those archive keys. First remove the old key from all nodes and
-restart them, or they will store a copy again.`,
+restart them, or they will store a copy again.
+
+A versioned bucket keeps deleted objects. The command then names the versions that the old
+key still opens and exits with status 1, as it does if it may not list versions.`,
 		Example: `  roundtable backup keys retire 1a2b3c4d --config /etc/roundtable/node.yaml`,
 		Args:    cobra.ExactArgs(1),
 	}
@@ -110,6 +115,9 @@ restart them, or they will store a copy again.`,
 		}
 		switch {
 		case len(regions) == 0:
+			if err := checkRetired(cmd.Context(), s.store, s.region, args[0]); err != nil {
+				return err
+			}
 			return fmt.Errorf("key %q opens no backups in %s: \"roundtable backup keys\" lists those that do", args[0], s.store.URL)
 		case len(regions) > 1: // another region may have no other key
 			return fmt.Errorf("regions %s use key %s: retire it for each with --source-region, once its nodes have the new key", strings.Join(regions, ", "), args[0])
@@ -117,8 +125,34 @@ restart them, or they will store a copy again.`,
 		if _, err := a.Retire(cmd.Context(), regions[0], args[0]); err != nil {
 			return err
 		}
+		if err := checkRetired(cmd.Context(), s.store, regions[0], args[0]); err != nil {
+			return err
+		}
 		_, err = fmt.Fprintf(cmd.OutOrStdout(), "Key %s no longer opens the backups of %s.\n", args[0], regions[0])
 		return err
 	})
 	return cmd
+}
+
+// checkRetired fails unless the store is known to keep no version of an archive key that keyID opens.
+func checkRetired(ctx context.Context, c objstore.Config, region, keyID string) error {
+	stores, err := objstore.Open(c)
+	if err != nil {
+		return err
+	}
+	defer stores.Close()
+	versions, err := stores.ArchiveVersions(ctx, archive.KeyPrefix(region))
+	if err != nil {
+		return fmt.Errorf("key %s may still open the backups: listing the versions of deleted objects, which needs s3:ListBucketVersions, failed: %w", keyID, err)
+	}
+	var kept strings.Builder
+	for _, v := range versions {
+		if strings.HasSuffix(v.Key, "/"+keyID) {
+			fmt.Fprintf(&kept, "\n  --key %s --version-id %s", v.Key, v.ID)
+		}
+	}
+	if kept.Len() > 0 {
+		return fmt.Errorf("key %s still opens the backups, because the bucket keeps these versions. Remove them with \"aws s3api delete-object\", once any object lock has ended:%s", keyID, &kept)
+	}
+	return nil
 }

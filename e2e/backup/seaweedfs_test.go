@@ -28,6 +28,7 @@ func TestSeaweedFS(t *testing.T) {
 		must(t, err)
 		objstoretest.Contract(t, stores.Archive())
 	})
+	t.Run("object lock", func(t *testing.T) { testObjectLock(t, endpoint) })
 	t.Run("region", func(t *testing.T) {
 		r := harness.Start(t, harness.Options{Args: s3Flags(endpoint)}).Regions[0]
 		c, items := newClient(t, r), randomItems(300, 2000)
@@ -89,10 +90,7 @@ func startSeaweedFS(t *testing.T) (endpoint string) {
 	})
 
 	endpoint = fmt.Sprint("http://127.0.0.1:", s3Port)
-	admin := s3.New(s3.Options{
-		Region: "us-east-1", BaseEndpoint: &endpoint, UsePathStyle: true, RetryMaxAttempts: 1,
-		Credentials: credentials.NewStaticCredentialsProvider(objstoretest.AccessKey, objstoretest.SecretKey, ""),
-	})
+	admin := s3Admin(endpoint)
 	for _, bucket := range []string{archiveBucket, exportBucket} {
 		await(t, "SeaweedFS to create "+bucket, func(ctx context.Context) (bool, error) {
 			_, err := admin.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &bucket})
@@ -104,4 +102,11 @@ func startSeaweedFS(t *testing.T) (endpoint string) {
 		})
 	}
 	return endpoint
+}
+
+func s3Admin(endpoint string) *s3.Client {
+	return s3.New(s3.Options{
+		Region: "us-east-1", BaseEndpoint: &endpoint, UsePathStyle: true, RetryMaxAttempts: 1,
+		Credentials: credentials.NewStaticCredentialsProvider(objstoretest.AccessKey, objstoretest.SecretKey, ""),
+	})
 }

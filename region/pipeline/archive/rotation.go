@@ -20,6 +20,9 @@ type KeyInfo struct {
 	Current bool `json:"current"`
 }
 
+// KeyPrefix is where the store has the archive keys of a region, or of all regions if region is empty.
+func KeyPrefix(region string) string { return Dir{Region: region}.filter(keyArea) }
+
 // Keys lists the archive keys of a region, or of all regions if region is empty.
 func (a *Archive) Keys(ctx context.Context, region string) (keys []KeyInfo, err error) {
 	prefix := ""
