@@ -54,6 +54,7 @@ var schemaByFlag = map[string]string{
 	"partitions": `{"type": "integer", "minimum": 1}`,
 	"throttling": `{"enum": ["off", "observe", "enforce"]}`,
 
+	verifyBandwidthFlag:  `{"type": "string", "pattern": "` + bandwidthPattern + `"}`,
 	"snapshot-bandwidth": `{"type": "string", "pattern": "` + bandwidthPattern + `"}`,
 }
 

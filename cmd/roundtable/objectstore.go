@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"crypto/rand"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"time"
@@ -27,6 +29,26 @@ func objectStoreFlags(f *pflag.FlagSet, c *objstore.Config) {
 func nodeStoreFlags(f *pflag.FlagSet, c *objstore.Config) {
 	objectStoreFlags(f, c)
 	f.StringSliceVar(&c.Buckets, "object-store-buckets", nil, "what exports and imports may use: bucket, bucket/prefix or *")
+	f.Var(&verifyBandwidth{"8MiB", &c.VerifyBandwidth}, verifyBandwidthFlag, "cap per second on the background verification of backups, or none; a request counts as 256KiB")
+}
+
+const verifyBandwidthFlag = "object-store-verify-bandwidth"
+
+// verifyBandwidth is the pflag.Value of that flag.
+type verifyBandwidth struct {
+	text  string
+	bytes *int64
+}
+
+func (b *verifyBandwidth) String() string { return b.text }
+func (b *verifyBandwidth) Type() string   { return "string" }
+
+func (b *verifyBandwidth) Set(text string) error {
+	bytes, err := parseBandwidth(verifyBandwidthFlag, text)
+	if err == nil {
+		b.text, *b.bytes = text, cmp.Or(bytes, math.MaxInt64)
+	}
+	return err
 }
 
 // localStoreFlags is nodeStoreFlags for commands that call defaultStore.

@@ -147,6 +147,7 @@ func show(out io.Writer, s process.Status) error {
 	showRetained(w, s)
 	showObjectStore(w, s)
 	showPITR(w, s)
+	showArchiveHealth(w, s.Archive)
 	showDestinations(w, s)
 	showActiveJobs(w, s)
 	for _, c := range s.StrongClusters {

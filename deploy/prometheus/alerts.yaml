@@ -157,6 +157,15 @@ groups:
         expr: max by (region, table) (roundtable_pitr_gaps) > min by (region, table) (min_over_time(roundtable_pitr_gaps[1h]))
         annotations:
           summary: "the recovery window of {{ $labels.table }} in {{ $labels.region }} has a new gap: run roundtable status for the period"
+      - alert: RoundtableArchiveDamaged
+        expr: max by (region) (roundtable_archive_unusable) > 0 or sum by (region) (increase(roundtable_archive_losses_total[1h])) > 0
+        annotations:
+          summary: "the object store has lost or damaged backup data of {{ $labels.region }}: run roundtable status for the objects"
+      - alert: RoundtableArchiveMaintenanceFailing
+        expr: max by (region) (roundtable_archive_failing) > 0 or max by (region) (roundtable_archive_unverified_seconds) > 7 * 86400
+        for: 90m
+        annotations:
+          summary: "backups of {{ $labels.region }} are not being verified or deleted: run roundtable status for the reason"
       - alert: RoundtableJobFailed
         expr: sum by (region, kind) (increase(roundtable_jobs_ended_total{state="FAILED"}[15m])) > 0
         annotations:

@@ -16,6 +16,9 @@ func (a *API) details(b *backup.Backup) *types.BackupDetails {
 		BackupCreationDateTime: aws.Time(b.Created),
 		BackupSizeBytes:        aws.Int64(b.Bytes),
 	}
+	if b.Damage != "" {
+		d.BackupStatus = types.BackupStatusDeleted // DynamoDB has no other status for a backup that cannot be restored
+	}
 	if !b.Expires.IsZero() {
 		d.BackupExpiryDateTime = aws.Time(b.Expires)
 	}

@@ -14,6 +14,7 @@ import (
 // Feature is backups, PITR and restores. It exports the *backup.Service and the *restore.Service.
 func Feature(env *service.Env) (service.Service, error) {
 	backups := backup.New(env.Env)
+	backups.SetInquirer(env.Replicator.Tables().PresenceIn)
 	restores := restore.New(env.Env, backups)
 	api := New(Options{
 		Tables: env.Tables, Backups: backups, Restores: restores, HasStore: env.Archive != nil, ExistsIn: env.Replicator.Tables().ExistsIn,
@@ -28,6 +29,19 @@ func Feature(env *service.Env) (service.Service, error) {
 		HandOver: backups.HandOver,
 		Exports:  []any{backups, restores},
 	}, nil
+}
+
+// HealthFeature adds the verification and cleanup of the archive to the status. It follows Feature.
+func HealthFeature(env *service.Env) (service.Service, error) {
+	merge := func(reports map[cluster.NodeID]*backup.Health) (worst *backup.Health) {
+		for _, h := range reports { // several only while the catalog's leader changes
+			if worst == nil || h.Degraded() {
+				worst = h
+			}
+		}
+		return worst
+	}
+	return service.Service{Status: service.NewSection("archive", service.Use[*backup.Service](env).Health, merge)}, nil
 }
 
 // pitrStatus lists every table with PITR, and the deleted ones that are still being archived.

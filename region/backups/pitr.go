@@ -110,5 +110,8 @@ func describeWindow(w backup.Window, available bool) *types.ContinuousBackupsDes
 			LatestRestorableDateTime:   aws.Time(w.Latest),
 		}
 	}
+	if p := d.PointInTimeRecoveryDescription; w.Unusable != "" {
+		p.EarliestRestorableDateTime, p.LatestRestorableDateTime = nil, nil
+	}
 	return d
 }

@@ -53,6 +53,7 @@ func (p *Process) features() []service.Feature {
 		kmsFeature,
 
 		backups.Feature,
+		backups.HealthFeature,
 		exports.Feature,
 		imports.Feature,
 

@@ -59,6 +59,8 @@ type Status struct {
 	ObjectStore map[cluster.NodeID]objstore.Health `json:"objectStore,omitempty"`
 	// PITR is the archive of each table with point-in-time recovery, in order of name.
 	PITR []backup.TableStats `json:"pitr,omitempty"`
+	// Archive is the verification and cleanup of backups. It is nil unless the catalog leader reports it.
+	Archive *backup.Health `json:"archive,omitempty"`
 	// Destinations is the zero-ETL integrations, Kinesis destinations and enabled triggers.
 	Destinations []DestinationStatus `json:"destinations,omitempty"`
 	// Clocks compares the region's time with that of other regions.
@@ -266,6 +268,7 @@ func (s *Status) addSections(sections map[string]any, state *catalog.State) {
 	take(sections, "indexLags", &indexLags)
 	take(sections, "objectStore", &s.ObjectStore)
 	take(sections, "pitr", &s.PITR)
+	take(sections, "archive", &s.Archive)
 	take(sections, "jobs", &s.Jobs)
 	take(sections, "destinations", &s.Destinations)
 	s.PartitionedIndexes, s.FanOutTables = indexStatus(state, s.Nodes, indexLags)

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -36,6 +37,9 @@ type archiver struct {
 	written                   []byte
 	resolved                  archive.Time
 	summarizedAt, collectedAt time.Time
+	// lost is the periods that the summary has as lost. rewrittenFor is the last report of a lost manifest.
+	lost         []archive.Gap
+	rewrittenFor time.Time
 	// oldImages says that the partitions still record them.
 	oldImages bool
 	// adopted is the progress that this round has added to the timeline, if any. drainedSince says
@@ -55,6 +59,8 @@ func (s *Service) superviseArchivers(ctx context.Context) {
 		status        catalog.Status
 		days          int
 		local, moving bool
+		losses        int
+		unusable      bool
 	}
 	type handle struct {
 		wake chan struct{}
@@ -69,7 +75,8 @@ func (s *Service) superviseArchivers(ctx context.Context) {
 				continue
 			}
 			wanted[t.PITR.ID] = true
-			now := trigger{t.Status, t.PITR.Days, t.Local(), t.Moving() != nil}
+			c := s.checkOf(t.PITR.ID)
+			now := trigger{t.Status, t.PITR.Days, t.Local(), t.Moving() != nil, len(c.Damage), c.Unusable != ""}
 			if h, ok := archivers.Get(t.PITR.ID); !ok {
 				a := &archiver{Service: s, dir: s.pitrDir(t), wake: make(chan struct{}, 1), collectedAt: time.UnixMilli(t.PITR.SinceMillis)}
 				archivers.Start(ctx, t.PITR.ID, &handle{a.wake, now}, a.run)
@@ -98,7 +105,7 @@ func (a *archiver) run(ctx context.Context) {
 			case errors.Is(err, errWatching):
 				wait = archiveInterval / 4
 				pause.Reset()
-			case err != nil || t.Status == catalog.Deleting || !a.line.state.Based || a.oldImages:
+			case err != nil || t.Status == catalog.Deleting || !a.line.sound() || a.oldImages:
 				wait = pause.Next()
 			case t.Moving() != nil:
 				wait = time.Second
@@ -133,6 +140,7 @@ func (a *archiver) round(ctx context.Context, t *catalog.Table) error {
 		a.line = nil
 		return err
 	}
+	a.adoptCheck()
 	if a.line.Backup != nil {
 		return a.release(ctx, t)
 	}
@@ -164,6 +172,7 @@ func (a *archiver) takeOver(ctx context.Context, t *catalog.Table) error {
 	if err != nil {
 		return err
 	}
+	a.resolved = sum.Resolved
 	switch m, err := a.readToTakeOver(ctx, sum.Intent); {
 	case errors.Is(err, archive.ErrNotFound) && sum.Resolved == 0:
 		a.line = newTimeline(a.dir, t.PITR.SinceMillis)
@@ -307,10 +316,14 @@ func (a *archiver) publish(ctx context.Context) error {
 	if changed || l.Resolved > a.resolved {
 		err = a.write(ctx, changed)
 	}
-	if err == nil && (changed || time.Since(a.summarizedAt) >= summaryInterval) {
+	lost := l.Lost()
+	if err == nil && (changed || !slices.Equal(lost, a.lost) || time.Since(a.summarizedAt) >= summaryInterval) {
 		a.summarizedAt = time.Now()
 		err = a.summaries.update(ctx, a.dir.Name, func(sum *summary) error {
 			sum.capture, sum.Earliest, sum.Resolved, sum.Gaps = l.capture(), l.Earliest, l.Resolved, l.gaps()
+			if sum.Lost = lost; changed {
+				sum.Check.Unusable = "" // there is a new manifest
+			}
 			return nil
 		})
 	}
@@ -318,7 +331,7 @@ func (a *archiver) publish(ctx context.Context) error {
 		a.line = nil
 		return err
 	}
-	a.written, a.resolved = content, l.Resolved
+	a.written, a.resolved, a.lost = content, l.Resolved, lost
 	return nil
 }
 
@@ -358,11 +371,11 @@ func (a *archiver) collect(ctx context.Context, t *catalog.Table) {
 	a.collecting.Store(true)
 	a.collector.Go(func() {
 		defer a.collecting.Store(false)
-		if err := a.collections.do(ctx, collectInterval, a.deleteGarbage); err != nil && ctx.Err() == nil {
-			a.env.Logger.Warn("failed to delete expired archive objects; will retry", "table", t.Name, "error", err)
-		}
+		_ = a.noteOutcome(ctx, a.collectionTask(), a.collections.do(ctx, collectInterval, a.deleteGarbage))
 	})
 }
+
+func (a *archiver) collectionTask() string { return "delete expired objects of " + a.dir.String() }
 
 func (a *archiver) deleteGarbage(ctx context.Context) error {
 	m, err := a.env.Archive.ReadManifest(ctx, a.dir)
@@ -378,5 +391,10 @@ func (a *archiver) deleteGarbage(ctx context.Context) error {
 		running = append(running, l.state.Scan.ID)
 	}
 	_, err = a.env.Archive.Collect(ctx, m, day, running...)
+	if archive.IsLoss(err) && len(m.Damage) > 0 {
+		// Health has the loss. Nobody can act on it, and collection resumes once it has expired.
+		a.env.Logger.Warn("not deleting expired archive objects while an index is lost", "path", a.dir.String(), "error", err)
+		return nil
+	}
 	return err
 }

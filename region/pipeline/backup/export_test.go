@@ -19,6 +19,16 @@ func ShortenDays(t *testing.T, d time.Duration) {
 	set(t, &collectInterval, 10*time.Second)
 }
 
+// VerifyEvery sets all intervals of verification, until the end of a test.
+func VerifyEvery(t *testing.T, d time.Duration) {
+	set(t, &verifyDelay, d)
+	set(t, &verifyInterval, d)
+	set(t, &recheckInterval, d)
+}
+
+// LimitStep sets the work between two checkpoints of verification, until the end of a test.
+func LimitStep(t *testing.T, cost int64) { set(t, &verifyStepCost, cost) }
+
 // LimitBacklog sets the size at which a journal overflows, until the end of a test.
 func LimitBacklog(t *testing.T, size int64) { set(t, &maxBacklogBytes, size) }
 

@@ -31,7 +31,8 @@ type backupRecord struct {
 	// Failed keeps a backup that was never completed visible to Describe, as DELETED.
 	Failed bool `json:"failed,omitempty"`
 	// Restore is the latest restore in this region.
-	Restore *pin `json:"restore,omitempty"`
+	Restore *pin  `json:"restore,omitempty"`
+	Check   check `json:"check,omitzero"`
 }
 
 func (b *Backup) gone(now time.Time) bool {

@@ -202,6 +202,9 @@ func (a *archiver) recordIntent(ctx context.Context, next position) error {
 		if sum.Intent.Epoch > next.Epoch || sum.Intent.Epoch == next.Epoch && sum.Intent.Writer != a.writer {
 			return archive.ErrSuperseded
 		}
+		if a.written != nil {
+			sum.Resolved = a.resolved // what the previous write has stored
+		}
 		sum.Intent = intent{next, a.writer, a.now()}
 		return nil
 	})

@@ -146,8 +146,15 @@ func (s *Service) findSource(ctx context.Context, p *Point) (*archive.Source, er
 	live := t != nil && archivesTo(t, p.Archive)
 	m, err := s.env.Archive.ReadManifest(ctx, p.dir())
 	if live && errors.Is(err, archive.ErrNotFound) {
+		// Unless it was lost, the first manifest has yet to be written.
+		if sum, err := s.summaryOf(ctx, t); err == nil && sum.Resolved != 0 {
+			s.suspect(ctx, p.dir(), "")
+		}
 		return nil, ErrNotReady
 	} else if err != nil {
+		if archive.IsLoss(err) && (p.BackupID != "" || !errors.Is(err, archive.ErrNotFound)) {
+			s.suspect(ctx, p.dir(), "")
+		}
 		return nil, err
 	}
 	src, err := p.sourceIn(m)

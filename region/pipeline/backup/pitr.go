@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
@@ -26,6 +27,9 @@ type summary struct {
 	Gaps     []archive.Gap `json:"gaps,omitempty"`
 	// Intent is the last write to the store that the region has begun.
 	Intent intent `json:"intent,omitzero"`
+	// Lost is the periods that Check.Damage keeps from being restored.
+	Lost  []archive.Gap `json:"lost,omitempty"`
+	Check check         `json:"check,omitzero"`
 }
 
 func archivesTo(t *catalog.Table, name string) bool { return t.PITR != nil && t.PITR.ID == name }
@@ -75,8 +79,7 @@ func (s *Service) EnablePITR(ctx context.Context, table string, days int) (Windo
 		return Window{}, err
 	}
 	_ = s.holdStored(ctx, t) // PITR is on regardless, and syncHolds retries
-	w, _, err := s.window(ctx, t)
-	return w, err
+	return s.confirmedWindow(ctx, t)
 }
 
 // newArchive starts to capture changes. If the result never reaches the catalog, sweep cleans up.
@@ -124,20 +127,49 @@ func (s *Service) Window(ctx context.Context, table string) (Window, error) {
 	if err != nil || t.PITR == nil {
 		return Window{}, err
 	}
-	w, _, err := s.window(ctx, t)
-	return w, err
+	return s.confirmedWindow(ctx, t)
 }
 
-// window also reports whether changes after w.Latest are being captured.
-func (s *Service) window(ctx context.Context, t *catalog.Table) (w Window, live bool, err error) {
+func (s *Service) summaryOf(ctx context.Context, t *catalog.Table) (*summary, error) {
 	sum, err := s.summaries.get(ctx, t.PITR.ID)
 	if errors.Is(err, ErrNotFound) {
-		sum = &summary{capture: capture{Dir: s.pitrDir(t)}}
-	} else if err != nil {
-		return Window{}, false, err
+		return &summary{capture: capture{Dir: s.pitrDir(t)}}, nil
 	}
+	return sum, err
+}
+
+// damaged reports whether the archive has lost the table's latest state.
+func (sum *summary) damaged() bool { return interrupted(sum.Lost) || sum.Check.Unusable != "" }
+
+// confirmedWindow goes beyond the archiver's last write only if the manifest can be read. The
+// partitions of an idle table upload nothing, so their progress says nothing about the store.
+func (s *Service) confirmedWindow(ctx context.Context, t *catalog.Table) (Window, error) {
+	sum, err := s.summaryOf(ctx, t)
+	if err != nil {
+		return Window{}, err
+	}
+	if sum.Resolved != 0 && s.env.Archive != nil {
+		err := within(ctx, probeTimeout, func(ctx context.Context) error {
+			_, err := s.env.Archive.ReadManifest(ctx, sum.Dir)
+			return err
+		})
+		if err == nil {
+			w, _ := s.window(ctx, t, sum)
+			return w, nil
+		}
+		if archive.IsLoss(err) {
+			sum.Check.Unusable = err.Error()
+			s.suspect(ctx, sum.Dir, "")
+		}
+	}
+	return sum.window(t.PITR, s.now(), sum.Resolved), nil
+}
+
+// window includes what the partitions have uploaded. It also reports whether changes after w.Latest
+// are being captured.
+func (s *Service) window(ctx context.Context, t *catalog.Table, sum *summary) (w Window, live bool) {
 	latest := max(sum.Resolved, t.PITR.SinceMillis)
-	if t.Status != catalog.Creating && !interrupted(sum.Gaps) {
+	if t.Status != catalog.Creating && !interrupted(sum.Gaps) && !sum.damaged() {
 		// A table whose partitions are down can still be restored up to the last manifest.
 		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 		defer cancel()
@@ -154,7 +186,16 @@ func (s *Service) window(ctx context.Context, t *catalog.Table) (w Window, live 
 			sum.Gaps = append(sum.Gaps, repeatedPeriod(broken.setBackTo, s.now().UnixMilli(), latest))
 		}
 	}
-	return newWindow(t.PITR.Days, max(sum.Earliest, earliest(t.PITR, s.now())), latest, sum.Gaps), live, nil
+	return sum.window(t.PITR, s.now(), latest), live
+}
+
+func (sum *summary) window(p *catalog.PITR, now time.Time, latest archive.Time) Window {
+	w := newWindow(p.Days, max(sum.Earliest, earliest(p, now)), max(latest, p.SinceMillis), inOrder(sum.Gaps, sum.Lost))
+	w.Unusable = sum.Check.Unusable
+	if interrupted(sum.Lost) && w.Latest.UnixMilli() < sum.Earliest {
+		w.Unusable = sum.Lost[0].Reason
+	}
+	return w
 }
 
 // newWindow moves the bounds out of gaps. The latest state never expires.
@@ -164,7 +205,7 @@ func newWindow(days int, first, last archive.Time, gaps []archive.Gap) Window {
 		gap := Gap{From: time.UnixMilli(g.From), Reason: g.Reason}
 		switch {
 		case g.To == 0:
-			last = g.From
+			last = min(last, g.From)
 		case g.To <= first:
 			continue
 		default:
@@ -174,12 +215,20 @@ func newWindow(days int, first, last archive.Time, gaps []archive.Gap) Window {
 		}
 		w.Gaps = append(w.Gaps, gap)
 	}
+	for _, g := range slices.Backward(gaps) {
+		if g.From < last && last < g.To && slices.ContainsFunc(gaps, func(open archive.Gap) bool { return open.To == 0 && open.From == last }) {
+			last = g.From // the snapshot that ended this gap is lost
+		}
+	}
 	w.Earliest, w.Latest = time.UnixMilli(min(first, last)), time.UnixMilli(last)
 	return w
 }
 
 // check returns a *TimeError unless the state at from and all changes up to to are in the window.
 func (w Window) check(from, to time.Time) error {
+	if w.Unusable != "" {
+		return &TimeError{Time: to, Earliest: w.Earliest, Latest: w.Latest, Gap: &Gap{From: w.Earliest, Reason: w.Unusable}}
+	}
 	for _, at := range []time.Time{from, to} {
 		if at.Before(w.Earliest) || at.After(w.Latest) {
 			return &TimeError{Time: at, Earliest: w.Earliest, Latest: w.Latest}

@@ -37,6 +37,8 @@ func (s *Service) ResolveBackup(ctx context.Context, ref Ref) (Point, error) {
 		return Point{}, ErrNotFound
 	case b.Status == Creating:
 		return Point{}, ErrCreating
+	case b.Damage != "":
+		return Point{}, storage.Validationf("The backup is damaged: %s", b.Damage)
 	}
 	p := pointIn(b.Dir, b.Table, b.Policy, b.Created)
 	p.BackupID, p.Bytes = b.ID, b.Bytes
@@ -49,8 +51,12 @@ func (s *Service) storedBackup(ctx context.Context, ref Ref) (*backupRecord, err
 	if err != nil {
 		return nil, ErrNotFound
 	}
+	dirs, err := s.listDirs(ctx, ref.Region)
+	if err != nil {
+		return nil, err
+	}
 	// A system backup's ID is derived from the name of its directory.
-	found, err := s.manifests(ctx, ref.Region, func(name string) bool { return name == backupPrefix+ref.ID || formatID(millis, name) == ref.ID })
+	found, _, err := s.manifests(ctx, dirs, func(name string) bool { return name == backupPrefix+ref.ID || formatID(millis, name) == ref.ID })
 	for _, m := range found {
 		if m.Backup != nil && m.Backup.ID == ref.ID && recordOf(m).Table.Name == ref.Table {
 			return recordOf(m), nil
@@ -59,16 +65,17 @@ func (s *Service) storedBackup(ctx context.Context, ref Ref) (*backupRecord, err
 	return nil, cmp.Or(err, ErrNotFound)
 }
 
-// manifests reads the selected directories of a region. If some are damaged or need another key, it
-// returns the others together with an error.
-func (s *Service) manifests(ctx context.Context, region string, selected func(name string) bool) ([]*archive.Manifest, error) {
+func (s *Service) listDirs(ctx context.Context, region string) ([]archive.Dir, error) {
 	if region == "" {
 		return nil, nil // List would search all regions
 	}
 	dirs, err := s.env.Archive.List(ctx, archive.Dir{Region: region})
-	if err != nil {
-		return nil, storeError(err)
-	}
+	return dirs, storeError(err)
+}
+
+// manifests reads the selected directories. If some are damaged or need another key, it returns the
+// others together with an error.
+func (s *Service) manifests(ctx context.Context, dirs []archive.Dir, selected func(name string) bool) (_ []*archive.Manifest, unreadable []archive.Dir, _ error) {
 	dirs = slices.DeleteFunc(dirs, func(d archive.Dir) bool { return !selected(d.Name) })
 	all, errs := make([]*archive.Manifest, len(dirs)), make([]error, len(dirs))
 	var readers errgroup.Group
@@ -85,9 +92,14 @@ func (s *Service) manifests(ctx context.Context, region string, selected func(na
 		})
 	}
 	if err := readers.Wait(); err != nil {
-		return nil, storeError(err)
+		return nil, nil, storeError(err)
 	}
-	return slices.DeleteFunc(all, func(m *archive.Manifest) bool { return m == nil }), storeError(cmp.Or(errs...))
+	for i, err := range errs {
+		if err != nil {
+			unreadable = append(unreadable, dirs[i])
+		}
+	}
+	return slices.DeleteFunc(all, func(m *archive.Manifest) bool { return m == nil }), unreadable, storeError(cmp.Or(errs...))
 }
 
 // storeError tells clients whether to retry.
@@ -105,40 +117,23 @@ func storeError(err error) error {
 // includes every acknowledged write.
 func (s *Service) ResolveTime(ctx context.Context, region, table string, at time.Time) (Point, error) {
 	if region == s.env.Region {
-		return s.ResolveRange(ctx, table, time.Time{}, at)
+		return s.resolveLocal(ctx, table, time.Time{}, at, at.IsZero())
 	}
 	if err := s.available("Point-in-time recovery"); err != nil {
 		return Point{}, err
 	}
-	found, err := s.manifests(ctx, region, func(name string) bool { return strings.HasPrefix(name, pitrPrefix) })
-	found = slices.DeleteFunc(found, func(m *archive.Manifest) bool { return m.SchemaAt(m.Resolved).Table.Name != table })
-	if len(found) == 0 {
-		return Point{}, cmp.Or(err, ErrTableNotFound)
-	}
-	// Names sort by the time at which PITR was enabled.
-	m := slices.MaxFunc(found, func(a, b *archive.Manifest) int { return cmp.Compare(a.Dir.Name, b.Dir.Name) })
-	if m.Backup != nil {
-		return Point{}, ErrTableNotFound
-	}
-	latest, ok := m.Latest()
-	if !ok {
-		return Point{}, storage.Errorf(storage.Unavailable, "region %s has not finished the first snapshot of table %s", region, table)
-	}
-	// The period counts back from the last manifest, so that a lost region's archive stays usable.
-	first := max(m.Earliest, latest-int64(m.RecoveryDays)*day.Milliseconds())
-	definition := m.SchemaAt(latest)
-	p := pointIn(m.Dir, definition.Table, definition.Policy, at)
-	p.Bytes = lastSnapshot(m).Bytes
-	l, err := timelineOf(m)
-	if err != nil {
-		return Point{}, storage.Validationf("The archive cannot be read: %v", err)
-	}
-	return newWindow(m.RecoveryDays, first, latest, l.gaps()).place(p)
+	return s.resolveRemote(ctx, region, table, at)
 }
 
 // ResolveRange finds the changes of a table of this region after from, up to and including to.
 // A zero to means the latest time.
 func (s *Service) ResolveRange(ctx context.Context, table string, from, to time.Time) (Point, error) {
+	return s.resolveLocal(ctx, table, from, to, false)
+}
+
+// resolveLocal refuses a caller who needs the current state while that is lost, because the latest
+// restorable one may be weeks older.
+func (s *Service) resolveLocal(ctx context.Context, table string, from, to time.Time, needsCurrent bool) (Point, error) {
 	t, err := s.lookup(ctx, table)
 	if err != nil {
 		return Point{}, err
@@ -146,9 +141,13 @@ func (s *Service) ResolveRange(ctx context.Context, table string, from, to time.
 	if t.PITR == nil {
 		return Point{}, ErrPITRDisabled
 	}
-	w, live, err := s.window(ctx, t)
+	sum, err := s.summaryOf(ctx, t)
 	if err != nil {
 		return Point{}, err
+	}
+	w, live := s.window(ctx, t, sum)
+	if needsCurrent && sum.damaged() || to.IsZero() && w.Unusable != "" {
+		return Point{}, storage.Errorf(storage.Unavailable, "the archive has lost the latest state of table %s; retry once roundtable status shows that it is repaired", table)
 	}
 	if live && (to.IsZero() || to.After(w.Latest)) {
 		// Source flushes what is not archived yet.

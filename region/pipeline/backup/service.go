@@ -11,6 +11,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
@@ -64,8 +65,15 @@ type Service struct {
 	// rounds limits the archivers that work at a time, and collections those that collect garbage.
 	rounds, collections semaphore
 
-	mu    sync.Mutex
-	stats map[string]TableStats // by archive name
+	inquire Inquirer
+	// suspected wakes the verifier, and losses counts its discoveries.
+	suspected chan struct{}
+	losses    atomic.Int64
+
+	mu       sync.Mutex
+	stats    map[string]TableStats // by archive name
+	targets  map[string]*target    // likewise; nil unless this node verifies
+	failures map[string]string     // by background task
 }
 
 // New registers the service's jobs and journal consumer. Call it before env.Jobs and env.Feed run.
@@ -80,10 +88,13 @@ func New(env pipeline.Env) *Service {
 		pins:      records[pin]{env.System, "backup-pins"},
 		sources:   records[archive.Dir]{env.System, "backup-sources"},
 		rounds:    make(semaphore, 64), collections: make(semaphore, 2),
-		stats: map[string]TableStats{},
+		stats: map[string]TableStats{}, failures: map[string]string{}, suspected: make(chan struct{}, 1),
 
 		handovers:     records[handovers]{env.System, "backup-handovers"},
 		handoverParts: records[handoverPart]{env.System, "backup-handover-parts"},
+	}
+	if env.Archive != nil {
+		env.Archive.OnLoss(s.suspect)
 	}
 	env.Feed.Handle(consumerKind, feed.Handler{Open: s.openSink, Wanted: s.consumerWanted, Interval: archiveInterval, KeepDrained: true})
 	env.Jobs.Register(job.Kind{Name: backupJob, Plan: s.planScan, Step: s.stepScan, Finish: s.finishBackup, Cleanup: s.cleanUpBackup, MaxActive: job.MaxActive / 2})
@@ -108,21 +119,19 @@ func (s *Service) Run(ctx context.Context) {
 	if s.env.Archive != nil {
 		wg.Go(func() { s.every(ctx, sweepInterval, "clean up", s.sweep) })
 		wg.Go(func() { s.rewrap(ctx) })
+		wg.Go(func() { s.runVerifier(ctx) })
 	}
 	s.superviseArchivers(ctx)
 }
 
-// every runs a task periodically on the catalog leader, and logs the first of a series of failures.
+// every runs a task periodically on the catalog leader.
 func (s *Service) every(ctx context.Context, interval time.Duration, name string, task func(context.Context) error) {
-	for failing := false; duty.Sleep(ctx, interval); {
-		if !s.env.LeadsCatalog() {
-			continue
+	for duty.Sleep(ctx, interval) {
+		var err error
+		if s.env.LeadsCatalog() {
+			err = task(ctx)
 		}
-		err := task(ctx)
-		if err != nil && !failing && ctx.Err() == nil {
-			s.env.Logger.Warn("backup maintenance failed; will retry", "task", name, "error", err)
-		}
-		failing = err != nil
+		_ = s.noteOutcome(ctx, name, err)
 	}
 }
 

@@ -22,7 +22,7 @@ type TableStats struct {
 	Table string `json:"table"`
 	Days  int    `json:"days"`
 	// Archived is the time up to which the store holds the table, and Lag how long ago that is.
-	// Until that is known, it is when this node began to archive the table.
+	// Until that is known, it is when PITR was enabled.
 	Archived time.Time     `json:"archived"`
 	Lag      time.Duration `json:"lagNanos"`
 	// Snapshotting says that a snapshot is in progress.
@@ -51,21 +51,26 @@ func (a *archiver) report(t *catalog.Table, err error) {
 	defer a.mu.Unlock()
 	stats, known := a.stats[a.dir.Name]
 	if !known {
-		stats = TableStats{Table: t.Name, Archived: now}
+		stats = TableStats{Table: t.Name, Archived: time.UnixMilli(t.PITR.SinceMillis)}
+	}
+	if a.written == nil && a.resolved != 0 {
+		stats.Archived = time.UnixMilli(a.resolved) // from the summary, while the store cannot be read
 	}
 	if a.catalog().State().Past[t.ID] != nil {
 		stats.Table = t.Name + systemSuffix // another table may have the name
 	}
 	if l := a.line; l != nil {
-		if latest, ok := l.Latest(); ok {
-			stats.Archived = time.UnixMilli(latest)
+		latest, _ := l.Latest()
+		stats.Archived = time.UnixMilli(max(latest, t.PITR.SinceMillis))
+		if err == nil && interrupted(a.lost) {
+			err = fmt.Errorf("a new snapshot is needed: %s", a.lost[len(a.lost)-1].Reason)
 		}
 		stats.Snapshotting = l.state.Scan != nil
 		// A round has nothing to write, and so succeeds, while the partitions fail to upload.
 		if err == nil && now.Sub(time.UnixMilli(l.Resolved)) > 3*archiveInterval {
 			err = errors.New("changes are not reaching the object store")
 		}
-		stats.Gaps = newWindow(t.PITR.Days, earliest(t.PITR, now), l.Resolved, l.gaps()).Gaps
+		stats.Gaps = newWindow(t.PITR.Days, earliest(t.PITR, now), l.Resolved, inOrder(l.gaps(), a.lost)).Gaps
 	}
 	if err != nil && stats.Error == "" {
 		a.env.Logger.Warn("failed to archive table; will retry", "table", t.Name, "error", err)
@@ -80,15 +85,26 @@ func (a *archiver) forgetStats() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.stats, a.dir.Name)
+	delete(a.failures, a.collectionTask())
 }
 
-// observe exports Stats.
+// observe exports Stats and Health.
 func (s *Service) observe() (metric.Registration, error) {
 	m := metrics.NewSet(s.env.Meters, "backup")
 	lag := m.FloatGauge("roundtable.pitr.lag", "s", "Age of the latest state that can be restored from the object store, by table.")
 	gaps := m.IntGauge("roundtable.pitr.gaps", "{gap}", "Periods within the recovery window that cannot be restored, by table.")
 	failing := m.IntGauge("roundtable.pitr.failing", "", "1 if the last attempt to update the archive failed, by table.")
+	losses := m.IntCounter("roundtable.archive.losses", "{loss}", "Times that verification found a newly missing or damaged object.")
+	unusable := m.IntGauge("roundtable.archive.unusable", "{archive}", "Backups that cannot be restored, and PITR archives whose manifest is lost.")
+	blocked := m.IntGauge("roundtable.archive.failing", "{task}", "Archives that cannot be verified, plus failing background tasks such as deletions.")
+	age := m.FloatGauge("roundtable.archive.unverified", "s", "The longest time for which a backup or PITR archive has not been verified.")
 	m.OnScrape(func(_ context.Context, o metric.Observer) {
+		o.ObserveInt64(losses, s.losses.Load())
+		if h := s.Health(); h != nil {
+			o.ObserveInt64(unusable, int64(h.Unusable))
+			o.ObserveInt64(blocked, int64(h.Failing+len(h.Errors)))
+			o.ObserveFloat64(age, h.Age.Seconds())
+		}
 		for _, stats := range s.Stats() {
 			table := metric.WithAttributes(attribute.String("table", stats.Table))
 			o.ObserveFloat64(lag, stats.Lag.Seconds(), table)

@@ -136,6 +136,9 @@ func (s *Service) sweepArchive(ctx context.Context, sum *summary) (bool, error) 
 	}
 	if m.Backup == nil {
 		latest, restorable := m.Latest()
+		if !restorable {
+			latest, restorable = m.WithoutDamage().Latest() // the lost objects may be put back
+		}
 		if t != nil || !restorable {
 			return s.deleteDir(ctx, sum.Dir)
 		}

@@ -73,16 +73,20 @@ func (a *archiver) finalRound(ctx context.Context, t *catalog.Table) error {
 	if interrupted(l.Gaps) && l.Gaps[len(l.Gaps)-1].Reason == reasonRebuild {
 		return a.abandon(ctx, a.dir, errors.New("the replica was deleted during its rebuild"))
 	}
-	if at, err := a.env.Clusters().Locate(t); err == nil && movedAway(at.Table) && !l.state.Based {
+	if at, err := a.env.Clusters().Locate(t); err == nil && movedAway(at.Table) && !l.sound() {
 		return a.abandon(ctx, a.dir, errors.New("the table moved to another region before its snapshot was complete"))
 	}
 	if err := cmp.Or(a.flush(ctx, t, l.capture(), d.final), a.update(ctx, t)); err != nil {
 		return a.checkLost(ctx, t, err)
 	}
-	if !l.state.Based || l.Resolved < d.final {
+	if !l.sound() || l.Resolved < d.final {
 		return nil
 	}
-	l.Backup = a.systemBackup(l.Manifest, max(d.final, l.state.Start))
+	at := max(d.final, l.state.Start)
+	if _, err := l.At(at); err != nil {
+		at = max(at, lastSnapshot(l.Manifest).End) // it has replaced lost objects
+	}
+	l.Backup = a.systemBackup(l.Manifest, at)
 	if err := a.publish(ctx); err != nil {
 		return err
 	}
@@ -238,5 +242,6 @@ func recordOf(m *archive.Manifest) *backupRecord {
 	return &backupRecord{Dir: m.Dir, Backup: Backup{
 		ID: b.ID, Name: b.Name, Type: Type(b.Type), Status: Available, Created: time.UnixMilli(b.Time), Expires: b.Expires,
 		Table: definition.Table, Policy: definition.Policy, Items: lastSnapshot(m).Items, Bytes: lastSnapshot(m).Bytes,
+		Damage: backupDamage(m, m.Damage),
 	}}
 }

@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"encoding/json"
+	"math"
 	"slices"
 	"time"
 
@@ -88,9 +89,11 @@ func (l *timeline) advance(p *progress) (adopted bool, err error) {
 	return true, nil
 }
 
-// gaps returns all periods that cannot be restored, in order.
-func (l *timeline) gaps() []archive.Gap {
-	all := slices.Concat(l.state.Repeated, l.Gaps)
+// gaps returns all periods that were not archived, in order.
+func (l *timeline) gaps() []archive.Gap { return inOrder(l.state.Repeated, l.Gaps) }
+
+func inOrder(gaps ...[]archive.Gap) []archive.Gap {
+	all := slices.Concat(gaps...)
 	slices.SortStableFunc(all, func(a, b archive.Gap) int { return cmp.Compare(a.From, b.From) })
 	return all
 }
@@ -146,10 +149,18 @@ func lastSnapshot(m *archive.Manifest) archive.Snapshot {
 	return m.Snapshots[len(m.Snapshots)-1]
 }
 
+// sound reports whether the capture has a snapshot, and neither that nor a later change is lost.
+func (l *timeline) sound() bool {
+	return l.state.Based && l.Damage.Breaks(lastSnapshot(l.Manifest), math.MaxInt64) == nil
+}
+
 // needsSnapshot also asks for one per recovery period, without which old changes could never expire.
 func (l *timeline) needsSnapshot() bool {
 	if !l.state.Based {
 		return true
+	}
+	if !l.sound() {
+		return l.Damage.Breaks(archive.Snapshot{Start: l.Resolved}, math.MaxInt64) == nil // it must start after the lost changes
 	}
 	last := lastSnapshot(l.Manifest)
 	age, changes := time.Duration(l.Resolved-last.End)*time.Millisecond, l.capturedBytes()-l.state.ScannedAt
@@ -167,7 +178,7 @@ func (l *timeline) beginSnapshot(id string) {
 
 // expire drops what only serves times before first, but never the latest restorable state.
 func (l *timeline) expire(first archive.Time) {
-	if !l.state.Based {
+	if !l.sound() {
 		return
 	}
 	if excess := len(l.Gaps) - maxGaps; excess > 0 {

@@ -33,6 +33,9 @@ type TimeError struct {
 
 func (e *TimeError) Error() string {
 	text := func(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
+	if e.Gap != nil && e.Gap.To.IsZero() {
+		return fmt.Sprintf("the archive lacks the times after %s (%s)", text(e.Gap.From), e.Gap.Reason)
+	}
 	if e.Gap != nil {
 		return fmt.Sprintf("changes between %s and %s were not archived (%s)", text(e.Gap.From), text(e.Gap.To), e.Gap.Reason)
 	}
@@ -77,6 +80,8 @@ type Backup struct {
 	// Items and Bytes estimate the table's size, as DescribeTable does.
 	Items int64 `json:"items"`
 	Bytes int64 `json:"bytes"`
+	// Damage says why the backup cannot be restored, once verification has found that.
+	Damage string `json:"damage,omitempty"`
 }
 
 // Filter selects a page of backups. Zero fields select all.
@@ -97,6 +102,8 @@ type Window struct {
 	Earliest time.Time `json:"earliest"`
 	Latest   time.Time `json:"latest"`
 	Gaps     []Gap     `json:"gaps,omitempty"`
+	// Unusable says why no time at all can be restored.
+	Unusable string `json:"unusable,omitempty"`
 }
 
 // Gap is a period whose changes are missing from the archive. Its bounds can be restored.

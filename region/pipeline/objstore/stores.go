@@ -21,6 +21,8 @@ const (
 	ArchivePrefix = reserved + "/archive/"
 	// DefaultTimeout is the default of Config.Timeout.
 	DefaultTimeout = 30 * time.Second
+	// DefaultVerifyBandwidth is the default of Config.VerifyBandwidth.
+	DefaultVerifyBandwidth = 8 << 20
 )
 
 // Config selects an object store.
@@ -36,6 +38,8 @@ type Config struct {
 	Buckets []string
 	// Timeout ends an operation that has made no progress for this long.
 	Timeout time.Duration
+	// VerifyBandwidth caps the background verification of the archive, in bytes a second.
+	VerifyBandwidth int64
 
 	// Registry, Meters and Logger are optional.
 	Registry Registry
@@ -53,6 +57,8 @@ type Stores struct {
 	timeout time.Duration
 	monitor *monitor
 	shared  *sharedCheck
+
+	verifyBandwidth int64
 }
 
 // location is a bucket and a prefix that is empty or ends with a slash.
@@ -67,6 +73,7 @@ func parseLocation(text string) (location, error) {
 // if c names no store.
 func Open(c Config) (*Stores, error) {
 	s := &Stores{url: cmp.Or(c.URL, "memory"), root: c.Backend, timeout: cmp.Or(c.Timeout, DefaultTimeout)}
+	s.verifyBandwidth = cmp.Or(max(0, c.VerifyBandwidth), DefaultVerifyBandwidth)
 	var err error
 	switch {
 	case c.Timeout < 0:
@@ -124,6 +131,9 @@ func Over(backend Store) *Stores {
 func (s *Stores) Archive() Store {
 	return prefixed{monitored{timed{s.root, s.timeout}, s.monitor, s.shared, areaArchive}, ArchivePrefix}
 }
+
+// VerifyBandwidth returns Config.VerifyBandwidth, or its default.
+func (s *Stores) VerifyBandwidth() int64 { return s.verifyBandwidth }
 
 // Health describes the store as this node last found it. It does no I/O.
 func (s *Stores) Health() Health {

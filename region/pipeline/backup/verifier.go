@@ -1,0 +1,188 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/systable"
+	"github.com/roundtabledb/roundtable/region/pipeline/archive"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+// verifier reads the region's backups and PITR archives in turns, one step at a time. It runs on
+// the catalog leader, and is the only writer of Service.targets.
+type verifier struct {
+	*Service
+	discovered, polled time.Time
+	// rested is when the rate allows the next step.
+	rested time.Time
+	// answered keeps a request that is repeated, or cannot be deleted, from costing a search each time.
+	answered map[[2]string]bool
+}
+
+func (s *Service) verifies() bool { return s.catalog().State().Region.Level >= command.NinthLevel }
+
+// suspect asks a directory's region to verify an object. If that fails, the next pass finds the loss.
+func (s *Service) suspect(ctx context.Context, dir archive.Dir, object string) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	if s.verifies() && s.mayWriteTo(ctx, dir) == nil && s.env.Archive.Suspect(ctx, dir, object) == nil {
+		duty.Signal(s.suspected)
+	}
+}
+
+func (s *Service) runVerifier(ctx context.Context) {
+	active := func() bool { return s.env.LeadsCatalog() && s.verifies() && ctx.Err() == nil }
+	for ctx.Err() == nil {
+		changed := s.catalog().Changed()
+		for v, woken := (&verifier{Service: s}), false; active(); {
+			select {
+			case <-time.After(v.round(ctx, woken)):
+				woken = false
+			case <-s.suspected:
+				woken = true
+			case <-ctx.Done():
+			}
+		}
+		s.setTargets(nil)
+		duty.Wait(ctx, time.Second, changed)
+	}
+}
+
+// round answers readers' reports, takes the step that is most overdue, and returns the time to wait.
+func (v *verifier) round(ctx context.Context, woken bool) time.Duration {
+	if age := time.Since(v.discovered); age >= verifyDelay || len(v.targets) == 0 && age >= sweepInterval {
+		v.answered = map[[2]string]bool{}
+		if v.noteOutcome(ctx, "list the backups to verify", v.discover(ctx)) != nil {
+			return archiveInterval
+		}
+	}
+	if woken || len(v.targets) > 0 && time.Since(v.polled) >= archiveInterval {
+		v.polled = time.Now()
+		// Failures show in the store's health or in the target.
+		_ = v.env.Archive.Suspects(ctx, archive.Dir{Region: v.env.Region, RegionID: v.regionID()}, func(dir archive.Dir, object string) error {
+			return v.answer(ctx, dir, object)
+		})
+	}
+	if rest := time.Until(v.rested); rest > 0 {
+		return min(rest, archiveInterval)
+	}
+	var next *target
+	now := v.now()
+	for _, t := range v.targets {
+		if next == nil || t.due(now).Before(next.due(now)) {
+			next = t
+		}
+	}
+	if next == nil || next.due(now).After(now) {
+		return archiveInterval
+	}
+	_ = v.step(ctx, *next, func(ctx context.Context, c *check, s *archive.Scrubber) error { return c.advance(ctx, s, now) }) // kept in the target
+	return 0
+}
+
+func (v *verifier) answer(ctx context.Context, dir archive.Dir, object string) error {
+	key := [2]string{dir.Name, object}
+	if v.answered[key] {
+		return nil
+	}
+	// The directory may be new, or have become a system backup.
+	if err := v.discover(ctx); err != nil {
+		return err
+	}
+	var err error
+	if t := v.targets[dir.Name]; t != nil {
+		err = v.step(ctx, *t, func(ctx context.Context, c *check, s *archive.Scrubber) error {
+			return c.confirm(ctx, s, object, v.now())
+		})
+	}
+	v.answered[key] = err == nil
+	return err
+}
+
+// step runs verify, charges its cost, and publishes the outcome.
+func (v *verifier) step(ctx context.Context, t target, work func(context.Context, *check, *archive.Scrubber) error) error {
+	scrubber, failing := v.env.Archive.NewScrubber(), t.Error != ""
+	if now := time.Now(); v.rested.Before(now) {
+		v.rested = now
+	}
+	err := within(ctx, time.Hour, func(ctx context.Context) error {
+		return v.verify(ctx, &t, scrubber, func(c *check) error { return work(ctx, c, scrubber) })
+	})
+	seconds := float64(max(scrubber.Cost, archive.RequestBytes)) / float64(v.env.Stores.VerifyBandwidth())
+	v.rested = v.rested.Add(time.Duration(seconds * float64(time.Second)))
+	if err != nil {
+		t.Error, t.Updated = errorText(err), v.now()
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if errors.Is(err, ErrNotFound) {
+		delete(v.targets, t.dir.Name)
+		return nil
+	}
+	if err != nil && !failing && ctx.Err() == nil {
+		v.env.Logger.Warn("failed to verify the backup archive; will retry", "table", t.table, "backup", t.backupID, "error", err)
+	}
+	v.targets[t.dir.Name] = &t
+	return err
+}
+
+// discover reads the targets from the catalog and the system table.
+func (v *verifier) discover(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
+	defer cancel()
+	targets := map[string]*target{}
+	for _, table := range v.storedTables() {
+		if table.PITR == nil {
+			continue
+		}
+		t := &target{dir: v.pitrDir(table), table: table.Name, created: time.UnixMilli(table.PITR.SinceMillis)}
+		if err := ignore(v.loadCheck(ctx, t), ErrNotFound); err != nil {
+			return err
+		}
+		targets[t.dir.Name] = t
+	}
+	err := v.backups.sweep(ctx, systable.Range{}, func(_ context.Context, b *backupRecord) (bool, error) {
+		if b.Status == Available && !b.gone(v.now()) {
+			b.Check.Unusable = cmp.Or(b.Check.Unusable, b.Damage)
+			targets[b.Dir.Name] = &target{check: b.Check, dir: b.Dir, table: b.Table.Name, created: b.Created, backupID: b.ID}
+		}
+		return false, nil
+	})
+	if err == nil {
+		v.discovered = time.Now()
+		v.setTargets(targets)
+	}
+	return err
+}
+
+func (s *Service) setTargets(targets map[string]*target) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.targets = targets
+}
+
+// checkOf returns what this node's verifier knows of a directory. Updated is zero if that is nothing.
+func (s *Service) checkOf(name string) check {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if t := s.targets[name]; t != nil {
+		return t.check
+	}
+	return check{}
+}
+
+// adoptCheck gives the timeline the verifier's findings, and has a lost manifest written again.
+func (a *archiver) adoptCheck() {
+	c := a.checkOf(a.dir.Name)
+	if c.Updated.IsZero() {
+		return
+	}
+	a.line.Damage = c.Damage
+	if c.Unusable != "" && !c.Updated.Equal(a.rewrittenFor) {
+		a.written, a.rewrittenFor = nil, c.Updated
+	}
+}
