@@ -80,7 +80,19 @@ func newArchiveRow(e archive.Entry) *archiveRow {
 	}
 	if b := m.Backup; b != nil {
 		r.Type, r.Name, r.ARN, r.Expires, r.Earliest = b.Type, b.Name, regionrestore.BackupARN(m), b.Expires, r.Latest
+		if _, err := m.At(b.Time); err != nil {
+			r.Problems = []string{err.Error()}
+		}
 		return r
+	}
+	for _, g := range m.Lost() {
+		r.Gaps = append(r.Gaps, archiveGap{archiveTime(g.From), archiveTime(g.To), g.Reason})
+		if g.From < m.Earliest {
+			r.Earliest = archiveTime(g.To)
+		}
+		if g.To == 0 {
+			r.Problems = []string{"the latest state cannot be read: " + g.Reason}
+		}
 	}
 	for _, g := range m.Gaps {
 		r.Gaps = append(r.Gaps, archiveGap{archiveTime(g.From), archiveTime(g.To), g.Reason})

@@ -219,7 +219,7 @@ func (r *runner) nextPeriod(ctx context.Context, limit int64) (period, error) {
 	case m.Resolved <= s.Watermark:
 		return period{until: s.Watermark}, nil
 	}
-	src, err := m.Between(s.Watermark, m.Resolved)
+	src, err := m.WithoutDamage().Between(s.Watermark, m.Resolved) // a round needs no older objects
 	switch outside, _ := errors.AsType[*archive.TimeError](err); {
 	case outside == nil:
 	case outside.Gap != nil:
