@@ -168,10 +168,17 @@ func TestBucketRefusals(t *testing.T) {
 	})
 }
 
+// Each fault needs its own archive, because a failed export starts the repair.
 func TestUnusableArchiveObjectIsNamed(t *testing.T) {
+	for _, fault := range []string{"damaged", "missing"} {
+		t.Run(fault, func(t *testing.T) { exportUnusableObject(t, fault) })
+	}
+}
+
+func exportUnusableObject(t *testing.T, fault string) {
 	run(t, processtest.Options{}, func(t *testing.T, f *fixture) {
 		time.Sleep(time.Minute)
-		f.putLarge("orders", 1)
+		items := f.putLarge("orders", 1)
 		time.Sleep(time.Minute)
 		var key string
 		for o, err := range objstore.All(t.Context(), f.d.Store, objstore.ArchivePrefix+"data/") {
@@ -182,9 +189,12 @@ func TestUnusableArchiveObjectIsNamed(t *testing.T) {
 		name, data := strings.TrimPrefix(key, objstore.ArchivePrefix), f.object(key)
 		data[len(data)/2]++
 		f.must(objstore.PutBytes(t.Context(), f.d.Store, key, data))
-		f.expectFailure(f.start(input{}), "ArchiveUnreadable", name+" is damaged")
-		f.must(f.d.Store.Delete(t.Context(), key))
-		f.expectFailure(f.start(input{}), "ArchiveUnreadable", name+" is missing")
+		if fault == "missing" {
+			f.must(f.d.Store.Delete(t.Context(), key))
+		}
+		f.expectFailure(f.start(input{}), "ArchiveUnreadable", name+" is "+fault)
+		time.Sleep(30 * time.Second)
+		f.expectItems(f.await(f.start(input{})), items)
 	})
 }
 
