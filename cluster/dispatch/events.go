@@ -87,7 +87,7 @@ func appendEvents(dst []byte, e machine.Events) []byte {
 	dst = codec.AppendUvarints(dst, uint64(len(e.Events)))
 	for i := range e.Events {
 		v := &e.Events[i]
-		dst = append(dst, byte(v.Kind), flagIf(v.Expired, 1))
+		dst = append(dst, byte(v.Kind), v.Flags())
 		dst = codec.AppendUvarints(dst, v.Seq, uint64(v.Millis))
 		dst = codec.AppendBytes(codec.AppendBytes(codec.AppendBytes(dst, v.Key), v.Old), v.New)
 	}
@@ -106,10 +106,10 @@ func decodeEvents(b []byte) (machine.Events, error) {
 		})
 	}
 	for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
-		e.Events = append(e.Events, machine.Event{
-			Kind: machine.EventKind(r.Byte()), Expired: r.Byte() == 1, Seq: r.Uvarint(), Millis: int64(r.Uvarint()),
-			Key: r.BytesOrNil(), Old: r.BytesOrNil(), New: r.BytesOrNil(),
-		})
+		v := machine.Event{Kind: machine.EventKind(r.Byte())}
+		v.SetFlags(r.Byte())
+		v.Seq, v.Millis, v.Key, v.Old, v.New = r.Uvarint(), int64(r.Uvarint()), r.BytesOrNil(), r.BytesOrNil(), r.BytesOrNil()
+		e.Events = append(e.Events, v)
 	}
 	if len(r.Rest) > 0 {
 		e.Cursors, e.Horizon, e.Bytes = command.ReadStreamCursors(&r), r.Uvarint(), int64(r.Uvarint())

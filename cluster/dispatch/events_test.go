@@ -9,6 +9,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/machine"
 	"github.com/roundtabledb/roundtable/storage/machine/machinetest"
 )
@@ -18,7 +19,7 @@ func TestEventsTravelWhole(t *testing.T) {
 		First: 3, Next: 9,
 		Streams: []machine.Stream{{ID: 1, View: 2, First: 1, End: 4, ClosedMillis: 77}, {ID: 2, First: 4}},
 		Events: []machine.Event{
-			{Seq: 3, Kind: machine.Removed, Expired: true, Millis: 5, Key: []byte("k"), Old: []byte("old")},
+			{Seq: 3, Kind: machine.Removed, Expired: true, Origin: journal.LocalExpiry, Millis: 5, Key: []byte("k"), Old: []byte("old")},
 			{Seq: 4, Kind: machine.Inserted, Millis: 6, Key: []byte("l"), New: []byte("new")},
 		},
 	}

@@ -129,7 +129,7 @@ func TestConflictsAreCappedAndPaged(t *testing.T) {
 }
 
 func TestCorruptRecords(t *testing.T) {
-	for _, b := range [][]byte{nil, {9, 1, 0, 0}, {1, 9, 0, 0}, {1, 1, 2, 0}, {2, 1, 0, 0}} {
+	for _, b := range [][]byte{nil, {9, 1, 0, 0}, {1, 9, 0, 0}, {1, 1, maxEventFlags + 1, 0}, {2, 1, 0, 0}} {
 		if _, _, err := decodeHead(1, b); storage.KindOf(err) != storage.Corrupt {
 			t.Errorf("stream record %x: %v", b, err)
 		}

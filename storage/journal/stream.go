@@ -32,6 +32,7 @@ type Event struct {
 	Kind EventKind
 	// Expired marks a deletion by TTL.
 	Expired bool
+	Origin  Origin
 	// Millis is the partition clock at the change.
 	Millis int64
 	Key    []byte
@@ -43,7 +44,7 @@ type Event struct {
 //
 //	keyspace u64 | 'r' | group u64 | number u64 | part u8
 //
-// Part 0 is format u8, kind u8, expired u8, Millis uvarint and the key. Parts 1 and 2 are the old
+// Part 0 is format u8, kind u8, Event.Flags u8, Millis uvarint and the key. Parts 1 and 2 are the old
 // and the new image. From command.SeventhLevel on the format is sizedHeadFormat, which has the
 // record's share of Meta.EventBytes as a uvarint before the key. From command.NinthLevel on, a small
 // record has only part 0, in compactFormat.
@@ -63,17 +64,18 @@ func decodeHead(number uint64, b []byte) (_ Event, size int64, _ error) {
 
 func decodePart(number uint64, b []byte, withImages bool) (_ Event, size int64, _ error) {
 	r := codec.Reader{Rest: b}
-	format, kind, expired, millis := r.Byte(), EventKind(r.Byte()), r.Byte(), int64(r.Uvarint())
+	format, kind, flags, millis := r.Byte(), EventKind(r.Byte()), r.Byte(), int64(r.Uvarint())
 	if format >= sizedHeadFormat {
 		size = int64(r.Uvarint())
 	}
-	e := Event{Seq: number, Kind: kind, Expired: expired == 1, Millis: millis}
+	e := Event{Seq: number, Kind: kind, Millis: millis}
+	e.SetFlags(flags)
 	if format != compactFormat {
 		e.Key = bytes.Clone(r.Rest)
 	} else if e.Key = bytes.Clone(r.Bytes()); withImages {
 		e.Old, e.New = readCompactImages(&r)
 	}
-	if r.Failed() || format < headFormat || format > compactFormat || kind < Inserted || kind > Removed || expired > 1 {
+	if r.Failed() || format < headFormat || format > compactFormat || kind < Inserted || kind > Removed || flags > maxEventFlags {
 		return Event{}, 0, storage.Errorf(storage.Corrupt, "stream record %d cannot be read", number)
 	}
 	return e, size, nil
@@ -124,10 +126,7 @@ func streamExpired(m *layout.Meta, s layout.Stream, nowMillis int64) bool {
 // version. It ignores e.Seq.
 func (w *Writer) AppendEvent(b *engine.Batch, m *layout.Meta, level command.Level, e *Event) {
 	key, before, after := e.Key, e.Old, e.New
-	w.buf = append(w.buf[:0], headFormat, byte(e.Kind), 0)
-	if e.Expired {
-		w.buf[2] = 1
-	}
+	w.buf = append(w.buf[:0], headFormat, byte(e.Kind), e.Flags())
 	info := recordInfo{millis: e.Millis}
 	w.buf = binary.AppendUvarint(w.buf, uint64(e.Millis))
 	if level >= command.SeventhLevel {

@@ -296,7 +296,7 @@ func (a *applier) performEffect(key []byte, old *Stored, e effect, res *command.
 		a.write(key, old, v, e)
 	}
 	a.journalChange(key, old, v, &e)
-	a.recordEvent(key, old.Item, e.item, e.action == expire)
+	a.recordEvent(key, old, v, &e)
 	var charged *command.Result
 	if a.chargesIndexes(&e) {
 		charged = res

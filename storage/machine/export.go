@@ -141,7 +141,7 @@ func (p *Partition) exportEvents(b *command.ImportBatch) error {
 		if e.Seq != b.Next.Event {
 			return storage.Errorf(storage.Corrupt, "stream record %d is missing", b.Next.Event)
 		}
-		b.Events = append(b.Events, command.ImportEvent{Kind: uint8(e.Kind), Expired: e.Expired, Millis: e.Millis, Key: e.Key, Old: e.Old, New: e.New})
+		b.Events = append(b.Events, e.Export())
 		b.Next.Event++
 		b.Next.Copied++
 	}

@@ -48,8 +48,9 @@ func (a *applier) checkImport(b *command.ImportBatch) *storage.Error {
 	if err := a.checkImportItems(b.Items); err != nil {
 		return err
 	}
-	for _, e := range b.Events {
-		if kind := EventKind(e.Kind); kind < Inserted || kind > Removed || e.Millis < 0 || e.Millis > maxTime.Millis() ||
+	for _, imported := range b.Events {
+		if e := journal.ImportedEvent(imported); e.Kind < Inserted || e.Kind > Removed || e.Millis < 0 || e.Millis > maxTime.Millis() ||
+			e.Origin != journal.UnknownOrigin && a.level < command.NinthLevel ||
 			!a.validEventKey(e.Key) || max(len(e.Old), len(e.New)) > a.maxItemBytes() {
 			return storage.Validationf("import: invalid stream record")
 		}
@@ -135,7 +136,7 @@ func (a *applier) importEvents(b *command.ImportBatch) (complete bool, err error
 		a.trimming.nextEvent = b.FirstEvent
 	}
 	for _, e := range b.Events {
-		event := Event{Kind: EventKind(e.Kind), Expired: e.Expired, Millis: e.Millis, Key: e.Key, Old: e.Old, New: e.New}
+		event := journal.ImportedEvent(e)
 		a.journal.AppendEvent(&a.batch, &a.meta, a.level, &event)
 	}
 	if b.Next.Done {

@@ -343,7 +343,7 @@ func (m *model) set(o op, next modelState, r *command.Result) {
 		}
 		next.version = version.Version{Region: home, Time: max(m.now, old.version.Time+step, m.gcFloor+1)}
 	}
-	m.tell(o.key, old, next, false)
+	m.tell(o, old, next)
 	m.put(o.key, next, same, o.kind == command.Merge, r)
 }
 

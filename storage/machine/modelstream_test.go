@@ -5,6 +5,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/journal"
 )
 
 // stream opens and closes streams.
@@ -22,7 +23,8 @@ func (m *model) stream(s command.StreamSettings) {
 }
 
 // tell notes what happened to a key.
-func (m *model) tell(key string, old, next modelState, expired bool) {
+func (m *model) tell(o op, old, next modelState) {
+	key, expired := o.key, o.kind == command.Tend
 	if m.settings == nil || m.settings.Stream.ID == 0 || old.exists == next.exists && old.v == next.v && old.n == next.n {
 		return
 	}
@@ -37,6 +39,16 @@ func (m *model) tell(key string, old, next modelState, expired bool) {
 		e.Kind = Removed
 	} else if m.settings.Stream.View.HasNew() {
 		e.New = next.item(key)
+	}
+	_, writerIsReplica := m.consumers[RegionPrefix+old.version.Region]
+	switch merged := o.kind == command.Merge; {
+	case m.level < command.NinthLevel:
+	case expired && !writerIsReplica, merged && !next.exists && old.version.Region == home && next.version.Time == old.version.Time+1:
+		e.Origin = journal.LocalExpiry
+	case expired, merged:
+		e.Origin = journal.RemoteOrigin
+	default:
+		e.Origin = journal.LocalWrite
 	}
 	m.events = append(m.events, e)
 }

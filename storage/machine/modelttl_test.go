@@ -37,7 +37,7 @@ func (m *model) expire(o op) command.Result {
 		if locked {
 			return r
 		}
-		m.tell(o.key, old, modelState{}, true)
+		m.tell(o, old, modelState{})
 		m.put(o.key, modelState{version: version.Version{Time: old.version.Time + 1, Region: home}}, false, false, &r)
 	} else if old.exists {
 		old.expires = t

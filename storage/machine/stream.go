@@ -3,16 +3,18 @@ package machine
 import (
 	"bytes"
 
-	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/schema"
+	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // StreamRetention is the default retention of stream records, in milliseconds.
 const StreamRetention = schema.StreamRetention
 
 // recordEvent appends a stream record if a stream is enabled and the item has changed.
-func (a *applier) recordEvent(key []byte, before, after item.Encoded, expired bool) {
+func (a *applier) recordEvent(key []byte, old *Stored, v version.Version, e *effect) {
+	before, after := old.Item, e.item
 	if !a.meta.StreamEnabled() || a.importing || bytes.Equal(before, after) {
 		return
 	}
@@ -33,8 +35,27 @@ func (a *applier) recordEvent(key []byte, before, after item.Encoded, expired bo
 	if !view.HasNew() {
 		after = nil
 	}
-	event := Event{Kind: kind, Expired: expired, Millis: a.millis, Key: key, Old: before, New: after}
+	event := Event{Kind: kind, Expired: e.action == expire, Origin: a.originOf(old, v, e), Millis: a.millis, Key: key, Old: before, New: after}
 	a.journal.AppendEvent(&a.batch, &a.meta, a.level, &event)
+}
+
+// originOf assigns a change to one replica of a global table. Several replicas may expire an item, so
+// that deletion belongs to the region that wrote the item last. If that region is no longer a replica,
+// it belongs to each region that performs it.
+func (a *applier) originOf(old *Stored, v version.Version, e *effect) journal.Origin {
+	switch writer := old.Version.Region; {
+	case a.level < command.NinthLevel:
+		return journal.UnknownOrigin
+	case e.action == expire:
+		if _, replica := a.consumers[RegionPrefix+writer]; !replica {
+			return journal.LocalExpiry
+		}
+	case e.action != adopt:
+		return journal.LocalWrite
+	case e.item == nil && writer == a.p.region && v.Time == old.Version.Time.Next(): // stamp reserves this time for TTL
+		return journal.LocalExpiry
+	}
+	return journal.RemoteOrigin
 }
 
 // needsOldItem reports whether a write must read the item that it replaces.

@@ -40,7 +40,7 @@ func (c *copier) copyAncestor(ctx context.Context, a Ancestor) error {
 		if e.Seq != b.Next.Event {
 			break
 		}
-		b.Events = append(b.Events, command.ImportEvent{Kind: uint8(e.Kind), Expired: e.Expired, Millis: e.Millis, Key: e.Key, Old: e.Old, New: e.New})
+		b.Events = append(b.Events, e.Export())
 		b.Next.Event++
 	}
 	if b.Next.Event == c.cursor.Event {
