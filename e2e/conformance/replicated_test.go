@@ -18,17 +18,12 @@ func TestStrongTables(t *testing.T) {
 	start := func(t *testing.T) regions { return startRegions(t, 3, "us-east-1", "eu-north-1", "ap-south-1") }
 	suite{start: start, differences: strongDifferences, staleReads: true, create: func(t *testing.T, rs regions, tables []Table) {
 		for _, table := range tables {
-			// Strong tables have no local indexes, and get their stream after the conversion.
+			// Strong tables have no local indexes.
 			table.Indexes = slices.DeleteFunc(slices.Clone(table.Indexes), func(x Index) bool { return x.Local })
-			table.Stream = ""
 			rs.replicate(t, table, "STRONG")
 		}
 		for _, table := range tables {
 			rs.awaitReplicas(t, table)
-			if table.Stream != "" {
-				rs[0].must(t, "UpdateTable", `{"TableName":%q,"StreamSpecification":{"StreamEnabled":true,"StreamViewType":%q}}`, table.Name, table.Stream)
-				rs.awaitReplicas(t, table)
-			}
 		}
 	}}.run(t)
 }

@@ -181,8 +181,6 @@ func (a *Control) checkStrengthen(t *catalog.Table, in *dynamodb.UpdateTableInpu
 		return withStrong("Time to Live")
 	case slices.ContainsFunc(t.Indexes, func(x schema.Index) bool { return x.Local }):
 		return withStrong("A local secondary index")
-	case t.OpenStream() != nil:
-		return withStrong("A stream")
 	}
 	return nil
 }

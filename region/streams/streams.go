@@ -150,6 +150,9 @@ func (s *Streams) find(arn *string) (named, error) {
 				if t.Strong != nil && len(t.Partitions) == 0 {
 					return named{}, storage.Errorf(storage.Unavailable, "this node is not connected to the cluster that stores the stream")
 				}
+				if t.CuttingOver() && t.Moving() == nil { // the new partitions may not have the records yet
+					return named{}, storage.Errorf(storage.Unavailable, "table %s is being converted to MultiRegionConsistency STRONG", t.Name)
+				}
 				found.table = shard.WithClosed(t, s.Now().UnixMilli()-t.StreamsKeep())
 				return found, nil
 			}
@@ -174,7 +177,8 @@ func (s *Streams) shown(t *catalog.Table) (all []named) {
 	return all
 }
 
-// called are the tables that have a name, or had it.
+// called are the tables that have a name, or had it, newest first. A deleted replica of a strong table
+// shares its stream ARNs with the replica that a later conversion creates.
 func (s *Streams) called(name string, lookup func(string) (*catalog.Table, error)) ([]*catalog.Table, error) {
 	var all []*catalog.Table
 	for _, t := range s.Past() {
@@ -182,11 +186,12 @@ func (s *Streams) called(name string, lookup func(string) (*catalog.Table, error
 			all = append(all, t)
 		}
 	}
+	slices.SortFunc(all, func(a, b *catalog.Table) int { return cmp.Compare(b.CreatedMillis, a.CreatedMillis) })
 	t, err := lookup(name)
 	if storage.KindOf(err) == storage.ResourceNotFound {
 		return all, nil
 	}
-	return append(all, t), err
+	return slices.Insert(all, 0, t), err
 }
 
 const maxStreams = 100
@@ -223,7 +228,7 @@ func (s *Streams) listStreams(_ context.Context, in *dynamodbstreams.ListStreams
 		}
 	}
 	slices.SortFunc(all, func(a, b types.Stream) int { return strings.Compare(*a.StreamArn, *b.StreamArn) })
-	for _, x := range all {
+	for _, x := range slices.CompactFunc(all, func(a, b types.Stream) bool { return *a.StreamArn == *b.StreamArn }) {
 		if *x.StreamArn <= aws.ToString(in.ExclusiveStartStreamArn) {
 			continue
 		}

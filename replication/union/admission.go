@@ -90,10 +90,18 @@ func (a *admission) begin(ctx context.Context, table string, others []string, wi
 // lowest of its regions, including the witness.
 func (a *admission) checkVersion(ctx context.Context, t *catalog.Table, strong *catalog.Strong, region string) error {
 	if region == a.region {
+		if a.hasStreams(t) {
+			return a.state().RequireLevel(command.NinthLevel, streamsFeature)
+		}
 		if hasCapacity(strong) {
 			return a.state().RequireLevel(command.EighthLevel, capacityFeature)
 		}
 		return nil
+	}
+	if a.hasStreams(t) && a.requireLevel != nil {
+		if err := a.requireLevel(ctx, region, command.NinthLevel, streamsFeature); err != nil {
+			return err
+		}
 	}
 	if hasCapacity(strong) && a.requireLevel != nil {
 		if err := a.requireLevel(ctx, region, command.EighthLevel, capacityFeature); err != nil {

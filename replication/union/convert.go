@@ -22,7 +22,8 @@ import (
 //  1. The origin fences its partitions and checks that they are empty.
 //  2. It enters the table into the multi-region cluster. Each other region creates its replica and
 //     adds itself to Strong.Ready. The replicas stay CREATING and take no writes.
-//  3. The origin drops its partitions. Until then it can roll back without any other region.
+//  3. The origin copies its streams and drops its partitions. Until then it can roll back without
+//     any other region.
 //  4. It adds itself to Strong.Ready, which commits. Until then any region may delete the
 //     cluster's record, and the origin rolls back to new partitions.
 //
@@ -145,7 +146,7 @@ func (c *converter) prepareConversion(ctx context.Context, t *catalog.Table, j *
 	case !twoPhase:
 		err = nameFree(l, t)
 	case there == nil:
-		return create(ctx, t, l)
+		return c.create(ctx, t, l)
 	default:
 		err = c.replicas.replicasReady(there)
 	}
@@ -159,7 +160,11 @@ func (c *converter) prepareConversion(ctx context.Context, t *catalog.Table, j *
 		return err
 	}
 	if twoPhase {
-		c.archives.handOver(ctx, t, hosted.Located{Table: t, Node: c.home}, hosted.Located{Table: there, Node: l.Node})
+		from, to := hosted.Located{Table: t, Node: c.home}, hosted.Located{Table: there, Node: l.Node}
+		if err := c.copyStreams(ctx, from, to); err != nil {
+			return err
+		}
+		c.archives.handOver(ctx, t, from, to)
 	}
 	return c.stepConversion(ctx, t, func(txn *catalog.Txn, _ *catalog.Table) error {
 		txn.LendTable(t.Name)
@@ -183,7 +188,7 @@ func (c *converter) commitConversion(ctx context.Context, t *catalog.Table, time
 	case gone && timeout != nil:
 		return abortError{timeout}
 	case there == nil && !twoPhase:
-		return create(ctx, t, l)
+		return c.create(ctx, t, l)
 	case gone || !slices.Contains(there.Strong.Regions, c.region):
 		return abortError{errors.New("another region removed the replica")}
 	case there.Status == catalog.Creating && timeout != nil:
@@ -209,17 +214,27 @@ func (c *converter) stepConversion(ctx context.Context, t *catalog.Table, step f
 }
 
 // create enters a table of this region into the multi-region cluster.
-func create(ctx context.Context, t *catalog.Table, l *embedded.Node) error {
+func (c *converter) create(ctx context.Context, t *catalog.Table, l *embedded.Node) error {
 	if err := nameFree(l, t); err != nil {
 		return err
 	}
 	level := l.Catalog().State().Region.Level
-	if level < command.SixthLevel || level < command.EighthLevel && hasCapacity(t.Strong) {
+	// An earlier release admits a table with a disabled stream, and drops the records.
+	streams := c.hasStreams(t) && c.state().Region.Level >= command.NinthLevel
+	if level < command.SixthLevel || level < command.EighthLevel && hasCapacity(t.Strong) || level < command.NinthLevel && streams {
 		return waitError{errors.New("not all regions have joined the multi-region cluster")}
 	}
-	there := sharedFields(&t.Table)
+	there := &catalog.Table{Table: sharedFields(&t.Table), Strong: t.Strong.Clone(), Epoch: t.Epoch}
 	there.ID = t.Strong.ID
-	_, err := l.EnterTable(ctx, &catalog.Table{Table: there, Strong: t.Strong.Clone(), Epoch: t.Epoch})
+	if streams {
+		like, err := c.withClosedShards(ctx, hosted.Located{Table: t, Node: c.home})
+		if err != nil {
+			return err
+		}
+		there.Partitions = like
+		c.replicas.shareRetention(t, there, l) // or the copies would expire after a day
+	}
+	_, err := l.EnterTable(ctx, there)
 	return err
 }
 

@@ -6,10 +6,13 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
 	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/replication/union/internal/embedded"
+	"github.com/roundtabledb/roundtable/cluster/hosted"
+	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
@@ -21,8 +24,11 @@ const (
 	cursorPoll = 250 * time.Millisecond
 )
 
-// requireHandled refuses a table whose triggers have a backlog, because a conversion drops the
-// regional partitions and their stream records.
+// cursorWorkers is how many partitions get their cursors at a time. Each takes round trips between regions.
+const cursorWorkers = 32
+
+// requireHandled refuses a table whose triggers have a backlog, because a conversion that fails in its
+// last step loses the stream records.
 func (f fences) requireHandled(ctx context.Context, t *catalog.Table) error {
 	if f.home.Catalog().State().Region.Triggers == 0 {
 		return nil
@@ -45,40 +51,40 @@ func (f fences) requireHandled(ctx context.Context, t *catalog.Table) error {
 	return nil
 }
 
-// copyCursors gives the new partitions of a moving table this region's stream cursors. A copy also has
+// copyCursors gives the new partitions of a table this region's stream cursors. A copy also has
 // the records of its closed shards, so its cursor is the oldest of theirs that has not finished.
-func (mv *mover) copyCursors(ctx context.Context, t, there *catalog.Table, l *embedded.Node) error {
-	if mv.state().Region.Triggers == 0 {
+func (s site) copyCursors(ctx context.Context, from, to hosted.Located) error {
+	if s.state().Region.Triggers == 0 {
 		return nil
 	}
-	for _, target := range t.Partitions {
-		if err := mv.copyCursorsTo(ctx, target, there, l); err != nil {
-			return err
-		}
+	tasks, ctx := errgroup.WithContext(ctx)
+	tasks.SetLimit(cursorWorkers)
+	for _, target := range to.Table.Partitions {
+		tasks.Go(func() error { return s.copyCursorsTo(ctx, from, to.Node, target) })
 	}
-	return nil
+	return tasks.Wait()
 }
 
-func (mv *mover) copyCursorsTo(ctx context.Context, target *catalog.Partition, there *catalog.Table, l *embedded.Node) error {
+func (s site) copyCursorsTo(ctx context.Context, from hosted.Located, to *node.Node, target *catalog.Partition) error {
 	ctx, cancel := context.WithTimeout(ctx, jobTimeout)
 	defer cancel()
 	copied := map[string]bool{}
-	for _, source := range there.AllPartitions() { // parents first
+	for _, source := range from.Table.AllPartitions() { // parents first
 		if !bytes.Equal(source.Lo, target.Lo) {
 			continue
 		}
-		events, err := l.Router().Events(ctx, source, dispatch.EventsRequest{})
+		events, err := from.Node.Router().Events(ctx, source, dispatch.EventsRequest{})
 		if err != nil {
 			return err
 		}
 		for _, c := range events.Cursors {
 			unfinished := func(s machine.Stream) bool { return s.ID == c.Stream && (s.End == 0 || c.Next < s.End) }
-			if c.Region != mv.region || copied[c.Name] || !slices.ContainsFunc(events.Streams, unfinished) {
+			if c.Region != s.region || copied[c.Name] || !slices.ContainsFunc(events.Streams, unfinished) {
 				continue
 			}
 			copied[c.Name] = true
 			req := &command.CursorRequest{Op: command.ImportStreamCursor, StreamCursor: c}
-			res, err := mv.home.GroupClient(target.Group).Execute(ctx, &command.Command{Kind: command.Cursor, Cursor: req})
+			res, err := to.GroupClient(target.Group).Execute(ctx, &command.Command{Kind: command.Cursor, Cursor: req})
 			if err != nil {
 				return err
 			}

@@ -198,6 +198,8 @@ func (mv *mover) moveStep(ctx context.Context, t *catalog.Table) error {
 		return mv.beginMove(ctx, t, there, l)
 	case there.Splitting():
 		return errSplitting
+	case len(there.Streams) > 0 && l.Level() >= command.NinthLevel && mv.home.Level() < command.NinthLevel:
+		return errOldRecords
 	case m.Attempt == 0:
 		mv.awaitArchives(ctx, t)
 		return mv.newAttempt(ctx, t, l)
@@ -287,7 +289,7 @@ func (mv *mover) newAttempt(ctx context.Context, t *catalog.Table, l *embedded.N
 	if !ok {
 		return errMoveSuperseded
 	}
-	like, err := mv.withClosedShards(ctx, there, l)
+	like, err := mv.withClosedShards(ctx, hosted.Located{Table: there, Node: l.Node})
 	if err != nil {
 		return err
 	}
@@ -309,15 +311,16 @@ func (mv *mover) copyHome(ctx context.Context, t, there *catalog.Table, l *embed
 	if err := errors.Join(l.ApplySettings(configuring, there), mv.home.ApplySettings(configuring, t)); err != nil {
 		return err
 	}
+	from, to := hosted.Located{Table: there, Node: l.Node}, hosted.Located{Table: t, Node: mv.home}
 	pairs := make([]relocate.Pair, len(t.Partitions))
 	for i, p := range t.Partitions {
 		pairs[i] = relocate.Pair{
 			Source: l.GroupClient(there.Partitions[i].Group), Target: mv.home.GroupClient(p.Group),
-			Ancestors: ancestorsOf(p, there, l),
+			Ancestors: ancestorsOf(p, from),
 		}
 	}
 	// The cursors go first, so that the copies hold the same expired records, and again at the end.
-	if err := mv.copyCursors(ctx, t, there, l); err != nil {
+	if err := mv.copyCursors(ctx, from, to); err != nil {
 		return err
 	}
 	var reported time.Time
@@ -331,7 +334,7 @@ func (mv *mover) copyHome(ctx context.Context, t, there *catalog.Table, l *embed
 	if err != nil {
 		return err
 	}
-	return mv.copyCursors(ctx, t, there, l)
+	return mv.copyCursors(ctx, from, to)
 }
 
 // completeMove makes the table regional. It releases the cluster's copy first, because the other

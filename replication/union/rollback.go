@@ -18,6 +18,9 @@ const maxReasonBytes = 512
 // rollBack aborts a conversion at its origin. The decision is stored before the fences are
 // removed, so that a former coordinator cannot drop partitions that take writes again.
 func (c *converter) rollBack(ctx context.Context, t *catalog.Table, reason string) error {
+	if len(t.Partitions) == 0 && c.hasStreams(t) {
+		reason = "the stream has lost its earlier records and has new shards, because the last step failed: " + reason
+	}
 	if c.state().Region.Level < command.SeventhLevel {
 		return c.finishRollback(ctx, t, reason)
 	}

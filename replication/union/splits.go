@@ -2,6 +2,7 @@ package union
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -9,8 +10,9 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
+	"github.com/roundtabledb/roundtable/cluster/hosted"
+	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/replication/internal/relocate"
-	"github.com/roundtabledb/roundtable/replication/union/internal/embedded"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
@@ -19,52 +21,66 @@ import (
 // record (catalog.State.CheckSplit), so they only have to wait for those in progress.
 
 var (
-	errSplitting = waitError{errors.New("waiting for a partition split to finish")}
-	errOldRegion = waitError{errors.New("waiting for cluster version 8 in this region, which the stream's closed shards need")}
+	errSplitting  = waitError{errors.New("waiting for a partition split to finish")}
+	errOldRecords = waitError{errors.New("waiting for cluster version 9 in this region, which the stream's records need")}
+	errOldRegion  = waitError{errors.New("waiting for cluster version 8 in this region, which the stream's closed shards need")}
 )
 
 // withClosedShards returns the partitions of a table that is about to move. Each lists the retired
 // partitions whose stream records its copy will hold.
-func (mv *mover) withClosedShards(ctx context.Context, there *catalog.Table, l *embedded.Node) ([]*catalog.Partition, error) {
+func (s site) withClosedShards(ctx context.Context, from hosted.Located) ([]*catalog.Partition, error) {
 	byLo, shards := map[string][]catalog.ClosedShard{}, map[cluster.GroupID]cluster.GroupID{}
-	for _, p := range there.Retired { // parents first
-		events, err := l.Router().Events(ctx, p, dispatch.EventsRequest{})
+	// A partition that is itself a copy passes on the closed shards that it holds.
+	inherit := func(p *catalog.Partition) (parent cluster.GroupID) {
+		byLo[string(p.Lo)] = append(byLo[string(p.Lo)], p.ClosedShards...)
+		return cmp.Or(p.ParentShard, shards[p.Parent])
+	}
+	for _, p := range from.Table.Retired { // parents first
+		events, err := from.Node.Router().Events(ctx, p, dispatch.EventsRequest{})
 		if err != nil {
 			return nil, err
 		}
-		closed := catalog.ClosedShard{Shard: p.ShardNumber(), ParentShard: shards[p.Parent], ClosedMillis: p.Split.RetiredMillis}
-		for _, s := range events.Streams {
-			closed.Spans = append(closed.Spans, catalog.ShardSpan{Stream: s.ID, First: s.First, End: s.End})
+		closed := catalog.ClosedShard{Shard: p.ShardNumber(), ParentShard: inherit(p), ClosedMillis: p.Split.RetiredMillis}
+		for _, x := range events.Streams {
+			closed.Spans = append(closed.Spans, catalog.ShardSpan{Stream: x.ID, First: x.First, End: x.End})
 		}
 		if len(closed.Spans) > 0 {
 			byLo[string(p.Lo)], shards[p.Group] = append(byLo[string(p.Lo)], closed), closed.Shard
 		}
 	}
-	if len(shards) > 0 && mv.state().Region.Level < command.EighthLevel {
+	if len(shards) > 0 && s.state().Region.Level < command.EighthLevel {
 		return nil, errOldRegion
 	}
-	like := make([]*catalog.Partition, len(there.Partitions))
-	for i, p := range there.Partitions {
-		like[i] = &catalog.Partition{
-			Lo: p.Lo, Hi: p.Hi, Shard: p.ShardNumber(), ParentShard: shards[p.Parent], ClosedShards: byLo[string(p.Lo)],
-		}
+	like := make([]*catalog.Partition, len(from.Table.Partitions))
+	for i, p := range from.Table.Partitions {
+		parent := inherit(p)
+		like[i] = &catalog.Partition{Lo: p.Lo, Hi: p.Hi, Shard: p.ShardNumber(), ParentShard: parent, ClosedShards: byLo[string(p.Lo)]}
 	}
 	return like, nil
 }
 
-// ancestorsOf returns the sources of a copy's closed shards, except those that have expired since.
-func ancestorsOf(target *catalog.Partition, there *catalog.Table, l *embedded.Node) (ancestors []relocate.Ancestor) {
-	for _, closed := range target.ClosedShards {
-		i := slices.IndexFunc(there.Retired, func(p *catalog.Partition) bool { return p.ShardNumber() == closed.Shard })
-		if i < 0 {
-			continue
+// ancestorsOf returns the retired partitions that have the records of a copy's closed shards. The other
+// shards have expired, or their records are in the partition that follows.
+func ancestorsOf(target *catalog.Partition, from hosted.Located) (ancestors []relocate.Ancestor) {
+	for _, p := range from.Table.Retired { // parents first
+		var end uint64
+		for _, closed := range target.ClosedShards {
+			held := slices.ContainsFunc(p.ClosedShards, func(c catalog.ClosedShard) bool { return c.Shard == closed.Shard })
+			if held || p.ShardNumber() == closed.Shard {
+				end = closed.Spans[len(closed.Spans)-1].End
+			}
 		}
-		read := func(ctx context.Context, from uint64, limit, maxBytes int) (machine.Events, error) {
-			return l.Router().Events(ctx, there.Retired[i], dispatch.EventsRequest{From: from, Limit: limit, MaxBytes: maxBytes})
+		if end != 0 {
+			ancestors = append(ancestors, recordsOf(from.Node, p, end))
 		}
-		ancestors = append(ancestors, relocate.Ancestor{End: closed.Spans[len(closed.Spans)-1].End, Events: read})
 	}
 	return ancestors
+}
+
+func recordsOf(n *node.Node, p *catalog.Partition, end uint64) relocate.Ancestor {
+	return relocate.Ancestor{End: end, Events: func(ctx context.Context, from uint64, limit, maxBytes int) (machine.Events, error) {
+		return n.Router().Events(ctx, p, dispatch.EventsRequest{From: from, Limit: limit, MaxBytes: maxBytes})
+	}}
 }
 
 // sameRanges reports whether two tables are partitioned alike.

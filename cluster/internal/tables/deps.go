@@ -37,5 +37,6 @@ type Clock interface {
 // Topology is the part of topology.Planner that this package uses.
 type Topology interface {
 	AddAtLeast(t *catalog.Txn, tableID string, minimum int)
+	AddPartitionsLike(t *catalog.Txn, tableID string, like []*catalog.Partition)
 	RequireRegions(s *catalog.State) error
 }

@@ -52,7 +52,8 @@ func New(o Options) *Manager {
 }
 
 // Create adds a table in status CREATING, and generates a missing id, creation time or hash seed. A
-// table stored in a multi-region cluster gets no partitions here.
+// table stored in a multi-region cluster gets no partitions here. In that cluster, it gets partitions
+// like those of the record, if the record has any.
 func (tm *Manager) Create(ctx context.Context, record *catalog.Table) (*catalog.Table, error) {
 	if record.Loading != nil {
 		return tm.CreateAtLeast(ctx, record, record.Loading.MinPartitions)
@@ -104,7 +105,9 @@ func (tm *Manager) CreateAtLeast(ctx context.Context, record *catalog.Table, par
 			return err
 		}
 		t.PutTable(record)
-		if !record.Lent(tm.opts.Region) {
+		if tm.opts.MultiRegion && len(record.Partitions) > 0 {
+			tm.opts.Topology.AddPartitionsLike(t, table.ID, record.Partitions)
+		} else if !record.Lent(tm.opts.Region) {
 			tm.opts.Topology.AddAtLeast(t, table.ID, partitions)
 		}
 		return nil
