@@ -21,6 +21,7 @@ const (
 // Filter matches the records that match any of its patterns. It is safe for concurrent use.
 type Filter struct {
 	patterns []*pattern
+	extended bool
 }
 
 // Compile returns nil, which matches everything, if there are no patterns.
@@ -33,7 +34,7 @@ func Compile(patterns []string) (*Filter, error) {
 	}
 	f := &Filter{}
 	for i, text := range patterns {
-		p, err := parse(text)
+		p, err := f.parse(text)
 		if err != nil {
 			return nil, fmt.Errorf("filter %d: %w", i+1, err)
 		}
@@ -41,6 +42,10 @@ func Compile(patterns []string) (*Filter, error) {
 	}
 	return f, nil
 }
+
+// Extended reports whether a pattern has a dot in a name, wildcard or cidr. Releases before cluster
+// version 9 misread the first, and cannot compile the others.
+func (f *Filter) Extended() bool { return f != nil && f.extended }
 
 // Match reports whether a record, in the JSON that the function would receive, passes the filter.
 func (f *Filter) Match(recordJSON []byte) bool {
@@ -51,13 +56,14 @@ func (f *Filter) Match(recordJSON []byte) bool {
 	if json.Unmarshal(recordJSON, &record) != nil {
 		return false
 	}
+	nestDotted(record)
 	return slices.ContainsFunc(f.patterns, func(p *pattern) bool { return p.matchObject(record) })
 }
 
-// pattern matches an object if all of its fields match, and one of its alternatives if it has any.
+// pattern matches an object if all of its fields match, and one pattern of each $or.
 type pattern struct {
 	fields       []field
-	alternatives []*pattern
+	alternatives [][]*pattern
 }
 
 // field has either a nested pattern or rules, of which one must match.
@@ -78,7 +84,12 @@ func (p *pattern) matchObject(object map[string]*value) bool {
 			return false
 		}
 	}
-	return p.alternatives == nil || slices.ContainsFunc(p.alternatives, func(a *pattern) bool { return a.matchObject(object) })
+	for _, or := range p.alternatives {
+		if !slices.ContainsFunc(or, func(a *pattern) bool { return a.matchObject(object) }) {
+			return false
+		}
+	}
+	return true
 }
 
 func (f *field) match(parent map[string]*value) bool {

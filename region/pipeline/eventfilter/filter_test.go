@@ -83,6 +83,41 @@ func TestMatch(t *testing.T) {
 	}
 }
 
+func TestExtendedPatterns(t *testing.T) {
+	const record = `{"a":{"b":{"c":"x*y.png"},"b.d":1,"b.c":"other","b.c.e":2},"ip.v4":"10.0.0.7","v6":"2001:db8::1","l":[{"x":1,"y":2},{"x":3,"y":4}]}`
+	for pattern, want := range map[string]bool{
+		`{"a.b.c":["x*y.png"]}`:                  true,
+		`{"a.b.c":["x"]}`:                        false,
+		`{"a":{"b.c":["other"]}}`:                true,
+		`{"a.b":{"c":["x*y.png"],"d":[1]}}`:      true,
+		`{"a.b":{"c":{"e":[2]}}}`:                true,
+		`{"a.b.d":[{"exists":false}]}`:           false,
+		`{"a.z.d":[{"exists":false}]}`:           true,
+		`{"a.b.d":[0],"a":{"b.d":[1]}}`:          true,
+		`{"a":{"b.d":[1]},"a.b.d":[0]}`:          false,
+		`{"l.x":[1],"l.y":[2]}`:                  true,
+		`{"l.x":[1],"l.y":[4]}`:                  false,
+		`{"$or":[{"l.x":[0]},{"l.y":[4]}]}`:      true,
+		`{"a.b.c":[{"wildcard":"*y*.png"}]}`:     true,
+		`{"a.b.c":[{"wildcard":"x\\**"}]}`:       true,
+		`{"a.b.c":[{"wildcard":"x\\*"}]}`:        false,
+		`{"a.b.c":[{"wildcard":"oth*her"}]}`:     false,
+		`{"l":{"x":[{"wildcard":"*"}]}}`:         false,
+		`{"ip":{"v4":[{"cidr":"10.0.0.0/29"}]}}`: true,
+		`{"ip.v4":[{"cidr":"10.0.0.0/30"}]}`:     false,
+		`{"v6":[{"cidr":"2001:db8::/32"}]}`:      true,
+
+		`{"v6":[{"anything-but":{"wildcard":["x","*::1"]}}]}`: false,
+	} {
+		if f, err := Compile([]string{pattern}); err != nil || !f.Extended() || f.Match([]byte(record)) != want {
+			t.Errorf("%s: error %v, extended %v, want the result %v", pattern, err, f.Extended(), want)
+		}
+	}
+	if f, err := Compile([]string{`{"a":0,"a":["1.5"],"$or":[{"cidr":[1]},{"wildcard":[1]}]}`}); err != nil || f.Extended() {
+		t.Errorf("a pattern that earlier releases understand: error %v, extended %v", err, f.Extended())
+	}
+}
+
 var invalid = map[string]string{
 	``:                                     "not valid JSON",
 	`{} {}`:                                "not valid JSON",
@@ -95,7 +130,10 @@ var invalid = map[string]string{
 	`{"a":[{}]}`:                           "exactly one operator",
 	`{"a":[{"exists":false,"prefix":""}]}`: "exactly one operator",
 	`{"a":[{"exists":{}}]}`:                "true or false",
-	`{"a":[{"wildcard":"*"}]}`:             `unsupported operator "wildcard"`,
+	`{"a":[{"regex":"*"}]}`:                `unsupported operator "regex"`,
+	`{"a":[{"wildcard":"a**"}]}`:           "consecutive stars",
+	`{"a":[{"wildcard":"a\\"}]}`:           "backslash",
+	`{"a":[{"cidr":"10.0.0.1"}]}`:          "cidr takes",
 	`{"a":[{"prefix":1}]}`:                 "prefix takes a string",
 	`{"a":[{"anything-but":[]}]}`:          "at least one value",
 	`{"a":[{"anything-but":[{}]}]}`:        "strings or numbers",

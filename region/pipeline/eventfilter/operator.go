@@ -3,6 +3,7 @@ package eventfilter
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -29,6 +30,8 @@ func compileOperator(object map[string]any) (rule, error) {
 			return nil, errors.New("exists takes true or false")
 		}
 		return func(any) bool { return true }, nil
+	case "cidr":
+		return compileCIDR(operand)
 	case "numeric":
 		return compileNumeric(operand)
 	case "anything-but":
@@ -42,12 +45,14 @@ func compileString(name string, operand any) (rule, error) {
 	switch name {
 	case "equals-ignore-case":
 		equal = strings.EqualFold
+	case "wildcard":
+		return compileWildcard(operand)
 	case "prefix":
 		test = firstRunes
 	case "suffix":
 		test = lastRunes
 	default:
-		return nil, fmt.Errorf("unsupported operator %q: use prefix, suffix, equals-ignore-case, anything-but, numeric or exists", name)
+		return nil, fmt.Errorf("unsupported operator %q: use prefix, suffix, equals-ignore-case, wildcard, anything-but, numeric, cidr or exists", name)
 	}
 	if object, ok := operand.(map[string]any); ok && len(object) == 1 && name != "equals-ignore-case" {
 		operand, equal = object["equals-ignore-case"], strings.EqualFold
@@ -60,6 +65,64 @@ func compileString(name string, operand any) (rule, error) {
 	return func(leaf any) bool {
 		s, ok := leaf.(string)
 		return ok && equal(test(s, length), want)
+	}, nil
+}
+
+// compileWildcard takes the first occurrence of each part between two stars, which needs no backtracking.
+func compileWildcard(operand any) (rule, error) {
+	text, ok := operand.(string)
+	if !ok {
+		return nil, errors.New("wildcard takes a string")
+	}
+	parts, err := splitWildcard(text)
+	if err != nil {
+		return nil, err
+	}
+	last := len(parts) - 1
+	return func(leaf any) bool {
+		s, ok := leaf.(string)
+		if !ok || last == 0 {
+			return leaf == parts[0]
+		}
+		s, ok = strings.CutPrefix(s, parts[0])
+		for i := 1; i < last && ok; i++ {
+			_, s, ok = strings.Cut(s, parts[i])
+		}
+		return ok && strings.HasSuffix(s, parts[last])
+	}, nil
+}
+
+// splitWildcard returns the unescaped text around the stars.
+func splitWildcard(text string) (parts []string, _ error) {
+	var part []byte
+	for i := 0; i < len(text); i++ {
+		switch text[i] {
+		case '*':
+			if i > 0 && len(part) == 0 {
+				return nil, errors.New("wildcard does not allow consecutive stars")
+			}
+			parts, part = append(parts, string(part)), nil
+			continue
+		case '\\':
+			if i++; i == len(text) || text[i] != '*' && text[i] != '\\' {
+				return nil, errors.New("wildcard allows a backslash only before a star or a backslash")
+			}
+		}
+		part = append(part, text[i])
+	}
+	return append(parts, string(part)), nil
+}
+
+func compileCIDR(operand any) (rule, error) {
+	text, _ := operand.(string)
+	network, err := netip.ParsePrefix(text)
+	if err != nil {
+		return nil, errors.New(`cidr takes an address range such as "10.0.0.0/24"`)
+	}
+	return func(leaf any) bool {
+		s, _ := leaf.(string)
+		address, err := netip.ParseAddr(s)
+		return err == nil && network.Contains(address)
 	}, nil
 }
 
@@ -91,8 +154,8 @@ func compileAnythingBut(operand any) (rule, error) {
 		if operator, operand, err = operatorOf(object); err != nil {
 			return nil, err
 		}
-		if operator != "prefix" && operator != "suffix" && operator != "equals-ignore-case" {
-			return nil, fmt.Errorf("unsupported operator %q in anything-but: use prefix, suffix or equals-ignore-case", operator)
+		if operator != "prefix" && operator != "suffix" && operator != "equals-ignore-case" && operator != "wildcard" {
+			return nil, fmt.Errorf("unsupported operator %q in anything-but: use prefix, suffix, equals-ignore-case or wildcard", operator)
 		}
 	}
 	values, ok := operand.([]any)

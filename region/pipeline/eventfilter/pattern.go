@@ -1,15 +1,16 @@
 package eventfilter
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
+	"strings"
 	"unicode/utf8"
 )
 
-func parse(text string) (*pattern, error) {
+func (f *Filter) parse(text string) (*pattern, error) {
 	if utf8.RuneCountInString(text) > MaxPatternLength {
 		return nil, fmt.Errorf("the pattern is longer than %d characters", MaxPatternLength)
 	}
@@ -20,51 +21,109 @@ func parse(text string) (*pattern, error) {
 	if object, ok := value.(map[string]any); ok && len(object) == 0 {
 		return &pattern{}, nil
 	}
-	return compilePattern(value)
-}
-
-func compilePattern(value any) (*pattern, error) {
-	object, _ := value.(map[string]any)
-	if len(object) == 0 {
-		return nil, errors.New("expected an object with at least one field")
-	}
+	f.extended = f.extended || isExtended(value, false)
 	p := &pattern{}
-	for _, name := range slices.Sorted(maps.Keys(object)) {
-		var err error
-		if name == "$or" {
-			p.alternatives, err = compileAlternatives(object[name])
-		} else {
-			f := field{name: name}
-			err = f.compile(object[name])
-			p.fields = append(p.fields, f)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("%q: %w", name, err)
-		}
-	}
-	return p, nil
+	return p, p.addFields([]byte(text))
 }
 
-func compileAlternatives(value any) ([]*pattern, error) {
-	list, _ := value.([]any)
+// isExtended implements Filter.Extended. Within a list of values, names are operators.
+func isExtended(value any, inValues bool) bool {
+	switch value := value.(type) {
+	case []any:
+		return slices.ContainsFunc(value, func(element any) bool { return isExtended(element, inValues) })
+	case map[string]any:
+		for name, member := range value {
+			_, isList := member.([]any)
+			if strings.Contains(name, ".") || inValues && (name == "wildcard" || name == "cidr") ||
+				isExtended(member, inValues || isList && name != "$or") {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+type member struct {
+	name string
+	text json.RawMessage
+}
+
+// membersOf returns the members of a valid JSON object in order, and only the last of a name.
+func membersOf(text []byte) (members []member) {
+	d := json.NewDecoder(bytes.NewReader(text))
+	if start, _ := d.Token(); start != json.Delim('{') {
+		return nil
+	}
+	for d.More() {
+		name, err := d.Token()
+		m := member{name: fmt.Sprint(name)}
+		if err != nil || d.Decode(&m.text) != nil {
+			return nil
+		}
+		members = append(slices.DeleteFunc(members, func(old member) bool { return old.name == m.name }), m)
+	}
+	return members
+}
+
+func (p *pattern) addFields(text []byte) error {
+	members := membersOf(text)
+	if len(members) == 0 {
+		return errors.New("expected an object with at least one field")
+	}
+	for _, m := range members {
+		if err := p.add(m.name, m.text); err != nil {
+			return fmt.Errorf("%q: %w", m.name, err)
+		}
+	}
+	return nil
+}
+
+// add compiles a member. As in EventBridge, a dot stands for nesting, and the last values of a path count.
+func (p *pattern) add(path string, text []byte) error {
+	if path == "$or" {
+		return p.addAlternatives(text)
+	}
+	names := strings.Split(path, ".")
+	last := len(names) - 1
+	for _, name := range names[:last] {
+		p = p.field(name, true).nested
+	}
+	if text[0] == '{' {
+		return p.field(names[last], true).nested.addFields(text)
+	}
+	return p.field(names[last], false).setRules(decodeAs[any](text))
+}
+
+// field finds or adds the nested pattern or the leaf of a name.
+func (p *pattern) field(name string, nested bool) *field {
+	i := slices.IndexFunc(p.fields, func(f field) bool { return f.name == name && (f.nested != nil) == nested })
+	if i < 0 {
+		i = len(p.fields)
+		if p.fields = append(p.fields, field{name: name}); nested {
+			p.fields[i].nested = &pattern{}
+		}
+	}
+	return &p.fields[i]
+}
+
+func (p *pattern) addAlternatives(text []byte) error {
+	list := decodeAs[[]json.RawMessage](text)
 	if len(list) < 2 {
-		return nil, errors.New("expected an array of at least two patterns")
+		return errors.New("expected an array of at least two patterns")
 	}
-	alternatives := make([]*pattern, len(list))
+	or := make([]*pattern, len(list))
 	for i, element := range list {
-		var err error
-		if alternatives[i], err = compilePattern(element); err != nil {
-			return nil, err
+		or[i] = &pattern{}
+		if err := or[i].addFields(element); err != nil {
+			return err
 		}
 	}
-	return alternatives, nil
+	p.alternatives = append(p.alternatives, or)
+	return nil
 }
 
-func (f *field) compile(value any) (err error) {
-	if _, ok := value.(map[string]any); ok {
-		f.nested, err = compilePattern(value)
-		return err
-	}
+func (f *field) setRules(value any) error {
+	f.rules, f.absent = nil, false
 	list, _ := value.([]any)
 	if len(list) == 0 {
 		return errors.New(`expected an object, or an array of at least one value such as ["INSERT"]`)
