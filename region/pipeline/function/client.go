@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -12,8 +11,9 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-	"syscall"
 	"time"
+
+	"github.com/roundtabledb/roundtable/region/internal/redact"
 )
 
 // ErrNotConfigured means that this node has no address for a function.
@@ -172,13 +172,17 @@ func (c *Client) invoke(parent context.Context, name Name, payload []byte) (Resu
 	response, body, err := c.send(request)
 	switch {
 	case err == nil:
-		return interpret(response, body, t.signed || emulated)
+		result, err := interpret(response, body, t.signed || emulated)
+		if t.signed {
+			result.LambdaRequestID = result.RequestID
+		}
+		return result, err
 	case parent.Err() != nil:
 		return Result{}, parent.Err()
 	case ctx.Err() != nil:
 		return Result{}, fmt.Errorf("no response within %s (--function-timeout)", c.timeout)
 	}
-	return Result{}, withoutAddress(err)
+	return Result{}, redact.Network(err)
 }
 
 func (c *Client) newRequest(ctx context.Context, t target, payload []byte) (*http.Request, error) {
@@ -218,28 +222,4 @@ func (c *Client) send(r *http.Request) (*http.Response, []byte, error) {
 	defer response.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(response.Body, maxResponseBytes+1))
 	return response, body, err
-}
-
-// withoutAddress describes a network error by its kind alone. Its text may hold a secret host name,
-// and API callers can read a trigger's last error.
-func withoutAddress(err error) error {
-	if errno, ok := errors.AsType[syscall.Errno](err); ok {
-		return errno
-	}
-	if _, ok := errors.AsType[*net.DNSError](err); ok {
-		return errors.New("cannot resolve the host name")
-	}
-	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return errors.New("the server's TLS certificate is expired, untrusted or for another host")
-	}
-	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
-		return errors.New("the server does not use TLS")
-	}
-	if e, ok := errors.AsType[net.Error](err); ok && e.Timeout() {
-		return errors.New("connection timed out")
-	}
-	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return errors.New("the connection closed before the end of the response")
-	}
-	return errors.New("connection failed")
 }

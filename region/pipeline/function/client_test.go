@@ -3,6 +3,7 @@ package function
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -224,4 +225,20 @@ func TestConcurrencyAndTimeout(t *testing.T) {
 			calls.Wait()
 		}
 	})
+}
+
+func TestFailuresQuoteNoResponse(t *testing.T) {
+	const reported = "X-Amz-Function-Error"
+	for want, response := range map[string]*http.Response{
+		"Unhandled it reported an error":                   respond(200, "secret", reported, "secret", "X-Amzn-RequestId", "secret"),
+		"Handled it reported an error (Runtime.ExitError)": respond(200, `{"errorType":"Runtime.ExitError"}`, reported, "Handled"),
+		"Unhandled it returned an error":                   respond(200, `{"errorType":"secret"}`),
+		"Unhandled HTTP 409 Conflict":                      respond(409, "secret"),
+		"HTTP 403 Forbidden":                               respond(403, "", "X-Amzn-ErrorType", "secretException"),
+	} {
+		result, err := newClient(t, func(*http.Request) (*http.Response, error) { return response, nil }).Invoke(t.Context(), "web", nil)
+		if got := fmt.Sprintln(result.FunctionError, result.Cause, result.LambdaRequestID, err); !strings.Contains(got, want) || strings.Contains(got, "secret") {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
 }

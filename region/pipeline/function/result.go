@@ -4,10 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"regexp"
 	"strings"
+
+	"github.com/roundtabledb/roundtable/region/internal/redact"
 )
 
 // maxResponseBytes is Lambda's limit for the response of a synchronous invocation.
@@ -20,17 +21,21 @@ const unhandled = "Unhandled"
 type Result struct {
 	// Payload is the response. It is the function's own text, and may quote items.
 	Payload []byte
-	// FunctionError is empty if the function succeeded.
+	// FunctionError is empty if the function succeeded, and otherwise Handled or Unhandled.
 	FunctionError string
+	// Cause explains FunctionError. It repeats no text of the response, so it is safe to show.
+	Cause string
 	// StatusCode is the HTTP status.
 	StatusCode int
 	// RequestID is empty unless the server sent one.
 	RequestID string
+	// LambdaRequestID is the RequestID if Lambda has chosen it, and not the function. It is safe to show.
+	LambdaRequestID string
 	// ExecutedVersion is $LATEST unless the server named another.
 	ExecutedVersion string
 }
 
-// token matches the header values that are safe to store and to show.
+// token matches the header values that are safe to store with the records.
 var token = regexp.MustCompile(`^[A-Za-z0-9$._-]{1,128}$`)
 
 func tokenOf(value string) string {
@@ -52,27 +57,45 @@ func interpret(response *http.Response, body []byte, invokeAPI bool) (Result, er
 	ok := status == http.StatusOK || !invokeAPI && status/100 == 2
 	switch {
 	case ok && reported != "":
-		result.FunctionError = cmp.Or(tokenOf(reported), unhandled)
+		result.Cause = "it reported an error" + errorKind(body)
 	case ok && len(body) > maxResponseBytes:
-		result.FunctionError = unhandled
+		result.Cause = "its response exceeds 6 MiB"
 	case ok:
 		// The emulator reports errors and timeouts only in the body of a 200. Lambda, which is
 		// recognized by its version header, always sets X-Amz-Function-Error.
 		if version == "" && isFailure(body) {
-			result.FunctionError = unhandled
+			result.Cause = "it returned an error" + errorKind(body)
 		}
 	case status == http.StatusBadGateway && isFailure(body): // the emulator's function crashed
-		result.FunctionError = unhandled
+		result.Cause = "it crashed" + errorKind(body)
 	case !invokeAPI && rejectsPayload(status):
-		result.FunctionError = unhandled
+		result.Cause = redact.HTTP(status, "").Error()
 	default:
 		code, _, _ := strings.Cut(header.Get("X-Amzn-Errortype"), ":")
-		return Result{}, fmt.Errorf("HTTP %d %s", status, cmp.Or(tokenOf(code), http.StatusText(status)))
+		return Result{}, redact.HTTP(status, code)
+	}
+	if reported == "Handled" {
+		result.FunctionError = reported
+	} else if result.Cause != "" {
+		result.FunctionError = unhandled
 	}
 	if len(body) > maxResponseBytes {
 		result.Payload = []byte(`{"errorType":"Function.ResponseSizeTooLarge","errorMessage":"The response exceeds 6 MiB."}`)
 	}
 	return result, nil
+}
+
+// errorKind names a failure that Lambda or its runtime has detected, in parentheses.
+func errorKind(body []byte) string {
+	for _, kind := range []string{
+		"Task timed out", "Runtime.OutOfMemory", "Runtime.ExitError", "Runtime.ImportModuleError", "Runtime.HandlerNotFound",
+		"Runtime.UserCodeSyntaxError", "Function.ResponseSizeTooLarge",
+	} {
+		if bytes.Contains(body, []byte(kind)) {
+			return " (" + kind + ")"
+		}
+	}
+	return ""
 }
 
 // rejectsPayload reports whether an HTTP status can be caused by the records. The others indicate

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"regexp"
@@ -233,5 +234,41 @@ func TestClientFollowsNoRedirect(t *testing.T) {
 	})
 	if httpStatus(err) != http.StatusTemporaryRedirect || requests.Load() != 1 {
 		t.Errorf("%d requests, then %v", requests.Load(), err)
+	}
+}
+
+func TestErrorsQuoteNoResponse(t *testing.T) {
+	objstoretest.SetDummyCredentials(t.Setenv)
+	for want, response := range map[string]string{
+		"HTTP 400 ValidationException": "400 X\r\n\r\n" + `{"__type":"ValidationException","message":"secret"}`,
+		"HTTP 400 Bad Request":         "400 secret\r\nX-Amzn-Requestid: secret\r\n\r\n" + `{"__type":"secret"}`,
+		"an unreadable response":       "200 OK\r\n\r\n" + `{"Records":"secret"}`,
+		"an unknown error code":        "200 OK\r\n\r\n" + `{"Records":[{"ErrorCode":"secret"}]}`,
+		"connection failed":            "secret\r\n\r\n",
+	} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			_, _ = io.Copy(io.Discard, r.Body)
+			if conn, _, err := http.NewResponseController(w).Hijack(); err == nil {
+				fmt.Fprint(conn, "HTTP/1.1 ", response)
+				conn.Close()
+			}
+		}))
+		lazy := &lazyClient{config: Config{Endpoint: server.URL}, region: "eu"}
+		p := producer{client: must(lazy.get(t.Context())), stream: "s", encoder: encoder{table: orders}, stats: &stats{}, done: map[uint64]bool{}}
+		got := fmt.Sprint(p.send(t.Context(), []feed.Record{insertion(1, `{"pk":{"S":"secret"}}`)}))
+		if !strings.Contains(got, want) || strings.Contains(got, "secret") {
+			t.Errorf("got %q, want %q", got, want)
+		}
+		lazy.close()
+		server.Close()
+	}
+}
+
+func TestEventIDNamesRegionAndHistory(t *testing.T) {
+	record, afterRollback := feed.Record{Seq: 1}, feed.Record{Seq: 1, Millis: 1}
+	e := encoder{region: "eu", table: orders}
+	remote, recreated := encoder{region: "us", table: orders}, encoder{region: "eu", table: &schema.Table{Name: orders.Name}}
+	if id := e.eventID(&record); id == e.eventID(&afterRollback) || id == remote.eventID(&record) || id == recreated.eventID(&record) {
+		t.Errorf("different changes have the ID %v", id)
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/feed"
+	"github.com/roundtabledb/roundtable/region/internal/redact"
 )
 
 const (
@@ -108,7 +109,7 @@ func (p *producer) put(ctx context.Context, records []*feed.Record, entries []ty
 	case sizeOf(entries[0]) > maxRequestBytes && refusesSize(err):
 		return p.leaveOut(ctx, records[0])
 	case err != nil:
-		return err
+		return redact.SDK(err)
 	case len(out.Records) != len(entries):
 		return fmt.Errorf("PutRecords returned %d results for %d records", len(out.Records), len(entries))
 	}
@@ -128,7 +129,7 @@ func (p *producer) put(ctx context.Context, records []*feed.Record, entries []ty
 		return nil
 	}
 	if len(p.done) == before {
-		return fmt.Errorf("PutRecords rejected the records: %s", code)
+		return fmt.Errorf("PutRecords rejected the records: %s", redact.Code(code, "an unknown error code"))
 	}
 	duty.Sleep(ctx, throttlePause)
 	return context.Cause(ctx)
