@@ -23,6 +23,7 @@ func TestTriggerCommand(t *testing.T) {
 		{`update id-1 --enabled=false --max-retries 0 --report-batch-item-failures=false --filter= --on-failure s3://failed/a`,
 			`POST /triggers/id-1/update {"Enabled":false,"MaximumRetryAttempts":0,"FunctionResponseTypes":[],"FilterCriteria":{"Filters":null},` +
 				`"DestinationConfig":{"OnFailure":{"Destination":"arn:aws:s3:::failed/a"}}}`, "Updated trigger id-1"},
+		{"update id-1 --local-writes-only", `POST /triggers/id-1/update {"LocalWritesOnly":true}`, "Updated trigger id-1"},
 		{"delete id-1 --json", "POST /triggers/id-1/delete ", `"UUID": "id-1"`},
 		{"describe id-1", "GET /triggers/id-1 ", "Lag 1m1.5s\nBacklog 3 records, 2.0 KiB\nDiscarded 0 records\nLost 0 records\nLast error connection refused at 2026-01-02T03:04:05Z"},
 		{"list", "GET /triggers ", `id-1 orders notify Enabled "PROBLEM: \x1b[2J"`},

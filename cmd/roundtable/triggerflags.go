@@ -38,6 +38,7 @@ func triggerFlags(f *pflag.FlagSet, withDefaults bool) func() lambda.Settings {
 		bisect   = f.Bool("bisect-on-error", false, "split a failed batch in two before retrying it")
 		partial  = f.Bool("report-batch-item-failures", false, "let the function name the first record that failed")
 		filters  = f.StringArray("filter", nil, "deliver only records that match this JSON pattern (repeatable); an empty value removes all filters")
+		local    = f.Bool("local-writes-only", false, "on a global table, skip the writes that were made in other regions")
 		failures = f.String("on-failure", "", "where to write discarded batches, as bucket or bucket/prefix; an empty value removes it")
 	)
 	f.Lookup("function").Annotations = map[string][]string{commandLineAnnotation: {}}
@@ -49,6 +50,7 @@ func triggerFlags(f *pflag.FlagSet, withDefaults bool) func() lambda.Settings {
 			MaximumRetryAttempts:           ifSet(f, "max-retries", retries),
 			MaximumRecordAgeInSeconds:      ifSet(f, "max-record-age-seconds", age),
 			BisectBatchOnFunctionError:     ifSet(f, "bisect-on-error", bisect),
+			LocalWritesOnly:                ifSet(f, "local-writes-only", local),
 			FilterCriteria:                 ifSet(f, "filter", filterCriteria(*filters)),
 			DestinationConfig:              ifSet(f, "on-failure", failureDestination(*failures)),
 		}

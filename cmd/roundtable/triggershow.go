@@ -73,6 +73,7 @@ func showTrigger(out io.Writer, d lambda.Description) error {
 	row("Maximum record age", "%s", limit(d.MaximumRecordAgeInSeconds, "s"))
 	row("Bisect on error", "%t", *d.BisectBatchOnFunctionError)
 	row("Batch item failures", "%t", len(d.FunctionResponseTypes) > 0)
+	row("Local writes only", "%t", d.LocalWritesOnly)
 	if d.FilterCriteria != nil {
 		for _, f := range d.FilterCriteria.Filters {
 			row("Filter", "%s", escapeControls(f.Pattern))

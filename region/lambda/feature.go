@@ -31,7 +31,7 @@ func Feature(c function.Config) service.Feature {
 			Destinations: func() (all []service.Destination) {
 				for _, m := range s.Stats() {
 					if m.Enabled {
-						all = append(all, service.Destination{Kind: "trigger", Name: m.UUID, Table: m.Table, Lag: m.Lag, Failing: m.FailingShards > 0})
+						all = append(all, service.Destination{Kind: "trigger", Name: m.UUID, Table: m.Table, Lag: m.Lag, Failing: m.Failing})
 					}
 				}
 				return all

@@ -32,6 +32,7 @@ type OperatorCreate struct {
 type Description struct {
 	Table string
 	*Configuration
+	LocalWritesOnly bool `json:",omitempty"`
 	// Status is only in the response for one mapping. StatusError says why it is missing there.
 	Status      *Status `json:",omitempty"`
 	StatusError string  `json:",omitempty"`
@@ -95,7 +96,7 @@ func readBody(r *http.Request, in any) error {
 
 func (a *API) describe(m trigger.Mapping) Description {
 	table, _, _ := strings.Cut(strings.TrimPrefix(m.EventSourceARN, a.streamPrefix()), "/")
-	return Description{Table: table, Configuration: a.configuration(m)}
+	return Description{Table: table, Configuration: a.configuration(m), LocalWritesOnly: m.LocalWritesOnly()}
 }
 
 // openStream returns the ARN of the stream to which a table writes.

@@ -26,6 +26,7 @@ func TestPermissions(t *testing.T) {
 		"somekeys": {mappings, allow("dynamodb:*", "*", `{"ForAllValues:StringEquals":{"dynamodb:LeadingKeys":"mine"}}`)},
 		"denykeys": {everything, deny("dynamodb:*", "*", `{"ForAnyValue:StringEquals":{"dynamodb:LeadingKeys":"secret"}}`)},
 		"noimages": {mappings, allow("dynamodb:*", "*", `{"StringEqualsIfExists":{"dynamodb:Select":"SPECIFIC_ATTRIBUTES"}}`)},
+		"tagger":   {everything, deny("lambda:UpdateEventSourceMapping", "*")},
 		"blocked":  {everything},
 		"operator": {allow("roundtable:*", "*")},
 		"notifier": {
@@ -95,6 +96,17 @@ func testExistingMapping(t *testing.T, r *region, orders string) {
 	if must(t, err); *updated.FunctionArn != *m.FunctionArn || *updated.BatchSize != 100 || *updated.DestinationConfig.OnFailure.Destination != "arn:aws:s3:::failed/mine" {
 		t.Errorf("a denied update took effect: %+v", updated)
 	}
+
+	tag := func(user, key, value string) error {
+		return second(r.as(user).TagResource(ctx, &sdk.TagResourceInput{Resource: m.EventSourceMappingArn, Tags: map[string]string{key: value}}))
+	}
+	const local = "roundtable:local-writes-only"
+	must(t, tag("tagger", "team", "a"))
+	refused(t, tag("tagger", local, "true"), denied, "lambda:UpdateEventSourceMapping")
+	refused(t, tag("admin", local, "yes"), invalidValue, "true or false")
+	must(t, tag("admin", local, "true"))
+	_, err = r.as("tagger").UntagResource(ctx, &sdk.UntagResourceInput{Resource: m.EventSourceMappingArn, TagKeys: []string{local}})
+	refused(t, err, denied, "lambda:UpdateEventSourceMapping")
 
 	c := r.as("notifier")
 	for action, err := range map[string]error{

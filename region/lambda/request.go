@@ -24,6 +24,8 @@ type Settings struct {
 	FunctionResponseTypes          []string
 	FilterCriteria                 *FilterCriteria
 	DestinationConfig              *DestinationConfig
+	// LocalWritesOnly is not a parameter of Lambda. It sets or removes trigger.LocalWritesTag.
+	LocalWritesOnly *bool
 }
 
 // ReportBatchItemFailures is the only value of FunctionResponseTypes.
@@ -106,6 +108,11 @@ func (a *API) change(s *Settings) (trigger.Change, error) {
 		}
 		c.Function = &arn
 	}
+	if only := s.LocalWritesOnly; only != nil && *only {
+		c.SetTags = map[string]string{trigger.LocalWritesTag: "true"}
+	} else if only != nil {
+		c.RemoveTags = []string{trigger.LocalWritesTag}
+	}
 	if types := s.FunctionResponseTypes; types != nil {
 		if len(types) > 1 || len(types) == 1 && types[0] != ReportBatchItemFailures {
 			return c, awsjson.Validationf("FunctionResponseTypes must be empty or [%s]", ReportBatchItemFailures)
@@ -153,6 +160,9 @@ func (a *API) createRequest(in *CreateInput) (trigger.CreateRequest, error) {
 	}
 	var err error
 	req.Change, err = a.change(&in.Settings)
-	req.SetTags = in.Tags
+	if req.SetTags == nil {
+		req.SetTags = map[string]string{}
+	}
+	maps.Copy(req.SetTags, in.Tags)
 	return req, err
 }

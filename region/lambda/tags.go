@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/pipeline/trigger"
 )
@@ -38,8 +39,16 @@ func (a *API) tagged(ctx context.Context, r *awsjson.Request, resource string) (
 
 func (a *API) editTags(ctx context.Context, r *awsjson.Request, resource string, change trigger.Change) error {
 	m, err := a.tagged(ctx, r, resource)
-	if err == nil {
+	if err != nil {
+		return err
+	}
+	if _, sets := change.SetTags[trigger.LocalWritesTag]; !sets && !slices.Contains(change.RemoveTags, trigger.LocalWritesTag) {
 		_, err = a.o.Triggers.Update(ctx, m.UUID, change)
+		return err
+	}
+	// This tag selects records, so it needs the same permissions as a filter.
+	if err = access.Require(ctx, need("UpdateEventSourceMapping", r.Resource, m.Function)); err == nil {
+		_, err = a.update(ctx, m, change)
 	}
 	return err
 }

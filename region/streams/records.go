@@ -162,7 +162,7 @@ func endOf(streams []machine.Stream, id uint64) uint64 {
 func (s *Streams) record(x named, p *catalog.Partition, e *machine.Event) (record, error) {
 	from, err := shard.NewRecord(x.table, p, e)
 	r := record{
-		AwsRegion: s.Region, EventID: from.SequenceNumber, EventName: types.OperationType(from.EventName),
+		AwsRegion: s.Region, EventID: from.EventID, EventName: types.OperationType(from.EventName),
 		EventSource: shard.EventSource, EventVersion: shard.EventVersion,
 		Dynamodb: streamRecord{
 			ApproximateCreationDateTime: time.UnixMilli(e.Millis).Truncate(time.Second),

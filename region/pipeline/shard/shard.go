@@ -3,10 +3,14 @@
 package shard
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/machine"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
@@ -24,7 +28,7 @@ func ID(s *schema.Stream, p *catalog.Partition) string {
 	return fmt.Sprintf("shardId-%020d-%08x", s.CreatedMillis, uint64(p.ShardNumber()))
 }
 
-// SequenceNumber is the number of an event, and also its eventID. It rises within a shard and from a
+// SequenceNumber is the number of an event. It rises within a shard and from a
 // parent to its children, and no other shard has it.
 func SequenceNumber(p *catalog.Partition, event uint64) string {
 	return fmt.Sprintf("1%010d%020d", uint64(p.ShardNumber()), event)
@@ -32,6 +36,8 @@ func SequenceNumber(p *catalog.Partition, event uint64) string {
 
 // Record is what a stream record has besides the images and the time of its event.
 type Record struct {
+	// EventID is the same whenever and wherever the record is read.
+	EventID string
 	// EventName is INSERT, MODIFY or REMOVE.
 	EventName      string
 	SequenceNumber string
@@ -48,6 +54,7 @@ func NewRecord(t *catalog.Table, p *catalog.Partition, e *machine.Event) (Record
 		return Record{}, err
 	}
 	r := Record{EventName: eventNames[e.Kind], SequenceNumber: SequenceNumber(p, e.Seq), Keys: item.Encode(key)}
+	r.EventID = eventID(t, r.SequenceNumber, e)
 	for _, image := range []item.Encoded{r.Keys, e.New, e.Old} {
 		if image == nil {
 			continue
@@ -59,4 +66,22 @@ func NewRecord(t *catalog.Table, p *catalog.Partition, e *machine.Event) (Record
 		r.SizeBytes += int64(size)
 	}
 	return r, nil
+}
+
+// eventID hashes a record, because a disk rollback or a forced recovery gives its sequence number to
+// another change. The hash seed stands for the table: unlike the table's ID, it is the same in all
+// regions of a strong table, and it is secret, so the ID reveals nothing about the item.
+//
+// An earlier release may have delivered a record without an origin, which therefore keeps that ID.
+func eventID(t *catalog.Table, sequenceNumber string, e *machine.Event) string {
+	if e.Origin == journal.UnknownOrigin {
+		return sequenceNumber
+	}
+	head := codec.AppendBytes(make([]byte, 0, 128), sequenceNumber)
+	head = codec.AppendUvarints(head, uint64(e.Millis), uint64(e.Kind), uint64(len(e.Key)), uint64(len(e.Old)))
+	h := sha256.New()
+	for _, part := range [...][]byte{t.HashSeed[:], head, e.Key, e.Old, e.New} {
+		h.Write(part)
+	}
+	return hex.EncodeToString(h.Sum(head[:0])[:16])
 }

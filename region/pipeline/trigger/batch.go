@@ -8,6 +8,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/pipeline/shard"
+	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
@@ -42,6 +43,7 @@ type batchRecord struct {
 	seq            uint64
 	millis         int64
 	sequenceNumber string
+	eventID        string
 	// end is the offset after the record in the payload.
 	end int
 }
@@ -102,8 +104,8 @@ func (s *Service) asReader(ctx context.Context, d *delivery, read func() error) 
 }
 
 func (l *lane) loadPage(c *config, b *batch, end uint64, count int) error {
-	limit := min(end-b.end, pageRecords)
-	if len(c.Filters) == 0 {
+	limit, localOnly := min(end-b.end, pageRecords), c.LocalWritesOnly()
+	if len(c.Filters) == 0 && !localOnly {
 		limit = min(limit, uint64((count-len(b.records))*l.count))
 	}
 	page, err := l.peer.Machine().Events(b.end, int(limit), pageBytes)
@@ -120,7 +122,7 @@ func (l *lane) loadPage(c *config, b *batch, end uint64, count int) error {
 	}
 	for i := 0; i < len(page.Events) && page.Events[i].Seq < end && !b.full; i++ {
 		e := &page.Events[i]
-		if l.count > 1 && int(crc32.ChecksumIEEE(e.Key)%uint32(l.count)) != l.index {
+		if localOnly && e.Origin == journal.RemoteOrigin || l.count > 1 && int(crc32.ChecksumIEEE(e.Key)%uint32(l.count)) != l.index {
 			b.end = e.Seq + 1
 			continue
 		}
@@ -156,7 +158,7 @@ func (l *lane) add(c *config, b *batch, e *machine.Event) error {
 		b.payload, b.full = b.payload[:before], true
 		return nil
 	}
-	b.records = append(b.records, batchRecord{seq: e.Seq, millis: e.Millis, sequenceNumber: r.SequenceNumber, end: len(b.payload)})
+	b.records = append(b.records, batchRecord{seq: e.Seq, millis: e.Millis, sequenceNumber: r.SequenceNumber, eventID: r.EventID, end: len(b.payload)})
 	b.end, b.reserved = e.Seq+1, b.reserved+size
 	return nil
 }
@@ -165,7 +167,7 @@ func (l *lane) add(c *config, b *batch, e *machine.Event) error {
 // seconds, the stream's ARN, and a userIdentity with lower-case names.
 func appendRecord(dst []byte, source *record, region string, r *shard.Record, e *machine.Event) []byte {
 	dst = fmt.Appendf(dst, `{"eventID":"%s","eventName":"%s","eventVersion":"%s","eventSource":"%s","awsRegion":%s,"dynamodb":{"ApproximateCreationDateTime":%d,"Keys":`,
-		r.SequenceNumber, r.EventName, shard.EventVersion, shard.EventSource, quote(region), e.Millis/1000)
+		r.EventID, r.EventName, shard.EventVersion, shard.EventSource, quote(region), e.Millis/1000)
 	dst = awsjson.AppendItem(dst, r.Keys)
 	if e.New != nil {
 		dst = awsjson.AppendItem(append(dst, `,"NewImage":`...), e.New)
@@ -174,7 +176,8 @@ func appendRecord(dst []byte, source *record, region string, r *shard.Record, e 
 		dst = awsjson.AppendItem(append(dst, `,"OldImage":`...), e.Old)
 	}
 	dst = fmt.Appendf(dst, `,"SequenceNumber":"%s","SizeBytes":%d,"StreamViewType":"%s"}`, r.SequenceNumber, r.SizeBytes, source.Stream.View)
-	if e.Expired {
+	// The region that performed a TTL deletion may leave its delivery to this one.
+	if e.Expired || e.Origin == journal.LocalExpiry && source.LocalWritesOnly() {
 		dst = append(dst, `,"userIdentity":{"principalId":"`+shard.TTLPrincipal+`","type":"`+shard.TTLType+`"}`...)
 	}
 	return fmt.Appendf(dst, `,"eventSourceARN":%s}`, quote(source.EventSourceARN))

@@ -18,7 +18,8 @@ type delivery struct {
 	invocations, failures      atomic.Uint64
 	delivered, discarded, lost atomic.Uint64
 	// warned is when a failure was last logged.
-	warned atomic.Pointer[time.Time]
+	warned        atomic.Pointer[time.Time]
+	interruptions interruptions
 
 	// These belong to the watcher. stored is the newest record that it has seen, and the counts
 	// are those that it has added to the record.

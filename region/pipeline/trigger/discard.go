@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/roundtabledb/roundtable/region/internal/redact"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/pipeline/shard"
 )
@@ -50,15 +51,34 @@ func (l *lane) toDiscard(c *config, b *batch, a attempt) (count int, condition s
 	case c.MaximumRecordAgeInSeconds == Unlimited:
 		return 0, ""
 	}
-	oldest := l.service.now().UnixMilli() - int64(c.MaximumRecordAgeInSeconds)*1000
+	// Our own delays, such as a failover, must not cost a record its first attempt. Unless the function
+	// has held it up, it is too old only if it already was when the mapping was created, resumed or changed.
+	asOf := c.LastModified
+	if a.invocations > 0 || l.blocked >= c.maxAge() {
+		asOf = l.service.now()
+	}
+	oldest := asOf.Add(-c.maxAge()).UnixMilli()
 	return sort.Search(len(b.records), func(i int) bool { return b.records[i].millis >= oldest }), ageExceeded
+}
+
+func (c *config) maxAge() time.Duration {
+	return time.Duration(c.MaximumRecordAgeInSeconds) * time.Second
+}
+
+// window returns the batching window. It leaves half of the maximum age for retries.
+func (c *config) window() time.Duration {
+	window := time.Duration(c.MaximumBatchingWindowInSeconds) * time.Second
+	if c.MaximumRecordAgeInSeconds == Unlimited {
+		return window
+	}
+	return min(window, c.maxAge()/2)
 }
 
 // discard skips the first count records of a batch, once the on-failure destination has them.
 func (l *lane) discard(ctx context.Context, c *config, b *batch, count int, condition string, a attempt) error {
 	if c.OnFailure != "" {
 		if err := l.storeFailure(ctx, c, b, count, condition, a); err != nil {
-			return fmt.Errorf("failed to write to the on-failure destination: %w", err)
+			return fmt.Errorf("failed to write to the on-failure destination: %w", redact.SDK(err))
 		}
 	}
 	l.mapping.discarded.Add(uint64(count))

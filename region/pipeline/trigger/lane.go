@@ -10,6 +10,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/region/pipeline/function"
+	"github.com/roundtabledb/roundtable/region/pipeline/shard"
 )
 
 const (
@@ -37,6 +38,12 @@ type lane struct {
 	// attempts has the unfinished batch last. Those before it are the ones that it was split from.
 	attempts []attempt
 	pause    duty.Backoff
+	// blocked is the time spent in invocations and in the pauses after them, since the lane last had
+	// nothing to send.
+	blocked time.Duration
+	// invoked is when the current step called the function, or zero. requestID is from its response.
+	invoked   time.Time
+	requestID string
 }
 
 // attempt is the history of the batch that ends before end.
@@ -67,6 +74,7 @@ func (l *lane) run(ctx context.Context) error {
 		case c.generation != l.generation, closed && next >= end:
 			return nil
 		case next >= end, !c.Enabled:
+			l.blocked = 0
 			if l.retrying.Store(false); next < end {
 				// A paused lane still follows changes: its shard ends if the backlog is deleted.
 				duty.Wait(ctx, pollInterval, c.replaced)
@@ -79,11 +87,15 @@ func (l *lane) run(ctx context.Context) error {
 		case next >= l.limit(c, end):
 			duty.Wait(ctx, leadPoll, c.replaced)
 		default:
+			l.invoked, l.requestID = time.Time{}, ""
 			if err := l.step(ctx, c); errors.Is(err, errStopped) {
 				return err
 			} else if err != nil && ctx.Err() == nil {
 				l.fail(err)
 				duty.Wait(ctx, l.pause.Next(), c.replaced)
+			}
+			if !l.invoked.IsZero() {
+				l.blocked += time.Since(l.invoked)
 			}
 		}
 	}
@@ -115,7 +127,8 @@ func (l *lane) setProblem(err error) {
 	l.problem.Store(new(fmt.Sprintf("%.300s", err)))
 	now, last := time.Now(), l.mapping.warned.Load()
 	if (last == nil || now.Sub(*last) >= logInterval) && l.mapping.warned.CompareAndSwap(last, &now) {
-		l.logger.Warn("trigger delivery failed", "error", err)
+		l.logger.Warn("trigger delivery failed", "error", err,
+			"sequence_number", shard.SequenceNumber(l.span.shard, l.next.Load()), "request_id", l.requestID)
 	}
 }
 
@@ -171,7 +184,7 @@ func (l *lane) awaitWindow(ctx context.Context, c *config) (due bool, _ error) {
 		}
 		if count == 0 {
 			age := max(0, l.service.now().Sub(time.UnixMilli(b.records[0].millis)))
-			elapsed = time.After(time.Duration(c.MaximumBatchingWindowInSeconds)*time.Second - age)
+			elapsed = time.After(c.window() - age)
 		}
 		from, count, size = b.end, count+len(b.records), size+len(b.payload)-len(eventPrefix)
 		if closed || from < end || count == c.BatchSize || size >= maxPayloadBytes {
@@ -191,9 +204,13 @@ func (l *lane) awaitWindow(ctx context.Context, c *config) (due bool, _ error) {
 
 // invoke calls the function, and decides what to send next.
 func (l *lane) invoke(ctx context.Context, c *config, b *batch, a attempt) error {
+	start := time.Now()
 	result, err := l.service.opts.Functions.Invoke(ctx, c.Function, b.event(len(b.records)))
 	if err != nil && ctx.Err() != nil {
 		return err
+	}
+	if !errors.Is(err, function.ErrNotConfigured) { // which is this node's fault
+		l.invoked, l.requestID = start, result.LambdaRequestID
 	}
 	l.mapping.invocations.Add(1)
 	if err != nil { // as in Lambda, this is not an attempt
@@ -206,6 +223,9 @@ func (l *lane) invoke(ctx context.Context, c *config, b *batch, a attempt) error
 		l.pause.Reset()
 	}
 	if err == nil {
+		if !b.full && len(l.attempts) == 0 { // the records that follow have waited for this invocation only
+			l.blocked = 0
+		}
 		l.advance(b.end)
 		l.retrying.Store(false)
 		l.problem.Store(nil)

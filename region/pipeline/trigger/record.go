@@ -128,21 +128,28 @@ func (s *Service) view(r *record) Mapping {
 
 // problemOf returns the newest problem that a node still reports, or else that the stream has ended.
 func (s *Service) problemOf(r *record) (newest problem) {
-	at, err := s.locate(r)
-	if errors.Is(err, errStreamGone) {
-		return problem{Text: err.Error()}
-	}
 	for _, p := range r.Problems {
 		if !p.expired(s.now()) && p.Since.After(newest.Since) {
 			newest = p
 		}
 	}
-	if newest.Text != "" || err != nil {
-		return newest
+	if err := s.streamProblem(r); errors.Is(err, errStreamGone) || err != nil && newest.Text == "" {
+		return problem{Text: err.Error()}
+	}
+	return newest
+}
+
+var errStreamEnded = errors.New("the stream has been disabled or its table deleted, so there are no new records")
+
+// streamProblem says why a mapping gets no new records, as far as this node can tell.
+func (s *Service) streamProblem(r *record) error {
+	at, err := s.locate(r)
+	if err != nil {
+		return err
 	}
 	// A catalog that is behind may not list the stream yet.
 	if last := at.Table.LatestStream(); last != nil && (last.ID > r.Stream.ID || last.ID == r.Stream.ID && last.ClosedMillis != 0) {
-		newest.Text = "the stream has been disabled or its table deleted, so there are no new records"
+		return errStreamEnded
 	}
-	return newest
+	return nil
 }

@@ -7,9 +7,9 @@ import (
 )
 
 func TestPartialBatchResponses(t *testing.T) {
-	records := []batchRecord{{sequenceNumber: "11"}, {sequenceNumber: "12"}, {sequenceNumber: "14"}}
+	records := []batchRecord{{sequenceNumber: "11", eventID: "c"}, {sequenceNumber: "12", eventID: "b"}, {sequenceNumber: "14", eventID: "a"}}
 	for response, want := range map[string]int{
-		``: 3, `null`: 3, `{}`: 3, `{"batchItemFailures":[]}`: 3, `{"batchItemFailures":null}`: 3, `{"statusCode":500}`: 3,
+		``: 3, `[]`: 3, " [ ]\n": 3, `["14"]`: 0, `null`: 3, `{}`: 3, `{"batchItemFailures":[]}`: 3, `{"batchItemFailures":null}`: 3, `{"statusCode":500}`: 3,
 		`{"batchItemFailures":[{"itemIdentifier":"14"},{"itemIdentifier":"12"}]}`: 1,
 		`{"batchItemFailures":[{"itemIdentifier":"14"}]}`:                         2,
 		`{"batchItemFailures":[{"itemIdentifier":"11"}]}`:                         0,
@@ -18,6 +18,7 @@ func TestPartialBatchResponses(t *testing.T) {
 		`{"batchItemFailures":[{"itemIdentifier":null}]}`:                         0,
 		`{"batchItemFailures":[{"itemIdentifier":14}]}`:                           0,
 		`{"batchItemFailures":[{"id":"14"}]}`:                                     0,
+		`{"batchItemFailures":[{"itemIdentifier":"b"}]}`:                          1,
 		`{"batchItemFailures":[null]}`:                                            0,
 		`{"batchItemFailures":"14"}`:                                              0,
 		`{"batchItemFailures":[`:                                                  0,

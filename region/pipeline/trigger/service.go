@@ -18,7 +18,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/region/pipeline"
-	"github.com/roundtabledb/roundtable/region/pipeline/eventfilter"
 	"github.com/roundtabledb/roundtable/region/pipeline/function"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
@@ -104,6 +103,9 @@ func (s *Service) Create(ctx context.Context, req CreateRequest) (Mapping, error
 	if err := s.findStream(ctx, r); err != nil {
 		return Mapping{}, err
 	}
+	if err := s.checkLocalWrites(r, defaults); err != nil {
+		return Mapping{}, err
+	}
 	if _, err := s.commit(ctx, r.UUID, func(*record) (*record, error) { return r, nil }); err != nil {
 		return Mapping{}, err
 	}
@@ -148,8 +150,8 @@ func (s *Service) settings(c Change, old Settings) (Settings, error) {
 	if next.Function != old.Function && !s.opts.Functions.Has(next.Function) {
 		return next, errorf(ErrInvalid, "Function does not exist: %.200s is not configured on this node", next.Function)
 	}
-	if _, err := eventfilter.Compile(next.Filters); err != nil {
-		return next, errorf(ErrInvalid, "Invalid filter pattern definition: %v", err)
+	if err := s.checkSelection(next, old); err != nil {
+		return next, err
 	}
 	if next.OnFailure != old.OnFailure && next.OnFailure != "" {
 		if _, _, err := s.failureStore(next.OnFailure); err != nil {
@@ -189,9 +191,12 @@ func (s *Service) Update(ctx context.Context, uuid string, change Change) (Mappi
 		if r.State == Creating {
 			return errCreating
 		}
-		r.Settings, err = s.settings(change, r.Settings)
+		old := r.Settings
+		if r.Settings, err = s.settings(change, old); err != nil {
+			return err
+		}
 		r.State, r.LastModified = stateOf(r.Settings), s.now()
-		return err
+		return s.checkLocalWrites(r, old)
 	})
 	if err != nil {
 		return Mapping{}, err

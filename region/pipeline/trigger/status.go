@@ -88,6 +88,9 @@ type Stats struct {
 	HeldBytes int64
 	// FailingShards is the number of shards that are retrying a batch.
 	FailingShards int
+	// Failing says that a shard's last batch has failed or was discarded, that delivery is interrupted,
+	// or that the stream has ended.
+	Failing bool
 	// Invocations includes the Failures.
 	Invocations, Failures uint64
 	// These count records.
@@ -101,6 +104,7 @@ func (s *Service) Stats() (all []Stats) {
 		stats := Stats{
 			UUID: c.UUID, Table: c.Table, Enabled: c.Enabled, Invocations: d.invocations.Load(), Failures: d.failures.Load(),
 			Delivered: d.delivered.Load(), Discarded: d.discarded.Load(), Lost: d.lost.Load(),
+			Failing: d.problem(workers) != "" || s.streamProblem(c.record) != nil,
 		}
 		for _, w := range workers {
 			m := w.peer.Machine()

@@ -3,6 +3,7 @@ package trigger
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"maps"
 	"time"
 
@@ -36,11 +37,16 @@ type watcher struct {
 }
 
 func (w *watcher) run(ctx context.Context) {
-	for ctx.Err() == nil {
+	var failures interruptions
+	for warned := (time.Time{}); ctx.Err() == nil; {
 		changed := w.opts.Node().Catalog().Changed()
 		pause := reloadInterval
 		if err := w.step(ctx); err != nil && ctx.Err() == nil {
-			w.opts.Logger.Debug("failed to load or update event source mappings, will retry", "error", err)
+			level := slog.LevelDebug
+			if failures.add(err); failures.problem() != "" && time.Since(warned) >= logInterval {
+				level, warned = slog.LevelWarn, time.Now()
+			}
+			w.opts.Logger.Log(ctx, level, "failed to load or update event source mappings, will retry", "error", err)
 			pause = reportInterval
 		}
 		if w.marker != 0 {
@@ -119,11 +125,7 @@ func (w *watcher) load(ctx context.Context, marker uint64) error {
 
 // report stores this node's results for a mapping, if the record does not have them yet.
 func (w *watcher) report(ctx context.Context, d *delivery, workers []*worker) error {
-	text := ""
-	for _, worker := range workers {
-		problem, _ := worker.health()
-		text = max(text, problem) // any, but the same one each time
-	}
+	text := d.problem(workers)
 	self, now := w.opts.Node().ID(), w.now()
 	lost, discarded, processed := d.lost.Load(), d.discarded.Load(), d.delivered.Load() > 0
 	known := d.stored.Problems[self]

@@ -92,6 +92,7 @@ func (w *worker) run(ctx context.Context) {
 	}
 	if !errors.Is(err, errStopped) && !errors.Is(err, context.Canceled) {
 		w.logger.Info("trigger delivery interrupted, will retry", "error", err)
+		w.mapping.interruptions.add(err)
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), handoverTimeout)
 	defer cancel()

@@ -52,7 +52,7 @@ func TestDelivery(t *testing.T) {
 }
 
 func TestFailures(t *testing.T) {
-	scenarios(t, retriesAndBisection, partialResponses, failureDestination, maximumAge, purgeWhileRetrying, purgeWhilePaused, lostCursor)
+	scenarios(t, retriesAndBisection, partialResponses, failureDestination, maximumAge, ageWhileWaiting, purgeWhileRetrying, purgeWhilePaused, lostCursor)
 }
 
 func TestLargeRecords(t *testing.T) { scenarios(t, payloadLimit) }
@@ -295,7 +295,7 @@ func failureDestination(r *rig, table string) {
 		r.Errorf("stored as %s", f.key)
 	}
 	got := fmt.Sprintln(f.RequestContext, f.ResponseContext, info.BatchSize, info.StartSequenceNumber, info.EndSequenceNumber, info.StreamArn, f.Payload)
-	if want := fmt.Sprintln("{RetryAttemptsExhausted a 1} {Unhandled} 2", sent.Records[0].EventID, sent.Records[1].EventID, r.streamARN(table), string(sent.payload)); got != want {
+	if want := fmt.Sprintln("{RetryAttemptsExhausted a 1} {Unhandled} 2", sent.Records[0].Dynamodb.SequenceNumber, sent.Records[1].Dynamodb.SequenceNumber, r.streamARN(table), string(sent.payload)); got != want {
 		r.Errorf("stored\n%swant\n%s", got, want)
 	}
 }
@@ -308,6 +308,27 @@ func maximumAge(r *rig, table string) {
 	if all := r.failures("aged/aws/lambda/"); len(all) != 1 || all[0].RequestContext.Condition != "RecordAgeExceeded" || all[0].DDBStreamBatchInfo.BatchSize != 1 {
 		r.Errorf("stored %+v", all)
 	}
+}
+
+func ageWhileWaiting(r *rig, table string) {
+	c := trigger.Change{MaximumRecordAgeInSeconds: new(60), MaximumBatchingWindowInSeconds: new(300)}
+	r.handle("b", unreachable)
+	r.handle("c", throwsOn("x1"))
+	healthy := r.create(table, "a", trigger.Latest, c)
+	failing := []string{r.create(table, "b", trigger.Latest, c), r.create(table, "c", trigger.Latest, c)}
+	r.write(table, "x")
+	r.expect(healthy, "a", "x1")
+	for _, id := range failing {
+		r.d.Await("the discarded record", func() bool {
+			s := r.stats(id)
+			return s.Discarded == 1 && s.Failures > 1 && s.FailingShards == 0 && s.Failing
+		})
+	}
+	if r.stats(healthy).Failing {
+		r.Error("a healthy mapping is failing")
+	}
+	r.setStream(table, false)
+	r.d.Await("the end of the stream to show", func() bool { return r.stats(healthy).Failing })
 }
 
 func purgeWhileRetrying(r *rig, table string) {

@@ -265,11 +265,15 @@ func (r *rig) expectAllInOrder(name string) {
 	})
 }
 
+func (r *rig) streams() *dynamodbstreams.Client {
+	o := r.node.Client.Options()
+	return dynamodbstreams.New(dynamodbstreams.Options{Region: o.Region, BaseEndpoint: o.BaseEndpoint, Credentials: o.Credentials, HTTPClient: o.HTTPClient})
+}
+
 // getRecords reads all shards of a stream through the Streams API.
 func (r *rig) getRecords(arn string) (all []streamtypes.Record) {
 	r.Helper()
-	o := r.node.Client.Options()
-	client := dynamodbstreams.New(dynamodbstreams.Options{Region: o.Region, BaseEndpoint: o.BaseEndpoint, Credentials: o.Credentials, HTTPClient: o.HTTPClient})
+	client := r.streams()
 	described, err := client.DescribeStream(r.Context(), &dynamodbstreams.DescribeStreamInput{StreamArn: &arn})
 	r.must(err)
 	for _, shard := range described.StreamDescription.Shards {

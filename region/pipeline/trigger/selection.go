@@ -1,0 +1,48 @@
+package trigger
+
+import (
+	"slices"
+
+	"github.com/roundtabledb/roundtable/region/pipeline/eventfilter"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+// LocalWritesTag, with the value "true", limits a mapping to the writes of its own region. It is a tag
+// because SDKs and Terraform send only Lambda's parameters.
+const LocalWritesTag = "roundtable:local-writes-only"
+
+// LocalWritesOnly reports whether the mapping skips what other regions of a global table have written.
+func (s *Settings) LocalWritesOnly() bool { return s.Tags[LocalWritesTag] == "true" }
+
+// checkSelection refuses new settings by which some node would select the wrong records.
+func (s *Service) checkSelection(next, old Settings) error {
+	filter, err := eventfilter.Compile(next.Filters)
+	if err != nil {
+		return errorf(ErrInvalid, "Invalid filter pattern definition: %v", err)
+	}
+	value, tagged := next.Tags[LocalWritesTag]
+	before, wasTagged := old.Tags[LocalWritesTag]
+	switch state := s.opts.Node().Catalog().State(); {
+	case tagged && (!wasTagged || value != before) && value != "true" && value != "false":
+		return errorf(ErrInvalid, "The tag %s must be true or false, not %q", LocalWritesTag, value)
+	case next.LocalWritesOnly() && !old.LocalWritesOnly():
+		err = state.RequireLevel(command.NinthLevel, "Delivering only local writes")
+	case filter.Extended() && !slices.Equal(next.Filters, old.Filters):
+		err = state.RequireLevel(command.NinthLevel, "A filter with a dot in a name, wildcard or cidr")
+	}
+	if storage.KindOf(err) == storage.Validation {
+		return errorf(ErrInvalid, "%v", err)
+	}
+	return err
+}
+
+// checkLocalWrites refuses to limit a mapping of a strong table, whose records name no region.
+func (s *Service) checkLocalWrites(r *record, old Settings) error {
+	t := s.opts.Node().Catalog().State().TableOf(r.TableID)
+	if t == nil || t.Strong == nil || !r.LocalWritesOnly() || old.LocalWritesOnly() {
+		return nil
+	}
+	return errorf(ErrInvalid, "Table %s has MultiRegionConsistency STRONG, so its writes belong to no single region. "+
+		"Create the mapping in one region only, or drop duplicates by eventID, which is the same in all regions", t.Name)
+}
