@@ -96,6 +96,7 @@ func (p *problems) checkPipelines(s process.Status) {
 		p.addIf(health.State == objstore.Failing, "the object store is failing on node %s", n.ID)
 		p.addIf(!configured && n.Reachable && len(s.ObjectStore) > 0, "node %s has no object store", n.ID)
 	}
+	p.addIf(s.Archive.Degraded(), "a backup is unusable or cannot be verified, or its cleanup is failing")
 	for _, t := range s.PITR {
 		p.addIf(t.Error != "" || t.Archived.IsZero(), "PITR of table %s is %s", t.Table, pitrState(t))
 		p.addIf(t.Lag > maxArchiveLag, "PITR of table %s lags by %v", t.Table, t.Lag.Round(time.Second))

@@ -31,8 +31,9 @@ func TestStatusCheck(t *testing.T) {
 		`{"pitr": [{"table": "orders"}]}`:                                "not yet reported",
 		`{"pitr": [{"archived": "2026-01-01T00:00:00Z", "gaps": [{}]}]}`: "cannot be restored to the present",
 		`{"pitr": [{"archived": "2026-01-01T00:00:00Z", "gaps": [{"to": "2026-01-01T00:00:00Z"}]}]}`: "",
-		`{"destinations": [{"kind": "trigger", "name": "mail", "failing": true}]}`:                   "trigger mail is failing",
-		`{"jobs": {"export": {"retrying": 2}}}`:                                                      "retrying 2 export jobs",
+		`{"archive": {"unusable": 1}}`:                                             "a backup is unusable",
+		`{"destinations": [{"kind": "trigger", "name": "mail", "failing": true}]}`: "trigger mail is failing",
+		`{"jobs": {"export": {"retrying": 2}}}`:                                    "retrying 2 export jobs",
 	} {
 		s := process.Status{Nodes: []node.NodeStatus{{ID: "a", Reachable: true}}, Redundancy: node.Redundancy{Partitions: 1}}
 		if err := json.Unmarshal([]byte(change), &s); err != nil {
