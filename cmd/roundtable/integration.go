@@ -33,7 +33,7 @@ under a minute. The table needs point-in-time recovery, and the nodes need --war
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(createIntegrationCommand(), listIntegrationsCommand(), describeIntegrationCommand(), deleteIntegrationCommand())
+	cmd.AddCommand(createIntegrationCommand(), listIntegrationsCommand(), describeIntegrationCommand(), enableIntegrationCommand(), deleteIntegrationCommand())
 	return cmd
 }
 

@@ -61,6 +61,9 @@ func Routes(s *warehouse.Service, region, account string) []opsguard.Route {
 				TargetSchema: q.Get("target-schema"), TargetTable: q.Get("target-table"), ReuseTarget: q.Get("reuse-target") == "true",
 			}, func(t *catalog.Table) error { return authorizeRead(ctx, t) })
 		}),
+		declare("POST /integrations/{name}/enable", "CreateIntegration", one, func(ctx context.Context, r *http.Request) (any, error) {
+			return s.Enable(ctx, r.PathValue("name"), func(t *catalog.Table) error { return authorizeRead(ctx, t) })
+		}),
 		declare("POST /integrations/{name}/delete", "DeleteIntegration", one, func(ctx context.Context, r *http.Request) (any, error) {
 			q := r.URL.Query()
 			o := warehouse.DeleteOptions{DropTable: q.Get("drop-table") == "true", Force: q.Get("force") == "true"}

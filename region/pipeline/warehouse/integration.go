@@ -87,7 +87,7 @@ func (i *Integration) describe(now time.Time) Description {
 		since = i.Created
 	}
 	d.LagSeconds = max(0, now.Sub(since).Round(time.Millisecond).Seconds())
-	if i.State != Deleting && now.After(i.LeaseExpires.Add(lease)) {
+	if i.State != Deleting && i.State != Disabled && now.After(i.LeaseExpires.Add(lease)) {
 		d.Node = ""
 		d.fail(now, fmt.Errorf("no node is running the integration: set --warehouse %s=URL on the nodes", i.Warehouse))
 	}

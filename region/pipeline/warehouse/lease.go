@@ -59,7 +59,7 @@ func (s *Service) mayRun(i *Integration) error {
 	// A lease that is too long was given before the clock was set back.
 	left := i.LeaseExpires.Sub(s.now())
 	switch {
-	case i.State == Deleting:
+	case i.State == Deleting || i.State == Disabled:
 		return notFound(i.Name)
 	case i.Node != s.env.Node().ID() && left > 0 && left < 3*lease:
 		return errLeased

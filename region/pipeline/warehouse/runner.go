@@ -215,7 +215,7 @@ func (r *runner) nextPeriod(ctx context.Context, limit int64) (period, error) {
 	case s.Detached:
 		return period{reload: "the target table was dropped or restored"}, nil
 	case s.Archive != m.Dir.Name:
-		return period{reload: "point-in-time recovery was disabled and enabled again"}, nil
+		return period{reload: "point-in-time recovery was disabled and enabled again, or the region was restored"}, nil
 	case m.Resolved <= s.Watermark:
 		return period{until: s.Watermark}, nil
 	}

@@ -200,6 +200,9 @@ func (s *Service) Delete(ctx context.Context, name string, o DeleteOptions) erro
 	if err != nil {
 		return err
 	}
+	if i.State == Disabled && !o.DropTable {
+		return s.remove(ctx, i) // the region that it was restored from may still use the target
+	}
 	if s.warehouses[i.Warehouse] == nil && !o.Force {
 		return fmt.Errorf("%w; use another node, or --force to leave the warehouse as it is", s.notConfigured(i.Warehouse))
 	}
