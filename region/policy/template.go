@@ -57,7 +57,7 @@ func groupActions() []actionGroup {
 		{"roundtable", strings.Fields("createintegration describeintegration deleteintegration"), []string{"integration/#"}},
 		{"roundtable", strings.Fields(`readconflicts purgerecords pausereplication resumereplication forcedeletereplica
 			canceldeletereplica verifyindexes verifyreplicas removeresourcepolicy readhotkeys getadvice listpartitions splitpartition
-			verifydata resetversions acceptincompletereplica`), []string{tableTemplate}},
+			verifydata resetversions acceptincompletereplica drillrestore`), []string{tableTemplate}},
 	}
 }
 

@@ -240,8 +240,8 @@ func (a *archiver) follow(ctx context.Context, t *catalog.Table) error {
 	if adopted {
 		a.adopted = p
 	}
-	a.oldImages = p.oldImages
-	if based && p.oldImages {
+	a.oldImages = p.oldImages && !(based && a.undoHeld(ctx, t))
+	if based && a.oldImages {
 		if _, err := a.env.Feed.SetOldImages(ctx, t, l.capture().consumer(), false); err != nil {
 			return err
 		}

@@ -1,0 +1,67 @@
+package restore
+
+import (
+	"strings"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/storage/schema"
+)
+
+// DrillPrefix begins the name of a drill's temporary table. DrillTag on it names the source table.
+const (
+	DrillPrefix = "roundtable-drill-"
+	DrillTag    = "roundtable:drill"
+)
+
+// IsDrill reports whether t is a drill's temporary table.
+func IsDrill(t *catalog.Table) bool {
+	return strings.HasPrefix(t.Name, DrillPrefix) && t.Tags[DrillTag] != ""
+}
+
+// DrillLease is how long after its last request a drill counts as abandoned, and is cleaned up.
+const DrillLease = 5 * time.Minute
+
+// DrillStep is the last part of the route POST /drills/TABLE/ID/STEP. The client chooses the ID. It
+// repeats each step until it is done, and may retry any request.
+type DrillStep string
+
+// The steps of a drill, in order.
+const (
+	// DrillBegin fixes the drill's time.
+	DrillBegin DrillStep = "begin"
+	// DrillSource scans the live table.
+	DrillSource DrillStep = "source"
+	// DrillUndo lists the items that have been written since the drill's time, as they were then.
+	DrillUndo DrillStep = "undo"
+	// DrillRestore restores the temporary table, DrillCopy scans it and DrillEnd deletes it.
+	DrillRestore DrillStep = "restore"
+	DrillCopy    DrillStep = "copy"
+	DrillEnd     DrillStep = "end"
+)
+
+// DrillCursor is the body of a request. It holds a key, which must stay out of the audit log.
+type DrillCursor struct {
+	After []byte `json:"after,omitempty"`
+}
+
+// DrillReply is the response to a step.
+type DrillReply struct {
+	DrillCursor
+	Done bool `json:"done,omitempty"`
+	// Waiting says what the step waits for. The client pauses before it repeats the request.
+	Waiting string      `json:"waiting,omitempty"`
+	Items   []DrillItem `json:"items,omitempty"`
+
+	// DrillBegin returns the rest. Keys has only the key schema, and Others are the temporary tables
+	// of other drills.
+	Time   time.Time     `json:"time,omitzero"`
+	Keys   *schema.Table `json:"keys,omitempty"`
+	Others []string      `json:"others,omitempty"`
+}
+
+// DrillItem is an encoded key and the SHA-256 of its item, which is empty if there is no item.
+type DrillItem struct {
+	Key    []byte `json:"k"`
+	Digest []byte `json:"d,omitempty"`
+}
