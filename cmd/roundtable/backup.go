@@ -14,16 +14,17 @@ import (
 func backupCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backup",
-		Short: "List and verify backups, rotate their keys, or restore a lost region",
+		Short: "List, verify and test backups, rotate their keys, or restore a lost region",
 		Long: `Works with the backups and point-in-time recovery (PITR) archives in an object store.
 To create or restore a single backup, use the DynamoDB API.`,
 		Example: `  roundtable backup list --config /etc/roundtable/node.yaml
   roundtable backup verify --config /etc/roundtable/node.yaml
+  roundtable backup drill Orders
   roundtable backup restore`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(listBackupsCommand(), verifyBackupsCommand(), backupKeysCommand(), restoreRegionCommand())
+	cmd.AddCommand(listBackupsCommand(), verifyBackupsCommand(), backupKeysCommand(), backupDrillCommand(), restoreRegionCommand())
 	return cmd
 }
 

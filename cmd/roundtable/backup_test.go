@@ -173,3 +173,50 @@ func TestBackupRestoreReport(t *testing.T) {
 	expectBackupCommand(t, restore, false, "Good: restoring, 50%", "Good RESTORED - 1970-01-01T00:00:01.000Z 7",
 		"Bad FAILED - - - archive object x is missing", "other times: Good", "1 of 2 tables cannot be restored")
 }
+
+func TestBackupRestoreFailsUnlessItGivesWhatWasAsked(t *testing.T) {
+	older := regionrestore.Table{Name: "Older", Status: regionrestore.Status{State: regionrestore.Pending, Time: archiveTime(1000)}}
+	absent := regionrestore.Table{Name: "Absent", Status: regionrestore.Status{State: regionrestore.Skipped}, Absent: true}
+	plan, starts := regionrestore.Plan{Tables: []regionrestore.Table{older, absent}}, 0
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case regionrestore.PlanPath:
+			_ = printIndented(w, plan)
+		case regionrestore.ResourcesPath:
+			_ = printIndented(w, []regionrestore.Resource{{Table: "Older", Kind: "trigger", Name: "ship", State: regionrestore.Failed, Note: "no stream"}})
+		default:
+			starts++
+			_ = printIndented(w, regionrestore.Status{State: regionrestore.Restored, Time: older.Time})
+		}
+	}))
+	defer node.Close()
+	restore := "restore --endpoint " + node.URL
+	later := restore + " --time 1970-01-01T00:00:02Z"
+	expectBackupCommand(t, later, false, "nothing was changed: 1 of 2", "Older: its items are of 1970-01-01T00:00:01.000Z")
+	expectBackupCommand(t, later+" --dry-run", false, "--accept-inexact")
+	expectBackupCommand(t, restore+" --table Older,Absent", false, "Absent did not exist")
+	if expectBackupCommand(t, restore+" --archive pitr-1", false, "too old"); starts > 0 {
+		t.Error("a refused restore was started")
+	}
+	expectBackupCommand(t, later+" --accept-inexact", true, "Older RESTORED")
+	expectBackupCommand(t, restore+" --time 1970-01-01T00:00:01Z", true, "Older RESTORED")
+	plan.Resources = []regionrestore.Resource{{State: regionrestore.Pending}}
+	expectBackupCommand(t, restore, false, "Older trigger ship FAILED no stream", "--skip-resources")
+	plan.Tables = plan.Tables[1:]
+	expectBackupCommand(t, later+" --accept-inexact", false, "no table can be restored")
+	expectBackupCommand(t, restore, false, "all tables had been deleted")
+}
+
+func TestBackupVerifyNeedsSomethingToRestore(t *testing.T) {
+	f := newBackupFolder(t, seal.Key{1}, "eu")
+	stores, err := objstore.Open(objstore.Config{URL: "file://" + f.dir})
+	f.check(err)
+	defer stores.Close()
+	f.check(archive.New(archive.Config{Store: stores.Archive()}).WriteManifest(t.Context(), &archive.Manifest{
+		Dir: archive.Dir{Region: "us", RegionID: "1", TableID: "t", Name: "pitr-1"}, Schemas: []archive.Schema{{}},
+	}))
+	f.expect("list", true, "pitr-1 no snapshot yet")
+	f.expect("verify --source-region us", false, "nothing that can be restored")
+	f.check(objstore.PutBytes(t.Context(), stores.Archive(), "resources/eu/id-eu/tables", []byte("x")))
+	f.expect("verify", false, "tables is damaged")
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -129,7 +130,8 @@ func listBackupsCommand() *cobra.Command {
 		Use:   "list",
 		Short: "List the backups and PITR archives in an object store",
 		Long: `Lists what can be restored. It needs only the object store and the encryption keys, not a
-running region. It reads manifests only, and exits with status 1 if one cannot be read.`,
+running region. It reads manifests only, and exits with status 1 if one cannot be read.
+"backup restore --archive" restores any of them.`,
 		Example: `  roundtable backup list --config /etc/roundtable/node.yaml
   roundtable backup list --object-store s3://backups/prod --encryption-key-file encryption-key --json`,
 		Args: cobra.NoArgs,
@@ -139,7 +141,7 @@ running region. It reads manifests only, and exits with status 1 if one cannot b
 		if err != nil {
 			return err
 		}
-		return reportArchives(cmd.OutOrStdout(), rows, asJSON, "EARLIEST\tLATEST\tNOTE", (*archiveRow).listed)
+		return reportArchives(cmd.OutOrStdout(), rows, asJSON, "EARLIEST\tLATEST\tARCHIVE\tNOTE", (*archiveRow).listed)
 	})
 	cmd.Flags().StringVar(&table, "table", "", "only the backups of this table")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON, which includes the ARNs of backups")
@@ -160,7 +162,7 @@ func (r *archiveRow) listed() string {
 	if len(r.Gaps) > 0 {
 		notes = append(notes, fmt.Sprintf("gaps: %d", len(r.Gaps)))
 	}
-	return fmt.Sprintf("%s\t%s\t%s", showArchiveTime(r.Earliest), showArchiveTime(r.Latest), orDash(strings.Join(notes, ", ")))
+	return fmt.Sprintf("%s\t%s\t%s\t%s", showArchiveTime(r.Earliest), showArchiveTime(r.Latest), path.Base(r.Directory), orDash(strings.Join(notes, ", ")))
 }
 
 func verifyBackupsCommand() *cobra.Command {
@@ -194,11 +196,28 @@ there is nothing to verify. It changes nothing, and regions may be running.`,
 				return err
 			}
 		}
-		return reportArchives(cmd.OutOrStdout(), existing, asJSON, "LATEST\tRECORDS\tENCRYPTED\tRESULT", (*archiveRow).verified)
+		err = reportArchives(cmd.OutOrStdout(), existing, asJSON, "LATEST\tRECORDS\tENCRYPTED\tRESULT", (*archiveRow).verified)
+		if err == nil && !slices.ContainsFunc(existing, func(r *archiveRow) bool { return !r.Latest.IsZero() }) {
+			return fmt.Errorf("found nothing that can be restored in %s", s.store.URL)
+		}
+		return errors.Join(err, verifyResources(cmd.Context(), a, existing))
 	})
 	cmd.Flags().StringVar(&table, "table", "", "only the backups of this table")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
+}
+
+// verifyResources reads the list of tables and resources of each region that has one.
+func verifyResources(ctx context.Context, a *archive.Archive, rows []*archiveRow) (problems error) {
+	for i, r := range rows {
+		if i > 0 && r.RegionID == rows[i-1].RegionID {
+			continue
+		}
+		if _, err := a.ReadResources(ctx, archive.Dir{Region: r.Region, RegionID: r.RegionID}); !errors.Is(err, archive.ErrNotFound) {
+			problems = errors.Join(problems, err)
+		}
+	}
+	return problems
 }
 
 // verify returns archive.ErrNotFound if a running region has deleted the backup meanwhile.
@@ -241,6 +260,8 @@ func (r *archiveRow) verified() string {
 		result = "FAILED"
 	case r.Latest.IsZero():
 		result = "no snapshot yet"
+	case len(r.Gaps) > 0:
+		result = fmt.Sprintf("ok, gaps: %d", len(r.Gaps))
 	}
 	return fmt.Sprintf("%s\t%d\t%s\t%s", showArchiveTime(r.Latest), read.Records, encrypted, result)
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/regionrestore"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -30,7 +32,7 @@ func restoreRegionCommand() *cobra.Command {
 	var r regionRestore
 	cmd := &cobra.Command{
 		Use:   "restore",
-		Short: "Restore all tables of a lost region into a new one",
+		Short: "Restore all tables of a lost region into a new one, or a single archive",
 		Long: `Restores every table that has point-in-time recovery (PITR) or a backup. First start a new
 region, of any name, with the lost region's object store and encryption key.
 
@@ -39,16 +41,27 @@ to their newest backup. They keep their indexes, tags, TTL, deletion protection,
 policies and PITR, and get a new stream if they had one. Deleted tables stay deleted, and an
 existing table is never overwritten. If the command is interrupted, run it again.
 
-It exits with status 1 if a table could not be restored.`,
+Triggers, Kinesis destinations and integrations are restored disabled, and listed with the
+commands that enable them.
+
+With --time, every table that existed then gets its state of that time. If one cannot, the
+command names it and changes nothing, unless --accept-inexact is set.
+
+It exits with status 1 if a table or a resource could not be restored, or if there was nothing
+to restore.`,
 		Example: `  roundtable backup restore --dry-run
   roundtable backup restore
-  roundtable backup restore --source-region eu-west-1 --time 2026-03-01T14:30:00Z`,
+  roundtable backup restore --source-region eu-west-1 --time 2026-03-01T14:30:00Z
+  roundtable backup restore --archive pitr-01772375412345-5f3a9c1e --target-table OrdersCopy`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if cmd.Flags().Changed("time") {
 				if r.Time, err = regionrestore.ParseTime(r.at); err != nil {
 					return fmt.Errorf("--time: %w", err)
 				}
+			}
+			if cmd.Flags().Changed("archive") && r.Archive == "" {
+				return errors.New("--archive is empty")
 			}
 			return r.run(cmd.Context(), remoteRegion(r.endpoint), cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
@@ -58,6 +71,10 @@ It exits with status 1 if a table could not be restored.`,
 	f.StringVar(&r.Region, "source-region", "", "name of the lost region (default: this region's name, if the object store leaves no doubt)")
 	f.StringVar(&r.RegionID, "source-region-id", "", "ID of the lost region, if several had its name; see backup list")
 	f.StringVar(&r.at, "time", "", "time to restore, as in 2026-03-01T14:30:00Z (default: the newest that the tables have in common)")
+	f.BoolVar(&r.AcceptInexact, "accept-inexact", false, "give a table that cannot reach --time its newest state before it, or skip it")
+	f.StringVar(&r.Archive, "archive", "", "restore only this backup or PITR archive, of any region; see backup list")
+	f.StringVar(&r.TargetTable, "target-table", "", "name of the table that --archive creates (default: the original's)")
+	f.BoolVar(&r.SkipResources, "skip-resources", false, "only list triggers, Kinesis destinations, integrations, auto scaling and Contributor Insights")
 	f.BoolVar(&r.Latest, "latest", false, "restore each table to its own latest time, which may split transactions")
 	f.StringSliceVar(&r.Tables, "table", nil, "restore only these tables")
 	f.BoolVar(&r.SkipPolicies, "skip-policies", false, "restore tables without their resource policies")
@@ -72,10 +89,17 @@ func (r *regionRestore) run(ctx context.Context, region regionrestore.Region, ou
 	if err != nil {
 		return err
 	}
-	if !r.dryRun {
+	if r.Archive != "" && p.Archive == "" {
+		return errors.New("the node is too old for --archive: upgrade it")
+	}
+	if err = r.check(p); err != nil {
+		err = fmt.Errorf("nothing was changed: %w", err)
+	} else if !r.dryRun {
 		fmt.Fprintf(progress, "Restoring %d of %d tables of %s into %s.\n", p.Count(regionrestore.Pending), len(p.Tables), p.Region, p.Target)
 		if err = regionrestore.Run(ctx, region, p, restoreProgress(progress, p)); err != nil {
 			err = fmt.Errorf("the restore is incomplete; run the same command again to continue: %w", err)
+		} else {
+			err = r.check(p)
 		}
 	}
 	if r.asJSON {
@@ -86,7 +110,37 @@ func (r *regionRestore) run(ctx context.Context, region regionrestore.Region, ou
 	if failed := p.Count(regionrestore.Failed); err == nil && failed > 0 {
 		return fmt.Errorf("%d of %d tables cannot be restored", failed, len(p.Tables))
 	}
+	if err == nil && slices.ContainsFunc(p.Resources, func(r regionrestore.Resource) bool { return r.State == regionrestore.Failed }) {
+		return errors.New("some resources cannot be restored: fix the cause and run the command again, or pass --skip-resources")
+	}
 	return err
+}
+
+// check returns an error if the plan does not give what the flags ask for.
+func (r *regionRestore) check(p *regionrestore.Plan) error {
+	timed := !r.Time.IsZero()
+	if inexact := p.Inexact(r.Time); timed && !r.AcceptInexact && len(inexact) > 0 {
+		return fmt.Errorf("%d of %d tables cannot be restored to %s:\n  %s\nChoose another --time, select tables with --table, or pass --accept-inexact",
+			len(inexact), len(p.Tables), showArchiveTime(r.Time), strings.Join(inexact, "\n  "))
+	}
+	if timed && p.Count(regionrestore.Skipped) == len(p.Tables) {
+		return fmt.Errorf("no table can be restored to %s", showArchiveTime(r.Time))
+	}
+	existed := map[string]bool{}
+	for _, t := range p.Tables {
+		if !t.Absent {
+			existed[t.Name] = true
+		}
+	}
+	for _, name := range r.Tables {
+		if !existed[name] && !r.AcceptInexact {
+			return fmt.Errorf("table %s did not exist at the time to restore: choose a --time at which it did, or use --archive", name)
+		}
+	}
+	if len(existed) == 0 {
+		return errors.New("all tables had been deleted: choose an earlier --time, or use --archive")
+	}
+	return nil
 }
 
 // restoreProgress prints a line when a table's state changes, and for a long restore every 5 s.
@@ -121,8 +175,14 @@ func showRestore(out io.Writer, p *regionrestore.Plan) error {
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", cmp.Or(t.Name, t.ID), t.State, orDash(t.From), showArchiveTime(t.Time), items, orDash(cmp.Or(t.Reason, t.Note)))
 	}
+	if len(p.Resources) > 0 {
+		fmt.Fprintln(w, "\nTABLE\tRESOURCE\tNAME\tSTATE\tNOTE")
+	}
+	for _, r := range p.Resources {
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", orDash(r.Table), r.Kind, orDash(r.Name), r.State, orDash(r.Note))
+	}
 	fmt.Fprintln(w)
-	if !p.Time.IsZero() {
+	if !p.Time.IsZero() && p.Archive == "" {
 		fmt.Fprintf(w, "Common time: %s. Transactions between tables of that time are whole; later writes are not restored.\n", showArchiveTime(p.Time))
 	}
 	if names := p.Outliers(); len(names) > 0 {
@@ -131,7 +191,9 @@ func showRestore(out io.Writer, p *regionrestore.Plan) error {
 	for _, warning := range p.Warnings {
 		fmt.Fprintln(w, "Warning:", warning)
 	}
-	fmt.Fprintln(w, "Tables that had neither PITR nor a backup are not listed.")
+	if !p.Complete && p.Archive == "" {
+		fmt.Fprintln(w, "Tables that had neither PITR nor a backup are not listed.")
+	}
 	return w.Flush()
 }
 
@@ -153,10 +215,21 @@ func (r remoteRegion) Poll(ctx context.Context, table string) (s regionrestore.S
 	return s, err
 }
 
+func (r remoteRegion) RestoreResources(ctx context.Context, lost archive.Dir, tableIDs []string) (all []regionrestore.Resource, err error) {
+	query := url.Values{"source-region": {lost.Region}, "source-region-id": {lost.RegionID}, "table-id": tableIDs}
+	err = r.call(ctx, 5*time.Minute, regionrestore.ResourcesPath+"?"+query.Encode(), &all)
+	return all, err
+}
+
 func (r remoteRegion) call(ctx context.Context, timeout time.Duration, path string, into any) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	err := operations.Read(ctx, http.MethodPost, string(r), path, into)
+	return r.post(ctx, path, nil, into)
+}
+
+// post returns an error of kind storage.Validation if a retry cannot help.
+func (r remoteRegion) post(ctx context.Context, path string, body, into any) error {
+	err := operations.Send(ctx, http.MethodPost, string(r), path, body, into)
 	if refused, ok := errors.AsType[*operations.Refusal](err); ok && refused.Code == http.StatusBadRequest {
 		return storage.Validationf("%s", refused.Text)
 	} else if err != nil {

@@ -11,10 +11,12 @@ import (
 	"github.com/roundtabledb/roundtable/region/insights"
 	"github.com/roundtabledb/roundtable/region/integrations"
 	"github.com/roundtabledb/roundtable/region/internal/consumers"
+	"github.com/roundtabledb/roundtable/region/internal/drill"
 	"github.com/roundtabledb/roundtable/region/internal/indexes"
 	"github.com/roundtabledb/roundtable/region/internal/jobs"
 	"github.com/roundtabledb/roundtable/region/internal/nodemetrics"
 	"github.com/roundtabledb/roundtable/region/internal/objectstore"
+	"github.com/roundtabledb/roundtable/region/internal/recovery"
 	"github.com/roundtabledb/roundtable/region/internal/replicationmetrics"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/internal/tablemetrics"
@@ -25,6 +27,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/pipeline"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/pipeline/kinesis"
+	"github.com/roundtabledb/roundtable/region/pipeline/regionrestore"
 	"github.com/roundtabledb/roundtable/region/pipeline/restore"
 	"github.com/roundtabledb/roundtable/region/pipeline/trigger"
 	"github.com/roundtabledb/roundtable/region/pipeline/warehouse"
@@ -60,6 +63,9 @@ func (p *Process) features() []service.Feature {
 		integrations.Feature(c.Destinations.Warehouses),
 		lambda.Feature(c.Destinations.Functions),
 		kinesisdest.Feature(c.Destinations.Kinesis),
+
+		recovery.Feature,
+		drill.Feature,
 	}
 }
 
@@ -83,6 +89,11 @@ func (p *Process) Backups() *backup.Service { return service.Use[*backup.Service
 
 // Restores returns the restore service.
 func (p *Process) Restores() *restore.Service { return service.Use[*restore.Service](&p.env) }
+
+// RegionRestore returns the service that restores a lost region.
+func (p *Process) RegionRestore() *regionrestore.Service {
+	return service.Use[*regionrestore.Service](&p.env)
+}
 
 // Warehouses returns the service of zero-ETL integrations.
 func (p *Process) Warehouses() *warehouse.Service { return service.Use[*warehouse.Service](&p.env) }

@@ -33,7 +33,6 @@ import (
 	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/pipeline"
-	"github.com/roundtabledb/roundtable/region/pipeline/regionrestore"
 	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/region/telemetry"
 	"github.com/roundtabledb/roundtable/region/throttle"
@@ -247,7 +246,7 @@ func (p *Process) Start(ctx context.Context) error {
 		Verify:          operator{p}.Verify,
 		Jobs:            p.env.Jobs,
 		Routes:          p.services.Routes,
-		Restore:         regionrestore.New(p.env.Env, p.Backups(), p.Restores()),
+		Restore:         p.RegionRestore(),
 		HotKeys:         service.Use[*insights.Service](&p.env).HotKeys,
 		Purge:           operator{p}.Purge,
 		ResetVersions:   p.resetVersions,

@@ -23,6 +23,8 @@ type Entry struct {
 	Err      error
 	// Deleted says that the table was deleted on purpose.
 	Deleted bool
+	// Marked is the time of the table's deletion marker, or 0. It is written after the deletion.
+	Marked Time
 }
 
 // Inventory reads the manifests of the directories that List returns. It returns an error only if
@@ -101,6 +103,7 @@ func (a *Archive) inventory(ctx context.Context, filter Dir, trim func(*Manifest
 		if !firstOfTable(i) {
 			marked[i] = marked[i-1]
 		}
+		entries[i].Marked = marked[i]
 		entries[i].Deleted = marked[i] != 0 && archived[e.Dir.table()]-clockMargin.Milliseconds() <= marked[i]
 	}
 	// A running region may have deleted a directory since the listing.

@@ -25,6 +25,8 @@ type lostTable struct {
 	unreadable []archive.Entry
 	marked     bool
 	replaced   bool
+	// goneBy is a time by which a deleted table no longer existed, or 0 if none is known.
+	goneBy archive.Time
 }
 
 // groupTables requires entries in the order of Inventory.
@@ -32,7 +34,7 @@ func groupTables(entries []archive.Entry) []*lostTable {
 	var tables []*lostTable
 	for _, e := range entries {
 		if len(tables) == 0 || tables[len(tables)-1].id != e.Dir.TableID {
-			tables = append(tables, &lostTable{id: e.Dir.TableID, marked: e.Deleted})
+			tables = append(tables, &lostTable{id: e.Dir.TableID, marked: e.Deleted, goneBy: e.Marked})
 		}
 		if t := tables[len(tables)-1]; e.Err != nil {
 			t.unreadable = append(t.unreadable, e)
@@ -58,9 +60,10 @@ func markReplaced(tables []*lostTable) {
 		case earlier == nil:
 			holders[t.name()] = t
 		case earlier.outlived(t):
-			t.replaced = true
+			t.replaced, t.goneBy = true, t.created()
 		default:
 			earlier.replaced, holders[t.name()] = true, t
+			earlier.goneBy = min(cmp.Or(earlier.goneBy, math.MaxInt64), t.created())
 		}
 	}
 }
@@ -91,6 +94,8 @@ func (t *lostTable) newest() *archive.Manifest {
 }
 
 func (t *lostTable) name() string { return definition(t.newest()).Table.Name }
+
+func (t *lostTable) created() archive.Time { return definition(t.newest()).Table.CreatedMillis }
 
 // pitr returns the table's current PITR archive, or nil.
 func (t *lostTable) pitr() *archive.Manifest {
@@ -138,68 +143,106 @@ func commonTime(tables []*lostTable) (best archive.Time) {
 			candidates = append(candidates, latest)
 		}
 	}
+	if len(candidates) == 0 {
+		return 0
+	}
 	slices.Sort(candidates)
-	most := 0
-	for _, at := range slices.Backward(candidates) {
-		if candidates[len(candidates)-1]-at > maxLag.Milliseconds() || most == len(candidates) {
-			break
-		}
-		served := 0
-		for _, t := range tables {
-			if t.serves(at) {
-				served++
+	recent, _ := slices.BinarySearch(candidates, candidates[len(candidates)-1]-maxLag.Milliseconds())
+	candidates = candidates[recent:]
+	// steps[i] is how many more tables candidate i serves than the one before it.
+	steps := make([]int, len(candidates)+1)
+	for _, t := range tables {
+		for cuts := t.cuts(candidates); len(cuts) > 1; cuts = cuts[1:] {
+			if t.serves(candidates[cuts[0]]) {
+				steps[cuts[0]]++
+				steps[cuts[1]]--
 			}
 		}
-		if served > most {
+	}
+	most, served := 1, 0
+	for i, at := range candidates {
+		if served += steps[i]; served >= most {
 			best, most = at, served
 		}
 	}
 	return best
 }
 
+// cuts divides sorted times into runs that the table serves either all or not at all. Asking for each
+// time would be quadratic in the number of tables.
+func (t *lostTable) cuts(times []archive.Time) []int {
+	m := t.pitr()
+	if m == nil {
+		return nil
+	}
+	bounds := []archive.Time{m.Earliest, m.Resolved + 1}
+	for _, s := range m.Snapshots {
+		bounds = append(bounds, s.Start, s.Start+1, s.End)
+	}
+	for _, g := range m.Gaps {
+		bounds = append(bounds, g.From+1, g.To)
+	}
+	cuts := []int{0, len(times)}
+	for _, bound := range bounds {
+		i, _ := slices.BinarySearch(times, bound)
+		cuts = append(cuts, i)
+	}
+	slices.Sort(cuts)
+	return slices.Compact(cuts)
+}
+
 // newPlan does no I/O, and gives the same result for the same archive.
 func newPlan(lost archive.Dir, entries []archive.Entry, r Request) (*Plan, error) {
+	if err := r.validate(); err != nil {
+		return nil, err
+	}
+	if r.Archive != "" {
+		return planArchive(entries[0].Manifest, r), nil
+	}
 	tables := groupTables(entries)
-	common, limit := commonTime(tables), archive.Time(math.MaxInt64)
+	common := commonTime(tables)
 	switch {
-	case r.Latest && !r.Time.IsZero():
-		return nil, storage.Validationf("specify --time or --latest, not both")
 	case r.Latest:
 		common = 0
 	case !r.Time.IsZero():
-		limit = r.Time.UnixMilli()
-		if common != 0 && !slices.ContainsFunc(entries, func(e archive.Entry) bool { return e.Err == nil && e.Manifest.Resolved >= limit }) {
-			return nil, storage.Validationf("the archive ends before %s: without --time, tables are restored to %s", formatTime(limit), formatTime(common))
+		if common != 0 && lastTime(entries) < r.limit() {
+			return nil, storage.Validationf("the archive ends before %s: without --time, tables are restored to %s", formatTime(r.limit()), formatTime(common))
 		}
-		common = limit
+		common = r.limit()
 	}
-	p := &Plan{Region: lost.Region, RegionID: lost.RegionID}
+	p, found := &Plan{Region: lost.Region, RegionID: lost.RegionID}, map[string]bool{}
+	for _, name := range r.Tables {
+		found[name] = false
+	}
 	for _, t := range tables {
-		if len(r.Tables) > 0 && !slices.Contains(r.Tables, t.name()) {
+		if _, selected := found[t.name()]; len(r.Tables) > 0 && !selected {
 			continue
 		}
-		planned := t.plan(common, limit)
-		planned.Source.SkipPolicies = r.SkipPolicies && planned.State == Pending
-		p.Tables = append(p.Tables, planned)
-		if t.unauthenticated(planned.Source) {
-			p.Warnings = append(p.Warnings, fmt.Sprintf("the backup of table %s is not encrypted, so anyone with access to the store could have written it", t.name()))
-		}
-		if planned.State != Pending {
-			continue
-		}
-		if t.serves(common) {
+		planned := t.plan(common, r)
+		p.Tables, p.Warnings, found[t.name()] = append(p.Tables, planned), append(p.Warnings, t.warnings(planned)...), true
+		if planned.State == Pending && planned.Source.Time == common {
 			p.Time = timeOf(common)
-		}
-		for _, e := range t.unreadable {
-			p.Warnings = append(p.Warnings, fmt.Sprintf("another backup of table %s cannot be read: %v", t.name(), e.Err))
 		}
 	}
 	for _, name := range r.Tables {
-		if !slices.ContainsFunc(p.Tables, func(t Table) bool { return t.Name == name }) {
+		if !found[name] {
 			return nil, storage.Validationf("the archive of %s has no readable backup of table %q: see \"roundtable backup list\"", lost.Region, name)
 		}
 	}
 	return p, nil
+}
+
+func (t *lostTable) warnings(planned Table) (all []string) {
+	if planned.State != Pending {
+		return nil
+	}
+	if t.unauthenticated(planned.Source) {
+		all = append(all, fmt.Sprintf("the backup of table %s is not encrypted, so anyone with access to the store could have written it", planned.Name))
+	}
+	for _, e := range t.unreadable {
+		all = append(all, fmt.Sprintf("another backup of table %s cannot be read: %v", planned.Name, e.Err))
+	}
+	return all
 }
 
 // unauthenticated reports whether the items or settings come from an unauthenticated manifest.
@@ -209,23 +252,45 @@ func (t *lostTable) unauthenticated(src Source) bool {
 	})
 }
 
-// plan chooses the common time if it can, and otherwise the newest state up to limit.
-func (t *lostTable) plan(common, limit archive.Time) Table {
-	planned := Table{Name: t.name(), ID: t.id}
+// plan skips a table unless it is known to have existed at the requested time, or else at the end.
+func (t *lostTable) plan(common archive.Time, r Request) Table {
+	skip := func(absent bool, reason string) Table {
+		return Table{Name: t.name(), ID: t.id, Status: Status{State: Skipped, Reason: reason}, Absent: absent}
+	}
+	switch _, last := t.latestUntil(math.MaxInt64); {
+	case t.created() > r.limit():
+		return skip(true, "created after "+formatTime(r.limit()))
+	case !t.deleted():
+	case cmp.Or(t.goneBy, last+1) <= r.limit():
+		return skip(true, "deleted"+t.lastBackup())
+	case last < r.limit():
+		return skip(false, "deleted, possibly after "+formatTime(r.limit())+t.lastBackup())
+	}
+	return t.choose(common, r)
+}
+
+// stateAt returns the state at the common or requested time if it can, and otherwise the newest up to limit.
+func (t *lostTable) stateAt(common, limit archive.Time) (*archive.Manifest, archive.Time) {
+	if t.serves(common) {
+		return t.pitr(), common
+	}
+	// The system backup of a deleted table still has the history of its PITR archive.
+	for _, m := range slices.Backward(t.manifests) {
+		if _, err := m.At(limit); err == nil && isSystem(m) {
+			return m, limit
+		}
+	}
+	return t.latestUntil(limit)
+}
+
+// choose plans the restore of a table.
+func (t *lostTable) choose(common archive.Time, r Request) Table {
+	planned, limit := Table{Name: t.name(), ID: t.id}, r.limit()
 	end := func(state State, reason string) Table {
 		planned.State, planned.Reason = state, reason
 		return planned
 	}
-	switch {
-	case t.deleted():
-		return end(Skipped, t.deletionNote())
-	case definition(t.newest()).Table.CreatedMillis > limit:
-		return end(Skipped, "created after "+formatTime(limit))
-	}
-	m, at := t.pitr(), common
-	if !t.serves(common) {
-		m, at = t.latestUntil(limit)
-	}
+	m, at := t.stateAt(common, limit)
 	// Older items must not silently take the place of those that cannot be read.
 	for _, e := range slices.Backward(t.unreadable) {
 		if m == nil || e.Dir.Name > m.Dir.Name {
@@ -234,13 +299,19 @@ func (t *lostTable) plan(common, limit archive.Time) Table {
 	}
 	switch {
 	case m == nil && limit != math.MaxInt64:
-		return end(Failed, "the archive has no state of this table at or before "+formatTime(limit))
+		state := Failed
+		if r.AcceptInexact {
+			state = Skipped
+		}
+		return end(state, "the archive has no state of this table at or before "+formatTime(limit))
 	case m == nil:
 		return end(Failed, "the region was lost before the table's first snapshot was complete")
+	case at == limit && backup.Repeated(m, at):
+		return end(Failed, "the region's clock was set back, so it went through "+formatTime(at)+" twice")
 	}
 	planned.From, planned.Time = "PITR", timeOf(at)
-	planned.Source = Source{Dir: m.Dir, Time: at, Settings: t.newest().Dir.Name}
-	if m.Backup != nil {
+	planned.Source = Source{Dir: m.Dir, Time: at, Settings: t.newest().Dir.Name, SkipPolicies: r.SkipPolicies}
+	if m.Backup != nil && at == m.Backup.Time {
 		planned.From = "backup " + m.Backup.Name
 	}
 	if t.pitr() != nil && common != 0 && at != common {
@@ -250,9 +321,9 @@ func (t *lostTable) plan(common, limit archive.Time) Table {
 	return end(Pending, "")
 }
 
-func (t *lostTable) deletionNote() string {
+func (t *lostTable) lastBackup() string {
 	if m, _ := t.latestUntil(math.MaxInt64); m != nil && m.Backup != nil {
-		return "deleted; its last backup is " + BackupARN(m)
+		return fmt.Sprintf("; its last backup is %s (--archive %s)", BackupARN(m), m.Dir.Name)
 	}
-	return "deleted"
+	return ""
 }

@@ -3,6 +3,7 @@ package regionrestore
 import (
 	"cmp"
 	"fmt"
+	"math/rand/v2"
 	"net/url"
 	"reflect"
 	"slices"
@@ -94,7 +95,7 @@ func TestPlan(t *testing.T) {
 		"no snapshot, a backup":  {entries{userBackup("a", 5), with(pitr("a", 10, 20), unfinished)}, Request{}, "a@5!"},
 		"deleted":                {entries{a, with(userBackup("c", 100), marked)}, Request{}, "a@1000 c:SKIPPED"},
 		"deleted, marker lost":   {entries{a, userBackup("c", 100), with(pitr("c", 10, 900), system)}, Request{}, "a@1000 c:SKIPPED"},
-		"deleted after the time": {entries{a, with(pitr("c", 10, 900), system)}, at(500), "a@500 c:SKIPPED"},
+		"deleted after the time": {entries{a, with(pitr("c", 10, 900), system)}, at(500), "a@500 c@500"},
 		"deletion undone":        {entries{with(with(pitr("a", 1, 5), system), marked), a}, Request{}, "a@1000"},
 		"name reused":            {entries{with(userBackup("a#1", 90), young), userBackup("a#2", 50)}, Request{}, "a:SKIPPED a@90!"},
 		"reuse undone":           {entries{pitr("a#1", 10, 1000), with(pitr("a#2", 100, 200), young)}, Request{}, "a@1000 a:SKIPPED"},
@@ -147,11 +148,12 @@ func TestChooseRegion(t *testing.T) {
 
 func TestQueriesRoundTrip(t *testing.T) {
 	request := Request{Region: "e&u", RegionID: "1", Time: timeOf(1234), Latest: true, Tables: []string{"a", "b"}, SkipPolicies: true, ReplicasLost: true}
+	request.AcceptInexact, request.SkipResources, request.Archive, request.TargetTable = true, true, "x", "y"
 	q, _ := url.ParseQuery(request.Query())
 	if got, err := ParseRequest(q); err != nil || !reflect.DeepEqual(got, request) {
 		t.Errorf("got %+v, %v", got, err)
 	}
-	source := Source{Dir: pitr("a", 1, 2).Dir, Time: 1234, Settings: "s", SkipPolicies: true}
+	source := Source{Dir: pitr("a", 1, 2).Dir, Time: 1234, Settings: "s", Table: "y", SkipPolicies: true}
 	q, _ = url.ParseQuery(source.Query())
 	if got, err := ParseSource(q); err != nil || got != source {
 		t.Errorf("got %+v, %v", got, err)
@@ -160,5 +162,70 @@ func TestQueriesRoundTrip(t *testing.T) {
 		if _, err := ParseTime(text); err == nil {
 			t.Errorf("%q was accepted", text)
 		}
+	}
+}
+
+func TestInexactTables(t *testing.T) {
+	markedAt := func(seconds int64) func(*archive.Entry, *archive.Manifest) {
+		return func(e *archive.Entry, _ *archive.Manifest) { e.Deleted, e.Marked = true, seconds*1000 }
+	}
+	repeated := func(_ *archive.Entry, m *archive.Manifest) {
+		m.WriterState = []byte(`{"repeated":[{"from":400000,"to":600000}]}`)
+	}
+	for name, c := range map[string]struct {
+		entries []archive.Entry
+		want    string
+		inexact int
+	}{
+		"in the window":      {[]archive.Entry{pitr("a", 10, 1000)}, "a@500", 0},
+		"backup of the time": {[]archive.Entry{userBackup("a", 500)}, "a@500", 0},
+		"older backup":       {[]archive.Entry{userBackup("a", 5), pitr("a", 600, 1000)}, "a@5!", 1},
+		"no state":           {[]archive.Entry{pitr("a", 600, 1000)}, "a:SKIPPED", 1},
+		"created later":      {[]archive.Entry{with(pitr("a", 600, 1000), young)}, "a:SKIPPED", 0},
+		"deleted earlier":    {[]archive.Entry{with(userBackup("a", 5), markedAt(400))}, "a:SKIPPED", 0},
+		"perhaps deleted":    {[]archive.Entry{with(userBackup("a", 5), markedAt(600))}, "a:SKIPPED", 1},
+		"name reused later":  {[]archive.Entry{with(pitr("a#1", 10, 550), system), with(pitr("a#2", 600, 1000), young)}, "a@500 a:SKIPPED", 0},
+		"clock set back":     {[]archive.Entry{with(pitr("a", 10, 1000), repeated)}, "a:FAILED", 1},
+	} {
+		r := Request{Time: time.Unix(500, 0), AcceptInexact: true}
+		if p, err := newPlan(archive.Dir{}, c.entries, r); err != nil || summarize(p) != c.want || len(p.Inexact(r.Time)) != c.inexact {
+			t.Errorf("%s: got %+v, %v", name, p, err)
+		}
+	}
+}
+
+func TestCutsSeparateServedTimes(t *testing.T) {
+	random, times := rand.New(rand.NewPCG(1, 1)), make([]archive.Time, 40)
+	for i := range times {
+		times[i] = archive.Time(i)
+	}
+	for range 2000 {
+		m := &archive.Manifest{Earliest: random.Int64N(10), Resolved: 20 + random.Int64N(20)}
+		for range 2 {
+			start, from := random.Int64N(30), random.Int64N(40)
+			m.Snapshots = append(m.Snapshots, archive.Snapshot{Start: start, End: start + random.Int64N(4), Undo: random.IntN(2) == 0})
+			m.Gaps = append(m.Gaps, archive.Gap{From: from, To: (from + 3) * random.Int64N(2)})
+		}
+		table := &lostTable{manifests: []*archive.Manifest{m}}
+		cuts := table.cuts(times)
+		for i, at := range times {
+			if !slices.Contains(cuts, i) && table.serves(at) != table.serves(at-1) {
+				t.Fatalf("no cut at %d in %+v", at, m)
+			}
+		}
+	}
+}
+
+// Manifest.At allocates, so allocations count the work.
+func TestPlanningIsLinear(t *testing.T) {
+	work := func(tables int64) float64 {
+		entries := []archive.Entry{pitr("stalled", 10, 20)}
+		for i := range tables {
+			entries = append(entries, with(pitr(fmt.Sprint(i), 10, 1000), func(_ *archive.Entry, m *archive.Manifest) { m.Resolved += i }))
+		}
+		return testing.AllocsPerRun(1, func() { _, _ = newPlan(archive.Dir{}, entries, Request{}) })
+	}
+	if small, large := work(100), work(1000); large > 12*small {
+		t.Errorf("%v allocations for 100 tables, and %v for 1000", small, large)
 	}
 }

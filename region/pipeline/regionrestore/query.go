@@ -21,7 +21,8 @@ func (r Request) Query() string {
 	q := url.Values{
 		"source-region": {r.Region}, "source-region-id": {r.RegionID}, "only": r.Tables,
 		"latest": {strconv.FormatBool(r.Latest)}, "skip-policies": {strconv.FormatBool(r.SkipPolicies)},
-		"replicas-lost": {strconv.FormatBool(r.ReplicasLost)},
+		"replicas-lost": {strconv.FormatBool(r.ReplicasLost)}, "accept-inexact": {strconv.FormatBool(r.AcceptInexact)},
+		"skip-resources": {strconv.FormatBool(r.SkipResources)}, "archive": {r.Archive}, "target-table": {r.TargetTable},
 	}
 	if !r.Time.IsZero() {
 		q.Set("time", r.Time.UTC().Format(TimeLayout))
@@ -34,6 +35,8 @@ func ParseRequest(q url.Values) (r Request, err error) {
 	r = Request{
 		Region: q.Get("source-region"), RegionID: q.Get("source-region-id"), Tables: q["only"],
 		Latest: q.Get("latest") == "true", SkipPolicies: q.Get("skip-policies") == "true", ReplicasLost: q.Get("replicas-lost") == "true",
+		AcceptInexact: q.Get("accept-inexact") == "true", SkipResources: q.Get("skip-resources") == "true",
+		Archive: q.Get("archive"), TargetTable: q.Get("target-table"),
 	}
 	if q.Has("time") {
 		r.Time, err = ParseTime(q.Get("time"))
@@ -55,7 +58,7 @@ func (src Source) Query() string {
 	return url.Values{
 		"source-region": {src.Dir.Region}, "source-region-id": {src.Dir.RegionID}, "table-id": {src.Dir.TableID},
 		"items": {src.Dir.Name}, "settings": {src.Settings}, "time": {formatTime(src.Time)},
-		"skip-policies": {strconv.FormatBool(src.SkipPolicies)},
+		"skip-policies": {strconv.FormatBool(src.SkipPolicies)}, "target-table": {src.Table},
 	}.Encode()
 }
 
@@ -69,6 +72,6 @@ func ParseSource(q url.Values) (Source, error) {
 	at, err := ParseTime(q.Get("time"))
 	return Source{
 		Dir:  archive.Dir{Region: q.Get("source-region"), RegionID: q.Get("source-region-id"), TableID: q.Get("table-id"), Name: q.Get("items")},
-		Time: at.UnixMilli(), Settings: q.Get("settings"), SkipPolicies: q.Get("skip-policies") == "true",
+		Time: at.UnixMilli(), Settings: q.Get("settings"), Table: q.Get("target-table"), SkipPolicies: q.Get("skip-policies") == "true",
 	}, err
 }

@@ -1,6 +1,7 @@
 package regionrestore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -18,14 +19,14 @@ const (
 	patience = 2 * time.Minute
 )
 
-// Run restores the plan's pending tables, and calls progress after each round of polls. A table
-// that fails does not stop the others. After an error, restores that have begun continue.
+// Run restores the plan's pending tables and resources, and calls progress after each round of polls.
+// A table that fails does not stop the others. After an error, restores that have begun continue.
 func Run(ctx context.Context, region Region, p *Plan, progress func()) error {
 	failingSince := map[*Table]time.Time{}
 	for pause := (duty.Backoff{Min: minPause, Max: maxPause}); ; {
 		active := p.next()
 		if len(active) == 0 {
-			return nil
+			return runResources(ctx, region, p)
 		}
 		for _, t := range active {
 			err := advance(ctx, region, t)
@@ -101,4 +102,18 @@ func (p *Plan) Outliers() (names []string) {
 		}
 	}
 	return names
+}
+
+// Inexact describes each table that may have existed at a time, but does not get its state of that time.
+func (p *Plan) Inexact(at time.Time) (tables []string) {
+	for _, t := range p.Tables {
+		switch name := cmp.Or(t.Name, t.ID); {
+		case t.Absent:
+		case t.State == Skipped || t.State == Failed:
+			tables = append(tables, name+": "+t.Reason)
+		case t.Time.UnixMilli() != at.UnixMilli():
+			tables = append(tables, name+": its items are of "+formatTime(t.Time.UnixMilli()))
+		}
+	}
+	return tables
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
@@ -55,6 +56,9 @@ type Service struct {
 	env      pipeline.Env
 	backups  *backup.Service
 	restores *restore.Service
+	kinds    []Kind
+
+	recordFailing atomic.Bool
 }
 
 var _ Region = (*Service)(nil)
@@ -105,7 +109,7 @@ func (s *Service) save(ctx context.Context, table string, r *record) error {
 // Plan implements Region.
 func (s *Service) Plan(ctx context.Context, r Request) (*Plan, error) {
 	state, err := s.state(ctx)
-	if err != nil {
+	if err = cmp.Or(r.validate(), err); err != nil {
 		return nil, err
 	}
 	lost, entries, err := s.source(ctx, state, r)
@@ -128,7 +132,29 @@ func (s *Service) Plan(ctx context.Context, r Request) (*Plan, error) {
 			}
 		}
 	}
-	return p, nil
+	return p, s.planResources(ctx, state, p, entries, r)
+}
+
+// planResources adds what only the lost region's list of tables and resources knows.
+func (s *Service) planResources(ctx context.Context, state *catalog.State, p *Plan, entries []archive.Entry, r Request) error {
+	list, warnings, err := s.readResources(ctx, archive.Dir{Region: p.Region, RegionID: p.RegionID}, lastTime(entries))
+	if archive.Permanent(err) {
+		// The tables can be restored without it.
+		unknown := Resource{Kind: "all", State: Failed, Note: err.Error()}
+		if r.SkipResources {
+			unknown.State = Skipped
+		}
+		p.Resources = append(p.Resources, unknown)
+		return nil
+	}
+	if p.Warnings = append(p.Warnings, warnings...); list == nil {
+		return final(err)
+	}
+	if p.Complete = r.Archive == "" && len(r.Tables) == 0; p.Complete {
+		p.addUnarchived(state, list, entries, r)
+	}
+	p.addResources(list, r)
+	return nil
 }
 
 func (src Source) settingsDir() archive.Dir {
@@ -141,6 +167,14 @@ func (src Source) settingsDir() archive.Dir {
 func (s *Service) check(ctx context.Context, state *catalog.State, t *Table, settings *archive.Manifest, r Request) error {
 	if existing := state.Tables[t.Name]; existing != nil && existing.Status != catalog.Deleting {
 		ours, status, err := s.inspect(ctx, existing, t.Source)
+		if r.Archive != "" && ours {
+			var earlier *record
+			earlier, err = s.load(ctx, t.Name)
+			ours = earlier != nil && earlier.Source.Dir == t.Source.Dir
+		}
+		if r.Archive != "" && !ours {
+			status = Status{State: Failed, Reason: "a table of this name exists and was not overwritten; choose another with --target-table"}
+		}
 		t.Time = status.Time
 		if !ours {
 			t.Status, t.From, t.Note = status, "", ""
@@ -148,15 +182,21 @@ func (s *Service) check(ctx context.Context, state *catalog.State, t *Table, set
 		if t.State == Skipped && settings.RecoveryDays > 0 && existing.PITR == nil {
 			t.Reason += "; enable PITR for it again"
 		}
+		if lost := definition(settings); t.State == Skipped && lost.Policy+lost.StreamPolicy != "" && len(existing.Policies) == 0 {
+			t.Reason += "; attach its resource policy again"
+		}
 		return err
 	}
-	if regions := s.awaitedRegions(settings); len(regions) > 0 && !r.ReplicasLost {
+	if regions := s.awaitedRegions(settings); len(regions) > 0 && !r.ReplicasLost && t.Name == definition(settings).Table.Name {
 		t.Status = Status{State: Failed, Reason: fmt.Sprintf("a global table: wait until replication from %s has recreated it, "+
 			"or pass --replicas-lost if no replica has survived", strings.Join(regions, " and "))}
 		t.From, t.Note = "", ""
 		return nil
 	}
-	if _, err := newTable(settings, s.env.Region, t.Source.SkipPolicies, s.env.Node().Now()); err != nil {
+	if replicas := definition(settings).Replicas; len(replicas) > 0 {
+		t.Note = strings.TrimPrefix(t.Note+"; without its replicas in "+strings.Join(replicas, " and "), "; ")
+	}
+	if _, err := newTable(settings, s.env.Region, t.Source, s.env.Node().Now()); err != nil {
 		t.State, t.Reason = Failed, err.Error()
 	}
 	return nil
@@ -189,11 +229,15 @@ func (s *Service) inspect(ctx context.Context, t *catalog.Table, src Source) (ou
 		return false, status, err
 	case r.owns(t) && r.Source.Dir.TableID == src.Dir.TableID && r.Source.Dir.RegionID == src.Dir.RegionID:
 		return true, Status{State: Restoring, Time: timeOf(r.Source.Time)}, nil
-	case t.Strong != nil || t.Global.Several():
-		return false, Status{State: Skipped, Reason: "a global table of this name exists, and gets its items from the other regions"}, nil
+	case replicated(t):
+		return false, Status{State: Skipped, Reason: replicatedReason}, nil
 	}
 	return false, Status{State: Failed, Reason: "a table of this name exists and was not overwritten; to replace it, delete it first"}, nil
 }
+
+const replicatedReason = "a global table of this name exists, and gets its items from the other regions"
+
+func replicated(t *catalog.Table) bool { return t != nil && (t.Strong != nil || t.Global.Several()) }
 
 // Start implements Region.
 func (s *Service) Start(ctx context.Context, src Source) (Status, error) {
@@ -205,7 +249,7 @@ func (s *Service) Start(ctx context.Context, src Source) (Status, error) {
 	if err != nil {
 		return Status{}, final(err)
 	}
-	switch existing := state.Tables[definition(settings).Table.Name]; {
+	switch existing := state.Tables[src.tableName(settings)]; {
 	case existing == nil:
 		return s.create(ctx, src, settings)
 	case existing.Status == catalog.Deleting:
@@ -246,13 +290,19 @@ func (s *Service) create(ctx context.Context, src Source, settings *archive.Mani
 // recoveryDays returns the PITR period of dir's table, or 0.
 func (s *Service) recoveryDays(ctx context.Context, dir archive.Dir) (days int, err error) {
 	dir.Name = ""
-	entries, err := s.env.Archive.Inventory(ctx, dir)
-	for _, t := range groupTables(entries) {
-		if t.pitr() != nil {
-			days = t.pitr().RecoveryDays
-		}
+	dirs, err := s.env.Archive.List(ctx, dir)
+	if err != nil || len(dirs) == 0 {
+		return 0, err
 	}
-	return days, err
+	// The current PITR archive sorts last. A damaged one must not keep a backup from being restored.
+	switch m, err := s.env.Archive.ReadManifest(ctx, dirs[len(dirs)-1]); {
+	case err == nil && m.Backup == nil:
+		return m.RecoveryDays, nil
+	case archive.Permanent(err):
+		return 0, nil
+	default:
+		return 0, err
+	}
 }
 
 func (s *Service) request(ctx context.Context, src Source, settings *archive.Manifest) (r restore.Request, err error) {
@@ -269,7 +319,7 @@ func (s *Service) request(ctx context.Context, src Source, settings *archive.Man
 		Table: items.Table, Bytes: items.Snapshot.Bytes, Time: timeOf(src.Time),
 	}
 	r.SourceARN, r.BackupARN = tableARN(m.Dir.Region, items.Table.Name), BackupARN(m)
-	r.Table, err = newTable(settings, s.env.Region, src.SkipPolicies, s.env.Node().Now())
+	r.Table, err = newTable(settings, s.env.Region, src, s.env.Node().Now())
 	return r, err
 }
 

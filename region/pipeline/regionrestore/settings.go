@@ -1,10 +1,13 @@
 package regionrestore
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/roundtabledb/roundtable/region/constraint"
+	"github.com/roundtabledb/roundtable/region/control"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/policy"
 	"github.com/roundtabledb/roundtable/storage"
@@ -14,9 +17,14 @@ import (
 // newTable returns a lost table's definition for the target region. Unlike DynamoDB's restores it
 // keeps tags, TTL, deletion protection, the stream and the resource policies: applications expect
 // the table as it was. All are part of the table from its creation, so it is never unprotected.
-func newTable(settings *archive.Manifest, target string, skipPolicies bool, now time.Time) (schema.Table, error) {
+func newTable(settings *archive.Manifest, target string, src Source, now time.Time) (schema.Table, error) {
 	lost := definition(settings)
 	t := lost.Table
+	t.Name = src.tableName(settings)
+	var c constraint.Set
+	if c.Name(control.Text(&t.Name), "targetTable"); c.Err() != nil {
+		return t, storage.Validationf("%v", c.Err())
+	}
 	t.Streams, t.Policies = nil, nil
 	t.Indexes = slices.Clone(t.Indexes)
 	for i := range t.Indexes {
@@ -29,7 +37,7 @@ func newTable(settings *archive.Manifest, target string, skipPolicies bool, now 
 		texts[t.OpenStream().Label()] = lost.StreamPolicy
 	}
 	for label, text := range texts {
-		if text == "" || skipPolicies {
+		if text == "" || src.SkipPolicies {
 			continue
 		}
 		moved, err := policy.Move(text, placeOf(settings.Dir.Region, &lost.Table), placeOf(target, &t))
@@ -54,4 +62,8 @@ func placeOf(region string, t *schema.Table) policy.Place {
 		p.ARNs = append(p.ARNs, fmt.Sprintf("%s/stream/%s", arn, stream.Label()))
 	}
 	return p
+}
+
+func (src Source) tableName(settings *archive.Manifest) string {
+	return cmp.Or(src.Table, definition(settings).Table.Name)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 // liveLag is the most by which the PITR archive of a healthy region trails the present.
@@ -19,17 +21,34 @@ const liveLag = 30 * time.Second
 
 // source returns the lost region and its entries. A refusal lists the regions to choose from.
 func (s *Service) source(ctx context.Context, state *catalog.State, r Request) (archive.Dir, []archive.Entry, error) {
+	if r.Archive != "" {
+		// An older node would ignore the name of the new table.
+		if err := state.RequireLevel(command.NinthLevel, "Restoring a single archive"); err != nil {
+			return archive.Dir{}, nil, err
+		}
+		return s.findArchive(ctx, r)
+	}
 	dirs, err := s.env.Archive.List(ctx, archive.Dir{})
 	if err != nil {
 		return archive.Dir{}, nil, err
 	}
 	regions := otherRegions(dirs, append([]string{state.Region.ID}, state.Region.Former...))
-	if len(regions) == 0 {
+	if r.RegionID != "" {
+		regions = otherRegions(dirs, nil) // this region's catalog may have forgotten its own tables
+	}
+	if len(regions) == 0 && len(dirs) > 0 {
+		return archive.Dir{}, nil, s.refuse(ctx, "the object store has no backups of another region", otherRegions(dirs, nil))
+	} else if len(regions) == 0 {
 		return archive.Dir{}, nil, storage.Validationf("the object store has no backups of another region: check --object-store on the nodes")
 	}
 	lost, err := chooseRegion(regions, r, s.env.Region, s.linkedRegions())
 	if err != nil {
 		return lost, nil, s.refuse(ctx, err.Error(), regions)
+	}
+	if r.RegionID == "" {
+		if err := s.checkPredecessor(ctx, lost, dirs); err != nil {
+			return lost, nil, err
+		}
 	}
 	entries, err := s.env.Archive.Inventory(ctx, lost)
 	if err != nil || r.namesSource() {
@@ -84,6 +103,17 @@ func lastTime(entries []archive.Entry) (last archive.Time) {
 	return last
 }
 
+// firstCreated tells a region from its drills, whose tables are all younger.
+func firstCreated(entries []archive.Entry) archive.Time {
+	first := archive.Time(math.MaxInt64)
+	for _, e := range entries {
+		if e.Manifest != nil {
+			first = min(first, definition(e.Manifest).Table.CreatedMillis)
+		}
+	}
+	return first
+}
+
 // growing reports whether a region's archive advances beyond last. Only waiting tells a running
 // region from one that was lost moments ago.
 func (s *Service) growing(ctx context.Context, region archive.Dir, last archive.Time) (bool, error) {
@@ -108,9 +138,11 @@ func (s *Service) refuse(ctx context.Context, reason string, regions []archive.D
 		}
 		note := "no readable backup"
 		if last := lastTime(entries); last != 0 {
-			note = "last archived " + formatTime(last)
+			note = fmt.Sprintf("first table created %s, last archived %s", formatTime(firstCreated(entries)), formatTime(last))
 		}
-		if slices.Contains(s.linkedRegions(), d.Region) {
+		if d == s.backups.RegionDir() {
+			note += ", this region"
+		} else if slices.Contains(s.linkedRegions(), d.Region) {
 			note += ", linked to this region"
 		}
 		fmt.Fprintf(&choices, "\n  --source-region %s --source-region-id %s  (%s)", d.Region, d.RegionID, note)

@@ -7,10 +7,12 @@ package regionrestore
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
+	"github.com/roundtabledb/roundtable/storage"
 )
 
 // Region is the new region. Errors of kind storage.Validation are final; others may be retried.
@@ -38,6 +40,33 @@ type Request struct {
 	SkipPolicies bool
 	// ReplicasLost restores global tables without waiting for their other regions.
 	ReplicasLost bool
+	// AcceptInexact skips the tables that have no state up to Time, which otherwise fail.
+	AcceptInexact bool
+	// SkipResources lists the tables' resources without restoring them.
+	SkipResources bool
+	// Archive selects one backup or PITR archive of any region, by the name or the path of its
+	// directory. TargetTable may then name the new table.
+	Archive, TargetTable string
+}
+
+func (r Request) validate() error {
+	switch {
+	case r.Latest && !r.Time.IsZero():
+		return storage.Validationf("specify --time or --latest, not both")
+	case r.Archive != "" && len(r.Tables) > 0:
+		return storage.Validationf("specify --archive or --table, not both")
+	case r.Archive == "" && r.TargetTable != "":
+		return storage.Validationf("--target-table needs --archive")
+	}
+	return nil
+}
+
+// limit is the latest time that a table may get.
+func (r Request) limit() archive.Time {
+	if r.Time.IsZero() {
+		return math.MaxInt64
+	}
+	return r.Time.UnixMilli()
 }
 
 // Plan lists the lost region's tables. Run updates their statuses.
@@ -49,6 +78,11 @@ type Plan struct {
 	Time     time.Time `json:"time,omitzero"`
 	Tables   []Table   `json:"tables"`
 	Warnings []string  `json:"warnings,omitempty"`
+	// Archive is the directory that Request.Archive selected.
+	Archive string `json:"archive,omitempty"`
+	// Complete says that Tables includes those that had neither PITR nor a backup.
+	Complete  bool       `json:"complete,omitempty"`
+	Resources []Resource `json:"resources,omitempty"`
 }
 
 // Table is a table of the lost region.
@@ -62,6 +96,8 @@ type Table struct {
 	// Note explains the choice of the table's time.
 	Note   string `json:"note,omitempty"`
 	Source Source `json:"source,omitzero"`
+	// Absent says that the table is skipped because it did not exist at the requested time.
+	Absent bool `json:"absent,omitempty"`
 }
 
 // Source is what Start restores.
@@ -71,6 +107,8 @@ type Source struct {
 	// Settings names the table's directory with the newest definition.
 	Settings     string `json:"settings"`
 	SkipPolicies bool   `json:"skipPolicies,omitempty"`
+	// Table names the new table, if it does not keep the lost one's name.
+	Table string `json:"table,omitempty"`
 }
 
 // State is how far a table is.
@@ -81,9 +119,11 @@ const (
 	Pending   State = "PENDING"
 	Restoring State = "RESTORING"
 	Restored  State = "RESTORED"
-	// Skipped tables need no restore: they were deleted, or other regions replicate them.
+	// Skipped tables were deleted or have no backup, or other regions replicate them.
 	Skipped State = "SKIPPED"
 	Failed  State = "FAILED"
+	// Disabled is a resource that is restored, but delivers nothing until the operator enables it.
+	Disabled State = "DISABLED"
 )
 
 // Status is the state of a table's restore.

@@ -68,7 +68,7 @@ func (d *disaster) lose(newName string) {
 }
 
 func (d *disaster) service() *regionrestore.Service {
-	return regionrestore.New(d.Pipeline(), d.Backups(), d.Restores())
+	return d.RegionRestore()
 }
 
 func (d *disaster) restore(r regionrestore.Request, want string) *regionrestore.Plan {

@@ -1,0 +1,129 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/google/uuid"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
+	"github.com/roundtabledb/roundtable/region/internal/service"
+	"github.com/roundtabledb/roundtable/region/pipeline/function"
+	"github.com/roundtabledb/roundtable/region/pipeline/regionrestore"
+	"github.com/roundtabledb/roundtable/region/pipeline/trigger"
+	"github.com/roundtabledb/roundtable/region/pipeline/warehouse"
+	"github.com/roundtabledb/roundtable/region/pipeline/warehouse/sqldb"
+)
+
+type triggerSpec struct {
+	UUID     string           `json:"uuid"`
+	Settings trigger.Settings `json:"settings"`
+	// Ended says that the trigger's stream was no longer the table's open one.
+	Ended bool `json:"ended,omitempty"`
+}
+
+func triggers(env *service.Env) regionrestore.Kind {
+	s, prefix := service.Use[*trigger.Service](env), arn.Table(env.Region, env.Account, "")
+	// A strong table's stream is in the record of its multi-region cluster.
+	openLabel := func(t *catalog.Table) string {
+		if at, err := env.Clusters().Locate(t); err == nil {
+			t = at.Table
+		}
+		if stream := t.OpenStream(); stream != nil {
+			return stream.Label()
+		}
+		return ""
+	}
+	return kind("trigger", func(ctx context.Context, all tables, add func(*catalog.Table, string, triggerSpec)) error {
+		mappings, _, err := s.List(ctx, trigger.ListRequest{})
+		for _, m := range mappings {
+			table, label, _ := strings.Cut(strings.TrimPrefix(m.EventSourceARN, prefix), "/stream/")
+			if t := all[table]; t != nil {
+				name, _ := function.ParseName(m.Function) // Create has checked it
+				add(t, fmt.Sprintf("%s (%s)", name, m.UUID), triggerSpec{m.UUID, m.Settings, label != openLabel(t)})
+			}
+		}
+		return err
+	}, func(ctx context.Context, t *catalog.Table, spec triggerSpec) (regionrestore.State, string, error) {
+		name, err := function.ParseName(spec.Settings.Function)
+		switch {
+		case err != nil:
+			return regionrestore.Failed, "", err
+		case spec.Ended:
+			return regionrestore.Skipped, "its stream had been disabled", nil
+		case openLabel(t) == "":
+			return regionrestore.Failed, "", errors.New("the table has no stream: enable one, and run the command again")
+		}
+		// Each restored table gets a mapping of its own, but the same one in every attempt.
+		m := trigger.Mapping{
+			UUID:           uuid.NewSHA1(uuid.Nil, []byte(t.ID+spec.UUID)).String(),
+			EventSourceARN: prefix + t.Name + "/stream/" + openLabel(t), Settings: spec.Settings,
+		}
+		m.Function = name.ARN(env.Region, env.Account)
+		note := "roundtable trigger update " + m.UUID + " --enabled"
+		if !m.Enabled {
+			note = "it was disabled in the lost region too; its ID is now " + m.UUID
+		}
+		if err = s.Restore(ctx, m); errors.Is(err, trigger.ErrExists) {
+			return regionrestore.Skipped, "the table already has a trigger for this function", nil
+		}
+		return regionrestore.Disabled, note, err
+	})
+}
+
+type kinesisSpec struct {
+	StreamARN string `json:"streamArn"`
+	Precision string `json:"precision,omitempty"`
+}
+
+func kinesisDestinations(env *service.Env) regionrestore.Kind {
+	return kind("kinesis", func(_ context.Context, all tables, add func(*catalog.Table, string, kinesisSpec)) error {
+		for _, t := range all {
+			// One that was restored and never enabled must survive the next loss too.
+			if d, live := t.LiveKinesis(); live && d.Status != catalog.KinesisDisabling || d.ID != "" && d.EnabledMillis == 0 {
+				add(t, path.Base(d.StreamARN), kinesisSpec{d.StreamARN, d.Precision})
+			}
+		}
+		return nil
+	}, func(ctx context.Context, t *catalog.Table, spec kinesisSpec) (regionrestore.State, string, error) {
+		if _, live := t.LiveKinesis(); live {
+			return regionrestore.Skipped, "the table already has a Kinesis destination", nil
+		}
+		note := fmt.Sprintf("aws dynamodb enable-kinesis-streaming-destination --table-name %s --stream-arn %s", t.Name, spec.StreamARN)
+		if spec.Precision != "" {
+			note += " --enable-kinesis-streaming-configuration ApproximateCreationDateTimePrecision=" + spec.Precision
+		}
+		return regionrestore.Disabled, note, updateTable(ctx, env, t, func(t *catalog.Table) {
+			if !slices.ContainsFunc(t.Kinesis, func(d catalog.KinesisDestination) bool { return d.StreamARN == spec.StreamARN }) {
+				d := catalog.KinesisDestination{ID: env.NewID(), StreamARN: spec.StreamARN, Precision: spec.Precision, Status: catalog.KinesisDisabled}
+				t.Kinesis = append([]catalog.KinesisDestination{d}, t.Kinesis...) // a live one must stay last
+			}
+		})
+	})
+}
+
+type integrationSpec struct {
+	Name      string      `json:"name"`
+	Warehouse string      `json:"warehouse"`
+	Target    sqldb.Table `json:"target"`
+}
+
+func integrations(env *service.Env) regionrestore.Kind {
+	s := service.Use[*warehouse.Service](env)
+	return kind("integration", func(ctx context.Context, all tables, add func(*catalog.Table, string, integrationSpec)) error {
+		list, err := s.List(ctx)
+		for _, i := range list {
+			if t := all[i.Table]; t != nil && t.ID == i.TableID && i.State != warehouse.Deleting {
+				add(t, i.Name, integrationSpec{i.Name, i.Warehouse, i.Target})
+			}
+		}
+		return err
+	}, func(ctx context.Context, t *catalog.Table, spec integrationSpec) (regionrestore.State, string, error) {
+		return regionrestore.Disabled, "roundtable integration enable " + spec.Name, s.Restore(ctx, t, spec.Name, spec.Warehouse, spec.Target)
+	})
+}

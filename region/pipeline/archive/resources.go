@@ -1,0 +1,68 @@
+package archive
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+)
+
+// resourceArea is outside all directories, so no release collects it as garbage.
+const resourceArea = "resources/"
+
+// Resources lists a region's tables and what is attached to them. It is overwritten as they change.
+type Resources struct {
+	// Time is when the list was last known to be current.
+	Time Time `json:"time"`
+	// Tables are by ID.
+	Tables map[string]TableResources `json:"tables"`
+	// Unauthenticated is as in Manifest.
+	Unauthenticated bool `json:"-"`
+}
+
+// TableResources describes one table, whether or not it has a backup.
+type TableResources struct {
+	Name      string     `json:"name"`
+	Created   Time       `json:"created"`
+	PITR      bool       `json:"pitr,omitempty"`
+	Resources []Resource `json:"resources,omitempty"`
+}
+
+// Resource is something that belongs to a table but not to its definition, such as a trigger.
+type Resource struct {
+	Kind string `json:"kind"`
+	// Name is unique within the table and the kind.
+	Name string `json:"name"`
+	// Spec names destinations, but has neither their addresses nor their secrets.
+	Spec json.RawMessage `json:"spec"`
+}
+
+func (d Dir) resources() string {
+	return resourceArea + escape(d.Region) + "/" + escape(d.RegionID) + "/tables"
+}
+
+// WriteResources replaces a region's list.
+func (a *Archive) WriteResources(ctx context.Context, region Dir, r *Resources) error {
+	_, err := a.putJSON(ctx, region.Region, region.resources(), r)
+	return err
+}
+
+// ReadResources returns a region's list, or ErrNotFound.
+func (a *Archive) ReadResources(ctx context.Context, region Dir) (*Resources, error) {
+	name := region.resources()
+	payload, encrypted, err := a.get(ctx, name, nil)
+	if isMissing(err, name) {
+		return nil, fmt.Errorf("%s: %w", name, ErrNotFound)
+	} else if err != nil {
+		return nil, err
+	}
+	r := &Resources{Unauthenticated: !encrypted && len(a.keys.keys) > 0}
+	if err := json.Unmarshal(payload, r); err != nil {
+		return nil, damaged(name, err)
+	}
+	return r, nil
+}
+
+// DeleteResources removes a region's list, if it has one.
+func (a *Archive) DeleteResources(ctx context.Context, region Dir) error {
+	return a.store.Delete(ctx, region.resources())
+}

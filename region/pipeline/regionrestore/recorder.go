@@ -1,0 +1,120 @@
+package regionrestore
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/region/pipeline/archive"
+	"github.com/roundtabledb/roundtable/region/pipeline/restore"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+const (
+	// recordInterval bounds the delay of a change that is not in the catalog.
+	recordInterval = 10 * time.Second
+	// rewriteInterval is how often an unchanged list is written. That replaces a lost or damaged one,
+	// and lets a restore tell whether it was current.
+	rewriteInterval = 10 * time.Minute
+)
+
+// Record keeps the list of the region's tables and resources in the object store, while this node
+// leads the catalog and the region has backups. It returns when ctx ends.
+func (s *Service) Record(ctx context.Context) {
+	if s.env.Archive == nil || s.env.System.Await(ctx) != nil {
+		return
+	}
+	for r := (recorder{Service: s}); ctx.Err() == nil; {
+		c, began := s.env.Node().Catalog(), time.Now()
+		changed := c.Changed()
+		var err error
+		if !s.env.LeadsCatalog() || c.State().RequireLevel(command.NinthLevel, resourcesFeature) != nil {
+			r.stored = nil
+		} else if err = r.update(ctx); err != nil {
+			r.stored, changed = nil, nil
+		}
+		if failed := s.recordFailing.Swap(err != nil); err != nil && !failed && ctx.Err() == nil {
+			s.env.Logger.Warn("failed to store the list of tables and their resources for disaster recovery; will retry", "error", err)
+		}
+		// A busy catalog must not keep this loop busy.
+		duty.Sleep(ctx, min(100*time.Millisecond+4*time.Since(began), recordInterval))
+		duty.Wait(ctx, recordInterval, changed)
+	}
+}
+
+// RecordFailing reports whether this node's last attempt to update the list failed.
+func (s *Service) RecordFailing() bool { return s.recordFailing.Load() }
+
+type recorder struct {
+	*Service
+	// stored is what the store has, or nil if that is unknown.
+	stored *archive.Resources
+	// used says that this process has seen the region with backups.
+	used bool
+}
+
+func (r *recorder) update(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	region := r.backups.RegionDir()
+	needed, err := r.backups.HasBackups(ctx)
+	if r.used = r.used || needed; err != nil || !r.used {
+		return err
+	}
+	if !needed {
+		if err = r.backups.CheckWriter(ctx); err == nil {
+			err = r.env.Archive.DeleteResources(ctx, region)
+		}
+		r.stored, r.used = nil, err != nil
+		return err
+	}
+	if r.stored == nil {
+		if r.stored, err = r.env.Archive.ReadResources(ctx, region); err != nil && !archive.Permanent(err) {
+			return err
+		}
+	}
+	current, err := r.listResources(ctx)
+	if err != nil {
+		return err
+	}
+	if r.stored != nil && timeOf(current.Time).Sub(timeOf(r.stored.Time)).Abs() < rewriteInterval && reflect.DeepEqual(current.Tables, r.stored.Tables) {
+		return nil
+	}
+	if err := r.backups.CheckWriter(ctx); err != nil {
+		return err
+	}
+	r.stored = current
+	return r.env.Archive.WriteResources(ctx, region, current)
+}
+
+func (s *Service) listResources(ctx context.Context) (*archive.Resources, error) {
+	state, err := s.state(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all := &archive.Resources{Time: s.env.Node().Now().UnixMilli(), Tables: map[string]archive.TableResources{}}
+	tables := map[string]*catalog.Table{}
+	for _, name := range state.TableNames() {
+		if t := state.Tables[name]; t.Status != catalog.Deleting && t.Loading == nil && !restore.IsDrill(t) {
+			tables[name], all.Tables[t.ID] = t, archive.TableResources{Name: name, Created: t.CreatedMillis, PITR: t.PITR != nil}
+		}
+	}
+	for _, kind := range s.kinds {
+		var invalid error
+		err := kind.List(ctx, tables, func(t *catalog.Table, name string, spec any) {
+			data, err := json.Marshal(spec)
+			entry := all.Tables[t.ID]
+			entry.Resources = append(entry.Resources, archive.Resource{Kind: kind.Name, Name: name, Spec: data})
+			all.Tables[t.ID], invalid = entry, cmp.Or(invalid, err)
+		})
+		if err = cmp.Or(err, invalid); err != nil {
+			return nil, fmt.Errorf("list resources of kind %s: %w", kind.Name, err)
+		}
+	}
+	return all, nil
+}

@@ -1,0 +1,48 @@
+package integration_test
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/e2e/processtest"
+	"github.com/roundtabledb/roundtable/region/pipeline/regionrestore"
+	"github.com/roundtabledb/roundtable/region/pipeline/warehouse"
+)
+
+func TestLostRegionsIntegrationWaitsForEnable(t *testing.T) {
+	run(t, processtest.Options{Durable: true}, func(r *rig) {
+		r.put("old", "a")
+		r.enablePITR()
+		r.must(r.create("copy"))
+		r.sync()
+		time.Sleep(11 * time.Second)
+		lost := r.node.Pipeline().RegionID()
+		replaceRegion := func() {
+			r.d.Wipe("eu")
+			r.fake.with(func() { r.fake.connections = 0 })
+			r.d.Start("eu")
+			p, err := r.node.RegionRestore().Plan(r.Context(), regionrestore.Request{RegionID: lost})
+			r.must(err)
+			r.must(regionrestore.Run(r.Context(), r.node.RegionRestore(), p, func() {}))
+			time.Sleep(11 * time.Second)
+			r.awaitStatus("DISABLED", func(d *warehouse.Description) bool { return d.State == warehouse.Disabled && !d.Failing })
+		}
+		replaceRegion()
+		r.must(r.node.Warehouses().Delete(r.Context(), "copy", warehouse.DeleteOptions{}))
+		r.fake.with(func() {
+			if r.fake.connections > 0 {
+				r.Error("a disabled integration used the warehouse")
+			}
+		})
+
+		replaceRegion()
+		r.put("new", "a", "b")
+		_, err := r.node.Warehouses().Enable(r.Context(), "copy", func(*catalog.Table) error { return errors.New("denied") })
+		r.refused(err, "denied")
+		_, err = r.node.Warehouses().Enable(r.Context(), "copy", func(*catalog.Table) error { return nil })
+		r.must(err)
+		r.sync()
+	})
+}
