@@ -71,7 +71,7 @@ to restore.`,
 	f.StringVar(&r.Region, "source-region", "", "name of the lost region (default: this region's name, if the object store leaves no doubt)")
 	f.StringVar(&r.RegionID, "source-region-id", "", "ID of the lost region, if several had its name; see backup list")
 	f.StringVar(&r.at, "time", "", "time to restore, as in 2026-03-01T14:30:00Z (default: the newest that the tables have in common)")
-	f.BoolVar(&r.AcceptInexact, "accept-inexact", false, "give a table that cannot reach --time its newest state before it, or skip it")
+	f.BoolVar(&r.AcceptInexact, "accept-inexact", false, "give a table that cannot reach --time, or whose newest state is damaged, an earlier state, or skip it")
 	f.StringVar(&r.Archive, "archive", "", "restore only this backup or PITR archive, of any region; see backup list")
 	f.StringVar(&r.TargetTable, "target-table", "", "name of the table that --archive creates (default: the original's)")
 	f.BoolVar(&r.SkipResources, "skip-resources", false, "only list triggers, Kinesis destinations, integrations, auto scaling and Contributor Insights")

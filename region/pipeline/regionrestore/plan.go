@@ -132,6 +132,20 @@ func (t *lostTable) latestUntil(limit archive.Time) (best *archive.Manifest, at 
 	return best, at
 }
 
+// damageAfter returns an error if recorded damage hides the newest state after a time and up to limit.
+func (t *lostTable) damageAfter(at, limit archive.Time) error {
+	for _, m := range t.manifests {
+		intact := *m
+		intact.Damage = nil
+		if latest, _ := intact.LatestUntil(limit); latest > at {
+			if _, err := m.At(latest); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // commonTime returns the newest of the recent times that serve the most tables, or 0.
 func commonTime(tables []*lostTable) (best archive.Time) {
 	var candidates []archive.Time
@@ -139,7 +153,7 @@ func commonTime(tables []*lostTable) (best archive.Time) {
 		if t.pitr() == nil || t.deleted() {
 			continue
 		}
-		if latest, ok := t.pitr().Latest(); ok {
+		if latest, ok := t.pitr().Latest(); ok && t.damageAfter(latest, math.MaxInt64) == nil {
 			candidates = append(candidates, latest)
 		}
 	}
@@ -181,6 +195,9 @@ func (t *lostTable) cuts(times []archive.Time) []int {
 	}
 	for _, g := range m.Gaps {
 		bounds = append(bounds, g.From+1, g.To)
+	}
+	for _, l := range m.Damage {
+		bounds = append(bounds, l.From+1)
 	}
 	cuts := []int{0, len(times)}
 	for _, bound := range bounds {
@@ -297,7 +314,11 @@ func (t *lostTable) choose(common archive.Time, r Request) Table {
 			return end(Failed, e.Err.Error())
 		}
 	}
-	switch {
+	switch damage := t.damageAfter(at, limit); {
+	case damage != nil && m == nil:
+		return end(Failed, damage.Error())
+	case damage != nil && at != common && !r.AcceptInexact:
+		return end(Failed, fmt.Sprintf("%v; --accept-inexact restores its state of %s", damage, formatTime(at)))
 	case m == nil && limit != math.MaxInt64:
 		state := Failed
 		if r.AcceptInexact {

@@ -58,6 +58,12 @@ func gap(from, to int64) func(*archive.Entry, *archive.Manifest) {
 	}
 }
 
+func lostAfter(from int64) func(*archive.Entry, *archive.Manifest) {
+	return func(_ *archive.Entry, m *archive.Manifest) {
+		m.Damage = archive.Damage{{From: from * 1000, To: from*1000 + 1}}
+	}
+}
+
 // summarize writes a planned table as NAME@TIME, with "!" if it is not at the common time.
 func summarize(p *Plan) string {
 	var parts []string
@@ -105,6 +111,8 @@ func TestPlan(t *testing.T) {
 		"damaged PITR":           {entries{userBackup("a", 5), with(a, damaged), b}, Request{}, "a:FAILED b@950"},
 		"damaged newest backup":  {entries{userBackup("a", 5), with(userBackup("a", 6), damaged)}, Request{}, "a:FAILED"},
 		"damaged older backup":   {entries{with(userBackup("a", 5), damaged), a}, Request{}, "a@1000 warning"},
+		"lost changes":           {entries{with(pitr("a", 10, 1000), lostAfter(900)), b}, Request{}, "a:FAILED b@950"},
+		"lost changes, accepted": {entries{with(pitr("a", 10, 1000), lostAfter(900)), b}, Request{AcceptInexact: true}, "a@900! b@950"},
 		"nothing readable":       {entries{with(a, damaged), with(b, damaged)}, Request{}, "a:FAILED b:FAILED"},
 		"time after the end":     {entries{a, b}, at(1001), "the archive ends before"},
 		"unknown table":          {entries{a}, Request{Tables: []string{"x"}}, `no readable backup of table "x"`},
@@ -206,6 +214,8 @@ func TestCutsSeparateServedTimes(t *testing.T) {
 			m.Snapshots = append(m.Snapshots, archive.Snapshot{Start: start, End: start + random.Int64N(4), Undo: random.IntN(2) == 0})
 			m.Gaps = append(m.Gaps, archive.Gap{From: from, To: (from + 3) * random.Int64N(2)})
 		}
+		lost := random.Int64N(40)
+		m.Damage = archive.Damage{{From: lost, To: lost + 2}}
 		table := &lostTable{manifests: []*archive.Manifest{m}}
 		cuts := table.cuts(times)
 		for i, at := range times {

@@ -50,7 +50,7 @@ func (s *Service) source(ctx context.Context, state *catalog.State, r Request) (
 			return lost, nil, err
 		}
 	}
-	entries, err := s.env.Archive.Inventory(ctx, lost)
+	entries, err := s.env.Archive.Outline(ctx, lost)
 	if err != nil || r.namesSource() {
 		return lost, entries, err
 	}
@@ -124,7 +124,7 @@ func (s *Service) growing(ctx context.Context, region archive.Dir, last archive.
 	if !duty.Sleep(ctx, min(wait, liveLag)) {
 		return false, ctx.Err()
 	}
-	entries, err := s.env.Archive.Inventory(ctx, region)
+	entries, err := s.env.Archive.Outline(ctx, region)
 	return lastTime(entries) > last, err
 }
 
@@ -132,7 +132,7 @@ func (s *Service) growing(ctx context.Context, region archive.Dir, last archive.
 func (s *Service) refuse(ctx context.Context, reason string, regions []archive.Dir) error {
 	var choices strings.Builder
 	for _, d := range regions {
-		entries, err := s.env.Archive.Inventory(ctx, d)
+		entries, err := s.env.Archive.Outline(ctx, d)
 		if err != nil {
 			return err
 		}

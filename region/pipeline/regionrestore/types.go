@@ -40,7 +40,8 @@ type Request struct {
 	SkipPolicies bool
 	// ReplicasLost restores global tables without waiting for their other regions.
 	ReplicasLost bool
-	// AcceptInexact skips the tables that have no state up to Time, which otherwise fail.
+	// AcceptInexact skips the tables that have no state up to Time, and gives those whose newest state is
+	// known to be damaged an earlier one. Both otherwise fail.
 	AcceptInexact bool
 	// SkipResources lists the tables' resources without restoring them.
 	SkipResources bool
