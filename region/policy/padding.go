@@ -17,14 +17,9 @@ func (s *statement) addUnpadded() {
 			continue
 		}
 		for _, p := range names.list {
-			if !slices.ContainsFunc(p, func(x piece) bool { return slices.ContainsFunc(x.text, isBlank) }) {
-				continue
+			if slices.ContainsFunc(p, func(x piece) bool { return slices.ContainsFunc(x.text, isBlank) }) {
+				names.list = append(names.list, p.unpadded())
 			}
-			p = slices.Clone(p)
-			for i := range p {
-				p[i].text = slices.DeleteFunc(slices.Clone(p[i].text), isBlank)
-			}
-			names.list = append(names.list, p)
 		}
 	}
 	for _, name := range s.principals {
@@ -32,4 +27,23 @@ func (s *statement) addUnpadded() {
 			s.principals = append(slices.Clip(s.principals), trimmed)
 		}
 	}
+}
+
+// unpadded removes white space, except within the key of an S3 object, where it is part of the name.
+func (p pattern) unpadded() pattern {
+	out, isS3, inKey := make(pattern, len(p)), strings.Contains(string(p[0].text), ":s3:"), false
+	for i, x := range p {
+		out[i].variable = x.variable
+		for _, r := range x.text {
+			if inKey || !isBlank(r) {
+				out[i].text = append(out[i].text, r)
+			}
+			inKey = inKey || isS3 && r == '/'
+		}
+	}
+	last := &out[len(out)-1]
+	for n := len(last.text); n > 0 && isBlank(last.text[n-1]); n-- {
+		last.text = last.text[:n-1]
+	}
+	return out
 }

@@ -250,3 +250,30 @@ func TestNewDenyMustNameDynamoDB(t *testing.T) {
 		}
 	}
 }
+
+func TestSpacesWithinObjectKeysAreSignificant(t *testing.T) {
+	for _, c := range []struct {
+		denied, object string
+		want           policy.Decision
+	}{
+		{"b/my files/*", "b/my files/a", policy.Denied},
+		{"b/my files/*", "b/myfiles/a", policy.Unmentioned},
+		{"b/my files/* ", "b/my files/a", policy.Denied},
+		{" b/my files/*", "b/my files/a", policy.Denied},
+		{"b/* *", "b/a", policy.Unmentioned},
+		{"b/a ${aws:username, 'b'} c ", "b/a b c", policy.Denied},
+	} {
+		d, err := policy.ParseResource([]byte(`{"Version": "2012-10-17", "Statement":
+			{"Effect": "Deny", "Principal": "*", "Action": "*", "Resource": "arn:aws:s3:::` + c.denied + `"}}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		request := policy.Request{
+			Action: "s3:GetObject", Resource: "arn:aws:s3:::" + c.object, Caller: &policy.Principal{},
+			Values: func(string) ([]string, error) { return nil, nil },
+		}
+		if got, err := policy.Decide([]*policy.Document{d}, &request); got != c.want || err != nil {
+			t.Errorf("Deny of %q, object %q: got %v, %v; want %v", c.denied, c.object, got, err, c.want)
+		}
+	}
+}
