@@ -70,8 +70,7 @@ func markReplaced(tables []*lostTable) {
 
 // outlived reports whether t was still being archived well after other's archive ended.
 func (t *lostTable) outlived(other *lostTable) bool {
-	_, latest := t.latestUntil(math.MaxInt64)
-	return !t.deleted() && latest > other.newest().Resolved+maxLag.Milliseconds()
+	return !t.deleted() && t.lastSeen() > other.newest().Resolved+maxLag.Milliseconds()
 }
 
 func definition(m *archive.Manifest) archive.Schema {
@@ -122,10 +121,29 @@ func (t *lostTable) serves(at archive.Time) bool {
 	return err == nil
 }
 
+// lastSeen returns the time of the newest archived state. A damaged one still proves that the table existed.
+func (t *lostTable) lastSeen() (last archive.Time) {
+	for _, m := range t.manifests {
+		latest, _ := m.WithoutDamage().Latest()
+		last = max(last, latest)
+	}
+	return last
+}
+
+// latestIn is Manifest.LatestUntil, except that a system backup also offers the history of its PITR archive.
+func latestIn(m *archive.Manifest, limit archive.Time) (archive.Time, bool) {
+	if !isSystem(m) {
+		return m.LatestUntil(limit)
+	}
+	history := *m
+	history.Backup = nil
+	return history.LatestUntil(min(limit, m.Backup.Time))
+}
+
 // latestUntil returns the newest state up to a time, from PITR or a backup.
 func (t *lostTable) latestUntil(limit archive.Time) (best *archive.Manifest, at archive.Time) {
 	for _, m := range t.manifests {
-		if latest, ok := m.LatestUntil(limit); ok && latest >= at {
+		if latest, ok := latestIn(m, limit); ok && latest >= at {
 			best, at = m, latest
 		}
 	}
@@ -135,9 +153,7 @@ func (t *lostTable) latestUntil(limit archive.Time) (best *archive.Manifest, at 
 // damageAfter returns an error if recorded damage hides the newest state after a time and up to limit.
 func (t *lostTable) damageAfter(at, limit archive.Time) error {
 	for _, m := range t.manifests {
-		intact := *m
-		intact.Damage = nil
-		if latest, _ := intact.LatestUntil(limit); latest > at {
+		if latest, _ := latestIn(m.WithoutDamage(), limit); latest > at {
 			if _, err := m.At(latest); err != nil {
 				return err
 			}
@@ -274,7 +290,7 @@ func (t *lostTable) plan(common archive.Time, r Request) Table {
 	skip := func(absent bool, reason string) Table {
 		return Table{Name: t.name(), ID: t.id, Status: Status{State: Skipped, Reason: reason}, Absent: absent}
 	}
-	switch _, last := t.latestUntil(math.MaxInt64); {
+	switch last := t.lastSeen(); {
 	case t.created() > r.limit():
 		return skip(true, "created after "+formatTime(r.limit()))
 	case !t.deleted():
@@ -290,12 +306,6 @@ func (t *lostTable) plan(common archive.Time, r Request) Table {
 func (t *lostTable) stateAt(common, limit archive.Time) (*archive.Manifest, archive.Time) {
 	if t.serves(common) {
 		return t.pitr(), common
-	}
-	// The system backup of a deleted table still has the history of its PITR archive.
-	for _, m := range slices.Backward(t.manifests) {
-		if _, err := m.At(limit); err == nil && isSystem(m) {
-			return m, limit
-		}
 	}
 	return t.latestUntil(limit)
 }

@@ -84,6 +84,7 @@ func TestPlan(t *testing.T) {
 	type entries = []archive.Entry
 	at := func(seconds int64) Request { return Request{Time: time.Unix(seconds, 0)} }
 	a, b := pitr("a", 10, 1000), pitr("b", 10, 950)
+	deletedAndLost := with(with(pitr("c", 10, 900), system), lostAfter(600))
 	for name, c := range map[string]struct {
 		entries entries
 		request Request
@@ -113,6 +114,13 @@ func TestPlan(t *testing.T) {
 		"damaged older backup":   {entries{with(userBackup("a", 5), damaged), a}, Request{}, "a@1000 warning"},
 		"lost changes":           {entries{with(pitr("a", 10, 1000), lostAfter(900)), b}, Request{}, "a:FAILED b@950"},
 		"lost changes, accepted": {entries{with(pitr("a", 10, 1000), lostAfter(900)), b}, Request{AcceptInexact: true}, "a@900! b@950"},
+		"deleted, lost later":    {entries{a, deletedAndLost}, at(500), "a@500 c@500"},
+		"deleted, lost earlier":  {entries{a, deletedAndLost}, at(700), "a@700 c:FAILED"},
+		"deleted, accepted":      {entries{a, deletedAndLost}, Request{Time: time.Unix(700, 0), AcceptInexact: true}, "a@700 c@600!"},
+		"deleted, in a gap":      {entries{a, with(with(pitr("c", 10, 900), gap(100, 200)), system)}, at(150), "a@150 c@100!"},
+		"lost archive":           {entries{deletedAndLost}, Request{Archive: "x"}, "c:FAILED"},
+		"lost archive, accepted": {entries{deletedAndLost}, Request{Archive: "x", AcceptInexact: true}, "c@600"},
+		"reuse undone, lost":     {entries{with(pitr("a#1", 10, 1000), lostAfter(50)), with(pitr("a#2", 100, 200), young)}, Request{}, "a:FAILED a:SKIPPED"},
 		"nothing readable":       {entries{with(a, damaged), with(b, damaged)}, Request{}, "a:FAILED b:FAILED"},
 		"time after the end":     {entries{a, b}, at(1001), "the archive ends before"},
 		"unknown table":          {entries{a}, Request{Tables: []string{"x"}}, `no readable backup of table "x"`},
