@@ -118,7 +118,9 @@ func (d Drill) collect(ctx context.Context, items *compare.Comparison, r *Report
 func (d Drill) cleanUp(ctx context.Context, table string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
-	if _, err := d.step(ctx, restore.DrillEnd, "cleaning up", nil); err != nil {
+	if _, err := d.step(ctx, restore.DrillEnd, "cleaning up", nil); storage.KindOf(err) == storage.Validation {
+		return fmt.Errorf("table %s may remain: %w", table, err)
+	} else if err != nil {
 		return fmt.Errorf("table %s may remain until the region deletes it, in about %v: %w", table, restore.DrillLease, err)
 	}
 	return nil

@@ -20,7 +20,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cmd/internal/compare"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
@@ -244,5 +246,39 @@ func TestRefusalsAndCleanup(t *testing.T) {
 			}
 			return nil
 		}, "is missing", 1)
+	})
+}
+
+func TestCleanupKeepsAUsersTable(t *testing.T) {
+	run(t, nil, func(t *testing.T, r *rig) {
+		name := restore.DrillPrefix + "reporting"
+		r.CreateTable(name)
+		table := must(r.Client.DescribeTable(t.Context(), &dynamodb.DescribeTableInput{TableName: &name})).Table
+		tags := []types.Tag{{Key: new(restore.DrillTag), Value: new("orders")}}
+		must(r.Client.TagResource(t.Context(), &dynamodb.TagResourceInput{ResourceArn: table.TableArn, Tags: tags}))
+		if time.Sleep(time.Minute); len(r.temporary()) != 1 {
+			t.Fatal("a name and a tag got the table deleted")
+		}
+	})
+}
+
+func TestKeptCopyIsNotReportedAsDeleted(t *testing.T) {
+	run(t, nil, func(t *testing.T, r *rig) {
+		r.CreateTable("orders")
+		r.protect("orders")
+		report := r.fails(t.Context(), func(step restore.DrillStep) error {
+			if step != restore.DrillEnd {
+				return nil
+			}
+			return r.Process.Node().Catalog().Update(t.Context(), func(txn *catalog.Txn) error {
+				table, _ := txn.Table(r.temporary()[0])
+				table.Tags = nil
+				txn.PutTable(table)
+				return nil
+			})
+		}, "delete it yourself", 1)
+		if report.CleanedUp {
+			t.Error("the report claims a cleanup")
+		}
 	})
 }

@@ -29,10 +29,6 @@ const (
 	// A page of a scan ends after scanBytes of items. One of undo ends after undoBytes of keys and
 	// digests, and is large because each reads the period's changes again.
 	scanBytes, undoBytes = 4 << 20, 16 << 20
-
-	// sealed keeps the temporary table from revealing what the source's policies protect.
-	sealed = `{"Version":"2012-10-17","Statement":{"Effect":"Deny","Principal":"*",` +
-		`"NotAction":["dynamodb:Describe*","dynamodb:ListTagsOfResource","dynamodb:DeleteTable"],"Resource":"*"}}`
 )
 
 // drill is one request's view of a drill.
@@ -172,7 +168,7 @@ func (d *drill) start(ctx context.Context) (*catalog.Table, error) {
 		return nil, err
 	}
 	t.Tags = map[string]string{restore.DrillTag: d.Table}
-	t.Policies = map[string]schema.Policy{"": {Text: sealed, Millis: d.Time.UnixMilli()}}
+	t.Policies = map[string]schema.Policy{"": {Text: restore.DrillPolicy, Millis: d.Time.UnixMilli()}}
 	return d.restores.Start(ctx, restore.Request{Point: point, Table: *t, SourceARN: arn.Table(d.env.Region, d.env.Account, d.Table)})
 }
 
@@ -184,8 +180,11 @@ func (d *drill) end(ctx context.Context) (*restore.DrillReply, error) {
 		}
 	}
 	t := d.catalog().State().Tables[d.name]
-	if t == nil || !restore.IsDrill(t) {
+	if t == nil {
 		return &restore.DrillReply{Done: true}, nil
+	}
+	if !restore.IsDrill(t) && t.Status != catalog.Deleting {
+		return nil, storage.Validationf("table %s lacks a drill's tag or policy, so the region keeps it: delete it yourself", d.name)
 	}
 	if t.Loading != nil {
 		_ = d.env.Jobs.Cancel(ctx, t.Loading.Job) // otherwise it fails without its table

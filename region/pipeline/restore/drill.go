@@ -14,9 +14,15 @@ const (
 	DrillTag    = "roundtable:drill"
 )
 
-// IsDrill reports whether t is a drill's temporary table.
+// DrillPolicy keeps the temporary table from revealing what the source's policies protect. IsDrill
+// compares it with stored policies, so its text must not change.
+const DrillPolicy = `{"Version":"2012-10-17","Statement":{"Effect":"Deny","Principal":"*",` +
+	`"NotAction":["dynamodb:Describe*","dynamodb:ListTagsOfResource","dynamodb:DeleteTable"],"Resource":"*"}}`
+
+// IsDrill reports whether t is a drill's temporary table. The region deletes those, and a user's table
+// may have such a name and tag, so it also requires the policy that denies all access to items.
 func IsDrill(t *catalog.Table) bool {
-	return strings.HasPrefix(t.Name, DrillPrefix) && t.Tags[DrillTag] != ""
+	return strings.HasPrefix(t.Name, DrillPrefix) && t.Tags[DrillTag] != "" && t.Policies[""].Text == DrillPolicy
 }
 
 // DrillLease is how long after its last request a drill counts as abandoned, and is cleaned up.
