@@ -242,8 +242,8 @@ func TestWhiteSpaceNeverWidensAccess(t *testing.T) {
 	}
 }
 
-func TestNewDenyMustNameDynamoDB(t *testing.T) {
-	for action, valid := range map[string]bool{" dynamodb:Scan": false, "dynamdb:Scan": false, "DynamoDB:Scan": true, "*": true, "*:*": true} {
+func TestMistypedServiceInADenyIsRefused(t *testing.T) {
+	for action, valid := range map[string]bool{" dynamodb:Scan": false, "dynamdb:Scan": false, "DynamoDB:Scan": true, "*": true, "*:*": true, "roundtable:*": true} {
 		err := policy.Validate(`{"Statement": {"Effect": "Deny", "Principal": "*", "Action": "`+action+`", "Resource": "*"}}`, false)
 		if (err == nil) != valid {
 			t.Errorf("%q: %v", action, err)

@@ -67,13 +67,13 @@ func (t *statementText) missingField() string {
 	return ""
 }
 
-// checkDeniedServices refuses a Deny of an action whose service is not DynamoDB. It is a typing
+// checkDeniedServices refuses a Deny of a DynamoDB action under an unknown service. It is a typing
 // mistake that would protect nothing.
 func (t *statementText) checkDeniedServices() error {
 	for _, action := range t.Action {
-		service, _, named := strings.Cut(strings.ToLower(action), ":")
-		p, err := readPattern(service, true, false)
-		if named && err == nil && normalEffect(t.Effect) == "Deny" && !p[0].text.match("dynamodb") {
+		service, name, _ := strings.Cut(strings.ToLower(action), ":")
+		known := strings.ContainsAny(service, "*?") || slices.ContainsFunc(actionGroups, func(g actionGroup) bool { return g.service == service })
+		if !known && normalEffect(t.Effect) == "Deny" && slices.Contains(actions, name) {
 			return iamError("The following action names are invalid: " + strconv.Quote(action))
 		}
 	}
