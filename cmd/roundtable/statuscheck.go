@@ -105,7 +105,7 @@ func (p *problems) checkPipelines(s process.Status) {
 		}
 	}
 	for _, d := range s.Destinations {
-		p.addIf(d.Failing, "%s %s is failing", d.Kind, d.Name)
+		p.addIf(d.Failing, "%s %s is %s", d.Kind, d.Name, destinationState(d))
 		p.addIf(d.Lag > maxDestinationLag, "%s %s lags by %v", d.Kind, d.Name, d.Lag.Round(time.Second))
 	}
 	for kind, jobs := range s.Jobs {

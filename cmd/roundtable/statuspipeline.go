@@ -104,12 +104,16 @@ func showDestinations(w io.Writer, s process.Status) {
 	}
 	fmt.Fprintln(w, "\nDESTINATION\tTABLE\tLAG\tSTATE")
 	for _, d := range s.Destinations {
-		state := "ok"
-		if d.Failing && d.Kind == "kinesis" {
-			state = "failing: see the logs of the nodes"
-		} else if d.Failing {
-			state = fmt.Sprintf("failing: run roundtable %s describe %s", d.Kind, d.Name)
-		}
-		fmt.Fprintf(w, "%s %s\t%s\t%s\t%s\n", d.Kind, d.Name, d.Table, d.Lag.Round(time.Second), state)
+		fmt.Fprintf(w, "%s %s\t%s\t%s\t%s\n", d.Kind, d.Name, d.Table, d.Lag.Round(time.Second), destinationState(d))
 	}
+}
+
+func destinationState(d process.DestinationStatus) string {
+	switch {
+	case !d.Failing:
+		return "ok"
+	case d.Kind == "kinesis":
+		return "failing: see the logs of the nodes"
+	}
+	return fmt.Sprintf("failing: run roundtable %s describe %s", d.Kind, d.Name)
 }

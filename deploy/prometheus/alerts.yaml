@@ -161,6 +161,11 @@ groups:
         expr: max by (region) (roundtable_archive_unusable) > 0 or sum by (region) (increase(roundtable_archive_losses_total[1h])) > 0
         annotations:
           summary: "the object store has lost or damaged backup data of {{ $labels.region }}: run roundtable status for the objects"
+      - alert: RoundtableResourceBackupFailing
+        expr: max by (region) (roundtable_backup_resources_failing) > 0
+        for: 15m
+        annotations:
+          summary: "the triggers and other resources of {{ $labels.region }} are not being backed up: see the log of the catalog leader"
       - alert: RoundtableArchiveMaintenanceFailing
         expr: max by (region) (roundtable_archive_failing) > 0 or max by (region) (roundtable_archive_unverified_seconds) > 7 * 86400
         for: 90m
