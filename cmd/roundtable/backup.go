@@ -21,8 +21,6 @@ To create or restore a single backup, use the DynamoDB API.`,
   roundtable backup verify --config /etc/roundtable/node.yaml
   roundtable backup drill Orders
   roundtable backup restore`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(listBackupsCommand(), verifyBackupsCommand(), backupKeysCommand(), backupDrillCommand(), restoreRegionCommand())
 	return cmd

@@ -30,8 +30,6 @@ func integrationCommand() *cobra.Command {
 under a minute. The table needs point-in-time recovery, and the nodes need --warehouse.`,
 		Example: `  roundtable integration create orders --table Orders --to reports
   roundtable integration describe orders`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(createIntegrationCommand(), listIntegrationsCommand(), describeIntegrationCommand(), enableIntegrationCommand(), deleteIntegrationCommand())
 	return cmd

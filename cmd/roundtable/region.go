@@ -34,8 +34,6 @@ func regionCommand() *cobra.Command {
 effect on all nodes without a restart, and override --remotes. Each region links the other.
 
 Run it on any running node's machine, or remotely with authorized AWS credentials.`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(regionLinkCommand(), regionUnlinkCommand(), regionListCommand())
 	return cmd

@@ -22,8 +22,6 @@ ends the drain or the backfill of a replica that cannot finish.
 
 Run it on any running node's machine, or remotely with authorized AWS credentials.
 The verify command can be run from anywhere.`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	for _, verb := range []struct{ name, short, long, done string }{
 		{"pause", "Pause a table's replication with a region",

@@ -23,8 +23,6 @@ func triggerCommand() *cobra.Command {
 		Short: "Invoke functions with the changes of tables",
 		Long: `Manages triggers, which invoke a function with the records of a table's stream. They are the
 event source mappings of the Lambda API. Nodes find functions with --function or --lambda-endpoint.`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(createTriggerCommand(), listTriggersCommand(), describeTriggerCommand(), updateTriggerCommand(), deleteTriggerCommand())
 	return cmd
