@@ -22,3 +22,6 @@ func (t *Table) WriteRegions() []string {
 	}
 	return regions
 }
+
+// Serving reports whether a replica is complete and is not being deleted.
+func (m Member) Serving() bool { return m.Present && m.Status == ReplicaActive && !m.Draining() }

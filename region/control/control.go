@@ -181,8 +181,8 @@ func (a *Control) Operations() access.Operations {
 		access.DynamoDB("UpdateTable", also(onTable, a.updateTableNeeds), awsjson.Shaped(a.updateTable)),
 		access.DynamoDB("DeleteTable", onTable, awsjson.Shaped(a.deleteTable)),
 
-		access.DynamoDB("TagResource", onNamed, silent(a.tagResource)),
-		access.DynamoDB("UntagResource", onNamed, silent(a.untagResource)),
+		access.DynamoDB("TagResource", also(onNamed, a.tagNeeds), silent(a.tagResource)),
+		access.DynamoDB("UntagResource", also(onNamed, a.untagNeeds), silent(a.untagResource)),
 		access.DynamoDB("ListTagsOfResource", onNamed, awsjson.Shaped(a.listTags)),
 
 		access.DynamoDB("PutResourcePolicy", also(onNamed, putPolicyNeeds), awsjson.Shaped(a.putResourcePolicy)),

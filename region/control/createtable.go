@@ -67,6 +67,9 @@ func (a *Control) Define(in *CreateTableInput) (*schema.Table, error) {
 	if s := in.StreamSpecification; s != nil && *s.StreamEnabled {
 		table.StartStream(string(s.StreamViewType), a.now().UnixMilli())
 	}
+	if err := a.checkWriteRegions(nil, table.Tags); err != nil {
+		return nil, err
+	}
 	if err := table.Validate(); err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
+	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
@@ -65,6 +66,31 @@ func (a *Control) otherReplicas(table *string) ([]string, error) {
 func (a *Control) updateTimeToLiveNeeds(in *dynamodb.UpdateTimeToLiveInput) ([]access.Need, error) {
 	others, err := a.otherReplicas(in.TableName)
 	return inRegions(in.TableName, others, "UpdateTimeToLive"), err
+}
+
+func (a *Control) tagNeeds(in *dynamodb.TagResourceInput) ([]access.Need, error) {
+	var keys []string
+	for _, tag := range in.Tags {
+		keys = append(keys, aws.ToString(tag.Key))
+	}
+	return a.sharedTagNeeds(in.ResourceArn, keys, "TagResource")
+}
+
+func (a *Control) untagNeeds(in *dynamodb.UntagResourceInput) ([]access.Need, error) {
+	return a.sharedTagNeeds(in.ResourceArn, in.TagKeys, "UntagResource")
+}
+
+// sharedTagNeeds lets a Deny in any replica's region refuse a change of a shared tag, as for UpdateTable.
+func (a *Control) sharedTagNeeds(table *string, keys []string, action string) ([]access.Need, error) {
+	if !slices.ContainsFunc(catalog.SharedTags(), func(key string) bool { return slices.Contains(keys, key) }) {
+		return nil, nil
+	}
+	others, err := a.otherReplicas(table)
+	needs := inRegions(table, others, action)
+	for i := range needs {
+		needs[i].DenyOnly = true
+	}
+	return needs, err
 }
 
 func (a *Control) updateTableNeeds(in *UpdateTableInput) (needs []access.Need, err error) {

@@ -177,6 +177,8 @@ func (a *Control) checkStrengthen(t *catalog.Table, in *dynamodb.UpdateTableInpu
 		return awsjson.Validationf("Unsupported replica count for global tables with MultiRegionConsistency set to STRONG.")
 	case t.Global != nil && t.Global.Shared(a.region):
 		return awsjson.Validationf("Cannot change the MultiRegionConsistency of a table that has replicas")
+	case t.Tags[catalog.WriteRegionsTag] != "":
+		return withStrong(writeRegionsFeature)
 	case t.Expires != "":
 		return withStrong("Time to Live")
 	case slices.ContainsFunc(t.Indexes, func(x schema.Index) bool { return x.Local }):

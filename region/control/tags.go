@@ -147,8 +147,11 @@ func (a *Control) tagResource(ctx context.Context, in *dynamodb.TagResourceInput
 		for _, tag := range in.Tags {
 			tags[*tag.Key] = *tag.Value
 		}
-		if len(tags) > maxTags {
+		if len(tags) > max(maxTags, len(t.Tags)) { // a shared tag arrives even if the replica has no room
 			return tooManyTags()
+		}
+		if err := a.checkWriteRegions(t, tags); err != nil {
+			return err
 		}
 		a.setTags(t, tags)
 		return nil

@@ -85,3 +85,17 @@ func TestDenyInReplicaRegionBlocksSharedSettings(t *testing.T) {
 		f.expect("", "UpdateTable", `{$table, "DeletionProtectionEnabled": true}`, allowAll, denyRegion("far"))
 	}
 }
+
+func TestDenyInReplicaRegionBlocksSharedTags(t *testing.T) {
+	f := newIAMFixture(t)
+	f.change(withReplicas)
+	for operation, format := range map[string]string{
+		"TagResource":   `{"ResourceArn": "$arn", "Tags": [{"Key": %q, "Value": "far"}]}`,
+		"UntagResource": `{"ResourceArn": "$arn", "TagKeys": [%q]}`,
+	} {
+		shared := fmt.Sprintf(format, catalog.WriteRegionsTag)
+		f.expect(gamesIn("far"), operation, shared, allowAll, denyRegion("far"))
+		f.expect("", operation, shared, iamStatement("Allow", operation, gamesARN))
+		f.expect("", operation, fmt.Sprintf(format, "team"), allowAll, denyRegion("far"))
+	}
+}

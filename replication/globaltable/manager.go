@@ -197,7 +197,7 @@ func (m *Manager) UpdateTable(ctx context.Context, name string, change func(*cat
 	if !ok {
 		return t, err
 	}
-	if err := m.requireScaling(ctx, unchecked.regions...); err != nil {
+	if err := unchecked.check(ctx, unchecked.regions...); err != nil {
 		return nil, err
 	}
 	t, err = m.updateSettings(ctx, name, change, unchecked.regions)
@@ -207,7 +207,7 @@ func (m *Manager) UpdateTable(ctx context.Context, name string, change func(*cat
 	return t, err
 }
 
-// updateSettings is UpdateTable, given the regions that are known to support auto scaling.
+// updateSettings is UpdateTable, given the regions that are known to support the change.
 func (m *Manager) updateSettings(ctx context.Context, name string, change func(*catalog.Table) error, checked []string) (*catalog.Table, error) {
 	return m.options.Tables.UpdateTable(ctx, name, func(t *catalog.Table) error {
 		m.date(t)
@@ -220,6 +220,9 @@ func (m *Manager) updateSettings(ctx context.Context, name string, change func(*
 			fitIndexUnits(&t.Table)
 			recordTargets(t.Global, m.options.Self, before.Scaling, t.Scaling, m.nextVersion(t))
 			endScaledCapacity(before, t, m.options.Self, m.nextVersion(t))
+		}
+		if err := m.recordTags(before, t, checked); err != nil {
+			return err
 		}
 		if err := m.admitScaling(before, t, checked); err != nil || t.Global == nil {
 			return err
@@ -244,6 +247,7 @@ func (m *Manager) date(t *catalog.Table) {
 		seedSettings(t, m.options.Self)
 		recordSettings(t, m.options.Self, m.options.Now().UnixMilli())
 		m.applyScaling(t)
+		m.syncTags(t)
 	}
 }
 
@@ -258,6 +262,7 @@ func (m *Manager) update(ctx context.Context, t *catalog.Table, change func(*cat
 			return err
 		}
 		m.applyScaling(current)
+		m.syncTags(current)
 		return nil
 	})
 	if errors.Is(err, errUnchanged) {

@@ -22,6 +22,7 @@ func (m *Manager) AddReplica(ctx context.Context, table, region string, own sche
 		return err
 	}
 	scaling := false
+	var tags []string
 	// Looked at before the other region is asked, and again when it counts.
 	if t, ok := m.options.Catalog.State().Tables[table]; ok {
 		if err := addable(t, region); err != nil {
@@ -38,7 +39,12 @@ func (m *Manager) AddReplica(ctx context.Context, table, region string, own sche
 		if err := m.CheckStorable(ctx, t, region); err != nil {
 			return err
 		}
-		scaling = needsScaling(t)
+		scaling, tags = needsScaling(t), sharedTagsOf(t)
+	}
+	for _, key := range tags {
+		if err := m.requireTagIn(ctx, key, region); err != nil {
+			return err
+		}
 	}
 	if scaling {
 		if err := m.requireScaling(ctx, region); err != nil {
@@ -49,7 +55,7 @@ func (m *Manager) AddReplica(ctx context.Context, table, region string, own sche
 		if err := addable(t, region); err != nil {
 			return err
 		}
-		if needsScaling(t) && !scaling {
+		if needsScaling(t) && !scaling || !slices.Equal(tags, sharedTagsOf(t)) {
 			return inUse()
 		}
 		now := m.options.Now().UnixMilli()
@@ -78,7 +84,7 @@ func addable(t *catalog.Table, region string) error {
 	if t.Status != catalog.Active {
 		return inUse()
 	}
-	return nil
+	return checkWriteRegionRemains(t)
 }
 
 // RemoveReplica removes a region from a global table; its copy of the table is
@@ -98,7 +104,10 @@ func (m *Manager) RemoveReplica(ctx context.Context, table, region string) error
 	var t *catalog.Table
 	_, err := m.options.Tables.UpdateTable(ctx, table, func(current *catalog.Table) error {
 		t = current
-		return cmp.Or(m.removable(current, region, unlinked != nil), errUnchanged)
+		if unlinked != nil {
+			return cmp.Or(m.removable(t, region, true), errUnchanged)
+		}
+		return cmp.Or(m.removable(t, region, false), keepWriteRegion(t, region), errUnchanged)
 	})
 	switch {
 	case unlinked != nil && (t == nil || t.Global == nil || !t.Global.Members[region].Present):
@@ -298,6 +307,9 @@ func (m *Manager) Part(ctx context.Context, table string) error {
 			return inUse()
 		case !t.Disassociable:
 			return storage.Validationf("Replica cannot be disassociated as it is currently protected against disassociation. Disable disassociation protection first.")
+		}
+		if err := keepWriteRegion(t, m.options.Self); err != nil {
+			return err
 		}
 		t.Parting, t.Status = true, catalog.Updating
 		return nil

@@ -192,6 +192,7 @@ func (m *Manager) shareScaling(t *catalog.Table, region string) {
 type uncheckedError struct {
 	error
 	regions []string
+	check   func(ctx context.Context, regions ...string) error
 }
 
 // admitScaling refuses targets that an older node would drop. Only the first target of a replica
@@ -204,12 +205,15 @@ func (m *Manager) admitScaling(before, t *catalog.Table, checked []string) error
 	if err := m.options.Catalog.State().RequireLevel(command.EighthLevel, scalingFeature); err != nil {
 		return err
 	}
-	// A region that is no longer linked gets no settings.
-	others := slices.DeleteFunc(t.Global.Others(m.options.Self), func(region string) bool { return !m.Linked(region) })
-	if first && !slices.Equal(others, checked) {
-		return uncheckedError{inUse(), others}
+	if others := m.linkedReplicas(t); first && !slices.Equal(others, checked) {
+		return uncheckedError{inUse(), others, m.requireScaling}
 	}
 	return nil
+}
+
+// linkedReplicas lists the other regions that get a table's settings.
+func (m *Manager) linkedReplicas(t *catalog.Table) []string {
+	return slices.DeleteFunc(t.Global.Others(m.options.Self), func(region string) bool { return !m.Linked(region) })
 }
 
 func (m *Manager) requireScaling(ctx context.Context, regions ...string) error {

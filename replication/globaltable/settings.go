@@ -32,7 +32,7 @@ import (
 //	indexMaxReads/NAME, indexMaxWrites/NAME  a number
 //
 // Per-replica overrides are in overrides.go, auto scaling in scaling.go, TTL acknowledgments in ttl.go,
-// and the reports of blocked replication in reports.go.
+// shared tags in tags.go, and the reports of blocked replication in reports.go.
 const (
 	streamSetting    = catalog.StreamSetting
 	indexSetting     = "index/"
@@ -110,7 +110,7 @@ func checkSettings(each map[string]catalog.Setting) error {
 		switch {
 		case strings.HasPrefix(name, overridePrefix):
 			into = overrideTarget(name)
-		case name == streamSetting:
+		case name == streamSetting, strings.HasPrefix(name, tagSetting):
 			into = new(string)
 		case strings.HasPrefix(name, indexSetting):
 			into = new(schema.Index)

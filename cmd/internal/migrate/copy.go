@@ -14,6 +14,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 	"github.com/cespare/xxhash/v2"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
 )
 
 // Copy copies a table with its schema from one endpoint to another.
@@ -219,7 +221,7 @@ func (c *Client) ttlAttribute(ctx context.Context, table string) (string, error)
 	return "", err
 }
 
-// tags omits those that only AWS may set.
+// tags omits those that only AWS may set, and the write regions, which name the source's replicas.
 func (c *Client) tags(ctx context.Context, arn *string) (tags []types.Tag, err error) {
 	for in := (dynamodb.ListTagsOfResourceInput{ResourceArn: arn}); ; {
 		var out struct {
@@ -230,7 +232,7 @@ func (c *Client) tags(ctx context.Context, arn *string) (tags []types.Tag, err e
 			return nil, err
 		}
 		for _, tag := range out.Tags {
-			if !strings.HasPrefix(aws.ToString(tag.Key), "aws:") {
+			if key := aws.ToString(tag.Key); !strings.HasPrefix(key, "aws:") && key != catalog.WriteRegionsTag {
 				tags = append(tags, tag)
 			}
 		}

@@ -1,0 +1,5 @@
+package catalog
+
+// SharedTags lists the tags that all replicas of a global table have in common. They require
+// command.NinthLevel in all its regions. Other tags are per region.
+func SharedTags() []string { return []string{WriteRegionsTag} }
