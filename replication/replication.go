@@ -142,6 +142,7 @@ type Replicator struct {
 	repairer *repair.Repairer
 	pacer    *flow.Pacer
 
+	ctx    context.Context
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup
 
@@ -193,7 +194,7 @@ func Start(c Config) (*Replicator, error) {
 		LinkedRegions: r.LinkedRegions, Link: func(region string) repair.Link { return r.linkOrNone(region) },
 	})
 	ctx, cancel := context.WithCancel(context.Background())
-	r.cancel = cancel
+	r.ctx, r.cancel = ctx, cancel
 	r.tasks.Go(func() { r.links.follow(ctx) })
 	r.tasks.Go(func() { r.reconcile(ctx) })
 	r.tasks.Go(func() { r.collect(ctx) })
@@ -231,7 +232,9 @@ func (r *Replicator) connect() error {
 // Close stops replicating, with cursors stored where this node still leads,
 // and waits for everything. It must come before the node's Close.
 func (r *Replicator) Close() {
+	r.mu.Lock() // ServeWatermarks starts no task after this
 	r.cancel()
+	r.mu.Unlock()
 	r.tasks.Wait()
 	r.repairer.Close()
 	r.tables.Close()
@@ -244,6 +247,7 @@ func (r *Replicator) Close() {
 func (r *Replicator) Register(s grpc.ServiceRegistrar) {
 	r.server.Register(s)
 	r.registerClock(s)
+	r.server.RegisterWatermarks(s, r.tableWatermarks)
 }
 
 // ServeRequests sets the handler of client requests that other regions forward to this one.

@@ -46,6 +46,8 @@ type plan struct {
 type running struct {
 	plan
 	*sender.Sender
+	watermarkKey uint64
+	barrier      *barrier // guarded by Replicator.mu
 }
 
 // reconcile keeps a sender running on every route that this node should ship
@@ -133,7 +135,7 @@ func (r *Replicator) apply(plans map[route]plan) {
 	defer r.mu.Unlock()
 	for at, p := range plans {
 		if r.mu.senders[at] == nil {
-			r.mu.senders[at] = &running{plan: p, Sender: r.startLocked(at, p)}
+			r.mu.senders[at] = &running{plan: p, Sender: r.startLocked(at, p), watermarkKey: WatermarkKey(p.table.Global)}
 		}
 	}
 }

@@ -122,6 +122,8 @@ const (
 
 	// ReplicationProgress asks how far a node's senders are.
 	ReplicationProgress Method = 64
+	// ReplicationWatermarks asks a node for the watermarks of the partitions that it leads.
+	ReplicationWatermarks Method = 65
 	// RecoveryInventory asks a node which copies it holds of a multi-region cluster.
 	RecoveryInventory Method = 72
 	// FirstTestMethod and the numbers above are never used outside tests.

@@ -49,6 +49,7 @@ func New(n *node.Node) *Node {
 	r := &Node{node: n}
 	r.mu.led = make(chan struct{})
 	n.Transport().Handle(transport.ReplicationProgress, r.serveProgress)
+	n.Transport().Handle(transport.ReplicationWatermarks, r.serveWatermarks)
 	n.Host().OnLeader(func(cluster.GroupID, bool, uint64) {
 		r.mu.Lock()
 		defer r.mu.Unlock()

@@ -148,9 +148,9 @@ func TestRefusedStatesAreReadAgain(t *testing.T) {
 		f.putMany(10, "small")
 		f.link.setDown(false)
 		f.only(flow.Live).done(link.Verdict{RetryAfter: time.Second}, nil)
-		// They no longer fit in one batch, and the sampled one has become another region's to send.
+		// They no longer fit in one batch, and the remote region has overwritten the sampled one.
 		f.putMany(9, strings.Repeat("v", 100_000))
-		f.merge("9", at(time.Now().UnixMilli()+1000, "cedar"))
+		f.merge("9", at(time.Now().UnixMilli()+1000, "birch"))
 		later := f.link.take()
 		time.Sleep(time.Second)
 		states := 0

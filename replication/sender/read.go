@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/clock"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/replication/internal/flow"
 	"github.com/roundtabledb/roundtable/replication/link"
@@ -148,7 +149,7 @@ func (s *Sender) readScan(c *cursor, b *batch) error {
 		return fmt.Errorf("sender: scan: %w", err)
 	}
 	for _, stored := range page.Stored {
-		if s.membership.ships(stored.Version.Region, stored.Tombstone, c.read) {
+		if s.membership.ships(stored.Version.Region, stored.Tombstone, c.read) || mayReplaceUnsent(stored.Version, c.read) {
 			if err := s.add(b, stored.Key, stored); err != nil {
 				return err
 			}
@@ -240,10 +241,17 @@ func (s *Sender) addChange(c *cursor, b *batch, ch *change.Change) (sampledState
 	return sampledState{stored.Version, key, stored.Exists}, s.add(b, ch.Key, stored)
 }
 
-// sends reports whether the state that a key has now is to be sent. Another region may have
-// overwritten the item, and then sends that state itself.
+// sends reports whether the current state of a key with an unsent write is to be sent. A third region
+// that has overwritten the item sends it too, but may be cut off while the watermark passes the write.
 func (s *Sender) sends(stored *machine.Stored, p position) bool {
-	return (stored.Exists || stored.Tombstone) && s.membership.ships(stored.Version.Region, stored.Tombstone, p)
+	origin := stored.Version.Region
+	return (stored.Exists || stored.Tombstone) && (origin != s.options.Remote || s.membership.ships(origin, stored.Tombstone, p))
+}
+
+// mayReplaceUnsent reports whether a scan must send a third region's state, for the reason given at
+// sends. What that region wrote before the remote one joined is part of its own backfill.
+func mayReplaceUnsent(v version.Version, p position) bool {
+	return p.phase == Scan && v.Time.Millis() >= p.joined.Time.Millis()-clock.Tolerance.Milliseconds()
 }
 
 // readAgain reads the current states of a flight that was refused or lost. The old ones may belong to

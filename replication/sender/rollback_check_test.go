@@ -57,7 +57,7 @@ func TestRollbackCheck(t *testing.T) {
 		}
 		f.link.reconnect(1)
 		states := f.link.acknowledge()
-		if f.forgot != 1 || len(states) != 3 {
+		if f.forgot != 1 || len(states) != 4 {
 			f.t.Errorf("the loss was reported %d times, and %d states were shipped", f.forgot, len(states))
 		}
 		if st := f.sender.Status(); st.Phase != Feed || !st.CaughtUp {

@@ -8,7 +8,7 @@
 // It begins with a scan of all keys, tombstones included, and follows the
 // change log beside it. It ships the newest state of an item, not each of its changes,
 // and only states made in this region; what other regions made they ship
-// themselves, to everybody. The cursor moves only past what the other region
+// themselves, to everybody, unless it has replaced an unsent write. The cursor moves only past what the other region
 // has acknowledged as durable.
 //
 // The package does not know how states travel, or what the other region does
@@ -182,6 +182,7 @@ type Sender struct {
 		sync.Mutex
 		verdicts []verdict
 		status   status
+		barriers barriers
 	}
 }
 

@@ -223,7 +223,7 @@ func TestScansThenFollows(t *testing.T) {
 		for i := range 3000 {
 			f.put(fmt.Sprint(i), "before")
 		}
-		f.merge("cedar's", at(1000, "cedar"))
+		f.merge("cedar's", at(1000, "cedar")) // written since birch joined
 		f.merge("birch's", at(1000, "birch"))
 		f.merge("elm's", at(1000, "elm")) // which is no member any more
 	}, func(f *fixture) {
@@ -231,7 +231,7 @@ func TestScansThenFollows(t *testing.T) {
 		for _, st := range f.link.acknowledge() {
 			shipped[st.Version.Region]++
 		}
-		if shipped["amber"] != 3000 || shipped["birch"] != 1 || shipped["elm"] != 1 || shipped["cedar"] != 0 {
+		if shipped["amber"] != 3000 || shipped["birch"] != 1 || shipped["elm"] != 1 || shipped["cedar"] != 1 {
 			f.t.Errorf("the scan shipped %v", shipped)
 		}
 		if st := f.sender.Status(); st.Phase != Feed || !st.CaughtUp || st.Pending != 0 {

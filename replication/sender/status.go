@@ -60,6 +60,7 @@ type status struct {
 	trouble  string
 	// asking says that the region was not asked yet what it still holds.
 	asking      bool
+	reached     <-chan struct{}
 	remoteWrote time.Time
 	inherited   inheritedLog
 	recentAcked uint64
@@ -86,7 +87,7 @@ func (s *Sender) publish() {
 		}
 	}
 	s.mu.status.recentAcked, s.mu.status.pending, s.mu.status.staleSince = s.recentAcked(), s.pending, s.staleSince
-	s.mu.status.asking = !s.checkAt.IsZero()
+	s.mu.status.asking, s.mu.status.reached = !s.checkAt.IsZero(), s.reached
 	s.mu.status.remoteWrote = s.remoteWrote
 	s.mu.status.inherited = s.inherited
 }

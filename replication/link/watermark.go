@@ -1,0 +1,90 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	pb "github.com/roundtabledb/roundtable/proto/replication"
+	"github.com/roundtabledb/roundtable/storage"
+)
+
+// ErrNoWatermarks says that a region has not been upgraded to report watermarks.
+var ErrNoWatermarks = errors.New("watermarks require cluster version 9 in the source region")
+
+// WatermarkQuery asks how far a region's writes have been delivered to Target.
+type WatermarkQuery struct {
+	Target string `json:"target"`
+	// Table is a global ID, or empty for all tables.
+	Table string `json:"table,omitempty"`
+}
+
+// Watermark says that the target has every write that was acknowledged at least Age before the
+// query was made, or a newer state of its item. It is a duration so that no clocks are compared.
+type Watermark struct {
+	Known bool          `json:"known,omitempty"`
+	Age   time.Duration `json:"age,omitempty"`
+	// Reason is what holds the watermark back, if that is known.
+	Reason string `json:"reason,omitempty"`
+}
+
+// Watermarks queries the other region. The keys identify tables with their replica sets.
+func (l *Link) Watermarks(ctx context.Context, q WatermarkQuery) (map[uint64]Watermark, error) {
+	s, err := l.session()
+	if err != nil {
+		return nil, err
+	}
+	reply, err := pb.NewWatermarksClient(s.conn).Get(ctx, &pb.WatermarksRequest{Hello: s.self, Target: q.Target, Table: q.Table})
+	if status.Code(err) == codes.Unimplemented {
+		return nil, ErrNoWatermarks
+	}
+	if err != nil {
+		return nil, storage.Errorf(storage.Unavailable, "region %s did not respond: %s", s.peer.Region, status.Convert(err).Message())
+	}
+	if _, err := l.check(reply.GetHello()); err != nil {
+		return nil, err
+	}
+	all := make(map[uint64]Watermark, len(reply.GetTables()))
+	for key, w := range reply.GetTables() {
+		all[key] = Watermark{Known: w.AgeMicros != nil, Age: time.Duration(w.GetAgeMicros()) * time.Microsecond, Reason: w.GetReason()}
+	}
+	return all, nil
+}
+
+// RegisterWatermarks offers the other end of Link.Watermarks on a gRPC server.
+func (s *Server) RegisterWatermarks(r grpc.ServiceRegistrar, get func(context.Context, WatermarkQuery) (map[uint64]Watermark, error)) {
+	pb.RegisterWatermarksServer(r, watermarkService{server: s, get: get})
+}
+
+type watermarkService struct {
+	pb.UnimplementedWatermarksServer
+	server *Server
+	get    func(context.Context, WatermarkQuery) (map[uint64]Watermark, error)
+}
+
+func (s watermarkService) Get(ctx context.Context, req *pb.WatermarksRequest) (*pb.WatermarksReply, error) {
+	peer, err := s.server.admit(ctx, req.GetHello())
+	if err != nil {
+		return nil, err
+	}
+	all, err := s.get(ctx, WatermarkQuery{Target: req.GetTarget(), Table: req.GetTable()})
+	if errors.Is(err, ErrNoWatermarks) {
+		return nil, status.Error(codes.Unimplemented, err.Error())
+	}
+	if err != nil {
+		return nil, status.Error(codes.Unavailable, err.Error())
+	}
+	reply := &pb.WatermarksReply{Hello: s.server.hello(ctx, peer.Region), Tables: make(map[uint64]*pb.Watermark, len(all))}
+	for key, w := range all {
+		reply.Tables[key] = &pb.Watermark{Reason: strings.ToValidUTF8(w.Reason, "?")}
+		if w.Known {
+			reply.Tables[key].AgeMicros = new(uint64((w.Age + time.Microsecond - 1).Microseconds()))
+		}
+	}
+	return reply, nil
+}

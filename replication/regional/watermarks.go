@@ -1,0 +1,119 @@
+package regional
+
+import (
+	"context"
+	"encoding/json"
+	"iter"
+	"math"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/replication"
+	"github.com/roundtabledb/roundtable/replication/link"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/machine"
+)
+
+const (
+	// watermarksTimeout is how long AskWatermarks waits for the slowest node.
+	watermarksTimeout = time.Second
+	lockPoll          = 10 * time.Millisecond
+	applyTimeout      = 5 * time.Second
+)
+
+var _ replication.Watermarked = (*Node)(nil)
+
+// Barrier implements replication.Watermarked. Like a consistent read, it does not wake a hibernating group.
+func (r *Node) Barrier(ctx context.Context, id cluster.GroupID) (uint64, error) {
+	var g *group.Group
+	if err := await(ctx, func(done func(error)) {
+		r.node.Host().Confirm(id, func(leader *group.Group, err error) { g = leader; done(err) })
+	}); err != nil {
+		return 0, err
+	}
+	if err := awaitLocks(ctx, g.Machine()); err != nil {
+		return 0, err
+	}
+	// A lock disappears before the change that replaces it is published.
+	if err := await(ctx, func(done func(error)) { g.WhenApplied(g.CommitIndex(), applyTimeout, done) }); err != nil {
+		return 0, err
+	}
+	meta := g.Machine().Meta()
+	if meta.Retired() {
+		return 0, storage.Errorf(storage.WrongPartition, "partition %v has split", id)
+	}
+	return meta.NextSeq - 1, nil
+}
+
+func await(ctx context.Context, start func(done func(error))) error {
+	result := make(chan error, 1)
+	start(func(err error) { result <- err })
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// awaitLocks waits for the transactions that hold locks now. A transaction is acknowledged before
+// its items in other partitions than the primary's are written.
+func awaitLocks(ctx context.Context, p *machine.Partition) error {
+	var earlier map[command.TxnID]bool
+	return duty.Poll(ctx, lockPoll, func() (bool, error) {
+		if !p.Locked() {
+			return true, nil
+		}
+		locks, _, err := p.Abandoned(math.MaxInt64)
+		left := map[command.TxnID]bool{}
+		for _, l := range locks {
+			if earlier == nil || earlier[l.ID] {
+				left[l.ID] = true
+			}
+		}
+		earlier = left
+		return len(left) == 0, err
+	})
+}
+
+// AskWatermarks implements replication.Watermarked. It leaves out nodes that do not respond.
+func (r *Node) AskWatermarks(ctx context.Context, q link.WatermarkQuery) iter.Seq[replication.PartitionWatermark] {
+	return func(yield func(replication.PartitionWatermark) bool) {
+		query, _ := json.Marshal(q) // it has only strings
+		nodes := r.State().NodeIDs()
+		replies := make(chan []byte, len(nodes))
+		for _, id := range nodes {
+			r.node.Transport().Call(id, transport.Control, transport.ReplicationWatermarks, 0, query, watermarksTimeout, func(body []byte, _ error) { replies <- body })
+		}
+		for range nodes {
+			var partitions []replication.PartitionWatermark
+			select {
+			case body := <-replies:
+				if json.Unmarshal(body, &partitions) != nil {
+					continue
+				}
+			case <-ctx.Done():
+				return
+			}
+			for _, p := range partitions {
+				if !yield(p) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func (r *Node) serveWatermarks(_ cluster.NodeID, _ cluster.GroupID, body []byte, reply transport.Reply) {
+	replicator := r.replicator.Load()
+	var q link.WatermarkQuery
+	if err := json.Unmarshal(body, &q); err != nil || replicator == nil {
+		reply(nil, storage.Errorf(storage.Unavailable, "replication is not running on this node"))
+		return
+	}
+	replicator.ServeWatermarks(q, func(all []replication.PartitionWatermark) { reply(json.Marshal(all)) })
+}

@@ -1,0 +1,198 @@
+package replication
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/replication/link"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+const (
+	// A query waits barrierWait for new barriers, so that a partition without a quorum does not delay
+	// the other tables. A barrier that completes within barrierTimeout serves the next query.
+	barrierWait    = 300 * time.Millisecond
+	barrierTimeout = 10 * time.Second
+	// barrierReuse lets the periodic queries of many nodes share their barriers.
+	barrierReuse = 300 * time.Millisecond
+	// maxReasons bounds the texts in one reply.
+	maxReasons = 64
+)
+
+// Watermarked is a Cluster that can report watermarks. Any other looks like an earlier release.
+type Watermarked interface {
+	// Barrier returns a position in the change log of a partition that this node leads. Every write
+	// that was acknowledged before the call is at or before it.
+	Barrier(ctx context.Context, group cluster.GroupID) (seq uint64, err error)
+	// AskWatermarks yields what the nodes of the region pass to the reply of ServeWatermarks.
+	AskWatermarks(ctx context.Context, q link.WatermarkQuery) iter.Seq[PartitionWatermark]
+}
+
+// PartitionWatermark is the watermark of one partition of the table with a WatermarkKey.
+type PartitionWatermark struct {
+	Group cluster.GroupID `json:"group"`
+	Key   uint64          `json:"key"`
+	link.Watermark
+}
+
+// WatermarkKey identifies a table with its replica set. A watermark holds for one set only: a region
+// may have rejoined without its items, or left others to pass its writes on.
+func WatermarkKey(g *catalog.Global) uint64 { return xxhash.Sum64String(g.ID + " " + g.Set()) }
+
+// Watermarks queries a region, which may be this one. The result is by WatermarkKey.
+func (r *Replicator) Watermarks(ctx context.Context, source string, q link.WatermarkQuery) (map[uint64]link.Watermark, error) {
+	if source == r.config.Self.Region {
+		return r.tableWatermarks(ctx, q)
+	}
+	l := r.Link(source)
+	if l == nil {
+		return nil, errUnknownRegion(source)
+	}
+	return l.Watermarks(ctx, q)
+}
+
+// tableWatermarks returns the oldest watermark of each table's partitions in this region.
+func (r *Replicator) tableWatermarks(ctx context.Context, q link.WatermarkQuery) (map[uint64]link.Watermark, error) {
+	state := r.config.Cluster.State()
+	region, ok := r.config.Cluster.(Watermarked)
+	if ok && state.Revision == 0 {
+		return nil, storage.Errorf(storage.Unavailable, "the node is starting")
+	}
+	if !ok || state.Region.Level < command.NinthLevel {
+		return nil, link.ErrNoWatermarks
+	}
+	tables, missing := map[uint64]link.Watermark{}, map[cluster.GroupID]uint64{}
+	for _, t := range state.Tables {
+		if t.Global == nil || !t.Global.Members[q.Target].Present || q.Table != "" && q.Table != t.Global.ID {
+			continue
+		}
+		key := WatermarkKey(t.Global)
+		if t.Global.Members[q.Target].Status == catalog.ReplicaCreating || len(t.Partitions) == 0 {
+			tables[key] = link.Watermark{Reason: "the replica is being backfilled"}
+			continue
+		}
+		tables[key] = link.Watermark{Known: true}
+		for _, p := range t.Partitions {
+			missing[p.Group] = key
+		}
+	}
+	if len(missing) > 0 {
+		for p := range region.AskWatermarks(ctx, q) {
+			if key, ok := missing[p.Group]; !ok || key != p.Key {
+				continue
+			}
+			tables[p.Key] = older(tables[p.Key], p.Watermark)
+			if delete(missing, p.Group); len(missing) == 0 {
+				break // without waiting for a node that is down
+			}
+		}
+	}
+	for _, key := range missing {
+		tables[key] = link.Watermark{Reason: "a partition in " + r.config.Self.Region + " has no leader, or is splitting"}
+	}
+	limitReasons(tables)
+	return tables, nil
+}
+
+func older(a, b link.Watermark) link.Watermark {
+	if a.Known && (!b.Known || b.Age > a.Age) {
+		a, b = b, a
+	}
+	a.Reason = cmp.Or(a.Reason, b.Reason)
+	return a
+}
+
+func limitReasons(tables map[uint64]link.Watermark) {
+	count := 0
+	for key, w := range tables {
+		if w.Reason == "" {
+			continue
+		}
+		if count++; count > maxReasons {
+			tables[key] = link.Watermark{Known: w.Known, Age: w.Age}
+		}
+	}
+}
+
+// ServeWatermarks passes the watermarks of the partitions that this node leads to reply. It does not block.
+func (r *Replicator) ServeWatermarks(q link.WatermarkQuery, reply func([]PartitionWatermark)) {
+	asked := time.Now()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.ctx.Err() != nil {
+		reply(nil)
+		return
+	}
+	r.tasks.Go(func() { reply(r.partitionWatermarks(q, asked)) })
+}
+
+func (r *Replicator) partitionWatermarks(q link.WatermarkQuery, asked time.Time) (all []PartitionWatermark) {
+	reuse := asked
+	if q.Table == "" {
+		reuse = asked.Add(-barrierReuse)
+	}
+	senders, barriers := r.senders(), map[route]*barrier{}
+	for at, s := range senders {
+		if at.remote == q.Target && (q.Table == "" || q.Table == s.table.Global.ID) {
+			barriers[at] = r.startBarrier(at.group, s, reuse)
+		}
+	}
+	ctx, cancel := context.WithTimeout(r.ctx, barrierWait)
+	defer cancel()
+	for at, b := range barriers {
+		select {
+		case <-b.done:
+		case <-ctx.Done():
+		}
+		w := senders[at].Watermark(asked)
+		if !b.finished() || b.err != nil {
+			w.Reason = "a partition in " + r.config.Self.Region + " is waiting for its quorum or for a transaction"
+		}
+		all = append(all, PartitionWatermark{at.group, senders[at].watermarkKey, w})
+	}
+	return all
+}
+
+// barrier is a call of Watermarked.Barrier. err is set once done is closed.
+type barrier struct {
+	began time.Time
+	done  chan struct{}
+	err   error
+}
+
+func (b *barrier) finished() bool {
+	select {
+	case <-b.done:
+		return true
+	default:
+		return false
+	}
+}
+
+// startBarrier returns a sender's last barrier if that is in progress or began after a time, or else a new one.
+func (r *Replicator) startBarrier(group cluster.GroupID, s *running, reuse time.Time) *barrier {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if b := s.barrier; b != nil && (!b.finished() || b.began.After(reuse)) {
+		return b
+	}
+	b := &barrier{began: time.Now(), done: make(chan struct{})}
+	s.barrier = b
+	r.tasks.Go(func() {
+		defer close(b.done)
+		ctx, cancel := context.WithTimeout(r.ctx, barrierTimeout)
+		defer cancel()
+		var seq uint64
+		if seq, b.err = r.config.Cluster.(Watermarked).Barrier(ctx, group); b.err == nil {
+			s.AddBarrier(b.began, seq)
+		}
+	})
+	return b
+}
