@@ -68,6 +68,9 @@ const (
 
 	// IdempotentParameterMismatch is DynamoDB's IdempotentParameterMismatchException.
 	IdempotentParameterMismatch
+	// ReadOnly says that this region does not accept writes to the table. Nothing was changed.
+	// Clients see ReadOnlyRegionException, which DynamoDB lacks and no SDK retries.
+	ReadOnly
 )
 
 var kindNames = [...]string{
@@ -90,6 +93,7 @@ var kindNames = [...]string{
 	Full:                   "full",
 
 	IdempotentParameterMismatch: "idempotent parameter mismatch",
+	ReadOnly:                    "read-only",
 }
 
 // String names the kind for logs.

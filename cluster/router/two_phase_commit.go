@@ -165,7 +165,7 @@ func (x *transaction) prepareResult(outcomes []Outcome) (command.Result, error) 
 		if err := out.Result.Err; err != nil {
 			canceled = true
 			if err.Kind == storage.IdempotentParameterMismatch || err.Kind == storage.Unavailable || err.Kind == storage.StaleRequest ||
-				err.Kind == storage.ResourceNotFound || err.Kind == storage.Throttled {
+				err.Kind == storage.ResourceNotFound || err.Kind == storage.Throttled || err.Kind == storage.ReadOnly {
 				return command.Result{}, err
 			}
 		}

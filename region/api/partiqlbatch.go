@@ -224,6 +224,7 @@ var statementCodes = map[string]string{
 	"ProvisionedThroughputExceededException":   "ProvisionedThroughputExceeded",
 	"ThrottlingException":                      "ThrottlingError",
 	"AccessDeniedException":                    "AccessDenied",
+	"ReadOnlyRegionException":                  "AccessDenied", // the codes are an enumeration in the SDKs
 }
 
 func (in *batchExecuteRequest) answer(dst []byte) []byte {

@@ -109,6 +109,8 @@ func ExceptionOf(err error) *Exception {
 		return refusal("ResourceInUseException", e)
 	case storage.LimitExceeded:
 		return refusal("LimitExceededException", e)
+	case storage.ReadOnly:
+		return refusal("ReadOnlyRegionException", e)
 	case storage.Full:
 		return refusal("ItemCollectionSizeLimitExceededException", e)
 	case storage.Throttled:

@@ -53,7 +53,7 @@ var exceptions = map[int][]string{
 	http.StatusBadRequest: {
 		"AccessDeniedException", "ConditionalCheckFailedException", "ExpiredTokenException", "IdempotentParameterMismatchException", "IncompleteSignatureException",
 		"InvalidSignatureException", "ItemCollectionSizeLimitExceededException", "LimitExceededException", "MissingAuthenticationTokenException",
-		"ProvisionedThroughputExceededException", "ResourceInUseException", "ResourceNotFoundException", "SerializationException",
+		"ProvisionedThroughputExceededException", "ReadOnlyRegionException", "ResourceInUseException", "ResourceNotFoundException", "SerializationException",
 		"ThrottlingException", "TransactionCanceledException", "TransactionConflictException", "UnrecognizedClientException", "ValidationException",
 	},
 	http.StatusInternalServerError: {"InternalServerError"},

@@ -65,8 +65,10 @@ type applier struct {
 
 	// regions is how many consumers are other regions.
 	regions int
-	// fenced says that one of the consumers is a write fence.
-	fenced bool
+	// fenced says that one of the consumers is a write fence. A read-only fence does not count:
+	// readOnly names it.
+	fenced   bool
+	readOnly string
 	// importing suppresses stream records while imported items are written.
 	importing bool
 	// loaded has every item key of a partition that is loading. It is nil unless this process has
@@ -123,8 +125,8 @@ type applier struct {
 func newApplier(p *Partition, m Meta, consumers map[string]ConsumerState, table *sessions) applier {
 	a := applier{p: p, meta: m, sessions: table, overlay: make(map[string]int), countItems: countItems, maxCollection: maxCollection}
 	a.meta.Counts, a.meta.Split = m.Counts.Clone(), m.Split.Clone()
-	a.consumers, a.fenced = consumers, hasFence(consumers)
-	p.readFenced.Store(hasReadFence(consumers))
+	a.consumers = consumers
+	a.noteFences()
 	a.journal = journal.Writer{Journal: p.journal}
 	a.reached = m.AppliedIndex
 	for name := range consumers {
@@ -360,6 +362,9 @@ func (a *applier) change(c *command.Command, prior []byte, res *command.Result) 
 	}
 	if a.fenced && c.Kind <= command.Check && !a.emptiesFenced(c) {
 		res.Err = a.refuseWrite()
+		return nil
+	}
+	if res.Err = a.refuseReadOnly(c); res.Err != nil {
 		return nil
 	}
 	if res.Err = a.throttleForIndex(c); res.Err != nil {

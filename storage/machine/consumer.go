@@ -88,9 +88,8 @@ func (a *applier) setConsumer(name string, s ConsumerState, res *command.Result)
 		a.regions++
 	}
 	a.consumers[name] = s
-	a.fenced = a.fenced || isFence(name)
-	if strings.HasPrefix(name, ReadFencePrefix) {
-		a.p.readFenced.Store(true) // before the commit, for which consistent reads wait
+	if isFence(name) {
+		a.noteFences()
 	}
 	seq := binary.BigEndian.AppendUint64(nil, s.Seq)
 	a.batch.Put(layout.ConsumerKey(a.p.ks, a.p.group, name), seq, s.State)
@@ -103,8 +102,7 @@ func (a *applier) dropConsumer(name string, res *command.Result) {
 		a.regions--
 	}
 	delete(a.consumers, name)
-	a.fenced = hasFence(a.consumers)
-	a.p.readFenced.Store(hasReadFence(a.consumers))
+	a.noteFences()
 	a.batch.Delete(layout.ConsumerKey(a.p.ks, a.p.group, name))
 	res.Applied = true
 }

@@ -321,6 +321,9 @@ func (a *applier) transact(c *command.Command, res *command.Result) error {
 		res.Err = a.refuseWrite()
 		return nil
 	}
+	if res.Err = a.refuseReadOnly(c); res.Err != nil {
+		return nil
+	}
 	if res.Err = a.throttleForIndex(c); res.Err != nil {
 		return nil
 	}

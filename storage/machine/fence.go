@@ -25,19 +25,48 @@ const HandoverFencePrefix = FencePrefix + "handover:"
 // partition whose items may have changed elsewhere.
 const ReadFencePrefix = FencePrefix + "read:"
 
+// ReadOnlyFencePrefix begins the name of a fence that may stay for good. It refuses only puts, updates
+// and deletes, with its State as the message, and is never sealed. The partition can still split, and
+// its children inherit the fence.
+const ReadOnlyFencePrefix = FencePrefix + "readonly:"
+
+// ReadOnlyFences returns the names of the partition's read-only fences.
+func (p *Partition) ReadOnlyFences() (names []string) {
+	for name := range *p.consumers.Load() {
+		if strings.HasPrefix(name, ReadOnlyFencePrefix) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// noteFences derives the effect of the fences from the consumers. A read fence takes effect before
+// the commit, for which consistent reads wait.
+func (a *applier) noteFences() {
+	a.fenced, a.readOnly = false, ""
+	reads := false
+	for name := range a.consumers {
+		if strings.HasPrefix(name, ReadOnlyFencePrefix) {
+			a.readOnly = max(a.readOnly, name)
+		} else if isFence(name) {
+			a.fenced, reads = true, reads || strings.HasPrefix(name, ReadFencePrefix)
+		}
+	}
+	a.p.readFenced.Store(reads)
+}
+
+// refuseReadOnly returns the error of a command that a read-only fence refuses, or nil.
+func (a *applier) refuseReadOnly(c *command.Command) *storage.Error {
+	if a.readOnly == "" || c.Kind >= command.Check && !slices.ContainsFunc(c.Ops, func(op command.Command) bool { return op.Kind < command.Check }) {
+		return nil
+	}
+	return &storage.Error{Kind: storage.ReadOnly, Message: string(a.consumers[a.readOnly].State)}
+}
+
 // emptiesFenced reports whether c is the leader's own deletion behind a read fence. That fence
 // stays while the partition is emptied. Commands of clients always have a session.
 func (a *applier) emptiesFenced(c *command.Command) bool {
 	return c.Kind == command.Delete && c.Request.Session == 0 && a.p.readFenced.Load()
-}
-
-func hasReadFence(consumers map[string]ConsumerState) bool {
-	for name := range consumers {
-		if strings.HasPrefix(name, ReadFencePrefix) {
-			return true
-		}
-	}
-	return false
 }
 
 func isFence(name string) bool { return strings.HasPrefix(name, FencePrefix) }
@@ -59,24 +88,18 @@ func (a *applier) refuseWrite() *storage.Error {
 
 // fence registers a fence, and seals it if no item is locked.
 func (a *applier) fence(c *command.ConsumerChange, res *command.Result) ConsumerState {
-	if a.level < command.SeventhLevel {
-		res.Err = storage.Errorf(storage.Unavailable, "a write fence requires cluster version %d", command.SeventhLevel)
+	level, readOnly := command.SeventhLevel, strings.HasPrefix(c.Name, ReadOnlyFencePrefix)
+	if readOnly {
+		level = command.NinthLevel
+	}
+	if a.level < level {
+		res.Err = storage.Errorf(storage.Unavailable, "a write fence requires cluster version %d", level)
 		return ConsumerState{}
 	}
 	fence := ConsumerState{Seq: a.meta.NextSeq - 1}
-	if len(a.locks.items) == 0 && (len(a.locks.commitRecords) == 0 || !strings.HasPrefix(c.Name, HandoverFencePrefix)) {
+	if readOnly || len(a.locks.items) == 0 && (len(a.locks.commitRecords) == 0 || !strings.HasPrefix(c.Name, HandoverFencePrefix)) {
 		fence.State = slices.Clone(c.State)
 	}
 	a.setConsumer(c.Name, fence, res)
 	return fence
-}
-
-// hasFence reports whether one of the consumers is a fence.
-func hasFence(consumers map[string]ConsumerState) bool {
-	for name := range consumers {
-		if isFence(name) {
-			return true
-		}
-	}
-	return false
 }

@@ -27,7 +27,9 @@ func (a *applier) copyChangeLog(children [2]uint64) (firstSeq uint64, err error)
 	needed := a.meta.NextSeq
 	for _, name := range a.consumerNames() {
 		c := a.consumers[name]
-		needed = min(needed, max(c.Seq+1, a.meta.FirstSeq))
+		if !isFence(name) {
+			needed = min(needed, max(c.Seq+1, a.meta.FirstSeq))
+		}
 		for _, child := range children {
 			a.batch.Put(layout.ConsumerKey(ks, child, name), binary.BigEndian.AppendUint64(nil, c.Seq), c.State)
 		}
