@@ -132,6 +132,8 @@ func (b *builder) set(key string, rec *record) {
 		put(b, &b.Nodes, cluster.NodeID(name), decode[Node](b, key, rec))
 	case remotePrefix:
 		put(b, &b.Remotes, name, decode[Remote](b, key, rec))
+	case evacuationPrefix:
+		put(b, &b.Evacuations, name, decode[Evacuation](b, key, rec))
 	case linkPrefix:
 		put(b, &b.Links, name, decode[Link](b, key, rec))
 	case leavingPrefix:

@@ -84,6 +84,8 @@ type State struct {
 	Remotes map[string]*Remote
 	// Links has what operators have set for the links to other regions, by region.
 	Links map[string]*Link
+	// Evacuations, by EvacuationKey.
+	Evacuations map[string]*Evacuation
 	// Departures, by the names of disks.
 	Departures map[string]*Departure
 	// Unions that the region is part of, by name.
@@ -144,19 +146,20 @@ func (s *State) NodeIDs() []cluster.NodeID {
 // emptyState is the catalog before the first record.
 func emptyState() *State {
 	return &State{
-		Region:     Region{Level: command.FirstLevel},
-		Nodes:      map[cluster.NodeID]*Node{},
-		Remotes:    map[string]*Remote{},
-		Links:      map[string]*Link{},
-		Departures: map[string]*Departure{},
-		Unions:     map[string]*Union{},
-		Tables:     map[string]*Table{},
-		Past:       map[string]*Table{},
-		Groups:     map[cluster.GroupID]*Partition{},
-		tables:     map[string]*Table{},
-		shared:     map[string]*shared{},
-		policies:   map[string]*policies{},
-		head:       head{NextGroup: cluster.CatalogGroup + 1},
+		Region:      Region{Level: command.FirstLevel},
+		Nodes:       map[cluster.NodeID]*Node{},
+		Remotes:     map[string]*Remote{},
+		Links:       map[string]*Link{},
+		Evacuations: map[string]*Evacuation{},
+		Departures:  map[string]*Departure{},
+		Unions:      map[string]*Union{},
+		Tables:      map[string]*Table{},
+		Past:        map[string]*Table{},
+		Groups:      map[cluster.GroupID]*Partition{},
+		tables:      map[string]*Table{},
+		shared:      map[string]*shared{},
+		policies:    map[string]*policies{},
+		head:        head{NextGroup: cluster.CatalogGroup + 1},
 
 		InactiveUnions: map[string]*Union{},
 	}

@@ -108,6 +108,8 @@ type Tuning struct {
 	Indexes     gsi.Tuning
 	// JobConcurrency replaces the default, which depends on the number of CPUs.
 	JobConcurrency int
+	// WatermarkInterval is how often other regions are asked for their watermarks. Default: a second.
+	WatermarkInterval time.Duration
 }
 
 func tuned[T any](tune func(*T), options T) T {

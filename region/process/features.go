@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/integrations"
 	"github.com/roundtabledb/roundtable/region/internal/consumers"
 	"github.com/roundtabledb/roundtable/region/internal/drill"
+	"github.com/roundtabledb/roundtable/region/internal/failover"
 	"github.com/roundtabledb/roundtable/region/internal/indexes"
 	"github.com/roundtabledb/roundtable/region/internal/jobs"
 	"github.com/roundtabledb/roundtable/region/internal/nodemetrics"
@@ -40,6 +41,7 @@ func (p *Process) features() []service.Feature {
 	return []service.Feature{
 		nodemetrics.Feature(c.Node.Version, p.Plain, p.certificateExpires),
 		replicationmetrics.Feature,
+		failover.Feature(c.Tuning.WatermarkInterval),
 		p.store.feature,
 
 		jobs.Feature(c.Tuning.JobConcurrency, p.store.requests.Load),
@@ -103,3 +105,6 @@ func (p *Process) Triggers() *trigger.Service { return service.Use[*trigger.Serv
 
 // Kinesis returns the service of Kinesis streaming destinations.
 func (p *Process) Kinesis() *kinesis.Service { return service.Use[*kinesis.Service](&p.env) }
+
+// Watermarks returns how complete this node knows the region's replicas to be.
+func (p *Process) Watermarks() []Watermark { return p.store.failover.AllWatermarks() }

@@ -238,6 +238,7 @@ func (p *Process) Start(ctx context.Context) error {
 		Profile:         p.config.Profile,
 		Ready:           p.ready,
 		RegionReady:     p.regionReady,
+		TrafficReady:    p.store.failover.TrafficReady,
 		Nodes:           operator{p},
 		CheckStop:       operator{p}.CheckStop,
 		Links:           operator{p},

@@ -14,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/region/internal/failover"
 	"github.com/roundtabledb/roundtable/region/internal/jobs"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
@@ -69,12 +70,25 @@ type Status struct {
 	Jobs map[string]JobCount `json:"jobs,omitempty"`
 	// Replication is how far each other region is, in order of its name.
 	Replication []RemoteStatus `json:"replication"`
+	// Watermarks says how complete this region's replicas are, in order of table and source region.
+	Watermarks []Watermark `json:"watermarks,omitempty"`
+	// Evacuations is those in effect, finished or not.
+	Evacuations []Evacuation `json:"evacuations,omitempty"`
 	// Features has the sections of the features that have no field above.
 	Features map[string]any `json:"features,omitempty"`
 }
 
 // DestinationStatus is the progress of a delivery to an external system.
 type DestinationStatus = service.Destination
+
+// Watermark says how complete this region's replica of a table is with respect to one other region.
+type Watermark = failover.Watermark
+
+// Evacuation says since when the region refuses writes.
+type Evacuation = failover.Evacuation
+
+// EvacuatedTable is the result of an evacuation for one table.
+type EvacuatedTable = failover.EvacuatedTable
 
 // JobCount counts the unfinished jobs of one kind.
 type JobCount = jobs.Count
@@ -245,6 +259,7 @@ func (p *Process) Status(ctx context.Context) Status {
 	for i := range s.Nodes {
 		s.Nodes[i].Extra = nil
 	}
+	s.Watermarks, s.Evacuations = p.Watermarks(), p.store.failover.Evacuations()
 	s.Clocks = clockStatus(reports)
 	s.Replication = p.remotes(reports)
 	for i := range s.Replication {

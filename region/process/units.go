@@ -2,6 +2,7 @@ package process
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/router"
+	"github.com/roundtabledb/roundtable/region/internal/failover"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/replication/union"
@@ -21,7 +23,7 @@ import (
 )
 
 // meteredStore counts the write capacity that a node's clients consume of each table, without
-// that of its indexes.
+// that of its indexes. It refuses their writes where the region is read-only.
 type meteredStore struct {
 	*union.Store
 	state func() *catalog.State
@@ -29,6 +31,7 @@ type meteredStore struct {
 	// requests counts reads and writes. Jobs slow down while it grows.
 	requests atomic.Uint64
 	clients  *clientTime
+	failover *failover.Service
 }
 
 // clientTime adds up how long clients' calls take. Replication is paced by it.
@@ -67,6 +70,9 @@ func (s *meteredStore) Page(ctx context.Context, t *catalog.Table, req machine.P
 // Execute carries out one command, exactly once.
 func (s *meteredStore) Execute(ctx context.Context, t *catalog.Table, cmd *command.Command) (command.Result, error) {
 	defer s.clients.add(time.Now())
+	if err := s.admit(ctx, router.TableCommand{Table: t, Command: cmd}); err != nil {
+		return command.Result{}, err
+	}
 	res, err := s.Store.Execute(ctx, t, cmd)
 	if err == nil {
 		s.count(t, &res, 1)
@@ -77,6 +83,9 @@ func (s *meteredStore) Execute(ctx context.Context, t *catalog.Table, cmd *comma
 // ExecuteAll carries out commands side by side, in no promised order.
 func (s *meteredStore) ExecuteAll(ctx context.Context, cmds []router.TableCommand) []router.Outcome {
 	defer s.clients.add(time.Now())
+	if err := s.admit(ctx, cmds...); err != nil {
+		return slices.Repeat([]router.Outcome{{Err: err}}, len(cmds))
+	}
 	outcomes := s.Store.ExecuteAll(ctx, cmds)
 	for i := range outcomes {
 		if outcomes[i].Err == nil {
@@ -89,6 +98,15 @@ func (s *meteredStore) ExecuteAll(ctx context.Context, cmds []router.TableComman
 // Transact carries out all commands or none, once for a token. Each counts twice, as on DynamoDB.
 func (s *meteredStore) Transact(ctx context.Context, cmds []router.TableCommand, token *command.Txn) (command.Result, error) {
 	defer s.clients.add(time.Now())
+	if refusal := s.admit(ctx, cmds...); refusal != nil {
+		// The client would repeat it in another region, even if an earlier attempt has committed.
+		if token != nil {
+			if res, found, err := s.Replay(ctx, cmds, token); found || err != nil {
+				return res, err
+			}
+		}
+		return command.Result{}, refusal
+	}
 	res, err := s.Store.Transact(ctx, cmds, token)
 	if repeated := token != nil && res.Err == nil && !res.Applied; err == nil && !repeated {
 		for i := range res.Results {
@@ -96,6 +114,19 @@ func (s *meteredStore) Transact(ctx context.Context, cmds []router.TableCommand,
 		}
 	}
 	return res, err
+}
+
+// admit refuses all commands if one writes to a table that is read-only in this region.
+func (s *meteredStore) admit(ctx context.Context, cmds ...router.TableCommand) error {
+	for _, c := range cmds {
+		if c.Command.Kind == command.Check {
+			continue
+		}
+		if err := s.failover.AdmitWrite(ctx, c.Table); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // count counts a write, also one whose condition did not hold.
@@ -130,6 +161,7 @@ func (s *meteredStore) consumed(t *catalog.Table) uint64 {
 
 // feature exports CloudWatch's ConsumedWriteCapacityUnits.
 func (s *meteredStore) feature(env *service.Env) (service.Service, error) {
+	s.failover = service.Use[*failover.Service](env)
 	m := metrics.NewSet(env.Meters, "node")
 	counter := m.IntCounter("roundtable.table.write.units", "{unit}", "Write capacity units consumed through this node, by table and source: Customer for client writes, GlobalTable for replicated writes.")
 	m.OnScrape(func(_ context.Context, o metric.Observer) {

@@ -3,6 +3,8 @@ package server
 import (
 	"io"
 	"net/http"
+
+	"github.com/roundtabledb/roundtable/region/internal/route"
 )
 
 // withHealthChecks answers health checks on the API port, which is the only one that many load
@@ -14,6 +16,13 @@ func (s *Server) withHealthChecks(api http.Handler) http.Handler {
 			switch r.URL.Path {
 			case "/healthz":
 				serveLiveness(w, r)
+				return
+			case trafficPath:
+				if r.URL.Query().Has("table") { // it would tell anybody which tables exist
+					http.Error(w, "table is accepted only on the operations port", http.StatusBadRequest)
+				} else {
+					s.serveTrafficReadiness(w, r)
+				}
 				return
 			case "/readyz", "/ping", "/shell", "/shell/":
 				s.serveReadiness(w, r)
@@ -56,4 +65,17 @@ func (s *Server) serveReadiness(w http.ResponseWriter, r *http.Request) {
 		s.wasReady.Store(true)
 	}
 	_, _ = io.WriteString(w, "ok\n")
+}
+
+const trafficPath = "/readyz/traffic"
+
+// serveTrafficReadiness is serveReadiness for whatever chooses between regions.
+func (s *Server) serveTrafficReadiness(w http.ResponseWriter, r *http.Request) {
+	if s.trafficReady != nil {
+		if err := s.trafficReady(r); err != nil {
+			route.Refuse(w, err, http.StatusBadRequest)
+			return
+		}
+	}
+	s.serveReadiness(w, r)
 }

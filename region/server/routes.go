@@ -61,6 +61,7 @@ func (s *Server) publicRoutes(o Options) (routes []opsguard.Route) {
 	}
 	add("GET /healthz", serveLiveness)
 	add("GET /readyz", s.serveReadiness)
+	add("GET "+trafficPath, s.serveTrafficReadiness)
 	if o.Telemetry != nil {
 		add("GET /metrics", o.Telemetry.Handler().ServeHTTP)
 	}

@@ -155,6 +155,8 @@ type Options struct {
 	Ready func() error
 	// RegionReady is Ready without regard to strong tables. The default is Ready.
 	RegionReady func() error
+	// TrafficReady says why a health check should send clients to another region, nil if it should not.
+	TrafficReady func(*http.Request) error
 	// Status is what /status shows, as JSON. nil shows nothing.
 	Status func(ctx context.Context) any
 	// VerifyIndexes compares a part of a table's indexes with its items. nil is refused.
@@ -221,6 +223,7 @@ type Server struct {
 		failed   error
 	}
 	ready, regionReady func() error
+	trafficReady       func(*http.Request) error
 	// wasReady is set once a readiness check that covers strong tables has passed.
 	wasReady atomic.Bool
 	log      *slog.Logger
@@ -235,7 +238,7 @@ func Prepare(o Options) (*Server, error) {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	s := &Server{ready: o.Ready, regionReady: o.RegionReady, log: o.Logger, opened: make(chan struct{})}
+	s := &Server{ready: o.Ready, regionReady: o.RegionReady, trafficReady: o.TrafficReady, log: o.Logger, opened: make(chan struct{})}
 	handler, inProcess, err := newHandlers(o)
 	if err != nil {
 		return nil, err

@@ -102,13 +102,13 @@ func (lb *LeaderBalancer) balance(ctx context.Context) {
 			continue
 		}
 		candidates := slices.DeleteFunc(p.Nodes(), func(id cluster.NodeID) bool {
-			return !up[id] || lb.opts.Host.TightNode(id) || lb.opts.Host.SlowNode(id) || s.Witnesses(id, p)
+			return !up[id] || lb.opts.Host.TightNode(id) || lb.opts.Host.SlowNode(id) || s.AvoidsLeading(id, p)
 		})
 		l := lb.groups[g.ID()]
 		to, why, move := l.leading.Look(now, l.requests, p.Home(), candidates)
 		// A new leader would have to count the partition again, or send the snapshot from the start.
 		move = move && !p.Splitting() && !g.SendsSnapshot()
-		if s.Witnesses(lb.opts.ID, p) {
+		if s.AvoidsLeading(lb.opts.ID, p) {
 			to, why, move = l.leading.Relieve(candidates)
 		}
 		if !move || moves == maxTransfers || ctx.Err() != nil {
@@ -238,7 +238,7 @@ func (lb *LeaderBalancer) healthySuccessor(ctx context.Context, s *catalog.State
 			continue
 		}
 		quorum--
-		if !lb.opts.Host.TightNode(m.Peer.Node) && !s.Witnesses(m.Peer.Node, p) {
+		if !lb.opts.Host.TightNode(m.Peer.Node) && !s.AvoidsLeading(m.Peer.Node, p) {
 			candidates = append(candidates, m.Peer)
 		}
 	}

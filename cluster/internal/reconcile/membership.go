@@ -104,7 +104,7 @@ func (rec *Reconciler) replaceVoter(ctx context.Context, s *catalog.State, g *gr
 		return err
 	}
 	// This leader may have taken over from the old peer, in another region than the clients'.
-	if _, followed := rec.opts.Leaders.Demand(g.ID()); peer.Node == p.Home() && !followed && !s.Witnesses(peer.Node, p) {
+	if _, followed := rec.opts.Leaders.Demand(g.ID()); peer.Node == p.Home() && !followed && !s.AvoidsLeading(peer.Node, p) {
 		_ = g.TransferLeadershipTo(ctx, peer) // the leader balancer tries again
 	}
 	return nil
@@ -134,14 +134,14 @@ func replacedBy(peer cluster.PeerID, current group.Configuration, want []cluster
 }
 
 // successor returns the first assigned peer that is up, has a vote and is not known to have a slow
-// disk, if possible not a witness.
+// disk, if possible not in a witness or evacuated region.
 func (rec *Reconciler) successor(s *catalog.State, p *catalog.Partition, current group.Configuration) (next cluster.PeerID, ok bool) {
 	up := rec.opts.Discovery.Up()
 	for _, peer := range p.Peers {
 		if !up[peer.Node] || rec.opts.Host.SlowNode(peer.Node) || !slices.Contains(current.Members, group.Member{Peer: peer, Voter: true}) {
 			continue
 		}
-		if next, ok = peer, true; !s.Witnesses(peer.Node, p) {
+		if next, ok = peer, true; !s.AvoidsLeading(peer.Node, p) {
 			break
 		}
 	}

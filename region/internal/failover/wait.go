@@ -1,0 +1,116 @@
+package failover
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/replication/link"
+	"github.com/roundtabledb/roundtable/storage"
+)
+
+// maxListed bounds the lines of a pendingError.
+const maxListed = 10
+
+// pendingError lists what was still being waited for when the time ran out.
+type pendingError []string
+
+func (e pendingError) Error() string {
+	lines := slices.Compact(slices.Sorted(slices.Values(e)))
+	if len(lines) > maxListed {
+		lines = append(lines[:maxListed], fmt.Sprintf("and %d more", len(lines)-maxListed))
+	}
+	return strings.Join(lines, "\n")
+}
+
+// await repeats check until nothing is pending, or until the deadline. It does not interrupt a check.
+func await(ctx context.Context, deadline time.Time, check func() (pending []string, err error)) error {
+	for retry := (duty.Backoff{Min: 5 * time.Millisecond, Max: 250 * time.Millisecond}); ; {
+		pending, err := check()
+		if err != nil || len(pending) == 0 {
+			return err
+		}
+		if !time.Now().Before(deadline) || !retry.Sleep(ctx) {
+			return pendingError(pending)
+		}
+	}
+}
+
+// direction is the replication from one region to another.
+type direction struct{ source, target string }
+
+// wait returns once the regions in to have every write to a table that those in from acknowledged
+// before a time. An empty list means all replicas. It returns the regions that have the writes.
+func (s *Service) wait(ctx context.Context, table string, from, to []string, before, deadline time.Time) ([]string, error) {
+	t, err := s.table(ctx, table)
+	if err != nil {
+		return nil, err
+	}
+	replicas := s.replicas(t)
+	for _, region := range slices.Concat(from, to) {
+		if !slices.Contains(replicas, region) {
+			return nil, storage.Validationf("table %s has no replica in region %q", table, region)
+		}
+	}
+	pending := map[direction][]*catalog.Table{}
+	for _, source := range selected(replicas, from) {
+		for _, target := range selected(replicas, to) {
+			if source != target && t.Strong == nil {
+				pending[direction{source, target}] = []*catalog.Table{t}
+			}
+		}
+	}
+	return selected(replicas, to), s.awaitDelivery(ctx, pending, before, deadline)
+}
+
+// replicas returns the regions that have a table, in order.
+func (s *Service) replicas(t *catalog.Table) []string {
+	if t.Strong != nil {
+		return t.Strong.Regions
+	}
+	return slices.Sorted(slices.Values(append(s.remotes(t), s.env.Region)))
+}
+
+// selected returns the regions that are named, or all if none is.
+func selected(regions, named []string) []string {
+	return slices.DeleteFunc(slices.Clone(regions), func(r string) bool { return len(named) > 0 && !slices.Contains(named, r) })
+}
+
+// awaitDelivery waits until the watermarks of tables have passed a time on the monotonic clock.
+func (s *Service) awaitDelivery(ctx context.Context, pending map[direction][]*catalog.Table, before, deadline time.Time) error {
+	return await(ctx, deadline, func() (waits []string, _ error) {
+		directions := slices.Collect(maps.Keys(pending))
+		replies := duty.Map(directions, func(d direction) reply {
+			q := link.WatermarkQuery{Target: d.target}
+			if tables := pending[d]; len(tables) == 1 {
+				q.Table = tables[0].Global.ID
+			}
+			return s.query(ctx, d.source, q)
+		})
+		for i, d := range directions {
+			if errors.Is(replies[i].err, link.ErrNoWatermarks) {
+				return nil, storage.Validationf("%w: upgrade all nodes of %s", link.ErrNoWatermarks, d.source)
+			}
+			tables := pending[d]
+			delete(pending, d)
+			for _, was := range tables {
+				t, ok := s.state().TableByID(was.ID)
+				if !ok || t.Global == nil || len(selected(s.replicas(t), []string{d.source, d.target})) < 2 {
+					return nil, storage.Validationf("table %s is no longer replicated from %s to %s", was.Name, d.source, d.target)
+				}
+				if through, reason := replies[i].watermark(t); !through.After(before) {
+					pending[d] = append(pending[d], t)
+					waits = append(waits, fmt.Sprintf("%s, from %s to %s: %s", t.Name, d.source, d.target, cmp.Or(reason, "changes are still being sent")))
+				}
+			}
+		}
+		return waits, nil
+	})
+}
