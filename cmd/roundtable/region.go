@@ -29,13 +29,14 @@ const (
 func regionCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "region",
-		Short: "Link, unlink and list other regions",
+		Short: "Link other regions, or evacuate this one",
 		Long: `Manages this region's links to other regions. Links are stored in the region's catalog, take
 effect on all nodes without a restart, and override --remotes. Each region links the other.
+Also evacuates this region for a planned failover, and resumes it.
 
 Run it on any running node's machine, or remotely with authorized AWS credentials.`,
 	}
-	cmd.AddCommand(regionLinkCommand(), regionUnlinkCommand(), regionListCommand())
+	cmd.AddCommand(regionLinkCommand(), regionUnlinkCommand(), regionListCommand(), regionEvacuateCommand(), regionResumeCommand())
 	return cmd
 }
 

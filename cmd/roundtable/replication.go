@@ -15,7 +15,7 @@ import (
 func replicationCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "replication",
-		Short: "Pause, resume and verify replication between regions",
+		Short: "Wait for, pause, resume and verify replication between regions",
 		Long: `Pauses and resumes a table's replication between this region and another, for maintenance
 or to test an application under a network partition. Also runs anti-entropy repair, and
 ends the drain or the backfill of a replica that cannot finish.
@@ -55,7 +55,7 @@ The verify command can be run from anywhere.`,
 		endpointFlag(sub, &endpoint)
 		cmd.AddCommand(sub)
 	}
-	cmd.AddCommand(replicationVerifyCommand(), resetVersionsCommand())
+	cmd.AddCommand(replicationWaitCommand(), replicationVerifyCommand(), resetVersionsCommand())
 	return cmd
 }
 

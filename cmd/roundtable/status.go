@@ -89,6 +89,7 @@ func show(out io.Writer, s process.Status) error {
 		showIntegrityWarnings(w, s)
 		return w.Flush()
 	}
+	showEvacuations(w, s.Evacuations)
 	fmt.Fprintln(w, "NODE\tZONE\tADDRESS\tSTATE\tPEERS\tLEADS\tDISK\tCLOCK\tVERSION")
 	for _, n := range s.Nodes {
 		state, leads := "up", 0
@@ -129,17 +130,7 @@ func show(out io.Writer, s process.Status) error {
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", t.Name, state, p.Group, orDash(leader), strings.Join(peers, " "), sizeColumns(p.Leader, p.Items, p.Bytes))
 		}
 	}
-	for _, t := range s.Tables {
-		if m := t.Move; m != nil {
-			fmt.Fprintf(w, "\nTable %s is moving into this region and still needs the others: %d%% copied\n", t.Name, m.Percent)
-			if m.Stalled != "" {
-				fmt.Fprintf(w, "The move is stalled: %s\n", m.Stalled)
-			}
-		}
-		if t.ConversionError != "" {
-			fmt.Fprintf(w, "\nConversion of table %s to STRONG was rolled back: %s\n", t.Name, t.ConversionError)
-		}
-	}
+	showConversions(w, s)
 	showIntegrity(w, s, time.Now())
 	showSplits(w, s, time.Now())
 	showIndexes(w, s)
@@ -157,8 +148,23 @@ func show(out io.Writer, s process.Status) error {
 		fmt.Fprintf(w, "\nWarning: node %s is reachable from other machines without TLS (%s): see roundtable cert --help\n", s.Node, strings.Join(s.Plain, ", "))
 	}
 	showRemotes(w, s)
+	showWatermarks(w, s.Watermarks)
 	showReplicaWaits(w, s)
 	return w.Flush()
+}
+
+func showConversions(w io.Writer, s process.Status) {
+	for _, t := range s.Tables {
+		if m := t.Move; m != nil {
+			fmt.Fprintf(w, "\nTable %s is moving into this region and still needs the others: %d%% copied\n", t.Name, m.Percent)
+			if m.Stalled != "" {
+				fmt.Fprintf(w, "The move is stalled: %s\n", m.Stalled)
+			}
+		}
+		if t.ConversionError != "" {
+			fmt.Fprintf(w, "\nConversion of table %s to STRONG was rolled back: %s\n", t.Name, t.ConversionError)
+		}
+	}
 }
 
 // sizeColumns formats a partition's items and bytes. They are unknown unless its leader has answered.

@@ -76,6 +76,13 @@ func (p *problems) checkReplication(s process.Status) {
 		p.addIf(r.Lag > maxReplicationLag, "replication to %s lags by %v", r.Region, r.Lag.Round(time.Second))
 		p.addIf(len(r.Paused) > 0, "replication with %s is paused for %s", r.Region, strings.Join(r.Paused, ", "))
 	}
+	for _, w := range s.Watermarks {
+		p.addIf(w.Staleness > maxReplicationLag, "table %s may lack the writes of %s since %s", w.Table, w.Source, w.CompleteThrough.Format(time.RFC3339))
+		p.addIf(w.UnknownFor > maxReplicationLag, "table %s has no watermark from %s: %s", w.Table, w.Source, w.Reason)
+	}
+	for _, e := range s.Evacuations {
+		p.addIf(true, "%s", describeEvacuation(e))
+	}
 	for _, t := range s.Tables {
 		p.addIf(t.Move != nil && t.Move.Stalled != "", "the move of table %s is stalled", t.Name)
 	}

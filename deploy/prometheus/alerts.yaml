@@ -29,6 +29,12 @@ groups:
         for: 5m
         annotations:
           summary: "replication lag from {{ $labels.region }} to {{ $labels.remote_region }} is {{ $value | humanizeDuration }}"
+      # The receiving side of the lag. It fires even if the remote region is down and reports nothing.
+      - alert: RoundtableReplicaStale
+        expr: min by (region, remote_region, table) (roundtable_replication_staleness_seconds) > 60
+        for: 5m
+        annotations:
+          summary: "{{ $labels.table }} in {{ $labels.region }} may lack the last {{ $value | humanizeDuration }} of writes from {{ $labels.remote_region }}: see roundtable status"
       - alert: RoundtableItemsGivenBack
         expr: sum by (region, remote_region, table) (increase(roundtable_replication_repairs_total[1h])) > 0
         annotations:

@@ -1,0 +1,112 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/region/process"
+)
+
+func regionEvacuateCommand() *cobra.Command {
+	var w waiter
+	cmd := &cobra.Command{
+		Use:   "evacuate REGION",
+		Short: "Stop client writes in a region, and wait until the others have everything",
+		Long: `Makes REGION refuse client writes with ReadOnlyRegionException, waits until the other replicas
+have all its writes, and moves the leaders of strong tables away. The region still serves reads
+and receives changes. The endpoint must be a node of REGION.
+
+The region stays evacuated until "roundtable region resume", even if this command fails or the
+nodes restart. Run the command again to go on waiting.`,
+		Example: `  roundtable region evacuate eu-west-1
+  roundtable region evacuate eu-west-1 --table orders --to us-east-1`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var report struct {
+				Tables []process.EvacuatedTable `json:"tables"`
+			}
+			path := "/regions/" + url.PathEscape(args[0])
+			err := w.wait(cmd, &report, func(_ url.Values, first bool) (string, string) {
+				if first {
+					return http.MethodPost, path + "/evacuate"
+				}
+				return http.MethodGet, path + "/evacuation" // which cannot undo a resume
+			})
+			if errors.Is(err, errStillWaiting) {
+				return fmt.Errorf("%w\nregion %s still refuses writes: run the command again, or roundtable region resume", err, args[0])
+			}
+			if err != nil || w.json {
+				return err
+			}
+			return showEvacuated(cmd.OutOrStdout(), args[0], report.Tables)
+		},
+	}
+	cmd.Flags().String("table", "", "evacuate only this table")
+	cmd.Flags().StringSlice("to", nil, "wait only for these regions (default: all replicas)")
+	w.flags(cmd, 10*time.Minute)
+	return cmd
+}
+
+func showEvacuated(out io.Writer, region string, tables []process.EvacuatedTable) error {
+	w, local := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0), 0
+	fmt.Fprintln(w, "TABLE\tALL WRITES ARE IN\tNOTES")
+	for _, t := range tables {
+		note := "-"
+		switch {
+		case len(t.Replicas) == 0:
+			local++
+			note = "no other replica"
+		case t.Strong:
+			note = "strong; led from other regions"
+		case t.ReadOnly:
+			note = "read-only there: change the tag " + catalog.WriteRegionsTag
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\n", t.Name, orDash(strings.Join(t.Replicas, ", ")), note)
+	}
+	fmt.Fprintf(w, "\nEvacuated %s from %s; no write was lost.\n", plural(len(tables)-local, "replicated table"), region)
+	if local > 0 {
+		fmt.Fprintf(w, "Warning: the data of %s is only in %s, and cannot be written until it resumes.\n", plural(local, "table"), region)
+	}
+	return w.Flush()
+}
+
+func regionResumeCommand() *cobra.Command {
+	var w waiter
+	cmd := &cobra.Command{
+		Use:   "resume REGION",
+		Short: "Accept client writes in an evacuated region again",
+		Long: `Reverses "roundtable region evacuate", and returns once all partitions accept writes. A table that
+was evacuated with --table is resumed with --table. The endpoint must be a node of REGION.`,
+		Example: "  roundtable region resume eu-west-1",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var left struct {
+				Evacuations []process.Evacuation `json:"evacuations"`
+			}
+			err := w.wait(cmd, &left, func(url.Values, bool) (string, string) {
+				return http.MethodPost, "/regions/" + url.PathEscape(args[0]) + "/resume"
+			})
+			if err != nil || w.json {
+				return err
+			}
+			if table := cmd.Flag("table").Value.String(); table != "" {
+				fmt.Fprintf(cmd.OutOrStdout(), "table %s in ", table)
+			}
+			fmt.Fprintf(cmd.OutOrStdout(), "region %s is resumed\n", args[0])
+			showEvacuations(cmd.OutOrStdout(), left.Evacuations)
+			return nil
+		},
+	}
+	cmd.Flags().String("table", "", "resume only this table")
+	w.flags(cmd, time.Minute)
+	return cmd
+}

@@ -1,0 +1,41 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/roundtabledb/roundtable/region/process"
+)
+
+func showEvacuations(w io.Writer, all []process.Evacuation) {
+	for _, e := range all {
+		fmt.Fprintf(w, "Warning: %s\n", describeEvacuation(e))
+	}
+}
+
+func describeEvacuation(e process.Evacuation) string {
+	what := "the region"
+	if e.Table != "" {
+		what = "table " + e.Table
+	}
+	return fmt.Sprintf("%s is evacuated, and has refused writes since %s", what, e.Since.Format(time.RFC3339))
+}
+
+// showWatermarks prints how complete the region's replicas are.
+func showWatermarks(out io.Writer, all []process.Watermark) {
+	if len(all) > 0 {
+		fmt.Fprintln(out, "\nTABLE\tFROM REGION\tCOMPLETE THROUGH\tSTALENESS\tNOTES")
+	}
+	for _, w := range all {
+		through, staleness, note := strings.ToLower(w.State), "-", w.Reason
+		if !w.CompleteThrough.IsZero() {
+			through, staleness = w.CompleteThrough.Format(time.RFC3339), w.Staleness.Round(100*time.Millisecond).String()
+		}
+		if w.State == "STALE" {
+			note = strings.TrimSuffix("writes since then may be missing: "+note, ": ")
+		}
+		fmt.Fprintf(out, "%s\t%s\t%s\t%s\t%s\n", w.Table, w.Source, through, staleness, orDash(oneLine(note)))
+	}
+}

@@ -1,0 +1,123 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cmd/operations"
+)
+
+// waitStep is how long one request of a waiter waits.
+const waitStep = 5 * time.Second
+
+var errStillWaiting = errors.New("gave up waiting")
+
+func replicationWaitCommand() *cobra.Command {
+	var w waiter
+	cmd := &cobra.Command{
+		Use:   "wait TABLE",
+		Short: "Wait until all replicas have the writes made so far",
+		Long: `Returns once every write that any region acknowledged before the call is in all replicas, so that
+consistent reads there see it or a newer state. Later writes do not delay it. For a regional or
+strong table it returns at once.`,
+		Example: `  roundtable replication wait orders
+  roundtable replication wait orders --from eu-west-1 --to us-east-1 --timeout 10s`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var done struct {
+				Replicas []string `json:"replicas"`
+			}
+			began := time.Now()
+			err := w.wait(cmd, &done, func(query url.Values, first bool) (string, string) {
+				if elapsed := time.Since(began); !first {
+					query.Set("elapsed", (elapsed - elapsed/1000).String()) // less what clock rates may differ
+				}
+				return http.MethodPost, "/replication/" + url.PathEscape(args[0]) + "/wait"
+			})
+			if err == nil && !w.json {
+				fmt.Fprintf(cmd.OutOrStdout(), "the writes to %s are in %s\n", args[0], strings.Join(done.Replicas, ", "))
+			}
+			return err
+		},
+	}
+	cmd.Flags().StringSlice("from", nil, "wait only for the writes made in these regions")
+	cmd.Flags().StringSlice("to", nil, "wait only for the replicas in these regions")
+	w.flags(cmd, time.Minute)
+	return cmd
+}
+
+// scopeFlags narrow what a waiter waits for. A variable that is meant for another command must not set them.
+var scopeFlags = []string{"table", "from", "to"}
+
+// waiter calls a route that responds with 504 and the causes while it is not done.
+type waiter struct {
+	endpoint string
+	timeout  time.Duration
+	json     bool
+}
+
+func (w *waiter) flags(cmd *cobra.Command, timeout time.Duration) {
+	for _, name := range scopeFlags {
+		if f := cmd.Flag(name); f != nil {
+			f.Annotations = map[string][]string{commandLineAnnotation: {}}
+		}
+	}
+	endpointFlag(cmd, &w.endpoint)
+	cmd.Flags().DurationVar(&w.timeout, "timeout", timeout, "fail after this time")
+	cmd.Flags().BoolVar(&w.json, "json", false, "print JSON")
+}
+
+// wait repeats the request that next returns, and prints what it waits for. Once a node has accepted
+// the first, it also waits for a node that restarts or has no quorum.
+func (w *waiter) wait(cmd *cobra.Command, result any, next func(query url.Values, first bool) (method, path string)) error {
+	if w.timeout <= 0 {
+		return errors.New("--timeout must be positive")
+	}
+	query, deadline := scopeQuery(cmd), time.Now().Add(w.timeout)
+	ctx, cancel := context.WithDeadline(cmd.Context(), deadline.Add(2*waitStep))
+	defer cancel()
+	for told := ""; ; {
+		query.Set("timeout", max(0, min(waitStep, time.Until(deadline))).String())
+		method, path := next(query, told == "")
+		err := operations.Read(ctx, method, w.endpoint, path+"?"+query.Encode(), result)
+		refusal, answered := errors.AsType[*operations.Refusal](err)
+		pending := answered && refusal.Code == http.StatusGatewayTimeout
+		switch {
+		case err == nil && w.json:
+			return printIndented(cmd.OutOrStdout(), result)
+		case err == nil, told == "" && !pending, answered && refusal.Code < http.StatusInternalServerError:
+			return explain(err)
+		}
+		causes := "\n  " + strings.ReplaceAll(explain(err).Error(), "\n", "\n  ")
+		if !time.Now().Before(deadline) || !duty.Sleep(ctx, connectPoll) {
+			return fmt.Errorf("%w for:%s", errStillWaiting, causes)
+		}
+		if causes != told {
+			fmt.Fprintf(cmd.ErrOrStderr(), "waiting for:%s\n", causes)
+		}
+		told = causes
+	}
+}
+
+// scopeQuery passes on the flags that were given. The node refuses empty ones.
+func scopeQuery(cmd *cobra.Command) url.Values {
+	query := url.Values{}
+	for _, name := range scopeFlags {
+		if !cmd.Flags().Changed(name) {
+			continue
+		}
+		query.Set(name, cmd.Flag(name).Value.String())
+		if list, err := cmd.Flags().GetStringSlice(name); err == nil {
+			query.Set(name, strings.Join(splitList(list...), ","))
+		}
+	}
+	return query
+}
