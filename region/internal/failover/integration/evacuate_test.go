@@ -36,6 +36,9 @@ func fenced(t *testing.T, n *processtest.Node) {
 	}
 	outcomes := n.Node().Router().ExecuteAll(t.Context(), cmds)
 	for _, some := range [][]router.TableCommand{cmds[:1], cmds} {
+		for _, c := range some {
+			*c.Command = command.Command{Kind: command.Delete, Key: c.Command.Key} // without its request ID
+		}
 		res, err := n.Node().Router().Transact(t.Context(), some, nil)
 		outcomes = append(outcomes, router.Outcome{Result: res, Err: err})
 	}
@@ -82,6 +85,7 @@ func TestEvacuate(t *testing.T) {
 			call(t, d, "eu", "POST /regions/eu/resume", 200)
 			must(t, transact(t, eu, fmt.Sprint("resumed", i)))
 		}
+		d.Await("the restarted node to be ready", func() bool { return d.At("eu").Clusters().Ready() == nil })
 		call(t, d, "eu", "GET /readyz/traffic", 200)
 		call(t, d, "eu", "GET /regions/eu/evacuation", 400)
 	})

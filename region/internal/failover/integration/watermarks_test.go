@@ -13,7 +13,8 @@ import (
 )
 
 func TestIdleWatermarkWakesNothing(t *testing.T) {
-	processtest.Run(t, processtest.Options{Regions: map[string]int{"eu": 3, "us": 1}}, func(t *testing.T, d *processtest.Deployment) {
+	o := processtest.Options{Regions: map[string]int{"eu": 3, "us": 1}, Configure: func(c *process.Config) { c.Node.Group.HibernateAfter = 5 * time.Second }}
+	processtest.Run(t, o, func(t *testing.T, d *processtest.Deployment) {
 		for _, n := range d.NodesOf("eu") {
 			d.Net.SetDelay(n, "us-1", 100*time.Millisecond, 0)
 			d.Net.SetDelay("us-1", n, 100*time.Millisecond, 0)
@@ -21,11 +22,13 @@ func TestIdleWatermarkWakesNothing(t *testing.T) {
 		global(t, d, "us")
 		hibernating := func() bool {
 			return !slices.ContainsFunc(d.At("eu").Record("orders").Partitions, func(p *catalog.Partition) bool {
-				g, _ := d.At("eu").Node().Peer(p.Group)
-				return !g.Hibernating()
+				return !slices.ContainsFunc(d.NodesOf("eu"), func(name string) bool {
+					g, _ := d.At(name).Node().Peer(p.Group)
+					return g.Hibernating()
+				})
 			})
 		}
-		time.Sleep(time.Minute)
+		time.Sleep(20 * time.Second)
 		d.Await("hibernation", hibernating)
 		for range 200 {
 			time.Sleep(70 * time.Millisecond)
