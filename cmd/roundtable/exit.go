@@ -5,12 +5,14 @@ import (
 	"log/slog"
 
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cmd/internal/migrate"
 )
 
 // exitRemoved is EX_CONFIG of sysexits.h. The systemd unit lists it in RestartPreventExitStatus.
 const exitRemoved = 78
 
-// The verdicts of "node safe-to-stop" are EX_UNAVAILABLE and EX_TEMPFAIL. "status --check" uses the first.
+// The verdicts of "node safe-to-stop" are EX_UNAVAILABLE and EX_TEMPFAIL. "status --check" uses the first,
+// and "compare" the second.
 const (
 	exitUnsafe        = 69
 	exitSafetyUnknown = 75
@@ -23,7 +25,7 @@ func exitStatus(err error) int {
 		return exitRemoved
 	case errors.Is(err, errUnsafeToStop), errors.Is(err, errDegraded):
 		return exitUnsafe
-	case errors.Is(err, errSafetyUnknown):
+	case errors.Is(err, errSafetyUnknown), errors.Is(err, migrate.ErrUnverified):
 		return exitSafetyUnknown
 	}
 	return 1

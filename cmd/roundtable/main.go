@@ -87,7 +87,7 @@ wins. To connect, point any AWS SDK or the AWS CLI at a node's endpoint.`,
 		},
 	}
 	cmd.AddCommand(devCommand(), serveCommand(hangups), demoCommand(), tourCommand(), labCommand(), chaosCommand(), statusCommand(), healthCommand(), indexCommand(), nodeCommand(), replicationCommand(), conflictsCommand(), purgeCommand(), jobsCommand(), policyCommand(), recoverCommand(), certCommand(), benchCommand(), versionCommand(), manCommand())
-	cmd.AddCommand(exportCommand(), importCommand(), copyCommand(), backupCommand(), adviseCommand())
+	cmd.AddCommand(exportCommand(), importCommand(), copyCommand(), cutoverCommand(), compareCommand(), backupCommand(), adviseCommand())
 	cmd.AddCommand(topCommand(), tableCommand(), integrationCommand(), triggerCommand(), verifyCommand(), regionCommand())
 	return cmd
 }

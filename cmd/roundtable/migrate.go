@@ -20,7 +20,7 @@ func apiFlags(cmd *cobra.Command, e *migrate.Endpoint) {
 	f.StringVar(&e.CAFile, "ca-file", "", "CA certificates for an https endpoint (default: AWS_CA_BUNDLE or the system's)")
 }
 
-// migrationFlags adds the flags that export, import and copy share. It wraps cmd.RunE.
+// migrationFlags adds the flags that export, import, copy and compare share. It wraps cmd.RunE.
 func migrationFlags(cmd *cobra.Command, e *migrate.Endpoint, parallel *int, console *migrate.Console) {
 	apiFlags(cmd, e)
 	cmd.Flags().IntVar(parallel, "parallel", 8, "number of concurrent requests")
@@ -132,45 +132,5 @@ for standard input. All input is checked first: if any is invalid, nothing chang
 	f.StringSliceVar(&job.Options.Header, "header", nil, "column names for CSV without a header row")
 	cmd.MarkFlagsMutuallyExclusive("partition-key", "schema")
 	migrationFlags(cmd, &endpoint, &job.Parallel, &job.Console)
-	return cmd
-}
-
-func copyCommand() *cobra.Command {
-	var job migrate.Copy
-	var source, target migrate.Endpoint
-	cmd := &cobra.Command{
-		Use:   "copy TABLE --source aws|URL",
-		Short: "Copy a table from AWS, DynamoDB Local or another endpoint",
-		Long: `Create a table with the source's keys, indexes, TTL, stream settings and tags, and copy
-its items. If the copy is interrupted, the same command resumes it. The source is only
-read. Stop writing to it first: changes during the copy may be missed.`,
-		Example: `  roundtable copy orders --source aws --source-profile production
-  roundtable copy orders --source http://localhost:8001`,
-		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			job.Table = args[0]
-			if source.URL == "" {
-				return errors.New(`--source is required: "aws" or the URL of a DynamoDB endpoint`)
-			}
-			target.IgnoreDefaultKeys = source.URL == migrate.AWS && source.Profile == ""
-			if job.Source, err = source.Connect(cmd.Context()); err != nil {
-				return fmt.Errorf("source: %w", err)
-			}
-			if job.Target, err = target.Connect(cmd.Context()); err != nil {
-				return fmt.Errorf("target: %w", err)
-			}
-			return job.Run(cmd.Context())
-		},
-	}
-	f := cmd.Flags()
-	f.StringVar(&source.URL, "source", "", `"aws", or the URL of the endpoint to copy from`)
-	f.StringVar(&source.Region, "source-region", "", "region of the source (default: AWS_REGION or the profile's)")
-	f.StringVar(&source.Profile, "source-profile", "", "AWS profile for the source (default for aws: the SDK's credential chain)")
-	f.StringVar(&source.CAFile, "source-ca-file", "", "CA certificates for an https source")
-	f.StringVar(&job.TargetTable, "target-table", "", "name of the copy (default: the source's)")
-	f.StringVar(&job.Checkpoint, "checkpoint", "", "file that records progress (default: roundtable-copy-HASH.json)")
-	f.StringVar(&job.SkipRejected, "skip-rejected", "", "skip the items that the target rejects, and list their keys in this file")
-	f.BoolVar(&job.Merge, "merge", false, "add to an existing table, replacing items with the same key")
-	migrationFlags(cmd, &target, &job.Parallel, &job.Console)
 	return cmd
 }

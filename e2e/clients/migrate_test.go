@@ -31,14 +31,18 @@ type migration struct {
 
 func newMigration(t *testing.T) migration {
 	m := migration{t, development(t, "--in-memory"), t.TempDir()}
-	keys := m.file("credentials", "[old]\naws_access_key_id=OLD\naws_secret_access_key=x\n")
+	migrationKeys(t)
+	return m
+}
+
+func migrationKeys(t *testing.T) {
+	keys := migration{T: t, dir: t.TempDir()}.file("credentials", "[old]\naws_access_key_id=OLD\naws_secret_access_key=x\n")
 	for name, value := range map[string]string{
 		"AWS_ACCESS_KEY_ID": "NEW", "AWS_SECRET_ACCESS_KEY": "x", "AWS_REGION": "us-east-1", "AWS_PROFILE": "",
-		"AWS_CONFIG_FILE": os.DevNull, "AWS_SHARED_CREDENTIALS_FILE": keys,
+		"AWS_CONFIG_FILE": os.DevNull, "AWS_SHARED_CREDENTIALS_FILE": keys, "AWS_EC2_METADATA_DISABLED": "true",
 	} {
 		t.Setenv(name, value)
 	}
-	return m
 }
 
 func (m migration) file(name, content string) string {

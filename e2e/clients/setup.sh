@@ -39,7 +39,9 @@ aws_clients() {
 
 # Each of these installs a language's libraries into a folder.
 javascript() { cp javascript/package*.json "$1" && npm ci --prefix "$1" --silent --no-audit --no-fund --ignore-scripts; }
-python() { PIP_ROOT_USER_ACTION=ignore python3 -m pip install --quiet --no-deps --target "$1" --requirement python/requirements.txt; }
+pypi() { PIP_ROOT_USER_ACTION=ignore python3 -m pip install --quiet --no-deps --target "$@"; }
+python() { pypi "$1" --requirement python/requirements.txt; }
+moto() { pypi "$1" --requirement moto/requirements.txt --no-compile; }
 maven() { mvn --quiet --batch-mode -Dstyle.color=never --file "$1" dependency:copy-dependencies -DoutputDirectory="$(cd "$2" && pwd)"; }
 java() { maven java/pom.xml "$1"; }
 kcl() { maven kcl/pom.xml "$1"; }
@@ -76,4 +78,5 @@ if ! commands; then
 fi
 bypass_shims || true
 python3 -m pip --version >/dev/null 2>&1 || packages python3-pip
+{ libraries moto requirements.txt || missing "moto and its libraries are"; } &
 libraries python requirements.txt || missing "libraries of Python are"

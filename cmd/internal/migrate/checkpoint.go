@@ -7,10 +7,16 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"sync"
+	"syscall"
 )
 
-const checkpointVersion = 1
+// A copy with Follow has its own version, so that earlier releases do not resume it as a plain scan.
+const (
+	checkpointVersion = 1
+	followVersion     = 2
+)
 
 // checkpoint is the progress of a copy. A cursor advances only after its page is written, so
 // a resumed copy repeats at most one page per segment.
@@ -25,6 +31,15 @@ type checkpoint struct {
 	Segments []cursor `json:"segments"`
 	Skipped  skipList `json:"skipped,omitzero"`
 
+	// Stream is nil without Follow, and after a cutover to a table without a stream.
+	Stream  *position `json:"stream,omitempty"`
+	Scanned bool      `json:"scanned,omitempty"`
+	Changes int64     `json:"changes,omitempty"`
+	// Obstacle is what delays the last requested cutover.
+	Obstacle string `json:"obstacle,omitempty"`
+	// Completed is the opposite route, from its cutover until this one starts.
+	Completed string `json:"completed,omitempty"`
+
 	mu   sync.Mutex
 	path string
 }
@@ -38,14 +53,41 @@ func loadCheckpoint(path string) (*checkpoint, error) {
 		return nil, err
 	}
 	c := &checkpoint{path: path}
-	if json.Unmarshal(text, c) != nil || c.Version != checkpointVersion || len(c.Segments) == 0 {
+	if json.Unmarshal(text, c) != nil || !c.valid() {
 		return nil, fmt.Errorf("%s is not a checkpoint of roundtable copy: choose another file with --checkpoint", path)
 	}
 	return c, nil
 }
 
+func (c *checkpoint) valid() bool {
+	if len(c.Segments) == 0 {
+		return false
+	}
+	if c.Stream == nil {
+		return c.Version == checkpointVersion || c.Version == followVersion && c.Completed != ""
+	}
+	for _, s := range c.Stream.Shards {
+		if s == nil || s.State != shardReading && s.State != shardEnded && s.State != shardDone {
+			return false
+		}
+	}
+	return c.Version == followVersion && !c.Stream.through().IsZero()
+}
+
 func (c *checkpoint) save() error {
-	return writeAtomically(c.path, true, func(w io.Writer) error { return json.NewEncoder(w).Encode(c) })
+	if err := writeAtomically(c.path, true, func(w io.Writer) error { return json.NewEncoder(w).Encode(c) }); err != nil {
+		return err
+	}
+	dir, err := os.Open(filepath.Dir(c.path))
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	// Not every file system can sync a directory.
+	if err := dir.Sync(); !errors.Is(err, syscall.EINVAL) && !errors.Is(err, errors.ErrUnsupported) {
+		return err
+	}
+	return nil
 }
 
 func (c *checkpoint) advance(segment int, to cursor, skipped []*rejection) error {

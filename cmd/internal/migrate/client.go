@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -25,7 +26,12 @@ type Client struct {
 	credentials aws.CredentialsProvider
 	reached     atomic.Bool
 	retries     atomic.Int64
+	clock       serverClock
+	// streamsURL is set for AWS, which serves the Streams API at another address.
+	streamsURL string
 }
+
+func (c *Client) isAWS() bool { return c.streamsURL != "" }
 
 // apiError is an error response.
 type apiError struct {
@@ -59,10 +65,11 @@ const (
 	throttleTimeout = 30 * time.Minute
 )
 
-func (c *Client) retryTimeout(err error) time.Duration {
+func (c *Client) retryTimeout(operation string, err error) time.Duration {
 	response, answered := errors.AsType[*apiError](err)
 	switch {
-	case isException(err, "ProvisionedThroughputExceededException", "ThrottlingException", "RequestLimitExceeded"):
+	case isException(err, "ProvisionedThroughputExceededException", "ThrottlingException", "RequestLimitExceeded"),
+		isStreamsOperation(operation) && isException(err, "LimitExceededException"):
 		return throttleTimeout
 	case isException(err, "TransactionConflictException", "ReplicatedWriteConflictException"),
 		answered && (response.status >= 500 && response.status != http.StatusNotImplemented || response.status == http.StatusTooManyRequests),
@@ -89,12 +96,15 @@ func (b *backoff) wait(ctx context.Context, timeout time.Duration) bool {
 // call sends a request until it succeeds or fails for good.
 func (c *Client) call(ctx context.Context, operation string, request []byte) ([]byte, error) {
 	for b := (backoff{}); ; c.retries.Add(1) {
-		endpoint := c.endpoint
+		endpoint, prefix := c.endpoint, awsjson.TargetPrefix
+		if isStreamsOperation(operation) {
+			endpoint.URL, prefix = cmp.Or(c.streamsURL, endpoint.URL), streamsPrefix
+		}
 		var err error
 		if endpoint.Credentials, err = c.credentials.Retrieve(ctx); err != nil {
 			return nil, fmt.Errorf("credentials for %s: %w", endpoint.URL, err)
 		}
-		status, body, err := endpoint.Call(ctx, awsjson.TargetPrefix+operation, string(request))
+		status, body, err := endpoint.Call(ctx, prefix+operation, string(request))
 		if err == nil {
 			c.reached.Store(true)
 			if status == http.StatusOK {
@@ -102,7 +112,7 @@ func (c *Client) call(ctx context.Context, operation string, request []byte) ([]
 			}
 			err = parseError(status, body)
 		}
-		if !b.wait(ctx, c.retryTimeout(err)) {
+		if !b.wait(ctx, c.retryTimeout(operation, err)) {
 			if ctx.Err() != nil {
 				return nil, context.Cause(ctx)
 			}

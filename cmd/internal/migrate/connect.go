@@ -11,12 +11,14 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"regexp"
 	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodbstreams"
 
 	"github.com/roundtabledb/roundtable/cluster/certs"
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
@@ -48,7 +50,7 @@ func (e Endpoint) Connect(ctx context.Context) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	region := cfg.Region
+	region, onAWS := cfg.Region, e.URL == AWS || awsURL.MatchString(e.URL)
 	if e.URL == AWS {
 		if region == "" {
 			return nil, errors.New("no AWS region is configured: name one with a flag, AWS_REGION or the profile")
@@ -70,10 +72,25 @@ func (e Endpoint) Connect(ctx context.Context) (*Client, error) {
 	}
 	// A redirect would carry the session token to another host.
 	noRedirect := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	return &Client{credentials: cfg.Credentials, endpoint: dynamo.Endpoint{
+	c := &Client{credentials: cfg.Credentials, clock: serverClock{transport: transport}}
+	c.endpoint = dynamo.Endpoint{
 		URL: strings.TrimRight(e.URL, "/"), Region: cmp.Or(region, "us-east-1"),
-		Client: &http.Client{Transport: transport, Timeout: time.Minute, CheckRedirect: noRedirect},
-	}}, nil
+		Client: &http.Client{Transport: &c.clock, Timeout: time.Minute, CheckRedirect: noRedirect},
+	}
+	if onAWS {
+		c.streamsURL, err = awsStreamsURL(ctx, c.endpoint)
+	}
+	return c, err
+}
+
+// awsURL matches DynamoDB's regional, FIPS, dual-stack, account and VPC endpoints.
+var awsURL = regexp.MustCompile(`^https?://([\w-]+\.)?(dynamodb|dynamodb-fips|ddb)\.[a-z-]+-\d+\.(vpce\.)?(amazonaws\.com(\.cn)?|api\.aws)(:443)?/*$`)
+
+func awsStreamsURL(ctx context.Context, e dynamo.Endpoint) (string, error) {
+	resolved, err := dynamodbstreams.NewDefaultEndpointResolverV2().ResolveEndpoint(ctx, dynamodbstreams.EndpointParameters{
+		Region: &e.Region, UseFIPS: aws.Bool(strings.Contains(e.URL, "-fips.")), UseDualStack: aws.Bool(strings.Contains(e.URL, ".api.aws")),
+	})
+	return resolved.URI.String(), err
 }
 
 func (e Endpoint) config(ctx context.Context) (aws.Config, error) {

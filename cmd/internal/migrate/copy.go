@@ -28,7 +28,11 @@ type Copy struct {
 	// SkipRejected is a file that lists the items that the target rejects. Without it, the first one ends the copy.
 	SkipRejected string
 	// Merge allows an existing target, which keeps its schema.
-	Merge    bool
+	Merge bool
+	// Follow applies the source's stream after the scan, until a Cutover.
+	Follow bool
+	// Reverse follows from the target to the source, starting at the last Cutover.
+	Reverse  bool
 	Parallel int
 	Console  Console
 }
@@ -40,25 +44,68 @@ func (c Copy) Run(ctx context.Context) error {
 		return err
 	}
 	c.TargetTable = cmp.Or(c.TargetTable, source.TableName)
+	c.Checkpoint = cmp.Or(c.Checkpoint, fmt.Sprintf("roundtable-copy-%08x.json", uint32(xxhash.Sum64String(c.route()))))
+	if c.Reverse {
+		c = c.reversed()
+		if source, err = c.Source.describe(ctx, c.Table); err != nil {
+			return err
+		}
+	}
+	if c.Follow {
+		lock, err := lockCheckpoint(ctx, c.Checkpoint)
+		if err != nil {
+			return err
+		}
+		defer lock.Close()
+	}
 	ttl, err := c.Source.ttlAttribute(ctx, c.Table)
-	if err = c.tolerate("TTL setting", err); err != nil {
+	if err = c.Console.tolerate("the source's TTL setting", err); err != nil {
 		return err
 	}
 	source.definition.Tags, err = c.Source.tags(ctx, &source.TableArn)
-	if err = c.tolerate("tags", err); err != nil {
+	if err = c.Console.tolerate("the source's tags", err); err != nil {
 		return err
 	}
 	state, err := c.prepare(ctx, source)
 	if err != nil {
 		return err
 	}
-	if err = c.copyItems(ctx, state, source); err == nil && state.Creates {
+	scan := func(ctx context.Context) error { return c.scan(ctx, state, source, ttl) }
+	if c.Follow {
+		if err = c.warnBeforeFollowing(ctx, state, source, ttl); err == nil {
+			err = c.follow(ctx, state, source, scan)
+		}
+	} else if err = scan(ctx); err == nil {
+		return os.Remove(state.path)
+	}
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, errGap):
+		return fmt.Errorf("%w\nthe copy cannot continue: start over with a new target table and without %s", err, state.path)
+	case errors.As(err, new(*rejection)):
+		return fmt.Errorf("%w\nthe copy is incomplete: correct the item in the source, or add --skip-rejected FILE to skip and list such items; the command then resumes from %s", err, state.path)
+	}
+	return fmt.Errorf("%w\nthe copy is incomplete: run the same command again to resume from %s", err, state.path)
+}
+
+func (c Copy) route() string {
+	return fmt.Sprintf("%s at %s to %s at %s", c.Table, c.Source.endpoint.URL, c.TargetTable, c.Target.endpoint.URL)
+}
+
+func (c Copy) reversed() Copy {
+	c.Source, c.Table, c.Target, c.TargetTable = c.Target, c.TargetTable, c.Source, c.Table
+	return c
+}
+
+// scan copies the items and then the settings.
+func (c Copy) scan(ctx context.Context, state *checkpoint, source *table, ttl string) error {
+	err := c.copyItems(ctx, state, source)
+	if err == nil && state.Creates {
 		err = c.applySettings(ctx, source.definition.StreamSpecification, ttl)
 	}
-	if errors.As(err, new(*rejection)) {
-		return fmt.Errorf("%w\nthe copy is incomplete: correct the item in the source, or add --skip-rejected FILE to skip and list such items; the command then resumes from %s", err, state.path)
-	} else if err != nil {
-		return fmt.Errorf("%w\nthe copy is incomplete: run the same command again to resume from %s", err, state.path)
+	if err != nil {
+		return err
 	}
 	if len(source.Replicas) > 0 {
 		c.Console.printf("note: the source is a global table; add replicas of the copy with UpdateTable")
@@ -66,43 +113,86 @@ func (c Copy) Run(ctx context.Context) error {
 	for _, x := range source.VectorIndexes {
 		c.Console.printf("warning: the vector index %s was not copied", x.IndexName)
 	}
-	if state.Skipped.Items > 0 {
-		c.Console.printf("warning: skipped %s that the target rejected: see %s", countItems(state.Skipped.Items), state.Skipped.Path)
-	}
+	state.Skipped.report(c.Console)
 	c.Console.printf("copied %s to %s", countItems(state.items()-state.Skipped.Items), c.TargetTable)
-	return os.Remove(state.path)
+	return nil
 }
 
-// tolerate accepts a source that lacks an operation, as DynamoDB Local lacks tagging.
-func (c Copy) tolerate(what string, err error) error {
+// warnBeforeFollowing says now what would otherwise surprise the operator at the cutover.
+func (c Copy) warnBeforeFollowing(ctx context.Context, state *checkpoint, source *table, ttl string) error {
+	if len(source.Replicas) > 0 {
+		c.Console.printf("note: before the cutover, stop the writers in all regions of the source, and wait until they have replicated to this one")
+	}
+	if s := source.definition.StreamSpecification; s != nil && (s.StreamViewType == types.StreamViewTypeKeysOnly || s.StreamViewType == types.StreamViewTypeOldImage) {
+		c.Console.printf("note: the stream's view type is %s, so each changed item is read from the source", s.StreamViewType)
+	}
+	if state.Creates {
+		return nil
+	}
+	target, err := c.Target.describe(ctx, c.TargetTable)
+	if err != nil {
+		return err
+	}
+	if target.streamARN() == "" {
+		c.Console.printf("warning: the target has no stream; enable one before the cutover to have a way back")
+	}
+	other, err := c.Target.ttlAttribute(ctx, c.TargetTable)
+	if other != "" && other != ttl {
+		c.Console.printf("warning: the target's TTL on %s may delete items that the source keeps", other)
+	}
+	return c.Console.tolerate("the target's TTL setting", err)
+}
+
+// tolerate accepts an endpoint that lacks an operation, as DynamoDB Local lacks tagging.
+func (c Console) tolerate(what string, err error) error {
 	if isException(err, "UnknownOperationException", "InvalidAction", "ValidationException", "AccessDeniedException") {
-		c.Console.printf("warning: continuing without the source's %s: %v", what, err)
+		c.printf("warning: continuing without %s: %v", what, err)
 		return nil
 	}
 	return err
 }
 
+// load returns the checkpoint, if there is one, and fails unless this command may resume it.
+func (c Copy) load() (*checkpoint, error) {
+	path := c.Checkpoint
+	state, err := loadCheckpoint(path)
+	switch {
+	case err != nil, state == nil && !c.Reverse:
+	case state == nil:
+		err = fmt.Errorf("--reverse needs the checkpoint of a cutover, and %s does not exist", path)
+	case state.Completed == c.route():
+		err = errors.New("this copy was cut over and must not write to its target again; --reverse switches the direction")
+	case state.Version == followVersion && state.Route == c.reversed().route():
+		err = fmt.Errorf("%s belongs to the copy of %s: the direction can change only after a cutover", path, state.Route)
+	case state.Route != c.route():
+		err = fmt.Errorf("%s belongs to the copy of %s: choose another file with --checkpoint", path, state.Route)
+	case !c.Follow && state.Version == followVersion:
+		err = fmt.Errorf("%s belongs to a copy with --follow: add that flag to resume it", path)
+	case c.Follow && state.Version != followVersion:
+		err = fmt.Errorf("the copy began without --follow, so it has no stream position: delete %s and the target table to start over", path)
+	case c.Follow && state.Stream == nil:
+		err = fmt.Errorf("table %s had no stream at the cutover: copy it to a new table instead", c.Table)
+	}
+	return state, err
+}
+
 // prepare returns a saved checkpoint whose target exists.
 func (c Copy) prepare(ctx context.Context, source *table) (*checkpoint, error) {
-	route := fmt.Sprintf("%s at %s to %s at %s", c.Table, c.Source.endpoint.URL, c.TargetTable, c.Target.endpoint.URL)
-	path := cmp.Or(c.Checkpoint, fmt.Sprintf("roundtable-copy-%08x.json", uint32(xxhash.Sum64String(route))))
-	state, err := loadCheckpoint(path)
+	state, err := c.load()
 	if err != nil {
 		return nil, err
 	}
 	target, err := c.Target.describe(ctx, c.TargetTable)
 	switch {
-	case err != nil && !isException(err, notFound):
+	case err != nil && (c.Reverse || !isException(err, notFound)):
 		return nil, err
-	case state != nil && state.Route != route:
-		return nil, fmt.Errorf("%s belongs to the copy of %s: choose another file with --checkpoint", path, state.Route)
 	case target == nil || state == nil:
-		state = &checkpoint{Version: checkpointVersion, Route: route, SourceID: source.identity(), Creates: target == nil, Segments: make([]cursor, c.Parallel), path: path}
+		state = &checkpoint{Version: checkpointVersion, Route: c.route(), SourceID: source.identity(), Creates: target == nil, Segments: make([]cursor, c.Parallel), path: c.Checkpoint}
 		err = c.start(ctx, state, source, target)
 	default:
 		err = c.resume(ctx, state, source, target)
 	}
-	if err == nil {
+	if err == nil && !state.Scanned { // later, a new index or replica may keep it UPDATING for hours
 		target, err = c.Target.awaitActive(ctx, c.TargetTable)
 	}
 	if err != nil {
@@ -116,15 +206,24 @@ func (c Copy) prepare(ctx context.Context, source *table) (*checkpoint, error) {
 			return nil, err
 		}
 	}
-	state.TargetID = target.identity()
+	state.TargetID, state.Completed = target.identity(), ""
 	return state, state.save()
 }
 
-func (c Copy) start(ctx context.Context, state *checkpoint, source, target *table) error {
+func (c Copy) start(ctx context.Context, state *checkpoint, source, target *table) (err error) {
+	if c.Follow {
+		if source.streamARN() == "" {
+			return fmt.Errorf("--follow needs a stream, and table %s has none: enable one with UpdateTable, preferably with the view type NEW_IMAGE", c.Table)
+		}
+		state.Version = followVersion
+		if state.Stream, err = c.Source.streamEnd(ctx, source.streamARN()); err != nil {
+			return err
+		}
+	}
 	switch {
 	case target == nil:
-	case target.identity() == source.identity() && target.TableArn == source.TableArn:
-		return errors.New("the source and the target are the same table: pass --endpoint-url or --target-table")
+	case target.is(source):
+		return errSameTable
 	case !c.Merge:
 		return fmt.Errorf("table %s already exists at %s: choose another --target-table, or use --merge to add to it, replacing items with the same key", c.TargetTable, c.Target.endpoint.URL)
 	default:
@@ -136,7 +235,7 @@ func (c Copy) start(ctx context.Context, state *checkpoint, source, target *tabl
 	}
 	definition := *source.definition
 	definition.StreamSpecification = nil
-	err := c.Target.create(ctx, c.TargetTable, definition)
+	err = c.Target.create(ctx, c.TargetTable, definition)
 	if isException(err, "ValidationException", "AccessDeniedException") {
 		return errors.Join(err, os.Remove(state.path))
 	}
@@ -156,7 +255,9 @@ func (c Copy) resume(ctx context.Context, state *checkpoint, source, target *tab
 	if !ours || state.SourceID != source.identity() {
 		return fmt.Errorf("the source or target table was replaced since the copy began: delete %s to start over", state.path)
 	}
-	c.Console.printf("resuming after %s", countItems(state.items()))
+	if !state.Scanned {
+		c.Console.printf("resuming after %s", countItems(state.items()))
+	}
 	return target.checkKeys(source.definition)
 }
 
@@ -177,7 +278,7 @@ func (c Copy) copyItems(ctx context.Context, state *checkpoint, source *table) e
 				if err != nil {
 					return err
 				}
-				skipped, err := c.Target.putAll(ctx, c.TargetTable, rules.keys, items, c.SkipRejected != "")
+				skipped, err := c.Target.writeAll(ctx, c.TargetTable, rules.keys, puts(items), c.SkipRejected != "")
 				if err != nil {
 					return err
 				}

@@ -148,7 +148,7 @@ func (m Import) load(ctx context.Context, spool io.ReadSeeker, staged *stager) e
 		queues[i] = make(chan batch, 1)
 		group.Go(func() error {
 			for b := range queues[i] {
-				if _, err := m.Target.putAll(ctx, m.Table, staged.rules.keys, slices.Collect(maps.Values(b)), false); err != nil {
+				if _, err := m.Target.writeAll(ctx, m.Table, staged.rules.keys, puts(slices.Collect(maps.Values(b))), false); err != nil {
 					return err
 				}
 				done.Add(int64(len(b)))

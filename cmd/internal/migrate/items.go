@@ -9,6 +9,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 const (
@@ -47,13 +48,7 @@ func (c *Client) scanPage(ctx context.Context, request scanRequest, at *cursor) 
 	for r.Struct("ScanOutput") {
 		switch string(r.Name()) {
 		case "Items":
-			for r.List() {
-				it, invalid := r.Item()
-				if it == nil {
-					r.Fail(cmp.Or(invalid, errors.New("an item is null")))
-				}
-				items = append(items, it)
-			}
+			items = readItems(r)
 		case "LastEvaluatedKey":
 			if key := r.Raw(); string(key) != "{}" {
 				after = append(after, key...)
@@ -69,6 +64,84 @@ func (c *Client) scanPage(ctx context.Context, request scanRequest, at *cursor) 
 	return items, nil
 }
 
+func readItems(r *awsjson.Reader) (items []item.Encoded) {
+	for r.List() {
+		it, invalid := r.Item()
+		if it == nil {
+			r.Fail(cmp.Or(invalid, errors.New("an item is null")))
+		}
+		items = append(items, it)
+	}
+	return items
+}
+
+// keyOf returns an item's key attributes.
+func keyOf(it item.Encoded, attributes []schema.KeyAttribute) (item.Encoded, error) {
+	var key []item.Attribute
+	for _, k := range attributes {
+		if v, found, err := it.Attribute(k.Name); err != nil {
+			return nil, err
+		} else if found {
+			key = append(key, item.Attribute{Name: k.Name, Value: v})
+		}
+	}
+	return item.Encode(item.NewItem(key...)), nil
+}
+
+// getAll reads up to 100 distinct keys consistently, and returns the existing items by key.
+func (c *Client) getAll(ctx context.Context, table string, attributes []schema.KeyAttribute, keys []item.Encoded) (map[string]item.Encoded, error) {
+	found := make(map[string]item.Encoded, len(keys))
+	for b := (backoff{}); ; c.retries.Add(1) {
+		items, left, err := c.getBatch(ctx, table, keys)
+		for _, it := range items {
+			key, invalid := keyOf(it, attributes)
+			found[string(key)], err = it, cmp.Or(err, invalid)
+		}
+		if keys = left; err != nil || len(left) == 0 {
+			return found, err
+		}
+		if !b.wait(ctx, throttleTimeout) {
+			return nil, cmp.Or(context.Cause(ctx), fmt.Errorf("table %s has left %d keys unprocessed for %v", table, len(left), throttleTimeout))
+		}
+	}
+}
+
+func (c *Client) getBatch(ctx context.Context, table string, keys []item.Encoded) (items, unprocessed []item.Encoded, _ error) {
+	body := append(awsjson.AppendString([]byte(`{"RequestItems":{`), table), `:{"ConsistentRead":true,"Keys":[`...)
+	for _, key := range keys {
+		body = append(awsjson.AppendItem(body, key), ',')
+	}
+	body, err := c.call(ctx, "BatchGetItem", append(body[:len(body)-1], "]}}}"...))
+	if err != nil {
+		return nil, nil, err
+	}
+	r := awsjson.NewReader(body)
+	for r.Struct("BatchGetItemOutput") {
+		switch string(r.Name()) {
+		case "Responses":
+			for r.ListMap("AttributeMap") {
+				items = readItems(r)
+			}
+		case "UnprocessedKeys":
+			for r.Map("KeysAndAttributes") {
+				for r.Struct("KeysAndAttributes") {
+					if string(r.Name()) == "Keys" {
+						unprocessed = readItems(r)
+					} else {
+						r.Skip()
+					}
+				}
+			}
+		default:
+			r.Skip()
+		}
+	}
+	if err := r.End(); err != nil {
+		return nil, nil, c.malformed("BatchGetItem", err)
+	}
+	return items, unprocessed, nil
+}
+
 func (c *Client) isEmpty(ctx context.Context, table string) (bool, error) {
 	var at cursor
 	for !at.Done && at.Items == 0 {
@@ -79,13 +152,31 @@ func (c *Client) isEmpty(ctx context.Context, table string) (bool, error) {
 	return at.Items == 0, nil
 }
 
-// put writes items, which must have distinct keys.
-func (c *Client) put(ctx context.Context, table string, items []item.Encoded) error {
+// change puts image or, if that is nil, deletes key.
+type change struct{ key, image item.Encoded }
+
+func puts(items []item.Encoded) []change {
+	changes := make([]change, len(items))
+	for i, it := range items {
+		changes[i].image = it
+	}
+	return changes
+}
+
+func (c change) appendRequest(body []byte) []byte {
+	if c.image == nil {
+		return append(awsjson.AppendItem(append(body, `{"DeleteRequest":{"Key":`...), c.key), "}}"...)
+	}
+	return append(awsjson.AppendItem(append(body, `{"PutRequest":{"Item":`...), c.image), "}}"...)
+}
+
+// write changes items, which must have distinct keys.
+func (c *Client) write(ctx context.Context, table string, items []change) error {
 	for len(items) > 0 {
 		body := append(awsjson.AppendString([]byte(`{"RequestItems":{`), table), ":["...)
 		n := 0
 		for ; n < min(batchItems, len(items)) && len(body) < batchBytes; n++ {
-			body = append(awsjson.AppendItem(append(body, `{"PutRequest":{"Item":`...), items[n]), "}},"...)
+			body = append(items[n].appendRequest(body), ',')
 		}
 		if err := c.writeBatch(ctx, table, append(body[:len(body)-1], "]}}"...)); err != nil {
 			return err

@@ -30,12 +30,24 @@ func (c Console) printf(format string, args ...any) { fmt.Fprintf(c.out, format+
 
 // track shows done until stop is called. total is an estimate, or 0 if there is none.
 func (c Console) track(verb string, done *atomic.Int64, total int64, clients ...*Client) (stop func()) {
+	began, initial := time.Now(), done.Load()
+	return c.show(func() string {
+		n, retries := done.Load(), int64(0)
+		for _, client := range clients {
+			retries += client.retries.Load()
+		}
+		return verb + c.status(n, total, float64(n-initial)/time.Since(began).Seconds(), retries)
+	})
+}
+
+// show prints a status line periodically until stop is called.
+func (c Console) show(status func() string) (stop func()) {
 	const clearLine = "\r\x1b[K"
 	interval, prefix, suffix := 5*time.Second, "", "\n"
 	if c.terminal {
 		interval, prefix, suffix = 200*time.Millisecond, clearLine, ""
 	}
-	began, initial, stopped := time.Now(), done.Load(), make(chan struct{})
+	stopped := make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for tick := time.Tick(interval); ; {
@@ -45,11 +57,7 @@ func (c Console) track(verb string, done *atomic.Int64, total int64, clients ...
 				return
 			case <-tick:
 			}
-			n, retries := done.Load(), int64(0)
-			for _, client := range clients {
-				retries += client.retries.Load()
-			}
-			fmt.Fprint(c.out, prefix+verb+c.status(n, total, float64(n-initial)/time.Since(began).Seconds(), retries)+suffix)
+			fmt.Fprint(c.out, prefix+status()+suffix)
 		}
 	})
 	return func() { close(stopped); wg.Wait() }

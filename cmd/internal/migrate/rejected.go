@@ -13,7 +13,6 @@ import (
 	"slices"
 
 	"github.com/roundtabledb/roundtable/region/awsjson"
-	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -32,17 +31,17 @@ func isRejected(err error) bool {
 	return ok && e.status == http.StatusRequestEntityTooLarge || isException(err, "ValidationException", "ItemCollectionSizeLimitExceededException")
 }
 
-// putAll writes items with distinct keys. It fails with the first *rejection or, with skip, returns them all.
-func (c *Client) putAll(ctx context.Context, table string, keys []schema.KeyAttribute, items []item.Encoded, skip bool) (skipped []*rejection, _ error) {
+// writeAll writes items with distinct keys. It fails with the first *rejection or, with skip, returns them all.
+func (c *Client) writeAll(ctx context.Context, table string, keys []schema.KeyAttribute, items []change, skip bool) (skipped []*rejection, _ error) {
 	for batch := range slices.Chunk(items, batchItems) {
-		if err := c.put(ctx, table, batch); err == nil {
+		if err := c.write(ctx, table, batch); err == nil {
 			continue
 		} else if !isRejected(err) {
 			return nil, err
 		}
 		// A batch fails as a whole, and its error names no item.
 		for i, it := range batch {
-			err := c.put(ctx, table, batch[i:i+1])
+			err := c.write(ctx, table, batch[i:i+1])
 			if isRejected(err) {
 				err = reject(it, keys, err)
 			}
@@ -56,16 +55,13 @@ func (c *Client) putAll(ctx context.Context, table string, keys []schema.KeyAttr
 	return skipped, nil
 }
 
-func reject(it item.Encoded, keys []schema.KeyAttribute, cause error) error {
-	var key []item.Attribute
-	for _, k := range keys {
-		if v, found, err := it.Attribute(k.Name); err != nil {
+func reject(c change, keys []schema.KeyAttribute, cause error) (err error) {
+	if c.key == nil {
+		if c.key, err = keyOf(c.image, keys); err != nil {
 			return err
-		} else if found {
-			key = append(key, item.Attribute{Name: k.Name, Value: v})
 		}
 	}
-	return &rejection{Key: awsjson.AppendItem(nil, item.Encode(item.NewItem(key...))), Reason: errors.Unwrap(cause).Error()}
+	return &rejection{Key: awsjson.AppendItem(nil, c.key), Reason: errors.Unwrap(cause).Error()}
 }
 
 // skipList is a file with a line for each skipped item. The checkpoint holds its length, so a page
@@ -74,6 +70,12 @@ type skipList struct {
 	Path  string `json:"path"`
 	Bytes int64  `json:"bytes"`
 	Items int64  `json:"items"`
+}
+
+func (l *skipList) report(console Console) {
+	if l.Items > 0 {
+		console.printf("warning: skipped %s that the target rejected: see %s", countItems(l.Items), l.Path)
+	}
 }
 
 // choose sets the file, which must be the one of an earlier run, or empty or absent.

@@ -27,6 +27,7 @@ const notFound = "ResourceNotFoundException"
 // table is an existing table, with the request that would create one like it.
 type table struct {
 	TableName, TableArn, TableID string
+	LatestStreamArn              string
 	TableStatus                  types.TableStatus
 	// CreationDateTime is a number on the wire, but text in the AWS CLI's output.
 	CreationDateTime   json.RawMessage
@@ -42,6 +43,20 @@ type table struct {
 // identity distinguishes tables of the same name. DynamoDB Local has no TableId.
 func (t *table) identity() string {
 	return cmp.Or(t.TableID, string(t.CreationDateTime))
+}
+
+var errSameTable = errors.New("the source and the target are the same table: pass --endpoint-url or --target-table")
+
+func (t *table) is(other *table) bool {
+	return t.identity() == other.identity() && t.TableArn == other.TableArn
+}
+
+// streamARN returns "" unless a stream is enabled.
+func (t *table) streamARN() string {
+	if t.definition.StreamSpecification == nil {
+		return ""
+	}
+	return t.LatestStreamArn
 }
 
 func (c *Client) describe(ctx context.Context, name string) (*table, error) {

@@ -1,0 +1,154 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/roundtabledb/roundtable/cmd/internal/compare"
+	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/schema"
+)
+
+// ErrUnverified means that a comparison found no difference, but could not decide on every item.
+var ErrUnverified = errors.New("the comparison is inconclusive")
+
+// Compare checks that two tables have the same items. Both may be in use.
+type Compare struct {
+	Source, Target *Client
+	// TargetTable defaults to the source table's name.
+	Table, TargetTable string
+	// Recheck is how long a difference must stay unchanged to count.
+	Recheck time.Duration
+	// Stdout receives a line for each of the first MaxListed findings.
+	Stdout    io.Writer
+	MaxListed int
+	Parallel  int
+	Console   Console
+}
+
+type comparedTable struct {
+	*Client
+	name, ttl string
+}
+
+// comparer is one run of a Compare.
+type comparer struct {
+	Compare
+	tables [2]comparedTable // by compare.Side
+	keys   []schema.KeyAttribute
+
+	mu       sync.Mutex
+	verdicts map[compare.Kind]int64
+	findings int
+}
+
+// Run returns nil only if every item was seen to be equal, or has expired.
+func (c Compare) Run(ctx context.Context) error {
+	r := &comparer{Compare: c, verdicts: map[compare.Kind]int64{}}
+	estimate, err := r.prepare(ctx)
+	if err != nil {
+		return err
+	}
+	suspects := &suspectFile{}
+	defer suspects.close()
+	counts, err := r.scan(ctx, estimate, suspects)
+	if err == nil {
+		err = r.recheck(ctx, suspects)
+	}
+	if err != nil {
+		return fmt.Errorf("the comparison is incomplete: %w", err)
+	}
+	v := r.verdicts
+	c.Console.printf("scanned %s in the source and %d in the target; equal on recheck: %d, expired: %d", countItems(counts.SourceItems), counts.TargetItems, v[equal], v[expired])
+	if r.findings > c.MaxListed {
+		c.Console.printf("listed %d of %d keys: raise --max-listed for more", c.MaxListed, r.findings)
+	}
+	switch {
+	case v[compare.Missing]+v[compare.Extra]+v[compare.Changed] > 0:
+		return fmt.Errorf("the tables differ: %d missing from the target, %d extra, %d changed, %d unverified", v[compare.Missing], v[compare.Extra], v[compare.Changed], v[unverified])
+	case v[unverified] > 0:
+		return fmt.Errorf("%w: %s kept changing and never matched; all others are equal", ErrUnverified, countItems(v[unverified]))
+	}
+	c.Console.printf("no differences")
+	return nil
+}
+
+// prepare returns about how many items both tables have together.
+func (c *comparer) prepare(ctx context.Context) (int64, error) {
+	source, err := c.Source.describe(ctx, c.Table)
+	if err != nil {
+		return 0, err
+	}
+	c.TargetTable = cmp.Or(c.TargetTable, source.TableName)
+	target, err := c.Target.describe(ctx, c.TargetTable)
+	if err != nil {
+		return 0, err
+	}
+	if target.is(source) {
+		return 0, errSameTable
+	}
+	rules, err := rulesOf(source.definition)
+	if err = cmp.Or(err, target.checkKeys(source.definition)); err != nil {
+		return 0, err
+	}
+	c.keys, c.tables = rules.keys, [2]comparedTable{{Client: c.Source, name: c.Table}, {Client: c.Target, name: c.TargetTable}}
+	for i, t := range c.tables {
+		c.tables[i].ttl, err = t.ttlAttribute(ctx, t.name)
+		if err = c.Console.tolerate("the TTL setting of "+t.name, err); err != nil {
+			return 0, err
+		}
+	}
+	return source.ItemCount + target.ItemCount, nil
+}
+
+// digest compares numbers and sets by value, because the encoding is canonical.
+func digest(it item.Encoded) []byte {
+	sum := sha256.Sum256(it)
+	return sum[:16]
+}
+
+// scan adds the keys for which the two scans differ to suspects.
+func (c *comparer) scan(ctx context.Context, estimate int64, suspects *suspectFile) (compare.Counts, error) {
+	digests := compare.New()
+	defer digests.Close()
+	var done atomic.Int64
+	defer c.Console.track("comparing", &done, estimate, c.Source, c.Target)()
+	add := func(side compare.Side, it item.Encoded) error {
+		key, err := keyOf(it, c.keys)
+		sum := digest(it)
+		done.Add(1)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		return cmp.Or(err, digests.Set(side, key, sum))
+	}
+	group, scanning := errgroup.WithContext(ctx)
+	for side, t := range c.tables {
+		for segment := range c.Parallel {
+			group.Go(func() (err error) {
+				for at := (cursor{}); err == nil && !at.Done; {
+					var items []item.Encoded
+					items, err = t.scanPage(scanning, scanRequest{TableName: t.name, Segment: segment, TotalSegments: c.Parallel}, &at)
+					for _, it := range items {
+						err = cmp.Or(err, add(compare.Side(side), it))
+					}
+				}
+				return err
+			})
+		}
+	}
+	failed := group.Wait()
+	if failed != nil {
+		return compare.Counts{}, failed
+	}
+	counts, err := digests.Result(ctx, func(key []byte, _ compare.Kind) { failed = cmp.Or(failed, suspects.add(suspect{Key: key})) })
+	return counts, cmp.Or(err, failed)
+}

@@ -1,0 +1,216 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
+)
+
+const (
+	// readyLag is the largest lag at which a cutover is expected to be short.
+	readyLag = 3 * time.Second
+	// processTimeout is how long a copy may take to start, or to save an accepted cutover.
+	processTimeout  = 30 * time.Second
+	requestInterval = 50 * time.Millisecond
+	requestSuffix   = ".cutover"
+)
+
+// cutoverRequest is a file beside the checkpoint. The follower removes it to accept, and the requester
+// to withdraw. Only one of them can succeed, so they agree on the outcome.
+type cutoverRequest struct {
+	Settle time.Duration `json:"settle"`
+	// Deadline, in Unix nanoseconds, ends the request of a killed process.
+	Deadline int64 `json:"deadline"`
+}
+
+// Cutover ends a running Copy with Follow.
+type Cutover struct {
+	Checkpoint string
+	// Settle is how long the whole stream must have no writes.
+	Settle, Timeout time.Duration
+	Console         Console
+}
+
+// inspect returns the checkpoint, which may be nil, and whether a copy was using it just before.
+func (c Cutover) inspect() (state *checkpoint, running bool, err error) {
+	if running, err = isLocked(c.Checkpoint); err == nil {
+		state, err = loadCheckpoint(c.Checkpoint)
+	}
+	return state, running, err
+}
+
+func (c Cutover) notRunning(state *checkpoint) error {
+	if state != nil && state.Completed != "" {
+		return fmt.Errorf("the copy of %s was already cut over, and the opposite direction is not running", state.Completed)
+	}
+	return fmt.Errorf("no copy --follow is running with the checkpoint %s", c.Checkpoint)
+}
+
+// AwaitReady returns once the scan has finished and the lag is small. A Timeout of 0 is no limit.
+func (c Cutover) AwaitReady(ctx context.Context) error {
+	began, started, reported := time.Now(), false, time.Now()
+	return duty.Poll(ctx, 4*requestInterval, func() (bool, error) {
+		state, running, err := c.inspect()
+		var reason error
+		switch started = started || running; {
+		case err != nil:
+			return false, err
+		case !running && (started || time.Since(began) > processTimeout):
+			return false, c.notRunning(state)
+		case !running || state == nil || state.Stream == nil || state.Completed != "":
+			reason = c.notRunning(state)
+		case !state.Scanned:
+			reason = errScanning
+		case state.Stream.lag() > readyLag:
+			reason = fmt.Errorf("the lag is %v", state.Stream.lag())
+		default:
+			c.Console.printf("ready for the cutover: lag %v", state.Stream.lag())
+			return true, nil
+		}
+		if c.Timeout > 0 && time.Since(began) > c.Timeout {
+			return false, fmt.Errorf("not ready after %v: %w", c.Timeout, reason)
+		}
+		if time.Since(reported) > 5*time.Second {
+			reported = time.Now()
+			c.Console.printf("waiting: %v", reason)
+		}
+		return false, nil
+	})
+}
+
+// Run returns nil once the copy has applied the whole stream and will write no more.
+func (c Cutover) Run(ctx context.Context) error {
+	state, running, err := c.inspect()
+	switch {
+	case err != nil:
+		return err
+	case !running || state == nil || state.Completed != "":
+		return c.notRunning(state)
+	case !state.Scanned:
+		return fmt.Errorf("no cutover: %w; wait for it with --ready", errScanning)
+	}
+	path, route, deadline := c.Checkpoint+requestSuffix, state.Route, time.Now().Add(c.Timeout)
+	request := cutoverRequest{c.Settle, deadline.UnixNano()}
+	if err := writeAtomically(path, true, func(w io.Writer) error { return json.NewEncoder(w).Encode(request) }); err != nil {
+		return err
+	}
+	for ; time.Since(deadline) < processTimeout; time.Sleep(requestInterval) {
+		switch state, running, err = c.inspect(); {
+		case err == nil && state != nil && state.Route != route:
+			state.reportCutover(c.Console)
+			return nil
+		case err != nil || state == nil || !running:
+			_ = os.Remove(path) // or else it expires
+			return cmp.Or(err, errors.New("no cutover: the copy has stopped; see its output"))
+		case (ctx.Err() != nil || time.Now().After(deadline)) && os.Remove(path) == nil:
+			reason := fmt.Errorf("after %v, %s", c.Timeout, cmp.Or(state.Obstacle, "the copy has not answered"))
+			return fmt.Errorf("no cutover: %w\nthe copy keeps following, so writes to the source can resume", cmp.Or(context.Cause(ctx), reason))
+		}
+	}
+	return errors.New("the outcome of the cutover is unknown: see the output of the copy")
+}
+
+func (c *checkpoint) reportCutover(console Console) {
+	c.Skipped.report(console)
+	if c.Stream == nil {
+		console.printf("warning: there is no way back without a scan, because the target has no stream")
+	}
+	console.printf("cutover complete: applied the stream of %s", c.Completed)
+}
+
+// pendingRequest returns the zero value if there is none.
+func (f *follower) pendingRequest() (request cutoverRequest, _ error) {
+	text, err := os.ReadFile(f.state.path + requestSuffix)
+	if errors.Is(err, fs.ErrNotExist) {
+		return request, nil
+	}
+	if err != nil || json.Unmarshal(text, &request) != nil || request.Deadline < time.Now().UnixNano() {
+		return cutoverRequest{}, err
+	}
+	return request, nil
+}
+
+// awaitCutover returns errCutOver once it has accepted a request.
+func (f *follower) awaitCutover(ctx context.Context) error {
+	var request cutoverRequest
+	var since time.Time
+	for duty.Sleep(ctx, requestInterval) {
+		pending, err := f.pendingRequest()
+		if err != nil {
+			return err
+		}
+		if pending != request {
+			request, since = pending, time.Now()
+		}
+		if request == (cutoverRequest{}) {
+			continue
+		}
+		quietLocked := func() bool {
+			obstacle := f.obstacleLocked(since, request.Settle)
+			f.state.Obstacle = cmp.Or(obstacle, f.state.Obstacle)
+			return obstacle == ""
+		}
+		quiet := false
+		if f.locked(func() { quiet = quietLocked() }); !quiet {
+			continue
+		}
+		next, err := f.opposite(ctx)
+		if errors.Is(err, errGap) {
+			return err
+		} else if err != nil {
+			f.locked(func() { f.state.Obstacle = "the way back cannot be prepared: " + err.Error() })
+			duty.Sleep(ctx, saveInterval)
+			continue
+		}
+		f.locked(func() {
+			if pending, err = f.pendingRequest(); pending == request && quietLocked() && os.Remove(f.state.path+requestSuffix) == nil {
+				next.Skipped, f.next, err = f.state.Skipped, next, errCutOver
+			}
+		})
+		if err != nil {
+			return err
+		}
+		duty.Sleep(ctx, describeInterval)
+	}
+	return context.Cause(ctx)
+}
+
+// obstacleLocked returns "" if every shard was at its end at least settle after both the request and the last write.
+func (f *follower) obstacleLocked(requested time.Time, settle time.Duration) string {
+	stream := f.state.Stream
+	drained := stream.earliest(func(s *shardPosition) time.Time { return s.drained })
+	switch {
+	case !f.knowsShardsLocked():
+		return "the list of shards is incomplete"
+	case f.applying == 0 && drained.Sub(later(requested, f.lastWrite)) > settle:
+		return ""
+	case stream.lag() <= readyLag && f.lastWrite.After(requested):
+		return "the source is still being written"
+	}
+	return fmt.Sprintf("the stream is not applied to its end (lag %v)", stream.lag())
+}
+
+// opposite returns the checkpoint of the way back, which starts after this copy's writes. It replaces this
+// copy's checkpoint, so the two directions never run together and cannot form a loop.
+func (f *follower) opposite(ctx context.Context) (*checkpoint, error) {
+	target, err := f.checkTables(ctx)
+	if err != nil {
+		return nil, err
+	}
+	next := &checkpoint{
+		Version: followVersion, Route: f.reversed().route(), SourceID: f.state.TargetID, TargetID: f.state.SourceID,
+		Segments: []cursor{{Done: true}}, Scanned: true, Completed: f.state.Route, path: f.state.path,
+	}
+	if arn := target.streamARN(); arn != "" {
+		next.Stream, err = f.Target.streamEnd(ctx, arn)
+	}
+	return next, err
+}

@@ -1,0 +1,191 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/storage/schema"
+)
+
+const (
+	saveInterval = time.Second
+	// Shards are listed every listInterval, and every relistInterval after one has ended.
+	listInterval   = 10 * time.Second
+	relistInterval = 500 * time.Millisecond
+	// holeTimeout is how long listings may be inconsistent.
+	holeTimeout = 2 * time.Minute
+)
+
+// follower scans the source and then applies its stream, with one goroutine per current shard.
+//
+// The stream's position precedes the scan, and nothing is applied until the scan has ended. The last
+// write of each item therefore comes from its last record, or from the scan if it has none.
+type follower struct {
+	Copy
+	state *checkpoint
+	keys  []schema.KeyAttribute
+	group *errgroup.Group
+	// pages limits the pages in memory, and writes the requests that apply them.
+	pages, writes   *semaphore.Weighted
+	scanned, relist chan struct{}
+
+	// The rest is guarded by state.mu.
+
+	// lastWrite is when the last change that TTL did not cause was applied, and lastEnd when a shard last ended.
+	lastWrite, lastEnd time.Time
+	// listed is when the last listing began. It is zero if that had a hole.
+	listed   time.Time
+	applying int
+	// next is the checkpoint of the opposite direction. Once it is set, nothing more is applied.
+	next *checkpoint
+}
+
+// errCutOver ends the follower's goroutines.
+var errCutOver = errors.New("cut over")
+
+// follow calls scan, and applies the stream until a cutover or an error.
+func (c Copy) follow(ctx context.Context, state *checkpoint, source *table, scan func(context.Context) error) error {
+	rules, err := rulesOf(source.definition)
+	if err != nil {
+		return err
+	}
+	f := &follower{
+		Copy: c, state: state, keys: rules.keys, lastEnd: time.Now(),
+		pages: semaphore.NewWeighted(int64(max(shardRequests, c.Parallel))), writes: semaphore.NewWeighted(int64(c.Parallel)),
+		scanned: make(chan struct{}), relist: make(chan struct{}, 1),
+	}
+	f.group, ctx = errgroup.WithContext(ctx)
+	f.group.Go(func() error { return f.watchShards(ctx) })
+	f.group.Go(func() (err error) {
+		for err == nil && duty.Sleep(ctx, saveInterval) {
+			f.locked(func() { err = state.save() })
+		}
+		return err
+	})
+	f.group.Go(func() (err error) {
+		if !state.Scanned {
+			if err = scan(ctx); err == nil {
+				f.locked(func() { state.Scanned = true; err = state.save() })
+			}
+			if err != nil {
+				return err
+			}
+		}
+		close(f.scanned)
+		c.Console.printf("following the stream of %s; to finish, stop its writers and run: roundtable cutover %s", c.Table, state.path)
+		defer c.Console.show(f.status)()
+		return f.awaitCutover(ctx)
+	})
+	if err = f.group.Wait(); f.next == nil {
+		return errors.Join(err, state.save())
+	}
+	if err = f.next.save(); err == nil {
+		f.next.reportCutover(c.Console)
+	}
+	return err
+}
+
+func (f *follower) locked(do func()) {
+	f.state.mu.Lock()
+	defer f.state.mu.Unlock()
+	do()
+}
+
+func (f *follower) status() (text string) {
+	f.locked(func() {
+		text = fmt.Sprintf("following: lag %v, changes: %d", f.state.Stream.lag(), f.state.Changes)
+		if n := f.state.Skipped.Items; n > 0 {
+			text += fmt.Sprintf(", skipped: %d", n)
+		}
+	})
+	if n := f.Source.retries.Load() + f.Target.retries.Load(); n > 0 {
+		text += fmt.Sprintf(", retries: %d", n)
+	}
+	return text
+}
+
+// checkTables returns the target, unless a table or the stream is no longer the checkpoint's.
+func (f *follower) checkTables(ctx context.Context) (*table, error) {
+	source, err := f.Source.describe(ctx, f.Table)
+	if err != nil {
+		return nil, err
+	}
+	if source.streamARN() != f.state.Stream.ARN {
+		return nil, fmt.Errorf("%w: stream %s was disabled or replaced", errGap, f.state.Stream.ARN)
+	}
+	target, err := f.Target.describe(ctx, f.TargetTable)
+	if err == nil && target.identity() != f.state.TargetID {
+		err = fmt.Errorf("%w: table %s was replaced", errGap, f.TargetTable)
+	}
+	return target, err
+}
+
+// watchShards starts a reader for each shard whose parent is finished.
+func (f *follower) watchShards(ctx context.Context) error {
+	stream := f.state.Stream
+	for hole, holeSince := "", time.Now(); ; {
+		began := time.Now()
+		if _, err := f.checkTables(ctx); err != nil {
+			return err
+		}
+		listed, err := f.Source.listShards(ctx, stream.ARN)
+		if err != nil {
+			return err
+		}
+		if hole == "" {
+			holeSince = time.Now()
+		}
+		pause := listInterval
+		f.locked(func() {
+			if hole, f.listed = stream.merge(listed, began), began; hole != "" {
+				f.listed = time.Time{}
+			}
+			if !f.knowsShardsLocked() {
+				pause = 0
+			}
+			f.startReadersLocked(ctx)
+		})
+		// While a backlog of shards is read, one hole can follow another.
+		if hole != "" && time.Since(holeSince) > holeTimeout && f.sinceLastEnd() > holeTimeout {
+			return fmt.Errorf("%w: %s, so the stream may have been trimmed past the copy's position", errGap, hole)
+		}
+		if !duty.Sleep(ctx, relistInterval) || !duty.Wait(ctx, pause, f.relist) {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+func (f *follower) sinceLastEnd() (d time.Duration) {
+	f.locked(func() { d = time.Since(f.lastEnd) })
+	return d
+}
+
+// knowsShardsLocked distrusts the first listing after a shard's end, which may have only one of two children.
+func (f *follower) knowsShardsLocked() bool { return f.listed.Sub(f.lastEnd) >= relistInterval }
+
+func (f *follower) startReadersLocked(ctx context.Context) {
+	stream := f.state.Stream
+	for id, s := range stream.Shards {
+		if s.started || s.State != shardReading || !stream.isCurrent(s) {
+			continue
+		}
+		if parent := stream.Shards[s.Parent]; parent != nil && s.Iterator == "" && s.Next == seekAt(s.First) {
+			s.Through, s.NextThrough = parent.Through, parent.Through
+		}
+		s.started = true
+		f.group.Go(func() error { return f.readShard(ctx, id, s) })
+	}
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
