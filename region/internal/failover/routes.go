@@ -25,13 +25,14 @@ const (
 )
 
 func (s *Service) routes() []opsguard.Route {
-	resource := func(r *http.Request) string {
-		if table := cmp.Or(r.PathValue("table"), r.URL.Query().Get("table")); table != "" {
+	declare := func(pattern, action string, serve route.Func) opsguard.Route {
+		resource := func(r *http.Request) string {
+			table := cmp.Or(r.PathValue("table"), r.URL.Query().Get("table"))
+			if table == "" && action != "ReadWatermarks" {
+				return arn.Format(opsguard.Service, s.env.Region, s.env.Account, "cluster")
+			}
 			return arn.Table(s.env.Region, s.env.Account, table)
 		}
-		return arn.Format(opsguard.Service, s.env.Region, s.env.Account, "cluster")
-	}
-	declare := func(pattern, action string, serve route.Func) opsguard.Route {
 		return opsguard.Route{Pattern: pattern, Class: opsguard.Operator, Action: action, Resource: resource,
 			Handler: route.JSON(maxWait+defaultWait, http.StatusBadRequest, func(ctx context.Context, r *http.Request) (any, error) {
 				result, err := serve(ctx, r)
