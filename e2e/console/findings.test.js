@@ -39,6 +39,8 @@ const redundancy = (fields) => ({
   redundancy: { leaderless: none, unknown: none, underReplicated: none, misplaced: none, ...fields },
 });
 const critical = [{ name: "a", partitions: one }];
+const watermarks = (...list) => ({ watermarks: list.map((fields) => ({ table: "t", source: "eu", ...fields })) });
+const stale = (minutes) => ({ state: "STALE", completeThrough: ago(minutes), staleness: minutes * minute });
 const failedJob = (ended) => ({ jobList: [{ kind: "export", state: "FAILED", error: "denied", ended }] });
 
 /** Each case is what differs from a healthy region, and the findings that it must cause. */
@@ -110,6 +112,11 @@ const cases = [
     strong(redundancy({ criticalZones: critical })),
     "warn: Strong tables of eu, us would not survive the loss of one region",
   ],
+
+  [watermarks({ ...stale(0.1), state: "CURRENT" }, { state: "BACKFILLING" }, { state: "UNKNOWN", unknownFor: minute })],
+  [watermarks(stale(0.5)), "warn: Writes from eu since 2025-03-01 11:59:30 may be missing"],
+  [watermarks(stale(0.5), stale(3), stale(2)), "bad: Writes from eu since 2025-03-01 11:57:00 may be missing"],
+  [watermarks({ state: "UNKNOWN", unknownFor: 2 * minute }), "warn: There is no watermark from eu"],
 
   [strong({ notReady: "no quorum" }), "bad: Strong tables of eu, us are not ready"],
   [strong({ nodes: [{ id: "eu/n1" }] }), "warn: Strong tables of eu, us have unreachable nodes"],

@@ -1,15 +1,16 @@
 // The Details tab of a table.
-import { config, dynamodb } from "../../lib/api.js";
+import { config, dynamodb, operator } from "../../lib/api.js";
 import { bytes, count, time } from "../../lib/format.js";
 import { useLoad } from "../../lib/load.js";
 import { html } from "../../lib/preact.js";
-import { Badge, DataTable, Facts, ManualLink, Panel, Progress } from "../../lib/ui.js";
+import { Badge, DataTable, Facts, ManualLink, Notice, Panel, Progress } from "../../lib/ui.js";
+import { Watermarks } from "../overview/watermarks.js";
 import { Deletion } from "./delete.js";
 
 /**
  * @typedef {import("../../lib/types.js").TableDescription} Table
  * @typedef {import("../../lib/types.js").IndexDescription} Index
- * @typedef {{region: string, role: string, status?: string, note?: string, percent?: string}} Member
+ * @typedef {{region: string, role: string, status?: string, note?: string, percent?: string, readOnly?: boolean}} Member
  * @typedef {{Key: string, Value: string}} Tag
  */
 
@@ -120,9 +121,8 @@ async function listTags(arn, signal) {
   return tags.sort((a, b) => a.Key.localeCompare(b.Key));
 }
 
-/** @param {{table: Table}} props */
-function Tags({ table }) {
-  const load = useLoad((signal) => listTags(table.TableArn, signal), [table.TableArn]);
+/** @param {{load: import("../../lib/load.js").Load<Tag[]>}} props */
+function Tags({ load }) {
   /** @param {Tag[]} tags */
   const show = (tags) =>
     tags.length === 0
@@ -134,7 +134,7 @@ function Tags({ table }) {
 /** @type {{title: string, cell: (member: Member) => unknown}[]} */
 const memberColumns = [
   { title: "Region", cell: (m) => m.region },
-  { title: "Role", cell: (m) => m.role },
+  { title: "Role", cell: (m) => html`${m.role} ${m.readOnly && html`<${Badge}>Read-only<//>`}` },
   {
     title: "Status",
     cell: (m) => html`<${Status} status=${m.status} />
@@ -143,8 +143,8 @@ const memberColumns = [
   },
 ];
 
-/** @param {{table: Table}} props */
-function Replicas({ table }) {
+/** @param {{table: Table, tags?: Tag[]}} props */
+function Replicas({ table, tags }) {
   /** @type {Member[]} */
   const others = [
     ...(table.Replicas ?? [])
@@ -171,10 +171,21 @@ function Replicas({ table }) {
     table.MultiRegionConsistency === "STRONG"
       ? html`<${ManualLink} page="strong-tables.md">Strong consistency<//>: a write is acknowledged once two regions have it.`
       : html`<${ManualLink} page="global-tables.md">Eventual consistency<//>: writes replicate in the background, and the last writer wins.`;
-  const rows = [{ region: config.region, role: "Replica (this region)", status: table.TableStatus }, ...others];
+  const members = [{ region: config.region, role: "Replica (this region)", status: table.TableStatus }, ...others];
+  const writers = tags?.find((tag) => tag.Key === "roundtable:write-regions")?.Value.split(/\s+/);
+  const hasWriter = members.some((m) => writers?.includes(m.region));
+  const rows = members.map((m) => ({ ...m, readOnly: hasWriter && !writers?.includes(m.region) }));
   return html`<${Panel} title="Replicas">
     <p>${consistency}</p>
     <${DataTable} label="Replicas" columns=${memberColumns} rows=${rows} empty="" />
+    ${
+      writers &&
+      !hasWriter &&
+      html`<${Notice} tone="warn">
+        None of the table's write regions has a replica. If one had before, all replicas are${" "}
+        <${ManualLink} page="global-tables.md#read-only-replicas">read-only<//>.
+      <//>`
+    }
   <//>`;
 }
 
@@ -217,14 +228,37 @@ function Indexes({ table }) {
 
 /** @param {import("../../lib/types.js").TableProps} props */
 export default function Details({ table, reload }) {
+  const name = table.TableName;
+  const replicated =
+    table.MultiRegionConsistency !== "STRONG" && table.Replicas?.some((r) => r.RegionName !== config.region);
+  // The tags of a replicated table say which replicas are read-only.
+  const tags = useLoad((signal) => listTags(table.TableArn, signal), [table.TableArn], {
+    refresh: replicated ? 30_000 : undefined,
+  });
+  /** @type {import("../../lib/load.js").Load<import("../overview/status.js").Status>} */
+  const status = useLoad(
+    (signal) => operator("GET", "/status", { signal: AbortSignal.any([signal, AbortSignal.timeout(15_000)]) }),
+    [],
+    { refresh: replicated ? 5000 : 30_000 },
+  );
   return html`<div class="stack">
+    ${
+      status.data?.evacuations?.some((e) => !e.table || e.table === name) &&
+      html`<${Notice} tone="bad"><strong>${config.region} refuses writes to this table.</strong> <a href="#/">See the evacuation</a>.<//>`
+    }
     <div class="details-cards">
       <${General} table=${table} />
       <${Settings} table=${table} />
       <${TimeToLive} table=${table} />
-      <${Tags} table=${table} />
+      <${Tags} load=${tags} />
     </div>
-    <${Replicas} table=${table} />
+    <${Replicas} table=${table} tags=${tags.data} />
+    ${
+      replicated &&
+      html`<${Panel} title="Watermarks" load=${status}>
+        ${() => !status.error && html`<${Watermarks} status=${status.data} table=${name} />`}
+      <//>`
+    }
     <${Indexes} table=${table} />
     <${Deletion} table=${table} reload=${reload} />
   </div>`;

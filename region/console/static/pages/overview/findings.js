@@ -4,6 +4,7 @@
 import { count, duration, plural, time } from "../../lib/format.js";
 import { redundancyFindings } from "./redundancy.js";
 import { allNodes, diskTone, isLagging, isOverdue, millis, sum } from "./status.js";
+import { watermarkFindings } from "./watermarks.js";
 
 /** @typedef {import("./status.js").Status} Status */
 
@@ -42,6 +43,7 @@ export function findingsOf(status, jobs, now) {
     catalog,
     nodes,
     links,
+    watermarkFindings,
     replicas,
     partitions,
     redundancyFindings,

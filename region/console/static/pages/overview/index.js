@@ -4,6 +4,7 @@ import { useLoad } from "../../lib/load.js";
 import { html, useRef } from "../../lib/preact.js";
 import { tableHref } from "../../lib/route.js";
 import { Badge, ErrorNotice, ManualLink, Notice, Panel } from "../../lib/ui.js";
+import { EvacuateButton, Evacuations, useEvacuationAction } from "./evacuation.js";
 import { findingsOf } from "./findings.js";
 import { Integrity } from "./integrity.js";
 import { Jobs } from "./jobs.js";
@@ -11,6 +12,7 @@ import { Nodes } from "./nodes.js";
 import { Regions } from "./regions.js";
 import { sum } from "./status.js";
 import { TableLinks } from "./table-links.js";
+import { Watermarks } from "./watermarks.js";
 
 /** @typedef {import("./status.js").Status} Status */
 
@@ -118,8 +120,10 @@ export default function Overview() {
     data: status,
     error,
     updated = 0,
+    reload,
   } = useLoad((signal) => get("/status", signal), [], { refresh: refresh.current, steady: true });
   const jobs = useJobs(status);
+  const evacuation = useEvacuationAction(reload);
   if (!status) {
     return error
       ? html`<${ErrorNotice} error=${error} />`
@@ -127,6 +131,10 @@ export default function Overview() {
   }
   refresh.current = sum(status.tables, (table) => table.partitions.length) > 200 ? 10_000 : 2000;
   const findings = findingsOf(status, jobs.data ?? [], now());
+  const regionActions = html`
+    ${config.routing && html`<${ConflictHint} status=${status} />`}
+    <${EvacuateButton} status=${status} action=${evacuation} />
+  `;
   return html`
     ${
       error &&
@@ -136,13 +144,15 @@ export default function Overview() {
       <//>`
     }
     <div class="stack ${error ? "overview-stale" : ""}">
-      ${findings.length > 0 ? html`<${Findings} findings=${findings} />` : !error && html`<${Notice} tone="ok">No problems found in ${status.region}.<//>`}
+      <${Evacuations} status=${status} action=${evacuation} />
+      ${findings.length > 0 ? html`<${Findings} findings=${findings} />` : !error && !status.evacuations?.length && html`<${Notice} tone="ok">No problems found in ${status.region}.<//>`}
       ${
         !status.waiting &&
         html`
           ${status.tables.length === 0 && html`<${GetStarted} />`}
           <${Totals} status=${status} />
-          <${Regions} status=${status} actions=${config.routing && html`<${ConflictHint} status=${status} />`} />
+          <${Regions} status=${status} actions=${regionActions} />
+          ${!!status.watermarks?.length && html`<${Panel} title="Watermarks"><${Watermarks} status=${status} /><//>`}
           <${Nodes} status=${status} />
           <${Jobs} status=${status} jobs=${error ? { ...jobs, error: undefined } : jobs} />
           <${Integrity} status=${status} />

@@ -47,6 +47,8 @@
  * @property {boolean} [older]
  */
 
+/** @typedef {{table: string, source: string, state: string, completeThrough?: string, staleness?: number, unknownFor?: number, reason?: string}} Watermark */
+
 /** @typedef {{count: number, first?: {group: number, table?: string, reason?: string}[]}} PartitionList */
 
 /** @typedef {{name: string, unavoidable?: boolean, partitions: PartitionList}} Critical */
@@ -85,6 +87,8 @@
  * @property {{kind: string, name: string, table: string, lag: number, failing?: boolean}[]} [destinations]
  * @property {Record<string, {active: number, retrying?: number}>} [jobs]
  * @property {Remote[]} replication
+ * @property {Watermark[]} [watermarks]
+ * @property {{table?: string, since: string}[]} [evacuations] those that have begun, finished or not
  */
 
 /**

@@ -1,0 +1,173 @@
+// Evacuates and resumes the region. The status says only that an evacuation has begun. Whether it
+// has finished is known from the route that verifies it.
+
+import { ApiError, config, operator } from "../../lib/api.js";
+import { plural, time } from "../../lib/format.js";
+import { useLoad } from "../../lib/load.js";
+import { html, useRef, useState } from "../../lib/preact.js";
+import { confirm, DataTable, ErrorNotice, Field, ManualLink, Notice, Panel, toast, useAction } from "../../lib/ui.js";
+import { TableLinks } from "./table-links.js";
+
+/** @typedef {{name: string, replicas: string[] | null, strong?: boolean, readOnly?: boolean}} EvacuatedTable */
+/** @typedef {import("./status.js").Status} Status */
+
+/**
+ * Calls a route that responds with 504 and the causes while it is not done.
+ * @param {string} method
+ * @param {string} route
+ * @param {{timeout: string, table?: string, to?: string}} query
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<{pending?: string[], tables?: EvacuatedTable[]}>}
+ */
+async function call(method, route, query, signal) {
+  try {
+    return await operator(method, `/regions/${encodeURIComponent(config.region)}/${route}`, { query, signal });
+  } catch (error) {
+    if (error instanceof ApiError && error.status === 504) return { pending: error.message.split("\n") };
+    throw error;
+  }
+}
+
+/** @param {string} [table] */
+const subjectOf = (table) => (table ? `table ${table} in ${config.region}` : config.region);
+
+async function evacuate() {
+  const confirmed = await confirm({
+    title: `Evacuate ${config.region}?`,
+    body: `${config.region} will refuse writes to all tables, including those that exist only here, until you resume it. Reads and replication continue. Move your clients once the evacuation has finished.`,
+    action: "Evacuate",
+    danger: true,
+  });
+  if (!confirmed) return;
+  scrollTo(0, 0);
+  await call("POST", "evacuate", { timeout: "0s" });
+}
+
+/** @param {string} [table] */
+async function resume(table) {
+  const confirmed = await confirm({
+    title: `Resume ${subjectOf(table)}?`,
+    body: "It will accept writes again, and health checks may send clients back. Check first that its watermarks are current.",
+    action: "Resume",
+  });
+  if (!confirmed) return;
+  const { pending } = await call("POST", "resume", { table, timeout: "30s" });
+  if (pending) throw new Error(`Some writes may still be refused. Resuming is waiting for: ${pending.join("; ")}`);
+  toast(`Resumed ${subjectOf(table)}.`);
+}
+
+/**
+ * The page owns the action, because its error must outlive an evacuation's panel.
+ * @param {() => void} reload of the status
+ */
+export function useEvacuationAction(reload) {
+  return useAction((/** @type {() => Promise<void>} */ change) => change().finally(reload));
+}
+
+/** @typedef {{status: Status, action: ReturnType<typeof useEvacuationAction>}} Props */
+
+/** @param {Props} props */
+export function EvacuateButton({ status, action }) {
+  return (
+    status.replication.length > 0 &&
+    !status.evacuations?.some(({ table }) => !table) &&
+    html`<button type="button" aria-disabled=${action.busy} onClick=${() => action.run(evacuate)}>Evacuate ${status.region}</button>`
+  );
+}
+
+/** @param {EvacuatedTable} table */
+function noteOf({ replicas, strong, readOnly }) {
+  if (!replicas?.length) return "No other replica";
+  if (readOnly) return "Read-only there: change the tag roundtable:write-regions";
+  return strong ? "Strong; led from other regions" : "–";
+}
+
+/** @type {import("../../lib/ui.js").Column<EvacuatedTable>[]} */
+const columns = [
+  { title: "Table", cell: ({ name }) => html`<${TableLinks} names=${[name]} />` },
+  { title: "All writes are in", cell: ({ replicas }) => replicas?.join(", ") || `${config.region} only` },
+  { title: "Notes", cell: noteOf },
+];
+
+/** @param {{tables: EvacuatedTable[], at: number}} props */
+function Result({ tables, at }) {
+  const local = tables.filter(({ replicas }) => !replicas?.length).map(({ name }) => name);
+  const readOnly = tables.filter((table) => table.readOnly).map(({ name }) => name);
+  const warn = (/** @type {string} */ text, /** @type {string[]} */ names) =>
+    names.length > 0 && html`<${Notice} tone="warn">${text} <${TableLinks} names=${names} /><//>`;
+  return html`
+    <${Notice} tone="ok">
+      <strong>Finished.</strong> The regions below have all of this region's writes to ${plural(tables.length - local.length, "replicated table")}. Verified at ${time(at)}.
+    <//>
+    ${warn(`Only in ${config.region}, and not writable until it resumes:`, local)}
+    ${warn("Read-only in the regions that take over:", readOnly)}
+    <${DataTable} label="Evacuated tables" columns=${columns} rows=${tables} pageSize=${10} empty="There are no tables." />
+  `;
+}
+
+/** @param {{status: Status, table?: string, to?: string}} props */
+function Verification({ status, table, to }) {
+  // Each check is an audit event, so a result is kept until the tables or their replicas change.
+  const layout = JSON.stringify(status.tables.map(({ name, replicas = {} }) => [name, Object.keys(replicas)]));
+  const finished = useRef(false);
+  const { data, error, updated } = useLoad(
+    async (signal) => {
+      finished.current = false;
+      const result = await call("GET", "evacuation", { table, to, timeout: "2s" }, signal);
+      finished.current = !result.pending;
+      return result;
+    },
+    [table, to, layout],
+    { refresh: finished.current ? undefined : 500 },
+  );
+  if (error) {
+    return html`<p>The console cannot tell whether the evacuation has finished.</p><${ErrorNotice} error=${error} />`;
+  }
+  if (data?.tables) {
+    return html`<${Result} tables=${data.tables} at=${updated} />`;
+  }
+  return data?.pending
+    ? html`<div role="status">
+        <strong>Not finished.</strong> Clients that move now can miss writes. Waiting for:
+        <ul>${data.pending.map((cause) => html`<li>${cause}</li>`)}</ul>
+      </div>`
+    : html`<p class="muted loading">Checking whether the other regions have all writes…</p>`;
+}
+
+/** @param {Props & {table?: string, since: string}} props */
+function Evacuation({ status, action, table, since }) {
+  const [to, setTo] = useState("");
+  const actions = html`
+    <${ManualLink} page="failover.md#planned-failover">Runbook<//>
+    <button type="button" aria-disabled=${action.busy} onClick=${() => action.run(() => resume(table))}>Resume</button>
+  `;
+  return html`<${Panel} title="Evacuation of ${subjectOf(table)}" actions=${actions}>
+    <${Notice} tone="bad">
+      <strong>${status.region} refuses writes to ${table ?? "all tables"}.</strong> The evacuation began at ${time(since)}.
+    <//>
+    ${
+      status.replication.length > 1 &&
+      html`<div class="row"><${Field} label="Wait for">
+        <select value=${to} onChange=${(/** @type {{currentTarget: HTMLSelectElement}} */ event) => setTo(event.currentTarget.value)}>
+          <option value="">All regions</option>
+          ${status.replication.map(({ region }) => html`<option value=${region}>${region}</option>`)}
+        </select>
+      <//></div>`
+    }
+    <${Verification} status=${status} table=${table} to=${to || undefined} />
+  <//>`;
+}
+
+/** @param {Props} props */
+export function Evacuations({ status, action }) {
+  const all = status.evacuations ?? [];
+  // A table cannot be resumed while the whole region is evacuated.
+  const whole = all.find(({ table }) => !table);
+  return html`
+    <${ErrorNotice} error=${action.error} />
+    ${(whole ? [whole] : all).map(
+      ({ table, since }) =>
+        html`<${Evacuation} key="${table} ${since}" status=${status} action=${action} table=${table} since=${since} />`,
+    )}
+  `;
+}
