@@ -33,8 +33,8 @@ func demoCommand() *cobra.Command {
 		Long: `Runs three regions of three nodes each in one process: us-east-1, eu-west-1 and
 ap-northeast-1. Nodes connect over loopback with gRPC and mTLS, and latency between
 regions is simulated. A tour then uses the public API to show a global table,
-replication, conflicts, the restore of a deleted table, failover under load, a network
-partition and convergence.
+replication, conflicts, the restore of a deleted table, an evacuation, failover under
+load, a network partition and convergence.
 
 Each region has its own endpoint. The next port is a routing endpoint, which sends
 each request to the region that it is signed for.
@@ -80,7 +80,7 @@ func (d *demo) run(ctx context.Context) error {
 	fmt.Printf("All nodes are ready after %s\n\n", time.Since(begin).Round(time.Millisecond))
 	fmt.Printf("Routing endpoint: http://%s\nIt sends each request to the region that the request is signed for.\n\n", d.routingEndpoint())
 	table := "tour-" + time.Now().UTC().Format("20060102-150405")
-	err = tour.Run(ctx, tour.Options{Regions: d.regions(), Environment: d, Table: table, Restore: true, Out: os.Stdout})
+	err = tour.Run(ctx, tour.Options{Regions: d.regions(), Environment: d, Table: table, Restore: true, EvacuateEndpoint: d.endpoint(0), Out: os.Stdout})
 	if err == nil && !d.once {
 		d.invite(table)
 		err = d.stay(ctx)

@@ -17,7 +17,7 @@ import (
 func tourCommand() *cobra.Command {
 	var (
 		endpoints                    []string
-		key, secret                  string
+		key, secret, evacuate        string
 		cut, heal, stopNode, startIt string
 		cutFor                       time.Duration
 		restore                      bool
@@ -38,7 +38,7 @@ partition. These commands run in a shell with the region's name in $REGION.`,
 			if err := settle(cmd); err != nil {
 				return err
 			}
-			o := tour.Options{AccessKey: key, SecretKey: secret, CutFor: cutFor, Restore: restore, Out: os.Stdout}
+			o := tour.Options{AccessKey: key, SecretKey: secret, CutFor: cutFor, Restore: restore, EvacuateEndpoint: evacuate, Out: os.Stdout}
 			for _, e := range endpoints {
 				region, endpoint, ok := strings.Cut(e, "=")
 				if !ok {
@@ -66,6 +66,7 @@ partition. These commands run in a shell with the region's name in $REGION.`,
 	f.StringVar(&startIt, "start-node", "", "command that restarts the killed node")
 	f.DurationVar(&cutFor, "cut-for", 5*time.Second, "duration of the partition")
 	f.BoolVar(&restore, "restore", false, "also delete a table and restore it; needs an object store, and leaves a system backup for 35 days")
+	f.StringVar(&evacuate, "evacuate-endpoint", "", "also evacuate and resume the first region through this operations port; ALL its tables briefly refuse writes")
 	return cmd
 }
 

@@ -1,6 +1,6 @@
 // Package tour shows what Roundtable is for, on a running system and through
-// nothing but the public API: a table that every region writes, conflicts,
-// a restore, a lost node, a cut region, and that all regions hold the same items
+// its API and operator routes: a table that every region writes, conflicts,
+// a restore, an evacuation, a lost node, a cut region, and that all regions hold the same items
 // in the end. Each step is a check that can fail.
 //
 // It knows clients and endpoints. How nodes are stopped and regions are cut is
@@ -53,6 +53,9 @@ type Options struct {
 	// Restore adds a step that deletes a table and restores it. The first region needs an object
 	// store, and keeps the table's system backup for 35 days.
 	Restore bool
+	// EvacuateEndpoint is the operations port of a node in the first region. It adds a step that
+	// evacuates that region, so all its tables briefly refuse writes.
+	EvacuateEndpoint string
 	// Out is where the tour narrates.
 	Out io.Writer
 }
@@ -92,7 +95,7 @@ func Run(ctx context.Context, o Options) error {
 		t.clients = append(t.clients, client(r, o))
 	}
 	for _, s := range t.steps() {
-		if !t.take(ctx, s) && s.needed {
+		if !t.take(ctx, s) && (s.needed || ctx.Err() != nil) {
 			break
 		}
 	}
@@ -119,6 +122,9 @@ func (t *Tour) steps() []step {
 	)
 	if t.options.Restore {
 		steps = append(steps, step{"a table is deleted by mistake and restored", t.restoreDeletedTable, false})
+	}
+	if t.options.EvacuateEndpoint != "" {
+		steps = append(steps, step{first + " is evacuated and resumed: a counter loses no increment", t.evacuate, false})
 	}
 	if t.options.Environment != nil {
 		steps = append(steps,

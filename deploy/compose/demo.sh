@@ -118,6 +118,7 @@ echo
   --endpoint "eu-west-1=http://127.0.0.1:${ports}8201" \
   --endpoint "ap-northeast-1=http://127.0.0.1:${ports}8301" \
   --access-key ROUNDTABLEDEMO --secret-key roundtable-demo-secret --restore \
+  --evacuate-endpoint "http://127.0.0.1:${ports}9101" \
   --cut "'$hook' cut \$REGION" --heal "'$hook' heal \$REGION" \
   --stop-node "'$hook' kill \$REGION" --start-node "'$hook' start \$REGION"
 

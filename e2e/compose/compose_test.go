@@ -61,7 +61,7 @@ func TestDemo(t *testing.T) {
 	said := d.script(3*time.Minute, "demo.sh")
 	for _, held := range []string{
 		"ok      a table is deleted by mistake and restored", "ok      a node of us-east-1 is killed",
-		"ok      ap-northeast-1 is cut off", "all 10 checks passed",
+		"ok      ap-northeast-1 is cut off", "all 11 checks passed",
 	} {
 		if !strings.Contains(said, held) {
 			t.Fatalf("the demo did not say %q", held)
