@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -42,7 +43,11 @@ nodes restart. Run the command again to go on waiting.`,
 				return http.MethodGet, path + "/evacuation" // which cannot undo a resume
 			})
 			if errors.Is(err, errStillWaiting) {
-				return fmt.Errorf("%w\nregion %s still refuses writes: run the command again, or roundtable region resume", err, args[0])
+				scope := args[0]
+				if table := cmd.Flag("table").Value.String(); table != "" {
+					scope += " --table " + table
+				}
+				return fmt.Errorf("%w\nregion %s still refuses writes: run the command again, or roundtable region resume %s", err, args[0], scope)
 			}
 			if err != nil || w.json {
 				return err
@@ -70,7 +75,7 @@ func showEvacuated(out io.Writer, region string, tables []process.EvacuatedTable
 		case t.ReadOnly:
 			note = "read-only there: change the tag " + catalog.WriteRegionsTag
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\n", t.Name, orDash(strings.Join(t.Replicas, ", ")), note)
+		fmt.Fprintf(w, "%s\t%s\t%s\n", t.Name, cmp.Or(strings.Join(t.Replicas, ", "), region+" only"), note)
 	}
 	fmt.Fprintf(w, "\nEvacuated %s from %s; no write was lost.\n", plural(len(tables)-local, "replicated table"), region)
 	if local > 0 {

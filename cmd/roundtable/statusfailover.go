@@ -13,6 +13,9 @@ func showEvacuations(w io.Writer, all []process.Evacuation) {
 	for _, e := range all {
 		fmt.Fprintf(w, "Warning: %s\n", describeEvacuation(e))
 	}
+	if len(all) > 0 {
+		fmt.Fprint(w, "Only roundtable region evacuate confirms that the other regions have the earlier writes.\n\n")
+	}
 }
 
 func describeEvacuation(e process.Evacuation) string {
