@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/cmd/local"
 )
@@ -46,6 +47,8 @@ type run struct {
 	Options
 	random *rand.Rand
 	result *Result
+	// failover is nil for existing regions, whose operations ports are unknown.
+	failover *traffic.Failover
 }
 
 // Run makes tables, breaks one thing after the other until the time is over, ctx ends or a
@@ -57,6 +60,9 @@ func Run(ctx context.Context, o Options) (*Result, error) {
 	bank, err := r.open(ctx)
 	if err != nil {
 		return nil, errors.Join(err, r.drop(ctx))
+	}
+	if err := r.startFailover(ctx); err != nil {
+		return nil, errors.Join(err, bank.Stop())
 	}
 	begin := time.Now()
 	for ctx.Err() == nil && time.Since(begin) < o.Duration && r.result.Broken == nil {
@@ -93,13 +99,32 @@ func (r *run) open(ctx context.Context) (*sdk.Bank, error) {
 	return sdk.StartBank(context.WithoutCancel(ctx), client, tellers, r.checking(), r.savings())
 }
 
-// close counts the money once all is healed.
+// startFailover starts the counter that moves between regions. Only its own table is evacuated.
+func (r *run) startFailover(ctx context.Context) error {
+	if r.Plan.deployment == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, setUp)
+	defer cancel()
+	r.failover = sdk.NewFailover(r.Regions, r.Table+"-failover")
+	if err := sdk.GlobalTable(ctx, r.Regions, r.failover.Table); err != nil {
+		return err
+	}
+	return r.failover.Start(ctx)
+}
+
+// close checks the money and the counter once all is healed.
 func (r *run) close(ctx context.Context, bank *sdk.Bank) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), tearDown)
 	defer cancel()
 	r.result.broken(bank.Stop())
 	r.result.broken(bank.Check(ctx))
 	r.result.Transactions = bank.Moved()
+	if f := r.failover; f != nil {
+		f.Stop()
+		r.result.broken(f.Check(ctx))
+		r.result.Evacuations, r.result.Increments = f.Evacuations(), f.Counter.Acknowledged()
+	}
 }
 
 // drop removes the tables, where there are any and somebody else has use for the regions.

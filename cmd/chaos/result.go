@@ -36,6 +36,9 @@ type Result struct {
 	Undecided  int `json:"undecided"`
 	// Transactions have moved money.
 	Transactions int `json:"transactions"`
+	// Evacuations completed while clients made Increments of one counter. With none, failover was not checked.
+	Evacuations int `json:"evacuations"`
+	Increments  int `json:"increments"`
 	// Lag is how long after their acknowledgement writes were seen in another region.
 	Lag Lag `json:"lag"`
 	// Converge is the longest that regions took to be the same after the last write.

@@ -21,6 +21,11 @@ func (r *Result) Write(out io.Writer) error {
 	fmt.Fprintf(w, "deleted items that came back\t%d\t\n", r.Resurrected)
 	fmt.Fprintf(w, "histories checked\t%d\t%d operations, %d histories undecided\n", r.Histories, r.Operations, r.Undecided)
 	fmt.Fprintf(w, "transactions\t%d\t\n", r.Transactions)
+	if r.Evacuations > 0 {
+		fmt.Fprintf(w, "evacuations\t%d\t%d increments acknowledged\n", r.Evacuations, r.Increments)
+	} else {
+		fmt.Fprintln(w, "evacuations\t0\tfailover was not checked")
+	}
 	fmt.Fprintf(w, "lag between regions\t%s\tp99 %s, at most %s\n", span(r.Lag.P50), span(r.Lag.P99), span(r.Lag.Max))
 	fmt.Fprintf(w, "convergence time\t%s\tmaximum, after the last write\n", span(r.Converge))
 	fmt.Fprintln(w, "\nFAULT\tTIMES\tLASTED\tNO WRITE\tNO STRONG READ\tNO EVENTUAL READ\tCONVERGED AFTER")

@@ -42,6 +42,7 @@ write was lost, the regions did not converge, or another guarantee was violated.
 
 By default it starts three regions of three local processes each, and removes them
 on exit. After a violation it keeps their data and logs and prints the location.
+One application increments a counter, evacuates its table and switches regions.
 --faults selects from:
 
   kill       kill -9 of one node, two nodes, a region or all nodes
@@ -57,7 +58,7 @@ on exit. After a violation it keeps their data and logs and prints the location.
 
 With --endpoints, it uses temporary tables in existing regions. Inject faults
 yourself, or pass --fault "name=command;command". The command after the last
-semicolon heals the fault.
+semicolon heals the fault. Nothing is evacuated.
 
 Ctrl-C ends the current round, heals the fault, runs the checks and prints the result.`,
 		Example: `  roundtable chaos

@@ -1,0 +1,60 @@
+package sdk
+
+import (
+	"context"
+	"math/rand/v2"
+	"net/http"
+	"strconv"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
+
+	"github.com/roundtabledb/roundtable/cmd/chaos/check"
+	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
+	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/cmd/operations"
+)
+
+// NewFailover returns the application for an empty global table. It needs the nodes' operations ports.
+func NewFailover(regions []*local.Region, table string) *traffic.Failover {
+	f := &traffic.Failover{Table: table}
+	var clients []*dynamodb.Client
+	for _, r := range regions {
+		f.Regions, clients = append(f.Regions, r.Name), append(clients, Client(r, Once))
+	}
+	key := map[string]types.AttributeValue{PK: &types.AttributeValueMemberS{Value: "counter"}}
+	f.Increment = func(ctx context.Context, region int) (int, check.Outcome) {
+		out, err := clients[region].UpdateItem(ctx, &dynamodb.UpdateItemInput{
+			TableName: &table, Key: key, UpdateExpression: aws.String("ADD n :one"), ReturnValues: types.ReturnValueAllNew,
+			ExpressionAttributeValues: map[string]types.AttributeValue{":one": &types.AttributeValueMemberN{Value: "1"}},
+		})
+		if blames(err) {
+			return 0, check.Refused
+		} else if err != nil {
+			return 0, check.Unknown
+		}
+		return counterValue(out.Attributes), check.Done
+	}
+	f.Read = func(ctx context.Context, region int) (int, error) {
+		out, err := clients[region].GetItem(ctx, &dynamodb.GetItemInput{TableName: &table, Key: key, ConsistentRead: aws.Bool(true)})
+		if err != nil {
+			return 0, err
+		}
+		return counterValue(out.Item), nil
+	}
+	f.Post = func(ctx context.Context, region int, path string) error {
+		nodes := regions[region].Nodes
+		_, err := operations.Ask(ctx, http.MethodPost, nodes[rand.IntN(len(nodes))].Operations, path)
+		return err
+	}
+	return f
+}
+
+// counterValue returns 0 for a missing or malformed counter, which the checker reports as a loss.
+func counterValue(item map[string]types.AttributeValue) (value int) {
+	if n, ok := item["n"].(*types.AttributeValueMemberN); ok {
+		value, _ = strconv.Atoi(n.Value)
+	}
+	return value
+}
