@@ -165,13 +165,14 @@ func (p *Process) post(ctx context.Context, operation, body string, out any) err
 		return err
 	}
 	if strings.HasPrefix(operation, "/") {
-		req.URL.Path = operation
+		req.URL.Path, req.URL.RawQuery, _ = strings.Cut(operation, "?")
 	} else {
 		req.Header.Set("X-Amz-Target", operation)
 	}
+	req.Host = "localhost" // the simulated client runs on the node's machine, as an operator would
 	req.Header.Set("Content-Type", "application/x-amz-json-1.0")
 	transport := http.Transport{DisableKeepAlives: true, DialContext: func(_ context.Context, _, address string) (net.Conn, error) {
-		return p.node.region.world.net.Dial(ctx, "client", address)
+		return p.node.region.world.net.Dial(ctx, "127.0.0.1", address)
 	}}
 	resp, err := transport.RoundTrip(req)
 	if err != nil {

@@ -33,6 +33,9 @@ const logSegment = 256 << 10
 // compareEvery is how often regions compare the orders, beside everything else.
 const compareEvery = 5 * time.Second
 
+// watermarkInterval saves CPU time in the runs that do not check watermarks.
+const watermarkInterval = time.Hour
+
 // Node is one machine: a disk, a clock and a place in the network. The process
 // on it comes and goes.
 type Node struct {
@@ -176,7 +179,7 @@ func (p *Process) config() process.Config {
 	c := process.Config{
 		Cluster: "sim", Remotes: w.remotes(n.region), CompareEvery: -1, Logger: p.logger(),
 		DialRemote: func(ctx context.Context, _, address string) (net.Conn, error) { return p.dial(ctx, address) },
-		Tuning:     process.Tuning{Replication: o.tuneReplication, Unions: p.tuneUnions, JobConcurrency: 2},
+		Tuning:     process.Tuning{Replication: o.tuneReplication, Unions: p.tuneUnions, JobConcurrency: 2, WatermarkInterval: watermarkInterval},
 		Node: node.Config{
 			ID: n.id, Region: n.region.Name, Dir: p.dir, LogFS: n.disk.log, FreeSpace: n.freeSpace,
 			MemoryBudget: 32 << 20, LogSegmentBytes: logSegment,

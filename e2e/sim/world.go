@@ -18,7 +18,8 @@
 // add splits, moves and hibernation to all three. Those from DrawIndexes have partitioned indexes,
 // and those from DrawDamage damaged files. Plans from DrawReplicas add and delete replicas over slow
 // links, and may have a region whose clock is wrong by hours. TestDeliverySeeds adds triggers, Kinesis,
-// zero-ETL, exports and auto scaling to the plans of DrawBackups.
+// zero-ETL, exports and auto scaling to the plans of DrawBackups. TestFailoverSeeds checks watermarks
+// and evacuations.
 package sim
 
 import (

@@ -38,6 +38,7 @@ var simulations = []struct {
 	{"TestDamageSeeds", "SIM_DAMAGE", 8},
 	{"TestReplicaSeeds", "SIM_REPLICAS", 6},
 	{"TestDeliverySeeds", "SIM_DELIVERY", 3},
+	{"TestFailoverSeeds", "SIM_FAILOVER", 6},
 	{"TestDisksGoBack", "SIM_DISKS", 1},
 	{"TestNights", "SIM_NIGHTS", 1},
 }

@@ -1,0 +1,258 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sort"
+	"sync"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/router"
+	"github.com/roundtabledb/roundtable/cmd/chaos/check"
+	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/machine"
+	"github.com/roundtabledb/roundtable/storage/version"
+)
+
+// The guarantees that Failover checks, besides check.IncrementsKept.
+const (
+	WatermarksHold = "a replica has every write that was acknowledged before its watermark"
+	WaitsHold      = "after a wait, the replicas have every write that was acknowledged before it"
+)
+
+// ack is an acknowledged write to the orders. Only that of a shared item needs a version: any other
+// item is put once, and deleted at most once.
+type ack struct {
+	at      time.Time
+	op      traffic.Operation
+	version version.Version
+}
+
+// in reports whether an item has the write or a newer state.
+func (a ack) in(s machine.Stored) bool {
+	return (s.Tombstone || s.Item != nil && a.op.Kind != check.Delete) && s.Version.Compare(a.version) >= 0
+}
+
+// ackLog has one region's writes, in order of true time.
+type ackLog struct {
+	mu  sync.Mutex
+	all []ack
+}
+
+func (l *ackLog) add(op traffic.Operation, v version.Version) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.all = append(l.all, ack{time.Now(), op, v})
+}
+
+func (l *ackLog) before(t time.Time) []ack {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.all[:sort.Search(len(l.all), func(i int) bool { return !l.all[i].at.Before(t) })]
+}
+
+// write is a region's client of the orders. Its transactions also lock an item that all regions overwrite.
+func (f *Failover) write(ctx context.Context, r *Region) {
+	random := rand.New(rand.NewPCG(f.Plan.Seed, uint64(r.index)))
+	strandAt, stranded := time.Now().Add(f.strandAt[r.index]), false
+	put := func(name ...any) traffic.Operation {
+		return traffic.Operation{Key: traffic.Key{Table: Orders, Name: fmt.Sprint(name...)}, Kind: check.Write}
+	}
+	var deletable []traffic.Key
+	for n := 0; duty.Sleep(ctx, upTo(random, 4*f.Plan.Pause)); n++ {
+		shared := put("shared-", random.IntN(3))
+		ops := []traffic.Operation{shared, put(r.Name, "-a", n), put(r.Name, "-b", n)}
+		if len(deletable) > 20 {
+			ops, deletable = append(ops, traffic.Operation{Key: deletable[0], Kind: check.Delete}), deletable[1:]
+		}
+		if random.IntN(3) > 0 {
+			ops = ops[random.IntN(len(ops)):][:1]
+		}
+		p := r.anyProcess()
+		if p == nil || !r.use(shared.Key) {
+			continue
+		}
+		res, err := p.execute(ctx, ops...)
+		r.done(shared.Key)
+		if err != nil {
+			continue
+		}
+		for _, op := range ops {
+			if len(ops) == 1 {
+				f.acks[r.index].add(op, res.Version)
+			} else {
+				f.acks[r.index].add(op, version.Version{})
+			}
+			if op.Kind == check.Write && op.Key != shared.Key {
+				deletable = append(deletable, op.Key)
+			}
+		}
+		if len(ops) > 1 && !stranded && time.Now().After(strandAt) {
+			stranded = true
+			f.strand(ctx, p.node)
+		}
+	}
+}
+
+// strand cuts off a coordinator that has just acknowledged a transaction, so that its locks remain.
+func (f *Failover) strand(ctx context.Context, n *Node) {
+	f.log.Notef("%s is cut off after acknowledging a transaction", n.host)
+	f.applyToNetwork(Event{Kind: Blink, Region: n.region.index}, n)
+	duty.Sleep(ctx, 4*time.Second)
+	f.between(n.region, n.region, f.net.Heal)
+}
+
+// execute runs one write, or several as a transaction.
+func (p *Process) execute(ctx context.Context, ops ...traffic.Operation) (res command.Result, err error) {
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	defer context.AfterFunc(p.ctx, cancel)()
+	t, err := p.Node.Router().Lookup(ops[0].Key.Table)
+	if err != nil {
+		return res, err
+	}
+	cmds := make([]router.TableCommand, len(ops))
+	for i, op := range ops {
+		attributes := keyOf(&t.Table, op.Key.Name)
+		key, err := t.EncodeKey(attributes)
+		if err != nil {
+			return res, err
+		}
+		cmds[i].Table = t
+		if cmds[i].Command, err = commandOf(op, key, attributes); err != nil {
+			return res, err
+		}
+	}
+	if len(cmds) == 1 {
+		res, err = p.Node.Router().Execute(ctx, t, cmds[0].Command)
+	} else {
+		res, err = p.Node.Router().Transact(ctx, cmds, nil)
+	}
+	if p.ctx.Err() != nil {
+		return res, p.ctx.Err() // no client has seen the response
+	} else if err == nil && res.Err != nil {
+		return res, res.Err
+	}
+	return res, err
+}
+
+// claim says that a replica has the writes that a source acknowledged before a true time.
+type claim struct {
+	promise string
+	source  int
+	before  time.Time
+}
+
+// cursor identifies a count of writes that have been verified. A restart or a new replica begins at 0.
+type cursor struct {
+	process *Process
+	tableID string
+	source  int
+}
+
+// verify checks a claim at a process of the replica. It returns how many more writes it has found,
+// and whether those were all.
+func (f *Failover) verify(ctx context.Context, p *Process, c claim, verified map[cursor]int) (found int, all bool) {
+	t, ok := p.Node.Router().Table(Orders)
+	if !ok {
+		return 0, false
+	}
+	at, acks := cursor{p, t.ID, c.source}, f.acks[c.source].before(c.before)
+	acks = acks[min(len(acks), verified[at]):]
+	for _, a := range slices.Backward(acks) { // the newest could arrive during the check
+		if has, err := p.has(ctx, t, a); err != nil || p.ctx.Err() != nil {
+			return 0, false
+		} else if !has {
+			f.violated(c.promise, "%s lacks the %v of %v, which %s acknowledged at %v, but should be complete through %v",
+				p.node.host, a.op.Kind, a.op.Key, regionNames[c.source], a.at.Sub(f.begin), c.before.Sub(f.begin))
+			break
+		}
+	}
+	verified[at] += len(acks)
+	return len(acks), true
+}
+
+// has tries an eventually consistent read first, because a consistent one takes time and resolves locks.
+func (p *Process) has(ctx context.Context, t *catalog.Table, a ack) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	key, err := t.EncodeKey(keyOf(&t.Table, a.op.Key.Name))
+	if err != nil {
+		return false, err
+	}
+	stored, err := p.Node.Router().Stored(ctx, t, key, false)
+	if err != nil || !a.in(stored) {
+		stored, err = p.Node.Router().Stored(ctx, t, key, true)
+	}
+	return a.in(stored), err
+}
+
+// claims returns the process's watermarks of the orders, converted from region time to true time.
+func (p *Process) claims() (all []claim) {
+	for _, w := range p.server.Watermarks() {
+		if w.Table == Orders && !w.CompleteThrough.IsZero() {
+			all = append(all, claim{WatermarksHold, slices.Index(regionNames, w.Source), time.Now().Add(-w.Staleness)})
+		}
+	}
+	return all
+}
+
+// checkWatermarks samples a node's watermarks, and counts those that cover new writes.
+func (f *Failover) checkWatermarks(ctx context.Context, n *Node) {
+	verified := map[cursor]int{}
+	for range duty.Ticks(ctx, 25*time.Millisecond) {
+		if p, ok := n.Up(); ok {
+			for _, c := range p.claims() {
+				if found, _ := f.verify(ctx, p, c, verified); found > 0 {
+					f.watermarks.Add(1)
+				}
+			}
+		}
+	}
+}
+
+// watermarksPassed returns nil once all nodes have a later watermark for all other regions.
+func (f *Failover) watermarksPassed(t time.Time) error {
+	for _, r := range f.Regions {
+		for _, p := range r.processes() {
+			if all := p.claims(); len(all) < len(f.Regions)-1 || slices.ContainsFunc(all, func(c claim) bool { return c.before.Before(t) }) {
+				return fmt.Errorf("the watermarks of %s do not advance: %+v", p.node.host, p.server.Watermarks())
+			}
+		}
+	}
+	return nil
+}
+
+// checkWaits calls the wait route in a region, for all replicas or for one direction.
+func (f *Failover) checkWaits(ctx context.Context, r *Region) {
+	random := rand.New(rand.NewPCG(f.Plan.Seed, uint64(0x3a17+r.index)))
+	verified := map[cursor]int{}
+	for duty.Sleep(ctx, upTo(random, time.Second)) {
+		path, sources := "/replication/"+Orders+"/wait?timeout=2s", random.Perm(len(f.Regions))
+		if random.IntN(2) == 0 {
+			path, sources = path+"&from="+regionNames[sources[0]]+"&to="+regionNames[sources[1]], sources[:1]
+		}
+		var out struct{ Replicas []string }
+		called := time.Now()
+		if f.post(ctx, r.index, path, "", &out) != nil {
+			continue
+		}
+		checked := len(out.Replicas) > 0
+		for _, name := range out.Replicas {
+			p := f.Regions[slices.Index(regionNames, name)].anyProcess()
+			for _, source := range sources {
+				if checked = checked && p != nil; checked {
+					_, checked = f.verify(ctx, p, claim{WaitsHold, source, called}, verified)
+				}
+			}
+		}
+		if checked {
+			f.waits.Add(1)
+		}
+	}
+}
