@@ -53,10 +53,23 @@ func (s *Service) wait(ctx context.Context, table string, from, to []string, bef
 	if err != nil {
 		return nil, err
 	}
+	pending, err := s.directions(t, from, to)
+	if err != nil {
+		return nil, err
+	}
+	return selected(s.replicas(t), to), s.awaitDelivery(ctx, pending, before, deadline)
+}
+
+// directions returns what a wait must check.
+func (s *Service) directions(t *catalog.Table, from, to []string) (map[direction][]*catalog.Table, error) {
+	// A replica that has left has no remotes, and would pass for a regional table until it is deleted.
+	if g, self := t.Global, s.env.Region; g != nil && g.Shared(self) && !g.Members[self].Present {
+		return nil, storage.Validationf("region %s is no longer a replica of table %s", self, t.Name)
+	}
 	replicas := s.replicas(t)
 	for _, region := range slices.Concat(from, to) {
 		if !slices.Contains(replicas, region) {
-			return nil, storage.Validationf("table %s has no replica in region %q", table, region)
+			return nil, storage.Validationf("table %s has no replica in region %q", t.Name, region)
 		}
 	}
 	pending := map[direction][]*catalog.Table{}
@@ -67,7 +80,7 @@ func (s *Service) wait(ctx context.Context, table string, from, to []string, bef
 			}
 		}
 	}
-	return selected(replicas, to), s.awaitDelivery(ctx, pending, before, deadline)
+	return pending, nil
 }
 
 // replicas returns the regions that have a table, in order.
