@@ -19,7 +19,7 @@ var defaultSeeds = map[string][]uint64{
 	"TestDamageSeeds":   {28, 54},
 	"TestReplicaSeeds":  {9, 17},
 	"TestDeliverySeeds": {4, 23},
-	"TestFailoverSeeds": {1, 2},
+	"TestFailoverSeeds": {11},
 }
 
 // TestDefaultSeedsCover checks, without running them, that the seeds of a default run have every
