@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -17,20 +16,19 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
 func startMoto(t *testing.T) string {
-	cmd := exec.CommandContext(t.Context(), "python3", "moto/serve.py")
-	cmd.Env = append(os.Environ(), "PYTHONPATH="+libraries(t, "moto", "python3"), "AWS_PROFILE=old")
-	cmd.Stderr = t.Output()
-	out, err := cmd.StdoutPipe()
+	p, err := local.Start("moto", "", "env", "PYTHONPATH="+libraries(t, "moto", "python3"), "AWS_PROFILE=old", "python3", "moto/serve.py")
 	must(t, err)
-	must(t, cmd.Start())
-	t.Cleanup(func() { _ = cmd.Wait() })
+	t.Cleanup(func() { t.Log(p.Tail(40)); must(t, p.Kill()) })
 	var url string
-	_, err = fmt.Fscanln(out, &url)
-	must(t, err)
+	must(t, harness.Until(within(t, 2*time.Minute), "moto to listen", func(context.Context) (bool, error) {
+		url = regexp.MustCompile(`http://127\.0\.0\.1:\d+`).FindString(p.Output())
+		return url != "", nil
+	}))
 	return url
 }
 
