@@ -126,11 +126,12 @@ func (s *Service) persist(ctx context.Context) {
 
 // load restores the stored watermarks. If the whole region was down, that time was an outage.
 func (s *Service) load(ctx context.Context) error {
-	if !s.env.System.Exists() {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
+	// The system table may be readable before the catalog has a leader.
+	if err := s.node.Catalog().Refresh(ctx); err != nil || !s.env.System.Exists() {
+		return err
+	}
 	records, err := s.records(ctx, "")
 	if err != nil {
 		return err

@@ -195,7 +195,7 @@ func (s *Service) poll(ctx context.Context, region string) {
 		src.reason, src.unsupported = reason, errors.Is(r.err, link.ErrNoWatermarks)
 		changed := src.noteOutage(outageIntervals * s.interval)
 		if !through.IsZero() {
-			changed = changed || src.through.IsZero()
+			changed = changed || src.through.IsZero() || !src.loaded.IsZero() // a stored outage may have ended
 			src.advance(through, now)
 		}
 		if src.noteOutage(outageIntervals*s.interval) || changed {

@@ -86,7 +86,8 @@ func TestOutage(t *testing.T) {
 		time.Sleep(time.Minute)
 		d.Start("us-1")
 		time.Sleep(30 * time.Second)
-		if w := watermark(t, d, "us"); len(w.Outages) != 2 || w.Outages[1].From.After(began) || w.Outages[1].To.Before(began.Add(time.Minute)) {
+		if w := watermark(t, d, "us"); len(w.Outages) != 2 || w.Outages[0].To.After(healed.Add(time.Minute)) ||
+			w.Outages[1].From.After(began) || w.Outages[1].To.Before(began.Add(time.Minute)) {
 			t.Fatalf("stopped at %v: got %+v", began, w)
 		}
 	})
