@@ -2,6 +2,7 @@ package sender
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/roundtabledb/roundtable/replication/link"
@@ -23,12 +24,22 @@ func (all barriers) add(b barrier) barriers {
 	if n := len(all); n > 0 && all[n-1].seq == b.seq {
 		all = all[:n-1]
 	} else if n == maxBarriers {
-		for i := range n / 2 {
-			all[i] = all[2*i]
-		}
-		all = all[:n/2]
+		return append(all, b).thin()
 	}
 	return append(all, b)
+}
+
+// thin drops the barrier that leaves the smallest gap. The rest stay spread over the backlog, so the
+// watermark advances however long that is.
+func (all barriers) thin() barriers {
+	gap := func(i int) time.Duration { return all[i+1].at.Sub(all[i-1].at) }
+	drop := 1
+	for i := 2; i < len(all)-1; i++ {
+		if gap(i) < gap(drop) {
+			drop = i
+		}
+	}
+	return slices.Delete(all, drop, drop+1)
 }
 
 // advance drops the barriers that precede the newest delivered one.

@@ -22,6 +22,17 @@ func TestBarriersAreBoundedAndNeverAhead(t *testing.T) {
 	}
 }
 
+func TestBarriersFollowASteadyBacklog(t *testing.T) {
+	const backlog = 600
+	var all barriers
+	for seq := range uint64(10 * backlog) {
+		acked := seq - min(seq, backlog)
+		if all = all.add(barrier{time.Unix(int64(seq), 0), seq}).advance(acked); acked-all[0].seq > backlog/10 {
+			t.Fatalf("%d is acknowledged, but the watermark is at %d", acked, all[0].seq)
+		}
+	}
+}
+
 func TestBackfillLeavesOlderStatesToTheirRegion(t *testing.T) {
 	p := position{phase: Scan, joined: at(100_000, "amber")}
 	if mayReplaceUnsent(at(1000, "cedar"), p) || !mayReplaceUnsent(at(99_000, "cedar"), p) {
