@@ -69,9 +69,11 @@ func (sc scope) tables(state *catalog.State) (tables []*catalog.Table) {
 	return tables
 }
 
-// successors returns the regions that take a table over.
+// successors returns the regions that take a table over. A replica that is being deleted cannot.
 func (s *Service) successors(t *catalog.Table, to []string) []string {
-	others := slices.DeleteFunc(slices.Clone(s.replicas(t)), func(region string) bool { return region == s.env.Region })
+	others := slices.DeleteFunc(slices.Clone(s.replicas(t)), func(region string) bool {
+		return region == s.env.Region || t.Strong == nil && t.Global.Members[region].Draining()
+	})
 	if named := selected(others, to); len(named) > 0 {
 		return named
 	}
@@ -83,7 +85,7 @@ func (s *Service) checkScope(sc scope) error {
 	tables := sc.tables(s.state())
 	for _, region := range sc.to {
 		if !slices.ContainsFunc(tables, func(t *catalog.Table) bool { return slices.Contains(s.successors(t, nil), region) }) {
-			return storage.Validationf("region %q has no other replica of the evacuated tables", region)
+			return storage.Validationf("region %q has no other replica of the evacuated tables, or it is being deleted", region)
 		}
 	}
 	for _, t := range tables {
@@ -132,6 +134,9 @@ func (s *Service) verifyEvacuation(ctx context.Context, sc scope) ([]EvacuatedTa
 	for _, t := range sc.tables(fenced) {
 		to := s.successors(t, sc.to)
 		report = append(report, EvacuatedTable{t.Name, to, !t.Local() && len(to) > 0, len(to) > 0 && len(selected(to, t.WriteRegions())) == 0})
+		if len(to) == 0 {
+			to = s.remotes(t) // their deletion may yet be canceled
+		}
 		for _, region := range to {
 			if d := (direction{s.env.Region, region}); t.Strong == nil {
 				pending[d] = append(pending[d], t)

@@ -166,7 +166,12 @@ func (s *Service) TrafficReady(r *http.Request) error {
 		if tableID != "" && tableID != t.ID || len(from) > 0 && !slices.Contains(from, id.region) {
 			continue
 		}
-		// A replica that is being backfilled has no clients, so it neither serves nor makes stale data.
+		for _, region := range []string{s.env.Region, id.region} {
+			if m := t.Global.Members[region]; m.Again && m.Status == catalog.ReplicaCreating {
+				return fmt.Errorf("a replica in %s has lost data and is being backfilled again", region)
+			}
+		}
+		// A new replica has no clients yet, so it neither serves nor makes stale data.
 		if w := s.watermark(id, t); w.State != Backfilling && w.CompleteThrough.IsZero() {
 			return fmt.Errorf("the staleness of writes from %s is unknown", id.region)
 		} else if w.Staleness > limit {

@@ -181,3 +181,18 @@ func TestReadOnlyReplica(t *testing.T) {
 		}
 	})
 }
+
+func TestEvacuateDoesNotCountOnADeletedReplica(t *testing.T) {
+	processtest.Run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}}, func(t *testing.T, d *processtest.Deployment) {
+		global(t, d, "us", "ap")
+		cut(d, "us", "ap") // so that the deletion cannot finish
+		must(t, put(t, d.At("us"), "orders", "k"))
+		_, err := d.At("eu").Client.UpdateTable(t.Context(), &dynamodb.UpdateTableInput{
+			TableName:      new("orders"),
+			ReplicaUpdates: []types.ReplicationGroupUpdate{{Delete: &types.DeleteReplicationGroupMemberAction{RegionName: new("us")}}},
+		})
+		must(t, err)
+		contains(t, call(t, d, "eu", "POST /regions/eu/evacuate?to=us", 400), "being deleted")
+		contains(t, call(t, d, "eu", "POST /regions/eu/evacuate", 200), `"replicas":["ap"]`)
+	})
+}

@@ -133,3 +133,19 @@ func TestWaitCoversAWriteThatAThirdRegionReplaced(t *testing.T) {
 		contains(t, call(t, d, "eu", "POST /replication/orders/wait?timeout=1s", 504), "from ap to us")
 	})
 }
+
+func TestAReplicaThatLostDataIsNotFresh(t *testing.T) {
+	processtest.Run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}}, func(t *testing.T, d *processtest.Deployment) {
+		global(t, d, "us")
+		cut(d, "eu", "us")
+		g := d.At("us").Record("orders").Global
+		for _, region := range []string{"us", "eu"} {
+			must(t, d.At(region).Replicator().Tables().Refill(t.Context(), g.ID, "us", g.Members["us"].Version))
+			contains(t, call(t, d, region, "GET /readyz/traffic?max-staleness=1m", 503), "us has lost data")
+		}
+		d.Net.HealAll()
+		call(t, d, "us", "POST /replication/orders/wait?timeout=1m", 200)
+		time.Sleep(5 * time.Second)
+		call(t, d, "us", "GET /readyz/traffic?max-staleness=1m", 200)
+	})
+}
