@@ -42,12 +42,15 @@ nodes restart. Run the command again to go on waiting.`,
 				}
 				return http.MethodGet, path + "/evacuation" // which cannot undo a resume
 			})
-			if errors.Is(err, errStillWaiting) {
-				scope := args[0]
+			if errors.Is(err, errStillWaiting) || errors.Is(err, errOutcomeUnknown) {
+				scope, refuses := args[0], "still refuses"
+				if errors.Is(err, errOutcomeUnknown) {
+					refuses = "may already refuse"
+				}
 				if table := cmd.Flag("table").Value.String(); table != "" {
 					scope += " --table " + table
 				}
-				return fmt.Errorf("%w\nregion %s still refuses writes: run the command again, or roundtable region resume %s", err, args[0], scope)
+				return fmt.Errorf("%w\nregion %s %s writes: run the command again, or roundtable region resume %s", err, args[0], refuses, scope)
 			}
 			if err != nil || w.json {
 				return err

@@ -84,3 +84,22 @@ func TestParseBandwidth(t *testing.T) {
 		}
 	}
 }
+
+func TestFailedEvacuationSaysWhetherWritesAreRefused(t *testing.T) {
+	for status, want := range map[int]string{0: "may already refuse writes", 503: "may already refuse writes", 504: "still refuses writes", 403: "cause"} {
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			if status == 0 {
+				panic(http.ErrAbortHandler) // the node crashes
+			}
+			http.Error(w, "cause", status)
+		}))
+		cmd := regionCommand()
+		cmd.SilenceUsage, cmd.SilenceErrors = true, true
+		cmd.SetArgs([]string{"evacuate", "eu", "--timeout", "1ns", "--endpoint", node.URL})
+		err := cmd.ExecuteContext(t.Context())
+		node.Close()
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "region resume") == (status == 403) {
+			t.Errorf("status %d: got %v, want %q", status, err, want)
+		}
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,7 +19,10 @@ import (
 // waitStep is how long one request of a waiter waits.
 const waitStep = 5 * time.Second
 
-var errStillWaiting = errors.New("gave up waiting")
+var (
+	errStillWaiting   = errors.New("gave up waiting")
+	errOutcomeUnknown = errors.New("the request did not complete")
+)
 
 func replicationWaitCommand() *cobra.Command {
 	var w waiter
@@ -93,8 +97,10 @@ func (w *waiter) wait(cmd *cobra.Command, result any, next func(query url.Values
 		switch {
 		case err == nil && w.json:
 			return printIndented(cmd.OutOrStdout(), result)
-		case err == nil, told == "" && !pending, answered && refusal.Code < http.StatusInternalServerError:
+		case err == nil, told == "" && errors.Is(err, syscall.ECONNREFUSED), answered && refusal.Code < http.StatusInternalServerError:
 			return explain(err)
+		case told == "" && !pending:
+			return fmt.Errorf("%w: %w", errOutcomeUnknown, explain(err))
 		}
 		causes := "\n  " + strings.ReplaceAll(explain(err).Error(), "\n", "\n  ")
 		if !time.Now().Before(deadline) || !duty.Sleep(ctx, connectPoll) {
