@@ -16,8 +16,12 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/operations"
 )
 
-// waitStep is how long one request of a waiter waits.
-const waitStep = 5 * time.Second
+// The requests of a waiter double from waitStep to maxWaitStep. The first causes show soon, and an
+// evacuation, which each request verifies from the start, still finishes in a slow region.
+const (
+	waitStep    = 5 * time.Second
+	maxWaitStep = time.Minute
+)
 
 var (
 	errStillWaiting   = errors.New("gave up waiting")
@@ -88,8 +92,8 @@ func (w *waiter) wait(cmd *cobra.Command, result any, next func(query url.Values
 	query, deadline := scopeQuery(cmd), time.Now().Add(w.timeout)
 	ctx, cancel := context.WithDeadline(cmd.Context(), deadline.Add(2*waitStep))
 	defer cancel()
-	for told := ""; ; {
-		query.Set("timeout", max(0, min(waitStep, time.Until(deadline))).String())
+	for told, step := "", waitStep; ; step = min(2*step, maxWaitStep) {
+		query.Set("timeout", max(0, min(step, time.Until(deadline))).String())
 		method, path := next(query, told == "")
 		err := operations.Read(ctx, method, w.endpoint, path+"?"+query.Encode(), result)
 		refusal, answered := errors.AsType[*operations.Refusal](err)
