@@ -2,11 +2,15 @@ package dispatch
 
 import (
 	"context"
+	"errors"
+	"math"
 	"slices"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
@@ -27,13 +31,13 @@ type EventsRequest struct {
 
 // Events reads events of a group that were acknowledged before the call.
 func (d *Dispatcher) Events(ctx context.Context, t Target, req EventsRequest) (machine.Events, error) {
-	events := func(m *machine.Partition) (machine.Events, error) { return await(ctx.Done(), m, &req) }
+	events := func(m *machine.Partition) (machine.Events, error) { return await(ctx, m, &req) }
 	c := &call{target: t, method: transport.Events, body: appendEventsRequest(nil, req)}
 	return read(ctx, d, c, true, events, decodeEvents)
 }
 
 // await reads events of a partition, and waits for the first if it is asked to.
-func await(canceled <-chan struct{}, m *machine.Partition, req *EventsRequest) (machine.Events, error) {
+func await(ctx context.Context, m *machine.Partition, req *EventsRequest) (machine.Events, error) {
 	timer := time.NewTimer(req.Wait)
 	defer timer.Stop()
 	open := func(s machine.Stream) bool { return s.ID == req.Tail && s.End == 0 }
@@ -46,11 +50,49 @@ func await(canceled <-chan struct{}, m *machine.Partition, req *EventsRequest) (
 		select {
 		case <-changed:
 		case <-timer.C:
-			return found, nil
-		case <-canceled:
-			return found, nil
+			return confirmIdle(ctx, m, req)
+		case <-ctx.Done():
+			return confirmIdle(ctx, m, req)
 		}
 	}
+}
+
+// confirmIdle returns no events only if no acknowledged transaction can still add one. Readers take
+// an empty page to mean that they have seen every acknowledged write.
+func confirmIdle(ctx context.Context, m *machine.Partition, req *EventsRequest) (machine.Events, error) {
+	ctx, cancel := context.WithTimeout(ctx, maxWait)
+	defer cancel()
+	locked := AwaitLocks(ctx, m)
+	if errors.Is(locked, context.DeadlineExceeded) {
+		locked = storage.Errorf(storage.Unavailable, "the shard is waiting for an unfinished transaction")
+	}
+	found, err := m.Events(req.From, req.Limit, req.MaxBytes)
+	if err == nil && len(found.Events) == 0 {
+		err = locked
+	}
+	return found, err
+}
+
+const lockPoll = 10 * time.Millisecond
+
+// AwaitLocks waits for the transactions that hold locks now. A transaction is acknowledged before
+// its items in other partitions than the primary's are written.
+func AwaitLocks(ctx context.Context, p *machine.Partition) error {
+	var earlier map[command.TxnID]bool
+	return duty.Poll(ctx, lockPoll, func() (bool, error) {
+		if !p.Locked() {
+			return true, nil
+		}
+		locks, _, err := p.Abandoned(math.MaxInt64)
+		left := map[command.TxnID]bool{}
+		for _, l := range locks {
+			if earlier == nil || earlier[l.ID] {
+				left[l.ID] = true
+			}
+		}
+		earlier = left
+		return len(left) == 0, err
+	})
 }
 
 // maxWait bounds what another node may ask to wait.
@@ -68,7 +110,7 @@ func (d *Dispatcher) serveEvents(from cluster.NodeID, id cluster.GroupID, body [
 		reply(nil, err)
 		return
 	}
-	serveMuch(d, from, id, flags, reply, func(m *machine.Partition) (machine.Events, error) { return await(nil, m, &req) }, appendEvents)
+	serveMuch(d, from, id, flags, reply, func(m *machine.Partition) (machine.Events, error) { return await(context.Background(), m, &req) }, appendEvents)
 }
 
 func appendEventsRequest(dst []byte, q EventsRequest) []byte {

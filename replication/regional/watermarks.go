@@ -4,24 +4,20 @@ import (
 	"context"
 	"encoding/json"
 	"iter"
-	"math"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/dispatch"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/replication"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage"
-	"github.com/roundtabledb/roundtable/storage/command"
-	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
 const (
 	// watermarksTimeout is how long AskWatermarks waits for the slowest node.
 	watermarksTimeout = time.Second
-	lockPoll          = 10 * time.Millisecond
 	applyTimeout      = 5 * time.Second
 )
 
@@ -35,7 +31,7 @@ func (r *Node) Barrier(ctx context.Context, id cluster.GroupID) (uint64, error) 
 	}); err != nil {
 		return 0, err
 	}
-	if err := awaitLocks(ctx, g.Machine()); err != nil {
+	if err := dispatch.AwaitLocks(ctx, g.Machine()); err != nil {
 		return 0, err
 	}
 	// A lock disappears before the change that replaces it is published.
@@ -58,26 +54,6 @@ func await(ctx context.Context, start func(done func(error))) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-}
-
-// awaitLocks waits for the transactions that hold locks now. A transaction is acknowledged before
-// its items in other partitions than the primary's are written.
-func awaitLocks(ctx context.Context, p *machine.Partition) error {
-	var earlier map[command.TxnID]bool
-	return duty.Poll(ctx, lockPoll, func() (bool, error) {
-		if !p.Locked() {
-			return true, nil
-		}
-		locks, _, err := p.Abandoned(math.MaxInt64)
-		left := map[command.TxnID]bool{}
-		for _, l := range locks {
-			if earlier == nil || earlier[l.ID] {
-				left[l.ID] = true
-			}
-		}
-		earlier = left
-		return len(left) == 0, err
-	})
 }
 
 // AskWatermarks implements replication.Watermarked. It leaves out nodes that do not respond.
