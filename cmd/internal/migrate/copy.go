@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 
@@ -45,6 +46,9 @@ func (c Copy) Run(ctx context.Context) error {
 	}
 	c.TargetTable = cmp.Or(c.TargetTable, source.TableName)
 	c.Checkpoint = cmp.Or(c.Checkpoint, fmt.Sprintf("roundtable-copy-%08x.json", uint32(xxhash.Sum64String(c.route()))))
+	if c.SkipRejected != "" && samePath(c.SkipRejected, c.Checkpoint) {
+		return errors.New("--skip-rejected and --checkpoint must be different files")
+	}
 	if c.Reverse {
 		c = c.reversed()
 		if source, err = c.Source.describe(ctx, c.Table); err != nil {
@@ -87,6 +91,12 @@ func (c Copy) Run(ctx context.Context) error {
 		return fmt.Errorf("%w\nthe copy is incomplete: correct the item in the source, or add --skip-rejected FILE to skip and list such items; the command then resumes from %s", err, state.path)
 	}
 	return fmt.Errorf("%w\nthe copy is incomplete: run the same command again to resume from %s", err, state.path)
+}
+
+func samePath(a, b string) bool {
+	a, errA := filepath.Abs(a)
+	b, errB := filepath.Abs(b)
+	return errA == nil && errB == nil && a == b
 }
 
 func (c Copy) route() string {
@@ -224,6 +234,8 @@ func (c Copy) start(ctx context.Context, state *checkpoint, source, target *tabl
 	case target == nil:
 	case target.is(source):
 		return errSameTable
+	case c.Follow && source.replicatesTo(target) && target.replicatesTo(source):
+		return errors.New("the source and the target are replicas of one global table, so the copy would overwrite new writes with old ones; if they are in separate deployments, use the same region of both")
 	case !c.Merge:
 		return fmt.Errorf("table %s already exists at %s: choose another --target-table, or use --merge to add to it, replacing items with the same key", c.TargetTable, c.Target.endpoint.URL)
 	default:

@@ -32,6 +32,7 @@ type fakeAWS struct {
 	calls    map[string]int
 	listings []time.Time
 
+	arn, replicaARN          string
 	view, stream, ttl        string
 	skew, scanTime           time.Duration
 	throttles, noAtTimestamp bool
@@ -159,6 +160,7 @@ func (a *fakeAWS) answer(operation string, in fakeRequest) object {
 	case "DescribeTable":
 		return object{"Table": object{
 			"TableName": "t", "TableId": a.name, "TableStatus": "ACTIVE", "LatestStreamArn": a.stream,
+			"TableArn": a.arn, "Replicas": slices.DeleteFunc([]replica{{a.replicaARN}}, func(r replica) bool { return r.ReplicaArn == "" }),
 			"KeySchema": []object{{"AttributeName": "k", "KeyType": "HASH"}}, "AttributeDefinitions": []object{{"AttributeName": "k", "AttributeType": "N"}},
 			"StreamSpecification": object{"StreamEnabled": a.view != "", "StreamViewType": a.view},
 		}}

@@ -302,6 +302,19 @@ func TestFollowRejectedItem(t *testing.T) {
 }
 
 func TestFollowRefusals(t *testing.T) {
+	runLive(t, "replicas of one table", func(l *live) {
+		l.from.arn, l.from.replicaARN, l.to.arn, l.to.replicaARN = "us", "eu", "eu", "us"
+		l.start()
+		l.cancel()
+		l.wait("replicas of one global table")
+		l.to.arn, l.to.replicaARN = "us", "eu" // the same region of another deployment
+		l.start()
+		l.finish()
+	})
+	runLive(t, "the checkpoint would replace the skipped keys", func(l *live) {
+		l.job.Follow, l.job.SkipRejected = false, l.job.Checkpoint
+		l.expect(l.job.Run(l.Context()), "must be different files")
+	})
 	runLive(t, "in order", func(l *live) {
 		ctx, plain, reverse := l.Context(), l.job, l.job
 		plain.Follow, reverse.Reverse = false, true

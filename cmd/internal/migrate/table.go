@@ -32,12 +32,19 @@ type table struct {
 	// CreationDateTime is a number on the wire, but text in the AWS CLI's output.
 	CreationDateTime   json.RawMessage
 	ItemCount          int64
-	Replicas           []struct{}
+	Replicas           []replica
 	VectorIndexes      []struct{ IndexName string }
 	BillingModeSummary struct{ BillingMode types.BillingMode }
 	TableClassSummary  struct{ TableClass types.TableClass }
 
 	definition *dynamodb.CreateTableInput
+}
+
+type replica struct{ ReplicaArn string }
+
+// replicatesTo goes by ARNs, because the API has no ID that the replicas of a table share.
+func (t *table) replicatesTo(other *table) bool {
+	return t.TableArn != other.TableArn && slices.Contains(t.Replicas, replica{other.TableArn})
 }
 
 // identity distinguishes tables of the same name. DynamoDB Local has no TableId.
