@@ -30,6 +30,8 @@ const (
 	flagAnyAge
 	// flagShared says that expressions have the shared encoding of cluster version 7.
 	flagShared
+	// flagVersions asks for Versions instead of a page, from cluster version 9 on.
+	flagVersions
 )
 
 const (

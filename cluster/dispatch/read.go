@@ -183,6 +183,10 @@ func (d *Dispatcher) servePage(from cluster.NodeID, id cluster.GroupID, body []b
 		reply(nil, err)
 		return
 	}
+	if flags&flagVersions != 0 {
+		serveMuch(d, from, id, flags, reply, versionsReader(req), appendVersions)
+		return
+	}
 	serveMuch(d, from, id, flags, reply, d.pageReader(req, flags&flagConsistent != 0), appendPage)
 }
 

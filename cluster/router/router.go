@@ -58,6 +58,7 @@ type (
 		Clashes(ctx context.Context, t dispatch.Target, req dispatch.ClashesRequest) (dispatch.Clashes, error)
 		Compare(ctx context.Context, t dispatch.Target, from []byte, limit int) (machine.Compared, error)
 		Digest(ctx context.Context, t dispatch.Target, q machine.DigestRequest) (machine.Digest, error)
+		Versions(ctx context.Context, t dispatch.Target, lo, hi []byte, limit int) (dispatch.Versions, error)
 		TokenUsed(ctx context.Context, t dispatch.Target, key []byte, token *command.Txn, nowMillis int64) (bool, error)
 	}
 )

@@ -136,6 +136,11 @@ func (r *region) Digest(_ context.Context, t dispatch.Target, q machine.DigestRe
 	return r.part(t.Group).Digest(q)
 }
 
+func (r *region) Versions(ctx context.Context, t dispatch.Target, lo, hi []byte, limit int) (dispatch.Versions, error) {
+	page, err := r.Page(ctx, t, machine.PageRequest{Lo: lo, Hi: hi, Limit: limit, WithTombstones: true}, true)
+	return dispatch.Versions{Page: page}, err
+}
+
 func (r *region) Clashes(_ context.Context, t dispatch.Target, req dispatch.ClashesRequest) (c dispatch.Clashes, err error) {
 	c.Clashes, c.Next, err = r.part(t.Group).Clashes(req.From, req.Limit, req.MaxBytes)
 	return c, err

@@ -60,6 +60,8 @@ Run it on any node's machine, or remotely with authorized AWS credentials.`,
 	return cmd
 }
 
+const writeTimeLayout = "2006-01-02 15:04:05.000"
+
 // followEvery is how often regions are asked again.
 const followEvery = time.Second
 
@@ -69,6 +71,8 @@ type listing struct {
 	table         string
 	asJSON        bool
 	out, warnings io.Writer
+	// skip, if set, says which conflicts to leave out.
+	skip func(server.Conflict) bool
 
 	journals map[source]*journal
 	// seen is the conflicts that were found, and rows those of them that are yet to be shown.
@@ -92,14 +96,17 @@ type journal struct {
 	silent bool
 }
 
-// list lists what has come since the last time: of the regions of the endpoints, and by way of
+// list prints what collect finds, even if that fails midway.
+func (l *listing) list(ctx context.Context) error { return errors.Join(l.collect(ctx), l.show()) }
+
+// collect reads what has come since the last time: of the regions of the endpoints, and by way of
 // them of all others.
-func (l *listing) list(ctx context.Context) error {
+func (l *listing) collect(ctx context.Context) error {
 	ways, asked := map[string]string{}, map[string]bool{}
 	for _, endpoint := range l.endpoints {
 		last, err := l.read(ctx, source{endpoint: endpoint})
 		if err != nil {
-			return errors.Join(l.show(), fmt.Errorf("%s: %w", endpoint, err))
+			return fmt.Errorf("%s: %w", endpoint, err)
 		}
 		asked[last.Region] = true
 		for _, region := range last.Replicas {
@@ -120,7 +127,7 @@ func (l *listing) list(ctx context.Context) error {
 		}
 		l.journals[s] = &journal{silent: true} // from the start, as it may come back with a new replica
 	}
-	return l.show()
+	return nil
 }
 
 // read reads the conflicts of a source to their end, and returns the last answer.
@@ -136,7 +143,7 @@ func (l *listing) read(ctx context.Context, s source) (server.Conflicts, error) 
 		}
 		*j = journal{from: found.Next}
 		for _, c := range found.Conflicts {
-			if id := fmt.Sprint(string(c.Key), c.Lost.Region, c.Lost.Version); !l.seen[id] {
+			if id := fmt.Sprint(string(c.Key), c.Lost.Region, c.Lost.Version); !l.seen[id] && (l.skip == nil || !l.skip(c)) {
 				l.seen[id], l.rows = true, append(l.rows, c)
 			}
 		}
@@ -202,7 +209,7 @@ func (l *listing) showRows() error {
 			lost += " (same result as the winner)"
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t%v\t%s\t%s\n",
-			c.Lost.At.Format("2006-01-02 15:04:05.000"), c.Lost.Region, c.Won.Region, c.Won.At.Sub(c.Lost.At), c.Key, lost)
+			c.Lost.At.Format(writeTimeLayout), c.Lost.Region, c.Won.Region, c.Won.At.Sub(c.Lost.At), c.Key, lost)
 	}
 	return table.Flush()
 }

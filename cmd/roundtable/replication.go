@@ -55,7 +55,7 @@ The verify command can be run from anywhere.`,
 		endpointFlag(sub, &endpoint)
 		cmd.AddCommand(sub)
 	}
-	cmd.AddCommand(replicationWaitCommand(), replicationVerifyCommand(), resetVersionsCommand())
+	cmd.AddCommand(replicationWaitCommand(), replicationVerifyCommand(), resetVersionsCommand(), outageCommand())
 	return cmd
 }
 

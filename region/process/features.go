@@ -17,6 +17,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/internal/jobs"
 	"github.com/roundtabledb/roundtable/region/internal/nodemetrics"
 	"github.com/roundtabledb/roundtable/region/internal/objectstore"
+	"github.com/roundtabledb/roundtable/region/internal/outage"
 	"github.com/roundtabledb/roundtable/region/internal/recovery"
 	"github.com/roundtabledb/roundtable/region/internal/replicationmetrics"
 	"github.com/roundtabledb/roundtable/region/internal/service"
@@ -42,6 +43,7 @@ func (p *Process) features() []service.Feature {
 		nodemetrics.Feature(c.Node.Version, p.Plain, p.certificateExpires),
 		replicationmetrics.Feature,
 		failover.Feature(c.Tuning.WatermarkInterval),
+		outage.Feature,
 		p.store.feature,
 
 		jobs.Feature(c.Tuning.JobConcurrency, p.store.requests.Load),

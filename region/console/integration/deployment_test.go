@@ -130,6 +130,10 @@ func TestSignedInUsers(t *testing.T) {
 			{path: "/conflicts/orders", key: "owner", status: 403, text: "may show any item"},
 			{path: "/conflicts/orders", key: "resident", status: 200},
 			{path: "/conflicts/orders?region=us", key: "resident", status: 403, text: "arn:aws:dynamodb:us:"},
+			{path: "/outage/orders", key: "viewer", status: 403, text: "roundtable:ReadConflicts"},
+			{path: "/outage/orders/writes?source=us&since=1h&until=0s", key: "operator", status: 200},
+			{path: "/outage/orders/writes?source=us&since=1h&until=0s", key: "tenant", status: 403, text: "dynamodb:GetItem"},
+			{path: "/outage/orders/writes?source=us&since=1h&until=0s", key: "owner", status: 403, text: "may show any item"},
 
 			{path: "/advice/orders", key: "operator", status: 403, text: "dynamodb:DescribeTable"},
 			{path: "/advice/absent", key: "key", status: 400, text: "not found"},
@@ -142,7 +146,7 @@ func TestSignedInUsers(t *testing.T) {
 	})
 	events, err := os.ReadFile(auditLog)
 	must(t, err)
-	for _, operation := range []string{"DeleteTable", "GET /partitions/orders", "GET /hot-keys/orders", "GetMetricData"} {
+	for _, operation := range []string{"DeleteTable", "GET /partitions/orders", "GET /hot-keys/orders", "GET /outage/orders", "GetMetricData"} {
 		if !regexp.MustCompile(`user/viewer".*"source":"127.0.0.1".*"operation":"` + operation + `".*"outcome":"(Forbidden|AccessDeniedException)"`).Match(events) {
 			t.Errorf("the denial of %s is not in the audit log:\n%s", operation, events)
 		}
