@@ -39,6 +39,9 @@ type (
 	recordsOutput struct {
 		NextShardIterator *string
 		Records           []record
+		// ShardClosing, which DynamoDB lacks, marks an empty page of a shard whose children take writes
+		// but are not listed yet. A live copy must not take it for the end of the stream.
+		ShardClosing *bool
 	}
 	record struct {
 		AwsRegion    string              `json:"awsRegion"`
@@ -97,6 +100,9 @@ func (s *Streams) getRecords(ctx context.Context, in *dynamodbstreams.GetRecords
 	}
 	if end == 0 || it.Next < end || !s.confirmEnd(ctx, x, p) {
 		out.NextShardIterator = s.issue(it)
+		if end != 0 && len(found) == 0 {
+			out.ShardClosing = new(true)
+		}
 	}
 	s.report(x, out.Records, found, start)
 	return out, nil

@@ -32,10 +32,10 @@ type fakeAWS struct {
 	calls    map[string]int
 	listings []time.Time
 
-	arn, replicaARN          string
-	view, stream, ttl        string
-	skew, scanTime           time.Duration
-	throttles, noAtTimestamp bool
+	arn, replicaARN                     string
+	view, stream, ttl                   string
+	skew, scanTime                      time.Duration
+	throttles, noAtTimestamp, splitting bool
 	// rejects is a value that cannot be written. Requests for the operation stalls are throttled, and for denies refused.
 	rejects, stalls, denies string
 	written                 []string
@@ -183,6 +183,9 @@ func (a *fakeAWS) answer(operation string, in fakeRequest) object {
 	case "GetShardIterator":
 		return a.shardIterator(in)
 	case "GetRecords":
+		if a.splitting {
+			return object{"NextShardIterator": in.ShardIterator, "ShardClosing": true}
+		}
 		return a.getRecords(in)
 	case "ListTagsOfResource":
 	default:

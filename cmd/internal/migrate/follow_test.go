@@ -190,6 +190,14 @@ func TestCutoverWaitsForTheWholeStream(t *testing.T) {
 		l.to.with(func() { l.to.denies = "" })
 		l.finish()
 	})
+	runLive(t, "a split is published late", func(l *live) {
+		l.start()
+		l.from.with(func() { l.from.splitting = true })
+		l.from.set(1, number(1))
+		l.expect(l.cutover.Run(l.Context()), "not applied to its end")
+		l.from.with(func() { l.from.splitting = false })
+		l.finish()
+	})
 	runLive(t, "a shard is listed late", func(l *live) {
 		l.start()
 		l.stop()

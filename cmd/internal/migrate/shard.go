@@ -42,6 +42,7 @@ func (f *follower) readShard(ctx context.Context, id string, s *shardPosition) e
 			}
 		case isException(err, expiredIterator):
 			f.locked(func() { s.Iterator, s.Through = "", s.NextThrough })
+		case errors.Is(err, errClosing): // the lag grows until it has ended
 		case err != nil:
 			return err
 		case ended:

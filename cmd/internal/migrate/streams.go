@@ -29,6 +29,9 @@ const (
 // errGap means that the copy can never be completed from its checkpoint.
 var errGap = errors.New("changes may be lost")
 
+// errClosing comes with an empty page of a Roundtable shard whose children are not listed yet.
+var errClosing = errors.New("the shard is splitting")
+
 func isStreamsOperation(name string) bool {
 	return name == "DescribeStream" || name == "GetShardIterator" || name == "GetRecords"
 }
@@ -125,6 +128,9 @@ func (c *Client) getRecords(ctx context.Context, iterator string) (records []rec
 		switch string(r.Name()) {
 		case "NextShardIterator":
 			next = r.Text().Value
+		case "ShardClosing":
+			r.Skip()
+			err = errClosing
 		case "Records":
 			for r.List() {
 				records = append(records, readRecord(r))
@@ -136,7 +142,7 @@ func (c *Client) getRecords(ctx context.Context, iterator string) (records []rec
 	if err := r.End(); err != nil {
 		return nil, "", c.malformed("GetRecords", err)
 	}
-	return records, next, nil
+	return records, next, err
 }
 
 func readRecord(r *awsjson.Reader) (rec record) {
