@@ -201,6 +201,10 @@ func TestShardEndsOnlyWithItsChildren(t *testing.T) {
 			if _, open := l.read(parent); !open {
 				t.Error("the shard ended before its children were published")
 			}
+			var empty struct{ ShardClosing bool }
+			if l.call("GetRecords", fmt.Sprintf(`{"ShardIterator":%q}`, parent), &empty); !empty.ShardClosing {
+				t.Error("the shard looks idle")
+			}
 		}
 		l.publish(2)
 		if _, open := l.read(parent); open {
