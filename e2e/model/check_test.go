@@ -80,12 +80,22 @@ func (r *run) awaitReplication() {
 			s, err := region.Status(r.ctx)
 			for _, remote := range s.Replication {
 				if remote.Pending > 0 {
-					return fmt.Errorf("%d changes are pending for %s", remote.Pending, remote.Region)
+					return fmt.Errorf("%d changes are pending for %s, whose watermarks are %s", remote.Pending, remote.Region, r.watermarks(remote.Region))
 				}
 			}
 			return err
 		})
 	}
+}
+
+// watermarks describes those of a region. They carry the reasons why senders wait.
+func (r *run) watermarks(name string) string {
+	region := r.Regions[slices.IndexFunc(r.Regions, func(region *harness.Region) bool { return region.Name == name })]
+	s, err := region.Status(r.ctx)
+	if err != nil {
+		return "unknown: " + err.Error()
+	}
+	return fmt.Sprintf("%+v", s.Watermarks)
 }
 
 func (r *run) describe() description { return r.ok(r.table.request("DescribeTable", object{})).Table }
