@@ -139,7 +139,7 @@ func (p *Pacer) adjustLocked(now time.Time) {
 	case float64(took) > allowed:
 		p.rate = max(minRate, backOff*max(achieved, backOff*p.rate))
 	case count == 0:
-		p.rate = min(2*p.rate, 4*achieved)
+		p.rate = min(2*p.rate, max(minRate, 4*achieved))
 	case p.rate < 2*achieved:
 		p.rate *= speedUp
 	}

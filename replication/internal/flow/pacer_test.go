@@ -97,3 +97,22 @@ func TestPacedWindowMakesProgress(t *testing.T) {
 		}
 	})
 }
+
+// Small batches must not lower the rate so far that a large one blocks the backlog for minutes.
+func TestPacerKeepsTheMinimumRate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var requests uint64
+		p := NewPacer(func() (uint64, time.Duration) { return requests, time.Duration(requests) * time.Second })
+		p.take(ItemCost)
+		requests++ // one slow request, and then no clients
+		for range 6 {
+			time.Sleep(500 * time.Millisecond)
+			p.take(ItemCost)
+		}
+		time.Sleep(500 * time.Millisecond)
+		p.take(minRate)
+		if wait := p.take(ItemCost); wait > time.Second {
+			t.Errorf("wait after one second of work at the minimum rate = %v", wait)
+		}
+	})
+}
