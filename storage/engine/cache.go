@@ -32,6 +32,7 @@ type shard struct {
 	mu     sync.RWMutex
 	limit  int64
 	bytes  int64
+	misses uint              // while the shard was full
 	values map[string][]byte // nil for a key that is not there
 }
 
@@ -40,6 +41,9 @@ const (
 	maxCached = 16 << 10
 	// entryOverhead is about what the map takes for an entry.
 	entryOverhead = 64
+	// A full cache admits one miss in admitEvery. Hot keys still get in, and the keys of a large
+	// table that are read once cause fewer evictions.
+	admitEvery = 8
 )
 
 func (c *cache) init(limit int64) {
@@ -85,6 +89,11 @@ func (c *cache) fill(key, value []byte, freezes uint64) {
 	defer s.mu.Unlock()
 	if _, ok := s.values[string(key)]; ok || size > s.limit || c.freezes.Load() != freezes {
 		return
+	}
+	if s.bytes+size > s.limit {
+		if s.misses++; s.misses%admitEvery != 0 {
+			return
+		}
 	}
 	s.bytes += size
 	s.makeRoomLocked()

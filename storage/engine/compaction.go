@@ -5,6 +5,21 @@ import "github.com/roundtabledb/roundtable/storage/engine/internal/badgercheck"
 // maxWideSplits bounds how long splitWideTables holds up its caller.
 const maxWideSplits = 64
 
+// enlargeLevel0 lets level 0 collect about twice as much, because each of its merges rewrites the whole
+// base level. A small disk does not keep enough space free for so large a merge.
+func (e *Engine) enlargeLevel0() {
+	p := &e.plan
+	s, _, err := e.Space()
+	if err != nil || p.levels(s.Total).tight < tightReserves*uint64(p.reserve) {
+		return
+	}
+	p.level0Table *= 2
+	// A range read seeks in each SSTable of level 0, so there are more only if they are small.
+	if p.delta <= 16<<20 && e.opts.memtable == 0 && e.opts.baseLevel == 0 {
+		p.badger = p.badger.WithNumLevelZeroTables(16).WithNumLevelZeroTablesStall(32)
+	}
+}
+
 func (e *Engine) openCompactor() {
 	if e.opts.InMemory {
 		return

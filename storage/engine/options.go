@@ -75,6 +75,8 @@ type Options struct {
 	// that is about to write a table. Tests set them.
 	memtable int64
 	compacts func(compactor int)
+	// largeDelta is the size from which a delta bypasses the memtable. Tests set it.
+	largeDelta int
 	// baseLevel is the size of the base level, for tests that need several levels.
 	baseLevel int64
 	// abandonAfter is how long Close waits for Badger once the disk has failed.
@@ -148,6 +150,8 @@ type plan struct {
 	// reserve is how many bytes Badger may need on the disk to write its memtables
 	// out, and to merge small tables.
 	reserve int64
+	// level0Table bounds the SSTables that a flush writes itself.
+	level0Table int64
 }
 
 // plan scales the store to the budget. An eighth of it goes to each of the two
@@ -206,7 +210,7 @@ func (o *Options) plan() plan {
 	if o.baseLevel != 0 {
 		bo = bo.WithBaseLevelSize(o.baseLevel).WithBaseTableSize(o.baseLevel / 16).WithNumLevelZeroTables(2)
 	}
-	p := plan{badger: bo, delta: staggered(b / 8), cache: b / 4, reserve: max(leastReserve, 2*int64(memtables+1)*memtable)}
+	p := plan{badger: bo, level0Table: memtable, delta: staggered(b / 8), cache: b / 4, reserve: max(leastReserve, 2*int64(memtables+1)*memtable)}
 	if !o.InMemory {
 		// The guard and decryption need a block cache, however small.
 		p.badger = bo.WithBlockCacheSize(1 << 20)
