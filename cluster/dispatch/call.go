@@ -312,13 +312,24 @@ func (d *Dispatcher) turn(c *call) cluster.NodeID {
 	return c.silent // it is the only one
 }
 
+// smallCommand is the size up to which a frame costs more than the bytes of its command.
+const smallCommand = 4 << 10
+
+// lane lets small commands share frames with the Raft entries that go to the same node.
+func (c *call) lane(method transport.Method) transport.Lane {
+	if method == transport.Execute && len(c.body) <= smallCommand && c.target.Group != cluster.CatalogGroup {
+		return transport.DataLane(c.target.Group)
+	}
+	return transport.Client
+}
+
 // remote makes one attempt at another node.
 func (d *Dispatcher) remote(c *call, method transport.Method, done chan<- answer) {
 	if c.parent != "" {
 		d.traceAsk(c, method, d.answered(c, done))
 		return
 	}
-	d.transport.Call(c.node, transport.Client, method, c.target.Group, c.body, attemptTimeout, d.answered(c, done))
+	d.transport.Call(c.node, c.lane(method), method, c.target.Group, c.body, attemptTimeout, d.answered(c, done))
 }
 
 // answered is the Reply that ends an attempt.
