@@ -2,6 +2,7 @@ package engine
 
 import (
 	"hash/maphash"
+	"strings"
 	"sync"
 	"sync/atomic"
 )
@@ -134,7 +135,7 @@ func (c *cache) replace(w *write) {
 		// A copy: the write's memory is that of a whole commit.
 		value = append([]byte{}, w.value...)
 	}
-	s.values[w.key] = value
+	s.values[strings.Clone(w.key)] = value // an assignment replaces the key too
 	s.bytes += entrySize(len(w.key), len(value))
 	s.makeRoomLocked()
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/dgraph-io/badger/v4"
 
@@ -102,7 +103,7 @@ func (e *Engine) openValues(durable valuelog.Position) (err error) {
 // appendValue appends a value to the value log and returns the pointer to store.
 func (e *Engine) appendValue(key string, value []byte) ([]byte, error) {
 	if e.opts.InMemory {
-		return e.memValues.put(key, value), nil
+		return e.memValues.put(strings.Clone(key), value), nil
 	}
 	p, err := e.values.Append(key, value)
 	e.collector.changed += len(value)
