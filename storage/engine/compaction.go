@@ -13,11 +13,15 @@ func (e *Engine) enlargeLevel0() {
 	if err != nil || p.levels(s.Total).tight < tightReserves*uint64(p.reserve) {
 		return
 	}
-	p.level0Table *= 2
-	// A range read seeks in each SSTable of level 0, so there are more only if they are small.
-	if p.delta <= 16<<20 && e.opts.memtable == 0 && e.opts.baseLevel == 0 {
-		p.badger = p.badger.WithNumLevelZeroTables(16).WithNumLevelZeroTablesStall(32)
+	// A range read seeks in each SSTable of level 0, so larger ones are better than more of them. The
+	// deltas of a small budget cannot fill larger ones. Either way, flushes wait at 32 memtables' worth.
+	tables := p.badger.NumLevelZeroTables
+	if e.opts.MemoryBudget/8 <= leastMemtable && e.opts.memtable == 0 {
+		tables *= 2
+	} else {
+		p.level0Table *= 2
 	}
+	p.badger = p.badger.WithNumLevelZeroTables(tables).WithNumLevelZeroTablesStall(max(16, 2*tables))
 }
 
 func (e *Engine) openCompactor() {

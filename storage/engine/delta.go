@@ -16,8 +16,6 @@ import (
 type delta struct {
 	byKey map[string]*slot
 	order *btree.BTreeG[*slot]
-	// hints has the paths of recent insertions into order.
-	hints [256]btree.PathHint
 	// commits counts what was applied, and viewed is how many there were when
 	// the last View was opened.
 	commits, viewed uint64
@@ -116,7 +114,7 @@ func (d *delta) apply(writes []write, bytes int64) {
 		if s == nil {
 			s = &slot{key: w.key}
 			d.byKey[w.key] = s
-			d.order.SetHint(s, d.hint(w.key))
+			d.order.Set(s)
 		} else if old := s.newest.Load(); old.commit <= d.viewed {
 			w.older = old
 		} else {
@@ -125,18 +123,6 @@ func (d *delta) apply(writes []write, bytes int64) {
 		s.newest.Store(w)
 	}
 	d.bytes += bytes
-}
-
-// hintPrefix is the length of the prefix by which keys share a hint. Logs and bulk loads append to one
-// range of keys each, so their next key belongs where the last one went.
-const hintPrefix = 9
-
-func (d *delta) hint(key string) *btree.PathHint {
-	var sum byte
-	for i := range min(len(key), hintPrefix) {
-		sum = 29*sum + key[i]
-	}
-	return &d.hints[sum]
 }
 
 // find returns the newest write of key, nil if there is none.

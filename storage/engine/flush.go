@@ -203,11 +203,13 @@ func (e *Engine) tableBytes(d *delta) int {
 	if e.reclaimer.compactor == nil {
 		return 0
 	}
-	size, memtable := 0, int(e.plan.badger.MemTableSize)
+	size, deletions, memtable := 0, 0, int(e.plan.badger.MemTableSize)
 	d.order.Scan(func(s *slot) bool {
 		if w := s.newest.Load(); len(w.value) >= e.opts.large {
 			size += len(w.key) + pointerSize + tableOverhead
-		} else if !w.deleted {
+		} else if w.deleted { // most are of keys that Badger never had, and are not written
+			deletions += len(w.key) + tableOverhead
+		} else {
 			size += len(w.key) + len(w.value) + tableOverhead
 		}
 		return true
@@ -216,8 +218,9 @@ func (e *Engine) tableBytes(d *delta) int {
 	if e.flusher.large = size >= cmp.Or(e.opts.largeDelta, memtable/4); !e.flusher.large && !afterLarge {
 		return 0
 	}
+	size += deletions
 	tables := 1 + size/int(e.plan.level0Table)
-	return size/tables + memtable/8 // the margin is for deletions
+	return size/tables + 1<<10 // with room for the engine's own keys
 }
 
 // flushMemtables waits until all earlier commits are in SSTables.

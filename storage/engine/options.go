@@ -90,6 +90,7 @@ const (
 	// leastReserve is what a compaction of small memtables may write.
 	leastReserve = 96 << 20
 
+	leastMemtable = 8 << 20
 	defaultBudget = 64 << 20
 	minBudget     = 32 << 20
 )
@@ -170,7 +171,7 @@ type plan struct {
 func (o *Options) plan() plan {
 	b := o.MemoryBudget
 	staggered := func(size int64) int64 { return size - size*int64(o.Stagger)/(4*(MaxStagger+1)) }
-	memtable := staggered(clamp(b/16, 8<<20, 64<<20))
+	memtable := staggered(clamp(b/16, leastMemtable, 64<<20))
 	if o.Sealer != nil {
 		// While a table is encrypted it is in memory twice. Those of memtables are the
 		// largest, and Badger keeps the memory of several.
@@ -202,6 +203,7 @@ func (o *Options) plan() plan {
 		WithValueLogFileSize(64 << 20).
 		WithCompression(options.None).
 		WithBlockSize(8 << 10).
+		WithBloomFalsePositive(0.001). // 10 bits per key, which really gives 1%; the default gives over 3%
 		WithBlockCacheSize(0).
 		WithIndexCacheSize(b / 8).
 		WithChecksumVerificationMode(options.OnBlockRead).

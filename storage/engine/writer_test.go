@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -129,4 +131,51 @@ func TestFlushReplacesNoFile(t *testing.T) {
 	if err := <-fatal; !errors.Is(err, fs.ErrExist) {
 		t.Errorf("fatal error = %v, want fs.ErrExist", err)
 	}
+}
+
+func TestDeletionsDoNotFloodLevel0(t *testing.T) {
+	e := open(t, Options{Dir: t.TempDir(), memtable: 1 << 20})
+	prefix := strings.Repeat("k", 500)
+	var puts, deletes Batch
+	for i := range 2000 {
+		puts.Put([]byte(prefix + damageKey(i)))
+		deletes.Delete([]byte(prefix + damageKey(i)))
+	}
+	for _, b := range []*Batch{&puts, &deletes} {
+		if err := e.Commit(b); err != nil {
+			t.Fatal(err)
+		}
+		checkpoint(t, e)
+	}
+	if e.flusher.lastTable != 2 {
+		t.Errorf("two deltas became %d SSTables", e.flusher.lastTable)
+	}
+}
+
+// While a merge into the base level is stuck, level 0 stops growing.
+func TestLevel0IsBounded(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		resume, written := make(chan struct{}), make(chan struct{})
+		e := openOn(t, newDisk(1<<40), Options{Dir: dir, largeDelta: 1, compacts: func(int) { <-resume }})
+		go func() {
+			defer close(written)
+			for i := range 30 {
+				if err := errors.Join(e.Commit(batchOf(damageKey(i), "value")), e.Checkpoint()); err != nil {
+					t.Error(err)
+				}
+				time.Sleep(time.Second)
+			}
+		}()
+		time.Sleep(time.Minute)
+		if n := e.db.Levels()[0].NumTables; n != 16 {
+			t.Errorf("level 0 has %d SSTables, want 16", n)
+		}
+		close(resume)
+		<-written
+		if n := len(contents(t, e)); n != 30 {
+			t.Errorf("%d keys, want 30", n)
+		}
+		mustClose(t, e)
+	})
 }

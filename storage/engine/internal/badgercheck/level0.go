@@ -3,6 +3,7 @@ package badgercheck
 import (
 	"encoding/binary"
 	"math"
+	"time"
 	"unsafe"
 
 	"github.com/dgraph-io/badger/v4"
@@ -42,6 +43,7 @@ type TableBuilder struct {
 func (c *Compactor) NewTable(version uint64, size int) *TableBuilder {
 	opts := buildTableOptions(c.db)
 	opts.TableSize = uint64(size) * 2 / 3 // the builder allocates twice as much
+	opts.AllocPool = nil                  // the pool would keep eight buffers of this size for the smaller SSTables of compactions
 	return &TableBuilder{builder: table.NewTableBuilder(opts), opts: opts, version: version}
 }
 
@@ -71,5 +73,8 @@ func (c *Compactor) AddToLevel0(b *TableBuilder, syncPath func(string) error) er
 		return err
 	}
 	defer release(t)
+	// When Badger falls behind, it merges older SSTables within level 0 into one that it builds in
+	// memory. Neither that nor the level then has a size limit, so this SSTable never gets old.
+	t.CreatedAt = time.Now().AddDate(100, 0, 0)
 	return addLevel0Table(c.levelsOf, t)
 }
