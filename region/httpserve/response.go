@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/textproto"
 	"slices"
 	"strconv"
 	"strings"
@@ -141,10 +140,7 @@ var newlines = strings.NewReplacer("\n", " ", "\r", " ")
 func appendField(dst []byte, name, value string) []byte {
 	dst = append(dst, name...)
 	dst = append(dst, ": "...)
-	if !isValue(value) {
-		value = newlines.Replace(value)
-	}
-	dst = append(dst, textproto.TrimString(value)...)
+	dst = append(dst, strings.Trim(newlines.Replace(value), " \t\r\n")...)
 	return append(dst, "\r\n"...)
 }
 

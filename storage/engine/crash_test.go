@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
-	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -268,7 +267,7 @@ func TestCrash(t *testing.T) {
 func TestHoleBetweenMemtables(t *testing.T) {
 	base := t.TempDir()
 	dir, cut := filepath.Join(base, "store"), filepath.Join(base, "cut")
-	e, err := Open(Options{Dir: dir, largeDelta: math.MaxInt})
+	e, err := Open(Options{Dir: dir})
 	if err != nil {
 		t.Fatal(err)
 	}
