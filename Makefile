@@ -145,14 +145,17 @@ bench: build ## benchmarks against etcd and other baselines: make bench [QUICK=1
 # The profiles are of the binary as builds make it, compiled with the last profile:
 # go matches functions by name and line, so that this does no harm. pprof is told
 # the binary's name, or it would write the whole path of it into the file.
-pgo: build ## profile the nodes under load, a minute, into cmd/roundtable/default.pgo, which builds use: make pgo [TIME=16s]
+pgo: build ## profile the nodes under load, two minutes, into cmd/roundtable/default.pgo, which builds use: make pgo [TIME=16s]
 	rm -rf $(STATE)/pgo
 	mkdir -p $(STATE)/pgo
-	$(BINARY) bench --local 3 --dir $(STATE)/pgo --cpu-profile $(STATE)/pgo/profiles --clients 64 \
+	$(BINARY) bench --local 3 --dir $(STATE)/pgo --cpu-profile $(STATE)/pgo/profiles/small --clients 64 \
 	  --workload put --workload mixed --workload get-eventual --rounds 1 --warm-up 3s --duration $(or $(TIME),16s)
-	$(GO) tool pprof -proto -output $(STATE)/pgo/merged.pgo $(BINARY) $(STATE)/pgo/profiles/*.pb.gz
+	$(BINARY) bench --local 3 --dir $(STATE)/pgo --cpu-profile $(STATE)/pgo/profiles/large --clients 64 \
+	  --serve=--partitions=32 --serve=--memory-mb=256 --indexes 1 --item-bytes 1000 --keys 100000 \
+	  --workload batch-write --workload ycsb-a --rounds 1 --warm-up 1s --duration $(or $(TIME),16s)
+	$(GO) tool pprof -proto -output $(STATE)/pgo/merged.pgo $(BINARY) $(STATE)/pgo/profiles/*/*.pb.gz
 	mv $(STATE)/pgo/merged.pgo cmd/roundtable/default.pgo
-	@echo "cmd/roundtable/default.pgo: $$(wc -c < cmd/roundtable/default.pgo) bytes from $$(ls $(STATE)/pgo/profiles | wc -l) profiles; commit it if the next build is faster"
+	@echo "cmd/roundtable/default.pgo: $$(wc -c < cmd/roundtable/default.pgo) bytes from $$(ls $(STATE)/pgo/profiles/*/* | wc -l) profiles; commit it if the next build is faster"
 
 fuzz: ## fuzz every target for a while: make fuzz TIME=5m
 	@for pkg in $$($(GO) list $(or $(FUZZED),./...)); do \

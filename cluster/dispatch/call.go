@@ -37,6 +37,7 @@ type call struct {
 
 	window *window // commands only
 	seq    uint64
+	small  bool
 
 	// Reads only. method is what another node is asked for, here reads from this
 	// node's peer. atLeader says that only the leader may answer.
@@ -312,13 +313,32 @@ func (d *Dispatcher) turn(c *call) cluster.NodeID {
 	return c.silent // it is the only one
 }
 
+// smallCommand is the size up to which a frame costs more than the bytes of its command.
+const smallCommand = 4 << 10
+
+// isSmall reports whether a command of an encoded size is small, and its result too.
+func isSmall(cmd *command.Command, size int) bool {
+	writesItem := cmd.Kind == command.Put || cmd.Kind == command.Update || cmd.Kind == command.Delete
+	return writesItem && size <= smallCommand && cmd.Return == command.ReturnNone && !cmd.ReturnOnFailure
+}
+
+// lane lets small commands share frames with the Raft entries that go to the same node, unless they
+// might have to wait behind them.
+func (d *Dispatcher) lane(c *call) transport.Lane {
+	data := transport.DataLane(c.target.Group)
+	if !c.small || d.near != nil && !d.near(c.node) || d.transport.Backlogged(c.node, data) {
+		return transport.Client
+	}
+	return data
+}
+
 // remote makes one attempt at another node.
 func (d *Dispatcher) remote(c *call, method transport.Method, done chan<- answer) {
 	if c.parent != "" {
 		d.traceAsk(c, method, d.answered(c, done))
 		return
 	}
-	d.transport.Call(c.node, transport.Client, method, c.target.Group, c.body, attemptTimeout, d.answered(c, done))
+	d.transport.Call(c.node, d.lane(c), method, c.target.Group, c.body, attemptTimeout, d.answered(c, done))
 }
 
 // answered is the Reply that ends an attempt.

@@ -152,6 +152,7 @@ func (d *Dispatcher) ExecuteAll(ctx context.Context, writes []Write) []Outcome {
 		w.Command.Request = c.window.begin()
 		c.seq = w.Command.Request.Seq
 		if c.body, c.err = e.encode(w.Command); c.err == nil {
+			c.small = c.target.Group != cluster.CatalogGroup && isSmall(w.Command, len(c.body))
 			pending = append(pending, c)
 		}
 	}

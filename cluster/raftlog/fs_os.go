@@ -109,9 +109,13 @@ func (f *osFile) Size() (int64, error) {
 	return info.Size(), nil
 }
 
-// zeroBytes is how much Allocate writes and syncs at a time: little, because
-// commits wait for the same disk.
-const zeroBytes = 1 << 20
+const (
+	// zeroBytes is how much Allocate syncs at a time: little, because commits wait for the same disk.
+	zeroBytes = 1 << 20
+	// zeroWrite is how much it writes at a time. Linux may cache each write as one folio, and every
+	// later sync of a small frame then has to go through all of that folio.
+	zeroWrite = 16 << 10
+)
 
 // Allocate fills the file with zeros. Space that was only reserved would cost
 // each sync a change of metadata.
@@ -119,10 +123,13 @@ func (f *osFile) Allocate(size int64, pause func()) error {
 	if err := reserve(f.File, size); err != nil {
 		return err
 	}
-	zeros := make([]byte, min(size, zeroBytes))
+	zeros := make([]byte, min(size, zeroWrite))
 	for at := int64(0); at < size; at += int64(len(zeros)) {
 		if _, err := f.WriteAt(zeros[:min(size-at, int64(len(zeros)))], at); err != nil {
 			return err
+		}
+		if end := at + zeroWrite; end%zeroBytes != 0 && end < size {
+			continue
 		}
 		if err := f.Sync(); err != nil {
 			return err

@@ -13,8 +13,8 @@ const (
 	Control Lane = iota
 	// Client is for what the router asks of other nodes on behalf of clients.
 	Client
-	// Data0 and Data1 are for log entries. A group keeps to one of them: see
-	// DataLane.
+	// Data0 and Data1 are for log entries, and for small commands on their way to
+	// the leader. A group keeps to one of them: see DataLane.
 	Data0
 	Data1
 
@@ -31,11 +31,13 @@ func (l Lane) String() string {
 	return "unknown lane"
 }
 
-// DataLane returns the data lane that a group keeps to.
+// DataLane returns the data lane that a group keeps to. Partitions share one, so that their entries
+// share frames and system calls. The catalog has the other, and never waits behind them.
 func DataLane(g cluster.GroupID) Lane {
-	// Group ids are handed out in sequence and leaders may be placed by parity,
-	// so the bits are mixed first (Fibonacci hashing).
-	return Data0 + Lane(uint64(g)*0x9E3779B97F4A7C15>>63)
+	if g == cluster.CatalogGroup {
+		return Data1
+	}
+	return Data0
 }
 
 // Method says what a request asks for. Methods cross the wire between nodes of

@@ -272,6 +272,17 @@ func (t *Transport) Close() error {
 	return nil
 }
 
+// Backlogged reports whether more than a frame waits to be sent on a lane.
+func (t *Transport) Backlogged(to cluster.NodeID, lane Lane) bool {
+	o := (*t.outboxes.Load())[linkKey{to, lane}]
+	if o == nil {
+		return false
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.mu.bytes > frameBytes
+}
+
 // outbox returns the outbox of a lane and starts its goroutine the first time.
 func (t *Transport) outbox(k linkKey) (*outbox, error) {
 	if o := (*t.outboxes.Load())[k]; o != nil {

@@ -473,13 +473,13 @@ func TestTap(t *testing.T) {
 }
 
 func TestDataLane(t *testing.T) {
-	count := make(map[transport.Lane]int)
 	for g := range cluster.GroupID(1000) {
-		count[transport.DataLane(g)]++
-	}
-	for _, lane := range []transport.Lane{transport.Data0, transport.Data1} {
-		if count[lane] < 400 {
-			t.Errorf("%d of 1000 groups keep to %s", count[lane], lane)
+		want := transport.Data0
+		if g == cluster.CatalogGroup {
+			want = transport.Data1
+		}
+		if got := transport.DataLane(g); got != want {
+			t.Errorf("DataLane(%v) = %s, want %s", g, got, want)
 		}
 	}
 }

@@ -91,14 +91,16 @@ func SyncTime(dir string) (time.Duration, error) {
 	defer f.Close()
 	const writes, size = 200, 4 << 10
 	// Room is made before, as every log does.
-	if _, err := f.Write(make([]byte, writes*size)); err != nil {
-		return 0, fmt.Errorf("bench: %w", err)
+	block := make([]byte, size)
+	for range writes { // one large write would be cached as one folio, which is slower to sync
+		if _, err := f.Write(block); err != nil {
+			return 0, fmt.Errorf("bench: %w", err)
+		}
 	}
 	if err := f.Sync(); err != nil {
 		return 0, fmt.Errorf("bench: %w", err)
 	}
 	took := make([]time.Duration, writes)
-	block := make([]byte, size)
 	for i := range took {
 		begin := time.Now()
 		if _, err := f.WriteAt(block, int64(i*size)); err != nil {

@@ -13,9 +13,9 @@ import (
 
 // Goal 1: a region of three nodes, a table with the default partitions, PutItem
 // of 256 bytes with signatures verified, 64 and 256 clients spread over the
-// nodes: twice as many as etcd puts, p99 no worse, at most half of etcd's
+// nodes: 2.5 and 2.2 times as many as etcd puts, p99 no worse, at most half of etcd's
 // processor time each; at least as many as dynalite keeps in memory; one client
-// alone waits at most six fdatasyncs.
+// alone waits at most five fdatasyncs.
 
 // puts is what is measured beside puts, as far as it is there.
 type puts struct {
@@ -58,7 +58,7 @@ func measurePuts(ctx context.Context, l *lab) error {
 var putClients = []int{64, 256}
 
 func (p *puts) start(ctx context.Context, l *lab) error {
-	r, err := l.region(ctx, 3)
+	r, err := l.region(ctx, 3, noLoadSplits)
 	if err != nil {
 		return err
 	}
@@ -146,7 +146,7 @@ func (p *puts) judgeEtcd(l *lab, taken map[string]series, clients int) {
 	}
 	theirs, name := taken[etcdPut(place, clients)], "etcd, clients at "+place
 	what := fmt.Sprintf("PutItem, %d clients", clients)
-	l.beside(what, "op/s", ours, name, theirs, p.noEtcd, series.perSecond, judge.AtLeast(2))
+	l.beside(what, "op/s", ours, name, theirs, p.noEtcd, series.perSecond, judge.AtLeast(map[int]float64{64: 2.5, 256: 2.2}[clients]))
 	l.beside(what+": p99", "ms", ours, name, theirs, p.noEtcd, series.p99, judge.AtMost(1))
 	l.beside(what+": server CPU", "µs", ours, name, theirs, p.noEtcd, series.serverCPU, judge.AtMost(0.5))
 }
@@ -157,7 +157,7 @@ func (p *puts) judgeOthers(l *lab, taken map[string]series) {
 	what := fmt.Sprintf("PutItem, %d clients", few)
 	dynalite := taken[nameOf(endpoints{name: dynaliteName}, "put", few)]
 	l.beside(what, "op/s", ours, dynaliteName, dynalite, p.noDynalite, series.perSecond, judge.AtLeast(1))
-	l.beside("PutItem, one client: p50", "ms", taken[nameOf(p.region, "put", 1)], syncName, taken[syncName], nil, series.p50, judge.AtMost(6))
+	l.beside("PutItem, one client: p50", "ms", taken[nameOf(p.region, "put", 1)], syncName, taken[syncName], nil, series.p50, judge.AtMost(5))
 	for _, name := range []string{redisName, raftName, badgerName, appendName} {
 		var missing error
 		if name == redisName {

@@ -26,7 +26,7 @@ var followedTables = []followed{
 	{name: "1 global index", indexes: 1, target: judge.Below(2)},
 	{name: "5 global indexes", indexes: 5},
 	{name: "20 global indexes", indexes: 20},
-	{name: "a stream with both images and a reader", stream: true},
+	{name: "a stream with both images and a reader", stream: true, target: judge.AtMost(1.5)},
 }
 
 const followedClients = 64

@@ -18,7 +18,7 @@ import (
 )
 
 // Goal 15: backup, restore, export and import take linear time and stay within --memory-mb.
-// Restore and import reach twice the rate of BatchWriteItem.
+// Restore and import reach four and three times the rate of BatchWriteItem.
 
 const (
 	smallBackup, largeBackup = 100_000, 1_000_000
@@ -68,7 +68,7 @@ func measureBackups(ctx context.Context, l *lab) error {
 	}
 	for i, r := range results {
 		for _, step := range []string{"restore", "import"} {
-			l.tell(judge.Beside(l.goal, fmt.Sprintf("%s of %d items", step, sizes[i]), "items/s", r.rates[step], "BatchWriteItem", r.rates["BatchWriteItem"], judge.AtLeast(2)))
+			l.tell(judge.Beside(l.goal, fmt.Sprintf("%s of %d items", step, sizes[i]), "items/s", r.rates[step], "BatchWriteItem", r.rates["BatchWriteItem"], judge.AtLeast(map[string]float64{"restore": 4, "import": 3}[step])))
 		}
 	}
 	l.tell(judge.Alone(l.goal, fmt.Sprintf("BatchWriteItem of %d items: most anonymous memory", sizes[1]), "MB", large.memory["BatchWriteItem"], judge.Target{}))

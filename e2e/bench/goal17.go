@@ -83,7 +83,7 @@ func (l *lab) costPerRequest(ctx context.Context) error {
 		compare(defaults, previous, missing, judge.AtMost(1.03))
 		compare(enforced, previous, missing, judge.AtMost(1.10))
 		compare(defaults, plain, nil, judge.Target{})
-		compare(enforced, defaults, nil, judge.Target{})
+		compare(enforced, defaults, nil, judge.AtMost(1.08))
 	}
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/bench/peer"
 )
 
-// Goal 2: strong GetItem twice etcd's linearizable range, with clients at all
+// Goal 2: strong GetItem 3 and 2.2 times etcd's linearizable range, with clients at all
 // nodes in both; eventual GetItem at nodes that hold the item 0.6 of what
 // net/http and JSON alone do, and above etcd's serializable range.
 
@@ -64,7 +64,7 @@ func measureReads(ctx context.Context, l *lab) error {
 	for _, c := range clients {
 		strong, eventual := taken[nameOf(ours, "get-strong", c)], taken[nameOf(ours, "get-eventual", c)]
 		what := fmt.Sprintf("GetItem, strong, %d clients", c)
-		l.beside(what, "op/s", strong, "etcd, linearizable range", taken[etcdRange("linearizable", c)], noEtcd, series.perSecond, judge.AtLeast(2))
+		l.beside(what, "op/s", strong, "etcd, linearizable range", taken[etcdRange("linearizable", c)], noEtcd, series.perSecond, judge.AtLeast(map[int]float64{64: 3, 256: 2.2}[c]))
 		what = fmt.Sprintf("GetItem, eventual, %d clients", c)
 		l.beside(what, "op/s", eventual, echoName, taken[nameOf(echo, "get-eventual", c)], nil, series.perSecond, judge.AtLeast(0.6))
 		l.beside(what, "op/s", eventual, "etcd, serializable range", taken[etcdRange("serializable", c)], noEtcd, series.perSecond, judge.Above(1))

@@ -82,6 +82,8 @@ func goals() []goal {
 		{29, "warehouse-report", "a report on the JSON view of a zero-ETL integration", durationOfWarehouseReport, measureWarehouseReport},
 		{30, "migration", "a live copy at half load, and its write pause", durationOfMigration, measureMigration},
 		{31, "migration-memory", "the memory of copy and compare at ten times the size", durationOfMigrationMemory, measureMigrationMemory},
+		{32, "production", "YCSB on 32 partitions, ten million items and a GSI", durationOfProduction, measureProduction},
+		{33, "latency", "latency against throughput beside etcd", durationOfLatency, measureLatency},
 	}
 }
 
@@ -112,7 +114,7 @@ func run(ctx context.Context, arguments []string) error {
 	f.StringVar(&s.json, "json", ".roundtable/bench/latest.json", "file to write the results to")
 	f.IntVar(&s.rounds, "rounds", 0, "rounds over everything (default: 5, quick 3)")
 	f.DurationVar(&s.duration, "duration", 0, "how long to measure each time (default: 3s, quick 0.8s)")
-	f.Float64Var(&s.scale, "scale", 1, "fraction of the full duration and data size for partitions, replication, growth, memory, large-items, flow-control, backups, pitr, split, load-split, snapshot, catalog, warehouse-lag, warehouse-load, warehouse-report, migration, migration-memory and integrity")
+	f.Float64Var(&s.scale, "scale", 1, "fraction of the full duration and data size for production, partitions, replication, growth, memory, large-items, flow-control, backups, pitr, split, load-split, snapshot, catalog, warehouse-lag, warehouse-load, warehouse-report, migration, migration-memory and integrity")
 	f.StringVar(&s.cases, "cases", "", "comma-separated cases of flow-control: backfill, backlog, long-link (default: all)")
 	f.IntVar(&s.items, "items", 0, "how many items each case of flow-control transfers (default: depends on the case and on -quick)")
 	if err := f.Parse(arguments); err != nil {

@@ -176,11 +176,11 @@ func TestBetterEtcdCounts(t *testing.T) {
 	l := newTestLab(t)
 	p := puts{region: endpoints{name: "Roundtable"}}
 	p.judgeEtcd(l, map[string]series{
-		nameOf(p.region, "put", 64): {{PerSecond: 300, P99: 4, ServerCPU: 10}},
+		nameOf(p.region, "put", 64): {{PerSecond: 450, P99: 4, ServerCPU: 10}},
 		etcdPut("all nodes", 64):    {{PerSecond: 100, P99: 1, ServerCPU: 100}},
 		etcdPut("leader", 64):       {{PerSecond: 150, P99: 8, ServerCPU: 20}},
 	}, 64)
-	for i, ratio := range []float64{2, 0.5, 0.5} {
+	for i, ratio := range []float64{3, 0.5, 0.5} {
 		if r := l.rows[i]; *r.Ratio != ratio || !*r.Met || !strings.Contains(r.Peer, "leader") {
 			t.Errorf("%+v", r)
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
 
-// partition-puts: with 64 clients, 8 partitions keep 0.75 of the put throughput of one, and 32 keep 0.6.
+// partition-puts: with 64 clients, 8 partitions keep 0.85 of the put throughput of one, and 32 keep 0.7.
 // scale-out: with each node capped to the same CPU share, six nodes write 1.6 times what three do.
 
 const (
@@ -29,7 +29,7 @@ const (
 var partitionTargets = []struct {
 	partitions int
 	least      float64
-}{{8, 0.75}, {32, 0.6}}
+}{{8, 0.85}, {32, 0.7}}
 
 func durationOfPartitionPuts(l *lab) time.Duration {
 	return l.durationOf(2*(1+len(partitionTargets))) + 15*time.Second

@@ -13,6 +13,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cmd/bench"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/peer"
 )
@@ -47,18 +48,35 @@ func (r *recorder) sample() load.Sample {
 	return s
 }
 
-// putSteadily puts items on a fixed schedule until stop is called. A put that has to wait for a free
-// client counts from its scheduled time.
+// putSteadily puts items on a fixed schedule until stop is called.
 func (e *endpoints) putSteadily(ctx context.Context, rate float64) (stop func() load.Sample) {
+	return steadily(ctx, rate, 32, e.callers(func(c *caller) (string, func([]byte) error) {
+		c.put(table, peer.Key(rand.Uint64N(foregroundKeys)))
+		return "PutItem", anything
+	}))
+}
+
+// scheduledClients bounds the requests in flight of atRate.
+const scheduledClients = 256
+
+// atRate measures requests on a fixed schedule. The sample has the rate that was achieved.
+func atRate(ctx context.Context, rate float64, d time.Duration, servers []int, open func(int) (load.Client, error)) load.Sample {
+	cpu, began := bench.CPU(servers...), time.Now()
+	stop := steadily(ctx, rate, scheduledClients, open)
+	duty.Sleep(ctx, d)
+	s := stop()
+	s.ServerCPU = float64((bench.CPU(servers...) - cpu).Microseconds()) / max(1, s.PerSecond*time.Since(began).Seconds())
+	return s
+}
+
+// steadily makes requests on a fixed schedule until stop is called. One that has to wait for a free
+// client counts from its scheduled time.
+func steadily(ctx context.Context, rate float64, concurrency int, open func(int) (load.Client, error)) (stop func() load.Sample) {
 	running, cancel := context.WithCancel(ctx)
 	r, begin := newRecorder(), time.Now()
 	var scheduled atomic.Int64
 	var clients sync.WaitGroup
-	open := e.callers(func(c *caller) (string, func([]byte) error) {
-		c.put(table, peer.Key(rand.Uint64N(foregroundKeys)))
-		return "PutItem", anything
-	})
-	for n := range 32 {
+	for n := range concurrency {
 		clients.Go(func() {
 			c, err := open(n)
 			if err != nil {
@@ -82,7 +100,9 @@ func (e *endpoints) putSteadily(ctx context.Context, rate float64) (stop func() 
 	return func() load.Sample {
 		cancel()
 		clients.Wait()
-		return r.sample()
+		s := r.sample()
+		s.PerSecond = float64(r.micros.TotalCount()-s.Errors) / time.Since(begin).Seconds()
+		return s
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/roundtabledb/roundtable/region/awsjson"
@@ -48,7 +49,7 @@ type authorization struct {
 // readAuthorization reads what r says of its signature, in its header or in its
 // query. What is missing is told in DynamoDB's words and order.
 func readAuthorization(r *http.Request) (a authorization, err error) {
-	header := r.Header.Get("Authorization")
+	header := headerValue(r, "Authorization")
 	if r.URL.RawQuery != "" && r.URL.Query().Has("X-Amz-Algorithm") {
 		if header != "" {
 			return a, invalidSignature("Found both 'X-Amz-Algorithm' as a query-string param and 'Authorization' as HTTP header.")
@@ -60,7 +61,7 @@ func readAuthorization(r *http.Request) (a authorization, err error) {
 	if err != nil {
 		return a, err
 	}
-	if a.time, err = time.Parse(dateForm, a.date); err != nil {
+	if a.time, err = parseDate(a.date); err != nil {
 		return a, incomplete("Date must be in ISO-8601 'basic format'. Got '%s'. See http://en.wikipedia.org/wiki/ISO_8601", a.date)
 	}
 	return a, nil
@@ -69,7 +70,7 @@ func readAuthorization(r *http.Request) (a authorization, err error) {
 // SignedRegion returns the region in a request's credential scope, or "" if it has none. It verifies
 // nothing, and ignores other faults of the signature: they are for that region to report.
 func SignedRegion(r *http.Request) string {
-	if header := r.Header.Get("Authorization"); strings.HasPrefix(header, "AWS4-") {
+	if header := headerValue(r, "Authorization"); strings.HasPrefix(header, "AWS4-") {
 		a, _ := parseAuthorization(header)
 		return a.scope.region
 	}
@@ -89,9 +90,9 @@ func readHeader(r *http.Request, header string) (authorization, error) {
 		return authorization{}, awsjson.NewException("MissingAuthenticationTokenException", "Request is missing Authentication Token")
 	}
 	a, missing := parseAuthorization(header)
-	a.window, a.token = Window, r.Header.Get("X-Amz-Security-Token")
-	if a.date = r.Header.Get("X-Amz-Date"); a.date == "" {
-		if a.date = r.Header.Get("Date"); a.date == "" {
+	a.window, a.token = Window, headerValue(r, "X-Amz-Security-Token")
+	if a.date = headerValue(r, "X-Amz-Date"); a.date == "" {
+		if a.date = headerValue(r, "Date"); a.date == "" {
 			missing = append(missing, "Authorization header requires existence of either a 'X-Amz-Date' or a 'Date' header.")
 		} else if t, err := http.ParseTime(a.date); err == nil {
 			a.date = amzDate(t)
@@ -158,7 +159,7 @@ func (a authorization) checkSigned(r *http.Request) error {
 		return invalidSignature("'Host' or ':authority' must be a 'SignedHeader' in the AWS Authorization.")
 	}
 	for _, h := range amzHeaders {
-		if r.Header.Get(h.name) != "" && !slices.Contains(a.signed, h.signed) {
+		if !slices.Contains(a.signed, h.signed) && headerValue(r, h.name) != "" {
 			return invalidSignature("'%s' must be a 'SignedHeader' in the AWS Authorization.", h.name)
 		}
 	}
@@ -173,15 +174,17 @@ func (a authorization) checkSigned(r *http.Request) error {
 //	AWS4-HMAC-SHA256 Credential=…, SignedHeaders=…, Signature=…
 func parseAuthorization(header string) (a authorization, missing []string) {
 	_, rest, _ := strings.Cut(header, " ")
-	for part := range strings.FieldsFuncSeq(rest, func(c rune) bool { return c == ',' || c == ' ' }) {
-		name, value, _ := strings.Cut(part, "=")
-		switch name {
-		case "Credential":
-			a.credential = value
-		case "SignedHeaders":
-			a.signedList = value
-		case "Signature":
-			a.signature = value
+	for list := range strings.SplitSeq(rest, " ") {
+		for part := range strings.SplitSeq(list, ",") {
+			name, value, _ := strings.Cut(part, "=")
+			switch name {
+			case "Credential":
+				a.credential = value
+			case "SignedHeaders":
+				a.signedList = value
+			case "Signature":
+				a.signature = value
+			}
 		}
 	}
 	for _, p := range [...]struct{ name, value string }{{"Credential", a.credential}, {"Signature", a.signature}, {"SignedHeaders", a.signedList}} {
@@ -209,3 +212,30 @@ func parseScope(credential string) scope {
 }
 
 func amzDate(t time.Time) string { return t.UTC().Format(dateForm) }
+
+// headerValue is Header.Get for a name that is canonical already.
+func headerValue(r *http.Request, name string) string {
+	if values := r.Header[name]; len(values) > 0 {
+		return values[0]
+	}
+	return ""
+}
+
+type parsedDate struct {
+	text string
+	time time.Time
+}
+
+// lastDate caches one result of parseDate. The requests of one second have the same date.
+var lastDate atomic.Pointer[parsedDate]
+
+func parseDate(text string) (time.Time, error) {
+	if last := lastDate.Load(); last != nil && last.text == text {
+		return last.time, nil
+	}
+	t, err := time.Parse(dateForm, text)
+	if err == nil {
+		lastDate.Store(&parsedDate{text, t})
+	}
+	return t, err
+}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/textproto"
 	"slices"
 	"strconv"
 	"strings"
@@ -140,7 +141,10 @@ var newlines = strings.NewReplacer("\n", " ", "\r", " ")
 func appendField(dst []byte, name, value string) []byte {
 	dst = append(dst, name...)
 	dst = append(dst, ": "...)
-	dst = append(dst, strings.Trim(newlines.Replace(value), " \t\r\n")...)
+	if !isValue(value) {
+		value = newlines.Replace(value)
+	}
+	dst = append(dst, textproto.TrimString(value)...)
 	return append(dst, "\r\n"...)
 }
 

@@ -50,7 +50,11 @@ type Handler struct{ Options }
 
 // IsFor reports whether a request is for this service: DynamoDB takes no forms.
 func IsFor(r *http.Request) bool {
-	kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
+	given := r.Header.Get("Content-Type")
+	if strings.HasPrefix(given, "application/x-amz-") { // nearly every request
+		return false
+	}
+	kind, _, err := mime.ParseMediaType(given)
 	return err == nil && r.Method == http.MethodPost && kind == "application/x-www-form-urlencoded"
 }
 

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"hash/maphash"
+	"strings"
 	"sync"
 	"sync/atomic"
 )
@@ -32,6 +33,7 @@ type shard struct {
 	mu     sync.RWMutex
 	limit  int64
 	bytes  int64
+	misses uint              // while the shard was full
 	values map[string][]byte // nil for a key that is not there
 }
 
@@ -40,6 +42,9 @@ const (
 	maxCached = 16 << 10
 	// entryOverhead is about what the map takes for an entry.
 	entryOverhead = 64
+	// A full cache admits one miss in admitEvery. Hot keys still get in, and the keys of a large
+	// table that are read once cause fewer evictions.
+	admitEvery = 8
 )
 
 func (c *cache) init(limit int64) {
@@ -86,6 +91,11 @@ func (c *cache) fill(key, value []byte, freezes uint64) {
 	if _, ok := s.values[string(key)]; ok || size > s.limit || c.freezes.Load() != freezes {
 		return
 	}
+	if s.bytes+size > s.limit {
+		if s.misses++; s.misses%admitEvery != 0 {
+			return
+		}
+	}
 	s.bytes += size
 	s.makeRoomLocked()
 	s.values[string(key)] = value
@@ -125,7 +135,7 @@ func (c *cache) replace(w *write) {
 		// A copy: the write's memory is that of a whole commit.
 		value = append([]byte{}, w.value...)
 	}
-	s.values[w.key] = value
+	s.values[strings.Clone(w.key)] = value // an assignment replaces the key too
 	s.bytes += entrySize(len(w.key), len(value))
 	s.makeRoomLocked()
 }

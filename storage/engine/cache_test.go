@@ -4,8 +4,12 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
+	"unsafe"
 )
 
 // Whoever has seen a commit, by Get or in a View, never again finds less by
@@ -169,5 +173,18 @@ func TestFindSaysHowDeep(t *testing.T) {
 				t.Errorf("%s, look %d: %q, deep: %t, %v", tt.key, n+1, value, deep, err)
 			}
 		}
+	}
+}
+
+// The keys of a commit share one allocation, which a single cached key must not keep alive.
+func TestCacheDoesNotRetainCommits(t *testing.T) {
+	var c cache
+	c.init(1 << 20)
+	c.fill([]byte("key"), nil, 0)
+	w := write{key: strings.Repeat("key", 1000)[:3], value: []byte("value")}
+	c.replace(&w)
+	keys := slices.Collect(maps.Keys(c.shard([]byte("key")).values))
+	if len(keys) != 1 || unsafe.StringData(keys[0]) == unsafe.StringData(w.key) {
+		t.Errorf("the cache has the keys %q, want one in memory of its own", keys)
 	}
 }

@@ -93,9 +93,12 @@ func (e *Engine) checkpoint() error {
 	if err := e.sweep(tight); err != nil {
 		return e.fail(convert("engine.Checkpoint", err))
 	}
-	durable, err := e.leaveWitness()
-	if err != nil {
-		return err
+	// A new SSTable has a witness already. Another in the memtable would soon become an SSTable of one key.
+	durable := e.visible.Load()
+	if durable != e.flusher.lastTable || durable == e.durable || e.reclaimer.saved != e.reclaimer.pending() {
+		if durable, err = e.leaveWitness(); err != nil {
+			return err
+		}
 	}
 	var values valuelog.Position
 	err = e.timed(func() (err error) {
@@ -141,9 +144,7 @@ func (e *Engine) checkWitness(durable uint64) error {
 	if durable == 0 {
 		return nil
 	}
-	txn := e.db.NewTransactionAt(durable, false)
-	defer txn.Discard()
-	witness, err := e.get(txn, []byte(witnessKey))
+	witness, err := e.get(durable, []byte(witnessKey))
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return err
 	}
@@ -279,8 +280,6 @@ func (e *Engine) writeBack(durable, newest uint64) error {
 func (e *Engine) visitUndo(durable, newest uint64, visit func(w *write, replaced int64) error) error {
 	now := e.db.NewTransactionAt(newest, false)
 	defer now.Discard()
-	then := e.db.NewTransactionAt(durable, false)
-	defer then.Discard()
 	it := now.NewIterator(badger.IteratorOptions{AllVersions: true, SinceTs: durable})
 	defer it.Close()
 
@@ -297,7 +296,7 @@ func (e *Engine) visitUndo(durable, newest uint64, visit func(w *write, replaced
 			continue // another late version of it, or what the next checkpoint sets anyway
 		}
 		last = string(key)
-		value, err := e.get(then, key)
+		value, err := e.get(durable, key)
 		if err != nil && !errors.Is(err, ErrNotFound) {
 			return err
 		}

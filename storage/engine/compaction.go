@@ -5,6 +5,25 @@ import "github.com/roundtabledb/roundtable/storage/engine/internal/badgercheck"
 // maxWideSplits bounds how long splitWideTables holds up its caller.
 const maxWideSplits = 64
 
+// enlargeLevel0 lets level 0 collect about twice as much, because each of its merges rewrites the whole
+// base level. A small disk does not keep enough space free for so large a merge.
+func (e *Engine) enlargeLevel0() {
+	p := &e.plan
+	s, _, err := e.Space()
+	if err != nil || p.levels(s.Total).tight < tightReserves*uint64(p.reserve) {
+		return
+	}
+	// A range read seeks in each SSTable of level 0, so larger ones are better than more of them. The
+	// deltas of a small budget cannot fill larger ones. Either way, flushes wait at 32 memtables' worth.
+	tables := p.badger.NumLevelZeroTables
+	if e.opts.MemoryBudget/8 <= leastMemtable && e.opts.memtable == 0 {
+		tables *= 2
+	} else {
+		p.level0Table *= 2
+	}
+	p.badger = p.badger.WithNumLevelZeroTables(tables).WithNumLevelZeroTablesStall(max(16, 2*tables))
+}
+
 func (e *Engine) openCompactor() {
 	if e.opts.InMemory {
 		return

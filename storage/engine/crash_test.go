@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -267,7 +268,7 @@ func TestCrash(t *testing.T) {
 func TestHoleBetweenMemtables(t *testing.T) {
 	base := t.TempDir()
 	dir, cut := filepath.Join(base, "store"), filepath.Join(base, "cut")
-	e, err := Open(Options{Dir: dir})
+	e, err := Open(Options{Dir: dir, largeDelta: math.MaxInt})
 	if err != nil {
 		t.Fatal(err)
 	}

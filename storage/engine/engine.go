@@ -27,8 +27,8 @@
 // A commit costs no more than that its writes are copied into the active delta.
 // When that is full, or a checkpoint is asked for, it is frozen and another
 // takes its place. The flusher, the only goroutine that writes to Badger, writes
-// the frozen delta in the order of its keys, in transactions at growing
-// timestamps; then, in one step, visible moves to the last of them and the delta
+// the frozen delta in the order of its keys, as transactions or whole SSTables at
+// growing timestamps; then, in one step, visible moves to the last of them and the delta
 // goes. What is overwritten or deleted between two flushes never reaches Badger:
 // a partition's Meta, most outcomes and changes.
 //
@@ -52,6 +52,7 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -175,6 +176,7 @@ func Open(opts Options) (*Engine, error) {
 		err = e.roomToOpen()
 	}
 	if err == nil {
+		e.enlargeLevel0()
 		err = e.openBadger()
 	}
 	if err != nil {
@@ -405,9 +407,7 @@ func (e *Engine) findInDeltas(key []byte) (value []byte, freezes uint64, err err
 func (e *Engine) read(key []byte) ([]byte, error) {
 	for {
 		ts := e.visible.Load()
-		txn := e.db.NewTransactionAt(ts, false)
-		value, err := e.get(txn, key)
-		txn.Discard()
+		value, err := e.get(ts, key)
 		// Not even the time it takes to register a view is spent: if discarding
 		// overtook ts meanwhile, the version looked for, or the file of its value,
 		// may have gone.
@@ -417,22 +417,37 @@ func (e *Engine) read(key []byte) ([]byte, error) {
 	}
 }
 
-// get reads one key. The value is the caller's: Badger copies it into an Item
-// that nobody else sees.
-func (e *Engine) get(txn *badger.Txn, key []byte) ([]byte, error) {
-	item, err := e.lookUp(txn, key)
-	if err != nil {
-		return nil, convert("engine.Get", err)
+// get reads one key at a timestamp. The value is the caller's, and not nil.
+func (e *Engine) get(ts uint64, key []byte) ([]byte, error) {
+	value, isPointer, err := e.lookUp(ts, key)
+	switch {
+	case err != nil:
+	case isPointer:
+		value, err = e.follow(key, value)
+	case value == nil:
+		value = []byte{}
 	}
-	return e.valueOf("engine.Get", item)
+	return value, convert("engine.Get", err)
 }
 
-// lookUp is txn.Get, but fails on damage instead of returning an older version.
-func (e *Engine) lookUp(txn *badger.Txn, key []byte) (item *badger.Item, err error) {
-	if damage := e.guard.Read(key, func() { item, err = txn.Get(key) }); damage != nil {
-		return nil, damage
+// lookUp returns a copy of what Badger stores for a key, or badger.ErrKeyNotFound. On damage it
+// fails instead of returning an older version.
+func (e *Engine) lookUp(ts uint64, key []byte) (stored []byte, isPointer bool, err error) {
+	if e.guard != nil {
+		stored, meta, found, err := e.guard.Get(key, ts)
+		if err != nil || !found {
+			return nil, false, cmp.Or(err, badger.ErrKeyNotFound)
+		}
+		return stored, meta == pointerMeta, nil
 	}
-	return item, err
+	txn := e.db.NewTransactionAt(ts, false)
+	defer txn.Discard()
+	item, err := txn.Get(key)
+	if err != nil {
+		return nil, false, err
+	}
+	stored, err = item.ValueCopy(nil)
+	return stored, item.UserMeta() == pointerMeta, err
 }
 
 // valueOf is the value of an item, for as long as that is valid. It is not nil.

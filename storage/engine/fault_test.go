@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -64,7 +65,7 @@ func TestTablesCannotBeWritten(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "state")
-			e, fatal := failing(t, Options{Dir: dir, MemoryBudget: minBudget, abandonAfter: 50 * time.Millisecond})
+			e, fatal := failing(t, Options{Dir: dir, MemoryBudget: minBudget, largeDelta: math.MaxInt, abandonAfter: 50 * time.Millisecond})
 			if err := disk.damage(dir); err != nil {
 				t.Fatal(err)
 			}

@@ -1,14 +1,11 @@
 package engine
 
 import (
+	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
-	"math"
 	"runtime/pprof"
 	"time"
-
-	"github.com/dgraph-io/badger/v4"
 )
 
 // lookForRoom is how long a flush that finds no room on the disk waits for it.
@@ -22,6 +19,10 @@ type flusher struct {
 	bulk        chan bulkCommit
 	stop, done  chan struct{}
 	err         error // of the last checkpoint, when done
+	// large says that the last delta was large enough for an SSTable of its own.
+	large bool
+	// lastTable is the timestamp of the last commit that bypassed the memtable.
+	lastTable uint64
 }
 
 func (e *Engine) startFlusher() {
@@ -161,37 +162,78 @@ func (e *Engine) flush() error {
 // caches. A deletion of what Badger does not have is left out, and so is
 // most of what is soon deleted again, such as outcomes and changes.
 func (e *Engine) writeOut(d *delta) (err error) {
-	now := e.db.NewTransactionAt(e.visible.Load(), false)
-	defer now.Discard()
-	out := writer{engine: e}
+	out := writer{engine: e, tableBytes: e.tableBytes(d)}
 	defer out.discard()
+	if out.tableBytes > 0 {
+		if err := e.flushMemtables(); err != nil {
+			return err
+		}
+	}
+	work := 0
 	d.order.Scan(func(s *slot) bool {
-		w := s.newest.Load()
+		w, needed := s.newest.Load(), true
 		e.cache.replace(w)
 		if w.deleted {
-			var item *badger.Item
-			item, err = e.lookUp(now, []byte(w.key))
-			if errors.Is(err, badger.ErrKeyNotFound) {
-				err = nil
-				return true
-			}
-			if err == nil {
-				e.reclaimer.deleted += item.EstimatedSize()
-				err = e.deleted(item)
-			}
+			needed, err = e.noteDeletion(w.key)
 		}
-		if err == nil {
+		if needed && err == nil {
 			err = out.write(w)
 		}
-		if out.txn == nil {
+		if work += len(w.key) + len(w.value) + writeOverhead; work >= writerBytes {
+			work = 0
 			e.pause()
 		}
 		return err == nil
 	})
+	if err == nil && out.table != nil {
+		err = e.reclaimer.save(&out) // so that the next checkpoint needs no commit of its own
+	}
 	if err != nil {
 		return err
 	}
 	return out.commit()
+}
+
+// tableBytes returns the size of the SSTables that a delta becomes, or 0 if it goes to the memtable.
+//
+// A delta is sorted, so a large one gains nothing from a memtable and its log. Small ones would fill
+// level 0 with small SSTables. The exception follows a large delta: it is the rest before a checkpoint,
+// and the next large one would write its memtable out anyway.
+func (e *Engine) tableBytes(d *delta) int {
+	if e.reclaimer.compactor == nil {
+		return 0
+	}
+	size, deletions, memtable := 0, 0, int(e.plan.badger.MemTableSize)
+	d.order.Scan(func(s *slot) bool {
+		if w := s.newest.Load(); len(w.value) >= e.opts.large {
+			size += len(w.key) + pointerSize + tableOverhead
+		} else if w.deleted { // most are of keys that Badger never had, and are not written
+			deletions += len(w.key) + tableOverhead
+		} else {
+			size += len(w.key) + len(w.value) + tableOverhead
+		}
+		return true
+	})
+	afterLarge := e.flusher.large
+	if e.flusher.large = size >= cmp.Or(e.opts.largeDelta, memtable/4); !e.flusher.large && !afterLarge {
+		return 0
+	}
+	size += deletions
+	tables := 1 + size/int(e.plan.level0Table)
+	return size/tables + 1<<10 // with room for the engine's own keys
+}
+
+// flushMemtables waits until all earlier commits are in SSTables.
+func (e *Engine) flushMemtables() error {
+	return e.timed(func() error {
+		for {
+			done, err := e.reclaimer.compactor.FlushMemtables()
+			if err = cmp.Or(err, e.failure()); done || err != nil {
+				return err
+			}
+			time.Sleep(2 * time.Millisecond)
+		}
+	})
 }
 
 // pause lets others go first, unless the active delta fills up behind what the
@@ -203,71 +245,4 @@ func (e *Engine) pause() {
 	if !urgent {
 		e.opts.Pause()
 	}
-}
-
-// writerBytes is when a writer commits. It is far below what Badger's smallest
-// transaction holds. Within one Badger forgets the order of keys, and a commit
-// is when others get the processor.
-const writerBytes = 64 << 10
-
-// writer writes to Badger, in transactions of some size, each at the next
-// timestamp. It belongs to the flusher's goroutine, or to Open.
-type writer struct {
-	engine *Engine
-	txn    *badger.Txn
-	bytes  int
-}
-
-func (o *writer) begin() {
-	if o.txn == nil {
-		o.txn = o.engine.db.NewTransactionAt(math.MaxUint64, true)
-	}
-}
-
-func (o *writer) write(w *write) error {
-	o.begin()
-	if err := o.set(w); err != nil {
-		return err
-	}
-	if o.bytes += len(w.key) + len(w.value) + writeOverhead; o.bytes >= writerBytes {
-		return o.commit()
-	}
-	return nil
-}
-
-func (o *writer) set(w *write) error {
-	o.engine.memValues.retire(w.key, o.engine.next)
-	switch {
-	case w.deleted:
-		return o.txn.Delete([]byte(w.key))
-	case len(w.value) < o.engine.opts.large:
-		return o.txn.Set([]byte(w.key), w.value)
-	}
-	pointer, err := o.engine.appendValue(w.key, w.value)
-	if err != nil {
-		return err
-	}
-	return o.txn.SetEntry(badger.NewEntry([]byte(w.key), pointer).WithMeta(pointerMeta))
-}
-
-// commit commits what was written, with the time of that under witnessKey.
-func (o *writer) commit() error {
-	if o.txn == nil {
-		return nil
-	}
-	if err := o.txn.Set([]byte(witnessKey), binary.BigEndian.AppendUint64(nil, o.engine.next)); err != nil {
-		return err
-	}
-	o.engine.reclaimer.written += int64(o.bytes)
-	err := o.engine.timed(func() error { return o.txn.CommitAt(o.engine.next, nil) })
-	o.engine.next++
-	o.discard()
-	return err
-}
-
-func (o *writer) discard() {
-	if o.txn != nil {
-		o.txn.Discard()
-	}
-	o.txn, o.bytes = nil, 0
 }

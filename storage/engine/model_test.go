@@ -74,6 +74,8 @@ func drawOptions(t *rapid.T) Options {
 		large:     rapid.SampledFrom([]int{1, 16, 4 << 10, MaxValueSize}).Draw(t, "large"),
 		valueFile: rapid.SampledFrom([]int{2 << 10, 32 << 10, 1 << 20}).Draw(t, "file"),
 		sweep:     rapid.SampledFrom([]int{0, 1 << 10, 128 << 20}).Draw(t, "sweep"),
+
+		largeDelta: rapid.SampledFrom([]int{0, 200, 4 << 10}).Draw(t, "largeDelta"),
 	}
 }
 

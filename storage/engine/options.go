@@ -75,6 +75,8 @@ type Options struct {
 	// that is about to write a table. Tests set them.
 	memtable int64
 	compacts func(compactor int)
+	// largeDelta is the size from which a delta bypasses the memtable. Tests set it.
+	largeDelta int
 	// baseLevel is the size of the base level, for tests that need several levels.
 	baseLevel int64
 	// abandonAfter is how long Close waits for Badger once the disk has failed.
@@ -88,6 +90,7 @@ const (
 	// leastReserve is what a compaction of small memtables may write.
 	leastReserve = 96 << 20
 
+	leastMemtable = 8 << 20
 	defaultBudget = 64 << 20
 	minBudget     = 32 << 20
 )
@@ -148,6 +151,8 @@ type plan struct {
 	// reserve is how many bytes Badger may need on the disk to write its memtables
 	// out, and to merge small tables.
 	reserve int64
+	// level0Table bounds the SSTables that a flush writes itself.
+	level0Table int64
 }
 
 // plan scales the store to the budget. An eighth of it goes to each of the two
@@ -166,7 +171,7 @@ type plan struct {
 func (o *Options) plan() plan {
 	b := o.MemoryBudget
 	staggered := func(size int64) int64 { return size - size*int64(o.Stagger)/(4*(MaxStagger+1)) }
-	memtable := staggered(clamp(b/16, 8<<20, 64<<20))
+	memtable := staggered(clamp(b/16, leastMemtable, 64<<20))
 	if o.Sealer != nil {
 		// While a table is encrypted it is in memory twice. Those of memtables are the
 		// largest, and Badger keeps the memory of several.
@@ -198,6 +203,7 @@ func (o *Options) plan() plan {
 		WithValueLogFileSize(64 << 20).
 		WithCompression(options.None).
 		WithBlockSize(8 << 10).
+		WithBloomFalsePositive(0.001). // 10 bits per key, which really gives 1%; the default gives over 3%
 		WithBlockCacheSize(0).
 		WithIndexCacheSize(b / 8).
 		WithChecksumVerificationMode(options.OnBlockRead).
@@ -206,7 +212,7 @@ func (o *Options) plan() plan {
 	if o.baseLevel != 0 {
 		bo = bo.WithBaseLevelSize(o.baseLevel).WithBaseTableSize(o.baseLevel / 16).WithNumLevelZeroTables(2)
 	}
-	p := plan{badger: bo, delta: staggered(b / 8), cache: b / 4, reserve: max(leastReserve, 2*int64(memtables+1)*memtable)}
+	p := plan{badger: bo, level0Table: memtable, delta: staggered(b / 8), cache: b / 4, reserve: max(leastReserve, 2*int64(memtables+1)*memtable)}
 	if !o.InMemory {
 		// The guard and decryption need a block cache, however small.
 		p.badger = bo.WithBlockCacheSize(1 << 20)

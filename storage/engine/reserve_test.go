@@ -3,6 +3,7 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"testing"
@@ -50,7 +51,7 @@ func TestOpenStatesTheSpaceThatItNeeds(t *testing.T) {
 	dir, crashed := t.TempDir(), t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		d := newDisk(1 << 40)
-		e := openOn(t, d, Options{Dir: dir})
+		e := openOn(t, d, Options{Dir: dir, largeDelta: math.MaxInt})
 		putRange(t, e, "k", 500)
 		commit(t, e, "k00000000", "after the checkpoint")
 		e.mu.Lock()
@@ -90,7 +91,7 @@ func TestCompactionWaitsForSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, fill := newDisk(1<<40), make(chan struct{})
 		e := openOn(t, d, Options{Dir: dir, compacts: func(int) { <-fill }})
-		putRange(t, e, "k", 10_000)
+		putRange(t, e, "k", 20_000)
 		time.Sleep(time.Minute)
 		before := countTables(dir)
 		d.free.Store(uint64(e.margin()))

@@ -27,12 +27,15 @@ func (r Room) String() string { return [...]string{"roomy", "low", "tight", "ful
 // levels are the bytes left below which a disk is no longer roomy, and so on.
 type levels struct{ low, tight, full uint64 }
 
+// tightReserves is how many times the reserve a large disk keeps free.
+const tightReserves = 6
+
 // levels follow from the reserve, which is what Badger may need at any moment. A
 // compaction needs several times as much on a large disk, and no more than
 // there is on a small one.
 func (p *plan) levels(total uint64) levels {
 	reserve := uint64(p.reserve)
-	tight := max(reserve*3/2, min(6*reserve, total/8))
+	tight := max(reserve*3/2, min(tightReserves*reserve, total/8))
 	return levels{low: max(tight+reserve, min(4*tight, total/5), total/20), tight: tight, full: (reserve + tight) / 2}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/dgraph-io/badger/v4"
 
@@ -102,24 +103,27 @@ func (e *Engine) openValues(durable valuelog.Position) (err error) {
 // appendValue appends a value to the value log and returns the pointer to store.
 func (e *Engine) appendValue(key string, value []byte) ([]byte, error) {
 	if e.opts.InMemory {
-		return e.memValues.put(key, value), nil
+		return e.memValues.put(strings.Clone(key), value), nil
 	}
 	p, err := e.values.Append(key, value)
 	e.collector.changed += len(value)
 	return encodePointer(p), err
 }
 
-// deleted takes note of an item of Badger that is about to be deleted.
-func (e *Engine) deleted(item *badger.Item) error {
-	if item.UserMeta() != pointerMeta || e.opts.InMemory {
-		return nil
+// noteDeletion counts the space that deleting a key will free, and reports whether Badger has the key.
+func (e *Engine) noteDeletion(key string) (exists bool, err error) {
+	stored, isPointer, err := e.lookUp(e.visible.Load(), []byte(key))
+	if errors.Is(err, badger.ErrKeyNotFound) {
+		return false, nil
 	}
-	return item.Value(func(stored []byte) error {
-		p, err := decodePointer(stored)
-		e.collector.changed += int(p.Value)
-		e.collector.deleted += int(p.Value)
-		return err
-	})
+	e.reclaimer.deleted += int64(len(key) + len(stored))
+	if !isPointer || e.opts.InMemory {
+		return true, err
+	}
+	p, err := decodePointer(stored)
+	e.collector.changed += int(p.Value)
+	e.collector.deleted += int(p.Value)
+	return true, err
 }
 
 // follow returns the value that a stored pointer points to.
@@ -177,8 +181,6 @@ func (e *Engine) sweep(tight bool) error {
 }
 
 func (e *Engine) sweepFile(file valuelog.File) error {
-	now := e.db.NewTransactionAt(e.visible.Load(), false)
-	defer now.Discard()
 	type live struct {
 		key string
 		at  valuelog.Pointer
@@ -189,21 +191,19 @@ func (e *Engine) sweepFile(file valuelog.File) error {
 		if seen++; seen%pauseEvery == 0 {
 			e.pause()
 		}
-		item, err := e.lookUp(now, key)
-		if errors.Is(err, badger.ErrKeyNotFound) || err == nil && item.UserMeta() != pointerMeta {
+		stored, isPointer, err := e.lookUp(e.visible.Load(), key)
+		if errors.Is(err, badger.ErrKeyNotFound) {
 			return nil
 		}
-		if err != nil {
+		if err != nil || !isPointer {
 			return err
 		}
-		return item.Value(func(stored []byte) error {
-			current, err := decodePointer(stored)
-			if err == nil && current == p {
-				all = append(all, live{string(key), p})
-				used += int(p.Value)
-			}
-			return err
-		})
+		current, err := decodePointer(stored)
+		if err == nil && current == p {
+			all = append(all, live{string(key), p})
+			used += int(p.Value)
+		}
+		return err
 	})
 	if err != nil {
 		return err

@@ -70,6 +70,6 @@ func (v *View) Get(key []byte) ([]byte, error) {
 			return bytes.Clone(value), err
 		}
 	}
-	value, err := v.engine.get(v.txn, key)
+	value, err := v.engine.get(v.ts, key)
 	return value, v.engine.observe(err)
 }

@@ -54,8 +54,12 @@ func (c *Chart) Write(w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(&d.out, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %[1]d %[2]d" font-family="sans-serif" font-size="12">`+"\n", width, height)
-	fmt.Fprintf(&d.out, `<rect width="%d" height="%d" fill="white"/>`+"\n", width, height)
+	canvas := width
+	for _, s := range c.Series { // long names need a wider margin
+		canvas = max(canvas, width-right+8*(1+len(s.Name)))
+	}
+	fmt.Fprintf(&d.out, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %[1]d %[2]d" font-family="sans-serif" font-size="12">`+"\n", canvas, height)
+	fmt.Fprintf(&d.out, `<rect width="%d" height="%d" fill="white"/>`+"\n", canvas, height)
 	d.text(left, 24, `font-size="16" font-weight="bold"`, c.Title)
 	d.text(left, 44, `fill="#555"`, c.Note)
 	d.axes(c)

@@ -37,7 +37,7 @@ const etcdConnections = 2
 
 // StartEtcd starts etcd under a folder.
 func StartEtcd(ctx context.Context, dir string, keys int) (*Etcd, error) {
-	binary, err := debian(ctx, "etcd", "etcd-server")
+	binary, err := buildEtcd(ctx, dir)
 	if err != nil {
 		return nil, err
 	}

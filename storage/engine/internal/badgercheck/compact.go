@@ -101,9 +101,8 @@ func NewCompactor(db *badger.DB) (*Compactor, error) {
 // EndMemtable makes the next commit start a new memtable, so that Badger writes out the current one.
 // It must not run concurrently with a commit.
 func (c *Compactor) EndMemtable() {
-	mu := field[sync.RWMutex](c.db, "lock")
-	mu.Lock()
-	defer mu.Unlock()
+	c.memtables.mu.Lock()
+	defer c.memtables.mu.Unlock()
 	*field[int64](c.db, "mt", "opt", "MemTableSize") = 0 // each memtable has its own copy of the options
 }
 

@@ -9,5 +9,6 @@
 // Badger is about to read. Both depend on Badger's file formats, and the Guard on private fields too.
 // The engine's damage tests fail if an upgrade changes either.
 //
-// All other use of Badger's private parts is here too: a Compactor runs compactions and ingests SSTables.
+// All other use of Badger's private parts is here too: a Guard looks keys up, and a Compactor runs
+// compactions and adds SSTables.
 package badgercheck

@@ -181,7 +181,7 @@ func (g *Guard) beforeSeek(level int, key []byte, hash uint32) error {
 	for _, of := range tables {
 		t, err := g.mapped(of)
 		if err == nil {
-			err = t.checkFilter(hash)
+			_, err = t.checkFilter(hash)
 		}
 		if err != nil {
 			return err

@@ -35,7 +35,12 @@ func addChanges(manifest unsafe.Pointer, changes []*pb.ManifestChange, opts badg
 // ErrBusy says that an SSTable or a compaction spans the keys, and ErrTooLarge that the disk is full.
 // Nothing has changed then.
 func (c *Compactor) Ingest(pairs iter.Seq2[[]byte, []byte], size int, syncPath func(string) error) error {
-	t, err := c.writeTable(pairs, size, syncPath)
+	b := c.NewTable(ingestedVersion, size)
+	defer b.Close()
+	for key, value := range pairs {
+		b.Set(string(key), value, 0)
+	}
+	t, err := c.writeTable(b, syncPath)
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 		return ErrTooLarge
 	}
@@ -63,18 +68,15 @@ func (c *Compactor) Ingest(pairs iter.Seq2[[]byte, []byte], size int, syncPath f
 }
 
 // writeTable does not use table.CreateTable, which takes a page fault for every 4 KiB.
-func (c *Compactor) writeTable(pairs iter.Seq2[[]byte, []byte], size int, syncPath func(string) error) (*table.Table, error) {
-	opts := buildTableOptions(c.db)
-	opts.TableSize = uint64(size) * 2 / 3 // the builder allocates twice as much
-	builder := table.NewTableBuilder(opts)
-	defer builder.Close()
-	for key, value := range pairs {
-		builder.Add(y.KeyWithTs(key, ingestedVersion), y.ValueStruct{Value: value}, 0)
-	}
+func (c *Compactor) writeTable(b *TableBuilder, syncPath func(string) error) (*table.Table, error) {
 	dir := c.db.Opts().Dir
 	path := table.NewFilename(field[atomic.Uint64](c.db, "lc", "nextFileID").Add(1)-1, dir)
-	err := os.WriteFile(path, builder.Finish(), 0o600)
-	if err == nil {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	_, err = f.Write(b.builder.Finish())
+	if err = errors.Join(err, f.Close()); err == nil {
 		err = errors.Join(syncPath(path), syncPath(dir))
 	}
 	var file *z.MmapFile
@@ -85,7 +87,7 @@ func (c *Compactor) writeTable(pairs iter.Seq2[[]byte, []byte], size int, syncPa
 		_ = os.Remove(path) // otherwise the next start does
 		return nil, err
 	}
-	return table.OpenTable(file, opts)
+	return table.OpenTable(file, b.opts)
 }
 
 // find returns the position of a range in a locked level, and the SSTables that overlap it.

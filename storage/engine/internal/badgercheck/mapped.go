@@ -136,26 +136,26 @@ func (t *mappedTable) checkBlock(n int) (err error) {
 
 // checkFilter verifies the root of the index, and the bit with which the Bloom filter excludes a key.
 // It repeats the probes of y.Filter. A bit that is wrongly set only costs a lookup.
-func (t *mappedTable) checkFilter(hash uint32) (err error) {
+func (t *mappedTable) checkFilter(hash uint32) (mayContain bool, err error) {
 	defer t.recoverDamage(debug.SetPanicOnFault(true), &err)
 	index, err := t.index()
 	if err != nil {
-		return err
+		return false, err
 	}
 	filter := index.BloomFilterBytes()
 	if index.OffsetsLength() != len(t.entries) || len(filter) != t.filterSize || filter[len(filter)-1] != t.probes {
-		return t.damaged("checksum mismatch in the index")
+		return false, t.damaged("checksum mismatch in the index")
 	}
 	bits, step := uint32(8*(len(filter)-1)), hash>>17|hash<<15
 	for range t.probes {
 		if bit := hash % bits; filter[bit/8]&(1<<(bit%8)) == 0 {
 			n := int(bit / 8 / filterChunk)
 			if crc(filter[n*filterChunk:min((n+1)*filterChunk, len(filter))]) != t.filter[n] {
-				return t.damaged("checksum mismatch in the Bloom filter")
+				return false, t.damaged("checksum mismatch in the Bloom filter")
 			}
-			return nil
+			return false, nil
 		}
 		hash += step
 	}
-	return nil
+	return true, nil
 }

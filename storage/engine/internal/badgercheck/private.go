@@ -10,6 +10,7 @@ import (
 
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/fb"
+	"github.com/dgraph-io/badger/v4/skl"
 	"github.com/dgraph-io/badger/v4/table"
 	"github.com/dgraph-io/ristretto/v2"
 )
@@ -17,9 +18,10 @@ import (
 // internals holds the private fields of Badger that the Guard uses. Badger has no interface for
 // any of this, and a replace directive would not apply to programs that import Roundtable.
 type internals struct {
-	levels  []level
-	keys    *badger.KeyRegistry
-	indexes *ristretto.Cache[uint64, *fb.TableIndex]
+	memtables memtables
+	levels    []level
+	keys      *badger.KeyRegistry
+	indexes   *ristretto.Cache[uint64, *fb.TableIndex]
 
 	compactionsMu *sync.RWMutex
 	compacting    *map[uint64]struct{}
@@ -36,6 +38,7 @@ type level struct {
 
 func internalsOf(db *badger.DB) internals {
 	in := internals{
+		memtables:     memtablesOf(db),
 		keys:          *field[*badger.KeyRegistry](db, "registry"),
 		indexes:       *field[*ristretto.Cache[uint64, *fb.TableIndex]](db, "indexCache"),
 		compactionsMu: field[sync.RWMutex](db, "lc", "cstatus", "RWMutex"),
@@ -49,6 +52,31 @@ func internalsOf(db *badger.DB) internals {
 		})
 	}
 	return in
+}
+
+// memtables points to Badger's active memtable, and to the full ones that it has yet to write out.
+type memtables struct {
+	mu     *sync.RWMutex
+	active *unsafe.Pointer
+	full   *[]unsafe.Pointer
+	// listOffset is where a memtable has its skip list.
+	listOffset uintptr
+}
+
+func memtablesOf(db *badger.DB) memtables {
+	active, full := walk(reflect.ValueOf(db), "mt"), walk(reflect.ValueOf(db), "imm")
+	list, _ := active.Type().Elem().FieldByName("sl")
+	if list.Type != reflect.TypeFor[*skl.Skiplist]() || full.Type() != reflect.SliceOf(active.Type()) {
+		panic("badgercheck: Badger's memtables have changed")
+	}
+	return memtables{
+		mu: field[sync.RWMutex](db, "lock"), listOffset: list.Offset,
+		active: (*unsafe.Pointer)(active.Addr().UnsafePointer()), full: (*[]unsafe.Pointer)(full.Addr().UnsafePointer()),
+	}
+}
+
+func (m *memtables) list(memtable unsafe.Pointer) *skl.Skiplist {
+	return *(**skl.Skiplist)(unsafe.Add(memtable, m.listOffset))
 }
 
 // references returns a table's reference count. Badger deletes the table when it is 0.

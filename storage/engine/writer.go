@@ -1,0 +1,110 @@
+package engine
+
+import (
+	"cmp"
+	"encoding/binary"
+	"math"
+
+	"github.com/dgraph-io/badger/v4"
+
+	"github.com/roundtabledb/roundtable/storage/engine/internal/badgercheck"
+)
+
+const (
+	// writerBytes is the size of a transaction. It is far below Badger's limit, because Badger
+	// forgets the order of the keys within one.
+	writerBytes = 64 << 10
+	// tableOverhead is about what an SSTable needs per key, beside the key and its value.
+	tableOverhead = 20
+)
+
+// writer writes to Badger in commits of bounded size, each at the next timestamp. It belongs to the
+// flusher's goroutine, or to Open.
+type writer struct {
+	engine *Engine
+	// tableBytes, unless 0, makes each commit an SSTable of that size instead of a transaction.
+	// The keys must then ascend, and the memtables must be empty.
+	tableBytes int
+
+	txn   *badger.Txn
+	table *badgercheck.TableBuilder
+	bytes int
+}
+
+func (o *writer) begin() {
+	switch {
+	case o.txn != nil || o.table != nil:
+	case o.tableBytes > 0:
+		o.table = o.engine.reclaimer.compactor.NewTable(o.engine.next, o.tableBytes)
+	default:
+		o.txn = o.engine.db.NewTransactionAt(math.MaxUint64, true)
+	}
+}
+
+func (o *writer) write(w *write) error {
+	o.begin()
+	o.engine.reclaimer.written += int64(len(w.key) + len(w.value) + writeOverhead)
+	if err := o.set(w); err != nil {
+		return err
+	}
+	if o.bytes >= cmp.Or(o.tableBytes, writerBytes) {
+		return o.commit()
+	}
+	return nil
+}
+
+func (o *writer) set(w *write) (err error) {
+	o.engine.memValues.retire(w.key, o.engine.next)
+	value, meta := w.value, byte(0)
+	if len(value) >= o.engine.opts.large && w.key[0] != reserved {
+		meta = pointerMeta
+		if value, err = o.engine.appendValue(w.key, value); err != nil {
+			return err
+		}
+	}
+	if o.table == nil {
+		o.bytes += len(w.key) + len(w.value) + writeOverhead
+		if w.deleted {
+			return o.txn.Delete([]byte(w.key))
+		}
+		return o.txn.SetEntry(badger.NewEntry([]byte(w.key), value).WithMeta(meta))
+	}
+	o.bytes += len(w.key) + len(value) + tableOverhead
+	if w.deleted {
+		o.table.Delete(w.key)
+	} else {
+		o.table.Set(w.key, value, meta)
+	}
+	return nil
+}
+
+// commit commits what was written, with its timestamp under witnessKey.
+func (o *writer) commit() error {
+	e := o.engine
+	if o.txn == nil && o.table == nil {
+		return nil
+	}
+	if err := o.set(&write{key: witnessKey, value: binary.BigEndian.AppendUint64(nil, e.next)}); err != nil {
+		return err
+	}
+	err := e.timed(func() error {
+		if o.table == nil {
+			return o.txn.CommitAt(e.next, nil)
+		}
+		e.flusher.lastTable = e.next
+		return e.reclaimer.compactor.AddToLevel0(o.table, e.opts.Sync)
+	})
+	e.next++
+	o.discard()
+	return err
+}
+
+func (o *writer) discard() {
+	if o.txn != nil {
+		o.txn.Discard()
+	}
+	if o.table != nil {
+		o.table.Close()
+	}
+	o.txn, o.table, o.bytes = nil, nil, 0
+}
