@@ -56,9 +56,10 @@ func (w *write) result() ([]byte, error) {
 // its slot, and its place in the map and in the tree, both partly empty.
 const writeOverhead = 64 + 24 + 48 + 24
 
-func newDelta() *delta {
+// newDelta returns a delta whose map need not grow until it has so many keys.
+func newDelta(keys int) *delta {
 	return &delta{
-		byKey: make(map[string]*slot),
+		byKey: make(map[string]*slot, keys),
 		order: btree.NewBTreeGOptions(func(a, b *slot) bool { return a.key < b.key },
 			btree.Options{NoLocks: true}),
 	}

@@ -167,7 +167,7 @@ func Open(opts Options) (*Engine, error) {
 	e := &Engine{opts: opts, plan: opts.plan(), idle: make(chan struct{}, 1), broken: make(chan struct{}), guarded: make(chan struct{})}
 	e.ingesting = make(chan struct{}, 1)
 	e.initStall()
-	e.mu.active = newDelta()
+	e.mu.active = newDelta(0)
 	e.room = sync.NewCond(&e.mu)
 	e.views.open = make(map[uint64]int)
 	e.cache.init(e.plan.cache)

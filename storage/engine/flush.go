@@ -99,7 +99,7 @@ func (e *Engine) freezeLocked() {
 	if e.mu.frozen != nil {
 		panic("engine: a delta that was not flushed would be lost")
 	}
-	e.mu.frozen, e.mu.active = e.mu.active, newDelta()
+	e.mu.frozen, e.mu.active = e.mu.active, newDelta(len(e.mu.active.byKey))
 	e.cache.freezes.Add(1)
 }
 
