@@ -1,9 +1,48 @@
 package engine
 
-import "github.com/roundtabledb/roundtable/storage/engine/internal/badgercheck"
+import (
+	"sync"
+	"time"
 
-// maxWideSplits bounds how long splitWideTables holds up its caller.
-const maxWideSplits = 64
+	"github.com/roundtabledb/roundtable/storage/engine/internal/badgercheck"
+)
+
+const (
+	// maxWideSplits bounds how long splitWideTables holds up its caller.
+	maxWideSplits = 64
+	// compactionPoll is how soon a compaction starts that no commit has caused, as after Badger has
+	// written out a memtable.
+	compactionPoll = time.Second
+)
+
+// compactions are the workers that take the place of Badger's compactors.
+type compactions struct {
+	wakeups, stop chan struct{}
+	workers       sync.WaitGroup
+}
+
+// wake has a worker look for a compaction.
+func (c *compactions) wake() {
+	select {
+	case c.wakeups <- struct{}{}:
+	default:
+	}
+}
+
+func (c *compactions) stopped() bool {
+	select {
+	case <-c.stop:
+		return true
+	default:
+		return false
+	}
+}
+
+// close waits for the running compactions.
+func (c *compactions) close() {
+	close(c.stop)
+	c.workers.Wait()
+}
 
 // enlargeLevel0 lets level 0 collect about twice as much, because each of its merges rewrites the whole
 // base level. A small disk does not keep enough space free for so large a merge.
@@ -24,13 +63,44 @@ func (e *Engine) enlargeLevel0() {
 	p.badger = p.badger.WithNumLevelZeroTables(tables).WithNumLevelZeroTablesStall(max(16, 2*tables))
 }
 
+// openCompactor takes over compactions. Badger's compactors have run until now, because it cannot
+// open with a full level 0 otherwise.
 func (e *Engine) openCompactor() {
+	c := &e.compactions
+	c.wakeups, c.stop = make(chan struct{}, 1), make(chan struct{})
 	if e.opts.InMemory {
 		return
 	}
 	var err error
 	if e.reclaimer.compactor, err = badgercheck.NewCompactor(e.db); err != nil {
-		e.opts.Logger.Warn("snapshots will be slower, and the disk space of deleted items will be freed only by later writes", "error", err)
+		e.opts.Logger.Warn("writes and snapshots will be slower, and the disk space of deleted items will be freed only by later writes", "error", err)
+		return
+	}
+	e.reclaimer.compactor.TakeOver(e.splitWideTables)
+	for range e.plan.badger.NumCompactors {
+		c.workers.Go(e.runCompactions)
+	}
+}
+
+func (e *Engine) runCompactions() {
+	c := &e.compactions
+	poll := time.NewTicker(compactionPoll)
+	defer poll.Stop()
+	for !c.stopped() {
+		compacted, err := e.reclaimer.compactor.CompactNext()
+		if err != nil {
+			_ = e.fail(convert("engine.compact", err))
+			return
+		}
+		if compacted {
+			c.wake() // there may be work for two now
+			continue
+		}
+		select {
+		case <-c.wakeups:
+		case <-poll.C:
+		case <-c.stop:
+		}
 	}
 }
 

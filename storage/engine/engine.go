@@ -137,7 +137,8 @@ type Engine struct {
 	// checkpointLost forces the next checkpoint, even if nothing has changed.
 	checkpointLost atomic.Bool
 	// ingesting admits one ingestion at a time, which bounds their memory.
-	ingesting chan struct{}
+	ingesting   chan struct{}
+	compactions compactions
 
 	// What follows belongs to the flusher's goroutine. next and durable are the
 	// timestamps of the next transaction and of the last checkpoint.
@@ -296,7 +297,10 @@ func (e *Engine) close() error {
 
 func (e *Engine) closeStores() error {
 	e.awaitSpace("closing the store", e.memtableBytes())
-	err := e.timed(e.db.Close)
+	err := e.timed(func() error {
+		e.compactions.close()
+		return e.db.Close()
+	})
 	if e.values != nil {
 		err = errors.Join(err, e.values.Close())
 	}

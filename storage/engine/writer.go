@@ -95,6 +95,7 @@ func (o *writer) commit() error {
 		return e.reclaimer.compactor.AddToLevel0(o.table, e.opts.Sync)
 	})
 	e.next++
+	e.compactions.wake()
 	o.discard()
 	return err
 }

@@ -21,6 +21,8 @@ type Compactor struct {
 	internals
 	db             *badger.DB
 	levelsOf, busy unsafe.Pointer // Badger's levelsController and compactStatus
+	// merged is called when a compaction of CompactNext has its output in place, and still holds its range.
+	merged func()
 }
 
 // Errors of a compaction that has not started.
@@ -29,8 +31,8 @@ var (
 	ErrTooLarge = errors.New("badgercheck: the compaction exceeds its limit")
 )
 
-// CompactorID identifies these compactions in Badger's log.
-const CompactorID = 176
+// In Badger's log, scheduledID identifies the compactions of CompactNext, and CompactorID the others.
+const CompactorID, scheduledID = 176, 177
 
 // mirroredVersion is the version of Badger whose private types and functions this package declares.
 // The compiler cannot check them, so compare them with its source before changing it.
@@ -107,8 +109,10 @@ func (c *Compactor) EndMemtable() {
 }
 
 // MergeLevel0 merges the SSTables of level 0, which must have some, into the base level.
-func (c *Compactor) MergeLevel0() error {
-	err := doCompact(c.levelsOf, CompactorID, compactionPriority{level: 0, levelTargets: levelTargets(c.levelsOf)})
+func (c *Compactor) MergeLevel0() error { return c.mergeLevel0(CompactorID) }
+
+func (c *Compactor) mergeLevel0(compactor int) error {
+	err := doCompact(c.levelsOf, compactor, compactionPriority{level: 0, levelTargets: levelTargets(c.levelsOf)})
 	if err != nil && err.Error() == "Unable to fill tables" {
 		return ErrBusy
 	}
@@ -118,7 +122,11 @@ func (c *Compactor) MergeLevel0() error {
 // MergeDown merges an SSTable into the next level, if the input is at most limit bytes. level is
 // neither the first nor the last.
 func (c *Compactor) MergeDown(level int, id uint64, limit int64) error {
-	return c.run(level, level+1, id, func(cd *compactDef, t *table.Table) error {
+	return c.mergeDown(CompactorID, level, id, limit)
+}
+
+func (c *Compactor) mergeDown(compactor, level int, id uint64, limit int64) error {
+	return c.run(compactor, level, level+1, id, func(cd *compactDef, t *table.Table) error {
 		cd.top, cd.thisSize = []*table.Table{t}, t.Size()
 		if _, cd.bot = c.levels[level+1].find(cd.thisRange); t.Size()+sizeOf(cd.bot) > limit {
 			return ErrTooLarge
@@ -132,7 +140,7 @@ func (c *Compactor) MergeDown(level int, id uint64, limit int64) error {
 
 // Rewrite replaces an SSTable below level 0 with others of about fileSize bytes in the same level.
 func (c *Compactor) Rewrite(level int, id uint64, fileSize int64) error {
-	return c.run(level, level, id, func(cd *compactDef, t *table.Table) error {
+	return c.run(CompactorID, level, level, id, func(cd *compactDef, t *table.Table) error {
 		// Badger would loop if an empty SSTable had reached the size.
 		cd.bot, cd.t.fileSz[level] = []*table.Table{t}, max(fileSize, 1<<10)
 		return nil
@@ -140,8 +148,8 @@ func (c *Compactor) Rewrite(level int, id uint64, fileSize int64) error {
 }
 
 // run calls choose with both levels locked, to complete the definition of a compaction.
-func (c *Compactor) run(from, to int, id uint64, choose func(*compactDef, *table.Table) error) error {
-	cd := compactDef{compactorID: CompactorID, t: levelTargets(c.levelsOf), thisLevel: c.levels[from].handler, nextLevel: c.levels[to].handler}
+func (c *Compactor) run(compactor, from, to int, id uint64, choose func(*compactDef, *table.Table) error) error {
+	cd := compactDef{compactorID: compactor, t: levelTargets(c.levelsOf), thisLevel: c.levels[from].handler, nextLevel: c.levels[to].handler}
 	register := func() error {
 		for _, l := range c.levels[from : to+1] {
 			l.mu.RLock()
@@ -166,7 +174,11 @@ func (c *Compactor) run(from, to int, id uint64, choose func(*compactDef, *table
 		return err
 	}
 	defer deleteStatus(c.busy, cd)
-	return runCompactDef(c.levelsOf, CompactorID, from, cd)
+	err := runCompactDef(c.levelsOf, compactor, from, cd)
+	if err == nil && compactor == scheduledID {
+		c.merged()
+	}
+	return err
 }
 
 // rangeOf covers all versions of the keys from one SSTable to another.

@@ -3,7 +3,6 @@ package badgercheck
 import (
 	"encoding/binary"
 	"math"
-	"time"
 	"unsafe"
 
 	"github.com/dgraph-io/badger/v4"
@@ -73,8 +72,5 @@ func (c *Compactor) AddToLevel0(b *TableBuilder, syncPath func(string) error) er
 		return err
 	}
 	defer release(t)
-	// When Badger falls behind, it merges older SSTables within level 0 into one that it builds in
-	// memory. Neither that nor the level then has a size limit, so this SSTable never gets old.
-	t.CreatedAt = time.Now().AddDate(100, 0, 0)
 	return addLevel0Table(c.levelsOf, t)
 }
