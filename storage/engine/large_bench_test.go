@@ -5,13 +5,16 @@ package engine
 import (
 	"encoding/binary"
 	"errors"
+	"math/rand/v2"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
 )
 
-// BenchmarkLargeStore looks up and inserts values of 1 KB under random keys, and then scans them.
-// Run it with -benchtime 1000000x or more, so that compactions count.
+// BenchmarkLargeStore looks up and inserts values of 1 KB under random keys, then scans them and reads
+// some at random. Run it with -benchtime 1000000x or more, so that compactions count, and with a memory
+// limit for reads from the disk.
 func BenchmarkLargeStore(b *testing.B) {
 	const valueBytes = 1000
 	e, err := Open(Options{Dir: b.TempDir()})
@@ -23,7 +26,7 @@ func BenchmarkLargeStore(b *testing.B) {
 	var batch Batch
 	key, value := make([]byte, 32), make([]byte, valueBytes)
 	for i := range uint64(b.N) {
-		binary.BigEndian.PutUint64(key[9:], i*0x9e3779b97f4a7c15)
+		largeStoreKey(key, i)
 		if _, err := e.Get(key); !errors.Is(err, ErrNotFound) {
 			b.Fatalf("Get of a new key: %v", err)
 		}
@@ -56,6 +59,37 @@ func BenchmarkLargeStore(b *testing.B) {
 	}
 	scanned, _ := resourcesUsed()
 	b.ReportMetric(float64(scanned-cpuAfter)/1e3/float64(b.N), "scan-µs/op")
+	readAtRandom(b, e)
+}
+
+func largeStoreKey(dst []byte, i uint64) { binary.BigEndian.PutUint64(dst[9:], i*0x9e3779b97f4a7c15) }
+
+func readAtRandom(b *testing.B, e *Engine) {
+	const readers, reads = 16, 2000
+	committed := uint64(b.N / 100 * 100)
+	if committed == 0 {
+		return
+	}
+	var before, after syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &before)
+	began := time.Now()
+	var all sync.WaitGroup
+	for range readers {
+		all.Go(func() {
+			key := make([]byte, 32)
+			for range reads {
+				largeStoreKey(key, rand.Uint64N(committed))
+				if _, err := e.Get(key); err != nil {
+					b.Error(err)
+					return
+				}
+			}
+		})
+	}
+	all.Wait()
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &after)
+	b.ReportMetric(readers*reads/time.Since(began).Seconds(), "gets/s")
+	b.ReportMetric(float64(after.Inblock-before.Inblock)/2/(readers*reads), "KiB-read/get")
 }
 
 func compactionDue(e *Engine) bool {

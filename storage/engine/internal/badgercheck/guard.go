@@ -29,6 +29,8 @@ type Guard struct {
 	dir     string
 	damaged func(error)
 
+	prefetcher prefetcher
+
 	mu     sync.RWMutex
 	tables map[uint64]*mappedTable
 }
@@ -85,7 +87,7 @@ func (g *Guard) checkBlock(id uint64, n int) (err error) {
 		}
 		return nil
 	}
-	return t.checkBlock(n)
+	return t.checkBlock(n, &g.prefetcher)
 }
 
 func (g *Guard) known(id uint64) *mappedTable {

@@ -1,6 +1,7 @@
 package badgercheck
 
 import (
+	"io"
 	"runtime/debug"
 	"slices"
 	"sync/atomic"
@@ -21,6 +22,9 @@ type mappedTable struct {
 	sstable
 	id         uint64
 	references *atomic.Int32
+	file       io.ReaderAt
+	// lastBlock is the block that was checked last.
+	lastBlock atomic.Int32
 	// Badger reads a plain index in place, and keeps decrypted ones in a cache.
 	plain   *fb.TableIndex
 	indexes *ristretto.Cache[uint64, *fb.TableIndex]
@@ -37,7 +41,7 @@ type mappedTable struct {
 
 func newMappedTable(of *table.Table, key []byte, indexes *ristretto.Cache[uint64, *fb.TableIndex]) *mappedTable {
 	data := of.Data
-	t := &mappedTable{id: of.ID(), references: references(of), indexes: indexes}
+	t := &mappedTable{id: of.ID(), references: references(of), file: of.Fd, indexes: indexes}
 	t.sstable = sstable{path: of.Filename(), size: int64(len(data)), key: key, bytes: func(offset, n int64) ([]byte, error) {
 		if offset < 0 || offset+n > t.size {
 			return nil, storage.Damaged(t.path, errTruncated)
@@ -106,7 +110,7 @@ func (t *mappedTable) index() (*fb.TableIndex, error) {
 
 // checkBlock verifies a block, its index entry and the next one. Those two entries prove the result
 // of Badger's binary search, whatever the others hold.
-func (t *mappedTable) checkBlock(n int) (err error) {
+func (t *mappedTable) checkBlock(n int, p *prefetcher) (err error) {
 	defer t.recoverDamage(debug.SetPanicOnFault(true), &err)
 	index, err := t.index()
 	if err != nil {
@@ -122,12 +126,19 @@ func (t *mappedTable) checkBlock(n int) (err error) {
 	if err != nil {
 		return err
 	}
+	if step := n - int(t.lastBlock.Swap(int32(n))); -1 <= step && step <= 1 {
+		return t.checkStored(n, stored, &at) // a scan gains from the kernel's readahead
+	}
+	return p.read(t.file, int64(at.Offset()), len(stored), func() error { return t.checkStored(n, stored, &at) })
+}
+
+func (t *mappedTable) checkStored(n int, stored []byte, at *fb.BlockOffset) (err error) {
 	if t.key == nil {
-		_, err = t.openBlock(stored, &at)
+		_, err = t.openBlock(stored, at)
 		return err
 	}
 	if sum := crc(stored); sum == 0 || sum != t.encrypted[n].Load() {
-		if _, err = t.openBlock(stored, &at); err == nil {
+		if _, err = t.openBlock(stored, at); err == nil {
 			t.encrypted[n].Store(sum)
 		}
 	}

@@ -1,0 +1,47 @@
+package badgercheck
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// failingFile counts its reads.
+type failingFile struct{ reads int }
+
+func (f *failingFile) ReadAt([]byte, int64) (int, error) {
+	f.reads++
+	return 0, errors.New("prefetch failed")
+}
+
+func TestBlocksArePrefetchedOnlyAfterASlowOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var p prefetcher
+		var file failingFile
+		errTouch := errors.New("damaged")
+		for _, step := range []struct {
+			blocks, want int
+			takes        time.Duration
+		}{
+			{10, 0, slowBlock},
+			{1, 0, 2 * slowBlock},
+			{2 * prefetchedBlocks, 2 * prefetchedBlocks, 2 * slowBlock},
+			{2 * prefetchedBlocks, prefetchedBlocks, 0},
+		} {
+			file.reads = 0
+			for range step.blocks {
+				err := p.read(&file, 0, 1, func() error {
+					time.Sleep(step.takes)
+					return errTouch
+				})
+				if err != errTouch {
+					t.Fatalf("got %v, want the error of the mapped read", err)
+				}
+			}
+			if file.reads != step.want {
+				t.Errorf("%d of %d blocks that take %v were prefetched, want %d", file.reads, step.blocks, step.takes, step.want)
+			}
+		}
+	})
+}
