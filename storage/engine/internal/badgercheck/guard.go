@@ -39,6 +39,7 @@ type Guard struct {
 // compaction may finish before Attach has returned without an error.
 func Attach(db *badger.DB, damaged func(error)) (*Guard, error) {
 	g := &Guard{internals: internalsOf(db), dir: db.Opts().Dir, damaged: damaged, tables: make(map[uint64]*mappedTable)}
+	g.prefetcher.diskReads = processDiskReads
 	hookBlockCache(db, g.beforeBlock)
 	// A compaction may have begun to read already.
 	g.compactionsMu.RLock()

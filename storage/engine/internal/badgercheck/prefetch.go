@@ -3,13 +3,15 @@ package badgercheck
 import (
 	"io"
 	"sync/atomic"
+	"syscall"
 	"time"
 )
 
 const (
-	// A block that takes longer than slowBlock to read has probably come from the disk.
+	// A block that takes longer than slowBlock to read has come from the disk, or its
+	// thread was preempted.
 	slowBlock = 100 * time.Microsecond
-	// prefetchedBlocks is how many blocks are prefetched after a slow one.
+	// prefetchedBlocks is how many blocks are prefetched after one from the disk.
 	prefetchedBlocks = 1024
 )
 
@@ -17,8 +19,20 @@ const (
 // mapping. A page fault would read 128 KiB or more around the block, which evicts other data, and Go
 // could not give the processor to another goroutine meanwhile.
 //
-// The call is wasted on a block that is in memory, so it is made only while some are slow.
-type prefetcher struct{ remaining atomic.Int32 }
+// The call is wasted on a block that is in memory, so it is made only while some come from the disk.
+type prefetcher struct {
+	// diskReads returns a count that grows when the process reads from a disk.
+	diskReads func() int64
+
+	remaining atomic.Int32
+	seenReads atomic.Int64
+}
+
+func processDiskReads() int64 {
+	var u syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u) // it fails only for invalid arguments
+	return int64(u.Inblock) + int64(u.Majflt)
+}
 
 // read calls touch, which reads a part of a file's mapping.
 func (p *prefetcher) read(file io.ReaderAt, offset int64, size int, touch func() error) error {
@@ -29,7 +43,9 @@ func (p *prefetcher) read(file io.ReaderAt, offset int64, size int, touch func()
 	}
 	err := touch()
 	if time.Since(began) > slowBlock {
-		p.remaining.Store(prefetchedBlocks)
+		if reads := p.diskReads(); p.seenReads.Swap(reads) != reads {
+			p.remaining.Store(prefetchedBlocks)
+		}
 	}
 	return err
 }

@@ -15,24 +15,28 @@ func (f *failingFile) ReadAt([]byte, int64) (int, error) {
 	return 0, errors.New("prefetch failed")
 }
 
-func TestBlocksArePrefetchedOnlyAfterASlowOne(t *testing.T) {
+func TestBlocksArePrefetchedOnlyAfterOneFromTheDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var p prefetcher
+		var diskReads int64
+		p := prefetcher{diskReads: func() int64 { return diskReads }}
 		var file failingFile
 		errTouch := errors.New("damaged")
 		for _, step := range []struct {
 			blocks, want int
 			takes        time.Duration
+			diskReads    int64
 		}{
-			{10, 0, slowBlock},
-			{1, 0, 2 * slowBlock},
-			{2 * prefetchedBlocks, 2 * prefetchedBlocks, 2 * slowBlock},
-			{2 * prefetchedBlocks, prefetchedBlocks, 0},
+			{10, 0, 2 * slowBlock, 0}, // preempted
+			{10, 0, slowBlock, 1},     // the reads are another goroutine's
+			{1, 0, 2 * slowBlock, 1},
+			{2 * prefetchedBlocks, 2 * prefetchedBlocks, 2 * slowBlock, 1},
+			{2 * prefetchedBlocks, prefetchedBlocks, 2 * slowBlock, 0},
 		} {
 			file.reads = 0
 			for range step.blocks {
 				err := p.read(&file, 0, 1, func() error {
 					time.Sleep(step.takes)
+					diskReads += step.diskReads
 					return errTouch
 				})
 				if err != errTouch {
