@@ -125,6 +125,7 @@ type interference struct {
 
 // putsDuring measures puts at half load during a task, and then for as long without it.
 func (l *lab) putsDuring(ctx context.Context, e endpoints, name string, task func() error) (p interference, _ error) {
+	e.awaitIdle(ctx, l)
 	most, err := foreground(ctx, l, e, 0, l.duration)
 	if err != nil {
 		return p, err

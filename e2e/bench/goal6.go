@@ -174,6 +174,7 @@ func (l *lab) growth(ctx context.Context) error {
 		if err := e.fill(ctx, l, n, plainItem); err != nil {
 			return err
 		}
+		e.awaitIdle(ctx, l)
 		all = append(all, l.one(e.name, growthClients, processorOf(e.processes), e.callers(putOrGet(n))))
 	}
 	taken, err := l.inRounds(ctx, all)

@@ -3,7 +3,7 @@
 // the results.
 //
 //	make bench QUICK=1        goals 1 to 3 in less than two minutes
-//	make bench                all goals; an hour or so
+//	make bench                all goals; three hours or so
 //	make bench GOALS=puts,4   some of them, by name or number
 //
 // Everything runs on this machine, in the same rounds: what Roundtable gets of

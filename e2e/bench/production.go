@@ -54,6 +54,7 @@ func measureProduction(ctx context.Context, l *lab) error {
 		l.tell(l.noteScale(row))
 	}
 	tell(fmt.Sprintf("BatchWriteItem of %d items", items), "items/s", float64(items)/time.Since(began).Seconds(), "")
+	e.awaitIdle(ctx, l)
 	if written := bytesWritten(e.processes) - before; written > 0 {
 		tell("write amplification of that load, per node", "bytes/byte", float64(written)/float64(len(r.Nodes)*items*1000), "")
 	}

@@ -56,6 +56,20 @@ func (e *endpoints) putSteadily(ctx context.Context, rate float64) (stop func() 
 	}))
 }
 
+// awaitIdle waits for the compactions that a fill has left, for two minutes at most. They would
+// lower the next measurement, and any rate that is derived from it.
+func (e *endpoints) awaitIdle(ctx context.Context, l *lab) {
+	const idleShare = 0.3
+	for range 120 {
+		before := bench.CPU(e.processes...)
+		if !duty.Sleep(ctx, time.Second) || (bench.CPU(e.processes...)-before).Seconds() < idleShare {
+			return
+		}
+		l.progress.tick("%s: wait for compactions", e.name)
+	}
+	l.progress.say("%s is still busy; measuring anyway", e.name)
+}
+
 // scheduledClients bounds the requests in flight of atRate.
 const scheduledClients = 256
 
