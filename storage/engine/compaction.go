@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"sync"
 	"time"
 
 	"github.com/roundtabledb/roundtable/storage/engine/internal/badgercheck"
@@ -14,35 +13,6 @@ const (
 	// written out a memtable.
 	compactionPoll = time.Second
 )
-
-// compactions are the workers that take the place of Badger's compactors.
-type compactions struct {
-	wakeups, stop chan struct{}
-	workers       sync.WaitGroup
-}
-
-// wake has a worker look for a compaction.
-func (c *compactions) wake() {
-	select {
-	case c.wakeups <- struct{}{}:
-	default:
-	}
-}
-
-func (c *compactions) stopped() bool {
-	select {
-	case <-c.stop:
-		return true
-	default:
-		return false
-	}
-}
-
-// close waits for the running compactions.
-func (c *compactions) close() {
-	close(c.stop)
-	c.workers.Wait()
-}
 
 // enlargeLevel0 lets level 0 collect about twice as much, because each of its merges rewrites the whole
 // base level. A small disk does not keep enough space free for so large a merge.
@@ -66,8 +36,6 @@ func (e *Engine) enlargeLevel0() {
 // openCompactor takes over compactions. Badger's compactors have run until now, because it cannot
 // open with a full level 0 otherwise.
 func (e *Engine) openCompactor() {
-	c := &e.compactions
-	c.wakeups, c.stop = make(chan struct{}, 1), make(chan struct{})
 	if e.opts.InMemory {
 		return
 	}
@@ -76,31 +44,42 @@ func (e *Engine) openCompactor() {
 		e.opts.Logger.Warn("writes and snapshots will be slower, and the disk space of deleted items will be freed only by later writes", "error", err)
 		return
 	}
-	e.reclaimer.compactor.TakeOver(e.splitWideTables)
-	for range e.plan.badger.NumCompactors {
-		c.workers.Go(e.runCompactions)
+	e.reclaimer.compactor.TakeOver(e.runCompactions, e.splitWideTables)
+}
+
+func (e *Engine) runCompactions(stop <-chan struct{}) {
+	poll := time.NewTicker(compactionPoll)
+	defer poll.Stop()
+	for {
+		select {
+		case <-stop:
+			return
+		case <-e.compactionWakeups:
+		case <-poll.C:
+		}
+		for more := true; more; {
+			var err error
+			if more, err = e.reclaimer.compactor.CompactNext(); err != nil {
+				_ = e.fail(convert("engine.compact", err))
+				return
+			}
+			select {
+			case <-stop:
+				return
+			default:
+			}
+			if more {
+				e.wakeCompactions() // there may be work for two now
+			}
+		}
 	}
 }
 
-func (e *Engine) runCompactions() {
-	c := &e.compactions
-	poll := time.NewTicker(compactionPoll)
-	defer poll.Stop()
-	for !c.stopped() {
-		compacted, err := e.reclaimer.compactor.CompactNext()
-		if err != nil {
-			_ = e.fail(convert("engine.compact", err))
-			return
-		}
-		if compacted {
-			c.wake() // there may be work for two now
-			continue
-		}
-		select {
-		case <-c.wakeups:
-		case <-poll.C:
-		case <-c.stop:
-		}
+// wakeCompactions has a worker look for a compaction.
+func (e *Engine) wakeCompactions() {
+	select {
+	case e.compactionWakeups <- struct{}{}:
+	default:
 	}
 }
 

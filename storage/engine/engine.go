@@ -137,8 +137,9 @@ type Engine struct {
 	// checkpointLost forces the next checkpoint, even if nothing has changed.
 	checkpointLost atomic.Bool
 	// ingesting admits one ingestion at a time, which bounds their memory.
-	ingesting   chan struct{}
-	compactions compactions
+	ingesting chan struct{}
+	// compactionWakeups has a token when a compaction may have become due.
+	compactionWakeups chan struct{}
 
 	// What follows belongs to the flusher's goroutine. next and durable are the
 	// timestamps of the next transaction and of the last checkpoint.
@@ -166,7 +167,7 @@ func Open(opts Options) (*Engine, error) {
 		return nil, err
 	}
 	e := &Engine{opts: opts, plan: opts.plan(), idle: make(chan struct{}, 1), broken: make(chan struct{}), guarded: make(chan struct{})}
-	e.ingesting = make(chan struct{}, 1)
+	e.ingesting, e.compactionWakeups = make(chan struct{}, 1), make(chan struct{}, 1)
 	e.initStall()
 	e.mu.active = newDelta(0)
 	e.room = sync.NewCond(&e.mu)
@@ -297,10 +298,7 @@ func (e *Engine) close() error {
 
 func (e *Engine) closeStores() error {
 	e.awaitSpace("closing the store", e.memtableBytes())
-	err := e.timed(func() error {
-		e.compactions.close()
-		return e.db.Close()
-	})
+	err := e.timed(e.db.Close)
 	if e.values != nil {
 		err = errors.Join(err, e.values.Close())
 	}

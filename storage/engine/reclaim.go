@@ -234,6 +234,7 @@ func (e *Engine) compactPaced(compact func() error) error {
 	began, end := time.Now(), e.opts.Background()
 	err := compact()
 	end()
+	e.wakeCompactions() // one may have waited for these SSTables
 	if errors.Is(err, badgercheck.ErrBusy) {
 		return errPostponed
 	}

@@ -95,7 +95,7 @@ func (o *writer) commit() error {
 		return e.reclaimer.compactor.AddToLevel0(o.table, e.opts.Sync)
 	})
 	e.next++
-	e.compactions.wake()
+	e.wakeCompactions()
 	o.discard()
 	return err
 }

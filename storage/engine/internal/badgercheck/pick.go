@@ -7,15 +7,30 @@ import (
 	"slices"
 
 	"github.com/dgraph-io/badger/v4"
+	"github.com/dgraph-io/badger/v4/table"
 	"github.com/dgraph-io/ristretto/v2/z"
 )
 
-// TakeOver ends Badger's own compactors, after the compactions that they are running. From then on,
-// writes stall unless the caller runs CompactNext. For compactions below level 0, merged stands in
-// for the line that Badger logs when one is done.
-func (c *Compactor) TakeOver(merged func()) {
+// TakeOver replaces Badger's compactors with as many goroutines that run work. That must call CompactNext
+// until stop is closed, or writes stall. Closing Badger stops them after its memtables are written, and waits.
+//
+// For compactions below level 0, merged stands in for the line that Badger logs when one is done.
+func (c *Compactor) TakeOver(work func(stop <-chan struct{}), merged func()) {
 	c.merged = merged
-	(*field[*z.Closer](c.db, "closers", "compactors")).Signal()
+	closer, workers := field[*z.Closer](c.db, "closers", "compactors"), c.db.Opts().NumCompactors
+	badgers, ours := *closer, z.NewCloser(workers+1)
+	*closer = ours
+	badgers.Signal()
+	go func() {
+		defer ours.Done()
+		badgers.Wait() // for the compactions that they have begun
+	}()
+	for range workers {
+		go func() {
+			defer ours.Done()
+			work(ours.HasBeenClosed())
+		}()
+	}
 }
 
 // CompactNext runs the most urgent compaction that can start, and reports whether there was one. It
@@ -47,8 +62,12 @@ func (c *Compactor) compactLevel(n int) error {
 	return ErrBusy
 }
 
+// deletionWeight is how many rewritten keys a deletion is worth. Appended keys overlap nothing, so without
+// it they would always go first, and the values behind a queue's deletions would never be freed.
+const deletionWeight = 4
+
 // byOverlap returns the SSTables of a level, first those that rewrite the fewest keys of the next level
-// for each of their own. It counts keys and not bytes, or deletions would seem too small to move.
+// for each of their own.
 func (c *Compactor) byOverlap(n int) []uint64 {
 	for _, l := range c.levels[n : n+2] {
 		l.mu.RLock()
@@ -57,12 +76,18 @@ func (c *Compactor) byOverlap(n int) []uint64 {
 	var ids []uint64
 	cost := map[uint64]float64{}
 	for _, t := range *c.levels[n].tables {
-		ids = append(ids, t.ID())
+		rewritten := -deletionWeight * deletionsIn(t)
 		_, below := c.levels[n+1].find(rangeOf(t, t))
 		for _, b := range below {
-			cost[t.ID()] += float64(b.KeyCount()) / float64(t.KeyCount())
+			rewritten += float64(b.KeyCount())
 		}
+		ids, cost[t.ID()] = append(ids, t.ID()), rewritten/float64(t.KeyCount())
 	}
 	slices.SortStableFunc(ids, func(a, b uint64) int { return cmp.Compare(cost[a], cost[b]) })
 	return ids
+}
+
+// deletionsIn is an estimate. Badger records only their size, as the key's length plus 8 for each.
+func deletionsIn(t *table.Table) float64 {
+	return min(float64(t.KeyCount()), float64(t.StaleDataSize())/float64(len(t.Smallest())+8))
 }

@@ -33,7 +33,7 @@ func twoLevels(t *testing.T) *Compactor {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.TakeOver(func() {})
+	c.TakeOver(func(<-chan struct{}) {}, func() {})
 	for n := range lastTables {
 		err := c.Ingest(func(yield func(key, value []byte) bool) {
 			for i := 0; i < tableKeys && yield([]byte(testKey(n*tableKeys+i)), make([]byte, 100)); i++ {
@@ -109,22 +109,34 @@ func TestCompactNextRewritesLittle(t *testing.T) {
 	}
 }
 
-// By bytes, the large values would be cheaper to move, and the deletions would wait behind them.
-func TestDeletionsCountLikeValues(t *testing.T) {
+func TestOrderOfCompactions(t *testing.T) {
 	c := twoLevels(t)
 	base := len(c.levels) - 2
-	addToBaseLevel(t, c, 2, func(b *TableBuilder) {
-		for i := 0; i < tableKeys; i += 40 {
-			b.Set(testKey(i), make([]byte, 1400), 0)
-		}
-	})
-	addToBaseLevel(t, c, 3, func(b *TableBuilder) {
-		for i := tableKeys; i < 2*tableKeys; i++ {
-			b.Delete(testKey(i))
-		}
-	})
-	byKey := tablesOf(c, base)
-	if got := c.byOverlap(base); len(byKey) != 2 || got[0] != byKey[1] {
-		t.Errorf("SSTables %v are chosen in the order %v, want the deletions first", byKey, got)
+	for n, run := range []struct {
+		first, step int
+		deleted     bool
+	}{
+		{0, 1, false},
+		{tableKeys, 20, true},
+		{2 * tableKeys, 1, true},
+		{lastTables * tableKeys, 1, false},
+	} {
+		addToBaseLevel(t, c, uint64(2+n), func(b *TableBuilder) {
+			for i := run.first; i < run.first+tableKeys; i += run.step {
+				if run.deleted {
+					b.Delete(testKey(i))
+				} else {
+					b.Set(testKey(i), nil, 0)
+				}
+			}
+		})
+	}
+	ids := tablesOf(c, base)
+	if len(ids) != 4 {
+		t.Fatalf("the base level has %d SSTables, want 4", len(ids))
+	}
+	overwrites, fewDeletions, deletions, appended := ids[0], ids[1], ids[2], ids[3]
+	if got, want := c.byOverlap(base), []uint64{deletions, appended, overwrites, fewDeletions}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
