@@ -163,6 +163,11 @@ func (s *benchSettings) run(ctx context.Context) (err error) {
 
 // start starts a region and tells how fast the disk is that it stands on.
 func (s *benchSettings) start(ctx context.Context) (*bench.Local, error) {
+	if s.dir != "" {
+		if err := os.MkdirAll(s.dir, 0o700); err != nil {
+			return nil, fmt.Errorf("--dir: %w", err)
+		}
+	}
 	sync, err := bench.SyncTime(s.dir)
 	if err != nil {
 		return nil, err
