@@ -317,6 +317,7 @@ func TestClockThatWasAhead(t *testing.T) {
 		}
 
 		r.d.Await("archiving to resume", func() bool { return r.service().Stats()[0].Error == "" })
+		time.Sleep(time.Second) // archiving resumes up to a second before the gap ends
 		r.put(6, "resumed")
 		r.check(before, r.mark())
 		r.refused(corrected.at)
