@@ -41,7 +41,8 @@ func measureFollowed(ctx context.Context, l *lab) error {
 	if err != nil {
 		return err
 	}
-	options := l.options(endpointsOf(r))
+	e := endpointsOf(r)
+	options := l.options(e)
 	options.Clients = []int{followedClients}
 	put, err := bench.ParseWorkload("put")
 	if err != nil {
@@ -50,7 +51,11 @@ func measureFollowed(ctx context.Context, l *lab) error {
 	options.Workloads = []bench.Workload{put}
 	var all []measurement
 	for _, f := range followedTables {
-		all = append(all, f.measurement(options))
+		m := f.measurement(options)
+		all = append(all, measurement{m.names, func(ctx context.Context) ([]load.Sample, error) {
+			e.awaitIdle(ctx, l) // the previous case's table is still being deleted
+			return m.measure(ctx)
+		}})
 	}
 	taken, err := l.inRounds(ctx, all)
 	if err != nil {
