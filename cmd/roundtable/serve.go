@@ -45,7 +45,7 @@ type serveSettings struct {
 	pprof, console                bool
 	seeds                         []string
 	expect                        int
-	remotes                       []string
+	remotes, consoleURLs          []string
 	metricHistory                 bool
 	partitionedIndexes            bool
 	credentials, auditLog         string
@@ -147,6 +147,7 @@ func (s *serveSettings) flags(cmd *cobra.Command) {
 	f.StringVar(&s.gossipKey, "gossip-key", "", "gossip encryption key of 16, 24 or 32 bytes")
 	f.StringVar(&s.opsListen, "ops-listen", ":8080", "listen address for the operations port (/healthz, /readyz, /metrics, /status); empty disables it")
 	f.BoolVar(&s.console, "console", true, "serve the web console at /console/ on the operations port")
+	f.StringArrayVar(&s.consoleURLs, "console-url", nil, "address at which browsers reach a region's console, as region=https://host:port, for the region switcher (repeatable)")
 	f.BoolVar(&s.pprof, "pprof", false, "serve Go profiles at /debug/pprof/ on the operations port")
 	f.StringSliceVar(&s.seeds, "seeds", nil, "gossip addresses of other nodes of the region")
 	f.IntVar(&s.expect, "expect", 0, "number of nodes needed to bootstrap the region (default: 1 without seeds, 3 with seeds)")
@@ -387,6 +388,9 @@ func (s *serveSettings) config(logger *slog.Logger) (process.Config, error) {
 			},
 			Logger: logger,
 		},
+	}
+	if c.ConsoleURLs, err = consoleURLs(s.consoleURLs); err != nil {
+		return c, err
 	}
 	bandwidth, err := parseBandwidth("snapshot-bandwidth", s.snapshotBandwidth)
 	if err != nil {

@@ -33,6 +33,8 @@ type Config struct {
 	SignIn bool `json:"signIn"`
 	// Regions are this region and the linked ones.
 	Regions []string `json:"regions"`
+	// URLs are the origins at which browsers reach the consoles of regions, as far as they are known.
+	URLs map[string]string `json:"urls,omitempty"`
 	// Routing is whether API requests that are signed for a linked region are forwarded.
 	Routing bool `json:"routing"`
 	// APIRefusal is why this caller may not use the API here, or empty. It is set for each request.

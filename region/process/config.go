@@ -60,6 +60,9 @@ type Config struct {
 	// Console serves the web console wherever operators are served. ConsoleRouting forwards its
 	// requests to linked regions even without a routing endpoint.
 	Console, ConsoleRouting bool
+	// ConsoleURLs are the origins, such as "https://eu.example.com:8080", to which the console's
+	// region switcher links, by region. They may include this region.
+	ConsoleURLs map[string]string
 	// InPlaceOfLocal has the API answer as DynamoDB Local does where programs that
 	// start that one look whether it is there.
 	InPlaceOfLocal bool

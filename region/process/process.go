@@ -216,6 +216,7 @@ func (p *Process) Start(ctx context.Context) error {
 		OperationsTLS:   p.config.OperationsTLS,
 		OperationsOnAPI: p.config.OperationsOnAPI,
 		Console:         p.console(),
+		ConsoleURLs:     p.config.ConsoleURLs,
 		InPlaceOfLocal:  p.config.InPlaceOfLocal,
 		Store:           p.store,
 		StreamReads:     p.collector.ObserveStreamRead,

@@ -34,7 +34,7 @@ func withConsole(o Options, port, api http.Handler, operationsPort bool) http.Ha
 	return console.Mount(console.Options{
 		Config: console.Config{
 			Region: o.Region, Node: o.Node, Account: cmp.Or(o.Account, defaultAccount), Version: o.Console.Version,
-			SignIn: o.checksCredentials(), Regions: []string{o.Region}, Routing: o.forwards(),
+			SignIn: o.checksCredentials(), Regions: []string{o.Region}, URLs: o.ConsoleURLs, Routing: o.forwards(),
 		},
 		LinkedRegions: linked, API: api, OperationsPort: operationsPort, APIHasTLS: o.TLS != nil,
 	}, port)

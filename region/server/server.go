@@ -74,6 +74,8 @@ type Options struct {
 	OperationsOnAPI bool
 	// Console serves the web console. nil serves none.
 	Console *Console
+	// ConsoleURLs are the origins of other regions' consoles, by region.
+	ConsoleURLs map[string]string
 	// InPlaceOfLocal answers visits as DynamoDB Local does: see local.go.
 	InPlaceOfLocal bool
 
