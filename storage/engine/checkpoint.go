@@ -114,6 +114,7 @@ func (e *Engine) checkpoint() error {
 	e.durable = durable
 	e.moveDiscard(durable)
 	err = e.removeValues()
+	e.valueBytes.Store(int64(e.values.Length()))
 	if err == nil {
 		err = e.reclaim(tight)
 	}

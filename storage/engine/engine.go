@@ -120,6 +120,8 @@ type Engine struct {
 	// values is the value log, nil for a store in memory. The flusher's goroutine
 	// owns it, everybody reads.
 	values *valuelog.Log
+	// valueBytes is its length at the last checkpoint.
+	valueBytes atomic.Int64
 	// memValues holds the large values of a store in memory.
 	memValues memValues
 	// cache holds what was read of late.
@@ -349,7 +351,9 @@ func (e *Engine) makeRoomLocked() error {
 			return nil
 		}
 		e.mu.waiting++
+		end := e.opts.Stalled()
 		e.room.Wait()
+		end()
 		e.mu.waiting--
 	}
 	return nil

@@ -51,6 +51,9 @@ type Options struct {
 	// values that were looked at, unless commits are about to wait for it. It may let others go first for a while.
 	// The default does nothing.
 	Pause func()
+	// Stalled is called when a commit begins to wait for a flush, and what it returns when the wait is
+	// over. Both must not block or call the engine. The default does nothing.
+	Stalled func() (end func())
 	// Stopping is closed when the owner shuts down. From then on, a commit that has to wait for
 	// disk space stops the store with ErrDiskFull. The default is never closed.
 	Stopping <-chan struct{}
@@ -119,6 +122,9 @@ func (o *Options) ensureDefaults() error {
 	}
 	if o.Background == nil {
 		o.Background = func() func() { return func() {} }
+	}
+	if o.Stalled == nil {
+		o.Stalled = func() func() { return func() {} }
 	}
 	if o.Pause == nil {
 		o.Pause = func() {}

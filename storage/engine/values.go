@@ -95,6 +95,7 @@ func (e *Engine) openValues(durable valuelog.Position) (err error) {
 	if err != nil {
 		return err
 	}
+	e.valueBytes.Store(int64(e.values.Length()))
 	// Nothing is known of what is of use. The first sweep finds out.
 	e.collector = collector{changed: int(e.values.Length()), useless: make(map[uint64]uint64)}
 	return nil

@@ -1,0 +1,36 @@
+package engine
+
+// Stats describes the files of a store.
+type Stats struct {
+	// Bytes is the size of the SSTables, and of the value log at the last checkpoint.
+	Bytes int64
+	// CompactionDebt is how many bytes wait to be merged into a lower level: all of level 0 once it
+	// is due, and what the other levels hold beyond their targets.
+	CompactionDebt int64
+	// Level0Fill is the number of SSTables in level 0, relative to the number at which flushes wait.
+	Level0Fill float64
+}
+
+// Stats returns the current figures without reading the disk. They are 0 for a closed store, and
+// Bytes is 0 for one in memory.
+func (e *Engine) Stats() (s Stats) {
+	if e.acquire() != nil {
+		return s
+	}
+	defer e.release()
+	levels := e.db.Levels()
+	for i, l := range levels {
+		s.Bytes += l.Size
+		switch {
+		case i == 0 && l.NumTables >= e.plan.badger.NumLevelZeroTables:
+			s.CompactionDebt += l.Size
+		case i > 0 && i < len(levels)-1:
+			s.CompactionDebt += max(0, l.Size-l.TargetSize)
+		}
+	}
+	s.Level0Fill = float64(levels[0].NumTables) / float64(e.plan.badger.NumLevelZeroTablesStall)
+	if s.Bytes += e.valueBytes.Load(); e.opts.InMemory {
+		s.Bytes = 0
+	}
+	return s
+}
