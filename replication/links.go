@@ -6,9 +6,11 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
+	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/replication/globaltable"
@@ -112,6 +114,7 @@ func (s *linkSet) updateLocked(state *catalog.State) (failure error) {
 			s.server.Resume(region)
 		}
 		if old.state != nil {
+			s.config.Events.Emit(cluster.Event{Kind: cluster.LinkEvent}, "Region %s is linked at %s.", region, strings.Join(addresses, ", "))
 			s.config.Logger.Info("replication: linked a region", "remote_region", region, "addresses", addresses)
 		}
 	}
@@ -124,6 +127,7 @@ func (s *linkSet) updateLocked(state *catalog.State) (failure error) {
 			s.server.Pause(region) // ends its incoming streams
 			delete(s.mu.paused, region)
 			s.logUnlinked(region)
+			s.config.Events.Emit(cluster.Event{Kind: cluster.LinkEvent}, "Region %s is unlinked.", region)
 		}
 	}
 	return failure
@@ -163,6 +167,7 @@ func (s *linkSet) dial(region string, addresses []string) (*link.Link, error) {
 		Throttle:  s.throttle(region),
 		Lanes:     c.Lanes,
 		Pacer:     s.pacer,
+		Events:    c.Events,
 		Logger:    c.Logger,
 	})
 }

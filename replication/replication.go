@@ -110,6 +110,8 @@ type Config struct {
 	Now func() time.Time
 	// Tracer tells of writes that are traced. nil traces nothing.
 	Tracer *trace.Tracer
+	// Events is told about changes of links and about anti-entropy repairs. Default: nobody is.
+	Events cluster.EventFunc
 	// Logger. Default: none.
 	Logger *slog.Logger
 }
@@ -170,6 +172,7 @@ func Start(c Config) (*Replicator, error) {
 		Level:   func() command.Level { return c.Cluster.State().Region.Level },
 		MaxSkew: c.MaxSkew,
 		Now:     c.Now,
+		Events:  c.Events,
 		Logger:  c.Logger,
 	})
 	if err := r.connect(); err != nil {

@@ -90,6 +90,10 @@ type Options struct {
 	// longer does. Calls come one at a time; they must not block, nor Close the
 	// group.
 	OnLeader func(leading bool, term uint64)
+	// OnElected is told why this peer has become the leader, before OnLeader. OnCommit is told how long
+	// each batch of commands took from its proposal until it was applied. Both must not block.
+	OnElected func(Election)
+	OnCommit  func(time.Duration)
 	// Contradicted is told of an entry that this peer has committed and that a leader wants
 	// to replace, each time that it does: the group has lost the entry. The peer keeps it,
 	// and takes nothing from there on. It is called on raft's main loop, and must not block.
@@ -190,6 +194,7 @@ type Group struct {
 	pipelining atomic.Bool
 
 	hibernation hibernation
+	leaders     leaderHistory
 
 	pin      atomic.Pointer[Pin]
 	padTo    atomic.Uint64
@@ -267,6 +272,8 @@ func (g *Group) startRaft() error {
 				g.opts.Deposed(r.CurrentTerm())
 			}
 			g.notify()
+		case raft.LeaderObservation:
+			g.leaders.observe(r)
 		case raft.PeerObservation:
 			if peer, err := cluster.ParsePeerID(string(news.Peer.ID)); news.Removed && err == nil {
 				g.opts.Removed(peer)
@@ -276,6 +283,7 @@ func (g *Group) startRaft() error {
 		}
 		return false
 	}))
+	g.leaders.observe(r) // Raft has been running
 	g.notify()
 	return nil
 }

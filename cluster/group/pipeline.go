@@ -141,5 +141,9 @@ func (p *proposer) finishOldest() {
 	l.bytes -= b.bytes
 	l.observe(&b)
 	p.batch = b.proposals
-	p.answer(p.await(b.future, b.proposals))
+	results, err := p.await(b.future, b.proposals)
+	if err == nil {
+		p.opts.OnCommit(l.latency)
+	}
+	p.answer(results, err)
 }

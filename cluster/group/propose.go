@@ -157,6 +157,7 @@ func (p *proposer) inaugurate(term uint64) {
 		return
 	}
 	p.setLeadership(term, true)
+	p.opts.OnElected(p.leaders.election(term))
 	p.opts.OnLeader(true, term)
 }
 
@@ -221,6 +222,9 @@ func (p *proposer) step() bool {
 	p.latency = time.Since(begin)
 	p.company.note(len(p.batch)+behind, p.latency)
 	rounds.leave(share, p.latency, behind)
+	if err == nil {
+		p.opts.OnCommit(p.latency)
+	}
 	p.answer(results, err)
 	return true
 }

@@ -134,6 +134,12 @@ func (o *Options) ensureDefaults() {
 	if o.OnLeader == nil {
 		o.OnLeader = func(bool, uint64) {}
 	}
+	if o.OnElected == nil {
+		o.OnElected = func(Election) {}
+	}
+	if o.OnCommit == nil {
+		o.OnCommit = func(time.Duration) {}
+	}
 	if o.Fatal == nil {
 		o.Fatal = func(error) {}
 	}

@@ -47,6 +47,7 @@ func (s *Service) rebuild(ctx context.Context, id string, d damage, next func(ca
 	})
 	if err == nil && damaged != nil {
 		s.rebuilds.Add(1)
+		s.opts.Node.Events().Emit(cluster.Event{Kind: cluster.RepairEvent, Table: damaged.Name}, "A damaged partitioned index is being rebuilt.")
 		s.opts.Logger.Warn("rebuilding a damaged partitioned index", "table", damaged.Name, "reason", string(d))
 	}
 	return err

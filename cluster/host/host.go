@@ -79,7 +79,11 @@ type Options struct {
 	// Replaced is told when a peer that had surrendered has taken over its group's state.
 	// It must not block.
 	Replaced func(cluster.GroupID)
-	Logger   *slog.Logger
+	// OnElected and OnCommit are those of every group. They and Events may be nil.
+	OnElected func(cluster.GroupID, group.Election)
+	OnCommit  func(time.Duration)
+	Events    cluster.EventFunc
+	Logger    *slog.Logger
 	// Survive decides whether the groups here go on without their peers on other nodes,
 	// which must not come back. nil for a node that starts as ever.
 	Survive func([]Survivor) error
@@ -109,6 +113,9 @@ func (o *Options) ensureDefaults() {
 	}
 	if o.Replaced == nil {
 		o.Replaced = func(cluster.GroupID) {}
+	}
+	if o.OnElected == nil {
+		o.OnElected = func(cluster.GroupID, group.Election) {}
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)

@@ -209,6 +209,8 @@ func (h *Host) start(p prepared) error {
 			}
 			h.watchers.tell(p.id, leading, term)
 		},
+		OnElected:    func(e group.Election) { h.opts.OnElected(p.id, e) },
+		OnCommit:     h.opts.OnCommit,
 		Contradicted: func(index uint64) { h.markDiverged(p.id, index) },
 		OnSplit:      h.onSplit(p),
 		KeepLog:      h.keepsLog(p),
@@ -253,6 +255,12 @@ func (h *Host) refuser(self cluster.PeerID, guard *rollbackGuard, started *start
 		}
 		if req, ok := request.(*raft.AppendEntriesRequest); ok && err == nil {
 			err = started.admitAppend(req)
+		}
+		// A peer also sends this request to itself, in order to campaign.
+		if req, ok := request.(*raft.TimeoutNowRequest); ok && err == nil && string(req.ID) != self.String() {
+			if g := started.Load(); g != nil {
+				g.ExpectTransfer()
+			}
 		}
 		return err
 	}

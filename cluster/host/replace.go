@@ -25,7 +25,8 @@ func (h *Host) replace(o offer, g *group.Group, log *raftlog.GroupLog, installer
 	}
 	needed, answer, err := h.judge(o, installer.Meta(), g, log)
 	surrendered := h.Contradicted(o.group) && needed
-	if surrendered || g.Withheld() {
+	rebuilt := surrendered || g.Withheld()
+	if rebuilt {
 		installer.Instead()
 	}
 	if err == nil && needed {
@@ -35,6 +36,10 @@ func (h *Host) replace(o offer, g *group.Group, log *raftlog.GroupLog, installer
 		h.startGuard(o.group) // the state may lack entries that the peer has acknowledged
 	}
 	err = errors.Join(err, h.restart(o.group, g))
+	if rebuilt && needed && err == nil {
+		h.opts.Events.Emit(cluster.Event{Kind: cluster.RepairEvent, Group: o.group},
+			"The divergent peer of partition %v on node %s was rebuilt from the leader.", o.group, h.opts.Node)
+	}
 	if surrendered && err == nil {
 		h.opts.Logger.Info("replaced the diverged state of a peer with the leader's snapshot", "group", o.group)
 		h.opts.Replaced(o.group)

@@ -112,6 +112,7 @@ func (n *Node) wireHandshake() {
 		Region:    n.config.Region,
 		Catalog:   n.catalog,
 		Discovery: n.discovery,
+		Events:    n.emit,
 		Logger:    n.logger,
 
 		CatalogPeer: func() (handshake.CatalogPeer, bool) { return n.host.Group(cluster.CatalogGroup) },
@@ -249,6 +250,7 @@ func (n *Node) wireMembership() {
 		Repairer:  n.repairer,
 		Gate:      n.gate,
 		Status:    n.status,
+		Events:    n.emit,
 		Logger:    n.logger,
 
 		BootstrapChildren: n.config.Faults.BootstrapChildren,

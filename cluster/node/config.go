@@ -142,6 +142,8 @@ type Config struct {
 
 	// Expired, if set, is told how many items of a table TTL has deleted. It must not block.
 	Expired func(table string, items int)
+	// Hooks report latencies and events.
+	Hooks Hooks
 	// Tracer tells of requests that are traced. nil traces nothing.
 	Tracer *trace.Tracer
 	// Fatal is called once when the node can no longer keep its promises, from

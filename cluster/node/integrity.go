@@ -64,10 +64,11 @@ func (n *Node) wireIntegrity() {
 	if n.config.InMemory {
 		dir = ""
 	}
-	n.scrubber = &diskrepair.Scrubber{Disk: n.disk, Engine: n.engine, Sealer: n.sealer, Fatal: n.config.Fatal}
+	n.scrubber = &diskrepair.Scrubber{Disk: n.disk, Engine: n.engine, Sealer: n.sealer, Fatal: n.config.Fatal, Events: n.emit}
 	n.checker = integrity.New(integrity.Options{
 		ID:           n.config.ID,
 		Dir:          dir,
+		Events:       n.emit,
 		ScrubEvery:   max(0, cmp.Or(n.config.Integrity.ScrubEvery, defaultScrubEvery)),
 		CompareEvery: max(0, cmp.Or(n.config.Integrity.ComparePeersEvery, defaultComparePeersEvery)),
 		Catalog:      n.catalog,

@@ -157,6 +157,7 @@ func (n *Node) open() error {
 		Fatal:        n.config.Fatal,
 		Sealer:       n.sealer,
 		Sync:         true,
+		OnSync:       n.config.Hooks.Synced,
 		AtLeast:      n.identity.Read().Log,
 	})
 	if err != nil {
@@ -179,6 +180,7 @@ func (n *Node) open() error {
 		Logger:       n.logger,
 		Sealer:       n.sealer,
 		Background:   n.config.Background,
+		Stalled:      n.config.Hooks.Stalled,
 		IgnoreDamage: n.config.Faults.IgnoreDamage,
 		Pause:        duty.New(n.ctx.Done()).Pause,
 		Stopping:     n.ctx.Done(),
@@ -224,6 +226,9 @@ func (n *Node) openGroups() error {
 		IsSystem:        func(id cluster.GroupID) bool { return n.catalog.State().IsSystemGroup(id) },
 		IsRetired:       n.isRetired,
 		Replaced:        n.replaced,
+		OnElected:       n.elected,
+		OnCommit:        n.committed,
+		Events:          n.emit,
 		Tuning:          n.config.Group,
 		Logger:          n.logger,
 
@@ -358,7 +363,7 @@ func (n *Node) start(ctx context.Context) error {
 	n.task(n.splitter.Run)
 	n.task(n.readiness.Run)
 	n.task(n.checker.Run)
-	rebuild := diskrepair.Rebuild{Disk: n.disk, Catalog: n.catalog, Host: n.host, Status: n.status, Ready: n.readiness.Ready}
+	rebuild := diskrepair.Rebuild{Disk: n.disk, Catalog: n.catalog, Host: n.host, Status: n.status, Ready: n.readiness.Ready, Events: n.emit}
 	n.task(rebuild.Run)
 	n.moving.Add(1)
 	n.task(func(context.Context) {

@@ -27,6 +27,7 @@ func (n *Node) wireSplitter() {
 		Transport: n.transport,
 		Now:       n.clock.Now,
 		Go:        n.task,
+		Events:    n.emit,
 		Logger:    n.logger,
 	})
 	n.transport.Handle(transport.SplitKey, n.splitter.ServeKey)

@@ -72,6 +72,7 @@ type committer struct {
 func (c *committer) init(l *Log) {
 	c.log = l
 	c.number = 1
+	c.latency.onSync = l.options.OnSync
 	c.closing = make(chan struct{})
 	c.finished = make(chan struct{})
 	c.frame.newSlot = func() uint32 {

@@ -32,6 +32,8 @@ type Latency struct {
 }
 
 type latencyMeter struct {
+	onSync func(time.Duration) // may be nil
+
 	mu       sync.Mutex
 	last     time.Duration
 	lastEnd  time.Time
@@ -46,6 +48,9 @@ func (m *latencyMeter) sync(f File) error {
 	start := time.Now()
 	err := f.Sync()
 	end := time.Now()
+	if m.onSync != nil {
+		m.onSync(end.Sub(start))
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.last, m.lastEnd = end.Sub(start), end

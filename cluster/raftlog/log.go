@@ -42,6 +42,8 @@ type Options struct {
 	// StuckAfter is how long one commit may take before the disk counts as
 	// hung and Fatal is called; 0 means 10 seconds.
 	StuckAfter time.Duration
+	// OnSync, if set, is told the duration of each sync of a commit or a probe. It must not block.
+	OnSync func(time.Duration)
 
 	// AtLeast is the Bounds of an earlier run. A log that falls short of them is damaged.
 	AtLeast Bounds

@@ -128,6 +128,10 @@ const (
 	ReplicationWatermarks Method = 65
 	// RecoveryInventory asks a node which copies it holds of a multi-region cluster.
 	RecoveryInventory Method = 72
+	// EventLog asks a node for its recent events.
+	EventLog Method = 84
+	// NodeSamples asks a node for its metrics of the last hour.
+	NodeSamples Method = 85
 	// FirstTestMethod and the numbers above are never used outside tests.
 	FirstTestMethod Method = 240
 )

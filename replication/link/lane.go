@@ -15,6 +15,8 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/absence"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/storage/limits"
 )
@@ -128,6 +130,10 @@ func (l *Link) connectFailed(address string, err error) {
 	// A node that answered has more to say than one that is down.
 	if isRefusal(err) || !isRefusal(l.mu.failure) || address == l.mu.failedAt {
 		l.mu.failure, l.mu.failedAt = err, address
+	}
+	if !up && !l.mu.lost {
+		l.mu.lost = true
+		l.options.Events.Emit(cluster.Event{Kind: cluster.LinkEvent}, "Region %s cannot be reached: %s.", l.options.Remote, absence.Reason(err))
 	}
 	l.mu.Unlock()
 	if up {

@@ -25,6 +25,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/absence"
 	"github.com/roundtabledb/roundtable/replication/internal/flow"
 	"github.com/roundtabledb/roundtable/storage"
@@ -115,6 +116,8 @@ type Options struct {
 	Throttle Throttle
 	// Pacer slows backlogs and backfills for this node's clients. Default: none.
 	Pacer *flow.Pacer
+	// Events is told when the region cannot be reached, and when it can again.
+	Events cluster.EventFunc
 	// Logger hears when the region cannot be reached, and when it can again. Default:
 	// none.
 	Logger *slog.Logger
@@ -178,6 +181,8 @@ type Link struct {
 		sessions []*session
 		failure  error
 		failedAt string
+		// lost is set from a failed attempt without any connection until the next connection.
+		lost bool
 		// slowed is the last reason that the other region gave for merging slowly, and slowedAt when.
 		slowed   string
 		slowedAt time.Time

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	pb "github.com/roundtabledb/roundtable/proto/replication"
 	"github.com/roundtabledb/roundtable/replication/internal/flow"
@@ -107,6 +108,10 @@ func (l *Link) add(s *session) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.mu.sessions, l.mu.failure = append(l.mu.sessions, s), nil
+	if l.mu.lost {
+		l.mu.lost = false
+		l.options.Events.Emit(cluster.Event{Kind: cluster.LinkEvent}, "Region %s can be reached again.", l.options.Remote)
+	}
 	slices.SortFunc(l.mu.sessions, func(a, b *session) int { return cmp.Compare(a.lane.index, b.lane.index) })
 	l.creditChangedLocked()
 	l.signalSpaceLocked()

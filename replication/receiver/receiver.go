@@ -19,6 +19,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/replication/link"
@@ -58,6 +59,8 @@ type Options struct {
 	MaxSkew time.Duration
 	// Now is this node's clock, or the Unix epoch while the time is unknown. Default time.Now.
 	Now func() time.Time
+	// Events is told about items that anti-entropy repair has restored.
+	Events cluster.EventFunc
 	// Logger hears of parked states and failed merges. Default: none.
 	Logger *slog.Logger
 }
@@ -177,6 +180,8 @@ func (r *Receiver) Receive(ctx context.Context, from string, s *link.Shipment) l
 	count, failure := m.apply(ctx, r.options.Applier)
 	if s.Repair && count.Accepted > 0 {
 		count.Repaired = count.Accepted
+		r.options.Events.Emit(cluster.Event{Kind: cluster.RepairEvent, Table: table.Name},
+			"Anti-entropy repair restored lost items from region %s (%d in this batch).", from, count.Repaired)
 		r.options.Logger.Warn("receiver: anti-entropy repair restored items that this region had lost", "remote_region", from, "table", table.Name, "count", count.Repaired)
 	}
 	r.record(parking{Source{Region: from, TableID: s.Table}, s.Source, m.first}, count)

@@ -20,6 +20,7 @@ type Rebuild struct {
 	Disk    *Disk
 	Catalog *catalog.Catalog
 	Host    *host.Host
+	Events  cluster.EventFunc
 	Status  *status.Collector
 	// Ready returns why the node is not ready.
 	Ready func() error
@@ -99,6 +100,7 @@ func (b *Rebuild) complete(ctx context.Context) error {
 		}
 	})
 	if err == nil {
+		b.Events.Emit(cluster.Event{Kind: cluster.RepairEvent}, "The damaged disk of node %s was rebuilt from the other nodes.", b.Disk.dir.ID)
 		b.Disk.dir.Logger.Info("repair complete; all peers of this node have caught up")
 	}
 	return err

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
 	"github.com/roundtabledb/roundtable/cluster/raftlog"
@@ -24,7 +25,8 @@ type Scrubber struct {
 	Engine *engine.Engine
 	Sealer *seal.Sealer
 	// Fatal stops the node.
-	Fatal func(error)
+	Fatal  func(error)
+	Events cluster.EventFunc
 }
 
 // Scrub verifies the checksums of all of the node's files. Damage stops the node, except in a small
@@ -56,6 +58,7 @@ func (s *Scrubber) scrubSmallFiles() error {
 			err = errors.Join(storage.Damaged(damage.File, damage.Err), err)
 			s.Fatal(err)
 		} else if damage != nil {
+			s.Events.Emit(cluster.Event{Kind: cluster.RepairEvent}, "The damaged file %s on node %s was rewritten from memory.", damage.File, s.Disk.dir.ID)
 			s.Disk.dir.Logger.Error("found a damaged file, and rewrote it from memory", "file", damage.File, "detail", damage.Err)
 			err = s.Disk.repairs.Update(func(r *datadir.Repair) { r.Add(s.Disk.newFinding(damage, checkresult.Repaired)) })
 		}

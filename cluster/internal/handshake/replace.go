@@ -38,6 +38,7 @@ type DiskReplacerOptions struct {
 	Discovery Discovery
 	// CatalogPeer returns this node's peer of the catalog group, if it has one.
 	CatalogPeer func() (CatalogPeer, bool)
+	Events      cluster.EventFunc
 	Logger      *slog.Logger
 }
 
@@ -161,6 +162,7 @@ func (dr *DiskReplacer) replaceDisk(ctx context.Context, d catalog.Departure) er
 		return nil
 	})
 	if err == nil && entered {
+		dr.opts.Events.Emit(cluster.Event{Kind: cluster.RepairEvent}, "Node %s has a new or damaged disk, and its peers are being rebuilt.", d.Node)
 		dr.opts.Logger.Warn("node returned with a new disk; rebuilding its peers", "peer_node", d.Node)
 	}
 	return err

@@ -100,6 +100,8 @@ func (c *Checker) outvote(ctx context.Context, g *group.Group, f checkresult.Fin
 	if err := c.opts.Host.Outvote(ctx, g, r.State == checkresult.Repairing); err != nil {
 		return f, err
 	}
+	c.opts.Events.Emit(cluster.Event{Kind: cluster.RepairEvent, Group: g.ID()},
+		"The peer of partition %v on node %s differs from the majority and was taken out of service.", g.ID(), c.opts.ID)
 	c.opts.Logger.Error("this node's peer differs from the majority of its group and was taken out of service",
 		"group", f.Group, "detail", r.Detail, "repair", r.State)
 	f = r.Finding

@@ -32,6 +32,7 @@ type Options struct {
 
 	Catalog   *catalog.Catalog
 	Host      *host.Host
+	Events    cluster.EventFunc
 	Transport *transport.Transport
 	// Peer returns the local peer of a group in the catalog.
 	Peer func(cluster.GroupID) (*group.Group, bool)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
@@ -39,9 +40,31 @@ func (rec *Reconciler) changeMembers(ctx context.Context, s *catalog.State, g *g
 		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 		defer cancel()
 		err = rec.step(ctx, s, g, current)
+		rec.reportMove(g, p, current)
 	}
 	if err != nil && ctx.Err() == nil {
 		rec.opts.Logger.Info("failed to change group membership; will retry", "group", g.ID(), "error", err)
+	}
+}
+
+// reportMove emits an event if a step has added a peer or completed a move.
+func (rec *Reconciler) reportMove(g *group.Group, p *catalog.Partition, before group.Configuration) {
+	now, err := g.Configuration()
+	if err != nil || now.Index == before.Index {
+		return
+	}
+	e := cluster.Event{Kind: cluster.MoveEvent, Group: g.ID()}
+	for _, m := range now.Members {
+		if !slices.ContainsFunc(before.Members, func(old group.Member) bool { return old.Peer == m.Peer }) {
+			rec.opts.Events.Emit(e, "Partition %v is being copied to node %s.", g.ID(), m.Peer.Node)
+		}
+	}
+	if now.Consists(p.Peers) {
+		var nodes []string
+		for _, peer := range p.Peers {
+			nodes = append(nodes, string(peer.Node))
+		}
+		rec.opts.Events.Emit(e, "Partition %v has moved, and is now on %s.", g.ID(), strings.Join(nodes, ", "))
 	}
 }
 

@@ -37,6 +37,7 @@ type Options struct {
 	Repairer  Repairer
 	Gate      Gate
 	Status    Status
+	Events    cluster.EventFunc
 	Logger    *slog.Logger
 	// BootstrapChildren is a fault for the simulator: children start empty, like the groups of a new table.
 	BootstrapChildren bool

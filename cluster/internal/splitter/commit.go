@@ -198,6 +198,8 @@ func (r *run) cancel(ctx context.Context, why error) error {
 	ended, err := r.endIntent(ctx, func(t *catalog.Txn) { t.FailSplit(r.parent.Group, split.Left, why.Error()) })
 	if ended {
 		r.count(split, Canceled)
+		r.opts.Events.Emit(cluster.Event{Kind: cluster.SplitEvent, Group: r.parent.Group},
+			"The split of partition %v was canceled; the log of this node says why.", r.parent.Group)
 		r.opts.Logger.Warn("canceled the split of a partition", "group", r.parent.Group, "reason", split.Reason, "error", why)
 	}
 	return err

@@ -41,6 +41,8 @@ func (r *run) publishAfter(ctx context.Context, proposed time.Time) error {
 	ended, err := r.endIntent(ctx, func(t *catalog.Txn) { t.PublishSplit(r.parent.Group, split.Left, now.UnixMilli()) })
 	if ended {
 		r.count(split, Published)
+		r.opts.Events.Emit(cluster.Event{Kind: cluster.SplitEvent, Group: r.parent.Group},
+			"Partition %v was split into %v and %v (reason: %s).", r.parent.Group, split.Left, split.Right, split.Reason)
 		// The rest of the key may be user data.
 		r.opts.Logger.Info("split a partition", "group", r.parent.Group, "left", split.Left, "right", split.Right,
 			"hash", fmt.Sprintf("%x", split.Key[:min(len(split.Key), layout.HashSize)]), "reason", split.Reason)

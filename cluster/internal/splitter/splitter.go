@@ -32,6 +32,7 @@ type Options struct {
 	Now func() (time.Time, error)
 	// Go starts a goroutine that the node cancels and waits for when it closes.
 	Go     func(func(context.Context))
+	Events cluster.EventFunc
 	Logger *slog.Logger
 }
 
