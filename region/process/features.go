@@ -41,6 +41,8 @@ func (p *Process) features() []service.Feature {
 	c := &p.config
 	return []service.Feature{
 		nodemetrics.Feature(c.Node.Version, p.Plain, p.certificateExpires),
+		p.stats.Feature,
+		p.events.Feature,
 		replicationmetrics.Feature,
 		failover.Feature(c.Tuning.WatermarkInterval),
 		outage.Feature,

@@ -31,6 +31,8 @@ import (
 	"github.com/roundtabledb/roundtable/region/history"
 	"github.com/roundtabledb/roundtable/region/insights"
 	"github.com/roundtabledb/roundtable/region/internal/arn"
+	"github.com/roundtabledb/roundtable/region/internal/events"
+	"github.com/roundtabledb/roundtable/region/internal/nodestats"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/pipeline"
 	"github.com/roundtabledb/roundtable/region/server"
@@ -56,6 +58,8 @@ type Process struct {
 	telemetry  *telemetry.Telemetry
 	server     *server.Server
 	collector  *history.Collector
+	stats      nodestats.Recorder
+	events     events.Log
 	env        service.Env
 	services   service.Registry
 	buckets    *quota.Limiter
@@ -103,6 +107,7 @@ func (p *Process) open() error {
 	p.config.Node.Tracer = trace.New(p.telemetry.Tracer())
 	p.collector = history.NewCollector()
 	p.config.Node.Expired = p.collector.ObserveExpired
+	p.config.Node.Hooks = p.stats.Hooks(p.events.Add)
 	if p.node, err = node.New(p.config.Node); err != nil {
 		return err
 	}
@@ -120,6 +125,7 @@ func (p *Process) open() error {
 		MaxSkew: p.config.MaxSkew,
 		Now:     p.node.Now,
 		Tracer:  p.config.Node.Tracer,
+		Events:  p.events.Add,
 		Logger:  p.config.Logger,
 
 		CompareEvery: p.config.CompareEvery,

@@ -366,7 +366,7 @@ func newHandlers(o Options) (public, inProcess http.Handler, err error) {
 	}
 	warnOfMisdirectedChanges(o, &wire, audited)
 	if o.Telemetry != nil {
-		requests, err := telemetry.NewRequests(o.Telemetry.Meters(), targets.Operations())
+		requests, err := o.Telemetry.MeasureRequests(targets.Operations())
 		if err != nil {
 			return nil, nil, fmt.Errorf("server: %w", err)
 		}

@@ -98,6 +98,23 @@ func NewRequests(meters metric.MeterProvider, operations iter.Seq[string]) (*Req
 	return r, nil
 }
 
+// MeasureRequests is NewRequests with the node's meters. RequestCount then counts these requests.
+func (t *Telemetry) MeasureRequests(operations iter.Seq[string]) (*Requests, error) {
+	r, err := NewRequests(t.meters, operations)
+	t.requests.Store(r)
+	return r, err
+}
+
+// RequestCount is how many API requests the node has completed.
+func (t *Telemetry) RequestCount() (count int64) {
+	if r := t.requests.Load(); r != nil {
+		for _, outcome := range *r.tallies.Load() {
+			count += outcome.requests.Load()
+		}
+	}
+	return count
+}
+
 func (r *Requests) reportRequests(_ context.Context, o metric.Int64Observer) error {
 	for _, t := range *r.tallies.Load() {
 		o.Observe(t.requests.Load(), t.byOutcome)

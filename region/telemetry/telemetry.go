@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -43,6 +44,7 @@ type Telemetry struct {
 	meters           *sdkmetric.MeterProvider
 	tracers          *sdktrace.TracerProvider // nil if traces go nowhere
 	log              *slog.Logger
+	requests         atomic.Pointer[Requests]
 }
 
 // New makes a Telemetry. OpenTelemetry's environment variables say where traces go,
