@@ -80,6 +80,7 @@ func TestDemo(t *testing.T) {
 	inside, outside := d.client("eu-west-1", 2), d.client("us-east-1", 1)
 	table := onlyTable(t, outside)
 	d.checkRouting(table)
+	d.runGuide()
 
 	// The tutorial's warehouse loads while the faults below run.
 	finishTutorial := d.startTutorial()

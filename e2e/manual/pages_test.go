@@ -19,7 +19,7 @@ var (
 	}
 	operatorPages = []string{
 		"docs/machines.md", "docs/encryption.md", "docs/access-control.md", "docs/monitoring.md",
-		"docs/streams.md", "docs/scaling.md", "docs/compose.md", "docs/kubernetes.md",
+		"docs/streams.md", "docs/scaling.md", "docs/kubernetes.md",
 	}
 )
 
