@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/replication/link"
@@ -256,12 +257,18 @@ func TestLack(t *testing.T) {
 // TestRepairsAreCounted only where they make a difference.
 func TestRepairsAreCounted(t *testing.T) {
 	f := newFixture(t, machinetest.Engine(t), 1)
+	var events []cluster.Event
+	f.receiver.options.Events = func(e cluster.Event) { events = append(events, e) }
 	f.receive(shipment(live(1, at(10, "amber"))))
 	again := shipment(live(1, at(10, "amber")), live(2, at(10, "amber")))
 	again.Repair = true
 	f.receive(again)
 	if got := f.receiver.Counters()[Source{Region: "amber", TableID: "g"}]; got.Repaired != 1 || got.Accepted != 2 {
 		t.Errorf("%+v", got)
+	}
+	f.receive(again) // changes nothing
+	if len(events) != 1 || events[0].Kind != cluster.RepairEvent || events[0].Table != f.table.Name {
+		t.Errorf("events: %+v, want one repair", events)
 	}
 }
 

@@ -15,7 +15,9 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/raftlog/memfs"
+	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
+	"github.com/roundtabledb/roundtable/region/internal/events"
 	"github.com/roundtabledb/roundtable/region/internal/nodestats"
 	"github.com/roundtabledb/roundtable/region/process"
 )
@@ -162,6 +164,7 @@ func TestBlockedFlushShowsAsWriteStall(t *testing.T) {
 				n.Put("orders", item(i, strings.Repeat("x", 350<<10)))
 			}
 		})
+		time.Sleep(2 * time.Second)
 		d.Await("a stall in progress", func() bool { return sum(t, d, series, n.Name) >= 1 })
 		blocked.Store(false)
 		writer.Wait()
@@ -183,11 +186,19 @@ func TestElectionsAreCountedByCause(t *testing.T) {
 		all := d.NodesOf("eu")
 		d.At("eu-1").CreateTable("orders")
 		d.At("eu-1").Split("orders")
-		d.Await("hibernation", func() bool { return sum(t, d, "roundtable_partitions_hibernating", all...) >= 7 })
-		wakeups := sum(t, d, "roundtable_partitions_wakeups_total", all...)
+		hibernation := func() (groups, wakeups int) { // cheaper to poll than /metrics
+			for _, name := range all {
+				h := d.At(name).Node().Host().Hibernation()
+				groups, wakeups = groups+int(h.Groups), wakeups+int(h.Wakeups)
+			}
+			return groups, wakeups
+		}
+		time.Sleep(3 * time.Minute) // for the leader balancer, which wakes groups
+		d.Await("hibernation", func() bool { groups, _ := hibernation(); return groups >= 7 })
+		_, wakeups := hibernation()
 		time.Sleep(15 * time.Second)
 		samples(t, d, "eu-1")
-		if got := sum(t, d, "roundtable_partitions_wakeups_total", all...); got != wakeups {
+		if _, got := hibernation(); got != wakeups {
 			t.Errorf("sampling woke %v groups", got-wakeups)
 		}
 		for i := range 30 {
@@ -210,11 +221,59 @@ func TestElectionsAreCountedByCause(t *testing.T) {
 		victim := slices.MaxFunc(all, func(a, b string) int { return leads(d.At(a)) - leads(d.At(b)) })
 		others := slices.DeleteFunc(all, func(name string) bool { return name == victim })
 		led = leads(d.At(victim))
+		before := leads(d.At(others[0])) + leads(d.At(others[1]))
 		d.Stop(victim)
+		d.Await("new leaders", func() bool { return leads(d.At(others[0]))+leads(d.At(others[1])) >= before+led })
 		d.Await("the failovers", func() bool { return sum(t, d, elections("failure"), others...) >= float64(led) })
 		awaitEvent(t, d, others[0], cluster.ElectionEvent, "orders", "after losing contact with "+victim)
 		d.Await("a sample with an election", func() bool {
 			return slices.ContainsFunc(samples(t, d, others[0]), func(s nodestats.Sample) bool { return s.Elections > 0 })
 		})
+	})
+}
+
+func TestStrongTablesAreMeasuredApart(t *testing.T) {
+	processtest.Run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}}, func(t *testing.T, d *processtest.Deployment) {
+		const series = `roundtable_raft_proposal_duration_seconds_count{scope="multi_region"}`
+		all := []string{"eu-1", "us-1", "ap-1"}
+		d.At("eu-1").CreateTable("orders")
+		d.At("eu-1").MakeStrong("orders", "us", "ap")
+		before := sum(t, d, series, all...)
+		d.At("eu-1").Put("orders", item(0, "strong"))
+		if after := sum(t, d, series, all...); after <= before {
+			t.Errorf("a write took the count from %v to %v", before, after)
+		}
+		var seen []events.Event
+		for _, name := range all {
+			seen = append(seen, getJSON[events.Response](t, d, name, "/events").Events...)
+		}
+		if !slices.ContainsFunc(seen, func(e events.Event) bool {
+			return e.Table == "orders" && strings.HasPrefix(e.Message, "Strong tables: ")
+		}) {
+			t.Errorf("no election names the strong table: %+v", seen)
+		}
+	})
+}
+
+func TestSilentAndOlderNodesAreListed(t *testing.T) {
+
+	processtest.Run(t, processtest.Options{Regions: threeNodes}, func(t *testing.T, d *processtest.Deployment) {
+		if got := getJSON[nodestats.Response](t, d, "eu-1", "/nodes/metrics"); len(got.Nodes) != 3 || got.Unreachable == nil || len(got.Unreachable) > 0 {
+			t.Errorf("a healthy region: %+v", got)
+		}
+		for _, m := range []transport.Method{transport.EventLog, transport.NodeSamples} {
+			d.At("eu-2").Node().Transport().Handle(m, nil) // as in an older release
+		}
+		d.Net.Cut("eu-1", "eu-3")
+		want, start := []cluster.NodeID{"eu-2", "eu-3"}, time.Now()
+		if got := getJSON[nodestats.Response](t, d, "eu-1", "/nodes/metrics"); len(got.Nodes) != 1 || !slices.Equal(got.Unreachable, want) {
+			t.Errorf("metrics: %+v", got)
+		}
+		if got := getJSON[events.Response](t, d, "eu-1", "/events"); !slices.Equal(got.Unreachable, want) {
+			t.Errorf("events: %v are unreachable", got.Unreachable)
+		}
+		if took := time.Since(start); took > 5*time.Second {
+			t.Errorf("two requests took %v", took)
+		}
 	})
 }
