@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/roundtabledb/roundtable/region/opsguard"
@@ -73,9 +74,25 @@ func speaksTLS(ctx context.Context, address string) bool {
 	return err == nil || untrusted
 }
 
+// LacksAPI reports whether endpoint is an operations port without the DynamoDB API. That of dev has both.
+func LacksAPI(ctx context.Context, endpoint string) bool {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	endpoint = strings.TrimSuffix(endpoint, "/")
+	if _, region, _ := ping(ctx, endpoint); region == "" {
+		return false
+	}
+	code, _, err := get(ctx, endpoint+"/") // 400 is the answer of dev in place of DynamoDB Local
+	return err == nil && code != http.StatusOK && code != http.StatusBadRequest
+}
+
 // ping returns the status of the liveness check and the region that the node announces.
 func ping(ctx context.Context, endpoint string) (code int, region string, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, endpoint+"/healthz", nil)
+	return get(ctx, endpoint+"/healthz")
+}
+
+func get(ctx context.Context, url string) (code int, region string, err error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return 0, "", err
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/advise"
 	"github.com/roundtabledb/roundtable/region/advise/gather"
 	"github.com/roundtabledb/roundtable/region/advise/pricing"
+	"github.com/roundtabledb/roundtable/region/history"
 	"github.com/roundtabledb/roundtable/region/insights"
 )
 
@@ -24,7 +25,7 @@ type adviseSettings struct {
 	api                     migrate.Endpoint
 	endpoint, since, prices string
 	sample                  time.Duration
-	asJSON, printPrices     bool
+	printPrices             bool
 }
 
 func adviseCommand() *cobra.Command {
@@ -47,7 +48,7 @@ A check that lacks data or a permission says so. Findings do not change the exit
 				return err
 			}
 			if s.printPrices {
-				return s.writePrices(cmd.OutOrStdout(), args)
+				return s.writePrices(cmd, args)
 			}
 			if err := cobra.ExactArgs(1)(cmd, args); err != nil {
 				return err
@@ -55,35 +56,42 @@ A check that lacks data or a permission says so. Findings do not change the exit
 			return s.run(cmd, args[0])
 		},
 	}
-	apiFlags(cmd, &s.api)
+	// It needs both ports of a node, so --endpoint-url is more than another spelling here.
 	f := cmd.Flags()
-	f.StringVar(&s.endpoint, "endpoint", "", "operations port of a node, for hot keys (default: --endpoint-url if set, else the local dev or serve)")
+	f.StringVar(&s.endpoint, "endpoint", "", "a node, as URL or HOST:PORT; for serve its operations port, which has the hot keys (default: --endpoint-url if set, else the local dev or serve)")
+	f.StringVar(&s.api.URL, "endpoint-url", defaultAPI, "API port of that node, if --endpoint is not")
+	for _, name := range []string{"endpoint", "endpoint-url"} {
+		f.Lookup(name).Value = endpointValue{f.Lookup(name).Value}
+	}
+	signingFlags(cmd, &s.api)
 	f.StringVar(&s.since, "since", gather.DefaultSince, "how far to look back, such as 90m, 24h or 7d")
 	f.DurationVar(&s.sample, "sample", 5*time.Second, "how long to sample keys where Contributor Insights is off; 0 skips it")
 	f.StringVar(&s.prices, "prices", "", "price file to use instead of the built-in one")
 	f.BoolVar(&s.printPrices, "print-prices", false, "print the built-in price file and exit")
-	f.BoolVar(&s.asJSON, "json", false, "print JSON")
+	jsonFlag(cmd)
 	return cmd
 }
 
-func (s *adviseSettings) writePrices(out io.Writer, args []string) error {
-	if len(args) > 0 || s.asJSON {
+func (s *adviseSettings) writePrices(cmd *cobra.Command, args []string) error {
+	if len(args) > 0 || wantsJSON(cmd) {
 		return errors.New("--print-prices takes no table and no --json")
 	}
-	_, err := io.WriteString(out, pricing.DefaultFile)
+	_, err := io.WriteString(cmd.OutOrStdout(), pricing.DefaultFile)
 	return err
 }
 
 func (s *adviseSettings) run(cmd *cobra.Command, table string) error {
-	since, err := gather.ParseSince("--since", s.since)
-	if err != nil {
-		return err
+	if s.endpoint != "" && !cmd.Flags().Changed("endpoint-url") && !lacksAPI(cmd, s.endpoint) {
+		s.api.URL = s.endpoint
 	}
+	since, err := time.ParseDuration(expandDays(s.since))
 	switch {
+	case err != nil || since < time.Minute || since > history.Retention:
+		return fmt.Errorf("invalid --since %q: use a duration from 1m to %s, such as 90m, 24h or 7d", s.since, formatDuration(history.Retention))
 	case s.sample != 0 && (s.sample < time.Second || s.sample > insights.MaxSample):
 		return fmt.Errorf("--sample must be 0, or between 1s and %v", insights.MaxSample)
 	case s.api.URL == migrate.AWS:
-		return errors.New("--endpoint-url must be a Roundtable node: AWS lacks the metrics that the checks need")
+		return errors.New("the endpoint must be a Roundtable node: AWS lacks the metrics that the checks need")
 	}
 	prices, err := readPrices(s.prices)
 	if err != nil {
@@ -107,7 +115,7 @@ func (s *adviseSettings) run(cmd *cobra.Command, table string) error {
 		return err
 	}
 	report := advise.Analyze(observed, prices)
-	if s.asJSON {
+	if wantsJSON(cmd) {
 		return printIndented(cmd.OutOrStdout(), report)
 	}
 	_, err = io.WriteString(cmd.OutOrStdout(), report.Text())

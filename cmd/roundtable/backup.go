@@ -1,9 +1,7 @@
 package main
 
 import (
-	"encoding/json"
 	"errors"
-	"io"
 
 	"github.com/spf13/cobra"
 
@@ -59,10 +57,4 @@ func (s *archiveSettings) attach(cmd *cobra.Command, run func(a *archive.Archive
 		defer stores.Close()
 		return run(archive.New(archive.Config{Store: stores.Archive(), Keys: keys}), args)
 	}
-}
-
-func printIndented(out io.Writer, v any) error {
-	enc := json.NewEncoder(out)
-	enc.SetIndent("", "  ")
-	return enc.Encode(v)
 }

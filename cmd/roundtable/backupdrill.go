@@ -16,7 +16,6 @@ import (
 func backupDrillCommand() *cobra.Command {
 	var endpoint string
 	var timeout time.Duration
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "drill TABLE",
 		Short: "Restore a table to a temporary one, and compare the two",
@@ -32,18 +31,15 @@ It exits with status 1 if an item differs, or if the restore or the cleanup fail
 			ctx, cancel := context.WithTimeoutCause(cmd.Context(), timeout, fmt.Errorf("not finished within --timeout %v", timeout))
 			defer cancel()
 			r, err := drill.Drill{Table: args[0], Post: remoteRegion(endpoint).post, Progress: cmd.ErrOrStderr()}.Run(ctx)
-			switch {
-			case r == nil:
+			if r == nil {
 				return err
-			case asJSON:
-				return cmp.Or(err, printIndented(cmd.OutOrStdout(), r))
 			}
-			return cmp.Or(err, showDrill(cmd.OutOrStdout(), r))
+			return cmp.Or(err, printResult(cmd, r, showDrill))
 		},
 	}
 	endpointFlag(cmd, &endpoint)
 	cmd.Flags().DurationVar(&timeout, "timeout", 12*time.Hour, "clean up and fail after this time")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print the report as JSON")
+	jsonFlag(cmd)
 	return cmd
 }
 

@@ -16,7 +16,6 @@ import (
 
 func backupKeysCommand() *cobra.Command {
 	var s archiveSettings
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "keys",
 		Short: "Show which encryption keys open the backups",
@@ -33,17 +32,14 @@ on the first line of the key file, opens them all: until then, keep the older ke
 			return err
 		case len(keys) == 0:
 			return fmt.Errorf("found no encrypted backups in %s", s.store.URL)
-		case asJSON:
-			err = printIndented(cmd.OutOrStdout(), keys)
-		default:
-			err = showArchiveKeys(cmd.OutOrStdout(), keys)
 		}
+		err = printResult(cmd, keys, showArchiveKeys)
 		if stale := slices.DeleteFunc(keys, func(k archive.KeyInfo) bool { return k.Current }); len(stale) > 0 {
 			return fmt.Errorf("the newest key does not open %s: keep the older keys, and run \"roundtable backup keys rewrap\"", stale[0].ID)
 		}
 		return err
 	})
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	jsonFlag(cmd)
 	cmd.AddCommand(rewrapCommand(), retireKeyCommand())
 	return cmd
 }
@@ -82,9 +78,9 @@ covers regions that no longer run.`,
 		if err != nil {
 			return fmt.Errorf("keep the older keys: %w", err)
 		}
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), "Archive keys rewrapped: %d. The newest key opens them all.\n", wrapped)
-		return err
+		return printOutcome(cmd, object{"rewrapped": wrapped}, "Archive keys rewrapped: %d. The newest key opens them all.", wrapped)
 	})
+	jsonFlag(cmd)
 	return cmd
 }
 
@@ -128,9 +124,9 @@ key still opens and exits with status 1, as it does if it may not list versions.
 		if err := checkRetired(cmd.Context(), s.store, regions[0], args[0]); err != nil {
 			return err
 		}
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), "Key %s no longer opens the backups of %s.\n", args[0], regions[0])
-		return err
+		return printOutcome(cmd, object{"retired": args[0], "region": regions[0]}, "Key %s no longer opens the backups of %s.", args[0], regions[0])
 	})
+	jsonFlag(cmd)
 	return cmd
 }
 

@@ -125,13 +125,12 @@ func archiveRows(ctx context.Context, a *archive.Archive, region, table string) 
 func listBackupsCommand() *cobra.Command {
 	var s archiveSettings
 	var table string
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List the backups and PITR archives in an object store",
 		Long: `Lists what can be restored. It needs only the object store and the encryption keys, not a
 running region. It reads manifests only, and exits with status 1 if one cannot be read.
-"backup restore --archive" restores any of them.`,
+"backup restore --archive" restores any of them. --json includes the ARNs of backups.`,
 		Example: `  roundtable backup list --config /etc/roundtable/node.yaml
   roundtable backup list --object-store s3://backups/prod --encryption-key-file encryption-key --json`,
 		Args: cobra.NoArgs,
@@ -141,10 +140,10 @@ running region. It reads manifests only, and exits with status 1 if one cannot b
 		if err != nil {
 			return err
 		}
-		return reportArchives(cmd.OutOrStdout(), rows, asJSON, "EARLIEST\tLATEST\tARCHIVE\tNOTE", (*archiveRow).listed)
+		return reportArchives(cmd, rows, "EARLIEST\tLATEST\tARCHIVE\tNOTE", (*archiveRow).listed)
 	})
 	cmd.Flags().StringVar(&table, "table", "", "only the backups of this table")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON, which includes the ARNs of backups")
+	jsonFlag(cmd)
 	return cmd
 }
 
@@ -168,7 +167,6 @@ func (r *archiveRow) listed() string {
 func verifyBackupsCommand() *cobra.Command {
 	var s archiveSettings
 	var table string
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "verify",
 		Short: "Check that backups and PITR archives are complete and intact",
@@ -196,14 +194,14 @@ there is nothing to verify. It changes nothing, and regions may be running.`,
 				return err
 			}
 		}
-		err = reportArchives(cmd.OutOrStdout(), existing, asJSON, "LATEST\tRECORDS\tENCRYPTED\tRESULT", (*archiveRow).verified)
+		err = reportArchives(cmd, existing, "LATEST\tRECORDS\tENCRYPTED\tRESULT", (*archiveRow).verified)
 		if err == nil && !slices.ContainsFunc(existing, func(r *archiveRow) bool { return !r.Latest.IsZero() }) {
 			return fmt.Errorf("found nothing that can be restored in %s", s.store.URL)
 		}
 		return errors.Join(err, verifyResources(cmd.Context(), a, existing))
 	})
 	cmd.Flags().StringVar(&table, "table", "", "only the backups of this table")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	jsonFlag(cmd)
 	return cmd
 }
 
@@ -267,12 +265,8 @@ func (r *archiveRow) verified() string {
 }
 
 // reportArchives prints the rows, and returns their problems as an error.
-func reportArchives(out io.Writer, rows []*archiveRow, asJSON bool, header string, columns func(*archiveRow) string) (err error) {
-	if asJSON {
-		err = printIndented(out, rows)
-	} else {
-		err = showArchives(out, rows, header, columns)
-	}
+func reportArchives(cmd *cobra.Command, rows []*archiveRow, header string, columns func(*archiveRow) string) error {
+	err := printResult(cmd, rows, func(out io.Writer, rows []*archiveRow) error { return showArchives(out, rows, header, columns) })
 	var problems []string
 	failed := 0
 	for _, r := range rows {

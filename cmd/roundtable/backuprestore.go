@@ -24,8 +24,8 @@ import (
 // regionRestore is the settings of `roundtable backup restore`.
 type regionRestore struct {
 	regionrestore.Request
-	endpoint, at   string
-	dryRun, asJSON bool
+	endpoint, at string
+	dryRun       bool
 }
 
 func restoreRegionCommand() *cobra.Command {
@@ -63,7 +63,7 @@ to restore.`,
 			if cmd.Flags().Changed("archive") && r.Archive == "" {
 				return errors.New("--archive is empty")
 			}
-			return r.run(cmd.Context(), remoteRegion(r.endpoint), cmd.OutOrStdout(), cmd.ErrOrStderr())
+			return r.run(cmd, remoteRegion(r.endpoint))
 		},
 	}
 	endpointFlag(cmd, &r.endpoint)
@@ -80,11 +80,12 @@ to restore.`,
 	f.BoolVar(&r.SkipPolicies, "skip-policies", false, "restore tables without their resource policies")
 	f.BoolVar(&r.ReplicasLost, "replicas-lost", false, "restore global tables too, because no other region has their items")
 	f.BoolVar(&r.dryRun, "dry-run", false, "show what would be restored")
-	f.BoolVar(&r.asJSON, "json", false, "print the report as JSON")
+	jsonFlag(cmd)
 	return cmd
 }
 
-func (r *regionRestore) run(ctx context.Context, region regionrestore.Region, out, progress io.Writer) error {
+func (r *regionRestore) run(cmd *cobra.Command, region regionrestore.Region) error {
+	ctx, progress := cmd.Context(), cmd.ErrOrStderr()
 	p, err := region.Plan(ctx, r.Request)
 	if err != nil {
 		return err
@@ -102,11 +103,7 @@ func (r *regionRestore) run(ctx context.Context, region regionrestore.Region, ou
 			err = r.check(p)
 		}
 	}
-	if r.asJSON {
-		err = cmp.Or(err, printIndented(out, p))
-	} else {
-		err = cmp.Or(err, showRestore(out, p))
-	}
+	err = cmp.Or(err, printResult(cmd, p, showRestore))
 	if failed := p.Count(regionrestore.Failed); err == nil && failed > 0 {
 		return fmt.Errorf("%d of %d tables cannot be restored", failed, len(p.Tables))
 	}

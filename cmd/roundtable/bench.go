@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -96,7 +96,7 @@ func (s *benchSettings) flags(cmd *cobra.Command) {
 	f.IntVar(&s.local, "local", 0, "start and benchmark a local region with this many nodes")
 	f.StringVar(&s.dir, "dir", "", "data directory for --local (default: a temporary directory)")
 	f.StringArrayVar(&s.serve, "serve", nil, "extra \"roundtable serve\" argument for the nodes of --local (repeatable)")
-	f.StringArrayVar(&s.Endpoints, "endpoint", nil, "endpoint URL (repeatable)")
+	declareEndpoint(cmd, &s.Endpoints, "API port of a node, as URL or HOST:PORT")
 	f.StringVar(&s.Region, "region", "us-east-1", "region that requests are signed for")
 	f.StringVar(&s.AccessKey, "access-key", "", "access key id")
 	f.StringVar(&s.SecretKey, "secret-key", "", "secret access key")
@@ -118,7 +118,17 @@ func (s *benchSettings) flags(cmd *cobra.Command) {
 	f.DurationVar(&s.Duration, "duration", 5*time.Second, "duration of each measurement")
 	f.StringVar(&s.CPUProfiles, "cpu-profile", "", "directory for CPU profiles of the nodes of --local, one per node and case")
 	f.StringVar(&s.plot, "plot", "", "directory for latency-throughput plots, one SVG file per workload")
-	f.StringVar(&s.json, "json", "", "write the results to this JSON file; - prints JSON instead of the table")
+	f.StringVar(&s.json, "json", "", "print JSON instead of the table; with a `file`, write JSON there and print the table")
+}
+
+// completeBenchJSON gives a bare --json of bench its value. The flag may be followed by a file, which
+// pflag cannot express for an optional value.
+func completeBenchJSON(args []string) []string {
+	i := slices.Index(args, "--json")
+	if i > 0 && args[0] == "bench" && (i == len(args)-1 || strings.HasPrefix(args[i+1], "--")) {
+		return slices.Concat(args[:i+1], []string{"-"}, args[i+1:])
+	}
+	return args
 }
 
 func (s *benchSettings) run(ctx context.Context) (err error) {
@@ -197,24 +207,15 @@ func (s *benchSettings) report(results []bench.Result) error {
 			fmt.Fprintln(os.Stderr, f)
 		}
 	}
-	if s.json != "-" {
-		if err := bench.WriteTable(os.Stdout, results); err != nil {
-			return err
-		}
+	if s.json == "-" || s.json == "true" { // as ROUNDTABLE_JSON is for other commands
+		return printIndented(os.Stdout, results)
 	}
-	var out io.Writer
-	switch s.json {
-	case "":
-		return nil
-	case "-":
-		out = os.Stdout
-	default:
-		f, err := os.Create(s.json)
-		if err != nil {
-			return err
-		}
-		defer f.Close()
-		out = f
+	if err := bench.WriteTable(os.Stdout, results); err != nil || s.json == "" || s.json == "false" {
+		return err
 	}
-	return printIndented(out, results)
+	f, err := os.Create(s.json)
+	if err != nil {
+		return err
+	}
+	return errors.Join(printIndented(f, results), f.Close())
 }

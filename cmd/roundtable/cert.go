@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"time"
 
@@ -15,7 +16,7 @@ import (
 func certCommand() *cobra.Command {
 	var dir, deployment string
 	var regions, hosts []string
-	var days int
+	var validFor time.Duration
 	cmd := &cobra.Command{
 		Use:   "cert",
 		Short: "Generate TLS certificates for nodes",
@@ -36,8 +37,8 @@ Running nodes reload the files when they change.`,
 			if len(regions) == 0 {
 				return errors.New("specify --region once for each region")
 			}
-			if days < 1 {
-				return fmt.Errorf("--days must be at least 1, got %d", days)
+			if validFor <= 0 {
+				return errors.New("--valid-for must be positive")
 			}
 			if err := os.MkdirAll(dir, 0o700); err != nil {
 				return err
@@ -46,14 +47,18 @@ Running nodes reload the files when they change.`,
 			if err != nil {
 				return err
 			}
-			for _, region := range regions {
-				certificate, key, err := authority.Issue(dir, region, deployment, hosts, time.Duration(days)*24*time.Hour)
-				if err != nil {
-					return fmt.Errorf("region %s: %w", region, err)
+			return narrate(cmd, func(text io.Writer) (any, error) {
+				var issued []object
+				for _, region := range regions {
+					certificate, key, err := authority.Issue(dir, region, deployment, hosts, validFor)
+					if err != nil {
+						return nil, fmt.Errorf("region %s: %w", region, err)
+					}
+					fmt.Fprintf(text, "%s: %s, %s\n", region, certificate, key)
+					issued = append(issued, object{"region": region, "certificate": certificate, "key": key})
 				}
-				fmt.Fprintf(cmd.OutOrStdout(), "%s: %s, %s\n", region, certificate, key)
-			}
-			return nil
+				return issued, nil
+			})
 		},
 	}
 	f := cmd.Flags()
@@ -61,6 +66,9 @@ Running nodes reload the files when they change.`,
 	f.StringVar(&deployment, "cluster", defaultDeployment, "deployment name, as in serve --cluster")
 	f.StringArrayVar(&regions, "region", nil, "region to generate a certificate for (repeatable)")
 	f.StringSliceVar(&hosts, "host", []string{"localhost", "127.0.0.1"}, "host names and IP addresses that clients connect to")
-	f.IntVar(&days, "days", 365, "validity period in days")
+	f.DurationVar(&validFor, "valid-for", 365*day, "validity period")
+	f.Int("days", 365, "validity period in days")
+	aliasFlag(cmd, "days", "valid-for", "d")
+	jsonFlag(cmd)
 	return cmd
 }

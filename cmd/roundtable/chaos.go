@@ -56,7 +56,7 @@ One application increments a counter, evacuates its table and switches regions.
              which must give no wrong response and repair itself
   clock      clock skew of up to 10 minutes for a node, or 2 seconds for a region
 
-With --endpoints, it uses temporary tables in existing regions. Inject faults
+With --endpoint, it uses temporary tables in existing regions. Inject faults
 yourself, or pass --fault "name=command;command". The command after the last
 semicolon heals the fault. Nothing is evacuated.
 
@@ -64,8 +64,8 @@ Ctrl-C ends the current round, heals the fault, runs the checks and prints the r
 		Example: `  roundtable chaos
   roundtable chaos --duration 1h --seed 7
   roundtable chaos --faults kill,cut
-  roundtable chaos --endpoints http://127.0.0.1:8001,http://127.0.0.1:8002,http://127.0.0.1:8003
-  roundtable chaos --endpoints http://10.0.1.5:8000 --fault "node b=ssh b systemctl kill -s KILL roundtable;ssh b systemctl start roundtable"`,
+  roundtable chaos --endpoint http://127.0.0.1:8001,http://127.0.0.1:8002,http://127.0.0.1:8003
+  roundtable chaos --endpoint http://10.0.1.5:8000 --fault "node b=ssh b systemctl kill -s KILL roundtable;ssh b systemctl start roundtable"`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := settle(cmd); err != nil {
@@ -74,6 +74,7 @@ Ctrl-C ends the current round, heals the fault, runs the checks and prints the r
 			if !cmd.Flags().Changed("seed") {
 				s.seed = rand.Uint64N(1_000_000)
 			}
+			s.json = wantsJSON(cmd)
 			return s.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
@@ -82,11 +83,14 @@ Ctrl-C ends the current round, heals the fault, runs the checks and prints the r
 	f.Uint64Var(&s.seed, "seed", 0, "seed that determines the sequence of faults (default: random)")
 	f.StringSliceVar(&s.faults, "faults", nil, "faults to inject, from: "+strings.Join(chaos.Kinds(), ",")+" (default all)")
 	f.StringVar(&s.dir, "dir", "", "data directory (default: a temporary directory)")
-	f.StringSliceVar(&s.endpoints, "endpoints", nil, "URLs of existing regions or of their nodes; use region=URL if signatures are verified")
-	f.StringVar(&s.accessKey, "access-key", "", "access key ID for --endpoints")
-	f.StringVar(&s.secret, "secret-key", "", "secret access key for --endpoints")
+	declareEndpoint(cmd, &s.endpoints, "API port of an existing node, as URL or HOST:PORT; prefix it with REGION= if signatures are verified")
+	ignoreVariable(cmd, "endpoint") // a variable for other commands must not put load on existing regions
+	f.StringSlice("endpoints", nil, "API ports of existing nodes")
+	aliasFlag(cmd, "endpoints", "endpoint", "")
+	f.StringVar(&s.accessKey, "access-key", "", "access key ID for --endpoint")
+	f.StringVar(&s.secret, "secret-key", "", "secret access key for --endpoint")
 	f.StringArrayVar(&s.own, "fault", nil, "custom fault, as name=inject command;heal command (repeatable)")
-	f.BoolVar(&s.json, "json", false, "print the result as JSON, and progress to standard error")
+	jsonFlag(cmd)
 	return cmd
 }
 
@@ -128,9 +132,9 @@ func (s *chaosSettings) check() ([]fault.Fault, error) {
 	case s.duration <= 0:
 		return nil, errors.New("--duration must be positive")
 	case len(s.endpoints) > 0 && len(s.faults) > 0:
-		return nil, errors.New("--faults cannot be used with --endpoints: define custom faults with --fault")
+		return nil, errors.New("--faults cannot be used with --endpoint: define custom faults with --fault")
 	case len(s.endpoints) == 0 && len(s.own) > 0:
-		return nil, errors.New("--fault requires --endpoints")
+		return nil, errors.New("--fault requires --endpoint")
 	case (s.accessKey == "") != (s.secret == ""):
 		return nil, errors.New("--access-key and --secret-key must be set together")
 	}

@@ -9,11 +9,11 @@ func TestChaosRefusesWhatItCannotDo(t *testing.T) {
 	for args, want := range map[string]string{
 		"--faults kill,burn": `unknown fault "burn"`,
 		"--duration 0s":      "--duration",
-		"--fault a=b;c":      "--endpoints",
+		"--fault a=b;c":      "requires --endpoint",
 		"--endpoints http://127.0.0.1:1 --fault a=b":          "name=command;command",
 		"--endpoints http://127.0.0.1:1 --fault a=b;":         "name=command;command",
 		"--endpoints http://127.0.0.1:1 --faults kill":        "custom faults with --fault",
-		"--endpoints 127.0.0.1:1":                             "neither URL",
+		"--endpoints ftp://127.0.0.1:1":                       "neither URL",
 		"--endpoints http://127.0.0.1:1 --access-key someone": "--secret-key",
 	} {
 		cmd := root(nil)

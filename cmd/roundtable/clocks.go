@@ -37,15 +37,18 @@ has found no such version.`,
 		Example: `  roundtable replication reset-versions orders`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return resetVersions(cmd.Context(), endpoint, args[0], cmd.OutOrStdout(), cmd.ErrOrStderr())
+			return narrate(cmd, func(text io.Writer) (any, error) {
+				return resetVersions(cmd.Context(), endpoint, args[0], text, cmd.ErrOrStderr())
+			})
 		},
 	}
 	endpointFlag(cmd, &endpoint)
+	jsonFlag(cmd)
 	return cmd
 }
 
 // resetVersions makes passes over a table until one changes nothing.
-func resetVersions(ctx context.Context, endpoint, table string, out, progress io.Writer) error {
+func resetVersions(ctx context.Context, endpoint, table string, out, progress io.Writer) (any, error) {
 	total := node.VersionReset{Yielded: map[string]int64{}}
 	for pass := 1; pass <= maxResetPasses; pass++ {
 		changed := false
@@ -54,7 +57,7 @@ func resetVersions(ctx context.Context, endpoint, table string, out, progress io
 			var part node.VersionReset
 			path := "/replication/" + url.PathEscape(table) + "/reset-versions?from=" + url.QueryEscape(base64.StdEncoding.EncodeToString(from))
 			if err := read(ctx, http.MethodPost, endpoint, path, &part); err != nil {
-				return fmt.Errorf("%s: %w", endpoint, err)
+				return nil, fmt.Errorf("%s: %w", endpoint, err)
 			}
 			changed = changed || part.Partitions+part.Renewed > 0 || len(part.Yielded) > 0
 			total.Scanned += part.Scanned
@@ -73,9 +76,9 @@ func resetVersions(ctx context.Context, endpoint, table string, out, progress io
 			fmt.Fprintf(out, "%s: %d future versions came from %s: run this command there too, unless you have\n", table, total.Yielded[region], region)
 		}
 		_, err := fmt.Fprintf(out, "%s: reset %d versions; checked %d items, and none is in the future\n", table, total.Renewed, total.Scanned)
-		return err
+		return object{"table": table, "scanned": total.Scanned, "renewed": total.Renewed, "yielded": total.Yielded}, err
 	}
-	return fmt.Errorf("table %s still gets future versions after %d passes: check the clocks in roundtable status, and repeat", table, maxResetPasses)
+	return nil, fmt.Errorf("table %s still gets future versions after %d passes: check the clocks in roundtable status, and repeat", table, maxResetPasses)
 }
 
 // showClocks is the part of "roundtable status" about clocks that disagree between regions.

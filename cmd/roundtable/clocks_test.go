@@ -30,12 +30,12 @@ func TestResetVersionsEndsWithACleanPass(t *testing.T) {
 	}))
 	defer server.Close()
 	var out strings.Builder
-	err := resetVersions(t.Context(), server.URL, "t", &out, io.Discard)
+	_, err := resetVersions(t.Context(), server.URL, "t", &out, io.Discard)
 	want := "t: 1 future versions came from us: run this command there too, unless you have\nt: reset 1 versions; checked 5 items, and none is in the future\n"
 	if err != nil || passes.Load() != 2 || out.String() != want {
 		t.Errorf("%d passes: %v, %q", passes.Load(), err, out.String())
 	}
-	if err := resetVersions(t.Context(), server.URL, "endless", io.Discard, io.Discard); err == nil {
+	if _, err := resetVersions(t.Context(), server.URL, "endless", io.Discard, io.Discard); err == nil {
 		t.Error("success without a clean pass")
 	}
 }

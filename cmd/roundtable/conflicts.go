@@ -32,14 +32,14 @@ concurrently, and the last writer won. Conflict records are kept for one day, or
 the table's roundtable:conflict-retention tag. Each partition keeps the newest 10,000, or as
 many as the roundtable:conflict-limit tag says. A conflict may be recorded in only one region,
 so all replicas are queried. Dropped records and unreachable regions are reported on standard
-error.
+error. --json prints one line per conflict.
 
 Run it on any node's machine, or remotely with authorized AWS credentials.`,
 		Example: `  roundtable conflicts orders
   roundtable conflicts orders --endpoint http://127.0.0.1:8080 --follow --json`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			l.table, l.out, l.warnings = args[0], cmd.OutOrStdout(), cmd.ErrOrStderr()
+			l.table, l.asJSON, l.out, l.warnings = args[0], wantsJSON(cmd), cmd.OutOrStdout(), cmd.ErrOrStderr()
 			for {
 				err := l.list(cmd.Context())
 				if follow && cmd.Context().Err() != nil {
@@ -54,9 +54,9 @@ Run it on any node's machine, or remotely with authorized AWS credentials.`,
 			}
 		},
 	}
-	endpointsFlag(cmd, &l.endpoints)
+	readEndpointFlag(cmd, &l.endpoints)
 	cmd.Flags().BoolVar(&follow, "follow", false, "keep printing new conflicts")
-	cmd.Flags().BoolVar(&l.asJSON, "json", false, "print one JSON line per conflict")
+	jsonFlag(cmd)
 	return cmd
 }
 

@@ -27,6 +27,7 @@ func (p *endpointPair) connect(cmd *cobra.Command) (source, target *migrate.Clie
 	if p.source.URL == "" {
 		return nil, nil, errors.New(`--source is required: "aws" or the URL of a DynamoDB endpoint`)
 	}
+	p.source.URL = withScheme(p.source.URL)
 	p.target.IgnoreDefaultKeys = p.source.URL == migrate.AWS && p.source.Profile == ""
 	if source, err = p.source.Connect(cmd.Context()); err != nil {
 		return nil, nil, fmt.Errorf("source: %w", err)
@@ -85,7 +86,7 @@ writing. After a timeout the copy keeps following, and the writers can resume.`,
   roundtable cutover orders.json`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			job.Checkpoint, job.Console = args[0], migrate.NewConsole(cmd.ErrOrStderr())
+			job.Checkpoint = args[0]
 			if job.Settle < 0 || job.Timeout < 0 {
 				return errors.New("--settle and --timeout must not be negative")
 			}
@@ -102,6 +103,7 @@ writing. After a timeout the copy keeps following, and the writers can resume.`,
 	f.BoolVar(&ready, "ready", false, "only wait until the scan has finished and the lag is at most 3s")
 	f.DurationVar(&job.Settle, "settle", 2*time.Second, "how long the source's stream must have no writes")
 	f.DurationVar(&job.Timeout, "timeout", 0, "give up after this long (default: --settle plus 7s; no limit with --ready)")
+	consoleFlags(cmd, &job.Console)
 	return cmd
 }
 
@@ -113,7 +115,8 @@ func compareCommand() *cobra.Command {
 		Short: "Compare two tables item by item",
 		Long: `Scan both tables, read the items that differ again, and print a JSON line for each
 lasting difference. The exit status is 0 if there is none, 75 if some items changed too
-often to be verified, and 1 after a difference, an error or an interrupt.`,
+often to be verified, and 1 after a difference, an error or an interrupt. --json adds a
+last line with a summary.`,
 		Example: "  roundtable compare orders --source aws --source-profile production",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {

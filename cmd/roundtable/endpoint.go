@@ -1,68 +1,139 @@
 package main
 
 import (
-	"github.com/spf13/cobra"
+	"fmt"
+	"net"
+	"strings"
 
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/roundtabledb/roundtable/cmd/internal/migrate"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 )
 
 var defaultPorts = operations.Local{Serve: "127.0.0.1:8080", Dev: "127.0.0.1:8000"}
 
-const endpointUsage = "operations port of a node (default: the local serve on port 8080 or dev on 8000)"
+// defaultAPI is where both serve and dev listen for clients.
+var defaultAPI = "http://127.0.0.1:8000"
+
+const endpointUsage = "operations port of a node, as URL or HOST:PORT (default: the local serve on port 8080 or dev on 8000)"
+
+// endpointValue is an --endpoint. It gives HOST:PORT a scheme, also after "REGION=".
+type endpointValue struct{ pflag.Value }
+
+func (v endpointValue) Set(text string) error {
+	endpoints := []string{text}
+	if _, repeatable := v.Value.(pflag.SliceValue); repeatable {
+		endpoints = strings.Split(text, ",")
+	}
+	for _, endpoint := range endpoints {
+		if err := v.Value.Set(withScheme(endpoint)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func withScheme(endpoint string) string {
+	at := strings.Index(endpoint, "=") + 1
+	if _, port, err := net.SplitHostPort(endpoint[at:]); err != nil || port == "" || strings.Contains(endpoint, "://") {
+		return endpoint
+	}
+	return endpoint[:at] + "http://" + endpoint[at:]
+}
+
+// declareEndpoint adds --endpoint, repeatable if target is a list, and the AWS CLI's spelling of it.
+func declareEndpoint[T string | []string](cmd *cobra.Command, target *T, usage string) {
+	f := cmd.Flags()
+	switch target := any(target).(type) {
+	case *string:
+		f.StringVar(target, "endpoint", "", usage)
+		f.String("endpoint-url", "", usage)
+	case *[]string:
+		f.StringArrayVar(target, "endpoint", nil, usage+" (repeatable)")
+		f.StringArray("endpoint-url", nil, usage)
+	}
+	endpoint := f.Lookup("endpoint")
+	endpoint.Value, endpoint.DefValue = endpointValue{endpoint.Value}, ""
+	aliasFlag(cmd, "endpoint-url", "endpoint", "")
+	ignoreVariable(cmd, "endpoint-url") // it names the API port; see apiFlags
+}
+
+// operationsFlags adds the flags of a client of the operations port, for a command that calls applyTrust
+// and finds the default endpoint itself.
+func operationsFlags[T string | []string](cmd *cobra.Command, endpoint *T) {
+	declareEndpoint(cmd, endpoint, endpointUsage)
+	cmd.Flags().String("ca-file", "", "CA certificates for an https endpoint (default: the system's, SSL_CERT_FILE and AWS_CA_BUNDLE)")
+	cmd.Flags().String("tls-server-name", "", "host name to expect in the endpoint's certificate")
+}
 
 // endpointFlag adds the connection flags to a command that changes something. It wraps cmd.RunE.
 func endpointFlag(cmd *cobra.Command, endpoint *string) {
-	cmd.Flags().StringVar(endpoint, "endpoint", "", endpointUsage)
-	discoverEndpoint(cmd, operations.Unambiguous)
-	trustFlags(cmd)
+	operationsFlags(cmd, endpoint)
+	beforeRun(cmd, func() error { return connect(cmd, operations.Unambiguous) })
 }
 
-// endpointsFlag is endpointFlag for a command that reads from several regions.
-func endpointsFlag(cmd *cobra.Command, endpoints *[]string) {
-	cmd.Flags().StringArrayVar(endpoints, "endpoint", nil, endpointUsage+"; repeat it for several regions")
-	discoverEndpoint(cmd, operations.PreferDev)
-	trustFlags(cmd)
+// readEndpointFlag is endpointFlag for a command that only reads, and so may choose between dev and serve.
+func readEndpointFlag[T string | []string](cmd *cobra.Command, endpoint *T) {
+	operationsFlags(cmd, endpoint)
+	beforeRun(cmd, func() error { return connect(cmd, operations.PreferDev) })
 }
 
-// discoverEndpoint resolves the default once, so that all requests of a command go to one node.
-func discoverEndpoint(cmd *cobra.Command, prefer operations.Preference) {
-	beforeRun(cmd, func() error {
-		if cmd.Flags().Changed("endpoint") {
-			return nil
-		}
-		endpoint, err := defaultPorts.Discover(cmd.Context(), prefer)
-		if err != nil {
-			return err
-		}
-		return cmd.Flags().Set("endpoint", endpoint)
+// connect resolves the default once, so that all requests of a command go to one node.
+func connect(cmd *cobra.Command, prefer operations.Preference) error {
+	applyTrust(cmd)
+	if cmd.Flags().Changed("endpoint") {
+		return nil
+	}
+	endpoint, err := defaultPorts.Discover(cmd.Context(), prefer)
+	if err != nil {
+		return err
+	}
+	return cmd.Flags().Set("endpoint", endpoint)
+}
+
+func applyTrust(cmd *cobra.Command) {
+	var trust operations.Trust
+	trust.CAFile, _ = cmd.Flags().GetString("ca-file")
+	trust.ServerName, _ = cmd.Flags().GetString("tls-server-name") // clients of the API port lack it
+	cmd.SetContext(operations.WithTrust(cmd.Context(), trust))
+}
+
+// apiFlags adds the flags of a client of the API port. It wraps cmd.RunE.
+func apiFlags(cmd *cobra.Command, e *migrate.Endpoint) {
+	declareEndpoint(cmd, &e.URL, "API port of a node, as URL or HOST:PORT (default: the local serve or dev on port 8000)")
+	cmd.Flag("endpoint-url").Annotations = nil // with both variables set, each command finds its port
+	signingFlags(cmd, e)
+	var explicit bool
+	afterParse(cmd, func() error {
+		explicit = cmd.Flags().Changed("endpoint")
+		return nil
 	})
-}
-
-func trustFlags(cmd *cobra.Command) {
-	trust := declareTrust(cmd)
 	beforeRun(cmd, func() error {
-		cmd.SetContext(operations.WithTrust(cmd.Context(), *trust))
+		switch {
+		case !explicit && e.URL == "":
+			e.URL = defaultAPI
+		case cmd.Flags().Changed("endpoint-url") || !lacksAPI(cmd, e.URL):
+		case explicit:
+			return fmt.Errorf("%s is an operations port: set --endpoint to the node's API port (--api-listen, 8000 by default)", e.URL)
+		default: // the variable is meant for the other commands
+			cmd.PrintErrf("roundtable: %s is an operations port, so using %s\n", variable("endpoint"), defaultAPI)
+			e.URL = defaultAPI
+		}
 		return nil
 	})
 }
 
-func declareTrust(cmd *cobra.Command) *operations.Trust {
-	var trust operations.Trust
-	cmd.Flags().StringVar(&trust.CAFile, "ca-file", "", "CA certificates for an https endpoint (default: the system's, SSL_CERT_FILE and AWS_CA_BUNDLE)")
-	cmd.Flags().StringVar(&trust.ServerName, "tls-server-name", "", "host name to expect in the endpoint's certificate")
-	return &trust
+func signingFlags(cmd *cobra.Command, e *migrate.Endpoint) {
+	f := cmd.Flags()
+	f.StringVar(&e.Region, "region", "", "region of that node (default: AWS_REGION, the profile's, or us-east-1)")
+	f.StringVar(&e.Profile, "profile", "", "AWS profile with the keys for that node (default: keys in the environment or the default profile)")
+	f.StringVar(&e.CAFile, "ca-file", "", "CA certificates for an https endpoint (default: AWS_CA_BUNDLE or the system's)")
 }
 
-// beforeRun runs step after the environment is applied to the flags, and before cmd.RunE.
-func beforeRun(cmd *cobra.Command, step func() error) {
-	run := cmd.RunE
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := settle(cmd); err != nil {
-			return err
-		}
-		if err := step(); err != nil {
-			return err
-		}
-		return run(cmd, args)
-	}
+// lacksAPI reports whether endpoint is known to be the operations port of serve.
+func lacksAPI(cmd *cobra.Command, endpoint string) bool {
+	applyTrust(cmd)
+	return strings.Contains(endpoint, "://") && operations.LacksAPI(cmd.Context(), endpoint)
 }

@@ -52,7 +52,7 @@ nodes restart. Run the command again to go on waiting.`,
 				}
 				return fmt.Errorf("%w\nregion %s %s writes: run the command again, or roundtable region resume %s", err, args[0], refuses, scope)
 			}
-			if err != nil || w.json {
+			if err != nil || wantsJSON(cmd) {
 				return err
 			}
 			return showEvacuated(cmd.OutOrStdout(), args[0], report.Tables)
@@ -103,7 +103,7 @@ was evacuated with --table is resumed with --table. The endpoint must be a node 
 			err := w.wait(cmd, &left, func(url.Values, bool) (string, string) {
 				return http.MethodPost, "/regions/" + url.PathEscape(args[0]) + "/resume"
 			})
-			if err != nil || w.json {
+			if err != nil || wantsJSON(cmd) {
 				return err
 			}
 			if table := cmd.Flag("table").Value.String(); table != "" {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 	"time"
@@ -26,18 +27,30 @@ that have no other tools.
 Strong tables depend on other regions. Use --strong ignore where a failed check restarts
 the container or blocks traffic to it.`,
 		Example: `  roundtable health
-  roundtable health --endpoint http://10.0.1.5:8080 --wait 30s`,
+  roundtable health --endpoint http://10.0.1.5:8080 --timeout 30s`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := settle(cmd); err != nil {
+				return err
+			}
 			if !slices.Contains([]string{"require", "startup", "ignore"}, strong) {
 				return fmt.Errorf("--strong must be require, startup or ignore, not %q", strong)
 			}
-			return health(cmd.Context(), endpoint, strong, wait)
+			applyTrust(cmd)
+			return narrate(cmd, func(io.Writer) (any, error) {
+				if err := health(cmd.Context(), endpoint, strong, wait); err != nil {
+					return object{"ready": false, "reason": err.Error()}, err
+				}
+				return object{"ready": true}, nil
+			})
 		},
 	}
-	cmd.Flags().StringVar(&endpoint, "endpoint", "", endpointUsage)
-	trustFlags(cmd)
-	cmd.Flags().DurationVar(&wait, "wait", 0, "how long to wait for the node to become ready")
+	operationsFlags(cmd, &endpoint)
+	jsonFlag(cmd)
+	cmd.Flags().DurationVar(&wait, "timeout", 0, "how long to wait for the node to become ready (default: check once)")
+	ignoreVariable(cmd, "timeout") // a variable for other commands must not delay a container's health check
+	cmd.Flags().Duration("wait", 0, "how long to wait for the node to become ready")
+	aliasFlag(cmd, "wait", "timeout", "")
 	cmd.Flags().StringVar(&strong, "strong", "require", "whether strong tables count: require, startup (until the check has passed once) or ignore")
 	return cmd
 }

@@ -36,21 +36,24 @@ not block reads or writes, and can be interrupted and run again.`,
   roundtable index verify orders --endpoint http://10.0.1.5:8080`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return verifyIndexes(cmd.Context(), endpoint, args[0], cmd.OutOrStdout(), cmd.ErrOrStderr())
+			return narrate(cmd, func(text io.Writer) (any, error) {
+				return verifyIndexes(cmd.Context(), endpoint, args[0], text, cmd.ErrOrStderr())
+			})
 		},
 	}
 	endpointFlag(cmd, &endpoint)
+	jsonFlag(cmd)
 	return cmd
 }
 
 // verifyIndexes asks for one part after the other, tells how far it is, and at the end
 // what there was.
-func verifyIndexes(ctx context.Context, endpoint, table string, out, progress io.Writer) error {
+func verifyIndexes(ctx context.Context, endpoint, table string, out, progress io.Writer) (any, error) {
 	var sum router.Verified
 	for {
 		part, err := verifyPart(ctx, endpoint, table, sum.Next)
 		if err != nil {
-			return fmt.Errorf("%s: %w", endpoint, err)
+			return nil, fmt.Errorf("%s: %w", endpoint, err)
 		}
 		sum.Items += part.Items
 		sum.Entries += part.Entries
@@ -60,9 +63,9 @@ func verifyIndexes(ctx context.Context, endpoint, table string, out, progress io
 		sum.Rebuilding += part.Rebuilding
 		if sum.Next = part.Next; len(sum.Next) == 0 {
 			if _, err = fmt.Fprintln(out, told(table, sum)); err == nil && sum.Rebuilding > 0 {
-				return errors.New("an index still differs from its table")
+				err = errors.New("an index still differs from its table")
 			}
-			return err
+			return sum, err
 		}
 		fmt.Fprintln(progress, told(table, sum)+", in progress")
 	}

@@ -70,11 +70,11 @@ that a deleted integration has left.`,
 			if err := read(cmd.Context(), http.MethodPost, endpoint, integrationPath(args[0])+"/create?"+query.Encode(), &d); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(cmd.OutOrStdout(), "Created integration %s. Loading table %s into %s of warehouse %s.\n", d.Name, d.Table, d.Target, d.Warehouse)
-			return err
+			return printOutcome(cmd, d, "Created integration %s. Loading table %s into %s of warehouse %s.", d.Name, d.Table, d.Target, d.Warehouse)
 		},
 	}
 	endpointFlag(cmd, &endpoint)
+	jsonFlag(cmd)
 	f := cmd.Flags()
 	f.StringVar(&r.Table, "table", "", "source table")
 	// Not --warehouse, which would take the nodes' URLs from ROUNDTABLE_WAREHOUSE.
@@ -87,7 +87,6 @@ that a deleted integration has left.`,
 
 func listIntegrationsCommand() *cobra.Command {
 	var endpoint string
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:     "list",
 		Short:   "List the region's integrations",
@@ -99,20 +98,16 @@ func listIntegrationsCommand() *cobra.Command {
 			if err := read(cmd.Context(), http.MethodGet, endpoint, "/integrations", &all); err != nil {
 				return err
 			}
-			if asJSON {
-				return printIndented(cmd.OutOrStdout(), all)
-			}
-			return showIntegrations(cmd.OutOrStdout(), all)
+			return printResult(cmd, all, showIntegrations)
 		},
 	}
 	endpointFlag(cmd, &endpoint)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	jsonFlag(cmd)
 	return cmd
 }
 
 func describeIntegrationCommand() *cobra.Command {
 	var endpoint string
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:     "describe NAME",
 		Short:   "Show an integration's state, lag and last error",
@@ -124,14 +119,11 @@ func describeIntegrationCommand() *cobra.Command {
 			if err := read(cmd.Context(), http.MethodGet, endpoint, integrationPath(args[0]), &d); err != nil {
 				return err
 			}
-			if asJSON {
-				return printIndented(cmd.OutOrStdout(), d)
-			}
-			return showIntegration(cmd.OutOrStdout(), d)
+			return printResult(cmd, d, showIntegration)
 		},
 	}
 	endpointFlag(cmd, &endpoint)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	jsonFlag(cmd)
 	return cmd
 }
 
@@ -156,11 +148,11 @@ func deleteIntegrationCommand() *cobra.Command {
 			} else if o.DropTable {
 				outcome = "Its target table was dropped."
 			}
-			_, err := fmt.Fprintf(cmd.OutOrStdout(), "Deleted integration %s. %s\n", args[0], outcome)
-			return err
+			return printOutcome(cmd, object{"deleted": args[0], "dropTable": o.DropTable, "force": o.Force}, "Deleted integration %s. %s", args[0], outcome)
 		},
 	}
 	endpointFlag(cmd, &endpoint)
+	jsonFlag(cmd)
 	cmd.Flags().BoolVar(&o.DropTable, "drop-table", false, "also drop the target table and its view")
 	cmd.Flags().BoolVar(&o.Force, "force", false, "delete the integration even if the warehouse cannot be cleaned up")
 	return cmd

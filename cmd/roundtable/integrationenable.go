@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"net/http"
 
 	"github.com/spf13/cobra"
@@ -23,10 +22,10 @@ rows until the load is complete. Do not use it while the original region still w
 			if err := read(cmd.Context(), http.MethodPost, endpoint, integrationPath(args[0])+"/enable", &d); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(cmd.OutOrStdout(), "Enabled integration %s. Loading table %s into %s of warehouse %s.\n", d.Name, d.Table, d.Target, d.Warehouse)
-			return err
+			return printOutcome(cmd, d, "Enabled integration %s. Loading table %s into %s of warehouse %s.", d.Name, d.Table, d.Target, d.Warehouse)
 		},
 	}
 	endpointFlag(cmd, &endpoint)
+	jsonFlag(cmd)
 	return cmd
 }

@@ -17,7 +17,7 @@ import (
 
 func jobsCommand() *cobra.Command {
 	var endpoint string
-	var asJSON, active bool
+	var active bool
 	cmd := &cobra.Command{
 		Use:   "jobs",
 		Short: "List or cancel backups, restores, exports and imports in progress",
@@ -32,14 +32,11 @@ then those that ended recently. Jobs resume by themselves after a node fails.`,
 				return fmt.Errorf("%s: %w", endpoint, err)
 			}
 			jobs = slices.DeleteFunc(jobs, func(j job.Job) bool { return active && !j.Active() })
-			if !asJSON {
-				return showJobs(cmd.OutOrStdout(), jobs)
-			}
-			return printIndented(cmd.OutOrStdout(), jobs)
+			return printResult(cmd, jobs, showJobs)
 		},
 	}
 	endpointFlag(cmd, &endpoint)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	jsonFlag(cmd)
 	cmd.Flags().BoolVar(&active, "active", false, "omit jobs that have ended")
 	cmd.AddCommand(cancelJobCommand())
 	return cmd
@@ -57,11 +54,11 @@ func cancelJobCommand() *cobra.Command {
 			if err := change(cmd.Context(), endpoint, "/jobs/"+url.PathEscape(args[0])+"/cancel"); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(cmd.OutOrStdout(), "Canceled job %s. Its cleanup runs in the background.\n", args[0])
-			return err
+			return printOutcome(cmd, object{"canceled": args[0]}, "Canceled job %s. Its cleanup runs in the background.", args[0])
 		},
 	}
 	endpointFlag(cmd, &endpoint)
+	jsonFlag(cmd)
 	return cmd
 }
 

@@ -32,7 +32,8 @@ func labCommand() *cobra.Command {
 		Short: "Replay a conflict between regions and show which write wins",
 		Long: `Replays a scenario of writes in several regions, with network partitions, clock skew
 and outages. For each step it shows each region's items, which write won and why, and
-what was lost. It exits 0 only if the scenario's expectations are met.
+what was lost. It exits 0 only if the scenario's expectations are met. --json prints one
+line per step.
 
 SCENARIO is a YAML file or the name of a built-in scenario. To write your own, start
 from the output of --show.
@@ -51,15 +52,17 @@ those tables. Scenarios that stop regions or change clocks cannot use --endpoint
 			if err := settle(cmd); err != nil {
 				return err
 			}
+			s.json = wantsJSON(cmd)
 			return s.run(cmd.Context(), args, cmd.OutOrStdout())
 		},
 	}
 	f := cmd.Flags()
 	f.BoolVar(&s.list, "list", false, "list the built-in scenarios")
 	f.BoolVar(&s.show, "show", false, "print the scenario's file instead of replaying it")
-	f.BoolVar(&s.json, "json", false, "print one JSON line per step")
-	f.StringArrayVar(&s.endpoints, "endpoint", nil, "existing region, as region=URL (once per region)")
+	jsonFlag(cmd)
+	declareEndpoint(cmd, &s.endpoints, "API port of an existing region, as REGION=URL or REGION=HOST:PORT")
 	f.StringArrayVar(&s.operations, "operations", nil, "a node's operations port, local or tunneled, as region=URL (once per region)")
+	f.Lookup("operations").Value, f.Lookup("operations").DefValue = endpointValue{f.Lookup("operations").Value}, ""
 	f.StringVar(&s.accessKey, "access-key", "lab", "access key ID for --endpoint")
 	f.StringVar(&s.secret, "secret-key", "lab", "secret access key for --endpoint")
 	f.StringVar(&s.logLevel, "log-level", "error", "log level: debug, info, warn or error")
@@ -70,7 +73,7 @@ func (s *labSettings) run(ctx context.Context, args []string, out io.Writer) err
 	// Whoever reads no further, as head does, must not keep the lab from cleaning up.
 	signal.Ignore(syscall.SIGPIPE)
 	if s.list {
-		return listScenarios(out)
+		return s.listScenarios(out)
 	}
 	if len(args) == 0 {
 		return errors.New("specify a scenario; see roundtable lab --list")
@@ -79,6 +82,9 @@ func (s *labSettings) run(ctx context.Context, args []string, out io.Writer) err
 	if s.show {
 		if !shipped {
 			return fmt.Errorf("unknown scenario %q; built-in scenarios: %s", args[0], strings.Join(lab.Shipped(), ", "))
+		}
+		if s.json {
+			return printIndented(out, object{"name": args[0], "text": string(text)})
 		}
 		_, err := out.Write(text)
 		return err
@@ -104,18 +110,23 @@ func (s *labSettings) run(ctx context.Context, args []string, out io.Writer) err
 	return s.start(ctx, scenario, o)
 }
 
-func listScenarios(out io.Writer) error {
+func (s *labSettings) listScenarios(out io.Writer) error {
+	var list []object
+	var table strings.Builder
 	for _, name := range lab.Shipped() {
 		text, _ := lab.ShippedText(name)
-		s, err := lab.Parse(text)
+		scenario, err := lab.Parse(text)
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
-		if _, err := fmt.Fprintf(out, "%-10s %s\n", name, s.Title); err != nil {
-			return err
-		}
+		list = append(list, object{"name": name, "title": scenario.Title})
+		fmt.Fprintf(&table, "%-10s %s\n", name, scenario.Title)
 	}
-	return nil
+	if s.json {
+		return printIndented(out, list)
+	}
+	_, err := io.WriteString(out, table.String())
+	return err
 }
 
 // visit replays a scenario in regions that run already.

@@ -35,7 +35,7 @@ func execute(ctx context.Context, cmd *cobra.Command, typed []string) error {
 	if err != nil {
 		return err
 	}
-	cmd.SetArgs(args)
+	cmd.SetArgs(completeBenchJSON(args))
 	refuseUnknownSubcommands(cmd)
 	return cmd.ExecuteContext(ctx)
 }
@@ -86,8 +86,25 @@ wins. To connect, point any AWS SDK or the AWS CLI at a node's endpoint.`,
 			}
 		},
 	}
-	cmd.AddCommand(devCommand(), serveCommand(hangups), demoCommand(), tourCommand(), labCommand(), chaosCommand(), statusCommand(), healthCommand(), indexCommand(), nodeCommand(), replicationCommand(), conflictsCommand(), purgeCommand(), jobsCommand(), policyCommand(), recoverCommand(), certCommand(), benchCommand(), versionCommand(), manCommand())
-	cmd.AddCommand(exportCommand(), importCommand(), copyCommand(), cutoverCommand(), compareCommand(), backupCommand(), adviseCommand())
-	cmd.AddCommand(topCommand(), tableCommand(), integrationCommand(), triggerCommand(), verifyCommand(), regionCommand())
+	addGroup(cmd, "Run a node", devCommand(), serveCommand(hangups), certCommand())
+	addGroup(cmd, "Monitor", statusCommand(), healthCommand(), topCommand(), adviseCommand(), jobsCommand(), conflictsCommand())
+	addGroup(cmd, "Manage nodes and regions", nodeCommand(), regionCommand(), replicationCommand())
+	addGroup(cmd, "Manage tables", tableCommand(), indexCommand(), triggerCommand(), integrationCommand(), policyCommand(), purgeCommand())
+	addGroup(cmd, "Back up and recover", backupCommand(), verifyCommand(), recoverCommand())
+	addGroup(cmd, "Migrate data", importCommand(), exportCommand(), copyCommand(), compareCommand(), cutoverCommand())
+	addGroup(cmd, "Explore and test", demoCommand(), tourCommand(), labCommand(), chaosCommand(), benchCommand())
+	addGroup(cmd, "Other", versionCommand(), manCommand())
+	cmd.SetHelpCommandGroupID("Other")
+	cmd.SetCompletionCommandGroupID("Other")
+	acceptDays(cmd)
 	return cmd
+}
+
+// addGroup adds commands under a heading of --help.
+func addGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
+	for _, cmd := range commands {
+		cmd.GroupID = title
+	}
+	root.AddCommand(commands...)
 }

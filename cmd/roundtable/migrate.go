@@ -1,6 +1,8 @@
 package main
 
 import (
+	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -11,21 +13,27 @@ import (
 	"github.com/roundtabledb/roundtable/region/pipeline/format"
 )
 
-// apiFlags adds the flags of a client of the API port.
-func apiFlags(cmd *cobra.Command, e *migrate.Endpoint) {
-	f := cmd.Flags()
-	f.StringVar(&e.URL, "endpoint-url", "http://127.0.0.1:8000", "DynamoDB API of a node")
-	f.StringVar(&e.Region, "region", "", "region of that node (default: AWS_REGION, the profile's, or us-east-1)")
-	f.StringVar(&e.Profile, "profile", "", "AWS profile with the keys for that node (default: keys in the environment or the default profile)")
-	f.StringVar(&e.CAFile, "ca-file", "", "CA certificates for an https endpoint (default: AWS_CA_BUNDLE or the system's)")
+// consoleFlags adds --json to a command of package migrate, whose text is all on standard error. The
+// result is one line, because it may follow the differences that compare prints. It wraps cmd.RunE.
+func consoleFlags(cmd *cobra.Command, console *migrate.Console) {
+	jsonFlag(cmd)
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		var printErr error
+		if *console = migrate.NewConsole(cmd.ErrOrStderr()); wantsJSON(cmd) {
+			console.OnResult = func(result migrate.Result) { printErr = json.NewEncoder(cmd.OutOrStdout()).Encode(result) }
+		}
+		err := run(cmd, args)
+		return cmp.Or(err, printErr)
+	}
 }
 
 // migrationFlags adds the flags that export, import, copy and compare share. It wraps cmd.RunE.
 func migrationFlags(cmd *cobra.Command, e *migrate.Endpoint, parallel *int, console *migrate.Console) {
+	consoleFlags(cmd, console)
 	apiFlags(cmd, e)
 	cmd.Flags().IntVar(parallel, "parallel", 8, "number of concurrent requests")
 	beforeRun(cmd, func() error {
-		*console = migrate.NewConsole(cmd.ErrOrStderr())
 		if *parallel < 1 || *parallel > migrate.MaxParallel {
 			return fmt.Errorf("--parallel must be between 1 and %d", migrate.MaxParallel)
 		}
@@ -71,6 +79,9 @@ is complete. It is not a snapshot: writes during the scan may or may not be incl
 			job.Table, job.Path, job.Stdout = args[0], args[1], cmd.OutOrStdout()
 			if job.Format, err = parseFileFormat(formatName); err != nil {
 				return err
+			}
+			if job.Path == "-" && job.Format == format.Ion && wantsJSON(cmd) {
+				return errors.New("--json cannot be used while Ion goes to standard output")
 			}
 			if job.Source, err = endpoint.Connect(cmd.Context()); err != nil {
 				return err

@@ -44,10 +44,13 @@ Run it on any running node's machine, or remotely with authorized AWS credential
 			Use: verb.name + " NODE", Short: verb.short, Long: verb.long, Args: cobra.ExactArgs(1),
 			Example: "  roundtable node " + verb.name + " d",
 			RunE: func(cmd *cobra.Command, args []string) error {
-				return runNodeChange(cmd.Context(), cmd.OutOrStdout(), endpoint, args[0], verb.name, verb.done, fewer)
+				return narrate(cmd, func(text io.Writer) (any, error) {
+					return runNodeChange(cmd.Context(), text, endpoint, args[0], verb.name, verb.done, fewer)
+				})
 			},
 		}
 		endpointFlag(sub, &endpoint)
+		jsonFlag(sub)
 		if verb.name != "keep" {
 			sub.Flags().BoolVar(&fewer, "fewer-peers", false, "proceed even if partitions are left with fewer than three peers")
 		}
@@ -58,23 +61,24 @@ Run it on any running node's machine, or remotely with authorized AWS credential
 }
 
 // runNodeChange requests a change, waits for it and prints the outcome.
-func runNodeChange(ctx context.Context, out io.Writer, endpoint, id, verb, done string, fewer bool) error {
-	removesItself := false
+func runNodeChange(ctx context.Context, out io.Writer, endpoint, id, verb, done string, fewer bool) (any, error) {
+	removesItself, confirmed := false, true
 	if verb == "remove" { // asked first, because a drained node exits at once
 		s, err := ask(ctx, endpoint)
 		removesItself = err == nil && string(s.Node) == id
 	}
 	if err := changeNode(ctx, endpoint, id, verb, fewer); err != nil {
-		return err
+		return nil, err
 	}
 	if err := awaitNode(ctx, out, endpoint, cluster.NodeID(id), verb); removesItself && disconnected(err) {
+		confirmed = false
 		done = "accepted its removal and stopped answering, as a node does when it has left the region.\n" +
 			"It cannot confirm that itself: before you delete its data, check that \"roundtable status\" at another node no longer lists it."
 	} else if err != nil {
-		return err
+		return nil, err
 	}
 	fmt.Fprintf(out, "node %s %s\n", id, done)
-	return nil
+	return object{"node": id, "action": verb, "confirmed": confirmed}, nil
 }
 
 func disconnected(err error) bool {

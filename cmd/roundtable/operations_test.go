@@ -57,7 +57,7 @@ func TestIndexVerifyReportsAPendingRebuild(t *testing.T) {
 	}))
 	defer node.Close()
 	var out, progress strings.Builder
-	if err := verifyIndexes(t.Context(), node.URL, "orders", &out, &progress); err == nil {
+	if _, err := verifyIndexes(t.Context(), node.URL, "orders", &out, &progress); err == nil {
 		t.Error("the command succeeded although differences remain")
 	}
 	if got := out.String(); strings.Contains(got, "repaired") || !strings.Contains(got, "2 remain until a partitioned index is rebuilt") {
@@ -80,7 +80,7 @@ func TestIndexVerify(t *testing.T) {
 	}))
 	defer node.Close()
 	var out, progress strings.Builder
-	if err := verifyIndexes(t.Context(), node.URL, "a b", &out, &progress); err != nil {
+	if _, err := verifyIndexes(t.Context(), node.URL, "a b", &out, &progress); err != nil {
 		t.Fatal(err)
 	}
 	if want := "a b: 7 items and 10 index entries compared, repaired 1 missing, 2 stale and 1 orphaned entries\n"; out.String() != want {
@@ -89,7 +89,7 @@ func TestIndexVerify(t *testing.T) {
 	if want := "a b: 2 items and 3 index entries compared, repaired 1 missing, 0 stale and 0 orphaned entries, in progress\n"; progress.String() != want {
 		t.Errorf("told %q on the way, want %q", progress.String(), want)
 	}
-	if err := verifyIndexes(t.Context(), node.URL, "other", &out, &progress); err == nil || !strings.Contains(err.Error(), "no such table") {
+	if _, err := verifyIndexes(t.Context(), node.URL, "other", &out, &progress); err == nil || !strings.Contains(err.Error(), "no such table") {
 		t.Errorf("of a table that is not there: %v", err)
 	}
 }
@@ -110,7 +110,7 @@ func TestReplicationVerify(t *testing.T) {
 	}))
 	defer node.Close()
 	var out, progress strings.Builder
-	if err := verifyReplicas(t.Context(), node.URL, "a b", &out, &progress); err != nil {
+	if _, err := verifyReplicas(t.Context(), node.URL, "a b", &out, &progress); err != nil {
 		t.Fatal(err)
 	}
 	if want := "a b, ap: 7 items compared, nothing is missing\na b, us: 7 items compared, 1 repaired in this region and 2 in the other\n"; out.String() != want {
@@ -121,10 +121,10 @@ func TestReplicationVerify(t *testing.T) {
 	}
 	out.Reset()
 	results = `[{"region":"us","items":0,"trouble":"it is away"}]`
-	if err := verifyReplicas(t.Context(), node.URL, "a b", &out, &progress); err == nil || !strings.Contains(out.String(), "not compared: it is away") {
+	if _, err := verifyReplicas(t.Context(), node.URL, "a b", &out, &progress); err == nil || !strings.Contains(out.String(), "not compared: it is away") {
 		t.Errorf("of a region that is away: %v, %q", err, out.String())
 	}
-	if err := verifyReplicas(t.Context(), node.URL, "other", &out, &progress); err == nil || !strings.Contains(err.Error(), "no such table") {
+	if _, err := verifyReplicas(t.Context(), node.URL, "other", &out, &progress); err == nil || !strings.Contains(err.Error(), "no such table") {
 		t.Errorf("of a table that is not there: %v", err)
 	}
 }

@@ -34,21 +34,22 @@ source. Without --since, the period is the latest outage that this region has re
 
 It exits with 1 if the report is known to be incomplete, and says why on standard error.
 Run it soon after replication has caught up, because deleted items are forgotten.
+--json prints one line per write, and one with a summary.
 
 Run it on any node's machine, or remotely with authorized AWS credentials.`,
 		Example: `  roundtable replication outage orders
   roundtable replication outage orders --source us-east-1 --since 2h --until 30m --json`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r.table, r.out, r.notes = args[0], cmd.OutOrStdout(), cmd.ErrOrStderr()
-			return r.run(cmd.Context(), url.Values{"source": {source}, "since": {since}, "until": {until}})
+			r.table, r.asJSON, r.out, r.notes = args[0], wantsJSON(cmd), cmd.OutOrStdout(), cmd.ErrOrStderr()
+			return r.run(cmd.Context(), url.Values{"source": {source}, "since": {expandDays(since)}, "until": {expandDays(until)}})
 		},
 	}
 	endpointFlag(cmd, &r.endpoint)
 	cmd.Flags().StringVar(&source, "source", "", "region whose writes were delayed (default: any other replica)")
-	cmd.Flags().StringVar(&since, "since", "", "start of the period: an RFC 3339 time, or an age such as 90m (default: that of the latest outage)")
+	cmd.Flags().StringVar(&since, "since", "", "start of the period: an RFC 3339 time, or an age such as 90m or 2d (default: that of the latest outage)")
 	cmd.Flags().StringVar(&until, "until", "", "end of the period, in the same form (default: that of the outage, or now with --since)")
-	cmd.Flags().BoolVar(&r.asJSON, "json", false, "print one JSON line per write, and one with a summary")
+	jsonFlag(cmd)
 	return cmd
 }
 

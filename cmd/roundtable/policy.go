@@ -34,11 +34,11 @@ It needs a local caller or the roundtable:RemoveResourcePolicy action, and is au
 			if err := change(cmd.Context(), endpoint, path+"/remove"); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(cmd.OutOrStdout(), "removed the resource policy of %s\n", resource)
-			return err
+			return printOutcome(cmd, object{"table": args[0], "stream": stream, "removed": true}, "removed the resource policy of %s", resource)
 		},
 	}
 	endpointFlag(remove, &endpoint)
+	jsonFlag(remove)
 	remove.Flags().StringVar(&stream, "stream", "", "the label of a stream (the end of its ARN); its table may have been deleted")
 	remove.Flags().BoolVar(&yes, "yes", false, "confirm the removal")
 	cmd := &cobra.Command{

@@ -41,11 +41,12 @@ machine of a node. "roundtable status" shows how much stream data each table ret
   roundtable purge orders --deleted --stream --conflicts --yes`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return o.run(cmd.Context(), args[0], cmd.OutOrStdout(), cmd.ErrOrStderr())
+			return narrate(cmd, func(text io.Writer) (any, error) { return o.run(cmd.Context(), args[0], text, cmd.ErrOrStderr()) })
 		},
 	}
 	flags := cmd.Flags()
 	endpointFlag(cmd, &o.endpoint)
+	jsonFlag(cmd)
 	flags.BoolVar(&o.stream, "stream", false, "purge stream records, including those of disabled streams")
 	flags.BoolVar(&o.conflicts, "conflicts", false, "purge conflict records")
 	flags.BoolVar(&o.deleted, "deleted", false, "purge the deleted tables of this name instead of the existing one")
@@ -54,7 +55,7 @@ machine of a node. "roundtable status" shows how much stream data each table ret
 	return cmd
 }
 
-func (o *purgeOptions) run(ctx context.Context, table string, out, progress io.Writer) error {
+func (o *purgeOptions) run(ctx context.Context, table string, out, progress io.Writer) (any, error) {
 	var kinds []string
 	if o.stream {
 		kinds = append(kinds, "stream")
@@ -64,18 +65,19 @@ func (o *purgeOptions) run(ctx context.Context, table string, out, progress io.W
 	}
 	switch {
 	case len(kinds) == 0:
-		return errors.New("specify --stream, --conflicts or both")
+		return nil, errors.New("specify --stream, --conflicts or both")
 	case !o.yes:
-		return fmt.Errorf("this permanently deletes records of table %s, whether or not they have been read: add --yes to confirm", table)
+		return nil, fmt.Errorf("this permanently deletes records of table %s, whether or not they have been read: add --yes to confirm", table)
 	}
 	query := url.Values{"older-than": {o.olderThan.String()}, "deleted": {strconv.FormatBool(o.deleted)}}
+	purged := map[string]uint64{}
 	for _, kind := range kinds {
 		path := "/purge/" + url.PathEscape(table) + "/" + kind + "?" + query.Encode()
 		var total uint64
 		for {
 			var part server.Purged
 			if err := read(ctx, http.MethodPost, o.endpoint, path, &part); err != nil {
-				return fmt.Errorf("%s: %w", o.endpoint, err)
+				return nil, fmt.Errorf("%s: %w", o.endpoint, err)
 			}
 			if total += part.Records; !part.More {
 				break
@@ -83,10 +85,11 @@ func (o *purgeOptions) run(ctx context.Context, table string, out, progress io.W
 			fmt.Fprintf(progress, "%s %s: purged %d records so far\n", table, kind, total)
 		}
 		if _, err := fmt.Fprintf(out, "%s %s: purged %d records\n", table, kind, total); err != nil {
-			return err
+			return nil, err
 		}
+		purged[kind] = total
 	}
-	return nil
+	return object{"table": table, "purged": purged}, nil
 }
 
 // showRetained is the part of "roundtable status" that lists what a purge could free.

@@ -40,7 +40,7 @@ func TestPurgeOnAnOlderNodeSuggestsAnUpgrade(t *testing.T) {
 	node := httptest.NewServer(http.NotFoundHandler())
 	defer node.Close()
 	o := purgeOptions{endpoint: node.URL, stream: true, yes: true}
-	if err := o.run(t.Context(), "orders", io.Discard, io.Discard); err == nil || !strings.Contains(err.Error(), "upgrade") {
+	if _, err := o.run(t.Context(), "orders", io.Discard, io.Discard); err == nil || !strings.Contains(err.Error(), "upgrade") {
 		t.Errorf("got %v", err)
 	}
 }

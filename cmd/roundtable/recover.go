@@ -26,7 +26,6 @@ func recoverCommand() *cobra.Command {
 	var yes bool
 	var tls tlsSettings
 	var strong strongRecovery
-	var trust *operations.Trust
 	cmd := &cobra.Command{
 		Use:   "recover",
 		Short: "Recover a region from one disk, or strong tables from one region",
@@ -59,13 +58,10 @@ region is reachable. If this region has lost its quorum too, recover it first.`,
 				return errors.New("--lost-regions works on a running region, without --data-dir or --cluster. If this region has lost its quorum too, recover it first, and start the node")
 			}
 			if online {
-				if !cmd.Flags().Changed("endpoint") {
-					var err error
-					if strong.endpoint, err = defaultPorts.Discover(cmd.Context(), operations.Unambiguous); err != nil {
-						return err
-					}
+				if err := connect(cmd, operations.Unambiguous); err != nil {
+					return err
 				}
-				return strong.run(operations.WithTrust(cmd.Context(), *trust), yes, cmd.InOrStdin(), cmd.OutOrStdout())
+				return narrate(cmd, func(text io.Writer) (any, error) { return strong.run(cmd.Context(), yes, cmd.InOrStdin(), text) })
 			}
 			if dir == "" {
 				return errors.New("specify --data-dir or --lost-regions")
@@ -74,7 +70,9 @@ region is reachable. If this region has lost its quorum too, recover it first.`,
 			if err != nil {
 				return err
 			}
-			return recoverRegion(cmd.Context(), node.Config{Dir: dir, Keys: keys, Cluster: name}, &tls, yes, cmd.InOrStdin(), cmd.OutOrStdout())
+			return narrate(cmd, func(text io.Writer) (any, error) {
+				return recoverRegion(cmd.Context(), node.Config{Dir: dir, Keys: keys, Cluster: name}, &tls, yes, cmd.InOrStdin(), text)
+			})
 		},
 	}
 	cmd.Flags().StringVar(&dir, "data-dir", "", "data directory of the node")
@@ -84,28 +82,29 @@ region is reachable. If this region has lost its quorum too, recover it first.`,
 	tls.peerFlags(cmd.Flags())
 	cmd.Flags().StringSliceVar(&strong.lost, "lost-regions", nil, "two permanently lost regions; strong tables shared with them become regional")
 	cmd.Flags().BoolVar(&strong.acceptMissing, "accept-missing", false, "with --lost-regions: continue even if partitions have no copy in this region")
-	cmd.Flags().StringVar(&strong.endpoint, "endpoint", "", "with --lost-regions: "+endpointUsage)
-	trust = declareTrust(cmd)
+	operationsFlags(cmd, &strong.endpoint)
+	cmd.Flag("endpoint").Usage = "with --lost-regions: " + endpointUsage
+	jsonFlag(cmd)
 	return cmd
 }
 
 var errDeclined = errors.New("nothing was changed")
 
-func recoverRegion(ctx context.Context, c node.Config, tls *tlsSettings, yes bool, in io.Reader, out io.Writer) error {
+func recoverRegion(ctx context.Context, c node.Config, tls *tlsSettings, yes bool, in io.Reader, out io.Writer) (any, error) {
 	err := checkOwner(c.Dir)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if c.Logger, err = newLogger("error", "text"); err != nil {
-		return err
+		return nil, err
 	}
 	stored := node.Config{Dir: c.Dir}
 	if err := stored.Identify(); err != nil {
-		return err
+		return nil, err
 	}
 	secured := process.Config{Node: stored, Cluster: cmp.Or(c.Cluster, stored.Cluster), Logger: c.Logger}
 	if err := tls.apply(&secured); err != nil {
-		return err
+		return nil, err
 	}
 	c.Region, c.Peers = stored.Region, secured.Node.Peers
 	renamed := stored.Cluster != "" && secured.Cluster != stored.Cluster
@@ -125,18 +124,22 @@ func recoverRegion(ctx context.Context, c node.Config, tls *tlsSettings, yes boo
 		return confirmRegion(r.Region, yes, in, out)
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	fmt.Fprintf(out, "\nRegion %s now consists of node %s, with these tables:\n\n", done.Region, done.Node)
 	if err := showRemains(out, done); err != nil {
-		return err
+		return nil, err
 	}
 	// The log tail may have named more strong tables than the checkpoint did.
 	if err := showStrong(out, c, done, renamed); err != nil {
-		return err
+		return nil, err
 	}
 	fmt.Fprintf(out, "\nStart this node normally, and the other nodes with empty data directories. After they join,\npartitions are replicated to three peers again.\n")
-	return nil
+	partitions := []object{}
+	for _, p := range done.Partitions {
+		partitions = append(partitions, object{"table": p.Table, "group": p.Group, "items": p.Items, "missing": p.Missing, "behind": p.Behind})
+	}
+	return object{"region": done.Region, "node": done.Node, "partitions": partitions}, nil
 }
 
 // confirmRegion asks for the operator's agreement.

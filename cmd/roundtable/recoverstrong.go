@@ -43,16 +43,16 @@ func (o *strongRecovery) call(ctx context.Context, what string) (*union.Recovery
 	return report, nil
 }
 
-func (o *strongRecovery) run(ctx context.Context, yes bool, in io.Reader, out io.Writer) error {
+func (o *strongRecovery) run(ctx context.Context, yes bool, in io.Reader, out io.Writer) (any, error) {
 	if len(o.lost) != 2 {
-		return errors.New("--lost-regions takes the two other regions of a strong table. With one region lost, the table normally needs no recovery")
+		return nil, errors.New("--lost-regions takes the two other regions of a strong table. With one region lost, the table normally needs no recovery")
 	}
 	report, err := o.call(ctx, "report")
 	if err == nil && !report.Started {
 		report, err = o.start(ctx, report, yes, in, out)
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for shown := ""; report.Waiting != ""; {
 		if shown != report.Waiting {
@@ -61,14 +61,14 @@ func (o *strongRecovery) run(ctx context.Context, yes bool, in io.Reader, out io
 		}
 		duty.Sleep(ctx, 200*time.Millisecond)
 		if report, err = o.call(ctx, "report"); err != nil {
-			return fmt.Errorf("the recovery continues; run the command again to follow it: %w", err)
+			return nil, fmt.Errorf("the recovery continues; run the command again to follow it: %w", err)
 		}
 	}
 	if !report.Started {
-		return errors.New("a disk was lost during the recovery: run the command again")
+		return nil, errors.New("a disk was lost during the recovery: run the command again")
 	}
 	_, err = fmt.Fprintf(out, "\nRegion %s has recovered the strong tables. Each is UPDATING until its data has moved into\nthe region's own partitions, and has a single copy until then.\n", report.Region)
-	return err
+	return report, err
 }
 
 // start shows the report, and starts the recovery if the operator agrees.

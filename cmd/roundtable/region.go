@@ -74,16 +74,19 @@ It does not limit strong tables, forwarded requests, or the other direction.`,
 			if err := changeLink(cmd.Context(), endpoint, args[0], "link", query); err != nil {
 				return err
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "region %s is linked\n", args[0])
-			links, err := awaitLink(cmd.Context(), endpoint, args[0])
-			if err != nil { // the caller may lack only the permission to list
-				fmt.Fprintf(cmd.ErrOrStderr(), "the link's state is unknown: %v\n", err)
-				return nil
-			}
-			return showLinks(cmd.OutOrStdout(), links)
+			return narrate(cmd, func(text io.Writer) (any, error) {
+				fmt.Fprintf(text, "region %s is linked\n", args[0])
+				links, err := awaitLink(cmd.Context(), endpoint, args[0])
+				if err != nil { // the caller may lack only the permission to list
+					fmt.Fprintf(cmd.ErrOrStderr(), "the link's state is unknown: %v\n", err)
+					return object{"linked": args[0]}, nil
+				}
+				return object{"linked": args[0], "links": links}, showLinks(text, links)
+			})
 		},
 	}
 	endpointFlag(cmd, &endpoint)
+	jsonFlag(cmd)
 	cmd.Flags().StringVar(&bandwidth, "bandwidth", "", "cap per second, such as 500KB, 10MB, 8MiB or 100Mbit, or none")
 	cmd.Flags().BoolVar(&useRemotes, "use-remotes", false, "drop the stored addresses and use those in --remotes")
 	return cmd
@@ -111,18 +114,17 @@ UpdateTable. Strong tables continue as if REGION were unreachable.`,
 			if err := changeLink(cmd.Context(), endpoint, args[0], "unlink", query); err != nil {
 				return err
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "region %s is unlinked\n", args[0])
-			return nil
+			return printOutcome(cmd, object{"unlinked": args[0]}, "region %s is unlinked", args[0])
 		},
 	}
 	endpointFlag(cmd, &endpoint)
+	jsonFlag(cmd)
 	cmd.Flags().BoolVar(&force, "force", false, "unlink the region even if it shares tables with this one")
 	return cmd
 }
 
 func regionListCommand() *cobra.Command {
 	var endpoint string
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List the links to other regions",
@@ -135,14 +137,11 @@ Every node is asked whether it is connected, and why not.`,
 			if err != nil {
 				return fmt.Errorf("%s: %w", endpoint, err)
 			}
-			if asJSON {
-				return printIndented(cmd.OutOrStdout(), links)
-			}
-			return showLinks(cmd.OutOrStdout(), links)
+			return printResult(cmd, links, showLinks)
 		},
 	}
 	endpointFlag(cmd, &endpoint)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	jsonFlag(cmd)
 	return cmd
 }
 

@@ -26,19 +26,19 @@ The verify command can be run from anywhere.`,
 	for _, verb := range []struct{ name, short, long, done string }{
 		{"pause", "Pause a table's replication with a region",
 			"Pauses a table's replication with another region, in both directions. Both regions keep serving reads and writes. Pending changes and tombstones are retained.",
-			"replication of %s with %s is paused\n"},
-		{"resume", "Resume paused replication", "Resumes replication and delivers all changes made during the pause.", "replication of %s with %s is resumed\n"},
+			"replication of %s with %s is paused"},
+		{"resume", "Resume paused replication", "Resumes replication and delivers all changes made during the pause.", "replication of %s with %s is resumed"},
 		{"force-delete", "Remove a replica without waiting for its drain or backfill",
 			"Removes the replica in REGION, which must be CREATING or DELETING. Run in REGION, it deletes the replica and DISCARDS its unsent writes. " +
 				"Run in another region, it removes the replica from the global table; if REGION returns, it keeps its items in a table of its own, " +
 				"unless the replica has never been ACTIVE.",
-			"the replica of %s in %s is removed without its unsent writes\n"},
+			"the replica of %s in %s is removed without its unsent writes"},
 		{"cancel-delete", "Keep a deleted replica that is still handing over its writes",
 			"Cancels the deletion of the replica in REGION, which accepts writes again. Run it in REGION.",
-			"the replica of %s in %s is kept\n"},
+			"the replica of %s in %s is kept"},
 		{"accept-incomplete", "Activate a replica whose backfill has lost all its sources",
 			"Makes the replica in REGION ACTIVE although it LACKS ITEMS. It is refused while another replica can finish the backfill. Run it in REGION.",
-			"the replica of %s in %s becomes ACTIVE with the items that it has\n"},
+			"the replica of %s in %s becomes ACTIVE with the items that it has"},
 	} {
 		var endpoint string
 		sub := &cobra.Command{
@@ -48,11 +48,11 @@ The verify command can be run from anywhere.`,
 				if err := changeReplication(cmd.Context(), endpoint, args[0], args[1], verb.name); err != nil {
 					return err
 				}
-				fmt.Fprintf(cmd.OutOrStdout(), verb.done, args[0], args[1])
-				return nil
+				return printOutcome(cmd, object{"table": args[0], "region": args[1], "action": verb.name}, verb.done, args[0], args[1])
 			},
 		}
 		endpointFlag(sub, &endpoint)
+		jsonFlag(sub)
 		cmd.AddCommand(sub)
 	}
 	cmd.AddCommand(replicationWaitCommand(), replicationVerifyCommand(), resetVersionsCommand(), outageCommand())
@@ -78,21 +78,24 @@ if this command is interrupted.`,
   roundtable replication verify orders --endpoint http://10.0.1.5:8080`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return verifyReplicas(cmd.Context(), endpoint, args[0], cmd.OutOrStdout(), cmd.ErrOrStderr())
+			return narrate(cmd, func(text io.Writer) (any, error) {
+				return verifyReplicas(cmd.Context(), endpoint, args[0], text, cmd.ErrOrStderr())
+			})
 		},
 	}
 	endpointFlag(cmd, &endpoint)
+	jsonFlag(cmd)
 	return cmd
 }
 
 // verifyReplicas begins a comparison, tells how far it is, and at the end what came of it.
-func verifyReplicas(ctx context.Context, endpoint, table string, out, progress io.Writer) error {
+func verifyReplicas(ctx context.Context, endpoint, table string, out, progress io.Writer) (any, error) {
 	var v repair.Verified
 	for told := int64(0); !v.Done; {
 		path := "/replication/" + url.PathEscape(table) + "/verify?run=" + url.QueryEscape(v.Run)
 		v = repair.Verified{}
 		if err := read(ctx, http.MethodPost, endpoint, path, &v); err != nil {
-			return fmt.Errorf("%s: %w", endpoint, err)
+			return nil, fmt.Errorf("%s: %w", endpoint, err)
 		}
 		if !v.Done && v.Items > told {
 			told = v.Items
@@ -105,13 +108,13 @@ func verifyReplicas(ctx context.Context, endpoint, table string, out, progress i
 			incomplete++
 		}
 		if _, err := fmt.Fprintf(out, "%s, %s: %s\n", table, r.Region, outcome(r)); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	if incomplete > 0 {
-		return fmt.Errorf("%d of %d regions were not compared", incomplete, len(v.Results))
+		return v, fmt.Errorf("%d of %d regions were not compared", incomplete, len(v.Results))
 	}
-	return nil
+	return v, nil
 }
 
 // outcome is what came of a comparison with a region, in words.

@@ -21,7 +21,6 @@ var (
 
 func safeToStopCommand() *cobra.Command {
 	var endpoint string
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "safe-to-stop NODE",
 		Short: "Check that all partitions keep a quorum without a node",
@@ -33,11 +32,11 @@ not be checked, and 1 for other errors, such as an unknown node or an unreachabl
 		Example: `  roundtable node safe-to-stop d && systemctl restart roundtable`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return safeToStop(cmd.Context(), cmd.OutOrStdout(), endpoint, args[0], asJSON)
+			return safeToStop(cmd.Context(), cmd.OutOrStdout(), endpoint, args[0], wantsJSON(cmd))
 		},
 	}
 	endpointFlag(cmd, &endpoint)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	jsonFlag(cmd)
 	return cmd
 }
 

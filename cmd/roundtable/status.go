@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -25,7 +24,7 @@ import (
 
 func statusCommand() *cobra.Command {
 	var endpoints []string
-	var asJSON, check bool
+	var check bool
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show the status of regions",
@@ -37,40 +36,36 @@ port for serve, and the API port for dev and demo.`,
   roundtable status --endpoint http://127.0.0.1:8001 --endpoint http://127.0.0.1:8002 --json`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			all, err := status(cmd.Context(), endpoints, asJSON)
-			if err != nil || !check {
+			var all []process.Status
+			for _, e := range endpoints {
+				s, err := ask(cmd.Context(), e)
+				if err != nil {
+					return fmt.Errorf("%s: %w", e, err)
+				}
+				all = append(all, s)
+			}
+			if err := printResult(cmd, all, showRegions); err != nil || !check {
 				return err
 			}
 			return checkRegions(all, time.Now())
 		},
 	}
-	endpointsFlag(cmd, &endpoints)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	readEndpointFlag(cmd, &endpoints)
+	jsonFlag(cmd)
 	cmd.Flags().BoolVar(&check, "check", false, "exit with status 69 and list the causes if a region is degraded")
 	return cmd
 }
 
-func status(ctx context.Context, endpoints []string, asJSON bool) ([]process.Status, error) {
-	var all []process.Status
-	for _, e := range endpoints {
-		s, err := ask(ctx, e)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", e, err)
-		}
-		all = append(all, s)
-	}
-	if asJSON {
-		return all, printIndented(os.Stdout, all)
-	}
+func showRegions(out io.Writer, all []process.Status) error {
 	for i, s := range all {
 		if i > 0 {
-			fmt.Println()
+			fmt.Fprintln(out)
 		}
-		if err := show(os.Stdout, s); err != nil {
-			return nil, err
+		if err := show(out, s); err != nil {
+			return err
 		}
 	}
-	return all, nil
+	return nil
 }
 
 func ask(ctx context.Context, endpoint string) (process.Status, error) {

@@ -25,7 +25,6 @@ func tableCommand() *cobra.Command {
 
 func tablePartitionsCommand() *cobra.Command {
 	var endpoint string
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "partitions TABLE",
 		Short: "List a table's partitions",
@@ -40,14 +39,11 @@ stream and conflict records.`,
 			if err != nil {
 				return err
 			}
-			if !asJSON {
-				return showPartitionList(cmd.OutOrStdout(), list)
-			}
-			return printIndented(cmd.OutOrStdout(), list)
+			return printResult(cmd, list, showPartitionList)
 		},
 	}
 	endpointFlag(cmd, &endpoint)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	jsonFlag(cmd)
 	return cmd
 }
 

@@ -43,6 +43,7 @@ type tableSplit struct {
 
 	mu            sync.Mutex // serializes the output of concurrent splits
 	out, progress io.Writer
+	done          []object
 }
 
 func tableSplitCommand() *cobra.Command {
@@ -61,17 +62,24 @@ the splits in progress still finish.`,
   roundtable table split orders --group g1798443038120417`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			s.table, s.out, s.progress = args[0], cmd.OutOrStdout(), cmd.ErrOrStderr()
-			switch {
-			case cmd.Flags().Changed("group"):
-				return s.splitGroup(cmd.Context())
-			case cmd.Flags().Changed("partitions") && (s.partitions < 1 || s.partitions > maxSplitPartitions):
+			if cmd.Flags().Changed("partitions") && (s.partitions < 1 || s.partitions > maxSplitPartitions) {
 				return fmt.Errorf("--partitions must be between 1 and %d", maxSplitPartitions)
 			}
-			return s.splitLargest(cmd.Context())
+			split := s.splitLargest
+			if cmd.Flags().Changed("group") {
+				split = s.splitGroup
+			}
+			return narrate(cmd, func(text io.Writer) (any, error) {
+				s.table, s.out, s.progress, s.done = args[0], text, cmd.ErrOrStderr(), []object{}
+				if err := split(cmd.Context()); err != nil {
+					return nil, err
+				}
+				return object{"table": s.table, "splits": s.done}, nil
+			})
 		},
 	}
 	endpointFlag(cmd, &s.endpoint)
+	jsonFlag(cmd)
 	cmd.Flags().StringVar(&s.group, "group", "", `split the partition of this Raft group, as listed by "roundtable table partitions"`)
 	cmd.Flags().IntVar(&s.partitions, "partitions", 0, "split until the table has this many partitions")
 	cmd.MarkFlagsMutuallyExclusive("group", "partitions")
@@ -177,6 +185,9 @@ func (s *tableSplit) splitOnce(ctx context.Context, group cluster.GroupID) error
 		}
 		if p.Done {
 			s.print(s.out, "split %v into %v and %v", group, p.Left, p.Right)
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.done = append(s.done, object{"group": group, "left": p.Left, "right": p.Right})
 			return nil
 		}
 		s.print(s.progress, "still splitting %v after %v", group, time.Since(start).Round(time.Second))

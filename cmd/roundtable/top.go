@@ -21,7 +21,8 @@ func topCommand() *cobra.Command {
 		Short: "Show a table's most accessed and most throttled keys, live",
 		Long: `Shows the keys that consume the most capacity, and those that are throttled most, over all
 nodes of a region. It does not need Contributor Insights: nodes count keys only while it
-runs. If the output is not a terminal, it prints one report after another.
+runs. If the output is not a terminal, it prints one report after another. --json prints
+one line per report.
 
 Run it on any node's machine, or remotely with authorized AWS credentials.`,
 		Example: `  roundtable top orders
@@ -35,7 +36,7 @@ Run it on any node's machine, or remotely with authorized AWS credentials.`,
 				return fmt.Errorf("--limit must be between 1 and %d", insights.MaxKeys)
 			}
 			query.Sample, query.TableOnly = view.Interval, query.Index == ""
-			view.Out, view.Warnings = cmd.OutOrStdout(), cmd.ErrOrStderr()
+			view.JSON, view.Out, view.Warnings = wantsJSON(cmd), cmd.OutOrStdout(), cmd.ErrOrStderr()
 			view.Fetch = func(ctx context.Context) (*insights.Report, error) {
 				return operations.HotKeys(ctx, endpoint, args[0], query)
 			}
@@ -43,13 +44,11 @@ Run it on any node's machine, or remotely with authorized AWS credentials.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&endpoint, "endpoint", "", endpointUsage)
 	f.StringVar(&query.Index, "index", "", "show this global secondary index instead of the table")
 	f.DurationVar(&view.Interval, "interval", 2*time.Second, "time that each report covers")
 	f.IntVar(&query.Limit, "limit", 10, "number of keys in each list")
 	f.BoolVar(&view.Once, "once", false, "print one report and exit")
-	f.BoolVar(&view.JSON, "json", false, "print one JSON line per report")
-	discoverEndpoint(cmd, operations.PreferDev)
-	trustFlags(cmd)
+	readEndpointFlag(cmd, &endpoint)
+	jsonFlag(cmd)
 	return cmd
 }

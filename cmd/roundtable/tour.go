@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"strings"
@@ -38,7 +39,7 @@ partition. These commands run in a shell with the region's name in $REGION.`,
 			if err := settle(cmd); err != nil {
 				return err
 			}
-			o := tour.Options{AccessKey: key, SecretKey: secret, CutFor: cutFor, Restore: restore, EvacuateEndpoint: evacuate, Out: os.Stdout}
+			o := tour.Options{AccessKey: key, SecretKey: secret, CutFor: cutFor, Restore: restore, EvacuateEndpoint: evacuate}
 			for _, e := range endpoints {
 				region, endpoint, ok := strings.Cut(e, "=")
 				if !ok {
@@ -53,11 +54,20 @@ partition. These commands run in a shell with the region's name in $REGION.`,
 			default:
 				return errors.New("--cut, --heal, --stop-node and --start-node must be set together")
 			}
-			return reported(tour.Run(cmd.Context(), o))
+			return narrate(cmd, func(text io.Writer) (any, error) {
+				var checks []tour.Check
+				o.Out, o.OnCheck = text, func(c tour.Check) { checks = append(checks, c) }
+				err := tour.Run(cmd.Context(), o)
+				if len(checks) == 0 {
+					return nil, err
+				}
+				return object{"ok": err == nil, "checks": checks}, reported(err)
+			})
 		},
 	}
 	f := cmd.Flags()
-	f.StringArrayVar(&endpoints, "endpoint", nil, "region=URL of a region's DynamoDB endpoint; once for each region")
+	declareEndpoint(cmd, &endpoints, "API port of a region, as REGION=URL or REGION=HOST:PORT")
+	jsonFlag(cmd)
 	f.StringVar(&key, "access-key", "", "access key id")
 	f.StringVar(&secret, "secret-key", "", "secret access key")
 	f.StringVar(&cut, "cut", "", "command that partitions $REGION from the other regions")

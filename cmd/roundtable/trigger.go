@@ -29,14 +29,11 @@ event source mappings of the Lambda API. Nodes find functions with --function or
 }
 
 // triggerClient holds the flags of every trigger command.
-type triggerClient struct {
-	endpoint string
-	asJSON   bool
-}
+type triggerClient struct{ endpoint string }
 
 func (c *triggerClient) flags(cmd *cobra.Command) {
 	endpointFlag(cmd, &c.endpoint)
-	cmd.Flags().BoolVar(&c.asJSON, "json", false, "print JSON")
+	jsonFlag(cmd)
 }
 
 // post sends a change and reports the resulting trigger.
@@ -47,11 +44,7 @@ func (c *triggerClient) post(cmd *cobra.Command, path string, request any, verb 
 	if err := operations.Send(ctx, http.MethodPost, c.endpoint, path, request, &d); err != nil {
 		return fmt.Errorf("%s: %w", c.endpoint, explain(err))
 	}
-	if c.asJSON {
-		return printIndented(cmd.OutOrStdout(), d)
-	}
-	_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s trigger %s from table %s to function %s.\n", verb, d.UUID, d.Table, functionName(d))
-	return err
+	return printOutcome(cmd, d, "%s trigger %s from table %s to function %s.", verb, d.UUID, d.Table, functionName(d))
 }
 
 func triggerPath(id string) string { return "/triggers/" + url.PathEscape(id) }
@@ -75,9 +68,12 @@ must have a stream. By default, a failed batch is retried until it succeeds.`,
   roundtable trigger create --table orders --function notify --filter '{"eventName":["INSERT"]}'`,
 		Args: cobra.NoArgs,
 	}
-	settings := triggerFlags(cmd.Flags(), true)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if request.Settings = settings(); request.Table == "" || request.FunctionName == nil {
+	settings := triggerFlags(cmd, true)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
+		if request.Settings, err = settings(); err != nil {
+			return err
+		}
+		if request.Table == "" || request.FunctionName == nil {
 			return errors.New("--table and --function are required")
 		}
 		request.StartingPosition = strings.ToUpper(strings.ReplaceAll(request.StartingPosition, "-", "_"))
@@ -104,10 +100,7 @@ func listTriggersCommand() *cobra.Command {
 				return fmt.Errorf("%s: %w", c.endpoint, err)
 			}
 			list = slices.DeleteFunc(list, func(d lambda.Description) bool { return table != "" && d.Table != table })
-			if c.asJSON {
-				return printIndented(cmd.OutOrStdout(), list)
-			}
-			return showTriggers(cmd.OutOrStdout(), list)
+			return printResult(cmd, list, showTriggers)
 		},
 	}
 	cmd.Flags().StringVar(&table, "table", "", "only the triggers of this table")
@@ -129,10 +122,7 @@ record that the function has not handled.`,
 			if err := read(cmd.Context(), http.MethodGet, c.endpoint, triggerPath(args[0]), &d); err != nil {
 				return fmt.Errorf("%s: %w", c.endpoint, err)
 			}
-			if c.asJSON {
-				return printIndented(cmd.OutOrStdout(), d)
-			}
-			return showTrigger(cmd.OutOrStdout(), d)
+			return printResult(cmd, d, showTrigger)
 		},
 	}
 	c.flags(cmd)
@@ -149,9 +139,12 @@ func updateTriggerCommand() *cobra.Command {
   roundtable trigger update ID --max-retries 5 --bisect-on-error --on-failure failed-batches`,
 		Args: triggerIDArgument,
 	}
-	settings := triggerFlags(cmd.Flags(), false)
+	settings := triggerFlags(cmd, false)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		s := settings()
+		s, err := settings()
+		if err != nil {
+			return err
+		}
 		if reflect.ValueOf(s).IsZero() {
 			return errors.New("nothing to update: give at least one setting")
 		}

@@ -30,9 +30,7 @@ const (
 
 func verifyCommand() *cobra.Command {
 	var endpoint, dir string
-	var asJSON bool
 	var encryption encryptionSettings
-	var trust *operations.Trust
 	cmd := &cobra.Command{
 		Use:   "verify [TABLE]",
 		Short: "Check the stored data for damage and for differences between peers",
@@ -58,6 +56,7 @@ The exit status is 0 only if everything was checked and nothing was found.`,
 				return errors.New("TABLE and --data-dir must not be empty")
 			}
 			err := settle(cmd)
+			applyTrust(cmd)
 			if err == nil && !offline && endpoint == "" {
 				endpoint, err = defaultPorts.Discover(cmd.Context(), operations.Unambiguous)
 			}
@@ -68,22 +67,21 @@ The exit status is 0 only if everything was checked and nothing was found.`,
 			if offline {
 				result, err = verifyDir(cmd.Context(), dir, &encryption, cmd.ErrOrStderr())
 			} else {
-				result, err = verifyRegion(operations.WithTrust(cmd.Context(), *trust), endpoint, args, cmd.ErrOrStderr())
+				result, err = verifyRegion(cmd.Context(), endpoint, args, cmd.ErrOrStderr())
 			}
 			if err != nil {
 				return err
 			}
-			return showVerification(cmd.OutOrStdout(), result, asJSON)
+			return showVerification(cmd.OutOrStdout(), result, wantsJSON(cmd))
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&endpoint, "endpoint", "", endpointUsage)
-	f.BoolVar(&asJSON, "json", false, "print the result as JSON")
+	operationsFlags(cmd, &endpoint)
+	jsonFlag(cmd)
 	f.StringVar(&dir, "data-dir", "", "data directory of a stopped node")
 	// A node's container sets the variable, and the command must still reach that node there.
-	f.Lookup("data-dir").Annotations = map[string][]string{commandLineAnnotation: {}}
+	ignoreVariable(cmd, "data-dir")
 	encryption.flags(f)
-	trust = declareTrust(cmd)
 	return cmd
 }
 

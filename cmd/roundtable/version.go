@@ -2,8 +2,8 @@ package main
 
 import (
 	"cmp"
-	"fmt"
 	"runtime/debug"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -39,12 +39,15 @@ func newProcess(c process.Config) (*process.Process, error) {
 }
 
 func versionCommand() *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "version",
 		Short: "Print the version and the commit",
 		Args:  cobra.NoArgs,
-		Run: func(cmd *cobra.Command, _ []string) {
-			fmt.Fprintln(cmd.OutOrStdout(), cmd.Root().Name(), "version", version())
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			v, revision, _ := strings.Cut(version(), " ")
+			return printOutcome(cmd, object{"version": v, "commit": revision}, "%s version %s", cmd.Root().Name(), version())
 		},
 	}
+	jsonFlag(cmd)
+	return cmd
 }

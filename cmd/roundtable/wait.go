@@ -50,7 +50,7 @@ strong table it returns at once.`,
 				}
 				return http.MethodPost, "/replication/" + url.PathEscape(args[0]) + "/wait"
 			})
-			if err == nil && !w.json {
+			if err == nil && !wantsJSON(cmd) {
 				fmt.Fprintf(cmd.OutOrStdout(), "the writes to %s are in %s\n", args[0], strings.Join(done.Replicas, ", "))
 			}
 			return err
@@ -69,18 +69,17 @@ var scopeFlags = []string{"table", "from", "to"}
 type waiter struct {
 	endpoint string
 	timeout  time.Duration
-	json     bool
 }
 
 func (w *waiter) flags(cmd *cobra.Command, timeout time.Duration) {
 	for _, name := range scopeFlags {
-		if f := cmd.Flag(name); f != nil {
-			f.Annotations = map[string][]string{commandLineAnnotation: {}}
+		if cmd.Flag(name) != nil {
+			ignoreVariable(cmd, name)
 		}
 	}
 	endpointFlag(cmd, &w.endpoint)
 	cmd.Flags().DurationVar(&w.timeout, "timeout", timeout, "fail after this time")
-	cmd.Flags().BoolVar(&w.json, "json", false, "print JSON")
+	jsonFlag(cmd)
 }
 
 // wait repeats the request that next returns, and prints what it waits for. Once a node has accepted
@@ -99,7 +98,7 @@ func (w *waiter) wait(cmd *cobra.Command, result any, next func(query url.Values
 		refusal, answered := errors.AsType[*operations.Refusal](err)
 		pending := answered && refusal.Code == http.StatusGatewayTimeout
 		switch {
-		case err == nil && w.json:
+		case err == nil && wantsJSON(cmd):
 			return printIndented(cmd.OutOrStdout(), result)
 		case err == nil, told == "" && errors.Is(err, syscall.ECONNREFUSED), answered && refusal.Code < http.StatusInternalServerError:
 			return explain(err)

@@ -58,6 +58,17 @@ type Options struct {
 	EvacuateEndpoint string
 	// Out is where the tour narrates.
 	Out io.Writer
+	// OnCheck, if set, receives the outcome of each step.
+	OnCheck func(Check)
+}
+
+// Check is the outcome of a step.
+type Check struct {
+	Title string `json:"title"`
+	OK    bool   `json:"ok"`
+	// Detail says what was measured, or why the step failed.
+	Detail  string  `json:"detail"`
+	Seconds float64 `json:"seconds"`
 }
 
 // Tour is one tour under way.
@@ -144,6 +155,12 @@ func (t *Tour) take(ctx context.Context, s step) bool {
 	begin := time.Now()
 	detail, err := s.run(ctx)
 	t.done++
+	if err != nil {
+		detail = err.Error()
+	}
+	if t.options.OnCheck != nil {
+		t.options.OnCheck(Check{Title: s.title, OK: err == nil, Detail: detail, Seconds: time.Since(begin).Seconds()})
+	}
 	if err != nil {
 		t.failed++
 		fmt.Fprintf(t.options.Out, "FAILED  %s: %v\n", s.title, err)

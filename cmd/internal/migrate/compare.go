@@ -69,6 +69,10 @@ func (c Compare) Run(ctx context.Context) error {
 	}
 	v := r.verdicts
 	c.Console.printf("scanned %s in the source and %d in the target; equal on recheck: %d, expired: %d", countItems(counts.SourceItems), counts.TargetItems, v[equal], v[expired])
+	c.Console.result(Result{"summary": Result{
+		"sourceItems": counts.SourceItems, "targetItems": counts.TargetItems, "expired": v[expired],
+		"missing": v[compare.Missing], "extra": v[compare.Extra], "changed": v[compare.Changed], "unverified": v[unverified],
+	}})
 	if r.findings > c.MaxListed {
 		c.Console.printf("listed %d of %d keys: raise --max-listed for more", c.MaxListed, r.findings)
 	}

@@ -80,10 +80,13 @@ func (c Copy) Run(ctx context.Context) error {
 			err = c.follow(ctx, state, source, scan)
 		}
 	} else if err = scan(ctx); err == nil {
-		return os.Remove(state.path)
+		if err := os.Remove(state.path); err != nil {
+			return err
+		}
 	}
 	switch {
 	case err == nil:
+		c.Console.result(Result{"table": c.TargetTable, "items": state.items() - state.Skipped.Items, "skipped": state.Skipped.Items, "changes": state.Changes})
 		return nil
 	case errors.Is(err, errGap):
 		return fmt.Errorf("%w\nthe copy cannot continue: start over with a new target table and without %s", err, state.path)

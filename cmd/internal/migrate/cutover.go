@@ -73,6 +73,7 @@ func (c Cutover) AwaitReady(ctx context.Context) error {
 			reason = fmt.Errorf("the lag is %v", state.Stream.lag())
 		default:
 			c.Console.printf("ready for the cutover: lag %v", state.Stream.lag())
+			c.Console.result(Result{"ready": true, "lagSeconds": state.Stream.lag().Seconds()})
 			return true, nil
 		}
 		if c.Timeout > 0 && time.Since(began) > c.Timeout {
@@ -106,6 +107,7 @@ func (c Cutover) Run(ctx context.Context) error {
 		switch state, running, err = c.inspect(); {
 		case err == nil && state != nil && state.Route != route:
 			state.reportCutover(c.Console)
+			c.Console.result(Result{"complete": true, "skipped": state.Skipped.Items, "reversible": state.Stream != nil})
 			return nil
 		case err != nil || state == nil || !running:
 			_ = os.Remove(path) // or else it expires

@@ -61,6 +61,9 @@ func (e Export) Run(ctx context.Context) error {
 	if err == nil {
 		e.Console.printf("exported %s from %s", countItems(count.Load()), e.Table)
 	}
+	if err == nil && e.Path != stdio { // where it would pass for an item
+		e.Console.result(Result{"table": e.Table, "file": e.Path, "items": count.Load()})
+	}
 	return err
 }
 

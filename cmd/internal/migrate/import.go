@@ -83,6 +83,7 @@ func (m Import) Run(ctx context.Context) error {
 		m.Console.printf("warning: the input contains no items")
 	}
 	m.Console.printf("imported %s into %s", countItems(staged.count.Load()-staged.duplicates), m.Table)
+	m.Console.result(Result{"table": m.Table, "items": staged.count.Load() - staged.duplicates, "duplicates": staged.duplicates})
 	return nil
 }
 

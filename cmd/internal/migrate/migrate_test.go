@@ -82,7 +82,7 @@ func TestProgress(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var out strings.Builder
 			var done atomic.Int64
-			stop := Console{&out, terminal}.track("copying", &done, 100)
+			stop := Console{out: &out, terminal: terminal}.track("copying", &done, 100)
 			done.Store(50)
 			time.Sleep(5100 * time.Millisecond)
 			if stop(); !strings.HasSuffix(out.String(), want) {

@@ -14,6 +14,17 @@ import (
 type Console struct {
 	out      io.Writer
 	terminal bool
+	// OnResult, if set, receives the outcome of a job that has run to its end.
+	OnResult func(Result)
+}
+
+// Result holds the members of a JSON object.
+type Result map[string]any
+
+func (c Console) result(r Result) {
+	if c.OnResult != nil {
+		c.OnResult(r)
+	}
 }
 
 // NewConsole draws a bar if out is a terminal, and otherwise prints plain lines.
