@@ -40,24 +40,30 @@ const notEnforced = "limits requests only if the table has [throttling](throttli
 
 const warmThroughput = "only raises the number of partitions for [throttling](throttling.md); an increase applies immediately"
 
+const sseNote = "`Enabled: true` needs a node with encryption at rest, and there are no per-table keys; `dev` stores any value without effect; an alias given as an ARN is described as given (DynamoDB: the key's ARN)"
+
+const legacyNote = "as in DynamoDB, global tables of version 2017.11.29 cannot be created, so none exists"
+
+const tokenNote = "reuse of a token with different items may go undetected: one partition stores the token, and checking others would slow down every transaction"
+
 // The requests and notes that both restore operations share.
 const (
 	restoreFromBackup = `{"TargetTableName":"conf-refused-copy","BackupArn":"arn:aws:dynamodb:us-east-1:000000000000:table/conf-refused/backup/01791504762511-2779fadd",`
 	restoreLatest     = `{"TargetTableName":"conf-refused-copy","SourceTableName":"conf-refused","UseLatestRestorableTime":true,`
 
-	warmIndex   = "an index's `WarmThroughput` " + warmThroughput
+	warmIndex   = "an index's `WarmThroughput` is treated like the table's"
 	restoreNote = "a source in another region must share the object store; an explicit Deny on reading the source [blocks the restore](access-control.md#backups)"
 )
 
 // Notes are by operation, or operation and parameter.
 var Notes = map[string]Note{
-	"CreateTable.BillingMode":                        {Differs, "without [throttling](throttling.md), only the hardware limits throughput", ""},
+	"CreateTable.BillingMode":                        {Differs, notEnforced, ""},
 	"CreateTable.ProvisionedThroughput":              {Differs, notEnforced, ""},
 	"CreateTable.OnDemandThroughput":                 {Differs, notEnforced, ""},
 	"CreateTable.WarmThroughput":                     {Differs, warmThroughput, ""},
 	"CreateTable.TableClass":                         {Differs, "stored and returned; all table classes use the same storage", ""},
-	"CreateTable.SSESpecification":                   {Differs, "`Enabled: true` is accepted only by a node with encryption at rest, and only with the default key: there are no per-table keys; `dev` stores and returns any value, and logs that it has no effect; an alias given as an ARN is described as given (DynamoDB: the key's ARN)", newTable + `"SSESpecification":{"Enabled":true},` + keys},
-	"CreateTable.GlobalSecondaryIndexes":             {Differs, "by default a GSI is updated atomically with its item, so it never lags; a [partitioned index](partitioned-indexes.md), which is opt-in, is eventually consistent as on AWS", ""},
+	"CreateTable.SSESpecification":                   {Differs, sseNote, newTable + `"SSESpecification":{"Enabled":true},` + keys},
+	"CreateTable.GlobalSecondaryIndexes":             {Differs, "a GSI never lags, unless you opt into [partitioned indexes](partitioned-indexes.md)", ""},
 	"CreateTable.VectorIndexes":                      {NotYet, "", newTable + `"VectorIndexes":[{}],` + keys},
 	"CreateTable.GlobalTableSourceArn":               {NotYet, "", newTable + `"GlobalTableSourceArn":"arn:aws:dynamodb:x:1:table/t",` + keys},
 	"CreateTable.GlobalTableSettingsReplicationMode": {Differs, "ignored: replicas share their settings and can override some, as with `ENABLED_WITH_OVERRIDES`", ""},
@@ -68,17 +74,17 @@ var Notes = map[string]Note{
 	"UpdateTable.WarmThroughput":                     {Differs, warmThroughput, ""},
 	"UpdateTable.TableClass":                         {Differs, "stored and returned; all table classes use the same storage", ""},
 	"UpdateTable.DeletionProtectionEnabled":          {Differs, "can be changed again immediately (DynamoDB: after 15 s)", ""},
-	"UpdateTable.SSESpecification":                   {Differs, "see CreateTable", changed + `"SSESpecification":{"Enabled":true}}`},
+	"UpdateTable.SSESpecification":                   {Differs, sseNote, changed + `"SSESpecification":{"Enabled":true}}`},
 	"UpdateTable.GlobalSecondaryIndexUpdates":        {Differs, warmIndex + "; each replica counts an index's throughput decreases separately", ""},
 	"UpdateTable.VectorIndexUpdates":                 {NotYet, "", changed + `"VectorIndexUpdates":[{}]}`},
-	"UpdateTable.MultiRegionConsistency":             {Differs, "with `STRONG`, a witness stores the items, too; deleted replicas stay `DELETING` until the data has moved to the remaining region, which ends with a short write pause", ""},
-	"UpdateTable.ReplicaUpdates":                     {Differs, "the region must be linked to this one and reachable, except to delete a `CREATING` replica, which is possible at any time; a replica is `CREATING`, `ACTIVE`, `DELETING` or `REGION_DISABLED`, never `UPDATING`, because settings apply immediately; replicas of a `STRONG` table can override only capacity", ""},
+	"UpdateTable.MultiRegionConsistency":             {Differs, "with `STRONG`, a witness stores the items, and deleting replicas [moves the data](strong-tables.md#delete-replicas)", ""},
+	"UpdateTable.ReplicaUpdates":                     {Differs, "the region must be linked and reachable, except to delete a `CREATING` replica; a replica is `CREATING`, `ACTIVE`, `DELETING` or `REGION_DISABLED`, never `UPDATING`; replicas of a `STRONG` table can override only capacity", ""},
 	"UpdateTable.GlobalTableSettingsReplicationMode": {NotYet, "", changed + `"GlobalTableSettingsReplicationMode":"ENABLED"}`},
 
 	"DescribeTable": {Differs, "item counts and sizes are updated within a minute (DynamoDB: six hours)", ""},
 	"DeleteTable":   {Differs, "a replica stays `DELETING` until another replica has all its writes; a `CREATING` replica can be deleted; the source of a new replica can be deleted at any time (DynamoDB: after a day)", ""},
 
-	"TagResource":                  {Differs, "changes are visible immediately; the tag `roundtable:stream-retention` sets the retention of stream records, up to `7d`, and `roundtable:conflict-retention` that of writes that lost a conflict; `roundtable:conflict-limit` sets [how many of those](CONFLICTS.md#dropped-records) are kept; `roundtable:throttling` sets the [throttling mode](throttling.md); `roundtable:partitioned-indexes` turns [partitioned indexes](partitioned-indexes.md) on or off", ""},
+	"TagResource":                  {Differs, "changes are visible immediately; tags that begin with `roundtable:` configure [streams](streams.md#retention), [conflict logs](CONFLICTS.md#dropped-records), [read-only replicas](global-tables.md#read-only-replicas), [throttling](throttling.md) and [partitioned indexes](partitioned-indexes.md)", ""},
 	"UntagResource":                {Differs, "changes are visible immediately", ""},
 	"ListTagsOfResource.NextToken": {Differs, "ignored: all tags fit in one response", ""},
 
@@ -108,15 +114,15 @@ var Notes = map[string]Note{
 
 	"RestoreTableFromBackup":                                 {Differs, restoreNote, ""},
 	"RestoreTableFromBackup.GlobalSecondaryIndexOverride":    {Differs, warmIndex, ""},
-	"RestoreTableFromBackup.SSESpecificationOverride":        {Differs, "see CreateTable's SSESpecification", restoreFromBackup + `"SSESpecificationOverride":{"Enabled":true}}`},
+	"RestoreTableFromBackup.SSESpecificationOverride":        {Differs, sseNote, restoreFromBackup + `"SSESpecificationOverride":{"Enabled":true}}`},
 	"RestoreTableFromBackup.VectorIndexOverride":             {NotYet, "", restoreFromBackup + `"VectorIndexOverride":[{}]}`},
 	"RestoreTableToPointInTime":                              {Differs, restoreNote, ""},
 	"RestoreTableToPointInTime.GlobalSecondaryIndexOverride": {Differs, warmIndex, ""},
-	"RestoreTableToPointInTime.SSESpecificationOverride":     {Differs, "see CreateTable's SSESpecification", restoreLatest + `"SSESpecificationOverride":{"Enabled":true}}`},
+	"RestoreTableToPointInTime.SSESpecificationOverride":     {Differs, sseNote, restoreLatest + `"SSESpecificationOverride":{"Enabled":true}}`},
 	"RestoreTableToPointInTime.UseLatestRestorableTime":      {Differs, "within a region, includes every write acknowledged before the request", ""},
 	"RestoreTableToPointInTime.VectorIndexOverride":          {NotYet, "", restoreLatest + `"VectorIndexOverride":[{}]}`},
 	"ExportTableToPointInTime":                               {Supported, "writes to the [object store](export.md); `BilledSizeBytes` is the size of the items read", ""},
-	"ExportTableToPointInTime.S3Bucket":                      {Differs, "a bucket that the operator or the caller's policy does not allow is refused at once with AccessDeniedException (DynamoDB: the export fails later)", ""},
+	"ExportTableToPointInTime.S3Bucket":                      {Differs, "a forbidden bucket gets AccessDeniedException at once (DynamoDB: the export fails later)", ""},
 	"ExportTableToPointInTime.S3BucketOwner":                 {Differs, "passed on to S3; a folder ignores it", ""},
 	"ExportTableToPointInTime.S3Prefix":                      {Differs, "must have no empty or `..` segment, backslash or control character", ""},
 	"ExportTableToPointInTime.S3SseAlgorithm":                {Differs, "passed on to S3, where the default is the bucket's; a folder is not encrypted and refuses `KMS`", ""},
@@ -124,18 +130,18 @@ var Notes = map[string]Note{
 
 	"ImportTable":                         {Differs, "needs an [object store](object-store.md); invalid items are [reported in `FailureMessage`](import.md), not in CloudWatch Logs", ""},
 	"ImportTable.S3BucketSource":          {Differs, "a prefix outside `--object-store-buckets` gets AccessDeniedException", ""},
-	"ImportTable.InputFormat":             {Differs, "binary Ion is not supported; CSV may also be UTF-16, or have a title, blank rows or key columns in another letter case", ""},
+	"ImportTable.InputFormat":             {Differs, "binary Ion is not supported; CSV is [read more leniently](import.md#file-formats)", ""},
 	"ImportTable.InputFormatOptions":      {Differs, "without `Delimiter`, it is detected; a `HeaderList` that lacks a key or repeats a name is rejected at once", ""},
 	"ImportTable.TableCreationParameters": {Differs, "see CreateTable", `{"InputFormat":"CSV","S3BucketSource":{"S3Bucket":"conf-imports"},"TableCreationParameters":` + newTable + `"VectorIndexes":[{}],` + keys + `}`},
 
 	"UpdateTableReplicaAutoScaling": {Differs, "applies immediately, so the table stays `ACTIVE`; `AutoScalingRoleArn` is stored, but no role is assumed", ""},
 
-	"CreateGlobalTable":           {Supported, "rejected, as in DynamoDB: global tables version 2017.11.29 is retired", ""},
-	"UpdateGlobalTable":           {Supported, "rejected, as in DynamoDB: global tables version 2017.11.29 is retired", ""},
-	"DescribeGlobalTable":         {Supported, "no global table of version 2017.11.29 exists", ""},
-	"DescribeGlobalTableSettings": {Supported, "no global table of version 2017.11.29 exists", ""},
-	"UpdateGlobalTableSettings":   {Supported, "no global table of version 2017.11.29 exists", ""},
-	"ListGlobalTables":            {Supported, "no global table of version 2017.11.29 exists", ""},
+	"CreateGlobalTable":           {Supported, legacyNote, ""},
+	"UpdateGlobalTable":           {Supported, legacyNote, ""},
+	"DescribeGlobalTable":         {Supported, legacyNote, ""},
+	"DescribeGlobalTableSettings": {Supported, legacyNote, ""},
+	"UpdateGlobalTableSettings":   {Supported, legacyNote, ""},
+	"ListGlobalTables":            {Supported, legacyNote, ""},
 
 	"PutItem.ReturnItemCollectionMetrics":        {Differs, "the upper bound of `SizeEstimateRangeGB` is the size of the whole table", ""},
 	"UpdateItem.ReturnItemCollectionMetrics":     {Differs, "the upper bound of `SizeEstimateRangeGB` is the size of the whole table", ""},
@@ -143,9 +149,9 @@ var Notes = map[string]Note{
 	"BatchWriteItem.ReturnItemCollectionMetrics": {Differs, "the upper bound of `SizeEstimateRangeGB` is the size of the whole table", ""},
 
 	"ExecuteStatement":                      {Differs, "with several partition keys in `WHERE`, `ORDER BY` must name the partition key first; `IS` supports `NULL`, `MISSING`, `BOOL`, `BOOLEAN`, `STRING`, `BLOB`, `LIST`, `STRUCT` and `TUPLE`; see also [Not portable](#not-portable)", ""},
-	"ExecuteTransaction.ClientRequestToken": {Differs, "see TransactWriteItems", ""},
+	"ExecuteTransaction.ClientRequestToken": {Differs, tokenNote, ""},
 
-	"TransactWriteItems.ClientRequestToken":          {Differs, "reuse of a token with different items may go undetected: one partition stores the token, and checking others would slow down every transaction", ""},
+	"TransactWriteItems.ClientRequestToken":          {Differs, tokenNote, ""},
 	"TransactWriteItems.ReturnItemCollectionMetrics": {Differs, "the upper bound of `SizeEstimateRangeGB` is the size of the whole table", ""},
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"flag"
-	"fmt"
 	"maps"
 	"os"
 	"reflect"
@@ -15,8 +14,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodbstreams"
 	"github.com/google/go-cmp/cmp"
-
-	"github.com/roundtabledb/roundtable/e2e/clients/known"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write docs/COMPATIBILITY.md anew")
@@ -101,7 +98,7 @@ func shown(t *testing.T) map[string]bool {
 }
 
 // TestCompatibility holds docs/COMPATIBILITY.md to the truth: every operation
-// and parameter of the SDK has a row; what is called supported is shown by a
+// and parameter of the SDK is accounted for; what is called supported is shown by a
 // case; what is called not yet is refused; and the file says all of it.
 func TestCompatibility(t *testing.T) {
 	if os.Getenv("ENDPOINT") != "" {
@@ -127,21 +124,17 @@ func TestCompatibility(t *testing.T) {
 		}
 		return n
 	}
-	var text strings.Builder
-	text.WriteString(compatibilityHead)
-	counts := map[Support]int{}
-	all := operations(t)
-	for _, op := range all {
+	var page compatibilityPage
+	for _, op := range operations(t) {
 		there := has(t, op.name)
 		n := note(op.name, there)
-		counts[n.Support]++
 		if n.Support != NotYet && !there {
 			t.Errorf("%s is called %s and is not there", op.name, n.Support)
 		}
 		if there && !used[op.name] {
 			t.Errorf("no case shows %s", op.name)
 		}
-		fmt.Fprintf(&text, "| %s | | %s | %s |\n", op.name, n.Support, n.Text)
+		page.addOperation(op.name, n)
 		if !there || passedOver[op.name] {
 			continue
 		}
@@ -156,19 +149,15 @@ func TestCompatibility(t *testing.T) {
 			} else if n.Support == NotYet {
 				t.Errorf("%s is called not yet, and no request shows it", at)
 			}
-			fmt.Fprintf(&text, "| | %s | %s | %s |\n", parameter, n.Support, n.Text)
+			page.add(at, n)
 		}
 	}
 	for at := range unread {
 		t.Errorf("a note is about %s, which the API does not have", at)
 	}
-	fmt.Fprintf(&text, "\nOf %d operations, %d are supported, %d differ and %d are not implemented yet.\n",
-		len(all), counts[Supported], counts[Differs], counts[NotYet])
-	writeNotPortable(&text)
-	text.WriteString(lambdaSection + kmsSection)
-	writeClients(t, &text)
+	text := page.render(t)
 	if *rewrite {
-		if err := os.WriteFile(compatibilityFile, []byte(text.String()), 0o644); err != nil {
+		if err := os.WriteFile(compatibilityFile, []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
 		return
@@ -177,82 +166,10 @@ func TestCompatibility(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(strings.Split(string(written), "\n"), strings.Split(text.String(), "\n")); diff != "" {
+	if diff := cmp.Diff(strings.Split(string(written), "\n"), strings.Split(text, "\n")); diff != "" {
 		t.Errorf("docs/COMPATIBILITY.md is not what is true; go test ./e2e/conformance -run TestCompatibility -rewrite writes it (-written +true):\n%s", diff)
 	}
 }
-
-func writeNotPortable(text *strings.Builder) {
-	text.WriteString(notPortableHead)
-	for _, n := range notPortable {
-		fmt.Fprintf(text, "| %s | %s |\n", n.where, n.accepted)
-	}
-}
-
-const notPortableHead = `
-## Not portable
-
-Roundtable accepts these requests and does what they ask. DynamoDB rejects them, so avoid them in code that must also run on AWS.
-
-| where | accepted |
-|---|---|
-`
-
-// kmsSection has no cases, because they call only DynamoDB. Package region/kms tests it.
-const kmsSection = `
-## KMS
-
-The API port answers one KMS operation, DescribeKey, for the default key that ` + "`SSEDescription` names (`alias/aws/dynamodb`)" + `.
-[Terraform](terraform.md) calls it for a table replica. See [encryption](encryption.md).
-`
-
-// writeClients writes which clients are known to work, which e2e/clients shows.
-func writeClients(t *testing.T, text *strings.Builder) {
-	t.Helper()
-	text.WriteString(clientsHead)
-	for _, c := range known.Clients {
-		version, err := c.Version("../clients")
-		if err != nil {
-			t.Error(err)
-		}
-		fmt.Fprintf(text, "| %s | %s | %s | [%s](../e2e/clients/%[4]s) |\n", c.Language, c.Name, version, c.Shown)
-	}
-	text.WriteString(terraformNote)
-}
-
-// terraformNote is not among known.Clients, because e2e/terraform runs it.
-const terraformNote = `
-[Terraform's AWS provider](terraform.md) is tested separately, with OpenTofu: [e2e/terraform](../e2e/terraform) applies, changes, imports
-and destroys a global table in three regions.
-`
-
-// lambdaSection has no cases, because Lambda's protocol is REST. Package region/lambda tests it.
-const lambdaSection = `
-## Lambda event source mappings
-
-The API port also serves the part of Lambda's API that manages [triggers](triggers.md). The event source must be a DynamoDB
-stream of this region. The tests in [region/lambda](../region/lambda) call it with the AWS SDK. Functions cannot be created here.
-
-| operation | support | notes |
-|---|---|---|
-| CreateEventSourceMapping | differs | the operator configures the function; the caller's permissions replace the execution role; the on-failure destination must be a bucket; tumbling windows, ` + "`KMSKeyArn` and `MetricsConfig`" + ` are rejected |
-| UpdateEventSourceMapping | differs | see CreateEventSourceMapping |
-| GetEventSourceMapping | supported |  |
-| ListEventSourceMappings | supported |  |
-| DeleteEventSourceMapping | supported |  |
-| ListTags, TagResource, UntagResource | differs | only for event source mappings |
-`
-
-const clientsHead = `
-## Tested clients
-
-` + "`make clients-test`" + ` installs these clients and runs them against ` + "`roundtable dev`" + `.
-They are also part of ` + "`make test-integration`" + `. Where no version is given, the tests use
-the one in go.mod or the one that is installed. The Kinesis Client Library runs against a region whose shards split.
-
-| language | client | version | test |
-|---|---|---|---|
-`
 
 // refused asks for what is not there yet.
 func refused(t *testing.T, at, operation, body string) {
@@ -265,50 +182,3 @@ func refused(t *testing.T, at, operation, body string) {
 		t.Errorf("%s is called not yet, and is answered %s", at, answer)
 	}
 }
-
-const compatibilityHead = `# Compatibility with DynamoDB
-
-This page lists every operation of DynamoDB and DynamoDB Streams, and the parameters
-of those that Roundtable implements. The cases in [e2e/conformance](../e2e/conformance)
-test them; ` + "`make conformance ENDPOINT=…`" + ` runs the cases against any endpoint.
-
-The page is generated, and a test fails if it is out of date. To regenerate it, run
-` + "`go test ./e2e/conformance -run TestCompatibility -rewrite`" + `.
-
-## All tables
-
-- Throughput settings are enforced only on tables with [throttling](throttling.md). Account quotas never are.
-- Data is encrypted at rest only on nodes that have an [encryption key](encryption.md).
-- The account ID is 000000000000. With authentication, ARNs of other accounts or
-  regions are rejected. Without it, they are treated as local.
-- Signatures can be in the header or the query string. Requests can use gzip;
-  responses use gzip or deflate if the client accepts it.
-- TableThroughputMode, the newer name of BillingMode that SDKs do not have yet, is
-  accepted and returned.
-- Table settings apply immediately. The response says UPDATING where DynamoDB's does,
-  and the table is ACTIVE right afterwards.
-
-## Global and strong tables
-
-The cases also run against [global tables](global-tables.md) and [strong tables](strong-tables.md).
-The responses differ from those of a regional table only by these restrictions, which
-DynamoDB has too. A request that violates one gets ValidationException.
-
-| table | restriction |
-|---|---|
-| global, eventually consistent | the stream cannot be disabled |
-| strong | no transactions: TransactWriteItems, TransactGetItems, ExecuteTransaction |
-| strong | no local secondary indexes (LSIs) |
-| strong | no TTL |
-| strong | no further replicas or witnesses can be added |
-
-## Operations and parameters
-
-- *supported*: behaves as in DynamoDB.
-- *differs*: works, with the difference given.
-- *not yet*: rejected with an error that names it, UnknownOperationException for an
-  operation and ValidationException for a parameter.
-
-| operation | parameter | support | notes |
-|---|---|---|---|
-`
