@@ -13,8 +13,8 @@ import (
 var (
 	developerPages = []string{
 		"README.md", "docs/global-tables.md", "docs/strong-tables.md", "docs/CONFLICTS.md", "docs/local-development.md",
-		"docs/backups.md", "docs/migration.md", "docs/export.md",
-		"docs/import.md", "docs/cloudwatch.md", "docs/auto-scaling.md", "docs/advise.md",
+		"docs/backups.md", "docs/migration.md", "docs/import.md",
+		"docs/export.md", "docs/cloudwatch.md", "docs/auto-scaling.md", "docs/advise.md",
 		"docs/hot-keys.md", "docs/throttling.md",
 	}
 	operatorPages = []string{
