@@ -126,6 +126,8 @@ func (b *builder) set(key string, rec *record) {
 		b.head = *cmp.Or(decode[head](b, key, rec), &head{NextGroup: cluster.CatalogGroup + 1})
 	case regionKey:
 		b.Region = *cmp.Or(decode[Region](b, key, rec), &Region{Level: command.FirstLevel})
+	case holdKey:
+		b.VersionHeld = rec != nil
 	case indexNodesKey:
 		b.IndexNodes = *cmp.Or(decode[[]cluster.NodeID](b, key, rec), new([]cluster.NodeID))
 	case nodePrefix:

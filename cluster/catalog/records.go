@@ -84,6 +84,9 @@ type Node struct {
 	// Level is the highest that the node reads, 0 for one that does not say: that is
 	// command.FirstLevel.
 	Level command.Level `json:"level,omitempty"`
+	// Withheld is the highest version that the node's binary supports, while a hold keeps Level
+	// below that. It is 0 otherwise. See Node.LimitedTo.
+	Withheld command.Level `json:"withheld,omitempty"`
 }
 
 // WentBack reports whether a node that comes as later was put back to an earlier copy

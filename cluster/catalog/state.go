@@ -78,6 +78,8 @@ type State struct {
 	// Region is the region's own record, without an id until it has one. Its level
 	// is command.FirstLevel at the least.
 	Region Region
+	// VersionHeld says that the cluster version does not rise until an operator finalizes the upgrade.
+	VersionHeld bool
 	// Nodes, by id.
 	Nodes map[cluster.NodeID]*Node
 	// Remotes, by the names of their regions.

@@ -1,13 +1,57 @@
 package catalog
 
 import (
+	"slices"
 	"strings"
 
+	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
-// NodesBelow lists, in order, the nodes whose binary does not support a cluster version.
+// holdKey is a record of its own because older releases keep unknown records, but drop unknown fields.
+const holdKey = "hold"
+
+// HoldVersion keeps the cluster version from rising.
+func (t *Txn) HoldVersion() {
+	t.writes[holdKey] = struct{}{}
+	t.limitNodes(t.state.Region.Level)
+}
+
+// ReleaseVersion ends a hold, and raises the cluster version to a level that all nodes support.
+func (t *Txn) ReleaseVersion(level command.Level) {
+	t.writes[holdKey] = nil
+	t.limitNodes(level)
+	if r := t.state.Region; level > r.Level {
+		r.Level = level
+		t.PutRegion(&r)
+	}
+}
+
+func (t *Txn) limitNodes(level command.Level) {
+	for _, n := range t.state.Nodes {
+		if limited := n.LimitedTo(level); *limited != *n {
+			t.PutNode(limited)
+		}
+	}
+}
+
+// Supports is the highest cluster version that the node's binary supports.
+func (n *Node) Supports() command.Level { return max(n.Level, n.Withheld, command.FirstLevel) }
+
+// LimitedTo returns a copy of the record that offers no cluster version above level. A hold works
+// through these records, so it also binds catalog leaders of releases that know nothing of holds.
+func (n *Node) LimitedTo(level command.Level) *Node {
+	limited := *n
+	limited.Level, limited.Withheld = max(n.Level, n.Withheld), 0
+	if limited.Level > level {
+		limited.Level, limited.Withheld = level, limited.Level
+	}
+	return &limited
+}
+
+// NodesBelow lists, in order, the nodes that do not offer a cluster version, because of their
+// binary or of a hold.
 func (s *State) NodesBelow(level command.Level) []string {
 	var ids []string
 	for _, id := range s.NodeIDs() {
@@ -28,8 +72,8 @@ func (s *State) RequireLevel(level command.Level, feature string) error {
 	return storage.Errorf(storage.Unavailable, "%s requires cluster version %d, which is being enabled. Try again.", feature, level)
 }
 
-// RequireUpgrade returns a Validation error that names the nodes that keep the cluster version
-// below level, or nil if there are none. SDKs do not retry it: only an operator can help.
+// RequireUpgrade returns a Validation error that names the nodes or the hold that keep the cluster
+// version below level, or nil if nothing does. SDKs do not retry it: only an operator can help.
 func (s *State) RequireUpgrade(level command.Level, feature string) error {
 	if s.Region.Level >= level {
 		return nil
@@ -38,6 +82,14 @@ func (s *State) RequireUpgrade(level command.Level, feature string) error {
 	if len(outdated) == 0 {
 		return nil
 	}
-	return storage.Validationf("%s requires cluster version %d, but region %s is at version %d. Upgrade these nodes: %s.",
-		feature, level, s.Nodes[s.NodeIDs()[0]].Region, max(s.Region.Level, command.FirstLevel), strings.Join(outdated, ", "))
+	outdated = slices.DeleteFunc(outdated, func(id string) bool { return s.Nodes[cluster.NodeID(id)].Supports() >= level })
+	remedy := "Upgrade these nodes: " + strings.Join(outdated, ", ")
+	switch {
+	case len(outdated) == 0 && s.VersionHeld:
+		remedy = "Run roundtable upgrade finalize"
+	case len(outdated) == 0: // a multi-region cluster, which follows its regions
+		remedy = "Run roundtable upgrade finalize in each of its regions"
+	}
+	return storage.Validationf("%s requires cluster version %d, but region %s is at version %d. %s.",
+		feature, level, s.Nodes[s.NodeIDs()[0]].Region, max(s.Region.Level, command.FirstLevel), remedy)
 }

@@ -196,28 +196,34 @@ func (n *Node) wireCatalog() {
 }
 
 func (n *Node) wireMembership() {
+	var home bootstrap.Catalog
+	if n.config.Home != nil {
+		home = n.config.Home
+	}
 	n.joiner = bootstrap.New(bootstrap.Options{
-		ID:         n.config.ID,
-		Region:     n.config.Region,
-		Zone:       n.config.Zone,
-		Address:    n.config.Address,
-		MaxVersion: n.config.Level,
-		Process:    n.process,
-		Expect:     n.config.Expect,
-		JoinOnly:   n.config.JoinOnly,
-		Replacing:  n.disk.StandIn(),
-		Identity:   n.identity,
-		Catalog:    n.catalog,
-		Host:       n.host,
-		Transport:  n.transport,
-		Clock:      n.clock,
-		Discovery:  n.discovery,
-		Versions:   n.versions,
-		Detector:   n.detector,
-		Closed:     n.ctx.Done(),
-		Go:         n.task,
-		Fatal:      n.config.Fatal,
-		Logger:     n.logger,
+		ID:          n.config.ID,
+		Region:      n.config.Region,
+		Zone:        n.config.Zone,
+		Address:     n.config.Address,
+		MaxVersion:  n.config.Level,
+		HoldVersion: n.config.HoldVersion,
+		Home:        home,
+		Process:     n.process,
+		Expect:      n.config.Expect,
+		JoinOnly:    n.config.JoinOnly,
+		Replacing:   n.disk.StandIn(),
+		Identity:    n.identity,
+		Catalog:     n.catalog,
+		Host:        n.host,
+		Transport:   n.transport,
+		Clock:       n.clock,
+		Discovery:   n.discovery,
+		Versions:    n.versions,
+		Detector:    n.detector,
+		Closed:      n.ctx.Done(),
+		Go:          n.task,
+		Fatal:       n.config.Fatal,
+		Logger:      n.logger,
 	})
 	n.repairer = rollback.NewRepairer(rollback.RepairerOptions{
 		Catalog:       n.catalog,

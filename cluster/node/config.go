@@ -106,6 +106,12 @@ type Config struct {
 	// Level is the highest level of entries that the node reads. The default is
 	// command.NewestLevel; tests make older nodes with it.
 	Level command.Level
+	// HoldVersion makes a node whose binary supports a higher cluster version than its region's
+	// hold that version when it joins, as Node.HoldVersion does.
+	HoldVersion bool
+	// Home is the region's catalog if this is an embedded node. Its cluster's version then never
+	// rises above that region's.
+	Home *catalog.Catalog
 	// Version names the binary in the node's status.
 	Version string
 

@@ -15,6 +15,30 @@ func (n *Node) Level() command.Level {
 	return n.versions.Current()
 }
 
+// HoldVersion keeps the cluster version from rising until FinalizeVersion, so that upgraded nodes
+// can be rolled back.
+func (n *Node) HoldVersion(ctx context.Context) error {
+	if err := n.catalog.Refresh(ctx); err != nil {
+		return err
+	}
+	return n.versions.Hold(ctx)
+}
+
+// FinalizeVersion ends a hold and raises the cluster version. All nodes must answer, and support
+// the same version.
+func (n *Node) FinalizeVersion(ctx context.Context) error {
+	if err := n.catalog.Refresh(ctx); err != nil {
+		return err
+	}
+	running := map[cluster.NodeID]command.Level{}
+	for _, s := range n.RegionStatus(ctx) {
+		if s.Reachable {
+			running[s.ID] = s.MaxClusterVersion
+		}
+	}
+	return n.versions.Finalize(ctx, running)
+}
+
 // LiveNodes lists the nodes that gossip considers alive, including this one, in order of id.
 func (n *Node) LiveNodes() []cluster.NodeID {
 	return slices.Sorted(maps.Keys(n.discovery.Up()))

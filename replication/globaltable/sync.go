@@ -263,7 +263,7 @@ func (m *Manager) RequireLevel(ctx context.Context, region string, level command
 		return m.explainCall(region, err)
 	}
 	if reply.Level < level {
-		return storage.Validationf("%s requires cluster version %d. Upgrade all nodes of region %s.", feature, level, region)
+		return storage.Validationf("%s requires cluster version %d. Upgrade all nodes of region %s. If its upgrade is held, finalize it.", feature, level, region)
 	}
 	return nil
 }

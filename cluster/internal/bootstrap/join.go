@@ -36,6 +36,10 @@ type Options struct {
 	Address string
 	// MaxVersion is the highest cluster version that this binary supports.
 	MaxVersion command.Level
+	// HoldVersion makes the node hold the cluster version if its binary supports a higher one.
+	HoldVersion bool
+	// Home is the catalog of an embedded node's region, and nil for other nodes.
+	Home Catalog
 	// Process distinguishes this process from others started from the same disk or a copy.
 	Process uint64
 	// Expect is the number of initial members.
@@ -170,10 +174,9 @@ func (j *Joiner) register(ctx context.Context) error {
 			return err
 		}
 	}
-	self := j.NodeRecord()
 	err := j.opts.Catalog.Update(ctx, func(t *catalog.Txn) error {
-		r := t.State().Region
-		if err := cmp.Or(j.opts.Identity.CheckRegion(r), version.Check(self.Region, self.ID, r.Level, self.Level)); err != nil {
+		r, self := t.State().Region, j.recordFor(t)
+		if err := cmp.Or(j.opts.Identity.CheckRegion(r), version.Check(self.Region, self.ID, r.Level, j.opts.MaxVersion)); err != nil {
 			return err
 		}
 		// Nodes with an outdated catalog may have admitted a removed disk.

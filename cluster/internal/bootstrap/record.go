@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/internal/rollback"
+	"github.com/roundtabledb/roundtable/cluster/internal/version"
 )
 
 const (
@@ -16,18 +16,45 @@ const (
 )
 
 // NodeRecord is what the catalog should say about this node.
-func (j *Joiner) NodeRecord() *catalog.Node {
+func (j *Joiner) NodeRecord() *catalog.Node { return j.recordIn(j.opts.Catalog.State()) }
+
+func (j *Joiner) recordIn(s *catalog.State) *catalog.Node {
 	f := j.opts.Identity.Read()
-	return &catalog.Node{
+	self := &catalog.Node{
 		ID: j.opts.ID, Region: j.opts.Region, Zone: j.opts.Zone,
 		Store: f.Store, Boot: f.Boot, Process: j.opts.Process, Address: j.opts.Address, Level: j.opts.MaxVersion,
 	}
+	switch {
+	case s.VersionHeld:
+		return self.LimitedTo(s.Region.Level)
+	case j.opts.Home != nil:
+		// A multi-region cluster that got ahead of a region would keep that from rolling back. The
+		// region's version is a safer limit than its hold, which an outdated catalog may not show.
+		return self.LimitedTo(max(s.Region.Level, j.opts.Home.State().Region.Level))
+	}
+	return self
+}
+
+// recordFor is the record to write in t. If the node is configured to hold the cluster version, it
+// does so in the same transaction, because the record alone could let the version rise.
+func (j *Joiner) recordFor(t *catalog.Txn) *catalog.Node {
+	s := t.State()
+	self := j.recordIn(s)
+	if !j.opts.HoldVersion || self.Level <= s.Region.Level || version.Bootstrapping(s) {
+		return self
+	}
+	t.HoldVersion()
+	return self.LimitedTo(s.Region.Level)
 }
 
 // MaintainRecords keeps node records current until ctx ends.
 func (j *Joiner) MaintainRecords(ctx context.Context) {
 	for ctx.Err() == nil {
 		changed := j.opts.Catalog.Changed()
+		var homeChanged <-chan struct{}
+		if j.opts.Home != nil {
+			homeChanged = j.opts.Home.Changed()
+		}
 		s := j.opts.Catalog.State()
 		if known, ok := s.Nodes[j.opts.ID]; ok {
 			j.opts.Detector.Observe(j.opts.ID, rollback.IncarnationOf(known))
@@ -35,14 +62,19 @@ func (j *Joiner) MaintainRecords(ctx context.Context) {
 		if err := j.updateRecords(ctx, s); err != nil && ctx.Err() == nil {
 			j.opts.Logger.Warn("failed to update node records; will retry", "error", err)
 		}
-		duty.Wait(ctx, recordInterval, changed)
+		select {
+		case <-changed:
+		case <-homeChanged:
+		case <-time.After(recordInterval):
+		case <-ctx.Done():
+		}
 	}
 }
 
 // updateRecords corrects this node's record, and those of nodes that were downgraded to a binary
 // that does not report its version.
 func (j *Joiner) updateRecords(ctx context.Context, s *catalog.State) error {
-	self := j.NodeRecord()
+	self := j.recordIn(s)
 	known, ok := s.Nodes[self.ID]
 	wrong := ok && *known != *self && !known.WentBack(self)
 	for id, node := range s.Nodes {
@@ -54,13 +86,14 @@ func (j *Joiner) updateRecords(ctx context.Context, s *catalog.State) error {
 	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
 	defer cancel()
 	return j.opts.Catalog.Update(ctx, func(t *catalog.Txn) error {
+		self := j.recordFor(t)
 		if known, ok := t.State().Nodes[self.ID]; ok && *known != *self && !known.WentBack(self) {
 			t.PutNode(self)
 		}
 		for id, node := range t.State().Nodes {
 			if node.Level > 0 && j.opts.Transport.Silent(id) {
 				older := *node
-				older.Level = 0
+				older.Level, older.Withheld = 0, 0
 				t.PutNode(&older)
 			}
 		}

@@ -168,7 +168,7 @@ func (col *Collector) Region(ctx context.Context) []Node {
 			all[i].Assigned = topology.AssignedPeers(s, all[i].ID)
 		}
 		if record := s.Nodes[all[i].ID]; record != nil {
-			all[i].MaxClusterVersion = cmp.Or(all[i].MaxClusterVersion, record.Level, command.FirstLevel)
+			all[i].MaxClusterVersion = cmp.Or(all[i].MaxClusterVersion, record.Supports())
 		}
 	}
 	return all

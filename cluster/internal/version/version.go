@@ -1,5 +1,6 @@
 // Package version tracks the cluster version, which selects the formats and apply rules that
-// leaders may use. It rises once every registered node supports a newer one, and never falls.
+// leaders may use. It rises once every registered node supports a newer one, unless an operator
+// holds it, and never falls.
 package version
 
 import (
@@ -95,7 +96,7 @@ func Check(region string, id cluster.NodeID, current, supported command.Level) e
 		region, current, id, supported)
 }
 
-// Supported is the highest version that all registered nodes support. Nodes that are down count,
+// Supported is the highest version that all registered nodes offer. Nodes that are down count,
 // because they must apply what they missed.
 func Supported(s *catalog.State) command.Level {
 	if len(s.Nodes) == 0 {

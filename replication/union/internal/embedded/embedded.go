@@ -219,6 +219,7 @@ func (sv *Supervisor) config(union *catalog.Union, l *Node) node.Config {
 	l.endpoint = sv.options.Tunnels.Attach(&c, union)
 	c.ID, c.Lent, c.Region, c.Zone = cluster.NodeID(c.Address), true, union.Name, sv.options.Region
 	c.Dir = sv.dirOf(union.Name)
+	c.HoldVersion, c.Home = false, sv.options.Home.Catalog()
 	c.MemoryBudget = max(c.MemoryBudget/memoryShare, MinMemory)
 	c.Group.CrossRegion = true
 	c.LogCacheBytes = cmp.Or(c.LogCacheBytes, MinMemory) / memoryShare
