@@ -48,6 +48,7 @@ type serveSettings struct {
 	remotes, consoleURLs          []string
 	metricHistory                 bool
 	partitionedIndexes            bool
+	holdVersion                   bool
 	credentials, auditLog         string
 	anyCredentials                bool
 	tls                           tlsSettings
@@ -152,6 +153,7 @@ func (s *serveSettings) flags(cmd *cobra.Command) {
 	f.StringSliceVar(&s.seeds, "seeds", nil, "gossip addresses of other nodes of the region")
 	f.IntVar(&s.expect, "expect", 0, "number of nodes needed to bootstrap the region (default: 1 without seeds, 3 with seeds)")
 	f.StringArrayVar(&s.remotes, "remotes", nil, "peer address of a node in another region, as region=host:port (repeatable); \"roundtable region\" overrides it")
+	f.BoolVar(&s.holdVersion, "hold-version", false, "after an upgrade, keep the cluster version until \"roundtable upgrade finalize\", so that a rollback stays possible")
 	f.StringVar(&s.credentials, "credentials", "", "file with access keys in the format of ~/.aws/credentials, or with users and IAM policies in JSON")
 	f.BoolVar(&s.anyCredentials, "any-credentials", false, "accept any credentials; for tests only")
 	f.BoolVar(&s.metricHistory, "metric-history", true, metricHistoryUsage)
@@ -379,7 +381,7 @@ func (s *serveSettings) config(logger *slog.Logger) (process.Config, error) {
 			ID: cluster.NodeID(s.nodeID), Region: s.region, Zone: s.zone,
 			Dir: s.dataDir, MemoryBudget: memory.engine, LogCacheBytes: memory.log,
 			Address: s.peerAdvertise, Expect: s.expect, Partitions: s.partitions, ReplaceAfter: cmp.Or(s.replaceAfter, -1),
-			Group: tuning, CheckpointEvery: s.checkpointEvery, Throttling: s.throttling,
+			Group: tuning, CheckpointEvery: s.checkpointEvery, Throttling: s.throttling, HoldVersion: s.holdVersion,
 			Integrity: node.IntegrityConfig{ScrubEvery: cmp.Or(s.scrubEvery, -1), ComparePeersEvery: cmp.Or(s.comparePeersEvery, -1)},
 			AutoSplit: s.splits.config(), CPU: newCPUMeter().Usage,
 			Gossip: &node.Gossip{

@@ -107,7 +107,7 @@ func show(out io.Writer, s process.Status) error {
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\n", n.ID, orDash(n.Zone), n.Address, state, len(n.Peers), leads, disk(n.Disk), timeOf(n.Clock), orDash(n.Version))
 	}
-	showClusterVersion(w, s.ClusterVersion, s.Nodes)
+	showClusterVersion(w, s.ClusterVersion, s.VersionHeld, s.Nodes)
 	showRedundancy(w, s.Redundancy, "zone")
 	fmt.Fprint(w, moveWaits(s.Nodes, ""))
 	fmt.Fprintln(w, "\nTABLE\tSTATUS\tGROUP\tLEADER\tPEERS\tITEMS\tBYTES")
@@ -193,7 +193,7 @@ func showStrongCluster(w io.Writer, c hosted.Status) {
 		}
 		fmt.Fprintf(w, "%s\t%s\t%d\t%s\n", n.ID, state, n.Assigned, orDash(n.Version))
 	}
-	showClusterVersion(w, c.ClusterVersion, c.Nodes)
+	showClusterVersion(w, c.ClusterVersion, false, c.Nodes)
 	showRedundancy(w, c.Redundancy, "region")
 	fmt.Fprint(w, moveWaits(c.Nodes, ""))
 	if len(c.Misplaced) > 0 {
@@ -201,8 +201,8 @@ func showStrongCluster(w io.Writer, c hosted.Status) {
 	}
 }
 
-// showClusterVersion prints the cluster version, and the nodes that keep it from rising.
-func showClusterVersion(w io.Writer, version command.Level, nodes []node.NodeStatus) {
+// showClusterVersion prints the cluster version, and what keeps it from rising.
+func showClusterVersion(w io.Writer, version command.Level, held bool, nodes []node.NodeStatus) {
 	if version == 0 { // an older node answered
 		return
 	}
@@ -217,8 +217,13 @@ func showClusterVersion(w io.Writer, version command.Level, nodes []node.NodeSta
 		}
 	}
 	fmt.Fprintf(w, "\nCluster version %d", version)
+	if held {
+		fmt.Fprint(w, ", held")
+	}
 	if len(outdated) > 0 {
 		fmt.Fprintf(w, "; to reach version %d, upgrade these nodes: %s", newest, strings.Join(outdated, ", "))
+	} else if held && newest > version {
+		fmt.Fprintf(w, "; to reach version %d, run roundtable upgrade finalize", newest)
 	}
 	fmt.Fprintln(w)
 }

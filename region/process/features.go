@@ -23,6 +23,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/internal/tablemetrics"
 	"github.com/roundtabledb/roundtable/region/internal/throttling"
+	"github.com/roundtabledb/roundtable/region/internal/upgrade"
 	"github.com/roundtabledb/roundtable/region/kinesisdest"
 	"github.com/roundtabledb/roundtable/region/kms"
 	"github.com/roundtabledb/roundtable/region/lambda"
@@ -46,6 +47,7 @@ func (p *Process) features() []service.Feature {
 		replicationmetrics.Feature,
 		failover.Feature(c.Tuning.WatermarkInterval),
 		outage.Feature,
+		upgrade.Feature,
 		p.store.feature,
 
 		jobs.Feature(c.Tuning.JobConcurrency, p.store.requests.Load),

@@ -28,6 +28,8 @@ type Status struct {
 	Cluster string `json:"cluster"`
 	// ClusterVersion is the feature level in effect. It rises once all nodes support a higher one.
 	ClusterVersion command.Level `json:"clusterVersion,omitempty"`
+	// VersionHeld says that it does not rise until the upgrade is finalized.
+	VersionHeld bool `json:"versionHeld,omitempty"`
 	// Node is the node that says so.
 	Node cluster.NodeID `json:"node"`
 	// Plain is where others reach that node without TLS: api, peers, gossip.
@@ -234,6 +236,7 @@ func (p *Process) Status(ctx context.Context) Status {
 	}
 	state := p.node.Catalog().State()
 	s.ClusterVersion, s.StrongClusters = statuses[0].ClusterVersion, statuses[1:]
+	s.VersionHeld = state.VersionHeld
 	s.Redundancy = statuses[0].Redundancy
 	members := map[*node.Node][]node.NodeStatus{}
 	for i, c := range clusters {

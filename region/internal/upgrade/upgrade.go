@@ -1,0 +1,50 @@
+// Package upgrade is the nodes' part of `roundtable upgrade`, which holds the cluster version so that
+// a release can be rolled back. See docs/design/formats.md.
+package upgrade
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/region/internal/arn"
+	"github.com/roundtabledb/roundtable/region/internal/metrics"
+	"github.com/roundtabledb/roundtable/region/internal/route"
+	"github.com/roundtabledb/roundtable/region/internal/service"
+	"github.com/roundtabledb/roundtable/region/opsguard"
+)
+
+const requestTimeout = 20 * time.Second
+
+// Feature adds the routes. Each responds with the state of the upgrade after its change.
+func Feature(env *service.Env) (service.Service, error) {
+	after := func(pattern, action string, change func(*node.Node, context.Context) error) opsguard.Route {
+		return opsguard.Route{
+			Pattern: pattern, Class: opsguard.Operator, Action: action,
+			Resource: func(*http.Request) string { return arn.Format(opsguard.Service, env.Region, env.Account, "cluster") },
+			Handler: route.JSON(requestTimeout, http.StatusConflict, func(ctx context.Context, _ *http.Request) (any, error) {
+				if change != nil {
+					if err := change(env.Node(), ctx); err != nil {
+						return nil, err
+					}
+				}
+				return env.Clusters().Upgrade(ctx)
+			}),
+		}
+	}
+	m := metrics.NewSet(env.Meters, "upgrade")
+	held := m.IntGauge("roundtable.cluster.version.held", "", "1 while the cluster version is held, otherwise 0.")
+	return service.Service{
+		Routes: []opsguard.Route{
+			after("GET /upgrade", "DescribeUpgrade", nil),
+			after("POST /upgrade/hold", "HoldUpgrade", (*node.Node).HoldVersion),
+			after("POST /upgrade/finalize", "FinalizeUpgrade", (*node.Node).FinalizeVersion),
+		},
+		Metrics: m.OnScrape(func(_ context.Context, o metric.Observer) {
+			o.ObserveInt64(held, metrics.Bool(env.Node().Catalog().State().VersionHeld))
+		}),
+	}, nil
+}
