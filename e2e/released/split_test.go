@@ -70,12 +70,7 @@ func (u *upgrade) refusesSplit(upgraded *harness.Node, outdated string) {
 func upgradeAndSplit(t *testing.T, old release) {
 	u := startRelease(t, old, harness.Options{Regions: 2, NodesIn: map[string]int{"eu-west-1": 1}})
 	ctx, upgraded := u.ctx, u.Regions[0]
-	_, err := sdk.Client(upgraded).UpdateTable(ctx, &dynamodb.UpdateTableInput{
-		TableName:           aws.String("shared"),
-		StreamSpecification: &types.StreamSpecification{StreamEnabled: aws.Bool(true), StreamViewType: types.StreamViewTypeNewAndOldImages},
-	})
-	must(t, err)
-	must(t, sdk.AwaitActive(ctx, sdk.Client(upgraded), "shared", 1))
+	u.enableStream(upgraded, "shared")
 	m := markers{region: upgraded, table: "shared"}
 	m.write(ctx, t)
 
@@ -104,12 +99,22 @@ func upgradeAndSplit(t *testing.T, old release) {
 			t.Errorf("writes failed during the splits: %v", w)
 		}
 	}
-	_, err = sdk.Converge(ctx, u.Regions, "shared")
+	_, err := sdk.Converge(ctx, u.Regions, "shared")
 	must(t, err)
 	for _, w := range writers {
 		u.awaitWrites(w)
 	}
 	m.expectInStream(ctx, t)
+}
+
+// enableStream enables the stream of a table that has a replica in every region.
+func (u *upgrade) enableStream(r *harness.Region, table string) {
+	_, err := sdk.Client(r).UpdateTable(u.ctx, &dynamodb.UpdateTableInput{
+		TableName:           &table,
+		StreamSpecification: &types.StreamSpecification{StreamEnabled: aws.Bool(true), StreamViewType: types.StreamViewTypeNewAndOldImages},
+	})
+	must(u.t, err)
+	must(u.t, sdk.AwaitActive(u.ctx, sdk.Client(r), table, len(u.Regions)-1))
 }
 
 const (
