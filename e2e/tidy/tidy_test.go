@@ -266,7 +266,7 @@ func TestNoGrabBags(t *testing.T) {
 func TestRoot(t *testing.T) {
 	allowed := []string{
 		"cmd", "cluster", "replication", "region", "proto", "storage", "deploy", "e2e", "docs",
-		"go.mod", "go.sum", "Makefile", "README.md", "CONTRIBUTING.md", "LICENSE",
+		"go.mod", "go.sum", "Makefile", "README.md", "CHANGELOG.md", "CONTRIBUTING.md", "LICENSE",
 	}
 	entries, err := os.ReadDir("../..")
 	if err != nil {
