@@ -3,9 +3,9 @@ import { after } from "node:test";
 import { closeBrowser } from "./harness/browser.js";
 import { nodeLogs, stopNodes } from "./harness/nodes.js";
 
-export { openPage, screenshot, screenshots, signIn } from "./harness/browser.js";
+export { openPage, screenshot, screenshots, shows, signIn } from "./harness/browser.js";
 export { Client, eventually } from "./harness/client.js";
-export { admin, startDemo, startDev, startRegions, startServe } from "./harness/nodes.js";
+export { addNode, admin, startDemo, startDev, startRegions, startServe } from "./harness/nodes.js";
 
 after(() => Promise.all([closeBrowser(), stopNodes()]));
 // A fixture that fails outside a test ends the process without running any hook.

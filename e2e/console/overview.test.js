@@ -1,10 +1,8 @@
 import assert from "node:assert/strict";
-import { mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { Node } from "./harness/nodes.js";
-import { nextAddress } from "./harness/ports.js";
-import { eventually, openPage, screenshots, startRegions } from "./harness.js";
+import { addNode, eventually, openPage, screenshots, startRegions } from "./harness.js";
 
 // The tests share one deployment, and break more of it as they go.
 const [us, eu] = await startRegions();
@@ -12,20 +10,6 @@ const [us, eu] = await startRegions();
 const panel = (page, name) => page.getByRole("region", { name, exact: true });
 const finding = (page, hasText) => panel(page, "Needs attention").getByRole("listitem").filter({ hasText });
 const row = (page, name, hasText) => panel(page, name).getByRole("row").filter({ hasText });
-
-/** Starts another node that joins the region of seed. */
-async function addNode(seed, id) {
-  const dir = join(seed.dir, id);
-  mkdirSync(dir);
-  const [api, ops, peer, gossip] = [await nextAddress(), await nextAddress(), await nextAddress(), await nextAddress()];
-  const args = [
-    ...seed.args.filter((arg) => !/^--(node-id|expect|\w+-listen|\w+-advertise)=/.test(arg)),
-    ...[`--node-id=${id}`, `--api-listen=${api}`, `--ops-listen=${ops}`, `--peer-listen=${peer}`],
-    ...[`--peer-advertise=${peer}`, `--gossip-listen=${gossip}`, `--gossip-advertise=${gossip}`],
-    seed.args.find((arg) => arg.startsWith("--gossip-advertise=")).replace("gossip-advertise", "seeds"),
-  ];
-  return new Node({ dir, args, api: `http://${api}`, url: `http://${ops}`, region: seed.region }).start();
-}
 
 test("an empty deployment says how to begin, and is navigated by keyboard", async (t) => {
   const page = await openPage(t, us);

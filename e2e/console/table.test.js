@@ -1,7 +1,7 @@
 // The Details, Metrics and Load tabs of a table.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { admin, eventually, openPage, screenshots, startDev, startRegions, startServe } from "./harness.js";
+import { admin, eventually, openPage, screenshots, shows, startDev, startRegions, startServe } from "./harness.js";
 
 /** @typedef {import("playwright-core").Page} Page */
 
@@ -93,14 +93,6 @@ await Promise.all([
 
 /** @param {Page} page @param {string} name */
 const panel = (page, name) => page.getByRole("region", { name, exact: true });
-
-/** Waits until an element's text, with its white space collapsed, matches. @param {import("playwright-core").Locator} locator @param {RegExp} pattern */
-function shows(locator, pattern) {
-  return eventually(async () => {
-    assert.match((await locator.innerText()).replace(/\s+/g, " "), pattern);
-    return true;
-  }, `the text ${pattern}`);
-}
 
 /**
  * Changes the node's responses to an operation, for states that take minutes to reach or pass too quickly.
@@ -386,6 +378,16 @@ test("a thousand partitions, a cost estimate and a backfill", async (t) => {
   await page.getByRole("link", { name: "Details" }).click();
   await page.reload();
   await shows(panel(page, "Indexes"), /new Global CREATING Backfilling/);
+
+  const status = await dev.operator("GET", "/status");
+  const [partition] = status.tables[0].partitions;
+  Object.assign(partition, { items: 4000, behind: 3000 });
+  await page.route("**/status", (route) => route.fulfill({ json: status }));
+  await shows(panel(page, "Indexes"), /Backfilling, 3,000 items left\. It cannot be read yet\. 25%/);
+  await screenshots(page, "details-backfill");
+  partition.behind = 0;
+  status.partitionedIndexes = [{ table: "plain", index: "new", phase: "backfilling", percent: 40 }];
+  await shows(panel(page, "Indexes"), /Backfilling\. It cannot be read yet\. 40%/);
 });
 
 test("a denied panel says so beside working ones", async (t) => {

@@ -4,7 +4,7 @@ import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { chromium } from "playwright-core";
-import { timeout } from "./client.js";
+import { eventually, timeout } from "./client.js";
 import { nodeLogs } from "./nodes.js";
 
 /** @typedef {import("playwright-core").Page} Page */
@@ -50,11 +50,12 @@ export async function closeBrowser() {
  * @param {import("node:test").TestContext} t
  * @param {{url: string}} node
  * @param {string} route such as "#/tables"
- * @param {{width?: number, colorScheme?: "light" | "dark", timezoneId?: string, remote?: boolean, user?: import("./client.js").Credentials}} options
+ * @param {{width?: number, colorScheme?: "light" | "dark", timezoneId?: string, remote?: boolean, user?: import("./client.js").Credentials, others?: {url: string}[]}} options
  *   `user` signs in. `remote` uses a host name that is not local, as a browser on another machine does.
+ *   `others` are nodes whose consoles the test navigates to. No page may call them from another origin.
  */
 export async function openPage(t, node, route = "#/", options = {}) {
-  const { width = 1280, colorScheme = "light", timezoneId = "UTC", remote, user } = options;
+  const { width = 1280, colorScheme = "light", timezoneId = "UTC", remote, user, others = [] } = options;
   const origin = remote ? node.url.replace("127.0.0.1", remoteHost) : node.url;
   const context = await (await launch()).newContext({
     baseURL: `${origin}/console/`,
@@ -65,7 +66,11 @@ export async function openPage(t, node, route = "#/", options = {}) {
     reducedMotion: "reduce",
   });
   context.setDefaultTimeout(timeout);
-  const problems = watch(context, origin);
+  const problems = watch(
+    context,
+    origin,
+    others.map((other) => other.url),
+  );
   // Chromium does not let an intercepted page of a remote host call loopback.
   if (process.env.CONSOLE_SOURCE === "1" && !remote) await serveSource(context, node.url);
   const page = await context.newPage();
@@ -79,8 +84,11 @@ export async function openPage(t, node, route = "#/", options = {}) {
   return page;
 }
 
-/** Returns a list that collects a context's problems. @param {import("playwright-core").BrowserContext} context @param {string} origin */
-function watch(context, origin) {
+/**
+ * Returns a list that collects a context's problems.
+ * @param {import("playwright-core").BrowserContext} context @param {string} origin @param {string[]} others
+ */
+function watch(context, origin, others) {
   /** @type {string[]} */
   const problems = [];
   context.on("weberror", (event) => problems.push(`uncaught error: ${event.error().stack ?? event.error()}`));
@@ -90,6 +98,8 @@ function watch(context, origin) {
   });
   context.on("request", (request) => {
     const url = new URL(request.url());
+    const isOwn = () => request.isNavigationRequest() || new URL(request.frame().url()).origin === url.origin;
+    if (others.includes(url.origin) && isOwn()) return;
     if (url.protocol !== "data:" && url.origin !== origin) problems.push(`request to another origin: ${url}`);
   });
   return problems;
@@ -102,7 +112,9 @@ function watch(context, origin) {
 async function serveSource(context, nodeURL) {
   const response = await fetch(`${nodeURL}/console/`);
   await response.text();
-  const headers = { "content-security-policy": response.headers.get("content-security-policy") ?? "" };
+  const headers = Object.fromEntries(
+    ["content-security-policy", "referrer-policy"].map((name) => [name, response.headers.get(name) ?? ""]),
+  );
   /** @param {URL} url */
   const file = (url) =>
     join(repository, "region/console/static", url.pathname.slice("/console/".length) || "index.html");
@@ -129,6 +141,14 @@ export async function signIn(page, user) {
   await page.getByLabel(/^Secret/i).fill(user.secretAccessKey);
   await page.getByRole("button", { name: "Sign in" }).click();
   await page.getByRole("button", { name: "Sign out" }).waitFor();
+}
+
+/** Waits until an element's text, with its white space collapsed, matches. @param {import("playwright-core").Locator} locator @param {RegExp} pattern */
+export function shows(locator, pattern) {
+  return eventually(async () => {
+    assert.match((await locator.innerText()).replace(/\s+/g, " "), pattern);
+    return true;
+  }, `the text ${pattern}`);
 }
 
 /** Saves the whole page and returns the file's path. @param {Page} page @param {string} name */

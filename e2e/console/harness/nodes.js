@@ -1,6 +1,6 @@
 // Starts real nodes from ROUNDTABLE_BINARY.
 import { spawn } from "node:child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -147,6 +147,22 @@ export async function startRegions(regions = ["us-east-1", "eu-west-1"], { users
     return node.start();
   });
   return Promise.all(starting);
+}
+
+/** Starts another node that joins the region of seed. @param {Node} seed @param {string} id */
+export async function addNode(seed, id) {
+  const dir = join(seed.dir, id);
+  mkdirSync(dir);
+  const credentials = join(seed.dir, "credentials.json");
+  if (existsSync(credentials)) copyFileSync(credentials, join(dir, "credentials.json"));
+  const [api, ops, peer, gossip] = [await nextAddress(), await nextAddress(), await nextAddress(), await nextAddress()];
+  const args = [
+    ...seed.args.filter((arg) => !/^--(node-id|expect|\w+-listen|\w+-advertise)=/.test(arg)),
+    ...[`--node-id=${id}`, `--api-listen=${api}`, `--ops-listen=${ops}`, `--peer-listen=${peer}`],
+    ...[`--peer-advertise=${peer}`, `--gossip-listen=${gossip}`, `--gossip-advertise=${gossip}`],
+    seed.args.find((arg) => arg.startsWith("--gossip-advertise=")).replace("gossip-advertise", "seeds"),
+  ];
+  return new Node({ dir, args, api: `http://${api}`, url: `http://${ops}`, region: seed.region }).start();
 }
 
 /** Writes a credentials file and returns the users' keys. @param {string} path @param {Record<string, object[]>} users */

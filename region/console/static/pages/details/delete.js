@@ -3,17 +3,9 @@ import { config, dynamodb } from "../../lib/api.js";
 import { html, useState } from "../../lib/preact.js";
 import { navigate } from "../../lib/route.js";
 import { Badge, confirm, Dialog, ErrorNotice, Field, ManualLink, Panel, toast, useAction } from "../../lib/ui.js";
+import { remainingRegions } from "./change.js";
 
 /** @typedef {import("../../lib/types.js").TableDescription} Table */
-
-/**
- * Returns the other regions that keep the table.
- * @param {Table} table
- */
-const remainingRegions = (table) =>
-  (table.Replicas ?? [])
-    .filter((r) => r.RegionName !== config.region && r.ReplicaStatus !== "DELETING")
-    .map((r) => r.RegionName);
 
 /** @param {{table: Table}} props */
 function Consequences({ table }) {

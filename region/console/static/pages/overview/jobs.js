@@ -3,7 +3,7 @@
 import { plural, time } from "../../lib/format.js";
 import { html } from "../../lib/preact.js";
 import { Badge, DataTable, ErrorNotice, Panel, Progress } from "../../lib/ui.js";
-import { sum } from "./status.js";
+import { indexBackfill } from "./status.js";
 import { TableLinks } from "./table-links.js";
 
 /** @typedef {import("./status.js").Status} Status */
@@ -61,14 +61,13 @@ function* maintenanceRows(status) {
         yield { kind: "Replica deletion", subject, detail: `In ${region}` };
       }
     }
-    const behind = sum(partitions, (partition) => partition.behind ?? 0);
-    if (behind > 0) {
-      const items = sum(partitions, (partition) => partition.items);
+    const backfill = indexBackfill(partitions);
+    if (backfill) {
       yield {
         kind: "Index backfill",
         subject,
-        fraction: 1 - behind / Math.max(items, behind),
-        detail: `${plural(behind, "item")} left`,
+        fraction: backfill.fraction,
+        detail: `${plural(backfill.left, "item")} left`,
       };
     }
     if (move) {

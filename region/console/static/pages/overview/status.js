@@ -120,6 +120,16 @@ export function sum(list, value) {
   return list.reduce((total, element) => total + value(element), 0);
 }
 
+/**
+ * Returns the progress of the index backfill in a table's partitions, if their leaders report one.
+ * @param {Partition[]} partitions
+ */
+export function indexBackfill(partitions) {
+  const left = sum(partitions, (partition) => partition.behind ?? 0);
+  const items = sum(partitions, (partition) => partition.items);
+  return left > 0 ? { left, fraction: 1 - left / Math.max(items, left) } : undefined;
+}
+
 /** @param {Remote} remote */
 export function isLagging(remote) {
   return millis(remote.lagNanos) > 60_000;

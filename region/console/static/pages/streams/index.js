@@ -5,12 +5,12 @@ import { Readers } from "./readers.js";
 import { Shards, Stream } from "./stream.js";
 
 /** @param {import("../../lib/types.js").TableProps} props */
-export default function Streams({ table }) {
+export default function Streams({ table, reload }) {
   const name = table.TableName;
   const arn = table.LatestStreamArn;
   return html`<div class="stack">
     <div class="streams-top">
-      <${Stream} table=${table} />
+      <${Stream} table=${table} reload=${reload} />
       ${arn && html`<${Readers} name=${name} label=${table.LatestStreamLabel} />`}
     </div>
     <${Triggers} name=${name} streamArn=${arn} />

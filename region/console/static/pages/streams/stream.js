@@ -4,18 +4,13 @@ import { bytes, count } from "../../lib/format.js";
 import { useLoad } from "../../lib/load.js";
 import { html } from "../../lib/preact.js";
 import { Badge, DataTable, Facts, ManualLink, Panel } from "../../lib/ui.js";
+import { streamViews } from "../tables/definition.js";
+import { StreamControls } from "./controls.js";
 
 /**
  * @typedef {import("../../lib/types.js").TableDescription} TableDescription
  * @typedef {{ShardId: string, ParentShardId?: string, SequenceNumberRange: {StartingSequenceNumber: string, EndingSequenceNumber?: string}}} Shard
  */
-
-const views = new Map([
-  ["NEW_AND_OLD_IMAGES", "New and old images"],
-  ["NEW_IMAGE", "New image"],
-  ["OLD_IMAGE", "Old image"],
-  ["KEYS_ONLY", "Keys only"],
-]);
 
 /**
  * @param {TableDescription} table
@@ -67,7 +62,7 @@ function Settings({ table }) {
         ? html`<${Badge} tone="ok">On<//>`
         : html`<${Badge} tone="neutral">Off<//> Its records stay readable until they expire.`,
     ],
-    ...(enabled ? [["View type", views.get(table.StreamSpecification?.StreamViewType ?? "")]] : []),
+    ...(enabled ? [["View type", streamViews.get(table.StreamSpecification?.StreamViewType ?? "")]] : []),
     [
       "Retention",
       html`${loaded(retention)}${strong && ", or longer if set so on another replica"} · <${ManualLink} page="streams.md#retention">How to change it<//>`,
@@ -77,17 +72,17 @@ function Settings({ table }) {
   ]} />`;
 }
 
-/** @param {{table: TableDescription}} props */
-export function Stream({ table }) {
+/** @param {{table: TableDescription, reload: () => void}} props */
+export function Stream({ table, reload }) {
   return html`<${Panel} title="Stream">
     ${
       table.LatestStreamArn
         ? html`<${Settings} table=${table} />`
         : html`<p>
-            <${Badge} tone="neutral">Off<//> This table has no stream. Turn one on with the <code>StreamSpecification</code> of UpdateTable.
-            ${" "}<${ManualLink} page="streams.md">About streams<//>
+            <${Badge} tone="neutral">Off<//> This table has no stream. <${ManualLink} page="streams.md">About streams<//>
           </p>`
     }
+    <${StreamControls} table=${table} reload=${reload} />
   <//>`;
 }
 

@@ -32,9 +32,10 @@ export function Select({ label, hint, value, options, onValue }) {
 
 /**
  * The form of a dialog. submit is a result of useAction.
- * @param {{action: string, submit: {run: () => unknown, busy: boolean, error?: Error}, onCancel: () => void, children: unknown}} props
+ * @param {{action: string, danger?: boolean, submit: {run: () => unknown, busy: boolean, error?: Error}, onCancel: () => void,
+ *   children: unknown}} props
  */
-export function Form({ action, submit, onCancel, children }) {
+export function Form({ action, danger, submit, onCancel, children }) {
   const buttons = useRef(/** @type {HTMLElement | null} */ (null));
   // The error is above the buttons, which a long form has scrolled out of view.
   useEffect(() => {
@@ -50,7 +51,7 @@ export function Form({ action, submit, onCancel, children }) {
     <${ErrorNotice} error=${submit.error} />
     <div class="row dialog-actions" ref=${buttons}>
       <button type="button" onClick=${onCancel}>Cancel</button>
-      <button type="submit" class="primary" aria-disabled=${submit.busy}>${action}</button>
+      <button type="submit" class=${danger ? "danger" : "primary"} aria-disabled=${submit.busy}>${action}</button>
     </div>
   </form>`;
 }

@@ -3,43 +3,21 @@ import { config, dynamodb } from "../../lib/api.js";
 import { html, useEffect, useRef, useState } from "../../lib/preact.js";
 import { navigate, tableHref } from "../../lib/route.js";
 import { Badge, Dialog, ManualLink, Notice, toast, useAction } from "../../lib/ui.js";
-import { Form, Input, NameInput, Select } from "./controls.js";
-import { createTableInput, emptyDefinition, newIndex } from "./definition.js";
+import { Form, NameInput, Select } from "./controls.js";
+import { createTableInput, emptyDefinition, newIndex, streamViews } from "./definition.js";
+import { Capacity, IndexFields, Keys } from "./fields.js";
 import { addReplica } from "./replicas.js";
 
 /**
  * @typedef {import("./definition.js").Definition} Definition
  * @typedef {import("./definition.js").Index} Index
- * @typedef {import("./definition.js").Key} Key
  * @typedef {import("./replicas.js").Outcome} Outcome
  * @typedef {{definition: Definition, set: (change: Partial<Definition>) => void}} SectionProps
  */
 
 const maxIndexes = 20;
-const keyTypes = Object.entries({ S: "String", N: "Number", B: "Binary" });
 const billingModes = Object.entries({ PAY_PER_REQUEST: "On-demand", PROVISIONED: "Provisioned" });
-const projections = Object.entries({ ALL: "All attributes", KEYS_ONLY: "Keys only" });
-const streamViews = Object.entries({
-  "": "Off",
-  NEW_AND_OLD_IMAGES: "New and old images",
-  NEW_IMAGE: "New image",
-  OLD_IMAGE: "Old image",
-  KEYS_ONLY: "Keys only",
-});
-
-/** @param {{partition: Key, sort: Key, set: (change: {partition?: Key, sort?: Key}) => void}} props */
-function Keys({ partition, sort, set }) {
-  return html`<div class="tables-pair">
-    <${Input} label="Partition key" required value=${partition.name}
-      onValue=${(/** @type {string} */ name) => set({ partition: { ...partition, name } })} />
-    <${Select} label="Partition key type" options=${keyTypes} value=${partition.type}
-      onValue=${(/** @type {string} */ type) => set({ partition: { ...partition, type } })} />
-    <${Input} label="Sort key" placeholder="Optional" value=${sort.name}
-      onValue=${(/** @type {string} */ name) => set({ sort: { ...sort, name } })} />
-    <${Select} label="Sort key type" options=${keyTypes} value=${sort.type}
-      onValue=${(/** @type {string} */ type) => set({ sort: { ...sort, type } })} />
-  </div>`;
-}
+const streams = [["", "Off"], ...streamViews];
 
 /** @param {SectionProps} props */
 function Settings({ definition: d, set }) {
@@ -47,14 +25,8 @@ function Settings({ definition: d, set }) {
   return html`<div class="tables-pair">
     <${Select} label="Billing mode" options=${billingModes} value=${d.billing}
       onValue=${(/** @type {string} */ billing) => set({ billing, replicas: [] })} />
-    <${Select} label="Stream" options=${streamViews} value=${d.stream} onValue=${(/** @type {string} */ stream) => set({ stream })} />
-    ${
-      d.billing === "PROVISIONED" &&
-      html`<${Input} label="Read capacity units" hint=${hint} type="number" min="1" required value=${d.readUnits}
-          onValue=${(/** @type {string} */ readUnits) => set({ readUnits })} />
-        <${Input} label="Write capacity units" hint=${hint} type="number" min="1" required value=${d.writeUnits}
-          onValue=${(/** @type {string} */ writeUnits) => set({ writeUnits })} />`
-    }
+    <${Select} label="Stream" options=${streams} value=${d.stream} onValue=${(/** @type {string} */ stream) => set({ stream })} />
+    ${d.billing === "PROVISIONED" && html`<${Capacity} units=${d} hint=${hint} set=${set} />`}
   </div>`;
 }
 
@@ -67,12 +39,7 @@ function Indexes({ definition: { indexes }, set }) {
       set({ indexes: indexes.map((other) => (other === index ? { ...index, ...change } : other)) });
     return html`<fieldset key=${index.id} class="stack">
       <legend>Index ${i + 1}</legend>
-      <div class="tables-pair">
-        <${NameInput} label="Index name" value=${index.name} onValue=${(/** @type {string} */ name) => update({ name })} />
-        <${Select} label="Projection" options=${projections} value=${index.projection}
-          onValue=${(/** @type {string} */ projection) => update({ projection })} />
-      </div>
-      <${Keys} partition=${index.partition} sort=${index.sort} set=${update} />
+      <${IndexFields} index=${index} set=${update} />
       <div><button type="button" onClick=${() => set({ indexes: indexes.filter((other) => other !== index) })}>Remove index</button></div>
     </fieldset>`;
   };

@@ -1,8 +1,9 @@
-// The values of the "Create table" form, and the request that they stand for.
+// The values of the "Create table" and "Add index" forms, and the requests that they stand for.
 
 /**
  * @typedef {{name: string, type: string}} Key an empty name means no key
- * @typedef {{id: number, name: string, partition: Key, sort: Key, projection: string}} Index
+ * @typedef {{id: number, name: string, partition: Key, sort: Key, projection: string, included: string}} Index
+ * @typedef {{readUnits: string, writeUnits: string}} Units
  * @typedef {object} Definition
  * @property {string} name
  * @property {Key} partition
@@ -14,6 +15,13 @@
  * @property {string} stream the view type, or "" for no stream
  * @property {string[]} replicas
  */
+
+export const streamViews = new Map([
+  ["NEW_AND_OLD_IMAGES", "New and old images"],
+  ["NEW_IMAGE", "New image"],
+  ["OLD_IMAGE", "Old image"],
+  ["KEYS_ONLY", "Keys only"],
+]);
 
 /** @type {Key} */
 const noKey = { name: "", type: "S" };
@@ -36,7 +44,51 @@ export const emptyDefinition = {
  * @returns {Index}
  */
 export function newIndex(others) {
-  return { id: (others.at(-1)?.id ?? 0) + 1, name: "", partition: noKey, sort: noKey, projection: "ALL" };
+  return { id: (others.at(-1)?.id ?? 0) + 1, name: "", partition: noKey, sort: noKey, projection: "ALL", included: "" };
+}
+
+/** @param {{partition: Key, sort: Key}} keyed */
+const keysOf = ({ partition, sort }) => (sort.name ? [partition, sort] : [partition]);
+
+/** @param {{partition: Key, sort: Key}} keyed */
+const keySchema = (keyed) =>
+  keysOf(keyed).map(({ name }, i) => ({ AttributeName: name, KeyType: i === 0 ? "HASH" : "RANGE" }));
+
+/** @param {{partition: Key, sort: Key}[]} all */
+function attributeDefinitions(all) {
+  /** @type {Map<string, string>} */
+  const types = new Map();
+  for (const { name, type } of all.flatMap(keysOf)) {
+    if ((types.get(name) ?? type) !== type) {
+      throw new Error(`The attribute “${name}” has two different types. Give it the same type in every key.`);
+    }
+    types.set(name, type);
+  }
+  return [...types].map(([AttributeName, AttributeType]) => ({ AttributeName, AttributeType }));
+}
+
+/** @param {Units | undefined} units */
+const throughput = (units) =>
+  units && { ReadCapacityUnits: Number(units.readUnits), WriteCapacityUnits: Number(units.writeUnits) };
+
+/**
+ * @param {Index} index
+ * @param {Units | undefined} units
+ */
+function globalIndex(index, units) {
+  const included = index.included
+    .split(",")
+    .map((name) => name.trim())
+    .filter(Boolean);
+  return {
+    IndexName: index.name,
+    KeySchema: keySchema(index),
+    Projection: {
+      ProjectionType: index.projection,
+      NonKeyAttributes: index.projection === "INCLUDE" ? included : undefined,
+    },
+    ProvisionedThroughput: throughput(units),
+  };
 }
 
 /**
@@ -44,35 +96,26 @@ export function newIndex(others) {
  * @param {Definition} d
  */
 export function createTableInput(d) {
-  /** @type {Map<string, string>} */
-  const types = new Map();
-  /** @param {{partition: Key, sort: Key}} keys */
-  const keySchema = ({ partition, sort }) =>
-    (sort.name ? [partition, sort] : [partition]).map(({ name, type }, i) => {
-      if ((types.get(name) ?? type) !== type) {
-        throw new Error(`The attribute “${name}” has two different types. Give it the same type in every key.`);
-      }
-      types.set(name, type);
-      return { AttributeName: name, KeyType: i === 0 ? "HASH" : "RANGE" };
-    });
-  const throughput =
-    d.billing === "PROVISIONED"
-      ? { ReadCapacityUnits: Number(d.readUnits), WriteCapacityUnits: Number(d.writeUnits) }
-      : undefined;
-  const tableKeys = keySchema(d);
-  const indexes = d.indexes.map((index) => ({
-    IndexName: index.name,
-    KeySchema: keySchema(index),
-    Projection: { ProjectionType: index.projection },
-    ProvisionedThroughput: throughput,
-  }));
+  const units = d.billing === "PROVISIONED" ? d : undefined;
   return {
     TableName: d.name,
-    KeySchema: tableKeys,
-    AttributeDefinitions: [...types].map(([AttributeName, AttributeType]) => ({ AttributeName, AttributeType })),
+    KeySchema: keySchema(d),
+    AttributeDefinitions: attributeDefinitions([d, ...d.indexes]),
     BillingMode: d.billing,
-    ProvisionedThroughput: throughput,
-    GlobalSecondaryIndexes: indexes.length > 0 ? indexes : undefined,
+    ProvisionedThroughput: throughput(units),
+    GlobalSecondaryIndexes: d.indexes.length > 0 ? d.indexes.map((index) => globalIndex(index, units)) : undefined,
     StreamSpecification: d.stream ? { StreamEnabled: true, StreamViewType: d.stream } : undefined,
+  };
+}
+
+/**
+ * Returns the members of UpdateTable that add an index. It throws as createTableInput does.
+ * @param {Index} index
+ * @param {Units | undefined} units for a provisioned table
+ */
+export function createIndexInput(index, units) {
+  return {
+    AttributeDefinitions: attributeDefinitions([index]),
+    GlobalSecondaryIndexUpdates: [{ Create: globalIndex(index, units) }],
   };
 }
