@@ -128,6 +128,7 @@ func (d *demo) startNode(ctx context.Context, at place) error {
 		OperationsOnAPI: true,
 		Console:         true,
 		ConsoleRouting:  true,
+		ConsoleURLs:     map[string]string{},
 		MetricHistory:   true,
 		ObjectStore:     d.store,
 		Destinations:    d.destinations,
@@ -150,6 +151,7 @@ func (d *demo) startNode(ctx context.Context, at place) error {
 		c.Node.Gossip.Seeds = append(c.Node.Gossip.Seeds, d.gossipAddress(place{at.region, n}))
 	}
 	for r, name := range demoRegions {
+		c.ConsoleURLs[name] = "http://" + d.endpoint(r)
 		for n := range demoNodes {
 			if r != at.region {
 				c.Remotes[name] = append(c.Remotes[name], d.peerAddress(place{r, n}))

@@ -35,6 +35,7 @@ x-node: &node
     # The GSIs of tables with more than eight partitions get their own, and lag as on AWS.
     ROUNDTABLE_PARTITIONED_INDEXES: ${ROUNDTABLE_PARTITIONED_INDEXES:-true}
     ROUNDTABLE_METRIC_HISTORY: ${ROUNDTABLE_METRIC_HISTORY:-true}
+    ROUNDTABLE_CONSOLE_URL: us-east-1=http://127.0.0.1:${ROUNDTABLE_PORTS:-}9101,eu-west-1=http://127.0.0.1:${ROUNDTABLE_PORTS:-}9201,ap-northeast-1=http://127.0.0.1:${ROUNDTABLE_PORTS:-}9301
   stop_grace_period: 30s
   healthcheck:
     test: ["CMD", "/roundtable", "health", "--endpoint", "http://127.0.0.1:8080"]

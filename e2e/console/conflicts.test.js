@@ -391,7 +391,7 @@ test("a newcomer gets from the demo's address to a conflict", async (t) => {
   await Promise.all(regions.map((node) => node.stop()));
   const demo = await startDemo();
   await eventually(() => demo.output.includes(`${demo.url}/console/`), "the demo to print the console's address");
-  const page = await openPage(t, demo, "");
+  const page = await openPage(t, demo, "", { others: demo.regions.slice(1) });
   await page.getByRole("link", { name: "See a conflict between regions" }).click();
   for (const region of ["eu-west-1", "ap-northeast-1"]) {
     await page.getByLabel("Other region").selectOption(region);
@@ -407,4 +407,10 @@ test("a newcomer gets from the demo's address to a conflict", async (t) => {
     await page.getByRole("listitem", { name: region }).getByText("Connected").waitFor();
   }
   await screenshots(page, "conflicts-demo");
+
+  const { hash } = new URL(page.url());
+  await page.getByRole("button", { name: "Switch region" }).click();
+  await page.getByRole("dialog").getByRole("link", { name: "ap-northeast-1" }).click();
+  await page.getByRole("button", { name: "Switch region, now ap-northeast-1" }).waitFor();
+  assert.equal(page.url(), `${demo.regions[2].url}/console/${hash}`);
 });

@@ -28,6 +28,10 @@ const views = [
   ["create-table", "#/tables", (page) => openDialog(page, "Create table")],
   ["long-name", `#/tables/${longName}/details`, (page) => button(page, "Delete table").waitFor()],
   ["details", "#/tables/orders/details", (page) => text(page, "byCustomer")],
+  ["add-index", "#/tables/orders/details", (page) => openDialog(page, "Add index")],
+  ["enable-ttl", "#/tables/orders/details", (page) => openDialog(page, "Turn on TTL")],
+  ["add-replica", `#/tables/${longName}/details`, (page) => openDialog(page, "Add replica")],
+  ["enable-stream", `#/tables/${longName}/streams`, (page) => openDialog(page, "Turn on stream")],
   ["items", "#/tables/orders/items", (page) => text(page, "order-1003")],
   [
     "item-editor",
@@ -58,6 +62,9 @@ const views = [
       await text(page, "order-1003");
     },
   ],
+  ["nodes", "#/nodes", (page) => panel(page, "Memory").locator("canvas").waitFor()],
+  ["events", "#/events", (page) => page.getByRole("table", { name: "Events" }).waitFor()],
+  ["region-switcher", "#/events", (page) => openDialog(page, /^Switch region/)],
   ["manual", "manual/hot-keys.md", (page) => page.getByRole("heading", { level: 1 }).waitFor()],
 ];
 

@@ -30,6 +30,8 @@ test("the manual's permissions are enough to view the pages, and the longest nam
   const page = await openPage(t, node, "#/", { user: node.users.viewer, width: 400 });
   const panels = {
     "": "Running jobs",
+    nodes: "Memory",
+    events: "Recent events in us-east-1",
     tables: "Tables in us-east-1",
     [`tables/${name}/details`]: "Tags",
     [`tables/${name}/metrics`]: "Requests",

@@ -4,6 +4,7 @@ import { callerIdentity, config, loadConfig, rejectsCredentials } from "./lib/ap
 import { useLoad } from "./lib/load.js";
 import { Page } from "./lib/page.js";
 import { html, render, useLayoutEffect, useMemo, useRef, useState } from "./lib/preact.js";
+import { RegionSwitcher } from "./lib/region-switcher.js";
 import { parseRoute } from "./lib/route.js";
 import { expireSession, onSessionChange, session, setSession } from "./lib/session.js";
 import { SignIn } from "./lib/sign-in.js";
@@ -17,6 +18,8 @@ const sections = [
   { path: "", page: "overview", title: "Overview" },
   { path: "tables", page: "tables", title: "Tables" },
   { path: "partiql", page: "partiql", title: "PartiQL" },
+  { path: "nodes", page: "nodes", title: "Nodes" },
+  { path: "events", page: "events", title: "Events" },
 ];
 
 /**
@@ -66,7 +69,7 @@ function User({ user }) {
 function Header({ section, navigation, user }) {
   return html`<header class="masthead">
     <a class="brand" href="#/"><img src="favicon.svg" alt="" width="22" height="22" />Roundtable</a>
-    <span class="region" title="Node ${config.node}, version ${config.version}">${config.region}</span>
+    <${RegionSwitcher} />
     <nav class="sections" aria-label="Main">
       ${navigation && sections.map(({ path, title }) => html`<a href="#/${path}" aria-current=${path === section ? "page" : undefined}>${title}</a>`)}
       <${ManualLink} page="console.md">Manual<//>

@@ -17,6 +17,8 @@ export const config = {
   signIn: false,
   /** @type {string[]} */
   regions: [],
+  /** @type {Record<string, string>} the origins of regions' consoles, as far as the node knows them */
+  urls: {},
   routing: false,
   apiRefusal: "",
 };

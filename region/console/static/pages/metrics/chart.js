@@ -10,6 +10,7 @@ const large = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const small = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
 const compact = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
 const clock = new Intl.DateTimeFormat("en", { hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
+const preciseClock = new Intl.DateTimeFormat("en", { timeStyle: "medium", hourCycle: "h23" });
 const day = new Intl.DateTimeFormat("en", { month: "short", day: "numeric" });
 
 /** @param {number|null|undefined} value */
@@ -112,6 +113,7 @@ export function Chart({ title, times, series }) {
   const [cursor, setCursor] = useState(/** @type {number|null} */ (null));
   const at = cursor !== null && cursor < times.length ? cursor : null;
   const hasTotals = series.some((s) => s.total !== null);
+  const cursorClock = times[1] - times[0] < 60 ? preciseClock : clock;
   const rows = series.map((s, i) => {
     const known = s.values.filter((value) => value !== null);
     return html`<tr key=${s.label}>
@@ -126,7 +128,7 @@ export function Chart({ title, times, series }) {
     <table class="chart-legend" aria-label=${title}>
       <thead>
         <tr>
-          <th scope="col">${at === null ? "Series" : `${day.format(times[at] * 1000)}, ${clock.format(times[at] * 1000)}`}</th>
+          <th scope="col">${at === null ? "Series" : `${day.format(times[at] * 1000)}, ${cursorClock.format(times[at] * 1000)}`}</th>
           <th scope="col">${at === null ? "Latest" : "Value"}</th>
           <th scope="col">Peak</th>
           ${hasTotals && html`<th scope="col">Total</th>`}
