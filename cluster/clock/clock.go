@@ -43,6 +43,9 @@ type Tuning struct {
 	// IgnoreRegions keeps the node from asking other regions for their time. It is
 	// for simulations that move the clocks on purpose.
 	IgnoreRegions bool
+	// Virtual makes Options.Wall the monotonic clock too, so that a step forward counts as time
+	// that has passed and takes effect at once. It is for tests that move all clocks together.
+	Virtual bool
 }
 
 func (t *Tuning) ensureDefaults() {
@@ -115,6 +118,9 @@ func New(o Options) *Clock {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	c := &Clock{options: o, begin: time.Now(), wanted: make(chan struct{}, 1), known: make(chan struct{})}
+	if o.Tuning.Virtual {
+		c.begin = o.Wall()
+	}
 	c.belief.Store(&belief{})
 	c.remotes.Store(&remotes{})
 	return c
@@ -150,7 +156,12 @@ var errUnknown = storage.Errorf(storage.Unavailable, "clock: the time is not kno
 func (c *Clock) Tuning() Tuning { return c.options.Tuning }
 
 // elapsed is what the monotonic clock reads.
-func (c *Clock) elapsed() time.Duration { return time.Since(c.begin) }
+func (c *Clock) elapsed() time.Duration {
+	if c.options.Tuning.Virtual {
+		return c.options.Wall().Sub(c.begin)
+	}
+	return time.Since(c.begin)
+}
 
 // Status is how a node's clock is.
 type Status struct {

@@ -36,6 +36,12 @@ func (n *Node) ApplySettings(ctx context.Context, table *catalog.Table) error {
 	return n.maintenance.ApplySettings(ctx, table)
 }
 
+// ExpireNow starts the expiry and trimming that are due at a time, without waiting for the next poll.
+// It returns the tables that need another call, among those of which this node leads a partition.
+func (n *Node) ExpireNow(ctx context.Context, at time.Time) (pending []string) {
+	return n.maintenance.ExpireNow(ctx, at)
+}
+
 // Purge deletes stream or conflict records of an existing or deleted table before their retention
 // ends. If more is set, the deadline passed first and another call continues.
 func (n *Node) Purge(ctx context.Context, table *catalog.Table, req command.TrimRequest, deadline time.Time) (deleted uint64, more bool, err error) {
