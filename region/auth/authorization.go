@@ -69,15 +69,20 @@ func readAuthorization(r *http.Request) (a authorization, err error) {
 
 // SignedRegion returns the region in a request's credential scope, or "" if it has none. It verifies
 // nothing, and ignores other faults of the signature: they are for that region to report.
-func SignedRegion(r *http.Request) string {
+func SignedRegion(r *http.Request) string { return signedScope(r).region }
+
+// SignedAccessKey is like SignedRegion, for the access key ID.
+func SignedAccessKey(r *http.Request) string { return signedScope(r).accessKey }
+
+func signedScope(r *http.Request) scope {
 	if header := headerValue(r, "Authorization"); strings.HasPrefix(header, "AWS4-") {
 		a, _ := parseAuthorization(header)
-		return a.scope.region
+		return a.scope
 	}
 	if r.URL.RawQuery == "" {
-		return ""
+		return scope{}
 	}
-	return parseScope(r.URL.Query().Get("X-Amz-Credential")).region
+	return parseScope(r.URL.Query().Get("X-Amz-Credential"))
 }
 
 func incomplete(format string, args ...any) error {

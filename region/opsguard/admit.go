@@ -86,7 +86,20 @@ func (g *Guard) authenticate(r *http.Request) (*policy.Principal, error) {
 }
 
 // privileged reports whether the caller is an operator whatever its signature.
-func (g *Guard) privileged(r *http.Request) bool { return IsLocal(r) && !g.consoleUser(r) }
+func (g *Guard) privileged(r *http.Request) bool {
+	if g.o.RemoteOperators && !g.o.ChecksCredentials && !MayBeRebound(r) {
+		return true
+	}
+	return IsLocal(r) && !g.consoleUser(r)
+}
+
+// MayBeRebound reports whether a browser sends the request to a DNS name. After DNS rebinding, that
+// name belongs to a foreign page, which passes for same-origin.
+func MayBeRebound(r *http.Request) bool {
+	host := (&url.URL{Host: r.Host}).Hostname()
+	browser := r.Header.Get("Origin") != "" || r.Header.Get("Sec-Fetch-Site") != ""
+	return browser && net.ParseIP(host) == nil && !IsLocalHost(host)
+}
 
 func (g *Guard) consoleUser(r *http.Request) bool {
 	return g.o.ChecksCredentials && r.Header.Get(ClientHeader) == "console"

@@ -61,6 +61,9 @@ type Options struct {
 	Authenticate func(service string, r *http.Request, body []byte) (*policy.Principal, error)
 	// ChecksCredentials is set unless the node accepts any credentials.
 	ChecksCredentials bool
+	// RemoteOperators gives callers on other machines the rights of local ones. It is for
+	// development, and has no effect if ChecksCredentials is set.
+	RemoteOperators bool
 	// Authorize evaluates the caller's policies.
 	Authorize func(r *awsjson.Request, action, resource string) error
 	// Audit, if not nil, receives events without their time, region and node.

@@ -57,6 +57,8 @@ type Config struct {
 	OperationsTLS bool
 	// OperationsOnAPI serves operators where clients connect, too.
 	OperationsOnAPI bool
+	// RemoteOperators lets callers on other machines use the operator routes without Credentials.
+	RemoteOperators bool
 	// Console serves the web console wherever operators are served. ConsoleRouting forwards its
 	// requests to linked regions even without a routing endpoint.
 	Console, ConsoleRouting bool

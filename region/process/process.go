@@ -12,6 +12,7 @@ import (
 	"log/slog"
 	"maps"
 	"net"
+	"net/http"
 	"runtime"
 	"slices"
 	"sync"
@@ -221,6 +222,7 @@ func (p *Process) Start(ctx context.Context) error {
 		TLS:             p.config.Certificate.Clients(),
 		OperationsTLS:   p.config.OperationsTLS,
 		OperationsOnAPI: p.config.OperationsOnAPI,
+		RemoteOperators: p.config.RemoteOperators,
 		Console:         p.console(),
 		ConsoleURLs:     p.config.ConsoleURLs,
 		InPlaceOfLocal:  p.config.InPlaceOfLocal,
@@ -323,6 +325,9 @@ func (p *Process) shares() *fair.Shares {
 	}
 	return fair.New(p.config.RequestMemory, runtime.GOMAXPROCS(0))
 }
+
+// Handler serves what the API port does, once Start has returned. Its requests must end before Close.
+func (p *Process) Handler() http.Handler { return p.server.Handler() }
 
 // Node is the node of the region.
 func (p *Process) Node() *node.Node { return p.node }

@@ -18,6 +18,7 @@ func (s *Server) operationsHandler(o Options) (*opsguard.Guard, error) {
 	o.Account = cmp.Or(o.Account, defaultAccount)
 	policies := &access.Guard{Region: o.Region, Account: o.Account, Now: o.Now}
 	guard := opsguard.Options{Region: o.Region, Authorize: policies.Operate, ChecksCredentials: o.checksCredentials()}
+	guard.RemoteOperators = o.RemoteOperators
 	if o.Sessions != nil {
 		guard.Authenticate = o.Sessions.VerifyFor
 	}

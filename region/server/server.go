@@ -56,7 +56,7 @@ type Options struct {
 	// AnyHome takes ARNs of any region and account for this region's.
 	AnyHome bool
 
-	// API accepts the clients' connections. The Server closes it.
+	// API accepts the clients' connections. The Server closes it. nil serves none: see Handler.
 	API net.Listener
 	// Routing accepts connections to the routing endpoint. nil serves none. The Server closes it.
 	Routing net.Listener
@@ -72,6 +72,8 @@ type Options struct {
 	// OperationsOnAPI serves operators on the API's port too. It is for
 	// development. The same access rules apply on both ports.
 	OperationsOnAPI bool
+	// RemoteOperators is opsguard.Options.RemoteOperators.
+	RemoteOperators bool
 	// Console serves the web console. nil serves none.
 	Console *Console
 	// ConsoleURLs are the origins of other regions' consoles, by region.
@@ -213,6 +215,8 @@ type Server struct {
 	routing *httpserve.Server
 	// forwarded serves the requests that other regions forward.
 	forwarded *routing.Target
+	// handler is that of the API port.
+	handler http.Handler
 	// inProcess is the API for operator routes.
 	inProcess http.Handler
 	serving   sync.WaitGroup
@@ -277,8 +281,11 @@ func Prepare(o Options) (*Server, error) {
 		s.routing = newClientServer(o, routed, share)
 		s.serve("routing", s.routing, secured(o.Routing, o.TLS))
 	}
-	s.api = newClientServer(o, withConsole(o, handler, consoleAPI, false), conns)
-	s.serve("api", s.api, secured(o.API, o.TLS))
+	s.handler = withConsole(o, handler, consoleAPI, false)
+	s.api = newClientServer(o, s.handler, conns)
+	if o.API != nil {
+		s.serve("api", s.api, secured(o.API, o.TLS))
+	}
 	if o.Regions != nil {
 		o.Regions.ServeRequests(s.forwarded)
 	}
@@ -307,6 +314,9 @@ func secured(l net.Listener, c *tls.Config) net.Listener {
 	}
 	return tls.NewListener(l, c)
 }
+
+// Handler serves what the API port does. Close does not wait for its requests.
+func (s *Server) Handler() http.Handler { return tellPanics(s.handler, s.log) }
 
 // Open begins to carry out what clients ask for. It is called once.
 func (s *Server) Open() {
