@@ -29,8 +29,9 @@ type Network struct {
 		sync.Mutex
 		delay   time.Duration
 		cut     map[way]bool  // all ways that there are
-		changed chan struct{} // closed and replaced when a way is healed
+		changed chan struct{} // closed and replaced when a way is healed or its extra delay changes
 		moved   map[way]int64
+		extra   map[way]time.Duration
 	}
 }
 
@@ -44,9 +45,15 @@ func within(place, other string) bool {
 
 // abroad reports whether a way leads to another region.
 func (w way) abroad() bool {
+	r := w.regions()
+	return r.from != r.to
+}
+
+// regions is the way between the regions of its ends.
+func (w way) regions() way {
 	from, _, _ := strings.Cut(w.from, "/")
 	to, _, _ := strings.Cut(w.to, "/")
-	return from != to
+	return way{from, to}
 }
 
 // New makes a network on which bytes take so long between regions, one way.
@@ -54,6 +61,7 @@ func New(delay time.Duration) *Network {
 	w := new(Network)
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	w.mu.delay, w.mu.cut, w.mu.changed, w.mu.moved = delay, map[way]bool{}, make(chan struct{}), map[way]int64{}
+	w.mu.extra = map[way]time.Duration{}
 	return w
 }
 
@@ -96,10 +104,14 @@ func (w *Network) set(which func(way) bool, cut bool) {
 
 func (w *Network) setLocked(on way, cut bool) {
 	if !cut && w.mu.cut[on] {
-		close(w.mu.changed)
-		w.mu.changed = make(chan struct{})
+		w.signalLocked()
 	}
 	w.mu.cut[on] = cut
+}
+
+func (w *Network) signalLocked() {
+	close(w.mu.changed)
+	w.mu.changed = make(chan struct{})
 }
 
 // Delay sets how long bytes take to other regions that are sent from now on.
@@ -107,6 +119,34 @@ func (w *Network) Delay(d time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.delay = d
+}
+
+// DelayWay sets a delay from one region to another, on top of that of all ways. Unlike Delay, it
+// also applies to the bytes in flight.
+func (w *Network) DelayWay(from, to string, d time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mu.extra[way{from, to}] = d
+	w.signalLocked()
+}
+
+// Way returns what CutWay and DelayWay have set from one region to another.
+func (w *Network) Way(from, to string) (cut bool, delay time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.mu.cut[way{from, to}], w.mu.extra[way{from, to}]
+}
+
+// awaitDue waits until a chunk has been delayed for long enough, or ctx ends.
+func (w *Network) awaitDue(ctx context.Context, on way, c chunk) {
+	for {
+		w.mu.Lock()
+		wait, changed := time.Until(c.due.Add(w.mu.extra[on.regions()])), w.mu.changed
+		w.mu.Unlock()
+		if wait <= 0 || !duty.Wait(ctx, wait, changed) {
+			return
+		}
+	}
 }
 
 // Moved is how many bytes have passed from one place to another.
@@ -172,7 +212,7 @@ func (w *Network) Lay(from, to, at, node string) (string, error) {
 			if err != nil {
 				return
 			}
-			w.serves.Go(func() { w.carry(conn, out, node) })
+			w.serves.Go(func() { w.carry(w.ctx, conn, out, node) })
 		}
 	})
 	return l.Addr().String(), nil
@@ -193,17 +233,34 @@ func (w *Network) open(from, to string) way {
 func (w *Network) Dial(from, to, node string) net.Conn {
 	out := w.open(from, to)
 	near, far := net.Pipe()
-	w.serves.Go(func() { w.carry(far, out, node) })
-	return near
+	wanted, abandon := context.WithCancel(w.ctx)
+	w.serves.Go(func() {
+		defer abandon()
+		w.carry(wanted, far, out, node)
+	})
+	return dialed{near, abandon}
 }
 
-// carry connects a connection to a node for as long as both ends want it.
-func (w *Network) carry(near net.Conn, out way, node string) {
+// dialed is a connection whose Close also ends its wait for a cut to heal. Otherwise each attempt
+// to reconnect would leave a goroutine.
+type dialed struct {
+	net.Conn
+	abandon context.CancelFunc
+}
+
+func (d dialed) Close() error {
+	d.abandon()
+	return d.Conn.Close()
+}
+
+// carry connects a connection to a node for as long as both ends want it. It stops waiting to
+// connect when wanted ends.
+func (w *Network) carry(wanted context.Context, near net.Conn, out way, node string) {
 	ctx, cancel := context.WithCancel(w.ctx)
 	defer cancel()
 	defer near.Close()
 	back := way{out.to, out.from}
-	if !w.pass(ctx, out, 0) || !w.pass(ctx, back, 0) {
+	if !w.pass(wanted, out, 0) || !w.pass(wanted, back, 0) {
 		return
 	}
 	var d net.Dialer
@@ -251,9 +308,7 @@ func (w *Network) pump(ctx context.Context, on way, from, to net.Conn) {
 	defer from.Close()
 	defer under.close()
 	for c, ok := under.pop(); ok; c, ok = under.pop() {
-		if d := time.Until(c.due); d > 0 {
-			duty.Sleep(ctx, d)
-		}
+		w.awaitDue(ctx, on, c)
 		if ctx.Err() != nil || !w.pass(ctx, on, len(c.bytes)) {
 			return
 		}
