@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
+	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -14,25 +16,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cmd/internal/testkit"
 	"github.com/roundtabledb/roundtable/region/console"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
-// devTuning is for a group whose only peer need not wait for others to speak.
-var devTuning = group.Tuning{HeartbeatTimeout: 40 * time.Millisecond}
-
-// devRequests is memory for the requests under way.
-const devRequests = 256 << 20
-
 // devDrain is how long a node alone may take to finish what is under way.
 const devDrain = 5 * time.Second
-
-// devLogFile is the size of the log's files, of which a first start fills one with zeros, and
-// of what is kept of them in memory: there is no other node that could want more of it.
-const devLogFile = 4 << 20
 
 const devName = "dev"
 
@@ -54,13 +46,18 @@ type devSettings struct {
 	local, delay bool
 
 	metricHistory bool
+
+	regions          []string
+	isolate          bool
+	remoteOperators  bool
+	exitOnStdinClose bool
 }
 
 func devCommand() *cobra.Command {
 	var s devSettings
 	cmd := &cobra.Command{
 		Use:   devName,
-		Short: "Run a single development node, a replacement for DynamoDB Local",
+		Short: "Run a development node in place of DynamoDB Local, or linked regions for tests",
 		Long: `Runs a single node for development and tests. It accepts any credentials and any
 region, and all clients share the same tables. A table is usable as soon as
 CreateTable returns.
@@ -68,12 +65,19 @@ CreateTable returns.
 Data is stored in --data unless --in-memory is set. The node listens on loopback by
 default. With another --listen address, anyone who can reach the port has full access.
 
+With --regions it runs one node per region, linked and in memory, and prints their
+endpoints as one line of JSON. The main endpoint sends each request to the region that
+it is signed for. Routes under /dev cut, heal and delay links, wait for convergence,
+advance time and delete all data.
+
 DynamoDB Local's options are accepted unchanged: -port, -inMemory, -dbPath,
 -sharedDb, -cors, -delayTransientStatuses, -optimizeDbBeforeStartup and
 -disableTelemetry, with or without "-jar DynamoDBLocal.jar".`,
 		Example: `  roundtable dev
   roundtable dev --port 9000 --in-memory
   roundtable dev --listen 0.0.0.0
+  roundtable dev --regions us-east-1,eu-west-1
+  roundtable dev --isolate-access-keys --in-memory
   roundtable dev -jar DynamoDBLocal.jar -sharedDb -dbPath ./tables`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -83,17 +87,28 @@ DynamoDB Local's options are accepted unchanged: -port, -inMemory, -dbPath,
 			if s.inMemory && s.local && cmd.Flags().Changed("data") {
 				return errors.New("specify -inMemory or -dbPath, not both")
 			}
-			return s.run(cmd.Context())
+			ctx := cmd.Context()
+			if s.exitOnStdinClose {
+				ctx = untilStdinCloses(ctx)
+			}
+			if cmd.Flags().Changed("regions") || s.isolate {
+				return s.runKit(ctx, cmd)
+			}
+			return s.run(ctx)
 		},
 	}
 	f := cmd.Flags()
 	f.StringVar(&s.listen, "listen", "127.0.0.1", "address to listen on; 0.0.0.0 for all, as in a container")
-	f.IntVar(&s.port, "port", 8000, "port of the DynamoDB endpoint")
+	f.IntVar(&s.port, "port", 8000, "port of the DynamoDB endpoint; 0 picks a free one, which is the default with --regions")
 	f.StringVar(&s.data, "data", "", "data directory (default .roundtable/dev)")
 	f.BoolVar(&s.inMemory, "in-memory", false, "keep data in memory only")
 	f.StringVar(&s.region, "region", "us-east-1", "region name used in ARNs")
-	f.StringVar(&s.logLevel, "log-level", "warn", "log level: debug, info, warn or error")
+	f.StringVar(&s.logLevel, "log-level", "warn", "log level: debug, info, warn or error, which is the default with --regions")
 	f.BoolVar(&s.delay, "delay-transient-statuses", false, "keep tables briefly in CREATING, UPDATING and DELETING, as AWS does")
+	f.StringSliceVar(&s.regions, "regions", nil, "run these regions, linked and in memory, and print their endpoints as JSON")
+	f.BoolVar(&s.isolate, "isolate-access-keys", false, "give each access key and region its own tables")
+	f.BoolVar(&s.remoteOperators, "allow-remote-operators", false, "let other machines use the operator and /dev routes, as from outside a container")
+	f.BoolVar(&s.exitOnStdinClose, "exit-on-stdin-close", false, "exit when standard input is closed, so that a killed test runner leaves no process")
 	addThrottlingFlag(f, &s.throttling)
 	f.BoolVar(&s.metricHistory, "metric-history", true, metricHistoryUsage)
 	localStoreFlags(f, &s.store)
@@ -101,6 +116,23 @@ DynamoDB Local's options are accepted unchanged: -port, -inMemory, -dbPath,
 	f.BoolVar(&s.local, "local", false, "return 400 for GET /, which launchers of DynamoDB Local wait for")
 	f.Lookup("local").Hidden = true
 	return cmd
+}
+
+// untilStdinCloses returns a context that also ends at the end of standard input. The read cannot be
+// interrupted, so its goroutine ends with the process.
+func untilStdinCloses(ctx context.Context) context.Context {
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		defer cancel()
+		_, _ = io.Copy(io.Discard, os.Stdin) // an error ends the input too
+	}()
+	return ctx
+}
+
+// configure applies the flags that every node of dev follows.
+func (s *devSettings) configure(c *process.Config) {
+	c.Prompt, c.InPlaceOfLocal, c.MetricHistory, c.RemoteOperators = !s.delay, s.local, s.metricHistory, s.remoteOperators
+	c.Destinations, c.Node.Throttling, c.Node.Version = s.destinations, s.throttling, version()
 }
 
 // address is where to listen.
@@ -158,19 +190,11 @@ func (s *devSettings) run(ctx context.Context) error {
 	procs := newProcessors()
 	defer procs.close()
 	endAfter(ctx, devDrain+closeTimeout, logger)
-	p, err := newProcess(process.Config{
-		API: api, OperationsOnAPI: true, Console: true, Prompt: !s.delay, PretendKeys: true, InPlaceOfLocal: s.local, Logger: logger,
-		RequestMemory: devRequests, MaxConns: maxConnections(1024), ObjectStore: s.store, MetricHistory: s.metricHistory,
-		Destinations: s.destinations,
-		Node: node.Config{
-			ID: "dev", Region: s.region, Dir: dir, InMemory: s.inMemory, MemoryBudget: 48 << 20,
-			LogSegmentBytes: devLogFile, LogCacheBytes: devLogFile,
-			Background: procs.background,
-			Listener:   peer, Expect: 1, Partitions: 1, Group: devTuning, Throttling: s.throttling,
-			Fatal:  endAtOnce(ctx, logger),
-			Logger: logger,
-		},
-	})
+	c := testkit.NodeConfig(s.region, dir, peer)
+	s.configure(&c)
+	c.API, c.MaxConns, c.ObjectStore, c.Logger = api, maxConnections(1024), s.store, logger
+	c.Node.Background, c.Node.Fatal = procs.background, endAtOnce(ctx, logger)
+	p, err := newProcess(c)
 	if err != nil {
 		restartIfAsked(ctx, logger, err)
 		return inUse(err, dir, "or choose another --data directory")

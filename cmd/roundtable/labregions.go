@@ -7,8 +7,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"path/filepath"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -16,10 +14,9 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/clock"
 	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
+	"github.com/roundtabledb/roundtable/cmd/internal/testkit"
 	"github.com/roundtabledb/roundtable/cmd/lab"
-	"github.com/roundtabledb/roundtable/cmd/wan"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/machine"
@@ -27,21 +24,16 @@ import (
 
 // labRegions are regions of one node each in this process, for a scenario.
 type labRegions struct {
+	*testkit.Regions
 	dir     string
-	logger  *slog.Logger
-	wan     *wan.Network
 	regions map[string]*labRegion
-	failed  context.CancelCauseFunc
 }
 
-// labRegion is one of them. Its addresses stay when it is stopped.
+// labRegion is one of them. Its address stays when it is stopped.
 type labRegion struct {
-	name      string
-	api, peer string
+	api string
 	// ahead is by how much its clocks are ahead of this machine's.
 	ahead atomic.Int64
-	// process is nil while the region is stopped.
-	process *process.Process
 }
 
 var _ lab.Control = (*labRegions)(nil)
@@ -56,61 +48,23 @@ func startLabRegions(ctx context.Context, names []string, failed context.CancelC
 	if err != nil {
 		return nil, err
 	}
-	l := &labRegions{dir: dir, logger: logger, wan: wan.New(0), regions: map[string]*labRegion{}, failed: failed}
-	if err := l.open(ctx, names); err != nil {
-		return nil, errors.Join(err, l.close())
-	}
-	return l, nil
-}
-
-func (l *labRegions) open(ctx context.Context, names []string) error {
-	listeners := map[string][2]net.Listener{}
+	l := &labRegions{dir: dir, regions: map[string]*labRegion{}}
 	for _, name := range names {
-		var pair [2]net.Listener
-		for i := range pair {
-			var err error
-			if pair[i], err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
-				return err
-			}
-		}
-		listeners[name] = pair
-		l.regions[name] = &labRegion{name: name, api: pair[0].Addr().String(), peer: pair[1].Addr().String()}
+		l.regions[name] = &labRegion{api: "127.0.0.1:0"}
 	}
-	for name, pair := range listeners {
-		if err := l.run(ctx, l.regions[name], pair[0], pair[1]); err != nil {
-			return err
+	l.Regions, err = testkit.StartRegions(ctx, names, dir, func(c *process.Config) (err error) {
+		r := l.regions[c.Node.Region]
+		c.Logger, c.Node.Fatal, c.Node.Version = logger, failed, version()
+		c.Node.Now, c.Node.Clock = r.now, labClock
+		if c.API, err = net.Listen("tcp", r.api); err == nil {
+			r.api = c.API.Addr().String()
 		}
-	}
-	return nil
-}
-
-// run runs a region's node and returns when it is ready.
-func (l *labRegions) run(ctx context.Context, r *labRegion, api, peer net.Listener) error {
-	remotes := map[string][]string{}
-	for name, other := range l.regions {
-		if other != r {
-			remotes[name] = []string{other.peer}
-		}
-	}
-	p, err := newProcess(process.Config{
-		Remotes: remotes,
-		DialRemote: func(_ context.Context, to, address string) (net.Conn, error) {
-			return l.wan.Dial(r.name, to, address), nil
-		},
-		API: api, OperationsOnAPI: true, Prompt: true, Logger: l.logger,
-		Node: node.Config{
-			ID: "lab", Region: r.name, Dir: filepath.Join(l.dir, r.name), MemoryBudget: 48 << 20,
-			LogSegmentBytes: devLogFile, LogCacheBytes: devLogFile,
-			Listener: peer, Expect: 1, Partitions: 1,
-			Now: r.now, Clock: labClock,
-			Fatal: l.failed,
-		},
+		return err
 	})
 	if err != nil {
-		return err
+		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
-	r.process = p
-	return p.Start(ctx)
+	return l, nil
 }
 
 // endpoints are where clients reach the regions.
@@ -131,38 +85,8 @@ func labEndpoint(region, url, key, secret string) dynamo.Endpoint {
 
 // Separate cuts the network around some regions, and heals it between the others.
 func (l *labRegions) Separate(_ context.Context, apart []string) error {
-	for from := range l.regions {
-		for to := range l.regions {
-			if slices.Contains(apart, from) || slices.Contains(apart, to) {
-				l.wan.CutWay(from, to)
-			} else {
-				l.wan.HealWay(from, to)
-			}
-		}
-	}
+	l.Partition(apart)
 	return nil
-}
-
-// Stop ends a region without a word to the others.
-func (l *labRegions) Stop(region string) error {
-	r := l.regions[region]
-	p := r.process
-	r.process = nil
-	return p.Close()
-}
-
-// Start runs it again, from its disk.
-func (l *labRegions) Start(ctx context.Context, region string) error {
-	r := l.regions[region]
-	api, err := net.Listen("tcp", r.api)
-	if err != nil {
-		return err
-	}
-	peer, err := net.Listen("tcp", r.peer)
-	if err != nil {
-		return errors.Join(err, api.Close())
-	}
-	return l.run(ctx, r, api, peer)
 }
 
 func (r *labRegion) now() time.Time { return time.Now().Add(time.Duration(r.ahead.Load())) }
@@ -171,7 +95,7 @@ func (r *labRegion) now() time.Time { return time.Now().Add(time.Duration(r.ahea
 func (l *labRegions) SetClock(ctx context.Context, region string, ahead time.Duration) error {
 	r := l.regions[region]
 	r.ahead.Store(int64(ahead))
-	for r.process != nil && r.process.Node().Now().Sub(r.now()).Abs() > labClock.Every {
+	for p := l.Process(region); p != nil && p.Node().Now().Sub(r.now()).Abs() > labClock.Every; {
 		if !duty.Sleep(ctx, labClock.Every) {
 			return context.Cause(ctx)
 		}
@@ -181,7 +105,7 @@ func (l *labRegions) SetClock(ctx context.Context, region string, ahead time.Dur
 
 // Stored asks the partition.
 func (l *labRegions) Stored(ctx context.Context, region, table string, key item.Item) (machine.Stored, error) {
-	router := l.regions[region].process.Node().Router()
+	router := l.Process(region).Node().Router()
 	t, err := router.Lookup(table)
 	if err != nil {
 		return machine.Stored{}, err
@@ -194,13 +118,4 @@ func (l *labRegions) Stored(ctx context.Context, region, table string, key item.
 }
 
 // close stops everything and removes the data.
-func (l *labRegions) close() error {
-	var errs []error
-	for _, r := range l.regions {
-		if r.process != nil {
-			errs = append(errs, r.process.Close())
-		}
-	}
-	l.wan.Close()
-	return errors.Join(append(errs, os.RemoveAll(l.dir))...)
-}
+func (l *labRegions) close() error { return errors.Join(l.Close(), os.RemoveAll(l.dir)) }

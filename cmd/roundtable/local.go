@@ -28,7 +28,7 @@ var localOptions = map[string]struct {
 	"inMemory":                {"--in-memory", false},
 	"delayTransientStatuses":  {"--delay-transient-statuses", false},
 	"help":                    {"--help", false},
-	"sharedDb":                {"", false}, // all credentials and regions see the same tables
+	"sharedDb":                {"", false}, // the default, unlike in DynamoDB Local
 	"cors":                    {"", true},  // pages from everywhere may call
 	"optimizeDbBeforeStartup": {"", false},
 	"disableTelemetry":        {"", false}, // there is none
@@ -40,7 +40,13 @@ var localOptions = map[string]struct {
 func asTyped(typed []string) ([]string, error) {
 	args := typed[1:]
 	if filepath.Base(typed[0]) == "java" {
-		args = append([]string{devName}, args...)
+		if len(args) > 0 && args[0] == "health" { // the health check of the image, which has no other program
+			main, _ := os.ReadFile("/proc/1/cmdline") // without it, the default port applies
+			return slices.Insert(slices.Clone(args), 1, "--endpoint=http://127.0.0.1:"+devPort(string(main))), nil
+		}
+		if len(args) == 0 || args[0] != devName {
+			args = append([]string{devName}, args...)
+		}
 	}
 	if len(args) < 2 || args[0] != devName {
 		return args, nil
@@ -83,6 +89,22 @@ func asTyped(typed []string) ([]string, error) {
 	return made, nil
 }
 
+// devPort returns the port of the dev command that has this NUL-separated command line.
+func devPort(cmdline string) string {
+	port := cmp.Or(os.Getenv(variable("port")), "8000")
+	args := strings.Split(cmdline, "\x00")
+	for i, arg := range args {
+		switch name, value, given := strings.Cut(arg, "="); {
+		case name != "-port" && name != "--port":
+		case given:
+			port = value
+		case i+1 < len(args):
+			port = args[i+1]
+		}
+	}
+	return port
+}
+
 // nextFlag is where the next word stands that begins with a dash.
 func nextFlag(args []string) int {
 	if i := slices.IndexFunc(args, func(s string) bool { return strings.HasPrefix(s, "-") }); i >= 0 {
@@ -98,11 +120,11 @@ func (s *devSettings) sayAsLocal(port int, dir string) {
 Port:	%d
 InMemory:	%t
 DbPath:	%s
-SharedDb:	true
+SharedDb:	%t
 shouldDelayTransientStatuses:	%t
 CorsParams:	*
 
-`, port, s.inMemory, cmp.Or(dir, "null"), s.delay)
+`, port, s.inMemory, cmp.Or(dir, "null"), !s.isolate, s.delay)
 }
 
 // refuseLocalData refuses a folder in which DynamoDB Local keeps its tables. Whoever

@@ -1,0 +1,166 @@
+package testkit
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/replication"
+	"github.com/roundtabledb/roundtable/replication/link"
+)
+
+// maxListed bounds the causes in the error of a timeout.
+const maxListed = 10
+
+// await repeats check until nothing is pending. At the deadline of ctx, its error lists what is.
+func await(ctx context.Context, what string, check func() (pending []string)) error {
+	var causes []string
+	for retry := (duty.Backoff{Min: 2 * time.Millisecond, Max: 100 * time.Millisecond}); ; {
+		pending := check()
+		if len(pending) == 0 {
+			return nil
+		}
+		if ctx.Err() == nil || causes == nil { // an interrupted check knows less than the one before
+			causes = pending
+		}
+		if !retry.Sleep(ctx) {
+			break
+		}
+	}
+	if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return context.Cause(ctx)
+	}
+	causes = slices.Compact(slices.Sorted(slices.Values(causes)))
+	if len(causes) > maxListed {
+		causes = append(causes[:maxListed], fmt.Sprintf("and %d more", len(causes)-maxListed))
+	}
+	return &statusError{http.StatusGatewayTimeout, fmt.Sprintf("timed out waiting for %s: %s", what, strings.Join(causes, "; "))}
+}
+
+// converge waits until all replicas are active and have the writes acknowledged before the call.
+func (r *Regions) converge(ctx context.Context) error {
+	before, applied := time.Now(), r.strongPeers()
+	return await(ctx, "convergence", func() (pending []string) {
+		for region, p := range r.processes() {
+			for _, t := range p.Node().Catalog().State().Tables {
+				if t.Global == nil && t.Strong == nil {
+					continue
+				}
+				if t.Status != catalog.Active || !t.Global.Settled(region) {
+					pending = append(pending, fmt.Sprintf("table %s: replicas are being added, changed or removed%s", t.Name, r.cutLinks()))
+				} else if t.Strong == nil {
+					pending = append(pending, r.undelivered(ctx, p, t, before)...)
+				}
+			}
+		}
+		return append(pending, r.laggingPeers(applied)...)
+	})
+}
+
+// undelivered lists the replicas that lack writes which p acknowledged before a time.
+func (r *Regions) undelivered(ctx context.Context, p *process.Process, t *catalog.Table, before time.Time) (pending []string) {
+	source, key := p.Node().Region(), replication.WatermarkKey(t.Global)
+	for _, target := range t.Global.Others(source) {
+		asked := time.Now()
+		all, err := p.Replicator().Watermarks(ctx, source, link.WatermarkQuery{Target: target, Table: t.Global.ID})
+		w := all[key]
+		reason := cmp.Or(w.Reason, "changes are still being sent")
+		switch {
+		case err != nil:
+			reason = err.Error()
+		case !r.hasReplica(target, t.Name, key):
+			reason = "the regions do not agree on the replicas yet"
+		case w.Known && asked.Add(-w.Age).After(before):
+			continue
+		}
+		if cut, _ := r.wan.Way(source, target); cut {
+			reason = "the link is cut"
+		}
+		pending = append(pending, fmt.Sprintf("table %s, from %s to %s: %s", t.Name, source, target, reason))
+	}
+	return pending
+}
+
+func (r *Regions) hasReplica(region, table string, key uint64) bool {
+	p := r.Process(region)
+	if p == nil {
+		return false
+	}
+	t := p.Node().Catalog().State().Tables[table]
+	return t != nil && t.Global != nil && replication.WatermarkKey(t.Global) == key
+}
+
+// cutLinks returns a suffix for a message that names the links which are cut, if any.
+func (r *Regions) cutLinks() (text string) {
+	for _, link := range pairs(r.names, nil) {
+		if cut, _ := r.wan.Way(link[0], link[1]); cut {
+			text += fmt.Sprintf(", and the link between %s and %s is cut", link[0], link[1])
+		}
+	}
+	return text
+}
+
+// strongPartition is a partition of a strong table.
+type strongPartition struct {
+	cluster, table string
+	group          cluster.GroupID
+}
+
+// strongPeers returns the applied index of each partition of a strong table, by region.
+func (r *Regions) strongPeers() map[strongPartition]map[string]uint64 {
+	all := map[strongPartition]map[string]uint64{}
+	for region, p := range r.processes() {
+		for _, n := range p.Clusters()[1:].Nodes() {
+			for name, t := range n.Catalog().State().Tables {
+				for _, partition := range t.Partitions {
+					id := strongPartition{n.Region(), name, partition.Group}
+					if all[id] == nil {
+						all[id] = map[string]uint64{}
+					}
+					if g, ok := n.Peer(partition.Group); ok {
+						all[id][region] = g.Machine().Meta().AppliedIndex
+					}
+				}
+			}
+		}
+	}
+	return all
+}
+
+// laggingPeers lists the peers that have not applied what another one had at the start. A write to a
+// strong table is acknowledged before the third region has it.
+func (r *Regions) laggingPeers(start map[strongPartition]map[string]uint64) (pending []string) {
+	for id, peers := range r.strongPeers() {
+		for region, applied := range peers {
+			for _, wanted := range start[id] {
+				if applied < wanted {
+					pending = append(pending, fmt.Sprintf("table %s: %s is behind%s", id.table, region, r.cutLinks()))
+				}
+			}
+		}
+	}
+	return pending
+}
+
+// expire waits until the items and records that are due at a time are deleted.
+func (r *Regions) expire(ctx context.Context, at time.Time) error {
+	return await(ctx, "expiry, after the time was advanced", func() (pending []string) {
+		for region, p := range r.processes() {
+			for _, n := range p.Clusters().Nodes() {
+				for _, table := range n.ExpireNow(ctx, at) {
+					pending = append(pending, fmt.Sprintf("table %s in %s", table, region))
+				}
+			}
+		}
+		return pending
+	})
+}
