@@ -32,8 +32,10 @@ USER 10001:10001
 FROM scratch AS dev
 COPY --from=build /roundtable /usr/bin/java
 WORKDIR /home/dynamodblocal
-ENV ROUNDTABLE_LISTEN=0.0.0.0
+ENV ROUNDTABLE_LISTEN=0.0.0.0 ROUNDTABLE_PORT=8000 ROUNDTABLE_ALLOW_REMOTE_OPERATORS=true
 EXPOSE 8000
+# A test that cuts a link must not make the container unhealthy.
+HEALTHCHECK --interval=2s --timeout=5s --start-period=30s CMD ["java", "health", "--strong", "ignore"]
 ENTRYPOINT ["java"]
 CMD ["-jar", "DynamoDBLocal.jar", "-inMemory"]
 

@@ -23,6 +23,9 @@ else
   exit 3
 fi
 
+# The default format of podman and buildah has no health checks.
+[ "$target" != dev ] || export BUILDAH_FORMAT=docker
+
 label=org.opencontainers.image
 "$builder" build -q -t "$name" --target "$target" -f deploy/compose/Dockerfile.binary \
   --label "$label.title=roundtable" --label "$label.licenses=Apache-2.0" \

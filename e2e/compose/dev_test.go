@@ -5,8 +5,10 @@ package compose
 import (
 	"context"
 	"io"
+	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +17,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
+	"github.com/roundtabledb/roundtable/cmd/dynamo"
 	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
@@ -55,10 +58,53 @@ func TestImages(t *testing.T) {
 		t.Errorf("%v\n%s", err, d.docker("logs", container))
 	}
 
+	checkDevRegions(t, d, dev)
+
 	serve := project + ":serve"
 	build(serve)
 	if got := strings.Join(d.docker("image", "inspect", "-f", "{{.Config.Entrypoint}} {{.Config.Cmd}}", serve), " "); got != "[/roundtable] [serve]" {
 		t.Errorf("the image that is built without a target runs %s", got)
+	}
+}
+
+// checkDevRegions uses linked regions from outside their container, through one published port.
+func checkDevRegions(t *testing.T, d *deployment, image string) {
+	for port, args := range map[string][]string{"8000": {"--regions", "a,b"}, "9000": {"-jar", "DynamoDBLocal.jar", "-port", "9000", "--regions", "a,b"}} {
+		container := strings.Join(d.docker(append([]string{"run", "-d", "-p", "127.0.0.1::" + port, image}, args...)...), "")
+		t.Cleanup(func() { d.docker("rm", "-f", "-v", container) })
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if err := harness.Until(ctx, "the container to be healthy", func(context.Context) (bool, error) {
+			return slices.Equal(d.docker("inspect", "-f", "{{.State.Health.Status}}", container), []string{"healthy"}), nil
+		}); err != nil {
+			t.Fatalf("%v\n%s", err, d.docker("logs", container))
+		}
+		endpoint := "http://" + strings.Join(d.docker("port", container, port), "")
+		a := dynamo.Endpoint{URL: endpoint, Region: "a", Client: http.DefaultClient, Credentials: aws.Credentials{AccessKeyID: "any", SecretAccessKey: "any"}}
+		for _, call := range [][2]string{
+			{"CreateTable", `{"TableName":"orders","BillingMode":"PAY_PER_REQUEST","KeySchema":[{"AttributeName":"id","KeyType":"HASH"}],` +
+				`"AttributeDefinitions":[{"AttributeName":"id","AttributeType":"S"}]}`},
+			{"UpdateTable", `{"TableName":"orders","ReplicaUpdates":[{"Create":{"RegionName":"b"}}]}`},
+		} {
+			if status, body, err := a.Call(ctx, "DynamoDB_20120810."+call[0], call[1]); status != http.StatusOK {
+				t.Fatalf("%s: %s, %v", call[0], body, err)
+			}
+		}
+		for _, route := range []string{"POST /dev/converge", "GET /conflicts/orders?region=b", "GET /console/", "POST /dev/reset"} {
+			method, path, _ := strings.Cut(route, " ")
+			request, err := http.NewRequestWithContext(ctx, method, endpoint+path, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			response, err := http.DefaultClient.Do(request)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _ = response.Body.Close(); response.StatusCode != http.StatusOK {
+				t.Errorf("%s: %s", route, response.Status)
+			}
+		}
+		d.checkLogs(container)
 	}
 }
 
