@@ -1,7 +1,7 @@
 // The region switcher, the charts of nodes, and the log of events.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { addNode, admin, eventually, openPage, screenshots, shows, signIn, startRegions } from "./harness.js";
+import { addNode, admin, eventually, openPage, screenshots, shows, signIn, startDev, startRegions } from "./harness.js";
 
 /** @typedef {import("playwright-core").Page} Page */
 
@@ -213,4 +213,16 @@ test("the log shows a split, an election and a lost link, and names the node tha
   await survivor.stop();
   await button(page, "Refresh").click();
   await page.getByText("These charts are out of date.").waitFor();
+});
+
+test("the regions of dev know each other's consoles", async (t) => {
+  const dev = await startDev({ args: ["--regions=us-east-1,eu-west-1"] });
+  const { regions } = await eventually(() => JSON.parse(/^\{"endpoint".*$/m.exec(dev.output)[0]));
+  const page = await openPage(t, dev, "#/events", { others: regions.map(({ endpoint }) => ({ url: endpoint })) });
+  for (const { name, endpoint } of regions.toReversed()) {
+    await button(page, /^Switch region/).click();
+    await regionList(page).getByRole("link", { name }).click();
+    await panel(page, `Recent events in ${name}`).getByRole("table").waitFor();
+    assert.equal(page.url(), `${endpoint}/console/#/events`);
+  }
 });

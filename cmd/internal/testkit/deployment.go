@@ -180,6 +180,10 @@ func (d *deployment) configure(c *process.Config) error {
 	o := &d.kit.o
 	c.Logger, c.Node.Fatal, c.RemoteOperators = o.Logger, o.Fatal, o.RemoteOperators
 	c.MetricHistory, c.ConsoleRouting = true, len(o.Regions) > 1
+	c.ConsoleURLs = map[string]string{}
+	for _, r := range d.kit.endpoints.Regions {
+		c.ConsoleURLs[r.Name] = r.Endpoint
+	}
 	// All nodes share one clock. A reading from before a step would make a region seem behind.
 	c.Node.Now, c.Node.Clock = d.now, clock.Tuning{Virtual: true, IgnoreRegions: true}
 	if o.Configure != nil {
