@@ -67,7 +67,9 @@ func New(delay time.Duration) *Network {
 
 // Close ends all connections.
 func (w *Network) Close() {
+	w.mu.Lock() // Dial starts no goroutine after this
 	w.cancel()
+	w.mu.Unlock()
 	w.serves.Wait()
 }
 
@@ -233,6 +235,12 @@ func (w *Network) open(from, to string) way {
 func (w *Network) Dial(from, to, node string) net.Conn {
 	out := w.open(from, to)
 	near, far := net.Pipe()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.ctx.Err() != nil {
+		_ = far.Close()
+		return near
+	}
 	wanted, abandon := context.WithCancel(w.ctx)
 	w.serves.Go(func() {
 		defer abandon()
