@@ -200,8 +200,8 @@ func (s *devSettings) run(ctx context.Context) error {
 		return inUse(err, dir, "or choose another --data directory")
 	}
 	if err := p.Start(ctx); err != nil {
-		if ctx.Err() != nil && p.Node().Damage() != nil {
-			return p.Close() // the log has said why the node never became ready
+		if ctx.Err() != nil {
+			return p.Close() // it was stopped before it was ready; the log names any damage
 		}
 		p.Close()
 		return err

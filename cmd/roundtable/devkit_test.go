@@ -62,6 +62,15 @@ func TestDevRegionsPrintsOneLineAndStops(t *testing.T) {
 	}
 }
 
+func TestDevStoppedWhileStartingSucceeds(t *testing.T) {
+	for _, mode := range []string{"--in-memory", "--regions=a,b"} {
+		cmd, stderr := program(t, "dev", mode, "--port=0", "--exit-on-stdin-close") // its input is empty
+		if err := cmd.Wait(); err != nil {
+			t.Errorf("%s: %v\n%s", mode, err, stderr)
+		}
+	}
+}
+
 func TestDevRegionsRefusals(t *testing.T) {
 	for args, want := range map[string]string{
 		"--regions=":                "at least one name",
