@@ -9,7 +9,7 @@ if [ "${1:-}" = --write ]; then
   flags+=(--write)
   shift
 fi
-[ $# != 0 ] || set -- region/console/static e2e/console
+[ $# != 0 ] || set -- region/console/static e2e/console deploy/npm e2e/testkit/javascript
 
 status=0
 node_modules/.bin/biome check "${flags[@]}" "${@/#/$root/}" || status=1

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs ShellCheck and Ruff on the scripts added since the first release, and mypy on those that are
-# not tests. It installs the tools if they are missing.
+# not tests, or test the Python package. It installs the tools if they are missing.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -8,7 +8,8 @@ cd "$(dirname "$0")/../.."
 . e2e/harness/apt.sh
 
 first=07ee965
-tools=(ruff==0.17.8 mypy==2.5.0)
+# mypy needs the types of what the Python test kit imports.
+tools=(ruff==0.17.8 mypy==2.5.0 pytest==9.2.0 types-boto3==1.43.123 types-boto3-dynamodb==1.43.116 botocore-stubs==1.43.126)
 venv=.roundtable/linters
 
 skip() {
@@ -36,4 +37,8 @@ fi
 
 check '*.sh' shellcheck -x .ci/run
 check '*.py' "$venv/bin/ruff" check --quiet --no-cache --select E4,E7,E9,F
-check 'deploy/*.py' "$venv/bin/mypy" --strict --no-error-summary --cache-dir=/dev/null
+check 'deploy/*.py' "$venv/bin/mypy" --strict --no-error-summary --cache-dir=/dev/null e2e/testkit/python
+
+kit=(--quiet --no-cache --line-length 120 --target-version py310 deploy/python e2e/testkit/python)
+"$venv/bin/ruff" check --select E,F,I,B,UP,SIM "${kit[@]}"
+"$venv/bin/ruff" format --diff "${kit[@]}"

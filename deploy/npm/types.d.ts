@@ -1,0 +1,58 @@
+/// <reference lib="esnext.disposable" />
+
+/**
+ * Starts linked regions with their data in memory, and waits until they are ready. The default
+ * regions are us-east-1 and eu-west-1. The environment variable ROUNDTABLE_BINARY replaces the
+ * packaged binary.
+ */
+export function start(...regions: string[]): Promise<Roundtable>;
+export function start(...regionsAndOptions: [...regions: string[], options: StartOptions]): Promise<Roundtable>;
+
+export interface StartOptions {
+  /** Further flags of `roundtable dev`. */
+  args?: readonly string[];
+  /** How long to wait until the regions are ready. The default is one minute. */
+  timeoutMs?: number;
+}
+
+/** Running regions. They stop when this process ends, and do not keep it alive. */
+export interface Roundtable extends AsyncDisposable {
+  /** The names of the regions. */
+  readonly regions: readonly string[];
+  /** Whether the process is still running. */
+  readonly running: boolean;
+  /** The URL of a region, or else the URL that routes each request to the region it is signed for. */
+  endpoint(region?: string): string;
+  /** The configuration of any client of a region: `new DynamoDBClient(roundtable.config("eu-west-1"))`. */
+  config(region: string): ClientConfig;
+  /** Cuts the link between two regions, or all links of one. */
+  cut(region: string, other?: string): Promise<void>;
+  /** Removes cuts and delays: between two regions, of one region, or everywhere. */
+  heal(...regions: string[]): Promise<void>;
+  /** Delays the link between two regions. Zero removes the delay. */
+  delay(region: string, other: string, delayMs: number): Promise<void>;
+  /** Waits until every region has all writes, or rejects after the timeout, by default 30 seconds. */
+  converge(timeoutMs?: number): Promise<void>;
+  /** Moves the clocks of all regions forward, and waits until expired items are deleted. */
+  advanceTime(byMs: number): Promise<void>;
+  /** Deletes all data, heals all links and resets the time. The endpoints stay the same. */
+  reset(): Promise<void>;
+  /** The last 64 KiB of the process's standard error. */
+  logs(): string;
+  /** Stops the process and waits for it. Further calls do nothing. */
+  stop(): Promise<void>;
+}
+
+/** Options for a client of the AWS SDK for JavaScript v3. */
+export interface ClientConfig {
+  endpoint: string;
+  region: string;
+  credentials: { accessKeyId: string; secretAccessKey: string };
+}
+
+/** Roundtable did not start, cannot be reached or refused a request. */
+export class RoundtableError extends Error {
+  constructor(message: string, status?: number);
+  /** The HTTP status of a refusal, such as 504 if `converge` timed out. */
+  readonly status: number | undefined;
+}
