@@ -5,7 +5,7 @@ STATE   := .roundtable
 BINARY  := $(STATE)/bin/roundtable
 # What the binary says of itself: the newest tag with the commits since, or the day of
 # the commit where there is none, and the commit.
-VERSION ?= $(shell git describe --tags --match 'v[0-9]*' 2>/dev/null || git show -s --format=v0.0.0-%cd --date=format:%Y%m%d 2>/dev/null)
+VERSION ?= $(shell git describe --tags --abbrev=12 --match 'v[0-9]*' 2>/dev/null || git show -s --format=v0.0.0-%cd --date=format:%Y%m%d 2>/dev/null)
 COMMIT  ?= $(shell git rev-parse HEAD 2>/dev/null)
 LDFLAGS := -X main.release=$(VERSION) -X main.commit=$(COMMIT)
 # How many packages are tested at once. Many tests wait, so it exceeds the cores of a small machine.
@@ -39,7 +39,7 @@ build: ## build .roundtable/bin/roundtable
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags "$(LDFLAGS)" -o $(BINARY) ./cmd/roundtable
 
 # The packages of the second tier, slowest first. All others are in the first.
-INTEGRATION := $(addprefix e2e/,sim released process terraform clients console manual model lost compose destinations backup failover kubernetes)
+INTEGRATION := $(addprefix e2e/,sim released process terraform clients testkit console manual model lost compose destinations backup failover kubernetes)
 # The slowest packages of the first tier start first, so that they do not run alone at the end.
 SLOW        := cluster/node region/process replication e2e/conformance storage/machine storage/engine
 OTHERS       = $(shell $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -v $(foreach p,$(SLOW) $(INTEGRATION),-e '/roundtable/$(p)$$'))
@@ -90,6 +90,7 @@ setup-apt:
 	@e2e/clients/setup.sh
 	@e2e/destinations/setup.sh
 	@e2e/console/setup.sh
+	@e2e/testkit/setup.sh
 
 setup-conda:
 	@e2e/kubernetes/setup.sh
@@ -182,8 +183,20 @@ image: ## the container image for Kubernetes: make image [IMAGE=registry.example
 	CGO_ENABLED=0 GOOS=linux $(GO) build -trimpath -ldflags "-s -w $(LDFLAGS)" -o $(STATE)/image/roundtable ./cmd/roundtable
 	VERSION="$(VERSION)" COMMIT="$(COMMIT)" deploy/release/image.sh $(STATE)/image nonroot "$(IMAGE)" $(if $(ARCHIVE),"$(abspath $(ARCHIVE))")
 
-release: build ## archives, Debian packages and images, into .roundtable/release: make release [VERSION=v1.2.3]
-	VERSION="$(VERSION)" COMMIT="$(COMMIT)" LDFLAGS="$(LDFLAGS)" deploy/release/release.sh
+# Every date in a release is that of its commit.
+SOURCE_DATE_EPOCH ?= $(shell git show -s --no-show-signature --format=%ct 2>/dev/null)
+RELEASE_ENV        = VERSION="$(VERSION)" SOURCE_DATE_EPOCH="$(SOURCE_DATE_EPOCH)"
+
+.PHONY: package release-verify
+release: build ## archives, Debian packages, the test kit, SBOMs and images, into .roundtable/release: make release [VERSION=v1.2.3]
+	$(RELEASE_ENV) COMMIT="$(COMMIT)" LDFLAGS="$(LDFLAGS)" deploy/release/release.sh
+
+package: build ## the files of a release for this machine only, from the binary of `make build`
+	rm -rf $(STATE)/release
+	$(RELEASE_ENV) deploy/release/package.sh $(STATE)/release $(BINARY) "$$($(GO) env GOOS)/$$($(GO) env GOARCH)=$(BINARY)"
+
+release-verify: ## build the last release again in a new clone, and compare the checksums
+	deploy/release/verify.sh
 
 install: build ## put the program on this machine, with manual pages and completions: make install [PREFIX=/usr/local]
 	deploy/release/install.sh $(BINARY) "$(PREFIX)" "$(DESTDIR)"

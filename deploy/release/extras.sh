@@ -10,6 +10,11 @@ root=$(cd "$(dirname "$0")/../.." && pwd)
 [[ -z $prefix || $prefix == /* ]] || prefix=$PWD/$prefix
 mkdir -p "$folder/completions"
 "$binary" man "$folder/man"
+# The third field of the title line is the month in which the page was generated.
+for page in "$folder"/man/*; do
+  undated=$(sed 's/^\(\.TH "[^"]*" "[^"]*"\) "[^"]*"/\1 ""/' "$page")
+  printf '%s\n' "$undated" > "$page"
+done
 for shell in bash zsh fish; do
   "$binary" completion "$shell" > "$folder/completions/roundtable.$shell"
 done

@@ -1,4 +1,4 @@
-# The Debian package, made by nfpm. release.sh fills in what stands between @.
+# The Debian package, made by nfpm. package.sh fills in what stands between @.
 name: roundtable
 version: "@VERSION@"
 arch: "@ARCH@"
@@ -12,6 +12,8 @@ description: |
   Multi-region, DynamoDB-compatible database
   The service starts only if /etc/roundtable/node.yaml exists. For the
   settings, see roundtable-serve(1).
+deb:
+  compression: "gzip:@LEVEL@"
 contents:
   - {src: "@FOLDER@/roundtable", dst: /usr/bin/roundtable, file_info: {mode: 0755}}
   - {src: deploy/systemd/roundtable.service, dst: /usr/lib/systemd/system/roundtable.service, file_info: {mode: 0644}}

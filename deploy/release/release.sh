@@ -1,44 +1,36 @@
 #!/usr/bin/env bash
-# Builds everything that is given away: archives for Linux and macOS, Debian
-# packages, their checksums, and images where image.sh can. `make release` calls it
-# with VERSION, COMMIT and LDFLAGS.
+# Compiles the binary for each target, packages them with package.sh, and builds images where
+# image.sh can. `make release` calls it with VERSION, COMMIT, SOURCE_DATE_EPOCH and LDFLAGS.
 #
-# TARGETS chooses systems: TARGETS=linux/amd64 make release
+# TARGETS chooses systems: TARGETS=linux/amd64 make release. IMAGES= skips the images.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 targets=${TARGETS:-linux/amd64 linux/arm64 darwin/amd64 darwin/arm64}
-nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 [ -n "${VERSION:-}" ] || { echo "VERSION is required: VERSION=v1.2.3 make release" >&2; exit 2; }
+[ -n "${SOURCE_DATE_EPOCH:-}" ] || { echo "outside a Git checkout, set SOURCE_DATE_EPOCH to the time of the commit" >&2; exit 2; }
+go run -buildvcs=false -trimpath ./deploy/release/pack python-version "$VERSION" >/dev/null # fails before the long compile
+[ -z "$(git status --porcelain 2>/dev/null)" ] || echo "warning: the checkout has uncommitted changes, so its commit will not reproduce this release" >&2
 
 out=.roundtable/release
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-rm -rf "$out"
-mkdir -p "$out"
-deploy/release/extras.sh .roundtable/bin/roundtable "$work/extras"
 
-# package makes a Debian package of what stands in a folder.
-package() {
-  sed -e "s|@VERSION@|$VERSION|" -e "s|@ARCH@|$2|" -e "s|@FOLDER@|$1|" -e "s|@DOC@|$work/extras/doc|" deploy/release/nfpm.yaml > "$work/nfpm.yaml"
-  go run "$nfpm" package --config "$work/nfpm.yaml" --packager deb --target "$out/"
-}
-
+binaries=()
 for target in $targets; do
-  system=${target%/*} arch=${target#*/} name=roundtable-$VERSION-${target/\//-}
-  echo "$name"
-  mkdir "$work/$name"
-  GOOS=$system GOARCH=$arch CGO_ENABLED=0 go build -trimpath -ldflags "-s -w ${LDFLAGS:-}" -o "$work/$name/roundtable" ./cmd/roundtable
-  cp -R "$work"/extras/{man,completions,roundtable.service,doc/.} "$work/$name"
-  tar -czf "$out/$name.tar.gz" -C "$work" "$name"
-  [ "$system" != linux ] || package "$work/$name" "$arch"
+  echo "compiling $target"
+  # Go's own version stamp differs between a clone, a worktree and a source archive.
+  GOOS=${target%/*} GOARCH=${target#*/} GOAMD64=v1 GOARM64=v8.0 CGO_ENABLED=0 \
+    go build -trimpath -buildvcs=false -ldflags "-s -w ${LDFLAGS:-}" -o "$work/$target/roundtable" ./cmd/roundtable
+  chmod 755 "$work/$target/roundtable"
+  binaries+=("$target=$work/$target/roundtable")
 done
-(cd "$out" && if command -v sha256sum >/dev/null; then sha256sum -- *; else shasum -a 256 -- *; fi > "$work/SHA256SUMS")
-mv "$work/SHA256SUMS" "$out"
+rm -rf "$out"
+deploy/release/package.sh "$out" .roundtable/bin/roundtable "${binaries[@]}"
 
-folder=$work/roundtable-$VERSION-linux-$(go env GOARCH)
+folder=$work/linux/$(go env GOARCH)
 if [ -d "$folder" ]; then
-  for image in serve nonroot dev; do
+  for image in ${IMAGES-serve nonroot dev}; do
     tag=roundtable:$VERSION
     [ "$image" = serve ] || tag+=-$image
     deploy/release/image.sh "$folder" "$image" "$tag" || { [ $? = 3 ] && break; exit 1; }

@@ -1,0 +1,141 @@
+//go:build unix
+
+package testkit
+
+import (
+	"crypto/sha256"
+	"debug/buildinfo"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/roundtabledb/roundtable/e2e/harness"
+)
+
+const name = "roundtable-" + version + "-" + runtime.GOOS + "-" + runtime.GOARCH
+
+// A checkout with another path, owner, umask and file times gives the same bytes, in another time zone and locale.
+func TestReproducible(t *testing.T) {
+	t.Parallel()
+	checkout, out := filepath.Join(t.TempDir(), "another checkout"), filepath.Join(t.TempDir(), "release")
+	const vendor = "region/console/static/vendor"
+	run(t, root, nil, "sh", "-ec", `umask 077; mkdir -p "$1/$2"; cp -R *.md LICENSE go.mod go.sum deploy docs "$1"; cp "$2/VERSIONS" "$1/$2"
+		[ "$(id -u)" != 0 ] || chown -R 12345:12345 "$1"`, "sh", checkout, vendor)
+	second := packaging(t.Context(), checkout, "077", out)
+	second.Env = append(second.Env, "TZ=Pacific/Kiritimati", "LC_ALL=C.UTF-8", "USER=another", "TMPDIR="+t.TempDir())
+	if output, err := second.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, output)
+	}
+	if first, second := read(t, released(t, "SHA256SUMS")), read(t, out, "SHA256SUMS"); first != second {
+		t.Errorf("the first run wrote\n%s\nand the second\n%s", first, second)
+	}
+}
+
+func TestChecksums(t *testing.T) {
+	t.Parallel()
+	sums := released(t, "SHA256SUMS")
+	files, err := os.ReadDir(filepath.Dir(sums))
+	must(t, err)
+	var want strings.Builder
+	for _, file := range files {
+		if file.Name() != "SHA256SUMS" {
+			fmt.Fprintf(&want, "%x  %s\n", sha256.Sum256([]byte(read(t, filepath.Dir(sums), file.Name()))), file.Name())
+		}
+	}
+	if got := read(t, sums); got != want.String() {
+		t.Errorf("SHA256SUMS has\n%s\nwant\n%s", got, &want)
+	}
+}
+
+func TestArchive(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	run(t, dir, nil, "tar", "-xzf", released(t, name+".tar.gz"))
+	checkInstalled(t, filepath.Join(dir, name), "roundtable", "man", ".")
+}
+
+func TestDebianPackage(t *testing.T) {
+	t.Parallel()
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux binaries get a Debian package")
+	}
+	if _, err := exec.LookPath("dpkg-deb"); err != nil {
+		harness.Missing(t, "%v", err)
+	}
+	dir := t.TempDir()
+	run(t, dir, nil, "dpkg-deb", "--extract", released(t, "roundtable_1.2.3~rc.1_"+runtime.GOARCH+".deb"), ".")
+	checkInstalled(t, dir, "usr/bin/roundtable", "usr/share/man/man1", "usr/share/doc/roundtable")
+}
+
+// checkInstalled checks an unpacked release, given the paths of the program, the man pages and the documentation.
+func checkInstalled(t *testing.T, dir, program, man, doc string) {
+	t.Helper()
+	if got, want := run(t, dir, nil, filepath.Join(dir, program), "version"), run(t, dir, nil, binary(), "version"); got != want {
+		t.Errorf("the version is %q, want %q", got, want)
+	}
+	if page := read(t, dir, man, "roundtable-serve.1"); !strings.Contains(page, `.TH "ROUNDTABLE" "1" "" `) {
+		t.Errorf("the man page has no undated title:\n%.200s", page)
+	}
+	for _, file := range []string{"README.md", "CHANGELOG.md", "LICENSE", "docs/reference.md"} {
+		if read(t, dir, doc, file) != read(t, root, file) {
+			t.Errorf("%s differs from the checkout's", file)
+		}
+		info, err := os.Stat(filepath.Join(dir, doc, file))
+		must(t, err)
+		if info.ModTime().Unix() != commitTime {
+			t.Errorf("%s is dated %v, not as the commit", file, info.ModTime())
+		}
+	}
+}
+
+func TestSBOM(t *testing.T) {
+	t.Parallel()
+	text := read(t, released(t, name+".cdx.json"))
+	var bom struct {
+		BOMFormat  string
+		Metadata   struct{ Component struct{ Version string } }
+		Components []struct {
+			Ref           string `json:"bom-ref"`
+			Name, Version string
+		}
+		Dependencies []struct{ DependsOn []string }
+	}
+	must(t, json.Unmarshal([]byte(text), &bom))
+	if bom.BOMFormat != "CycloneDX" || bom.Metadata.Component.Version != version {
+		t.Errorf("the SBOM has format %q and version %q", bom.BOMFormat, bom.Metadata.Component.Version)
+	}
+	if sum := fmt.Sprintf("%x", sha256.Sum256([]byte(read(t, binary())))); !strings.Contains(text, sum) {
+		t.Errorf("the SBOM lacks the binary's checksum %s", sum)
+	}
+
+	var dependencies, got []string
+	for _, d := range bom.Dependencies {
+		dependencies = append(dependencies, d.DependsOn...)
+	}
+	for _, c := range bom.Components {
+		got = append(got, c.Name+"@"+c.Version)
+		if c.Name != "std" && !slices.Contains(dependencies, c.Ref) {
+			t.Errorf("nothing depends on %s", c.Ref)
+		}
+	}
+	info, err := buildinfo.ReadFile(binary())
+	must(t, err)
+	want := append(strings.Fields(read(t, root, "region/console/static/vendor/VERSIONS")), "std@"+info.GoVersion)
+	for _, module := range info.Deps {
+		if module.Replace != nil {
+			module = module.Replace
+		}
+		want = append(want, module.Path+"@"+module.Version)
+	}
+	slices.Sort(got)
+	slices.Sort(want)
+	if !slices.Equal(got, want) {
+		t.Errorf("the SBOM lists\n%q\nwant\n%q", got, want)
+	}
+}
