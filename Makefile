@@ -124,7 +124,7 @@ clients-test: build ## SDKs and libraries of several languages, against `roundta
 	ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) $(GO) test $(NO_PGO) -count 1 -v -run 'TestDevelopment|TestHasty|TestGrowth' ./e2e/clients
 
 .PHONY: kubernetes-test
-kubernetes-test: ## the chart, on a real Kubernetes that it builds and starts here, as root: half an hour the first time
+kubernetes-test: ## the chart, on a real Kubernetes that it installs and starts here; needs root and a conda client
 	@e2e/kubernetes/test.sh
 
 conformance: ## DynamoDB's behaviour, against any endpoint: make conformance [ENDPOINT=http://localhost:8000]

@@ -6,7 +6,7 @@ cd "$(dirname "$0")/../.."
 dir=$PWD/.roundtable/helm
 version=4.2.0
 
-for helm in helm .roundtable/kubernetes/bin/helm "$dir/bin/helm"; do
+for helm in helm "$dir/bin/helm"; do
   "$helm" version >/dev/null 2>&1 && exit 0
 done
 

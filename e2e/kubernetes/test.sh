@@ -18,7 +18,10 @@ none() {
 [ "$(id -u)" = 0 ] || none "only root can start it"
 unshare --mount --pid --net --fork true 2>/dev/null || none "this machine allows no namespaces"
 command -v apt-get >/dev/null || none "what it needs are Debian's packages"
+command -v micromamba mamba conda >/dev/null || none "its programs come from conda-forge, which needs micromamba, mamba or conda"
 
+e2e/kubernetes/setup.sh
+e2e/backup/setup.sh
 mkdir -p "$dir"
 if ! docker version >/dev/null 2>&1 && ! command -v podman >/dev/null && ! command -v buildah >/dev/null; then
   echo "installing buildah"
@@ -37,6 +40,7 @@ done
 rm "$dir/v1.tar" "$dir/v2.tar"
 
 CGO_ENABLED=0 go test -pgo=off -c -o "$dir/kubernetes.test" ./e2e/kubernetes
+PATH=$dir/bin:$PATH:$PWD/.roundtable/helm/bin:$PWD/.roundtable/seaweedfs/bin
 cd e2e/kubernetes
-PATH=$dir/bin:$PATH ROUNDTABLE_KUBERNETES=1 ROUNDTABLE_BINARY=${OLDPWD}/.roundtable/image/roundtable \
-  "$cluster" run "$dir/kubernetes.test" -test.v -test.timeout 30m -test.run "${TESTS:-.}"
+ROUNDTABLE_KUBERNETES=1 ROUNDTABLE_BINARY=${OLDPWD}/.roundtable/image/roundtable \
+  "$cluster" run "$dir/kubernetes.test" -test.v -test.timeout 45m -test.run "${TESTS:-.}"
