@@ -56,7 +56,7 @@ Run it on any running node's machine, or remotely with authorized AWS credential
 		}
 		cmd.AddCommand(sub)
 	}
-	cmd.AddCommand(safeToStopCommand())
+	cmd.AddCommand(safeToStopCommand(), checkScaleDownCommand())
 	return cmd
 }
 

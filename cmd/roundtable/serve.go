@@ -33,6 +33,7 @@ const metricHistoryUsage = "keep 14 days of table metrics for the CloudWatch API
 // serveSettings is what `roundtable serve` can be told.
 type serveSettings struct {
 	nodeID, region, zone, cluster string
+	kubernetesNode                string
 	dataDir                       string
 	encryption                    encryptionSettings
 	objectStore                   objstore.Config
@@ -136,6 +137,7 @@ func (s *serveSettings) flags(cmd *cobra.Command) {
 	f.StringVar(&s.nodeID, "node-id", "", "node name, unique in the region and tied to the data directory (required)")
 	f.StringVar(&s.region, "region", "", "region name (required)")
 	f.StringVar(&s.zone, "zone", "", "failure domain of the node, such as a rack or an availability zone")
+	f.StringVar(&s.kubernetesNode, "kubernetes-node", "", "in a pod without --zone: the Kubernetes Node whose label "+zoneLabel+" is the zone")
 	f.StringVar(&s.cluster, "cluster", defaultDeployment, "deployment name, the same in all regions")
 	f.StringVar(&s.dataDir, "data-dir", "", "data directory (required)")
 	s.encryption.flags(f)
@@ -206,6 +208,9 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { logger.Warn("failed to collect or export telemetry", "error", err) }))
 	keys, err := s.encryption.keys(ctx)
 	if err != nil {
+		return err
+	}
+	if err := s.resolveZone(ctx, logger); err != nil {
 		return err
 	}
 	config, err := s.config(logger)

@@ -1,0 +1,101 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/region/process"
+)
+
+// scaleDown is a StatefulSet that is about to shrink to a number of replicas.
+type scaleDown struct {
+	namespace, statefulSet string
+	replicas               int
+}
+
+// checkScaleDownCommand is the Helm chart's pre-upgrade hook.
+func checkScaleDownCommand() *cobra.Command {
+	var endpoint string
+	var wait time.Duration
+	var s scaleDown
+	cmd := &cobra.Command{
+		Use:    "check-scale-down",
+		Short:  "Exit 0 if the pods that a StatefulSet would lose are drained",
+		Hidden: true,
+		Args:   cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if s.statefulSet == "" || s.replicas < 1 {
+				return errors.New("--statefulset and --replicas are required")
+			}
+			return s.check(cmd.Context(), cmd.OutOrStdout(), endpoint, wait)
+		},
+	}
+	endpointFlag(cmd, &endpoint)
+	cmd.Flags().StringVar(&s.namespace, "namespace", "default", "namespace of the StatefulSet")
+	cmd.Flags().StringVar(&s.statefulSet, "statefulset", "", "name of the StatefulSet")
+	cmd.Flags().IntVar(&s.replicas, "replicas", 0, "number of pods that remain")
+	cmd.Flags().DurationVar(&wait, "wait", 30*time.Second, "how long to wait for the region's status")
+	return cmd
+}
+
+func (s scaleDown) check(ctx context.Context, out io.Writer, endpoint string, wait time.Duration) error {
+	status, err := awaitRegionStatus(ctx, endpoint, wait)
+	if err != nil {
+		return fmt.Errorf("refusing to scale down to %d nodes: cannot tell whether the others are drained: %s: %w\n"+
+			"If you know that they are, repeat the Helm command with --no-hooks", s.replicas, endpoint, err)
+	}
+	kubectl := "\n  kubectl --namespace " + s.namespace
+	exec := kubectl + " exec " + s.statefulSet + "-0 -- /roundtable node "
+	var drain, remove string
+	for _, n := range status.Nodes {
+		if !s.loses(n) {
+			continue
+		}
+		if !drained(n) {
+			drain += exec + "drain " + string(n.ID)
+		}
+		remove += exec + "remove " + string(n.ID) + kubectl + " delete pvc data-" + string(n.ID)
+	}
+	if drain != "" {
+		return fmt.Errorf("refusing to scale down to %d nodes without a drain: partitions would lose peers.\n"+
+			"1. Move the data to the remaining nodes:%s\n2. Repeat the Helm command.\n3. Remove the nodes and their volumes:%s", s.replicas, drain, remove)
+	}
+	fmt.Fprintf(out, "all data is on the %s that remain\n", plural(s.replicas, "node"))
+	return nil
+}
+
+// loses reports whether scaling down deletes a node's pod.
+func (s scaleDown) loses(n node.NodeStatus) bool {
+	suffix, ours := strings.CutPrefix(string(n.ID), s.statefulSet+"-")
+	ordinal, err := strconv.Atoi(suffix)
+	return ours && err == nil && ordinal >= s.replicas
+}
+
+// drained requires the mark as well as an empty node, which could otherwise get a peer at any time.
+func drained(n node.NodeStatus) bool {
+	why := catalog.Leaving(n.Leaving)
+	return (why == catalog.Drained || why == catalog.Removed) && n.Assigned == 0 && len(n.Peers) == 0
+}
+
+// awaitRegionStatus retries until a node that has joined the region answers.
+func awaitRegionStatus(ctx context.Context, endpoint string, wait time.Duration) (process.Status, error) {
+	for giveUp := time.Now().Add(wait); ; {
+		s, err := ask(ctx, endpoint)
+		if err == nil && (s.Waiting != "" || len(s.Nodes) == 0) {
+			err = fmt.Errorf("node %s has not joined the region: %s", s.Node, s.Waiting)
+		}
+		if err == nil || time.Now().After(giveUp) || !duty.Sleep(ctx, time.Second) {
+			return s, err
+		}
+	}
+}
