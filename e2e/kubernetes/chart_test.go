@@ -24,14 +24,11 @@ func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 const chart = "../../deploy/kubernetes/roundtable"
 
-// helm runs it on the chart and returns what it writes, or what is wrong. It is used where it is:
-// installed, or built for the cluster.
+// helm runs it on the chart and returns what it writes, or what is wrong. It is taken from
+// PATH, or from where setup.sh installs it.
 func helm(t *testing.T, args ...string) (string, error) {
 	t.Helper()
 	path, err := exec.LookPath("helm")
-	if err != nil {
-		path, err = exec.LookPath("../../.roundtable/kubernetes/bin/helm")
-	}
 	if err != nil {
 		path, err = exec.LookPath("../../.roundtable/helm/bin/helm")
 	}

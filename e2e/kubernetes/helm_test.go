@@ -60,9 +60,14 @@ func writeFile(t *testing.T, name, text string) {
 // helmWith runs helm with the required values and the given ones.
 func helmWith(t *testing.T, values string, args ...string) (string, error) {
 	t.Helper()
+	return helm(t, append(args, "--values", chart+"/ci/plain-values.yaml", "--values", valuesFile(t, values))...)
+}
+
+func valuesFile(t *testing.T, values string) string {
+	t.Helper()
 	file := filepath.Join(t.TempDir(), "values.yaml")
 	writeFile(t, file, values)
-	return helm(t, append(args, "--values", chart+"/ci/plain-values.yaml", "--values", file)...)
+	return file
 }
 
 func helmTemplate(t *testing.T, name, namespace, values string) release {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -18,10 +19,13 @@ type typist struct {
 	t      *testing.T
 	dir    string
 	blocks []document.Block
+	// functions is the shell functions that earlier sections defined.
+	functions string
+	// s3 takes the place of the document's S3 endpoint.
+	s3 string
 }
 
-// files is the names of the files that a section shows.
-var files = map[string]string{"Install a region": "eu.yaml", "Link two regions": "us.yaml"}
+var shellFunction = regexp.MustCompile(`(?m)^\w+\(\) \{.*\}\n`)
 
 func newTypist(t *testing.T) *typist {
 	t.Helper()
@@ -38,6 +42,7 @@ func newTypist(t *testing.T) *typist {
 		t.Fatal(err)
 	}
 	y.write("credentials", "[default]\naws_access_key_id = "+accessKey+"\naws_secret_access_key = "+secretKey+"\n")
+	y.write("s3.env", "AWS_ACCESS_KEY_ID="+accessKey+"\nAWS_SECRET_ACCESS_KEY="+secretKey+"\nAWS_EC2_METADATA_DISABLED=true\n")
 	return y
 }
 
@@ -54,11 +59,12 @@ func (y *typist) follow(section string) {
 	begin, typed := time.Now(), 0
 	for _, b := range y.blocks {
 		switch {
-		case b.Heading != section || !strings.Contains(b.Skip, "make kubernetes-test does"):
+		case b.Heading != section || b.Skip != "kubernetes-test":
 		case b.Language == "yaml":
-			y.write(files[section], b.Text)
+			y.write("eu.yaml", strings.ReplaceAll(b.Text, "https://s3.example.com", y.s3))
 		default:
 			y.run(b.Text)
+			y.functions += shellFunction.FindString(b.Text)
 			typed++
 		}
 	}
@@ -74,15 +80,29 @@ const patience = 5 * time.Minute
 // run types a script and returns what it says.
 func (y *typist) run(script string) string {
 	y.t.Helper()
-	ctx, cancel := context.WithTimeout(y.t.Context(), patience)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, "bash", "-e", "-o", "pipefail", "-c", script)
-	cmd.Dir, cmd.Env = y.dir, append(os.Environ(), "PATH="+y.dir+":"+os.Getenv("PATH"))
-	out, err := cmd.CombinedOutput()
+	out, err := y.try(script)
 	if err != nil {
 		y.t.Fatalf("%v\n%s\n%s\n%s", err, script, out, y.explain())
 	}
-	return strings.TrimSpace(string(out))
+	return out
+}
+
+// refused types a script that must fail with a message.
+func (y *typist) refused(script, want string) {
+	y.t.Helper()
+	if out, err := y.try(script); err == nil || !strings.Contains(out, want) {
+		y.t.Fatalf("got %v, want a refusal with %q\n%s\n%s\n%s", err, want, script, out, y.explain())
+	}
+}
+
+func (y *typist) try(script string) (string, error) {
+	ctx, cancel := context.WithTimeout(y.t.Context(), patience)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "bash", "-e", "-o", "pipefail", "-c", y.functions+script)
+	cmd.WaitDelay = time.Second // children of a killed shell keep its output open
+	cmd.Dir, cmd.Env = y.dir, append(os.Environ(), "PATH="+y.dir+":"+os.Getenv("PATH"))
+	out, err := cmd.CombinedOutput()
+	return strings.TrimSpace(string(out)), err
 }
 
 // explain is what there is in the cluster, and what nodes said last.
@@ -91,7 +111,7 @@ func (y *typist) explain() string { return y.describe(15) }
 // describe lists the objects in the cluster and the last lines of each node's log, all for -1.
 func (y *typist) describe(lines int) string {
 	script := `kubectl get pods,pvc -A -o wide; kubectl get events -A --sort-by=.lastTimestamp | tail -n 20
-for n in eu us; do kubectl -n $n logs -l app.kubernetes.io/name=roundtable --prefix --tail=` + fmt.Sprint(lines) + "; done"
+for n in eu us tenant; do kubectl -n $n logs -l app.kubernetes.io/name=roundtable --prefix --tail=` + fmt.Sprint(lines) + "; done"
 	out, err := exec.Command("bash", "-c", script).CombinedOutput()
 	return fmt.Sprintf("%s%v", out, err)
 }

@@ -44,6 +44,7 @@ func TestCluster(t *testing.T) {
 	y := newTypist(t)
 	eu, us := place("eu-west-1", "eu"), place("us-east-1", "us")
 
+	y.s3 = startS3(t)
 	y.follow("Install a region")
 	y.run("helm test roundtable --namespace eu")
 	for _, table := range []string{"orders", "parts", "users", "carts"} {
@@ -52,8 +53,13 @@ func TestCluster(t *testing.T) {
 		}
 	}
 	settled(t, eu, 3)
+	zonesMatchNodes(t, y, eu, "eu")
 
 	load := startLoad(t, eu, "orders")
+	enablePITR(t, eu, "orders")
+	y.follow("Set up backups")
+	load.held("while a backup was checked")
+
 	first := y.pods()
 	y.follow("Upgrade a region")
 	load.held("while it was upgraded")
@@ -70,6 +76,7 @@ func TestCluster(t *testing.T) {
 		t.Errorf("a new node had others restarted: %s were there, and now %s", upgraded, now)
 	}
 
+	refusesScaleDown(t, y)
 	y.follow("Remove nodes")
 	settled(t, eu, 3)
 	load.held("while a node was taken away")

@@ -19,28 +19,54 @@ import (
 
 // renderChart does what "helm template" does, as far as this chart goes: helm itself takes minutes
 // to compile. Where there is a helm, TestSameAsHelm compares the two.
-func renderChart(valuesFiles ...string) (string, error) {
-	var about struct {
-		Name, Version string
+func renderChart(valuesFiles ...string) (string, error) { return renderer{}.render(valuesFiles...) }
+
+type renderer struct {
+	// installed is what lookup finds, by kind.
+	installed map[string]map[string]any
+	// strict makes it an error to read a missing value.
+	strict bool
+}
+
+// installed describes a release by the sizes in its StatefulSet and its ConfigMap.
+func installed(running, configured int) map[string]map[string]any {
+	return map[string]map[string]any{
+		"StatefulSet": {"spec": map[string]any{"replicas": running}},
+		"ConfigMap":   {"data": map[string]any{"expect": fmt.Sprint(configured)}},
 	}
-	defaults := map[string]any{}
-	if err := errors.Join(readYAML(chart+"/Chart.yaml", &about), readYAML(chart+"/values.yaml", &defaults)); err != nil {
-		return "", err
+}
+
+// mergeValues lays files over the chart's defaults, and checks the result against the schema.
+func mergeValues(files []string) (map[string]any, error) {
+	values := map[string]any{}
+	if err := readYAML(chart+"/values.yaml", &values); err != nil {
+		return nil, err
 	}
-	values := defaults
-	for _, file := range valuesFiles {
+	for _, file := range files {
 		given := map[string]any{}
 		if err := readYAML(file, &given); err != nil {
-			return "", err
+			return nil, err
 		}
 		values = overlay(values, given)
 	}
-	if err := conforms(values); err != nil {
+	return values, conforms(values)
+}
+
+func (r renderer) render(valuesFiles ...string) (string, error) {
+	var about struct {
+		Name, Version string
+	}
+	values, err := mergeValues(valuesFiles)
+	if err := errors.Join(err, readYAML(chart+"/Chart.yaml", &about)); err != nil {
 		return "", err
 	}
 
 	all := template.New("").Option("missingkey=zero").Funcs(sprig.TxtFuncMap())
+	if r.strict {
+		all.Option("missingkey=error")
+	}
 	all.Funcs(template.FuncMap{
+		"lookup": func(_, kind, _, _ string) map[string]any { return r.installed[kind] },
 		"include": func(name string, data any) (string, error) {
 			var b strings.Builder
 			err := all.ExecuteTemplate(&b, name, data)
@@ -65,7 +91,7 @@ func renderChart(valuesFiles ...string) (string, error) {
 		},
 	})
 	var names []string
-	err := filepath.WalkDir(chart+"/templates", func(path string, d fs.DirEntry, err error) error {
+	err = filepath.WalkDir(chart+"/templates", func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}

@@ -2,8 +2,8 @@ apiVersion: v2
 name: roundtable
 description: A region of Roundtable, a multi-region, DynamoDB-compatible database
 type: application
-version: 0.2.0
-# From this version on a pod can sleep before it is stopped.
+version: 0.3.0
+# The preStop sleep and the ValidatingAdmissionPolicy need this version.
 kubeVersion: ">=1.30.0-0"
 keywords: [database, dynamodb, multi-region]
 sources: [https://github.com/roundtabledb/roundtable]

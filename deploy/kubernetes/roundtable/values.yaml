@@ -4,7 +4,19 @@
 region: ""
 
 # Number of nodes. At least three are needed to tolerate the loss of one.
+# Lowering it is refused until the nodes that would go are drained: see docs/kubernetes.md.
 replicas: 3
+
+# "helm upgrade" asks the region whether those nodes are drained. It cannot with an image that is older
+# than this chart, and neither can tools that apply "helm template", such as Argo CD. Then set this to
+# the new number of replicas to state that you have drained them. Reset it before you add nodes.
+drainedTo: 0
+
+# Create two kinds of cluster-wide objects: a ClusterRole, with its binding, that lets nodes read their
+# zone, and a ValidatingAdmissionPolicy that refuses scaling down with tools other than Helm. If you may
+# not create them, set this to false. Before Kubernetes 1.35, or on Nodes without a zone label, you then
+# need failureDomain: host, or an administrator who lets the release's service account get Nodes.
+clusterResources: true
 
 # Build the image with "make image" and push it to a registry that the cluster can pull from.
 image:
@@ -37,8 +49,8 @@ tls:
   mixed: false
   # HTTPS for the DynamoDB API.
   clients: ""
-  # With settings.ops-tls: a host name in that certificate, which Prometheus and "helm test" verify.
-  # The default is NAME.NAMESPACE.
+  # With settings.ops-tls: a host name in that certificate, which Prometheus and Helm's hooks verify.
+  # The default is NAME.NAMESPACE. Probes and commands run with "kubectl exec" then use https too.
   serverName: ""
 
 # Peer addresses (nodes or a Service) of the other regions. Every region must list all others. For a
@@ -49,7 +61,10 @@ remotes: {}
 # The Service NAME-regions, which other regions connect to. For regions in other clusters, use type
 # LoadBalancer with annotations that make it internal.
 regionsService:
+  # LoadBalancer and NodePort need tls.nodes without tls.mixed.
   type: ClusterIP
+  # Allow them without mTLS. Whoever reaches the port can then read and change all data.
+  allowPlaintext: false
   annotations: {}
 
 # Whether strong tables count for a pod's readiness: require, startup or ignore. With startup, a
@@ -70,8 +85,9 @@ routing:
   port: 8001
 
 # Other settings of "roundtable serve", by the names of its flags: {log-level: debug}
-# Flags that the chart manages are refused. ops-tls needs tls.clients. audit-log is "-" for the
-# pod's log, or a file such as /data/audit.log, which is neither rotated nor encrypted.
+# Flags that the chart manages are refused: identity, addresses, credentials, key and certificate
+# files, memory and shutdown timing. ops-tls needs tls.clients. audit-log is "-" for the pod's log,
+# or /data/NAME.log or /data/NAME.jsonl, which is neither rotated nor encrypted.
 # throttling is the mode of new tables: "off" (quote it), observe or enforce. metric-history: false
 # turns off the metric history, which the CloudWatch API and auto scaling need.
 # partition-bytes is the size at which a partition splits, such as 20GB, or 0 for never.
@@ -101,7 +117,8 @@ storage:
   encryptionSecret: ""
 
 # The failure domain over which a partition's peers are spread: "zone" (the label
-# topology.kubernetes.io/zone, which needs Kubernetes 1.35 or later) or "host".
+# topology.kubernetes.io/zone of the pod's Node) or "host". Kubernetes 1.35 passes the label to pods.
+# On earlier versions nodes read it from the API server, unless their image is older than this chart.
 failureDomain: zone
 
 # Pod placement. By default, pods are spread evenly over hosts and, where possible, over zones.
@@ -165,6 +182,8 @@ networkPolicy:
     - namespaceSelector: {}
   # NetworkPolicy egress rules. Empty leaves egress unrestricted. Otherwise DNS and this release's pods
   # are allowed, and the rules must cover the object store, its credential service, destinations and other regions.
+  # Nodes read their zone from the API server. With clusterResources, Helm allows its current addresses.
+  # List it too if they can change, or if you apply "helm template".
   egress: []
 
 # Resources for the Prometheus Operator and Grafana's dashboard sidecar. Set the labels to match their
@@ -173,6 +192,8 @@ serviceMonitor:
   enabled: false
   interval: 15s
   # With settings.ops-tls: replaces the default, which trusts the certificate of tls.clients.
+  # With the default, scrapes fail after a renewal until both Prometheus and the node have the new
+  # Secret. To avoid that, set the CA and the server name here.
   tlsConfig: {}
   labels: {}
 alerts:

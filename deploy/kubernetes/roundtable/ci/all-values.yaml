@@ -11,7 +11,8 @@ tls: {nodes: nodes-tls, mixed: true, clients: clients-tls}
 remotes:
   eu-west-1: ["10.2.0.11:7000", "10.2.0.12:7000"]
   ap-northeast-1: ["roundtable.tokyo.example.com:7000"]
-regionsService: {type: LoadBalancer, annotations: {example.com/internal: "true"}}
+drainedTo: 5
+regionsService: {type: LoadBalancer, allowPlaintext: true, annotations: {example.com/internal: "true"}}
 service: {type: LoadBalancer, port: 80, annotations: {example.com/internal: "true"}}
 routing: {enabled: true, port: 81}
 settings: {cluster: shop, log-format: json, log-level: debug, max-skew: 1s, partitions: 6, partition-bytes: 20GB, load-splits: false, pprof: true, replace-after: 1h, idle-timeout: 10m, compare-every: 2h, scrub-every: 72h, compare-peers-every: 12h, ops-tls: true, audit-log: "-", metric-history: true, partitioned-indexes: true, throttling: observe}

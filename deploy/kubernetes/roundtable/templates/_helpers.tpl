@@ -9,6 +9,21 @@
 {{- .Values.fullnameOverride | default $full | trunc 50 | trimSuffix "-" }}
 {{- end }}
 
+{{- /* The name of cluster-wide objects. A namespace has no dot, so releases cannot collide. */}}
+{{- define "roundtable.clusterName" -}}
+{{ include "roundtable.fullname" . }}.{{ .Release.Namespace }}.roundtable
+{{- end }}
+
+{{- /* Not empty if cluster-wide objects are allowed. With --reuse-values the value may be missing. */}}
+{{- define "roundtable.clusterResources" -}}
+{{- if ne (toString .Values.clusterResources) "false" }}true{{ end }}
+{{- end }}
+
+{{- /* Not empty if the chart lets nodes read their zone from the API server. */}}
+{{- define "roundtable.zoneRole" -}}
+{{- if ne .Values.failureDomain "host" }}{{ include "roundtable.clusterResources" . }}{{ end }}
+{{- end }}
+
 {{- /* What is selected by stays as it is for ever. */}}
 {{- define "roundtable.selector" -}}
 app.kubernetes.io/name: {{ include "roundtable.name" . }}

@@ -15,6 +15,17 @@ spec:
         - podSelector:
             matchLabels: {{- include "roundtable.selector" $ | nindent 14 }}
     - ports: [{port: 53}, {port: 53, protocol: UDP}]
+    {{- if include "roundtable.zoneRole" $ }}
+    {{- with lookup "discovery.k8s.io/v1" "EndpointSlice" "default" "kubernetes" }}
+    # The API server, by its endpoints: policies apply after a Service's address is translated.
+    - to:
+        {{- $bits := ternary 128 32 (eq .addressType "IPv6") }}
+        {{- range .endpoints }}
+        - ipBlock: {cidr: "{{ first .addresses }}/{{ $bits }}"}
+        {{- end }}
+      ports: [{port: {{ (first .ports).port }}}]
+    {{- end }}
+    {{- end }}
     {{- toYaml . | nindent 4 }}
   {{- end }}
   ingress:
@@ -33,6 +44,8 @@ spec:
     - ports: [{port: operations}]
       {{- with .operators }}
       from: {{- toYaml . | nindent 8 }}
+        - podSelector:
+            matchLabels: {roundtable/drain-check: {{ include "roundtable.fullname" $ | quote }}}
       {{- end }}
 {{- end }}
 {{- end }}

@@ -13,6 +13,11 @@ spec:
   selector: {{- include "roundtable.selector" . | nindent 4 }}
   ports: [{name: api, port: {{ .Values.service.port }}, targetPort: api}{{ with include "roundtable.routingPort" . }}, {name: routing, port: {{ . }}, targetPort: routing}{{ end }}]
 ---
+{{- with .Values.regionsService }}
+{{- if and (has .type (list "LoadBalancer" "NodePort")) (or (not $.Values.tls.nodes) $.Values.tls.mixed) (not .allowPlaintext) }}
+{{- fail (printf "regionsService.type %s exposes the peer port, where anyone can read and change all data unless mTLS is required: set tls.nodes and leave tls.mixed off, or set regionsService.allowPlaintext=true if only trusted networks reach it" .type) }}
+{{- end }}
+{{- end }}
 # For other regions.
 apiVersion: v1
 kind: Service

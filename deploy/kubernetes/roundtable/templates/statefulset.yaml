@@ -7,6 +7,10 @@ kind: StatefulSet
 metadata:
   name: {{ $name }}
   labels: {{- include "roundtable.labels" . | nindent 4 }}
+  {{- if or .Values.drainedTo (include "roundtable.scalesDown" .) }}
+  # The admission policy lets the StatefulSet shrink to this size.
+  annotations: {roundtable/drained-to: {{ .Values.replicas | quote }}}
+  {{- end }}
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ $name }}-nodes
@@ -33,7 +37,7 @@ spec:
       {{- end }}
     spec:
       serviceAccountName: {{ $name }}
-      automountServiceAccountToken: false
+      automountServiceAccountToken: {{ ne .Values.failureDomain "host" }}
       # They would look like settings of the program.
       enableServiceLinks: false
       securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
@@ -112,6 +116,8 @@ spec:
             - {name: ROUNDTABLE_ZONE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
             {{- else }}
             - {name: ROUNDTABLE_ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}
+            # For when the pod lacks that label. It is not a flag, which earlier images would refuse.
+            - {name: ROUNDTABLE_KUBERNETES_NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
             {{- end }}
             - {name: ROUNDTABLE_MEMORY_MB, valueFrom: {resourceFieldRef: {resource: requests.memory, divisor: 1Mi}}}
             - {name: ROUNDTABLE_EXPECT, valueFrom: {configMapKeyRef: {name: {{ $name }}, key: expect}}}
@@ -122,6 +128,10 @@ spec:
             {{- end }}
             {{- if $store.caSecret }}
             - {name: AWS_CA_BUNDLE, value: /etc/roundtable/object-store/ca.crt}
+            {{- end }}
+            {{- if not (contains `"name":"TMPDIR"` (toJson .Values.env)) }}
+            # For commands run with kubectl exec, such as a restore drill. A full emptyDir would evict the pod.
+            - {name: TMPDIR, value: /data}
             {{- end }}
             {{- with .Values.env }}
             {{- toYaml . | nindent 12 }}

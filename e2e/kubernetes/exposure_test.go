@@ -1,0 +1,33 @@
+package kubernetes
+
+import "testing"
+
+func TestExposedPeerPortNeedsMTLS(t *testing.T) {
+	for _, kind := range []string{"LoadBalancer", "NodePort"} {
+		exposed := "regionsService: {type: " + kind + "}\n"
+		helmRefuses(t, exposed, "regionsService.allowPlaintext")
+		helmRefuses(t, exposed+"tls: {clients: tls}", "regionsService.allowPlaintext")
+		helmRefuses(t, exposed+"tls: {nodes: tls, mixed: true}", "regionsService.allowPlaintext")
+		helmTemplate(t, "roundtable", "eu", exposed+"tls: {nodes: tls}")
+		helmTemplate(t, "roundtable", "eu", "regionsService: {type: "+kind+", allowPlaintext: true}")
+	}
+	helmTemplate(t, "roundtable", "eu", "service: {type: LoadBalancer}")
+}
+
+// exposesPeerPort changes the Service of an installed release. upgrade is its Helm command, with mTLS.
+func exposesPeerPort(t *testing.T, y *typist, upgrade, namespace string) {
+	t.Helper()
+	expect := func(want string) {
+		t.Helper()
+		if got := y.run("kubectl -n " + namespace + " get service roundtable-regions -o jsonpath={.spec.type}"); got != want {
+			t.Errorf("the peer port's Service is a %s, want %s", got, want)
+		}
+	}
+	y.refused(upgrade+"--set regionsService.type=LoadBalancer,tls.nodes=", "regionsService.allowPlaintext")
+	y.refused(upgrade+"--set regionsService.type=NodePort,tls.mixed=true", "regionsService.allowPlaintext")
+	expect("ClusterIP")
+	y.run(upgrade + "--set regionsService.type=LoadBalancer")
+	expect("LoadBalancer")
+	y.run(upgrade + "--set regionsService.type=NodePort,tls.mixed=true,regionsService.allowPlaintext=true")
+	expect("NodePort")
+}
