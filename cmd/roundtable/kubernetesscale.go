@@ -44,31 +44,33 @@ func checkScaleDownCommand() *cobra.Command {
 	cmd.Flags().StringVar(&s.namespace, "namespace", "default", "namespace of the StatefulSet")
 	cmd.Flags().StringVar(&s.statefulSet, "statefulset", "", "name of the StatefulSet")
 	cmd.Flags().IntVar(&s.replicas, "replicas", 0, "number of pods that remain")
-	cmd.Flags().DurationVar(&wait, "wait", 30*time.Second, "how long to wait for the region's status")
+	cmd.Flags().DurationVar(&wait, "timeout", 30*time.Second, "how long to wait for the region's status")
 	return cmd
 }
 
 func (s scaleDown) check(ctx context.Context, out io.Writer, endpoint string, wait time.Duration) error {
 	status, err := awaitRegionStatus(ctx, endpoint, wait)
 	if err != nil {
-		return fmt.Errorf("refusing to scale down to %d nodes: cannot tell whether the others are drained: %s: %w\n"+
+		return fmt.Errorf("refusing to scale down to %d nodes: cannot tell whether the others are drained: %s: %w. "+
 			"If you know that they are, repeat the Helm command with --no-hooks", s.replicas, endpoint, err)
 	}
-	kubectl := "\n  kubectl --namespace " + s.namespace
+	kubectl := "kubectl --namespace " + s.namespace
 	exec := kubectl + " exec " + s.statefulSet + "-0 -- /roundtable node "
-	var drain, remove string
+	var drain, remove []string
 	for _, n := range status.Nodes {
 		if !s.loses(n) {
 			continue
 		}
 		if !drained(n) {
-			drain += exec + "drain " + string(n.ID)
+			drain = append(drain, exec+"drain "+string(n.ID))
 		}
-		remove += exec + "remove " + string(n.ID) + kubectl + " delete pvc data-" + string(n.ID)
+		remove = append(remove, exec+"remove "+string(n.ID), kubectl+" delete pvc data-"+string(n.ID))
 	}
-	if drain != "" {
-		return fmt.Errorf("refusing to scale down to %d nodes without a drain: partitions would lose peers.\n"+
-			"1. Move the data to the remaining nodes:%s\n2. Repeat the Helm command.\n3. Remove the nodes and their volumes:%s", s.replicas, drain, remove)
+	if len(drain) > 0 {
+		// Helm prints a hook's log as one quoted line.
+		return fmt.Errorf("refusing to scale down to %d nodes without a drain: partitions would lose peers. "+
+			"1. Move the data to the remaining nodes: %s. 2. Repeat the Helm command. 3. Remove the nodes and their volumes: %s",
+			s.replicas, strings.Join(drain, "; "), strings.Join(remove, "; "))
 	}
 	fmt.Fprintf(out, "all data is on the %s that remain\n", plural(s.replicas, "node"))
 	return nil

@@ -202,15 +202,12 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 	if err != nil {
 		return err
 	}
-	if s.memoryMB == 0 {
-		s.memoryMB = defaultMemoryMB(memlimit.FromCgroup)
+	if err := s.detectDefaults(ctx, logger); err != nil {
+		return err
 	}
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { logger.Warn("failed to collect or export telemetry", "error", err) }))
 	keys, err := s.encryption.keys(ctx)
 	if err != nil {
-		return err
-	}
-	if err := s.resolveZone(ctx, logger); err != nil {
 		return err
 	}
 	config, err := s.config(logger)
@@ -277,6 +274,14 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 			return stop(p, s.drainTimeout, logger)
 		}
 	}
+}
+
+// detectDefaults fills in the settings whose defaults depend on where the node runs.
+func (s *serveSettings) detectDefaults(ctx context.Context, logger *slog.Logger) error {
+	if s.memoryMB == 0 {
+		s.memoryMB = defaultMemoryMB(memlimit.FromCgroup)
+	}
+	return s.resolveZone(ctx, logger)
 }
 
 // endFailedStart handles the error of a node that has opened its files, failed to start and been closed.

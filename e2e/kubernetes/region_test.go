@@ -61,7 +61,13 @@ func TestCluster(t *testing.T) {
 	load.held("while a backup was checked")
 
 	first := y.pods()
+	const upgradeCommand = "kubectl -n eu exec roundtable-0 -- /roundtable upgrade "
+	y.run(upgradeCommand + "hold")
 	y.follow("Upgrade a region")
+	if status := y.run(upgradeCommand + "status"); !strings.Contains(status, ", held.") {
+		t.Errorf("the hold did not survive the rollout:\n%s", status)
+	}
+	y.run(upgradeCommand + "finalize")
 	load.held("while it was upgraded")
 	y.upgraded()
 

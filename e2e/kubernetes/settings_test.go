@@ -160,7 +160,7 @@ tls: {clients: clients}
 storage: {encryptionSecret: disks}
 serviceMonitor: {enabled: true}
 settings: {ops-tls: true, audit-log: /data/audit.log, cluster: shop, compare-every: 0, idle-timeout: 1.5h,
-  log-format: json, log-level: warn, max-skew: 250ms, partitions: 2, pprof: true, replace-after: 1h30m}`
+  log-format: json, log-level: warn, hold-version: true, max-skew: 250ms, partitions: 2, pprof: true, replace-after: 1h30m}`
 	r := helmTemplate(t, "roundtable", "eu", values)
 	node := r.node(t)
 	p := startPod(t, node)
