@@ -143,7 +143,7 @@ func TestKubernetesScaleDown(t *testing.T) {
 				t.Error(err)
 			}
 		}))
-		err := scaleDown{"eu", "db", 3}.check(t.Context(), io.Discard, server.URL, 0)
+		err := scaleDown{"eu", "db", 3}.check(t.Context(), server.URL, 0)
 		server.Close()
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q", name, err, c.want)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"strconv"
 	"strings"
 	"time"
@@ -37,10 +36,14 @@ func checkScaleDownCommand() *cobra.Command {
 			if s.statefulSet == "" || s.replicas < 1 {
 				return errors.New("--statefulset and --replicas are required")
 			}
-			return s.check(cmd.Context(), cmd.OutOrStdout(), endpoint, wait)
+			if err := s.check(cmd.Context(), endpoint, wait); err != nil {
+				return err
+			}
+			return printOutcome(cmd, object{"replicas": s.replicas}, "all data is on the %s that remain", plural(s.replicas, "node"))
 		},
 	}
 	endpointFlag(cmd, &endpoint)
+	jsonFlag(cmd)
 	cmd.Flags().StringVar(&s.namespace, "namespace", "default", "namespace of the StatefulSet")
 	cmd.Flags().StringVar(&s.statefulSet, "statefulset", "", "name of the StatefulSet")
 	cmd.Flags().IntVar(&s.replicas, "replicas", 0, "number of pods that remain")
@@ -48,7 +51,7 @@ func checkScaleDownCommand() *cobra.Command {
 	return cmd
 }
 
-func (s scaleDown) check(ctx context.Context, out io.Writer, endpoint string, wait time.Duration) error {
+func (s scaleDown) check(ctx context.Context, endpoint string, wait time.Duration) error {
 	status, err := awaitRegionStatus(ctx, endpoint, wait)
 	if err != nil {
 		return fmt.Errorf("refusing to scale down to %d nodes: cannot tell whether the others are drained: %s: %w. "+
@@ -72,7 +75,6 @@ func (s scaleDown) check(ctx context.Context, out io.Writer, endpoint string, wa
 			"1. Move the data to the remaining nodes: %s. 2. Repeat the Helm command. 3. Remove the nodes and their volumes: %s",
 			s.replicas, strings.Join(drain, "; "), strings.Join(remove, "; "))
 	}
-	fmt.Fprintf(out, "all data is on the %s that remain\n", plural(s.replicas, "node"))
 	return nil
 }
 
