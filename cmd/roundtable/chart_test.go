@@ -44,7 +44,7 @@ var schemaByType = map[string]string{
 	"stringArray": `{"type": "array", "items": {"type": "string"}}`,
 	"size":        `{"anyOf": [{"type": "string", "pattern": "` + sizePattern + `"}, {"type": "integer", "minimum": 1000000}, {"const": 0}]}`,
 	// Zero is the only duration without a unit, and YAML reads it as a number.
-	"duration": `{"anyOf": [{"type": "string", "pattern": "^(([0-9]+[.]?[0-9]*|[.][0-9]+)(ns|us|ms|s|m|h))+$|^0$"}, {"const": 0}]}`,
+	"duration": `{"anyOf": [{"type": "string", "pattern": "^(([0-9]+[.]?[0-9]*|[.][0-9]+)(ns|us|ms|s|m|h|d))+$|^0$"}, {"const": 0}]}`,
 }
 
 // schemaByFlag covers the flags that accept less than their type does.
