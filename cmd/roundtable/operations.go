@@ -30,6 +30,8 @@ func read(ctx context.Context, method, endpoint, path string, into any) error {
 
 var errNothingRuns = errors.New("connection refused: set --endpoint to the address of a running node. \"roundtable serve\" listens on port 8080 (--ops-listen), \"roundtable dev\" on 8000 and \"roundtable demo\" on 8001")
 
+var errNoRoute = errors.New("404 Not Found: this is not a node's operations port (--ops-listen, 8080 by default). If the port is right, the node is too old for this command")
+
 // explain says what a node answered, or what to do about an endpoint that is not its operations port.
 func explain(err error) error {
 	var refused *operations.Refusal
@@ -37,7 +39,7 @@ func explain(err error) error {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return errNothingRuns
 	case errors.As(err, &refused) && refused.Code == http.StatusNotFound:
-		return errors.New("404 Not Found: this is not a node's operations port (--ops-listen, 8080 by default). If the port is right, the node is too old for this command: upgrade it")
+		return fmt.Errorf("%w: upgrade it", errNoRoute)
 	case refused != nil && refused.Text != "":
 		return errors.New(refused.Text)
 	}

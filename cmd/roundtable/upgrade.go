@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -39,7 +40,10 @@ func upgradeStep(name, method, path, short string) *cobra.Command {
 		Use: name, Short: short, Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var u hosted.Upgrade
-			if err := read(cmd.Context(), method, endpoint, path, &u); err != nil {
+			switch err := read(cmd.Context(), method, endpoint, path, &u); {
+			case errors.Is(err, errNoRoute): // the usual advice, to upgrade the node, could end the chance to roll back
+				return fmt.Errorf("%w. Ask an upgraded node. If there is none, start the new release with \"serve --hold-version\" to be able to roll back", errNoRoute)
+			case err != nil:
 				return err
 			}
 			return printResult(cmd, u, showUpgrade)

@@ -109,7 +109,7 @@ func (s *Service) awaitDelivery(ctx context.Context, pending map[direction][]*ca
 		})
 		for i, d := range directions {
 			if errors.Is(replies[i].err, link.ErrNoWatermarks) {
-				return nil, storage.Validationf("%w: upgrade all nodes of %s", link.ErrNoWatermarks, d.source)
+				return nil, storage.Validationf("%w: upgrade all nodes of %s, and finalize the upgrade if it is held", link.ErrNoWatermarks, d.source)
 			}
 			tables := pending[d]
 			delete(pending, d)
