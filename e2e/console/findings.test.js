@@ -60,6 +60,8 @@ const cases = [
   [node({ clock: { known: true, offNanos: 2e9 } }), "warn: The clock of node n2 is 2 s ahead"],
   [node({ clock: { known: true, offNanos: -300e6 } }), "warn: The clock of node n2 is 300 ms behind"],
   [node({ maxClusterVersion: 9 }), "neutral: An upgrade is incomplete"],
+  [{ versionHeld: true }, "neutral: The cluster version is held"],
+  [{ ...node({ maxClusterVersion: 9 }), versionHeld: true }, "neutral: The cluster version is held"],
   [{ plain: ["api"] }, "warn: Node n1 does not use TLS"],
 
   [node({ disk: { slow: true } }), "warn: Node n2 has a slow disk"],

@@ -479,7 +479,15 @@ function* settings(status) {
     const newest = Math.max(clusterVersion, ...known.map((node) => node.maxClusterVersion ?? 0));
     return known.filter((node) => (node.maxClusterVersion ?? 0) < newest).map((node) => node.id);
   });
-  if (outdated.length > 0) {
+  if (status.versionHeld) {
+    const remaining = outdated.length > 0 ? ` Upgrade these nodes first: ${[...new Set(outdated)].join(", ")}.` : "";
+    yield {
+      tone: "neutral",
+      title: "The cluster version is held",
+      detail: `It stays at ${status.clusterVersion} until you run roundtable upgrade finalize.${remaining}`,
+      manual: "upgrades.md#cluster-version-and-rollback",
+    };
+  } else if (outdated.length > 0) {
     const detail = `The cluster version rises once these nodes are upgraded: ${[...new Set(outdated)].join(", ")}.`;
     yield {
       tone: "neutral",

@@ -69,6 +69,7 @@
  * @property {string} region
  * @property {string} node
  * @property {number} [clusterVersion]
+ * @property {boolean} [versionHeld]
  * @property {string[]} [plain]
  * @property {string} [waiting]
  * @property {Node[] | null} nodes
