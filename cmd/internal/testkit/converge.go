@@ -1,6 +1,7 @@
 package testkit
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -16,6 +17,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/replication"
 	"github.com/roundtabledb/roundtable/replication/link"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 // maxListed bounds the causes in the error of a timeout.
@@ -66,19 +68,23 @@ func (r *Regions) converge(ctx context.Context) error {
 	})
 }
 
-// undelivered lists the replicas that lack writes which p acknowledged before a time.
+// undelivered lists the replicas that lack settings of t, or writes which p acknowledged before a time.
 func (r *Regions) undelivered(ctx context.Context, p *process.Process, t *catalog.Table, before time.Time) (pending []string) {
 	source, key := p.Node().Region(), replication.WatermarkKey(t.Global)
 	for _, target := range t.Global.Others(source) {
 		asked := time.Now()
 		all, err := p.Replicator().Watermarks(ctx, source, link.WatermarkQuery{Target: target, Table: t.Global.ID})
-		w := all[key]
+		w, replica := all[key], r.replica(target, t.Name, key)
 		reason := cmp.Or(w.Reason, "changes are still being sent")
 		switch {
 		case err != nil:
 			reason = err.Error()
-		case !r.hasReplica(target, t.Name, key):
+		case replica == nil:
 			reason = "the regions do not agree on the replicas yet"
+		case !hasSettings(replica.Global, t.Global):
+			reason = "the regions do not agree on the table's settings yet"
+		case slices.ContainsFunc(replica.Indexes, func(x schema.Index) bool { return x.Building }):
+			reason = "an index is being built"
 		case w.Known && asked.Add(-w.Age).After(before):
 			continue
 		}
@@ -90,13 +96,28 @@ func (r *Regions) undelivered(ctx context.Context, p *process.Process, t *catalo
 	return pending
 }
 
-func (r *Regions) hasReplica(region, table string, key uint64) bool {
+// replica returns a region's table, or nil unless it has the replicas that key stands for.
+func (r *Regions) replica(region, table string, key uint64) *catalog.Table {
 	p := r.Process(region)
 	if p == nil {
-		return false
+		return nil
 	}
 	t := p.Node().Catalog().State().Tables[table]
-	return t != nil && t.Global != nil && replication.WatermarkKey(t.Global) == key
+	if t == nil || t.Global == nil || replication.WatermarkKey(t.Global) != key {
+		return nil
+	}
+	return t
+}
+
+// hasSettings reports whether a replica has the settings of another. They travel apart from the
+// writes, so watermarks do not cover them.
+func hasSettings(replica, source *catalog.Global) bool {
+	for name, s := range source.Each {
+		if !bytes.Equal(s.Value, replica.Each[name].Value) {
+			return false
+		}
+	}
+	return replica.Settings.Version == source.Settings.Version
 }
 
 // cutLinks returns a suffix for a message that names the links which are cut, if any.

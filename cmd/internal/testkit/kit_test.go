@@ -125,6 +125,29 @@ func TestRoutes(t *testing.T) {
 	f.expectTable("any", "b", false)
 }
 
+func TestConvergeWaitsForSettings(t *testing.T) {
+	t.Parallel()
+	f := start(t, Options{Regions: []string{"a", "b"}})
+	f.create("any", "a")
+	f.call("any", "a", "UpdateTable", `{"TableName":"orders","ReplicaUpdates":[{"Create":{"RegionName":"b"}}]}`, "TableDescription")
+	f.call("any", "a", "PutItem", `{"TableName":"orders","Item":{"id":{"S":"1"},"buyer":{"S":"x"}}}`, "{}")
+	f.post("converge", "")
+	f.post("delay", `{"delay":"50ms"}`)
+	for _, c := range []struct{ change, body, read, query, want string }{
+		{"UpdateTimeToLive", `"TimeToLiveSpecification":{"Enabled":true,"AttributeName":"expires"}`, "DescribeTimeToLive", "", `"ENABLED"`},
+		{"UpdateTable", `"AttributeDefinitions":[{"AttributeName":"buyer","AttributeType":"S"}],"GlobalSecondaryIndexUpdates":[{"Create":
+			{"IndexName":"buyers","KeySchema":[{"AttributeName":"buyer","KeyType":"HASH"}],"Projection":{"ProjectionType":"ALL"}}}]`,
+			"Scan", `,"IndexName":"buyers"`, `"Count":1`},
+		{"UpdateTable", `"BillingMode":"PROVISIONED","ProvisionedThroughput":{"ReadCapacityUnits":7,"WriteCapacityUnits":7},"GlobalSecondaryIndexUpdates":
+			[{"Update":{"IndexName":"buyers","ProvisionedThroughput":{"ReadCapacityUnits":1,"WriteCapacityUnits":1}}}]`,
+			"DescribeTable", "", `"WriteCapacityUnits":7`},
+	} {
+		f.call("any", "a", c.change, `{"TableName":"orders",`+c.body+"}", "")
+		f.post("converge", "")
+		f.call("any", "b", c.read, `{"TableName":"orders"`+c.query+"}", c.want)
+	}
+}
+
 func TestBadInputChangesNothing(t *testing.T) {
 	t.Parallel()
 	f := start(t, Options{Regions: []string{"a", "b"}})
