@@ -196,6 +196,10 @@ class Roundtable {
     await this.#post("advance-time", { by: duration(byMs) });
   }
 
+  async now() {
+    return new Date(JSON.parse(await this.#request("now", "GET", "/dev")).time);
+  }
+
   async reset() {
     await this.#post("reset", {});
   }
@@ -216,12 +220,21 @@ class Roundtable {
    * @param {string} action
    * @param {object} body
    */
-  async #post(action, body, extraMs = 0) {
+  #post(action, body, extraMs = 0) {
+    return this.#request(action, "POST", `/dev/${action}`, JSON.stringify(body), extraMs);
+  }
+
+  /**
+   * @param {string} action
+   * @param {string} method
+   * @param {string} route
+   */
+  async #request(action, method, route, body = "", extraMs = 0) {
     // Another program may have the port by now.
     if (!this.running) throw this.#process.error(`is not running, so ${action} failed`);
     const timeout = REQUEST_MS + extraMs;
-    const request = http.request(`${this.#endpoint}/dev/${action}`, {
-      method: "POST",
+    const request = http.request(this.#endpoint + route, {
+      method,
       headers: { "Content-Type": "application/json" },
       agent: new http.Agent(), // the global agent and fetch may be set up to use a proxy
       timeout,
@@ -231,13 +244,14 @@ class Roundtable {
     let response;
     let answer;
     try {
-      [response] = await once(request.end(JSON.stringify(body)), "response");
+      [response] = await once(request.end(body), "response");
       request.on("error", (error) => response.destroy(error));
       answer = await text(response);
     } catch (error) {
       throw this.#process.error(`did not answer ${action}: ${error}`);
     }
     if (response.statusCode !== 200) throw new RoundtableError(`${action}: ${message(answer)}`, response.statusCode);
+    return answer;
   }
 }
 

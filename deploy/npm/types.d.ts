@@ -35,6 +35,8 @@ export interface Roundtable extends AsyncDisposable {
   converge(timeoutMs?: number): Promise<void>;
   /** Moves the clocks of all regions forward, and waits until expired items are deleted. */
   advanceTime(byMs: number): Promise<void>;
+  /** The time of the regions, from which to compute TTL values. */
+  now(): Promise<Date>;
   /** Deletes all data, heals all links and resets the time. The endpoints stay the same. */
   reset(): Promise<void>;
   /** The last 64 KiB of the process's standard error. */

@@ -6,7 +6,7 @@ import contextlib
 import http.client
 import json
 from collections.abc import Sequence
-from datetime import timedelta
+from datetime import datetime, timedelta, timezone
 from functools import cached_property
 from typing import TYPE_CHECKING, TypedDict
 from urllib.parse import urlsplit
@@ -126,6 +126,13 @@ class Roundtable:
         """Moves the clocks of all regions forward, and waits until expired items are deleted."""
         self._post("advance-time", {"by": _duration(by)})
 
+    def now(self) -> datetime:
+        """The time of the regions, from which to compute TTL values."""
+        text = json.loads(self._request("now", "GET", "/dev"))["time"]
+        # Before Python 3.11, fromisoformat accepts neither "Z" nor nanoseconds.
+        seconds, _, fraction = text.removesuffix("Z").partition(".")
+        return datetime.fromisoformat(f"{seconds}.{fraction:0<6.6}").replace(tzinfo=timezone.utc)
+
     def reset(self) -> None:
         """Deletes all data, heals all links and resets the time. The endpoints stay the same."""
         self._post("reset", {})
@@ -145,6 +152,9 @@ class Roundtable:
         return Session()
 
     def _post(self, action: str, body: dict[str, object], extra_seconds: float = 0) -> None:
+        self._request(action, "POST", f"/dev/{action}", json.dumps(body), extra_seconds)
+
+    def _request(self, action: str, method: str, path: str, body: str | None = None, extra_seconds: float = 0) -> str:
         if not self.running:  # another program may have the port by now
             raise self._process.error(f"is not running, so {action} failed")
         # Unlike urllib, http.client ignores the proxy variables.
@@ -152,7 +162,7 @@ class Roundtable:
             urlsplit(self._endpoint).netloc, timeout=_REQUEST_SECONDS + extra_seconds
         )
         try:
-            connection.request("POST", f"/dev/{action}", json.dumps(body), {"Content-Type": "application/json"})
+            connection.request(method, path, body, {"Content-Type": "application/json"})
             response = connection.getresponse()
             text = response.read().decode(errors="replace")
         except (OSError, http.client.HTTPException) as error:
@@ -163,6 +173,7 @@ class Roundtable:
             with contextlib.suppress(ValueError, KeyError, TypeError):
                 text = json.loads(text)["message"]
             raise RoundtableError(f"{action}: {text}", response.status)
+        return text
 
 
 def _seconds(duration: float | timedelta) -> float:

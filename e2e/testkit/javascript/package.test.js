@@ -64,6 +64,13 @@ describe("running regions", () => {
     assert.equal((await us.getItem({ TableName, Key })).Item, undefined);
   });
 
+  test("now", async () => {
+    const before = Date.now();
+    await roundtable.advanceTime(HOUR_MS);
+    const unshifted = (await roundtable.now()).getTime() - HOUR_MS;
+    assert.ok(before <= unshifted && unshifted <= Date.now());
+  });
+
   test("bad arguments", async () => {
     assert.deepEqual(roundtable.regions, [US, EU]);
     assert.throws(() => roundtable.config("mars-1"), /mars-1.*the regions are us-east-1, eu-west-1/);

@@ -82,6 +82,12 @@ def test_advance_time_expires_items(roundtable: Roundtable) -> None:
     assert "Item" not in table.get_item(Key=KEY)
 
 
+def test_now(roundtable: Roundtable) -> None:
+    before = time.time()
+    roundtable.advance_time(3600)
+    assert before <= roundtable.now().timestamp() - 3600 <= time.time()
+
+
 def test_unknown_region(roundtable: Roundtable) -> None:
     with pytest.raises(RoundtableError, match="mars-1.*the regions are eu-west-1, us-east-1"):
         roundtable.client("mars-1")
