@@ -183,8 +183,8 @@ image: ## the container image for Kubernetes: make image [IMAGE=registry.example
 	CGO_ENABLED=0 GOOS=linux $(GO) build -trimpath -ldflags "-s -w $(LDFLAGS)" -o $(STATE)/image/roundtable ./cmd/roundtable
 	VERSION="$(VERSION)" COMMIT="$(COMMIT)" deploy/release/image.sh $(STATE)/image nonroot "$(IMAGE)" $(if $(ARCHIVE),"$(abspath $(ARCHIVE))")
 
-# Every date in a release is that of its commit.
-SOURCE_DATE_EPOCH ?= $(shell git show -s --no-show-signature --format=%ct 2>/dev/null)
+# Every date in a release is that of its commit. In a source archive, the files have that date.
+SOURCE_DATE_EPOCH ?= $(shell git show -s --no-show-signature --format=%ct 2>/dev/null || date -r go.mod +%s)
 RELEASE_ENV        = VERSION="$(VERSION)" SOURCE_DATE_EPOCH="$(SOURCE_DATE_EPOCH)"
 
 .PHONY: package release-verify

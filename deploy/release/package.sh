@@ -25,7 +25,14 @@ mkdir -p "$files" "$npm"
 go -C "$root" build -buildvcs=false -trimpath -o "$work/pack" ./deploy/release/pack
 pack() { "$work/pack" "$@"; }
 tool() { go -C "$root" tool -modfile=deploy/release/tools.mod "$@"; }
-python_version=$(pack python-version "$VERSION")
+
+# pip and npm need a semantic version, and the other files take any.
+npm_version=${VERSION#v}
+if ! python_version=$(pack python-version "$VERSION" 2>/dev/null); then
+  npm_version=0.0.0-$(printf 'build-%s' "$VERSION" | tr -cs '0-9A-Za-z' - | sed 's/-$//')
+  python_version=$(pack python-version "$npm_version")
+  echo "warning: VERSION $VERSION does not look like v1.2.3 or v1.2.3-rc.1, so the test kit's packages get $npm_version" >&2
+fi
 
 # platform TARGET sets the target's names in Python and Node.js. The Linux binaries are static, so
 # they suit both C libraries. Go needs macOS 12.
@@ -94,8 +101,8 @@ done
 
 # One npm package holds all binaries, so that a project's lock file works on every platform.
 cp "$root"/deploy/npm/{index.js,types.d.ts} "$root/LICENSE" "$npm"
-sed "s|\"version\": \"0.0.0\"|\"version\": \"${VERSION#v}\"|" "$root/deploy/npm/package.json" >"$npm/package.json"
-pack tar "$npm" "$files/roundtabletest-${VERSION#v}.tgz"
+sed "s|\"version\": \"0.0.0\"|\"version\": \"$npm_version\"|" "$root/deploy/npm/package.json" >"$npm/package.json"
+pack tar "$npm" "$files/roundtabletest-$npm_version.tgz"
 
 (cd "$files" && if command -v sha256sum >/dev/null; then sha256sum -- *; else shasum -a 256 -- *; fi >"$work/SHA256SUMS")
 mv "$work/SHA256SUMS" "$files"

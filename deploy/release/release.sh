@@ -8,8 +8,7 @@ cd "$(dirname "$0")/../.."
 
 targets=${TARGETS:-linux/amd64 linux/arm64 darwin/amd64 darwin/arm64}
 [ -n "${VERSION:-}" ] || { echo "VERSION is required: VERSION=v1.2.3 make release" >&2; exit 2; }
-[ -n "${SOURCE_DATE_EPOCH:-}" ] || { echo "outside a Git checkout, set SOURCE_DATE_EPOCH to the time of the commit" >&2; exit 2; }
-go run -buildvcs=false -trimpath ./deploy/release/pack python-version "$VERSION" >/dev/null # fails before the long compile
+[ -n "${SOURCE_DATE_EPOCH:-}" ] || { echo "SOURCE_DATE_EPOCH is required: the time of the commit, in seconds" >&2; exit 2; }
 [ -z "$(git status --porcelain 2>/dev/null)" ] || echo "warning: the checkout has uncommitted changes, so its commit will not reproduce this release" >&2
 
 out=.roundtable/release

@@ -37,6 +37,22 @@ func TestReproducible(t *testing.T) {
 	}
 }
 
+// Archives take any version, although pip and npm do not.
+func TestVersionThatIsNotSemantic(t *testing.T) {
+	t.Parallel()
+	out := filepath.Join(t.TempDir(), "release")
+	cmd := packaging(t.Context(), root, "022", out)
+	cmd.Env = append(cmd.Env, "VERSION=v1.2+acme")
+	if output, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, output)
+	}
+	for _, pattern := range []string{"roundtable-v1.2+acme-*.tar.gz", "roundtabletest-0.0.0+build.v1.2.acme-*.whl", "roundtabletest-0.0.0-build-v1-2-acme.tgz"} {
+		if files, _ := filepath.Glob(filepath.Join(out, pattern)); len(files) != 1 {
+			t.Errorf("the release has %q for %s, want one file", files, pattern)
+		}
+	}
+}
+
 func TestChecksums(t *testing.T) {
 	t.Parallel()
 	sums := released(t, "SHA256SUMS")
