@@ -212,6 +212,11 @@ func TestRollingDiskReplacementLogsNoQuorumAlarm(t *testing.T) {
 		var log strings.Builder
 		r := newRegion(t)
 		r.logger = slog.New(slog.NewTextHandler(&log, nil))
+		t.Cleanup(func() {
+			if t.Failed() {
+				t.Log(log.String())
+			}
+		})
 		defer r.stopAll()
 		r.start(3, abc...)
 		r.table("a", "orders")
