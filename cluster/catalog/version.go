@@ -83,13 +83,13 @@ func (s *State) RequireUpgrade(level command.Level, feature string) error {
 		return nil
 	}
 	outdated = slices.DeleteFunc(outdated, func(id string) bool { return s.Nodes[cluster.NodeID(id)].Supports() >= level })
-	remedy := "Upgrade these nodes: " + strings.Join(outdated, ", ")
+	subject, remedy := "region "+s.Nodes[s.NodeIDs()[0]].Region, "Upgrade these nodes: "+strings.Join(outdated, ", ")
 	switch {
 	case len(outdated) == 0 && s.VersionHeld:
 		remedy = "Run roundtable upgrade finalize"
 	case len(outdated) == 0: // a multi-region cluster, which follows its regions
-		remedy = "Run roundtable upgrade finalize in each of its regions"
+		subject, remedy = "the cluster of strong tables", "Run roundtable upgrade finalize in each of its regions"
 	}
-	return storage.Validationf("%s requires cluster version %d, but region %s is at version %d. %s.",
-		feature, level, s.Nodes[s.NodeIDs()[0]].Region, max(s.Region.Level, command.FirstLevel), remedy)
+	return storage.Validationf("%s requires cluster version %d, but %s is at version %d. %s.",
+		feature, level, subject, max(s.Region.Level, command.FirstLevel), remedy)
 }

@@ -25,3 +25,17 @@ func TestRequireLevel(t *testing.T) {
 		t.Errorf("after the version is raised: %v", err)
 	}
 }
+
+func TestRequireLevelNamesTheHold(t *testing.T) {
+	upgraded := &catalog.Node{Region: "eu", Level: 9}
+	s := &catalog.State{Region: catalog.Region{Level: 8}, Nodes: map[cluster.NodeID]*catalog.Node{"a": upgraded.LimitedTo(8)}}
+	for held, want := range map[bool]string{
+		true:  "Evacuation requires cluster version 9, but region eu is at version 8. Run roundtable upgrade finalize.",
+		false: "Evacuation requires cluster version 9, but the cluster of strong tables is at version 8. Run roundtable upgrade finalize in each of its regions.",
+	} {
+		s.VersionHeld = held
+		if err := s.RequireLevel(9, "Evacuation"); storage.KindOf(err) != storage.Validation || err.Error() != want {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+}

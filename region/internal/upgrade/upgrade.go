@@ -4,6 +4,7 @@ package upgrade
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"time"
 
@@ -26,6 +27,9 @@ func Feature(env *service.Env) (service.Service, error) {
 			Pattern: pattern, Class: opsguard.Operator, Action: action,
 			Resource: func(*http.Request) string { return arn.Format(opsguard.Service, env.Region, env.Account, "cluster") },
 			Handler: route.JSON(requestTimeout, http.StatusConflict, func(ctx context.Context, _ *http.Request) (any, error) {
+				if err := env.Node().Catalog().Refresh(ctx); err != nil {
+					return nil, fmt.Errorf("node %s cannot reach a quorum of its region, so nothing was changed; see roundtable status (%w)", env.Node().ID(), err)
+				}
 				if change != nil {
 					if err := change(env.Node(), ctx); err != nil {
 						return nil, err

@@ -127,6 +127,15 @@ func TestHoldRollBackAndFinalize(t *testing.T) {
 	})
 }
 
+func TestNoAnswerWithoutAQuorum(t *testing.T) {
+	run(t, map[string]int{"eu": 3}, func(d *deployment) {
+		d.Stop("eu-2", "eu-3")
+		for _, request := range []string{"GET /upgrade", "POST /upgrade/hold", "POST /upgrade/finalize"} {
+			d.call("eu-1", request, http.StatusServiceUnavailable, "cannot reach a quorum of its region")
+		}
+	})
+}
+
 func TestFinalizeWithoutAnUpgradeEndsTheHold(t *testing.T) {
 	run(t, map[string]int{"eu": 1}, func(d *deployment) {
 		d.expect("eu", "POST /upgrade/hold", before, true)
