@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/roundtabledb/roundtable/cmd/internal/days"
 	"github.com/roundtabledb/roundtable/cmd/internal/migrate"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/region/advise"
@@ -84,7 +85,7 @@ func (s *adviseSettings) run(cmd *cobra.Command, table string) error {
 	if s.endpoint != "" && !cmd.Flags().Changed("endpoint-url") && !lacksAPI(cmd, s.endpoint) {
 		s.api.URL = s.endpoint
 	}
-	since, err := time.ParseDuration(expandDays(s.since))
+	since, err := time.ParseDuration(days.Expand(s.since))
 	switch {
 	case err != nil || since < time.Minute || since > history.Retention:
 		return fmt.Errorf("invalid --since %q: use a duration from 1m to %s, such as 90m, 24h or 7d", s.since, formatDuration(history.Retention))

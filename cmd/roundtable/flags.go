@@ -4,13 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"regexp"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/roundtabledb/roundtable/cmd/internal/days"
 )
 
 // beforeRun runs step after the environment is applied to the flags, and before cmd.RunE.
@@ -81,24 +80,11 @@ func aliasFlag(cmd *cobra.Command, alias, name, unit string) {
 
 const day = 24 * time.Hour
 
-var daysSyntax = regexp.MustCompile(`[0-9.]+d`)
-
-// expandDays rewrites days as hours, the largest unit of time.ParseDuration.
-func expandDays(text string) string {
-	return daysSyntax.ReplaceAllStringFunc(text, func(days string) string {
-		n, err := strconv.ParseFloat(strings.TrimSuffix(days, "d"), 64)
-		if err != nil {
-			return days
-		}
-		return strconv.FormatFloat(24*n, 'f', -1, 64) + "h"
-	})
-}
-
 // durationValue is a duration flag that also accepts days.
 type durationValue struct{ pflag.Value }
 
 func (v durationValue) Set(text string) error {
-	if v.Value.Set(expandDays(text)) != nil {
+	if v.Value.Set(days.Expand(text)) != nil {
 		return errors.New("expected a duration such as 500ms, 30s, 15m, 12h, 7d or 1d12h")
 	}
 	return nil

@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/roundtabledb/roundtable/cmd/internal/days"
 	"github.com/roundtabledb/roundtable/region/server"
 )
 
@@ -42,7 +43,7 @@ Run it on any node's machine, or remotely with authorized AWS credentials.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.table, r.asJSON, r.out, r.notes = args[0], wantsJSON(cmd), cmd.OutOrStdout(), cmd.ErrOrStderr()
-			return r.run(cmd.Context(), url.Values{"source": {source}, "since": {expandDays(since)}, "until": {expandDays(until)}})
+			return r.run(cmd.Context(), url.Values{"source": {source}, "since": {days.Expand(since)}, "until": {days.Expand(until)}})
 		},
 	}
 	endpointFlag(cmd, &r.endpoint)

@@ -152,7 +152,7 @@ func TestBadInputChangesNothing(t *testing.T) {
 	t.Parallel()
 	f := start(t, Options{Regions: []string{"a", "b"}})
 	f.create("any", "a")
-	before := f.post("advance-time", `{"by":"30000h"}`)
+	before := f.post("advance-time", `{"by":"1250d"}`)
 	for _, c := range []struct{ route, body, want string }{
 		{"cut", "", "regions is required"},
 		{"cut", `{"regions":[]}`, "name two regions"},
@@ -168,7 +168,7 @@ func TestBadInputChangesNothing(t *testing.T) {
 		{"delay", `{"delay":"-1s"}`, "from 0s to 2s"},
 		{"delay", `{"delay":"1m"}`, "from 0s to 2s"},
 		{"converge", `{"timeout":"0s"}`, "must be positive"},
-		{"advance-time", `{"by":"1d"}`, "by must be a duration"},
+		{"advance-time", `{"by":"1w"}`, "by must be a duration"},
 		{"advance-time", `{"by":"0s"}`, "positive duration"},
 		{"advance-time", `{"by":"-1h"}`, "positive duration"},
 		{"advance-time", `{"by":"2000000h"}`, "4 years"},

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cmd/internal/days"
 	"github.com/roundtabledb/roundtable/region/opsguard"
 )
 
@@ -180,7 +181,7 @@ func (rt route) parse(body []byte) (request, error) {
 type duration time.Duration
 
 func (d *duration) UnmarshalText(text []byte) error {
-	parsed, err := time.ParseDuration(string(text))
+	parsed, err := time.ParseDuration(days.Expand(string(text)))
 	*d = duration(parsed)
 	return err
 }
