@@ -217,6 +217,15 @@ groups:
         annotations:
           summary: "a reader of the stream of {{ $labels.table }} in {{ $labels.region }} is more than 12 hours behind: records expire after 24 hours by default"
           runbook_url: https://github.com/roundtabledb/roundtable/blob/main/docs/troubleshooting.md#roundtablestreamreaderbehind
+      - alert: RoundtableUpgradeNotFinalized
+        expr: >-
+          max by (region) (roundtable_cluster_version_supported - roundtable_cluster_version) > 0
+          and on (region) max by (region) (roundtable_cluster_version_held) == 1
+        for: 7d
+        labels: {severity: warning}
+        annotations:
+          summary: "an upgrade of {{ $labels.region }} has been held for a week, so its new features and checks are off"
+          runbook_url: https://github.com/roundtabledb/roundtable/blob/main/docs/troubleshooting.md#roundtableupgradenotfinalized
       - alert: RoundtableCertificateExpires
         expr: roundtable_certificate_expires_seconds - time() < 14 * 86400
         labels: {severity: warning}

@@ -1,4 +1,4 @@
-# Unit tests of the write-path alerts, for "promtool test rules".
+# Unit tests of alerts, for "promtool test rules".
 rule_files: [../../../../deploy/prometheus/alerts.yaml]
 evaluation_interval: 1m
 tests:
@@ -37,3 +37,16 @@ tests:
           - {labels: '{alertname="RoundtableProposalsSlow",severity="warning"}', value: 1}
           - {labels: '{alertname="RoundtableCompactionBehind",severity="warning"}', value: 2}
           - {labels: '{alertname="RoundtableWritesStalled",severity="critical"}', value: 1}
+  - name: a forgotten hold, and one that no upgrade has followed
+    interval: 4m
+    input_series:
+      - {series: 'roundtable_cluster_version{region="eu",instance="a"}', values: 8x2600}
+      - {series: 'roundtable_cluster_version{region="us",instance="b"}', values: 9x2600}
+      - {series: 'roundtable_cluster_version_supported{region="eu",instance="a"}', values: 9x2600}
+      - {series: 'roundtable_cluster_version_supported{region="us",instance="b"}', values: 9x2600}
+      - {series: 'roundtable_cluster_version_held{region="eu",instance="a"}', values: 1x2600}
+      - {series: 'roundtable_cluster_version_held{region="us",instance="b"}', values: 1x2600}
+    promql_expr_test:
+      - expr: count by (alertname, region) (ALERTS{alertstate="firing"})
+        eval_time: 7d1h
+        exp_samples: [{labels: '{alertname="RoundtableUpgradeNotFinalized",region="eu"}', value: 1}]
