@@ -8,6 +8,7 @@ func TestExposedPeerPortNeedsMTLS(t *testing.T) {
 		helmRefuses(t, exposed, "regionsService.allowPlaintext")
 		helmRefuses(t, exposed+"tls: {clients: tls}", "regionsService.allowPlaintext")
 		helmRefuses(t, exposed+"tls: {nodes: tls, mixed: true}", "regionsService.allowPlaintext")
+		helmRefuses(t, exposed+"tls: {nodes: tls}\nenv: [{name: ROUNDTABLE_TLS_MIXED, value: 'true'}]", "regionsService.allowPlaintext")
 		helmTemplate(t, "roundtable", "eu", exposed+"tls: {nodes: tls}")
 		helmTemplate(t, "roundtable", "eu", "regionsService: {type: "+kind+", allowPlaintext: true}")
 	}
