@@ -1,5 +1,6 @@
 // Starts `roundtable dev` and calls its control routes. types.d.ts documents the API.
 // This is CommonJS, so that both `import` and Jest's `require` can load it.
+// biome-ignore lint/suspicious/noRedundantUseStrict: CommonJS is not strict by default
 "use strict";
 
 const { spawn } = require("node:child_process");
@@ -16,6 +17,7 @@ const { setTimeout, clearTimeout } = require("node:timers");
 
 /** @import * as api from "./types.js" */
 
+const ACCESS_KEY = "test";
 const DEFAULT_REGIONS = ["us-east-1", "eu-west-1"];
 const POLL_MS = 10;
 const REQUEST_MS = 120_000;
@@ -162,7 +164,7 @@ class Roundtable {
 
   /** @param {string} region */
   config(region) {
-    return { endpoint: this.endpoint(region), region, credentials: { accessKeyId: "test", secretAccessKey: "test" } };
+    return { endpoint: this.endpoint(region), region, credentials: { accessKeyId: ACCESS_KEY, secretAccessKey: "test" } };
   }
 
   /**
@@ -197,7 +199,7 @@ class Roundtable {
   }
 
   async now() {
-    return new Date(JSON.parse(await this.#request("now", "GET", "/dev")).time);
+    return new Date(JSON.parse(await this.#request("now", "GET", `/dev?accessKeyId=${ACCESS_KEY}`)).time);
   }
 
   async reset() {
@@ -221,7 +223,7 @@ class Roundtable {
    * @param {object} body
    */
   #post(action, body, extraMs = 0) {
-    return this.#request(action, "POST", `/dev/${action}`, JSON.stringify(body), extraMs);
+    return this.#request(action, "POST", `/dev/${action}`, JSON.stringify({ ...body, accessKeyId: ACCESS_KEY }), extraMs);
   }
 
   /**

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 
 DEFAULT_REGIONS = ("us-east-1", "eu-west-1")
 
+_ACCESS_KEY = "test"
 _REQUEST_SECONDS = 120
 
 
@@ -93,7 +94,7 @@ class Roundtable:
         return {
             "endpoint_url": self.endpoint(region),
             "region_name": region,
-            "aws_access_key_id": "test",
+            "aws_access_key_id": _ACCESS_KEY,
             "aws_secret_access_key": "test",
             "config": Config(proxies={}),  # the default would send loopback requests to HTTP_PROXY
         }
@@ -128,7 +129,7 @@ class Roundtable:
 
     def now(self) -> datetime:
         """The time of the regions, from which to compute TTL values."""
-        text = json.loads(self._request("now", "GET", "/dev"))["time"]
+        text = json.loads(self._request("now", "GET", f"/dev?accessKeyId={_ACCESS_KEY}"))["time"]
         # Before Python 3.11, fromisoformat accepts neither "Z" nor nanoseconds.
         seconds, _, fraction = text.removesuffix("Z").partition(".")
         return datetime.fromisoformat(f"{seconds}.{fraction:0<6.6}").replace(tzinfo=timezone.utc)
@@ -152,7 +153,7 @@ class Roundtable:
         return Session()
 
     def _post(self, action: str, body: dict[str, object], extra_seconds: float = 0) -> None:
-        self._request(action, "POST", f"/dev/{action}", json.dumps(body), extra_seconds)
+        self._request(action, "POST", f"/dev/{action}", json.dumps({**body, "accessKeyId": _ACCESS_KEY}), extra_seconds)
 
     def _request(self, action: str, method: str, path: str, body: str | None = None, extra_seconds: float = 0) -> str:
         if not self.running:  # another program may have the port by now
