@@ -131,6 +131,11 @@ func (g *Group) RemovePeer(ctx context.Context, peer cluster.PeerID, prev uint64
 // the one before it.
 const maxConfigurationWait = 10 * time.Second
 
+// configurationPadAfter is when a change that has not committed is followed by an empty entry. Raft
+// sends the entry that promotes a peer before it counts that peer as a voter, and drops an answer that
+// arrives in between. Only the answer to a later entry makes up for it, and an idle group has none.
+const configurationPadAfter = time.Second
+
 func (g *Group) change(ctx context.Context, what string, peer cluster.PeerID, request func(raft.ServerID, time.Duration) raft.IndexFuture) error {
 	wait := maxConfigurationWait
 	if deadline, ok := ctx.Deadline(); ok {
@@ -142,6 +147,7 @@ func (g *Group) change(ctx context.Context, what string, peer cluster.PeerID, re
 	g.stayAwake()
 	defer g.allowSleep()
 	future := request(raft.ServerID(peer.String()), wait)
+	defer time.AfterFunc(configurationPadAfter, g.padOnce).Stop()
 
 	abandoned := make(chan struct{})
 	ctx, cancel := g.untilStopped(ctx)

@@ -83,6 +83,13 @@ func (g *Group) PadTo(index uint64) {
 	g.notify()
 }
 
+// padOnce makes a leader append an entry, unless it is already padding.
+func (g *Group) padOnce() {
+	if index, last := g.padTo.Load(), g.raft.LastIndex(); index <= last && g.padTo.CompareAndSwap(index, last+1) {
+		g.notify()
+	}
+}
+
 // pad proposes one batch for PadTo, and reports whether it did.
 func (p *proposer) pad() bool {
 	index := p.padTo.Load()
