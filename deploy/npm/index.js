@@ -164,7 +164,11 @@ class Roundtable {
 
   /** @param {string} region */
   config(region) {
-    return { endpoint: this.endpoint(region), region, credentials: { accessKeyId: ACCESS_KEY, secretAccessKey: "test" } };
+    return {
+      endpoint: this.endpoint(region),
+      region,
+      credentials: { accessKeyId: ACCESS_KEY, secretAccessKey: "test" },
+    };
   }
 
   /**
@@ -223,7 +227,13 @@ class Roundtable {
    * @param {object} body
    */
   #post(action, body, extraMs = 0) {
-    return this.#request(action, "POST", `/dev/${action}`, JSON.stringify({ ...body, accessKeyId: ACCESS_KEY }), extraMs);
+    return this.#request(
+      action,
+      "POST",
+      `/dev/${action}`,
+      JSON.stringify({ ...body, accessKeyId: ACCESS_KEY }),
+      extraMs,
+    );
   }
 
   /**
