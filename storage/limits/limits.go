@@ -121,7 +121,7 @@ const (
 	ReplicationBatchItems = 1024
 	// worstBatchBytes is reached by a backfill, which counts items by their size and does
 	// not count tombstones. Each state has a version, with a region's name.
-	worstBatchBytes = Expansion*ReplicationBatchBytes + MaxItemBytes + ReplicationBatchItems*(MaxKeyItemBytes+headerBytes/2)
+	worstBatchBytes = Expansion*ReplicationBatchBytes + MaxStateBytes + ReplicationBatchItems*(MaxKeyItemBytes+headerBytes/2)
 	// MaxReplicationBatchBytes bounds the uncompressed items of a batch.
 	MaxReplicationBatchBytes = 8 << 20
 	// MaxRegionMessageBytes bounds any message between regions.

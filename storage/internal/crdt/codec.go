@@ -1,0 +1,247 @@
+package crdt
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/codec"
+	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/limits"
+	"github.com/roundtabledb/roundtable/storage/version"
+)
+
+// Metadata is encoded as:
+//
+//	metadata   flags u8, base, since, uvarint count, attributes, the expired item if flagged
+//	attribute  name, flags u8, version, then if flagged: value, expiry, uvarint count and sums
+//	sum        flags u8, last, first u64, total, then if flagged: initial, resetAt u64 and resetTotal
+//	version    time u64, uvarint number of the region; the name follows the first use of a number
+//
+// Names follow their length, and numbers are values of package item. Equal metadata has equal bytes.
+const (
+	flagExpired = 1 << iota
+	flagEmptyBase
+	metadataFlags = 1<<iota - 1
+)
+
+const (
+	flagKey = 1 << iota
+	flagSummed
+	flagValue
+	flagExpiry
+	flagSums
+	attributeFlags = 1<<iota - 1
+)
+
+const (
+	flagInitial = 1 << iota
+	flagReset
+	sumFlags = 1<<iota - 1
+)
+
+// maxRegions bounds the cost of looking up a region's number.
+const maxRegions = 256
+
+func malformed(how string) error { return storage.Errorf(storage.Corrupt, "merge metadata: %s", how) }
+
+func flagIf(set bool, flag byte) byte {
+	if set {
+		return flag
+	}
+	return 0
+}
+
+type encoder struct {
+	buf     []byte
+	regions []string
+}
+
+// encode returns the encoding of m, or nil if it names more than maxRegions.
+func (m *metadata) encode() []byte {
+	var regions [8]string
+	e := encoder{buf: make([]byte, 0, 64+48*len(m.attributes)+len(m.expired)), regions: regions[:0]}
+	e.buf = append(e.buf, flagIf(m.expired != nil, flagExpired)|flagIf(m.emptyBase, flagEmptyBase))
+	e.version(m.base)
+	e.version(m.since)
+	e.buf = binary.AppendUvarint(e.buf, uint64(len(m.attributes)))
+	for i := range m.attributes {
+		e.attribute(&m.attributes[i])
+	}
+	if len(e.regions) > maxRegions {
+		return nil
+	}
+	return append(e.buf, m.expired...)
+}
+
+// fits reports whether the encoding of m may be stored beside an item.
+func (m *metadata) fits(encoded []byte, it item.Encoded) bool {
+	return encoded != nil && len(encoded)-len(m.expired) <= limits.MaxMetadataBytes && len(encoded)+len(it) <= limits.MaxStateBytes
+}
+
+func (e *encoder) attribute(a *attribute) {
+	flags := flagIf(a.key, flagKey) | flagIf(a.summed, flagSummed) | flagIf(a.summed && a.value != nil, flagValue) |
+		flagIf(!a.expiry.IsZero(), flagExpiry) | flagIf(len(a.sums) > 0, flagSums)
+	e.buf = append(codec.AppendBytes(e.buf, a.name), flags)
+	e.version(a.version)
+	if flags&flagValue != 0 {
+		e.buf = append(e.buf, a.value...)
+	}
+	if flags&flagExpiry != 0 {
+		e.version(a.expiry)
+	}
+	if flags&flagSums != 0 {
+		e.buf = binary.AppendUvarint(e.buf, uint64(len(a.sums)))
+	}
+	for _, s := range a.sums {
+		e.buf = append(e.buf, flagIf(!s.initial.IsZero(), flagInitial)|flagIf(s.resetAt != 0, flagReset))
+		e.version(s.last)
+		e.buf = item.AppendValue(binary.BigEndian.AppendUint64(e.buf, uint64(s.first)), item.Num(s.total))
+		if !s.initial.IsZero() {
+			e.buf = item.AppendValue(e.buf, item.Num(s.initial))
+		}
+		if s.resetAt != 0 {
+			e.buf = item.AppendValue(binary.BigEndian.AppendUint64(e.buf, uint64(s.resetAt)), item.Num(s.resetTotal))
+		}
+	}
+}
+
+func (e *encoder) version(v version.Version) {
+	e.buf = binary.BigEndian.AppendUint64(e.buf, uint64(v.Time))
+	if i := slices.Index(e.regions, v.Region); i >= 0 {
+		e.buf = binary.AppendUvarint(e.buf, uint64(i))
+		return
+	}
+	e.buf = codec.AppendBytes(binary.AppendUvarint(e.buf, uint64(len(e.regions))), v.Region)
+	e.regions = append(e.regions, v.Region)
+}
+
+type decoder struct {
+	codec.Reader
+	regions []string
+	newest  version.Version
+}
+
+// decodeMetadata decodes the metadata of a state with the version newest. The result shares memory with b.
+func decodeMetadata(b []byte, newest version.Version) (metadata, error) {
+	var regions [8]string
+	d := decoder{Reader: codec.Reader{Rest: b}, regions: regions[:0], newest: newest}
+	flags := d.flags(metadataFlags)
+	m := metadata{base: d.version(), since: d.version(), emptyBase: flags&flagEmptyBase != 0}
+	if m.since.Newer(m.base) || m.since == newest {
+		d.Fail("invalid base")
+	}
+	count := d.Uvarint()
+	m.attributes = make([]attribute, 0, min(count, 64)+2)
+	for ; count > 0 && !d.Failed(); count-- {
+		a := d.attribute()
+		if n := len(m.attributes); n > 0 && bytes.Compare(m.attributes[n-1].name, a.name) >= 0 {
+			d.Fail("attributes out of order")
+		}
+		m.attributes = append(m.attributes, a)
+	}
+	if flags&flagExpired != 0 {
+		if m.expired, d.Rest = d.Rest, nil; len(m.expired) == 0 {
+			d.Fail("no expired item")
+		}
+	}
+	return m, d.End("merge metadata")
+}
+
+func (d *decoder) flags(known byte) byte {
+	flags := d.Byte()
+	if flags&^known != 0 {
+		d.Fail("unknown flags")
+	}
+	return flags
+}
+
+func (d *decoder) attribute() attribute {
+	name, flags := d.Bytes(), d.flags(attributeFlags)
+	a := attribute{name: name, version: d.version(), key: flags&flagKey != 0, summed: flags&flagSummed != 0}
+	if flags&flagValue != 0 {
+		a.value, _ = d.number()
+	}
+	if flags&flagExpiry != 0 {
+		a.expiry = d.version()
+	}
+	if flags&flagSums == 0 {
+		return a
+	}
+	for count := d.Uvarint(); count > 0 && !d.Failed(); count-- {
+		flags := d.flags(sumFlags)
+		s := sum{last: d.version(), first: version.Timestamp(d.Uint64())}
+		_, s.total = d.number()
+		if flags&flagInitial != 0 {
+			_, s.initial = d.number()
+		}
+		if flags&flagReset != 0 {
+			s.resetAt = version.Timestamp(d.Uint64())
+			_, s.resetTotal = d.number()
+		}
+		if n := len(a.sums); max(s.first, s.resetAt) > s.last.Time || n > 0 && a.sums[n-1].last.Region >= s.last.Region {
+			d.Fail("invalid sum")
+		}
+		a.sums = append(a.sums, s)
+	}
+	return a
+}
+
+func (d *decoder) number() (item.Raw, item.Number) {
+	if length, err := item.ValueLength(d.Rest); err == nil && item.Raw(d.Rest).Kind() == item.N {
+		raw := item.Raw(d.Take(uint64(length)))
+		if n, err := raw.Number(); err == nil {
+			return raw, n
+		}
+	}
+	d.Fail("invalid number")
+	return nil, item.Number{}
+}
+
+func (d *decoder) version() version.Version {
+	v, i := version.Version{Time: version.Timestamp(d.Uint64())}, d.Uvarint()
+	if i == uint64(len(d.regions)) && i < maxRegions {
+		if name := d.Bytes(); string(name) == d.newest.Region {
+			d.regions = append(d.regions, d.newest.Region) // saves an allocation
+		} else {
+			d.regions = append(d.regions, string(name))
+		}
+	}
+	if i >= uint64(len(d.regions)) {
+		d.Fail("unknown region")
+		return version.Version{}
+	}
+	if v.Region = d.regions[i]; v.Newer(d.newest) {
+		d.Fail("a version is newer than its state")
+	}
+	return v
+}
+
+// AppendChanges appends the encoding of an update's changes, which a transaction keeps in its lock.
+func AppendChanges(dst []byte, changes []Change) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(changes)))
+	for _, c := range changes {
+		if dst = append(codec.AppendBytes(dst, c.Name), byte(c.Kind)); c.Kind == Increment {
+			dst = item.AppendValue(item.AppendValue(dst, item.Num(c.Delta)), item.Num(c.Initial))
+		}
+	}
+	return dst
+}
+
+// ReadChanges reads what AppendChanges wrote.
+func ReadChanges(r *codec.Reader) (changes []Change) {
+	d := decoder{Reader: *r}
+	for count := d.Uvarint(); count > 0 && !d.Failed(); count-- {
+		c := Change{Name: string(d.Bytes()), Kind: ChangeKind(d.Byte())}
+		if c.Kind == Increment {
+			_, c.Delta = d.number()
+			_, c.Initial = d.number()
+		} else if c.Kind > Increment {
+			d.Fail("unknown change")
+		}
+		changes = append(changes, c)
+	}
+	*r = d.Reader
+	return changes
+}

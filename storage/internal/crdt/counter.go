@@ -1,0 +1,172 @@
+package crdt
+
+import (
+	"cmp"
+	"math/big"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/version"
+)
+
+// sum is an unbroken run of one region's increments of a counter. Only that region extends it, and
+// it starts another only once this one no longer counts.
+type sum struct {
+	// first is the time of the first increment, and last the version of the latest.
+	first version.Timestamp
+	last  version.Version
+	total item.Number
+	// initial is the value that the first increment assumed for a missing counter.
+	initial item.Number
+	// resetTotal is the part of total that a new base value has replaced. It was the total at resetAt.
+	resetAt    version.Timestamp
+	resetTotal item.Number
+}
+
+func (s *sum) began() version.Version { return version.Version{Time: s.first, Region: s.last.Region} }
+
+// compare orders two sums of one region. The totals decide only after a disk rollback.
+func (s *sum) compare(t *sum) int {
+	return cmp.Or(cmp.Compare(s.first, t.first), cmp.Compare(s.last.Time, t.last.Time), s.total.Cmp(t.total), s.initial.Cmp(t.initial))
+}
+
+func searchSum(sums []sum, region string) (int, bool) {
+	return slices.BinarySearchFunc(sums, region, func(s sum, region string) int { return strings.Compare(s.last.Region, region) })
+}
+
+// joinSums keeps the latest sum of each region that began after since.
+func joinSums(a, b []sum, since version.Version) []sum {
+	joined := slices.Clone(a)
+	for _, theirs := range b {
+		i, found := searchSum(joined, theirs.last.Region)
+		if !found {
+			joined = slices.Insert(joined, i, theirs)
+			continue
+		}
+		kept := &joined[i]
+		if theirs.compare(kept) > 0 {
+			*kept, theirs = theirs, *kept
+		}
+		if kept.first == theirs.first && cmp.Or(cmp.Compare(theirs.resetAt, kept.resetAt), theirs.resetTotal.Cmp(kept.resetTotal)) > 0 {
+			kept.resetAt, kept.resetTotal = theirs.resetAt, theirs.resetTotal
+		}
+	}
+	return slices.DeleteFunc(joined, func(s sum) bool { return !s.began().Newer(since) })
+}
+
+// counts reports whether a sum is part of the attribute's value: it has an increment that follows
+// the base value, and that is a number or absent.
+func (a *attribute) counts(s *sum) bool {
+	return s.last.Newer(a.version) && (a.value == nil || a.value.Kind() == item.N)
+}
+
+// start returns the number that the sums are added to, and whether any of them counts. For a missing
+// counter, the earliest increment decides.
+func (a *attribute) start() (n item.Number, summed bool) {
+	var earliest *sum
+	for i := range a.sums {
+		if s := &a.sums[i]; a.counts(s) && (earliest == nil || earliest.began().Newer(s.began())) {
+			earliest = s
+		}
+	}
+	switch {
+	case earliest == nil:
+		return n, false
+	case a.value == nil:
+		return earliest.initial, true
+	}
+	n, _ = a.value.Number() // the item's size was computed, which reads every number
+	return n, true
+}
+
+// total returns the counter's value, and whether any sum counts.
+func (a *attribute) total() (item.Number, bool) {
+	start, summed := a.start()
+	if !summed {
+		return start, false
+	}
+	terms := append(make([]item.Number, 0, 16), start)
+	for i := range a.sums {
+		if s := &a.sums[i]; a.counts(s) {
+			terms = append(terms, s.total, s.resetTotal.Neg())
+		}
+	}
+	return add(terms...), true
+}
+
+// add returns the exact sum if that is a valid number. Otherwise it drops the digits after the 38th,
+// and keeps the magnitude within DynamoDB's range.
+func add(terms ...item.Number) (total item.Number) {
+	for _, n := range terms {
+		var err error
+		if total, err = total.Add(n); err != nil {
+			return addRounded(terms)
+		}
+	}
+	return total
+}
+
+func addRounded(terms []item.Number) item.Number {
+	const (
+		maxDigits = 38
+		// scale is the most decimal places that a number has.
+		scale   = 130 + maxDigits - 1
+		largest = "9.9999999999999999999999999999999999999e125"
+	)
+	exact := new(big.Int)
+	for _, n := range terms {
+		whole, fraction, _ := strings.Cut(n.String(), ".")
+		scaled, _ := new(big.Int).SetString(whole+fraction+strings.Repeat("0", scale-len(fraction)), 10)
+		exact.Add(exact, scaled)
+	}
+	digits := new(big.Int).Abs(exact).String()
+	kept := min(len(digits), maxDigits)
+	n, err := item.ParseNumber(digits[:kept] + "e" + strconv.Itoa(len(digits)-kept-scale))
+	if err != nil && len(digits) > scale {
+		n, _ = item.ParseNumber(largest)
+	}
+	if exact.Sign() < 0 {
+		return n.Neg()
+	}
+	return n
+}
+
+// increment adds c.Delta to the sum of v's region. It reports false if the sums cannot express the
+// step from before to after, because a number would have too many digits.
+func (a *attribute) increment(v version.Version, c *Change, before, after item.Value) bool {
+	if !a.summed {
+		if a.value = nil; before.Kind() == item.N {
+			a.value = item.AppendValue(nil, before)
+		}
+	}
+	sums := slices.Clone(a.sums)
+	i, found := searchSum(sums, v.Region)
+	if !found {
+		sums = slices.Insert(sums, i, sum{})
+	}
+	s := &sums[i]
+	if !found || !a.counts(s) {
+		*s = sum{first: v.Time, initial: c.Initial}
+	}
+	var err error
+	if s.total, err = s.total.Add(c.Delta); err != nil {
+		return false
+	}
+	s.last = v
+	next := attribute{version: a.version, value: a.value, sums: sums}
+	if total, _ := next.total(); after.Kind() != item.N || total != after.Number() {
+		return false
+	}
+	a.sums, a.summed = sums, true
+	return true
+}
+
+// assign gives the register a new base value, which replaces the increments that it has seen.
+func (a *attribute) assign(v version.Version) {
+	*a = attribute{name: a.name, version: v, sums: a.sums}
+	for i := range a.sums {
+		a.sums[i].resetAt, a.sums[i].resetTotal = a.sums[i].last.Time, a.sums[i].total
+	}
+}

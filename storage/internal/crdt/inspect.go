@@ -1,0 +1,117 @@
+package crdt
+
+import (
+	"slices"
+
+	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/version"
+)
+
+// Summary returns what Lacks needs of the state's metadata and item.
+func (s *State) Summary() ([]byte, error) {
+	if s.Metadata == nil {
+		return nil, nil
+	}
+	m, err := s.expand()
+	if err != nil {
+		return nil, err
+	}
+	m.emptyBase = !slices.ContainsFunc(m.attributes, func(a attribute) bool { return a.version == m.base && a.value != nil })
+	m.attributes, m.expired = slices.DeleteFunc(m.attributes, func(a attribute) bool { return m.implied(&a) }), nil
+	return m.encode(), nil
+}
+
+// Lacks reports whether another state has a write that a join would add to s, from a region that
+// counts. That state has its Summary for metadata, and any item unless it is deleted.
+func (s *State) Lacks(other *State, counts func(region string) bool) (bool, error) {
+	ours, err := s.decode()
+	if err != nil {
+		return false, err
+	}
+	theirs, err := other.decode()
+	if err != nil {
+		return false, err
+	}
+	missing := func(v, have version.Version) bool { return v.Newer(have) && counts(v.Region) }
+	if missing(other.Version, s.Version) {
+		return true, nil
+	}
+	// A region that has collected a tombstone lacks the deletion, but nothing that it would remove.
+	deletion := theirs.emptyBase || other.Metadata == nil && other.Item == nil
+	if missing(theirs.base, ours.base) && (!deletion || ours.writtenBefore(theirs.base)) {
+		return true, nil
+	}
+	if missing(theirs.since, ours.since) && ours.summedBefore(theirs.since) {
+		return true, nil
+	}
+	for _, a := range theirs.attributes {
+		own := ours.find(a.name)
+		if a.version != theirs.base && missing(a.version, own.version) || !own.version.Newer(a.version) && missing(a.expiry, own.expiry) {
+			return true, nil
+		}
+		for _, sum := range a.sums {
+			i, found := searchSum(own.sums, sum.last.Region)
+			if sum.began().Newer(ours.since) && missing(sum.last, newer(a.version, own.version)) && (!found || sum.compare(&own.sums[i]) > 0) {
+				return true, nil
+			}
+			if found && sum.first == own.sums[i].first && sum.resetAt > own.sums[i].resetAt && own.sums[i].last.Newer(own.version) && counts(a.version.Region) {
+				return true, nil
+			}
+		}
+	}
+	return false, nil
+}
+
+// writtenBefore reports whether any register or sum has a write that is older than v.
+func (m *metadata) writtenBefore(v version.Version) bool {
+	older := func(w version.Version) bool { return !w.IsZero() && v.Newer(w) }
+	return older(m.base) || m.summedBefore(v) || slices.ContainsFunc(m.attributes, func(a attribute) bool { return older(a.version) })
+}
+
+// summedBefore reports whether any sum began before v.
+func (m *metadata) summedBefore(v version.Version) bool {
+	return slices.ContainsFunc(m.attributes, func(a attribute) bool {
+		return slices.ContainsFunc(a.sums, func(s sum) bool { return v.Newer(s.began()) })
+	})
+}
+
+// Source says which writes an attribute of an item comes from.
+type Source struct {
+	Name string
+	// Version is the write that set or removed the attribute. It is zero for a counter that only has increments.
+	Version version.Version
+	// Removed says that the item lacks the attribute.
+	Removed bool
+	// Increments are added to Base. There are none unless the attribute is a counter.
+	Base       item.Number
+	Increments []Increments
+}
+
+// Increments is what one region has added to a counter's base value.
+type Increments struct {
+	// Last is the region's latest increment.
+	Last version.Version
+	Sum  item.Number
+}
+
+// Sources describes the attributes of the item, and those that updates have removed, in order of name.
+func (s *State) Sources() ([]Source, error) {
+	m, err := s.expand()
+	if err != nil || s.Item == nil {
+		return nil, err
+	}
+	var sources []Source
+	for _, a := range m.attributes {
+		source := Source{Name: string(a.name), Version: a.version, Removed: a.value == nil && !a.summed}
+		source.Base, _ = a.start()
+		for _, sum := range a.sums {
+			if a.counts(&sum) {
+				source.Increments = append(source.Increments, Increments{sum.last, add(sum.total, sum.resetTotal.Neg())})
+			}
+		}
+		if !source.Removed || a.version != m.base {
+			sources = append(sources, source)
+		}
+	}
+	return sources, nil
+}

@@ -1,0 +1,166 @@
+package crdt
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"slices"
+
+	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/limits"
+	"github.com/roundtabledb/roundtable/storage/version"
+)
+
+// ErrTooLarge means that the joined item or its metadata would exceed a limit.
+var ErrTooLarge = errors.New("the merged item is too large")
+
+// Loss is the part of one state that has lost against concurrent writes of the other.
+type Loss struct {
+	// Lost is the newest of the losing writes, and Won the one that replaced it.
+	Lost, Won version.Version
+	// Attributes lists what was lost. It is nil if one put or deletion has replaced another.
+	Attributes []string
+	// Item is the losing state's item.
+	Item item.Encoded
+	// Equal says that the winning writes left the same values.
+	Equal bool
+}
+
+// side is one operand of a join.
+type side struct {
+	*State
+	metadata
+	next int // in attributes
+	loss Loss
+	// whole says that the state's put or deletion has lost, and nameBytes is the length of loss.Attributes.
+	whole     bool
+	nameBytes int
+}
+
+// Join returns the state that includes the writes of a and b, and what each of them has lost.
+func Join(a, b *State) (joined State, losses []Loss, err error) {
+	x, y := side{State: a}, side{State: b}
+	if x.metadata, err = a.expand(); err != nil {
+		return State{}, nil, err
+	}
+	if y.metadata, err = b.expand(); err != nil {
+		return State{}, nil, err
+	}
+	m := metadata{base: newer(x.base, y.base), since: newer(x.since, y.since)}
+	content := item.AppendItem(make([]byte, 0, max(len(a.Item), len(b.Item))+16), item.Item{})
+	empty, expired := len(content), false
+	for x.next < len(x.attributes) || y.next < len(y.attributes) {
+		ours, theirs := nextPair(&x, &y)
+		attr := joinAttribute(&ours, &theirs, m.since)
+		x.noteLoss(&ours, &attr, &y)
+		y.noteLoss(&theirs, &attr, &x)
+		value := attr.value
+		if total, summed := attr.total(); summed {
+			attr.summed, value = true, item.AppendValue(nil, item.Num(total))
+		}
+		if value != nil {
+			content = item.AppendField(content, attr.name, value)
+		}
+		if expired = expired || attr.hasExpired(); !m.implied(&attr) {
+			m.attributes = append(m.attributes, attr)
+		}
+	}
+	losses = y.appendLoss(x.appendLoss(nil, &y), &x)
+	joined.Version = newer(a.Version, b.Version)
+	for _, s := range [...]*State{a, b} {
+		if s.Metadata == nil && s.Version == joined.Version {
+			return *s, losses, nil
+		}
+	}
+	switch {
+	case len(content) == empty:
+	case expired:
+		m.expired = content
+	default:
+		joined.Item = content
+	}
+	joined.Metadata, joined.Saw = m.encode(), joinVectors(a, b, joined.Version.Region)
+	size, err := item.Encoded(content).Size()
+	if err == nil && (size > limits.MaxMergedItemSize || len(content) > limits.MaxItemBytes ||
+		!m.fits(joined.Metadata, joined.Item) || len(joined.Saw) > limits.MaxVersionVectorBytes) {
+		err = ErrTooLarge
+	}
+	return joined, losses, err
+}
+
+// nextPair returns both registers of the next attribute that either side lists.
+func nextPair(x, y *side) (attribute, attribute) {
+	var name []byte
+	if y.next == len(y.attributes) || x.next < len(x.attributes) && bytes.Compare(x.attributes[x.next].name, y.attributes[y.next].name) < 0 {
+		name = x.attributes[x.next].name
+	} else {
+		name = y.attributes[y.next].name
+	}
+	return x.take(name), y.take(name)
+}
+
+func (s *side) take(name []byte) attribute {
+	if s.next == len(s.attributes) || !bytes.Equal(s.attributes[s.next].name, name) {
+		return attribute{name: name, version: s.base}
+	}
+	s.next++
+	return s.attributes[s.next-1]
+}
+
+// joinAttribute keeps the newer register. Equal versions can have different values after two regions
+// have compacted their metadata, so the value breaks the tie.
+func joinAttribute(a, b *attribute, since version.Version) attribute {
+	joined := *a
+	if cmp.Or(b.version.Compare(a.version), bytes.Compare(b.value, a.value), b.expiry.Compare(a.expiry)) > 0 {
+		joined = *b
+	}
+	joined.key = a.key && a.version == joined.version || b.key && b.version == joined.version
+	joined.summed, joined.sums = false, joinSums(a.sums, b.sums, since)
+	return joined
+}
+
+// noteLoss records the writes in one of s's registers that the joined one lacks, unless the other
+// side had seen them.
+func (s *side) noteLoss(own, joined *attribute, other *side) {
+	lost, equal := version.Version{}, bytes.Equal(own.value, joined.value)
+	if own.version != joined.version && !own.key && !joined.key && !other.sawWrite(own.version) {
+		switch fromBase := own.version == s.base; {
+		case fromBase && joined.version == other.base && (own.value != nil || s.Item == nil && s.expired == nil && joined.value != nil):
+			s.whole = true
+		case own.value != nil, !fromBase && !equal:
+			lost = own.version
+		}
+	}
+	for i := range own.sums {
+		sum := &own.sums[i]
+		at, kept := searchSum(joined.sums, sum.last.Region)
+		if own.counts(sum) && !(kept && joined.counts(&joined.sums[at])) && !other.sawWrite(sum.last) {
+			lost, equal = newer(lost, sum.last), false
+		}
+	}
+	if lost.IsZero() {
+		return
+	}
+	s.loss.Equal = equal && (s.loss.Equal || s.loss.Lost.IsZero())
+	if lost.Newer(s.loss.Lost) {
+		s.loss.Lost, s.loss.Won = lost, joined.version
+	}
+	if s.nameBytes += len(own.name) + 3; s.nameBytes <= limits.MaxConflictNamesBytes {
+		s.loss.Attributes = append(s.loss.Attributes, string(own.name))
+	}
+}
+
+func (s *side) appendLoss(losses []Loss, other *side) []Loss {
+	switch {
+	case s.whole:
+		return append(losses, Loss{Lost: s.base, Won: other.base, Item: s.Item, Equal: bytes.Equal(s.Item, other.Item)})
+	case s.loss.Lost.IsZero():
+		return losses
+	case s.nameBytes > limits.MaxConflictNamesBytes:
+		s.loss.Attributes = nil
+	}
+	if s.loss.Item = s.Item; s.Item == nil {
+		s.loss.Item = slices.Clone(s.expired)
+	}
+	return append(losses, s.loss)
+}

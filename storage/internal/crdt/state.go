@@ -1,0 +1,146 @@
+// Package crdt combines concurrent writes to an item, attribute by attribute.
+//
+// Regions exchange states, not operations, so Join is commutative, associative and idempotent.
+// Each top-level attribute is a last-writer-wins register. A counter also has one running sum per
+// region. docs/design/attribute-merge.md explains the rules.
+package crdt
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/version"
+)
+
+// State is what a region stores under a key. The zero State has never been written.
+type State struct {
+	// Version is the newest write that the state includes. Saw has the newest of each other region.
+	Version version.Version
+	Saw     []byte
+	// Item is nil if the item is deleted or has expired.
+	Item item.Encoded
+	// Metadata is nil if the newest write replaced everything, as it does under last-writer-wins.
+	Metadata []byte
+}
+
+// metadata is the decoded form of State.Metadata.
+type metadata struct {
+	// base is the version of every attribute that is not listed, present or not.
+	base version.Version
+	// since is the newest write that replaced the item without recording the sums that it saw. A sum
+	// that began earlier may be part of that write's item already, so it is void.
+	since      version.Version
+	attributes []attribute // in order of name
+	// expired is the item that TTL has deleted. A concurrent write may yet extend its life.
+	expired item.Encoded
+	// emptyBase is set only in a Summary. It says that no unlisted attribute is present.
+	emptyBase bool
+}
+
+// attribute is the register of one top-level attribute.
+type attribute struct {
+	name    []byte
+	version version.Version
+	// value is nil for an absent attribute. It is stored only if summed is set; otherwise the item has it.
+	value item.Raw
+	// summed says that the item shows value plus the sums.
+	summed bool
+	// key marks a key attribute. Every update writes these, so that it can outlive a deletion.
+	key bool
+	// expiry is the TTL deletion that this value has caused, or zero.
+	expiry version.Version
+	sums   []sum // in order of region
+}
+
+// decode returns the metadata of s. Without any, all attributes have the state's version.
+func (s *State) decode() (metadata, error) {
+	if s.Metadata == nil {
+		return metadata{base: s.Version, since: s.Version}, nil
+	}
+	return decodeMetadata(s.Metadata, s.Version)
+}
+
+// Expired reports whether TTL has deleted the item, and the state still holds it.
+func (s *State) Expired() bool { return len(s.Metadata) > 0 && s.Metadata[0]&flagExpired != 0 }
+
+func (m *metadata) search(name []byte) (int, bool) {
+	return slices.BinarySearchFunc(m.attributes, name, func(a attribute, name []byte) int { return bytes.Compare(a.name, name) })
+}
+
+// find returns the register of an attribute, listed or not.
+func (m *metadata) find(name []byte) attribute {
+	if i, listed := m.search(name); listed {
+		return m.attributes[i]
+	}
+	return attribute{name: name, version: m.base}
+}
+
+// list is find, but lists the register. The result is valid until the next call.
+func (m *metadata) list(name []byte) *attribute {
+	i, listed := m.search(name)
+	if !listed {
+		m.attributes = slices.Insert(m.attributes, i, attribute{name: name, version: m.base})
+	}
+	return &m.attributes[i]
+}
+
+// implied reports whether a register need not be listed.
+func (m *metadata) implied(a *attribute) bool {
+	return a.version == m.base && len(a.sums) == 0 && a.expiry.IsZero()
+}
+
+// expand returns the metadata of s with every attribute of its item listed, and all values filled in.
+func (s *State) expand() (metadata, error) {
+	m, err := s.decode()
+	content := s.Item
+	if content == nil {
+		content = m.expired
+	}
+	if err != nil || content == nil {
+		return m, err
+	}
+	fields, err := content.Fields()
+	if err != nil {
+		return m, err
+	}
+	listed := m.attributes
+	m.attributes = make([]attribute, 0, len(listed)+8)
+	for fields.Next() {
+		for len(listed) > 0 && bytes.Compare(listed[0].name, fields.Name) < 0 {
+			m.attributes, listed = append(m.attributes, listed[0]), listed[1:]
+		}
+		a := attribute{name: fields.Name, version: m.base}
+		if len(listed) > 0 && bytes.Equal(listed[0].name, fields.Name) {
+			a, listed = listed[0], listed[1:]
+		}
+		if n := len(m.attributes); n > 0 && bytes.Compare(m.attributes[n-1].name, a.name) >= 0 {
+			return m, malformed("attributes out of order")
+		}
+		if !a.summed {
+			a.value = fields.Value
+		}
+		m.attributes = append(m.attributes, a)
+	}
+	m.attributes = append(m.attributes, listed...)
+	return m, fields.Err()
+}
+
+// Check returns an error unless Join can use s.
+func (s *State) Check() error {
+	m, err := s.expand()
+	if err != nil || m.expired == nil {
+		return err
+	}
+	if s.Item != nil {
+		return malformed("an expired item exists")
+	}
+	_, err = m.expired.Size()
+	return err
+}
+
+// hasExpired reports whether the register keeps the item deleted: TTL has acted on its value, and
+// nothing has been added to that since.
+func (a *attribute) hasExpired() bool {
+	return !a.expiry.IsZero() && !slices.ContainsFunc(a.sums, func(s sum) bool { return s.last.Newer(a.expiry) })
+}
