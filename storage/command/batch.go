@@ -22,6 +22,7 @@ const (
 	limitBatch  = 8  // SeventhLevel
 	loadBatch   = 9  // EighthLevel
 	ninthBatch  = 10 // NinthLevel
+	tenthBatch  = 11 // TenthLevel
 )
 
 // A Batch is the content of one entry of a group's log:
@@ -133,7 +134,7 @@ func readBatchHead(r *codec.Reader) (batch Batch, priors bool) {
 		r.Fail("no codec version")
 	case plainBatch, priorsBatch:
 		return Batch{Level: FirstLevel}, codec == priorsBatch
-	case timedBatch, setBatch, countBatch, sizeBatch, turnBatch, limitBatch, loadBatch, ninthBatch:
+	case timedBatch, setBatch, countBatch, sizeBatch, turnBatch, limitBatch, loadBatch, ninthBatch, tenthBatch:
 		flags := r.Byte()
 		if flags&^byte(batchPriors) != 0 {
 			r.Fail("unknown flags")

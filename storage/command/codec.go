@@ -23,6 +23,7 @@ import (
 //	version  as package version writes it        Merge and Forget only
 //	turn     uvarint                             Turn, and Merge if it has one or a Saw
 //	saw      uvarint length + 1, or 0, bytes     the same Merge
+//	metadata uvarint length, bytes               Merge, if it has any; turn and saw precede it
 //	ops      uvarint count, commands             Transact only
 //	txn      as Txn.append writes it             if flagTxn
 //	consumer op u8, name, seq uvarint, state     Consumer only
@@ -67,7 +68,7 @@ const (
 func (c *Command) Append(dst []byte) []byte { return c.append(dst, expr.Encoder{}) }
 
 func (c *Command) append(dst []byte, e expr.Encoder) []byte {
-	dst = slices.Grow(dst, commandRoom+len(c.Key)+len(c.Item))
+	dst = slices.Grow(dst, commandRoom+len(c.Key)+len(c.Item)+len(c.Metadata))
 	kind, flags := c.encodedKind(), c.flags(e.Shared)
 	dst = append(dst, byte(kind), flags)
 	if c.Request != (RequestID{}) {
@@ -93,8 +94,11 @@ func (c *Command) append(dst []byte, e expr.Encoder) []byte {
 	switch kind {
 	case Merge, Forget:
 		dst = c.Version.Append(dst)
-	case turnedMerge:
+	case turnedMerge, attributeMerge:
 		dst = codec.AppendOptional(binary.AppendUvarint(c.Version.Append(dst), c.Turn), c.Saw)
+		if kind == attributeMerge {
+			dst = codec.AppendBytes(dst, c.Metadata)
+		}
 	case boundedTend:
 		dst = binary.AppendUvarint(dst, uint64(c.ExpireUntil))
 	case ResetVersion:
@@ -140,6 +144,8 @@ func (c *Command) append(dst []byte, e expr.Encoder) []byte {
 // encodedKind is Kind, or its variant for a command with fields of a later level.
 func (c *Command) encodedKind() Kind {
 	switch {
+	case c.Kind == Merge && len(c.Metadata) > 0:
+		return attributeMerge
 	case c.Kind == Merge && (c.Turn != 0 || c.Saw != nil):
 		return turnedMerge
 	case c.Kind == Tend && c.ExpireUntil != 0:
@@ -276,6 +282,11 @@ func readArgument(r *codec.Reader, c *Command, encoded Kind, shared bool) {
 		c.Version = version.Read(r)
 	case turnedMerge:
 		c.Version, c.Turn, c.Saw = version.Read(r), r.Uvarint(), r.Optional()
+	case attributeMerge:
+		c.Version, c.Turn, c.Saw = version.Read(r), r.Uvarint(), r.Optional()
+		if c.Metadata = r.BytesOrNil(); c.Metadata == nil {
+			r.Fail("no merge metadata")
+		}
 	case boundedTend:
 		if c.ExpireUntil = readMillis(r); c.ExpireUntil == 0 {
 			r.Fail("no expiry bound")

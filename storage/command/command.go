@@ -102,6 +102,8 @@ const (
 	// ResetVersion removes times that are far in the future from the partition's clock and from one
 	// key, as its ResetRequest says. It is of NinthLevel.
 	ResetVersion
+	// attributeMerge is the encoding of a Merge that has Metadata. It is of TenthLevel.
+	attributeMerge
 )
 
 // hasKey reports whether a command of the kind is about one item.
@@ -176,6 +178,8 @@ type Command struct {
 	Turn uint64
 	// Saw is what a Merge's state has seen, as package machine has it; nil where that is not known.
 	Saw []byte
+	// Metadata is the merge metadata of a Merge's state, or nil.
+	Metadata []byte
 	// Item is for Put the whole item, for Update the key attributes, and for
 	// Merge the state to take over, nil for a tombstone.
 	Item item.Encoded

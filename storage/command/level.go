@@ -30,8 +30,10 @@ const (
 	EighthLevel Level = 8
 	// NinthLevel is batches of the codec version 10. docs/design/formats.md lists what it adds.
 	NinthLevel Level = 9
+	// TenthLevel is batches of the codec version 11, with attribute-level merge.
+	TenthLevel Level = 10
 	// NewestLevel is the highest that this program reads and writes.
-	NewestLevel = NinthLevel
+	NewestLevel = TenthLevel
 )
 
 // MaxKeySize is the bound of an encoded key by the rules of a level.
@@ -70,7 +72,7 @@ func KindOf(b []byte) Kind {
 	switch {
 	case len(b) == 0:
 		return 0
-	case Kind(b[0]) == turnedMerge:
+	case Kind(b[0]) == turnedMerge, Kind(b[0]) == attributeMerge:
 		return Merge
 	case Kind(b[0]) == boundedTend:
 		return Tend
@@ -79,7 +81,7 @@ func KindOf(b []byte) Kind {
 }
 
 // newestKind is the last of the kinds.
-const newestKind = ResetVersion
+const newestKind = attributeMerge
 
 // level is since when there are commands of a kind.
 func (k Kind) level() Level {
@@ -96,8 +98,10 @@ func (k Kind) level() Level {
 		return SeventhLevel
 	case k <= Cursor:
 		return EighthLevel
-	case k <= newestKind:
+	case k <= ResetVersion:
 		return NinthLevel
+	case k <= newestKind:
+		return TenthLevel
 	default:
 		return NewestLevel + 1
 	}

@@ -25,6 +25,10 @@ type Settings struct {
 	ClashMillis int64
 	// ConflictLimit is how many conflict records are kept, 0 for schema.DefaultConflictLimit. It is of NinthLevel.
 	ConflictLimit uint64
+	// MergeAttributes says that updates record which attributes they write, and Counters names those
+	// whose increments are summed. Both are of TenthLevel.
+	MergeAttributes bool
+	Counters        []string
 	// Noted says that the partition has noted the times, and has the index entries, of
 	// all its items, of those too that were there before the settings.
 	Noted bool
@@ -65,6 +69,7 @@ func (v StreamView) HasOld() bool { return v&ViewOld != 0 }
 //	         and, if flagged, a uvarint count of names that it shows
 //	stream   id uvarint, view u8, and, if that has settingsKeep, two uvarints of milliseconds,
 //	         and, if it has settingsConflictLimit, a uvarint
+//	counters uvarint count and names, if the view has settingsMerge
 func (s *Settings) Append(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, s.Epoch)
 	dst = codec.AppendBytes(appendBool(dst, s.Noted), s.Expiry)
@@ -91,6 +96,13 @@ func (s *Settings) Append(dst []byte) []byte {
 		dst[view] |= settingsConflictLimit
 		dst = binary.AppendUvarint(dst, s.ConflictLimit)
 	}
+	if s.MergeAttributes {
+		dst[view] |= settingsMerge
+		dst = binary.AppendUvarint(dst, uint64(len(s.Counters)))
+		for _, name := range s.Counters {
+			dst = codec.AppendBytes(dst, name)
+		}
+	}
 	return dst
 }
 
@@ -99,6 +111,9 @@ const settingsKeep = 1 << 7
 
 // settingsConflictLimit beside a view says that ConflictLimit follows.
 const settingsConflictLimit = 1 << 6
+
+// settingsMerge beside a view says that MergeAttributes is set, and that Counters follows.
+const settingsMerge = 1 << 5
 
 // keeps reports whether settings say how long anything is kept.
 func (s *Settings) keeps() bool { return s.Stream.KeepMillis != 0 || s.ClashMillis != 0 }
@@ -124,6 +139,9 @@ func indexFlags(d *index.Definition) (flags byte) {
 
 // At is s as the rules of a level have it.
 func (s Settings) At(level Level) Settings {
+	if level < TenthLevel {
+		s.MergeAttributes, s.Counters = false, nil
+	}
 	if level < NinthLevel {
 		s.ConflictLimit = 0
 	}
@@ -142,6 +160,8 @@ func (s Settings) At(level Level) Settings {
 // Level is since when there are such settings.
 func (s *Settings) Level() Level {
 	switch {
+	case s.MergeAttributes:
+		return TenthLevel
 	case s.ConflictLimit != 0:
 		return NinthLevel
 	case slices.ContainsFunc(s.Indexes, func(d index.Definition) bool { return d.Partitioned }):
@@ -210,6 +230,12 @@ func ReadSettings(r *codec.Reader) Settings {
 	if s.Stream.View&settingsConflictLimit != 0 {
 		s.Stream.View &^= settingsConflictLimit
 		s.ConflictLimit = r.Uvarint()
+	}
+	if s.MergeAttributes = s.Stream.View&settingsMerge != 0; s.MergeAttributes {
+		s.Stream.View &^= settingsMerge
+		for range readCount(r) {
+			s.Counters = append(s.Counters, string(r.Bytes()))
+		}
 	}
 	return s
 }

@@ -25,6 +25,8 @@ type Conflict struct {
 	Item item.Encoded
 	// Equal says that the winning write left the same item, as two equal increments do.
 	Equal bool
+	// Attributes names the attributes of Item whose values were lost. It is nil if the whole write was.
+	Attributes []string
 }
 
 // MaxConflicts is how many conflicts a partition retains by default. The oldest are deleted first.
@@ -33,7 +35,12 @@ const MaxConflicts = schema.DefaultConflictLimit
 // A conflict is stored as:
 //
 //	keyspace u64 | 'k' | group u64 | number u64 → format u8, kind u8, Millis uvarint, Lost, Won, key, item
-const conflictFormat = 1
+//
+// From command.TenthLevel on, attributeConflictFormat has a uvarint count and the names of Attributes before the item.
+const (
+	conflictFormat          = 1
+	attributeConflictFormat = 2
+)
 
 // What the losing write was.
 const (
@@ -46,10 +53,15 @@ func decodeConflict(number uint64, b []byte) (Conflict, error) {
 	r := codec.Reader{Rest: b}
 	format, kind := r.Byte(), r.Byte()
 	c := Conflict{Seq: number, Millis: int64(r.Uvarint()), Lost: version.Read(&r), Won: version.Read(&r), Key: r.BytesOrNil()}
+	if format == attributeConflictFormat {
+		for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
+			c.Attributes = append(c.Attributes, string(r.Bytes()))
+		}
+	}
 	if c.Equal = kind == lostEqualItem; kind != lostDeletion {
 		c.Item = r.Rest
 	}
-	if r.Failed() || format != conflictFormat || kind > lostEqualItem || kind == lostDeletion && len(r.Rest) > 0 {
+	if r.Failed() || format != conflictFormat && c.Attributes == nil || kind > lostEqualItem || kind == lostDeletion && len(r.Rest) > 0 {
 		return Conflict{}, storage.Errorf(storage.Corrupt, "conflict record %d cannot be read", number)
 	}
 	return c, nil
@@ -76,6 +88,13 @@ func (w *Writer) AppendConflict(b *engine.Batch, m *layout.Meta, c *Conflict) ui
 	}
 	w.buf = binary.AppendUvarint(append(w.buf[:0], conflictFormat, kind), uint64(c.Millis))
 	w.buf = codec.AppendBytes(c.Won.Append(c.Lost.Append(w.buf)), c.Key)
+	if len(c.Attributes) > 0 {
+		w.buf[0] = attributeConflictFormat
+		w.buf = binary.AppendUvarint(w.buf, uint64(len(c.Attributes)))
+		for _, name := range c.Attributes {
+			w.buf = codec.AppendBytes(w.buf, name)
+		}
+	}
 	b.Put(layout.ConflictKey(w.ks, w.group, m.NextClash), w.buf, c.Item)
 	w.conflicts.pending = append(w.conflicts.pending, recordInfo{millis: c.Millis})
 	m.NextClash++

@@ -32,6 +32,9 @@ type Record struct {
 	// Saw is the version vector of the writes that preceded this one, for conflict detection. It is
 	// nil if unknown.
 	Saw []byte
+	// Metadata has the versions of single attributes and the sums of counters. It is nil unless the
+	// newest write was made with attribute-level merge, which requires command.TenthLevel.
+	Metadata []byte
 	// OversizedKey says that the item is left out of every index for which its key is over
 	// DynamoDB's limit. It is local to the partition.
 	OversizedKey bool
@@ -68,6 +71,7 @@ const (
 	recordExpires   = 4
 	recordSaw       = 8
 	recordOversized = 16
+	recordMetadata  = 32
 )
 
 // IsTombstone reports whether a valid encoded record is a tombstone.
@@ -76,11 +80,12 @@ func IsTombstone(record []byte) bool { return record[1]&recordTombstone != 0 }
 // AppendRecord appends the encoding of s up to the item. The caller adds the item, which saves a copy.
 //
 //	format   u8      1, or 2 if any flag other than tombstone is set
-//	flags    u8      from bit 0: tombstone, made, expires, saw, OversizedKey
+//	flags    u8      from bit 0: tombstone, made, expires, saw, OversizedKey, metadata
 //	version  as package version encodes it
 //	made     uvarint MadeMillis, if flagged
 //	expires  uvarint Expires, if flagged
 //	saw      uvarint length and Saw, if flagged
+//	metadata uvarint length and Metadata, if flagged
 //	size     uvarint Size, unless a tombstone
 //	item     item.Encoded, unless a tombstone
 func AppendRecord(dst []byte, s *Record) []byte {
@@ -96,6 +101,9 @@ func AppendRecord(dst []byte, s *Record) []byte {
 	}
 	if s.OversizedKey {
 		flags |= recordOversized
+	}
+	if s.Metadata != nil {
+		flags |= recordMetadata
 	}
 	format := byte(recordFirst)
 	if flags != 0 {
@@ -114,6 +122,9 @@ func AppendRecord(dst []byte, s *Record) []byte {
 	if s.Saw != nil {
 		dst = codec.AppendBytes(dst, s.Saw)
 	}
+	if s.Metadata != nil {
+		dst = codec.AppendBytes(dst, s.Metadata)
+	}
 	if s.Tombstone {
 		return dst
 	}
@@ -127,7 +138,7 @@ func DecodeRecord(b []byte, home string) (Record, error) {
 	format, flags := r.Byte(), r.Byte()
 	known := byte(recordTombstone)
 	if format == recordSecond {
-		known |= recordMade | recordExpires | recordSaw | recordOversized
+		known |= recordMade | recordExpires | recordSaw | recordOversized | recordMetadata
 	}
 	if format != recordFirst && format != recordSecond || flags&^known != 0 {
 		return Record{}, storage.Errorf(storage.Corrupt, "item record: unknown format")
@@ -147,6 +158,9 @@ func DecodeRecord(b []byte, home string) (Record, error) {
 	}
 	if flags&recordSaw != 0 {
 		s.Saw = r.Bytes()
+	}
+	if flags&recordMetadata != 0 {
+		s.Metadata = r.Bytes()
 	}
 	if flags&recordTombstone != 0 {
 		s.Tombstone = true

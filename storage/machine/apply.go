@@ -389,6 +389,8 @@ func (a *applier) change(c *command.Command, prior []byte, res *command.Result) 
 			return nil
 		}
 		effect.action = note
+	case c.Kind == command.Merge && (c.Metadata != nil || old.Metadata != nil):
+		res.Seq = a.logLosses(c.Key, effect.losses)
 	case c.Kind == command.Merge && res.Err == nil:
 		if res.Seq, err = a.detectConflict(c, &old, foreseen); err != nil {
 			return err
@@ -410,7 +412,7 @@ func (a *applier) checkKey(key []byte) *storage.Error {
 // before is the state that c meets. If it is foreseen, from c's prior, then it has no
 // Item, and c's condition holds.
 func (a *applier) before(c *command.Command, prior []byte) (old Stored, foreseen bool, err error) {
-	if len(prior) > 0 && takesPrior(c.Kind, c.Return) && !needsOldItem(&a.meta) && !a.recorder.OldImages() {
+	if len(prior) > 0 && takesPrior(c.Kind, c.Return) && c.Metadata == nil && !needsOldItem(&a.meta) && !a.recorder.OldImages() {
 		// A prior is of the time before the entry. Whether an earlier entry has been
 		// committed by now must make no difference.
 		if n, ok := a.overlay[string(c.Key)]; !ok || n < a.start || a.faults.BelievePriors {
@@ -431,7 +433,7 @@ func (a *applier) stored(key []byte) (Stored, error) {
 			return Stored{}, nil
 		}
 		old, err := layout.DecodeRecord(record, a.p.region)
-		a.spent.read += len(old.Item)
+		a.spent.read += len(old.Item) + len(old.Metadata)
 		return old, err
 	}
 	if a.loaded != nil && !a.loaded.MayContain(a.itemKey(key)) {
@@ -440,7 +442,7 @@ func (a *applier) stored(key []byte) (Stored, error) {
 	// Only this goroutine writes in the keyspace, so what the newest commit left
 	// is what its own last one did.
 	old, _, err := a.p.find(a.itemKey(key))
-	a.spent.read += len(old.Item)
+	a.spent.read += len(old.Item) + len(old.Metadata)
 	return old, err
 }
 
@@ -451,7 +453,7 @@ func (a *applier) itemKey(key []byte) []byte {
 
 // write puts a state into the batch and the change into the log.
 func (a *applier) write(key []byte, old *Stored, v version.Version, e effect) {
-	next := Stored{Version: v, Tombstone: e.item == nil, Size: e.size, Expires: a.expiry(e.item), Saw: e.saw, OversizedKey: e.oversizedKey}
+	next := Stored{Version: v, Tombstone: e.item == nil, Size: e.size, Expires: a.expiry(e.item), Saw: e.saw, Metadata: e.metadata, OversizedKey: e.oversizedKey}
 	if e.action != adopt {
 		next.Saw = a.versionVector(old)
 	}
@@ -464,7 +466,12 @@ func (a *applier) write(key []byte, old *Stored, v version.Version, e effect) {
 	if a.loaded != nil {
 		a.loaded.Add(a.itemKey(key))
 	}
-	a.log(key, v, next.Tombstone, e.same)
+	if e.logged == nil {
+		a.log(key, v, next.Tombstone, e.same)
+	}
+	for _, v := range e.logged {
+		a.log(key, v, next.Tombstone, e.same)
+	}
 }
 
 // remove takes a key that was deleted at v out of the partition, without a trace

@@ -68,6 +68,9 @@ func checkFields(c *command.Command) *storage.Error {
 	if len(c.Version.Region) > limits.MaxLabelBytes || len(c.Saw) > limits.MaxVersionVectorBytes {
 		return storage.Validationf("the version of the item is too long")
 	}
+	if len(c.Metadata)+len(c.Item) > limits.MaxStateBytes && c.Metadata != nil {
+		return storage.Validationf("the merge metadata of the item is too long")
+	}
 	t := c.Txn
 	switch {
 	case t == nil:
@@ -86,6 +89,9 @@ func checkSettings(s *command.Settings) *storage.Error {
 	}
 	if s.ConflictLimit > schema.MaxConflictLimit {
 		return storage.Validationf("a limit of %d conflict records is too high", s.ConflictLimit)
+	}
+	if len(s.Counters) > limits.MaxCounters {
+		return storage.Validationf("%d counters are too many", len(s.Counters))
 	}
 	for _, d := range s.Indexes {
 		if len(d.Partition) == 0 || max(len(d.Partition), len(d.Sort)) > limits.MaxKeyAttributes {

@@ -1,11 +1,10 @@
 package machine
 
 import (
-	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/internal/crdt"
 	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/schema"
-	"github.com/roundtabledb/roundtable/storage/version"
 )
 
 // When two regions write an item concurrently, the last writer wins and reads never show the other
@@ -24,40 +23,13 @@ const ClashRetention = schema.ClashRetention
 // versionVector returns the vector of a local write that replaces old. It is nil for tables without
 // replicas.
 func (a *applier) versionVector(old *Stored) []byte {
-	switch {
-	case a.level < command.SixthLevel || a.regions == 0:
+	if a.level < command.SixthLevel || a.regions == 0 {
 		return nil
-	case old.Version.IsZero():
-		return []byte{}
-	case old.Saw == nil:
-		// An older release wrote old. Assume that it saw all earlier writes of every region.
-		a.vector = version.Version{Time: old.Version.Time}.Append(a.vector[:0])
-		return a.vector
-	case old.Version.Region == a.p.region:
-		return old.Saw
 	}
-	a.vector = old.Version.Append(a.vector[:0])
-	for rest := old.Saw; len(rest) > 0; {
-		v, next, err := version.Decode(rest)
-		if err != nil {
-			break // vectorCovers reports malformed vectors
-		}
-		if v.Region != a.p.region {
-			a.vector = append(a.vector, rest[:len(rest)-len(next)]...)
-		}
-		rest = next
+	if a.vector == nil {
+		a.vector = make([]byte, 0, 256)
 	}
-	return a.vector
-}
-
-// vectorCovers reports whether a write with vector saw followed version v or a successor of v.
-func vectorCovers(saw []byte, v version.Version) (seen bool, err error) {
-	r := codec.Reader{Rest: saw}
-	for len(r.Rest) > 0 {
-		newest := version.Read(&r)
-		seen = seen || v.Time <= newest.Time && (v.Region == newest.Region || newest.Region == "")
-	}
-	return seen, r.Err("version vector")
+	return stateOf(old).NextVector(a.vector, a.p.region)
 }
 
 // detectConflict logs a conflict if the merged write and old are concurrent. It returns the
@@ -74,7 +46,7 @@ func (a *applier) detectConflict(c *command.Command, old *Stored, foreseen bool)
 	if saw == nil {
 		return 0, nil
 	}
-	if seen, err := vectorCovers(saw, other); err != nil || seen {
+	if seen, err := crdt.VectorCovers(saw, other); err != nil || seen {
 		return 0, err
 	}
 	if foreseen && old.Exists {

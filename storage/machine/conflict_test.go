@@ -11,6 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/internal/crdt"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/version"
@@ -206,7 +207,7 @@ func TestVersionVector(t *testing.T) {
 	old := r.get("k").Version
 	r.level = command.SixthLevel
 	r.must(put("k", "v", "new"))
-	if seen, err := vectorCovers(r.get("k").Saw, old); err != nil || !seen {
+	if seen, err := crdt.VectorCovers(r.get("k").Saw, old); err != nil || !seen {
 		t.Errorf("what was there before is taken for another region's: %v", err)
 	}
 	c := merge("k", at(1<<40, "us"), "v", "theirs")

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"bytes"
 	"encoding/binary"
 
 	"github.com/cespare/xxhash/v2"
@@ -13,7 +14,8 @@ import (
 // Anti-entropy compares a table across regions without transferring items. An item's bucket depends
 // only on its key, not on a region's partitions or hash seed. A bucket's sum is an
 // order-independent hash of keys and versions. Tombstones are excluded, because one region may have
-// collected a tombstone that another still holds.
+// collected a tombstone that another still holds. A version does not identify a merged item, so the
+// hash then covers the item too. It never covers merge metadata, which tombstone GC lets differ.
 
 // DigestBuckets is the number of buckets per table. It and the hash must be the same in all
 // regions.
@@ -57,7 +59,8 @@ type Digest struct {
 	Items int
 	// Sums maps each bucket to its sum.
 	Sums map[uint32]uint64
-	// States holds the keys and versions in the wanted buckets, including tombstones.
+	// States holds the keys and versions in the wanted buckets, including tombstones, and what Lacks
+	// needs of their merge metadata.
 	States []Stored
 	// Head is the number of the newest change when the states were read.
 	Head uint64
@@ -98,8 +101,11 @@ func (p *Partition) Digest(q DigestRequest) (Digest, error) {
 		if err != nil {
 			return Digest{}, err
 		}
-		if s.Version.Time <= q.Until {
-			d.add(key, &s, q.Wanted)
+		if s.Version.Time > q.Until {
+			continue
+		}
+		if err := d.add(key, &s, q.Wanted); err != nil {
+			return Digest{}, err
 		}
 	}
 	if err := p.iterated(it); err != nil {
@@ -108,7 +114,7 @@ func (p *Partition) Digest(q DigestRequest) (Digest, error) {
 	return d, p.serving()
 }
 
-func (d *Digest) add(key []byte, s *Stored, wanted Buckets) {
+func (d *Digest) add(key []byte, s *Stored, wanted Buckets) error {
 	if s.Exists {
 		d.Items++
 	}
@@ -117,11 +123,22 @@ func (d *Digest) add(key []byte, s *Stored, wanted Buckets) {
 	bucket := uint32(hash >> (64 - bucketBits))
 	switch {
 	case wanted.Has(bucket):
-		d.States = append(d.States, Stored{
-			Key: append([]byte(nil), key...), Version: s.Version, Exists: s.Exists, Tombstone: s.Tombstone,
-		})
+		state := Stored{Key: append([]byte(nil), key...), Version: s.Version, Exists: s.Exists, Tombstone: s.Tombstone}
+		if s.Metadata != nil {
+			var err error
+			if state.Metadata, err = stateOf(s).Summary(); err != nil {
+				return err
+			}
+			state.Saw = bytes.Clone(s.Saw)
+		}
+		d.States = append(d.States, state)
 	case len(wanted) == 0 && s.Exists:
 		var room [64]byte
-		d.Sums[bucket] += xxhash.Sum64(s.Version.Append(binary.BigEndian.AppendUint64(room[:0], hash)))
+		summed := s.Version.Append(binary.BigEndian.AppendUint64(room[:0], hash))
+		if s.Metadata != nil {
+			summed = binary.BigEndian.AppendUint64(summed, xxhash.Sum64(s.Item))
+		}
+		d.Sums[bucket] += xxhash.Sum64(summed)
 	}
+	return nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/internal/crdt"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
@@ -46,6 +47,15 @@ type effect struct {
 	millis int64
 	// locked says that the effect was kept in a lock.
 	locked bool
+	// changes lists the attributes that an update writes. It is nil if the whole item is replaced.
+	changes []crdt.Change
+	// metadata is as Stored has it. That of a local write is decided when the effect is performed.
+	metadata []byte
+	// The rest is for a merge of attributes. logged replaces the version in the change log, and
+	// unchanged says that both item and version stay the same.
+	losses    []crdt.Loss
+	logged    []version.Version
+	unchanged bool
 }
 
 type action uint8
@@ -70,10 +80,7 @@ func (a *applier) evaluate(c *command.Command, old *Stored, foreseen bool, res *
 	case command.Merge:
 		return a.evaluateMerge(c, old, res), nil
 	case command.Forget:
-		if !old.Tombstone || old.Version != c.Version || a.regions > 0 && !a.collectible(old) {
-			return effect{}, nil
-		}
-		return effect{action: forget}, nil
+		return a.evaluateForget(c, old, res), nil
 	case command.Tend:
 		return a.evaluateTend(c, old), nil
 	}
@@ -175,11 +182,13 @@ func (a *applier) evaluateUpdate(c *command.Command, old *Stored, res *command.R
 	}
 	size := updated.Size()
 	var encoded item.Encoded
-	if size <= item.MaxSize {
+	// A merge can exceed the limit. Updates may then shrink the item step by step.
+	fits := size <= item.MaxSize || size < old.Size && a.level >= command.TenthLevel
+	if fits {
 		encoded = item.Encode(updated)
 		a.spent.work.AddItem(updated)
 	}
-	if size > item.MaxSize || len(encoded) > a.maxItemBytes() {
+	if !fits || len(encoded) > a.maxItemBytes() {
 		res.Err = item.UpdateTooLarge()
 		return effect{}, nil
 	}
@@ -199,7 +208,9 @@ func (a *applier) evaluateUpdate(c *command.Command, old *Stored, res *command.R
 	case command.ReturnUpdatedNew:
 		res.Item = touched(c, updated)
 	}
-	return a.replace(encoded, size, old), nil
+	e := a.replace(encoded, size, old)
+	e.changes = a.describeUpdate(c, before)
+	return e, nil
 }
 
 // touched is the part of an item that an update names, nil if none of it is
@@ -232,7 +243,7 @@ func (a *applier) evaluateMerge(c *command.Command, old *Stored, res *command.Re
 		res.Err = storage.Validationf("version %s is no version of an item", c.Version)
 		return effect{}
 	}
-	if _, err := vectorCovers(c.Saw, c.Version); err != nil {
+	if _, err := crdt.VectorCovers(c.Saw, c.Version); err != nil {
 		res.Err = storage.Validationf("what the state saw cannot be read")
 		return effect{}
 	}
@@ -244,12 +255,14 @@ func (a *applier) evaluateMerge(c *command.Command, old *Stored, res *command.Re
 			return effect{}
 		}
 	}
+	if c.Metadata != nil || old.Metadata != nil {
+		return a.evaluateJoin(c, old, res)
+	}
 	if !c.Version.Newer(old.Version) && !a.faults.MergeBlindly {
 		res.Err = a.awaitReset(c, old)
 		return effect{}
 	}
-	if c.Turn != 0 && c.Turn < a.meta.Turns.Old && !a.faults.MergeBlindly {
-		res.Err = storage.Errorf(storage.Unavailable, "the state was read in turn %d, and may have been deleted by turn %d: read it again", c.Turn, a.meta.Turns.Old)
+	if res.Err = a.refuseStale(c); res.Err != nil {
 		return effect{}
 	}
 	res.Version = c.Version
@@ -281,9 +294,15 @@ func (a *applier) performEffect(key []byte, old *Stored, e effect, res *command.
 	if a.faults.StampByTime && e.action != adopt {
 		res.Version = version.Version{Time: a.time, Region: a.p.region}
 	}
-	res.Applied = true
+	res.Applied = !e.unchanged
 	res.NewSize = e.size
 	v := res.Version
+	if e.action != adopt {
+		var err error
+		if e.metadata, err = a.writeMetadata(old, v, &e); err != nil {
+			return err
+		}
+	}
 	// A remote deletion is remembered even while no region is registered here:
 	// an older state of the item may be on its way from a third one.
 	traceless := e.action != adopt && e.item == nil && a.regions == 0

@@ -37,6 +37,7 @@ func (p *Partition) GetAll(keys [][]byte) ([]Stored, error) {
 		if all[i], err = layout.DecodeRecord(record, p.region); err != nil {
 			return nil, err
 		}
+		all[i].Metadata = nil // the size of a reply is bounded by the items alone
 		size += all[i].Size
 		if err := CheckTransactSize(size); err != nil {
 			return nil, err

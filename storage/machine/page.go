@@ -155,6 +155,8 @@ type pageBuilder struct {
 	page       Page
 	tombstones int
 	work       expr.Work
+	// metadataBytes is the length of the merge metadata in the page.
+	metadataBytes int
 	// buf is the rest of a block from which keys and items are cut, for few
 	// allocations, and block the length of that.
 	buf   []byte
@@ -182,6 +184,10 @@ func (b *pageBuilder) add(key []byte, s *Stored) error {
 		if s.Saw != nil {
 			kept.Saw = b.keep(s.Saw)
 		}
+		if s.Metadata != nil {
+			kept.Metadata = b.keep(s.Metadata)
+			b.metadataBytes += len(s.Metadata)
+		}
 		p.Stored = append(p.Stored, kept)
 		p.Count++
 	case s.Exists:
@@ -190,7 +196,7 @@ func (b *pageBuilder) add(key []byte, s *Stored) error {
 		}
 	}
 	limited := r.Limit > 0 && (p.Scanned >= r.Limit || r.WithTombstones && len(p.Stored) >= r.Limit)
-	p.More = p.More || limited || p.ScannedBytes >= r.MaxBytes || b.work >= limits.PageWork
+	p.More = p.More || limited || p.ScannedBytes+b.metadataBytes >= r.MaxBytes || b.work >= limits.PageWork
 	return nil
 }
 

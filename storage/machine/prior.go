@@ -121,7 +121,7 @@ func (p *Partition) lookUp(meta *Meta, cmd []byte, always bool) {
 	s.key = append(layout.AppendSection(s.key[:0], p.ks, layout.Items), c.Key...)
 	old, deep, err := p.find(s.key)
 	s.spent.read += len(old.Item)
-	if err != nil || !deep && !always {
+	if err != nil || !deep && !always || old.Metadata != nil || c.Metadata != nil {
 		return
 	}
 	if c.Condition != nil {

@@ -48,6 +48,11 @@ func (a *applier) applyReset(c *command.Command, res *command.Result) error {
 		e.saw, seen = a.resetVector(a.versionVector(&old))
 		res.Version = version.Version{Time: max(lead, a.time, seen.Next().Next(), a.meta.GCFloor.Next()), Region: a.p.region}
 		res.Seq |= command.ResetRenewed
+		if old.Metadata != nil {
+			if e.metadata, err = stateOf(&old).Renew(res.Version, version.FromMillis(a.entryMillis+command.FutureMillis+1)-1); err != nil {
+				return err
+			}
+		}
 	} else {
 		// The writer renews its own version, and may have overwritten the item since. A new version
 		// from here could win against that.
@@ -101,7 +106,7 @@ func (a *applier) resetVector(saw []byte) (reset []byte, newest version.Timestam
 	for len(saw) > 0 {
 		v, rest, err := version.Decode(saw)
 		if err != nil {
-			break // vectorCovers reports malformed vectors
+			break // crdt.VectorCovers reports malformed vectors
 		}
 		if a.inFuture(v.Time.Millis()) {
 			v.Time = version.FromMillis(a.millis)

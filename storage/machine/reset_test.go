@@ -6,6 +6,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/internal/crdt"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
@@ -52,7 +53,7 @@ func TestResetRenewsVersionsAndNothingElse(t *testing.T) {
 		t.Errorf("item %+v, tombstone %+v", it, gone)
 	}
 	for v, want := range map[version.Version]bool{at(present-1, "ap"): true, at(present+1, "ap"): false} {
-		if seen, err := vectorCovers(it.Saw, v); seen != want || err != nil {
+		if seen, err := crdt.VectorCovers(it.Saw, v); seen != want || err != nil {
 			t.Errorf("the vector covers %v: %v, %v", v, seen, err)
 		}
 	}

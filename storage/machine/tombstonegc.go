@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
@@ -34,6 +35,14 @@ func (a *applier) beginGCRound(number uint64, res *command.Result) {
 	}
 	a.meta.Turns = next
 	res.Applied = true
+}
+
+// refuseStale refuses a merge that was read before tombstones that have been collected.
+func (a *applier) refuseStale(c *command.Command) *storage.Error {
+	if c.Turn == 0 || c.Turn >= a.meta.Turns.Old || a.faults.MergeBlindly {
+		return nil
+	}
+	return storage.Errorf(storage.Unavailable, "the state was read in turn %d, and may have been deleted by turn %d: read it again", c.Turn, a.meta.Turns.Old)
 }
 
 // collectible reports whether every region has this tombstone or a newer write. A tombstone whose

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"slices"
+	"strings"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/internal/crdt"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/layout"
 )
@@ -25,7 +27,8 @@ const (
 
 // lockFormat is the first byte of locks and commit records. It is followed by:
 //
-//	lock           transaction ID, action u8, table and key of the primary lock, item
+//	lock           transaction ID, action u8, table and key of the primary lock,
+//	               the changed attributes if the action has lockChanges, item
 //	commit record  the other participants, as command.AppendPlaces encodes them
 //
 // A commit record with the zero ID marks the partition as closed to commits.
@@ -34,6 +37,9 @@ const lockFormat = 1
 // timedLockFormat has the lock time or commit time as a uvarint before the other fields. It is used
 // from command.EighthLevel on.
 const timedLockFormat = 2
+
+// lockChanges is a flag beside a lock's action. It is used from command.TenthLevel on.
+const lockChanges = 1 << 7
 
 func appendLockHeader(dst []byte, millis int64) []byte {
 	if millis == 0 {
@@ -78,6 +84,7 @@ type intent struct {
 	primary command.Place
 	action  action // nothing, write or remove
 	item    item.Encoded
+	changes []crdt.Change
 	// millis is the commit clock when the lock was taken.
 	millis int64
 }
@@ -96,7 +103,12 @@ type locks struct {
 
 func (i *intent) append(dst []byte) []byte {
 	dst = append(append(appendLockHeader(dst, i.millis), i.id[:]...), byte(i.action))
+	at := len(dst) - 1
 	dst = codec.AppendBytes(codec.AppendBytes(dst, i.primary.Table), i.primary.Key)
+	if i.changes != nil {
+		dst[at] |= lockChanges
+		dst = crdt.AppendChanges(dst, i.changes)
+	}
 	return append(dst, i.item...)
 }
 
@@ -106,6 +118,9 @@ func decodeIntent(b []byte) (*intent, error) {
 	copy(i.id[:], r.Take(uint64(len(i.id))))
 	i.action = action(r.Byte())
 	i.primary = command.Place{Table: string(r.Bytes()), Key: r.BytesOrNil()}
+	if i.action&lockChanges != 0 {
+		i.action, i.changes = i.action&^lockChanges, crdt.ReadChanges(&r)
+	}
 	if i.item = r.Rest; r.Failed() || i.action > remove || (i.action == write) != (len(i.item) > 0) {
 		return nil, storage.Errorf(storage.Corrupt, "malformed lock record of %d bytes", len(b))
 	}
@@ -175,7 +190,10 @@ func (a *applier) admitLock(c *command.Command, res *command.Result) (bool, erro
 // lock locks an item and stores the effect to perform on commit.
 func (a *applier) lock(c *command.Command, old *Stored, e effect, res *command.Result) error {
 	i := &intent{id: c.Txn.ID, primary: command.Place{Table: c.Txn.Anchor.Table, Key: slices.Clone(c.Txn.Anchor.Key)},
-		action: e.action, item: slices.Clone(e.item), millis: a.txnClock()}
+		action: e.action, item: slices.Clone(e.item), changes: e.changes, millis: a.txnClock()}
+	for n := range i.changes { // the names may share memory with the log entry
+		i.changes[n].Name = strings.Clone(i.changes[n].Name)
+	}
 	res.Millis = i.millis
 	a.locks.items[string(c.Key)], a.locks.dirty = i, true
 	a.batch.Put(layout.LockKey(a.p.ks, c.Key), i.append(nil))
@@ -211,6 +229,7 @@ func (a *applier) release(key []byte, d verdict, res *command.Result) error {
 			return err
 		}
 		e = a.replace(i.item, size, &old)
+		e.changes = i.changes
 	} else if !old.Exists && !a.restates() {
 		return nil
 	}

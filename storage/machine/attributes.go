@@ -1,0 +1,194 @@
+package machine
+
+import (
+	"bytes"
+	"errors"
+	"iter"
+	"slices"
+
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/expr"
+	"github.com/roundtabledb/roundtable/storage/internal/crdt"
+	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/limits"
+	"github.com/roundtabledb/roundtable/storage/version"
+)
+
+// The table's settings decide only what a local write records. How two states are merged depends on
+// those states alone, so regions converge even while their settings differ.
+
+// Types of package crdt that appear in this package's API.
+type (
+	AttributeSource = crdt.Source
+	Increments      = crdt.Increments
+)
+
+func stateOf(s *Stored) *crdt.State {
+	return &crdt.State{Version: s.Version, Saw: s.Saw, Item: s.Item, Metadata: s.Metadata}
+}
+
+// Writes yields the newest write of each region that may have contributed to a state. Without merge
+// metadata, that is only its version.
+func Writes(s *Stored) iter.Seq[version.Version] { return stateOf(s).Writes() }
+
+// Includes reports whether a state has merged a write, or has replaced the item since.
+func Includes(s *Stored, v version.Version) bool { return stateOf(s).Includes(v) }
+
+// Lacks reports whether a state of a Digest has a write that here lacks, from a region that counts.
+func Lacks(here, other *Stored, counts func(region string) bool) (bool, error) {
+	theirs := stateOf(other)
+	if theirs.Item = nil; !other.Tombstone {
+		theirs.Item = item.Encoded{}
+	}
+	return stateOf(here).Lacks(theirs, counts)
+}
+
+// AttributeSources says which writes the attributes of a stored item come from.
+func AttributeSources(s *Stored) ([]AttributeSource, error) { return stateOf(s).Sources() }
+
+// mergesAttributes reports whether local writes record which attributes they change.
+func (a *applier) mergesAttributes() bool {
+	return a.regions > 0 && a.meta.Settings != nil && a.meta.Settings.MergeAttributes && a.level >= command.TenthLevel
+}
+
+// describeUpdate lists what an update changes in an item. It returns nil if the update is to replace
+// the whole item.
+func (a *applier) describeUpdate(c *command.Command, before item.Item) []crdt.Change {
+	if !a.mergesAttributes() {
+		return nil
+	}
+	var targets []expr.Target
+	if c.Update != nil {
+		targets = c.Update.Targets(before)
+	}
+	changes := make([]crdt.Change, 0, len(targets)+2)
+	for _, t := range targets {
+		change := crdt.Change{Name: t.Name}
+		if t.Increment && slices.Contains(a.meta.Settings.Counters, t.Name) {
+			change.Kind, change.Delta, change.Initial = crdt.Increment, t.Delta, t.Initial
+		}
+		changes = append(changes, change)
+	}
+	// An update that only removes attributes creates no item, so it does not outlive a deletion.
+	if len(targets) == 0 || slices.ContainsFunc(targets, func(t expr.Target) bool { return !t.Removed }) {
+		key, _ := c.Item.Fields()
+		for key.Next() {
+			changes = append(changes, crdt.Change{Name: string(key.Name), Kind: crdt.Key})
+		}
+	}
+	size := 0
+	for _, change := range changes {
+		size += len(change.Name) + 1
+	}
+	if size == 0 || size > limits.MaxWrittenMetadataBytes {
+		return nil
+	}
+	return changes
+}
+
+// writeMetadata returns the merge metadata of a local write with the version v.
+func (a *applier) writeMetadata(old *Stored, v version.Version, e *effect) ([]byte, error) {
+	merges := a.mergesAttributes()
+	if !merges && (e.action != expire || old.Metadata == nil || a.regions == 0) {
+		return nil, nil
+	}
+	a.spent.work += metadataWork * expr.Work(len(old.Metadata))
+	switch state := stateOf(old); {
+	case e.action == expire:
+		return state.Expire(v, a.meta.Settings.Expiry)
+	case e.changes != nil:
+		return state.Update(v, e.changes, e.item)
+	case len(a.meta.Settings.Counters) > 0:
+		return state.Replace(v)
+	}
+	return nil, nil
+}
+
+// metadataWork is the cost of decoding, merging and encoding one byte of an item or its metadata.
+const metadataWork = 32
+
+// evaluateJoin merges a state from another region, if it or the stored one has merge metadata.
+func (a *applier) evaluateJoin(c *command.Command, old *Stored, res *command.Result) effect {
+	ours, theirs := stateOf(old), &crdt.State{Version: c.Version, Saw: c.Saw, Item: c.Item, Metadata: c.Metadata}
+	a.spent.work += metadataWork * expr.Work(len(old.Item)+len(old.Metadata)+len(c.Item)+len(c.Metadata))
+	if res.Err = a.awaitReset(c, old); res.Err != nil || c.Version.Time == yieldedTime {
+		return effect{}
+	}
+	if old.Version.Time == yieldedTime {
+		ours = &crdt.State{}
+	}
+	joined, losses, err := crdt.Join(ours, theirs)
+	if err != nil && !errors.Is(err, crdt.ErrTooLarge) && theirs.Check() != nil {
+		res.Err = storage.Validationf("the merge metadata cannot be read")
+		return effect{}
+	}
+	if err != nil {
+		joined, losses = a.overrule(ours, theirs)
+	}
+	same := old.Holds(joined.Item)
+	if same && joined.Version == old.Version && bytes.Equal(joined.Metadata, old.Metadata) && (joined.Metadata == nil || includesAll(ours, theirs)) {
+		return effect{losses: losses}
+	}
+	if res.Err = a.refuseStale(c); res.Err != nil {
+		return effect{}
+	}
+	res.Version = joined.Version
+	e := effect{action: adopt, item: joined.Item, saw: joined.Saw, metadata: joined.Metadata, same: same, losses: losses}
+	e.unchanged = same && joined.Version == old.Version
+	if e.item != nil {
+		e.size, _ = e.item.Size() // Join or evaluateMerge has read it
+	}
+	// Senders decide by a change's region whether to pass it on, so each region's new write is logged.
+	// A tombstone's own version is logged too, because it ends the rollback samples up to it.
+	if joined.Metadata != nil {
+		e.logged = slices.DeleteFunc(slices.Collect(theirs.Writes()), ours.Includes)
+	}
+	if len(e.logged) == 0 || e.item == nil && !slices.Contains(e.logged, joined.Version) {
+		e.logged = append(e.logged, joined.Version)
+	}
+	return e
+}
+
+func includesAll(ours, theirs *crdt.State) bool {
+	for v := range theirs.Writes() {
+		if !ours.Includes(v) {
+			return false
+		}
+	}
+	return true
+}
+
+// overrule resolves two states that cannot be merged. This region writes the newer one's item again
+// as a whole, which replaces both states in all regions.
+func (a *applier) overrule(ours, theirs *crdt.State) (crdt.State, []crdt.Loss) {
+	winner, loser := ours, theirs
+	if theirs.Version.Newer(ours.Version) {
+		winner, loser = theirs, ours
+	}
+	v := version.Version{Time: winner.Version.Time.Next(), Region: a.p.region}
+	return crdt.State{Version: v, Saw: winner.NextVector(nil, v.Region), Item: winner.Item},
+		[]crdt.Loss{{Lost: loser.Version, Won: winner.Version, Item: loser.Item}}
+}
+
+// logLosses appends conflict records, and returns the number of the last one, or 0 for none.
+func (a *applier) logLosses(key []byte, losses []crdt.Loss) (number uint64) {
+	for _, l := range losses {
+		c := Clash{Key: key, Millis: a.millis, Lost: l.Lost, Won: l.Won, Item: l.Item, Equal: l.Equal, Attributes: l.Attributes}
+		number = a.journal.AppendConflict(&a.batch, &a.meta, &c)
+	}
+	return number
+}
+
+// evaluateForget collects a tombstone. One that still holds an expired item first becomes an ordinary
+// deletion in all regions. Otherwise a write after the collection here would revive that item there.
+func (a *applier) evaluateForget(c *command.Command, old *Stored, res *command.Result) effect {
+	switch {
+	case !old.Tombstone || old.Version != c.Version || a.regions > 0 && !a.collectible(old):
+		return effect{}
+	case a.regions == 0 || !stateOf(old).Expired():
+		return effect{action: forget}
+	}
+	res.Version = version.Version{Time: old.Version.Time.Next(), Region: a.p.region}
+	return effect{action: adopt, saw: a.versionVector(old), same: true}
+}
