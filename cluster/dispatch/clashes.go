@@ -64,19 +64,27 @@ func appendClashes(dst []byte, c Clashes) []byte {
 }
 
 // appendConflictDetails appends what earlier releases neither send nor read, unless it is all zero:
-// Dropped.Count, and a byte each for Dropped.Exact and for every conflict's Equal.
+// Dropped.Count, and a byte each for Dropped.Exact and for every conflict's Equal. If any conflict
+// has Attributes, their count and names follow for each.
 func appendConflictDetails(dst []byte, c Clashes) []byte {
 	flags := []bool{c.Dropped.Exact}
 	for i := range c.Clashes {
 		flags = append(flags, c.Clashes[i].Equal)
 	}
-	if c.Dropped.Count == 0 && !slices.Contains(flags, true) {
+	named := slices.ContainsFunc(c.Clashes, func(x machine.Clash) bool { return len(x.Attributes) > 0 })
+	if c.Dropped.Count == 0 && !named && !slices.Contains(flags, true) {
 		return dst
 	}
 	dst = codec.AppendUvarints(dst, c.Dropped.Count)
 	for _, set := range flags {
 		if dst = append(dst, 0); set {
 			dst[len(dst)-1] = 1
+		}
+	}
+	for i := 0; named && i < len(c.Clashes); i++ {
+		dst = codec.AppendUvarints(dst, uint64(len(c.Clashes[i].Attributes)))
+		for _, name := range c.Clashes[i].Attributes {
+			dst = codec.AppendBytes(dst, name)
 		}
 	}
 	return dst
@@ -97,6 +105,11 @@ func decodeClashes(b []byte) (Clashes, error) {
 		c.Dropped = journal.Dropped{Count: r.Uvarint(), Exact: r.Byte() != 0}
 		for i := range c.Clashes {
 			c.Clashes[i].Equal = r.Byte() != 0
+		}
+	}
+	for i, named := 0, len(r.Rest) > 0; named && i < len(c.Clashes); i++ {
+		for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
+			c.Clashes[i].Attributes = append(c.Clashes[i].Attributes, string(r.Bytes()))
 		}
 	}
 	return c, r.Err(message)

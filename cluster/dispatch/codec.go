@@ -41,6 +41,8 @@ const (
 	flagLocked
 	// flagIncluded says that a page covers further groups. It is set only if the request named some.
 	flagIncluded
+	// flagMetadata says that a state ends with its merge metadata and version vector, from cluster version 10 on.
+	flagMetadata
 )
 
 func appendGet(dst, key []byte, consistent bool) []byte {
@@ -59,12 +61,16 @@ const storedRoom = 16
 
 func appendStored(dst []byte, s machine.Stored) []byte {
 	dst = slices.Grow(dst, storedRoom+len(s.Item)+len(s.Version.Region))
-	dst = append(dst, flagIf(s.Exists, flagExists)|flagIf(s.Tombstone, flagTombstone)|flagIf(s.Lock != nil, flagLocked))
+	dst = append(dst, flagIf(s.Exists, flagExists)|flagIf(s.Tombstone, flagTombstone)|flagIf(s.Lock != nil, flagLocked)|
+		flagIf(s.Metadata != nil, flagMetadata))
 	dst = s.Version.Append(dst)
 	dst = binary.AppendUvarint(dst, uint64(s.Size))
 	dst = codec.AppendBytes(dst, s.Item)
 	if s.Lock != nil {
 		dst = appendLock(dst, s.Lock)
+	}
+	if s.Metadata != nil {
+		dst = codec.AppendOptional(codec.AppendBytes(dst, s.Metadata), s.Saw)
 	}
 	return dst
 }
@@ -239,6 +245,9 @@ func readStored(r *codec.Reader) machine.Stored {
 	if flags&flagLocked != 0 {
 		l := readLock(r)
 		s.Lock = &l
+	}
+	if flags&flagMetadata != 0 {
+		s.Metadata, s.Saw = r.Bytes(), r.Optional()
 	}
 	return s
 }

@@ -124,7 +124,7 @@ func differences(v router.Verified) damage {
 // compare checks one page of a side, from lo until hi.
 //
 // A mismatch may be a change on its way. It counts only if it is still there after the index has
-// caught up, and the record that was read first has kept its version.
+// caught up, and the record that was read first has not changed.
 func (s *Service) compare(ctx context.Context, x partitionedIndex, at side, lo, hi []byte) (found router.Verified, _ error) {
 	t, check := x.base, s.checkItem
 	if at == indexSide {
@@ -162,7 +162,7 @@ func (s *Service) compare(ctx context.Context, x partitionedIndex, at side, lo, 
 			return err
 		}
 		now, err := s.node.Router().Stored(ctx, t, records[i].Key, true)
-		if err == nil && now.Exists && now.Version == records[i].Version {
+		if err == nil && now.Exists && now.Version == records[i].Version && now.Holds(records[i].Item) {
 			mu.Lock()
 			defer mu.Unlock()
 			v.count(&found)

@@ -53,7 +53,8 @@ func (r *Router) GetAll(ctx context.Context, keys []TableKey) ([]machine.Stored,
 
 func sameVersions(a, b []machine.Stored) bool {
 	for i := range a {
-		if a[i].Version != b[i].Version || a[i].Exists != b[i].Exists {
+		// A merge of an older write from another region changes an item, but not its version.
+		if a[i].Version != b[i].Version || !a[i].Holds(b[i].Item) {
 			return false
 		}
 	}

@@ -20,6 +20,8 @@ type State struct {
 	Item      item.Encoded
 	// Saw is what the state had seen of other regions, as package machine has it.
 	Saw []byte
+	// Metadata is the state's merge metadata, or nil.
+	Metadata []byte
 }
 
 // Shipment is states of items of one global table, read at one partition of
@@ -29,9 +31,12 @@ type State struct {
 //
 // The body is the states, one behind the other:
 //
-//	flags    1 byte; bit 0: tombstone; the others are 0
+//	flags    1 byte; bit 0: tombstone; bit 1: metadata; the others are 0
 //	version  8 bytes of time, big-endian; uvarint n; n bytes of region name
 //	item     uvarint n; n bytes: the item in the encoding of storage/item
+//	metadata uvarint n; n bytes; only if flagged
+//
+// A release without attribute-level merge refuses that flag, so it never misreads such a state.
 type Shipment struct {
 	// Table is the id of the global table.
 	Table string
@@ -56,7 +61,10 @@ type Shipment struct {
 	Traces []trace.Parent
 }
 
-const flagTombstone = 1
+const (
+	flagTombstone = 1
+	flagMetadata  = 2
+)
 
 // Add appends a state to the shipment.
 func (s *Shipment) Add(st State) {
@@ -64,8 +72,14 @@ func (s *Shipment) Add(st State) {
 	if st.Tombstone {
 		flags |= flagTombstone
 	}
+	if st.Metadata != nil {
+		flags |= flagMetadata
+	}
 	s.Body = append(s.Body, flags)
 	s.Body = codec.AppendBytes(st.Version.Append(s.Body), st.Item)
+	if st.Metadata != nil {
+		s.Body = codec.AppendBytes(s.Body, st.Metadata)
+	}
 	s.Saw = codec.AppendOptional(s.Saw, st.Saw)
 	s.Count++
 }
@@ -79,10 +93,13 @@ func (s *Shipment) States() ([]State, error) {
 	body, saw := codec.Reader{Rest: s.Body}, codec.Reader{Rest: s.Saw}
 	for len(body.Rest) > 0 {
 		flags := body.Byte()
-		if flags&^flagTombstone != 0 {
+		if flags&^(flagTombstone|flagMetadata) != 0 {
 			body.Fail("unknown flags")
 		}
 		st := State{Version: version.Read(&body), Tombstone: flags&flagTombstone != 0, Item: body.Bytes()}
+		if flags&flagMetadata != 0 {
+			st.Metadata = body.Bytes()
+		}
 		if len(saw.Rest) > 0 {
 			st.Saw = saw.Optional()
 		}

@@ -6,7 +6,7 @@
 // newer one. Everything else (a table that is not there yet, a region that is
 // not a member, a partition without a leader, a clock far ahead) is answered
 // with a time to come again, never with a loss: the sender keeps its cursor.
-// Duplicates and reordering are harmless, because a Merge compares versions.
+// Duplicates and reordering are harmless, because a Merge is idempotent and commutative.
 // The package does not know how shipments travel or when they are sent.
 package receiver
 
@@ -172,6 +172,9 @@ func (r *Receiver) Receive(ctx context.Context, from string, s *link.Shipment) l
 		r.options.Logger.Error("receiver: rejected an invalid replication batch", "remote_region", from, "table", table.Name, "group", s.Source, "error", err)
 		return later(retryBroken, "%v", err)
 	}
+	if m.metadata && r.options.Level() < command.TenthLevel {
+		return later(retryBroken, "region %s needs cluster version %d to merge the attributes of table %s: upgrade it", r.options.Region, command.TenthLevel, table.Name)
+	}
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
 	if err := r.configure(ctx, table, Source{Region: from, TableID: s.Table}); err != nil {
@@ -238,23 +241,31 @@ func (r *Receiver) admit(t *catalog.Table, from string, s *link.Shipment) error 
 	return nil
 }
 
-// Recall counts the states that this region holds neither as they were nor in a
-// newer version. Their items do not matter, only their keys.
+// Recall counts the writes that this region has neither merged nor replaced. Their items do not
+// matter, only their keys.
 func (r *Receiver) Recall(ctx context.Context, from string, s *link.Shipment) (missing int, err error) {
-	older, err := r.find(ctx, from, s, func(st link.State, here machine.Stored) bool { return st.Version.Newer(here.Version) })
-	return len(older), err
+	lost, err := r.find(ctx, from, s, func(_ *catalog.Table, st, here *machine.Stored) (bool, error) {
+		return !machine.Includes(here, st.Version), nil
+	})
+	return len(lost), err
 }
 
 // Lack finds the states that this region lacks, by their numbers. It lacks no deletion of an
-// item that it does not have: it may have forgotten that.
+// item that it does not have: it may have forgotten that. Of a merged state, the writes of a third
+// replica do not count, because they may still be on their way.
 func (r *Receiver) Lack(ctx context.Context, from string, s *link.Shipment) ([]int, error) {
-	return r.find(ctx, from, s, func(st link.State, here machine.Stored) bool {
-		return st.Version.Newer(here.Version) && (here.Exists || !st.Tombstone)
+	return r.find(ctx, from, s, func(t *catalog.Table, st, here *machine.Stored) (bool, error) {
+		if st.Tombstone && !here.Exists {
+			return false, nil
+		}
+		return machine.Lacks(here, st, func(region string) bool {
+			return st.Metadata == nil || region == from || region == r.options.Region || !t.Global.Members[region].Present
+		})
 	})
 }
 
 // find finds the states for which, and for what is here, something holds.
-func (r *Receiver) find(ctx context.Context, from string, s *link.Shipment, holds func(st link.State, here machine.Stored) bool) (found []int, err error) {
+func (r *Receiver) find(ctx context.Context, from string, s *link.Shipment, holds func(t *catalog.Table, st, here *machine.Stored) (bool, error)) (found []int, err error) {
 	table, err := r.Admit(from, s)
 	if err != nil {
 		return nil, err
@@ -280,7 +291,11 @@ func (r *Receiver) find(ctx context.Context, from string, s *link.Shipment, hold
 		if errs[i] != nil {
 			return nil, errs[i]
 		}
-		if holds(st, here[i]) {
+		ok, err := holds(table, &machine.Stored{Version: st.Version, Tombstone: st.Tombstone, Metadata: st.Metadata}, &here[i])
+		if err != nil {
+			return nil, err
+		}
+		if ok {
 			found = append(found, i)
 		}
 	}
@@ -294,6 +309,8 @@ type merges struct {
 	parked int
 	first  version.Version
 	ahead  time.Duration
+	// metadata says that some state has merge metadata.
+	metadata bool
 }
 
 // merges makes the commands of a shipment, without those of states whose time
@@ -321,6 +338,7 @@ func (r *Receiver) merges(t *catalog.Table, s *link.Shipment) (*merges, error) {
 		}
 		cmd := &commands[i]
 		cmd.Kind, cmd.Key, cmd.Version = command.Merge, key, st.Version
+		cmd.Metadata, m.metadata = st.Metadata, m.metadata || st.Metadata != nil
 		if knows {
 			cmd.Turn, cmd.Saw = s.Turn, st.Saw
 		}

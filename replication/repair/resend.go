@@ -74,7 +74,7 @@ func (r *Repairer) resendPartition(ctx context.Context, t *catalog.Table, remote
 		if now.Version != candidates[i].Version {
 			continue // regular replication sends the newer version
 		}
-		st := link.State{Version: now.Version, Tombstone: now.Tombstone, Item: now.Item, Saw: now.Saw}
+		st := link.State{Version: now.Version, Tombstone: now.Tombstone, Item: now.Item, Saw: now.Saw, Metadata: now.Metadata}
 		if now.Tombstone {
 			if st.Item, err = keyOf(t, candidates[i].Key); err != nil {
 				return repaired, err

@@ -3,7 +3,6 @@ package repair
 import (
 	"context"
 	"encoding/binary"
-	"slices"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
@@ -113,8 +112,11 @@ func parseCursor(t *catalog.Table, cursor []byte) ([]byte, error) {
 // candidates returns the states of a digest that this region is responsible for repairing.
 func (r *Repairer) candidates(t *catalog.Table, remote string, d *machine.Digest) (all []candidate) {
 	for _, s := range d.States {
-		if origin := s.Version.Region; origin == r.options.Self || origin == remote || !t.Global.Members[origin].Present {
-			all = append(all, candidate{Stored: s, head: d.Head})
+		for v := range machine.Writes(&s) {
+			if v.Region == r.options.Self || v.Region == remote || !t.Global.Members[v.Region].Present {
+				all = append(all, candidate{Stored: s, head: d.Head})
+				break
+			}
 		}
 	}
 	return all
@@ -122,14 +124,14 @@ func (r *Repairer) candidates(t *catalog.Table, remote string, d *machine.Digest
 
 // filterMissing returns the candidates that the remote region lacks.
 func (r *Repairer) filterMissing(ctx context.Context, t *catalog.Table, remote string, candidates []candidate) (all []candidate, err error) {
-	for some := range slices.Chunk(candidates, lackBatchSize) {
+	for some := candidates; len(some) > 0; {
 		states := r.newBatch(t, remote)
-		for i := range some {
+		for i := 0; i < min(len(some), lackBatchSize) && len(states.Body) < batchBytes; i++ {
 			key, err := keyOf(t, some[i].Key)
 			if err != nil {
 				return nil, err
 			}
-			states.Add(link.State{Version: some[i].Version, Tombstone: some[i].Tombstone, Item: key})
+			states.Add(link.State{Version: some[i].Version, Tombstone: some[i].Tombstone, Item: key, Metadata: some[i].Metadata})
 		}
 		lacking, err := r.options.Link(remote).Lack(ctx, &states)
 		if err != nil {
@@ -138,6 +140,7 @@ func (r *Repairer) filterMissing(ctx context.Context, t *catalog.Table, remote s
 		for _, n := range lacking {
 			all = append(all, some[n])
 		}
+		some = some[states.Count:]
 	}
 	return all, nil
 }

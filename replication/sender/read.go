@@ -149,7 +149,7 @@ func (s *Sender) readScan(c *cursor, b *batch) error {
 		return fmt.Errorf("sender: scan: %w", err)
 	}
 	for _, stored := range page.Stored {
-		if s.membership.ships(stored.Version.Region, stored.Tombstone, c.read) || mayReplaceUnsent(stored.Version, c.read) {
+		if s.scans(&stored, c.read) {
 			if err := s.add(b, stored.Key, stored); err != nil {
 				return err
 			}
@@ -164,6 +164,16 @@ func (s *Sender) readScan(c *cursor, b *batch) error {
 		c.read = s.membership.finish(c.read)
 	}
 	return nil
+}
+
+// scans reports whether a scan sends a state. A merged one is sent for any of the writes in it.
+func (s *Sender) scans(stored *machine.Stored, p position) bool {
+	for v := range machine.Writes(stored) {
+		if s.membership.ships(v.Region, stored.Tombstone, p) {
+			return true
+		}
+	}
+	return mayReplaceUnsent(stored.Version, p)
 }
 
 // readFeed reads the next changes.
@@ -243,9 +253,10 @@ func (s *Sender) addChange(c *cursor, b *batch, ch *change.Change) (sampledState
 
 // sends reports whether the current state of a key with an unsent write is to be sent. A third region
 // that has overwritten the item sends it too, but may be cut off while the watermark passes the write.
+// A merged state may include the write even if the remote region made its newest one.
 func (s *Sender) sends(stored *machine.Stored, p position) bool {
 	origin := stored.Version.Region
-	return (stored.Exists || stored.Tombstone) && (origin != s.options.Remote || s.membership.ships(origin, stored.Tombstone, p))
+	return (stored.Exists || stored.Tombstone) && (origin != s.options.Remote || stored.Metadata != nil || s.membership.ships(origin, stored.Tombstone, p))
 }
 
 // mayReplaceUnsent reports whether a scan must send a third region's state, for the reason given at
@@ -279,7 +290,7 @@ func (s *Sender) readAgain(c *cursor, b *batch) error {
 
 // add adds a state to a batch.
 func (s *Sender) add(b *batch, key []byte, stored machine.Stored) error {
-	st := link.State{Version: stored.Version, Tombstone: stored.Tombstone, Item: stored.Item, Saw: stored.Saw}
+	st := link.State{Version: stored.Version, Tombstone: stored.Tombstone, Item: stored.Item, Saw: stored.Saw, Metadata: stored.Metadata}
 	if stored.Tombstone {
 		attributes, err := s.options.Table.DecodeKey(key)
 		if err != nil {

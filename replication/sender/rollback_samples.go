@@ -54,7 +54,7 @@ func noteDeletion(states, key string, v version.Version) string {
 }
 
 func (h *sampledState) noteDeletion(key string, v version.Version) {
-	if h.key == key && v.Newer(h.version) {
+	if h.key == key && !h.version.Newer(v) {
 		h.live = false
 	}
 }

@@ -136,7 +136,11 @@ func (rep *Repairer) restoreItems(ctx context.Context, g *group.Group, table *ca
 func (rep *Repairer) merge(ctx context.Context, table *catalog.Table, states []machine.Stored) (newer int, err error) {
 	writes := make([]dispatch.Write, len(states))
 	for i, s := range states {
-		writes[i] = dispatch.Write{Target: ownerOf(table, s.Key), Command: &command.Command{Kind: command.Merge, Key: s.Key, Version: s.Version, Item: s.Item}}
+		cmd := &command.Command{Kind: command.Merge, Key: s.Key, Version: s.Version, Item: s.Item}
+		if s.Metadata != nil {
+			cmd.Saw, cmd.Metadata = s.Saw, s.Metadata
+		}
+		writes[i] = dispatch.Write{Target: ownerOf(table, s.Key), Command: cmd}
 	}
 	for _, out := range rep.opts.Dispatcher.ExecuteAll(ctx, writes) {
 		switch {
