@@ -191,6 +191,8 @@ type Table struct {
 	Status Status `json:"status"`
 	// Global is the table's replica set; nil for a table of one region.
 	Global *Global `json:"global,omitempty"`
+	// Merge says how concurrent writes are resolved. It requires command.TenthLevel.
+	Merge AttributeMerge `json:"merge,omitzero"`
 	// Paused is the regions with which this one exchanges no changes of the table for now.
 	Paused []string `json:"paused,omitempty"`
 	// Parting says that this region is to keep its replica as a table of its own, once the others
@@ -238,7 +240,7 @@ type Table struct {
 
 // Settings is what the table's partitions have to know of it; false if that is nothing.
 func (t *Table) Settings() (command.Settings, bool) {
-	s := command.Settings{Epoch: t.Epoch, Expiry: t.Expires}
+	s := command.Settings{Epoch: t.Epoch, Expiry: t.Expires, MergeAttributes: t.Merge.Enabled, Counters: t.Merge.CounterNames()}
 	for i := range t.Indexes {
 		s.Indexes = append(s.Indexes, t.IndexDefinition(&t.Indexes[i]))
 	}
@@ -254,7 +256,7 @@ func (t *Table) Settings() (command.Settings, bool) {
 	if limit := t.ConflictLimit(); limit != schema.DefaultConflictLimit {
 		s.ConflictLimit = limit
 	}
-	return s, s.Epoch > 0 || s.Expiry != "" || s.Indexes != nil || s.Stream.ID != 0 || s.ClashMillis != 0 || s.ConflictLimit != 0
+	return s, s.Epoch > 0 || s.Expiry != "" || s.Indexes != nil || s.Stream.ID != 0 || s.ClashMillis != 0 || s.ConflictLimit != 0 || s.MergeAttributes
 }
 
 // views are the API's names of what streams show.

@@ -1,5 +1,14 @@
 package catalog
 
-// SharedTags lists the tags that all replicas of a global table have in common. They require
-// command.NinthLevel in all its regions. Other tags are per region.
-func SharedTags() []string { return []string{WriteRegionsTag} }
+import "github.com/roundtabledb/roundtable/storage/command"
+
+// SharedTags lists the tags that all replicas of a global table have in common. Other tags are per region.
+func SharedTags() []string { return []string{WriteRegionsTag, ConflictResolutionTag, CountersTag} }
+
+// SharedTagLevel returns the cluster version that a shared tag requires in all regions of its table.
+func SharedTagLevel(key string) command.Level {
+	if key == WriteRegionsTag {
+		return command.NinthLevel
+	}
+	return command.TenthLevel
+}
