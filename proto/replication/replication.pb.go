@@ -1547,7 +1547,9 @@ type Conflict struct {
 	// met_ms is when they met, since the Unix epoch.
 	MetMs int64 `protobuf:"varint,5,opt,name=met_ms,json=metMs,proto3" json:"met_ms,omitempty"`
 	// equal says that the winning state has the same item.
-	Equal         bool `protobuf:"varint,6,opt,name=equal,proto3" json:"equal,omitempty"`
+	Equal bool `protobuf:"varint,6,opt,name=equal,proto3" json:"equal,omitempty"`
+	// attributes names the attributes of item that were lost. It is empty if the whole write was.
+	Attributes    [][]byte `protobuf:"bytes,7,rep,name=attributes,proto3" json:"attributes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1622,6 +1624,13 @@ func (x *Conflict) GetEqual() bool {
 		return x.Equal
 	}
 	return false
+}
+
+func (x *Conflict) GetAttributes() [][]byte {
+	if x != nil {
+		return x.Attributes
+	}
+	return nil
 }
 
 // ForwardRequest is the handshake, the request's head with the start of its body,
@@ -2084,14 +2093,17 @@ const file_replication_replication_proto_rawDesc = "" +
 	"\x04next\x18\x03 \x01(\tR\x04next\x12\x12\n" +
 	"\x04more\x18\x04 \x01(\bR\x04more\x12\x18\n" +
 	"\adropped\x18\x05 \x01(\x04R\adropped\x12#\n" +
-	"\rdropped_exact\x18\x06 \x01(\bR\fdroppedExact\"\x83\x01\n" +
+	"\rdropped_exact\x18\x06 \x01(\bR\fdroppedExact\"\xa3\x01\n" +
 	"\bConflict\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x12\n" +
 	"\x04item\x18\x02 \x01(\fR\x04item\x12\x12\n" +
 	"\x04lost\x18\x03 \x01(\fR\x04lost\x12\x10\n" +
 	"\x03won\x18\x04 \x01(\fR\x03won\x12\x15\n" +
 	"\x06met_ms\x18\x05 \x01(\x03R\x05metMs\x12\x14\n" +
-	"\x05equal\x18\x06 \x01(\bR\x05equal\"\x98\x01\n" +
+	"\x05equal\x18\x06 \x01(\bR\x05equal\x12\x1e\n" +
+	"\n" +
+	"attributes\x18\a \x03(\fR\n" +
+	"attributes\"\x98\x01\n" +
 	"\x0eForwardRequest\x126\n" +
 	"\x05hello\x18\x01 \x01(\v2 .roundtable.replication.v1.HelloR\x05hello\x12:\n" +
 	"\x04head\x18\x02 \x01(\v2&.roundtable.replication.v1.RequestHeadR\x04head\x12\x12\n" +

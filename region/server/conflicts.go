@@ -50,6 +50,9 @@ type Conflict struct {
 	Item json.RawMessage `json:"item"`
 	// Equal says that the winning write left the same item, as two equal increments do.
 	Equal bool `json:"equal,omitempty"`
+	// Attributes names the attributes of Item that were lost, in a table with attribute-level merge.
+	// It is empty if the whole write was lost.
+	Attributes []string `json:"attributes,omitempty"`
 }
 
 // Write says where and when something was written. The last digits of Version tell writes of
@@ -67,7 +70,7 @@ func writeOf(v version.Version) Write {
 func conflictOf(table string, c *link.Conflict) Conflict {
 	shown := Conflict{
 		Table: table, Key: awsjson.AppendItem(nil, c.Key), Met: time.UnixMilli(c.MetMillis).UTC(),
-		Won: writeOf(c.Won), Lost: writeOf(c.Lost), Item: json.RawMessage("null"), Equal: c.Equal,
+		Won: writeOf(c.Won), Lost: writeOf(c.Lost), Item: json.RawMessage("null"), Equal: c.Equal, Attributes: c.Attributes,
 	}
 	if c.Item != nil {
 		shown.Item = awsjson.AppendItem(nil, c.Item)

@@ -24,6 +24,8 @@ type Conflict struct {
 	MetMillis int64
 	// Equal says that the winning write left the same item.
 	Equal bool
+	// Attributes names the attributes of Item that were lost. It is nil if the whole write was.
+	Attributes []string
 }
 
 // Journal is a page of a region's conflict log for a table.
@@ -65,6 +67,9 @@ func (l *Link) Conflicts(ctx context.Context, globalID, from string) (Journal, e
 
 func parseConflict(m *pb.Conflict) (Conflict, error) {
 	c := Conflict{Key: m.GetKey(), MetMillis: m.GetMetMs(), Equal: m.GetEqual()}
+	for _, name := range m.GetAttributes() {
+		c.Attributes = append(c.Attributes, string(name))
+	}
 	var errs [4]error
 	c.Lost, _, errs[0] = version.Decode(m.GetLost())
 	c.Won, _, errs[1] = version.Decode(m.GetWon())
@@ -89,9 +94,11 @@ func (v service) Conflicts(ctx context.Context, m *pb.ConflictsRequest) (*pb.Con
 	}
 	reply := &pb.ConflictsReply{Hello: s.hello(ctx, peer.Region), Next: j.Next, More: j.More, Dropped: j.Dropped.Count, DroppedExact: j.Dropped.Exact}
 	for _, c := range j.Conflicts {
-		reply.Conflicts = append(reply.Conflicts, &pb.Conflict{
-			Key: c.Key, Item: c.Item, Lost: c.Lost.Append(nil), Won: c.Won.Append(nil), MetMs: c.MetMillis, Equal: c.Equal,
-		})
+		m := &pb.Conflict{Key: c.Key, Item: c.Item, Lost: c.Lost.Append(nil), Won: c.Won.Append(nil), MetMs: c.MetMillis, Equal: c.Equal}
+		for _, name := range c.Attributes {
+			m.Attributes = append(m.Attributes, []byte(name))
+		}
+		reply.Conflicts = append(reply.Conflicts, m)
 	}
 	return reply, nil
 }
