@@ -1,6 +1,15 @@
 package catalog
 
-import "strings"
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/limits"
+	"github.com/roundtabledb/roundtable/storage/schema"
+)
 
 // The tags of attribute-level merge. All replicas share them, and they require command.TenthLevel in
 // all regions of the table.
@@ -31,4 +40,59 @@ func (m AttributeMerge) CounterNames() []string {
 		return nil
 	}
 	return strings.Fields(m.Counters)
+}
+
+// MergeUsedSetting is the entry of Global.Each that is written when merging is first enabled, after all
+// regions of the table have confirmed command.TenthLevel. It is never removed, because items keep
+// their merge metadata.
+const MergeUsedSetting = "mergeUsed"
+
+// MergeUsed reports whether a replica set has, or has ever had, merging enabled. g may be nil.
+func (g *Global) MergeUsed() bool { return g != nil && g.Each[MergeUsedSetting].Value != nil }
+
+// IsMergeTag reports whether key is ConflictResolutionTag or CountersTag.
+func IsMergeTag(key string) bool { return key == ConflictResolutionTag || key == CountersTag }
+
+// CheckMergeTag says what is wrong with the value of such a tag. It accepts any other tag.
+func CheckMergeTag(t *schema.Table, key, value string) error {
+	if key == ConflictResolutionTag && value != ResolveByAttribute && value != ResolveByItem {
+		return fmt.Errorf("expected %s or %s", ResolveByAttribute, ResolveByItem)
+	}
+	if key != CountersTag {
+		return nil
+	}
+	names := counterSet(value)
+	if len(names) == 0 || strings.Contains(value, ",") {
+		return errors.New("expected attribute names separated by spaces")
+	}
+	if len(names) > limits.MaxCounters {
+		return fmt.Errorf("a table can have at most %d counters", limits.MaxCounters)
+	}
+	for _, name := range names {
+		if name == t.Partition.Name || t.Sort != nil && name == t.Sort.Name {
+			return fmt.Errorf("the key attribute %s cannot be a counter", name)
+		}
+	}
+	return nil
+}
+
+// counterSet returns the distinct names in a value of CountersTag, in order.
+func counterSet(value string) []string {
+	names := strings.Fields(value)
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// TaggedMerge returns the Merge that the table's tags call for at a cluster version. Tags that an
+// earlier release has accepted count only if they are valid and all regions of the table support them.
+func (t *Table) TaggedMerge(level command.Level) AttributeMerge {
+	supported := level >= command.TenthLevel && t.Strong == nil && (t.Global == nil || t.Global.MergeUsed())
+	if !supported || t.Tags[ConflictResolutionTag] != ResolveByAttribute {
+		return AttributeMerge{}
+	}
+	merge := AttributeMerge{Enabled: true}
+	if value, ok := t.Tags[CountersTag]; ok && CheckMergeTag(&t.Table, CountersTag, value) == nil {
+		merge.Counters = strings.Join(counterSet(value), " ")
+	}
+	return merge
 }

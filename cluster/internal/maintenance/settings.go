@@ -24,16 +24,23 @@ func (w *worker) current() *command.Settings {
 
 // updateSettings brings the partition, and the backfill in progress, up to the catalog's settings.
 func (w *worker) updateSettings(ctx context.Context) error {
+	has := w.group.Machine().Meta().Settings
 	if !w.hasSettings {
+		// Items are in line with no settings. If the partition has some, this node's catalog is behind.
+		w.backfill.items.done = w.backfill.items.done || has == nil
 		return nil
 	}
-	has := w.group.Machine().Meta().Settings
 	if last := cmp.Or(has, &command.Settings{Noted: true}); last.Noted && last.Epoch < w.want.Epoch {
 		// The items are in line with the partition's settings, whichever leader saw to that.
 		w.backfill = backfill{settings: *last, items: cursor{done: true}}
 	}
 	if restarted := w.backfill.retarget(w.want); restarted {
 		w.backfilled.Store(0)
+	}
+	if has != nil && has.Noted && has.Epoch == w.want.Epoch {
+		// ApplySettings may replace these settings before this worker hears of the next ones. It must
+		// remember that the items needed no backfill until then.
+		w.backfill.items.done = true
 	}
 	if has != nil && has.Epoch >= w.want.Epoch && !w.lacksConflictLimit() {
 		return nil
@@ -52,8 +59,20 @@ func (w *worker) lacksConflictLimit() bool {
 }
 
 func (w *worker) configure(ctx context.Context, s command.Settings) error {
-	_, err := w.propose(ctx, command.Command{Kind: command.Configure, Settings: s.At(w.opts.Level())})
+	cmd, err := configureCommand(s, w.opts.Level())
+	if err == nil {
+		_, err = w.propose(ctx, cmd)
+	}
 	return err
+}
+
+// configureCommand returns the command that gives a partition settings. A node adopts a new cluster
+// version a moment after its catalog. Merging must wait for that, because an epoch is applied only once.
+func configureCommand(s command.Settings, level command.Level) (command.Command, error) {
+	if s.MergeAttributes && level < command.TenthLevel {
+		return command.Command{}, storage.Errorf(storage.Unavailable, "this node has not adopted cluster version %d yet", command.TenthLevel)
+	}
+	return command.Command{Kind: command.Configure, Settings: s.At(level)}, nil
 }
 
 // ApplySettings returns nil once every partition of a table has committed the table's settings or
@@ -85,10 +104,14 @@ func (s *Scheduler) ApplySettings(ctx context.Context, table *catalog.Table) err
 const publicationPoll = 100 * time.Millisecond
 
 func (s *Scheduler) sendSettings(ctx context.Context, partitions []*catalog.Partition, want command.Settings) error {
+	cmd, err := configureCommand(want, s.opts.Level())
+	if err != nil {
+		return err
+	}
 	var writes []dispatch.Write
 	for _, p := range partitions {
 		if s.appliedEpoch(p.Group) < want.Epoch {
-			writes = append(writes, writeTo(p, command.Command{Kind: command.Configure, Settings: want.At(s.opts.Level())}))
+			writes = append(writes, writeTo(p, cmd))
 		}
 	}
 	if len(writes) == 0 {

@@ -90,6 +90,7 @@ func (tm *Manager) CreateAtLeast(ctx context.Context, record *catalog.Table, par
 			return storage.Errorf(storage.ResourceInUse, "Table already exists: %s", table.Name)
 		}
 		startReplicaStream(t.State(), record)
+		followMergeTags(t.State(), record, 0)
 		if err := tm.checkVersion(t.State(), record); err != nil {
 			return err
 		}
@@ -127,11 +128,12 @@ func (tm *Manager) Update(ctx context.Context, name string, change func(*catalog
 			return storage.Errorf(storage.ResourceNotFound, "Requested resource not found: Table: %s not found", name)
 		}
 		// Earlier releases accept the throttling tag like any other, so only a change is refused.
-		wasThrottled, conflictLimit := throttled(table), table.ConflictLimit()
+		wasThrottled, conflictLimit, epoch := throttled(table), table.ConflictLimit(), table.Epoch
 		if err := change(table); err != nil {
 			return err
 		}
 		startReplicaStream(t.State(), table)
+		followMergeTags(t.State(), table, epoch)
 		if throttled(table) && !wasThrottled {
 			if err := t.State().RequireLevel(command.EighthLevel, "Throttling"); err != nil {
 				return err
@@ -162,6 +164,9 @@ func (tm *Manager) Advance(ctx context.Context, table *catalog.Table) error {
 		if table.Lent(tm.opts.Region) || table.Parting || !table.Global.Settled(tm.opts.Region) || !tm.hasLeaders(ctx, table) || !tm.configured(ctx, table) {
 			return nil
 		}
+		if !tm.mergeConfigured(ctx, table) {
+			return nil
+		}
 		_, err := tm.Update(ctx, table.Name, func(t *catalog.Table) error {
 			if t.ID == table.ID && t.Epoch == table.Epoch && !t.Parting && t.Global.Settled(tm.opts.Region) && !t.Lent(tm.opts.Region) &&
 				(t.Status == catalog.Creating || t.Status == catalog.Updating) {
@@ -185,7 +190,9 @@ func (tm *Manager) Advance(ctx context.Context, table *catalog.Table) error {
 func (tm *Manager) awaitVersion(ctx context.Context, t *catalog.Table) {
 	settings, some := t.Settings()
 	needed := settings.Level()
-	if t.Loading != nil || throttled(t) {
+	if t.TaggedMerge(command.TenthLevel).Enabled {
+		needed = command.TenthLevel
+	} else if t.Loading != nil || throttled(t) {
 		needed = max(needed, command.EighthLevel)
 	} else if !some {
 		return
