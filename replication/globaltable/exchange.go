@@ -254,7 +254,7 @@ func (m *Manager) create(ctx context.Context, r record) error {
 	self.CanDrain = m.canDrain() // see adoptStranger
 	t.Global.Members[m.options.Self] = self
 	applySettings(&t, m.options.Self, m.options.Now().UnixMilli())
-	t.Tags = reconciledTags(&t)
+	t.Tags = m.reconciledTags(&t)
 	m.options.Logger.Info("globaltable: creating replica", "table", t.Name, "id", t.Global.ID)
 	if _, err := m.createSized(ctx, &t, r.Size); err != nil {
 		return fmt.Errorf("create replica: %w", err)

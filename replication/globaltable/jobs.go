@@ -44,6 +44,7 @@ func (m *Manager) round(ctx context.Context) {
 	defer cancel()
 	s := m.options.Catalog.State()
 	m.bringTogether(ctx, s)
+	m.activateMergeTags(ctx, s)
 	for _, name := range s.TableNames() {
 		t := s.Tables[name]
 		if t.Global == nil || t.Status == catalog.Deleting {

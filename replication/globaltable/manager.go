@@ -101,8 +101,9 @@ type Manager struct {
 
 	// index is the global tables of one state of the catalog, by their ids.
 	index atomic.Pointer[index]
-	// ttlBarriers, by table ID, belongs to the goroutine that runs the jobs.
+	// ttlBarriers, by table ID, and dormantTags belong to the goroutine that runs the jobs.
 	ttlBarriers map[string]ttlBarrier
+	dormantTags map[dormantTag]bool
 	// looked is when bringTogether last looked, and at what.
 	looked struct {
 		state *catalog.State

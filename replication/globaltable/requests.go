@@ -39,10 +39,8 @@ func (m *Manager) AddReplica(ctx context.Context, table, region string, own sche
 		if err := m.CheckStorable(ctx, t, region); err != nil {
 			return err
 		}
-		scaling, tags = needsScaling(t), sharedTagsOf(t)
-	}
-	for _, key := range tags {
-		if err := m.requireTagIn(ctx, key, region); err != nil {
+		scaling, tags = needsScaling(t), m.requiredTags(t)
+		if err := m.requireTagsIn(ctx, t, tags, region); err != nil {
 			return err
 		}
 	}
@@ -55,7 +53,7 @@ func (m *Manager) AddReplica(ctx context.Context, table, region string, own sche
 		if err := addable(t, region); err != nil {
 			return err
 		}
-		if needsScaling(t) && !scaling || !slices.Equal(tags, sharedTagsOf(t)) {
+		if needsScaling(t) && !scaling || !slices.Equal(tags, m.requiredTags(t)) {
 			return inUse()
 		}
 		now := m.options.Now().UnixMilli()

@@ -16,10 +16,19 @@ import (
 // applied it yet cannot erase it.
 const tagSetting = "tag/"
 
+// sharedTags lists the tags that this region shares. Below their cluster version, the merge tags are
+// ordinary ones, as in the releases that may run beside this node.
+func (m *Manager) sharedTags() []string {
+	if m.clusterVersion() < command.TenthLevel {
+		return slices.DeleteFunc(catalog.SharedTags(), catalog.IsMergeTag)
+	}
+	return catalog.SharedTags()
+}
+
 // reconciledTags returns the tags that t has once its shared tags are those of its replica set.
-func reconciledTags(t *catalog.Table) map[string]string {
+func (m *Manager) reconciledTags(t *catalog.Table) map[string]string {
 	tags := maps.Clone(t.Tags)
-	for _, key := range catalog.SharedTags() {
+	for _, key := range m.sharedTags() {
 		switch s, recorded := t.Global.Each[tagSetting+key]; {
 		case s.Value != nil:
 			if tags == nil {
@@ -33,14 +42,40 @@ func reconciledTags(t *catalog.Table) map[string]string {
 	return tags
 }
 
-// sharedTagsOf lists the shared tags that t has.
-func sharedTagsOf(t *catalog.Table) []string {
-	return slices.DeleteFunc(catalog.SharedTags(), func(key string) bool { _, ok := t.Tags[key]; return !ok })
+// requiredTags lists the shared tags that a new replica of t must support.
+func (m *Manager) requiredTags(t *catalog.Table) (keys []string) {
+	if _, ok := t.Tags[catalog.WriteRegionsTag]; ok {
+		keys = append(keys, catalog.WriteRegionsTag)
+	}
+	if t.Global.MergeUsed() || m.clusterVersion() >= command.TenthLevel && t.Tags[catalog.ConflictResolutionTag] == catalog.ResolveByAttribute {
+		keys = append(keys, catalog.ConflictResolutionTag)
+	}
+	return keys
 }
 
-// unrecordedTags lists the shared tags that t got before it was global, or from an older release.
-func unrecordedTags(t *catalog.Table) []string {
-	return slices.DeleteFunc(sharedTagsOf(t), func(key string) bool { _, ok := t.Global.Each[tagSetting+key]; return ok })
+// requireTagsIn refuses a new replica of t in a region that does not support one of its required tags.
+func (m *Manager) requireTagsIn(ctx context.Context, t *catalog.Table, keys []string, region string) error {
+	for _, key := range keys {
+		err := m.requireTagIn(ctx, key, region)
+		if storage.KindOf(err) == storage.Validation && catalog.IsMergeTag(key) && t.Tags[key] != catalog.ResolveByAttribute {
+			return storage.Validationf("Table %s has merged attributes before, so its items may have merge metadata. %v", t.Name, err)
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// unrecorded reports whether t got a shared tag before it was global, or from an older release.
+func unrecorded(t *catalog.Table, key string) bool {
+	_, tagged := t.Tags[key]
+	_, recorded := t.Global.Each[tagSetting+key]
+	return tagged && !recorded
+}
+
+// tagsToRecord lists the unrecorded tags of t that can be shared now.
+func (m *Manager) tagsToRecord(t *catalog.Table) []string {
+	return slices.DeleteFunc(m.sharedTags(), func(key string) bool { return !unrecorded(t, key) || m.mergeTagObstacle(t, key) != "" })
 }
 
 // syncTags makes a global table and its replica set agree on the shared tags.
@@ -48,52 +83,79 @@ func (m *Manager) syncTags(t *catalog.Table) {
 	if m.tagsSynced(t) {
 		return
 	}
-	for _, key := range unrecordedTags(t) {
-		putSetting(t.Global, tagSetting+key, encode(t.Tags[key]), version.Version{Time: 1, Region: m.options.Self}) // see seedSettings
+	for _, key := range m.tagsToRecord(t) {
+		putTag(t, key, version.Version{Time: 1, Region: m.options.Self}) // see seedSettings
 	}
-	t.Tags = reconciledTags(t)
+	t.Tags = m.reconciledTags(t)
 }
 
 // tagsSynced reports whether syncTags has nothing to do.
 func (m *Manager) tagsSynced(t *catalog.Table) bool {
-	return t.Global == nil || m.clusterVersion() < command.NinthLevel || len(unrecordedTags(t)) == 0 && maps.Equal(t.Tags, reconciledTags(t))
+	return t.Global == nil || m.clusterVersion() < command.NinthLevel || len(m.tagsToRecord(t)) == 0 && maps.Equal(t.Tags, m.reconciledTags(t))
 }
 
-// recordTags records a client's changes of shared tags. Only a new tag needs the other regions to
-// confirm their cluster version, so a value can be changed or removed during an outage.
+// putTag records the value of a shared tag, or its absence, in the table's replica set.
+func putTag(t *catalog.Table, key string, v version.Version) {
+	var encoded []byte
+	if value, ok := t.Tags[key]; ok {
+		encoded = encode(value)
+	}
+	putSetting(t.Global, tagSetting+key, encoded, v)
+	if key == catalog.ConflictResolutionTag && t.Tags[key] == catalog.ResolveByAttribute && !t.Global.MergeUsed() {
+		putSetting(t.Global, catalog.MergeUsedSetting, encode(true), v)
+	}
+}
+
+// recordTags records a client's changes of shared tags.
 func (m *Manager) recordTags(before, t *catalog.Table, checked []string) error {
+	confirm := "" // the tag with the highest cluster version that the other regions must confirm
 	for _, key := range catalog.SharedTags() {
 		old, had := before.Tags[key]
 		value, has := t.Tags[key]
 		if had == has && old == value {
 			continue
 		}
-		var encoded []byte
-		if has {
+		if has && (key != catalog.ConflictResolutionTag || value != catalog.ResolveByItem) {
 			if err := m.requireTag(key); err != nil {
 				return err
 			}
-			encoded = encode(value)
+			if needsConfirmation(before, key) && (confirm == "" || catalog.SharedTagLevel(key) > catalog.SharedTagLevel(confirm)) {
+				confirm = key
+			}
 		}
-		if others := m.linkedReplicas(t); !had && !slices.Equal(others, checked) {
-			return uncheckedError{inUse(), others, func(ctx context.Context, regions ...string) error { return m.requireTagIn(ctx, key, regions...) }}
-		}
-		if t.Global != nil {
-			putSetting(t.Global, tagSetting+key, encoded, m.nextVersion(t))
+		if t.Global != nil && slices.Contains(m.sharedTags(), key) {
+			putTag(t, key, m.nextVersion(t))
 		}
 	}
+	if others := m.linkedReplicas(t); confirm != "" && !slices.Equal(others, checked) {
+		return uncheckedError{inUse(), others, func(ctx context.Context, regions ...string) error { return m.requireTagIn(ctx, confirm, regions...) }}
+	}
+	m.syncTags(t) // enabling merging releases the counters that an older release has stored
 	return nil
+}
+
+// needsConfirmation reports whether the other regions must confirm their cluster version before a tag
+// of t is set. That is only needed to enable a feature, so it can be changed or disabled during an outage.
+func needsConfirmation(t *catalog.Table, key string) bool {
+	switch key {
+	case catalog.ConflictResolutionTag:
+		return true
+	case catalog.CountersTag:
+		return !t.Global.MergeUsed()
+	}
+	_, had := t.Tags[key]
+	return !had
 }
 
 // requireTag refuses a shared tag that a node of this region would ignore.
 func (m *Manager) requireTag(key string) error {
-	return m.options.Catalog.State().RequireLevel(command.NinthLevel, "The tag "+key)
+	return m.options.Catalog.State().RequireLevel(catalog.SharedTagLevel(key), "The tag "+key)
 }
 
 // requireTagIn is requireTag for this region and others.
 func (m *Manager) requireTagIn(ctx context.Context, key string, regions ...string) error {
 	for _, region := range regions {
-		err := m.RequireLevel(ctx, region, command.NinthLevel, "The tag "+key)
+		err := m.RequireLevel(ctx, region, catalog.SharedTagLevel(key), "The tag "+key)
 		if storage.KindOf(err) == storage.Validation {
 			return err
 		} else if err != nil {

@@ -1,0 +1,71 @@
+package globaltable
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+// Releases below cluster version 10 store the merge tags as ordinary ones: in one region, with any
+// value. Such a tag stays local and without effect until all regions of its table are upgraded.
+
+// mergeTagObstacle says why an unrecorded merge tag cannot be shared. It is "" if nothing prevents
+// that, and for any other tag.
+func (m *Manager) mergeTagObstacle(t *catalog.Table, key string) string {
+	if !catalog.IsMergeTag(key) {
+		return ""
+	}
+	if err := catalog.CheckMergeTag(&t.Table, key, t.Tags[key]); err != nil {
+		return "its value is invalid: " + err.Error()
+	}
+	if t.Global.MergeUsed() {
+		return ""
+	}
+	regions := m.linkedReplicas(t)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, region := range regions {
+		if m.mu.levels[region] < command.TenthLevel {
+			return fmt.Sprintf("region %s has not confirmed cluster version %d", region, command.TenthLevel)
+		}
+	}
+	return ""
+}
+
+// dormantTag is a merge tag that has no effect, and why.
+type dormantTag struct{ tableID, key, obstacle string }
+
+// activateMergeTags gives such tags their effect once it can, and logs once why it cannot. It runs
+// in every round, because the upgrade of another region does not change this one's catalog.
+func (m *Manager) activateMergeTags(ctx context.Context, s *catalog.State) {
+	if s.Region.Level < command.TenthLevel {
+		return
+	}
+	dormant := map[dormantTag]bool{}
+	for _, t := range s.Tables {
+		if t.Global == nil || t.Status == catalog.Deleting {
+			continue
+		}
+		due := t.Merge != t.TaggedMerge(s.Region.Level)
+		for _, key := range [...]string{catalog.ConflictResolutionTag, catalog.CountersTag} {
+			if !unrecorded(t, key) {
+				continue
+			}
+			tag := dormantTag{t.ID, key, m.mergeTagObstacle(t, key)}
+			if tag.obstacle == "" {
+				due = true
+			} else if dormant[tag] = true; !m.dormantTags[tag] {
+				m.options.Logger.Warn("globaltable: a tag that an earlier release accepted has no effect", "table", t.Name, "tag", key, "reason", tag.obstacle)
+			}
+		}
+		if !due {
+			continue
+		}
+		if err := m.update(ctx, t, func(*catalog.Table) error { return nil }); err != nil && ctx.Err() == nil {
+			m.options.Logger.Warn("globaltable: failed to apply the merge tags, will retry", "table", t.Name, "error", err)
+		}
+	}
+	m.dormantTags = dormant
+}
