@@ -108,6 +108,9 @@ type Options struct {
 	// AwaitTTL returns nil once no item of a table can be deleted under an earlier TTL setting.
 	// nil means that settings take effect at once.
 	AwaitTTL func(ctx context.Context, t *catalog.Table) error
+	// ApplySettings returns nil once all of a table's partitions in this region have its settings.
+	// nil means that they always have.
+	ApplySettings func(ctx context.Context, t *catalog.Table) error
 	// Refresh waits until Tables has every change committed so far. nil means that it always has.
 	Refresh func(ctx context.Context) error
 	// RequireUpgrade returns an error while a node does not support a cluster version. nil means that all do.
@@ -139,6 +142,7 @@ type Control struct {
 	changed         func() <-chan struct{}
 	refresh         func(ctx context.Context) error
 	awaitTTL        func(ctx context.Context, t *catalog.Table) error
+	configure       func(ctx context.Context, t *catalog.Table) error
 	requireUpgrade  func(level command.Level, feature string) error
 	prompt          bool
 	encrypted       bool
@@ -150,7 +154,7 @@ type Control struct {
 // New makes a Control.
 func New(o Options) *Control {
 	a := &Control{
-		region: o.Region, account: o.Account, home: o.Home, requireUpgrade: o.RequireUpgrade,
+		region: o.Region, account: o.Account, home: o.Home, requireUpgrade: o.RequireUpgrade, configure: o.ApplySettings,
 		tables: o.Tables, tableSize: o.TableSize, indexSize: o.IndexSize, replicas: o.Replicas, unions: o.Unions,
 		changed: o.Changed, awaitTTL: o.AwaitTTL, refresh: o.Refresh, prompt: o.Prompt, encrypted: o.Encrypted, pretendKeys: o.PretendKeys, log: o.Logger, now: o.Now,
 	}

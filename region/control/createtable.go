@@ -70,6 +70,9 @@ func (a *Control) Define(in *CreateTableInput) (*schema.Table, error) {
 	if err := a.checkWriteRegions(nil, table.Tags); err != nil {
 		return nil, err
 	}
+	if err := a.checkMergeTags(table, false, nil, table.Tags); err != nil {
+		return nil, err
+	}
 	if err := table.Validate(); err != nil {
 		return nil, err
 	}
@@ -91,6 +94,7 @@ func (a *Control) createTable(ctx context.Context, in *CreateTableInput) (*table
 	if err != nil {
 		return nil, err
 	}
+	a.warnOfIdleCounters(created)
 	a.tellPretended(ctx, table.Name, in.SSESpecification)
 	if in.ResourcePolicy != nil {
 		a.lintPolicy(ctx, table.Name, "", *in.ResourcePolicy)

@@ -179,6 +179,8 @@ func (a *Control) checkStrengthen(t *catalog.Table, in *dynamodb.UpdateTableInpu
 		return awsjson.Validationf("Cannot change the MultiRegionConsistency of a table that has replicas")
 	case t.Tags[catalog.WriteRegionsTag] != "":
 		return withStrong(writeRegionsFeature)
+	case t.Tags[catalog.ConflictResolutionTag] == catalog.ResolveByAttribute:
+		return withStrong("The tag " + catalog.ConflictResolutionTag)
 	case t.Expires != "":
 		return withStrong("Time to Live")
 	case slices.ContainsFunc(t.Indexes, func(x schema.Index) bool { return x.Local }):

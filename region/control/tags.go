@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -38,6 +39,9 @@ func checkTags(tags []types.Tag) error {
 	for _, t := range tags {
 		if err := checkTagKey(t.Key); err != nil {
 			return err
+		}
+		if value := aws.ToString(t.Value); *t.Key == catalog.CountersTag && strings.Contains(value, ",") {
+			return invalidMergeTag(value, errors.New("separate the attribute names with spaces, because tags cannot contain commas"))
 		}
 		if t.Value == nil || !isTagText(*t.Value, 0, maxTagValue) {
 			return awsjson.Validationf("The Tag Value provided is invalid, Value: %s", orNull(t.Value))
@@ -136,7 +140,7 @@ func (a *Control) tagResource(ctx context.Context, in *dynamodb.TagResourceInput
 	if err != nil {
 		return err
 	}
-	_, err = a.tables.UpdateTable(ctx, t.Name, func(t *catalog.Table) error {
+	t, err = a.tables.UpdateTable(ctx, t.Name, func(t *catalog.Table) error {
 		if err := alive(t); err != nil {
 			return err
 		}
@@ -153,9 +157,15 @@ func (a *Control) tagResource(ctx context.Context, in *dynamodb.TagResourceInput
 		if err := a.checkWriteRegions(t, tags); err != nil {
 			return err
 		}
+		if err := a.checkMergeTags(&t.Table, t.Strong != nil, t.Tags, tags); err != nil {
+			return err
+		}
 		a.setTags(t, tags)
 		return nil
 	})
+	if err == nil && slices.ContainsFunc(in.Tags, func(tag types.Tag) bool { return catalog.IsMergeTag(*tag.Key) }) {
+		a.mergeTagsChanged(ctx, t)
+	}
 	return err
 }
 
@@ -192,7 +202,7 @@ func (a *Control) untagResource(ctx context.Context, in *dynamodb.UntagResourceI
 	if err != nil {
 		return err
 	}
-	_, err = a.tables.UpdateTable(ctx, t.Name, func(t *catalog.Table) error {
+	t, err = a.tables.UpdateTable(ctx, t.Name, func(t *catalog.Table) error {
 		if err := alive(t); err != nil {
 			return err
 		}
@@ -201,14 +211,21 @@ func (a *Control) untagResource(ctx context.Context, in *dynamodb.UntagResourceI
 		a.setTags(t, tags)
 		return nil
 	})
+	if err == nil && slices.ContainsFunc(in.TagKeys, catalog.IsMergeTag) {
+		a.mergeTagsChanged(ctx, t)
+	}
 	return err
 }
 
 // listTags answers with all tags at once: there are few.
-func (a *Control) listTags(_ context.Context, in *dynamodb.ListTagsOfResourceInput) (*dynamodb.ListTagsOfResourceOutput, error) {
+func (a *Control) listTags(ctx context.Context, in *dynamodb.ListTagsOfResourceInput) (*dynamodb.ListTagsOfResourceOutput, error) {
 	t, err := a.taggedTable(in.ResourceArn)
 	if err != nil {
 		return nil, err
+	}
+	if t.Status != catalog.Creating && (t.Merge.Enabled || t.Global.MergeUsed()) {
+		// A client that sees another region's change expects its next write to follow it.
+		_ = a.awaitSettings(ctx, t, aMoment)
 	}
 	out := &dynamodb.ListTagsOfResourceOutput{Tags: []types.Tag{}}
 	for _, key := range slices.Sorted(maps.Keys(t.Tags)) {
