@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -17,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 // Copy copies a table with its schema from one endpoint to another.
@@ -70,6 +72,7 @@ func (c Copy) Run(ctx context.Context) error {
 	if err = c.Console.tolerate("the source's tags", err); err != nil {
 		return err
 	}
+	c.dropInvalidMergeTags(source.definition)
 	state, err := c.prepare(ctx, source)
 	if err != nil {
 		return err
@@ -356,4 +359,24 @@ func (c *Client) tags(ctx context.Context, arn *string) (tags []types.Tag, err e
 			return tags, nil
 		}
 	}
+}
+
+// dropInvalidMergeTags omits the merge tags that the target would refuse. DynamoDB and earlier releases
+// accept any value, and such a tag has no effect on the source either.
+func (c Copy) dropInvalidMergeTags(definition *dynamodb.CreateTableInput) {
+	var keys schema.Table
+	for _, k := range definition.KeySchema {
+		if attribute := (schema.KeyAttribute{Name: aws.ToString(k.AttributeName)}); k.KeyType == types.KeyTypeHash {
+			keys.Partition = attribute
+		} else {
+			keys.Sort = &attribute
+		}
+	}
+	definition.Tags = slices.DeleteFunc(definition.Tags, func(tag types.Tag) bool {
+		err := catalog.CheckMergeTag(&keys, aws.ToString(tag.Key), aws.ToString(tag.Value))
+		if err != nil {
+			c.Console.printf("warning: the tag %s was not copied: %v", aws.ToString(tag.Key), err)
+		}
+		return err != nil
+	})
 }

@@ -50,6 +50,28 @@ func await(ctx context.Context, what string, check func() (pending []string)) er
 
 // converge waits until all replicas are active and have the writes acknowledged before the call.
 func (r *Regions) converge(ctx context.Context) error {
+	if err := r.awaitDelivery(ctx); err != nil || !r.mergesAttributes() {
+		return err
+	}
+	// A region that cannot merge two states writes the item again, and that write must arrive too.
+	return r.awaitDelivery(ctx)
+}
+
+// mergesAttributes reports whether any item may have merge metadata.
+func (r *Regions) mergesAttributes() bool {
+	for _, p := range r.processes() {
+		for _, t := range p.Node().Catalog().State().Tables {
+			if t.Global.MergeUsed() {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// awaitDelivery waits for the writes made so far. It goes by each region's watermarks, not by item
+// versions, so it also covers a write that is merged into an item with a newer version.
+func (r *Regions) awaitDelivery(ctx context.Context) error {
 	before, applied := time.Now(), r.strongPeers()
 	return await(ctx, "convergence", func() (pending []string) {
 		for region, p := range r.processes() {
@@ -85,6 +107,8 @@ func (r *Regions) undelivered(ctx context.Context, p *process.Process, t *catalo
 			reason = "the regions do not agree on the table's settings yet"
 		case slices.ContainsFunc(replica.Indexes, func(x schema.Index) bool { return x.Building }):
 			reason = "an index is being built"
+		case replica.Global.MergeUsed() && !r.configured(ctx, target, replica):
+			reason = "the partitions do not have the table's settings yet"
 		case w.Known && asked.Add(-w.Age).After(before):
 			continue
 		}
@@ -107,6 +131,12 @@ func (r *Regions) replica(region, table string, key uint64) *catalog.Table {
 		return nil
 	}
 	return t
+}
+
+// configured reports whether the partitions of a region's table have its settings.
+func (r *Regions) configured(ctx context.Context, region string, t *catalog.Table) bool {
+	p := r.Process(region)
+	return p != nil && p.Node().ApplySettings(ctx, t) == nil
 }
 
 // hasSettings reports whether a replica has the settings of another. They travel apart from the
