@@ -214,7 +214,7 @@ func (s *Sender) readFeed(c *cursor, b *batch) error {
 // remember notes a state that the remote region holds once it has acknowledged c.read.
 func (s *Sender) remember(c *cursor, h sampledState) {
 	h.live = h.live && s.options.Partition.Meta().Level >= command.SeventhLevel
-	c.read.held = remember(c.read.held, h)
+	c.read.held = remember(c.read.held, h, s.mergesAttributes())
 }
 
 // addChange adds the newest state of a changed item, unless it is not this
@@ -248,7 +248,7 @@ func (s *Sender) addChange(c *cursor, b *batch, ch *change.Change) (sampledState
 		return sampledState{}, nil
 	}
 	b.keys, b.made = append(b.keys, key), append(b.made, ch.TimeMillis)
-	return sampledState{stored.Version, key, stored.Exists}, s.add(b, ch.Key, stored)
+	return sampledState{sampledVersion(&stored, ch.Version.Region), key, stored.Exists}, s.add(b, ch.Key, stored)
 }
 
 // sends reports whether the current state of a key with an unsent write is to be sent. A third region
@@ -275,7 +275,7 @@ func (s *Sender) readAgain(c *cursor, b *batch) error {
 		if err != nil {
 			return fmt.Errorf("sender: read an item again: %w", err)
 		}
-		if key == b.sample.key && stored.Version != b.sample.version {
+		if key == b.sample.key && stored.Version != b.sample.version && (stored.Metadata == nil || !machine.Includes(&stored, b.sample.version)) {
 			c.dropSample(key)
 			b.sample = sampledState{}
 		}

@@ -34,7 +34,7 @@ func (s *Sender) mustHold(h sampledState, stored *machine.Stored, turns machine.
 	switch {
 	case !stored.Exists && !(stored.Tombstone && turns.Recent(stored)):
 		return false
-	case h.version.Newer(stored.Version), h.version.Time.Millis() > s.options.Now().UnixMilli()+command.FutureMillis:
+	case !machine.Includes(stored, h.version), h.version.Time.Millis() > s.options.Now().UnixMilli()+command.FutureMillis:
 		return false // a version from the far future has been reset, or may have been in the other region
 	case h.version.Time < joined && s.membership.members[s.options.Self].Draining():
 		return false // before this region rejoined to drain, the other may have deleted without a tombstone

@@ -14,11 +14,11 @@ import (
 func TestRemember(t *testing.T) {
 	states := ""
 	for i := range 6 {
-		states = remember(states, sampledState{key: fmt.Sprint("k", i), version: at(int64(i+1), "amber")})
+		states = remember(states, sampledState{key: fmt.Sprint("k", i), version: at(int64(i+1), "amber")}, false)
 	}
-	states = remember(states, sampledState{key: "k4", version: at(9, "birch"), live: true})
-	states = remember(states, sampledState{key: strings.Repeat("k", maxSampleKey+1), version: at(10, "amber")})
-	states = remember(states, sampledState{})
+	states = remember(states, sampledState{key: "k4", version: at(9, "birch"), live: true}, false)
+	states = remember(states, sampledState{key: strings.Repeat("k", maxSampleKey+1), version: at(10, "amber")}, false)
+	states = remember(states, sampledState{}, false)
 	found := map[string]int64{}
 	for _, h := range decodeSamples(states) {
 		found[h.key] = h.version.Time.Millis()

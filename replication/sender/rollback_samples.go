@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/roundtabledb/roundtable/storage/codec"
+	"github.com/roundtabledb/roundtable/storage/machine"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
@@ -29,16 +30,37 @@ type sampledState struct {
 
 // remember puts a state in front of those in a position, and drops the oldest if there are too
 // many. The last live state is kept, because the others prove nothing after tombstone GC.
-func remember(states string, h sampledState) string {
+//
+// If the table merges attributes, a key has one sample per region. A region's write then proves nothing
+// about an older write of another, which may have arrived later.
+func remember(states string, h sampledState, merges bool) string {
 	if h.version.IsZero() || len(h.key) > maxSampleKey {
 		return states
 	}
-	all := slices.DeleteFunc(decodeSamples(states), func(old sampledState) bool { return old.key == h.key })
+	all := slices.DeleteFunc(decodeSamples(states), func(old sampledState) bool {
+		return old.key == h.key && (!merges || old.version.Region == h.version.Region)
+	})
 	all = slices.Insert(all, 0, h)
 	if i := slices.IndexFunc(all, func(h sampledState) bool { return h.live }); i >= maxSamples {
 		all[maxSamples-1] = all[i]
 	}
 	return encodeSamples(all[:min(len(all), maxSamples)])
+}
+
+func (s *Sender) mergesAttributes() bool {
+	settings := s.options.Partition.Meta().Settings
+	return settings != nil && settings.MergeAttributes
+}
+
+// sampledVersion returns the write to sample when a state is sent for a change of origin. The remote
+// region may have had the newest write of a merged state long before it got origin's.
+func sampledVersion(stored *machine.Stored, origin string) version.Version {
+	for v := range machine.Writes(stored) {
+		if v.Region == origin {
+			return v
+		}
+	}
+	return stored.Version
 }
 
 // noteDeletion records that a key was deleted at a version, by whichever region.
@@ -76,7 +98,7 @@ func (c *cursor) dropSample(key string) {
 func (s *Sender) keepSamples(c *cursor) {
 	for _, h := range slices.Backward(decodeSamples(c.acked.held)) {
 		h.live = false
-		s.otherSamples = remember(s.otherSamples, h)
+		s.otherSamples = remember(s.otherSamples, h, s.mergesAttributes())
 	}
 }
 
@@ -91,7 +113,7 @@ func (s *Sender) samples() string {
 		s.otherSamples = ""
 	}
 	for _, h := range slices.Backward(states) {
-		all = remember(all, h)
+		all = remember(all, h, s.mergesAttributes())
 	}
 	return all
 }
