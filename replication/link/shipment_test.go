@@ -161,3 +161,41 @@ func FuzzStates(f *testing.F) {
 		}
 	})
 }
+
+func TestMergeMetadataTravels(t *testing.T) {
+	c, err := newCompressor()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.close()
+	v := version.Version{Time: 1, Region: "eu"}
+	want := []State{
+		{Version: v, Item: item.Encoded("i"), Metadata: []byte("m"), Saw: []byte("s")},
+		{Version: v, Item: item.Encoded("i")},
+		{Version: v, Item: item.Encoded("k"), Metadata: []byte("m"), Saw: []byte{}, Tombstone: true},
+	}
+	s := sample()
+	s.Body, s.Saw, s.Count = nil, nil, 0
+	for _, st := range want {
+		s.Add(st)
+	}
+	// An earlier release refuses the flags 02 and 03.
+	const golden = "02 0000000000000001 026575 0169 016d" + "00 0000000000000001 026575 0169" + "03 0000000000000001 026575 016b 016d"
+	if got := hex.EncodeToString(s.Body); got != strings.ReplaceAll(golden, " ", "") {
+		t.Errorf("regions of another build cannot read the body %s", got)
+	}
+	received, err := c.unpack(c.pack(&s))
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := received.States()
+	if diff := cmp.Diff(want, got); diff != "" || err != nil {
+		t.Errorf("%v (-want +got):\n%s", err, diff)
+	}
+	for n := range s.Body {
+		cut := Shipment{Body: s.Body[:n], Saw: s.Saw, Count: s.Count}
+		if _, err := cut.States(); err == nil {
+			t.Errorf("%d of %d bytes are accepted", n, len(s.Body))
+		}
+	}
+}
