@@ -207,6 +207,7 @@ func withEverything(in *dynamodb.CreateTableInput) {
 	}}
 	in.StreamSpecification = &types.StreamSpecification{StreamEnabled: aws.Bool(true), StreamViewType: "NEW_IMAGE"}
 	in.DeletionProtectionEnabled, in.Tags = aws.Bool(true), []types.Tag{{Key: aws.String("team"), Value: aws.String("shop")}}
+	in.Tags = append(in.Tags, types.Tag{Key: aws.String("roundtable:conflict-resolution"), Value: aws.String("attribute")})
 }
 
 func TestSettingsMoveToARegionOfAnotherName(t *testing.T) {
@@ -240,7 +241,7 @@ func TestSettingsMoveToARegionOfAnotherName(t *testing.T) {
 		d.restore(regionrestore.Request{Region: "eu", Tables: []string{"wildcard"}, SkipPolicies: true}, "wildcard:RESTORED")
 
 		got := d.Record("orders")
-		if got.Expires != "ttl" || !got.DeletionProtection || got.Tags["team"] != "shop" || got.PITR == nil || got.PITR.Days != 7 {
+		if got.Expires != "ttl" || !got.DeletionProtection || got.Tags["team"] != "shop" || !got.Merge.Enabled || got.PITR == nil || got.PITR.Days != 7 {
 			t.Errorf("got %+v", got)
 		}
 		label := got.OpenStream().Label()
