@@ -17,6 +17,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/harness"
@@ -27,13 +28,13 @@ const holdFlag = "--hold-version"
 
 // Three encrypted regions are upgraded under a hold, rolled back and upgraded again, while clients
 // write to a global and a strong table. The first region has three nodes and is held by the command.
-// The others have one node, so only the flag can hold them.
+// The others have one node, and are held by the flag. The second upgrade is finalized region by region.
 func TestRollback(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds another release")
 	}
 	t.Parallel()
-	old := release{"a7c88cf7", command.EighthLevel}
+	old := release{"0d9142b9", command.NinthLevel}
 	key := filepath.Join(t.TempDir(), "key")
 	must(t, os.WriteFile(key, []byte(strings.Repeat("5a", 32)), 0o600))
 	u := startRelease(t, old, harness.Options{
@@ -45,6 +46,10 @@ func TestRollback(t *testing.T) {
 	must(t, sdk.StrongTable(ctx, u.Regions, "strong"))
 	must(t, sdk.CreateTable(ctx, client, "ledger"))
 	u.enableRecovery(client, "ledger")
+	must(t, sdk.GlobalTable(ctx, u.Regions[:2], "profiles"))
+	// The older release takes these for ordinary tags, with any value.
+	must(t, u.tag(region, "shared", catalog.ConflictResolutionTag, catalog.ResolveByAttribute))
+	must(t, u.tag(region, "shared", catalog.CountersTag, sdk.PK))
 	m := markers{region: region, table: "shared"}
 	u.enableStream(region, "shared")
 	stopWriters := u.startWriters(client, "first")
@@ -56,7 +61,8 @@ func TestRollback(t *testing.T) {
 		t.Errorf("finalize in a mixed region: %v: %s", err, out)
 	}
 	u.replace(u.current, u.Nodes()[1:]...)
-	u.awaitStatus(region.Nodes[2], "Cluster version 8, held; to reach version 9, run roundtable upgrade finalize\n")
+	u.awaitStatus(region.Nodes[2], fmt.Sprintf("Cluster version %d, held; to reach version %d, run roundtable upgrade finalize\n", old.level, command.NewestLevel))
+	u.refusesMerge("profiles", region)
 
 	// The older release must read all that the newer one writes now.
 	split(ctx, t, region, "shared")
@@ -71,7 +77,9 @@ func TestRollback(t *testing.T) {
 	// A bad release is as likely to crash as to stop.
 	must(t, harness.Kill(region.Nodes[1]))
 	u.replace(oldBinary, u.Nodes()...)
-	u.awaitVersion(old.level)
+	for _, r := range u.Regions {
+		u.awaitStatus(r.Nodes[0], fmt.Sprintf("Cluster version %d, held\n", old.level))
+	}
 	m.write(ctx, t)
 	stopWriters() // or the stream would have no end
 	m.expectInStream(ctx, t)
@@ -81,10 +89,19 @@ func TestRollback(t *testing.T) {
 
 	// The hold has outlasted the rollback.
 	stopWriters = u.startWriters(client, "second")
-	u.replace(u.current, u.Nodes()...)
-	for _, r := range u.Regions {
+	for i, r := range u.Regions {
+		if i == 1 {
+			u.refusesMerge("profiles", r)
+		}
+		if i > 0 {
+			must(t, u.checkMergeTag(u.Regions[1], "shared", false))
+		}
+		u.replace(u.current, r.Nodes...)
 		u.expectUpgrade(r, "status", old.level, true)
 		u.expectUpgrade(r, "finalize", command.NewestLevel, false)
+	}
+	for _, r := range u.Regions {
+		eventually(ctx, t, "the older release's tag to be shared", func() error { return u.checkMergeTag(r, "shared", true) })
 	}
 	eventually(ctx, t, "the version of the strong table", func() error {
 		if s := u.expectUpgrade(region, "status", command.NewestLevel, false).StrongClusters; len(s) != 1 || s[0].ClusterVersion != command.NewestLevel {
