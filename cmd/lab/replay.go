@@ -23,6 +23,8 @@ type replay struct {
 	regions  []*region
 	// agreed is what all regions held when they last held the same.
 	agreed states
+	// agreements are the steps since then, that one first, with the regions that were connected.
+	agreements []agreement
 	// waited is how much time has passed for the regions alone.
 	waited time.Duration
 }
@@ -90,6 +92,9 @@ func (r *replay) take(ctx context.Context, s *Step, report *Report) error {
 	}
 	apart := r.held()
 	if err := r.settle(ctx); err != nil {
+		return err
+	}
+	if err := r.awaitIncrements(ctx, apart); err != nil {
 		return err
 	}
 	report.Holds = r.changed(before)
@@ -175,7 +180,7 @@ func (r *replay) look(ctx context.Context, g *region, wrote time.Time) error {
 	}
 	for p, s := range now {
 		var err error
-		if s.version, err = r.version(ctx, g, p, s, wrote); err != nil {
+		if s.version, err = r.version(ctx, g, p, &s, wrote); err != nil {
 			return err
 		}
 		s.seen = cmp.Or(wrote, time.Now())
@@ -195,14 +200,17 @@ func (r *replay) look(ctx context.Context, g *region, wrote time.Time) error {
 }
 
 // version is that of a state. If nobody can be asked for it, it is when and where the lab
-// saw the state first.
-func (r *replay) version(ctx context.Context, g *region, p place, s state, wrote time.Time) (version.Version, error) {
+// saw the state first. Otherwise it updates the item too, which may have changed since the scan.
+func (r *replay) version(ctx context.Context, g *region, p place, s *state, wrote time.Time) (version.Version, error) {
 	if c := r.options.Control; c != nil {
 		key, err := item.Encoded(p.key).Decode()
 		if err != nil {
 			return version.Version{}, err
 		}
 		stored, err := c.Stored(ctx, g.name, p.table.Name, key)
+		if s.item = nil; stored.Exists {
+			s.item = slices.Clone(stored.Item)
+		}
 		return stored.Version, err
 	}
 	if last := g.holds[p]; last.item.Equal(s.item) {
@@ -227,7 +235,10 @@ func (r *replay) agree() {
 		g.holds = maps.Clone(all[0].holds)
 	}
 	if len(all) == len(r.regions) {
-		r.agreed = maps.Clone(all[0].holds)
+		r.agreed, r.agreements = maps.Clone(all[0].holds), nil
+	}
+	if len(all) > 0 {
+		r.agreements = append(r.agreements, agreement{all, maps.Clone(all[0].holds)})
 	}
 }
 

@@ -50,9 +50,13 @@ type Holding struct {
 
 // Conflict is writes of one item by regions that did not know of each other's.
 type Conflict struct {
-	Table string  `json:"table"`
-	Won   Write   `json:"won"`
-	Lost  []Write `json:"lost"`
+	Table string `json:"table"`
+	// Won is zero if the item was Merged from several writes.
+	Won    Write   `json:"won,omitzero"`
+	Merged string  `json:"merged,omitempty"`
+	Lost   []Write `json:"lost"`
+	// LostAttributes says, by region, which part of a write was lost in a table with attribute-level merge.
+	LostAttributes map[string][]string `json:"lostAttributes,omitempty"`
 }
 
 // Write is what a region made of an item.
@@ -74,7 +78,7 @@ func (r *replay) changed(before map[string]states) []Holding {
 				continue
 			}
 			s := g.holds[p]
-			changed = changed || s.version != before[g.name][p].version
+			changed = changed || !s.equal(before[g.name][p])
 			text := r.text(p, s)
 			i := slices.IndexFunc(here, func(h Holding) bool { return h.Item == text })
 			if i < 0 {
@@ -126,6 +130,12 @@ func (r *replay) judge(apart map[string]states) []Conflict {
 	var all []Conflict
 	regions := r.connected()
 	for _, p := range r.places() {
+		if p.table.merges() {
+			if c, concurrent := r.judgeMerge(regions, apart, p); concurrent {
+				all = append(all, c)
+			}
+			continue
+		}
 		var writes []state
 		for _, g := range regions {
 			s := apart[g.name][p]
@@ -211,16 +221,28 @@ func Text(out io.Writer) func(*Report) error {
 		}
 		tellHoldings(&b, r.Holds)
 		for _, c := range r.Conflicts {
-			fmt.Fprintf(&b, "      won:  %s's %s %s\n", c.Won.Region, c.Table, c.Won.Item)
-			for _, w := range c.Lost {
-				fmt.Fprintf(&b, "      LOST: %s's %s %s, %s\n", w.Region, c.Table, w.Item, w.Why)
-			}
+			tellConflict(&b, c)
 		}
 		if r.Failed != "" {
 			fmt.Fprintf(&b, "\n    FAILED, line %d: %s\n", r.Line, strings.ReplaceAll(r.Failed, "\n", "\n    "))
 		}
 		_, err := io.WriteString(out, b.String())
 		return err
+	}
+}
+
+func tellConflict(b *strings.Builder, c Conflict) {
+	if c.Merged != "" {
+		fmt.Fprintf(b, "      merged: %s %s\n", c.Table, c.Merged)
+	} else {
+		fmt.Fprintf(b, "      won:  %s's %s %s\n", c.Won.Region, c.Table, c.Won.Item)
+	}
+	for _, w := range c.Lost {
+		part := ""
+		if names := c.LostAttributes[w.Region]; names != nil {
+			part = strings.Join(names, ", ") + " of "
+		}
+		fmt.Fprintf(b, "      LOST: %s%s's %s %s, %s\n", part, w.Region, c.Table, w.Item, w.Why)
 	}
 }
 

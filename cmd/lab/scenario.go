@@ -32,6 +32,7 @@ type Table struct {
 	keys []keyAttribute
 	// expires is the attribute by which items do, empty for none.
 	expires string
+	tags    map[string]string
 	items   []item.Item
 	// in is where the lab has made it, and is to drop it.
 	in []*region
@@ -124,6 +125,7 @@ func (s *Scenario) readTables(n *yaml.Node) error {
 		err := readers{
 			"key":     t.readKey,
 			"expires": into(&t.expires),
+			"tags":    t.readTags,
 			"items":   func(n *yaml.Node) error { items = n; return nil },
 		}.read(v)
 		if err == nil && t.keys == nil {
@@ -132,6 +134,16 @@ func (s *Scenario) readTables(n *yaml.Node) error {
 		if err == nil && items != nil {
 			t.items, err = s.readItems(t, items)
 		}
+		return err
+	})
+}
+
+func (t *Table) readTags(n *yaml.Node) error {
+	t.tags = map[string]string{}
+	return pairs(n, func(key string, _, v *yaml.Node) error {
+		var value string
+		err := into(&value)(v)
+		t.tags[key] = value
 		return err
 	})
 }

@@ -58,6 +58,8 @@ func TestParseRefuses(t *testing.T) {
 		{"    key: {owner: S}\n", "", "line 4: table carts has no key"},
 		{"owner: S", "owner: T", "line 5: the type of a key attribute"},
 		{"    expires: ends", "\texpires: ends", "line 6: indented with a tab"},
+		{"expires: ends", "tags: [a]", "line 6: expected a mapping"},
+		{"expires: ends", "tags: {a: [b]}", "line 6: expected a string"},
 		{"{owner: ann, ", "{owner: 1, ", "line 8: an item of carts needs owner, of type S"},
 		{"2.50", "0x10", "line 8: "},
 		{"+1h30m", "+1y", "line 8: invalid time $start+1y"},

@@ -138,13 +138,18 @@ func (r *replay) begin(ctx context.Context) error {
 // create makes a table in the first region, its replicas one after the other, and then its
 // items.
 func (r *replay) create(ctx context.Context, t *Table) error {
-	var schema, attributes []object
+	var schema, attributes, tags []object
 	for i, k := range t.keys {
 		schema = append(schema, object{"AttributeName": k.name, "KeyType": []string{"HASH", "RANGE"}[i]})
 		attributes = append(attributes, object{"AttributeName": k.name, "AttributeType": k.kind})
 	}
 	first := r.regions[0]
-	if err := first.send(ctx, "CreateTable", object{"TableName": t.Name, "BillingMode": "PAY_PER_REQUEST", "KeySchema": schema, "AttributeDefinitions": attributes}, nil); err != nil {
+	request := object{"TableName": t.Name, "BillingMode": "PAY_PER_REQUEST", "KeySchema": schema, "AttributeDefinitions": attributes}
+	for key, value := range t.tags {
+		tags = append(tags, object{"Key": key, "Value": value})
+		request["Tags"] = tags
+	}
+	if err := first.send(ctx, "CreateTable", request, nil); err != nil {
 		return err
 	}
 	t.in = append(t.in, first)

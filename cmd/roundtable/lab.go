@@ -31,9 +31,9 @@ func labCommand() *cobra.Command {
 		Use:   "lab SCENARIO",
 		Short: "Replay a conflict between regions and show which write wins",
 		Long: `Replays a scenario of writes in several regions, with network partitions, clock skew
-and outages. For each step it shows each region's items, which write won and why, and
-what was lost. It exits 0 only if the scenario's expectations are met. --json prints one
-line per step.
+and outages. For each step it shows each region's items, which write won and why, what
+was merged, and what was lost. It exits 0 only if the scenario's expectations are met.
+--json prints one line per step.
 
 SCENARIO is a YAML file or the name of a built-in scenario. To write your own, start
 from the output of --show.

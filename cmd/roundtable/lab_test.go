@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -39,7 +41,24 @@ func TestShippedScenarios(t *testing.T) {
 			if err != nil || !strings.Contains(said, "LOST") || !strings.Contains(said, "What survives") {
 				t.Errorf("%v\n%s", err, said)
 			}
+			checkMerges(t, name, said)
 		})
+	}
+}
+
+// checkMerges compares what a scenario reports about its tables with attribute-level merge.
+func checkMerges(t *testing.T, scenario, said string) {
+	t.Helper()
+	want := map[string][]string{
+		"likes": {"merged: merged_posts {id: hello, likes: 400}", "merged: merged_posts {id: hello, likes: -200}"},
+		"profile": {
+			`merged: merged_profiles {user: ann, city: Oslo, phone: "555"}`,
+			`merged: merged_profiles {user: ann, city: Paris, lang: es, phone: "555"}`,
+			`LOST: city of us-east-1's merged_profiles {user: ann, city: Lima, lang: es, phone: "555"}, replaced by a concurrent write`,
+		},
+	}[scenario]
+	if got := regexp.MustCompile(`(merged|won|LOST): .*merged_.*`).FindAllString(said, -1); !slices.Equal(got, want) {
+		t.Errorf("%s reports %q, want %q:\n%s", scenario, got, want, said)
 	}
 }
 
@@ -123,10 +142,12 @@ func TestConflictsInRunningRegions(t *testing.T) {
 	t.Parallel()
 	regions, s := running(t, "us-east-1", "eu-west-1")
 	s.operations = s.endpoints
-	for _, name := range []string{"cart", "inventory"} {
-		if said, err := replay(t, &s, name); err != nil || !strings.Contains(said, "LOST") {
+	for _, name := range []string{"cart", "inventory", "likes", "profile"} {
+		said, err := replay(t, &s, name)
+		if err != nil || !strings.Contains(said, "LOST") {
 			t.Errorf("%s: %v\n%s", name, err, said)
 		}
+		checkMerges(t, name, said)
 	}
 	us := regions.endpoints()["us-east-1"].URL
 	for want, ports := range map[string][]string{
