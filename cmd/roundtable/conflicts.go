@@ -32,7 +32,8 @@ concurrently, and the last writer won. Conflict records are kept for one day, or
 the table's roundtable:conflict-retention tag. Each partition keeps the newest 10,000, or as
 many as the roundtable:conflict-limit tag says. A conflict may be recorded in only one region,
 so all replicas are queried. Dropped records and unreachable regions are reported on standard
-error. --json prints one line per conflict.
+error. In a table with attribute-level merge, a record names the attributes that were lost.
+--json prints one line per conflict.
 
 Run it on any node's machine, or remotely with authorized AWS credentials.`,
 		Example: `  roundtable conflicts orders
@@ -75,15 +76,42 @@ type listing struct {
 	skip func(server.Conflict) bool
 
 	journals map[source]*journal
-	// seen is the conflicts that were found, and rows those of them that are yet to be shown.
-	seen map[string]bool
-	rows []server.Conflict
+	// seen is what was found to be lost, and rows the conflicts that are yet to be shown.
+	seen      map[loss]bool
+	rows      []server.Conflict
+	hasHeader bool
 	// notices is what each region last said about dropped records, and shownNotices what was printed of that.
 	notices, shownNotices map[string]string
 }
 
 func newListing() *listing {
-	return &listing{seen: map[string]bool{}, journals: map[source]*journal{}, notices: map[string]string{}, shownNotices: map[string]string{}}
+	return &listing{seen: map[loss]bool{}, journals: map[source]*journal{}, notices: map[string]string{}, shownNotices: map[string]string{}}
+}
+
+// loss is a write, or one attribute of it.
+type loss struct {
+	write, attribute string
+	whole            bool
+}
+
+// remember reports whether a record tells of a new loss. Several regions may record the same one,
+// and one write may lose different attributes to different regions.
+func (l *listing) remember(c server.Conflict) (isNew bool) {
+	write := fmt.Sprint(string(c.Key), c.Lost.Region, c.Lost.Version)
+	whole := loss{write: write, whole: true}
+	if l.seen[whole] {
+		return false
+	}
+	if len(c.Attributes) == 0 {
+		l.seen[whole] = true
+		return true
+	}
+	for _, name := range c.Attributes {
+		part := loss{write: write, attribute: name}
+		isNew = isNew || !l.seen[part]
+		l.seen[part] = true
+	}
+	return isNew
 }
 
 // source is a node, and the region that it is asked about: "" for its own.
@@ -143,8 +171,8 @@ func (l *listing) read(ctx context.Context, s source) (server.Conflicts, error) 
 		}
 		*j = journal{from: found.Next}
 		for _, c := range found.Conflicts {
-			if id := fmt.Sprint(string(c.Key), c.Lost.Region, c.Lost.Version); !l.seen[id] && (l.skip == nil || !l.skip(c)) {
-				l.seen[id], l.rows = true, append(l.rows, c)
+			if (l.skip == nil || !l.skip(c)) && l.remember(c) {
+				l.rows = append(l.rows, c)
 			}
 		}
 		if !found.More {
@@ -197,13 +225,17 @@ func (l *listing) showRows() error {
 		return nil
 	}
 	table := tabwriter.NewWriter(l.out, 0, 0, 2, ' ', 0)
-	if first := len(rows) > 0 && len(rows) == len(l.seen); first {
+	if len(rows) > 0 && !l.hasHeader {
+		l.hasHeader = true
 		fmt.Fprintln(table, "WRITTEN (UTC)\tREGION\tLOST TO\tLATER BY\tKEY\tLOST WRITE")
 	}
 	for _, c := range rows {
 		lost := "(delete)"
 		if item := string(c.Item); item != "null" {
 			lost = item
+		}
+		if len(c.Attributes) > 0 {
+			lost = fmt.Sprintf("only %q of %s", c.Attributes, lost)
 		}
 		if c.Equal {
 			lost += " (same result as the winner)"

@@ -2,8 +2,10 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -40,5 +42,38 @@ func TestConflictsReportsDroppedRecords(t *testing.T) {
 		if len(got) != len(want) || !strings.HasPrefix(got[i], want[i]) {
 			t.Fatalf("the notices are %q, want %q", got, want)
 		}
+	}
+}
+
+func TestConflictsListsEachLostAttribute(t *testing.T) {
+	const record = `{"key":%q,"item":{},"lost":{"region":"eu","version":"1.0"},"attributes":[%s]}`
+	records := func(keysAndNames ...string) string {
+		var all []string
+		for pair := range slices.Chunk(keysAndNames, 2) {
+			all = append(all, fmt.Sprintf(record, pair[0], pair[1]))
+		}
+		return `"conflicts":[` + strings.Join(all, ",") + "]"
+	}
+	pages := map[string]string{
+		"":   `"region":"eu","replicas":["us"],` + records("k", `"a","b"`, "whole", ""),
+		"us": `"region":"us",` + records("k", `"a"`, "k", `"c"`, "whole", `"a"`),
+	}
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprintf(w, "{%s}", pages[r.URL.Query().Get("region")])
+	}))
+	defer node.Close()
+	t.Setenv("AWS_ACCESS_KEY_ID", "key")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
+	var out strings.Builder
+	l := newListing()
+	l.endpoints, l.table, l.out, l.warnings = []string{node.URL}, "orders", &out, io.Discard
+	if err := l.list(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	want := []string{"LOST WRITE", `"k" only ["a" "b"] of {}`, `"whole" {}`, `"k" only ["c"] of {}`}
+	got := strings.Split(strings.TrimSpace(out.String()), "\n")
+	if !slices.EqualFunc(got, want, func(line, end string) bool { return strings.HasSuffix(strings.Join(strings.Fields(line), " "), end) }) {
+		t.Errorf("the listing is:\n%s", &out)
 	}
 }

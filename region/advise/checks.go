@@ -158,9 +158,10 @@ func conflicts(o *Observation, _ *Resource) Result {
 	case o.Metrics.missing():
 		return o.Metrics.result()
 	case o.Conflicts > 0:
-		return n.result(Finding, "This region detected %s in %.0f write units. Each time, the last writer won and the other write was lost.",
+		return n.result(Finding, "This region detected %s in %.0f write units. Each time, the last writer won and all or part of the other write was lost.",
 			count(int64(o.Conflicts), "conflict"), units).
-			advise(`Write each item in one region only, or use multi-region strong consistency. "roundtable conflicts %s" lists the lost writes.`, o.Table)
+			advise(`Write each item in one region only, or use multi-region strong consistency. Attribute-level merge keeps `+
+				`increments, and updates of different attributes. "roundtable conflicts %s" lists the lost writes.`, o.Table)
 	case units < minSamples:
 		return n.result(InsufficientData, "Saw %s; needs %d.", count(int64(units), "write unit"), minSamples)
 	}

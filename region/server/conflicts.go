@@ -5,8 +5,10 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"slices"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/internal/route"
@@ -53,6 +55,9 @@ type Conflict struct {
 	// Attributes names the attributes of Item that were lost, in a table with attribute-level merge.
 	// It is empty if the whole write was lost.
 	Attributes []string `json:"attributes,omitempty"`
+	// Counters names the lost attributes that are now counters of the table. Item has their values as
+	// one region saw them, not the increments that were lost.
+	Counters []string `json:"counters,omitempty"`
 }
 
 // Write says where and when something was written. The last digits of Version tell writes of
@@ -67,13 +72,18 @@ func writeOf(v version.Version) Write {
 	return Write{Region: v.Region, At: time.UnixMilli(v.Time.Millis()).UTC(), Version: v.Time.String()}
 }
 
-func conflictOf(table string, c *link.Conflict) Conflict {
+func conflictOf(t *catalog.Table, c *link.Conflict) Conflict {
 	shown := Conflict{
-		Table: table, Key: awsjson.AppendItem(nil, c.Key), Met: time.UnixMilli(c.MetMillis).UTC(),
+		Table: t.Name, Key: awsjson.AppendItem(nil, c.Key), Met: time.UnixMilli(c.MetMillis).UTC(),
 		Won: writeOf(c.Won), Lost: writeOf(c.Lost), Item: json.RawMessage("null"), Equal: c.Equal, Attributes: c.Attributes,
 	}
 	if c.Item != nil {
 		shown.Item = awsjson.AppendItem(nil, c.Item)
+	}
+	for _, name := range t.Merge.CounterNames() {
+		if len(c.Attributes) == 0 || slices.Contains(c.Attributes, name) {
+			shown.Counters = append(shown.Counters, name)
+		}
 	}
 	return shown
 }
@@ -116,7 +126,7 @@ func conflicts(ctx context.Context, o Options, table, region, from string) (Conf
 		out.Dropped = &DroppedConflicts{Count: j.Dropped.Count, Exact: j.Dropped.Exact}
 	}
 	for i := range j.Conflicts {
-		out.Conflicts[i] = conflictOf(t.Name, &j.Conflicts[i])
+		out.Conflicts[i] = conflictOf(t, &j.Conflicts[i])
 	}
 	return out, nil
 }
