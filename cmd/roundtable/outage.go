@@ -88,6 +88,7 @@ type lateWrite struct {
 	Key           json.RawMessage `json:"key"`
 	Written       server.Write    `json:"written"`
 	OverwrittenBy *server.Write   `json:"overwrittenBy,omitempty"`
+	Merged        []string        `json:"merged,omitempty"`
 	Current       json.RawMessage `json:"current"`
 }
 
@@ -165,14 +166,17 @@ func (r *outageReport) printLate(writes []lateWrite) error {
 		fmt.Fprintln(table, "WRITTEN (UTC)\tREGION\tLATE WRITE\tKEY")
 	}
 	for _, w := range writes {
-		state := "current"
+		state, kept := "current", ""
+		if len(w.Merged) > 0 {
+			state, kept = "merged", fmt.Sprintf(" (still in %q)", w.Merged)
+		}
 		if w.OverwrittenBy != nil {
 			state = "overwritten"
 		}
 		if string(w.Current) == "null" {
 			state += " (deleted)"
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", w.Written.At.Format(writeTimeLayout), w.Written.Region, state, w.Key)
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s%s\n", w.Written.At.Format(writeTimeLayout), w.Written.Region, state, w.Key, kept)
 	}
 	return table.Flush()
 }

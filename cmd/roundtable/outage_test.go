@@ -25,7 +25,7 @@ func TestOutageReport(t *testing.T) {
 		answers := map[string]string{
 			"/outage/orders ":         plan,
 			"/outage/orders/writes ":  `"writes":[{"key":"first","current":null}],"next":"2"`,
-			"/outage/orders/writes 2": `"writes":[{"key":"second","overwrittenBy":{},"current":{}}]`,
+			"/outage/orders/writes 2": `"writes":[{"key":"second","overwrittenBy":{},"current":{}},{"key":"third","merged":["a"],"current":{}}]`,
 			"/conflicts/orders ":      `"region":"eu","replicas":["us"],` + log,
 			"/conflicts/orders us":    `"region":"us",` + log,
 		}
@@ -47,7 +47,7 @@ func TestOutageReport(t *testing.T) {
 		return strings.Join(strings.Fields(out.String()), " "), err
 	}
 	out, err := run(nil)
-	for _, want := range []string{`current (deleted) "first"`, `overwritten "second"`, "loser", "beaten"} {
+	for _, want := range []string{`current (deleted) "first"`, `overwritten "second"`, `merged "third" (still in ["a"])`, "loser", "beaten"} {
 		if err != nil || strings.Count(out, want) != 1 || strings.Contains(out, "unrelated") {
 			t.Errorf("want %s once, got %s, %v", want, out, err)
 		}

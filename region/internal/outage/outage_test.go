@@ -12,7 +12,9 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/replication"
@@ -32,6 +34,7 @@ type answer struct {
 	Writes  []struct {
 		Key           struct{ PK struct{ S string } }
 		OverwrittenBy struct{ Region string }
+		Merged        []string
 		Current       map[string]any
 	}
 	Rewritten int
@@ -111,6 +114,40 @@ func TestLateWrites(t *testing.T) {
 			}
 			if !maps.Equal(got, want) || rewritten != 1 {
 				t.Fatalf("%s lists %d writes and %d rewritten items, want %d and 1: %q", node, len(got), rewritten, len(want), got)
+			}
+		}
+	})
+}
+
+func TestMergedWrites(t *testing.T) {
+	processtest.Run(t, processtest.Options{Regions: map[string]int{"eu": 4, "us": 1}, Partitions: 1}, func(t *testing.T, d *processtest.Deployment) {
+		eu, us := d.At("eu"), d.At("us")
+		eu.CreateTable("orders", func(in *dynamodb.CreateTableInput) {
+			in.Tags = []types.Tag{
+				{Key: aws.String(catalog.ConflictResolutionTag), Value: aws.String(catalog.ResolveByAttribute)},
+				{Key: aws.String(catalog.CountersTag), Value: aws.String("n")},
+			}
+		})
+		eu.AddReplicas("orders", "us")
+		update := func(n *processtest.Node, pk, expression string) {
+			must(n.Client.UpdateItem(t.Context(), &dynamodb.UpdateItemInput{
+				TableName: aws.String("orders"), Key: key(pk), UpdateExpression: &expression,
+				ExpressionAttributeValues: processtest.Item{":v": &types.AttributeValueMemberN{Value: "1"}},
+			}))
+		}
+		update(us, "merged", "SET a = :v, b = :v ADD n :v")
+		update(us, "overwritten", "SET a = :v")
+		d.Await("the items arrive", func() bool { return len(eu.Scan("orders")) == 2 })
+		update(eu, "merged", "SET b = :v ADD n :v")
+		update(eu, "overwritten", "SET a = :v")
+		time.Sleep(time.Second)
+		for _, node := range d.NodesOf("eu") {
+			got := map[string]string{}
+			for _, w := range get(d, node, "orders/writes?source=us&since=1h&until=0s").Writes {
+				got[w.Key.PK.S] = fmt.Sprint(w.OverwrittenBy.Region, w.Merged)
+			}
+			if want := map[string]string{"merged": "[a n]", "overwritten": "eu[]"}; !maps.Equal(got, want) {
+				t.Errorf("%s lists %q, want %q", node, got, want)
 			}
 		}
 	})

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -37,6 +38,8 @@ type lateWrite struct {
 	Key           json.RawMessage `json:"key"`
 	Written       write           `json:"written"`
 	OverwrittenBy *write          `json:"overwrittenBy,omitempty"`
+	// Merged names the attributes that still hold the write, if a newer one was merged with it.
+	Merged []string `json:"merged,omitempty"`
 	// Current is the item as it is now, or null if it is deleted.
 	Current json.RawMessage `json:"current"`
 }
@@ -100,13 +103,34 @@ func (out *page) add(t *catalog.Table, p period, state *machine.Stored) error {
 	}
 	late := lateWrite{Key: awsjson.AppendItem(nil, item.Encode(key)), Written: writeOf(v)}
 	if v != state.Version {
-		late.OverwrittenBy = new(writeOf(state.Version))
+		if late.Merged, err = attributesOf(v, state, key); err != nil {
+			return err
+		}
+		if late.Merged == nil {
+			late.OverwrittenBy = new(writeOf(state.Version))
+		}
 	}
 	if state.Exists {
 		late.Current = awsjson.AppendItem(nil, state.Item)
 	}
 	out.Writes = append(out.Writes, late)
 	return nil
+}
+
+// attributesOf lists the attributes of a merged item that a write has set, removed or added to, and
+// that nothing has replaced since. It leaves out the key, which every update writes.
+func attributesOf(v version.Version, state *machine.Stored, key item.Item) (names []string, _ error) {
+	if state.Metadata == nil {
+		return nil, nil
+	}
+	sources, err := machine.AttributeSources(state)
+	for _, s := range sources {
+		counted := slices.ContainsFunc(s.Increments, func(added machine.Increments) bool { return added.Last == v })
+		if (s.Version == v || counted) && key.Get(s.Name).IsZero() {
+			names = append(names, s.Name)
+		}
+	}
+	return names, err
 }
 
 // lastWrite returns a region's newest version that a state is or has replaced, or zero.
