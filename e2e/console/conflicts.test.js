@@ -29,6 +29,12 @@ await Promise.all([
   createGlobal("large", [eu]),
   createGlobal("guarded", [eu]),
   createGlobal("full", [eu]),
+  createGlobal("merged", [eu], {
+    Tags: [
+      { Key: "roundtable:conflict-resolution", Value: "attribute" },
+      { Key: "roundtable:counters", Value: "likes votes" },
+    ],
+  }),
   us.createTable("regional"),
 ]);
 
@@ -281,6 +287,59 @@ async function droppedRecords(t) {
   assert.equal(await page.getByText(/us-east-1 (has dropped|cannot tell)/).count(), 0);
 }
 
+async function mergedItem(t) {
+  const update = (node, UpdateExpression, N) =>
+    node.dynamodb("UpdateItem", {
+      TableName: "merged",
+      Key: key("ann"),
+      UpdateExpression,
+      ExpressionAttributeValues: { ":v": { N } },
+    });
+  const holds = (numbers) =>
+    eventually(async () => {
+      const item = { ...key("ann"), ...Object.fromEntries(Object.entries(numbers).map(([name, N]) => [name, { N }])) };
+      for (const node of [us, eu]) assert.deepEqual(await get(node, "ann", "merged"), item);
+      return true;
+    }, "both regions to have the merged item");
+  await put(us, "ann", { likes: { N: "10" } }, "merged");
+  await holds({ likes: "10" });
+  await whilePaused(async () => {
+    await update(eu, "SET city = :v, phone = :v ADD likes :v, votes :v", "1");
+    await later(() => update(us, "SET city = :v, email = :v, votes = :v ADD likes :v", "2"));
+  }, "merged");
+  const merged = { city: "2", email: "2", likes: "13", phone: "1", votes: "2" };
+  await holds(merged);
+
+  const page = await open(t, "merged");
+  await panel(page, "Lost writes").getByText("Only city, votes").waitFor();
+  await listed(page, "ann").click();
+  await comparison(page).getByText("Counters are not written back: votes.").waitFor();
+  assert.deepEqual(await texts(comparison(page).getByRole("rowheader")), [
+    "pk key",
+    "city ≠ differs",
+    "votes ≠ differs",
+  ]);
+  await confirmed(page, "Write the loser back", "Write back");
+  await holds({ ...merged, city: "1" });
+
+  await page.goto("./#/tables/merged/details");
+  await panel(page, "Settings").getByText("Per attribute").waitFor();
+  await panel(page, "Settings").getByText("likes votes").waitFor();
+
+  await page.goto("./#/tables/merged/items");
+  await page.getByRole("button", { name: /ann/ }).click();
+  await page.getByText("Which region wrote each attribute").click();
+  const rows = page.getByRole("table", { name: "Attribute sources" }).locator("tbody tr");
+  await rows.first().waitFor();
+  const sources = await texts(rows);
+  assert.deepEqual(
+    sources.map((row) => /^(\w+) ?(us-east-1|eu-west-1)/.exec(row)?.slice(1).join(" ")),
+    ["city us-east-1", "email us-east-1", "likes us-east-1", "phone eu-west-1", "votes us-east-1"],
+  );
+  assert.match(sources[2], /base 10.*eu-west-1 \+1 .*us-east-1 \+2 /);
+  await screenshots(page, "items-sources");
+}
+
 async function largeConflicts(t) {
   const count = 44;
   await whilePaused(async () => {
@@ -350,6 +409,7 @@ describe("three regions", { concurrency: true }, () => {
     );
   });
   test("a conflict is created with any key type, and an earlier pause stays", createConflict);
+  test("a merged item shows its sources, and only lost attributes are written back", mergedItem);
   test("large conflicts make the list partial", largeConflicts);
   test("dropped records and equal results are reported", droppedRecords);
   test("a user without permission is told so and pauses nothing", denied);

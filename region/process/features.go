@@ -10,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/imports"
 	"github.com/roundtabledb/roundtable/region/insights"
 	"github.com/roundtabledb/roundtable/region/integrations"
+	"github.com/roundtabledb/roundtable/region/internal/attributes"
 	"github.com/roundtabledb/roundtable/region/internal/consumers"
 	"github.com/roundtabledb/roundtable/region/internal/drill"
 	"github.com/roundtabledb/roundtable/region/internal/failover"
@@ -47,6 +48,7 @@ func (p *Process) features() []service.Feature {
 		replicationmetrics.Feature,
 		failover.Feature(c.Tuning.WatermarkInterval),
 		outage.Feature,
+		attributes.Feature,
 		upgrade.Feature,
 		p.store.feature,
 

@@ -48,7 +48,7 @@ func must(t *testing.T, err error) {
 type call struct {
 	// node is "eu" by default, and region, for which the request is signed, the node's.
 	node, region, key string
-	// path is for a GET request. Otherwise body is sent to the API, with an operation unless it is for STS.
+	// path is for an operator route: GET, or POST with a body. Otherwise body is sent to the API, with an operation unless it is for STS.
 	path, operation, body string
 	// command omits the console's header.
 	command bool
@@ -65,7 +65,9 @@ func (c call) run(t *testing.T, d *processtest.Deployment) []byte {
 	service := "roundtable"
 	switch {
 	case c.path != "":
-		r.Method = http.MethodGet
+		if c.body == "" {
+			r.Method = http.MethodGet
+		}
 	case c.operation != "":
 		service = "dynamodb"
 		r.Header.Set("Content-Type", "application/x-amz-json-1.0")
@@ -108,6 +110,7 @@ func TestSignedInUsers(t *testing.T) {
 		d.At("eu").CreateTable("orders")
 		d.At("eu").AddReplicas("orders", "us")
 		const orders = `{"TableName": "orders"}`
+		const item = `{"key": {"pk": {"S": "private-key"}}}`
 		for _, c := range []call{
 			{path: "/console/config", status: 200, text: `"signIn":true,"regions":["eu","us"],"routing":false,"apiRefusal":""`},
 			{key: "viewer", body: "Action=GetCallerIdentity&Version=2011-06-15", status: 200, text: "user/viewer"},
@@ -134,6 +137,14 @@ func TestSignedInUsers(t *testing.T) {
 			{path: "/outage/orders/writes?source=us&since=1h&until=0s", key: "operator", status: 200},
 			{path: "/outage/orders/writes?source=us&since=1h&until=0s", key: "tenant", status: 403, text: "dynamodb:GetItem"},
 			{path: "/outage/orders/writes?source=us&since=1h&until=0s", key: "owner", status: 403, text: "may show any item"},
+			{path: "/attributes/orders", body: item, key: "key", status: 200, text: `"exists":false`},
+			{path: "/attributes/orders", body: item, key: "viewer", status: 403, text: "roundtable:ReadConflicts"},
+			{path: "/attributes/orders", body: item, key: "operator", status: 403, text: "dynamodb:GetItem"},
+			{path: "/attributes/orders", body: item, key: "tenant", status: 403, text: "dynamodb:GetItem"},
+			{path: "/attributes/orders", body: item, key: "owner", status: 403, text: "may show any item"},
+			{path: "/attributes/orders", body: `{"key": 1}`, key: "key", status: 400, text: "the body must be"},
+			{path: "/attributes/orders", body: `{"key": {}}`, key: "key", status: 400},
+			{path: "/attributes/absent", body: item, key: "key", status: 400, text: "not found"},
 
 			{path: "/advice/orders", key: "operator", status: 403, text: "dynamodb:DescribeTable"},
 			{path: "/advice/absent", key: "key", status: 400, text: "not found"},
@@ -146,6 +157,9 @@ func TestSignedInUsers(t *testing.T) {
 	})
 	events, err := os.ReadFile(auditLog)
 	must(t, err)
+	if strings.Contains(string(events), "private-key") {
+		t.Errorf("the audit log has an item's key:\n%s", events)
+	}
 	for _, operation := range []string{"DeleteTable", "GET /partitions/orders", "GET /hot-keys/orders", "GET /outage/orders", "GetMetricData"} {
 		if !regexp.MustCompile(`user/viewer".*"source":"127.0.0.1".*"operation":"` + operation + `".*"outcome":"(Forbidden|AccessDeniedException)"`).Match(events) {
 			t.Errorf("the denial of %s is not in the audit log:\n%s", operation, events)

@@ -6,7 +6,7 @@ import { attributeOf, differingNames, nameText, outcomeUnknown, replaceItem, Val
 import { useLoad } from "../../lib/load.js";
 import { html, useEffect, useMemo, useRef, useState } from "../../lib/preact.js";
 import { Badge, confirm, ErrorNotice, Notice, Panel, toast, useAction } from "../../lib/ui.js";
-import { summary } from "./list.js";
+import { nameList, summary } from "./list.js";
 
 /** @typedef {import("../../lib/types.js").Item} Item */
 /** @typedef {import("../../lib/types.js").TableDescription} TableDescription */
@@ -53,6 +53,25 @@ async function readCurrent(table, conflict, arrived, signal) {
   return read(config.region, arrived, signal);
 }
 
+/**
+ * Returns the item that a write-back leaves. It keeps the attributes that were not lost. It also keeps
+ * counters, because assigning one would discard the increments that did count.
+ * @param {Conflict} conflict
+ * @param {Item | null} current
+ * @returns {Item | null}
+ */
+function restoredItem({ key, item: loser, attributes, counters = [] }, current) {
+  if (!attributes && !(loser && current)) return loser;
+  const restored = new Map(Object.entries(current ?? key));
+  for (const name of attributes ?? differingNames(current, loser)) {
+    if (counters.includes(name)) continue;
+    const value = attributeOf(loser, name);
+    if (value) restored.set(name, value);
+    else restored.delete(name);
+  }
+  return current || restored.size > Object.keys(key).length ? Object.fromEntries(restored) : null;
+}
+
 /** @param {{name: string, winner: Item | null, loser: Item | null, differs: boolean, isKey: boolean}} props */
 function AttributeRow({ name, winner, loser, differs, isKey }) {
   const values = [attributeOf(winner, name), attributeOf(loser, name)];
@@ -70,11 +89,12 @@ function AttributeRow({ name, winner, loser, differs, isKey }) {
   </tr>`;
 }
 
-/** @param {{conflict: Conflict, current: Current, differing: Set<string>}} props */
-function Sides({ conflict, current, differing }) {
-  const { key, won, lost, item: loser } = conflict;
+/** @param {{conflict: Conflict, current: Current}} props */
+function Sides({ conflict, current }) {
+  const { key, won, lost, item: loser, attributes } = conflict;
+  const differing = useMemo(() => new Set(differingNames(current.item, loser)), [current.item, loser]);
   const [limit, setLimit] = useState(attributesPerPage);
-  const names = [...new Set([...Object.keys(key), ...differing, ...Object.keys(loser ?? {})])];
+  const names = [...new Set([...Object.keys(key), ...(attributes ?? [...differing, ...Object.keys(loser ?? {})])])];
   return html`<table class="conflict-sides" aria-label="Attributes of winner and loser">
       <thead>
         <tr>
@@ -87,7 +107,7 @@ function Sides({ conflict, current, differing }) {
           <th scope="col" class="loser">
             <strong>Loser: ${lost.region}</strong>
             <span>Written ${time(lost.at)}</span>
-            <span>${loser ? "Below: the item as it was written" : html`<b>Deleted the item</b>`}</span>
+            <span>${attributes ? "Below: the lost attributes" : loser ? "Below: the item as it was written" : html`<b>Deleted the item</b>`}</span>
           </th>
         </tr>
       </thead>
@@ -107,19 +127,23 @@ function Sides({ conflict, current, differing }) {
 }
 
 /**
- * Asks, and replaces the item that is shown with the loser. It reports whether it did.
+ * Asks, and restores what was lost in the item that is shown. It reports whether it did.
  * @param {TableDescription} table
  * @param {Conflict} conflict
  * @param {Current} current
  */
 async function writeBack(table, conflict, current) {
-  const effect = conflict.item
-    ? `The lost write from ${conflict.lost.region} replaces the whole item ${summary(conflict.key)} in ${current.region}.`
+  const restored = restoredItem(conflict, current.item);
+  const partial = conflict.attributes || (conflict.counters && current.item);
+  const names = differingNames(current.item ?? conflict.key, restored);
+  const part = partial ? `only ${nameList(names)} of the item` : "the whole item";
+  const effect = restored
+    ? `The lost write from ${conflict.lost.region} replaces ${part} ${summary(conflict.key)} in ${current.region}.`
     : `The lost write was a deletion, so the item ${summary(conflict.key)} is deleted in ${current.region}.`;
   const confirmed = await confirm({
-    title: conflict.item ? "Write the loser back?" : "Delete the item?",
+    title: restored ? "Write the loser back?" : "Delete the item?",
     body: `${effect} The change replicates to all regions, and the current values are not kept.`,
-    action: conflict.item ? "Write back" : "Delete item",
+    action: restored ? "Write back" : "Delete item",
     danger: true,
   });
   if (!confirmed) return false;
@@ -127,8 +151,8 @@ async function writeBack(table, conflict, current) {
   const options = { region: current.region };
   const now = await getItem(table.TableName, conflict.key, options);
   if (differingNames(now, current.item).length > 0) throw new ItemChanged();
-  await replaceItem(table, current.item, conflict.item, options);
-  toast(conflict.item ? "The loser was written back." : "The item was deleted.");
+  await replaceItem(table, current.item, restored, options);
+  toast(restored ? "The loser was written back." : "The item was deleted.");
   return true;
 }
 
@@ -137,8 +161,12 @@ async function writeBack(table, conflict, current) {
  *   onWriteBack: () => void, onReload: () => void}} props
  */
 function Difference({ conflict, current, busy, error, onWriteBack, onReload }) {
-  const differing = useMemo(() => new Set(differingNames(current.item, conflict.item)), [current.item, conflict.item]);
-  const disabled = busy || differing.size === 0;
+  const nothingToWrite = useMemo(
+    () => differingNames(current.item, restoredItem(conflict, current.item)).length === 0,
+    [current.item, conflict],
+  );
+  const disabled = busy || nothingToWrite;
+  const counters = conflict.attributes || (conflict.item && current.item) ? conflict.counters : undefined;
   const changed =
     error instanceof ItemChanged || (error instanceof ApiError && error.code === "ConditionalCheckFailedException");
   return html`<div class="stack">
@@ -151,17 +179,26 @@ function Difference({ conflict, current, busy, error, onWriteBack, onReload }) {
     }
     ${
       current.hasWinner &&
-      differing.size === 0 &&
+      nothingToWrite &&
+      !counters &&
       !conflict.equal &&
       html`<${Notice} tone="ok">The item now matches the losing write. There is nothing to write back.<//>`
     }
     ${
       conflict.equal &&
       html`<${Notice} tone="warn">
-        Both writes left the same item. If they were increments, only one of them counted, and writing the loser back does not repair that.
+        Both writes left the same ${conflict.attributes ? "values" : "item"}. If they were increments, only one of them counted, and writing the loser back does not repair that.
       <//>`
     }
-    <${Sides} conflict=${conflict} current=${current} differing=${differing} />
+    ${conflict.attributes && html`<p>Lost attributes: ${nameList(conflict.attributes)}. A write-back changes no others.</p>`}
+    ${
+      counters &&
+      html`<${Notice} tone="warn">
+        Counters are not written back: ${nameList(counters)}. The log has the value that the loser saw, not its increments,
+        and assigning that would discard those of other regions. Correct a counter with <code>ADD</code>.
+      <//>`
+    }
+    <${Sides} conflict=${conflict} current=${current} />
     <p class="muted">
       The log keeps only the losing write. The winner's side is a consistent read in ${current.region} at${" "}
       ${time(current.readAt)}, and includes any later write or deletion.

@@ -81,6 +81,23 @@ function DroppedRecords({ region, dropped }) {
 }
 
 /**
+ * Returns attribute names as one short line.
+ * @param {string[]} names
+ */
+export function nameList(names) {
+  const shown = names.slice(0, 5).map((name) => truncate(nameText(name), 40));
+  return shown.join(", ") + (names.length > shown.length ? ` and ${count(names.length - shown.length)} more` : "");
+}
+
+/** @param {Conflict} conflict */
+function lostWrite({ key, item, attributes, equal }) {
+  if (!item && !attributes) return html`<em>Deletion</em>`;
+  const text = attributes ? `Only ${nameList(attributes)}` : summary(item ?? {}, key) || "Only the key";
+  return html`<span class="mono conflict-summary">${text}</span>
+    ${equal && html`<${Badge} tone="neutral">same result<//>`}`;
+}
+
+/**
  * @param {string | undefined} openID
  * @param {(conflict: Conflict) => void} onOpen
  * @returns {{title: string, numeric?: boolean, cell: (conflict: Conflict) => import("../../lib/preact.js").VNode | string}[]}
@@ -96,14 +113,7 @@ function columns(openID, onOpen) {
     { title: "Winner", cell: (c) => c.won.region },
     { title: "Loser", cell: (c) => c.lost.region },
     { title: "Later by", numeric: true, cell: (c) => duration(Date.parse(c.won.at) - Date.parse(c.lost.at)) },
-    {
-      title: "Lost write",
-      cell: (c) =>
-        c.item
-          ? html`<span class="mono conflict-summary">${summary(c.item, c.key) || "Only the key"}</span>
-              ${c.equal && html`<${Badge} tone="neutral">same result<//>`}`
-          : html`<em>Deletion</em>`,
-    },
+    { title: "Lost write", cell: lostWrite },
   ];
 }
 
@@ -125,7 +135,8 @@ export function ConflictList({ table, remotes, log, add, openID, onOpen }) {
   return html`<${Panel} title="Lost writes" actions=${html`<${ManualLink} page="CONFLICTS.md#list-lost-writes">About conflicts<//>`}>
     <div class="stack conflict-list">
       <p class="muted">
-        When two regions write an item before either receives the other's write, the last writer wins. Select a key to compare.
+        When two regions write an item before either receives the other's write, the last writer wins: the whole item,
+        or with attribute-level merge each attribute. Select a key to compare.
       </p>
       ${regions.map((region) => html`<${RegionLog} key=${region} ...${{ table, region, add, onComplete }} />`)}
       ${

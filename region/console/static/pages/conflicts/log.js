@@ -4,7 +4,12 @@ import { operator } from "../../lib/api.js";
 
 /** @typedef {import("../../lib/types.js").Item} Item */
 /** @typedef {{region: string, at: string, version: string}} Write */
-/** @typedef {{key: Item, won: Write, lost: Write, item: Item | null, equal?: boolean}} ConflictRecord item is the loser, null for a deletion */
+/**
+ * item is the loser, null for a deletion. If attributes is set, only those were lost. counters are
+ * the table's counters among what was lost.
+ * @typedef {{key: Item, won: Write, lost: Write, item: Item | null, equal?: boolean, attributes?: string[],
+ *   counters?: string[]}} ConflictRecord
+ */
 /** @typedef {{count: number, exact: boolean}} Dropped */
 /** @typedef {{conflicts: ConflictRecord[], next: string, more: boolean, dropped?: Dropped}} Page */
 /** @typedef {ConflictRecord & {id: string, size: number, recordedIn: string[]}} Conflict */
@@ -45,7 +50,8 @@ export class ConflictLog {
     const byID = new Map(this.conflicts.map((conflict) => [conflict.id, conflict]));
     let total = 0;
     for (const record of records) {
-      const id = JSON.stringify([record.key, record.lost.region, record.lost.version]);
+      // One write can lose different attributes to different regions.
+      const id = JSON.stringify([record.key, record.lost.region, record.lost.version, record.attributes]);
       const size = id.length + JSON.stringify(record.item).length;
       total += size;
       // One write can lose to writes of several regions. The latest of them is the winner.

@@ -30,8 +30,16 @@ function General({ table }) {
   return html`<${Panel} title="General"><${Facts} rows=${rows} /><//>`;
 }
 
-/** @param {{table: Table}} props */
-function Settings({ table }) {
+/** @param {Tag[]} tags */
+function conflictResolution(tags) {
+  const tag = (/** @type {string} */ name) => tags.find(({ Key }) => Key === `roundtable:${name}`)?.Value;
+  const merges = tag("conflict-resolution") === "attribute";
+  const link = html`<${ManualLink} page="attribute-merge.md">${merges ? "Per attribute" : "Per item"}<//>`;
+  return [["Conflict resolution", link], ...(merges ? [["Counters", tag("counters") || "None"]] : [])];
+}
+
+/** @param {{table: Table, tags?: Tag[]}} props tags are given for a table whose writes can conflict */
+function Settings({ table, tags }) {
   const kmsKey = table.SSEDescription?.KMSMasterKeyArn;
   const encryption = html`${kmsKey ? html`<span class="mono">${kmsKey}</span>` : "No KMS key."}${" "}
     <${ManualLink} page="encryption.md#encryption-at-rest">Encryption at rest is set per node<//>`;
@@ -41,6 +49,7 @@ function Settings({ table }) {
     ["Write capacity", capacity(table, table, "Write")],
     ["Table class", table.TableClassSummary?.TableClass === "STANDARD_INFREQUENT_ACCESS" ? "Standard-IA" : "Standard"],
     ["Encryption", encryption],
+    ...(tags ? conflictResolution(tags) : []),
   ];
   return html`<${Panel} title="Settings"><${Facts} rows=${rows} /><//>`;
 }
@@ -96,7 +105,7 @@ export default function Details({ table, reload }) {
     }
     <div class="details-cards">
       <${General} table=${table} />
-      <${Settings} table=${table} />
+      <${Settings} table=${table} tags=${replicated ? tags.data : undefined} />
       <${TimeToLive} table=${table} />
       <${Tags} load=${tags} />
     </div>

@@ -86,7 +86,7 @@ function AddDialog({ table, reload, onClose }) {
     <${Form} action="Add" submit=${add} onCancel=${onClose}>
       <${Select} label="Region" options=${regions.map((name) => [name, name])} value=${region} onValue=${setChosen} />
       <p class="muted">
-        All items are copied to ${region}. Writes then replicate in the background, and the last writer wins.${" "}
+        All items are copied to ${region}. Writes then replicate in the background, and by default the last writer wins.${" "}
         ${!table.StreamSpecification?.StreamEnabled && "The table gets a stream, which stays on while it has replicas. "}
         ${
           !isOnDemand(table) &&
@@ -156,7 +156,7 @@ function Members({ table, tags, onRemove }) {
   const strong = table.MultiRegionConsistency === "STRONG";
   const consistency = strong
     ? html`<${ManualLink} page="strong-tables.md">Strong consistency<//>: a write is acknowledged once two regions have it.`
-    : html`<${ManualLink} page="global-tables.md">Eventual consistency<//>: writes replicate in the background, and the last writer wins.`;
+    : html`<${ManualLink} page="global-tables.md">Eventual consistency<//>: writes replicate in the background, and by default the last writer wins.`;
   const members = [{ region: config.region, role: "Replica (this region)", status: table.TableStatus }, ...others];
   const writers = tags?.find((tag) => tag.Key === "roundtable:write-regions")?.Value.split(/\s+/);
   const hasWriter = members.some((m) => writers?.includes(m.region));

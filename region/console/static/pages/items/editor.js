@@ -6,6 +6,7 @@ import { html, useEffect, useLayoutEffect, useState } from "../../lib/preact.js"
 import { confirm, Dialog, ErrorNotice, Notice, toast } from "../../lib/ui.js";
 import { ConflictView } from "./conflict.js";
 import { AttributeForm, onValue } from "./form.js";
+import { AttributeSources } from "./sources.js";
 import { readItem, useDraft, useWrites } from "./state.js";
 import { messageOf } from "./validate.js";
 
@@ -124,6 +125,7 @@ export function Editor({ table, region, item, resumed, kept, onClose }) {
     <div class="stack item-editor">
       ${conflict && html`<${ConflictView} conflict=${conflict} busy=${busy} onOverride=${override} onLoad=${loadCurrent} />`}
       <fieldset class="stack" disabled=${busy}><${DraftView} draft=${draft} onChange=${edit} onSwitch=${switchView} /></fieldset>
+      ${before && html`<${AttributeSources} table=${table} region=${region} item=${before} />`}
       <div class="stack item-footer">
         ${copy && html`<${Notice} tone="warn">A key cannot be changed. Saving creates a new item and keeps the original.<//>`}
         ${problem && html`<${Notice} tone="bad">${problem}<//>`}
