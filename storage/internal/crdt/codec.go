@@ -121,19 +121,20 @@ type decoder struct {
 	codec.Reader
 	regions []string
 	newest  version.Version
+	memory  *arena
 }
 
 // decodeMetadata decodes the metadata of a state with the version newest. The result shares memory with b.
-func decodeMetadata(b []byte, newest version.Version) (metadata, error) {
+func decodeMetadata(b []byte, newest version.Version, memory *arena) (metadata, error) {
 	var regions [8]string
-	d := decoder{Reader: codec.Reader{Rest: b}, regions: regions[:0], newest: newest}
+	d := decoder{Reader: codec.Reader{Rest: b}, regions: regions[:0], newest: newest, memory: memory}
 	flags := d.flags(metadataFlags)
 	m := metadata{base: d.version(), since: d.version(), emptyBase: flags&flagEmptyBase != 0}
 	if m.since.Newer(m.base) || m.since == newest {
 		d.Fail("invalid base")
 	}
 	count := d.Uvarint()
-	m.attributes = make([]attribute, 0, min(count, 64)+2)
+	m.attributes = memory.makeAttributes(int(min(count, 64)) + 2)
 	for ; count > 0 && !d.Failed(); count-- {
 		a := d.attribute()
 		if n := len(m.attributes); n > 0 && bytes.Compare(m.attributes[n-1].name, a.name) >= 0 {
@@ -169,7 +170,8 @@ func (d *decoder) attribute() attribute {
 	if flags&flagSums == 0 {
 		return a
 	}
-	for count := d.Uvarint(); count > 0 && !d.Failed(); count-- {
+	count := d.Uvarint()
+	for a.sums = d.memory.makeSums(int(min(count, 8))); count > 0 && !d.Failed(); count-- {
 		flags := d.flags(sumFlags)
 		s := sum{last: d.version(), first: version.Timestamp(d.Uint64())}
 		_, s.total = d.number()
@@ -202,11 +204,7 @@ func (d *decoder) number() (item.Raw, item.Number) {
 func (d *decoder) version() version.Version {
 	v, i := version.Version{Time: version.Timestamp(d.Uint64())}, d.Uvarint()
 	if i == uint64(len(d.regions)) && i < maxRegions {
-		if name := d.Bytes(); string(name) == d.newest.Region {
-			d.regions = append(d.regions, d.newest.Region) // saves an allocation
-		} else {
-			d.regions = append(d.regions, string(name))
-		}
+		d.regions = append(d.regions, d.memory.region(d.Bytes()))
 	}
 	if i >= uint64(len(d.regions)) {
 		d.Fail("unknown region")

@@ -37,8 +37,11 @@ func searchSum(sums []sum, region string) (int, bool) {
 }
 
 // joinSums keeps the latest sum of each region that began after since.
-func joinSums(a, b []sum, since version.Version) []sum {
-	joined := slices.Clone(a)
+func joinSums(a, b []sum, since version.Version, memory *arena) []sum {
+	if len(a)+len(b) == 0 {
+		return nil
+	}
+	joined := append(memory.makeSums(max(len(a), len(b))), a...)
 	for _, theirs := range b {
 		i, found := searchSum(joined, theirs.last.Region)
 		if !found {

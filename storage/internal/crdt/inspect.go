@@ -12,7 +12,7 @@ func (s *State) Summary() ([]byte, error) {
 	if s.Metadata == nil {
 		return nil, nil
 	}
-	m, err := s.expand()
+	m, err := s.expand(nil)
 	if err != nil {
 		return nil, err
 	}
@@ -24,11 +24,11 @@ func (s *State) Summary() ([]byte, error) {
 // Lacks reports whether another state has a write that a join would add to s, from a region that
 // counts. That state has its Summary for metadata, and any item unless it is deleted.
 func (s *State) Lacks(other *State, counts func(region string) bool) (bool, error) {
-	ours, err := s.decode()
+	ours, err := s.decode(nil)
 	if err != nil {
 		return false, err
 	}
-	theirs, err := other.decode()
+	theirs, err := other.decode(nil)
 	if err != nil {
 		return false, err
 	}
@@ -96,7 +96,7 @@ type Increments struct {
 
 // Sources describes the attributes of the item, and those that updates have removed, in order of name.
 func (s *State) Sources() ([]Source, error) {
-	m, err := s.expand()
+	m, err := s.expand(nil)
 	if err != nil || s.Item == nil {
 		return nil, err
 	}

@@ -39,21 +39,26 @@ type side struct {
 
 // Join returns the state that includes the writes of a and b, and what each of them has lost.
 func Join(a, b *State) (joined State, losses []Loss, err error) {
+	memory := newArena()
+	defer memory.release()
 	x, y := side{State: a}, side{State: b}
-	if x.metadata, err = a.expand(); err != nil {
+	if x.metadata, err = a.expand(memory); err != nil {
 		return State{}, nil, err
 	}
-	if y.metadata, err = b.expand(); err != nil {
+	if y.metadata, err = b.expand(memory); err != nil {
 		return State{}, nil, err
 	}
 	m := metadata{base: newer(x.base, y.base), since: newer(x.since, y.since)}
+	m.attributes = memory.makeAttributes(max(len(x.attributes), len(y.attributes)) + 2)
 	content := item.AppendItem(make([]byte, 0, max(len(a.Item), len(b.Item))+16), item.Item{})
 	empty, expired := len(content), false
 	for x.next < len(x.attributes) || y.next < len(y.attributes) {
 		ours, theirs := nextPair(&x, &y)
-		attr := joinAttribute(&ours, &theirs, m.since)
-		x.noteLoss(&ours, &attr, &y)
-		y.noteLoss(&theirs, &attr, &x)
+		attr := joinAttribute(&ours, &theirs, m.since, memory)
+		if ours.version != theirs.version || len(ours.sums)+len(theirs.sums) > 0 {
+			x.noteLoss(&ours, &attr, &y)
+			y.noteLoss(&theirs, &attr, &x)
+		}
 		value := attr.value
 		if total, summed := attr.total(); summed {
 			attr.summed, value = true, item.AppendValue(nil, item.Num(total))
@@ -109,13 +114,13 @@ func (s *side) take(name []byte) attribute {
 
 // joinAttribute keeps the newer register. Equal versions can have different values after two regions
 // have compacted their metadata, so the value breaks the tie.
-func joinAttribute(a, b *attribute, since version.Version) attribute {
+func joinAttribute(a, b *attribute, since version.Version, memory *arena) attribute {
 	joined := *a
 	if cmp.Or(b.version.Compare(a.version), bytes.Compare(b.value, a.value), b.expiry.Compare(a.expiry)) > 0 {
 		joined = *b
 	}
 	joined.key = a.key && a.version == joined.version || b.key && b.version == joined.version
-	joined.summed, joined.sums = false, joinSums(a.sums, b.sums, since)
+	joined.summed, joined.sums = false, joinSums(a.sums, b.sums, since, memory)
 	return joined
 }
 

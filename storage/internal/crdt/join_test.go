@@ -180,8 +180,8 @@ func TestStoredFormat(t *testing.T) {
 	if got := hex.EncodeToString(s.Metadata); got != want {
 		t.Errorf("got %s", got)
 	}
-	for n := 1; n < len(s.Metadata)-len(must(s.decode()).expired); n++ {
-		if _, err := decodeMetadata(s.Metadata[:n], s.Version); err == nil {
+	for n := 1; n < len(s.Metadata)-len(must(s.decode(nil)).expired); n++ {
+		if _, err := decodeMetadata(s.Metadata[:n], s.Version, nil); err == nil {
 			t.Errorf("%d bytes are read as a whole", n)
 		}
 	}

@@ -31,7 +31,7 @@ func randomRun(t *rapid.T, ops []op, compacts bool) (samples []sample, history [
 			w := write{o, stamp(s.State, o, regions[r], now), 1 << len(history), s.saw}
 			*s, history = sample{apply(s.State, w), s.saw | w.value}, append(history, w)
 			if compacts && o <= setN && rapid.Bool().Draw(t, "compacts") {
-				m := must(s.decode())
+				m := must(s.decode(nil))
 				m.compact(w.version)
 				s.Metadata = m.encode()
 			}
@@ -108,7 +108,7 @@ func TestMissingWritesAreNoticed(t *testing.T) {
 		for _, here := range samples {
 			for _, w := range history {
 				included, received := here.Includes(w.version), here.saw&w.value != 0
-				if replaced := !w.version.Newer(must(here.decode()).base); included != (received || replaced) {
+				if replaced := !w.version.Newer(must(here.decode(nil)).base); included != (received || replaced) {
 					t.Fatalf("Includes is %t for %s and %v", included, show(here.State), w)
 				}
 			}

@@ -54,11 +54,11 @@ type attribute struct {
 }
 
 // decode returns the metadata of s. Without any, all attributes have the state's version.
-func (s *State) decode() (metadata, error) {
+func (s *State) decode(memory *arena) (metadata, error) {
 	if s.Metadata == nil {
 		return metadata{base: s.Version, since: s.Version}, nil
 	}
-	return decodeMetadata(s.Metadata, s.Version)
+	return decodeMetadata(s.Metadata, s.Version, memory)
 }
 
 // Expired reports whether TTL has deleted the item, and the state still holds it.
@@ -91,8 +91,8 @@ func (m *metadata) implied(a *attribute) bool {
 }
 
 // expand returns the metadata of s with every attribute of its item listed, and all values filled in.
-func (s *State) expand() (metadata, error) {
-	m, err := s.decode()
+func (s *State) expand(memory *arena) (metadata, error) {
+	m, err := s.decode(memory)
 	content := s.Item
 	if content == nil {
 		content = m.expired
@@ -105,7 +105,7 @@ func (s *State) expand() (metadata, error) {
 		return m, err
 	}
 	listed := m.attributes
-	m.attributes = make([]attribute, 0, len(listed)+8)
+	m.attributes = memory.makeAttributes(len(listed) + 12)
 	for fields.Next() {
 		for len(listed) > 0 && bytes.Compare(listed[0].name, fields.Name) < 0 {
 			m.attributes, listed = append(m.attributes, listed[0]), listed[1:]
@@ -128,7 +128,7 @@ func (s *State) expand() (metadata, error) {
 
 // Check returns an error unless Join can use s.
 func (s *State) Check() error {
-	m, err := s.expand()
+	m, err := s.expand(nil)
 	if err != nil || m.expired == nil {
 		return err
 	}

@@ -100,7 +100,12 @@ func (s *State) Includes(v version.Version) bool {
 
 // joinVectors returns the vector of the joined state, whose version is of the given region.
 func joinVectors(a, b *State, region string) []byte {
-	all := slices.AppendSeq(slices.AppendSeq(make([]version.Version, 0, 8), a.vector), b.vector)
+	all := make([]version.Version, 0, 8)
+	for _, s := range [...]*State{a, b} {
+		for v := range s.vector {
+			all = append(all, v)
+		}
+	}
 	slices.SortFunc(all, func(v, w version.Version) int {
 		if v.Region == w.Region {
 			return w.Compare(v)

@@ -34,7 +34,9 @@ type Change struct {
 
 // Update returns the metadata after an update that has turned the old item into next.
 func (s *State) Update(v version.Version, changes []Change, next item.Encoded) ([]byte, error) {
-	m, err := s.decode()
+	memory := newArena()
+	defer memory.release()
+	m, err := s.decode(memory)
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +89,7 @@ func (m *metadata) compact(v version.Version) bool {
 // Replace returns the metadata after a put or a deletion, with which later increments of other
 // regions still count. It is nil if that would be too long.
 func (s *State) Replace(v version.Version) ([]byte, error) {
-	m, err := s.decode()
+	m, err := s.decode(nil)
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +110,7 @@ func (m *metadata) replace(v version.Version) {
 
 // Expire returns the metadata after TTL has deleted the item because of the named attribute.
 func (s *State) Expire(v version.Version, name string) ([]byte, error) {
-	m, err := s.decode()
+	m, err := s.decode(nil)
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +124,7 @@ func (s *State) Expire(v version.Version, name string) ([]byte, error) {
 // Renew returns the metadata once the writes of v's region after a time have been moved back to v.
 // It is nil if the state has such a write of another region, whose order against these is then lost.
 func (s *State) Renew(v version.Version, after version.Timestamp) ([]byte, error) {
-	m, err := s.decode()
+	m, err := s.decode(nil)
 	if err != nil || m.since.Time > after {
 		return nil, err
 	}
@@ -149,7 +151,7 @@ func (s *State) Renew(v version.Version, after version.Timestamp) ([]byte, error
 	}
 	m.attributes = slices.DeleteFunc(m.attributes, func(a attribute) bool { return m.implied(&a) })
 	b := m.encode()
-	if _, err := decodeMetadata(b, v); err != nil || foreign {
+	if _, err := decodeMetadata(b, v, nil); err != nil || foreign {
 		return nil, nil // an error means that an earlier write is newer than v
 	}
 	return b, nil
