@@ -149,6 +149,7 @@ const dynamoDB = "DynamoDB_20120810."
 type apiError struct {
 	Type    string `json:"__type"`
 	Message string
+	status  int
 }
 
 func (e *apiError) Error() string { return e.Type + ": " + e.Message }
@@ -180,7 +181,7 @@ func (p *Process) post(ctx context.Context, operation, body string, out any) err
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode >= http.StatusMultipleChoices {
-		refusal := &apiError{Type: resp.Status}
+		refusal := &apiError{Type: resp.Status, status: resp.StatusCode}
 		return fmt.Errorf("%s: %w", operation, errors.Join(refusal, json.NewDecoder(resp.Body).Decode(refusal)))
 	}
 	return json.NewDecoder(resp.Body).Decode(&out)

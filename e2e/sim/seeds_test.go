@@ -20,6 +20,7 @@ var defaultSeeds = map[string][]uint64{
 	"TestReplicaSeeds":  {9, 17},
 	"TestDeliverySeeds": {4, 23},
 	"TestFailoverSeeds": {11},
+	"TestMergeSeeds":    {230},
 }
 
 // TestDefaultSeedsCover checks, without running them, that the seeds of a default run have every

@@ -39,6 +39,7 @@ var simulations = []struct {
 	{"TestReplicaSeeds", "SIM_REPLICAS", 6},
 	{"TestDeliverySeeds", "SIM_DELIVERY", 3},
 	{"TestFailoverSeeds", "SIM_FAILOVER", 6},
+	{"TestMergeSeeds", "SIM_MERGE", 8},
 	{"TestDisksGoBack", "SIM_DISKS", 1},
 	{"TestNights", "SIM_NIGHTS", 1},
 }
