@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cmd/chaos/check"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/cmd/local"
@@ -36,6 +37,8 @@ type Options struct {
 const (
 	// tellers move money all the time.
 	tellers = 2
+	// mergePause is the mean time between the requests of a client of the table with attribute-level merge.
+	mergePause = 50 * time.Millisecond
 	// setUp, tearDown and recovery bound what could take for ever.
 	setUp    = 2 * time.Minute
 	tearDown = time.Minute
@@ -49,6 +52,8 @@ type run struct {
 	result *Result
 	// failover is nil for existing regions, whose operations ports are unknown.
 	failover *traffic.Failover
+	// merge is nil for existing regions too, because an earlier release accepts its tags and ignores them.
+	merge *traffic.Merge
 }
 
 // Run makes tables, breaks one thing after the other until the time is over, ctx ends or a
@@ -63,6 +68,9 @@ func Run(ctx context.Context, o Options) (*Result, error) {
 	}
 	if err := r.startFailover(ctx); err != nil {
 		return nil, errors.Join(err, bank.Stop())
+	}
+	if r.merge != nil {
+		r.merge.Start(context.WithoutCancel(ctx), o.Seed, mergePause)
 	}
 	begin := time.Now()
 	for ctx.Err() == nil && time.Since(begin) < o.Duration && r.result.Broken == nil {
@@ -93,6 +101,9 @@ func (r *run) open(ctx context.Context) (*sdk.Bank, error) {
 	if err == nil {
 		err = sdk.CreateTable(making, client, r.savings())
 	}
+	if err == nil && r.Plan.deployment != nil {
+		r.merge, err = sdk.NewMerge(making, r.Regions, r.Table+"-merge")
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -113,7 +124,7 @@ func (r *run) startFailover(ctx context.Context) error {
 	return r.failover.Start(ctx)
 }
 
-// close checks the money and the counter once all is healed.
+// close checks the money and the counters once all is healed.
 func (r *run) close(ctx context.Context, bank *sdk.Bank) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), tearDown)
 	defer cancel()
@@ -124,6 +135,13 @@ func (r *run) close(ctx context.Context, bank *sdk.Bank) {
 		f.Stop()
 		r.result.broken(f.Check(ctx))
 		r.result.Evacuations, r.result.Increments = f.Evacuations(), f.Counter.Acknowledged()
+	}
+	if m := r.merge; m != nil {
+		m.Stop()
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), tearDown)
+		defer cancel()
+		r.result.broken(m.Check(ctx))
+		r.result.MergedIncrements, r.result.MergedAttributes = m.Writes.Count(check.Done)
 	}
 }
 

@@ -39,6 +39,10 @@ type Result struct {
 	// Evacuations completed while clients made Increments of one counter. With none, failover was not checked.
 	Evacuations int `json:"evacuations"`
 	Increments  int `json:"increments"`
+	// MergedIncrements and MergedAttributes were acknowledged by a table with attribute-level merge. With
+	// none, that was not checked.
+	MergedIncrements int `json:"merged_increments"`
+	MergedAttributes int `json:"merged_attributes"`
 	// Lag is how long after their acknowledgement writes were seen in another region.
 	Lag Lag `json:"lag"`
 	// Converge is the longest that regions took to be the same after the last write.

@@ -26,6 +26,11 @@ func (r *Result) Write(out io.Writer) error {
 	} else {
 		fmt.Fprintln(w, "evacuations\t0\tfailover was not checked")
 	}
+	if r.MergedIncrements > 0 {
+		fmt.Fprintf(w, "merged increments\t%d\t%d attribute writes acknowledged\n", r.MergedIncrements, r.MergedAttributes)
+	} else {
+		fmt.Fprintln(w, "merged increments\t0\tattribute-level merge was not checked")
+	}
 	fmt.Fprintf(w, "lag between regions\t%s\tp99 %s, at most %s\n", span(r.Lag.P50), span(r.Lag.P99), span(r.Lag.Max))
 	fmt.Fprintf(w, "convergence time\t%s\tmaximum, after the last write\n", span(r.Converge))
 	fmt.Fprintln(w, "\nFAULT\tTIMES\tLASTED\tNO WRITE\tNO STRONG READ\tNO EVENTUAL READ\tCONVERGED AFTER")

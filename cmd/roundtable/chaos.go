@@ -43,6 +43,7 @@ write was lost, the regions did not converge, or another guarantee was violated.
 By default it starts three regions of three local processes each, and removes them
 on exit. After a violation it keeps their data and logs and prints the location.
 One application increments a counter, evacuates its table and switches regions.
+Another increments counters in all regions at once, with attribute-level merge.
 --faults selects from:
 
   kill       kill -9 of one node, two nodes, a region or all nodes
@@ -58,7 +59,7 @@ One application increments a counter, evacuates its table and switches regions.
 
 With --endpoint, it uses temporary tables in existing regions. Inject faults
 yourself, or pass --fault "name=command;command". The command after the last
-semicolon heals the fault. Nothing is evacuated.
+semicolon heals the fault. Evacuation and attribute-level merge are not checked.
 
 Ctrl-C ends the current round, heals the fault, runs the checks and prints the result.`,
 		Example: `  roundtable chaos

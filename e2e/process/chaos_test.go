@@ -26,7 +26,7 @@ import (
 func TestChaos(t *testing.T) {
 	dir := harness.Dir(t)
 	r := runChaos(t, true, "--duration", "4s", "--faults", "kill,cut,clock", "--seed", "2", "--dir", dir)
-	if r.Acknowledged == 0 || r.Operations == 0 || r.Transactions == 0 || r.Increments == 0 || r.Items == 0 || len(r.Faults) == 0 || r.Lag.Max == 0 {
+	if r.Acknowledged == 0 || r.Operations == 0 || r.Transactions == 0 || r.Increments == 0 || r.MergedIncrements == 0 || r.Items == 0 || len(r.Faults) == 0 || r.Lag.Max == 0 {
 		t.Errorf("it says nothing of some of its work: %+v", r)
 	}
 	if left, err := filepath.Glob(filepath.Join(dir, "*")); err != nil || len(left) > 0 {
