@@ -57,10 +57,11 @@ const (
 )
 
 // createTable makes a table and waits until it can be used.
-func (e *endpoints) createTable(ctx context.Context, name string, sorted bool) error {
+func (e *endpoints) createTable(ctx context.Context, name string, sorted bool, tags ...types.Tag) error {
 	c := e.client(0)
 	in := &dynamodb.CreateTableInput{
 		TableName:            aws.String(name),
+		Tags:                 tags,
 		BillingMode:          types.BillingModePayPerRequest,
 		AttributeDefinitions: []types.AttributeDefinition{{AttributeName: aws.String("pk"), AttributeType: types.ScalarAttributeTypeS}},
 		KeySchema:            []types.KeySchemaElement{{AttributeName: aws.String("pk"), KeyType: types.KeyTypeHash}},

@@ -78,6 +78,10 @@ func (l *lab) startWorld(ctx context.Context, delay time.Duration, names []strin
 
 // prepareWorld is startWorld without the start, so that regions can get arguments of their own.
 func (l *lab) prepareWorld(delay time.Duration, names []string, arguments ...string) (*world, error) {
+	return l.prepareWorldOf(l.binary, 1, delay, names, arguments...)
+}
+
+func (l *lab) prepareWorldOf(binary string, nodes int, delay time.Duration, names []string, arguments ...string) (*world, error) {
 	l.progress.say("start %d regions", len(names))
 	w := &world{wan: server.NewWAN(delay)}
 	l.keep(w.wan)
@@ -86,7 +90,7 @@ func (l *lab) prepareWorld(delay time.Duration, names []string, arguments ...str
 		if err != nil {
 			return nil, err
 		}
-		r, err := server.NewRegion(server.RegionOptions{Binary: l.binary, Dir: dir, Name: name, Nodes: 1, Arguments: arguments})
+		r, err := server.NewRegion(server.RegionOptions{Binary: binary, Dir: dir, Name: name, Nodes: nodes, Arguments: arguments})
 		if err != nil {
 			return nil, err
 		}
@@ -108,8 +112,8 @@ func (w *world) start(ctx context.Context) error {
 	return nil
 }
 
-func (w *world) createGlobalTable(ctx context.Context, table string) error {
-	if err := w.ends[0].createTable(ctx, table, hashed); err != nil {
+func (w *world) createGlobalTable(ctx context.Context, table string, tags ...types.Tag) error {
+	if err := w.ends[0].createTable(ctx, table, hashed, tags...); err != nil {
 		return err
 	}
 	for i := range w.ends[1:] {

@@ -84,6 +84,7 @@ func goals() []goal {
 		{31, "migration-memory", "the memory of copy and compare at ten times the size", durationOfMigrationMemory, measureMigrationMemory},
 		{32, "production", "YCSB on 32 partitions, ten million items and a GSI", durationOfProduction, measureProduction},
 		{33, "latency", "latency against throughput beside etcd", durationOfLatency, measureLatency},
+		{34, "attribute-merge", "the cost of attribute-level merge", durationOfAttributeMerge, measureAttributeMerge},
 	}
 }
 
@@ -97,7 +98,7 @@ type settings struct {
 	duration          time.Duration
 	scale             float64
 	cases             string
-	items             int
+	items, nodes      int
 }
 
 func run(ctx context.Context, arguments []string) error {
@@ -109,7 +110,7 @@ func run(ctx context.Context, arguments []string) error {
 	f.BoolVar(&s.quick, "quick", false, "run puts, reads and dev in less than two minutes")
 	f.StringVar(&s.goals, "goals", "", "comma-separated benchmarks, by name or number (default: all): "+listGoals(goals()))
 	f.StringVar(&s.binary, "binary", ".roundtable/bin/roundtable", "the program to measure")
-	f.StringVar(&s.previous, "previous", "", "the binary of an earlier release, as a baseline for pitr, capacity and integrity")
+	f.StringVar(&s.previous, "previous", "", "the binary of an earlier release, as a baseline for pitr, capacity, integrity and attribute-merge")
 	f.StringVar(&s.dir, "dir", ".roundtable/bench", "where servers keep their data; on the disk that is to be measured")
 	f.StringVar(&s.json, "json", ".roundtable/bench/latest.json", "file to write the results to")
 	f.IntVar(&s.rounds, "rounds", 0, "rounds over everything (default: 5, quick 3)")
@@ -117,6 +118,7 @@ func run(ctx context.Context, arguments []string) error {
 	f.Float64Var(&s.scale, "scale", 1, "fraction of the full duration and data size for production, partitions, replication, growth, memory, large-items, flow-control, backups, pitr, split, load-split, snapshot, catalog, warehouse-lag, warehouse-load, warehouse-report, migration, migration-memory and integrity")
 	f.StringVar(&s.cases, "cases", "", "comma-separated cases of flow-control: backfill, backlog, long-link (default: all)")
 	f.IntVar(&s.items, "items", 0, "how many items each case of flow-control transfers (default: depends on the case and on -quick)")
+	f.IntVar(&s.nodes, "nodes", 1, "how many nodes each region of attribute-merge has")
 	if err := f.Parse(arguments); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			return nil
@@ -129,6 +131,9 @@ func run(ctx context.Context, arguments []string) error {
 	}
 	if _, err := chooseFlowCases(s); err != nil {
 		return err
+	}
+	if s.nodes < 1 {
+		return errors.New("-nodes must be positive")
 	}
 	l, err := newLab(s)
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
@@ -93,5 +94,22 @@ func Dialled(address string) func(context.Context) error {
 	}
 }
 
-// Addresses finds ports of loopback that nobody listens on.
-func Addresses(n int) ([]string, error) { return local.Addresses(n) }
+// handedOut has the results of Addresses. The system would offer them again until a server listens there.
+var handedOut sync.Map
+
+// Addresses finds ports of loopback that nobody listens on, and that it has not returned before.
+func Addresses(n int) ([]string, error) {
+	var all []string
+	for len(all) < n {
+		found, err := local.Addresses(n - len(all))
+		if err != nil {
+			return nil, err
+		}
+		for _, address := range found {
+			if _, used := handedOut.LoadOrStore(address, true); !used {
+				all = append(all, address)
+			}
+		}
+	}
+	return all, nil
+}

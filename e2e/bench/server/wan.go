@@ -31,7 +31,11 @@ func (w *WAN) Connect(regions ...*Region) error {
 				continue
 			}
 			for _, n := range to.Nodes {
-				at, err := w.Lay(from.Name, to.Name, "127.0.0.1:0", n.Peer)
+				free, err := Addresses(1)
+				if err != nil {
+					return err
+				}
+				at, err := w.Lay(from.Name, to.Name, free[0], n.Peer)
 				if err != nil {
 					return err
 				}
