@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/expr"
 	"github.com/roundtabledb/roundtable/storage/index"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/schema"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
@@ -176,6 +177,25 @@ func TestExtendedItemSurvivesItsExpiryElsewhere(t *testing.T) {
 		t.Fatalf("the item has not expired: %+v", res)
 	}
 	m.expect("ends", now+1000, "user", "ann", "n", 1)
+}
+
+// A trigger that takes only local writes must get the deletion in some region.
+func TestExpiryDuringAWriteBelongsToARegion(t *testing.T) {
+	m := newMerging(t, memory(t), 1)
+	m.in("us").must(put("k", "ends", now-1))
+	m.converge()
+	m.in("us").must(update("k", "ADD n :one"))
+	m.in("eu").must(expireKey("k"))
+	m.converge()
+	for name, r := range m.regions {
+		found, err := r.p.Events(0, 10, 1<<20)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if last := found.Events[len(found.Events)-1]; last.Kind != Removed || (last.Origin == journal.LocalExpiry) != (name == "us") {
+			t.Errorf("%s: %+v", name, last)
+		}
+	}
 }
 
 func TestExpiredItemIsCollectedInTwoSteps(t *testing.T) {

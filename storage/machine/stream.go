@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/internal/crdt"
 	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/schema"
 	"github.com/roundtabledb/roundtable/storage/version"
@@ -53,6 +54,10 @@ func (a *applier) originOf(old *Stored, v version.Version, e *effect) journal.Or
 	case e.action != adopt:
 		return journal.LocalWrite
 	case e.item == nil && writer == a.p.region && v.Time == old.Version.Time.Next(): // stamp reserves this time for TTL
+		return journal.LocalExpiry
+	case writer == a.p.region && (&crdt.State{Metadata: e.metadata}).Expired():
+		// The expiring region may not have seen this one's last write. If several regions have such a
+		// write, the deletion belongs to each.
 		return journal.LocalExpiry
 	}
 	return journal.RemoteOrigin
