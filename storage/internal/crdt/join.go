@@ -18,7 +18,7 @@ var ErrTooLarge = errors.New("the merged item is too large")
 type Loss struct {
 	// Lost is the newest of the losing writes, and Won the one that replaced it.
 	Lost, Won version.Version
-	// Attributes lists what was lost. It is nil if one put or deletion has replaced another.
+	// Attributes lists what was lost. It is nil if the whole item was.
 	Attributes []string
 	// Item is the losing state's item.
 	Item item.Encoded
@@ -31,7 +31,8 @@ type side struct {
 	*State
 	metadata
 	next int // in attributes
-	loss Loss
+	// loss is what has lost against the other side's writes, and expiryLoss against its TTL.
+	loss, expiryLoss Loss
 	// whole says that the state's put or deletion has lost, and nameBytes is the length of loss.Attributes.
 	whole     bool
 	nameBytes int
@@ -66,7 +67,12 @@ func Join(a, b *State) (joined State, losses []Loss, err error) {
 		if value != nil {
 			content = item.AppendField(content, attr.name, value)
 		}
-		if expired = expired || attr.hasExpired(); !m.implied(&attr) {
+		if attr.hasExpired() {
+			expired = true
+			x.noteExpiry(&attr, &y)
+			y.noteExpiry(&attr, &x)
+		}
+		if !m.implied(&attr) {
 			m.attributes = append(m.attributes, attr)
 		}
 	}
@@ -155,8 +161,23 @@ func (s *side) noteLoss(own, joined *attribute, other *side) {
 	}
 }
 
+// noteExpiry records that a TTL value which s had not seen deletes its item, along with writes that
+// the other side had not seen. Had s seen the value, its item would have expired anyway.
+func (s *side) noteExpiry(ttl *attribute, other *side) {
+	if s.Item == nil || s.sawWrite(ttl.version) {
+		return
+	}
+	for v := range s.Writes() {
+		if !other.sawWrite(v) && v.Newer(s.expiryLoss.Lost) {
+			s.expiryLoss = Loss{Lost: v, Won: ttl.expiry, Item: s.Item}
+		}
+	}
+}
+
 func (s *side) appendLoss(losses []Loss, other *side) []Loss {
 	switch {
+	case s.expiryLoss.Item != nil:
+		return append(losses, s.expiryLoss)
 	case s.whole:
 		return append(losses, Loss{Lost: s.base, Won: other.base, Item: s.Item, Equal: bytes.Equal(s.Item, other.Item)})
 	case s.loss.Lost.IsZero():

@@ -39,6 +39,7 @@ func TestConcurrentWrites(t *testing.T) {
 		{[]op{expire}, []op{setA}, "{ a=2 k=0 n=110 }", ""},
 		{[]op{setA}, []op{addN, expire}, "{ a=1 k=0 n=112 }", ""},
 		{[]op{expire}, []op{setB}, "{ }", ""},
+		{[]op{setA, expire}, []op{setB}, "{ }", "us[]"},
 		{[]op{expire, addN}, []op{expire, addN}, "{ k=0 n=3 }", ""},
 		{[]op{overwrite}, []op{addN, setB}, "{ a=1 b=2 k=0 n=1 }", "us[n]"},
 		{[]op{setB}, []op{overwrite}, "{ a=2 k=0 n=2 }", "eu[b]"},
