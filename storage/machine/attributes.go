@@ -127,7 +127,7 @@ func (a *applier) evaluateJoin(c *command.Command, old *Stored, res *command.Res
 		joined, losses = a.overrule(ours, theirs)
 	}
 	same := old.Holds(joined.Item)
-	if same && joined.Version == old.Version && bytes.Equal(joined.Metadata, old.Metadata) && (joined.Metadata == nil || includesAll(ours, theirs)) {
+	if same && joined.Version == old.Version && bytes.Equal(joined.Metadata, old.Metadata) && (joined.Metadata == nil || theirs.WritesMissingIn(ours) == nil) {
 		return effect{losses: losses}
 	}
 	if res.Err = a.refuseStale(c); res.Err != nil {
@@ -142,21 +142,12 @@ func (a *applier) evaluateJoin(c *command.Command, old *Stored, res *command.Res
 	// Senders decide by a change's region whether to pass it on, so each region's new write is logged.
 	// A tombstone's own version is logged too, because it ends the rollback samples up to it.
 	if joined.Metadata != nil {
-		e.logged = slices.DeleteFunc(slices.Collect(theirs.Writes()), ours.Includes)
+		e.logged = theirs.WritesMissingIn(ours)
 	}
 	if len(e.logged) == 0 || e.item == nil && !slices.Contains(e.logged, joined.Version) {
 		e.logged = append(e.logged, joined.Version)
 	}
 	return e
-}
-
-func includesAll(ours, theirs *crdt.State) bool {
-	for v := range theirs.Writes() {
-		if !ours.Includes(v) {
-			return false
-		}
-	}
-	return true
 }
 
 // overrule resolves two states that cannot be merged. This region writes the newer one's item again

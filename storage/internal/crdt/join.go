@@ -49,6 +49,9 @@ func Join(a, b *State) (joined State, losses []Loss, err error) {
 	if y.metadata, err = b.expand(memory); err != nil {
 		return State{}, nil, err
 	}
+	if y.supersedes(&x) {
+		return *b, nil, nil
+	}
 	m := metadata{base: newer(x.base, y.base), since: newer(x.since, y.since)}
 	m.attributes = memory.makeAttributes(max(len(x.attributes), len(y.attributes)) + 2)
 	content := item.AppendItem(make([]byte, 0, max(len(a.Item), len(b.Item))+16), item.Item{})
@@ -97,6 +100,48 @@ func Join(a, b *State) (joined State, losses []Loss, err error) {
 		err = ErrTooLarge
 	}
 	return joined, losses, err
+}
+
+// supersedes recognizes the usual case, in which s has followed from the other state by updates, and
+// is therefore their join. It checks every register, because a vector is wrong after a disk rollback.
+func (s *side) supersedes(other *side) bool {
+	if s.Item == nil || s.Metadata == nil || s.Saw == nil || s.base != other.base || s.since != other.since || !s.Version.Newer(other.Version) {
+		return false
+	}
+	for v := range other.vector {
+		if !s.sawWrite(v) {
+			return false
+		}
+	}
+	rest := other.attributes
+	for i := range s.attributes {
+		a := &s.attributes[i]
+		if len(rest) > 0 && bytes.Equal(a.name, rest[0].name) {
+			if !a.supersedes(&rest[0]) {
+				return false
+			}
+			rest = rest[1:]
+		} else if !a.supersedes(&attribute{version: other.base}) {
+			return false
+		}
+	}
+	return len(rest) == 0
+}
+
+func (a *attribute) supersedes(b *attribute) bool {
+	if !a.version.Newer(b.version) && (a.version != b.version || a.expiry != b.expiry || b.key && !a.key || !bytes.Equal(a.value, b.value)) {
+		return false
+	}
+	for i := range b.sums {
+		if i >= len(a.sums) {
+			return false
+		}
+		s, t := &a.sums[i], &b.sums[i]
+		if *s != *t && (s.began() != t.began() || s.last.Time <= t.last.Time || s.resetAt != t.resetAt || s.resetTotal != t.resetTotal) {
+			return false
+		}
+	}
+	return true
 }
 
 // nextPair returns both registers of the next attribute that either side lists.

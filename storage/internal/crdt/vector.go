@@ -17,8 +17,8 @@ import (
 func VectorCovers(saw []byte, v version.Version) (seen bool, err error) {
 	r := codec.Reader{Rest: saw}
 	for len(r.Rest) > 0 {
-		newest := version.Read(&r)
-		seen = seen || v.Time <= newest.Time && (v.Region == newest.Region || newest.Region == "")
+		time, region := version.Timestamp(r.Uint64()), r.Bytes()
+		seen = seen || v.Time <= time && (v.Region == string(region) || len(region) == 0)
 	}
 	return seen, r.Err("version vector")
 }
@@ -71,6 +71,16 @@ func (s *State) Writes() iter.Seq[version.Version] {
 			}
 		}
 	}
+}
+
+// WritesMissingIn returns those of Writes that another state does not include.
+func (s *State) WritesMissingIn(other *State) (missing []version.Version) {
+	for v := range s.Writes() {
+		if !other.Includes(v) {
+			missing = append(missing, v)
+		}
+	}
+	return missing
 }
 
 // sawWrite reports whether the state has met a write, or a later one of the same region.
