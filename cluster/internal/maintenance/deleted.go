@@ -16,6 +16,11 @@ const (
 	evictBytes = 16 << 20
 )
 
+// deletedFence stays on the partitions of a deleted table. A node with a stale catalog still routes
+// requests to them, and must neither acknowledge a write nor report an item as missing. It is a read
+// fence, because other fences would also refuse the deletions that empty the partition.
+const deletedFence = machine.ReadFencePrefix + "deleted"
+
 // emptyDeleted frees the items and the change log of a deleted table whose partitions are kept for
 // its stream. The table's final settings have closed the stream, so it records none of this.
 func (w *worker) emptyDeleted(ctx context.Context) (bool, error) {
@@ -23,10 +28,17 @@ func (w *worker) emptyDeleted(ctx context.Context) (bool, error) {
 		return false, nil
 	}
 	m := w.group.Machine()
+	if _, fenced := m.Consumers()[deletedFence]; !fenced && !m.Retired() && w.opts.Level() >= command.SeventhLevel {
+		// This must commit before other fences, such as that of a drain, are removed.
+		fence := command.ConsumerChange{Op: command.Register, Name: deletedFence}
+		if _, err := w.propose(ctx, command.Command{Kind: command.Consumer, Consumer: fence}); err != nil {
+			return false, err
+		}
+	}
 	var cmds []command.Command
 	for name := range m.Consumers() {
 		if strings.HasPrefix(name, machine.ReadFencePrefix) {
-			continue // the table lives on elsewhere, and nodes with stale catalogs must not use this copy
+			continue
 		}
 		cmds = append(cmds, command.Command{Kind: command.Consumer, Consumer: command.ConsumerChange{Op: command.Remove, Name: name}})
 	}
