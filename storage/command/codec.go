@@ -340,7 +340,8 @@ func readOps(r *codec.Reader, c *Command, shared bool) {
 //	seq      uvarint                             if flagSeq
 //	results  uvarint count, results              if flagResults
 //	millis   uvarint                             unless it is nested, or 0 and the last field
-//	indexes  as appendIndexWrites writes them    unless it is nested or there are none
+//	indexes  as appendIndexWrites writes them    unless it is nested, or there are none and no vectors
+//	vectors  as appendVectorWrites writes them   unless it is nested or there are none
 const (
 	resultError = 1 << iota
 	resultItem
@@ -361,12 +362,16 @@ func (r *Result) AppendStored(dst []byte) []byte { return r.appendWhole(dst, fal
 
 func (r *Result) appendWhole(dst []byte, withKeys bool) []byte {
 	dst = r.append(dst)
-	indexed := r.hasIndexWrites()
+	vectors := r.hasVectorWrites()
+	indexed := vectors || r.hasIndexWrites()
 	if r.Millis != 0 || indexed {
 		dst = binary.AppendUvarint(dst, uint64(r.Millis))
 	}
 	if indexed {
 		dst = r.appendIndexWrites(dst, withKeys)
+	}
+	if vectors {
+		dst = r.appendVectorWrites(dst)
 	}
 	return dst
 }
@@ -428,7 +433,11 @@ func DecodeResult(b []byte) (Result, error) {
 		if indexed {
 			readIndexWrites(&r, &res)
 		}
-		if indexed != res.hasIndexWrites() || !indexed && res.Millis == 0 {
+		vectors := len(r.Rest) > 0
+		if vectors {
+			readVectorWrites(&r, &res)
+		}
+		if vectors != res.hasVectorWrites() || indexed != (vectors || res.hasIndexWrites()) || !indexed && res.Millis == 0 {
 			r.Fail("trailing bytes")
 		}
 	}

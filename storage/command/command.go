@@ -242,6 +242,8 @@ type Result struct {
 	// Indexes is what a Put, Update or Delete writes in secondary indexes. It is empty below
 	// EighthLevel.
 	Indexes []IndexWrite
+	// Vectors is what it writes in vector indexes.
+	Vectors []VectorWrite
 	// Results is the answer to each of the Ops of a Transact, also when it was
 	// canceled: then the ops that caused it carry an Err.
 	Results []Result

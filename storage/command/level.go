@@ -30,7 +30,7 @@ const (
 	EighthLevel Level = 8
 	// NinthLevel is batches of the codec version 10. docs/design/formats.md lists what it adds.
 	NinthLevel Level = 9
-	// TenthLevel is batches of the codec version 11, with attribute-level merge.
+	// TenthLevel is batches of the codec version 11, with attribute-level merge and vector indexes.
 	TenthLevel Level = 10
 	// NewestLevel is the highest that this program reads and writes.
 	NewestLevel = TenthLevel

@@ -29,6 +29,8 @@ type Settings struct {
 	// whose increments are summed. Both are of TenthLevel.
 	MergeAttributes bool
 	Counters        []string
+	// Vectors are the table's vector indexes. They are of TenthLevel.
+	Vectors []index.Vector
 	// Noted says that the partition has noted the times, and has the index entries, of
 	// all its items, of those too that were there before the settings.
 	Noted bool
@@ -70,6 +72,7 @@ func (v StreamView) HasOld() bool { return v&ViewOld != 0 }
 //	stream   id uvarint, view u8, and, if that has settingsKeep, two uvarints of milliseconds,
 //	         and, if it has settingsConflictLimit, a uvarint
 //	counters uvarint count and names, if the view has settingsMerge
+//	vectors  uvarint count and definitions as AppendVector writes them, if the view has settingsVectors
 func (s *Settings) Append(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, s.Epoch)
 	dst = codec.AppendBytes(appendBool(dst, s.Noted), s.Expiry)
@@ -103,6 +106,13 @@ func (s *Settings) Append(dst []byte) []byte {
 			dst = codec.AppendBytes(dst, name)
 		}
 	}
+	if len(s.Vectors) > 0 {
+		dst[view] |= settingsVectors
+		dst = binary.AppendUvarint(dst, uint64(len(s.Vectors)))
+		for i := range s.Vectors {
+			dst = AppendVector(dst, &s.Vectors[i])
+		}
+	}
 	return dst
 }
 
@@ -114,6 +124,9 @@ const settingsConflictLimit = 1 << 6
 
 // settingsMerge beside a view says that MergeAttributes is set, and that Counters follows.
 const settingsMerge = 1 << 5
+
+// settingsVectors beside a view says that Vectors follows.
+const settingsVectors = 1 << 4
 
 // keeps reports whether settings say how long anything is kept.
 func (s *Settings) keeps() bool { return s.Stream.KeepMillis != 0 || s.ClashMillis != 0 }
@@ -140,7 +153,7 @@ func indexFlags(d *index.Definition) (flags byte) {
 // At is s as the rules of a level have it.
 func (s Settings) At(level Level) Settings {
 	if level < TenthLevel {
-		s.MergeAttributes, s.Counters = false, nil
+		s.MergeAttributes, s.Counters, s.Vectors = false, nil, nil
 	}
 	if level < NinthLevel {
 		s.ConflictLimit = 0
@@ -160,7 +173,7 @@ func (s Settings) At(level Level) Settings {
 // Level is since when there are such settings.
 func (s *Settings) Level() Level {
 	switch {
-	case s.MergeAttributes:
+	case s.MergeAttributes || len(s.Vectors) > 0:
 		return TenthLevel
 	case s.ConflictLimit != 0:
 		return NinthLevel
@@ -235,6 +248,15 @@ func ReadSettings(r *codec.Reader) Settings {
 		s.Stream.View &^= settingsMerge
 		for range readCount(r) {
 			s.Counters = append(s.Counters, string(r.Bytes()))
+		}
+	}
+	if s.Stream.View&settingsVectors != 0 {
+		s.Stream.View &^= settingsVectors
+		for range readCount(r) {
+			s.Vectors = append(s.Vectors, ReadVector(r))
+		}
+		if s.Vectors == nil {
+			r.Fail("no vector indexes")
 		}
 	}
 	return s

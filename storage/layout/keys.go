@@ -34,6 +34,10 @@ import (
 // Keyspace is the node-local number that prefixes all keys of a partition.
 type Keyspace uint64
 
+// VectorKeyspace holds the node's vector indexes. They are derived from the items and belong to no
+// partition, so no snapshot or hash covers them. The registry's numbers never reach it.
+const VectorKeyspace Keyspace = 1 << 63
+
 // The sections of a keyspace.
 const (
 	Changes       = 'c'

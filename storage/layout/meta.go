@@ -386,6 +386,9 @@ func ReadMeta(view *engine.View, ks Keyspace, group uint64) (Meta, error) {
 // HasIndexes reports whether the partition has a secondary index.
 func (m *Meta) HasIndexes() bool { return m.Settings != nil && len(m.Settings.Indexes) > 0 }
 
+// HasVectors reports whether the partition's table has a vector index.
+func (m *Meta) HasVectors() bool { return m.Settings != nil && len(m.Settings.Vectors) > 0 }
+
 // HasLocalIndex reports whether the partition has an LSI.
 func (m *Meta) HasLocalIndex() bool {
 	return m.Settings != nil && slices.ContainsFunc(m.Settings.Indexes, func(d index.Definition) bool { return d.Local })

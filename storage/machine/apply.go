@@ -526,13 +526,13 @@ func (a *applier) commit() error {
 	a.batch.Reset()
 	a.fresh = a.fresh[:0]
 	a.journal.Committed()
-	clear(a.overlay)
 	clear(a.tokens.pending)
 	clear(a.collections)
 	p.publishJournal(journalState, consumersChanged)
 	m := a.meta
 	m.Counts, m.Split = m.Counts.Clone(), m.Split.Clone()
-	p.meta.Store(&m)
+	a.notifyObserver(p.meta.Swap(&m), &m)
+	clear(a.overlay)
 	if a.consumersMoved {
 		a.publishConsumers()
 	}

@@ -93,6 +93,14 @@ func checkSettings(s *command.Settings) *storage.Error {
 	if len(s.Counters) > limits.MaxCounters {
 		return storage.Validationf("%d counters are too many", len(s.Counters))
 	}
+	if len(s.Vectors) > limits.MaxConfigureVectors {
+		return storage.Validationf("%d vector indexes are too many", len(s.Vectors))
+	}
+	for _, v := range s.Vectors {
+		if !v.Valid() {
+			return storage.Validationf("vector index %d has an invalid definition", v.ID)
+		}
+	}
 	for _, d := range s.Indexes {
 		if len(d.Partition) == 0 || max(len(d.Partition), len(d.Sort)) > limits.MaxKeyAttributes {
 			return storage.Validationf("index %d has an invalid number of key attributes", d.ID)

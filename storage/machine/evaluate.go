@@ -146,6 +146,10 @@ func (a *applier) evaluatePut(c *command.Command, old *Stored, res *command.Resu
 		res.Err = asError(err)
 		return effect{}
 	}
+	if err := a.checkVectors(c.Item, nil); err != nil {
+		res.Err = asError(err)
+		return effect{}
+	}
 	switch {
 	case c.Return == command.ReturnAllOld && old.Exists:
 		res.Item = bytes.Clone(old.Item)
@@ -193,6 +197,10 @@ func (a *applier) evaluateUpdate(c *command.Command, old *Stored, res *command.R
 		return effect{}, nil
 	}
 	if err := a.checkIndexable(encoded, size, old.Item); err != nil {
+		res.Err = asError(err)
+		return effect{}, nil
+	}
+	if err := a.checkVectors(encoded, old.Item); err != nil {
 		res.Err = asError(err)
 		return effect{}, nil
 	}
@@ -316,6 +324,9 @@ func (a *applier) performEffect(key []byte, old *Stored, e effect, res *command.
 	}
 	a.journalChange(key, old, v, &e)
 	a.recordEvent(key, old, v, &e)
+	if err := a.chargeVectors(old, &e, res); err != nil {
+		return err
+	}
 	var charged *command.Result
 	if a.chargesIndexes(&e) {
 		charged = res

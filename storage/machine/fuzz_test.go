@@ -6,6 +6,8 @@ import (
 	"runtime/metrics"
 	"testing"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/version"
@@ -114,9 +116,38 @@ func (r *fuzzRun) applyBounded(cmds [][]byte, operations int) {
 	// A decoded item takes up to 200 times its size, and an operation decodes or copies it up
 	// to four times. The constant is for the engine's flushes.
 	limit := 192<<20 + operations*800*min(size, item.MaxSize)
+	before, observed := r.p.Meta(), map[string]bool{}
+	items := r.itemHashes()
+	r.p.Observe(func(c Commit) {
+		for key := range c.Keys {
+			observed[key] = true
+		}
+	})
 	if got := allocated(func() { r.apply(cmds...) }); got > limit {
 		r.Fatalf("%d operations allocated %d MiB, over the limit of %d", operations, got>>20, limit>>20)
 	}
+	for key, sum := range r.itemHashes() {
+		items[key] ^= sum
+	}
+	for key, difference := range items {
+		if difference != 0 && before.HasVectors() && !observed[key] {
+			r.Fatalf("the observer has missed a change of %.40q", key)
+		}
+	}
+}
+
+func (r *fuzzRun) itemHashes() map[string]uint64 {
+	page, err := r.p.Scan(PageRequest{WithTombstones: true, MaxBytes: 1 << 30})
+	if err != nil {
+		r.Fatal(err)
+	}
+	sums := map[string]uint64{}
+	for _, s := range page.Stored {
+		if s.Exists {
+			sums[string(s.Key)] = xxhash.Sum64(s.Item)
+		}
+	}
+	return sums
 }
 
 func (r *fuzzRun) apply(cmds ...[]byte) {

@@ -108,6 +108,9 @@ func (in *fuzzInput) item() item.Encoded {
 		it = item.NewItem(attrs...)
 	default:
 		it = it.With("g", in.value()).With(choose(in, "a", "l", "t"), in.value())
+		if len(in.rest)%2 == 0 {
+			it = it.With("v", repeated(item.Num(item.NumberFromInt(in.millis)), 2))
+		}
 	}
 	return item.Encode(it)
 }
@@ -167,7 +170,18 @@ func (in *fuzzInput) settings() command.Settings {
 	return command.Settings{Epoch: in.epoch, Indexes: append(slices.Clone(kept), d), Expiry: choose(in, "", "t"),
 		MergeAttributes: in.epoch%4 != 0, Counters: []string{"a", "t"},
 		Stream:        command.StreamSettings{ID: uint64(in.below(3)), View: command.ViewBoth, KeepMillis: choose[int64](in, 0, 1)},
-		ConflictLimit: in.epoch % 3}
+		ConflictLimit: in.epoch % 3, Vectors: in.vectors()}
+}
+
+// vectors follows from the epoch, so that it takes no byte of the input.
+func (in *fuzzInput) vectors() []index.Vector {
+	all := []index.Vector{
+		{ID: 1000, Name: "whole", Attribute: "v", Dimensions: 2, Distance: schema.Cosine},
+		{ID: 1001, Name: "hashed", Attribute: "v", Dimensions: 2, Distance: schema.Euclidean, Hash: &stringKeys("g")[0], Shown: []string{"g", "v"}},
+		{ID: 1002, Name: "invalid items", Attribute: "l", Dimensions: 1, Distance: schema.DotProduct, Filters: stringKeys("at")},
+		{ID: 1003, Name: "invalid definition", Attribute: "v", Dimensions: 1 << 20, Distance: schema.Cosine},
+	}
+	return all[:[...]int{0, 1, 0, 2, 0, 3, 0, 4}[in.epoch%8]]
 }
 
 func (in *fuzzInput) txn() *command.Txn {

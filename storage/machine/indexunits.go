@@ -7,17 +7,22 @@ import (
 	"github.com/roundtabledb/roundtable/storage/layout"
 )
 
-// chargesIndexes reports whether the result of an effect lists its index writes. Replication
+// charged reports whether an effect consumes capacity in indexes. Replication
 // and TTL are not charged, and a two-phase transaction is charged when it takes its locks.
-func (a *applier) chargesIndexes(e *effect) bool {
+func (e *effect) charged() bool {
 	byClient := e.action == write || e.action == remove
-	return byClient && !e.same && !e.locked && a.level >= command.EighthLevel && a.meta.HasIndexes()
+	return byClient && !e.same && !e.locked
+}
+
+// chargesIndexes reports whether the result of an effect lists its index writes.
+func (a *applier) chargesIndexes(e *effect) bool {
+	return e.charged() && a.level >= command.EighthLevel && a.meta.HasIndexes()
 }
 
 // chargeLock lists the index writes that a locked item's effect will make on commit.
 func (a *applier) chargeLock(key []byte, old *Stored, e *effect, res *command.Result) error {
-	if !a.chargesIndexes(e) {
-		return nil
+	if err := a.chargeVectors(old, e, res); err != nil || !a.chargesIndexes(e) {
+		return err
 	}
 	from := *old
 	from.Item = a.narrow(from.Item)

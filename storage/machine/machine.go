@@ -88,6 +88,9 @@
 //
 // From command.NinthLevel on, ResetVersion lowers times and versions that are far in the future; see reset.go.
 //
+// From command.TenthLevel on, settings may define vector indexes. A Put or Update that sets an invalid
+// vector is refused; see vectors.go.
+//
 // Formats of what is stored follow: the first entry of a level is the first to
 // write what only peers of that level read.
 package machine

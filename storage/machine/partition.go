@@ -23,6 +23,8 @@ type Partition struct {
 	region string
 	// registry is nil if the partition was opened without one.
 	registry *registry.Registry
+	// observer may be nil.
+	observer Observer
 
 	// journal reads stream and conflict records.
 	journal journal.Journal

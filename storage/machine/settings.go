@@ -26,7 +26,7 @@ func (a *applier) configure(s *command.Settings, res *command.Result) {
 	}
 	next := *s
 	if now == nil || s.Epoch > now.Epoch {
-		next.Noted = a.meta.Items == 0 // an empty partition needs no backfill
+		next.Noted = a.meta.Items == 0 || a.changesOnlyVectors(s) // an empty partition needs no backfill
 	}
 	if a.markReturning(&next); next.Noted {
 		next.Indexes = slices.Clone(next.Indexes)

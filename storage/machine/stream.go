@@ -64,7 +64,7 @@ func (a *applier) originOf(old *Stored, v version.Version, e *effect) journal.Or
 }
 
 // needsOldItem reports whether a write must read the item that it replaces.
-func needsOldItem(m *Meta) bool { return m.HasIndexes() || m.StreamEnabled() }
+func needsOldItem(m *Meta) bool { return m.HasIndexes() || m.StreamEnabled() || m.HasVectors() }
 
 // trimEvents deletes a bounded number of expired stream records, and drops expired streams.
 func (a *applier) trimEvents() error {

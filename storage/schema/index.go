@@ -57,35 +57,50 @@ func (t *Table) AddIndex(x Index) *Index {
 	t.LastIndex++
 	x.ID = t.LastIndex
 	t.Indexes = append(slices.Clone(t.Indexes), x)
+	t.define(x.Keys())
+	return &t.Indexes[len(t.Indexes)-1]
+}
+
+// define adds the attribute definitions that t lacks.
+func (t *Table) define(keys []KeyAttribute) {
 	t.Attributes = slices.Clone(t.Attributes)
-	for _, k := range x.Keys() {
+	for _, k := range keys {
 		if !slices.ContainsFunc(t.Attributes, k.sameName) {
 			t.Attributes = append(t.Attributes, k)
 		}
 	}
-	return &t.Indexes[len(t.Indexes)-1]
 }
 
 // DropIndex removes an index, and the definitions that nothing else needs.
 func (t *Table) DropIndex(name string) {
 	t.Indexes = slices.DeleteFunc(slices.Clone(t.Indexes), func(x Index) bool { return x.Name == name })
+	t.dropUnusedAttributes()
+}
+
+func (t *Table) dropUnusedAttributes() {
 	used := t.KeyAttributes()
 	t.Attributes = slices.DeleteFunc(slices.Clone(t.Attributes), func(a KeyAttribute) bool { return !slices.Contains(used, a) })
 }
 
 // KeyAttributes are the attributes of all keys of t, its own and those of its indexes,
-// each once.
+// each once. The search schemas of vector indexes count as keys.
 func (t *Table) KeyAttributes() []KeyAttribute {
 	all := []KeyAttribute{t.Partition}
 	if t.Sort != nil {
 		all = append(all, *t.Sort)
 	}
-	for i := range t.Indexes {
-		for _, k := range t.Indexes[i].Keys() {
+	add := func(keys []KeyAttribute) {
+		for _, k := range keys {
 			if !slices.Contains(all, k) {
 				all = append(all, k)
 			}
 		}
+	}
+	for i := range t.Indexes {
+		add(t.Indexes[i].Keys())
+	}
+	for i := range t.VectorIndexes {
+		add(t.VectorIndexes[i].Keys())
 	}
 	return all
 }

@@ -65,6 +65,8 @@ type Table struct {
 	// Indexes are the secondary indexes, and LastIndex the greatest id that one ever had.
 	Indexes   []Index `json:"indexes,omitempty"`
 	LastIndex uint16  `json:"lastIndex,omitempty"`
+	// VectorIndexes take their IDs from LastIndex too.
+	VectorIndexes []VectorIndex `json:"vectorIndexes,omitempty"`
 	// Streams are those that the table has had, in order. Only the last may be on.
 	Streams []Stream `json:"streams,omitempty"`
 

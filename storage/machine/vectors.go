@@ -1,0 +1,66 @@
+package machine
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/expr"
+	"github.com/roundtabledb/roundtable/storage/item"
+)
+
+// The entries of a vector index are not replicated state. Apply validates and meters the writes of
+// clients, and an Observer learns which items have changed.
+
+// checkVectors refuses a client's write that gives an item an invalid vector or HASH value.
+func (a *applier) checkVectors(it, before item.Encoded) error {
+	if !a.meta.HasVectors() {
+		return nil
+	}
+	defs := a.meta.Settings.Vectors
+	a.spent.work += expr.Work(len(defs) * (len(it) + len(before)))
+	for i := range defs {
+		if err := defs[i].Check(it, before); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// chargeVectors lists in res what an effect writes in vector indexes.
+func (a *applier) chargeVectors(old *Stored, e *effect, res *command.Result) error {
+	if !a.meta.HasVectors() || !e.charged() {
+		return nil
+	}
+	defs := a.meta.Settings.Vectors
+	a.spent.work += expr.Work(len(defs) * (len(old.Item) + len(e.item)))
+	for i := range defs {
+		written, err := defs[i].Written(old.Item, e.item)
+		if err != nil {
+			return err
+		}
+		if written > 0 {
+			res.Vectors = append(res.Vectors, command.VectorWrite{ID: defs[i].ID, Bytes: uint32(written)})
+		}
+	}
+	return nil
+}
+
+// changesOnlyVectors reports whether next adds or removes vector indexes, or keeps some, and asks
+// nothing else of existing items that the partition has not done.
+func (a *applier) changesOnlyVectors(next *command.Settings) bool {
+	now := a.meta.Settings
+	if now == nil {
+		now = &command.Settings{Noted: true}
+	}
+	return now.Noted && len(now.Vectors)+len(next.Vectors) > 0 && bytes.Equal(backfilledPart(now), backfilledPart(next))
+}
+
+// backfilledPart encodes the settings whose change needs a backfill.
+func backfilledPart(s *command.Settings) []byte {
+	part := command.Settings{Expiry: s.Expiry, Indexes: slices.Clone(s.Indexes)}
+	for i := range part.Indexes {
+		part.Indexes[i].Building = false
+	}
+	return part.Append(nil)
+}

@@ -1,0 +1,116 @@
+package machine
+
+import (
+	"maps"
+	"slices"
+	"testing"
+
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/index"
+	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/schema"
+)
+
+var nearIndex = index.Vector{ID: 3, Name: "near", Attribute: "v", Dimensions: 2, Distance: schema.Cosine,
+	Hash: &schema.KeyAttribute{Name: "h", Kind: item.S}, Shown: []string{"pk", "v", "h"}}
+
+func configureVectors(epoch uint64, defs ...index.Vector) command.Command {
+	return command.Command{Kind: command.Configure, Settings: command.Settings{Epoch: epoch, Vectors: defs}}
+}
+
+func newVectorRig(t *testing.T) *rig {
+	r := newRig(t)
+	r.level, r.wall, r.priors = command.TenthLevel, 1_800_000_000_000, true
+	return r
+}
+
+// withVector adds the attribute v to a command's item. An element that is no number is a string.
+func withVector(c command.Command, elements ...string) command.Command {
+	var list []item.Value
+	for _, text := range elements {
+		if n, err := item.ParseNumber(text); err == nil {
+			list = append(list, item.Num(n))
+		} else {
+			list = append(list, item.String(text))
+		}
+	}
+	it, _ := c.Item.Decode()
+	c.Item = item.Encode(it.With("v", item.List(list)))
+	return c
+}
+
+func TestInvalidVectorsAreRefused(t *testing.T) {
+	r := newVectorRig(t)
+	r.must(withVector(put("old", "h", 1), "1"))
+	r.must(configureVectors(1, nearIndex))
+	for text, c := range map[string]command.Command{
+		"Invalid size for parameter v, Expected: 2, Actual: 3 IndexName: near":                                withVector(put("a"), "1", "2", "3"),
+		"Invalid type for parameter v[1], Expected: 32-bit floating point number, Actual: S. IndexName: near": withVector(put("a"), "1", "x"),
+		"Invalid value for parameter v[0]":                                                                    withVector(put("a"), "4e38", "1"),
+		"Invalid type for parameter v, Expected: 32-bit floating point number list IndexName: near":           update("old", "SET v = :a"),
+		"Type mismatch for Index Key h Expected: S Actual: N IndexName: near":                                 put("a", "h", 1),
+		"cannot contain an empty string value. IndexName: near, IndexKey: h":                                  put("a", "h", ""),
+	} {
+		r.fails(c, storage.Validation, text)
+		r.fails(transact(put("b"), c), storage.TransactionCanceled, "[None, ValidationError]")
+	}
+	r.must(update("old", "SET note = :a"))
+	r.must(withVector(merge("remote", at(5, "us"), "h", "x"), "1"))
+	r.fails(configureVectors(2, index.Vector{ID: 4, Dimensions: 4097, Distance: schema.Cosine}), storage.Validation, "vector index 4")
+	r.must(configureVectors(2))
+	r.must(withVector(put("a"), "1"))
+}
+
+func TestVectorWritesAreMetered(t *testing.T) {
+	r := newVectorRig(t)
+	r.must(configureVectors(1, nearIndex))
+	const size = len("pk"+"a"+"h"+"x"+"v") + 2*4
+	lock := withVector(put("b", "h", "x"), "1", "2")
+	lock.Txn = &command.Txn{ID: command.NewTxnID(r.wall, [8]byte{1}), Anchor: command.Place{Table: "t", Key: lock.Key}}
+	for i, step := range []struct {
+		c    command.Command
+		want int
+	}{
+		{withVector(put("a"), "1", "2"), 0},
+		{update("a", "SET h = :a"), size},
+		{update("a", "SET note = :a"), 0},
+		{withVector(put("a", "h", "a", "note", "b"), "1", "2"), 0},
+		{withVector(put("a", "h", "a"), "1", "3"), size},
+		{del("a"), size},
+		{withVector(merge("c", at(5, "us"), "h", "x"), "1", "2"), 0},
+		{lock, size},
+	} {
+		res := r.must(step.c)
+		if got := maps.Collect(res.VectorWrites()); got[nearIndex.ID] != step.want || len(res.Indexes) > 0 {
+			t.Errorf("step %d: wrote %v and %v, want %d bytes", i, got, res.Indexes, step.want)
+		}
+	}
+}
+
+func TestVectorIndexesNeedNoBackfill(t *testing.T) {
+	r := newVectorRig(t)
+	r.must(put("a"))
+	withTTL := configureVectors(8, nearIndex)
+	withTTL.Settings.Expiry = "t"
+	for i, c := range []command.Command{configureVectors(2, nearIndex), configureVectors(5), withTTL} {
+		r.must(c)
+		if got, want := r.p.Meta().Settings.Noted, i < 2; got != want {
+			t.Errorf("settings %d: Noted is %t", i, got)
+		}
+	}
+}
+
+func TestObserverSeesOnlyPartitionsWithVectors(t *testing.T) {
+	r := newVectorRig(t)
+	var seen [][]string
+	r.p.Observe(func(c Commit) { seen = append(seen, slices.Sorted(c.Keys)) })
+	r.must(put("a"))
+	r.must(configureVectors(1, nearIndex))
+	r.do(transact(put("b"), del("a")), merge("c", at(5, "us")), check("d", "attribute_not_exists(pk)"))
+	r.must(configureVectors(2))
+	r.must(put("e"))
+	if want := [][]string{nil, {"a", "b", "c"}, nil}; !slices.EqualFunc(seen, want, slices.Equal) {
+		t.Errorf("got %q, want %q", seen, want)
+	}
+}
