@@ -244,6 +244,9 @@ func (t *Table) Settings() (command.Settings, bool) {
 	for i := range t.Indexes {
 		s.Indexes = append(s.Indexes, t.IndexDefinition(&t.Indexes[i]))
 	}
+	for i := range t.VectorIndexes {
+		s.Vectors = append(s.Vectors, t.VectorDefinition(&t.VectorIndexes[i]))
+	}
 	if x := t.OpenStream(); x != nil {
 		s.Stream = command.StreamSettings{ID: x.ID, View: views[x.View]}
 	}
@@ -256,7 +259,8 @@ func (t *Table) Settings() (command.Settings, bool) {
 	if limit := t.ConflictLimit(); limit != schema.DefaultConflictLimit {
 		s.ConflictLimit = limit
 	}
-	return s, s.Epoch > 0 || s.Expiry != "" || s.Indexes != nil || s.Stream.ID != 0 || s.ClashMillis != 0 || s.ConflictLimit != 0 || s.MergeAttributes
+	return s, s.Epoch > 0 || s.Expiry != "" || s.Indexes != nil || s.Stream.ID != 0 || s.ClashMillis != 0 || s.ConflictLimit != 0 ||
+		s.MergeAttributes || s.Vectors != nil
 }
 
 // views are the API's names of what streams show.

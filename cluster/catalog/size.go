@@ -40,6 +40,9 @@ func (s *State) CheckSize(t *Table) error {
 			return err
 		}
 	}
+	if err := s.checkVectorIndexes(old, t); err != nil {
+		return err
+	}
 	return checkIndexes(old, t)
 }
 
@@ -58,7 +61,9 @@ func checkIndexes(old, t *Table) error {
 	if t.LastIndex == old.LastIndex {
 		return nil
 	}
-	if t.LastIndex < old.LastIndex && slices.ContainsFunc(t.Indexes, func(x schema.Index) bool { return x.ID == 0 }) {
+	wrapped := slices.ContainsFunc(t.Indexes, func(x schema.Index) bool { return x.ID == 0 }) ||
+		slices.ContainsFunc(t.VectorIndexes, func(x schema.VectorIndex) bool { return x.ID == 0 })
+	if t.LastIndex < old.LastIndex && wrapped {
 		return storage.Errorf(storage.LimitExceeded, "Subscriber limit exceeded: At most 65535 indexes can be created in the lifetime of table %s", t.Name)
 	}
 	settings, _ := t.Settings()

@@ -117,7 +117,7 @@ func (r *Router) Lookup(name string) (*catalog.Table, error) {
 // catalog's leader for every request.
 func (r *Router) Serving(name, region string) *catalog.Table {
 	t := r.catalog.State().Tables[name]
-	if t == nil || t.Status != catalog.Updating || t.Strong != nil || t.Global.Settled(region) || t.Closed(region) ||
+	if t == nil || t.Status != catalog.Updating || t.Strong != nil || t.Global.Settled(region) || t.Closed(region) || t.BuildsVectorIndex() ||
 		slices.ContainsFunc(t.Indexes, func(x schema.Index) bool { return x.Building }) {
 		return nil
 	}

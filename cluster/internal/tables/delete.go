@@ -134,7 +134,7 @@ func (tm *Manager) retire(t *catalog.Txn, table *catalog.Table) error {
 		t.DeletePast(slices.MinFunc(streams, deletedFirst).ID)
 	}
 	if !table.Held() { // a backup includes these settings
-		table.Indexes, table.Expires = nil, ""
+		table.Indexes, table.VectorIndexes, table.Expires = nil, nil, ""
 	}
 	table.Global = nil
 	table.Epoch++

@@ -1,0 +1,32 @@
+package catalog
+
+import (
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/index"
+	"github.com/roundtabledb/roundtable/storage/limits"
+	"github.com/roundtabledb/roundtable/storage/schema"
+)
+
+// VectorDefinition returns what a partition needs to know of one of the table's vector indexes.
+func (t *Table) VectorDefinition(x *schema.VectorIndex) index.Vector {
+	return index.VectorOf(&t.Table, x)
+}
+
+// checkVectorIndexes refuses vector indexes that older nodes would drop from the record, or that the
+// table's partitions would refuse.
+func (s *State) checkVectorIndexes(old, t *Table) error {
+	if len(t.VectorIndexes) > max(limits.MaxConfigureVectors, len(old.VectorIndexes)) {
+		return storage.Errorf(storage.LimitExceeded, "Subscriber limit exceeded: Table %s would have %d vector indexes, and the limit is %d",
+			t.Name, len(t.VectorIndexes), limits.MaxConfigureVectors)
+	}
+	for i := range t.VectorIndexes {
+		if v := t.VectorDefinition(&t.VectorIndexes[i]); !v.Valid() {
+			return storage.Validationf("One or more parameter values were invalid: The definition of vector index %s is invalid", v.Name)
+		}
+	}
+	if len(t.VectorIndexes) == 0 {
+		return nil
+	}
+	return s.RequireLevel(command.TenthLevel, "A vector index")
+}
