@@ -1,0 +1,9 @@
+//go:build !amd64 || purego
+
+package distance
+
+func productsVector(_, _ []float32, _ *[3]partialSums) int { return 0 }
+
+func squaresVector(_, _ []float32, _ *partialSums) int { return 0 }
+
+func dotsVector(_ []int16, _ []int8, _ []int32) bool { return false }
