@@ -1,0 +1,325 @@
+package ann
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+)
+
+const (
+	// exactEntries is the size up to which a group is searched exactly.
+	exactEntries = 4096
+
+	// In larger groups, a code's error is taken to point towards the query by at most errorSigmas
+	// standard deviations of a random direction.
+	errorSigmas = 3
+
+	// A search watches its best K+extraWatched vectors. It ends when it has probed minProbes lists,
+	// and the later half of them has contributed at most lateShare of those vectors.
+	extraWatched = 22
+	minProbes    = 16
+	lateShare    = 0.07
+
+	// maxPendingBytes bounds the memory that unverified candidates keep alive.
+	maxPendingBytes = 2 << 20
+)
+
+// Query asks for the K nearest entries of a group.
+type Query struct {
+	Vector []float32
+	K      int
+	Group  uint64
+	// Labels restricts the search to entries with the same labels. 0 matches any.
+	Labels []uint32
+	// Accept restricts the search to some keys, unless it is nil. It must not keep or change the key.
+	Accept func(key []byte) bool
+}
+
+// Candidate is an entry that may be among the nearest.
+type Candidate struct {
+	// Key is the receiver's own copy.
+	Key []byte
+	// Bound is a lower bound of the entry's Distance. It is certain in groups that are small enough
+	// to be searched exactly, and very likely in others.
+	Bound float64
+}
+
+// Examined describes the work of a search.
+type Examined struct {
+	Vectors int   // that were compared with the query
+	Bytes   int64 // of their codes
+	Exact   bool  // no entry that was left out is as near as the K-th
+}
+
+// Search proposes candidates from one version of the index, each at most once.
+//
+// visit verifies a candidate, and may reject it. It returns the Distance of its K-th best result so
+// far, which is +Inf until it has K, and whether to go on. The search ends when no other entry is
+// likely to be nearer than that. Candidates come in the order of their bounds, which starts anew
+// if the search probes further lists.
+func (x *Index) Search(ctx context.Context, q Query, visit func(Candidate) (limit float64, more bool)) (Examined, error) {
+	if err := x.config.check(q.Vector, q.Labels); err != nil {
+		return Examined{}, err
+	}
+	if q.K < 1 {
+		return Examined{}, fmt.Errorf("vector index: K is %d, and must be positive", q.K)
+	}
+	from := &snapshot{index: x, view: x.engine.View()}
+	defer from.close()
+	// An index is closed before it is destroyed, so an open one is complete in the view.
+	if x.closed.Load() {
+		return Examined{}, ErrClosed
+	}
+	m, found, err := x.getMeta(from.view)
+	if err == nil && !found {
+		err = corrupt("its meta record is missing")
+	}
+	if err != nil {
+		return Examined{}, err
+	}
+	from.version = m.version
+	g, err := x.getGroup(from.view, q.Group)
+	if err != nil || g.root == 0 {
+		return Examined{Exact: err == nil}, err
+	}
+
+	s := &search{
+		ctx: ctx, query: q, visit: visit, metric: x.config.Metric, exact: g.entries <= exactEntries, share: 1,
+		watched: int(min(uint64(q.K), g.entries)) + extraWatched, horizon: math.Inf(1), limit: math.Inf(1),
+		searchMemory: searchMemories.Get().(*searchMemory),
+	}
+	defer s.release()
+	if !s.exact {
+		s.share = min(1, errorSigmas/math.Sqrt(float64(len(q.Vector))))
+	}
+	s.filtered = slices.ContainsFunc(q.Labels, func(label uint32) bool { return label != 0 })
+	s.wide = s.metric.widen(s.wide, q.Vector)
+	s.probe.setVector(s.wide)
+	s.walker.start(from, &g, searchBreadth, func(l *list) []float64 { return s.metric.ranks(&s.probe, l) })
+	err = s.run()
+	return Examined{s.vectors, int64(s.vectors) * int64(len(q.Vector)), s.exact && !s.stopped && err == nil}, err
+}
+
+// search is the state of one call of Search.
+type search struct {
+	ctx      context.Context
+	query    Query
+	visit    func(Candidate) (float64, bool)
+	metric   Metric
+	exact    bool
+	filtered bool
+	share    float64 // see Metric.estimate
+	watched  int
+	*searchMemory
+
+	horizon      float64 // the estimate of the worst watched vector, +Inf while there are too few
+	limit        float64 // what visit last returned
+	stopped      bool    // by visit
+	vectors      int
+	pendingBytes int
+	// ties counts the consecutive visits with the bound tieBound that did not lower the limit.
+	ties     int
+	tieBound float64
+}
+
+// searchMemory is reused by later searches.
+type searchMemory struct {
+	walker  walker
+	probe   probe
+	wide    []float64
+	best    minHeap   // the watched vectors: their negated estimates, and the numbers of their probes
+	closest []float64 // for each probe, the lowest bound that was within the horizon
+	pending []pending
+	due     []pending
+	key     []byte
+}
+
+var searchMemories = sync.Pool{New: func() any { return new(searchMemory) }}
+
+// pending is a vector that was compared with the query, but not visited.
+type pending struct {
+	bound float64
+	ref   *ref
+}
+
+func (s *search) release() {
+	m := s.searchMemory
+	clear(m.pending)
+	m.best, m.closest, m.pending = m.best[:0], m.closest[:0], m.pending[:0]
+	m.walker.from, m.walker.rank = nil, nil
+	searchMemories.Put(m)
+}
+
+func (s *search) run() error {
+	rejecting := false // visit has rejected so many that the watched vectors say nothing
+	for check := minProbes; !s.stopped; {
+		if err := s.ctx.Err(); err != nil {
+			return err
+		}
+		l, err := s.walker.nextList(0)
+		if err != nil {
+			return err
+		}
+		if l == nil {
+			return s.verify()
+		}
+		s.scan(l)
+		if s.pendingBytes > maxPendingBytes {
+			if err := s.verify(); err != nil {
+				return err
+			}
+		}
+		if s.exact || len(s.closest) < check {
+			continue
+		}
+		check += check / 16
+		if !rejecting && !s.converged(s.horizon) {
+			continue
+		}
+		if err := s.verify(); err != nil {
+			return err
+		}
+		if rejecting = true; s.converged(max(s.horizon, s.limit)) {
+			return nil
+		}
+	}
+	return nil
+}
+
+// converged reports whether the later half of the probes has found few vectors within a distance.
+// Lists come in the order of their promise, so the rest is expected to have about as few. If the data
+// has no structure, all lists contribute alike, and the search goes on to the last.
+func (s *search) converged(within float64) bool {
+	if math.IsInf(within, 1) {
+		return false
+	}
+	half := len(s.closest) / 2
+	vectors, lists := 0, 0
+	for _, b := range s.best {
+		if b.id >= uint64(half) {
+			vectors++
+		}
+	}
+	// This also counts vectors whose codes are too coarse to rank them.
+	for _, bound := range s.closest[half:] {
+		if bound <= within {
+			lists++
+		}
+	}
+	return float64(max(vectors, lists)) <= lateShare*float64(s.watched) && lists <= half/2
+}
+
+// scan compares the query with those rows of a list that have its labels.
+func (s *search) scan(l *list) {
+	s.closest = append(s.closest, math.Inf(1))
+	before := len(s.pending)
+	for from := 0; from < l.len(); from++ {
+		to := l.len()
+		if s.filtered {
+			for to = from; to < l.len() && s.matches(l.labelsOf(to)); {
+				to++
+			}
+		}
+		if to > from {
+			s.compare(l, from, to)
+		}
+		from = to
+	}
+	if added := len(s.pending) - before; added > 0 {
+		s.pendingBytes += l.refBytes() + 16*added
+	}
+}
+
+func (s *search) matches(labels []uint32) bool {
+	for i, want := range s.query.Labels {
+		if want != 0 && want != labels[i] {
+			return false
+		}
+	}
+	return true
+}
+
+func (s *search) accepts(r *ref) bool {
+	if s.query.Accept == nil {
+		return true
+	}
+	s.key = append(s.key[:0], r.key...)
+	return s.query.Accept(s.key)
+}
+
+func (s *search) compare(l *list, from, to int) {
+	s.vectors += to - from
+	probeNumber := len(s.closest) - 1
+	closest := s.closest[probeNumber]
+	for i, dot := range s.probe.dots(l, from, to) {
+		r := &l.refs[from+i]
+		likely, bound := s.metric.estimate(&s.probe, dot, &l.scalars[from+i], s.share)
+		// Accept is asked late, because few vectors come this near.
+		if bound <= s.horizon && !s.accepts(r) {
+			continue
+		}
+		if bound < closest {
+			closest = bound
+		}
+		if bound <= s.limit {
+			s.pending = append(s.pending, pending{bound, r})
+		}
+		if likely < s.horizon {
+			if s.best.push(ranked{-likely, uint64(probeNumber)}); len(s.best) > s.watched {
+				s.best.pop()
+			}
+			if len(s.best) == s.watched {
+				s.horizon = -s.best[0].rank
+			}
+		}
+	}
+	s.closest[probeNumber] = closest
+}
+
+// verify visits the pending vectors that may be within the limit, and forgets the others.
+func (s *search) verify() error {
+	// Those within the horizon nearly always suffice, which saves sorting the rest.
+	err := s.visitBetween(math.Inf(-1), s.horizon)
+	if err == nil && s.limit > s.horizon {
+		err = s.visitBetween(s.horizon, s.limit)
+	}
+	clear(s.pending)
+	s.pending, s.pendingBytes = s.pending[:0], 0
+	return err
+}
+
+// visitBetween visits the pending vectors with bounds in (lo, hi] in order, up to the limit.
+func (s *search) visitBetween(lo, hi float64) error {
+	s.due = s.due[:0]
+	for _, p := range s.pending {
+		if p.bound <= hi && p.bound > lo {
+			s.due = append(s.due, p)
+		}
+	}
+	defer clear(s.due)
+	slices.SortFunc(s.due, func(a, b pending) int { return cmp.Compare(a.bound, b.bound) })
+	for _, p := range s.due {
+		if s.stopped || p.bound > s.limit {
+			break
+		}
+		if p.bound != s.tieBound {
+			s.ties, s.tieBound = 0, p.bound
+		}
+		// Equal bounds come from copies of one vector, of which there may be millions.
+		if !s.exact && s.ties >= s.watched || !s.accepts(p.ref) {
+			continue
+		}
+		if err := s.ctx.Err(); err != nil {
+			return err
+		}
+		limit, more := s.visit(Candidate{[]byte(p.ref.key), p.bound})
+		if s.ties++; limit < s.limit || math.IsInf(limit, 1) {
+			s.ties = 0
+		}
+		s.limit, s.stopped = limit, !more
+	}
+	return nil
+}
