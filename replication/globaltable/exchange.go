@@ -147,7 +147,7 @@ func (m *Manager) adopt(ctx context.Context, r record) (stranger *record, err er
 	// Indexes that regions created concurrently may not fit together. That must not hold up
 	// the other settings, and no setting may hold up deletions and membership.
 	partial, last := r.Global.Clone(), err
-	for _, prefix := range []string{indexSetting, ""} {
+	for _, prefix := range []string{vectorSetting, indexSetting, ""} {
 		if kind := storage.KindOf(last); kind != storage.LimitExceeded && kind != storage.Validation {
 			break
 		}
@@ -174,8 +174,10 @@ func (m *Manager) mergeInto(ctx context.Context, t *catalog.Table, theirs *catal
 		}
 		m.noteRejoin(t.Global, merged)
 		m.noteRemoval(t, merged)
+		before := *t
 		t.Global = merged
 		applySettings(t, m.options.Self, m.options.Now().UnixMilli())
+		m.logVectorConflicts(&before, t)
 		if self := merged.Members[m.options.Self]; self.Present && self.Status == catalog.ReplicaCreating &&
 			(t.Status == catalog.Active || t.Status == catalog.Updating) {
 			t.Status = catalog.Creating // see Refill
@@ -255,6 +257,7 @@ func (m *Manager) create(ctx context.Context, r record) error {
 	t.Global.Members[m.options.Self] = self
 	applySettings(&t, m.options.Self, m.options.Now().UnixMilli())
 	t.Tags = m.reconciledTags(&t)
+	m.syncVectorIndexes(&t)
 	m.options.Logger.Info("globaltable: creating replica", "table", t.Name, "id", t.Global.ID)
 	if _, err := m.createSized(ctx, &t, r.Size); err != nil {
 		return fmt.Errorf("create replica: %w", err)

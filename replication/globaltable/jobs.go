@@ -66,7 +66,7 @@ func (m *Manager) bringTogether(ctx context.Context, s *catalog.State) {
 	}
 	m.looked.state, m.looked.at = s, now
 	for _, t := range s.Tables {
-		if t.Global == nil || t.Status == catalog.Deleting || settingsMatch(t, m.options.Self) && m.scalingApplied(t) && m.tagsSynced(t) {
+		if t.Global == nil || t.Status == catalog.Deleting || settingsMatch(t, m.options.Self) && m.scalingApplied(t) && m.tagsSynced(t) && m.vectorIndexesSynced(t) {
 			continue
 		}
 		if err := m.update(ctx, t, func(*catalog.Table) error { return nil }); err != nil {

@@ -225,6 +225,9 @@ func (m *Manager) updateSettings(ctx context.Context, name string, change func(*
 		if err := m.recordTags(before, t, checked); err != nil {
 			return err
 		}
+		if err := m.recordVectorIndexes(before, t, checked); err != nil {
+			return err
+		}
 		if err := m.admitScaling(before, t, checked); err != nil || t.Global == nil {
 			return err
 		}
@@ -249,6 +252,7 @@ func (m *Manager) date(t *catalog.Table) {
 		recordSettings(t, m.options.Self, m.options.Now().UnixMilli())
 		m.applyScaling(t)
 		m.syncTags(t)
+		m.syncVectorIndexes(t)
 	}
 }
 
@@ -264,6 +268,7 @@ func (m *Manager) update(ctx context.Context, t *catalog.Table, change func(*cat
 		}
 		m.applyScaling(current)
 		m.syncTags(current)
+		m.syncVectorIndexes(current)
 		return nil
 	})
 	if errors.Is(err, errUnchanged) {

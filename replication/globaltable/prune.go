@@ -20,7 +20,7 @@ const indexTombstoneRetention = 30 * 24 * time.Hour
 func pruneDeletedIndexes(g *catalog.Global, t *catalog.Table, now time.Time) {
 	var deleted []string
 	for name, s := range g.Each {
-		if strings.HasPrefix(name, indexSetting) && s.Value == nil {
+		if (strings.HasPrefix(name, indexSetting) || strings.HasPrefix(name, vectorSetting)) && s.Value == nil {
 			deleted = append(deleted, name)
 		}
 	}
@@ -32,8 +32,13 @@ func pruneDeletedIndexes(g *catalog.Global, t *catalog.Table, now time.Time) {
 	})
 	expired, horizon := map[string]bool{}, now.Add(-indexTombstoneRetention).UnixMilli()
 	for _, name := range deleted[limits.BudgetedDeletedIndexes:] {
-		index := name[len(indexSetting):]
-		expired[index] = g.Each[name].Version.Time.Millis() < horizon && t.Index(index) == nil
+		_, index, _ := strings.Cut(name, "/")
+		old := g.Each[name].Version.Time.Millis() < horizon
+		if strings.HasPrefix(name, indexSetting) {
+			expired[index] = old && t.Index(index) == nil
+		} else if old && t.VectorIndex(index) == nil {
+			delete(g.Each, name)
+		}
 	}
 	maps.DeleteFunc(g.Each, func(name string, _ catalog.Setting) bool {
 		if override, ok := strings.CutPrefix(name, overridePrefix); ok {

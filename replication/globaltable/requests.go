@@ -21,7 +21,7 @@ func (m *Manager) AddReplica(ctx context.Context, table, region string, own sche
 	if err := m.checkRegion(region); err != nil {
 		return err
 	}
-	scaling := false
+	scaling, vectors := false, false
 	var tags []string
 	// Looked at before the other region is asked, and again when it counts.
 	if t, ok := m.options.Catalog.State().Tables[table]; ok {
@@ -43,6 +43,12 @@ func (m *Manager) AddReplica(ctx context.Context, table, region string, own sche
 		if err := m.requireTagsIn(ctx, t, tags, region); err != nil {
 			return err
 		}
+		vectors = len(t.VectorIndexes) > 0
+	}
+	if vectors {
+		if err := m.requireVectorIndexes(ctx, region); err != nil {
+			return err
+		}
 	}
 	if scaling {
 		if err := m.requireScaling(ctx, region); err != nil {
@@ -53,7 +59,7 @@ func (m *Manager) AddReplica(ctx context.Context, table, region string, own sche
 		if err := addable(t, region); err != nil {
 			return err
 		}
-		if needsScaling(t) && !scaling || !slices.Equal(tags, m.requiredTags(t)) {
+		if needsScaling(t) && !scaling || len(t.VectorIndexes) > 0 && !vectors || !slices.Equal(tags, m.requiredTags(t)) {
 			return inUse()
 		}
 		now := m.options.Now().UnixMilli()

@@ -32,7 +32,7 @@ import (
 //	indexMaxReads/NAME, indexMaxWrites/NAME  a number
 //
 // Per-replica overrides are in overrides.go, auto scaling in scaling.go, TTL acknowledgments in ttl.go,
-// shared tags in tags.go, and the reports of blocked replication in reports.go.
+// shared tags in tags.go, vector indexes in vectors.go, and the reports of blocked replication in reports.go.
 const (
 	streamSetting    = catalog.StreamSetting
 	indexSetting     = "index/"
@@ -123,6 +123,9 @@ func checkSettings(each map[string]catalog.Setting) error {
 			return storage.Errorf(storage.Validation, "setting %q has no version", name)
 		}
 		if err := checkScalingSetting(name, s.Value); err != nil {
+			return err
+		}
+		if err := checkVectorSetting(name, s.Value); err != nil {
 			return err
 		}
 		if into == nil || s.Value == nil {

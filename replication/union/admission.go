@@ -98,6 +98,11 @@ func (a *admission) checkVersion(ctx context.Context, t *catalog.Table, strong *
 		}
 		return nil
 	}
+	if len(t.VectorIndexes) > 0 && a.requireLevel != nil {
+		if err := a.requireLevel(ctx, region, command.TenthLevel, "A vector index"); err != nil {
+			return err
+		}
+	}
 	if a.hasStreams(t) && a.requireLevel != nil {
 		if err := a.requireLevel(ctx, region, command.NinthLevel, streamsFeature); err != nil {
 			return err

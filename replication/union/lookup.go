@@ -65,7 +65,7 @@ func (s *Store) view(t *catalog.Table) (*catalog.Table, bool) {
 		return &view, true
 	}
 	if there.Status == catalog.Active && there.Epoch >= t.Epoch {
-		view.Attributes, view.Indexes, view.Streams = there.Attributes, there.Indexes, there.Streams
+		view.Attributes, view.Indexes, view.VectorIndexes, view.Streams = there.Attributes, there.Indexes, there.VectorIndexes, there.Streams
 	}
 	return &view, t.Status != catalog.Creating && !converting(t)
 }

@@ -352,7 +352,7 @@ func (mv *mover) completeMove(ctx context.Context, t *catalog.Table) error {
 		if now.Strong = nil; now.StreamsKeep() != retention {
 			now.Epoch++ // a deleted replica had asked for a longer one
 		}
-		if now.Status = catalog.Active; slices.ContainsFunc(now.Indexes, func(x schema.Index) bool { return x.Building }) {
+		if now.Status = catalog.Active; slices.ContainsFunc(now.Indexes, func(x schema.Index) bool { return x.Building }) || now.BuildsVectorIndex() {
 			now.Status = catalog.Updating // the region's table job activates the index
 		}
 	})

@@ -122,6 +122,25 @@ func (s *Store) Page(ctx context.Context, t *catalog.Table, req machine.PageRequ
 	})
 }
 
+// SearchVectors searches a vector index.
+func (s *Store) SearchVectors(ctx context.Context, t *catalog.Table, q router.VectorQuery) (router.VectorResult, error) {
+	if t.Local() {
+		return s.Router.SearchVectors(ctx, t, q)
+	}
+	return routed(ctx, s, t, func(r *router.Router, t *catalog.Table) (router.VectorResult, error) {
+		return r.SearchVectors(ctx, t, q)
+	})
+}
+
+// VectorIndexSizes returns the sizes of a table's vector indexes by ID.
+func (s *Store) VectorIndexSizes(ctx context.Context, t *catalog.Table) (map[uint16]router.VectorIndexSize, error) {
+	r, there, err := s.routerFor(t)
+	if err != nil {
+		return nil, err
+	}
+	return r.VectorIndexSizes(ctx, there)
+}
+
 // TableSize returns a table's item count and size in bytes.
 func (s *Store) TableSize(t *catalog.Table) (items, bytes int64) { return s.IndexSize(t, 0) }
 
