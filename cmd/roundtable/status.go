@@ -129,6 +129,7 @@ func show(out io.Writer, s process.Status) error {
 	showIntegrity(w, s, time.Now())
 	showSplits(w, s, time.Now())
 	showIndexes(w, s)
+	showVectorIndexes(w, s)
 	showClocks(w, s.Clocks)
 	showRetained(w, s)
 	showObjectStore(w, s)

@@ -40,3 +40,17 @@ func showIndexes(w io.Writer, s process.Status) {
 		fmt.Fprintf(w, "If their GSIs may lag, as on AWS, run all nodes with --partitioned-indexes or set the tag %s=on.\n", catalog.PartitionedIndexesTag)
 	}
 }
+
+func showVectorIndexes(w io.Writer, s process.Status) {
+	if len(s.VectorIndexes) > 0 {
+		fmt.Fprintln(w, "\nVECTOR INDEX\tSTATE\tPEERS INDEXED\tENTRIES (ALL PEERS)\tBYTES\tQUEUED\tLAG")
+	}
+	for _, x := range s.VectorIndexes {
+		state := "active"
+		if x.Backfilling {
+			state = "backfilling"
+		}
+		fmt.Fprintf(w, "%s\t%s\t%d/%d\t%d\t%d\t%d\t%s\n", catalog.IndexTableName(x.Table, x.Index), state, x.Peers-x.Rebuilding, x.Peers,
+			x.Entries, x.StoredBytes, x.Queued, x.Lag.Round(time.Millisecond))
+	}
+}

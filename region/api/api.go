@@ -86,6 +86,7 @@ func (a *API) Operations() access.Operations {
 		declare("UpdateItem", a.itemNeeds(updateItem), writing(updateItem)),
 		declare("Query", a.pageNeeds(queryInput), (*apiCall).query),
 		declare("Scan", a.pageNeeds(scanInput), (*apiCall).scan),
+		declare("SearchVectors", searchNeeds, (*apiCall).searchVectors),
 		declare("BatchGetItem", a.batchGetNeeds, (*apiCall).batchGetItem),
 		declare("BatchWriteItem", a.batchWriteNeeds, (*apiCall).batchWriteItem),
 		declare("ExecuteStatement", a.executeNeeds, (*apiCall).executeStatement),

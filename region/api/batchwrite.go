@@ -217,6 +217,9 @@ func (w *batchWrite) command(t *catalog.Table) (*command.Command, error) {
 	if err := indexable(&t.Table, w.put.Item); err != nil {
 		return nil, err
 	}
+	if err := checkVectors(t, w.put.Item); err != nil {
+		return nil, err
+	}
 	key, err := request.BatchItemKey(&t.Table, w.put.Item)
 	return &command.Command{Kind: command.Put, Key: key, Item: w.put.Item}, err
 }

@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/usage"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
@@ -26,6 +27,7 @@ func writeUnits(oldSize, newSize int) float64 { return float64(item.WriteUnits(o
 type units struct {
 	table   float64
 	indexes []indexUnits
+	vectors []usage.Vector
 	// split names what all units are of, ReadCapacityUnits or WriteCapacityUnits, where
 	// that is told: for transactions.
 	split string
@@ -41,6 +43,9 @@ func (u *units) add(more units) {
 	u.table += more.table
 	for _, m := range more.indexes {
 		u.addIndex(m.index, m.units)
+	}
+	for _, v := range more.vectors {
+		u.addVector(v)
 	}
 }
 
@@ -88,6 +93,7 @@ func (w *writer) capacity(mode awsjson.Text, table string, u units) {
 		w.end()
 		w.indexUnits("LocalSecondaryIndexes", true, u)
 		w.indexUnits("GlobalSecondaryIndexes", false, u)
+		w.vectorCapacity(u.vectors)
 	}
 	w.end()
 }

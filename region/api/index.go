@@ -30,6 +30,8 @@ func (a *API) viewOf(in *pageRequest) (view, error) {
 	}
 	x := t.Index(in.index.Value)
 	switch {
+	case x == nil && t.VectorIndex(in.index.Value) != nil:
+		return view{}, notSearched(in.index.Value)
 	case x == nil:
 		return view{}, awsjson.Validationf("The table does not have the specified index: %s", in.index.Value)
 	case !x.Local && in.consistent.Value:
@@ -38,6 +40,11 @@ func (a *API) viewOf(in *pageRequest) (view, error) {
 		return view{}, awsjson.Validationf("Cannot read from backfilling global secondary index: %s", x.Name)
 	}
 	return view{table: t, index: x}, nil
+}
+
+// notSearched refuses a Query, a Scan or a statement that names a vector index.
+func notSearched(index string) error {
+	return awsjson.Validationf("The vector index %s can only be read with SearchVectors", index)
 }
 
 // units is what reading v has consumed.

@@ -23,11 +23,13 @@ type counted struct {
 // count prepares a write to be counted, if need be: the old item comes back whatever the
 // client wants.
 func count(t *catalog.Table, cmd *command.Command, mode awsjson.Text) *counted {
-	if mode.Or("NONE") == "NONE" || len(t.Indexes) == 0 {
+	if mode.Or("NONE") == "NONE" || len(t.Indexes)+len(t.VectorIndexes) == 0 {
 		return nil
 	}
 	c := &counted{table: t, cmd: cmd, returns: cmd.Return}
-	cmd.Return = command.ReturnAllOld
+	if len(t.Indexes) > 0 {
+		cmd.Return = command.ReturnAllOld
+	}
 	return c
 }
 
@@ -35,6 +37,9 @@ func count(t *catalog.Table, cmd *command.Command, mode awsjson.Text) *counted {
 func (c *counted) end(res *command.Result) (units, error) {
 	u := units{table: writeUnits(res.OldSize, res.NewSize)}
 	if c == nil {
+		return u, nil
+	}
+	if u.vectors = vectorWrites(c.table, res); len(c.table.Indexes) == 0 {
 		return u, nil
 	}
 	before := res.Item

@@ -80,6 +80,8 @@ func (s *statement) locate(a *API) error {
 	switch {
 	case s.Verb != partiql.Select && s.Verb != partiql.Exists:
 		return awsjson.Validationf("This operation is not supported on an index")
+	case x == nil && t.VectorIndex(s.Index) != nil:
+		return notSearched(s.Index)
 	case x == nil:
 		return awsjson.Validationf("The table does not have the specified index")
 	case len(x.Partition) > 1 || len(x.Sort) > 1:

@@ -96,6 +96,9 @@ func (a *apiCall) recordResult(x *throttle.Access, res *command.Result, times fl
 			a.recordIndexWrite(x, index, w)
 		}
 	}
+	for _, v := range vectorWrites(x.Table, res) {
+		a.recordVector(usage.Access{Table: x.Table, Write: true, Vector: v})
+	}
 }
 
 func (a *apiCall) recordIndexWrite(x *throttle.Access, index *schema.Index, w command.IndexWrite) {

@@ -81,6 +81,12 @@ func featuresOf(table *types.TableDescription) *types.SourceTableFeatureDetails 
 			ProvisionedThroughput: unitsOf(x.ProvisionedThroughput), OnDemandThroughput: x.OnDemandThroughput,
 		})
 	}
+	for _, x := range table.VectorIndexes {
+		f.VectorIndexes = append(f.VectorIndexes, types.VectorIndexInfo{
+			IndexName: x.IndexName, VectorAttribute: x.VectorAttribute, Dimensions: x.Dimensions, DistanceFunction: x.DistanceFunction,
+			SearchSchema: x.SearchSchema, Projection: x.Projection,
+		})
+	}
 	return f
 }
 

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
@@ -97,6 +98,8 @@ type Options struct {
 	TableSize func(t *catalog.Table) (items, bytes int64)
 	// IndexSize is TableSize of an index by its id.
 	IndexSize func(t *catalog.Table, id uint16) (items, bytes int64)
+	// VectorIndexSizes returns the sizes of a table's vector indexes by ID. nil means that nobody counts.
+	VectorIndexSizes func(ctx context.Context, t *catalog.Table) (map[uint16]router.VectorIndexSize, error)
 	// Replicas spreads tables over regions. nil means that there is one region
 	// only.
 	Replicas Replicas
@@ -137,6 +140,7 @@ type Control struct {
 	tables          Tables
 	tableSize       func(t *catalog.Table) (items, bytes int64)
 	indexSize       func(t *catalog.Table, id uint16) (items, bytes int64)
+	vectorSizes     func(ctx context.Context, t *catalog.Table) (map[uint16]router.VectorIndexSize, error)
 	replicas        Replicas
 	unions          Unions
 	changed         func() <-chan struct{}
@@ -155,7 +159,7 @@ type Control struct {
 func New(o Options) *Control {
 	a := &Control{
 		region: o.Region, account: o.Account, home: o.Home, requireUpgrade: o.RequireUpgrade, configure: o.ApplySettings,
-		tables: o.Tables, tableSize: o.TableSize, indexSize: o.IndexSize, replicas: o.Replicas, unions: o.Unions,
+		tables: o.Tables, tableSize: o.TableSize, indexSize: o.IndexSize, vectorSizes: o.VectorIndexSizes, replicas: o.Replicas, unions: o.Unions,
 		changed: o.Changed, awaitTTL: o.AwaitTTL, refresh: o.Refresh, prompt: o.Prompt, encrypted: o.Encrypted, pretendKeys: o.PretendKeys, log: o.Logger, now: o.Now,
 	}
 	if a.log == nil {
@@ -224,10 +228,4 @@ func silent[In any](call func(context.Context, *In) error) awsjson.Operation {
 		}
 		return dst, call(ctx, in)
 	}
-}
-
-// member is a member of a request by name.
-type member struct {
-	name string
-	set  bool
 }

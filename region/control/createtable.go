@@ -61,6 +61,9 @@ func (a *Control) Define(in *CreateTableInput) (*schema.Table, error) {
 		return nil, err
 	}
 	setIndexes(table, &in.CreateTableInput)
+	if err := setVectorIndexes(table, in.VectorIndexes); err != nil {
+		return nil, err
+	}
 	if err := checkProjectedTotal(table); err != nil {
 		return nil, err
 	}
@@ -138,6 +141,7 @@ func checkCreateTable(in *CreateTableInput) error {
 	c.Present(in.AttributeDefinitions != nil, "attributeDefinitions")
 	requireDefinitions(&c, in.AttributeDefinitions)
 	requireIndexes(&c, &in.CreateTableInput)
+	requireVectorIndexes(&c, "vectorIndexes", in.VectorIndexes)
 	if s := in.StreamSpecification; s != nil {
 		requireStream(&c, s)
 	}
@@ -232,13 +236,9 @@ func (a *Control) checkSupported(in *dynamodb.CreateTableInput) error {
 	if err := a.checkEncryption(in.SSESpecification); err != nil {
 		return err
 	}
-	for _, m := range []member{
-		{"VectorIndexes", len(in.VectorIndexes) > 0},
-		{"GlobalTableSourceArn", in.GlobalTableSourceArn != nil},
-	} {
-		if m.set {
-			return notYet(m.name)
-		}
+	if in.GlobalTableSourceArn != nil {
+		return awsjson.Validationf(invalid + "Roundtable does not support GlobalTableSourceArn: multi-account replicas are not supported. " +
+			"To add a replica in a linked region, use ReplicaUpdates of UpdateTable.")
 	}
 	return nil
 }

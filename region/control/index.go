@@ -55,16 +55,27 @@ func (x index) definition(attributes []schema.KeyAttribute) schema.Index {
 	return made
 }
 
-// updateIndexes changes the indexes of a table. Its partitions follow.
-func updateIndexes(t *catalog.Table, in *dynamodb.UpdateTableInput) error {
-	made := 0
+// onlineIndexOperations counts the indexes that a request creates or deletes.
+func onlineIndexOperations(in *dynamodb.UpdateTableInput) int {
+	n := len(in.VectorIndexUpdates)
 	for _, u := range in.GlobalSecondaryIndexUpdates {
 		if u.Update == nil {
-			made++
+			n++
 		}
 	}
+	return n
+}
+
+// updateIndexes changes the indexes of a table. Its partitions follow.
+func updateIndexes(t *catalog.Table, in *dynamodb.UpdateTableInput) error {
+	made := onlineIndexOperations(in)
 	if made > 1 {
-		return storage.Errorf(storage.LimitExceeded, "Subscriber limit exceeded: Only 1 online index can be created or deleted simultaneously per table")
+		return errSecondIndexOperation
+	}
+	for _, u := range in.VectorIndexUpdates {
+		if err := updateVectorIndex(&t.Table, u, in.AttributeDefinitions); err != nil {
+			return err
+		}
 	}
 	for _, u := range in.GlobalSecondaryIndexUpdates {
 		var err error
@@ -91,8 +102,8 @@ func updateIndexes(t *catalog.Table, in *dynamodb.UpdateTableInput) error {
 // keys, also those that the table knows.
 func createIndex(t *catalog.Table, in *dynamodb.UpdateTableInput, create *types.CreateGlobalSecondaryIndexAction) error {
 	x := createdIndex(create)
-	if t.Index(*x.name) != nil {
-		return awsjson.Validationf(invalid+"Attempting to create an index which already exists: %s", *x.name)
+	if err := checkIndexNameFree(&t.Table, *x.name); err != nil {
+		return err
 	}
 	if len(in.AttributeDefinitions) == 0 {
 		return awsjson.Validationf(invalid+"AttributeDefinitions is not specified for index: %s", *x.name)
@@ -127,12 +138,23 @@ func createIndex(t *catalog.Table, in *dynamodb.UpdateTableInput, create *types.
 	return checkProjectedTotal(&t.Table)
 }
 
+func checkIndexNameFree(t *schema.Table, name string) error {
+	if t.Index(name) != nil || t.VectorIndex(name) != nil {
+		return awsjson.Validationf(invalid+"Attempting to create an index which already exists: %s", name)
+	}
+	return nil
+}
+
+func indexNotFound(t *schema.Table, name string) error {
+	return storage.Errorf(storage.ResourceNotFound, "Requested resource not found: Index %s for table %s", name, t.Name)
+}
+
 // requireGlobalIndex refuses an action, "update" or "delete", on anything but a GSI of t.
 func requireGlobalIndex(t *schema.Table, name, action string) error {
 	switch x := t.Index(name); {
-	case x == nil:
-		return storage.Errorf(storage.ResourceNotFound, "Requested resource not found: Index %s for table %s", name, t.Name)
-	case x.Local:
+	case x == nil && t.VectorIndex(name) == nil:
+		return indexNotFound(t, name)
+	case x == nil || x.Local:
 		return awsjson.Validationf(invalid+"Cannot %s an index that is not a GlobalSecondaryIndex: %s", action, name)
 	}
 	return nil
@@ -189,7 +211,7 @@ func onlyNamesIndexes(in *dynamodb.UpdateTableInput) bool {
 			return false
 		}
 	}
-	return in.BillingMode == "" && in.ProvisionedThroughput == nil && in.StreamSpecification == nil && in.DisassociationProtectionEnabled == nil
+	return len(in.VectorIndexUpdates) == 0 && in.BillingMode == "" && in.ProvisionedThroughput == nil && in.StreamSpecification == nil && in.DisassociationProtectionEnabled == nil
 }
 
 // billingAfter returns the billing mode that a table has after a request.

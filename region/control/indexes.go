@@ -73,8 +73,12 @@ func (x index) require(c *constraint.Set, at string, maxKeys int) {
 	requireIndexName(c, x.name, at)
 	requireThroughput(c, at+"provisionedThroughput", x.throughput)
 	requireKeySchema(c, at+"keySchema", x.keys, maxKeys)
-	c.Present(x.projection != nil, at+"projection")
-	if p := x.projection; p != nil {
+	requireProjection(c, at, x.projection)
+}
+
+func requireProjection(c *constraint.Set, at string, p *types.Projection) {
+	c.Present(p != nil, at+"projection")
+	if p != nil {
 		at += "projection."
 		c.Enum(enumText(p.ProjectionType), at+"projectionType", projectionTypes)
 		names := constraint.Quoted("[" + strings.Join(p.NonKeyAttributes, ", ") + "]")
@@ -104,7 +108,7 @@ func checkIndexes(in *dynamodb.CreateTableInput, t *schema.Table) error {
 			return err
 		}
 	}
-	if len(taken) == 0 {
+	if len(taken)+len(in.VectorIndexes) == 0 {
 		return nil
 	}
 	return checkUsed(in)
@@ -258,6 +262,9 @@ func checkProjectedTotal(t *schema.Table) error {
 	for i := range t.Indexes {
 		total += len(t.Indexes[i].NonKey)
 	}
+	for _, x := range t.VectorIndexes {
+		total += 1 + len(x.Filters) + len(x.NonKey) // the vector counts, the HASH attribute does not
+	}
 	if total > limits.MaxProjectedPerTable {
 		return awsjson.Validationf(invalid+"Number of projected attributes in all indexes exceeds limit of %d, number of projected attributes: %d", limits.MaxProjectedPerTable, total)
 	}
@@ -282,12 +289,17 @@ func checkUsed(in *dynamodb.CreateTableInput) error {
 	for _, x := range in.GlobalSecondaryIndexes {
 		use(x.KeySchema)
 	}
-	if len(used) == len(in.AttributeDefinitions) {
-		return nil
+	for _, x := range in.VectorIndexes {
+		for _, e := range x.SearchSchema {
+			use([]types.KeySchemaElement{{AttributeName: e.AttributeName}})
+		}
 	}
 	var defined []string
 	for _, d := range in.AttributeDefinitions {
 		defined = append(defined, *d.AttributeName)
+	}
+	if !slices.ContainsFunc(defined, func(name string) bool { return !slices.Contains(used, name) }) {
+		return nil
 	}
 	return awsjson.Validationf(invalid+"Some AttributeDefinitions are not used. AttributeDefinitions: [%s], keys used: [%s]",
 		strings.Join(defined, ", "), strings.Join(used, ", "))
@@ -365,7 +377,7 @@ func (x index) checkRedefined(t *schema.Table, defined []schema.KeyAttribute) er
 			}
 		}
 	}
-	return nil
+	return checkSameTypes(t, requested.Keys())
 }
 
 // formatKeySchema prints the keys of an index as DynamoDB's errors do.

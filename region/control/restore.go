@@ -14,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -42,6 +43,7 @@ func (a *Control) CheckOverrides(o *RestoreOverrides) error {
 	for i, x := range o.LocalIndexes {
 		localIndex(x).require(&c, fmt.Sprintf("localSecondaryIndexOverride.%d.member.", i+1), maxLocalKeys)
 	}
+	requireVectorIndexes(&c, "vectorIndexOverride", o.VectorIndexes)
 	if s := o.Encryption; s != nil {
 		c.Enum(enumText(s.SSEType), "sSESpecificationOverride.sSEType", encryptionTypes)
 		c.Length(text(s.KMSMasterKeyId), "sSESpecificationOverride.kMSMasterKeyId", 1, maxKeyID)
@@ -50,8 +52,8 @@ func (a *Control) CheckOverrides(o *RestoreOverrides) error {
 		return err
 	}
 	switch {
-	case len(o.VectorIndexes) > 0:
-		return notYet("VectorIndexOverride")
+	case len(o.VectorIndexes) > limits.MaxVectorIndexes:
+		return errVectorIndexCount
 	case len(o.GlobalIndexes) > maxGlobalIndexes:
 		return awsjson.Validationf(invalid+"GlobalSecondaryIndex count exceeds the per-table limit of %d", maxGlobalIndexes)
 	case len(o.LocalIndexes) > maxLocalIndexes:
@@ -69,6 +71,9 @@ func (a *Control) DefineRestore(name string, source *schema.Table, o *RestoreOve
 		return nil, err
 	}
 	if err := restoreIndexes(t, source, o); err != nil {
+		return nil, err
+	}
+	if err := restoreVectorIndexes(t, source, o.VectorIndexes); err != nil {
 		return nil, err
 	}
 	used := t.KeyAttributes()

@@ -64,6 +64,7 @@ func (a *Control) describeTable(ctx context.Context, in *dynamodb.DescribeTableI
 	if now := a.settled(ctx, t, aMoment); now != nil {
 		d := a.describe(now)
 		a.describeProgress(ctx, d, now)
+		a.describeVectorSizes(ctx, d, now)
 		return &describeTableOutput{Table: d}, nil
 	}
 	// It is gone, and there may be another one of its name.
@@ -114,7 +115,7 @@ func (a *Control) deleteTable(ctx context.Context, in *dynamodb.DeleteTableInput
 	d.TableStatus = types.TableStatusDeleting
 	// The answer says less than DescribeTable would.
 	d.CreationDateTime, d.KeySchema, d.AttributeDefinitions = nil, nil, nil
-	d.GlobalSecondaryIndexes, d.LocalSecondaryIndexes = nil, nil
+	d.GlobalSecondaryIndexes, d.LocalSecondaryIndexes, d.VectorIndexes = nil, nil, nil
 	return &tableOutput{TableDescription: d}, nil
 }
 

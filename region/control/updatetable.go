@@ -77,15 +77,14 @@ func (a *Control) updateTable(ctx context.Context, request *UpdateTableInput) (*
 
 // answersUpdating reports whether DynamoDB carries out a request in the background.
 func answersUpdating(in *dynamodb.UpdateTableInput) bool {
-	createsOrDeletes := func(u types.GlobalSecondaryIndexUpdate) bool { return u.Update == nil }
 	return in.BillingMode != "" || in.ProvisionedThroughput != nil || in.TableClass != "" || len(in.ReplicaUpdates) > 0 ||
-		in.StreamSpecification != nil || slices.ContainsFunc(in.GlobalSecondaryIndexUpdates, createsOrDeletes)
+		in.StreamSpecification != nil || onlineIndexOperations(in) > 0
 }
 
 // changeTable applies a request that is not about replicas.
 func (a *Control) changeTable(t *catalog.Table, in *dynamodb.UpdateTableInput) error {
 	before := t.Table
-	if err := idle(t); err != nil && !protectsBusyReplica(t, in) {
+	if err := checkUpdatable(t, in); err != nil {
 		return err
 	}
 	if err := updateIndexes(t, in); err != nil {
@@ -104,6 +103,9 @@ func (a *Control) changeTable(t *catalog.Table, in *dynamodb.UpdateTableInput) e
 		if err := switchIndexBilling(&t.Table, in); err != nil {
 			return err
 		}
+	}
+	if err := checkVectorIndexes(&t.Table); err != nil {
+		return err
 	}
 	catalog.RecordIndexHistory(&before, &t.Table, a.now())
 	return a.scaleNewIndexes(t, in)
@@ -149,6 +151,7 @@ func requireUpdateTable(in *UpdateTableInput) error {
 	requireThroughput(&c, "provisionedThroughput", in.ProvisionedThroughput)
 	requireDefinitions(&c, in.AttributeDefinitions)
 	requireIndexUpdates(&c, in.GlobalSecondaryIndexUpdates)
+	requireVectorUpdates(&c, in.VectorIndexUpdates)
 	if in.StreamSpecification != nil {
 		requireStream(&c, in.StreamSpecification)
 	}
@@ -177,13 +180,11 @@ func (a *Control) checkUpdateTable(in *dynamodb.UpdateTableInput) error {
 	if err := checkIndexUpdates(in.GlobalSecondaryIndexUpdates); err != nil {
 		return err
 	}
-	for _, m := range []member{
-		{"VectorIndexUpdates", len(in.VectorIndexUpdates) > 0},
-		{"GlobalTableSettingsReplicationMode", in.GlobalTableSettingsReplicationMode != ""},
-	} {
-		if m.set {
-			return notYet(m.name)
-		}
+	if err := checkVectorUpdates(in.VectorIndexUpdates); err != nil {
+		return err
+	}
+	if in.GlobalTableSettingsReplicationMode != "" {
+		return notYet("GlobalTableSettingsReplicationMode")
 	}
 	if s := in.StreamSpecification; s != nil && *s.StreamEnabled && s.StreamViewType == "" {
 		return awsjson.Validationf(invalid + "If stream is being enabled then UpdateViewType is required")

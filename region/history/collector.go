@@ -182,6 +182,8 @@ func (q *qualifier) existsIn(t *catalog.Table) bool {
 	switch {
 	case q.names[0] == globalIndexDimension, q.names[0] == localIndexDimension:
 		return t.Index(q.values[0]) != nil
+	case q.names[0] == vectorIndexDimension:
+		return t.VectorIndex(q.values[0]) != nil
 	case q.names[1] == streamDimension:
 		return slices.ContainsFunc(t.Streams, func(s schema.Stream) bool { return s.Label() == q.values[1] })
 	}

@@ -30,10 +30,11 @@ const (
 	regionDimension
 	sourceDimension
 	limitDimension
+	vectorIndexDimension
 )
 
 var dimensionNames = []string{
-	"", GlobalSecondaryIndexName, LocalSecondaryIndexName, Operation, Verb, StreamLabel, ReceivingRegion, Source, Limit,
+	"", GlobalSecondaryIndexName, LocalSecondaryIndexName, Operation, Verb, StreamLabel, ReceivingRegion, Source, Limit, VectorIndexName,
 }
 
 // qualifier is the dimensions of a series besides TableName, in order of their IDs.

@@ -31,6 +31,9 @@ const (
 	ReturnedRecordsCount           = "ReturnedRecordsCount"
 	TimeToLiveDeletedItemCount     = "TimeToLiveDeletedItemCount"
 	ReplicationLatency             = "ReplicationLatency"
+
+	VectorSearchRequestBytes = "VectorSearchRequestBytes"
+	VectorWriteRequestBytes  = "VectorWriteRequestBytes"
 )
 
 // The metrics of the namespace Roundtable.
@@ -69,6 +72,7 @@ const (
 	TableName                = "TableName"
 	GlobalSecondaryIndexName = "GlobalSecondaryIndexName"
 	LocalSecondaryIndexName  = "LocalSecondaryIndexName"
+	VectorIndexName          = "VectorIndexName"
 	Operation                = "Operation"
 	// Verb is PartiQLSelect, PartiQLInsert, PartiQLUpdate or PartiQLDelete.
 	Verb            = "Verb"
@@ -117,8 +121,9 @@ var (
 	perPage   = [][]string{
 		{TableName, Operation}, {TableName, GlobalSecondaryIndexName, Operation}, {TableName, LocalSecondaryIndexName, Operation},
 	}
-	perStream    = [][]string{{TableName, Operation, StreamLabel}}
-	perOperation = [][]string{{TableName, Operation}, {TableName, Operation, Verb}}
+	perVectorIndex = [][]string{{TableName, VectorIndexName}}
+	perStream      = [][]string{{TableName, Operation, StreamLabel}}
+	perOperation   = [][]string{{TableName, Operation}, {TableName, Operation, Verb}}
 )
 
 // metrics is indexed by the number that identifies a metric in stored rows, so only append to it.
@@ -160,6 +165,9 @@ var metrics = []Metric{
 	{Namespace: Roundtable, Name: TableSize, Unit: Bytes, Dimensions: perIndex, Gauge: true},
 	{Namespace: Roundtable, Name: ItemCount, Unit: Count, Dimensions: perIndex, Gauge: true},
 	{Namespace: Roundtable, Name: RecordedMinutes, Unit: Count, Dimensions: perTable, Gauge: true},
+
+	{Namespace: DynamoDB, Name: VectorSearchRequestBytes, Unit: Bytes, Dimensions: perVectorIndex},
+	{Namespace: DynamoDB, Name: VectorWriteRequestBytes, Unit: Bytes, Dimensions: perVectorIndex},
 }
 
 // Metrics returns all metrics. The caller must not change their Dimensions.

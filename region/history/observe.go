@@ -20,6 +20,8 @@ var (
 	matchedItems      = idOf(MatchedItemCount)
 	itemSize          = idOf(ItemSize)
 	largeItems        = idOf(LargeItemCount)
+	vectorSearchBytes = idOf(VectorSearchRequestBytes)
+	vectorWriteBytes  = idOf(VectorWriteRequestBytes)
 
 	reads = capacityMetrics{idOf(ConsumedReadCapacityUnits), idOf(ReadThrottleEvents), idOf(ObservedReadThrottleEvents), [...]metricID{
 		usage.Provisioned: idOf(ReadProvisionedThroughputThrottleEvents),
@@ -82,6 +84,10 @@ func (c *Collector) observeTable(r *usage.Request, accesses []usage.Access) {
 			if r.Outcome == usage.Succeeded && !a.Rejected && (a.Page.Query || a.Page.Scan) {
 				t.observePage(a)
 				paged, returned = true, returned+a.Page.Returned
+			}
+			if a.Vector.Index != nil {
+				t.observeVector(a)
+				paged, returned = paged || !a.Write, returned+a.Vector.Returned
 			}
 		}
 	}
@@ -147,6 +153,14 @@ func (t *tableStats) observeAccess(a *usage.Access) {
 	if a.ItemBytes >= LargeItemBytes {
 		s.sample(largeItems, 1)
 	}
+}
+
+func (t *tableStats) observeVector(a *usage.Access) {
+	metric := vectorSearchBytes
+	if a.Write {
+		metric = vectorWriteBytes
+	}
+	t.accumulate(t.scope(qualifier{}.with(vectorIndexDimension, a.Vector.Index.Name)), metric, float64(a.Vector.Bytes))
 }
 
 func (t *tableStats) observePage(a *usage.Access) {

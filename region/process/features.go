@@ -25,6 +25,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/internal/tablemetrics"
 	"github.com/roundtabledb/roundtable/region/internal/throttling"
 	"github.com/roundtabledb/roundtable/region/internal/upgrade"
+	"github.com/roundtabledb/roundtable/region/internal/vectors"
 	"github.com/roundtabledb/roundtable/region/kinesisdest"
 	"github.com/roundtabledb/roundtable/region/kms"
 	"github.com/roundtabledb/roundtable/region/lambda"
@@ -56,6 +57,7 @@ func (p *Process) features() []service.Feature {
 		consumers.Feature,
 		objectstore.Feature(c.ObjectStore),
 		indexes.Feature(c.PartitionedIndexes, c.Tuning.Indexes),
+		vectors.Feature,
 
 		throttling.Feature(p.buckets),
 		tablemetrics.Feature(p.collector, c.MetricHistory),

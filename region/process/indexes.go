@@ -7,7 +7,11 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/gsi"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/region/internal/indexes"
+	"github.com/roundtabledb/roundtable/region/internal/vectors"
 )
+
+// VectorIndexStatus is one vector index, added up over the nodes of the region.
+type VectorIndexStatus = vectors.Status
 
 // IndexStatus is one partitioned GSI.
 type IndexStatus struct {

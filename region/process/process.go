@@ -176,7 +176,7 @@ func (p *Process) newEnv() service.Env {
 		},
 		Tables: control.New(control.Options{
 			Region: p.node.Region(), Home: home, Tables: tables{p.node, p.unions}, Replicas: p.replicator.Tables(), Unions: p.unions,
-			TableSize: p.store.TableSize, IndexSize: p.store.IndexSize, ApplySettings: p.node.ApplySettings,
+			TableSize: p.store.TableSize, IndexSize: p.store.IndexSize, VectorIndexSizes: p.store.VectorIndexSizes, ApplySettings: p.node.ApplySettings,
 			Changed: p.node.Catalog().Changed, Refresh: p.node.Catalog().Refresh, AwaitTTL: p.awaitTTL, RequireUpgrade: p.requireUpgrade,
 			Prompt: c.Prompt, Encrypted: p.node.Encryption() != "", PretendKeys: c.PretendKeys, Logger: c.Logger, Now: p.now,
 		}),

@@ -76,6 +76,8 @@ type Status struct {
 	Watermarks []Watermark `json:"watermarks,omitempty"`
 	// Evacuations is those in effect, finished or not.
 	Evacuations []Evacuation `json:"evacuations,omitempty"`
+	// VectorIndexes is in order of table and index.
+	VectorIndexes []VectorIndexStatus `json:"vectorIndexes,omitempty"`
 	// Features has the sections of the features that have no field above.
 	Features map[string]any `json:"features,omitempty"`
 }
@@ -285,6 +287,7 @@ func (s *Status) addSections(sections map[string]any, state *catalog.State) {
 	var indexLags map[string]time.Duration
 	take(sections, "indexLags", &indexLags)
 	take(sections, "objectStore", &s.ObjectStore)
+	take(sections, "vectorIndexes", &s.VectorIndexes)
 	take(sections, "pitr", &s.PITR)
 	take(sections, "archive", &s.Archive)
 	take(sections, "jobs", &s.Jobs)

@@ -67,6 +67,13 @@ func (s *meteredStore) Page(ctx context.Context, t *catalog.Table, req machine.P
 	return s.Store.Page(ctx, t, req, consistent)
 }
 
+// SearchVectors searches a vector index.
+func (s *meteredStore) SearchVectors(ctx context.Context, t *catalog.Table, q router.VectorQuery) (router.VectorResult, error) {
+	defer s.clients.add(time.Now())
+	s.requests.Add(1)
+	return s.Store.SearchVectors(ctx, t, q)
+}
+
 // Execute carries out one command, exactly once.
 func (s *meteredStore) Execute(ctx context.Context, t *catalog.Table, cmd *command.Command) (command.Result, error) {
 	defer s.clients.add(time.Now())

@@ -59,6 +59,8 @@ func (m *tableMetrics) observeCounters(set *metrics.Set) {
 		{"roundtable.table.returned.items", "{item}", "Items that queries and scans returned, after their filters.", m.reportPerPage(history.MatchedItemCount)},
 		{"roundtable.table.large.items", "{item}", "Reads by key and writes of items of 300 KB or more.", m.reportPerTable(history.LargeItemCount)},
 		{"roundtable.table.expired.items", "{item}", "Items deleted by TTL in the partitions led by this node.", m.reportPerTable(history.TimeToLiveDeletedItemCount)},
+		{"roundtable.vector_index.search", "By", "Bytes that searches through this node examined and returned (CloudWatch's VectorSearchRequestBytes).", m.reportPerVectorIndex(history.VectorSearchRequestBytes)},
+		{"roundtable.vector_index.write", "By", "Bytes that writes through this node sent to a vector index (CloudWatch's VectorWriteRequestBytes).", m.reportPerVectorIndex(history.VectorWriteRequestBytes)},
 		{"roundtable.stream.returned.records", "{record}", "Stream records returned by GetRecords.", m.reportPerTable(history.ReturnedRecordsCount)},
 		{"roundtable.stream.returned", "By", "Size of the stream records returned by GetRecords.", m.reportPerTable(history.ReturnedBytes)},
 	} {
@@ -196,6 +198,14 @@ func (m *tableMetrics) reportPerPage(name string) tableReport {
 			s := total.Series
 			index := s.Dimension(history.GlobalSecondaryIndexName) + s.Dimension(history.LocalSecondaryIndexName)
 			o(total.Sum, attribute.String("table", t.Name), attribute.String("index", index), attribute.String("operation", s.Dimension(history.Operation)))
+		}
+	}
+}
+
+func (m *tableMetrics) reportPerVectorIndex(name string) tableReport {
+	return func(t *catalog.Table, o observe) {
+		for _, total := range m.collector.Totals(t, name) {
+			o(total.Sum, attribute.String("table", t.Name), attribute.String("index", total.Series.Dimension(history.VectorIndexName)))
 		}
 	}
 }

@@ -68,6 +68,8 @@ type Access struct {
 	ItemBytes int
 	// Page is set for queries and scans.
 	Page Page
+	// Vector is set for a search of a vector index, and for a write to one. Either has no Units.
+	Vector Vector
 	// Key is set only if an observer wants keys. Scans have none, and queries no sort key.
 	// It is also empty where the key of an index entry is not known.
 	Key Key
@@ -80,6 +82,15 @@ type Page struct {
 	LocalIndex *schema.Index
 	// Scanned and Returned count items before and after the filter.
 	Scanned, Returned int
+}
+
+// Vector is the use of a vector index.
+type Vector struct {
+	Index *schema.VectorIndex
+	// Bytes is VectorSearchRequestBytes or VectorWriteRequestBytes.
+	Bytes int64
+	// Returned counts the results of a search.
+	Returned int
 }
 
 // Key is a key of the table or index that was accessed. Each part is the item.AppendKey encodings

@@ -105,7 +105,7 @@ func (r *Regions) undelivered(ctx context.Context, p *process.Process, t *catalo
 			reason = "the regions do not agree on the replicas yet"
 		case !hasSettings(replica.Global, t.Global):
 			reason = "the regions do not agree on the table's settings yet"
-		case slices.ContainsFunc(replica.Indexes, func(x schema.Index) bool { return x.Building }):
+		case slices.ContainsFunc(replica.Indexes, func(x schema.Index) bool { return x.Building }), replica.BuildsVectorIndex():
 			reason = "an index is being built"
 		case replica.Global.MergeUsed() && !r.configured(ctx, target, replica):
 			reason = "the partitions do not have the table's settings yet"

@@ -152,6 +152,10 @@ func (s *Store) UpdateTable(_ context.Context, name string, change func(*catalog
 		for i := range done.Indexes {
 			done.Indexes[i].Building = false
 		}
+		done.VectorIndexes = slices.Clone(t.VectorIndexes)
+		for i := range done.VectorIndexes {
+			done.VectorIndexes[i].Building = false
+		}
 		s.tables[name] = &done
 	}
 	return &t, s.configure(&t)

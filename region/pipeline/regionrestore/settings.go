@@ -30,6 +30,10 @@ func newTable(settings *archive.Manifest, target string, src Source, now time.Ti
 	for i := range t.Indexes {
 		t.Indexes[i].Building = false // loading fills all indexes
 	}
+	t.VectorIndexes = slices.Clone(t.VectorIndexes)
+	for i := range t.VectorIndexes {
+		t.VectorIndexes[i].Building = false
+	}
 	texts := map[string]string{"": lost.Policy}
 	if stream := lost.Table.OpenStream(); stream != nil {
 		// A new label makes consumers notice that their checkpoints are void.
@@ -56,6 +60,9 @@ func placeOf(region string, t *schema.Table) policy.Place {
 	arn := tableARN(region, t.Name)
 	p := policy.Place{Region: region, Table: t.Name, ARNs: []string{arn}}
 	for _, index := range t.Indexes {
+		p.ARNs = append(p.ARNs, fmt.Sprintf("%s/index/%s", arn, index.Name))
+	}
+	for _, index := range t.VectorIndexes {
 		p.ARNs = append(p.ARNs, fmt.Sprintf("%s/index/%s", arn, index.Name))
 	}
 	if stream := t.OpenStream(); stream != nil {

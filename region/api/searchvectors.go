@@ -1,0 +1,307 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/router"
+	"github.com/roundtabledb/roundtable/region/access"
+	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/constraint"
+	"github.com/roundtabledb/roundtable/region/request"
+	"github.com/roundtabledb/roundtable/region/usage"
+	"github.com/roundtabledb/roundtable/storage/expr"
+	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/limits"
+	"github.com/roundtabledb/roundtable/storage/schema"
+)
+
+// vectorStore is a Store that has vector indexes.
+type vectorStore interface {
+	SearchVectors(ctx context.Context, t *catalog.Table, q router.VectorQuery) (router.VectorResult, error)
+}
+
+var _ vectorStore = (*router.Router)(nil)
+
+// searchRequest is a request of SearchVectors.
+type searchRequest struct {
+	table, index, capacity awsjson.Text
+	topK                   awsjson.Int
+	vector                 []float32
+	invalidVector          error
+	// KeyCondition holds the SearchConditionExpression, whose grammar is a subset.
+	request.Expressions
+}
+
+func readSearchRequest(body []byte) (*searchRequest, error) {
+	in := new(searchRequest)
+	in.Words = request.Bare
+	r := awsjson.NewReader(body)
+	for r.Struct("SearchVectorsInput") {
+		switch string(r.Name()) {
+		case "TableName":
+			in.table = r.Text()
+		case "IndexName":
+			in.index = r.Text()
+		case "SearchVector":
+			in.vector, in.invalidVector = r.Vector("SearchVector")
+		case "TopK":
+			in.topK = r.Int("Integer")
+		case "SearchConditionExpression":
+			in.KeyCondition = r.Text()
+		case "ReturnConsumedCapacity":
+			in.capacity = r.Text()
+		case "ProjectionExpression", "ExpressionAttributeNames", "ExpressionAttributeValues":
+			in.Read(r)
+		default:
+			r.Skip()
+		}
+	}
+	return in, r.End()
+}
+
+// searchNeeds counts a search as a read of every item and attribute, since its results and scores
+// may reveal any. So an Allow that is limited to certain keys or attributes does not grant it.
+func searchNeeds(body []byte) ([]access.Need, error) {
+	in, err := readSearchRequest(body)
+	if err != nil {
+		return nil, err
+	}
+	n := need("SearchVectors", in.table.Value, in.index, said{
+		attributes: func() ([]string, error) { return nil, nil },
+		selects:    func() (string, error) { return selected(in.Projection.Set), nil },
+		capacity:   in.capacity,
+	})
+	n.AllItems = true
+	return []access.Need{n}, nil
+}
+
+// check validates a request as far as that is possible without its table.
+func (in *searchRequest) check() error {
+	var c constraint.Set
+	if in.table.Set && in.table.Value == "" {
+		return emptyTableName(&c)
+	}
+	c.ItemTable(in.table)
+	c.Present(in.index.Set, "indexName")
+	c.Name(in.index, "indexName")
+	c.Present(in.vector != nil, "searchVector")
+	c.Present(in.topK.Set, "topK")
+	c.Enum(in.capacity, "returnConsumedCapacity", returnConsumedCapacity)
+	if err := c.Err(); err != nil {
+		return err
+	}
+	if k := in.topK.Value; k < 1 || k > limits.MaxVectorTopK {
+		return awsjson.Validationf("Provided TopK value is out of valid range: %d is not between 1 and %d", k, limits.MaxVectorTopK)
+	}
+	if in.invalidVector != nil {
+		return in.invalidVector
+	}
+	return in.Check(new(request.Legacy), []string{request.ProjectionExpression, "KeyConditionExpression"}, nil)
+}
+
+// parse returns the terms of the condition and the projection. Both are nil if they are absent.
+func (in *searchRequest) parse() (terms []expr.KeyTerm, projection *expr.Projection, err error) {
+	b, err := in.Bindings()
+	if err != nil {
+		return nil, nil, err
+	}
+	if in.KeyCondition.Set {
+		if terms, err = parseSearchCondition(in.KeyCondition.Value, b); err != nil {
+			return nil, nil, err
+		}
+	}
+	if in.Projection.Set {
+		if projection, err = expr.ParseProjection(in.Projection.Value, b); err != nil {
+			return nil, nil, err
+		}
+	}
+	return terms, projection, b.Unused()
+}
+
+// searchWording turns the errors about a key condition into those about a search condition.
+var searchWording = strings.NewReplacer("KeyConditionExpression", "SearchConditionExpression", "Invalid operator used", "Invalid comparator used")
+
+func parseSearchCondition(source string, b *expr.Bindings) ([]expr.KeyTerm, error) {
+	var equalities *expr.KeyCondition
+	condition, err := expr.ParseKeyExpression(source, b)
+	if err == nil {
+		equalities, err = condition.KeyCondition()
+	}
+	if err != nil {
+		return nil, awsjson.Validationf("%s", searchWording.Replace(awsjson.ExceptionOf(err).Message))
+	}
+	for _, term := range equalities.Terms {
+		if term.Op != expr.KeyEQ {
+			return nil, awsjson.Validationf("Invalid comparator used in SearchConditionExpression: %s can only be compared with =", term.Name)
+		}
+	}
+	return equalities.Terms, nil
+}
+
+// searchable returns the vector index that a request names.
+func (in *searchRequest) searchable(t *catalog.Table) (*schema.VectorIndex, error) {
+	name := in.index.Value
+	switch x := t.VectorIndex(name); {
+	case x == nil && t.Index(name) != nil:
+		return nil, awsjson.Validationf("SearchVectors cannot read the secondary index %s. Use Query or Scan.", name)
+	case x == nil:
+		return nil, awsjson.Validationf("The table does not have the specified index: %s", name)
+	case x.Building:
+		return nil, awsjson.Validationf("Cannot search backfilling vector index: %s", name)
+	case len(in.vector) != x.Dimensions:
+		return nil, awsjson.Validationf("One or more parameter values were invalid: SearchVector has %d dimensions, but the index %s has %d", len(in.vector), name, x.Dimensions)
+	default:
+		return x, nil
+	}
+}
+
+// searchValues checks the terms of a condition against the search schema of x.
+func searchValues(x *schema.VectorIndex, terms []expr.KeyTerm) ([]item.Attribute, error) {
+	var equal []item.Attribute
+	keys, hasHash := x.Keys(), false
+	for _, term := range terms {
+		at := slices.IndexFunc(keys, func(k schema.KeyAttribute) bool { return k.Name == term.Name })
+		isHash := at == 0 && x.Hash != nil
+		switch {
+		case at < 0:
+			return nil, awsjson.Validationf("Invalid SearchConditionExpression: The attribute %s is not in the SearchSchema of index %s", term.Name, x.Name)
+		case term.Value.Kind() != keys[at].Kind:
+			return nil, awsjson.Validationf("One or more parameter values were invalid: Condition parameter type does not match schema type")
+		case isHash && term.Value.Kind() != item.N && term.Value.Str() == "":
+			return nil, awsjson.Validationf("One or more parameter values are not valid. The AttributeValue for a key attribute cannot contain an empty value. Key: %s", term.Name)
+		}
+		hasHash = hasHash || isHash
+		equal = append(equal, item.Attribute{Name: term.Name, Value: term.Value})
+	}
+	switch {
+	case x.Hash == nil || hasHash:
+		return equal, nil
+	case terms == nil:
+		return nil, awsjson.Validationf("SearchConditionExpression must be provided when SearchSchema has a HASH key")
+	}
+	return nil, awsjson.Validationf("SearchConditionExpression must have a condition on the HASH key of the SearchSchema: %s", x.Hash.Name)
+}
+
+// query returns what a request asks of the index x.
+func (in *searchRequest) query(t *catalog.Table, x *schema.VectorIndex, terms []expr.KeyTerm, projection *expr.Projection) (q router.VectorQuery, err error) {
+	q = router.VectorQuery{Index: x.ID, Vector: in.vector, TopK: int(in.topK.Value), Attributes: x.Projected(&t.Table)}
+	if q.Equal, err = searchValues(x, terms); err != nil {
+		return q, err
+	}
+	if projection == nil {
+		q.Omit = x.Attribute
+		return q, nil
+	}
+	if missing := unprojected(q.Attributes, projection.Paths()); q.Attributes != nil && missing != nil {
+		return q, awsjson.Validationf("One or more parameter values were invalid: Vector index %s does not project [%s]", x.Name, strings.Join(missing, ", "))
+	}
+	q.Attributes, err = names(projection.Paths())
+	return q, err
+}
+
+func (a *apiCall) searchVectors(ctx context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
+	in, err := readSearchRequest(r.Body)
+	if err != nil {
+		return dst, err
+	}
+	if err := in.check(); err != nil {
+		return dst, err
+	}
+	terms, projection, err := in.parse()
+	if err != nil {
+		return dst, err
+	}
+	t, err := a.table(in.table.Value)
+	if err != nil {
+		return dst, err
+	}
+	x, err := in.searchable(t)
+	if err != nil {
+		return dst, err
+	}
+	q, err := in.query(t, x, terms, projection)
+	if err != nil {
+		return dst, err
+	}
+	store, ok := a.store.(vectorStore)
+	if !ok {
+		return dst, awsjson.Validationf("This store cannot search vector indexes")
+	}
+	found, err := store.SearchVectors(ctx, t, q)
+	var size, memory int
+	if err == nil {
+		size, memory, err = projectMatches(found.Matches, projection)
+	}
+	if err != nil {
+		a.recordVector(usage.Access{Table: t})
+		return dst, err
+	}
+	consumed := max(found.ExaminedBytes+int64(size), minVectorBytes)
+	a.recordVector(usage.Access{Table: t, Vector: usage.Vector{Index: x, Bytes: consumed, Returned: len(found.Matches)}})
+	if err := r.Use.Read(ctx, memory); err != nil {
+		return dst, err
+	}
+	return in.appendResponse(dst, found.Matches, consumed), nil
+}
+
+// projectMatches applies a projection, whose paths may be nested, and returns the size of the items
+// and their footprint.
+func projectMatches(matches []router.VectorMatch, p *expr.Projection) (size, memory int, err error) {
+	for i := range matches {
+		m := &matches[i]
+		if p != nil {
+			if m.Item, err = p.Apply(m.Item); err != nil {
+				return 0, 0, err
+			}
+		}
+		n, err := m.Item.Size()
+		if err != nil {
+			return 0, 0, err
+		}
+		size, memory = size+n, memory+footprint(m.Item, n)
+	}
+	if size > limits.MaxVectorResultSize {
+		return 0, 0, awsjson.Validationf("The search results exceed the maximum response size of 16 MB. Lower TopK, or use a ProjectionExpression.")
+	}
+	return size, memory, nil
+}
+
+func (in *searchRequest) appendResponse(dst []byte, matches []router.VectorMatch, consumed int64) []byte {
+	w := writer{b: dst}
+	w.begin()
+	if in.capacity.Or("NONE") != "NONE" {
+		w.member("ConsumedCapacity")
+		w.begin()
+		w.double("VectorSearchRequestBytes", float64(consumed))
+		w.end()
+	}
+	w.member("SearchResults")
+	w.b = append(w.b, '[')
+	for i, m := range matches {
+		if i > 0 {
+			w.b = append(w.b, ',')
+		}
+		w.begin()
+		w.member("Item")
+		w.b = awsjson.AppendItem(w.b, m.Item)
+		w.double("Score", m.Score)
+		w.end()
+	}
+	w.b = append(w.b, ']')
+	w.end()
+	return w.b
+}
+
+// double writes a finite number as a member. It always has a fraction, so that clients read a float.
+func (w *writer) double(name string, f float64) {
+	w.member(name)
+	start := len(w.b)
+	if w.b = strconv.AppendFloat(w.b, f, 'f', -1, 64); bytes.IndexByte(w.b[start:], '.') < 0 {
+		w.b = append(w.b, ".0"...)
+	}
+}

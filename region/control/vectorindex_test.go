@@ -1,0 +1,44 @@
+package control
+
+import (
+	"testing"
+
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/schema"
+)
+
+func TestUpdatesDuringABackfill(t *testing.T) {
+	deleteVector := func(name string) []types.VectorIndexUpdate {
+		return []types.VectorIndexUpdate{{Delete: &types.DeleteVectorIndexAction{IndexName: &name}}}
+	}
+	deleteGSI := []types.GlobalSecondaryIndexUpdate{{Delete: &types.DeleteGlobalSecondaryIndexAction{IndexName: new("gsi")}}}
+	for name, c := range map[string]struct {
+		building string
+		in       dynamodb.UpdateTableInput
+		want     storage.Kind
+	}{
+		"another vector index":    {"new", dynamodb.UpdateTableInput{VectorIndexUpdates: deleteVector("old")}, storage.LimitExceeded},
+		"a GSI":                   {"new", dynamodb.UpdateTableInput{GlobalSecondaryIndexUpdates: deleteGSI}, storage.LimitExceeded},
+		"during a GSI's backfill": {"gsi", dynamodb.UpdateTableInput{VectorIndexUpdates: deleteVector("old")}, storage.LimitExceeded},
+		"during another update":   {"", dynamodb.UpdateTableInput{VectorIndexUpdates: deleteVector("old")}, storage.ResourceInUse},
+		"another setting":         {"new", dynamodb.UpdateTableInput{DeletionProtectionEnabled: new(true)}, storage.ResourceInUse},
+		"the backfilling index":   {building: "new", in: dynamodb.UpdateTableInput{VectorIndexUpdates: deleteVector("new")}},
+	} {
+		table := &catalog.Table{Status: catalog.Updating, Table: schema.Table{BillingMode: schema.PayPerRequest}}
+		table.AddIndex(schema.Index{Name: "gsi", Building: c.building == "gsi"})
+		table.AddVectorIndex(schema.VectorIndex{Name: "old", Attribute: "v"})
+		table.AddVectorIndex(schema.VectorIndex{Name: "new", Attribute: "v", Building: c.building == "new"})
+		err := New(Options{}).changeTable(table, &c.in)
+		if name == "the backfilling index" {
+			if err != nil || table.VectorIndex("new") != nil || table.Epoch != 1 {
+				t.Errorf("%s: got %v, the indexes %v and epoch %d", name, err, table.VectorIndexes, table.Epoch)
+			}
+		} else if err == nil || storage.KindOf(err) != c.want {
+			t.Errorf("%s: got %v, want %v", name, err, c.want)
+		}
+	}
+}

@@ -1,0 +1,107 @@
+// Package vectors is the feature that reports the state of vector indexes in the status and in metrics.
+package vectors
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/region/internal/metrics"
+	"github.com/roundtabledb/roundtable/region/internal/service"
+)
+
+// Status is one vector index. Each node indexes its own peers, so a sum over nodes counts every copy.
+type Status struct {
+	Table string `json:"table"`
+	Index string `json:"index"`
+	// Backfilling says that the index cannot be searched yet.
+	Backfilling bool `json:"backfilling,omitempty"`
+	// Peers counts the peers of the table, and Rebuilding those that are being backfilled or compared
+	// with the index.
+	Peers      int `json:"peers"`
+	Rebuilding int `json:"rebuilding"`
+	// Entries counts the vectors, and StoredBytes what they take on disk.
+	Entries     int64 `json:"entries"`
+	StoredBytes int64 `json:"storedBytes"`
+	// Queued counts the changed items that are waiting to be indexed.
+	Queued int `json:"queued"`
+	// Lag is the age of the oldest change that a search may miss.
+	Lag time.Duration `json:"lagNanos"`
+}
+
+// Feature adds the status section and the metrics.
+func Feature(env *service.Env) (service.Service, error) {
+	indexes := func() []Status { all, _, _ := read(env); return all }
+	return service.Service{Status: service.NewSection("vectorIndexes", indexes, merge), Metrics: observe(env)}, nil
+}
+
+// read returns this process's share of each index, and the size and limit of its caches.
+func read(env *service.Env) (all []Status, cached, limit int64) {
+	for _, n := range env.Clusters().Nodes() {
+		stats := n.VectorStats()
+		cached, limit = cached+stats.CacheBytes, limit+stats.CacheLimit
+		for _, x := range stats.Indexes {
+			t, ok := n.Catalog().State().TableByID(x.TableID)
+			if !ok || t.VectorIndex(x.Index) == nil {
+				continue // it is being deleted
+			}
+			all = append(all, Status{
+				Table: t.Name, Index: x.Index, Backfilling: t.VectorIndex(x.Index).Building, Peers: x.Partitions, Rebuilding: x.Rebuilding,
+				Entries: x.Entries, StoredBytes: x.StoredBytes, Queued: x.Queued, Lag: x.Lag,
+			})
+		}
+	}
+	// A table that is moving is in two clusters.
+	return merge(map[cluster.NodeID][]Status{"": all}), cached, limit
+}
+
+// merge adds up the shares of each index, and keeps the greatest lag.
+func merge(reports map[cluster.NodeID][]Status) []Status {
+	sums := map[[2]string]Status{}
+	for _, shares := range reports {
+		for _, s := range shares {
+			key := [2]string{s.Table, s.Index}
+			sum := sums[key]
+			s.Backfilling, s.Lag = s.Backfilling || sum.Backfilling, max(s.Lag, sum.Lag)
+			s.Peers, s.Rebuilding, s.Queued = s.Peers+sum.Peers, s.Rebuilding+sum.Rebuilding, s.Queued+sum.Queued
+			s.Entries, s.StoredBytes = s.Entries+sum.Entries, s.StoredBytes+sum.StoredBytes
+			sums[key] = s
+		}
+	}
+	return slices.SortedFunc(maps.Values(sums), func(a, b Status) int {
+		return cmp.Or(cmp.Compare(a.Table, b.Table), cmp.Compare(a.Index, b.Index))
+	})
+}
+
+func observe(env *service.Env) *metrics.Set {
+	m := metrics.NewSet(env.Meters, "vectors")
+	entries := m.IntGauge("roundtable.vector_index.entries", "{vector}", "Vectors in this node's share of a vector index.")
+	stored := m.IntGauge("roundtable.vector_index.stored", "By", "Disk space of this node's share of a vector index.")
+	queued := m.IntGauge("roundtable.vector_index.queued", "{item}", "Changed items that this node has yet to index.")
+	lag := m.FloatGauge("roundtable.vector_index.lag", "s", "Age of the oldest change that searches on this node may miss. A first backfill does not count.")
+	rebuilding := m.IntGauge("roundtable.vector_index.rebuilding.peers", "{peer}", "Peers on this node whose items are being backfilled or compared with a vector index.")
+	cache := m.IntGauge("roundtable.vector_index.cache", "By", "Memory that the vector indexes of this node use.")
+	cacheLimit := m.IntGauge("roundtable.vector_index.cache.limit", "By", "Memory that the vector indexes of this node may use.")
+	return m.OnScrape(func(_ context.Context, o metric.Observer) {
+		all, cached, limit := read(env)
+		o.ObserveInt64(cache, cached)
+		o.ObserveInt64(cacheLimit, limit)
+		for _, s := range all {
+			o.ObserveInt64(entries, s.Entries, labels(s))
+			o.ObserveInt64(stored, s.StoredBytes, labels(s))
+			o.ObserveInt64(queued, int64(s.Queued), labels(s))
+			o.ObserveFloat64(lag, s.Lag.Seconds(), labels(s))
+			o.ObserveInt64(rebuilding, int64(s.Rebuilding), labels(s))
+		}
+	})
+}
+
+func labels(s Status) metric.MeasurementOption {
+	return metric.WithAttributes(attribute.String("table", s.Table), attribute.String("index", s.Index))
+}
