@@ -126,9 +126,6 @@ func (c Copy) scan(ctx context.Context, state *checkpoint, source *table, ttl st
 	if len(source.Replicas) > 0 {
 		c.Console.printf("note: the source is a global table; add replicas of the copy with UpdateTable")
 	}
-	for _, x := range source.VectorIndexes {
-		c.Console.printf("warning: the vector index %s was not copied", x.IndexName)
-	}
 	state.Skipped.report(c.Console)
 	c.Console.printf("copied %s to %s", countItems(state.items()-state.Skipped.Items), c.TargetTable)
 	return nil

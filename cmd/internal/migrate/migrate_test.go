@@ -54,8 +54,8 @@ func TestRetries(t *testing.T) {
 func TestDefinitionOfDescription(t *testing.T) {
 	for description, want := range map[string]string{
 		`{"CreationDateTime":1.7E9,"ProvisionedThroughput":{"LastIncreaseDateTime":0.000,"ReadCapacityUnits":5},"LocalSecondaryIndexes":[],"StreamSpecification":{"StreamEnabled":false}}`: `{"ProvisionedThroughput":{"ReadCapacityUnits":5}}`,
-		// Only the vector index uses "v".
-		`{"KeySchema":[{"AttributeName":"k"}],"AttributeDefinitions":[{"AttributeName":"k"},{"AttributeName":"v"}],"VectorIndexes":[{"IndexName":"x","SearchSchema":[{"AttributeName":"v"}]}]}`: `{"AttributeDefinitions":[{"AttributeName":"k"}],"BillingMode":"PAY_PER_REQUEST","KeySchema":[{"AttributeName":"k"}]}`,
+		// A vector index keeps its definition, without its status.
+		`{"KeySchema":[{"AttributeName":"k"}],"AttributeDefinitions":[{"AttributeName":"k"},{"AttributeName":"v"}],"VectorIndexes":[{"IndexName":"x","IndexStatus":"ACTIVE","SearchSchema":[{"AttributeName":"v"}]}]}`: `{"AttributeDefinitions":[{"AttributeName":"k"},{"AttributeName":"v"}],"BillingMode":"PAY_PER_REQUEST","KeySchema":[{"AttributeName":"k"}],"VectorIndexes":[{"IndexName":"x","SearchSchema":[{"AttributeName":"v"}]}]}`,
 		// The AWS CLI prints times as text.
 		`{"CreationDateTime":"2024-01-01T10:00:00+01:00","GlobalSecondaryIndexes":[{"IndexName":"x","ProvisionedThroughput":{"ReadCapacityUnits":0},"WarmThroughput":{"Status":"ACTIVE"}}]}`: `{"BillingMode":"PAY_PER_REQUEST","GlobalSecondaryIndexes":[{"IndexName":"x"}]}`,
 	} {

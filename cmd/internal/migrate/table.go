@@ -33,7 +33,6 @@ type table struct {
 	CreationDateTime   json.RawMessage
 	ItemCount          int64
 	Replicas           []replica
-	VectorIndexes      []struct{ IndexName string }
 	BillingModeSummary struct{ BillingMode types.BillingMode }
 	TableClassSummary  struct{ TableClass types.TableClass }
 
@@ -95,6 +94,7 @@ func parseDescription(body []byte) (*table, error) {
 		KeySchema: d.KeySchema, AttributeDefinitions: d.AttributeDefinitions,
 		// An empty list would be rejected.
 		GlobalSecondaryIndexes: slices.Concat(d.GlobalSecondaryIndexes), LocalSecondaryIndexes: slices.Concat(d.LocalSecondaryIndexes),
+		VectorIndexes:         slices.Concat(d.VectorIndexes),
 		ProvisionedThroughput: d.ProvisionedThroughput, DeletionProtectionEnabled: d.DeletionProtectionEnabled,
 	}
 	if onDemand {
@@ -107,26 +107,12 @@ func parseDescription(body []byte) (*table, error) {
 			x.ProvisionedThroughput = nil
 		}
 	}
-	// CreateTable rejects a definition that only an omitted vector index has used.
-	d.AttributeDefinitions = slices.DeleteFunc(d.AttributeDefinitions, func(a types.AttributeDefinition) bool { return !isKey(d, a.AttributeName) })
 	d.TableClass = t.TableClassSummary.TableClass
 	if s := defined.Table.StreamSpecification; s != nil && aws.ToBool(s.StreamEnabled) {
 		d.StreamSpecification = s
 	}
 	t.definition = d
 	return t, nil
-}
-
-// isKey reports whether an attribute is a key of the table or of a secondary index.
-func isKey(d *dynamodb.CreateTableInput, name *string) bool {
-	keys := slices.Clone(d.KeySchema)
-	for _, x := range d.GlobalSecondaryIndexes {
-		keys = append(keys, x.KeySchema...)
-	}
-	for _, x := range d.LocalSecondaryIndexes {
-		keys = append(keys, x.KeySchema...)
-	}
-	return slices.ContainsFunc(keys, func(k types.KeySchemaElement) bool { return aws.ToString(k.AttributeName) == aws.ToString(name) })
 }
 
 // ReadSchema reads the output of "aws dynamodb describe-table" or the input of "create-table".
@@ -193,6 +179,7 @@ type keyRules struct {
 	table   schema.Table
 	keys    []schema.KeyAttribute
 	indexes []index.Definition
+	vectors []index.Vector
 }
 
 func rulesOf(d *dynamodb.CreateTableInput) (*keyRules, error) {
@@ -222,6 +209,13 @@ func rulesOf(d *dynamodb.CreateTableInput) (*keyRules, error) {
 	for _, x := range d.LocalSecondaryIndexes {
 		r.indexes = append(r.indexes, define(x.IndexName, x.KeySchema))
 	}
+	for _, x := range d.VectorIndexes {
+		v := vectorRules(x, kinds)
+		if !v.Valid() {
+			return nil, fmt.Errorf("invalid schema: the definition of the vector index %q is incomplete or out of range", v.Name)
+		}
+		r.vectors = append(r.vectors, v)
+	}
 	primary := define(nil, d.KeySchema)
 	if !valid || len(primary.Partition) != 1 {
 		return nil, errors.New("invalid schema: it needs one partition key, and a type S, N or B for every key attribute")
@@ -233,6 +227,20 @@ func rulesOf(d *dynamodb.CreateTableInput) (*keyRules, error) {
 	return r, nil
 }
 
+// vectorRules returns the part of a vector index's definition that validates items.
+func vectorRules(x types.VectorIndex, kinds map[string]item.Kind) index.Vector {
+	v := index.Vector{Name: aws.ToString(x.IndexName), Dimensions: int(aws.ToInt64(x.Dimensions)), Distance: string(x.DistanceFunction)}
+	if x.VectorAttribute != nil {
+		v.Attribute = aws.ToString(x.VectorAttribute.AttributeName)
+	}
+	for _, e := range x.SearchSchema {
+		if name := aws.ToString(e.AttributeName); e.SearchSchemaElementType == types.SearchSchemaElementTypeHash {
+			v.Hash = &schema.KeyAttribute{Name: name, Kind: kinds[name]}
+		}
+	}
+	return v
+}
+
 // check returns the item's encoded key.
 func (r *keyRules) check(it item.Encoded) ([]byte, error) {
 	key, err := r.table.EncodeKeyOf(it)
@@ -240,6 +248,9 @@ func (r *keyRules) check(it item.Encoded) ([]byte, error) {
 		if err = r.indexes[i].Check(it, nil); err == nil {
 			err = r.indexes[i].CheckSize(it, nil)
 		}
+	}
+	for i := 0; i < len(r.vectors) && err == nil; i++ {
+		err = r.vectors[i].Check(it, nil)
 	}
 	return key, err
 }
