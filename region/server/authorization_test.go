@@ -28,6 +28,8 @@ type operationCase struct {
 	revealing []string
 	// malformed are requests that only appear to have a projection.
 	malformed []string
+	// allItems marks an operation that a caller who is limited to certain attributes cannot use.
+	allItems bool
 }
 
 const newTableKeys = `"BillingMode": "PAY_PER_REQUEST", "KeySchema": [{"AttributeName": "pk", "KeyType": "HASH"}], "AttributeDefinitions": [{"AttributeName": "pk", "AttributeType": "S"}]`
@@ -55,6 +57,9 @@ var operationCases = map[string]operationCase{
 	"BatchGetItem": {body: `{"RequestItems": {"games": {"Keys": [$key], "ProjectionExpression": "lives"}}}`, revealing: []string{
 		`{"RequestItems": {"games": {"Keys": [$key]}}}`, `{"RequestItems": {"games": {"Keys": [$key], "ProjectionExpression": "secret"}}}`,
 	}, malformed: []string{`{"RequestItems": {"games": {"Keys": [$key], "AttributesToGet": []}}}`}},
+	// The fixture has no vector index. region/api/integration authorizes searches that succeed.
+	"SearchVectors": {body: `{$table, "IndexName": "near", "SearchVector": [{"N": "1"}], "TopK": 1, "ProjectionExpression": "lives"}`,
+		resource: "$arn/index/near", exception: "ValidationException", allItems: true},
 	"BatchWriteItem": {body: `{"RequestItems": {"games": [{"DeleteRequest": {"Key": $key}}]}}`},
 	"TransactGetItems": {action: "GetItem", body: `{"TransactItems": [{"Get": {$table, "Key": $key, "ProjectionExpression": "lives"}}]}`, revealing: []string{
 		`{"TransactItems": [{"Get": {$table, "Key": $key}}]}`,
@@ -171,6 +176,9 @@ func (c operationCase) checkHidden(f *iamFixture, target string) {
 	}
 	if target == streamsAPI+"GetRecords" {
 		return // it has no projection
+	}
+	if c.allItems {
+		c.exception = "AccessDeniedException"
 	}
 	if exception, revealed := reveals(c.body, visibleOnly); revealed || exception != c.exception {
 		f.t.Errorf("%s: exception %q, hidden attribute revealed: %v", c.body, exception, revealed)

@@ -8,6 +8,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/region/awsjson"
 )
 
 func TestOnlyValidMergeTagsAreCopied(t *testing.T) {
@@ -29,6 +30,33 @@ func TestOnlyValidMergeTagsAreCopied(t *testing.T) {
 		Copy{Console: Console{out: &out}}.dropInvalidMergeTags(definition)
 		if copied, warned := len(definition.Tags) == 1, strings.Contains(out.String(), tt.key); copied != tt.copied || warned == copied {
 			t.Errorf("%s=%s: copied %t, with the output %q", tt.key, tt.value, copied, &out)
+		}
+	}
+}
+
+func TestMalformedVectorsAreRejected(t *testing.T) {
+	table, err := parseDescription([]byte(`{"Table":{"KeySchema":[{"AttributeName":"k","KeyType":"HASH"}],
+		"AttributeDefinitions":[{"AttributeName":"k","AttributeType":"S"},{"AttributeName":"h","AttributeType":"S"}],
+		"VectorIndexes":[{"IndexName":"near","VectorAttribute":{"AttributeName":"v"},"Dimensions":1,"DistanceFunction":"COSINE",
+		"SearchSchema":[{"AttributeName":"h","SearchSchemaElementType":"HASH"}]}]}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	rules, err := rulesOf(table.definition)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for attributes, valid := range map[string]bool{
+		`"v":{"L":[{"N":"1"}]},"h":{"S":"a"}`: true,
+		`"v":{"L":[]},"h":{"S":"a"}`:          false,
+		`"v":{"L":[{"N":"1"}]},"h":{"N":"1"}`: false,
+	} {
+		it, err := awsjson.EncodeItem([]byte(`{"k":{"S":"a"},` + attributes + `}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := rules.check(it); (err == nil) != valid {
+			t.Errorf("%s: got %v", attributes, err)
 		}
 	}
 }
