@@ -79,6 +79,11 @@ type Options struct {
 	// Replaced is told when a peer that had surrendered has taken over its group's state.
 	// It must not block.
 	Replaced func(cluster.GroupID)
+	// OnStart is given the state of each peer before the peer applies an entry, and again whenever a
+	// snapshot may have replaced it. OnDestroy is told when a started peer is gone for good. Both may be
+	// nil, and must not block.
+	OnStart   func(*machine.Partition)
+	OnDestroy func(cluster.GroupID)
 	// OnElected and OnCommit are those of every group. They and Events may be nil.
 	OnElected func(cluster.GroupID, group.Election)
 	OnCommit  func(time.Duration)
@@ -113,6 +118,12 @@ func (o *Options) ensureDefaults() {
 	}
 	if o.Replaced == nil {
 		o.Replaced = func(cluster.GroupID) {}
+	}
+	if o.OnStart == nil {
+		o.OnStart = func(*machine.Partition) {}
+	}
+	if o.OnDestroy == nil {
+		o.OnDestroy = func(cluster.GroupID) {}
 	}
 	if o.OnElected == nil {
 		o.OnElected = func(cluster.GroupID, group.Election) {}

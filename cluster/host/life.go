@@ -138,6 +138,7 @@ func (h *Host) Destroy(id cluster.GroupID) error {
 		}
 	}
 	h.guards.set(id, nil)
+	h.opts.OnDestroy(id)
 	if err := h.bury(id, h.self(peer)); err != nil {
 		return fmt.Errorf("host: destroy: %w", err)
 	}
@@ -172,6 +173,7 @@ type prepared struct {
 // start starts a peer. The caller has entered its slot, so Close will find it.
 func (h *Host) start(p prepared) error {
 	p.partition.Inject(h.opts.MachineFaults)
+	h.opts.OnStart(p.partition)
 	facade := h.opts.Transport.Raft(p.id, p.self)
 	probation := h.guards.of(p.id)
 	probation.facade.Store(facade)

@@ -20,6 +20,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/internal/status"
 	"github.com/roundtabledb/roundtable/cluster/internal/tables"
 	"github.com/roundtabledb/roundtable/cluster/internal/topology"
+	"github.com/roundtabledb/roundtable/cluster/internal/vectors"
 	"github.com/roundtabledb/roundtable/cluster/internal/version"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 )
@@ -50,6 +51,8 @@ type components struct {
 	splitter       *splitter.Splitter
 	checker        *integrity.Checker
 	scrubber       *diskrepair.Scrubber
+	vectors        *vectors.Service
+	vectorClient   *vectors.Client
 }
 
 // lateSource breaks a cycle: the catalog must exist before the groups open, and its source needs
@@ -281,6 +284,7 @@ func (n *Node) wireJobs() {
 		Catalog:     n.catalog,
 		Dispatcher:  n.dispatcher,
 		Router:      n.router,
+		Vectors:     &vectors.Activation{Client: n.vectorClient},
 		Clock:       n.clock,
 		Topology:    n.topology,
 		Logger:      n.logger,

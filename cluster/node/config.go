@@ -63,7 +63,7 @@ type Config struct {
 	// Background is called when long work in the background begins, and what it
 	// returns when that has ended. The default does nothing.
 	Background func() (end func())
-	// MemoryBudget bounds the memory of the storage engine, in bytes; 0 means
+	// MemoryBudget bounds the memory of the storage engine and the vector indexes, in bytes; 0 means
 	// the engine's default.
 	MemoryBudget int64
 
@@ -96,6 +96,9 @@ type Config struct {
 	// CPU returns the fraction of the node's CPU that is in use, or 0 if that is unknown. Without it,
 	// partitions do not split by load.
 	CPU func() float64
+	// Requests, if set, counts the requests of the node's clients. The backfill of vector indexes slows
+	// down while it grows.
+	Requests func() uint64
 	// Throttling is the mode of the tables that this node creates. Empty means off.
 	Throttling catalog.ThrottlingMode
 

@@ -1,6 +1,9 @@
 package node
 
 import (
+	"slices"
+	"sync"
+
 	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
 )
 
@@ -15,16 +18,39 @@ const minCacheFraction = 1.0 / 8
 // for the others' compactions. It returns the bytes of memory that do not fit. Without embedded
 // nodes it restores the full budget.
 func (n *Node) Share(embedded []*Node) (excess int64) {
-	all := append([]*Node{n}, embedded...)
+	s := n.sharing.Load()
+	s.mu.Lock()
+	s.embedded = slices.Clone(embedded)
+	for _, m := range embedded {
+		m.sharing.Store(s)
+	}
+	s.mu.Unlock()
+	return s.divide()
+}
+
+// sharing is a node and its embedded nodes.
+type sharing struct {
+	home *Node
+
+	mu       sync.Mutex
+	embedded []*Node
+}
+
+// divide sizes the caches and write buffers by the memory that vector indexes leave them.
+func (s *sharing) divide() (excess int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := append([]*Node{s.home}, s.embedded...)
 	var budget, fixed, elastic, reserve int64
 	for _, m := range all {
 		needs := m.engine.Needs()
 		fixed += needs.Fixed
 		elastic += needs.Elastic + m.log.CacheBytes()
 		reserve += needs.Reserve
-		if m == n {
+		if m == s.home {
 			budget = fixed + elastic
 		}
+		fixed += m.vectors.Reserved()
 	}
 	fraction := max(float64(budget-fixed)/float64(elastic), minCacheFraction)
 	for _, m := range all {

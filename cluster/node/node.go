@@ -61,6 +61,9 @@ type Node struct {
 	source      lateSource
 	components
 
+	// sharing is the nodes that share a memory budget with this one.
+	sharing atomic.Pointer[sharing]
+
 	disk        *diskrepair.Disk
 	lock        io.Closer // of the data directory; nil without one
 	fatalCalled atomic.Bool
@@ -113,6 +116,7 @@ func New(c Config) (*Node, error) {
 // newNode returns a node that has opened nothing yet. lock is the directory's, if it is held already.
 func newNode(c Config, lock io.Closer) *Node {
 	n := &Node{config: c, logger: c.Logger, lock: lock, refusals: make(chan error, 1), process: rand.Uint64()}
+	n.sharing.Store(&sharing{home: n})
 	n.config.Fatal = func(err error) {
 		n.fatalCalled.Store(true)
 		c.Fatal(n.disk.Stopped(err))
@@ -206,6 +210,9 @@ func (n *Node) open() error {
 func (n *Node) openGroups() error {
 	var err error
 	n.wireClock()
+	if err := n.openVectors(); err != nil {
+		return err
+	}
 	var survive func([]host.Survivor) error
 	if n.config.survive != nil {
 		survive = func(s []host.Survivor) error { return n.config.survive(n, s) }
@@ -226,6 +233,8 @@ func (n *Node) openGroups() error {
 		IsSystem:        func(id cluster.GroupID) bool { return n.catalog.State().IsSystemGroup(id) },
 		IsRetired:       n.isRetired,
 		Replaced:        n.replaced,
+		OnStart:         n.vectors.PeerStarted,
+		OnDestroy:       n.vectors.PeerDestroyed,
 		OnElected:       n.elected,
 		OnCommit:        n.committed,
 		Events:          n.emit,
@@ -284,6 +293,7 @@ func (n *Node) openServices() error {
 	n.router = router.New(n.catalog, n.dispatcher, n.clock.Now, router.Faults{ReadOnce: n.config.Faults.ReadOnce})
 	n.task(func(ctx context.Context) { n.dispatcher.Prune(ctx, n.router) })
 	n.maintenance = n.newMaintenance()
+	n.wireVectors()
 	n.wireStatus()
 	n.wireMembership()
 	n.wireJobs()
@@ -312,6 +322,7 @@ func (n *Node) start(ctx context.Context) error {
 		}
 		return n.disk.AwaitOperator(ctx)
 	}
+	n.vectors.Start()
 	n.task(func(context.Context) {
 		if err := n.server.Serve(n.config.Listener); err != nil && n.ctx.Err() == nil {
 			n.config.Fatal(fmt.Errorf("serve other nodes on %s: %w", n.config.Listener.Addr(), err))
@@ -504,6 +515,9 @@ func (n *Node) closeParts() error {
 	}
 	if n.dispatcher != nil {
 		n.dispatcher.Close()
+	}
+	if n.vectors != nil {
+		n.vectors.Close()
 	}
 	if n.log != nil {
 		errs = append(errs, n.log.Close())

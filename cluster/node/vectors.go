@@ -1,6 +1,43 @@
 package node
 
-import "time"
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/internal/vectors"
+	"github.com/roundtabledb/roundtable/cluster/transport"
+)
+
+// vectorEighths is how many eighths of the engine's budget vector indexes may take. The engine's
+// caches and write buffers, and the log's cache, shrink by as much.
+const vectorEighths = 3
+
+// openVectors precedes the groups, so that it sees every entry that they apply.
+func (n *Node) openVectors() (err error) {
+	needs := n.engine.Needs()
+	n.vectors, err = vectors.Open(vectors.Options{
+		Region:      n.config.Region,
+		Engine:      n.engine,
+		MemoryBytes: (needs.Fixed + needs.Elastic) / 8 * vectorEighths,
+		Resized:     func() { n.sharing.Load().divide() },
+		Peer:        n.Peer,
+		Requests:    n.config.Requests,
+		Stopping:    n.ctx,
+		Logger:      n.logger,
+	})
+	return err
+}
+
+func (n *Node) wireVectors() {
+	n.vectorClient = &vectors.Client{Self: n.config.ID, Local: n.vectors, Transport: n.transport, Up: n.discovery.Up}
+	if n.config.Lent {
+		n.vectorClient.Near = n.neighbour
+	}
+	n.router.UseVectors(n.vectorClient)
+	n.transport.Handle(transport.VectorSearch, n.vectors.ServeSearch)
+	n.transport.Handle(transport.VectorStatus, n.vectors.ServeStatus)
+}
 
 // VectorStats describes the vector indexes that a node keeps of its own peers.
 type VectorStats struct {
@@ -24,5 +61,15 @@ type VectorIndexStats struct {
 	Partitions, Rebuilding int
 }
 
-// VectorStats reads only memory.
-func (n *Node) VectorStats() VectorStats { return VectorStats{} }
+// VectorStats reads only memory. It lists the indexes in order of table ID and name.
+func (n *Node) VectorStats() VectorStats {
+	var stats VectorStats
+	stats.CacheBytes, stats.CacheLimit = n.vectors.CacheBytes()
+	for _, x := range n.vectors.Stats() {
+		stats.Indexes = append(stats.Indexes, VectorIndexStats(x))
+	}
+	slices.SortFunc(stats.Indexes, func(a, b VectorIndexStats) int {
+		return cmp.Or(cmp.Compare(a.TableID, b.TableID), cmp.Compare(a.Index, b.Index))
+	})
+	return stats
+}

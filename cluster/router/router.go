@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
+	"github.com/roundtabledb/roundtable/cluster/internal/vectors"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/item"
@@ -34,6 +35,7 @@ type Router struct {
 	faults     Faults
 	background background
 	splits     splits
+	vectors    *vectors.Client
 }
 
 // Faults break rules, for tests that show that somebody would notice.

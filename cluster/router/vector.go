@@ -2,10 +2,13 @@ package router
 
 import (
 	"context"
+	"slices"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/internal/vectors"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 // VectorQuery asks a vector index for the items that are nearest to a vector.
@@ -38,14 +41,72 @@ type VectorMatch struct {
 // VectorIndexSize is the number of items in a vector index, and their projected size.
 type VectorIndexSize struct{ Items, Bytes int64 }
 
+// UseVectors sets how the router reaches vector indexes. It must be called before the node serves.
+func (r *Router) UseVectors(c *vectors.Client) { r.vectors = c }
+
 var errNoVectorSearch = storage.Errorf(storage.Unavailable, "this node does not search vector indexes")
 
 // SearchVectors searches all partitions of a table. It is eventually consistent.
-func (r *Router) SearchVectors(context.Context, *catalog.Table, VectorQuery) (VectorResult, error) {
-	return VectorResult{}, errNoVectorSearch
+func (r *Router) SearchVectors(ctx context.Context, t *catalog.Table, q VectorQuery) (VectorResult, error) {
+	if r.vectors == nil {
+		return VectorResult{}, errNoVectorSearch
+	}
+	at := slices.IndexFunc(t.VectorIndexes, func(x schema.VectorIndex) bool { return x.ID == q.Index })
+	if at < 0 {
+		return VectorResult{}, storage.Validationf("The table does not have the specified index")
+	}
+	found, err := r.vectors.Search(ctx, &vectors.Query{
+		Table: t.ID, Index: t.VectorDefinition(&t.VectorIndexes[at]), Vector: q.Vector, TopK: q.TopK,
+		Equal: item.Encode(item.NewItem(slices.Clone(q.Equal)...)), Attributes: q.Attributes, Omit: q.Omit,
+	}, searchedTable{r, t, &t.VectorIndexes[at]})
+	if err != nil {
+		return VectorResult{}, err
+	}
+	result := VectorResult{Matches: make([]VectorMatch, len(found.Matches)), ExaminedBytes: found.ExaminedBytes}
+	for i, m := range found.Matches {
+		result.Matches[i] = VectorMatch{Item: m.Item, Score: m.Score}
+	}
+	return result, nil
+}
+
+// searchedTable implements vectors.Partitions.
+type searchedTable struct {
+	router *Router
+	table  *catalog.Table
+	index  *schema.VectorIndex
+}
+
+func (s searchedTable) Current() ([]*catalog.Partition, error) {
+	current, err := s.router.current(s.table)
+	if err != nil {
+		return nil, err
+	}
+	if x := current.VectorIndex(s.index.Name); current.LastIndex >= s.index.ID && (x == nil || x.ID != s.index.ID) {
+		return nil, storage.Validationf("The table does not have the specified index: %s", s.index.Name)
+	}
+	return current.Partitions, nil
+}
+
+func (s searchedTable) Reroute(ctx context.Context, p *catalog.Partition) error {
+	return s.router.reroute(ctx, p)
 }
 
 // VectorIndexSizes returns the sizes of a table's vector indexes by ID. They may lag.
-func (r *Router) VectorIndexSizes(context.Context, *catalog.Table) (map[uint16]VectorIndexSize, error) {
-	return nil, errNoVectorSearch
+func (r *Router) VectorIndexSizes(ctx context.Context, t *catalog.Table) (map[uint16]VectorIndexSize, error) {
+	if r.vectors == nil {
+		return nil, errNoVectorSearch
+	}
+	current, err := r.current(t)
+	if err != nil {
+		return nil, err
+	}
+	found, err := r.vectors.Sizes(ctx, current)
+	if err != nil {
+		return nil, err
+	}
+	sizes := make(map[uint16]VectorIndexSize, len(found))
+	for id, size := range found {
+		sizes[id] = VectorIndexSize(size)
+	}
+	return sizes, nil
 }

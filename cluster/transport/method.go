@@ -103,6 +103,10 @@ const (
 	IdleHeartbeat Method = 58
 	// Integrity carries the requests of the scrub and of the comparison of peers.
 	Integrity Method = 59
+	// VectorSearch searches a vector index in some of a node's partitions.
+	VectorSearch Method = 60
+	// VectorStatus asks a node how complete and how large its vector indexes are.
+	VectorStatus Method = 61
 	// Events reads what a partition tells in streams.
 	Events Method = 32
 	// GetAll reads items as they were at one moment.

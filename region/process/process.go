@@ -109,11 +109,12 @@ func (p *Process) open() error {
 	p.collector = history.NewCollector()
 	p.config.Node.Expired = p.collector.ObserveExpired
 	p.config.Node.Hooks = p.stats.Hooks(p.events.Add)
+	clients := new(clientTime)
+	p.config.Node.Requests = clients.calls.Load
 	if p.node, err = node.New(p.config.Node); err != nil {
 		return err
 	}
 	p.regional = regional.New(p.node)
-	clients := new(clientTime)
 	p.buckets = quota.New(quota.Options{Self: p.node.ID(), Nodes: p.node.LiveNodes, Transport: p.node.Transport()})
 	p.replicator, err = replication.Start(tuned(p.config.Tuning.Replication, replication.Config{
 		Cluster: p.regional,

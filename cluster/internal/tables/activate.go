@@ -90,6 +90,21 @@ func (tm *Manager) hasSetting(ctx context.Context, table *catalog.Table, p *cata
 	return err == nil && on == (want.ClosedMillis == 0)
 }
 
+// vectorsBuilt reports whether searches of a table's new vector indexes find all its items.
+func (tm *Manager) vectorsBuilt(ctx context.Context, table *catalog.Table) bool {
+	if len(table.VectorIndexes) == 0 || table.Status != catalog.Creating && !table.BuildsVectorIndex() {
+		return true
+	}
+	how := tm.probing()
+	backoff := duty.Backoff{Min: how.retryEvery, Max: how.within / 4}
+	for began := time.Now(); !tm.opts.Vectors.Ready(ctx, table); {
+		if time.Since(began) >= how.within || !backoff.Sleep(ctx) {
+			return false
+		}
+	}
+	return true
+}
+
 // probeKey is a key within a partition's range that no item has.
 func probeKey(p *catalog.Partition) []byte {
 	if len(p.Lo) > 0 {

@@ -29,6 +29,11 @@ type Router interface {
 	ExecuteAll(ctx context.Context, cmds []router.TableCommand) []router.Outcome
 }
 
+// Vectors is the part of vectors.Activation that this package uses.
+type Vectors interface {
+	Ready(ctx context.Context, t *catalog.Table) bool
+}
+
 // Clock is the part of clock.Clock that this package uses.
 type Clock interface {
 	Now() (time.Time, error)

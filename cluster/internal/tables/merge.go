@@ -17,10 +17,12 @@ func followMergeTags(s *catalog.State, t *catalog.Table, epoch uint64) {
 	}
 }
 
-// mergeConfigured gives the partitions of a table that merges attributes their settings, and reports
-// whether all have them. No read reveals this setting, and a new replica needs it for its first write.
-func (tm *Manager) mergeConfigured(ctx context.Context, table *catalog.Table) bool {
-	if !table.Merge.Enabled {
+// sendSettings gives the partitions of a table their settings, and reports whether all have them. It is
+// for those that no read reveals and that the first write needs: attribute-level merge, and which vectors
+// are valid. The record does not say whether a deleted index was a vector index.
+func (tm *Manager) sendSettings(ctx context.Context, table *catalog.Table) bool {
+	vectors := int(table.LastIndex) > len(table.Indexes) && tm.opts.Catalog.State().Region.Level >= command.TenthLevel
+	if !table.Merge.Enabled && !vectors {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, tm.probing().within)

@@ -32,6 +32,7 @@ type Options struct {
 	Catalog    Catalog
 	Dispatcher Dispatcher
 	Router     Router
+	Vectors    Vectors
 	Clock      Clock
 	Topology   Topology
 	Logger     *slog.Logger
@@ -164,7 +165,7 @@ func (tm *Manager) Advance(ctx context.Context, table *catalog.Table) error {
 		if table.Lent(tm.opts.Region) || table.Parting || !table.Global.Settled(tm.opts.Region) || !tm.hasLeaders(ctx, table) || !tm.configured(ctx, table) {
 			return nil
 		}
-		if !tm.mergeConfigured(ctx, table) {
+		if !tm.sendSettings(ctx, table) || !tm.vectorsBuilt(ctx, table) {
 			return nil
 		}
 		_, err := tm.Update(ctx, table.Name, func(t *catalog.Table) error {
@@ -174,6 +175,10 @@ func (tm *Manager) Advance(ctx context.Context, table *catalog.Table) error {
 				t.Indexes = slices.Clone(t.Indexes)
 				for i := range t.Indexes {
 					t.Indexes[i].Building = false
+				}
+				t.VectorIndexes = slices.Clone(t.VectorIndexes)
+				for i := range t.VectorIndexes {
+					t.VectorIndexes[i].Building = false
 				}
 			}
 			return nil

@@ -1,0 +1,350 @@
+package vectors
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/internal/ann"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/index"
+	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/limits"
+	"github.com/roundtabledb/roundtable/storage/machine"
+)
+
+const (
+	// staleAfter is how far a peer or its index may lag and still be preferred, as for other
+	// eventually consistent reads.
+	staleAfter = 10 * time.Second
+	// A search waits at most queueWait for at most queueWaitKeys queued changes. Behind a longer
+	// queue, waiting would only add to the overload.
+	queueWait     = time.Second
+	queueWaitKeys = 2048
+	// maxScanBytes bounds the items that one request reads in place of an index.
+	maxScanBytes = 16 << 20
+	// maxVerified ends a search that has enough results, but many candidates of the same distance.
+	maxVerified = 4096
+)
+
+// Query is a search of one index.
+type Query struct {
+	// Table is the table's ID.
+	Table  string
+	Index  index.Vector
+	Vector []float32
+	TopK   int
+	// Equal holds the values that the items must have.
+	Equal item.Encoded
+	// Attributes names the attributes to return, nil for all. Omit is left out even so.
+	Attributes []string
+	Omit       string
+}
+
+// Match is an item that a search has found.
+type Match struct {
+	Key   []byte
+	Item  item.Encoded
+	Score float64
+}
+
+// request asks a node to search some of its peers.
+type request struct {
+	*Query
+	groups []cluster.GroupID
+	// lenient accepts peers and indexes however far they lag, and scans small partitions.
+	lenient bool
+}
+
+// reply is a node's answer. It has searched the covered groups, and no others.
+type reply struct {
+	covered, retired []cluster.GroupID
+	matches          []Match
+	examinedBytes    int64
+}
+
+// check refuses a query that does not fit its index.
+func (q *Query) check() error {
+	switch {
+	case !q.Index.Valid() || len(q.Vector) != q.Index.Dimensions:
+		return storage.Validationf("The search vector has %d dimensions, but index %s has %d", len(q.Vector), q.Index.Name, q.Index.Dimensions)
+	case slices.ContainsFunc(q.Vector, func(f float32) bool { return math.IsNaN(float64(f)) || math.IsInf(float64(f), 0) }):
+		return storage.Validationf("The search vector has a value that is no finite 32-bit floating point number")
+	case q.TopK < 1 || q.TopK > limits.MaxVectorTopK:
+		return storage.Validationf("Provided TopK value is out of valid range")
+	case q.Index.Hash != nil && index.Attribute(q.Equal, q.Index.Hash.Name) == nil:
+		return storage.Validationf("SearchConditionExpression must be provided when SearchSchema has a HASH key")
+	}
+	return nil
+}
+
+// byScore orders matches, the best first.
+func byScore(metric ann.Metric) func(a, b Match) int {
+	return func(a, b Match) int {
+		return cmp.Or(cmp.Compare(metric.Distance(a.Score), metric.Distance(b.Score)), bytes.Compare(a.Key, b.Key))
+	}
+}
+
+// source is a local peer that takes part in a search.
+type source struct {
+	group     cluster.GroupID
+	partition *machine.Partition
+	keyRange
+	bytes int64
+}
+
+// search answers a request for as many groups as this node can.
+func (s *Service) search(ctx context.Context, req request) (reply, error) {
+	s.activity.Add(1)
+	id := idOf(req.Table, &req.Index)
+	x := s.awaitQueue(ctx, id)
+	sources, retired, err := s.sources(req)
+	if err != nil {
+		return reply{}, err
+	}
+	c := newCollector(s, req.Query)
+	var indexed, scanned []source
+	if x != nil {
+		x.open.RLock()
+		indexed, scanned = s.choose(x, x.open.index != nil, sources, req.lenient)
+		err = c.searchIndex(ctx, x, indexed)
+		x.open.RUnlock()
+	} else {
+		_, scanned = s.choose(nil, false, sources, req.lenient)
+	}
+	for i := 0; i < len(scanned) && err == nil; i++ {
+		err = c.scan(ctx, scanned[i])
+	}
+	if err != nil {
+		return reply{}, err
+	}
+	answer := reply{retired: retired, examinedBytes: c.examinedBytes}
+	for _, from := range slices.Concat(indexed, scanned) {
+		if from.partition.Readable() != nil {
+			return reply{retired: retired}, nil // its keys may have been deleted during the search
+		}
+		answer.covered = append(answer.covered, from.group)
+	}
+	answer.matches, err = c.results()
+	return answer, err
+}
+
+// awaitQueue returns an index, or nil, once it has the changes that were queued at the call.
+func (s *Service) awaitQueue(ctx context.Context, id indexID) *derived {
+	s.mu.Lock()
+	x := s.mu.indexes[id]
+	var last *batch
+	if x != nil && s.mu.started {
+		if keys, lag := x.backlogLocked(); keys > 0 && keys <= queueWaitKeys && lag < queueWait {
+			last = cmp.Or(x.queue, x.working)
+		}
+	}
+	s.mu.Unlock()
+	if last != nil {
+		duty.Wait(ctx, queueWait, last.done)
+	}
+	return x
+}
+
+// sources returns the peers that may answer a request, in key order, and the groups that have split.
+func (s *Service) sources(req request) (sources []source, retired []cluster.GroupID, err error) {
+	for _, id := range req.groups {
+		g, ok := s.opts.Peer(id)
+		if !ok || g.Withheld() {
+			continue
+		}
+		m := g.Machine().Meta()
+		if m.Table != req.Table || m.ConfigIndex == 0 {
+			continue
+		}
+		switch err := g.Machine().Readable(); {
+		case m.Retired():
+			retired = append(retired, id)
+		case storage.KindOf(err) == storage.ResourceNotFound: // a read fence
+			return nil, nil, err
+		case err == nil && (req.lenient || g.Fresh(staleAfter)):
+			sources = append(sources, source{group: id, partition: g.Machine(), keyRange: keyRange{m.Lo, m.Hi}, bytes: m.Bytes})
+		}
+	}
+	slices.SortFunc(sources, func(a, b source) int { return bytes.Compare(a.lo, b.lo) })
+	return sources, retired, nil
+}
+
+// choose decides which sources are searched in the index, and which are scanned. x may be nil unless it is open.
+func (s *Service) choose(x *derived, open bool, sources []source, lenient bool) (indexed, scanned []source) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var parts map[uint64]*part
+	var lag time.Duration
+	if open && x.damage == nil {
+		parts = x.parts
+		_, lag = x.backlogLocked()
+	}
+	scannable := int64(maxScanBytes)
+	for _, from := range sources {
+		p := parts[uint64(from.group)]
+		built := p != nil && p.built && p.peer.partition == from.partition
+		switch {
+		case built && p.pass == nil && lag <= staleAfter:
+			indexed = append(indexed, from)
+		case !lenient:
+		case from.bytes <= scannable:
+			scanned, scannable = append(scanned, from), scannable-from.bytes
+		case built:
+			indexed = append(indexed, from)
+		}
+	}
+	return indexed, scanned
+}
+
+// collector keeps the best items of a search.
+type collector struct {
+	service *Service
+	*Query
+	metric        ann.Metric
+	order         func(a, b Match) int
+	best          []Match
+	scratch       []float32
+	examinedBytes int64
+}
+
+func newCollector(s *Service, q *Query) *collector {
+	metric := metrics[q.Index.Distance]
+	return &collector{service: s, Query: q, metric: metric, order: byScore(metric), scratch: make([]float32, q.Index.Dimensions)}
+}
+
+// searchIndex verifies the candidates that an open index proposes for sources, which are in key order.
+func (c *collector) searchIndex(ctx context.Context, x *derived, sources []source) error {
+	if len(sources) == 0 {
+		return nil
+	}
+	owner := func(key []byte) *source {
+		at, found := slices.BinarySearchFunc(sources, key, func(s source, key []byte) int { return bytes.Compare(s.lo, key) })
+		if !found {
+			at--
+		}
+		if at < 0 || !sources[at].endsAfter(key) {
+			return nil
+		}
+		return &sources[at]
+	}
+	q := ann.Query{Vector: c.Vector, K: c.TopK}
+	q.Group, q.Labels = hashes(&c.Index, func(name string) item.Raw { return index.Attribute(c.Equal, name) })
+	if !coverAll(sources) {
+		q.Accept = func(key []byte) bool { return owner(key) != nil }
+	}
+	var readErr error
+	verified := 0
+	examined, err := x.open.index.Search(ctx, q, func(candidate ann.Candidate) (float64, bool) {
+		if from := owner(candidate.Key); from != nil {
+			var it item.Encoded
+			it, readErr = c.service.readItem(from.partition.Keyspace(), candidate.Key)
+			c.offer(candidate.Key, it, false)
+			verified++
+		}
+		more := readErr == nil && ctx.Err() == nil
+		if len(c.best) < c.TopK {
+			return math.Inf(1), more
+		}
+		return c.metric.Distance(c.best[c.TopK-1].Score), more && verified < maxVerified
+	})
+	c.examinedBytes += examined.Bytes
+	if storage.KindOf(err) == storage.Corrupt {
+		c.service.mu.Lock()
+		x.damage = err
+		c.service.mu.Unlock()
+		duty.Signal(x.wake)
+		return storage.Errorf(storage.Unavailable, "vector index %s is being rebuilt", c.Index.Name)
+	}
+	return cmp.Or(readErr, ctx.Err(), err)
+}
+
+// coverAll reports whether sources, which are in key order, have all keys.
+func coverAll(sources []source) bool {
+	var next []byte
+	for _, s := range sources {
+		if !bytes.Equal(s.lo, next) {
+			return false
+		}
+		next = s.hi
+	}
+	return len(next) == 0
+}
+
+// scan offers all items of a source.
+func (c *collector) scan(ctx context.Context, from source) error {
+	return c.service.scanItems(from.partition.Keyspace(), from.keyRange, func(key []byte, it item.Encoded) (bool, error) {
+		c.offer(key, it, true)
+		return true, ctx.Err()
+	})
+}
+
+// offer keeps an item, which may be nil, if it matches and is among the best. It copies a borrowed one.
+func (c *collector) offer(key []byte, it item.Encoded, borrowed bool) {
+	for wanted, _ := c.Equal.Fields(); wanted.Next(); {
+		if !bytes.Equal(index.Attribute(it, string(wanted.Name)), wanted.Value) {
+			return
+		}
+	}
+	if !c.Index.Read(c.scratch, it) {
+		return
+	}
+	c.examinedBytes += int64(4 * len(c.scratch))
+	m := Match{Key: key, Item: it, Score: c.metric.Score(c.Vector, c.scratch)}
+	at, _ := slices.BinarySearchFunc(c.best, m, c.order)
+	// An item that changes during the search may be proposed twice.
+	if at == c.TopK || slices.ContainsFunc(c.best, func(had Match) bool { return bytes.Equal(had.Key, key) }) {
+		return
+	}
+	if m.Key = bytes.Clone(key); borrowed {
+		m.Item = bytes.Clone(it)
+	}
+	c.best = slices.Insert(c.best[:min(len(c.best), c.TopK-1)], at, m)
+}
+
+// results projects the best items. It drops those after the one that makes the response too large:
+// the search fails if that one is among the best of all nodes, and otherwise does not need them.
+func (c *collector) results() ([]Match, error) {
+	for i := range c.best {
+		fields, err := c.best[i].Item.Fields()
+		if err != nil {
+			return nil, err
+		}
+		projected := item.Encode(item.Item{})
+		for fields.Next() {
+			if name := string(fields.Name); name != c.Omit && (c.Attributes == nil || slices.Contains(c.Attributes, name)) {
+				projected = item.AppendField(projected, fields.Name, fields.Value)
+			}
+		}
+		if err := fields.Err(); err != nil {
+			return nil, err
+		}
+		c.best[i].Item = projected
+	}
+	return c.best[:min(fitting(c.best)+1, len(c.best))], nil
+}
+
+// fitting returns how many of the first matches fit a response. An item counts at least half its
+// encoding, so that a reply fits a message.
+func fitting(matches []Match) int {
+	total := 0
+	for _, m := range matches {
+		total += len(m.Item)
+	}
+	if total <= limits.MaxVectorResultSize/2 {
+		return len(matches) // no size is twice its encoding, and sizes take long to compute
+	}
+	total = 0
+	for i, m := range matches {
+		size, _ := m.Item.Size() // the item was checked when it was written
+		if total += max(size, len(m.Item)/2); total > limits.MaxVectorResultSize {
+			return i
+		}
+	}
+	return len(matches)
+}
