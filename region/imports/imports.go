@@ -4,10 +4,7 @@ package imports
 
 import (
 	"context"
-	"encoding/hex"
 	"errors"
-	"fmt"
-	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
@@ -18,17 +15,15 @@ import (
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
 	"github.com/roundtabledb/roundtable/region/control"
+	"github.com/roundtabledb/roundtable/region/internal/ingest"
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/pipeline/importer"
 	"github.com/roundtabledb/roundtable/region/pipeline/load"
-	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
 
 const (
 	defaultPageSize, maxPageSize = 10, 25
 	minARN, maxARN               = 37, 1024
-	// tokenBytes pads a page token to the minimum length that SDKs enforce.
-	tokenBytes = 56
 )
 
 // API serves the operations. It is safe for concurrent use.
@@ -76,12 +71,8 @@ func (a *API) importTable(ctx context.Context, in *dynamodb.ImportTableInput) (*
 		return nil, awsjson.NewException("ImportConflictException", "Import conflict: Duplicate request detected with conflicting parameters")
 	case errors.Is(err, job.ErrTooMany):
 		return nil, awsjson.NewException("LimitExceededException", "Subscriber limit exceeded: Only %d imports can run simultaneously", importer.MaxActive)
-	case errors.Is(err, objstore.ErrDenied):
-		return nil, awsjson.NewException("AccessDeniedException", "%v", err)
-	case objstore.Permanent(err):
-		return nil, awsjson.Validationf("Invalid Request: %v", err)
 	case err != nil:
-		return nil, err
+		return nil, ingest.BucketException(err)
 	}
 	return a.describe(started)
 }
@@ -121,7 +112,7 @@ func (a *API) listImports(ctx context.Context, in *dynamodb.ListImportsInput) (*
 		table, err = a.tables.TableName(in.TableArn)
 	}
 	if err == nil && in.NextToken != nil {
-		after, err = parseToken(*in.NextToken)
+		after, err = ingest.ParsePageToken(*in.NextToken)
 	}
 	if err != nil {
 		return nil, err
@@ -139,16 +130,7 @@ func (a *API) listImports(ctx context.Context, in *dynamodb.ListImportsInput) (*
 		out.ImportSummaryList = append(out.ImportSummaryList, a.summarize(m))
 	}
 	if more {
-		out.NextToken = aws.String(hex.EncodeToString(fmt.Appendf(nil, "%-*s", tokenBytes, page[len(page)-1].ID)))
+		out.NextToken = aws.String(ingest.PageToken(page[len(page)-1].ID))
 	}
 	return out, nil
-}
-
-func parseToken(token string) (id string, _ error) {
-	text, err := hex.DecodeString(token)
-	id = strings.TrimRight(string(text), " ")
-	if err != nil || len(text) != tokenBytes || !constraint.IsName(id) {
-		return "", awsjson.Validationf("Invalid Request: NextToken is not valid")
-	}
-	return id, nil
 }

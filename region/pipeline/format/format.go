@@ -62,6 +62,8 @@ type Options struct {
 	Delimiter byte
 	// Header names the columns of a CSV file that has no header row.
 	Header []string
+	// Conditions accepts the condition that a record of a bulk put may have. See Reader.Condition.
+	Conditions bool
 	// Trusted skips the check for decompression bombs, for a file that the caller wrote itself.
 	Trusted bool
 	// MemoryBytes, if positive, lowers the limits on an item's JSON and on a zstd window.

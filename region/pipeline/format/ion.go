@@ -24,6 +24,8 @@ type ionParser struct {
 	scratch []byte
 	size    int // a lower bound of the item's size
 	invalid error
+	// conditions is Options.Conditions.
+	conditions bool
 }
 
 func (p *ionParser) reject(format string, args ...any) {
@@ -71,6 +73,10 @@ func (p *ionParser) next() (rec record, err error) {
 func (p *ionParser) members(rec *record, metadata *item.Encoded, top bool) {
 	for first := true; p.more("}", first); first = false {
 		p.fieldName()
+		if p.conditions && rec.beginCondition(p.text) {
+			p.conditionField(rec.condition, string(p.text))
+			continue
+		}
 		member, wrapper := rec.member(p.text, metadata), top && string(p.text) == "Record"
 		if !wrapper && (member == nil || *member != nil) {
 			p.reject("unexpected field %.40q: expected a record such as %s", p.text, ionExample)
@@ -82,13 +88,18 @@ func (p *ionParser) members(rec *record, metadata *item.Encoded, top bool) {
 		case wrapper:
 			p.members(rec, metadata, false)
 		default:
-			p.size = 0
-			p.b.Reset()
-			p.b.OpenItem()
-			p.fields(1)
-			*member = finish(&p.b)
+			*member = p.attributes()
 		}
 	}
+}
+
+// attributes reads the rest of a struct as an item.
+func (p *ionParser) attributes() item.Encoded {
+	p.size = 0
+	p.b.Reset()
+	p.b.OpenItem()
+	p.fields(1)
+	return finish(&p.b)
 }
 
 // more moves to the next field or element, or consumes the closing bracket.

@@ -29,6 +29,8 @@ type jsonParser struct {
 	*scanner
 	text    []byte
 	maxText int
+	// conditions is Options.Conditions.
+	conditions bool
 	// A Scan response is streamed, since the AWS CLI puts a whole table in one.
 	inResponse, inItems bool
 	first               bool // no comma precedes the next member or element
@@ -190,6 +192,10 @@ func (p *jsonParser) record() (rec record, err error) {
 	var metadata item.Encoded
 	r := awsjson.NewReader(p.text)
 	for r.Struct("Record") {
+		if p.conditions && rec.beginCondition(r.Name()) {
+			rec.condition.Read(r)
+			continue
+		}
 		member := rec.member(r.Name(), &metadata)
 		if member == nil || *member != nil {
 			return rec, itemError(p.start, "unexpected member %.40q: expected DynamoDB JSON such as %s", r.Name(), jsonExample)

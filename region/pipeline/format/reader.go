@@ -11,12 +11,14 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/roundtabledb/roundtable/region/request"
 	"github.com/roundtabledb/roundtable/storage/item"
 )
 
 // record is an item or, if Keys is set, a change.
 type record struct {
-	item item.Encoded
+	item      item.Encoded
+	condition *request.Expressions
 	Change
 }
 
@@ -58,6 +60,8 @@ type Reader struct {
 	parser  parser
 	trusted bool
 	err     error
+
+	condition *request.Expressions // of the last item
 }
 
 // NewReader detects or verifies the compression, encoding and format of a file.
@@ -110,9 +114,9 @@ func newParser(s *scanner, o Options) (parser, error) {
 	}
 	switch format {
 	case JSON:
-		return &jsonParser{scanner: s, maxText: o.maxJSON()}, nil
+		return &jsonParser{scanner: s, maxText: o.maxJSON(), conditions: o.Conditions}, nil
 	case Ion:
-		return &ionParser{scanner: s}, nil
+		return &ionParser{scanner: s, conditions: o.Conditions}, nil
 	case CSV:
 		return newCSVParser(s, o)
 	}
@@ -127,6 +131,7 @@ func (r *Reader) Next() (item.Encoded, error) {
 		r.err = fileError(r.Line(), "the file is an incremental export: only a full export can be imported")
 		return nil, r.err
 	}
+	r.condition = rec.condition
 	return rec.item, err
 }
 

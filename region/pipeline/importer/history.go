@@ -3,11 +3,10 @@ package importer
 import (
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/job"
-	"github.com/roundtabledb/roundtable/cluster/systable"
+	"github.com/roundtabledb/roundtable/region/internal/ingest"
 )
 
 // historySpace maps an import's ID to its table's name. Everything else is in the job.
@@ -40,16 +39,13 @@ type Import struct {
 	FailureCode, FailureMessage string
 }
 
-func jobID(id string) string     { return jobKind + "-" + id }
-func importID(j *job.Job) string { return strings.TrimPrefix(j.ID, jobKind+"-") }
-
 func describe(j *job.Job) (*Import, error) {
-	sp, err := decode[spec](j.Spec)
+	sp, err := ingest.Decode[spec](j.Spec)
 	if err != nil {
 		return nil, err
 	}
 	m := &Import{
-		Request: sp.Request, ID: importID(j), Started: j.Created, Ended: j.Ended,
+		Request: sp.Request, ID: ingest.ID(j), Started: j.Created, Ended: j.Ended,
 		Imported: j.Progress.Items, Errors: j.Progress.Skipped, Bytes: j.Progress.Bytes,
 	}
 	switch {
@@ -69,19 +65,15 @@ func describe(j *job.Job) (*Import, error) {
 	return m, nil
 }
 
-func (s *Service) get(ctx context.Context, id string) (*Import, error) {
-	j, err := s.env.Jobs.Get(ctx, jobID(id))
+// Get returns an import or ErrNotFound. If it has ended, this node's catalog shows the outcome too.
+func (s *Service) Get(ctx context.Context, id string) (*Import, error) {
+	j, err := s.jobs.Get(ctx, id)
 	if errors.Is(err, job.ErrNotFound) {
 		return nil, ErrNotFound
 	} else if err != nil {
 		return nil, err
 	}
-	return describe(j)
-}
-
-// Get returns an import or ErrNotFound. If it has ended, this node's catalog shows the outcome too.
-func (s *Service) Get(ctx context.Context, id string) (*Import, error) {
-	m, err := s.get(ctx, id)
+	m, err := describe(j)
 	if err != nil || m.Ended.IsZero() {
 		return m, err
 	}
@@ -91,28 +83,16 @@ func (s *Service) Get(ctx context.Context, id string) (*Import, error) {
 // List returns up to limit imports of the last 90 days, newest first, and whether more follow.
 // table and after, the last ID of the previous page, are optional.
 func (s *Service) List(ctx context.Context, table, after string, limit int) (page []*Import, more bool, _ error) {
-	for record, err := range s.env.System.All(ctx, historySpace, systable.Range{Before: after, Reverse: true}) {
+	jobs, more, err := s.jobs.List(ctx, table, after, limit)
+	if err != nil {
+		return nil, false, err
+	}
+	for _, j := range jobs {
+		m, err := describe(j)
 		if err != nil {
-			return nil, false, err
-		}
-		if table != "" && string(record.Value) != table {
-			continue
-		}
-		if len(page) == limit {
-			return page, true, nil
-		}
-		m, err := s.get(ctx, record.Key)
-		if errors.Is(err, ErrNotFound) {
-			continue
-		} else if err != nil {
 			return nil, false, err
 		}
 		page = append(page, m)
 	}
-	return page, false, nil
-}
-
-// addToHistory is idempotent.
-func (s *Service) addToHistory(ctx context.Context, j *job.Job) error {
-	return s.env.System.Put(ctx, historySpace, systable.Record{Key: importID(j), Value: []byte(j.Subject), Expires: j.Created.Add(retention)})
+	return page, more, nil
 }

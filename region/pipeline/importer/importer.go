@@ -11,11 +11,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/roundtabledb/roundtable/cluster/job"
+	"github.com/roundtabledb/roundtable/region/internal/ingest"
 	"github.com/roundtabledb/roundtable/region/pipeline"
 	"github.com/roundtabledb/roundtable/region/pipeline/format"
 	"github.com/roundtabledb/roundtable/region/pipeline/load"
@@ -27,10 +27,7 @@ import (
 // DynamoDB's limits.
 const (
 	MaxActive  = 50
-	MaxObjects = 50_000
-
-	retention     = 90 * 24 * time.Hour
-	tokenLifetime = 8 * time.Hour
+	MaxObjects = ingest.MaxObjects
 )
 
 const jobKind = "import"
@@ -38,7 +35,7 @@ const jobKind = "import"
 // Errors of a Service.
 var (
 	ErrNotFound = errors.New("import not found")
-	ErrConflict = errors.New("the client token belongs to a different request")
+	ErrConflict = ingest.ErrConflict
 )
 
 // Source is the objects to import. Prefix is plain text, not a folder.
@@ -99,15 +96,16 @@ func (sp spec) encode() ([]byte, error) {
 
 // Service runs a region's imports. It is safe for concurrent use.
 type Service struct {
-	env pipeline.Env
+	env  pipeline.Env
+	jobs ingest.Jobs
 }
 
 // New returns a Service and registers its kind of job.
 func New(env pipeline.Env) *Service {
-	s := &Service{env: env}
+	s := &Service{env: env, jobs: ingest.Jobs{Env: env, Kind: jobKind, Space: historySpace}}
 	env.Jobs.Register(job.Kind{
 		Name: jobKind, Plan: s.plan, Step: s.step, Finish: s.finish, Cleanup: s.cleanup,
-		MaxActive: MaxActive, Retention: retention,
+		MaxActive: MaxActive, Retention: ingest.Retention,
 	})
 	return s
 }
@@ -119,35 +117,26 @@ func (s *Service) Start(ctx context.Context, r Request) (*Import, error) {
 	if _, err := s.bucket(r.Source); err != nil {
 		return nil, err
 	}
-	for {
-		c, err := s.findClaim(ctx, r)
-		if err != nil {
-			return nil, err
-		}
-		if c.ID != "" {
-			if earlier, err := s.repeat(ctx, c.ID); !errors.Is(err, ErrNotFound) {
-				return earlier, err
-			}
-		}
+	j, repeated, err := s.jobs.Submit(ctx, r.ClientToken, r.identity(), func() (string, []byte, error) {
 		if err := s.requireUnused(ctx, r.Table.Name); err != nil {
-			// A concurrent request with the same token may just have created the table.
-			if again, _ := s.findClaim(ctx, r); again.ID != c.ID {
-				continue
-			}
-			return nil, err
+			return "", nil, err
 		}
-		if c.ID == "" {
-			c.ID = s.env.NewID()
-			stored, err := s.storeClaim(ctx, r, &c)
-			if err != nil {
-				return nil, err
-			}
-			if !stored {
-				continue
-			}
-		}
-		return s.submit(ctx, r, c)
+		r.Table.ID = uuid.NewString()
+		data, err := spec{Request: r, MemoryBytes: s.env.MemoryBudget}.encode()
+		return r.Table.Name, data, err
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case repeated:
+		return s.repeat(ctx, ingest.ID(j))
 	}
+	return describe(j)
+}
+
+// identity covers what a repeated request must not change. DynamoDB ignores a different prefix.
+func (r Request) identity() []byte {
+	return fmt.Appendf(nil, "%q %q %q %q %q %q %q", r.Table.Name, []byte(r.Parameters), r.Source.Bucket, r.Format, r.Compression, r.Delimiter, r.Header)
 }
 
 // repeat answers a request whose token is known. Like DynamoDB, it reports the name as taken once
@@ -171,50 +160,18 @@ func (s *Service) requireUnused(ctx context.Context, name string) error {
 	return nil
 }
 
-func (s *Service) submit(ctx context.Context, r Request, c claim) (*Import, error) {
-	r.Table.ID = uuid.NewString()
-	data, err := spec{Request: r, MemoryBytes: s.env.MemoryBudget}.encode()
-	if err != nil {
-		s.releaseClaim(ctx, r, c)
-		return nil, err
-	}
-	j, err := s.env.Jobs.Submit(ctx, job.Request{ID: jobID(c.ID), Kind: jobKind, Subject: r.Table.Name, Spec: data})
-	if errors.Is(err, job.ErrTooMany) || storage.KindOf(err) == storage.Validation {
-		s.releaseClaim(ctx, r, c)
-	}
-	if err != nil {
-		return nil, err
-	}
-	if err := s.addToHistory(ctx, j); err != nil {
-		return nil, err
-	}
-	return describe(j)
-}
-
 func (s *Service) bucket(source Source) (objstore.Store, error) {
 	return s.env.Stores.Bucket(source.Bucket, source.Prefix, objstore.BucketOptions{Owner: source.Owner})
 }
 
 func (s *Service) loader() load.Loader { return load.New(s.env.Node()) }
 
-// decode reads a job's stored data. Empty data gives the zero value.
-func decode[T any](data []byte) (*T, error) {
-	v := new(T)
-	if len(data) == 0 {
-		return v, nil
-	}
-	if err := json.Unmarshal(data, v); err != nil {
-		return nil, job.Permanent(fmt.Errorf("decode %T: %w", *v, err))
-	}
-	return v, nil
-}
-
 // The values of Import.FailureCode. Others come from pipeline.BucketError.
 const (
 	CodeInvalidItems  = "ItemValidationError"
 	CodeTableExists   = "TableAlreadyExists"
-	CodeTooMany       = "LimitExceeded"
-	CodeObjectChanged = "S3ObjectChanged"
+	CodeTooMany       = ingest.CodeTooMany
+	CodeObjectChanged = ingest.CodeObjectChanged
 	CodeInternal      = "InternalServerError"
 )
 

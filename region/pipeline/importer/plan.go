@@ -2,7 +2,6 @@ package importer
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,55 +10,28 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/job"
+	"github.com/roundtabledb/roundtable/region/internal/ingest"
 	"github.com/roundtabledb/roundtable/region/pipeline/format"
-	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/storage"
-)
-
-// A task takes consecutive objects up to these limits. Each task has a fixed cost, so small
-// objects share one; an object is never divided, since a reader cannot start in the middle.
-const (
-	taskBytes      = 4 << 20
-	minTaskObjects = 32
-	maxTaskObjects = 1000
-	// taskKeyBytes keeps the Spec within job.MaxDataBytes, even if JSON escapes every byte.
-	taskKeyBytes = 20 << 10
 )
 
 // assumedRatio estimates the size of compressed data, to choose the number of partitions.
 const assumedRatio = 5
 
-// object is an object as the plan found it. Name is its key without the source's prefix.
-type object struct {
-	Name     string `json:"n"`
-	Size     int64  `json:"s"`
-	Modified int64  `json:"m"`
-}
-
-func objectOf(o objstore.Object, prefix string) object {
-	return object{Name: strings.TrimPrefix(o.Key, prefix), Size: o.Size, Modified: o.Modified.UnixNano()}
-}
-
-// batch is a task's Spec.
-type batch struct {
-	// After is the key that precedes Objects in the listing.
-	After   string   `json:"after,omitempty"`
-	Objects []object `json:"objects"`
-
-	bytes    int64
-	keyBytes int
-}
-
 func (s *Service) plan(ctx context.Context, j *job.Job) ([]job.Task, error) {
-	sp, err := decode[spec](j.Spec)
+	sp, err := ingest.Decode[spec](j.Spec)
 	if err != nil {
 		return nil, err
 	}
 	// The node that submitted the job may have crashed before it did this.
-	if err := s.addToHistory(ctx, j); err != nil {
+	if err := s.jobs.AddToHistory(ctx, j); err != nil {
 		return nil, err
 	}
-	tasks, bytes, err := s.divide(ctx, sp.Source)
+	bucket, err := s.bucket(sp.Source)
+	if err != nil {
+		return nil, classify(err)
+	}
+	tasks, bytes, err := ingest.Divide(ctx, bucket, sp.Source.Prefix, 0)
 	if err != nil {
 		return nil, classify(err)
 	}
@@ -67,45 +39,6 @@ func (s *Service) plan(ctx context.Context, j *job.Job) ([]job.Task, error) {
 		bytes *= assumedRatio
 	}
 	return tasks, s.createTable(ctx, j, sp, bytes)
-}
-
-// divide lists the source, and returns its tasks and its size.
-func (s *Service) divide(ctx context.Context, source Source) (tasks []job.Task, bytes int64, _ error) {
-	bucket, err := s.bucket(source)
-	if err != nil {
-		return nil, 0, err
-	}
-	var b batch
-	closeBatch := func() {
-		data, _ := json.Marshal(b) // cannot fail
-		tasks = append(tasks, job.Task{Spec: data, Progress: job.Progress{Total: b.bytes}})
-		b = batch{After: source.Prefix + b.Objects[len(b.Objects)-1].Name}
-	}
-	count := 0
-	for listed, err := range objstore.All(ctx, bucket, source.Prefix) {
-		if err != nil {
-			return nil, 0, err
-		}
-		// Reading would fail only after the earlier objects, and JSON would alter a key that is not UTF-8.
-		if err := objstore.CheckKey(listed.Key); err != nil {
-			return nil, 0, err
-		}
-		if count++; count > MaxObjects {
-			return nil, 0, job.Fail(CodeTooMany, fmt.Errorf("the source has more than %d objects: combine them into larger ones", MaxObjects))
-		}
-		// Tasks grow with the import, so that a small one is still parallel.
-		full := len(b.Objects) >= min(max(count/3, minTaskObjects), maxTaskObjects) || b.keyBytes >= taskKeyBytes
-		if full || b.bytes > 0 && b.bytes+listed.Size > taskBytes {
-			closeBatch()
-		}
-		o := objectOf(listed, source.Prefix)
-		b.Objects = append(b.Objects, o)
-		b.bytes, b.keyBytes, bytes = b.bytes+o.Size, b.keyBytes+len(o.Name), bytes+o.Size
-	}
-	if len(b.Objects) > 0 {
-		closeBatch()
-	}
-	return tasks, bytes, nil
 }
 
 // createTable succeeds if an earlier call has created the table.
@@ -130,7 +63,7 @@ func (s *Service) createTable(ctx context.Context, j *job.Job, sp *spec, bytes i
 
 // finish activates the table. If items or lines were skipped, the job's Result explains the first of them.
 func (s *Service) finish(ctx context.Context, j *job.Job, tasks []job.Task) error {
-	sp, err := decode[spec](j.Spec)
+	sp, err := ingest.Decode[spec](j.Spec)
 	if err != nil {
 		return err
 	}
@@ -138,7 +71,7 @@ func (s *Service) finish(ctx context.Context, j *job.Job, tasks []job.Task) erro
 	var noted int
 	var skipped int64
 	for _, t := range tasks {
-		c, err := decode[checkpoint](t.Checkpoint)
+		c, err := ingest.Decode[checkpoint](t.Checkpoint)
 		if err != nil {
 			return err
 		}
@@ -189,7 +122,7 @@ func (s *Service) cleanup(ctx context.Context, j *job.Job) error {
 	if j.State == job.Succeeded {
 		return nil
 	}
-	sp, err := decode[spec](j.Spec)
+	sp, err := ingest.Decode[spec](j.Spec)
 	if err != nil {
 		return err
 	}

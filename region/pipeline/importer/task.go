@@ -8,14 +8,11 @@ import (
 	"io"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
-
 	"github.com/roundtabledb/roundtable/cluster/job"
-	"github.com/roundtabledb/roundtable/region/pipeline/format"
+	"github.com/roundtabledb/roundtable/region/internal/ingest"
 	"github.com/roundtabledb/roundtable/region/pipeline/load"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/index"
-	"github.com/roundtabledb/roundtable/storage/item"
 )
 
 const (
@@ -24,8 +21,6 @@ const (
 	stepRecords = 20_000
 	// maxFirstStep limits the longer step that follows a replay.
 	maxFirstStep = 5 * time.Minute
-	// paceRecords and paceBytes are a few milliseconds of work.
-	paceRecords, paceBytes = 256, 256 << 10
 	// maxCauses is how many errors are explained.
 	maxCauses = 10
 )
@@ -33,14 +28,7 @@ const (
 // checkpoint is a task's position. It is stored together with the task's counts, after the items
 // before it are committed, so every record is counted exactly once.
 type checkpoint struct {
-	// Object is an index into the batch, and Records counts its consumed records, valid or not.
-	Object  int   `json:"object"`
-	Records int64 `json:"records,omitempty"`
-	// Digest covers those records, to notice a change that a listing does not show.
-	Digest uint64 `json:"digest,omitempty"`
-	// Stored and Bytes are the sizes of the earlier objects, before and after decompression.
-	Stored int64    `json:"stored,omitempty"`
-	Bytes  int64    `json:"bytes,omitempty"`
+	ingest.Position
 	Causes []string `json:"causes,omitempty"`
 	// Noted counts the earlier objects with skipped titles or headers, and Notes describes the first ones.
 	Noted int      `json:"noted,omitempty"`
@@ -51,15 +39,9 @@ type checkpoint struct {
 type task struct {
 	checkpoint
 	progress *job.Progress
-	options  format.Options
-	source   *source
+	reader   *ingest.Reader
 	writer   *load.Writer
 	indexes  []index.Definition
-
-	// body and reader are nil between objects.
-	body   *body
-	reader *format.Reader
-	paced  int64 // reader.Size at the last call of job.Pace
 }
 
 func (s *Service) step(ctx context.Context, j *job.Job, stored *job.Task) (done bool, err error) {
@@ -72,7 +54,7 @@ func (s *Service) step(ctx context.Context, j *job.Job, stored *job.Task) (done 
 		stored.Local = t
 		// A task that yields after one short step would spend most of its time on replays.
 		began := time.Now()
-		if err := t.replay(ctx); err != nil {
+		if err := t.reader.Replay(ctx); err != nil {
 			return false, classify(err)
 		}
 		minimum = min(time.Since(began), maxFirstStep)
@@ -86,15 +68,11 @@ func (s *Service) step(ctx context.Context, j *job.Job, stored *job.Task) (done 
 }
 
 func (s *Service) newTask(ctx context.Context, j *job.Job, stored *job.Task) (*task, error) {
-	sp, err := decode[spec](j.Spec)
+	sp, err := ingest.Decode[spec](j.Spec)
 	if err != nil {
 		return nil, err
 	}
-	b, err := decode[batch](stored.Spec)
-	if err != nil {
-		return nil, err
-	}
-	c, err := decode[checkpoint](stored.Checkpoint)
+	c, err := ingest.Decode[checkpoint](stored.Checkpoint)
 	if err != nil {
 		return nil, err
 	}
@@ -102,81 +80,42 @@ func (s *Service) newTask(ctx context.Context, j *job.Job, stored *job.Task) (*t
 	if err != nil {
 		return nil, err
 	}
-	t := &task{checkpoint: *c, options: sp.ReadOptions()}
-	t.options.MemoryBytes, t.options.Buffers = sp.MemoryBytes, new(format.Buffers)
+	t, options := &task{checkpoint: *c}, sp.ReadOptions()
+	options.MemoryBytes = sp.MemoryBytes
+	if t.reader, err = ingest.NewReader(ctx, bucket, sp.Source.Prefix, stored.Spec, options, c.Position); err != nil {
+		return nil, err
+	}
+	t.reader.ObjectEnded = t.note
 	if t.writer, err = s.loader().NewWriter(ctx, sp.Table.ID); err != nil {
+		t.reader.Close()
 		return nil, err
 	}
 	for i := range sp.Table.Indexes {
 		t.indexes = append(t.indexes, index.Of(&sp.Table.Indexes[i]))
 	}
-	t.source = newSource(ctx, bucket, sp.Source.Prefix, b)
 	return t, nil
 }
 
 // Close implements io.Closer.
 func (t *task) Close() error {
-	t.closeObject()
-	t.source.close()
+	t.reader.Close()
 	t.writer.Close()
-	return nil
-}
-
-func (t *task) closeObject() {
-	if t.reader != nil {
-		t.reader.Close()
-	}
-	if t.body != nil {
-		t.body.close()
-	}
-	t.body, t.reader, t.paced = nil, nil, 0
-}
-
-// next returns the current object's next item, an *format.Error, io.EOF, or an error of the store.
-func (t *task) next(ctx context.Context) (it item.Encoded, err error) {
-	if t.body == nil {
-		t.body = t.source.open(t.Object)
-		if t.reader, err = format.NewReader(t.body, t.options); err != nil {
-			return nil, err
-		}
-	}
-	if size := t.reader.Size(); t.Records%paceRecords == 0 || size-t.paced >= paceBytes {
-		t.paced = size
-		if err := job.Pace(ctx); err != nil {
-			return nil, err
-		}
-	}
-	if it, err = t.reader.Next(); err == nil || format.IsSkippable(err) {
-		t.Records++
-		t.Digest = t.Digest*31 + xxhash.Sum64(it)
-	}
-	return it, err
-}
-
-// replay reads the current object up to the checkpoint. Compressed data cannot be entered elsewhere.
-func (t *task) replay(ctx context.Context) error {
-	records, digest := t.Records, t.Digest
-	for t.Records, t.Digest = 0, 0; t.Records < records; {
-		_, err := t.next(ctx)
-		if err == nil || format.IsSkippable(err) {
-			continue
-		}
-		if err != io.EOF && !errors.As(err, new(*format.Error)) {
-			return err
-		}
-		break
-	}
-	if t.Records != records || t.Digest != digest {
-		return changed(t.source.key(t.Object))
-	}
 	return nil
 }
 
 // run does one step, and reports whether it was the last.
 func (t *task) run(ctx context.Context, minimum time.Duration) (done bool, _ error) {
 	began := time.Now()
-	for records := 1; t.Object < len(t.source.Objects); records++ {
-		if err := t.importRecord(ctx); err != nil {
+	for records := 1; ; records++ {
+		r, err := t.reader.Next(ctx)
+		if done = err == io.EOF; done {
+			break
+		} else if err != nil {
+			return false, err
+		}
+		if r.Invalid != "" {
+			t.skip(r.Key, r.Invalid)
+		} else if err := t.put(ctx, r); err != nil {
 			return false, err
 		}
 		if elapsed := time.Since(began); elapsed >= minimum && (elapsed >= stepTime || records >= stepRecords) {
@@ -186,42 +125,16 @@ func (t *task) run(ctx context.Context, minimum time.Duration) (done bool, _ err
 	if err := t.writer.Flush(ctx); err != nil {
 		return false, err
 	}
-	t.progress.Done, t.progress.Bytes = t.Stored, t.Bytes
-	if t.reader != nil {
-		t.progress.Done += t.body.offset
-		t.progress.Bytes += t.reader.Size()
-	}
-	if t.Object < len(t.source.Objects) {
+	t.Position = t.reader.Position()
+	if t.progress.Done, t.progress.Bytes = t.reader.Consumed(); !done {
 		return false, nil
 	}
-	return true, t.source.verify(ctx)
-}
-
-func (t *task) importRecord(ctx context.Context) error {
-	it, err := t.next(ctx)
-	if err == nil {
-		return t.put(ctx, it)
-	}
-	invalid, isContent := errors.AsType[*format.Error](err)
-	switch {
-	case err == io.EOF:
-		t.nextObject()
-	case !isContent:
-		return err
-	case invalid.Skippable:
-		t.skip(invalid.Error())
-	case format.IsManifest(t.source.key(t.Object)):
-		t.skip("this is an export's manifest: set S3KeyPrefix to the export's data/ folder")
-		t.nextObject()
-	default:
-		t.skip(invalid.Error() + " (the rest of the object was skipped)")
-		t.nextObject()
-	}
-	return nil
+	return true, t.reader.Verify(ctx)
 }
 
 // put applies the checks of PutItem that depend on the table. The reader has applied the others.
-func (t *task) put(ctx context.Context, it item.Encoded) error {
+func (t *task) put(ctx context.Context, r ingest.Record) error {
+	it := r.Item
 	key, err := t.writer.Table().EncodeKeyOf(it)
 	for i := 0; i < len(t.indexes) && err == nil; i++ {
 		if err = t.indexes[i].Check(it, nil); err == nil {
@@ -229,7 +142,7 @@ func (t *task) put(ctx context.Context, it item.Encoded) error {
 		}
 	}
 	if invalid, ok := errors.AsType[*storage.Error](err); ok && invalid.Kind == storage.Validation {
-		t.skip(fmt.Sprintf("line %d: %s", t.reader.Line(), invalid.Message))
+		t.skip(r.Key, fmt.Sprintf("line %d: %s", r.Line, invalid.Message))
 		return nil
 	} else if err != nil {
 		return job.Permanent(err)
@@ -238,24 +151,18 @@ func (t *task) put(ctx context.Context, it item.Encoded) error {
 	return t.writer.Put(ctx, key, it)
 }
 
-func (t *task) skip(cause string) {
+func (t *task) skip(key, cause string) {
 	t.progress.Skipped++
 	if len(t.Causes) < maxCauses {
-		t.Causes = append(t.Causes, fmt.Sprintf("%s: %.600s", t.source.key(t.Object), cause))
+		t.Causes = append(t.Causes, fmt.Sprintf("%s: %.600s", key, cause))
 	}
 }
 
-func (t *task) nextObject() {
-	t.Stored += t.source.Objects[t.Object].Size
-	if t.reader != nil {
-		t.Bytes += t.reader.Size()
-		if note := t.reader.Skipped(); note != "" {
-			if t.Noted++; len(t.Notes) < maxCauses {
-				t.Notes = append(t.Notes, t.source.key(t.Object)+": "+note)
-			}
-		}
+func (t *task) note(key, skipped string) {
+	if skipped == "" {
+		return
 	}
-	t.closeObject()
-	t.Object++
-	t.Records, t.Digest = 0, 0
+	if t.Noted++; len(t.Notes) < maxCauses {
+		t.Notes = append(t.Notes, key+": "+skipped)
+	}
 }

@@ -1,4 +1,4 @@
-package importer
+package ingest
 
 import (
 	"bytes"
@@ -19,7 +19,7 @@ const (
 )
 
 func changed(key string) error {
-	return job.Fail(CodeObjectChanged, fmt.Errorf("the object %s was changed or deleted during the import", key))
+	return job.Fail(CodeObjectChanged, fmt.Errorf("the object %s was changed or deleted while the job was running", key))
 }
 
 // source reads a batch's objects in order.
