@@ -39,7 +39,9 @@ func (a *Control) normalizePolicy(text string, ofStream bool) (string, error) {
 	if err != nil {
 		return "", awsjson.Validationf(invalid+"Invalid policy document: %v", err)
 	}
-	if d, err := policy.ParseResource([]byte(text)); err == nil && d.UsesPositionalKeys() && a.requireUpgrade != nil {
+	if d, err := policy.ParseResource([]byte(text)); err == nil && d.UsesBulkActions() && a.requireUpgrade != nil {
+		return text, a.requireUpgrade(command.TenthLevel, "A policy that names BulkPutItems or StartBulkOperation")
+	} else if err == nil && d.UsesPositionalKeys() && a.requireUpgrade != nil {
 		return text, a.requireUpgrade(command.NinthLevel, "A condition on an attribute of the partition key by its position")
 	}
 	return text, nil

@@ -23,4 +23,5 @@ var actions = strings.Fields(strings.ToLower(`
 	UpdateContinuousBackups UpdateContributorInsights UpdateGlobalTable UpdateGlobalTableSettings
 	UpdateGlobalTableVersion UpdateItem UpdateKinesisStreamingDestination UpdateTable
 	UpdateTableReplicaAutoScaling UpdateTimeToLive WriteDataForReplication
+	BulkPutItems StartBulkOperation
 `))

@@ -33,7 +33,7 @@ func groupActions() []actionGroup {
 		{"dynamodb", items, []string{tableTemplate}},
 		{"dynamodb", queries, []string{tableTemplate, indexTemplate}},
 		{"dynamodb", streamActions, []string{streamTemplate}},
-		{"dynamodb", others, []string{"?", tableTemplate, streamTemplate, "table/#/#/#", "global-table/#"}},
+		{"dynamodb", others, []string{"?", tableTemplate, streamTemplate, "table/#/#/#", "global-table/#", "bulk-operation/#"}},
 		{"application-autoscaling", strings.Fields(`registerscalabletarget deregisterscalabletarget putscalingpolicy deletescalingpolicy
 			putscheduledaction deletescheduledaction tagresource untagresource listtagsforresource`), []string{"scalable-target/#"}},
 		{"application-autoscaling", strings.Fields(`describescalabletargets describescalingpolicies describescheduledactions

@@ -1,6 +1,7 @@
 package process_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -26,6 +27,8 @@ const (
 	ordersARN  = euTables + "orders"
 	kinesisARN = "arn:aws:kinesis:eu:000000000000:stream/changes"
 	childID    = "/01791504762511-2779fadd"
+
+	bulkOperations = "arn:aws:dynamodb:eu:000000000000:bulk-operation"
 )
 
 // extensionResources has the resource on which each operation needs the action of its name.
@@ -45,6 +48,11 @@ var extensionResources = map[string]string{
 	"DescribeImport":            ordersARN + "/import" + childID,
 	"ListImports":               ordersARN,
 
+	"StartBulkPutItems":     ordersARN,
+	"DescribeBulkOperation": bulkOperations + childID,
+	"CancelBulkOperation":   bulkOperations + childID,
+	"ListBulkOperations":    bulkOperations + "/*",
+
 	"UpdateContributorInsights":   ordersARN,
 	"DescribeContributorInsights": ordersARN,
 	"ListContributorInsights":     ordersARN,
@@ -58,11 +66,15 @@ var extensionResources = map[string]string{
 	"UpdateTableReplicaAutoScaling":   ordersARN,
 }
 
+// renamedActions has the operations whose action has another name.
+var renamedActions = map[string]string{"StartBulkPutItems": "BulkPutItems"}
+
 var relatedResources = map[string]string{
 	"RestoreTableFromBackup":    euTables + "copy",
 	"RestoreTableToPointInTime": euTables + "copy",
 	"ExportTableToPointInTime":  "arn:aws:s3:::data/out/AWSDynamoDB/*",
 	"ImportTable":               "arn:aws:s3:::data/in/*",
+	"StartBulkPutItems":         "arn:aws:s3:::data/in/*",
 
 	"EnableKinesisStreamingDestination": kinesisARN,
 }
@@ -71,6 +83,7 @@ var relatedResources = map[string]string{
 const extensionRequest = `{"TableName": "orders", "SourceTableName": "orders", "TargetTableName": "copy", "TableArn": "` + ordersARN + `",
 	"BackupArn": "` + ordersARN + "/backup" + childID + `", "ExportArn": "` + ordersARN + "/export" + childID + `",
 	"ImportArn": "` + ordersARN + "/import" + childID + `", "TableCreationParameters": {"TableName": "orders"}, "S3Bucket": "data",
+	"BulkOperationArn": "` + bulkOperations + childID + `", "InputS3Configuration": {"S3Bucket": "data", "S3KeyPrefix": "in/"},
 	"StreamArn": "` + kinesisARN + `", "S3Prefix": "out", "S3BucketSource": {"S3Bucket": "data", "S3KeyPrefix": "in/"}}`
 
 // extensionUsers returns a credentials file with an administrator and four users for each operation.
@@ -78,7 +91,7 @@ func extensionUsers() []byte {
 	const (
 		all    = `{"Effect": "Allow", "Action": "*", "Resource": "*"}`
 		others = `{"Effect": "Allow", "Action": "*", "Resource": ["arn:aws:s3:::*", "` + euTables + `copy"]},
-			{"Effect": "Allow", "Action": ["kinesis:*", "dynamodb:Scan"], "Resource": "*"}`
+			{"Effect": "Allow", "Action": ["kinesis:*", "dynamodb:Scan", "dynamodb:StartBulkOperation"], "Resource": "*"}`
 	)
 	var users []string
 	add := func(name string, statements ...string) {
@@ -87,12 +100,13 @@ func extensionUsers() []byte {
 	}
 	add("key", all)
 	for name, resource := range extensionResources {
+		action := cmp.Or(renamedActions[name], name)
 		on := func(effect, resource string) string {
-			return fmt.Sprintf(`{"Effect": %q, "Action": "dynamodb:%s", "Resource": %q}`, effect, name, resource)
+			return fmt.Sprintf(`{"Effect": %q, "Action": "dynamodb:%s", "Resource": %q}`, effect, action, resource)
 		}
 		add("only-"+name, on("Allow", resource), others)
 		add("elsewhere-"+name, on("Allow", euTables+"users*"), others)
-		add("except-"+name, `{"Effect": "Allow", "NotAction": "dynamodb:`+name+`", "Resource": "*"}`)
+		add("except-"+name, `{"Effect": "Allow", "NotAction": "dynamodb:`+action+`", "Resource": "*"}`)
 		add("denied-"+name, all, on("Deny", resource))
 	}
 	return []byte(`{"Users": {` + strings.Join(users, ",") + `}}`)

@@ -11,6 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/insights"
 	"github.com/roundtabledb/roundtable/region/integrations"
 	"github.com/roundtabledb/roundtable/region/internal/attributes"
+	"github.com/roundtabledb/roundtable/region/internal/bulkput"
 	"github.com/roundtabledb/roundtable/region/internal/consumers"
 	"github.com/roundtabledb/roundtable/region/internal/drill"
 	"github.com/roundtabledb/roundtable/region/internal/failover"
@@ -71,6 +72,7 @@ func (p *Process) features() []service.Feature {
 		backups.HealthFeature,
 		exports.Feature,
 		imports.Feature,
+		bulkput.Feature(jobStore{p.store}, p.buckets, &p.services.Observers),
 
 		integrations.Feature(c.Destinations.Warehouses),
 		lambda.Feature(c.Destinations.Functions),

@@ -90,13 +90,26 @@ func (s *meteredStore) Execute(ctx context.Context, t *catalog.Table, cmd *comma
 // ExecuteAll carries out commands side by side, in no promised order.
 func (s *meteredStore) ExecuteAll(ctx context.Context, cmds []router.TableCommand) []router.Outcome {
 	defer s.clients.add(time.Now())
+	return s.executeAll(ctx, cmds, s.count)
+}
+
+// jobStore is a meteredStore for bulk puts. Their writes consume capacity, but must not count as the
+// requests of clients, to which they yield.
+type jobStore struct{ *meteredStore }
+
+// ExecuteAll implements api.Store.
+func (s jobStore) ExecuteAll(ctx context.Context, cmds []router.TableCommand) []router.Outcome {
+	return s.executeAll(ctx, cmds, s.countUnits)
+}
+
+func (s *meteredStore) executeAll(ctx context.Context, cmds []router.TableCommand, count func(*catalog.Table, *command.Result, uint64)) []router.Outcome {
 	if err := s.admit(ctx, cmds...); err != nil {
 		return slices.Repeat([]router.Outcome{{Err: err}}, len(cmds))
 	}
 	outcomes := s.Store.ExecuteAll(ctx, cmds)
 	for i := range outcomes {
 		if outcomes[i].Err == nil {
-			s.count(cmds[i].Table, &outcomes[i].Result, 1)
+			count(cmds[i].Table, &outcomes[i].Result, 1)
 		}
 	}
 	return outcomes
@@ -139,6 +152,10 @@ func (s *meteredStore) admit(ctx context.Context, cmds ...router.TableCommand) e
 // count counts a write, also one whose condition did not hold.
 func (s *meteredStore) count(t *catalog.Table, res *command.Result, times uint64) {
 	s.requests.Add(1)
+	s.countUnits(t, res, times)
+}
+
+func (s *meteredStore) countUnits(t *catalog.Table, res *command.Result, times uint64) {
 	if res.Err != nil && res.Err.Kind != storage.ConditionalCheckFailed {
 		return
 	}

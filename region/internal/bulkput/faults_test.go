@@ -1,0 +1,159 @@
+package bulkput_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/job"
+	"github.com/roundtabledb/roundtable/e2e/processtest"
+	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
+)
+
+var threeNodes = map[string]int{"eu": 3}
+
+const keyless = `{"Item":{"v":{"S":"x"}}}` + "\n"
+
+func TestCountsAndReportsSurviveRestartsAndSplits(t *testing.T) {
+	run(t, processtest.Options{Regions: threeNodes, Durable: true}, func(t *testing.T, f *fixture) {
+		var text strings.Builder
+		for i := 0; i < 6000; i += 100 {
+			text.WriteString(lines(i, i+100) + keyless)
+		}
+		f.put("1", text.String())
+		d := f.running()
+		f.Stop(f.NodesOf("eu")...)
+		f.Start(f.NodesOf("eu")...)
+		f.await(d, "more progress", func(now *description) bool { return now.ProcessedItemCount > d.ProcessedItemCount+1000 })
+		f.node.Split(table)
+		d = f.expect(d, 6060, 60)
+		f.expectCount(6000)
+		reported := f.output(d, "/errors/")
+		for i, l := range reported {
+			if *l.ItemLocation.ItemIndex != 101*i+100 {
+				t.Fatalf("report %d is of item %d", i, *l.ItemLocation.ItemIndex)
+			}
+		}
+		if records := f.streamRecords(); len(reported) != 60 || records < 6000 || records > 6000+256 {
+			t.Errorf("%d items were reported, and the stream has %d records", len(reported), records)
+		}
+	}, withStream)
+}
+
+func TestRateHoldsAcrossNodesAndIncludesIndexes(t *testing.T) {
+	run(t, processtest.Options{Regions: threeNodes}, func(t *testing.T, f *fixture) {
+		for i := range 200 { // several tasks
+			f.put(fmt.Sprint(i), lines(30*i, 30*i+30))
+		}
+		d := f.start(slowRequest())
+		f.awaitJob(d, "tasks on several nodes", func(j *job.Job) bool { return len(j.Nodes) > 1 })
+		d = f.expect(d, 6000, 0)
+		// 12,000 units, less a second's burst and what the last batches owe.
+		if took := d.EndTime.Sub(*d.StartTime); took < 9*time.Second || took > 16*time.Second {
+			t.Errorf("the operation took %s", took)
+		}
+	}, withIndex)
+}
+
+func TestCancelKeepsAndCountsWhatWasWritten(t *testing.T) {
+	run(t, processtest.Options{Regions: threeNodes}, func(t *testing.T, f *fixture) {
+		f.put("1", lines(0, 20_000))
+		f.put("2", lines(20_000, 20_001))
+		d := f.running()
+		_, err := f.node.Client.StartBulkPutItems(t.Context(), request())
+		f.expectError(err, "ResourceInUseException", "has a bulk operation in progress")
+		for range 2 {
+			out, err := f.node.Client.CancelBulkOperation(t.Context(), &dynamodb.CancelBulkOperationInput{BulkOperationArn: d.BulkOperationArn})
+			if f.must(err); out.BulkOperationStatus != "CANCELLING" {
+				t.Errorf("the status is %s", out.BulkOperationStatus)
+			}
+		}
+		d = f.end(d, "CANCELLED")
+		written := int(d.ProcessedItemCount)
+		f.expectCount(written)
+		time.Sleep(30 * time.Second)
+		f.expectCount(written)
+		if m := f.manifest(d); m["1"] != fmt.Sprintf("PARTIALLY_PROCESSED [[0 %d]]", written-1) || m["2"] != "NOT_PROCESSED []" || d.FailureCode == nil {
+			t.Errorf("after %d items, the manifest is %v", written, m)
+		}
+	})
+}
+
+func TestOutageOfReportsRepeatsNoWrite(t *testing.T) {
+	run(t, processtest.Options{}, func(t *testing.T, f *fixture) {
+		f.put("1", lines(0, 10)+keyless+lines(10, 500))
+		var up atomic.Bool
+		f.Store.SetFault(func(_ context.Context, _ objstore.Op, key string) error {
+			if strings.Contains(key, "/errors/") && !up.Load() {
+				return errors.New("the store is down")
+			}
+			return nil
+		})
+		d := f.start(request())
+		f.awaitJob(d, "the error", func(j *job.Job) bool { return strings.Contains(j.Retrying, "the store is down") })
+		f.node.Put(table, processtest.Item{"pk": processtest.S("k20"), "v": processtest.S("newer")})
+		time.Sleep(30 * time.Second)
+		up.Store(true)
+		if d = f.expect(d, 501, 1); f.value("k20") != "newer" || len(f.output(d, "/errors/")) != 1 {
+			t.Errorf("the client's write is now %q, and the report %+v", f.value("k20"), f.output(d, "/errors/"))
+		}
+	})
+}
+
+func TestLostQuorumRejectsNothing(t *testing.T) {
+	run(t, processtest.Options{Regions: threeNodes, Durable: true}, func(t *testing.T, f *fixture) {
+		f.put("1", lines(0, 4000))
+		d := f.running()
+		f.Stop("eu-2", "eu-3")
+		time.Sleep(30 * time.Second)
+		f.Start("eu-2", "eu-3")
+		f.expect(d, 4000, 0)
+		f.expectCount(4000)
+	})
+}
+
+func TestRecreatedTableGetsNoItems(t *testing.T) {
+	run(t, processtest.Options{}, func(t *testing.T, f *fixture) {
+		f.put("1", lines(0, 20_000))
+		d := f.running()
+		_, err := f.node.Client.DeleteTable(t.Context(), &dynamodb.DeleteTableInput{TableName: aws.String(table)})
+		f.must(err)
+		f.Await("the deletion", func() bool { return f.node.Record(table) == nil })
+		f.node.CreateTable(table)
+		if d = f.end(d, "FAILED"); *d.FailureCode != "ResourceNotFoundException" {
+			t.Errorf("%s: %s", *d.FailureCode, *d.FailureMessage)
+		}
+		f.expectCount(0)
+	})
+}
+
+func TestReplicaThatIsAddedLater(t *testing.T) {
+	run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}}, func(t *testing.T, f *fixture) {
+		f.put("1", lines(0, 12_000))
+		d := f.running()
+		f.node.AddReplicas(table, "us")
+		writeIn := func(region string) {
+			_, err := f.node.Client.TagResource(t.Context(), &dynamodb.TagResourceInput{
+				ResourceArn: aws.String("arn:aws:dynamodb:eu:000000000000:table/" + table),
+				Tags:        []types.Tag{{Key: aws.String(catalog.WriteRegionsTag), Value: &region}},
+			})
+			f.must(err)
+		}
+		writeIn("us")
+		f.awaitJob(d, "the job to wait", func(j *job.Job) bool { return strings.Contains(j.Waiting, "read-only") })
+		writeIn("eu")
+		f.expect(d, 12_000, 0)
+		f.Await("replication", func() bool { time.Sleep(5 * time.Second); return len(f.At("us").Scan(table)) == 12_000 })
+		_, err := f.node.Client.StartBulkPutItems(t.Context(), request())
+		f.expectError(err, "ValidationException", "not supported on global tables")
+	}, withStream)
+}
