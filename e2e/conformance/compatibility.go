@@ -134,6 +134,11 @@ var Notes = map[string]Note{
 	"ImportTable.InputFormatOptions":      {Differs, "without `Delimiter`, it is detected; a `HeaderList` that lacks a key or repeats a name is rejected at once", ""},
 	"ImportTable.TableCreationParameters": {Differs, "see CreateTable", `{"InputFormat":"CSV","S3BucketSource":{"S3Bucket":"conf-imports"},"TableCreationParameters":` + newTable + `"VectorIndexes":[{}],` + keys + `}`},
 
+	"StartBulkPutItems":                       {Differs, "[bulk put](bulk-put.md) follows AWS's documentation, and was not compared with the service; its writes count in `ConsumedWriteCapacityUnits` and Contributor Insights; the table can get indexes and replicas meanwhile; permissions are checked only at the start; index usage is rounded up to 1 KiB", ""},
+	"StartBulkPutItems.InputS3Configuration":  {Differs, "a forbidden bucket gets AccessDeniedException at once; a malformed record ends its object only if the next cannot be found, and does not fail the operation", ""},
+	"StartBulkPutItems.OutputS3Configuration": {Differs, "each report covers up to 256 records, and the manifest has no `etag`", ""},
+	"StartBulkPutItems.PerformanceTier":       {Differs, "both tiers have the same speed and limits", ""},
+
 	"UpdateTableReplicaAutoScaling": {Differs, "applies immediately, so the table stays `ACTIVE`; `AutoScalingRoleArn` is stored, but no role is assumed", ""},
 
 	"CreateGlobalTable":           {Supported, legacyNote, ""},

@@ -42,6 +42,9 @@ var actions = append([]action{
 	{"backup/on-demand", anyKind, 0, restoreBackup},
 	{"backup/point-in-time", anyKind, 0, restoreToTime},
 
+	{"bulk/put", anyKind, 0, bulkPut},
+	{"bulk/cancel", regional, slow, cancelBulkPut},
+
 	{"fault/kill", anyKind, 0, killNode},
 	{"fault/kill-all", anyKind, slow, killAll},
 	{"fault/cut-conflicts", global, 0, cutWithConflicts},

@@ -47,6 +47,9 @@ type response struct {
 	BackupDetails     backupDetails
 	BackupDescription struct{ BackupDetails backupDetails }
 
+	BulkOperationDescription  bulkOperation
+	BulkOperationsSummaryList []bulkOperation
+
 	StreamDescription struct {
 		Shards []struct {
 			ID string `json:"ShardId"`

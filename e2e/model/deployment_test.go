@@ -39,6 +39,8 @@ type deployment struct {
 	topology
 	t      *testing.T
 	client *http.Client
+	// objects is the folder of the object store.
+	objects string
 
 	// ctx ends with the first violation that any goroutine reports to abort.
 	ctx      context.Context
@@ -57,7 +59,8 @@ func deploy(t *testing.T, top topology) *deployment {
 	d.client = &http.Client{Transport: &http.Transport{DisableCompression: true, ExpectContinueTimeout: timeout}}
 	d.ctx, d.abort = context.WithCancelCause(t.Context())
 	o := harness.Options{Regions: 3, Nodes: 1, NodesIn: map[string]int{local.Regions[0]: top.nodes}}
-	o.Args = []string{"--object-store", "file://" + harness.Dir(t)}
+	d.objects = harness.Dir(t)
+	o.Args = []string{"--object-store", "file://" + d.objects, "--object-store-buckets", bulkBucket}
 	if top.encrypted {
 		key := filepath.Join(harness.Dir(t), "key")
 		d.must("write the encryption key", os.WriteFile(key, []byte(strings.Repeat("5a", 32)), 0o600))
