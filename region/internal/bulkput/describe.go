@@ -131,8 +131,15 @@ func (t *totals) usage(table string) types.BulkOperationUsage {
 		}
 		return indexes
 	}
-	return types.BulkOperationUsage{
+	u := types.BulkOperationUsage{
 		TableName: &table, BulkPutBytes: &sum, Table: &types.BulkOperationBytes{BulkPutBytes: &t.TableBytes},
 		GlobalSecondaryIndexes: byIndex(t.GlobalIndexBytes), LocalSecondaryIndexes: byIndex(t.LocalIndexBytes),
 	}
+	if len(t.VectorIndexBytes) > 0 {
+		u.VectorIndexes = map[string]types.BulkOperationVectorBytes{}
+	}
+	for name, n := range t.VectorIndexBytes {
+		u.VectorIndexes[name] = types.BulkOperationVectorBytes{BulkPutVectorBytes: &n}
+	}
+	return u
 }

@@ -132,6 +132,26 @@ func TestRejectedItemsAreReported(t *testing.T) {
 	}, withIndex)
 }
 
+func TestMalformedVectorIsRejected(t *testing.T) {
+	withVectors := func(in *dynamodb.CreateTableInput) {
+		in.VectorIndexes = []types.VectorIndex{{
+			IndexName: aws.String("near"), VectorAttribute: &types.VectorAttributeDefinition{AttributeName: aws.String("e")},
+			Dimensions: aws.Int64(2), DistanceFunction: "EUCLIDEAN", Projection: &types.Projection{ProjectionType: types.ProjectionTypeAll},
+		}}
+	}
+	run(t, processtest.Options{}, func(t *testing.T, f *fixture) {
+		f.put("1", `{"Item":{"pk":{"S":"a"},"e":{"L":[{"N":"1"},{"N":"2"}]}}}`+"\n"+`{"Item":{"pk":{"S":"b"},"e":{"L":[{"N":"1"}]}}}`)
+		d := f.expect(f.start(request()), 2, 1)
+		f.expectCount(1)
+		if reported := f.output(d, "/errors/"); len(reported) != 1 || *reported[0].ItemLocation.ItemIndex != 1 {
+			t.Errorf("reported %+v", reported)
+		}
+		if aws.ToInt64(d.BulkOperationUsage[0].VectorIndexes["near"].BulkPutVectorBytes) == 0 {
+			t.Error("the usage lacks the vector index")
+		}
+	}, withVectors)
+}
+
 func TestConditionsInAllFormats(t *testing.T) {
 	records := map[types.BulkOperationInputFormat]string{
 		"DYNAMODB_JSON": `{"Item":{"pk":{"S":"a"},"v":{"S":"1"}}}

@@ -22,6 +22,7 @@ type totals struct {
 	TableBytes       int64            `json:"tableBytes,omitempty"`
 	GlobalIndexBytes map[string]int64 `json:"globalIndexBytes,omitempty"`
 	LocalIndexBytes  map[string]int64 `json:"localIndexBytes,omitempty"`
+	VectorIndexBytes map[string]int64 `json:"vectorIndexBytes,omitempty"`
 }
 
 func increase(bytes *map[string]int64, index string, n int64) {
@@ -42,12 +43,22 @@ func (t *totals) add(more *totals) {
 	for name, n := range more.LocalIndexBytes {
 		increase(&t.LocalIndexBytes, name, n)
 	}
+	for name, n := range more.VectorIndexBytes {
+		increase(&t.VectorIndexBytes, name, n)
+	}
 }
 
 // accept counts a put that succeeded or whose condition was false.
 func (t *totals) accept(table *catalog.Table, res *command.Result) {
 	t.Accepted++
 	t.TableBytes += int64(max(unitBytes, res.OldSize, res.NewSize))
+	for id, bytes := range res.VectorWrites() {
+		for i := range table.VectorIndexes {
+			if x := &table.VectorIndexes[i]; x.ID == id {
+				increase(&t.VectorIndexBytes, x.Name, int64(bytes))
+			}
+		}
+	}
 	for _, w := range res.Indexes {
 		for i := range table.Indexes {
 			switch x := &table.Indexes[i]; {

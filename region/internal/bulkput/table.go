@@ -31,7 +31,8 @@ func (o *operations) availableTable(ctx context.Context, name string) (*catalog.
 		return nil, awsjson.Validationf("Invalid Request: Bulk operations are not supported on global tables, and %s has replicas", name)
 	case t.Status == catalog.Creating || !t.Global.Settled(o.env.Region):
 		return nil, storage.Errorf(storage.ResourceInUse, "Table %s is being created, or its replicas are changing", name)
-	case slices.ContainsFunc(t.Indexes, func(x schema.Index) bool { return x.Building }):
+	case slices.ContainsFunc(t.Indexes, func(x schema.Index) bool { return x.Building }),
+		slices.ContainsFunc(t.VectorIndexes, func(x schema.VectorIndex) bool { return x.Building }):
 		return nil, storage.Errorf(storage.ResourceInUse, "Table %s is creating an index", name)
 	}
 	if err := o.failover.AdmitWrite(ctx, t); err != nil {
