@@ -137,7 +137,7 @@ var Notes = map[string]Note{
 	"StartBulkPutItems":                       {Differs, "[bulk put](bulk-put.md) follows AWS's documentation, and was not compared with the service; its writes count in `ConsumedWriteCapacityUnits` and Contributor Insights; the table can get indexes and replicas meanwhile; permissions are checked only at the start; index usage is rounded up to 1 KiB", ""},
 	"StartBulkPutItems.InputS3Configuration":  {Differs, "a forbidden bucket gets AccessDeniedException at once; a malformed record ends its object only if the next cannot be found, and does not fail the operation", ""},
 	"StartBulkPutItems.OutputS3Configuration": {Differs, "each report covers up to 256 records, and the manifest has no `etag`", ""},
-	"StartBulkPutItems.PerformanceTier":       {Differs, "both tiers have the same speed and limits", ""},
+	"StartBulkPutItems.PerformanceTier":       {Differs, "both tiers have the same speed and limits, and accept tables with vector indexes", ""},
 
 	"UpdateTableReplicaAutoScaling": {Differs, "applies immediately, so the table stays `ACTIVE`; `AutoScalingRoleArn` is stored, but no role is assumed", ""},
 
