@@ -30,7 +30,7 @@ func (t *txn) walkFrom(g *group, r *row) {
 // place adds a row to the nearest list of a level.
 func (t *txn) place(g *group, level uint64, r *row) error {
 	t.walkFrom(g, r)
-	id, err := t.walker.next(level)
+	id, err := t.walker.first(level)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -85,6 +86,9 @@ func BenchmarkIndex(b *testing.B) {
 		b.Run(c.name, func(b *testing.B) {
 			q := Query{K: 10, Labels: c.labels}
 			mean := f.measure(q, queries)
+			for _, q.Vector = range slices.Repeat(queries, 2) { // Lists get their sketches after a few scans.
+				f.search(q)
+			}
 			for i := 0; b.Loop(); i++ {
 				q.Vector = queries[i%len(queries)]
 				f.search(q)

@@ -102,13 +102,16 @@ func (c *Cache) purge(x *Index) {
 	}
 }
 
-// set replaces an entry, or drops it if l is nil.
+// set replaces an entry, or drops it if l is nil. l must not be shared yet.
 func (c *Cache) set(key cacheKey, version uint64, l *list) {
 	if element := c.entries[key]; element != nil {
 		c.drop(element)
 	}
 	if l == nil || key.index.closed.Load() {
 		return
+	}
+	if l.sketch = nil; sketchBytes(l) > 0 {
+		l.sketch = new(lazySketch)
 	}
 	c.entries[key] = c.order.PushFront(&cacheEntry{key, l, version})
 	c.used += l.bytes() + cacheEntryBytes

@@ -35,6 +35,8 @@ type list struct {
 	codes    []int8
 	labels   []uint32
 	keyBytes int
+
+	sketch *lazySketch // set by the cache, if the list is worth one
 }
 
 func newList(c Config, level, capacity int) *list {
@@ -73,7 +75,8 @@ func (l *list) refBytes() int {
 }
 
 func (l *list) bytes() int64 {
-	return int64(int(unsafe.Sizeof(*l)) + l.refBytes() + cap(l.scalars)*int(unsafe.Sizeof(scalars{})) + cap(l.codes) + 4*cap(l.labels))
+	return int64(int(unsafe.Sizeof(*l)) + l.refBytes() + cap(l.scalars)*int(unsafe.Sizeof(scalars{})) +
+		cap(l.codes) + 4*cap(l.labels) + sketchBytes(l))
 }
 
 // reallocate moves the rows to new arrays with room for at least so many.

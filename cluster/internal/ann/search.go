@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"unsafe"
 )
 
 const (
@@ -17,11 +18,12 @@ const (
 	// standard deviations of a random direction.
 	errorSigmas = 3
 
-	// A search watches its best K+extraWatched vectors. It ends when it has probed minProbes lists,
-	// and the later half of them has contributed at most lateShare of those vectors.
-	extraWatched = 22
-	minProbes    = 16
-	lateShare    = 0.07
+	// A search watches its best K+extraWatched vectors. It ends when the later half of its probes has
+	// contributed at most lateShare of them. Neighbors come in clumps, so a short run of empty probes
+	// says little: the first check comes after minProbesFactor times the root of the group's size.
+	extraWatched    = 22
+	lateShare       = 0.035
+	minProbesFactor = 0.5
 
 	// maxPendingBytes bounds the memory that unverified candidates keep alive.
 	maxPendingBytes = 2 << 20
@@ -50,7 +52,7 @@ type Candidate struct {
 // Examined describes the work of a search.
 type Examined struct {
 	Vectors int   // that were compared with the query
-	Bytes   int64 // of their codes
+	Bytes   int64 // of their 8-bit codes, even if a sketch sufficed
 	Exact   bool  // no entry that was left out is as near as the K-th
 }
 
@@ -95,11 +97,16 @@ func (x *Index) Search(ctx context.Context, q Query, visit func(Candidate) (limi
 	if !s.exact {
 		s.share = min(1, errorSigmas/math.Sqrt(float64(len(q.Vector))))
 	}
+	s.sifting = !s.exact
 	s.filtered = slices.ContainsFunc(q.Labels, func(label uint32) bool { return label != 0 })
 	s.wide = s.metric.widen(s.wide, q.Vector)
 	s.probe.setVector(s.wide)
-	s.walker.start(from, &g, searchBreadth, func(l *list) []float64 { return s.metric.ranks(&s.probe, l) })
-	err = s.run()
+	err = s.run(from, &g)
+	if err == nil && s.sifted && !s.stopped && s.limit > s.horizon {
+		// visit has rejected so many that it may need vectors which the sketches ruled out.
+		s.restartWithoutSketches()
+		err = s.run(from, &g)
+	}
 	return Examined{s.vectors, int64(s.vectors) * int64(len(q.Vector)), s.exact && !s.stopped && err == nil}, err
 }
 
@@ -120,15 +127,22 @@ type search struct {
 	stopped      bool    // by visit
 	vectors      int
 	pendingBytes int
-	// ties counts the consecutive visits with the bound tieBound that did not lower the limit.
-	ties     int
-	tieBound float64
+	// ties counts the consecutive visits to copies of the vector tied that did not lower the limit.
+	ties int
+	tied pending
+
+	sifting bool            // sketches may be used
+	sifted  bool            // and have been
+	visited []string        // while sifting
+	skip    map[string]bool // the same, after a restart
 }
 
 // searchMemory is reused by later searches.
 type searchMemory struct {
 	walker  walker
 	probe   probe
+	sieve   sieve
+	rows    []int
 	wide    []float64
 	best    minHeap   // the watched vectors: their negated estimates, and the numbers of their probes
 	closest []float64 // for each probe, the lowest bound that was within the horizon
@@ -143,19 +157,38 @@ var searchMemories = sync.Pool{New: func() any { return new(searchMemory) }}
 type pending struct {
 	bound float64
 	ref   *ref
+	err   float32 // of its code, which tells different vectors with one bound apart
+}
+
+func comparePending(a, b pending) int {
+	if a.bound != b.bound {
+		return cmp.Compare(a.bound, b.bound)
+	}
+	return cmp.Compare(a.err, b.err)
 }
 
 func (s *search) release() {
 	m := s.searchMemory
 	clear(m.pending)
 	m.best, m.closest, m.pending = m.best[:0], m.closest[:0], m.pending[:0]
+	m.sieve.reset()
 	m.walker.from, m.walker.rank = nil, nil
 	searchMemories.Put(m)
 }
 
-func (s *search) run() error {
-	rejecting := false // visit has rejected so many that the watched vectors say nothing
-	for check := minProbes; !s.stopped; {
+func (s *search) restartWithoutSketches() {
+	s.sifting, s.horizon, s.best, s.closest = false, math.Inf(1), s.best[:0], s.closest[:0]
+	s.skip = make(map[string]bool, len(s.visited))
+	for _, key := range s.visited {
+		s.skip[key] = true
+	}
+}
+
+func (s *search) run(from *snapshot, g *group) error {
+	s.walker.start(from, g, searchBreadth, func(l *list) []float64 { return s.metric.ranks(&s.probe, l) })
+	var lastRank float64
+	rejecting := false // visit has rejected so many that its limit is beyond the horizon
+	for check := int(minProbesFactor * math.Sqrt(float64(g.entries))); !s.stopped; {
 		if err := s.ctx.Err(); err != nil {
 			return err
 		}
@@ -165,6 +198,10 @@ func (s *search) run() error {
 		}
 		if l == nil {
 			return s.verify()
+		}
+		// Lists with the same centroid hold copies of a vector, and together count as one probe.
+		if rank := s.walker.last; len(s.closest) == 0 || math.Abs(rank-lastRank) > 1e-6*math.Abs(rank) {
+			s.closest, lastRank = append(s.closest, math.Inf(1)), rank
 		}
 		s.scan(l)
 		if s.pendingBytes > maxPendingBytes {
@@ -209,27 +246,37 @@ func (s *search) converged(within float64) bool {
 			lists++
 		}
 	}
-	return float64(max(vectors, lists)) <= lateShare*float64(s.watched) && lists <= half/2
+	return float64(max(vectors, lists)) <= lateShare*float64(s.watched)
 }
 
-// scan compares the query with those rows of a list that have its labels.
+// scan compares the query with those rows of a list that have its labels and pass the sketch.
 func (s *search) scan(l *list) {
-	s.closest = append(s.closest, math.Inf(1))
-	before := len(s.pending)
-	for from := 0; from < l.len(); from++ {
-		to := l.len()
-		if s.filtered {
-			for to = from; to < l.len() && s.matches(l.labelsOf(to)); {
-				to++
+	rows, some, matching := s.rows[:0], s.filtered, l.len()
+	if s.filtered {
+		for i := range l.len() {
+			if s.matches(l.labelsOf(i)) {
+				rows = append(rows, i)
 			}
 		}
-		if to > from {
-			s.compare(l, from, to)
+		s.rows, matching = rows, len(rows)
+	}
+	s.vectors += matching
+	if s.sifting && matching > l.len()/8 && !math.IsInf(s.horizon, 1) {
+		if passed, ok := s.sift(l); ok {
+			rows, some, s.sifted = passed, true, true
 		}
-		from = to
+	}
+	before := len(s.pending)
+	if !some {
+		s.compare(l, 0, l.len())
+	}
+	for _, i := range rows {
+		if !s.filtered || s.matches(l.labelsOf(i)) {
+			s.compare(l, i, i+1)
+		}
 	}
 	if added := len(s.pending) - before; added > 0 {
-		s.pendingBytes += l.refBytes() + 16*added
+		s.pendingBytes += l.refBytes() + added*int(unsafe.Sizeof(pending{}))
 	}
 }
 
@@ -251,7 +298,6 @@ func (s *search) accepts(r *ref) bool {
 }
 
 func (s *search) compare(l *list, from, to int) {
-	s.vectors += to - from
 	probeNumber := len(s.closest) - 1
 	closest := s.closest[probeNumber]
 	for i, dot := range s.probe.dots(l, from, to) {
@@ -265,7 +311,7 @@ func (s *search) compare(l *list, from, to int) {
 			closest = bound
 		}
 		if bound <= s.limit {
-			s.pending = append(s.pending, pending{bound, r})
+			s.pending = append(s.pending, pending{bound, r, l.scalars[from+i].err})
 		}
 		if likely < s.horizon {
 			if s.best.push(ranked{-likely, uint64(probeNumber)}); len(s.best) > s.watched {
@@ -300,20 +346,23 @@ func (s *search) visitBetween(lo, hi float64) error {
 		}
 	}
 	defer clear(s.due)
-	slices.SortFunc(s.due, func(a, b pending) int { return cmp.Compare(a.bound, b.bound) })
+	slices.SortFunc(s.due, comparePending)
 	for _, p := range s.due {
-		if s.stopped || p.bound > s.limit {
+		if s.stopped || p.bound > s.limit || p.bound == s.limit && !s.exact {
 			break
 		}
-		if p.bound != s.tieBound {
-			s.ties, s.tieBound = 0, p.bound
+		if comparePending(p, s.tied) != 0 {
+			s.ties, s.tied = 0, p
 		}
-		// Equal bounds come from copies of one vector, of which there may be millions.
-		if !s.exact && s.ties >= s.watched || !s.accepts(p.ref) {
+		// There may be millions of copies of one vector.
+		if !s.exact && s.ties >= s.watched || s.skip[p.ref.key] || !s.accepts(p.ref) {
 			continue
 		}
 		if err := s.ctx.Err(); err != nil {
 			return err
+		}
+		if s.sifting {
+			s.visited = append(s.visited, p.ref.key)
 		}
 		limit, more := s.visit(Candidate{[]byte(p.ref.key), p.bound})
 		if s.ties++; limit < s.limit || math.IsInf(limit, 1) {

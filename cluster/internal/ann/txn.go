@@ -24,7 +24,7 @@ type txn struct {
 	ordered  []*edit // the same, in a deterministic order
 	groups   map[uint64]*group
 	locators map[string]locator
-	// listBytes is the memory of the lists that were copied. reserved is what the cache knows of.
+	// listBytes is the memory of the lists that edits keep alive. reserved is what the cache knows of.
 	listBytes, reserved int64
 
 	walker walker
@@ -171,6 +171,7 @@ func (t *txn) edit(id, level uint64) (*edit, error) {
 		e = &edit{id: id, header: h, stored: h}
 		if l := t.cache.get(t.Index, id, t.base.version); l != nil {
 			e.list = new(*l)
+			t.listBytes += l.bytes()
 		}
 		t.edits[id], t.ordered = e, append(t.ordered, e)
 	}

@@ -62,6 +62,7 @@ type walker struct {
 	rank    func(centroids *list) []float64
 	breadth breadth
 	top     uint64
+	last    float64 // the rank of the list that was returned last
 	levels  [maxLevel + 1]struct {
 		waiting            minHeap
 		compared, returned int
@@ -78,7 +79,12 @@ func (w *walker) start(from lister, g *group, b breadth, rank func(*list) []floa
 }
 
 // next returns the next list of a level, or 0 after the last.
-func (w *walker) next(level uint64) (uint64, error) {
+func (w *walker) next(level uint64) (uint64, error) { return w.advance(level, false) }
+
+// first is a faster next for a walk that ends with the call.
+func (w *walker) first(level uint64) (uint64, error) { return w.advance(level, true) }
+
+func (w *walker) advance(level uint64, onlyBest bool) (uint64, error) {
 	at := &w.levels[level]
 	for level < w.top && at.compared < w.breadth.first+w.breadth.perList*at.returned {
 		parent, err := w.nextList(level + 1)
@@ -89,7 +95,9 @@ func (w *walker) next(level uint64) (uint64, error) {
 			break
 		}
 		for i, rank := range w.rank(parent) {
-			at.waiting.push(ranked{rank, parent.refs[i].child})
+			if !onlyBest || len(at.waiting) == 0 || rank < at.waiting[0].rank {
+				at.waiting.push(ranked{rank, parent.refs[i].child})
+			}
 		}
 		at.compared += parent.len()
 	}
@@ -97,7 +105,9 @@ func (w *walker) next(level uint64) (uint64, error) {
 		return 0, nil
 	}
 	at.returned++
-	return at.waiting.pop().id, nil
+	best := at.waiting.pop()
+	w.last = best.rank
+	return best.id, nil
 }
 
 // nextList reads the next list of a level. It returns nil after the last.

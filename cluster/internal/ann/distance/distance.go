@@ -3,6 +3,8 @@
 // depend on the node that computed it.
 package distance
 
+import "unsafe"
+
 // lanes is the number of partial sums. Both implementations add in the same order.
 const lanes = 8
 
@@ -45,6 +47,32 @@ func Dots(query []int16, codes []int8, out []int32) {
 	}
 }
 
+// BlockRows is the number of rows that Lookups processes together.
+const BlockRows = 32
+
+// MaxTableEntry is the greatest entry for which Lookups cannot overflow with so many columns.
+func MaxTableEntry(columns int) int {
+	return min(127, (1<<16-1)/(2*columns))
+}
+
+// Lookups sets out[i] to the sum of one table entry for each nibble in row i of bits. tables has 32
+// entries per column of bytes: 16 for the low nibble, then 16 for the high one. bits holds blocks of
+// BlockRows rows, each column by column. len(out) is a multiple of BlockRows.
+func Lookups(tables, bits []uint8, out []uint16) {
+	checkLengths(len(bits), len(tables)/32*len(out))
+	checkLengths(len(out)%BlockRows, 0)
+	if !lookupsVector(tables, bits, out) {
+		lookupsPortable(tables, bits, out)
+	}
+}
+
+// Prefetch asks the processor to load s into its cache, so that the waits for several slices overlap.
+func Prefetch[T any](s []T) {
+	if len(s) > 0 {
+		prefetch(unsafe.Pointer(&s[0]), uintptr(len(s))*unsafe.Sizeof(s[0]))
+	}
+}
+
 func checkLengths(a, b int) {
 	if a != b {
 		panic("distance: the lengths of the operands differ")
@@ -80,5 +108,18 @@ func dotsPortable(query []int16, codes []int8, out []int32) {
 			even += int32(v) * int32(row[i])
 		}
 		out[r] = even + odd
+	}
+}
+
+func lookupsPortable(tables, bits []uint8, out []uint16) {
+	clear(out)
+	for ; len(out) > 0; out = out[BlockRows:] {
+		sums := (*[BlockRows]uint16)(out)
+		for rest := tables; len(rest) >= 32; rest, bits = rest[32:], bits[BlockRows:] {
+			table := (*[32]uint8)(rest)
+			for i, b := range (*[BlockRows]uint8)(bits) {
+				sums[i] += uint16(table[b&15] + table[16+b>>4])
+			}
+		}
 	}
 }

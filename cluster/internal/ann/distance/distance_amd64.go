@@ -2,7 +2,11 @@
 
 package distance
 
-import "golang.org/x/sys/cpu"
+import (
+	"unsafe"
+
+	"golang.org/x/sys/cpu"
+)
 
 var hasAVX2 = cpu.X86.HasAVX2 && cpu.X86.HasFMA
 
@@ -42,6 +46,18 @@ func dotsVector(query []int16, codes []int8, out []int32) bool {
 	return true
 }
 
+// lookupsVector reports whether it has computed the sums.
+func lookupsVector(tables, bits []uint8, out []uint16) bool {
+	if !hasAVX2 || len(bits) == 0 {
+		return false
+	}
+	lookupsAVX2(&tables[0], &bits[0], len(tables)/32, len(out)/BlockRows, &out[0])
+	return true
+}
+
+//go:noescape
+func lookupsAVX2(tables, bits *uint8, columns, blocks int, out *uint16)
+
 //go:noescape
 func productsAVX2(a, b *float32, n int, sums *[3]partialSums)
 
@@ -50,3 +66,6 @@ func squaresAVX2(a, b *float32, n int, sums *partialSums)
 
 //go:noescape
 func dotsAVX2(query *int16, tail *[block]int16, codes *int8, n, rows int, out *int32)
+
+//go:noescape
+func prefetch(start unsafe.Pointer, bytes uintptr)

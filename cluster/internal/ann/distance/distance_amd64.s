@@ -158,3 +158,66 @@ oneBlock:
 done:
 	VZEROUPPER
 	RET
+
+// func lookupsAVX2(tables, bits *uint8, columns, blocks int, out *uint16)
+TEXT ·lookupsAVX2(SB), NOSPLIT, $0-40
+	MOVQ bits+8(FP), DI
+	MOVQ blocks+24(FP), DX
+	MOVQ out+32(FP), R8
+	VPCMPEQB Y7, Y7, Y7
+	VPSRLW $8, Y7, Y7 // the low byte of each word
+	VPSRLW $4, Y7, Y6
+	VPACKUSWB Y6, Y6, Y6 // the low nibble of each byte
+
+block:
+	MOVQ tables+0(FP), SI
+	MOVQ columns+16(FP), CX
+	VPXOR Y0, Y0, Y0 // the sums of the even rows
+	VPXOR Y1, Y1, Y1 // and of the odd ones
+
+column:
+	PREFETCHT0 1024(DI)
+	VMOVDQU (DI), Y2
+	VPSRLW $4, Y2, Y3
+	VPAND Y6, Y2, Y2
+	VPAND Y6, Y3, Y3
+	VBROADCASTI128 (SI), Y4
+	VBROADCASTI128 16(SI), Y5
+	VPSHUFB Y2, Y4, Y2
+	VPSHUFB Y3, Y5, Y3
+	VPADDB Y3, Y2, Y2
+	VPSRLW $8, Y2, Y3
+	VPAND Y7, Y2, Y2
+	VPADDW Y2, Y0, Y0
+	VPADDW Y3, Y1, Y1
+	ADDQ $32, DI
+	ADDQ $32, SI
+	DECQ CX
+	JNE  column
+
+	VPUNPCKLWD Y1, Y0, Y2
+	VPUNPCKHWD Y1, Y0, Y3
+	VPERM2I128 $0x20, Y3, Y2, Y0
+	VPERM2I128 $0x31, Y3, Y2, Y1
+	VMOVDQU Y0, (R8)
+	VMOVDQU Y1, 32(R8)
+	ADDQ $64, R8
+	DECQ DX
+	JNE  block
+
+	VZEROUPPER
+	RET
+
+// func prefetch(start unsafe.Pointer, bytes uintptr)
+TEXT ·prefetch(SB), NOSPLIT, $0-16
+	MOVQ start+0(FP), SI
+	MOVQ bytes+8(FP), DI
+	ADDQ SI, DI
+	ANDQ $-64, SI
+
+line:
+	PREFETCHT0 (SI)
+	ADDQ $64, SI
+	CMPQ SI, DI
+	JCS  line
+	RET

@@ -85,6 +85,30 @@ func TestMaxQueryDoesNotOverflow(t *testing.T) {
 	}
 }
 
+func TestLookupsEqualPortable(t *testing.T) {
+	r := rand.New(rand.NewPCG(3, 3))
+	random := make([]uint8, 4*BlockRows*512+32)
+	for i := range random {
+		random[i] = uint8(r.Uint32())
+	}
+	for columns := 1; columns <= 512; columns++ {
+		for blocks := range 4 {
+			tables, bits := random[r.IntN(32):][:32*columns], random[32*512+r.IntN(32):][:blocks*BlockRows*columns]
+			got, want := make([]uint16, blocks*BlockRows+1), make([]uint16, blocks*BlockRows+1)
+			Lookups(tables, bits, got[:blocks*BlockRows])
+			lookupsPortable(tables, bits, want[:blocks*BlockRows])
+			if !slices.Equal(got, want) {
+				t.Fatalf("%d columns: got %v, want %v", columns, got, want)
+			}
+		}
+		var out [BlockRows]uint16
+		Lookups(slices.Repeat([]uint8{uint8(MaxTableEntry(columns))}, 32*columns), random[:BlockRows*columns], out[:])
+		if want := 2 * columns * MaxTableEntry(columns); int(out[0]) != want {
+			t.Fatalf("%d columns: the greatest sum is %d, want %d", columns, out[0], want)
+		}
+	}
+}
+
 func BenchmarkDots(b *testing.B) {
 	query, codes, out := make([]int16, 384), make([]int8, 384*100), make([]int32, 100)
 	for name, dots := range map[string]func([]int16, []int8, []int32){"best": Dots, "portable": dotsPortable} {
