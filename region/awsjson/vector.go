@@ -2,7 +2,6 @@ package awsjson
 
 import (
 	"math"
-	"strconv"
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/item"
@@ -46,11 +45,11 @@ func (r *Reader) element(member string, position int) (float32, error) {
 	if v.Kind() != item.N {
 		return 0, storage.Validationf("One or more parameter values were invalid: Invalid type for parameter %s[%d], expected: N", member, position)
 	}
-	f, err := strconv.ParseFloat(v.Number().String(), 32)
-	if err != nil {
+	f, ok := v.Number().Float32()
+	if !ok {
 		return 0, storage.Validationf("One or more parameter values were invalid: %s[%d] is out of the range of a 32-bit floating point number", member, position)
 	}
-	return float32(f), nil
+	return f, nil
 }
 
 // plainElement parses {"N":"-0.123e-4"} at the start of b, as SDKs write it, and returns its length.
