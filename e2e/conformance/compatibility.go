@@ -64,7 +64,7 @@ var Notes = map[string]Note{
 	"CreateTable.TableClass":                         {Differs, "stored and returned; all table classes use the same storage", ""},
 	"CreateTable.SSESpecification":                   {Differs, sseNote, newTable + `"SSESpecification":{"Enabled":true},` + keys},
 	"CreateTable.GlobalSecondaryIndexes":             {Differs, "a GSI never lags, unless you opt into [partitioned indexes](partitioned-indexes.md)", ""},
-	"CreateTable.VectorIndexes":                      {NotYet, "", newTable + `"VectorIndexes":[{}],` + keys},
+	"CreateTable.VectorIndexes":                      {Differs, "the limits cannot be raised, and there is none on throughput or table size; see [vector search](vector-search.md)", ""},
 	"CreateTable.GlobalTableSourceArn":               {NotYet, "", newTable + `"GlobalTableSourceArn":"arn:aws:dynamodb:x:1:table/t",` + keys},
 	"CreateTable.GlobalTableSettingsReplicationMode": {Differs, "ignored: replicas share their settings and can override some, as with `ENABLED_WITH_OVERRIDES`", ""},
 
@@ -76,7 +76,7 @@ var Notes = map[string]Note{
 	"UpdateTable.DeletionProtectionEnabled":          {Differs, "can be changed again immediately (DynamoDB: after 15 s)", ""},
 	"UpdateTable.SSESpecification":                   {Differs, sseNote, changed + `"SSESpecification":{"Enabled":true}}`},
 	"UpdateTable.GlobalSecondaryIndexUpdates":        {Differs, warmIndex + "; each replica counts an index's throughput decreases separately", ""},
-	"UpdateTable.VectorIndexUpdates":                 {NotYet, "", changed + `"VectorIndexUpdates":[{}]}`},
+	"UpdateTable.VectorIndexUpdates":                 {Differs, "a deleted index disappears at once, and is never described as `DELETING`", ""},
 	"UpdateTable.MultiRegionConsistency":             {Differs, "with `STRONG`, a witness stores the items, and deleting replicas [moves the data](strong-tables.md#delete-replicas)", ""},
 	"UpdateTable.ReplicaUpdates":                     {Differs, "the region must be linked and reachable, except to delete a `CREATING` replica; a replica is `CREATING`, `ACTIVE`, `DELETING` or `REGION_DISABLED`, never `UPDATING`; replicas of a `STRONG` table can override only capacity", ""},
 	"UpdateTable.GlobalTableSettingsReplicationMode": {NotYet, "", changed + `"GlobalTableSettingsReplicationMode":"ENABLED"}`},
@@ -115,12 +115,10 @@ var Notes = map[string]Note{
 	"RestoreTableFromBackup":                                 {Differs, restoreNote, ""},
 	"RestoreTableFromBackup.GlobalSecondaryIndexOverride":    {Differs, warmIndex, ""},
 	"RestoreTableFromBackup.SSESpecificationOverride":        {Differs, sseNote, restoreFromBackup + `"SSESpecificationOverride":{"Enabled":true}}`},
-	"RestoreTableFromBackup.VectorIndexOverride":             {NotYet, "", restoreFromBackup + `"VectorIndexOverride":[{}]}`},
 	"RestoreTableToPointInTime":                              {Differs, restoreNote, ""},
 	"RestoreTableToPointInTime.GlobalSecondaryIndexOverride": {Differs, warmIndex, ""},
 	"RestoreTableToPointInTime.SSESpecificationOverride":     {Differs, sseNote, restoreLatest + `"SSESpecificationOverride":{"Enabled":true}}`},
 	"RestoreTableToPointInTime.UseLatestRestorableTime":      {Differs, "within a region, includes every write acknowledged before the request", ""},
-	"RestoreTableToPointInTime.VectorIndexOverride":          {NotYet, "", restoreLatest + `"VectorIndexOverride":[{}]}`},
 	"ExportTableToPointInTime":                               {Supported, "writes to the [object store](export.md); `BilledSizeBytes` is the size of the items read", ""},
 	"ExportTableToPointInTime.S3Bucket":                      {Differs, "a forbidden bucket gets AccessDeniedException at once (DynamoDB: the export fails later)", ""},
 	"ExportTableToPointInTime.S3BucketOwner":                 {Differs, "passed on to S3; a folder ignores it", ""},
@@ -132,7 +130,7 @@ var Notes = map[string]Note{
 	"ImportTable.S3BucketSource":          {Differs, "a prefix outside `--object-store-buckets` gets AccessDeniedException", ""},
 	"ImportTable.InputFormat":             {Differs, "binary Ion is not supported; CSV is [read more leniently](import.md#file-formats)", ""},
 	"ImportTable.InputFormatOptions":      {Differs, "without `Delimiter`, it is detected; a `HeaderList` that lacks a key or repeats a name is rejected at once", ""},
-	"ImportTable.TableCreationParameters": {Differs, "see CreateTable", `{"InputFormat":"CSV","S3BucketSource":{"S3Bucket":"conf-imports"},"TableCreationParameters":` + newTable + `"VectorIndexes":[{}],` + keys + `}`},
+	"ImportTable.TableCreationParameters": {Differs, "see CreateTable", ""},
 
 	"StartBulkPutItems":                       {Differs, "[bulk put](bulk-put.md) follows AWS's documentation, and was not compared with the service; its writes count in `ConsumedWriteCapacityUnits` and Contributor Insights; the table can get indexes and replicas meanwhile; permissions are checked only at the start; index usage is rounded up to 1 KiB", ""},
 	"StartBulkPutItems.InputS3Configuration":  {Differs, "a forbidden bucket gets AccessDeniedException at once; a malformed record ends its object only if the next cannot be found, and does not fail the operation", ""},
@@ -152,6 +150,8 @@ var Notes = map[string]Note{
 	"UpdateItem.ReturnItemCollectionMetrics":     {Differs, "the upper bound of `SizeEstimateRangeGB` is the size of the whole table", ""},
 	"DeleteItem.ReturnItemCollectionMetrics":     {Differs, "the upper bound of `SizeEstimateRangeGB` is the size of the whole table", ""},
 	"BatchWriteItem.ReturnItemCollectionMetrics": {Differs, "the upper bound of `SizeEstimateRangeGB` is the size of the whole table", ""},
+
+	"SearchVectors": {Differs, "follows AWS's documentation, and was not compared with the service; served on the usual endpoint; a policy that allows only certain keys or attributes does not allow a search", ""},
 
 	"ExecuteStatement":                      {Differs, "with several partition keys in `WHERE`, `ORDER BY` must name the partition key first; `IS` supports `NULL`, `MISSING`, `BOOL`, `BOOLEAN`, `STRING`, `BLOB`, `LIST`, `STRUCT` and `TUPLE`; see also [Not portable](#not-portable)", ""},
 	"ExecuteTransaction.ClientRequestToken": {Differs, tokenNote, ""},

@@ -128,7 +128,7 @@ func (s suite) play(t *testing.T, file string, c Case) {
 
 func eventuallyConsistent(s Step) bool {
 	switch s.Operation {
-	case "GetItem", "BatchGetItem", "Query", "Scan", "GetRecords":
+	case "GetItem", "BatchGetItem", "Query", "Scan", "SearchVectors", "GetRecords":
 	case "ExecuteStatement", "BatchExecuteStatement":
 		if !strings.Contains(strings.ToUpper(s.Body), `"SELECT`) {
 			return false

@@ -31,6 +31,8 @@ var actions = append([]action{
 
 	{"index/backfill", anyKind, 0, backfillIndex},
 	{"index/delete", anyKind, 0, deleteIndex},
+	{"vector/write", anyKind, 0, writeVectors},
+	{"vector/kill", anyKind, slow, searchAfterKill},
 	{"stream/toggle", regional | strong, 0, toggleStream},
 	{"stream/read", anyKind, 0, readStream},
 	{"stream/read-deleted", regional | strong, slow, readDeletedStream},

@@ -36,6 +36,7 @@ type response struct {
 	Item, Attributes, LastEvaluatedKey rawItem
 	Items                              []rawItem
 	Count                              int
+	SearchResults                      []searchResult
 	Responses                          jsontext.Value
 	UnprocessedItems, UnprocessedKeys  object
 
@@ -64,7 +65,7 @@ type response struct {
 type description struct {
 	TableStatus, TableArn, LatestStreamArn string
 	StreamSpecification                    struct{ StreamViewType string }
-	GlobalSecondaryIndexes                 []struct{ IndexName, IndexStatus string }
+	GlobalSecondaryIndexes, VectorIndexes  []struct{ IndexName, IndexStatus string }
 	Replicas                               []struct{ RegionName, ReplicaStatus string }
 }
 
