@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
@@ -90,6 +91,27 @@ func TestCSV(t *testing.T) {
 		}
 		in.TableCreationParameters.GlobalSecondaryIndexes[0].Projection = projection
 		f.refuse(in, "ValidationException", "HeaderList and TableCreationParameters are too large")
+	})
+}
+
+func TestVectorsAreValidatedAndIndexed(t *testing.T) {
+	run(t, processtest.Options{}, func(t *testing.T, f *fixture) {
+		f.put("vectors/items", `{"Item":{"pk":{"S":"a"},"v":{"L":[{"N":"3"}]}}}`+"\n"+`{"Item":{"pk":{"S":"b"},"v":{"L":[]}}}`)
+		in := request("vectors")
+		in.TableCreationParameters.VectorIndexes = []types.VectorIndex{{
+			IndexName: aws.String("near"), VectorAttribute: &types.VectorAttributeDefinition{AttributeName: aws.String("v")}, Dimensions: aws.Int64(1),
+			DistanceFunction: types.VectorDistanceFunctionEuclidean, Projection: &types.Projection{ProjectionType: types.ProjectionTypeAll},
+		}}
+		if d := f.expect(f.start(in), "ItemValidationError", 1, 1); !strings.Contains(*d.FailureMessage, "IndexName: near") {
+			t.Errorf("the message does not name the index: %s", *d.FailureMessage)
+		}
+		time.Sleep(10 * time.Second)
+		out, err := f.node.Client.SearchVectors(t.Context(), &dynamodb.SearchVectorsInput{
+			TableName: aws.String("vectors"), IndexName: aws.String("near"), TopK: aws.Int32(5), SearchVector: []types.AttributeValue{&types.AttributeValueMemberN{Value: "1"}},
+		})
+		if f.must(err); len(out.SearchResults) != 1 || out.SearchResults[0].Score != 2 {
+			t.Errorf("got %+v", out.SearchResults)
+		}
 	})
 }
 

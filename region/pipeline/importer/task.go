@@ -42,6 +42,7 @@ type task struct {
 	reader   *ingest.Reader
 	writer   *load.Writer
 	indexes  []index.Definition
+	vectors  []index.Vector
 }
 
 func (s *Service) step(ctx context.Context, j *job.Job, stored *job.Task) (done bool, err error) {
@@ -93,6 +94,9 @@ func (s *Service) newTask(ctx context.Context, j *job.Job, stored *job.Task) (*t
 	for i := range sp.Table.Indexes {
 		t.indexes = append(t.indexes, index.Of(&sp.Table.Indexes[i]))
 	}
+	for i := range sp.Table.VectorIndexes {
+		t.vectors = append(t.vectors, index.VectorOf(&sp.Table, &sp.Table.VectorIndexes[i]))
+	}
 	return t, nil
 }
 
@@ -140,6 +144,9 @@ func (t *task) put(ctx context.Context, r ingest.Record) error {
 		if err = t.indexes[i].Check(it, nil); err == nil {
 			err = t.indexes[i].CheckSize(it, nil)
 		}
+	}
+	for i := 0; i < len(t.vectors) && err == nil; i++ {
+		err = t.vectors[i].Check(it, nil)
 	}
 	if invalid, ok := errors.AsType[*storage.Error](err); ok && invalid.Kind == storage.Validation {
 		t.skip(r.Key, fmt.Sprintf("line %d: %s", r.Line, invalid.Message))
