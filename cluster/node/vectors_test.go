@@ -84,11 +84,11 @@ func (r *vectorRig) addIndex() { r.alter(func(t *catalog.Table) { t.AddVectorInd
 
 func (r *vectorRig) awaitActive() {
 	r.t.Helper()
-	epoch := r.orders("a").Epoch
+	want := r.orders("a")
 	for id := range r.nodes {
 		r.await("an active table", func() bool {
 			t := r.orders(id)
-			return t != nil && t.Epoch >= epoch && t.Status == catalog.Active && !t.BuildsVectorIndex()
+			return t != nil && t.ID == want.ID && t.Epoch >= want.Epoch && t.Status == catalog.Active && !t.BuildsVectorIndex()
 		})
 	}
 }
@@ -232,6 +232,40 @@ func TestVectorSearchFollowsWrites(t *testing.T) {
 	})
 }
 
+func TestLoadedTableIsSearchableOnceActive(t *testing.T) {
+	withVectorRig(t, abc, func(t *testing.T, r *vectorRig) {
+		table := schema.Table{Name: "orders", Partition: r.orders("a").Partition, Attributes: r.orders("a").Attributes}
+		table.AddVectorIndex(nearest).Building = false
+		r.region.drop("a", "orders")
+		if _, err := r.nodes["a"].EnterTable(t.Context(), &catalog.Table{Table: table, Loading: &catalog.Loading{Job: "restore"}}); err != nil {
+			t.Fatal(err)
+		}
+		r.write(command.Put, 0, 900)
+		r.update("a", func(t *catalog.Table) { t.Loading = nil })
+		r.awaitActive()
+		for _, id := range abc {
+			r.agrees(id)
+		}
+	})
+}
+
+func TestVectorIndexesNeedVersion10(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRegion(t)
+		r.levels = map[cluster.NodeID]command.Level{"a": command.NinthLevel}
+		defer r.stopAll()
+		r.start(1, "a")
+		r.table("a", "orders")
+		_, err := r.nodes["a"].UpdateTable(t.Context(), "orders", func(t *catalog.Table) error {
+			t.AddVectorIndex(nearest)
+			return nil
+		})
+		if storage.KindOf(err) != storage.Validation || !strings.Contains(err.Error(), "cluster version 10") {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
 func TestVectorResponseIsBounded(t *testing.T) {
 	withVectorRig(t, abc[:1], func(t *testing.T, r *vectorRig) {
 		r.addIndex()
@@ -254,6 +288,11 @@ func TestVectorBackfillSplitAndSnapshot(t *testing.T) {
 	withVectorRig(t, abc, func(t *testing.T, r *vectorRig) {
 		r.write(command.Put, 0, 900)
 		r.isReady(abc...)
+		keyspace := func() any {
+			g, _ := r.nodes["c"].Host().Group(r.orders("a").Partitions[0].Group)
+			return g.Machine().Keyspace()
+		}
+		before := keyspace()
 		r.stop("c")
 		r.write(command.Delete, 0, 100)
 		r.addIndex()
@@ -267,6 +306,9 @@ func TestVectorBackfillSplitAndSnapshot(t *testing.T) {
 		time.Sleep(30 * time.Second) // the log is truncated
 		r.start(3, "c")
 		r.indexed()
+		if keyspace() == before {
+			t.Error("node c has caught up without a snapshot")
+		}
 
 		r.isReady(abc...)
 		var searching sync.WaitGroup

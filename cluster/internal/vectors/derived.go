@@ -205,7 +205,7 @@ func (x *derived) enqueueLocked(p *part, keys iter.Seq[string]) {
 	for key := range keys {
 		if _, queued := b.keys[key]; !queued {
 			size := int64(len(key) + keyOverhead)
-			if s.mu.queuedBytes+size > s.opts.MemoryBytes/queueShare || len(b.keys)*x.def.Dimensions >= maxQueuedNumbers {
+			if !x.fitsLocked(size) {
 				p.miss()
 				return
 			}
@@ -214,6 +214,17 @@ func (x *derived) enqueueLocked(p *part, keys iter.Seq[string]) {
 		}
 		b.keys[key] = p.peer.keyspace
 	}
+}
+
+// fitsLocked reports whether the queue may grow by size. Long queues leave a quarter of the memory to
+// short ones, so that one overloaded index does not force the others into passes.
+func (x *derived) fitsLocked(size int64) bool {
+	s := x.service
+	limit := s.opts.MemoryBytes / queueShare
+	if x.queue.bytes > limit/64 {
+		limit -= limit / 4
+	}
+	return s.mu.queuedBytes+size <= limit && len(x.queue.keys)*x.def.Dimensions < maxQueuedNumbers
 }
 
 // releaseLocked frees a batch, which may be nil, and wakes the searches that wait for it.

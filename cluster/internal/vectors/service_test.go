@@ -209,6 +209,15 @@ func TestOverflowIsReconciled(t *testing.T) {
 		if used, limit := r.CacheBytes(); used > limit/queueShare || r.Stats()[0].Lag != time.Second {
 			r.Errorf("the queue takes %d bytes, and reports %+v", used, r.Stats())
 		}
+		r.create(3, "", "", false)
+		other := definition
+		other.ID, other.Name = 2, "other"
+		r.configure(3, 1, other)
+		r.write(3, "a", 0, 10, 0)
+		if !slices.ContainsFunc(r.Stats(), func(s IndexStats) bool { return s.Index == "other" && s.Queued == 10 }) {
+			r.Errorf("a full queue leaves no room for another: %+v", r.Stats())
+		}
+		r.destroy(3)
 		r.Start()
 		r.matchesItems(1100)
 	})

@@ -398,7 +398,7 @@ func (w *worker) reconcile(ks layout.Keyspace, r keyRange) (next []byte, err err
 		return nil, nil
 	}
 	// Either side may have many more keys, so the step ends where the first of them reaches its limit.
-	indexed, next, err := w.indexedKeys(r)
+	indexed, next, err := w.indexed(r)
 	if err != nil {
 		return nil, err
 	}
@@ -413,15 +413,15 @@ func (w *worker) reconcile(ks layout.Keyspace, r keyRange) (next []byte, err err
 			return false, nil
 		}
 		items, size = items+1, size+len(it)
-		for ; len(indexed) > 0 && bytes.Compare(indexed[0], key) < 0; indexed = indexed[1:] {
-			entries = append(entries, ann.Entry{Key: indexed[0]})
+		for ; len(indexed) > 0 && bytes.Compare(indexed[0].Key, key) < 0; indexed = indexed[1:] {
+			entries = append(entries, ann.Entry{Key: indexed[0].Key})
 		}
-		had := len(indexed) > 0 && bytes.Equal(indexed[0], key)
-		if had {
-			indexed = indexed[1:]
+		var had ann.Entry
+		if len(indexed) > 0 && bytes.Equal(indexed[0].Key, key) {
+			had, indexed = indexed[0], indexed[1:]
 		}
 		e, err := entryOf(w.def, bytes.Clone(key), it)
-		if had || e.Vector != nil {
+		if e.Stamp != had.Stamp || e.Size != had.Size { // only an absent entry has no size
 			entries = append(entries, e)
 		}
 		return true, err
@@ -429,38 +429,39 @@ func (w *worker) reconcile(ks layout.Keyspace, r keyRange) (next []byte, err err
 	if err != nil {
 		return nil, err
 	}
-	for _, key := range indexed {
-		if next == nil || bytes.Compare(key, next) < 0 {
-			entries = append(entries, ann.Entry{Key: key})
+	for _, had := range indexed {
+		if next == nil || bytes.Compare(had.Key, next) < 0 {
+			entries = append(entries, ann.Entry{Key: had.Key})
 		}
 	}
 	return next, w.update(entries)
 }
 
-// indexedKeys returns the first keys that the index has in a range, and the one after them or nil.
-func (w *worker) indexedKeys(r keyRange) (keys [][]byte, next []byte, err error) {
+// indexed returns the first entries that the index has in a range, without their vectors, and the next
+// key or nil.
+func (w *worker) indexed(r keyRange) (entries []ann.Entry, next []byte, err error) {
 	if len(r.hi) == 0 {
 		r.hi = nil
 	}
-	if keys, _, _, err = w.index.Stamps(r.lo, r.hi, stepItems+1); len(keys) > stepItems {
+	keys, stamps, sizes, err := w.index.Stamps(r.lo, r.hi, stepItems+1)
+	if len(keys) > stepItems {
 		keys, next = keys[:stepItems], keys[stepItems]
 	}
-	return keys, next, err
+	for i, key := range keys {
+		entries = append(entries, ann.Entry{Key: key, Stamp: stamps[i], Size: sizes[i]})
+	}
+	return entries, next, err
 }
 
 // prune removes some entries of departed peers. A peer that arrives in the gap meanwhile is backfilled
 // afterwards.
 func (w *worker) prune() error {
-	keys, next, err := w.indexedKeys(w.gaps[0])
+	entries, next, err := w.indexed(w.gaps[0])
 	if err != nil {
 		return err
 	}
 	if w.gaps[0].lo = next; next == nil {
 		w.gaps = w.gaps[1:]
 	}
-	entries := make([]ann.Entry, len(keys))
-	for i, key := range keys {
-		entries[i].Key = key
-	}
-	return w.update(entries)
+	return w.update(entries) // without vectors they are removals
 }
