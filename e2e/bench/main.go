@@ -85,12 +85,13 @@ func goals() []goal {
 		{32, "production", "YCSB on 32 partitions, ten million items and a GSI", durationOfProduction, measureProduction},
 		{33, "latency", "latency against throughput beside etcd", durationOfLatency, measureLatency},
 		{34, "attribute-merge", "the cost of attribute-level merge", durationOfAttributeMerge, measureAttributeMerge},
+		{35, "vector-search", "vector search beside pgvector", durationOfVectorSearch, measureVectorSearch},
 	}
 }
 
 // settings are what the command line says.
 type settings struct {
-	quick             bool
+	quick, alone      bool
 	goals             string
 	binary, dir, json string
 	previous          string
@@ -115,10 +116,11 @@ func run(ctx context.Context, arguments []string) error {
 	f.StringVar(&s.json, "json", ".roundtable/bench/latest.json", "file to write the results to")
 	f.IntVar(&s.rounds, "rounds", 0, "rounds over everything (default: 5, quick 3)")
 	f.DurationVar(&s.duration, "duration", 0, "how long to measure each time (default: 3s, quick 0.8s)")
-	f.Float64Var(&s.scale, "scale", 1, "fraction of the full duration and data size for production, partitions, replication, growth, memory, large-items, flow-control, backups, pitr, split, load-split, snapshot, catalog, warehouse-lag, warehouse-load, warehouse-report, migration, migration-memory and integrity")
+	f.Float64Var(&s.scale, "scale", 1, "fraction of the full duration and data size for production, partitions, replication, growth, memory, large-items, flow-control, backups, pitr, split, load-split, snapshot, catalog, warehouse-lag, warehouse-load, warehouse-report, migration, migration-memory, integrity and vector-search")
 	f.StringVar(&s.cases, "cases", "", "comma-separated cases of flow-control: backfill, backlog, long-link (default: all)")
 	f.IntVar(&s.items, "items", 0, "how many items each case of flow-control transfers (default: depends on the case and on -quick)")
 	f.IntVar(&s.nodes, "nodes", 1, "how many nodes each region of attribute-merge has")
+	f.BoolVar(&s.alone, "alone", false, "run vector-search without pgvector")
 	if err := f.Parse(arguments); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			return nil

@@ -8,8 +8,8 @@ cd "$(dirname "$0")/../.."
 . e2e/harness/apt.sh
 
 first=07ee965
-# mypy needs the types of what the Python test kit imports.
-tools=(ruff==0.17.8 mypy==2.5.0 pytest==9.2.0 types-boto3==1.43.123 types-boto3-dynamodb==1.43.116 botocore-stubs==1.43.126)
+# mypy needs the types of what the Python test kit and the benchmark import.
+tools=(ruff==0.17.8 mypy==2.5.0 pytest==9.2.0 types-boto3==1.43.123 types-boto3-dynamodb==1.43.116 botocore-stubs==1.43.126 numpy==2.4.6)
 venv=.roundtable/linters
 
 skip() {
@@ -38,7 +38,9 @@ fi
 check '*.sh' shellcheck -x .ci/run
 check '*.py' "$venv/bin/ruff" check --quiet --no-cache --select E4,E7,E9,F
 check 'deploy/*.py' "$venv/bin/mypy" --strict --no-error-summary --cache-dir=/dev/null e2e/testkit/python
+# The embedding model's runtime is too large to install for its types.
+check 'e2e/bench/*.py' "$venv/bin/mypy" --strict --no-error-summary --cache-dir=/dev/null --ignore-missing-imports
 
-kit=(--quiet --no-cache --line-length 120 --target-version py310 deploy/python e2e/testkit/python)
+kit=(--quiet --no-cache --line-length 120 --target-version py310 deploy/python e2e/testkit/python e2e/bench/vectors)
 "$venv/bin/ruff" check --select E,F,I,B,UP,SIM "${kit[@]}"
 "$venv/bin/ruff" format --diff "${kit[@]}"

@@ -31,6 +31,8 @@ type Region struct {
 type Node struct {
 	// API, Operations and Peer are where it listens.
 	API, Operations, Peer string
+	// Dir is its data directory.
+	Dir string
 
 	binary, log string
 	arguments   []string
@@ -67,11 +69,11 @@ func NewRegion(o RegionOptions) (*Region, error) {
 	for i := range o.Nodes {
 		id, a := "node-"+strconv.Itoa(i+1), addresses[ports*i:]
 		n := &Node{
-			API: a[0], Operations: a[1], Peer: a[2],
+			API: a[0], Operations: a[1], Peer: a[2], Dir: filepath.Join(o.Dir, id),
 			binary: o.Binary, log: filepath.Join(o.Dir, id+".log"),
 		}
 		n.arguments = []string{
-			"serve", "--node-id", id, "--region", o.Name, "--data-dir", filepath.Join(o.Dir, id),
+			"serve", "--node-id", id, "--region", o.Name, "--data-dir", n.Dir,
 			"--api-listen", n.API, "--ops-listen", n.Operations, "--peer-listen", n.Peer, "--gossip-listen", a[3],
 			"--credentials", credentials, "--expect", strconv.Itoa(o.Nodes), "--log-level", "warn",
 		}

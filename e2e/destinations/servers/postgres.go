@@ -39,6 +39,11 @@ func StartPostgres(ctx context.Context, settings ...string) (*PostgresServer, er
 	if err != nil {
 		return nil, err
 	}
+	return StartPostgresFrom(ctx, bin, settings...)
+}
+
+// StartPostgresFrom is StartPostgres with the programs in the directory bin.
+func StartPostgresFrom(ctx context.Context, bin string, settings ...string) (*PostgresServer, error) {
 	base, err := newServer("postgres")
 	if err != nil {
 		return nil, err
