@@ -177,7 +177,7 @@ function client(service, prefix, version) {
   return (operation, input = {}, options = {}) => {
     const headers = { "content-type": `application/x-amz-json-${version}`, "x-amz-target": `${prefix}.${operation}` };
     const url = new URL("/console/api", location.origin);
-    const writes = !/^(Describe|List|Get|BatchGet|TransactGet|Query|Scan)/.test(operation);
+    const writes = !/^(Describe|List|Get|BatchGet|TransactGet|Query|Scan|Search)/.test(operation);
     return send({ method: "POST", url, headers, body: JSON.stringify(input) }, { ...options, service, writes });
   };
 }

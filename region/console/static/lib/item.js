@@ -85,6 +85,15 @@ export function typeOf(value) {
 }
 
 /**
+ * Reports whether a value is a list of more numbers than anyone reads, such as an embedding.
+ * @param {AttributeValue | undefined} value
+ * @returns {value is {L: AttributeValue[]}}
+ */
+export function isVector(value) {
+  return value?.L !== undefined && value.L.length >= 32 && value.L.every((element) => element.N !== undefined);
+}
+
+/**
  * Reports whether two values are equal as DynamoDB compares them. Two absent values are equal.
  * @param {AttributeValue | undefined} a
  * @param {AttributeValue | undefined} b

@@ -12,6 +12,7 @@ import { Badge, cancelConfirmations, ErrorNotice, Notice } from "./ui.js";
 export const tabs = new Map([
   ["details", "Details"],
   ["items", "Items"],
+  ["vectors", "Vectors"],
   ["metrics", "Metrics"],
   ["load", "Load"],
   ["conflicts", "Conflicts"],

@@ -31,6 +31,20 @@
  */
 
 /**
+ * @typedef {object} VectorIndexDescription
+ * @property {string} IndexName
+ * @property {{AttributeName: string}} VectorAttribute
+ * @property {number} Dimensions
+ * @property {string} DistanceFunction
+ * @property {{AttributeName: string, SearchSchemaElementType: "HASH" | "INLINE_FILTER"}[]} [SearchSchema]
+ * @property {IndexDescription["Projection"]} Projection
+ * @property {string} [IndexStatus]
+ * @property {boolean} [Backfilling]
+ * @property {number} [IndexSizeBytes]
+ * @property {number} [ItemCount]
+ */
+
+/**
  * @typedef {object} ReplicaDescription
  * @property {string} RegionName
  * @property {string} [ReplicaStatus]
@@ -54,6 +68,7 @@
  * @property {OnDemandThroughput} [OnDemandThroughput]
  * @property {IndexDescription[]} [GlobalSecondaryIndexes]
  * @property {IndexDescription[]} [LocalSecondaryIndexes]
+ * @property {VectorIndexDescription[]} [VectorIndexes]
  * @property {{StreamEnabled: boolean, StreamViewType?: string}} [StreamSpecification]
  * @property {string} [LatestStreamArn]
  * @property {string} [LatestStreamLabel]

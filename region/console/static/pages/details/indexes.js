@@ -16,8 +16,8 @@ import { capacity, isOnDemand, key, Status } from "./format.js";
  * @typedef {import("../tables/definition.js").Index} Draft
  */
 
-/** @param {Index} index */
-function projection({ Projection }) {
+/** @param {Pick<Index, "Projection">} index */
+export function projection({ Projection }) {
   if (Projection.ProjectionType === "ALL") return "All attributes";
   const names = Projection.NonKeyAttributes ?? [];
   return names.length > 0 ? html`Keys and <span class="mono">${names.join(", ")}</span>` : "Keys only";

@@ -1,6 +1,6 @@
 // The text being edited, and its lossless conversion to and from an item.
 
-import { attributeOf, differingNames, escapeHidden, keyNames, quote, typeOf } from "../../lib/item.js";
+import { attributeOf, differingNames, escapeHidden, isVector, keyNames, quote, typeOf } from "../../lib/item.js";
 import { checkValue, keyType, parseItem, parseJSON } from "./validate.js";
 
 /** @import { AttributeValue, Item, TableDescription } from "../../lib/types.js" */
@@ -69,7 +69,7 @@ export function rowValue({ name, type, text, escaped }) {
 }
 
 /**
- * Returns the attributes of an item, keys first and the others by name.
+ * Returns the attributes of an item, keys first and the others by name. Vectors come last, where they hide nothing.
  * @param {TableDescription} table
  * @param {Item} item
  * @returns {[string, AttributeValue][]}
@@ -77,7 +77,7 @@ export function rowValue({ name, type, text, escaped }) {
 function ordered(table, item) {
   const keys = keyNames(table);
   /** @param {string} name */
-  const rank = (name) => (keys.includes(name) ? keys.indexOf(name) : keys.length);
+  const rank = (name) => (keys.includes(name) ? keys.indexOf(name) : keys.length + Number(isVector(item[name])));
   return Object.entries(item).sort(([a], [b]) => rank(a) - rank(b) || (a < b ? -1 : 1));
 }
 

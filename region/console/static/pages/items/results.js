@@ -1,7 +1,7 @@
 // Pages of items, as Scan, Query and PartiQL return them.
 
 import { count, plural } from "../../lib/format.js";
-import { attributeOf, nameText, truncate, valueText } from "../../lib/item.js";
+import { attributeOf, isVector, nameText, truncate, valueText } from "../../lib/item.js";
 import { useLoad } from "../../lib/load.js";
 import { html, useState } from "../../lib/preact.js";
 import { DataTable, ErrorNotice } from "../../lib/ui.js";
@@ -48,24 +48,26 @@ export function usePages(read) {
 
 /**
  * Shows items with their key attributes first. With onOpen, the first cell of a row opens the item.
+ * The leading columns stand before the attributes.
  * @param {{items: Item[], keys: string[], empty: string, onOpen?: (item: Item) => void,
- *   describe?: (item: Item) => string}} props
+ *   describe?: (item: Item) => string, leading?: import("../../lib/ui.js").Column<Item>[]}} props
  */
-export function ItemTable({ items, keys, empty, onOpen, describe }) {
+export function ItemTable({ items, keys, empty, onOpen, describe, leading = [] }) {
   const present = new Set(items.flatMap((item) => Object.keys(item)));
   const names = [...new Set([...keys.filter((name) => present.has(name)), ...[...present].sort()])];
   const columns = names.slice(0, maxColumns).map((name, i) => ({
     title: truncate(nameText(name), 40),
     /** @param {Item} item */
     cell: (item) => {
-      const text = valueText(attributeOf(item, name), maxCellLength);
+      const value = attributeOf(item, name);
+      const text = isVector(value) ? `[${plural(value.L.length, "number")}]` : valueText(value, maxCellLength);
       if (i > 0 || !onOpen) return html`<span class="mono">${text}</span>`;
       return html`<button type="button" class="item-open mono" aria-label=${`Open ${describe?.(item)}`}
         onClick=${() => onOpen(item)}>${text}</button>`;
     },
   }));
   return html`<div class="item-results">
-    <${DataTable} label="Items" columns=${columns} rows=${items} empty=${empty} />
+    <${DataTable} label="Items" columns=${[...leading, ...columns]} rows=${items} empty=${empty} />
     ${names.length > maxColumns && html`<p class="muted">Showing ${maxColumns} of ${count(names.length)} attributes.</p>`}
   </div>`;
 }

@@ -71,22 +71,24 @@ function attributeDefinitions(all) {
 const throughput = (units) =>
   units && { ReadCapacityUnits: Number(units.readUnits), WriteCapacityUnits: Number(units.writeUnits) };
 
+/** @param {Pick<Index, "projection" | "included">} index */
+export function projectionInput(index) {
+  const included = index.included
+    .split(",")
+    .map((name) => name.trim())
+    .filter(Boolean);
+  return { ProjectionType: index.projection, NonKeyAttributes: index.projection === "INCLUDE" ? included : undefined };
+}
+
 /**
  * @param {Index} index
  * @param {Units | undefined} units
  */
 function globalIndex(index, units) {
-  const included = index.included
-    .split(",")
-    .map((name) => name.trim())
-    .filter(Boolean);
   return {
     IndexName: index.name,
     KeySchema: keySchema(index),
-    Projection: {
-      ProjectionType: index.projection,
-      NonKeyAttributes: index.projection === "INCLUDE" ? included : undefined,
-    },
+    Projection: projectionInput(index),
     ProvisionedThroughput: throughput(units),
   };
 }

@@ -8,7 +8,7 @@ import { Input, NameInput, Select } from "./controls.js";
  * @typedef {import("./definition.js").Units} Units
  */
 
-const keyTypes = Object.entries({ S: "String", N: "Number", B: "Binary" });
+export const keyTypes = Object.entries({ S: "String", N: "Number", B: "Binary" });
 const projections = Object.entries({
   ALL: "All attributes",
   KEYS_ONLY: "Keys only",
@@ -29,8 +29,8 @@ export function Keys({ partition, sort, set }) {
   </div>`;
 }
 
-/** @param {{index: Index, set: (change: Partial<Index>) => void}} props */
-export function IndexFields({ index, set }) {
+/** @param {{index: Pick<Index, "name" | "projection" | "included">, set: (change: Partial<Index>) => void}} props */
+export function NameAndProjection({ index, set }) {
   return html`<div class="tables-pair">
       <${NameInput} label="Index name" value=${index.name} onValue=${(/** @type {string} */ name) => set({ name })} />
       <${Select} label="Projection" options=${projections} value=${index.projection}
@@ -40,7 +40,12 @@ export function IndexFields({ index, set }) {
       index.projection === "INCLUDE" &&
       html`<${Input} label="Projected attributes" hint="Separated by commas. The keys are always projected." required value=${index.included}
         onValue=${(/** @type {string} */ included) => set({ included })} />`
-    }
+    }`;
+}
+
+/** @param {{index: Index, set: (change: Partial<Index>) => void}} props */
+export function IndexFields({ index, set }) {
+  return html`<${NameAndProjection} index=${index} set=${set} />
     <${Keys} partition=${index.partition} sort=${index.sort} set=${set} />`;
 }
 
