@@ -15,7 +15,7 @@ var (
 		"README.md", "docs/global-tables.md", "docs/strong-tables.md", "docs/CONFLICTS.md", "docs/local-development.md",
 		"docs/backups.md", "docs/migration.md", "docs/import.md",
 		"docs/export.md", "docs/cloudwatch.md", "docs/auto-scaling.md", "docs/advise.md",
-		"docs/hot-keys.md", "docs/throttling.md", "docs/attribute-merge.md", "docs/bulk-put.md",
+		"docs/hot-keys.md", "docs/throttling.md", "docs/attribute-merge.md", "docs/vector-search.md", "docs/bulk-put.md",
 	}
 	operatorPages = []string{
 		"docs/machines.md", "docs/encryption.md", "docs/access-control.md", "docs/monitoring.md",
