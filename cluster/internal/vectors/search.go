@@ -28,8 +28,8 @@ const (
 	queueWaitKeys = 2048
 	// maxScanBytes bounds the items that one request reads in place of an index.
 	maxScanBytes = 16 << 20
-	// maxVerified ends a search that has enough results, but many candidates of the same distance.
-	maxVerified = 4096
+	// maxTies ends a search after so many items in a row that are exactly as near as its last result.
+	maxTies = 4096
 )
 
 // Query is a search of one index.
@@ -51,6 +51,8 @@ type Match struct {
 	Key   []byte
 	Item  item.Encoded
 	Score float64
+	// weight is what the item counts in a response, once fitting has computed that.
+	weight int
 }
 
 // request asks a node to search some of its peers.
@@ -103,6 +105,12 @@ func (s *Service) search(ctx context.Context, req request) (reply, error) {
 	s.activity.Add(1)
 	id := idOf(req.Table, &req.Index)
 	x := s.awaitQueue(ctx, id)
+	select {
+	case s.slots <- struct{}{}:
+		defer func() { <-s.slots }()
+	case <-ctx.Done():
+		return reply{}, ctx.Err()
+	}
 	sources, retired, err := s.sources(req)
 	if err != nil {
 		return reply{}, err
@@ -130,8 +138,8 @@ func (s *Service) search(ctx context.Context, req request) (reply, error) {
 		}
 		answer.covered = append(answer.covered, from.group)
 	}
-	answer.matches, err = c.results()
-	return answer, err
+	answer.matches = c.best[:min(fitting(c.best)+1, len(c.best))]
+	return answer, nil
 }
 
 // awaitQueue returns an index, or nil, once it has the changes that were queued at the call.
@@ -209,6 +217,7 @@ type collector struct {
 	metric        ann.Metric
 	order         func(a, b Match) int
 	best          []Match
+	ties          int
 	scratch       []float32
 	examinedBytes int64
 }
@@ -239,19 +248,17 @@ func (c *collector) searchIndex(ctx context.Context, x *derived, sources []sourc
 		q.Accept = func(key []byte) bool { return owner(key) != nil }
 	}
 	var readErr error
-	verified := 0
 	examined, err := x.open.index.Search(ctx, q, func(candidate ann.Candidate) (float64, bool) {
 		if from := owner(candidate.Key); from != nil {
 			var it item.Encoded
 			it, readErr = c.service.readItem(from.partition.Keyspace(), candidate.Key)
-			c.offer(candidate.Key, it, false)
-			verified++
+			c.offer(candidate.Key, it)
 		}
 		more := readErr == nil && ctx.Err() == nil
 		if len(c.best) < c.TopK {
 			return math.Inf(1), more
 		}
-		return c.metric.Distance(c.best[c.TopK-1].Score), more && verified < maxVerified
+		return c.metric.Distance(c.best[c.TopK-1].Score), more && c.ties < maxTies
 	})
 	c.examinedBytes += examined.Bytes
 	if storage.KindOf(err) == storage.Corrupt {
@@ -279,13 +286,13 @@ func coverAll(sources []source) bool {
 // scan offers all items of a source.
 func (c *collector) scan(ctx context.Context, from source) error {
 	return c.service.scanItems(from.partition.Keyspace(), from.keyRange, func(key []byte, it item.Encoded) (bool, error) {
-		c.offer(key, it, true)
+		c.offer(key, it)
 		return true, ctx.Err()
 	})
 }
 
-// offer keeps an item, which may be nil, if it matches and is among the best. It copies a borrowed one.
-func (c *collector) offer(key []byte, it item.Encoded, borrowed bool) {
+// offer keeps an item, which may be nil, if it matches and is among the best.
+func (c *collector) offer(key []byte, it item.Encoded) {
 	for wanted, _ := c.Equal.Fields(); wanted.Next(); {
 		if !bytes.Equal(index.Attribute(it, string(wanted.Name)), wanted.Value) {
 			return
@@ -295,38 +302,33 @@ func (c *collector) offer(key []byte, it item.Encoded, borrowed bool) {
 		return
 	}
 	c.examinedBytes += int64(4 * len(c.scratch))
-	m := Match{Key: key, Item: it, Score: c.metric.Score(c.Vector, c.scratch)}
+	m := Match{Key: key, Score: c.metric.Score(c.Vector, c.scratch)}
+	if c.ties++; len(c.best) < c.TopK || m.Score != c.best[c.TopK-1].Score {
+		c.ties = 0
+	}
 	at, _ := slices.BinarySearchFunc(c.best, m, c.order)
 	// An item that changes during the search may be proposed twice.
 	if at == c.TopK || slices.ContainsFunc(c.best, func(had Match) bool { return bytes.Equal(had.Key, key) }) {
 		return
 	}
-	if m.Key = bytes.Clone(key); borrowed {
-		m.Item = bytes.Clone(it)
-	}
+	m.Key, m.Item = bytes.Clone(key), c.project(it)
 	c.best = slices.Insert(c.best[:min(len(c.best), c.TopK-1)], at, m)
+	// The search fails if the item that makes the response too large is among the best of all nodes.
+	// Otherwise it does not need those after it, so only their scores are kept.
+	for i := fitting(c.best) + 1; i < len(c.best); i++ {
+		c.best[i].Item = nil
+	}
 }
 
-// results projects the best items. It drops those after the one that makes the response too large:
-// the search fails if that one is among the best of all nodes, and otherwise does not need them.
-func (c *collector) results() ([]Match, error) {
-	for i := range c.best {
-		fields, err := c.best[i].Item.Fields()
-		if err != nil {
-			return nil, err
+// project copies the requested attributes of an item, which was checked when it was written.
+func (c *collector) project(it item.Encoded) item.Encoded {
+	projected := item.Encode(item.Item{})
+	for fields, _ := it.Fields(); fields.Next(); {
+		if name := string(fields.Name); name != c.Omit && (c.Attributes == nil || slices.Contains(c.Attributes, name)) {
+			projected = item.AppendField(projected, fields.Name, fields.Value)
 		}
-		projected := item.Encode(item.Item{})
-		for fields.Next() {
-			if name := string(fields.Name); name != c.Omit && (c.Attributes == nil || slices.Contains(c.Attributes, name)) {
-				projected = item.AppendField(projected, fields.Name, fields.Value)
-			}
-		}
-		if err := fields.Err(); err != nil {
-			return nil, err
-		}
-		c.best[i].Item = projected
 	}
-	return c.best[:min(fitting(c.best)+1, len(c.best))], nil
+	return projected
 }
 
 // fitting returns how many of the first matches fit a response. An item counts at least half its
@@ -340,9 +342,13 @@ func fitting(matches []Match) int {
 		return len(matches) // no size is twice its encoding, and sizes take long to compute
 	}
 	total = 0
-	for i, m := range matches {
-		size, _ := m.Item.Size() // the item was checked when it was written
-		if total += max(size, len(m.Item)/2); total > limits.MaxVectorResultSize {
+	for i := range matches {
+		m := &matches[i]
+		if m.weight == 0 {
+			size, _ := m.Item.Size() // the item was checked when it was written
+			m.weight = max(size, len(m.Item)/2)
+		}
+		if total += m.weight; total > limits.MaxVectorResultSize {
 			return i
 		}
 	}

@@ -61,7 +61,7 @@ type Options struct {
 type Service struct {
 	opts  Options
 	cache *ann.Cache
-	// slots bounds the searches that run for other nodes.
+	// slots bounds the searches that run at once, and with that their memory.
 	slots chan struct{}
 	// activity counts commits and searches, which show clients that talk to other nodes.
 	activity atomic.Uint64

@@ -112,14 +112,7 @@ func (s *Service) ServeSearch(_ cluster.NodeID, _ cluster.GroupID, body []byte, 
 	s.tasks.Go(func() {
 		ctx, cancel := context.WithTimeout(s.opts.Stopping, timeout)
 		defer cancel()
-		var answer reply
-		var err error
-		select {
-		case s.slots <- struct{}{}:
-			answer, err = s.search(ctx, req)
-			<-s.slots
-		case <-ctx.Done():
-		}
+		answer, err := s.search(ctx, req)
 		if ctx.Err() != nil {
 			respond(nil, storage.Errorf(storage.Unavailable, "the vector search was not finished: %w", ctx.Err()))
 		} else if err != nil {
