@@ -9,7 +9,6 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/cluster/quota"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/region/api"
@@ -25,8 +24,9 @@ const (
 	maxOldImages = 64
 	// graceTime lets an interrupted round finish, so that its writes are counted and not repeated.
 	graceTime = 2 * time.Second
-	// A task without write units asks again after ratePoll, and tells the job that it is not stuck after rateReport.
-	ratePoll, rateReport = 25 * time.Millisecond, 5 * time.Second
+	// A task without write units asks again after ratePoll, and ends its step after rateWait, since
+	// other jobs get its slot only between steps.
+	ratePoll, rateWait = 25 * time.Millisecond, 2 * time.Second
 )
 
 // verdict is what has become of a record.
@@ -53,15 +53,15 @@ type entry struct {
 }
 
 // round sends some of the pending puts at once, reports those that were not written, and stores the
-// progress. If it could process nothing, refusal says why.
+// progress. If the table took none of the puts, refusal says why.
 func (t *task) round(ctx context.Context) (refusal, _ error) {
 	table, err := t.writableTable(ctx, t.spec)
 	if err != nil {
 		return nil, err
 	}
 	puts := t.choose(table)
-	charge, err := t.awaitUnits(ctx, puts)
-	if err != nil {
+	charge, err := t.awaitUnits(ctx, table, puts)
+	if charge == nil || err != nil {
 		return nil, err
 	}
 	ctx, cancel := withGrace(ctx)
@@ -118,7 +118,7 @@ func (t *task) choose(table *catalog.Table) (puts []*entry) {
 				continue
 			}
 			cmd.ReturnOnFailure = cmd.Condition != nil && t.spec.ReportConditions
-			e.cmd, e.table = cmd, table
+			e.cmd, e.table, e.verdict = cmd, table, undecided
 		}
 		if keys[string(e.cmd.Key)] {
 			continue
@@ -135,7 +135,8 @@ func (t *task) choose(table *catalog.Table) (puts []*entry) {
 }
 
 // awaitUnits takes the estimated cost of puts from the operation's token bucket, which all nodes share.
-func (t *task) awaitUnits(ctx context.Context, puts []*entry) (*quota.Charge, error) {
+// It returns no charge if that takes too long, or if the puts have to be checked against a changed table.
+func (t *task) awaitUnits(ctx context.Context, table *catalog.Table, puts []*entry) (*quota.Charge, error) {
 	charges := []quota.Charge{{Key: quota.Key{Table: t.jobs.JobID(t.id), Write: true}, Limit: quota.Limit{Rate: float64(t.spec.MaxWriteUnits)}}}
 	if t.spec.MaxWriteUnits == 0 || len(puts) == 0 {
 		return &charges[0], ctx.Err()
@@ -144,10 +145,10 @@ func (t *task) awaitUnits(ctx context.Context, puts []*entry) (*quota.Charge, er
 		size, _ := e.Item.Size() // the reader has checked the item
 		charges[0].Units += float64(item.WriteUnits(0, size))
 	}
-	for reported := time.Now(); ctx.Err() == nil && !t.buckets.Admit(charges); duty.Sleep(ctx, ratePoll) {
-		if time.Since(reported) >= rateReport {
-			_ = job.Pace(ctx) // fails only if ctx has ended
-			reported = time.Now()
+	for began := time.Now(); ctx.Err() == nil && !t.buckets.Admit(charges); {
+		duty.Sleep(ctx, ratePoll)
+		if current, _ := t.env.Node().Catalog().State().TableByID(table.ID); current != table || time.Since(began) >= rateWait {
+			return nil, ctx.Err()
 		}
 	}
 	return &charges[0], ctx.Err()

@@ -154,7 +154,7 @@ func (t *task) readBatch(ctx context.Context) error {
 	return nil
 }
 
-// advance repeats rounds until one has processed something.
+// advance repeats rounds while the table refuses all of their puts.
 func (t *task) advance(ctx context.Context) error {
 	backoff := duty.Backoff{Min: 25 * time.Millisecond, Max: time.Second}
 	for began, tries := time.Now(), 0; ; tries++ {
