@@ -10,7 +10,25 @@ const regions = await startRegions(["us-east-1", "eu-west-1"], { users: {} });
 const [us] = regions;
 // A name of the greatest length, without a place to break the line.
 const longName = "W".repeat(255);
-await Promise.all([us.createTable(longName), createOrders(regions).then(() => loseWrites(regions, [1, 2]))]);
+await Promise.all([
+  us.createTable(longName),
+  createProducts(),
+  createOrders(regions).then(() => loseWrites(regions, [1, 2])),
+]);
+
+async function createProducts() {
+  const index = {
+    IndexName: "similar",
+    VectorAttribute: { AttributeName: "embedding" },
+    Dimensions: 2,
+    DistanceFunction: "COSINE",
+    Projection: { ProjectionType: "ALL" },
+    SearchSchema: [{ AttributeName: "pk", SearchSchemaElementType: "INLINE_FILTER" }],
+  };
+  await us.createTable("products", { VectorIndexes: [index] });
+  const Item = { pk: { S: "kettle" }, embedding: { L: [{ N: "0.6" }, { N: "0.8" }] } };
+  await us.dynamodb("PutItem", { TableName: "products", Item });
+}
 
 const button = (page, name) => page.getByRole("button", { name, exact: typeof name === "string" });
 const panel = (page, name) => page.getByRole("region", { name, exact: true });
@@ -39,6 +57,26 @@ const views = [
     async (page) => {
       await openDialog(page, /^Open .*order-1003/);
       await button(page, "Add attribute").waitFor();
+    },
+  ],
+  [
+    "vectors",
+    "#/tables/products/vectors",
+    async (page) => {
+      await page.getByLabel("Vector", { exact: true }).fill("1, 0");
+      await eventually(async () => {
+        await button(page, "Search").click();
+        await panel(page, "Results").getByText("kettle").waitFor({ timeout: 2000 });
+        return true;
+      }, "the item to be indexed");
+    },
+  ],
+  [
+    "add-vector-index",
+    "#/tables/products/vectors",
+    async (page) => {
+      await openDialog(page, "Add vector index");
+      await button(page, "Add search attribute").click();
     },
   ],
   ["metrics", "#/tables/orders/metrics", (page) => page.locator("canvas").first().waitFor()],
@@ -161,7 +199,7 @@ test("sign-in, navigation, tabs and dialogs work by keyboard", async (t) => {
 
   await follow(link("Main", "Tables"), "Tables", "Shift+Tab");
   await follow(page.getByRole("link", { name: "orders", exact: true }), "Details");
-  for (const tab of ["Items", "Metrics", "Load", "Conflicts", "Streams", "Backups"]) {
+  for (const tab of ["Items", "Vectors", "Metrics", "Load", "Conflicts", "Streams", "Backups"]) {
     await follow(link("Table", tab), tab);
   }
 
