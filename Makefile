@@ -68,7 +68,7 @@ test-integration: ## long simulations, real processes, SDKs, a browser and conta
 
 # With one thread the detector still sees unsynchronized accesses, but cannot crash: see CONTRIBUTING.md.
 # The skipped tests repeat crash recovery, which takes minutes under the detector. `make soak` runs them.
-RACE      := cluster/host storage/engine cluster/raftlog cluster/transport cluster/group cluster/dispatch replication/link region/httpserve
+RACE      := cluster/host cluster/internal/vectors storage/engine cluster/raftlog cluster/transport cluster/group cluster/dispatch replication/link region/httpserve
 RACE_SKIP := ^Test(PowerLossAtAnyWrite|FlippedBits.*|HoleBetweenMemtables|DamageTo.*Store)$$
 test-race: ## the most concurrent packages under the race detector
 	CGO_ENABLED=1 GOMAXPROCS=1 $(TEST) -race -short -skip '$(RACE_SKIP)' -p $(TESTP) -timeout 20m $(addprefix ./,$(RACE))
