@@ -98,11 +98,11 @@ func New(c Config) (*Node, error) {
 	}
 	n := newNode(c, nil)
 	err := n.disk.Stopped(n.open())
-	if errors.Is(err, ErrRestart) && !n.fatalCalled.Load() {
-		// The damage is on record now, so this opens a stand-in.
+	for errors.Is(err, ErrRestart) && !n.fatalCalled.Load() {
+		// The damage is on record now, so this opens a stand-in, or retries a few times after a read error.
 		_ = n.closeParts() // damaged parts fail to close
 		n = newNode(c, n.lock)
-		err = n.open()
+		err = n.disk.Stopped(n.open())
 	}
 	if IsDiskFull(err) {
 		freeSpareSegments(n.log)
@@ -312,7 +312,8 @@ func (n *Node) openServices() error {
 // region's catalog and knows its time, or with ctx. A node of which the others are gone
 // starts with what it has: see package bootstrap.
 //
-// A node with damaged files returns ErrRestart once the region has agreed to replace its disk.
+// A node with damaged files returns ErrRestart once the region has agreed to replace its disk, or
+// once they pass verification.
 func (n *Node) Start(ctx context.Context) error { return n.disk.Stopped(n.start(ctx)) }
 
 func (n *Node) start(ctx context.Context) error {

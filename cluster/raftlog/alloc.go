@@ -147,18 +147,19 @@ func (a *allocator) prepare(number uint32, pause func()) (*segment, error) {
 	var err error
 	if spare := a.takeSpare(); spare != "" {
 		if err = l.fs.Rename(spare, seg.name); err == nil {
-			seg.file, err = l.fs.Open(seg.name)
+			seg.file, err = l.openFile(seg.name)
 		}
 	} else if seg.file, err = l.fs.Create(seg.name); err == nil {
-		if err = seg.file.Allocate(l.options.SegmentBytes, pause); err != nil {
-			seg.file.Close()
-			l.fs.Remove(seg.name) // its space is needed; if it stays, Open removes it
-		}
+		err = seg.file.Allocate(l.options.SegmentBytes, pause)
 	}
 	if err == nil {
 		err = l.fs.SyncDir(l.options.Dir)
 	}
 	if err != nil {
+		if seg.file != nil {
+			seg.file.Close()
+		}
+		l.fs.Remove(seg.name) // the next attempt needs its name and space; if it stays, Open removes it
 		return nil, diskFailed(err)
 	}
 	return seg, nil

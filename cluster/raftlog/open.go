@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/roundtabledb/roundtable/cluster/internal/ioretry"
 	"github.com/roundtabledb/roundtable/cluster/raftlog/record"
 	"github.com/roundtabledb/roundtable/storage"
 )
@@ -163,6 +164,10 @@ func (l *Log) create(old files) (uint32, error) {
 // writeIdentity writes the identity under its first name.
 func (l *Log) writeIdentity(replace bool) error {
 	if replace {
+		// Segments that outlived this file would look like a log that has lost its identity.
+		if err := l.fs.SyncDir(l.options.Dir); err != nil {
+			return err
+		}
 		if err := l.fs.Remove(l.path(identityNewName)); err != nil {
 			return err
 		}
@@ -187,7 +192,7 @@ func (l *Log) writeIdentity(replace bool) error {
 // readIdentity reads the salt, and whether entries are encrypted.
 func (l *Log) readIdentity() (salt uint64, sealed bool, err error) {
 	path := l.path(identityName)
-	f, err := l.fs.Open(path)
+	f, err := l.openFile(path)
 	if err != nil {
 		return 0, false, readFailed(path, err)
 	}
@@ -208,12 +213,12 @@ func (l *Log) readIdentity() (salt uint64, sealed bool, err error) {
 
 // readAll reads a file into b, which it may use again.
 func readAll(f File, b []byte) ([]byte, error) {
-	size, err := f.Size()
+	size, err := ioretry.Read(f.Size)
 	if err != nil {
 		return nil, err
 	}
 	b = slices.Grow(b[:0], int(size))[:size]
-	if n, err := f.ReadAt(b, 0); int64(n) < size {
+	if n, err := (retryReader{f}).ReadAt(b, 0); int64(n) < size {
 		return nil, cmp.Or(err, io.ErrUnexpectedEOF)
 	}
 	return b, nil

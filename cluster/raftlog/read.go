@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/roundtabledb/roundtable/cluster/internal/ioretry"
 	"github.com/roundtabledb/roundtable/cluster/raftlog/record"
 )
 
@@ -99,7 +100,7 @@ func (l *Log) readRecord(at location) ([]byte, record.Record, error) {
 		return nil, record.Record{}, inconsistent("segment %d is missing but still referenced", at.segment)
 	}
 	raw := make([]byte, at.size)
-	if _, err := seg.file.ReadAt(raw, int64(at.offset)); err != nil && !errors.Is(err, io.EOF) {
+	if _, err := (retryReader{seg.file}).ReadAt(raw, int64(at.offset)); err != nil && !errors.Is(err, io.EOF) {
 		return nil, record.Record{}, readFailed(seg.name, err)
 	}
 	r, size, err := record.Parse(raw, seg.seed)
@@ -110,4 +111,16 @@ func (l *Log) readRecord(at location) ([]byte, record.Record, error) {
 		return nil, record.Record{}, damaged(seg.name, "the record at byte %d: %w", at.offset, err)
 	}
 	return raw, r, nil
+}
+
+// retryReader repeats reads that fail with an I/O error.
+type retryReader struct{ file File }
+
+func (r retryReader) ReadAt(b []byte, at int64) (int, error) {
+	return ioretry.Read(func() (int, error) { return r.file.ReadAt(b, at) })
+}
+
+// openFile opens an existing file, and tries again after an I/O error.
+func (l *Log) openFile(path string) (File, error) {
+	return ioretry.Read(func() (File, error) { return l.fs.Open(path) })
 }

@@ -16,6 +16,7 @@ type recovery struct {
 	segments int         // begun so far
 	last     uint64      // number of the last frame; 0: none yet
 	tail     extent      // of the last frame
+	tailData []byte      // a second read could differ, if the page cache has dropped what a sync lost
 	at       [1]location // scratch
 	suspect  error       // why the log ends where it ends, should more of it follow
 	unused   []*segment
@@ -68,7 +69,7 @@ func (r *recovery) open(number uint32, last bool) error {
 	l := r.log
 	seg := &segment{number: number, name: l.path(segmentName(number)), seed: record.NewSeed(l.salt, number)}
 	var err error
-	if seg.file, err = l.fs.Open(seg.name); err != nil {
+	if seg.file, err = l.openFile(seg.name); err != nil {
 		return readFailed(seg.name, err)
 	}
 	begun, err := r.read(seg, last)
@@ -146,6 +147,7 @@ func (r *recovery) frames(seg *segment) error {
 	if r.tail.from == record.SegmentHeaderSize {
 		r.tail.from = 0
 	}
+	r.tailData = append(r.tailData[:0], r.buf[r.tail.from:r.tail.to]...)
 	seg.used = at
 	if later, found := record.LaterFrame(r.buf[at:], seg.seed, r.last+2); found {
 		return damaged(seg.name, "the frame at byte %d is unreadable, but the one at byte %d is not", at, at+int64(later))
@@ -279,11 +281,7 @@ func (r *recovery) complete() error {
 // a sync that failed, and still be in the memory of the operating system.
 func (r *recovery) secure() error {
 	l, c := r.log, &r.log.committer
-	last := make([]byte, r.tail.to-r.tail.from)
-	if _, err := c.segment.file.ReadAt(last, r.tail.from); err != nil {
-		return diskFailed(err)
-	}
-	if _, err := c.segment.file.WriteAt(last, r.tail.from); err != nil {
+	if _, err := c.segment.file.WriteAt(r.tailData, r.tail.from); err != nil {
 		return diskFailed(err)
 	}
 	if err := c.segment.file.Sync(); err != nil {
@@ -305,7 +303,7 @@ func (r *recovery) keepSpares(names []string) error {
 		names = append(names, segmentName(seg.number))
 	}
 	for _, name := range names {
-		f, err := l.fs.Open(l.path(name))
+		f, err := l.openFile(l.path(name))
 		if err != nil {
 			return diskFailed(err)
 		}

@@ -67,7 +67,7 @@ func (l *Log) verifySegment(ctx context.Context, seg *segment, progress func(byt
 	if used == 0 {
 		return nil
 	}
-	f, err := l.fs.Open(seg.name) // by name, because the open file may have been deleted
+	f, err := l.openFile(seg.name) // by name, because the open file may have been deleted
 	if err != nil {
 		return readFailed(seg.name, err)
 	}
@@ -76,7 +76,7 @@ func (l *Log) verifySegment(ctx context.Context, seg *segment, progress func(byt
 	if size, err := f.Size(); err == nil && size < l.shortest {
 		return damaged(seg.name, "the file was truncated to %d bytes", size)
 	}
-	in := bufio.NewReaderSize(io.NewSectionReader(f, 0, used), int(min(used, verifyStep)))
+	in := bufio.NewReaderSize(io.NewSectionReader(retryReader{f}, 0, used), int(min(used, verifyStep)))
 	b := make([]byte, record.SegmentHeaderSize)
 	if _, err := io.ReadFull(in, b); err != nil {
 		return readFailed(seg.name, err)

@@ -46,7 +46,7 @@ func LoadSealer(c *Options) (*seal.Sealer, error) {
 // key file's new content if the key has to be rotated.
 func ReadSealer(c *Options) (sealer *seal.Sealer, fresh []byte, err error) {
 	path := filepath.Join(c.Dir, encryptionFile)
-	text, err := os.ReadFile(path)
+	text, err := readBytes(path)
 	missing := errors.Is(err, os.ErrNotExist)
 	if missing {
 		if f, _ := ReadRecord(c.Dir); !f.Encrypted {
@@ -54,12 +54,12 @@ func ReadSealer(c *Options) (sealer *seal.Sealer, fresh []byte, err error) {
 		}
 	}
 	switch {
+	case err != nil && !missing:
+		return nil, nil, fmt.Errorf("read the encryption key file: %w", readFailed(path, err))
 	case len(c.Keys) == 0:
 		return nil, nil, errNoKey(c.Dir)
 	case missing:
 		return nil, nil, storage.Damaged(path, errMissing)
-	case err != nil:
-		return nil, nil, fmt.Errorf("read the encryption key file: %w", readFailed(path, err))
 	}
 	sealer, fresh, err = seal.Unlock(text, c.Keys)
 	if storage.KindOf(err) == storage.Corrupt {
@@ -148,7 +148,7 @@ func rotateEmbedded(c *Options) error {
 	}
 	for _, entry := range entries {
 		path := filepath.Join(root, entry.Name(), encryptionFile)
-		text, err := os.ReadFile(path)
+		text, err := readBytes(path)
 		if errors.Is(err, os.ErrNotExist) || entry.Type().IsRegular() {
 			continue
 		}

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"github.com/roundtabledb/roundtable/cluster/internal/ioretry"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -82,7 +83,7 @@ func withChecksum(members []byte) []byte {
 
 func readFile[T any](path string) (T, error) {
 	var content, none T
-	text, err := os.ReadFile(path)
+	text, err := readBytes(path)
 	if err != nil {
 		return none, readFailed(path, err)
 	}
@@ -104,6 +105,10 @@ func readFile[T any](path string) (T, error) {
 	return none, storage.Validationf("%s was written by a newer release: %v", path, err)
 }
 
+func readBytes(path string) ([]byte, error) {
+	return ioretry.Read(func() ([]byte, error) { return os.ReadFile(path) })
+}
+
 // readFailed reports an unreadable sector as damage. Other errors pass through.
 func readFailed(path string, err error) error {
 	if errors.Is(err, syscall.EIO) {
@@ -112,9 +117,9 @@ func readFailed(path string, err error) error {
 	return err
 }
 
-func exists(path string) bool {
+func exists(path string) (bool, error) {
 	_, err := os.Stat(path)
-	return err == nil
+	return err == nil, ignoreMissing(err)
 }
 
 // replaceFile writes a file atomically and durably.

@@ -3,6 +3,7 @@
 package datadir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -127,8 +128,12 @@ func NewIdentity(c *Options, f Record) (*Identity, error) {
 func ReadRecord(dir string) (Record, error) {
 	path := filepath.Join(dir, identityFile)
 	f, err := readFile[Record](path)
-	if errors.Is(err, os.ErrNotExist) && exists(filepath.Join(dir, StateDir, checkpointFile)) {
-		return f, storage.Damaged(path, errMissing)
+	if errors.Is(err, os.ErrNotExist) {
+		used, failure := exists(filepath.Join(dir, StateDir, checkpointFile))
+		if used {
+			return f, storage.Damaged(path, errMissing)
+		}
+		err = cmp.Or(failure, err)
 	}
 	if err != nil {
 		return f, fmt.Errorf("read the node's identity: %w", err)

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"syscall"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -51,6 +52,15 @@ type Repair struct {
 	Disk Record `json:"disk,omitzero"`
 	// Waited is set once a process has started in phase Waiting. Later ones verify the old files first.
 	Waited bool `json:"waited,omitempty"`
+	// ReadError says that the damage was a failed read, so the files may be intact.
+	ReadError bool `json:"readError,omitempty"`
+	// VerifyFirst makes the first start in phase Waiting verify the old files too.
+	VerifyFirst bool `json:"verifyFirst,omitempty"`
+	// Unverifiable says that no single file is at fault, so passing verification proves nothing.
+	Unverifiable bool `json:"unverifiable,omitempty"`
+	// Retries counts the recent returns to the old files. RetriedAt is the time of the last.
+	Retries   int       `json:"retries,omitempty"`
+	RetriedAt time.Time `json:"retriedAt,omitzero"`
 	// Kept says, in phase Replacing, that an earlier copy is set aside already.
 	Kept bool `json:"kept,omitempty"`
 	// Failures counts the rebuilds in a row that damage has interrupted.
@@ -107,13 +117,17 @@ func (r *Repair) Begin(old Record) {
 }
 
 // Admit records that the region has admitted the new disk, whose identity is now disk.
-func (r *Repair) Admit(c *Options, disk Record) {
-	r.Phase, r.Disk, r.Kept = Replacing, successor(disk, disk.Store), HasSetAside(c)
+func (r *Repairs) Admit(c *Options, disk Record) error {
+	kept, err := HasSetAside(c)
+	if err != nil {
+		return err
+	}
+	return r.Update(func(r *Repair) { r.Phase, r.Disk, r.Kept = Replacing, successor(disk, disk.Store), kept })
 }
 
 // Finish ends the repair.
 func (r *Repair) Finish() {
-	*r = Repair{Findings: slices.Clone(r.Findings)}
+	*r = Repair{Findings: slices.Clone(r.Findings), Retries: r.Retries, RetriedAt: r.RetriedAt}
 	for i := range r.Findings {
 		r.Findings[i].State = checkresult.Repaired
 	}
@@ -152,8 +166,9 @@ func places(c *Options) []place {
 	return []place{
 		{raftlog.OS(), filepath.Join(c.Dir, StateDir), regularFiles},
 		{logFS, logDir, raftlog.Files},
-		{raftlog.OS(), c.Dir, func(_ raftlog.FS, dir string) ([]string, error) {
-			return slices.DeleteFunc([]string{encryptionFile, identityFile}, func(name string) bool { return !exists(filepath.Join(dir, name)) }), nil
+		{raftlog.OS(), c.Dir, func(fs raftlog.FS, dir string) ([]string, error) {
+			names, err := fs.List(dir)
+			return slices.DeleteFunc(names, func(name string) bool { return name != encryptionFile && name != identityFile }), err
 		}},
 	}
 }
@@ -178,10 +193,11 @@ func ignoreMissing(err error) error {
 // CheckState refuses a disk that has run before, but whose state directory is empty.
 func CheckState(dir string, f Record) error {
 	state := filepath.Join(dir, StateDir)
-	if names, err := regularFiles(nil, state); err == nil && len(names) == 0 && len(f.Starts) > 0 {
+	names, err := regularFiles(nil, state)
+	if err == nil && len(names) == 0 && len(f.Starts) > 0 {
 		return storage.Damaged(state, errors.New("its files are missing"))
 	}
-	return nil
+	return err
 }
 
 // Replace carries out phase Replacing. It may be repeated after a crash. If an earlier copy is set aside
@@ -235,7 +251,7 @@ func (p place) setAside(discard bool) error {
 }
 
 // HasSetAside reports whether files of a replaced disk are left.
-func HasSetAside(c *Options) bool { return exists(filepath.Join(c.Dir, DamagedDir)) }
+func HasSetAside(c *Options) (bool, error) { return exists(filepath.Join(c.Dir, DamagedDir)) }
 
 // DeleteSetAside deletes the files of a replaced disk.
 func DeleteSetAside(c *Options) error {
@@ -243,7 +259,7 @@ func DeleteSetAside(c *Options) error {
 		aside := filepath.Join(p.dir, DamagedDir)
 		names, err := p.fs.List(aside)
 		for _, name := range names {
-			err = errors.Join(err, p.fs.Remove(filepath.Join(aside, name)))
+			err = errors.Join(err, ignoreMissing(p.fs.Remove(filepath.Join(aside, name))))
 		}
 		if err == nil {
 			err = errors.Join(ignoreMissing(p.fs.Remove(aside)), p.fs.SyncDir(p.dir))

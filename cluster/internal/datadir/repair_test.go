@@ -94,7 +94,8 @@ func TestReplaceCanBeRepeated(t *testing.T) {
 		r, err := LoadRepairs(o)
 		must(t, err)
 		admit := func(r *Repair) { r.Phase = Replacing }
-		must(t, r.Update(func(r *Repair) { r.Begin(old.Read()); r.Admit(o, r.Disk) }))
+		must(t, r.Update(func(r *Repair) { r.Begin(old.Read()) }))
+		must(t, r.Admit(o, r.Read().Disk))
 		steps := 0
 		log.Intercept(func(memfs.Op) error {
 			if steps++; steps > failAt {
@@ -114,7 +115,7 @@ func TestReplaceCanBeRepeated(t *testing.T) {
 		moved, _ := raftlog.Files(log, "log/damaged")
 		left, _ := log.List("log")
 		if kept.Store != old.Read().Store || now.Store == kept.Store || now.Store != r.Read().Disk.Store || len(moved) != 2 || len(left) != 1 ||
-			!exists(filepath.Join(o.Dir, "state/damaged/000001.sst")) || !exists(filepath.Join(o.Dir, "state/lost+found")) {
+			missing(filepath.Join(o.Dir, "state/damaged/000001.sst")) || missing(filepath.Join(o.Dir, "state/lost+found")) {
 			t.Fatalf("after a crash at step %d: kept %+v and %v, left %+v and %v", failAt, kept, moved, now, left)
 		}
 	}
@@ -131,4 +132,9 @@ func TestFindingsAreBounded(t *testing.T) {
 	if len(r.Findings) != maxFindings || r.Findings[0].Detail != string(rune('A'+maxFindings)) {
 		t.Errorf("got %+v", r.Findings)
 	}
+}
+
+func missing(path string) bool {
+	found, _ := exists(path)
+	return !found
 }

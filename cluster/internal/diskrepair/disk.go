@@ -7,6 +7,8 @@
 //     disk only if every group has a leader without the old one. Until then no file is touched.
 //  3. It restarts, sets the old files aside, and receives new peers. The old peers never vote again.
 //  4. It deletes the old files once all its peers have caught up.
+//
+// Until step 3, it returns to its files if they pass verification, as after a transient read error.
 package diskrepair
 
 import (
@@ -16,6 +18,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
@@ -109,7 +112,7 @@ func (d *Disk) Open() (err error) {
 			old, _ := datadir.ReadRecord(dir.Dir)
 			r.Begin(old)
 			r.Add(d.newFinding(damage, checkresult.Repairing))
-			r.Waited = true
+			r.Waited, r.ReadError = true, errors.Is(damage, syscall.EIO)
 		})
 	}
 	if err != nil {
@@ -127,14 +130,18 @@ func (d *Disk) Open() (err error) {
 // continueRepair does what the phase of a repair requires before the files are opened.
 func (d *Disk) continueRepair() error {
 	dir, r := d.dir, d.repairs.Read()
-	if dir.Recovering && !d.opts.MultiRegion && (r.Phase == datadir.Replacing || r.Phase == datadir.Rebuilding) {
+	incomplete := r.Phase == datadir.Replacing || r.Phase == datadir.Rebuilding || r.Failures > 0
+	if dir.Recovering && !d.opts.MultiRegion && incomplete {
 		return storage.Validationf("%s was damaged and has not been rebuilt completely: recover the region from a node whose files are intact. "+
 			"If there is none, delete %s to recover from the incomplete copy", dir.Dir, d.repairs.Path())
 	}
 	switch r.Phase {
 	case datadir.Waiting:
 		if dir.Recovering {
-			return d.retryFiles()
+			if err := d.verifyFiles("they were damaged before"); err != nil {
+				return err
+			}
+			return d.returnToFiles()
 		}
 		return d.retryOrWait()
 	case datadir.Replacing:
@@ -151,45 +158,11 @@ func (d *Disk) continueRepair() error {
 	return nil
 }
 
-// retryOrWait makes the node a stand-in. If it has been one before, it tries its files first.
-func (d *Disk) retryOrWait() error {
-	dir := d.dir
-	if _, err := d.repairs.NewDisk(dir); err != nil { // the node's names must be right
-		return err
-	}
-	if _, _, err := datadir.ReadSealer(dir); err != nil && storage.AsDamage(err) == nil { // and its key
-		return err
-	}
-	if !d.repairs.Read().Waited {
-		return d.becomeStandIn()
-	}
-	// If a supervisor kills this start for being slow, the next one skips the verification.
-	if err := d.repairs.Update(func(r *datadir.Repair) { r.Waited, r.Failures = false, 0 }); err != nil {
-		return err
-	}
-	if d.retryFiles() == nil {
-		return nil
-	}
-	return d.becomeStandIn()
-}
-
-// retryFiles goes back to the old files if they pass verification, as after a temporary fault.
-func (d *Disk) retryFiles() error {
-	if err := d.verifyFiles("they were damaged before"); err != nil {
-		return err
-	}
-	d.dir.Logger.Warn("the files are intact now; using them again")
-	return d.repairs.Update(func(r *datadir.Repair) { r.Phase = datadir.Retrying })
-}
-
 // verifyFiles checks all files before they are opened, and returns the first damage.
 func (d *Disk) verifyFiles(reason string) error {
 	d.dir.Logger.Info("verifying all files before the start", "reason", reason)
-	damage, err := verifyStopped(d.ctx, d.dir, func(int64) {})
-	if len(damage) > 0 {
-		return damage[0]
-	}
-	if err != nil {
+	err := d.firstDamage(d.ctx)
+	if err != nil && storage.AsDamage(err) == nil {
 		d.dir.Logger.Warn("failed to verify the files", "error", err)
 	}
 	return err
@@ -282,8 +255,14 @@ func (d *Disk) recordDamage(damage *storage.DamageError) error {
 		_ = d.EndRun() // the next write reports a failing disk
 	}
 	err := d.repairs.Update(func(r *datadir.Repair) {
+		if r.Phase != datadir.Retrying && finding.Time.Sub(r.RetriedAt) > retryWindow {
+			r.Retries = 0
+		}
 		r.Begin(old)
 		r.Add(finding)
+		r.ReadError = errors.Is(damage, syscall.EIO)
+		r.VerifyFirst = r.ReadError && r.Retries < maxQuickRetries
+		r.Unverifiable = damage.File == d.dir.Dir && !r.ReadError
 	})
 	if err != nil {
 		return errors.Join(storage.Damaged(damage.File, damage.Err), fmt.Errorf("record the damage: %w", err))

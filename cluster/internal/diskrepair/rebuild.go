@@ -109,8 +109,8 @@ func (b *Rebuild) complete(ctx context.Context) error {
 // makeRoom deletes the old files early. The region had a quorum without them when it admitted the new disk.
 func (d *Disk) makeRoom() error {
 	dir := d.dir
-	if !datadir.HasSetAside(dir) {
-		return nil
+	if found, err := datadir.HasSetAside(dir); !found {
+		return err
 	}
 	d.dir.Logger.Warn("deleting the damaged files before the rebuild is complete, because the disk has no room for two copies")
 	return datadir.DeleteSetAside(dir)

@@ -85,27 +85,32 @@ func (d *Disk) Damage() error {
 	return storage.Errorf(storage.Unavailable, "%s is damaged%s", d.lastFinding().File, what)
 }
 
-// AwaitOperator keeps a stand-in away from its region until it is restarted.
+// AwaitOperator keeps a stand-in away from its region until it is restarted or its files are intact.
 func (d *Disk) AwaitOperator(ctx context.Context) error {
 	d.block(fmt.Sprintf("%d rebuilds in a row were damaged too. Replace the storage device, or restart this node to try again.", d.repairs.Read().Failures))
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-d.ctx.Done():
-		return d.ctx.Err()
+	ctx, stop := d.untilIntact(ctx)
+	defer stop()
+	if <-ctx.Done(); errors.Is(context.Cause(ctx), errIntact) {
+		return d.restartWithFiles()
 	}
+	return context.Cause(ctx)
 }
 
-// AwaitReplacement returns ErrRestart once the region has admitted the new disk. A refusal does not stop
-// a stand-in, because its files may be the last copy, and a restart would change nothing.
+// AwaitReplacement returns ErrRestart once the region has admitted the new disk, or the old files are intact.
+// A refusal does not stop a stand-in, because its files may be the last copy, and a restart would change nothing.
 func (d *Disk) AwaitReplacement(ctx context.Context, join func(context.Context) (bool, error), refusals <-chan error) error {
 	d.dir.Logger.Warn("waiting for the region to replace this node's damaged disk", "file", d.lastFinding().File)
+	ctx, stop := d.untilIntact(ctx)
+	defer stop()
 	for start := time.Now(); ; {
 		attempt, cancel := context.WithTimeout(ctx, joinAttempt)
 		_, err := join(attempt)
 		cancel()
 		if err == nil {
 			break
+		}
+		if errors.Is(context.Cause(ctx), errIntact) {
+			return d.restartWithFiles()
 		}
 		if ctx.Err() != nil || d.ctx.Err() != nil {
 			return err
@@ -122,7 +127,7 @@ func (d *Disk) AwaitReplacement(ctx context.Context, join func(context.Context) 
 		}
 	}
 	d.remedy.Store(nil)
-	if err := d.repairs.Update(func(r *datadir.Repair) { r.Admit(d.dir, d.identity.Read()) }); err != nil {
+	if err := d.repairs.Admit(d.dir, d.identity.Read()); err != nil {
 		return err
 	}
 	return restartFor(d.lastFinding().File, errors.New("the region has admitted a new disk in its place"))
