@@ -3,7 +3,7 @@ package engine
 import (
 	"time"
 
-	"github.com/roundtabledb/roundtable/storage/engine/internal/badgercheck"
+	"github.com/roundtabledb/roundtable/storage/engine/internal/lsm"
 )
 
 const (
@@ -40,7 +40,7 @@ func (e *Engine) openCompactor() {
 		return
 	}
 	var err error
-	if e.reclaimer.compactor, err = badgercheck.NewCompactor(e.db); err != nil {
+	if e.reclaimer.compactor, err = lsm.NewCompactor(e.db); err != nil {
 		e.opts.Logger.Warn("writes and snapshots will be slower, and the disk space of deleted items will be freed only by later writes", "error", err)
 		return
 	}

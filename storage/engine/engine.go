@@ -64,7 +64,7 @@ import (
 	"github.com/dgraph-io/badger/v4"
 
 	"github.com/roundtabledb/roundtable/storage"
-	"github.com/roundtabledb/roundtable/storage/engine/internal/badgercheck"
+	"github.com/roundtabledb/roundtable/storage/engine/internal/lsm"
 	"github.com/roundtabledb/roundtable/storage/engine/valuelog"
 	"github.com/roundtabledb/roundtable/storage/limits"
 )
@@ -97,7 +97,7 @@ type Engine struct {
 	db   *badger.DB
 	// guard detects damage to SSTables, so every read of Badger goes through it. Compactions wait
 	// until guarded is closed before they finish.
-	guard   *badgercheck.Guard
+	guard   *lsm.Guard
 	guarded chan struct{}
 	// plan is what the memory budget and the machine came to.
 	plan plan
@@ -214,14 +214,14 @@ func Open(opts Options) (*Engine, error) {
 }
 
 // prepare checks the files before Badger changes any, and returns the checkpoint.
-func (e *Engine) prepare() (c covered, report badgercheck.Report, err error) {
+func (e *Engine) prepare() (c covered, report lsm.Report, err error) {
 	if e.opts.InMemory {
 		return c, report, nil
 	}
 	if err := os.MkdirAll(e.opts.Dir, 0o700); err != nil {
 		return c, report, err
 	}
-	unlock, err := badgercheck.Lock(e.opts.Dir)
+	unlock, err := lsm.Lock(e.opts.Dir)
 	if err != nil {
 		return c, report, err
 	}
@@ -252,7 +252,7 @@ func (e *Engine) openBadger() (err error) {
 		return err
 	}
 	if !e.opts.InMemory && !e.opts.IgnoreDamage {
-		if e.guard, err = badgercheck.Attach(e.db, failed); err != nil {
+		if e.guard, err = lsm.Attach(e.db, failed); err != nil {
 			return err // a compaction is blocked, so Badger cannot be closed
 		}
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/dgraph-io/badger/v4"
 
-	"github.com/roundtabledb/roundtable/storage/engine/internal/badgercheck"
+	"github.com/roundtabledb/roundtable/storage/engine/internal/lsm"
 )
 
 const (
@@ -54,7 +54,7 @@ func (e *Engine) Load(b *Batch) error {
 	switch err := e.ingest(&Batch{ops: small, buf: b.buf}); {
 	case err == nil:
 		return e.commitInParts(b, rest)
-	case errors.Is(err, errNotIngested), errors.Is(err, badgercheck.ErrBusy), errors.Is(err, badgercheck.ErrTooLarge):
+	case errors.Is(err, errNotIngested), errors.Is(err, lsm.ErrBusy), errors.Is(err, lsm.ErrTooLarge):
 		return e.commitInParts(b, b.ops)
 	case errors.Is(err, ErrClosed):
 		return err

@@ -15,7 +15,7 @@ import (
 	"github.com/dgraph-io/badger/v4/table"
 	"github.com/dgraph-io/badger/v4/y"
 
-	"github.com/roundtabledb/roundtable/storage/engine/internal/badgercheck"
+	"github.com/roundtabledb/roundtable/storage/engine/internal/lsm"
 )
 
 // loadKeys is how many values of 1 kB are enough for ingestion.
@@ -225,7 +225,7 @@ func TestWritesOnBothSidesDoNotRewriteALoad(t *testing.T) {
 func TestSplitOfWideTablesKeepsDeletionsAndEncryption(t *testing.T) {
 	var splits atomic.Int32
 	opts := Options{Dir: t.TempDir(), baseLevel: 1 << 20, Sealer: newSealer(t), compacts: func(id int) {
-		if id == badgercheck.CompactorID {
+		if id == lsm.CompactorID {
 			splits.Add(1)
 		}
 	}}

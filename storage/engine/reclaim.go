@@ -9,7 +9,7 @@ import (
 
 	"github.com/dgraph-io/badger/v4"
 
-	"github.com/roundtabledb/roundtable/storage/engine/internal/badgercheck"
+	"github.com/roundtabledb/roundtable/storage/engine/internal/lsm"
 )
 
 // reclaimer frees the disk space of deleted keys on a store that is idle or low on space. Badger
@@ -18,7 +18,7 @@ import (
 // A round writes out the memtable, merges level 0, and then moves each SSTable that has deletions
 // down, one at a time, until they vanish in the last level. Each checkpoint starts or resumes a round.
 type reclaimer struct {
-	compactor *badgercheck.Compactor // nil if there is none
+	compactor *lsm.Compactor // nil if there is none
 
 	// These belong to the flusher's goroutine. deleted is how many bytes were deleted since the last
 	// round began, inRound how many before, if that is unfinished, and saved is the value of
@@ -212,7 +212,7 @@ func (e *Engine) mergeTable(t badger.TableInfo, split map[string]bool) (changed 
 	}
 	limit := stepFiles * levels[t.Level+1].TargetFileSize
 	err = e.compactPaced(func() error { return r.compactor.MergeDown(t.Level, t.ID, min(limit, room)) })
-	if !errors.Is(err, badgercheck.ErrTooLarge) {
+	if !errors.Is(err, lsm.ErrTooLarge) {
 		return true, err
 	}
 	if keys := string(t.Left) + string(t.Right); size > int64(e.plan.badger.BlockSize) && !split[keys] {
@@ -235,7 +235,7 @@ func (e *Engine) compactPaced(compact func() error) error {
 	err := compact()
 	end()
 	e.wakeCompactions() // one may have waited for these SSTables
-	if errors.Is(err, badgercheck.ErrBusy) {
+	if errors.Is(err, lsm.ErrBusy) {
 		return errPostponed
 	}
 	select {

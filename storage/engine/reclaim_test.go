@@ -112,6 +112,6 @@ func TestBadgerIsTheVersionThatTheCompactorMirrors(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !strings.Contains(string(mod), "github.com/dgraph-io/badger/v4 v4.9.6\n") {
-		t.Error("compare badgercheck/compact.go with the new version of Badger, and update mirroredVersion and this test")
+		t.Error("compare lsm/compact.go with the new version of Badger, and update mirroredVersion and this test")
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/storage"
-	"github.com/roundtabledb/roundtable/storage/engine/internal/badgercheck"
+	"github.com/roundtabledb/roundtable/storage/engine/internal/lsm"
 )
 
 // Badger writes through mapped sparse files, and the process dies of SIGBUS if the disk cannot back a
@@ -103,7 +103,7 @@ func (e *Engine) largestTable() int64 {
 			size = max(size, levels[i].TargetFileSize)
 		}
 	}
-	if badgercheck.MergingLevel0(e.db) {
+	if lsm.MergingLevel0(e.db) {
 		size = max(size, levels[0].Size)
 	}
 	return size

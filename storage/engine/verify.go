@@ -12,7 +12,7 @@ import (
 	"slices"
 
 	"github.com/roundtabledb/roundtable/storage"
-	"github.com/roundtabledb/roundtable/storage/engine/internal/badgercheck"
+	"github.com/roundtabledb/roundtable/storage/engine/internal/lsm"
 	"github.com/roundtabledb/roundtable/storage/engine/valuelog"
 )
 
@@ -39,7 +39,7 @@ func (e *Engine) Verify(ctx context.Context, progress func(bytes int64)) error {
 	}))
 }
 
-func (e *Engine) verify(progress badgercheck.Progress) error {
+func (e *Engine) verify(progress lsm.Progress) error {
 	c, err := readCheckpoint(e.opts.Dir)
 	if errors.Is(err, fs.ErrNotExist) || storage.AsDamage(err) != nil {
 		// Only Open reads it, so the next checkpoint repairs it.
@@ -101,7 +101,7 @@ func checkPointer(files *valuelog.Sizes, stored []byte) error {
 }
 
 // verifyValues checks the durable records of the value log, and returns an error for each damaged file.
-func verifyValues(dir string, durable valuelog.Position, progress badgercheck.Progress) (damage []error, err error) {
+func verifyValues(dir string, durable valuelog.Position, progress lsm.Progress) (damage []error, err error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, err
@@ -114,7 +114,7 @@ func verifyValues(dir string, durable valuelog.Position, progress badgercheck.Pr
 		if number == 0 || number > durable.File {
 			continue
 		}
-		f, err := badgercheck.OpenFile(valuelog.PathOf(dir, number), progress)
+		f, err := lsm.OpenFile(valuelog.PathOf(dir, number), progress)
 		if err == nil {
 			length := f.Size
 			if number == durable.File {
@@ -148,7 +148,7 @@ func (e *Engine) Size() (size int64) {
 // VerifyDir is Verify for a store that is not open. It changes nothing, and reports each damaged
 // file. Only Dir and Sealer of the options matter. A missing or empty directory is a new store.
 func VerifyDir(ctx context.Context, opts Options, progress func(bytes int64)) (damage []error, err error) {
-	unlock, err := badgercheck.Lock(opts.Dir)
+	unlock, err := lsm.Lock(opts.Dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -188,7 +188,7 @@ type lostValue struct {
 	err     error
 }
 
-func (l *lostValues) find(e badgercheck.Entry) {
+func (l *lostValues) find(e lsm.Entry) {
 	if e.UserMeta != pointerMeta || e.Version < l.keys[string(e.Key)].version {
 		return
 	}
@@ -197,7 +197,7 @@ func (l *lostValues) find(e badgercheck.Entry) {
 	}
 }
 
-func (l *lostValues) excuse(e badgercheck.Entry) {
+func (l *lostValues) excuse(e lsm.Entry) {
 	if e.Version > l.keys[string(e.Key)].version {
 		delete(l.keys, string(e.Key))
 	}
@@ -216,25 +216,25 @@ func (l *lostValues) damage() (damage []error) {
 }
 
 // store describes Badger's part of the directory.
-func (o *Options) store(c covered) badgercheck.Store {
-	s := badgercheck.Store{Dir: o.Dir, Durable: c.ts}
+func (o *Options) store(c covered) lsm.Store {
+	s := lsm.Store{Dir: o.Dir, Durable: c.ts}
 	if o.Sealer != nil {
 		s.Key = o.Sealer.Derive("state")
 	}
 	return s
 }
 
-// inspect checks the checkpoint and Badger's files in a locked directory. See badgercheck.Store.Inspect.
+// inspect checks the checkpoint and Badger's files in a locked directory. See lsm.Store.Inspect.
 // visit, if not nil, sees only the entries that the checkpoint covers.
-func (o *Options) inspect(progress badgercheck.Progress, visit func(badgercheck.Entry)) (covered, badgercheck.Report, error) {
+func (o *Options) inspect(progress lsm.Progress, visit func(lsm.Entry)) (covered, lsm.Report, error) {
 	c, problem := readCheckpoint(o.Dir)
 	missing := errors.Is(problem, fs.ErrNotExist)
 	if problem != nil && !missing && storage.AsDamage(problem) == nil {
-		return c, badgercheck.Report{}, problem
+		return c, lsm.Report{}, problem
 	}
-	var durable func(badgercheck.Entry)
+	var durable func(lsm.Entry)
 	if visit != nil {
-		durable = func(e badgercheck.Entry) {
+		durable = func(e lsm.Entry) {
 			if e.Version <= c.ts {
 				visit(e)
 			}

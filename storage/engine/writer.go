@@ -7,7 +7,7 @@ import (
 
 	"github.com/dgraph-io/badger/v4"
 
-	"github.com/roundtabledb/roundtable/storage/engine/internal/badgercheck"
+	"github.com/roundtabledb/roundtable/storage/engine/internal/lsm"
 )
 
 const (
@@ -27,7 +27,7 @@ type writer struct {
 	tableBytes int
 
 	txn   *badger.Txn
-	table *badgercheck.TableBuilder
+	table *lsm.TableBuilder
 	bytes int
 }
 

@@ -1,4 +1,4 @@
-package badgercheck
+package lsm
 
 import (
 	"encoding/binary"
@@ -67,7 +67,7 @@ func memtablesOf(db *badger.DB) memtables {
 	active, full := walk(reflect.ValueOf(db), "mt"), walk(reflect.ValueOf(db), "imm")
 	list, _ := active.Type().Elem().FieldByName("sl")
 	if list.Type != reflect.TypeFor[*skl.Skiplist]() || full.Type() != reflect.SliceOf(active.Type()) {
-		panic("badgercheck: Badger's memtables have changed")
+		panic("lsm: Badger's memtables have changed")
 	}
 	return memtables{
 		mu: field[sync.RWMutex](db, "lock"), listOffset: list.Offset,
@@ -122,7 +122,7 @@ func field[T any](of any, path ...string) *T { return pointerTo[T](reflect.Value
 func pointerTo[T any](v reflect.Value, path ...string) *T {
 	v = walk(v, path...)
 	if v.Type() != reflect.TypeFor[T]() {
-		panic(fmt.Sprintf("badgercheck: Badger's field %v has type %v", path, v.Type()))
+		panic(fmt.Sprintf("lsm: Badger's field %v has type %v", path, v.Type()))
 	}
 	return (*T)(v.Addr().UnsafePointer())
 }
@@ -130,7 +130,7 @@ func pointerTo[T any](v reflect.Value, path ...string) *T {
 func walk(v reflect.Value, path ...string) reflect.Value {
 	for _, name := range path {
 		if v = reflect.Indirect(v).FieldByName(name); !v.IsValid() {
-			panic(fmt.Sprintf("badgercheck: Badger has no field %v", path))
+			panic(fmt.Sprintf("lsm: Badger has no field %v", path))
 		}
 	}
 	return v

@@ -1,4 +1,4 @@
-package badgercheck
+package lsm
 
 import (
 	"errors"

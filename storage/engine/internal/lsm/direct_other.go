@@ -1,5 +1,5 @@
 //go:build !linux
 
-package badgercheck
+package lsm
 
 const directIO = 0

@@ -1,4 +1,4 @@
-package badgercheck
+package lsm
 
 import (
 	"errors"
@@ -27,8 +27,8 @@ type Compactor struct {
 
 // Errors of a compaction that has not started.
 var (
-	ErrBusy     = errors.New("badgercheck: another compaction has the SSTables")
-	ErrTooLarge = errors.New("badgercheck: the compaction exceeds its limit")
+	ErrBusy     = errors.New("lsm: another compaction has the SSTables")
+	ErrTooLarge = errors.New("lsm: the compaction exceeds its limit")
 )
 
 // In Badger's log, scheduledID identifies the compactions of CompactNext, and CompactorID the others.
@@ -89,7 +89,7 @@ func NewCompactor(db *badger.DB) (*Compactor, error) {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, m := range info.Deps {
 			if m.Path == reflect.TypeFor[badger.DB]().PkgPath() && (m.Version != mirroredVersion || m.Replace != nil) {
-				return nil, fmt.Errorf("badgercheck: compactions require an unmodified Badger %s, and this program has %s", mirroredVersion, m.Version)
+				return nil, fmt.Errorf("lsm: compactions require an unmodified Badger %s, and this program has %s", mirroredVersion, m.Version)
 			}
 		}
 	}

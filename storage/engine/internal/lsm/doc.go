@@ -1,4 +1,4 @@
-// Package badgercheck detects damage to Badger's files, which Badger itself often hides.
+// Package lsm detects damage to Badger's files, which Badger itself often hides.
 //
 // Badger 4.9 drops the error of a block that it cannot read. A lookup then returns an older version,
 // an iterator skips the rest of the SSTable, and a compaction loses it. An SSTable's index and Bloom
@@ -11,4 +11,4 @@
 //
 // All other use of Badger's private parts is here too: a Guard looks keys up, and a Compactor runs
 // compactions and adds SSTables.
-package badgercheck
+package lsm
