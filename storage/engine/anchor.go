@@ -2,6 +2,8 @@ package engine
 
 import "bytes"
 
+// In a store in memory, Badger runs the compactions itself.
+//
 // Badger may bring back what was deleted. It merges young tables of level 0 among
 // themselves while an older one is on its way down, or is too large to take part, and
 // drops a deletion when no level below has a table whose keys are around it. The older

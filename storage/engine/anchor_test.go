@@ -3,10 +3,23 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 )
+
+// compactionLog calls writes before one of Badger's compactors writes an SSTable.
+type compactionLog struct {
+	badgerLog
+	writes func(compactor int)
+}
+
+func (l compactionLog) Debugf(f string, a ...any) {
+	if strings.HasPrefix(f, "[%d] LOG Compact. Added") {
+		l.writes(a[0].(int))
+	}
+}
 
 // What was deleted stays deleted when young tables are merged among themselves while
 // an older one that has it is on its way down, to where there is nothing yet.
@@ -21,13 +34,13 @@ func TestDeletedWhileAnOlderTableGoesDown(t *testing.T) {
 func mergeBeside(t *testing.T) (shown bool) {
 	first, goOn := -1, make(chan struct{})
 	merged := false
-	e, err := Open(Options{InMemory: true, memtable: 1 << 20, compacts: func(compactor int) {
+	e, err := Open(Options{InMemory: true, memtable: 1 << 20, badgerLog: compactionLog{badgerLog{discardLogger}, func(compactor int) {
 		if first < 0 {
 			first = compactor
 			<-goOn
 		}
 		merged = merged || compactor != first
-	}})
+	}}})
 	if err != nil {
 		t.Fatal(err)
 	}

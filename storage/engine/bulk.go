@@ -1,11 +1,5 @@
 package engine
 
-// bulkCommit is a batch that waits for the flusher.
-type bulkCommit struct {
-	batch *Batch
-	reply chan error
-}
-
 // CommitBulk is Commit for a large load. It writes straight to Badger, so it does not fill the delta
 // and make other commits wait. The caller must be the only user of the keys, and must not have
 // written them with Commit, whose values would hide these. ErrDiskFull says that nothing was written.
@@ -17,16 +11,11 @@ func (e *Engine) CommitBulk(b *Batch) error {
 		return err
 	}
 	defer e.release()
-	reply := make(chan error, 1)
-	e.flusher.bulk <- bulkCommit{b, reply}
-	return <-reply
+	return e.onFlusher(func() error { return e.writeBulk(b) })
 }
 
 // writeBulk runs on the flusher's goroutine, so a checkpoint covers all of a batch or none of it.
 func (e *Engine) writeBulk(b *Batch) error {
-	if err := e.failure(); err != nil {
-		return err
-	}
 	if err := e.roomFor(int64(b.Bytes())); err != nil {
 		return err
 	}

@@ -55,6 +55,18 @@ func (c *cache) init(limit int64) {
 	c.resize(limit)
 }
 
+// clear drops all values, and keeps out those that are being read.
+func (c *cache) clear() {
+	c.freezes.Add(1)
+	for i := range c.shards {
+		s := &c.shards[i]
+		s.mu.Lock()
+		clear(s.values)
+		s.bytes = 0
+		s.mu.Unlock()
+	}
+}
+
 // resize sets the limit and evicts what exceeds it.
 func (c *cache) resize(limit int64) {
 	for i := range c.shards {

@@ -56,15 +56,24 @@ func (e *Engine) Checkpoint() error {
 		return err
 	}
 	defer e.release()
-	reply := make(chan error, 1)
-	e.flusher.checkpoints <- reply // it runs for as long as somebody holds the engine
-	return <-reply
+	return e.onFlusher(e.checkpoint)
 }
 
-// checkpoint flushes, leaves a witness and syncs the value log, the active
-// memtable's log and every other one, for Badger's Sync leaves out those that wait to be
-// flushed. One that is gone meanwhile was flushed to a table, which Badger
-// synced before it removed the log.
+// forceCheckpoint makes a checkpoint with a new witness, even if nothing has changed.
+func (e *Engine) forceCheckpoint() error {
+	e.checkpointDue = true
+	return e.checkpoint()
+}
+
+// checkpointToTable makes a checkpoint whose witness is in a new SSTable.
+func (e *Engine) checkpointToTable() error {
+	if err := e.forceCheckpoint(); err != nil {
+		return err
+	}
+	return e.flushMemtable()
+}
+
+// checkpoint flushes, leaves a witness, and syncs the value log and the memtable's log.
 func (e *Engine) checkpoint() error {
 	if err := e.failure(); err != nil {
 		return err
@@ -86,8 +95,7 @@ func (e *Engine) checkpoint() error {
 	if e.reclaimer.update(tight) {
 		e.sweepDeleted()
 	}
-	lost := e.checkpointLost.Swap(false)
-	if !lost && e.durable == e.visible.Load() && !e.sweepDue() && !(tight && e.collector.wants()) && !e.reclaimDue(tight) {
+	if !e.checkpointDue && e.durable == e.visible.Load() && !e.sweepDue() && !(tight && e.collector.wants()) && !e.reclaimDue(tight) {
 		return nil
 	}
 	if err := e.sweep(tight); err != nil {
@@ -95,7 +103,7 @@ func (e *Engine) checkpoint() error {
 	}
 	// A new SSTable has a witness already. Another in the memtable would soon become an SSTable of one key.
 	durable := e.visible.Load()
-	if durable != e.flusher.lastTable || durable == e.durable || e.reclaimer.saved != e.reclaimer.pending() {
+	if e.checkpointDue || durable != e.flusher.lastTable || durable == e.durable || e.reclaimer.saved != e.reclaimer.pending() {
 		if durable, err = e.leaveWitness(); err != nil {
 			return err
 		}
@@ -111,7 +119,7 @@ func (e *Engine) checkpoint() error {
 	if err := e.timed(func() error { return writeCheckpoint(e.opts.Dir, covered{durable, values}, e.opts.Sync) }); err != nil {
 		return e.fail(&storage.Error{Op: "engine.Checkpoint", Message: "failed to write the checkpoint", Err: err})
 	}
-	e.durable = durable
+	e.durable, e.checkpointDue = durable, false
 	e.moveDiscard(durable)
 	err = e.removeValues()
 	e.valueBytes.Store(int64(e.values.Length()))
@@ -129,8 +137,10 @@ func (e *Engine) leaveWitness() (ts uint64, err error) {
 	ts = e.next
 	out := writer{engine: e}
 	defer out.discard()
-	out.begin()
-	if err = e.reclaimer.save(&out); err == nil {
+	if err = out.begin(); err == nil {
+		err = e.reclaimer.save(&out)
+	}
+	if err == nil {
 		err = out.commit()
 	}
 	if err != nil {
@@ -243,7 +253,6 @@ func (e *Engine) rollBack(durable, newest uint64) error {
 		return convert("engine.Open", err)
 	}
 	e.visible.Store(e.next - 1)
-	e.opts.Logger.Info("rolled the store back to its last checkpoint", "commits", newest-durable)
 	return e.checkpoint()
 }
 

@@ -1,18 +1,57 @@
 package engine
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
 	"time"
 
+	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/engine/internal/lsm"
 )
 
 const (
-	// maxWideSplits bounds how long splitWideTables holds up its caller.
-	maxWideSplits = 64
-	// compactionPoll is how soon a compaction starts that no commit has caused, as after Badger has
-	// written out a memtable.
+	// compactionPoll is how soon a compaction starts that no flush has caused.
 	compactionPoll = time.Second
+	// A failed compaction changes nothing, and is retried after a pause that doubles. More than
+	// compactionRetries failures in a row stop the engine, unless the disk is full.
+	compactionRetries = 4
+	// damagedLevel0 is how many times its limit level 0 may reach while damage holds up compactions.
+	damagedLevel0 = 4
 )
+
+// compactors is the goroutines that run the ordinary compactions of a store on disk.
+type compactors struct {
+	// ctx ends when the engine closes or fails, and cancels all compactions.
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+	// wakeups has a token when a compaction may have become due, and progress when one has ended.
+	wakeups, progress chan struct{}
+	done              sync.WaitGroup
+}
+
+func (c *compactors) init() {
+	c.ctx, c.cancel = context.WithCancelCause(context.Background())
+	c.wakeups, c.progress = make(chan struct{}, 1), make(chan struct{}, 1)
+}
+
+// sleep returns an error if the compactions are canceled first.
+func (c *compactors) sleep(d time.Duration) error {
+	select {
+	case <-time.After(d):
+	case <-c.ctx.Done():
+	}
+	return context.Cause(c.ctx)
+}
+
+// signal leaves a token in a channel, unless it has one.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
 
 // enlargeLevel0 lets level 0 collect about twice as much, because each of its merges rewrites the whole
 // base level. A small disk does not keep enough space free for so large a merge.
@@ -33,71 +72,88 @@ func (e *Engine) enlargeLevel0() {
 	p.badger = p.badger.WithNumLevelZeroTables(tables).WithNumLevelZeroTablesStall(max(16, 2*tables))
 }
 
-// openCompactor takes over compactions. Badger's compactors have run until now, because it cannot
-// open with a full level 0 otherwise.
-func (e *Engine) openCompactor() {
-	if e.opts.InMemory {
-		return
+func (e *Engine) treeOptions() lsm.Options {
+	return lsm.Options{
+		Sync: e.opts.Sync, Logger: e.opts.Logger, OldestRead: e.discarded.Load, Reserve: e.reserveTable,
+		Pace:    func(int64) error { return context.Cause(e.compactors.ctx) },
+		Damaged: func(path string) bool { return e.damaged.errorOf(path) != nil },
 	}
-	var err error
-	if e.reclaimer.compactor, err = lsm.NewCompactor(e.db); err != nil {
-		e.opts.Logger.Warn("writes and snapshots will be slower, and the disk space of deleted items will be freed only by later writes", "error", err)
-		return
-	}
-	e.reclaimer.compactor.TakeOver(e.runCompactions, e.splitWideTables)
 }
 
-func (e *Engine) runCompactions(stop <-chan struct{}) {
+func (e *Engine) runCompactions() {
+	c := &e.compactors
 	poll := time.NewTicker(compactionPoll)
 	defer poll.Stop()
-	for {
+	for c.ctx.Err() == nil {
+		if e.compactNext() {
+			signal(c.wakeups) // there may be work for two now
+			signal(c.progress)
+			continue
+		}
 		select {
-		case <-stop:
-			return
-		case <-e.compactionWakeups:
+		case <-c.ctx.Done():
+		case <-c.wakeups:
 		case <-poll.C:
 		}
-		for more := true; more; {
-			var err error
-			if more, err = e.reclaimer.compactor.CompactNext(); err != nil {
-				_ = e.fail(convert("engine.compact", err))
-				return
-			}
-			select {
-			case <-stop:
-				return
-			default:
-			}
-			if more {
-				e.wakeCompactions() // there may be work for two now
-			}
-		}
 	}
 }
 
-// wakeCompactions has a worker look for a compaction.
-func (e *Engine) wakeCompactions() {
-	select {
-	case e.compactionWakeups <- struct{}{}:
-	default:
-	}
+func (e *Engine) compactNext() (compacted bool) {
+	_ = e.retryCompaction(func() (err error) { // it has handled the error
+		compacted, err = e.tree.CompactNext()
+		return err
+	})
+	return compacted
 }
 
-// splitWideTables limits the size of later compactions. Badger puts the keys on both sides of a
-// partition without recent writes into one SSTable. Moving that down would rewrite the whole
-// partition in one step, which frees nothing until it ends and so can fill the disk for good.
-func (e *Engine) splitWideTables() {
-	<-e.guarded
-	for range maxWideSplits {
-		if e.reclaimer.compactor == nil || e.failed.Load() != nil {
-			return
+// retryCompaction repeats a compaction after errors of the disk, and stops the engine if they persist.
+func (e *Engine) retryCompaction(compact func() error) error {
+	for failures := 0; ; failures++ {
+		err := e.failIfUnsafe(e.observe(compact()))
+		if err == nil || e.compactors.ctx.Err() != nil || storage.AsDamage(err) != nil || errors.Is(err, lsm.ErrBusy) || errors.Is(err, lsm.ErrTooLarge) {
+			return err
 		}
-		more, err := e.reclaimer.compactor.SplitWide(stepFiles, e.spareRoom())
+		pause := compactionPoll << min(failures, compactionRetries)
+		if !isDiskFull(err) && failures >= compactionRetries {
+			return e.fail(&storage.Error{Op: "engine", Message: "compaction failed", Err: err})
+		}
+		e.opts.Logger.Warn("a compaction failed and changed nothing; will retry", "error", err, "after", pause)
+		if isDiskFull(err) {
+			err = e.starve(pause)
+		} else {
+			err = e.compactors.sleep(pause)
+		}
 		if err != nil {
-			_ = e.fail(convert("engine.split", err))
-		}
-		if !more {
-			return
+			return err
 		}
 	}
+}
+
+// failIfUnsafe stops the engine if err leaves the state of its files unknown. It returns err.
+func (e *Engine) failIfUnsafe(err error) error {
+	if errors.Is(err, lsm.ErrCommitUnknown) || errors.Is(err, lsm.ErrKeyRegistry) {
+		_ = e.fail(&storage.Error{Op: "engine", Message: "the data disk failed", Err: err})
+	}
+	return err
+}
+
+// awaitLevel0 waits while level 0 is full. Opening and closing do not wait, because no compactions run then.
+func (e *Engine) awaitLevel0() error {
+	for limit := e.plan.badger.NumLevelZeroTablesStall; e.opened; {
+		tables, damage := e.db.Levels()[0].NumTables, e.damaged.tableError()
+		switch {
+		case damage != nil && tables >= damagedLevel0*limit:
+			return fmt.Errorf("level 0 is full and cannot be compacted: %w", damage)
+		case damage != nil, tables < limit: // the repair needs a checkpoint
+			return nil
+		}
+		select {
+		case <-e.compactors.progress:
+		case <-e.compactors.ctx.Done():
+			return e.failure()
+		case <-e.opts.Stopping:
+			return nil
+		}
+	}
+	return nil
 }

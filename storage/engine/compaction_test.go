@@ -1,7 +1,13 @@
 package engine
 
 import (
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -38,4 +44,59 @@ func TestBusyQueueDoesNotGrow(t *testing.T) {
 			t.Errorf("%d MB of live data take %d MB", live*valueBytes/1_000_000, size/1_000_000)
 		}
 	})
+}
+
+func TestFailedCompactionIsRetried(t *testing.T) {
+	for name, c := range map[string]struct {
+		cause    error
+		failures int32
+		fatal    bool
+	}{
+		"one error":        {syscall.EIO, 1, false},
+		"persistent error": {syscall.EIO, 50, true},
+		"full disk":        {syscall.ENOSPC, 50, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			synctest.Test(t, func(t *testing.T) {
+				var failures atomic.Int32
+				begin := make(chan struct{})
+				e := openOn(t, newDisk(1<<40), Options{
+					Dir: dir, largeDelta: 1, baseLevel: 1 << 20, compacts: func() { <-begin }, Fatal: func(error) {},
+					Sync: func(path string) error {
+						if strings.HasSuffix(path, ".sst") && failures.Add(-1) >= 0 {
+							return c.cause
+						}
+						return nil
+					},
+				})
+				putRange(t, e, "a", 100)
+				putRange(t, e, "b", 100)
+				failures.Store(c.failures)
+				close(begin)
+				time.Sleep(time.Hour)
+				if err := e.Checkpoint(); c.fatal != errors.Is(err, c.cause) || c.fatal != (e.db.Levels()[0].NumTables > 0) {
+					t.Errorf("Checkpoint = %v, with the levels %+v", err, e.db.Levels())
+				}
+				mustClose(t, e)
+				checkKeys(t, open(t, Options{Dir: dir}), 200)
+			})
+		})
+	}
+}
+
+// A log outlives its flush if its removal fails, or is not durable.
+func TestFlushedMemtableLogIsNotReplayed(t *testing.T) {
+	dir := t.TempDir()
+	e := open(t, Options{Dir: dir})
+	putRange(t, e, "k", 10)
+	stale := logs(t, dir)["00001.mem"]
+	deleteRange(t, e, "k", 9)
+	if err := errors.Join(e.onFlusher(e.checkpointToTable), e.tree.MergeLevel0(), e.Close()); err != nil || len(stale) == 0 {
+		t.Fatalf("%v, with a log of %d bytes", err, len(stale))
+	}
+	if err := os.WriteFile(filepath.Join(dir, "00001.mem"), stale, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	checkKeys(t, open(t, Options{Dir: dir}), 1)
 }

@@ -16,6 +16,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/seal"
@@ -315,7 +316,6 @@ func TestDamageToOpenStore(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			e.awaitTable(e.durable)
 			f.read(t, e)
 			damage(opts.Dir)
 			wrong, failed := f.read(t, e)
@@ -362,7 +362,7 @@ func TestCompactionKeepsDamagedTable(t *testing.T) {
 	plainAndEncrypted(t, func(t *testing.T, f *damageFixture) {
 		opts, _ := f.copy(t)
 		fatal := make(chan error, 1)
-		opts.Fatal, opts.abandonAfter = func(err error) { fatal <- err }, 1
+		opts.Fatal, opts.abandonAfter = func(err error) { fatal <- err }, time.Hour
 		e, err := Open(opts)
 		if err != nil {
 			t.Fatal(err)
@@ -383,8 +383,9 @@ func TestCompactionKeepsDamagedTable(t *testing.T) {
 		if wrong, failed := f.read(t, e); wrong+failed > 0 {
 			t.Errorf("with the bit restored, %d reads are wrong and %d fail", wrong, failed)
 		}
-		if e.Close() == nil {
-			t.Error("the compaction has ended")
+		mustClose(t, e)
+		if wrong, failed := f.read(t, open(t, opts)); wrong+failed > 0 {
+			t.Errorf("after a restart, %d reads are wrong and %d fail", wrong, failed)
 		}
 	})
 }

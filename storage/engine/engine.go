@@ -42,13 +42,13 @@
 // Memory is bounded: while a delta is flushed and the next one is full, Commit
 // waits. An open View keeps what it sees of the deltas.
 //
-// An error of the disk is fatal, in a flush as elsewhere: it is reported once
+// A compaction that fails is retried. Any other failed write is fatal: it is reported once
 // through Options.Fatal, and every later call that writes returns it. A full disk is
 // not: what is committed stays in memory, as far as there is some, until there is room,
 // and reads go on. Space says long before that it is time to write less.
 //
 // A damaged file never causes a wrong result. Open or the read that meets it returns a
-// storage.DamageError, and that is fatal too.
+// storage.DamageError, which is fatal too unless the owner repairs it: see Options.Damaged.
 package engine
 
 import (
@@ -95,10 +95,12 @@ const (
 type Engine struct {
 	opts Options
 	db   *badger.DB
-	// guard detects damage to SSTables, so every read of Badger goes through it. Compactions wait
-	// until guarded is closed before they finish.
-	guard   *lsm.Guard
-	guarded chan struct{}
+	// guard detects damage to SSTables, so every read of Badger goes through it. tree writes them. Both
+	// are nil for a store in memory.
+	guard *lsm.Guard
+	tree  *lsm.Tree
+	// opened is set at the end of Open, before the engine's goroutines start.
+	opened bool
 	// plan is what the memory budget and the machine came to.
 	plan plan
 	// sharedReserve is the disk reserve of the other stores on the same disk.
@@ -136,12 +138,14 @@ type Engine struct {
 	// discarded is the timestamp up to which Badger may drop versions that a
 	// newer one, also up to it, has replaced.
 	discarded atomic.Uint64
-	// checkpointLost forces the next checkpoint, even if nothing has changed.
-	checkpointLost atomic.Bool
 	// ingesting admits one ingestion at a time, which bounds their memory.
-	ingesting chan struct{}
-	// compactionWakeups has a token when a compaction may have become due.
-	compactionWakeups chan struct{}
+	ingesting  chan struct{}
+	compactors compactors
+
+	// repairing admits one repair of the damaged files at a time. discards is the end of their list.
+	damaged   damagedFiles
+	repairing chan struct{}
+	discards  atomic.Pointer[discard]
 
 	// What follows belongs to the flusher's goroutine. next and durable are the
 	// timestamps of the next transaction and of the last checkpoint.
@@ -151,6 +155,8 @@ type Engine struct {
 	collector collector
 	anchor    anchor
 	reclaimer reclaimer
+	// checkpointDue forces the next checkpoint, even if nothing has changed.
+	checkpointDue bool
 
 	// failed is the first fatal error, and broken is closed once there is one.
 	failed  atomic.Pointer[error]
@@ -168,17 +174,16 @@ func Open(opts Options) (*Engine, error) {
 	if err := opts.ensureDefaults(); err != nil {
 		return nil, err
 	}
-	e := &Engine{opts: opts, plan: opts.plan(), idle: make(chan struct{}, 1), broken: make(chan struct{}), guarded: make(chan struct{})}
-	e.ingesting, e.compactionWakeups = make(chan struct{}, 1), make(chan struct{}, 1)
+	e := &Engine{opts: opts, plan: opts.plan(), idle: make(chan struct{}, 1), broken: make(chan struct{})}
+	e.ingesting, e.repairing = make(chan struct{}, 1), make(chan struct{}, 1)
+	e.discards.Store(new(discard))
+	e.compactors.init()
 	e.initStall()
 	e.mu.active = newDelta(0)
 	e.room = sync.NewCond(&e.mu)
 	e.views.open = make(map[uint64]int)
 	e.cache.init(e.plan.cache)
 	covered, report, err := e.prepare()
-	if err == nil {
-		err = e.roomToOpen()
-	}
 	if err == nil {
 		e.enlargeLevel0()
 		err = e.openBadger()
@@ -187,10 +192,6 @@ func Open(opts Options) (*Engine, error) {
 		return nil, convert("engine.Open", err)
 	}
 	durable := covered.ts
-	if report.Complete < report.Newest {
-		// A power cut has left a gap in the logs. Below the next checkpoint it would be damage.
-		e.awaitTable(e.db.MaxVersion())
-	}
 	// The newest version may be older than the checkpoint: compaction drops
 	// deletions, their timestamps with them.
 	newest := max(e.db.MaxVersion(), durable)
@@ -207,16 +208,26 @@ func Open(opts Options) (*Engine, error) {
 		err = e.rollBack(durable, newest)
 	}
 	if err != nil {
-		return nil, errors.Join(err, e.unlessStarved(e.closeStores))
+		return nil, errors.Join(err, e.closeStores())
 	}
+	if report.Newest > durable {
+		e.opts.Logger.Info("rolled the store back to its last checkpoint", "commits", report.Newest-durable)
+	}
+	e.opened = true
 	e.startFlusher()
+	for range e.plan.compactors {
+		e.compactors.done.Go(e.runCompactions)
+	}
 	return e, nil
 }
 
-// prepare checks the files before Badger changes any, and returns the checkpoint.
+// prepare checks the files before it changes any, recovers the memtables, and returns the checkpoint.
 func (e *Engine) prepare() (c covered, report lsm.Report, err error) {
 	if e.opts.InMemory {
 		return c, report, nil
+	}
+	if err := lsm.CheckVersion(); err != nil {
+		return c, report, err
 	}
 	if err := os.MkdirAll(e.opts.Dir, 0o700); err != nil {
 		return c, report, err
@@ -235,45 +246,42 @@ func (e *Engine) prepare() (c covered, report lsm.Report, err error) {
 	if err := valuelog.NewSizes(e.opts.Dir).CheckLength(c.values); err != nil {
 		return c, report, err
 	}
+	if err := e.roomToOpen(); err != nil {
+		return c, report, err
+	}
 	if c.ts == 0 { // from here on, a missing checkpoint is damage
-		err = writeCheckpoint(e.opts.Dir, c, syncPath)
-	}
-	return c, report, errors.Join(err, e.opts.store(c).RemoveUnused())
-}
-
-// openBadger opens Badger and attaches the guard.
-func (e *Engine) openBadger() (err error) {
-	failed := func(err error) { _ = e.fail(err) }
-	e.db, err = badger.OpenManaged(e.plan.badger.WithLogger(badgerLog{
-		to: e.opts.Logger, failed: failed, writes: e.beforeTable, reserves: e.reserveTable, finishes: func() { <-e.guarded },
-		done: e.splitWideTables,
-	}))
-	if err != nil {
-		return err
-	}
-	if !e.opts.InMemory && !e.opts.IgnoreDamage {
-		if e.guard, err = lsm.Attach(e.db, failed); err != nil {
-			return err // a compaction is blocked, so Badger cannot be closed
+		if err := writeCheckpoint(e.opts.Dir, c, syncPath); err != nil {
+			return c, report, err
 		}
 	}
-	e.openCompactor()
-	close(e.guarded)
-	if failed := e.failed.Load(); failed != nil {
-		return errors.Join(*failed, e.closeStores())
+	return c, report, e.opts.store(c).Recover(report, e.plan.badger, syncPath)
+}
+
+// openBadger opens Badger, attaches the guard, and takes over the SSTables.
+func (e *Engine) openBadger() (err error) {
+	if e.db, err = badger.OpenManaged(e.plan.badger.WithLogger(e.opts.badgerLog)); err != nil || e.opts.InMemory {
+		return err
+	}
+	if !e.opts.IgnoreDamage {
+		e.guard = lsm.Attach(e.db, e.observe)
+	}
+	e.tree = lsm.NewTree(e.db, e.guard, e.treeOptions())
+	if err := e.tree.VerifyManifest(); err != nil { // Badger may skip an SSTable that it cannot read
+		return errors.Join(err, e.closeStores())
 	}
 	return nil
 }
 
-// Close checkpoints and closes the store, after it has waited for open views. If the
-// disk has failed, or fails now, there are goroutines of Badger that never end. Close
-// leaves them behind, and returns an error: the process must end. On a full disk it
-// returns ErrDiskFull, and may finish closing in the background once there is space.
+// Close cancels the compactions, waits for open views, makes a checkpoint and closes the store. On a
+// full disk it skips the checkpoint, and returns ErrDiskFull. If the disk hangs, it leaves goroutines
+// behind and returns an error: the process must end.
 func (e *Engine) Close() error {
 	if e.closing.Swap(true) {
 		return ErrClosed
 	}
+	e.compactors.cancel(ErrClosed)
 	done := make(chan error, 1)
-	go func() { done <- e.unlessStarved(e.close) }()
+	go func() { done <- e.close() }()
 	select {
 	case err := <-done:
 		return err
@@ -291,6 +299,7 @@ func (e *Engine) close() error {
 	for e.refs.Load() > 0 {
 		<-e.idle
 	}
+	e.compactors.done.Wait() // their unfinished output may take the space of the checkpoint
 	close(e.flusher.stop)
 	<-e.flusher.done
 	e.reclaimer.done.Wait()
@@ -299,8 +308,11 @@ func (e *Engine) close() error {
 }
 
 func (e *Engine) closeStores() error {
-	e.awaitSpace("closing the store", e.memtableBytes())
-	err := e.timed(e.db.Close)
+	closeBadger := e.db.Close
+	if e.tree != nil {
+		closeBadger = e.tree.Close
+	}
+	err := e.timed(closeBadger)
 	if e.values != nil {
 		err = errors.Join(err, e.values.Close())
 	}
@@ -412,8 +424,11 @@ func (e *Engine) findInDeltas(key []byte) (value []byte, freezes uint64, err err
 // read returns a copy of the value that Badger has of key, which is not nil.
 func (e *Engine) read(key []byte) ([]byte, error) {
 	for {
-		ts := e.visible.Load()
+		ts, discards := e.visible.Load(), e.discards.Load()
 		value, err := e.get(ts, key)
+		if lost := discards.check(key, nil); lost != nil {
+			return nil, lost
+		}
 		// Not even the time it takes to register a view is spent: if discarding
 		// overtook ts meanwhile, the version looked for, or the file of its value,
 		// may have gone.
@@ -483,10 +498,7 @@ func (e *Engine) acquire() error {
 
 func (e *Engine) release() {
 	if e.refs.Add(-1) == 0 && e.closing.Load() {
-		select {
-		case e.idle <- struct{}{}:
-		default:
-		}
+		signal(e.idle)
 	}
 }
 
@@ -497,6 +509,7 @@ func (e *Engine) fail(err error) error {
 		e.room.Broadcast()
 		e.mu.Unlock()
 		close(e.broken)
+		e.compactors.cancel(err)
 		e.opts.Fatal(err)
 		return err
 	}
@@ -521,9 +534,8 @@ func (e *Engine) moveDiscard(ts uint64) {
 	if ts > e.discarded.Load() {
 		e.discarded.Store(ts)
 	}
-	if e.anchor.holds(e) {
+	if e.opts.InMemory && e.anchor.holds(e) {
 		e.db.SetDiscardTs(e.discarded.Load())
-		e.reclaimer.discardable.Store(e.discarded.Load())
 	}
 }
 

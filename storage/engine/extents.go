@@ -22,7 +22,11 @@ func (e *Engine) Extents(lo, hi []byte) ([]Extent, error) {
 	}
 	defer e.release()
 	var found []Extent
-	for _, t := range e.db.Tables() {
+	tables := e.db.Tables
+	if e.tree != nil {
+		tables = e.tree.Tables
+	}
+	for _, t := range tables() {
 		first, last := t.Left[:len(t.Left)-versionBytes], t.Right[:len(t.Right)-versionBytes]
 		if bytes.Compare(first, lo) >= 0 && bytes.Compare(last, hi) < 0 {
 			found = append(found, Extent{Key: bytes.Clone(first), Bytes: int64(t.OnDiskSize)})

@@ -7,123 +7,32 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/dgraph-io/ristretto/v2/z"
-
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/watchdog"
 )
 
-// badgerLog is what Badger logs to. What it calls an error is one of the disk that
-// it tells nobody else of: it tries again for ever to write a memtable out, and leaves
-// a damaged table out when it opens. So each stops the engine. Information is about
-// Badger's insides and of interest to a developer only.
-type badgerLog struct {
-	to *slog.Logger
-	// failed is told of an error, writes that a compaction is about to write a table.
-	failed func(error)
-	writes func(compactor int)
-	// reserves, if set, is told after writes unless the table is empty. It may block.
-	reserves func()
-	// finishes, if set, is told that a compaction has read its input. It may block.
-	finishes func()
-	// done, if set, is told that a compaction has installed its output and still holds its range.
-	done func()
-}
+// badgerLog passes Badger's messages on. The engine sees every error that matters itself.
+type badgerLog struct{ to *slog.Logger }
 
-// Errorf stops the engine.
-func (l badgerLog) Errorf(f string, a ...any) {
-	text := line(f, a)
-	l.to.Error("badger: " + text)
-	l.failed(&storage.Error{Op: "engine", Message: "the data disk failed", Err: errors.New(text)})
-}
+func (l badgerLog) Errorf(f string, a ...any) { l.log(slog.LevelError, f, a) }
 
-// Warningf stops the engine when a compaction has failed: Badger tries it again
-// every 50 ms, and takes no more writes in the end.
-func (l badgerLog) Warningf(f string, a ...any) {
-	if slices.ContainsFunc(cacheTalk[:], func(s string) bool { return strings.Contains(f, s) }) {
-		l.Infof(f, a...)
-		return
-	}
-	text := line(f, a)
-	l.to.Warn("badger: " + text)
-	if strings.HasPrefix(f, compactionFailed) {
-		l.failed(&storage.Error{Op: "engine", Message: "compaction failed", Err: errors.New(text)})
-	}
-}
+// Warningf is for developers: Badger warns about the hit rate of a block cache that is not meant to hit.
+func (l badgerLog) Warningf(f string, a ...any) { l.log(slog.LevelDebug, f, a) }
 
-// Infof is for developers.
-func (l badgerLog) Infof(f string, a ...any) {
-	if l.to.Enabled(context.Background(), slog.LevelDebug) {
-		l.to.Debug("badger: " + line(f, a))
-	}
-}
+func (l badgerLog) Infof(f string, a ...any) { l.log(slog.LevelDebug, f, a) }
 
 // Debugf drops what Badger says about every single write.
-func (l badgerLog) Debugf(f string, a ...any) {
-	if strings.HasPrefix(f, compactionWrites) {
-		compactor, _ := a[0].(int)
-		l.writes(compactor)
-		if keys, _ := a[1].(uint64); keys > 0 && l.reserves != nil {
-			l.reserves()
-		}
-	}
-	if strings.HasPrefix(f, compactionFinishes) && l.finishes != nil {
-		l.finishes()
-	}
-	if f == compactionDone && l.done != nil {
-		l.done()
-	}
-}
+func (badgerLog) Debugf(string, ...any) {}
 
-// What Badger says when a compaction has failed, is about to write a table, has read its
-// input, or is done. Tests notice if a new version of it says something else.
-const (
-	compactionFailed   = "[Compactor: %d] LOG Compact FAILED"
-	compactionWrites   = "[%d] LOG Compact. Added"
-	compactionFinishes = "Discard stats:"
-	compactionDone     = "[Compactor: %d] Compaction for level: %d DONE"
-)
-
-// cacheTalk is in what Badger says of a cache of blocks that were read once, as by a scan.
-var cacheTalk = [...]string{"might be too small", "Cache life expectancy"}
-
-func line(f string, a []any) string { return strings.TrimSpace(fmt.Sprintf(f, a...)) }
-
-// beforeTable makes sure that a compaction can write another table. Badger loses the
-// error if it cannot (levels.go, subcompact: the deferred call has the error of before),
-// and then deletes the tables that were merged, which is data gone without a word. So
-// the compaction must not go on.
-func (e *Engine) beforeTable(compactor int) {
-	if e.opts.compacts != nil {
-		e.opts.compacts(compactor)
+func (l badgerLog) log(level slog.Level, f string, a []any) {
+	if ctx := context.Background(); l.to.Enabled(ctx, level) {
+		l.to.Log(ctx, level, "badger: "+strings.TrimSpace(fmt.Sprintf(f, a...)))
 	}
-	if e.opts.InMemory {
-		return
-	}
-	for err := e.tryTable(); err != nil; err = e.tryTable() {
-		if e.require(leastFree) != nil {
-			e.awaitSpace("a compaction", leastFree)
-			continue
-		}
-		_ = e.fail(&storage.Error{Op: "engine", Message: "compaction failed: cannot create files on the data disk", Err: err})
-		time.Sleep(time.Second) // the process is about to end
-	}
-}
-
-// tryTable does what Badger does to make a table: it makes a file and maps it.
-func (e *Engine) tryTable() error {
-	name := e.trial()
-	f, err := z.OpenMmapFile(name, os.O_CREATE|os.O_RDWR|os.O_EXCL, os.Getpagesize())
-	if !errors.Is(err, z.NewFile) {
-		return errors.Join(err, ignoreMissing(os.Remove(name)))
-	}
-	return f.Delete()
 }
 
 func ignoreMissing(err error) error {

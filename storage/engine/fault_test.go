@@ -9,12 +9,9 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/dgraph-io/badger/v4"
 )
 
 // failing opens an engine whose Fatal sends to the channel returned.
@@ -44,8 +41,7 @@ func fill(e *Engine) error {
 	}
 }
 
-// Badger tries for ever to write a table that it cannot write. The engine says so
-// and stops, and Close comes to an end.
+// A memtable that cannot be flushed stops the engine, and Close leaves nothing running.
 func TestTablesCannotBeWritten(t *testing.T) {
 	taken := func(dir string, do func(name string) error) error {
 		var errs []error
@@ -65,7 +61,7 @@ func TestTablesCannotBeWritten(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "state")
-			e, fatal := failing(t, Options{Dir: dir, MemoryBudget: minBudget, largeDelta: math.MaxInt, abandonAfter: 50 * time.Millisecond})
+			e, fatal := failing(t, Options{Dir: dir, MemoryBudget: minBudget, largeDelta: math.MaxInt, abandonAfter: time.Hour, StuckAfter: time.Hour})
 			if err := disk.damage(dir); err != nil {
 				t.Fatal(err)
 			}
@@ -73,13 +69,11 @@ func TestTablesCannotBeWritten(t *testing.T) {
 			if err := <-fatal; !errors.Is(refused, err) {
 				t.Errorf("Fatal was told %v, Commit %v", err, refused)
 			}
-			if err := e.Close(); err == nil {
-				t.Error("Close hides that the state was not closed")
-			}
+			_ = e.Close() // fails without a directory
 			if err := disk.mend(dir); err != nil {
 				t.Fatal(err)
 			}
-			_ = e.db.Close() // waits for what Close has left behind
+			open(t, Options{Dir: dir})
 		})
 	}
 }
@@ -131,84 +125,14 @@ func TestDiskIsSlow(t *testing.T) {
 	}
 }
 
-// compacting is a Badger with a log of ours that compacts within milliseconds.
-func compacting(t *testing.T, dir string, log badgerLog) (db *badger.DB, compact func()) {
-	t.Helper()
-	opts := badger.DefaultOptions(dir).WithMemTableSize(1 << 20).WithNumLevelZeroTables(2).WithNumLevelZeroTablesStall(50).
-		WithValueThreshold(1 << 10).WithLogger(log)
-	db, err := badger.OpenManaged(opts)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ts := uint64(0)
-	return db, func() {
-		for range 4_000 {
-			ts++
-			txn := db.NewTransactionAt(ts, true)
-			if err := txn.Set(fmt.Appendf(nil, "k%08d", ts), make([]byte, 1000)); err != nil {
-				t.Fatal(err)
-			}
-			if err := txn.CommitAt(ts, nil); err != nil {
-				return
-			}
-		}
-	}
-}
-
-// What the engine reads out of Badger's log is still in there, and a compaction waits
-// for what the engine does before a table.
-func TestBadgerSaysWhatItCompacts(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "state")
-	writes, failed := make(chan struct{}), make(chan error, 1)
-	var gone sync.Once
-	db, write := compacting(t, dir, badgerLog{
-		to: discardLogger,
-		failed: func(err error) {
-			select {
-			case failed <- err:
-			default:
-			}
-		},
-		writes: func(int) {
-			gone.Do(func() {
-				if err := os.Rename(dir, dir+" is gone"); err != nil {
-					t.Error(err)
-				}
-				close(writes)
-			})
-		},
-	})
-	write()
-	<-writes
-	if err := <-failed; !strings.Contains(err.Error(), "compact") && !strings.Contains(err.Error(), "failed") {
-		t.Error(err)
-	}
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	_ = db.Close()
-}
-
 func TestBadgerLog(t *testing.T) {
 	var out bytes.Buffer
-	var failures []string
-	l := badgerLog{
-		to:     slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelInfo})),
-		failed: func(err error) { failures = append(failures, err.Error()) },
-	}
+	l := badgerLog{slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelInfo}))}
 	l.Debugf("a %d\n", 1)
 	l.Infof("b %d\n", 2)
 	l.Warningf("c %d\n", 3)
 	l.Errorf("d %d\n", 4)
-	l.Warningf(compactionFailed+" with error: %v", 5, 6)
-	got := out.String()
-	if strings.Contains(got, "a 1") || strings.Contains(got, "b 2") {
-		t.Errorf("chatter came through: %s", got)
-	}
-	if !strings.Contains(got, "level=WARN msg=\"badger: c 3\"") || !strings.Contains(got, "level=ERROR msg=\"badger: d 4\"") {
+	if got := out.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, `level=ERROR msg="badger: d 4"`) {
 		t.Errorf("got %s", got)
-	}
-	if len(failures) != 2 || !strings.HasSuffix(failures[0], "d 4") || !strings.HasSuffix(failures[1], "FAILED with error: 6") {
-		t.Errorf("failures: %q", failures)
 	}
 }

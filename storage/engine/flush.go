@@ -14,24 +14,35 @@ const lookForRoom = time.Second
 // flusher is the one goroutine that writes to Badger, between Open and Close.
 // It writes frozen deltas and makes checkpoints.
 type flusher struct {
-	frozen      chan struct{}   // one token when a delta was frozen for its size
-	checkpoints chan chan error // who waits for one
-	bulk        chan bulkCommit
-	stop, done  chan struct{}
-	err         error // of the last checkpoint, when done
+	frozen     chan struct{} // one token when a delta was frozen for its size
+	calls      chan flusherCall
+	stop, done chan struct{}
+	err        error // of the last checkpoint, when done
 	// large says that the last delta was large enough for an SSTable of its own.
 	large bool
 	// lastTable is the timestamp of the last commit that bypassed the memtable.
 	lastTable uint64
 }
 
+type flusherCall struct {
+	work  func() error
+	reply chan error
+}
+
+// onFlusher runs work on the flusher's goroutine, unless the engine has failed. The caller must have
+// acquired the engine.
+func (e *Engine) onFlusher(work func() error) error {
+	reply := make(chan error, 1)
+	e.flusher.calls <- flusherCall{work, reply}
+	return <-reply
+}
+
 func (e *Engine) startFlusher() {
 	e.flusher = flusher{
-		frozen:      make(chan struct{}, 1),
-		checkpoints: make(chan chan error),
-		bulk:        make(chan bulkCommit),
-		stop:        make(chan struct{}),
-		done:        make(chan struct{}),
+		frozen: make(chan struct{}, 1),
+		calls:  make(chan flusherCall),
+		stop:   make(chan struct{}),
+		done:   make(chan struct{}),
 	}
 	go pprof.Do(context.Background(), pprof.Labels("roundtable", "engine flusher"), func(context.Context) {
 		defer close(e.flusher.done)
@@ -59,21 +70,25 @@ func (e *Engine) runFlusher() error {
 		select {
 		case <-e.flusher.frozen:
 			flush()
-		case c := <-e.flusher.bulk:
-			c.reply <- e.writeBulk(c.batch)
 		case <-again.C:
 			flush()
-		case reply := <-e.flusher.checkpoints:
-			err := e.checkpoint()
+		case call := <-e.flusher.calls:
+			err := e.failure()
+			if err == nil {
+				err = call.work()
+			}
 			if errors.Is(err, ErrDiskFull) {
 				again.Reset(lookForRoom) // it may have frozen a delta
 			}
-			reply <- err
+			call.reply <- err
 		case <-e.flusher.stop:
 			if e.failed.Load() != nil {
 				return nil
 			}
-			return e.checkpoint()
+			if err := e.checkpoint(); err != nil {
+				return err
+			}
+			return e.flushMemtable()
 		}
 	}
 }
@@ -106,10 +121,7 @@ func (e *Engine) freezeLocked() {
 // freezeFullLocked freezes an active delta that is full, and has it flushed.
 func (e *Engine) freezeFullLocked() {
 	e.freezeLocked()
-	select {
-	case e.flusher.frozen <- struct{}{}:
-	default: // a token is there, or a checkpoint is about to flush
-	}
+	signal(e.flusher.frozen)
 }
 
 // flushAll writes everything to Badger that was committed before the call.
@@ -165,7 +177,7 @@ func (e *Engine) writeOut(d *delta) (err error) {
 	out := writer{engine: e, tableBytes: e.tableBytes(d)}
 	defer out.discard()
 	if out.tableBytes > 0 {
-		if err := e.flushMemtables(); err != nil {
+		if err := e.flushMemtable(); err != nil {
 			return err
 		}
 	}
@@ -200,7 +212,7 @@ func (e *Engine) writeOut(d *delta) (err error) {
 // level 0 with small SSTables. The exception follows a large delta: it is the rest before a checkpoint,
 // and the next large one would write its memtable out anyway.
 func (e *Engine) tableBytes(d *delta) int {
-	if e.reclaimer.compactor == nil {
+	if e.tree == nil {
 		return 0
 	}
 	size, deletions, memtable := 0, 0, int(e.plan.badger.MemTableSize)
@@ -223,17 +235,27 @@ func (e *Engine) tableBytes(d *delta) int {
 	return size/tables + 1<<10 // with room for the engine's own keys
 }
 
-// flushMemtables waits until all earlier commits are in SSTables.
-func (e *Engine) flushMemtables() error {
-	return e.timed(func() error {
-		for {
-			done, err := e.reclaimer.compactor.FlushMemtables()
-			if err = cmp.Or(err, e.failure()); done || err != nil {
-				return err
-			}
-			time.Sleep(2 * time.Millisecond)
-		}
-	})
+// flushMemtable makes sure that all earlier commits are in SSTables.
+func (e *Engine) flushMemtable() error {
+	if e.tree == nil || e.tree.MemtableBytes() == 0 {
+		return nil
+	}
+	return e.replaceMemtable()
+}
+
+func (e *Engine) replaceMemtable() error { return e.addToLevel0(e.tree.FlushMemtable) }
+
+// addToLevel0 calls add once level 0 has room for an SSTable. An error stops the engine.
+func (e *Engine) addToLevel0(add func() error) error {
+	err := e.timed(e.awaitLevel0)
+	if err == nil {
+		err = e.timed(add)
+	}
+	if err != nil {
+		return e.fail(convert("engine.flush", err))
+	}
+	signal(e.compactors.wakeups)
+	return nil
 }
 
 // pause lets others go first, unless the active delta fills up behind what the

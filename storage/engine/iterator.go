@@ -26,6 +26,7 @@ func (v *View) Iterate(lo, hi []byte, reverse bool) *Iterator {
 	// The prefix lets Badger leave out tables.
 	opts := badger.IteratorOptions{Reverse: reverse, Prefix: lo[:commonPrefix(lo, hi)]}
 	i.base = v.txn.NewIterator(opts)
+	i.err = v.discards.check(lo, hi)
 	return i
 }
 

@@ -51,16 +51,15 @@ func (e *Engine) Load(b *Batch) error {
 	if size < e.LoadBytes()/2 {
 		return e.commitInParts(b, b.ops)
 	}
-	switch err := e.ingest(&Batch{ops: small, buf: b.buf}); {
+	switch err := e.failIfUnsafe(e.observe(e.ingest(&Batch{ops: small, buf: b.buf}))); {
 	case err == nil:
 		return e.commitInParts(b, rest)
-	case errors.Is(err, errNotIngested), errors.Is(err, lsm.ErrBusy), errors.Is(err, lsm.ErrTooLarge):
-		return e.commitInParts(b, b.ops)
 	case errors.Is(err, ErrClosed):
 		return err
-	default:
-		return e.fail(convert("engine.Load", err))
+	case !errors.Is(err, errNotIngested) && !errors.Is(err, lsm.ErrBusy) && !errors.Is(err, lsm.ErrTooLarge):
+		e.opts.Logger.Warn("failed to ingest an SSTable; writing its keys to the memtable", "error", err)
 	}
+	return e.commitInParts(b, b.ops)
 }
 
 // commitInParts commits some writes of a batch.
@@ -86,9 +85,9 @@ func (e *Engine) ingest(b *Batch) error {
 	if err := e.failure(); err != nil {
 		return err
 	}
-	compactor, levels := e.reclaimer.compactor, e.db.Levels()
+	levels := e.db.Levels()
 	// Before its first commit, a store is read at a timestamp below that of ingested keys.
-	if compactor == nil || levels[len(levels)-1].NumTables >= maxIngestedTables || e.visible.Load() == 0 {
+	if levels[len(levels)-1].NumTables >= maxIngestedTables || e.visible.Load() == 0 {
 		return errNotIngested
 	}
 	first, last := b.key(b.ops[0]), b.key(b.ops[len(b.ops)-1])
@@ -102,14 +101,17 @@ func (e *Engine) ingest(b *Batch) error {
 	if e.reserved.starved.Load() > 0 || int64(b.Bytes()+b.Len()*writeOverhead) > e.spareRoom() {
 		return errNotIngested
 	}
-	return compactor.Ingest(func(yield func(key, value []byte) bool) {
-		for _, op := range b.ops {
-			e.cache.replace(&write{key: string(b.key(op)), value: b.value(op)})
-			if !yield(b.key(op), b.value(op)) {
-				return
-			}
-		}
-	}, b.Bytes(), e.opts.Sync)
+	table, err := e.tree.NewTable(lsm.IngestedVersion, b.Bytes())
+	if err != nil {
+		return err
+	}
+	defer table.Close()
+	for _, op := range b.ops {
+		w := write{key: string(b.key(op)), value: b.value(op)}
+		e.cache.replace(&w)
+		table.Set(w.key, w.value, 0)
+	}
+	return e.tree.Ingest(table, lsm.KeyRange{First: first, Last: last})
 }
 
 // checkUnused returns errNotIngested if Badger has a version of a key from first to last. Even a deletion,
@@ -128,14 +130,11 @@ func (e *Engine) checkUnused(first, last []byte) error {
 	return nil
 }
 
-// splitAt makes a gap in the last level. Like any compaction it blocks on damage and on a full disk,
+// splitAt makes a gap in the last level. Like any compaction it pauses on a full disk,
 // so the caller may leave it to Close.
 func (e *Engine) splitAt(key []byte) error {
 	key, done := bytes.Clone(key), make(chan error, 1)
-	e.reclaimer.done.Go(func() {
-		e.splitWideTables() // earlier batches have added to what they overlap
-		done <- e.reclaimer.compactor.SplitAt(key, e.spareRoom())
-	})
+	e.reclaimer.done.Go(func() { done <- e.tree.SplitAt(key, e.spareRoom()) })
 	select {
 	case err := <-done:
 		return err

@@ -76,7 +76,7 @@ func TestLoadIngestsIntoAGap(t *testing.T) {
 				putRange(t, e, "a", 100)
 				putRange(t, e, "z", 1500)
 				synctest.Wait()
-				if err := e.reclaimer.compactor.MergeLevel0(); err != nil { // one SSTable spans the load
+				if err := e.tree.MergeLevel0(); err != nil { // one SSTable spans the load
 					t.Fatal(err)
 				}
 				_, _ = e.Get([]byte("m00000000")) // the cache remembers its absence
@@ -142,14 +142,14 @@ func TestLoadDuringACompactionIntoTheLastLevel(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		proceed := make(chan struct{})
-		e := openOn(t, newDisk(1<<40), Options{Dir: dir, compacts: func(int) { <-proceed }})
+		e := openOn(t, newDisk(1<<40), Options{Dir: dir, compacts: func() { <-proceed }})
 		putRange(t, e, "a", 1)
 		load(t, e, loadBatch("b"))
 		putRange(t, e, "z", 1500)
 		synctest.Wait()
 		var compaction sync.WaitGroup
 		compaction.Go(func() {
-			if err := e.reclaimer.compactor.MergeLevel0(); err != nil {
+			if err := e.tree.MergeLevel0(); err != nil {
 				t.Error(err)
 			}
 		})
@@ -188,8 +188,10 @@ func TestLoadsBesideWritesAndCompactions(t *testing.T) {
 }
 
 func TestFullDiskDuringIngestionIsNotFatal(t *testing.T) {
+	var freed atomic.Bool
+	defer freed.Store(true)
 	e := open(t, Options{Dir: t.TempDir(), Sync: func(path string) error {
-		if strings.HasSuffix(path, ".sst") {
+		if strings.HasSuffix(path, ".sst") && !freed.Load() {
 			return syscall.ENOSPC
 		}
 		return nil
@@ -223,12 +225,7 @@ func TestWritesOnBothSidesDoNotRewriteALoad(t *testing.T) {
 }
 
 func TestSplitOfWideTablesKeepsDeletionsAndEncryption(t *testing.T) {
-	var splits atomic.Int32
-	opts := Options{Dir: t.TempDir(), baseLevel: 1 << 20, Sealer: newSealer(t), compacts: func(id int) {
-		if id == lsm.CompactorID {
-			splits.Add(1)
-		}
-	}}
+	opts := Options{Dir: t.TempDir(), baseLevel: 1 << 20, Sealer: newSealer(t)}
 	synctest.Test(t, func(t *testing.T) {
 		d := newDisk(1 << 40)
 		e := openOn(t, d, opts)
@@ -238,16 +235,20 @@ func TestSplitOfWideTablesKeepsDeletionsAndEncryption(t *testing.T) {
 			load(t, e, loadBatch(fmt.Sprint("m", i)))
 		}
 		deleteRange(t, e, "m2", deleted) // too few for the reclaimer
-		splits.Store(0)
 		for round := range rounds {
 			putRange(t, e, fmt.Sprint("z", round), 1400)
 			time.Sleep(5 * time.Second)
 		}
-		if splits.Swap(0) == 0 {
-			t.Error("no SSTable was split")
-		}
-		if e.splitWideTables(); splits.Load() > 0 {
-			t.Error("the parts were split again")
+		for _, upper := range e.db.Tables() {
+			var tables, bytes int64
+			for _, lower := range e.db.Tables() {
+				if lower.Level == upper.Level+1 && y.CompareKeys(upper.Left, lower.Right) <= 0 && y.CompareKeys(lower.Left, upper.Right) <= 0 {
+					tables, bytes = tables+1, bytes+int64(lower.OnDiskSize)
+				}
+			}
+			if tables > 1 && bytes > lsm.MaxOverlap*e.db.Levels()[upper.Level+1].TargetFileSize {
+				t.Errorf("SSTable %d overlaps %d bytes of the next level", upper.ID, bytes)
+			}
 		}
 		mustClose(t, e)
 		if onTheDisk(t, opts.Dir, "m200000000") {

@@ -33,6 +33,11 @@ type Options struct {
 	// or wait for a caller of it. The default does nothing: every later call
 	// returns the error anyway.
 	Fatal func(error)
+	// Damaged, if set, keeps the store running when it cannot read an SSTable or the value log after Open.
+	// The call that meets the damage returns ErrDamagePending, compactions leave the file alone, and the
+	// owner must call LocateDamage and DiscardDamage. Damaged may be called repeatedly, and must not block
+	// or call the engine. By default, all damage is fatal.
+	Damaged func()
 	// Logger receives what Badger has to say. The default discards it.
 	Logger *slog.Logger
 	// FreeSpace measures the disk of a directory. The default asks the file system;
@@ -74,10 +79,11 @@ type Options struct {
 	// of its files, and sweep how much is appended to it at least between two looks
 	// at what is still of use. Tests make them small.
 	large, valueFile, sweep int
-	// memtable is the size of one, and compacts is told the number of the compactor
-	// that is about to write a table. Tests set them.
-	memtable int64
-	compacts func(compactor int)
+	// memtable is the size of one, and compacts is called before a compaction on disk
+	// writes an SSTable. Tests set them, and badgerLog.
+	memtable  int64
+	compacts  func()
+	badgerLog badger.Logger
 	// largeDelta is the size from which a delta bypasses the memtable. Tests set it.
 	largeDelta int
 	// baseLevel is the size of the base level, for tests that need several levels.
@@ -116,6 +122,9 @@ func (o *Options) ensureDefaults() error {
 	}
 	if o.Logger == nil {
 		o.Logger = discardLogger
+	}
+	if o.badgerLog == nil {
+		o.badgerLog = badgerLog{o.Logger}
 	}
 	if o.FreeSpace == nil {
 		o.FreeSpace = freeSpace
@@ -159,21 +168,17 @@ type plan struct {
 	reserve int64
 	// level0Table bounds the SSTables that a flush writes itself.
 	level0Table int64
+	// compactors is how many goroutines run compactions. A store in memory leaves them to Badger.
+	compactors int
 }
 
 // plan scales the store to the budget. An eighth of it goes to each of the two
 // deltas and to indexes and filters, a quarter to the cache of values, and another
-// to memtables, of which Badger keeps NumMemtables and one more, each 1.3 times its
-// nominal size. Two are enough: only flushes write, and what waits for one waits
-// in the deltas.
+// to the memtable and the SSTable that a flush builds.
 //
-// Badger's tables are built outside of any budget: a dozen at a time by each
-// compaction, each in memory of twice the table's size to begin with, and another
-// for each memtable that is written out. With compression all of that doubles, and
-// once more where it no longer fits. So there is none, and tables and memtables are small:
-// with both at 16 and 8 MiB and Snappy, a node of 256 MiB came to 420 MiB and
-// collected garbage for half of its time. Blocks are then read where the file is
-// mapped, and need no cache.
+// Each compaction builds one SSTable at a time, outside of the budget, in memory of three times
+// its size. So SSTables are small. They are not compressed, so that blocks are read where the file
+// is mapped, and need no cache.
 func (o *Options) plan() plan {
 	b := o.MemoryBudget
 	staggered := func(size int64) int64 { return size - size*int64(o.Stagger)/(4*(MaxStagger+1)) }
@@ -221,7 +226,8 @@ func (o *Options) plan() plan {
 	p := plan{badger: bo, level0Table: memtable, delta: staggered(b / 8), cache: b / 4, reserve: max(leastReserve, 2*int64(memtables+1)*memtable)}
 	if !o.InMemory {
 		// The guard and decryption need a block cache, however small.
-		p.badger = bo.WithBlockCacheSize(1 << 20)
+		p.badger = bo.WithBlockCacheSize(1 << 20).WithNumCompactors(0)
+		p.compactors = compactors
 	}
 	if !o.InMemory && !o.IgnoreDamage {
 		p.badger = p.badger.WithChecksumVerificationMode(options.NoVerification) // the guard does it

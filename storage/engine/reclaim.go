@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"sync"
@@ -18,23 +19,18 @@ import (
 // A round writes out the memtable, merges level 0, and then moves each SSTable that has deletions
 // down, one at a time, until they vanish in the last level. Each checkpoint starts or resumes a round.
 type reclaimer struct {
-	compactor *lsm.Compactor // nil if there is none
-
 	// These belong to the flusher's goroutine. deleted is how many bytes were deleted since the last
 	// round began, inRound how many before, if that is unfinished, and saved is the value of
 	// deletedKey. written is how many bytes were flushed since the last checkpoint.
 	deleted, inRound, saved, written int64
 
-	// memtable is a timestamp in the round's memtable, or 0 once that has left level 0. It and
-	// finished belong to the round's goroutine while running is set.
-	memtable uint64
-	finished bool
+	// inLevel0 says that level 0 may have deletions of the round. It and finished belong to the round's
+	// goroutine while running is set.
+	inLevel0, finished bool
 
 	// allowed is set while the store is idle or low on space.
 	allowed, running atomic.Bool
-	// discardable is the timestamp up to which Badger drops deletions.
-	discardable atomic.Uint64
-	done        sync.WaitGroup
+	done             sync.WaitGroup
 }
 
 const (
@@ -44,8 +40,6 @@ const (
 	reclaimShare = 10
 	// idleBytes is the most that an idle store flushes between two checkpoints.
 	idleBytes = 1 << 20
-	// stepFiles limits the input of one compaction, in SSTables of the target level's size.
-	stepFiles = 16
 	// An SSTable that overlaps too much is split into splitParts, down to single blocks.
 	splitParts = 4
 	// Compactions take a quarter of the time, but pause for maxReclaimPause at most.
@@ -75,7 +69,7 @@ func (e *Engine) openReclaimer() error {
 // update is called at each checkpoint, and reports whether the store is idle.
 func (r *reclaimer) update(tight bool) (idle bool) {
 	idle, r.written = r.written < idleBytes, 0
-	r.allowed.Store(r.compactor != nil && (idle || tight))
+	r.allowed.Store(idle || tight)
 	if !r.running.Load() && r.finished {
 		r.inRound, r.finished = 0, false
 	}
@@ -113,13 +107,12 @@ func (e *Engine) roundDue(tight bool) bool {
 // reclaim starts or resumes a round. It follows a checkpoint, which lets Badger drop the deletions.
 func (e *Engine) reclaim(tight bool) error {
 	r := &e.reclaimer
-	if !r.allowed.Load() || r.running.Load() || e.closing.Load() {
+	if !r.allowed.Load() || r.running.Load() || !e.opened || e.closing.Load() {
 		return nil
 	}
 	if e.roundDue(tight) {
-		r.inRound, r.deleted, r.memtable, r.finished = r.inRound+r.deleted, 0, e.durable, false
-		r.compactor.EndMemtable()
-		if _, err := e.leaveWitness(); err != nil {
+		r.inRound, r.deleted, r.inLevel0, r.finished = r.inRound+r.deleted, 0, true, false
+		if err := e.flushMemtable(); err != nil {
 			return err
 		}
 	}
@@ -134,9 +127,7 @@ func (e *Engine) reclaim(tight bool) error {
 		if err == nil {
 			err = e.mergeDeletions()
 		}
-		if r.finished = err == nil; err != nil && !errors.Is(err, errPostponed) {
-			_ = e.fail(convert("engine.reclaim", err))
-		}
+		r.finished = err == nil // otherwise it is postponed, or the engine has stopped
 	})
 	return nil
 }
@@ -144,14 +135,11 @@ func (e *Engine) reclaim(tight bool) error {
 // errPostponed ends the work of a round until the next checkpoint.
 var errPostponed = errors.New("engine: reclaiming is postponed")
 
-// mergeLevel0 moves the round's memtable below level 0, where Badger counts an SSTable's deletions.
+// mergeLevel0 moves the round's deletions below level 0.
 func (e *Engine) mergeLevel0(deleted int64) error {
 	r := &e.reclaimer
-	if r.memtable == 0 {
+	if !r.inLevel0 {
 		return nil
-	}
-	if !e.awaitTable(r.memtable) {
-		return errPostponed
 	}
 	if levels := e.db.Levels(); levels[0].NumTables > 0 {
 		output := levels[0].Size
@@ -160,17 +148,14 @@ func (e *Engine) mergeLevel0(deleted int64) error {
 				output += l.Size
 			}
 		}
-		if r.discardable.Load() > 0 {
-			output -= deleted
-		}
-		if max(output, 0) > e.spareRoom() {
+		if max(output-deleted, 0) > e.spareRoom() {
 			return errPostponed
 		}
-		if err := e.compactPaced(r.compactor.MergeLevel0); err != nil {
+		if err := e.compactPaced(e.tree.MergeLevel0); err != nil {
 			return err
 		}
 	}
-	r.memtable = 0
+	r.inLevel0 = false
 	return nil
 }
 
@@ -180,7 +165,7 @@ func (e *Engine) mergeDeletions() error {
 	for {
 		var postponed error
 		progress := false
-		for _, t := range e.db.Tables() {
+		for _, t := range e.tree.Tables() {
 			if t.Level == 0 || t.StaleDataSize == 0 {
 				continue
 			}
@@ -202,21 +187,21 @@ func (e *Engine) mergeDeletions() error {
 // mergeTable moves the deletions of an SSTable one step towards the values that they hide. split
 // records the key ranges that were split before.
 func (e *Engine) mergeTable(t badger.TableInfo, split map[string]bool) (changed bool, err error) {
-	r, size, room := &e.reclaimer, int64(t.OnDiskSize), e.spareRoom()
-	if t.MaxVersion > r.discardable.Load() || size > room {
+	size, room := int64(t.OnDiskSize), e.spareRoom()
+	if t.MaxVersion > e.discarded.Load() || size > room {
 		return false, errPostponed
 	}
 	levels := e.db.Levels()
 	if t.Level == len(levels)-1 {
-		return true, e.compactPaced(func() error { return r.compactor.Rewrite(t.Level, t.ID, levels[t.Level].TargetFileSize) })
+		return true, e.compactPaced(func() error { return e.tree.Rewrite(t.Level, t.ID, levels[t.Level].TargetFileSize) })
 	}
-	limit := stepFiles * levels[t.Level+1].TargetFileSize
-	err = e.compactPaced(func() error { return r.compactor.MergeDown(t.Level, t.ID, min(limit, room)) })
+	limit := lsm.MaxOverlap * levels[t.Level+1].TargetFileSize
+	err = e.compactPaced(func() error { return e.tree.MergeDown(t.Level, t.ID, min(limit, room)) })
 	if !errors.Is(err, lsm.ErrTooLarge) {
 		return true, err
 	}
 	if keys := string(t.Left) + string(t.Right); size > int64(e.plan.badger.BlockSize) && !split[keys] {
-		err = e.compactPaced(func() error { return r.compactor.Rewrite(t.Level, t.ID, size/splitParts) })
+		err = e.compactPaced(func() error { return e.tree.Rewrite(t.Level, t.ID, size/splitParts) })
 		split[keys] = err == nil
 		return true, err
 	}
@@ -232,29 +217,12 @@ func (e *Engine) compactPaced(compact func() error) error {
 		return errPostponed
 	}
 	began, end := time.Now(), e.opts.Background()
-	err := compact()
+	err := e.retryCompaction(compact)
 	end()
-	e.wakeCompactions() // one may have waited for these SSTables
+	signal(e.compactors.wakeups) // one may have waited for these SSTables
+	signal(e.compactors.progress)
 	if errors.Is(err, lsm.ErrBusy) {
 		return errPostponed
 	}
-	select {
-	case <-time.After(min(reclaimPauseFactor*time.Since(began), maxReclaimPause)):
-	case <-e.flusher.stop:
-	}
-	return err
-}
-
-// awaitTable waits until the memtable is written out that was the active one at a
-// timestamp. It returns false if that is not to be waited for.
-func (e *Engine) awaitTable(ts uint64) bool {
-	for e.failed.Load() == nil && !e.closing.Load() {
-		for _, t := range e.db.Tables() {
-			if t.MaxVersion >= ts {
-				return true
-			}
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
-	return false
+	return cmp.Or(err, e.compactors.sleep(min(reclaimPauseFactor*time.Since(began), maxReclaimPause)))
 }

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -102,16 +100,5 @@ func TestIdleStoreReclaimsSpace(t *testing.T) {
 				mustClose(t, e)
 			})
 		})
-	}
-}
-
-// The version check at run time does not cover test binaries, which may not list their modules.
-func TestBadgerIsTheVersionThatTheCompactorMirrors(t *testing.T) {
-	mod, err := os.ReadFile("../../go.mod")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !strings.Contains(string(mod), "github.com/dgraph-io/badger/v4 v4.9.6\n") {
-		t.Error("compare lsm/compact.go with the new version of Badger, and update mirroredVersion and this test")
 	}
 }

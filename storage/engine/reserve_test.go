@@ -54,6 +54,9 @@ func TestOpenStatesTheSpaceThatItNeeds(t *testing.T) {
 		e := openOn(t, d, Options{Dir: dir, largeDelta: math.MaxInt})
 		putRange(t, e, "k", 500)
 		commit(t, e, "k00000000", "after the checkpoint")
+		for i := range 100 { // fills the memtable, so that the rollback has an SSTable to undo
+			commit(t, e, fmt.Sprint("later", i), string(make([]byte, 10_000)))
+		}
 		e.mu.Lock()
 		e.freezeFullLocked()
 		e.mu.Unlock()
@@ -64,11 +67,12 @@ func TestOpenStatesTheSpaceThatItNeeds(t *testing.T) {
 		mustClose(t, e)
 
 		d.free.Store(0)
+		before := listing(t, crashed)
 		for refusals := 0; ; refusals++ {
 			e, err := Open(Options{Dir: crashed, FreeSpace: d.space, memtable: 8 << 20})
 			if full, ok := errors.AsType[*DiskFullError](err); ok && refusals < 2 {
-				if refusals == 0 && countTables(crashed) > 0 {
-					t.Error("Open wrote an SSTable to a full disk")
+				if refusals == 0 && listing(t, crashed) != before {
+					t.Error("Open wrote to a full disk")
 				}
 				d.free.Store(full.Need)
 				continue
@@ -90,7 +94,7 @@ func TestCompactionWaitsForSpace(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		d, fill := newDisk(1<<40), make(chan struct{})
-		e := openOn(t, d, Options{Dir: dir, compacts: func(int) { <-fill }})
+		e := openOn(t, d, Options{Dir: dir, compacts: func() { <-fill }})
 		putRange(t, e, "k", 20_000)
 		time.Sleep(time.Minute)
 		before := countTables(dir)
@@ -106,12 +110,10 @@ func TestCompactionWaitsForSpace(t *testing.T) {
 		if _, err := e.Get([]byte("k00000999")); err != nil {
 			t.Error(err)
 		}
-		if err := e.Close(); !errors.Is(err, ErrDiskFull) {
-			t.Errorf("Close: %v", err)
-		}
+		mustClose(t, e) // cancels the compaction
 		d.free.Store(1 << 40)
-		time.Sleep(time.Minute)
 		e = openOn(t, d, Options{Dir: dir})
+		time.Sleep(time.Minute)
 		if _, err := e.Get([]byte("k00000999")); err != nil || e.db.Levels()[0].NumTables >= before {
 			t.Errorf("%v, with levels %+v", err, e.db.Levels())
 		}

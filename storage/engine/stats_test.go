@@ -17,7 +17,7 @@ func TestStuckCompactionShowsAsDebtAndStall(t *testing.T) {
 		var stalled atomic.Int64
 		resume := make(chan struct{})
 		e := openOn(t, newDisk(1<<40), Options{
-			Dir: dir, MemoryBudget: minBudget, largeDelta: 1, compacts: func(int) { <-resume },
+			Dir: dir, MemoryBudget: minBudget, largeDelta: 1, compacts: func() { <-resume },
 			Sync: func(string) error { return nil },
 			Stalled: func() func() {
 				stalled.Add(1)

@@ -1,15 +1,18 @@
 package engine
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
 	"github.com/dgraph-io/badger/v4"
 
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/engine/internal/lsm"
 	"github.com/roundtabledb/roundtable/storage/engine/valuelog"
 )
 
@@ -117,6 +120,9 @@ func (e *Engine) noteDeletion(key string) (exists bool, err error) {
 	if errors.Is(err, badger.ErrKeyNotFound) {
 		return false, nil
 	}
+	if errors.Is(err, ErrDamagePending) {
+		return true, nil
+	}
 	e.reclaimer.deleted += int64(len(key) + len(stored))
 	if !isPointer || e.opts.InMemory {
 		return true, err
@@ -168,8 +174,8 @@ func (e *Engine) sweep(tight bool) error {
 		}
 		file := c.queue[0]
 		c.queue = c.queue[1:]
-		// A file whose live values do not fit waits for the next sweep.
-		if err := e.sweepFile(file); errors.Is(err, ErrDiskFull) {
+		// A file whose live values do not fit or cannot be read waits for the next sweep.
+		if err := e.observe(e.sweepFile(file)); errors.Is(err, ErrDiskFull) || errors.Is(err, ErrDamagePending) {
 			c.changed += int(file.Length)
 		} else if err != nil {
 			return err
@@ -182,37 +188,63 @@ func (e *Engine) sweep(tight bool) error {
 }
 
 func (e *Engine) sweepFile(file valuelog.File) error {
-	type live struct {
-		key string
-		at  valuelog.Pointer
-	}
-	var all []live
-	used, seen := 0, 0
-	err := e.values.Walk(file.Number, func(p valuelog.Pointer, key []byte) error {
-		if seen++; seen%pauseEvery == 0 {
-			e.pause()
-		}
-		stored, isPointer, err := e.lookUp(e.visible.Load(), key)
-		if errors.Is(err, badger.ErrKeyNotFound) {
-			return nil
-		}
-		if err != nil || !isPointer {
-			return err
-		}
-		current, err := decodePointer(stored)
-		if err == nil && current == p {
-			all = append(all, live{string(key), p})
-			used += int(p.Value)
-		}
-		return err
-	})
+	live, err := e.liveValues(file.Number)
 	if err != nil {
 		return err
 	}
+	used := bytesOf(live)
 	e.collector.found += used
 	if uint64(used) > file.Length/2 {
 		return nil
 	}
+	return e.moveValues(file.Number, live, func(loss lsm.Loss) error { return loss.Err })
+}
+
+// liveValue is a record of the value log that Badger points to.
+type liveValue struct {
+	key string
+	at  valuelog.Pointer
+}
+
+func bytesOf(live []liveValue) (bytes int) {
+	for _, v := range live {
+		bytes += int(v.at.Value)
+	}
+	return bytes
+}
+
+func (e *Engine) liveValues(file uint64) (live []liveValue, err error) {
+	seen := 0
+	err = e.values.Walk(file, func(p valuelog.Pointer, key []byte) error {
+		if seen++; seen%pauseEvery == 0 {
+			e.pause()
+		}
+		current, err := e.pointsTo(key, p)
+		if current {
+			live = append(live, liveValue{string(key), p})
+		}
+		return err
+	})
+	return live, err
+}
+
+// pointsTo reports whether the newest version of a key in Badger is a given pointer.
+func (e *Engine) pointsTo(key []byte, p valuelog.Pointer) (bool, error) {
+	stored, isPointer, err := e.lookUp(math.MaxUint64, key)
+	if errors.Is(err, badger.ErrKeyNotFound) {
+		return false, nil
+	}
+	if err != nil || !isPointer {
+		return false, err
+	}
+	current, err := decodePointer(stored)
+	return err == nil && current == p, err
+}
+
+// moveValues appends the live values of a file anew, which makes the file useless. It deletes the key
+// of a damaged value, unless accept returns an error.
+func (e *Engine) moveValues(file uint64, live []liveValue, accept func(lsm.Loss) error) error {
+	used := bytesOf(live)
 	if used > 0 {
 		if err := e.roomFor(int64(used)); err != nil {
 			return err
@@ -220,22 +252,31 @@ func (e *Engine) sweepFile(file valuelog.File) error {
 	}
 	out := writer{engine: e}
 	defer out.discard()
-	for _, l := range all {
-		value, err := e.values.Read(l.at, []byte(l.key))
-		if err != nil {
-			return err
+	var unread error
+	for _, v := range live {
+		var loss lsm.Loss
+		w, current, err := e.readLive(v, &loss)
+		if unread = cmp.Or(err, accept(loss)); unread != nil {
+			break
 		}
-		if err := out.write(&write{key: l.key, value: value}); err != nil {
-			return err
+		if current {
+			if err := out.write(&w); err != nil {
+				return e.fail(convert("engine.sweep", err))
+			}
 		}
 		e.pause()
 	}
 	if err := out.commit(); err != nil {
-		return err
+		return e.fail(convert("engine.sweep", err))
 	}
-	e.collector.changed -= used // as much has become useless
 	e.visible.Store(e.next - 1)
-	e.collector.useless[file.Number] = e.next - 1
+	if _, exists := e.values.LengthOf(file); unread != nil || !exists {
+		return unread
+	}
+	c := &e.collector
+	c.changed -= used // as much has become useless
+	c.useless[file] = e.next - 1
+	c.queue = slices.DeleteFunc(c.queue, func(f valuelog.File) bool { return f.Number == file })
 	return nil
 }
 

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,7 +22,8 @@ const pointersPerView = 4096
 
 // Verify reads all SSTables, the value log and the store's small files, and checks their checksums.
 // progress is told how many more bytes were read, about every megabyte. It may block to set the pace.
-// Damage stops the engine, as it does when a read finds it.
+// It rewrites a damaged checkpoint, manifest or memtable log from memory. Other damage has the same effect
+// as when a read finds it.
 func (e *Engine) Verify(ctx context.Context, progress func(bytes int64)) error {
 	if err := e.acquire(); err != nil {
 		return err
@@ -44,39 +46,84 @@ func (e *Engine) verify(progress lsm.Progress) error {
 	if errors.Is(err, fs.ErrNotExist) || storage.AsDamage(err) != nil {
 		// Only Open reads it, so the next checkpoint repairs it.
 		e.opts.Logger.Error("found a damaged checkpoint file; writing a new one", "error", err)
-		e.checkpointLost.Store(true)
-		if err = e.Checkpoint(); err == nil {
+		if err = e.onFlusher(e.forceCheckpoint); err == nil {
 			c, err = readCheckpoint(e.opts.Dir)
 		}
 	}
 	if err != nil {
 		return err
 	}
-	if err := e.guard.Verify(e.opts.store(c), progress); err != nil {
+	if err := e.verifyMetadata(c, progress); err != nil {
 		return err
 	}
-	damage, err := verifyValues(e.opts.Dir, c.values, progress)
-	if len(damage) > 0 {
-		return damage[0]
+	var pending error
+	note := func(err error) error {
+		if err = e.observe(err); errors.Is(err, ErrDamagePending) {
+			pending, err = cmp.Or(pending, err), nil
+		}
+		return err
 	}
-	// No checksum shows that a whole file is gone.
-	for from := []byte{0}; from != nil && c.values.File != 0 && err == nil; {
-		if from, err = e.verifyPointers(from); err == nil {
+	for _, t := range e.tree.Tables() {
+		if e.guard == nil {
+			break
+		}
+		if err := note(e.tree.VerifyTable(t.ID, progress)); err != nil {
+			return err
+		}
+	}
+	damage, err := verifyValues(e.opts.Dir, c.values, progress)
+	for _, found := range damage {
+		err = cmp.Or(note(found), err)
+	}
+	if err == nil && c.values.File != 0 { // no checksum shows that a whole file is gone
+		files := valuelog.NewSizes(e.opts.Dir)
+		err = e.visitPointers(progress, func(_ []byte, p valuelog.Pointer) error { return note(files.Check(p)) })
+	}
+	return cmp.Or(err, pending)
+}
+
+// verifyMetadata checks the manifest, the key registry and the memtable's log.
+func (e *Engine) verifyMetadata(c covered, progress lsm.Progress) error {
+	err := e.tree.VerifyManifest()
+	if storage.AsDamage(err) != nil {
+		e.opts.Logger.Error("found a damaged manifest; writing a new one", "error", err)
+		err = e.failIfUnsafe(e.tree.RewriteManifest())
+	}
+	if err == nil {
+		err = e.tree.VerifyKeys(e.opts.store(c))
+	}
+	if err != nil {
+		return err
+	}
+	if err = e.tree.VerifyMemtable(e.opts.store(c), progress); storage.AsDamage(err) == nil {
+		return err
+	}
+	e.opts.Logger.Error("found a damaged memtable log; flushing the memtable", "error", err)
+	return e.onFlusher(func() error {
+		if err := e.roomFor(0); err != nil {
+			return err
+		}
+		return e.replaceMemtable()
+	})
+}
+
+// visitPointers calls visit for each key whose value in Badger is in the value log.
+func (e *Engine) visitPointers(progress lsm.Progress, visit func(key []byte, p valuelog.Pointer) error) (err error) {
+	for from := []byte{0}; from != nil && err == nil; {
+		if from, err = e.visitSomePointers(from, visit); err == nil {
 			err = progress(0)
 		}
 	}
 	return err
 }
 
-// verifyPointers checks that the value log has the large values of some keys. It returns where to
-// continue, or nil.
-func (e *Engine) verifyPointers(from []byte) (next []byte, err error) {
+// visitSomePointers returns where to continue, or nil.
+func (e *Engine) visitSomePointers(from []byte, visit func(key []byte, p valuelog.Pointer) error) (next []byte, err error) {
 	view := e.View()
 	defer view.Close()
-	view.layers = nil
+	view.layers, view.discards = nil, nil
 	it := view.Iterate(from, nil, false)
 	defer it.Close()
-	files := valuelog.NewSizes(e.opts.Dir)
 	for n := 0; it.Next(); n++ {
 		item := it.base.Item()
 		if n == pointersPerView {
@@ -85,7 +132,14 @@ func (e *Engine) verifyPointers(from []byte) (next []byte, err error) {
 		if item.UserMeta() != pointerMeta {
 			continue
 		}
-		if err := item.Value(func(stored []byte) error { return checkPointer(files, stored) }); err != nil {
+		err := item.Value(func(stored []byte) error {
+			p, err := decodePointer(stored)
+			if err != nil {
+				return err
+			}
+			return visit(item.Key(), p)
+		})
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -114,17 +168,12 @@ func verifyValues(dir string, durable valuelog.Position, progress lsm.Progress) 
 		if number == 0 || number > durable.File {
 			continue
 		}
-		f, err := lsm.OpenFile(valuelog.PathOf(dir, number), progress)
-		if err == nil {
-			length := f.Size
-			if number == durable.File {
-				length = int64(durable.Length)
-			}
-			err = valuelog.VerifyFile(f.Path, length, f.Bytes)
-			f.Close()
+		length := int64(wholeFile)
+		if number == durable.File {
+			length = int64(durable.Length)
 		}
-		switch {
-		case err == nil || errors.Is(err, fs.ErrNotExist): // the pointers show whether it is needed
+		switch err := verifyValueFile(valuelog.PathOf(dir, number), length, progress); {
+		case err == nil || errors.Is(err, fs.ErrNotExist) && length != 0: // the pointers show whether it is needed
 		case storage.AsDamage(err) != nil:
 			damage = append(damage, err)
 		default:
@@ -132,6 +181,20 @@ func verifyValues(dir string, durable valuelog.Position, progress lsm.Progress) 
 		}
 	}
 	return damage, nil
+}
+
+const wholeFile = -1
+
+func verifyValueFile(path string, length int64, progress lsm.Progress) error {
+	f, err := lsm.OpenFile(path, progress)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if length == wholeFile {
+		length = f.Size
+	}
+	return valuelog.VerifyFile(path, length, f.Bytes)
 }
 
 // Size is about how many bytes Verify reads.
@@ -148,6 +211,9 @@ func (e *Engine) Size() (size int64) {
 // VerifyDir is Verify for a store that is not open. It changes nothing, and reports each damaged
 // file. Only Dir and Sealer of the options matter. A missing or empty directory is a new store.
 func VerifyDir(ctx context.Context, opts Options, progress func(bytes int64)) (damage []error, err error) {
+	if err := lsm.CheckVersion(); err != nil {
+		return nil, err
+	}
 	unlock, err := lsm.Lock(opts.Dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -249,12 +315,4 @@ func (o *Options) inspect(progress lsm.Progress, visit func(lsm.Entry)) (covered
 		report.Damage = append(report.Damage, problem)
 	}
 	return c, report, err
-}
-
-// observe stops the engine if err is damage.
-func (e *Engine) observe(err error) error {
-	if err != nil && storage.AsDamage(err) != nil {
-		_ = e.fail(err)
-	}
-	return err
 }

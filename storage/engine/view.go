@@ -12,10 +12,11 @@ import (
 type View struct {
 	engine *Engine
 	// layers are of the deltas, the newest first. Each hides what is below.
-	layers []*layer
-	txn    *badger.Txn
-	ts     uint64
-	closed bool
+	layers   []*layer
+	txn      *badger.Txn
+	ts       uint64
+	discards *discard
+	closed   bool
 }
 
 // View opens a view of the newest commit. On a closed engine, every call on
@@ -24,7 +25,7 @@ func (e *Engine) View() *View {
 	if err := e.acquire(); err != nil {
 		return &View{engine: e, closed: true}
 	}
-	v := &View{engine: e}
+	v := &View{engine: e, discards: e.discards.Load()}
 	// The lock makes reading visible and registering it one step: discarding,
 	// under the same lock, sees the view or is not beyond it.
 	e.views.Lock()
@@ -71,5 +72,8 @@ func (v *View) Get(key []byte) ([]byte, error) {
 		}
 	}
 	value, err := v.engine.get(v.ts, key)
+	if lost := v.discards.check(key, nil); lost != nil {
+		return nil, lost
+	}
 	return value, v.engine.observe(err)
 }

@@ -23,7 +23,7 @@ const (
 type writer struct {
 	engine *Engine
 	// tableBytes, unless 0, makes each commit an SSTable of that size instead of a transaction.
-	// The keys must then ascend, and the memtables must be empty.
+	// The keys must then ascend, and the memtable must be empty.
 	tableBytes int
 
 	txn   *badger.Txn
@@ -31,18 +31,21 @@ type writer struct {
 	bytes int
 }
 
-func (o *writer) begin() {
+func (o *writer) begin() (err error) {
 	switch {
 	case o.txn != nil || o.table != nil:
 	case o.tableBytes > 0:
-		o.table = o.engine.reclaimer.compactor.NewTable(o.engine.next, o.tableBytes)
+		o.table, err = o.engine.tree.NewTable(o.engine.next, o.tableBytes)
 	default:
 		o.txn = o.engine.db.NewTransactionAt(math.MaxUint64, true)
 	}
+	return err
 }
 
 func (o *writer) write(w *write) error {
-	o.begin()
+	if err := o.begin(); err != nil {
+		return err
+	}
 	o.engine.reclaimer.written += int64(len(w.key) + len(w.value) + writeOverhead)
 	if err := o.set(w); err != nil {
 		return err
@@ -87,15 +90,19 @@ func (o *writer) commit() error {
 	if err := o.set(&write{key: witnessKey, value: binary.BigEndian.AppendUint64(nil, e.next)}); err != nil {
 		return err
 	}
-	err := e.timed(func() error {
-		if o.table == nil {
-			return o.txn.CommitAt(e.next, nil)
-		}
+	var err error
+	if o.table != nil {
 		e.flusher.lastTable = e.next
-		return e.reclaimer.compactor.AddToLevel0(o.table, e.opts.Sync)
-	})
+		err = e.addToLevel0(func() error { return e.tree.AddToLevel0(o.table) })
+	} else {
+		if e.tree != nil && e.tree.MemtableFull() {
+			err = e.replaceMemtable()
+		}
+		if err == nil {
+			err = e.timed(func() error { return o.txn.CommitAt(e.next, nil) })
+		}
+	}
 	e.next++
-	e.wakeCompactions()
 	o.discard()
 	return err
 }

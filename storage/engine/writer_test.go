@@ -157,7 +157,7 @@ func TestLevel0IsBounded(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		resume, written := make(chan struct{}), make(chan struct{})
-		e := openOn(t, newDisk(1<<40), Options{Dir: dir, largeDelta: 1, compacts: func(int) { <-resume }})
+		e := openOn(t, newDisk(1<<40), Options{Dir: dir, largeDelta: 1, compacts: func() { <-resume }})
 		go func() {
 			defer close(written)
 			for i := range 30 {

@@ -33,12 +33,14 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/seal"
@@ -206,6 +208,18 @@ func (l *Log) makeRoom() error {
 	if l.active != nil && int64(l.active.length) < l.opts.FileSize {
 		return nil
 	}
+	return l.beginFile()
+}
+
+// EndFile ends the appends to a file, so that it is Closed after the next Sync.
+func (l *Log) EndFile(number uint64) error {
+	if number+1 < l.next {
+		return nil
+	}
+	return l.beginFile()
+}
+
+func (l *Log) beginFile() error {
 	path := PathOf(l.opts.Dir, l.next)
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
@@ -247,8 +261,8 @@ func (l *Log) Read(p Pointer, key []byte) ([]byte, error) {
 		return nil, fmt.Errorf("%w: %d", ErrGone, p.File)
 	}
 	record := make([]byte, headerSize+uint64(p.Key)+uint64(p.Value))
-	if _, err := v.f.ReadAt(record, int64(p.Offset)); err != nil {
-		return nil, v.damaged(p.Offset, err)
+	if err := v.readAt(record, p.Offset); err != nil {
+		return nil, err
 	}
 	h := parse(record)
 	value := record[headerSize+p.Key:]
@@ -263,6 +277,18 @@ func (l *Log) Read(p Pointer, key []byte) ([]byte, error) {
 		return nil, v.damaged(p.Offset, err)
 	}
 	return value[:len(value):len(value)], nil
+}
+
+// readAt repeats a failed read once. A short file and a bad sector are damage.
+func (v *file) readAt(b []byte, offset uint64) error {
+	_, err := v.f.ReadAt(b, int64(offset))
+	if err != nil {
+		_, err = v.f.ReadAt(b, int64(offset))
+	}
+	if errors.Is(err, io.EOF) || errors.Is(err, syscall.EIO) {
+		return v.damaged(offset, err)
+	}
+	return err
 }
 
 func (v *file) damaged(offset uint64, err error) error {
@@ -298,6 +324,14 @@ func (l *Log) Closed() []File {
 	return closed
 }
 
+// LengthOf returns the length of a file, and whether the log has it.
+func (l *Log) LengthOf(number uint64) (uint64, bool) {
+	if v := l.files[number]; v != nil {
+		return v.length, true
+	}
+	return 0, false
+}
+
 // Length is that of all files.
 func (l *Log) Length() (length uint64) {
 	for _, v := range l.files {
@@ -329,8 +363,8 @@ func (l *Log) Walk(number uint64, visit func(p Pointer, key []byte) error) error
 		if len(b) < headerSize {
 			return v.damaged(offset, errors.New("truncated record"))
 		}
-		if _, err := v.f.ReadAt(b, int64(offset)); err != nil {
-			return v.damaged(offset, err)
+		if err := v.readAt(b, offset); err != nil {
+			return err
 		}
 		h := parse(b)
 		end := offset + headerSize + uint64(h.key) + uint64(h.value)
@@ -341,8 +375,8 @@ func (l *Log) Walk(number uint64, visit func(p Pointer, key []byte) error) error
 		if size > len(b) {
 			buf = make([]byte, size)
 			b = buf
-			if _, err := v.f.ReadAt(b, int64(offset)); err != nil {
-				return v.damaged(offset, err)
+			if err := v.readAt(b, offset); err != nil {
+				return err
 			}
 		}
 		if !h.describes(b[8:size]) {

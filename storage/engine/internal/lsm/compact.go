@@ -2,202 +2,161 @@ package lsm
 
 import (
 	"errors"
-	"fmt"
-	"math"
-	"reflect"
-	"runtime/debug"
 	"slices"
-	"sync"
-	"unsafe"
+	"strconv"
 
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/table"
 	"github.com/dgraph-io/badger/v4/y"
 )
 
-// Compactor runs single compactions beside Badger's own. Badger's public calls cannot: Flatten may
-// rewrite the whole store in one step and ignores a store with one level, and DropPrefix blocks reads.
-type Compactor struct {
-	internals
-	db             *badger.DB
-	levelsOf, busy unsafe.Pointer // Badger's levelsController and compactStatus
-	// merged is called when a compaction of CompactNext has its output in place, and still holds its range.
-	merged func()
-}
-
 // Errors of a compaction that has not started.
 var (
-	ErrBusy     = errors.New("lsm: another compaction has the SSTables")
+	ErrBusy     = errors.New("lsm: the SSTables are being compacted, or are damaged")
 	ErrTooLarge = errors.New("lsm: the compaction exceeds its limit")
 )
 
-// In Badger's log, scheduledID identifies the compactions of CompactNext, and CompactorID the others.
-const CompactorID, scheduledID = 176, 177
+// A compaction frees its input only at its end, so an SSTable with keys on both sides of an idle partition
+// must not rewrite all of that. An output ends before it overlaps more than outputOverlap files' worth of the
+// next level. An SSTable that has come to overlap more than MaxOverlap is split before it moves down.
+const outputOverlap, MaxOverlap = 10, 16
 
-// mirroredVersion is the version of Badger whose private types and functions this package declares.
-// The compiler cannot check them, so compare them with its source before changing it.
-const mirroredVersion = "v4.9.6"
+// compaction merges SSTables into level to. While it runs, it has exclusive use of its keys in all
+// levels from from to to, except that flushes add to level 0.
+type compaction struct {
+	from, to int
+	keys     KeyRange
+	// upper is the input of level from, and lower that of level to if that is another.
+	upper, lower []*table.Table
 
-type targets struct {
-	_      int     // baseLevel
-	_      []int64 // targetSz
-	fileSz []int64
+	// An output ends at fileSize bytes, at maxOverlap bytes of the next level, and before boundary.
+	fileSize, maxOverlap int64
+	boundary             []byte
+	// below is the SSTables of each level below to, at the start. Keys only move down, so no other key
+	// can arrive there before the end.
+	below [][]*table.Table
 }
 
-type compactionPriority struct {
-	level        int
-	_, _         float64  // score, adjusted
-	_            [][]byte // dropPrefixes
-	levelTargets targets
-}
+func (c *compaction) inputs() []*table.Table { return slices.Concat(c.upper, c.lower) }
 
-type keyRange struct {
-	left, right []byte
-	_           bool  // inf
-	_           int64 // size
-}
-
-type compactDef struct {
-	compactorID          int
-	t                    targets
-	_                    compactionPriority
-	thisLevel, nextLevel unsafe.Pointer
-	top, bot             []*table.Table
-	thisRange, nextRange keyRange
-	splits               []keyRange
-	thisSize             int64
-	_                    [][]byte // dropPrefixes
-}
-
-//go:linkname levelTargets github.com/dgraph-io/badger/v4.(*levelsController).levelTargets
-func levelTargets(levels unsafe.Pointer) targets
-
-//go:linkname doCompact github.com/dgraph-io/badger/v4.(*levelsController).doCompact
-func doCompact(levels unsafe.Pointer, id int, p compactionPriority) error
-
-//go:linkname runCompactDef github.com/dgraph-io/badger/v4.(*levelsController).runCompactDef
-func runCompactDef(levels unsafe.Pointer, id, level int, cd compactDef) error
-
-//go:linkname compareAndAdd github.com/dgraph-io/badger/v4.(*compactStatus).compareAndAdd
-func compareAndAdd(status unsafe.Pointer, _ struct{}, cd compactDef) bool
-
-//go:linkname deleteStatus github.com/dgraph-io/badger/v4.(*compactStatus).delete
-func deleteStatus(status unsafe.Pointer, cd compactDef)
-
-// NewCompactor fails if the program was built with another version of Badger.
-func NewCompactor(db *badger.DB) (*Compactor, error) {
-	if info, ok := debug.ReadBuildInfo(); ok {
-		for _, m := range info.Deps {
-			if m.Path == reflect.TypeFor[badger.DB]().PkgPath() && (m.Version != mirroredVersion || m.Replace != nil) {
-				return nil, fmt.Errorf("lsm: compactions require an unmodified Badger %s, and this program has %s", mirroredVersion, m.Version)
-			}
-		}
-	}
-	controller := walk(reflect.ValueOf(db), "lc")
-	return &Compactor{
-		db: db, internals: internalsOf(db),
-		levelsOf: controller.UnsafePointer(), busy: walk(controller, "cstatus").Addr().UnsafePointer(),
-	}, nil
-}
-
-// EndMemtable makes the next commit start a new memtable, so that Badger writes out the current one.
-// It must not run concurrently with a commit.
-func (c *Compactor) EndMemtable() {
-	c.memtables.mu.Lock()
-	defer c.memtables.mu.Unlock()
-	*field[int64](c.db, "mt", "opt", "MemTableSize") = 0 // each memtable has its own copy of the options
-}
-
-// MergeLevel0 merges the SSTables of level 0, which must have some, into the base level.
-func (c *Compactor) MergeLevel0() error { return c.mergeLevel0(CompactorID) }
-
-func (c *Compactor) mergeLevel0(compactor int) error {
-	err := doCompact(c.levelsOf, compactor, compactionPriority{level: 0, levelTargets: levelTargets(c.levelsOf)})
-	if err != nil && err.Error() == "Unable to fill tables" {
-		return ErrBusy
-	}
-	return err
+// MergeLevel0 merges all SSTables of level 0 into the base level.
+func (t *Tree) MergeLevel0() error {
+	return t.compact(func() (*compaction, error) {
+		// All levels above Badger's base level are empty.
+		base := slices.IndexFunc(t.db.Levels(), func(l badger.LevelInfo) bool { return l.IsBaseLevel })
+		return t.planLocked(0, base, *t.levels[0].tables), nil
+	})
 }
 
 // MergeDown merges an SSTable into the next level, if the input is at most limit bytes. level is
 // neither the first nor the last.
-func (c *Compactor) MergeDown(level int, id uint64, limit int64) error {
-	return c.mergeDown(CompactorID, level, id, limit)
-}
-
-func (c *Compactor) mergeDown(compactor, level int, id uint64, limit int64) error {
-	return c.run(compactor, level, level+1, id, func(cd *compactDef, t *table.Table) error {
-		cd.top, cd.thisSize = []*table.Table{t}, t.Size()
-		if _, cd.bot = c.levels[level+1].find(cd.thisRange); t.Size()+sizeOf(cd.bot) > limit {
-			return ErrTooLarge
-		}
-		if len(cd.bot) > 0 {
-			cd.nextRange = rangeOf(cd.bot[0], cd.bot[len(cd.bot)-1])
-		}
-		return nil
+func (t *Tree) MergeDown(level int, id uint64, limit int64) error {
+	return t.compact(func() (*compaction, error) {
+		return limited(t.planLocked(level, level+1, t.levels[level].withID(id)), limit)
 	})
 }
 
 // Rewrite replaces an SSTable below level 0 with others of about fileSize bytes in the same level.
-func (c *Compactor) Rewrite(level int, id uint64, fileSize int64) error {
-	return c.run(CompactorID, level, level, id, func(cd *compactDef, t *table.Table) error {
-		// Badger would loop if an empty SSTable had reached the size.
-		cd.bot, cd.t.fileSz[level] = []*table.Table{t}, max(fileSize, 1<<10)
-		return nil
+func (t *Tree) Rewrite(level int, id uint64, fileSize int64) error {
+	return t.compact(func() (*compaction, error) {
+		c := t.planLocked(level, level, t.levels[level].withID(id))
+		c.fileSize = max(fileSize, 1<<10)
+		return c, nil
 	})
 }
 
-// run calls choose with both levels locked, to complete the definition of a compaction.
-func (c *Compactor) run(compactor, from, to int, id uint64, choose func(*compactDef, *table.Table) error) error {
-	cd := compactDef{compactorID: compactor, t: levelTargets(c.levelsOf), thisLevel: c.levels[from].handler, nextLevel: c.levels[to].handler}
-	register := func() error {
-		for _, l := range c.levels[from : to+1] {
-			l.mu.RLock()
-			defer l.mu.RUnlock()
+// SplitAt splits the SSTable of the last level that spans a key, if there is one and it has at most
+// limit bytes.
+func (t *Tree) SplitAt(key []byte, limit int64) error {
+	return t.compact(func() (*compaction, error) {
+		last := len(t.levels) - 1
+		c := t.planLocked(last, last, overlapping(*t.levels[last].tables, KeyRange{key, key}))
+		if c.boundary = key; len(c.upper) == 0 {
+			return nil, nil
 		}
-		tables := *c.levels[from].tables
-		i := slices.IndexFunc(tables, func(t *table.Table) bool { return t.ID() == id })
-		if i < 0 {
-			return ErrBusy
+		return limited(c, limit)
+	})
+}
+
+func limited(c *compaction, limit int64) (*compaction, error) {
+	if sizeOf(c.inputs()) > limit {
+		return nil, ErrTooLarge
+	}
+	return c, nil
+}
+
+// withID returns the level's SSTable with an ID, or none.
+func (l level) withID(id uint64) []*table.Table {
+	if i := slices.IndexFunc(*l.tables, func(s *table.Table) bool { return s.ID() == id }); i >= 0 {
+		return (*l.tables)[i : i+1]
+	}
+	return nil
+}
+
+func (t *Tree) planLocked(from, to int, upper []*table.Table) *compaction {
+	levels := t.db.Levels()
+	c := &compaction{from: from, to: to, upper: upper, fileSize: levels[to].TargetFileSize}
+	if from != to {
+		c.lower = overlapping(*t.levels[to].tables, rangeOf(upper...))
+	}
+	c.keys = rangeOf(c.inputs()...)
+	for _, l := range t.levels[to+1:] {
+		c.below = append(c.below, overlapping(*l.tables, c.keys))
+	}
+	if len(c.below) > 0 {
+		c.maxOverlap = outputOverlap * levels[to+1].TargetFileSize
+	}
+	return c
+}
+
+// compact runs the compaction that plan returns, if any. plan is called under mu.
+func (t *Tree) compact(plan func() (*compaction, error)) error {
+	return t.exclusively(func() (*compaction, error) {
+		c, err := plan()
+		damaged := func(s *table.Table) bool { return t.opts.Damaged(s.Filename()) }
+		if c != nil && (len(c.upper) == 0 || slices.ContainsFunc(c.inputs(), damaged)) {
+			return nil, ErrBusy
 		}
-		cd.thisRange = rangeOf(tables[i], tables[i])
-		cd.nextRange = cd.thisRange
-		if err := choose(&cd, tables[i]); err != nil {
+		return c, err
+	}, func(c *compaction) error {
+		inputs := c.inputs()
+		y.NumCompactionTablesAdd(true, int64(len(inputs)))
+		defer y.NumCompactionTablesAdd(true, -int64(len(inputs)))
+		outputs, err := t.merge(c)
+		if err != nil {
 			return err
 		}
-		if !compareAndAdd(c.busy, struct{}{}, cd) {
-			return ErrBusy
-		}
-		return nil
-	}
-	if err := register(); err != nil {
+		y.NumBytesCompactionWrittenAdd(true, "l"+strconv.Itoa(c.to), sizeOf(outputs))
+		return t.commit(c.to, outputs, inputs)
+	})
+}
+
+// exclusively calls plan under mu, and then run with the keys and levels of the plan reserved.
+func (t *Tree) exclusively(plan func() (*compaction, error), run func(*compaction) error) error {
+	c, err := t.reserve(plan)
+	if c == nil {
 		return err
 	}
-	defer deleteStatus(c.busy, cd)
-	err := runCompactDef(c.levelsOf, compactor, from, cd)
-	if err == nil && compactor == scheduledID {
-		c.merged()
-	}
-	return err
+	defer func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.mu.running = slices.DeleteFunc(t.mu.running, func(other *compaction) bool { return other == c })
+	}()
+	return run(c)
 }
 
-// rangeOf covers all versions of the keys from one SSTable to another.
-func rangeOf(first, last *table.Table) keyRange {
-	return keyRange{
-		left:  y.KeyWithTs(y.ParseKey(first.Smallest()), math.MaxUint64),
-		right: y.KeyWithTs(y.ParseKey(last.Biggest()), 0),
+func (t *Tree) reserve(plan func() (*compaction, error)) (*compaction, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	c, err := plan()
+	if c == nil {
+		return nil, err
 	}
-}
-
-// MergingLevel0 reports whether Badger is merging SSTables of level 0 into one of unlimited size.
-func MergingLevel0(db *badger.DB) bool {
-	mu := field[sync.RWMutex](db, "lc", "cstatus", "RWMutex")
-	mu.RLock()
-	defer mu.RUnlock()
-	for _, r := range walk(walk(reflect.ValueOf(db), "lc", "cstatus", "levels").Index(0), "ranges").Seq2() {
-		if walk(r, "inf").Bool() {
-			return true
+	for _, other := range t.mu.running {
+		if c.from <= other.to && other.from <= c.to && c.keys.overlaps(other.keys) {
+			return nil, ErrBusy
 		}
 	}
-	return false
+	t.mu.running = append(t.mu.running, c)
+	return c, nil
 }

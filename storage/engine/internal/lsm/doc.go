@@ -1,14 +1,14 @@
-// Package lsm detects damage to Badger's files, which Badger itself often hides.
+// Package lsm writes and checks the SSTables of a Badger store on disk.
 //
-// Badger 4.9 drops the error of a block that it cannot read. A lookup then returns an older version,
-// an iterator skips the rest of the SSTable, and a compaction loses it. An SSTable's index and Bloom
-// filter are verified only when it is opened. At startup, Badger takes damage to a memtable's log or
-// the manifest for an interrupted write, and deletes what follows it.
+// Badger 4.9 drops the errors of its own background work. A compaction that cannot write an SSTable
+// still deletes its input, and a flush whose manifest cannot be synced deletes an SSTable that the
+// manifest lists. A Tree therefore runs all flushes and compactions, and writes the manifest. The
+// files keep Badger's formats.
 //
-// Inspect therefore checks the files before Badger opens them, and a Guard checks the bytes that
-// Badger is about to read. Both depend on Badger's file formats, and the Guard on private fields too.
-// The engine's damage tests fail if an upgrade changes either.
+// Badger also drops the error of a block that it cannot read. A lookup then returns an older version,
+// and an iterator skips the rest of the SSTable. At startup, it takes damage to a memtable's log or the
+// manifest for an interrupted write. Store.Inspect therefore checks the files before Badger opens them,
+// and a Guard checks the bytes that Badger is about to read.
 //
-// All other use of Badger's private parts is here too: a Guard looks keys up, and a Compactor runs
-// compactions and adds SSTables.
+// All access to Badger's private parts is in private.go, and CheckVersion refuses an untested Badger.
 package lsm

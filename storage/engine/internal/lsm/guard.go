@@ -2,14 +2,11 @@ package lsm
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
-	"maps"
-	"path/filepath"
 	"runtime/debug"
-	"slices"
 	"sort"
 	"sync"
+	"unsafe"
 
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/table"
@@ -20,14 +17,14 @@ import (
 
 // Guard checks what an open Badger reads of its SSTables. Badger asks its block cache before it reads
 // any block, in lookups, iterators and compactions alike. The Guard hooks into that call, and verifies
-// the block and the index entries that led to it. If they are damaged, the call does not return: a
-// read is unwound to Guard.Read, and a compaction is blocked for ever, so it deletes nothing.
+// the block and the index entries that led to it. If they are damaged, the call does not return: the
+// read is unwound to Guard.Read.
 //
 // A nil Guard checks nothing.
 type Guard struct {
 	internals
 	dir     string
-	damaged func(error)
+	damaged func(error) error
 
 	prefetcher prefetcher
 
@@ -35,37 +32,22 @@ type Guard struct {
 	tables map[uint64]*mappedTable
 }
 
-// Attach guards a Badger that has a block cache. damaged is told of each damage that is found. No
-// compaction may finish before Attach has returned without an error.
-func Attach(db *badger.DB, damaged func(error)) (*Guard, error) {
+// Attach guards a Badger that has a block cache and no readers yet. damaged is told of each damage that
+// a read finds, and returns the read's error.
+func Attach(db *badger.DB, damaged func(error) error) *Guard {
 	g := &Guard{internals: internalsOf(db), dir: db.Opts().Dir, damaged: damaged, tables: make(map[uint64]*mappedTable)}
 	g.prefetcher.diskReads = processDiskReads
-	hookBlockCache(db, g.beforeBlock)
-	// A compaction may have begun to read already.
-	g.compactionsMu.RLock()
-	early := slices.Collect(maps.Keys(*g.compacting))
-	g.compactionsMu.RUnlock()
-	for _, id := range early {
-		if err := g.verifyTable(id, func(int64) error { return nil }); err != nil {
-			return g, err
-		}
-	}
-	return g, nil
+	hookBlockCache(g.blocks, g.beforeBlock)
+	return g
 }
 
 // abortedRead is the value of the panic that unwinds a read.
 type abortedRead struct{ err error }
 
 func (g *Guard) beforeBlock(id uint64, n int) {
-	err := g.checkBlock(id, n)
-	if err == nil {
-		return
+	if err := g.checkBlock(id, n); err != nil {
+		panic(abortedRead{err})
 	}
-	if bytes.Contains(debug.Stack(), []byte("(*levelsController).subcompact")) {
-		g.damaged(err)
-		select {}
-	}
-	panic(abortedRead{err})
 }
 
 func (g *Guard) checkBlock(id uint64, n int) (err error) {
@@ -73,7 +55,7 @@ func (g *Guard) checkBlock(id uint64, n int) (err error) {
 	if t == nil {
 		found := g.find(id)
 		if found == nil {
-			return nil // Badger is opening a table that it has just written
+			return nil // a new table is being opened
 		}
 		defer release(found)
 		if t, err = g.mapped(found); err != nil {
@@ -81,7 +63,7 @@ func (g *Guard) checkBlock(id uint64, n int) (err error) {
 		}
 	}
 	if t.references.Load() == 0 { // Badger is removing a deleted table's blocks from the cache
-		if n == len(t.entries)-1 {
+		if n >= len(t.entries)-1 {
 			g.mu.Lock()
 			delete(g.tables, id)
 			g.mu.Unlock()
@@ -112,9 +94,22 @@ func (g *Guard) mapped(of *table.Table) (*mappedTable, error) {
 	return t, nil
 }
 
+// retain keeps a damaged table guarded after it leaves the tree, since open iterators may still read it.
+func (g *Guard) retain(of *table.Table) {
+	t, err := g.mapped(of)
+	if err != nil {
+		t = newMappedTable(of, nil, g.indexes)
+		t.lost = err
+	}
+	t.salvaged.Store(true)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.tables[of.ID()] = t
+}
+
 // find returns a table of the tree, which the caller must release, or nil.
-func (g *Guard) find(id uint64) (found *table.Table) {
-	g.each(func(t *table.Table) {
+func (in *internals) find(id uint64) (found *table.Table) {
+	in.each(func(t *table.Table) {
 		if t.ID() == id && found == nil {
 			t.IncrRef()
 			found = t
@@ -128,8 +123,8 @@ func release(t *table.Table) {
 }
 
 // each calls f for every table, from the top level down, with the level locked.
-func (g *Guard) each(f func(*table.Table)) {
-	for _, l := range g.levels {
+func (in *internals) each(f func(*table.Table)) {
+	for _, l := range in.levels {
 		l.mu.RLock()
 		for _, t := range *l.tables {
 			f(t)
@@ -151,7 +146,7 @@ func (g *Guard) Read(seek []byte, read func()) (err error) {
 			err = g.explain(cause)
 		}
 		if err != nil {
-			g.damaged(err)
+			err = g.damaged(err)
 		}
 	}()
 	if seek != nil {
@@ -199,68 +194,28 @@ func (g *Guard) explain(cause any) (err error) {
 	if aborted, ok := cause.(abortedRead); ok {
 		return aborted.err
 	}
+	fault, isFault := cause.(interface{ Addr() uintptr })
+	file := g.dir
 	g.each(func(t *table.Table) {
-		if err == nil {
+		if isFault && fault.Addr()-uintptr(unsafe.Pointer(&t.Data[0])) < uintptr(len(t.Data)) {
+			file = t.Filename()
+		}
+		if !isFault && err == nil {
 			err = newMappedTable(t, dataKey(g.keys, t.KeyID()), g.indexes).summarize()
 		}
 	})
-	if _, fault := cause.(interface{ Addr() uintptr }); fault && err == nil {
-		return storage.Damaged(g.dir, fmt.Errorf("a mapped file cannot be read: %v", cause))
+	g.mu.RLock()
+	for _, t := range g.tables {
+		if t.salvaged.Load() && file == g.dir && err == nil {
+			err = t.damaged("it cannot be read: %v", cause)
+		}
+	}
+	g.mu.RUnlock()
+	if isFault && err == nil {
+		return storage.Damaged(file, fmt.Errorf("a mapped page cannot be read: %v", cause))
 	}
 	if err == nil {
 		panic(cause)
 	}
-	return err
-}
-
-// Verify reads all files of the open store from the disk, and returns the first damage.
-func (g *Guard) Verify(s Store, progress Progress) error {
-	if g == nil {
-		return nil
-	}
-	g.manifestMu.Lock()
-	tables, err := s.readManifest()
-	same := maps.Equal(tables, g.manifest.Tables)
-	g.manifestMu.Unlock()
-	if err != nil {
-		return err
-	}
-	if !same {
-		return storage.Damaged(filepath.Join(s.Dir, badger.ManifestFilename), errors.New("it does not list the store's SSTables"))
-	}
-	if _, err := s.readKeys(tables); err != nil {
-		return err
-	}
-	if err := g.verifyMemtables(s, progress); err != nil {
-		return err
-	}
-	for _, id := range slices.Sorted(maps.Keys(tables)) {
-		if err := g.verifyTable(id, progress); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// verifyMemtables looks at the SSTables last, because a log is removed only once it is flushed.
-func (g *Guard) verifyMemtables(s Store, progress Progress) error {
-	logs, err := s.readMemtables(g.keys, progress, nil)
-	if err != nil {
-		return err
-	}
-	var flushed uint64
-	g.each(func(t *table.Table) { flushed = max(flushed, t.MaxVersion()) })
-	_, _, err = s.checkCommits(flushed, logs)
-	return err
-}
-
-// verifyTable skips a table that a compaction has replaced, and thereby checked.
-func (g *Guard) verifyTable(id uint64, progress Progress) error {
-	t := g.find(id)
-	if t == nil {
-		return nil
-	}
-	defer release(t)
-	_, err := verifyTable(t.Filename(), dataKey(g.keys, t.KeyID()), progress, nil)
 	return err
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -29,8 +28,13 @@ type Store struct {
 type Report struct {
 	// Damage has an error for each damaged file.
 	Damage []error
-	// Complete is the timestamp up to which the files hold every commit. Newest is the last that they hold.
-	Complete, Newest uint64
+	// Newest is the timestamp of the last commit that the files hold.
+	Newest uint64
+
+	// flushed is the newest version in any SSTable.
+	flushed  uint64
+	manifest manifest
+	keys     *badger.KeyRegistry
 }
 
 // note records damage, and returns any other error.
@@ -53,55 +57,38 @@ func (s Store) Inspect(progress Progress, visit func(Entry)) (r Report, err erro
 	if err != nil {
 		return r, r.note(err)
 	}
-	var flushed uint64
-	for _, id := range slices.Sorted(maps.Keys(manifest)) {
+	r.manifest, r.keys = manifest, keys
+	for _, id := range manifest.ids() {
 		newest, err := verifyTable(table.NewFilename(id, s.Dir), dataKey(keys, manifest[id].KeyID), progress, visit)
 		if err := r.note(err); err != nil {
 			return r, err
 		}
-		flushed = max(flushed, newest)
+		r.flushed = max(r.flushed, newest)
 	}
 	logs, err := s.readMemtables(keys, progress, visit)
 	if err != nil {
 		return r, r.note(err)
 	}
-	if r.Complete, r.Newest, err = s.checkCommits(flushed, logs); len(r.Damage) > 0 {
+	if r.Newest, err = s.checkCommits(r.flushed, logs); len(r.Damage) > 0 {
 		return r, nil // a damaged SSTable may hold the missing commits
 	}
 	return r, r.note(err)
-}
-
-func (s Store) readManifest() (map[uint64]badger.TableManifest, error) {
-	path := filepath.Join(s.Dir, badger.ManifestFilename)
-	f, err := os.Open(path)
-	if errors.Is(err, fs.ErrNotExist) && s.Durable == 0 {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, classify(path, err)
-	}
-	defer f.Close()
-	m, _, err := badger.ReplayManifestFile(f, 0, badger.Options{})
-	if _, system := errors.AsType[*fs.PathError](err); system {
-		return nil, classify(path, err)
-	}
-	if err != nil {
-		return nil, storage.Damaged(path, err)
-	}
-	return m.Tables, nil
 }
 
 // emptyRegistry is the size of a key registry without data keys: an IV and a known text.
 const emptyRegistry = 16 + 12
 
 // readKeys reads the key registry, and checks that it has the keys of all tables.
-func (s Store) readKeys(tables map[uint64]badger.TableManifest) (*badger.KeyRegistry, error) {
+func (s Store) readKeys(tables manifest) (*badger.KeyRegistry, error) {
 	path := filepath.Join(s.Dir, badger.KeyRegistryFileName)
 	var size int64
 	switch f, err := OpenFile(path, nil); {
 	case err == nil:
+		defer f.Close()
 		size = f.Size
-		f.Close()
+		if _, err := f.Bytes(0, size); err != nil { // a bad sector
+			return nil, err
+		}
 	case s.Durable > 0 || !errors.Is(err, fs.ErrNotExist):
 		return nil, err
 	}
@@ -113,7 +100,7 @@ func (s Store) readKeys(tables map[uint64]badger.TableManifest) (*badger.KeyRegi
 		}
 		return nil, err
 	}
-	if err != nil && strings.Contains(err.Error(), "while opening") { // Badger keeps only the text of the cause
+	if err != nil && strings.Contains(err.Error(), path) { // a failed system call, of which Badger keeps only the text
 		return nil, err
 	}
 	for _, t := range tables {
@@ -179,8 +166,8 @@ func (s Store) list(suffix string) ([]string, error) {
 }
 
 // checkCommits reports damage unless the logs continue the SSTables up to the durable timestamp.
-func (s Store) checkCommits(flushed uint64, logs []memtableLog) (complete, newest uint64, err error) {
-	complete, newest = flushed, flushed
+func (s Store) checkCommits(flushed uint64, logs []memtableLog) (newest uint64, err error) {
+	complete, newest := flushed, flushed
 	culprit := s.Dir // a missing log, or a manifest that has lost its end
 	for _, log := range logs {
 		for _, ts := range log.commits {
@@ -193,25 +180,5 @@ func (s Store) checkCommits(flushed uint64, logs []memtableLog) (complete, newes
 	if complete < s.Durable {
 		err = storage.Damaged(culprit, fmt.Errorf("commit %d is missing, although the checkpoint covers all up to %d", complete+1, s.Durable))
 	}
-	return complete, newest, err
-}
-
-// RemoveUnused removes files that hold no data, but can keep Badger from opening: those of its own
-// value log, which the engine never uses, and empty memtable logs, which a crash may leave.
-func (s Store) RemoveUnused() error {
-	for _, suffix := range []string{".vlog", "DISCARD", ".mem"} {
-		paths, err := s.list(suffix)
-		if err != nil {
-			return err
-		}
-		for _, path := range paths {
-			if info, err := os.Stat(path); suffix == ".mem" && (err != nil || info.Size() > 0) {
-				continue
-			}
-			if err := os.Remove(path); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+	return newest, err
 }

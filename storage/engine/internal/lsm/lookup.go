@@ -15,7 +15,7 @@ import (
 func (g *Guard) Get(key []byte, ts uint64) (value []byte, userMeta byte, found bool, err error) {
 	l := lookup{key: y.KeyWithTs(key, ts), hash: y.Hash(key)}
 	// Versions only move down, so a flush or compaction cannot hide one from a search in this order.
-	g.memtables.search(&l)
+	g.memtable.search(&l)
 	err = g.Read(nil, func() {
 		for level := range g.levels {
 			g.searchLevel(level, &l)
@@ -95,11 +95,8 @@ func (l *lookup) searchTable(t *table.Table) {
 	}
 }
 
-func (m *memtables) search(l *lookup) {
+func (m *memtable) search(l *lookup) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	l.consider(m.list(*m.active).Get(l.key))
-	for _, full := range *m.full {
-		l.consider(m.list(full).Get(l.key))
-	}
+	l.consider(m.list().Get(l.key))
 }

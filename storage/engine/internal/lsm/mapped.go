@@ -23,6 +23,9 @@ type mappedTable struct {
 	id         uint64
 	references *atomic.Int32
 	file       io.ReaderAt
+	// salvaged is set for a damaged SSTable that has left the tree, and lost if its index was never read.
+	salvaged atomic.Bool
+	lost     error
 	// lastBlock is the block that was checked last.
 	lastBlock atomic.Int32
 	// Badger reads a plain index in place, and keeps decrypted ones in a cache.
@@ -95,6 +98,9 @@ func entryChecksum(at *fb.BlockOffset) uint32 {
 // index returns the copy of the index that Badger uses. If there is none, it verifies what Badger
 // is about to decrypt.
 func (t *mappedTable) index() (*fb.TableIndex, error) {
+	if t.lost != nil {
+		return nil, t.lost
+	}
 	if t.plain != nil {
 		return t.plain, nil
 	}

@@ -59,7 +59,7 @@ func readMemtable(f *File, keys *badger.KeyRegistry, visit func(Entry)) (commits
 			}
 			commits = append(commits, ts)
 		} else if visit != nil {
-			visit(Entry{Key: y.ParseKey(key), Version: y.ParseTs(key), Value: value, UserMeta: r.userMeta})
+			visit(Entry{Key: y.ParseKey(key), Version: y.ParseTs(key), Value: value, UserMeta: r.userMeta, meta: r.meta})
 		}
 	}
 }

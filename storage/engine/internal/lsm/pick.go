@@ -3,35 +3,10 @@ package lsm
 import (
 	"cmp"
 	"errors"
-	"math"
 	"slices"
 
 	"github.com/dgraph-io/badger/v4"
-	"github.com/dgraph-io/badger/v4/table"
-	"github.com/dgraph-io/ristretto/v2/z"
 )
-
-// TakeOver replaces Badger's compactors with as many goroutines that run work. That must call CompactNext
-// until stop is closed, or writes stall. Closing Badger stops them after its memtables are written, and waits.
-//
-// For compactions below level 0, merged stands in for the line that Badger logs when one is done.
-func (c *Compactor) TakeOver(work func(stop <-chan struct{}), merged func()) {
-	c.merged = merged
-	closer, workers := field[*z.Closer](c.db, "closers", "compactors"), c.db.Opts().NumCompactors
-	badgers, ours := *closer, z.NewCloser(workers+1)
-	*closer = ours
-	badgers.Signal()
-	go func() {
-		defer ours.Done()
-		badgers.Wait() // for the compactions that they have begun
-	}()
-	for range workers {
-		go func() {
-			defer ours.Done()
-			work(ours.HasBeenClosed())
-		}()
-	}
-}
 
 // CompactNext runs the most urgent compaction that can start, and reports whether there was one. It
 // may be called concurrently.
@@ -39,23 +14,30 @@ func (c *Compactor) TakeOver(work func(stop <-chan struct{}), merged func()) {
 // It chooses the level by Badger's scores. Within a level, Badger would take the SSTable whose newest
 // version is the oldest. Flushes are in key order, so that is nearly always the one with the lowest keys.
 // The other keys then never leave the level, and small SSTables rewrite most of the next one again and again.
-func (c *Compactor) CompactNext() (bool, error) {
-	due := slices.DeleteFunc(c.db.Levels(), func(l badger.LevelInfo) bool { return l.Score < 1 || l.Adjusted < 1 })
+func (t *Tree) CompactNext() (bool, error) {
+	due := slices.DeleteFunc(t.db.Levels(), func(l badger.LevelInfo) bool { return l.Score < 1 || l.Adjusted < 1 })
 	slices.SortFunc(due, func(a, b badger.LevelInfo) int { return cmp.Compare(b.Adjusted, a.Adjusted) })
 	for _, l := range due {
-		if err := c.compactLevel(l.Level); !errors.Is(err, ErrBusy) {
+		if err := t.compactLevel(l.Level); !errors.Is(err, ErrBusy) {
 			return err == nil, err
 		}
 	}
 	return false, nil
 }
 
-func (c *Compactor) compactLevel(n int) error {
+func (t *Tree) compactLevel(n int) error {
 	if n == 0 {
-		return c.mergeLevel0(scheduledID)
+		return t.MergeLevel0()
 	}
-	for _, id := range c.byOverlap(n) {
-		if err := c.mergeDown(scheduledID, n, id, math.MaxInt64); !errors.Is(err, ErrBusy) {
+	for _, id := range t.byOverlap(n) {
+		err := t.compact(func() (*compaction, error) {
+			c := t.planLocked(n, n+1, t.levels[n].withID(id))
+			if len(c.lower) > 1 && sizeOf(c.lower) > MaxOverlap*c.fileSize {
+				c = t.planLocked(n, n, c.upper)
+			}
+			return c, nil
+		})
+		if !errors.Is(err, ErrBusy) {
 			return err
 		}
 	}
@@ -68,26 +50,20 @@ const deletionWeight = 4
 
 // byOverlap returns the SSTables of a level, first those that rewrite the fewest keys of the next level
 // for each of their own.
-func (c *Compactor) byOverlap(n int) []uint64 {
-	for _, l := range c.levels[n : n+2] {
-		l.mu.RLock()
-		defer l.mu.RUnlock()
-	}
+func (t *Tree) byOverlap(n int) []uint64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	var ids []uint64
 	cost := map[uint64]float64{}
-	for _, t := range *c.levels[n].tables {
-		rewritten := -deletionWeight * deletionsIn(t)
-		_, below := c.levels[n+1].find(rangeOf(t, t))
-		for _, b := range below {
-			rewritten += float64(b.KeyCount())
+	for _, s := range *t.levels[n].tables {
+		// The index records only the size of the deletions, as the key's length plus 8 for each.
+		deletions := min(float64(s.KeyCount()), float64(t.mu.deletions[s.ID()])/float64(len(s.Smallest())+8))
+		rewritten := -deletionWeight * deletions
+		for _, below := range overlapping(*t.levels[n+1].tables, rangeOf(s)) {
+			rewritten += float64(below.KeyCount())
 		}
-		ids, cost[t.ID()] = append(ids, t.ID()), rewritten/float64(t.KeyCount())
+		ids, cost[s.ID()] = append(ids, s.ID()), rewritten/float64(s.KeyCount())
 	}
 	slices.SortStableFunc(ids, func(a, b uint64) int { return cmp.Compare(cost[a], cost[b]) })
 	return ids
-}
-
-// deletionsIn is an estimate. Badger records only their size, as the key's length plus 8 for each.
-func deletionsIn(t *table.Table) float64 {
-	return min(float64(t.KeyCount()), float64(t.StaleDataSize())/float64(len(t.Smallest())+8))
 }

@@ -4,9 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-
-	"github.com/dgraph-io/badger/v4"
-	"github.com/dgraph-io/badger/v4/options"
 )
 
 // The last level of the test store has lastTables SSTables of tableKeys keys each.
@@ -14,53 +11,37 @@ const lastTables, tableKeys = 12, 400
 
 func testKey(i int) string { return fmt.Sprintf("%06d", i) }
 
-func noSync(string) error { return nil }
-
 // twoLevels returns a store whose base level is the last but one.
-func twoLevels(t *testing.T) *Compactor {
+func twoLevels(t *testing.T) *Tree {
 	t.Helper()
-	db, err := badger.OpenManaged(badger.DefaultOptions(t.TempDir()).WithLogger(nil).WithCompression(options.None).
-		WithBaseLevelSize(64 << 10).WithBaseTableSize(16 << 10))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := db.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	c, err := NewCompactor(db)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.TakeOver(func(<-chan struct{}) {}, func() {})
+	c := openTree(t, t.TempDir())
 	for n := range lastTables {
-		err := c.Ingest(func(yield func(key, value []byte) bool) {
-			for i := 0; i < tableKeys && yield([]byte(testKey(n*tableKeys+i)), make([]byte, 100)); i++ {
-			}
-		}, 64<<10, noSync)
-		if err != nil {
-			t.Fatal(err)
-		}
+		ingest(t, c, n*tableKeys)
 	}
 	return c
 }
 
-// addToBaseLevel merges an SSTable into the base level.
-func addToBaseLevel(t *testing.T, c *Compactor, version uint64, fill func(*TableBuilder)) {
+func ingest(t *testing.T, c *Tree, first int) {
 	t.Helper()
-	b := c.NewTable(version, 128<<10)
+	b, err := c.NewTable(IngestedVersion, 64<<10)
+	must(t, err)
 	defer b.Close()
-	fill(b)
-	if err := c.AddToLevel0(b, noSync); err != nil {
-		t.Fatal(err)
+	for i := range tableKeys {
+		b.Set(testKey(first+i), make([]byte, 100), 0)
 	}
+	must(t, c.Ingest(b, KeyRange{[]byte(testKey(first)), []byte(testKey(first + tableKeys - 1))}))
+}
+
+// addToBaseLevel merges an SSTable into the base level.
+func addToBaseLevel(t *testing.T, c *Tree, version uint64, fill func(*TableBuilder)) {
+	t.Helper()
+	addToLevel0(t, c, version, fill)
 	if err := c.MergeLevel0(); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func tablesOf(c *Compactor, level int) (ids []uint64) {
+func tablesOf(c *Tree, level int) (ids []uint64) {
 	for _, t := range c.db.Tables() {
 		if t.Level == level {
 			ids = append(ids, t.ID)
@@ -70,7 +51,7 @@ func tablesOf(c *Compactor, level int) (ids []uint64) {
 }
 
 // addSparse adds a small SSTable that overlaps all but the last two of the last level.
-func addSparse(t *testing.T, c *Compactor) {
+func addSparse(t *testing.T, c *Tree) {
 	addToBaseLevel(t, c, 2, func(b *TableBuilder) {
 		for i := 0; i < (lastTables-2)*tableKeys; i += 40 {
 			b.Set(testKey(i), make([]byte, 100), 0)
@@ -138,5 +119,25 @@ func TestOrderOfCompactions(t *testing.T) {
 	overwrites, fewDeletions, deletions, appended := ids[0], ids[1], ids[2], ids[3]
 	if got, want := c.byOverlap(base), []uint64{deletions, appended, overwrites, fewDeletions}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+// Ingestion has put much data between the two keys of an SSTable.
+func TestWideTableIsSplitBeforeItMovesDown(t *testing.T) {
+	c := twoLevels(t)
+	last := len(c.levels) - 1
+	addToBaseLevel(t, c, 2, func(b *TableBuilder) {
+		b.Set(testKey(100_000), nil, 0)
+		b.Set(testKey(900_000), nil, 0)
+	})
+	for n := range 2 * MaxOverlap {
+		ingest(t, c, 200_000+n*tableKeys)
+	}
+	before := tablesOf(c, last)
+	for range 3 {
+		must(t, c.compactLevel(last-1))
+	}
+	if after := tablesOf(c, last); len(after) != len(before)+2 || !slices.Equal(after[:len(before)], before) {
+		t.Errorf("the last level had the SSTables %v, and has %v", before, after)
 	}
 }

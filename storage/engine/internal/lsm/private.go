@@ -13,70 +13,99 @@ import (
 	"github.com/dgraph-io/badger/v4/skl"
 	"github.com/dgraph-io/badger/v4/table"
 	"github.com/dgraph-io/ristretto/v2"
+	"github.com/dgraph-io/ristretto/v2/z"
 )
 
-// internals holds the private fields of Badger that the Guard uses. Badger has no interface for
+// internals holds the private fields of Badger that this package uses. Badger has no interface for
 // any of this, and a replace directive would not apply to programs that import Roundtable.
 type internals struct {
-	memtables memtables
-	levels    []level
-	keys      *badger.KeyRegistry
-	indexes   *ristretto.Cache[uint64, *fb.TableIndex]
-
-	compactionsMu *sync.RWMutex
-	compacting    *map[uint64]struct{}
-	manifestMu    *sync.Mutex
-	manifest      *badger.Manifest
-}
-
-type level struct {
-	mu      *sync.RWMutex
-	tables  *[]*table.Table
-	size    *int64
-	handler unsafe.Pointer
+	memtable memtable
+	levels   []level
+	keys     *badger.KeyRegistry
+	blocks   *ristretto.Cache[[]byte, *table.Block]
+	indexes  *ristretto.Cache[uint64, *fb.TableIndex]
 }
 
 func internalsOf(db *badger.DB) internals {
 	in := internals{
-		memtables:     memtablesOf(db),
-		keys:          *field[*badger.KeyRegistry](db, "registry"),
-		indexes:       *field[*ristretto.Cache[uint64, *fb.TableIndex]](db, "indexCache"),
-		compactionsMu: field[sync.RWMutex](db, "lc", "cstatus", "RWMutex"),
-		compacting:    field[map[uint64]struct{}](db, "lc", "cstatus", "tables"),
-		manifestMu:    field[sync.Mutex](db, "manifest", "appendLock"),
-		manifest:      field[badger.Manifest](db, "manifest", "manifest"),
+		memtable: memtableOf(db),
+		keys:     *field[*badger.KeyRegistry](db, "registry"),
+		blocks:   *field[*ristretto.Cache[[]byte, *table.Block]](db, "blockCache"),
+		indexes:  *field[*ristretto.Cache[uint64, *fb.TableIndex]](db, "indexCache"),
 	}
 	for _, l := range walk(reflect.ValueOf(db), "lc", "levels").Seq2() {
-		in.levels = append(in.levels, level{
-			pointerTo[sync.RWMutex](l, "RWMutex"), pointerTo[[]*table.Table](l, "tables"), pointerTo[int64](l, "totalSize"), l.UnsafePointer(),
-		})
+		in.levels = append(in.levels, level{pointerTo[sync.RWMutex](l, "RWMutex"), pointerTo[[]*table.Table](l, "tables"), pointerTo[int64](l, "totalSize")})
 	}
 	return in
 }
 
-// memtables points to Badger's active memtable, and to the full ones that it has yet to write out.
-type memtables struct {
+// level points to one of Badger's levels. Its slice of SSTables is replaced, and never modified.
+type level struct {
+	mu     *sync.RWMutex
+	tables *[]*table.Table
+	size   *int64
+}
+
+func (l level) set(tables []*table.Table) {
+	size := sizeOf(tables)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	*l.tables, *l.size = tables, size
+}
+
+//go:linkname newMemTable github.com/dgraph-io/badger/v4.(*DB).newMemTable
+func newMemTable(db *badger.DB) (unsafe.Pointer, error)
+
+//go:linkname isFull github.com/dgraph-io/badger/v4.(*memTable).isFull
+func isFull(memtable unsafe.Pointer) bool
+
+// memtable points to Badger's active memtable. There is no other, because it is flushed before Badger
+// would set it aside.
+type memtable struct {
+	db     *badger.DB
 	mu     *sync.RWMutex
 	active *unsafe.Pointer
-	full   *[]unsafe.Pointer
 	// listOffset is where a memtable has its skip list.
 	listOffset uintptr
 }
 
-func memtablesOf(db *badger.DB) memtables {
-	active, full := walk(reflect.ValueOf(db), "mt"), walk(reflect.ValueOf(db), "imm")
-	list, _ := active.Type().Elem().FieldByName("sl")
-	if list.Type != reflect.TypeFor[*skl.Skiplist]() || full.Type() != reflect.SliceOf(active.Type()) {
-		panic("lsm: Badger's memtables have changed")
-	}
-	return memtables{
-		mu: field[sync.RWMutex](db, "lock"), listOffset: list.Offset,
-		active: (*unsafe.Pointer)(active.Addr().UnsafePointer()), full: (*[]unsafe.Pointer)(full.Addr().UnsafePointer()),
-	}
+func memtableOf(db *badger.DB) memtable {
+	active := (*unsafe.Pointer)(walk(reflect.ValueOf(db), "mt").Addr().UnsafePointer())
+	list := field[*skl.Skiplist](db, "mt", "sl")
+	return memtable{db: db, mu: field[sync.RWMutex](db, "lock"), active: active, listOffset: uintptr(unsafe.Pointer(list)) - uintptr(*active)}
 }
 
-func (m *memtables) list(memtable unsafe.Pointer) *skl.Skiplist {
-	return *(**skl.Skiplist)(unsafe.Add(memtable, m.listOffset))
+func (m *memtable) list() *skl.Skiplist {
+	return *(**skl.Skiplist)(unsafe.Add(*m.active, m.listOffset))
+}
+
+func (m *memtable) full() bool { return isFull(*m.active) }
+
+func (m *memtable) set(to unsafe.Pointer) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	*m.active = to
+}
+
+// replace starts an empty memtable. Badger deletes the old one's log once no iterator uses it.
+func (m *memtable) replace() error {
+	empty, err := newMemTable(m.db)
+	if err != nil {
+		return err
+	}
+	defer m.list().DecrRef()
+	m.set(empty)
+	return nil
+}
+
+// detach keeps Badger's Close from flushing the memtable.
+func (m *memtable) detach() error {
+	if m.list().Empty() {
+		return nil
+	}
+	log := *field[*z.MmapFile](m.db, "mt", "wal", "MmapFile")
+	m.set(nil)
+	return log.Close(-1)
 }
 
 // references returns a table's reference count. Badger deletes the table when it is 0.
@@ -87,17 +116,14 @@ func references(t *table.Table) *atomic.Int32 { return field[atomic.Int32](t, "r
 //
 // Nothing is cached from then on. Blocks are mapped, and waking the cache's goroutine for each would
 // double the cost of a lookup, so that goroutine is stopped and each caller discards one queued update.
-func hookBlockCache(db *badger.DB, hook func(id uint64, block int)) {
-	cache := *field[*ristretto.Cache[[]byte, *table.Block]](db, "blockCache")
+func hookBlockCache(cache *ristretto.Cache[[]byte, *table.Block], hook func(id uint64, block int)) {
 	stop, done := *field[chan struct{}](cache, "stop"), *field[chan struct{}](cache, "done")
 	stop <- struct{}{}
 	<-done
 	go func() { done <- <-stop }() // closing Badger stops the cache's goroutine, and now ends this one
 
 	updates := *field[chan *ristretto.Item[*table.Block]](cache, "setBuf")
-	var published atomic.Bool // orders Badger's goroutines, which run already, after the hook's set-up
-	hash := func(key []byte) (uint64, uint64) {
-		published.Load()
+	*field[func([]byte) (uint64, uint64)](cache, "keyToHash") = func(key []byte) (uint64, uint64) {
 		select {
 		case <-updates:
 		default:
@@ -105,16 +131,7 @@ func hookBlockCache(db *badger.DB, hook func(id uint64, block int)) {
 		hook(uint64(binary.BigEndian.Uint32(key)), int(binary.BigEndian.Uint32(key[4:])))
 		return binary.BigEndian.Uint64(key), 0
 	}
-	published.Swap(true)
-	setHash(field[hashFunc](cache, "keyToHash"), hash)
 }
-
-type hashFunc = func(key []byte) (uint64, uint64)
-
-// setHash writes one word that Badger's goroutines may be reading. Either function will do for them.
-//
-//go:norace
-func setHash(in *hashFunc, hash hashFunc) { *in = hash }
 
 func field[T any](of any, path ...string) *T { return pointerTo[T](reflect.ValueOf(of), path...) }
 

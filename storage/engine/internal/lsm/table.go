@@ -95,6 +95,14 @@ func (t *sstable) readIndex() ([]byte, error) {
 	return t.decrypt(index), nil
 }
 
+func (t *sstable) readBlock(at *fb.BlockOffset) ([]byte, error) {
+	stored, err := t.bytes(int64(at.Offset()), int64(at.Len()))
+	if err != nil {
+		return nil, err
+	}
+	return t.openBlock(stored, at)
+}
+
 // openBlock verifies a stored block, and returns it decrypted and without its checksum.
 func (t *sstable) openBlock(stored []byte, at *fb.BlockOffset) ([]byte, error) {
 	block, sum, ok := cutChecksum(t.decrypt(stored))
@@ -109,6 +117,7 @@ type Entry struct {
 	Key, Value []byte
 	Version    uint64
 	UserMeta   byte
+	meta       byte
 }
 
 // verifyTable checks an SSTable's file and returns its newest version. Without progress it checks
@@ -134,10 +143,7 @@ func verifyTable(path string, key []byte, progress Progress, visit func(Entry)) 
 		if !index.Offsets(&at, i) {
 			return 0, storage.Damaged(path, errors.New("the index has no blocks"))
 		}
-		block, err := t.bytes(int64(at.Offset()), int64(at.Len()))
-		if err == nil {
-			block, err = t.openBlock(block, &at)
-		}
+		block, err := t.readBlock(&at)
 		if err != nil {
 			return 0, err
 		}
@@ -155,14 +161,16 @@ func visitBlock(block, firstKey []byte, visit func(Entry)) {
 	end := len(block) - 4 - 4*count
 	offsets := block[end:]
 	var key []byte
-	for i := count - 1; i >= 0; i-- {
-		start := int(binary.NativeEndian.Uint32(offsets[4*i:]))
-		entry := block[start:end]
-		end = start
+	for i := range count {
+		next := end
+		if i+1 < count {
+			next = int(binary.NativeEndian.Uint32(offsets[4*(i+1):]))
+		}
+		entry := block[binary.NativeEndian.Uint32(offsets[4*i:]):next]
 		shared, own := binary.NativeEndian.Uint16(entry), int(binary.NativeEndian.Uint16(entry[2:]))
 		key = append(append(key[:0], firstKey[:shared]...), entry[4:4+own]...)
 		var v y.ValueStruct
 		v.Decode(entry[4+own:])
-		visit(Entry{Key: y.ParseKey(key), Version: y.ParseTs(key), Value: v.Value, UserMeta: v.UserMeta})
+		visit(Entry{Key: y.ParseKey(key), Version: y.ParseTs(key), Value: v.Value, UserMeta: v.UserMeta, meta: v.Meta})
 	}
 }

@@ -1,0 +1,96 @@
+package engine
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"syscall"
+
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/engine/internal/lsm"
+	"github.com/roundtabledb/roundtable/storage/engine/valuelog"
+)
+
+// locateValues returns the live values of a file of the value log, and which of them are lost.
+func (e *Engine) locateValues(number uint64, progress lsm.Progress) (live []liveValue, loss lsm.Loss, err error) {
+	var length uint64
+	var exists, useless bool
+	err = e.onFlusher(func() error {
+		length, exists = e.values.LengthOf(number)
+		_, useless = e.collector.useless[number]
+		return nil
+	})
+	if err != nil || useless {
+		return nil, loss, err
+	}
+	path := valuelog.PathOf(e.opts.Dir, number)
+	if exists {
+		loss.Err = verifyValueFile(path, int64(length), progress)
+		if loss.Err != nil && storage.AsDamage(loss.Err) == nil {
+			return nil, lsm.Loss{}, loss.Err
+		}
+		if loss.Err == nil && errors.Is(e.damaged.errorOf(path), syscall.EIO) {
+			return nil, loss, nil
+		}
+	}
+	// The records name their keys. Only if they are unreadable or missing must all pointers be searched.
+	walk := func() (err error) {
+		live, err = e.liveValues(number)
+		return err
+	}
+	if loss.Err == nil || e.onFlusher(walk) != nil {
+		live = nil
+		err = e.visitPointers(progress, func(key []byte, p valuelog.Pointer) error {
+			if p.File == number {
+				live = append(live, liveValue{string(key), p})
+			}
+			return nil
+		})
+	}
+	slices.SortFunc(live, func(a, b liveValue) int { return cmp.Compare(a.key, b.key) })
+	for _, v := range live {
+		if err == nil {
+			_, _, err = e.readLive(v, &loss)
+		}
+	}
+	return live, loss, err
+}
+
+// readLive returns the write that moves a value to the end of the log, or that deletes it if it is lost.
+// It reports false if the key no longer has that value.
+func (e *Engine) readLive(v liveValue, loss *lsm.Loss) (w write, current bool, err error) {
+	key := []byte(v.key)
+	value, readErr := e.follow(key, encodePointer(v.at))
+	// The check comes second, because a sweep may remove the file.
+	if current, err = e.pointsTo(key, v.at); err != nil || !current {
+		return w, false, err
+	}
+	if storage.AsDamage(readErr) != nil {
+		loss.Add(lsm.KeyRange{First: key, Last: key}, readErr)
+		return write{key: v.key, deleted: true}, true, nil
+	}
+	return write{key: v.key, value: value}, true, readErr
+}
+
+// discardValues moves the readable values out of a file, and deletes the keys of the others.
+func (e *Engine) discardValues(number uint64, d Damage, progress lsm.Progress) error {
+	err := e.onFlusher(func() error {
+		if err := e.values.EndFile(number); err != nil {
+			return err
+		}
+		return e.forceCheckpoint()
+	})
+	if err != nil {
+		return err
+	}
+	live, loss, err := e.locateValues(number, progress)
+	if err != nil || loss.Err == nil {
+		return err
+	}
+	return e.onFlusher(func() error {
+		if err := e.moveValues(number, live, d.accepts); err != nil {
+			return err
+		}
+		return e.forceCheckpoint()
+	})
+}

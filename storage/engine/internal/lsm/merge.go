@@ -1,0 +1,180 @@
+package lsm
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/dgraph-io/badger/v4/table"
+	"github.com/dgraph-io/badger/v4/y"
+
+	"github.com/roundtabledb/roundtable/storage"
+)
+
+// paceBytes is how much input a merge reads between calls of Options.Pace.
+const paceBytes = 256 << 10
+
+// merge writes the output of a compaction, which the caller must commit. After an error there is none.
+func (t *Tree) merge(c *compaction) ([]*table.Table, error) {
+	out := &output{tree: t, compaction: c}
+	defer out.closeBuilder()
+	var sources []*source
+	for i := range c.upper {
+		sources = append(sources, newSource(c.upper[i:i+1]))
+	}
+	if len(c.lower) > 0 {
+		sources = append(sources, newSource(c.lower))
+	}
+	var iterators []y.Iterator
+	for _, s := range sources {
+		iterators = append(iterators, s)
+	}
+	in := table.NewMergeIterator(iterators, false)
+	defer in.Close()
+
+	var err error
+	damage := t.guard.Read(nil, func() { err = t.copyLive(in, out) })
+	err = cmp.Or(damage, err)
+	for _, s := range sources {
+		if err == nil && s.unread != 0 {
+			err = storage.Damaged(t.badger.Dir, fmt.Errorf("a compaction could not read %d keys of %s or the SSTables after it", s.unread, s.name))
+		}
+	}
+	if err == nil {
+		err = out.endTable()
+	}
+	if err != nil {
+		t.discard(out.tables)
+		return nil, err
+	}
+	return out.tables, nil
+}
+
+// source counts the keys of consecutive SSTables, because Badger's iterators end silently at an error.
+type source struct {
+	*table.ConcatIterator
+	name   string
+	unread int64
+}
+
+func newSource(tables []*table.Table) *source {
+	s := &source{ConcatIterator: table.NewConcatIterator(tables, table.NOCACHE), name: tables[0].Filename()}
+	for _, t := range tables {
+		s.unread += int64(t.KeyCount())
+	}
+	return s
+}
+
+func (s *source) Next() {
+	s.unread--
+	s.ConcatIterator.Next()
+}
+
+// copyLive copies the versions that a read may still need: all after the oldest read, and the one that
+// it sees, unless that is a deletion with nothing left to hide.
+func (t *Tree) copyLive(in y.Iterator, out *output) error {
+	oldestRead := t.opts.OldestRead()
+	var previous []byte
+	var hidden, copied bool // the key's remaining versions are hidden; one of them has been copied
+	var read int64
+	for in.Rewind(); in.Valid(); in.Next() {
+		key, value := in.Key(), in.Value()
+		if read += int64(len(key) + len(value.Value)); read >= paceBytes {
+			if err := t.opts.Pace(read); err != nil {
+				return err
+			}
+			read = 0
+		}
+		switch bytes.Compare(y.ParseKey(key), previous) {
+		case -1:
+			return storage.Damaged(t.badger.Dir, fmt.Errorf("the keys of a compaction into level %d are out of order", out.to))
+		case 1:
+			previous, hidden, copied = append(previous[:0], y.ParseKey(key)...), false, false
+		}
+		if hidden {
+			continue
+		}
+		hidden = y.ParseTs(key) <= oldestRead
+		if hidden && value.Meta&deletion != 0 && !out.mayBeBelow(previous) {
+			continue
+		}
+		if !copied { // all versions of a key stay in one SSTable
+			if err := out.beginKey(previous); err != nil {
+				return err
+			}
+			copied = true
+		}
+		out.builder.add(key, value)
+	}
+	return nil
+}
+
+func (c *compaction) mayBeBelow(key []byte) bool {
+	return slices.ContainsFunc(c.below, func(level []*table.Table) bool { return len(overlapping(level, KeyRange{key, key})) > 0 })
+}
+
+// output divides the result of a merge into SSTables. It holds one in memory at a time.
+type output struct {
+	*compaction
+	tree    *Tree
+	tables  []*table.Table
+	builder *TableBuilder
+	// end is the key before which the builder's SSTable must end, or nil.
+	end []byte
+	buf []byte
+}
+
+func (o *output) beginKey(key []byte) (err error) {
+	if o.builder != nil && !o.builder.builder.ReachedCapacity() && (o.end == nil || bytes.Compare(key, o.end) < 0) {
+		return nil
+	}
+	if err := o.endTable(); err != nil {
+		return err
+	}
+	o.end = o.endFor(key)
+	o.builder, err = newBuilder(&o.tree.badger, o.tree.keys, o.fileSize, o.tree.pool)
+	return err
+}
+
+// endFor returns the key before which an output that begins at first must end, or nil.
+func (c *compaction) endFor(first []byte) []byte {
+	if bytes.Compare(first, c.boundary) < 0 {
+		return c.boundary
+	}
+	if len(c.below) == 0 {
+		return nil
+	}
+	var overlap int64
+	for i, s := range overlapping(c.below[0], KeyRange{first, c.keys.Last}) {
+		if overlap += s.Size(); overlap > c.maxOverlap && i > 0 {
+			return y.ParseKey(s.Smallest())
+		}
+	}
+	return nil
+}
+
+func (o *output) endTable() error {
+	if o.builder == nil {
+		return nil
+	}
+	defer o.closeBuilder()
+	o.buf = o.builder.finish(o.buf)
+	done, err := o.tree.opts.Reserve(int64(len(o.buf)))
+	if err != nil {
+		return err
+	}
+	defer done()
+	written, err := o.tree.writeTable(o.builder, o.buf)
+	if err == nil {
+		o.tables = append(o.tables, written)
+	}
+	return err
+}
+
+func (o *output) closeBuilder() {
+	if o.builder != nil {
+		o.builder.Close()
+		o.builder = nil
+	}
+}

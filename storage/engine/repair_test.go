@@ -1,0 +1,181 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/roundtabledb/roundtable/storage"
+)
+
+// openRepairable opens a copy of the fixture on which damage must not be fatal.
+func (f *damageFixture) openRepairable(t *testing.T) *Engine {
+	opts, _ := f.copy(t)
+	opts.Damaged, opts.Fatal = func() {}, func(err error) { t.Errorf("fatal: %v", err) }
+	return open(t, opts)
+}
+
+// discardAll discards all known damage, and returns the fixture's keys that it covers.
+func discardAll(t *testing.T, e *Engine) (lost []string) {
+	t.Helper()
+	found, err := e.LocateDamage(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, d := range found {
+		if err := e.DiscardDamage(t.Context(), d); err != nil {
+			t.Fatal(err)
+		}
+		for i := range damageKeys {
+			if key := damageKey(i); slices.ContainsFunc(d.Ranges, func(r KeyRange) bool { return string(r.First) <= key && key <= string(r.Last) }) {
+				lost = append(lost, key)
+			}
+		}
+	}
+	return lost
+}
+
+// restore writes some keys again.
+func (f *damageFixture) restore(t *testing.T, e *Engine, keys []string) {
+	t.Helper()
+	var b Batch
+	for _, key := range keys {
+		if value, ok := f.want[key]; ok {
+			b.Put([]byte(key), []byte(value))
+		} else {
+			b.Delete([]byte(key))
+		}
+	}
+	if err := e.Commit(&b); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (f *damageFixture) checkIntact(t *testing.T, e *Engine) {
+	t.Helper()
+	wrong, failed := f.read(t, e)
+	if err := e.Verify(t.Context(), func(int64) {}); wrong+failed > 0 || err != nil {
+		t.Fatalf("%d wrong and %d failed reads; Verify: %v", wrong, failed, err)
+	}
+}
+
+// Once the located keys are written again, nothing is left of the damage.
+func TestDamageToRepairableStore(t *testing.T) {
+	plainAndEncrypted(t, func(t *testing.T, f *damageFixture) {
+		f.eachDamage(t, func(name string) bool { return !isValues(name) && filepath.Ext(name) != ".sst" }, func(t *testing.T, damage func(string)) {
+			e := f.openRepairable(t)
+			damage(e.opts.Dir)
+			if err := e.Verify(t.Context(), func(int64) {}); err != nil && !errors.Is(err, ErrDamagePending) {
+				t.Fatal(err)
+			}
+			if wrong, _ := f.read(t, e); wrong > 0 {
+				t.Errorf("%d wrong reads", wrong)
+			}
+			f.restore(t, e, discardAll(t, e))
+			checkpoint(t, e)
+			f.checkIntact(t, e)
+			mustClose(t, e)
+			if found, err := VerifyDir(t.Context(), e.opts, func(int64) {}); err != nil || len(found) > 0 {
+				t.Fatalf("VerifyDir = %v, %v", found, err)
+			}
+			f.checkIntact(t, open(t, e.opts))
+		})
+	})
+}
+
+func TestOpenViewsDoNotReadDiscardedKeys(t *testing.T) {
+	f := newDamageFixture(t, nil)
+	for name, offset := range map[string]int{"block": 100, "index": indexOffset(f.files[f.table])} {
+		t.Run(name, func(t *testing.T) {
+			e := f.openRepairable(t)
+			view := e.View()
+			defer view.Close()
+			early := view.Iterate(nil, nil, false)
+			defer early.Close()
+			overwrite(t, filepath.Join(e.opts.Dir, f.table), offset, func(b []byte) { clear(b) })
+			_ = e.Verify(t.Context(), func(int64) {})
+			lost := discardAll(t, e)
+			if len(lost) == 0 || name == "block" && len(lost) > damageKeys/2 {
+				t.Fatalf("%d keys are lost", len(lost))
+			}
+			late := view.Iterate(nil, nil, true)
+			defer late.Close()
+			for _, it := range []*Iterator{early, late} {
+				if it.Next() || !errors.Is(it.Err(), ErrDamagePending) {
+					t.Errorf("an iterator goes on: %v", it.Err())
+				}
+			}
+			for key := range f.want {
+				value, err := view.Get([]byte(key))
+				if slices.Contains(lost, key) != errors.Is(err, ErrDamagePending) || err == nil && string(value) != f.want[key] {
+					t.Fatalf("%s = %.20q, %v", key, value, err)
+				}
+			}
+		})
+	}
+}
+
+func TestDiscardRefusesDamageThatHasGrown(t *testing.T) {
+	f := newDamageFixture(t, nil)
+	e := f.openRepairable(t)
+	path, first, second := filepath.Join(e.opts.Dir, f.table), 800, 8*(indexOffset(f.files[f.table])-100)
+	flipBit(t, path, first)
+	f.read(t, e)
+	found, err := e.LocateDamage(t.Context())
+	if err != nil || len(found) != 1 {
+		t.Fatalf("LocateDamage = %v, %v", found, err)
+	}
+	flipBit(t, path, second)
+	if err := e.DiscardDamage(t.Context(), found[0]); !errors.Is(err, ErrDamagePending) {
+		t.Errorf("DiscardDamage = %v", err)
+	}
+	flipBit(t, path, first)
+	flipBit(t, path, second)
+	if lost := discardAll(t, e); len(lost) > 0 || len(e.damaged.paths()) > 0 {
+		t.Errorf("an intact file is still damaged, and has lost %v", lost)
+	}
+	f.checkIntact(t, e)
+}
+
+// Level 0 passes its usual limit while a damaged SSTable holds up its merge, but not for ever.
+func TestWritesContinueBesideDamage(t *testing.T) {
+	f := newDamageFixture(t, nil)
+	for _, repair := range []bool{true, false} {
+		opts, fatal := f.copy(t)
+		opts.Damaged, opts.largeDelta, opts.FreeSpace = func() {}, 1, newDisk(1<<40).space
+		synctest.Test(t, func(t *testing.T) {
+			e := open(t, opts)
+			flipBit(t, filepath.Join(opts.Dir, f.table), 800)
+			limit := e.plan.badger.NumLevelZeroTablesStall
+			var err error
+			for i := 0; i < damagedLevel0*limit && err == nil; i++ {
+				var b Batch
+				b.Put(fmt.Append(nil, "other", i))
+				b.Delete([]byte(damageKey(1)))
+				if err = errors.Join(e.Commit(&b), e.Checkpoint()); repair && i == 2*limit {
+					f.restore(t, e, discardAll(t, e))
+				}
+				time.Sleep(compactionPoll)
+			}
+			if repair {
+				f.checkIntact(t, e)
+			} else if storage.AsDamage(err) == nil || errors.Is(err, ErrDamagePending) || fatal.Load() == nil {
+				t.Errorf("got %v, want fatal damage", err)
+			}
+		})
+	}
+}
+
+func TestVerifyRewritesFilesFromMemory(t *testing.T) {
+	for _, name := range []string{"MANIFEST", "00001.mem", checkpointName} {
+		e := onDisk(t)
+		putRange(t, e, "k", 10)
+		flipBit(t, filepath.Join(e.opts.Dir, name), 8*7)
+		checkKeys(t, e, 10)
+		checkKeys(t, open(t, Options{Dir: powerCut(t, e.opts.Dir, logs(t, e.opts.Dir), damageRandom())}), 10)
+	}
+}
