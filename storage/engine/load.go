@@ -8,6 +8,7 @@ import (
 	"github.com/dgraph-io/badger/v4"
 
 	"github.com/roundtabledb/roundtable/storage/engine/internal/lsm"
+	"github.com/roundtabledb/roundtable/storage/internal/miniature"
 )
 
 const (
@@ -19,7 +20,9 @@ const (
 )
 
 // LoadBytes is the size that batches for Load should have.
-func (e *Engine) LoadBytes() int { return int(clamp(e.opts.MemoryBudget/64, 2<<20, 32<<20)) }
+func (e *Engine) LoadBytes() int {
+	return miniature.Size(int(clamp(e.opts.MemoryBudget/64, 2<<20, 32<<20)), 32<<10)
+}
 
 // Load is CommitBulk without atomicity or isolation: earlier views may see any part of the batch, and any
 // part may remain after an error or a crash. In exchange, ascending keys of an unused range are

@@ -13,6 +13,7 @@ import (
 	"github.com/dgraph-io/badger/v4/options"
 
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/internal/miniature"
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
 
@@ -146,6 +147,10 @@ func (o *Options) ensureDefaults() error {
 	}
 	if o.Sync == nil {
 		o.Sync = syncPath
+	}
+	if miniature.Enabled() && !o.InMemory {
+		o.MemoryBudget, o.memtable, o.largeDelta, o.baseLevel = 1<<20, 640<<10, 16<<10, 768<<10
+		o.large, o.valueFile, o.sweep = 4<<10, 12<<10, 32<<10
 	}
 	if o.large == 0 {
 		o.large, o.valueFile, o.sweep = maxCached+1, 64<<20, 128<<20

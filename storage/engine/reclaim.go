@@ -11,6 +11,7 @@ import (
 	"github.com/dgraph-io/badger/v4"
 
 	"github.com/roundtabledb/roundtable/storage/engine/internal/lsm"
+	"github.com/roundtabledb/roundtable/storage/internal/miniature"
 )
 
 // reclaimer frees the disk space of deleted keys on a store that is idle or low on space. Badger
@@ -36,7 +37,6 @@ type reclaimer struct {
 const (
 	// A round may rewrite the whole store, so it requires deletions of leastReclaim bytes and, unless
 	// space is low, of 1/reclaimShare of the store.
-	leastReclaim = 1 << 20
 	reclaimShare = 10
 	// idleBytes is the most that an idle store flushes between two checkpoints.
 	idleBytes = 1 << 20
@@ -45,6 +45,8 @@ const (
 	// Compactions take a quarter of the time, but pause for maxReclaimPause at most.
 	reclaimPauseFactor, maxReclaimPause = 3, 10 * time.Second
 )
+
+var leastReclaim = miniature.Size[int64](1<<20, 32<<10)
 
 // deletedKey holds the deleted bytes that no round has freed, so that a restart does not forget them.
 // It is below witnessKey.

@@ -3,6 +3,7 @@ package registry
 import (
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/internal/miniature"
 	"github.com/roundtabledb/roundtable/storage/layout"
 )
 
@@ -25,7 +26,7 @@ type Installer struct {
 
 // loadAfter is how much of a snapshot is stored chunk by chunk. The rest is collected for engine.Load,
 // which costs a checkpoint.
-const loadAfter = 16 << 20
+var loadAfter = miniature.Size[uint64](16<<20, 1<<10)
 
 // Instead forces the snapshot to replace the peer's state even if that is as new or newer. Use it
 // when the peer's history has diverged from its group's.

@@ -141,7 +141,8 @@ func TestLargeSnapshotResumesAfterACrash(t *testing.T) {
 		source := memory(t)
 		var b engine.Batch
 		layout.InitMeta(&b, 1, layout.Meta{Group: 7, AppliedIndex: sampleIndex})
-		const itemBytes, size = 4096, loadAfter + 8<<20
+		const itemBytes = 4096
+		size := loadAfter + 8<<20
 		for n := range uint32(size / itemBytes) {
 			key := binary.BigEndian.AppendUint32(nil, n)
 			b.Put(layout.ItemKey(1, key), bytes.Repeat(key, itemBytes/len(key)))
