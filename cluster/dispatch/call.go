@@ -153,7 +153,7 @@ func (d *Dispatcher) retry(ctx context.Context, pending []*call, try attempt) {
 		}
 		again := pending[:0]
 		for _, c := range pending {
-			if c.err != nil && retryable(c.err) && c.relocate() && !d.hopeless(c, start) {
+			if c.err != nil && retryable(c.err) && c.relocate() && !d.lastCopyLost(c) && !d.hopeless(c, start) {
 				again = append(again, c)
 			}
 		}

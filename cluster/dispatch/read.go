@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
@@ -16,7 +18,9 @@ import (
 // acknowledged before it began; another may come from any peer.
 func (d *Dispatcher) Get(ctx context.Context, t Target, key []byte, consistent bool) (machine.Stored, error) {
 	if g, ok := d.readable(t, consistent); ok {
-		return g.Machine().Get(key)
+		if stored, err := g.Machine().Get(key); !errors.Is(err, engine.ErrDamagePending) {
+			return stored, err
+		}
 	}
 	c := &call{target: t, method: transport.Read, body: appendGet(nil, key, consistent)}
 	get := func(m *machine.Partition) (machine.Stored, error) { return m.Get(key) }
@@ -27,7 +31,9 @@ func (d *Dispatcher) Get(ctx context.Context, t Target, key []byte, consistent b
 func (d *Dispatcher) Page(ctx context.Context, t Target, req machine.PageRequest, consistent bool) (machine.Page, error) {
 	page := d.pageReader(req, consistent)
 	if g, ok := d.readable(t, consistent); ok {
-		return page(g.Machine())
+		if found, err := page(g.Machine()); !errors.Is(err, engine.ErrDamagePending) {
+			return found, err
+		}
 	}
 	body, err := encodePageRequest(req, consistent, d.version)
 	if err != nil {

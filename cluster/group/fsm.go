@@ -44,6 +44,9 @@ func (f *fsm) apply(logs []*raft.Log) ([][]command.Result, error) {
 	<-g.started
 	g.applying.Lock()
 	defer g.applying.Unlock()
+	if g.opts.LogOnly {
+		return nil, errLogOnly
+	}
 	if g.overtaken {
 		return nil, errOvertaken
 	}
@@ -138,6 +141,9 @@ func (f *fsm) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 // Snapshot implements raft.FSM.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	<-f.group.started
+	if f.group.opts.LogOnly {
+		return nil, raft.ErrNothingNewToSnapshot
+	}
 	return checkpointed{f.group}, nil
 }
 

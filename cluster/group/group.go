@@ -61,6 +61,10 @@ type Options struct {
 	// Machine is the partition's state. The Group is the only one to Apply.
 	Machine *machine.Partition
 	Log     Log
+	// LogOnly starts a withheld peer that uses only the Machine's metadata. Damage is what clients
+	// are told if a damaged file is the reason.
+	LogOnly bool
+	Damage  error
 	// Transport reaches the other peers. Close closes it. It delivers no answer
 	// for entries that are not durable in Log.
 	Transport raft.Transport
@@ -221,6 +225,7 @@ func Start(o Options) (*Group, error) {
 		started:  make(chan struct{}),
 	}
 	g.leadership.Store(&leadership{changed: make(chan struct{})})
+	g.withheld.Store(o.LogOnly)
 	g.hibernation.pauser, _ = o.Transport.(Pauser)
 	g.queue.limits = o.Tuning.queueLimits()
 	g.snapshots = newSnapshotStore(o.Machine)
@@ -235,11 +240,9 @@ func Start(o Options) (*Group, error) {
 	if err := g.startRaft(); err != nil {
 		return nil, fmt.Errorf("group %v: peer %v: %w", o.ID, o.Peer, err)
 	}
-	g.wg.Add(1)
-	go func() {
-		defer g.wg.Done()
-		g.propose()
-	}()
+	if !o.LogOnly {
+		g.wg.Go(g.propose)
+	}
 	if o.Tuning.CrossRegion {
 		g.wg.Go(g.watchLeader)
 	}

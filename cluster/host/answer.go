@@ -117,6 +117,8 @@ type report struct {
 	// campaigns if it is the one to do so.
 	led, free, eager bool
 	end              group.End
+	// stateless says that the voter is withheld or empty, and suspect that it cannot read some of its keys.
+	stateless, suspect bool
 	// voters are those by the newest configuration that it has applied.
 	voters voters
 	err    error
@@ -161,7 +163,7 @@ func decodeReport(peer cluster.PeerID, body []byte) report {
 	r := codec.Reader{Rest: body}
 	replica := r.Uvarint()
 	answer := report{peer: peer, term: r.Uvarint(), led: true}
-	r.Uvarint()
+	answer.stateless = r.Uvarint() == 0
 	r.Uvarint()
 	if answer.err = r.Err(message); answer.err == nil && replica != peer.Replica+1 {
 		answer.err = errNotRunning
@@ -172,6 +174,7 @@ func decodeReport(peer cluster.PeerID, body []byte) report {
 	answer.tells = true
 	flags := r.Uvarint()
 	answer.led, answer.free, answer.eager = flags&flagLed != 0, flags&flagFree != 0, flags&flagEager != 0
+	answer.suspect = flags&flagSuspect != 0
 	answer.end = group.End{Term: r.Uvarint(), Index: r.Uvarint()}
 	answer.voters.index = r.Uvarint()
 	readVoter := func() cluster.PeerID {
@@ -198,6 +201,7 @@ const (
 	flagLed = 1 << iota
 	flagFree
 	flagEager
+	flagSuspect
 )
 
 // appendReport appends what a rollbackGuard wants to know besides a status.
@@ -217,6 +221,9 @@ func (h *Host) appendReport(answer []byte, g *group.Group) []byte {
 	}
 	if p != nil && p.eager.Load() {
 		flags |= flagEager
+	}
+	if h.opts.Suspect != nil && h.opts.Suspect(g.ID()) {
+		flags |= flagSuspect
 	}
 	for _, n := range []uint64{flags, end.Term, end.Index, c.Index} {
 		answer = binary.AppendUvarint(answer, n)

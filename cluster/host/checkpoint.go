@@ -163,6 +163,7 @@ func (c *checkpointer) wait(ctx context.Context, demand bool) error {
 type sweeper struct {
 	sweep      func(max int) (more bool, err error)
 	fatal      func(error)
+	paused     lock
 	woken      chan struct{}
 	stop, done chan struct{}
 }
@@ -170,11 +171,13 @@ type sweeper struct {
 const (
 	sweepPortion = 1000
 	sweepPause   = 20 * time.Millisecond
+	// sweepRetry is the pause after a read error, which the engine has reported for repair.
+	sweepRetry = 5 * time.Second
 )
 
 func newSweeper(sweep func(int) (bool, error), fatal func(error)) *sweeper {
 	s := &sweeper{
-		sweep: sweep, fatal: fatal,
+		sweep: sweep, fatal: fatal, paused: make(lock, 1),
 		woken: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{}),
 	}
 	s.wake() // there may be a rest from before a restart
@@ -203,7 +206,13 @@ func (s *sweeper) run() {
 		case <-s.stop:
 			return
 		}
+		s.paused.Lock()
 		more, err := s.sweep(sweepPortion)
+		s.paused.Unlock()
+		if errors.Is(err, engine.ErrDamagePending) {
+			timer.Reset(sweepRetry)
+			continue
+		}
 		if err != nil {
 			s.fatal(fmt.Errorf("host: delete obsolete data: %w", err))
 			<-s.stop

@@ -35,6 +35,8 @@ type Survivor struct {
 	// Nothing is set if the peer never received its initial state. Behind is set if it is a
 	// non-voter that was still catching up.
 	Nothing, Behind bool
+	// Damaged is set if the peer is quarantined: items may be missing, outdated or undeleted.
+	Damaged bool
 	// State is the peer's state at its last checkpoint. It is valid only until Survive returns.
 	State *machine.Partition
 	// Discard may be set by Survive to destroy the peer, if its group continues from another copy.
@@ -151,6 +153,7 @@ func (s *Survivor) read() error {
 	if s.Nothing {
 		return nil
 	}
+	s.Damaged = isQuarantined(s.peer.log)
 	s.Parent = cluster.GroupID(meta.Parent)
 	s.Term, s.Written = meta.AppliedTerm, time.UnixMilli(meta.MaxTime.Millis())
 	members := raft.DecodeConfiguration(meta.Config)

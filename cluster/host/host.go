@@ -31,6 +31,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
@@ -76,11 +77,14 @@ type Options struct {
 	IsSystem func(cluster.GroupID) bool
 	// IsRetired reports whether the children of a group have been published. It must not block.
 	IsRetired func(cluster.GroupID) bool
+	// Suspect reports whether the local peer of a group has keys in a file that cannot be read. It may
+	// be nil, and must not block.
+	Suspect func(cluster.GroupID) bool
 	// Replaced is told when a peer that had surrendered has taken over its group's state.
 	// It must not block.
 	Replaced func(cluster.GroupID)
 	// OnStart is given the state of each peer before the peer applies an entry, and again whenever a
-	// snapshot may have replaced it. OnDestroy is told when a started peer is gone for good. Both may be
+	// snapshot may have replaced it. OnDestroy is told when a peer's state is gone for good. Both may be
 	// nil, and must not block.
 	OnStart   func(*machine.Partition)
 	OnDestroy func(cluster.GroupID)
@@ -170,6 +174,8 @@ type slot struct {
 	install sync.Mutex
 	// outOfSpace is when a snapshot last ran out of disk space midway. install guards it.
 	outOfSpace time.Time
+	// filling is set while chunks arrive, and spoiled if a damaged file has lost some of them.
+	filling, spoiled atomic.Bool
 }
 
 // lock is a mutex that can be held for seconds: to wait for it is to wait in
@@ -183,7 +189,7 @@ func (l lock) Unlock() { <-l }
 // its handlers with the transport.
 func Open(o Options) (*Host, error) {
 	o.ensureDefaults()
-	registry, err := machine.OpenRegistry(o.Engine, o.Region)
+	registry, err := retryRead(func() (*machine.Registry, error) { return machine.OpenRegistry(o.Engine, o.Region) })
 	if err != nil {
 		return nil, fmt.Errorf("host: open the registry of groups: %w", err)
 	}

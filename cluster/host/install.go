@@ -195,6 +195,8 @@ func (h *Host) receive(ctx context.Context, o offer, s *slot, g *group.Group, ne
 		h.traffic.resumed.Add(1)
 		h.opts.Logger.Info("resuming a snapshot", "group", o.group, "receivedMiB", installer.Received()>>20)
 	}
+	s.filling.Store(true)
+	defer s.filling.Store(false)
 	if err := h.fill(ctx, o, s, installer, next); err != nil {
 		return nil, err
 	}
@@ -221,7 +223,11 @@ func (h *Host) installer(o offer) (*machine.Installer, error) {
 
 // fill adds the incoming chunks. It suspends the installer if the stream breaks.
 func (h *Host) fill(ctx context.Context, o offer, s *slot, installer *machine.Installer, next func() ([]byte, error)) error {
+	s.spoiled.Store(false) // Quarantine sets it again if it was meant for this installation
 	for checkpointed := installer.Received(); ; {
+		if s.spoiled.Load() {
+			return storage.Errorf(storage.Unavailable, "a damaged file holds a part of the incomplete snapshot")
+		}
 		chunk, err := next()
 		if errors.Is(err, io.EOF) {
 			return nil

@@ -92,7 +92,7 @@ func (h *Host) create(self cluster.PeerID, m machine.Meta) error {
 	if err != nil {
 		return fmt.Errorf("host: group %v: create the state of peer %v: %w", id, self, err)
 	}
-	p, err := h.prepare(peer, log)
+	p, err := h.prepare(peer, log, nil)
 	if err != nil {
 		return fmt.Errorf("host: %w", err)
 	}
@@ -168,18 +168,25 @@ type prepared struct {
 	self      cluster.PeerID
 	log       *raftlog.GroupLog
 	partition *machine.Partition
+	// suspended is set if the partition is closed because a read has failed.
+	suspended bool
 }
 
 // start starts a peer. The caller has entered its slot, so Close will find it.
 func (h *Host) start(p prepared) error {
 	p.partition.Inject(h.opts.MachineFaults)
-	h.opts.OnStart(p.partition)
+	if isQuarantined(p.log) {
+		h.opts.OnDestroy(p.id) // nothing may be derived from its keys
+	} else {
+		h.opts.OnStart(p.partition)
+	}
 	facade := h.opts.Transport.Raft(p.id, p.self)
 	probation := h.guards.of(p.id)
 	probation.facade.Store(facade)
 	var started startingGroup
-	outvoted := isOutvoted(p.log)
-	if outvoted {
+	withheld := p.suspended || isOutvoted(p.log)
+	if withheld {
+		probation.mayRelay.Store(false)
 		p.partition.Close()
 		probation.eager.Store(false)
 	}
@@ -188,7 +195,7 @@ func (h *Host) start(p prepared) error {
 		Snapshot:         h.snapshotSender(p.id),
 		Initialized:      func() bool { return mayVote(p.partition.Meta()) },
 		Durable:          h.durable(p.log),
-		Refuses:          h.refuser(p.self, probation, &started, outvoted),
+		Refuses:          h.refuser(p, probation, &started),
 		RewriteAppend:    h.appendRewriter(p),
 		RewriteVote:      func(request any) { h.admitCandidate(p.id, request) },
 		Persist:          true,
@@ -198,6 +205,7 @@ func (h *Host) start(p prepared) error {
 	g, err := group.Start(group.Options{
 		ID: p.id, Peer: p.self,
 		Machine: p.partition, Log: p.log, Transport: facade,
+		LogOnly: withheld, Damage: p.damage(),
 		Checkpoint: h.checkpoints.next,
 		Progress:   h.progressOf(p.id),
 		SlowDisk:   h.SlowNode,
@@ -218,7 +226,7 @@ func (h *Host) start(p prepared) error {
 		KeepLog:      h.keepsLog(p),
 		LogLimiter:   &h.logLimiter,
 
-		Fatal:  h.opts.Fatal,
+		Fatal:  h.onFailure(p),
 		Now:    h.opts.Now,
 		Level:  h.opts.Level,
 		Rounds: &h.rounds,
@@ -231,29 +239,35 @@ func (h *Host) start(p prepared) error {
 		p.partition.Close()
 		return errors.Join(fmt.Errorf("host: start: %w", err), facade.Close())
 	}
-	if outvoted {
-		g.Withhold()
-	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.mu.running[p.id] = g
-	if at, found := h.positionLocked(p.id); found {
-		h.mu.ordered[at] = g
-	} else {
-		h.mu.ordered = slices.Insert(h.mu.ordered, at, g)
+	h.add(g)
+	if withheld {
+		h.watchWithheld(p, g, probation)
 	}
 	return nil
 }
 
+// add lists a group among those that run.
+func (h *Host) add(g *group.Group) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.mu.running[g.ID()] = g
+	if at, found := h.positionLocked(g.ID()); found {
+		h.mu.ordered[at] = g
+	} else {
+		h.mu.ordered = slices.Insert(h.mu.ordered, at, g)
+	}
+}
+
 // refuser returns a peer's transport.GroupHooks.Refuses.
-func (h *Host) refuser(self cluster.PeerID, guard *rollbackGuard, started *startingGroup, outvoted bool) func(any, bool) error {
+func (h *Host) refuser(p prepared, guard *rollbackGuard, started *startingGroup) func(any, bool) error {
+	self, marked := p.self, isOutvoted(p.log)
 	return func(request any, own bool) error {
 		if err := h.refuseIfSlow(request, self); err != nil {
 			return err
 		}
 		err := guard.refuses(request, own)
-		if outvoted && err == nil {
-			return guard.rejectAsOutvoted(request, own)
+		if (marked || p.suspended) && err == nil {
+			return guard.rejectAsWithheld(request, own, marked)
 		}
 		if req, ok := request.(*raft.AppendEntriesRequest); ok && err == nil {
 			err = started.admitAppend(req)

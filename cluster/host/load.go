@@ -43,7 +43,7 @@ func (h *Host) load() ([]prepared, error) {
 				continue
 			}
 		}
-		p, err := h.prepare(peer, log)
+		p, err := h.prepare(peer, log, nil)
 		errs = append(errs, err)
 		if err == nil {
 			peers = append(peers, p)
@@ -87,17 +87,17 @@ func hardState(log *raftlog.GroupLog) (term uint64, ok bool, err error) {
 	}
 }
 
-// prepare opens a peer's state and brings it to where it can be started.
-func (h *Host) prepare(peer machine.Peer, log *raftlog.GroupLog) (prepared, error) {
+// prepare opens a peer's state and brings it to where it can be started. last is its previous
+// partition, or nil.
+func (h *Host) prepare(peer machine.Peer, log *raftlog.GroupLog, last *machine.Partition) (prepared, error) {
 	p := prepared{id: cluster.GroupID(peer.Group), self: h.self(peer), log: log}
 	if log.Peer() != p.self {
 		return p, mismatch("group %v: the log belongs to peer %v, but the state belongs to %v", p.id, log.Peer(), p.self)
 	}
-	partition, err := h.registry.Open(peer.Group)
+	err := h.openState(&p, peer, last)
 	if err != nil {
 		return p, fmt.Errorf("group %v: open the state of peer %v: %w", p.id, p.self, err)
 	}
-	p.partition = partition
 	err = h.finishBirth(p)
 	if err == nil && peer.Installed {
 		err = h.settle(p)
@@ -106,7 +106,7 @@ func (h *Host) prepare(peer machine.Peer, log *raftlog.GroupLog) (prepared, erro
 		err = p.check()
 	}
 	if err != nil {
-		partition.Close()
+		p.partition.Close()
 	}
 	return p, err
 }

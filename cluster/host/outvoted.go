@@ -17,12 +17,18 @@ import (
 
 // An outvoted peer has a state that differs from that of a majority at the same index. Its log and
 // votes are sound, so it keeps them and goes on voting for others. But its partition is closed, it
-// never campaigns, and it answers entries as if its log were empty, so the leader sends a snapshot.
+// campaigns only to relay its log, and it answers entries as if that were empty, so the leader sends a snapshot.
 // A mark in the hard state keeps it so across restarts, until the snapshot is durable.
 
 var keyOutvoted = []byte("Outvoted")
 
-var errOutvoted = storage.Errorf(storage.Unavailable, "host: the peer's state differs from its group's and has not been rebuilt yet")
+// The values of keyOutvoted. Earlier releases treat both alike.
+const (
+	markOutvoted    = 1
+	markQuarantined = 2
+)
+
+var errOutvoted = storage.Errorf(storage.Unavailable, "host: the peer's state is unreadable or differs from its group's, and has not been rebuilt yet")
 
 // Outvote takes a running peer out of service until the leader's snapshot has replaced its state.
 // Without rebuild, it accepts no snapshot before the node restarts.
@@ -34,13 +40,19 @@ func (h *Host) Outvote(ctx context.Context, g *group.Group, rebuild bool) error 
 	}
 	defer leave()
 	log, hasLog := h.opts.Log.Lookup(id)
-	if now, ok := h.Group(id); !ok || now != g || !hasLog || h.Contradicted(id) {
+	if now, ok := h.Group(id); !ok || now != g || !hasLog || isQuarantined(log) || h.Contradicted(id) {
 		return storage.Errorf(storage.Unavailable, "host: the peer of group %v has changed since it was compared", id)
 	}
-	g.Withhold()
 	h.guards.of(id).noRebuild.Store(!rebuild)
-	if err := log.SetUint64(keyOutvoted, 1); err != nil {
-		err = fmt.Errorf("host: group %v: mark the peer as outvoted: %w", id, err)
+	return h.mark(ctx, g, log, markOutvoted)
+}
+
+// mark durably withholds a peer and restarts it. The caller has entered its slot.
+func (h *Host) mark(ctx context.Context, g *group.Group, log *raftlog.GroupLog, mark uint64) error {
+	id := g.ID()
+	g.Withhold()
+	if err := log.SetUint64(keyOutvoted, mark); err != nil {
+		err = fmt.Errorf("host: group %v: mark the peer for a rebuild: %w", id, err)
 		h.opts.Fatal(err) // the log has failed
 		return err
 	}
@@ -56,18 +68,23 @@ func isOutvoted(log hardLog) bool {
 	return mark != 0
 }
 
-// rejectAsOutvoted returns why an outvoted peer takes no part in a Raft request, or nil.
-func (p *rollbackGuard) rejectAsOutvoted(request any, own bool) error {
+func isQuarantined(log hardLog) bool {
+	mark, _ := log.GetUint64(keyOutvoted) // 0 if there is none
+	return mark == markQuarantined
+}
+
+// rejectAsWithheld returns why a withheld peer takes no part in a Raft request, or nil.
+func (p *rollbackGuard) rejectAsWithheld(request any, own, marked bool) error {
 	switch r := request.(type) {
 	case *raft.AppendEntriesRequest:
 		if transport.IsHeartbeat(r) {
 			return nil
 		}
-		if !p.noRebuild.Load() {
+		if marked && !p.noRebuild.Load() {
 			return transport.ErrStartOver
 		}
 	case *raft.RequestVoteRequest, *raft.RequestPreVoteRequest:
-		if !own {
+		if !own || p.mayRelay.Load() {
 			return nil
 		}
 	}
@@ -77,7 +94,7 @@ func (p *rollbackGuard) rejectAsOutvoted(request any, own bool) error {
 // judgeAsOutvoted is judge for an outvoted peer. It takes any snapshot that leaves no gap before the
 // entries that it has acknowledged.
 func (h *Host) judgeAsOutvoted(o offer, snapshot, own machine.Meta, log hardLog) (needed bool, answer []byte, err error) {
-	if p := h.guards.of(o.group); p == nil || p.noRebuild.Load() {
+	if p := h.guards.of(o.group); p == nil || p.noRebuild.Load() || !isOutvoted(log) {
 		return false, nil, errOutvoted
 	}
 	first, err := log.FirstIndex()
@@ -106,6 +123,6 @@ func (h *Host) reinstate(id cluster.GroupID, log *raftlog.GroupLog) error {
 	if !isOutvoted(log) {
 		return nil
 	}
-	h.opts.Logger.Warn("recovering a group from a peer whose state differed from the other peers'; it may lack writes", "group", id)
+	h.opts.Logger.Warn("recovering a group from a peer whose state was damaged or differed from the other peers'; it may lack writes", "group", id)
 	return log.SetUint64(keyOutvoted, 0)
 }

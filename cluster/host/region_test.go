@@ -41,6 +41,8 @@ type region struct {
 	tuning    group.Tuning
 	tap       transport.Tap
 	configure func(*host.Options)
+	// repairs gives each node a peerrepair.Repairer.
+	repairs bool
 }
 
 // node survives its parts: start after stop or kill resumes from its disk.
@@ -58,6 +60,7 @@ type node struct {
 	server    *grpc.Server
 	served    chan error
 	host      *host.Host
+	repair    *repairRig
 	running   bool
 	dying     atomic.Bool // errors are expected
 }
@@ -103,6 +106,9 @@ func (n *node) open() (err error) {
 			r.t.Errorf("node %s: fatal: %v", n.id, err)
 		}
 	}
+	if r.repairs {
+		n.repair = newRepairRig(n)
+	}
 	if n.engine, err = engine.Open(n.engineOptions(fatal)); err != nil {
 		return err
 	}
@@ -122,6 +128,9 @@ func (n *node) open() (err error) {
 		Node: n.id, Region: "here", Engine: n.engine, Log: n.log, Transport: n.transport,
 		Tuning: r.tuning, CheckpointEvery: 2 * time.Second, Fatal: fatal, Logger: logger,
 	}
+	if r.repairs {
+		o.Suspect = n.repair.Suspect
+	}
 	if r.configure != nil {
 		r.configure(&o)
 	}
@@ -140,12 +149,18 @@ func (n *node) open() (err error) {
 	n.served = make(chan error, 1)
 	go func() { n.served <- n.server.Serve(l) }()
 	n.running = true
+	if r.repairs {
+		n.repair.start(fatal)
+	}
 	return nil
 }
 
 // engineOptions leave syncs out: kill takes what the system holds for the disk.
 func (n *node) engineOptions(fatal func(error)) engine.Options {
 	o := engine.Options{Dir: n.dir, MemoryBudget: 32 << 20, Fatal: fatal, Sync: func(string) error { return nil }}
+	if n.repair != nil {
+		o.Damaged = n.repair.Damaged
+	}
 	if n.free.Load() != 0 {
 		o.FreeSpace = func(string) (engine.Space, error) { return engine.Space{Free: n.free.Load(), Total: 1 << 40}, nil }
 	}
@@ -158,6 +173,9 @@ func (n *node) stop() {
 	}
 	n.running = false
 	n.dying.Store(true)
+	if n.repair != nil {
+		n.repair.stop()
+	}
 	n.transport.Close()
 	n.server.Stop()
 	<-n.served

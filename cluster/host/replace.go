@@ -37,8 +37,12 @@ func (h *Host) replace(o offer, g *group.Group, log *raftlog.GroupLog, installer
 	}
 	err = errors.Join(err, h.restart(o.group, g))
 	if rebuilt && needed && err == nil {
+		cause := "divergent"
+		if g.Damage() != nil {
+			cause = "damaged"
+		}
 		h.opts.Events.Emit(cluster.Event{Kind: cluster.RepairEvent, Group: o.group},
-			"The divergent peer of partition %v on node %s was rebuilt from the leader.", o.group, h.opts.Node)
+			"The %s peer of partition %v on node %s was rebuilt from the leader.", cause, o.group, h.opts.Node)
 	}
 	if surrendered && err == nil {
 		h.opts.Logger.Info("replaced the diverged state of a peer with the leader's snapshot", "group", o.group)
@@ -77,7 +81,7 @@ func (h *Host) restart(id cluster.GroupID, old *group.Group) error {
 		if err != nil {
 			return err
 		}
-		p, err := h.prepare(peer, log)
+		p, err := h.prepare(peer, log, old.Machine())
 		if err != nil {
 			return err
 		}

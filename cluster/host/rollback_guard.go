@@ -51,6 +51,11 @@ type rollbackGuard struct {
 	stage atomic.Uint32
 	// noRebuild makes an outvoted peer refuse snapshots. See outvoted.go.
 	noRebuild atomic.Bool
+	// mayRelay lets a withheld peer campaign. suspensions counts its recent ones, of which the last
+	// began at suspendedAt. See withheld.go.
+	mayRelay    atomic.Bool
+	suspensions atomic.Int32
+	suspendedAt atomic.Pointer[time.Time]
 	// candidate is the latest unknown peer that asked for a vote (see admitCandidate), or the
 	// latest leader that was refused (see noteLeader).
 	candidate atomic.Pointer[cluster.PeerID]

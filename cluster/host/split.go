@@ -25,7 +25,7 @@ import (
 const (
 	// voterPollInterval is how often the parent's leader looks for a quorum of a new child.
 	voterPollInterval = 2 * time.Millisecond
-	// diskFullRetry is the pause between attempts to make children durable on a full disk.
+	// diskFullRetry is the pause between attempts to make children durable on a full or unreadable disk.
 	diskFullRetry = time.Second
 )
 
@@ -83,7 +83,7 @@ func (h *Host) firstApplied(id cluster.GroupID, index uint64) bool {
 func (h *Host) adoptWithRetries(children [2]cluster.GroupID, verified bool) bool {
 	for {
 		err := h.adopt(children, verified)
-		if !errors.Is(err, engine.ErrDiskFull) {
+		if !errors.Is(err, engine.ErrDiskFull) && !errors.Is(err, engine.ErrDamagePending) {
 			if err != nil && !errors.Is(err, errClosed) {
 				h.opts.Fatal(fmt.Errorf("host: start the children of a split: %w", err))
 			}
@@ -144,7 +144,7 @@ func (h *Host) prepareChildren(ids []cluster.GroupID) ([]prepared, error) {
 	all := make([]prepared, len(peers))
 	for i, peer := range peers {
 		var err error
-		if all[i], err = h.prepare(peer, logs[i]); err != nil {
+		if all[i], err = h.prepare(peer, logs[i], nil); err != nil {
 			return nil, err
 		}
 	}
@@ -158,9 +158,7 @@ func createdBySplit(m machine.Meta) bool { return m.Parent != 0 && m.AppliedInde
 // without a log is damaged.
 func (h *Host) createMissingLog(peer machine.Peer) (*raftlog.GroupLog, error) {
 	id := cluster.GroupID(peer.Group)
-	view := h.opts.Engine.View()
-	defer view.Close()
-	m, err := layout.ReadMeta(view, peer.Keyspace, peer.Group)
+	m, err := h.storedMeta(peer)
 	if err != nil {
 		return nil, fmt.Errorf("group %v: %w", id, err)
 	}

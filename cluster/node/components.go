@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/internal/integrity"
 	"github.com/roundtabledb/roundtable/cluster/internal/jobs"
 	"github.com/roundtabledb/roundtable/cluster/internal/load"
+	"github.com/roundtabledb/roundtable/cluster/internal/peerrepair"
 	"github.com/roundtabledb/roundtable/cluster/internal/readiness"
 	"github.com/roundtabledb/roundtable/cluster/internal/rebalance"
 	"github.com/roundtabledb/roundtable/cluster/internal/reconcile"
@@ -51,6 +52,7 @@ type components struct {
 	splitter       *splitter.Splitter
 	checker        *integrity.Checker
 	scrubber       *diskrepair.Scrubber
+	peerRepairs    *peerrepair.Repairer
 	vectors        *vectors.Service
 	vectorClient   *vectors.Client
 }

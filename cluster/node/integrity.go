@@ -77,7 +77,7 @@ func (n *Node) wireIntegrity() {
 		Peer:         n.Peer,
 		Scrub:        n.scrubber.Scrub,
 		ScrubBytes:   n.scrubber.Bytes,
-		Damage:       n.disk.Findings,
+		Damage:       n.damagedFiles,
 		Now:          n.time.bestTime,
 		Go:           n.task,
 		Logger:       n.logger,

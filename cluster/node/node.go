@@ -185,6 +185,7 @@ func (n *Node) open() error {
 		Sealer:       n.sealer,
 		Background:   n.config.Background,
 		Stalled:      n.config.Hooks.Stalled,
+		Damaged:      n.openPeerRepairs(),
 		IgnoreDamage: n.config.Faults.IgnoreDamage,
 		Pause:        duty.New(n.ctx.Done()).Pause,
 		Stopping:     n.ctx.Done(),
@@ -232,6 +233,7 @@ func (n *Node) openGroups() error {
 		Doubtful:        n.detector.Suspected,
 		IsSystem:        func(id cluster.GroupID) bool { return n.catalog.State().IsSystemGroup(id) },
 		IsRetired:       n.isRetired,
+		Suspect:         n.peerRepairs.Suspect,
 		Replaced:        n.replaced,
 		OnStart:         n.vectors.PeerStarted,
 		OnDestroy:       n.vectors.PeerDestroyed,
@@ -324,6 +326,7 @@ func (n *Node) start(ctx context.Context) error {
 		return n.disk.AwaitOperator(ctx)
 	}
 	n.vectors.Start()
+	n.task(n.repairPeers)
 	n.task(func(context.Context) {
 		if err := n.server.Serve(n.config.Listener); err != nil && n.ctx.Err() == nil {
 			n.config.Fatal(fmt.Errorf("serve other nodes on %s: %w", n.config.Listener.Addr(), err))

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
@@ -49,6 +50,9 @@ func Recover(ctx context.Context, c Config, agree func(*Remains) error) (*Remain
 	var assessor *recovery.Assessor
 	var refusal error
 	c.survive = func(n *Node, survivors []host.Survivor) error {
+		if slices.ContainsFunc(survivors, func(s host.Survivor) bool { return s.Group == cluster.CatalogGroup && s.Damaged }) {
+			return storage.Damaged(c.Dir, errors.New("its copy of the catalog has not been rebuilt"))
+		}
 		assessor = n.newAssessor(clusterName, dial)
 		refusal = assessor.Confirm(n.ctx, survivors, agree)
 		return refusal

@@ -3,10 +3,12 @@ package node
 import (
 	"context"
 	"encoding/json"
+	"slices"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
 	"github.com/roundtabledb/roundtable/cluster/internal/diskrepair"
+	"github.com/roundtabledb/roundtable/cluster/internal/peerrepair"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 )
 
@@ -57,4 +59,24 @@ func (n *Node) serveStatus(from cluster.NodeID, id cluster.GroupID, body []byte,
 	s := n.Status()
 	s.Reachable = false
 	reply(json.Marshal(s))
+}
+
+// openPeerRepairs returns engine.Options.Damaged. All damage is fatal to a recovery, which repairs nothing.
+func (n *Node) openPeerRepairs() (damaged func()) {
+	n.peerRepairs = peerrepair.New(n.config.dirOptions())
+	if n.config.survive != nil {
+		return nil
+	}
+	return n.peerRepairs.Damaged
+}
+
+func (n *Node) repairPeers(ctx context.Context) {
+	n.peerRepairs.Run(ctx, peerrepair.Options{
+		Engine: n.engine, Host: n.host, Catalog: n.catalog.State, LoseDerived: n.vectors.Lose,
+		Fatal: n.config.Fatal, Events: n.emit, Now: n.time.bestTime,
+	})
+}
+
+func (n *Node) damagedFiles() []Finding {
+	return slices.Concat(n.disk.Findings(), n.peerRepairs.Findings())
 }

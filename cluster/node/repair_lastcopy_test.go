@@ -2,7 +2,6 @@ package node_test
 
 import (
 	"maps"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -10,7 +9,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
 	"github.com/roundtabledb/roundtable/cluster/node"
-	"github.com/roundtabledb/roundtable/storage"
 )
 
 func TestTheOnlyCopyStaysInPlace(t *testing.T) {
@@ -55,22 +53,21 @@ func TestTheOnlyCopyStaysInPlace(t *testing.T) {
 // The manual's way to copy data out of a single node.
 func TestSalvageOfTheOnlyCopy(t *testing.T) {
 	withSingleNode(t, nil, func(r *region) {
-		r.put("a", "orders", "large", strings.Repeat("v", 20_000))
+		r.damageLastCopy()
 		r.stop("a")
-		r.flipBit("a", "state/*.values")
-		r.fatal = func(cluster.NodeID, error) {}
-		r.start(1, "a")
-		if _, _, err := r.nodes["a"].ScrubFiles(r.t.Context()); storage.AsDamage(err) == nil {
-			r.t.Fatalf("the scrub returns %v", err)
-		}
-		_ = r.nodes["a"].Close() // it may report the damage again
-		delete(r.nodes, "a")
-		r.standIn("a", 1)
-		r.stop("a")
-		clustertest.Must(r.t, os.Remove(r.path("a", "damage.json")))
+		_, err := node.Recover(r.t.Context(), r.disk("a"), func(left *node.Remains) error {
+			if p := left.Partitions[0]; p.Table != "orders" || !p.Damaged {
+				r.t.Errorf("the operator is told %+v", p)
+			}
+			return nil
+		})
+		clustertest.Must(r.t, err)
 		r.start(1, "a")
 		if got := r.get("a", "orders", "k"); got != "v" {
 			r.t.Errorf("the undamaged item is %q", got)
+		}
+		if f := r.awaitFinding("a", node.Repaired); !strings.Contains(f.Detail, "items may be missing") {
+			r.t.Errorf("the finding is %+v", f)
 		}
 	})
 }

@@ -137,7 +137,7 @@ func recoverRegion(ctx context.Context, c node.Config, tls *tlsSettings, yes boo
 	fmt.Fprintf(out, "\nStart this node normally, and the other nodes with empty data directories. After they join,\npartitions are replicated to three peers again.\n")
 	partitions := []object{}
 	for _, p := range done.Partitions {
-		partitions = append(partitions, object{"table": p.Table, "group": p.Group, "items": p.Items, "missing": p.Missing, "behind": p.Behind})
+		partitions = append(partitions, object{"table": p.Table, "group": p.Group, "items": p.Items, "missing": p.Missing, "behind": p.Behind, "damaged": p.Damaged})
 	}
 	return object{"region": done.Region, "node": done.Node, "partitions": partitions}, nil
 }
@@ -193,6 +193,8 @@ func showRemains(out io.Writer, r *node.Remains) error {
 		switch {
 		case p.Missing:
 			note = "no copy on this disk: the partition will be empty"
+		case p.Damaged:
+			note = "damaged: items may be missing or outdated, and deleted ones may return"
 		case p.Behind:
 			note = "was still catching up: other peers had newer data"
 		}

@@ -214,6 +214,9 @@ func (p *Partition) readError(err error) error {
 	if errors.Is(err, engine.ErrClosed) {
 		return storage.Errorf(storage.Unavailable, "the node is stopping: %w", err)
 	}
+	if errors.Is(err, engine.ErrDamagePending) { // another peer can answer
+		return &storage.Error{Kind: storage.Unavailable, Message: "a file with this partition's data cannot be read", Err: err}
+	}
 	return fmt.Errorf("machine: group %d: %w", p.group, err)
 }
 

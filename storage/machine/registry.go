@@ -2,6 +2,7 @@ package machine
 
 import (
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/journal"
 	"github.com/roundtabledb/roundtable/storage/registry"
 )
 
@@ -35,6 +36,17 @@ func (r *Registry) Open(group uint64) (*Partition, error) {
 	return p, nil
 }
 
+// Closed returns a closed partition that knows only its metadata. It reads nothing.
+func (r *Registry) Closed(ks Keyspace, m Meta) *Partition {
+	p := &Partition{engine: r.engine, ks: ks, group: m.Group, region: r.region, journal: journal.New(r.engine, ks, m.Group)}
+	p.retired.Store(m.Retired())
+	p.meta.Store(&m)
+	p.consumers.Store(&map[string]ConsumerState{})
+	p.journalState.Store(new(journal.State))
+	p.Close()
+	return p
+}
+
 // Snapshot takes a snapshot of the last commit. The engine retains overwritten values while it is
 // open, so close it promptly.
 func (p *Partition) Snapshot() (*Snapshot, error) {
@@ -44,6 +56,10 @@ func (p *Partition) Snapshot() (*Snapshot, error) {
 	s, err := registry.NewSnapshot(p.engine, p.ks, p.group)
 	if err != nil {
 		return nil, p.readError(err)
+	}
+	if err := p.usable(); err != nil { // the keys may have been given up before the view was opened
+		s.Close()
+		return nil, err
 	}
 	if p.applier.faults.ShedTombstones {
 		s.OmitTombstones()

@@ -7,6 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/engine"
 )
 
 // TestSharedKeyspace lets two groups divide a keyspace by range and destroys one
@@ -24,6 +25,9 @@ func TestSharedKeyspace(t *testing.T) {
 	}
 	left := &rig{tester: t, p: p, now: 1 << 20}
 	right := createRigAt(t, e, peer.Keyspace, Meta{Group: 8, Table: "t", Lo: []byte("m")})
+	if err := reg.CommitSplit(new(engine.Batch), 7, [2]uint64{8, 9}); err != nil { // registers group 8
+		t.Fatal(err)
+	}
 	for _, half := range []struct {
 		r     *rig
 		first string

@@ -153,10 +153,7 @@ func (i *Installer) Finish() error {
 	if err := i.checkProgress(); err != nil {
 		return err
 	}
-	old, err := r.garbageOf(i.peer)
-	if err != nil {
-		return err
-	}
+	old := r.garbageOf(i.peer)
 	next := i.peer
 	next.Keyspace, next.Installed = i.keyspace, true
 	i.batch.Reset()
@@ -178,6 +175,9 @@ func (i *Installer) Finish() error {
 
 // checkProgress rejects a snapshot that would not advance the peer.
 func (i *Installer) checkProgress() error {
+	if i.force {
+		return nil
+	}
 	b, err := i.registry.engine.Get(layout.MetaKey(i.peer.Keyspace, i.peer.Group))
 	if err != nil {
 		return err
@@ -186,7 +186,7 @@ func (i *Installer) checkProgress() error {
 	if err != nil {
 		return err
 	}
-	if old.AppliedIndex >= i.meta.AppliedIndex && !i.force {
+	if old.AppliedIndex >= i.meta.AppliedIndex {
 		return storage.Errorf(storage.Unavailable,
 			"stale snapshot: the peer of group %d has applied index %d, and the snapshot is at index %d", i.peer.Group, old.AppliedIndex, i.meta.AppliedIndex)
 	}

@@ -79,7 +79,8 @@ func Open(e *engine.Engine) (*Registry, error) {
 	r.mu.suspended = make(map[uint64]layout.Keyspace)
 	view := e.View()
 	defer view.Close()
-	it := view.Iterate(binary.BigEndian.AppendUint64(nil, 0), binary.BigEndian.AppendUint64(nil, 1), false)
+	// Bounds with the keyspace as their common prefix avoid the SSTables of others, which may be damaged.
+	it := view.Iterate(layout.KeyspacePrefix(0), registryKey(0xff), false)
 	defer it.Close()
 	for it.Next() {
 		value, err := it.Value()
@@ -218,10 +219,7 @@ func (r *Registry) Destroy(group, replica uint64) error {
 	b.Put(registryKey(registryTombstones, group, replica))
 	var left garbage
 	if here {
-		var err error
-		if left, err = r.garbageOf(p); err != nil {
-			return err
-		}
+		left = r.garbageOf(p)
 		b.Delete(registryKey(registryPeers, group))
 		b.Put(left.key())
 	}

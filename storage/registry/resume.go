@@ -48,7 +48,7 @@ func (p *position) encode() []byte {
 // readPosition returns the position stored in a keyspace, or nil if there is none that it can decode.
 func readPosition(e *engine.Engine, ks layout.Keyspace) (*position, error) {
 	b, err := e.Get(positionKey(ks))
-	if errors.Is(err, engine.ErrNotFound) {
+	if errors.Is(err, engine.ErrNotFound) || errors.Is(err, engine.ErrDamagePending) {
 		return nil, nil
 	}
 	if err != nil {

@@ -26,20 +26,15 @@ func (d garbage) key() []byte {
 	return registryKey(registryGarbage, uint64(d.keyspace), d.group)
 }
 
-// garbageOf returns what must be deleted when a peer leaves its keyspace.
-func (r *Registry) garbageOf(p Peer) (garbage, error) {
-	view := r.engine.View()
-	defer view.Close()
-	lo := layout.AppendSection(nil, p.Keyspace, layout.Metadata)
-	it := view.Iterate(lo, layout.PrefixEnd(lo), false)
-	defer it.Close()
-	own := layout.MetaKey(p.Keyspace, p.Group)
-	for it.Next() {
-		if !bytes.Equal(it.Key(), own) {
-			return garbage{p.Keyspace, p.Group}, nil
+// garbageOf returns what must be deleted when a peer leaves its keyspace. It reads nothing, because the
+// keyspace may be damaged. The caller holds the lock.
+func (r *Registry) garbageOf(p Peer) garbage {
+	for _, other := range r.mu.peers {
+		if other.Keyspace == p.Keyspace && other.Group != p.Group {
+			return garbage{p.Keyspace, p.Group}
 		}
 	}
-	return garbage{keyspace: p.Keyspace}, it.Err()
+	return garbage{keyspace: p.Keyspace}
 }
 
 // span is a key range: lo ≤ key < hi. If owner is set, only the keys that it owns are included.

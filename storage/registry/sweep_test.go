@@ -17,20 +17,21 @@ func TestSweepKeepsOtherGroupsOfAKeyspace(t *testing.T) {
 	ks := peer.Keyspace
 	var b engine.Batch
 	layout.InitMeta(&b, ks, layout.Meta{Group: 8, Lo: []byte("m")})
+	putPeer(&b, Peer{Group: 8, Replica: 1, Keyspace: ks})
 	left, right := []byte("a"), []byte("m")
 	for _, key := range [][]byte{left, right} {
 		b.Put(layout.ItemKey(ks, key))
 		b.Put(layout.TTLKey(ks, 1, key))
 	}
 	check(t, e.Commit(&b))
-	check(t, reg.Destroy(7, 1))
+	check(t, openRegistry(t, e).Destroy(7, 1))
 	reg = openRegistry(t, e)
 	sweep(t, reg)
 	want := [][]byte{layout.ItemKey(ks, right), layout.MetaKey(ks, 8), layout.TTLKey(ks, 1, right)}
 	if diff := cmp.Diff(want, dump(t, e, ks)); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
-	if got, err := reg.garbageOf(Peer{Group: 8, Keyspace: ks}); err != nil || got != (garbage{keyspace: ks}) {
-		t.Errorf("the last group leaves %+v, want the whole keyspace: %v", got, err)
+	if got := reg.garbageOf(Peer{Group: 8, Keyspace: ks}); got != (garbage{keyspace: ks}) {
+		t.Errorf("the last group leaves %+v, want the whole keyspace", got)
 	}
 }

@@ -38,6 +38,8 @@ type Finding struct {
 	Group   cluster.GroupID `json:"group,omitempty"`
 	TableID string          `json:"tableId,omitempty"`
 	Detail  string          `json:"detail"`
+	// Confined says that a damaged file costs only some peers, and its node keeps running.
+	Confined bool `json:"confined,omitempty"`
 	// Remedy tells the operator what to do about a blocked repair.
 	Remedy string `json:"remedy,omitempty"`
 }

@@ -28,7 +28,7 @@ func MakePrivate(dir string, logger *slog.Logger) error {
 		return fmt.Errorf("read the data directory: %w", err)
 	}
 	var files []string
-	for _, name := range []string{identityFile, encryptionFile, repairFile, "integrity.json"} {
+	for _, name := range []string{identityFile, encryptionFile, repairFile, peerRepairsFile, "integrity.json"} {
 		files = append(files, name, name+".new")
 	}
 	folders := []string{StateDir, LogDir, EmbeddedDir, DamagedDir}

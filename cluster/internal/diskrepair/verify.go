@@ -1,6 +1,7 @@
 package diskrepair
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -137,7 +138,19 @@ func findDamage(ctx context.Context, dir *datadir.Options, progress func(bytes i
 			f.Detail, f.Remedy = "no damage was found now; the node recorded earlier: "+f.Detail, remedyIntact
 		}
 	}
-	return findings, err
+	return appendPeerRepairs(findings, dir), err
+}
+
+// appendPeerRepairs adds the unfinished repairs of single peers, whose damaged files may be gone.
+func appendPeerRepairs(findings []checkresult.Finding, dir *datadir.Options) []checkresult.Finding {
+	saved, _ := datadir.LoadPeerRepairs(dir) // the node replaces an unreadable file
+	for _, r := range saved.Read().Repairs {
+		if r.State != checkresult.Repaired && !slices.ContainsFunc(findings, func(f checkresult.Finding) bool { return f.File == r.File }) {
+			r.Remedy = cmp.Or(r.Remedy, remedyIntact)
+			findings = append(findings, r.Finding)
+		}
+	}
+	return findings
 }
 
 var errNoNode = errors.New("is not the data directory of a node")

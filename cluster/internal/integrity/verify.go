@@ -194,7 +194,8 @@ func (v *verifier) suspend() bool {
 		findings = append(findings, n.earlier...)
 	}
 	i := slices.IndexFunc(findings, func(f checkresult.Finding) bool {
-		return f.Kind == checkresult.DamagedFile && f.State != checkresult.Repaired
+		lasting := f.Confined && f.State == checkresult.Blocked // it must not keep other tables unchecked
+		return f.Kind == checkresult.DamagedFile && f.State != checkresult.Repaired && !lasting
 	})
 	if i >= 0 {
 		v.suspended = fmt.Sprintf("the remaining nodes and groups: verify again once node %s is repaired", findings[i].Node)

@@ -5,7 +5,8 @@
 // when others stop; otherwise one failure would take all nodes out of the load balancer.
 //
 // Tables do not need the system table. Its peers must catch up like others, but the lack of a
-// leader there counts only as another node's failure.
+// leader there counts only as another node's failure. A table that damage has left without a leader does
+// not count at all, so that the node goes on serving the others.
 package readiness
 
 import (
@@ -85,7 +86,7 @@ func (mon *Monitor) Ready() error {
 		if !ok {
 			return storage.Errorf(storage.Unavailable, "group %s has not started yet", id)
 		}
-		if _, ok := g.Leader(); !ok {
+		if _, ok := g.Leader(); !ok && !damagedTable(g) {
 			if why := mon.opts.Repairer.Explain(id); why != "" {
 				return storage.Errorf(storage.Unavailable, "%s", why)
 			}
@@ -169,6 +170,11 @@ func (mon *Monitor) behind(s *catalog.State, had, now progress) (own, others err
 		if _, ok := p.PeerOn(mon.opts.ID); !ok {
 			continue
 		}
+		if _, led := now.leaders[id]; !led {
+			if g, ok := mon.opts.Host.Group(id); ok && damagedTable(g) {
+				continue
+			}
+		}
 		leader, known := had.leaders[id]
 		if len(p.Peers) == 1 { // a sole peer is up to date once it leads
 			leader, known = now.leaders[id]
@@ -211,6 +217,9 @@ func (mon *Monitor) behind(s *catalog.State, had, now progress) (own, others err
 func (mon *Monitor) cutOff() bool {
 	s := mon.opts.Catalog.State()
 	return slices.ContainsFunc(mon.opts.Host.Groups(), func(g *group.Group) bool {
-		return !s.IsSystemGroup(g.ID()) && g.Machine().Meta().ConfigIndex != 0 && !g.Fresh(leaderTimeout)
+		return !s.IsSystemGroup(g.ID()) && g.Machine().Meta().ConfigIndex != 0 && !damagedTable(g) && !g.Fresh(leaderTimeout)
 	})
 }
+
+// damagedTable reports whether a damaged file keeps the local peer of a table out of service.
+func damagedTable(g *group.Group) bool { return g.Damage() != nil && g.ID() != cluster.CatalogGroup }

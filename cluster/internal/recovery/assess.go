@@ -51,6 +51,8 @@ type PartitionRemains struct {
 	Written time.Time
 	// Missing means that the disk has no copy, Behind that other peers had newer data.
 	Missing, Behind bool
+	// Damaged means that the copy has lost keys to a damaged file.
+	Damaged bool
 }
 
 // AssessorOptions configures an Assessor.
@@ -198,7 +200,7 @@ func (as *Assessor) Report(s *catalog.State, items func(cluster.GroupID) int64) 
 		}
 		for _, id := range slices.Compact(holders) {
 			left, ok := as.survivors[id]
-			part := PartitionRemains{Table: table.Name, Group: id, Missing: !ok}
+			part := PartitionRemains{Table: table.Name, Group: id, Missing: !ok, Damaged: ok && left.Damaged}
 			if ok {
 				part.Items, part.Last, part.Written, part.Behind = items(id), left.Last, left.Written, left.Behind
 			}

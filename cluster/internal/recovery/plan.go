@@ -32,7 +32,12 @@ func BestCopies(nodes []*Inventory) map[cluster.GroupID]Copy {
 	best := map[cluster.GroupID]Copy{}
 	for _, n := range nodes {
 		for _, c := range n.Copies {
-			if b, ok := best[c.Group]; !ok || cmp.Or(cmp.Compare(c.Term, b.Term), cmp.Compare(c.Last, b.Last)) > 0 {
+			b, ok := best[c.Group]
+			better := cmp.Or(cmp.Compare(c.Term, b.Term), cmp.Compare(c.Last, b.Last)) > 0
+			if c.Damaged != b.Damaged {
+				better = b.Damaged // a damaged copy is the last resort
+			}
+			if !ok || better {
 				best[c.Group] = c
 			}
 		}

@@ -3,12 +3,14 @@ package tables
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/host"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -90,8 +92,12 @@ func (tm *Manager) resolveTransactions(ctx context.Context, table *catalog.Table
 		steps[i] = router.TableCommand{Table: table, Command: &command.Command{Kind: command.Resolve, Key: probeKey(p), Txn: new(command.Txn)}}
 	}
 	for {
-		waits := false
+		waits, lost := false, false
 		for _, out := range tm.opts.Router.ExecuteAll(ctx, steps) {
+			if errors.Is(out.Err, host.ErrQuarantined) {
+				lost = true // waiting would not bring its commit records back
+				continue
+			}
 			if out.Err != nil {
 				return out.Err
 			}
@@ -101,6 +107,9 @@ func (tm *Manager) resolveTransactions(ctx context.Context, table *catalog.Table
 			waits = waits || !out.Result.Applied
 		}
 		if !waits {
+			if lost {
+				tm.opts.Logger.Warn("deleting a damaged table; a transaction that included other tables may be partly applied", "table", table.Name)
+			}
 			return nil
 		}
 		if !duty.Sleep(ctx, dropEvery) {

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
@@ -40,6 +41,8 @@ type derived struct {
 		sync.RWMutex
 		index *ann.Index
 	}
+	// invalid is set while the stored index must be neither searched nor saved. It changes under open's lock.
+	invalid atomic.Bool
 
 	// The service's lock guards the rest. table and def are set once, with the first part.
 	table string

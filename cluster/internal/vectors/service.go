@@ -11,6 +11,7 @@ package vectors
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"log/slog"
 	"runtime"
@@ -29,6 +30,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/index"
 	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/machine"
+	"github.com/roundtabledb/roundtable/storage/registry"
 )
 
 const (
@@ -67,6 +69,8 @@ type Service struct {
 	activity atomic.Uint64
 	reserved atomic.Int64
 	pacer    pacer
+	// losing is set during Lose.
+	losing atomic.Pointer[registry.Loss]
 
 	// draining ends when Close no longer waits for the queues.
 	draining context.Context
@@ -113,7 +117,9 @@ func Open(o Options) (*Service, error) {
 		s.pacer.count = func() uint64 { return s.activity.Load() + o.Requests() }
 	}
 	stored, err := loadProgress(o.Engine)
-	if err != nil {
+	if errors.Is(err, engine.ErrDamagePending) {
+		o.Logger.Warn("failed to list the stored vector indexes; any that were missed are rebuilt from the items", "error", err)
+	} else if err != nil {
 		return nil, fmt.Errorf("vector indexes: %w", err)
 	}
 	for id, saved := range stored {

@@ -90,7 +90,7 @@ func restore(saved map[uint64]savedPart, p *peer, parent uint64) progress {
 	return restored
 }
 
-// loadProgress finds all stored indexes.
+// loadProgress finds all stored indexes. After an error, it returns those before it.
 func loadProgress(e *engine.Engine) (map[indexID]map[uint64]savedPart, error) {
 	view := e.View()
 	defer view.Close()
@@ -108,7 +108,7 @@ func loadProgress(e *engine.Engine) (map[indexID]map[uint64]savedPart, error) {
 		}
 		record, err := view.Get(id.key(progressSection))
 		if err != nil && !errors.Is(err, engine.ErrNotFound) {
-			return nil, err
+			return all, err
 		}
 		all[id], next = decodeProgress(record), id.key(0xff)
 	}

@@ -66,9 +66,7 @@ func (x *derived) logger() *slog.Logger {
 // destroy deletes the stored index. The progress goes first, which makes the rest garbage.
 func (x *derived) destroy() error {
 	o := &x.service.opts
-	var b engine.Batch
-	b.Delete(x.id.key(progressSection))
-	if err := o.Engine.Commit(&b); err != nil {
+	if err := errors.Join(x.revalidate(), x.deleteProgress()); err != nil {
 		return err
 	}
 	return ann.Destroy(o.Stopping, o.Engine, x.id.key(dataSection))
@@ -122,7 +120,9 @@ func (x *derived) maintain() error {
 func (x *derived) publish(index *ann.Index) {
 	x.open.Lock()
 	defer x.open.Unlock()
-	x.open.index = index
+	if !x.invalid.Load() {
+		x.open.index = index
+	}
 }
 
 // worker is the state of the goroutine that writes an open index.
@@ -185,6 +185,9 @@ func (w *worker) take() (b *batch, reshaped, closing bool, err error) {
 	defer s.mu.Unlock()
 	if len(w.parts) == 0 {
 		return nil, false, false, errUnused
+	}
+	if w.invalid.Load() {
+		return nil, false, false, errLost
 	}
 	if reshaped = w.reshaped; reshaped {
 		w.gaps, w.reshaped = w.gapsLocked(), false
@@ -268,6 +271,11 @@ func (w *worker) save() error {
 	s.mu.Unlock()
 	var b engine.Batch
 	b.Put(w.id.key(progressSection), record)
+	w.open.RLock()
+	defer w.open.RUnlock()
+	if w.invalid.Load() {
+		return errLost
+	}
 	return s.opts.Engine.Commit(&b)
 }
 

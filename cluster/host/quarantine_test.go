@@ -1,0 +1,246 @@
+package host_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/host"
+	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
+	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
+	"github.com/roundtabledb/roundtable/cluster/internal/peerrepair"
+	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/registry"
+)
+
+// repairRig runs a node's Repairer, and stands between it and the engine.
+type repairRig struct {
+	*peerrepair.Repairer
+	*engine.Engine
+	node *node
+	dir  string
+	stop func()
+	// unreadable presents wrong bytes as an I/O error, and full makes discarding fail.
+	unreadable, full atomic.Bool
+}
+
+func newRepairRig(n *node) *repairRig {
+	r := &repairRig{node: n, dir: n.region.t.TempDir()}
+	if n.repair != nil {
+		r.dir = n.repair.dir
+		r.unreadable.Store(n.repair.unreadable.Load())
+	}
+	r.Repairer = peerrepair.New(&datadir.Options{ID: n.id, Dir: r.dir, Logger: slog.New(slog.NewTextHandler(n.region.t.Output(), nil))})
+	return r
+}
+
+func (r *repairRig) start(fatal func(error)) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	r.Engine, r.stop = r.node.engine, func() { cancel(); wg.Wait() }
+	wg.Go(func() {
+		r.Run(ctx, peerrepair.Options{
+			Engine: r, Host: r.node.host, Fatal: fatal, Now: time.Now,
+			Catalog:     func() *catalog.State { return &catalog.State{} },
+			LoseDerived: func(_ registry.Loss, discard func() error) error { return discard() },
+		})
+	})
+}
+
+func (r *repairRig) LocateDamage(ctx context.Context) ([]engine.Damage, error) {
+	found, err := r.Engine.LocateDamage(ctx)
+	for i := range found {
+		found[i].Unreadable = r.unreadable.Load()
+	}
+	return found, err
+}
+
+func (r *repairRig) DiscardDamage(ctx context.Context, d engine.Damage) error {
+	if r.full.Load() {
+		return engine.ErrDiskFull
+	}
+	return r.Engine.DiscardDamage(ctx, d)
+}
+
+const hurt, spared cluster.GroupID = 5, 6
+
+// withRepairs runs a test on two groups whose items fill several blocks of an SSTable.
+func withRepairs(t *testing.T, nodes int, test func(*region)) {
+	bubble(t, func(t *testing.T) {
+		r := newRegion(t, nodes)
+		r.repairs = true
+		r.start()
+		for _, id := range []cluster.GroupID{hurt, spared} {
+			r.create(r.birth(id, nodes))
+			for i := range 9 {
+				r.leader(id).mustPut(id, fmt.Sprint(i), fmt.Sprintf("item-%d-%d-%s", id, i, strings.Repeat("x", 5000)))
+			}
+			r.same(id, r.nodes...)
+		}
+		for _, n := range r.nodes {
+			n.stop()
+		}
+		r.start()
+		r.leader(hurt)
+		test(r)
+	})
+}
+
+// damage flips a bit in an item of group hurt.
+func (n *node) damage(key int) (restore func()) {
+	_, restore = clustertest.FlipBitIn(n.region.t, filepath.Join(n.dir, "*.sst"), fmt.Sprintf("item-%d-%d-", hurt, key))
+	return restore
+}
+
+func (n *node) scrub() error { return n.engine.Verify(context.Background(), func(int64) {}) }
+
+func (n *node) awaitFinding(state checkresult.RepairState, text string) {
+	n.region.t.Helper()
+	for end := time.Now().Add(2 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
+		all := n.repair.Findings()
+		if len(all) == 1 && all[0].State == state && strings.Contains(all[0].Detail+all[0].Remedy, text) {
+			return
+		}
+		if time.Now().After(end) {
+			n.region.t.Fatalf("node %s reports %+v, want one finding that is %s and says %q", n.id, all, state, text)
+		}
+	}
+}
+
+func (n *node) quarantined() bool {
+	g, ok := n.host.Group(hurt)
+	return ok && errors.Is(g.Damage(), host.ErrQuarantined)
+}
+
+func TestApplyMeetsDamage(t *testing.T) {
+	withRepairs(t, 3, func(r *region) {
+		n := r.leader(hurt)
+		other := n.group(spared)
+		n.damage(4)
+		_ = n.put(hurt, "4", "new") // it commits, but this peer cannot apply it
+		n.awaitFinding(checkresult.Repaired, "were rebuilt")
+		r.same(hurt, r.nodes...)
+		if err := n.scrub(); err != nil || n.get(hurt, "4") != "new" || n.group(spared) != other {
+			r.t.Errorf("the scrub returns %v; the other peer was restarted: %v", err, n.group(spared) != other)
+		}
+	})
+}
+
+func TestTwoDamagedPeersWithTheLongestLogs(t *testing.T) {
+	withRepairs(t, 3, func(r *region) {
+		leader := r.leader(hurt)
+		healthy := r.others(leader)[0]
+		time.Sleep(time.Second)
+		healthy.stop()
+		leader.mustPut(hurt, "late", "acknowledged")
+		for _, n := range r.others(healthy) {
+			n.damage(4)
+			_ = n.scrub()
+		}
+		leader.awaitFinding(checkresult.Blocked, "Start any stopped nodes")
+		leader.kill(seeded())
+		leader.start()
+		healthy.start()
+		for _, n := range r.others(healthy) {
+			n.awaitFinding(checkresult.Repaired, "were rebuilt")
+		}
+		r.leader(hurt)
+		r.same(hurt, r.nodes...)
+		if got := healthy.get(hurt, "late"); got != "acknowledged" {
+			r.t.Errorf("the write that only the damaged peers had is %q", got)
+		}
+	})
+}
+
+func TestCrashBeforeDamageIsDiscarded(t *testing.T) {
+	withRepairs(t, 1, func(r *region) {
+		n := r.nodes[0]
+		n.repair.full.Store(true)
+		n.damage(4)
+		_ = n.scrub()
+		r.eventually("the peer is quarantined", n.quarantined)
+		dir := n.dir
+		n.kill(seeded())
+		clustertest.Must(r.t, errors.Join(os.RemoveAll(dir), os.Rename(n.dir, dir))) // findings name paths
+		n.dir = dir
+		if n.start(); !n.quarantined() {
+			r.t.Error("the peer serves again")
+		}
+		n.awaitFinding(checkresult.Blocked, "was discarded")
+		clustertest.Must(r.t, n.scrub())
+
+		n.stop()
+		n.repair = nil // the saved findings are lost
+		n.start()
+		n.awaitFinding(checkresult.Blocked, "no other copy")
+		r.leader(spared).mustPut(spared, "4", "new")
+	})
+}
+
+func TestUnreadableFileOnAllNodesHeals(t *testing.T) {
+	// The block of item 8 reaches into the next keyspace, so both peers fail to open.
+	for _, tt := range []struct{ nodes, key int }{{1, 4}, {3, 4}, {1, 8}} {
+		t.Run(fmt.Sprint(tt), func(t *testing.T) {
+			withRepairs(t, tt.nodes, func(r *region) {
+				var restores []func()
+				leader := r.leader(hurt)
+				for _, n := range r.nodes {
+					n.repair.unreadable.Store(true)
+					restores = append(restores, n.damage(tt.key))
+					_ = n.scrub()
+				}
+				_ = leader.put(hurt, fmt.Sprint(tt.key), "new")
+				leader.stop()
+				leader.start()
+				for _, n := range r.nodes {
+					if n.awaitFinding(checkresult.Blocked, "keeps the file"); n.quarantined() {
+						r.t.Errorf("node %s has given up its copy", n.id)
+					}
+				}
+				if tt.key != 8 {
+					r.leader(spared).mustPut(spared, "4", "new")
+				}
+				for _, restore := range restores {
+					restore()
+				}
+				for _, n := range r.nodes {
+					n.awaitFinding(checkresult.Repaired, "no longer occurs")
+				}
+				time.Sleep(15 * time.Second)
+				if got := r.leader(hurt).get(hurt, fmt.Sprint(tt.key)); got != "new" {
+					r.t.Errorf("the item is %.20q", got)
+				}
+				r.same(hurt, r.nodes...)
+			})
+		})
+	}
+}
+
+func TestUnreadableFileIsDiscardedIfNothingIsLost(t *testing.T) {
+	for nodes, outcome := range map[int]string{1: "were deleted", 3: "were rebuilt"} {
+		t.Run(outcome, func(t *testing.T) {
+			withRepairs(t, nodes, func(r *region) {
+				n := r.nodes[0]
+				n.repair.unreadable.Store(true)
+				n.damage(4)
+				_ = n.scrub()
+				if n.awaitFinding(checkresult.Repairing, ""); nodes == 1 {
+					clustertest.Must(r.t, n.host.Destroy(hurt))
+				}
+				n.awaitFinding(checkresult.Repaired, outcome)
+				clustertest.Must(r.t, n.scrub())
+			})
+		})
+	}
+}
