@@ -119,6 +119,28 @@ func (e *Engine) observe(err error) error {
 
 func valueFileOf(path string) uint64 { return valuelog.NumberOf(filepath.Base(path)) }
 
+// inspectAndReindex returns the first damage that keeps the store from opening. With Options.Damaged, it
+// first rebuilds damaged indexes of SSTables.
+func (e *Engine) inspectAndReindex() (c covered, report lsm.Report, err error) {
+	c, report, err = e.opts.inspect(nil, nil)
+	if err == nil && len(report.Damage) > 0 && e.opts.Damaged != nil {
+		for _, damage := range report.Damage {
+			if done, err := e.opts.store(c).Reindex(report, storage.AsDamage(damage).File, e.plan.badger, syncPath); !done {
+				if err == nil || storage.AsDamage(err) != nil {
+					err = damage
+				}
+				return c, report, err
+			}
+			e.opts.Logger.Error("found a damaged SSTable index, and rebuilt it without loss", "error", damage)
+		}
+		c, report, err = e.opts.inspect(nil, nil)
+	}
+	if err == nil && len(report.Damage) > 0 {
+		err = report.Damage[0]
+	}
+	return c, report, err
+}
+
 // LocateDamage reads all files again for which Options.Damaged was called, and returns those that are
 // still damaged. It changes no data. If it can examine only some files and finds damage there, it
 // returns that, and a later call examines the others.

@@ -237,11 +237,8 @@ func (e *Engine) prepare() (c covered, report lsm.Report, err error) {
 		return c, report, err
 	}
 	defer unlock()
-	if c, report, err = e.opts.inspect(nil, nil); err != nil {
+	if c, report, err = e.inspectAndReindex(); err != nil {
 		return c, report, err
-	}
-	if len(report.Damage) > 0 {
-		return c, report, report.Damage[0]
 	}
 	if err := valuelog.NewSizes(e.opts.Dir).CheckLength(c.values); err != nil {
 		return c, report, err

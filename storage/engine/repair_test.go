@@ -119,6 +119,32 @@ func TestOpenViewsDoNotReadDiscardedKeys(t *testing.T) {
 	}
 }
 
+func TestDamagedIndexLosesNothing(t *testing.T) {
+	plainAndEncrypted(t, func(t *testing.T, f *damageFixture) {
+		index := indexOffset(f.files[f.table])
+		e := f.openRepairable(t)
+		flipBit(t, filepath.Join(e.opts.Dir, f.table), 8*(index+50))
+		if err := e.Verify(t.Context(), func(int64) {}); !errors.Is(err, ErrDamagePending) {
+			t.Fatalf("Verify = %v", err)
+		}
+		if lost := discardAll(t, e); len(lost) > 0 {
+			t.Errorf("%d keys are lost", len(lost))
+		}
+		f.checkIntact(t, e)
+
+		opts, _ := f.copy(t)
+		opts.Damaged = func() {}
+		path := filepath.Join(opts.Dir, f.table)
+		flipBit(t, path, 8*(index+50))
+		flipBit(t, path, 8*(index-50))
+		if _, err := Open(opts); storage.AsDamage(err) == nil {
+			t.Fatalf("with a damaged block too: %v", err)
+		}
+		flipBit(t, path, 8*(index-50))
+		f.checkIntact(t, open(t, opts))
+	})
+}
+
 func TestDiscardRefusesDamageThatHasGrown(t *testing.T) {
 	f := newDamageFixture(t, nil)
 	e := f.openRepairable(t)

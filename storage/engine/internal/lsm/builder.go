@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/dgraph-io/badger/v4"
+	"github.com/dgraph-io/badger/v4/pb"
 	"github.com/dgraph-io/badger/v4/table"
 	"github.com/dgraph-io/badger/v4/y"
 	"github.com/dgraph-io/ristretto/v2/z"
@@ -34,6 +35,10 @@ func newBuilder(o *badger.Options, keys *badger.KeyRegistry, size int64, pool *z
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrKeyRegistry, err)
 	}
+	return newBuilderWithKey(o, key, size, pool), nil
+}
+
+func newBuilderWithKey(o *badger.Options, key *pb.DataKey, size int64, pool *z.AllocatorPool) *TableBuilder {
 	opts := table.Options{
 		TableSize: uint64(size), BlockSize: o.BlockSize, BloomFalsePositive: o.BloomFalsePositive,
 		ChkMode: o.ChecksumVerificationMode, DataKey: key, AllocPool: pool,
@@ -41,7 +46,7 @@ func newBuilder(o *badger.Options, keys *badger.KeyRegistry, size int64, pool *z
 	if pool == nil {
 		opts.TableSize = opts.TableSize * 2 / 3 // the builder allocates twice as much
 	}
-	return &TableBuilder{builder: table.NewTableBuilder(opts), opts: opts}, nil
+	return &TableBuilder{builder: table.NewTableBuilder(opts), opts: opts}
 }
 
 // ErrKeyRegistry says that a new encryption key could not be stored. The store must be reopened.

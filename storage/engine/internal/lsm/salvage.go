@@ -102,6 +102,15 @@ func (t *Tree) readIntact(s *table.Table, progress Progress, visit func(Entry)) 
 		return nil, nil
 	}
 	plain, err := readPart(rangeOf(s), (*sstable).readIndex)
+	if plain == nil && err == nil {
+		switch err = disk.visitWithoutIndex(visit); {
+		case err == nil:
+			loss = Loss{Err: loss.Err}
+		case storage.AsDamage(err) != nil:
+			loss.Add(rangeOf(s), err)
+			err = nil
+		}
+	}
 	if plain == nil {
 		return loss, err
 	}
@@ -118,7 +127,7 @@ func (t *Tree) readIntact(s *table.Table, progress Progress, visit func(Entry)) 
 			return loss, err
 		}
 		if block != nil {
-			visitBlock(block, at.KeyBytes(), visit)
+			visitBlock(block, visit)
 		}
 	}
 	return loss, nil

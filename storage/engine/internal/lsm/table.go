@@ -73,19 +73,28 @@ func (t *sstable) decrypt(b []byte) []byte {
 	return plain
 }
 
-// readIndex verifies the index and returns it decrypted.
-func (t *sstable) readIndex() ([]byte, error) {
+// readFooter returns where the index is, and its checksum.
+func (t *sstable) readFooter() (offset, length int64, sum uint32, err error) {
 	n := min(t.size, maxFooter)
 	footer, err := t.bytes(t.size-n, n)
 	if err != nil {
-		return nil, err
+		return 0, 0, 0, err
 	}
 	rest, sum, ok := cutChecksum(footer)
 	if !ok {
-		return nil, t.damaged("invalid footer")
+		return 0, 0, 0, t.damaged("invalid footer")
 	}
-	length := int64(binary.BigEndian.Uint32(rest[len(rest)-4:]))
-	index, err := t.bytes(t.size-n+int64(len(rest))-4-length, length)
+	length = int64(binary.BigEndian.Uint32(rest[len(rest)-4:]))
+	return t.size - n + int64(len(rest)) - 4 - length, length, sum, nil
+}
+
+// readIndex verifies the index and returns it decrypted.
+func (t *sstable) readIndex() ([]byte, error) {
+	offset, length, sum, err := t.readFooter()
+	if err != nil {
+		return nil, err
+	}
+	index, err := t.bytes(offset, length)
 	if err != nil {
 		return nil, err
 	}
@@ -148,7 +157,7 @@ func verifyTable(path string, key []byte, progress Progress, visit func(Entry)) 
 			return 0, err
 		}
 		if visit != nil {
-			visitBlock(block, at.KeyBytes(), visit)
+			visitBlock(block, visit)
 		}
 	}
 	return index.MaxVersion(), nil
@@ -156,10 +165,10 @@ func verifyTable(path string, key []byte, progress Progress, visit func(Entry)) 
 
 // visitBlock decodes a verified block. An entry is two native u16, the lengths of the prefix that its
 // key shares with the block's first key and of the rest, then that rest and the value.
-func visitBlock(block, firstKey []byte, visit func(Entry)) {
+func visitBlock(block []byte, visit func(Entry)) {
 	count := int(binary.BigEndian.Uint32(block[len(block)-4:]))
 	end := len(block) - 4 - 4*count
-	offsets := block[end:]
+	firstKey, offsets := block[4:], block[end:]
 	var key []byte
 	for i := range count {
 		next := end

@@ -1,0 +1,108 @@
+package lsm
+
+import (
+	"crypto/aes"
+	"crypto/cipher"
+	"encoding/binary"
+	"math/bits"
+	"os"
+	"path/filepath"
+
+	"github.com/dgraph-io/badger/v4"
+	"github.com/dgraph-io/badger/v4/table"
+)
+
+// An SSTable's index and Bloom filter are derived from its blocks, and a block can be recognized by the
+// checksum at its end. So damage to the index alone loses nothing.
+
+// maxBlockBytes exceeds a block with Badger's largest key and value.
+const maxBlockBytes = 2 << 20
+
+// Reindex replaces an SSTable of a locked store, if only its index is damaged, and reports whether it has.
+func (s Store) Reindex(r Report, path string, opts badger.Options, sync SyncFunc) (bool, error) {
+	id, _ := table.ParseFileID(path)
+	listed, ok := r.manifest[id]
+	if !ok {
+		return false, nil
+	}
+	key, err := r.keys.DataKey(listed.KeyID)
+	if err != nil {
+		return false, err
+	}
+	f, err := OpenFile(path, nil)
+	if err != nil {
+		return false, err
+	}
+	defer f.Close()
+	b := newBuilderWithKey(&opts, key, f.Size, nil)
+	defer b.Close()
+	damaged := sstable{path: path, size: f.Size, key: key.GetData(), bytes: f.Bytes}
+	if err := damaged.visitWithoutIndex(b.addEntry); err != nil {
+		return false, err
+	}
+	fresh := filepath.Join(s.Dir, "NEW-SSTABLE")
+	if err := writeFile(fresh, os.O_TRUNC, b.finish(nil), sync); err != nil {
+		return false, err
+	}
+	err = os.Rename(fresh, path) // Recover syncs the directory
+	return err == nil, err
+}
+
+// visitWithoutIndex visits all entries, or none unless intact blocks fill the file exactly up to the index.
+func (t *sstable) visitWithoutIndex(visit func(Entry)) error {
+	indexAt, _, _, err := t.readFooter()
+	if err != nil {
+		return err
+	}
+	rest, err := t.bytes(0, t.size)
+	if err != nil {
+		return err
+	}
+	// The search does not stop at indexAt, because that may be damaged too.
+	var blocks [][]byte
+	for block, n := t.firstBlock(rest); n > 0; block, n = t.firstBlock(rest) {
+		blocks, rest = append(blocks, block), rest[n:]
+	}
+	if end := t.size - int64(len(rest)); end != indexAt || end == 0 {
+		return t.damaged("no valid block or index at byte %d", end)
+	}
+	for _, block := range blocks {
+		visitBlock(block, visit)
+	}
+	return nil
+}
+
+// firstBlock returns the block at the start of some bytes, as openBlock does, and its stored size, or 0.
+func (t *sstable) firstBlock(stored []byte) (block []byte, size int) {
+	// fromEnd returns the ith last plain byte of a block.
+	fromEnd := func(block []byte, i int) byte { return block[len(block)-i] }
+	if key, err := aes.NewCipher(t.key); err == nil {
+		fromEnd = (&byteDecrypter{key: key}).fromEnd
+	}
+	for n := aes.BlockSize + 4; n <= min(len(stored), maxBlockBytes); n++ {
+		b := stored[:n]
+		// Few positions look like the length of a checksum.
+		if length := fromEnd(b, 1); length < 2 || length > 1+binary.MaxVarintLen32 || fromEnd(b, 2) != 0 || fromEnd(b, 3) != 0 {
+			continue
+		}
+		if block, sum, ok := cutChecksum(t.decrypt(b)); ok && crc(block) == sum {
+			return block, n
+		}
+	}
+	return nil, 0
+}
+
+// byteDecrypter decrypts single bytes of a block in AES-CTR, in which package cipher cannot seek.
+type byteDecrypter struct {
+	key    cipher.Block
+	stream [aes.BlockSize]byte
+}
+
+func (d *byteDecrypter) fromEnd(block []byte, i int) byte {
+	iv, at := block[len(block)-aes.BlockSize:], len(block)-aes.BlockSize-i
+	low, carry := bits.Add64(binary.BigEndian.Uint64(iv[8:]), uint64(at/aes.BlockSize), 0)
+	binary.BigEndian.PutUint64(d.stream[:], binary.BigEndian.Uint64(iv)+carry)
+	binary.BigEndian.PutUint64(d.stream[8:], low)
+	d.key.Encrypt(d.stream[:], d.stream[:])
+	return block[at] ^ d.stream[at%aes.BlockSize]
+}
