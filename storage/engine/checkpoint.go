@@ -11,8 +11,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/dgraph-io/badger/v4"
-
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/engine/valuelog"
 )
@@ -238,80 +236,19 @@ func readCheckpoint(dir string) (c covered, err error) {
 	return c, nil
 }
 
-// rollBack undoes every commit after durable, of which newest is the last: each
-// key that has a later version gets the value it had, in a commit of its own
-// time. A crash on the way leaves more versions to undo to the same values.
-func (e *Engine) rollBack(durable, newest uint64) error {
-	if newest == durable {
+// rollBack removes all versions after the checkpoint. It reads only the SSTables that have some, so
+// damage to older data does not keep the store from opening. It can be repeated after a crash.
+func (e *Engine) rollBack() error {
+	if e.opts.InMemory {
 		return nil
 	}
-	err := e.roomToRollBack(durable, newest)
-	if err == nil {
-		err = e.writeBack(durable, newest)
-	}
-	if err != nil {
-		return convert("engine.Open", err)
-	}
-	e.visible.Store(e.next - 1)
-	return e.checkpoint()
-}
-
-// roomToRollBack reports ErrDiskFull before a rollback uses up space that it cannot finish in.
-func (e *Engine) roomToRollBack(durable, newest uint64) error {
-	if e.roomFor(2*(e.Size()+e.margin())+e.plan.reserve) == nil {
-		return nil // far more than it can write
-	}
-	var bytes int64
-	err := e.visitUndo(durable, newest, func(w *write, _ int64) error {
-		bytes += int64(len(w.key) + len(w.value) + writeOverhead)
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	return e.roomFor(bytes)
-}
-
-// writeBack writes what rollBack needs to.
-func (e *Engine) writeBack(durable, newest uint64) error {
-	out := writer{engine: e}
-	defer out.discard()
-	err := e.visitUndo(durable, newest, func(w *write, replaced int64) error {
-		e.reclaimer.deleted += replaced
-		return out.write(w)
-	})
-	if err != nil {
-		return err
-	}
-	return out.commit()
-}
-
-// visitUndo calls visit with each write of a rollback, and the size of the version that it replaces.
-func (e *Engine) visitUndo(durable, newest uint64, visit func(w *write, replaced int64) error) error {
-	now := e.db.NewTransactionAt(newest, false)
-	defer now.Discard()
-	it := now.NewIterator(badger.IteratorOptions{AllVersions: true, SinceTs: durable})
-	defer it.Close()
-
-	last := ""
-	for move := it.Rewind; ; move = it.Next {
-		if err := e.guard.Read(nil, move); err != nil {
-			return err
+	for _, t := range e.tree.Tables() {
+		if t.MaxVersion <= e.durable {
+			continue
 		}
-		if !it.Valid() {
-			return nil
-		}
-		key := it.Item().Key()
-		if string(key) == last || key[0] == reserved {
-			continue // another late version of it, or what the next checkpoint sets anyway
-		}
-		last = string(key)
-		value, err := e.get(durable, key)
-		if err != nil && !errors.Is(err, ErrNotFound) {
-			return err
-		}
-		if err := visit(&write{key: last, value: value, deleted: err != nil}, it.Item().EstimatedSize()); err != nil {
-			return err
+		if err := e.tree.DropAfter(t.Level, t.ID, e.durable); err != nil {
+			return convert("engine.Open", err)
 		}
 	}
+	return nil
 }

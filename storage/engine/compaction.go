@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/roundtabledb/roundtable/storage"
@@ -17,8 +18,8 @@ const (
 	// A failed compaction changes nothing, and is retried after a pause that doubles. More than
 	// compactionRetries failures in a row stop the engine, unless the disk is full.
 	compactionRetries = 4
-	// damagedLevel0 is how many times its limit level 0 may reach while damage holds up compactions.
-	damagedLevel0 = 4
+	// damagedLevel0 is by how many times its limit a full level 0 may grow while damage prevents its merge.
+	damagedLevel0 = 3
 )
 
 // compactors is the goroutines that run the ordinary compactions of a store on disk.
@@ -28,7 +29,9 @@ type compactors struct {
 	cancel context.CancelCauseFunc
 	// wakeups has a token when a compaction may have become due, and progress when one has ended.
 	wakeups, progress chan struct{}
-	done              sync.WaitGroup
+	// failures counts the errors other than a full disk since a compaction last succeeded.
+	failures atomic.Int32
+	done     sync.WaitGroup
 }
 
 func (c *compactors) init() {
@@ -75,8 +78,8 @@ func (e *Engine) enlargeLevel0() {
 func (e *Engine) treeOptions() lsm.Options {
 	return lsm.Options{
 		Sync: e.opts.Sync, Logger: e.opts.Logger, OldestRead: e.discarded.Load, Reserve: e.reserveTable,
-		Pace:    func(int64) error { return context.Cause(e.compactors.ctx) },
-		Damaged: func(path string) bool { return e.damaged.errorOf(path) != nil },
+		Pace:   func(int64) error { return context.Cause(e.compactors.ctx) },
+		Damage: e.damaged.errorOf,
 	}
 }
 
@@ -85,7 +88,7 @@ func (e *Engine) runCompactions() {
 	poll := time.NewTicker(compactionPoll)
 	defer poll.Stop()
 	for c.ctx.Err() == nil {
-		if e.compactNext() {
+		if e.retryCompaction(e.compactNext) == nil {
 			signal(c.wakeups) // there may be work for two now
 			signal(c.progress)
 			continue
@@ -98,23 +101,26 @@ func (e *Engine) runCompactions() {
 	}
 }
 
-func (e *Engine) compactNext() (compacted bool) {
-	_ = e.retryCompaction(func() (err error) { // it has handled the error
-		compacted, err = e.tree.CompactNext()
+func (e *Engine) compactNext() error {
+	if compacted, err := e.tree.CompactNext(); compacted || err != nil {
 		return err
-	})
-	return compacted
+	}
+	return lsm.ErrBusy
 }
 
 // retryCompaction repeats a compaction after errors of the disk, and stops the engine if they persist.
 func (e *Engine) retryCompaction(compact func() error) error {
-	for failures := 0; ; failures++ {
+	for attempt := 0; ; attempt++ {
 		err := e.failIfUnsafe(e.observe(compact()))
-		if err == nil || e.compactors.ctx.Err() != nil || storage.AsDamage(err) != nil || errors.Is(err, lsm.ErrBusy) || errors.Is(err, lsm.ErrTooLarge) {
+		if err == nil {
+			e.compactors.failures.Store(0)
+			return nil
+		}
+		if e.compactors.ctx.Err() != nil || storage.AsDamage(err) != nil || errors.Is(err, lsm.ErrBusy) || errors.Is(err, lsm.ErrTooLarge) {
 			return err
 		}
-		pause := compactionPoll << min(failures, compactionRetries)
-		if !isDiskFull(err) && failures >= compactionRetries {
+		pause := compactionPoll << min(attempt, compactionRetries)
+		if !isDiskFull(err) && e.compactors.failures.Add(1) > compactionRetries {
 			return e.fail(&storage.Error{Op: "engine", Message: "compaction failed", Err: err})
 		}
 		e.opts.Logger.Warn("a compaction failed and changed nothing; will retry", "error", err, "after", pause)
@@ -137,14 +143,13 @@ func (e *Engine) failIfUnsafe(err error) error {
 	return err
 }
 
-// awaitLevel0 waits while level 0 is full. Opening and closing do not wait, because no compactions run then.
+// awaitLevel0 waits while level 0 is full. A shutdown does not wait, because it cancels the compactions.
 func (e *Engine) awaitLevel0() error {
-	for limit := e.plan.badger.NumLevelZeroTablesStall; e.opened; {
-		tables, damage := e.db.Levels()[0].NumTables, e.damaged.tableError()
-		switch {
-		case damage != nil && tables >= damagedLevel0*limit:
-			return fmt.Errorf("level 0 is full and cannot be compacted: %w", damage)
-		case damage != nil, tables < limit: // the repair needs a checkpoint
+	for limit := e.plan.badger.NumLevelZeroTablesStall; e.db.Levels()[0].NumTables >= limit; {
+		if damage := e.tree.Level0Damage(); damage != nil { // its repair needs a checkpoint
+			if e.flusher.overflow++; e.flusher.overflow > damagedLevel0*limit {
+				return fmt.Errorf("level 0 is full and cannot be compacted: %w", damage)
+			}
 			return nil
 		}
 		select {
@@ -155,5 +160,16 @@ func (e *Engine) awaitLevel0() error {
 			return nil
 		}
 	}
+	e.flusher.overflow = 0
 	return nil
+}
+
+// awaitCanceled waits for canceled compactions, and stops the engine if the disk holds them up.
+func (e *Engine) awaitCanceled(compactions *sync.WaitGroup) {
+	limit := maxLooks * e.opts.StuckAfter
+	stalled := time.AfterFunc(limit, func() {
+		_ = e.fail(storage.Errorf(storage.Other, "engine: the data disk is stalled: a compaction did not stop within %v", limit))
+	})
+	defer stalled.Stop()
+	compactions.Wait()
 }

@@ -65,6 +65,7 @@ func TestFailedCompactionIsRetried(t *testing.T) {
 					Dir: dir, largeDelta: 1, baseLevel: 1 << 20, compacts: func() { <-begin }, Fatal: func(error) {},
 					Sync: func(path string) error {
 						if strings.HasSuffix(path, ".sst") && failures.Add(-1) >= 0 {
+							time.Sleep(2500 * time.Millisecond) // so that the workers take turns
 							return c.cause
 						}
 						return nil
@@ -99,4 +100,20 @@ func TestFlushedMemtableLogIsNotReplayed(t *testing.T) {
 		t.Fatal(err)
 	}
 	checkKeys(t, open(t, Options{Dir: dir}), 1)
+}
+
+func TestCloseAbandonsAHungCompaction(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		resume := make(chan struct{})
+		e := openOn(t, newDisk(1<<40), Options{Dir: dir, largeDelta: 1, baseLevel: 1 << 20, compacts: func() { <-resume }, Fatal: func(error) {}})
+		putRange(t, e, "a", 1)
+		putRange(t, e, "b", 1)
+		synctest.Wait()
+		if err := e.Close(); err == nil || !strings.Contains(err.Error(), "stalled") {
+			t.Errorf("Close = %v", err)
+		}
+		close(resume)
+		synctest.Wait()
+	})
 }

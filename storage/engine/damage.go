@@ -86,16 +86,6 @@ func (f *damagedFiles) paths() []string {
 	return slices.Sorted(maps.Keys(f.files))
 }
 
-// tableError returns the error of some damaged SSTable, or nil.
-func (f *damagedFiles) tableError() error {
-	for _, path := range f.paths() {
-		if _, isTable := table.ParseFileID(path); isTable {
-			return f.errorOf(path)
-		}
-	}
-	return nil
-}
-
 // observe records the damage in err, if any, and returns the error for the caller. Damage that the
 // owner cannot repair stops the engine.
 func (e *Engine) observe(err error) error {

@@ -192,12 +192,8 @@ func Open(opts Options) (*Engine, error) {
 		return nil, convert("engine.Open", err)
 	}
 	durable := covered.ts
-	// The newest version may be older than the checkpoint: compaction drops
-	// deletions, their timestamps with them.
-	newest := max(e.db.MaxVersion(), durable)
-	e.next = newest + 1
-	e.durable = durable
-	e.visible.Store(newest)
+	e.durable, e.next = durable, durable+1
+	e.visible.Store(durable)
 	if err = e.openValues(covered.values); err == nil {
 		err = e.checkWitness(durable)
 	}
@@ -205,7 +201,7 @@ func Open(opts Options) (*Engine, error) {
 		err = e.openReclaimer()
 	}
 	if err == nil {
-		err = e.rollBack(durable, newest)
+		err = e.rollBack()
 	}
 	if err != nil {
 		return nil, errors.Join(err, e.closeStores())
@@ -296,10 +292,10 @@ func (e *Engine) close() error {
 	for e.refs.Load() > 0 {
 		<-e.idle
 	}
-	e.compactors.done.Wait() // their unfinished output may take the space of the checkpoint
+	e.awaitCanceled(&e.compactors.done) // their unfinished output may take the space of the checkpoint
 	close(e.flusher.stop)
 	<-e.flusher.done
-	e.reclaimer.done.Wait()
+	e.awaitCanceled(&e.reclaimer.done)
 	e.stall.looking.Wait()
 	return errors.Join(e.flusher.err, e.closeStores())
 }

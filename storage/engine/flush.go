@@ -22,6 +22,8 @@ type flusher struct {
 	large bool
 	// lastTable is the timestamp of the last commit that bypassed the memtable.
 	lastTable uint64
+	// overflow counts the SSTables that were added to a full level 0 because of damage.
+	overflow int
 }
 
 type flusherCall struct {

@@ -117,8 +117,8 @@ func (e *Engine) ingest(b *Batch) error {
 	return e.tree.Ingest(table, lsm.KeyRange{First: first, Last: last})
 }
 
-// checkUnused returns errNotIngested if Badger has a version of a key from first to last. Even a deletion,
-// such as a rollback leaves, would hide an ingested value.
+// checkUnused returns errNotIngested if Badger has a version of a key from first to last. Even a deletion
+// would hide an ingested value.
 func (e *Engine) checkUnused(first, last []byte) error {
 	txn := e.db.NewTransactionAt(math.MaxUint64, false)
 	defer txn.Discard()

@@ -109,7 +109,7 @@ func (e *Engine) roundDue(tight bool) bool {
 // reclaim starts or resumes a round. It follows a checkpoint, which lets Badger drop the deletions.
 func (e *Engine) reclaim(tight bool) error {
 	r := &e.reclaimer
-	if !r.allowed.Load() || r.running.Load() || !e.opened || e.closing.Load() {
+	if !r.allowed.Load() || r.running.Load() || e.closing.Load() {
 		return nil
 	}
 	if e.roundDue(tight) {

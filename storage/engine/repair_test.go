@@ -97,6 +97,7 @@ func TestOpenViewsDoNotReadDiscardedKeys(t *testing.T) {
 			early := view.Iterate(nil, nil, false)
 			defer early.Close()
 			overwrite(t, filepath.Join(e.opts.Dir, f.table), offset, func(b []byte) { clear(b) })
+			flipBit(t, filepath.Join(e.opts.Dir, f.table), 80)
 			_ = e.Verify(t.Context(), func(int64) {})
 			lost := discardAll(t, e)
 			if len(lost) == 0 || name == "block" && len(lost) > damageKeys/2 {
@@ -122,26 +123,30 @@ func TestOpenViewsDoNotReadDiscardedKeys(t *testing.T) {
 func TestDamagedIndexLosesNothing(t *testing.T) {
 	plainAndEncrypted(t, func(t *testing.T, f *damageFixture) {
 		index := indexOffset(f.files[f.table])
-		e := f.openRepairable(t)
-		flipBit(t, filepath.Join(e.opts.Dir, f.table), 8*(index+50))
-		if err := e.Verify(t.Context(), func(int64) {}); !errors.Is(err, ErrDamagePending) {
-			t.Fatalf("Verify = %v", err)
-		}
-		if lost := discardAll(t, e); len(lost) > 0 {
-			t.Errorf("%d keys are lost", len(lost))
-		}
-		f.checkIntact(t, e)
+		end := len(f.files[f.table])
+		checksum := end - 4 - int(f.files[f.table][end-1])
+		for _, offset := range []int{index + 50, checksum - 1, checksum, end - 1} {
+			e := f.openRepairable(t)
+			flipBit(t, filepath.Join(e.opts.Dir, f.table), 8*offset)
+			if err := e.Verify(t.Context(), func(int64) {}); !errors.Is(err, ErrDamagePending) {
+				t.Fatalf("Verify = %v", err)
+			}
+			if lost := discardAll(t, e); len(lost) > 0 {
+				t.Errorf("%d keys are lost", len(lost))
+			}
+			f.checkIntact(t, e)
 
-		opts, _ := f.copy(t)
-		opts.Damaged = func() {}
-		path := filepath.Join(opts.Dir, f.table)
-		flipBit(t, path, 8*(index+50))
-		flipBit(t, path, 8*(index-50))
-		if _, err := Open(opts); storage.AsDamage(err) == nil {
-			t.Fatalf("with a damaged block too: %v", err)
+			opts, _ := f.copy(t)
+			opts.Damaged = func() {}
+			path := filepath.Join(opts.Dir, f.table)
+			flipBit(t, path, 8*offset)
+			flipBit(t, path, 8*(index-50))
+			if _, err := Open(opts); storage.AsDamage(err) == nil {
+				t.Fatalf("with a damaged block too: %v", err)
+			}
+			flipBit(t, path, 8*(index-50))
+			f.checkIntact(t, open(t, opts))
 		}
-		flipBit(t, path, 8*(index-50))
-		f.checkIntact(t, open(t, opts))
 	})
 }
 
@@ -178,7 +183,7 @@ func TestWritesContinueBesideDamage(t *testing.T) {
 			flipBit(t, filepath.Join(opts.Dir, f.table), 800)
 			limit := e.plan.badger.NumLevelZeroTablesStall
 			var err error
-			for i := 0; i < damagedLevel0*limit && err == nil; i++ {
+			for i := 0; i < (1+damagedLevel0)*limit && err == nil; i++ {
 				var b Batch
 				b.Put(fmt.Append(nil, "other", i))
 				b.Delete([]byte(damageKey(1)))
@@ -187,11 +192,16 @@ func TestWritesContinueBesideDamage(t *testing.T) {
 				}
 				time.Sleep(compactionPoll)
 			}
-			if repair {
-				f.checkIntact(t, e)
-			} else if storage.AsDamage(err) == nil || errors.Is(err, ErrDamagePending) || fatal.Load() == nil {
-				t.Errorf("got %v, want fatal damage", err)
+			if !repair {
+				if storage.AsDamage(err) == nil || errors.Is(err, ErrDamagePending) || fatal.Load() == nil {
+					t.Errorf("got %v, want fatal damage", err)
+				}
+				mustClose(t, e)
+				e = open(t, opts)
+				synctest.Wait()
+				f.restore(t, e, discardAll(t, e))
 			}
+			f.checkIntact(t, e)
 		})
 	}
 }
@@ -203,5 +213,21 @@ func TestVerifyRewritesFilesFromMemory(t *testing.T) {
 		flipBit(t, filepath.Join(e.opts.Dir, name), 8*7)
 		checkKeys(t, e, 10)
 		checkKeys(t, open(t, Options{Dir: powerCut(t, e.opts.Dir, logs(t, e.opts.Dir), damageRandom())}), 10)
+	}
+}
+
+func TestRollbackDoesNotReadDamagedVersions(t *testing.T) {
+	f := newDamageFixture(t, nil)
+	opts, _ := f.copy(t)
+	opts.Damaged, opts.largeDelta = func() {}, 1
+	flipBit(t, filepath.Join(opts.Dir, f.table), 800)
+	e := open(t, opts)
+	commit(t, e, damageKey(2), "after the checkpoint")
+	if err := e.onFlusher(e.flushAll); err != nil {
+		t.Fatal(err)
+	}
+	opts.Dir = powerCut(t, opts.Dir, logs(t, opts.Dir), damageRandom())
+	if _, err := open(t, opts).Get([]byte(damageKey(2))); !errors.Is(err, ErrDamagePending) {
+		t.Errorf("Get = %v", err)
 	}
 }

@@ -104,7 +104,9 @@ func (e *Engine) reserveTable(bytes int64) (done func(), err error) {
 		if full == nil {
 			return done, nil
 		}
-		done()
+		if done(); !e.opened {
+			return nil, full
+		}
 		if !logged {
 			e.opts.Logger.Warn("a compaction is waiting for disk space, and the store accepts no flushes meanwhile", "reason", full)
 			r.starved.Add(1)

@@ -19,7 +19,7 @@ const (
 )
 
 // writer writes to Badger in commits of bounded size, each at the next timestamp. It belongs to the
-// flusher's goroutine, or to Open.
+// flusher's goroutine.
 type writer struct {
 	engine *Engine
 	// tableBytes, unless 0, makes each commit an SSTable of that size instead of a transaction.

@@ -118,8 +118,13 @@ func (t *Tree) writeTable(b *TableBuilder, data []byte) (*table.Table, error) {
 		return nil, err
 	}
 	if written.Size() != int64(len(data)) || written.KeyCount() != b.entries {
-		defer release(written)
-		return nil, fmt.Errorf("%s has %d bytes and %d keys, but %d and %d were written", path, written.Size(), written.KeyCount(), len(data), b.entries)
+		err = fmt.Errorf("it has %d bytes and %d keys instead of %d and %d", written.Size(), written.KeyCount(), len(data), b.entries)
+	} else if t.guard != nil {
+		_, err = t.guard.mapped(written)
+	}
+	if err != nil {
+		release(written)
+		return nil, fmt.Errorf("%s differs from what was written: %v", path, err) // not damage: the store does not use it
 	}
 	return written, nil
 }

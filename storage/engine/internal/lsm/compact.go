@@ -1,7 +1,9 @@
 package lsm
 
 import (
+	"cmp"
 	"errors"
+	"math"
 	"slices"
 	"strconv"
 
@@ -28,6 +30,8 @@ type compaction struct {
 	keys     KeyRange
 	// upper is the input of level from, and lower that of level to if that is another.
 	upper, lower []*table.Table
+	// The output serves reads at the timestamps from oldestRead to newest.
+	oldestRead, newest uint64
 
 	// An output ends at fileSize bytes, at maxOverlap bytes of the next level, and before boundary.
 	fileSize, maxOverlap int64
@@ -41,10 +45,36 @@ func (c *compaction) inputs() []*table.Table { return slices.Concat(c.upper, c.l
 
 // MergeLevel0 merges all SSTables of level 0 into the base level.
 func (t *Tree) MergeLevel0() error {
+	return t.compact(func() (*compaction, error) { return t.planLevel0Locked(), nil })
+}
+
+func (t *Tree) planLevel0Locked() *compaction {
+	// All levels above Badger's base level are empty.
+	base := slices.IndexFunc(t.db.Levels(), func(l badger.LevelInfo) bool { return l.IsBaseLevel })
+	return t.planLocked(0, base, *t.levels[0].tables)
+}
+
+// Level0Damage returns the damage that prevents MergeLevel0, or nil.
+func (t *Tree) Level0Damage() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.damageOf(t.planLevel0Locked())
+}
+
+func (t *Tree) damageOf(c *compaction) (err error) {
+	for _, s := range c.inputs() {
+		err = cmp.Or(err, t.opts.Damage(s.Filename()))
+	}
+	return err
+}
+
+// DropAfter replaces an SSTable with one that lacks the versions after ts, and has all others.
+func (t *Tree) DropAfter(level int, id, ts uint64) error {
 	return t.compact(func() (*compaction, error) {
-		// All levels above Badger's base level are empty.
-		base := slices.IndexFunc(t.db.Levels(), func(l badger.LevelInfo) bool { return l.IsBaseLevel })
-		return t.planLocked(0, base, *t.levels[0].tables), nil
+		c := t.planLocked(level, level, t.levels[level].withID(id))
+		c.oldestRead, c.newest = 0, ts
+		c.fileSize, c.maxOverlap = sizeOf(c.upper)*9/8+1<<10, math.MaxInt64
+		return c, nil
 	})
 }
 
@@ -95,7 +125,7 @@ func (l level) withID(id uint64) []*table.Table {
 
 func (t *Tree) planLocked(from, to int, upper []*table.Table) *compaction {
 	levels := t.db.Levels()
-	c := &compaction{from: from, to: to, upper: upper, fileSize: levels[to].TargetFileSize}
+	c := &compaction{from: from, to: to, upper: upper, fileSize: levels[to].TargetFileSize, oldestRead: t.opts.OldestRead(), newest: math.MaxUint64}
 	if from != to {
 		c.lower = overlapping(*t.levels[to].tables, rangeOf(upper...))
 	}
@@ -113,8 +143,7 @@ func (t *Tree) planLocked(from, to int, upper []*table.Table) *compaction {
 func (t *Tree) compact(plan func() (*compaction, error)) error {
 	return t.exclusively(func() (*compaction, error) {
 		c, err := plan()
-		damaged := func(s *table.Table) bool { return t.opts.Damaged(s.Filename()) }
-		if c != nil && (len(c.upper) == 0 || slices.ContainsFunc(c.inputs(), damaged)) {
+		if c != nil && (len(c.upper) == 0 || t.damageOf(c) != nil) {
 			return nil, ErrBusy
 		}
 		return c, err

@@ -64,13 +64,17 @@ func (g *Guard) checkBlock(id uint64, n int) (err error) {
 	}
 	if t.references.Load() == 0 { // Badger is removing a deleted table's blocks from the cache
 		if n >= len(t.entries)-1 {
-			g.mu.Lock()
-			delete(g.tables, id)
-			g.mu.Unlock()
+			g.forget(id)
 		}
 		return nil
 	}
 	return t.checkBlock(n, &g.prefetcher)
+}
+
+func (g *Guard) forget(id uint64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	delete(g.tables, id)
 }
 
 func (g *Guard) known(id uint64) *mappedTable {

@@ -74,7 +74,6 @@ func (s *source) Next() {
 // copyLive copies the versions that a read may still need: all after the oldest read, and the one that
 // it sees, unless that is a deletion with nothing left to hide.
 func (t *Tree) copyLive(in y.Iterator, out *output) error {
-	oldestRead := t.opts.OldestRead()
 	var previous []byte
 	var hidden, copied bool // the key's remaining versions are hidden; one of them has been copied
 	var read int64
@@ -92,10 +91,10 @@ func (t *Tree) copyLive(in y.Iterator, out *output) error {
 		case 1:
 			previous, hidden, copied = append(previous[:0], y.ParseKey(key)...), false, false
 		}
-		if hidden {
+		if hidden || y.ParseTs(key) > out.newest {
 			continue
 		}
-		hidden = y.ParseTs(key) <= oldestRead
+		hidden = y.ParseTs(key) <= out.oldestRead
 		if hidden && value.Meta&deletion != 0 && !out.mayBeBelow(previous) {
 			continue
 		}

@@ -62,7 +62,7 @@ func openTree(t testingT, dir string) *Tree {
 		OldestRead: func() uint64 { return 0 },
 		Pace:       func(int64) error { return nil },
 		Reserve:    func(int64) (func(), error) { return func() {}, nil },
-		Damaged:    func(string) bool { return false },
+		Damage:     func(string) error { return nil },
 	})
 	t.Cleanup(func() {
 		if !db.IsClosed() {

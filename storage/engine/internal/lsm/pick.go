@@ -15,7 +15,11 @@ import (
 // version is the oldest. Flushes are in key order, so that is nearly always the one with the lowest keys.
 // The other keys then never leave the level, and small SSTables rewrite most of the next one again and again.
 func (t *Tree) CompactNext() (bool, error) {
-	due := slices.DeleteFunc(t.db.Levels(), func(l badger.LevelInfo) bool { return l.Score < 1 || l.Adjusted < 1 })
+	due := slices.DeleteFunc(t.db.Levels(), func(l badger.LevelInfo) bool {
+		// A full level 0 is the last resort, because damage may keep the more urgent levels from moving.
+		full := l.Level == 0 && l.NumTables >= t.badger.NumLevelZeroTablesStall
+		return l.Score < 1 || l.Adjusted < 1 && !full
+	})
 	slices.SortFunc(due, func(a, b badger.LevelInfo) int { return cmp.Compare(b.Adjusted, a.Adjusted) })
 	for _, l := range due {
 		if err := t.compactLevel(l.Level); !errors.Is(err, ErrBusy) {

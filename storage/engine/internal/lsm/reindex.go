@@ -37,7 +37,7 @@ func (s Store) Reindex(r Report, path string, opts badger.Options, sync SyncFunc
 	b := newBuilderWithKey(&opts, key, f.Size, nil)
 	defer b.Close()
 	damaged := sstable{path: path, size: f.Size, key: key.GetData(), bytes: f.Bytes}
-	if err := damaged.visitWithoutIndex(b.addEntry); err != nil {
+	if rest, err := damaged.scanBlocks(b.addEntry); err != nil || b.entries == 0 || !isIndex(rest) {
 		return false, err
 	}
 	fresh := filepath.Join(s.Dir, "NEW-SSTABLE")
@@ -48,28 +48,34 @@ func (s Store) Reindex(r Report, path string, opts badger.Options, sync SyncFunc
 	return err == nil, err
 }
 
-// visitWithoutIndex visits all entries, or none unless intact blocks fill the file exactly up to the index.
-func (t *sstable) visitWithoutIndex(visit func(Entry)) error {
-	indexAt, _, _, err := t.readFooter()
-	if err != nil {
-		return err
+// isIndex reports whether the end of a file is exactly an index and its footer. Either the length or
+// the checksum in the footer proves it.
+func isIndex(b []byte) bool {
+	if rest, sum, ok := cutChecksum(b); ok && len(rest) > 4 && crc(rest[:len(rest)-4]) == sum {
+		return true
 	}
-	rest, err := t.bytes(0, t.size)
-	if err != nil {
-		return err
+	for length := max(1, len(b)-maxFooter); length <= len(b)-8; length++ {
+		if int(binary.BigEndian.Uint32(b[length:])) == length {
+			return true
+		}
 	}
-	// The search does not stop at indexAt, because that may be damaged too.
-	var blocks [][]byte
+	return false
+}
+
+// scanBlocks visits the entries of the intact blocks at the start of the file, without its index. It
+// returns the bytes after them, and the error that kept it from reading the whole file.
+func (t *sstable) scanBlocks(visit func(Entry)) (rest []byte, err error) {
+	rest = make([]byte, 0, t.size)
+	for offset := int64(0); offset < t.size && err == nil; offset += alignment {
+		var page []byte
+		page, err = t.bytes(offset, min(alignment, t.size-offset))
+		rest = append(rest, page...)
+	}
 	for block, n := t.firstBlock(rest); n > 0; block, n = t.firstBlock(rest) {
-		blocks, rest = append(blocks, block), rest[n:]
-	}
-	if end := t.size - int64(len(rest)); end != indexAt || end == 0 {
-		return t.damaged("no valid block or index at byte %d", end)
-	}
-	for _, block := range blocks {
 		visitBlock(block, visit)
+		rest = rest[n:]
 	}
-	return nil
+	return rest, err
 }
 
 // firstBlock returns the block at the start of some bytes, as openBlock does, and its stored size, or 0.

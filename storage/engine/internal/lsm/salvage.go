@@ -69,7 +69,10 @@ func (t *Tree) Salvage(id uint64, progress Progress, accept func(Loss) error) er
 			return err
 		}
 		t.guard.retain(s)
-		return t.add(c.to, b, c.upper)
+		if err = t.add(c.to, b, c.upper); err != nil {
+			t.guard.forget(id)
+		}
+		return err
 	})
 }
 
@@ -102,17 +105,11 @@ func (t *Tree) readIntact(s *table.Table, progress Progress, visit func(Entry)) 
 		return nil, nil
 	}
 	plain, err := readPart(rangeOf(s), (*sstable).readIndex)
-	if plain == nil && err == nil {
-		switch err = disk.visitWithoutIndex(visit); {
-		case err == nil:
-			loss = Loss{Err: loss.Err}
-		case storage.AsDamage(err) != nil:
-			loss.Add(rangeOf(s), err)
-			err = nil
-		}
+	if err != nil {
+		return loss, err
 	}
 	if plain == nil {
-		return loss, err
+		return readWithoutIndex(s, &disk, loss, visit)
 	}
 	index := fb.GetRootAsTableIndex(plain, 0)
 	var at, next fb.BlockOffset
@@ -129,6 +126,25 @@ func (t *Tree) readIntact(s *table.Table, progress Progress, visit func(Entry)) 
 		if block != nil {
 			visitBlock(block, visit)
 		}
+	}
+	return loss, nil
+}
+
+// readWithoutIndex narrows the loss of a whole SSTable to what follows its first damaged block, if any.
+func readWithoutIndex(s *table.Table, disk *sstable, whole Loss, visit func(Entry)) (Loss, error) {
+	unread, keys := s.KeyCount(), whole.Ranges[0]
+	_, err := disk.scanBlocks(func(e Entry) {
+		unread--
+		keys.First = append(keys.First[:0], e.Key...)
+		visit(e)
+	})
+	if err != nil && storage.AsDamage(err) == nil {
+		return Loss{}, err
+	}
+	loss := Loss{Err: whole.Err}
+	if unread != 0 {
+		loss.Unreadable = whole.Unreadable
+		loss.Add(keys, err)
 	}
 	return loss, nil
 }

@@ -27,8 +27,8 @@ type Options struct {
 	// block to pause the compaction, and an error cancels it. done is called after the write.
 	Pace    Progress
 	Reserve func(bytes int64) (done func(), err error)
-	// Damaged reports whether compactions must leave a file alone.
-	Damaged func(path string) bool
+	// Damage returns the known damage to a file, or nil. Compactions leave a damaged file alone.
+	Damage func(path string) error
 }
 
 // Tree makes all changes to the SSTables of an open Badger, which must have no compactors. It commits
