@@ -39,7 +39,7 @@ build: ## build .roundtable/bin/roundtable
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags "$(LDFLAGS)" -o $(BINARY) ./cmd/roundtable
 
 # The packages of the second tier, slowest first. All others are in the first.
-INTEGRATION := $(addprefix e2e/,sim released process terraform clients testkit console manual model lost compose destinations backup failover kubernetes)
+INTEGRATION := $(addprefix e2e/,sim released process terraform clients testkit console manual model iofault lost compose destinations backup failover kubernetes)
 # The slowest packages of the first tier start first, so that they do not run alone at the end.
 SLOW        := cluster/node region/process replication e2e/conformance storage/machine storage/engine
 OTHERS       = $(shell $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -v $(foreach p,$(SLOW) $(INTEGRATION),-e '/roundtable/$(p)$$'))
@@ -77,7 +77,7 @@ stress: build ## repeat new and changed tests under CPU load: make stress [SINCE
 	ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) $(GO) run ./e2e/internal/stress -count $(or $(COUNT),5) \
 	  -since '$(or $(SINCE),$(shell git merge-base HEAD '@{upstream}' 2>/dev/null),HEAD)'
 
-soak: build ## search for failures with new seeds, fuzzing, chaos, disk damage and -race: make soak [DURATION=30m] [ONLY=sim,fuzz] [SEED=1]
+soak: build ## search for failures with new seeds, fuzzing, chaos, disk damage, I/O errors and -race: make soak [DURATION=30m] [ONLY=sim,fuzz] [SEED=1]
 	ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) $(GO) run ./e2e/internal/soak -duration $(or $(DURATION),30m) $(if $(ONLY),-only $(ONLY)) $(if $(SEED),-seed $(SEED))
 
 setup: ## install the clients, servers, Helm, OpenTofu, Chromium and Docker for the integration tests

@@ -74,6 +74,9 @@ func allKinds(ctx context.Context) ([]*kind, error) {
 		{name: "damage", extra: 4, step: func(seed uint64) step {
 			return step{env: fmt.Sprintf("DAMAGE_FROM=%d DAMAGE_REGIONS=8", seed*8), flags: "-parallel=8", tests: "^TestDamageSeeds$", pkg: "./e2e/process"}
 		}},
+		{name: "iofault", step: func(uint64) step {
+			return step{env: "IOFAULT_EVERY=1", flags: "-timeout=2h", tests: "^TestSweep$", pkg: "./e2e/iofault"}
+		}},
 		{name: "zones", step: func(uint64) step {
 			return step{env: "ZONE_OUTAGES=1", tests: "^TestSuccessiveZoneOutages$", pkg: "./e2e/process"}
 		}},
