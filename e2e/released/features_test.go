@@ -223,6 +223,9 @@ func checkIndexes(ctx context.Context, client *dynamodb.Client, table string, wa
 func (c *contents) checkDescription(ctx context.Context, r *harness.Region, table string) error {
 	want := c.Descriptions[r.Name][table]
 	described := want["table"].(map[string]any)
+	if want["vectors"] != nil {
+		described["VectorIndexes"] = want["vectors"]
+	}
 	// 78477bb listed these as they were sent. DynamoDB sorts them by name.
 	slices.SortFunc(described["AttributeDefinitions"].([]any), func(a, b any) int {
 		return strings.Compare(a.(map[string]any)["AttributeName"].(string), b.(map[string]any)["AttributeName"].(string))
@@ -250,19 +253,23 @@ var dummyKeys = aws.Credentials{AccessKeyID: "test", SecretAccessKey: "test"}
 // describeCall is a request, and the member of its response that was recorded, or "" for all of it.
 type describeCall struct{ target, body, member string }
 
-func (c describeCall) check(ctx context.Context, r *harness.Region, want any) error {
+func (c describeCall) send(ctx context.Context, r *harness.Region) (any, error) {
 	endpoint := dynamo.Endpoint{URL: r.Nodes[0].Endpoint(), Region: r.Name, Client: http.DefaultClient, Credentials: dummyKeys}
 	status, body, err := endpoint.Call(ctx, c.target, c.body)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	got, err := decode(status, body, c.member)
+	return decode(status, body, c.member)
+}
+
+func (c describeCall) check(ctx context.Context, r *harness.Region, want any, options ...cmp.Option) error {
+	got, err := c.send(ctx, r)
 	if err != nil {
 		return err
 	}
 	// Sizes and shards vary, and the SDK that made the record does not know the last two.
 	unrecorded := ignore("ItemCount", "TableSizeBytes", "IndexSizeBytes", "Shards", "TableThroughputModeSummary", "DisassociationProtectionEnabled")
-	return compare(c.target+" in "+r.Name, want, got, unrecorded)
+	return compare(c.target+" in "+r.Name, want, got, append(options, unrecorded)...)
 }
 
 // decode returns a member of a successful JSON response, or all of it for "".
