@@ -64,14 +64,19 @@ func (l *lab) buildRelease(ctx context.Context, commit string) (string, error) {
 	return binary, nil
 }
 
+// baselineRelease returns the binary of -previous, or else builds a commit.
+func (l *lab) baselineRelease(ctx context.Context, commit string) (name, binary string, err error) {
+	if l.settings.previous != "" {
+		binary, err = filepath.Abs(l.settings.previous)
+		return "the earlier release", binary, err
+	}
+	binary, err = l.buildRelease(ctx, commit)
+	return commit, binary, err
+}
+
 func (l *lab) costOfChecks(ctx context.Context) error {
 	const current = "this build"
-	baseline := "the earlier release"
-	previous, err := filepath.Abs(l.settings.previous)
-	if l.settings.previous == "" {
-		baseline = uncheckedRelease
-		previous, err = l.buildRelease(ctx, uncheckedRelease)
-	}
+	baseline, previous, err := l.baselineRelease(ctx, uncheckedRelease)
 	if err != nil {
 		return err
 	}

@@ -86,6 +86,7 @@ func goals() []goal {
 		{33, "latency", "latency against throughput beside etcd", durationOfLatency, measureLatency},
 		{34, "attribute-merge", "the cost of attribute-level merge", durationOfAttributeMerge, measureAttributeMerge},
 		{35, "vector-search", "vector search beside pgvector", durationOfVectorSearch, measureVectorSearch},
+		{36, "compaction", "write amplification and CPU per put beside an earlier release", durationOfCompaction, measureCompaction},
 	}
 }
 
@@ -111,12 +112,12 @@ func run(ctx context.Context, arguments []string) error {
 	f.BoolVar(&s.quick, "quick", false, "run puts, reads and dev in less than two minutes")
 	f.StringVar(&s.goals, "goals", "", "comma-separated benchmarks, by name or number (default: all): "+listGoals(goals()))
 	f.StringVar(&s.binary, "binary", ".roundtable/bin/roundtable", "the program to measure")
-	f.StringVar(&s.previous, "previous", "", "the binary of an earlier release, as a baseline for pitr, capacity, integrity and attribute-merge")
+	f.StringVar(&s.previous, "previous", "", "the binary of an earlier release, as a baseline for pitr, capacity, integrity, compaction and attribute-merge")
 	f.StringVar(&s.dir, "dir", ".roundtable/bench", "where servers keep their data; on the disk that is to be measured")
 	f.StringVar(&s.json, "json", ".roundtable/bench/latest.json", "file to write the results to")
 	f.IntVar(&s.rounds, "rounds", 0, "rounds over everything (default: 5, quick 3)")
 	f.DurationVar(&s.duration, "duration", 0, "how long to measure each time (default: 3s, quick 0.8s)")
-	f.Float64Var(&s.scale, "scale", 1, "fraction of the full duration and data size for production, partitions, replication, growth, memory, large-items, flow-control, backups, pitr, split, load-split, snapshot, catalog, warehouse-lag, warehouse-load, warehouse-report, migration, migration-memory, integrity and vector-search")
+	f.Float64Var(&s.scale, "scale", 1, "fraction of the full duration and data size for production, partitions, replication, growth, memory, large-items, flow-control, backups, pitr, split, load-split, snapshot, catalog, warehouse-lag, warehouse-load, warehouse-report, migration, migration-memory, integrity, compaction and vector-search")
 	f.StringVar(&s.cases, "cases", "", "comma-separated cases of flow-control: backfill, backlog, long-link (default: all)")
 	f.IntVar(&s.items, "items", 0, "how many items each case of flow-control transfers (default: depends on the case and on -quick)")
 	f.IntVar(&s.nodes, "nodes", 1, "how many nodes each region of attribute-merge has")
