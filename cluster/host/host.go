@@ -203,7 +203,7 @@ func Open(o Options) (*Host, error) {
 	h.adoptions.init()
 	h.mu.running = make(map[cluster.GroupID]*group.Group)
 	h.mu.slots = make(map[cluster.GroupID]*slot)
-	h.checkpoints = newCheckpointer(o.CheckpointEvery, o.Engine.Checkpoint, h.Groups, o.Fatal)
+	h.checkpoints = newCheckpointer(o.CheckpointEvery, h.checkpoint, h.Groups, o.Fatal)
 	h.sweeps = newSweeper(registry.Sweep, o.Fatal)
 	h.beats = newBeater(o.Tuning.WithDefaults().HeartbeatInterval, h.Groups)
 	h.hibernator = newHibernator(h)

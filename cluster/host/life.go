@@ -175,6 +175,7 @@ type prepared struct {
 // start starts a peer. The caller has entered its slot, so Close will find it.
 func (h *Host) start(p prepared) error {
 	p.partition.Inject(h.opts.MachineFaults)
+	p.log.TrackApplied(p.dispensable)
 	if isQuarantined(p.log) {
 		h.opts.OnDestroy(p.id) // nothing may be derived from its keys
 	} else {

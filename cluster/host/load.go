@@ -99,6 +99,9 @@ func (h *Host) prepare(peer machine.Peer, log *raftlog.GroupLog, last *machine.P
 		return p, fmt.Errorf("group %v: open the state of peer %v: %w", p.id, p.self, err)
 	}
 	err = h.finishBirth(p)
+	if err == nil {
+		err = h.discardAtStart(p, peer.Installed)
+	}
 	if err == nil && peer.Installed {
 		err = h.settle(p)
 	}

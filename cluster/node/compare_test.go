@@ -345,7 +345,7 @@ func TestVerifyReportsDamageOnAnotherNode(t *testing.T) {
 		r.stop("b")
 		r.start(3, "b")
 		r.isReady(abc...)
-		path := r.flipBit("b", firstSegment)
+		path := r.flipBit("b", logIdentity)
 		verified, a := make(chan node.Verification), r.nodes["a"]
 		go func() {
 			v, _ := a.Verify(r.t.Context(), nil, nil)
@@ -379,7 +379,7 @@ func TestVerifyStopsAtTheFirstDamagedNode(t *testing.T) {
 			r.stop(id)
 			r.start(3, id)
 			r.isReady(abc...)
-			r.flipBit(id, firstSegment)
+			r.flipBit(id, logIdentity)
 		}
 		v, err := r.nodes["a"].Verify(r.t.Context(), nil, nil)
 		if err != nil || len(v.Findings) != 1 || !strings.Contains(fmt.Sprint(v.Unchecked), "once node b is repaired") {

@@ -65,6 +65,7 @@ func (n *Node) wireIntegrity() {
 		dir = ""
 	}
 	n.scrubber = &diskrepair.Scrubber{Disk: n.disk, Engine: n.engine, Sealer: n.sealer, Fatal: n.config.Fatal, Events: n.emit}
+	n.scrubber.Log = diskrepair.NewLogRepair(n.disk, n.host.DiscardLost, n.config.Fatal, n.emit)
 	n.checker = integrity.New(integrity.Options{
 		ID:           n.config.ID,
 		Dir:          dir,

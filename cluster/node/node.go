@@ -162,6 +162,7 @@ func (n *Node) open() error {
 		Sealer:       n.sealer,
 		Sync:         true,
 		OnSync:       n.config.Hooks.Synced,
+		Repair:       !n.config.InMemory,
 		AtLeast:      n.identity.Read().Log,
 	})
 	if err != nil {
@@ -353,6 +354,7 @@ func (n *Node) start(ctx context.Context) error {
 		return n.disk.AwaitReplacement(ctx, n.joiner.Join, n.refusals)
 	}
 	n.task(n.disk.EndShortRun)
+	n.task(n.scrubber.Log.Run)
 	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
 	n.task(func(context.Context) { n.stopOnRefusal(giveUp) })

@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"bytes"
 	"errors"
 	"maps"
 	"os"
@@ -16,7 +17,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
 
-const firstSegment = "log/0000000001.log"
+// A running node repairs its segments, but stops for damage to logIdentity.
+const firstSegment, logIdentity = "log/0000000001.log", "log/identity"
 
 // path returns the last file of a node that matches a pattern.
 func (r *region) path(id cluster.NodeID, pattern string) string {
@@ -28,17 +30,21 @@ func (r *region) path(id cluster.NodeID, pattern string) string {
 	return paths[len(paths)-1]
 }
 
-// flipBit changes a bit near the beginning of a file. A second call restores it.
+// flipBit changes a bit near the beginning of a file. In a log segment it changes the last frame, which
+// no later one makes up for. A second call restores it.
 func (r *region) flipBit(id cluster.NodeID, pattern string) string {
 	r.t.Helper()
 	path := r.path(id, pattern)
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	clustertest.Must(r.t, err)
 	defer f.Close()
-	b := []byte{0}
-	_, err = f.ReadAt(b, 70)
+	b, err := os.ReadFile(path)
 	clustertest.Must(r.t, err)
-	_, err = f.WriteAt([]byte{b[0] ^ 1}, 70)
+	at := min(70, len(b)-1)
+	if filepath.Ext(path) == ".log" {
+		at = bytes.LastIndex(b, []byte("RTfr")) + 30
+	}
+	_, err = f.WriteAt([]byte{b[at] ^ 1}, int64(at))
 	clustertest.Must(r.t, err)
 	return path
 }

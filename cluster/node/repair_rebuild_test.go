@@ -77,7 +77,7 @@ func TestRepairOfALogOnItsOwnFileSystem(t *testing.T) {
 		r.fatal = func(_ cluster.NodeID, err error) { fatal <- err }
 		r.stop("c")
 		r.start(3, "c")
-		clustertest.Must(r.t, disk.Flip(firstSegment, 8*70))
+		clustertest.Must(r.t, disk.Flip(logIdentity, 70))
 		if _, _, err := r.nodes["c"].ScrubFiles(r.t.Context()); storage.AsDamage(err) == nil {
 			r.t.Fatalf("the scrub returns %v", err)
 		}
@@ -91,7 +91,7 @@ func TestRepairOfALogOnItsOwnFileSystem(t *testing.T) {
 		if names, _ := disk.List("log/damaged"); len(names) == 0 {
 			r.t.Error("the old log was not set aside")
 		}
-		if f := r.awaitFinding("c", node.Repaired); f.File != firstSegment || !strings.Contains(f.Detail, "copies of orders") {
+		if f := r.awaitFinding("c", node.Repaired); f.File != logIdentity || !strings.Contains(f.Detail, "copies of orders") {
 			r.t.Errorf("the finding is %+v", f)
 		}
 		if names, _ := disk.List("log/damaged"); len(names) > 0 {

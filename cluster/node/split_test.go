@@ -59,7 +59,7 @@ func (r *splitRig) fill(at cluster.NodeID, value string) {
 	}
 }
 
-func (r *splitRig) await(what string, ok func() bool) {
+func (r *region) await(what string, ok func() bool) {
 	r.t.Helper()
 	for start := time.Now(); !ok(); time.Sleep(5*time.Millisecond + time.Since(start)/16) {
 		if time.Since(start) > 15*time.Minute {

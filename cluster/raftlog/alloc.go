@@ -3,10 +3,12 @@ package raftlog
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
@@ -35,12 +37,12 @@ type allocator struct {
 	done   sync.WaitGroup
 	// first returns the outcome of the first preparation, and waits for it.
 	first func() error
+	// thrifty says that there is no room for spares.
+	thrifty atomic.Bool
 
 	mu struct {
 		sync.Mutex
 		spares []string
-		// thrifty says that there is no room for spares.
-		thrifty bool
 	}
 }
 
@@ -50,7 +52,7 @@ func (l *Log) Economize(thrifty bool) {
 	a := &l.allocator
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.mu.thrifty = thrifty
+	a.thrifty.Store(thrifty)
 	for thrifty && len(a.mu.spares) > 0 {
 		last := len(a.mu.spares) - 1
 		if err := l.fs.Remove(a.mu.spares[last]); err != nil {
@@ -183,8 +185,8 @@ func (a *allocator) recycle(name string, size int64) error {
 	l := a.log
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if size != l.options.SegmentBytes || len(a.mu.spares) >= maxSpares || a.mu.thrifty {
-		if err := l.fs.Remove(name); err != nil {
+	if size != l.options.SegmentBytes || len(a.mu.spares) >= maxSpares || a.thrifty.Load() {
+		if err := l.fs.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return diskFailed(err)
 		}
 	} else {

@@ -2,8 +2,10 @@ package raftlog
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"sync"
+	"syscall"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
 )
@@ -17,6 +19,8 @@ const (
 	nearlyDead = 32
 	// moveBytes is how much the cleaner moves in one frame.
 	moveBytes = 512 << 10
+	// maxFailedReads in one step of the cleaner is a failed device rather than a few bad sectors.
+	maxFailedReads = 256
 )
 
 // cleaner frees the oldest segments.
@@ -79,7 +83,7 @@ func (s *state) overdue() bool {
 		return false
 	}
 	oldest := s.segments[0]
-	if oldest.live == 0 {
+	if oldest.live == 0 || oldest.number <= s.evacuate {
 		return true
 	}
 	if len(s.segments) <= freeSegments {
@@ -107,6 +111,9 @@ func (c *cleaner) clean() bool {
 	oldest := l.mu.segments[0]
 	empty := oldest.live == 0
 	l.mu.RUnlock()
+	if slices.ContainsFunc(l.Groups(), (*GroupLog).hasLost) {
+		return false // they may turn out to be needed, and readable after a restart
+	}
 	if empty {
 		if err := c.free(oldest); err != nil {
 			l.fail(err)
@@ -118,6 +125,10 @@ func (c *cleaner) clean() bool {
 		c.cleaning, c.moved = oldest.number, 0
 	}
 	moves, err := c.collect(oldest)
+	if errors.Is(err, errEntriesLost) {
+		c.cleaning = 0
+		return false
+	}
 	if err == nil && len(moves.moves) == 0 {
 		err = c.verifyEmpty(oldest)
 	}
@@ -149,6 +160,7 @@ func (c *cleaner) free(seg *segment) error {
 	l := c.log
 	l.mu.Lock()
 	l.mu.segments = slices.Clone(l.mu.segments[1:])
+	reusable := l.mu.damage[seg.number] == nil
 	l.mu.Unlock()
 	size, err := seg.file.Size()
 	if err != nil {
@@ -157,13 +169,27 @@ func (c *cleaner) free(seg *segment) error {
 	if err := seg.file.Close(); err != nil {
 		return diskFailed(err)
 	}
-	return l.allocator.recycle(seg.name, size)
+	if !reusable {
+		size = 0 // its sectors may be bad
+	}
+	if err := l.allocator.recycle(seg.name, size); err != nil {
+		return err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.mu.freed = seg.number
+	return nil
 }
+
+// errEntriesLost says that cleaning has to wait for Repair.
+var errEntriesLost = errors.New("applied entries are unreadable")
 
 // collect reads live entries of a segment, up to moveBytes of them, in the
 // order of their slots.
 func (c *cleaner) collect(seg *segment) (*moveEntries, error) {
 	m := &moveEntries{}
+	var lost error
+	var failedReads int
 	groups := c.log.Groups()
 	slices.SortFunc(groups, func(a, b *GroupLog) int { return cmp.Compare(a.slot, b.slot) })
 	for _, g := range groups {
@@ -173,19 +199,31 @@ func (c *cleaner) collect(seg *segment) (*moveEntries, error) {
 		c.moved = g.slot
 		for _, at := range g.within(seg.number) {
 			raw, _, err := c.log.readRecord(at.location)
-			if err != nil {
+			if errors.Is(err, syscall.EIO) {
+				if failedReads++; failedReads > maxFailedReads {
+					return nil, err
+				}
+			}
+			if err != nil && c.log.tolerate(seg.number, err) {
+				raw = c.log.cache.view(at.location)
+			}
+			if raw == nil {
 				if now, _, gone := g.locate(at.index); gone != nil || now != at.location {
 					continue
 				}
-				return nil, err
+				if !g.lose(at.index, at.location, err) {
+					return nil, err
+				}
+				lost = errEntriesLost
+				continue
 			}
 			m.moves = append(m.moves, move{group: g, index: at.index, from: at.location, raw: raw})
 			if m.bytes += int64(len(raw)); m.bytes >= moveBytes {
-				return m, nil
+				return m, lost
 			}
 		}
 	}
-	return m, nil
+	return m, lost
 }
 
 // indexed is an entry and where it is.

@@ -2,6 +2,7 @@ package raftlog
 
 import (
 	"runtime"
+	"sync/atomic"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/raftlog/record"
@@ -67,6 +68,11 @@ type committer struct {
 	frame   frame
 	head    []byte     // scratch
 	taken   []*request // scratch
+
+	// lastTruncation is the number of the last frame that truncated or reset a group's log.
+	lastTruncation uint64
+	// leave is the last segment that must get no more frames. Anyone may set it.
+	leave atomic.Uint32
 }
 
 func (c *committer) init(l *Log) {
@@ -193,7 +199,15 @@ func (c *committer) commit(batch []*request) error {
 // begin begins a frame with room for so many bytes of records, in the next
 // segment if the present one is full.
 func (c *committer) begin(bytes int64) error {
-	if c.offset+record.FrameHeaderSize+bytes > c.limit && c.offset > 0 {
+	room := c.limit - c.offset - record.FrameHeaderSize - bytes
+	c.head = c.head[:0]
+	if s := &c.log.summaries; s.wanted.Swap(false) {
+		if c.buildHead(); int64(len(c.head)) > room && c.log.allocator.thrifty.Load() {
+			c.head = c.head[:0] // a full disk may have no next segment
+			s.current.Store(false)
+		}
+	}
+	if c.offset > 0 && (int64(len(c.head)) > room || c.segment.number <= c.leave.Load()) {
 		seg, err := c.log.allocator.take()
 		if err != nil {
 			return err
@@ -202,13 +216,12 @@ func (c *committer) begin(bytes int64) error {
 	}
 	f := &c.frame
 	if c.offset == 0 {
-		c.head = c.log.mu.appendHead(c.head[:0], c.segment.seed)
+		c.buildHead()
 		c.limit = max(c.log.options.SegmentBytes, 4*int64(len(c.head)))
 		c.reserve(record.SegmentHeaderSize + record.FrameHeaderSize + int64(len(c.head)) + bytes)
 		f.buf = record.AppendSegmentHeader(f.buf, c.segment.seed, c.segment.number)
 	} else {
-		c.head = c.head[:0]
-		c.reserve(record.FrameHeaderSize + bytes)
+		c.reserve(record.FrameHeaderSize + int64(len(c.head)) + bytes)
 	}
 	f.header = len(f.buf)
 	f.buf = append(f.buf, make([]byte, record.FrameHeaderSize)...)
@@ -281,7 +294,12 @@ func (c *committer) publish() {
 			l.stats.entries.Add(uint64(len(e.at)))
 		case record.KindMoved:
 			l.stats.moved.Add(1)
+		case record.KindTruncate, record.KindReset:
+			c.lastTruncation = c.number - 1
 		}
+	}
+	if len(f.effects) > 0 {
+		l.summaries.current.Store(false)
 	}
 	if l.mu.overdue() {
 		duty.Signal(l.cleaner.wake)

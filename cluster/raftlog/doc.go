@@ -18,7 +18,7 @@
 //     LastVoteTerm and LastVoteCand, become durable together: a term with the
 //     candidate of an older vote would be taken for a vote given.
 //   - A write that was not finished when the power went is cut off when the log
-//     is opened. Any other damage gives a storage.DamageError.
+//     is opened. Any other damage gives a storage.DamageError, unless it can be repaired.
 //   - After an error of the disk, or a commit that takes longer than
 //     Options.StuckAfter (not counting pauses of the process), Options.Fatal is
 //     called, once, and every call fails.
@@ -52,6 +52,19 @@
 // ends before it. The last valid frame is then written and synced again,
 // because after a failed sync the memory of the operating system may hold
 // what the disk does not.
+//
+// # Repair
+//
+// With Options.Repair, damage fails the log only if it may hide something that is needed.
+//
+// An open log has everything but entries in memory. Repair moves the live entries out of a damaged segment
+// and deletes it. An unreadable entry that was applied is lost: it reads as not found, and the caller
+// discards it, with those before it, once a checkpoint covers it.
+//
+// Open trusts no byte of a damaged frame, and skips it only if a later summary or segment head restates
+// every group's term, vote and range of entries. The latest readable record of an entry is then the right
+// one, unless the gap hides its replacement. That takes a truncation, so a summary names the last frame
+// that had one. If that frame does not precede the gap, all entries before the gap count as lost.
 //
 // # Freeing space
 //

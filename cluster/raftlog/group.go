@@ -35,6 +35,10 @@ type GroupLog struct {
 	// of an idle group reads its last entry several times a second.
 	recent atomic.Pointer[recentEntry]
 
+	// tracker is set by TrackApplied. summarized is its value in the last summary.
+	tracker    atomic.Pointer[func() uint64]
+	summarized atomic.Uint64
+
 	// mu guards what the durable records of the group amount to.
 	mu struct {
 		sync.RWMutex
@@ -47,6 +51,9 @@ type GroupLog struct {
 		stable  map[string][]byte
 		vote    []byte // the half of a vote that waits for the other; see Set
 		ended   bool   // the peer was destroyed
+		// lost and lostTo are the results of Lost, while that entry is in the log.
+		lost   uint64
+		lostTo error
 	}
 }
 
@@ -133,7 +140,7 @@ func (g *GroupLog) StoreLogsAhead(entries []*raft.Log) error {
 	g.mu.Lock()
 	g.mu.ahead = append(g.mu.ahead, entries...)
 	g.mu.Unlock()
-	return g.log.submitAhead(a)
+	return g.log.submitAhead(&request{change: a, ahead: g})
 }
 
 func (g *GroupLog) append(entries []*raft.Log) (*appendEntries, error) {
@@ -266,7 +273,7 @@ func (g *GroupLog) truncate(index uint64) []location {
 	n := index - g.mu.first
 	gone := g.mu.at[n:]
 	g.mu.at = g.mu.at[:n:n] // gone is still being read when the group grows
-	g.mu.next = index
+	g.mu.next, g.mu.lost = index, min(g.mu.lost, index-1)
 	return gone
 }
 
@@ -286,7 +293,7 @@ func (g *GroupLog) reset(next uint64) []location {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	gone := g.mu.at
-	g.mu.at, g.mu.span = nil, span{next, next}
+	g.mu.at, g.mu.span, g.mu.lost = nil, span{next, next}, 0
 	return gone
 }
 

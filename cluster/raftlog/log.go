@@ -48,6 +48,10 @@ type Options struct {
 	// AtLeast is the Bounds of an earlier run. A log that falls short of them is damaged.
 	AtLeast Bounds
 
+	// Repair tolerates damage that hides nothing needed. The caller must call Log.Repair when Log.Damaged
+	// says so, and discard a group's Lost entries before it starts Raft.
+	Repair bool
+
 	// salt is the salt of a new log, for tests; 0 means a random one.
 	salt uint64
 }
@@ -101,6 +105,9 @@ type Log struct {
 	committer committer
 	allocator allocator
 	cleaner   cleaner
+
+	summaries summaries
+	damaged   chan struct{}
 
 	// ended is set when the log has failed or was closed; dead is closed when
 	// it has failed.
@@ -262,7 +269,7 @@ func (l *Log) submit(c change) error {
 }
 
 // submitAhead hands over a change that nobody waits for.
-func (l *Log) submitAhead(a *appendEntries) error {
+func (l *Log) submitAhead(r *request) error {
 	if err := l.usable(); err != nil {
 		return err
 	}
@@ -271,7 +278,7 @@ func (l *Log) submitAhead(a *appendEntries) error {
 	if l.queue.closed {
 		return errClosed
 	}
-	l.queue.waiting = append(l.queue.waiting, &request{change: a, ahead: a.group})
+	l.queue.waiting = append(l.queue.waiting, r)
 	if !l.queue.held {
 		l.queue.held = true
 		duty.Signal(l.wake)
@@ -321,6 +328,7 @@ func (l *Log) Close() error {
 		return errClosed
 	}
 	l.queue.closed = true
+	l.summaries.wanted.Store(l.options.Repair)
 	last := &request{change: markClosed{}, done: make(chan error, 1)}
 	hold := l.enqueueLocked(last)
 	l.queue.Unlock()

@@ -21,7 +21,7 @@ type recentEntry struct {
 }
 
 // GetLog reads an entry. It returns raft.ErrLogNotFound itself for an index
-// outside the log. The entry's Data belongs to the log: it may be kept, and
+// outside the log, and for a lost entry. The entry's Data belongs to the log: it may be kept, and
 // must not be changed.
 func (g *GroupLog) GetLog(index uint64, entry *raft.Log) error {
 	for {
@@ -49,6 +49,9 @@ func (g *GroupLog) GetLog(index uint64, entry *raft.Log) error {
 		if now, _, gone := g.locate(index); gone != nil || now != at {
 			continue
 		}
+		if g.lose(index, at, err) {
+			return raft.ErrLogNotFound
+		}
 		g.log.fail(err)
 		return g.log.afterFatal(err)
 	}
@@ -67,7 +70,7 @@ func (g *GroupLog) locate(index uint64) (location, *raft.Log, error) {
 	if n := len(g.mu.ahead); n > 0 && index >= g.mu.ahead[0].Index && index <= g.mu.ahead[n-1].Index {
 		return location{}, g.mu.ahead[index-g.mu.ahead[0].Index], nil
 	}
-	if index < g.mu.first || index >= g.mu.next {
+	if index < g.mu.first || index >= g.mu.next || g.mu.at[index-g.mu.first] == (location{}) {
 		return location{}, nil, raft.ErrLogNotFound
 	}
 	return g.mu.at[index-g.mu.first], nil, nil

@@ -2,6 +2,7 @@ package raftlog
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -20,6 +21,7 @@ type recovery struct {
 	at       [1]location // scratch
 	suspect  error       // why the log ends where it ends, should more of it follow
 	unused   []*segment
+	salvage
 }
 
 // extent is a stretch of a segment.
@@ -58,7 +60,7 @@ func (r *recovery) openAll(numbers []uint32) (rest []uint32, _ error) {
 			return numbers[i:], damaged(r.log.path(segmentName(number-1)), "the file is missing")
 		}
 		if err := r.open(number, i == len(numbers)-1); err != nil {
-			return numbers[i+1:], err
+			return numbers[i+1:], cmp.Or(r.unreadable, err)
 		}
 	}
 	return nil, nil
@@ -84,7 +86,7 @@ func (r *recovery) open(number uint32, last bool) error {
 
 // read reads the frames of a segment, if it has any.
 func (r *recovery) read(seg *segment, last bool) (begun bool, err error) {
-	if r.buf, err = readAll(seg.file, r.buf); err != nil {
+	if err := r.readSegment(seg); err != nil {
 		return false, readFailed(seg.name, err)
 	}
 	b := r.buf
@@ -98,16 +100,25 @@ func (r *recovery) read(seg *segment, last bool) (begun bool, err error) {
 	if !ok || !record.ValidSegmentHeader(b, seg.seed, seg.number) {
 		// A frame that was synced is followed by another, or is the last of all.
 		at, found := record.LaterFrame(b, seg.seed, r.last+2)
-		if found || ok {
-			return false, damaged(seg.name, "its beginning is unreadable, but the frame at byte %d is not", at)
+		if !found && !ok {
+			if r.suspect == nil {
+				r.suspect = damaged(seg.name, "it has no frames, but a later segment has")
+			}
+			return false, nil
 		}
-		if r.suspect == nil {
-			r.suspect = damaged(seg.name, "it has no frames, but a later segment has")
+		err := damaged(seg.name, "its beginning is unreadable, but the frame at byte %d is not", at)
+		if !r.log.options.Repair {
+			return false, err
 		}
-		return false, nil
+		if r.log.noteDamageLocked(seg.number, err); !ok {
+			number = r.last + 1
+		}
 	}
 	if r.segments > 0 && number != r.last+1 {
-		return false, r.suspect
+		if !r.log.options.Repair || number <= r.last {
+			return false, r.suspect
+		}
+		r.skip(r.log.committer.segment, r.suspect, number, location{segment: seg.number})
 	}
 	if err := r.follow(seg, number); err != nil {
 		return false, err
@@ -131,10 +142,25 @@ func (r *recovery) follow(seg *segment, number uint64) error {
 // frames reads the frames of a segment and applies their records.
 func (r *recovery) frames(seg *segment) error {
 	at := int64(record.SegmentHeaderSize)
+	r.tail = extent{}
 	for {
 		number, records, ok := record.ParseFrame(r.buf[at:], seg.seed)
 		if !ok || number != r.last+1 {
-			break
+			later, found := record.LaterFrame(r.buf[at:], seg.seed, r.last+2)
+			if !found {
+				break
+			}
+			err := damaged(seg.name, "the frame at byte %d is unreadable, but the one at byte %d is not", at, at+int64(later))
+			if seg.used = at; !r.log.options.Repair {
+				return err
+			}
+			at += int64(later)
+			number, _ = record.FrameNumber(r.buf[at:], seg.seed)
+			r.skip(seg, err, number, location{segment: seg.number, offset: uint32(at)})
+			continue
+		}
+		if r.unreadableAt.before(location{segment: seg.number, offset: uint32(at)}) {
+			r.unreadable = nil
 		}
 		from := at + record.FrameHeaderSize
 		if err := r.apply(seg, from, records, at == record.SegmentHeaderSize); err != nil {
@@ -149,9 +175,6 @@ func (r *recovery) frames(seg *segment) error {
 	}
 	r.tailData = append(r.tailData[:0], r.buf[r.tail.from:r.tail.to]...)
 	seg.used = at
-	if later, found := record.LaterFrame(r.buf[at:], seg.seed, r.last+2); found {
-		return damaged(seg.name, "the frame at byte %d is unreadable, but the one at byte %d is not", at, at+int64(later))
-	}
 	r.suspect = damaged(seg.name, "it ends at byte %d with frame %d, before the end of the log", at, r.last)
 	return nil
 }
@@ -159,6 +182,11 @@ func (r *recovery) frames(seg *segment) error {
 // apply applies the records of a frame that begin at a byte of its segment.
 func (r *recovery) apply(seg *segment, at int64, records []byte, first bool) error {
 	head := first && r.segments == 1
+	lastTruncation, summary := record.SummaryMark(records)
+	if r.gap != nil && (first || summary) {
+		r.closeGap()
+		head = true
+	}
 	for len(records) > 0 {
 		rec, size, err := record.Parse(records, seg.seed)
 		if err == nil {
@@ -170,12 +198,19 @@ func (r *recovery) apply(seg *segment, at int64, records []byte, first bool) err
 		at += int64(size)
 		records = records[size:]
 	}
+	if summary {
+		r.resolveDoubt(lastTruncation)
+	}
 	return nil
 }
 
 // applyRecord applies a record if it fits what is known so far. Only the head
-// of the oldest segment may tell what no record before it has.
+// of the oldest segment, or the first after a gap, may tell what no record before it has.
 func (r *recovery) applyRecord(rec record.Record, at location, head bool) error {
+	if r.gap != nil {
+		r.noteEntry(rec, at)
+		return nil
+	}
 	s := &r.log.mu.state
 	d := record.Decoder{B: rec.Payload}
 	switch rec.Kind {
@@ -221,6 +256,9 @@ func (r *recovery) applyRecord(rec record.Record, at location, head bool) error 
 	if !fits {
 		return fmt.Errorf("index %d does not fit entries %d to %d of group %v", rec.Index, g.mu.first, g.mu.next-1, g.id)
 	}
+	if rec.Kind == record.KindTruncate || rec.Kind == record.KindReset {
+		r.log.committer.lastTruncation = r.last + 1
+	}
 	s.apply(e)
 	return nil
 }
@@ -235,6 +273,7 @@ func (r *recovery) applyPeer(rec record.Record, head bool) error {
 		if rec.Kind != record.KindState || !bytes.Equal(old.appendState(nil), rec.Payload) {
 			return fmt.Errorf("the state record of group %v conflicts with earlier records", id)
 		}
+		old.summarized.Store(rec.Index)
 		return nil
 	}
 	if _, ok := s.groups[id]; ok || rec.Kind == record.KindState && !head {
@@ -249,6 +288,11 @@ func (r *recovery) applyPeer(rec record.Record, head bool) error {
 			return record.ErrFormat
 		}
 		g.mu.at = make([]location, g.mu.next-g.mu.first) // to be found
+		for i := range g.mu.at {
+			g.mu.at[i] = r.found[entryKey{g.slot, g.mu.first + uint64(i)}]
+		}
+		s.account(g.mu.at, 1)
+		g.summarized.Store(rec.Index)
 		g.setStable(d.Pairs())
 	}
 	if err := d.End(); err != nil {
@@ -261,6 +305,12 @@ func (r *recovery) applyPeer(rec record.Record, head bool) error {
 // complete checks that all live entries were found, and readies the groups.
 func (r *recovery) complete() error {
 	l, s := r.log, &r.log.mu.state
+	if err := cmp.Or(r.unreadable, r.gap); err != nil {
+		return err
+	}
+	if r.doubtFrom != 0 {
+		r.resolveDoubt(r.last)
+	}
 	if r.segments == 0 {
 		return damaged(l.options.Dir, "the log has no readable segment")
 	}
@@ -268,8 +318,8 @@ func (r *recovery) complete() error {
 		return damaged(l.committer.segment.name, "the log ends with frame %d, but frame %d was durable", r.last, l.options.AtLeast.Position)
 	}
 	for _, g := range s.groups {
-		if i := slices.Index(g.mu.at, location{}); i >= 0 {
-			return damaged(l.options.Dir, "entry %d of group %v is missing", g.mu.first+uint64(i), g.id)
+		if err := r.checkEntries(g); err != nil {
+			return err
 		}
 		g.staged = g.mu.span
 	}

@@ -29,10 +29,16 @@ type state struct {
 	destroyed map[cluster.GroupID][]cluster.PeerID
 	nextSlot  uint32
 	live      int64 // of all segments
+
+	// damage is what Repair has yet to report, by segment. The cleaner must free the segments up to
+	// evacuate, and has freed those up to freed.
+	damage          map[uint32]error
+	evacuate, freed uint32
 }
 
 func newState() state {
 	return state{
+		damage:    make(map[uint32]error),
 		groups:    make(map[cluster.GroupID]*GroupLog),
 		slots:     make(map[uint32]*GroupLog),
 		destroyed: make(map[cluster.GroupID][]cluster.PeerID),
@@ -117,7 +123,7 @@ func (s *state) account(at []location, sign int64) {
 func (s *state) appendHead(b []byte, sd record.Seed) []byte {
 	for _, slot := range slices.Sorted(maps.Keys(s.slots)) {
 		start := len(b)
-		b = record.Begin(b, slot, record.KindState, 0, 0, 0)
+		b = record.Begin(b, slot, record.KindState, 0, s.slots[slot].summarized.Load(), 0)
 		b = s.slots[slot].appendState(b)
 		record.End(b, start, sd)
 	}

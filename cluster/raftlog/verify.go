@@ -27,7 +27,7 @@ type Bounds struct {
 func (l *Log) Bounds() Bounds { return Bounds{Position: l.Position(), SegmentBytes: l.shortest} }
 
 // Verify reads everything from disk that Open would need, and checks its checksums. Damage fails the
-// log. progress is told how many more bytes were read, and may block.
+// log, or is left to Repair. progress is told how many more bytes were read, and may block.
 func (l *Log) Verify(ctx context.Context, progress func(bytes int64)) error {
 	err := l.verify(ctx, progress)
 	if storage.AsDamage(err) != nil {
@@ -45,7 +45,7 @@ func (l *Log) verify(ctx context.Context, progress func(bytes int64)) error {
 	l.mu.RUnlock()
 	for _, seg := range segments {
 		// A segment that is freed meanwhile may be renamed and overwritten.
-		if err := l.verifySegment(ctx, seg, progress); err != nil && (ctx.Err() != nil || l.usedBytes(seg) > 0) {
+		if err := l.verifySegment(ctx, seg, progress); err != nil && (ctx.Err() != nil || l.usedBytes(seg) > 0 && !l.tolerate(seg.number, err)) {
 			return err
 		}
 	}
@@ -109,7 +109,7 @@ func (l *Log) verifySegment(ctx context.Context, seg *segment, progress func(byt
 }
 
 // VerifyDir checks a log that is not open, and changes nothing. It reports each damaged file. Only Dir,
-// FS and AtLeast of the options matter.
+// FS, AtLeast and Repair of the options matter.
 func VerifyDir(ctx context.Context, o Options, progress func(bytes int64)) (damage []error, err error) {
 	if o.FS == nil || isOS(o.FS) {
 		o.FS = readOnlyOS{}
@@ -134,6 +134,12 @@ func VerifyDir(ctx context.Context, o Options, progress func(bytes int64)) (dama
 		err = note(err) // segments cannot be checked without the salt
 		return damage, err
 	}
+	if o.Repair {
+		if repairable, err := l.verifyRepairable(ctx, files.segments, progress); storage.AsDamage(err) == nil {
+			return repairable, err
+		}
+		l.options.Repair = false
+	}
 	// Each segment restates the groups, so reading can resume after a damaged one.
 	for rest := files.segments; ; {
 		l.mu.state = newState()
@@ -149,6 +155,28 @@ func VerifyDir(ctx context.Context, o Options, progress func(bytes int64)) (dama
 			return damage, err
 		}
 	}
+}
+
+// verifyRepairable reads the log as Open does, and returns the damage that it would skip.
+func (l *Log) verifyRepairable(ctx context.Context, segments []uint32, progress func(bytes int64)) (repairable []error, err error) {
+	l.mu.state = newState()
+	r := &recovery{log: l}
+	if _, err = r.openAll(segments); err == nil {
+		err = r.complete()
+	}
+	for _, seg := range l.mu.segments {
+		if seg.file.Close(); err == nil { // it was only read
+			progress(seg.used)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range l.damageUpTo(l.committer.segment.number) {
+		d := storage.AsDamage(e)
+		repairable = append(repairable, damaged(d.File, "%w; %w", d.Err, ErrRepairable))
+	}
+	return repairable, ctx.Err()
 }
 
 // Files lists the names of the files that hold the log in a directory.

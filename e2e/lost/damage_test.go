@@ -31,9 +31,9 @@ func damage(t *testing.T, dir, pattern string) string {
 	must(t, err)
 	defer f.Close()
 	b := []byte{0}
-	_, err = f.ReadAt(b, 70)
+	_, err = f.ReadAt(b, 20)
 	must(t, err)
-	_, err = f.WriteAt([]byte{b[0] ^ 1}, 70)
+	_, err = f.WriteAt([]byte{b[0] ^ 1}, 20)
 	must(t, err)
 	return paths[0]
 }
@@ -69,7 +69,7 @@ func (p *place) finding(n *harness.Node, file string, ok func(node.Finding) bool
 func (p *place) startDamaged(nodes ...*harness.Node) {
 	p.t.Helper()
 	for _, n := range nodes {
-		file := damage(p.t, n.Dir, "log/*.log")
+		file := damage(p.t, n.Dir, "log/identity")
 		must(p.t, n.Start())
 		p.notReady(n, file+" is damaged")
 	}
@@ -77,7 +77,7 @@ func (p *place) startDamaged(nodes ...*harness.Node) {
 
 func oneNodeDamaged(t *testing.T, p *place) {
 	nodes := p.region()
-	file := damage(t, nodes[2].Dir, "log/*.log")
+	file := damage(t, nodes[2].Dir, "log/identity")
 	if said, ok := p.run("verify", "--endpoint", "http://"+nodes[0].Operations); ok {
 		t.Errorf("verify finds nothing:\n%s", said)
 	}
@@ -100,7 +100,7 @@ func onlyNodeDamaged(t *testing.T, p *place) {
 	}))
 	p.put(0, "second", 10)
 
-	file := damage(t, n.Dir, "log/*.log")
+	file := damage(t, n.Dir, "log/identity")
 	verify := harness.Run(t, "verify", "verify", "--endpoint", "http://"+n.Operations)
 	p.notReady(n, file+" is damaged, and cannot be repaired")
 	_ = verify.Kill() // it retries for a while, and may have ended
@@ -115,7 +115,7 @@ func onlyNodeDamaged(t *testing.T, p *place) {
 		t.Errorf("a client gets %v", err)
 	}
 	p.stop(n)
-	damage(t, n.Dir, "log/*.log") // which restores the bit
+	damage(t, n.Dir, "log/identity") // which restores the bit
 	p.start(n)
 	p.holds(20, n)
 
@@ -211,13 +211,13 @@ func TestHostAndEmbeddedNodeAreRepairedSeparately(t *testing.T) {
 		}
 		host1, embedded1 := stores()
 		w.Stop("c")
-		damage(w.t, w.At("c").Dir(), "unions/*/log/*.log")
+		damage(w.t, w.At("c").Dir(), "unions/*/log/identity")
 		w.Start("c")
 		w.repaired("the embedded node", embedded)
 		host2, embedded2 := stores()
 
 		w.Stop("c")
-		damage(w.t, w.At("c").Dir(), "log/*.log")
+		damage(w.t, w.At("c").Dir(), "log/identity")
 		standIn, err := w.Open("c")
 		must(w.t, err)
 		if err := standIn.Start(w.t.Context()); !errors.Is(err, node.ErrRestart) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -114,8 +115,8 @@ func (d *Disk) awaitIntact(ctx context.Context) bool {
 // firstDamage verifies all files, and returns why they cannot be used.
 func (d *Disk) firstDamage(ctx context.Context) error {
 	damage, err := verifyStopped(ctx, d.dir, func(int64) {})
-	if len(damage) > 0 {
-		return damage[0]
+	if i := slices.IndexFunc(damage, preventsStart); i >= 0 {
+		return damage[i]
 	}
 	if r := d.repairs.Read(); errors.Is(err, errNoNode) && r.ReadError && r.Disk.RegionID == "" {
 		return nil // the read failed during the node's first start

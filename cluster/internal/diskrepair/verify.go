@@ -23,6 +23,7 @@ import (
 // Scrubber checks the files of a running node.
 type Scrubber struct {
 	Disk   *Disk
+	Log    *LogRepair
 	Engine *engine.Engine
 	Sealer *seal.Sealer
 	// Fatal stops the node.
@@ -31,7 +32,8 @@ type Scrubber struct {
 }
 
 // Scrub verifies the checksums of all of the node's files. Damage stops the node, except in a small
-// file that it can rewrite from memory. progress is told how many more bytes were read, and may block.
+// file that it can rewrite from memory, or in a part of the log that it does not need.
+// progress is told how many more bytes were read, and may block.
 func (s *Scrubber) Scrub(ctx context.Context, progress func(bytes int64)) error {
 	if err := s.Disk.Damage(); err != nil {
 		return err
@@ -40,6 +42,9 @@ func (s *Scrubber) Scrub(ctx context.Context, progress func(bytes int64)) error 
 		return err
 	}
 	if err := s.Disk.log.Verify(ctx, progress); err != nil {
+		return err
+	}
+	if err := s.Log.repair(ctx); err != nil {
 		return err
 	}
 	return s.Engine.Verify(ctx, progress)
@@ -75,6 +80,7 @@ func (s *Scrubber) Bytes() int64 { return s.Engine.Size() + s.Disk.log.Stats().B
 
 const (
 	remedyStopped = "Start the node: it is rebuilt if its region has a quorum without it, and keeps its files otherwise."
+	remedyLog     = "Start the node: it repairs its log without a rebuild."
 	remedyIntact  = "Start the node to finish the repair."
 )
 
@@ -132,8 +138,10 @@ func findDamage(ctx context.Context, dir *datadir.Options, progress func(bytes i
 	}
 	for i := range findings {
 		f := &findings[i]
-		if len(damage) > 0 || err != nil {
+		if slices.ContainsFunc(damage, preventsStart) || err != nil {
 			f.State, f.Remedy = checkresult.Blocked, remedyStopped
+		} else if len(damage) > 0 {
+			f.State, f.Remedy = checkresult.Repairing, remedyLog
 		} else {
 			f.Detail, f.Remedy = "no damage was found now; the node recorded earlier: "+f.Detail, remedyIntact
 		}
@@ -152,6 +160,8 @@ func appendPeerRepairs(findings []checkresult.Finding, dir *datadir.Options) []c
 	}
 	return findings
 }
+
+func preventsStart(damage error) bool { return !errors.Is(damage, raftlog.ErrRepairable) }
 
 var errNoNode = errors.New("is not the data directory of a node")
 
@@ -176,7 +186,7 @@ func verifyStopped(ctx context.Context, dir *datadir.Options, progress func(byte
 		return damage, err
 	}
 	logFS, logDir := dir.Log()
-	found, failure := raftlog.VerifyDir(ctx, raftlog.Options{FS: logFS, Dir: logDir, AtLeast: f.Log}, progress)
+	found, failure := raftlog.VerifyDir(ctx, raftlog.Options{FS: logFS, Dir: logDir, AtLeast: f.Log, Repair: true}, progress)
 	damage = append(damage, found...)
 	intact(failure)
 	if intact(datadir.CheckState(dir.Dir, f)) && unlocked {

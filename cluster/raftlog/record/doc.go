@@ -49,7 +49,7 @@
 //
 //	kind       index          payload
 //	1 group    -              peer: group 8, replica 8, node (uvarint, bytes). Its log begins.
-//	2 state    -              peer, first 8, next 8, pairs: its log, restated at the head of each segment
+//	2 state    applied        peer, first 8, next 8, pairs: its log, restated at the head of each segment
 //	3 destroy  -              peer. Its log has ended, and never begins again.
 //	4 entry    of the entry   time of append (ns) 8, length of extensions 4, extensions, data
 //	5 moved    of the entry   the same: an entry written again
@@ -58,6 +58,9 @@
 //	8 reset    of next, or 0  -  All entries are gone; 0: the next may have any index.
 //	9 stable   -              pairs: stable values (uvarint and bytes of key, then of value)
 //	10 closed  -              -  The log was closed.
+//
+// A frame may begin with a summary: a record of kind 10 with slot 1, and then the records of a segment's
+// head. The index of that mark is the number of the last earlier frame with a record of kind 6 or 8.
 //
 // Where entries are sealed (package seal), what stands there as the payload of kinds 4 and 5
 // is what was sealed. Everything else is as it is without: the log is read, and damage told

@@ -76,9 +76,9 @@ func SealFrame(b []byte, s Seed, number uint64) {
 	binary.LittleEndian.PutUint32(b[4:], s.sum(b[8:FrameHeaderSize]))
 }
 
-// frameNumber returns the number of the frame that b begins with, judged by
+// FrameNumber returns the number of the frame that b begins with, judged by
 // its header alone.
-func frameNumber(b []byte, s Seed) (number uint64, ok bool) {
+func FrameNumber(b []byte, s Seed) (number uint64, ok bool) {
 	if len(b) < FrameHeaderSize || string(b[:4]) != frameMagic ||
 		s.sum(b[8:FrameHeaderSize]) != binary.LittleEndian.Uint32(b[4:]) {
 		return 0, false
@@ -88,7 +88,7 @@ func frameNumber(b []byte, s Seed) (number uint64, ok bool) {
 
 // FrameSize returns the size of the frame that b begins with, judged by its header alone.
 func FrameSize(b []byte, s Seed) (size int64, ok bool) {
-	if _, ok := frameNumber(b, s); !ok {
+	if _, ok := FrameNumber(b, s); !ok {
 		return 0, false
 	}
 	return FrameHeaderSize + int64(binary.LittleEndian.Uint32(b[16:])), true
@@ -97,7 +97,7 @@ func FrameSize(b []byte, s Seed) (size int64, ok bool) {
 // ParseFrame returns the number and the records of the frame that b begins
 // with.
 func ParseFrame(b []byte, s Seed) (number uint64, records []byte, ok bool) {
-	number, ok = frameNumber(b, s)
+	number, ok = FrameNumber(b, s)
 	if !ok {
 		return 0, nil, false
 	}
@@ -119,7 +119,7 @@ func LaterFrame(b []byte, s Seed, least uint64) (at int, ok bool) {
 			return 0, false
 		}
 		at += i
-		if number, ok := frameNumber(b[at:], s); ok && number >= least {
+		if number, ok := FrameNumber(b[at:], s); ok && number >= least {
 			return at, true
 		}
 		at++

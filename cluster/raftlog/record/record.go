@@ -102,6 +102,23 @@ func Append(b []byte, s Seed, slot uint32, k Kind, index uint64, payload []byte)
 	return b
 }
 
+// summarySlot tells the mark of a summary from other records of KindClosed, which older releases ignore.
+const summarySlot = 1
+
+// AppendSummaryMark appends the record that begins a summary.
+func AppendSummaryMark(b []byte, s Seed, lastTruncation uint64) []byte {
+	return Append(b, s, summarySlot, KindClosed, lastTruncation, nil)
+}
+
+// SummaryMark reports whether the records of a valid frame begin with a summary.
+func SummaryMark(records []byte) (lastTruncation uint64, ok bool) {
+	if len(records) < HeaderSize {
+		return 0, false
+	}
+	r := View(records)
+	return r.Index, r.Kind == KindClosed && r.Slot == summarySlot
+}
+
 // Parse reads the record that b begins with and returns its size.
 func Parse(b []byte, s Seed) (Record, int, error) {
 	if len(b) < HeaderSize {
