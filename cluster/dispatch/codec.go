@@ -32,6 +32,8 @@ const (
 	flagShared
 	// flagVersions asks for Versions instead of a page, from cluster version 9 on.
 	flagVersions
+	// flagVerified is PageRequest.Verified. Earlier releases ignore it.
+	flagVerified
 )
 
 const (
@@ -88,7 +90,7 @@ func decodeStored(b []byte) (machine.Stored, error) {
 
 func appendPageRequest(dst []byte, q machine.PageRequest, flags byte) []byte {
 	dst = append(dst, flags|flagIf(q.Reverse, flagReverse)|
-		flagIf(q.CountOnly, flagCountOnly)|flagIf(q.WithTombstones, flagTombstones))
+		flagIf(q.CountOnly, flagCountOnly)|flagIf(q.WithTombstones, flagTombstones)|flagIf(q.Verified, flagVerified))
 	dst = codec.AppendBytes(dst, q.Lo)
 	dst = codec.AppendBytes(dst, q.Hi)
 	dst = binary.AppendUvarint(dst, uint64(q.Limit))
@@ -137,6 +139,7 @@ func decodePageRequest(b []byte) (q machine.PageRequest, flags byte, err error) 
 	q.Reverse = flags&flagReverse != 0
 	q.CountOnly = flags&flagCountOnly != 0
 	q.WithTombstones = flags&flagTombstones != 0
+	q.Verified = flags&flagVerified != 0
 	q.Lo = r.BytesOrNil()
 	q.Hi = r.BytesOrNil()
 	q.Limit = int(r.Uvarint())

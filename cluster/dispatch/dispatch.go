@@ -23,6 +23,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
 // Target is a group and the peers that it is known to have.
@@ -94,6 +95,8 @@ type Dispatcher struct {
 	near    func(cluster.NodeID) bool
 	version ClusterVersion
 	find    func(cluster.GroupID) (*group.Group, bool)
+	// admitBackup may be nil.
+	admitBackup func(*machine.Partition) error
 }
 
 // Prefer has reads that any peer may answer go to one that is near, where this node has none. It

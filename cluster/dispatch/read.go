@@ -53,9 +53,19 @@ func (d *Dispatcher) pageReader(req machine.PageRequest, consistent bool) func(*
 				others = append(others, g.Machine())
 			}
 		}
-		return m.PageWith(req, others)
+		page, err := m.PageWith(req, others)
+		if err == nil && req.Verified && d.admitBackup != nil {
+			if err := d.admitBackup(m); err != nil {
+				return machine.Page{}, err
+			}
+		}
+		return page, err
 	}
 }
+
+// GuardBackups has admit decide whether a local peer may answer a request for a Verified page. It must
+// be called before the node serves or calls.
+func (d *Dispatcher) GuardBackups(admit func(*machine.Partition) error) { d.admitBackup = admit }
 
 // HasPeer reports whether this node has a peer that answers a group's eventually consistent reads.
 func (d *Dispatcher) HasPeer(id cluster.GroupID) bool {

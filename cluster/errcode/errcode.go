@@ -24,6 +24,10 @@ const (
 	UnknownMethod Code = "UNKNOWN_METHOD"
 	// SplitPeersMoving says that a split can be repeated once its partition has moved.
 	SplitPeersMoving Code = "SPLIT_PEERS_MOVING"
+	// CountPending says that a peer serves a backup once it has counted its items.
+	CountPending Code = "COUNT_PENDING"
+	// CountMismatch says that a peer's items do not match their counts, and that its repair is blocked.
+	CountMismatch Code = "COUNT_MISMATCH"
 )
 
 // legacyText identifies the errors of releases that send no codes. Those releases search our messages

@@ -130,6 +130,9 @@ func (h *Host) finishBirth(p prepared) error {
 			return fmt.Errorf("group %v: persist the initial state of peer %v: %w", p.id, p.self, err)
 		}
 	}
+	if err := h.markOrigin(p); err != nil {
+		return err
+	}
 	if err := p.log.SetUint64(keyCurrentTerm, max(birthTerm, m.AppliedTerm)); err != nil {
 		return fmt.Errorf("group %v: write the hard state of peer %v: %w", p.id, p.self, err)
 	}

@@ -2,6 +2,7 @@ package host
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
@@ -47,6 +49,9 @@ func (h *Host) snapshotSender(id cluster.GroupID) transport.SnapshotSender {
 		if g.Withheld() {
 			return nil, errOutvoted
 		}
+		if err := g.Machine().CheckCopyable(); err != nil {
+			return nil, storage.Errorf(storage.Unavailable, "host: cannot send a snapshot of group %v: %w", id, err)
+		}
 		transfer, ctx, err := g.BeginTransfer(ctx, req.LastLogIndex)
 		if err != nil {
 			return nil, err
@@ -56,7 +61,10 @@ func (h *Host) snapshotSender(id cluster.GroupID) transport.SnapshotSender {
 		reached := snapshot.Reached()
 		o := offer{group: id, replica: target.Replica, term: req.Term, resumable: h.resumesSnapshots(), machine: snapshot.Header()}
 		resp, err := h.send(ctx, target.Node, o, snapshot)
+		mismatch, damaged := errors.AsType[*layout.CountMismatch](err)
 		switch {
+		case damaged:
+			g.Machine().SetCountMismatch(mismatch) // the integrity checker has the peer rebuilt
 		case err == nil && resp.Success:
 			transfer.Delivered(func(ctx context.Context) (uint64, error) {
 				status, err := h.Status(ctx, id, target)

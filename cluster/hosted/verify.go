@@ -5,13 +5,20 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/storage"
 )
 
 // Verify is node.Verify for all clusters or, unless table is empty, for that table and its
 // partitioned indexes. The clusters share disks, so they take turns. It fails only if the table
 // cannot be found. Whatever else goes wrong is listed as unchecked.
 func (l List) Verify(ctx context.Context, table string, progress func(node.Verification)) (sum node.Verification, _ error) {
+	return l.VerifyKeeping(ctx, table, "", progress)
+}
+
+// VerifyKeeping is Verify with node.VerifyKeeping. It also fails if no cluster has a node named keep.
+func (l List) VerifyKeeping(ctx context.Context, table string, keep cluster.NodeID, progress func(node.Verification)) (sum node.Verification, _ error) {
 	var tableIDs []string
 	if table != "" {
 		at, err := l.LocateByName(ctx, table)
@@ -21,12 +28,19 @@ func (l List) Verify(ctx context.Context, table string, progress func(node.Verif
 		tableIDs = []string{at.Table.ID}
 		l = slices.DeleteFunc(slices.Clone(l), func(c Cluster) bool { return c.Node() != at.Node })
 	}
+	hasNode := func(c Cluster) bool {
+		n := c.Node()
+		return n != nil && slices.Contains(n.Catalog().State().NodeIDs(), keep)
+	}
+	if keep != "" && !slices.ContainsFunc(l, hasNode) {
+		return sum, storage.Validationf("there is no node %q: name it as the finding does", keep)
+	}
 	for _, c := range l {
 		if c.Node() == nil {
 			sum.Unchecked = append(sum.Unchecked, fmt.Sprintf("cluster %s: this node's member is not running: %v", c.Name(), c.Ready()))
 			continue
 		}
-		result, err := c.Node().Verify(ctx, tableIDs, func(v node.Verification) { progress(addVerifications(sum, v)) })
+		result, err := c.Node().VerifyKeeping(ctx, tableIDs, keep, func(v node.Verification) { progress(addVerifications(sum, v)) })
 		sum = addVerifications(sum, result)
 		if err != nil {
 			sum.Unchecked = append(sum.Unchecked, fmt.Sprintf("cluster %s: %v", c.Name(), err))

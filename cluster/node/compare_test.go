@@ -58,7 +58,12 @@ func (r *splitRig) peer(at cluster.NodeID, id cluster.GroupID) (g *group.Group) 
 }
 
 // lose removes an item from one node's copy of the table.
-func (r *splitRig) lose(at cluster.NodeID, id string) {
+func (r *splitRig) lose(at cluster.NodeID, id string) { r.tamper(at, id, r.nodes[at].LoseItem) }
+
+// alter makes one node's copy differ in a way that only a comparison finds.
+func (r *splitRig) alter(at cluster.NodeID, id string) { r.tamper(at, id, r.nodes[at].AlterItem) }
+
+func (r *splitRig) tamper(at cluster.NodeID, id string, change func(cluster.GroupID, []byte) error) {
 	r.t.Helper()
 	_, k := key(r.t, r.orders(at), id)
 	g := r.peer(at, r.orders(at).Find(k).Group)
@@ -66,7 +71,7 @@ func (r *splitRig) lose(at cluster.NodeID, id string) {
 		stored, err := g.Machine().Get(k)
 		return err == nil && stored.Exists
 	})
-	if err := r.nodes[at].LoseItem(g.ID(), k); err != nil {
+	if err := change(g.ID(), k); err != nil {
 		r.t.Fatal(err)
 	}
 }
@@ -202,8 +207,8 @@ func TestOutvotedCatalogPeerIsRebuilt(t *testing.T) {
 func TestNothingIsRebuiltWithoutMajority(t *testing.T) {
 	withSplitRig(t, func(r *splitRig) {
 		leader, others := r.roles(r.parent)
-		r.lose(others[0], "3")
-		r.lose(others[1], "4")
+		r.alter(others[0], "3")
+		r.alter(others[1], "4")
 		r.stop(others[1])
 		want := node.Finding{Kind: node.NoMajority, Group: r.parent}
 		if f := r.finds(leader, want); f.State != node.Blocked || !strings.Contains(f.Remedy, "available") {
@@ -214,16 +219,11 @@ func TestNothingIsRebuiltWithoutMajority(t *testing.T) {
 		if f := r.finds(leader, want); f.State != node.Blocked || !strings.Contains(f.Remedy, "backup") {
 			r.t.Errorf("with three different peers: %+v", f)
 		}
-		if r.read(others[0], "orders", "3", false) != "" || r.read(others[1], "orders", "4", false) != "" {
+		if !r.independent(others[0], r.parent) || !r.independent(others[1], r.parent) {
 			r.t.Error("a peer was overwritten")
 		}
 
-		// The remedy: an empty node copies the leader, and the two outvote the third.
-		r.stop(others[0])
-		r.dirs[others[0]] = ""
-		r.start(3, others[0])
-		r.isReady(abc...)
-		r.verify(leader)
+		r.keep(leader)
 		r.repaired(1)
 	})
 }
@@ -284,7 +284,7 @@ func TestDifferenceFollowsASplit(t *testing.T) {
 	withSplitRig(t, func(r *splitRig) {
 		leader, others := r.roles(r.parent)
 		victim := others[0]
-		r.lose(victim, "3")
+		r.alter(victim, "3")
 		// The parent splits after its peers have taken their views, and before the verdict.
 		var replies atomic.Int32
 		var split atomic.Bool

@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/internal/diskrepair"
 	"github.com/roundtabledb/roundtable/cluster/internal/integrity"
@@ -29,6 +30,7 @@ const (
 	DamagedFile   = checkresult.DamagedFile
 	DivergentPeer = checkresult.DivergentPeer
 	NoMajority    = checkresult.NoMajority
+	CountMismatch = checkresult.CountMismatch
 
 	Repairing = checkresult.Repairing
 	Repaired  = checkresult.Repaired
@@ -50,10 +52,16 @@ type IntegrityConfig struct {
 // called about once a second, on the caller's goroutine. The findings are those of this call and all
 // earlier ones that are not repaired. If ctx ends, Verify returns the result so far and an error.
 func (n *Node) Verify(ctx context.Context, tableIDs []string, progress func(Verification)) (Verification, error) {
+	return n.VerifyKeeping(ctx, tableIDs, "", progress)
+}
+
+// VerifyKeeping is Verify, and resolves each comparison that has no winner by overwriting the other
+// peers with the copy on node keep, provided that it matches its counts.
+func (n *Node) VerifyKeeping(ctx context.Context, tableIDs []string, keep cluster.NodeID, progress func(Verification)) (Verification, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(n.ctx, func() { cancel(storage.Errorf(storage.Unavailable, "node %s is stopping", n.config.ID)) })()
-	return n.checker.Verify(ctx, tableIDs, progress)
+	return n.checker.Verify(ctx, tableIDs, keep, progress)
 }
 
 // Integrity returns what this node's checks have found.
@@ -83,5 +91,6 @@ func (n *Node) wireIntegrity() {
 		Go:           n.task,
 		Logger:       n.logger,
 	})
+	n.dispatcher.GuardBackups(n.checker.AdmitBackup)
 	n.transport.Handle(transport.Integrity, n.checker.Serve)
 }

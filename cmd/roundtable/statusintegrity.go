@@ -103,6 +103,8 @@ func describeFinding(f node.Finding) string {
 		text = "damaged file " + f.File
 	case node.DivergentPeer:
 		text = fmt.Sprintf("divergent peer of partition %s", f.Group)
+	case node.CountMismatch:
+		text = fmt.Sprintf("count mismatch in partition %s", f.Group)
 	case node.NoMajority:
 		text = fmt.Sprintf("no majority among the peers of partition %s", f.Group)
 	default:

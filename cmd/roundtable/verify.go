@@ -28,21 +28,27 @@ const (
 	verifyProgressEvery = 2 * time.Second
 )
 
+const verifyHelp = `Verifies the checksums of all files on the region's nodes, checks each peer's items against
+its counts, and compares the peers of each partition, strong tables included.
+With TABLE, it compares only the partitions of that table
+and of its partitioned indexes, and scrubs the nodes that hold them. The region keeps serving
+requests, and repairs what is found if it can tell the right copy. If you interrupt the
+command, the checks under way finish and no others begin.
+
+With --keep, that node's copy overwrites the others in each partition whose peers have no
+majority, provided that it matches its counts. The other copies are lost.
+
+With --data-dir, it verifies only the checksums of a stopped node's files, and changes nothing.
+
+The exit status is 0 only if everything was checked and nothing was found.`
+
 func verifyCommand() *cobra.Command {
-	var endpoint, dir string
+	var endpoint, dir, keep string
 	var encryption encryptionSettings
 	cmd := &cobra.Command{
 		Use:   "verify [TABLE]",
 		Short: "Check the stored data for damage and for differences between peers",
-		Long: `Verifies the checksums of all files on the region's nodes, and compares the peers of each
-partition, strong tables included. With TABLE, it compares only the partitions of that table
-and of its partitioned indexes, and scrubs the nodes that hold them. The region keeps serving
-requests, and repairs what is found if it has a healthy majority. If you interrupt the
-command, the checks under way finish and no others begin.
-
-With --data-dir, it verifies the files of a stopped node instead, and changes nothing.
-
-The exit status is 0 only if everything was checked and nothing was found.`,
+		Long:  verifyHelp,
 		Example: `  roundtable verify
   roundtable verify orders --endpoint http://10.0.1.5:8080 --json
   sudo -u roundtable roundtable verify --data-dir /var/lib/roundtable`,
@@ -54,6 +60,8 @@ The exit status is 0 only if everything was checked and nothing was found.`,
 				return errors.New("--data-dir checks all files of a stopped node: use it without TABLE and --endpoint")
 			case offline && dir == "", slices.Contains(args, ""):
 				return errors.New("TABLE and --data-dir must not be empty")
+			case cmd.Flags().Changed("keep") && (offline || keep == ""):
+				return errors.New("--keep needs the name of a node, and cannot be used with --data-dir")
 			}
 			err := settle(cmd)
 			applyTrust(cmd)
@@ -67,7 +75,7 @@ The exit status is 0 only if everything was checked and nothing was found.`,
 			if offline {
 				result, err = verifyDir(cmd.Context(), dir, &encryption, cmd.ErrOrStderr())
 			} else {
-				result, err = verifyRegion(cmd.Context(), endpoint, args, cmd.ErrOrStderr())
+				result, err = verifyRegion(cmd.Context(), endpoint, keep, args, cmd.ErrOrStderr())
 			}
 			if err != nil {
 				return err
@@ -81,6 +89,8 @@ The exit status is 0 only if everything was checked and nothing was found.`,
 	f.StringVar(&dir, "data-dir", "", "data directory of a stopped node")
 	// A node's container sets the variable, and the command must still reach that node there.
 	ignoreVariable(cmd, "data-dir")
+	f.StringVar(&keep, "keep", "", "node whose copy overwrites the others where peers have no majority")
+	ignoreVariable(cmd, "keep")
 	encryption.flags(f)
 	return cmd
 }
@@ -90,6 +100,7 @@ func verifyDir(ctx context.Context, dir string, encryption *encryptionSettings, 
 	if err != nil {
 		return node.Verification{}, err
 	}
+	fmt.Fprintln(progress, "--data-dir checks only checksums; to look for missing items, start the node and run roundtable verify")
 	v, show := node.Verification{Nodes: 1}, progressPrinter(progress)
 	v.Findings, err = node.VerifyDir(ctx, node.Config{Dir: dir, Keys: keys}, func(bytes int64) {
 		v.BytesScrubbed += bytes
@@ -109,12 +120,15 @@ func verifyDir(ctx context.Context, dir string, encryption *encryptionSettings, 
 }
 
 // verifyRegion returns an error only if the checks could not begin.
-func verifyRegion(ctx context.Context, endpoint string, table []string, progress io.Writer) (node.Verification, error) {
+func verifyRegion(ctx context.Context, endpoint, keep string, table []string, progress io.Writer) (node.Verification, error) {
 	before, err := ask(ctx, endpoint)
 	if err != nil {
 		return node.Verification{}, fmt.Errorf("%s: %w", endpoint, err)
 	}
 	path := "/verify"
+	if keep != "" {
+		path = "/keep-copy/" + url.PathEscape(keep)
+	}
 	if len(table) > 0 {
 		path += "/" + url.PathEscape(table[0])
 	}

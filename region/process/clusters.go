@@ -9,6 +9,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/router"
+	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
@@ -56,4 +57,10 @@ func (o operator) Purge(ctx context.Context, table string, deleted bool, req com
 
 func (o operator) Verify(ctx context.Context, table string, progress func(node.Verification)) (node.Verification, error) {
 	return o.process.Clusters().Verify(ctx, table, progress)
+}
+
+func (o operator) VerifyKeeping(keep string) server.VerifyFunc {
+	return func(ctx context.Context, table string, progress func(node.Verification)) (node.Verification, error) {
+		return o.process.Clusters().VerifyKeeping(ctx, table, cluster.NodeID(keep), progress)
+	}
 }

@@ -255,6 +255,7 @@ func (p *Process) Start(ctx context.Context) error {
 		Status:          func(ctx context.Context) any { return p.Status(ctx) },
 		VerifyIndexes:   operator{p}.VerifyIndexes,
 		Verify:          operator{p}.Verify,
+		VerifyKeeping:   operator{p}.VerifyKeeping,
 		Jobs:            p.env.Jobs,
 		Routes:          p.services.Routes,
 		Restore:         p.RegionRestore(),

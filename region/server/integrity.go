@@ -22,6 +22,10 @@ import (
 // the connection ends.
 const integrityPath = "/verify"
 
+// keepPath is integrityPath with a node whose copy overwrites the others where the peers have no majority.
+// That discards data, so it is a separate action.
+const keepPath = "/keep-copy/{node}"
+
 // VerifyFunc checks the integrity of a table, or of all data if table is empty. It calls progress
 // on the caller's goroutine.
 type VerifyFunc func(ctx context.Context, table string, progress func(node.Verification)) (node.Verification, error)
@@ -34,7 +38,7 @@ type VerifyProgress struct {
 
 var errVerifyStopped = errors.New("the node is shutting down")
 
-func (s *Server) verifyData(verify VerifyFunc) http.HandlerFunc {
+func (s *Server) verifyData(plain VerifyFunc, keeping func(node string) VerifyFunc) http.HandlerFunc {
 	var running sync.Mutex
 	return func(w http.ResponseWriter, r *http.Request) {
 		select {
@@ -57,6 +61,10 @@ func (s *Server) verifyData(verify VerifyFunc) http.HandlerFunc {
 			if err := errors.Join(json.NewEncoder(w).Encode(p), response.Flush()); err != nil {
 				cancel(err)
 			}
+		}
+		verify := plain
+		if keep := r.PathValue("node"); keep != "" {
+			verify = keeping(keep)
 		}
 		result, err := verify(ctx, r.PathValue("table"), func(v node.Verification) {
 			send(VerifyProgress{Verification: v})

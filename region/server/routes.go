@@ -119,9 +119,11 @@ func (s *Server) operatorRoutes(o Options) (routes []opsguard.Route) {
 		add(o.Restore != nil, pattern, "RestoreRegion", cluster, h)
 	}
 
-	verify := s.verifyData(o.Verify)
+	verify := s.verifyData(o.Verify, o.VerifyKeeping)
 	add(o.Verify != nil, "POST "+integrityPath, "VerifyData", cluster, verify)
 	add(o.Verify != nil, "POST "+integrityPath+"/{table}", "VerifyData", table, verify)
+	add(o.VerifyKeeping != nil, "POST "+keepPath, "KeepCopy", cluster, verify)
+	add(o.VerifyKeeping != nil, "POST "+keepPath+"/{table}", "KeepCopy", table, verify)
 
 	add(o.Conflicts != nil, "GET /conflicts/{table}", "ReadConflicts", replica, readConflicts(o))
 	add(o.HotKeys != nil, "GET /hot-keys/{table}", "ReadHotKeys", table, readHotKeys(o))

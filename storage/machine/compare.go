@@ -12,6 +12,33 @@ func ComparisonHash(s *Snapshot, pause func() error) (uint64, error) {
 	return s.Hash(withoutResults, pause)
 }
 
+// HashAndCheck is ComparisonHash and Snapshot.CheckCounts in one pass.
+func HashAndCheck(s *Snapshot, pause func() error) (uint64, *layout.CountMismatch, error) {
+	var tally layout.Tally
+	sum, err := s.Hash(func(key, value []byte, add func(key, value []byte)) {
+		tally.Add(key, value)
+		withoutResults(key, value, add)
+	}, pause)
+	if err != nil {
+		return 0, nil, err
+	}
+	return sum, tally.Check(new(s.Meta())), nil
+}
+
+// CountMismatch returns the last result passed to SetCountMismatch, or found by CountSplit.
+func (p *Partition) CountMismatch() *layout.CountMismatch { return p.mismatch.Load() }
+
+// SetCountMismatch keeps the result of a check of the counts in memory. It is nil if they match.
+func (p *Partition) SetCountMismatch(m *layout.CountMismatch) { p.mismatch.Store(m) }
+
+// CheckCopyable returns an error if the partition's items are known not to match their counts.
+func (p *Partition) CheckCopyable() error {
+	if m := p.mismatch.Load(); m != nil && !m.IndexOnly {
+		return m
+	}
+	return nil
+}
+
 // withoutResults reduces a session record to the requests that it remembers. Their results contain
 // error messages and usage figures that vary between releases, and their sizes decide how the
 // requests of an entry are divided into parts.

@@ -326,7 +326,9 @@ func checkMeta(t tester, p *Partition) {
 	m := p.Meta()
 	var items, size, tombstones int64
 	var first, last uint64
+	var tally layout.Tally
 	err := layout.Visit(view, p.ks, &m, func(key, value []byte) error {
+		tally.Add(key, value)
 		switch key[0] {
 		case layout.Items:
 			s, err := layout.DecodeRecord(value, home)
@@ -362,6 +364,9 @@ func checkMeta(t tester, p *Partition) {
 	if items != m.Items || size != m.Bytes || tombstones != m.Tombstones {
 		t.Fatalf("Meta counts %d items, %d bytes, %d tombstones; there are %d, %d, %d",
 			m.Items, m.Bytes, m.Tombstones, items, size, tombstones)
+	}
+	if mismatch := tally.Check(&m); mismatch != nil {
+		t.Fatal(mismatch)
 	}
 	checkCounts(t, p, view)
 	if first == 0 {

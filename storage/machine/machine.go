@@ -161,6 +161,9 @@ type PageRequest struct {
 	// Include names other groups of the table whose index entries the page should have too, as far as
 	// the node that answers can serve them. It applies only to eventually consistent reads.
 	Include []uint64
+	// Verified says that the page is for a backup, and must come from a peer whose items match their
+	// counts. The node that answers sees to that; a Partition ignores it.
+	Verified bool
 }
 
 // Page is the answer to a PageRequest.

@@ -59,6 +59,9 @@ type Partition struct {
 	// retired is set just before a split is committed.
 	retired atomic.Bool
 
+	// mismatch is the result of the last check of the counts.
+	mismatch atomic.Pointer[layout.CountMismatch]
+
 	// stopped is why the partition can no longer be used.
 	stopped atomic.Pointer[error]
 

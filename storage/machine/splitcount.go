@@ -1,6 +1,9 @@
 package machine
 
 import (
+	"bytes"
+	"cmp"
+
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/index"
@@ -15,8 +18,11 @@ const (
 
 // CountSplit counts the left half for the prepared split with the given left child. It reads one
 // view, whose Meta it also returns. It calls pause between steps, and stops at its error.
+//
+// It reads the right half too, and fails if the whole does not match the counts. Otherwise a peer that
+// lacks items would give the children counts that only its own copy matches.
 func (p *Partition) CountSplit(left uint64, pause func() error) (command.SplitCount, Meta, error) {
-	if err := p.usable(); err != nil {
+	if err := cmp.Or(p.usable(), p.CheckCopyable()); err != nil {
 		return command.SplitCount{}, Meta{}, err
 	}
 	view := p.engine.View()
@@ -29,16 +35,19 @@ func (p *Partition) CountSplit(left uint64, pause func() error) (command.SplitCo
 		return command.SplitCount{}, m, storage.Errorf(storage.Unavailable, "group %d has not prepared a split into group %d", p.group, left)
 	}
 	count := command.SplitCount{PreparedIndex: m.Split.PreparedIndex, Totals: m.ZeroTotals()}
-	it := view.Iterate(layout.ItemKey(p.ks, m.Lo), layout.ItemKey(p.ks, m.Split.Key), false)
+	var whole layout.Tally
+	lo, hi := layout.SectionRange(p.ks, layout.Items, &m)
+	it := view.Iterate(lo, hi, false)
 	defer it.Close()
 	for keys, size := 0, 0; it.Next(); {
 		record, err := it.Value()
-		if err == nil {
-			err = p.countRecord(&m, it.Key()[layout.PrefixSize:], record, &count.Totals)
+		if key := it.Key()[layout.PrefixSize:]; err == nil && bytes.Compare(key, m.Split.Key) < 0 {
+			err = p.countRecord(&m, key, record, &count.Totals)
 		}
 		if err != nil {
 			return command.SplitCount{}, m, p.readError(err)
 		}
+		whole.AddItem(it.Key()[layout.KeyspaceSize:], record)
 		keys, size = keys+1, size+len(record)
 		if keys < countStepKeys && size < countStepBytes {
 			continue
@@ -51,8 +60,15 @@ func (p *Partition) CountSplit(left uint64, pause func() error) (command.SplitCo
 			return command.SplitCount{}, m, err
 		}
 	}
+	if err := p.iterated(it); err != nil {
+		return command.SplitCount{}, m, err
+	}
+	if mismatch := whole.CheckItems(&m); mismatch != nil {
+		p.SetCountMismatch(mismatch)
+		return command.SplitCount{}, m, mismatch
+	}
 	count.Add(&m.Split.Delta, -1)
-	return count, m, p.iterated(it)
+	return count, m, nil
 }
 
 // countRecord adds an item record to t, by the rules with which writes keep the counts.

@@ -43,9 +43,25 @@ func (s *Snapshot) Hash(normalize func(key, value []byte, add func(key, value []
 	h := newContentHash()
 	add := h.add
 	add([]byte{layout.Metadata}, s.meta.Append(nil))
+	if err := s.visit(layout.ReplicatedSections(), func(key, value []byte) { normalize(key, value, add) }, pause); err != nil {
+		return 0, err
+	}
+	return h.sum(), nil
+}
+
+// CheckCounts returns how the snapshot's records differ from its counts, or nil. See Hash for pause.
+func (s *Snapshot) CheckCounts(pause func() error) (*layout.CountMismatch, error) {
+	var tally layout.Tally
+	if err := s.visit([]byte{layout.Items, layout.Indexes}, tally.Add, pause); err != nil {
+		return nil, err
+	}
+	return tally.Check(&s.meta), nil
+}
+
+// visit is like layout.Visit, but also pauses among the keys of other groups in the keyspace.
+func (s *Snapshot) visit(sections []byte, f func(key, value []byte), pause func() error) error {
 	read := 0
-	// Unlike layout.Visit, this also pauses among the keys of other groups in the keyspace.
-	hashSection := func(section byte) error {
+	visitSection := func(section byte) error {
 		lo, hi := layout.SectionRange(s.ks, section, &s.meta)
 		it := s.view.Iterate(lo, hi, false)
 		defer it.Close()
@@ -55,7 +71,7 @@ func (s *Snapshot) Hash(normalize func(key, value []byte, add func(key, value []
 				if err != nil {
 					return err
 				}
-				normalize(it.Key()[layout.KeyspaceSize:], value, add)
+				f(it.Key()[layout.KeyspaceSize:], value)
 				read += len(value)
 			}
 			if read += len(it.Key()) + keyCost; read >= pauseBytes {
@@ -67,12 +83,12 @@ func (s *Snapshot) Hash(normalize func(key, value []byte, add func(key, value []
 		}
 		return it.Err()
 	}
-	for _, section := range layout.ReplicatedSections() {
-		if err := hashSection(section); err != nil {
-			return 0, err
+	for _, section := range sections {
+		if err := visitSection(section); err != nil {
+			return err
 		}
 	}
-	return h.sum(), nil
+	return nil
 }
 
 // contentHash hashes a list of pairs. Length prefixes make the input unambiguous.

@@ -32,14 +32,18 @@ func openRegistry(t *testing.T, e *engine.Engine) *Registry {
 
 const sampleIndex = 23
 
+func record(content []byte) []byte {
+	return append(layout.AppendRecord(nil, &layout.Record{Size: len(content)}), content...)
+}
+
 // sampleEngine holds group 7 in keyspace 1, with enough data for several chunks.
 func sampleEngine(t *testing.T) *engine.Engine {
 	t.Helper()
 	e := memory(t)
 	var b engine.Batch
-	layout.InitMeta(&b, 1, layout.Meta{Group: 7, AppliedIndex: sampleIndex})
+	layout.InitMeta(&b, 1, layout.Meta{Group: 7, AppliedIndex: sampleIndex, Items: 12, Bytes: 1_200_000})
 	for i := range byte(12) {
-		b.Put(layout.ItemKey(1, []byte{i}), bytes.Repeat([]byte{i}, 100_000))
+		b.Put(layout.ItemKey(1, []byte{i}), record(bytes.Repeat([]byte{i}, 100_000)))
 	}
 	b.Put(layout.ChangeKey(1, 7, 1), []byte("change"))
 	check(t, e.Commit(&b))

@@ -98,10 +98,25 @@ func (i *Installer) Add(chunk []byte) error {
 	if err != nil {
 		return err
 	}
+	if err := i.checkCounts(); err != nil {
+		return err
+	}
 	if i.chunks.bytes > loadAfter && !i.chunks.ended && i.batch.Bytes() < i.registry.engine.LoadBytes() {
 		return nil
 	}
 	return i.Flush()
+}
+
+// checkCounts rejects a complete snapshot whose items do not match its counts. Senders of earlier
+// releases do not check that.
+func (i *Installer) checkCounts() error {
+	if !i.chunks.ended {
+		return nil
+	}
+	if mismatch := i.chunks.tally.CheckItems(&i.meta); mismatch != nil {
+		return storage.Errorf(storage.Corrupt, "snapshot: the sender's copy is damaged: it holds %s", mismatch.Detail)
+	}
+	return nil
 }
 
 // Flush stores the chunks that Add has kept, and then the position after them. After an error, call
@@ -143,6 +158,9 @@ func (i *Installer) Finish() error {
 	}
 	if !i.chunks.ended {
 		return storage.Errorf(storage.Corrupt, "snapshot: incomplete after %d chunks", i.chunks.number)
+	}
+	if err := i.checkCounts(); err != nil {
+		return err
 	}
 	r := i.registry
 	r.mu.Lock()

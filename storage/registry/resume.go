@@ -15,14 +15,15 @@ import (
 // A resumable installation stores its position after the chunks before it. A crash may leave later
 // chunks too, which are then written again:
 //
-//	keyspace u64 | 0 → format u8 1 | group u64 | replica u64 | chunks u64 | bytes u64 | pairs u64 |
+//	keyspace u64 | 0 → format u8 2 | group u64 | replica u64 | chunks u64 | bytes u64 | pairs u64 |
+//	                   items u64 | size of the items u64 | tombstones u64 |
 //	                   uvarint length, state of the content hash | term u64 | header
 //
 // It is the first key of the keyspace, so Sweep deletes it before any data. Earlier releases sweep
-// it like the rest.
+// it like the rest. With a position of another format, the transfer starts over.
 const (
 	positionSection = 0
-	positionFormat  = 1
+	positionFormat  = 2
 )
 
 func positionKey(ks layout.Keyspace) []byte { return layout.AppendSection(nil, ks, positionSection) }
@@ -39,6 +40,9 @@ func (p *position) encode() []byte {
 	b := []byte{positionFormat}
 	for _, n := range []uint64{p.group, p.replica, uint64(p.chunks.number), p.chunks.bytes, p.chunks.hash.pairs} {
 		b = binary.BigEndian.AppendUint64(b, n)
+	}
+	for _, n := range []int64{p.chunks.tally.Items, p.chunks.tally.Bytes, p.chunks.tally.Tombstones} {
+		b = binary.BigEndian.AppendUint64(b, uint64(n))
 	}
 	digest, _ := p.chunks.hash.digest.MarshalBinary() // never fails
 	b = binary.AppendUvarint(b, uint64(len(digest)))
@@ -59,6 +63,7 @@ func readPosition(e *engine.Engine, ks layout.Keyspace) (*position, error) {
 	p := &position{group: r.Uint64(), replica: r.Uint64()}
 	p.chunks = chunkReader{number: uint32(r.Uint64()), bytes: r.Uint64(), hash: newContentHash()}
 	p.chunks.hash.pairs = r.Uint64()
+	p.chunks.tally = layout.Tally{Items: int64(r.Uint64()), Bytes: int64(r.Uint64()), Tombstones: int64(r.Uint64())}
 	digest := r.Take(r.Uvarint())
 	if format != positionFormat || r.Failed() || p.chunks.hash.digest.UnmarshalBinary(digest) != nil {
 		return nil, nil

@@ -98,10 +98,10 @@ func TestIncompleteSnapshotIsDeleted(t *testing.T) {
 func TestChunksFrom(t *testing.T) {
 	e := memory(t)
 	var b engine.Batch
-	layout.InitMeta(&b, 1, layout.Meta{Group: 7, AppliedIndex: sampleIndex})
+	layout.InitMeta(&b, 1, layout.Meta{Group: 7, AppliedIndex: sampleIndex, Items: markEvery + 4, Bytes: (markEvery + 4) * chunkBytes / 2})
 	value := make([]byte, chunkBytes/2) // one pair per chunk
 	for i := range byte(markEvery + 4) {
-		b.Put(layout.ItemKey(1, []byte{i}), value)
+		b.Put(layout.ItemKey(1, []byte{i}), record(value))
 		b.Put(layout.ChangeKey(1, 7, uint64(i)), value)
 	}
 	check(t, e.Commit(&b))

@@ -53,11 +53,12 @@ type Snapshot struct {
 	reached atomic.Uint32
 }
 
-// mark is a place from which chunks can be read again: the first key of a chunk, and the hash of all
-// pairs before it.
+// mark is a place from which chunks can be read again: the first key of a chunk, and the hash and
+// tally of all pairs before it.
 type mark struct {
-	key  []byte
-	hash *contentHash
+	key   []byte
+	hash  *contentHash
+	tally layout.Tally
 }
 
 // NewSnapshot takes a snapshot of a group as of the last commit. The engine retains overwritten
@@ -73,7 +74,7 @@ func NewSnapshot(e *engine.Engine, ks layout.Keyspace, group uint64) (*Snapshot,
 }
 
 // OmitTombstones injects a fault for the simulator: Chunks leaves out tombstones.
-func (s *Snapshot) OmitTombstones() { s.omitTombstones = true }
+func (s *Snapshot) OmitTombstones() { s.omitTombstones, s.meta.Tombstones = true, 0 }
 
 // Meta returns the partition's metadata as of the snapshot.
 func (s *Snapshot) Meta() layout.Meta { return s.meta }
@@ -98,7 +99,8 @@ func DecodeHeader(b []byte) (layout.Meta, error) {
 	return layout.DecodeMeta(append([]byte(nil), b[5:]...))
 }
 
-// Chunks yields the content in order and stops after an error. The caller owns each chunk.
+// Chunks yields the content in order and stops after an error. The caller owns each chunk. If the
+// items do not match their counts, a *layout.CountMismatch takes the place of the last chunk.
 func (s *Snapshot) Chunks() iter.Seq2[[]byte, error] { return s.ChunksFrom(0) }
 
 // ChunksFrom is Chunks without those before number first. The content hash still covers them, and
@@ -109,7 +111,7 @@ func (s *Snapshot) ChunksFrom(first uint32) iter.Seq2[[]byte, error] {
 		var start []byte
 		if n := min(int(first/markEvery), len(s.marks)); n > 0 {
 			m := s.marks[n-1]
-			start, w.hash, w.number = m.key, m.hash.clone(), uint32(n*markEvery)
+			start, w.hash, w.tally, w.number = m.key, m.hash.clone(), m.tally, uint32(n*markEvery)
 		}
 		w.begin()
 		err := layout.VisitFrom(s.view, s.ks, &s.meta, start, func(key, value []byte) error {
@@ -118,6 +120,9 @@ func (s *Snapshot) ChunksFrom(first uint32) iter.Seq2[[]byte, error] {
 			}
 			return w.pair(key, value)
 		})
+		if mismatch := w.tally.CheckItems(&s.meta); err == nil && mismatch != nil {
+			err = mismatch
+		}
 		if err == nil {
 			err = w.end()
 		}
@@ -137,6 +142,7 @@ type chunkWriter struct {
 	chunk         []byte
 	first, number uint32
 	hash          *contentHash
+	tally         layout.Tally
 	stopped       bool
 }
 
@@ -154,13 +160,14 @@ func (w *chunkWriter) pair(key, value []byte) error {
 			return err
 		}
 		if s := w.snapshot; int(w.number) == (len(s.marks)+1)*markEvery {
-			s.marks = append(s.marks, mark{slices.Clone(key), w.hash.clone()})
+			s.marks = append(s.marks, mark{slices.Clone(key), w.hash.clone(), w.tally})
 		}
 	}
 	w.chunk = binary.AppendUvarint(w.chunk, uint64(len(key)))
 	w.chunk = binary.AppendUvarint(w.chunk, uint64(len(value)))
 	w.chunk = append(append(w.chunk, key...), value...)
 	w.hash.add(key, value)
+	w.tally.AddItem(key, value)
 	return nil
 }
 
@@ -197,6 +204,7 @@ type chunkReader struct {
 	number uint32
 	bytes  uint64
 	hash   *contentHash
+	tally  layout.Tally
 	ended  bool
 }
 
@@ -220,6 +228,7 @@ func (r *chunkReader) read(chunk []byte, f func(key, value []byte) error) error 
 				break
 			}
 			r.hash.add(key, value)
+			r.tally.AddItem(key, value)
 			if err := f(key, value); err != nil {
 				return err
 			}

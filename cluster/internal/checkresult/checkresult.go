@@ -15,6 +15,7 @@ const (
 	DamagedFile   Kind = "damaged-file"
 	DivergentPeer Kind = "divergent-peer"
 	NoMajority    Kind = "no-majority"
+	CountMismatch Kind = "count-mismatch"
 )
 
 // RepairState says what has become of a finding.
@@ -32,7 +33,7 @@ type Finding struct {
 	Time  time.Time   `json:"time"`
 	Kind  Kind        `json:"kind"`
 	State RepairState `json:"state"`
-	// Node holds the damaged file or the outvoted peer.
+	// Node holds the damaged file or the peer.
 	Node    cluster.NodeID  `json:"node,omitempty"`
 	File    string          `json:"file,omitempty"`
 	Group   cluster.GroupID `json:"group,omitempty"`

@@ -27,12 +27,6 @@ const (
 	busyFor = time.Hour
 )
 
-const (
-	remedyAbsent = "Make the other peers available, then run roundtable verify: they decide which copy is rebuilt."
-	remedyDiffer = "Restore the table from a backup. Or keep the leader's copy: stop a node that holds one of the other copies, " +
-		"set its data directory aside, start it with an empty one, and run roundtable verify once it is ready."
-)
-
 // compareAtLeader has a group compared by whichever node leads it.
 func (c *Checker) compareAtLeader(ctx context.Context, p *catalog.Partition, req request) outcome {
 	nodes := p.Nodes()
@@ -75,10 +69,8 @@ func (c *Checker) runComparison(ctx context.Context, r *run) outcome {
 		if err != nil {
 			return outcome{Incomplete: err.Error()}
 		}
-		if len(cmp.voters) == 1 {
-			out := outcome{Majority: []cluster.NodeID{c.opts.ID}, Retired: g.Machine().Retired()}
-			c.noteOutcome(r.group, c.opts.Now(), &out, c.opts.ID)
-			return out
+		if cmp.keep = r.keep; len(cmp.voters) == 1 {
+			return cmp.checkAlone(ctx)
 		}
 		err = cmp.collect(ctx, r.allVoters)
 		if err == nil {
@@ -107,6 +99,7 @@ type comparison struct {
 	index  uint64
 	config uint64
 	voters []*voter
+	keep   cluster.NodeID
 }
 
 // voter is what one peer has answered so far.
@@ -142,7 +135,7 @@ func (c *comparison) collect(ctx context.Context, allVoters bool) error {
 		return err
 	}
 	c.ask(func(v *voter) {
-		v.response, v.err = c.call(ctx, v.peer.Node, c.group.ID(), request{Op: opHash, ID: c.id, Replica: v.peer.Replica, Index: c.index})
+		v.response, v.err = c.call(ctx, v.peer.Node, c.group.ID(), request{Op: opHash, ID: c.id, Replica: v.peer.Replica, Index: c.index, Counted: true})
 		v.started = v.err == nil && !v.Busy
 	})
 	for padded := false; ; padded = true {
@@ -205,46 +198,54 @@ func (c *comparison) absences() string {
 // judge derives the outcome from the digests.
 func (c *comparison) judge() outcome {
 	meta := c.group.Machine().Meta()
-	out := outcome{Hashed: true, Incomplete: c.absences(), Retired: meta.Retired()}
-	bySum := map[uint64][]cluster.NodeID{}
-	var states []string
-	for _, v := range c.present() {
-		bySum[v.Digest.Sum] = append(bySum[v.Digest.Sum], v.peer.Node)
-		if nodes := bySum[v.Digest.Sum]; 2*len(nodes) > len(c.voters) {
-			out.Majority = nodes
-		}
-		states = append(states, fmt.Sprintf("node %s has %d items and hash %016x", v.peer.Node, v.Digest.Items, v.Digest.Sum))
+	b := ballot{present: c.present(), size: len(c.voters), absences: c.absences(), inherited: meta.Parent != 0, keep: c.keep}
+	f := checkresult.Finding{Time: c.opts.Now(), Group: c.group.ID(), TableID: meta.Table}
+	if b.size > 1 {
+		f.Detail = fmt.Sprintf("at index %d, ", c.index)
 	}
-	finding := checkresult.Finding{
-		Time: c.opts.Now(), Group: c.group.ID(), TableID: meta.Table,
-		Detail: fmt.Sprintf("at index %d, %s", c.index, strings.Join(states, ", ")),
-	}
-	switch {
-	case len(bySum) == 1:
-	case out.Majority == nil:
-		finding.Kind, finding.State, finding.Remedy = checkresult.NoMajority, checkresult.Blocked, remedyDiffer
-		if out.Incomplete != "" {
-			finding.Detail, finding.Remedy = finding.Detail+"; "+out.Incomplete, remedyAbsent
-		}
-		out.Findings = append(out.Findings, finding)
-	default:
-		for _, v := range c.present() {
-			if !slices.Contains(out.Majority, v.peer.Node) {
-				finding.Kind, finding.State, finding.Node = checkresult.DivergentPeer, checkresult.Repairing, v.peer.Node
-				out.Findings = append(out.Findings, finding)
-			}
-		}
-	}
+	out := b.judge(f)
+	out.Retired = meta.Retired()
 	return out
+}
+
+// checkAlone is the comparison of a group's only voter, which has just its counts to go by.
+func (c *comparison) checkAlone(ctx context.Context) outcome {
+	began := c.opts.Now()
+	mismatch, err := c.count(c.group, c.whileViewAllowed(c.group, c.pacer.start(ctx)))
+	if err != nil {
+		return outcome{Incomplete: fmt.Sprintf("node %s has not checked its counts: %v", c.opts.ID, err)}
+	}
+	c.voters[0].Digest, c.voters[0].err = &digest{Counted: true, Mismatch: mismatch}, nil
+	out := c.judge()
+	c.noteOutcome(c.group, began, &out, c.opts.ID)
+	return out
+}
+
+// handOver makes a winner the leader if the winners are a minority. Otherwise it might lack the newest
+// entries when all others stop campaigning, and the group could elect nobody.
+func (c *comparison) handOver(ctx context.Context, winners []cluster.NodeID) error {
+	switch {
+	case winners == nil || 2*len(winners) > len(c.voters):
+		return nil
+	case !c.group.IsLeader():
+		return c.group.ErrNotLeader()
+	case slices.Contains(winners, c.opts.ID):
+		return nil
+	}
+	at := slices.IndexFunc(c.voters, func(v *voter) bool { return v.peer.Node == winners[0] && v.err == nil })
+	return c.group.TransferLeadershipTo(ctx, c.voters[at].peer)
 }
 
 // conclude tells the voters the outcome. The outvoted go first: if one cannot be taken out of
 // service, the others must not count the comparison as complete.
 func (c *comparison) conclude(ctx context.Context) outcome {
 	out := c.judge()
+	if err := c.handOver(ctx, out.Majority); err != nil {
+		out = outcome{Incomplete: fmt.Sprintf("node %s has the copy to keep, but could not be made the leader: %v", out.Majority[0], err)}
+	}
 	for i, f := range out.Findings {
 		at := slices.IndexFunc(c.voters, func(v *voter) bool { return v.peer.Node == f.Node && v.err == nil })
-		if at < 0 {
+		if at < 0 || f.Kind != checkresult.DivergentPeer {
 			continue
 		}
 		resp, err := c.tell(ctx, c.voters[at], &out)

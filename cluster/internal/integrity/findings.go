@@ -14,8 +14,8 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
 )
 
-// A DivergentPeer finding is kept by the outvoted node, and a NoMajority finding by the node that led
-// the comparison. That node has the group compared again until the finding is repaired.
+// A DivergentPeer or CountMismatch finding is kept by the peer's node, and a NoMajority finding by the node
+// that led the comparison. That node has the group compared again until the finding is repaired.
 
 const (
 	maxFindings = 64
@@ -25,9 +25,13 @@ const (
 	// The pause between the comparisons for a finding doubles from minRecheck to maxRecheck.
 	minRecheck = time.Second
 	maxRecheck = time.Hour
+	// A CountMismatch finding is blocked after this many comparisons that could not be made.
+	blockAfter = 5
 	// reloadAttempts bounds the attempts to reload the catalog.
 	reloadAttempts = 60
 )
+
+const remedyUncompared = "Make the other peers available and finish any upgrade, then run roundtable verify."
 
 const remedyRepeated = "The peer stays out of service. Check the node's memory and disk, then restart it to rebuild the peer once more, or replace the node."
 
@@ -45,7 +49,7 @@ func (r *record) open() bool { return r.State != checkresult.Repaired }
 
 // resolvedBy reports whether a comparison of the record's group shows that the difference is gone.
 func (r *record) resolvedBy(out *outcome) bool {
-	if r.Kind == checkresult.DivergentPeer && slices.Contains(out.Majority, r.Node) {
+	if r.Kind != checkresult.NoMajority && slices.Contains(out.Majority, r.Node) {
 		return true
 	}
 	outvoted := slices.ContainsFunc(out.Findings, func(f checkresult.Finding) bool { return f.Node == r.Node })
@@ -78,6 +82,21 @@ func (c *Checker) addLocked(r *record) {
 	duty.Signal(c.found)
 }
 
+// openLocked returns the open record of a kind about a group, or nil.
+func (c *Checker) openLocked(kind checkresult.Kind, id cluster.GroupID) *record {
+	for _, r := range c.state.Findings {
+		if r.open() && r.Kind == kind && r.Group == id {
+			return r
+		}
+	}
+	return nil
+}
+
+// hasRoomLocked reports whether a record can be added without dropping an open one.
+func (c *Checker) hasRoomLocked() bool {
+	return len(c.state.Findings) < maxFindings || slices.ContainsFunc(c.state.Findings, func(r *record) bool { return !r.open() })
+}
+
 func (c *Checker) dropLocked(kind checkresult.Kind, id cluster.GroupID) {
 	c.state.Findings = slices.DeleteFunc(c.state.Findings, func(r *record) bool { return r.open() && r.Kind == kind && r.Group == id })
 }
@@ -101,11 +120,12 @@ func (c *Checker) outvote(ctx context.Context, g *group.Group, f checkresult.Fin
 		return f, err
 	}
 	c.opts.Events.Emit(cluster.Event{Kind: cluster.RepairEvent, Group: g.ID()},
-		"The peer of partition %v on node %s differs from the majority and was taken out of service.", g.ID(), c.opts.ID)
-	c.opts.Logger.Error("this node's peer differs from the majority of its group and was taken out of service",
+		"The peer of partition %v on node %s has lost a comparison and was taken out of service.", g.ID(), c.opts.ID)
+	c.opts.Logger.Error("this node's peer has lost a comparison with its group and was taken out of service",
 		"group", f.Group, "detail", r.Detail, "repair", r.State)
 	f = r.Finding
 	c.mu.Lock()
+	c.dropLocked(checkresult.CountMismatch, f.Group)
 	c.addLocked(r)
 	c.mu.Unlock()
 	c.save()
@@ -163,7 +183,13 @@ func (c *Checker) reloadCatalog(ctx context.Context) (ok bool) {
 }
 
 // noteOutcome records a comparison that began at a given time, and in which a local peer took part.
-func (c *Checker) noteOutcome(id cluster.GroupID, began time.Time, out *outcome, leader cluster.NodeID) {
+func (c *Checker) noteOutcome(g *group.Group, began time.Time, out *outcome, leader cluster.NodeID) {
+	id := g.ID()
+	if out.Incomplete == "" && len(out.Findings) == 0 && slices.Contains(out.Majority, c.opts.ID) {
+		if err := c.opts.Host.MarkIndependent(g); err != nil {
+			c.opts.Logger.Warn("failed to record that a peer equals the others; it may not count in the next comparison", "group", id, "error", err)
+		}
+	}
 	c.mu.Lock()
 	c.noteAttemptLocked(id, out)
 	if out.Incomplete == "" {
@@ -178,6 +204,10 @@ func (c *Checker) noteOutcome(id cluster.GroupID, began time.Time, out *outcome,
 		}
 	}
 	for _, f := range out.Findings {
+		if r := c.openLocked(f.Kind, id); r != nil && f.Kind == checkresult.CountMismatch && f.Node == c.opts.ID {
+			c.blockLocked(r, f.Detail, f.Remedy)
+			changed = true
+		}
 		if f.Kind != checkresult.NoMajority {
 			continue
 		}
@@ -191,6 +221,13 @@ func (c *Checker) noteOutcome(id cluster.GroupID, began time.Time, out *outcome,
 	if changed {
 		c.save()
 	}
+}
+
+func (c *Checker) blockLocked(r *record, detail, remedy string) {
+	if r.Remedy != remedy {
+		c.opts.Logger.Error("this node's peer does not match its counts and cannot be rebuilt", "group", r.Group, "detail", detail, "remedy", remedy)
+	}
+	r.State, r.Detail, r.Remedy = checkresult.Blocked, detail, remedy
 }
 
 func (c *Checker) closeLocked(r *record) {
@@ -227,11 +264,11 @@ func (c *Checker) recheck(ctx context.Context, r *record) {
 	if !due || s.Revision == 0 || running && g.Withheld() {
 		return
 	}
-	resolved := true
+	resolved, obstacle := true, ""
 	for _, p := range lineage(s, r.Group) {
 		out := c.compareAtLeader(ctx, p, request{})
 		if p.Group == r.Group {
-			resolved = resolved && r.resolvedBy(&out)
+			resolved, obstacle = resolved && r.resolvedBy(&out), out.Incomplete
 		} else {
 			resolved = resolved && out.Incomplete == ""
 		}
@@ -240,7 +277,11 @@ func (c *Checker) recheck(ctx context.Context, r *record) {
 	c.mu.Lock()
 	delay := duty.Backoff{Min: minRecheck, Max: maxRecheck}.Delay(r.rechecks)
 	r.rechecks++
-	if r.Kind == checkresult.NoMajority {
+	mismatch := c.openLocked(checkresult.CountMismatch, r.Group) == r
+	if mismatch && !resolved && r.State == checkresult.Repairing && obstacle != "" && r.rechecks >= blockAfter {
+		c.blockLocked(r, r.Detail+"; "+obstacle, remedyUncompared)
+	}
+	if r.Kind == checkresult.NoMajority || mismatch && r.State == checkresult.Blocked && obstacle == "" {
 		delay = maxRecheck // it waits for an operator
 	}
 	r.recheck = time.Now().Add(delay)

@@ -8,7 +8,9 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
@@ -29,6 +31,7 @@ var (
 	errNoPeer     = errors.New("its peer is not running")
 	errRebuilding = errors.New("its peer is waiting to be rebuilt")
 	errNoRoom     = errors.New("its disk is nearly full")
+	errOldLeader  = errors.New("its peer matches its counts, and the leader's release does not check those of the others")
 	errLagging    = errors.New("its peer lags behind the leader")
 )
 
@@ -37,6 +40,11 @@ type digest struct {
 	Term  uint64 `json:"term"`
 	Sum   uint64 `json:"sum"`
 	Items int64  `json:"items"`
+	// Counted says that the peer has checked its records against its counts, and Mismatch how they differ.
+	Counted  bool                  `json:"counted,omitempty"`
+	Mismatch *layout.CountMismatch `json:"mismatch,omitempty"`
+	// Independent is host.Host.Independent.
+	Independent bool `json:"independent,omitempty"`
 }
 
 // hashJob is one peer's hash. It lasts until the leader concludes it or its lease ends.
@@ -80,6 +88,9 @@ func (c *Checker) startHash(id cluster.GroupID, req request) (response, error) {
 	c.opts.Go(func(node context.Context) {
 		defer context.AfterFunc(node, cancel)()
 		job.digest, job.err = c.hash(ctx, g, pin)
+		if job.err == nil && job.digest.Mismatch != nil && !req.Counted {
+			job.err = job.digest.Mismatch // this leader would count the digest as a vote
+		}
 		close(job.done)
 		<-ctx.Done()
 		c.endHash(id, job)
@@ -96,7 +107,21 @@ func (c *Checker) hash(ctx context.Context, g *group.Group, pin *group.Pin) (dig
 	}
 	defer snapshot.Close()
 	pause := c.pacer.start(ctx)
-	sum, err := machine.ComparisonHash(snapshot, func() error {
+	sum, mismatch, err := machine.HashAndCheck(snapshot, c.whileViewAllowed(g, pause))
+	if err == nil {
+		c.noteCounts(g, mismatch)
+		err = pause() // charges the rest, which is all of a small partition
+	}
+	meta := snapshot.Meta()
+	return digest{
+		Term: meta.AppliedTerm, Sum: sum, Items: meta.Items,
+		Counted: true, Mismatch: mismatch, Independent: c.opts.Host.Independent(g),
+	}, err
+}
+
+// whileViewAllowed extends pause to fail once a view of the peer should be released.
+func (c *Checker) whileViewAllowed(g *group.Group, pause func() error) func() error {
+	return func() error {
 		if closed(g.Done()) {
 			return errNoPeer
 		}
@@ -104,12 +129,7 @@ func (c *Checker) hash(ctx context.Context, g *group.Group, pin *group.Pin) (dig
 			return errNoRoom // the view keeps deleted data on disk
 		}
 		return pause()
-	})
-	if err == nil {
-		err = pause() // charges the rest, which is all of a small partition
 	}
-	meta := snapshot.Meta()
-	return digest{Term: meta.AppliedTerm, Sum: sum, Items: meta.Items}, err
 }
 
 // endHash stops a job and frees its place.
@@ -164,13 +184,16 @@ func (c *Checker) conclude(ctx context.Context, leader cluster.NodeID, id cluste
 		return resp, nil
 	}
 	for _, f := range req.Outcome.Findings {
-		if f.Node == c.opts.ID {
+		if f.Node == c.opts.ID && f.Kind == checkresult.DivergentPeer {
+			if !req.Outcome.Counted {
+				return resp, errOldLeader
+			}
 			if f, err = c.outvote(ctx, job.peer, f); err != nil {
 				return resp, err
 			}
 			resp.Findings = append(resp.Findings, f)
 		}
 	}
-	c.noteOutcome(id, job.began, req.Outcome, leader)
+	c.noteOutcome(job.peer, job.began, req.Outcome, leader)
 	return resp, nil
 }

@@ -48,9 +48,9 @@ type Options struct {
 
 // Checker runs the integrity checks of one node. It is safe for concurrent use.
 type Checker struct {
-	opts                Options
-	pacer               pacer
-	scrubs, comparisons *queue
+	opts                        Options
+	pacer                       pacer
+	scrubs, comparisons, counts *queue
 	// found wakes the loop that follows up on findings.
 	found chan struct{}
 	// saving serializes writes of the file. saved is its content.
@@ -61,6 +61,8 @@ type Checker struct {
 	state state
 	// hashes are the comparisons in which this node's peers take part.
 	hashes map[cluster.GroupID]*hashJob
+	// cleared are the peers that have been counted for a backup.
+	cleared map[cluster.GroupID]clearance
 	// attempts are the groups whose last comparison was incomplete.
 	attempts map[cluster.GroupID]attempt
 	// scrub and pass hold the progress of the scrub and of the background comparisons.
@@ -76,8 +78,9 @@ func New(o Options) *Checker {
 	c := &Checker{
 		opts: o, found: make(chan struct{}, 1),
 		hashes: map[cluster.GroupID]*hashJob{}, attempts: map[cluster.GroupID]attempt{},
+		cleared: map[cluster.GroupID]clearance{},
 	}
-	c.scrubs, c.comparisons = newQueue(c.runScrub), newQueue(c.runComparison)
+	c.scrubs, c.comparisons, c.counts = newQueue(c.runScrub), newQueue(c.runComparison), newQueue(c.runCount)
 	c.load()
 	return c
 }
@@ -90,7 +93,9 @@ func (c *Checker) Run(ctx context.Context) {
 	c.trackGroups(true)
 	c.recordWithheldPeers()
 	var wg sync.WaitGroup
-	for _, loop := range []func(context.Context){c.scrubs.serve, c.comparisons.serve, c.scheduleScrubs, c.scheduleComparisons, c.followUp} {
+	for _, loop := range []func(context.Context){
+		c.scrubs.serve, c.counts.serve, c.comparisons.serve, c.scheduleScrubs, c.scheduleComparisons, c.followUp, c.watchCounts,
+	} {
 		wg.Go(func() { loop(ctx) })
 	}
 	wg.Wait()

@@ -1,6 +1,7 @@
 package integrity
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"slices"
@@ -23,11 +24,12 @@ type queue struct {
 	waiting, begun []*run
 }
 
-// run is one scrub or comparison.
+// run is one scrub, comparison or count.
 type run struct {
 	id        uint64
 	group     cluster.GroupID
 	allVoters bool
+	keep      cluster.NodeID
 	// done is closed once outcome is set.
 	done    chan struct{}
 	outcome outcome
@@ -48,14 +50,14 @@ func (q *queue) find(id cluster.GroupID, req request) *run {
 	}
 	for _, r := range q.waiting {
 		if r.id == req.ID || req.ID == 0 && r.group == id {
-			r.allVoters = r.allVoters && req.AllVoters
+			r.allVoters, r.keep = r.allVoters && req.AllVoters, cmp.Or(r.keep, req.Keep)
 			return r
 		}
 	}
 	if req.ID != 0 {
 		return nil
 	}
-	r := &run{id: rand.Uint64() | 1, group: id, allVoters: req.AllVoters, done: make(chan struct{})}
+	r := &run{id: rand.Uint64() | 1, group: id, allVoters: req.AllVoters, keep: req.Keep, done: make(chan struct{})}
 	q.waiting = append(q.waiting, r)
 	duty.Signal(q.added)
 	return r

@@ -50,6 +50,10 @@ type request struct {
 	// AllVoters skips the comparison if a voter cannot take part.
 	AllVoters bool     `json:"allVoters,omitempty"`
 	Outcome   *outcome `json:"outcome,omitempty"`
+	// Keep is the node whose copy wins a comparison that has no other winner.
+	Keep cluster.NodeID `json:"keep,omitempty"`
+	// Counted says that the leader understands a digest's Mismatch.
+	Counted bool `json:"counted,omitempty"`
 }
 
 type response struct {
@@ -75,9 +79,11 @@ type outcome struct {
 	// NotLeader says that no leader took the request.
 	NotLeader bool `json:"notLeader,omitempty"`
 	// Hashed says that at least two peers were compared. Majority lists the nodes of those that agree,
-	// if they are a majority of the voters.
+	// if they are a majority of the voters. If the peers differ, it lists those of the winner.
 	Hashed   bool             `json:"hashed,omitempty"`
 	Majority []cluster.NodeID `json:"majority,omitempty"`
+	// Counted says that the check has covered the counts, which those of earlier releases do not.
+	Counted bool `json:"counted,omitempty"`
 	// Retired says that the group has split, so its children have the items.
 	Retired bool `json:"retired,omitempty"`
 }

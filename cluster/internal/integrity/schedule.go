@@ -150,11 +150,16 @@ func (c *Checker) runScrub(ctx context.Context, _ *run) (out outcome) {
 			Time: c.opts.Now(), Kind: checkresult.DamagedFile, State: checkresult.Repairing, Node: c.opts.ID, File: damage.File, Detail: damage.Err.Error(),
 		}}
 	}
-	c.mu.Lock()
+	retry := retryAfter
 	if err == nil {
+		// A disk may stay nearly full for long, and each retry reads all files again.
+		err, retry = c.countAll(ctx), max(retryAfter, c.opts.ScrubEvery/10)
+	}
+	c.mu.Lock()
+	if out.Counted = err == nil; out.Counted {
 		c.state.Scrubbed, c.scrub.Total = began.UnixMilli(), c.scrub.Done
 	} else {
-		out.Incomplete, c.scrubRetry = "the scrub stopped: "+err.Error(), time.Now().Add(retryAfter)
+		out.Incomplete, c.scrubRetry = "the scrub stopped: "+err.Error(), time.Now().Add(retry)
 	}
 	c.scrub.Running, c.scrub.Incomplete = false, out.Incomplete
 	read := c.scrub.Done

@@ -49,6 +49,7 @@ type verifier struct {
 	// tables is nil for all.
 	tables map[string]bool
 	began  time.Time
+	keep   cluster.NodeID
 
 	progress sync.Mutex
 	nodes    []*nodeCheck
@@ -61,11 +62,11 @@ type verifier struct {
 type nodeCheck struct {
 	id cluster.NodeID
 	// earlier is the node's findings at the start, if it answered then.
-	earlier     []checkresult.Finding
-	answered    bool
-	read, total int64
-	scrubbed    bool
-	why         string
+	earlier           []checkresult.Finding
+	answered          bool
+	read, total       int64
+	scrubbed, counted bool
+	why               string
 }
 
 type groupCheck struct {
@@ -74,12 +75,14 @@ type groupCheck struct {
 }
 
 // Verify scrubs the nodes and compares the groups of the given tables, or all if there are none. It
-// calls progress every second. If ctx ends, it returns the result so far and an error.
-func (c *Checker) Verify(ctx context.Context, tableIDs []string, progress func(Verification)) (Verification, error) {
+// calls progress every second. If ctx ends, it returns the result so far and an error. If keep is not
+// empty, that node's copy wins the comparisons that have no other winner.
+func (c *Checker) Verify(ctx context.Context, tableIDs []string, keep cluster.NodeID, progress func(Verification)) (Verification, error) {
 	v, err := c.newVerifier(ctx, tableIDs)
 	if err != nil {
 		return Verification{}, err
 	}
+	v.keep = keep
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -214,7 +217,7 @@ func (v *verifier) scrubNode(ctx context.Context, n *nodeCheck) {
 		}
 		v.update(func() {
 			v.merge(out.Findings)
-			n.scrubbed, n.why = out.Incomplete == "", out.Incomplete
+			n.scrubbed, n.counted, n.why = out.Incomplete == "", out.Counted, out.Incomplete
 		})
 		if n.scrubbed || len(out.Findings) > 0 || !n.answered {
 			return
@@ -247,7 +250,9 @@ func (v *verifier) gather(ctx context.Context, n *nodeCheck) (damaged bool, err 
 }
 
 func sameSubject(a, b checkresult.Finding) bool {
-	return a.Kind == b.Kind && a.Node == b.Node && a.Group == b.Group
+	// A count mismatch becomes a divergent peer once there is a better copy.
+	aboutPeer := func(k checkresult.Kind) bool { return k == checkresult.CountMismatch || k == checkresult.DivergentPeer }
+	return (a.Kind == b.Kind || aboutPeer(a.Kind) && aboutPeer(b.Kind)) && a.Node == b.Node && a.Group == b.Group
 }
 
 // merge adds findings in place of earlier reports about the same subjects.
@@ -272,7 +277,10 @@ func (v *verifier) compareGroups(ctx context.Context) (finished bool) {
 				return
 			}
 			check := v.groups[p.Group]
-			out := v.compareAtLeader(ctx, p, request{AllVoters: check.hashed})
+			out := v.compareAtLeader(ctx, p, request{AllVoters: check.hashed, Keep: v.keep})
+			if out.Incomplete == "" && !out.Counted && !v.countedSome(p) {
+				out.Incomplete = "its nodes run a release that does not check the counts of items"
+			}
 			if out.Incomplete == "" && out.Retired && !p.Retired() {
 				out.Incomplete = "it is splitting"
 			}
@@ -283,6 +291,12 @@ func (v *verifier) compareGroups(ctx context.Context) (finished bool) {
 		}
 	})
 	return ctx.Err() != nil || len(v.remaining()) == 0
+}
+
+// countedSome reports whether a scrub has checked the counts of one of a group's peers. That covers
+// the peers that compare equal to it.
+func (v *verifier) countedSome(p *catalog.Partition) bool {
+	return slices.ContainsFunc(v.nodes, func(n *nodeCheck) bool { return n.counted && slices.Contains(p.Nodes(), n.id) })
 }
 
 // remaining lists the groups that have not been compared. It replaces those that have split by their

@@ -30,7 +30,7 @@ func (f *integrityFacts) add(n *node.Node) {
 func integrityMetrics(m *metrics.Set) func(o metric.Observer, f integrityFacts, now time.Time) {
 	checked := m.IntGauge("roundtable.integrity.checked.timestamp", "s", "Unix time of the node's last complete check, or 0 if there has been none. The check is scrub (its files) or comparison (the peers of its partitions).")
 	overdue := m.IntGauge("roundtable.integrity.overdue", "", "1 if the check is late by more than its interval, and by at least an hour, otherwise 0.")
-	findings := m.IntGauge("roundtable.integrity.findings", "{finding}", "Recent findings by kind (damaged-file, divergent-peer or no-majority) and state (repairing, repaired or blocked). They survive a restart.")
+	findings := m.IntGauge("roundtable.integrity.findings", "{finding}", "Recent findings by kind (damaged-file, count-mismatch, divergent-peer or no-majority) and state (repairing, repaired or blocked). They survive a restart.")
 	found := m.IntGauge("roundtable.integrity.found.timestamp", "s", "Unix time of the node's latest finding, or 0 if it has none.")
 	slow := m.IntGauge("roundtable.disk.slow", "", "1 while the node avoids leading partitions because its disk is slow, otherwise 0.")
 	sync := m.FloatGauge("roundtable.disk.sync", "s", "Duration of the latest fsync on the disk of the write-ahead log.")
@@ -57,7 +57,7 @@ func integrityMetrics(m *metrics.Set) func(o metric.Observer, f integrityFacts, 
 			counts[[2]string{string(finding.Kind), string(finding.State)}]++
 		}
 		o.ObserveInt64(found, latest)
-		for _, kind := range []string{string(node.DamagedFile), string(node.DivergentPeer), string(node.NoMajority)} {
+		for _, kind := range []string{string(node.DamagedFile), string(node.CountMismatch), string(node.DivergentPeer), string(node.NoMajority)} {
 			for _, state := range []string{string(node.Repairing), string(node.Repaired), string(node.Blocked)} {
 				o.ObserveInt64(findings, counts[[2]string{kind, state}], metric.WithAttributes(attribute.String("kind", kind), attribute.String("state", state)))
 			}

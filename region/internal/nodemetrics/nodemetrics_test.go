@@ -37,6 +37,9 @@ func TestNodeIsMeasured(t *testing.T) {
 roundtable_disk_sync_seconds 0
 roundtable_integrity_checked_timestamp_seconds{check="comparison"} 0
 roundtable_integrity_checked_timestamp_seconds{check="scrub"} 0
+roundtable_integrity_findings{kind="count-mismatch",state="blocked"} 0
+roundtable_integrity_findings{kind="count-mismatch",state="repaired"} 0
+roundtable_integrity_findings{kind="count-mismatch",state="repairing"} 0
 roundtable_integrity_findings{kind="damaged-file",state="blocked"} 0
 roundtable_integrity_findings{kind="damaged-file",state="repaired"} 0
 roundtable_integrity_findings{kind="damaged-file",state="repairing"} 0

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/cluster/feed"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/job"
@@ -155,7 +156,12 @@ func (s *Service) stepScan(ctx context.Context, j *job.Job, task *job.Task) (boo
 		return false, job.Permanent(&brokenError{reason: reasonMoved})
 	}
 	items, done, err := sc.readBlock(ctx, state)
-	if err != nil {
+	switch {
+	case errors.Is(err, errcode.CountPending):
+		return false, job.Waiting(err)
+	case errors.Is(err, errcode.CountMismatch):
+		return false, job.Permanent(err)
+	case err != nil:
 		return false, err
 	}
 	if err := s.updateHeads(ctx, sc, state); err != nil {
@@ -200,7 +206,7 @@ func movedAway(stored *catalog.Table) bool {
 func (sc *scan) readBlock(ctx context.Context, state *scanState) (items []archive.Record, done bool, err error) {
 	for size := 0; !done && size < scanBlockBytes; {
 		rest := state.Range.After(state.Last)
-		req := machine.PageRequest{Lo: rest.Lo, Hi: rest.Hi, MaxBytes: scanPageBytes, Limit: 2048, WithTombstones: true}
+		req := machine.PageRequest{Lo: rest.Lo, Hi: rest.Hi, MaxBytes: scanPageBytes, Limit: 2048, WithTombstones: true, Verified: true}
 		var page machine.Page
 		err := within(ctx, requestTimeout, func(ctx context.Context) (err error) {
 			page, err = sc.at.Node.Router().Page(ctx, sc.at.Table, req, true)

@@ -129,6 +129,9 @@ function damageTitle({ kind, node, group }) {
   if (kind === "damaged-file") {
     return `Node ${node} has a damaged file`;
   }
+  if (kind === "count-mismatch") {
+    return `The peer of partition g${group} on node ${node} does not match its item counts`;
+  }
   return kind === "divergent-peer"
     ? `The peer of partition g${group} on node ${node} has diverged`
     : `The peers of partition g${group} disagree`;

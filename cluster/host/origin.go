@@ -1,0 +1,58 @@
+package host
+
+import (
+	"fmt"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/storage/layout"
+)
+
+// A snapshot copies the faults of its sender, so the receiver is no evidence that the sender is right.
+// A peer is independent if it has applied every entry itself since its group was created, or since all
+// voters last compared equal.
+//
+// The hard state names the keyspace for which that holds. Every snapshot goes into a new keyspace, so
+// it voids the mark, even if a release that ignores the mark installs it.
+var keyIndependent = []byte("IndependentKeyspace")
+
+// Independent reports whether a peer's state is known not to be an unconfirmed copy of another's.
+func (h *Host) Independent(g *group.Group) bool {
+	return h.independent(g.ID(), g.Machine().Keyspace())
+}
+
+func (h *Host) independent(id cluster.GroupID, ks layout.Keyspace) bool {
+	log, ok := h.opts.Log.Lookup(id)
+	if !ok {
+		return false
+	}
+	marked, err := log.GetUint64(keyIndependent)
+	return err == nil && marked == uint64(ks)
+}
+
+// MarkIndependent records that a peer has compared equal to all voters of its group.
+func (h *Host) MarkIndependent(g *group.Group) error {
+	leave, err := h.enter(g.ID())
+	if err != nil {
+		return err
+	}
+	defer leave()
+	log, hasLog := h.opts.Log.Lookup(g.ID())
+	if now, _ := h.Group(g.ID()); now != g || !hasLog {
+		return nil // the state that was compared is gone
+	}
+	return log.SetUint64(keyIndependent, uint64(g.Machine().Keyspace()))
+}
+
+// markOrigin marks a new peer as independent if it is an initial peer of a new table, or has split
+// from an independent one.
+func (h *Host) markOrigin(p prepared) error {
+	m, ks := p.partition.Meta(), p.partition.Keyspace()
+	if m.AppliedIndex != birthIndex || m.Parent != 0 && !h.independent(cluster.GroupID(m.Parent), ks) {
+		return nil
+	}
+	if err := p.log.SetUint64(keyIndependent, uint64(ks)); err != nil {
+		return fmt.Errorf("group %v: record the origin of peer %v: %w", p.id, p.self, err)
+	}
+	return nil
+}

@@ -1,0 +1,160 @@
+package integrity
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/errcode"
+	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/layout"
+	"github.com/roundtabledb/roundtable/storage/machine"
+)
+
+// This file is a peer's check of its records against its counts. A peer that fails gets a CountMismatch
+// finding. It keeps serving until a comparison finds a better copy, since there may be none.
+
+const (
+	// watchEvery is how often the mismatches that snapshots and splits have found are collected.
+	watchEvery = 5 * time.Second
+	// clearanceIdle is how long a peer's check stays valid for backups after its last page.
+	clearanceIdle = 10 * time.Minute
+)
+
+// clearance lets a peer serve the pages of backups.
+type clearance struct {
+	keyspace layout.Keyspace
+	used     time.Time
+}
+
+// count checks one view of a peer, and records the result.
+func (c *Checker) count(g *group.Group, pause func() error) (*layout.CountMismatch, error) {
+	snapshot, err := g.Machine().Snapshot()
+	if err != nil {
+		return nil, err
+	}
+	defer snapshot.Close()
+	mismatch, err := snapshot.CheckCounts(pause)
+	if err == nil {
+		c.noteCounts(g, mismatch)
+	}
+	return mismatch, err
+}
+
+// countAll is the scrub's check of every peer in service. It goes on after an error, and returns the first.
+func (c *Checker) countAll(ctx context.Context) (first error) {
+	pause := c.pacer.start(ctx)
+	for _, g := range c.opts.Host.Groups() {
+		if _, err := c.count(g, c.whileViewAllowed(g, pause)); err != nil && inService(g) {
+			first = cmp.Or(first, fmt.Errorf("the counts of group %s were not checked: %w", g.ID(), err))
+		}
+		if err := pause(); err != nil {
+			return err
+		}
+	}
+	return first
+}
+
+func inService(g *group.Group) bool { return !g.Withheld() && !closed(g.Done()) }
+
+func (c *Checker) noteCounts(g *group.Group, mismatch *layout.CountMismatch) {
+	g.Machine().SetCountMismatch(mismatch)
+	c.recordMismatch(g)
+}
+
+// recordMismatch opens a finding for a peer that has failed its check. followUp then has it compared.
+func (c *Checker) recordMismatch(g *group.Group) {
+	mismatch := g.Machine().CountMismatch()
+	if mismatch == nil || g.Machine().Retired() {
+		return
+	}
+	f := checkresult.Finding{
+		Time: c.opts.Now(), Kind: checkresult.CountMismatch, State: checkresult.Repairing, Node: c.opts.ID,
+		Group: g.ID(), TableID: g.Machine().Meta().Table, Detail: "the peer has " + mismatch.Detail,
+	}
+	listed := c.opts.Catalog.State().Groups[g.ID()] != nil
+	c.mu.Lock()
+	// While the list is full, the peer waits: findings that displace each other would be compared without end.
+	add := listed && inService(g) && c.openLocked(f.Kind, f.Group) == nil && c.hasRoomLocked()
+	if add {
+		c.addLocked(&record{Finding: f, recheck: time.Now().Add(minRecheck)})
+	}
+	c.mu.Unlock()
+	if add {
+		c.opts.Logger.Error("this node's peer does not match its counts; looking for a complete copy", "group", f.Group, "detail", f.Detail)
+		c.save()
+	}
+}
+
+// watchCounts records the mismatches that were found elsewhere and expires clearances, until ctx ends.
+func (c *Checker) watchCounts(ctx context.Context) {
+	for duty.Sleep(ctx, watchEvery) {
+		for _, g := range c.opts.Host.Groups() {
+			c.recordMismatch(g)
+		}
+		c.mu.Lock()
+		maps.DeleteFunc(c.cleared, func(_ cluster.GroupID, cl clearance) bool { return time.Since(cl.used) > clearanceIdle })
+		c.mu.Unlock()
+	}
+}
+
+// AdmitBackup returns nil if a local peer may serve a page of a backup. Pages come from many views and
+// from any peer, so they cannot be summed. Instead, each peer checks one whole view before its first.
+//
+// It waits a moment for that check. Its errors are of a kind that the dispatcher does not take for an outage.
+func (c *Checker) AdmitBackup(m *machine.Partition) error {
+	id := cluster.GroupID(m.Meta().Group)
+	refuse := func(why any) error {
+		return storage.Errorf(storage.ResourceInUse, "partition %s on node %s cannot be backed up: %v", id, c.opts.ID, why)
+	}
+	if m.CheckCopyable() == nil && !c.renewClearance(id, m) {
+		r := c.counts.find(id, request{Scheduled: true})
+		if duty.Wait(context.Background(), pollFor, r.done); closed(r.done) && r.outcome.Incomplete != "" {
+			return refuse(r.outcome.Incomplete)
+		}
+		if !c.renewClearance(id, m) {
+			return errcode.CountPending.Wrap(refuse("its items are still being counted"))
+		}
+	}
+	err := m.CheckCopyable()
+	if err == nil {
+		return nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if r := c.openLocked(checkresult.CountMismatch, id); r != nil && r.State == checkresult.Blocked {
+		return errcode.CountMismatch.Wrap(refuse(fmt.Sprintf("%v; roundtable status shows the remedy", err)))
+	}
+	return refuse(err)
+}
+
+func (c *Checker) renewClearance(id cluster.GroupID, m *machine.Partition) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if cl, ok := c.cleared[id]; !ok || cl.keyspace != m.Keyspace() {
+		return false
+	}
+	c.cleared[id] = clearance{m.Keyspace(), time.Now()}
+	return true
+}
+
+// runCount checks a peer for a backup. Unlike the other checks, it also runs on a nearly full disk.
+func (c *Checker) runCount(ctx context.Context, r *run) outcome {
+	g, ok := c.opts.Peer(r.group)
+	if !ok {
+		return outcome{Incomplete: errNoPeer.Error()}
+	}
+	if _, err := c.count(g, c.pacer.start(ctx)); err != nil {
+		return outcome{Incomplete: err.Error()}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.cleared[r.group] = clearance{g.Machine().Keyspace(), time.Now()}
+	return outcome{}
+}

@@ -1,0 +1,58 @@
+package integrity
+
+import (
+	"testing"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
+	"github.com/roundtabledb/roundtable/storage/layout"
+)
+
+func TestJudge(t *testing.T) {
+	own := func(sum uint64) digest { return digest{Sum: sum, Counted: true, Independent: true} }
+	copied := func(sum uint64) digest { return digest{Sum: sum, Counted: true} }
+	old := func(sum uint64) digest { return digest{Sum: sum} }
+	lacks := digest{Sum: 7, Counted: true, Independent: true, Mismatch: &layout.CountMismatch{Missing: true}}
+	exceeds := digest{Sum: 8, Counted: true, Mismatch: &layout.CountMismatch{}}
+	index := digest{Sum: 9, Counted: true, Mismatch: &layout.CountMismatch{Missing: true, IndexOnly: true}}
+	for name, c := range map[string]struct {
+		digests         []digest
+		inherited       bool
+		keep            cluster.NodeID
+		rebuilt, remedy string
+	}{
+		"equal":                          {digests: []digest{own(1), copied(1), old(1)}},
+		"two witnesses":                  {digests: []digest{own(1), own(1), own(2)}, rebuilt: "c"},
+		"a witness and its copy":         {digests: []digest{own(1), copied(1), own(2)}, remedy: remedyDiffer},
+		"a witness and an old node":      {digests: []digest{own(1), old(1), own(2)}, remedy: remedyDiffer},
+		"two old nodes":                  {digests: []digest{old(1), old(1), own(2)}, remedy: remedyUpgrade},
+		"one complete peer":              {digests: []digest{lacks, lacks, copied(1)}, rebuilt: "ab"},
+		"an old node with the same loss": {digests: []digest{lacks, old(7), copied(1)}, rebuilt: "ab"},
+		"no checked source":              {digests: []digest{lacks, old(1), old(1)}, remedy: remedyUpgrade},
+		"one complete, one absent":       {digests: []digest{lacks, own(1)}, rebuilt: "a"},
+		"none complete":                  {digests: []digest{lacks, old(7), exceeds}, keep: "a", remedy: remedyLost},
+		"the same loss everywhere":       {digests: []digest{lacks, lacks, lacks}, remedy: remedyLost},
+		"a repairable index":             {digests: []digest{lacks, index, index}, remedy: remedyIndex},
+		"resurrected items":              {digests: []digest{exceeds, exceeds, own(1)}, rebuilt: "ab"},
+		"counts from a damaged leader":   {digests: []digest{exceeds, exceeds, own(1)}, inherited: true, remedy: remedyDiffer},
+		"a loss after a split":           {digests: []digest{lacks, lacks, own(1)}, inherited: true, rebuilt: "ab"},
+		"the operator's choice":          {digests: []digest{own(1), copied(1), own(2)}, keep: "c", rebuilt: "ab"},
+		"a choice against two witnesses": {digests: []digest{own(2), own(1), own(1)}, keep: "a", rebuilt: "a"},
+	} {
+		b := ballot{size: 3, inherited: c.inherited, keep: c.keep}
+		for i, d := range c.digests {
+			b.present = append(b.present, &voter{peer: cluster.PeerID{Node: cluster.NodeID("abc"[i : i+1])}, response: response{Digest: &d}})
+		}
+		var rebuilt, remedy string
+		for _, f := range b.judge(checkresult.Finding{}).Findings {
+			if remedy = f.Remedy; f.Kind == checkresult.DivergentPeer {
+				rebuilt += string(f.Node)
+			} else if f.Node != "" && !c.digests[f.Node[0]-'a'].Counted {
+				t.Errorf("%s: a blocked finding names an old node: %+v", name, f)
+			}
+		}
+		if rebuilt != c.rebuilt || remedy != c.remedy {
+			t.Errorf("%s: rebuilds %q with the remedy %q, want %q and %q", name, rebuilt, remedy, c.rebuilt, c.remedy)
+		}
+	}
+}

@@ -1,0 +1,158 @@
+package node_test
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/errcode"
+	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/storage/machine"
+)
+
+func (r *splitRig) independent(at cluster.NodeID, id cluster.GroupID) bool {
+	return r.nodes[at].Host().Independent(r.peer(at, id))
+}
+
+func (r *splitRig) keep(id cluster.NodeID) {
+	_, err := r.nodes["a"].VerifyKeeping(r.t.Context(), nil, id, nil)
+	clustertest.Must(r.t, err)
+}
+
+func (r *splitRig) replaceDisk(id cluster.NodeID) {
+	r.stop(id)
+	r.dirs[id] = ""
+	r.start(3, id)
+	r.isReady(abc...)
+}
+
+func TestOneCompletePeerRebuildsTwo(t *testing.T) {
+	withSplitRig(t, func(r *splitRig) {
+		leader, others := r.roles(r.parent)
+		r.lose(leader, "3")
+		r.lose(others[0], "3")
+		stop := r.keepWriting("a")
+		v := r.verify("a")
+		stop()
+		if len(v.Findings) != 2 || slices.ContainsFunc(v.Findings, func(f node.Finding) bool { return f.Node == others[1] }) {
+			r.t.Errorf("verification: %+v", v)
+		}
+		r.repaired(1)
+	})
+}
+
+func TestLeaderThatLacksItemsDoesNotFillANewDisk(t *testing.T) {
+	withSplitRig(t, func(r *splitRig) {
+		leader, others := r.roles(r.parent)
+		r.lose(leader, "3")
+		r.replaceDisk(others[0])
+		r.await("the finding", func() bool { return len(r.nodes[leader].Integrity().Findings) > 0 })
+		r.repaired(1)
+		if f := r.nodes[others[0]].Integrity().Findings; len(f) > 0 {
+			r.t.Errorf("the new disk has received the loss: %+v", f)
+		}
+	})
+}
+
+func TestLeaderThatLacksItemsDoesNotSplit(t *testing.T) {
+	withSplitRig(t, func(r *splitRig) {
+		leader, _ := r.roles(r.parent)
+		r.lose(leader, "3")
+		partitions := 1
+		if _, err := r.nodes[leader].Split(r.t.Context(), r.parent, nil, catalog.SplitManual); err == nil {
+			partitions = 2 // the next leader has done it
+		}
+		r.await("the finding", func() bool { return len(r.nodes[leader].Integrity().Findings) > 0 })
+		r.repaired(partitions)
+	})
+}
+
+func TestCopyIsNoSecondWitness(t *testing.T) {
+	withSplitRig(t, func(r *splitRig) {
+		leader, others := r.roles(r.parent)
+		r.alter(leader, "3")
+		r.replaceDisk(others[0])
+		r.intact(others[0], 1, "old")
+		r.finds("a", node.Finding{Kind: node.NoMajority, Group: r.parent})
+
+		_, err := r.nodes[leader].Split(r.t.Context(), r.parent, nil, catalog.SplitManual)
+		clustertest.Must(r.t, err)
+		r.stopAll()
+		r.start(3, abc...)
+		r.isReady(abc...)
+		r.intact("a", 2, "old")
+		r.verify("a")
+		_, k := key(r.t, r.orders("a"), "3")
+		child := r.orders("a").Find(k).Group
+		if !r.independent(leader, child) || r.independent(others[0], child) || !r.independent(others[1], child) {
+			r.t.Fatal("the child has not inherited the origins, or a peer was overwritten")
+		}
+
+		kept := r.peer(others[1], child).Machine()
+		r.keep(others[1])
+		r.repaired(2)
+		if r.peer(others[1], child).Machine() != kept || !r.independent(others[0], child) {
+			r.t.Error("the chosen copy was replaced, or equal peers do not count as witnesses again")
+		}
+	})
+}
+
+func TestPeersKeepServingIfNoneIsComplete(t *testing.T) {
+	withSplitRig(t, func(r *splitRig) {
+		r.lose("a", "3")
+		r.lose("b", "3")
+		r.lose("c", "4")
+		r.keep("a")
+		v := r.verify("a")
+		if len(v.Findings) != 3 || slices.ContainsFunc(v.Findings, func(f node.Finding) bool {
+			return f.Kind != node.CountMismatch || f.State != node.Blocked || !strings.Contains(f.Remedy, "roundtable copy")
+		}) {
+			r.t.Errorf("verification: %+v", v)
+		}
+		r.put("a", "orders", "5", "new")
+		if r.read("c", "orders", "3", false) != "old" || r.read("a", "orders", "4", false) != "old" {
+			r.t.Error("a peer was overwritten")
+		}
+		r.start(0, "d") // without a peer, it reads over the network
+		r.await("the table", func() bool { return r.orders("d") != nil })
+		for id, n := range r.nodes {
+			if _, err := n.Router().Page(r.t.Context(), r.orders(id), machine.PageRequest{Verified: true}, true); !errors.Is(err, errcode.CountMismatch) {
+				r.t.Errorf("a page for a backup at node %s: %v", id, err)
+			}
+		}
+	})
+}
+
+// Such a leader counts every digest as a vote.
+func TestLeaderOfAnEarlierReleaseCannotOverwriteACompletePeer(t *testing.T) {
+	withSplitRig(t, func(r *splitRig) {
+		leader, others := r.roles(r.parent)
+		r.lose(others[0], "3")
+		time.Sleep(time.Second)
+		call := func(to cluster.NodeID, format string, args ...any) (failure string) {
+			body, err := r.nodes[leader].Transport().CallWait(r.t.Context(), to, transport.Control, transport.Integrity, r.parent, fmt.Appendf(nil, format, args...))
+			var resp struct{ Failure string }
+			clustertest.Must(r.t, errors.Join(err, json.Unmarshal(body, &resp)))
+			return resp.Failure
+		}
+		for i, id := range others {
+			g := r.peer(id, r.parent)
+			call(id, `{"op":"hash","id":1,"replica":%d,"index":%d}`, g.Peer().Replica, g.Machine().Meta().AppliedIndex)
+			if failure := call(id, `{"op":"poll-hash","id":1}`); strings.Contains(failure, "count mismatch") != (i == 0) {
+				r.t.Errorf("the digest of node %s: %q", id, failure)
+			}
+		}
+		failure := call(others[1], `{"op":"conclude","id":1,"outcome":{"findings":[{"kind":"divergent-peer","state":"repairing","node":%q}]}}`, others[1])
+		if !strings.Contains(failure, "matches its counts") || r.peer(others[1], r.parent).Withheld() {
+			r.t.Errorf("the complete peer has accepted the verdict: %q", failure)
+		}
+	})
+}
