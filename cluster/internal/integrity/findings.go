@@ -43,6 +43,8 @@ type record struct {
 
 	recheck  time.Time
 	rechecks int
+	// split is set once the group is seen to have split.
+	split bool
 }
 
 func (r *record) open() bool { return r.State != checkresult.Repaired }
@@ -259,6 +261,10 @@ func (c *Checker) recheck(ctx context.Context, r *record) {
 	g, running := c.opts.Peer(r.Group)
 	gone := s.Groups[r.Group] == nil && len(lineage(s, r.Group)) == 0
 	c.mu.Lock()
+	// The children get findings of their own, so this one no longer waits for an operator.
+	if p := s.Groups[r.Group]; !r.split && s.Revision > 0 && (p == nil || p.Retired()) {
+		r.split, r.recheck, r.rechecks = true, time.Time{}, 0
+	}
 	due := r.open() && (gone || !time.Now().Before(r.recheck))
 	c.mu.Unlock()
 	if !due || s.Revision == 0 || running && g.Withheld() {
@@ -281,7 +287,7 @@ func (c *Checker) recheck(ctx context.Context, r *record) {
 	if mismatch && !resolved && r.State == checkresult.Repairing && obstacle != "" && r.rechecks >= blockAfter {
 		c.blockLocked(r, r.Detail+"; "+obstacle, remedyUncompared)
 	}
-	if r.Kind == checkresult.NoMajority || mismatch && r.State == checkresult.Blocked && obstacle == "" {
+	if !r.split && (r.Kind == checkresult.NoMajority || mismatch && r.State == checkresult.Blocked && obstacle == "") {
 		delay = maxRecheck // it waits for an operator
 	}
 	r.recheck = time.Now().Add(delay)
