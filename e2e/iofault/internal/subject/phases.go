@@ -117,7 +117,7 @@ func finalChecks(r *region) {
 	if len(r.nodes) > 1 {
 		r.verify()
 	}
-	r.checkFindings()
+	r.step("finish repairs", r.checkFindings)
 	r.close()
 	if findings, err := node.VerifyDir(ctx, r.config(subject), nil); err != nil || len(findings) > 0 {
 		fail("the stopped node does not verify: %+v, %v", findings, err)

@@ -201,13 +201,17 @@ func (r *region) verify() {
 }
 
 // checkFindings keeps a repair from hiding a loss. Only EIO itself may pass for damage.
-func (r *region) checkFindings() {
+func (r *region) checkFindings() error {
 	for _, n := range r.nodes {
 		for _, f := range n.Integrity().Findings {
 			requested := strings.Contains(f.Detail, "outvoted before the node restarted") // by snapshot
 			if !requested && !strings.Contains(f.Detail, "input/output error") {
 				fail("the fault has caused a finding: %+v", f)
 			}
+			if f.State != node.Repaired {
+				return fmt.Errorf("a finding is open: %+v", f)
+			}
 		}
 	}
+	return nil
 }
