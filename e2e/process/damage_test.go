@@ -5,7 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"strconv"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -42,40 +42,25 @@ func TestDamage(t *testing.T) {
 	})
 }
 
-// TestDamageSeeds runs DAMAGE_REGIONS regions, with seeds from DAMAGE_FROM on, through 25 cases
-// each. DAMAGE_CASES changes that number. Regions with odd seeds are encrypted. `make soak` runs it.
-func TestDamageSeeds(t *testing.T) {
-	number := func(name string, otherwise uint64) uint64 {
-		if os.Getenv(name) == "" {
-			return otherwise
-		}
-		n, err := strconv.ParseUint(os.Getenv(name), 10, 64)
-		must(t, err)
-		return n
-	}
-	from, regions, count := number("DAMAGE_FROM", 1), number("DAMAGE_REGIONS", 0), number("DAMAGE_CASES", 25)
-	if regions == 0 {
-		t.Skip("DAMAGE_REGIONS is not set")
-	}
-	for seed := from; seed < from+regions; seed++ {
-		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
+// TestDamageStaysSmall is a fixed sample of damage that must cost only what it touches.
+func TestDamageStaysSmall(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"tables", "wal", "alone"} {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			encrypted := seed%2 == 1
-			var cases []fault.Damage
-			for i := range count {
-				cases = append(cases, fault.DrawDamage(seed*1000+i, encrypted))
-			}
-			var conditions *trial.Conditions
-			if seed%8 >= 2 {
-				// These nodes start much faster, have several WAL segments, and reuse old ones.
-				conditions = &trial.Conditions{SegmentBytes: 512 << 10}
-			}
-			runDamage(t, damageRegion(t, encrypted, conditions), cases...)
+			s := damageSeries[slices.IndexFunc(damageSeries, func(s series) bool { return s.name == name })]
+			class, summary, err := fault.DamageRunner(s.start(t, 2), s.tables)(within(t, damageTimeout), 0, s.draw(0, false)...)
+			must(t, err)
+			t.Logf("%s; %s", class, summary)
 		})
 	}
 }
 
 func damageRegion(t *testing.T, encrypted bool, conditions *trial.Conditions) *harness.Region {
+	return harness.Start(t, harness.Options{Args: damageArgs(t, encrypted, conditions)}).Regions[0]
+}
+
+func damageArgs(t *testing.T, encrypted bool, conditions *trial.Conditions) []string {
 	dir := harness.Dir(t)
 	// With short logs, a new peer needs a snapshot.
 	args := []string{"--checkpoint-every", "1s", "--trailing-logs", "64", "--snapshot-threshold", "64", "--snapshot-interval", "1s"}
@@ -89,7 +74,7 @@ func damageRegion(t *testing.T, encrypted bool, conditions *trial.Conditions) *h
 		must(t, conditions.Write(file))
 		args = append(args, "--trial", file)
 	}
-	return harness.Start(t, harness.Options{Args: args}).Regions[0]
+	return args
 }
 
 // runDamage ends at the first failure, which may leave a node damaged.

@@ -18,8 +18,9 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/local"
 )
 
+var tableNames = [clients]string{"disk-damage", "disk-damage-2", "disk-damage-3"}
+
 const (
-	table = "disk-damage"
 	// itemsPerClient fill several dozen SSTable blocks in all.
 	itemsPerClient = 150
 	// Every largeEvery-th item is large enough for the value log.
@@ -33,6 +34,7 @@ const (
 // than the nodes.
 type client struct {
 	mu     sync.Mutex
+	table  string
 	prefix string
 	random *rand.Rand
 	nodes  []*local.Node
@@ -68,8 +70,8 @@ type response struct {
 	repeated bool
 }
 
-func newClient(r *local.Region, id int, seed uint64) *client {
-	c := &client{prefix: fmt.Sprintf("%d-", id), random: rand.New(rand.NewPCG(seed, uint64(id))), nodes: r.Nodes}
+func newClient(r *local.Region, table string, id int, seed uint64) *client {
+	c := &client{table: table, prefix: prefixOf(id), random: rand.New(rand.NewPCG(seed, uint64(id))), nodes: r.Nodes}
 	for _, n := range r.Nodes {
 		c.conns = append(c.conns, wire.New(wire.Options{
 			URL: &url.URL{Scheme: "http", Host: n.API}, Region: r.Name, AccessKey: "anybody", SecretKey: "anything",
@@ -77,6 +79,9 @@ func newClient(r *local.Region, id int, seed uint64) *client {
 	}
 	return c
 }
+
+// prefixOf returns what begins a client's keys, and each word of its payloads.
+func prefixOf(id int) string { return fmt.Sprintf("%d-", id) }
 
 func (c *client) key(i int) string { return fmt.Sprintf(`"pk":{"S":"%s%d"}`, c.prefix, i) }
 
@@ -142,10 +147,17 @@ func (c *client) call(ctx context.Context, node int, operation, body string) (re
 			err = errors.New("some items are unprocessed")
 		}
 		c.retried++
-		if attempt > 0 && !duty.Sleep(ctx, 20*time.Millisecond) {
+		if attempt > 0 && !duty.Sleep(ctx, duty.Backoff{Min: 20 * time.Millisecond, Max: 500 * time.Millisecond}.Delay(attempt/len(c.conns))) {
 			return r, fmt.Errorf("no node completed a request; the last attempt was %s: %w", r.node, err)
 		}
 	}
+}
+
+func (c *client) burst(ctx context.Context, node int) (err error) {
+	for i := 0; i < burst && err == nil; i++ {
+		err = c.step(ctx, node)
+	}
+	return err
 }
 
 // step makes one random request, preferably to the given node.
@@ -165,7 +177,7 @@ func (c *client) step(ctx context.Context, node int) error {
 }
 
 func (c *client) get(ctx context.Context, node, i int, consistent bool) error {
-	r, err := c.call(ctx, node, "GetItem", fmt.Sprintf(`{"TableName":%q,"Key":{%s},"ConsistentRead":%t}`, table, c.key(i), consistent))
+	r, err := c.call(ctx, node, "GetItem", fmt.Sprintf(`{"TableName":%q,"Key":{%s},"ConsistentRead":%t}`, c.table, c.key(i), consistent))
 	if err != nil {
 		return err
 	}
@@ -195,7 +207,7 @@ func (c *client) write(ctx context.Context, node, i int, remove bool) error {
 		operation = "UpdateItem"
 		fields = fmt.Sprintf(`%s,":more":{"N":"%d"}},"UpdateExpression":"ADD version :more","ReturnValues":"ALL_NEW"`, condition, c.version-old.version)
 	}
-	r, err := c.call(ctx, node, operation, fmt.Sprintf(`{"TableName":%q,"ReturnValuesOnConditionCheckFailure":"ALL_OLD",%s}`, table, fields))
+	r, err := c.call(ctx, node, operation, fmt.Sprintf(`{"TableName":%q,"ReturnValuesOnConditionCheckFailure":"ALL_OLD",%s}`, c.table, fields))
 	switch {
 	case err != nil:
 		return err
@@ -215,7 +227,7 @@ func (c *client) scan(ctx context.Context, node int) error {
 	var from string
 	for start := ""; ; {
 		r, err := c.call(ctx, node, "Scan", fmt.Sprintf(
-			`{"TableName":%q,"ConsistentRead":true,"FilterExpression":"begins_with(pk, :p)","ExpressionAttributeValues":{":p":{"S":%q}}%s}`, table, c.prefix, start))
+			`{"TableName":%q,"ConsistentRead":true,"FilterExpression":"begins_with(pk, :p)","ExpressionAttributeValues":{":p":{"S":%q}}%s}`, c.table, c.prefix, start))
 		if err != nil {
 			return err
 		}
@@ -253,7 +265,7 @@ func (c *client) rewrite(ctx context.Context, node int) error {
 			}
 			requests = append(requests, request)
 		}
-		if _, err := c.call(ctx, node, "BatchWriteItem", fmt.Sprintf(`{"RequestItems":{%q:[%s]}}`, table, strings.Join(requests, ","))); err != nil {
+		if _, err := c.call(ctx, node, "BatchWriteItem", fmt.Sprintf(`{"RequestItems":{%q:[%s]}}`, c.table, strings.Join(requests, ","))); err != nil {
 			return err
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 
 	"github.com/roundtabledb/roundtable/cluster/raftlog/record"
@@ -77,6 +78,9 @@ type Case struct {
 	// Extra is the number of further offsets to damage in the file. A negative control uses it to be
 	// sure of hitting an item.
 	Extra int
+	// Table, if not 0, aims the damage at an item of a Region's table with that number. The file must
+	// not be encrypted.
+	Table int
 }
 
 // Draw returns the case of a seed. Files that hold items get most cases, and so does damage that
@@ -110,6 +114,8 @@ type Result struct {
 	Path string
 	// Description names the file and the offsets.
 	Description string
+	// contained is set if the damage must cost no more than the peers whose data it has hit.
+	contained bool
 }
 
 // ErrNoFile says that a data directory has no file of a case's kind with data in it.
@@ -124,16 +130,16 @@ func (c Case) Apply(dir string) (Result, error) {
 	}
 	// The newest file is preferred: older ones mostly hold overwritten data.
 	slices.Reverse(names)
-	if random.IntN(2) == 0 && c.Extra == 0 || c.File == Other {
+	if random.IntN(2) == 0 && c.Extra == 0 && c.Table == 0 || c.File == Other {
 		random.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 	}
 	for _, name := range names {
 		path := filepath.Join(dir, name)
-		detail, err := c.applyTo(path, random)
+		detail, contained, err := c.applyTo(path, random)
 		if errors.Is(err, ErrNoFile) || errors.Is(err, fs.ErrNotExist) {
 			continue // a running node creates and removes files
 		}
-		return Result{Path: path, Description: fmt.Sprintf("%s: %s%s", name, c.Kind, detail)}, err
+		return Result{Path: path, Description: fmt.Sprintf("%s: %s%s", name, c.Kind, detail), contained: contained}, err
 	}
 	return Result{}, fmt.Errorf("damage %s in %s: %w", c.File, dir, ErrNoFile)
 }
@@ -165,22 +171,26 @@ func (f File) list(dir string) ([]string, error) {
 const pageSize = 4096
 
 // applyTo writes in place, so that a process that has mapped the file sees the damage.
-func (c Case) applyTo(path string, random *rand.Rand) (detail string, err error) {
+func (c Case) applyTo(path string, random *rand.Rand) (detail string, contained bool, err error) {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
-		return "", err
+		return "", false, err
 	}
 	defer func() { err = cmp.Or(err, f.Close()) }()
 	info, err := f.Stat()
 	if err != nil {
-		return "", err
+		return "", false, err
 	}
 	from, to := c.File.inUse(f, info.Size())
+	end := to
+	if c.Table > 0 && from < to {
+		from, to = findPayload(readAt(f, 0, int(to)), c.Table, random)
+	}
 	switch {
 	case from < 0 || from >= to:
-		return "", ErrNoFile
+		return "", false, ErrNoFile
 	case c.Kind == Missing:
-		return "", os.Remove(path)
+		return "", false, os.Remove(path)
 	}
 	var offsets []int64
 	for range 1 + c.Extra {
@@ -199,11 +209,41 @@ func (c Case) applyTo(path string, random *rand.Rand) (detail string, err error)
 			err = fmt.Errorf("unknown kind of damage %q", c.Kind)
 		}
 		if err != nil {
-			return "", err
+			return "", false, err
 		}
 		offsets = append(offsets, at)
 	}
-	return fmt.Sprintf(" at %v; bytes %d to %d of %d are in use", offsets, from, to, info.Size()), nil
+	detail = fmt.Sprintf(" at %v, chosen from bytes %d to %d of %d", offsets, from, to, info.Size())
+	return detail, c.Extra == 0 && c.isContained(offsets[0], end), nil
+}
+
+// isContained reports whether damage at an offset leaves the rest of the node alone. end is where the
+// part in use ends.
+func (c Case) isContained(at, end int64) bool {
+	// An SSTable cannot be opened without its last block, which has at most 8 KiB or one value of 16 KiB.
+	const lastBlock = 17 << 10
+	if c.Kind != BitFlip && c.Kind != ZeroedPage {
+		return false
+	}
+	switch c.File {
+	case SSTableData:
+		// Any other block may hold metadata that a starting node needs.
+		return at+pageSize < end-lastBlock && (c.State == Running || c.Table > 0)
+	case WALSegment: // a graceful stop takes a checkpoint
+		return c.State == Stopped && c.Kind == BitFlip && c.Table > 0
+	}
+	return c.File == ValueLog
+}
+
+// findPayload returns the range of a word of an item of a table, or an empty one. It takes the middle
+// third of the words, because the first and the last share their blocks with other tables.
+func findPayload(data []byte, table int, random *rand.Rand) (from, to int64) {
+	words := regexp.MustCompile(" "+prefixOf(table-1)+`\d+\.\d+ `).FindAllIndex(data, -1)
+	if len(words) < 3 {
+		return 0, 0
+	}
+	word := pick(random, words[len(words)/3:2*len(words)/3]...)
+	return int64(word[0]), int64(word[1])
 }
 
 // inUse returns the range of a file that holds data of this kind. It is empty for a file that is

@@ -69,6 +69,23 @@ func TestDamageHitsThePartInUse(t *testing.T) {
 	}
 }
 
+func TestDamageHitsTheChosenTable(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, "state/000001.values")
+	content := slices.Concat(bytes.Repeat([]byte("0-30.7 "), 100), bytes.Repeat([]byte("1-30.7 "), 100))
+	for seed := range uint64(20) {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, content, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		c := Case{Seed: seed, File: ValueLog, Kind: BitFlip, Table: 1 + int(seed%2)}
+		result, err := c.Apply(dir)
+		got, _ := os.ReadFile(path)
+		if err != nil || !result.contained || bytes.HasPrefix(got, content[:700]) == (c.Table == 1) || bytes.HasSuffix(got, content[700:]) == (c.Table == 2) {
+			t.Errorf("table %d: %+v, %v", c.Table, result, err)
+		}
+	}
+}
+
 func TestDrawCoversEveryCombination(t *testing.T) {
 	seen := map[Case]bool{}
 	for seed := range uint64(20_000) {

@@ -2,18 +2,17 @@ package damage
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/cmd/local"
 )
@@ -25,116 +24,106 @@ const (
 	burst = 50
 	// thinkTime separates a client's requests at other times.
 	thinkTime = 100 * time.Millisecond
-	// maxStarts is how often a node may start after the damage: once to find it, once to repair it,
-	// and once more if it was started by the test.
-	maxStarts = 3
 )
 
 // Region takes the nodes of a local region through one case after the other. A successful Begin
 // must be followed by End. After an error the Region is unusable.
 type Region struct {
 	region  *local.Region
+	tables  int
 	clients []*client
 
 	// The rest describes the current case.
-	current Case
-	index   int
-	victim  *local.Node
-	since   time.Time
-	starts  int
-	outcome Outcome
+	victims       []*victim
+	since, polled time.Time
+	// recovered is set once the region has needed an operator.
+	recovered bool
 	// load is the clients' background work, which ends when stop is closed.
 	load *errgroup.Group
 	stop chan struct{}
-	// failed is done once a client has failed.
+	// failed is done once a client or the case has failed.
 	failed context.Context
+	cancel context.CancelFunc
 }
 
-// Outcome is what became of a case.
-type Outcome struct {
-	Result
-	// FoundBy says what revealed the damage. It is empty if the node overwrote the damaged part or
-	// never needed it.
-	FoundBy string
-	// Exits counts how often the process ended by itself.
-	Exits int
-	// Checked counts correct responses, and Retried retryable errors.
-	Checked, Retried int
-}
+// NewRegion prepares cases in a region that accepts any credentials. The first case creates the
+// tables, of which there may be up to three.
+func NewRegion(r *local.Region, tables int) *Region { return &Region{region: r, tables: tables} }
 
-func (o Outcome) String() string {
-	found := "without effect"
-	if o.FoundBy != "" {
-		found = "found by " + o.FoundBy + " and repaired"
+// Run is Begin and End. A region of one node can run only one case, which must name a table.
+func (r *Region) Run(ctx context.Context, index int, cases ...Case) (class, summary string, err error) {
+	if len(r.region.Nodes) > 1 {
+		if err := r.Begin(ctx, index, cases...); err != nil {
+			return "", "", err
+		}
+		return r.End()
 	}
-	return fmt.Sprintf("%s; %s; %d exits, %d correct responses, %d retryable errors", o.Description, found, o.Exits, o.Checked, o.Retried)
+	if err = r.reset(ctx, index, cases); err == nil {
+		err = r.runAlone(ctx)
+	}
+	_, summary, err = r.outcome(err)
+	return "blocked until the table was deleted", summary, err
 }
-
-// NewRegion prepares cases in a region that accepts any credentials. The first case creates a table.
-func NewRegion(r *local.Region) *Region { return &Region{region: r} }
 
 // Begin starts the clients, damages a file of the node with the given index, and has the clients read
-// and write through that node. ctx must last until End returns.
-func (r *Region) Begin(ctx context.Context, c Case, index int) error {
-	r.current, r.index, r.victim = c, index, r.region.Nodes[index]
-	r.since, r.starts, r.outcome = time.Now(), 0, Outcome{}
-	if r.clients == nil {
-		if err := r.createTable(ctx); err != nil {
-			return err
-		}
-	}
-	r.startLoad(ctx)
-	err := r.prepare(r.failed)
-	if err == nil {
-		r.outcome.Result, err = c.Apply(r.victim.Dir)
-	}
-	if err == nil && c.State != Running {
-		r.starts++
-		if err = r.victim.Start(); err == nil {
-			err = r.awaitHealthy(r.failed, "the start")
-		}
-	}
-	if err == nil {
-		err = r.each(func(c *client) (err error) {
-			for i := 0; i < burst && err == nil; i++ {
-				err = c.step(r.failed, index)
-			}
-			return err
-		})
-	}
-	if err != nil {
-		return r.finish(err)
-	}
-	return nil
-}
-
-// End has the node find what is left of the damage, and waits for its repair. It then checks that
-// the region is intact, and stops the clients.
-func (r *Region) End() (Outcome, error) {
-	err := r.reveal(r.failed)
-	if err == nil {
-		err = r.checkIntact(r.failed)
-	}
-	err = r.finish(err)
-	return r.outcome, err
-}
-
-func (r *Region) createTable(ctx context.Context) error {
-	if err := sdk.CreateTable(ctx, sdk.Client(r.region), table); err != nil {
+// and write through that node. A second case damages the next node at the same time. ctx must last
+// until End returns.
+func (r *Region) Begin(ctx context.Context, index int, cases ...Case) error {
+	if err := r.reset(ctx, index, cases); err != nil {
 		return err
 	}
-	for _, n := range r.region.Nodes {
-		if err := sdk.AwaitActive(ctx, sdk.NodeClient(n), table, 0); err != nil {
-			return err
-		}
+	r.startLoad(ctx)
+	err := r.inject(r.failed)
+	if err == nil {
+		err = r.burst(r.failed)
+	}
+	if err != nil {
+		_, _, err = r.outcome(r.stopLoad(err))
+	}
+	return err
+}
+
+// End has the nodes find what is left of the damage, and waits for their repair. It then checks that
+// the region is intact, and stops the clients. class says what the damage has cost.
+func (r *Region) End() (class, summary string, err error) {
+	if err = r.reveal(r.failed); err == nil {
+		err = r.checkIntact(r.failed)
+	}
+	return r.outcome(r.stopLoad(err))
+}
+
+func (r *Region) reset(ctx context.Context, index int, cases []Case) error {
+	r.victims, r.since, r.polled, r.recovered = nil, time.Now(), time.Now(), false
+	for i, c := range cases {
+		at := (index + i) % len(r.region.Nodes)
+		r.victims = append(r.victims, &victim{Node: r.region.Nodes[at], Case: c, index: at})
+	}
+	if r.clients != nil {
+		return nil
 	}
 	for id := range clients {
-		r.clients = append(r.clients, newClient(r.region, id, r.current.Seed))
+		r.clients = append(r.clients, newClient(r.region, tableNames[id%r.tables], id, cases[0].Seed))
 	}
-	return r.each(func(c *client) error { return c.rewrite(ctx, r.index) })
+	for _, table := range tableNames[:r.tables] {
+		if err := sdk.CreateTable(ctx, sdk.Client(r.region), table); err != nil {
+			return err
+		}
+		for _, n := range r.region.Nodes {
+			if err := sdk.AwaitActive(ctx, sdk.NodeClient(n), table, 0); err != nil {
+				return err
+			}
+		}
+	}
+	return r.each(func(c *client) error { return c.rewrite(ctx, index) })
+}
+
+// undamaged returns a node that is no victim, unless there is none.
+func (r *Region) undamaged() *local.Node {
+	return r.region.Nodes[(r.victims[0].index+len(r.victims))%len(r.region.Nodes)]
 }
 
 func (r *Region) startLoad(ctx context.Context) {
+	ctx, r.cancel = context.WithCancel(ctx)
 	r.load, r.failed = errgroup.WithContext(ctx)
 	r.stop = make(chan struct{})
 	for _, c := range r.clients {
@@ -146,7 +135,7 @@ func (r *Region) startLoad(ctx context.Context) {
 				case <-time.After(thinkTime):
 				}
 				c.mu.Lock()
-				err = c.step(r.failed, r.index)
+				err = c.step(r.failed, r.victims[c.random.IntN(len(r.victims))].index)
 				c.mu.Unlock()
 			}
 			return err
@@ -154,22 +143,45 @@ func (r *Region) startLoad(ctx context.Context) {
 	}
 }
 
-// finish stops the clients, and adds their error and the case to err.
-func (r *Region) finish(err error) error {
+// stopLoad stops the clients, and adds their error to err.
+func (r *Region) stopLoad(err error) error {
+	defer r.cancel()
 	close(r.stop)
-	err = errors.Join(r.load.Wait(), err)
+	if err != nil {
+		r.cancel() // the region may never answer again
+	}
+	return errors.Join(err, r.load.Wait())
+}
+
+// outcome sums up a case that has ended with err.
+func (r *Region) outcome(err error) (class, summary string, _ error) {
+	var checked, retried int
 	for _, c := range r.clients {
-		r.outcome.Checked += c.checked
-		r.outcome.Retried += c.retried
+		checked, retried = checked+c.checked, retried+c.retried
 		c.checked, c.retried = 0, 0
 		for _, conn := range c.conns {
 			conn.Close()
 		}
 	}
-	if err != nil {
-		return fmt.Errorf("%s (%s): %w", r.victim.Name(), r.outcome.Description, err)
+	var costs []string
+	for _, v := range r.victims {
+		summary += v.String() + "; "
+		if err == nil && !r.recovered {
+			class, err = v.cost()
+			costs = append(costs, class)
+		}
 	}
-	return nil
+	summary += fmt.Sprintf("%d correct responses, %d retryable errors", checked, retried)
+	switch {
+	case err != nil:
+		return "", "", fmt.Errorf("%s: %w", summary, err)
+	case r.recovered && (r.victims[0].contained || r.victims[1].contained):
+		return "blocked until roundtable recover, although one node had only damaged items", summary, nil
+	case r.recovered:
+		return "blocked until roundtable recover", summary, nil
+	}
+	slices.Sort(costs)
+	return strings.Join(costs, " + "), summary, nil
 }
 
 // each interrupts the background work of all clients with a task.
@@ -181,175 +193,154 @@ func (r *Region) each(task func(*client) error) error {
 	})...)
 }
 
-// prepare leaves the node in the case's state, with empty caches and two generations of every item
-// in different SSTables. A graceful stop writes an SSTable.
-func (r *Region) prepare(ctx context.Context) error {
-	restart := func() error {
-		if err := r.victim.Process().Terminate(ctx); err != nil {
-			return err
+// scan checks all items through each victim.
+func (r *Region) scan(ctx context.Context) error {
+	return r.each(func(c *client) (err error) {
+		for _, v := range r.victims {
+			err = errors.Join(err, c.scan(ctx, v.index))
 		}
-		return r.victim.Restart(ctx)
-	}
-	if tables, _ := SSTableData.list(r.victim.Dir); len(tables) == 0 {
-		if err := restart(); err != nil {
-			return err
-		}
-	}
-	err := r.each(func(c *client) error {
-		return errors.Join(c.rewrite(ctx, r.index), c.scan(ctx, r.index))
-	})
-	if err != nil {
 		return err
+	})
+}
+
+// prepare gives the victims empty caches, and two generations of every item in different SSTables.
+func (r *Region) prepare(ctx context.Context) error {
+	for _, v := range r.victims {
+		if tables, _ := SSTableData.list(v.Dir); len(tables) == 0 {
+			if err := v.flush(ctx); err != nil {
+				return err
+			}
+		}
 	}
-	if r.current.State == Stopped {
-		return r.victim.Process().Terminate(ctx)
+	err := r.each(func(c *client) error { return c.rewrite(ctx, r.victims[0].index) })
+	if err == nil {
+		err = r.scan(ctx)
 	}
-	// A restart would leave the memtable empty.
-	if r.current.File == Memtable {
-		err = r.awaitCheckpoint(ctx)
-	} else {
-		err = restart()
-	}
-	if err == nil && r.current.State == Killed {
-		return r.victim.Process().Kill()
+	for _, v := range r.victims {
+		switch {
+		case err != nil, v.State == Stopped: // the stop writes an SSTable
+		case v.File == Memtable: // a restart would leave it empty
+			err = v.awaitCheckpoint(ctx)
+		default:
+			err = v.flush(ctx)
+		}
 	}
 	return err
 }
 
-// awaitCheckpoint returns once the node has flushed its recent writes to the memtable.
-func (r *Region) awaitCheckpoint(ctx context.Context) error {
-	begin := time.Now()
-	return local.Until(ctx, "a checkpoint", func(context.Context) (bool, error) {
-		info, err := os.Stat(filepath.Join(r.victim.Dir, patterns[Checkpoint]))
-		return err == nil && info.ModTime().After(begin), err
-	})
-}
-
-// reveal leaves no latent damage behind, which the next case would turn into two damaged nodes.
-func (r *Region) reveal(ctx context.Context) error {
-	if err := r.awaitHealthy(ctx, "a request"); err != nil || r.outcome.FoundBy != "" {
+// inject damages the victims, and returns with all of them started.
+func (r *Region) inject(ctx context.Context) error {
+	if err := r.prepare(ctx); err != nil {
 		return err
 	}
-	if _, err := r.verify(ctx, false); err != nil {
+	if err := r.stopAndDamage(ctx); err != nil {
 		return err
 	}
-	if err := r.awaitHealthy(ctx, "verify"); err != nil || r.outcome.FoundBy != "" {
-		return err
+	started := false
+	for _, v := range r.victims {
+		if v.State != Running {
+			started = true
+			if err := v.start(); err != nil {
+				return err
+			}
+		}
 	}
-	// Every byte of an SSTable has a checksum, and the file never changes.
-	if _, err := os.Stat(r.outcome.Path); err == nil && filepath.Ext(r.outcome.Path) == ".sst" {
-		return errors.New("verify has not found the damage")
-	}
-	if r.current.State != Running {
+	if !started {
 		return nil
 	}
-	// Some files are read only at startup.
-	r.starts++
-	if err := errors.Join(r.victim.Process().Kill(), r.victim.Start()); err != nil {
-		return err
-	}
-	return r.awaitHealthy(ctx, "the next start")
+	return r.awaitHealthy(ctx, "the start")
 }
 
-// awaitHealthy waits until the node is ready and no repair is in progress. It restarts a process that
-// exits, as a service manager would. If this is the first sight of a finding, it credits the cause.
-func (r *Region) awaitHealthy(ctx context.Context, cause string) error {
-	return local.Until(ctx, r.victim.Name()+" to be healthy after "+cause, func(ctx context.Context) (bool, error) {
-		if !r.victim.Running() {
-			return false, r.restart(ctx)
+func (r *Region) stopAndDamage(ctx context.Context) (err error) {
+	if len(r.victims) > 1 {
+		// No remedy could bring back a write that only the two victims have.
+		for _, c := range r.clients {
+			c.mu.Lock()
+			defer c.mu.Unlock()
 		}
-		findings, err := r.health(ctx)
+		err = r.awaitCaughtUp(ctx)
+	}
+	for _, v := range r.victims {
+		switch {
+		case err != nil:
+		case v.State == Stopped:
+			err = v.Process().Terminate(ctx)
+		case v.State == Killed:
+			err = v.Process().Kill()
+		}
+	}
+	for _, v := range r.victims {
+		if err == nil {
+			err = v.damage()
+		}
+	}
+	return err
+}
+
+// burst has the clients use the victims at full speed. Two victims may need help before that can end.
+func (r *Region) burst(ctx context.Context) error {
+	var failed, unhelped error
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		failed = r.each(func(c *client) (err error) {
+			for _, v := range r.victims {
+				if err == nil {
+					err = c.burst(ctx, v.index)
+				}
+			}
+			return err
+		})
+	}()
+	for unhelped == nil {
+		select {
+		case <-done:
+			return failed
+		case <-time.After(time.Second):
+			unhelped = r.supervise(ctx)
+		}
+	}
+	r.cancel()
+	<-done
+	return errors.Join(unhelped, failed)
+}
+
+// latent returns the victims that may still have damage which they have not found.
+func (r *Region) latent() []*victim {
+	return slices.DeleteFunc(slices.Clone(r.victims), func(v *victim) bool { return v.foundBy != "" || r.recovered })
+}
+
+// reveal leaves no latent damage behind for the next case.
+func (r *Region) reveal(ctx context.Context) error {
+	if err := r.awaitHealthy(ctx, "a request"); err != nil {
+		return err
+	}
+	// A run of verify may end at the first damaged node.
+	for clean := false; !clean && len(r.latent()) > 0; {
+		v, err := r.verify(ctx, false)
 		if err != nil {
-			duty.Sleep(ctx, 100*time.Millisecond) // a status is costly
-			return false, err
+			return err
 		}
-		if findings > 0 && r.outcome.FoundBy == "" {
-			r.outcome.FoundBy = cause
-		}
-		return true, nil
-	})
-}
-
-func (r *Region) restart(ctx context.Context) error {
-	p := r.victim.Process()
-	exit := p.Wait(ctx)
-	r.outcome.Exits++
-	if r.current.State == Running && r.current.Kind == Truncation {
-		p.ExpectCrash() // access to a mapped file beyond its end raises SIGBUS
-	}
-	if r.starts++; r.starts > maxStarts {
-		return &local.GiveUp{Reason: fmt.Sprintf("the node is in a crash loop (%v):\n%s", exit, p.Tail(10))}
-	}
-	return r.victim.Start()
-}
-
-// health returns an error unless all nodes are ready and have all their peers. It counts the findings
-// of this case.
-func (r *Region) health(ctx context.Context) (findings int, _ error) {
-	if _, err := r.victim.Ask(ctx, "/readyz"); err != nil {
-		return 0, err
-	}
-	status, err := r.victim.Status(ctx)
-	if err != nil {
-		return 0, err
-	}
-	if len(status.Nodes) != len(r.region.Nodes) || len(status.NotReady) > 0 {
-		return 0, fmt.Errorf("the status lists %d nodes, of which these are not ready: %v", len(status.Nodes), status.NotReady)
-	}
-	for _, n := range status.Nodes {
-		if !n.Reachable || len(n.Peers) < n.Assigned {
-			return 0, fmt.Errorf("node %s reports %d of its %d peers", n.ID, len(n.Peers), n.Assigned)
-		}
-		for _, p := range n.Peers {
-			if p.Changing || p.Leader == "" {
-				return 0, fmt.Errorf("%v is changing its members or has no leader", p.Group)
-			}
-		}
-		for _, f := range n.Integrity.Findings {
-			switch {
-			case f.Time.Before(r.since):
-			case f.Kind != node.DamagedFile || string(n.ID) != r.victim.ID:
-				return 0, &local.GiveUp{Reason: fmt.Sprintf("the damage has spread: node %s reports %+v", n.ID, f)}
-			case f.State != node.Repaired:
-				return 0, fmt.Errorf("the repair is incomplete: %+v", f)
-			default:
-				findings++
-			}
+		clean = len(v.Findings)+len(v.Unchecked) == 0
+		if err := r.awaitHealthy(ctx, "verify"); err != nil {
+			return err
 		}
 	}
-	return findings, nil
-}
-
-// checkIntact checks that all files are intact, that all peers are equal, and that they match the model.
-func (r *Region) checkIntact(ctx context.Context) error {
-	v, err := r.verify(ctx, true)
-	if err != nil {
-		return err
-	}
-	if len(v.Findings) > 0 {
-		return fmt.Errorf("after the repair, verify finds %+v", v.Findings)
-	}
-	return r.each(func(c *client) error { return c.scan(ctx, r.index) })
-}
-
-// verify runs `roundtable verify` through a healthy node until it has a finding or has checked
-// everything. Unless the run must be complete, it also ends when the damaged node has exited.
-func (r *Region) verify(ctx context.Context, complete bool) (v node.Verification, _ error) {
-	through := r.region.Nodes[(r.index+1)%len(r.region.Nodes)]
-	err := local.Until(ctx, "a complete run of verify", func(ctx context.Context) (bool, error) {
-		out, exit := exec.CommandContext(ctx, through.Binary, "verify", "--json", "--endpoint", "http://"+through.Operations).Output()
-		v = node.Verification{}
-		if err := json.Unmarshal(out, &v); err != nil {
-			if failed, ok := errors.AsType[*exec.ExitError](exit); ok {
-				out = failed.Stderr
-			}
-			return false, &local.GiveUp{Reason: fmt.Sprintf("roundtable verify: %v: %s", errors.Join(exit, err), out)}
+	for _, v := range r.latent() {
+		// Every byte of an SSTable has a checksum, and the file never changes.
+		if _, err := os.Stat(v.Path); err == nil && filepath.Ext(v.Path) == ".sst" {
+			return errors.New("verify has not found the damage")
 		}
-		clean := len(v.Findings) == 0 && len(v.Unchecked) == 0
-		if clean != (exit == nil) || clean && (v.NodesScrubbed < len(r.region.Nodes) || v.GroupsCompared == 0) {
-			return false, &local.GiveUp{Reason: fmt.Sprintf("roundtable verify ended with %v after %s", exit, out)}
+		if v.State != Running {
+			continue
 		}
-		return clean || len(v.Findings) > 0 || !complete && !r.victim.Running(), fmt.Errorf("not checked: %v", v.Unchecked)
-	})
-	return v, err
+		// Some files are read only at startup.
+		if err := errors.Join(v.Process().Kill(), v.start()); err != nil {
+			return err
+		}
+		if err := r.awaitHealthy(ctx, "the next start"); err != nil {
+			return err
+		}
+	}
+	return nil
 }
