@@ -68,7 +68,8 @@ func TestRollback(t *testing.T) {
 	split(ctx, t, region, "shared")
 	split(ctx, t, region, "strong")
 	m.write(ctx, t)
-	documents := u.writeDocuments(client)
+	documents := u.createDocuments(client)
+	documents.add(client, 100)
 	held := u.backUp(client, "ledger")
 	for _, r := range u.Regions {
 		u.expectUpgrade(r, "status", old.level, true)
@@ -207,7 +208,7 @@ type documents struct {
 	bodies map[string]string
 }
 
-func (u *upgrade) writeDocuments(c *dynamodb.Client) documents {
+func (u *upgrade) createDocuments(c *dynamodb.Client) documents {
 	d := documents{u, map[string]string{}}
 	key := func(name string) []types.KeySchemaElement {
 		return []types.KeySchemaElement{{AttributeName: &name, KeyType: types.KeyTypeHash}}
@@ -223,25 +224,54 @@ func (u *upgrade) writeDocuments(c *dynamodb.Client) documents {
 	})
 	must(u.t, err)
 	must(u.t, sdk.AwaitActive(u.ctx, c, "documents", 0))
-	for range 100 {
-		var batch []types.WriteRequest
-		for i := range 25 {
-			id, repeats := rand.Text(), 200
-			if i == 0 {
-				repeats = 2000
-			}
-			d.bodies[id] = strings.Repeat(id, repeats)
-			batch = append(batch, types.WriteRequest{PutRequest: &types.PutRequest{Item: map[string]types.AttributeValue{
-				sdk.PK: &types.AttributeValueMemberS{Value: id}, "owner": &types.AttributeValueMemberS{Value: id[:1]}, "body": &types.AttributeValueMemberS{Value: d.bodies[id]},
-			}}})
-		}
-		for unprocessed := map[string][]types.WriteRequest{"documents": batch}; len(unprocessed) > 0; {
-			out, err := c.BatchWriteItem(u.ctx, &dynamodb.BatchWriteItemInput{RequestItems: unprocessed})
-			must(u.t, err)
-			unprocessed = out.UnprocessedItems
-		}
-	}
 	return d
+}
+
+const batchSize = 25
+
+// add writes batches of new documents.
+func (d documents) add(c *dynamodb.Client, batches int) {
+	for range batches {
+		ids := make([]string, batchSize)
+		for i := range ids {
+			ids[i] = rand.Text()
+		}
+		d.write(c, ids, 0)
+	}
+}
+
+// revise replaces, deletes and adds documents: enough for a flush to write an SSTable of its own.
+func (d documents) revise(c *dynamodb.Client) {
+	ids := slices.Collect(maps.Keys(d.bodies))
+	for batch := range slices.Chunk(ids[:min(len(ids), 10*batchSize)], batchSize) {
+		d.write(c, batch, 4)
+	}
+	d.add(c, 3)
+}
+
+// write deletes the first documents of a batch, and gives the others new bodies. The last is large.
+func (d documents) write(c *dynamodb.Client, ids []string, deletions int) {
+	var batch []types.WriteRequest
+	for i, id := range ids {
+		it := map[string]types.AttributeValue{sdk.PK: &types.AttributeValueMemberS{Value: id}}
+		if i < deletions {
+			delete(d.bodies, id)
+			batch = append(batch, types.WriteRequest{DeleteRequest: &types.DeleteRequest{Key: it}})
+			continue
+		}
+		repeats := 200
+		if i == len(ids)-1 {
+			repeats = 2000
+		}
+		d.bodies[id] = strings.Repeat(rand.Text(), repeats)
+		it["owner"], it["body"] = &types.AttributeValueMemberS{Value: id[:1]}, &types.AttributeValueMemberS{Value: d.bodies[id]}
+		batch = append(batch, types.WriteRequest{PutRequest: &types.PutRequest{Item: it}})
+	}
+	for unprocessed := map[string][]types.WriteRequest{"documents": batch}; len(unprocessed) > 0; {
+		out, err := c.BatchWriteItem(d.ctx, &dynamodb.BatchWriteItemInput{RequestItems: unprocessed})
+		must(d.t, err)
+		unprocessed = out.UnprocessedItems
+	}
 }
 
 // check reads the index at every node of the first region. Such reads use the node's own files.

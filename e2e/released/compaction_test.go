@@ -1,0 +1,162 @@
+package released
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/dgraph-io/badger/v4"
+
+	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+// A release opens the SSTables and the manifest that this build's compactions have written.
+func TestRollbackAfterCompactions(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it builds another release")
+	}
+	t.Parallel()
+	old := release{"68a1ba69", command.TenthLevel}
+	// Frequent checkpoints fill level 0 with little data. With short logs, a new peer needs a snapshot.
+	args := []string{"--checkpoint-every=300ms", "--trailing-logs=16", "--snapshot-threshold=16", "--snapshot-interval=300ms"}
+	t.Run("rolling", func(t *testing.T) {
+		t.Parallel()
+		startRelease(t, old, harness.Options{Regions: 3, NodesIn: map[string]int{"eu-west-1": 1, "ap-northeast-1": 1}, Args: args}).rollForthAndBack()
+	})
+	t.Run("single encrypted node", func(t *testing.T) {
+		t.Parallel()
+		key := filepath.Join(t.TempDir(), "key")
+		must(t, os.WriteFile(key, []byte(strings.Repeat("5a", 32)), 0o600))
+		startRelease(t, old, harness.Options{Nodes: 1, Args: append(args, "--encryption-key-file="+key)}).compactInTurns()
+	})
+}
+
+// rollForthAndBack upgrades all nodes and rolls them back, while clients write to a global and a strong table.
+func (u *upgrade) rollForthAndBack() {
+	t, ctx, region, client := u.t, u.ctx, u.Regions[0], sdk.Client(u.Regions[0])
+	first, oldBinary := region.Nodes[0], region.Nodes[0].Binary
+	u.expectUpgrade(region, "hold", u.from.level, true)
+	must(t, sdk.StrongTable(ctx, u.Regions, "strong"))
+	must(t, sdk.CreateTable(ctx, client, "ledger"))
+	documents := u.createDocuments(client)
+	documents.add(client, 4)
+
+	stopWriters := u.startWriters(client, "upgrade")
+	u.replace(u.current, first)
+	stopWriters()
+	u.replaceFirstDisk() // the release sends snapshots to this build
+	stopWriters = u.startWriters(client, "mixed")
+	u.replace(u.current, u.Nodes()[1:]...)
+	stopWriters()
+	backup := u.backUp(client, "ledger")
+	documents.reviseUntilCompacted()
+
+	// One node is killed, and the others stop gracefully.
+	must(t, harness.Kill(first))
+	stopWriters = u.startWriters(client, "rollback")
+	u.replace(oldBinary, first)
+	stopWriters()
+	u.keptFiles()
+	u.replaceFirstDisk() // this build sends snapshots to the release
+	stopWriters = u.startWriters(client, "last")
+	u.replace(oldBinary, u.Nodes()[1:]...)
+	stopWriters()
+	documents.check()
+	u.keptFiles()
+	u.restores(client, backup, "restored")
+}
+
+// compactInTurns has each binary compact the other's files, and kills it. No peer can make up for a loss.
+func (u *upgrade) compactInTurns() {
+	n, client := u.Nodes()[0], sdk.Client(u.Regions[0])
+	oldBinary := n.Binary
+	u.expectUpgrade(u.Regions[0], "hold", u.from.level, true)
+	documents := u.createDocuments(client)
+	documents.add(client, 4)
+	u.replace(u.current, n)
+	for _, next := range []string{oldBinary, u.current} {
+		documents.reviseUntilCompacted()
+		must(u.t, harness.Kill(n))
+		u.replace(next, n)
+		documents.check()
+		u.keptFiles()
+	}
+}
+
+// keptFiles verifies the first region, and checks that no repair has hidden an unreadable file.
+func (u *upgrade) keptFiles() {
+	u.t.Helper()
+	verify(u.ctx, u.t, u.Nodes()[0], func(v node.Verification) bool {
+		// A group of the strong table may have no peer on this build.
+		return v.GroupsCompared > 1 && !slices.ContainsFunc(v.Unchecked, func(why string) bool { return !strings.Contains(why, "its nodes run a release") })
+	})
+	eventually(u.ctx, u.t, "the findings of all nodes", func() error {
+		status, err := u.Regions[0].Status(u.ctx)
+		for _, n := range status.Nodes {
+			if !n.Reachable {
+				return fmt.Errorf("node %s is unreachable", n.ID)
+			}
+			if len(n.Integrity.Findings) > 0 {
+				u.t.Fatalf("node %s reports %+v", n.ID, n.Integrity.Findings)
+			}
+		}
+		return err
+	})
+}
+
+// replaceFirstDisk empties the first node, and waits until the others have rebuilt it.
+func (u *upgrade) replaceFirstDisk() {
+	n := u.Nodes()[0]
+	must(u.t, n.Process().Terminate(u.ctx))
+	must(u.t, os.RemoveAll(n.Dir))
+	must(u.t, n.Restart(u.ctx))
+	eventually(u.ctx, u.t, "the new peers of "+n.Name(), func() error {
+		return run("", u.current, "node", "safe-to-stop", u.Regions[0].Nodes[1].ID, "--endpoint", "http://"+n.Operations)
+	})
+	u.keptFiles()
+}
+
+// reviseUntilCompacted writes until every node of the first region has committed a compaction.
+func (d documents) reviseUntilCompacted() {
+	nodes, client := slices.Clone(d.Regions[0].Nodes), sdk.Client(d.Regions[0])
+	before := map[*harness.Node]uint64{}
+	for _, n := range nodes {
+		before[n] = newestCompacted(d.t, n)
+	}
+	for len(nodes) > 0 {
+		// The delta would absorb a revision that followed within the same checkpoint.
+		began := time.Now()
+		d.revise(client)
+		eventually(d.ctx, d.t, "a checkpoint", func() error {
+			info, err := os.Stat(filepath.Join(nodes[0].Dir, "state", "CHECKPOINT"))
+			if err == nil && info.ModTime().Before(began) {
+				return fmt.Errorf("the last was at %v", info.ModTime())
+			}
+			return err
+		})
+		nodes = slices.DeleteFunc(nodes, func(n *harness.Node) bool { return newestCompacted(d.t, n) > before[n] })
+	}
+	d.revise(client) // newer versions above the compacted ones, and in the WAL
+}
+
+// newestCompacted returns the highest ID of an SSTable below level 0 in a node's manifest, or 0.
+func newestCompacted(t *testing.T, n *harness.Node) (newest uint64) {
+	f, err := os.Open(filepath.Join(n.Dir, "state", badger.ManifestFilename))
+	must(t, err)
+	defer f.Close()
+	manifest, _, err := badger.ReplayManifestFile(f, 0, badger.DefaultOptions(""))
+	must(t, err)
+	for id, table := range manifest.Tables {
+		if table.Level > 0 {
+			newest = max(newest, id)
+		}
+	}
+	return newest
+}
