@@ -87,7 +87,8 @@ func oneNodeDamaged(t *testing.T, p *place) {
 	p.holds(20, nodes[0], nodes[2])
 }
 
-func onlyNodeDamaged(t *testing.T, p *place) {
+// backedUpNode starts a single node with ten items, and returns it and the ARN of their backup.
+func backedUpNode(t *testing.T, p *place) (*harness.Node, *string) {
 	p.Deployment = harness.Start(t, harness.Options{Nodes: 1, Args: []string{"--object-store", "file://" + harness.Dir(t)}})
 	n := p.Nodes()[0]
 	must(t, sdk.CreateTable(p.ctx, p.client(0), table))
@@ -98,6 +99,40 @@ func onlyNodeDamaged(t *testing.T, p *place) {
 		out, err := p.client(0).DescribeBackup(ctx, &dynamodb.DescribeBackupInput{BackupArn: backup.BackupDetails.BackupArn})
 		return err == nil && out.BackupDescription.BackupDetails.BackupStatus == types.BackupStatusAvailable, err
 	}))
+	return n, backup.BackupDetails.BackupArn
+}
+
+func lastCopyDamaged(t *testing.T, p *place) {
+	n, backup := backedUpNode(t, p)
+	client, name := sdk.NodeClient(n, sdk.Once), aws.String(table)
+	items, err := client.Scan(p.ctx, &dynamodb.ScanInput{TableName: name})
+	must(t, err)
+	large := items.Items[0] // it becomes the only one in the value log
+	large["padding"] = &types.AttributeValueMemberS{Value: strings.Repeat("x", 20_000)}
+	_, err = client.PutItem(p.ctx, &dynamodb.PutItemInput{TableName: name, Item: large})
+	must(t, err)
+	p.stop(n)
+	p.start(n)
+	file := damage(t, n.Dir, "state/*.values")
+	must(t, harness.Until(p.ctx, "a scan to report the damage", func(ctx context.Context) (bool, error) {
+		_, err := client.Scan(ctx, &dynamodb.ScanInput{TableName: name})
+		return err != nil && strings.Contains(err.Error(), "the table's data is damaged"), err
+	}))
+	p.finding(n, file, func(f node.Finding) bool { return f.State == node.Blocked && strings.Contains(f.Detail, table) })
+	_, err = client.DeleteTable(p.ctx, &dynamodb.DeleteTableInput{TableName: name})
+	must(t, err)
+	p.finding(n, file, func(f node.Finding) bool { return f.State == node.Repaired })
+	_, err = client.RestoreTableFromBackup(p.ctx, &dynamodb.RestoreTableFromBackupInput{TargetTableName: name, BackupArn: backup})
+	must(t, err)
+	must(t, harness.Until(p.ctx, "the restore", func(ctx context.Context) (bool, error) {
+		out, err := client.DescribeTable(ctx, &dynamodb.DescribeTableInput{TableName: name})
+		return err == nil && out.Table.TableStatus == types.TableStatusActive, err
+	}))
+	p.holds(10, n)
+}
+
+func onlyNodeDamaged(t *testing.T, p *place) {
+	n, _ := backedUpNode(t, p)
 	p.put(0, "second", 10)
 
 	file := damage(t, n.Dir, "log/identity")
@@ -229,6 +264,26 @@ func TestHostAndEmbeddedNodeAreRepairedSeparately(t *testing.T) {
 		if host3, embedded3 := stores(); host2 != host1 || embedded2 == embedded1 || host3 == host2 || embedded3 != embedded2 {
 			w.t.Errorf("the host had disks %s, the embedded node %s", []string{host1, host2, host3}, []string{embedded1, embedded2, embedded3})
 		}
+		w.Stop("ap")
+		time.Sleep(10 * time.Second)
+		w.holds("c", strongItems)
+	})
+}
+
+func TestEmbeddedNodeRebuildsSinglePeers(t *testing.T) {
+	inWorld(t, abc, func(w *world) {
+		w.deploy(false)
+		w.Stop("c") // which writes an SSTable
+		w.Start("c")
+		w.await("the embedded node", func() bool {
+			clusters := w.At("c").Clusters()
+			return len(clusters) > 1 && clusters[1].Node() != nil && clusters[1].Node().Ready() == nil
+		})
+		embedded := w.At("c").Clusters()[1].Node()
+		damage(w.t, w.At("c").Dir(), "unions/*/state/*.sst")
+		_, err := embedded.Verify(w.t.Context(), nil, nil)
+		must(w.t, err)
+		w.repaired("the embedded node, without a restart", func() *node.Node { return embedded })
 		w.Stop("ap")
 		time.Sleep(10 * time.Second)
 		w.holds("c", strongItems)
