@@ -117,7 +117,7 @@ type report struct {
 	// campaigns if it is the one to do so.
 	led, free, eager bool
 	end              group.End
-	// stateless says that the voter is withheld or empty, and suspect that it cannot read some of its keys.
+	// stateless says that the voter is withheld or empty, and suspect that it lacks or cannot read some keys.
 	stateless, suspect bool
 	// voters are those by the newest configuration that it has applied.
 	voters voters
@@ -222,7 +222,7 @@ func (h *Host) appendReport(answer []byte, g *group.Group) []byte {
 	if p != nil && p.eager.Load() {
 		flags |= flagEager
 	}
-	if h.opts.Suspect != nil && h.opts.Suspect(g.ID()) {
+	if h.opts.Suspect != nil && h.opts.Suspect(g.ID()) || g.Machine().CheckCopyable() != nil {
 		flags |= flagSuspect
 	}
 	for _, n := range []uint64{flags, end.Term, end.Index, c.Index} {

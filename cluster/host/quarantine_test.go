@@ -21,6 +21,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
 	"github.com/roundtabledb/roundtable/cluster/internal/peerrepair"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/registry"
 )
 
@@ -243,4 +244,15 @@ func TestUnreadableFileIsDiscardedIfNothingIsLost(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestPeerThatLacksItemsIsNoHealthyCopy(t *testing.T) {
+	withRepairs(t, 2, func(r *region) {
+		r.same(hurt, r.nodes...)
+		before := r.nodes[0].host.HealthyElsewhere(r.t.Context(), hurt)
+		r.nodes[1].group(hurt).Machine().SetCountMismatch(&layout.CountMismatch{})
+		if after := r.nodes[0].host.HealthyElsewhere(r.t.Context(), hurt); !before || after {
+			r.t.Errorf("healthy before the mismatch: %v, after: %v", before, after)
+		}
+	})
 }
