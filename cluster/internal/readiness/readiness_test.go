@@ -7,6 +7,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
 	"github.com/roundtabledb/roundtable/cluster/internal/status"
 )
@@ -42,7 +43,7 @@ func TestCatchUpGivesUpOnlyOnOtherNodes(t *testing.T) {
 			{"c", 2 * remoteTimeout, ""},
 			{"a", 2 * remoteTimeout, "node a lags 7"},
 		} {
-			mon := New(Options{ID: "a", Catalog: c, Status: lagging{tt.node, c.State().Groups[cluster.CatalogGroup].Peers}})
+			mon := New(Options{Host: noPeers{}, ID: "a", Catalog: c, Status: lagging{tt.node, c.State().Groups[cluster.CatalogGroup].Peers}})
 			ctx, cancel := context.WithTimeout(t.Context(), tt.after)
 			mon.catchUp(ctx, remoteTimeout)
 			cancel()
@@ -69,10 +70,14 @@ func (e electing) Region(ctx context.Context) []status.Node {
 
 func TestElectionsDoNotProlongTheWaitForOtherNodes(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
-		mon := New(Options{ID: "a", Catalog: c, Status: electing{lagging{"c", c.State().Groups[cluster.CatalogGroup].Peers}, time.Now()}})
+		mon := New(Options{Host: noPeers{}, ID: "a", Catalog: c, Status: electing{lagging{"c", c.State().Groups[cluster.CatalogGroup].Peers}, time.Now()}})
 		ctx, cancel := context.WithTimeout(t.Context(), remoteTimeout+time.Second)
 		defer cancel()
 		mon.catchUp(ctx, remoteTimeout)
 		clustertest.Must(t, mon.lag)
 	})
 }
+
+type noPeers struct{ Host }
+
+func (noPeers) Group(cluster.GroupID) (*group.Group, bool) { return nil, false }
