@@ -222,7 +222,7 @@ func (h *Host) appendReport(answer []byte, g *group.Group) []byte {
 	if p != nil && p.eager.Load() {
 		flags |= flagEager
 	}
-	if h.opts.Suspect != nil && h.opts.Suspect(g.ID()) || g.Machine().CheckCopyable() != nil {
+	if h.Unreadable(g.ID()) || g.Machine().CheckCopyable() != nil {
 		flags |= flagSuspect
 	}
 	for _, n := range []uint64{flags, end.Term, end.Index, c.Index} {

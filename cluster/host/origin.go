@@ -5,7 +5,9 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/layout"
+	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
 // A snapshot copies the faults of its sender, so the receiver is no evidence that the sender is right.
@@ -42,6 +44,24 @@ func (h *Host) MarkIndependent(g *group.Group) error {
 		return nil // the state that was compared is gone
 	}
 	return log.SetUint64(keyIndependent, uint64(g.Machine().Keyspace()))
+}
+
+// CorrectCounts makes a peer's counts match its items. The peer stops being independent, so that it
+// cannot outvote a complete one that is absent now.
+func (h *Host) CorrectCounts(g *group.Group, c *machine.Correction) error {
+	leave, err := h.enter(g.ID())
+	if err != nil {
+		return err
+	}
+	defer leave()
+	log, hasLog := h.opts.Log.Lookup(g.ID())
+	if now, _ := h.Group(g.ID()); now != g || !hasLog || g.Withheld() {
+		return storage.Errorf(storage.Unavailable, "host: the peer of group %v has changed since it was counted", g.ID())
+	}
+	if err := log.SetUint64(keyIndependent, 0); err != nil {
+		return err
+	}
+	return g.Machine().CorrectCounts(c)
 }
 
 // markOrigin marks a new peer as independent if it is an initial peer of a new table, or has split

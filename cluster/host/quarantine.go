@@ -122,6 +122,11 @@ func (h *Host) Affected(l registry.Loss) ([]Copy, error) {
 	}
 }
 
+// Unreadable reports whether the local peer of a group has keys in a file that cannot be read.
+func (h *Host) Unreadable(id cluster.GroupID) bool {
+	return h.opts.Suspect != nil && h.opts.Suspect(id)
+}
+
 // HealthyElsewhere reports whether another voter confirms that it has every entry that the local peer
 // has applied, and a state without known damage.
 func (h *Host) HealthyElsewhere(ctx context.Context, id cluster.GroupID) bool {

@@ -208,6 +208,9 @@ func TestUnreadableFileOnAllNodesHeals(t *testing.T) {
 					if n.awaitFinding(checkresult.Blocked, "keeps the file"); n.quarantined() {
 						r.t.Errorf("node %s has given up its copy", n.id)
 					}
+					if !n.host.Unreadable(hurt) {
+						r.t.Errorf("node %s reports its copy as readable", n.id)
+					}
 				}
 				if tt.key != 8 {
 					r.leader(spared).mustPut(spared, "4", "new")

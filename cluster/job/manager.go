@@ -58,6 +58,7 @@ func New(o Options) *Manager {
 	m.budget.requests, m.budget.sampled = o.Requests, time.Now()
 	m.worker.m, m.worker.attempts = m, map[assignment]*attempt{}
 	o.Node.Transport().Handle(transport.Job, m.serve)
+	o.Node.PaceBackups(m.budget.start)
 	return m
 }
 

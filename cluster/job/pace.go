@@ -108,3 +108,9 @@ func Pace(ctx context.Context) error {
 	duty.Sleep(ctx, pause)
 	return context.Cause(ctx)
 }
+
+// start returns Pace for work that this node does for a job outside its hooks.
+func (b *budget) start(ctx context.Context) (pause func() error) {
+	ctx, _ = b.attach(ctx)
+	return func() error { return Pace(ctx) }
+}

@@ -56,12 +56,19 @@ func (n *Node) Verify(ctx context.Context, tableIDs []string, progress func(Veri
 }
 
 // VerifyKeeping is Verify, and resolves each comparison that has no winner by overwriting the other
-// peers with the copy on node keep, provided that it matches its counts.
+// peers with the copy on node keep, whose counts are corrected if they do not match. A group in which
+// that copy cannot be kept is left alone, and listed as unchecked with the reason.
 func (n *Node) VerifyKeeping(ctx context.Context, tableIDs []string, keep cluster.NodeID, progress func(Verification)) (Verification, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(n.ctx, func() { cancel(storage.Errorf(storage.Unavailable, "node %s is stopping", n.config.ID)) })()
 	return n.checker.Verify(ctx, tableIDs, keep, progress)
+}
+
+// PaceBackups sets the pace at which peers count their items before they serve a backup. Each count calls
+// start once, and then pause between short pieces of work. The default is a tenth of a processor.
+func (n *Node) PaceBackups(start func(context.Context) (pause func() error)) {
+	n.checker.PaceBackups(start)
 }
 
 // Integrity returns what this node's checks have found.

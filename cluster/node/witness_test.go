@@ -1,12 +1,14 @@
 package node_test
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
@@ -15,6 +17,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/storage/layout"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
@@ -110,10 +113,9 @@ func TestPeersKeepServingIfNoneIsComplete(t *testing.T) {
 		r.lose("a", "3")
 		r.lose("b", "3")
 		r.lose("c", "4")
-		r.keep("a")
 		v := r.verify("a")
 		if len(v.Findings) != 3 || slices.ContainsFunc(v.Findings, func(f node.Finding) bool {
-			return f.Kind != node.CountMismatch || f.State != node.Blocked || !strings.Contains(f.Remedy, "roundtable copy")
+			return f.Kind != node.CountMismatch || f.State != node.Blocked || !strings.Contains(f.Remedy, "--keep")
 		}) {
 			r.t.Errorf("verification: %+v", v)
 		}
@@ -153,6 +155,101 @@ func TestLeaderOfAnEarlierReleaseCannotOverwriteACompletePeer(t *testing.T) {
 		failure := call(others[1], `{"op":"conclude","id":1,"outcome":{"findings":[{"kind":"divergent-peer","state":"repairing","node":%q}]}}`, others[1])
 		if !strings.Contains(failure, "matches its counts") || r.peer(others[1], r.parent).Withheld() {
 			r.t.Errorf("the complete peer has accepted the verdict: %q", failure)
+		}
+	})
+}
+
+func TestCountsSpoiledByPriorsAreCorrected(t *testing.T) {
+	withSplitRig(t, func(r *splitRig) {
+		configure := r.configure
+		r.configure = func(c *node.Config) { configure(c); c.Group.AlwaysPriors = true }
+		r.stopAll()
+		r.start(3, abc...)
+		r.isReady(abc...)
+		leader, others := r.roles(r.parent)
+		for _, id := range []string{"3", "4", "5"} {
+			r.lose(leader, id)
+		}
+		r.put(leader, "orders", "3", "old")
+		v := r.verify("a")
+		if len(v.Findings) != 3 || !strings.Contains(v.Findings[0].Detail, "is closest") || strings.Contains(v.Findings[0].Detail, string(leader)+" is closest") {
+			r.t.Fatalf("verification: %+v", v)
+		}
+		r.put(leader, "orders", "4", "old")
+		time.Sleep(time.Second)
+		if n := r.peer(others[0], r.parent).Machine().Meta().Items; n != splitItems+1 {
+			r.t.Errorf("a follower counts %d items after the mismatch was known", n)
+		}
+		stop := r.keepWriting("a")
+		r.keep(others[0])
+		stop()
+		r.repaired(1)
+	})
+}
+
+func TestAcceptedLossCanBeCopiedAndSplit(t *testing.T) {
+	withSplitRig(t, func(r *splitRig) {
+		for _, id := range abc {
+			r.lose(id, "3")
+		}
+		r.verify("a")
+		r.stop("b")
+		r.start(3, "b")
+		if r.peer("b", r.parent).Machine().CheckCopyable() == nil || r.nodes["a"].Host().HealthyElsewhere(r.t.Context(), r.parent) {
+			r.t.Error("the restart has cleared the mismatch")
+		}
+		r.isReady(abc...)
+		r.stop("c")
+		r.dirs["c"] = ""
+		r.start(3, "c")
+		time.Sleep(10 * time.Second)
+		r.keep("a")
+		r.put("a", "orders", "3", "old")
+		r.intact("c", 1, "old")
+		r.stopAll()
+		r.start(3, abc...)
+		r.isReady(abc...)
+		_, err := r.nodes["a"].Split(r.t.Context(), r.parent, nil, catalog.SplitManual)
+		clustertest.Must(r.t, err)
+		r.repaired(2)
+	})
+}
+
+func TestSingleNodeAcceptsItsLoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &splitRig{region: newRegion(t)}
+		defer r.stopAll()
+		r.start(1, "a")
+		r.table("a", "orders")
+		r.fill("a", "old")
+		r.lose("a", "3")
+		r.keep("a")
+		r.verifyClean("a")
+		_, err := r.nodes["a"].Router().Page(t.Context(), r.orders("a"), machine.PageRequest{Verified: true}, true)
+		clustertest.Must(t, err)
+	})
+}
+
+func TestRefusedChoiceOverwritesNothing(t *testing.T) {
+	withSplitRig(t, func(r *splitRig) {
+		r.alter("b", "3")
+		v, err := r.nodes["a"].VerifyKeeping(r.t.Context(), nil, "b", nil)
+		if err != nil || len(v.Findings) > 0 || len(v.Unchecked) != 1 || !strings.Contains(v.Unchecked[0], "refused to keep") {
+			r.t.Errorf("verification: %+v, %v", v, err)
+		}
+	})
+}
+
+func TestCountForBackupIgnoresIndexes(t *testing.T) {
+	withSplitRig(t, func(r *splitRig) {
+		leader, _ := r.roles(r.parent)
+		m := r.peer(leader, r.parent).Machine()
+		m.SetCountMismatch(&layout.CountMismatch{IndexOnly: true})
+		paced := false
+		r.nodes[leader].PaceBackups(func(ctx context.Context) func() error { paced = true; return ctx.Err })
+		_, err := r.nodes[leader].Router().Page(r.t.Context(), r.orders(leader), machine.PageRequest{Verified: true}, true)
+		if err != nil || !paced || m.CountMismatch() == nil {
+			r.t.Errorf("the page: %v; paced: %v; the result about the index: %v", err, paced, m.CountMismatch())
 		}
 	})
 }

@@ -35,8 +35,9 @@ and of its partitioned indexes, and scrubs the nodes that hold them. The region 
 requests, and repairs what is found if it can tell the right copy. If you interrupt the
 command, the checks under way finish and no others begin.
 
-With --keep, that node's copy overwrites the others in each partition whose peers have no
-majority, provided that it matches its counts. The other copies are lost.
+With --keep, that node's copy overwrites the others in each partition that cannot repair
+itself, and its counts are corrected to match its items. The other copies are lost. Where
+another copy is known to be right, the command refuses, but automatic repair continues.
 
 With --data-dir, it verifies only the checksums of a stopped node's files, and changes nothing.
 

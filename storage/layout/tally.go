@@ -52,6 +52,11 @@ type CountMismatch struct {
 	Missing bool `json:"missing,omitempty"`
 	// IndexOnly says that the items match, so the indexes can be repaired from them.
 	IndexOnly bool `json:"indexOnly,omitempty"`
+	// Items and Bytes are what the peer holds, and Distance is by how many records its counts are off.
+	// They are 0 with IndexOnly.
+	Items    int64 `json:"items,omitempty"`
+	Bytes    int64 `json:"bytes,omitempty"`
+	Distance int64 `json:"distance,omitempty"`
 }
 
 // Error describes the difference.
@@ -72,7 +77,10 @@ func (t *Tally) CheckItems(m *Meta) *CountMismatch {
 		return nil
 	}
 	items, tombstones := t.Items-m.Items, t.Tombstones-m.Tombstones
-	return &CountMismatch{Detail: strings.Join(parts, " and "), Missing: max(items, tombstones) <= 0 && items+tombstones < 0}
+	return &CountMismatch{
+		Detail: strings.Join(parts, " and "), Missing: max(items, tombstones) <= 0 && items+tombstones < 0,
+		Items: t.Items, Bytes: t.Bytes, Distance: max(items, -items) + max(tombstones, -tombstones),
+	}
 }
 
 // Check is CheckItems, and also compares the entries of each co-located index that is fully counted.

@@ -34,6 +34,8 @@ func (p *Partition) ApplyLog(entries []Entry) ([][]command.Result, error) {
 }
 
 func (p *Partition) apply(entries []Entry, keepAll bool) ([][]command.Result, error) {
+	p.applying.Lock()
+	defer p.applying.Unlock()
 	if err := p.usable(); err != nil {
 		return nil, err
 	}

@@ -34,6 +34,8 @@ type Partition struct {
 	// applier belongs to the caller of Apply, and scout to that of Priors.
 	applier applier
 	scout   scout
+	// applying keeps CorrectCounts out of Apply.
+	applying sync.Mutex
 	// deep counts the items that either of them had to look for in Badger.
 	deep atomic.Uint64
 	// locked counts the locks of transactions over several partitions, and undone those that

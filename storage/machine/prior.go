@@ -86,6 +86,9 @@ func (p *Partition) Priors(cmds [][]byte, always bool) command.Priors {
 	if !worth || p.usable() != nil {
 		return command.Priors{}
 	}
+	if p.CheckCopyable() != nil {
+		return command.Priors{} // the prior of a lost item would spoil the counts of the complete peers
+	}
 	if needsOldItem(p.meta.Load()) || p.Journal().OldImages() {
 		return command.Priors{} // a prior does not say what the item was
 	}

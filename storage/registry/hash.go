@@ -58,6 +58,11 @@ func (s *Snapshot) CheckCounts(pause func() error) (*layout.CountMismatch, error
 	return tally.Check(&s.meta), nil
 }
 
+// VisitItems calls f for each item record, with a key that begins at the section. See Hash for pause.
+func (s *Snapshot) VisitItems(f func(key, value []byte), pause func() error) error {
+	return s.visit([]byte{layout.Items}, f, pause)
+}
+
 // visit is like layout.Visit, but also pauses among the keys of other groups in the keyspace.
 func (s *Snapshot) visit(sections []byte, f func(key, value []byte), pause func() error) error {
 	read := 0

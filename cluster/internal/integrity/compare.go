@@ -129,13 +129,13 @@ func (c *Checker) newComparison(g *group.Group, ahead uint64) (*comparison, erro
 	return cmp, err
 }
 
-// collect returns nil once at least two voters have sent their digests and the others have failed.
+// collect returns nil once at least two voters, or the one to keep, have sent their digests and the others have failed.
 func (c *comparison) collect(ctx context.Context, allVoters bool) error {
 	if err := c.obstacle(allVoters); err != nil {
 		return err
 	}
 	c.ask(func(v *voter) {
-		v.response, v.err = c.call(ctx, v.peer.Node, c.group.ID(), request{Op: opHash, ID: c.id, Replica: v.peer.Replica, Index: c.index, Counted: true})
+		v.response, v.err = c.call(ctx, v.peer.Node, c.group.ID(), request{Op: opHash, ID: c.id, Replica: v.peer.Replica, Index: c.index, Counted: true, Keep: c.keep})
 		v.started = v.err == nil && !v.Busy
 	})
 	for padded := false; ; padded = true {
@@ -173,8 +173,10 @@ func (c *comparison) ask(f func(*voter)) { each(c.present(), f) }
 // obstacle returns why the attempt cannot go on.
 func (c *comparison) obstacle(allVoters bool) error {
 	present := c.present()
+	// The others may be waiting for a snapshot that the chosen copy cannot send until it is accepted.
+	chosen := len(present) == 1 && present[0].peer.Node == c.keep
 	switch {
-	case len(present) < 2 || allVoters && len(present) < len(c.voters):
+	case len(present) < 2 && !chosen || allVoters && len(present) < len(c.voters):
 		return errors.New(c.absences())
 	case slices.ContainsFunc(present, func(v *voter) bool { return v.Busy }):
 		return errBusy
@@ -215,8 +217,14 @@ func (c *comparison) checkAlone(ctx context.Context) outcome {
 	if err != nil {
 		return outcome{Incomplete: fmt.Sprintf("node %s has not checked its counts: %v", c.opts.ID, err)}
 	}
-	c.voters[0].Digest, c.voters[0].err = &digest{Counted: true, Mismatch: mismatch}, nil
+	meta := c.group.Machine().Meta()
+	c.voters[0].Digest, c.voters[0].err = &digest{Items: meta.Items, Bytes: meta.Bytes, Counted: true, Mismatch: mismatch}, nil
 	out := c.judge()
+	if mismatch != nil && out.Majority != nil {
+		if err := c.correctAlone(ctx); err != nil {
+			return outcome{Incomplete: fmt.Sprintf("node %s has not corrected its counts: %v", c.opts.ID, err)}
+		}
+	}
 	c.noteOutcome(c.group, began, &out, c.opts.ID)
 	return out
 }
@@ -242,6 +250,8 @@ func (c *comparison) conclude(ctx context.Context) outcome {
 	out := c.judge()
 	if err := c.handOver(ctx, out.Majority); err != nil {
 		out = outcome{Incomplete: fmt.Sprintf("node %s has the copy to keep, but could not be made the leader: %v", out.Majority[0], err)}
+	} else if err := c.correctWinners(ctx, out.Majority); err != nil {
+		out = outcome{Incomplete: err.Error()}
 	}
 	for i, f := range out.Findings {
 		at := slices.IndexFunc(c.voters, func(v *voter) bool { return v.peer.Node == f.Node && v.err == nil })

@@ -47,6 +47,23 @@ func (c *Checker) count(g *group.Group, pause func() error) (*layout.CountMismat
 	return mismatch, err
 }
 
+// countItems is count without the indexes. It records only a failure, so it clears no result about them.
+func (c *Checker) countItems(g *group.Group, pause func() error) error {
+	snapshot, err := g.Machine().Snapshot()
+	if err != nil {
+		return err
+	}
+	defer snapshot.Close()
+	var tally layout.Tally
+	if err := snapshot.VisitItems(tally.AddItem, pause); err != nil {
+		return err
+	}
+	if mismatch := tally.CheckItems(new(snapshot.Meta())); mismatch != nil {
+		c.noteCounts(g, mismatch)
+	}
+	return nil
+}
+
 // countAll is the scrub's check of every peer in service. It goes on after an error, and returns the first.
 func (c *Checker) countAll(ctx context.Context) (first error) {
 	pause := c.pacer.start(ctx)
@@ -64,8 +81,25 @@ func (c *Checker) countAll(ctx context.Context) (first error) {
 func inService(g *group.Group) bool { return !g.Withheld() && !closed(g.Done()) }
 
 func (c *Checker) noteCounts(g *group.Group, mismatch *layout.CountMismatch) {
+	c.mu.Lock()
 	g.Machine().SetCountMismatch(mismatch)
+	if r := c.openLocked(checkresult.CountMismatch, g.ID()); r != nil {
+		r.Mismatch, r.Keyspace = mismatch, g.Machine().Keyspace()
+	}
+	c.mu.Unlock()
 	c.recordMismatch(g)
+}
+
+// restoreMismatches gives restarted peers the results of their open findings back.
+func (c *Checker) restoreMismatches() {
+	for _, g := range c.opts.Host.Groups() {
+		c.mu.Lock()
+		m, r := g.Machine(), c.openLocked(checkresult.CountMismatch, g.ID())
+		if r != nil && r.Mismatch != nil && r.Keyspace == m.Keyspace() && m.CountMismatch() == nil {
+			m.SetCountMismatch(r.Mismatch)
+		}
+		c.mu.Unlock()
+	}
 }
 
 // recordMismatch opens a finding for a peer that has failed its check. followUp then has it compared.
@@ -83,7 +117,7 @@ func (c *Checker) recordMismatch(g *group.Group) {
 	// While the list is full, the peer waits: findings that displace each other would be compared without end.
 	add := listed && inService(g) && c.openLocked(f.Kind, f.Group) == nil && c.hasRoomLocked()
 	if add {
-		c.addLocked(&record{Finding: f, recheck: time.Now().Add(minRecheck)})
+		c.addLocked(&record{Finding: f, Mismatch: mismatch, Keyspace: g.Machine().Keyspace(), recheck: time.Now().Add(minRecheck)})
 	}
 	c.mu.Unlock()
 	if add {
@@ -95,6 +129,7 @@ func (c *Checker) recordMismatch(g *group.Group) {
 // watchCounts records the mismatches that were found elsewhere and expires clearances, until ctx ends.
 func (c *Checker) watchCounts(ctx context.Context) {
 	for duty.Sleep(ctx, watchEvery) {
+		c.restoreMismatches()
 		for _, g := range c.opts.Host.Groups() {
 			c.recordMismatch(g)
 		}
@@ -144,13 +179,22 @@ func (c *Checker) renewClearance(id cluster.GroupID, m *machine.Partition) bool 
 	return true
 }
 
+// PaceBackups has each count for a backup call the pause that start returns.
+func (c *Checker) PaceBackups(start func(context.Context) (pause func() error)) {
+	c.paceBackups.Store(&start)
+}
+
 // runCount checks a peer for a backup. Unlike the other checks, it also runs on a nearly full disk.
 func (c *Checker) runCount(ctx context.Context, r *run) outcome {
 	g, ok := c.opts.Peer(r.group)
 	if !ok {
 		return outcome{Incomplete: errNoPeer.Error()}
 	}
-	if _, err := c.count(g, c.pacer.start(ctx)); err != nil {
+	start := c.backupPacer.start
+	if set := c.paceBackups.Load(); set != nil {
+		start = *set
+	}
+	if err := c.countItems(g, start(ctx)); err != nil {
 		return outcome{Incomplete: err.Error()}
 	}
 	c.mu.Lock()

@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
+	"github.com/roundtabledb/roundtable/storage/layout"
 )
 
 // A DivergentPeer or CountMismatch finding is kept by the peer's node, and a NoMajority finding by the node
@@ -31,7 +32,7 @@ const (
 	reloadAttempts = 60
 )
 
-const remedyUncompared = "Make the other peers available and finish any upgrade, then run roundtable verify."
+const remedyUncompared = "Make the other peers available and finish any upgrade, then run roundtable verify. If they are lost: " + remedyChoose
 
 const remedyRepeated = "The peer stays out of service. Check the node's memory and disk, then restart it to rebuild the peer once more, or replace the node."
 
@@ -40,6 +41,9 @@ type record struct {
 	checkresult.Finding
 	// Outvoted counts how often the peer was outvoted lately.
 	Outvoted int `json:"outvoted,omitempty"`
+	// Mismatch is the last result of a CountMismatch finding's peer, while it lives in Keyspace.
+	Mismatch *layout.CountMismatch `json:"mismatch,omitempty"`
+	Keyspace layout.Keyspace       `json:"keyspace,omitempty"`
 
 	recheck  time.Time
 	rechecks int

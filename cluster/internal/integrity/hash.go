@@ -3,6 +3,7 @@ package integrity
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
@@ -40,6 +41,7 @@ type digest struct {
 	Term  uint64 `json:"term"`
 	Sum   uint64 `json:"sum"`
 	Items int64  `json:"items"`
+	Bytes int64  `json:"bytes,omitempty"`
 	// Counted says that the peer has checked its records against its counts, and Mismatch how they differ.
 	Counted  bool                  `json:"counted,omitempty"`
 	Mismatch *layout.CountMismatch `json:"mismatch,omitempty"`
@@ -59,6 +61,8 @@ type hashJob struct {
 	done   chan struct{}
 	digest digest
 	err    error
+	// correction is set if the operator may accept this copy despite its counts. It is used once.
+	correction atomic.Pointer[machine.Correction]
 }
 
 func (c *Checker) startHash(id cluster.GroupID, req request) (response, error) {
@@ -87,7 +91,7 @@ func (c *Checker) startHash(id cluster.GroupID, req request) (response, error) {
 	c.hashes[id] = job
 	c.opts.Go(func(node context.Context) {
 		defer context.AfterFunc(node, cancel)()
-		job.digest, job.err = c.hash(ctx, g, pin)
+		job.digest, job.err = c.hash(ctx, job, pin, req.Keep != "")
 		if job.err == nil && job.digest.Mismatch != nil && !req.Counted {
 			job.err = job.digest.Mismatch // this leader would count the digest as a vote
 		}
@@ -98,7 +102,8 @@ func (c *Checker) startHash(id cluster.GroupID, req request) (response, error) {
 	return response{}, nil
 }
 
-func (c *Checker) hash(ctx context.Context, g *group.Group, pin *group.Pin) (digest, error) {
+func (c *Checker) hash(ctx context.Context, job *hashJob, pin *group.Pin, recount bool) (digest, error) {
+	g := job.peer
 	waiting, cancel := context.WithTimeoutCause(ctx, catchUpFor, errLagging)
 	defer cancel()
 	snapshot, err := pin.Wait(waiting)
@@ -112,9 +117,14 @@ func (c *Checker) hash(ctx context.Context, g *group.Group, pin *group.Pin) (dig
 		c.noteCounts(g, mismatch)
 		err = pause() // charges the rest, which is all of a small partition
 	}
+	if err == nil && mismatch != nil && recount {
+		var correction *machine.Correction
+		correction, err = g.Machine().Recount(snapshot, c.whileViewAllowed(g, pause))
+		job.correction.Store(correction)
+	}
 	meta := snapshot.Meta()
 	return digest{
-		Term: meta.AppliedTerm, Sum: sum, Items: meta.Items,
+		Term: meta.AppliedTerm, Sum: sum, Items: meta.Items, Bytes: meta.Bytes,
 		Counted: true, Mismatch: mismatch, Independent: c.opts.Host.Independent(g),
 	}, err
 }

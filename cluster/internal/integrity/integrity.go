@@ -11,6 +11,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
@@ -51,6 +52,9 @@ type Checker struct {
 	opts                        Options
 	pacer                       pacer
 	scrubs, comparisons, counts *queue
+	// backupPacer paces the counts for backups, unless paceBackups is set.
+	backupPacer pacer
+	paceBackups atomic.Pointer[func(context.Context) func() error]
 	// found wakes the loop that follows up on findings.
 	found chan struct{}
 	// saving serializes writes of the file. saved is its content.
@@ -82,6 +86,7 @@ func New(o Options) *Checker {
 	}
 	c.scrubs, c.comparisons, c.counts = newQueue(c.runScrub), newQueue(c.runComparison), newQueue(c.runCount)
 	c.load()
+	c.restoreMismatches()
 	return c
 }
 

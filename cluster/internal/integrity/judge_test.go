@@ -16,35 +16,45 @@ func TestJudge(t *testing.T) {
 	exceeds := digest{Sum: 8, Counted: true, Mismatch: &layout.CountMismatch{}}
 	index := digest{Sum: 9, Counted: true, Mismatch: &layout.CountMismatch{Missing: true, IndexOnly: true}}
 	for name, c := range map[string]struct {
-		digests         []digest
-		inherited       bool
-		keep            cluster.NodeID
-		rebuilt, remedy string
+		digests            []digest
+		inherited, refused bool
+		keep               cluster.NodeID
+		rebuilt, remedy    string
 	}{
 		"equal":                          {digests: []digest{own(1), copied(1), old(1)}},
 		"two witnesses":                  {digests: []digest{own(1), own(1), own(2)}, rebuilt: "c"},
-		"a witness and its copy":         {digests: []digest{own(1), copied(1), own(2)}, remedy: remedyDiffer},
-		"a witness and an old node":      {digests: []digest{own(1), old(1), own(2)}, remedy: remedyDiffer},
+		"a witness and its copy":         {digests: []digest{own(1), copied(1), own(2)}, remedy: remedyChoose},
+		"a witness and an old node":      {digests: []digest{own(1), old(1), own(2)}, remedy: remedyChoose},
 		"two old nodes":                  {digests: []digest{old(1), old(1), own(2)}, remedy: remedyUpgrade},
 		"one complete peer":              {digests: []digest{lacks, lacks, copied(1)}, rebuilt: "ab"},
 		"an old node with the same loss": {digests: []digest{lacks, old(7), copied(1)}, rebuilt: "ab"},
 		"no checked source":              {digests: []digest{lacks, old(1), old(1)}, remedy: remedyUpgrade},
 		"one complete, one absent":       {digests: []digest{lacks, own(1)}, rebuilt: "a"},
-		"none complete":                  {digests: []digest{lacks, old(7), exceeds}, keep: "a", remedy: remedyLost},
-		"the same loss everywhere":       {digests: []digest{lacks, lacks, lacks}, remedy: remedyLost},
+		"none complete":                  {digests: []digest{lacks, old(7), exceeds}, remedy: remedyNoMatch},
+		"the same loss everywhere":       {digests: []digest{lacks, lacks, lacks}, remedy: remedyNoMatch},
 		"a repairable index":             {digests: []digest{lacks, index, index}, remedy: remedyIndex},
 		"resurrected items":              {digests: []digest{exceeds, exceeds, own(1)}, rebuilt: "ab"},
-		"counts from a damaged leader":   {digests: []digest{exceeds, exceeds, own(1)}, inherited: true, remedy: remedyDiffer},
-		"a loss after a split":           {digests: []digest{lacks, lacks, own(1)}, inherited: true, rebuilt: "ab"},
+		"counts from a damaged leader":   {digests: []digest{exceeds, exceeds, own(1)}, inherited: true, remedy: remedyInherited},
+		"a loss after a split":           {digests: []digest{lacks, copied(1), own(1)}, inherited: true, rebuilt: "a"},
+		"counts of resurrected items":    {digests: []digest{lacks, lacks, own(1)}, inherited: true, remedy: remedyInherited},
+		"the same with one absent":       {digests: []digest{lacks, own(1)}, inherited: true, remedy: remedyInherited},
+		"a choice against the counts":    {digests: []digest{exceeds, exceeds, own(1)}, inherited: true, keep: "a", rebuilt: "c"},
+		"a choice of a known loss":       {digests: []digest{lacks, lacks, own(1)}, keep: "a", refused: true},
+		"a choice that an old node has":  {digests: []digest{lacks, old(7), exceeds}, keep: "a", refused: true},
+		"a choice of an absent node":     {digests: []digest{lacks, own(1)}, keep: "c", refused: true},
 		"the operator's choice":          {digests: []digest{own(1), copied(1), own(2)}, keep: "c", rebuilt: "ab"},
-		"a choice against two witnesses": {digests: []digest{own(2), own(1), own(1)}, keep: "a", rebuilt: "a"},
+		"a choice against two witnesses": {digests: []digest{own(2), own(1), own(1)}, keep: "a", refused: true},
 	} {
 		b := ballot{size: 3, inherited: c.inherited, keep: c.keep}
 		for i, d := range c.digests {
 			b.present = append(b.present, &voter{peer: cluster.PeerID{Node: cluster.NodeID("abc"[i : i+1])}, response: response{Digest: &d}})
 		}
 		var rebuilt, remedy string
-		for _, f := range b.judge(checkresult.Finding{}).Findings {
+		out := b.judge(checkresult.Finding{})
+		if out.Refused != c.refused || c.refused && out.Majority != nil {
+			t.Errorf("%s: %+v", name, out)
+		}
+		for _, f := range out.Findings {
 			if remedy = f.Remedy; f.Kind == checkresult.DivergentPeer {
 				rebuilt += string(f.Node)
 			} else if f.Node != "" && !c.digests[f.Node[0]-'a'].Counted {

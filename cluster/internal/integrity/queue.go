@@ -1,7 +1,6 @@
 package integrity
 
 import (
-	"cmp"
 	"context"
 	"math/rand/v2"
 	"slices"
@@ -15,7 +14,7 @@ import (
 const keptRuns = 64
 
 // queue runs checks one at a time. Requests for the same group share a run that has not begun, so
-// each result is newer than its request, and at most one run per group waits.
+// each result is newer than its request, and at most one run per group and copy to keep waits.
 type queue struct {
 	check func(context.Context, *run) outcome
 	added chan struct{}
@@ -49,8 +48,8 @@ func (q *queue) find(id cluster.GroupID, req request) *run {
 		}
 	}
 	for _, r := range q.waiting {
-		if r.id == req.ID || req.ID == 0 && r.group == id {
-			r.allVoters, r.keep = r.allVoters && req.AllVoters, cmp.Or(r.keep, req.Keep)
+		if r.id == req.ID || req.ID == 0 && r.group == id && r.keep == req.Keep {
+			r.allVoters = r.allVoters && req.AllVoters
 			return r
 		}
 	}

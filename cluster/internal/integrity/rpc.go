@@ -26,6 +26,8 @@ const (
 	opHash     = "hash"
 	opPollHash = "poll-hash"
 	opConclude = "conclude"
+	// opCorrect makes the counts of a hashed peer match its items.
+	opCorrect = "correct"
 	// opFindings lists the node's findings.
 	opFindings = "findings"
 	// opReloadCatalog replaces the node's cached catalog.
@@ -76,6 +78,8 @@ type outcome struct {
 	Findings []checkresult.Finding `json:"findings,omitempty"`
 	// Incomplete is why not everything was checked.
 	Incomplete string `json:"incomplete,omitempty"`
+	// Refused says that Incomplete is why the request's Keep was not honored.
+	Refused bool `json:"refused,omitempty"`
 	// NotLeader says that no leader took the request.
 	NotLeader bool `json:"notLeader,omitempty"`
 	// Hashed says that at least two peers were compared. Majority lists the nodes of those that agree,
@@ -131,6 +135,8 @@ func (c *Checker) handle(ctx context.Context, from cluster.NodeID, id cluster.Gr
 		return c.startHash(id, req)
 	case opPollHash:
 		return c.pollHash(ctx, id, req)
+	case opCorrect:
+		return response{}, c.correct(id, req)
 	case opConclude:
 		return c.conclude(ctx, from, id, req)
 	case opFindings:
@@ -149,8 +155,8 @@ func (c *Checker) call(ctx context.Context, to cluster.NodeID, id cluster.GroupI
 		return resp, err
 	}
 	timeout := callTimeout
-	if req.Op == opConclude {
-		timeout = hashLease / 2 // an outvoted leader first hands over its group
+	if req.Op == opConclude || req.Op == opCorrect {
+		timeout = hashLease / 2 // an outvoted leader first hands over its group, and a correction takes a checkpoint
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

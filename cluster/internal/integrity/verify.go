@@ -70,13 +70,13 @@ type nodeCheck struct {
 }
 
 type groupCheck struct {
-	compared, hashed bool
-	why              string
+	compared, hashed, refused bool
+	why                       string
 }
 
 // Verify scrubs the nodes and compares the groups of the given tables, or all if there are none. It
 // calls progress every second. If ctx ends, it returns the result so far and an error. If keep is not
-// empty, that node's copy wins the comparisons that have no other winner.
+// empty, that node's copy wins the comparisons that have no other winner, and no other copy wins any.
 func (c *Checker) Verify(ctx context.Context, tableIDs []string, keep cluster.NodeID, progress func(Verification)) (Verification, error) {
 	v, err := c.newVerifier(ctx, tableIDs)
 	if err != nil {
@@ -281,11 +281,15 @@ func (v *verifier) compareGroups(ctx context.Context) (finished bool) {
 			if out.Incomplete == "" && !out.Counted && !v.countedSome(p) {
 				out.Incomplete = "its nodes run a release that does not check the counts of items"
 			}
+			if v.keep != "" && out.Hashed && !out.Counted {
+				out.Incomplete, out.Refused = "its leader runs a release that ignores --keep", true
+			}
 			if out.Incomplete == "" && out.Retired && !p.Retired() {
 				out.Incomplete = "it is splitting"
 			}
 			v.update(func() {
 				v.merge(out.Findings)
+				check.refused = out.Refused
 				check.compared, check.hashed, check.why = out.Incomplete == "", check.hashed || out.Hashed, out.Incomplete
 			})
 		}
@@ -310,7 +314,7 @@ func (v *verifier) remaining() (groups []*catalog.Partition) {
 		if parent := v.groups[p.Parent]; v.groups[id] == nil && parent != nil && !parent.compared {
 			v.groups[id] = &groupCheck{}
 		}
-		if check := v.groups[id]; check != nil && !check.compared {
+		if check := v.groups[id]; check != nil && !check.compared && !check.refused {
 			groups = append(groups, p)
 		}
 	}

@@ -21,7 +21,8 @@ const (
 // addStanding adds to the report of a local peer what decides whether it is a live copy.
 func (col *Collector) addStanding(p *Peer, g *group.Group) {
 	p.Replica = g.Peer().Replica
-	p.Impaired = !g.Fresh(contactTimeout) || g.Withheld() || g.RefusesEntries() || !col.opts.Host.Answers(g)
+	p.Impaired = !g.Fresh(contactTimeout) || g.Withheld() || g.RefusesEntries() || !col.opts.Host.Answers(g) || col.opts.Host.Unreadable(g.ID())
+	p.CountMismatch = g.Machine().CheckCopyable() != nil
 	if !p.Leads {
 		return
 	}
@@ -137,8 +138,15 @@ func (c *census) copiesOf(p *catalog.Partition) copies {
 			required = max(required, before.Applied)
 		}
 	}
+	// If all voters that answer have a mismatch, none is known to be better, and restarts must remain possible.
+	betterCopy := slices.ContainsFunc(c.peers[p.Group], func(r peerReport) bool {
+		return !r.CountMismatch && slices.ContainsFunc(q.Voters, func(voter cluster.PeerID) bool { return r.is(voter, p) })
+	})
 	out := copies{Quorum: q}
 	for _, r := range c.peers[p.Group] {
+		if r.CountMismatch && betterCopy {
+			continue
+		}
 		at := slices.IndexFunc(q.Voters, func(voter cluster.PeerID) bool { return r.is(voter, p) })
 		if at >= 0 && !r.Impaired && r.Leader != "" && r.Applied > 0 && r.Applied >= required {
 			out.live = append(out.live, q.Voters[at])

@@ -21,6 +21,7 @@ type Catalog interface {
 
 // Host is the part of host.Host that this package uses.
 type Host interface {
+	Unreadable(cluster.GroupID) bool
 	Answers(g *group.Group) bool
 	DiskLatency() raftlog.Latency
 	Group(id cluster.GroupID) (*group.Group, bool)

@@ -109,6 +109,10 @@ func TestVotersAreJudgedByTheirReports(t *testing.T) {
 		{"peer missing", func(f *fixture) { f.node("c1").Peers = nil }, lacksC1, needsBoth, ""},
 		{"new disk", func(f *fixture) { f.move("c1") }, lacksC1, needsBoth, ""},
 		{"impaired", func(f *fixture) { f.peer("c1").Impaired = true }, lacksC1, needsBoth, ""},
+		{"count mismatch", func(f *fixture) { f.peer("c1").CountMismatch = true }, lacksC1, needsBoth, ""},
+		{"count mismatch everywhere", func(f *fixture) {
+			f.peer("a1").CountMismatch, f.peer("b1").CountMismatch, f.peer("c1").CountMismatch = true, true, true
+		}, "", "", ""},
 		{"cut off from the leader", func(f *fixture) { f.peer("c1").Leader = "" }, lacksC1, needsBoth, ""},
 		{"slightly behind", func(f *fixture) { f.peer("c1").Applied -= maxLag }, "", "", ""},
 		{"far behind", func(f *fixture) { f.peer("c1").Applied -= maxLag + 1 }, lacksC1, needsBoth, ""},

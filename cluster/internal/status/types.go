@@ -71,9 +71,11 @@ type Peer struct {
 	Members []cluster.PeerID `json:"members,omitempty"`
 	// Replica is the number in the peer's ID. Older releases omit it, and the fields up to Incoming.
 	Replica uint64 `json:"replica,omitempty"`
-	// Impaired is set if the peer cannot be counted on for a quorum: it has no state or a wrong one,
+	// Impaired is set if the peer cannot be counted on for a quorum: it has no state, a wrong or an unreadable one,
 	// no contact with a leader, no room for entries, or may not vote yet after a restart.
 	Impaired bool `json:"impaired,omitempty"`
+	// CountMismatch is set if the peer's items are known not to match their counts.
+	CountMismatch bool `json:"countMismatch,omitempty"`
 	// Voters is the peer IDs of the group's voters, and LogStart the first index in its log. Only a
 	// leader reports them.
 	Voters   []string `json:"voters,omitempty"`
