@@ -108,6 +108,9 @@ func (r *splitRig) loseSplitAnd(more func()) {
 	r.splitAll("a")
 	r.fill("c", "new")
 	r.intact("c", 2, "new")
+	for i := range splitItems { // the leader may have served those reads, and c's copy will be the only one
+		r.reaches("c", fmt.Sprint(i), "new")
+	}
 	more()
 	r.stopAll()
 	r.dirs["a"], r.dirs["b"] = a, b
