@@ -63,6 +63,12 @@ func (h *Host) mark(ctx context.Context, g *group.Group, log *raftlog.GroupLog, 
 	return errors.Join(g.Close(), h.restart(id, g))
 }
 
+// Outvoted reports whether the local peer of a group waits for a snapshot because of Outvote.
+func (h *Host) Outvoted(id cluster.GroupID) bool {
+	log, ok := h.opts.Log.Lookup(id)
+	return ok && isOutvoted(log) && !isQuarantined(log)
+}
+
 func isOutvoted(log hardLog) bool {
 	mark, _ := log.GetUint64(keyOutvoted) // 0 if there is none
 	return mark != 0

@@ -148,7 +148,7 @@ func (c *Checker) recordWithheldPeers() {
 	defer c.mu.Unlock()
 	for _, g := range c.opts.Host.Groups() {
 		recorded := func(r *record) bool { return r.open() && r.Kind == checkresult.DivergentPeer && r.Group == g.ID() }
-		if g.Withheld() && g.Damage() == nil && !slices.ContainsFunc(c.state.Findings, recorded) {
+		if c.opts.Host.Outvoted(g.ID()) && !slices.ContainsFunc(c.state.Findings, recorded) {
 			c.addLocked(&record{Outvoted: 1, Finding: checkresult.Finding{
 				Time: now, Kind: checkresult.DivergentPeer, State: checkresult.Repairing, Node: c.opts.ID,
 				Group: g.ID(), TableID: g.Machine().Meta().Table, Detail: "the peer was outvoted before the node restarted",
