@@ -174,6 +174,20 @@ func TestGCWaitsForBothChildren(t *testing.T) {
 	}, fastGC)
 }
 
+// recount makes the counts of damaged partitions match their items, without which they cannot split.
+func (r *region) recount() {
+	table, _ := r.table()
+	for _, p := range table.Partitions {
+		m := r.partition(p.Group).machine
+		snapshot, err := m.Snapshot()
+		r.must(err)
+		correction, err := m.Recount(snapshot, func() error { return nil })
+		snapshot.Close()
+		r.must(err)
+		r.must(m.CorrectCounts(correction))
+	}
+}
+
 func TestRepairContinuesAcrossSplits(t *testing.T) {
 	var m repairCounter
 	inPair(t, func(t *testing.T, w *world, amber, birch *region) {
@@ -186,6 +200,7 @@ func TestRepairContinuesAcrossSplits(t *testing.T) {
 		for i := range 10 {
 			birch.damage(key(fmt.Sprint(i), 0), nil)
 		}
+		birch.recount()
 		w.pass(time.Minute)
 		var publishing sync.WaitGroup
 		defer publishing.Wait()
