@@ -237,7 +237,7 @@ func readCheckpoint(dir string) (c covered, err error) {
 }
 
 // rollBack removes all versions after the checkpoint. It reads only the SSTables that have some, so
-// damage to older data does not keep the store from opening. It can be repeated after a crash.
+// damage to the others does not keep the store from opening. It can be repeated after a crash.
 func (e *Engine) rollBack() error {
 	if e.opts.InMemory {
 		return nil
