@@ -51,7 +51,7 @@ func groupActions() []actionGroup {
 		{"s3", []string{"getobject", "putobject"}, []string{"#/*"}},
 		{"sts", []string{"assumerole", "assumerolewithwebidentity"}, []string{"role/#"}},
 		{"roundtable", strings.Fields("drainnode removenode keepnode checknodestop profile"), []string{"node/#"}},
-		{"roundtable", strings.Fields("listjobs canceljob restoreregion describerecovery recoverstrongtables listregions verifydata"), []string{"cluster"}},
+		{"roundtable", strings.Fields("listjobs canceljob restoreregion describerecovery recoverstrongtables listregions verifydata keepcopy"), []string{"cluster"}},
 		{"roundtable", strings.Fields("listevents getnodemetrics"), []string{"cluster"}},
 		{"roundtable", strings.Fields("evacuateregion resumeregion"), []string{"cluster"}},
 		{"roundtable", strings.Fields("evacuateregion resumeregion readwatermarks"), []string{tableTemplate}},
@@ -61,7 +61,7 @@ func groupActions() []actionGroup {
 		{"roundtable", strings.Fields("createintegration describeintegration deleteintegration"), []string{"integration/#"}},
 		{"roundtable", strings.Fields(`readconflicts purgerecords pausereplication resumereplication forcedeletereplica
 			canceldeletereplica verifyindexes verifyreplicas removeresourcepolicy readhotkeys getadvice listpartitions splitpartition
-			verifydata resetversions acceptincompletereplica drillrestore`), []string{tableTemplate}},
+			verifydata keepcopy resetversions acceptincompletereplica drillrestore`), []string{tableTemplate}},
 	}
 }
 
