@@ -110,8 +110,10 @@ func TestRepeatedCrashesCauseVerification(t *testing.T) {
 			r.t.Error("an ordinary restart verifies all files")
 		}
 		r.flipBit("a", "state/*.values") // which opening the store does not read
-		r.standIn("a", 1)
-		if f := r.finding("a"); !strings.HasSuffix(f.File, ".values") {
+		began := time.Now()
+		r.start(1, "a")
+		r.isReady("a")
+		if f := r.awaitFinding("a", node.Blocked); !strings.HasSuffix(f.File, ".values") || !f.Confined || time.Since(began) > time.Minute {
 			r.t.Errorf("the finding is %+v", f)
 		}
 	})

@@ -15,6 +15,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -66,13 +67,13 @@ type Options struct {
 
 // Disk decides whether a node may use its files, and records their damage.
 type Disk struct {
-	opts     Options
-	ctx      context.Context
-	dir      *datadir.Options
-	repairs  *datadir.Repairs
-	identity *datadir.Identity
-	log      *raftlog.Log
-	standIn  bool
+	opts                  Options
+	ctx                   context.Context
+	dir                   *datadir.Options
+	repairs               *datadir.Repairs
+	identity              *datadir.Identity
+	log                   *raftlog.Log
+	standIn, storeDamaged bool
 	// catalog is set once the files are open.
 	catalog atomic.Pointer[catalog.Catalog]
 	// remedy is set while the repair is blocked.
@@ -184,11 +185,20 @@ func (d *Disk) checkBeforeOpen() error {
 	if err := d.identity.Update(func(f *datadir.Record) { f.ShortRuns = 0 }); err != nil {
 		return err
 	}
-	if err := d.verifyFiles("the last runs ended early and uncleanly"); storage.AsDamage(err) != nil {
-		return err
+	err := d.verifyFiles("the last runs ended early and uncleanly")
+	damage := storage.AsDamage(err)
+	if damage == nil {
+		return nil
 	}
-	return nil
+	// If the store opens all the same, the damage costs only some peers.
+	if d.storeDamaged = filepath.Dir(damage.File) == filepath.Join(d.dir.Dir, datadir.StateDir); d.storeDamaged {
+		return nil
+	}
+	return err
 }
+
+// StoreDamaged reports whether Open has found damage in the store, and left it to the repair of peers.
+func (d *Disk) StoreDamaged() bool { return d.storeDamaged }
 
 // BeginRun records what the next start needs in order to recognize damage.
 func (d *Disk) BeginRun(log *raftlog.Log, encrypted bool) error {

@@ -57,6 +57,8 @@ type Options struct {
 	Catalog func() *catalog.State
 	// LoseDerived calls discard while no derived data depends on the lost keys.
 	LoseDerived func(l registry.Loss, discard func() error) error
+	// KnownDamage says that the store was found damaged before the engine opened it.
+	KnownDamage bool
 	// Fatal starts the repair of the whole node.
 	Fatal  func(error)
 	Events cluster.EventFunc
@@ -116,7 +118,7 @@ func (r *Repairer) Run(ctx context.Context, o Options) {
 	r.opts = o
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	if r.pending() {
+	if r.pending() || o.KnownDamage {
 		wg.Go(func() { r.recheck(ctx) })
 	}
 	r.recordUnlisted()
