@@ -178,6 +178,11 @@ func showRemotes(w io.Writer, s process.Status) {
 		for _, r := range s.Replication {
 			fmt.Fprintf(w, "%s\t%d of %d\t%d\t%s\t%s\n", r.Region, r.Linked, len(s.Nodes), r.Pending, r.Lag.Round(time.Millisecond), news(r))
 		}
+		for _, t := range s.Tables {
+			if len(t.Replicas) > 0 && slices.ContainsFunc(t.Partitions, func(p process.PartitionStatus) bool { return p.Leader == "" }) {
+				fmt.Fprintf(w, "Warning: a partition of %s has no leader, so its pending changes are not counted.\n", t.Name)
+			}
+		}
 	}
 }
 
