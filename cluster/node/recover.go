@@ -54,7 +54,12 @@ func Recover(ctx context.Context, c Config, agree func(*Remains) error) (*Remain
 			return storage.Damaged(c.Dir, errors.New("its copy of the catalog has not been rebuilt"))
 		}
 		assessor = n.newAssessor(clusterName, dial)
-		refusal = assessor.Confirm(n.ctx, survivors, agree)
+		refusal = assessor.Confirm(n.ctx, survivors, func(r *Remains) error {
+			if err := recovery.CheckReplicas(r); err != nil {
+				return err
+			}
+			return agree(r)
+		})
 		return refusal
 	}
 	n, err := New(c)
@@ -62,7 +67,8 @@ func Recover(ctx context.Context, c Config, agree func(*Remains) error) (*Remain
 	case refusal != nil:
 		return nil, refusal
 	case storage.AsDamage(err) != nil:
-		return nil, fmt.Errorf("%w: recover the region from a node whose files are intact", err)
+		return nil, fmt.Errorf("%w: recover the region from a node whose files are intact. "+
+			"To salvage a single node, start it and run roundtable verify first", err)
 	case storage.KindOf(err) == storage.Validation:
 		return nil, err
 	case err != nil:

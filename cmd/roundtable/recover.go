@@ -36,7 +36,8 @@ It reports the disk's contents and the possible data loss, and asks for confirma
 Stop the node, run this command as the node's user, and then start the node normally.
 New nodes join it with empty data directories. Strong tables are listed but not changed:
 they remain available while their other two regions are up. All files are verified first,
-and a disk that is damaged or being rebuilt is refused.
+and a disk that has damaged files or is being rebuilt is refused. Partitions that the node
+has quarantined are returned to service as they are, except those of global tables.
 
 Use --lost-regions if those two regions are permanently lost. It converts the strong tables
 to regional tables, using the copies on all nodes of this region. Run it once, on any node's

@@ -55,6 +55,18 @@ type PartitionRemains struct {
 	Damaged bool
 }
 
+// CheckReplicas refuses to recover a damaged replica of a global table. Deleted items may have reappeared
+// in it, and replication would copy them to the other regions.
+func CheckReplicas(r *Remains) error {
+	for _, p := range r.Partitions {
+		if t := r.Catalog.Tables[p.Table]; p.Damaged && t != nil && t.Global != nil && t.Global.Shared(r.Region) {
+			return storage.Validationf("this disk's replica of the global table %[1]s is damaged, and could bring deleted items back in other regions: "+
+				"recover from another node, or start this one, run roundtable replication force-delete %[1]s %[2]s, and add the replica again", p.Table, r.Region)
+		}
+	}
+	return nil
+}
+
 // AssessorOptions configures an Assessor.
 type AssessorOptions struct {
 	ID     cluster.NodeID
