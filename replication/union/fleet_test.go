@@ -188,7 +188,8 @@ func (h *fleetHost) begin(table string) {
 	f.t.Helper()
 	_, err := h.home.CreateTable(f.t.Context(), schema.Table{Name: table, Partition: key, Attributes: []schema.KeyAttribute{key}}, nil)
 	f.must(err)
-	time.Sleep(3 * time.Second) // until it is active and the regions are connected
+	time.Sleep(3 * time.Second) // until the regions are connected
+	f.await("the table", func() bool { return h.state().Tables[table].Status == catalog.Active })
 	f.must(h.Strengthen(f.t.Context(), table, slices.Delete(slices.Clone(f.regions), h.region, h.region+1), ""))
 }
 
