@@ -13,7 +13,7 @@ import (
 // Export is a consistent read of machine.Partition.Export. It requires cluster version 7.
 func (d *Dispatcher) Export(ctx context.Context, t Target, req machine.ExportRequest) (machine.Export, error) {
 	c := &call{target: t, method: transport.Export, body: req.After.Append(codec.AppendBytes([]byte{flagConsistent}, req.Consumer))}
-	return read(ctx, d, c, true, func(m *machine.Partition) (machine.Export, error) { return m.Export(req) }, decodeExport)
+	return read(ctx, d, c, true, d.exportFrom(req), decodeExport)
 }
 
 func (d *Dispatcher) serveExport(from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
@@ -23,7 +23,20 @@ func (d *Dispatcher) serveExport(from cluster.NodeID, id cluster.GroupID, body [
 		reply(nil, err)
 		return
 	}
-	serveMuch(d, from, id, flags, reply, func(m *machine.Partition) (machine.Export, error) { return m.Export(req) }, appendExport)
+	serveMuch(d, from, id, flags, reply, d.exportFrom(req), appendExport)
+}
+
+// exportFrom reads a batch from a local peer. A move deletes its source, so the scan needs a complete one.
+func (d *Dispatcher) exportFrom(req machine.ExportRequest) func(*machine.Partition) (machine.Export, error) {
+	return func(m *machine.Partition) (machine.Export, error) {
+		out, err := m.Export(req)
+		if err == nil && out.Batch != nil && !req.After.Scanned && d.admitBackup != nil {
+			if err := d.admitBackup(m); err != nil {
+				return machine.Export{}, err
+			}
+		}
+		return out, err
+	}
 }
 
 func appendExport(dst []byte, e machine.Export) []byte {

@@ -63,8 +63,8 @@ func (d *Dispatcher) pageReader(req machine.PageRequest, consistent bool) func(*
 	}
 }
 
-// GuardBackups has admit decide whether a local peer may answer a request for a Verified page. It must
-// be called before the node serves or calls.
+// GuardBackups has admit decide whether a local peer may answer a request for a Verified page or an
+// Export. It must be called before the node serves or calls.
 func (d *Dispatcher) GuardBackups(admit func(*machine.Partition) error) { d.admitBackup = admit }
 
 // HasPeer reports whether this node has a peer that answers a group's eventually consistent reads.

@@ -24,7 +24,7 @@ const (
 	UnknownMethod Code = "UNKNOWN_METHOD"
 	// SplitPeersMoving says that a split can be repeated once its partition has moved.
 	SplitPeersMoving Code = "SPLIT_PEERS_MOVING"
-	// CountPending says that a peer serves a backup once it has counted its items.
+	// CountPending says that a peer serves a backup, backfill or move once it has counted its items.
 	CountPending Code = "COUNT_PENDING"
 	// CountMismatch says that a peer's items do not match their counts, and that its repair is blocked.
 	CountMismatch Code = "COUNT_MISMATCH"

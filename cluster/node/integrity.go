@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/internal/status"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
 type (
@@ -65,7 +66,13 @@ func (n *Node) VerifyKeeping(ctx context.Context, tableIDs []string, keep cluste
 	return n.checker.Verify(ctx, tableIDs, keep, progress)
 }
 
-// PaceBackups sets the pace at which peers count their items before they serve a backup. Each count calls
+// AdmitBackfill returns nil if a local peer's items match their counts, so that a backfill may read
+// them. It does not wait for a large peer to be counted: the error then matches errcode.CountPending.
+func (n *Node) AdmitBackfill(m *machine.Partition) error {
+	return n.checker.AdmitCopy(m, 10*time.Millisecond)
+}
+
+// PaceBackups sets the pace at which peers count their items before a backup or backfill. Each count calls
 // start once, and then pause between short pieces of work. The default is a tenth of a processor.
 func (n *Node) PaceBackups(start func(context.Context) (pause func() error)) {
 	n.checker.PaceBackups(start)
@@ -98,6 +105,6 @@ func (n *Node) wireIntegrity() {
 		Go:           n.task,
 		Logger:       n.logger,
 	})
-	n.dispatcher.GuardBackups(n.checker.AdmitBackup)
+	n.dispatcher.GuardBackups(func(m *machine.Partition) error { return n.checker.AdmitCopy(m, time.Second) })
 	n.transport.Handle(transport.Integrity, n.checker.Serve)
 }

@@ -12,15 +12,16 @@ import (
 
 func (n *Node) newMaintenance() *maintenance.Scheduler {
 	s := maintenance.New(maintenance.Options{
-		Catalog:      n.catalog,
-		Group:        func(id cluster.GroupID) (maintenance.Group, bool) { return n.Peer(id) },
-		Execute:      n.dispatcher.ExecuteAll,
-		ResolveLocks: n.router.Recover,
-		Expired:      n.config.Expired,
-		Now:          n.clock.Now,
-		Passed:       n.time.passed,
-		Level:        n.Level,
-		Logger:       n.logger,
+		Catalog:       n.catalog,
+		Group:         func(id cluster.GroupID) (maintenance.Group, bool) { return n.Peer(id) },
+		Execute:       n.dispatcher.ExecuteAll,
+		ResolveLocks:  n.router.Recover,
+		AdmitBackfill: n.AdmitBackfill,
+		Expired:       n.config.Expired,
+		Now:           n.clock.Now,
+		Passed:        n.time.passed,
+		Level:         n.Level,
+		Logger:        n.logger,
 	})
 	n.host.OnLeader(func(id cluster.GroupID, leads bool, _ uint64) {
 		if leads {

@@ -135,7 +135,7 @@ func (r *Node) Lead(id cluster.GroupID) (sender.Partition, uint64, bool) {
 		return nil, 0, false
 	}
 	term, ok := g.Leading()
-	return partition{g}, term, ok
+	return partition{g, r.node}, term, ok
 }
 
 // everywhereTimeout bounds the question to a group's peers.
@@ -199,7 +199,14 @@ func (r *Node) serveProgress(_ cluster.NodeID, _ cluster.GroupID, body []byte, r
 }
 
 // partition is a group as a sender needs it.
-type partition struct{ g *group.Group }
+type partition struct {
+	g    *group.Group
+	node *node.Node
+}
+
+var _ sender.CheckedPartition = partition{}
+
+func (p partition) AdmitScan() error { return p.node.AdmitBackfill(p.g.Machine()) }
 
 func (p partition) ID() uint64 { return uint64(p.g.ID()) }
 

@@ -64,6 +64,10 @@ func (s *Sender) fill(now time.Time) (room <-chan struct{}, again bool, err erro
 		if !s.reserve(c) {
 			continue
 		}
+		if c == s.scan && !s.admitScan(now) {
+			c.release()
+			continue
+		}
 		if err := s.sendNext(c, now); err != nil {
 			return nil, false, err
 		}
@@ -74,7 +78,22 @@ func (s *Sender) fill(now time.Time) (room <-chan struct{}, again bool, err erro
 }
 
 func (s *Sender) hasWork(c *cursor, now time.Time) bool {
+	if c == s.scan && now.Before(s.scanRetryAt) {
+		return false
+	}
 	return c.window.due(now) != nil || s.hasMore(c) && !c.window.full(s.windows != nil)
+}
+
+// admitScan reports whether the scan may go on. A peer that lacks items would leave the other replica
+// ACTIVE without them. New changes are sent meanwhile.
+func (s *Sender) admitScan(now time.Time) bool {
+	s.scanRefusal = ""
+	if p, ok := s.options.Partition.(CheckedPartition); ok {
+		if err := p.AdmitScan(); err != nil {
+			s.scanRefusal, s.scanRetryAt = err.Error(), now.Add(retryEvery)
+		}
+	}
+	return s.scanRefusal == ""
 }
 
 // liveReservation is the room that a batch of live changes asks for. Most are far below the maximum.

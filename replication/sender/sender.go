@@ -60,6 +60,12 @@ type Partition interface {
 	Propose(ctx context.Context, cmd *command.Command) (command.Result, error)
 }
 
+// CheckedPartition is a Partition that can tell whether it has all its items.
+type CheckedPartition interface {
+	// AdmitScan returns why a scan must wait, or nil.
+	AdmitScan() error
+}
+
 // Link carries shipments to the other region.
 type Link interface {
 	Room(source uint64) (bool, <-chan struct{})
@@ -157,6 +163,9 @@ type Sender struct {
 	changes, recent, scan *cursor
 	otherSamples          string
 	pending               pendingMark
+	// scanRefusal is why the scan waits until scanRetryAt, or empty.
+	scanRefusal string
+	scanRetryAt time.Time
 	// staleSince is since when the region lacks changes that a scan has replaced; zero if it does not.
 	staleSince time.Time
 	// flushAt is when acked must be stored; zero while it is.
@@ -354,6 +363,9 @@ func (s *Sender) nextTime(filled time.Time) time.Time {
 		if c != nil {
 			at = earlier(at, c.window.nextRetry(filled))
 		}
+	}
+	if s.scanRetryAt.After(filled) {
+		at = earlier(at, s.scanRetryAt)
 	}
 	if s.acked.phase == Feed {
 		at = earlier(at, s.checkAt)

@@ -66,6 +66,7 @@ type status struct {
 	recentAcked uint64
 	pending     pendingMark
 	staleSince  time.Time
+	scanRefusal string
 }
 
 func (s *Sender) publish() {
@@ -90,6 +91,7 @@ func (s *Sender) publish() {
 	s.mu.status.asking, s.mu.status.reached = !s.checkAt.IsZero(), s.reached
 	s.mu.status.remoteWrote = s.remoteWrote
 	s.mu.status.inherited = s.inherited
+	s.mu.status.scanRefusal = s.scanRefusal
 }
 
 // fail notes an error, note a reason in words; "" that all is well.
@@ -117,6 +119,9 @@ func (s *Sender) Status() Status {
 		InFlight:   st.inFlight,
 		Trouble:    st.trouble,
 		Set:        s.set,
+	}
+	if out.Trouble == "" && out.Phase != Feed {
+		out.Trouble = st.scanRefusal
 	}
 	if err := s.linkErr(); err != nil {
 		out.Trouble = err.Error()

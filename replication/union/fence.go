@@ -59,6 +59,10 @@ func (f fences) checkEmpty(ctx context.Context, t *catalog.Table) error {
 // requireEmpty refuses a table that has items, or stream records that a trigger still needs.
 func (f fences) requireEmpty(ctx context.Context, t *catalog.Table) error {
 	page, err := f.home.Router().Page(ctx, t, machine.PageRequest{Limit: 1}, true)
+	if err == nil && page.Scanned == 0 {
+		// The conversion drops the partitions, so a peer that has lost its items must not answer.
+		page, err = f.home.Router().Page(ctx, t, machine.PageRequest{Limit: 1, Verified: true}, true)
+	}
 	if err == nil && page.Scanned > 0 {
 		err = storage.Validationf("Table %s has items, and only an empty one can be given MultiRegionConsistency STRONG.", t.Name)
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/storage/engine"
@@ -26,14 +27,8 @@ func TestDivergentPeerOfAStrongTableIsRebuilt(t *testing.T) {
 			t.Fatalf("verification of healthy nodes: %+v", v)
 		}
 
-		embedded := c.nodes.All()[0].Node
-		id, dir := embedded.ID(), filepath.Join(c.dirOf(embedded.Region()), "state")
-		at, err := c.Clusters().LocateByName(t.Context(), "orders")
-		f.must(err)
-		f.must(embedded.Host().Checkpoint(t.Context()))
-		f.stop(c)
-		f.must(loseAnItem(dir, uint64(at.Table.Partitions[0].Group)))
-		f.boot(c)
+		id := c.nodes.All()[0].Node.ID()
+		c.restartWithoutAnItem("orders")
 		f.serve("orders", 0, a, b, c)
 
 		if v := verify(); len(v.Findings) != 1 || v.Findings[0].Kind != node.DivergentPeer || v.Findings[0].Node != id {
@@ -45,6 +40,31 @@ func TestDivergentPeerOfAStrongTableIsRebuilt(t *testing.T) {
 		}
 		c.expectFilled("orders")
 	})
+}
+
+// A move deletes the strong table, and with it the complete copies.
+func TestMoveDoesNotCopyAnIncompletePeer(t *testing.T) {
+	f := new(fleet)
+	f.run(t, func(t *testing.T, a, b, c *fleetHost) {
+		a.begin("orders")
+		f.serve("orders", 0, a, b, c)
+		a.fill("orders")
+		time.Sleep(time.Second) // for all peers to apply the writes
+		a.restartWithoutAnItem("orders")
+		f.serve("orders", 0, a, b, c)
+		a.moveTable("orders")
+		a.expectFilled("orders")
+	})
+}
+
+func (h *fleetHost) restartWithoutAnItem(table string) {
+	f, embedded := h.f, h.nodes.All()[0].Node
+	at, err := h.Clusters().LocateByName(f.t.Context(), table)
+	f.must(err)
+	f.must(embedded.Host().Checkpoint(f.t.Context()))
+	f.stop(h)
+	f.must(loseAnItem(filepath.Join(h.dirOf(embedded.Region()), "state"), uint64(at.Table.Partitions[0].Group)))
+	f.boot(h)
 }
 
 // loseAnItem deletes the first item of a group from a stopped node's store.

@@ -23,11 +23,13 @@ import (
 const (
 	// watchEvery is how often the mismatches that snapshots and splits have found are collected.
 	watchEvery = 5 * time.Second
-	// clearanceIdle is how long a peer's check stays valid for backups after its last page.
+	// clearanceIdle is how long a peer's check stays valid for copies after its last page.
 	clearanceIdle = 10 * time.Minute
+	// fewRecords are counted for every page, so that a new table does not wait behind large ones.
+	fewRecords = 16
 )
 
-// clearance lets a peer serve the pages of backups.
+// clearance lets a peer serve the pages of copies.
 type clearance struct {
 	keyspace layout.Keyspace
 	used     time.Time
@@ -139,18 +141,27 @@ func (c *Checker) watchCounts(ctx context.Context) {
 	}
 }
 
-// AdmitBackup returns nil if a local peer may serve a page of a backup. Pages come from many views and
-// from any peer, so they cannot be summed. Instead, each peer checks one whole view before its first.
+// AdmitCopy returns nil if a local peer may serve a page of a backup, backfill or move. Pages come from
+// many views and from any peer, so they cannot be summed. Instead, each peer checks one whole view before
+// its first.
 //
-// It waits a moment for that check. Its errors are of a kind that the dispatcher does not take for an outage.
-func (c *Checker) AdmitBackup(m *machine.Partition) error {
-	id := cluster.GroupID(m.Meta().Group)
+// If that takes longer than wait, the error matches errcode.CountPending. All errors are of a kind that
+// the dispatcher does not take for an outage.
+func (c *Checker) AdmitCopy(m *machine.Partition, wait time.Duration) error {
+	meta := m.Meta()
+	id := cluster.GroupID(meta.Group)
 	refuse := func(why any) error {
-		return storage.Errorf(storage.ResourceInUse, "partition %s on node %s cannot be backed up: %v", id, c.opts.ID, why)
+		return storage.Errorf(storage.ResourceInUse, "partition %s on node %s cannot be copied: %v", id, c.opts.ID, why)
 	}
-	if m.CheckCopyable() == nil && !c.renewClearance(id, m) {
+	switch g, running := c.opts.Peer(id); {
+	case m.CheckCopyable() != nil || c.renewClearance(id, m):
+	case running && g.Machine() == m && meta.Items+meta.Tombstones <= fewRecords:
+		if err := c.countItems(g, func() error { return nil }); err != nil {
+			return refuse(err)
+		}
+	default:
 		r := c.counts.find(id, request{Scheduled: true})
-		if duty.Wait(context.Background(), pollFor, r.done); closed(r.done) && r.outcome.Incomplete != "" {
+		if duty.Wait(context.Background(), wait, r.done); closed(r.done) && r.outcome.Incomplete != "" {
 			return refuse(r.outcome.Incomplete)
 		}
 		if !c.renewClearance(id, m) {
@@ -179,12 +190,12 @@ func (c *Checker) renewClearance(id cluster.GroupID, m *machine.Partition) bool 
 	return true
 }
 
-// PaceBackups has each count for a backup call the pause that start returns.
+// PaceBackups has each count for a copy call the pause that start returns.
 func (c *Checker) PaceBackups(start func(context.Context) (pause func() error)) {
 	c.paceBackups.Store(&start)
 }
 
-// runCount checks a peer for a backup. Unlike the other checks, it also runs on a nearly full disk.
+// runCount checks a peer for a copy. Unlike the other checks, it also runs on a nearly full disk.
 func (c *Checker) runCount(ctx context.Context, r *run) outcome {
 	g, ok := c.opts.Peer(r.group)
 	if !ok {

@@ -19,7 +19,7 @@ const (
 	remedyInherited = "The counts come from a split and may be wrong themselves, so a copy that matches them need not be the right one. " + remedyChoose
 	remedyIndex     = "Run roundtable index verify TABLE to repair the index, then run roundtable verify."
 	remedyNoMatch   = "No peer matches its counts: the items, the counts or both are wrong. " +
-		"The partition keeps serving, but cannot be backed up, split or given a new peer. " + remedyChoose
+		"The partition keeps serving, but cannot be backed up, split, or given a new peer, replica or index. " + remedyChoose
 )
 
 // variant is a state that one or more voters hold.

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/index"
 	"github.com/roundtabledb/roundtable/storage/machine"
@@ -55,6 +56,14 @@ func (w *worker) backfillItems(ctx context.Context) (bool, error) {
 		building := slices.ContainsFunc(has.Indexes, func(d index.Definition) bool { return d.Building })
 		if !w.group.TakesGrowth() && (building || has.Expiry == "") {
 			return false, nil
+		}
+		if w.opts.AdmitBackfill != nil && (building || has.Expiry != "") {
+			// An item that the leader lacks would get no entries on any peer.
+			if err := w.opts.AdmitBackfill(w.group.Machine()); errors.Is(err, errcode.CountPending) {
+				return true, nil
+			} else if err != nil {
+				return false, err
+			}
 		}
 		n, err := w.advance(ctx, &b.items, w.tend())
 		w.backfilled.Add(int64(n))

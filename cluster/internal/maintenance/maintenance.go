@@ -47,7 +47,7 @@ type Catalog interface {
 	Changed() <-chan struct{}
 }
 
-// Options connects a Scheduler to its node. All fields but Expired are required.
+// Options connects a Scheduler to its node. All fields but AdmitBackfill and Expired are required.
 type Options struct {
 	Catalog Catalog
 	// Group returns the node's peer of a partition, if it has one.
@@ -56,6 +56,8 @@ type Options struct {
 	Execute func(context.Context, []dispatch.Write) []dispatch.Outcome
 	// ResolveLocks finishes transactions that their coordinators have abandoned.
 	ResolveLocks func(context.Context, *catalog.Table, []machine.Lock, []machine.Unfinished) error
+	// AdmitBackfill returns an error while a peer is not known to have all its items.
+	AdmitBackfill func(*machine.Partition) error
 	// Expired is told how many items of a table TTL has deleted.
 	Expired func(table string, items int)
 	// Passed returns the time up to which a table's items may expire, or why none may.

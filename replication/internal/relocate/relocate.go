@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -232,6 +233,9 @@ func (c *copier) step(ctx context.Context) (caughtUp bool, err error) {
 	reading, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	out, err := c.Source.Export(reading, machine.ExportRequest{Consumer: c.attempt.consumer(), After: c.cursor})
+	if errors.Is(err, errcode.CountPending) {
+		return false, ctx.Err() // the source has already waited for a moment
+	}
 	if err != nil {
 		return false, err
 	}
