@@ -142,6 +142,8 @@ type RemoteStatus struct {
 	// oldest of them.
 	Pending uint64        `json:"pending"`
 	Lag     time.Duration `json:"lagNanos"`
+	// Uncounted lists the tables with a partition that has no leader, and so is missing in Pending and Lag.
+	Uncounted []string `json:"uncounted,omitempty"`
 	// FoundedAnew is when this region met it after it had lost its disks, and Filling
 	// how many of its replicas are not complete.
 	FoundedAnew time.Time `json:"foundedAnew,omitzero"`
@@ -269,6 +271,7 @@ func (p *Process) Status(ctx context.Context) Status {
 	s.Replication = p.remotes(reports)
 	for i := range s.Replication {
 		s.Replication[i].describe(state)
+		s.Replication[i].addUncounted(state, s.Tables)
 		s.Replication[i].LinkProblem = p.replicator.Tables().LinkProblem(s.Replication[i].Region)
 	}
 	for id, r := range reports {
@@ -377,6 +380,15 @@ func (r *RemoteStatus) describe(s *catalog.State) {
 		}
 	}
 	slices.Sort(r.Paused)
+}
+
+func (r *RemoteStatus) addUncounted(s *catalog.State, tables []TableStatus) {
+	leaderless := func(p PartitionStatus) bool { return p.Leader == "" }
+	for _, t := range tables {
+		if g := s.Tables[t.Name].Global; g != nil && g.Members[r.Region].Present && slices.ContainsFunc(t.Partitions, leaderless) {
+			r.Uncounted = append(r.Uncounted, t.Name)
+		}
+	}
 }
 
 // reportsOf decodes the reports of the nodes that have answered.

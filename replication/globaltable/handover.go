@@ -73,6 +73,8 @@ func (m *Manager) handoverTo(ctx context.Context, t *catalog.Table, region strin
 		fenced, verified = fenced && p.Fenced, verified && !p.Asking
 	}
 	switch {
+	case h.partial:
+		h.detail = "waiting for partitions that do not answer, whose changes are not counted"
 	case !fenced:
 		h.detail = "waiting for all partitions to stop writes and finish their transactions"
 	case h.unsent > 0 && h.blocked:
