@@ -52,7 +52,8 @@ func (tm *Manager) drop(ctx context.Context, table *catalog.Table) error {
 	if tm.held(table) {
 		return nil
 	}
-	if err := tm.resolveTransactions(ctx, table); err != nil {
+	lost, err := tm.resolveTransactions(ctx, table)
+	if err != nil {
 		since, known := tm.dropping[table.ID]
 		if !known {
 			since = time.Now()
@@ -63,9 +64,13 @@ func (tm *Manager) drop(ctx context.Context, table *catalog.Table) error {
 		}
 		tm.opts.Logger.Warn("deleting table with unresolved transactions; a transaction that included other tables may be partly applied", "table", table.Name, "error", err)
 	}
-	err := tm.opts.Catalog.Update(ctx, func(t *catalog.Txn) error {
+	err = tm.opts.Catalog.Update(ctx, func(t *catalog.Txn) error {
 		current, ok := t.Table(table.Name)
 		if !ok || current.ID != table.ID || current.Status != catalog.Deleting || tm.held(current) {
+			return nil
+		}
+		if lost > 0 && lost == len(current.AllPartitions()) && !current.Held() {
+			t.DeleteTable(current.Name) // none of its stream can be read
 			return nil
 		}
 		return tm.retire(t, current)
@@ -78,42 +83,42 @@ func (tm *Manager) drop(ctx context.Context, table *catalog.Table) error {
 }
 
 // resolveTransactions stops new commits at a table's partitions, and waits until their leaders have
-// resolved the committed transactions in other tables.
-func (tm *Manager) resolveTransactions(ctx context.Context, table *catalog.Table) error {
+// resolved the committed transactions in other tables. It returns how many partitions have no intact copy.
+func (tm *Manager) resolveTransactions(ctx context.Context, table *catalog.Table) (int, error) {
 	if tm.opts.Catalog.State().Region.Level < command.ThirdLevel {
-		return nil // there are no such transactions yet
+		return 0, nil // there are no such transactions yet
 	}
 	if table.Splitting() {
 		// The probe of the parent would reach only one of its children.
-		return storage.Errorf(storage.Unavailable, "a partition of table %s is still splitting", table.Name)
+		return 0, storage.Errorf(storage.Unavailable, "a partition of table %s is still splitting", table.Name)
 	}
 	steps := make([]router.TableCommand, len(table.Partitions))
 	for i, p := range table.Partitions {
 		steps[i] = router.TableCommand{Table: table, Command: &command.Command{Kind: command.Resolve, Key: probeKey(p), Txn: new(command.Txn)}}
 	}
 	for {
-		waits, lost := false, false
+		waits, lost := false, 0
 		for _, out := range tm.opts.Router.ExecuteAll(ctx, steps) {
 			if errors.Is(out.Err, host.ErrQuarantined) {
-				lost = true // waiting would not bring its commit records back
+				lost++ // waiting would not bring its commit records back
 				continue
 			}
 			if out.Err != nil {
-				return out.Err
+				return 0, out.Err
 			}
 			if out.Result.Err != nil {
-				return out.Result.Err
+				return 0, out.Result.Err
 			}
 			waits = waits || !out.Result.Applied
 		}
 		if !waits {
-			if lost {
+			if lost > 0 {
 				tm.opts.Logger.Warn("deleting a damaged table; a transaction that included other tables may be partly applied", "table", table.Name)
 			}
-			return nil
+			return lost, nil
 		}
 		if !duty.Sleep(ctx, dropEvery) {
-			return context.Cause(ctx)
+			return 0, context.Cause(ctx)
 		}
 	}
 }
