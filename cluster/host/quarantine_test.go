@@ -231,6 +231,21 @@ func TestUnreadableFileOnAllNodesHeals(t *testing.T) {
 	}
 }
 
+func TestUnreadableFileHealsBesideALastingOne(t *testing.T) {
+	withRepairs(t, 1, func(r *region) {
+		n := r.nodes[0]
+		r.leader(spared).mustPut(spared, "large", "large-item"+strings.Repeat("x", 20_000))
+		clustertest.Must(r.t, n.engine.Checkpoint())
+		n.repair.unreadable.Store(true)
+		clustertest.FlipBitIn(r.t, filepath.Join(n.dir, "*.values"), "large-item")
+		restore := n.damage(4)
+		_ = n.scrub()
+		r.eventually("both peers are suspect", func() bool { return n.host.Unreadable(hurt) && n.host.Unreadable(spared) })
+		restore()
+		r.eventually("only one is", func() bool { return !n.host.Unreadable(hurt) && n.host.Unreadable(spared) })
+	})
+}
+
 func TestUnreadableFileIsDiscardedIfNothingIsLost(t *testing.T) {
 	for nodes, outcome := range map[int]string{1: "were deleted", 3: "were rebuilt"} {
 		t.Run(outcome, func(t *testing.T) {

@@ -168,6 +168,9 @@ func (e *Engine) LocateDamage(ctx context.Context) (found []Damage, err error) {
 	return nil, failures
 }
 
+// DamagePending reports whether a file has failed a read, and has been neither found intact nor discarded since.
+func (e *Engine) DamagePending(path string) bool { return e.damaged.errorOf(path) != nil }
+
 // DiscardDamage makes a checkpoint, and replaces a damaged file with its readable part. From then on,
 // the keys in d.Ranges may be missing, stale or undeleted without any error, unless they were written after
 // the damage was located. So the caller must first record durably that it no longer trusts them. Views

@@ -36,8 +36,8 @@ const (
 	remedyUnreadable = "No other node confirms a healthy copy, so this node keeps the file and retries. Check the disk, and start any stopped nodes. " +
 		"If the file stays unreadable, delete the affected tables and restore them from a backup."
 	remedyFailing  = "The node keeps retrying. Check its disk and free space. The last error was: %v"
-	remedyLastCopy = "This region has no other copy. For a global table, run roundtable replication force-delete here, which loses its unreplicated writes, " +
-		"and add the replica again. Delete any other affected tables, and restore them from a backup. " +
+	remedyLastCopy = "This region has no other copy. For a global table, call DeleteTable here, then run roundtable replication force-delete, " +
+		"which loses its unreplicated writes, and add the replica again. Delete any other affected tables, and restore them from a backup. " +
 		"To use what is left of them or of the system table, stop the node and run roundtable recover: items may then be missing or outdated."
 	remedyNoSnapshot = "No snapshot of partition %v arrives. Start any stopped nodes, and check this node's free space. " +
 		"If all its peers are damaged, delete the table and restore it from a backup."

@@ -46,6 +46,7 @@ const (
 // Engine is the part of engine.Engine that this package uses.
 type Engine interface {
 	LocateDamage(context.Context) ([]engine.Damage, error)
+	DamagePending(path string) bool
 	DiscardDamage(context.Context, engine.Damage) error
 	Verify(ctx context.Context, progress func(bytes int64)) error
 }
@@ -180,8 +181,8 @@ func (r *Repairer) attempt(ctx context.Context) error {
 		return nil
 	}
 	for _, x := range r.repairs {
-		// Only an empty result says that every file was examined.
-		if len(found) == 0 && x.Pending && (x.tracked() || rechecked) {
+		// Unless the result is empty, a file that it lacks may not have been examined.
+		if x.Pending && (x.tracked() || rechecked) && (len(found) == 0 || !r.opts.Engine.DamagePending(x.File)) {
 			x.Pending, x.obstacle, x.progressed = false, "", time.Now()
 			x.note(outcomeReadable)
 			r.dropUnmarked(x)
