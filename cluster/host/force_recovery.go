@@ -35,7 +35,8 @@ type Survivor struct {
 	// Nothing is set if the peer never received its initial state. Behind is set if it is a
 	// non-voter that was still catching up.
 	Nothing, Behind bool
-	// Damaged is set if the peer is quarantined: items may be missing, outdated or undeleted.
+	// Damaged is set if the peer is quarantined or, except in the catalog, outvoted:
+	// items may be missing, outdated or undeleted.
 	Damaged bool
 	// State is the peer's state at its last checkpoint. It is valid only until Survive returns.
 	State *machine.Partition
@@ -153,7 +154,8 @@ func (s *Survivor) read() error {
 	if s.Nothing {
 		return nil
 	}
-	s.Damaged = isQuarantined(s.peer.log)
+	// A damaged catalog prevents a recovery, and one that merely differs is better than none.
+	s.Damaged = isQuarantined(s.peer.log) || isOutvoted(s.peer.log) && s.Group != cluster.CatalogGroup
 	s.Parent = cluster.GroupID(meta.Parent)
 	s.Term, s.Written = meta.AppliedTerm, time.UnixMilli(meta.MaxTime.Millis())
 	members := raft.DecodeConfiguration(meta.Config)

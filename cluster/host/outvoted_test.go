@@ -41,6 +41,9 @@ func TestOutvotedPeerKeepsAcknowledgedEntries(t *testing.T) {
 		if err := outvoted.group(id).Campaign(); err == nil {
 			t.Error("the outvoted peer can campaign")
 		}
+		if all, err := outvoted.host.Survivors(); err != nil || !all[0].Damaged {
+			t.Errorf("a recovery would take the outvoted peer for intact: %v", err)
+		}
 		// From here on the peer gets no entries, so it can only have kept its own.
 		muted.Store(leader)
 		snapshot, err := leader.group(id).Machine().Snapshot()

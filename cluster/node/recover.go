@@ -54,12 +54,7 @@ func Recover(ctx context.Context, c Config, agree func(*Remains) error) (*Remain
 			return storage.Damaged(c.Dir, errors.New("its copy of the catalog has not been rebuilt"))
 		}
 		assessor = n.newAssessor(clusterName, dial)
-		refusal = assessor.Confirm(n.ctx, survivors, func(r *Remains) error {
-			if err := recovery.CheckReplicas(r); err != nil {
-				return err
-			}
-			return agree(r)
-		})
+		refusal = assessor.Confirm(n.ctx, survivors, agree)
 		return refusal
 	}
 	n, err := New(c)

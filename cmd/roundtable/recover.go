@@ -82,7 +82,7 @@ region is reachable. If this region has lost its quorum too, recover it first.`,
 	cmd.Flags().BoolVar(&yes, "yes", false, "skip the confirmation prompt")
 	tls.peerFlags(cmd.Flags())
 	cmd.Flags().StringSliceVar(&strong.lost, "lost-regions", nil, "two permanently lost regions; strong tables shared with them become regional")
-	cmd.Flags().BoolVar(&strong.acceptMissing, "accept-missing", false, "with --lost-regions: continue even if partitions have no copy in this region")
+	cmd.Flags().BoolVar(&strong.acceptMissing, "accept-missing", false, "with --lost-regions: continue even if partitions have no intact copy in this region")
 	operationsFlags(cmd, &strong.endpoint)
 	cmd.Flag("endpoint").Usage = "with --lost-regions: " + endpointUsage
 	jsonFlag(cmd)
@@ -192,6 +192,8 @@ func showRemains(out io.Writer, r *node.Remains) error {
 	for _, p := range r.Partitions {
 		note, written := "-", "-"
 		switch {
+		case p.Missing && p.Damaged:
+			note = "damaged: discarded with its unreplicated writes, and backfilled from another region"
 		case p.Missing:
 			note = "no copy on this disk: the partition will be empty"
 		case p.Damaged:

@@ -107,6 +107,8 @@ func showCopies(out io.Writer, r *union.RecoveryReport) error {
 			switch {
 			case t.Name == "":
 				note = "MISSING definition: dropped, unless the catalog's log tail has it"
+			case c.Damaged:
+				note = "DAMAGED: items may be missing or outdated, and deleted ones may return"
 			case t.NameTaken:
 				note = "appears once this region's other table of that name is deleted"
 			case c.Behind:
@@ -117,6 +119,9 @@ func showCopies(out io.Writer, r *union.RecoveryReport) error {
 			}
 			fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%s\t%s\n", name, c.Group, c.Peer.Node, c.Items, c.Last, written, note)
 		}
+	}
+	if r.CatalogDamaged {
+		fmt.Fprintln(w, "The copy of the catalog is DAMAGED: table definitions may be missing or outdated.")
 	}
 	return w.Flush()
 }

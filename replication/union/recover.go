@@ -96,7 +96,7 @@ func (r *recovery) force(ctx context.Context, req RecoverRequest) (*RecoveryRepo
 }
 
 // ErrIncomplete refuses a recovery that would lose more than the operator has accepted.
-var ErrIncomplete error = storage.Validationf("some partitions or table definitions have no copy in this region, and nothing was changed: add --accept-missing to recover the rest")
+var ErrIncomplete error = storage.Validationf("some partitions or table definitions have no copy in this region or only a damaged one, and nothing was changed: add --accept-missing to recover the rest")
 
 // recoverable finds the newest cluster that this region shares with the lost ones.
 func (r *recovery) recoverable(ctx context.Context, lost []string) (*catalog.Union, error) {

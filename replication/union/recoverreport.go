@@ -24,6 +24,8 @@ type RecoveryReport struct {
 	// Lost says for each other region what the attempt to reach it showed.
 	Lost   map[string]string `json:"lost,omitempty"`
 	Tables []RecoveryTable   `json:"tables,omitempty"`
+	// CatalogDamaged means that the best copy of the cluster's catalog is quarantined.
+	CatalogDamaged bool `json:"catalogDamaged,omitempty"`
 	// Started means that the plan is committed. The cluster is available once Waiting is empty.
 	Started bool   `json:"started,omitempty"`
 	Waiting string `json:"waiting,omitempty"`
@@ -40,9 +42,11 @@ type RecoveryTable struct {
 	Copies []*node.Copy `json:"copies"`
 }
 
-// Incomplete reports whether a key range or a table definition has no copy.
+// Incomplete reports whether a key range or a table definition has no intact copy.
 func (r *RecoveryReport) Incomplete() bool {
-	return slices.ContainsFunc(r.Tables, func(t RecoveryTable) bool { return t.Name == "" || slices.Contains(t.Copies, nil) })
+	return r.CatalogDamaged || slices.ContainsFunc(r.Tables, func(t RecoveryTable) bool {
+		return t.Name == "" || slices.ContainsFunc(t.Copies, func(c *node.Copy) bool { return c == nil || c.Damaged })
+	})
 }
 
 // listTables maps the table ids of a cluster's catalog to names. The name is empty for a table
@@ -90,6 +94,7 @@ func dependents(home *catalog.State, name string) map[string]*catalog.Table {
 
 // addTables reports every table that either catalog lists, or that has a copy.
 func (r *RecoveryReport) addTables(home *catalog.State, listed map[string]string, plan *catalog.Recovery, copies map[cluster.GroupID]node.Copy) {
+	r.CatalogDamaged = copies[cluster.CatalogGroup].Damaged
 	names := map[string]string{}
 	for id, c := range copies {
 		if id != cluster.CatalogGroup {
