@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"syscall"
 	"text/tabwriter"
@@ -116,6 +117,9 @@ func recoverRegion(ctx context.Context, c node.Config, tls *tlsSettings, yes boo
 			return err
 		}
 		fmt.Fprintf(out, consequences, r.Region, strings.Join(nodeNames(r), ", "))
+		for _, name := range r.Catalog.TableNames() {
+			warnOfDamagedReplica(out, r, name)
+		}
 		if len(r.Unverified) > 0 {
 			fmt.Fprintf(out, unverified, r.Unverified)
 		}
@@ -173,6 +177,24 @@ Region %s will be rebuilt from this disk alone:
   - Global tables are CREATING until they are backfilled from the other regions.
   - Partitioned indexes are rebuilt from their tables, and cannot be queried at first.
 `
+
+// warnOfDamagedReplica says what the operator must check, because the disk's view of other regions may be stale.
+func warnOfDamagedReplica(out io.Writer, r *node.Remains, table string) {
+	g := r.Catalog.Tables[table].Global
+	if g == nil || !g.Shared(r.Region) {
+		return
+	}
+	has := func(discarded bool) bool {
+		return slices.ContainsFunc(r.Partitions, func(p node.PartitionRemains) bool { return p.Table == table && p.Damaged && p.Missing == discarded })
+	}
+	others := strings.Join(g.Others(r.Region), " or ")
+	if has(true) {
+		fmt.Fprintf(out, "  - The damaged partitions of %s are DELETED. Check that its replica in %s is\n    ACTIVE, and copy this data directory first.\n", table, others)
+	}
+	if has(false) {
+		fmt.Fprintf(out, "  - The damaged partitions of %s may bring deleted items back in %s too.\n", table, others)
+	}
+}
 
 func nodeNames(r *node.Remains) []string {
 	names := []string{}

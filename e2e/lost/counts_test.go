@@ -218,3 +218,16 @@ func TestTableThatHasLostItsItemsIsNotEmpty(t *testing.T) {
 		}
 	})
 }
+
+func TestRecoveryReportsAnIncompletePeer(t *testing.T) {
+	withSingles(t, nil, 30, func(s *singles) {
+		s.loseItem()
+		s.Stop("eu")
+		c := node.Config{Dir: s.eu.Dir(), Region: "eu", Dial: s.Net.Dialer("eu"), MemoryBudget: 32 << 20}
+		done, err := node.Recover(s.t.Context(), c, func(*node.Remains) error { return nil })
+		must(s.t, err)
+		if p := done.Partitions[0]; !p.Damaged || p.Missing {
+			s.t.Errorf("the recovery reports %+v", p)
+		}
+	})
+}

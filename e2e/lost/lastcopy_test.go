@@ -1,6 +1,8 @@
 package lost
 
 import (
+	"context"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -101,6 +103,11 @@ func TestRecoveryBackfillsADamagedReplica(t *testing.T) {
 		w.Stop("a")
 
 		c := node.Config{Dir: a.Dir(), Region: "us", Dial: w.Net.Dialer("a"), MemoryBudget: 32 << 20}
+		interrupted, interrupt := context.WithCancel(w.t.Context())
+		defer interrupt()
+		if _, err := node.Recover(interrupted, c, func(*node.Remains) error { interrupt(); return nil }); !errors.Is(err, context.Canceled) {
+			w.t.Fatalf("the interrupted recovery ends with %v", err)
+		}
 		done, err := node.Recover(w.t.Context(), c, func(*node.Remains) error { return nil })
 		must(w.t, err)
 		lost := slices.DeleteFunc(done.Partitions, func(p node.PartitionRemains) bool { return !p.Missing && !p.Damaged })

@@ -59,6 +59,8 @@ type Record struct {
 	RegionID string `json:"regionId,omitempty"`
 	// Recovering is the new region id while a recovery is in progress.
 	Recovering string `json:"recovering,omitempty"`
+	// Damaged lists the damaged peers of that recovery, whose own marks it removes.
+	Damaged map[cluster.GroupID]cluster.PeerID `json:"damaged,omitempty"`
 	// Recovered is the attempt number of the last plan that ApplyRecovery completed.
 	Recovered int `json:"recovered,omitempty"`
 	// Left copies the catalog's LeftStores, to refuse those disks before the catalog is read.

@@ -51,8 +51,8 @@ type PartitionRemains struct {
 	Written time.Time
 	// Missing means that the disk has no copy, Behind that other peers had newer data.
 	Missing, Behind bool
-	// Damaged means that the copy has lost keys to a damaged file, or was outvoted. If Missing is set
-	// too, it is discarded, and another region backfills the partition.
+	// Damaged means that the copy has lost keys to a damaged file, was outvoted, or does not match
+	// its counts. If Missing is set too, it is discarded, and another region backfills the partition.
 	Damaged bool
 }
 
@@ -74,8 +74,8 @@ type Assessor struct {
 	opts               AssessorOptions
 	survivors          map[cluster.GroupID]host.Survivor
 	others, unverified []cluster.NodeID
-	// discarded lists the damaged partitions of global tables.
-	discarded []cluster.GroupID
+	// damaged includes the peers that an interrupted run has discarded or returned to service.
+	damaged map[cluster.GroupID]cluster.PeerID
 }
 
 // NewAssessor returns an Assessor.
@@ -113,7 +113,12 @@ func (as *Assessor) Confirm(ctx context.Context, survivors []host.Survivor, agre
 	if err := as.checkQuorumLost(ctx, addresses); err != nil {
 		return err
 	}
-	if err := as.discardDamagedReplicas(s, survivors); err != nil {
+	if as.damaged, err = findDamaged(ctx, survivors); err != nil {
+		return err
+	}
+	maps.Copy(as.damaged, f.Damaged)
+	canStart := f.Recovering == "" && (len(as.others) == 0 || len(f.Catalog) == 1)
+	if err := as.discardDamagedReplicas(s, survivors, canStart); err != nil {
 		return err
 	}
 	if err := agree(as.Report(s, func(id cluster.GroupID) int64 { return as.survivors[id].State.Meta().Items })); err != nil {
@@ -121,31 +126,7 @@ func (as *Assessor) Confirm(ctx context.Context, survivors []host.Survivor, agre
 	}
 	return as.opts.Identity.Update(func(f *datadir.Record) {
 		f.Recovering, f.Cluster = cmp.Or(f.Recovering, uuid.NewString()), as.opts.Cluster
-	})
-}
-
-// discardDamagedReplicas gives up the damaged partitions that another region can backfill. Deleted items
-// may have reappeared in them, and replication would spread those.
-func (as *Assessor) discardDamagedReplicas(s *catalog.State, survivors []host.Survivor) error {
-	for i, left := range survivors {
-		t, ok := s.TableByID(left.Table)
-		if !left.Damaged || !ok || !completeElsewhere(t, as.opts.Region) {
-			continue
-		}
-		// A partition with one peer has lost no quorum, so its node can replace the replica online.
-		if p := s.Groups[left.Group]; len(as.others) == 0 || p != nil && len(p.Peers) == 1 {
-			return storage.Validationf("this disk's replica of the global table %[1]s is damaged, and could bring deleted items back in other regions: "+
-				"start this node, call DeleteTable here, run roundtable replication force-delete %[1]s %[2]s, and add the replica again", t.Name, as.opts.Region)
-		}
-		survivors[i].Discard, as.discarded = true, append(as.discarded, left.Group)
-		delete(as.survivors, left.Group)
-	}
-	return nil
-}
-
-func completeElsewhere(t *catalog.Table, self string) bool {
-	return t.Global != nil && t.Global.Shared(self) && slices.ContainsFunc(t.Global.Others(self), func(region string) bool {
-		return t.Global.Members[region].Status != catalog.ReplicaCreating
+		f.Damaged = as.damaged
 	})
 }
 
@@ -231,7 +212,8 @@ func (as *Assessor) Report(s *catalog.State, items func(cluster.GroupID) int64) 
 		}
 		for _, id := range slices.Compact(holders) {
 			left, ok := as.survivors[id]
-			part := PartitionRemains{Table: table.Name, Group: id, Missing: !ok, Damaged: left.Damaged || slices.Contains(as.discarded, id)}
+			_, damaged := as.damaged[id]
+			part := PartitionRemains{Table: table.Name, Group: id, Missing: !ok, Damaged: damaged}
 			if ok {
 				part.Items, part.Last, part.Written, part.Behind = items(id), left.Last, left.Written, left.Behind
 			}

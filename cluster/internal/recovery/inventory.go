@@ -35,7 +35,7 @@ type Copy struct {
 	Written time.Time `json:"written"`
 	// Behind means that the peer is not a voter.
 	Behind bool `json:"behind,omitempty"`
-	// Damaged means that the peer has lost keys to a damaged file.
+	// Damaged means that the peer has lost keys to a damaged file, was outvoted, or has failed a check of its counts.
 	Damaged bool `json:"damaged,omitempty"`
 	// Parent is the group whose split created this one. Split is set if this one has retired.
 	Parent cluster.GroupID `json:"parent,omitempty"`
@@ -52,8 +52,9 @@ func TakeInventory(f datadir.Record, peers []host.Survivor) (*Inventory, error) 
 		meta := p.State.Meta()
 		inv.Copies = append(inv.Copies, Copy{
 			Group: p.Group, Peer: p.Peer, TableID: p.Table, Lo: meta.Lo, Hi: meta.Hi,
-			Items: meta.Items, Term: p.Term, Last: p.Last, Written: p.Written, Behind: p.Behind, Damaged: p.Damaged,
-			Parent: p.Parent, Split: splitOf(meta),
+			Items: meta.Items, Term: p.Term, Last: p.Last, Written: p.Written, Behind: p.Behind,
+			Damaged: p.Damaged || p.State.CheckCopyable() != nil,
+			Parent:  p.Parent, Split: splitOf(meta),
 		})
 		if p.Group == cluster.CatalogGroup {
 			var err error

@@ -124,10 +124,11 @@ func (rb *Rebuilder) rewrite(t *catalog.Txn) (done bool) {
 
 // keepPeers reduces each partition to the local peer, or to a new empty one.
 func (rb *Rebuilder) keepPeers(t *catalog.Txn) (changed int) {
-	self := rb.opts.ID
+	self, damaged := rb.opts.ID, rb.opts.Identity.Read().Damaged
 	for id, p := range t.State().Groups {
 		// Without data, only a current partition that is no child can be bootstrapped as it is.
-		if len(p.Peers) == 1 && p.Peers[0].Node == self && (rb.survives(id) || p.Parent == 0 && !p.Retired()) {
+		// A discarded peer never starts again.
+		if len(p.Peers) == 1 && p.Peers[0].Node == self && (rb.survives(id) || p.Parent == 0 && !p.Retired() && p.Peers[0] != damaged[id]) {
 			continue
 		}
 		if changed++; changed > topology.MaxPartitionsPerTxn {

@@ -56,6 +56,7 @@ func (vm *Manager) Adopt(r catalog.Region) error {
 		err = vm.opts.Identity.Update(func(f *datadir.Record) {
 			if f.Recovering == r.ID {
 				f.Recovering, f.Left, f.InitialMembers, f.Addresses = "", r.LeftStores, nil, nil
+				f.Damaged = nil
 			}
 			f.RegionID, f.Level = r.ID, max(r.Level, f.Level)
 		})

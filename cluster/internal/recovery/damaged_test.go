@@ -3,7 +3,6 @@ package recovery
 import (
 	"testing"
 
-	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/host"
 	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
@@ -25,12 +24,12 @@ func TestDamagedReplicaIsNotRecovered(t *testing.T) {
 				x.PutTable(&catalog.Table{Table: schema.Table{ID: table, Name: table}, Global: g})
 			})
 			for _, damaged := range []bool{false, true} {
-				for _, others := range [][]cluster.NodeID{nil, {"b", "c"}} {
-					as := &Assessor{opts: AssessorOptions{Region: "eu"}, others: others}
+				for _, canStart := range []bool{false, true} {
+					as := &Assessor{opts: AssessorOptions{Region: "eu"}}
 					peers := []host.Survivor{{Group: 99, Table: table, Damaged: damaged}}
-					err, unsafe := as.discardDamagedReplicas(c.State(), peers), damaged && table == "global"
-					if (err != nil) != (unsafe && others == nil) || peers[0].Discard != (unsafe && others != nil) {
-						t.Errorf("table %s, damaged %v, other nodes %v: discarded %v, %v", table, damaged, others, peers[0].Discard, err)
+					err, unsafe := as.discardDamagedReplicas(c.State(), peers, canStart), damaged && (table == "global" || table == "filling")
+					if (err != nil) != (unsafe && canStart) || peers[0].Discard != (unsafe && !canStart && table == "global") {
+						t.Errorf("table %s, damaged %v, can start %v: discarded %v, %v", table, damaged, canStart, peers[0].Discard, err)
 					}
 				}
 			}
