@@ -10,6 +10,9 @@ import (
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
+// MaxExportBacklog limits the change log that a stalled copy retains, beyond one change per record.
+const MaxExportBacklog = 1 << 20
+
 // Export is a consistent read of machine.Partition.Export. It requires cluster version 7.
 func (d *Dispatcher) Export(ctx context.Context, t Target, req machine.ExportRequest) (machine.Export, error) {
 	c := &call{target: t, method: transport.Export, body: req.After.Append(codec.AppendBytes([]byte{flagConsistent}, req.Consumer))}
@@ -30,6 +33,9 @@ func (d *Dispatcher) serveExport(from cluster.NodeID, id cluster.GroupID, body [
 func (d *Dispatcher) exportFrom(req machine.ExportRequest) func(*machine.Partition) (machine.Export, error) {
 	return func(m *machine.Partition) (machine.Export, error) {
 		out, err := m.Export(req)
+		if out.Backlog > MaxExportBacklog+out.Records {
+			return machine.Export{Lost: true}, err // also while the copy is refused
+		}
 		if err == nil && out.Batch != nil && !req.After.Scanned && d.admitBackup != nil {
 			if err := d.admitBackup(m); err != nil {
 				return machine.Export{}, err

@@ -120,8 +120,10 @@ func (k *sink) deliver(ctx context.Context, x partitionedIndex, b *feed.Batch) (
 		b.NextWithin = pollInterval/10 + rand.N(pollInterval)
 	}
 	// Changes are delivered while the peer is not admitted. The node reports a mismatch as a finding.
-	due := backfilling && !time.Now().Before(k.nextScan) && k.node.AdmitBackfill(peer.Machine()) == nil
-	if start := time.Now(); due && k.scans.TryAcquire(1) {
+	if backfilling && !time.Now().Before(k.nextScan) && k.node.AdmitBackfill(peer.Machine()) != nil {
+		backfilling, k.nextScan = false, time.Now().Add(b.NextWithin)
+	}
+	if start := time.Now(); backfilling && !start.Before(k.nextScan) && k.scans.TryAcquire(1) {
 		defer func() {
 			k.scans.Release(1)
 			b.NextWithin = max(time.Since(start), time.Millisecond) // it rests as long as it worked

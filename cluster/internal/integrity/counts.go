@@ -205,7 +205,14 @@ func (c *Checker) runCount(ctx context.Context, r *run) outcome {
 	if set := c.paceBackups.Load(); set != nil {
 		start = *set
 	}
-	if err := c.countItems(g, start(ctx)); err != nil {
+	pause := start(ctx)
+	err := c.countItems(g, func() error {
+		if !inService(g) {
+			return errNoPeer
+		}
+		return pause()
+	})
+	if err != nil {
 		return outcome{Incomplete: err.Error()}
 	}
 	c.mu.Lock()

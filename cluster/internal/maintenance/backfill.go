@@ -60,7 +60,7 @@ func (w *worker) backfillItems(ctx context.Context) (bool, error) {
 		if w.opts.AdmitBackfill != nil && (building || has.Expiry != "") {
 			// An item that the leader lacks would get no entries on any peer.
 			if err := w.opts.AdmitBackfill(w.group.Machine()); errors.Is(err, errcode.CountPending) {
-				return true, nil
+				return false, nil // until the next poll
 			} else if err != nil {
 				return false, err
 			}

@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/roundtabledb/roundtable/cluster/dispatch"
 	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/codec"
@@ -73,9 +74,7 @@ const (
 	roundBatches = 16
 	// cutOverBatches is the most that any partition may have needed in the round before the fence.
 	cutOverBatches = 2
-	// maxBacklog limits the change log that a stalled copy retains, beyond one change per record.
-	maxBacklog  = 1 << 20
-	callTimeout = 30 * time.Second
+	callTimeout    = 30 * time.Second
 )
 
 // Copy returns nil once the targets are complete and the sources refuse reads and writes.
@@ -239,7 +238,7 @@ func (c *copier) step(ctx context.Context) (caughtUp bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if out.Lost || out.Backlog > maxBacklog+out.Records {
+	if out.Lost || out.Backlog > dispatch.MaxExportBacklog+out.Records {
 		return false, c.lost(ctx)
 	}
 	b := out.Batch
