@@ -27,6 +27,7 @@ func TestDamage(t *testing.T) {
 			fault.Damage{Seed: 4, File: "WAL segment", Kind: "bit flip", State: "killed"},
 			fault.Damage{Seed: 5, File: "node.json", Kind: "missing file", State: "stopped"},
 			fault.Damage{Seed: 6, File: "other file", Kind: "zeroed page", State: "killed"},
+			fault.Damage{Seed: 13, File: "SSTable index or filter", Kind: "bit flip", State: "stopped"},
 		)
 	})
 	t.Run("encrypted", func(t *testing.T) {

@@ -122,6 +122,7 @@ func (e *Engine) inspectAndReindex() (c covered, report lsm.Report, err error) {
 				return c, report, err
 			}
 			e.opts.Logger.Error("found a damaged SSTable index, and rebuilt it without loss", "error", damage)
+			e.reindexed = append(e.reindexed, storage.AsDamage(damage))
 		}
 		c, report, err = e.opts.inspect(nil, nil)
 	}
@@ -130,6 +131,9 @@ func (e *Engine) inspectAndReindex() (c covered, report lsm.Report, err error) {
 	}
 	return c, report, err
 }
+
+// Reindexed returns the damage to SSTable indexes that Open has repaired without loss.
+func (e *Engine) Reindexed() []*storage.DamageError { return e.reindexed }
 
 // LocateDamage reads all files again for which Options.Damaged was called, and returns those that are
 // still damaged. It changes no data. If it can examine only some files and finds damage there, it

@@ -144,6 +144,7 @@ type Engine struct {
 
 	// repairing admits one repair of the damaged files at a time. discards is the end of their list.
 	damaged   damagedFiles
+	reindexed []*storage.DamageError
 	repairing chan struct{}
 	discards  atomic.Pointer[discard]
 

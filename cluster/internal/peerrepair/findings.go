@@ -29,6 +29,7 @@ const (
 const (
 	outcomeReadable   = "the error no longer occurs"
 	outcomeDiscarded  = "the damaged part was discarded"
+	outcomeReindexed  = "its index was rebuilt without loss"
 	outcomeRebuilt    = "affected peers were rebuilt"
 	outcomeRemoved    = "affected peers were deleted or moved"
 	outcomeReinstated = "a recovery returned damaged peers to service, so items may be missing or outdated"
@@ -121,6 +122,17 @@ func (r *Repairer) recordUnlisted() {
 		x := r.track(r.stateDir(), "a file was damaged before the node restarted")
 		x.Pending = false
 		r.record(x, unlisted)
+	}
+}
+
+// recordReindexed reports the damage that the engine has repaired while it opened. It cost nothing, but
+// the disk may be failing.
+func (r *Repairer) recordReindexed() {
+	for _, damage := range r.opts.Engine.Reindexed() {
+		x := r.track(damage.File, damage.Err.Error())
+		x.Pending = false
+		x.note(outcomeReindexed)
+		r.dropUnmarked(x)
 	}
 }
 

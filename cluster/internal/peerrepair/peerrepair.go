@@ -46,6 +46,7 @@ const (
 // Engine is the part of engine.Engine that this package uses.
 type Engine interface {
 	LocateDamage(context.Context) ([]engine.Damage, error)
+	Reindexed() []*storage.DamageError
 	DamagePending(path string) bool
 	DiscardDamage(context.Context, engine.Damage) error
 	Verify(ctx context.Context, progress func(bytes int64)) error
@@ -123,6 +124,7 @@ func (r *Repairer) Run(ctx context.Context, o Options) {
 		wg.Go(func() { r.recheck(ctx) })
 	}
 	r.recordUnlisted()
+	r.recordReindexed()
 	backoff := duty.Backoff{Min: minRetry, Max: maxRetry}
 	for next := time.Now(); ctx.Err() == nil; {
 		if (r.reported.Load() || r.pending()) && !time.Now().Before(next) {
