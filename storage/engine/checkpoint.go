@@ -54,7 +54,13 @@ func (e *Engine) Checkpoint() error {
 		return err
 	}
 	defer e.release()
-	return e.onFlusher(e.checkpoint)
+	reply := make(chan error, 1)
+	select {
+	case e.flusher.calls <- flusherCall{e.checkpoint, reply}:
+		return e.awaitDisk("engine.Checkpoint", "timed out waiting for the checkpoint", reply)
+	case <-e.broken:
+		return e.failure()
+	}
 }
 
 // forceCheckpoint makes a checkpoint with a new witness, even if nothing has changed.

@@ -97,7 +97,7 @@ func (e *Engine) observe(err error) error {
 		return err
 	}
 	_, isTable := table.ParseFileID(damage.File)
-	if e.opts.Damaged == nil || e.guard == nil || !e.opened || !isTable && valueFileOf(damage.File) == 0 {
+	if e.opts.Damaged == nil || e.guard == nil || !e.confining || !isTable && valueFileOf(damage.File) == 0 {
 		_ = e.fail(err)
 		return err
 	}
@@ -110,19 +110,12 @@ func (e *Engine) observe(err error) error {
 func valueFileOf(path string) uint64 { return valuelog.NumberOf(filepath.Base(path)) }
 
 // inspectAndReindex returns the first damage that keeps the store from opening. With Options.Damaged, it
-// first rebuilds damaged indexes of SSTables.
+// first rebuilds damaged indexes of SSTables, and gets past damaged last blocks.
 func (e *Engine) inspectAndReindex() (c covered, report lsm.Report, err error) {
 	c, report, err = e.opts.inspect(nil, nil)
 	if err == nil && len(report.Damage) > 0 && e.opts.Damaged != nil {
-		for _, damage := range report.Damage {
-			if done, err := e.opts.store(c).Reindex(report, storage.AsDamage(damage).File, e.plan.badger, syncPath); !done {
-				if err == nil || storage.AsDamage(err) != nil {
-					err = damage
-				}
-				return c, report, err
-			}
-			e.opts.Logger.Error("found a damaged SSTable index, and rebuilt it without loss", "error", damage)
-			e.reindexed = append(e.reindexed, storage.AsDamage(damage))
+		if err := e.makeOpenable(e.opts.store(c), report); err != nil {
+			return c, report, err
 		}
 		c, report, err = e.opts.inspect(nil, nil)
 	}
@@ -130,6 +123,53 @@ func (e *Engine) inspectAndReindex() (c covered, report lsm.Report, err error) {
 		err = report.Damage[0]
 	}
 	return c, report, err
+}
+
+// makeOpenable rebuilds all indexes first, because a sentinel depends on those of other SSTables.
+func (e *Engine) makeOpenable(s lsm.Store, report lsm.Report) error {
+	var rest []error
+	for _, found := range report.Damage {
+		damage := storage.AsDamage(found)
+		switch done, err := s.Reindex(report, damage.File, e.plan.badger, syncPath); {
+		case done:
+			e.opts.Logger.Error("found a damaged SSTable index, and rebuilt it without loss", "error", found)
+			e.reindexed = append(e.reindexed, damage)
+		case err != nil || e.opts.IgnoreDamage:
+			return damageUnless(err, found)
+		default:
+			rest = append(rest, found)
+		}
+	}
+	for _, found := range rest {
+		path := storage.AsDamage(found).File
+		if done, err := s.AppendSentinel(report, path, []byte(witnessKey), e.plan.badger, syncPath); !done {
+			return damageUnless(err, found)
+		}
+		e.damaged.add(path, found)
+		e.opts.Damaged()
+	}
+	return nil
+}
+
+// damageUnless returns the damage that a repair has left, unless the repair failed for another reason.
+func damageUnless(err, damage error) error {
+	if err == nil || storage.AsDamage(err) != nil {
+		return damage
+	}
+	return err
+}
+
+// readOwnKeys checks the witness and loads the reclaimer's estimate. Both share a block with the owner's
+// last keys. The store can do without them, since the inspection has found every commit.
+func (e *Engine) readOwnKeys() error {
+	e.confining = true
+	defer func() { e.confining = false }()
+	for _, err := range []error{e.checkWitness(e.durable), e.openReclaimer()} {
+		if err != nil && !errors.Is(err, ErrDamagePending) {
+			return err
+		}
+	}
+	return nil
 }
 
 // Reindexed returns the damage to SSTable indexes that Open has repaired without loss.

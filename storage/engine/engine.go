@@ -101,6 +101,8 @@ type Engine struct {
 	tree  *lsm.Tree
 	// opened is set at the end of Open, before the engine's goroutines start.
 	opened bool
+	// confining says that damage to stored keys does not stop the engine. It does not change after Open.
+	confining bool
 	// plan is what the memory budget and the machine came to.
 	plan plan
 	// sharedReserve is the disk reserve of the other stores on the same disk.
@@ -196,10 +198,7 @@ func Open(opts Options) (*Engine, error) {
 	e.durable, e.next = durable, durable+1
 	e.visible.Store(durable)
 	if err = e.openValues(covered.values); err == nil {
-		err = e.checkWitness(durable)
-	}
-	if err == nil {
-		err = e.openReclaimer()
+		err = e.readOwnKeys()
 	}
 	if err == nil {
 		err = e.rollBack()
@@ -210,7 +209,7 @@ func Open(opts Options) (*Engine, error) {
 	if report.Newest > durable {
 		e.opts.Logger.Info("rolled the store back to its last checkpoint", "commits", report.Newest-durable)
 	}
-	e.opened = true
+	e.opened, e.confining = true, true
 	e.startFlusher()
 	for range e.plan.compactors {
 		e.compactors.done.Go(e.runCompactions)
@@ -276,6 +275,11 @@ func (e *Engine) Close() error {
 	e.compactors.cancel(ErrClosed)
 	done := make(chan error, 1)
 	go func() { done <- e.close() }()
+	return e.awaitDisk("engine.Close", "timed out closing the store", done)
+}
+
+// awaitDisk waits for a result, but not for long once the engine has failed, since the disk may hang.
+func (e *Engine) awaitDisk(op, timedOut string, done <-chan error) error {
 	select {
 	case err := <-done:
 		return err
@@ -285,7 +289,7 @@ func (e *Engine) Close() error {
 	case err := <-done:
 		return err
 	case <-time.After(e.opts.abandonAfter):
-		return &storage.Error{Op: "engine.Close", Message: "timed out closing the store", Err: *e.failed.Load()}
+		return &storage.Error{Op: op, Message: timedOut, Err: *e.failed.Load()}
 	}
 }
 

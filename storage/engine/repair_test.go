@@ -150,6 +150,40 @@ func TestDamagedIndexLosesNothing(t *testing.T) {
 	})
 }
 
+func TestStoreOpensWithADamagedLastBlock(t *testing.T) {
+	plainAndEncrypted(t, func(t *testing.T, f *damageFixture) {
+		for name, file := range f.files {
+			if filepath.Ext(name) != ".sst" {
+				continue
+			}
+			opts, _ := f.copy(t)
+			opts.Damaged, opts.Fatal = func() {}, func(err error) { t.Errorf("fatal: %v", err) }
+			path := filepath.Join(opts.Dir, name)
+			flipBit(t, path, 8*(indexOffset(file)-30))
+			e := open(t, opts)
+			if !e.DamagePending(path) {
+				t.Errorf("the damage to %s is not reported", name)
+			}
+			mustClose(t, e)
+
+			e = open(t, opts)
+			if wrong, _ := f.read(t, e); wrong > 0 {
+				t.Errorf("%d wrong reads", wrong)
+			}
+			if err := e.Verify(t.Context(), func(int64) {}); !errors.Is(err, ErrDamagePending) {
+				t.Fatalf("after a restart, Verify = %v", err)
+			}
+			lost := discardAll(t, e)
+			if name == f.table && (len(lost) == 0 || len(lost) > damageKeys/2) {
+				t.Errorf("%d keys are lost", len(lost))
+			}
+			f.restore(t, e, lost)
+			mustClose(t, e)
+			f.checkIntact(t, open(t, opts))
+		}
+	})
+}
+
 func TestDiscardRefusesDamageThatHasGrown(t *testing.T) {
 	f := newDamageFixture(t, nil)
 	e := f.openRepairable(t)

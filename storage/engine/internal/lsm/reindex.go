@@ -29,7 +29,7 @@ func (s Store) Reindex(r Report, path string, opts badger.Options, sync SyncFunc
 	if err != nil {
 		return false, err
 	}
-	f, err := OpenFile(path, nil)
+	f, err := OpenFile(path, func(int64) error { return nil }) // only the page cache may be damaged
 	if err != nil {
 		return false, err
 	}
@@ -40,12 +40,16 @@ func (s Store) Reindex(r Report, path string, opts badger.Options, sync SyncFunc
 	if rest, err := damaged.scanBlocks(b.addEntry); err != nil || b.entries == 0 || !isIndex(rest) {
 		return false, err
 	}
-	fresh := filepath.Join(s.Dir, "NEW-SSTABLE")
-	if err := writeFile(fresh, os.O_TRUNC, b.finish(nil), sync); err != nil {
-		return false, err
-	}
-	err = os.Rename(fresh, path) // Recover syncs the directory
+	err = s.replace(path, b.finish(nil), sync)
 	return err == nil, err
+}
+
+func (s Store) replace(path string, data []byte, sync SyncFunc) error {
+	fresh := filepath.Join(s.Dir, "NEW-SSTABLE")
+	if err := writeFile(fresh, os.O_TRUNC, data, sync); err != nil {
+		return err
+	}
+	return os.Rename(fresh, path) // Recover syncs the directory
 }
 
 // isIndex reports whether the end of a file is exactly an index and its footer. Either the length or

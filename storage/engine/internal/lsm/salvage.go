@@ -61,7 +61,11 @@ func (t *Tree) Salvage(id uint64, progress Progress, accept func(Loss) error) er
 			return err
 		}
 		defer b.Close()
-		loss, err := t.readIntact(s, progress, b.addEntry)
+		loss, err := t.readIntact(s, progress, func(e Entry) {
+			if e.Version != sentinelVersion {
+				b.addEntry(e)
+			}
+		})
 		if err == nil {
 			err = accept(loss)
 		}

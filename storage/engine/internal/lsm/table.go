@@ -25,6 +25,8 @@ import (
 // A checksum is a protobuf message with a CRC-32C in field 2. Encrypted blocks and indexes end with
 // their IV. A block is checksummed before encryption, and the index after it.
 
+const checksumField = 2 << 3
+
 // maxFooter bounds what follows the index.
 const maxFooter = 4 + 1 + binary.MaxVarintLen32 + 4
 
@@ -43,9 +45,8 @@ func cutChecksum(b []byte) (rest []byte, sum uint32, ok bool) {
 	case start == end: // protobuf omits a zero
 		return b[:start], 0, true
 	}
-	const field2 = 2 << 3
 	value, n := binary.Uvarint(b[start+1 : end])
-	return b[:start], uint32(value), b[start] == field2 && n > 0 && int64(n) == end-start-1 && value>>32 == 0
+	return b[:start], uint32(value), b[start] == checksumField && n > 0 && int64(n) == end-start-1 && value>>32 == 0
 }
 
 // sstable reads an SSTable from a file or from Badger's mapping of it.
@@ -168,7 +169,7 @@ func verifyTable(path string, key []byte, progress Progress, visit func(Entry)) 
 func visitBlock(block []byte, visit func(Entry)) {
 	count := int(binary.BigEndian.Uint32(block[len(block)-4:]))
 	end := len(block) - 4 - 4*count
-	firstKey, offsets := block[4:], block[end:]
+	baseKey, offsets := block[4:], block[end:]
 	var key []byte
 	for i := range count {
 		next := end
@@ -177,7 +178,7 @@ func visitBlock(block []byte, visit func(Entry)) {
 		}
 		entry := block[binary.NativeEndian.Uint32(offsets[4*i:]):next]
 		shared, own := binary.NativeEndian.Uint16(entry), int(binary.NativeEndian.Uint16(entry[2:]))
-		key = append(append(key[:0], firstKey[:shared]...), entry[4:4+own]...)
+		key = append(append(key[:0], baseKey[:shared]...), entry[4:4+own]...)
 		var v y.ValueStruct
 		v.Decode(entry[4+own:])
 		visit(Entry{Key: y.ParseKey(key), Version: y.ParseTs(key), Value: v.Value, UserMeta: v.UserMeta, meta: v.Meta})
