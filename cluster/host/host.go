@@ -226,6 +226,7 @@ func Open(o Options) (*Host, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("host: %w", err), h.Close())
 	}
+	h.guards.wg.Go(func() { h.keepMetasCopied(h.guards.ctx) })
 	return h, nil
 }
 
@@ -255,6 +256,7 @@ func (h *Host) Close() error {
 	h.reads.close()
 	h.checkpoints.close()
 	h.sweeps.close()
+	h.copyMetas(groups, h.opts.Engine.Checkpoint)
 	if err != nil {
 		return fmt.Errorf("host: close: %w", err)
 	}

@@ -87,14 +87,21 @@ func retryRead[T any](read func() (T, error)) (result T, err error) {
 	return result, err
 }
 
+// storedMeta reads a peer's Meta or, if that is damaged, its copy.
 func (h *Host) storedMeta(peer machine.Peer) (machine.Meta, error) {
-	return retryRead(func() (machine.Meta, error) {
+	m, err := retryRead(func() (machine.Meta, error) {
 		b, err := h.opts.Engine.Get(layout.MetaKey(peer.Keyspace, peer.Group))
 		if err != nil {
 			return machine.Meta{}, err
 		}
 		return layout.DecodeMeta(b)
 	})
+	if errors.Is(err, engine.ErrDamagePending) {
+		if copied, ok := h.copiedMeta(peer); ok {
+			return copied, nil
+		}
+	}
+	return m, err
 }
 
 // Affected returns the peers that may own lost keys. The error matches engine.ErrDamagePending if a peer
@@ -189,5 +196,10 @@ func (h *Host) quarantine(ctx context.Context, c Copy) error {
 			return err
 		}
 	}
-	return h.registry.RewriteMeta(c.Keyspace, g.Machine().Meta())
+	m := g.Machine().Meta()
+	// The peer may have started from an older copy, while its Meta could not be read.
+	if stored, err := h.storedMeta(machine.Peer{Group: m.Group, Keyspace: c.Keyspace}); err == nil && stored.AppliedIndex > m.AppliedIndex {
+		m = stored
+	}
+	return h.registry.RewriteMeta(c.Keyspace, m)
 }

@@ -164,6 +164,55 @@ func TestTwoDamagedPeersWithTheLongestLogs(t *testing.T) {
 	})
 }
 
+func (n *node) damageMeta(m layout.Meta) {
+	clustertest.FlipBitIn(n.region.t, filepath.Join(n.dir, "*.sst"), string(m.Append(nil)))
+}
+
+// rewrite gives both groups a new Meta between blocks of new items.
+func (r *region) rewrite() {
+	for _, id := range []cluster.GroupID{hurt, spared} {
+		for i := range 9 {
+			r.leader(id).mustPut(id, fmt.Sprint(i), strings.Repeat("y", 5000))
+		}
+		r.same(id, r.nodes...)
+	}
+}
+
+// The Meta of group spared is in the SSTable's last block.
+func TestTwoNodesStartWithDamagedMetadata(t *testing.T) {
+	for _, id := range []cluster.GroupID{hurt, spared} {
+		withRepairs(t, 3, func(r *region) {
+			r.rewrite()
+			for _, n := range r.nodes[:2] {
+				m := n.group(id).Machine()
+				n.stop()
+				n.damageMeta(m.Meta())
+			}
+			for _, n := range r.nodes[:2] {
+				n.start()
+			}
+			for _, n := range r.nodes[:2] {
+				n.awaitFinding(checkresult.Repaired, "were rebuilt")
+			}
+			r.leader(id).mustPut(id, "late", "v")
+			r.same(id, r.nodes...)
+		})
+	}
+}
+
+func TestSingleNodeStartsWithDamagedMetadata(t *testing.T) {
+	withRepairs(t, 1, func(r *region) {
+		r.rewrite()
+		n := r.nodes[0]
+		m := n.group(spared).Machine()
+		n.stop()
+		n.damageMeta(m.Meta())
+		n.start()
+		n.awaitFinding(checkresult.Blocked, "no other copy")
+		r.leader(hurt).mustPut(hurt, "late", "v")
+	})
+}
+
 func TestCrashBeforeDamageIsDiscarded(t *testing.T) {
 	withRepairs(t, 1, func(r *region) {
 		n := r.nodes[0]

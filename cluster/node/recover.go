@@ -63,7 +63,7 @@ func Recover(ctx context.Context, c Config, agree func(*Remains) error) (*Remain
 		return nil, refusal
 	case storage.AsDamage(err) != nil:
 		return nil, fmt.Errorf("%w: recover the region from a node whose files are intact. "+
-			"To salvage a single node, start it and run roundtable verify first", err)
+			"To salvage a single node, start it and run roundtable verify first. If it does not become ready, restore its tables from backups", err)
 	case storage.KindOf(err) == storage.Validation:
 		return nil, err
 	case err != nil:

@@ -219,7 +219,7 @@ func showRemains(out io.Writer, r *node.Remains) error {
 		case p.Missing:
 			note = "no copy on this disk: the partition will be empty"
 		case p.Damaged:
-			note = "damaged: items may be missing or outdated, and deleted ones may return"
+			note = "damaged: items may be missing, outdated or updated twice, and deleted ones may return"
 		case p.Behind:
 			note = "was still catching up: other peers had newer data"
 		}

@@ -1,0 +1,106 @@
+package host
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/raftlog"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/layout"
+	"github.com/roundtabledb/roundtable/storage/machine"
+)
+
+// A peer cannot even vote without its Meta, which shares a block with its items. So its hard state has a
+// copy, from which it can start and be quarantined if that block is damaged. The copy may be older than
+// the stored Meta, but never newer: the log must not be truncated past a state that proves readable.
+
+// keyMetaCopy holds the prefix of the keyspace, and then the Meta.
+var keyMetaCopy = []byte("MetaCopy")
+
+const (
+	copyMetasEvery = time.Minute
+	// maxMetaCopies bounds the bytes of a node's copies, because each summary of the log repeats them.
+	maxMetaCopies = 256 << 10
+)
+
+func (h *Host) keepMetasCopied(ctx context.Context) {
+	for duty.Sleep(ctx, copyMetasEvery) {
+		h.copyMetas(h.Groups(), func() error { return h.checkpoints.next(ctx) })
+	}
+}
+
+// copyMetas updates the copies once checkpoint has made the present states durable. After a failure, the
+// old copies remain valid.
+func (h *Host) copyMetas(groups []*group.Group, checkpoint func() error) {
+	var writes []func() error
+	total := 0
+	for _, g := range groups {
+		log, ok := h.opts.Log.Lookup(g.ID())
+		if !ok || log.Peer() != g.Peer() || g.Withheld() {
+			continue
+		}
+		m := g.Machine().Meta()
+		value := m.Append(layout.KeyspacePrefix(g.Machine().Keyspace()))
+		if total += len(value); total > maxMetaCopies {
+			value = nil
+		}
+		if old, _ := log.Get(keyMetaCopy); !bytes.Equal(old, value) { // nil if there is none
+			writes = append(writes, func() error { return log.Set(keyMetaCopy, value) })
+		}
+	}
+	if len(writes) == 0 {
+		return
+	}
+	if _, room, err := h.opts.Engine.Space(); err != nil || room == engine.Full {
+		return // the rest of the log's space is for votes and deletions
+	}
+	err := checkpoint()
+	if err == nil {
+		err = errors.Join(duty.Map(writes, func(write func() error) error { return write() })...)
+	}
+	if err != nil { // the engine and the log report their own failures
+		h.opts.Logger.Debug("failed to copy the metadata of some peers to the log", "error", err)
+	}
+}
+
+// copiedMeta returns a peer's copy, if its log leads from there to the lost Meta.
+func (h *Host) copiedMeta(peer machine.Peer) (m machine.Meta, ok bool) {
+	log, ok := h.opts.Log.Lookup(cluster.GroupID(peer.Group))
+	if !ok || peer.Installed {
+		return m, false
+	}
+	value, _ := log.Get(keyMetaCopy) // nil if there is none
+	if value, ok = bytes.CutPrefix(value, layout.KeyspacePrefix(peer.Keyspace)); !ok {
+		return m, false
+	}
+	m, err := layout.DecodeMeta(value)
+	if err != nil || m.ConfigIndex == 0 {
+		return m, false
+	}
+	ok, err = continues(log, m)
+	// A Meta from before a split would claim the keys of the children.
+	return m, ok && err == nil && !maySplitAfter(log, m.AppliedIndex)
+}
+
+func maySplitAfter(log *raftlog.GroupLog, index uint64) bool {
+	isSplit := func(cmd []byte) bool { return command.KindOf(cmd) == command.Split }
+	last, err := log.LastIndex()
+	for index++; err == nil && index <= last; index++ {
+		var entry raft.Log
+		if err = log.GetLog(index, &entry); err == nil && entry.Type == raft.LogCommand {
+			if batch, err := command.DecodeBatch(entry.Data); err != nil || slices.ContainsFunc(batch.Commands, isSplit) {
+				return true
+			}
+		}
+	}
+	return err != nil
+}
