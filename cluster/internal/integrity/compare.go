@@ -202,8 +202,11 @@ func (c *comparison) judge() outcome {
 	meta := c.group.Machine().Meta()
 	b := ballot{present: c.present(), size: len(c.voters), absences: c.absences(), inherited: meta.Parent != 0, keep: c.keep}
 	f := checkresult.Finding{Time: c.opts.Now(), Group: c.group.ID(), TableID: meta.Table}
+	if t, ok := c.opts.Catalog.State().TableByID(meta.Table); ok {
+		f.Detail = fmt.Sprintf("in table %s, ", t.Name)
+	}
 	if b.size > 1 {
-		f.Detail = fmt.Sprintf("at index %d, ", c.index)
+		f.Detail += fmt.Sprintf("at index %d, ", c.index)
 	}
 	out := b.judge(f)
 	out.Retired = meta.Retired()

@@ -151,7 +151,11 @@ func (r *Repairer) describe(x *repair) {
 			parts[1] += fmt.Sprintf(", and %d more", more)
 		}
 	}
-	x.Detail = strings.Join(append(parts, x.Outcomes...), "; ")
+	outcomes := x.Outcomes
+	if len(x.Peers) > 0 { // only some were
+		outcomes = slices.DeleteFunc(slices.Clone(outcomes), func(o string) bool { return o == outcomeRebuilt })
+	}
+	x.Detail = strings.Join(append(parts, outcomes...), "; ")
 }
 
 func (r *Repairer) nameOf(id cluster.GroupID) string {
