@@ -73,7 +73,7 @@ type Members struct {
 	options Options
 	name    string // in memberlist
 	port    int    // where this node gossips
-	list    *memberlist.Memberlist
+	list    gossiper
 	// changed and announce have room for one signal each.
 	changed, announce chan struct{}
 	// ctx ends with Close, and left is closed by Leave.
@@ -356,4 +356,13 @@ func (m *Members) tell() {
 			return
 		}
 	}
+}
+
+// gossiper keeps the generic types of a memberlist.Memberlist from being compiled again by every importer.
+type gossiper interface {
+	Join(addresses []string) (int, error)
+	LocalNode() *memberlist.Node
+	UpdateNode(timeout time.Duration) error
+	Leave(timeout time.Duration) error
+	Shutdown() error
 }

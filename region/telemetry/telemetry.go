@@ -41,10 +41,17 @@ type Telemetry struct {
 	// registry has what instruments measure, native what comes in Prometheus's own
 	// form.
 	registry, native *prometheus.Registry
-	meters           *sdkmetric.MeterProvider
+	meters           meterProvider
 	tracers          *sdktrace.TracerProvider // nil if traces go nowhere
 	log              *slog.Logger
 	requests         atomic.Pointer[Requests]
+}
+
+// meterProvider keeps the SDK's generic types out of Telemetry, or every importer would compile them
+// again: see "Build time" in CONTRIBUTING.md.
+type meterProvider interface {
+	metric.MeterProvider
+	Shutdown(context.Context) error
 }
 
 // New makes a Telemetry. OpenTelemetry's environment variables say where traces go,

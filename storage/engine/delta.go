@@ -15,7 +15,7 @@ import (
 // the keys that there were. Both hold the same slots.
 type delta struct {
 	byKey map[string]*slot
-	order *btree.BTreeG[*slot]
+	order slotTree
 	// commits counts what was applied, and viewed is how many there were when
 	// the last View was opened.
 	commits, viewed uint64
@@ -23,6 +23,25 @@ type delta struct {
 	// commit brought lies together and goes together.
 	bytes int64
 }
+
+// slotTree and slotIterator keep btree's generic types out of Engine, or every importer would compile
+// them again: see "Build time" in CONTRIBUTING.md.
+type slotTree interface {
+	Len() int
+	Get(*slot) (*slot, bool)
+	Set(*slot) (*slot, bool)
+	Scan(func(*slot) bool)
+}
+
+type slotIterator interface {
+	Seek(*slot) bool
+	Last() bool
+	Next() bool
+	Prev() bool
+	Item() *slot
+}
+
+func asBTree(t slotTree) *btree.BTreeG[*slot] { return t.(*btree.BTreeG[*slot]) }
 
 // slot is the place of a key. It stays where it is when the key is written
 // again: the way through a tree is by some fifteen comparisons that each miss
@@ -139,7 +158,7 @@ func (d *delta) find(key []byte) *write {
 
 // layer is a delta as it was after some commits.
 type layer struct {
-	order   *btree.BTreeG[*slot]
+	order   slotTree
 	commits uint64
 }
 
@@ -153,7 +172,7 @@ func (d *delta) layer(frozen bool) *layer {
 		return &layer{order: d.order, commits: d.commits}
 	default:
 		d.viewed = d.commits
-		return &layer{order: d.order.Copy(), commits: d.commits}
+		return &layer{order: asBTree(d.order).Copy(), commits: d.commits}
 	}
 }
 

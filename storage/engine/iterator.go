@@ -18,7 +18,7 @@ func (v *View) Iterate(lo, hi []byte, reverse bool) *Iterator {
 	}
 	i := &Iterator{engine: v.engine, lo: lo, hi: hi, reverse: reverse}
 	for _, l := range v.layers {
-		c := &cursor{layer: l}
+		c := newCursor(l)
 		if c.seek(i); c.at != nil {
 			i.cursors = append(i.cursors, c)
 		}
@@ -193,13 +193,22 @@ func (i *Iterator) Close() {
 // cursor walks over the part of a layer that is in an iterator's range.
 type cursor struct {
 	layer *layer
-	iter  btree.IterG[*slot]
+	iter  slotIterator
 	at    *write // nil after the last
+}
+
+func newCursor(l *layer) *cursor {
+	var c struct { // one allocation
+		cursor cursor
+		iter   btree.IterG[*slot]
+	}
+	c.iter.Init(asBTree(l.order), false)
+	c.cursor = cursor{layer: l, iter: &c.iter}
+	return &c.cursor
 }
 
 // seek finds the first write.
 func (c *cursor) seek(i *Iterator) {
-	c.iter.Init(c.layer.order, false)
 	if !i.reverse {
 		c.settle(c.iter.Seek(&slot{key: string(i.lo)}), i)
 		return
