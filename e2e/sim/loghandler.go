@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"regexp"
 	"strings"
 )
 
@@ -56,12 +57,15 @@ func (h *logHandler) WithGroup(string) slog.Handler { return h }
 // ErrPanic is the error of a run in which a node logged a recovered panic.
 var ErrPanic = errors.New("a node logged a panic")
 
+// panicWord does not match a random name that happens to contain the letters.
+var panicWord = regexp.MustCompile(`(?i)\bpanic(s|ked|king)?\b`)
+
 // maxNodeLines bounds the memory of a run whose nodes log in an endless loop.
 const maxNodeLines = 1_000_000
 
 // addFromNode adds a line that a node has logged, and checks it for a panic.
 func (l *Log) addFromNode(text string) {
-	panicked := strings.Contains(strings.ToLower(text), "panic")
+	panicked := strings.Contains(strings.ToLower(text), "panic") && panicWord.MatchString(text)
 	l.mu.Lock()
 	if panicked && l.firstPanic == nil {
 		l.firstPanic = fmt.Errorf("%w: %s", ErrPanic, strings.TrimSpace(text))

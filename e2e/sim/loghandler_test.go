@@ -36,3 +36,16 @@ func TestNodeLogIsBounded(t *testing.T) {
 		t.Errorf("want one line, a notice and the panic: %q, %v", lines, log.panicked())
 	}
 }
+
+func TestRandomNameIsNoPanic(t *testing.T) {
+	for line, want := range map[string]bool{
+		"write changes/3mfrm32panic4x67wsr6: failed": false,
+		"job panicked":                   true,
+		"http: panic serving 10.0.0.1":   true,
+		"error=%!v(PANIC=String method)": true,
+	} {
+		if got := panicWord.MatchString(line); got != want {
+			t.Errorf("%q is taken for a panic: %v", line, got)
+		}
+	}
+}
