@@ -18,6 +18,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/replication/repair"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/layout"
 )
@@ -86,26 +87,32 @@ func (s *singles) indexActive() bool {
 }
 
 // loseItem removes an item from the store of eu without a trace, as a failed compaction of 68a1ba69 did.
-func (s *singles) loseItem() {
-	g, _ := s.eu.Node().Peer(s.eu.Record(table).Partitions[0].Group)
+func (s *singles) loseItem() { s.loseItems("eu", 1) }
+
+// loseItems removes the first n items of a region.
+func (s *singles) loseItems(region string, n int) {
+	at := s.At(region)
+	g, _ := at.Node().Peer(at.Record(table).Partitions[0].Group)
 	items := layout.ItemKey(g.Machine().Keyspace(), nil)
-	must(s.t, s.eu.Node().Host().Checkpoint(s.t.Context()))
-	s.Stop("eu")
-	e, err := engine.Open(engine.Options{Dir: filepath.Join(s.eu.Dir(), "state"), MemoryBudget: 32 << 20})
+	must(s.t, at.Node().Host().Checkpoint(s.t.Context()))
+	s.Stop(region)
+	e, err := engine.Open(engine.Options{Dir: filepath.Join(at.Dir(), "state"), MemoryBudget: 32 << 20})
 	must(s.t, err)
 	var b engine.Batch
 	view := e.View()
 	it := view.Iterate(items, layout.PrefixEnd(items), false)
-	if !it.Next() {
-		s.t.Fatal("the peer has no item")
+	for range n {
+		if !it.Next() {
+			s.t.Fatal("the peer has too few items")
+		}
+		b.Delete(it.Key())
 	}
-	b.Delete(it.Key())
 	it.Close()
 	view.Close()
 	must(s.t, e.Commit(&b))
 	must(s.t, e.Checkpoint())
 	must(s.t, e.Close())
-	s.Start("eu")
+	s.Start(region)
 	time.Sleep(5 * time.Second) // for the links
 }
 
@@ -160,6 +167,30 @@ func TestReplicaIsNotFilledByAnIncompletePeer(t *testing.T) {
 		})
 		if n := len(s.At("us").Scan(table)); n != 29 {
 			s.t.Errorf("the replica has %d items", n)
+		}
+	})
+}
+
+func TestAntiEntropyDoesNotCopyFromAnIncompletePeer(t *testing.T) {
+	withSingles(t, []string{"us"}, 30, func(s *singles) {
+		s.eu.AddReplicas(table, "us")
+		time.Sleep(15 * time.Second) // a comparison skips recent writes
+		s.loseItem()
+		s.loseItems("us", 2)
+		compare := func() string {
+			var v repair.Verified
+			for err := error(nil); !v.Done; must(s.t, err) {
+				v, err = s.eu.Replicator().Repairer().Verify(s.t.Context(), table, v.Run)
+			}
+			return v.Results[0].Trouble
+		}
+		if trouble := compare(); !strings.Contains(trouble, "cannot be copied") || len(s.At("us").Scan(table)) != 28 {
+			s.t.Fatalf("the comparison ends with %q", trouble)
+		}
+		s.awaitBlocked()
+		operate(s.t, s.Deployment, "eu", "/keep-copy/eu/"+table)
+		if trouble := compare(); len(s.At("us").Scan(table)) < 29 {
+			s.t.Errorf("the accepted copy repairs nothing: %q", trouble)
 		}
 	})
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/replication"
 	"github.com/roundtabledb/roundtable/replication/globaltable"
+	"github.com/roundtabledb/roundtable/replication/repair"
 	"github.com/roundtabledb/roundtable/replication/sender"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/change"
@@ -70,6 +71,13 @@ func (r *Node) ExecuteAll(ctx context.Context, cmds []router.TableCommand) []rou
 // Stored reads the state of a key in one of the region's tables.
 func (r *Node) Stored(ctx context.Context, t *catalog.Table, key []byte, consistent bool) (machine.Stored, error) {
 	return r.node.Router().Stored(ctx, t, key, consistent)
+}
+
+var _ repair.CheckedTables = (*Node)(nil)
+
+// VerifiedState implements repair.CheckedTables.
+func (r *Node) VerifiedState(ctx context.Context, t *catalog.Table, key []byte) (machine.Stored, error) {
+	return r.node.Router().VerifiedState(ctx, t, key)
 }
 
 // Digest adds up some items of a partition.

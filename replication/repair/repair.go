@@ -48,6 +48,12 @@ type Tables interface {
 	Coordinator() bool
 }
 
+// CheckedTables is an optional extension of Tables.
+type CheckedTables interface {
+	// VerifiedState reads a key from a peer whose items match their counts.
+	VerifiedState(ctx context.Context, t *catalog.Table, key []byte) (machine.Stored, error)
+}
+
 // Link is the connection to a remote region.
 type Link interface {
 	Up() bool

@@ -2,11 +2,13 @@ package repair
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/replication/sender"
 	"github.com/roundtabledb/roundtable/storage"
@@ -74,6 +76,11 @@ func (r *Repairer) resendPartition(ctx context.Context, t *catalog.Table, remote
 		if now.Version != candidates[i].Version {
 			continue // regular replication sends the newer version
 		}
+		if ok, err := r.verified(ctx, t, &candidates[i]); err != nil {
+			return repaired, err
+		} else if !ok {
+			continue
+		}
 		st := link.State{Version: now.Version, Tombstone: now.Tombstone, Item: now.Item, Saw: now.Saw, Metadata: now.Metadata}
 		if now.Tombstone {
 			if st.Item, err = keyOf(t, candidates[i].Key); err != nil {
@@ -88,6 +95,21 @@ func (r *Repairer) resendPartition(ctx context.Context, t *catalog.Table, remote
 		}
 	}
 	return repaired, send()
+}
+
+// verified reports whether a peer that matches its counts has the candidate. On a damaged peer, a deleted
+// item may have reappeared.
+func (r *Repairer) verified(ctx context.Context, t *catalog.Table, c *candidate) (bool, error) {
+	tables, ok := r.options.Tables.(CheckedTables)
+	if !ok {
+		return true, nil
+	}
+	for {
+		state, err := tables.VerifiedState(ctx, t, c.Key)
+		if !errors.Is(err, errcode.CountPending) || !duty.Sleep(ctx, deliveryPollInterval) {
+			return state.Version == c.Version, err
+		}
+	}
 }
 
 // send sends a batch and waits for the reply.
