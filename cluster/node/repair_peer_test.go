@@ -171,7 +171,7 @@ func TestRecoveryPrefersAnUndamagedCopy(t *testing.T) {
 	damaged := &node.Inventory{Copies: []node.Copy{{Group: 5, Last: 9, Damaged: true}}}
 	older := &node.Inventory{Copies: []node.Copy{{Group: 5, Last: 8}}}
 	for _, nodes := range [][]*node.Inventory{{damaged, older}, {older, damaged}} {
-		if best := node.BestCopies(nodes)[5]; best.Last != 8 {
+		if best := node.BestCopies(nodes)[5]; best.Last != 8 || !best.Outdated {
 			t.Errorf("the best copy is %+v", best)
 		}
 	}

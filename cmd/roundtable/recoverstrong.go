@@ -109,6 +109,8 @@ func showCopies(out io.Writer, r *union.RecoveryReport) error {
 				note = "MISSING definition: dropped, unless the catalog's log tail has it"
 			case c.Damaged:
 				note = "DAMAGED: items may be missing or outdated, and deleted ones may return"
+			case c.Outdated:
+				note = "OUTDATED: a damaged copy has later writes, which are lost"
 			case t.NameTaken:
 				note = "appears once this region's other table of that name is deleted"
 			case c.Behind:

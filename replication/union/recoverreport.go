@@ -24,7 +24,7 @@ type RecoveryReport struct {
 	// Lost says for each other region what the attempt to reach it showed.
 	Lost   map[string]string `json:"lost,omitempty"`
 	Tables []RecoveryTable   `json:"tables,omitempty"`
-	// CatalogDamaged means that the best copy of the cluster's catalog is quarantined.
+	// CatalogDamaged means that the newest copy of the cluster's catalog is damaged.
 	CatalogDamaged bool `json:"catalogDamaged,omitempty"`
 	// Started means that the plan is committed. The cluster is available once Waiting is empty.
 	Started bool   `json:"started,omitempty"`
@@ -45,7 +45,7 @@ type RecoveryTable struct {
 // Incomplete reports whether a key range or a table definition has no intact copy.
 func (r *RecoveryReport) Incomplete() bool {
 	return r.CatalogDamaged || slices.ContainsFunc(r.Tables, func(t RecoveryTable) bool {
-		return t.Name == "" || slices.ContainsFunc(t.Copies, func(c *node.Copy) bool { return c == nil || c.Damaged })
+		return t.Name == "" || slices.ContainsFunc(t.Copies, func(c *node.Copy) bool { return c == nil || c.Damaged || c.Outdated })
 	})
 }
 
@@ -94,7 +94,7 @@ func dependents(home *catalog.State, name string) map[string]*catalog.Table {
 
 // addTables reports every table that either catalog lists, or that has a copy.
 func (r *RecoveryReport) addTables(home *catalog.State, listed map[string]string, plan *catalog.Recovery, copies map[cluster.GroupID]node.Copy) {
-	r.CatalogDamaged = copies[cluster.CatalogGroup].Damaged
+	r.CatalogDamaged = copies[cluster.CatalogGroup].Damaged || copies[cluster.CatalogGroup].Outdated
 	names := map[string]string{}
 	for id, c := range copies {
 		if id != cluster.CatalogGroup {

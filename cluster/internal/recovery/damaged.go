@@ -53,12 +53,17 @@ func (as *Assessor) discardDamagedReplicas(s *catalog.State, survivors []host.Su
 		if !left.Damaged || !ok || t.Global == nil || !t.Global.Shared(self) {
 			continue
 		}
+		active := func(region string) bool { return t.Global.Members[region].ReplicaStatus() == catalog.ReplicaActive }
+		elsewhere := slices.ContainsFunc(t.Global.Others(self), active)
+		if canStart && !elsewhere {
+			return storage.Validationf("this disk's replica of the global table %[1]s is damaged, and no other replica is ACTIVE: "+
+				"start this node, run roundtable replication force-delete %[1]s REGION for each of %[2]v, and recover again", t.Name, t.Global.Others(self))
+		}
 		if canStart {
 			return storage.Validationf("this disk's replica of the global table %[1]s is damaged, and could bring deleted items back in other regions: "+
 				"start this node, call DeleteTable here, run roundtable replication force-delete %[1]s %[2]s, and add the replica again", t.Name, self)
 		}
-		active := func(region string) bool { return t.Global.Members[region].ReplicaStatus() == catalog.ReplicaActive }
-		if slices.ContainsFunc(t.Global.Others(self), active) {
+		if elsewhere {
 			survivors[i].Discard = true
 			delete(as.survivors, left.Group)
 		}

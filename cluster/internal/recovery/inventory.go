@@ -37,6 +37,8 @@ type Copy struct {
 	Behind bool `json:"behind,omitempty"`
 	// Damaged means that the peer has lost keys to a damaged file, was outvoted, or has failed a check of its counts.
 	Damaged bool `json:"damaged,omitempty"`
+	// Outdated is set by BestCopies if a damaged copy has later entries.
+	Outdated bool `json:"outdated,omitempty"`
 	// Parent is the group whose split created this one. Split is set if this one has retired.
 	Parent cluster.GroupID `json:"parent,omitempty"`
 	Split  *catalog.Split  `json:"split,omitempty"`

@@ -33,7 +33,7 @@ func BestCopies(nodes []*Inventory) map[cluster.GroupID]Copy {
 	for _, n := range nodes {
 		for _, c := range n.Copies {
 			b, ok := best[c.Group]
-			better := cmp.Or(cmp.Compare(c.Term, b.Term), cmp.Compare(c.Last, b.Last)) > 0
+			better := c.newer(b)
 			if c.Damaged != b.Damaged {
 				better = b.Damaged // a damaged copy is the last resort
 			}
@@ -42,7 +42,19 @@ func BestCopies(nodes []*Inventory) map[cluster.GroupID]Copy {
 			}
 		}
 	}
+	for _, n := range nodes {
+		for _, c := range n.Copies {
+			if b := best[c.Group]; c.newer(b) {
+				b.Outdated = true
+				best[c.Group] = b
+			}
+		}
+	}
 	return best
+}
+
+func (c Copy) newer(other Copy) bool {
+	return cmp.Or(cmp.Compare(c.Term, other.Term), cmp.Compare(c.Last, other.Last)) > 0
 }
 
 // Plan plans how a cluster continues with the given nodes, of which there must be at
