@@ -156,6 +156,8 @@ type Host struct {
 	receiving   snapshotSlots
 	partials    *partials
 	traffic     snapshotCounters
+	// metaCopiesFull is set once the node has logged that it exceeds maxMetaCopies.
+	metaCopiesFull atomic.Bool
 
 	mu struct {
 		sync.RWMutex
@@ -176,6 +178,8 @@ type slot struct {
 	outOfSpace time.Time
 	// filling is set while chunks arrive, and spoiled if a damaged file has lost some of them.
 	filling, spoiled atomic.Bool
+	// damagedSender is the node whose snapshot did not match its counts, until another is installed.
+	damagedSender atomic.Pointer[cluster.NodeID]
 }
 
 // lock is a mutex that can be held for seconds: to wait for it is to wait in

@@ -121,7 +121,7 @@ func decodeInstallReply(b []byte) (installReply, error) {
 }
 
 // receiveSnapshot is the transport's SnapshotHandler.
-func (h *Host) receiveSnapshot(ctx context.Context, _ cluster.NodeID, header []byte, next func() ([]byte, error)) ([]byte, error) {
+func (h *Host) receiveSnapshot(ctx context.Context, from cluster.NodeID, header []byte, next func() ([]byte, error)) ([]byte, error) {
 	o, err := decodeOffer(header)
 	if err != nil {
 		return nil, err
@@ -151,6 +151,9 @@ func (h *Host) receiveSnapshot(ctx context.Context, _ cluster.NodeID, header []b
 		return nil, storage.Errorf(storage.Unavailable, "host: peer %d of group %v is not running here", o.replica, o.group)
 	}
 	answer, err := h.receive(ctx, o, s, g, next)
+	if errors.Is(err, registry.ErrSenderDamaged) && s.damagedSender.Swap(&from) == nil {
+		h.opts.Logger.Error("refusing the leader's snapshots", "group", o.group, "peer_node", from, "error", err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("host: receive snapshot of group %v: %w", o.group, err)
 	}
@@ -207,6 +210,7 @@ func (h *Host) receive(ctx context.Context, o offer, s *slot, g *group.Group, ne
 	defer leave()
 	answer, err = h.replace(o, g, log, installer)
 	if err == nil {
+		s.damagedSender.Store(nil)
 		h.traffic.installed.Add(1)
 		h.opts.Logger.Info("installed a snapshot to catch up past the compacted log",
 			"group", o.group, "index", installer.Meta().AppliedIndex)

@@ -57,6 +57,10 @@ func (h *Host) copyMetas(groups []*group.Group, checkpoint func() error) {
 			writes = append(writes, func() error { return log.Set(keyMetaCopy, value) })
 		}
 	}
+	if total > maxMetaCopies && !h.metaCopiesFull.Swap(true) {
+		h.opts.Logger.Warn("this node has too many peers to copy all their metadata to the log; damage to the rest would need a full rebuild",
+			"bytes", total, "limit", maxMetaCopies)
+	}
 	if len(writes) == 0 {
 		return
 	}

@@ -41,6 +41,8 @@ type Copy struct {
 	Quarantined bool
 	// Receiving is set while a snapshot arrives.
 	Receiving bool
+	// DamagedSender is set if the last complete snapshot was refused, because it did not match its counts.
+	DamagedSender cluster.NodeID
 }
 
 // NextKeyspace returns the lowest keyspace that this node has never used.
@@ -65,6 +67,9 @@ func (h *Host) inspect(id cluster.GroupID) (Copy, *machine.Meta, error) {
 		return Copy{}, nil, nil
 	}
 	c := Copy{Group: id, Keyspace: peer.Keyspace, Receiving: s.filling.Load()}
+	if from := s.damagedSender.Load(); from != nil {
+		c.DamagedSender = *from
+	}
 	var m machine.Meta
 	if g, running := h.Group(id); running {
 		m, c.Sole = g.Machine().Meta(), soleVoter(g)

@@ -2,8 +2,10 @@ package host_test
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -200,6 +202,28 @@ func TestTwoNodesStartWithDamagedMetadata(t *testing.T) {
 	}
 }
 
+func TestStartFromAnOutdatedMetadataCopy(t *testing.T) {
+	withRepairs(t, 3, func(r *region) {
+		r.rewrite()
+		for _, n := range r.nodes[:2] {
+			clustertest.Must(r.t, n.host.Checkpoint(r.t.Context()))
+			// The stop moves the Meta to an SSTable, and the log loses the copy that it makes.
+			m, log := n.group(hurt).Machine(), n.fs.Lose(seeded())
+			n.stop()
+			n.fs = log
+			n.damageMeta(m.Meta())
+		}
+		for _, n := range r.nodes[:2] {
+			n.start()
+		}
+		for _, n := range r.nodes[:2] {
+			n.awaitFinding(checkresult.Repaired, "were rebuilt")
+		}
+		r.leader(hurt).mustPut(hurt, "late", "v")
+		r.same(hurt, r.nodes...)
+	})
+}
+
 func TestSingleNodeStartsWithDamagedMetadata(t *testing.T) {
 	withRepairs(t, 1, func(r *region) {
 		r.rewrite()
@@ -320,6 +344,26 @@ func TestPeerThatLacksItemsIsNoHealthyCopy(t *testing.T) {
 		r.nodes[1].group(hurt).Machine().SetCountMismatch(&layout.CountMismatch{})
 		if after := r.nodes[0].host.HealthyElsewhere(r.t.Context(), hurt); !before || after {
 			r.t.Errorf("healthy before the mismatch: %v, after: %v", before, after)
+		}
+	})
+}
+
+// Earlier releases send a snapshot whether or not it matches its counts.
+func TestSnapshotOfADamagedSenderIsReported(t *testing.T) {
+	withRepairs(t, 3, func(r *region) {
+		leader := r.leader(hurt)
+		n := r.others(leader)[0]
+		snapshot, err := leader.group(hurt).Machine().Snapshot()
+		clustertest.Must(r.t, err)
+		defer snapshot.Close()
+		m := snapshot.Meta()
+		m.Items, m.AppliedIndex = m.Items+1, m.AppliedIndex+100
+		header := binary.BigEndian.AppendUint32(snapshot.Header()[:1], crc32.Checksum(m.Append(nil), crc32.MakeTable(crc32.Castagnoli)))
+		term, _ := leader.group(hurt).Leading()
+		offer := binary.AppendUvarint([]byte{1, byte(hurt), byte(n.group(hurt).Peer().Replica)}, term)
+		_, err = leader.transport.SendSnapshot(background, n.id, m.Append(append(offer, header...)), snapshot.Chunks())
+		if c, _, _ := n.host.Copy(hurt); c.DamagedSender != leader.id {
+			r.t.Errorf("after %v, the peer is %+v", err, c)
 		}
 	})
 }

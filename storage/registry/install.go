@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"errors"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/internal/miniature"
@@ -107,6 +108,9 @@ func (i *Installer) Add(chunk []byte) error {
 	return i.Flush()
 }
 
+// ErrSenderDamaged is wrapped by the error of a snapshot whose items do not match its counts.
+var ErrSenderDamaged = errors.New("the sender's copy is damaged")
+
 // checkCounts rejects a complete snapshot whose items do not match its counts. Senders of earlier
 // releases do not check that.
 func (i *Installer) checkCounts() error {
@@ -114,7 +118,7 @@ func (i *Installer) checkCounts() error {
 		return nil
 	}
 	if mismatch := i.chunks.tally.CheckItems(&i.meta); mismatch != nil {
-		return storage.Errorf(storage.Corrupt, "snapshot: the sender's copy is damaged: it holds %s", mismatch.Detail)
+		return storage.Errorf(storage.Corrupt, "snapshot: %w: it holds %s", ErrSenderDamaged, mismatch.Detail)
 	}
 	return nil
 }

@@ -44,3 +44,7 @@ type Finding struct {
 	// Remedy tells the operator what to do about a blocked repair.
 	Remedy string `json:"remedy,omitempty"`
 }
+
+// RemedyDamagedSender is the remedy of a repair whose snapshots are refused. It formats a node and a group.
+const RemedyDamagedSender = "The snapshots that node %s sends of partition %v do not match their counts. " +
+	"Copy your tables to another region, then upgrade that node and run roundtable verify."

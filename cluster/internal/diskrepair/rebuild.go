@@ -10,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/host"
+	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
 	"github.com/roundtabledb/roundtable/cluster/internal/status"
 	"github.com/roundtabledb/roundtable/storage/engine"
@@ -38,7 +39,7 @@ func (b *Rebuild) Run(ctx context.Context) {
 			surveyed = time.Now()
 			if id, ok := b.leaderless(ctx); !ok {
 				led = time.Now()
-				b.Disk.remedy.Store(nil)
+				b.reportRefusals()
 				if _, room := b.Host.Space(); room >= engine.Low {
 					err = b.Disk.makeRoom()
 				}
@@ -51,6 +52,19 @@ func (b *Rebuild) Run(ctx context.Context) {
 			b.Disk.dir.Logger.Warn("failed to clean up after a repair; will retry", "error", err)
 		}
 	}
+}
+
+// reportRefusals marks the repair as blocked for as long as a peer gets only damaged snapshots.
+func (b *Rebuild) reportRefusals() {
+	for _, g := range b.Host.Groups() {
+		if c, _, _ := b.Host.Copy(g.ID()); c.DamagedSender != "" { // empty after an error
+			if b.Disk.remedy.Load() == nil {
+				b.Disk.block(fmt.Sprintf(checkresult.RemedyDamagedSender, c.DamagedSender, c.Group))
+			}
+			return
+		}
+	}
+	b.Disk.remedy.Store(nil)
 }
 
 // rebuilt reports whether all peers that the catalog assigns to this node have caught up and vote.

@@ -186,11 +186,14 @@ func (r *Repairer) review(ctx context.Context) {
 		}
 		r.describe(x)
 		stalled := time.Since(x.progressed) >= blockedAfter
+		refused := slices.IndexFunc(waiting, func(c host.Copy) bool { return c.DamagedSender != "" })
 		switch {
 		case !x.Pending && len(waiting) == 0:
 			r.setState(x, checkresult.Repaired, "")
 		case slices.ContainsFunc(waiting, func(c host.Copy) bool { return c.Sole && c.Quarantined }):
 			r.setState(x, checkresult.Blocked, remedyLastCopy)
+		case refused >= 0:
+			r.setState(x, checkresult.Blocked, fmt.Sprintf(checkresult.RemedyDamagedSender, waiting[refused].DamagedSender, waiting[refused].Group))
 		case stalled && x.obstacle != "":
 			r.setState(x, checkresult.Blocked, x.obstacle)
 		case stalled && !x.Pending:
