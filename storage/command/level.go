@@ -32,8 +32,10 @@ const (
 	NinthLevel Level = 9
 	// TenthLevel is batches of the codec version 11, with attribute-level merge and vector indexes.
 	TenthLevel Level = 10
+	// EleventhLevel is batches of the codec version 12. docs/design/formats.md lists what it adds.
+	EleventhLevel Level = 11
 	// NewestLevel is the highest that this program reads and writes.
-	NewestLevel = TenthLevel
+	NewestLevel = EleventhLevel
 )
 
 // MaxKeySize is the bound of an encoded key by the rules of a level.
