@@ -130,8 +130,8 @@ kubernetes-test: ## the chart, on a real Kubernetes that it installs and starts 
 conformance: ## DynamoDB's behaviour, against any endpoint: make conformance [ENDPOINT=http://localhost:8000]
 	ENDPOINT=$(ENDPOINT) $(GO) test -count 1 -timeout 60m ./e2e/conformance $(ARGS)
 
-sim: ## more seeds of the simulator: make sim SEEDS=2000 STRONG=200 BACKUPS=200 SPLITS=1000 INDEXES=200 DAMAGE=200 REPLICAS=200 DELIVERY=100 FAILOVER=200 MERGE=200
-	SIM_SEEDS=$(or $(SEEDS),2000) SIM_STRONG=$(or $(STRONG),200) SIM_BACKUPS=$(or $(BACKUPS),200) SIM_SPLITS=$(or $(SPLITS),1000) SIM_INDEXES=$(or $(INDEXES),200) SIM_DAMAGE=$(or $(DAMAGE),200) SIM_REPLICAS=$(or $(REPLICAS),200) SIM_DELIVERY=$(or $(DELIVERY),100) SIM_FAILOVER=$(or $(FAILOVER),200) SIM_MERGE=$(or $(MERGE),200) SIM_DISKS=10 SIM_NIGHTS=5 $(GO) test -v -timeout 360m -run 'TestSeeds|TestStrongSeeds|TestBackupSeeds|TestSplitSeeds|TestIndexSeeds|TestDamageSeeds|TestReplicaSeeds|TestDeliverySeeds|TestFailoverSeeds|TestMergeSeeds|TestDisksGoBack|TestNights' ./e2e/sim
+sim: ## more seeds of the simulator: make sim SEEDS=2000 STRONG=200 BACKUPS=200 SPLITS=1000 INDEXES=200 DAMAGE=200 REPLICAS=200 DELIVERY=100 FAILOVER=200 MERGE=200 MISTAKES=200
+	SIM_SEEDS=$(or $(SEEDS),2000) SIM_STRONG=$(or $(STRONG),200) SIM_BACKUPS=$(or $(BACKUPS),200) SIM_SPLITS=$(or $(SPLITS),1000) SIM_INDEXES=$(or $(INDEXES),200) SIM_DAMAGE=$(or $(DAMAGE),200) SIM_REPLICAS=$(or $(REPLICAS),200) SIM_DELIVERY=$(or $(DELIVERY),100) SIM_FAILOVER=$(or $(FAILOVER),200) SIM_MERGE=$(or $(MERGE),200) SIM_MISTAKES=$(or $(MISTAKES),200) SIM_DISKS=10 SIM_NIGHTS=5 $(GO) test -v -timeout 360m -run 'TestSeeds|TestStrongSeeds|TestBackupSeeds|TestSplitSeeds|TestIndexSeeds|TestDamageSeeds|TestReplicaSeeds|TestDeliverySeeds|TestFailoverSeeds|TestMergeSeeds|TestMistakeSeeds|TestDisksGoBack|TestNights' ./e2e/sim
 
 model: build ## the model-based test of the API, over successive seeds: make model [DURATION=30m] [SEED=100]
 	ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) MODEL_DURATION=$(or $(DURATION),30m) MODEL_SEED=$(SEED) $(GO) test $(NO_PGO) -count 1 -v -timeout 0 ./e2e/model

@@ -31,11 +31,13 @@ type ack struct {
 	at      time.Time
 	op      traffic.Operation
 	version version.Version
+	// undone is set if a restore has removed the write from its own region.
+	undone bool
 }
 
-// in reports whether an item has the write or a newer state.
+// in reports whether an item has the write or a newer state, or need not have it.
 func (a ack) in(s machine.Stored) bool {
-	return (s.Tombstone || s.Item != nil && a.op.Kind != check.Delete) && s.Version.Compare(a.version) >= 0
+	return a.undone || (s.Tombstone || s.Item != nil && a.op.Kind != check.Delete) && s.Version.Compare(a.version) >= 0
 }
 
 // ackLog has one region's writes, in order of true time.
@@ -47,7 +49,7 @@ type ackLog struct {
 func (l *ackLog) add(op traffic.Operation, v version.Version) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.all = append(l.all, ack{time.Now(), op, v})
+	l.all = append(l.all, ack{at: time.Now(), op: op, version: v})
 }
 
 func (l *ackLog) before(t time.Time) []ack {
@@ -74,7 +76,7 @@ func (f *Failover) write(ctx context.Context, r *Region) {
 			ops = ops[random.IntN(len(ops)):][:1]
 		}
 		p := r.anyProcess()
-		if p == nil || !r.use(shared.Key) {
+		if p == nil || !p.servesOrders() || !r.use(shared.Key) {
 			continue
 		}
 		res, err := p.execute(ctx, ops...)
@@ -217,10 +219,10 @@ func (f *Failover) checkWatermarks(ctx context.Context, n *Node) {
 }
 
 // watermarksPassed returns nil once all nodes have a later watermark for all other regions.
-func (f *Failover) watermarksPassed(t time.Time) error {
-	for _, r := range f.Regions {
+func watermarksPassed(regions []*Region, t time.Time) error {
+	for _, r := range regions {
 		for _, p := range r.processes() {
-			if all := p.claims(); len(all) < len(f.Regions)-1 || slices.ContainsFunc(all, func(c claim) bool { return c.before.Before(t) }) {
+			if all := p.claims(); len(all) < len(regions)-1 || slices.ContainsFunc(all, func(c claim) bool { return c.before.Before(t) }) {
 				return fmt.Errorf("the watermarks of %s do not advance: %+v", p.node.host, p.server.Watermarks())
 			}
 		}

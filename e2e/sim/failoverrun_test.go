@@ -141,7 +141,7 @@ func (f *Failover) storm(ctx context.Context) error {
 			f.app.Counter.Acknowledged() == increments || f.app.Evacuations() == f.stormEvacuations {
 			return fmt.Errorf("stuck after the faults, with %d procedures running: %s", f.moving.Load(), f.Summary())
 		}
-		return errors.Join(f.splitsEnded(ctx), f.watermarksPassed(end))
+		return errors.Join(f.splitsEnded(ctx), watermarksPassed(f.Regions, end))
 	})
 }
 

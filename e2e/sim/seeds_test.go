@@ -19,6 +19,7 @@ var defaultSeeds = map[string][]uint64{
 	"TestDamageSeeds":   {28, 54},
 	"TestReplicaSeeds":  {9, 17},
 	"TestDeliverySeeds": {4, 23},
+	"TestMistakeSeeds":  {85, 137, 402},
 	"TestFailoverSeeds": {11},
 	"TestMergeSeeds":    {230},
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
 )
 
-// Accounts is the strong table. A World that has it has no other table.
+// Accounts is the strong table.
 const Accounts = "accounts"
 
 const (

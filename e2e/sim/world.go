@@ -19,7 +19,7 @@
 // and those from DrawDamage damaged files. Plans from DrawReplicas add and delete replicas over slow
 // links, and may have a region whose clock is wrong by hours. TestDeliverySeeds adds triggers, Kinesis,
 // zero-ETL, exports and auto scaling to the plans of DrawBackups. TestFailoverSeeds checks watermarks
-// and evacuations, and TestMergeSeeds attribute-level merge.
+// and evacuations, TestMergeSeeds attribute-level merge, and TestMistakeSeeds an operator's mistakes.
 package sim
 
 import (

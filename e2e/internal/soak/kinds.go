@@ -40,6 +40,7 @@ var simulations = []struct {
 	{"TestDeliverySeeds", "SIM_DELIVERY", 3},
 	{"TestFailoverSeeds", "SIM_FAILOVER", 6},
 	{"TestMergeSeeds", "SIM_MERGE", 8},
+	{"TestMistakeSeeds", "SIM_MISTAKES", 6},
 	{"TestDisksGoBack", "SIM_DISKS", 1},
 	{"TestNights", "SIM_NIGHTS", 1},
 }
