@@ -58,9 +58,7 @@ func (b *Rebuild) Run(ctx context.Context) {
 func (b *Rebuild) reportRefusals() {
 	for _, g := range b.Host.Groups() {
 		if c, _, _ := b.Host.Copy(g.ID()); c.DamagedSender != "" { // empty after an error
-			if b.Disk.remedy.Load() == nil {
-				b.Disk.block(fmt.Sprintf(checkresult.RemedyDamagedSender, c.DamagedSender, c.Group))
-			}
+			b.Disk.block(fmt.Sprintf(checkresult.RemedyDamagedSender, c.DamagedSender, c.Group))
 			return
 		}
 	}
