@@ -42,12 +42,17 @@ type LinkChange struct {
 	UseRemotes bool
 	// Bandwidth is the cap in bytes a second, or 0 for none.
 	Bandwidth *int64
+	// Accept is the ID of the cluster at the link's addresses that is to be the region. It excludes other changes.
+	Accept string
 }
 
 // LinkRegion stores a link in the catalog, from which all nodes take it.
 func (r *Replicator) LinkRegion(ctx context.Context, region string, change LinkChange) error {
 	if err := cmp.Or(r.checkRegionName(region), change.validate()); err != nil {
 		return err
+	}
+	if change.Accept != "" {
+		return r.accept(ctx, region, change.Accept)
 	}
 	return r.updateLinks(ctx, "Changing a link", func(t *catalog.Txn) error {
 		next := catalog.Link{Region: region}
@@ -169,6 +174,8 @@ func (r *Replicator) checkRegionName(region string) error {
 
 func (c *LinkChange) validate() error {
 	switch b := c.Bandwidth; {
+	case c.Accept != "" && (c.UseRemotes || len(c.Addresses) > 0 || b != nil):
+		return storage.Validationf("--accept cannot be combined with other changes: make those first")
 	case c.UseRemotes && len(c.Addresses) > 0:
 		return storage.Validationf("specify either addresses or --use-remotes")
 	case len(c.Addresses) > maxAddresses:

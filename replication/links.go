@@ -97,7 +97,7 @@ func (s *linkSet) updateLocked(state *catalog.State) (failure error) {
 	old := s.current.Load()
 	next := &linkSnapshot{state: state, links: map[string]*link.Link{}, addresses: linkedAddresses(s.config.Remotes, state)}
 	for region, addresses := range next.addresses {
-		if l := old.links[region]; l != nil && slices.Equal(addresses, old.addresses[region]) {
+		if l := old.links[region]; l != nil && slices.Equal(addresses, old.addresses[region]) && !replaced(old.state, state, region) {
 			next.links[region] = l
 			continue
 		}
@@ -113,7 +113,7 @@ func (s *linkSet) updateLocked(state *catalog.State) (failure error) {
 		} else {
 			s.server.Resume(region)
 		}
-		if old.state != nil {
+		if old.state != nil && !slices.Equal(addresses, old.addresses[region]) {
 			s.config.Events.Emit(cluster.Event{Kind: cluster.LinkEvent}, "Region %s is linked at %s.", region, strings.Join(addresses, ", "))
 			s.config.Logger.Info("replication: linked a region", "remote_region", region, "addresses", addresses)
 		}
@@ -122,15 +122,22 @@ func (s *linkSet) updateLocked(state *catalog.State) (failure error) {
 	for region, l := range old.links {
 		if next.links[region] != l {
 			s.closing.Go(l.Close)
+			s.server.Disconnect(region) // the new link has confirmed nobody
 		}
 		if next.links[region] == nil {
-			s.server.Pause(region) // ends its incoming streams
+			s.server.Pause(region)
 			delete(s.mu.paused, region)
 			s.logUnlinked(region)
 			s.config.Events.Emit(cluster.Event{Kind: cluster.LinkEvent}, "Region %s is unlinked.", region)
 		}
 	}
 	return failure
+}
+
+// replaced reports whether another cluster has become a region.
+func replaced(before, after *catalog.State, region string) bool {
+	old, now := before.Remotes[region], after.Remotes[region]
+	return old != nil && now != nil && (old.ID != now.ID || old.Accepting != now.Accepting)
 }
 
 func (s *linkSet) logUnlinked(region string) {
@@ -163,6 +170,7 @@ func (s *linkSet) dial(region string, addresses []string) (*link.Link, error) {
 		Remote:    region,
 		Addresses: addresses,
 		Registry:  registryOf(c),
+		Members:   c.members(),
 		Dial:      func(ctx context.Context, address string) (net.Conn, error) { return s.connect(ctx, region, address) },
 		Throttle:  s.throttle(region),
 		Lanes:     c.Lanes,
@@ -217,7 +225,7 @@ func (s *linkSet) setPaused(region string, paused bool) error {
 }
 
 // Link returns the current link to a region, or nil. A link is closed and replaced when the
-// region's addresses change, which happens only with a change of the catalog.
+// region's addresses or ID change, which happens only with a change of the catalog.
 func (r *Replicator) Link(region string) *link.Link { return r.links.snapshot().links[region] }
 
 // Links returns the current link to each other region.

@@ -13,6 +13,7 @@ import (
 
 // registry stores the IDs of remote regions in this region's catalog.
 type registry struct {
+	self    string
 	catalog *catalog.Catalog
 	now     func() time.Time
 	logger  *slog.Logger
@@ -22,7 +23,7 @@ func registryOf(c *Config) link.Registry {
 	if c.Catalog == nil {
 		return nil
 	}
-	return registry{c.Catalog, c.Now, c.Logger}
+	return registry{c.Self.Region, c.Catalog, c.Now, c.Logger}
 }
 
 // ID implements link.Registry.
@@ -44,8 +45,8 @@ func (r registry) Known(region string) string {
 
 // Meet implements link.Registry. A remote that expects a different ID for this region
 // belongs to another deployment with the same region names. A region that was bootstrapped
-// again replaces its predecessor, which is refused from then on: if the two alternated,
-// each would be backfilled repeatedly.
+// again replaces its predecessor, which is refused until an operator accepts it: if the two
+// alternated, each would be backfilled repeatedly.
 func (r registry) Meet(ctx context.Context, there link.Identity) error {
 	if there.RegionID == "" {
 		return nil // older releases send no ID
@@ -54,10 +55,12 @@ func (r registry) Meet(ctx context.Context, there link.Identity) error {
 	if err != nil {
 		return err
 	}
-	if there.Knows != "" && there.Knows != id && !slices.Contains(r.catalog.State().Region.Former, there.Knows) {
-		return storage.Validationf("region %s belongs to another deployment, or has not learned that this region was bootstrapped again: it expects region ID %s, but the ID is %s", there.Region, there.Knows, id)
+	self := r.catalog.State().Region
+	self.ID = id // the cache may have been discarded since
+	if err := checkDeployment(self, there); err != nil {
+		return err
 	}
-	if r.Known(there.Region) == there.RegionID {
+	if known := r.catalog.State().Remotes[there.Region]; known != nil && known.ID == there.RegionID && !known.Accepting {
 		return nil
 	}
 	replaced := false
@@ -66,11 +69,13 @@ func (r registry) Meet(ctx context.Context, there link.Identity) error {
 		replaced = false
 		if known := t.State().Remotes[there.Region]; known != nil {
 			switch {
+			case known.Accepting:
+				return storage.Validationf(`"roundtable region link %s --accept %s" has not finished in %s: repeat it if it was interrupted`, there.Region, known.ID, r.self)
 			case known.ID == there.RegionID:
 				return nil
 			case slices.Contains(known.Former, there.RegionID):
-				return storage.Validationf("region %s was bootstrapped again and now has ID %s; this is its former cluster, with ID %s. It still serves its own clients: copy any data that the other regions lack from it, then stop it",
-					there.Region, known.ID, there.RegionID)
+				return storage.Validationf(`region %[1]s was bootstrapped again, and this is its former cluster. Stop it, or choose it with "roundtable region link %[1]s --accept %[2]s" in %[3]s`,
+					there.Region, there.RegionID, r.self)
 			}
 			replaced = true
 			next.Former, next.AnewMillis = append(slices.Clone(known.Former), known.ID), r.now().UnixMilli()
@@ -82,4 +87,11 @@ func (r registry) Meet(ctx context.Context, there link.Identity) error {
 		r.logger.Warn("replication: a remote region was bootstrapped again under the same name; its replicas of global tables will be backfilled", "remote_region", there.Region, "id", there.RegionID)
 	}
 	return err
+}
+
+func checkDeployment(self catalog.Region, there link.Identity) error {
+	if there.Knows != "" && there.Knows != self.ID && !slices.Contains(self.Former, there.Knows) {
+		return storage.Validationf("region %s belongs to another deployment, or has not learned that this region was bootstrapped again: it expects region ID %s, but the ID is %s", there.Region, there.Knows, self.ID)
+	}
+	return nil
 }

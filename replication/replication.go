@@ -19,6 +19,7 @@ package replication
 
 import (
 	"context"
+	"crypto/rand"
 	"log/slog"
 	"net"
 	"sync"
@@ -123,6 +124,9 @@ func (c *Config) ensureDefaults() {
 			return d.DialContext(ctx, "tcp", address)
 		}
 	}
+	if c.members() != nil {
+		c.Self.Process = rand.Text()
+	}
 	if c.TurnEvery == 0 {
 		c.TurnEvery = 5 * time.Minute
 	}
@@ -132,6 +136,12 @@ func (c *Config) ensureDefaults() {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
+}
+
+// members returns nil if the Cluster cannot confirm its processes to other regions.
+func (c *Config) members() link.Members {
+	m, _ := c.Cluster.(link.Members)
+	return m
 }
 
 // Replicator is one node's part in replication. It is safe for concurrent use.
@@ -212,6 +222,8 @@ func (r *Replicator) connect() error {
 		Self:     r.config.Self,
 		Known:    func(region string) bool { return r.Link(region) != nil },
 		Registry: registryOf(&r.config),
+		Members:  r.config.members(),
+		Link:     r.Link,
 		Handler:  handler{r},
 		Met: func(region string) {
 			if l := r.Link(region); l != nil {
@@ -255,6 +267,9 @@ func (r *Replicator) Register(s grpc.ServiceRegistrar) {
 
 // ServeRequests sets the handler of client requests that other regions forward to this one.
 func (r *Replicator) ServeRequests(h link.RequestHandler) { r.server.ServeRequests(h) }
+
+// Member describes this process to the other nodes of its region.
+func (r *Replicator) Member() link.Member { return r.server.Member() }
 
 // Tables is the manager of global tables.
 func (r *Replicator) Tables() *globaltable.Manager { return r.tables }

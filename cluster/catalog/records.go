@@ -65,6 +65,9 @@ type Remote struct {
 	// AnewMillis when this region met it then.
 	Former     []string `json:"former,omitempty"`
 	AnewMillis int64    `json:"anewMillis,omitempty"`
+	// Accepting is set while an operator's choice of ID takes effect, and keeps all nodes of that region out.
+	// It requires command.EleventhLevel.
+	Accepting bool `json:"accepting,omitempty"`
 }
 
 // Node is the record of a node.

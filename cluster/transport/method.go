@@ -130,6 +130,8 @@ const (
 	ReplicationProgress Method = 64
 	// ReplicationWatermarks asks a node for the watermarks of the partitions that it leads.
 	ReplicationWatermarks Method = 65
+	// ReplicationMember asks a node for the ID by which other regions know its process.
+	ReplicationMember Method = 66
 	// RecoveryInventory asks a node which copies it holds of a multi-region cluster.
 	RecoveryInventory Method = 72
 	// EventLog asks a node for its recent events.

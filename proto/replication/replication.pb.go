@@ -137,8 +137,7 @@ type Hello struct {
 	Region   string                 `protobuf:"bytes,1,opt,name=region,proto3" json:"region,omitempty"`
 	Cluster  string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	Protocol uint32                 `protobuf:"varint,3,opt,name=protocol,proto3" json:"protocol,omitempty"`
-	// node is for logs only.
-	Node string `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`
+	Node     string                 `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`
 	// region_id tells the region from all others that have its name. It is empty
 	// where the node does not know it yet, or is older than this field.
 	RegionId string `protobuf:"bytes,5,opt,name=region_id,json=regionId,proto3" json:"region_id,omitempty"`
@@ -150,7 +149,9 @@ type Hello struct {
 	MaxItemBytes uint32 `protobuf:"varint,7,opt,name=max_item_bytes,json=maxItemBytes,proto3" json:"max_item_bytes,omitempty"`
 	// credit is set in the reply that opens a Ship stream: see ShipReply. It is 0
 	// where the node has neither credits nor heartbeats.
-	Credit        uint64 `protobuf:"varint,8,opt,name=credit,proto3" json:"credit,omitempty"`
+	Credit uint64 `protobuf:"varint,8,opt,name=credit,proto3" json:"credit,omitempty"`
+	// process is a random ID of the running node: see Identity. Earlier releases omit it.
+	Process       string `protobuf:"bytes,9,opt,name=process,proto3" json:"process,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -239,6 +240,13 @@ func (x *Hello) GetCredit() uint64 {
 		return x.Credit
 	}
 	return 0
+}
+
+func (x *Hello) GetProcess() string {
+	if x != nil {
+		return x.Process
+	}
+	return ""
 }
 
 type ShipRequest struct {
@@ -1987,7 +1995,7 @@ var File_replication_replication_proto protoreflect.FileDescriptor
 
 const file_replication_replication_proto_rawDesc = "" +
 	"\n" +
-	"\x1dreplication/replication.proto\x12\x19roundtable.replication.v1\"\xdf\x01\n" +
+	"\x1dreplication/replication.proto\x12\x19roundtable.replication.v1\"\xf9\x01\n" +
 	"\x05Hello\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x1a\n" +
@@ -1996,7 +2004,8 @@ const file_replication_replication_proto_rawDesc = "" +
 	"\tregion_id\x18\x05 \x01(\tR\bregionId\x12\x19\n" +
 	"\bknows_id\x18\x06 \x01(\tR\aknowsId\x12$\n" +
 	"\x0emax_item_bytes\x18\a \x01(\rR\fmaxItemBytes\x12\x16\n" +
-	"\x06credit\x18\b \x01(\x04R\x06credit\"\xba\x01\n" +
+	"\x06credit\x18\b \x01(\x04R\x06credit\x12\x18\n" +
+	"\aprocess\x18\t \x01(\tR\aprocess\"\xba\x01\n" +
 	"\vShipRequest\x126\n" +
 	"\x05hello\x18\x01 \x01(\v2 .roundtable.replication.v1.HelloR\x05hello\x12?\n" +
 	"\bshipment\x18\x02 \x01(\v2#.roundtable.replication.v1.ShipmentR\bshipment\x12#\n" +

@@ -143,6 +143,7 @@ func (p *Process) open() error {
 		Home:        p.node,
 		Like:        p.config.Node,
 		Addresses:   p.replicator.Addresses,
+		Link:        p.replicator.Link,
 		Dial:        p.config.DialRemote,
 		Peers:       p.config.Node.Peers,
 		Coordinator: p.regional.Coordinator,

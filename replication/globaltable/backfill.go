@@ -71,7 +71,7 @@ func activeOthers(g *catalog.Global, region string) []string {
 // backfilled reports whether this region has received the writes of all regions.
 func (m *Manager) backfilled(t *catalog.Table) bool {
 	g := t.Global
-	if len(pendingSources(g, m.options.Self)) > 0 || m.sourcesLost(t) {
+	if len(pendingSources(g, m.options.Self))+len(m.misdirected(g, m.options.Self)) > 0 || m.sourcesLost(t) {
 		return false
 	}
 	// Older releases do not say when they have passed on the writes of former members: see needsRescan.

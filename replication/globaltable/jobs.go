@@ -285,10 +285,14 @@ func (m *Manager) arrive(ctx context.Context, t *catalog.Table) error {
 // vouch says that a new member has everything that this region can give it: its own writes, and
 // those of the regions that have left.
 func (m *Manager) vouch(ctx context.Context, t *catalog.Table, region string) error {
+	if slices.Contains(m.misdirected(t.Global, region), m.options.Self) {
+		return m.reinvite(ctx, t, region)
+	}
 	sent, set := append(missingDeparted(t.Global, region), m.options.Self), t.Global.Set()
 	if len(sent) == 1 && slices.Contains(t.Global.Members[region].Sources, m.options.Self) {
 		return nil
 	}
+	sent = m.withTarget(sent, region)
 	ready, err := m.shipping(ctx, t, region, func(p Progress) bool { return p.Set == set && p.CaughtUp })
 	if err != nil || !ready {
 		return err

@@ -56,6 +56,9 @@ func (m *Manager) lifecycleWait(t *catalog.Table, region string) string {
 	case own && m.sourcesLost(t):
 		return fmt.Sprintf("the replica in %s is incomplete, and no replica is left to backfill it: delete the table, or run `roundtable replication accept-incomplete %s %s`", region, t.Name, region)
 	}
+	if sources := m.misdirected(g, region); len(sources) > 0 {
+		return fmt.Sprintf("the replica in %[1]s is waiting for %[2]s, where another cluster is linked as %[1]s: see `roundtable region list` there", region, strings.Join(sources, ", "))
+	}
 	return backfillWait(g, region)
 }
 

@@ -156,11 +156,13 @@ func (l *Link) openCall(ctx context.Context, conn *forwardConn) (*forwardCall, e
 }
 
 func (c *forwardCall) handshake(ctx context.Context, l *Link, conn *grpc.ClientConn) (err error) {
-	registry, hello := l.options.Registry, helloMessage(l.options.Self)
-	if hello.RegionId, err = registry.ID(ctx); err != nil {
+	if err := l.introduce(ctx, conn); err != nil {
 		return err
 	}
-	hello.KnowsId = registry.Known(l.options.Remote)
+	hello, err := l.hello(ctx)
+	if err != nil {
+		return err
+	}
 	if c.stream, err = pb.NewReplicationClient(conn).Forward(ctx); err != nil {
 		return err
 	}
@@ -174,7 +176,7 @@ func (c *forwardCall) handshake(ctx context.Context, l *Link, conn *grpc.ClientC
 		return err
 	}
 	c.ready = reply.GetReady()
-	return registry.Meet(ctx, peer)
+	return l.meetDialed(ctx, peer)
 }
 
 func (c *forwardCall) roundTrip(r *Request) (*Response, error) {

@@ -18,6 +18,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/absence"
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
@@ -104,6 +105,7 @@ func (ln *lane) connect(ctx context.Context, address string) (worked bool, err e
 	if err != nil {
 		return false, err
 	}
+	s.address, s.cancel = address, cancel
 	ln.link.add(s)
 	ln.link.away.Reached(ln.link.options.Remote)
 	ln.link.unreachable.Reached(address)
@@ -131,6 +133,8 @@ func (l *Link) connectFailed(address string, err error) {
 	if isRefusal(err) || !isRefusal(l.mu.failure) || address == l.mu.failedAt {
 		l.mu.failure, l.mu.failedAt = err, address
 	}
+	l.mu.rejected = l.mu.rejected || !up && isRefusal(err)
+	l.mu.foreign[address] = isRefusal(err) || storage.KindOf(err) == storage.Validation
 	if !up && !l.mu.lost {
 		l.mu.lost = true
 		l.options.Events.Emit(cluster.Event{Kind: cluster.LinkEvent}, "Region %s cannot be reached: %s.", l.options.Remote, absence.Reason(err))

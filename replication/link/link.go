@@ -41,13 +41,15 @@ type Identity struct {
 	Region string
 	// Cluster is the name that all regions of one deployment share.
 	Cluster string
-	// Node is the speaking node, for logs.
+	// Node is the speaking node.
 	Node string
 	// RegionID tells the region of another speaker from all others of its name. It is
 	// empty where that speaks an older version. For this side the Registry has it.
 	RegionID string
 	// Knows is the id by which that region knows this one, empty if it has not met it.
 	Knows string
+	// Process tells the node from copies of its disk. It is random, and empty for an earlier release.
+	Process string
 }
 
 // Registry knows regions by more than their names.
@@ -103,6 +105,8 @@ type Options struct {
 	Addresses []string
 	// Registry knows regions by more than their names. Default: names are enough.
 	Registry Registry
+	// Members, with Self.Process, makes regions check each other's processes. Default: they do not.
+	Members Members
 	// Dial opens a connection to an address.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 	// Lanes is how many connections the link keeps. They share the addresses
@@ -165,9 +169,11 @@ type Link struct {
 	live, background *flow.Window
 	// forwarding has the connections for client requests.
 	forwarding forwardConns
+	claims     claims
 
+	ctx    context.Context
 	cancel context.CancelFunc
-	done   sync.WaitGroup // one for each lane's loop
+	done   sync.WaitGroup // one for each lane's loop and each check of a claim
 
 	mu struct {
 		sync.Mutex
@@ -183,6 +189,9 @@ type Link struct {
 		failedAt string
 		// lost is set from a failed attempt without any connection until the next connection.
 		lost bool
+		// introduced is set once the other region has accepted this process, and rejected if it has refused it since.
+		introduced, rejected bool
+		foreign              map[string]bool // see Foreign
 		// slowed is the last reason that the other region gave for merging slowly, and slowedAt when.
 		slowed   string
 		slowedAt time.Time
@@ -203,12 +212,13 @@ func Open(o Options) (*Link, error) {
 	l := &Link{options: o, codec: codec, away: absence.New(o.Logger, "region")}
 	l.unreachable = absence.New(o.Logger.With("remote_region", o.Remote), "peer")
 	l.live, l.background = flow.NewPathWindow(liveBounds, nil), flow.NewPathWindow(backgroundBounds, o.Pacer)
-	l.mu.space = make(chan struct{})
+	l.mu.space, l.mu.foreign = make(chan struct{}), map[string]bool{}
 	l.mu.resumed, l.mu.paused = make(chan struct{}), make(chan struct{})
 	l.mu.reached, l.mu.met = make(chan struct{}), make(chan struct{})
 	close(l.mu.resumed)
 	ctx, cancel := context.WithCancel(context.Background())
-	l.cancel = cancel
+	l.ctx, l.cancel = ctx, cancel
+	l.claims.accepted, l.claims.checks, l.claims.refusals = map[string]ruling{}, map[claim]*claimCheck{}, map[claim]refusal{}
 	for i := range o.Lanes {
 		ln := &lane{link: l, index: i}
 		l.done.Go(func() { ln.run(ctx) })
@@ -219,7 +229,9 @@ func Open(o Options) (*Link, error) {
 // Close ends the link. Shipments under way are reported lost before it
 // returns.
 func (l *Link) Close() {
+	l.claims.Lock() // so that no check starts
 	l.cancel()
+	l.claims.Unlock()
 	l.done.Wait()
 	l.forwarding.close()
 	l.codec.close()

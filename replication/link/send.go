@@ -107,7 +107,8 @@ func creditOf(granted uint64) int { return int(min(granted, math.MaxInt32)) }
 func (l *Link) add(s *session) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.mu.sessions, l.mu.failure = append(l.mu.sessions, s), nil
+	l.mu.sessions, l.mu.failure, l.mu.rejected = append(l.mu.sessions, s), nil, false
+	delete(l.mu.foreign, s.address)
 	if l.mu.lost {
 		l.mu.lost = false
 		l.options.Events.Emit(cluster.Event{Kind: cluster.LinkEvent}, "Region %s can be reached again.", l.options.Remote)

@@ -13,10 +13,8 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
-	"github.com/roundtabledb/roundtable/cluster/certs"
 	pb "github.com/roundtabledb/roundtable/proto/replication"
 	"github.com/roundtabledb/roundtable/replication/internal/flow"
-	"github.com/roundtabledb/roundtable/storage"
 )
 
 // Handler is what a region does about what other regions ask of it. Its
@@ -53,6 +51,10 @@ type ServerOptions struct {
 	Known func(region string) bool
 	// Registry knows regions by more than their names. Default: names are enough.
 	Registry Registry
+	// Members and Link make the server accept only the processes that the nodes at the addresses of their
+	// region's link confirm. Set both or neither. Link returns nil for an unknown region.
+	Members Members
+	Link    func(region string) *Link
 	// Handler does the work.
 	Handler Handler
 	// Met is told of each region that connects. Default: nobody.
@@ -74,10 +76,11 @@ type Server struct {
 
 	mu struct {
 		sync.Mutex
-		paused  map[string]bool
-		streams map[*incoming]struct{}
-		closed  bool
-		warned  time.Time // see warnOfRefusal
+		paused   map[string]bool
+		streams  map[*incoming]struct{}
+		closed   bool
+		warned   time.Time       // see warnOfRefusal
+		calledBy map[string]bool // see Member
 		// requests is nil until ServeRequests.
 		requests RequestHandler
 	}
@@ -87,6 +90,7 @@ type Server struct {
 // incoming is one stream of shipments from another region.
 type incoming struct {
 	region string
+	peer   Identity
 	end    chan struct{} // closed to end the stream
 	once   sync.Once
 
@@ -125,12 +129,15 @@ func NewServer(o ServerOptions) (*Server, error) {
 	if o.Registry == nil {
 		o.Registry = namesOnly{}
 	}
+	if o.Link == nil {
+		o.Link = func(string) *Link { return nil }
+	}
 	codec, err := newCompressor()
 	if err != nil {
 		return nil, fmt.Errorf("link: %w", err)
 	}
 	s := &Server{options: o, codec: codec, admission: newAdmission(&o)}
-	s.mu.paused = map[string]bool{}
+	s.mu.paused, s.mu.calledBy = map[string]bool{}, map[string]bool{}
 	s.mu.streams = map[*incoming]struct{}{}
 	return s, nil
 }
@@ -154,6 +161,9 @@ func GRPCServerOptions() []grpc.ServerOption {
 // Register offers the service on a gRPC server.
 func (s *Server) Register(r grpc.ServiceRegistrar) {
 	pb.RegisterReplicationServer(r, service{server: s})
+	if s.options.Members != nil {
+		pb.RegisterIdentityServer(r, identityService{server: s})
+	}
 }
 
 // Close ends all streams and waits until nothing is being applied any more.
@@ -209,53 +219,6 @@ func (s *Server) admit(ctx context.Context, h *pb.Hello) (Identity, error) {
 	return peer, nil
 }
 
-// identify checks that a handshake comes from a linked region.
-func (s *Server) identify(ctx context.Context, h *pb.Hello) (Identity, error) {
-	peer, err := parseHello(h, s.options.Self)
-	if err != nil {
-		s.options.Logger.Warn("link: refused a connection from another region", "remote_region", h.GetRegion(), "peer_node", h.GetNode(), "error", err)
-		return Identity{}, status.Error(codes.FailedPrecondition, err.Error())
-	}
-	if certified := certs.Of(ctx).Region; certified != "" && certified != peer.Region {
-		s.options.Logger.Warn("link: refused a region that presented another region's certificate", "remote_region", peer.Region, "peer_node", peer.Node, "certificate", certified)
-		return Identity{}, status.Errorf(codes.PermissionDenied, "the certificate is that of %q, not of %q", certified, peer.Region)
-	}
-	if err := s.meet(ctx, peer); err != nil {
-		return Identity{}, err
-	}
-	return peer, nil
-}
-
-// meetTimeout bounds the wait for this side to know its own region, and to write
-// down the other.
-const meetTimeout = time.Second
-
-// meet refuses a region that is not linked, or belongs to another deployment. Which regions are
-// linked is known only once this node has its catalog.
-func (s *Server) meet(ctx context.Context, peer Identity) error {
-	ctx, cancel := context.WithTimeout(ctx, meetTimeout)
-	defer cancel()
-	if _, err := s.options.Registry.ID(ctx); err != nil {
-		return unavailable(err)
-	}
-	if peer.Region == s.options.Self.Region {
-		return status.Errorf(codes.PermissionDenied, "the address is that of node %s of region %s itself", s.options.Self.Node, peer.Region)
-	}
-	if !s.options.Known(peer.Region) {
-		s.warnOfRefusal("link: refused a region that is not linked", "remote_region", peer.Region, "peer_node", peer.Node)
-		return status.Errorf(codes.PermissionDenied, "region %q is not known here: link it in region %s", peer.Region, s.options.Self.Region)
-	}
-	err := s.options.Registry.Meet(ctx, peer)
-	switch {
-	case err == nil:
-		return nil
-	case storage.KindOf(err) != storage.Validation:
-		return unavailable(err)
-	}
-	s.options.Logger.Warn("link: refused a connection from another region", "remote_region", peer.Region, "peer_node", peer.Node, "error", err)
-	return status.Error(codes.FailedPrecondition, err.Error())
-}
-
 // warnOfRefusal logs at most once a minute, because every node of a refused region keeps trying.
 func (s *Server) warnOfRefusal(message string, args ...any) {
 	s.mu.Lock()
@@ -267,13 +230,13 @@ func (s *Server) warnOfRefusal(message string, args ...any) {
 }
 
 // enter makes a stream known, so that it can be ended.
-func (s *Server) enter(region string) (*incoming, error) {
+func (s *Server) enter(peer Identity) (*incoming, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.mu.closed || s.mu.paused[region] {
+	if s.mu.closed || s.mu.paused[peer.Region] {
 		return nil, status.Error(codes.Unavailable, "not serving")
 	}
-	in := &incoming{region: region, end: make(chan struct{}), turn: make(chan struct{}, 1)}
+	in := &incoming{region: peer.Region, peer: peer, end: make(chan struct{}), turn: make(chan struct{}, 1)}
 	s.mu.streams[in] = struct{}{}
 	s.readers.Add(1)
 	return in, nil
@@ -308,9 +271,18 @@ func (v service) Ship(stream grpc.BidiStreamingServer[pb.ShipRequest, pb.ShipRep
 	if err := stream.Send(&pb.ShipReply{Hello: hello}); err != nil {
 		return err
 	}
-	in, err := s.enter(peer.Region)
+	in, err := s.enter(peer)
 	if err != nil {
 		return err
+	}
+	if l := s.options.Link(peer.Region); l != nil {
+		// The link may have been replaced before Disconnect could find this stream.
+		if _, err := s.meet(ctx, peer); err != nil {
+			s.leave(in)
+			return err
+		}
+		l.claims.addStreams(1)
+		defer l.claims.addStreams(-1)
 	}
 	// Recv returns when the stream breaks and not before, and a server breaks
 	// a stream by returning from here. So reading has a goroutine of its own,

@@ -21,12 +21,14 @@ import (
 // session is one connection of a lane, from hello to its end. Its mutable
 // fields are guarded by the link's mutex.
 type session struct {
-	lane   *lane
-	self   *pb.Hello
-	peer   Identity
-	conn   *grpc.ClientConn
-	client pb.ReplicationClient
-	stream grpc.BidiStreamingClient[pb.ShipRequest, pb.ShipReply]
+	lane    *lane
+	self    *pb.Hello
+	peer    Identity
+	conn    *grpc.ClientConn
+	address string
+	cancel  context.CancelCauseFunc
+	client  pb.ReplicationClient
+	stream  grpc.BidiStreamingClient[pb.ShipRequest, pb.ShipReply]
 	// maxItemBytes is from the handshake, 0 if the peer did not say.
 	maxItemBytes int
 	// warnWithheld logs the first batch that is withheld because of it.
@@ -61,19 +63,19 @@ type flight struct {
 func openSession(ctx context.Context, ln *lane, conn *grpc.ClientConn) (*session, error) {
 	s := &session{
 		lane:    ln,
-		self:    helloMessage(ln.link.options.Self),
 		conn:    conn,
 		busy:    make(chan struct{}, 1),
 		client:  pb.NewReplicationClient(conn),
 		wake:    make(chan struct{}, 1),
 		flights: map[uint64]flight{},
 	}
-	registry := ln.link.options.Registry
-	var err error
-	if s.self.RegionId, err = registry.ID(ctx); err != nil {
-		return nil, fmt.Errorf("link: %w", err)
+	err := ln.link.introduce(ctx, conn)
+	if err == nil {
+		s.self, err = ln.link.hello(ctx)
 	}
-	s.self.KnowsId = registry.Known(ln.link.options.Remote)
+	if err != nil {
+		return nil, fmt.Errorf("link: handshake: %w", err)
+	}
 	stream, err := s.client.Ship(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("link: open stream: %w", err)
@@ -92,7 +94,7 @@ func openSession(ctx context.Context, ln *lane, conn *grpc.ClientConn) (*session
 	if s.peer, err = s.check(reply.GetHello()); err != nil {
 		return nil, err
 	}
-	if err := registry.Meet(ctx, s.peer); err != nil {
+	if err := ln.link.meetDialed(ctx, s.peer); err != nil {
 		return nil, fmt.Errorf("link: %w", err)
 	}
 	s.stream, s.maxItemBytes = stream, int(reply.GetHello().GetMaxItemBytes())
@@ -116,7 +118,7 @@ func (l *Link) check(h *pb.Hello) (Identity, error) {
 }
 
 func helloMessage(id Identity) *pb.Hello {
-	return &pb.Hello{Region: id.Region, Cluster: id.Cluster, Node: id.Node, Protocol: Protocol, MaxItemBytes: limits.MaxItemBytes}
+	return &pb.Hello{Region: id.Region, Cluster: id.Cluster, Node: id.Node, Process: id.Process, Protocol: Protocol, MaxItemBytes: limits.MaxItemBytes}
 }
 
 // parseHello reads a hello and makes sure that the speaker belongs here.
@@ -130,7 +132,7 @@ func parseHello(h *pb.Hello, self Identity) (Identity, error) {
 		return Identity{}, fmt.Errorf("link: region %s belongs to cluster %q, this is %q", h.GetRegion(), h.GetCluster(), self.Cluster)
 	}
 	return Identity{
-		Region: h.GetRegion(), Cluster: h.GetCluster(), Node: h.GetNode(), RegionID: h.GetRegionId(), Knows: h.GetKnowsId(),
+		Region: h.GetRegion(), Cluster: h.GetCluster(), Node: h.GetNode(), RegionID: h.GetRegionId(), Knows: h.GetKnowsId(), Process: h.GetProcess(),
 	}, nil
 }
 

@@ -51,6 +51,7 @@ func New(n *node.Node) *Node {
 	r.mu.led = make(chan struct{})
 	n.Transport().Handle(transport.ReplicationProgress, r.serveProgress)
 	n.Transport().Handle(transport.ReplicationWatermarks, r.serveWatermarks)
+	n.Transport().Handle(transport.ReplicationMember, r.serveMember)
 	n.Host().OnLeader(func(cluster.GroupID, bool, uint64) {
 		r.mu.Lock()
 		defer r.mu.Unlock()

@@ -14,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	pb "github.com/roundtabledb/roundtable/proto/union"
+	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/replication/union/internal/embedded"
 	"github.com/roundtabledb/roundtable/replication/union/internal/generation"
 	"github.com/roundtabledb/roundtable/replication/union/internal/tunnel"
@@ -43,6 +44,7 @@ var errRetired = errors.New("the multi-region cluster is retired")
 type remotes struct {
 	deployment string // Options.Cluster
 	addresses  func(region string) []string
+	link       func(region string) *link.Link
 	pool       *tunnel.Pool
 }
 

@@ -165,6 +165,9 @@ func (in *inspector) whyLost(ctx context.Context, union *catalog.Union, region s
 	// Any node rejects an empty packet. Join would look unavailable in a region without a quorum.
 	_, err = client.Tell(ctx, new(pb.Packet))
 	if s := status.Convert(err); s.Code() == codes.Unavailable || s.Code() == codes.DeadlineExceeded {
+		if in.answers(ctx, region) {
+			return ""
+		}
 		return "is unreachable: " + s.Message()
 	}
 	join := &pb.JoinRequest{Cluster: in.remotes.deployment, Union: union.Name, Regions: union.Regions, Generation: &union.Generation, Founded: union.Founded}
@@ -176,6 +179,17 @@ func (in *inspector) whyLost(ctx context.Context, union *catalog.Union, region s
 		return "has left the cluster after a recovery in another region, whose copies of these tables will stay separate"
 	}
 	return ""
+}
+
+// answers reports whether the known cluster of a region is running, even if it refuses this process.
+func (in *inspector) answers(ctx context.Context, region string) bool {
+	l, known := in.remotes.link(region), in.state().Remotes[region]
+	if l == nil || known == nil {
+		return false
+	}
+	clusters, _ := l.Clusters(ctx) // none after an error
+	_, ok := clusters[known.ID]
+	return ok
 }
 
 // repairTables returns the step that makes a recovered cluster's tables those of this region alone.

@@ -26,6 +26,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/certs"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/replication/union/internal/embedded"
 	"github.com/roundtabledb/roundtable/replication/union/internal/tunnel"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -46,6 +47,8 @@ type Options struct {
 	Dial    func(ctx context.Context, region, address string) (net.Conn, error)
 	// Addresses, if set, replaces Remotes. It returns nil for a region that is not linked now.
 	Addresses func(region string) []string
+	// Link, if set, returns the link to a region or nil. This node connects only to regions that accept it there.
+	Link func(region string) *link.Link
 	// Peers secure the connections. nil is plain text.
 	Peers *certs.Peers
 	// Coordinator reports whether this node currently runs its region's background jobs.
@@ -95,6 +98,9 @@ func (o *Options) setDefaults() {
 	if static := o.Remotes; o.Addresses == nil {
 		o.Addresses = func(region string) []string { return static[region] }
 	}
+	if o.Link == nil {
+		o.Link = func(string) *link.Link { return nil }
+	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -119,13 +125,13 @@ func Start(o Options) *Unions {
 	active, deactivate := context.WithCancel(ctx)
 	at, changed := site{o.Region, o.Home, o.Logger}, make(chan struct{}, 1)
 	pool := tunnel.NewPool(ctx, tunnel.Options{
-		Region: o.Region, Home: o.Home, Peers: o.Peers, Addresses: o.Addresses, DialRegion: o.Dial, DialNode: o.Like.Dial, Logger: o.Logger,
+		Region: o.Region, Home: o.Home, Peers: o.Peers, Addresses: o.Addresses, Link: o.Link, DialRegion: o.Dial, DialNode: o.Like.Dial, Logger: o.Logger,
 	})
 	nodes := embedded.New(embedded.Options{
 		Region: o.Region, Home: o.Home, Like: o.Like, Configure: o.Configure, Logger: o.Logger, Tunnels: pool, Changed: changed,
 		Repair: func(union *catalog.Union) func(*catalog.Txn) bool { return repairTables(at, union) },
 	})
-	remotes, fences, archives := remotes{o.Cluster, o.Addresses, pool}, fences{o.Home}, archives{o.Archiver, o.Logger}
+	remotes, fences, archives := remotes{o.Cluster, o.Addresses, o.Link, pool}, fences{o.Home}, archives{o.Archiver, o.Logger}
 	membership := &membership{at, remotes, nodes, o.Coordinator}
 	replicas := &replicas{at, nodes, o.Update}
 	converter := &converter{at, nodes, replicas, fences, archives, membership.clusterFor}

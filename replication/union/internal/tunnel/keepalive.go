@@ -3,7 +3,6 @@ package tunnel
 import (
 	"context"
 	"net"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -45,7 +44,7 @@ func (c *watchedConn) Close() error {
 }
 
 // watch takes over a new connection to a region, and closes it when the other end goes silent
-// or its address is removed from the link.
+// or its address is no longer usable.
 func (r *Pool) watch(region, address string, conn net.Conn) (net.Conn, error) {
 	ctx, stop := context.WithCancel(context.Background())
 	c := &watchedConn{Conn: conn, stop: stop}
@@ -61,7 +60,7 @@ func (r *Pool) keepalive(ctx context.Context, region, address string, c *watched
 		if !duty.Sleep(ctx, keepaliveInterval) {
 			return
 		}
-		if !slices.Contains(r.options.Addresses(region), address) {
+		if !r.usable(region, address) {
 			_ = c.Close()
 			return
 		}

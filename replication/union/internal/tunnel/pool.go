@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -52,7 +53,9 @@ type Options struct {
 	Addresses  func(region string) []string
 	DialRegion func(ctx context.Context, region, address string) (net.Conn, error)
 	DialNode   func(ctx context.Context, address string) (net.Conn, error)
-	Logger     *slog.Logger
+	// Link returns the link on which a region must have accepted this process, or nil.
+	Link   func(region string) *link.Link
+	Logger *slog.Logger
 }
 
 // Pool holds gRPC connections to the other nodes of this region and to remote regions, and owns
@@ -129,9 +132,20 @@ func (r *Pool) dialRegion(ctx context.Context, region string) (net.Conn, error) 
 	if len(addresses) == 0 {
 		return nil, fmt.Errorf("region %s is not linked", region)
 	}
+	if l := r.options.Link(region); l != nil {
+		introducing, cancel := context.WithTimeout(ctx, AddressTimeout)
+		defer cancel()
+		if err := l.Introduce(introducing); err != nil {
+			return nil, err
+		}
+	}
 	var errs []error
 	for range addresses {
 		address := addresses[r.nextDial(region)%len(addresses)]
+		if !r.usable(region, address) {
+			errs = append(errs, fmt.Errorf("the handshake with region %s at %s was refused", region, address))
+			continue
+		}
 		trying, cancel := context.WithTimeout(ctx, AddressTimeout)
 		conn, err := r.options.Peers.Connect(trying, region, func(ctx context.Context) (net.Conn, error) { return r.options.DialRegion(ctx, region, address) })
 		cancel()
@@ -141,6 +155,12 @@ func (r *Pool) dialRegion(ctx context.Context, region string) (net.Conn, error) 
 		errs = append(errs, err)
 	}
 	return nil, errors.Join(errs...)
+}
+
+// usable reports whether an address is linked, and leads to a cluster that accepts this process as far as is known.
+func (r *Pool) usable(region, address string) bool {
+	l := r.options.Link(region)
+	return slices.Contains(r.options.Addresses(region), address) && (l == nil || !l.Rejected() && !l.Foreign(address))
 }
 
 // nextDial rotates through a region's addresses, so that a node that has just failed is tried last.

@@ -1,0 +1,71 @@
+package globaltable
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+)
+
+// Operators tell one region after another that a different cluster has become a region, so the sources of
+// one backfill may fill different clusters. Beside its name, a source therefore adds NAME@ID to the member's
+// Sources, with the ID of the cluster that it has filled. Earlier releases pass such entries on.
+
+// withTarget adds that entry to the sources that this region reports to another.
+func (m *Manager) withTarget(sources []string, region string) []string {
+	if id := m.regionID(region); id != "" {
+		return append(sources, m.options.Self+"@"+id)
+	}
+	return sources
+}
+
+// regionID returns the ID of the cluster that this one takes for a region, or "".
+func (m *Manager) regionID(region string) string {
+	s := m.options.Catalog.State()
+	if region == m.options.Self {
+		return s.Region.ID
+	}
+	if known := s.Remotes[region]; known != nil {
+		return known.ID
+	}
+	return ""
+}
+
+// misdirected lists the replicas that have sent a region's backfill to another cluster.
+func (m *Manager) misdirected(g *catalog.Global, region string) []string {
+	id := m.regionID(region)
+	return slices.DeleteFunc(g.Others(region), func(source string) bool {
+		return id == "" || !slices.ContainsFunc(g.Members[region].Sources, func(entry string) bool {
+			filled, ok := strings.CutPrefix(entry, source+"@")
+			return ok && filled != id
+		})
+	})
+}
+
+// Reinvite starts the backfill of all replicas of another region over, for a cluster that may have served them.
+func (m *Manager) Reinvite(ctx context.Context, region string) error {
+	for _, t := range m.globalTables() {
+		if !t.Global.Members[region].Present {
+			continue
+		}
+		if err := m.reinvite(ctx, t, region); err != nil {
+			return fmt.Errorf("restart the backfill of table %s: %w", t.Name, err)
+		}
+	}
+	return nil
+}
+
+func (m *Manager) reinvite(ctx context.Context, t *catalog.Table, region string) error {
+	return m.update(ctx, t, func(t *catalog.Table) error {
+		if !t.Global.Members[region].Present {
+			return errUnchanged
+		}
+		t.Global.Invite(region, m.options.Self, m.options.Now().UnixMilli())
+		member := t.Global.Members[region]
+		member.Again = true
+		t.Global.Members[region] = member
+		return nil
+	})
+}

@@ -1,0 +1,280 @@
+package link
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/absence"
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/storage"
+)
+
+// A copy of a disk has every secret of the original, but is not at its address. So a process that claims
+// to be of a region is accepted only once the nodes at this side's addresses for that region confirm it.
+
+const (
+	// claimWait is how long a call waits for its check, which then continues without it.
+	claimWait = 2500 * time.Millisecond
+	// A check that has failed is not repeated for recheckAfter. One that has passed outlasts the caller's backoff.
+	recheckAfter = 250 * time.Millisecond
+	passedFor    = 2 * maxBackoff
+	// A claimant is reported once it has been refused for reportAfter, which a node that is starting is
+	// not, and until it has been silent for forgetAfter.
+	reportAfter = 2 * time.Second
+	forgetAfter = 30 * time.Second
+	// maxClaims bounds the checks and the claimants of a link, and maxConfirmed its confirmed nodes.
+	maxClaims    = 64
+	maxConfirmed = 1024
+)
+
+// Claimant is a process that claims to be of a region, and is refused.
+type Claimant struct {
+	Node     string `json:"node"`
+	RegionID string `json:"regionId"`
+	// Address is the host from which it connects.
+	Address string `json:"address,omitempty"`
+	Reason  string `json:"reason"`
+}
+
+type claim struct{ regionID, node, process string }
+
+func claimOf(peer Identity) claim { return claim{peer.RegionID, peer.Node, peer.Process} }
+
+// ruling is the outcome of a check. A Validation error means that the claim is false, and any other that
+// it could not be checked.
+type ruling struct {
+	claim
+	// confirmed is false if the claim was accepted because nodes of an earlier release cannot check it.
+	confirmed bool
+	err       error
+	at        time.Time
+}
+
+type claimCheck struct {
+	last ruling
+	done chan struct{}
+}
+
+type refusal struct {
+	Claimant
+	first, last time.Time
+}
+
+func (r refusal) lasting() bool { return r.last.Sub(r.first) >= reportAfter }
+
+// claims belongs to one Link, so a change of the addresses discards it.
+type claims struct {
+	sync.Mutex
+	// accepted is by node. It lets a link outlast an outage of the opposite direction.
+	accepted map[string]ruling
+	checks   map[claim]*claimCheck
+	refusals map[claim]refusal
+	// streams counts the open ones from the known cluster.
+	streams int
+}
+
+func (c *claims) acceptLocked(r ruling) {
+	if len(c.accepted) >= maxConfirmed {
+		clear(c.accepted)
+	}
+	c.accepted[r.node] = r
+}
+
+// isNewcomer reports whether accepting a process would replace the cluster that is known as its region.
+func (l *Link) isNewcomer(c claim) bool {
+	known := l.options.Registry.Known(l.options.Remote)
+	return known != "" && c.regionID != "" && c.regionID != known
+}
+
+// meetDialed accepts the process that has answered at one of the link's addresses.
+func (l *Link) meetDialed(ctx context.Context, peer Identity) error {
+	if c := claimOf(peer); l.options.Members != nil && l.isNewcomer(c) {
+		if r := l.verify(ctx, c); r.err != nil {
+			return r.err
+		}
+	} else {
+		l.claims.Lock()
+		l.claims.acceptLocked(ruling{claim: c, confirmed: true})
+		l.claims.Unlock()
+	}
+	return l.options.Registry.Meet(ctx, peer)
+}
+
+// verify decides whether a process may speak for the link's region.
+func (l *Link) verify(ctx context.Context, c claim) ruling {
+	newcomer := l.isNewcomer(c)
+	connected := newcomer && l.connectedTo(l.options.Registry.Known(l.options.Remote))
+	l.claims.Lock()
+	defer l.claims.Unlock()
+	r, ok := l.claims.accepted[c.node]
+	if newcomer || !ok || r.claim != c {
+		r = l.awaitCheckLocked(ctx, c)
+	}
+	if r.err == nil && newcomer && (connected || l.claims.streams > 0) { // a load balancer may hide it from the lookup
+		r.err = l.errIncumbent(c)
+	}
+	return r
+}
+
+func (l *Link) connectedTo(regionID string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.ContainsFunc(l.mu.sessions, func(s *session) bool { return s.peer.RegionID == regionID })
+}
+
+func (c *claims) addStreams(n int) {
+	c.Lock()
+	defer c.Unlock()
+	c.streams += n
+}
+
+// forgetUnconfirmed has a claim checked again, because the nodes that could not may have been upgraded.
+func (c *claims) forgetUnconfirmed(of claim) {
+	c.Lock()
+	defer c.Unlock()
+	if r := c.accepted[of.node]; r.claim == of && !r.confirmed && time.Since(r.at) > passedFor {
+		delete(c.accepted, of.node)
+	}
+}
+
+// awaitCheckLocked releases the lock while it waits.
+func (l *Link) awaitCheckLocked(ctx context.Context, c claim) ruling {
+	checks := l.claims.checks
+	maps.DeleteFunc(checks, func(_ claim, k *claimCheck) bool { return isClosed(k.done) && time.Since(k.last.at) > passedFor })
+	k := checks[c]
+	if k == nil {
+		k = &claimCheck{last: ruling{err: l.errUnconfirmed(c, "they have not answered yet")}}
+		if len(checks) >= maxClaims {
+			return ruling{err: l.errUnconfirmed(c, "too many other nodes are being checked")}
+		}
+	}
+	if l.ctx.Err() != nil {
+		return ruling{err: l.errUnconfirmed(c, "the link is closed")}
+	}
+	if k.done == nil || isClosed(k.done) && k.last.err != nil && time.Since(k.last.at) >= recheckAfter {
+		checks[c], k.done = k, make(chan struct{})
+		l.done.Go(func() {
+			r := l.checkClaim(c)
+			newcomer := l.isNewcomer(c)
+			l.claims.Lock()
+			defer l.claims.Unlock()
+			if r.claim, r.at = c, time.Now(); r.err == nil && !newcomer {
+				l.claims.acceptLocked(r)
+			}
+			k.last = r
+			close(k.done)
+		})
+	}
+	done := k.done
+	l.claims.Unlock()
+	duty.Wait(ctx, claimWait, done)
+	l.claims.Lock()
+	return k.last
+}
+
+// checkClaim asks the link's addresses. For a newcomer it asks all of them, because any may still be the
+// known cluster's.
+func (l *Link) checkClaim(c claim) ruling {
+	known, newcomer := l.options.Registry.Known(l.options.Remote), l.isNewcomer(c)
+	var confirmed, denied, older, incumbent bool
+	var failure, unknown string
+	for a := range l.lookup(l.ctx, c.node) {
+		switch id := a.from.RegionID; {
+		case a.err != nil:
+			failure = cmp.Or(failure, absence.Reason(a.err))
+		case id != c.regionID && id != "" && c.regionID != "":
+			denied, incumbent = true, incumbent || newcomer && id == known
+		case a.process != nil:
+			confirmed, denied = confirmed || *a.process == c.process, denied || *a.process != c.process
+		case a.from.Process == "":
+			older = true
+		default:
+			unknown = "the nodes there are not connected to it"
+		}
+		if confirmed && !newcomer {
+			break
+		}
+	}
+	switch {
+	case incumbent && (confirmed || older):
+		return ruling{err: l.errIncumbent(c)}
+	case confirmed, older && !denied:
+		return ruling{confirmed: confirmed}
+	case denied:
+		return ruling{err: storage.Validationf(`another cluster answers at the addresses that %[1]s has for %[2]s. `+
+			`Stop this one, or if the region has moved, run "roundtable region link %[2]s HOST:PORT..." in %[1]s`, l.options.Self.Region, l.options.Remote)}
+	}
+	return ruling{err: l.errUnconfirmed(c, cmp.Or(unknown, failure))}
+}
+
+func (l *Link) errUnconfirmed(c claim, why string) error {
+	return storage.Errorf(storage.Unavailable, "%s cannot confirm node %s at its addresses for %s: %s", l.options.Self.Region, c.node, l.options.Remote, why)
+}
+
+func (l *Link) errIncumbent(c claim) error {
+	return storage.Validationf(`the cluster that %[1]s knows as %[2]s is still running. Stop one of the two, or choose this one with `+
+		`"roundtable region link %[2]s --accept %[3]s" in %[1]s`, l.options.Self.Region, l.options.Remote, c.regionID)
+}
+
+// noteClaim records whether a call from a host was accepted.
+func (l *Link) noteClaim(c claim, host string, err error) {
+	l.claims.Lock()
+	defer l.claims.Unlock()
+	if err == nil {
+		delete(l.claims.refusals, c)
+		return
+	}
+	l.forgetClaimantsLocked()
+	old, ok := l.claims.refusals[c]
+	if !ok && len(l.claims.refusals) >= maxClaims {
+		return
+	}
+	r := refusal{Claimant{Node: c.node, RegionID: c.regionID, Address: host, Reason: err.Error()}, cmp.Or(old.first, time.Now()), time.Now()}
+	if l.claims.refusals[c] = r; r.lasting() && !old.lasting() {
+		l.options.Events.Emit(cluster.Event{Kind: cluster.LinkEvent}, "Node %s at %s claims to be of region %s, and is refused.", c.node, host, l.options.Remote)
+		l.options.Logger.Warn("link: refused a node that claims to be of another region", "remote_region", l.options.Remote, "peer_node", c.node, "address", host, "error", err)
+	}
+}
+
+func (l *Link) forgetClaimantsLocked() {
+	maps.DeleteFunc(l.claims.refusals, func(_ claim, r refusal) bool { return time.Since(r.last) > forgetAfter })
+}
+
+// Claimants lists the processes that keep connecting in the name of the link's region, and are refused.
+func (l *Link) Claimants() (all []Claimant) {
+	l.claims.Lock()
+	defer l.claims.Unlock()
+	l.forgetClaimantsLocked()
+	for _, r := range l.claims.refusals {
+		if r.lasting() {
+			all = append(all, r.Claimant)
+		}
+	}
+	return DistinctClaimants(all)
+}
+
+// DistinctClaimants sorts a list in place, and keeps one reason for each claimant.
+func DistinctClaimants(all []Claimant) []Claimant {
+	order := func(a, b Claimant) int {
+		return cmp.Or(cmp.Compare(a.RegionID, b.RegionID), cmp.Compare(a.Node, b.Node), cmp.Compare(a.Address, b.Address))
+	}
+	slices.SortFunc(all, order)
+	return slices.CompactFunc(all, func(a, b Claimant) bool { return order(a, b) == 0 })
+}
+
+// disconnect closes the connections to a refused process. It has some if a name or load balancer has been
+// pointed elsewhere since.
+func (l *Link) disconnect(c claim, cause error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, s := range l.mu.sessions {
+		if claimOf(s.peer) == c {
+			s.cancel(cause)
+		}
+	}
+}

@@ -1,0 +1,121 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	pb "github.com/roundtabledb/roundtable/proto/replication"
+)
+
+// A process introduces itself before it uses a link. That extends the check of claims.go to what cannot
+// make it: the tunnels of strong tables, and regions of an earlier release.
+
+// Introduce returns nil once the other region has accepted this process. Pause does not affect it.
+func (l *Link) Introduce(ctx context.Context) (failure error) {
+	if l.introduced() {
+		return nil
+	}
+	for a := range l.survey(ctx, func(ctx context.Context, conn *grpc.ClientConn) addressReply {
+		return addressReply{err: l.introduce(ctx, conn)}
+	}) {
+		if a.err == nil {
+			return nil
+		}
+		failure = errors.Join(failure, a.err)
+	}
+	return failure
+}
+
+// Rejected reports whether the other region has refused this process since it last accepted it.
+func (l *Link) Rejected() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.mu.rejected
+}
+
+// Foreign reports whether the last handshake at an address was refused by either side, and no other works.
+func (l *Link) Foreign(address string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.mu.foreign[address] && !slices.ContainsFunc(l.mu.sessions, func(s *session) bool { return s.address == address })
+}
+
+func (l *Link) introduced() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.options.Members == nil || l.mu.introduced && !l.mu.rejected
+}
+
+// hello returns this side's half of a handshake.
+func (l *Link) hello(ctx context.Context) (h *pb.Hello, err error) {
+	h = helloMessage(l.options.Self)
+	h.RegionId, err = l.options.Registry.ID(ctx)
+	h.KnowsId = l.options.Registry.Known(l.options.Remote)
+	return h, err
+}
+
+func (l *Link) introduce(ctx context.Context, conn *grpc.ClientConn) error {
+	if l.introduced() {
+		return nil
+	}
+	hello, err := l.hello(ctx)
+	if err != nil {
+		return err
+	}
+	reply, err := pb.NewIdentityClient(conn).Introduce(ctx, &pb.IntroduceRequest{Hello: hello})
+	if status.Code(err) == codes.Unimplemented {
+		_, err = l.greetOlder(ctx, conn)
+	} else if err == nil {
+		_, err = l.check(reply.GetHello())
+	}
+	if err != nil {
+		return err
+	}
+	if !reply.GetConfirmed() && !l.wasCalled(ctx) {
+		return status.Errorf(codes.Unavailable, "%[1]s has not connected to this cluster, so its addresses for %[2]s may lead to another one",
+			l.options.Remote, l.options.Self.Region)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.mu.foreign, strings.TrimPrefix(conn.Target(), "passthrough:///"))
+	l.mu.introduced, l.mu.rejected = true, false
+	return nil
+}
+
+// wasCalled reports whether the other region's addresses may lead to this cluster. A node of an earlier
+// release does not say who has called it, so a cluster that has one is assumed to be the original.
+func (l *Link) wasCalled(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
+	defer cancel()
+	return slices.Contains(duty.Map(l.options.Members.Nodes(), func(node string) bool {
+		m, err := l.options.Members.Member(ctx, node)
+		called := err == nil && (m.Process == "" || slices.Contains(m.CalledBy, l.options.Remote))
+		if called {
+			cancel()
+		}
+		return called
+	}), true)
+}
+
+func (v identityService) Introduce(ctx context.Context, req *pb.IntroduceRequest) (*pb.IntroduceReply, error) {
+	s := v.server
+	peer, err := s.authenticate(ctx, req.GetHello())
+	if err != nil {
+		return nil, err
+	}
+	if l := s.options.Link(peer.Region); l != nil {
+		l.claims.forgetUnconfirmed(claimOf(peer))
+	}
+	confirmed, err := s.meet(ctx, peer)
+	if err != nil {
+		return nil, err
+	}
+	return &pb.IntroduceReply{Hello: s.hello(ctx, peer.Region), Confirmed: confirmed}, nil
+}

@@ -1,0 +1,168 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/roundtabledb/roundtable/cluster/absence"
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	pb "github.com/roundtabledb/roundtable/proto/replication"
+	"github.com/roundtabledb/roundtable/storage"
+)
+
+// This file asks the nodes at a link's addresses who they are.
+
+const (
+	// hedgeAfter is how long one address may take before all others are asked too.
+	hedgeAfter = 250 * time.Millisecond
+	// surveyTimeout bounds the wait for the first answer, and stragglerTimeout that for the others.
+	surveyTimeout    = 2 * handshakeTimeout
+	stragglerTimeout = 2 * time.Second
+	// memberTimeout bounds a question to another node of this region.
+	memberTimeout = time.Second
+)
+
+// Members asks the nodes of this side's region about themselves.
+type Members interface {
+	// Nodes lists them, including this one.
+	Nodes() []string
+	// Member returns the zero Member for a node of an earlier release.
+	Member(ctx context.Context, node string) (Member, error)
+}
+
+// Member is what a node tells the others of its region.
+type Member struct {
+	Process string `json:"process"`
+	// CalledBy lists the regions whose nodes of an earlier release have connected to this process.
+	CalledBy []string `json:"calledBy,omitempty"`
+}
+
+// addressReply is what one address says about a node.
+type addressReply struct {
+	from Identity
+	// process is nil if it cannot tell.
+	process *string
+	err     error
+}
+
+// survey calls ask with a new connection to each address, and yields the answers as they arrive.
+func (l *Link) survey(ctx context.Context, ask func(context.Context, *grpc.ClientConn) addressReply) iter.Seq[addressReply] {
+	return func(yield func(addressReply) bool) {
+		var asking sync.WaitGroup
+		defer asking.Wait()
+		ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
+		defer cancel()
+		addresses := l.options.Addresses
+		first, answers, all := rand.IntN(len(addresses)), make(chan addressReply, len(addresses)), make(chan struct{})
+		for i, address := range addresses {
+			asking.Go(func() {
+				if i != first && !duty.Wait(ctx, hedgeAfter, all) {
+					answers <- addressReply{err: ctx.Err()}
+					return
+				}
+				conn, err := grpc.NewClient("passthrough:///"+address, l.dialOptions()...)
+				if err != nil {
+					answers <- addressReply{err: err}
+					return
+				}
+				defer conn.Close()
+				answers <- ask(ctx, conn)
+			})
+		}
+		for i := range addresses {
+			a := <-answers
+			if !yield(a) {
+				return
+			}
+			if i == 0 {
+				close(all)
+			}
+			if a.err == nil {
+				defer time.AfterFunc(stragglerTimeout, cancel).Stop()
+			}
+		}
+	}
+}
+
+// lookup asks the link's addresses which process runs a node.
+func (l *Link) lookup(ctx context.Context, node string) iter.Seq[addressReply] {
+	return l.survey(ctx, func(ctx context.Context, conn *grpc.ClientConn) (a addressReply) {
+		reply, err := pb.NewIdentityClient(conn).Lookup(ctx, &pb.LookupRequest{Hello: helloMessage(l.options.Self), Node: node})
+		switch status.Code(err) {
+		case codes.OK:
+			a.from, a.err = l.check(reply.GetHello())
+			a.process = reply.Process
+		case codes.Unimplemented:
+			if a.from, a.err = l.greetOlder(ctx, conn); a.from.Node == node {
+				a.process = new("")
+			}
+		default:
+			a.err = err
+		}
+		return a
+	})
+}
+
+// greetOlder returns the identity of a node of an earlier release, which then connects to its addresses for
+// this region. The handshake has no region ID, because that node would take it for this region's new one.
+func (l *Link) greetOlder(ctx context.Context, conn *grpc.ClientConn) (Identity, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := pb.NewReplicationClient(conn).Ship(ctx)
+	if err != nil {
+		return Identity{}, err
+	}
+	_ = stream.Send(&pb.ShipRequest{Hello: helloMessage(l.options.Self)}) // Recv reports why it failed
+	reply, err := stream.Recv()
+	if err != nil {
+		return Identity{}, err
+	}
+	return l.check(reply.GetHello())
+}
+
+// Clusters returns a node of each cluster that answers at the link's addresses, by region ID.
+func (l *Link) Clusters(ctx context.Context) (map[string]Identity, error) {
+	found := map[string]Identity{}
+	var failure error
+	for a := range l.lookup(ctx, "") {
+		if failure = errors.Join(failure, a.err); a.err == nil {
+			found[a.from.RegionID] = a.from
+		}
+	}
+	if len(found) == 0 {
+		return nil, storage.Errorf(storage.Unavailable, "region %s cannot be reached: %s", l.options.Remote, absence.Reason(failure))
+	}
+	return found, nil
+}
+
+type identityService struct {
+	pb.UnimplementedIdentityServer
+	server *Server
+}
+
+func (v identityService) Lookup(ctx context.Context, req *pb.LookupRequest) (*pb.LookupReply, error) {
+	s := v.server
+	peer, err := s.authenticate(ctx, req.GetHello())
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
+	defer cancel()
+	if _, err := s.options.Registry.ID(ctx); err != nil {
+		return nil, unavailable(fmt.Errorf("node %s is starting: %v", s.options.Self.Node, err))
+	}
+	reply := &pb.LookupReply{Hello: s.hello(ctx, peer.Region)}
+	if m, err := s.options.Members.Member(ctx, req.GetNode()); err == nil {
+		reply.Process = &m.Process
+	}
+	return reply, nil
+}
