@@ -18,6 +18,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/region/server"
+	"github.com/roundtabledb/roundtable/replication/link"
 )
 
 // connectWait is how long "region link" waits for the nodes to connect, and connectPoll how often it asks.
@@ -41,7 +42,7 @@ Run it on any running node's machine, or remotely with authorized AWS credential
 }
 
 func regionLinkCommand() *cobra.Command {
-	var endpoint, bandwidth string
+	var endpoint, bandwidth, accept string
 	var useRemotes bool
 	cmd := &cobra.Command{
 		Use:   "link REGION [HOST:PORT...]",
@@ -51,7 +52,11 @@ connect. They can once REGION has linked this region too. The addresses replace 
 those in --remotes. Whatever is omitted stays as it is.
 
 --bandwidth caps the compressed items of global tables that all nodes together send to REGION.
-It does not limit strong tables, forwarded requests, or the other direction.`,
+It does not limit strong tables, forwarded requests, or the other direction.
+
+Only the cluster at these addresses may speak for REGION. If it is refused because another one is
+known under that name, --accept chooses it by the ID that the refusal gives. Its replicas are then
+unavailable until they have been backfilled. Run the command in each of the other regions.`,
 		Example: `  roundtable region link us-east-1 10.2.0.11:7000 10.2.0.12:7000 10.2.0.13:7000
   roundtable region link us-east-1 --bandwidth 10MB
   roundtable region link us-east-1 --bandwidth none`,
@@ -63,6 +68,9 @@ It does not limit strong tables, forwarded requests, or the other direction.`,
 			}
 			if useRemotes {
 				query.Set("use-remotes", "")
+			}
+			if cmd.Flags().Changed("accept") {
+				query.Set("accept", accept)
 			}
 			if cmd.Flags().Changed("bandwidth") {
 				bytes, err := parseBandwidth("bandwidth", bandwidth)
@@ -88,6 +96,7 @@ It does not limit strong tables, forwarded requests, or the other direction.`,
 	endpointFlag(cmd, &endpoint)
 	jsonFlag(cmd)
 	cmd.Flags().StringVar(&bandwidth, "bandwidth", "", "cap per second, such as 500KB, 10MB, 8MiB or 100Mbit, or none")
+	cmd.Flags().StringVar(&accept, "accept", "", "make the cluster with this `ID` the region, in place of the known one")
 	cmd.Flags().BoolVar(&useRemotes, "use-remotes", false, "drop the stored addresses and use those in --remotes")
 	return cmd
 }
@@ -193,6 +202,9 @@ func showLinks(out io.Writer, links []server.LinkStatus) error {
 		for _, reason := range reasons {
 			notes = append(notes, fmt.Sprintf("%s, from %s: %s", l.Region, strings.Join(affected[reason], ", "), reason))
 		}
+		for _, c := range l.Claimants {
+			notes = append(notes, describeClaimant(l.Region, c))
+		}
 		if l.Source == server.SourceCatalog && l.InRemotes {
 			source += " (overrides --remotes)"
 		}
@@ -205,6 +217,10 @@ func showLinks(out io.Writer, links []server.LinkStatus) error {
 		fmt.Fprintf(w, "\n%s\n", strings.Join(notes, "\n"))
 	}
 	return w.Flush()
+}
+
+func describeClaimant(region string, c link.Claimant) string {
+	return oneLine(fmt.Sprintf("node %s at %s claims to be of %s, and is refused: %s", c.Node, c.Address, region, c.Reason))
 }
 
 // bandwidthUnits is case-sensitive, because Mb could mean bits or bytes.

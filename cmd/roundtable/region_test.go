@@ -45,6 +45,7 @@ func TestRegionChanges(t *testing.T) {
 		"link us u:1,v:1 w:1 --bandwidth 10MB":   "/regions/us/link?addresses=u%3A1%2Cv%3A1%2Cw%3A1&bandwidth=10000000",
 		"link us --use-remotes --bandwidth none": "/regions/us/link?bandwidth=0&use-remotes=",
 		"unlink us --force":                      "/regions/us/unlink?force=",
+		"link us --accept 7f":                    "/regions/us/link?accept=7f",
 		"link us --bandwidth=":                   "",
 		"link us=u:1":                            "",
 		"unlink ..":                              "",

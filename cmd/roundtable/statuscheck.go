@@ -75,6 +75,9 @@ func (p *problems) checkReplication(s process.Status) {
 		p.addIf(r.Linked < len(s.Nodes), "%d of %d nodes are linked to %s", r.Linked, len(s.Nodes), r.Region)
 		p.addIf(r.Lag > maxReplicationLag, "replication to %s lags by %v", r.Region, r.Lag.Round(time.Second))
 		p.addIf(len(r.Paused) > 0, "replication with %s is paused for %s", r.Region, strings.Join(r.Paused, ", "))
+		for _, c := range r.Claimants {
+			p.addIf(true, "%s", describeClaimant(r.Region, c))
+		}
 	}
 	for _, w := range s.Watermarks {
 		p.addIf(w.Staleness > maxReplicationLag, "table %s may lack the writes of %s since %s", w.Table, w.Source, w.CompleteThrough.Format(time.RFC3339))

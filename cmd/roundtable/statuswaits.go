@@ -15,6 +15,9 @@ import (
 func showReplicaWaits(w io.Writer, s process.Status) {
 	tables := map[string][]string{}
 	for _, r := range s.Replication {
+		for _, c := range r.Claimants {
+			fmt.Fprintln(w, "Warning:", describeClaimant(r.Region, c))
+		}
 		if r.LinkProblem != "" {
 			tables[r.LinkProblem] = nil
 		}

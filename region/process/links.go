@@ -10,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/server"
 	"github.com/roundtabledb/roundtable/replication"
+	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -22,16 +23,29 @@ type linkReport struct {
 	Remotes map[string][]string `json:"remotes,omitempty"`
 	// Errors says why links are down, by region.
 	Errors map[string]string `json:"errors,omitempty"`
+	// Claimants is by region too.
+	Claimants map[string][]link.Claimant `json:"claimants,omitempty"`
 }
 
 func (p *Process) linkReport() linkReport {
-	r := linkReport{Remotes: p.config.Remotes, Errors: map[string]string{}}
+	r := linkReport{Remotes: p.config.Remotes, Errors: map[string]string{}, Claimants: map[string][]link.Claimant{}}
 	for region, l := range p.replicator.Links() {
 		if err := l.Err(); err != nil {
 			r.Errors[region] = err.Error()
 		}
+		if claimants := l.Claimants(); len(claimants) > 0 {
+			r.Claimants[region] = claimants
+		}
 	}
 	return r
+}
+
+// claimantsOf lists the processes that any node refuses as those of a region.
+func claimantsOf(region string, reports map[cluster.NodeID]report) (all []link.Claimant) {
+	for _, r := range reports {
+		all = append(all, r.LinkDetails.Claimants[region]...)
+	}
+	return link.DistinctClaimants(all)
 }
 
 // linkSurvey is what the catalog and the nodes of the region say about links.
@@ -110,6 +124,7 @@ func (s linkSurvey) status(region string) server.LinkStatus {
 			status.Source, status.Addresses = server.SourceCatalog, stored.Addresses
 		}
 	}
+	status.Claimants = claimantsOf(region, s.reports)
 	connected := 0
 	for _, id := range s.state.NodeIDs() {
 		reason := s.whyDown(id, region, status.Source)

@@ -19,6 +19,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/internal/service"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
+	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
@@ -138,6 +139,8 @@ type RemoteStatus struct {
 	Linked int `json:"linked"`
 	// LinkProblem is why the reporting node has none.
 	LinkProblem string `json:"linkProblem,omitempty"`
+	// Claimants is the processes that connect in its name, and are refused.
+	Claimants []link.Claimant `json:"claimants,omitempty"`
 	// Pending is how many changes it has not acknowledged, Lag the age of the
 	// oldest of them.
 	Pending uint64        `json:"pending"`
@@ -271,6 +274,7 @@ func (p *Process) Status(ctx context.Context) Status {
 	s.Replication = p.remotes(reports)
 	for i := range s.Replication {
 		s.Replication[i].describe(state)
+		s.Replication[i].Claimants = claimantsOf(s.Replication[i].Region, reports)
 		s.Replication[i].addUncounted(state, s.Tables)
 		s.Replication[i].LinkProblem = p.replicator.Tables().LinkProblem(s.Replication[i].Region)
 	}

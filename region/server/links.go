@@ -11,6 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/region/internal/route"
 	"github.com/roundtabledb/roundtable/replication"
+	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -19,6 +20,7 @@ import (
 //
 //	GET  /regions
 //	POST /regions/{region}/link?addresses=HOST:PORT,...&use-remotes&bandwidth=BYTES
+//	POST /regions/{region}/link?accept=REGION-ID
 //	POST /regions/{region}/unlink?force
 const linksPath = "/regions"
 
@@ -56,6 +58,8 @@ type LinkStatus struct {
 	State     string `json:"state"`
 	// Nodes is empty for an unlinked region.
 	Nodes []NodeLink `json:"nodes"`
+	// Claimants is the processes that connect in the region's name, and are refused.
+	Claimants []link.Claimant `json:"claimants,omitempty"`
 }
 
 // NodeLink is one node's connection to another region.
@@ -74,11 +78,14 @@ func listLinks(links Links) http.HandlerFunc {
 
 func linkRegion(links Links) http.Handler {
 	return operated(func(ctx context.Context, r *http.Request) error {
-		query, err := strictQuery(r, "use-remotes", "addresses", "bandwidth")
+		query, err := strictQuery(r, "use-remotes", "addresses", "bandwidth", "accept")
 		if err != nil {
 			return err
 		}
-		change := replication.LinkChange{UseRemotes: query.Has("use-remotes")}
+		change := replication.LinkChange{UseRemotes: query.Has("use-remotes"), Accept: query.Get("accept")}
+		if query.Has("accept") && change.Accept == "" {
+			return storage.Validationf("accept needs the region ID of a cluster: see roundtable status")
+		}
 		if query.Has("addresses") {
 			change.Addresses = strings.Split(query.Get("addresses"), ",")
 		}
