@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -73,6 +74,11 @@ source is only read, except with --reverse.`,
 	return cmd
 }
 
+func acceptFlag(cmd *cobra.Command, kinds *[]string) {
+	cmd.Flags().StringSliceVar(kinds, "accept", nil, "settings that may differ: "+strings.Join(migrate.Acceptable, ", "))
+	ignoreVariable(cmd, "accept")
+}
+
 func cutoverCommand() *cobra.Command {
 	var job migrate.Cutover
 	var ready bool
@@ -81,7 +87,8 @@ func cutoverCommand() *cobra.Command {
 		Short: "Finish a running copy --follow",
 		Long: `Stop the source's writers, then run this on the machine of the copy. It exits 0 once the
 copy has read every shard to its end, has seen no write for --settle, and has stopped
-writing. After a timeout the copy keeps following, and the writers can resume.`,
+writing. It refuses if the tables' settings differ, unless --accept names them. After a
+refusal or a timeout the copy keeps following, and the writers can resume.`,
 		Example: `  roundtable cutover orders.json --ready
   roundtable cutover orders.json`,
 		Args: cobra.ExactArgs(1),
@@ -103,6 +110,7 @@ writing. After a timeout the copy keeps following, and the writers can resume.`,
 	f.BoolVar(&ready, "ready", false, "only wait until the scan has finished and the lag is at most 3s")
 	f.DurationVar(&job.Settle, "settle", 2*time.Second, "how long the source's stream must have no writes")
 	f.DurationVar(&job.Timeout, "timeout", 0, "give up after this long (default: --settle plus 7s; no limit with --ready)")
+	acceptFlag(cmd, &job.Accept)
 	consoleFlags(cmd, &job.Console)
 	return cmd
 }
@@ -116,7 +124,8 @@ func compareCommand() *cobra.Command {
 		Long: `Scan both tables, read the items that differ again, and print a JSON line for each
 lasting difference. The exit status is 0 if there is none, 75 if some items changed too
 often to be verified, and 1 after a difference, an error or an interrupt. --json adds a
-last line with a summary.`,
+last line with a summary. Indexes, TTL and the other settings that "roundtable copy"
+carries over must match too, unless --accept names them.`,
 		Example: "  roundtable compare orders --source aws --source-profile production",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -137,6 +146,7 @@ last line with a summary.`,
 	f.StringVar(&job.TargetTable, "target-table", "", "name of the target (default: the source's)")
 	f.DurationVar(&job.Recheck, "recheck", 10*time.Second, "how long a difference must stay unchanged; must exceed the lag of a running copy")
 	f.IntVar(&job.MaxListed, "max-listed", 100, "maximum number of keys to print")
+	acceptFlag(cmd, &job.Accept)
 	endpoints.addFlags(cmd, &job.Parallel, &job.Console)
 	return cmd
 }

@@ -32,9 +32,10 @@ type checkpoint struct {
 	Skipped  skipList `json:"skipped,omitzero"`
 
 	// Stream is nil without Follow, and after a cutover to a table without a stream.
-	Stream  *position `json:"stream,omitempty"`
-	Scanned bool      `json:"scanned,omitempty"`
-	Changes int64     `json:"changes,omitempty"`
+	Stream   *position `json:"stream,omitempty"`
+	Scanned  bool      `json:"scanned,omitempty"`
+	Changes  int64     `json:"changes,omitempty"`
+	Settings drift     `json:"settings,omitzero"`
 	// Obstacle is what delays the last requested cutover.
 	Obstacle string `json:"obstacle,omitempty"`
 	// Completed is the opposite route, from its cutover until this one starts.

@@ -21,13 +21,15 @@ import (
 // ErrUnverified means that a comparison found no difference, but could not decide on every item.
 var ErrUnverified = errors.New("the comparison is inconclusive")
 
-// Compare checks that two tables have the same items. Both may be in use.
+// Compare checks that two tables have the same items and settings. Both may be in use.
 type Compare struct {
 	Source, Target *Client
 	// TargetTable defaults to the source table's name.
 	Table, TargetTable string
 	// Recheck is how long a difference must stay unchanged to count.
 	Recheck time.Duration
+	// Accept names the kinds of settings that may differ.
+	Accept []string
 	// Stdout receives a line for each of the first MaxListed findings.
 	Stdout    io.Writer
 	MaxListed int
@@ -37,7 +39,7 @@ type Compare struct {
 
 type comparedTable struct {
 	*Client
-	name, ttl string
+	name, id, ttl string
 }
 
 // comparer is one run of a Compare.
@@ -51,8 +53,11 @@ type comparer struct {
 	findings int
 }
 
-// Run returns nil only if every item was seen to be equal, or has expired.
+// Run returns nil only if every item was seen to be equal, or has expired, and the settings match.
 func (c Compare) Run(ctx context.Context) error {
+	if err := checkAccepted(c.Accept); err != nil {
+		return err
+	}
 	r := &comparer{Compare: c, verdicts: map[compare.Kind]int64{}}
 	estimate, err := r.prepare(ctx)
 	if err != nil {
@@ -64,54 +69,70 @@ func (c Compare) Run(ctx context.Context) error {
 	if err == nil {
 		err = r.recheck(ctx, suspects)
 	}
+	var settings differences
+	if err == nil {
+		settings, err = r.compareSettings(ctx)
+	}
 	if err != nil {
 		return fmt.Errorf("the comparison is incomplete: %w", err)
 	}
+	settings.warn(c.Console)
 	v := r.verdicts
 	c.Console.printf("scanned %s in the source and %d in the target; equal on recheck: %d, expired: %d", countItems(counts.SourceItems), counts.TargetItems, v[equal], v[expired])
-	c.Console.result(Result{"summary": Result{
+	c.Console.result(Result{"summary": settings.addTo(Result{
 		"sourceItems": counts.SourceItems, "targetItems": counts.TargetItems, "expired": v[expired],
 		"missing": v[compare.Missing], "extra": v[compare.Extra], "changed": v[compare.Changed], "unverified": v[unverified],
-	}})
+	})})
 	if r.findings > c.MaxListed {
 		c.Console.printf("listed %d of %d keys: raise --max-listed for more", c.MaxListed, r.findings)
 	}
 	switch {
 	case v[compare.Missing]+v[compare.Extra]+v[compare.Changed] > 0:
-		return fmt.Errorf("the tables differ: %d missing from the target, %d extra, %d changed, %d unverified", v[compare.Missing], v[compare.Extra], v[compare.Changed], v[unverified])
+		err = fmt.Errorf("the tables differ: %d missing from the target, %d extra, %d changed, %d unverified", v[compare.Missing], v[compare.Extra], v[compare.Changed], v[unverified])
+		return errors.Join(err, settings.err())
+	case settings.err() != nil:
+		return settings.err()
 	case v[unverified] > 0:
 		return fmt.Errorf("%w: %s kept changing and never matched; all others are equal", ErrUnverified, countItems(v[unverified]))
+	case len(settings) > 0:
+		c.Console.printf("no differences in the items")
+	default:
+		c.Console.printf("no differences")
 	}
-	c.Console.printf("no differences")
 	return nil
 }
 
 // prepare returns about how many items both tables have together.
 func (c *comparer) prepare(ctx context.Context) (int64, error) {
-	source, err := c.Source.describe(ctx, c.Table)
+	source, target, err := readSettings(ctx, c.Source, c.Table, c.Target, c.TargetTable)
 	if err != nil {
 		return 0, err
 	}
 	c.TargetTable = cmp.Or(c.TargetTable, source.TableName)
-	target, err := c.Target.describe(ctx, c.TargetTable)
-	if err != nil {
-		return 0, err
-	}
-	if target.is(source) {
+	if target.is(source.table) {
 		return 0, errSameTable
 	}
 	rules, err := rulesOf(source.definition)
 	if err = cmp.Or(err, target.checkKeys(source.definition)); err != nil {
 		return 0, err
 	}
-	c.keys, c.tables = rules.keys, [2]comparedTable{{Client: c.Source, name: c.Table}, {Client: c.Target, name: c.TargetTable}}
-	for i, t := range c.tables {
-		c.tables[i].ttl, err = t.ttlAttribute(ctx, t.name)
-		if err = c.Console.tolerate("the TTL setting of "+t.name, err); err != nil {
-			return 0, err
+	c.keys = rules.keys
+	c.tables = [2]comparedTable{{c.Source, c.Table, source.identity(), source.ttl}, {c.Target, c.TargetTable, target.identity(), target.ttl}}
+	return source.ItemCount + target.ItemCount, nil
+}
+
+// compareSettings runs last, and fails if the verdicts on the items rest on something that has changed.
+func (c *comparer) compareSettings(ctx context.Context) (differences, error) {
+	source, target, err := readSettings(ctx, c.Source, c.Table, c.Target, c.TargetTable)
+	if err != nil {
+		return nil, err
+	}
+	for side, now := range []*settings{source, target} {
+		if was := c.tables[side]; now.identity() != was.id || now.ttl != was.ttl {
+			return nil, fmt.Errorf("table %s at %s was replaced or its TTL was changed meanwhile: run the command again", was.name, was.endpoint.URL)
 		}
 	}
-	return source.ItemCount + target.ItemCount, nil
+	return diffSettings(source, target).accept(c.Accept), nil
 }
 
 // digest compares numbers and sets by value, because the encoding is canonical.

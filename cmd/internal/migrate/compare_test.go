@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-func (l *live) compare(ctx context.Context) (listed string, _ error) {
+func (l *live) compare(ctx context.Context, accept ...string) (listed string, _ error) {
 	var out strings.Builder
-	err := Compare{Source: l.job.Source, Target: l.job.Target, Table: "t", Recheck: 10 * time.Second, Stdout: &out, MaxListed: 5, Parallel: 4, Console: l.job.Console}.Run(ctx)
+	err := Compare{Source: l.job.Source, Target: l.job.Target, Table: "t", Accept: accept, Recheck: 10 * time.Second, Stdout: &out, MaxListed: 5, Parallel: 4, Console: l.job.Console}.Run(ctx)
 	return out.String(), err
 }
 
@@ -31,7 +31,7 @@ func TestCompareVerdicts(t *testing.T) {
 			l.to.ttl = "v"
 			l.from.set(1, c.source)
 			l.to.set(1, c.target)
-			listed, err := l.compare(l.Context())
+			listed, err := l.compare(l.Context(), kindTTL)
 			if (err == nil) != (c.kind == "") || err != nil && listed != `{"Kind":"`+c.kind+`","Key":{"k":{"N":"1"}}}`+"\n" {
 				l.Errorf("%s%v", listed, err)
 			}

@@ -77,7 +77,7 @@ func (c Copy) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	scan := func(ctx context.Context) error { return c.scan(ctx, state, source, ttl) }
+	scan := func(ctx context.Context) error { return c.scan(ctx, state, source) }
 	if c.Follow {
 		if err = c.warnBeforeFollowing(ctx, state, source, ttl); err == nil {
 			err = c.follow(ctx, state, source, scan)
@@ -115,10 +115,10 @@ func (c Copy) reversed() Copy {
 }
 
 // scan copies the items and then the settings.
-func (c Copy) scan(ctx context.Context, state *checkpoint, source *table, ttl string) error {
+func (c Copy) scan(ctx context.Context, state *checkpoint, source *table) error {
 	err := c.copyItems(ctx, state, source)
-	if err == nil && state.Creates {
-		err = c.applySettings(ctx, source.definition.StreamSpecification, ttl)
+	if err == nil {
+		err = c.finishScan(ctx, state)
 	}
 	if err != nil {
 		return err
@@ -129,6 +129,26 @@ func (c Copy) scan(ctx context.Context, state *checkpoint, source *table, ttl st
 	state.Skipped.report(c.Console)
 	c.Console.printf("copied %s to %s", countItems(state.items()-state.Skipped.Items), c.TargetTable)
 	return nil
+}
+
+// finishScan reads the settings again, because a scan can take hours.
+func (c Copy) finishScan(ctx context.Context, state *checkpoint) error {
+	source, target, err := readSettings(ctx, c.Source, c.Table, c.Target, c.TargetTable)
+	switch {
+	case err != nil:
+		return err
+	case source.identity() != state.SourceID || target.identity() != state.TargetID:
+		return fmt.Errorf("%w: the source or target table was replaced during the scan", errGap)
+	case !state.Creates:
+		return nil
+	}
+	if err := c.applySettings(ctx, source.definition.StreamSpecification, source.ttl); err != nil || c.Follow {
+		return err
+	}
+	if target, err = c.Target.settings(ctx, c.TargetTable); err == nil {
+		diffSettings(source, target).accept(Acceptable).warn(c.Console)
+	}
+	return err
 }
 
 // warnBeforeFollowing says now what would otherwise surprise the operator at the cutover.
@@ -158,11 +178,15 @@ func (c Copy) warnBeforeFollowing(ctx context.Context, state *checkpoint, source
 
 // tolerate accepts an endpoint that lacks an operation, as DynamoDB Local lacks tagging.
 func (c Console) tolerate(what string, err error) error {
-	if isException(err, "UnknownOperationException", "InvalidAction", "ValidationException", "AccessDeniedException") {
+	if isUnavailableOperation(err) {
 		c.printf("warning: continuing without %s: %v", what, err)
 		return nil
 	}
 	return err
+}
+
+func isUnavailableOperation(err error) bool {
+	return isException(err, "UnknownOperationException", "InvalidAction", "ValidationException", "AccessDeniedException")
 }
 
 // load returns the checkpoint, if there is one, and fails unless this command may resume it.

@@ -9,6 +9,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
@@ -29,6 +30,8 @@ type cutoverRequest struct {
 	Settle time.Duration `json:"settle"`
 	// Deadline, in Unix nanoseconds, ends the request of a killed process.
 	Deadline int64 `json:"deadline"`
+	// Accept is Cutover.Accept, separated by spaces.
+	Accept string `json:"accept,omitempty"`
 }
 
 // Cutover ends a running Copy with Follow.
@@ -36,7 +39,9 @@ type Cutover struct {
 	Checkpoint string
 	// Settle is how long the whole stream must have no writes.
 	Settle, Timeout time.Duration
-	Console         Console
+	// Accept names the kinds of settings that may differ.
+	Accept  []string
+	Console Console
 }
 
 // inspect returns the checkpoint, which may be nil, and whether a copy was using it just before.
@@ -54,8 +59,16 @@ func (c Cutover) notRunning(state *checkpoint) error {
 	return fmt.Errorf("no copy --follow is running with the checkpoint %s", c.Checkpoint)
 }
 
+// settingsErr returns the differences that prevented a cutover at the copy's last comparison.
+func (c Cutover) settingsErr(state *checkpoint) error {
+	return state.Settings.Differences.accept(c.Accept).err()
+}
+
 // AwaitReady returns once the scan has finished and the lag is small. A Timeout of 0 is no limit.
 func (c Cutover) AwaitReady(ctx context.Context) error {
+	if err := checkAccepted(c.Accept); err != nil {
+		return err
+	}
 	began, started, reported := time.Now(), false, time.Now()
 	return duty.Poll(ctx, 4*requestInterval, func() (bool, error) {
 		state, running, err := c.inspect()
@@ -69,6 +82,11 @@ func (c Cutover) AwaitReady(ctx context.Context) error {
 			reason = c.notRunning(state)
 		case !state.Scanned:
 			reason = errScanning
+		case c.settingsErr(state) != nil:
+			// An older result may precede the operator's correction.
+			if reason = c.settingsErr(state); state.Settings.Checked.After(began) {
+				return false, fmt.Errorf("not ready: %w", reason)
+			}
 		case state.Stream.lag() > readyLag:
 			reason = fmt.Errorf("the lag is %v", state.Stream.lag())
 		default:
@@ -89,6 +107,9 @@ func (c Cutover) AwaitReady(ctx context.Context) error {
 
 // Run returns nil once the copy has applied the whole stream and will write no more.
 func (c Cutover) Run(ctx context.Context) error {
+	if err := checkAccepted(c.Accept); err != nil {
+		return err
+	}
 	state, running, err := c.inspect()
 	switch {
 	case err != nil:
@@ -98,8 +119,9 @@ func (c Cutover) Run(ctx context.Context) error {
 	case !state.Scanned:
 		return fmt.Errorf("no cutover: %w; wait for it with --ready", errScanning)
 	}
-	path, route, deadline := c.Checkpoint+requestSuffix, state.Route, time.Now().Add(c.Timeout)
-	request := cutoverRequest{c.Settle, deadline.UnixNano()}
+	began := time.Now()
+	path, route, deadline := c.Checkpoint+requestSuffix, state.Route, began.Add(c.Timeout)
+	request := cutoverRequest{c.Settle, deadline.UnixNano(), strings.Join(c.Accept, " ")}
 	if err := writeAtomically(path, true, func(w io.Writer) error { return json.NewEncoder(w).Encode(request) }); err != nil {
 		return err
 	}
@@ -107,20 +129,30 @@ func (c Cutover) Run(ctx context.Context) error {
 		switch state, running, err = c.inspect(); {
 		case err == nil && state != nil && state.Route != route:
 			state.reportCutover(c.Console)
-			c.Console.result(Result{"complete": true, "skipped": state.Skipped.Items, "reversible": state.Stream != nil})
+			c.Console.result(state.Settings.Differences.addTo(Result{"complete": true, "skipped": state.Skipped.Items, "reversible": state.Stream != nil}))
 			return nil
 		case err != nil || state == nil || !running:
 			_ = os.Remove(path) // or else it expires
 			return cmp.Or(err, errors.New("no cutover: the copy has stopped; see its output"))
+		case state.Settings.Checked.After(began) && c.settingsErr(state) != nil && os.Remove(path) == nil:
+			return withdrawn(c.settingsErr(state))
 		case (ctx.Err() != nil || time.Now().After(deadline)) && os.Remove(path) == nil:
 			reason := fmt.Errorf("after %v, %s", c.Timeout, cmp.Or(state.Obstacle, "the copy has not answered"))
-			return fmt.Errorf("no cutover: %w\nthe copy keeps following, so writes to the source can resume", cmp.Or(context.Cause(ctx), reason))
+			return withdrawn(cmp.Or(context.Cause(ctx), reason))
 		}
 	}
 	return errors.New("the outcome of the cutover is unknown: see the output of the copy")
 }
 
+func withdrawn(reason error) error {
+	return fmt.Errorf("no cutover: %w\nthe copy keeps following, so writes to the source can resume", reason)
+}
+
 func (c *checkpoint) reportCutover(console Console) {
+	if c.Settings.Checked.IsZero() {
+		console.printf("warning: the settings were not compared, because the copy runs an earlier release: run roundtable compare")
+	}
+	c.Settings.Differences.warn(console)
 	c.Skipped.report(console)
 	if c.Stream == nil {
 		console.printf("warning: there is no way back without a scan, because the target has no stream")
@@ -164,11 +196,11 @@ func (f *follower) awaitCutover(ctx context.Context) error {
 		if f.locked(func() { quiet = quietLocked() }); !quiet {
 			continue
 		}
-		next, err := f.opposite(ctx)
+		next, err := f.prepareCutover(ctx, request)
 		if errors.Is(err, errGap) {
 			return err
 		} else if err != nil {
-			f.locked(func() { f.state.Obstacle = "the way back cannot be prepared: " + err.Error() })
+			f.locked(func() { f.state.Obstacle = err.Error() })
 			duty.Sleep(ctx, saveInterval)
 			continue
 		}
@@ -198,6 +230,24 @@ func (f *follower) obstacleLocked(requested time.Time, settle time.Duration) str
 		return "the source is still being written"
 	}
 	return fmt.Sprintf("the stream is not applied to its end (lag %v)", stream.lag())
+}
+
+// prepareCutover returns the checkpoint of the way back, if the settings allow the cutover.
+func (f *follower) prepareCutover(ctx context.Context, request cutoverRequest) (*checkpoint, error) {
+	next, err := f.opposite(ctx)
+	if errors.Is(err, errGap) {
+		return nil, err
+	} else if err != nil {
+		return nil, fmt.Errorf("the way back cannot be prepared: %w", err)
+	}
+	source, target, all, err := f.checkSettings(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all = all.accept(strings.Fields(request.Accept))
+	next.Settings = drift{Checked: time.Now(), Differences: all, Intended: diffSettings(target, source)}
+	next.Settings.noteTTL(source.ttl)
+	return next, all.err()
 }
 
 // opposite returns the checkpoint of the way back, which starts after this copy's writes. It replaces this

@@ -39,6 +39,9 @@ type fakeAWS struct {
 	// rejects is a value that cannot be written. Requests for the operation stalls are throttled, and for denies refused.
 	rejects, stalls, denies string
 	written                 []string
+	// described overrides members of the table's description.
+	described object
+	tags      []object
 }
 
 type fakeShard struct {
@@ -158,12 +161,14 @@ func (a *fakeAWS) answer(operation string, in fakeRequest) object {
 	case a.denies:
 		return exception("AccessDeniedException")
 	case "DescribeTable":
-		return object{"Table": object{
+		table := object{
 			"TableName": "t", "TableId": a.name, "TableStatus": "ACTIVE", "LatestStreamArn": a.stream,
 			"TableArn": a.arn, "Replicas": slices.DeleteFunc([]replica{{a.replicaARN}}, func(r replica) bool { return r.ReplicaArn == "" }),
 			"KeySchema": []object{{"AttributeName": "k", "KeyType": "HASH"}}, "AttributeDefinitions": []object{{"AttributeName": "k", "AttributeType": "N"}},
 			"StreamSpecification": object{"StreamEnabled": a.view != "", "StreamViewType": a.view},
-		}}
+		}
+		maps.Copy(table, a.described)
+		return object{"Table": table}
 	case "DescribeTimeToLive":
 		return object{"TimeToLiveDescription": object{"TimeToLiveStatus": "ENABLED", "AttributeName": a.ttl}}
 	case "Scan":
@@ -188,6 +193,7 @@ func (a *fakeAWS) answer(operation string, in fakeRequest) object {
 		}
 		return a.getRecords(in)
 	case "ListTagsOfResource":
+		return object{"Tags": a.tags}
 	default:
 		a.t.Errorf("unexpected %s", operation)
 	}

@@ -34,6 +34,9 @@ type follower struct {
 	// pages limits the pages in memory, and writes the requests that apply them.
 	pages, writes   *semaphore.Weighted
 	scanned, relist chan struct{}
+	// checking orders the comparisons of the settings, and guards announced, the differences that were printed.
+	checking  *semaphore.Weighted
+	announced differences
 
 	// The rest is guarded by state.mu.
 
@@ -58,10 +61,11 @@ func (c Copy) follow(ctx context.Context, state *checkpoint, source *table, scan
 	f := &follower{
 		Copy: c, state: state, keys: rules.keys, lastEnd: time.Now(),
 		pages: semaphore.NewWeighted(int64(max(shardRequests, c.Parallel))), writes: semaphore.NewWeighted(int64(c.Parallel)),
-		scanned: make(chan struct{}), relist: make(chan struct{}, 1),
+		scanned: make(chan struct{}), relist: make(chan struct{}, 1), checking: semaphore.NewWeighted(1),
 	}
 	f.group, ctx = errgroup.WithContext(ctx)
 	f.group.Go(func() error { return f.watchShards(ctx) })
+	f.group.Go(func() error { return f.watchSettings(ctx) })
 	f.group.Go(func() (err error) {
 		for err == nil && duty.Sleep(ctx, saveInterval) {
 			f.locked(func() { err = state.save() })
@@ -71,6 +75,9 @@ func (c Copy) follow(ctx context.Context, state *checkpoint, source *table, scan
 	f.group.Go(func() (err error) {
 		if !state.Scanned {
 			if err = scan(ctx); err == nil {
+				_, _, _, err = f.checkSettings(ctx)
+			}
+			if err == nil {
 				f.locked(func() { state.Scanned = true; err = state.save() })
 			}
 			if err != nil {
@@ -115,6 +122,9 @@ func (f *follower) checkTables(ctx context.Context) (*table, error) {
 	source, err := f.Source.describe(ctx, f.Table)
 	if err != nil {
 		return nil, err
+	}
+	if source.identity() != f.state.SourceID {
+		return nil, fmt.Errorf("%w: table %s was replaced", errGap, f.Table)
 	}
 	if source.streamARN() != f.state.Stream.ARN {
 		return nil, fmt.Errorf("%w: stream %s was disabled or replaced", errGap, f.state.Stream.ARN)

@@ -36,7 +36,14 @@ type table struct {
 	BillingModeSummary struct{ BillingMode types.BillingMode }
 	TableClassSummary  struct{ TableClass types.TableClass }
 
+	GlobalSecondaryIndexes, VectorIndexes []indexState
+
 	definition *dynamodb.CreateTableInput
+}
+
+type indexState struct {
+	IndexName   string
+	IndexStatus types.IndexStatus
 }
 
 type replica struct{ ReplicaArn string }
