@@ -23,7 +23,8 @@ func regionEvacuateCommand() *cobra.Command {
 		Use:   "evacuate REGION",
 		Short: "Stop client writes in a region, and wait until the others have everything",
 		Long: `Makes REGION refuse client writes with ReadOnlyRegionException, waits until the other replicas
-have all its writes, and moves the leaders of strong tables away. The region still serves reads
+have every write that it has, and moves the leaders of strong tables away. If a third region
+cannot deliver its own writes, REGION relays those that it has. It still serves reads
 and receives changes. The endpoint must be a node of REGION.
 
 The region stays evacuated until "roundtable region resume", even if this command fails or the
@@ -67,7 +68,12 @@ nodes restart. Run the command again to go on waiting.`,
 func showEvacuated(out io.Writer, region string, tables []process.EvacuatedTable) error {
 	w, local := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0), 0
 	fmt.Fprintln(w, "TABLE\tALL WRITES ARE IN\tNOTES")
+	warnings := ""
 	for _, t := range tables {
+		for _, r := range t.Relayed {
+			warnings += fmt.Sprintf("Warning: %s did not confirm its writes to %s. %s has those that had reached %s by %s, and may lack others.\n",
+				r.From, t.Name, r.To, region, r.AsOf.Format(time.RFC3339))
+		}
 		note := "-"
 		switch {
 		case len(t.Replicas) == 0:
@@ -80,7 +86,11 @@ func showEvacuated(out io.Writer, region string, tables []process.EvacuatedTable
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\n", t.Name, cmp.Or(strings.Join(t.Replicas, ", "), region+" only"), note)
 	}
-	fmt.Fprintf(w, "\nEvacuated %s from %s; no write was lost.\n", plural(len(tables)-local, "replicated table"), region)
+	verdict := "no write was lost"
+	if warnings != "" {
+		verdict = "the regions above have every write that it had"
+	}
+	fmt.Fprintf(w, "\nEvacuated %s from %s; %s.\n%s", plural(len(tables)-local, "replicated table"), region, verdict, warnings)
 	if local > 0 {
 		fmt.Fprintf(w, "Warning: the data of %s is only in %s, and cannot be written until it resumes.\n", plural(local, "table"), region)
 	}
@@ -99,8 +109,11 @@ was evacuated with --table is resumed with --table. The endpoint must be a node 
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var left struct {
 				Evacuations []process.Evacuation `json:"evacuations"`
+				Unchanged   bool                 `json:"unchanged,omitempty"`
 			}
-			err := w.wait(cmd, &left, func(url.Values, bool) (string, string) {
+			repeated := false // an earlier request may have made the change
+			err := w.wait(cmd, &left, func(_ url.Values, first bool) (string, string) {
+				repeated = !first
 				return http.MethodPost, "/regions/" + url.PathEscape(args[0]) + "/resume"
 			})
 			if err != nil || wantsJSON(cmd) {
@@ -109,7 +122,11 @@ was evacuated with --table is resumed with --table. The endpoint must be a node 
 			if table := cmd.Flag("table").Value.String(); table != "" {
 				fmt.Fprintf(cmd.OutOrStdout(), "table %s in ", table)
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "region %s is resumed\n", args[0])
+			outcome := "is resumed"
+			if left.Unchanged && !repeated {
+				outcome = "was not evacuated; nothing changed"
+			}
+			fmt.Fprintf(cmd.OutOrStdout(), "region %s %s\n", args[0], outcome)
 			showEvacuations(cmd.OutOrStdout(), left.Evacuations)
 			return nil
 		},

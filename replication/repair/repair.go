@@ -15,6 +15,8 @@
 // tombstone GC round in which they were read, so they cannot resurrect an item whose
 // tombstone was collected.
 //
+// An evacuation uses the same steps to pass on the writes of third regions (relay.go).
+//
 // Progress is kept in memory. A new catalog leader starts over.
 package repair
 

@@ -13,6 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/replication/sender"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/limits"
+	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
 const (
@@ -81,11 +82,9 @@ func (r *Repairer) resendPartition(ctx context.Context, t *catalog.Table, remote
 		} else if !ok {
 			continue
 		}
-		st := link.State{Version: now.Version, Tombstone: now.Tombstone, Item: now.Item, Saw: now.Saw, Metadata: now.Metadata}
-		if now.Tombstone {
-			if st.Item, err = keyOf(t, candidates[i].Key); err != nil {
-				return repaired, err
-			}
+		st, err := stateOf(t, candidates[i].Key, &now)
+		if err != nil {
+			return repaired, err
 		}
 		next.Add(st)
 		if len(next.Body) >= batchBytes {
@@ -97,6 +96,15 @@ func (r *Repairer) resendPartition(ctx context.Context, t *catalog.Table, remote
 	return repaired, send()
 }
 
+// stateOf returns a stored state as it is sent.
+func stateOf(t *catalog.Table, key []byte, s *machine.Stored) (st link.State, err error) {
+	st = link.State{Version: s.Version, Tombstone: s.Tombstone, Item: s.Item, Saw: s.Saw, Metadata: s.Metadata}
+	if s.Tombstone {
+		st.Item, err = keyOf(t, key)
+	}
+	return st, err
+}
+
 // verified reports whether a peer that matches its counts has the candidate. On a damaged peer, a deleted
 // item may have reappeared.
 func (r *Repairer) verified(ctx context.Context, t *catalog.Table, c *candidate) (bool, error) {
@@ -104,10 +112,16 @@ func (r *Repairer) verified(ctx context.Context, t *catalog.Table, c *candidate)
 	if !ok {
 		return true, nil
 	}
+	state, err := verifiedState(ctx, tables, t, c.Key)
+	return state.Version == c.Version, err
+}
+
+// verifiedState waits while the peer is being counted.
+func verifiedState(ctx context.Context, tables CheckedTables, t *catalog.Table, key []byte) (machine.Stored, error) {
 	for {
-		state, err := tables.VerifiedState(ctx, t, c.Key)
+		state, err := tables.VerifiedState(ctx, t, key)
 		if !errors.Is(err, errcode.CountPending) || !duty.Sleep(ctx, deliveryPollInterval) {
-			return state.Version == c.Version, err
+			return state, err
 		}
 	}
 }

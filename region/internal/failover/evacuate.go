@@ -26,13 +26,27 @@ type Evacuation struct {
 // EvacuatedTable is the verified result of an evacuation for one table.
 type EvacuatedTable struct {
 	Name string `json:"name"`
-	// Replicas are the other regions that have all of this region's writes. If there are none, the
-	// table's data is only here.
+	// Replicas are the other regions that have every write that this region has, wherever it was made.
+	// If there are none, the table's data is only here.
 	Replicas []string `json:"replicas"`
 	// Strong says that the table is strongly consistent, and that other regions lead its partitions.
 	Strong bool `json:"strong,omitempty"`
 	// ReadOnly says that all those replicas are read-only.
 	ReadOnly bool `json:"readOnly,omitempty"`
+	// Relayed lists the third regions whose writes this region had to compare and pass on.
+	Relayed []Relayed `json:"relayed,omitempty"`
+}
+
+// evacuated is the response to an evacuation.
+type evacuated struct {
+	Tables []EvacuatedTable `json:"tables"`
+}
+
+// resumed is the response to a resume.
+type resumed struct {
+	// Evacuations are those that remain. Unchanged says that there was none to end.
+	Evacuations []Evacuation `json:"evacuations"`
+	Unchanged   bool         `json:"unchanged,omitempty"`
 }
 
 // Evacuations returns those in effect, in order of table.
@@ -98,7 +112,7 @@ func (s *Service) checkScope(sc scope) error {
 	return s.state().RequireLevel(command.NinthLevel, "Evacuation")
 }
 
-func (s *Service) evacuate(ctx context.Context, sc scope) ([]EvacuatedTable, error) {
+func (s *Service) evacuate(ctx context.Context, sc scope) (*evacuated, error) {
 	if err := s.checkScope(sc); err != nil {
 		return nil, err
 	}
@@ -111,13 +125,25 @@ func (s *Service) evacuate(ctx context.Context, sc scope) ([]EvacuatedTable, err
 	}); err != nil {
 		return nil, err
 	}
+	// More writes may have arrived since an earlier command's relays finished.
+	s.relays.drop(func(id relayID, r *relay) bool { return r.done && (sc.tableID == "" || sc.tableID == id.tableID) })
 	s.env.Logger.Info("failover: evacuating", "table_id", sc.tableID)
 	return s.verifyEvacuation(ctx, sc)
 }
 
 // verifyEvacuation waits for the fences, then for the delivery of what preceded them, and for the
 // leaders of strong tables to move.
-func (s *Service) verifyEvacuation(ctx context.Context, sc scope) ([]EvacuatedTable, error) {
+func (s *Service) verifyEvacuation(ctx context.Context, sc scope) (result *evacuated, _ error) {
+	err := await(ctx, sc.deadline, func() (_ []string, err error) {
+		if result, err = s.verifyOnce(ctx, sc); errors.Is(err, errScopeChanged) {
+			return []string{err.Error()}, nil
+		}
+		return nil, err
+	})
+	return result, err
+}
+
+func (s *Service) verifyOnce(ctx context.Context, sc scope) (*evacuated, error) {
 	if err := s.checkScope(sc); err != nil {
 		return nil, err
 	}
@@ -133,7 +159,9 @@ func (s *Service) verifyEvacuation(ctx context.Context, sc scope) ([]EvacuatedTa
 	report, pending := []EvacuatedTable{}, map[direction][]*catalog.Table{}
 	for _, t := range sc.tables(fenced) {
 		to := s.successors(t, sc.to)
-		report = append(report, EvacuatedTable{t.Name, to, !t.Local() && len(to) > 0, len(to) > 0 && len(selected(to, t.WriteRegions())) == 0})
+		report = append(report, EvacuatedTable{
+			Name: t.Name, Replicas: to, Strong: !t.Local() && len(to) > 0, ReadOnly: len(to) > 0 && len(selected(to, t.WriteRegions())) == 0,
+		})
 		if len(to) == 0 {
 			to = s.remotes(t) // their deletion may yet be canceled
 		}
@@ -149,13 +177,18 @@ func (s *Service) verifyEvacuation(ctx context.Context, sc scope) ([]EvacuatedTa
 	if err := await(ctx, sc.deadline, func() ([]string, error) { return s.checkLeaders(ctx, sc.tables(s.state())), nil }); err != nil {
 		return nil, err
 	}
+	third := s.thirdWritesOf(fenced, report)
+	if err := s.awaitThirdWrites(ctx, third, sc.deadline); err != nil {
+		return nil, err
+	}
 	if err := s.node.Catalog().Refresh(ctx); err != nil {
 		return nil, err
 	}
 	if e := s.state().Evacuation(s.env.Region, sc.tableID); e == nil || e.ID != fenced.Evacuation(s.env.Region, sc.tableID).ID {
 		return nil, storage.Validationf("region %s has been resumed meanwhile", s.env.Region)
 	}
-	return report, nil
+	s.releaseRelays(third)
+	return &evacuated{report}, nil
 }
 
 // checkLeaders lists the strong tables with a partition that is not known to be led from another region.
@@ -196,12 +229,14 @@ func (s *Service) ledElsewhere(ctx context.Context, n *node.Node) map[cluster.Gr
 }
 
 // resume ends an evacuation, waits until its fences are gone, and returns those that remain.
-func (s *Service) resume(ctx context.Context, sc scope) ([]Evacuation, error) {
+func (s *Service) resume(ctx context.Context, sc scope) (*resumed, error) {
+	unchanged := true
 	if err := s.node.Catalog().Update(ctx, func(txn *catalog.Txn) error {
 		if sc.tableID != "" && txn.State().Evacuation(s.env.Region, "") != nil {
 			return storage.Validationf("all of region %s is evacuated: resume it without naming a table", s.env.Region)
 		}
 		if e := txn.State().Evacuation(s.env.Region, sc.tableID); e != nil {
+			unchanged = false
 			txn.DeleteEvacuation(e)
 		}
 		return nil
@@ -216,7 +251,7 @@ func (s *Service) resume(ctx context.Context, sc scope) ([]Evacuation, error) {
 		}
 		return s.checkFences(ctx, state, sc.tables(state)), nil
 	})
-	return s.Evacuations(), err
+	return &resumed{s.Evacuations(), unchanged}, err
 }
 
 // updateRecords deletes the evacuations of deleted tables, and copies the others to the

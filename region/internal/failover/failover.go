@@ -30,6 +30,7 @@ type Service struct {
 	node *node.Node
 	// interval is how often the node asks each region for its watermarks.
 	interval time.Duration
+	relays   relays
 
 	mu      sync.Mutex
 	sources map[sourceID]*source
@@ -41,6 +42,7 @@ type Service struct {
 func Feature(interval time.Duration) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		s := &Service{env: env, node: env.Clusters()[0].Node(), interval: cmp.Or(interval, time.Second), sources: map[sourceID]*source{}}
+		s.relays.slots, s.relays.all = make(chan struct{}, maxRelays), map[relayID]*relay{}
 		return service.Service{Routes: s.routes(), Run: s.run, Flush: s.flush, Metrics: s.metrics(), Exports: []any{s}}, nil
 	}
 }
@@ -51,7 +53,9 @@ func (s *Service) run(ctx context.Context) {
 	tasks.Go(func() { s.persist(ctx) })
 	tasks.Go(func() { s.reconcile(ctx, "update the write fences", s.updateFences) })
 	tasks.Go(func() { s.reconcile(ctx, "update the evacuation records", s.updateRecords) })
+	tasks.Go(func() { s.reconcile(ctx, "prune the relays", s.pruneRelays) })
 	tasks.Wait()
+	s.relays.close()
 }
 
 func (s *Service) state() *catalog.State { return s.node.Catalog().State() }

@@ -47,9 +47,9 @@ func (s *Service) routes() []opsguard.Route {
 			return s.Watermarks(ctx, r.URL.Query().Get("table"))
 		}),
 		declare("POST /replication/{table}/wait", "ReadWatermarks", s.serveWait),
-		declare("POST /regions/{region}/evacuate", "EvacuateRegion", scoped(s, "tables", s.evacuate)),
-		declare("GET /regions/{region}/evacuation", "EvacuateRegion", scoped(s, "tables", s.verifyEvacuation)),
-		declare("POST /regions/{region}/resume", "ResumeRegion", scoped(s, "evacuations", s.resume)),
+		declare("POST /regions/{region}/evacuate", "EvacuateRegion", scoped(s, s.evacuate)),
+		declare("GET /regions/{region}/evacuation", "EvacuateRegion", scoped(s, s.verifyEvacuation)),
+		declare("POST /regions/{region}/resume", "ResumeRegion", scoped(s, s.resume)),
 	}
 }
 
@@ -112,8 +112,8 @@ func (s *Service) serveWait(ctx context.Context, r *http.Request) (any, error) {
 	return map[string]any{"replicas": replicas}, err
 }
 
-// scoped serves a request about an evacuation. The result is an object with one field.
-func scoped[T any](s *Service, field string, serve func(context.Context, scope) (T, error)) route.Func {
+// scoped serves a request about an evacuation.
+func scoped[T any](s *Service, serve func(context.Context, scope) (T, error)) route.Func {
 	return func(ctx context.Context, r *http.Request) (any, error) {
 		p := parseParams(r, "table", "to", "timeout")
 		sc := scope{to: p.list("to"), deadline: p.deadline()}
@@ -132,8 +132,7 @@ func scoped[T any](s *Service, field string, serve func(context.Context, scope) 
 		} else if err := s.node.Catalog().Refresh(ctx); err != nil {
 			return nil, err
 		}
-		result, err := serve(ctx, sc)
-		return map[string]any{field: result}, err
+		return serve(ctx, sc)
 	}
 }
 

@@ -8,7 +8,8 @@ import { html, useRef, useState } from "../../lib/preact.js";
 import { confirm, DataTable, ErrorNotice, Field, ManualLink, Notice, Panel, toast, useAction } from "../../lib/ui.js";
 import { TableLinks } from "./table-links.js";
 
-/** @typedef {{name: string, replicas: string[] | null, strong?: boolean, readOnly?: boolean}} EvacuatedTable */
+/** @typedef {{from: string, to: string, asOf: string}} Relayed */
+/** @typedef {{name: string, replicas: string[] | null, strong?: boolean, readOnly?: boolean, relayed?: Relayed[]}} EvacuatedTable */
 /** @typedef {import("./status.js").Status} Status */
 
 /**
@@ -17,7 +18,7 @@ import { TableLinks } from "./table-links.js";
  * @param {string} route
  * @param {{timeout: string, table?: string, to?: string}} query
  * @param {AbortSignal} [signal]
- * @returns {Promise<{pending?: string[], tables?: EvacuatedTable[]}>}
+ * @returns {Promise<{pending?: string[], tables?: EvacuatedTable[], unchanged?: boolean}>}
  */
 async function call(method, route, query, signal) {
   try {
@@ -51,9 +52,9 @@ async function resume(table) {
     action: "Resume",
   });
   if (!confirmed) return;
-  const { pending } = await call("POST", "resume", { table, timeout: "30s" });
+  const { pending, unchanged } = await call("POST", "resume", { table, timeout: "30s" });
   if (pending) throw new Error(`Some writes may still be refused. Resuming is waiting for: ${pending.join("; ")}`);
-  toast(`Resumed ${subjectOf(table)}.`);
+  toast(unchanged ? `Nothing changed: ${subjectOf(table)} was not evacuated.` : `Resumed ${subjectOf(table)}.`);
 }
 
 /**
@@ -76,9 +77,10 @@ export function EvacuateButton({ status, action }) {
 }
 
 /** @param {EvacuatedTable} table */
-function noteOf({ replicas, strong, readOnly }) {
+function noteOf({ replicas, strong, readOnly, relayed }) {
   if (!replicas?.length) return "No other replica";
   if (readOnly) return "Read-only there: change the tag roundtable:write-regions";
+  if (relayed) return relayed.map((r) => `Relayed from ${r.from} to ${r.to} as of ${time(r.asOf)}`).join("; ");
   return strong ? "Strong; led from other regions" : "–";
 }
 
@@ -93,13 +95,15 @@ const columns = [
 function Result({ tables, at }) {
   const local = tables.filter(({ replicas }) => !replicas?.length).map(({ name }) => name);
   const readOnly = tables.filter((table) => table.readOnly).map(({ name }) => name);
+  const relayed = tables.filter((table) => table.relayed).map(({ name }) => name);
   const warn = (/** @type {string} */ text, /** @type {string[]} */ names) =>
     names.length > 0 && html`<${Notice} tone="warn">${text} <${TableLinks} names=${names} /><//>`;
   return html`
     <${Notice} tone="ok">
-      <strong>Finished.</strong> The regions below have all of this region's writes to ${plural(tables.length - local.length, "replicated table")}. Verified at ${time(at)}.
+      <strong>Finished.</strong> The regions below have every write that this region had in ${plural(tables.length - local.length, "replicated table")}. Verified at ${time(at)}.
     <//>
     ${warn(`Only in ${config.region}, and not writable until it resumes:`, local)}
+    ${warn("A third region did not confirm its writes. Those that had not reached this region may be missing from:", relayed)}
     ${warn("Read-only in the regions that take over:", readOnly)}
     <${DataTable} label="Evacuated tables" columns=${columns} rows=${tables} pageSize=${10} empty="There are no tables." />
   `;

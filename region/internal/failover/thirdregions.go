@@ -1,0 +1,115 @@
+package failover
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/replication/link"
+)
+
+// relayAfter is how long a third region has to confirm its own delivery, which saves a scan.
+const relayAfter = 2 * time.Second
+
+// errScopeChanged restarts the verification of an evacuation.
+var errScopeChanged = errors.New("the replicas or the evacuation changed during the check")
+
+// Relayed says that region From did not confirm the delivery of its writes to region To. To has those
+// that the evacuated region had at AsOf, and may lack others.
+type Relayed struct {
+	From string    `json:"from"`
+	To   string    `json:"to"`
+	AsOf time.Time `json:"asOf"`
+}
+
+// thirdWrites is the writes to a table that a successor needs from a region other than this one.
+type thirdWrites struct {
+	direction
+	table  *catalog.Table
+	relay  relayID
+	report *EvacuatedTable
+}
+
+// thirdWritesOf omits former replicas, because this region's own watermark covers their writes.
+func (s *Service) thirdWritesOf(state *catalog.State, report []EvacuatedTable) (all []thirdWrites) {
+	for i := range report {
+		t := state.Tables[report[i].Name]
+		for _, target := range report[i].Replicas {
+			for _, source := range s.remotes(t) {
+				if source != target && t.Strong == nil {
+					all = append(all, thirdWrites{direction{source, target}, t, s.relayID(state, t, target), &report[i]})
+				}
+			}
+		}
+	}
+	return all
+}
+
+// awaitThirdWrites waits until their source has delivered the writes, or this region has relayed those that it has.
+func (s *Service) awaitThirdWrites(ctx context.Context, all []thirdWrites, deadline time.Time) error {
+	before, pending := time.Now(), slices.Clone(all)
+	return await(ctx, deadline, func() (waits []string, _ error) {
+		replies, state := s.queryThirdRegions(ctx, pending), s.state()
+		for _, w := range all {
+			if t, ok := state.TableByID(w.table.ID); !ok || s.relayID(state, t, w.target) != w.relay {
+				return nil, errScopeChanged
+			}
+			w.report.Relayed = nil
+		}
+		pending = slices.DeleteFunc(pending, func(w thirdWrites) bool {
+			through, reason := replies[w.direction].watermark(w.table)
+			// A source that has not passed this region's rollback check may have lost writes that are here.
+			checked, doubt := replies[direction{s.env.Region, w.source}].watermark(w.table)
+			if through.After(before) && !checked.IsZero() {
+				return true
+			}
+			reason = cmp.Or(reason, doubt, "changes are still being sent")
+			if replies[w.direction].err != nil || time.Since(before) >= min(relayAfter, deadline.Sub(before)/2) {
+				r := s.pollRelay(w.relay, w.table)
+				if r.done {
+					w.report.Relayed = append(w.report.Relayed, Relayed{w.source, w.target, r.began.UTC().Truncate(time.Millisecond)})
+					return false // polling keeps the result while other tables finish
+				}
+				reason += "; " + r.progress()
+			}
+			waits = append(waits, fmt.Sprintf("%s, writes of %s that %s may lack: %s", w.table.Name, w.source, w.target, reason))
+			return false
+		})
+		return waits, nil
+	})
+}
+
+func (s *Service) queryThirdRegions(ctx context.Context, pending []thirdWrites) map[direction]reply {
+	ctx, cancel := context.WithTimeout(ctx, relayAfter)
+	defer cancel()
+	queries := map[direction]link.WatermarkQuery{}
+	for _, w := range pending {
+		for _, d := range []direction{w.direction, {s.env.Region, w.source}} {
+			q := link.WatermarkQuery{Target: d.target, Table: w.table.Global.ID}
+			if other, ok := queries[d]; ok && other != q {
+				q.Table = ""
+			}
+			queries[d] = q
+		}
+	}
+	directions, replies := slices.Collect(maps.Keys(queries)), map[direction]reply{}
+	for i, r := range duty.Map(directions, func(d direction) reply { return s.query(ctx, d.source, queries[d]) }) {
+		replies[directions[i]] = r
+	}
+	return replies
+}
+
+// releaseRelays makes the next verification compare again, since more writes may have arrived by then.
+func (s *Service) releaseRelays(all []thirdWrites) {
+	used := map[relayID]bool{}
+	for _, w := range all {
+		used[w.relay] = true
+	}
+	s.relays.drop(func(id relayID, _ *relay) bool { return used[id] })
+}
