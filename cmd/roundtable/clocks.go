@@ -75,6 +75,9 @@ func resetVersions(ctx context.Context, endpoint, table string, out, progress io
 		for _, region := range slices.Sorted(maps.Keys(total.Yielded)) {
 			fmt.Fprintf(out, "%s: %d future versions came from %s: run this command there too, unless you have\n", table, total.Yielded[region], region)
 		}
+		if pass == 1 {
+			fmt.Fprintf(out, "%s: nothing to reset in this region; other regions were not checked\n", table)
+		}
 		_, err := fmt.Fprintf(out, "%s: reset %d versions; checked %d items, and none is in the future\n", table, total.Renewed, total.Scanned)
 		return object{"table": table, "scanned": total.Scanned, "renewed": total.Renewed, "yielded": total.Yielded}, err
 	}

@@ -25,9 +25,9 @@ The verify command can be run from anywhere.`,
 	}
 	for _, verb := range []struct{ name, short, long, done string }{
 		{"pause", "Pause a table's replication with a region",
-			"Pauses a table's replication with another region, in both directions. Both regions keep serving reads and writes. Pending changes and tombstones are retained.",
-			"replication of %s with %s is paused"},
-		{"resume", "Resume paused replication", "Resumes replication and delivers all changes made during the pause.", "replication of %s with %s is resumed"},
+			"Pauses a table's replication with another region, in both directions. Both regions keep serving reads and writes. Pending changes and tombstones are retained.", ""},
+		{"resume", "Resume paused replication", "Resumes replication and delivers all changes made during the pause. " +
+			"It ends only this region's pause, and warns if REGION has one of its own.", ""},
 		{"force-delete", "Remove a replica without waiting for its drain or backfill",
 			"Removes the replica in REGION, which must be CREATING or DELETING. Run in REGION, it deletes the replica and DISCARDS its unsent writes. " +
 				"Run in another region, it removes the replica from the global table; if REGION returns, it keeps its items in a table of its own, " +
@@ -45,6 +45,9 @@ The verify command can be run from anywhere.`,
 			Use: verb.name + " TABLE REGION", Short: verb.short, Long: verb.long, Args: cobra.ExactArgs(2),
 			Example: "  roundtable replication " + verb.name + " orders us-east-1",
 			RunE: func(cmd *cobra.Command, args []string) error {
+				if verb.name == "pause" || verb.name == "resume" {
+					return setPause(cmd, endpoint, args[0], args[1], verb.name)
+				}
 				if err := changeReplication(cmd.Context(), endpoint, args[0], args[1], verb.name); err != nil {
 					return err
 				}
@@ -61,7 +64,11 @@ The verify command can be run from anywhere.`,
 
 // changeReplication has a node's region pause or resume the replication of a table with another.
 func changeReplication(ctx context.Context, endpoint, table, region, verb string) error {
-	return change(ctx, endpoint, "/replication/"+url.PathEscape(table)+"/"+url.PathEscape(region)+"/"+verb)
+	return change(ctx, endpoint, replicationPath(table, region, verb))
+}
+
+func replicationPath(table, region, verb string) string {
+	return "/replication/" + url.PathEscape(table) + "/" + url.PathEscape(region) + "/" + verb
 }
 
 func replicationVerifyCommand() *cobra.Command {

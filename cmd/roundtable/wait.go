@@ -51,7 +51,13 @@ strong table it returns at once.`,
 				return http.MethodPost, "/replication/" + url.PathEscape(args[0]) + "/wait"
 			})
 			if err == nil && !wantsJSON(cmd) {
-				fmt.Fprintf(cmd.OutOrStdout(), "the writes to %s are in %s\n", args[0], strings.Join(done.Replicas, ", "))
+				scope, note := scopeQuery(cmd), ""
+				if scope.Has("from") {
+					note = " (only those made in " + scope.Get("from") + " were checked)"
+				} else if !scope.Has("to") && len(done.Replicas) == 1 {
+					note = " only: the table has no other replica"
+				}
+				fmt.Fprintf(cmd.OutOrStdout(), "the writes to %s are in %s%s\n", args[0], strings.Join(done.Replicas, ", "), note)
 			}
 			return err
 		},

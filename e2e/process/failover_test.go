@@ -42,7 +42,9 @@ func TestPlannedFailover(t *testing.T) {
 	r.traffic(eu, http.StatusServiceUnavailable)
 	r.traffic(us, http.StatusOK)
 
-	r.run(eu, "replication resume orders us-east-1", 0)
+	r.run(us, "replication resume orders eu-west-1", 0, "nothing changed", "region eu-west-1 has paused")
+	r.run(us, "region resume us-east-1", 0, "was not evacuated")
+	r.run(eu, "replication resume orders us-east-1", 0, "is resumed")
 	r.run(eu, "region evacuate eu-west-1", 0, "orders +us-east-1", "regional .*no other replica", "no write was lost")
 	r.increment(us, 2)
 

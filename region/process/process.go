@@ -268,7 +268,8 @@ func (p *Process) Start(ctx context.Context) error {
 		Recover:         p.unions.Recover,
 		Conflicts:       p.replicator.Conflicts,
 		Drains:          p.replicator.Tables(),
-		VerifyReplicas:  p.replicator.Repairer().Verify,
+		VerifyReplicas:  p.replicator.Verify,
+		RemoteRefusal:   p.replicator.Refusal,
 		Logger:          p.config.Logger,
 
 		AcceptIncomplete:  p.replicator.Tables().AcceptIncomplete,

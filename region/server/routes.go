@@ -151,8 +151,8 @@ func (s *Server) operatorRoutes(o Options) (routes []opsguard.Route) {
 	add(o.ResetVersions != nil, "POST "+pausePath+"{table}/reset-versions", "ResetVersions", table, s.resetVersions(o.ResetVersions))
 
 	const replication = "POST " + pausePath + "{table}/{region}/"
-	add(true, replication+"pause", "PauseReplication", table, pauseReplication(o.Region, o.Tables, "pause"))
-	add(true, replication+"resume", "ResumeReplication", table, pauseReplication(o.Region, o.Tables, "resume"))
+	add(true, replication+"pause", "PauseReplication", table, pauseReplication(o.Region, o.Tables, o.RemoteRefusal, "pause"))
+	add(true, replication+"resume", "ResumeReplication", table, pauseReplication(o.Region, o.Tables, o.RemoteRefusal, "resume"))
 	if o.Drains != nil {
 		add(true, replication+"force-delete", "ForceDeleteReplica", table, endDrain(o.Drains.ForceDelete))
 		add(true, replication+"cancel-delete", "CancelDeleteReplica", table, endDrain(o.Drains.CancelDelete))

@@ -119,6 +119,8 @@ type Options struct {
 	Drains Drains
 	// Links manages the links to other regions for operators. It is optional.
 	Links Links
+	// RemoteRefusal tells a resume whether the other region still pauses. It may be nil.
+	RemoteRefusal RefusalFunc
 	// AcceptIncomplete activates a replica whose backfill has lost all its sources. It may be nil.
 	AcceptIncomplete func(ctx context.Context, table, region string) error
 	// Unions has tables that are strongly consistent in several regions. nil means none.

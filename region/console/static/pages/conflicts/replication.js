@@ -14,6 +14,7 @@ import { Badge, confirm, ErrorNotice, ManualLink, Panel, toast, useAction } from
  * @property {Link[] | null} replication
  */
 /** @typedef {{region: string, link?: Link, paused: boolean, replica: string}} Remote */
+/** @typedef {{unchanged?: boolean, refusal?: string, unconfirmed?: string}} Outcome */
 
 const statusAttempts = 5;
 
@@ -66,10 +67,11 @@ export function remoteOf(status, table, region) {
  * @param {string} region
  * @param {"pause" | "resume"} verb
  * @param {import("../../lib/sigv4.js").Credentials} [credentials]
+ * @returns {Promise<Outcome>}
  */
 export async function changeReplication(table, region, verb, credentials) {
   const path = `/replication/${encodeURIComponent(table)}/${encodeURIComponent(region)}/${verb}`;
-  await operator("POST", path, { credentials });
+  return (await operator("POST", path, { query: { report: "true" }, credentials })) || {};
 }
 
 /** @param {{remote: Remote}} props */
@@ -96,8 +98,11 @@ function RemoteRow({ table, remote, reload }) {
       }));
     if (!confirmed) return;
     try {
-      await changeReplication(table, region, paused ? "resume" : "pause");
-      toast(`Replication with ${region} is ${paused ? "resumed" : "paused"}.`);
+      const { unchanged, refusal, unconfirmed } = await changeReplication(table, region, paused ? "resume" : "pause");
+      const here = `${config.region} no longer pauses replication`;
+      if (refusal) throw new Error(`${here}, but it is still stopped: ${refusal}.`);
+      if (unconfirmed) throw new Error(`${here}, but it is unknown whether ${region} does: ${unconfirmed}.`);
+      toast(`Replication with ${region} ${unchanged ? "was already" : "is"} ${paused ? "resumed" : "paused"}.`);
     } finally {
       reload();
     }

@@ -107,7 +107,8 @@ export async function writeConcurrently(table, remote, sample, step) {
       if (replica !== "ACTIVE") throw new Error(`The replica in ${remote} is ${replica}. Nothing was changed.`);
       if (!paused) {
         // This changes nothing, but stops a user who may pause and may not resume.
-        await changeReplication(name, remote, "resume");
+        const { refusal } = await changeReplication(name, remote, "resume");
+        if (refusal) throw new Error(`Replication is stopped: ${refusal}. Nothing was changed.`);
         mustResume = true;
         await changeReplication(name, remote, "pause").catch((error) => {
           // After any other failure, the pause may have taken effect.

@@ -1,0 +1,55 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+
+	"github.com/spf13/cobra"
+
+	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/region/server"
+)
+
+// setPause pauses or resumes replication, and prints what that did. A pause in the other region is
+// no error, because scripts resume both sides in either order.
+func setPause(cmd *cobra.Command, endpoint, table, region, verb string) error {
+	body, err := operations.Ask(cmd.Context(), http.MethodPost, endpoint, replicationPath(table, region, verb)+"?report=true")
+	if err != nil {
+		return fmt.Errorf("%s: %w", endpoint, explain(err))
+	}
+	result := struct {
+		Action string `json:"action"`
+		Region string `json:"region"`
+		Table  string `json:"table"`
+		server.PauseOutcome
+	}{Action: verb, Region: region, Table: table}
+	if len(body) > 0 {
+		if err := json.Unmarshal(body, &result.PauseOutcome); err != nil {
+			return fmt.Errorf("%s: unexpected response: %w", endpoint, err)
+		}
+	} else if verb == "resume" {
+		result.Unconfirmed = "this node's release does not check it"
+	}
+	return printOutcome(cmd, result, "%s", describePause(result.PauseOutcome, table, region, verb))
+}
+
+func describePause(o server.PauseOutcome, table, region, verb string) string {
+	text := fmt.Sprintf("replication of %s with %s ", table, region)
+	switch {
+	case o == server.PauseOutcome{}:
+		return text + "is " + verb + "d"
+	case verb == "pause":
+		return text + "is paused already; nothing changed"
+	case o.Unchanged:
+		text += "was not paused in this region; nothing changed"
+	default:
+		text += "is no longer paused in this region"
+	}
+	if o.Refusal != "" {
+		text += fmt.Sprintf("\nWarning: replication is still stopped: %s\nTo end a pause of %[2]s, run roundtable replication resume against a node of %[2]s.", o.Refusal, region)
+	} else if o.Unconfirmed != "" {
+		text += fmt.Sprintf("\nWarning: it is unknown whether %s has paused it: %s", region, o.Unconfirmed)
+	}
+	return text
+}
