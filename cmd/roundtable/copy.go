@@ -87,8 +87,8 @@ func cutoverCommand() *cobra.Command {
 		Short: "Finish a running copy --follow",
 		Long: `Stop the source's writers, then run this on the machine of the copy. It exits 0 once the
 copy has read every shard to its end, has seen no write for --settle, and has stopped
-writing. It refuses if the tables' settings differ, unless --accept names them. After a
-refusal or a timeout the copy keeps following, and the writers can resume.`,
+writing. It refuses if the TTL differs or the target lacks an index, unless --accept says so.
+After a refusal or a timeout the copy keeps following, and the writers can resume.`,
 		Example: `  roundtable cutover orders.json --ready
   roundtable cutover orders.json`,
 		Args: cobra.ExactArgs(1),
@@ -124,8 +124,8 @@ func compareCommand() *cobra.Command {
 		Long: `Scan both tables, read the items that differ again, and print a JSON line for each
 lasting difference. The exit status is 0 if there is none, 75 if some items changed too
 often to be verified, and 1 after a difference, an error or an interrupt. --json adds a
-last line with a summary. Indexes, TTL and the other settings that "roundtable copy"
-carries over must match too, unless --accept names them.`,
+last line with a summary. Different settings cause a warning, but a TTL that only the target
+has is a failure without --accept ttl.`,
 		Example: "  roundtable compare orders --source aws --source-profile production",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {

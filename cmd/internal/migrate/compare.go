@@ -21,7 +21,7 @@ import (
 // ErrUnverified means that a comparison found no difference, but could not decide on every item.
 var ErrUnverified = errors.New("the comparison is inconclusive")
 
-// Compare checks that two tables have the same items and settings. Both may be in use.
+// Compare checks that two tables have the same items, and reports different settings. Both may be in use.
 type Compare struct {
 	Source, Target *Client
 	// TargetTable defaults to the source table's name.
@@ -53,7 +53,7 @@ type comparer struct {
 	findings int
 }
 
-// Run returns nil only if every item was seen to be equal, or has expired, and the settings match.
+// Run returns nil only if every item was seen to be equal, or has expired, and the target has no TTL of its own.
 func (c Compare) Run(ctx context.Context) error {
 	if err := checkAccepted(c.Accept); err != nil {
 		return err
@@ -132,7 +132,12 @@ func (c *comparer) compareSettings(ctx context.Context) (differences, error) {
 			return nil, fmt.Errorf("table %s at %s was replaced or its TTL was changed meanwhile: run the command again", was.name, was.endpoint.URL)
 		}
 	}
-	return diffSettings(source, target).accept(c.Accept), nil
+	// A restored backup or a redesigned table has other settings on purpose.
+	all := diffSettings(source, target)
+	for i, d := range all {
+		all[i].Accepted = d.Accepted || !d.losesItems(target)
+	}
+	return all.accept(c.Accept), nil
 }
 
 // digest compares numbers and sets by value, because the encoding is canonical.

@@ -33,8 +33,7 @@ func (d *drift) noteTTL(attribute string) {
 func (d *drift) update(source, target *settings, began time.Time, existing bool) {
 	all := diffSettings(source, target)
 	if existing && d.Checked.IsZero() {
-		// TTL and indexes change what reads return, so they always need consent.
-		d.Intended = slices.DeleteFunc(slices.Clone(all), func(x difference) bool { return x.Kind == kindTTL || x.Kind == kindIndexes })
+		d.Intended = slices.DeleteFunc(slices.Clone(all), func(x difference) bool { return x.losesItems(target) })
 	}
 	for i, x := range all {
 		all[i].Accepted = x.Accepted || slices.Contains(d.Intended, x)

@@ -159,7 +159,7 @@ func (c *comparer) judge(s *suspect, source, target item.Encoded, sent, received
 	switch {
 	case source.Equal(target):
 		return equal
-	case source == nil && c.hasExpired(target, compare.Source, compare.Target), target == nil && c.hasExpired(source, compare.Target, compare.Source):
+	case source == nil && c.tables[compare.Source].wouldExpire(target), target == nil && c.expiredInTarget(source):
 		return expired
 	case !stable && sent-s.First >= recheckPeriods*c.Recheck:
 		return unverified
@@ -173,10 +173,10 @@ func (c *comparer) judge(s *suspect, source, target item.Encoded, sent, received
 	return compare.Changed
 }
 
-// hasExpired reports whether TTL explains why only one table has an item. If that table is going to
-// keep the item, the difference lasts.
-func (c *comparer) hasExpired(it item.Encoded, lacks, has compare.Side) bool {
-	return c.tables[lacks].wouldExpire(it) && (c.tables[has].wouldExpire(it) || slices.Contains(c.Accept, kindTTL))
+// expiredInTarget reports whether TTL excuses that the target lacks an item. One that the source is
+// going to keep is lost.
+func (c *comparer) expiredInTarget(it item.Encoded) bool {
+	return c.tables[compare.Target].wouldExpire(it) && (c.tables[compare.Source].wouldExpire(it) || slices.Contains(c.Accept, kindTTL))
 }
 
 // wouldExpire reports whether the table's TTL deletes an item. It ignores times more than five years ago.

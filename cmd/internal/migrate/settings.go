@@ -23,12 +23,12 @@ const (
 	kindClass      = "table-class"
 	kindProtection = "deletion-protection"
 	kindTags       = "tags"
-	// kindCapacity is only reported, because auto scaling changes it all the time.
-	kindCapacity = "capacity"
+	kindCapacity   = "capacity"
 )
 
-// Acceptable lists the kinds of difference that fail a Compare or a Cutover unless they are accepted.
-var Acceptable = []string{kindTTL, kindFormerTTL, kindIndexes, kindStream, kindBilling, kindClass, kindProtection, kindTags}
+// Acceptable lists the kinds of difference that can fail a Compare or a Cutover, because they change
+// what reads return. The others cause only a warning.
+var Acceptable = []string{kindTTL, kindFormerTTL, kindIndexes}
 
 func checkAccepted(kinds []string) error {
 	for _, kind := range kinds {
@@ -164,12 +164,23 @@ func diffSettings(source, target *settings) (all differences) {
 	for s := range either {
 		if a, b := source.values[s], target.values[s]; a != b && unread(s.kind) == nil {
 			detail := fmt.Sprintf("%s is %s in the source and %s in the target", s.name, cmp.Or(a, "absent"), cmp.Or(b, "absent"))
-			all = append(all, difference{s.kind, detail, s.kind == kindCapacity})
+			all = append(all, difference{s.kind, detail, harmless(s.kind, a, b)})
 		}
 	}
 	slices.SortFunc(all, func(a, b difference) int { return cmp.Compare(a.Detail, b.Detail) })
 	return all
 }
+
+// harmless reports whether the target serves the source's reads although a setting has different values.
+func harmless(kind, source, target string) bool {
+	if kind == kindIndexes {
+		return source == "" || strings.HasSuffix(source, string(types.IndexStatusDeleting)) || source == target+" "+string(types.IndexStatusCreating)
+	}
+	return kind != kindTTL
+}
+
+// losesItems reports whether the target deletes items that the source keeps.
+func (d difference) losesItems(target *settings) bool { return d.Kind == kindTTL && target.ttl != "" }
 
 // accept returns a copy in which some kinds are accepted.
 func (all differences) accept(kinds []string) differences {

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"strings"
 	"testing"
 	"time"
 )
@@ -27,11 +28,14 @@ func TestSettingsChangeDuringTheCopy(t *testing.T) {
 		"new index":      {kindIndexes, func(from, _ *fakeAWS) { from.described = withIndex("ACTIVE") }},
 		"projection":     {kindIndexes, func(from, to *fakeAWS) { from.described, to.described = withIndex("ACTIVE", "a"), withIndex("ACTIVE") }},
 		"backfill":       {kindIndexes, func(from, to *fakeAWS) { from.described, to.described = withIndex("ACTIVE"), withIndex("CREATING") }},
-		"stream":         {kindStream, func(_, to *fakeAWS) { to.view = "KEYS_ONLY" }},
-		"billing":        {kindBilling, func(from, _ *fakeAWS) { from.described = withCapacity(1) }},
-		"class":          {kindClass, func(from, _ *fakeAWS) { from.described = object{"TableClassSummary": object{"TableClass": "OTHER"}} }},
-		"protection":     {kindProtection, func(from, _ *fakeAWS) { from.described = object{"DeletionProtectionEnabled": true} }},
-		"empty tag":      {kindTags, func(from, _ *fakeAWS) { from.tags = []object{{"Key": "a", "Value": ""}} }},
+		"extra index":    {"", func(_, to *fakeAWS) { to.described = withIndex("CREATING") }},
+		"dropped index":  {"", func(from, _ *fakeAWS) { from.described = withIndex("DELETING") }},
+		"faster target":  {"", func(from, to *fakeAWS) { from.described, to.described = withIndex("CREATING"), withIndex("ACTIVE") }},
+		"stream":         {"", func(_, to *fakeAWS) { to.view = "KEYS_ONLY" }},
+		"billing":        {"", func(from, _ *fakeAWS) { from.described = withCapacity(1) }},
+		"class":          {"", func(from, _ *fakeAWS) { from.described = object{"TableClassSummary": object{"TableClass": "OTHER"}} }},
+		"protection":     {"", func(from, _ *fakeAWS) { from.described = object{"DeletionProtectionEnabled": true} }},
+		"empty tag":      {"", func(from, _ *fakeAWS) { from.tags = []object{{"Key": "a", "Value": ""}} }},
 		"capacity":       {"", func(from, to *fakeAWS) { from.described, to.described = withCapacity(1), withCapacity(2) }},
 		"unreadable tag": {"", func(from, to *fakeAWS) { from.denies, to.tags = "ListTagsOfResource", []object{{"Key": "a"}} }},
 		"order": {"", func(from, to *fakeAWS) {
@@ -45,6 +49,9 @@ func TestSettingsChangeDuringTheCopy(t *testing.T) {
 			if want := "--accept " + c.kind + " if"; c.kind != "" {
 				l.expect(l.cutover.Run(l.Context()), want)
 				l.expect(l.cutover.AwaitReady(l.Context()), want)
+				if name != "TTL off" && name != "TTL renamed" {
+					want = "" // the target loses no items
+				}
 				_, err := l.compare(l.Context())
 				l.expect(err, want)
 				l.cutover.Accept = []string{c.kind}
@@ -57,6 +64,30 @@ func TestSettingsChangeDuringTheCopy(t *testing.T) {
 			l.finish()
 		})
 	}
+}
+
+func TestTargetWithFewerSettings(t *testing.T) {
+	configure := func(a *fakeAWS) {
+		a.ttl, a.described, a.tags = "v", withIndex("ACTIVE"), []object{{"Key": "a", "Value": "b"}}
+	}
+	runLive(t, "created beforehand", func(l *live) {
+		configure(l.from)
+		l.start()
+		l.finish()
+	})
+	runLive(t, "restored backup", func(l *live) {
+		configure(l.from)
+		l.to.set(1, number(int(time.Now().Unix())-5))
+		var out strings.Builder
+		l.job.Console = NewConsole(&out)
+		_, err := l.compare(l.Context())
+		l.expect(err, "")
+		for _, want := range []string{"warning: the TTL attribute", "warning: index i", "warning: tag a", "no differences in the items"} {
+			if !strings.Contains(out.String(), want) {
+				l.Errorf("no %q in:\n%s", want, &out)
+			}
+		}
+	})
 }
 
 func TestTargetTTL(t *testing.T) {
