@@ -88,7 +88,7 @@ func showEvacuated(out io.Writer, region string, tables []process.EvacuatedTable
 	}
 	verdict := "no write was lost"
 	if warnings != "" {
-		verdict = "the regions above have every write that it had"
+		verdict = "the regions above have all its own writes"
 	}
 	fmt.Fprintf(w, "\nEvacuated %s from %s; %s.\n%s", plural(len(tables)-local, "replicated table"), region, verdict, warnings)
 	if local > 0 {

@@ -13,7 +13,7 @@ import (
 const (
 	// maxRelays bounds the relays that scan at once.
 	maxRelays = 4
-	// relayRetention is how long the result of a relay waits for the next request.
+	// relayRetention is how long a relay that has finished or failed waits for the next request.
 	relayRetention = time.Minute
 )
 
@@ -23,12 +23,19 @@ type relayID struct{ evacuation, tableID, set, target string }
 // relay passes on the writes of third regions. It outlives a request, because it scans the table.
 type relay struct {
 	cancel context.CancelFunc
-	// began is the start of the last attempt in region time, and used when it ended or was last polled.
+	// began is the start of the last attempt in region time, and used when it succeeded or was last polled.
 	began, used time.Time
 	sent        int
 	done        bool
 	// err is why the previous attempt failed.
 	err error
+	// reachable has the third regions that responded since the relay was created.
+	reachable map[string]bool
+}
+
+// abandoned spares a first attempt, which a repeated command can join.
+func (r relay) abandoned() bool {
+	return (r.done || r.err != nil) && time.Since(r.used) > relayRetention
 }
 
 func (r relay) progress() string {
@@ -72,19 +79,29 @@ func (rs *relays) close() {
 	rs.tasks.Wait()
 }
 
-// pollRelay returns the state of a relay, which it starts if necessary.
-func (s *Service) pollRelay(id relayID, t *catalog.Table) relay {
-	rs := &s.relays
+// pollRelay returns the state of a relay, which it starts if necessary. reachable says whether the
+// source of the writes responds.
+func (s *Service) pollRelay(w thirdWrites, reachable bool) relay {
+	rs, id := &s.relays, w.relay
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	if rs.closed {
 		return relay{}
 	}
+	// The last writes of a region that was lost meanwhile may have arrived behind the scan, and
+	// nothing else is going to deliver them.
+	if r := rs.all[id]; r != nil && r.done && r.reachable[w.source] && !reachable {
+		r.cancel()
+		delete(rs.all, id)
+	}
 	if rs.all[id] == nil {
 		ctx, cancel := context.WithCancel(context.Background())
-		r := &relay{cancel: cancel}
+		r := &relay{cancel: cancel, reachable: map[string]bool{}}
 		rs.all[id] = r
-		rs.tasks.Go(func() { s.runRelay(ctx, r, t, id.target) })
+		rs.tasks.Go(func() { s.runRelay(ctx, r, w.table, id.target) })
+	}
+	if reachable {
+		rs.all[id].reachable[w.source] = true
 	}
 	rs.all[id].used = time.Now()
 	return *rs.all[id]
@@ -101,7 +118,11 @@ func (s *Service) runRelay(ctx context.Context, r *relay, t *catalog.Table, targ
 		began := s.node.Now()
 		err := s.env.Replicator.Repairer().Relay(ctx, t, target, func(items int) { rs.locked(func() { r.sent += items }) })
 		<-rs.slots
-		rs.locked(func() { r.began, r.used, r.done, r.err = began, time.Now(), err == nil, err })
+		rs.locked(func() {
+			if r.began, r.done, r.err = began, err == nil, err; r.done {
+				r.used = time.Now()
+			}
+		})
 		if err == nil {
 			s.env.Logger.Info("failover: relayed the writes of third regions", "table", t.Name, "remote_region", target, "count", r.sent)
 		}
@@ -116,7 +137,7 @@ func (s *Service) pruneRelays(context.Context) error {
 	s.relays.drop(func(id relayID, r *relay) bool {
 		state := s.state()
 		t, ok := state.TableByID(id.tableID)
-		return !ok || s.relayID(state, t, id.target) != id || r.done && time.Since(r.used) > relayRetention
+		return !ok || s.relayID(state, t, id.target) != id || r.abandoned()
 	})
 	return nil
 }

@@ -70,8 +70,8 @@ func (s *Service) awaitThirdWrites(ctx context.Context, all []thirdWrites, deadl
 				return true
 			}
 			reason = cmp.Or(reason, doubt, "changes are still being sent")
-			if replies[w.direction].err != nil || time.Since(before) >= min(relayAfter, deadline.Sub(before)/2) {
-				r := s.pollRelay(w.relay, w.table)
+			if err := replies[w.direction].err; err != nil || time.Since(before) >= min(relayAfter, deadline.Sub(before)/2) {
+				r := s.pollRelay(w, err == nil || errors.Is(err, link.ErrNoWatermarks))
 				if r.done {
 					w.report.Relayed = append(w.report.Relayed, Relayed{w.source, w.target, r.began.UTC().Truncate(time.Millisecond)})
 					return false // polling keeps the result while other tables finish

@@ -37,7 +37,7 @@ func evacuateToUS(t *testing.T, d *processtest.Deployment) string {
 
 func TestEvacuateCoversThirdRegions(t *testing.T) {
 	const relayed = `"relayed":[{"from":"ap","to":"us"`
-	for _, fate := range []string{"cut off", "lost", "unlinked", "draining", "removed"} {
+	for _, fate := range []string{"cut off", "lost later", "lost", "unlinked", "draining", "removed"} {
 		t.Run(fate, func(t *testing.T) {
 			processtest.Run(t, threeRegions, func(t *testing.T, d *processtest.Deployment) {
 				global(t, d, "us", "ap")
@@ -53,13 +53,20 @@ func TestEvacuateCoversThirdRegions(t *testing.T) {
 				must(t, err)
 				call(t, d, "eu", "POST /replication/orders/wait?from=ap&to=eu", 200)
 				switch fate {
-				case "cut off":
+				case "cut off", "lost later":
 					d.Net.SetDelay("eu-1", "us-1", 100*time.Millisecond, 0)
 					time.Sleep(3 * time.Second) // until the senders of eu are idle
 					contains(t, call(t, d, "eu", "GET /regions/eu/evacuation?to=us&timeout=50ms", 504), "writes of ap that us may lack")
 					time.Sleep(10 * time.Second) // the relay finishes without a request, and its result becomes outdated
 					must(t, put(t, ap, "orders", "after the first relay"))
 					call(t, d, "eu", "POST /replication/orders/wait?from=ap&to=eu", 200)
+					if fate == "lost later" {
+						d.Stop("ap-1")
+						call(t, d, "eu", "GET /regions/eu/evacuation?to=us&timeout=1m", 200)
+						if itemsOf(d.At("us"))["after the first relay"] == nil {
+							t.Fatal("the last write of ap was not relayed")
+						}
+					}
 				case "lost":
 					d.Stop("ap-1")
 				case "unlinked":
