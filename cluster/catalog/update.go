@@ -67,6 +67,9 @@ func (t *Txn) PutRegion(r *Region) { t.writes[regionKey] = r }
 // PutRemote writes the record of another region.
 func (t *Txn) PutRemote(r *Remote) { t.writes[remoteKey(r.Region)] = r }
 
+// DeleteRemote removes the record of another region.
+func (t *Txn) DeleteRemote(region string) { t.writes[remoteKey(region)] = nil }
+
 // PutUnion writes the record of a union.
 func (t *Txn) PutUnion(u *Union) { t.writes[unionKey(u.Name)] = u }
 

@@ -273,7 +273,7 @@ func (c *Config) complete() error {
 		return errors.New("no handler for fatal errors given")
 	}
 	if c.Cluster == "" {
-		c.Cluster = "roundtable"
+		c.Cluster = defaultCluster
 	}
 	if c.ReplaceAfter == 0 {
 		c.ReplaceAfter = defaultReplaceAfter
@@ -290,3 +290,5 @@ func (c *Config) complete() error {
 	c.Logger = c.Logger.With("region", c.Region, "node", string(c.ID))
 	return nil
 }
+
+const defaultCluster = "roundtable"

@@ -40,6 +40,9 @@ func Recover(ctx context.Context, c Config, agree func(*Remains) error) (*Remain
 	if err != nil {
 		return nil, err
 	}
+	if f.Detaching {
+		return nil, fmt.Errorf("%s: %w", c.Dir, datadir.ErrDetaching)
+	}
 	clusterName, dial := cmp.Or(c.Cluster, f.Cluster), c.Dial
 	c.ID, c.Region, c.Address = f.Node, f.Region, cmp.Or(f.Addresses[f.Node], "unknown")
 	c.isolate()
@@ -50,8 +53,8 @@ func Recover(ctx context.Context, c Config, agree func(*Remains) error) (*Remain
 	var assessor *recovery.Assessor
 	var refusal error
 	c.survive = func(n *Node, survivors []host.Survivor) error {
-		if slices.ContainsFunc(survivors, func(s host.Survivor) bool { return s.Group == cluster.CatalogGroup && s.Damaged }) {
-			return storage.Damaged(c.Dir, errors.New("its copy of the catalog has not been rebuilt"))
+		if err := checkCatalogIntact(c.Dir, survivors); err != nil {
+			return err
 		}
 		assessor = n.newAssessor(clusterName, dial)
 		refusal = assessor.Confirm(n.ctx, survivors, agree)
@@ -73,14 +76,26 @@ func Recover(ctx context.Context, c Config, agree func(*Remains) error) (*Remain
 	if cause := context.Cause(ctx); err != nil && cause != nil {
 		err = cause
 	}
-	done := assessor.Report(n.catalog.State(), func(id cluster.GroupID) int64 {
+	done := n.remains(assessor)
+	return done, errors.Join(err, n.Close())
+}
+
+func checkCatalogIntact(dir string, survivors []host.Survivor) error {
+	if slices.ContainsFunc(survivors, func(s host.Survivor) bool { return s.Group == cluster.CatalogGroup && s.Damaged }) {
+		return storage.Damaged(dir, errors.New("its copy of the catalog has not been rebuilt"))
+	}
+	return nil
+}
+
+// remains describes the running peers.
+func (n *Node) remains(assessor *recovery.Assessor) *Remains {
+	return assessor.Report(n.catalog.State(), func(id cluster.GroupID) int64 {
 		g, ok := n.host.Group(id)
 		if !ok {
 			return 0
 		}
 		return g.Machine().Meta().Items
 	})
-	return done, errors.Join(err, n.Close())
 }
 
 // BestCopies picks each group's most up-to-date copy, by Raft's election rule.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"iter"
 	"slices"
+	"strings"
 
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/machine"
@@ -90,6 +91,30 @@ func (t *Table) All(ctx context.Context, space string, r Range) iter.Seq2[Record
 		if err := t.scan(ctx, space, r, func(record Record) bool { return yield(record, nil) }); err != nil {
 			yield(Record{}, err)
 		}
+	}
+}
+
+// Spaces lists the spaces that have records, which may have expired.
+func (t *Table) Spaces(ctx context.Context) (spaces []string, _ error) {
+	for req := (machine.PageRequest{Limit: 1}); ; {
+		page, err := t.page(ctx, req)
+		if err != nil || len(page.Items) == 0 && !page.More {
+			return spaces, err
+		}
+		if len(page.Items) == 0 {
+			req.Lo = append(slices.Clone(page.Last), 0)
+			continue
+		}
+		first, err := page.Items[0].Decode()
+		if err != nil {
+			return nil, err
+		}
+		space := strings.Clone(first.Get(spaceAttribute).Str())
+		whole, err := Range{}.request(space)
+		if err != nil {
+			return nil, err
+		}
+		spaces, req.Lo = append(spaces, space), whole.Hi
 	}
 }
 

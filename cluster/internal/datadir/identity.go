@@ -59,6 +59,11 @@ type Record struct {
 	RegionID string `json:"regionId,omitempty"`
 	// Recovering is the new region id while a recovery is in progress.
 	Recovering string `json:"recovering,omitempty"`
+	// Detaching says that this recovery makes a copy independent. Recovering stays set until all of
+	// that is done, so that older releases refuse the directory too.
+	Detaching bool `json:"detaching,omitempty"`
+	// DetachedBoot is Boot at the end of the last detach, or 0.
+	DetachedBoot uint64 `json:"detachedBoot,omitempty"`
 	// Damaged lists the damaged peers of that recovery, whose own marks it removes.
 	Damaged map[cluster.GroupID]cluster.PeerID `json:"damaged,omitempty"`
 	// Recovered is the attempt number of the last plan that ApplyRecovery completed.
@@ -90,6 +95,9 @@ type Record struct {
 
 const identityFile = "node.json"
 
+// ErrDetaching refuses a directory that may still refer to the deployment that it was copied from.
+var ErrDetaching = errors.New("the directory is only partly detached: run roundtable detach again")
+
 // LoadIdentity reads a directory's identity, or creates one. It refuses a directory that belongs to
 // another node or cluster.
 func LoadIdentity(c *Options) (*Identity, error) {
@@ -111,7 +119,13 @@ func NewIdentity(c *Options, f Record) (*Identity, error) {
 		return nil, fmt.Errorf("%s belongs to node %s of region %s, not to node %s of region %s: give the node its own data directory",
 			c.Dir, f.Node, f.Region, c.ID, c.Region)
 	}
+	if f.Detaching && !c.Recovering {
+		return nil, fmt.Errorf("%s: %w", c.Dir, ErrDetaching)
+	}
 	if f.Cluster != "" && f.Cluster != c.Cluster && !c.Recovering {
+		if f.DetachedBoot != 0 {
+			return nil, fmt.Errorf("%s was detached, and does not belong to cluster %s: start the node with --cluster %s", c.Dir, c.Cluster, f.Cluster)
+		}
 		return nil, fmt.Errorf("%s belongs to cluster %s, not to cluster %s: start the node with the name that it has had", c.Dir, f.Cluster, c.Cluster)
 	}
 	if f.Store == "" {

@@ -67,6 +67,8 @@ type AssessorOptions struct {
 	Dial     func(context.Context, string) (net.Conn, error)
 	Identity *datadir.Identity
 	Gate     Gate
+	// Detach makes the disk a deployment of its own, while the other nodes may continue.
+	Detach bool
 }
 
 // Assessor examines a disk before its peers start.
@@ -83,8 +85,8 @@ func NewAssessor(o AssessorOptions) *Assessor {
 	return &Assessor{opts: o}
 }
 
-// Confirm checks that the region is lost, asks agree, and persists the decision. From then on the
-// node cannot start in the old region.
+// Confirm checks that the region is lost, unless it detaches, asks agree, and persists the decision.
+// From then on the node cannot start in the old region.
 func (as *Assessor) Confirm(ctx context.Context, survivors []host.Survivor, agree func(*Remains) error) error {
 	as.survivors = map[cluster.GroupID]host.Survivor{}
 	for i, s := range survivors {
@@ -96,7 +98,7 @@ func (as *Assessor) Confirm(ctx context.Context, survivors []host.Survivor, agre
 	f := as.opts.Identity.Read()
 	of, ok := as.survivors[cluster.CatalogGroup]
 	if !ok {
-		return storage.Validationf("this disk has no copy of the region's catalog: recover the region from the disk of a node that has one; the catalog's peers are %v", f.Catalog)
+		return storage.Validationf("this disk has no copy of the region's catalog: use the disk of a node that has one; the catalog's peers are %v", f.Catalog)
 	}
 	s, err := catalog.Read(of.State)
 	if err != nil {
@@ -110,16 +112,20 @@ func (as *Assessor) Confirm(ctx context.Context, survivors []host.Survivor, agre
 	}
 	delete(addresses, f.Node)
 	as.others = slices.Sorted(maps.Keys(addresses))
-	if err := as.checkQuorumLost(ctx, addresses); err != nil {
-		return err
+	if !as.opts.Detach {
+		if err := as.checkQuorumLost(ctx, addresses); err != nil {
+			return err
+		}
 	}
 	if as.damaged, err = findDamaged(ctx, survivors); err != nil {
 		return err
 	}
 	maps.Copy(as.damaged, f.Damaged)
-	canStart := f.Recovering == "" && (len(as.others) == 0 || len(f.Catalog) == 1)
-	if err := as.discardDamagedReplicas(s, survivors, canStart); err != nil {
-		return err
+	if !as.opts.Detach { // no region will backfill a detached copy
+		canStart := f.Recovering == "" && (len(as.others) == 0 || len(f.Catalog) == 1)
+		if err := as.discardDamagedReplicas(s, survivors, canStart); err != nil {
+			return err
+		}
 	}
 	if err := agree(as.Report(s, func(id cluster.GroupID) int64 { return as.survivors[id].State.Meta().Items })); err != nil {
 		return err
@@ -127,6 +133,9 @@ func (as *Assessor) Confirm(ctx context.Context, survivors []host.Survivor, agre
 	return as.opts.Identity.Update(func(f *datadir.Record) {
 		f.Recovering, f.Cluster = cmp.Or(f.Recovering, uuid.NewString()), as.opts.Cluster
 		f.Damaged = as.damaged
+		if as.opts.Detach {
+			f.Detaching, f.Addresses = true, nil
+		}
 	})
 }
 

@@ -52,8 +52,8 @@ func NewRebuilder(o RebuilderOptions) *Rebuilder {
 	return &Rebuilder{opts: o, joined: map[string]version.Version{}}
 }
 
-// FromDisk makes this node the only member of the region, and waits until it leads every group.
-func (rb *Rebuilder) FromDisk(ctx context.Context, confirmed *Assessor) error {
+// Load waits until the Assessor's report and the catalog include the ends of the logs.
+func (rb *Rebuilder) Load(ctx context.Context, confirmed *Assessor) error {
 	rb.survivors = confirmed.survivors
 	for _, g := range rb.opts.Host.Groups() { // the end of a log may have held a split
 		if m := g.Machine().Meta(); !rb.survives(g.ID()) && m.ConfigIndex != 0 {
@@ -63,7 +63,13 @@ func (rb *Rebuilder) FromDisk(ctx context.Context, confirmed *Assessor) error {
 			}
 		}
 	}
-	if _, err := rb.opts.Catalog.Await(ctx, func(s *catalog.State) bool { return s.Revision > 0 }); err != nil {
+	_, err := rb.opts.Catalog.Await(ctx, func(s *catalog.State) bool { return s.Revision > 0 })
+	return err
+}
+
+// FromDisk makes this node the only member of the region, and waits until it leads every group.
+func (rb *Rebuilder) FromDisk(ctx context.Context, confirmed *Assessor) error {
+	if err := rb.Load(ctx, confirmed); err != nil {
 		return err
 	}
 	if err := rb.opts.Clock.Await(ctx); err != nil {
@@ -98,6 +104,9 @@ func (rb *Rebuilder) FromDisk(ctx context.Context, confirmed *Assessor) error {
 // changes last.
 func (rb *Rebuilder) rewrite(t *catalog.Txn) (done bool) {
 	changed := rb.keepPeers(t)
+	if rb.opts.Identity.Read().Detaching {
+		return changed == 0 && rb.detach(t)
+	}
 	if changed < topology.MaxPartitionsPerTxn {
 		changed += rb.rejoin(t, topology.MaxPartitionsPerTxn-changed)
 	}
@@ -183,5 +192,6 @@ func (rb *Rebuilder) complete() bool {
 			return false
 		}
 	}
-	return rb.opts.Identity.Read().Recovering == ""
+	f := rb.opts.Identity.Read()
+	return f.Recovering == "" || f.Detaching && f.RegionID == f.Recovering
 }

@@ -54,7 +54,7 @@ func (vm *Manager) Adopt(r catalog.Region) error {
 	err := vm.opts.Identity.CheckRegion(r)
 	if err == nil {
 		err = vm.opts.Identity.Update(func(f *datadir.Record) {
-			if f.Recovering == r.ID {
+			if f.Recovering == r.ID && !f.Detaching {
 				f.Recovering, f.Left, f.InitialMembers, f.Addresses = "", r.LeftStores, nil, nil
 				f.Damaged = nil
 			}
