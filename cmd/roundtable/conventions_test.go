@@ -22,6 +22,7 @@ var (
 		"cert": "writes files", "man": "writes files", "version": "describes the binary", "cutover": "talks to a local copy",
 		"backup list": "reads the object store", "backup verify": "reads the object store", "backup keys": "reads the object store",
 		"backup keys rewrap": "changes the object store", "backup keys retire": "changes the object store",
+		"detach": "changes a stopped node's files",
 	}
 	withoutJSON = map[string]string{"serve": "is a server", "dev": "is a server", "demo": "is a server", "man": "has no result"}
 	otherTypes  = map[string]string{

@@ -239,7 +239,7 @@ func checkOwner(dir string) error {
 		return err
 	}
 	if stat, ok := info.Sys().(*syscall.Stat_t); ok && int(stat.Uid) != os.Geteuid() {
-		return fmt.Errorf("%s is owned by user ID %d: run as that user, for example sudo -u '#%d' roundtable recover …", dir, stat.Uid, stat.Uid)
+		return fmt.Errorf("%s is owned by user ID %d: run as that user, for example sudo -u '#%d' roundtable …", dir, stat.Uid, stat.Uid)
 	}
 	return nil
 }

@@ -139,13 +139,16 @@ func decodeState(data []byte, inherited bool) (*sinkState, error) {
 	return state, err
 }
 
-type sink struct{ *Service }
+type sink struct {
+	*Service
+	source feed.Source
+}
 
-func (s *Service) openSink(context.Context, feed.Source) (feed.Sink, error) {
+func (s *Service) openSink(_ context.Context, src feed.Source) (feed.Sink, error) {
 	if s.env.Archive == nil {
 		return nil, objstore.ErrNotConfigured
 	}
-	return sink{s}, nil
+	return sink{s, src}, nil
 }
 
 // Deliver implements feed.Sink.
@@ -153,6 +156,12 @@ func (k sink) Deliver(ctx context.Context, b *feed.Batch) ([]byte, error) {
 	state, err := decodeState(b.State, b.Inherited)
 	if err != nil {
 		return nil, err
+	}
+	if state.Dir.RegionID != k.regionID() {
+		// A detached copy has the original's consumers until the feed removes them.
+		if wanted, err := k.consumerWanted(ctx, k.source); err != nil || !wanted {
+			return b.State, err
+		}
 	}
 	state.Gap = worseGap(state.Gap, b.Gap)
 	if state.Gap == nil && len(b.Records) > 0 {
