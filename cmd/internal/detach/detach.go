@@ -26,9 +26,6 @@ import (
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
-// ErrIncomplete refuses a copy that lacks data.
-var ErrIncomplete = errors.New("add --accept-missing to continue without that data")
-
 // Options describes one run.
 type Options struct {
 	// Node has the copy's Dir and Keys, and may have its new Cluster.
@@ -45,22 +42,20 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 		return nil, err
 	}
 	var report *Report
-	var deployment string
-	check := func(r *node.Remains) (err error) {
-		if report, err = describe(o.Node, deployment, r); err == nil && len(report.Missing) > 0 && !o.AcceptMissing {
-			err = fmt.Errorf("this copy is incomplete:\n  %s\n%w", strings.Join(report.Missing, "\n  "), ErrIncomplete)
-		}
-		return err
-	}
 	err := node.Detach(ctx, o.Node, node.DetachSteps{
-		Confirm: func(name string, r *node.Remains) error {
-			deployment = name
-			if err := check(r); err != nil {
+		Confirm: func(deployment string, r *node.Remains) (err error) {
+			if report, err = describe(o.Node, deployment, r); err != nil {
 				return err
 			}
 			return o.Confirm(report)
 		},
-		Check:   check,
+		// The checkpoint cannot decide this: the ends of the logs may add or complete a table.
+		Check: func(r *node.Remains) (err error) {
+			if report, err = describe(o.Node, report.Deployment, r); err != nil || len(report.Missing) == 0 || o.AcceptMissing {
+				return err
+			}
+			return fmt.Errorf("this copy is incomplete:\n  %s\nadd --accept-missing to continue without that data", strings.Join(report.Missing, "\n  "))
+		},
 		Rewrite: func(ctx context.Context, n *node.Node) error { return rewrite(ctx, o.Node, n, report) },
 	})
 	return report, err

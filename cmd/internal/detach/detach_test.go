@@ -17,6 +17,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
@@ -336,10 +337,26 @@ func TestLinkedFilesAreRefused(t *testing.T) {
 	}
 }
 
-func TestMissingPartitionsAreNamed(t *testing.T) {
-	var r Report
-	kept := r.count("Orders", []node.PartitionRemains{{Items: 3}, {Missing: true}})
-	if kept != 3 || !slices.Equal(r.Missing, []string{"Orders: 1 of 2 partitions are not on this disk, and become empty"}) {
-		t.Errorf("%d items, missing %q", kept, r.Missing)
-	}
+func TestDiskThatLacksPartitions(t *testing.T) {
+	inWorld(t, map[string]int{"eu": 4}, func(t *testing.T, w *world) {
+		w.At("eu").CreateTable("Orders")
+		w.fill("eu", "Orders", "original")
+		time.Sleep(time.Second)
+		s := w.At("eu").Node().Catalog().State()
+		var name string
+		for _, id := range s.Groups[cluster.CatalogGroup].Nodes() {
+			if slices.ContainsFunc(s.Tables["Orders"].Partitions, func(p *catalog.Partition) bool { return !slices.Contains(p.Nodes(), id) }) {
+				name = string(id)
+			}
+		}
+		w.Stop(w.NodesOf("eu")...)
+		for range 2 { // a refusal must not replace the partitions, which would hide the loss
+			_, err := w.detach(name, false)
+			w.refused(err, "of 2 partitions are not on this disk")
+		}
+		report, err := w.detach(name, true)
+		w.must(nil, err)
+		w.startCopy(name)
+		w.becomesRegional(name, "Orders", int(report.Tables[0].Items))
+	})
 }
