@@ -424,6 +424,9 @@ func (n *Node) task(f func(context.Context)) { n.tasks.Go(func() { f(n.ctx) }) }
 // AddressOf is where another node of the region serves nodes, as far as that is known.
 func (n *Node) AddressOf(id cluster.NodeID) (string, bool) { return n.discovery.Resolve(id) }
 
+// MovedFrom returns the node's previous address for as long as it finds others only through its seeds, or "".
+func (n *Node) MovedFrom() string { return n.discovery.MovedFrom() }
+
 // neighbour reports whether another node of a union is of this one's region.
 func (n *Node) neighbour(id cluster.NodeID) bool {
 	return strings.HasSuffix(string(id), "@"+n.config.Zone)

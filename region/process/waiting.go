@@ -30,6 +30,9 @@ func (p *Process) sayWaiting(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
+		if previous := p.node.MovedFrom(); previous != "" {
+			missing += fmt.Sprintf(`. This data directory was used at %s before, so the node finds others only through --seeds. If it is a copy, stop it and run "roundtable detach"`, previous)
+		}
 		p.missing.Store(&missing)
 		if p.node.Damage() == nil { // the node logs that itself
 			p.config.Logger.Warn("waiting for the region to become available", "missing", missing)

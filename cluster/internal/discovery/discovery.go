@@ -80,6 +80,12 @@ func (dir *Directory) Resolve(id cluster.NodeID) (string, bool) {
 	if known, ok := dir.opts.Catalog.State().Nodes[id]; ok {
 		address, boot = known.Address, known.Boot
 	}
+	if dir.MovedFrom() != "" {
+		if id == dir.opts.ID {
+			return dir.opts.Address, true
+		}
+		address, boot = "", 0
+	}
 	if members := dir.opts.Gossip(); members != nil {
 		if m, ok := members.Latest(id); ok && m.Boot >= boot {
 			address, boot = m.PeerAddr, m.Boot
@@ -89,6 +95,25 @@ func (dir *Directory) Resolve(id cluster.NodeID) (string, bool) {
 		address = g.Address
 	}
 	return address, address != ""
+}
+
+// MovedFrom returns this disk's previous address, until the node has met all others from its new one.
+// It may be a copy that must not reach the original's nodes, so it uses no stored address until then.
+func (dir *Directory) MovedFrom() string {
+	if previous := dir.opts.Identity.Read().Addresses[dir.opts.ID]; previous != dir.opts.Address {
+		return previous
+	}
+	return ""
+}
+
+// metAll reports whether this process has met each node at the address that the catalog has for it.
+func (dir *Directory) metAll() bool {
+	s := dir.opts.Catalog.State()
+	nodes := s.NodeIDs()
+	return len(nodes) > 0 && !slices.ContainsFunc(nodes, func(id cluster.NodeID) bool {
+		address, _ := dir.Resolve(id)
+		return address != s.Nodes[id].Address
+	})
 }
 
 // RegionID is the id of the region that this node belongs to or is joining, or empty.
@@ -168,6 +193,9 @@ func (dir *Directory) PublishCatalog(peers []cluster.PeerID) error {
 		addresses[m.NodeID] = m.PeerAddr
 	}
 	addresses[dir.opts.ID] = dir.opts.Address
+	if previous := dir.MovedFrom(); previous != "" && !dir.metAll() {
+		addresses[dir.opts.ID] = previous
+	}
 	if slices.Equal(f.Catalog, peers) && maps.Equal(f.Addresses, addresses) {
 		return nil
 	}

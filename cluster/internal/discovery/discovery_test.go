@@ -6,6 +6,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
+	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
 	"github.com/roundtabledb/roundtable/cluster/member"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 )
@@ -49,4 +50,23 @@ func TestNewNodeJoinsNeitherOfTwoRegions(t *testing.T) {
 	if got, want := dir.RegionID(), "one"; got != want {
 		t.Errorf("region id = %q, want %q", got, want)
 	}
+}
+
+func TestMovedDiskIgnoresStoredAddresses(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+		clustertest.Update(t, c, func(x *catalog.Txn) {
+			x.PutNode(&catalog.Node{ID: "a", Address: "new"})
+			x.PutNode(&catalog.Node{ID: "b", Address: "production"})
+		})
+		identity := clustertest.Identity(t)
+		clustertest.Must(t, identity.Update(func(f *datadir.Record) { f.Addresses = map[cluster.NodeID]string{"a": "old", "b": "production"} }))
+		for i, start := range []struct{ greetedBy, want string }{{}, {}, {"staging", "staging"}, {}, {"production", "production"}, {"", "production"}} {
+			f := &fakeNetwork{heard: transport.Greeting{Address: start.greetedBy}}
+			dir := New(Options{ID: "a", Address: "new", Identity: identity, Catalog: c, Transport: f, Gossip: func() Gossip { return nil }})
+			clustertest.Must(t, dir.PublishCatalog(nil))
+			if got, _ := dir.Resolve("b"); got != start.want {
+				t.Errorf("start %d: address = %q, want %q", i, got, start.want)
+			}
+		}
+	})
 }
