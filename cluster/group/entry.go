@@ -12,7 +12,7 @@ import (
 // Room for the header of a batch, and for the lengths of a command and of a prior
 // in it.
 const (
-	entryOverhead   = 32
+	entryOverhead   = 40
 	commandOverhead = 5
 	priorOverhead   = 2
 )
@@ -64,6 +64,7 @@ func (p *proposer) entry(batch []proposal, now time.Time) []byte {
 		Level:      p.level(),
 		Time:       p.timestamp(now.UnixMilli()),
 		WallMillis: now.UnixMilli(),
+		Writer:     p.writer,
 		Commands:   p.cmds,
 	}
 	if len(p.pipeline.batches) == 0 { // priors hold only if all earlier entries have been applied here

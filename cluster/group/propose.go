@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"reflect"
 	"time"
 
@@ -79,6 +80,7 @@ type proposer struct {
 	*Group
 	clock    version.Clock
 	term     uint64 // the term that this peer leads in, 0 while it does not
+	writer   uint64 // the term's command.Batch.Writer
 	batch    []proposal
 	cmds     [][]byte
 	latency  time.Duration // of the last batch
@@ -141,7 +143,7 @@ func (p *proposer) knowsTime() bool {
 // inaugurate begins a term: when a batch of it has been applied, so has
 // everything before it.
 func (p *proposer) inaugurate(term uint64) {
-	p.term = term
+	p.term, p.writer = term, rand.Uint64()
 	p.leads()
 	p.queue.setOpen()
 	p.clock.Observe(p.opts.Machine.Meta().MaxTime)

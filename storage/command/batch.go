@@ -32,6 +32,7 @@ const (
 //	flags    u8      bit 0: with Priors; from version 3 on
 //	time     u64     big-endian, Time
 //	wall     u64     big-endian, WallMillis; from version 3 on
+//	writer   u64     big-endian, Writer; from version 12 on
 //	base     u64     big-endian, Priors.Base; only with Priors
 //	commands         each behind its length as a uvarint, and with Priors
 //	                 followed by its prior in the same way
@@ -47,6 +48,9 @@ type Batch struct {
 	// WallMillis is the leader's wall time, in milliseconds since the Unix epoch.
 	// Batches of FirstLevel have none.
 	WallMillis int64
+	// Writer is a random number that the leader has drawn for its term. Unlike terms and times, it
+	// does not repeat after a disk rollback. Batches below EleventhLevel have none.
+	Writer uint64
 	// Commands are the encoded commands, in memory of the batch.
 	Commands [][]byte
 	Priors   Priors
@@ -86,6 +90,9 @@ func (b *Batch) Append(dst []byte) []byte {
 	if b.Level >= SecondLevel {
 		dst = binary.BigEndian.AppendUint64(dst, uint64(b.WallMillis))
 	}
+	if b.Level >= EleventhLevel {
+		dst = binary.BigEndian.AppendUint64(dst, b.Writer)
+	}
 	if !priors {
 		for _, c := range b.Commands {
 			dst = codec.AppendBytes(dst, c)
@@ -115,6 +122,9 @@ func DecodeBatch(b []byte) (Batch, error) {
 	batch.Time = version.Timestamp(r.Uint64())
 	if batch.Level >= SecondLevel {
 		batch.WallMillis = int64(r.Uint64())
+	}
+	if batch.Level >= EleventhLevel {
+		batch.Writer = r.Uint64()
 	}
 	if priors {
 		batch.Priors = Priors{Base: r.Uint64(), Of: [][]byte{}}

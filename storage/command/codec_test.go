@@ -296,6 +296,9 @@ func TestBatch(t *testing.T) {
 		if want.Level >= SecondLevel {
 			want.WallMillis = rapid.Int64Min(0).Draw(t, "wall")
 		}
+		if want.Level >= EleventhLevel {
+			want.Writer = rapid.Uint64().Draw(t, "writer")
+		}
 		if rapid.Bool().Draw(t, "priors") {
 			n := len(want.Commands)
 			want.Priors.Base = rapid.Uint64().Draw(t, "base")

@@ -29,6 +29,8 @@ type Settings struct {
 	// whose increments are summed. Both are of TenthLevel.
 	MergeAttributes bool
 	Counters        []string
+	// RevisedMerge says that all regions of the table can read the merge metadata of EleventhLevel.
+	RevisedMerge bool
 	// Vectors are the table's vector indexes. They are of TenthLevel.
 	Vectors []index.Vector
 	// Noted says that the partition has noted the times, and has the index entries, of
@@ -106,6 +108,9 @@ func (s *Settings) Append(dst []byte) []byte {
 			dst = codec.AppendBytes(dst, name)
 		}
 	}
+	if s.RevisedMerge {
+		dst[view] |= settingsRevisedMerge
+	}
 	if len(s.Vectors) > 0 {
 		dst[view] |= settingsVectors
 		dst = binary.AppendUvarint(dst, uint64(len(s.Vectors)))
@@ -127,6 +132,9 @@ const settingsMerge = 1 << 5
 
 // settingsVectors beside a view says that Vectors follows.
 const settingsVectors = 1 << 4
+
+// settingsRevisedMerge beside a view says that RevisedMerge is set.
+const settingsRevisedMerge = 1 << 3
 
 // keeps reports whether settings say how long anything is kept.
 func (s *Settings) keeps() bool { return s.Stream.KeepMillis != 0 || s.ClashMillis != 0 }
@@ -152,6 +160,9 @@ func indexFlags(d *index.Definition) (flags byte) {
 
 // At is s as the rules of a level have it.
 func (s Settings) At(level Level) Settings {
+	if level < EleventhLevel {
+		s.RevisedMerge = false
+	}
 	if level < TenthLevel {
 		s.MergeAttributes, s.Counters, s.Vectors = false, nil, nil
 	}
@@ -173,6 +184,8 @@ func (s Settings) At(level Level) Settings {
 // Level is since when there are such settings.
 func (s *Settings) Level() Level {
 	switch {
+	case s.RevisedMerge:
+		return EleventhLevel
 	case s.MergeAttributes || len(s.Vectors) > 0:
 		return TenthLevel
 	case s.ConflictLimit != 0:
@@ -250,6 +263,8 @@ func ReadSettings(r *codec.Reader) Settings {
 			s.Counters = append(s.Counters, string(r.Bytes()))
 		}
 	}
+	s.RevisedMerge = s.Stream.View&settingsRevisedMerge != 0
+	s.Stream.View &^= settingsRevisedMerge
 	if s.Stream.View&settingsVectors != 0 {
 		s.Stream.View &^= settingsVectors
 		for range readCount(r) {

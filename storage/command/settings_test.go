@@ -17,3 +17,18 @@ func TestConflictLimitNeedsVersion9(t *testing.T) {
 		t.Errorf("settings for version 8 need version %d", older.Level())
 	}
 }
+
+func TestRevisedMergeNeedsVersion11(t *testing.T) {
+	s := Settings{Epoch: 2, Stream: StreamSettings{ID: 1, View: ViewBoth}, MergeAttributes: true, RevisedMerge: true}
+	b := (&Command{Kind: Configure, Settings: s}).Append(nil)
+	var c Command
+	if err := DecodeInto(&c, b, TenthLevel); err == nil {
+		t.Error("version 10 reads the setting")
+	}
+	if err := DecodeInto(&c, b, EleventhLevel); err != nil || !c.Settings.RevisedMerge || c.Settings.Stream != s.Stream {
+		t.Errorf("got %+v, %v", c.Settings, err)
+	}
+	if older := s.At(TenthLevel); older.Level() != TenthLevel {
+		t.Errorf("settings for version 10 need version %d", older.Level())
+	}
+}

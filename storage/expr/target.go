@@ -15,6 +15,10 @@ type Target struct {
 	// Increment says that the update adds Delta to the attribute, or to Initial if that is missing.
 	Increment      bool
 	Delta, Initial item.Number
+	// Default says that the update is SET a = if_not_exists(a, ...), and that the item lacks a.
+	Default bool
+	// Blind says that the update removes the whole attribute, or sets it to a constant.
+	Blind bool
 }
 
 // Targets lists the attributes that u writes in an item, in order of name. It leaves out
@@ -25,10 +29,12 @@ func (u *Update) Targets(it item.Item) []Target {
 		a := &u.actions[i]
 		t := Target{Name: a.path[0].Name}
 		if len(a.path) == 1 {
-			if a.verb == verbSet && a.value.kind == operandIfNotExists && a.value.args[0].path.Equal(a.path) && !it.Get(t.Name).IsZero() {
+			t.Default = a.verb == verbSet && a.value.kind == operandIfNotExists && a.value.args[0].path.Equal(a.path)
+			if t.Default && !it.Get(t.Name).IsZero() {
 				continue
 			}
 			t.Removed = a.verb == verbRemove
+			t.Blind = t.Removed || a.verb == verbSet && a.value.kind == operandValue
 			t.Delta, t.Initial, t.Increment = a.increment()
 		}
 		targets = append(targets, t)

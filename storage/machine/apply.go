@@ -91,6 +91,8 @@ type applier struct {
 	start  int
 	// entryMillis is the entry's own wall time, which the partition clock may be ahead of.
 	entryMillis int64
+	// writer is the entry's command.Batch.Writer.
+	writer uint64
 	// spent is what the commands of the entry at hand have used of its budget.
 	spent spending
 	// changes is what the entry at hand has changed since the last record, and fresh
@@ -239,7 +241,7 @@ func (a *applier) finishEntry() error {
 // setTime begins an entry: by its own rules, and at its own time.
 func (a *applier) setTime(b *command.Batch) {
 	a.entryMillis = min(b.WallMillis, maxTime.Millis())
-	a.level, a.time = b.Level, min(b.Time, maxTime)
+	a.level, a.time, a.writer = b.Level, min(b.Time, maxTime), b.Writer
 	a.tokens.newPeriod = false
 	if a.meta.Level < command.NinthLevel && b.Level >= command.NinthLevel {
 		journal.BeginCountingDropped(&a.meta)

@@ -11,7 +11,6 @@ import (
 	"github.com/roundtabledb/roundtable/storage/expr"
 	"github.com/roundtabledb/roundtable/storage/internal/crdt"
 	"github.com/roundtabledb/roundtable/storage/item"
-	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
@@ -47,44 +46,34 @@ func Lacks(here, other *Stored, counts func(region string) bool) (bool, error) {
 // AttributeSources says which writes the attributes of a stored item come from.
 func AttributeSources(s *Stored) ([]AttributeSource, error) { return stateOf(s).Sources() }
 
+// MetadataLevel returns the cluster version that is needed to merge a state with the given metadata, or 0 for none.
+func MetadataLevel(metadata []byte) command.Level {
+	switch s := (crdt.State{Metadata: metadata}); {
+	case s.Revised():
+		return command.EleventhLevel
+	case metadata != nil:
+		return command.TenthLevel
+	}
+	return 0
+}
+
 // mergesAttributes reports whether local writes record which attributes they change.
 func (a *applier) mergesAttributes() bool {
 	return a.regions > 0 && a.meta.Settings != nil && a.meta.Settings.MergeAttributes && a.level >= command.TenthLevel
 }
 
+// mergeRules returns the rules of a local write. The partition must have settings.
+func (a *applier) mergeRules() crdt.Rules {
+	return crdt.Rules{Revised: a.meta.Settings.RevisedMerge && a.level >= command.EleventhLevel, Writer: a.writer}
+}
+
 // describeUpdate lists what an update changes in an item. It returns nil if the update is to replace
 // the whole item.
-func (a *applier) describeUpdate(c *command.Command, before item.Item) []crdt.Change {
+func (a *applier) describeUpdate(c *command.Command, before, after item.Item) []crdt.Change {
 	if !a.mergesAttributes() {
 		return nil
 	}
-	var targets []expr.Target
-	if c.Update != nil {
-		targets = c.Update.Targets(before)
-	}
-	changes := make([]crdt.Change, 0, len(targets)+2)
-	for _, t := range targets {
-		change := crdt.Change{Name: t.Name}
-		if t.Increment && slices.Contains(a.meta.Settings.Counters, t.Name) {
-			change.Kind, change.Delta, change.Initial = crdt.Increment, t.Delta, t.Initial
-		}
-		changes = append(changes, change)
-	}
-	// An update that only removes attributes creates no item, so it does not outlive a deletion.
-	if len(targets) == 0 || slices.ContainsFunc(targets, func(t expr.Target) bool { return !t.Removed }) {
-		key, _ := c.Item.Fields()
-		for key.Next() {
-			changes = append(changes, crdt.Change{Name: string(key.Name), Kind: crdt.Key})
-		}
-	}
-	size := 0
-	for _, change := range changes {
-		size += len(change.Name) + 1
-	}
-	if size == 0 || size > limits.MaxWrittenMetadataBytes {
-		return nil
-	}
-	return changes
+	return a.mergeRules().Describe(c.Update, c.Item, before, after, a.meta.Settings.Counters)
 }
 
 // writeMetadata returns the merge metadata of a local write with the version v.
@@ -96,11 +85,11 @@ func (a *applier) writeMetadata(old *Stored, v version.Version, e *effect) ([]by
 	a.spent.work += metadataWork * expr.Work(len(old.Metadata))
 	switch state := stateOf(old); {
 	case e.action == expire:
-		return state.Expire(v, a.meta.Settings.Expiry)
+		return state.Expire(v, a.mergeRules(), a.meta.Settings.Expiry)
 	case e.changes != nil:
-		return state.Update(v, e.changes, e.item)
+		return state.Update(v, a.mergeRules(), e.changes, e.item)
 	case len(a.meta.Settings.Counters) > 0:
-		return state.Replace(v)
+		return state.Replace(v, a.mergeRules(), e.item)
 	}
 	return nil, nil
 }
@@ -118,8 +107,9 @@ func (a *applier) evaluateJoin(c *command.Command, old *Stored, res *command.Res
 	if old.Version.Time == yieldedTime {
 		ours = &crdt.State{}
 	}
-	joined, losses, err := crdt.Join(ours, theirs)
-	if err != nil && !errors.Is(err, crdt.ErrTooLarge) && theirs.Check() != nil {
+	revised := a.level >= command.EleventhLevel
+	joined, losses, err := crdt.Join(ours, theirs, revised)
+	if theirs.Revised() && !revised || err != nil && !errors.Is(err, crdt.ErrTooLarge) && theirs.Check() != nil {
 		res.Err = storage.Validationf("the merge metadata cannot be read")
 		return effect{}
 	}
@@ -171,13 +161,13 @@ func (a *applier) logLosses(key []byte, losses []crdt.Loss) (number uint64) {
 	return number
 }
 
-// evaluateForget collects a tombstone. One that still holds an expired item first becomes an ordinary
+// evaluateForget collects a tombstone. One that still holds a hidden item first becomes an ordinary
 // deletion in all regions. Otherwise a write after the collection here would revive that item there.
 func (a *applier) evaluateForget(c *command.Command, old *Stored, res *command.Result) effect {
 	switch {
 	case !old.Tombstone || old.Version != c.Version || a.regions > 0 && !a.collectible(old):
 		return effect{}
-	case a.regions == 0 || !stateOf(old).Expired():
+	case a.regions == 0 || !stateOf(old).Hidden():
 		return effect{action: forget}
 	}
 	res.Version = version.Version{Time: old.Version.Time.Next(), Region: a.p.region}

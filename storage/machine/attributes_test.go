@@ -23,7 +23,8 @@ import (
 // merging is a table with attribute-level merge, the counter n and the TTL attribute "ends", in three regions.
 type merging struct {
 	*threeRegions
-	epoch uint64
+	epoch   uint64
+	revised bool
 }
 
 var mergingRegions = []string{"ap", "eu", "us"}
@@ -49,7 +50,7 @@ func (m *merging) in(region string) *rig {
 func (m *merging) configure(region string, merges bool) {
 	m.epoch++
 	m.in(region).must(command.Command{Kind: command.Configure, Settings: command.Settings{
-		Epoch: m.epoch, MergeAttributes: merges, Counters: []string{"n"}, Expiry: "ends",
+		Epoch: m.epoch, MergeAttributes: merges, RevisedMerge: m.revised, Counters: []string{"n"}, Expiry: "ends",
 		Stream:  command.StreamSettings{ID: 1, View: command.ViewBoth},
 		Indexes: []index.Definition{{ID: 1, Name: "by-n", Whole: true, Partition: []schema.KeyAttribute{{Name: "n", Kind: item.N}}}},
 	}})
@@ -303,6 +304,10 @@ func TestMergingRegionsConverge(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		ks += 3
 		m := newMerging(rt, e, ks)
+		upgraded := rapid.Bool().Draw(rt, "upgraded")
+		if upgraded {
+			m.revise()
+		}
 		var sent []command.Command
 		for range rapid.IntRange(0, 30).Draw(rt, "steps") {
 			region := rapid.SampledFrom(mergingRegions).Draw(rt, "region")
@@ -310,6 +315,8 @@ func TestMergingRegionsConverge(t *testing.T) {
 			r.priors = rapid.Bool().Draw(rt, "priors")
 			switch step := rapid.IntRange(0, 9).Draw(rt, "step"); {
 			case step == 9:
+				m.revised = upgraded && rapid.Bool().Draw(rt, "revised")
+				r.writer++
 				m.configure(region, rapid.Bool().Draw(rt, "merges"))
 			case step >= 5 && len(sent) > 0:
 				r.must(sent[rapid.IntRange(0, len(sent)-1).Draw(rt, "state")])

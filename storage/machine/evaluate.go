@@ -217,7 +217,7 @@ func (a *applier) evaluateUpdate(c *command.Command, old *Stored, res *command.R
 		res.Item = touched(c, updated)
 	}
 	e := a.replace(encoded, size, old)
-	e.changes = a.describeUpdate(c, before)
+	e.changes = a.describeUpdate(c, before, updated)
 	return e, nil
 }
 

@@ -151,7 +151,7 @@ func (r *fuzzRun) itemHashes() map[string]uint64 {
 }
 
 func (r *fuzzRun) apply(cmds ...[]byte) {
-	b := command.Batch{Level: r.level, Time: r.now, WallMillis: r.wall, Commands: cmds}
+	b := command.Batch{Level: r.level, Time: r.now, WallMillis: r.wall, Writer: r.index / 2, Commands: cmds}
 	if r.priors {
 		b.Priors = r.p.Priors(cmds, true)
 	}

@@ -88,6 +88,8 @@ type rig struct {
 	// level and wall are the rules and the wall time that entries are written by.
 	level command.Level
 	wall  int64
+	// writer is the entries' command.Batch.Writer.
+	writer uint64
 	// priors has entries come with them, as from a leader.
 	priors bool
 }
@@ -116,7 +118,7 @@ func (r *rig) entry(cmds ...command.Command) Entry {
 		cmds[i].Settings = cmds[i].Settings.At(r.level)
 		encoded[i] = cmds[i].Append(nil)
 	}
-	b := command.Batch{Level: r.level, Time: r.now, WallMillis: r.wall, Commands: encoded}
+	b := command.Batch{Level: r.level, Time: r.now, WallMillis: r.wall, Writer: r.writer, Commands: encoded}
 	if r.priors {
 		b.Priors = r.p.Priors(encoded, true)
 	}

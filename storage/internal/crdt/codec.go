@@ -14,15 +14,20 @@ import (
 
 // Metadata is encoded as:
 //
-//	metadata   flags u8, base, since, uvarint count, attributes, the expired item if flagged
+//	metadata   flags u8, base, since, created if revised and not deleted, uvarint count, attributes,
+//	           the hidden item if flagged
 //	attribute  name, flags u8, version, then if flagged: value, expiry, uvarint count and sums
-//	sum        flags u8, last, first u64, total, then if flagged: initial, resetAt u64 and resetTotal
+//	sum        flags u8, last, first u64, total, then if flagged: initial, resetAt u64 and resetTotal,
+//	           writer u64; the basis follows foldedWriter
 //	version    time u64, uvarint number of the region; the name follows the first use of a number
 //
-// Names follow their length, and numbers are values of package item. Equal metadata has equal bytes.
+// Names follow their length, and numbers are values of package item. Equal metadata has equal bytes,
+// so flagRevised is set only if the format of cluster version 10 cannot express it.
 const (
-	flagExpired = 1 << iota
+	flagHidden = 1 << iota
 	flagEmptyBase
+	flagRevised
+	flagDeleted   // only with flagRevised
 	metadataFlags = 1<<iota - 1
 )
 
@@ -32,13 +37,15 @@ const (
 	flagValue
 	flagExpiry
 	flagSums
+	flagModified   // only with flagRevised
 	attributeFlags = 1<<iota - 1
 )
 
 const (
 	flagInitial = 1 << iota
 	flagReset
-	sumFlags = 1<<iota - 1
+	flagWriter // only with flagRevised
+	sumFlags   = 1<<iota - 1
 )
 
 // maxRegions bounds the cost of looking up a region's number.
@@ -61,10 +68,18 @@ type encoder struct {
 // encode returns the encoding of m, or nil if it names more than maxRegions.
 func (m *metadata) encode() []byte {
 	var regions [8]string
-	e := encoder{buf: make([]byte, 0, 64+48*len(m.attributes)+len(m.expired)), regions: regions[:0]}
-	e.buf = append(e.buf, flagIf(m.expired != nil, flagExpired)|flagIf(m.emptyBase, flagEmptyBase))
+	e := encoder{buf: make([]byte, 0, 64+48*len(m.attributes)+len(m.hidden)), regions: regions[:0]}
+	e.buf = append(e.buf, flagIf(m.hidden != nil, flagHidden)|flagIf(m.emptyBase, flagEmptyBase))
 	e.version(m.base)
 	e.version(m.since)
+	switch {
+	case !m.revised():
+	case m.created.IsZero():
+		e.buf[0] |= flagRevised | flagDeleted
+	default:
+		e.buf[0] |= flagRevised
+		e.version(m.created)
+	}
 	e.buf = binary.AppendUvarint(e.buf, uint64(len(m.attributes)))
 	for i := range m.attributes {
 		e.attribute(&m.attributes[i])
@@ -72,17 +87,24 @@ func (m *metadata) encode() []byte {
 	if len(e.regions) > maxRegions {
 		return nil
 	}
-	return append(e.buf, m.expired...)
+	return append(e.buf, m.hidden...)
+}
+
+// revised reports whether the encoding of m needs flagRevised.
+func (m *metadata) revised() bool {
+	return m.created != m.newest || slices.ContainsFunc(m.attributes, func(a attribute) bool {
+		return a.modified || slices.ContainsFunc(a.sums, func(s sum) bool { return s.writer != 0 })
+	})
 }
 
 // fits reports whether the encoding of m may be stored beside an item.
 func (m *metadata) fits(encoded []byte, it item.Encoded) bool {
-	return encoded != nil && len(encoded)-len(m.expired) <= limits.MaxMetadataBytes && len(encoded)+len(it) <= limits.MaxStateBytes
+	return encoded != nil && len(encoded)-len(m.hidden) <= limits.MaxMetadataBytes && len(encoded)+len(it) <= limits.MaxStateBytes
 }
 
 func (e *encoder) attribute(a *attribute) {
 	flags := flagIf(a.key, flagKey) | flagIf(a.summed, flagSummed) | flagIf(a.summed && a.value != nil, flagValue) |
-		flagIf(!a.expiry.IsZero(), flagExpiry) | flagIf(len(a.sums) > 0, flagSums)
+		flagIf(!a.expiry.IsZero(), flagExpiry) | flagIf(len(a.sums) > 0, flagSums) | flagIf(a.modified, flagModified)
 	e.buf = append(codec.AppendBytes(e.buf, a.name), flags)
 	e.version(a.version)
 	if flags&flagValue != 0 {
@@ -95,7 +117,7 @@ func (e *encoder) attribute(a *attribute) {
 		e.buf = binary.AppendUvarint(e.buf, uint64(len(a.sums)))
 	}
 	for _, s := range a.sums {
-		e.buf = append(e.buf, flagIf(!s.initial.IsZero(), flagInitial)|flagIf(s.resetAt != 0, flagReset))
+		e.buf = append(e.buf, flagIf(!s.initial.IsZero(), flagInitial)|flagIf(s.resetAt != 0, flagReset)|flagIf(s.writer != 0, flagWriter))
 		e.version(s.last)
 		e.buf = item.AppendValue(binary.BigEndian.AppendUint64(e.buf, uint64(s.first)), item.Num(s.total))
 		if !s.initial.IsZero() {
@@ -103,6 +125,12 @@ func (e *encoder) attribute(a *attribute) {
 		}
 		if s.resetAt != 0 {
 			e.buf = item.AppendValue(binary.BigEndian.AppendUint64(e.buf, uint64(s.resetAt)), item.Num(s.resetTotal))
+		}
+		if s.writer != 0 {
+			e.buf = binary.BigEndian.AppendUint64(e.buf, s.writer)
+		}
+		if s.folded() {
+			e.version(s.basis)
 		}
 	}
 }
@@ -122,14 +150,21 @@ type decoder struct {
 	regions []string
 	newest  version.Version
 	memory  *arena
+	revised bool
 }
 
 // decodeMetadata decodes the metadata of a state with the version newest. The result shares memory with b.
 func decodeMetadata(b []byte, newest version.Version, memory *arena) (metadata, error) {
 	var regions [8]string
 	d := decoder{Reader: codec.Reader{Rest: b}, regions: regions[:0], newest: newest, memory: memory}
-	flags := d.flags(metadataFlags)
-	m := metadata{base: d.version(), since: d.version(), emptyBase: flags&flagEmptyBase != 0}
+	d.revised = len(b) > 0 && b[0]&flagRevised != 0
+	flags := d.flags(metadataFlags, flagDeleted)
+	m := metadata{newest: newest, created: newest, base: d.version(), since: d.version(), emptyBase: flags&flagEmptyBase != 0}
+	if flags&flagDeleted != 0 {
+		m.created = version.Version{}
+	} else if d.revised {
+		m.created = d.version()
+	}
 	if m.since.Newer(m.base) || m.since == newest {
 		d.Fail("invalid base")
 	}
@@ -142,25 +177,26 @@ func decodeMetadata(b []byte, newest version.Version, memory *arena) (metadata, 
 		}
 		m.attributes = append(m.attributes, a)
 	}
-	if flags&flagExpired != 0 {
-		if m.expired, d.Rest = d.Rest, nil; len(m.expired) == 0 {
-			d.Fail("no expired item")
+	if flags&flagHidden != 0 {
+		if m.hidden, d.Rest = d.Rest, nil; len(m.hidden) == 0 {
+			d.Fail("no hidden item")
 		}
 	}
 	return m, d.End("merge metadata")
 }
 
-func (d *decoder) flags(known byte) byte {
+// flags reads a byte of known flags, some of which are only valid in revised metadata.
+func (d *decoder) flags(known, revised byte) byte {
 	flags := d.Byte()
-	if flags&^known != 0 {
+	if flags&^known != 0 || flags&revised != 0 && !d.revised {
 		d.Fail("unknown flags")
 	}
 	return flags
 }
 
 func (d *decoder) attribute() attribute {
-	name, flags := d.Bytes(), d.flags(attributeFlags)
-	a := attribute{name: name, version: d.version(), key: flags&flagKey != 0, summed: flags&flagSummed != 0}
+	name, flags := d.Bytes(), d.flags(attributeFlags, flagModified)
+	a := attribute{name: name, version: d.version(), key: flags&flagKey != 0, summed: flags&flagSummed != 0, modified: flags&flagModified != 0}
 	if flags&flagValue != 0 {
 		a.value, _ = d.number()
 	}
@@ -172,7 +208,7 @@ func (d *decoder) attribute() attribute {
 	}
 	count := d.Uvarint()
 	for a.sums = d.memory.makeSums(int(min(count, 8))); count > 0 && !d.Failed(); count-- {
-		flags := d.flags(sumFlags)
+		flags := d.flags(sumFlags, flagWriter)
 		s := sum{last: d.version(), first: version.Timestamp(d.Uint64())}
 		_, s.total = d.number()
 		if flags&flagInitial != 0 {
@@ -182,7 +218,13 @@ func (d *decoder) attribute() attribute {
 			s.resetAt = version.Timestamp(d.Uint64())
 			_, s.resetTotal = d.number()
 		}
-		if n := len(a.sums); max(s.first, s.resetAt) > s.last.Time || n > 0 && a.sums[n-1].last.Region >= s.last.Region {
+		if flags&flagWriter != 0 {
+			s.writer = d.Uint64()
+		}
+		if s.folded() {
+			s.basis = d.version()
+		}
+		if n := len(a.sums); max(s.first, s.resetAt) > s.last.Time || n > 0 && a.sums[n-1].id().compare(s.id()) >= 0 {
 			d.Fail("invalid sum")
 		}
 		a.sums = append(a.sums, s)
@@ -235,7 +277,7 @@ func ReadChanges(r *codec.Reader) (changes []Change) {
 		if c.Kind == Increment {
 			_, c.Delta = d.number()
 			_, c.Initial = d.number()
-		} else if c.Kind > Increment {
+		} else if c.Kind > Modify {
 			d.Fail("unknown change")
 		}
 		changes = append(changes, c)

@@ -11,9 +11,11 @@ import (
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
-// sum is an unbroken run of one region's increments of a counter. Only that region extends it, and
+// sum is an unbroken run of one writer's increments of a counter. Only that writer extends it, and
 // it starts another only once this one no longer counts.
 type sum struct {
+	// writer tells the sums of a region apart. It is 0 without Rules.Revised.
+	writer uint64
 	// first is the time of the first increment, and last the version of the latest.
 	first version.Timestamp
 	last  version.Version
@@ -23,27 +25,42 @@ type sum struct {
 	// resetTotal is the part of total that a new base value has replaced. It was the total at resetAt.
 	resetAt    version.Timestamp
 	resetTotal item.Number
+	// basis is the newest base value on which a folded sum counts. A later one may include a part of it.
+	basis version.Version
+}
+
+// sumID identifies a sum within a counter.
+type sumID struct {
+	region string
+	writer uint64
+}
+
+func (s *sum) id() sumID { return sumID{s.last.Region, s.writer} }
+
+func (id sumID) compare(other sumID) int {
+	return cmp.Or(strings.Compare(id.region, other.region), cmp.Compare(id.writer, other.writer))
 }
 
 func (s *sum) began() version.Version { return version.Version{Time: s.first, Region: s.last.Region} }
 
-// compare orders two sums of one region. The totals decide only after a disk rollback.
+// compare orders two sums of one writer. The totals decide only after a disk rollback.
 func (s *sum) compare(t *sum) int {
-	return cmp.Or(cmp.Compare(s.first, t.first), cmp.Compare(s.last.Time, t.last.Time), s.total.Cmp(t.total), s.initial.Cmp(t.initial))
+	return cmp.Or(cmp.Compare(s.first, t.first), cmp.Compare(s.last.Time, t.last.Time), s.total.Cmp(t.total), s.initial.Cmp(t.initial),
+		s.basis.Compare(t.basis))
 }
 
-func searchSum(sums []sum, region string) (int, bool) {
-	return slices.BinarySearchFunc(sums, region, func(s sum, region string) int { return strings.Compare(s.last.Region, region) })
+func searchSum(sums []sum, id sumID) (int, bool) {
+	return slices.BinarySearchFunc(sums, id, func(s sum, id sumID) int { return s.id().compare(id) })
 }
 
-// joinSums keeps the latest sum of each region that began after since.
+// joinSums keeps the latest sum of each writer that began after since, and has not been folded.
 func joinSums(a, b []sum, since version.Version, memory *arena) []sum {
 	if len(a)+len(b) == 0 {
 		return nil
 	}
 	joined := append(memory.makeSums(max(len(a), len(b))), a...)
 	for _, theirs := range b {
-		i, found := searchSum(joined, theirs.last.Region)
+		i, found := searchSum(joined, theirs.id())
 		if !found {
 			joined = slices.Insert(joined, i, theirs)
 			continue
@@ -56,13 +73,13 @@ func joinSums(a, b []sum, since version.Version, memory *arena) []sum {
 			kept.resetAt, kept.resetTotal = theirs.resetAt, theirs.resetTotal
 		}
 	}
-	return slices.DeleteFunc(joined, func(s sum) bool { return !s.began().Newer(since) })
+	return slices.DeleteFunc(dropFolded(joined), func(s sum) bool { return !s.began().Newer(since) })
 }
 
 // counts reports whether a sum is part of the attribute's value: it has an increment that follows
 // the base value, and that is a number or absent.
 func (a *attribute) counts(s *sum) bool {
-	return s.last.Newer(a.version) && (a.value == nil || a.value.Kind() == item.N)
+	return s.last.Newer(a.version) && (a.value == nil || a.value.Kind() == item.N) && !(s.folded() && a.version.Newer(s.basis))
 }
 
 // start returns the number that the sums are added to, and whether any of them counts. For a missing
@@ -70,7 +87,7 @@ func (a *attribute) counts(s *sum) bool {
 func (a *attribute) start() (n item.Number, summed bool) {
 	var earliest *sum
 	for i := range a.sums {
-		if s := &a.sums[i]; a.counts(s) && (earliest == nil || earliest.began().Newer(s.began())) {
+		if s := &a.sums[i]; a.counts(s) && (earliest == nil || earliest.origin().Newer(s.origin())) {
 			earliest = s
 		}
 	}
@@ -136,22 +153,22 @@ func addRounded(terms []item.Number) item.Number {
 	return n
 }
 
-// increment adds c.Delta to the sum of v's region. It reports false if the sums cannot express the
-// step from before to after, because a number would have too many digits.
-func (a *attribute) increment(v version.Version, c *Change, before, after item.Value) bool {
+// increment adds c.Delta to the sum of a writer in v's region. It reports false if the sums cannot
+// express the step from before to after, because a number would have too many digits.
+func (a *attribute) increment(v version.Version, writer uint64, c *Change, before, after item.Value) bool {
 	if !a.summed {
 		if a.value = nil; before.Kind() == item.N {
 			a.value = item.AppendValue(nil, before)
 		}
 	}
 	sums := slices.Clone(a.sums)
-	i, found := searchSum(sums, v.Region)
+	i, found := searchSum(sums, sumID{v.Region, writer})
 	if !found {
 		sums = slices.Insert(sums, i, sum{})
 	}
 	s := &sums[i]
 	if !found || !a.counts(s) {
-		*s = sum{first: v.Time, initial: c.Initial}
+		*s = sum{writer: writer, first: v.Time, initial: c.Initial}
 	}
 	var err error
 	if s.total, err = s.total.Add(c.Delta); err != nil {
@@ -170,6 +187,8 @@ func (a *attribute) increment(v version.Version, c *Change, before, after item.V
 func (a *attribute) assign(v version.Version) {
 	*a = attribute{name: a.name, version: v, sums: a.sums}
 	for i := range a.sums {
-		a.sums[i].resetAt, a.sums[i].resetTotal = a.sums[i].last.Time, a.sums[i].total
+		if s := &a.sums[i]; !s.folded() {
+			s.resetAt, s.resetTotal = s.last.Time, s.total
+		}
 	}
 }

@@ -39,7 +39,10 @@ type write struct {
 	version version.Version
 	value   int64
 	// saw is the sum of the values of the writes that its region had received.
-	saw int64
+	saw   int64
+	rules Rules
+	// creates says that its region had no item.
+	creates bool
 }
 
 func (w write) String() string { return fmt.Sprintf("%v (%d) at %v", w.op, w.value, w.version) }
@@ -90,6 +93,9 @@ func apply(s State, w write) State {
 	case setA, setB, setN:
 		name := map[op]string{setA: "a", setB: "b", setN: "n"}[w.op]
 		it, changes = it.With(name, num(w.value)), append(changes, Change{Name: name})
+		if w.op == setB && w.rules.Revised {
+			changes[1].Kind = Modify
+		}
 	case removeA:
 		it, changes = it.Without("a"), []Change{{Name: "a"}}
 	case addN:
@@ -98,18 +104,18 @@ func apply(s State, w write) State {
 	case put, overwrite:
 		next.Item = item.Encode(item.Item{}.With("k", num(0)).With("a", num(w.value)).With("n", num(w.value)))
 		if w.op == put {
-			next.Metadata = must(s.Replace(w.version))
+			next.Metadata = must(s.Replace(w.version, w.rules, next.Item))
 		}
 		return next
 	case del:
-		next.Metadata = must(s.Replace(w.version))
+		next.Metadata = must(s.Replace(w.version, w.rules, next.Item))
 		return next
 	case expire:
-		next.Metadata = must(s.Expire(w.version, "a"))
+		next.Metadata = must(s.Expire(w.version, w.rules, "a"))
 		return next
 	}
 	next.Item = item.Encode(it)
-	next.Metadata = must(s.Update(w.version, changes, next.Item))
+	next.Metadata = must(s.Update(w.version, w.rules, changes, next.Item))
 	return next
 }
 
@@ -122,16 +128,25 @@ func stamp(s State, o op, region string, now version.Timestamp) version.Version 
 }
 
 func join(a, b State) State {
-	joined, _, err := Join(&a, &b)
+	joined, _, err := Join(&a, &b, true)
 	return must(joined, err)
 }
 
 // judge compares an item with a replay of all writes in the order of their versions. The only
 // freedom is that an increment may count after a concurrent write that replaced the counter later.
+// Under the revised rules, a deletion holds until a write creates the item.
 func judge(history []write, got State) error {
 	history = slices.SortedFunc(slices.Values(history), func(a, b write) int { return a.version.Compare(b.version) })
 	want, optional, increments := item.Item{}, int64(0), int64(0)
+	deleted, orphans := false, false
 	for _, w := range history {
+		if w.rules.Revised {
+			if w.creates && orphans {
+				return nil // whether the updates before it remain depends on what its region had received
+			}
+			deleted = w.op == del || deleted && w.op != put && !w.creates
+			orphans = orphans || deleted && w.op != del
+		}
 		switch w.op {
 		case expire, overwrite:
 			return nil
@@ -148,6 +163,9 @@ func judge(history []write, got State) error {
 			want = visible(apply(s, write{op: w.op, value: w.value, version: version.Version{Time: 3, Region: "first"}}))
 		}
 	}
+	if deleted {
+		want = item.Item{}
+	}
 	it := visible(got)
 	n, has := intOf(it, "n")
 	wantN, wantHas := intOf(want, "n")
@@ -160,11 +178,16 @@ func judge(history []write, got State) error {
 // replay builds a state from ops that follow each other in one region, from the given time on.
 func replay(t *testing.T, s State, region string, now version.Timestamp, value int64, ops ...op) State {
 	t.Helper()
+	return replayBy(t, Rules{}, s, region, now, value, ops...)
+}
+
+func replayBy(t *testing.T, r Rules, s State, region string, now version.Timestamp, value int64, ops ...op) State {
+	t.Helper()
 	for _, o := range ops {
 		if !o.possible(s) {
 			t.Fatalf("%v is not possible", o)
 		}
-		s = apply(s, write{op: o, value: value, version: stamp(s, o, region, now)})
+		s = apply(s, write{op: o, rules: r, value: value, version: stamp(s, o, region, now)})
 	}
 	return s
 }

@@ -17,7 +17,7 @@ func (s *State) Summary() ([]byte, error) {
 		return nil, err
 	}
 	m.emptyBase = !slices.ContainsFunc(m.attributes, func(a attribute) bool { return a.version == m.base && a.value != nil })
-	m.attributes, m.expired = slices.DeleteFunc(m.attributes, func(a attribute) bool { return m.implied(&a) }), nil
+	m.attributes, m.hidden = slices.DeleteFunc(m.attributes, func(a attribute) bool { return m.implied(&a) }), nil
 	return m.encode(), nil
 }
 
@@ -33,7 +33,7 @@ func (s *State) Lacks(other *State, counts func(region string) bool) (bool, erro
 		return false, err
 	}
 	missing := func(v, have version.Version) bool { return v.Newer(have) && counts(v.Region) }
-	if missing(other.Version, s.Version) {
+	if missing(other.Version, s.Version) || missing(theirs.created, ours.created) && !ours.base.Newer(theirs.created) {
 		return true, nil
 	}
 	// A region that has collected a tombstone lacks the deletion, but nothing that it would remove.
@@ -50,11 +50,14 @@ func (s *State) Lacks(other *State, counts func(region string) bool) (bool, erro
 			return true, nil
 		}
 		for _, sum := range a.sums {
-			i, found := searchSum(own.sums, sum.last.Region)
-			if sum.began().Newer(ours.since) && missing(sum.last, newer(a.version, own.version)) && (!found || sum.compare(&own.sums[i]) > 0) {
+			held := holder(own.sums, &sum)
+			if held != nil && held.writer != sum.writer {
+				continue // it has been folded
+			}
+			if sum.began().Newer(ours.since) && missing(sum.last, newer(a.version, own.version)) && (held == nil || sum.compare(held) > 0) {
 				return true, nil
 			}
-			if found && sum.first == own.sums[i].first && sum.resetAt > own.sums[i].resetAt && own.sums[i].last.Newer(own.version) && counts(a.version.Region) {
+			if held != nil && sum.first == held.first && sum.resetAt > held.resetAt && held.last.Newer(own.version) && counts(a.version.Region) {
 				return true, nil
 			}
 		}
@@ -65,7 +68,8 @@ func (s *State) Lacks(other *State, counts func(region string) bool) (bool, erro
 // writtenBefore reports whether any register or sum has a write that is older than v.
 func (m *metadata) writtenBefore(v version.Version) bool {
 	older := func(w version.Version) bool { return !w.IsZero() && v.Newer(w) }
-	return older(m.base) || m.summedBefore(v) || slices.ContainsFunc(m.attributes, func(a attribute) bool { return older(a.version) })
+	return older(m.base) || older(m.created) || m.summedBefore(v) ||
+		slices.ContainsFunc(m.attributes, func(a attribute) bool { return older(a.version) })
 }
 
 // summedBefore reports whether any sum began before v.
@@ -102,12 +106,17 @@ func (s *State) Sources() ([]Source, error) {
 	}
 	var sources []Source
 	for _, a := range m.attributes {
-		source := Source{Name: string(a.name), Version: a.version, Removed: a.value == nil && !a.summed}
+		source := Source{Name: string(a.name), Version: a.version, Removed: !a.present()}
 		source.Base, _ = a.start()
 		for _, sum := range a.sums {
-			if a.counts(&sum) {
-				source.Increments = append(source.Increments, Increments{sum.last, add(sum.total, sum.resetTotal.Neg())})
+			if !a.counts(&sum) {
+				continue
 			}
+			if n := len(source.Increments); n == 0 || source.Increments[n-1].Last.Region != sum.last.Region {
+				source.Increments = append(source.Increments, Increments{})
+			}
+			region := &source.Increments[len(source.Increments)-1]
+			*region = Increments{newer(region.Last, sum.last), add(region.Sum, sum.total, sum.resetTotal.Neg())}
 		}
 		if !source.Removed || a.version != m.base {
 			sources = append(sources, source)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
-	"slices"
 
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/limits"
@@ -14,35 +13,29 @@ import (
 // ErrTooLarge means that the joined item or its metadata would exceed a limit.
 var ErrTooLarge = errors.New("the merged item is too large")
 
-// Loss is the part of one state that has lost against concurrent writes of the other.
-type Loss struct {
-	// Lost is the newest of the losing writes, and Won the one that replaced it.
-	Lost, Won version.Version
-	// Attributes lists what was lost. It is nil if the whole item was.
-	Attributes []string
-	// Item is the losing state's item.
-	Item item.Encoded
-	// Equal says that the winning writes left the same values.
-	Equal bool
-}
-
 // side is one operand of a join.
 type side struct {
 	*State
 	metadata
 	next int // in attributes
-	// loss is what has lost against the other side's writes, and expiryLoss against its TTL.
-	loss, expiryLoss Loss
+	// loss is what has lost against the other side's writes, and itemLoss against its TTL or deletion.
+	loss, itemLoss Loss
+	// revised selects the losses of cluster version 11.
+	revised bool
+	// outliving is a write that applies on top of the other side's put or deletion, although it was
+	// made to an earlier item. It is zero if there is none.
+	outliving version.Version
 	// whole says that the state's put or deletion has lost, and nameBytes is the length of loss.Attributes.
 	whole     bool
 	nameBytes int
 }
 
-// Join returns the state that includes the writes of a and b, and what each of them has lost.
-func Join(a, b *State) (joined State, losses []Loss, err error) {
+// Join returns the state that includes the writes of a and b, and what each of them has lost. If revised
+// is set, it reports losses as cluster version 11 does. The state does not depend on that.
+func Join(a, b *State, revised bool) (joined State, losses []Loss, err error) {
 	memory := newArena()
 	defer memory.release()
-	x, y := side{State: a}, side{State: b}
+	x, y := side{State: a, revised: revised}, side{State: b, revised: revised}
 	if x.metadata, err = a.expand(memory); err != nil {
 		return State{}, nil, err
 	}
@@ -52,20 +45,23 @@ func Join(a, b *State) (joined State, losses []Loss, err error) {
 	if y.supersedes(&x) {
 		return *b, nil, nil
 	}
-	m := metadata{base: newer(x.base, y.base), since: newer(x.since, y.since)}
+	joined.Version = newer(a.Version, b.Version)
+	m := metadata{newest: joined.Version, created: newer(x.created, y.created), base: newer(x.base, y.base), since: newer(x.since, y.since)}
+	m.forgetDeletedCreation()
+	x.outliving, y.outliving = x.outlives(&y), y.outlives(&x)
 	m.attributes = memory.makeAttributes(max(len(x.attributes), len(y.attributes)) + 2)
 	content := item.AppendItem(make([]byte, 0, max(len(a.Item), len(b.Item))+16), item.Item{})
 	empty, expired := len(content), false
 	for x.next < len(x.attributes) || y.next < len(y.attributes) {
 		ours, theirs := nextPair(&x, &y)
 		attr := joinAttribute(&ours, &theirs, m.since, memory)
-		if ours.version != theirs.version || len(ours.sums)+len(theirs.sums) > 0 {
-			x.noteLoss(&ours, &attr, &y)
-			y.noteLoss(&theirs, &attr, &x)
-		}
 		value := attr.value
 		if total, summed := attr.total(); summed {
 			attr.summed, value = true, item.AppendValue(nil, item.Num(total))
+		}
+		if ours.version != theirs.version || len(ours.sums)+len(theirs.sums) > 0 {
+			x.noteLoss(&ours, &attr, &y)
+			y.noteLoss(&theirs, &attr, &x)
 		}
 		if value != nil {
 			content = item.AppendField(content, attr.name, value)
@@ -79,8 +75,11 @@ func Join(a, b *State) (joined State, losses []Loss, err error) {
 			m.attributes = append(m.attributes, attr)
 		}
 	}
+	if m.created.IsZero() {
+		x.noteDeletion(&y)
+		y.noteDeletion(&x)
+	}
 	losses = y.appendLoss(x.appendLoss(nil, &y), &x)
-	joined.Version = newer(a.Version, b.Version)
 	for _, s := range [...]*State{a, b} {
 		if s.Metadata == nil && s.Version == joined.Version {
 			return *s, losses, nil
@@ -88,8 +87,8 @@ func Join(a, b *State) (joined State, losses []Loss, err error) {
 	}
 	switch {
 	case len(content) == empty:
-	case expired:
-		m.expired = content
+	case expired, m.created.IsZero():
+		m.hidden = content
 	default:
 		joined.Item = content
 	}
@@ -105,7 +104,8 @@ func Join(a, b *State) (joined State, losses []Loss, err error) {
 // supersedes recognizes the usual case, in which s has followed from the other state by updates, and
 // is therefore their join. It checks every register, because a vector is wrong after a disk rollback.
 func (s *side) supersedes(other *side) bool {
-	if s.Item == nil || s.Metadata == nil || s.Saw == nil || s.base != other.base || s.since != other.since || !s.Version.Newer(other.Version) {
+	if s.Item == nil || s.Metadata == nil || s.Saw == nil || s.base != other.base || s.since != other.since ||
+		!s.Version.Newer(other.Version) || other.created.Newer(s.created) {
 		return false
 	}
 	for v := range other.vector {
@@ -129,7 +129,8 @@ func (s *side) supersedes(other *side) bool {
 }
 
 func (a *attribute) supersedes(b *attribute) bool {
-	if !a.version.Newer(b.version) && (a.version != b.version || a.expiry != b.expiry || b.key && !a.key || !bytes.Equal(a.value, b.value)) {
+	if !a.version.Newer(b.version) && (a.version != b.version || a.expiry != b.expiry || b.key && !a.key ||
+		b.modified && !a.modified || !bytes.Equal(a.value, b.value)) {
 		return false
 	}
 	for i := range b.sums {
@@ -137,7 +138,8 @@ func (a *attribute) supersedes(b *attribute) bool {
 			return false
 		}
 		s, t := &a.sums[i], &b.sums[i]
-		if *s != *t && (s.began() != t.began() || s.last.Time <= t.last.Time || s.resetAt != t.resetAt || s.resetTotal != t.resetTotal) {
+		if *s != *t && (s.writer != t.writer || s.began() != t.began() || s.last.Time <= t.last.Time ||
+			s.resetAt != t.resetAt || s.resetTotal != t.resetTotal) {
 			return false
 		}
 	}
@@ -171,67 +173,7 @@ func joinAttribute(a, b *attribute, since version.Version, memory *arena) attrib
 		joined = *b
 	}
 	joined.key = a.key && a.version == joined.version || b.key && b.version == joined.version
+	joined.modified = a.modified && a.version == joined.version || b.modified && b.version == joined.version
 	joined.summed, joined.sums = false, joinSums(a.sums, b.sums, since, memory)
 	return joined
-}
-
-// noteLoss records the writes in one of s's registers that the joined one lacks, unless the other
-// side had seen them.
-func (s *side) noteLoss(own, joined *attribute, other *side) {
-	lost, equal := version.Version{}, bytes.Equal(own.value, joined.value)
-	if own.version != joined.version && !own.key && !joined.key && !other.sawWrite(own.version) {
-		switch fromBase := own.version == s.base; {
-		case fromBase && joined.version == other.base && (own.value != nil || s.Item == nil && s.expired == nil && joined.value != nil):
-			s.whole = true
-		case own.value != nil, !fromBase && !equal:
-			lost = own.version
-		}
-	}
-	for i := range own.sums {
-		sum := &own.sums[i]
-		at, kept := searchSum(joined.sums, sum.last.Region)
-		if own.counts(sum) && !(kept && joined.counts(&joined.sums[at])) && !other.sawWrite(sum.last) {
-			lost, equal = newer(lost, sum.last), false
-		}
-	}
-	if lost.IsZero() {
-		return
-	}
-	s.loss.Equal = equal && (s.loss.Equal || s.loss.Lost.IsZero())
-	if lost.Newer(s.loss.Lost) {
-		s.loss.Lost, s.loss.Won = lost, joined.version
-	}
-	if s.nameBytes += len(own.name) + 3; s.nameBytes <= limits.MaxConflictNamesBytes {
-		s.loss.Attributes = append(s.loss.Attributes, string(own.name))
-	}
-}
-
-// noteExpiry records that a TTL value which s had not seen deletes its item, along with writes that
-// the other side had not seen. Had s seen the value, its item would have expired anyway.
-func (s *side) noteExpiry(ttl *attribute, other *side) {
-	if s.Item == nil || s.sawWrite(ttl.version) {
-		return
-	}
-	for v := range s.Writes() {
-		if !other.sawWrite(v) && v.Newer(s.expiryLoss.Lost) {
-			s.expiryLoss = Loss{Lost: v, Won: ttl.expiry, Item: s.Item}
-		}
-	}
-}
-
-func (s *side) appendLoss(losses []Loss, other *side) []Loss {
-	switch {
-	case s.expiryLoss.Item != nil:
-		return append(losses, s.expiryLoss)
-	case s.whole:
-		return append(losses, Loss{Lost: s.base, Won: other.base, Item: s.Item, Equal: bytes.Equal(s.Item, other.Item)})
-	case s.loss.Lost.IsZero():
-		return losses
-	case s.nameBytes > limits.MaxConflictNamesBytes:
-		s.loss.Attributes = nil
-	}
-	if s.loss.Item = s.Item; s.Item == nil {
-		s.loss.Item = slices.Clone(s.expired)
-	}
-	return append(losses, s.loss)
 }

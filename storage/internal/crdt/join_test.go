@@ -46,7 +46,7 @@ func TestConcurrentWrites(t *testing.T) {
 	} {
 		start := replay(t, replay(t, State{}, "ap", 10, 100, put), "us", 20, 10, addN)
 		eu, us := replay(t, start, "eu", 30, 1, c.earlier...), replay(t, start, "us", 40, 2, c.later...)
-		joined, losses, err := Join(&eu, &us)
+		joined, losses, err := Join(&eu, &us, false)
 		lost := ""
 		for _, l := range losses {
 			lost += fmt.Sprint(l.Lost.Region, l.Attributes)
@@ -66,7 +66,7 @@ func update(s State, region string, now version.Timestamp, c Change, value item.
 		it = it.With(c.Name, value)
 	}
 	next.Item = item.Encode(it)
-	next.Metadata = must(s.Update(v, []Change{c, {Name: "k", Kind: Key}}, next.Item))
+	next.Metadata = must(s.Update(v, Rules{}, []Change{c, {Name: "k", Kind: Key}}, next.Item))
 	return next
 }
 
@@ -105,7 +105,7 @@ func TestCounterArithmetic(t *testing.T) {
 
 func TestIncrementsLoseAgainstAnotherType(t *testing.T) {
 	text, counted := update(State{}, "eu", 10, Change{Name: "n"}, item.String("none")), increment(State{}, "us", 20, "0", "1")
-	joined, losses, err := Join(&text, &counted)
+	joined, losses, err := Join(&text, &counted, false)
 	if err != nil || visible(joined).Get("n").Str() != "none" || len(losses) != 1 || losses[0].Lost != counted.Version {
 		t.Fatalf("got %v with losses %+v (%v)", visible(joined), losses, err)
 	}
@@ -136,7 +136,7 @@ func TestMergedItemIsBounded(t *testing.T) {
 	for i := range 6 {
 		region := fmt.Sprint("r", i)
 		s := update(State{}, region, 10, Change{Name: region}, item.String(strings.Repeat("x", limits.MaxItemSize-10)))
-		joined, _, err := Join(&all, &s)
+		joined, _, err := Join(&all, &s, false)
 		if all = joined; errors.Is(err, ErrTooLarge) != (i == 5) {
 			t.Fatalf("%d full items: %v", i+1, err)
 		}
@@ -181,7 +181,7 @@ func TestStoredFormat(t *testing.T) {
 	if got := hex.EncodeToString(s.Metadata); got != want {
 		t.Errorf("got %s", got)
 	}
-	for n := 1; n < len(s.Metadata)-len(must(s.decode(nil)).expired); n++ {
+	for n := 1; n < len(s.Metadata)-len(must(s.decode(nil)).hidden); n++ {
 		if _, err := decodeMetadata(s.Metadata[:n], s.Version, nil); err == nil {
 			t.Errorf("%d bytes are read as a whole", n)
 		}

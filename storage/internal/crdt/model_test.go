@@ -20,6 +20,8 @@ type scenario struct {
 	steps int
 	// slowClocks lets a write get the lowest possible version.
 	slowClocks, gc, departure bool
+	// revised is how many regions write by the revised rules.
+	revised int
 	// These break one rule each.
 	sweepsByVersion, collectsExpired, resendsByVersion bool
 }
@@ -93,7 +95,8 @@ func (w *world) markUnsent(from int) {
 
 func (x *explorer) write(w world, r int, o op, now version.Timestamp) world {
 	s, history := x.states[w.state[r]], x.histories[w.history]
-	next := write{o, stamp(s, o, regions[r], max(now, version.Timestamp(w.floor[r])+1)), 1 << len(history), int64(w.saw[r])}
+	next := write{o, stamp(s, o, regions[r], max(now, version.Timestamp(w.floor[r])+1)), 1 << len(history), int64(w.saw[r]),
+		Rules{Revised: r < x.revised, Writer: uint64(1 + len(history)/2)}, s.Item == nil}
 	id, ok := x.longer[extension{w.history, next}]
 	if !ok {
 		id = int32(len(x.histories))
@@ -137,7 +140,7 @@ func (x *explorer) beginRound(w world) (world, bool) {
 
 func (x *explorer) collect(w world, r int) world {
 	s := x.states[w.state[r]]
-	if w.age[r] = 0; s.Expired() && !x.collectsExpired {
+	if w.age[r] = 0; s.Hidden() && !x.collectsExpired {
 		w.state[r] = x.intern(State{Version: version.Version{Time: s.Version.Time + 1, Region: regions[r]}, Saw: s.NextVector(nil, regions[r])})
 		w.all = x.join(w.all, w.state[r])
 		w.markUnsent(r)
@@ -200,7 +203,7 @@ func (x *explorer) check(w world) error {
 			return fmt.Errorf("%s has %s at %v instead of %s at %v after %v", regions[r], show(got), got.Version, show(want), want.Version, history)
 		}
 	}
-	if key := [2]int32{w.history, w.all}; !x.judged[key] {
+	if key := [2]int32{w.history, w.all}; !x.judged[key] && (x.revised == 0 || x.revised == len(regions)) {
 		x.judged[key] = true
 		return judge(history, want)
 	}
@@ -241,6 +244,10 @@ func TestModel(t *testing.T) {
 		{name: "departure", ops: []op{setA, addN, del}, steps: 3, departure: true},
 		{name: "departure, deletes and GC", first: []op{addN}, ops: []op{addN, del}, steps: 3, gc: true, departure: true},
 		{name: "settings differ", first: []op{addN}, ops: []op{addN, setB, overwrite}, steps: 3},
+		{name: "revised counter", first: []op{addN}, ops: []op{addN, setN}, steps: 3, revised: 3},
+		{name: "revised deletes and GC", first: []op{addN}, ops: []op{addN, del}, steps: 3, gc: true, revised: 3},
+		{name: "revised TTL and GC", first: []op{put}, ops: []op{setA, del, expire}, steps: 2, gc: true, revised: 3},
+		{name: "both rules and GC", first: []op{addN}, ops: []op{addN, del}, steps: 2, gc: true, slowClocks: true, revised: 2},
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()

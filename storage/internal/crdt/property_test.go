@@ -17,9 +17,12 @@ type sample struct {
 }
 
 // randomRun lets three regions with arbitrary clocks write, and receive any state that has ever existed.
-func randomRun(t *rapid.T, ops []op, compacts bool) (samples []sample, history []write) {
+// If mixed is set, a run may have writes of both rules.
+func randomRun(t *rapid.T, ops []op, compacts, mixed bool) (samples []sample, history []write) {
 	var current [len(regions)]sample
 	samples = []sample{{}}
+	rules := Rules{Revised: rapid.Bool().Draw(t, "revised")}
+	mixed = mixed && rules.Revised
 	for range rapid.IntRange(1, 40).Draw(t, "steps") {
 		r := rapid.IntRange(0, len(regions)-1).Draw(t, "region")
 		s := &current[r]
@@ -28,13 +31,20 @@ func randomRun(t *rapid.T, ops []op, compacts bool) (samples []sample, history [
 			*s = sample{join(s.State, other.State), s.saw | other.saw}
 		} else if o := rapid.SampledFrom(ops).Draw(t, "op"); o.possible(s.State) {
 			now := version.Timestamp(4*len(samples) + rapid.IntRange(0, 30).Draw(t, "skew"))
-			w := write{o, stamp(s.State, o, regions[r], now), 1 << len(history), s.saw}
+			rules.Writer += rapid.Uint64Range(0, 1).Draw(t, "elections")
+			if mixed {
+				rules.Revised = rapid.IntRange(0, 3).Draw(t, "rules") < 3
+			}
+			w := write{o, stamp(s.State, o, regions[r], now), 1 << len(history), s.saw, rules, s.Item == nil}
 			*s, history = sample{apply(s.State, w), s.saw | w.value}, append(history, w)
 			if compacts && o <= setN && rapid.Bool().Draw(t, "compacts") {
 				m := must(s.decode(nil))
 				m.compact(w.version)
 				s.Metadata = m.encode()
 			}
+		}
+		if s.Revised() && !mixed && !rules.Revised {
+			t.Fatalf("cluster version 10 cannot read %x", s.Metadata)
 		}
 		samples = append(samples, *s)
 	}
@@ -49,35 +59,40 @@ func sameState(a, b State) bool {
 
 func TestJoinIsCommutativeAssociativeAndIdempotent(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		samples, _ := randomRun(t, allOps, true)
-		for range 100 {
-			pick := rapid.SampledFrom(samples)
-			a, b, c := pick.Draw(t, "a").State, pick.Draw(t, "b").State, pick.Draw(t, "c").State
-			ab := join(a, b)
-			switch {
-			case !sameState(ab, join(b, a)):
-				t.Fatalf("not commutative: %s and %s", show(ab), show(join(b, a)))
-			case !sameState(join(ab, c), join(a, join(b, c))):
-				t.Fatalf("not associative: %s and %s", show(join(ab, c)), show(join(a, join(b, c))))
-			case !sameState(join(a, a), a), !sameState(join(ab, a), ab), !sameState(join(a, State{}), a):
-				t.Fatalf("not idempotent: %s", show(a))
-			case ab.Item != nil && visible(ab).Get("k").IsZero():
-				t.Fatalf("%s has no key", show(ab))
-			}
-		}
+		samples, _ := randomRun(t, allOps, true, true)
+		checkLaws(t, samples, 100)
 	})
+}
+
+func checkLaws(t *rapid.T, samples []sample, triples int) {
+	for range triples {
+		pick := rapid.SampledFrom(samples)
+		a, b, c := pick.Draw(t, "a").State, pick.Draw(t, "b").State, pick.Draw(t, "c").State
+		ab := join(a, b)
+		switch {
+		case !sameState(ab, join(b, a)):
+			t.Fatalf("not commutative: %s and %s", show(ab), show(join(b, a)))
+		case !sameState(join(ab, c), join(a, join(b, c))):
+			t.Fatalf("not associative: %s and %s", show(join(ab, c)), show(join(a, join(b, c))))
+		case !sameState(join(a, a), a), !sameState(join(ab, a), ab), !sameState(join(a, State{}), a):
+			t.Fatalf("not idempotent: %s", show(a))
+		case ab.Item != nil && visible(ab).Get("k").IsZero():
+			t.Fatalf("%s has no key", show(ab))
+		}
+	}
 }
 
 func TestWriteSupersedesItsState(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		samples, _ := randomRun(t, allOps, true)
+		samples, _ := randomRun(t, allOps, true, true)
+		rules := Rules{Revised: rapid.Bool().Draw(t, "revised"), Writer: 1}
 		for _, s := range samples {
 			for o := range opCount {
 				if !o.possible(s.State) {
 					continue
 				}
-				next := apply(s.State, write{op: o, value: 7, version: stamp(s.State, o, "eu", 0)})
-				joined, losses, err := Join(&s.State, &next)
+				next := apply(s.State, write{op: o, value: 7, rules: rules, version: stamp(s.State, o, "eu", 0)})
+				joined, losses, err := Join(&s.State, &next, true)
 				if err != nil || !sameState(joined, next) || len(losses) > 0 {
 					t.Fatalf("%v on %s gives %s, but the join is %s with losses %v (%v)", o, show(s.State), show(next), show(joined), losses, err)
 				}
@@ -88,7 +103,7 @@ func TestWriteSupersedesItsState(t *testing.T) {
 
 func TestJoinedItemIsASerialOrderOfItsWrites(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		samples, history := randomRun(t, []op{setA, setB, removeA, addN, addN, addN, setN, put, del}, false)
+		samples, history := randomRun(t, []op{setA, setB, removeA, addN, addN, addN, setN, put, del}, false, false)
 		all := sample{}
 		for _, s := range slices.Backward(samples) {
 			all = sample{join(all.State, s.State), all.saw | s.saw}
@@ -104,7 +119,7 @@ func TestJoinedItemIsASerialOrderOfItsWrites(t *testing.T) {
 // Anti-entropy repair and the rollback check must notice every missing write, and report no other.
 func TestMissingWritesAreNoticed(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		samples, history := randomRun(t, allOps, false)
+		samples, history := randomRun(t, allOps, false, true)
 		for _, here := range samples {
 			for _, w := range history {
 				included, received := here.Includes(w.version), here.saw&w.value != 0
@@ -126,7 +141,7 @@ func TestMissingWritesAreNoticed(t *testing.T) {
 func FuzzJoin(f *testing.F) {
 	var s State
 	for i, o := range []op{put, addN, setN, addN, removeA, setA, expire} {
-		s = apply(s, write{op: o, value: 5, version: stamp(s, o, regions[i%3], 0)})
+		s = apply(s, write{op: o, value: 5, rules: Rules{Revised: i > 2, Writer: 1}, version: stamp(s, o, regions[i%3], 0)})
 		f.Add([]byte(s.Item), s.Metadata)
 	}
 	f.Fuzz(func(t *testing.T, it, metadata []byte) {
@@ -137,7 +152,7 @@ func FuzzJoin(f *testing.F) {
 		if len(metadata) > 0 {
 			other.Metadata = metadata
 		}
-		joined, _, err := Join(&s, &other)
+		joined, _, err := Join(&s, &other, true)
 		if err != nil {
 			return
 		}

@@ -2,7 +2,7 @@
 //
 // Regions exchange states, not operations, so Join is commutative, associative and idempotent.
 // Each top-level attribute is a last-writer-wins register. A counter also has one running sum per
-// region. docs/design/attribute-merge.md explains the rules.
+// writer. docs/design/attribute-merge.md explains the rules.
 package crdt
 
 import (
@@ -26,14 +26,20 @@ type State struct {
 
 // metadata is the decoded form of State.Metadata.
 type metadata struct {
+	// newest is the state's version. It is not encoded.
+	newest version.Version
+	// created is the newest write that has made a whole item: a put, or an update of a missing item.
+	// It is zero if a deletion is newer. Without Rules.Revised, every write with metadata counts as one.
+	created version.Version
 	// base is the version of every attribute that is not listed, present or not.
 	base version.Version
 	// since is the newest write that replaced the item without recording the sums that it saw. A sum
 	// that began earlier may be part of that write's item already, so it is void.
 	since      version.Version
 	attributes []attribute // in order of name
-	// expired is the item that TTL has deleted. A concurrent write may yet extend its life.
-	expired item.Encoded
+	// hidden is the item that TTL has deleted, or what updates have written after a concurrent deletion.
+	// A concurrent write may yet extend its life, or create the item again.
+	hidden item.Encoded
 	// emptyBase is set only in a Summary. It says that no unlisted attribute is present.
 	emptyBase bool
 }
@@ -48,21 +54,35 @@ type attribute struct {
 	summed bool
 	// key marks a key attribute. Every update writes these, so that it can outlive a deletion.
 	key bool
+	// modified says that the value was computed from the attribute's previous one.
+	modified bool
 	// expiry is the TTL deletion that this value has caused, or zero.
 	expiry version.Version
-	sums   []sum // in order of region
+	sums   []sum // in order of region and writer
 }
 
 // decode returns the metadata of s. Without any, all attributes have the state's version.
 func (s *State) decode(memory *arena) (metadata, error) {
 	if s.Metadata == nil {
-		return metadata{base: s.Version, since: s.Version}, nil
+		m := metadata{newest: s.Version, base: s.Version, since: s.Version}
+		if s.Item != nil {
+			m.created = s.Version
+		}
+		return m, nil
 	}
 	return decodeMetadata(s.Metadata, s.Version, memory)
 }
 
 // Expired reports whether TTL has deleted the item, and the state still holds it.
-func (s *State) Expired() bool { return len(s.Metadata) > 0 && s.Metadata[0]&flagExpired != 0 }
+func (s *State) Expired() bool { return s.Hidden() && !s.hasFlag(flagDeleted) }
+
+// Hidden reports whether the state is a tombstone that still holds attributes.
+func (s *State) Hidden() bool { return s.hasFlag(flagHidden) }
+
+// Revised reports whether the metadata has parts that need cluster version 11.
+func (s *State) Revised() bool { return s.hasFlag(flagRevised) }
+
+func (s *State) hasFlag(flag byte) bool { return len(s.Metadata) > 0 && s.Metadata[0]&flag != 0 }
 
 func (m *metadata) search(name []byte) (int, bool) {
 	return slices.BinarySearchFunc(m.attributes, name, func(a attribute, name []byte) int { return bytes.Compare(a.name, name) })
@@ -95,7 +115,7 @@ func (s *State) expand(memory *arena) (metadata, error) {
 	m, err := s.decode(memory)
 	content := s.Item
 	if content == nil {
-		content = m.expired
+		content = m.hidden
 	}
 	if err != nil || content == nil {
 		return m, err
@@ -129,15 +149,18 @@ func (s *State) expand(memory *arena) (metadata, error) {
 // Check returns an error unless Join can use s.
 func (s *State) Check() error {
 	m, err := s.expand(nil)
-	if err != nil || m.expired == nil {
+	if err != nil || m.hidden == nil {
 		return err
 	}
 	if s.Item != nil {
-		return malformed("an expired item exists")
+		return malformed("a hidden item exists")
 	}
-	_, err = m.expired.Size()
+	_, err = m.hidden.Size()
 	return err
 }
+
+// present reports whether an expanded register gives the item an attribute.
+func (a *attribute) present() bool { return a.value != nil || a.summed }
 
 // hasExpired reports whether the register keeps the item deleted: TTL has acted on its value, and
 // nothing has been added to that since.

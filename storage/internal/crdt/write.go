@@ -11,44 +11,55 @@ import (
 // The functions of this file return the metadata of a local write with the version v. That must be
 // at least two ticks after the old state's version, or one tick for Expire.
 
-// ChangeKind says what an update does to an attribute. Kinds are stored in locks.
-type ChangeKind uint8
+// Rules selects what a local write records. The zero value is the rules of cluster version 10.
+type Rules struct {
+	// Revised selects the rules of cluster version 11, which every region must be able to read.
+	Revised bool
+	// Writer must differ between any two histories of a region that can result from a disk rollback.
+	Writer uint64
+}
 
-// The kinds of change.
-const (
-	// Assign sets or removes the attribute.
-	Assign ChangeKind = iota
-	// Key confirms a key attribute.
-	Key
-	// Increment adds to a counter.
-	Increment
-)
+// writerOf returns the writer of the sum that an increment extends. A mere default value has a sum of
+// its own, or it would return with a later increment after a concurrent removal.
+func (r Rules) writerOf(c *Change) uint64 {
+	if !r.Revised {
+		return 0
+	}
+	writer := r.Writer
+	if c.Delta.IsZero() && !c.Initial.IsZero() {
+		writer ^= 1 << 63
+	}
+	return min(writer, foldedWriter-1)
+}
 
-// Change is what an update does to one top-level attribute.
-type Change struct {
-	Name string
-	Kind ChangeKind
-	// Delta is added to the counter, or to Initial if that is missing.
-	Delta, Initial item.Number
+// advance returns the metadata of s as the start of a write, which may create the item.
+func (s *State) advance(v version.Version, r Rules, creates bool, memory *arena) (metadata, error) {
+	m, err := s.decode(memory)
+	if m.newest = v; creates || !r.Revised {
+		m.created = v
+	}
+	return m, err
 }
 
 // Update returns the metadata after an update that has turned the old item into next.
-func (s *State) Update(v version.Version, changes []Change, next item.Encoded) ([]byte, error) {
+func (s *State) Update(v version.Version, r Rules, changes []Change, next item.Encoded) ([]byte, error) {
 	memory := newArena()
 	defer memory.release()
-	m, err := s.decode(memory)
+	m, err := s.advance(v, r, s.Item == nil, memory)
 	if err != nil {
 		return nil, err
 	}
-	if m.expired != nil {
+	if m.hidden != nil {
 		m.replace(version.Version{Time: s.Version.Time.Next(), Region: v.Region})
 	}
 	for i := range changes {
 		c := &changes[i]
 		a := m.list([]byte(c.Name))
-		if c.Kind != Increment || !a.increment(v, c, valueOf(s.Item, c.Name), valueOf(next, c.Name)) {
+		if c.Kind != Increment || !a.increment(v, r.writerOf(c), c, valueOf(s.Item, c.Name), valueOf(next, c.Name)) {
 			a.assign(v)
-			a.key = c.Kind == Key
+			a.key, a.modified = c.Kind == Key, c.Kind == Modify
+		} else {
+			a.fold(v, len(s.Metadata) > foldEarlyBytes)
 		}
 	}
 	for {
@@ -56,7 +67,7 @@ func (s *State) Update(v version.Version, changes []Change, next item.Encoded) (
 			return b, nil
 		}
 		if !m.compact(v) {
-			return s.Replace(v)
+			return s.Replace(v, r, next)
 		}
 	}
 }
@@ -82,14 +93,15 @@ func (m *metadata) compact(v version.Version) bool {
 	}
 	slices.SortFunc(versions, version.Version.Compare)
 	m.base = newer(m.base, versions[len(versions)/2])
+	m.created = newer(m.created, m.base)
 	m.attributes = slices.DeleteFunc(m.attributes, func(a attribute) bool { return len(a.sums) == 0 && !a.version.Newer(m.base) })
 	return true
 }
 
-// Replace returns the metadata after a put or a deletion, with which later increments of other
-// regions still count. It is nil if that would be too long.
-func (s *State) Replace(v version.Version) ([]byte, error) {
-	m, err := s.decode(nil)
+// Replace returns the metadata after a put of next, or a deletion if that is nil, with which later
+// increments of other regions still count. It is nil if that would be too long.
+func (s *State) Replace(v version.Version, r Rules, next item.Encoded) ([]byte, error) {
+	m, err := s.advance(v, r, next != nil, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -101,20 +113,28 @@ func (s *State) Replace(v version.Version) ([]byte, error) {
 }
 
 func (m *metadata) replace(v version.Version) {
-	m.base, m.expired = v, nil
+	m.base, m.hidden = v, nil
+	m.forgetDeletedCreation()
 	m.attributes = slices.DeleteFunc(m.attributes, func(a attribute) bool { return len(a.sums) == 0 })
 	for i := range m.attributes {
 		m.attributes[i].assign(v)
 	}
 }
 
+// forgetDeletedCreation clears created if the base is newer, which is then a deletion.
+func (m *metadata) forgetDeletedCreation() {
+	if m.base.Newer(m.created) {
+		m.created = version.Version{}
+	}
+}
+
 // Expire returns the metadata after TTL has deleted the item because of the named attribute.
-func (s *State) Expire(v version.Version, name string) ([]byte, error) {
-	m, err := s.decode(nil)
+func (s *State) Expire(v version.Version, r Rules, name string) ([]byte, error) {
+	m, err := s.advance(v, r, false, nil)
 	if err != nil {
 		return nil, err
 	}
-	m.list([]byte(name)).expiry, m.expired = v, s.Item
+	m.list([]byte(name)).expiry, m.hidden = v, s.Item
 	if b := m.encode(); m.fits(b, nil) {
 		return b, nil
 	}
@@ -136,10 +156,18 @@ func (s *State) Renew(v version.Version, after version.Timestamp) ([]byte, error
 	}
 	// Base values move to the tick before v, so that the sums on them still count.
 	move(&m.base, v.Time-1)
+	if m.newest = v; m.created == s.Version {
+		m.created = v
+	} else {
+		move(&m.created, v.Time-1)
+	}
 	for i := range m.attributes {
 		a := &m.attributes[i]
 		for j := range a.sums {
 			sum, to := &a.sums[j], v.Time
+			if sum.folded() && max(sum.last.Time, sum.basis.Time) > after {
+				return nil, nil // moved back, it would cover the sums that follow it
+			}
 			if !sum.last.Newer(a.version) {
 				to--
 			}

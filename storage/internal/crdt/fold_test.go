@@ -1,0 +1,130 @@
+package crdt
+
+import (
+	"encoding/hex"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"github.com/roundtabledb/roundtable/storage/version"
+)
+
+// terms adds 1 in each of n terms of eu, which are the given time apart. Their writers count up from first.
+func terms(s State, first uint64, n int, apart version.Timestamp) State {
+	for i := range uint64(n) {
+		s = apply(s, write{op: addN, value: 1, rules: Rules{true, first + i}, version: stamp(s, addN, "eu", s.Version.Time+apart)})
+	}
+	return s
+}
+
+func counter(s State) int {
+	n, _ := intOf(visible(s), "n")
+	return int(n)
+}
+
+func TestRestoredRegionErasesNoIncrements(t *testing.T) {
+	for name, c := range map[string]struct {
+		lost, restored           int
+		lostApart, restoredApart version.Timestamp
+	}{
+		"one term":                      {1, 1, 10, 100},
+		"equal versions":                {3, 3, 10, 10},
+		"the clock went back":           {20, 2, 1000, 0},
+		"many elections before contact": {3, 50, 10, 100},
+		"weeks before contact":          {3, keptSums - 1, 10, 2 * foldAfter},
+		"both histories have folded":    {20, 2, foldAfter, 30 * foldAfter},
+	} {
+		disk := terms(State{}, 1, 10, foldAfter)
+		lost, restored := terms(disk, 10, c.lost, c.lostApart), terms(disk, 100, c.restored, c.restoredApart)
+		joined, losses, err := Join(&lost, &restored, true)
+		want := 10 + c.lost + c.restored
+		if err != nil || counter(joined) != want || len(losses) > 0 || !sameState(joined, join(restored, lost)) {
+			t.Errorf("%s: got %s with losses %v (%v), want %d", name, show(joined), losses, err, want)
+		}
+		if later := join(join(terms(joined, 200, 10, foldAfter), lost), restored); counter(later) != want+10 {
+			t.Errorf("%s: got %s after folding, want %d", name, show(later), want+10)
+		}
+	}
+}
+
+func TestFoldingAnOutdatedTotalIsLogged(t *testing.T) {
+	disk := terms(State{}, 1, 1, 10)
+	lost, restored := terms(disk, 1, 1, 10), terms(disk, 100, keptSums, foldAfter)
+	if _, losses, err := Join(&lost, &restored, true); err != nil || len(losses) != 1 || losses[0].Lost != lost.Version {
+		t.Errorf("got %v (%v)", losses, err)
+	}
+}
+
+func TestRetiredWritersAreFolded(t *testing.T) {
+	for apart, limit := range map[version.Timestamp]int{foldAfter: 300, 10: foldEarlyBytes + 100} {
+		s := terms(State{}, 1, 1, apart)
+		concurrent := replay(t, s, "us", 0, 1000, addN)
+		for writer := range uint64(400) {
+			if s = terms(s, writer+2, 1, apart); len(s.Metadata) > limit {
+				t.Fatalf("%d bytes after %d terms", len(s.Metadata), writer)
+			}
+		}
+		s = join(s, concurrent)
+		if added := must(s.Sources())[1].Increments; counter(s) != 1401 || len(added) != 2 || added[0].Sum != number("401") {
+			t.Errorf("got %s from %v", show(s), added)
+		}
+	}
+}
+
+// Every write has a new writer, a week after the last one.
+func TestFoldedSumsMerge(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		var current [2]sample
+		var history []write
+		samples, logged := []sample{{}}, false
+		receive := func(s *sample, other sample) {
+			joined, losses, err := Join(&s.State, &other.State, true)
+			summary := State{Version: other.Version, Item: other.Item, Metadata: must(other.Summary())}
+			if lacks := must(s.Lacks(&summary, func(string) bool { return true })); lacks && sameState(joined, s.State) || !lacks && !joined.Item.Equal(s.Item) {
+				t.Fatalf("Lacks is %t, but %s and %s give %s", lacks, show(s.State), show(other.State), show(joined))
+			}
+			*s, logged = sample{must(joined, err), s.saw | other.saw}, logged || len(losses) > 0
+		}
+		for i := range 40 {
+			r, o := rapid.IntRange(0, 1).Draw(t, "region"), addN
+			s := &current[r]
+			switch rapid.IntRange(0, 11).Draw(t, "step") {
+			case 9:
+				o = rapid.SampledFrom([]op{setN, put, del, overwrite}).Draw(t, "op")
+			case 10, 11:
+				receive(s, current[1-r])
+			}
+			w := write{o, stamp(s.State, o, regions[r], version.Timestamp(i+1)*foldAfter), 1 << i, s.saw, Rules{true, uint64(i + 1)}, s.Item == nil}
+			*s, history = sample{apply(s.State, w), s.saw | w.value}, append(history, w)
+			samples = append(samples, *s)
+		}
+		checkLaws(t, samples, 20)
+		receive(&current[0], current[1])
+		if err := judge(history, current[0].State); err != nil && !logged {
+			t.Fatal(err)
+		}
+	})
+}
+
+func TestRevisedStoredFormat(t *testing.T) {
+	rules := Rules{Revised: true}
+	live := replayBy(t, rules, terms(State{}, 1, keptSums+2, foldAfter), "us", 0, 5, setB)
+	deleted := replayBy(t, rules, State{}, "eu", 10, 0, del)
+	const folded = "04000000000000000000000000000000000000000000240c8400000001026575030162200000d84b1800000202027573016b010000d84b180000" +
+		"0202016e12000000000000000000050400006c258c0000000100006c258c00000002010100000000000000030400009032100000000100009032" +
+		"100000000201010000000000000004040000b43e94000000010000b43e940000000201010000000000000005040000d84b18000000010000d84b" +
+		"180000000201010000000000000006040000481908000000010000481908000000020102ffffffffffffffff0000240c8400000001"
+	for want, s := range map[string]State{
+		folded: live,
+		"0c000000000000000a000265750000000000000000010000": deleted,
+	} {
+		if got := hex.EncodeToString(s.Metadata); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+		for n := range s.Metadata {
+			if _, err := decodeMetadata(s.Metadata[:n], s.Version, nil); err == nil {
+				t.Errorf("%d bytes are read as a whole", n)
+			}
+		}
+	}
+}
