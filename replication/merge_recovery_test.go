@@ -89,9 +89,8 @@ func TestRolledBackRegionRegainsItsIncrements(t *testing.T) {
 		stale bool
 		want  int64
 	}{
-		"no write until the backfill": {want: 8},
-		// The region's sum is one value. Continuing an old one replaces its three later increments.
-		"an increment of the old sum": {stale: true, want: 6},
+		"no write until the backfill":      {want: 8},
+		"an increment before the backfill": {stale: true, want: 9},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, three[:2], func(t *testing.T, w *world) {

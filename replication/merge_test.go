@@ -38,7 +38,7 @@ func (w *world) foundMerging(names ...string) {
 func (w *world) configureMerge(name string) {
 	r := w.regions[name]
 	for _, group := range r.groups() {
-		settings := command.Settings{Epoch: 1000, MergeAttributes: true, Counters: []string{"n"}}
+		settings := command.Settings{Epoch: 1000, MergeAttributes: true, RevisedMerge: true, Counters: []string{"n"}}
 		result, err := r.partition(group).execute(&command.Command{Kind: command.Configure, Settings: settings})
 		if err != nil || result.Err != nil {
 			w.t.Fatal(err, result.Err)
@@ -289,21 +289,21 @@ func TestConflictLogNamesTheAttribute(t *testing.T) {
 	})
 }
 
-func TestSenderWaitsForARegionBelowVersion10(t *testing.T) {
+func TestSenderWaitsForAnOlderRegion(t *testing.T) {
 	inWorld(t, three, func(t *testing.T, w *world) {
 		w.foundMerging(three...)
-		w.setLevel("birch", command.NinthLevel)
+		w.setLevel("birch", command.TenthLevel)
 		w.count("amber", merged)
 		w.pass(time.Minute)
 		table, _ := w.regions["amber"].table()
 		progress, _ := w.regions["amber"].nodes[0].Progress(t.Context(), table.Global.ID, "birch")
-		if len(progress) != 1 || progress[0].Pending != 1 || !strings.Contains(progress[0].Trouble, "region birch needs cluster version 10") {
+		if len(progress) != 1 || progress[0].Pending != 1 || !strings.Contains(progress[0].Trouble, "region birch needs cluster version 11") {
 			t.Errorf("the sender reports %+v", progress)
 		}
 		if birch, cedar := len(w.regions["birch"].held()), len(w.regions["cedar"].held()); birch != 0 || cedar != 1 {
 			t.Errorf("birch has %d items and cedar %d, want 0 and 1", birch, cedar)
 		}
-		w.setLevel("birch", command.TenthLevel)
+		w.setLevel("birch", command.EleventhLevel)
 		w.expectItem(merged, counted(merged, 1, "amber"))
 	}, noRepair)
 }

@@ -38,6 +38,8 @@ type partition struct {
 	index   uint64
 	clock   version.Clock
 	now     func() time.Time
+	// writer changes when the partition is restored.
+	writer uint64
 	// born is what it was created with, and entries what it has applied since.
 	born    machine.Meta
 	entries []machine.Entry
@@ -49,7 +51,7 @@ func (p *partition) execute(cmd *command.Command) (command.Result, error) {
 	p.index++
 	wall := p.now().UnixMilli()
 	batch := command.Batch{
-		Level: command.NewestLevel, Time: p.clock.Now(wall), WallMillis: wall, Commands: [][]byte{cmd.Append(nil)},
+		Level: command.NewestLevel, Time: p.clock.Now(wall), WallMillis: wall, Writer: p.writer + 1, Commands: [][]byte{cmd.Append(nil)},
 	}
 	entry := machine.Entry{Index: p.index, Term: 1, Data: batch.Append(nil)}
 	results, err := p.machine.Apply([]machine.Entry{entry})

@@ -44,7 +44,7 @@ func (w *world) restoreBackup(name string, b backup) {
 		if _, err := m.Apply(p.entries[:n]); err != nil {
 			w.t.Fatal(err)
 		}
-		r.mu.partitions[group] = &partition{machine: m, index: uint64(n), now: r.clock, born: p.born, entries: p.entries[:n:n]}
+		r.mu.partitions[group] = &partition{machine: m, index: uint64(n), now: r.clock, writer: p.writer + 1, born: p.born, entries: p.entries[:n:n]}
 	}
 	r.mu.Unlock()
 	r.follow()

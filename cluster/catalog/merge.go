@@ -32,6 +32,8 @@ type AttributeMerge struct {
 	Enabled bool `json:"enabled"`
 	// Counters has the syntax of CountersTag.
 	Counters string `json:"counters,omitempty"`
+	// Revised selects the rules of command.EleventhLevel.
+	Revised bool `json:"revised,omitempty"`
 }
 
 // CounterNames lists the counters.
@@ -49,6 +51,13 @@ const MergeUsedSetting = "mergeUsed"
 
 // MergeUsed reports whether a replica set has, or has ever had, merging enabled. g may be nil.
 func (g *Global) MergeUsed() bool { return g != nil && g.Each[MergeUsedSetting].Value != nil }
+
+// MergeRevisedSetting is the entry of Global.Each that is written once all regions of a table that
+// merges have confirmed command.EleventhLevel. It is never removed either.
+const MergeRevisedSetting = "mergeRevised"
+
+// MergeRevised reports whether a replica set has that entry. g may be nil.
+func (g *Global) MergeRevised() bool { return g != nil && g.Each[MergeRevisedSetting].Value != nil }
 
 // IsMergeTag reports whether key is ConflictResolutionTag or CountersTag.
 func IsMergeTag(key string) bool { return key == ConflictResolutionTag || key == CountersTag }
@@ -76,6 +85,17 @@ func CheckMergeTag(t *schema.Table, key, value string) error {
 	return nil
 }
 
+// CheckNewMergeTag is CheckMergeTag for a value that is to replace old. It also refuses to add a
+// counter that looks like a nested path. One that is already stored names a top-level attribute.
+func CheckNewMergeTag(t *schema.Table, key, old, value string) error {
+	for name := range strings.FieldsSeq(value) {
+		if key == CountersTag && strings.Contains(name, ".") && !slices.Contains(counterSet(old), name) {
+			return fmt.Errorf("%s looks like a nested path, but only top-level attributes can be counters", name)
+		}
+	}
+	return CheckMergeTag(t, key, value)
+}
+
 // counterSet returns the distinct names in a value of CountersTag, in order.
 func counterSet(value string) []string {
 	names := strings.Fields(value)
@@ -90,7 +110,7 @@ func (t *Table) TaggedMerge(level command.Level) AttributeMerge {
 	if !supported || t.Tags[ConflictResolutionTag] != ResolveByAttribute {
 		return AttributeMerge{}
 	}
-	merge := AttributeMerge{Enabled: true}
+	merge := AttributeMerge{Enabled: true, Revised: level >= command.EleventhLevel && t.Global.MergeRevised()}
 	if value, ok := t.Tags[CountersTag]; ok && CheckMergeTag(&t.Table, CountersTag, value) == nil {
 		merge.Counters = strings.Join(counterSet(value), " ")
 	}

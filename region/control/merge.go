@@ -25,7 +25,7 @@ func (a *Control) checkMergeTags(t *schema.Table, strong bool, old, tags map[str
 		if before, had := old[key]; !tagged || had && before == value {
 			continue
 		}
-		if err := catalog.CheckMergeTag(t, key, value); err != nil {
+		if err := catalog.CheckNewMergeTag(t, key, old[key], value); err != nil {
 			return invalidMergeTag(value, err)
 		}
 		switch {

@@ -23,18 +23,33 @@ func (m *Manager) mergeTagObstacle(t *catalog.Table, key string) string {
 	if t.Global.MergeUsed() {
 		return ""
 	}
-	regions := m.linkedReplicas(t)
+	return m.unconfirmed(command.TenthLevel, m.linkedReplicas(t))
+}
+
+// unconfirmed says which of some regions has not reported a cluster version. It is "" if all have.
+func (m *Manager) unconfirmed(level command.Level, regions []string) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, region := range regions {
-		if m.mu.levels[region] < command.TenthLevel {
-			return fmt.Sprintf("region %s has not confirmed cluster version %d", region, command.TenthLevel)
+		if m.mu.levels[region] < level {
+			return fmt.Sprintf("region %s has not confirmed cluster version %d", region, level)
 		}
 	}
 	return ""
 }
 
-// dormantTag is a merge tag that has no effect, and why.
+// mergeRevisionDue reports whether a table can now take up the merge rules of cluster version 11. If
+// only another region prevents that, obstacle says which.
+func (m *Manager) mergeRevisionDue(t *catalog.Table) (due bool, obstacle string) {
+	if !t.Global.MergeUsed() || t.Global.MergeRevised() || m.clusterVersion() < command.EleventhLevel {
+		return false, ""
+	}
+	others := t.Global.Others(m.options.Self)
+	obstacle = m.unconfirmed(command.EleventhLevel, others)
+	return len(others) > 0 && obstacle == "", obstacle
+}
+
+// dormantTag is a merge tag that has no effect, or catalog.MergeRevisedSetting, and why.
 type dormantTag struct{ tableID, key, obstacle string }
 
 // activateMergeTags gives such tags their effect once it can, and logs once why it cannot. It runs
@@ -48,7 +63,14 @@ func (m *Manager) activateMergeTags(ctx context.Context, s *catalog.State) {
 		if t.Global == nil || t.Status == catalog.Deleting {
 			continue
 		}
-		due := t.Merge != t.TaggedMerge(s.Region.Level)
+		due, obstacle := m.mergeRevisionDue(t)
+		if obstacle != "" {
+			rules := dormantTag{t.ID, catalog.MergeRevisedSetting, obstacle}
+			if dormant[rules] = true; !m.dormantTags[rules] {
+				m.options.Logger.Info("globaltable: a table keeps the merge rules of cluster version 10 for now", "table", t.Name, "reason", obstacle)
+			}
+		}
+		due = due || t.Merge != t.TaggedMerge(s.Region.Level)
 		for _, key := range [...]string{catalog.ConflictResolutionTag, catalog.CountersTag} {
 			if !unrecorded(t, key) {
 				continue

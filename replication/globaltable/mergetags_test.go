@@ -2,6 +2,7 @@ package globaltable
 
 import (
 	"maps"
+	"strings"
 	"testing"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
@@ -73,7 +74,7 @@ func TestInvalidMergeTagsOfAnEarlierReleaseAreIgnored(t *testing.T) {
 	ps.wantMerge(t, catalog.AttributeMerge{})
 	birch.storeTags(map[string]string{catalog.ConflictResolutionTag: "attribute", catalog.CountersTag: "likes id"})
 	ps.settle(t)
-	ps.wantMerge(t, catalog.AttributeMerge{Enabled: true})
+	ps.wantMerge(t, catalog.AttributeMerge{Enabled: true, Revised: true})
 
 	revision := birch.state.Revision
 	if ps.settle(t); birch.state.Revision != revision {
@@ -94,6 +95,30 @@ func TestReplicaMergesOnceItsRegionIsUpgraded(t *testing.T) {
 		t.Fatalf("amber has %+v, and the older region %+v", amber.table().Merge, birch.table().Merge)
 	}
 	birch.setLevel(command.TenthLevel)
+	if ps.settle(t); birch.table().Merge != (catalog.AttributeMerge{Enabled: true}) {
+		t.Fatalf("a region at version 10 has %+v", birch.table().Merge)
+	}
+	birch.setLevel(command.EleventhLevel)
+	ps.settle(t)
+	ps.wantMerge(t, catalog.AttributeMerge{Enabled: true, Revised: true})
+}
+
+func TestRevisedMergeWaitsForAllRegions(t *testing.T) {
+	ps := newFakeRegions("amber", "birch", "cedar")
+	amber, birch, cedar := ps.byName["amber"], ps.byName["birch"], ps.byName["cedar"]
+	birch.setLevel(command.TenthLevel)
+	cedar.setLevel(command.TenthLevel)
+	ps.createTable("amber")
+	amber.storeTags(map[string]string{catalog.ConflictResolutionTag: "attribute"})
+	noError(t, amber.manager.AddReplica(t.Context(), "orders", "birch", schema.Overrides{}))
 	ps.settle(t)
 	ps.wantMerge(t, catalog.AttributeMerge{Enabled: true})
+
+	birch.setLevel(command.EleventhLevel)
+	ps.settle(t)
+	ps.wantMerge(t, catalog.AttributeMerge{Enabled: true, Revised: true})
+	err := amber.manager.AddReplica(t.Context(), "orders", "cedar", schema.Overrides{})
+	if err == nil || !strings.Contains(err.Error(), "requires cluster version 11. Upgrade all nodes of region cedar") {
+		t.Errorf("adding a region at version 10: %v", err)
+	}
 }

@@ -63,6 +63,9 @@ func (m *Manager) requireTagsIn(ctx context.Context, t *catalog.Table, keys []st
 			return err
 		}
 	}
+	if t.Global.MergeRevised() {
+		return m.RequireLevel(ctx, region, command.EleventhLevel, "The merge metadata of table "+t.Name)
+	}
 	return nil
 }
 
@@ -83,14 +86,21 @@ func (m *Manager) syncTags(t *catalog.Table) {
 	if m.tagsSynced(t) {
 		return
 	}
+	seed := version.Version{Time: 1, Region: m.options.Self} // see seedSettings
 	for _, key := range m.tagsToRecord(t) {
-		putTag(t, key, version.Version{Time: 1, Region: m.options.Self}) // see seedSettings
+		putTag(t, key, seed)
+	}
+	if due, _ := m.mergeRevisionDue(t); due {
+		putSetting(t.Global, catalog.MergeRevisedSetting, encode(true), seed)
 	}
 	t.Tags = m.reconciledTags(t)
 }
 
 // tagsSynced reports whether syncTags has nothing to do.
 func (m *Manager) tagsSynced(t *catalog.Table) bool {
+	if due, _ := m.mergeRevisionDue(t); due {
+		return false
+	}
 	return t.Global == nil || m.clusterVersion() < command.NinthLevel || len(m.tagsToRecord(t)) == 0 && maps.Equal(t.Tags, m.reconciledTags(t))
 }
 

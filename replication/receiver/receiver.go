@@ -172,8 +172,8 @@ func (r *Receiver) Receive(ctx context.Context, from string, s *link.Shipment) l
 		r.options.Logger.Error("receiver: rejected an invalid replication batch", "remote_region", from, "table", table.Name, "group", s.Source, "error", err)
 		return later(retryBroken, "%v", err)
 	}
-	if m.metadata && r.options.Level() < command.TenthLevel {
-		return later(retryBroken, "region %s needs cluster version %d to merge the attributes of table %s: upgrade it", r.options.Region, command.TenthLevel, table.Name)
+	if r.options.Level() < m.level {
+		return later(retryBroken, "region %s needs cluster version %d to merge the attributes of table %s: upgrade it", r.options.Region, m.level, table.Name)
 	}
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
@@ -309,8 +309,8 @@ type merges struct {
 	parked int
 	first  version.Version
 	ahead  time.Duration
-	// metadata says that some state has merge metadata.
-	metadata bool
+	// level is the cluster version that the states' merge metadata needs, or 0.
+	level command.Level
 }
 
 // merges makes the commands of a shipment, without those of states whose time
@@ -338,7 +338,7 @@ func (r *Receiver) merges(t *catalog.Table, s *link.Shipment) (*merges, error) {
 		}
 		cmd := &commands[i]
 		cmd.Kind, cmd.Key, cmd.Version = command.Merge, key, st.Version
-		cmd.Metadata, m.metadata = st.Metadata, m.metadata || st.Metadata != nil
+		cmd.Metadata, m.level = st.Metadata, max(m.level, machine.MetadataLevel(st.Metadata))
 		if knows {
 			cmd.Turn, cmd.Saw = s.Turn, st.Saw
 		}

@@ -69,8 +69,8 @@ func (w *worker) configure(ctx context.Context, s command.Settings) error {
 // configureCommand returns the command that gives a partition settings. A node adopts a new cluster
 // version a moment after its catalog. Merging and vector indexes must wait for that, because an epoch is applied only once.
 func configureCommand(s command.Settings, level command.Level) (command.Command, error) {
-	if s.Level() >= command.TenthLevel && level < command.TenthLevel {
-		return command.Command{}, storage.Errorf(storage.Unavailable, "this node has not adopted cluster version %d yet", command.TenthLevel)
+	if needed := s.Level(); needed >= command.TenthLevel && level < needed {
+		return command.Command{}, storage.Errorf(storage.Unavailable, "this node has not adopted cluster version %d yet", needed)
 	}
 	return command.Command{Kind: command.Configure, Settings: s.At(level)}, nil
 }

@@ -383,7 +383,7 @@ func (c *Client) tags(ctx context.Context, arn *string) (tags []types.Tag, err e
 }
 
 // dropInvalidMergeTags omits the merge tags that the target would refuse. DynamoDB and earlier releases
-// accept any value, and such a tag has no effect on the source either.
+// accept more values.
 func (c Copy) dropInvalidMergeTags(definition *dynamodb.CreateTableInput) {
 	var keys schema.Table
 	for _, k := range definition.KeySchema {
@@ -394,7 +394,7 @@ func (c Copy) dropInvalidMergeTags(definition *dynamodb.CreateTableInput) {
 		}
 	}
 	definition.Tags = slices.DeleteFunc(definition.Tags, func(tag types.Tag) bool {
-		err := catalog.CheckMergeTag(&keys, aws.ToString(tag.Key), aws.ToString(tag.Value))
+		err := catalog.CheckNewMergeTag(&keys, aws.ToString(tag.Key), "", aws.ToString(tag.Value))
 		if err != nil {
 			c.Console.printf("warning: the tag %s was not copied: %v", aws.ToString(tag.Key), err)
 		}

@@ -141,6 +141,7 @@ func TestMergeTagsAreValidated(t *testing.T) {
 			"separate the attribute names with spaces": counters("a,b"),
 			"expected attribute names":                 counters(" "),
 			"the key attribute pk cannot be a counter": slices.Concat(resolution("attribute"), counters("a pk")),
+			"m.x looks like a nested path":             counters("a m.x"),
 			"at most 32 counters":                      counters(strings.Join(names, " ")),
 		}
 		eu.CreateTable("orders", func(in *dynamodb.CreateTableInput) {
@@ -158,6 +159,15 @@ func TestMergeTagsAreValidated(t *testing.T) {
 			t.Errorf("refused requests have left %v", tags)
 		}
 		tag(t, eu, slices.Concat(resolution("attribute"), counters(strings.Join(names[1:], " "))), "")
+
+		// A name with a dot that an earlier release has accepted stays a counter.
+		_, stored := eu.Node().UpdateTable(t.Context(), "orders", func(t *catalog.Table) error {
+			t.Tags = map[string]string{catalog.ConflictResolutionTag: "attribute", catalog.CountersTag: "a.b"}
+			return nil
+		})
+		expect(t, stored, "")
+		tag(t, eu, counters("a.b c"), "")
+		expectMerge(t, "attribute a.b c", eu)
 
 		const strong = " is not supported for tables with MultiRegionConsistency STRONG"
 		_, err := eu.Client.UpdateTable(t.Context(), &dynamodb.UpdateTableInput{
