@@ -28,6 +28,7 @@ func TestUpgrade(t *testing.T) {
 	first := release{"07ee965", command.FirstLevel}
 	second := release{"78477bb", command.SixthLevel}
 	third := release{"a7c88cf7", command.EighthLevel}
+	fourth := release{"68a1ba69", command.TenthLevel}
 	for _, test := range []struct {
 		from release
 		name string
@@ -39,6 +40,7 @@ func TestUpgrade(t *testing.T) {
 		{second, "strong table", upgradeStrongTable},
 		{third, "global table, transactions, splits and backups", upgradeWithSplitsAndBackups},
 		{third, "strong table", upgradeStrongTable},
+		{fourth, "attribute-level merge", upgradeMergeRules},
 	} {
 		t.Run(test.from.commit+"/"+test.name, func(t *testing.T) {
 			t.Parallel()
