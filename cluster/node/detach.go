@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/google/uuid"
 
@@ -56,6 +57,8 @@ func Detach(ctx context.Context, c Config, steps DetachSteps) error {
 	}
 	n, err := New(c)
 	switch {
+	case refusal != nil && f.Detaching:
+		return fmt.Errorf("%w; %w", refusal, datadir.ErrDetaching)
 	case refusal != nil:
 		return refusal
 	case storage.AsDamage(err) != nil:
@@ -67,6 +70,18 @@ func Detach(ctx context.Context, c Config, steps DetachSteps) error {
 		err = fmt.Errorf("%w; %w", cmp.Or(context.Cause(ctx), err), datadir.ErrDetaching)
 	}
 	return errors.Join(err, n.Close())
+}
+
+// KeepKey moves the key that opens the data directory to the front of Keys, so that opening it
+// rotates no key. If there is none, opening it reports why.
+func (c *Config) KeepKey() {
+	for i := range c.Keys {
+		key := c.Keys[i : i+1]
+		if _, _, err := datadir.ReadSealer(&datadir.Options{Dir: c.Dir, Keys: key}); err == nil {
+			c.Keys = slices.Concat(key, c.Keys[:i], c.Keys[i+1:])
+			return
+		}
+	}
 }
 
 // detachedName checks that a directory can be detached, and returns its new cluster name.

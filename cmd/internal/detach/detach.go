@@ -41,29 +41,40 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	if err := refuseLinks(o.Node.Dir); err != nil {
 		return nil, err
 	}
+	o.Node.KeepKey() // the original may not have a newer key, and must start after a refusal
 	var report *Report
 	err := node.Detach(ctx, o.Node, node.DetachSteps{
 		Confirm: func(deployment string, r *node.Remains) (err error) {
-			if report, err = describe(o.Node, deployment, r); err != nil {
+			if report, err = o.check(deployment, r); err != nil {
 				return err
 			}
 			return o.Confirm(report)
 		},
-		// The checkpoint cannot decide this: the ends of the logs may add or complete a table.
+		// After a crash or in a snapshot, the ends of the logs may add a table.
 		Check: func(r *node.Remains) (err error) {
-			if report, err = describe(o.Node, report.Deployment, r); err != nil || len(report.Missing) == 0 || o.AcceptMissing {
-				return err
-			}
-			return fmt.Errorf("this copy is incomplete:\n  %s\nadd --accept-missing to continue without that data", strings.Join(report.Missing, "\n  "))
+			report, err = o.check(report.Deployment, r)
+			return err
 		},
 		Rewrite: func(ctx context.Context, n *node.Node) error { return rewrite(ctx, o.Node, n, report) },
 	})
 	return report, err
 }
 
-// refuseLinks refuses a copy that may share files with the original. The log and the state can be
-// symbolic links to other disks, which most tools copy as links.
+// check describes a disk, and refuses missing data unless the operator has accepted that.
+func (o Options) check(deployment string, disk *node.Remains) (*Report, error) {
+	r, err := describe(o.Node, deployment, disk)
+	if err == nil && len(r.Missing) > 0 && !o.AcceptMissing {
+		err = fmt.Errorf("this copy is incomplete:\n  %s\nadd --accept-missing to continue without that data", strings.Join(r.Missing, "\n  "))
+	}
+	return r, err
+}
+
+// refuseLinks refuses a copy that may share files with the original. The directory, its log and its
+// state can be symbolic links to other disks, which most tools copy as links.
 func refuseLinks(dir string) error {
+	if target, err := os.Readlink(filepath.Clean(dir)); err == nil {
+		return fmt.Errorf("%s is a link to %s, which may be the original: copy the files themselves, as cp -RL does, or specify the copy's real path", dir, target)
+	}
 	return fs.WalkDir(os.DirFS(dir), ".", func(name string, e fs.DirEntry, err error) error {
 		top, _, _ := strings.Cut(name, "/")
 		if !slices.Contains([]string{".", "log", "state", node.EmbeddedDir}, top) || filepath.Base(name) == "lost+found" {

@@ -292,6 +292,7 @@ func TestMistakes(t *testing.T) {
 		w.refused(err, "in use")
 		w.Stop("eu")
 		o := Options{Node: w.config("eu"), Confirm: func(*Report) error { return errors.New("declined") }}
+		o.Node.Keys = []seal.Key{{2}, keys[0]} // the original has only the second
 		for name, want := range map[string]string{"": "declined", "roundtable": "name of the original", "a b": "letters"} {
 			o.Node.Cluster = name
 			_, err = Run(t.Context(), o)
@@ -311,6 +312,9 @@ func TestMistakes(t *testing.T) {
 			_, err = node.Recover(t.Context(), w.config("eu"), nil)
 			w.refused(err, "run roundtable detach again")
 		}
+		o.Node.Cluster = ""
+		_, err = Run(t.Context(), o)
+		w.refused(err, "declined; the directory is only partly detached")
 		w.must(w.detach("eu", false))
 		_, err = w.Open("eu")
 		w.refused(err, "--cluster staging")
@@ -337,6 +341,32 @@ func TestLinkedFilesAreRefused(t *testing.T) {
 	}
 }
 
+func TestLinkedDirectoryIsRefused(t *testing.T) {
+	link := filepath.Join(t.TempDir(), "copy")
+	if err := os.Symlink(t.TempDir(), link); err != nil {
+		t.Fatal(err)
+	}
+	for _, dir := range []string{link, link + "/"} {
+		if _, err := Run(t.Context(), Options{Node: node.Config{Dir: dir}}); !strings.Contains(fmt.Sprint(err), "is a link") {
+			t.Errorf("%s: got %v", dir, err)
+		}
+	}
+}
+
+func TestConvertingTableIsReported(t *testing.T) {
+	table := &catalog.Table{Strong: new(catalog.Strong)}
+	table.Name = "Orders"
+	partitions := []node.PartitionRemains{{Items: 3}, {Missing: true}}
+	var converting Report
+	if converting.addTable(table, partitions); len(converting.Missing) != 1 || !slices.Equal(converting.Tables, []Table{{"Orders", "regional", 3}}) {
+		t.Errorf("before the commit: %+v", converting)
+	}
+	committed := Report{Tables: []Table{{"Orders", "strong", 5}}}
+	if committed.addTable(table, partitions); len(committed.Missing) != 0 || len(committed.Tables) != 1 {
+		t.Errorf("after the commit: %+v", committed)
+	}
+}
+
 func TestDiskThatLacksPartitions(t *testing.T) {
 	inWorld(t, map[string]int{"eu": 4}, func(t *testing.T, w *world) {
 		w.At("eu").CreateTable("Orders")
@@ -353,6 +383,10 @@ func TestDiskThatLacksPartitions(t *testing.T) {
 		for range 2 { // a refusal must not replace the partitions, which would hide the loss
 			_, err := w.detach(name, false)
 			w.refused(err, "of 2 partitions are not on this disk")
+		}
+		stored := node.Config{Dir: w.At(name).Dir()}
+		if w.must(nil, stored.Identify()); stored.Cluster == "staging" {
+			t.Error("a refused run has taken the directory out of its deployment")
 		}
 		report, err := w.detach(name, true)
 		w.must(nil, err)

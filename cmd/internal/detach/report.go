@@ -42,6 +42,9 @@ type Table struct {
 func describe(c node.Config, deployment string, disk *node.Remains) (*Report, error) {
 	s := disk.Catalog
 	r := &Report{Deployment: deployment, Region: disk.Region, Node: disk.Node, Nodes: disk.Others, Regions: otherRegions(s)}
+	if err := r.addStrong(c, s); err != nil {
+		return nil, err
+	}
 	partitions := map[string][]node.PartitionRemains{}
 	for _, p := range disk.Partitions {
 		partitions[p.Table] = append(partitions[p.Table], p)
@@ -52,9 +55,8 @@ func describe(c node.Config, deployment string, disk *node.Remains) (*Report, er
 		}
 	}
 	r.count("the system table (triggers, integrations, scaling policies, metrics)", partitions[catalog.SystemTableName])
-	err := r.addStrong(c, s)
 	slices.SortStableFunc(r.Tables, func(a, b Table) int { return strings.Compare(a.Name, b.Name) })
-	return r, err
+	return r, nil
 }
 
 func (r *Report) addTable(t *catalog.Table, partitions []node.PartitionRemains) {
@@ -68,7 +70,8 @@ func (r *Report) addTable(t *catalog.Table, partitions []node.PartitionRemains) 
 		r.Missing = append(r.Missing, t.Name+": its restore or import had not finished, so the table is deleted")
 		return
 	}
-	if !t.Local() {
+	// A table whose conversion to a strong one is not committed continues with its own partitions.
+	if !t.Local() && (len(partitions) == 0 || slices.ContainsFunc(r.Tables, func(strong Table) bool { return strong.Name == t.Name })) {
 		return
 	}
 	kind := "regional"
