@@ -71,8 +71,8 @@ func TestAReusedAddress(t *testing.T) {
 	})
 }
 
-// TestAWrongSeed: a node has moved, and is told to ask another region for its own. The
-// others hear where it is from itself only, and it has missed a change of the catalog.
+// TestAWrongSeed: a node has moved, and is told to ask another region for its own. It could be a
+// staging copy, so it joins neither until it has the right seed. It has missed a change of the catalog.
 func TestAWrongSeed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first, second := twoRegions(t)
@@ -81,12 +81,27 @@ func TestAWrongSeed(t *testing.T) {
 		second.stop("c")
 		second.table("a", "later")
 		second.seed, second.places["c"] = first.seed, "s"
+		stray, err := second.open("c", 3)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+		defer cancel()
+		_ = stray.Start(ctx) // it may serve stale reads
+		<-ctx.Done()
+		for _, r := range []*region{first, second} {
+			if address, _ := r.nodes["a"].AddressOf("c"); address == "s:7000" || stray.Ready() == nil {
+				t.Error("the node has joined without a seed of its region")
+			}
+		}
+		second.nodes["c"], second.seed = stray, gossipOn("p")
+		second.stop("c")
 		second.start(3, "c")
 		<-time.After(2 * time.Minute)
 		first.keeps("first")
 		second.keeps("second")
 		// A new node joins whom it asks, under a name that is free there.
-		second.places["d"] = "d"
+		second.seed, second.places["d"] = first.seed, "d"
 		second.start(3, "d")
 		if got := first.nodes["a"].Catalog().State().Nodes["d"]; got == nil {
 			t.Error("a new node has not joined the region of its seed")
