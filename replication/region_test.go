@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"net"
 	"sync"
@@ -76,6 +77,8 @@ type region struct {
 	seed   byte
 	// ahead is by how much this region's clock is.
 	ahead atomic.Int64
+	// legacy makes its nodes look like a release without checkpoints, from their next start.
+	legacy bool
 	// divided says that some of its peers are missing.
 	divided atomic.Bool
 	// beforeDigest, if set, runs before each read of a comparison.
@@ -323,6 +326,9 @@ func (n *node) start(remotes map[string][]string, tune func(*replication.Config)
 		},
 		Now: n.region.clock,
 	}
+	if n.region.legacy {
+		c.Cluster = struct{ replication.Cluster }{n}
+	}
 	if tune != nil {
 		tune(&c)
 	}
@@ -431,6 +437,27 @@ func (n *node) Progress(_ context.Context, globalID, remote string) ([]globaltab
 		}
 	}
 	return all, nil
+}
+
+func (n *node) ConfirmLeader(_ context.Context, group cluster.GroupID) error {
+	if _, ok := n.leads(group); !ok {
+		return storage.Errorf(storage.NotLeader, "another node leads")
+	}
+	return nil
+}
+
+func (n *node) AskMarks(_ context.Context, query []byte, _ time.Duration) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		for _, m := range n.region.nodes {
+			if r := m.replicator.Load(); r != nil {
+				reply := make(chan []byte, 1)
+				r.ServeMarks(query, func(body []byte, _ error) { reply <- body })
+				if !yield(<-reply) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // ledPartition is a partition in a term of a leader.

@@ -158,11 +158,16 @@ type Replicator struct {
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup
 
+	// markProcess identifies this process in checkpoints.
+	markProcess uint64
+
 	mu struct {
 		sync.Mutex
 		senders  map[route]*running
 		meters   map[receiver.Source]*sender.Meter // by region shipped to
 		gcRounds map[cluster.GroupID]gcRound
+		// markRounds has an entry while rounds are running: the next one, or nil.
+		markRounds map[markQuery]*markRound
 	}
 }
 
@@ -173,6 +178,7 @@ func Start(c Config) (*Replicator, error) {
 	r := &Replicator{config: c, pacer: flow.NewPacer(c.Clients)}
 	r.mu.senders = map[route]*running{}
 	r.mu.gcRounds = map[cluster.GroupID]gcRound{}
+	r.mu.markRounds, r.markProcess = map[markQuery]*markRound{}, newMarkProcess()
 	r.mu.meters = map[receiver.Source]*sender.Meter{}
 	r.receiver = receiver.New(receiver.Options{
 		Region:  c.Self.Region,

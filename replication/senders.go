@@ -85,7 +85,7 @@ func (r *Replicator) plans() map[route]plan {
 		if t.Global == nil || t.Status == catalog.Deleting || !t.Global.Members[r.config.Self.Region].Present {
 			continue
 		}
-		members := fmt.Sprint(t.Global.Set(), r.returns(t.Global), t.Paused)
+		members := fmt.Sprint(t.Global.Set(), r.returns(t.Global), t.Paused, r.takesCheckpoints())
 		for _, p := range withPendingChildren(t) {
 			partition, term, ok := r.lead(p.Group)
 			if !ok {
@@ -181,8 +181,9 @@ func (r *Replicator) startLocked(at route, p plan) *sender.Sender {
 		Forgot: func(ctx context.Context) error {
 			return r.tables.Refill(ctx, p.table.Global.ID, at.remote, p.table.Global.Members[at.remote].Version)
 		},
-		Now:    r.config.Now,
-		Logger: r.config.Logger,
+		Checkpoints: r.takesCheckpoints(),
+		Now:         r.config.Now,
+		Logger:      r.config.Logger,
 	})
 }
 

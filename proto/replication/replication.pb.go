@@ -1005,9 +1005,13 @@ type RecallRequest struct {
 	Hello *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
 	// states names the states by key and version. They are encoded as tombstones,
 	// whatever they are.
-	States        *Shipment `protobuf:"bytes,2,opt,name=states,proto3" json:"states,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	States *Shipment `protobuf:"bytes,2,opt,name=states,proto3" json:"states,omitempty"`
+	// take_checkpoint asks for a checkpoint of the replica instead, and states is empty.
+	// checkpoint is an earlier one to verify, if the caller has any.
+	TakeCheckpoint bool   `protobuf:"varint,3,opt,name=take_checkpoint,json=takeCheckpoint,proto3" json:"take_checkpoint,omitempty"`
+	Checkpoint     []byte `protobuf:"bytes,4,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RecallRequest) Reset() {
@@ -1054,12 +1058,30 @@ func (x *RecallRequest) GetStates() *Shipment {
 	return nil
 }
 
+func (x *RecallRequest) GetTakeCheckpoint() bool {
+	if x != nil {
+		return x.TakeCheckpoint
+	}
+	return false
+}
+
+func (x *RecallRequest) GetCheckpoint() []byte {
+	if x != nil {
+		return x.Checkpoint
+	}
+	return nil
+}
+
 type RecallReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Hello *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
 	// missing is how many of the states the region holds neither as they were nor
 	// in a newer version.
-	Missing       uint32 `protobuf:"varint,2,opt,name=missing,proto3" json:"missing,omitempty"`
+	Missing uint32 `protobuf:"varint,2,opt,name=missing,proto3" json:"missing,omitempty"`
+	// checkpoint and result are defined in package replication/internal/checkpoint.
+	// result is 0 below cluster version 11.
+	Checkpoint    []byte `protobuf:"bytes,3,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	Result        uint32 `protobuf:"varint,4,opt,name=result,proto3" json:"result,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1104,6 +1126,20 @@ func (x *RecallReply) GetHello() *Hello {
 func (x *RecallReply) GetMissing() uint32 {
 	if x != nil {
 		return x.Missing
+	}
+	return 0
+}
+
+func (x *RecallReply) GetCheckpoint() []byte {
+	if x != nil {
+		return x.Checkpoint
+	}
+	return nil
+}
+
+func (x *RecallReply) GetResult() uint32 {
+	if x != nil {
+		return x.Result
 	}
 	return 0
 }
@@ -2065,13 +2101,21 @@ const file_replication_replication_proto_rawDesc = "" +
 	"\n" +
 	"LeaveReply\x126\n" +
 	"\x05hello\x18\x01 \x01(\v2 .roundtable.replication.v1.HelloR\x05hello\x12<\n" +
-	"\aconsent\x18\x02 \x01(\x0e2\".roundtable.replication.v1.ConsentR\aconsent\"\x84\x01\n" +
+	"\aconsent\x18\x02 \x01(\x0e2\".roundtable.replication.v1.ConsentR\aconsent\"\xcd\x01\n" +
 	"\rRecallRequest\x126\n" +
 	"\x05hello\x18\x01 \x01(\v2 .roundtable.replication.v1.HelloR\x05hello\x12;\n" +
-	"\x06states\x18\x02 \x01(\v2#.roundtable.replication.v1.ShipmentR\x06states\"_\n" +
+	"\x06states\x18\x02 \x01(\v2#.roundtable.replication.v1.ShipmentR\x06states\x12'\n" +
+	"\x0ftake_checkpoint\x18\x03 \x01(\bR\x0etakeCheckpoint\x12\x1e\n" +
+	"\n" +
+	"checkpoint\x18\x04 \x01(\fR\n" +
+	"checkpoint\"\x97\x01\n" +
 	"\vRecallReply\x126\n" +
 	"\x05hello\x18\x01 \x01(\v2 .roundtable.replication.v1.HelloR\x05hello\x12\x18\n" +
-	"\amissing\x18\x02 \x01(\rR\amissing\"\xea\x01\n" +
+	"\amissing\x18\x02 \x01(\rR\amissing\x12\x1e\n" +
+	"\n" +
+	"checkpoint\x18\x03 \x01(\fR\n" +
+	"checkpoint\x12\x16\n" +
+	"\x06result\x18\x04 \x01(\rR\x06result\"\xea\x01\n" +
 	"\x0eCompareRequest\x126\n" +
 	"\x05hello\x18\x01 \x01(\v2 .roundtable.replication.v1.HelloR\x05hello\x12\x14\n" +
 	"\x05table\x18\x02 \x01(\tR\x05table\x12#\n" +

@@ -312,7 +312,8 @@ func (m *Manager) vouch(ctx context.Context, t *catalog.Table, region string) er
 // Refill makes a region a new member of a global table, which is CREATING until
 // all others have shipped it everything: the one that joined then has lost what it
 // had. Until it is complete it serves nobody, as an update of an item that it does
-// not know any more would replace that everywhere.
+// not know any more would replace that everywhere. A backfill in progress starts
+// over, because the sources that have finished no longer count.
 func (m *Manager) Refill(ctx context.Context, globalID, region string, joined version.Version) error {
 	t, ok := m.Table(globalID)
 	if !ok {
@@ -320,12 +321,13 @@ func (m *Manager) Refill(ctx context.Context, globalID, region string, joined ve
 	}
 	return m.update(ctx, t, func(t *catalog.Table) error {
 		member := t.Global.Members[region]
-		if member.Version != joined || !member.Present || member.Status != catalog.ReplicaActive {
+		if member.Version != joined || !member.Present || member.Status != catalog.ReplicaActive && member.Draining() {
 			return errUnchanged
 		}
+		again := member.Status == catalog.ReplicaActive || member.Again
 		t.Global.Invite(region, m.options.Self, m.options.Now().UnixMilli())
 		member = t.Global.Members[region]
-		member.Again = true
+		member.Again = again
 		t.Global.Members[region] = member
 		if region == m.options.Self && t.Status != catalog.Deleting {
 			t.Status = catalog.Creating

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/roundtabledb/roundtable/proto/replication"
+	"github.com/roundtabledb/roundtable/replication/internal/checkpoint"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -14,24 +15,42 @@ import (
 // has neither the same nor a newer version. All states are sent as tombstones, even for
 // live items. It returns 0 if the region's release lacks this call.
 func (l *Link) Recall(ctx context.Context, states *Shipment) (missing int, err error) {
-	s, err := l.session()
-	if err != nil {
-		return 0, err
-	}
-	reply, err := s.client.Recall(ctx, &pb.RecallRequest{Hello: s.self, States: l.codec.pack(states)})
-	switch {
-	case status.Code(err) == codes.Unimplemented:
-		return 0, nil
-	case err != nil:
-		return 0, &storage.Error{Kind: storage.Unavailable, Op: "link.Recall", Err: err}
-	}
-	if _, err := s.check(reply.GetHello()); err != nil {
-		return 0, err
-	}
-	return int(reply.GetMissing()), nil
+	reply, err := l.recall(ctx, &pb.RecallRequest{States: l.codec.pack(states)})
+	return int(reply.GetMissing()), err
 }
 
-// Recall serves Link.Recall.
+// Checkpoint takes a checkpoint of the remote replica that an empty shipment names, and verifies the
+// previous one, if any.
+func (l *Link) Checkpoint(ctx context.Context, replica *Shipment, previous checkpoint.Checkpoint) (checkpoint.Checkpoint, checkpoint.Result, error) {
+	reply, err := l.recall(ctx, &pb.RecallRequest{States: l.codec.pack(replica), TakeCheckpoint: true, Checkpoint: []byte(previous)})
+	return checkpoint.Checkpoint(reply.GetCheckpoint()), checkpoint.Result(reply.GetResult()), err
+}
+
+func (l *Link) recall(ctx context.Context, request *pb.RecallRequest) (*pb.RecallReply, error) {
+	s, err := l.session()
+	if err != nil {
+		return nil, err
+	}
+	request.Hello = s.self
+	reply, err := s.client.Recall(ctx, request)
+	switch {
+	case status.Code(err) == codes.Unimplemented:
+		return &pb.RecallReply{}, nil
+	case err != nil:
+		return nil, storage.Errorf(storage.Unavailable, "the rollback check is pending: %s", status.Convert(err).Message())
+	}
+	if _, err := s.check(reply.GetHello()); err != nil {
+		return nil, err
+	}
+	return reply, nil
+}
+
+// checkpointHandler is a Handler that serves Link.Checkpoint.
+type checkpointHandler interface {
+	Checkpoint(ctx context.Context, from string, replica *Shipment, previous checkpoint.Checkpoint) (checkpoint.Checkpoint, checkpoint.Result, error)
+}
+
+// Recall serves Link.Recall and Link.Checkpoint.
 func (v service) Recall(ctx context.Context, m *pb.RecallRequest) (*pb.RecallReply, error) {
 	s := v.server
 	peer, err := s.admit(ctx, m.GetHello())
@@ -41,6 +60,13 @@ func (v service) Recall(ctx context.Context, m *pb.RecallRequest) (*pb.RecallRep
 	states, err := s.codec.unpack(m.GetStates())
 	if err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
+	}
+	if h, ok := s.options.Handler.(checkpointHandler); ok && m.GetTakeCheckpoint() {
+		next, result, err := h.Checkpoint(ctx, peer.Region, &states, checkpoint.Checkpoint(m.GetCheckpoint()))
+		if err != nil {
+			return nil, unavailable(err)
+		}
+		return &pb.RecallReply{Hello: s.hello(ctx, peer.Region), Checkpoint: []byte(next), Result: uint32(result)}, nil
 	}
 	missing, err := s.options.Handler.Recall(ctx, peer.Region, &states)
 	if err != nil {

@@ -49,6 +49,7 @@ var _ replication.Cluster = (*Node)(nil)
 func New(n *node.Node) *Node {
 	r := &Node{node: n}
 	r.mu.led = make(chan struct{})
+	n.Transport().Handle(transport.Method(67), r.serveMarks)
 	n.Transport().Handle(transport.ReplicationProgress, r.serveProgress)
 	n.Transport().Handle(transport.ReplicationWatermarks, r.serveWatermarks)
 	n.Transport().Handle(transport.ReplicationMember, r.serveMember)
@@ -144,7 +145,7 @@ func (r *Node) Lead(id cluster.GroupID) (sender.Partition, uint64, bool) {
 		return nil, 0, false
 	}
 	term, ok := g.Leading()
-	return partition{g, r.node}, term, ok
+	return partition{g, r.node, term}, term, ok
 }
 
 // everywhereTimeout bounds the question to a group's peers.
@@ -211,6 +212,7 @@ func (r *Node) serveProgress(_ cluster.NodeID, _ cluster.GroupID, body []byte, r
 type partition struct {
 	g    *group.Group
 	node *node.Node
+	term uint64
 }
 
 var _ sender.CheckedPartition = partition{}
@@ -248,6 +250,10 @@ func (p partition) Consumers() (map[string]machine.ConsumerState, error) {
 }
 
 func (p partition) Propose(ctx context.Context, cmd *command.Command) (command.Result, error) {
+	// A sender of an earlier term must not overwrite what another leader has stored since.
+	if term, _ := p.g.Leading(); term != p.term {
+		return command.Result{}, p.g.ErrNotLeader()
+	}
 	type answer struct {
 		result command.Result
 		err    error

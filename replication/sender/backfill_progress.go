@@ -10,7 +10,8 @@ import (
 // Copied estimates the backfilled fraction of the key range [lo, hi) from a stored
 // consumer, from 0 to 1. Keys start with a hash, so they are evenly distributed.
 func Copied(c machine.ConsumerState, lo, hi []byte) float64 {
-	p, err := decodePosition(c.Seq, c.State)
+	r, err := decodeRecord(c.Seq, c.State)
+	p := r.position
 	switch {
 	case err != nil || p.phase == Scan && p.after == "":
 		return 0

@@ -24,6 +24,11 @@ const (
 func (s *Sender) backlogTooLarge() (bool, error) {
 	kept := int64(s.options.Partition.Head() - s.acked.seq)
 	unsent, scan := kept-int64(s.recentAcked()), max(minBacklog, s.options.Partition.ScanBytes())
+	from := s.acked.seq
+	if s.checkpoints.failure != "" { // the stored cursor cannot follow, and keeps the log
+		from = s.durable.seq
+		kept += int64(s.acked.seq - from)
+	}
 	exceeds := func(perChange int64) bool {
 		return kept*perChange > s.options.MaxBacklog || s.acked.after == "" && unsent*perChange > scan
 	}
@@ -32,7 +37,7 @@ func (s *Sender) backlogTooLarge() (bool, error) {
 		return false, nil
 	}
 	s.measured = now
-	first, err := s.options.Partition.Changes(s.acked.seq, measureChanges)
+	first, err := s.options.Partition.Changes(from, measureChanges)
 	if err != nil {
 		return false, fmt.Errorf("sender: measure the backlog: %w", err)
 	}

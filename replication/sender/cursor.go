@@ -58,6 +58,7 @@ func (s *Sender) releaseAll() {
 // moveTo forgets everything under way and goes on from p.
 func (s *Sender) moveTo(p position) {
 	s.releaseAll()
+	s.checkpoints.abandon()
 	s.changes, s.recent, s.scan, s.otherSamples = newChangeCursor(p.seq, p.held), nil, nil, ""
 	if p.phase != Feed {
 		s.scan = &cursor{priority: flow.Backfill, read: p, acked: p}

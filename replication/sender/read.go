@@ -88,6 +88,10 @@ func (s *Sender) hasWork(c *cursor, now time.Time) bool {
 // ACTIVE without them. New changes are sent meanwhile.
 func (s *Sender) admitScan(now time.Time) bool {
 	s.scanRefusal = ""
+	if s.checkpoints.pending() && !s.guarded() { // nothing would notice the loss of what precedes the first checkpoint
+		s.scanRetryAt = now.Add(retryEvery)
+		return false
+	}
 	if p, ok := s.options.Partition.(CheckedPartition); ok {
 		if err := p.AdmitScan(); err != nil {
 			s.scanRefusal, s.scanRetryAt = err.Error(), now.Add(retryEvery)
@@ -249,9 +253,10 @@ func (s *Sender) addChange(c *cursor, b *batch, ch *change.Change) (sampledState
 		}
 	}
 	if ch.Version.Region == s.options.Remote {
-		return sampledState{ch.Version, string(ch.Key), !ch.Tombstone}, nil
-	}
-	if !s.membership.ships(ch.Version.Region, ch.Tombstone, c.read) {
+		if !s.echoes(ch.Version, c.read) {
+			return sampledState{ch.Version, string(ch.Key), !ch.Tombstone}, nil
+		}
+	} else if !s.membership.ships(ch.Version.Region, ch.Tombstone, c.read) {
 		return sampledState{}, nil
 	}
 	head := s.options.Partition.Head()
@@ -275,7 +280,8 @@ func (s *Sender) addChange(c *cursor, b *batch, ch *change.Change) (sampledState
 // A merged state may include the write even if the remote region made its newest one.
 func (s *Sender) sends(stored *machine.Stored, p position) bool {
 	origin := stored.Version.Region
-	return (stored.Exists || stored.Tombstone) && (origin != s.options.Remote || stored.Metadata != nil || s.membership.ships(origin, stored.Tombstone, p))
+	return (stored.Exists || stored.Tombstone) &&
+		(origin != s.options.Remote || stored.Metadata != nil || s.membership.ships(origin, stored.Tombstone, p) || s.echoes(stored.Version, p))
 }
 
 // mayReplaceUnsent reports whether a scan must send a third region's state, for the reason given at

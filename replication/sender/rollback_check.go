@@ -3,6 +3,7 @@ package sender
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
@@ -16,7 +17,7 @@ import (
 // A rolled-back region has lost states that it acknowledged, and the cursor is already past
 // them. To detect this, a sender samples recent states that the region acknowledged or
 // wrote. It checks them on every new connection, except those that tombstone GC may have
-// removed there.
+// removed there. Samples can miss a rollback, so checkpoints replace them from cluster version 11 on.
 
 const (
 	// rollbackCheckTimeout bounds the check, which blocks replication. A region that has just started
@@ -49,7 +50,12 @@ func (s *Sender) mustHold(h sampledState, stored *machine.Stored, turns machine.
 // scheduleRollbackCheck schedules a check on the current connection.
 func (s *Sender) scheduleRollbackCheck(now time.Time) {
 	s.reached, s.checkAt, s.checkBackoff = s.options.Link.Reached(), now, duty.Backoff{Min: minCheckBackoff, Max: maxCheckBackoff}
+	c := &s.checkpoints
+	c.unconfirmed, c.dueAt, c.backoff = true, now, duty.Backoff{Min: minCheckpointBackoff, Max: maxCheckpointBackoff}
 }
+
+// samplesPending reports whether the samples are still to be checked on the current connection.
+func (s *Sender) samplesPending() bool { return !s.checkAt.IsZero() && s.acked.phase != Scan }
 
 // rollbackCheckDue reports whether the current connection should be checked now.
 func (s *Sender) rollbackCheckDue(now time.Time) bool {
@@ -58,19 +64,32 @@ func (s *Sender) rollbackCheckDue(now time.Time) bool {
 		s.scheduleRollbackCheck(now)
 	default:
 	}
-	return !s.checkAt.IsZero() && !now.Before(s.checkAt) && s.acked.phase == Feed
+	return s.samplesPending() && !now.Before(s.checkAt)
 }
 
-// checkRollback verifies that the region has the sampled states, and restarts its backfill if not.
-func (s *Sender) checkRollback(ctx context.Context) error {
-	states := link.Shipment{
+// emptyShipment names the table and both members.
+func (s *Sender) emptyShipment() *link.Shipment {
+	return &link.Shipment{
 		Table:        s.options.Global.ID,
 		Source:       s.options.Partition.ID(),
 		SourceJoined: s.membership.joined(s.options.Self),
 		TargetJoined: s.membership.joined(s.options.Remote),
 	}
-	turns := s.options.Partition.Meta().Turns
-	for _, h := range decodeSamples(s.acked.held) {
+}
+
+// uncoveredSamples returns the samples that no checkpoint covers. The others could only raise a false
+// alarm: if this region was restored, their keys may have been deleted and collected long ago.
+func (s *Sender) uncoveredSamples() []sampledState {
+	covered := decodeSamples(s.durable.held)
+	return slices.DeleteFunc(decodeSamples(s.acked.held), func(h sampledState) bool {
+		return s.guarded() && slices.ContainsFunc(covered, func(c sampledState) bool { return c.key == h.key && c.version == h.version })
+	})
+}
+
+// checkRollback verifies that the region has the sampled states, and restarts its backfill if not.
+func (s *Sender) checkRollback(ctx context.Context) error {
+	states, turns := s.emptyShipment(), s.options.Partition.Meta().Turns
+	for _, h := range s.uncoveredSamples() {
 		stored, err := s.options.Partition.Get([]byte(h.key))
 		if err != nil {
 			return fmt.Errorf("sender: read an item for the rollback check: %w", err)
@@ -90,20 +109,28 @@ func (s *Sender) checkRollback(ctx context.Context) error {
 	}
 	asking, cancel := context.WithTimeout(ctx, rollbackCheckTimeout)
 	defer cancel()
-	missing, err := s.options.Link.Recall(asking, &states)
+	missing, err := s.options.Link.Recall(asking, states)
 	if err != nil {
 		s.checkAt = time.Now().Add(s.checkBackoff.Next())
 		return nil
 	}
 	if missing > 0 {
 		s.options.Logger.Warn("sender: the remote region has lost acknowledged writes and will be backfilled again", "lost", missing, "checked", states.Count)
-		if err := s.options.Forgot(ctx); err != nil {
-			return fmt.Errorf("sender: request the backfill of a rolled-back region: %w", err)
-		}
-		if err := s.restart(ctx); err != nil {
+		if err := s.reportRollback(ctx); err != nil {
 			return err
 		}
 	}
 	s.checkAt = time.Time{}
 	return nil
+}
+
+// reportRollback has the remote replica backfilled again.
+func (s *Sender) reportRollback(ctx context.Context) error {
+	s.checkpoints.unconfirmed = true
+	s.publish()
+	if err := s.options.Forgot(ctx); err != nil {
+		return fmt.Errorf("sender: request the backfill of a rolled-back region: %w", err)
+	}
+	s.guard = guard{}
+	return s.restart(ctx)
 }

@@ -120,6 +120,8 @@ type Options struct {
 	// Forgot is told that the region has lost states that it must hold, before it
 	// is shipped everything again. Default: nobody.
 	Forgot func(ctx context.Context) error
+	// Checkpoints says that this region has command.EleventhLevel, and may store checkpoints of the other.
+	Checkpoints bool
 	// Now is this node's clock, by which lags are measured. Default time.Now.
 	Now func() time.Time
 	// Logger hears of trouble. Default: none.
@@ -150,6 +152,7 @@ type Sender struct {
 	keys catalog.Partition
 	// windows is nil if the link has none.
 	windows windows
+	writer  recordWriter
 
 	cancel context.CancelCauseFunc
 	done   chan struct{}
@@ -159,6 +162,8 @@ type Sender struct {
 
 	// durable is what the consumer holds, and acked what the other region has.
 	durable, acked position
+	guard          guard
+	checkpoints    checkpointer
 	// The cursors: see cursor.go. otherSamples has the rollback samples of those that have finished.
 	changes, recent, scan *cursor
 	otherSamples          string
@@ -221,6 +226,7 @@ func Start(o Options) *Sender {
 		name:       machine.RegionPrefix + o.Remote,
 		membership: membership{self: o.Self, remote: o.Remote, members: o.Global.Members},
 		set:        o.Global.Set(),
+		writer:     newRecordWriter(),
 		cancel:     cancel,
 		done:       make(chan struct{}),
 		wake:       make(chan struct{}, 1),
@@ -230,6 +236,7 @@ func Start(o Options) *Sender {
 	go func() {
 		defer close(s.done)
 		s.run(ctx)
+		s.writer.lock <- struct{}{} // the record now belongs to the next sender
 	}()
 	return s
 }
@@ -283,7 +290,7 @@ func (s *Sender) run(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushTimeout)
 	defer cancel()
 	s.takeVerdicts()
-	if err := s.flush(ctx); err != nil {
+	if err := s.flushBeforeStop(ctx); err != nil {
 		s.options.Logger.Debug("sender: failed to store the cursor while stopping", "error", err)
 	}
 }
@@ -295,6 +302,7 @@ func (s *Sender) follow(ctx context.Context) error {
 		return err
 	}
 	defer s.releaseAll()
+	defer s.checkpoints.abandon()
 	for ctx.Err() == nil {
 		// Taken before anything is read, so that no change is slept through.
 		changed := s.options.Partition.Changed()
@@ -305,6 +313,9 @@ func (s *Sender) follow(ctx context.Context) error {
 			if err := s.checkRollback(ctx); err != nil {
 				return err
 			}
+		}
+		if err := s.takeCheckpoint(ctx); err != nil {
+			return err
 		}
 		now := time.Now()
 		s.notePending(now)
@@ -324,7 +335,8 @@ func (s *Sender) follow(ctx context.Context) error {
 			}
 			continue
 		}
-		if s.flushDue(time.Now()) {
+		s.requestCheckpoint(ctx, time.Now())
+		if !s.guarded() && s.flushDue(time.Now()) {
 			if err := s.flush(ctx); err != nil {
 				return err
 			}
@@ -358,7 +370,10 @@ func (s *Sender) await(ctx context.Context, changed, room <-chan struct{}, fille
 // nextTime is when there is something to do if nothing happens before, or zero. Flights that were due
 // at the last fill wait for the link.
 func (s *Sender) nextTime(filled time.Time) time.Time {
-	at := s.flushAt
+	at := s.nextCheckpoint(filled)
+	if !s.guarded() {
+		at = earlier(at, s.flushAt)
+	}
 	for _, c := range s.cursors() {
 		if c != nil {
 			at = earlier(at, c.window.nextRetry(filled))
@@ -367,7 +382,7 @@ func (s *Sender) nextTime(filled time.Time) time.Time {
 	if s.scanRetryAt.After(filled) {
 		at = earlier(at, s.scanRetryAt)
 	}
-	if s.acked.phase == Feed {
+	if s.samplesPending() {
 		at = earlier(at, s.checkAt)
 	}
 	return at
@@ -388,14 +403,19 @@ func (s *Sender) load(ctx context.Context) error {
 			return fmt.Errorf("sender: consumer %q is missing after registration: %w", s.name, err)
 		}
 	}
-	p, err := decodePosition(consumer.Seq, consumer.State)
+	stored, err := decodeRecord(consumer.Seq, consumer.State)
+	p := stored.position
 	if err != nil {
 		s.options.Logger.Warn("sender: failed to decode the stored cursor; restarting the backfill", "error", err)
 	}
 	if p.joined.Newer(s.membership.joined(s.options.Remote)) {
 		return storage.Errorf(storage.Unavailable, "sender: region %s rejoined at %v, which this node's catalog does not show yet", s.options.Remote, p.joined)
 	}
+	if stored.guard.selfJoined.Newer(s.membership.joined(s.options.Self)) {
+		return storage.Errorf(storage.Unavailable, "sender: this region rejoined at %v, which this node's catalog does not show yet", stored.guard.selfJoined)
+	}
 	s.durable = p
+	s.loadGuard(stored)
 	p, known := s.membership.resume(p)
 	if err != nil || !known {
 		return s.restart(ctx)
@@ -432,7 +452,7 @@ func (s *Sender) consumer() (machine.ConsumerState, bool, error) {
 // while: without one, deletes would leave no tombstones.
 func (s *Sender) restart(ctx context.Context) error {
 	s.moveTo(s.membership.begin(s.options.Partition.Head()))
-	if err := s.flush(ctx); err != nil {
+	if err := s.store(ctx, s.acked); err != nil {
 		return fmt.Errorf("sender: restart the backfill: %w", err)
 	}
 	return nil
@@ -451,44 +471,5 @@ func (s *Sender) setAcked(p position) {
 	if p.seq >= s.inherited.last {
 		s.inherited = inheritedLog{}
 	}
-	switch {
-	case s.acked == s.durable:
-		s.flushAt = time.Time{}
-	case s.flushAt.IsZero():
-		s.flushAt = time.Now().Add(flushEvery)
-	}
-}
-
-func (s *Sender) flushDue(now time.Time) bool {
-	// Tombstone GC relies on the cursor having passed the start of a round. The next leader must
-	// not resume before it, with states marked live that have been deleted and collected since.
-	if round := s.options.Partition.Meta().Turns.Seq; s.durable.seq < round && round <= s.acked.seq {
-		return true
-	}
-	return !s.flushAt.IsZero() && !now.Before(s.flushAt) || s.acked.seq-s.durable.seq >= flushChanges
-}
-
-// flush stores how far the other region has everything.
-func (s *Sender) flush(ctx context.Context) error {
-	if s.acked == s.durable {
-		return nil
-	}
-	p := s.acked
-	advance := command.ConsumerChange{Name: s.name, Op: command.Advance, Seq: p.seq, State: p.encode()}
-	if err := s.propose(ctx, advance); err != nil {
-		return fmt.Errorf("sender: store cursor: %w", err)
-	}
-	s.durable, s.flushAt = p, time.Time{}
-	return nil
-}
-
-func (s *Sender) propose(ctx context.Context, c command.ConsumerChange) error {
-	result, err := s.options.Partition.Propose(ctx, &command.Command{Kind: command.Consumer, Consumer: c})
-	if err != nil {
-		return err
-	}
-	if result.Err != nil {
-		return result.Err
-	}
-	return nil
+	s.scheduleFlush()
 }

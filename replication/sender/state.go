@@ -40,7 +40,7 @@ func (p Phase) String() string {
 	return fmt.Sprintf("phase %d", uint8(p))
 }
 
-// position is how far a sender has come: the state of its consumer. It is
+// position is how far a sender has come: a part of its record. It is
 // stored as
 //
 //	format    u8       1
@@ -106,11 +106,11 @@ func decodePosition(seq uint64, b []byte) (position, error) {
 // Joined is the version with which the region was a member that a stored
 // consumer was last used for; zero when that cannot be read.
 func Joined(c machine.ConsumerState) version.Version {
-	p, err := decodePosition(c.Seq, c.State)
+	r, err := decodeRecord(c.Seq, c.State)
 	if err != nil {
 		return version.Version{}
 	}
-	return p.joined
+	return r.position.joined
 }
 
 // nextKey is the smallest key after p.after, nil at the start.
@@ -184,7 +184,10 @@ func (m membership) resume(p position) (_ position, known bool) {
 	}
 	latest := m.departure()
 	if p.phase == Feed && latest.Newer(p.covered) || p.phase == Sweep && latest.Newer(p.covering) {
-		p.phase, p.covering, p.after, p.held = Sweep, latest, "", ""
+		p.phase, p.covering, p.after = Sweep, latest, ""
+		if self := m.members[m.self]; self.Again && self.Version.Newer(p.covered) {
+			p.held = "" // this region may have missed the deletion of its samples
+		}
 	}
 	return p, true
 }

@@ -1,6 +1,7 @@
 package sender
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/roundtabledb/roundtable/storage/version"
@@ -67,11 +68,18 @@ type status struct {
 	pending     pendingMark
 	staleSince  time.Time
 	scanRefusal string
+	// safe is the position that the sender will not go back behind.
+	safe              position
+	checkpointFailure string
 }
 
 func (s *Sender) publish() {
 	s.notePending(time.Now())
-	if s.acked.phase == Feed && s.acked.seq >= s.goal && !s.caughtUp {
+	safe := s.acked
+	if s.guarded() {
+		safe, _ = s.membership.resume(s.durable)
+	}
+	if s.acked.phase == Feed && safe.phase == Feed && s.acked.seq >= s.goal && !s.caughtUp {
 		// A busy partition on a long link always has many changes in flight, so time counts too.
 		prompt := time.Since(s.goalSince) <= backlogAge
 		s.goal, s.goalSince = s.options.Partition.Head(), time.Now()
@@ -88,7 +96,8 @@ func (s *Sender) publish() {
 		}
 	}
 	s.mu.status.recentAcked, s.mu.status.pending, s.mu.status.staleSince = s.recentAcked(), s.pending, s.staleSince
-	s.mu.status.asking, s.mu.status.reached = !s.checkAt.IsZero(), s.reached
+	s.mu.status.asking, s.mu.status.reached = !s.checkAt.IsZero() || s.checkpoints.pending(), s.reached
+	s.mu.status.safe, s.mu.status.checkpointFailure = safe, s.checkpoints.failure
 	s.mu.status.remoteWrote = s.remoteWrote
 	s.mu.status.inherited = s.inherited
 	s.mu.status.scanRefusal = s.scanRefusal
@@ -123,6 +132,7 @@ func (s *Sender) Status() Status {
 	if out.Trouble == "" && out.Phase != Feed {
 		out.Trouble = st.scanRefusal
 	}
+	out.Trouble = cmp.Or(out.Trouble, st.checkpointFailure)
 	if err := s.linkErr(); err != nil {
 		out.Trouble = err.Error()
 	}
@@ -132,7 +142,7 @@ func (s *Sender) Status() Status {
 	meta := s.options.Partition.Meta()
 	out.Tombstones, out.RemoteIdle = meta.Tombstones, time.Since(st.remoteWrote)
 	out.Acked, out.Turn, out.Asking = st.acked.seq, s.membership.turn(meta.Turns), st.asking
-	if st.acked.phase == Feed && st.acked.seq >= meta.Turns.Seq && !st.asking {
+	if st.safe.phase == Feed && st.safe.seq >= meta.Turns.Seq && !st.asking {
 		out.Passed = meta.Turns.Last
 	}
 	if head := s.options.Partition.Head(); head > st.acked.seq {

@@ -79,7 +79,7 @@ func (s *Sender) Watermark(now time.Time) link.Watermark {
 	case st.acked.phase != Feed:
 		return link.Watermark{Reason: cmp.Or(st.trouble, "a full scan is being sent")}
 	case st.asking || reconnected:
-		return link.Watermark{Reason: cmp.Or(st.trouble, "the replica has not confirmed its data since it connected")}
+		return link.Watermark{Reason: cmp.Or(st.trouble, st.checkpointFailure, "the replica has not confirmed its data since it connected")}
 	}
 	s.mu.barriers = s.mu.barriers.advance(st.acked.seq)
 	w := link.Watermark{Reason: st.trouble}
