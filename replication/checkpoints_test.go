@@ -6,6 +6,13 @@ import (
 	"time"
 )
 
+// withoutCheckpoints leaves only the sample check, as below cluster version 11.
+func withoutCheckpoints(w *world) {
+	for _, r := range w.regions {
+		r.legacy = true
+	}
+}
+
 // writeUnsampled writes or deletes items whose keys are too long for the sample check.
 func (w *world) writeUnsampled(region, name, value string) {
 	for i := range int64(8) {

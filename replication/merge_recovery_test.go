@@ -79,7 +79,7 @@ func TestRollbackOfAHiddenWriteIsDetected(t *testing.T) {
 				w.expectItem(merged, want)
 				w.rollBack(copied, func() {})
 				w.expectItem(merged, want)
-			}, noRepair)
+			}, noRepair, withoutCheckpoints)
 		})
 	}
 }
@@ -143,7 +143,7 @@ func TestMergedItemsRaiseNoRollbackAlarm(t *testing.T) {
 				if after, _ := w.regions["amber"].table(); after.Global.Set() != before.Global.Set() {
 					t.Errorf("a healthy region was declared rolled back:\n%s", w.describe())
 				}
-			}, fastGC)
+			}, fastGC, withoutCheckpoints)
 		})
 	}
 }

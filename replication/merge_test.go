@@ -305,5 +305,5 @@ func TestSenderWaitsForAnOlderRegion(t *testing.T) {
 		}
 		w.setLevel("birch", command.EleventhLevel)
 		w.expectItem(merged, counted(merged, 1, "amber"))
-	}, noRepair)
+	}, noRepair, withoutCheckpoints)
 }

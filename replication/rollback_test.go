@@ -70,7 +70,7 @@ func TestWriteAfterTombstoneGCIsNoRollback(t *testing.T) {
 				w.isolate("amber", true)
 				w.write("amber", k, tt.again)
 				w.expectNoRefill("amber")
-			}, fastGC)
+			}, fastGC, withoutCheckpoints)
 		})
 	}
 }
@@ -97,5 +97,5 @@ func TestRollbackIsDetectedByAnOverwrittenItem(t *testing.T) {
 		if w.member("amber", "birch").Version == joined {
 			t.Error("the rollback was not detected")
 		}
-	})
+	}, withoutCheckpoints)
 }

@@ -247,7 +247,7 @@ func TestRollbackIsDetectedAfterASplit(t *testing.T) {
 		w.await("the rollback to be noticed", func() bool { return w.member("amber", "birch").Version != joined })
 		w.await("the backfill", w.settled)
 		w.converged()
-	})
+	}, withoutCheckpoints)
 }
 
 func TestBackfillContinuesInBothChildren(t *testing.T) {

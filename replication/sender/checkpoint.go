@@ -98,8 +98,8 @@ func (s *Sender) nextCheckpoint(now time.Time) time.Time {
 	switch c := &s.checkpoints; {
 	case c.link == nil || c.request != nil || s.linkErr() != nil:
 		return time.Time{}
-	case !s.guarded() && s.samplesPending():
-		return time.Time{} // only the samples cover what precedes the first checkpoint
+	case s.samplesPending():
+		return time.Time{} // the reply would discard them
 	case c.failure != "":
 		return c.dueAt
 	case c.unconfirmed:
