@@ -2,7 +2,6 @@ package sender
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
@@ -174,7 +173,7 @@ func (s *Sender) applyCheckpoint(ctx context.Context, r *checkpointRequest) erro
 		s.flushAt = time.Time{}
 		return s.store(ctx, r.acked)
 	case checkpoint.Interrupted:
-		if err := s.load(ctx); err != nil { // back to the stored cursor
+		if err := s.load(ctx, true); err != nil {
 			return err
 		}
 		s.guard.checkpoint, s.guard.echoUntil = r.next, s.options.Partition.Head()
@@ -188,26 +187,6 @@ func (s *Sender) applyCheckpoint(ctx context.Context, r *checkpointRequest) erro
 		s.guard.checkpoint = r.next
 		return s.restart(ctx)
 	}
-}
-
-// flushBeforeStop stores the cursor, if necessary with a last checkpoint.
-func (s *Sender) flushBeforeStop(ctx context.Context) error {
-	if s.guarded() && s.acked != s.durable {
-		if s.checkpoints.link == nil {
-			return s.linkErr()
-		}
-		asking, cancel := context.WithTimeout(ctx, flushTimeout/2)
-		defer cancel()
-		next, result, err := s.checkpoints.link.Checkpoint(asking, s.emptyShipment(), s.guard.checkpoint)
-		if err != nil {
-			return err
-		}
-		if result != checkpoint.Intact {
-			return fmt.Errorf("sender: region %s may have lost recent changes", s.options.Remote)
-		}
-		s.guard.checkpoint = next
-	}
-	return s.flush(ctx)
 }
 
 // echoes reports whether a write of the remote region is sent back to it, by a cursor at p. A version

@@ -175,6 +175,8 @@ type Sender struct {
 	staleSince time.Time
 	// flushAt is when acked must be stored; zero while it is.
 	flushAt time.Time
+	// aheadAt is when to store it as record.ahead, if no checkpoint has arrived.
+	aheadAt time.Time
 	// measured is when the backlog was measured last.
 	measured time.Time
 	// reached is closed by the next connection. checkAt is when to ask over this
@@ -290,7 +292,7 @@ func (s *Sender) run(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushTimeout)
 	defer cancel()
 	s.takeVerdicts()
-	if err := s.flushBeforeStop(ctx); err != nil {
+	if err := s.flush(ctx); err != nil {
 		s.options.Logger.Debug("sender: failed to store the cursor while stopping", "error", err)
 	}
 }
@@ -298,7 +300,7 @@ func (s *Sender) run(ctx context.Context) {
 // follow ships from where the consumer stands, until an error or ctx ends it.
 func (s *Sender) follow(ctx context.Context) error {
 	s.scheduleRollbackCheck(time.Now())
-	if err := s.load(ctx); err != nil {
+	if err := s.load(ctx, false); err != nil {
 		return err
 	}
 	defer s.releaseAll()
@@ -336,7 +338,7 @@ func (s *Sender) follow(ctx context.Context) error {
 			continue
 		}
 		s.requestCheckpoint(ctx, time.Now())
-		if !s.guarded() && s.flushDue(time.Now()) {
+		if at := s.nextFlush(now); !at.IsZero() && !at.After(now) {
 			if err := s.flush(ctx); err != nil {
 				return err
 			}
@@ -370,10 +372,7 @@ func (s *Sender) await(ctx context.Context, changed, room <-chan struct{}, fille
 // nextTime is when there is something to do if nothing happens before, or zero. Flights that were due
 // at the last fill wait for the link.
 func (s *Sender) nextTime(filled time.Time) time.Time {
-	at := s.nextCheckpoint(filled)
-	if !s.guarded() {
-		at = earlier(at, s.flushAt)
-	}
+	at := earlier(s.nextFlush(filled), s.nextCheckpoint(filled))
 	for _, c := range s.cursors() {
 		if c != nil {
 			at = earlier(at, c.window.nextRetry(filled))
@@ -388,8 +387,9 @@ func (s *Sender) nextTime(filled time.Time) time.Time {
 	return at
 }
 
-// load finds out where to go on, and registers the consumer if there is none.
-func (s *Sender) load(ctx context.Context) error {
+// load finds out where to go on, and registers the consumer if there is none. With rewind, it
+// ignores what was acknowledged after the last checkpoint.
+func (s *Sender) load(ctx context.Context, rewind bool) error {
 	consumer, ok, err := s.consumer()
 	if err != nil {
 		return err
@@ -424,6 +424,9 @@ func (s *Sender) load(ctx context.Context) error {
 		s.options.Logger.Warn("sender: backlog was too large for a split; switching to a full scan", "after", p.seq)
 		s.noteStale(time.Now())
 		return s.restart(ctx)
+	}
+	if ahead, ok := s.membership.resume(stored.ahead); ok && !rewind && s.guarded() && ahead.seq >= p.seq {
+		p = ahead
 	}
 	if s.inherited, err = s.readInherited(p.seq); err != nil {
 		return err
@@ -470,6 +473,9 @@ func (s *Sender) setAcked(p position) {
 	}
 	if p.seq >= s.inherited.last {
 		s.inherited = inheritedLog{}
+	}
+	if s.aheadAt.IsZero() && p != s.durable {
+		s.aheadAt = time.Now().Add(2 * s.flushInterval())
 	}
 	s.scheduleFlush()
 }

@@ -2,6 +2,7 @@ package sender
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -21,12 +22,16 @@ import (
 //	checkpoint  uvarint n; n bytes
 //	selfJoined  version
 //	echoUntil   uvarint
+//	ahead       uvarint sequence number; uvarint n; n bytes of position, or none
 //	position    the remaining bytes
 type record struct {
 	// history has the marks that this partition has committed for the remote region's checkpoints.
 	history  checkpoint.History
 	guard    guard
 	position position
+	// ahead is what has been acknowledged since the checkpoint, or zero. A sender resumes there, and goes
+	// back to position unless its next checkpoint is intact.
+	ahead position
 }
 
 const recordFormat = 2
@@ -38,6 +43,11 @@ func (r record) encode() []byte {
 	}
 	b := codec.AppendBytes(r.history.Append([]byte{recordFormat}), r.guard.checkpoint)
 	b = codec.AppendUvarints(r.guard.selfJoined.Append(b), r.guard.echoUntil)
+	var ahead []byte
+	if r.ahead != (position{}) && len(b)+len(p.encode())+len(r.ahead.encode())+2*binary.MaxVarintLen64 <= command.MaxConsumerState {
+		ahead = r.ahead.encode()
+	}
+	b = codec.AppendBytes(codec.AppendUvarints(b, r.ahead.seq), ahead)
 	// Beside thousands of partitions, a long key may not fit. A scan that resumes at a prefix skips nothing.
 	if excess := len(b) + len(p.encode()) - command.MaxConsumerState; excess > 0 {
 		p.after = p.after[:max(0, len(p.after)-excess)]
@@ -50,6 +60,7 @@ func decodeRecord(seq uint64, b []byte) (r record, err error) {
 		in := codec.Reader{Rest: b[1:]}
 		r.history = checkpoint.ReadHistory(&in)
 		r.guard = guard{checkpoint: checkpoint.Checkpoint(in.Bytes()), selfJoined: version.Read(&in), echoUntil: in.Uvarint()}
+		r.ahead, _ = decodePosition(in.Uvarint(), in.Bytes()) // zero if there is none
 		if err := in.Err("sender: cursor"); err != nil {
 			return record{}, err
 		}
@@ -113,14 +124,18 @@ func (s *Sender) store(ctx context.Context, p position) error {
 		return fmt.Errorf("sender: store cursor: %w", err)
 	}
 	defer s.unlockRecord()
-	r.guard, r.position = s.guard, p
+	r.guard, r.position, r.ahead = s.guard, p, position{}
+	if s.guarded() && s.acked != p {
+		r.ahead = s.acked
+		r.ahead.held = "" // see uncoveredSamples
+	}
 	if p.phase == Sweep && p.held != "" && (p.after == "" || !s.checkAt.IsZero()) {
 		r.position.phase = Feed // only a Feed is stored with its samples, and resume starts the sweep again
 	}
 	if err := s.writeLocked(ctx, r); err != nil {
 		return fmt.Errorf("sender: store cursor: %w", err)
 	}
-	s.durable = p
+	s.durable, s.aheadAt = p, time.Time{}
 	s.scheduleFlush()
 	return nil
 }
@@ -144,12 +159,29 @@ func (s *Sender) Mark(ctx context.Context) (checkpoint.History, error) {
 	return r.history, s.writeLocked(ctx, r)
 }
 
+func (s *Sender) flushInterval() time.Duration {
+	return flushEvery * time.Duration(1+len(s.guard.checkpoint)/checkpointBytesPerFlush)
+}
+
+// nextFlush returns when to flush, or zero. A guarded cursor is normally stored by a checkpoint before then.
+func (s *Sender) nextFlush(now time.Time) time.Time {
+	switch {
+	case s.acked == s.durable:
+		return time.Time{}
+	case s.guarded():
+		return s.aheadAt
+	case s.flushDue(now):
+		return now
+	}
+	return s.flushAt
+}
+
 func (s *Sender) scheduleFlush() {
 	switch {
 	case s.acked == s.durable:
 		s.flushAt = time.Time{}
 	case s.flushAt.IsZero():
-		s.flushAt = time.Now().Add(flushEvery * time.Duration(1+len(s.guard.checkpoint)/checkpointBytesPerFlush))
+		s.flushAt = time.Now().Add(s.flushInterval())
 	}
 }
 
@@ -166,6 +198,9 @@ func (s *Sender) flushDue(now time.Time) bool {
 func (s *Sender) flush(ctx context.Context) error {
 	if s.acked == s.durable {
 		return nil
+	}
+	if s.guarded() {
+		return s.store(ctx, s.durable)
 	}
 	return s.store(ctx, s.acked)
 }

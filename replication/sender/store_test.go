@@ -18,7 +18,9 @@ func TestRecordFormat(t *testing.T) {
 		t.Error("earlier releases cannot read a record without checkpoints")
 	}
 	r.history, r.guard = r.history.Add(7, 9), guard{"c", version.Version{Time: 1, Region: "b"}, 4}
-	want := "02" + "0900010000000701" + "0163" + "00000000000000010162" + "04" + hex.EncodeToString(r.position.encode())
+	r.ahead = position{phase: Feed, seq: 6}
+	ahead := "06" + "1d" + hex.EncodeToString(r.ahead.encode())
+	want := "02" + "0900010000000701" + "0163" + "00000000000000010162" + "04" + ahead + hex.EncodeToString(r.position.encode())
 	if got := hex.EncodeToString(r.encode()); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
@@ -41,6 +43,7 @@ func TestLargestRecordFits(t *testing.T) {
 		{phase: Scan, after: strings.Repeat("k", command.MaxKeySize)},
 		{phase: Feed, held: strings.Repeat("k", maxSamples*(maxSampleKey+100))},
 	} {
+		r.ahead = r.position
 		if n := len(r.encode()); n > command.MaxConsumerState {
 			t.Errorf("a %v takes %d bytes", r.position.phase, n)
 		}
