@@ -132,6 +132,8 @@ const (
 	ReplicationWatermarks Method = 65
 	// ReplicationMember asks a node for the ID by which other regions know its process.
 	ReplicationMember Method = 66
+	// ReplicationMarks asks a node for the log positions of the partitions that it leads, for a rollback check.
+	ReplicationMarks Method = 67
 	// RecoveryInventory asks a node which copies it holds of a multi-region cluster.
 	RecoveryInventory Method = 72
 	// EventLog asks a node for its recent events.

@@ -27,7 +27,7 @@ func (r *Node) AskMarks(ctx context.Context, query []byte, timeout time.Duration
 		nodes := r.State().NodeIDs()
 		replies := make(chan []byte, len(nodes))
 		for _, id := range nodes {
-			r.node.Transport().Call(id, transport.Control, transport.Method(67), 0, query, timeout, func(body []byte, _ error) { replies <- body })
+			r.node.Transport().Call(id, transport.Control, transport.ReplicationMarks, 0, query, timeout, func(body []byte, _ error) { replies <- body })
 		}
 		for range nodes {
 			select {

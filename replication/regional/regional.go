@@ -49,7 +49,7 @@ var _ replication.Cluster = (*Node)(nil)
 func New(n *node.Node) *Node {
 	r := &Node{node: n}
 	r.mu.led = make(chan struct{})
-	n.Transport().Handle(transport.Method(67), r.serveMarks)
+	n.Transport().Handle(transport.ReplicationMarks, r.serveMarks)
 	n.Transport().Handle(transport.ReplicationProgress, r.serveProgress)
 	n.Transport().Handle(transport.ReplicationWatermarks, r.serveWatermarks)
 	n.Transport().Handle(transport.ReplicationMember, r.serveMember)
