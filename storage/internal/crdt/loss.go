@@ -70,7 +70,7 @@ func (s *side) noteLoss(own, joined *attribute, other *side) {
 		}
 	}
 	// The update may have relied on the attribute, in a condition or through if_not_exists.
-	if lost.IsZero() && own.present() && !joined.present() && other.base.Newer(own.version) {
+	if lost.IsZero() && other.removes(own, joined) {
 		lost, equal = s.outliving, false
 	}
 	if lost.IsZero() {
@@ -83,6 +83,16 @@ func (s *side) noteLoss(own, joined *attribute, other *side) {
 	if s.nameBytes += len(own.name) + 3; s.nameBytes <= limits.MaxConflictNamesBytes {
 		s.loss.Attributes = append(s.loss.Attributes, string(own.name))
 	}
+}
+
+// removes reports whether the put or deletion of s has removed an attribute of the other side. Later
+// increments may have started a counter again.
+func (s *side) removes(theirs, joined *attribute) bool {
+	if !theirs.present() || joined.value != nil || !s.base.Newer(theirs.version) {
+		return false
+	}
+	return !joined.summed || theirs.value != nil ||
+		slices.ContainsFunc(theirs.sums, func(t sum) bool { return theirs.counts(&t) && s.base.Newer(t.began()) && s.sawWrite(t.began()) })
 }
 
 // loses reports whether a joined register lacks increments of a sum that the other side had not seen.

@@ -35,6 +35,8 @@ type request struct {
 	condition *expr.Condition
 	// reads is the attribute that the condition looks at.
 	reads string
+	// keeps is the attribute that an if_not_exists has found.
+	keeps string
 	// follows has a bit for each request that its region had received.
 	follows uint
 }
@@ -48,6 +50,11 @@ func parseRequest(text string, value int64, read item.Item) (r request) {
 	if conditional {
 		r.condition = must(expr.ParseCondition(condition, bindings))
 		r.reads = strings.TrimSuffix(condition[strings.IndexAny(condition, "(:")+1:], ")")
+	}
+	if _, rest, found := strings.Cut(text, "if_not_exists("); found {
+		if name, _, _ := strings.Cut(rest, ","); !read.Get(name).IsZero() {
+			r.keeps = name
+		}
 	}
 	if r.verb, _, _ = strings.Cut(text, " "); r.verb != text {
 		r.update = must(expr.ParseUpdate(strings.TrimPrefix(text, "put "), bindings))
@@ -143,14 +150,46 @@ func (x *trial) converge() {
 	}
 }
 
-// logged reports whether a conflict record names an attribute, or is of a whole item. Every record
-// has the key.
-func (x *trial) logged(name string) bool {
-	return slices.ContainsFunc(x.losses, func(l Loss) bool { return name == "k" || l.Attributes == nil || slices.Contains(l.Attributes, name) })
+// logged reports whether a conflict record covers an attribute, and its value there is accepted. A
+// missing attribute has the value 0.
+func (x *trial) logged(name string, accept func(value int64) bool) bool {
+	return slices.ContainsFunc(x.losses, func(l Loss) bool {
+		value, _ := intOf(visible(State{Item: l.Item}), name)
+		return (l.Attributes == nil || slices.Contains(l.Attributes, name)) && accept(value)
+	})
+}
+
+// loggedRead reports whether the log has an attribute that a request has read. Every item has the key.
+func (x *trial) loggedRead(name string) bool {
+	if name == "k" {
+		return slices.ContainsFunc(x.losses, func(l Loss) bool { return l.Item != nil })
+	}
+	return x.logged(name, func(value int64) bool { return value != 0 })
+}
+
+// recoverable reports whether the log has the value that an order gives an attribute. Of a sum, it must
+// have every term that the merged value lacks.
+func (x *trial) recoverable(name string, want, merged int64) bool {
+	for i, r := range x.accepted {
+		// The request has not written its default, so the log has the value that it kept, or a later one.
+		if r.keeps == name && want > 0 && want&(1<<i) != 0 && x.loggedRead(name) {
+			if want &^= 1 << i; want == 0 {
+				return true
+			}
+		}
+	}
+	missing := want &^ merged
+	if name != "n" && name != "plain" || want == 0 {
+		return x.logged(name, func(value int64) bool { return value == want })
+	}
+	return x.logged(name, func(value int64) bool {
+		missing &^= value
+		return missing == 0
+	})
 }
 
 // explains reports whether the requests that are not done turn it into the merged item, except for
-// logged attributes, in some order that respects what each had seen. A request whose condition fails
+// logged values, in some order that respects what each had seen. A request whose condition fails
 // there has no effect, or may have one if the log has what the condition reads. An expiry may have none
 // either, because it yields to a concurrent write of the TTL attribute.
 func (x *trial) explains(it item.Item, done uint) bool {
@@ -165,7 +204,7 @@ func (x *trial) explains(it item.Item, done uint) bool {
 		if x.explains(next, done|1<<i) || r.verb == "expire" && next.Len() < it.Len() && x.explains(it, done|1<<i) {
 			return true
 		}
-		if !accepted && x.logged(r.reads) {
+		if !accepted && x.loggedRead(r.reads) {
 			r.condition = nil
 			if next, _ = r.run(it); x.explains(next, done|1<<i) {
 				return true
@@ -179,7 +218,7 @@ func (x *trial) matches(a, b item.Item) bool {
 	return !slices.ContainsFunc([]string{"who", "ends", "n", "plain", "x", "y"}, func(name string) bool {
 		inA, _ := intOf(a, name)
 		inB, _ := intOf(b, name)
-		return inA != inB && !x.logged(name)
+		return inA != inB && !x.recoverable(name, inA, inB)
 	})
 }
 
@@ -220,6 +259,21 @@ func TestMergedItemIsSomeOrderOrTheLossIsLogged(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestCounterThatStartsAgainIsLogged(t *testing.T) {
+	for _, first := range []string{"SET n = :v", "ADD n :v"} {
+		x := &trial{rules: Rules{Revised: true, Writer: 1}}
+		x.request(0, first, 10)
+		x.converge()
+		x.request(1, "put SET who = :v", 20)
+		for _, text := range []string{"SET x = :v", "SET n = if_not_exists(n, :v)", "ADD n :v"} {
+			x.request(0, text, 30)
+		}
+		if x.converge(); !x.explains(item.Item{}, 0) {
+			t.Errorf("neither an order nor the log explains the item:\n%s", strings.Join(x.steps, "\n"))
+		}
+	}
 }
 
 func TestVersion10LosesWritesSilently(t *testing.T) {
