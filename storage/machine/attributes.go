@@ -67,6 +67,21 @@ func (a *applier) mergeRules() crdt.Rules {
 	return crdt.Rules{Revised: a.meta.Settings.RevisedMerge && a.level >= command.EleventhLevel, Writer: a.writer}
 }
 
+// updateRules is mergeRules with the progress of replication, which decides when sums are folded.
+func (a *applier) updateRules() crdt.Rules {
+	r := a.mergeRules()
+	if !r.Revised {
+		return r
+	}
+	r.Seq, r.Delivered = a.meta.NextSeq, a.meta.NextSeq-1
+	for name, c := range a.consumers {
+		if isRegion(name) {
+			r.Delivered = min(r.Delivered, c.Seq)
+		}
+	}
+	return r
+}
+
 // describeUpdate lists what an update changes in an item. It returns nil if the update is to replace
 // the whole item.
 func (a *applier) describeUpdate(c *command.Command, before, after item.Item) []crdt.Change {
@@ -87,7 +102,7 @@ func (a *applier) writeMetadata(old *Stored, v version.Version, e *effect) ([]by
 	case e.action == expire:
 		return state.Expire(v, a.mergeRules(), a.meta.Settings.Expiry)
 	case e.changes != nil:
-		return state.Update(v, a.mergeRules(), e.changes, e.item)
+		return state.Update(v, a.updateRules(), e.changes, e.item)
 	case len(a.meta.Settings.Counters) > 0:
 		return state.Replace(v, a.mergeRules(), e.item)
 	}

@@ -117,6 +117,30 @@ func TestUpdateThatLostToADeletionIsCollected(t *testing.T) {
 	m.expect("n", 1)
 }
 
+func TestSumsAreFoldedOnceAllRegionsHaveThem(t *testing.T) {
+	const week = 7 * 24 * 60 * 60 * 1000
+	eu := newMerging(t, memory(t), 1).revise().in("eu")
+	consumer := func(c command.ConsumerChange) { eu.must(command.Command{Kind: command.Consumer, Consumer: c}) }
+	folds := func() bool {
+		before := len(eu.get("k").Metadata)
+		eu.writer, eu.wall = eu.writer+1, eu.wall+week
+		eu.must(update("k", "ADD n :one"))
+		return len(eu.get("k").Metadata) <= before
+	}
+	consumer(command.ConsumerChange{Op: command.Register, Name: RegionPrefix + "sa"})
+	for name := range eu.p.Consumers() {
+		for range 8 {
+			if folds() {
+				t.Fatalf("sums were folded before %s had them", name)
+			}
+		}
+		consumer(command.ConsumerChange{Op: command.Advance, Name: name, Seq: eu.p.Meta().NextSeq - 1})
+	}
+	if !folds() {
+		t.Error("delivered sums were not folded")
+	}
+}
+
 // A peer of the previous release cannot read it, and must reach the same result.
 func TestRevisedMetadataNeedsVersion11(t *testing.T) {
 	e := memory(t)

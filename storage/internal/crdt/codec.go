@@ -18,7 +18,7 @@ import (
 //	           the hidden item if flagged
 //	attribute  name, flags u8, version, then if flagged: value, expiry, uvarint count and sums
 //	sum        flags u8, last, first u64, total, then if flagged: initial, resetAt u64 and resetTotal,
-//	           writer u64; the basis follows foldedWriter
+//	           uvarint seq, writer u64; the basis follows foldedWriter
 //	version    time u64, uvarint number of the region; the name follows the first use of a number
 //
 // Names follow their length, and numbers are values of package item. Equal metadata has equal bytes,
@@ -45,6 +45,7 @@ const (
 	flagInitial = 1 << iota
 	flagReset
 	flagWriter // only with flagRevised
+	flagSeq    // only with flagRevised
 	sumFlags   = 1<<iota - 1
 )
 
@@ -93,7 +94,7 @@ func (m *metadata) encode() []byte {
 // revised reports whether the encoding of m needs flagRevised.
 func (m *metadata) revised() bool {
 	return m.created != m.newest || slices.ContainsFunc(m.attributes, func(a attribute) bool {
-		return a.modified || slices.ContainsFunc(a.sums, func(s sum) bool { return s.writer != 0 })
+		return a.modified || slices.ContainsFunc(a.sums, func(s sum) bool { return s.writer != 0 || s.seq != 0 })
 	})
 }
 
@@ -117,7 +118,8 @@ func (e *encoder) attribute(a *attribute) {
 		e.buf = binary.AppendUvarint(e.buf, uint64(len(a.sums)))
 	}
 	for _, s := range a.sums {
-		e.buf = append(e.buf, flagIf(!s.initial.IsZero(), flagInitial)|flagIf(s.resetAt != 0, flagReset)|flagIf(s.writer != 0, flagWriter))
+		e.buf = append(e.buf, flagIf(!s.initial.IsZero(), flagInitial)|flagIf(s.resetAt != 0, flagReset)|
+			flagIf(s.writer != 0, flagWriter)|flagIf(s.seq != 0, flagSeq))
 		e.version(s.last)
 		e.buf = item.AppendValue(binary.BigEndian.AppendUint64(e.buf, uint64(s.first)), item.Num(s.total))
 		if !s.initial.IsZero() {
@@ -125,6 +127,9 @@ func (e *encoder) attribute(a *attribute) {
 		}
 		if s.resetAt != 0 {
 			e.buf = item.AppendValue(binary.BigEndian.AppendUint64(e.buf, uint64(s.resetAt)), item.Num(s.resetTotal))
+		}
+		if s.seq != 0 {
+			e.buf = binary.AppendUvarint(e.buf, s.seq)
 		}
 		if s.writer != 0 {
 			e.buf = binary.BigEndian.AppendUint64(e.buf, s.writer)
@@ -208,7 +213,7 @@ func (d *decoder) attribute() attribute {
 	}
 	count := d.Uvarint()
 	for a.sums = d.memory.makeSums(int(min(count, 8))); count > 0 && !d.Failed(); count-- {
-		flags := d.flags(sumFlags, flagWriter)
+		flags := d.flags(sumFlags, flagWriter|flagSeq)
 		s := sum{last: d.version(), first: version.Timestamp(d.Uint64())}
 		_, s.total = d.number()
 		if flags&flagInitial != 0 {
@@ -217,6 +222,9 @@ func (d *decoder) attribute() attribute {
 		if flags&flagReset != 0 {
 			s.resetAt = version.Timestamp(d.Uint64())
 			_, s.resetTotal = d.number()
+		}
+		if flags&flagSeq != 0 {
+			s.seq = d.Uvarint()
 		}
 		if flags&flagWriter != 0 {
 			s.writer = d.Uint64()

@@ -16,6 +16,8 @@ import (
 type sum struct {
 	// writer tells the sums of a region apart. It is 0 without Rules.Revised.
 	writer uint64
+	// seq is the Rules.Seq of the first increment. It has a meaning only in the sum's own region.
+	seq uint64
 	// first is the time of the first increment, and last the version of the latest.
 	first version.Timestamp
 	last  version.Version
@@ -46,7 +48,7 @@ func (s *sum) began() version.Version { return version.Version{Time: s.first, Re
 // compare orders two sums of one writer. The totals decide only after a disk rollback.
 func (s *sum) compare(t *sum) int {
 	return cmp.Or(cmp.Compare(s.first, t.first), cmp.Compare(s.last.Time, t.last.Time), s.total.Cmp(t.total), s.initial.Cmp(t.initial),
-		s.basis.Compare(t.basis))
+		s.basis.Compare(t.basis), cmp.Compare(s.seq, t.seq))
 }
 
 func searchSum(sums []sum, id sumID) (int, bool) {
@@ -155,20 +157,20 @@ func addRounded(terms []item.Number) item.Number {
 
 // increment adds c.Delta to the sum of a writer in v's region. It reports false if the sums cannot
 // express the step from before to after, because a number would have too many digits.
-func (a *attribute) increment(v version.Version, writer uint64, c *Change, before, after item.Value) bool {
+func (a *attribute) increment(v version.Version, r Rules, c *Change, before, after item.Value) bool {
 	if !a.summed {
 		if a.value = nil; before.Kind() == item.N {
 			a.value = item.AppendValue(nil, before)
 		}
 	}
-	sums := slices.Clone(a.sums)
+	sums, writer := slices.Clone(a.sums), r.writerOf(c)
 	i, found := searchSum(sums, sumID{v.Region, writer})
 	if !found {
 		sums = slices.Insert(sums, i, sum{})
 	}
 	s := &sums[i]
 	if !found || !a.counts(s) {
-		*s = sum{writer: writer, first: v.Time, initial: c.Initial}
+		*s = sum{writer: writer, seq: r.Seq, first: v.Time, initial: c.Initial}
 	}
 	var err error
 	if s.total, err = s.total.Add(c.Delta); err != nil {

@@ -14,7 +14,9 @@ import (
 // than its own first time.
 //
 // A restored disk has an outdated total for its last writer, and lacks the writers that followed. The
-// region must not fold those before it has received them again, so it keeps its recent sums apart.
+// region must not fold those before it has received them again. So it folds a sum only once all regions
+// have acknowledged a later one, and only when a new sum begins: by then they have noticed the rollback.
+// It also keeps its recent sums apart, because a cursor skips changes when a backfill starts.
 const (
 	// foldedWriter marks the folded sum, which is the last of its region.
 	foldedWriter = math.MaxUint64
@@ -24,6 +26,8 @@ const (
 	foldAfter version.Timestamp = 7 * 24 * 60 * 60 * 1000 << version.LogicalBits
 	// foldEarlyBytes is the length of metadata beyond which foldAfter does not apply.
 	foldEarlyBytes = limits.MaxWrittenMetadataBytes / 4
+	// foldAlwaysBytes is the length beyond which only keptSums applies. Reaching the limit would void all sums.
+	foldAlwaysBytes = 3 * foldEarlyBytes
 )
 
 func (s *sum) folded() bool { return s.writer == foldedWriter }
@@ -65,10 +69,12 @@ func dropFolded(sums []sum) []sum {
 }
 
 // foldable returns the sums that v's region may fold at v, oldest first, including its folded one.
-func (a *attribute) foldable(v version.Version, early bool) []sum {
+// size is the length of the item's metadata.
+func (a *attribute) foldable(v version.Version, delivered uint64, size int) []sum {
 	lo, _ := searchSum(a.sums, sumID{region: v.Region})
 	hi, found := searchSum(a.sums, sumID{v.Region, foldedWriter})
-	if hi-lo <= keptSums {
+	early, always := size > foldEarlyBytes, size > foldAlwaysBytes
+	if hi-lo <= keptSums || !always && !slices.ContainsFunc(a.sums[lo:hi], func(s sum) bool { return s.first == v.Time }) {
 		return nil
 	}
 	if found {
@@ -76,7 +82,11 @@ func (a *attribute) foldable(v version.Version, early bool) []sum {
 	}
 	own := slices.Clone(a.sums[lo:hi])
 	slices.SortStableFunc(own, func(s, t sum) int { return cmp.Compare(s.first, t.first) })
-	n := len(own) - keptSums
+	n := len(own) - 1
+	for n > 0 && !always && own[n].seq > delivered {
+		n--
+	}
+	n = min(n, len(own)-keptSums)
 	// Two histories of a region can have sums that began at the same time, which only fold together.
 	for n > 0 && (own[n].first == own[n-1].first || !early && own[n].first+foldAfter > v.Time) {
 		n--
@@ -88,8 +98,8 @@ func (a *attribute) foldable(v version.Version, early bool) []sum {
 }
 
 // fold combines the old sums of v's region, unless that would change the counter's value.
-func (a *attribute) fold(v version.Version, early bool) {
-	old := a.foldable(v, early)
+func (a *attribute) fold(v version.Version, delivered uint64, size int) {
+	old := a.foldable(v, delivered, size)
 	if len(old) == 0 {
 		return
 	}

@@ -12,7 +12,7 @@ import (
 // terms adds 1 in each of n terms of eu, which are the given time apart. Their writers count up from first.
 func terms(s State, first uint64, n int, apart version.Timestamp) State {
 	for i := range uint64(n) {
-		s = apply(s, write{op: addN, value: 1, rules: Rules{true, first + i}, version: stamp(s, addN, "eu", s.Version.Time+apart)})
+		s = apply(s, write{op: addN, value: 1, rules: Rules{Revised: true, Writer: first + i}, version: stamp(s, addN, "eu", s.Version.Time+apart)})
 	}
 	return s
 }
@@ -43,6 +43,31 @@ func TestRestoredRegionErasesNoIncrements(t *testing.T) {
 		}
 		if later := join(join(terms(joined, 200, 10, foldAfter), lost), restored); counter(later) != want+10 {
 			t.Errorf("%s: got %s after folding, want %d", name, show(later), want+10)
+		}
+	}
+}
+
+func TestUndeliveredSumsAreNotFolded(t *testing.T) {
+	add := func(s State, writer, delivered uint64) State {
+		rules := Rules{Revised: true, Writer: writer, Seq: writer, Delivered: delivered}
+		return replayBy(t, rules, s, "eu", s.Version.Time+foldAfter, 1, addN)
+	}
+	disk := terms(State{}, 1, 10, foldAfter)
+	lost, restored := terms(disk, 10, 3, 10), disk
+	for i := range uint64(300) {
+		restored = add(restored, 100+i, 99)
+	}
+	// Its changes may be acknowledged a moment before it learns of the rollback.
+	joined := join(add(restored, 399, 399), lost)
+	if counter(joined) != 314 || len(joined.Metadata) <= foldEarlyBytes {
+		t.Errorf("got %s with %d bytes of metadata", show(joined), len(joined.Metadata))
+	}
+	if s := join(add(joined, 400, 399), lost); counter(s) != 315 || len(s.Metadata) > 300 {
+		t.Errorf("got %s with %d bytes of metadata after delivery", show(s), len(s.Metadata))
+	}
+	for i := range uint64(600) {
+		if restored = add(restored, 400+i, 99); restored.Metadata == nil || len(restored.Metadata) > foldAlwaysBytes+100 {
+			t.Fatalf("%d bytes of metadata without delivery", len(restored.Metadata))
 		}
 	}
 }
@@ -94,7 +119,8 @@ func TestFoldedSumsMerge(t *testing.T) {
 			case 10, 11:
 				receive(s, current[1-r])
 			}
-			w := write{o, stamp(s.State, o, regions[r], version.Timestamp(i+1)*foldAfter), 1 << i, s.saw, Rules{true, uint64(i + 1)}, s.Item == nil}
+			rules := Rules{Revised: true, Writer: uint64(i + 1), Seq: uint64(i + 1), Delivered: uint64(i - i%7)}
+			w := write{o, stamp(s.State, o, regions[r], version.Timestamp(i+1)*foldAfter), 1 << i, s.saw, rules, s.Item == nil}
 			*s, history = sample{apply(s.State, w), s.saw | w.value}, append(history, w)
 			samples = append(samples, *s)
 		}
@@ -114,8 +140,11 @@ func TestRevisedStoredFormat(t *testing.T) {
 		"0202016e12000000000000000000050400006c258c0000000100006c258c00000002010100000000000000030400009032100000000100009032" +
 		"100000000201010000000000000004040000b43e94000000010000b43e940000000201010000000000000005040000d84b18000000010000d84b" +
 		"180000000201010000000000000006040000481908000000010000481908000000020102ffffffffffffffff0000240c8400000001"
+	const numbered = "0400000000000000000000000000000000000000000000000000000a0102657502016b01000000000000000a01016e1200000000000000" +
+		"0000010c000000000000000a01000000000000000a020101ac020000000000000002"
 	for want, s := range map[string]State{
-		folded: live,
+		folded:   live,
+		numbered: replayBy(t, Rules{Revised: true, Writer: 2, Seq: 300}, State{}, "eu", 10, 1, addN),
 		"0c000000000000000a000265750000000000000000010000": deleted,
 	} {
 		if got := hex.EncodeToString(s.Metadata); got != want {

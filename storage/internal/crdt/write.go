@@ -17,6 +17,9 @@ type Rules struct {
 	Revised bool
 	// Writer must differ between any two histories of a region that can result from a disk rollback.
 	Writer uint64
+	// Seq is the write's number in the partition's change log, and Delivered the last change that all
+	// other regions have acknowledged. Both require Revised.
+	Seq, Delivered uint64
 }
 
 // writerOf returns the writer of the sum that an increment extends. A mere default value has a sum of
@@ -55,11 +58,11 @@ func (s *State) Update(v version.Version, r Rules, changes []Change, next item.E
 	for i := range changes {
 		c := &changes[i]
 		a := m.list([]byte(c.Name))
-		if c.Kind != Increment || !a.increment(v, r.writerOf(c), c, valueOf(s.Item, c.Name), valueOf(next, c.Name)) {
+		if c.Kind != Increment || !a.increment(v, r, c, valueOf(s.Item, c.Name), valueOf(next, c.Name)) {
 			a.assign(v)
 			a.key, a.modified = c.Kind == Key, c.Kind == Modify
 		} else {
-			a.fold(v, len(s.Metadata) > foldEarlyBytes)
+			a.fold(v, r.Delivered, len(s.Metadata))
 		}
 	}
 	for {
