@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
 )
 
 // withoutCheckpoints leaves only the sample check, as below cluster version 11.
@@ -119,6 +121,73 @@ func TestRollbackOfTwoRegions(t *testing.T) {
 		w.restoreBackup("amber", newer)
 		w.pass(time.Second)
 		w.expectRefill()
+	})
+}
+
+func TestTwoRestoredRegionsEachLackSomething(t *testing.T) {
+	inPair(t, func(t *testing.T, w *world, amber, birch *region) {
+		w.isolate("birch", true)
+		w.writeUnsampled("amber", "a", "v")
+		w.writeUnsampled("birch", "b", "v")
+		first, second := amber.backup(), birch.backup()
+		w.isolate("birch", false)
+		w.stored()
+		// One partition keeps a cursor and a checkpoint that the other region has lost.
+		group := birch.groups()[0]
+		second[group] = birch.backup()[group]
+		w.restoreIsolated(second)
+		w.restoreBackup("amber", first)
+		w.isolate("birch", false)
+		w.pass(30 * time.Second)
+		w.await("both are complete", w.settled)
+		w.converged()
+	})
+}
+
+// A backfill does not wait for a source that is rolled back too, so the healthy region stands in for it.
+func TestRollbackOfTwoRegionsOfThree(t *testing.T) {
+	inWorld(t, three, func(t *testing.T, w *world) {
+		w.found(three...)
+		birch, cedar := w.regions["birch"].backup(), w.regions["cedar"].backup()
+		for _, name := range three {
+			w.writeUnsampled(name, name, "v")
+		}
+		w.stored()
+		w.pass(time.Minute) // any scan sends the most recent writes
+		w.isolate("cedar", true)
+		w.restoreIsolated(birch)
+		w.restoreBackup("cedar", cedar)
+		for _, name := range three[1:] {
+			w.wan.cut(name, "amber", false)
+			w.await(name+" is detected", func() bool { return w.member(name, name).Again })
+			w.pass(10 * time.Second)
+		}
+		w.await("birch serves", func() bool { return w.member("birch", "birch").Status == catalog.ReplicaActive })
+		if got, want := len(w.regions["birch"].held()), len(w.regions["amber"].held()); got != want {
+			t.Errorf("birch serves %d of %d items", got, want)
+		}
+		w.isolate("birch", false)
+		w.await("all are complete", w.settled)
+		w.converged()
+	})
+}
+
+func TestRollbackToBeforeTheReplica(t *testing.T) {
+	inWorld(t, three, func(t *testing.T, w *world) {
+		w.found("amber", "cedar")
+		b := w.regions["birch"].backup()
+		w.add("amber", "birch")
+		w.wan.cut("birch", "cedar", true)
+		w.wan.reset("birch", "cedar")
+		w.writeUnsampled("birch", "b", "v")
+		w.pass(5 * time.Second)
+		w.restoreIsolated(b)
+		w.isolate("birch", false)
+		w.await("birch has left", func() bool { return !w.member("amber", "birch").Present && w.settled() })
+		w.pass(5 * time.Second)
+		w.converged()
+		w.add("amber", "birch")
+		w.converged()
 	})
 }
 

@@ -23,6 +23,8 @@ const (
 	checkpointBytesPerFlush = 4 << 10
 	minCheckpointBackoff    = 50 * time.Millisecond
 	maxCheckpointBackoff    = 2 * time.Second
+	// maxCheckpointBytes leaves room for the rest of the record. It is enough for 4,000 partitions.
+	maxCheckpointBytes = command.MaxConsumerState * 3 / 4
 )
 
 // checkpointLink is a Link that can take checkpoints of the remote replica.
@@ -52,6 +54,8 @@ type checkpointer struct {
 	dueAt   time.Time
 	failure string
 	backoff duty.Backoff
+	// oversized says that a checkpoint above maxCheckpointBytes has been logged.
+	oversized bool
 }
 
 // checkpointRequest is a request in progress.
@@ -158,8 +162,14 @@ func (s *Sender) takeCheckpoint(ctx context.Context) error {
 }
 
 func (s *Sender) applyCheckpoint(ctx context.Context, r *checkpointRequest) error {
+	if len(r.next) > maxCheckpointBytes {
+		if !s.checkpoints.oversized {
+			s.options.Logger.Warn("sender: the remote replica has too many partitions for a checkpoint; only samples can detect its rollback")
+		}
+		r.next, s.checkpoints.oversized = "", true
+	}
 	if !s.guarded() {
-		if r.result == checkpoint.Unsupported {
+		if r.result == checkpoint.Unsupported || r.next == "" {
 			return nil
 		}
 		s.guard = guard{checkpoint: r.next, selfJoined: s.membership.joined(s.options.Self)}

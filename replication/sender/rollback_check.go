@@ -112,6 +112,9 @@ func (s *Sender) checkRollback(ctx context.Context) error {
 	missing, err := s.options.Link.Recall(asking, states)
 	if err != nil {
 		s.checkAt = time.Now().Add(s.checkBackoff.Next())
+		if s.guarded() { // checkpoints wait for this check, and the stored cursor for them
+			s.checkpoints.failure = err.Error()
+		}
 		return nil
 	}
 	if missing > 0 {

@@ -158,6 +158,8 @@ func (m membership) ships(origin string, deleted bool, p position) bool {
 	switch {
 	case !m.members[origin].Present:
 		return true
+	case p.phase == Scan && m.members[m.remote].Again:
+		return true // the origin may be rolled back too, and the backfill does not wait for it then
 	case p.phase == Scan, p.phase == Sweep && self.Again && self.Version.Newer(p.covered):
 		return origin == m.self || origin == m.remote || deleted
 	default:
