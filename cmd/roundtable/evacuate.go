@@ -73,6 +73,9 @@ func showEvacuated(out io.Writer, region string, tables []process.EvacuatedTable
 		for _, r := range t.Relayed {
 			warnings += fmt.Sprintf("Warning: %s did not confirm its writes to %s. %s has those that had reached %s by %s, and may lack others.\n",
 				r.From, t.Name, r.To, region, r.AsOf.Format(time.RFC3339))
+			if line := uncheckedWarning(region, r.From); !strings.Contains(warnings, line) {
+				warnings += line
+			}
 		}
 		note := "-"
 		switch {
@@ -88,7 +91,7 @@ func showEvacuated(out io.Writer, region string, tables []process.EvacuatedTable
 	}
 	verdict := "no write was lost"
 	if warnings != "" {
-		verdict = "the regions above have all its own writes"
+		verdict = "the regions above have all the writes that it has"
 	}
 	fmt.Fprintf(w, "\nEvacuated %s from %s; %s.\n%s", plural(len(tables)-local, "replicated table"), region, verdict, warnings)
 	if local > 0 {

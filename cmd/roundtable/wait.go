@@ -41,7 +41,8 @@ strong table it returns at once.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var done struct {
-				Replicas []string `json:"replicas"`
+				Replicas  []string                      `json:"replicas"`
+				Unchecked []struct{ Source, By string } `json:"unchecked"`
 			}
 			began := time.Now()
 			err := w.wait(cmd, &done, func(query url.Values, first bool) (string, string) {
@@ -58,6 +59,9 @@ strong table it returns at once.`,
 					note = " only: the table has no other replica"
 				}
 				fmt.Fprintf(cmd.OutOrStdout(), "the writes to %s are in %s%s\n", args[0], strings.Join(done.Replicas, ", "), note)
+				for _, u := range done.Unchecked {
+					fmt.Fprint(cmd.OutOrStdout(), uncheckedWarning(u.Source, u.By))
+				}
 			}
 			return err
 		},
@@ -66,6 +70,10 @@ strong table it returns at once.`,
 	cmd.Flags().StringSlice("to", nil, "wait only for the replicas in these regions")
 	w.flags(cmd, time.Minute)
 	return cmd
+}
+
+func uncheckedWarning(source, by string) string {
+	return fmt.Sprintf("Warning: if %s was restored from old disks, %s may be the only region with some of its writes.\n", source, by)
 }
 
 // scopeFlags narrow what a waiter waits for. A variable that is meant for another command must not set them.

@@ -108,8 +108,7 @@ func (s *Service) serveWait(ctx context.Context, r *http.Request) (any, error) {
 	if p.err != nil {
 		return nil, p.err
 	}
-	replicas, err := s.wait(ctx, r.PathValue("table"), p.list("from"), p.list("to"), before, deadline)
-	return map[string]any{"replicas": replicas}, err
+	return s.wait(ctx, r.PathValue("table"), p.list("from"), p.list("to"), before, deadline)
 }
 
 // scoped serves a request about an evacuation.

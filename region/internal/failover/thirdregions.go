@@ -66,10 +66,12 @@ func (s *Service) awaitThirdWrites(ctx context.Context, all []thirdWrites, deadl
 			through, reason := replies[w.direction].watermark(w.table)
 			// A source that has not passed this region's rollback check may have lost writes that are here.
 			checked, doubt := replies[direction{s.env.Region, w.source}].watermark(w.table)
-			if through.After(before) && !checked.IsZero() {
+			// Likewise, it may have writes that this region has lost.
+			intact, ownDoubt := replies[direction{w.source, s.env.Region}].watermark(w.table)
+			if through.After(before) && !checked.IsZero() && !intact.IsZero() {
 				return true
 			}
-			reason = cmp.Or(reason, doubt, "changes are still being sent")
+			reason = cmp.Or(reason, doubt, ownDoubt, "changes are still being sent")
 			if err := replies[w.direction].err; err != nil || time.Since(before) >= min(relayAfter, deadline.Sub(before)/2) {
 				r := s.pollRelay(w, err == nil || errors.Is(err, link.ErrNoWatermarks))
 				if r.done {
@@ -90,7 +92,7 @@ func (s *Service) queryThirdRegions(ctx context.Context, pending []thirdWrites) 
 	defer cancel()
 	queries := map[direction]link.WatermarkQuery{}
 	for _, w := range pending {
-		for _, d := range []direction{w.direction, {s.env.Region, w.source}} {
+		for _, d := range []direction{w.direction, {s.env.Region, w.source}, {w.source, s.env.Region}} {
 			q := link.WatermarkQuery{Target: d.target, Table: w.table.Global.ID}
 			if other, ok := queries[d]; ok && other != q {
 				q.Table = ""

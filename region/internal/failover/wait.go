@@ -46,9 +46,16 @@ func await(ctx context.Context, deadline time.Time, check func() (pending []stri
 // direction is the replication from one region to another.
 type direction struct{ source, target string }
 
+// waited is the response to a wait.
+type waited struct {
+	// Replicas are the regions that have the writes.
+	Replicas  []string          `json:"replicas"`
+	Unchecked []uncheckedSource `json:"unchecked,omitempty"`
+}
+
 // wait returns once the regions in to have every write to a table that those in from acknowledged
-// before a time. An empty list means all replicas. It returns the regions that have the writes.
-func (s *Service) wait(ctx context.Context, table string, from, to []string, before, deadline time.Time) ([]string, error) {
+// before a time. An empty list means all replicas.
+func (s *Service) wait(ctx context.Context, table string, from, to []string, before, deadline time.Time) (*waited, error) {
 	t, err := s.table(ctx, table)
 	if err != nil {
 		return nil, err
@@ -57,7 +64,8 @@ func (s *Service) wait(ctx context.Context, table string, from, to []string, bef
 	if err != nil {
 		return nil, err
 	}
-	return selected(s.replicas(t), to), s.awaitDelivery(ctx, pending, before, deadline)
+	result := &waited{selected(s.replicas(t), to), s.uncheckedSources(ctx, t, pending)}
+	return result, s.awaitDelivery(ctx, pending, before, deadline)
 }
 
 // directions returns what a wait must check.
@@ -98,6 +106,7 @@ func selected(regions, named []string) []string {
 
 // awaitDelivery waits until the watermarks of tables have passed a time on the monotonic clock.
 func (s *Service) awaitDelivery(ctx context.Context, pending map[direction][]*catalog.Table, before, deadline time.Time) error {
+	var passed []delivered
 	return await(ctx, deadline, func() (waits []string, _ error) {
 		directions := slices.Collect(maps.Keys(pending))
 		replies := duty.Map(directions, func(d direction) reply {
@@ -121,9 +130,19 @@ func (s *Service) awaitDelivery(ctx context.Context, pending map[direction][]*ca
 				if through, reason := replies[i].watermark(t); !through.After(before) {
 					pending[d] = append(pending[d], t)
 					waits = append(waits, fmt.Sprintf("%s, from %s to %s: %s", t.Name, d.source, d.target, cmp.Or(reason, "changes are still being sent")))
+				} else {
+					passed = append(passed, delivered{d, t})
 				}
 			}
 		}
+		passed = slices.DeleteFunc(passed, func(d delivered) bool {
+			if !d.outdated(s.state()) {
+				return false
+			}
+			pending[d.direction] = append(pending[d.direction], d.table)
+			waits = append(waits, fmt.Sprintf("%s, from %s to %s: a replica has rejoined", d.table.Name, d.source, d.target))
+			return true
+		})
 		return waits, nil
 	})
 }
