@@ -55,6 +55,7 @@ func TestNewNodeJoinsNeitherOfTwoRegions(t *testing.T) {
 func TestMovedDiskIgnoresStoredAddresses(t *testing.T) {
 	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
 		clustertest.Update(t, c, func(x *catalog.Txn) {
+			x.DeleteNode("c")
 			x.PutNode(&catalog.Node{ID: "a", Address: "new"})
 			x.PutNode(&catalog.Node{ID: "b", Address: "production"})
 		})
