@@ -56,6 +56,7 @@ type Service struct {
 	reviews   records[review]
 	pins      records[pin]
 	conflicts records[conflict]
+	presence  records[presence]
 
 	handovers     records[handovers]
 	handoverParts records[handoverPart]
@@ -82,6 +83,7 @@ func New(env pipeline.Env) *Service {
 		env:       env,
 		writer:    rand.Text(),
 		conflicts: records[conflict]{env.System, "backup-conflicts"},
+		presence:  records[presence]{env.System, "backup-presence"},
 		backups:   records[backupRecord]{env.System, "backups"},
 		summaries: records[summary]{env.System, "pitr"},
 		reviews:   records[review]{env.System, "backup-reviews"},
@@ -118,6 +120,7 @@ func (s *Service) Run(ctx context.Context) {
 	wg.Go(func() { s.every(ctx, time.Second, "update holds on strong tables", s.syncHolds) })
 	if s.env.Archive != nil {
 		wg.Go(func() { s.every(ctx, sweepInterval, "clean up", s.sweep) })
+		wg.Go(func() { s.runPresence(ctx) })
 		wg.Go(func() { s.rewrap(ctx) })
 		wg.Go(func() { s.runVerifier(ctx) })
 	}

@@ -64,6 +64,13 @@ func (s *Service) sweepBackup(ctx context.Context, r *review) (bool, error) {
 	}
 	switch b, err := s.backups.get(ctx, r.ID); {
 	case errors.Is(err, ErrNotFound):
+		// A record outlives its objects, so a manifest without one is another history's backup.
+		if complete, err := s.env.Archive.List(ctx, r.Dir); err != nil {
+			return false, err
+		} else if len(complete) > 0 {
+			s.env.Logger.Warn("keeping a complete backup that this region has no record of", "path", r.Dir.String())
+			return true, nil
+		}
 	case err != nil:
 		return false, err
 	case !b.gone(s.now()):
@@ -125,11 +132,9 @@ func (s *Service) sweepArchive(ctx context.Context, sum *summary) (bool, error) 
 	if ignore(err, ErrTableNotFound) != nil || t != nil && (archivesTo(t, sum.Dir.Name) || t.Status == catalog.Deleting) {
 		return false, err
 	}
-	if sum.Disabled {
-		return s.deleteDir(ctx, sum.Dir)
-	}
+	// Even a disabled archive is read, because another history may have made it a system backup.
 	m, err := s.env.Archive.ReadManifest(ctx, sum.Dir)
-	if errors.Is(err, archive.ErrNotFound) {
+	if errors.Is(err, archive.ErrNotFound) || sum.Disabled && archive.Permanent(err) {
 		return s.deleteDir(ctx, sum.Dir)
 	} else if err != nil {
 		return false, err
@@ -139,7 +144,7 @@ func (s *Service) sweepArchive(ctx context.Context, sum *summary) (bool, error) 
 		if !restorable {
 			latest, restorable = m.WithoutDamage().Latest() // the lost objects may be put back
 		}
-		if t != nil || !restorable {
+		if sum.Disabled || t != nil || !restorable {
 			return s.deleteDir(ctx, sum.Dir)
 		}
 		m.Backup, m.Epoch = s.systemBackup(m, latest), m.Epoch+1
@@ -167,12 +172,18 @@ func (s *Service) sweepSource(ctx context.Context, dir *archive.Dir) (bool, erro
 	if err != nil || len(dirs) == 0 {
 		return true, err
 	}
+	if err := s.mayDelete(ctx); err != nil {
+		return false, err
+	}
 	return true, s.env.Archive.MarkDeleted(ctx, *dir)
 }
 
-// deleteDir deletes a directory unless a job of any region has pinned it.
+// deleteDir deletes a directory unless a job of any region has pinned it, or another history may need it.
 func (s *Service) deleteDir(ctx context.Context, dir archive.Dir) (done bool, err error) {
 	if _, pinned, err := s.oldestPin(ctx, dir, 0); err != nil || pinned {
+		return false, err
+	}
+	if err := s.mayDelete(ctx); err != nil {
 		return false, err
 	}
 	err = s.env.Archive.Delete(ctx, dir)

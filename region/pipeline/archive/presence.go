@@ -1,0 +1,33 @@
+package archive
+
+import (
+	"context"
+	"strconv"
+)
+
+// presenceArea is outside all directories, so no release lists it or collects it as garbage.
+const presenceArea = "presence/"
+
+func (d Dir) presence() string {
+	return presenceArea + escape(d.Region) + "/" + escape(d.RegionID) + "/counter"
+}
+
+// WritePresence replaces the counter by which copies of a region notice each other. It is not
+// encrypted, because they may have different keys.
+func (a *Archive) WritePresence(ctx context.Context, region Dir, counter int64) error {
+	_, err := a.putWith(ctx, archiveKey{}, region.presence(), strconv.AppendInt(nil, counter, 10))
+	return err
+}
+
+// ReadPresence returns a region's counter, or 0 if it is missing or damaged.
+func (a *Archive) ReadPresence(ctx context.Context, region Dir) (counter int64, err error) {
+	if err = a.getJSON(ctx, region.presence(), nil, &counter); Permanent(err) {
+		return 0, nil
+	}
+	return counter, err
+}
+
+// DeletePresence removes a region's counter, if it has one.
+func (a *Archive) DeletePresence(ctx context.Context, region Dir) error {
+	return a.store.Delete(ctx, region.presence())
+}

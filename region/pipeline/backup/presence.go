@@ -1,0 +1,158 @@
+package backup
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	mathrand "math/rand/v2"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/systable"
+	"github.com/roundtabledb/roundtable/region/pipeline/archive"
+	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+// Without PITR, copies of a region notice each other by a counter that each raises in the store.
+// Neither can tell which is the original, so both keep making backups and both stop deleting.
+// See "Copies of a region" in docs/design/backups.md.
+
+const presenceKey = "region"
+
+// presence is what this history knows of the counter.
+type presence struct {
+	// Counter is the highest value that it has read or begun to write.
+	Counter int64 `json:"counter"`
+	// Announced says that the store may have a counter to delete after the last backup.
+	Announced bool `json:"announced,omitempty"`
+	// Reader is the process that read it last.
+	Reader string `json:"reader"`
+	// Behind is when the store last had a value from another history.
+	Behind time.Time `json:"behind,omitzero"`
+	// Override is set once that history was seen running. It names the object that resumes deletions.
+	Override string `json:"override,omitempty"`
+}
+
+func (p *presence) observe(stored int64, reader string, now time.Time) {
+	if stored > p.Counter {
+		p.Counter, p.Behind = stored, now
+		// A rollback explains only a value that was written before this process first looked.
+		if p.Reader == reader && p.Override == "" {
+			p.Override = rand.Text()
+		}
+	}
+	p.Reader = reader
+}
+
+func (p *presence) conflict() error {
+	if p.Override == "" {
+		return nil
+	}
+	return fmt.Errorf("deletions are stopped: another copy of this region used the object store at %s. "+
+		"Stop the copy for good or detach it; then, for the original only, create the empty object %s",
+		p.Behind.UTC().Format(time.RFC3339), objstore.ArchivePrefix+archive.OverrideKey(p.Override))
+}
+
+func (s *Service) tracksPresence() bool {
+	return s.catalog().State().Region.Level >= command.EleventhLevel
+}
+
+func (s *Service) updatePresence(ctx context.Context, change func(*presence)) (p *presence, err error) {
+	_, err = s.env.System.Update(ctx, s.presence.space, presenceKey, func(rec *systable.Record) (err error) {
+		if p = new(presence); rec.Revision != 0 {
+			if p, err = decode[presence](rec.Value); err != nil {
+				return err
+			}
+		}
+		change(p)
+		rec.Value, err = json.Marshal(p)
+		return err
+	})
+	return p, err
+}
+
+// checkPresence compares the store's counter with the record, and applies the operator's override.
+func (s *Service) checkPresence(ctx context.Context) (*presence, error) {
+	// The record is read second, so it covers every write of this history that the store can show.
+	stored, err := s.env.Archive.ReadPresence(ctx, s.RegionDir())
+	if err != nil {
+		return nil, err
+	}
+	p, err := s.updatePresence(ctx, func(p *presence) { p.observe(stored, s.writer, s.now()) })
+	if err != nil || p.Override == "" {
+		return p, err
+	}
+	if found, err := s.env.Archive.HasOverride(ctx, p.Override); !found {
+		return p, err
+	}
+	s.env.Logger.Info("resuming the deletion of backups at the operator's request")
+	return s.updatePresence(ctx, func(current *presence) {
+		if current.Override == p.Override {
+			current.Override, current.Behind = "", time.Time{}
+		}
+	})
+}
+
+// mayDelete returns an error while another history may need the region's directories.
+func (s *Service) mayDelete(ctx context.Context) error {
+	if !s.tracksPresence() {
+		return nil
+	}
+	p, err := s.checkPresence(ctx)
+	if err != nil {
+		return err
+	}
+	if hour := day / 24; p.Override == "" && s.now().Sub(p.Behind).Abs() < hour { // the clock may have been set back
+		return fmt.Errorf("deletions wait until %s: the object store is ahead of this region's disks, which were restored or copied",
+			p.Behind.Add(hour).UTC().Format(time.RFC3339))
+	}
+	return p.conflict()
+}
+
+// runPresence announces the region more often than it cleans up, so that an original does so before
+// its copy's first cleanup. The jitter keeps one from always overwriting the other's value unread.
+func (s *Service) runPresence(ctx context.Context) {
+	for duty.Sleep(ctx, sweepInterval*2/3+mathrand.N(sweepInterval/6)) {
+		var err error
+		if s.env.LeadsCatalog() && s.tracksPresence() {
+			err = within(ctx, watchTime+2*requestTimeout, s.announce)
+		}
+		_ = s.noteOutcome(ctx, "check for copies of the region", err)
+	}
+}
+
+// announce raises the counter while the region has backups.
+func (s *Service) announce(ctx context.Context) error {
+	if s.checkOwner(ctx) != nil {
+		return nil // cleanup is stopped by the same check, and reports it
+	}
+	if needed, err := s.HasBackups(ctx); err != nil {
+		return err
+	} else if !needed {
+		return s.withdraw(ctx)
+	}
+	if _, err := s.checkPresence(ctx); err != nil {
+		return err
+	}
+	p, err := s.updatePresence(ctx, func(p *presence) { p.Counter, p.Announced = max(p.Counter+1, s.now().UnixMilli()), true })
+	if err != nil {
+		return err
+	}
+	if err := s.env.Archive.WritePresence(ctx, s.RegionDir(), p.Counter); err != nil {
+		return err
+	}
+	return p.conflict()
+}
+
+func (s *Service) withdraw(ctx context.Context) error {
+	if p, err := s.presence.get(ctx, presenceKey); err != nil || !p.Announced {
+		return ignore(err, ErrNotFound)
+	}
+	if err := s.env.Archive.DeletePresence(ctx, s.RegionDir()); err != nil {
+		return err
+	}
+	_, err := s.updatePresence(ctx, func(p *presence) { p.Announced = false })
+	return err
+}

@@ -1,0 +1,167 @@
+package backup_test
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/e2e/processtest"
+	"github.com/roundtabledb/roundtable/region/pipeline/backup"
+	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
+	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+// shortHour makes deletions wait for 10 s after a rollback.
+func shortHour(t *testing.T) { backup.ShortenDays(t, 24*10*time.Second) }
+
+func (r *rig) deleteBackup(b *backup.Backup) {
+	r.Helper()
+	_, err := r.service().Delete(r.ctx, r.ref(b))
+	r.must(err)
+}
+
+// awaitError returns what follows a text in the error of a background task.
+func (r *rig) awaitError(text string) (rest string) {
+	r.Helper()
+	r.awaitHealth(text, func(h *backup.Health) (found bool) {
+		_, rest, found = strings.Cut(strings.Join(h.Errors, "\n"), text)
+		return found
+	})
+	rest, _, _ = strings.Cut(rest, "\n")
+	return rest
+}
+
+func (r *rig) awaitRemoved(b *backup.Backup) {
+	r.Helper()
+	r.d.Await("the backup's objects to go", func() bool { return len(r.objects(b.ID)) == 0 })
+	r.awaitHealth("no errors", func(h *backup.Health) bool { return len(h.Errors) == 0 })
+}
+
+func TestCopyDeletesNoOnDemandBackup(t *testing.T) {
+	shortHour(t)
+	for name, start := range map[string]func(*rig){
+		"fresh": func(r *rig) { r.d.Start("clone") },
+		"old":   func(r *rig) { time.Sleep(5 * time.Second); r.d.Start("clone") },
+		"started first": func(r *rig) {
+			r.d.Stop("eu")
+			r.d.Start("clone")
+			time.Sleep(5 * time.Second)
+			r.d.Start("eu")
+			r.at("clone").awaitError("deletions are stopped")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runWithClone(t, func(r *rig, c *clone) {
+				r.put(3, "a")
+				b, want := r.create(), r.scan(orders)
+				r.finished(b)
+				c.copyDisk(r)
+				start(r)
+				staging := r.at("clone")
+				staging.deleteBackup(b)
+				staging.deleteTable()
+				staging.awaitError("deletions are stopped")
+				override := r.awaitError("create the empty object ")
+				r.expect("a new backup of the original", r.readBackup(r.create()), want)
+
+				// Neither a restart, nor a long outage of the original, nor its override frees the copy.
+				r.d.Stop("eu", "clone")
+				r.must(objstore.PutBytes(r.ctx, r.d.Store, override, nil))
+				r.d.Start("clone")
+				time.Sleep(20 * time.Second)
+				r.d.Stop("clone")
+				if marked := r.objects("/deleted/"); len(marked) > 0 {
+					r.Errorf("the copy wrote %v", marked)
+				}
+				r.d.Start("eu")
+				r.expect("the backup", r.readBackup(b), want)
+				r.deleteBackup(b)
+				r.awaitRemoved(b)
+			})
+		})
+	}
+}
+
+func TestRollbackOnlyDelaysDeletions(t *testing.T) {
+	shortHour(t)
+	runWithClone(t, func(r *rig, c *clone) {
+		b := r.create()
+		r.finished(b)
+		time.Sleep(3 * time.Second)
+		c.copyDisk(r)
+		time.Sleep(3 * time.Second)
+		r.d.Stop("eu")
+		restored := r.start("clone")
+		restored.deleteBackup(b)
+		restored.readBackup(restored.create())
+		if restored.awaitError("deletions wait until"); len(r.objects(b.ID)) == 0 {
+			r.Error("the backup was deleted at once")
+		}
+		restored.awaitRemoved(b)
+	})
+}
+
+func TestCleanupKeepsBackupsOfAnotherHistory(t *testing.T) {
+	shortHour(t)
+	runWithClone(t, func(r *rig, c *clone) {
+		r.put(3, "a")
+		r.finished(r.create())
+		c.copyDisk(r)
+		b, want := r.create(), r.scan(orders)
+		r.finished(b)
+		r.d.Stop("eu")
+		// A disk that is copied during CreateBackup has the hold, but not the record.
+		staging := r.start("clone")
+		_, err := staging.node.Node().UpdateTable(r.ctx, orders, func(t *catalog.Table) error {
+			t.SetHold("backup-"+b.ID, true)
+			return nil
+		})
+		r.must(err)
+		r.d.Await("the review", func() bool {
+			return !staging.node.Record(orders).Held() && !strings.Contains(strings.Join(staging.service().Records(r.ctx), " "), b.ID)
+		})
+		p, err := staging.service().ResolveBackup(r.ctx, r.ref(b))
+		r.must(err)
+		r.expect("the backup", staging.read(p), want)
+	})
+}
+
+func TestDisablingPITRKeepsTheSystemBackupOfAnotherHistory(t *testing.T) {
+	shortHour(t)
+	runWithClone(t, func(r *rig, c *clone) {
+		r.put(3, "a")
+		r.enable(0)
+		want := r.scan(orders)
+		c.copyDisk(r)
+		r.deleteTable()
+		r.systemBackup()
+		r.d.Stop("eu")
+		staging := r.start("clone")
+		r.must(staging.service().DisablePITR(r.ctx, orders))
+		r.expect("the system backup", staging.readBackup(staging.systemBackup()), want)
+	})
+}
+
+func TestPresenceOfAnIdleRegion(t *testing.T) {
+	// Two rounds of a get and a put, which the fault sees twice.
+	for level, want := range map[command.Level]int64{command.TenthLevel: 0, command.EleventhLevel: 6} {
+		run(t, processtest.Options{Configure: func(c *process.Config) { c.Node.Level = level }}, func(r *rig) {
+			var requests atomic.Int64
+			r.d.Store.SetFault(func(_ context.Context, _ objstore.Op, key string) error {
+				if strings.Contains(key, "/presence/") {
+					requests.Add(1)
+				}
+				return nil
+			})
+			r.create()
+			time.Sleep(110 * time.Second)
+			if got := requests.Load(); got != want {
+				r.Errorf("cluster version %d: got %d requests, want %d", level, got, want)
+			}
+		})
+	}
+}
