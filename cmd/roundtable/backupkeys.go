@@ -85,6 +85,7 @@ covers regions that no longer run.`,
 }
 
 func retireKeyCommand() *cobra.Command {
+	var lostIDs []string
 	var s archiveSettings
 	cmd := &cobra.Command{
 		Use:   "retire KEY_ID",
@@ -92,6 +93,9 @@ func retireKeyCommand() *cobra.Command {
 		Long: `Deletes the copies of the archive keys that an old encryption key opens. It deletes nothing
 unless the newest key opens those archive keys. First remove the old key from all nodes and
 restart them, or they will store a copy again.
+
+Regions of the same name, such as a copy and its original, share their archive keys. The
+command refuses if one of them was running in the last 30 minutes with the old key as its newest.
 
 A versioned bucket keeps deleted objects. The command then names the versions that the old
 key still opens and exits with status 1, as it does if it may not list versions.`,
@@ -118,7 +122,7 @@ key still opens and exits with status 1, as it does if it may not list versions.
 		case len(regions) > 1: // another region may have no other key
 			return fmt.Errorf("regions %s use key %s: retire it for each with --source-region, once its nodes have the new key", strings.Join(regions, ", "), args[0])
 		}
-		if _, err := a.Retire(cmd.Context(), regions[0], args[0]); err != nil {
+		if _, err := a.RetireIgnoring(cmd.Context(), regions[0], args[0], lostIDs); err != nil {
 			return err
 		}
 		if err := checkRetired(cmd.Context(), s.store, regions[0], args[0]); err != nil {
@@ -126,6 +130,7 @@ key still opens and exits with status 1, as it does if it may not list versions.
 		}
 		return printOutcome(cmd, object{"retired": args[0], "region": regions[0]}, "Key %s no longer opens the backups of %s.", args[0], regions[0])
 	})
+	cmd.Flags().StringSliceVar(&lostIDs, "lost-region-id", nil, "ID of a region that used the key recently, but is gone for good")
 	jsonFlag(cmd)
 	return cmd
 }

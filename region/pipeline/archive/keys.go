@@ -6,6 +6,7 @@ import (
 	"path"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -17,6 +18,9 @@ import (
 // An archive key's ID is REGION/CREATOR-RANDOM, where CREATOR is the ID of the operator key that
 // was newest at the time. A wrapped copy is stored as keys/ID/OPERATOR for each operator key.
 var keyIDPattern = regexp.MustCompile(`^[\w%+~-][\w%+~.-]*/[0-9a-f]{8}-[a-z2-7]{20}$`)
+
+// createdUnder reports whether the writers that use an archive key have operatorID as their newest key.
+func createdUnder(keyID, operatorID string) bool { return strings.Contains(keyID, "/"+operatorID+"-") }
 
 // keyCheckInterval is how often a writer makes sure that the store still has its key.
 const keyCheckInterval = time.Minute

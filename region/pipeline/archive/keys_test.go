@@ -141,3 +141,38 @@ func TestSwappedArchiveKeysAreNamed(t *testing.T) {
 	check(t, objstore.PutBytes(ctx, w.store, names[0], must(download(ctx, w.store, names[1]))))
 	w.expectNamed(open(w.store, oldKey), names[0], "swapped")
 }
+
+func TestRetireSparesARunningRegionOfTheSameName(t *testing.T) {
+	original, staging := Dir{Region: "eu", RegionID: "original"}, Dir{Region: "eu", RegionID: "staging"}
+	for _, outcome := range []string{"rotated", "silent", "declared lost"} {
+		synctest.Test(t, func(t *testing.T) {
+			store, ctx := objstore.NewMemory(), t.Context()
+			with := func(keys ...seal.Key) *Archive { return New(Config{Store: store, Keys: keys}) }
+			a := with(newKey, oldKey)
+			check(t, with(oldKey).WriteResources(ctx, original, new(Resources)))
+			check(t, with(oldKey).WriteResources(ctx, Dir{Region: "eu-2", RegionID: "unrelated"}, new(Resources)))
+			check(t, a.WriteResources(ctx, staging, new(Resources)))
+			must(a.Rewrap(ctx, "eu"))
+			time.Sleep(KeyUseWindow - time.Second)
+			lost := []string{"another"}
+			if n, err := a.RetireIgnoring(ctx, "eu", oldKey.ID(), lost); n > 0 || err == nil || !strings.Contains(err.Error(), "ID original still needs") {
+				t.Fatalf("deleted %d copies: %v", n, err)
+			}
+			if must(with(oldKey).ReadResources(ctx, original)).OtherKey || !must(a.ReadResources(ctx, original)).OtherKey {
+				t.Error("the list must be due for a rewrite exactly if the key has changed")
+			}
+			switch outcome {
+			case "rotated":
+				check(t, a.WriteResources(ctx, original, new(Resources)))
+			case "silent":
+				time.Sleep(time.Second)
+			default:
+				lost = append(lost, original.RegionID)
+			}
+			if n, err := a.RetireIgnoring(ctx, "eu", oldKey.ID(), lost); n != 2 || err != nil {
+				t.Fatalf("%s: deleted %d copies: %v", outcome, n, err)
+			}
+			must(with(newKey).ReadResources(ctx, original))
+		})
+	}
+}

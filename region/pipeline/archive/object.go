@@ -117,12 +117,16 @@ func (a *Archive) get(ctx context.Context, name string, sum []byte) (payload []b
 	if err != nil {
 		return nil, false, err
 	}
+	payload, err = a.payloadOf(ctx, o)
+	return payload, o.keyID != "", err
+}
+
+func (a *Archive) payloadOf(ctx context.Context, o object) ([]byte, error) {
 	key, err := a.keys.open(ctx, o.keyID)
 	if err != nil {
-		return nil, false, fmt.Errorf("decrypt %s: %w", name, err)
+		return nil, fmt.Errorf("decrypt %s: %w", o.name, err)
 	}
-	payload, err = a.decode(o, key)
-	return payload, o.keyID != "", err
+	return a.decode(o, key)
 }
 
 func download(ctx context.Context, store objstore.Store, name string) ([]byte, error) {

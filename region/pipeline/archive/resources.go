@@ -17,6 +17,9 @@ type Resources struct {
 	Tables map[string]TableResources `json:"tables"`
 	// Unauthenticated is as in Manifest.
 	Unauthenticated bool `json:"-"`
+	// OtherKey says that the writer's newest operator key was not the reader's. The region must then
+	// write its list again, because Retire learns from it which key the region needs.
+	OtherKey bool `json:"-"`
 }
 
 // TableResources describes one table, whether or not it has a backup.
@@ -49,13 +52,20 @@ func (a *Archive) WriteResources(ctx context.Context, region Dir, r *Resources) 
 // ReadResources returns a region's list, or ErrNotFound.
 func (a *Archive) ReadResources(ctx context.Context, region Dir) (*Resources, error) {
 	name := region.resources()
-	payload, encrypted, err := a.get(ctx, name, nil)
+	o, err := a.getObject(ctx, name, nil)
 	if isMissing(err, name) {
 		return nil, fmt.Errorf("%s: %w", name, ErrNotFound)
 	} else if err != nil {
 		return nil, err
 	}
-	r := &Resources{Unauthenticated: !encrypted && len(a.keys.keys) > 0}
+	payload, err := a.payloadOf(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	r := new(Resources)
+	if keys := a.keys.keys; len(keys) > 0 {
+		r.Unauthenticated, r.OtherKey = o.keyID == "", !createdUnder(o.keyID, keys[0].ID())
+	}
 	if err := json.Unmarshal(payload, r); err != nil {
 		return nil, damaged(name, err)
 	}

@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
+
+	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
 
 var errNoKey = fmt.Errorf("%w: no encryption key is configured", ErrInvalid)
@@ -83,8 +86,14 @@ func (a *Archive) Rewrap(ctx context.Context, region string) (wrapped int, err e
 }
 
 // Retire deletes the copies of a region's archive keys that an operator key opens, and returns
-// their number. It deletes nothing unless the newest operator key opens all of those keys.
+// their number. It deletes nothing unless the newest operator key opens all of those keys, and no
+// running region of that name needs the retired one.
 func (a *Archive) Retire(ctx context.Context, region, operatorID string) (deleted int, err error) {
+	return a.RetireIgnoring(ctx, region, operatorID, nil)
+}
+
+// RetireIgnoring is Retire for a caller who knows that the regions with the given IDs are lost.
+func (a *Archive) RetireIgnoring(ctx context.Context, region, operatorID string, lostIDs []string) (deleted int, err error) {
 	switch {
 	case len(a.keys.keys) == 0:
 		return 0, errNoKey
@@ -101,6 +110,9 @@ func (a *Archive) Retire(ctx context.Context, region, operatorID string) (delete
 			return 0, invalid("key %s does not open %s%s yet: rewrap first", a.keys.keys[0].ID(), keyArea, k.ID)
 		}
 	}
+	if err := a.checkUnused(ctx, region, operatorID, lostIDs); err != nil {
+		return 0, err
+	}
 	for _, k := range keys {
 		if err := a.store.Delete(ctx, keyArea+k.ID+"/"+operatorID); err != nil {
 			return deleted, err
@@ -108,4 +120,35 @@ func (a *Archive) Retire(ctx context.Context, region, operatorID string) (delete
 		deleted++
 	}
 	return deleted, nil
+}
+
+// KeyUseWindow is how long a region counts as running after it has written its list of resources.
+const KeyUseWindow = 30 * time.Minute
+
+// checkUnused names the running regions whose newest key is operatorID. Regions of one name share
+// their archive keys, but each keeps rewriting its own list of resources, whose header names its key.
+func (a *Archive) checkUnused(ctx context.Context, region, operatorID string, lostIDs []string) error {
+	var users []error
+	for listed, err := range objstore.All(ctx, a.store, Dir{Region: region}.filter(resourceArea)) {
+		if err != nil {
+			return fmt.Errorf("list the regions that may need key %s: %w", operatorID, err)
+		}
+		p := strings.Split(listed.Key, "/")
+		if len(p) != 4 || time.Since(listed.Modified) >= KeyUseWindow {
+			continue
+		}
+		d := Dir{Region: unescape(p[1]), RegionID: unescape(p[2])}
+		if listed.Key != d.resources() || slices.Contains(lostIDs, d.RegionID) {
+			continue
+		}
+		switch o, err := a.getObject(ctx, listed.Key, nil); {
+		case err != nil:
+			return fmt.Errorf("cannot tell whether region %s with ID %s needs key %s: %w", d.Region, d.RegionID, operatorID, err)
+		case createdUnder(o.keyID, operatorID):
+			users = append(users, fmt.Errorf("region %s with ID %s still needs key %s, which was its newest at %s: "+
+				"restart its nodes with the new key, or, if it is gone for good, pass --lost-region-id %[2]s",
+				d.Region, d.RegionID, operatorID, listed.Modified.UTC().Format(time.RFC3339)))
+		}
+	}
+	return errors.Join(users...)
 }

@@ -19,7 +19,7 @@ const (
 	// recordInterval bounds the delay of a change that is not in the catalog.
 	recordInterval = 10 * time.Second
 	// rewriteInterval is how often an unchanged list is written. That replaces a lost or damaged one,
-	// and lets a restore tell whether it was current.
+	// and lets a restore tell whether it was current. It must stay well below archive.KeyUseWindow.
 	rewriteInterval = 10 * time.Minute
 )
 
@@ -82,7 +82,7 @@ func (r *recorder) update(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if r.stored != nil && timeOf(current.Time).Sub(timeOf(r.stored.Time)).Abs() < rewriteInterval && reflect.DeepEqual(current.Tables, r.stored.Tables) {
+	if r.stored != nil && !r.stored.OtherKey && timeOf(current.Time).Sub(timeOf(r.stored.Time)).Abs() < rewriteInterval && reflect.DeepEqual(current.Tables, r.stored.Tables) {
 		return nil
 	}
 	if err := r.backups.CheckWriter(ctx); err != nil {
