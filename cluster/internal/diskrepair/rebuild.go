@@ -3,6 +3,7 @@ package diskrepair
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -43,7 +44,7 @@ func (b *Rebuild) Run(ctx context.Context) {
 				if _, room := b.Host.Space(); room >= engine.Low {
 					err = b.Disk.makeRoom()
 				}
-			} else if time.Since(led) > blockedAfter && b.Disk.remedy.Load() == nil {
+			} else if time.Since(led) > blockedAfter {
 				b.Disk.block(fmt.Sprintf("Group %s has no leader. Any old files are in the directories named %s below %s. %s", id, datadir.DamagedDir, b.Disk.dir.Dir, b.Disk.remedyQuorum()))
 			}
 		}
@@ -90,8 +91,9 @@ func (b *Rebuild) leaderless(ctx context.Context) (cluster.GroupID, bool) {
 			led[p.Group] = led[p.Group] || p.Leads
 		}
 	}
-	for id, p := range b.Catalog.State().Groups {
-		if _, ok := p.PeerOn(b.Disk.dir.ID); ok && !led[id] {
+	groups := b.Catalog.State().Groups
+	for _, id := range slices.Sorted(maps.Keys(groups)) {
+		if _, ok := groups[id].PeerOn(b.Disk.dir.ID); ok && !led[id] {
 			return id, true
 		}
 	}
