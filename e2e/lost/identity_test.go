@@ -234,6 +234,41 @@ func TestReplacedRegionIsAcceptedAgain(t *testing.T) {
 	})
 }
 
+func TestAcceptedClusterIsFilledWhileTheOldOneRuns(t *testing.T) {
+	withRival(t, map[string][]string{"us": {"us"}, "ap": {"ap"}}, func(r *rivals) {
+		r.At("eu").AddReplicas(table, "us", "ap")
+		r.replicates("ap", "us", 1)
+		r.Start("rival")
+		operate(r.t, r.Deployment, "us", "/regions/eu/link?addresses=eu:1,rival:1")
+		r.awaitRefusal("rival", "is still running")
+		r.Net.SetDelay("us", "rival", 200*time.Millisecond, 0)
+		operate(r.t, r.Deployment, "us", "/regions/eu/link?accept="+r.idOf("rival"))
+		time.Sleep(20 * time.Second)
+		r.replicates("ap", "us", 2)
+		_, err := r.At("ap").Client.DeleteTable(r.t.Context(), &dynamodb.DeleteTableInput{TableName: aws.String(table)})
+		must(r.t, err)
+		r.Await("the backfill", func() bool { t := r.At("rival").Record(table); return t != nil && t.Status == catalog.Active })
+		r.holds("rival", 2)
+	})
+}
+
+// An application creates its table on the empty node, which therefore declines the replica.
+func TestAcceptedRegionKeepsAReplicaThatAnotherGaveUp(t *testing.T) {
+	withGlobalRival(t, func(r *rivals) {
+		r.Start("rival")
+		r.At("rival").CreateTable(table)
+		operate(r.t, r.Deployment, "us", "/regions/eu/link?addresses=rival:1")
+		r.await("the removal", func() bool { return !r.membership().Present })
+		must(r.t, r.put("eu", "unsent"))
+		operate(r.t, r.Deployment, "us", "/regions/eu/link?use-remotes")
+		operate(r.t, r.Deployment, "us", "/regions/eu/link?accept="+r.idOf("eu"))
+		time.Sleep(90 * time.Second)
+		if r.holds("eu", 2); r.At("eu").Record(table).Global.Shared("eu") {
+			r.t.Error("the table is still global")
+		}
+	})
+}
+
 func TestConfirmedRegionOutlastsAOneWayOutage(t *testing.T) {
 	withGlobalRival(t, func(r *rivals) {
 		r.unreachable.Store(true)

@@ -71,7 +71,10 @@ func activeOthers(g *catalog.Global, region string) []string {
 // backfilled reports whether this region has received the writes of all regions.
 func (m *Manager) backfilled(t *catalog.Table) bool {
 	g := t.Global
-	if len(pendingSources(g, m.options.Self))+len(m.misdirected(g, m.options.Self)) > 0 || m.sourcesLost(t) {
+	if len(pendingSources(g, m.options.Self)) > 0 || m.sourcesLost(t) {
+		return false
+	}
+	if len(m.misdirected(g, m.options.Self)) > 0 && len(activeOthers(g, m.options.Self)) > 0 {
 		return false
 	}
 	// Older releases do not say when they have passed on the writes of former members: see needsRescan.
@@ -101,7 +104,7 @@ func (m *Manager) sourcesLost(t *catalog.Table) bool {
 	if len(activeOthers(g, m.options.Self))+len(pendingSources(g, m.options.Self)) > 0 {
 		return false
 	}
-	return len(self.Sources) == 0 || len(missingDeparted(g, m.options.Self)) > 0
+	return len(self.Sources) == 0 || len(missingDeparted(g, m.options.Self))+len(m.misdirected(g, m.options.Self)) > 0
 }
 
 // AcceptIncomplete activates this region's replica with the items that it has, if its sources are lost.

@@ -143,6 +143,9 @@ func (m *Manager) adopt(ctx context.Context, r record) (stranger *record, err er
 	if !ok {
 		return m.adoptStranger(ctx, r)
 	}
+	if err := m.keepIfGivenUp(ctx, &r); err != nil {
+		return nil, err
+	}
 	err = m.mergeInto(ctx, t, r.Global)
 	// Indexes that regions created concurrently may not fit together. That must not hold up
 	// the other settings, and no setting may hold up deletions and membership.
@@ -193,7 +196,8 @@ func (m *Manager) mergeInto(ctx context.Context, t *catalog.Table, theirs *catal
 func (m *Manager) adoptStranger(ctx context.Context, r record) (*record, error) {
 	self, ok := r.Global.Members[m.options.Self]
 	answer := record{Table: r.Table, Global: r.Global.Clone()}
-	lost := self.Present && m.foundedSince(self, r.Replaced)
+	// An invitation by Reinvite may have been answered by the cluster that this one replaces.
+	lost := self.Present && (m.foundedSince(self, r.Replaced) || r.Replaced && self.Again && self.Status == catalog.ReplicaCreating)
 	switch {
 	case !ok:
 	case lost || self.Present && self.Status == catalog.ReplicaCreating && !self.CanDrain:

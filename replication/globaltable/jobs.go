@@ -285,7 +285,7 @@ func (m *Manager) arrive(ctx context.Context, t *catalog.Table) error {
 // vouch says that a new member has everything that this region can give it: its own writes, and
 // those of the regions that have left.
 func (m *Manager) vouch(ctx context.Context, t *catalog.Table, region string) error {
-	if slices.Contains(m.misdirected(t.Global, region), m.options.Self) {
+	if m.mustRestart(t.Global, region) {
 		return m.reinvite(ctx, t, region)
 	}
 	sent, set := append(missingDeparted(t.Global, region), m.options.Self), t.Global.Set()

@@ -3,6 +3,7 @@ package globaltable
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -33,15 +34,43 @@ func (m *Manager) regionID(region string) string {
 	return ""
 }
 
-// misdirected lists the replicas that have sent a region's backfill to another cluster.
+// misdirected lists the present and former replicas that have sent a region's backfill to another cluster.
 func (m *Manager) misdirected(g *catalog.Global, region string) []string {
 	id := m.regionID(region)
-	return slices.DeleteFunc(g.Others(region), func(source string) bool {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(g.Members)), func(source string) bool {
 		return id == "" || !slices.ContainsFunc(g.Members[region].Sources, func(entry string) bool {
 			filled, ok := strings.CutPrefix(entry, source+"@")
 			return ok && filled != id
 		})
 	})
+}
+
+// mustRestart reports whether this region has to start another's backfill over, for itself or for a source that has left.
+func (m *Manager) mustRestart(g *catalog.Global, region string) bool {
+	return slices.ContainsFunc(m.misdirected(g, region), func(source string) bool { return source == m.options.Self || !g.Members[source].Present })
+}
+
+// keepIfGivenUp rewrites a received removal that another cluster has made in this region's name, so that
+// this one keeps its items in a regional table.
+func (m *Manager) keepIfGivenUp(ctx context.Context, r *record) error {
+	self := m.options.Self
+	givenUp := func() bool {
+		t, ok := m.Table(r.Global.ID)
+		if !ok {
+			return false
+		}
+		own, told := t.Global.Members[self], r.Global.Members[self]
+		return own.Present && !told.Present && told.Version.Region == self && told.Version.Newer(own.Version)
+	}
+	if !r.Replaced || !givenUp() {
+		return nil
+	}
+	if err := m.options.Catalog.Refresh(ctx); err != nil || !givenUp() {
+		return err
+	}
+	r.Global = r.Global.Clone()
+	r.Global.Members[self] = removed(r.Global, self, m.options.Now().UnixMilli(), catalog.ReplicaDetached)
+	return nil
 }
 
 // Reinvite starts the backfill of all replicas of another region over, for a cluster that may have served them.
