@@ -87,6 +87,11 @@ func (gate *Gate) Admit(g transport.Greeting) error {
 // AdmitGossip returns why a gossiping node must be ignored, or nil.
 func (gate *Gate) AdmitGossip(m member.Meta) error {
 	if err := gate.checkFormerMember(m.NodeID, m.RegionID, m.Store); err != nil {
+		// Under an ID that this region never had, the disk was recovered too.
+		r := &gate.opts.Catalog.State().Region
+		if slices.Contains(r.LeftStores, m.Store) && m.Cluster == gate.opts.Cluster && m.RegionID != "" && m.RegionID != r.ID && !slices.Contains(r.Former, m.RegionID) {
+			gate.duplicates.note(m)
+		}
 		return err
 	}
 	// Older releases send neither field. They cannot reach another region's pool by

@@ -76,6 +76,19 @@ func TestSplitBrainExpires(t *testing.T) {
 	})
 }
 
+func TestTwoRecoveredDisksAreASplitBrain(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+		clustertest.Update(t, c, func(x *catalog.Txn) {
+			x.PutRegion(&catalog.Region{ID: "one", Former: []string{"zero"}, LeftStores: []string{"left"}})
+		})
+		for id, want := range map[string]string{"zero": "", "two": "split brain"} {
+			gate := newGate(t, c)
+			clustertest.WantError(t, gate.AdmitGossip(member.Meta{NodeID: "d", Cluster: "prod", RegionID: id, Store: "left"}), "recovered without")
+			clustertest.WantError(t, gate.CheckSplitBrain(c.State()), want)
+		}
+	})
+}
+
 type fakePeer struct{ applied, latest []group.Member }
 
 func (p fakePeer) Members() ([]group.Member, error) { return p.latest, nil }
