@@ -91,7 +91,8 @@ func (r registry) Meet(ctx context.Context, there link.Identity) error {
 
 func checkDeployment(self catalog.Region, there link.Identity) error {
 	if there.Knows != "" && there.Knows != self.ID && !slices.Contains(self.Former, there.Knows) {
-		return storage.Validationf("region %s belongs to another deployment, or has not learned that this region was bootstrapped again: it expects region ID %s, but the ID is %s", there.Region, there.Knows, self.ID)
+		return storage.Validationf("region %s expects region ID %s here, but the ID is %s: it has a wrong address, belongs to another deployment, or has not accepted this cluster",
+			there.Region, there.Knows, self.ID)
 	}
 	return nil
 }

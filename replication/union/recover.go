@@ -147,7 +147,7 @@ func (r *recovery) collectInventories(ctx context.Context, req inventoryRequest)
 	nodes = slices.DeleteFunc(nodes, func(n *inventory) bool { return n == nil })
 	for _, n := range nodes {
 		if n.Alive != "" {
-			return nil, storage.Validationf("region %s is not lost: it answers node %s. Recovery would fork the strong tables, and nothing was changed", n.Alive, n.Node)
+			return nil, storage.Validationf("region %s is not lost: it answers node %s, or did seconds ago. Recovery would fork the strong tables, and nothing was changed", n.Alive, n.Node)
 		}
 	}
 	if len(nodes) == 0 {
