@@ -91,8 +91,9 @@ func retireKeyCommand() *cobra.Command {
 		Use:   "retire KEY_ID",
 		Short: "Stop an old encryption key from opening the backups",
 		Long: `Deletes the copies of the archive keys that an old encryption key opens. It deletes nothing
-unless the newest key opens those archive keys. First remove the old key from all nodes and
-restart them, or they will store a copy again.
+unless the newest key opens those archive keys. First replace the old key on all nodes and
+restart them. A node that still has it may wrap an archive key with it again, and a node
+that lacks the new key loses access to the backups.
 
 Regions of the same name, such as a copy and its original, share their archive keys. The
 command refuses if one of them was running in the last 30 minutes with the old key as its newest.

@@ -103,7 +103,7 @@ func TestRotation(t *testing.T) {
 		t.Fatalf("before the rewrap: got %v", err)
 	}
 	for _, id := range []string{oldKey.ID(), newKey.ID()} {
-		if deleted, err := w.archive.Retire(ctx, testDir.Region, id); deleted > 0 || !errors.Is(err, ErrInvalid) {
+		if deleted, err := w.archive.Retire(ctx, testDir.Region, id); deleted > 0 || !errors.Is(err, ErrInvalid) || strings.Contains(err.Error(), ErrInvalid.Error()) {
 			t.Fatalf("retiring %s deleted %d copies: %v", id, deleted, err)
 		}
 	}

@@ -11,7 +11,13 @@ import (
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
 
-var errNoKey = fmt.Errorf("%w: no encryption key is configured", ErrInvalid)
+// refusal is an ErrInvalid that concerns the operator's keys, so its text does not blame the archive.
+type refusal string
+
+func (r refusal) Error() string { return string(r) }
+func (r refusal) Unwrap() error { return ErrInvalid }
+
+const errNoKey = refusal("no encryption key is configured")
 
 // KeyInfo describes an archive key.
 type KeyInfo struct {
@@ -98,7 +104,7 @@ func (a *Archive) RetireIgnoring(ctx context.Context, region, operatorID string,
 	case len(a.keys.keys) == 0:
 		return 0, errNoKey
 	case a.keys.keys[0].ID() == operatorID:
-		return 0, invalid("%s is the newest key: put its replacement on the first line of the key file", operatorID)
+		return 0, refusal(operatorID + " is the newest key: put its replacement on the first line of the key file")
 	}
 	keys, err := a.Keys(ctx, region)
 	if err != nil {
@@ -107,7 +113,7 @@ func (a *Archive) RetireIgnoring(ctx context.Context, region, operatorID string,
 	keys = slices.DeleteFunc(keys, func(k KeyInfo) bool { return !slices.Contains(k.Operators, operatorID) })
 	for _, k := range keys {
 		if !k.Current {
-			return 0, invalid("key %s does not open %s%s yet: rewrap first", a.keys.keys[0].ID(), keyArea, k.ID)
+			return 0, refusal(fmt.Sprintf("key %s does not open %s%s yet: rewrap first", a.keys.keys[0].ID(), keyArea, k.ID))
 		}
 	}
 	if err := a.checkUnused(ctx, region, operatorID, lostIDs); err != nil {
@@ -146,7 +152,7 @@ func (a *Archive) checkUnused(ctx context.Context, region, operatorID string, lo
 			return fmt.Errorf("cannot tell whether region %s with ID %s needs key %s: %w", d.Region, d.RegionID, operatorID, err)
 		case createdUnder(o.keyID, operatorID):
 			users = append(users, fmt.Errorf("region %s with ID %s still needs key %s, which was its newest at %s: "+
-				"restart its nodes with the new key, or, if it is gone for good, pass --lost-region-id %[2]s",
+				"restart its nodes with the new key and retry after a minute, or, if it is gone for good, pass --lost-region-id %[2]s",
 				d.Region, d.RegionID, operatorID, listed.Modified.UTC().Format(time.RFC3339)))
 		}
 	}
