@@ -32,10 +32,13 @@ type checkpoint struct {
 	Skipped  skipList `json:"skipped,omitzero"`
 
 	// Stream is nil without Follow, and after a cutover to a table without a stream.
-	Stream   *position `json:"stream,omitempty"`
-	Scanned  bool      `json:"scanned,omitempty"`
-	Changes  int64     `json:"changes,omitempty"`
-	Settings drift     `json:"settings,omitzero"`
+	Stream   *position   `json:"stream,omitempty"`
+	Scanned  bool        `json:"scanned,omitempty"`
+	Changes  int64       `json:"changes,omitempty"`
+	Settings drift       `json:"settings,omitzero"`
+	Sample   writeSample `json:"sample,omitzero"`
+	// Unchecked is why the last cutover could not read the sampled items.
+	Unchecked string `json:"unchecked,omitempty"`
 	// Obstacle is what delays the last requested cutover.
 	Obstacle string `json:"obstacle,omitempty"`
 	// Completed is the opposite route, from its cutover until this one starts.

@@ -318,6 +318,9 @@ func (c Copy) copyItems(ctx context.Context, state *checkpoint, source *table) e
 					return err
 				}
 				skipped, err := c.Target.writeAll(ctx, c.TargetTable, rules.keys, puts(items), c.SkipRejected != "")
+				if err == nil && c.Follow {
+					err = state.sample(c.Target, rules.keys, items, skipped)
+				}
 				if err != nil {
 					return err
 				}

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
@@ -28,10 +29,31 @@ const (
 // to withdraw. Only one of them can succeed, so they agree on the outcome.
 type cutoverRequest struct {
 	Settle time.Duration `json:"settle"`
-	// Deadline, in Unix nanoseconds, ends the request of a killed process.
+	// Deadline, in Unix nanoseconds, ends the request of a suspended process.
 	Deadline int64 `json:"deadline"`
 	// Accept is Cutover.Accept, separated by spaces.
 	Accept string `json:"accept,omitempty"`
+	// Locked means that the request counts only while its file is locked. Earlier releases do not set it.
+	Locked bool `json:"locked,omitempty"`
+}
+
+// submit writes the request, which counts until release is called or the process ends.
+func (r cutoverRequest) submit(path string) (release func(), _ error) {
+	r.Locked = true
+	if err := writeAtomically(path, true, func(w io.Writer) error { return json.NewEncoder(w).Encode(r) }); err != nil {
+		return nil, err
+	}
+	file, err := os.Open(path)
+	if err == nil {
+		if err = syscall.Flock(int(file.Fd()), syscall.LOCK_SH); err == nil {
+			return func() { _ = file.Close() }, nil
+		}
+		_ = file.Close()
+	}
+	if errors.Is(os.Remove(path), fs.ErrNotExist) { // a copy of an earlier release does not wait for the lock
+		return func() {}, nil
+	}
+	return nil, fmt.Errorf("cannot lock %s: %w", path, err)
 }
 
 // Cutover ends a running Copy with Follow.
@@ -68,6 +90,10 @@ func (c Cutover) settingsErr(state *checkpoint) error {
 func (c Cutover) AwaitReady(ctx context.Context) error {
 	if err := checkAccepted(c.Accept); err != nil {
 		return err
+	}
+	// A script may have started the opposite direction in the background just before.
+	if state, running, err := c.inspect(); err == nil && !running && state != nil && state.Completed != "" {
+		c.Console.printf("%v; waiting up to %v for it to start", c.notRunning(state), min(processTimeout, cmp.Or(c.Timeout, processTimeout)))
 	}
 	began, started, reported := time.Now(), false, time.Now()
 	return duty.Poll(ctx, 4*requestInterval, func() (bool, error) {
@@ -121,10 +147,11 @@ func (c Cutover) Run(ctx context.Context) error {
 	}
 	began := time.Now()
 	path, route, deadline := c.Checkpoint+requestSuffix, state.Route, began.Add(c.Timeout)
-	request := cutoverRequest{c.Settle, deadline.UnixNano(), strings.Join(c.Accept, " ")}
-	if err := writeAtomically(path, true, func(w io.Writer) error { return json.NewEncoder(w).Encode(request) }); err != nil {
+	release, err := cutoverRequest{Settle: c.Settle, Deadline: deadline.UnixNano(), Accept: strings.Join(c.Accept, " ")}.submit(path)
+	if err != nil {
 		return err
 	}
+	defer release()
 	for ; time.Since(deadline) < processTimeout; time.Sleep(requestInterval) {
 		switch state, running, err = c.inspect(); {
 		case err == nil && state != nil && state.Route != route:
@@ -153,6 +180,9 @@ func (c *checkpoint) reportCutover(console Console) {
 		console.printf("warning: the settings were not compared, because the copy runs an earlier release: run roundtable compare")
 	}
 	c.Settings.Differences.warn(console)
+	if c.Unchecked != "" {
+		console.printf("warning: the target was not checked for lost writes, so run roundtable compare: %s", c.Unchecked)
+	}
 	c.Skipped.report(console)
 	if c.Stream == nil {
 		console.printf("warning: there is no way back without a scan, because the target has no stream")
@@ -162,12 +192,21 @@ func (c *checkpoint) reportCutover(console Console) {
 
 // pendingRequest returns the zero value if there is none.
 func (f *follower) pendingRequest() (request cutoverRequest, _ error) {
-	text, err := os.ReadFile(f.state.path + requestSuffix)
+	file, err := os.OpenFile(f.state.path+requestSuffix, os.O_RDWR, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return request, nil
+	} else if err != nil {
+		return request, err
 	}
+	defer file.Close()
+	text, err := io.ReadAll(file)
 	if err != nil || json.Unmarshal(text, &request) != nil || request.Deadline < time.Now().UnixNano() {
 		return cutoverRequest{}, err
+	}
+	if request.Locked {
+		if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); !errors.Is(err, syscall.EWOULDBLOCK) {
+			return cutoverRequest{}, err
+		}
 	}
 	return request, nil
 }
@@ -232,7 +271,7 @@ func (f *follower) obstacleLocked(requested time.Time, settle time.Duration) str
 	return fmt.Sprintf("the stream is not applied to its end (lag %v)", stream.lag())
 }
 
-// prepareCutover returns the checkpoint of the way back, if the settings allow the cutover.
+// prepareCutover returns the checkpoint of the way back, if the settings and the sampled items allow the cutover.
 func (f *follower) prepareCutover(ctx context.Context, request cutoverRequest) (*checkpoint, error) {
 	next, err := f.opposite(ctx)
 	if errors.Is(err, errGap) {
@@ -247,7 +286,17 @@ func (f *follower) prepareCutover(ctx context.Context, request cutoverRequest) (
 	all = all.accept(strings.Fields(request.Accept))
 	next.Settings = drift{Checked: time.Now(), Differences: all, Intended: diffSettings(target, source)}
 	next.Settings.noteTTL(source.ttl)
-	return next, all.err()
+	if err := all.err(); err != nil {
+		return nil, err
+	}
+	f.locked(func() { f.state.Obstacle = cmp.Or(f.sampleObstacle, "the sampled items are still being read") })
+	f.sampleObstacle = ""
+	if err = f.checkSample(ctx, source.ttl); isUnavailableOperation(err) {
+		next.Unchecked, err = err.Error(), nil
+	} else if err != nil {
+		f.sampleObstacle = err.Error()
+	}
+	return next, err
 }
 
 // opposite returns the checkpoint of the way back, which starts after this copy's writes. It replaces this

@@ -37,6 +37,8 @@ type follower struct {
 	// checking orders the comparisons of the settings, and guards announced, the differences that were printed.
 	checking  *semaphore.Weighted
 	announced differences
+	// sampleObstacle is the last failure of checkSample, which stays the obstacle during the next attempt.
+	sampleObstacle string
 
 	// The rest is guarded by state.mu.
 

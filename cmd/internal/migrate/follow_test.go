@@ -118,8 +118,12 @@ func TestFollowAcrossShardsAndRestarts(t *testing.T) {
 			l.expect(os.WriteFile(l.job.Checkpoint, old, 0o600), "") // as after a kill
 			l.from.churn(6)
 			l.start()
+			ready, rereads := l.cutover, 0
+			ready.Timeout = 0
+			l.expect(ready.AwaitReady(l.Context()), "")
+			l.from.with(func() { rereads = l.from.calls["BatchGetItem"] }) // the cutover reads its sample
 			l.finish()
-			if rereads := l.from.calls["BatchGetItem"]; l.from.written != nil || (rereads == 0) != strings.HasPrefix(view, "NEW") {
+			if l.from.written != nil || (rereads == 0) != strings.HasPrefix(view, "NEW") {
 				l.Errorf("calls to the source: %v", l.from.calls)
 			}
 		})

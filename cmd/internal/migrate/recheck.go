@@ -179,9 +179,12 @@ func (c *comparer) expiredInTarget(it item.Encoded) bool {
 	return c.tables[compare.Target].wouldExpire(it) && (c.tables[compare.Source].wouldExpire(it) || slices.Contains(c.Accept, kindTTL))
 }
 
-// wouldExpire reports whether the table's TTL deletes an item. It ignores times more than five years ago.
-func (t comparedTable) wouldExpire(it item.Encoded) bool {
-	if t.ttl == "" {
+// wouldExpire reports whether the table's TTL deletes an item.
+func (t comparedTable) wouldExpire(it item.Encoded) bool { return t.expires(it, t.ttl) }
+
+// expires reports whether a TTL on an attribute deletes an item. It ignores times more than five years ago.
+func (c *Client) expires(it item.Encoded, ttl string) bool {
+	if ttl == "" {
 		return false
 	}
 	var attributes map[string]struct {
@@ -190,6 +193,6 @@ func (t comparedTable) wouldExpire(it item.Encoded) bool {
 	if json.Unmarshal(awsjson.AppendItem(nil, it), &attributes) != nil {
 		return false
 	}
-	at, now := attributes[t.ttl].N, time.Now().Add(t.clock.offset())
+	at, now := attributes[ttl].N, time.Now().Add(c.clock.offset())
 	return at <= float64(now.Unix()) && at > float64(now.AddDate(-5, 0, 0).Unix())
 }

@@ -190,7 +190,9 @@ func (f *follower) applyBatch(ctx context.Context, batch []record) ([]*rejection
 		changes[i], keys[i], complete = r.change, r.key, complete && (r.removed || r.image != nil)
 	}
 	if complete {
-		if err := f.Target.write(ctx, f.TargetTable, changes); !isRejected(err) {
+		if err := f.Target.write(ctx, f.TargetTable, changes); err == nil {
+			return nil, f.state.sample(f.Target, f.keys, keys, nil)
+		} else if !isRejected(err) {
 			return nil, err
 		}
 	}
@@ -201,5 +203,9 @@ func (f *follower) applyBatch(ctx context.Context, batch []record) ([]*rejection
 	for i, key := range keys {
 		changes[i].image = current[string(key)]
 	}
-	return f.Target.writeAll(ctx, f.TargetTable, f.keys, changes, f.SkipRejected != "")
+	skipped, err := f.Target.writeAll(ctx, f.TargetTable, f.keys, changes, f.SkipRejected != "")
+	if err != nil {
+		return nil, err
+	}
+	return skipped, f.state.sample(f.Target, f.keys, keys, skipped)
 }

@@ -1,0 +1,126 @@
+package migrate
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/schema"
+)
+
+// The limits of a writeSample's lists.
+const (
+	recentKeys = 20
+	outageKeys = 80
+	spreadKeys = 200
+)
+
+// writeSample holds the keys, as JSON, of some writes that the target has acknowledged. A rollback of the
+// target loses consecutive writes, so a few keys can reveal it.
+type writeSample struct {
+	Recent []string `json:"recent,omitempty"`
+	// BeforeOutages were the recent ones when a request to the target failed or the copy restarted.
+	BeforeOutages []string `json:"beforeOutages,omitempty"`
+	// Spread has one of every 1<<Halvings writes, because an outage may go unnoticed.
+	Spread   []string `json:"spread,omitempty"`
+	Halvings uint     `json:"halvings,omitempty"`
+	Writes   uint64   `json:"writes,omitempty"`
+
+	started bool
+	outages int64
+}
+
+func lastKeys(keys []string, n int) []string { return keys[max(0, len(keys)-n):] }
+
+// sample records writes to target. written holds items or their keys, and includes the skipped ones.
+func (c *checkpoint) sample(target *Client, attributes []schema.KeyAttribute, written []item.Encoded, skipped []*rejection) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := &c.Sample
+	if outages := target.outages.Load(); !s.started || outages != s.outages {
+		s.BeforeOutages = lastKeys(append(s.BeforeOutages, s.Recent...), outageKeys)
+		s.Recent, s.started, s.outages = nil, true, outages
+	}
+	for i, it := range written {
+		spread := s.Writes&(1<<s.Halvings-1) == 0
+		if s.Writes++; !spread && i < len(written)-recentKeys {
+			continue
+		}
+		key, err := keyOf(it, attributes)
+		if err != nil {
+			return err
+		}
+		text := string(awsjson.AppendItem(nil, key))
+		if s.Recent = lastKeys(append(s.Recent, text), recentKeys); spread {
+			s.addSpread(text)
+		}
+	}
+	for _, r := range skipped { // these are known to differ
+		for _, list := range []*[]string{&s.Recent, &s.BeforeOutages, &s.Spread} {
+			*list = slices.DeleteFunc(*list, func(key string) bool { return key == string(r.Key) })
+		}
+	}
+	return nil
+}
+
+func (s *writeSample) addSpread(key string) {
+	if s.Spread = append(s.Spread, key); len(s.Spread) < spreadKeys {
+		return
+	}
+	for i := range spreadKeys / 2 {
+		s.Spread[i] = s.Spread[2*i]
+	}
+	s.Spread, s.Halvings = s.Spread[:spreadKeys/2], s.Halvings+1
+}
+
+// checkSample compares the sampled items of both tables, once the stream is applied to its end. A late
+// write to the source also causes a difference, so an error must only delay the cutover.
+func (f *follower) checkSample(ctx context.Context, sourceTTL string) error {
+	var texts, targetTTLs []string
+	f.locked(func() {
+		s := &f.state.Sample
+		texts, targetTTLs = slices.Concat(s.Recent, s.BeforeOutages, s.Spread), slices.Clone(f.state.Settings.TargetTTLs)
+	})
+	slices.Sort(texts)
+	var keys []item.Encoded
+	for _, text := range slices.Compact(texts) {
+		key, err := awsjson.NewReader([]byte(text)).Item()
+		if key == nil || err != nil {
+			return fmt.Errorf("%s has the invalid key %s", f.state.path, text)
+		}
+		keys = append(keys, key)
+	}
+	group, ctx := errgroup.WithContext(ctx)
+	for batch := range slices.Chunk(keys, getItems) {
+		group.Go(func() error { return f.checkItems(ctx, batch, sourceTTL, targetTTLs) })
+	}
+	return group.Wait()
+}
+
+func (f *follower) checkItems(ctx context.Context, keys []item.Encoded, sourceTTL string, targetTTLs []string) error {
+	sources, err := f.Source.getAll(ctx, f.Table, f.keys, keys)
+	if err != nil {
+		return err
+	}
+	targets, err := f.Target.getAll(ctx, f.TargetTable, f.keys, keys)
+	if err != nil {
+		return err
+	}
+	for _, key := range keys {
+		source, target := sources[string(key)], targets[string(key)]
+		expiresInTarget := func(ttl string) bool { return f.Target.expires(source, ttl) }
+		switch {
+		case source.Equal(target):
+		case source == nil && f.Source.expires(target, sourceTTL):
+		case target == nil && slices.ContainsFunc(targetTTLs, expiresInTarget):
+		default:
+			return fmt.Errorf("the copied item with the key %s differs from the source's, so a table may have lost writes, or the target has another writer: "+
+				"run roundtable compare, and copy to a new table if it finds differences", awsjson.AppendItem(nil, key))
+		}
+	}
+	return nil
+}
