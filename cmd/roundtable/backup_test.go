@@ -174,6 +174,20 @@ func TestBackupRestoreReport(t *testing.T) {
 		"Bad FAILED - - - archive object x is missing", "other times: Good", "1 of 2 tables cannot be restored")
 }
 
+func TestBackupRestoreOfARestoredTable(t *testing.T) {
+	p := &regionrestore.Plan{Tables: []regionrestore.Table{{Name: "Orders", Status: regionrestore.Status{State: regionrestore.Pending, Earlier: true, Items: 777}}}}
+	var out strings.Builder
+	count, progress := countToRestore(p), restoreProgress(&out, p)
+	for _, state := range []regionrestore.State{regionrestore.Restoring, regionrestore.Restored} {
+		p.Tables[0].State = state
+		progress()
+	}
+	err := showRestore(&out, p)
+	if text := out.String(); err != nil || count != 0 || !strings.Contains(text, "restored earlier") || strings.Contains(text, "restoring") || strings.Contains(text, "777") {
+		t.Errorf("%d to restore, %v:\n%s", count, err, text)
+	}
+}
+
 func TestBackupRestoreFailsUnlessItGivesWhatWasAsked(t *testing.T) {
 	older := regionrestore.Table{Name: "Older", Status: regionrestore.Status{State: regionrestore.Pending, Time: archiveTime(1000)}}
 	absent := regionrestore.Table{Name: "Absent", Status: regionrestore.Status{State: regionrestore.Skipped}, Absent: true}

@@ -96,7 +96,7 @@ func (r *regionRestore) run(cmd *cobra.Command, region regionrestore.Region) err
 	if err = r.check(p); err != nil {
 		err = fmt.Errorf("nothing was changed: %w", err)
 	} else if !r.dryRun {
-		fmt.Fprintf(progress, "Restoring %d of %d tables of %s into %s.\n", p.Count(regionrestore.Pending), len(p.Tables), p.Region, p.Target)
+		fmt.Fprintf(progress, "Restoring %d of %d tables of %s into %s.\n", countToRestore(p), len(p.Tables), p.Region, p.Target)
 		if err = regionrestore.Run(ctx, region, p, restoreProgress(progress, p)); err != nil {
 			err = fmt.Errorf("the restore is incomplete; run the same command again to continue: %w", err)
 		} else {
@@ -111,6 +111,15 @@ func (r *regionRestore) run(cmd *cobra.Command, region regionrestore.Region) err
 		return errors.New("some resources cannot be restored: fix the cause and run the command again, or pass --skip-resources")
 	}
 	return err
+}
+
+func countToRestore(p *regionrestore.Plan) (n int) {
+	for _, t := range p.Tables {
+		if t.State == regionrestore.Pending && !t.Earlier {
+			n++
+		}
+	}
+	return n
 }
 
 // check returns an error if the plan does not give what the flags ask for.
@@ -149,7 +158,7 @@ func restoreProgress(out io.Writer, p *regionrestore.Plan) func() {
 	return func() {
 		for i, t := range p.Tables {
 			working := t.State == regionrestore.Restoring || t.State == regionrestore.Pending && t.Reason != ""
-			if t.State == states[i] && (!working || time.Since(shown[i]) < 5*time.Second) {
+			if t.Earlier && t.Reason == "" || t.State == states[i] && (!working || time.Since(shown[i]) < 5*time.Second) {
 				continue
 			}
 			states[i], shown[i] = t.State, time.Now()
@@ -167,7 +176,9 @@ func showRestore(out io.Writer, p *regionrestore.Plan) error {
 	fmt.Fprintf(w, "Region %s, ID %s\nTABLE\tSTATE\tFROM\tTIME\tITEMS\tNOTE\n", p.Region, p.RegionID)
 	for _, t := range p.Tables {
 		items := "-"
-		if t.State == regionrestore.Restored {
+		if t.Earlier {
+			t.Note = "restored earlier and left unchanged; to restore it again, delete it first"
+		} else if t.State == regionrestore.Restored {
 			items = fmt.Sprint(t.Items)
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", cmp.Or(t.Name, t.ID), t.State, orDash(t.From), showArchiveTime(t.Time), items, orDash(cmp.Or(t.Reason, t.Note)))

@@ -175,7 +175,7 @@ func (s *Service) check(ctx context.Context, state *catalog.State, t *Table, set
 		if r.Archive != "" && !ours {
 			status = Status{State: Failed, Reason: "a table of this name exists and was not overwritten; choose another with --target-table"}
 		}
-		t.Time = status.Time
+		t.Time, t.Earlier = status.Time, status.Earlier
 		if !ours {
 			t.Status, t.From, t.Note = status, "", ""
 		}
@@ -228,7 +228,7 @@ func (s *Service) inspect(ctx context.Context, t *catalog.Table, src Source) (ou
 	case err != nil:
 		return false, status, err
 	case r.owns(t) && r.Source.Dir.TableID == src.Dir.TableID && r.Source.Dir.RegionID == src.Dir.RegionID:
-		return true, Status{State: Restoring, Time: timeOf(r.Source.Time)}, nil
+		return true, Status{State: Restoring, Time: timeOf(r.Source.Time), Earlier: r.Done}, nil
 	case replicated(t):
 		return false, Status{State: Skipped, Reason: replicatedReason}, nil
 	}
@@ -348,7 +348,7 @@ func (s *Service) Poll(ctx context.Context, table string) (Status, error) {
 	if err != nil {
 		return Status{}, err
 	}
-	status := Status{State: Restoring, Time: timeOf(r.Source.Time), Items: max(r.Items, j.Progress.Items), Fraction: j.Fraction(), Reason: j.Retrying}
+	status := Status{State: Restoring, Time: timeOf(r.Source.Time), Items: max(r.Items, j.Progress.Items), Fraction: j.Fraction(), Reason: j.Retrying, Earlier: r.Done}
 	switch {
 	case j.State == job.Canceled && !r.owns(t):
 		return Status{State: Failed, Reason: fmt.Sprintf("job %s was canceled", j.ID)}, nil

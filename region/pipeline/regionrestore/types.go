@@ -136,6 +136,8 @@ type Status struct {
 	Fraction float64   `json:"fraction,omitempty"`
 	// Reason says why the table is skipped or has failed, or what its job is retrying.
 	Reason string `json:"reason,omitempty"`
+	// Earlier says that an earlier run completed the restore. Time and Items are those of that run.
+	Earlier bool `json:"earlier,omitempty"`
 }
 
 // account is the account of all ARNs.

@@ -183,7 +183,8 @@ func TestTransactionsStayWholeAndDeletedTablesStayDeleted(t *testing.T) {
 
 		// A second run changes nothing, even with another time, and reports the times that were restored.
 		d.Put("credits", processtest.Item{"pk": processtest.S("new")})
-		if again := d.restore(regionrestore.Request{Time: committed[10]}, want); !again.Tables[0].Time.Equal(p.Time) || len(d.Scan("credits")) != credits+1 {
+		if again := d.restore(regionrestore.Request{Time: committed[10]}, want); p.Tables[0].Earlier || !again.Tables[0].Earlier ||
+			!again.Tables[0].Time.Equal(p.Time) || len(d.Scan("credits")) != credits+1 {
 			t.Errorf("the second run reports %+v", again.Tables[0])
 		}
 		d.drop("debits")
