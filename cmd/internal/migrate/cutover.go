@@ -289,10 +289,15 @@ func (f *follower) prepareCutover(ctx context.Context, request cutoverRequest) (
 	if err := all.err(); err != nil {
 		return nil, err
 	}
-	f.locked(func() { f.state.Obstacle = cmp.Or(f.sampleObstacle, "the sampled items are still being read") })
+	meanwhile := cmp.Or(f.sampleObstacle, "the sampled items are still being read")
+	f.locked(func() { f.state.Obstacle = meanwhile })
 	f.sampleObstacle = ""
+	ctx, cancel := context.WithDeadline(ctx, time.Unix(0, request.Deadline))
+	defer cancel()
 	if err = f.checkSample(ctx, source.ttl); isUnavailableOperation(err) {
 		next.Unchecked, err = err.Error(), nil
+	} else if err != nil && ctx.Err() != nil {
+		err = errors.New(meanwhile)
 	} else if err != nil {
 		f.sampleObstacle = err.Error()
 	}

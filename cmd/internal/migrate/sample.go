@@ -17,6 +17,8 @@ const (
 	recentKeys = 20
 	outageKeys = 80
 	spreadKeys = 200
+	// sampleBytes is about how much a cutover reads from each table, while writes are paused.
+	sampleBytes = 4 << 20
 )
 
 // writeSample holds the keys, as JSON, of some writes that the target has acknowledged. A rollback of the
@@ -29,6 +31,7 @@ type writeSample struct {
 	Spread   []string `json:"spread,omitempty"`
 	Halvings uint     `json:"halvings,omitempty"`
 	Writes   uint64   `json:"writes,omitempty"`
+	Bytes    uint64   `json:"bytes,omitempty"`
 
 	started bool
 	outages int64
@@ -47,6 +50,7 @@ func (c *checkpoint) sample(target *Client, attributes []schema.KeyAttribute, wr
 	}
 	for i, it := range written {
 		spread := s.Writes&(1<<s.Halvings-1) == 0
+		s.Bytes += uint64(len(it))
 		if s.Writes++; !spread && i < len(written)-recentKeys {
 			continue
 		}
@@ -77,13 +81,21 @@ func (s *writeSample) addSpread(key string) {
 	s.Spread, s.Halvings = s.Spread[:spreadKeys/2], s.Halvings+1
 }
 
+// keys returns the sample, thinned evenly if items of the average size would exceed sampleBytes.
+func (s *writeSample) keys() (keys []string) {
+	all := slices.Concat(s.Recent, s.BeforeOutages, s.Spread)
+	for some := range slices.Chunk(all, 1+len(all)*int(s.Bytes/max(s.Writes, 1))/sampleBytes) {
+		keys = append(keys, some[len(some)-1])
+	}
+	return keys
+}
+
 // checkSample compares the sampled items of both tables, once the stream is applied to its end. A late
 // write to the source also causes a difference, so an error must only delay the cutover.
 func (f *follower) checkSample(ctx context.Context, sourceTTL string) error {
 	var texts, targetTTLs []string
 	f.locked(func() {
-		s := &f.state.Sample
-		texts, targetTTLs = slices.Concat(s.Recent, s.BeforeOutages, s.Spread), slices.Clone(f.state.Settings.TargetTTLs)
+		texts, targetTTLs = f.state.Sample.keys(), slices.Clone(f.state.Settings.TargetTTLs)
 	})
 	slices.Sort(texts)
 	var keys []item.Encoded
