@@ -269,6 +269,18 @@ func TestAcceptedRegionKeepsAReplicaThatAnotherGaveUp(t *testing.T) {
 	})
 }
 
+func TestRemovalByAnotherClusterArrivesThroughAThirdRegion(t *testing.T) {
+	withRival(t, map[string][]string{"us": {"us"}, "ap": {"ap"}}, func(r *rivals) {
+		r.At("eu").AddReplicas(table, "us", "ap")
+		r.replicates("eu", "us", 1)
+		r.Start("rival")
+		r.At("rival").CreateTable(table)
+		operate(r.t, r.Deployment, "us", "/regions/eu/link?addresses=rival:1")
+		r.await("the removal", func() bool { t := r.At("eu").Record(table); return t == nil || !t.Global.Shared("eu") })
+		r.holds("eu", 1)
+	})
+}
+
 func TestConfirmedRegionOutlastsAOneWayOutage(t *testing.T) {
 	withGlobalRival(t, func(r *rivals) {
 		r.unreachable.Store(true)

@@ -50,8 +50,8 @@ func (m *Manager) mustRestart(g *catalog.Global, region string) bool {
 	return slices.ContainsFunc(m.misdirected(g, region), func(source string) bool { return source == m.options.Self || !g.Members[source].Present })
 }
 
-// keepIfGivenUp rewrites a received removal that another cluster has made in this region's name, so that
-// this one keeps its items in a regional table.
+// keepIfGivenUp rewrites a received removal that another cluster, or a lost history, has made in this
+// region's name. This table has not been drained, so it keeps its items as a regional table.
 func (m *Manager) keepIfGivenUp(ctx context.Context, r *record) error {
 	self := m.options.Self
 	givenUp := func() bool {
@@ -62,7 +62,7 @@ func (m *Manager) keepIfGivenUp(ctx context.Context, r *record) error {
 		own, told := t.Global.Members[self], r.Global.Members[self]
 		return own.Present && !told.Present && told.Version.Region == self && told.Version.Newer(own.Version)
 	}
-	if !r.Replaced || !givenUp() {
+	if !givenUp() {
 		return nil
 	}
 	if err := m.options.Catalog.Refresh(ctx); err != nil || !givenUp() {
