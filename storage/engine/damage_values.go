@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"errors"
+	"os"
 	"slices"
 	"syscall"
 
@@ -54,6 +55,19 @@ func (e *Engine) locateValues(number uint64, progress lsm.Progress) (live []live
 		}
 	}
 	return live, loss, err
+}
+
+// isReplaced reports whether a file of the value log stays only for open views, or has just been removed.
+func (e *Engine) isReplaced(path string) bool {
+	var replaced bool
+	err := e.onFlusher(func() error {
+		_, exists := e.values.LengthOf(valueFileOf(path))
+		_, useless := e.collector.useless[valueFileOf(path)]
+		_, err := os.Stat(path)
+		replaced = useless || !exists && errors.Is(err, os.ErrNotExist)
+		return nil
+	})
+	return err == nil && replaced
 }
 
 // readLive returns the write that moves a value to the end of the log, or that deletes it if it is lost.

@@ -87,6 +87,23 @@ func TestDamageToRepairableStore(t *testing.T) {
 	})
 }
 
+func TestDiscardedValueFileIsNotReportedAgain(t *testing.T) {
+	f := newDamageFixture(t, nil)
+	e := f.openRepairable(t)
+	view := e.View() // keeps the file
+	defer view.Close()
+	for name, content := range f.files {
+		if isValues(name) && len(content) > 100 {
+			flipBit(t, filepath.Join(e.opts.Dir, name), 100)
+		}
+	}
+	if err := e.Verify(t.Context(), func(int64) {}); !errors.Is(err, ErrDamagePending) {
+		t.Fatalf("Verify = %v", err)
+	}
+	f.restore(t, e, discardAll(t, e))
+	f.checkIntact(t, e)
+}
+
 func TestOpenViewsDoNotReadDiscardedKeys(t *testing.T) {
 	f := newDamageFixture(t, nil)
 	for name, offset := range map[string]int{"block": 100, "index": indexOffset(f.files[f.table])} {

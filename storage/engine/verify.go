@@ -73,7 +73,9 @@ func (e *Engine) verify(progress lsm.Progress) error {
 	}
 	damage, err := verifyValues(e.opts.Dir, c.values, progress)
 	for _, found := range damage {
-		err = cmp.Or(note(found), err)
+		if !e.isReplaced(storage.AsDamage(found).File) {
+			err = cmp.Or(note(found), err)
+		}
 	}
 	if err == nil && c.values.File != 0 { // no checksum shows that a whole file is gone
 		files := valuelog.NewSizes(e.opts.Dir)
