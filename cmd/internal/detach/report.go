@@ -67,7 +67,8 @@ func (r *Report) addTable(t *catalog.Table, partitions []node.PartitionRemains) 
 		r.Disabled = append(r.Disabled, fmt.Sprintf("Kinesis destination of %s (%s)", t.Name, d.StreamARN))
 	}
 	if t.Loading != nil {
-		r.Missing = append(r.Missing, t.Name+": its restore or import had not finished, so the table is deleted")
+		// It has taken no writes, so nothing is missing.
+		r.Disabled = append(r.Disabled, "the unfinished restore or import of "+t.Name+", whose table is deleted")
 		return
 	}
 	// A table whose conversion to a strong one is not committed continues with its own partitions.
