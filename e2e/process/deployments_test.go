@@ -69,10 +69,18 @@ func TestDeploymentsKeepToThemselves(t *testing.T) {
 	must(t, moved.Process().Terminate(ctx))
 	moved.Args = with(moved.Args, "--peer-listen", lost.Peer)
 	moved.Args = with(moved.Args, "--gossip-listen", lost.Gossip)
+	rightSeeds := moved.Args
 	moved.Args = with(moved.Args, "--seeds", prod[0].Gossip+","+prod[1].Gossip)
-	must(t, moved.Restart(ctx))
+	must(t, moved.Start())
 	must(t, heard(ctx, "ignoring a gossip member", prod[0], prod[1]))
 	must(t, heard(ctx, "belongs to another region", prod[0], prod[1]))
+	if _, err := moved.Ask(ctx, "/readyz"); err == nil {
+		t.Error("the node, which could be a copy, has joined without a seed of its region")
+	}
+	must(t, heard(ctx, "only through --seeds", moved))
+	must(t, moved.Process().Kill())
+	moved.Args = rightSeeds
+	must(t, moved.Restart(ctx))
 
 	must(t, put(ctx, sdk.NodeClient(prod[0]), "orders", "prod late", 1))
 	must(t, put(ctx, sdk.NodeClient(moved), "orders", "staging late", 1))

@@ -70,8 +70,15 @@ func TestPortsWithCertificates(t *testing.T) {
 	} {
 		conn := connect(t, n.Peer, c.tls)
 		hello := &replication.Hello{Region: other, Cluster: "roundtable", Protocol: 1}
+		if _, err := replication.NewIdentityClient(conn).Lookup(ctx, &replication.LookupRequest{Hello: hello}); status.Code(err) != c.asRegion {
+			t.Errorf("%s, for a lookup: %v, want %v", c.name, err, c.asRegion)
+		}
 		_, err := replication.NewReplicationClient(conn).Inquire(ctx, &replication.InquireRequest{Hello: hello, TableName: "orders"})
-		if status.Code(err) != c.asRegion {
+		if c.asRegion == codes.OK { // anything more needs the region's addresses too
+			if !strings.Contains(status.Convert(err).Message(), "cannot confirm") {
+				t.Errorf("%s, as a region that does not run: %v", c.name, err)
+			}
+		} else if status.Code(err) != c.asRegion {
 			t.Errorf("%s, as a region: %v, want %v", c.name, err, c.asRegion)
 		}
 		if _, err := peer.NewPeerClient(conn).Greet(ctx, &peer.Hello{}); status.Code(err) != c.asNode {

@@ -46,7 +46,11 @@ type Directory struct {
 
 // New returns a Directory.
 func New(o Options) *Directory {
-	return &Directory{opts: o}
+	dir := &Directory{opts: o}
+	if previous := dir.MovedFrom(); previous != "" && len(o.Identity.Read().Addresses) > 1 {
+		o.Logger.Warn("this data directory was used at another address, so the node finds others only through --seeds; if it is a copy, stop it and run roundtable detach", "address", previous)
+	}
+	return dir
 }
 
 // Alive lists the nodes that gossip considers alive.

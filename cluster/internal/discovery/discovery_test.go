@@ -63,7 +63,7 @@ func TestMovedDiskIgnoresStoredAddresses(t *testing.T) {
 		clustertest.Must(t, identity.Update(func(f *datadir.Record) { f.Addresses = map[cluster.NodeID]string{"a": "old", "b": "production"} }))
 		for i, start := range []struct{ greetedBy, want string }{{}, {}, {"staging", "staging"}, {}, {"production", "production"}, {"", "production"}} {
 			f := &fakeNetwork{heard: transport.Greeting{Address: start.greetedBy}}
-			dir := New(Options{ID: "a", Address: "new", Identity: identity, Catalog: c, Transport: f, Gossip: func() Gossip { return nil }})
+			dir := New(Options{ID: "a", Address: "new", Logger: clustertest.Logger, Identity: identity, Catalog: c, Transport: f, Gossip: func() Gossip { return nil }})
 			clustertest.Must(t, dir.PublishCatalog(nil))
 			if got, _ := dir.Resolve("b"); got != start.want {
 				t.Errorf("start %d: address = %q, want %q", i, got, start.want)
