@@ -62,7 +62,7 @@ func withVectorRig(t *testing.T, ids []cluster.NodeID, test func(*testing.T, *ve
 		}
 		defer r.stopAll()
 		r.start(len(ids), ids...)
-		r.awaitLevel("a", command.TenthLevel)
+		r.awaitLevel("a", command.NewestLevel)
 		r.table("a", "orders")
 		test(t, r)
 	})
