@@ -164,6 +164,7 @@ func (m *Manager) adopt(ctx context.Context, r record) (stranger *record, err er
 func (m *Manager) mergeInto(ctx context.Context, t *catalog.Table, theirs *catalog.Global) error {
 	mergedWith := func(t *catalog.Table) *catalog.Global {
 		merged := merge(t.Global, theirs)
+		m.stayDetached(t.Global, merged)
 		pruneDeletedIndexes(merged, t, m.options.Now())
 		return merged
 	}

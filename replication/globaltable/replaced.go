@@ -73,6 +73,14 @@ func (m *Manager) keepIfGivenUp(ctx context.Context, r *record) error {
 	return nil
 }
 
+// stayDetached ignores the confirmation that this region's detached replica is gone. While the table is
+// still here, only another cluster can have sent that.
+func (m *Manager) stayDetached(own, merged *catalog.Global) {
+	if self := own.Members[m.options.Self]; !self.Present && self.Status == catalog.ReplicaDetached && merged.Members[m.options.Self].Version == self.Version {
+		merged.Members[m.options.Self] = self
+	}
+}
+
 // Reinvite starts the backfill of all replicas of another region over, for a cluster that may have served them.
 func (m *Manager) Reinvite(ctx context.Context, region string) error {
 	for _, t := range m.globalTables() {
