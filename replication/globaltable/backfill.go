@@ -39,7 +39,8 @@ func (m *Manager) hasServed(t *catalog.Table) bool {
 // noteRemoval preserves hasServed when another region's removal replaces this region's membership.
 func (m *Manager) noteRemoval(t *catalog.Table, merged *catalog.Global) {
 	self := merged.Members[m.options.Self]
-	if !self.Present && self.Version.Region != m.options.Self && t.Status == catalog.Creating && m.hasServed(t) {
+	foreign := self.Version.Region != m.options.Self || self.Status == catalog.ReplicaDetached // see keepIfGivenUp
+	if !self.Present && foreign && t.Status == catalog.Creating && m.hasServed(t) {
 		self.Again = true
 		merged.Members[m.options.Self] = self
 	}
