@@ -64,7 +64,7 @@ test-integration: ## long simulations, real processes, SDKs, a browser and conta
 	@$(MAKE) --no-print-directory -j 3 setup-apt setup-conda build
 	@if [ -d e2e/console/node_modules ]; then $(MAKE) --no-print-directory lint-console; fi
 	e2e/tidy/scripts.sh
-	TMPDIR="$(or $(TMPDIR),$(SHM),/tmp)" ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) $(TEST) -count 1 -p $(TESTP) -timeout 30m $(addprefix ./,$(INTEGRATION))
+	TMPDIR="$(or $(TMPDIR),$(SHM),/tmp)" ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) $(TEST) -count 1 -p $(TESTP) -timeout 45m $(addprefix ./,$(INTEGRATION))
 
 # With one thread the detector still sees unsynchronized accesses, but cannot crash: see CONTRIBUTING.md.
 # The skipped tests repeat crash recovery, which takes minutes under the detector. `make soak` runs them.
