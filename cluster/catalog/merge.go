@@ -32,7 +32,8 @@ type AttributeMerge struct {
 	Enabled bool `json:"enabled"`
 	// Counters has the syntax of CountersTag.
 	Counters string `json:"counters,omitempty"`
-	// Revised selects the rules of command.EleventhLevel.
+	// Revised selects the rules of command.EleventhLevel. It outlasts Enabled, because the expiry of an item
+	// with merge metadata still follows them.
 	Revised bool `json:"revised,omitempty"`
 }
 
@@ -107,10 +108,13 @@ func counterSet(value string) []string {
 // earlier release has accepted count only if they are valid and all regions of the table support them.
 func (t *Table) TaggedMerge(level command.Level) AttributeMerge {
 	supported := level >= command.TenthLevel && t.Strong == nil && (t.Global == nil || t.Global.MergeUsed())
-	if !supported || t.Tags[ConflictResolutionTag] != ResolveByAttribute {
+	if !supported {
 		return AttributeMerge{}
 	}
-	merge := AttributeMerge{Enabled: true, Revised: level >= command.EleventhLevel && t.Global.MergeRevised()}
+	merge := AttributeMerge{Revised: level >= command.EleventhLevel && t.Global.MergeRevised()}
+	if merge.Enabled = t.Tags[ConflictResolutionTag] == ResolveByAttribute; !merge.Enabled {
+		return merge
+	}
 	if value, ok := t.Tags[CountersTag]; ok && CheckMergeTag(&t.Table, CountersTag, value) == nil {
 		merge.Counters = strings.Join(counterSet(value), " ")
 	}

@@ -121,4 +121,9 @@ func TestRevisedMergeWaitsForAllRegions(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "requires cluster version 11. Upgrade all nodes of region cedar") {
 		t.Errorf("adding a region at version 10: %v", err)
 	}
+
+	_, err = amber.manager.UpdateTable(t.Context(), "orders", func(t *catalog.Table) error { t.Tags = nil; return nil })
+	noError(t, err)
+	ps.settle(t)
+	ps.wantMerge(t, catalog.AttributeMerge{Revised: true})
 }
