@@ -108,7 +108,8 @@ func nextRound(g *catalog.Global, region string) (next catalog.Turn, called, ok 
 	return next, called, true
 }
 
-// roundDue reports whether this region has tombstones and the round interval has elapsed.
+// roundDue reports whether the round interval has elapsed, and this region has tombstones or counters.
+// The sums of a counter are folded by the same rounds.
 func (m *Manager) roundDue(ctx context.Context, t *catalog.Table) (bool, error) {
 	now := time.Now()
 	m.mu.Lock()
@@ -118,8 +119,8 @@ func (m *Manager) roundDue(ctx context.Context, t *catalog.Table) (bool, error) 
 		m.mu.lastRound[t.ID] = now
 	}
 	m.mu.Unlock()
-	if !due {
-		return false, nil
+	if !due || t.Merge.Revised && t.Merge.Counters != "" {
+		return due, nil
 	}
 	_, tombstones, err := m.roundDelivered(ctx, t, 0)
 	return tombstones > 0, err

@@ -77,6 +77,18 @@ func TestGCRoundsStayInStep(t *testing.T) {
 	})
 }
 
+func TestCountersNeedGCRounds(t *testing.T) {
+	for merge, want := range map[catalog.AttributeMerge]bool{
+		{Enabled: true, Revised: true, Counters: "n"}: true, {Enabled: true, Revised: true}: false, {Enabled: true, Counters: "n"}: false,
+	} {
+		m, table := newManager(Options{Self: "amber"}), &catalog.Table{Global: &catalog.Global{}, Merge: merge}
+		m.mu.lastRound[table.ID] = time.Time{}
+		if due, err := m.roundDue(t.Context(), table); due != want || err != nil {
+			t.Errorf("%+v: a round is due: %t (%v)", merge, due, err)
+		}
+	}
+}
+
 // A region that gets a new membership, by its own decision or another's, records that its
 // table predates it. It adopts the others' record of its GC rounds.
 func TestReturn(t *testing.T) {

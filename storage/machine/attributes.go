@@ -11,6 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/expr"
 	"github.com/roundtabledb/roundtable/storage/internal/crdt"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
@@ -67,19 +68,30 @@ func (a *applier) mergeRules() crdt.Rules {
 	return crdt.Rules{Revised: a.meta.Settings.RevisedMerge && a.level >= command.EleventhLevel, Writer: a.writer}
 }
 
-// updateRules is mergeRules with the progress of replication, which decides when sums are folded.
+// updateRules is mergeRules with the progress of GC rounds, which decides when sums are folded.
 func (a *applier) updateRules() crdt.Rules {
 	r := a.mergeRules()
 	if !r.Revised {
 		return r
 	}
-	r.Seq, r.Delivered = a.meta.NextSeq, a.meta.NextSeq-1
-	for name, c := range a.consumers {
-		if isRegion(name) {
-			r.Delivered = min(r.Delivered, c.Seq)
-		}
-	}
+	// What precedes round n is stable in round n+3, as for a tombstone. Old is then n+2.
+	r.Round, r.Stable = a.meta.Turns.Last+1, max(a.meta.Turns.Old, 2)-2
 	return r
+}
+
+// admitUpdate refuses an update if the sums of the item's counters would not fit. Short metadata
+// cannot reach their limits in one write.
+func (a *applier) admitUpdate(old *Stored, e effect, res *command.Result) (effect, error) {
+	if e.changes == nil || len(old.Metadata) <= limits.MaxWrittenMetadataBytes || !a.mergeRules().Revised {
+		return e, nil
+	}
+	a.spent.work += metadataWork * expr.Work(len(old.Metadata))
+	if admitted, err := stateOf(old).Admits(a.stamp(old), a.updateRules(), e.changes, e.item); admitted || err != nil {
+		return e, err
+	}
+	res.Item, res.Err = nil, storage.Validationf("The item's counters have too many increments that not all regions have confirmed. "+
+		"Restore replication between all replicas of the table, or delete the unreachable replica, and try again later")
+	return effect{}, nil
 }
 
 // describeUpdate lists what an update changes in an item. It returns nil if the update is to replace
@@ -163,8 +175,12 @@ func (a *applier) overrule(ours, theirs *crdt.State) (crdt.State, []crdt.Loss) {
 		winner, loser = theirs, ours
 	}
 	v := version.Version{Time: winner.Version.Time.Next(), Region: a.p.region}
+	lost := loser.Item
+	if a.level >= command.EleventhLevel {
+		lost = loser.Content()
+	}
 	return crdt.State{Version: v, Saw: winner.NextVector(nil, v.Region), Item: winner.Item},
-		[]crdt.Loss{{Lost: loser.Version, Won: winner.Version, Item: loser.Item}}
+		[]crdt.Loss{{Lost: loser.Version, Won: winner.Version, Item: lost}}
 }
 
 // logLosses appends conflict records, and returns the number of the last one, or 0 for none.

@@ -1,11 +1,14 @@
 package machine
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/internal/crdt"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/journal"
 )
@@ -120,24 +123,64 @@ func TestUpdateThatLostToADeletionIsCollected(t *testing.T) {
 func TestSumsAreFoldedOnceAllRegionsHaveThem(t *testing.T) {
 	const week = 7 * 24 * 60 * 60 * 1000
 	eu := newMerging(t, memory(t), 1).revise().in("eu")
-	consumer := func(c command.ConsumerChange) { eu.must(command.Command{Kind: command.Consumer, Consumer: c}) }
 	folds := func() bool {
 		before := len(eu.get("k").Metadata)
 		eu.writer, eu.wall = eu.writer+1, eu.wall+week
 		eu.must(update("k", "ADD n :one"))
 		return len(eu.get("k").Metadata) <= before
 	}
-	consumer(command.ConsumerChange{Op: command.Register, Name: RegionPrefix + "sa"})
-	for name := range eu.p.Consumers() {
+	// Neither a cursor nor the rounds before a gap prove that this region lacks nothing.
+	for _, round := range []uint64{1, 2, 3, 10, 11, 12, 13} {
 		for range 8 {
 			if folds() {
-				t.Fatalf("sums were folded before %s had them", name)
+				t.Fatalf("sums were folded before round %d", round)
 			}
 		}
-		consumer(command.ConsumerChange{Op: command.Advance, Name: name, Seq: eu.p.Meta().NextSeq - 1})
+		for name := range eu.p.Consumers() {
+			eu.must(consumer(command.Advance, name, eu.p.Meta().NextSeq-1, ""))
+		}
+		eu.must(beginning(round))
 	}
 	if !folds() {
 		t.Error("delivered sums were not folded")
+	}
+}
+
+func TestIncrementIsRefusedUntilSumsCanBeFolded(t *testing.T) {
+	eu := newMerging(t, memory(t), 1).revise().in("eu")
+	settings := command.Settings{Epoch: 100, MergeAttributes: true, RevisedMerge: true}
+	for i := range 25 {
+		settings.Counters = append(settings.Counters, fmt.Sprint("c", i))
+	}
+	eu.must(command.Command{Kind: command.Configure, Settings: settings})
+	for range crdt.MaxRegionSums / 25 {
+		eu.writer++
+		eu.must(update("k", "ADD "+strings.Join(settings.Counters, " :one, ")+" :one"))
+	}
+	eu.writer++
+	if res := eu.do(update("k", "ADD c0 :one"))[0]; res.Err == nil || !strings.Contains(res.Err.Message, "too many increments") {
+		t.Fatalf("got %v", res.Err)
+	}
+	eu.must(update("k", "SET x = :a"))
+	for round := range uint64(4) {
+		eu.must(beginning(1 + round))
+	}
+	eu.must(update("k", "ADD c0 :one"))
+	s := eu.get("k")
+	if n, _, _ := s.Item.Attribute("c0"); n.Number() != item.NumberFromInt(crdt.MaxRegionSums/25+1) || s.Metadata == nil || len(s.Metadata) > 8<<10 {
+		t.Errorf("got %v with %d bytes of metadata", n.Number(), len(s.Metadata))
+	}
+}
+
+func TestOverruledExpiredItemIsLogged(t *testing.T) {
+	m := newMerging(t, memory(t), 1).revise()
+	eu, written := m.in("eu"), put("k", "ends", now-1, "x", 1)
+	eu.do(written, expireKey("k"))
+	m.in("us").must(put("k"))
+	ours, theirs := eu.get("k"), m.regions["us"].get("k")
+	a := applier{p: eu.p, level: command.EleventhLevel}
+	if _, losses := a.overrule(stateOf(&ours), stateOf(&theirs)); ours.Exists || !losses[0].Item.Equal(written.Item) {
+		t.Errorf("got %+v", losses)
 	}
 }
 

@@ -218,7 +218,7 @@ func (a *applier) evaluateUpdate(c *command.Command, old *Stored, res *command.R
 	}
 	e := a.replace(encoded, size, old)
 	e.changes = a.describeUpdate(c, before, updated)
-	return e, nil
+	return a.admitUpdate(old, e, res)
 }
 
 // touched is the part of an item that an update names, nil if none of it is

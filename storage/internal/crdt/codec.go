@@ -18,7 +18,7 @@ import (
 //	           the hidden item if flagged
 //	attribute  name, flags u8, version, then if flagged: value, expiry, uvarint count and sums
 //	sum        flags u8, last, first u64, total, then if flagged: initial, resetAt u64 and resetTotal,
-//	           uvarint seq, writer u64; the basis follows foldedWriter
+//	           uvarint round, writer u64; the basis and a checksum u64 follow foldedWriter
 //	version    time u64, uvarint number of the region; the name follows the first use of a number
 //
 // Names follow their length, and numbers are values of package item. Equal metadata has equal bytes,
@@ -28,6 +28,7 @@ const (
 	flagEmptyBase
 	flagRevised
 	flagDeleted   // only with flagRevised
+	flagCompacted // only with flagRevised
 	metadataFlags = 1<<iota - 1
 )
 
@@ -45,7 +46,7 @@ const (
 	flagInitial = 1 << iota
 	flagReset
 	flagWriter // only with flagRevised
-	flagSeq    // only with flagRevised
+	flagRound  // only with flagRevised
 	sumFlags   = 1<<iota - 1
 )
 
@@ -64,13 +65,21 @@ func flagIf(set bool, flag byte) byte {
 type encoder struct {
 	buf     []byte
 	regions []string
+	// sumBytes is how much of buf the sums take.
+	sumBytes int
 }
 
 // encode returns the encoding of m, or nil if it names more than maxRegions.
 func (m *metadata) encode() []byte {
+	b, _ := m.encodeCounting()
+	return b
+}
+
+// encodeCounting is encode, and also returns how many bytes the sums take.
+func (m *metadata) encodeCounting() (b []byte, sumBytes int) {
 	var regions [8]string
 	e := encoder{buf: make([]byte, 0, 64+48*len(m.attributes)+len(m.hidden)), regions: regions[:0]}
-	e.buf = append(e.buf, flagIf(m.hidden != nil, flagHidden)|flagIf(m.emptyBase, flagEmptyBase))
+	e.buf = append(e.buf, flagIf(m.hidden != nil, flagHidden)|flagIf(m.emptyBase, flagEmptyBase)|flagIf(m.compacted, flagCompacted))
 	e.version(m.base)
 	e.version(m.since)
 	switch {
@@ -86,15 +95,15 @@ func (m *metadata) encode() []byte {
 		e.attribute(&m.attributes[i])
 	}
 	if len(e.regions) > maxRegions {
-		return nil
+		return nil, 0
 	}
-	return append(e.buf, m.hidden...)
+	return append(e.buf, m.hidden...), e.sumBytes
 }
 
 // revised reports whether the encoding of m needs flagRevised.
 func (m *metadata) revised() bool {
-	return m.created != m.newest || slices.ContainsFunc(m.attributes, func(a attribute) bool {
-		return a.modified || slices.ContainsFunc(a.sums, func(s sum) bool { return s.writer != 0 || s.seq != 0 })
+	return m.created != m.newest || m.compacted || slices.ContainsFunc(m.attributes, func(a attribute) bool {
+		return a.modified || slices.ContainsFunc(a.sums, func(s sum) bool { return s.writer != 0 || s.round != 0 })
 	})
 }
 
@@ -117,9 +126,10 @@ func (e *encoder) attribute(a *attribute) {
 	if flags&flagSums != 0 {
 		e.buf = binary.AppendUvarint(e.buf, uint64(len(a.sums)))
 	}
+	start := len(e.buf)
 	for _, s := range a.sums {
 		e.buf = append(e.buf, flagIf(!s.initial.IsZero(), flagInitial)|flagIf(s.resetAt != 0, flagReset)|
-			flagIf(s.writer != 0, flagWriter)|flagIf(s.seq != 0, flagSeq))
+			flagIf(s.writer != 0, flagWriter)|flagIf(s.round != 0, flagRound))
 		e.version(s.last)
 		e.buf = item.AppendValue(binary.BigEndian.AppendUint64(e.buf, uint64(s.first)), item.Num(s.total))
 		if !s.initial.IsZero() {
@@ -128,16 +138,18 @@ func (e *encoder) attribute(a *attribute) {
 		if s.resetAt != 0 {
 			e.buf = item.AppendValue(binary.BigEndian.AppendUint64(e.buf, uint64(s.resetAt)), item.Num(s.resetTotal))
 		}
-		if s.seq != 0 {
-			e.buf = binary.AppendUvarint(e.buf, s.seq)
+		if s.round != 0 {
+			e.buf = binary.AppendUvarint(e.buf, s.round)
 		}
 		if s.writer != 0 {
 			e.buf = binary.BigEndian.AppendUint64(e.buf, s.writer)
 		}
 		if s.folded() {
 			e.version(s.basis)
+			e.buf = binary.BigEndian.AppendUint64(e.buf, s.parts)
 		}
 	}
+	e.sumBytes += len(e.buf) - start
 }
 
 func (e *encoder) version(v version.Version) {
@@ -163,8 +175,9 @@ func decodeMetadata(b []byte, newest version.Version, memory *arena) (metadata, 
 	var regions [8]string
 	d := decoder{Reader: codec.Reader{Rest: b}, regions: regions[:0], newest: newest, memory: memory}
 	d.revised = len(b) > 0 && b[0]&flagRevised != 0
-	flags := d.flags(metadataFlags, flagDeleted)
+	flags := d.flags(metadataFlags, flagDeleted|flagCompacted)
 	m := metadata{newest: newest, created: newest, base: d.version(), since: d.version(), emptyBase: flags&flagEmptyBase != 0}
+	m.compacted = flags&flagCompacted != 0
 	if flags&flagDeleted != 0 {
 		m.created = version.Version{}
 	} else if d.revised {
@@ -213,7 +226,7 @@ func (d *decoder) attribute() attribute {
 	}
 	count := d.Uvarint()
 	for a.sums = d.memory.makeSums(int(min(count, 8))); count > 0 && !d.Failed(); count-- {
-		flags := d.flags(sumFlags, flagWriter|flagSeq)
+		flags := d.flags(sumFlags, flagWriter|flagRound)
 		s := sum{last: d.version(), first: version.Timestamp(d.Uint64())}
 		_, s.total = d.number()
 		if flags&flagInitial != 0 {
@@ -223,14 +236,14 @@ func (d *decoder) attribute() attribute {
 			s.resetAt = version.Timestamp(d.Uint64())
 			_, s.resetTotal = d.number()
 		}
-		if flags&flagSeq != 0 {
-			s.seq = d.Uvarint()
+		if flags&flagRound != 0 {
+			s.round = d.Uvarint()
 		}
 		if flags&flagWriter != 0 {
 			s.writer = d.Uint64()
 		}
 		if s.folded() {
-			s.basis = d.version()
+			s.basis, s.parts = d.version(), d.Uint64()
 		}
 		if n := len(a.sums); max(s.first, s.resetAt) > s.last.Time || n > 0 && a.sums[n-1].id().compare(s.id()) >= 0 {
 			d.Fail("invalid sum")

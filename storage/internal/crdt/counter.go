@@ -16,8 +16,8 @@ import (
 type sum struct {
 	// writer tells the sums of a region apart. It is 0 without Rules.Revised.
 	writer uint64
-	// seq is the Rules.Seq of the first increment. It has a meaning only in the sum's own region.
-	seq uint64
+	// round is the Rules.Round of the first increment.
+	round uint64
 	// first is the time of the first increment, and last the version of the latest.
 	first version.Timestamp
 	last  version.Version
@@ -29,6 +29,8 @@ type sum struct {
 	resetTotal item.Number
 	// basis is the newest base value on which a folded sum counts. A later one may include a part of it.
 	basis version.Version
+	// parts is the checksum of a folded sum.
+	parts uint64
 }
 
 // sumID identifies a sum within a counter.
@@ -48,7 +50,7 @@ func (s *sum) began() version.Version { return version.Version{Time: s.first, Re
 // compare orders two sums of one writer. The totals decide only after a disk rollback.
 func (s *sum) compare(t *sum) int {
 	return cmp.Or(cmp.Compare(s.first, t.first), cmp.Compare(s.last.Time, t.last.Time), s.total.Cmp(t.total), s.initial.Cmp(t.initial),
-		s.basis.Compare(t.basis), cmp.Compare(s.seq, t.seq))
+		s.basis.Compare(t.basis), cmp.Compare(s.round, t.round), cmp.Compare(s.parts, t.parts))
 }
 
 func searchSum(sums []sum, id sumID) (int, bool) {
@@ -105,17 +107,23 @@ func (a *attribute) start() (n item.Number, summed bool) {
 
 // total returns the counter's value, and whether any sum counts.
 func (a *attribute) total() (item.Number, bool) {
+	terms := a.appendTerms(make([]item.Number, 0, 16))
+	return add(terms...), len(terms) > 0
+}
+
+// appendTerms appends the numbers that make up the counter's value, if any sum counts.
+func (a *attribute) appendTerms(terms []item.Number) []item.Number {
 	start, summed := a.start()
 	if !summed {
-		return start, false
+		return terms
 	}
-	terms := append(make([]item.Number, 0, 16), start)
+	terms = append(terms, start)
 	for i := range a.sums {
 		if s := &a.sums[i]; a.counts(s) {
 			terms = append(terms, s.total, s.resetTotal.Neg())
 		}
 	}
-	return add(terms...), true
+	return terms
 }
 
 // add returns the exact sum if that is a valid number. Otherwise it drops the digits after the 38th,
@@ -130,19 +138,38 @@ func add(terms ...item.Number) (total item.Number) {
 	return total
 }
 
-func addRounded(terms []item.Number) item.Number {
-	const (
-		maxDigits = 38
-		// scale is the most decimal places that a number has.
-		scale   = 130 + maxDigits - 1
-		largest = "9.9999999999999999999999999999999999999e125"
-	)
+// rounds reports whether the result of add differs from the exact sum.
+func rounds(terms []item.Number) bool {
+	var total item.Number
+	for _, n := range terms {
+		var err error
+		if total, err = total.Add(n); err != nil {
+			return addScaled(terms...).Cmp(addScaled(addRounded(terms))) != 0
+		}
+	}
+	return false
+}
+
+const (
+	maxDigits = 38
+	// scale is the most decimal places that a number has.
+	scale = 130 + maxDigits - 1
+)
+
+// addScaled returns the exact sum times 10^scale.
+func addScaled(terms ...item.Number) *big.Int {
 	exact := new(big.Int)
 	for _, n := range terms {
 		whole, fraction, _ := strings.Cut(n.String(), ".")
 		scaled, _ := new(big.Int).SetString(whole+fraction+strings.Repeat("0", scale-len(fraction)), 10)
 		exact.Add(exact, scaled)
 	}
+	return exact
+}
+
+func addRounded(terms []item.Number) item.Number {
+	const largest = "9.9999999999999999999999999999999999999e125"
+	exact := addScaled(terms...)
 	digits := new(big.Int).Abs(exact).String()
 	kept := min(len(digits), maxDigits)
 	n, err := item.ParseNumber(digits[:kept] + "e" + strconv.Itoa(len(digits)-kept-scale))
@@ -170,7 +197,7 @@ func (a *attribute) increment(v version.Version, r Rules, c *Change, before, aft
 	}
 	s := &sums[i]
 	if !found || !a.counts(s) {
-		*s = sum{writer: writer, seq: r.Seq, first: v.Time, initial: c.Initial}
+		*s = sum{writer: writer, round: r.Round, first: v.Time, initial: c.Initial}
 	}
 	var err error
 	if s.total, err = s.total.Add(c.Delta); err != nil {

@@ -2,9 +2,12 @@ package crdt
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
 	"math"
 	"slices"
 
+	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
@@ -14,9 +17,11 @@ import (
 // than its own first time.
 //
 // A restored disk has an outdated total for its last writer, and lacks the writers that followed. The
-// region must not fold those before it has received them again. So it folds a sum only once all regions
-// have acknowledged a later one, and only when a new sum begins: by then they have noticed the rollback.
-// It also keeps its recent sums apart, because a cursor skips changes when a backfill starts.
+// region must not fold those before it has received them again. So it folds a sum only once that and a
+// later writer's are stable: GC rounds have since carried every region's changes to all others.
+//
+// If the restored region's clock is behind, a fold of its lost history can still cover a new sum. Recent
+// sums are therefore kept apart, and a folded sum has a checksum by which a join notices the loss.
 const (
 	// foldedWriter marks the folded sum, which is the last of its region.
 	foldedWriter = math.MaxUint64
@@ -26,8 +31,8 @@ const (
 	foldAfter version.Timestamp = 7 * 24 * 60 * 60 * 1000 << version.LogicalBits
 	// foldEarlyBytes is the length of metadata beyond which foldAfter does not apply.
 	foldEarlyBytes = limits.MaxWrittenMetadataBytes / 4
-	// foldAlwaysBytes is the length beyond which only keptSums applies. Reaching the limit would void all sums.
-	foldAlwaysBytes = 3 * foldEarlyBytes
+	// MaxRegionSums is how many sums a region may have in one item.
+	MaxRegionSums = 2000
 )
 
 func (s *sum) folded() bool { return s.writer == foldedWriter }
@@ -68,13 +73,54 @@ func dropFolded(sums []sum) []sum {
 	return sums[kept:]
 }
 
+// checksum identifies the increments of s. That of a folded sum is the total of its parts' checksums.
+func (s *sum) checksum() uint64 {
+	if s.folded() {
+		return s.parts
+	}
+	b := make([]byte, 0, 64)
+	for _, n := range [...]uint64{s.writer, uint64(s.first), uint64(s.last.Time)} {
+		b = binary.BigEndian.AppendUint64(b, n)
+	}
+	hash := sha256.Sum256(item.AppendValue(b, item.Num(s.total)))
+	return binary.BigEndian.Uint64(hash[:])
+}
+
+// missingIn returns the newest counted increment of a that a folded sum covers, unless that was made
+// of exactly the sums that a has. An outdated copy of these cannot be told from another history's.
+func (a *attribute) missingIn(folded *sum) (newest version.Version) {
+	var parts uint64
+	for i := range a.sums {
+		if s := &a.sums[i]; s.last.Region == folded.last.Region && s.first <= folded.first {
+			if parts += s.checksum(); a.counts(s) {
+				newest = newer(newest, s.last)
+			}
+		}
+	}
+	if parts == folded.parts {
+		return version.Version{}
+	}
+	return newest
+}
+
+// countSums returns how many sums v's region has, and whether one of them begins at v.
+func (m *metadata) countSums(v version.Version) (n int, begins bool) {
+	for i := range m.attributes {
+		for j := range m.attributes[i].sums {
+			if s := &m.attributes[i].sums[j]; s.last.Region == v.Region {
+				n, begins = n+1, begins || s.first == v.Time
+			}
+		}
+	}
+	return n, begins
+}
+
 // foldable returns the sums that v's region may fold at v, oldest first, including its folded one.
-// size is the length of the item's metadata.
-func (a *attribute) foldable(v version.Version, delivered uint64, size int) []sum {
+// stable is Rules.Stable, and size the length of the item's metadata.
+func (a *attribute) foldable(v version.Version, stable uint64, size int) []sum {
 	lo, _ := searchSum(a.sums, sumID{region: v.Region})
 	hi, found := searchSum(a.sums, sumID{v.Region, foldedWriter})
-	early, always := size > foldEarlyBytes, size > foldAlwaysBytes
-	if hi-lo <= keptSums || !always && !slices.ContainsFunc(a.sums[lo:hi], func(s sum) bool { return s.first == v.Time }) {
+	if hi-lo <= keptSums {
 		return nil
 	}
 	if found {
@@ -82,13 +128,11 @@ func (a *attribute) foldable(v version.Version, delivered uint64, size int) []su
 	}
 	own := slices.Clone(a.sums[lo:hi])
 	slices.SortStableFunc(own, func(s, t sum) int { return cmp.Compare(s.first, t.first) })
-	n := len(own) - 1
-	for n > 0 && !always && own[n].seq > delivered {
-		n--
+	n := len(own) - keptSums
+	if i := slices.IndexFunc(own, func(s sum) bool { return s.round > stable }); i >= 0 {
+		n = min(n, max(i-1, 0))
 	}
-	n = min(n, len(own)-keptSums)
-	// Two histories of a region can have sums that began at the same time, which only fold together.
-	for n > 0 && (own[n].first == own[n-1].first || !early && own[n].first+foldAfter > v.Time) {
+	for n > 0 && (!own[n].succeeds(&own[n-1]) || size <= foldEarlyBytes && own[n].first+foldAfter > v.Time) {
 		n--
 	}
 	if n == 1 && found {
@@ -97,22 +141,33 @@ func (a *attribute) foldable(v version.Version, delivered uint64, size int) []su
 	return own[:n]
 }
 
-// fold combines the old sums of v's region, unless that would change the counter's value.
-func (a *attribute) fold(v version.Version, delivered uint64, size int) {
-	old := a.foldable(v, delivered, size)
+// succeeds reports whether s began after t, and in another term. Two histories of a region can have
+// sums that began at the same time.
+func (s *sum) succeeds(t *sum) bool {
+	return s.first > t.first && s.writer^t.writer != defaultWriterBit
+}
+
+// fold combines the old sums of v's region, unless that would round them or change the counter's value.
+func (a *attribute) fold(v version.Version, stable uint64, size int) {
+	old := a.foldable(v, stable, size)
 	if len(old) == 0 {
 		return
 	}
 	folded, counted := sum{writer: foldedWriter, first: old[len(old)-1].first}, false
+	var terms []item.Number
 	for i := range old {
 		s := &old[i]
+		folded.parts += s.checksum()
 		if folded.last = newer(folded.last, s.last); !a.counts(s) {
 			continue
 		}
 		if !counted {
 			folded.initial, folded.basis, counted = s.initial, newer(a.version, s.origin()), true
 		}
-		folded.total = add(folded.total, s.total, s.resetTotal.Neg())
+		terms = append(terms, s.total, s.resetTotal.Neg())
+	}
+	if folded.total = add(terms...); rounds(terms) {
+		return
 	}
 	next := *a
 	next.sums = joinSums(a.sums, []sum{folded}, version.Version{}, nil)

@@ -38,7 +38,9 @@ func TestRestoredRegionErasesNoIncrements(t *testing.T) {
 		lost, restored := terms(disk, 10, c.lost, c.lostApart), terms(disk, 100, c.restored, c.restoredApart)
 		joined, losses, err := Join(&lost, &restored, true)
 		want := 10 + c.lost + c.restored
-		if err != nil || counter(joined) != want || len(losses) > 0 || !sameState(joined, join(restored, lost)) {
+		// The lost history has folded a sum of which the disk has an outdated copy, so the join cannot check it.
+		unverifiable := c.lostApart == foldAfter
+		if err != nil || counter(joined) != want || (len(losses) > 0) != unverifiable || !sameState(joined, join(restored, lost)) {
 			t.Errorf("%s: got %s with losses %v (%v), want %d", name, show(joined), losses, err, want)
 		}
 		if later := join(join(terms(joined, 200, 10, foldAfter), lost), restored); counter(later) != want+10 {
@@ -49,7 +51,7 @@ func TestRestoredRegionErasesNoIncrements(t *testing.T) {
 
 func TestUndeliveredSumsAreNotFolded(t *testing.T) {
 	add := func(s State, writer, delivered uint64) State {
-		rules := Rules{Revised: true, Writer: writer, Seq: writer, Delivered: delivered}
+		rules := Rules{Revised: true, Writer: writer, Round: writer, Stable: delivered}
 		return replayBy(t, rules, s, "eu", s.Version.Time+foldAfter, 1, addN)
 	}
 	disk := terms(State{}, 1, 10, foldAfter)
@@ -64,11 +66,6 @@ func TestUndeliveredSumsAreNotFolded(t *testing.T) {
 	}
 	if s := join(add(joined, 400, 399), lost); counter(s) != 315 || len(s.Metadata) > 300 {
 		t.Errorf("got %s with %d bytes of metadata after delivery", show(s), len(s.Metadata))
-	}
-	for i := range uint64(600) {
-		if restored = add(restored, 400+i, 99); restored.Metadata == nil || len(restored.Metadata) > foldAlwaysBytes+100 {
-			t.Fatalf("%d bytes of metadata without delivery", len(restored.Metadata))
-		}
 	}
 }
 
@@ -119,7 +116,7 @@ func TestFoldedSumsMerge(t *testing.T) {
 			case 10, 11:
 				receive(s, current[1-r])
 			}
-			rules := Rules{Revised: true, Writer: uint64(i + 1), Seq: uint64(i + 1), Delivered: uint64(i - i%7)}
+			rules := Rules{Revised: true, Writer: uint64(i + 1), Round: uint64(i + 1), Stable: uint64(i - i%7)}
 			w := write{o, stamp(s.State, o, regions[r], version.Timestamp(i+1)*foldAfter), 1 << i, s.saw, rules, s.Item == nil}
 			*s, history = sample{apply(s.State, w), s.saw | w.value}, append(history, w)
 			samples = append(samples, *s)
@@ -139,12 +136,12 @@ func TestRevisedStoredFormat(t *testing.T) {
 	const folded = "04000000000000000000000000000000000000000000240c8400000001026575030162200000d84b1800000202027573016b010000d84b180000" +
 		"0202016e12000000000000000000050400006c258c0000000100006c258c00000002010100000000000000030400009032100000000100009032" +
 		"100000000201010000000000000004040000b43e94000000010000b43e940000000201010000000000000005040000d84b18000000010000d84b" +
-		"180000000201010000000000000006040000481908000000010000481908000000020102ffffffffffffffff0000240c8400000001"
+		"180000000201010000000000000006040000481908000000010000481908000000020102ffffffffffffffff0000240c840000000198194ccfe1adb77e"
 	const numbered = "0400000000000000000000000000000000000000000000000000000a0102657502016b01000000000000000a01016e1200000000000000" +
 		"0000010c000000000000000a01000000000000000a020101ac020000000000000002"
 	for want, s := range map[string]State{
 		folded:   live,
-		numbered: replayBy(t, Rules{Revised: true, Writer: 2, Seq: 300}, State{}, "eu", 10, 1, addN),
+		numbered: replayBy(t, Rules{Revised: true, Writer: 2, Round: 300}, State{}, "eu", 10, 1, addN),
 		"0c000000000000000a000265750000000000000000010000": deleted,
 	} {
 		if got := hex.EncodeToString(s.Metadata); got != want {

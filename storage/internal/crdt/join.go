@@ -47,6 +47,7 @@ func Join(a, b *State, revised bool) (joined State, losses []Loss, err error) {
 	}
 	joined.Version = newer(a.Version, b.Version)
 	m := metadata{newest: joined.Version, created: newer(x.created, y.created), base: newer(x.base, y.base), since: newer(x.since, y.since)}
+	m.compacted = x.compacted && x.base == m.base || y.compacted && y.base == m.base
 	m.forgetDeletedCreation()
 	x.outliving, y.outliving = x.outlives(&y), y.outlives(&x)
 	m.attributes = memory.makeAttributes(max(len(x.attributes), len(y.attributes)) + 2)
@@ -59,9 +60,9 @@ func Join(a, b *State, revised bool) (joined State, losses []Loss, err error) {
 		if total, summed := attr.total(); summed {
 			attr.summed, value = true, item.AppendValue(nil, item.Num(total))
 		}
-		if ours.version != theirs.version || len(ours.sums)+len(theirs.sums) > 0 {
-			x.noteLoss(&ours, &attr, &y)
-			y.noteLoss(&theirs, &attr, &x)
+		if ours.version != theirs.version || len(ours.sums)+len(theirs.sums) > 0 || m.compacted {
+			x.noteLoss(&ours, &theirs, &attr, &y)
+			y.noteLoss(&theirs, &ours, &attr, &x)
 		}
 		if value != nil {
 			content = item.AppendField(content, attr.name, value)
@@ -105,7 +106,7 @@ func Join(a, b *State, revised bool) (joined State, losses []Loss, err error) {
 // is therefore their join. It checks every register, because a vector is wrong after a disk rollback.
 func (s *side) supersedes(other *side) bool {
 	if s.Item == nil || s.Metadata == nil || s.Saw == nil || s.base != other.base || s.since != other.since ||
-		!s.Version.Newer(other.Version) || other.created.Newer(s.created) {
+		!s.Version.Newer(other.Version) || other.created.Newer(s.created) || s.compacted != other.compacted {
 		return false
 	}
 	for v := range other.vector {
@@ -138,7 +139,7 @@ func (a *attribute) supersedes(b *attribute) bool {
 			return false
 		}
 		s, t := &a.sums[i], &b.sums[i]
-		if *s != *t && (s.writer != t.writer || s.began() != t.began() || s.last.Time <= t.last.Time ||
+		if *s != *t && (s.folded() || s.writer != t.writer || s.began() != t.began() || s.last.Time <= t.last.Time ||
 			s.resetAt != t.resetAt || s.resetTotal != t.resetTotal) {
 			return false
 		}

@@ -44,17 +44,9 @@ func (s *side) outlives(other *side) version.Version {
 	return version.Version{}
 }
 
-// content returns the state's item, even if that is hidden.
-func (s *side) content() item.Encoded {
-	if s.Item != nil {
-		return s.Item
-	}
-	return slices.Clone(s.hidden)
-}
-
 // noteLoss records the writes in one of s's registers that the joined one lacks, unless the other
 // side had seen them.
-func (s *side) noteLoss(own, joined *attribute, other *side) {
+func (s *side) noteLoss(own, theirs, joined *attribute, other *side) {
 	lost, equal := version.Version{}, bytes.Equal(own.value, joined.value)
 	if own.version != joined.version && !own.key && !joined.key && !other.sawWrite(own.version) {
 		switch fromBase := own.version == s.base; {
@@ -62,12 +54,16 @@ func (s *side) noteLoss(own, joined *attribute, other *side) {
 			s.whole = true
 		case own.value != nil, !fromBase && !equal, joined.modified && other.outliving.Newer(s.base) && s.Item != nil:
 			lost = own.version
+		case s.revised && !equal && other.base.Newer(s.base) && (other.compacted || other.since.Newer(s.base)):
+			// The other base may stem from an update, and so bring back what this side's put or deletion removed.
+			lost = own.version
 		}
 	}
-	for i := range own.sums {
-		if sum := &own.sums[i]; own.counts(sum) && joined.loses(sum, other) {
-			lost, equal = newer(lost, sum.last), false
-		}
+	if lost.IsZero() && !equal && s.losesToCompaction(own, joined, other) {
+		lost = own.version
+	}
+	if v := s.lostIncrement(own, theirs, joined, other); !v.IsZero() {
+		lost, equal = newer(lost, v), false
 	}
 	// The update may have relied on the attribute, in a condition or through if_not_exists.
 	if lost.IsZero() && other.removes(own, joined) {
@@ -79,6 +75,9 @@ func (s *side) noteLoss(own, joined *attribute, other *side) {
 	s.loss.Equal = equal && (s.loss.Equal || s.loss.Lost.IsZero())
 	if lost.Newer(s.loss.Lost) {
 		s.loss.Lost, s.loss.Won = lost, joined.version
+		if s.revised && joined.version.IsZero() {
+			s.loss.Won = other.Version // the counter has no base value
+		}
 	}
 	if s.nameBytes += len(own.name) + 3; s.nameBytes <= limits.MaxConflictNamesBytes {
 		s.loss.Attributes = append(s.loss.Attributes, string(own.name))
@@ -95,19 +94,61 @@ func (s *side) removes(theirs, joined *attribute) bool {
 		slices.ContainsFunc(theirs.sums, func(t sum) bool { return theirs.counts(&t) && s.base.Newer(t.began()) && s.sawWrite(t.began()) })
 }
 
-// loses reports whether a joined register lacks increments of a sum that the other side had not seen.
-func (a *attribute) loses(s *sum, other *side) bool {
-	kept := holder(a.sums, s)
-	if kept != nil && kept.folded() && s.last.Newer(kept.last) {
-		return true // a restored region has folded an outdated total
+// losesToCompaction reports whether the value that a join has replaced may be unknown to the other side.
+// A compacted base does not say which writes it stands for, so a version vector cannot rule that out.
+func (s *side) losesToCompaction(own, joined *attribute, other *side) bool {
+	replaced := other.compacted && joined.version == other.base
+	if replaced && (own.value != nil || own.version != s.base) {
+		return true
 	}
-	return (kept == nil || !a.counts(kept)) && !other.sawWrite(s.last)
+	return s.compacted && !own.version.Newer(s.base) && (replaced || own.value != nil || joined.modified) && !s.unseenBy(other).IsZero()
+}
+
+// lostIncrement returns the newest write of s's counter that the joined one may lack, or zero.
+func (s *side) lostIncrement(own, theirs, joined *attribute, other *side) (lost version.Version) {
+	var newest version.Version
+	for i := range own.sums {
+		if sum := &own.sums[i]; own.counts(sum) {
+			if newest = newer(newest, sum.last); joined.loses(sum, theirs, other) {
+				lost = newer(lost, sum.last)
+			}
+		}
+	}
+	for i := range joined.sums {
+		if sum := &joined.sums[i]; sum.folded() {
+			lost = newer(lost, own.missingIn(sum))
+		}
+	}
+	if s.revised && own.present() && !joined.sameTerms(own) && !joined.sameTerms(theirs) && rounds(joined.appendTerms(make([]item.Number, 0, 16))) {
+		return newer(newest, own.version)
+	}
+	return lost
+}
+
+func (a *attribute) sameTerms(b *attribute) bool {
+	return a.version == b.version && slices.Equal(a.sums, b.sums)
+}
+
+// loses reports whether a joined register lacks increments of a sum that the other side, with the
+// register theirs, had not seen.
+func (a *attribute) loses(s *sum, theirs *attribute, other *side) bool {
+	switch kept := holder(a.sums, s); {
+	case kept != nil && a.counts(kept):
+		return false
+	case !other.sawWrite(s.last), kept != nil && kept.folded() && s.last.Newer(a.version):
+		return true
+	case !other.revised || kept == nil:
+		return false
+	}
+	// A restored region's vector also covers the increments that it has lost.
+	seen := holder(theirs.sums, s)
+	return seen == nil || s.last.Newer(seen.last)
 }
 
 // noteDeletion records that the other side's deletion wins against later updates of the item.
 func (s *side) noteDeletion(other *side) {
 	if !s.outliving.IsZero() {
-		s.itemLoss = Loss{Lost: s.outliving, Won: other.base, Item: s.content()}
+		s.itemLoss = Loss{Lost: s.outliving, Won: other.base, Item: s.Content()}
 	}
 }
 
@@ -127,7 +168,7 @@ func (s *side) appendLoss(losses []Loss, other *side) []Loss {
 	case s.itemLoss.Item != nil:
 		return append(losses, s.itemLoss)
 	case s.whole && s.revised && s.Expired():
-		return append(losses, Loss{Lost: s.base, Won: other.base, Item: s.content()})
+		return append(losses, Loss{Lost: s.base, Won: other.base, Item: s.Content()})
 	case s.whole:
 		return append(losses, Loss{Lost: s.base, Won: other.base, Item: s.Item, Equal: bytes.Equal(s.Item, other.Item)})
 	case s.loss.Lost.IsZero():
@@ -135,6 +176,6 @@ func (s *side) appendLoss(losses []Loss, other *side) []Loss {
 	case s.nameBytes > limits.MaxConflictNamesBytes:
 		s.loss.Attributes = nil
 	}
-	s.loss.Item = s.content()
+	s.loss.Item = s.Content()
 	return append(losses, s.loss)
 }

@@ -39,7 +39,7 @@ func randomRun(t *rapid.T, ops []op, compacts, mixed bool) (samples []sample, hi
 			*s, history = sample{apply(s.State, w), s.saw | w.value}, append(history, w)
 			if compacts && o <= setN && rapid.Bool().Draw(t, "compacts") {
 				m := must(s.decode(nil))
-				m.compact(w.version)
+				m.compact(w.version, rules)
 				s.Metadata = m.encode()
 			}
 		}

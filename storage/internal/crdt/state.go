@@ -33,6 +33,9 @@ type metadata struct {
 	created version.Version
 	// base is the version of every attribute that is not listed, present or not.
 	base version.Version
+	// compacted says that base is not a put or deletion, but stands for older writes of any region.
+	// It is recorded only with Rules.Revised.
+	compacted bool
 	// since is the newest write that replaced the item without recording the sums that it saw. A sum
 	// that began earlier may be part of that write's item already, so it is void.
 	since      version.Version
@@ -78,6 +81,15 @@ func (s *State) Expired() bool { return s.Hidden() && !s.hasFlag(flagDeleted) }
 
 // Hidden reports whether the state is a tombstone that still holds attributes.
 func (s *State) Hidden() bool { return s.hasFlag(flagHidden) }
+
+// Content returns the state's item, even if that is hidden.
+func (s *State) Content() item.Encoded {
+	if !s.Hidden() {
+		return s.Item
+	}
+	m, _ := s.decode(nil) // malformed metadata has no item to return
+	return slices.Clone(m.hidden)
+}
 
 // Revised reports whether the metadata has parts that need cluster version 11.
 func (s *State) Revised() bool { return s.hasFlag(flagRevised) }

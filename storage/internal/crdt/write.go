@@ -17,10 +17,13 @@ type Rules struct {
 	Revised bool
 	// Writer must differ between any two histories of a region that can result from a disk rollback.
 	Writer uint64
-	// Seq is the write's number in the partition's change log, and Delivered the last change that all
-	// other regions have acknowledged. Both require Revised.
-	Seq, Delivered uint64
+	// Round is the first GC round that begins after the write. Stable is the last one whose preceding
+	// writes, and all that were concurrent with them, have reached all regions. Both require Revised.
+	Round, Stable uint64
 }
+
+// defaultWriterBit tells the two writers of a term apart.
+const defaultWriterBit = 1 << 63
 
 // writerOf returns the writer of the sum that an increment extends. A mere default value has a sum of
 // its own, or it would return with a later increment after a concurrent removal.
@@ -30,7 +33,7 @@ func (r Rules) writerOf(c *Change) uint64 {
 	}
 	writer := r.Writer
 	if c.Delta.IsZero() && !c.Initial.IsZero() {
-		writer ^= 1 << 63
+		writer ^= defaultWriterBit
 	}
 	return min(writer, foldedWriter-1)
 }
@@ -61,18 +64,42 @@ func (s *State) Update(v version.Version, r Rules, changes []Change, next item.E
 		if c.Kind != Increment || !a.increment(v, r, c, valueOf(s.Item, c.Name), valueOf(next, c.Name)) {
 			a.assign(v)
 			a.key, a.modified = c.Kind == Key, c.Kind == Modify
-		} else {
-			a.fold(v, r.Delivered, len(s.Metadata))
+		}
+	}
+	if _, begins := m.countSums(v); begins && r.Revised {
+		for i := range m.attributes {
+			m.attributes[i].fold(v, r.Stable, len(s.Metadata))
 		}
 	}
 	for {
-		if b := m.encode(); b != nil && len(b) <= limits.MaxWrittenMetadataBytes {
+		if b := m.encodeWritten(r, next); b != nil {
 			return b, nil
 		}
-		if !m.compact(v) {
+		if !m.compact(v, r) {
 			return s.Replace(v, r, next)
 		}
 	}
+}
+
+// Admits reports whether an update leaves room for the sums, which it could otherwise only drop.
+// Update does not insist on that, because a prepared transaction must commit.
+func (s *State) Admits(v version.Version, r Rules, changes []Change, next item.Encoded) (bool, error) {
+	b, err := s.Update(v, r, changes, next)
+	if b == nil {
+		return false, err
+	}
+	m, err := decodeMetadata(b, v, nil)
+	n, begins := m.countSums(v)
+	return !begins || n <= MaxRegionSums, err
+}
+
+// encodeWritten returns the encoding of m, or nil if that is too long for a client's write of next.
+func (m *metadata) encodeWritten(r Rules, next item.Encoded) []byte {
+	b, sumBytes := m.encodeCounting()
+	if len(b) <= limits.MaxWrittenMetadataBytes || r.Revised && len(b)-sumBytes <= limits.MaxWrittenMetadataBytes && m.fits(b, next) {
+		return b
+	}
+	return nil
 }
 
 func valueOf(it item.Encoded, name string) (v item.Value) {
@@ -84,7 +111,7 @@ func valueOf(it item.Encoded, name string) (v item.Value) {
 
 // compact raises the base over the older half of the listed attributes, except counters and those
 // written at v. A concurrent write from before the new base then loses. It reports false if there are none.
-func (m *metadata) compact(v version.Version) bool {
+func (m *metadata) compact(v version.Version, r Rules) bool {
 	var versions []version.Version
 	for _, a := range m.attributes {
 		if len(a.sums) == 0 && a.version != v {
@@ -96,7 +123,7 @@ func (m *metadata) compact(v version.Version) bool {
 	}
 	slices.SortFunc(versions, version.Version.Compare)
 	m.base = newer(m.base, versions[len(versions)/2])
-	m.created = newer(m.created, m.base)
+	m.created, m.compacted = newer(m.created, m.base), m.compacted || r.Revised
 	m.attributes = slices.DeleteFunc(m.attributes, func(a attribute) bool { return len(a.sums) == 0 && !a.version.Newer(m.base) })
 	return true
 }
@@ -109,14 +136,11 @@ func (s *State) Replace(v version.Version, r Rules, next item.Encoded) ([]byte, 
 		return nil, err
 	}
 	m.replace(v)
-	if b := m.encode(); len(b) <= limits.MaxWrittenMetadataBytes {
-		return b, nil
-	}
-	return nil, nil
+	return m.encodeWritten(r, next), nil
 }
 
 func (m *metadata) replace(v version.Version) {
-	m.base, m.hidden = v, nil
+	m.base, m.compacted, m.hidden = v, false, nil
 	m.forgetDeletedCreation()
 	m.attributes = slices.DeleteFunc(m.attributes, func(a attribute) bool { return len(a.sums) == 0 })
 	for i := range m.attributes {
