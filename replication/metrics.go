@@ -19,6 +19,8 @@ type Metrics struct {
 	Incoming []Incoming
 	// Links says for each other region whether it can be reached.
 	Links map[string]bool
+	// Claimants counts, for each other region, the refused processes that connect in its name.
+	Claimants map[string]int
 	// Older is the regions that cannot be compared, as they run an older version.
 	Older []string
 	// Drains is the replicas that are being deleted, in any region. Only the catalog leader has them.
@@ -70,9 +72,10 @@ type Incoming struct {
 // so that a counter is seen to rise from 0.
 func (r *Replicator) Metrics() Metrics {
 	m := Metrics{Links: map[string]bool{}, Throttled: map[string]time.Duration{}, Older: r.repairer.Older(), Drains: r.drains()}
+	m.Claimants = map[string]int{}
 	m.Paced, _ = r.pacer.Limited()
 	for region, l := range r.Links() {
-		m.Links[region] = l.Up()
+		m.Links[region], m.Claimants[region] = l.Up(), len(l.Claimants())
 		m.Throttled[region], _ = l.Throttled()
 	}
 	outgoing, incoming, compared := r.outgoing(), r.receiver.Counters(), r.repairer.Compared()

@@ -34,6 +34,13 @@ groups:
         annotations:
           summary: "no node of {{ $labels.region }} can reach {{ $labels.remote_region }}: replication is stalled; check the network and the remote region"
           runbook_url: https://github.com/roundtabledb/roundtable/blob/main/docs/troubleshooting.md#roundtableregionunreachable
+      - alert: RoundtableClaimantRefused
+        expr: max by (region, remote_region) (roundtable_replication_link_refused_claimants) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.region }} refuses nodes that connect as {{ $labels.remote_region }}: run roundtable status for their addresses"
+          runbook_url: https://github.com/roundtabledb/roundtable/blob/main/docs/troubleshooting.md#roundtableclaimantrefused
       - alert: RoundtableReplicationLag
         expr: max by (region, remote_region) (roundtable_replication_lag_seconds) > 60
         for: 5m

@@ -75,7 +75,7 @@ func (s *Server) read(stream grpc.BidiStreamingServer[pb.ShipRequest, pb.ShipRep
 			return err
 		}
 		tasks.Go(func() {
-			v := s.apply(ctx, in.region, m)
+			v := s.apply(ctx, in.peer.Region, m)
 			s.memory.Release(cost)
 			reply(v)
 		})

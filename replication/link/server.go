@@ -89,10 +89,9 @@ type Server struct {
 
 // incoming is one stream of shipments from another region.
 type incoming struct {
-	region string
-	peer   Identity
-	end    chan struct{} // closed to end the stream
-	once   sync.Once
+	peer Identity
+	end  chan struct{} // closed to end the stream
+	once sync.Once
 
 	// turn is held while sending, which may wait for the other end.
 	turn  chan struct{}
@@ -184,7 +183,7 @@ func (s *Server) Pause(region string) {
 	defer s.mu.Unlock()
 	s.mu.paused[region] = true
 	for in := range s.mu.streams {
-		if in.region == region {
+		if in.peer.Region == region {
 			in.stop()
 		}
 	}
@@ -236,7 +235,7 @@ func (s *Server) enter(peer Identity) (*incoming, error) {
 	if s.mu.closed || s.mu.paused[peer.Region] {
 		return nil, status.Error(codes.Unavailable, "not serving")
 	}
-	in := &incoming{region: peer.Region, peer: peer, end: make(chan struct{}), turn: make(chan struct{}, 1)}
+	in := &incoming{peer: peer, end: make(chan struct{}), turn: make(chan struct{}, 1)}
 	s.mu.streams[in] = struct{}{}
 	s.readers.Add(1)
 	return in, nil

@@ -25,6 +25,7 @@ func Feature(env *service.Env) (service.Service, error) {
 func observeReplication(t *telemetry.Telemetry, read func() replication.Metrics) *metrics.Set {
 	m := metrics.NewSet(t.Meters(), "replication")
 	up := m.IntGauge("roundtable.replication.link.up", "", "1 if this node has a working replication link to the remote region, otherwise 0.")
+	claimants := m.IntGauge("roundtable.replication.link.refused.claimants", "{node}", "Nodes that keep connecting to this node in the name of the remote region, and are refused. Normally 0.")
 	pending := m.IntGauge("roundtable.replication.pending.changes", "{change}", "Changes that the remote region has not acknowledged.")
 	scanning := m.IntGauge("roundtable.replication.scanning", "{partition}", "Partitions that are still being backfilled to the remote region.")
 	lag := m.FloatGauge("roundtable.replication.lag", "s", "Age of the oldest change that the remote region has not acknowledged.")
@@ -50,6 +51,7 @@ func observeReplication(t *telemetry.Telemetry, read func() replication.Metrics)
 		for region, linked := range now.Links {
 			to := metric.WithAttributes(attribute.String("remote_region", region))
 			o.ObserveInt64(up, metrics.Bool(linked), to)
+			o.ObserveInt64(claimants, int64(now.Claimants[region]), to)
 			o.ObserveFloat64(throttled, now.Throttled[region].Seconds(), to)
 		}
 		for _, out := range now.Outgoing {

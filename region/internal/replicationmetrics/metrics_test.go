@@ -27,6 +27,7 @@ func TestReplicationIsMeasuredByRegionAndTable(t *testing.T) {
 		latency.Buckets[0], latency.Buckets[1], latency.Buckets[3] = 1, 1, 1
 		return replication.Metrics{
 			Links:     map[string]bool{"eu": true, "ap": false},
+			Claimants: map[string]int{"eu": 2},
 			Paced:     2500 * time.Millisecond,
 			Throttled: map[string]time.Duration{"eu": 4 * time.Second},
 			Outgoing: []replication.Outgoing{
@@ -71,6 +72,8 @@ func TestReplicationIsMeasuredByRegionAndTable(t *testing.T) {
 		`latency_seconds_count{remote_region="eu",table="b"} 0`,
 		`latency_seconds_sum{remote_region="eu",table="a"} 0.007`,
 		`latency_seconds_sum{remote_region="eu",table="b"} 0`,
+		`link_refused_claimants{remote_region="ap"} 0`,
+		`link_refused_claimants{remote_region="eu"} 2`,
 		`link_throttled_seconds_total{remote_region="ap"} 0`,
 		`link_throttled_seconds_total{remote_region="eu"} 4`,
 		`link_up{remote_region="ap"} 0`,
