@@ -276,7 +276,7 @@ func TestSenderIsUnconfirmedUntilAllPartitionsAnswer(t *testing.T) {
 			w.pass(20 * time.Second)
 			all, err := amber.nodes[0].Progress(t.Context(), table.Global.ID, "birch")
 			w.must(err)
-			if want := leader < 0; all[0].Asking != want || strings.Contains(all[0].Trouble, "has no leader") != want {
+			if want := leader < 0; all[0].Asking != want || all[0].Stalled() != want || strings.Contains(all[0].Trouble, "has no leader") != want {
 				t.Errorf("with leader %d: %+v", leader, all[0])
 			}
 		}

@@ -159,7 +159,8 @@ type Replicator struct {
 	tasks  sync.WaitGroup
 
 	// markProcess identifies this process in checkpoints.
-	markProcess uint64
+	markProcess  uint64
+	passedChecks passedChecks
 
 	mu struct {
 		sync.Mutex

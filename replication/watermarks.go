@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"iter"
+	"math"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -55,7 +56,12 @@ func (r *Replicator) Watermarks(ctx context.Context, source string, q link.Water
 	if l == nil {
 		return nil, errUnknownRegion(source)
 	}
-	return l.Watermarks(ctx, q)
+	processes := processesOf(r.config.Cluster.State())
+	tables, err := l.Watermarks(ctx, q)
+	if err == nil && q.Target == r.config.Self.Region {
+		r.passedChecks.update(source, tables, q.Table == "", processes)
+	}
+	return tables, err
 }
 
 // tableWatermarks returns the oldest watermark of each table's partitions in this region.
@@ -75,10 +81,10 @@ func (r *Replicator) tableWatermarks(ctx context.Context, q link.WatermarkQuery)
 		}
 		key := WatermarkKey(t.Global)
 		if t.Global.Members[q.Target].Status == catalog.ReplicaCreating || len(t.Partitions) == 0 {
-			tables[key] = link.Watermark{Reason: "the replica is being backfilled"}
+			tables[key] = link.Watermark{Reason: "the replica is being backfilled", Check: link.CheckResending}
 			continue
 		}
-		tables[key] = link.Watermark{Known: true}
+		tables[key] = link.Watermark{Known: true, Check: link.CheckPassed, CheckAge: math.MaxInt64}
 		for _, p := range t.Partitions {
 			missing[p.Group] = key
 		}
@@ -95,8 +101,9 @@ func (r *Replicator) tableWatermarks(ctx context.Context, q link.WatermarkQuery)
 		}
 	}
 	for _, key := range missing {
-		tables[key] = link.Watermark{Reason: "a partition in " + r.config.Self.Region + " has no leader, or is splitting"}
+		tables[key] = older(link.Watermark{Reason: "a partition in " + r.config.Self.Region + " has no leader, or is splitting"}, tables[key])
 	}
+	r.passedChecks.markIntact(q.Target, tables, processesOf(state))
 	limitReasons(tables)
 	return tables, nil
 }
@@ -106,6 +113,7 @@ func older(a, b link.Watermark) link.Watermark {
 		a, b = b, a
 	}
 	a.Reason = cmp.Or(a.Reason, b.Reason)
+	a.Check, a.CheckAge = a.Check.And(b.Check), min(a.CheckAge, b.CheckAge)
 	return a
 }
 
@@ -116,7 +124,8 @@ func limitReasons(tables map[uint64]link.Watermark) {
 			continue
 		}
 		if count++; count > maxReasons {
-			tables[key] = link.Watermark{Known: w.Known, Age: w.Age}
+			w.Reason = ""
+			tables[key] = w
 		}
 	}
 }

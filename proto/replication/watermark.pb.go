@@ -144,7 +144,14 @@ type Watermark struct {
 	// the request arrived. It is absent if there is no such time.
 	AgeMicros *uint64 `protobuf:"varint,1,opt,name=age_micros,json=ageMicros,proto3,oneof" json:"age_micros,omitempty"`
 	// What holds the watermark back, if that is known.
-	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The state of the callee's rollback check of the target: a link.Check.
+	// Releases below cluster version 11 send none of the fields from here on.
+	Check uint32 `protobuf:"varint,3,opt,name=check,proto3" json:"check,omitempty"`
+	// For how long that check has been passed, at least.
+	CheckAgeMicros uint64 `protobuf:"varint,4,opt,name=check_age_micros,json=checkAgeMicros,proto3" json:"check_age_micros,omitempty"`
+	// No node of the callee has restarted since it passed the target's check.
+	SourceIntact  bool `protobuf:"varint,5,opt,name=source_intact,json=sourceIntact,proto3" json:"source_intact,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -193,6 +200,27 @@ func (x *Watermark) GetReason() string {
 	return ""
 }
 
+func (x *Watermark) GetCheck() uint32 {
+	if x != nil {
+		return x.Check
+	}
+	return 0
+}
+
+func (x *Watermark) GetCheckAgeMicros() uint64 {
+	if x != nil {
+		return x.CheckAgeMicros
+	}
+	return 0
+}
+
+func (x *Watermark) GetSourceIntact() bool {
+	if x != nil {
+		return x.SourceIntact
+	}
+	return false
+}
+
 var File_replication_watermark_proto protoreflect.FileDescriptor
 
 const file_replication_watermark_proto_rawDesc = "" +
@@ -207,11 +235,14 @@ const file_replication_watermark_proto_rawDesc = "" +
 	"\x06tables\x18\x02 \x03(\v26.roundtable.replication.v1.WatermarksReply.TablesEntryR\x06tables\x1a_\n" +
 	"\vTablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x06R\x03key\x12:\n" +
-	"\x05value\x18\x02 \x01(\v2$.roundtable.replication.v1.WatermarkR\x05value:\x028\x01\"V\n" +
+	"\x05value\x18\x02 \x01(\v2$.roundtable.replication.v1.WatermarkR\x05value:\x028\x01\"\xbb\x01\n" +
 	"\tWatermark\x12\"\n" +
 	"\n" +
 	"age_micros\x18\x01 \x01(\x04H\x00R\tageMicros\x88\x01\x01\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reasonB\r\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x14\n" +
+	"\x05check\x18\x03 \x01(\rR\x05check\x12(\n" +
+	"\x10check_age_micros\x18\x04 \x01(\x04R\x0echeckAgeMicros\x12#\n" +
+	"\rsource_intact\x18\x05 \x01(\bR\fsourceIntactB\r\n" +
 	"\v_age_micros2m\n" +
 	"\n" +
 	"Watermarks\x12_\n" +

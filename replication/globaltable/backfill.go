@@ -20,6 +20,29 @@ func rejoined(region string, member catalog.Member) bool {
 	return member.Again || member.Version.Region == region
 }
 
+// Refilling reports whether a region's replica is being backfilled because it has lost data.
+func Refilling(g *catalog.Global, region string) bool {
+	member := g.Members[region]
+	return member.Present && member.Status == catalog.ReplicaCreating && rejoined(region, member)
+}
+
+// AwaitedRefills lists the regions that may have writes which a region is known to have lost, and have
+// not sent them. Its backfill finishes without those that are being refilled themselves.
+func AwaitedRefills(g *catalog.Global, region string) []string {
+	target := g.Members[region]
+	refilled := rejoined(region, target) && hasSources(g, region)
+	return slices.DeleteFunc(g.Others(region), func(name string) bool {
+		other := g.Members[name]
+		holder := Refilling(g, region) && other.Status == catalog.ReplicaActive || refilled && other.Again && Refilling(g, name)
+		return !holder || slices.Contains(target.Sources, name)
+	})
+}
+
+// hasSources reports whether any region has finished its part of a region's backfill.
+func hasSources(g *catalog.Global, region string) bool {
+	return slices.ContainsFunc(g.Members[region].Sources, func(entry string) bool { _, ok := g.Members[entry]; return ok })
+}
+
 // hasServed reports whether this region's table has ever been open to clients.
 func (m *Manager) hasServed(t *catalog.Table) bool {
 	if t.Partial {
@@ -105,7 +128,7 @@ func (m *Manager) sourcesLost(t *catalog.Table) bool {
 	if len(activeOthers(g, m.options.Self))+len(pendingSources(g, m.options.Self)) > 0 {
 		return false
 	}
-	return len(self.Sources) == 0 || len(missingDeparted(g, m.options.Self))+len(m.misdirected(g, m.options.Self)) > 0
+	return !hasSources(g, m.options.Self) || len(missingDeparted(g, m.options.Self))+len(m.misdirected(g, m.options.Self)) > 0
 }
 
 // AcceptIncomplete activates this region's replica with the items that it has, if its sources are lost.

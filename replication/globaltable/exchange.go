@@ -146,6 +146,7 @@ func (m *Manager) adopt(ctx context.Context, r record) (stranger *record, err er
 	if err := m.keepIfGivenUp(ctx, &r); err != nil {
 		return nil, err
 	}
+	m.answerReinvitation(&r)
 	err = m.mergeInto(ctx, t, r.Global)
 	// Indexes that regions created concurrently may not fit together. That must not hold up
 	// the other settings, and no setting may hold up deletions and membership.
@@ -198,10 +199,11 @@ func (m *Manager) adoptStranger(ctx context.Context, r record) (*record, error) 
 	self, ok := r.Global.Members[m.options.Self]
 	answer := record{Table: r.Table, Global: r.Global.Clone()}
 	// An invitation by Reinvite may have been answered by the cluster that this one replaces.
-	lost := self.Present && (m.foundedSince(self, r.Replaced) || r.Replaced && self.Again && self.Status == catalog.ReplicaCreating)
+	lost := self.Present && (m.foundedSince(self, r.Replaced) || m.reinvited(r))
+	deleted := slices.Contains(self.Sources, m.answerEntry())
 	switch {
 	case !ok:
-	case lost || self.Present && self.Status == catalog.ReplicaCreating && !self.CanDrain:
+	case !deleted && (lost || self.Present && self.Status == catalog.ReplicaCreating && !self.CanDrain):
 		// Only this region sets CanDrain, so with it the table has existed here. A second one would
 		// lack whatever the backfill had sent to the first.
 		named, taken := m.options.Catalog.State().Tables[r.Table.Name]

@@ -49,6 +49,18 @@ func (m *Manager) mergeRevisionDue(t *catalog.Table) (due bool, obstacle string)
 	return len(others) > 0 && obstacle == "", obstacle
 }
 
+// mergeRevisionWait says why an upgraded region keeps a table's earlier merge rules, or "".
+func (m *Manager) mergeRevisionWait(t *catalog.Table) string {
+	const text = "the merge rules of cluster version 10 apply until all replicas are at version 11"
+	switch _, obstacle := m.mergeRevisionDue(t); {
+	case obstacle == "":
+		return ""
+	case m.options.Coordinator(): // no other node learns the versions of other regions
+		return text + ": " + obstacle
+	}
+	return text
+}
+
 // dormantTag is a merge tag that has no effect, or catalog.MergeRevisedSetting, and why.
 type dormantTag struct{ tableID, key, obstacle string }
 

@@ -113,9 +113,11 @@ func TestRevisedMergeWaitsForAllRegions(t *testing.T) {
 	noError(t, amber.manager.AddReplica(t.Context(), "orders", "birch", schema.Overrides{}))
 	ps.settle(t)
 	ps.wantMerge(t, catalog.AttributeMerge{Enabled: true})
+	amber.expectWait(t, "amber", "birch has not confirmed cluster version 11")
 
 	birch.setLevel(command.EleventhLevel)
 	ps.settle(t)
+	amber.expectWait(t, "amber", "")
 	ps.wantMerge(t, catalog.AttributeMerge{Enabled: true, Revised: true})
 	err := amber.manager.AddReplica(t.Context(), "orders", "cedar", schema.Overrides{})
 	if err == nil || !strings.Contains(err.Error(), "requires cluster version 11. Upgrade all nodes of region cedar") {

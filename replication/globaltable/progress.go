@@ -24,8 +24,10 @@ type Progress struct {
 // Older nodes answer with none.
 const StalledTables = "*"
 
-// Stalled reports whether the sender has something to send, and cannot.
-func (p Progress) Stalled() bool { return p.Trouble != "" && (p.Pending > 0 || p.Phase != sender.Feed) }
+// Stalled reports whether the sender has something to send and cannot, or cannot get a checkpoint.
+func (p Progress) Stalled() bool {
+	return p.Trouble != "" && (p.Pending > 0 || p.Phase != sender.Feed || p.CheckpointFailing)
+}
 
 // Copied returns the fraction of a table that this region has backfilled to another, from 0
 // to 1, or false if it is unknown.

@@ -22,6 +22,26 @@ func (m *Manager) withTarget(sources []string, region string) []string {
 	return sources
 }
 
+// reinvited reports whether a record may have an invitation by Reinvite for this region.
+func (m *Manager) reinvited(r record) bool {
+	self := r.Global.Members[m.options.Self]
+	return r.Replaced && self.Present && self.Again && self.Status == catalog.ReplicaCreating
+}
+
+// answerEntry is the entry of Sources, @ID, which says that this cluster had the table when it was invited
+// again. If it lacks the table later, it has deleted it.
+func (m *Manager) answerEntry() string { return "@" + m.regionID(m.options.Self) }
+
+// answerReinvitation adds that entry to the received record of a table that this region has.
+func (m *Manager) answerReinvitation(r *record) {
+	if m.reinvited(*r) {
+		r.Global = r.Global.Clone()
+		self := r.Global.Members[m.options.Self]
+		self.Sources = union(self.Sources, []string{m.answerEntry()})
+		r.Global.Members[m.options.Self] = self
+	}
+}
+
 // regionID returns the ID of the cluster that this one takes for a region, or "".
 func (m *Manager) regionID(region string) string {
 	s := m.options.Catalog.State()

@@ -1,6 +1,7 @@
 package globaltable
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
@@ -21,5 +22,36 @@ func TestRefilledReplicaThatWasGivenUpIsKept(t *testing.T) {
 	m.stayDetached(detached, table.Global)
 	if self := table.Global.Members["eu"]; !self.Again || !m.keeps(table) {
 		t.Errorf("the table would be deleted: %+v", self)
+	}
+}
+
+func TestReinvitedReplicaIsRecreatedOnlyInAnotherCluster(t *testing.T) {
+	for id, want := range map[string]catalog.Status{"accepted": "", "another": catalog.Creating} {
+		ps := replicated(t, "amber", "birch")
+		amber, birch := ps.byName["amber"], ps.byName["birch"]
+		amber.stalled, birch.state.Region.ID = "slow", "accepted"
+		amber.state.Remotes = map[string]*catalog.Remote{"birch": {ID: "accepted", AnewMillis: ps.now.UnixMilli()}}
+		noError(t, amber.manager.Reinvite(t.Context(), "birch"))
+		ps.settle(t)
+		noError(t, birch.manager.ForceDelete(t.Context(), "orders", "birch"))
+		ps.now = ps.now.Add(2 * farewell)
+		ps.settleWithout(t, "amber")
+		birch.expect(t, "")
+		birch.state.Region.ID = id
+		ps.settle(t)
+		birch.expect(t, want)
+	}
+}
+
+func TestRefillAwaitsARegionThatIsRolledBackToo(t *testing.T) {
+	g := &catalog.Global{Members: map[string]catalog.Member{
+		"amber": {Present: true, Status: catalog.ReplicaActive},
+		"birch": {Present: true, Status: catalog.ReplicaActive, Again: true, Sources: []string{"amber"}},
+		"cedar": {Present: true, Status: catalog.ReplicaCreating, Again: true},
+	}}
+	for region, want := range map[string][]string{"amber": nil, "birch": {"cedar"}, "cedar": {"amber", "birch"}} {
+		if got := AwaitedRefills(g, region); !slices.Equal(got, want) {
+			t.Errorf("%s awaits %v, want %v", region, got, want)
+		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // Waits says what each replica of a table is waiting for, and why, by region. This region's own entry
-// covers its backfill and deletion. It reads only this node's catalog and links.
+// covers its backfill, deletion and merge rules. It reads only this node's catalog and links.
 func (m *Manager) Waits(t *catalog.Table) map[string][]string {
 	g, waits := t.Global, map[string][]string{}
 	if g == nil {
@@ -24,6 +24,8 @@ func (m *Manager) Waits(t *catalog.Table) map[string][]string {
 		reasons := []string{m.lifecycleWait(t, region)}
 		if member.Present && region != m.options.Self {
 			reasons = append(reasons, m.replicationWaits(t, region)...)
+		} else if member.Present {
+			reasons = append(reasons, m.mergeRevisionWait(t))
 		}
 		if member.Present && g.Several() && ttlPendingIn(g, g.Each[ttlSetting], region) {
 			reasons = append(reasons, fmt.Sprintf("waiting for %s to apply the TTL setting and deliver its earlier deletions", region))

@@ -31,6 +31,39 @@ type Watermark struct {
 	Age   time.Duration `json:"age,omitempty"`
 	// Reason is what holds the watermark back, if that is known.
 	Reason string `json:"reason,omitempty"`
+	// Check is the source's rollback check of the target. If that has passed, it did so at least CheckAge ago.
+	Check    Check         `json:"check,omitempty"`
+	CheckAge time.Duration `json:"checkAge,omitempty"`
+	// SourceIntact says that no node of the source has restarted since it passed the target's check.
+	SourceIntact bool `json:"sourceIntact,omitempty"`
+}
+
+// Check is how far a region is with finding and replacing what another has lost in a rollback. The
+// numbers are sent between regions.
+type Check uint32
+
+const (
+	// CheckUnknown says that the regions are not replicating, or that the release does not report it.
+	CheckUnknown Check = 0
+	// CheckPassed says that the target lacks nothing that it had sent to the source or acknowledged.
+	CheckPassed Check = 1
+	// CheckResending says that the target may have lost its latest changes, which are being sent again.
+	CheckResending Check = 2
+	// CheckRescanning says that the target is being sent a full scan, although it is ACTIVE.
+	CheckRescanning Check = 3
+	// CheckRunning says that the regions are connected, and that the target has yet to answer.
+	CheckRunning Check = 4
+)
+
+// Pending reports whether the check is in progress.
+func (c Check) Pending() bool { return c > CheckPassed }
+
+// And returns the state of two partitions together.
+func (c Check) And(other Check) Check {
+	if c.Pending() || other.Pending() {
+		return max(c, other)
+	}
+	return min(c, other)
 }
 
 // Watermarks queries the other region. The keys identify tables with their replica sets.
@@ -51,7 +84,10 @@ func (l *Link) Watermarks(ctx context.Context, q WatermarkQuery) (map[uint64]Wat
 	}
 	all := make(map[uint64]Watermark, len(reply.GetTables()))
 	for key, w := range reply.GetTables() {
-		all[key] = Watermark{Known: w.AgeMicros != nil, Age: time.Duration(w.GetAgeMicros()) * time.Microsecond, Reason: w.GetReason()}
+		all[key] = Watermark{
+			Known: w.AgeMicros != nil, Age: time.Duration(w.GetAgeMicros()) * time.Microsecond, Reason: w.GetReason(),
+			Check: Check(w.GetCheck()), CheckAge: time.Duration(w.GetCheckAgeMicros()) * time.Microsecond, SourceIntact: w.GetSourceIntact(),
+		}
 	}
 	return all, nil
 }
@@ -81,7 +117,10 @@ func (s watermarkService) Get(ctx context.Context, req *pb.WatermarksRequest) (*
 	}
 	reply := &pb.WatermarksReply{Hello: s.server.hello(ctx, peer.Region), Tables: make(map[uint64]*pb.Watermark, len(all))}
 	for key, w := range all {
-		reply.Tables[key] = &pb.Watermark{Reason: strings.ToValidUTF8(w.Reason, "?")}
+		reply.Tables[key] = &pb.Watermark{
+			Reason: strings.ToValidUTF8(w.Reason, "?"),
+			Check:  uint32(w.Check), CheckAgeMicros: uint64(w.CheckAge.Microseconds()), SourceIntact: w.SourceIntact,
+		}
 		if w.Known {
 			reply.Tables[key].AgeMicros = new(uint64((w.Age + time.Microsecond - 1).Microseconds()))
 		}

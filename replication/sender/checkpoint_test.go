@@ -25,12 +25,14 @@ func (l checkpointPipe) Checkpoint(context.Context, *link.Shipment, checkpoint.C
 	return checkpoint.Checkpoint(make([]byte, l.size)), checkpoint.Intact, nil
 }
 
-func (f *fixture) useCheckpoints(size int) {
+func (f *fixture) useCheckpoints(size int) { f.restartWith(checkpointPipe{f.link, size}) }
+
+func (f *fixture) restartWith(l Link) {
 	f.link.acknowledge()
 	f.sender.Stop(true)
 	f.sender.Wait()
 	o := f.sender.options
-	o.Link, o.Checkpoints = checkpointPipe{f.link, size}, true
+	o.Link, o.Checkpoints = l, true
 	f.sender = Start(o)
 	time.Sleep(time.Second)
 }
@@ -60,4 +62,37 @@ func TestSampleCheckThatHoldsTheCursorIsReported(t *testing.T) {
 			f.t.Errorf("the status does not say why the cursor waits: %+v", st)
 		}
 	})
+}
+
+// resultPipe returns the queued results, and then intact checkpoints.
+type resultPipe struct {
+	*pipe
+	results chan checkpoint.Result
+}
+
+func (l resultPipe) Checkpoint(context.Context, *link.Shipment, checkpoint.Checkpoint) (checkpoint.Checkpoint, checkpoint.Result, error) {
+	select {
+	case result := <-l.results:
+		return "next", result, nil
+	default:
+		return "next", checkpoint.Intact, nil
+	}
+}
+
+func TestCheckPassesOnceChangesAreSentAgain(t *testing.T) {
+	for result, want := range map[checkpoint.Result]link.Check{checkpoint.Interrupted: link.CheckResending, checkpoint.TooOld: link.CheckRescanning} {
+		shipping(t, nil, func(f *fixture) {
+			l := resultPipe{f.link, make(chan checkpoint.Result, 1)}
+			f.restartWith(l)
+			l.results <- result
+			f.put("a", "v")
+			for _, want := range []link.Check{want, link.CheckPassed} {
+				f.link.acknowledge()
+				time.Sleep(2 * time.Second)
+				if w := f.sender.Watermark(time.Now()); w.Check != want || w.CheckAge > 2*time.Second {
+					f.t.Errorf("after result %d: got %+v, want check %d", result, w, want)
+				}
+			}
+		})
+	}
 }

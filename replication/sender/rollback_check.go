@@ -67,6 +67,19 @@ func (s *Sender) rollbackCheckDue(now time.Time) bool {
 	return s.samplesPending() && !now.Before(s.checkAt)
 }
 
+// checkState returns how far the check is, including the delivery of what the region may have lost.
+func (s *Sender) checkState() link.Check {
+	switch p := s.acked; {
+	case s.samplesPending() || s.checkpoints.pending():
+		return link.CheckRunning
+	case s.membership.rescans(p):
+		return link.CheckRescanning
+	case p.seq < s.guard.echoUntil:
+		return link.CheckResending
+	}
+	return link.CheckPassed
+}
+
 // emptyShipment names the table and both members.
 func (s *Sender) emptyShipment() *link.Shipment {
 	return &link.Shipment{

@@ -154,17 +154,22 @@ func (m membership) departure() version.Version {
 // made states when it was a member before, and lacks them too. A deletion may be
 // remembered by one region only, which need not be the one that made it.
 func (m membership) ships(origin string, deleted bool, p position) bool {
-	self := m.members[m.self]
 	switch {
 	case !m.members[origin].Present:
 		return true
 	case p.phase == Scan && m.members[m.remote].Again:
 		return true // the origin may be rolled back too, and the backfill does not wait for it then
-	case p.phase == Scan, p.phase == Sweep && self.Again && self.Version.Newer(p.covered):
+	case m.rescans(p):
 		return origin == m.self || origin == m.remote || deleted
 	default:
 		return origin == m.self && p.phase == Feed
 	}
+}
+
+// rescans reports whether a sender at p is scanning for the writes of both regions.
+func (m membership) rescans(p position) bool {
+	self := m.members[m.self]
+	return p.phase == Scan || p.phase == Sweep && self.Again && self.Version.Newer(p.covered)
 }
 
 // turn is the last turn that a partition had begun when its states were read. What a member

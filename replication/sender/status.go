@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
@@ -47,6 +48,8 @@ type Status struct {
 	// RemoteIdle is for how long the sender has seen no item written by the region. Deletions do
 	// not count, because TTL makes them without any client.
 	RemoteIdle time.Duration
+	// CheckpointFailing says that the region is connected, but that the last request for a checkpoint failed.
+	CheckpointFailing bool `json:",omitempty"`
 }
 
 // Head is the number of the partition's newest change.
@@ -71,6 +74,9 @@ type status struct {
 	// safe is the position that the sender will not go back behind.
 	safe              position
 	checkpointFailure string
+	// check is the state of the rollback check, and checkSince when it last changed.
+	check      link.Check
+	checkSince time.Time
 }
 
 func (s *Sender) publish() {
@@ -101,6 +107,9 @@ func (s *Sender) publish() {
 	s.mu.status.remoteWrote = s.remoteWrote
 	s.mu.status.inherited = s.inherited
 	s.mu.status.scanRefusal = s.scanRefusal
+	if check := s.checkState(); check != s.mu.status.check {
+		s.mu.status.check, s.mu.status.checkSince = check, time.Now()
+	}
 }
 
 // fail notes an error, note a reason in words; "" that all is well.
@@ -135,6 +144,8 @@ func (s *Sender) Status() Status {
 	out.Trouble = cmp.Or(out.Trouble, st.checkpointFailure)
 	if err := s.linkErr(); err != nil {
 		out.Trouble = err.Error()
+	} else {
+		out.CheckpointFailing = st.checkpointFailure != ""
 	}
 	if !st.loaded {
 		return out

@@ -73,16 +73,27 @@ func (s *Sender) Watermark(now time.Time) link.Watermark {
 		reconnected = true
 	default:
 	}
+	w := link.Watermark{Reason: st.trouble, Check: st.check}
+	if reconnected || !st.loaded && st.trouble == "" {
+		w.Check = link.CheckRunning
+	} else if w.Check == link.CheckPassed {
+		age := max(0, now.Sub(st.checkSince))
+		w.CheckAge = age - age/1000
+	}
+	var unknown string
 	switch {
 	case !st.loaded:
-		return link.Watermark{Reason: cmp.Or(st.trouble, "replication is starting")}
+		unknown = "replication is starting"
 	case st.acked.phase != Feed:
-		return link.Watermark{Reason: cmp.Or(st.trouble, "a full scan is being sent")}
+		unknown = "a full scan is being sent"
 	case st.asking || reconnected:
-		return link.Watermark{Reason: cmp.Or(st.trouble, st.checkpointFailure, "the replica has not confirmed its data since it connected")}
+		unknown = cmp.Or(st.checkpointFailure, "the replica has not confirmed its data since it connected")
+	}
+	if unknown != "" {
+		w.Reason = cmp.Or(w.Reason, unknown)
+		return w
 	}
 	s.mu.barriers = s.mu.barriers.advance(st.acked.seq)
-	w := link.Watermark{Reason: st.trouble}
 	if all := s.mu.barriers; len(all) > 0 && all[0].seq <= st.acked.seq {
 		// The monotonic clock stops while a machine is suspended, and its rate differs from the
 		// caller's by up to 0.1%.
