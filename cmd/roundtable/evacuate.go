@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -67,13 +68,19 @@ nodes restart. Run the command again to go on waiting.`,
 
 func showEvacuated(out io.Writer, region string, tables []process.EvacuatedTable) error {
 	w, local := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0), 0
-	fmt.Fprintln(w, "TABLE\tALL WRITES ARE IN\tNOTES")
+	heading, verdict := "ALL WRITES ARE IN", "no write was lost"
+	if slices.ContainsFunc(tables, func(t process.EvacuatedTable) bool { return len(t.Relayed)+len(t.Unchecked) > 0 }) {
+		heading, verdict = "HANDED OVER TO", "the regions above have all the writes that it has"
+	}
+	fmt.Fprintf(w, "TABLE\t%s\tNOTES\n", heading)
 	warnings := ""
 	for _, t := range tables {
 		for _, r := range t.Relayed {
 			warnings += fmt.Sprintf("Warning: %s did not confirm its writes to %s. %s has those that had reached %s by %s, and may lack others.\n",
 				r.From, t.Name, r.To, region, r.AsOf.Format(time.RFC3339))
-			if line := uncheckedWarning(region, r.From); !strings.Contains(warnings, line) {
+		}
+		for _, u := range t.Unchecked {
+			if line := uncheckedWarning(u.Source, u.By); !strings.Contains(warnings, line) {
 				warnings += line
 			}
 		}
@@ -88,10 +95,6 @@ func showEvacuated(out io.Writer, region string, tables []process.EvacuatedTable
 			note = "read-only there: change the tag " + catalog.WriteRegionsTag
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\n", t.Name, cmp.Or(strings.Join(t.Replicas, ", "), region+" only"), note)
-	}
-	verdict := "no write was lost"
-	if warnings != "" {
-		verdict = "the regions above have all the writes that it has"
 	}
 	fmt.Fprintf(w, "\nEvacuated %s from %s; %s.\n%s", plural(len(tables)-local, "replicated table"), region, verdict, warnings)
 	if local > 0 {

@@ -34,7 +34,7 @@ func checkRegions(all []process.Status, now time.Time) error {
 			p.checkPipelines(s)
 		}
 		slices.Sort(p)
-		for _, cause := range p {
+		for _, cause := range slices.Compact(p) {
 			fmt.Fprintf(&text, "\n  %s: %s", s.Region, cause)
 		}
 	}
@@ -81,6 +81,7 @@ func (p *problems) checkReplication(s process.Status) {
 	}
 	for _, w := range s.Watermarks {
 		p.addIf(w.Staleness > maxReplicationLag, "table %s may lack the writes of %s since %s", w.Table, w.Source, w.CompleteThrough.Format(time.RFC3339))
+		p.addIf(w.Refilling != "", "table %s may lack items in %s, and is being backfilled again", w.Table, w.Refilling)
 		p.addIf(w.UnknownFor > maxReplicationLag, "table %s has no watermark from %s: %s", w.Table, w.Source, w.Reason)
 	}
 	for _, e := range s.Evacuations {

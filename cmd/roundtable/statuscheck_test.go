@@ -27,6 +27,8 @@ func TestStatusCheck(t *testing.T) {
 		`{"replication": [{"region": "us", "linked": 1, "pending": 9}]}`: "",
 		`{"replication": [{"region": "us"}]}`:                            "0 of 1 nodes are linked to us",
 		`{"replication": [{"linked": 1, "lagNanos": 61000000000}]}`:      "lags by 1m1s",
+		`{"watermarks": [{"state": "BACKFILLING"}]}`:                     "",
+		`{"watermarks": [{"table": "orders", "refilling": "eu"}]}`:       "orders may lack items in eu",
 		`{"objectStore": {"b": {}}}`:                                     "node a has no object store",
 		`{"pitr": [{"table": "orders"}]}`:                                "not yet reported",
 		`{"pitr": [{"archived": "2026-01-01T00:00:00Z", "gaps": [{}]}]}`: "cannot be restored to the present",

@@ -36,6 +36,12 @@ func showWatermarks(out io.Writer, all []process.Watermark) {
 		if !w.CompleteThrough.IsZero() {
 			through, staleness = w.CompleteThrough.Format(time.RFC3339), w.Staleness.Round(100*time.Millisecond).String()
 		}
+		if w.Stored {
+			through, staleness = through+" (stored)", "at least "+staleness
+		}
+		if w.Refilling != "" {
+			note = strings.TrimSuffix(w.Refilling+" is being backfilled again: "+note, ": ")
+		}
 		if w.State == "STALE" {
 			note = strings.TrimSuffix("writes since then may be missing: "+note, ": ")
 		}

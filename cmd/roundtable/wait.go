@@ -41,8 +41,11 @@ strong table it returns at once.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var done struct {
-				Replicas  []string                      `json:"replicas"`
-				Unchecked []struct{ Source, By string } `json:"unchecked"`
+				Replicas  []string `json:"replicas"`
+				Unchecked []struct {
+					Source string `json:"source"`
+					By     string `json:"by"`
+				} `json:"unchecked,omitempty"`
 			}
 			began := time.Now()
 			err := w.wait(cmd, &done, func(query url.Values, first bool) (string, string) {
@@ -58,7 +61,11 @@ strong table it returns at once.`,
 				} else if !scope.Has("to") && len(done.Replicas) == 1 {
 					note = " only: the table has no other replica"
 				}
-				fmt.Fprintf(cmd.OutOrStdout(), "the writes to %s are in %s%s\n", args[0], strings.Join(done.Replicas, ", "), note)
+				writes := "the writes to " + args[0]
+				if len(done.Unchecked) > 0 {
+					writes += " that their regions still have"
+				}
+				fmt.Fprintf(cmd.OutOrStdout(), "%s are in %s%s\n", writes, strings.Join(done.Replicas, ", "), note)
 				for _, u := range done.Unchecked {
 					fmt.Fprint(cmd.OutOrStdout(), uncheckedWarning(u.Source, u.By))
 				}
@@ -73,7 +80,7 @@ strong table it returns at once.`,
 }
 
 func uncheckedWarning(source, by string) string {
-	return fmt.Sprintf("Warning: if %s was restored from old disks, %s may be the only region with some of its writes.\n", source, by)
+	return fmt.Sprintf("Warning: %[2]s could not check %[1]s for lost writes. If %[1]s was restored from old disks, %[2]s may be the only region with some of its writes.\n", source, by)
 }
 
 // scopeFlags narrow what a waiter waits for. A variable that is meant for another command must not set them.

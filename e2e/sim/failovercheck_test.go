@@ -195,9 +195,9 @@ func (p *Process) has(ctx context.Context, t *catalog.Table, a ack) (bool, error
 }
 
 // claims returns the process's watermarks of the orders, converted from region time to true time.
-func (p *Process) claims() (all []claim) {
+func (p *Process) claims(stored bool) (all []claim) {
 	for _, w := range p.server.Watermarks() {
-		if w.Table == Orders && !w.CompleteThrough.IsZero() {
+		if w.Table == Orders && !w.CompleteThrough.IsZero() && (stored || !w.Stored) {
 			all = append(all, claim{WatermarksHold, slices.Index(regionNames, w.Source), time.Now().Add(-w.Staleness)})
 		}
 	}
@@ -207,9 +207,13 @@ func (p *Process) claims() (all []claim) {
 // checkWatermarks samples a node's watermarks, and counts those that cover new writes.
 func (f *Failover) checkWatermarks(ctx context.Context, n *Node) {
 	verified := map[cursor]int{}
+	// The age of a stored watermark is exact only if the region's clocks are right.
+	steady := !slices.ContainsFunc(f.Plan.Events, func(e Event) bool {
+		return e.Region == n.region.index && slices.Contains([]Kind{Clock, ClockAll, Drift, DriftAll, StandStill}, e.Kind)
+	})
 	for range duty.Ticks(ctx, 25*time.Millisecond) {
 		if p, ok := n.Up(); ok {
-			for _, c := range p.claims() {
+			for _, c := range p.claims(steady) {
 				if found, _ := f.verify(ctx, p, c, verified); found > 0 {
 					f.watermarks.Add(1)
 				}
@@ -222,7 +226,7 @@ func (f *Failover) checkWatermarks(ctx context.Context, n *Node) {
 func watermarksPassed(regions []*Region, t time.Time) error {
 	for _, r := range regions {
 		for _, p := range r.processes() {
-			if all := p.claims(); len(all) < len(regions)-1 || slices.ContainsFunc(all, func(c claim) bool { return c.before.Before(t) }) {
+			if all := p.claims(false); len(all) < len(regions)-1 || slices.ContainsFunc(all, func(c claim) bool { return c.before.Before(t) }) {
 				return fmt.Errorf("the watermarks of %s do not advance: %+v", p.node.host, p.server.Watermarks())
 			}
 		}

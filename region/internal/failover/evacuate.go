@@ -35,6 +35,8 @@ type EvacuatedTable struct {
 	ReadOnly bool `json:"readOnly,omitempty"`
 	// Relayed lists the third regions whose writes this region had to compare and pass on.
 	Relayed []Relayed `json:"relayed,omitempty"`
+	// Unchecked lists the regions that may have writes which this one has lost in an undetected rollback.
+	Unchecked []uncheckedSource `json:"unchecked,omitempty"`
 }
 
 // evacuated is the response to an evacuation.
@@ -156,22 +158,21 @@ func (s *Service) verifyOnce(ctx context.Context, sc scope) (*evacuated, error) 
 	}); err != nil {
 		return nil, err
 	}
-	report, pending := []EvacuatedTable{}, map[direction][]*catalog.Table{}
-	for _, t := range sc.tables(fenced) {
+	tables := sc.tables(fenced)
+	report, transfers := make([]EvacuatedTable, len(tables)), []transfer{}
+	for i, t := range tables {
 		to := s.successors(t, sc.to)
-		report = append(report, EvacuatedTable{
+		report[i] = EvacuatedTable{
 			Name: t.Name, Replicas: to, Strong: !t.Local() && len(to) > 0, ReadOnly: len(to) > 0 && len(selected(to, t.WriteRegions())) == 0,
-		})
+		}
 		if len(to) == 0 {
 			to = s.remotes(t) // their deletion may yet be canceled
 		}
-		for _, region := range to {
-			if d := (direction{s.env.Region, region}); t.Strong == nil {
-				pending[d] = append(pending[d], t)
-			}
+		if t.Strong == nil && len(to) > 0 {
+			transfers = append(transfers, transfer{t, []string{s.env.Region}, to, &report[i].Unchecked})
 		}
 	}
-	if err := s.awaitDelivery(ctx, pending, time.Now(), sc.deadline); err != nil {
+	if err := s.awaitTransfers(ctx, transfers, time.Now(), sc.deadline); err != nil {
 		return nil, err
 	}
 	if err := await(ctx, sc.deadline, func() ([]string, error) { return s.checkLeaders(ctx, sc.tables(s.state())), nil }); err != nil {

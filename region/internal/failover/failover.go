@@ -95,9 +95,11 @@ func (s *Service) metrics() *metrics.Set {
 		for _, w := range s.AllWatermarks() {
 			if !w.CompleteThrough.IsZero() {
 				o.ObserveFloat64(through, float64(w.CompleteThrough.UnixMilli())/1000, labels(w))
-				o.ObserveFloat64(staleness, w.Staleness.Seconds(), labels(w))
-			} else if w.State == Unknown {
+			}
+			if w.State == Unknown || w.Stored {
 				o.ObserveFloat64(staleness, math.Inf(1), labels(w))
+			} else if !w.CompleteThrough.IsZero() {
+				o.ObserveFloat64(staleness, w.Staleness.Seconds(), labels(w))
 			}
 		}
 	})

@@ -43,3 +43,11 @@ func TestWatermarkMovesBackWithACorrectedClock(t *testing.T) {
 		t.Errorf("at %v: complete through %v", now, got)
 	}
 }
+
+func TestReportReplacesANewerStoredWatermark(t *testing.T) {
+	now := time.Now()
+	src := source{through: now, monotonic: now, loaded: now}
+	if src.advance(now.Add(-time.Minute), now); src.through.After(now.Add(-time.Minute)) || !src.loaded.IsZero() {
+		t.Errorf("at %v: got %+v", now, src)
+	}
+}

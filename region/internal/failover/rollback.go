@@ -1,20 +1,22 @@
 package failover
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/replication/globaltable"
 	"github.com/roundtabledb/roundtable/replication/link"
+	"github.com/roundtabledb/roundtable/storage"
 )
 
 // A restored region's watermark does not cover the writes that it has lost. Only a region that holds
-// them can tell, and its own watermark at the restored region is then unknown.
-
-// sourceCheckTimeout bounds the delay by a region that a wait does not need.
-const sourceCheckTimeout = time.Second
+// them can tell: it checks the restored region, and sends them back.
 
 // uncheckedSource says that region By has not confirmed that Source still has all its writes.
 type uncheckedSource struct {
@@ -22,27 +24,148 @@ type uncheckedSource struct {
 	By     string `json:"by"`
 }
 
-// uncheckedSources asks the replicas that a wait leaves out about its sources. It does not wait for
-// them, since they are usually left out because they are down.
-func (s *Service) uncheckedSources(ctx context.Context, t *catalog.Table, awaited map[direction][]*catalog.Table) []uncheckedSource {
-	ctx, cancel := context.WithTimeout(ctx, sourceCheckTimeout)
-	defer cancel()
-	var checks []uncheckedSource
-	replicas := s.replicas(t)
-	for _, source := range replicas {
-		for _, by := range replicas {
-			needed := slices.ContainsFunc(replicas, func(target string) bool { return target != by && awaited[direction{source, target}] != nil })
-			if needed && by != source && awaited[direction{by, source}] == nil {
-				checks = append(checks, uncheckedSource{source, by})
+// transfer is the writes to a table that some regions have acknowledged, and that others must have.
+type transfer struct {
+	table    *catalog.Table
+	from, to []string
+	// unchecked receives the checks that could not be made.
+	unchecked *[]uncheckedSource
+}
+
+// awaitTransfers waits for the writes that were acknowledged before a time, including those that their
+// region has lost since.
+func (s *Service) awaitTransfers(ctx context.Context, all []transfer, before, deadline time.Time) error {
+	if err := s.awaitDelivery(ctx, directionsOf(all), before, deadline); err != nil {
+		return err
+	}
+	var checks sourceChecks
+	err := await(ctx, deadline, func() (_ []string, err error) {
+		checks, err = s.checkSources(ctx, all)
+		return checks.waits, err
+	})
+	if err != nil || !checks.passed.After(before) {
+		return err
+	}
+	// A source has yet to pass on the writes that it got back.
+	return s.awaitDelivery(ctx, directionsOf(all), checks.passed, deadline)
+}
+
+func directionsOf(all []transfer) map[direction][]*catalog.Table {
+	tables := map[direction][]*catalog.Table{}
+	for _, x := range all {
+		for _, source := range x.from {
+			for _, target := range x.to {
+				if d := (direction{source, target}); source != target {
+					tables[d] = append(tables[d], x.table)
+				}
 			}
 		}
 	}
-	return slices.Concat(duty.Map(checks, func(c uncheckedSource) []uncheckedSource {
-		if through, _ := s.query(ctx, c.By, link.WatermarkQuery{Target: c.Source, Table: t.Global.ID}).watermark(t); through.IsZero() {
-			return []uncheckedSource{c}
+	return tables
+}
+
+// sourceChecks is one round of asking all replicas about the sources of some transfers.
+type sourceChecks struct {
+	replies map[direction]reply
+	waits   []string
+	// passed is no earlier than the end of any check that has passed.
+	passed time.Time
+}
+
+func (s *Service) checkSources(ctx context.Context, all []transfer) (sourceChecks, error) {
+	asked := queries{}
+	for _, x := range all {
+		for _, source := range x.from {
+			for _, by := range x.checkers(source) {
+				asked.add(direction{by, source}, x.table)
+				asked.add(direction{source, by}, x.table)
+			}
 		}
+	}
+	checks := sourceChecks{replies: s.queryAll(ctx, asked)}
+	for i := range all {
+		x := &all[i]
+		t, ok := s.state().TableByID(x.table.ID)
+		if !ok || t.Global == nil {
+			return checks, storage.Validationf("table %s is no longer replicated", x.table.Name)
+		}
+		if t.Global.Set() != x.table.Global.Set() {
+			checks.waits = append(checks.waits, t.Name+": its replicas have changed")
+		}
+		x.table, *x.unchecked = t, nil
+		for _, source := range x.from {
+			checks.judge(*x, source)
+		}
+	}
+	return checks, nil
+}
+
+// checkers returns the regions whose check of a source matters.
+func (x transfer) checkers(source string) []string {
+	others := x.table.Global.Others(source)
+	if m := x.table.Global.Members[source]; !m.Present || m.Status == catalog.ReplicaCreating {
+		return nil // a new replica has no writes, and knownGap covers any other
+	}
+	if len(others) == 1 && slices.Equal(x.to, others) {
 		return nil
-	})...)
+	}
+	return others
+}
+
+// judge adds what the replies say about one source.
+func (c *sourceChecks) judge(x transfer, source string) {
+	if gap := knownGap(x.table.Global, source); gap != "" {
+		c.waits = append(c.waits, x.table.Name+": "+gap)
+		return
+	}
+	unchecked, soleTarget := len(*x.unchecked), ""
+	for _, by := range x.checkers(source) {
+		if slices.Equal(x.to, []string{by}) {
+			soleTarget = by
+		} else {
+			c.require(x, source, by)
+		}
+	}
+	// The only target has all that it could send back. But it may be about to detect a rollback that
+	// an absent region cannot report.
+	if soleTarget != "" && len(*x.unchecked) > unchecked {
+		if w, _ := c.replies[direction{soleTarget, source}].of(x.table); w.Check != link.CheckResending {
+			c.require(x, source, soleTarget)
+		}
+	}
+}
+
+// require waits for a region's check of a source, or records that none can be expected.
+func (c *sourceChecks) require(x transfer, source, by string) {
+	r, g := c.replies[direction{by, source}], x.table.Global
+	w, agrees := r.of(x.table)
+	own, _ := c.replies[direction{source, by}].of(x.table)
+	// A region that has detected a rollback has a newer replica set. A new replica may have none yet.
+	pending := w.Check.Pending() || r.err == nil && !agrees && g.Members[by].Status != catalog.ReplicaCreating
+	included := slices.Contains(x.to, by) || slices.Contains(x.from, by) && slices.Contains(x.to, source)
+	switch {
+	case w.Check == link.CheckPassed:
+		if at := r.received.Add(-w.CheckAge); at.After(c.passed) {
+			c.passed = at
+		}
+	case !pending && (own.SourceIntact || w.Known): // an earlier release reports only the watermark
+	case pending, included && !errors.Is(r.err, link.ErrNoWatermarks):
+		_, reason := r.watermark(x.table)
+		c.waits = append(c.waits, fmt.Sprintf("%s: %s may have writes that %s has lost: %s", x.table.Name, by, source, cmp.Or(reason, "they are being sent back")))
+	default:
+		*x.unchecked = append(*x.unchecked, uncheckedSource{source, by})
+	}
+}
+
+// knownGap says why a source is known not to have all the writes that it has acknowledged, or "".
+func knownGap(g *catalog.Global, source string) string {
+	if holders := globaltable.AwaitedRefills(g, source); len(holders) > 0 {
+		return fmt.Sprintf("%s has lost data, and some of its writes may be only in %s until it is backfilled from there", source, strings.Join(holders, ", "))
+	}
+	if globaltable.Refilling(g, source) {
+		return source + " has lost data, and its backfill has not finished"
+	}
+	return ""
 }
 
 // delivered is a watermark that has passed, with the table as it was then.

@@ -164,16 +164,14 @@ func (s *Service) TrafficReady(r *http.Request) error {
 		if tableID != "" && tableID != t.ID || len(from) > 0 && !slices.Contains(from, id.region) {
 			continue
 		}
-		for _, region := range []string{s.env.Region, id.region} {
-			if m := t.Global.Members[region]; m.Again && m.Status == catalog.ReplicaCreating {
-				return fmt.Errorf("a replica in %s has lost data and is being backfilled again", region)
-			}
-		}
-		// A new replica has no clients yet, so it neither serves nor makes stale data.
-		if w := s.watermark(id, t); w.State != Backfilling && w.CompleteThrough.IsZero() {
-			return fmt.Errorf("the staleness of writes from %s is unknown", id.region)
-		} else if w.Staleness > limit {
+		switch w := s.watermark(id, t); {
+		case w.Refilling != "":
+			return fmt.Errorf("a replica in %s has lost data or fallen far behind, and is being backfilled again", w.Refilling)
+		case w.State == Backfilling: // a new replica has no clients yet, so it neither serves nor makes stale data
+		case w.Staleness > limit:
 			return fmt.Errorf("writes from %s of the last %v may be missing", id.region, w.Staleness.Round(time.Millisecond))
+		case w.CompleteThrough.IsZero() || w.Stored:
+			return fmt.Errorf("the staleness of writes from %s is unknown", id.region)
 		}
 	}
 	return nil

@@ -88,20 +88,32 @@ func (s *Service) awaitThirdWrites(ctx context.Context, all []thirdWrites, deadl
 }
 
 func (s *Service) queryThirdRegions(ctx context.Context, pending []thirdWrites) map[direction]reply {
-	ctx, cancel := context.WithTimeout(ctx, relayAfter)
-	defer cancel()
-	queries := map[direction]link.WatermarkQuery{}
+	asked := queries{}
 	for _, w := range pending {
 		for _, d := range []direction{w.direction, {s.env.Region, w.source}, {w.source, s.env.Region}} {
-			q := link.WatermarkQuery{Target: d.target, Table: w.table.Global.ID}
-			if other, ok := queries[d]; ok && other != q {
-				q.Table = ""
-			}
-			queries[d] = q
+			asked.add(d, w.table)
 		}
 	}
-	directions, replies := slices.Collect(maps.Keys(queries)), map[direction]reply{}
-	for i, r := range duty.Map(directions, func(d direction) reply { return s.query(ctx, d.source, queries[d]) }) {
+	return s.queryAll(ctx, asked)
+}
+
+// queries has one query for all the tables of a direction.
+type queries map[direction]link.WatermarkQuery
+
+func (all queries) add(d direction, t *catalog.Table) {
+	q := link.WatermarkQuery{Target: d.target, Table: t.Global.ID}
+	if other, ok := all[d]; ok && other != q {
+		q.Table = ""
+	}
+	all[d] = q
+}
+
+// queryAll gives up early, because it also asks regions that were left out for being down.
+func (s *Service) queryAll(ctx context.Context, all queries) map[direction]reply {
+	ctx, cancel := context.WithTimeout(ctx, relayAfter)
+	defer cancel()
+	directions, replies := slices.Collect(maps.Keys(all)), map[direction]reply{}
+	for i, r := range duty.Map(directions, func(d direction) reply { return s.query(ctx, d.source, all[d]) }) {
 		replies[directions[i]] = r
 	}
 	return replies

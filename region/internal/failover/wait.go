@@ -60,35 +60,28 @@ func (s *Service) wait(ctx context.Context, table string, from, to []string, bef
 	if err != nil {
 		return nil, err
 	}
-	pending, err := s.directions(t, from, to)
-	if err != nil {
+	if err := s.checkRegions(t, slices.Concat(from, to)); err != nil {
 		return nil, err
 	}
-	result := &waited{selected(s.replicas(t), to), s.uncheckedSources(ctx, t, pending)}
-	return result, s.awaitDelivery(ctx, pending, before, deadline)
+	result := &waited{Replicas: selected(s.replicas(t), to)}
+	if t.Strong != nil || len(s.remotes(t)) == 0 {
+		return result, nil
+	}
+	return result, s.awaitTransfers(ctx, []transfer{{t, selected(s.replicas(t), from), result.Replicas, &result.Unchecked}}, before, deadline)
 }
 
-// directions returns what a wait must check.
-func (s *Service) directions(t *catalog.Table, from, to []string) (map[direction][]*catalog.Table, error) {
+// checkRegions refuses a wait unless this region and the named ones are replicas.
+func (s *Service) checkRegions(t *catalog.Table, named []string) error {
 	// A replica that has left has no remotes, and would pass for a regional table until it is deleted.
 	if g, self := t.Global, s.env.Region; g != nil && g.Shared(self) && !g.Members[self].Present {
-		return nil, storage.Validationf("region %s is no longer a replica of table %s", self, t.Name)
+		return storage.Validationf("region %s is no longer a replica of table %s", self, t.Name)
 	}
-	replicas := s.replicas(t)
-	for _, region := range slices.Concat(from, to) {
-		if !slices.Contains(replicas, region) {
-			return nil, storage.Validationf("table %s has no replica in region %q", t.Name, region)
+	for _, region := range named {
+		if !slices.Contains(s.replicas(t), region) {
+			return storage.Validationf("table %s has no replica in region %q", t.Name, region)
 		}
 	}
-	pending := map[direction][]*catalog.Table{}
-	for _, source := range selected(replicas, from) {
-		for _, target := range selected(replicas, to) {
-			if source != target && t.Strong == nil {
-				pending[direction{source, target}] = []*catalog.Table{t}
-			}
-		}
-	}
-	return pending, nil
+	return nil
 }
 
 // replicas returns the regions that have a table, in order.
@@ -127,9 +120,10 @@ func (s *Service) awaitDelivery(ctx context.Context, pending map[direction][]*ca
 				if !ok || t.Global == nil || len(selected(s.replicas(t), []string{d.source, d.target})) < 2 {
 					return nil, storage.Validationf("table %s is no longer replicated from %s to %s", was.Name, d.source, d.target)
 				}
-				if through, reason := replies[i].watermark(t); !through.After(before) {
+				gap := knownGap(t.Global, d.source)
+				if through, reason := replies[i].watermark(t); gap != "" || !through.After(before) {
 					pending[d] = append(pending[d], t)
-					waits = append(waits, fmt.Sprintf("%s, from %s to %s: %s", t.Name, d.source, d.target, cmp.Or(reason, "changes are still being sent")))
+					waits = append(waits, fmt.Sprintf("%s, from %s to %s: %s", t.Name, d.source, d.target, cmp.Or(gap, reason, "changes are still being sent")))
 				} else {
 					passed = append(passed, delivered{d, t})
 				}

@@ -13,11 +13,12 @@ func TestWaitIsRefusedInARemovedReplica(t *testing.T) {
 	}}}
 	s := &Service{env: &service.Env{}}
 	s.env.Region = "amber"
-	if pending, err := s.directions(table, nil, nil); err != nil || len(pending) != 2 {
+	pending := directionsOf([]transfer{{table: table, from: s.replicas(table), to: s.replicas(table)}})
+	if err := s.checkRegions(table, nil); err != nil || len(pending) != 2 {
 		t.Errorf("in a replica: got %v, %v, want two directions", pending, err)
 	}
 	s.env.Region = "cedar"
-	if pending, err := s.directions(table, nil, nil); err == nil {
-		t.Errorf("in a removed replica: got %v, want an error", pending)
+	if s.checkRegions(table, nil) == nil {
+		t.Error("a removed replica accepts a wait")
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/replication"
+	"github.com/roundtabledb/roundtable/replication/globaltable"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
@@ -37,6 +38,11 @@ type Watermark struct {
 	// clock. Staleness is the age of that time.
 	CompleteThrough time.Time     `json:"completeThrough,omitzero"`
 	Staleness       time.Duration `json:"staleness,omitempty"`
+	// Stored says that CompleteThrough was read from disk, and that Source has not reported since. The
+	// clocks may have been set back meanwhile, so Staleness is only a lower bound.
+	Stored bool `json:"stored,omitempty"`
+	// Refilling names the replica, this region's or else Source's, that is being sent all items again.
+	Refilling string `json:"refilling,omitempty"`
 	// UnknownFor is how long this node has been in the state Unknown.
 	UnknownFor time.Duration `json:"unknownFor,omitempty"`
 	// Reason is what holds the watermark back, if that is known.
@@ -66,6 +72,8 @@ type source struct {
 	expected    time.Time
 	unsupported bool
 	reason      string
+	// rescanning says that the source was last known to be sending a full scan.
+	rescanning bool
 	// outage is the last that this node has seen.
 	outage Outage
 }
@@ -81,9 +89,9 @@ func (src *source) completeThrough(now time.Time) time.Time {
 	return src.through
 }
 
-// advance raises the watermark to a moment on the monotonic clock.
+// advance raises the watermark to a moment on the monotonic clock. It always replaces a stored one, which may be too new.
 func (src *source) advance(to, now time.Time) {
-	if src.through.IsZero() || to.After(src.monotonic) {
+	if src.through.IsZero() || !src.loaded.IsZero() || to.After(src.monotonic) {
 		src.through, src.monotonic = now.Add(-time.Since(to)).UTC().Truncate(time.Millisecond), to
 		src.loaded = time.Time{}
 	}
@@ -144,11 +152,11 @@ func (s *Service) sourceIDs() iter.Seq2[sourceID, *catalog.Table] {
 	}
 }
 
-// reply is the answer to a query that was sent at a time.
+// reply is the answer to a query.
 type reply struct {
-	sent   time.Time
-	tables map[uint64]link.Watermark
-	err    error
+	sent, received time.Time
+	tables         map[uint64]link.Watermark
+	err            error
 }
 
 func (s *Service) query(ctx context.Context, region string, q link.WatermarkQuery) reply {
@@ -156,7 +164,14 @@ func (s *Service) query(ctx context.Context, region string, q link.WatermarkQuer
 	defer cancel()
 	r := reply{sent: time.Now()}
 	r.tables, r.err = s.env.Replicator.Watermarks(ctx, region, q)
+	r.received = time.Now()
 	return r
+}
+
+// of returns a table's entry, if the region has responded and has the same replica set.
+func (r reply) of(t *catalog.Table) (link.Watermark, bool) {
+	w, ok := r.tables[replication.WatermarkKey(t.Global)]
+	return w, ok
 }
 
 // watermark returns a table's watermark on the monotonic clock, or the zero time.
@@ -164,7 +179,7 @@ func (r reply) watermark(t *catalog.Table) (through time.Time, reason string) {
 	if r.err != nil {
 		return time.Time{}, r.err.Error()
 	}
-	w, ok := r.tables[replication.WatermarkKey(t.Global)]
+	w, ok := r.of(t)
 	if !ok {
 		return time.Time{}, "the regions do not agree on the table's replicas yet"
 	}
@@ -193,6 +208,11 @@ func (s *Service) poll(ctx context.Context, region string) {
 		}
 		through, reason := r.watermark(t)
 		src.reason, src.unsupported = reason, errors.Is(r.err, link.ErrNoWatermarks)
+		if w, _ := r.of(t); w.Check != link.CheckUnknown && w.Check != link.CheckRunning {
+			// The first scan of a new replica has nothing that this one lacks.
+			first := src.through.IsZero() && id.sourceJoined.Newer(id.joined) && !t.Global.Members[region].Again
+			src.rescanning = w.Check == link.CheckRescanning && !first
+		}
 		changed := src.noteOutage(outageIntervals * s.interval)
 		if !through.IsZero() {
 			changed = changed || src.through.IsZero() || !src.loaded.IsZero() // a stored outage may have ended
@@ -224,6 +244,11 @@ func (s *Service) watermark(id sourceID, t *catalog.Table) Watermark {
 	defer s.mu.Unlock()
 	src := s.sourceLocked(id)
 	w := Watermark{Table: t.Name, Source: id.region, State: Current, Reason: src.reason}
+	if src.rescanning || globaltable.Refilling(t.Global, s.env.Region) {
+		w.Refilling = s.env.Region
+	} else if globaltable.Refilling(t.Global, id.region) {
+		w.Refilling = id.region
+	}
 	switch now, err := s.node.RegionClock().Now(); {
 	case s.backfilling(t, id.region):
 		w.State = Backfilling
@@ -232,8 +257,8 @@ func (s *Service) watermark(id sourceID, t *catalog.Table) Watermark {
 	case src.through.IsZero() || err != nil:
 		w.State, w.UnknownFor = Unknown, time.Since(src.expected)
 	default:
-		w.CompleteThrough = src.completeThrough(now)
-		if w.Staleness = now.Sub(w.CompleteThrough); w.Staleness > outageIntervals*s.interval {
+		w.CompleteThrough, w.Stored = src.completeThrough(now), !src.loaded.IsZero()
+		if w.Staleness = now.Sub(w.CompleteThrough); w.Stored || w.Staleness > outageIntervals*s.interval {
 			w.State = Stale
 		}
 	}

@@ -89,20 +89,6 @@ func TestEvacuateCoversThirdRegions(t *testing.T) {
 	}
 }
 
-func TestWaitNamesASourceThatAThirdRegionHasNotChecked(t *testing.T) {
-	processtest.Run(t, threeRegions, func(t *testing.T, d *processtest.Deployment) {
-		const wait = "POST /replication/orders/wait?from=eu&to=us"
-		global(t, d, "us", "ap")
-		if report := call(t, d, "eu", wait, 200); strings.Contains(report, "unchecked") {
-			t.Fatal(report)
-		}
-		call(t, d, "ap", "POST /replication/orders/eu/pause", 204)
-		time.Sleep(time.Second)
-		contains(t, call(t, d, "eu", wait, 200), `"unchecked":[{"source":"eu","by":"ap"}]`)
-		contains(t, evacuateToUS(t, d), `"relayed":[{"from":"ap","to":"us"`)
-	})
-}
-
 // The newest version is the same in both regions, and hides the missing attribute.
 func TestEvacuateRelaysMergedWrites(t *testing.T) {
 	processtest.Run(t, threeRegions, func(t *testing.T, d *processtest.Deployment) {

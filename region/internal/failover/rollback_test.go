@@ -1,0 +1,40 @@
+package failover
+
+import (
+	"io"
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/replication"
+	"github.com/roundtabledb/roundtable/replication/link"
+)
+
+func TestChecksOfASource(t *testing.T) {
+	active, now := catalog.Member{Present: true, Status: catalog.ReplicaActive}, time.Unix(100, 0)
+	table := &catalog.Table{Global: &catalog.Global{Members: map[string]catalog.Member{"eu": active, "us": active, "ap": active}}}
+	says := func(w link.Watermark) reply {
+		return reply{received: now, tables: map[uint64]link.Watermark{replication.WatermarkKey(table.Global): w}}
+	}
+	down, resending := reply{err: io.EOF}, says(link.Watermark{Known: true, Check: link.CheckResending})
+	for name, want := range map[string]struct {
+		third, target    reply
+		waits, unchecked int
+		passed           time.Time
+	}{
+		"passed":                   {third: says(link.Watermark{Check: link.CheckPassed, CheckAge: time.Second}), passed: time.Unix(99, 0)},
+		"earlier release":          {third: says(link.Watermark{Known: true})},
+		"resending":                {third: resending, waits: 1},
+		"rescanning":               {third: says(link.Watermark{Check: link.CheckRescanning}), waits: 1},
+		"another replica set":      {waits: 1},
+		"down":                     {third: down, target: resending, unchecked: 1},
+		"down, target has no link": {third: down, target: says(link.Watermark{}), waits: 1, unchecked: 1},
+	} {
+		var unchecked []uncheckedSource
+		c := sourceChecks{replies: map[direction]reply{{"ap", "eu"}: want.third, {"us", "eu"}: want.target}}
+		c.judge(transfer{table, []string{"eu"}, []string{"us"}, &unchecked}, "eu")
+		if len(c.waits) != want.waits || len(unchecked) != want.unchecked || !c.passed.Equal(want.passed) {
+			t.Errorf("%s: waits %q, unchecked %v, passed at %v", name, c.waits, unchecked, c.passed)
+		}
+	}
+}
