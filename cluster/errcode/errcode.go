@@ -20,6 +20,8 @@ const (
 	NodeRemoved Code = "NODE_REMOVED"
 	// DiskReplaced says that another disk has taken its place. It also matches NodeRemoved.
 	DiskReplaced Code = "DISK_REPLACED"
+	// DuplicateNode says that another process is running from a copy of the receiver's disk.
+	DuplicateNode Code = "DUPLICATE_NODE"
 	// UnknownMethod says that the other node's release lacks a transport method.
 	UnknownMethod Code = "UNKNOWN_METHOD"
 	// SplitPeersMoving says that a split can be repeated once its partition has moved.
@@ -35,6 +37,7 @@ const (
 var legacyText = map[Code]string{
 	NodeRemoved:      " was removed from region ",
 	DiskReplaced:     " was taken for lost, ",
+	DuplicateNode:    " are running from copies of one data directory",
 	UnknownMethod:    " does not serve method ",
 	SplitPeersMoving: "its peers are still being moved",
 }

@@ -28,6 +28,7 @@ import (
 
 // components holds the parts of a node that live in cluster/internal.
 type components struct {
+	copyGuard      handshake.CopyGuard
 	discovery      *discovery.Directory
 	versions       *version.Manager
 	detector       *rollback.Detector
@@ -74,10 +75,10 @@ func (n *Node) wireTransport() {
 
 		// These components need the transport, so they are looked up at the time of the call.
 		Greeting: func() transport.Greeting { return n.gate.Greeting() },
-		Admit:    func(g transport.Greeting) error { return n.gate.Admit(g) },
 		Recall:   func(id cluster.NodeID) transport.Life { return n.detector.LastSeen(id) },
 		Reminded: func(by cluster.NodeID, l transport.Life) { n.detector.Observe(by, l) },
 
+		Admit:    n.admit,
 		Refused:  n.refused,
 		Instance: n.process,
 		Position: n.log.Position,

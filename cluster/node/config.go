@@ -71,6 +71,9 @@ type Config struct {
 	Listener net.Listener
 	// Address is what other nodes dial; the default is the listener's.
 	Address string
+	// Host identifies the machine, and must survive a restart. With Dir, it distinguishes the data
+	// directory from its copies. If it is empty, the checks of the location are off.
+	Host string
 	// Dial opens connections to other nodes; the default dials TCP.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// Peers is how the node and others know each other. nil is by what they say.

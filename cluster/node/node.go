@@ -21,6 +21,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/clock"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/host"
 	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
@@ -45,6 +46,7 @@ type Node struct {
 	config   Config
 	logger   *slog.Logger
 	identity *datadir.Identity
+	location Location
 	sealer   *seal.Sealer // nil if the disk is not encrypted
 
 	engine     *engine.Engine
@@ -147,6 +149,9 @@ func (n *Node) open() error {
 	}
 	var err error
 	if n.sealer, err = datadir.LoadSealer(n.config.dirOptions()); err != nil {
+		return err
+	}
+	if err := n.openCopyGuard(); err != nil {
 		return err
 	}
 	if n.config.InMemory && n.config.LogFS == nil {
@@ -371,6 +376,8 @@ func (n *Node) start(ctx context.Context) error {
 	}
 	if !registered {
 		n.task(n.joiner.RegisterLate)
+	} else if err := n.copyGuard.Accept(); err != nil {
+		return err
 	}
 	n.task(n.reconciler.Run)
 	n.task(n.joiner.MaintainRecords)
@@ -546,6 +553,9 @@ func staggerOf(id cluster.NodeID) int {
 
 // refused receives a final refusal from another node's handshake.
 func (n *Node) refused(err error) {
+	if errors.Is(err, errcode.DuplicateNode) {
+		err = n.copyGuard.Refuse(err)
+	}
 	select {
 	case n.refusals <- err:
 	default: // one is enough

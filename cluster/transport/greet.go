@@ -114,7 +114,7 @@ func (t *Transport) greet(ctx context.Context, conn *grpc.ClientConn, to cluster
 		h = &peer.Hello{From: string(to)}
 	case codes.PermissionDenied:
 		refusal := storage.Validationf("%s", status.Convert(err).Message())
-		t.options.Refused(errcode.FromText(errcode.OfStatus(err).Wrap(refusal), errcode.DiskReplaced, errcode.NodeRemoved))
+		t.options.Refused(errcode.FromText(errcode.OfStatus(err).Wrap(refusal), errcode.DiskReplaced, errcode.NodeRemoved, errcode.DuplicateNode))
 		return Greeting{}, refusal
 	default:
 		return Greeting{}, err
@@ -173,8 +173,8 @@ func (s service) Greet(ctx context.Context, h *peer.Hello) (*peer.Hello, error) 
 		return nil, err
 	}
 	if twin, ok := s.t.twin(ctx, g); ok {
-		return nil, status.Errorf(codes.PermissionDenied,
-			"the id of node %s is in use at %s: two processes are running from copies of one data directory; stop one of them", g.Node, twin.Address)
+		return nil, errcode.Status(codes.PermissionDenied, errcode.DuplicateNode.Wrap(fmt.Errorf(
+			"the id of node %s is in use at %s: two processes are running from copies of one data directory; stop one of them", g.Node, twin.Address)))
 	}
 	s.t.hear(g)
 	return s.t.hello(g.Node), nil

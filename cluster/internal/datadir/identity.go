@@ -84,6 +84,10 @@ type Record struct {
 	Catalog []cluster.PeerID `json:"catalog,omitempty"`
 	// Addresses lets nodes find each other without gossip after all have restarted.
 	Addresses map[cluster.NodeID]string `json:"addresses,omitempty"`
+	// Location is where the directory was when it last counted as the node's.
+	Location Location `json:"location,omitzero"`
+	// CopyIn is the region ID under which it was found to be a copy. Detaching and recovery change that ID.
+	CopyIn string `json:"copyIn,omitempty"`
 	// Encrypted tells a lost key file from a directory that never had one.
 	Encrypted bool `json:"encrypted,omitempty"`
 	// Log is what the log is known to have reached.
