@@ -136,7 +136,7 @@ func (a *archiver) round(ctx context.Context, t *catalog.Table) error {
 			return err
 		}
 	}
-	if err := a.mayWrite(ctx); err != nil {
+	if err := cmp.Or(a.mayWrite(ctx), a.checkLocation(ctx)); err != nil {
 		a.line = nil
 		return err
 	}

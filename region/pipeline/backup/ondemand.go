@@ -50,6 +50,9 @@ func (s *Service) Create(ctx context.Context, table, name string) (*Backup, erro
 	if err := ignore(s.mayWrite(ctx), errWatching); err != nil {
 		return nil, err
 	}
+	if _, err := s.ownLocation(ctx); err != nil { // a backup that precedes that record counts as inherited
+		return nil, err
+	}
 	b := &backupRecord{Backup: Backup{ID: s.newID(), Name: name, Type: User, Status: Creating}}
 	b.Dir = s.dirOf(t, backupPrefix+b.ID)
 	// The review undoes the following steps if this node fails before the job exists.

@@ -109,7 +109,7 @@ func (s *Service) mayUpload(ctx context.Context, dir archive.Dir) error {
 	}
 	var sum *summary
 	err := within(ctx, time.Second, func(ctx context.Context) (err error) {
-		if err := s.mayWrite(ctx); err != nil {
+		if err := cmp.Or(s.mayWrite(ctx), s.mayChange(ctx, dir)); err != nil {
 			return err
 		}
 		sum, err = s.summaries.get(ctx, dir.Name)
@@ -119,7 +119,7 @@ func (s *Service) mayUpload(ctx context.Context, dir archive.Dir) error {
 		// The partitions of a copy may start before its archiver has looked at the store.
 		_, err = s.readOwn(ctx, dir, new(watch))
 	}
-	if errors.Is(err, errWatching) || storage.KindOf(err) == storage.Validation {
+	if errors.Is(err, errWatching) || errors.Is(err, errUnconfirmed) || storage.KindOf(err) == storage.Validation {
 		return err
 	}
 	return nil

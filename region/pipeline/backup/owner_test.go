@@ -53,10 +53,13 @@ func (c *clone) Delete(ctx context.Context, key string) error {
 	return c.Store.Delete(ctx, key)
 }
 
-func runWithClone(t *testing.T, test func(*rig, *clone)) {
+func runWithClone(t *testing.T, test func(*rig, *clone)) { runWithCloneOn(t, "", test) }
+
+// runWithCloneOn gives both a host. Without one, their locations do not distinguish them.
+func runWithCloneOn(t *testing.T, host string, test func(*rig, *clone)) {
 	c, dir := new(clone), filepath.Join(t.TempDir(), "clone")
 	configure := func(config *process.Config) {
-		config.Remotes = nil
+		config.Remotes, config.Node.Host = nil, host
 		if config.Node.ID == "eu-1" {
 			c.source = config.Node.Dir
 		} else if config.Node.Region == "eu" {

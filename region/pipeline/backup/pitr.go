@@ -57,6 +57,9 @@ func (s *Service) EnablePITR(ctx context.Context, table string, days int) (Windo
 	if err := ignore(s.mayWrite(ctx), errWatching); err != nil {
 		return Window{}, err
 	}
+	if err := s.checkLocation(ctx); storage.KindOf(err) == storage.Validation { // other errors are transient
+		return Window{}, err
+	}
 	var fresh *catalog.PITR
 	if t.PITR == nil && serving(t) {
 		if fresh, err = s.newArchive(ctx, t, MaxRecoveryDays); err != nil {

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -24,7 +25,9 @@ func (s *Service) HasBackups(ctx context.Context) (bool, error) {
 }
 
 // CheckWriter returns an error while another copy of the region may be using the store.
-func (s *Service) CheckWriter(ctx context.Context) error { return s.checkOwner(ctx) }
+func (s *Service) CheckWriter(ctx context.Context) error {
+	return cmp.Or(s.checkOwner(ctx), s.checkLocation(ctx))
+}
 
 // Repeated reports whether a region went through a time twice, because its clock was set back.
 func Repeated(m *archive.Manifest, at archive.Time) bool {

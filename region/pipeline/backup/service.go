@@ -50,6 +50,8 @@ type Service struct {
 	env pipeline.Env
 	// writer identifies this process in an intent.
 	writer string
+	// confirmed is set once this node's location is known to be the region's.
+	confirmed atomic.Bool
 
 	backups   records[backupRecord]
 	summaries records[summary]
@@ -121,6 +123,7 @@ func (s *Service) Run(ctx context.Context) {
 	if s.env.Archive != nil {
 		wg.Go(func() { s.every(ctx, sweepInterval, "clean up", s.sweep) })
 		wg.Go(func() { s.runPresence(ctx) })
+		wg.Go(func() { s.runLocations(ctx) })
 		wg.Go(func() { s.rewrap(ctx) })
 		wg.Go(func() { s.runVerifier(ctx) })
 	}

@@ -118,6 +118,9 @@ func (s *Service) openScan(ctx context.Context, j *job.Job) (*scan, error) {
 	if err := s.mayWrite(ctx); err != nil {
 		return nil, err
 	}
+	if err := s.mayChange(ctx, spec.Dir); err != nil {
+		return nil, job.Waiting(err)
+	}
 	at, err := s.env.Clusters().Locate(t)
 	return &scan{spec, t, at}, err
 }

@@ -30,8 +30,8 @@ func (s *Service) scheduleReview(ctx context.Context, b *backupRecord, due time.
 // sweep deletes only directories that the system table names. One that it does not know may be
 // all that is left of a region's data.
 func (s *Service) sweep(ctx context.Context) error {
-	if err := s.checkOwner(ctx); err != nil {
-		return err
+	if err := s.CheckWriter(ctx); err != nil {
+		return ignore(err, errUnconfirmed) // runLocations reports it
 	}
 	return errors.Join(
 		s.pins.sweep(ctx, systable.Range{}, s.sweepPin),

@@ -115,7 +115,7 @@ func (s *Service) saveCheck(ctx context.Context, t *target) error {
 
 // verify runs one step on a directory, and stores the outcome in its record and then in the store.
 func (s *Service) verify(ctx context.Context, t *target, scrubber *archive.Scrubber, step func(*check) error) error {
-	if err := cmp.Or(s.loadCheck(ctx, t), s.mayWrite(ctx)); err != nil {
+	if err := cmp.Or(s.loadCheck(ctx, t), s.mayWrite(ctx), s.mayChange(ctx, t.dir)); err != nil {
 		return err
 	}
 	before, err := t.check, scrubber.Open(ctx, t.dir)

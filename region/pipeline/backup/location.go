@@ -1,0 +1,162 @@
+package backup
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/systable"
+	"github.com/roundtabledb/roundtable/region/pipeline/archive"
+	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
+	"github.com/roundtabledb/roundtable/storage"
+)
+
+// A node at a new location changes nothing that it inherited in the store until a node that has not
+// moved, or the operator, confirms it. A copy of a region has no such node.
+// See "Copies of a region" in docs/design/backups.md.
+
+const (
+	locationsKey     = "region"
+	locationInterval = 5 * time.Second
+	// confirmationTime is how long a node expects another to confirm it.
+	confirmationTime = 3 * locationInterval
+)
+
+var errUnconfirmed = errors.New("point-in-time recovery and the deletion of backups are paused")
+
+type locations map[cluster.NodeID]nodeLocation
+
+type nodeLocation struct {
+	node.Location
+	// Override names the object that confirms the location. It is empty once that is confirmed.
+	Override string `json:"override,omitempty"`
+	// SinceMillis is when the node was first seen at an unconfirmed location.
+	SinceMillis int64 `json:"sinceMillis,omitempty"`
+}
+
+// updateLocations writes the record only if change has changed it.
+func (s *Service) updateLocations(ctx context.Context, change func(locations)) error {
+	unchanged := errors.New("unchanged")
+	_, err := s.env.System.Update(ctx, "backup-locations", locationsKey, func(rec *systable.Record) (err error) {
+		all := locations{}
+		if rec.Revision != 0 {
+			if err := json.Unmarshal(rec.Value, &all); err != nil {
+				return err
+			}
+		}
+		before := maps.Clone(all)
+		if change(all); maps.Equal(all, before) {
+			return unchanged
+		}
+		rec.Value, err = json.Marshal(all)
+		return err
+	})
+	return ignore(err, unchanged)
+}
+
+func (s *Service) tracksLocation() bool { return s.env.Node().Location().Known() && s.tracksPresence() }
+
+// ownLocation records this node's location. The result has no Override if that is confirmed.
+func (s *Service) ownLocation(ctx context.Context) (own nodeLocation, _ error) {
+	if s.confirmed.Load() || !s.tracksLocation() {
+		return own, nil
+	}
+	inherits, err := s.usesStore(ctx)
+	if err != nil {
+		return own, err
+	}
+	id, here := s.env.Node().ID(), s.env.Node().Location()
+	err = s.updateLocations(ctx, func(all locations) {
+		if own = all[id]; len(all) == 0 || !inherits {
+			own = nodeLocation{}
+		} else if !own.Matches(here) {
+			own = nodeLocation{Override: rand.Text(), SinceMillis: s.now().UnixMilli()}
+		}
+		own.Location = here
+		all[id] = own
+	})
+	if err == nil && own.Override == "" {
+		s.confirmed.Store(true)
+	}
+	return own, err
+}
+
+// usesStore is HasBackups, including the directories that are being created or await cleanup.
+func (s *Service) usesStore(ctx context.Context) (bool, error) {
+	for _, space := range []string{s.summaries.space, s.reviews.space} {
+		if first, err := s.env.System.List(ctx, space, systable.Range{Limit: 1}); err != nil || len(first) > 0 {
+			return true, err
+		}
+	}
+	return s.HasBackups(ctx)
+}
+
+// checkLocation returns an error while this node may belong to a copy of the region.
+func (s *Service) checkLocation(ctx context.Context) error { return s.mayChange(ctx, archive.Dir{}) }
+
+// mayChange is checkLocation, but allows the on-demand backups that were started at this location.
+func (s *Service) mayChange(ctx context.Context, dir archive.Dir) error {
+	own, err := s.ownLocation(ctx)
+	if err != nil || own.Override == "" {
+		return err
+	}
+	if id, ok := strings.CutPrefix(dir.Name, backupPrefix); ok && id >= fmt.Sprintf("%014d", own.SinceMillis) {
+		return nil
+	}
+	if s.expectsConfirmation(own) {
+		return storage.Errorf(storage.Unavailable, "%w until another node has confirmed this node's new location", errUnconfirmed)
+	}
+	return storage.Errorf(storage.Validation, "%w: all running nodes have moved, so this region may be a copy. Detach a copy. "+
+		"If this is the original, create the empty object %s", errUnconfirmed, objstore.ArchivePrefix+archive.OverrideKey(own.Override))
+}
+
+func (s *Service) expectsConfirmation(own nodeLocation) bool {
+	return len(s.catalog().State().Nodes) > 1 && s.now().Sub(time.UnixMilli(own.SinceMillis)).Abs() < confirmationTime
+}
+
+// runLocations runs on every node, because any may be the only one that has not moved.
+func (s *Service) runLocations(ctx context.Context) {
+	for ctx.Err() == nil {
+		if s.tracksLocation() {
+			_ = s.noteOutcome(ctx, "check the location", within(ctx, requestTimeout, s.confirmLocations))
+		}
+		duty.Sleep(ctx, locationInterval)
+	}
+}
+
+// confirmLocations confirms all nodes if this one is confirmed or has the operator's override.
+func (s *Service) confirmLocations(ctx context.Context) error {
+	own, err := s.ownLocation(ctx)
+	if err != nil {
+		return err
+	}
+	if own.Override != "" {
+		if s.expectsConfirmation(own) {
+			return nil
+		}
+		if found, err := s.env.Archive.HasOverride(ctx, own.Override); !found {
+			return errors.Join(s.checkLocation(ctx), err)
+		}
+		s.env.Logger.Info("confirming the region's new location at the operator's request")
+	}
+	n := s.env.Node()
+	err = s.updateLocations(ctx, func(all locations) {
+		maps.DeleteFunc(all, func(id cluster.NodeID, _ nodeLocation) bool { return n.Catalog().State().Nodes[id] == nil })
+		for id, l := range all {
+			all[id] = nodeLocation{Location: l.Location}
+		}
+		all[n.ID()] = nodeLocation{Location: n.Location()}
+	})
+	if s.confirmed.Load() {
+		return nil // only an unconfirmed node is affected, and it reports that
+	}
+	return err
+}
