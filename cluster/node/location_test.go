@@ -24,6 +24,7 @@ func withOutdatedCopy(t *testing.T, test func(r *region, copied string)) {
 		copied := r.copyDirOf("c")
 		r.start(3, "c")
 		r.put("c", "orders", "k", "later")
+		time.Sleep(5 * time.Second) // until both other nodes know of the restart
 		test(r, copied)
 		if got := r.get("c", "orders", "k"); got != "later" {
 			t.Errorf("node c reads %q", got)
