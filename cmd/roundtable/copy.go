@@ -69,6 +69,7 @@ source is only read, except with --reverse.`,
 	f.StringVar(&job.SkipRejected, "skip-rejected", "", "skip the items that the target rejects, and list their keys in this file")
 	f.BoolVar(&job.Merge, "merge", false, "add to an existing table, replacing items with the same key")
 	f.BoolVar(&job.Follow, "follow", false, "after the scan, apply the source's stream until the cutover")
+	f.BoolVar(&job.CompareEarly, "compare-early", true, "with --follow, compare all items after catching up, before cutover asks for it")
 	f.BoolVar(&job.Reverse, "reverse", false, "after a cutover, apply the target's new changes to the source, without a scan")
 	endpoints.addFlags(cmd, &job.Parallel, &job.Console)
 	return cmd
@@ -87,7 +88,8 @@ func cutoverCommand() *cobra.Command {
 		Short: "Finish a running copy --follow",
 		Long: `Stop the source's writers, then run this on the machine of the copy. It exits 0 once the
 copy has read every shard to its end, has seen no write for --settle, and has stopped
-writing. It refuses if the TTL differs or the target lacks an index, unless --accept says so.
+writing. It refuses if items differ, and prints which it has compared. It also refuses if the
+TTL differs or the target lacks an index, unless --accept says so.
 After a refusal or a timeout the copy keeps following, and the writers can resume.`,
 		Example: `  roundtable cutover orders.json --ready
   roundtable cutover orders.json`,
@@ -107,7 +109,9 @@ After a refusal or a timeout the copy keeps following, and the writers can resum
 		},
 	}
 	f := cmd.Flags()
-	f.BoolVar(&ready, "ready", false, "only wait until the scan has finished and the lag is at most 3s")
+	f.BoolVar(&ready, "ready", false, "only wait until the scan has finished, the lag is at most 3s and the items are compared")
+	f.StringVar(&job.Verify, "verify", migrate.VerifyAuto, "items to compare while writes are paused: all, sample, or auto (all, unless a large table was compared earlier)")
+	ignoreVariable(cmd, "verify")
 	f.DurationVar(&job.Settle, "settle", 2*time.Second, "how long the source's stream must have no writes")
 	f.DurationVar(&job.Timeout, "timeout", 0, "give up after this long (default: --settle plus 7s; no limit with --ready)")
 	acceptFlag(cmd, &job.Accept)

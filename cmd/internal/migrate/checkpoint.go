@@ -37,7 +37,16 @@ type checkpoint struct {
 	Changes  int64       `json:"changes,omitempty"`
 	Settings drift       `json:"settings,omitzero"`
 	Sample   writeSample `json:"sample,omitzero"`
-	// Unchecked is why the last cutover could not read the sampled items.
+	// Exclusive means that an existing target began without items of its own.
+	Exclusive bool `json:"exclusive,omitempty"`
+	// SourceHasMore marks the way back from a merged table, whose own items are not copied.
+	SourceHasMore bool `json:"sourceHasMore,omitempty"`
+	// Compares is false if the copy runs an earlier release. Comparison is the last one of the running copy.
+	Compares   bool        `json:"compares,omitempty"`
+	Comparison *comparison `json:"comparison,omitempty"`
+	// Verified is what the last cutover checked.
+	Verified *verification `json:"verified,omitempty"`
+	// Unchecked is why the last cutover could not read the items.
 	Unchecked string `json:"unchecked,omitempty"`
 	// Obstacle is what delays the last requested cutover.
 	Obstacle string `json:"obstacle,omitempty"`
@@ -77,6 +86,9 @@ func (c *checkpoint) valid() bool {
 	}
 	return c.Version == followVersion && !c.Stream.through().IsZero()
 }
+
+// ownsTarget reports whether all items of the target come from the source.
+func (c *checkpoint) ownsTarget() bool { return c.Creates || c.Exclusive }
 
 func (c *checkpoint) save() error {
 	if err := writeAtomically(c.path, true, func(w io.Writer) error { return json.NewEncoder(w).Encode(c) }); err != nil {

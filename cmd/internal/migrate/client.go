@@ -27,7 +27,8 @@ type Client struct {
 	reached     atomic.Bool
 	retries     atomic.Int64
 	clock       serverClock
-	// outages counts the requests that got no response, or a server error.
+	// outages counts the requests that got no response, or a server error. It stays 0 for AWS, which never
+	// restores a table in place.
 	outages atomic.Int64
 	// streamsURL is set for AWS, which serves the Streams API at another address.
 	streamsURL string
@@ -107,7 +108,7 @@ func (c *Client) call(ctx context.Context, operation string, request []byte) ([]
 			return nil, fmt.Errorf("credentials for %s: %w", endpoint.URL, err)
 		}
 		status, body, err := endpoint.Call(ctx, prefix+operation, string(request))
-		if err != nil || status >= http.StatusInternalServerError {
+		if (err != nil || status >= http.StatusInternalServerError) && ctx.Err() == nil && !c.isAWS() {
 			c.outages.Add(1)
 		}
 		if err == nil {

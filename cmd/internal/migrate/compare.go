@@ -47,6 +47,9 @@ type comparer struct {
 	Compare
 	tables [2]comparedTable // by compare.Side
 	keys   []schema.KeyAttribute
+	// ignores, if set, excuses differences between the scans. targetTTLs excuse the items that they delete.
+	ignores    func(key item.Encoded, kind compare.Kind) bool
+	targetTTLs []string
 
 	mu       sync.Mutex
 	verdicts map[compare.Kind]int64
@@ -86,9 +89,8 @@ func (c Compare) Run(ctx context.Context) error {
 	if r.findings > c.MaxListed {
 		c.Console.printf("listed %d of %d keys: raise --max-listed for more", c.MaxListed, r.findings)
 	}
-	switch {
-	case v[compare.Missing]+v[compare.Extra]+v[compare.Changed] > 0:
-		err = fmt.Errorf("the tables differ: %d missing from the target, %d extra, %d changed, %d unverified", v[compare.Missing], v[compare.Extra], v[compare.Changed], v[unverified])
+	switch err := r.differencesErr(); {
+	case err != nil:
 		return errors.Join(err, settings.err())
 	case settings.err() != nil:
 		return settings.err()
@@ -100,6 +102,14 @@ func (c Compare) Run(ctx context.Context) error {
 		c.Console.printf("no differences")
 	}
 	return nil
+}
+
+func (c *comparer) differencesErr() error {
+	v := c.verdicts
+	if v[compare.Missing]+v[compare.Extra]+v[compare.Changed] == 0 {
+		return nil
+	}
+	return fmt.Errorf("the tables differ: %d missing from the target, %d extra, %d changed, %d unverified", v[compare.Missing], v[compare.Extra], v[compare.Changed], v[unverified])
 }
 
 // prepare returns about how many items both tables have together.
@@ -179,6 +189,10 @@ func (c *comparer) scan(ctx context.Context, estimate int64, suspects *suspectFi
 	if failed != nil {
 		return compare.Counts{}, failed
 	}
-	counts, err := digests.Result(ctx, func(key []byte, _ compare.Kind) { failed = cmp.Or(failed, suspects.add(suspect{Key: key})) })
+	counts, err := digests.Result(ctx, func(key []byte, kind compare.Kind) {
+		if c.ignores == nil || !c.ignores(key, kind) {
+			failed = cmp.Or(failed, suspects.add(suspect{Key: key}))
+		}
+	})
 	return counts, cmp.Or(err, failed)
 }

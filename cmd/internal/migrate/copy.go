@@ -34,6 +34,8 @@ type Copy struct {
 	Merge bool
 	// Follow applies the source's stream after the scan, until a Cutover.
 	Follow bool
+	// CompareEarly compares all items once the copy has caught up, without waiting for a Cutover to ask.
+	CompareEarly bool
 	// Reverse follows from the target to the source, starting at the last Cutover.
 	Reverse  bool
 	Parallel int
@@ -244,6 +246,7 @@ func (c Copy) prepare(ctx context.Context, source *table) (*checkpoint, error) {
 		}
 	}
 	state.TargetID, state.Completed = target.identity(), ""
+	state.Compares, state.Comparison = c.Follow, nil // a table may have been rolled back since the last run
 	return state, state.save()
 }
 
@@ -266,6 +269,11 @@ func (c Copy) start(ctx context.Context, state *checkpoint, source, target *tabl
 	case !c.Merge:
 		return fmt.Errorf("table %s already exists at %s: choose another --target-table, or use --merge to add to it, replacing items with the same key", c.TargetTable, c.Target.endpoint.URL)
 	default:
+		if c.Follow {
+			if state.Exclusive, err = c.Target.isEmpty(ctx, c.TargetTable); err != nil && !isUnavailableOperation(err) && !isException(err, notFound) {
+				return err
+			}
+		}
 		return target.checkKeys(source.definition)
 	}
 	// Saved first, so that a kill cannot leave a table that the next run does not recognize.

@@ -9,7 +9,9 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -33,6 +35,7 @@ type cutoverRequest struct {
 	Deadline int64 `json:"deadline"`
 	// Accept is Cutover.Accept, separated by spaces.
 	Accept string `json:"accept,omitempty"`
+	Verify string `json:"verify,omitempty"`
 	// Locked means that the request counts only while its file is locked. Earlier releases do not set it.
 	Locked bool `json:"locked,omitempty"`
 }
@@ -62,8 +65,17 @@ type Cutover struct {
 	// Settle is how long the whole stream must have no writes.
 	Settle, Timeout time.Duration
 	// Accept names the kinds of settings that may differ.
-	Accept  []string
+	Accept []string
+	// Verify says which items are compared. The default is VerifyAuto.
+	Verify  string
 	Console Console
+}
+
+func (c Cutover) validate() error {
+	if !slices.Contains([]string{"", VerifyAuto, VerifyAll, VerifySample}, c.Verify) {
+		return fmt.Errorf("invalid --verify %q: use auto, all or sample", c.Verify)
+	}
+	return checkAccepted(c.Accept)
 }
 
 // inspect returns the checkpoint, which may be nil, and whether a copy was using it just before.
@@ -86,9 +98,10 @@ func (c Cutover) settingsErr(state *checkpoint) error {
 	return state.Settings.Differences.accept(c.Accept).err()
 }
 
-// AwaitReady returns once the scan has finished and the lag is small. A Timeout of 0 is no limit.
+// AwaitReady returns once the scan has finished, the lag is small and the items were compared recently.
+// A Timeout of 0 is no limit.
 func (c Cutover) AwaitReady(ctx context.Context) error {
-	if err := checkAccepted(c.Accept); err != nil {
+	if err := c.validate(); err != nil {
 		return err
 	}
 	// A script may have started the opposite direction in the background just before.
@@ -115,7 +128,17 @@ func (c Cutover) AwaitReady(ctx context.Context) error {
 			}
 		case state.Stream.lag() > readyLag:
 			reason = fmt.Errorf("the lag is %v", state.Stream.lag())
+		case c.Verify != VerifySample && state.Comparison.failedSince(began):
+			return false, fmt.Errorf("not ready: %v", state.Comparison)
+		case c.Verify != VerifySample && state.Compares && !state.Comparison.satisfiesReady():
+			if err := os.WriteFile(c.Checkpoint+compareSuffix, nil, 0o600); err != nil {
+				return false, err
+			}
+			reason = errors.New("the items are being compared; a failed request makes that start over")
 		default:
+			if state.Comparison != nil {
+				c.Console.printf("%v", state.Comparison)
+			}
 			c.Console.printf("ready for the cutover: lag %v", state.Stream.lag())
 			c.Console.result(Result{"ready": true, "lagSeconds": state.Stream.lag().Seconds()})
 			return true, nil
@@ -133,7 +156,7 @@ func (c Cutover) AwaitReady(ctx context.Context) error {
 
 // Run returns nil once the copy has applied the whole stream and will write no more.
 func (c Cutover) Run(ctx context.Context) error {
-	if err := checkAccepted(c.Accept); err != nil {
+	if err := c.validate(); err != nil {
 		return err
 	}
 	state, running, err := c.inspect()
@@ -144,10 +167,12 @@ func (c Cutover) Run(ctx context.Context) error {
 		return c.notRunning(state)
 	case !state.Scanned:
 		return fmt.Errorf("no cutover: %w; wait for it with --ready", errScanning)
+	case c.Verify == VerifyAll && !state.Compares:
+		return errors.New("no cutover: for --verify all, restart the copy with this release")
 	}
 	began := time.Now()
 	path, route, deadline := c.Checkpoint+requestSuffix, state.Route, began.Add(c.Timeout)
-	release, err := cutoverRequest{Settle: c.Settle, Deadline: deadline.UnixNano(), Accept: strings.Join(c.Accept, " ")}.submit(path)
+	release, err := cutoverRequest{Settle: c.Settle, Deadline: deadline.UnixNano(), Accept: strings.Join(c.Accept, " "), Verify: c.Verify}.submit(path)
 	if err != nil {
 		return err
 	}
@@ -156,13 +181,17 @@ func (c Cutover) Run(ctx context.Context) error {
 		switch state, running, err = c.inspect(); {
 		case err == nil && state != nil && state.Route != route:
 			state.reportCutover(c.Console)
-			c.Console.result(state.Settings.Differences.addTo(Result{"complete": true, "skipped": state.Skipped.Items, "reversible": state.Stream != nil}))
+			c.Console.result(state.Settings.Differences.addTo(Result{
+				"complete": true, "skipped": state.Skipped.Items, "reversible": state.Stream != nil, "verified": state.Verified.scope(),
+			}))
 			return nil
 		case err != nil || state == nil || !running:
 			_ = os.Remove(path) // or else it expires
 			return cmp.Or(err, errors.New("no cutover: the copy has stopped; see its output"))
 		case state.Settings.Checked.After(began) && c.settingsErr(state) != nil && os.Remove(path) == nil:
 			return withdrawn(c.settingsErr(state))
+		case c.Verify != VerifySample && state.Comparison.failedSince(began) && state.Comparison.Began.After(began) && os.Remove(path) == nil:
+			return withdrawn(errors.New(state.Comparison.Failure))
 		case (ctx.Err() != nil || time.Now().After(deadline)) && os.Remove(path) == nil:
 			reason := fmt.Errorf("after %v, %s", c.Timeout, cmp.Or(state.Obstacle, "the copy has not answered"))
 			return withdrawn(cmp.Or(context.Cause(ctx), reason))
@@ -183,6 +212,7 @@ func (c *checkpoint) reportCutover(console Console) {
 	if c.Unchecked != "" {
 		console.printf("warning: the target was not checked for lost writes, so run roundtable compare: %s", c.Unchecked)
 	}
+	c.Verified.report(console)
 	c.Skipped.report(console)
 	if c.Stream == nil {
 		console.printf("warning: there is no way back without a scan, because the target has no stream")
@@ -271,7 +301,7 @@ func (f *follower) obstacleLocked(requested time.Time, settle time.Duration) str
 	return fmt.Sprintf("the stream is not applied to its end (lag %v)", stream.lag())
 }
 
-// prepareCutover returns the checkpoint of the way back, if the settings and the sampled items allow the cutover.
+// prepareCutover returns the checkpoint of the way back, if the settings and the items allow the cutover.
 func (f *follower) prepareCutover(ctx context.Context, request cutoverRequest) (*checkpoint, error) {
 	next, err := f.opposite(ctx)
 	if errors.Is(err, errGap) {
@@ -289,19 +319,31 @@ func (f *follower) prepareCutover(ctx context.Context, request cutoverRequest) (
 	if err := all.err(); err != nil {
 		return nil, err
 	}
-	meanwhile := cmp.Or(f.sampleObstacle, "the sampled items are still being read")
-	f.locked(func() { f.state.Obstacle = meanwhile })
-	f.sampleObstacle = ""
-	ctx, cancel := context.WithDeadline(ctx, time.Unix(0, request.Deadline))
-	defer cancel()
-	if err = f.checkSample(ctx, source.ttl); isUnavailableOperation(err) {
-		next.Unchecked, err = err.Error(), nil
-	} else if err != nil && ctx.Err() != nil {
-		err = errors.New(meanwhile)
+	next.SourceHasMore = !f.state.ownsTarget()
+	next.Exclusive = !f.state.SourceHasMore && !slices.ContainsFunc(all, func(d difference) bool { return d.Kind == kindFormerTTL })
+	ctx, stop := f.whilePending(ctx, request)
+	defer stop()
+	err = f.verifyItems(ctx, request, source.ttl, next)
+	if f.verifyObstacle = ""; err != nil && ctx.Err() != nil {
+		f.locked(func() { err = errors.New(f.state.Obstacle) })
 	} else if err != nil {
-		f.sampleObstacle = err.Error()
+		f.verifyObstacle = err.Error()
 	}
 	return next, err
+}
+
+// whilePending returns a context that ends once the request has expired or is withdrawn.
+func (f *follower) whilePending(ctx context.Context, request cutoverRequest) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for duty.Sleep(ctx, requestInterval) {
+			if pending, err := f.pendingRequest(); err != nil || pending != request {
+				cancel()
+			}
+		}
+	})
+	return ctx, func() { cancel(); wg.Wait() }
 }
 
 // opposite returns the checkpoint of the way back, which starts after this copy's writes. It replaces this

@@ -37,8 +37,8 @@ type follower struct {
 	// checking orders the comparisons of the settings, and guards announced, the differences that were printed.
 	checking  *semaphore.Weighted
 	announced differences
-	// sampleObstacle is the last failure of checkSample, which stays the obstacle during the next attempt.
-	sampleObstacle string
+	// verifyObstacle is the last failure of verifyItems, which stays the obstacle during the next attempt.
+	verifyObstacle string
 
 	// The rest is guarded by state.mu.
 
@@ -88,6 +88,7 @@ func (c Copy) follow(ctx context.Context, state *checkpoint, source *table, scan
 		}
 		close(f.scanned)
 		c.Console.printf("following the stream of %s; to finish, stop its writers and run: roundtable cutover %s", c.Table, state.path)
+		f.group.Go(func() error { f.compareOnRequest(ctx); return nil })
 		defer c.Console.show(f.status)()
 		return f.awaitCutover(ctx)
 	})

@@ -119,7 +119,7 @@ func TestFollowAcrossShardsAndRestarts(t *testing.T) {
 			l.from.churn(6)
 			l.start()
 			ready, rereads := l.cutover, 0
-			ready.Timeout = 0
+			ready.Timeout, ready.Verify = 0, VerifySample
 			l.expect(ready.AwaitReady(l.Context()), "")
 			l.from.with(func() { rereads = l.from.calls["BatchGetItem"] }) // the cutover reads its sample
 			l.finish()
@@ -273,7 +273,7 @@ func TestWayBack(t *testing.T) {
 			l.to.shards[0].records = append(l.to.shards[0].records, fakeRecord{})
 			l.to.set(2, number(3))
 			time.Sleep(pause)
-			l.job.Reverse = true
+			l.job.Reverse, l.cutover.Verify, l.to.calls["Scan"] = true, VerifySample, 0 // only a comparison scans
 			l.start()
 			l.finish()
 			if l.to.calls["Scan"] > 0 || !slices.Equal(slices.Compact(l.from.written), []string{number(3)}) {

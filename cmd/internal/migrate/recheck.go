@@ -176,6 +176,9 @@ func (c *comparer) judge(s *suspect, source, target item.Encoded, sent, received
 // expiredInTarget reports whether TTL excuses that the target lacks an item. One that the source is
 // going to keep is lost.
 func (c *comparer) expiredInTarget(it item.Encoded) bool {
+	if slices.ContainsFunc(c.targetTTLs, func(ttl string) bool { return c.Target.expires(it, ttl) }) {
+		return true
+	}
 	return c.tables[compare.Target].wouldExpire(it) && (c.tables[compare.Source].wouldExpire(it) || slices.Contains(c.Accept, kindTTL))
 }
 

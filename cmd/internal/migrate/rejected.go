@@ -78,6 +78,30 @@ func (l *skipList) report(console Console) {
 	}
 }
 
+// keys returns the encoded keys of the skipped items.
+func (l *skipList) keys() (map[string]bool, error) {
+	keys := map[string]bool{}
+	if l.Items == 0 {
+		return keys, nil
+	}
+	f, err := os.Open(l.Path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	lines := json.NewDecoder(f)
+	for range l.Items {
+		var r rejection
+		err := lines.Decode(&r)
+		key, invalid := awsjson.NewReader(r.Key).Item()
+		if err = cmp.Or(err, invalid); err != nil {
+			return nil, fmt.Errorf("read the skipped items in %s: %w", l.Path, err)
+		}
+		keys[string(key)] = true
+	}
+	return keys, nil
+}
+
 // choose sets the file, which must be the one of an earlier run, or empty or absent.
 func (l *skipList) choose(path string) error {
 	path, err := filepath.Abs(path)

@@ -92,7 +92,7 @@ func (s *writeSample) keys() (keys []string) {
 
 // checkSample compares the sampled items of both tables, once the stream is applied to its end. A late
 // write to the source also causes a difference, so an error must only delay the cutover.
-func (f *follower) checkSample(ctx context.Context, sourceTTL string) error {
+func (f *follower) checkSample(ctx context.Context, sourceTTL string) (sampled int, _ error) {
 	var texts, targetTTLs []string
 	f.locked(func() {
 		texts, targetTTLs = f.state.Sample.keys(), slices.Clone(f.state.Settings.TargetTTLs)
@@ -102,7 +102,7 @@ func (f *follower) checkSample(ctx context.Context, sourceTTL string) error {
 	for _, text := range slices.Compact(texts) {
 		key, err := awsjson.NewReader([]byte(text)).Item()
 		if key == nil || err != nil {
-			return fmt.Errorf("%s has the invalid key %s", f.state.path, text)
+			return 0, fmt.Errorf("%s has the invalid key %s", f.state.path, text)
 		}
 		keys = append(keys, key)
 	}
@@ -110,7 +110,7 @@ func (f *follower) checkSample(ctx context.Context, sourceTTL string) error {
 	for batch := range slices.Chunk(keys, getItems) {
 		group.Go(func() error { return f.checkItems(ctx, batch, sourceTTL, targetTTLs) })
 	}
-	return group.Wait()
+	return len(keys), group.Wait()
 }
 
 func (f *follower) checkItems(ctx context.Context, keys []item.Encoded, sourceTTL string, targetTTLs []string) error {
