@@ -251,7 +251,7 @@ func (f *follower) awaitCutover(ctx context.Context) error {
 			return err
 		}
 		if pending != request {
-			request, since = pending, time.Now()
+			request, since, f.verifyObstacle = pending, time.Now(), ""
 		}
 		if request == (cutoverRequest{}) {
 			continue

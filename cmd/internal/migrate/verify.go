@@ -205,7 +205,7 @@ func (f *follower) findDifferences(ctx context.Context, c *comparison) error {
 	c.Items, c.Changing = counts.SourceItems, r.verdicts[unverified]
 	if differ := r.differencesErr(); differ != nil {
 		return fmt.Errorf("%w, such as %s: a table may have lost writes, or the target has another writer; "+
-			"list them with roundtable compare, and write them again in the source or copy to a new table", differ, strings.TrimSpace(example.String()))
+			"list them with roundtable compare, and change them in the source or copy to a new table", differ, strings.TrimSpace(example.String()))
 	}
 	return err
 }
@@ -226,7 +226,7 @@ func (f *follower) verifyItems(ctx context.Context, request cutoverRequest, sour
 	var c *comparison
 	f.locked(func() {
 		c = f.comparisonLocked()
-		f.state.Obstacle = "the items are still being compared: run cutover --ready first, raise --timeout, or see --verify"
+		f.state.Obstacle = cmp.Or(f.verifyObstacle, "the items are still being compared: run cutover --ready first, raise --timeout, or see --verify")
 	})
 	affordable := min(quickScan, time.Until(time.Unix(0, request.Deadline))/3)
 	if request.Verify == VerifyAll || c == nil || c.Failure != "" || c.scanTime <= affordable {
