@@ -90,7 +90,7 @@ func (a *applier) admitUpdate(old *Stored, e effect, res *command.Result) (effec
 		return e, err
 	}
 	res.Item, res.Err = nil, storage.Validationf("The item's counters have too many increments that not all regions have confirmed. "+
-		"Restore replication between all replicas of the table, or delete the unreachable replica, and try again later")
+		"Restore or remove the table's unreachable replicas and nodes, and try again later. If all are healthy, write the item again with PutItem")
 	return effect{}, nil
 }
 

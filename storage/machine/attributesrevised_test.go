@@ -146,7 +146,8 @@ func TestSumsAreFoldedOnceAllRegionsHaveThem(t *testing.T) {
 	}
 }
 
-func TestIncrementIsRefusedUntilSumsCanBeFolded(t *testing.T) {
+// refusingIncrements returns a partition in which the item k has as many sums as a region may have.
+func refusingIncrements(t *testing.T) *rig {
 	eu := newMerging(t, memory(t), 1).revise().in("eu")
 	settings := command.Settings{Epoch: 100, MergeAttributes: true, RevisedMerge: true}
 	for i := range 25 {
@@ -161,6 +162,20 @@ func TestIncrementIsRefusedUntilSumsCanBeFolded(t *testing.T) {
 	if res := eu.do(update("k", "ADD c0 :one"))[0]; res.Err == nil || !strings.Contains(res.Err.Message, "too many increments") {
 		t.Fatalf("got %v", res.Err)
 	}
+	return eu
+}
+
+// A table with one replica has no GC rounds.
+func TestLastReplicaRefusesNoIncrement(t *testing.T) {
+	eu := refusingIncrements(t)
+	for name := range eu.p.Consumers() {
+		eu.must(consumer(command.Remove, name, 0, ""))
+	}
+	eu.must(update("k", "ADD c0 :one"))
+}
+
+func TestIncrementIsRefusedUntilSumsCanBeFolded(t *testing.T) {
+	eu := refusingIncrements(t)
 	eu.must(update("k", "SET x = :a"))
 	for round := range uint64(4) {
 		eu.must(beginning(1 + round))

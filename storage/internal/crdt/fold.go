@@ -90,17 +90,25 @@ func (s *sum) checksum() uint64 {
 // of exactly the sums that a has. An outdated copy of these cannot be told from another history's.
 func (a *attribute) missingIn(folded *sum) (newest version.Version) {
 	var parts uint64
+	var replaced []*sum
 	for i := range a.sums {
 		if s := &a.sums[i]; s.last.Region == folded.last.Region && s.first <= folded.first {
 			if parts += s.checksum(); a.counts(s) {
 				newest = newer(newest, s.last)
+			} else {
+				replaced = append(replaced, s)
 			}
 		}
 	}
-	if parts == folded.parts {
-		return version.Version{}
+	// The folding region may have collected the oldest sums with a tombstone that a's region still had.
+	slices.SortFunc(replaced, func(s, t *sum) int { return cmp.Compare(s.first, t.first) })
+	for ; parts != folded.parts; replaced = replaced[1:] {
+		if len(replaced) == 0 {
+			return newest
+		}
+		parts -= replaced[0].checksum()
 	}
-	return newest
+	return version.Version{}
 }
 
 // countSums returns how many sums v's region has, and whether one of them begins at v.
@@ -171,8 +179,8 @@ func (a *attribute) fold(v version.Version, stable uint64, size int) {
 	}
 	next := *a
 	next.sums = joinSums(a.sums, []sum{folded}, version.Version{}, nil)
-	before, _ := a.total()
-	if after, summed := next.total(); summed && after == before {
+	before, wasSummed := a.total()
+	if after, summed := next.total(); summed == wasSummed && after == before {
 		a.sums = next.sums
 	}
 }

@@ -2,10 +2,13 @@ package crdt
 
 import (
 	"encoding/hex"
+	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
 
+	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
@@ -152,5 +155,73 @@ func TestRevisedStoredFormat(t *testing.T) {
 				t.Errorf("%d bytes are read as a whole", n)
 			}
 		}
+	}
+}
+
+// withSums returns an item whose counter n has count sums of each region, all from round 1.
+func withSums(count int, regions ...string) State {
+	s := terms(State{}, 1, 1, 1<<20)
+	m := must(s.decode(nil))
+	n := m.list([]byte("n"))
+	n.sums = nil
+	for _, region := range regions {
+		for i := range count {
+			v := version.Version{Time: version.Timestamp(i + 1), Region: region}
+			n.sums = append(n.sums, sum{writer: uint64(i + 1), round: 1, first: v.Time, last: v, total: item.NumberFromInt(1)})
+		}
+	}
+	s.Item, s.Metadata = item.Encode(visible(s).With("n", num(int64(len(n.sums))))), m.encode()
+	return s
+}
+
+// admits reports whether a new writer of eu may make a change that leaves the value 1.
+func admits(s State, stable uint64, c Change) bool {
+	rules := Rules{Revised: true, Writer: 1 << 20, Round: stable + 1, Stable: stable}
+	return must(s.Admits(stamp(s, addN, "eu", 0), rules, []Change{c}, item.Encode(visible(s).With(c.Name, num(1)))))
+}
+
+func TestUpdateIsRefusedAtTheMetadataLimit(t *testing.T) {
+	s, long := withSums(1700, "af", "ap", "eu", "sa", "us"), Change{Name: strings.Repeat("x", 16<<10)}
+	if free := limits.MaxMetadataBytes - len(s.Metadata); free > len(long.Name) || !admits(s, 0, Change{Name: "x"}) {
+		t.Fatalf("%d bytes are free, which must fit only a short name", free)
+	}
+	if admits(s, 0, long) {
+		t.Error("an update beyond the limit was admitted")
+	}
+	if !admits(s, 1, long) {
+		t.Error("the update was refused although the sums are stable")
+	}
+}
+
+func TestSettingACounterClearsUnfoldableSums(t *testing.T) {
+	s := withSums(MaxRegionSums, "eu")
+	m := must(s.decode(nil))
+	sums, huge := m.list([]byte("n")).sums, must(item.ParseNumber("1e60"))
+	sums[0].total, sums[len(sums)-1].total = huge, huge.Neg()
+	s.Item, s.Metadata = item.Encode(visible(s).With("n", num(MaxRegionSums-2))), m.encode()
+	other := Change{Name: "other", Kind: Increment, Delta: item.NumberFromInt(1)}
+	if admits(s, 1, other) {
+		t.Fatal("sums were folded although that rounds them")
+	}
+	for _, o := range []op{setN, put, del} {
+		if !admits(replayBy(t, Rules{Revised: true, Writer: 1}, s, "eu", 0, 7, o), 1, other) {
+			t.Errorf("%v: the replaced sums were not folded", o)
+		}
+	}
+}
+
+// eu collects a tombstone and creates the item again, while us still has the tombstone.
+func TestFoldAfterACollectedTombstoneLogsNothing(t *testing.T) {
+	us := replayBy(t, Rules{Revised: true}, terms(State{}, 1, 3, 10), "eu", 100, 0, del)
+	var eu State
+	for writer := range uint64(10) {
+		eu = terms(eu, 10+writer, 1, foldAfter)
+		if got := lostValues(us, eu, "n"); got != nil {
+			t.Fatalf("term %d logs %v", writer, got)
+		}
+		us = join(us, eu)
+	}
+	if counter(us) != 10 {
+		t.Errorf("got %s", show(us))
 	}
 }

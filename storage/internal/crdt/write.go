@@ -66,7 +66,8 @@ func (s *State) Update(v version.Version, r Rules, changes []Change, next item.E
 			a.key, a.modified = c.Kind == Key, c.Kind == Modify
 		}
 	}
-	if _, begins := m.countSums(v); begins && r.Revised {
+	// Long metadata cannot wait for the next writer, because it may keep this one's updates from fitting.
+	if _, begins := m.countSums(v); r.Revised && (begins || len(s.Metadata) > limits.MaxWrittenMetadataBytes) {
 		for i := range m.attributes {
 			m.attributes[i].fold(v, r.Stable, len(s.Metadata))
 		}
