@@ -108,8 +108,8 @@ func nextRound(g *catalog.Global, region string) (next catalog.Turn, called, ok 
 	return next, called, true
 }
 
-// roundDue reports whether the round interval has elapsed, and this region has tombstones or counters.
-// The sums of a counter are folded by the same rounds.
+// roundDue reports whether the round interval has elapsed, and this region has tombstones, or counters
+// whose sums may not be stable yet.
 func (m *Manager) roundDue(ctx context.Context, t *catalog.Table) (bool, error) {
 	now := time.Now()
 	m.mu.Lock()
@@ -119,33 +119,66 @@ func (m *Manager) roundDue(ctx context.Context, t *catalog.Table) (bool, error) 
 		m.mu.lastRound[t.ID] = now
 	}
 	m.mu.Unlock()
-	if !due || t.Merge.Revised && t.Merge.Counters != "" {
-		return due, nil
+	if !due {
+		return false, nil
 	}
-	_, tombstones, err := m.roundDelivered(ctx, t, 0)
-	return tombstones > 0, err
+	_, totals, err := m.roundDelivered(ctx, t, 0)
+	if err != nil {
+		return false, err
+	}
+	return t.Merge.Revised && t.Merge.Counters != "" && m.changedRecently(t, totals.changes) || totals.tombstones > 0, nil
 }
 
-// roundDelivered reports whether all changes from before a round have reached all other regions,
-// and counts the tombstones.
-func (m *Manager) roundDelivered(ctx context.Context, t *catalog.Table, turn uint64) (done bool, tombstones int64, err error) {
+// roundsUntilStable is how many consecutive rounds must begin after an increment before its sum is stable.
+const roundsUntilStable = 4
+
+// lastChange is a table's count of changes, and this region's round when that count was first seen.
+type lastChange struct {
+	changes uint64
+	round   catalog.Turn
+}
+
+// changedRecently reports whether fewer than roundsUntilStable rounds have followed the table's last change.
+// Further rounds would keep its partitions from hibernating. A new coordinator or replica set counts again.
+func (m *Manager) changedRecently(t *catalog.Table, changes uint64) bool {
+	round := t.Global.Members[m.options.Self].Turn
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	last := m.mu.lastChange[t.ID]
+	// The first round of a replica set may be far above its base, so the count starts after it.
+	if last.changes != changes || last.round.Base != round.Base || last.round.Done == last.round.Base {
+		last = lastChange{changes, round}
+		m.mu.lastChange[t.ID] = last
+	}
+	return round.Done < last.round.Done+roundsUntilStable
+}
+
+// senderTotals adds up what a table's senders report about their partitions.
+type senderTotals struct {
+	tombstones int64
+	changes    uint64
+}
+
+// roundDelivered reports whether all changes from before a round have reached all other regions.
+func (m *Manager) roundDelivered(ctx context.Context, t *catalog.Table, turn uint64) (done bool, totals senderTotals, err error) {
 	done = len(t.Partitions) > 0
 	set := t.Global.Set()
 	for _, region := range t.Global.Others(m.options.Self) {
 		statuses, err := m.options.Progress(ctx, t.Global.ID, region)
 		if err != nil {
-			return false, 0, err
+			return false, senderTotals{}, err
 		}
 		passed := map[uint64]bool{}
 		for _, st := range statuses {
 			passed[st.Group] = passed[st.Group] || st.Set == set && st.Passed >= turn
-			tombstones += st.Tombstones
+			totals.tombstones += st.Tombstones
+			totals.changes += st.Head()
 		}
 		for _, p := range t.Partitions {
 			done = done && passed[uint64(p.Group)]
 		}
 	}
-	return done, tombstones, nil
+	return done, totals, nil
 }
 
 // recordRound stores this region's round, unless its round or the membership changed concurrently.

@@ -119,6 +119,8 @@ type Manager struct {
 		futureSince map[version.Version]time.Time
 		// lastRound is when this node looked last whether a turn is due, by table.
 		lastRound map[string]time.Time
+		// lastChange has the tables with counters, by ID.
+		lastChange map[string]lastChange
 		// levels is the cluster version of each region at its last exchange.
 		levels map[string]command.Level
 		// failures has the tables that the last exchange could not merge, by region and name.
@@ -153,6 +155,7 @@ func newManager(o Options) *Manager {
 	m.mu.heard = map[string]version.Version{}
 	m.mu.futureSince = map[version.Version]time.Time{}
 	m.mu.lastRound = map[string]time.Time{}
+	m.mu.lastChange = map[string]lastChange{}
 	m.mu.levels = map[string]command.Level{}
 	m.mu.failures = map[string]map[string]tableFailure{}
 	return m
