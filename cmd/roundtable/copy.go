@@ -102,6 +102,7 @@ After a refusal or a timeout the copy keeps following, and the writers can resum
 			if ready {
 				return job.AwaitReady(cmd.Context())
 			}
+			job.Extend = job.Timeout == 0
 			if job.Timeout = cmp.Or(job.Timeout, job.Settle+7*time.Second); job.Timeout <= job.Settle {
 				return errors.New("--timeout must be longer than --settle")
 			}
@@ -113,7 +114,7 @@ After a refusal or a timeout the copy keeps following, and the writers can resum
 	f.StringVar(&job.Verify, "verify", migrate.VerifyAuto, "items to compare while writes are paused: all, sample, or auto (all, unless a large table was compared earlier)")
 	ignoreVariable(cmd, "verify")
 	f.DurationVar(&job.Settle, "settle", 2*time.Second, "how long the source's stream must have no writes")
-	f.DurationVar(&job.Timeout, "timeout", 0, "give up after this long (default: --settle plus 7s; no limit with --ready)")
+	f.DurationVar(&job.Timeout, "timeout", 0, "give up after this long (default: --settle plus 7s plus the comparison of the items; no limit with --ready)")
 	acceptFlag(cmd, &job.Accept)
 	consoleFlags(cmd, &job.Console)
 	return cmd

@@ -185,7 +185,7 @@ func expectMigrationJSON(t *testing.T, n *deployment.Node, call func(operation, 
 		expectJSON(t, "copy --follow --checkpoint "+checkpoint+" "+pair, 0, `{"changes":0,"items":2,"skipped":0,"table":"copied"}`)
 	}()
 	expectJSON(t, "cutover --ready "+checkpoint, 0, `"ready":true`)
-	expectJSON(t, "cutover --settle 0 --timeout 1m "+checkpoint, 0, `{"complete":true,"reversible":true,"skipped":0,"verified":"`)
+	expectJSON(t, "cutover --verify all --settle 0 --timeout 1m "+checkpoint, 0, `{"complete":true,"reversible":true,"skipped":0,"verified":"all"}`)
 	<-copied
 	call("DeleteItem", `{"TableName":"copied","Key":{"pk":{"S":"a"}}}`)
 	expectJSON(t, "compare --recheck 0 "+pair, 1, `"Key":{"pk":{"S":"a"}}}{"summary":`, `"missing":1,"sourceItems":2,"targetItems":1`)

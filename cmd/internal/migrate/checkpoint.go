@@ -44,6 +44,8 @@ type checkpoint struct {
 	// Compares is false if the copy runs an earlier release. Comparison is the last one of the running copy.
 	Compares   bool        `json:"compares,omitempty"`
 	Comparison *comparison `json:"comparison,omitempty"`
+	// Extension belongs to the last cutover that waited for a comparison.
+	Extension extension `json:"extension,omitzero"`
 	// Verified is what the last cutover checked.
 	Verified *verification `json:"verified,omitempty"`
 	// Unchecked is why the last cutover could not read the items.

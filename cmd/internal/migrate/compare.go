@@ -50,6 +50,8 @@ type comparer struct {
 	// ignores, if set, excuses differences between the scans. targetTTLs excuse the items that they delete.
 	ignores    func(key item.Encoded, kind compare.Kind) bool
 	targetTTLs []string
+	// caughtUp, if set, delays each recheck until it returns true.
+	caughtUp func() bool
 
 	mu       sync.Mutex
 	verdicts map[compare.Kind]int64

@@ -246,6 +246,7 @@ func (c Copy) prepare(ctx context.Context, source *table) (*checkpoint, error) {
 		}
 	}
 	state.TargetID, state.Completed = target.identity(), ""
+	state.Extension = extension{}
 	state.Compares, state.Comparison = c.Follow, nil // a table may have been rolled back since the last run
 	return state, state.save()
 }

@@ -27,6 +27,8 @@ const (
 	requestSuffix   = ".cutover"
 )
 
+var errWritten = errors.New("the source is still being written")
+
 // cutoverRequest is a file beside the checkpoint. The follower removes it to accept, and the requester
 // to withdraw. Only one of them can succeed, so they agree on the outcome.
 type cutoverRequest struct {
@@ -36,8 +38,34 @@ type cutoverRequest struct {
 	// Accept is Cutover.Accept, separated by spaces.
 	Accept string `json:"accept,omitempty"`
 	Verify string `json:"verify,omitempty"`
+	// Extend is Cutover.Extend.
+	Extend bool `json:"extend,omitempty"`
 	// Locked means that the request counts only while its file is locked. Earlier releases do not set it.
 	Locked bool `json:"locked,omitempty"`
+}
+
+// maxExtensions is how many comparisons may extend one request. An outage or a late write causes another.
+const maxExtensions = 3
+
+// extension is the time that a follower has spent on comparisons for one request.
+type extension struct {
+	// Request is the Deadline of that request.
+	Request int64         `json:"request"`
+	Count   int           `json:"count"`
+	Spent   time.Duration `json:"spent"`
+	// Since is the start of the running comparison, if any.
+	Since time.Time `json:"since,omitzero"`
+}
+
+// of returns how much later than its Deadline a request expires.
+func (e extension) of(r cutoverRequest) time.Duration {
+	switch {
+	case e.Request != r.Deadline:
+		return 0
+	case e.Since.IsZero():
+		return e.Spent
+	}
+	return e.Spent + time.Since(e.Since)
 }
 
 // submit writes the request, which counts until release is called or the process ends.
@@ -64,6 +92,8 @@ type Cutover struct {
 	Checkpoint string
 	// Settle is how long the whole stream must have no writes.
 	Settle, Timeout time.Duration
+	// Extend adds the time that Run waits for a comparison of all items to Timeout.
+	Extend bool
 	// Accept names the kinds of settings that may differ.
 	Accept []string
 	// Verify says which items are compared. The default is VerifyAuto.
@@ -172,13 +202,24 @@ func (c Cutover) Run(ctx context.Context) error {
 	}
 	began := time.Now()
 	path, route, deadline := c.Checkpoint+requestSuffix, state.Route, began.Add(c.Timeout)
-	release, err := cutoverRequest{Settle: c.Settle, Deadline: deadline.UnixNano(), Accept: strings.Join(c.Accept, " "), Verify: c.Verify}.submit(path)
+	request := cutoverRequest{Settle: c.Settle, Deadline: deadline.UnixNano(), Accept: strings.Join(c.Accept, " "), Verify: c.Verify, Extend: c.Extend}
+	release, err := request.submit(path)
 	if err != nil {
 		return err
 	}
 	defer release()
-	for ; time.Since(deadline) < processTimeout; time.Sleep(requestInterval) {
-		switch state, running, err = c.inspect(); {
+	announce := sync.OnceFunc(func() {
+		c.Console.printf("comparing all items, which takes a scan of both tables: keep the writers stopped, or interrupt this command\n" +
+			"to avoid this wait, run cutover --ready just before you stop the writers, or pass --verify sample; --timeout limits it")
+	})
+	for overdue := false; !overdue; time.Sleep(requestInterval) {
+		if state, running, err = c.inspect(); state != nil {
+			extra := state.Extension.of(request)
+			if deadline = began.Add(c.Timeout + extra); extra > quickScan {
+				announce()
+			}
+		}
+		switch overdue = time.Since(deadline) >= processTimeout; {
 		case err == nil && state != nil && state.Route != route:
 			state.reportCutover(c.Console)
 			c.Console.result(state.Settings.Differences.addTo(Result{
@@ -193,7 +234,7 @@ func (c Cutover) Run(ctx context.Context) error {
 		case c.Verify != VerifySample && state.Comparison.failedSince(began) && state.Comparison.Began.After(began) && os.Remove(path) == nil:
 			return withdrawn(errors.New(state.Comparison.Failure))
 		case (ctx.Err() != nil || time.Now().After(deadline)) && os.Remove(path) == nil:
-			reason := fmt.Errorf("after %v, %s", c.Timeout, cmp.Or(state.Obstacle, "the copy has not answered"))
+			reason := fmt.Errorf("after %v, %s", deadline.Sub(began).Round(time.Millisecond), cmp.Or(state.Obstacle, "the copy has not answered"))
 			return withdrawn(cmp.Or(context.Cause(ctx), reason))
 		}
 	}
@@ -221,7 +262,12 @@ func (c *checkpoint) reportCutover(console Console) {
 }
 
 // pendingRequest returns the zero value if there is none.
-func (f *follower) pendingRequest() (request cutoverRequest, _ error) {
+func (f *follower) pendingRequest() (request cutoverRequest, err error) {
+	f.locked(func() { request, err = f.pendingRequestLocked() })
+	return request, err
+}
+
+func (f *follower) pendingRequestLocked() (request cutoverRequest, _ error) {
 	file, err := os.OpenFile(f.state.path+requestSuffix, os.O_RDWR, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return request, nil
@@ -230,7 +276,7 @@ func (f *follower) pendingRequest() (request cutoverRequest, _ error) {
 	}
 	defer file.Close()
 	text, err := io.ReadAll(file)
-	if err != nil || json.Unmarshal(text, &request) != nil || request.Deadline < time.Now().UnixNano() {
+	if err != nil || json.Unmarshal(text, &request) != nil || time.Since(time.Unix(0, request.Deadline)) > f.state.Extension.of(request) {
 		return cutoverRequest{}, err
 	}
 	if request.Locked {
@@ -261,11 +307,12 @@ func (f *follower) awaitCutover(ctx context.Context) error {
 			f.state.Obstacle = cmp.Or(obstacle, f.state.Obstacle)
 			return obstacle == ""
 		}
-		quiet := false
-		if f.locked(func() { quiet = quietLocked() }); !quiet {
+		var quiet bool
+		var lastWrite time.Time
+		if f.locked(func() { quiet, lastWrite = quietLocked(), f.lastWrite }); !quiet {
 			continue
 		}
-		next, err := f.prepareCutover(ctx, request)
+		next, err := f.prepareCutover(ctx, request, lastWrite)
 		if errors.Is(err, errGap) {
 			return err
 		} else if err != nil {
@@ -274,7 +321,7 @@ func (f *follower) awaitCutover(ctx context.Context) error {
 			continue
 		}
 		f.locked(func() {
-			if pending, err = f.pendingRequest(); pending == request && quietLocked() && os.Remove(f.state.path+requestSuffix) == nil {
+			if pending, err = f.pendingRequestLocked(); pending == request && f.lastWrite.Equal(lastWrite) && quietLocked() && os.Remove(f.state.path+requestSuffix) == nil {
 				next.Skipped, f.next, err = f.state.Skipped, next, errCutOver
 			}
 		})
@@ -296,54 +343,77 @@ func (f *follower) obstacleLocked(requested time.Time, settle time.Duration) str
 	case f.applying == 0 && drained.Sub(later(requested, f.lastWrite)) > settle:
 		return ""
 	case stream.lag() <= readyLag && f.lastWrite.After(requested):
-		return "the source is still being written"
+		return errWritten.Error()
 	}
 	return fmt.Sprintf("the stream is not applied to its end (lag %v)", stream.lag())
 }
 
 // prepareCutover returns the checkpoint of the way back, if the settings and the items allow the cutover.
-func (f *follower) prepareCutover(ctx context.Context, request cutoverRequest) (*checkpoint, error) {
+func (f *follower) prepareCutover(ctx context.Context, request cutoverRequest, lastWrite time.Time) (*checkpoint, error) {
+	next, sourceTTL, err := f.prepareWayBack(ctx, request)
+	if err != nil {
+		return nil, err
+	}
+	began := time.Now()
+	verifying, stop := f.whilePaused(ctx, request, lastWrite)
+	defer stop()
+	err = f.verifyItems(verifying, request, sourceTTL, next)
+	switch f.verifyObstacle = ""; {
+	case errors.Is(context.Cause(verifying), errWritten):
+		err = errWritten
+	case err != nil && verifying.Err() != nil:
+		f.locked(func() { err = errors.New(f.state.Obstacle) })
+	case err != nil:
+		f.verifyObstacle = err.Error()
+	case time.Since(began) > quickScan: // the settings and the target's shards may have changed
+		checked := next
+		if next, _, err = f.prepareWayBack(ctx, request); err == nil {
+			next.Verified, next.Unchecked, next.SourceHasMore = checked.Verified, checked.Unchecked, checked.SourceHasMore
+		}
+	}
+	return next, err
+}
+
+// prepareWayBack is prepareCutover without the check of the items.
+func (f *follower) prepareWayBack(ctx context.Context, request cutoverRequest) (_ *checkpoint, sourceTTL string, _ error) {
 	next, err := f.opposite(ctx)
 	if errors.Is(err, errGap) {
-		return nil, err
+		return nil, "", err
 	} else if err != nil {
-		return nil, fmt.Errorf("the way back cannot be prepared: %w", err)
+		return nil, "", fmt.Errorf("the way back cannot be prepared: %w", err)
 	}
 	source, target, all, err := f.checkSettings(ctx)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	all = all.accept(strings.Fields(request.Accept))
 	next.Settings = drift{Checked: time.Now(), Differences: all, Intended: diffSettings(target, source)}
 	next.Settings.noteTTL(source.ttl)
 	if err := all.err(); err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	next.SourceHasMore = !f.state.ownsTarget()
 	next.Exclusive = !f.state.SourceHasMore && !slices.ContainsFunc(all, func(d difference) bool { return d.Kind == kindFormerTTL })
-	ctx, stop := f.whilePending(ctx, request)
-	defer stop()
-	err = f.verifyItems(ctx, request, source.ttl, next)
-	if f.verifyObstacle = ""; err != nil && ctx.Err() != nil {
-		f.locked(func() { err = errors.New(f.state.Obstacle) })
-	} else if err != nil {
-		f.verifyObstacle = err.Error()
-	}
-	return next, err
+	return next, source.ttl, nil
 }
 
-// whilePending returns a context that ends once the request has expired or is withdrawn.
-func (f *follower) whilePending(ctx context.Context, request cutoverRequest) (_ context.Context, stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
+// whilePaused returns a context that ends once the request has expired or is withdrawn, or with
+// errWritten at the first write after lastWrite.
+func (f *follower) whilePaused(ctx context.Context, request cutoverRequest, lastWrite time.Time) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for duty.Sleep(ctx, requestInterval) {
-			if pending, err := f.pendingRequest(); err != nil || pending != request {
-				cancel()
-			}
+			f.locked(func() {
+				if pending, err := f.pendingRequestLocked(); err != nil || pending != request {
+					cancel(err)
+				} else if !f.lastWrite.Equal(lastWrite) {
+					cancel(errWritten)
+				}
+			})
 		}
 	})
-	return ctx, func() { cancel(); wg.Wait() }
+	return ctx, func() { cancel(nil); wg.Wait() }
 }
 
 // opposite returns the checkpoint of the way back, which starts after this copy's writes. It replaces this

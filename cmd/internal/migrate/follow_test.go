@@ -279,7 +279,7 @@ func TestWayBack(t *testing.T) {
 			if l.to.calls["Scan"] > 0 || !slices.Equal(slices.Compact(l.from.written), []string{number(3)}) {
 				l.Errorf("the way back wrote %v after %d scans", l.from.written, l.to.calls["Scan"])
 			}
-			l.job.Reverse, l.to.written = false, nil
+			l.job.Reverse, l.cutover.Verify, l.to.written = false, VerifyAuto, nil
 			l.from.set(1, number(4))
 			l.start()
 			if l.finish(); len(l.to.written) != 1 {

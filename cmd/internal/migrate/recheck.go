@@ -117,6 +117,11 @@ func (c *comparer) recheck(ctx context.Context, suspects *suspectFile) error {
 }
 
 func (c *comparer) recheckBatch(ctx context.Context, batch []suspect, began time.Time, again *suspectFile) (err error) {
+	for c.caughtUp != nil && !c.caughtUp() {
+		if !duty.Sleep(ctx, describeInterval) {
+			return context.Cause(ctx)
+		}
+	}
 	keys, sent := make([]item.Encoded, len(batch)), time.Since(began)
 	for i, s := range batch {
 		keys[i] = s.Key

@@ -35,6 +35,8 @@ const (
 	comparisonMaxAge = 10 * time.Minute
 	// liveRecheck must exceed readyLag.
 	liveRecheck = 10 * time.Second
+	// pausedRecheck lets a late write arrive, so that it is not reported as a lost one.
+	pausedRecheck = time.Second
 )
 
 // comparison is the result of a follower's comparison of all items.
@@ -176,8 +178,12 @@ func (f *follower) findDifferences(ctx context.Context, c *comparison) error {
 		Source: f.Source, Target: f.Target, Table: f.Table, TargetTable: f.TargetTable,
 		Parallel: f.Parallel, Stdout: &example, MaxListed: 1, Console: NewConsole(io.Discard),
 	}}
-	if !c.Paused {
+	if r.Recheck = pausedRecheck; !c.Paused {
 		r.Recheck = liveRecheck
+		r.caughtUp = func() (ok bool) { // the scans themselves can make the copy lag
+			f.locked(func() { ok = f.state.Stream.lag() <= readyLag })
+			return ok
+		}
 	}
 	var list skipList
 	// The comparison of the settings decides whether these TTLs are acceptable.
@@ -210,6 +216,25 @@ func (f *follower) findDifferences(ctx context.Context, c *comparison) error {
 	return err
 }
 
+// compareFor compares all items while writes are paused, and extends the request meanwhile if it allows that.
+func (f *follower) compareFor(ctx context.Context, request cutoverRequest) (_ *comparison, err error) {
+	e := &f.state.Extension
+	f.locked(func() {
+		if e.Request != request.Deadline {
+			*e = extension{Request: request.Deadline}
+		}
+		if request.Extend && e.Count < maxExtensions {
+			e.Count, e.Since = e.Count+1, time.Now()
+			err = f.state.save()
+		}
+	})
+	defer f.locked(func() { e.Spent, e.Since = e.of(request), time.Time{} })
+	if err != nil {
+		return nil, err
+	}
+	return f.compareAll(ctx, true)
+}
+
 // verifyItems checks the target's items for a cutover, and records in next what it has checked.
 func (f *follower) verifyItems(ctx context.Context, request cutoverRequest, sourceTTL string, next *checkpoint) error {
 	f.locked(func() { f.state.Obstacle = cmp.Or(f.verifyObstacle, "the sampled items are still being read") })
@@ -226,11 +251,11 @@ func (f *follower) verifyItems(ctx context.Context, request cutoverRequest, sour
 	var c *comparison
 	f.locked(func() {
 		c = f.comparisonLocked()
-		f.state.Obstacle = cmp.Or(f.verifyObstacle, "the items are still being compared: run cutover --ready first, raise --timeout, or see --verify")
+		f.state.Obstacle = cmp.Or(f.verifyObstacle, "the items are still being compared: run cutover --ready first, raise or omit --timeout, or see --verify")
 	})
 	affordable := min(quickScan, time.Until(time.Unix(0, request.Deadline))/3)
 	if request.Verify == VerifyAll || c == nil || c.Failure != "" || c.scanTime <= affordable {
-		if c, err = f.compareAll(ctx, true); err != nil {
+		if c, err = f.compareFor(ctx, request); err != nil {
 			return err
 		}
 	}
@@ -239,6 +264,8 @@ func (f *follower) verifyItems(ctx context.Context, request cutoverRequest, sour
 		next.Unchecked = c.Failure
 	case c.Failure != "":
 		return errors.New(c.Failure)
+	case c.Paused && c.Changing > 0:
+		return fmt.Errorf("%s kept changing, so one of the tables is still being written", countItems(c.Changing))
 	case c.outages != f.outages():
 		return errors.New("a request failed during the comparison of the items")
 	default:

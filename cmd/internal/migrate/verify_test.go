@@ -109,3 +109,41 @@ func TestCutoverOfALargeTable(t *testing.T) {
 		l.expect(l.cutover.Run(l.Context()), "1 missing")
 	})
 }
+
+func TestCutoverWaitsForItsComparison(t *testing.T) {
+	start := func(l *live) {
+		l.startUnsampled()
+		l.stop()
+		l.to.scanTime, l.cutover.Extend = 45*time.Second, true
+		l.start()
+	}
+	runLive(t, "and says how to avoid that", func(l *live) {
+		start(l)
+		l.expectVerified("all", "run cutover --ready")
+	})
+	runLive(t, "and checks the settings again", func(l *live) {
+		start(l)
+		l.stop()
+		l.to.scanTime = 3 * time.Second
+		l.start()
+		time.AfterFunc(4*time.Second, func() { l.from.with(func() { l.from.ttl = "expires" }) })
+		l.expect(l.cutover.Run(l.Context()), "--accept")
+	})
+	runLive(t, "but not for a slow writer", func(l *live) {
+		start(l)
+		for i := range 20 {
+			defer time.AfterFunc(time.Duration(i+1)*6*time.Second, func() { l.from.set(1, number(10+i)) }).Stop()
+		}
+		l.expect(l.cutover.Run(l.Context()), "no cutover: after")
+	})
+}
+
+func TestLagIsNoDifference(t *testing.T) {
+	runLive(t, "ready", func(l *live) {
+		l.startUnsampled()
+		l.from.with(func() { l.from.stalls = "GetRecords" })
+		l.from.set(1, number(9))
+		defer time.AfterFunc(20*time.Second, func() { l.from.with(func() { l.from.stalls = "" }) }).Stop()
+		l.expectReady("")
+	})
+}
