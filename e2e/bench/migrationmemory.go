@@ -19,12 +19,14 @@ import (
 
 // The memory of copy and compare is the same for ten million items as for one million.
 
-func durationOfMigrationMemory(l *lab) time.Duration { return l.scaled(3*time.Minute) + 10*time.Second }
+func durationOfMigrationMemory(l *lab) time.Duration { return l.scaled(4*time.Minute) + 10*time.Second }
 
 // syntheticTable serves generated items and a tenth as many stream records. It counts writes and discards them.
 type syntheticTable struct {
-	items   int
-	value   string
+	items int
+	id    string
+	// changed gives all items another value. A cutover needs equal tables.
+	changed atomic.Bool
 	written atomic.Int64
 }
 
@@ -49,12 +51,16 @@ func (s *syntheticTable) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	item := func(i int) string { return fmt.Sprintf(`{"k":{"N":"%d"},"v":{"S":"%s"}}`, i, s.value) }
+	value := strings.Repeat("a", 100)
+	if s.changed.Load() {
+		value = strings.ToUpper(value)
+	}
+	item := func(i int) string { return fmt.Sprintf(`{"k":{"N":"%d"},"v":{"S":"%s"}}`, i, value) }
 	var list []string
 	switch operation {
 	case "DescribeTable":
 		fmt.Fprintf(w, `{"Table":{"TableName":%q,"TableId":%q,"TableStatus":"ACTIVE","LatestStreamArn":"s","StreamSpecification":{"StreamEnabled":true},
-			"KeySchema":[{"AttributeName":"k","KeyType":"HASH"}],"AttributeDefinitions":[{"AttributeName":"k","AttributeType":"N"}]}}`, table, s.value)
+			"KeySchema":[{"AttributeName":"k","KeyType":"HASH"}],"AttributeDefinitions":[{"AttributeName":"k","AttributeType":"N"}]}}`, table, s.id)
 	case "DescribeStream":
 		fmt.Fprint(w, `{"StreamDescription":{"StreamStatus":"ENABLED","Shards":[{"ShardId":"s"}]}}`)
 	case "GetShardIterator":
@@ -66,7 +72,7 @@ func (s *syntheticTable) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintf(w, `{"Records":[%s],"NextShardIterator":"%d"}`, strings.Join(list, ","), in.ShardIterator+len(list))
 	case "Scan":
 		i, last := max(in.Segment, in.ExclusiveStartKey.K.N), "null"
-		for ; i < s.items && len(list)*len(s.value) < megabyte; i += in.TotalSegments {
+		for ; i < s.items && len(list)*len(value) < megabyte; i += in.TotalSegments {
 			list = append(list, item(i))
 		}
 		if i < s.items {
@@ -88,8 +94,8 @@ func measureMigrationMemory(ctx context.Context, l *lab) (err error) {
 	small := l.scaledCount(migratedItems)
 	for i, count := range []int{small, 10 * small} {
 		l.progress.say("copy and compare %d synthetic items", count)
-		sink := &syntheticTable{items: count, value: strings.Repeat("b", 100)}
-		source, target := httptest.NewServer(&syntheticTable{items: count, value: strings.Repeat("a", 100)}), httptest.NewServer(sink)
+		sink := &syntheticTable{items: count, id: "target"}
+		source, target := httptest.NewServer(&syntheticTable{items: count, id: "source"}), httptest.NewServer(sink)
 		l.keep(closer(func() error { source.Close(); target.Close(); return nil }))
 		route := []string{table, "--source", source.URL, "--endpoint-url", target.URL}
 		if copied[i], cutover[i], err = l.migrate(ctx, route, func() error { duty.Sleep(ctx, 100*time.Millisecond); return nil }); err != nil {
@@ -98,6 +104,7 @@ func measureMigrationMemory(ctx context.Context, l *lab) (err error) {
 		if got, want := sink.written.Load(), int64(count+count/10); got != want {
 			return fmt.Errorf("the copy wrote %d items instead of %d", got, want)
 		}
+		sink.changed.Store(true)
 		compared[i], err = l.runTool(ctx, append([]string{"compare", "--recheck", "0"}, route...)...)
 		if !strings.Contains(fmt.Sprint(err), fmt.Sprintf(" %d changed", count)) {
 			return errors.Join(fmt.Errorf("compare has not found %d differences", count), err)
