@@ -20,7 +20,7 @@ func TestRemoveWhenTheAskedNodeExits(t *testing.T) {
 			_, _ = io.WriteString(w, `{"region":"eu","node":"self"}`)
 		}))
 		var out strings.Builder
-		_, err := runNodeChange(t.Context(), &out, node.URL, id, "remove", "has left", false)
+		_, err := runNodeChange(t.Context(), &out, node.URL, "", id, "remove", "has left", false)
 		node.Close()
 		if want := id == "self"; (err == nil) != want || strings.Contains(out.String(), "accepted its removal") != want {
 			t.Errorf("%s: %q, %v", id, out.String(), err)

@@ -38,19 +38,20 @@ Run it on any running node's machine, or remotely with authorized AWS credential
 			"Cancels a drain or a pending removal. Partitions are rebalanced back onto the node.",
 			"stays in the region"},
 	} {
-		var endpoint string
+		var endpoint, region string
 		var fewer bool
 		sub := &cobra.Command{
 			Use: verb.name + " NODE", Short: verb.short, Long: verb.long, Args: cobra.ExactArgs(1),
 			Example: "  roundtable node " + verb.name + " d",
 			RunE: func(cmd *cobra.Command, args []string) error {
 				return narrate(cmd, func(text io.Writer) (any, error) {
-					return runNodeChange(cmd.Context(), text, endpoint, args[0], verb.name, verb.done, fewer)
+					return runNodeChange(cmd.Context(), text, endpoint, region, args[0], verb.name, verb.done, fewer)
 				})
 			},
 		}
 		endpointFlag(sub, &endpoint)
 		jsonFlag(sub)
+		sub.Flags().StringVar(&region, "expect-region", "", "refuse unless the endpoint belongs to this region")
 		if verb.name != "keep" {
 			sub.Flags().BoolVar(&fewer, "fewer-peers", false, "proceed even if partitions are left with fewer than three peers")
 		}
@@ -61,12 +62,17 @@ Run it on any running node's machine, or remotely with authorized AWS credential
 }
 
 // runNodeChange requests a change, waits for it and prints the outcome.
-func runNodeChange(ctx context.Context, out io.Writer, endpoint, id, verb, done string, fewer bool) (any, error) {
-	removesItself, confirmed := false, true
-	if verb == "remove" { // asked first, because a drained node exits at once
-		s, err := ask(ctx, endpoint)
-		removesItself = err == nil && string(s.Node) == id
+func runNodeChange(ctx context.Context, out io.Writer, endpoint, region, id, verb, done string, fewer bool) (any, error) {
+	s, err := ask(ctx, endpoint) // asked first, because a drained node exits at once
+	switch {
+	case err != nil && region != "":
+		return nil, fmt.Errorf("cannot check the region of %s, so nothing was changed: %w", endpoint, err)
+	case region != "" && s.Region != region:
+		return nil, fmt.Errorf("%s belongs to region %s, not %s: nothing was changed", endpoint, s.Region, region)
+	case err == nil: // the caller may lack only the permission to read the status
+		fmt.Fprintf(out, "asking region %s to %s node %s\n", s.Region, verb, id)
 	}
+	removesItself, confirmed := verb == "remove" && string(s.Node) == id, true
 	if err := changeNode(ctx, endpoint, id, verb, fewer); err != nil {
 		return nil, err
 	}

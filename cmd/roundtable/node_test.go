@@ -40,3 +40,24 @@ func TestDrainReportsALostStrongQuorum(t *testing.T) {
 		t.Errorf("got %q, %v; want %q", out.String(), err, want)
 	}
 }
+
+func TestNodeRemoveChecksTheRegion(t *testing.T) {
+	var changes atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPost {
+			changes.Add(1)
+		} else if err := json.NewEncoder(w).Encode(process.Status{Region: "us", Node: "b"}); err != nil {
+			t.Error(err)
+		}
+	}))
+	defer server.Close()
+	remove := "node remove a --fewer-peers --endpoint " + server.URL
+	if _, _, err := runCommand(t, remove+" --expect-region eu"); err == nil || !strings.Contains(err.Error(), "region us, not eu") || changes.Load() > 0 {
+		t.Errorf("got %v after %d changes, want a refusal", err, changes.Load())
+	}
+	for _, flag := range []string{"", " --expect-region us"} {
+		if out, _, err := runCommand(t, remove+flag); err != nil || !strings.Contains(out, "region us") {
+			t.Errorf("got %q, %v; want the region's name", out, err)
+		}
+	}
+}
