@@ -88,6 +88,7 @@ func (p *problems) checkReplication(s process.Status) {
 		p.addIf(true, "%s", describeEvacuation(e))
 	}
 	for _, t := range s.Tables {
+		p.addIf(t.Divergence != "", "%s", t.Divergence)
 		p.addIf(t.Move != nil && t.Move.Stalled != "", "the move of table %s is stalled", t.Name)
 	}
 	for region, remote := range s.Clocks.Remotes {

@@ -23,6 +23,9 @@ func showReplicaWaits(w io.Writer, s process.Status) {
 		}
 	}
 	for _, t := range s.Tables {
+		if t.Divergence != "" {
+			fmt.Fprintln(w, "Warning:", t.Divergence)
+		}
 		for _, reason := range slices.Concat(slices.Collect(maps.Values(t.Waits))...) {
 			if names := tables[reason]; len(names) == 0 || names[len(names)-1] != t.Name {
 				tables[reason] = append(names, t.Name)

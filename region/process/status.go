@@ -108,6 +108,8 @@ type TableStatus struct {
 	Move *catalog.Move `json:"move,omitempty"`
 	// Replicas is the status of each other region's replica.
 	Replicas map[string]string `json:"replicas,omitempty"`
+	// Divergence says why the table has stopped replicating without this region's consent.
+	Divergence string `json:"divergence,omitempty"`
 	// Waits says what each region's replica, including this region's, is waiting for.
 	Waits      map[string][]string `json:"waits,omitempty"`
 	Partitions []PartitionStatus   `json:"partitions"`
@@ -256,6 +258,7 @@ func (p *Process) Status(ctx context.Context) Status {
 			partitions = at.Table.AllPartitions()
 		}
 		table := tableStatus(state.Tables[name], s.Region, partitions, members[at.Node])
+		table.Divergence = p.replicator.Tables().Divergence(state.Tables[name])
 		table.Waits = p.replicator.Tables().Waits(state.Tables[name])
 		s.Tables = append(s.Tables, table)
 	}

@@ -183,6 +183,7 @@ func (m *Manager) mergeInto(ctx context.Context, t *catalog.Table, theirs *catal
 		t.Global = merged
 		applySettings(t, m.options.Self, m.options.Now().UnixMilli())
 		m.logVectorConflicts(&before, t)
+		m.noteDivergence(before.Global, t)
 		if self := merged.Members[m.options.Self]; self.Present && self.Status == catalog.ReplicaCreating &&
 			(t.Status == catalog.Active || t.Status == catalog.Updating) {
 			t.Status = catalog.Creating // see Refill
@@ -218,9 +219,12 @@ func (m *Manager) adoptStranger(ctx context.Context, r record) (*record, error) 
 		}
 		m.options.Logger.Warn("globaltable: refused to create a replica, because another table has its name", "table", r.Table.Name)
 		answer.Global.Members[m.options.Self] = m.absent(r.Global)
+		if lost {
+			answer.Global.Members[m.options.Self] = m.lostMember(r)
+		}
 	case self.Present:
 		m.options.Logger.Warn("globaltable: other regions list a replica that this region no longer has; add the replica again to restore it", "table", r.Table.Name, "id", r.Global.ID)
-		answer.Global.Members[m.options.Self] = m.absent(r.Global)
+		answer.Global.Members[m.options.Self] = m.lostMember(r)
 	default:
 		self.Status = ""
 		answer.Global.Members[m.options.Self] = self
