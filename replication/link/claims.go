@@ -161,6 +161,9 @@ func (l *Link) awaitCheckLocked(ctx context.Context, c claim) ruling {
 		l.done.Go(func() {
 			r := l.checkClaim(c)
 			newcomer := l.isNewcomer(c)
+			if r.confirmed && !newcomer {
+				l.disconnectPredecessor(c)
+			}
 			l.claims.Lock()
 			defer l.claims.Unlock()
 			if r.claim, r.at = c, time.Now(); r.err == nil && !newcomer {
@@ -265,6 +268,20 @@ func DistinctClaimants(all []Claimant) []Claimant {
 	}
 	slices.SortFunc(all, order)
 	return slices.CompactFunc(all, func(a, b Claimant) bool { return order(a, b) == 0 })
+}
+
+// disconnectPredecessor closes the connections to an earlier process of a confirmed node, and has the senders
+// check the region again. The node may have been restored, and a dead connection takes seconds to time out.
+func (l *Link) disconnectPredecessor(c claim) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, s := range l.mu.sessions {
+		if old := claimOf(s.peer); old.regionID == c.regionID && old.node == c.node && old.process != c.process {
+			s.cancel(storage.Errorf(storage.Unavailable, "link: node %s has restarted", c.node))
+			close(l.mu.reached)
+			l.mu.reached = make(chan struct{})
+		}
+	}
 }
 
 // disconnect closes the connections to a refused process. It has some if a name or load balancer has been

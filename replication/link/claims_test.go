@@ -75,3 +75,17 @@ func TestClaimantsAreBounded(t *testing.T) {
 		}
 	})
 }
+
+func TestRestartEndsConnectionsToThePreviousProcess(t *testing.T) {
+	withOlderRegion(t, func(t *testing.T, l *Link, m *oneMember) {
+		m.Store(&Member{})
+		time.Sleep(time.Minute)
+		for i, c := range []claim{{node: there.Node}, {node: "b2", process: "new"}, {node: there.Node, process: "new"}} {
+			reached, restarted := l.Reached(), i == 2
+			l.disconnectPredecessor(c)
+			if synctest.Wait(); isClosed(reached) != restarted || l.Up() == restarted {
+				t.Errorf("%+v: checked again %v, up %v", c, isClosed(reached), l.Up())
+			}
+		}
+	})
+}

@@ -316,7 +316,7 @@ func (l *Link) await(ctx context.Context) (*session, error) {
 func (l *Link) Up() bool { return l.Err() == nil }
 
 // Reached returns a channel that is closed by the next connection to the other
-// region.
+// region, or when a connected node turns out to have restarted.
 func (l *Link) Reached() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -73,8 +73,11 @@ type sourceChecks struct {
 }
 
 func (s *Service) checkSources(ctx context.Context, all []transfer) (sourceChecks, error) {
-	asked := queries{}
+	asked, needed := queries{}, map[string]bool{}
 	for _, x := range all {
+		for _, region := range slices.Concat(x.from, x.to) {
+			needed[region] = true
+		}
 		for _, source := range x.from {
 			for _, by := range x.checkers(source) {
 				asked.add(direction{by, source}, x.table)
@@ -82,7 +85,7 @@ func (s *Service) checkSources(ctx context.Context, all []transfer) (sourceCheck
 			}
 		}
 	}
-	checks := sourceChecks{replies: s.queryAll(ctx, asked)}
+	checks := sourceChecks{replies: s.queryAll(ctx, asked, needed)}
 	for i := range all {
 		x := &all[i]
 		t, ok := s.state().TableByID(x.table.ID)
@@ -143,7 +146,11 @@ func (c *sourceChecks) require(x transfer, source, by string) {
 	// A region that has detected a rollback has a newer replica set. A new replica may have none yet.
 	pending := w.Check.Pending() || r.err == nil && !agrees && g.Members[by].Status != catalog.ReplicaCreating
 	included := slices.Contains(x.to, by) || slices.Contains(x.from, by) && slices.Contains(x.to, source)
+	// A region that the source has not reached since it started may still trust a dead connection.
+	reached := own.SourceIntact || own.Known || own.Check != link.CheckUnknown || slices.Contains(x.to, by)
 	switch {
+	case !pending && !reached && (w.Check == link.CheckPassed || w.Known):
+		*x.unchecked = append(*x.unchecked, uncheckedSource{source, by})
 	case w.Check == link.CheckPassed:
 		if at := r.received.Add(-w.CheckAge); at.After(c.passed) {
 			c.passed = at

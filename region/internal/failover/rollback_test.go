@@ -31,7 +31,7 @@ func TestChecksOfASource(t *testing.T) {
 		"down, target has no link": {third: down, target: says(link.Watermark{}), waits: 1, unchecked: 1},
 	} {
 		var unchecked []uncheckedSource
-		c := sourceChecks{replies: map[direction]reply{{"ap", "eu"}: want.third, {"us", "eu"}: want.target}}
+		c := sourceChecks{replies: map[direction]reply{{"ap", "eu"}: want.third, {"us", "eu"}: want.target, {"eu", "ap"}: says(link.Watermark{Known: true})}}
 		c.judge(transfer{table, []string{"eu"}, []string{"us"}, &unchecked}, "eu")
 		if len(c.waits) != want.waits || len(unchecked) != want.unchecked || !c.passed.Equal(want.passed) {
 			t.Errorf("%s: waits %q, unchecked %v, passed at %v", name, c.waits, unchecked, c.passed)

@@ -94,7 +94,7 @@ func (s *Service) queryThirdRegions(ctx context.Context, pending []thirdWrites) 
 			asked.add(d, w.table)
 		}
 	}
-	return s.queryAll(ctx, asked)
+	return s.queryAll(ctx, asked, nil)
 }
 
 // queries has one query for all the tables of a direction.
@@ -108,12 +108,18 @@ func (all queries) add(d direction, t *catalog.Table) {
 	all[d] = q
 }
 
-// queryAll gives up early, because it also asks regions that were left out for being down.
-func (s *Service) queryAll(ctx context.Context, all queries) map[direction]reply {
-	ctx, cancel := context.WithTimeout(ctx, relayAfter)
+// queryAll gives up early on the regions that are not needed, because they may have been left out for being down.
+func (s *Service) queryAll(ctx context.Context, all queries, needed map[string]bool) map[direction]reply {
+	brief, cancel := context.WithTimeout(ctx, relayAfter)
 	defer cancel()
 	directions, replies := slices.Collect(maps.Keys(all)), map[direction]reply{}
-	for i, r := range duty.Map(directions, func(d direction) reply { return s.query(ctx, d.source, all[d]) }) {
+	ask := func(d direction) reply {
+		if needed[d.source] {
+			return s.query(ctx, d.source, all[d])
+		}
+		return s.query(brief, d.source, all[d])
+	}
+	for i, r := range duty.Map(directions, ask) {
 		replies[directions[i]] = r
 	}
 	return replies

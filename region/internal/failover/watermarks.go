@@ -208,7 +208,7 @@ func (s *Service) poll(ctx context.Context, region string) {
 		}
 		through, reason := r.watermark(t)
 		src.reason, src.unsupported = reason, errors.Is(r.err, link.ErrNoWatermarks)
-		if w, _ := r.of(t); w.Check != link.CheckUnknown && w.Check != link.CheckRunning {
+		if w, _ := r.of(t); w.Known || w.Check != link.CheckUnknown && w.Check != link.CheckRunning {
 			// The first scan of a new replica has nothing that this one lacks.
 			first := src.through.IsZero() && id.sourceJoined.Newer(id.joined) && !t.Global.Members[region].Again
 			src.rescanning = w.Check == link.CheckRescanning && !first

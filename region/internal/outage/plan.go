@@ -150,7 +150,7 @@ func (s *reporter) awaitArrival(ctx context.Context, t *catalog.Table, p period,
 		switch w := marks[i]; {
 		case !w.CompleteThrough.Before(p.Until):
 			return nil
-		case w.State != failover.Stale && time.Now().Before(deadline) && duty.Sleep(ctx, watermarkPoll):
+		case (w.State != failover.Stale || w.Stored) && time.Now().Before(deadline) && duty.Sleep(ctx, watermarkPoll):
 		case w.CompleteThrough.IsZero():
 			return fmt.Errorf("writes of %s may still arrive: its watermark is %s", p.Source, w.State)
 		default:

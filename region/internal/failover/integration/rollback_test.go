@@ -40,6 +40,28 @@ func TestWaitNamesASourceThatAThirdRegionHasNotChecked(t *testing.T) {
 	})
 }
 
+func TestCheckOverADeadConnectionDoesNotCount(t *testing.T) {
+	processtest.Run(t, threeDurableRegions, func(t *testing.T, d *processtest.Deployment) {
+		global(t, d, "us", "ap")
+		call(t, d, "us", waitForEU, 200)
+		cut(d, "eu", "ap")
+		d.Stop("eu-1")
+		d.Start("eu-1")
+		contains(t, call(t, d, "us", waitForEU, 200), `"unchecked":[{"source":"eu","by":"ap"}]`)
+	})
+}
+
+func TestWaitOverSlowLinks(t *testing.T) {
+	processtest.Run(t, threeDurableRegions, func(t *testing.T, d *processtest.Deployment) {
+		global(t, d, "us", "ap")
+		call(t, d, "us", "POST /replication/orders/wait", 200)
+		for _, node := range []string{"eu-1", "ap-1"} {
+			d.Net.SetDelay(node, "us-1", 2200*time.Millisecond, 0)
+		}
+		call(t, d, "us", "POST /replication/orders/wait", 200)
+	})
+}
+
 func TestKnownLossFailsUntilAThirdRegionHasRefilled(t *testing.T) {
 	for _, fate := range []string{"restored", "replaced"} {
 		t.Run(fate, func(t *testing.T) {
@@ -92,5 +114,6 @@ func TestStoredWatermarkIsNotFresh(t *testing.T) {
 			t.Errorf("got %+v", w)
 		}
 		call(t, d, "us", "GET /readyz/traffic?max-staleness=30s", 503)
+		contains(t, call(t, d, "us", "GET /metrics", 200), `table="orders"} +Inf`)
 	})
 }
