@@ -116,6 +116,7 @@ const cases = [
   ],
 
   [watermarks({ ...stale(0.1), state: "CURRENT" }, { state: "BACKFILLING" }, { state: "UNKNOWN", unknownFor: minute })],
+  [watermarks({ state: "BACKFILLING", refilling: "eu" }), "warn: Replicas in eu are being backfilled again"],
   [watermarks(stale(0.5)), "warn: Writes from eu since 2025-03-01 11:59:30 may be missing"],
   [watermarks(stale(0.5), stale(3), stale(2)), "bad: Writes from eu since 2025-03-01 11:57:00 may be missing"],
   [watermarks({ state: "UNKNOWN", unknownFor: 2 * minute }), "warn: There is no watermark from eu"],

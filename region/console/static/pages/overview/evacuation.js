@@ -9,7 +9,7 @@ import { confirm, DataTable, ErrorNotice, Field, ManualLink, Notice, Panel, toas
 import { TableLinks } from "./table-links.js";
 
 /** @typedef {{from: string, to: string, asOf: string}} Relayed */
-/** @typedef {{name: string, replicas: string[] | null, strong?: boolean, readOnly?: boolean, relayed?: Relayed[]}} EvacuatedTable */
+/** @typedef {{name: string, replicas: string[] | null, strong?: boolean, readOnly?: boolean, relayed?: Relayed[], unchecked?: object[]}} EvacuatedTable */
 /** @typedef {import("./status.js").Status} Status */
 
 /**
@@ -87,7 +87,7 @@ function noteOf({ replicas, strong, readOnly, relayed }) {
 /** @type {import("../../lib/ui.js").Column<EvacuatedTable>[]} */
 const columns = [
   { title: "Table", cell: ({ name }) => html`<${TableLinks} names=${[name]} />` },
-  { title: "All writes are in", cell: ({ replicas }) => replicas?.join(", ") || `${config.region} only` },
+  { title: "Handed over to", cell: ({ replicas }) => replicas?.join(", ") || `${config.region} only` },
   { title: "Notes", cell: noteOf },
 ];
 
@@ -96,6 +96,7 @@ function Result({ tables, at }) {
   const local = tables.filter(({ replicas }) => !replicas?.length).map(({ name }) => name);
   const readOnly = tables.filter((table) => table.readOnly).map(({ name }) => name);
   const relayed = tables.filter((table) => table.relayed).map(({ name }) => name);
+  const unchecked = tables.filter((table) => table.unchecked).map(({ name }) => name);
   const warn = (/** @type {string} */ text, /** @type {string[]} */ names) =>
     names.length > 0 && html`<${Notice} tone="warn">${text} <${TableLinks} names=${names} /><//>`;
   return html`
@@ -104,6 +105,7 @@ function Result({ tables, at }) {
     <//>
     ${warn(`Only in ${config.region}, and not writable until it resumes:`, local)}
     ${warn("A third region did not confirm its writes. Those that had not reached this region may be missing from:", relayed)}
+    ${warn(`Another region could not check ${config.region} for lost writes. If ${config.region} was restored from old disks, writes may be missing from:`, unchecked)}
     ${warn("Read-only in the regions that take over:", readOnly)}
     <${DataTable} label="Evacuated tables" columns=${columns} rows=${tables} pageSize=${10} empty="There are no tables." />
   `;

@@ -47,7 +47,7 @@
  * @property {boolean} [older]
  */
 
-/** @typedef {{table: string, source: string, state: string, completeThrough?: string, staleness?: number, unknownFor?: number, reason?: string}} Watermark */
+/** @typedef {{table: string, source: string, state: string, completeThrough?: string, staleness?: number, stored?: boolean, refilling?: string, unknownFor?: number, reason?: string}} Watermark */
 
 /** @typedef {{count: number, first?: {group: number, table?: string, reason?: string}[]}} PartitionList */
 

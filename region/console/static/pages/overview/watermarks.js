@@ -20,6 +20,16 @@ const states = {
   CURRENT: { label: "Current", tone: "ok" },
 };
 
+/** @param {Watermark} w */
+const ageOf = (w) => `${w.stored ? "at least " : ""}${duration(millis(w.staleness ?? 0))}`;
+
+/** @param {Watermark} w */
+function noteOf(w) {
+  const refill = w.refilling && `${w.refilling} is being backfilled again.`;
+  const notes = [w.stored && "Stored before a restart.", refill, w.reason];
+  return notes.filter(Boolean).join(" ") || (states[w.state]?.note ?? "–");
+}
+
 /** @type {import("../../lib/ui.js").Column<Watermark>[]} */
 const columns = [
   { title: "Table", cell: (w) => html`<${TableLinks} names=${[w.table]} />` },
@@ -29,8 +39,8 @@ const columns = [
     cell: ({ state }) => html`<${Badge} tone=${states[state]?.tone}>${states[state]?.label ?? state}<//>`,
   },
   { title: "Complete through", cell: (w) => (w.completeThrough ? time(w.completeThrough) : "–") },
-  { title: "Staleness", numeric: true, cell: (w) => (w.completeThrough ? duration(millis(w.staleness ?? 0)) : "–") },
-  { title: "Notes", cell: (w) => w.reason ?? states[w.state]?.note ?? "–" },
+  { title: "Staleness", numeric: true, cell: (w) => (w.completeThrough ? ageOf(w) : "–") },
+  { title: "Notes", cell: noteOf },
 ];
 
 /** @param {{status: import("./status.js").Status, table?: string}} props */
@@ -55,15 +65,27 @@ export function Watermarks({ status, table }) {
 export function* watermarkFindings({ region, watermarks = [] }) {
   const manual = "failover.md#unplanned-failover";
   const cause = (/** @type {Watermark} */ w) => (w.reason ? ` Cause: ${w.reason}` : "");
+  for (const replica of new Set(watermarks.map((w) => w.refilling).filter(Boolean))) {
+    yield {
+      tone: "warn",
+      title: `Replicas in ${replica} are being backfilled again`,
+      detail: "They may lack items until that has finished.",
+      manual: "failover.md#watermarks",
+      tables: [...new Set(watermarks.filter((w) => w.refilling === replica).map((w) => w.table))],
+    };
+  }
   for (const source of new Set(watermarks.map((w) => w.source))) {
     const stale = watermarks.filter((w) => w.source === source && w.state === "STALE");
     if (stale.length > 0) {
       const oldest = stale.reduce((a, b) => ((b.staleness ?? 0) > (a.staleness ?? 0) ? b : a));
       const age = millis(oldest.staleness ?? 0);
+      const extent = stale.some((w) => w.stored)
+        ? `That is at least the last ${duration(age)}: the time was stored before a restart.`
+        : `That is the last ${duration(age)}. ${region} has all earlier ones to these tables.`;
       yield {
         tone: age > 60_000 ? "bad" : "warn",
         title: `Writes from ${source} since ${time(oldest.completeThrough ?? "")} may be missing`,
-        detail: `That is the last ${duration(age)}. ${region} has all earlier ones to these tables.${cause(oldest)}`,
+        detail: extent + cause(oldest),
         manual,
         tables: stale.map((w) => w.table),
       };
