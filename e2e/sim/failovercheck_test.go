@@ -195,25 +195,44 @@ func (p *Process) has(ctx context.Context, t *catalog.Table, a ack) (bool, error
 }
 
 // claims returns the process's watermarks of the orders, converted from region time to true time.
-func (p *Process) claims(stored bool) (all []claim) {
+// A stored one may be too new by as much as the clocks have been wrong.
+func (p *Process) claims(clockError time.Duration) (all []claim) {
 	for _, w := range p.server.Watermarks() {
-		if w.Table == Orders && !w.CompleteThrough.IsZero() && (stored || !w.Stored) {
+		if w.Stored {
+			w.Staleness += clockError
+		}
+		if w.Table == Orders && !w.CompleteThrough.IsZero() {
 			all = append(all, claim{WatermarksHold, slices.Index(regionNames, w.Source), time.Now().Add(-w.Staleness)})
 		}
 	}
 	return all
 }
 
+// clockError bounds how far the faults so far can have set a region's time back.
+func (f *Failover) clockError(r *Region) (sum time.Duration) {
+	for _, e := range f.Plan.Events {
+		switch since := time.Since(f.begin) - e.At; {
+		case e.Region != r.index || since < 0:
+		case slices.Contains([]Kind{Clock, ClockAll, Drift, DriftAll}, e.Kind):
+			sum += e.Amount.Abs()
+		case e.Kind == StandStill:
+			sum += since
+		}
+	}
+	return sum
+}
+
 // checkWatermarks samples a node's watermarks, and counts those that cover new writes.
 func (f *Failover) checkWatermarks(ctx context.Context, n *Node) {
 	verified := map[cursor]int{}
-	// The age of a stored watermark is exact only if the region's clocks are right.
-	steady := !slices.ContainsFunc(f.Plan.Events, func(e Event) bool {
-		return e.Region == n.region.index && slices.Contains([]Kind{Clock, ClockAll, Drift, DriftAll, StandStill}, e.Kind)
-	})
 	for range duty.Ticks(ctx, 25*time.Millisecond) {
 		if p, ok := n.Up(); ok {
-			for _, c := range p.claims(steady) {
+			for _, w := range p.server.Watermarks() {
+				if w.Stored && w.State != "STALE" {
+					f.violated(WatermarksHold, "%s reports a stored watermark as %s", n.host, w.State)
+				}
+			}
+			for _, c := range p.claims(f.clockError(n.region)) {
 				if found, _ := f.verify(ctx, p, c, verified); found > 0 {
 					f.watermarks.Add(1)
 				}
@@ -222,11 +241,11 @@ func (f *Failover) checkWatermarks(ctx context.Context, n *Node) {
 	}
 }
 
-// watermarksPassed returns nil once all nodes have a later watermark for all other regions.
+// watermarksPassed returns nil once all nodes have a later watermark for all other regions. A stored one does not count.
 func watermarksPassed(regions []*Region, t time.Time) error {
 	for _, r := range regions {
 		for _, p := range r.processes() {
-			if all := p.claims(false); len(all) < len(regions)-1 || slices.ContainsFunc(all, func(c claim) bool { return c.before.Before(t) }) {
+			if all := p.claims(Year); len(all) < len(regions)-1 || slices.ContainsFunc(all, func(c claim) bool { return c.before.Before(t) }) {
 				return fmt.Errorf("the watermarks of %s do not advance: %+v", p.node.host, p.server.Watermarks())
 			}
 		}
