@@ -77,7 +77,7 @@ func (e *Engine) checkpointToTable() error {
 	return e.flushMemtable()
 }
 
-// checkpoint flushes, leaves a witness, and syncs the value log and the memtable's log.
+// checkpoint flushes, makes the result durable, and collects garbage.
 func (e *Engine) checkpoint() error {
 	if err := e.failure(); err != nil {
 		return err
@@ -96,15 +96,30 @@ func (e *Engine) checkpoint() error {
 		return e.fail(err)
 	}
 	tight := room >= Tight
-	if e.reclaimer.update(tight) {
-		e.sweepDeleted()
-	}
-	if !e.checkpointDue && e.durable == e.visible.Load() && !e.sweepDue() && !(tight && e.collector.wants()) && !e.reclaimDue(tight) {
-		return nil
-	}
-	if err := e.sweep(tight); err != nil {
+	e.reclaimer.update(tight || e.excessGarbage())
+	if err := e.collect(tight); err != nil {
 		return e.fail(convert("engine.Checkpoint", err))
 	}
+	if e.checkpointDue || e.durable != e.visible.Load() || e.reclaimDue(tight) {
+		if err := e.makeDurable(); err != nil {
+			return err
+		}
+	}
+	e.moveDiscard(e.durable)
+	err = e.removeValues()
+	e.publishValues()
+	if err == nil {
+		err = e.reclaim(tight)
+	}
+	if err != nil {
+		return e.fail(convert("engine.Checkpoint", err))
+	}
+	e.estimateGarbage()
+	return nil
+}
+
+// makeDurable leaves a witness, syncs the value log and the memtable's log, and writes the checkpoint.
+func (e *Engine) makeDurable() (err error) {
 	// A new SSTable has a witness already. Another in the memtable would soon become an SSTable of one key.
 	durable := e.visible.Load()
 	if e.checkpointDue || durable != e.flusher.lastTable || durable == e.durable || e.reclaimer.saved != e.reclaimer.pending() {
@@ -124,15 +139,6 @@ func (e *Engine) checkpoint() error {
 		return e.fail(&storage.Error{Op: "engine.Checkpoint", Message: "failed to write the checkpoint", Err: err})
 	}
 	e.durable, e.checkpointDue = durable, false
-	e.moveDiscard(durable)
-	err = e.removeValues()
-	e.valueBytes.Store(int64(e.values.Length()))
-	if err == nil {
-		err = e.reclaim(tight)
-	}
-	if err != nil {
-		return e.fail(convert("engine.Checkpoint", err))
-	}
 	return nil
 }
 

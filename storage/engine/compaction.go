@@ -88,6 +88,9 @@ func (e *Engine) runCompactions() {
 	poll := time.NewTicker(compactionPoll)
 	defer poll.Stop()
 	for c.ctx.Err() == nil {
+		if e.debt.level0.load() > 0 {
+			e.updateLevel0Debt()
+		}
 		if e.retryCompaction(e.compactNext) == nil {
 			signal(c.wakeups) // there may be work for two now
 			signal(c.progress)

@@ -260,7 +260,13 @@ func (e *Engine) discardTable(id uint64, d Damage, progress lsm.Progress) error 
 	if err := e.onFlusher(e.checkpointToTable); err != nil {
 		return err
 	}
-	return e.failIfUnsafe(e.tree.Salvage(id, progress, d.accepts))
+	if err := e.failIfUnsafe(e.tree.Salvage(id, progress, d.accepts)); err != nil {
+		return err
+	}
+	return e.onFlusher(func() error {
+		e.collector.forget()
+		return nil
+	})
 }
 
 // beginRepair keeps the store open, and admits one repair at a time.

@@ -7,7 +7,7 @@
 //   - Commit is atomic and visible when it returns, whatever its size.
 //   - A View sees the same state for as long as it is open.
 //   - Commits are not durable. Checkpoint makes everything durable that was
-//     committed before it was called.
+//     committed before it was called. The engine also makes checkpoints itself.
 //   - Whatever ended the process, Open returns exactly the state of the last
 //     checkpoint. Every partition then resumes from its Raft log, which is kept
 //     for as long as a checkpoint does not cover it.
@@ -108,6 +108,7 @@ type Engine struct {
 	// sharedReserve is the disk reserve of the other stores on the same disk.
 	sharedReserve atomic.Int64
 	reserved      reservations
+	debt          debt
 
 	mu struct {
 		sync.RWMutex
@@ -158,6 +159,7 @@ type Engine struct {
 	collector collector
 	anchor    anchor
 	reclaimer reclaimer
+	estimator estimator
 	// checkpointDue forces the next checkpoint, even if nothing has changed.
 	checkpointDue bool
 
@@ -342,7 +344,9 @@ func (e *Engine) Commit(batches ...*Batch) error {
 		return err
 	}
 	e.mu.active.apply(writes, bytes)
-	if e.mu.active.bytes >= e.plan.delta && e.mu.frozen == nil {
+	if e.mu.frozen != nil {
+		e.updateDeltaDebtLocked()
+	} else if e.mu.active.bytes >= e.plan.delta {
 		e.freezeFullLocked()
 	}
 	return nil

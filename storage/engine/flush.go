@@ -63,7 +63,11 @@ func (e *Engine) runFlusher() error {
 		if e.failed.Load() != nil {
 			return
 		}
-		if err := e.flush(); errors.Is(err, ErrDiskFull) {
+		err := e.flush()
+		if err == nil {
+			err = e.collectEarly()
+		}
+		if errors.Is(err, ErrDiskFull) {
 			e.failIfStopping(err)
 			again.Reset(lookForRoom)
 		}
@@ -162,6 +166,7 @@ func (e *Engine) flush() error {
 	e.mu.Lock()
 	e.visible.Store(e.next - 1)
 	e.mu.frozen = nil
+	e.debt.delta.clear()
 	e.mu.Unlock()
 	e.room.Broadcast()
 	if e.opts.InMemory {
@@ -256,6 +261,7 @@ func (e *Engine) addToLevel0(add func() error) error {
 	if err != nil {
 		return e.fail(convert("engine.flush", err))
 	}
+	e.updateLevel0Debt()
 	signal(e.compactors.wakeups)
 	return nil
 }

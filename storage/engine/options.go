@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -77,9 +78,13 @@ type Options struct {
 	IgnoreDamage bool
 
 	// large is the length from which on values go to the value log, valueFile that
-	// of its files, and sweep how much is appended to it at least between two looks
-	// at what is still of use. Tests make them small.
+	// of its files, and sweep how much garbage it may have however little is live.
+	// Tests make them small.
 	large, valueFile, sweep int
+	// idleSweep is sweep for an idle store.
+	idleSweep int
+	// earlyCheckpoint is how much is appended to the value log before the engine may make a checkpoint itself.
+	earlyCheckpoint int
 	// memtable is the size of one, and compacts is called before a compaction on disk
 	// writes an SSTable. Tests set them, and badgerLog.
 	memtable  int64
@@ -155,6 +160,7 @@ func (o *Options) ensureDefaults() error {
 	if o.large == 0 {
 		o.large, o.valueFile, o.sweep = maxCached+1, 64<<20, 128<<20
 	}
+	o.idleSweep, o.earlyCheckpoint = cmp.Or(o.idleSweep, o.valueFile/4), cmp.Or(o.earlyCheckpoint, 128<<20)
 	if o.InMemory {
 		o.large, o.Stagger, o.Sealer = largeInMemory, 0, nil
 	}

@@ -14,22 +14,31 @@ import (
 	"github.com/roundtabledb/roundtable/storage/internal/miniature"
 )
 
-// reclaimer frees the disk space of deleted keys on a store that is idle or low on space. Badger
+// reclaimer frees the disk space of deleted and overwritten keys on a store that is idle or low on space. Badger
 // merges a deletion with the value that it hides only once enough has been written after it.
 //
 // A round writes out the memtable, merges level 0, and then moves each SSTable that has deletions
 // down, one at a time, until they vanish in the last level. Each checkpoint starts or resumes a round.
+//
+// Nothing records which SSTables hide older versions. So a full round, which the estimator causes, moves all of them.
 type reclaimer struct {
 	// These belong to the flusher's goroutine. deleted is how many bytes were deleted since the last
 	// round began, inRound how many before, if that is unfinished, and saved is the value of
 	// deletedKey. written is how many bytes were flushed since the last checkpoint.
 	deleted, inRound, saved, written int64
+	// quiet counts the consecutive checkpoints with less than idleBytes.
+	quiet int
+	// writesAtFull is estimator.writes at the start of the last full round, if hadFull.
+	writesAtFull int64
+	hadFull      bool
 
-	// inLevel0 says that level 0 may have deletions of the round. It and finished belong to the round's
-	// goroutine while running is set.
-	inLevel0, finished bool
+	// inLevel0 says that level 0 may have deletions of the round. It, finished and sampled belong to the round's
+	// goroutine while running is set, and full does not change then.
+	inLevel0, finished, full bool
+	// sampled has the SSTables of the last level that a full round is done with.
+	sampled map[uint64]bool
 
-	// allowed is set while the store is idle or low on space.
+	// allowed is set while the store is idle, is low on space, or has excess garbage.
 	allowed, running atomic.Bool
 	done             sync.WaitGroup
 }
@@ -40,6 +49,8 @@ const (
 	reclaimShare = 10
 	// idleBytes is the most that an idle store flushes between two checkpoints.
 	idleBytes = 1 << 20
+	// idleCheckpoints is more than one, because a busy store may be asked for two checkpoints in a row.
+	idleCheckpoints = 3
 	// An SSTable that overlaps too much is split into splitParts, down to single blocks.
 	splitParts = 4
 	// Compactions take a quarter of the time, but pause for maxReclaimPause at most.
@@ -68,15 +79,20 @@ func (e *Engine) openReclaimer() error {
 	return err
 }
 
-// update is called at each checkpoint, and reports whether the store is idle.
-func (r *reclaimer) update(tight bool) (idle bool) {
-	idle, r.written = r.written < idleBytes, 0
-	r.allowed.Store(idle || tight)
-	if !r.running.Load() && r.finished {
-		r.inRound, r.finished = 0, false
+// update is called at each checkpoint. urgent allows a round under load.
+func (r *reclaimer) update(urgent bool) {
+	if r.quiet++; r.written >= idleBytes {
+		r.quiet = 0
 	}
-	return idle
+	r.written = 0
+	if !r.running.Load() && r.finished {
+		r.inRound, r.finished, r.full, r.sampled = 0, false, false, nil
+	}
+	r.allowed.Store(urgent || r.idle() || r.quiet > 0 && !r.full)
 }
+
+// idle reports whether the store has been quiet for long enough to rewrite mostly live data.
+func (r *reclaimer) idle() bool { return r.quiet >= idleCheckpoints }
 
 // pending is what deletedKey should hold.
 func (r *reclaimer) pending() int64 { return (r.deleted + r.inRound) / leastReclaim * leastReclaim }
@@ -92,18 +108,14 @@ func (r *reclaimer) save(out *writer) error {
 // reclaimDue reports whether the reclaimer needs a checkpoint, even without new commits.
 func (e *Engine) reclaimDue(tight bool) bool {
 	r := &e.reclaimer
-	return r.saved != r.pending() || r.allowed.Load() && (r.inRound > 0 || e.roundDue(tight))
+	return r.saved != r.pending() || r.allowed.Load() && (r.inRound > 0 || e.roundDue(tight) || e.fullRoundDue(tight))
 }
 
 func (e *Engine) roundDue(tight bool) bool {
 	if e.reclaimer.deleted < leastReclaim {
 		return false
 	}
-	var size int64
-	for _, l := range e.db.Levels() {
-		size += l.Size
-	}
-	return tight || e.reclaimer.deleted >= size/reclaimShare
+	return tight || e.reclaimer.deleted >= sizeOfLevels(e.db.Levels())/reclaimShare
 }
 
 // reclaim starts or resumes a round. It follows a checkpoint, which lets Badger drop the deletions.
@@ -112,13 +124,17 @@ func (e *Engine) reclaim(tight bool) error {
 	if !r.allowed.Load() || r.running.Load() || e.closing.Load() {
 		return nil
 	}
-	if e.roundDue(tight) {
+	full := e.fullRoundDue(tight)
+	if full {
+		r.full, r.hadFull, r.writesAtFull, r.sampled = true, true, e.estimator.writes, make(map[uint64]bool)
+	}
+	if full || e.roundDue(tight) {
 		r.inRound, r.deleted, r.inLevel0, r.finished = r.inRound+r.deleted, 0, true, false
 		if err := e.flushMemtable(); err != nil {
 			return err
 		}
 	}
-	if r.inRound == 0 {
+	if r.inRound == 0 && !r.full {
 		return nil
 	}
 	deleted := r.inRound
@@ -127,7 +143,10 @@ func (e *Engine) reclaim(tight bool) error {
 		defer r.running.Store(false)
 		err := e.mergeLevel0(deleted)
 		if err == nil {
-			err = e.mergeDeletions()
+			err = e.mergeTables()
+		}
+		if r.full && (err == nil || errors.Is(err, errPostponed)) {
+			err = cmp.Or(e.rewriteLastLevel(), err)
 		}
 		r.finished = err == nil // otherwise it is postponed, or the engine has stopped
 	})
@@ -150,7 +169,7 @@ func (e *Engine) mergeLevel0(deleted int64) error {
 				output += l.Size
 			}
 		}
-		if max(output-deleted, 0) > e.spareRoom() {
+		if clamp(output-deleted, 0, e.liveTableBytes()) > e.spareRoom() {
 			return errPostponed
 		}
 		if err := e.compactPaced(e.tree.MergeLevel0); err != nil {
@@ -161,14 +180,15 @@ func (e *Engine) mergeLevel0(deleted int64) error {
 	return nil
 }
 
-// mergeDeletions compacts the SSTables below level 0 that have deletions, until none is left.
-func (e *Engine) mergeDeletions() error {
+// mergeTables compacts the SSTables below level 0 that may hide older versions, until none is left.
+func (e *Engine) mergeTables() error {
 	split := make(map[string]bool)
 	for {
 		var postponed error
 		progress := false
 		for _, t := range e.tree.Tables() {
-			if t.Level == 0 || t.StaleDataSize == 0 {
+			mayHide := t.StaleDataSize > 0 || e.reclaimer.full && t.Level < e.plan.badger.MaxLevels-1
+			if t.Level == 0 || !mayHide {
 				continue
 			}
 			switch changed, err := e.mergeTable(t, split); {
@@ -186,7 +206,7 @@ func (e *Engine) mergeDeletions() error {
 	}
 }
 
-// mergeTable moves the deletions of an SSTable one step towards the values that they hide. split
+// mergeTable moves an SSTable one step towards the values that it hides. split
 // records the key ranges that were split before.
 func (e *Engine) mergeTable(t badger.TableInfo, split map[string]bool) (changed bool, err error) {
 	size, room := int64(t.OnDiskSize), e.spareRoom()
@@ -210,7 +230,7 @@ func (e *Engine) mergeTable(t badger.TableInfo, split map[string]bool) (changed 
 	if room < limit {
 		return false, errPostponed
 	}
-	return false, nil // so few deletions are not worth so large a compaction
+	return false, nil // so few keys are not worth so large a compaction
 }
 
 // compactPaced runs one compaction and pauses after it.

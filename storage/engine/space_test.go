@@ -81,6 +81,9 @@ func TestFullDisk(t *testing.T) {
 		if n := done.Load(); n < 10 || n == writes {
 			t.Errorf("%d commits went through", n)
 		}
+		if debt := e.Debt(); debt != 1 {
+			t.Errorf("the debt is %v while commits wait", debt)
+		}
 		if got, err := e.Get([]byte("0")); len(got) != 10<<10 {
 			t.Errorf("got %d bytes, %v", len(got), err)
 		}

@@ -4,6 +4,9 @@ package engine
 type Stats struct {
 	// Bytes is the size of the SSTables, and of the value log at the last checkpoint.
 	Bytes int64
+	// GarbageBytes estimates the part of Bytes that is overwritten or deleted. Checkpoints update it, so it
+	// is too low for a while after Open.
+	GarbageBytes int64
 	// CompactionDebt is how many bytes wait to be merged into a lower level: all of level 0 once it
 	// is due, and what the other levels hold beyond their targets.
 	CompactionDebt int64
@@ -29,6 +32,7 @@ func (e *Engine) Stats() (s Stats) {
 		}
 	}
 	s.Level0Fill = float64(levels[0].NumTables) / float64(e.plan.badger.NumLevelZeroTablesStall)
+	s.GarbageBytes = e.estimator.garbage(s.Bytes) + e.collector.garbageBytes.Load()
 	if s.Bytes += e.valueBytes.Load(); e.opts.InMemory {
 		s.Bytes = 0
 	}

@@ -30,14 +30,14 @@ func TestStuckCompactionShowsAsDebtAndStall(t *testing.T) {
 				if err := errors.Join(e.Commit(batchOf(damageKey(i), "value")), e.Checkpoint()); err != nil {
 					t.Error(err)
 				}
-				if s := e.Stats(); i == 0 && (s.Bytes == 0 || s.Level0Fill == 0 || s.CompactionDebt != 0) {
+				if s := e.Stats(); i == 0 && (s.Bytes == 0 || s.Level0Fill == 0 || s.CompactionDebt != 0 || e.Debt() != 0) {
 					t.Errorf("with one SSTable: %+v, want a size and no debt", s)
 				}
 				time.Sleep(time.Second)
 			}
 		})
 		time.Sleep(30 * time.Second)
-		if s := e.Stats(); s.CompactionDebt == 0 || s.Level0Fill != 1 || stalled.Load() != 0 {
+		if s := e.Stats(); s.CompactionDebt == 0 || s.Level0Fill != 1 || e.Debt() != 1 || stalled.Load() != 0 {
 			t.Errorf("with a full level 0 and free memory: %+v and %d stalled commits", s, stalled.Load())
 		}
 
@@ -60,7 +60,7 @@ func TestStuckCompactionShowsAsDebtAndStall(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(2 * compactionPoll)
-		if s := e.Stats(); s.CompactionDebt != 0 || s.Level0Fill >= 1 || s.Bytes < large*count || stalled.Load() != 0 {
+		if s := e.Stats(); s.CompactionDebt != 0 || s.Level0Fill >= 1 || e.Debt() != 0 || s.Bytes < large*count || stalled.Load() != 0 {
 			t.Errorf("after the compaction: %+v and %d stalled commits", s, stalled.Load())
 		}
 		mustClose(t, e)

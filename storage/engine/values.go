@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"errors"
-	"maps"
 	"math"
-	"slices"
 	"strings"
 
 	"github.com/dgraph-io/badger/v4"
@@ -41,49 +39,6 @@ func decodePointer(b []byte) (valuelog.Pointer, error) {
 	}, nil
 }
 
-// collector is what the flusher's goroutine knows of the use of the value log. A
-// sweep looks at all its files once, a few at each checkpoint: of one that is less
-// than half of use, what is of use is appended anew, and the file goes.
-//
-// The next sweep begins when as much has been appended or deleted as the last one
-// left, so the log takes about three times the room of its values at most, and each
-// value is looked at about once for each value that is written.
-type collector struct {
-	// changed counts the bytes that were appended or deleted since the last sweep
-	// began.
-	changed int
-	// deleted is the part of changed that was deleted.
-	deleted int
-	// left is how much of use the last sweep found, and found what this one has.
-	left, found int
-	// queue is the files that this sweep has yet to look at.
-	queue []valuelog.File
-	// useless is the files of which nothing is of use from a timestamp on.
-	useless map[uint64]uint64
-}
-
-// filesASweep is how many files one checkpoint looks at. Four times as much as a
-// flush may bring, so that sweeps keep up. Where the disk is tight it is one, since what
-// is of use is there twice for a while.
-const filesASweep = 4
-
-// wants reports whether there are files that may be of no more use.
-func (c *collector) wants() bool { return c.changed > 0 || len(c.queue) > 0 || len(c.useless) > 0 }
-
-// sweepDue reports whether a sweep is unfinished or should begin. It runs without new commits, or
-// an idle node would keep the files of deleted values.
-func (e *Engine) sweepDue() bool {
-	c := &e.collector
-	return len(c.queue) > 0 || len(c.useless) > 0 || c.changed >= max(e.opts.sweep, c.left)
-}
-
-// sweepDeleted makes a sweep due on an idle store, if deletions may have emptied enough files.
-func (e *Engine) sweepDeleted() {
-	if c := &e.collector; c.deleted > 0 && c.deleted >= max(e.opts.valueFile/2, int(e.values.Length()/reclaimShare)) {
-		c.changed = max(c.changed, e.opts.sweep, c.left)
-	}
-}
-
 // pauseEvery is after how many records that are looked at, of some 10 µs each, others
 // get the processor.
 const pauseEvery = 64
@@ -99,8 +54,11 @@ func (e *Engine) openValues(durable valuelog.Position) (err error) {
 		return err
 	}
 	e.valueBytes.Store(int64(e.values.Length()))
-	// Nothing is known of what is of use. The first sweep finds out.
-	e.collector = collector{changed: int(e.values.Length()), useless: make(map[uint64]uint64)}
+	files := e.values.Closed()
+	if durable.File != 0 {
+		files = append(files, valuelog.File{Number: durable.File, Length: durable.Length})
+	}
+	e.collector.init(files, e.opts.valueFile)
 	return nil
 }
 
@@ -110,13 +68,15 @@ func (e *Engine) appendValue(key string, value []byte) ([]byte, error) {
 		return e.memValues.put(strings.Clone(key), value), nil
 	}
 	p, err := e.values.Append(key, value)
-	e.collector.changed += len(value)
+	if err == nil {
+		e.collector.add(key, p)
+	}
 	return encodePointer(p), err
 }
 
 // noteDeletion counts the space that deleting a key will free, and reports whether Badger has the key.
 func (e *Engine) noteDeletion(key string) (exists bool, err error) {
-	stored, isPointer, err := e.lookUp(e.visible.Load(), []byte(key))
+	stored, _, err := e.lookUp(e.visible.Load(), []byte(key))
 	if errors.Is(err, badger.ErrKeyNotFound) {
 		return false, nil
 	}
@@ -124,12 +84,6 @@ func (e *Engine) noteDeletion(key string) (exists bool, err error) {
 		return true, nil
 	}
 	e.reclaimer.deleted += int64(len(key) + len(stored))
-	if !isPointer || e.opts.InMemory {
-		return true, err
-	}
-	p, err := decodePointer(stored)
-	e.collector.changed += int(p.Value)
-	e.collector.deleted += int(p.Value)
 	return true, err
 }
 
@@ -149,66 +103,15 @@ func (e *Engine) follow(key, pointer []byte) ([]byte, error) {
 	return value, err
 }
 
-// sweep goes on with a sweep, or begins one if it is time. What it appends anew is
-// visible at once: the values are the same.
-func (e *Engine) sweep(tight bool) error {
-	c := &e.collector
-	enough, files := max(e.opts.sweep, c.left), filesASweep
-	if tight {
-		enough, files = e.opts.sweep/4, 1
-	}
-	if len(c.queue) == 0 && c.changed >= enough {
-		// A file that is already useless may be removed before its turn.
-		c.changed, c.deleted, c.found, c.queue = 0, 0, 0, slices.DeleteFunc(e.values.Closed(), func(f valuelog.File) bool {
-			_, useless := c.useless[f.Number]
-			return useless
-		})
-	}
-	if len(c.queue) == 0 {
-		return nil
-	}
-	defer e.opts.Background()()
-	for range files {
-		if len(c.queue) == 0 {
-			break
-		}
-		file := c.queue[0]
-		c.queue = c.queue[1:]
-		// A file whose live values do not fit or cannot be read waits for the next sweep.
-		if err := e.observe(e.sweepFile(file)); errors.Is(err, ErrDiskFull) || errors.Is(err, ErrDamagePending) {
-			c.changed += int(file.Length)
-		} else if err != nil {
-			return err
-		}
-	}
-	if len(c.queue) == 0 {
-		c.left = c.found
-	}
-	return nil
-}
-
-func (e *Engine) sweepFile(file valuelog.File) error {
-	live, err := e.liveValues(file.Number)
-	if err != nil {
-		return err
-	}
-	used := bytesOf(live)
-	e.collector.found += used
-	if uint64(used) > file.Length/2 {
-		return nil
-	}
-	return e.moveValues(file.Number, live, func(loss lsm.Loss) error { return loss.Err })
-}
-
 // liveValue is a record of the value log that Badger points to.
 type liveValue struct {
 	key string
 	at  valuelog.Pointer
 }
 
-func bytesOf(live []liveValue) (bytes int) {
+func bytesOf(live []liveValue) (bytes int64) {
 	for _, v := range live {
-		bytes += int(v.at.Value)
+		bytes += v.at.Size()
 	}
 	return bytes
 }
@@ -244,9 +147,8 @@ func (e *Engine) pointsTo(key []byte, p valuelog.Pointer) (bool, error) {
 // moveValues appends the live values of a file anew, which makes the file useless. It deletes the key
 // of a damaged value, unless accept returns an error.
 func (e *Engine) moveValues(file uint64, live []liveValue, accept func(lsm.Loss) error) error {
-	used := bytesOf(live)
-	if used > 0 {
-		if err := e.roomFor(int64(used)); err != nil {
+	if used := bytesOf(live); used > 0 {
+		if err := e.roomFor(used); err != nil {
 			return err
 		}
 	}
@@ -273,24 +175,8 @@ func (e *Engine) moveValues(file uint64, live []liveValue, accept func(lsm.Loss)
 	if _, exists := e.values.LengthOf(file); unread != nil || !exists {
 		return unread
 	}
-	c := &e.collector
-	c.changed -= used // as much has become useless
-	c.useless[file] = e.next - 1
-	c.queue = slices.DeleteFunc(c.queue, func(f valuelog.File) bool { return f.Number == file })
-	return nil
-}
-
-// removeValues deletes the files that neither the last checkpoint nor an open View
-// needs.
-func (e *Engine) removeValues() error {
-	for _, number := range slices.Sorted(maps.Keys(e.collector.useless)) {
-		if e.collector.useless[number] > e.discarded.Load() {
-			continue
-		}
-		if err := e.values.Remove(number); err != nil {
-			return err
-		}
-		delete(e.collector.useless, number)
-	}
+	e.collector.useless[file] = e.next - 1
+	delete(e.collector.files, file)
+	e.checkpointDue = e.checkpointDue || e.durable == e.next-1 // the checkpoint that Open read may not be synced
 	return nil
 }

@@ -47,6 +47,8 @@ func (o *writer) write(w *write) error {
 		return err
 	}
 	o.engine.reclaimer.written += int64(len(w.key) + len(w.value) + writeOverhead)
+	o.engine.estimator.writes++
+	o.engine.collector.retire(w.key)
 	if err := o.set(w); err != nil {
 		return err
 	}

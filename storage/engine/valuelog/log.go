@@ -168,6 +168,9 @@ type Pointer struct {
 	Key, Value uint32
 }
 
+// Size is the length of the whole record.
+func (p Pointer) Size() int64 { return headerSize + int64(p.Key) + int64(p.Value) }
+
 // Append adds a value.
 func (l *Log) Append(key string, value []byte) (Pointer, error) {
 	if l.opts.Sealer != nil {
@@ -349,7 +352,7 @@ func (l *Log) numbers() []uint64 {
 	return numbers
 }
 
-// Walk calls visit for each record of a Closed file, in its order, without reading
+// Walk calls visit for each record of a file, in its order, without reading
 // the values. The key is valid until visit returns.
 func (l *Log) Walk(number uint64, visit func(p Pointer, key []byte) error) error {
 	v := l.files[number]

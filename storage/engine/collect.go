@@ -1,0 +1,282 @@
+package engine
+
+import (
+	"cmp"
+	"errors"
+	"hash/maphash"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+
+	"github.com/roundtabledb/roundtable/storage/engine/internal/lsm"
+	"github.com/roundtabledb/roundtable/storage/engine/valuelog"
+)
+
+// collector estimates the garbage in each file of the value log. It remembers a sample of the live
+// values, each of which stands for the bytes since the one before. When a sampled key is written again,
+// those bytes count as garbage.
+//
+// The estimates only choose files: what is copied out of one is decided by looking up each of its keys.
+// Except for garbageBytes, the collector belongs to the flusher's goroutine.
+type collector struct {
+	// files has all files but the useless ones. newest is the one that cannot be removed.
+	files  map[uint64]*valueFile
+	newest uint64
+	// useless has the files without live values, and the timestamp from which on that is so.
+	useless map[uint64]uint64
+
+	// samples is indexed by the hash of the key. gap is the distance to the next one: random, so that
+	// no pattern of writes can avoid them, and stride on average.
+	samples     map[uint64]valueSample
+	seed        maphash.Seed
+	random      *rand.Rand
+	gap, stride int64
+
+	// appended is how many bytes flushes have appended since the last checkpoint. overdue is how much
+	// the log has grown while its garbage was over the limit.
+	appended, overdue int64
+	checkpoints       int
+	// garbageBytes is the estimate at the last checkpoint, with the useless files.
+	garbageBytes atomic.Int64
+}
+
+type valueFile struct {
+	number uint64
+	// unsampled is the live bytes that no sample stands for.
+	length, garbage, unsampled int64
+	// unknown says that the file has to be examined, because its samples are missing.
+	unknown bool
+	// retryAt is the checkpoint before which the file is left alone.
+	retryAt int
+}
+
+type valueSample struct {
+	file  *valueFile
+	bytes int64
+}
+
+const (
+	samplesPerFile = 32
+	// filesASweep is how many unknown files a checkpoint examines, and how many half-dead ones it may
+	// collect regardless of the write rate.
+	filesASweep = 4
+	// retryCheckpoints is how long a file is left alone whose live values did not fit or could not be read.
+	retryCheckpoints = 4
+
+	// A file is collected at these fractions of garbage: at any time, over the limit or on a tight disk,
+	// and on an idle store.
+	cheapGarbage, busyGarbage, idleGarbage = 7.0 / 8, 1.0 / 2, 1.0 / 6
+)
+
+func (c *collector) init(files []valuelog.File, fileSize int) {
+	c.files, c.useless, c.samples = make(map[uint64]*valueFile), make(map[uint64]uint64), make(map[uint64]valueSample)
+	c.seed, c.random, c.stride = maphash.MakeSeed(), rand.New(rand.NewPCG(0, 0)), int64(fileSize/samplesPerFile)
+	for _, f := range files {
+		c.files[f.Number] = &valueFile{number: f.Number, length: int64(f.Length), unknown: true}
+		c.newest = max(c.newest, f.Number)
+	}
+}
+
+// forget has all files examined again, after keys have vanished without a write.
+func (c *collector) forget() {
+	clear(c.samples)
+	for _, f := range c.files {
+		f.unknown = true
+	}
+}
+
+// add records an appended value.
+func (c *collector) add(key string, p valuelog.Pointer) {
+	f := c.files[p.File]
+	if f == nil {
+		f = &valueFile{number: p.File}
+		c.files[p.File], c.newest = f, p.File
+	}
+	f.length += p.Size()
+	c.appended += p.Size()
+	c.sample(f, key, p.Size())
+}
+
+func (c *collector) sample(f *valueFile, key string, bytes int64) {
+	hash := maphash.String(c.seed, key)
+	if f.unsampled += bytes; f.unsampled < c.gap {
+		delete(c.samples, hash)
+		return
+	}
+	c.samples[hash] = valueSample{f, f.unsampled}
+	f.unsampled, c.gap = 0, c.random.Int64N(2*c.stride+1)
+}
+
+// retire records that a key is overwritten or deleted.
+func (c *collector) retire(key string) {
+	if len(c.samples) == 0 {
+		return
+	}
+	hash := maphash.String(c.seed, key)
+	if s, ok := c.samples[hash]; ok {
+		s.file.garbage += s.bytes
+		delete(c.samples, hash)
+	}
+}
+
+// correct replaces the estimate and the samples of a file.
+func (c *collector) correct(f *valueFile, live []liveValue) {
+	f.garbage, f.unsampled, f.unknown = f.length-bytesOf(live), 0, false
+	for i, v := range live {
+		if i == len(live)-1 {
+			c.gap = 0 // even a short file needs a sample
+		}
+		c.sample(f, v.key, v.at.Size())
+	}
+}
+
+func (c *collector) totals() (live, garbage int64) {
+	for _, f := range c.files {
+		live, garbage = live+f.length-f.garbage, garbage+f.garbage
+	}
+	return live, garbage
+}
+
+func (f *valueFile) garbageFraction() float64 {
+	if f.length == 0 {
+		return 1
+	}
+	return float64(f.garbage) / float64(f.length)
+}
+
+// candidates returns the files that pass a test, first those with the most garbage.
+func (c *collector) candidates(test func(*valueFile) bool) (files []*valueFile) {
+	for _, f := range c.files {
+		if f.retryAt <= c.checkpoints && test(f) {
+			files = append(files, f)
+		}
+	}
+	slices.SortFunc(files, func(a, b *valueFile) int {
+		return cmp.Or(cmp.Compare(b.garbageFraction(), a.garbageFraction()), cmp.Compare(a.number, b.number))
+	})
+	return files
+}
+
+// garbageLimit is how much garbage the value log of a busy store may have.
+func (e *Engine) garbageLimit(live int64) int64 { return max(live, int64(e.opts.sweep)) }
+
+// worthCollecting reports whether a file has enough garbage for the present state of the store.
+func (e *Engine) worthCollecting(f *valueFile, tight bool) bool {
+	live, garbage := e.collector.totals()
+	switch {
+	case e.reclaimer.idle() && garbage >= int64(e.opts.idleSweep):
+		return f.garbageFraction() >= idleGarbage
+	case tight || garbage >= e.garbageLimit(live):
+		return f.garbageFraction() >= busyGarbage
+	}
+	return garbage >= int64(e.opts.sweep/4) && f.garbageFraction() >= cheapGarbage
+}
+
+// collect makes files useless, which the checkpoint then removes. Beyond a fixed amount of work, it
+// goes on until it has freed twice what was appended. No flush runs meanwhile, so commits cannot outrun it.
+// It never waits for a View or for space.
+func (e *Engine) collect(tight bool) error {
+	c := &e.collector
+	c.checkpoints++
+	appended, written := c.appended, e.reclaimer.written
+	defer func() { c.appended, e.reclaimer.written = appended, written }() // copies are not load
+	if err := e.examineUnknown(tight); err != nil {
+		return err
+	}
+	fileSize := int64(e.opts.valueFile)
+	budget, owed := max(1, filesASweep*fileSize/2), 2*appended
+	for _, f := range c.candidates(func(f *valueFile) bool { return f.number != c.newest && f.garbageFraction() >= idleGarbage }) {
+		if budget <= 0 && owed <= 0 || e.closing.Load() || !e.worthCollecting(f, tight) {
+			break
+		}
+		if c.appended > appended { // the copies take space until the checkpoint ends
+			if _, room, err := e.Space(); err != nil || room >= Tight {
+				return err
+			}
+		}
+		budget -= fileSize / 8 // for the lookups
+		err := e.examine(f, func(live []liveValue) error {
+			if !e.worthCollecting(f, tight) {
+				return nil
+			}
+			budget, owed = budget-bytesOf(live), owed-f.garbage
+			return e.moveValues(f.number, live, func(loss lsm.Loss) error { return loss.Err })
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (e *Engine) examineUnknown(tight bool) error {
+	if e.closing.Load() || !tight && !e.reclaimer.idle() && e.values.Length() < uint64(e.opts.sweep) {
+		return nil
+	}
+	unknown := e.collector.candidates(func(f *valueFile) bool { return f.unknown })
+	for _, f := range unknown[:min(len(unknown), filesASweep)] {
+		if err := e.examine(f, func([]liveValue) error { return nil }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// examine finds the live values of a file, corrects its estimate, and passes them to use.
+func (e *Engine) examine(f *valueFile, use func([]liveValue) error) error {
+	defer e.opts.Background()()
+	live, err := e.liveValues(f.number)
+	if err == nil {
+		e.collector.correct(f, live)
+		err = use(live)
+	}
+	if err = e.observe(err); errors.Is(err, ErrDiskFull) || errors.Is(err, ErrDamagePending) {
+		f.retryAt = e.collector.checkpoints + retryCheckpoints
+		return e.failure()
+	}
+	return err
+}
+
+// collectEarly follows a flush. It makes a checkpoint if the value log cannot wait for the owner's next one.
+func (e *Engine) collectEarly() error {
+	c := &e.collector
+	if c.appended < int64(e.opts.earlyCheckpoint) {
+		return nil
+	}
+	if live, garbage := c.totals(); garbage < e.garbageLimit(live) {
+		return nil
+	}
+	return e.checkpoint()
+}
+
+// removeValues deletes the files that neither the last checkpoint nor an open View needs.
+func (e *Engine) removeValues() error {
+	for _, number := range slices.Sorted(maps.Keys(e.collector.useless)) {
+		if e.collector.useless[number] > e.discarded.Load() {
+			continue
+		}
+		if err := e.values.Remove(number); err != nil {
+			return err
+		}
+		delete(e.collector.useless, number)
+	}
+	return nil
+}
+
+// publishValues updates the value log's part of Stats and Debt at the end of a checkpoint. Only growth
+// is debt: deleting a large table leaves much garbage, but slower writes would not help with that.
+func (e *Engine) publishValues() {
+	c, length := &e.collector, int64(e.values.Length())
+	live, _ := c.totals()
+	c.garbageBytes.Store(length - live)
+	// A short View delays the removal of files by one checkpoint.
+	tolerated := e.garbageLimit(live) + 2*max(c.appended, int64(e.opts.sweep))
+	c.overdue = clamp(c.overdue+length-e.valueBytes.Swap(length), 0, length-live-tolerated)
+	if c.appended == 0 {
+		e.debt.values.clear()
+	} else {
+		e.debt.values.set(c.overdue, 0, tolerated)
+	}
+	c.appended = 0
+}

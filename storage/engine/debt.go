@@ -1,0 +1,50 @@
+package engine
+
+import (
+	"math"
+	"sync/atomic"
+)
+
+// Debt says how far background work is behind the commits. It is 0 while flushes, compactions and the
+// collection of the value log keep up, and rises to 1 where commits or flushes wait. Garbage that cannot
+// be removed, as under an open View, raises it to 0.9 at most. Debt takes no lock.
+func (e *Engine) Debt() float64 {
+	return max(e.debt.delta.load(), e.debt.level0.load(), e.debt.values.load()*maxValuesDebt)
+}
+
+// maxValuesDebt is below 1, or a slow snapshot would stop all writes for as long as its View is open.
+const maxValuesDebt = 0.9
+
+// debt holds the parts of Debt.
+type debt struct{ delta, level0, values fraction }
+
+// fraction is a number from 0 to 1. It is safe for concurrent use.
+type fraction struct{ bits atomic.Uint64 }
+
+func (f *fraction) load() float64 { return math.Float64frombits(f.bits.Load()) }
+
+func (f *fraction) clear() { f.bits.Store(0) }
+
+// set stores how far x has come from lo to hi.
+func (f *fraction) set(x, lo, hi int64) {
+	f.bits.Store(math.Float64bits(float64(clamp(x, lo, hi)-lo) / float64(max(hi-lo, 1))))
+}
+
+// updateDeltaDebtLocked is called while a delta is frozen. A flush is paced until the active delta is
+// half full, so only the last quarter counts.
+func (e *Engine) updateDeltaDebtLocked() {
+	if from := e.plan.delta * 3 / 4; e.mu.active.bytes > from {
+		e.debt.delta.set(e.mu.active.bytes, from, e.plan.delta)
+	}
+}
+
+// updateLevel0Debt counts from halfway between the merge and the limit, because level 0 always grows
+// during its merge.
+func (e *Engine) updateLevel0Debt() {
+	limit := e.plan.badger.NumLevelZeroTablesStall
+	tables, from := e.db.Levels()[0].NumTables, (e.plan.badger.NumLevelZeroTables+limit)/2
+	if tables > from && e.tree.Level0Damage() != nil { // flushes do not wait then
+		tables = 0
+	}
+	e.debt.level0.set(int64(tables), int64(from), int64(limit))
+}

@@ -1,0 +1,141 @@
+package engine
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func skipSync(string) error { return nil }
+
+// putEvery writes every step-th of n keys.
+func putEvery(t *testing.T, e *Engine, n, step, size int) {
+	t.Helper()
+	value := string(make([]byte, size))
+	for i := 0; i < n; i += step {
+		commit(t, e, fmt.Sprintf("k%08d", i), value)
+	}
+	checkpoint(t, e)
+}
+
+func TestIdleStoreReclaimsOverwrites(t *testing.T) {
+	const keys, size = 1800, 8000
+	values, levels := Options{large: 4000, valueFile: 1 << 20, sweep: 2 << 20}, Options{baseLevel: 4 << 20}
+	for name, c := range map[string]struct {
+		opts          Options
+		step, newSize int
+		crash, view   bool
+	}{
+		"shrunk values":               {opts: values, step: 1},
+		"shrunk values after a crash": {opts: values, step: 1, crash: true},
+		"a third of the values":       {opts: values, step: 3, view: true},
+		"shrunk in SSTables":          {opts: levels, step: 1, view: true},
+		"SSTables after a crash":      {opts: levels, step: 2, crash: true},
+		"within the last level":       {step: 1, newSize: size, view: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c.opts.Dir, c.opts.Sync = t.TempDir(), skipSync
+			synctest.Test(t, func(t *testing.T) {
+				e := openOn(t, newDisk(1<<40), c.opts)
+				defer func() { mustClose(t, e) }()
+				putEvery(t, e, keys, 1, size)
+				idle(t, e)
+				if s := e.Stats(); s.GarbageBytes > s.Bytes/50 {
+					t.Errorf("without overwrites: %+v", s)
+				}
+				view := e.View()
+				putEvery(t, e, keys, c.step, c.newSize)
+				if c.view {
+					idle(t, e)
+					if got, err := view.Get([]byte("k00000000")); len(got) != size {
+						t.Errorf("the view reads %d bytes, %v", len(got), err)
+					}
+				}
+				view.Close()
+				live := int64(keys*size - keys/c.step*(size-c.newSize))
+				checkpoint(t, e)
+				synctest.Wait()
+				if s := e.Stats(); max(s.Bytes-s.GarbageBytes-live, live-s.Bytes+s.GarbageBytes) > keys*size/6 {
+					t.Errorf("with %d live bytes: %+v", live, s)
+				}
+				if c.crash {
+					c.opts.Dir = t.TempDir()
+					if err := os.CopyFS(c.opts.Dir, os.DirFS(e.opts.Dir)); err != nil {
+						t.Fatal(err)
+					}
+					mustClose(t, e)
+					e = openOn(t, newDisk(1<<40), c.opts)
+				}
+				idle(t, e)
+				if s := e.Stats(); s.Bytes > live*6/5+1<<20 {
+					t.Errorf("idle with %d live bytes: %+v", live, s)
+				}
+				files, durable := listing(t, c.opts.Dir), e.durable
+				if idle(t, e); listing(t, c.opts.Dir) != files || e.durable != durable {
+					t.Error("the store still writes")
+				}
+				checkKeys(t, e, keys)
+			})
+		})
+	}
+}
+
+func TestBusyStoreReclaimsShrunkItems(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		e := openOn(t, newDisk(1<<40), Options{Dir: dir, Sync: skipSync, baseLevel: 2 << 20})
+		defer mustClose(t, e)
+		putEvery(t, e, 2000, 1, 8000)
+		idle(t, e)
+		putEvery(t, e, 2000, 1, 0)
+		for range 6 {
+			commit(t, e, "x", string(make([]byte, idleBytes/2)), "y", string(make([]byte, idleBytes/2)))
+			checkpoint(t, e)
+			time.Sleep(10 * time.Second)
+		}
+		if size := sizeOfLevels(e.db.Levels()); size > 5<<20 {
+			t.Errorf("the SSTables take %d bytes", size)
+		}
+	})
+}
+
+// The owner makes no checkpoint here, as if the writes were arbitrarily fast.
+func TestCollectionKeepsUp(t *testing.T) {
+	const keys, size, file = 500, 16_000, 512 << 10
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		e := openOn(t, newDisk(1<<40), Options{Dir: dir, Sync: skipSync, large: 1000, valueFile: file, sweep: 2 * file, earlyCheckpoint: 3 * file})
+		defer mustClose(t, e)
+		e.plan.delta = file / 2
+		putEvery(t, e, keys, 1, size)
+		random, value := rand.New(rand.NewPCG(1, 1)), string(make([]byte, size))
+		overwrite := func(n int) (length uint64, debt float64) {
+			for range n {
+				commit(t, e, fmt.Sprintf("k%08d", random.IntN(keys)), value)
+				synctest.Wait()
+				length, debt = max(length, e.values.Length()), max(debt, e.Debt())
+			}
+			return length, debt
+		}
+		const limit = 2*keys*size + 5*file
+		if length, debt := overwrite(6 * keys); length > limit || debt != 0 {
+			t.Errorf("the log reached %d bytes and the debt %v", length, debt)
+		}
+		if written := e.collector.newest * file; written > 7*keys*size*13/10 {
+			t.Errorf("%d bytes were written for %d", written, 7*keys*size)
+		}
+		view := e.View()
+		if _, debt := overwrite(3 * keys); debt != maxValuesDebt {
+			t.Errorf("the debt reached %v under a view", debt)
+		}
+		view.Close()
+		overwrite(keys / 2)
+		if length, debt := overwrite(keys); length > limit || debt != 0 {
+			t.Errorf("after the view, the log reached %d bytes and the debt %v", length, debt)
+		}
+		checkKeys(t, e, keys)
+	})
+}
