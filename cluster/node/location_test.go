@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -9,7 +10,9 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/transport"
 )
 
 // withOutdatedCopy runs a test on a region whose node c has run since its directory was copied.
@@ -103,4 +106,67 @@ func TestOutdatedCopyInARestoredRegionIsARollback(t *testing.T) {
 		r.start(3, "a", "b", "c")
 		time.Sleep(10 * time.Second)
 	})
+}
+
+// A pod's volume can be attached elsewhere while the old pod still answers.
+func TestDuplicateAtTheSameLocationStartsOnceTheOtherHasStopped(t *testing.T) {
+	withOutdatedCopy(t, func(r *region, _ string) {
+		r.stop("c")
+		old, link := r.dirs["c"], filepath.Join(r.t.TempDir(), "data")
+		r.dirs["c"] = link
+		mount := func(dir string) {
+			if err := errors.Join(os.RemoveAll(link), os.Symlink(dir, link)); err != nil {
+				r.t.Fatal(err)
+			}
+		}
+		mount(old)
+		r.start(3, "c")
+		time.Sleep(5 * time.Second)
+		synctest.Wait()
+		attached := r.copyDirOf("c")
+		mount(attached)
+		r.places["c"] = "x"
+		r.refused("c", "in use at c:7000")
+		mount(old)
+		r.stop("c")
+		mount(attached)
+		r.start(3, "c")
+	})
+}
+
+func TestMoveWithoutAQuorumIsAcceptedLater(t *testing.T) {
+	withOutdatedCopy(t, func(r *region, _ string) {
+		r.stopAll()
+		r.dirs["c"], r.places["c"] = r.copyDirOf("c"), "x"
+		r.start(3, "c")
+		r.start(3, "a", "b")
+		time.Sleep(30 * time.Second)
+		synctest.Wait()
+		snapshot := r.copyDirOf("c")
+		r.put("c", "orders", "other", "after the snapshot")
+		time.Sleep(5 * time.Second)
+		r.stop("c")
+		if err := errors.Join(os.RemoveAll(r.dirs["c"]), os.Rename(snapshot, r.dirs["c"])); err != nil {
+			r.t.Fatal(err)
+		}
+		r.places["c"] = "y"
+		r.start(3, "c")
+	})
+}
+
+// A node that missed a restart remembers the copy's incarnation instead.
+func TestIncarnationOfACopyDoesNotOutdateTheNode(t *testing.T) {
+	f := datadir.Record{Boot: 4, MovedAfter: 2}
+	f.Starts = []datadir.Start{{Boot: 2, Process: 2, Position: 10}, {Boot: 3, Process: 3, Position: 20}, {Boot: 4, Process: 4, Position: 20}}
+	for seen, want := range map[transport.Life]bool{
+		{Boot: 2, Process: 9, Position: 30}: false,
+		{Boot: 2, Process: 2, Position: 20}: false,
+		{Boot: 2, Process: 2, Position: 21}: true,
+		{Boot: 3, Process: 9}:               true,
+		{Boot: 5, Process: 9}:               true,
+	} {
+		if got := f.OutdatedBy(seen, 20); got != want {
+			t.Errorf("%+v: got %v", seen, got)
+		}
+	}
 }

@@ -375,7 +375,7 @@ func (n *Node) start(ctx context.Context) error {
 		return err
 	}
 	if !registered {
-		n.task(n.joiner.RegisterLate)
+		n.task(func(ctx context.Context) { n.joiner.RegisterLate(ctx, n.copyGuard.Accept) })
 	} else if err := n.copyGuard.Accept(); err != nil {
 		return err
 	}

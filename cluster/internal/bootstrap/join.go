@@ -139,9 +139,13 @@ func (j *Joiner) AwaitClock(ctx context.Context) error {
 	return nil
 }
 
-// RegisterLate registers a node that started without a quorum.
-func (j *Joiner) RegisterLate(ctx context.Context) {
-	if _, err := j.registerUntil(ctx, time.Time{}); err != nil && ctx.Err() == nil {
+// RegisterLate registers a node that started without a quorum, and then calls registered.
+func (j *Joiner) RegisterLate(ctx context.Context, registered func() error) {
+	_, err := j.registerUntil(ctx, time.Time{})
+	if err == nil {
+		err = registered()
+	}
+	if err != nil && ctx.Err() == nil {
 		j.opts.Fatal(err)
 	}
 }

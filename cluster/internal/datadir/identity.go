@@ -86,6 +86,8 @@ type Record struct {
 	Addresses map[cluster.NodeID]string `json:"addresses,omitempty"`
 	// Location is where the directory was when it last counted as the node's.
 	Location Location `json:"location,omitzero"`
+	// MovedAfter is the last Boot at that location, once the directory has been opened at another.
+	MovedAfter uint64 `json:"movedAfter,omitempty"`
 	// CopyIn is the region ID under which it was found to be a copy. Detaching and recovery change that ID.
 	CopyIn string `json:"copyIn,omitempty"`
 	// Encrypted tells a lost key file from a directory that never had one.

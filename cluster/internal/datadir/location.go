@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"github.com/roundtabledb/roundtable/cluster/transport"
 )
 
 // Location says where a data directory is. Nothing else distinguishes it from a copy.
@@ -46,4 +48,11 @@ func (l Location) Known() bool { return l.Path != "" }
 // Matches reports whether two locations are the same by either measure.
 func (l Location) Matches(o Location) bool {
 	return l.Known() && l.Path == o.Path || l.Inode != "" && l.Inode == o.Inode
+}
+
+// OutdatedBy reports whether an incarnation shows that the node ran on after this directory had moved.
+func (f *Record) OutdatedBy(l transport.Life, position uint64) bool {
+	// If another process has the number of a start from before the move, that process was the copy.
+	ofCopy := l.Boot <= f.MovedAfter && !f.Includes(transport.Life{Boot: l.Boot, Process: l.Process}, f.Boot, position)
+	return l.Store == f.Store && !ofCopy && !f.Includes(l, f.Boot, position)
 }

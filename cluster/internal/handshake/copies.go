@@ -51,6 +51,8 @@ func (c *CopyGuard) Open(o CopyGuardOptions) error {
 		return c.Accept()
 	case f.CopyIn != "" && f.CopyIn == f.RegionID:
 		return c.explain(errors.New("an earlier start was refused"))
+	case c.moved() && f.MovedAfter == 0:
+		return o.Identity.Update(func(f *datadir.Record) { f.MovedAfter = f.Boot })
 	}
 	return nil
 }
@@ -60,12 +62,12 @@ func (c *CopyGuard) Accept() error {
 	if c.opts.Identity == nil {
 		return nil
 	}
-	if f := c.opts.Identity.Read(); f.Location == c.opts.Location && f.CopyIn == "" {
+	if f := c.opts.Identity.Read(); f.Location == c.opts.Location && f.CopyIn == "" && f.MovedAfter == 0 {
 		return nil
 	}
 	return c.opts.Identity.Update(func(f *datadir.Record) {
 		if !c.refused.Load() {
-			f.Location, f.CopyIn = c.opts.Location, ""
+			f.Location, f.CopyIn, f.MovedAfter = c.opts.Location, "", 0
 		}
 	})
 }
@@ -89,13 +91,19 @@ func (c *CopyGuard) outdated(g transport.Greeting) bool {
 		return false
 	}
 	f := c.opts.Identity.Read()
-	moved := f.Location.Known() && c.opts.Location.Known() && !f.Location.Matches(c.opts.Location)
-	return moved && g.Recalled.Store == f.Store && !f.Includes(g.Recalled, f.Boot, c.opts.Position())
+	return c.moved() && f.OutdatedBy(g.Recalled, c.opts.Position())
 }
 
-// Refuse durably marks a directory at a new address as a copy, and adds the remedies to the cause.
+// moved reports whether the directory is known to be at another location than the accepted one.
+func (c *CopyGuard) moved() bool {
+	accepted := c.opts.Identity.Read().Location
+	return accepted.Known() && c.opts.Location.Known() && !accepted.Matches(c.opts.Location)
+}
+
+// Refuse durably marks a directory that has moved as a copy, and adds the remedies to the cause.
+// A new address is not enough: a rescheduled pod has one, while its predecessor may still answer.
 func (c *CopyGuard) Refuse(cause error) error {
-	if c.addresses == nil {
+	if c.addresses == nil || !c.moved() {
 		return cause
 	}
 	c.refused.Store(true)
