@@ -415,7 +415,7 @@ func (s *serveSettings) config(logger *slog.Logger) (process.Config, error) {
 	if c.Node.Address, err = advertised("peer-advertise", s.peerAdvertise, s.peerListen, logger); err != nil {
 		return c, err
 	}
-	c.Node.Host = hostIdentity(c.Node.Address)
+	c.Node.Host = hostIdentity(os.DirFS("/etc"), c.Node.Address)
 	if c.Node.Gossip.Advertise, err = advertised("gossip-advertise", s.gossipAdvertise, s.gossipListen, logger); err != nil {
 		return c, err
 	}
