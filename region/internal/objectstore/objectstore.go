@@ -76,3 +76,11 @@ func (r storeRegistry) Propose(ctx context.Context, name string) (string, error)
 	})
 	return string(record.Value), err
 }
+
+func (r storeRegistry) Replace(ctx context.Context, name string) error {
+	_, err := r.env.System.Update(ctx, storeSpace, markerKey, func(record *systable.Record) error {
+		record.Value = []byte(name)
+		return nil
+	})
+	return err
+}

@@ -156,6 +156,8 @@ type Backup struct {
 	Type    string    `json:"type"`
 	Time    Time      `json:"time"`
 	Expires time.Time `json:"expires,omitzero"`
+	// Unconfirmed is set if the writer may have been a copy of the region. It names the override that says otherwise.
+	Unconfirmed string `json:"unconfirmed,omitempty"`
 }
 
 // Manifest describes a directory. Its size does not depend on the number of segments.

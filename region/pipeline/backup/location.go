@@ -12,6 +12,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
@@ -75,10 +76,11 @@ func (s *Service) ownLocation(ctx context.Context) (own nodeLocation, _ error) {
 	}
 	id, here := s.env.Node().ID(), s.env.Node().Location()
 	err = s.updateLocations(ctx, func(all locations) {
-		if own = all[id]; len(all) == 0 || !inherits {
-			own = nodeLocation{}
-		} else if !own.Matches(here) {
+		if own = all[id]; len(all) > 0 && !own.Matches(here) {
 			own = nodeLocation{Override: rand.Text(), SinceMillis: s.now().UnixMilli()}
+		}
+		if own.Override != "" && !inherits && s.storeIsEmpty(ctx) {
+			own = nodeLocation{}
 		}
 		own.Location = here
 		all[id] = own
@@ -97,6 +99,27 @@ func (s *Service) usesStore(ctx context.Context) (bool, error) {
 		}
 	}
 	return s.HasBackups(ctx)
+}
+
+// storeIsEmpty reports whether the region is known to have no directories. The original may have made
+// its first backup after the disks were copied.
+func (s *Service) storeIsEmpty(ctx context.Context) bool {
+	if s.env.Archive == nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	dirs, err := s.env.Archive.List(ctx, s.RegionDir())
+	return err == nil && len(dirs) == 0
+}
+
+// pendingOverride returns the override that this node waits for, or "" if it is confirmed.
+func (s *Service) pendingOverride(ctx context.Context) (string, error) {
+	own, err := s.ownLocation(ctx)
+	if err == nil && own.Override != "" && s.expectsConfirmation(own) {
+		err = job.Waiting(errors.New("another node has yet to confirm this node's new location"))
+	}
+	return own.Override, err
 }
 
 // checkLocation returns an error while this node may belong to a copy of the region.
@@ -144,6 +167,10 @@ func (s *Service) confirmLocations(ctx context.Context) error {
 		}
 		if found, err := s.env.Archive.HasOverride(ctx, own.Override); !found {
 			return errors.Join(s.checkLocation(ctx), err)
+		}
+		// The confirmation holds only for this store, which may be a copy of the original's.
+		if err := s.env.Stores.ReplaceMarker(ctx, own.Override); err != nil {
+			return err
 		}
 		s.env.Logger.Info("confirming the region's new location at the operator's request")
 	}

@@ -2,13 +2,17 @@ package backup_test
 
 import (
 	"os"
+	"path"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/roundtabledb/roundtable/e2e/processtest"
+	"github.com/roundtabledb/roundtable/region/pipeline/archive"
+	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/storage/seal"
 )
 
 const confirmText = "If this is the original, create the empty object "
@@ -42,7 +46,14 @@ func TestCopyOfAStoppedRegionChangesNothingInherited(t *testing.T) {
 				r.Errorf("the copy changed %s", key)
 			}
 		}
-		staging.awaitError(confirmText)
+		override := staging.awaitError(confirmText)
+		entries, err := archive.New(archive.Config{Store: objstore.Over(r.d.Store).Archive()}).Outline(r.ctx, staging.service().RegionDir())
+		r.must(err)
+		for _, e := range entries {
+			if b := e.Manifest.Backup; b != nil && (b.ID == own.ID) != (b.Unconfirmed == path.Base(override)) {
+				r.Errorf("the store has the backup %+v", b)
+			}
+		}
 
 		r.d.Stop("clone")
 		r.d.Start("eu")
@@ -84,10 +95,67 @@ func TestMovedNodesAreConfirmed(t *testing.T) {
 		move(all...)
 		paused := r.mark()
 		leader, _ := r.catalogLeader(all...)
+		if got := leader.archiveError(); !strings.Contains(got, "are paused") { // what the alert is based on
+			r.Errorf("PITR reports %q", got)
+		}
 		r.must(objstore.PutBytes(r.ctx, r.d.Store, leader.awaitError(confirmText), nil))
 		r.check(paused, r.mark())
 		time.Sleep(20 * time.Second)
 		r.checkStored(paused.want)
 		r.checkNoGaps()
+	})
+}
+
+func TestCopyFromBeforeTheFirstBackupIsUnconfirmedAndWrapsNoKey(t *testing.T) {
+	runWithCloneOn(t, "host", func(r *rig, c *clone) {
+		r.must(r.service().CheckWriter(r.ctx)) // creates the system table, as metric history would
+		c.copyDisk(r)
+		r.finished(r.create())
+		r.d.Stop("eu")
+		c.keys = []seal.Key{{2}, {1}}
+		r.start("clone").awaitError(confirmText)
+		time.Sleep(6 * time.Second)
+		if changed := c.changes(); len(changed) > 0 {
+			r.Errorf("the copy changed %v", changed)
+		}
+	}, seal.Key{1})
+}
+
+func TestCopyKeepsAnInheritedPin(t *testing.T) {
+	runWithCloneOn(t, "host", func(r *rig, c *clone) {
+		r.finished(r.create())
+		c.copyDisk(r)
+		point := backup.Point{Region: "eu", RegionID: r.service().RegionDir().RegionID, Archive: "backup-1"}
+		point.Table.ID = "table"
+		r.must(r.start("clone").service().Unpin(r.ctx, "restore", point))
+		if changed := strings.Join(c.changes(), " "); strings.Contains(changed, "/pins/") {
+			r.Errorf("the copy changed %s", changed)
+		}
+	})
+}
+
+func TestConfirmationHoldsForOneStore(t *testing.T) {
+	shortHour(t)
+	runWithCloneOn(t, "host", func(r *rig, c *clone) {
+		b := r.create()
+		r.finished(b)
+		r.d.Stop("eu")
+		c.copyDisk(r)
+		c.Store = objstore.NewMemory()
+		markers, err := r.d.Store.List(r.ctx, "_roundtable/markers/", "", 1)
+		r.must(err)
+		r.must(objstore.PutBytes(r.ctx, c.Store, markers[0].Key, nil))
+		r.must(objstore.PutBytes(r.ctx, c.Store, r.start("clone").awaitError(confirmText), nil))
+		time.Sleep(11 * time.Second)
+		r.must(r.at("clone").service().CheckWriter(r.ctx))
+
+		r.d.Stop("clone")
+		c.Store = r.d.Store
+		c.changes()
+		r.start("clone").deleteBackup(b)
+		r.at("clone").awaitError(objstore.ErrNotShared.Error())
+		if changed := c.changes(); len(changed) > 0 {
+			r.Errorf("the copy changed %v", changed)
+		}
 	})
 }

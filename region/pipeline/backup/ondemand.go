@@ -123,6 +123,10 @@ func (s *Service) finishBackup(ctx context.Context, j *job.Job, tasks []job.Task
 	} else if err != nil || b.Status != Creating {
 		return err
 	}
+	override, err := s.pendingOverride(ctx)
+	if err != nil {
+		return err
+	}
 	sc, p, err := s.finishScan(ctx, j, tasks)
 	if err != nil {
 		return err
@@ -134,7 +138,7 @@ func (s *Service) finishBackup(ctx context.Context, j *job.Job, tasks []job.Task
 	start := sc.Snapshot.Start
 	err = s.env.Archive.WriteManifest(ctx, &archive.Manifest{
 		Dir: b.Dir, Epoch: uint64(sc.Snapshot.End), Earliest: start, Resolved: p.Resolved,
-		Backup:    &archive.Backup{ID: b.ID, Name: b.Name, Type: string(User), Time: start},
+		Backup:    &archive.Backup{ID: b.ID, Name: b.Name, Type: string(User), Time: start, Unconfirmed: override},
 		Schemas:   []archive.Schema{{Since: start, Table: b.Table, Policy: b.Policy, StreamPolicy: b.StreamPolicy, Replicas: b.Replicas}},
 		Snapshots: []archive.Snapshot{sc.Snapshot}, Partitions: partitions,
 	})

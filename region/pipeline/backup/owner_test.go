@@ -18,12 +18,14 @@ import (
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/storage/seal"
 )
 
 // clone is a second node that runs on a copy of the disk of eu-1, with the same object store.
 type clone struct {
 	objstore.Store
 	source, dir string
+	keys        []seal.Key
 
 	mu      sync.Mutex
 	changed []string
@@ -56,10 +58,10 @@ func (c *clone) Delete(ctx context.Context, key string) error {
 func runWithClone(t *testing.T, test func(*rig, *clone)) { runWithCloneOn(t, "", test) }
 
 // runWithCloneOn gives both a host. Without one, their locations do not distinguish them.
-func runWithCloneOn(t *testing.T, host string, test func(*rig, *clone)) {
-	c, dir := new(clone), filepath.Join(t.TempDir(), "clone")
+func runWithCloneOn(t *testing.T, host string, test func(*rig, *clone), keys ...seal.Key) {
+	c, dir := &clone{keys: keys}, filepath.Join(t.TempDir(), "clone")
 	configure := func(config *process.Config) {
-		config.Remotes, config.Node.Host = nil, host
+		config.Remotes, config.Node.Host, config.Node.Keys = nil, host, c.keys
 		if config.Node.ID == "eu-1" {
 			c.source = config.Node.Dir
 		} else if config.Node.Region == "eu" {

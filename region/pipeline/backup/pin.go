@@ -109,7 +109,7 @@ func (s *Service) Unpin(ctx context.Context, jobID string, p Point) error {
 		}
 	}
 	unpin := func(ctx context.Context) error { return s.env.Archive.Unpin(ctx, p.dir(), s.pinName(jobID)) }
-	if s.env.Archive == nil || s.mayWriteTo(ctx, p.dir()) != nil || within(ctx, probeTimeout, unpin) != nil {
+	if s.env.Archive == nil || s.mayWriteTo(ctx, p.dir()) != nil || s.checkLocation(ctx) != nil || within(ctx, probeTimeout, unpin) != nil {
 		return nil // sweep retries
 	}
 	return s.pins.delete(ctx, s.pinKey(jobID, &p))

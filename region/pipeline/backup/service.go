@@ -144,6 +144,12 @@ func (s *Service) every(ctx context.Context, interval time.Duration, name string
 // rewrap encrypts the archive's keys with the newest operator key, so that older ones can be retired.
 func (s *Service) rewrap(ctx context.Context) {
 	for len(s.env.Keys) > 1 {
+		// The key of a copy must not open the original's backups. runLocations reports the error.
+		for within(ctx, requestTimeout, s.checkLocation) != nil {
+			if !duty.Sleep(ctx, locationInterval) {
+				return
+			}
+		}
 		_, err := s.env.Archive.Rewrap(ctx, s.env.Region)
 		if err == nil || ctx.Err() != nil {
 			return

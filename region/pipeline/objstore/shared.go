@@ -114,3 +114,19 @@ func (c *sharedCheck) lookup(ctx context.Context, create bool) (string, error) {
 	}
 	return name, nil
 }
+
+// ReplaceMarker gives the region a new marker, if its Registry has a method Replace. From their next
+// start, its nodes refuse any other store that has the old one. Running nodes still need that.
+func (s *Stores) ReplaceMarker(ctx context.Context, name string) error {
+	c := s.shared
+	registry, ok := c.registry.(interface {
+		Replace(ctx context.Context, name string) error
+	})
+	if !ok {
+		return nil
+	}
+	if err := c.guard(ctx, OpPut, func() error { return PutBytes(ctx, c.store, markerPrefix+name, nil) }); err != nil {
+		return err
+	}
+	return registry.Replace(ctx, name)
+}

@@ -232,6 +232,7 @@ func newPlan(lost archive.Dir, entries []archive.Entry, r Request) (*Plan, error
 	if r.Archive != "" {
 		return planArchive(entries[0].Manifest, r), nil
 	}
+	entries, warnings := withoutUnconfirmed(entries)
 	tables := groupTables(entries)
 	common := commonTime(tables)
 	switch {
@@ -243,7 +244,7 @@ func newPlan(lost archive.Dir, entries []archive.Entry, r Request) (*Plan, error
 		}
 		common = r.limit()
 	}
-	p, found := &Plan{Region: lost.Region, RegionID: lost.RegionID}, map[string]bool{}
+	p, found := &Plan{Region: lost.Region, RegionID: lost.RegionID, Warnings: warnings}, map[string]bool{}
 	for _, name := range r.Tables {
 		found[name] = false
 	}
@@ -259,7 +260,8 @@ func newPlan(lost archive.Dir, entries []archive.Entry, r Request) (*Plan, error
 	}
 	for _, name := range r.Tables {
 		if !found[name] {
-			return nil, storage.Validationf("the archive of %s has no readable backup of table %q: see \"roundtable backup list\"", lost.Region, name)
+			return nil, storage.Validationf("the archive of %s has no readable backup of table %q: %s", lost.Region, name,
+				cmp.Or(strings.Join(warnings, "; "), `see "roundtable backup list"`))
 		}
 	}
 	return p, nil

@@ -120,6 +120,9 @@ func (s *Service) Plan(ctx context.Context, r Request) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
+	if r.Archive == "" {
+		entries, _ = withoutUnconfirmed(entries) // a table without another backup is reported as missing
+	}
 	p.Target = s.env.Region
 	manifests := map[archive.Dir]*archive.Manifest{}
 	for _, e := range entries {

@@ -51,6 +51,9 @@ func (s *Service) source(ctx context.Context, state *catalog.State, r Request) (
 		}
 	}
 	entries, err := s.env.Archive.Outline(ctx, lost)
+	if err == nil {
+		err = s.applyOverrides(ctx, entries)
+	}
 	if err != nil || r.namesSource() {
 		return lost, entries, err
 	}
