@@ -38,6 +38,18 @@ func AwaitedRefills(g *catalog.Global, region string) []string {
 	})
 }
 
+// completeEarlierRefills adds a new replica to the Sources of the regions that were refilled before it joined.
+// It has none of their lost writes, so AwaitedRefills must not list it if it is refilled itself one day.
+func completeEarlierRefills(g *catalog.Global, added string) {
+	self := g.Members[added]
+	for _, region := range activeOthers(g, added) {
+		if other := g.Members[region]; rejoined(region, other) && hasSources(g, region) && self.Version.Newer(other.Version) {
+			other.Sources = union(other.Sources, []string{added})
+			g.Members[region] = other
+		}
+	}
+}
+
 // hasSources reports whether any region has finished its part of a region's backfill.
 func hasSources(g *catalog.Global, region string) bool {
 	return slices.ContainsFunc(g.Members[region].Sources, func(entry string) bool { _, ok := g.Members[entry]; return ok })

@@ -276,6 +276,9 @@ func (m *Manager) arrive(ctx context.Context, t *catalog.Table) error {
 		if self.Version != joined || self.Status != catalog.ReplicaCreating || !m.backfilled(t) || needsRescan(t.Global, m.options.Self) {
 			return errUnchanged
 		}
+		if !m.hasServed(t) {
+			completeEarlierRefills(t.Global, m.options.Self)
+		}
 		self.Status = catalog.ReplicaActive
 		t.Global.Members[m.options.Self] = self
 		return nil

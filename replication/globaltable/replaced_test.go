@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
 func TestRefilledReplicaThatWasGivenUpIsKept(t *testing.T) {
@@ -53,5 +54,21 @@ func TestRefillAwaitsARegionThatIsRolledBackToo(t *testing.T) {
 		if got := AwaitedRefills(g, region); !slices.Equal(got, want) {
 			t.Errorf("%s awaits %v, want %v", region, got, want)
 		}
+	}
+}
+
+func TestRefillDoesNotAwaitALaterReplica(t *testing.T) {
+	ps := newFakeRegions("amber", "birch", "cedar")
+	ps.createTable("amber")
+	amber := ps.byName["amber"]
+	for _, region := range []string{"birch", "cedar"} {
+		ps.settle(t)
+		noError(t, amber.manager.AddReplica(t.Context(), "orders", region, schema.Overrides{}))
+		ps.settle(t)
+		noError(t, amber.manager.Reinvite(t.Context(), region))
+	}
+	g := amber.table().Global
+	if got := AwaitedRefills(g, "birch"); len(got) > 0 || !g.Members["birch"].Again || !Refilling(g, "cedar") {
+		t.Errorf("birch awaits %v in %+v", got, g.Members)
 	}
 }
