@@ -3,6 +3,7 @@ package replication
 import (
 	"maps"
 	"sync"
+	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/replication/link"
@@ -12,9 +13,14 @@ import (
 // restarts nodes, so until one restarts, a result holds even if its region is unreachable. It must
 // not be stored, or a restore would bring it back.
 type passedChecks struct {
-	mu sync.Mutex
-	// processes has the processesOf this region at each check.
-	processes map[checkID]uint64
+	mu  sync.Mutex
+	all map[checkID]passedCheck
+}
+
+// passedCheck has the processesOf this region at a check, and when this node first heard of it.
+type passedCheck struct {
+	processes uint64
+	at        time.Time
 }
 
 // checkID names the checking region, and a table by its WatermarkKey.
@@ -35,18 +41,19 @@ func processesOf(state *catalog.State) (sum uint64) {
 func (c *passedChecks) update(region string, tables map[uint64]link.Watermark, complete bool, processes uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.processes == nil {
-		c.processes = map[checkID]uint64{}
+	if c.all == nil {
+		c.all = map[checkID]passedCheck{}
 	}
 	for key, w := range tables {
-		if w.Check == link.CheckPassed {
-			c.processes[checkID{region, key}] = processes
+		id := checkID{region, key}
+		if old, ok := c.all[id]; w.Check == link.CheckPassed && (!ok || old.processes != processes) {
+			c.all[id] = passedCheck{processes, time.Now()}
 		} else if w.Check.Pending() {
-			delete(c.processes, checkID{region, key})
+			delete(c.all, id)
 		}
 	}
 	if complete {
-		maps.DeleteFunc(c.processes, func(id checkID, _ uint64) bool {
+		maps.DeleteFunc(c.all, func(id checkID, _ passedCheck) bool {
 			_, listed := tables[id.key]
 			return id.region == region && !listed
 		})
@@ -58,8 +65,10 @@ func (c *passedChecks) markIntact(region string, tables map[uint64]link.Watermar
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for key, w := range tables {
-		then, passed := c.processes[checkID{region, key}]
-		w.SourceIntact = passed && then == processes
-		tables[key] = w
+		if check, ok := c.all[checkID{region, key}]; ok && check.processes == processes {
+			age := time.Since(check.at)
+			w.SourceIntact, w.SourceIntactAge = true, age-age/1000 // clock rates differ
+			tables[key] = w
+		}
 	}
 }

@@ -161,6 +161,7 @@ type Replicator struct {
 	// markProcess identifies this process in checkpoints.
 	markProcess  uint64
 	passedChecks passedChecks
+	started      time.Time
 
 	mu struct {
 		sync.Mutex
@@ -176,7 +177,7 @@ type Replicator struct {
 // Replicator is registered with a gRPC server. The caller must Close it.
 func Start(c Config) (*Replicator, error) {
 	c.ensureDefaults()
-	r := &Replicator{config: c, pacer: flow.NewPacer(c.Clients)}
+	r := &Replicator{config: c, pacer: flow.NewPacer(c.Clients), started: time.Now()}
 	r.mu.senders = map[route]*running{}
 	r.mu.gcRounds = map[cluster.GroupID]gcRound{}
 	r.mu.markRounds, r.markProcess = map[markQuery]*markRound{}, newMarkProcess()

@@ -49,6 +49,11 @@ func WatermarkKey(g *catalog.Global) uint64 { return xxhash.Sum64String(g.ID + "
 
 // Watermarks queries a region, which may be this one. The result is by WatermarkKey.
 func (r *Replicator) Watermarks(ctx context.Context, source string, q link.WatermarkQuery) (map[uint64]link.Watermark, error) {
+	// This region may have been restored, so a check of its earlier processes does not count.
+	if q.Target == r.config.Self.Region {
+		uptime := max(time.Since(r.started), time.Microsecond)
+		q.AliveWithin = min(cmp.Or(q.AliveWithin, uptime), uptime)
+	}
 	if source == r.config.Self.Region {
 		return r.tableWatermarks(ctx, q)
 	}
@@ -155,18 +160,32 @@ func (r *Replicator) partitionWatermarks(q link.WatermarkQuery, asked time.Time)
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, barrierWait)
 	defer cancel()
+	// This precedes the senders' reports, because a probe may succeed on a connection that is yet to be checked.
+	l := r.Link(q.Target)
+	alive := q.AliveWithin <= 0 || len(barriers) == 0 || l != nil && l.AliveSince(ctx, asked.Add(-q.AliveWithin))
 	for at, b := range barriers {
 		select {
 		case <-b.done:
 		case <-ctx.Done():
 		}
 		w := senders[at].Watermark(asked)
+		if !alive {
+			w = unconfirmed(w, q.Target)
+		}
 		if !b.finished() || b.err != nil {
 			w.Reason = "a partition in " + r.config.Self.Region + " is waiting for its quorum or for a transaction"
 		}
 		all = append(all, PartitionWatermark{at.group, senders[at].watermarkKey, w})
 	}
 	return all
+}
+
+// unconfirmed removes from a watermark what does not hold if the target has been restored.
+func unconfirmed(w link.Watermark, target string) link.Watermark {
+	if w.Check == link.CheckPassed {
+		w.Check = link.CheckRunning
+	}
+	return link.Watermark{Check: w.Check, Reason: cmp.Or(w.Reason, "region "+target+" has not responded yet")}
 }
 
 // barrier is a call of Watermarked.Barrier. err is set once done is closed.

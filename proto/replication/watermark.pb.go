@@ -29,9 +29,12 @@ type WatermarksRequest struct {
 	// The receiving region, which need not be the caller's.
 	Target string `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`
 	// The global ID of one table, or empty for all.
-	Table         string `protobuf:"bytes,3,opt,name=table,proto3" json:"table,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Table string `protobuf:"bytes,3,opt,name=table,proto3" json:"table,omitempty"`
+	// If not 0, a connection to the target counts only if it was alive at most
+	// this long before the request arrived. Earlier releases ignore it.
+	AliveWithinMicros uint64 `protobuf:"varint,4,opt,name=alive_within_micros,json=aliveWithinMicros,proto3" json:"alive_within_micros,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *WatermarksRequest) Reset() {
@@ -83,6 +86,13 @@ func (x *WatermarksRequest) GetTable() string {
 		return x.Table
 	}
 	return ""
+}
+
+func (x *WatermarksRequest) GetAliveWithinMicros() uint64 {
+	if x != nil {
+		return x.AliveWithinMicros
+	}
+	return 0
 }
 
 type WatermarksReply struct {
@@ -151,9 +161,11 @@ type Watermark struct {
 	// For how long that check has been passed, at least.
 	CheckAgeMicros uint64 `protobuf:"varint,4,opt,name=check_age_micros,json=checkAgeMicros,proto3" json:"check_age_micros,omitempty"`
 	// No node of the callee has restarted since it passed the target's check.
-	SourceIntact  bool `protobuf:"varint,5,opt,name=source_intact,json=sourceIntact,proto3" json:"source_intact,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	SourceIntact bool `protobuf:"varint,5,opt,name=source_intact,json=sourceIntact,proto3" json:"source_intact,omitempty"`
+	// For how long the callee has known that, at least.
+	SourceIntactAgeMicros uint64 `protobuf:"varint,6,opt,name=source_intact_age_micros,json=sourceIntactAgeMicros,proto3" json:"source_intact_age_micros,omitempty"`
+	unknownFields         protoimpl.UnknownFields
+	sizeCache             protoimpl.SizeCache
 }
 
 func (x *Watermark) Reset() {
@@ -221,28 +233,37 @@ func (x *Watermark) GetSourceIntact() bool {
 	return false
 }
 
+func (x *Watermark) GetSourceIntactAgeMicros() uint64 {
+	if x != nil {
+		return x.SourceIntactAgeMicros
+	}
+	return 0
+}
+
 var File_replication_watermark_proto protoreflect.FileDescriptor
 
 const file_replication_watermark_proto_rawDesc = "" +
 	"\n" +
-	"\x1breplication/watermark.proto\x12\x19roundtable.replication.v1\x1a\x1dreplication/replication.proto\"y\n" +
+	"\x1breplication/watermark.proto\x12\x19roundtable.replication.v1\x1a\x1dreplication/replication.proto\"\xa9\x01\n" +
 	"\x11WatermarksRequest\x126\n" +
 	"\x05hello\x18\x01 \x01(\v2 .roundtable.replication.v1.HelloR\x05hello\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x14\n" +
-	"\x05table\x18\x03 \x01(\tR\x05table\"\xfa\x01\n" +
+	"\x05table\x18\x03 \x01(\tR\x05table\x12.\n" +
+	"\x13alive_within_micros\x18\x04 \x01(\x04R\x11aliveWithinMicros\"\xfa\x01\n" +
 	"\x0fWatermarksReply\x126\n" +
 	"\x05hello\x18\x01 \x01(\v2 .roundtable.replication.v1.HelloR\x05hello\x12N\n" +
 	"\x06tables\x18\x02 \x03(\v26.roundtable.replication.v1.WatermarksReply.TablesEntryR\x06tables\x1a_\n" +
 	"\vTablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x06R\x03key\x12:\n" +
-	"\x05value\x18\x02 \x01(\v2$.roundtable.replication.v1.WatermarkR\x05value:\x028\x01\"\xbb\x01\n" +
+	"\x05value\x18\x02 \x01(\v2$.roundtable.replication.v1.WatermarkR\x05value:\x028\x01\"\xf4\x01\n" +
 	"\tWatermark\x12\"\n" +
 	"\n" +
 	"age_micros\x18\x01 \x01(\x04H\x00R\tageMicros\x88\x01\x01\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05check\x18\x03 \x01(\rR\x05check\x12(\n" +
 	"\x10check_age_micros\x18\x04 \x01(\x04R\x0echeckAgeMicros\x12#\n" +
-	"\rsource_intact\x18\x05 \x01(\bR\fsourceIntactB\r\n" +
+	"\rsource_intact\x18\x05 \x01(\bR\fsourceIntact\x127\n" +
+	"\x18source_intact_age_micros\x18\x06 \x01(\x04R\x15sourceIntactAgeMicrosB\r\n" +
 	"\v_age_micros2m\n" +
 	"\n" +
 	"Watermarks\x12_\n" +

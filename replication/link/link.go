@@ -173,7 +173,7 @@ type Link struct {
 
 	ctx    context.Context
 	cancel context.CancelFunc
-	done   sync.WaitGroup // one for each lane's loop and each check of a claim
+	done   sync.WaitGroup // one for each lane's loop, probe and check of a claim
 
 	mu struct {
 		sync.Mutex
@@ -195,6 +195,8 @@ type Link struct {
 		// slowed is the last reason that the other region gave for merging slowly, and slowedAt when.
 		slowed   string
 		slowedAt time.Time
+		// alive is when the newest successful probe was sent.
+		alive time.Time
 	}
 }
 

@@ -52,6 +52,8 @@ type session struct {
 	missed int
 	// watched says that heartbeats are expected, and requested that the peer has been told so.
 	watched, requested bool
+	// probing says that a probe is in progress.
+	probing bool
 }
 
 // flight is a shipment that waits for its verdict.

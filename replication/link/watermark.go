@@ -22,6 +22,9 @@ type WatermarkQuery struct {
 	Target string `json:"target"`
 	// Table is a global ID, or empty for all tables.
 	Table string `json:"table,omitempty"`
+	// AliveWithin, if positive, is how recently the source's connections to Target must have been alive.
+	// Otherwise the watermark is unknown, and the check has not passed.
+	AliveWithin time.Duration `json:"aliveWithin,omitempty"`
 }
 
 // Watermark says that the target has every write that was acknowledged at least Age before the
@@ -34,8 +37,10 @@ type Watermark struct {
 	// Check is the source's rollback check of the target. If that has passed, it did so at least CheckAge ago.
 	Check    Check         `json:"check,omitempty"`
 	CheckAge time.Duration `json:"checkAge,omitempty"`
-	// SourceIntact says that no node of the source has restarted since it passed the target's check.
-	SourceIntact bool `json:"sourceIntact,omitempty"`
+	// SourceIntact says that no node of the source has restarted since it passed the target's check,
+	// at least SourceIntactAge ago.
+	SourceIntact    bool          `json:"sourceIntact,omitempty"`
+	SourceIntactAge time.Duration `json:"sourceIntactAge,omitempty"`
 }
 
 // Check is how far a region is with finding and replacing what another has lost in a rollback. The
@@ -58,8 +63,11 @@ const (
 // Pending reports whether the check is in progress.
 func (c Check) Pending() bool { return c > CheckPassed }
 
-// And returns the state of two partitions together.
+// And returns the state of two partitions together. CheckRunning does not hide that writes are being sent again.
 func (c Check) And(other Check) Check {
+	if c.Pending() && other.Pending() && max(c, other) == CheckRunning {
+		return min(c, other)
+	}
 	if c.Pending() || other.Pending() {
 		return max(c, other)
 	}
@@ -72,7 +80,9 @@ func (l *Link) Watermarks(ctx context.Context, q WatermarkQuery) (map[uint64]Wat
 	if err != nil {
 		return nil, err
 	}
-	reply, err := pb.NewWatermarksClient(s.conn).Get(ctx, &pb.WatermarksRequest{Hello: s.self, Target: q.Target, Table: q.Table})
+	reply, err := pb.NewWatermarksClient(s.conn).Get(ctx, &pb.WatermarksRequest{
+		Hello: s.self, Target: q.Target, Table: q.Table, AliveWithinMicros: uint64(q.AliveWithin.Microseconds()),
+	})
 	if status.Code(err) == codes.Unimplemented {
 		return nil, ErrNoWatermarks
 	}
@@ -86,7 +96,8 @@ func (l *Link) Watermarks(ctx context.Context, q WatermarkQuery) (map[uint64]Wat
 	for key, w := range reply.GetTables() {
 		all[key] = Watermark{
 			Known: w.AgeMicros != nil, Age: time.Duration(w.GetAgeMicros()) * time.Microsecond, Reason: w.GetReason(),
-			Check: Check(w.GetCheck()), CheckAge: time.Duration(w.GetCheckAgeMicros()) * time.Microsecond, SourceIntact: w.GetSourceIntact(),
+			Check: Check(w.GetCheck()), CheckAge: time.Duration(w.GetCheckAgeMicros()) * time.Microsecond,
+			SourceIntact: w.GetSourceIntact(), SourceIntactAge: time.Duration(w.GetSourceIntactAgeMicros()) * time.Microsecond,
 		}
 	}
 	return all, nil
@@ -108,7 +119,9 @@ func (s watermarkService) Get(ctx context.Context, req *pb.WatermarksRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	all, err := s.get(ctx, WatermarkQuery{Target: req.GetTarget(), Table: req.GetTable()})
+	all, err := s.get(ctx, WatermarkQuery{
+		Target: req.GetTarget(), Table: req.GetTable(), AliveWithin: time.Duration(req.GetAliveWithinMicros()) * time.Microsecond,
+	})
 	if errors.Is(err, ErrNoWatermarks) {
 		return nil, status.Error(codes.Unimplemented, err.Error())
 	}
@@ -119,7 +132,8 @@ func (s watermarkService) Get(ctx context.Context, req *pb.WatermarksRequest) (*
 	for key, w := range all {
 		reply.Tables[key] = &pb.Watermark{
 			Reason: strings.ToValidUTF8(w.Reason, "?"),
-			Check:  uint32(w.Check), CheckAgeMicros: uint64(w.CheckAge.Microseconds()), SourceIntact: w.SourceIntact,
+			Check:  uint32(w.Check), CheckAgeMicros: uint64(w.CheckAge.Microseconds()),
+			SourceIntact: w.SourceIntact, SourceIntactAgeMicros: uint64(w.SourceIntactAge.Microseconds()),
 		}
 		if w.Known {
 			reply.Tables[key].AgeMicros = new(uint64((w.Age + time.Microsecond - 1).Microseconds()))

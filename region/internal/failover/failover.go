@@ -93,7 +93,7 @@ func (s *Service) metrics() *metrics.Set {
 	return m.OnScrape(func(_ context.Context, o metric.Observer) {
 		o.ObserveInt64(evacuated, metrics.Bool(s.state().Evacuation(s.env.Region, "") != nil))
 		for _, w := range s.AllWatermarks() {
-			if !w.CompleteThrough.IsZero() {
+			if !w.CompleteThrough.IsZero() && !w.Stored {
 				o.ObserveFloat64(through, float64(w.CompleteThrough.UnixMilli())/1000, labels(w))
 			}
 			if w.State == Unknown || w.Stored {

@@ -18,6 +18,9 @@ import (
 // A restored region's watermark does not cover the writes that it has lost. Only a region that holds
 // them can tell: it checks the restored region, and sends them back.
 
+// stuckAfter is how long a check without any result may delay a wait that has left its region out.
+const stuckAfter = 10 * time.Second
+
 // uncheckedSource says that region By has not confirmed that Source still has all its writes.
 type uncheckedSource struct {
 	Source string `json:"source"`
@@ -39,9 +42,14 @@ func (s *Service) awaitTransfers(ctx context.Context, all []transfer, before, de
 		return err
 	}
 	var checks sourceChecks
+	blocked := time.Now()
 	err := await(ctx, deadline, func() (_ []string, err error) {
-		checks, err = s.checkSources(ctx, all)
-		return checks.waits, err
+		if checks, err = s.checkSources(ctx, all, before); len(checks.waits) > 0 {
+			blocked = time.Now()
+		} else if time.Since(blocked) >= stuckAfter {
+			return nil, err
+		}
+		return slices.Concat(checks.waits, checks.running), err
 	})
 	if err != nil || !checks.passed.After(before) {
 		return err
@@ -68,11 +76,13 @@ func directionsOf(all []transfer) map[direction][]*catalog.Table {
 type sourceChecks struct {
 	replies map[direction]reply
 	waits   []string
+	// running has the waits that end after stuckAfter. Their sources are also listed as unchecked.
+	running []string
 	// passed is no earlier than the end of any check that has passed.
 	passed time.Time
 }
 
-func (s *Service) checkSources(ctx context.Context, all []transfer) (sourceChecks, error) {
+func (s *Service) checkSources(ctx context.Context, all []transfer, since time.Time) (sourceChecks, error) {
 	asked, needed := queries{}, map[string]bool{}
 	for _, x := range all {
 		for _, region := range slices.Concat(x.from, x.to) {
@@ -85,7 +95,7 @@ func (s *Service) checkSources(ctx context.Context, all []transfer) (sourceCheck
 			}
 		}
 	}
-	checks := sourceChecks{replies: s.queryAll(ctx, asked, needed)}
+	checks := sourceChecks{replies: s.queryAll(ctx, asked, needed, since)}
 	for i := range all {
 		x := &all[i]
 		t, ok := s.state().TableByID(x.table.ID)
@@ -142,25 +152,36 @@ func (c *sourceChecks) judge(x transfer, source string) {
 func (c *sourceChecks) require(x transfer, source, by string) {
 	r, g := c.replies[direction{by, source}], x.table.Global
 	w, agrees := r.of(x.table)
-	own, _ := c.replies[direction{source, by}].of(x.table)
+	reverse := c.replies[direction{source, by}]
+	own, _ := reverse.of(x.table)
 	// A region that has detected a rollback has a newer replica set. A new replica may have none yet.
 	pending := w.Check.Pending() || r.err == nil && !agrees && g.Members[by].Status != catalog.ReplicaCreating
 	included := slices.Contains(x.to, by) || slices.Contains(x.from, by) && slices.Contains(x.to, source)
-	// A region that the source has not reached since it started may still trust a dead connection.
+	// An earlier release that the source has not reached since it started may still trust a dead connection.
 	reached := own.SourceIntact || own.Known || own.Check != link.CheckUnknown || slices.Contains(x.to, by)
+	optional := w.Check == link.CheckRunning && !included
+	_, reason := r.watermark(x.table)
+	wait := fmt.Sprintf("%s: %s may have writes that %s has lost: %s", x.table.Name, by, source, cmp.Or(reason, "they are being sent back"))
 	switch {
 	case !pending && !reached && (w.Check == link.CheckPassed || w.Known):
 		*x.unchecked = append(*x.unchecked, uncheckedSource{source, by})
 	case w.Check == link.CheckPassed:
-		if at := r.received.Add(-w.CheckAge); at.After(c.passed) {
-			c.passed = at
-		}
-	case !pending && (own.SourceIntact || w.Known): // an earlier release reports only the watermark
+		c.passedBy(r.received.Add(-w.CheckAge))
+	case !pending && w.Known: // an earlier release reports only the watermark
+	case own.SourceIntact && (!pending || optional):
+		c.passedBy(reverse.received.Add(-own.SourceIntactAge))
+	case optional:
+		c.running, *x.unchecked = append(c.running, wait), append(*x.unchecked, uncheckedSource{source, by})
 	case pending, included && !errors.Is(r.err, link.ErrNoWatermarks):
-		_, reason := r.watermark(x.table)
-		c.waits = append(c.waits, fmt.Sprintf("%s: %s may have writes that %s has lost: %s", x.table.Name, by, source, cmp.Or(reason, "they are being sent back")))
+		c.waits = append(c.waits, wait)
 	default:
 		*x.unchecked = append(*x.unchecked, uncheckedSource{source, by})
+	}
+}
+
+func (c *sourceChecks) passedBy(at time.Time) {
+	if at.After(c.passed) {
+		c.passed = at
 	}
 }
 

@@ -19,6 +19,7 @@ func TestChecksOfASource(t *testing.T) {
 	down, resending := reply{err: io.EOF}, says(link.Watermark{Known: true, Check: link.CheckResending})
 	for name, want := range map[string]struct {
 		third, target    reply
+		intact           bool
 		waits, unchecked int
 		passed           time.Time
 	}{
@@ -26,12 +27,17 @@ func TestChecksOfASource(t *testing.T) {
 		"earlier release":          {third: says(link.Watermark{Known: true})},
 		"resending":                {third: resending, waits: 1},
 		"rescanning":               {third: says(link.Watermark{Check: link.CheckRescanning}), waits: 1},
+		"running":                  {third: says(link.Watermark{Check: link.CheckRunning}), target: resending, unchecked: 1},
+		"running and resending":    {third: says(link.Watermark{Check: link.CheckRunning.And(link.CheckResending)}), waits: 1},
+		"down since it passed":     {third: down, intact: true, passed: time.Unix(98, 0)},
+		"running since it passed":  {third: says(link.Watermark{Check: link.CheckRunning}), intact: true, passed: time.Unix(98, 0)},
 		"another replica set":      {waits: 1},
 		"down":                     {third: down, target: resending, unchecked: 1},
 		"down, target has no link": {third: down, target: says(link.Watermark{}), waits: 1, unchecked: 1},
 	} {
 		var unchecked []uncheckedSource
-		c := sourceChecks{replies: map[direction]reply{{"ap", "eu"}: want.third, {"us", "eu"}: want.target, {"eu", "ap"}: says(link.Watermark{Known: true})}}
+		own := says(link.Watermark{Known: true, SourceIntact: want.intact, SourceIntactAge: 2 * time.Second})
+		c := sourceChecks{replies: map[direction]reply{{"ap", "eu"}: want.third, {"us", "eu"}: want.target, {"eu", "ap"}: own}}
 		c.judge(transfer{table, []string{"eu"}, []string{"us"}, &unchecked}, "eu")
 		if len(c.waits) != want.waits || len(unchecked) != want.unchecked || !c.passed.Equal(want.passed) {
 			t.Errorf("%s: waits %q, unchecked %v, passed at %v", name, c.waits, unchecked, c.passed)

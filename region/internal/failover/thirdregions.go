@@ -55,7 +55,7 @@ func (s *Service) thirdWritesOf(state *catalog.State, report []EvacuatedTable) (
 func (s *Service) awaitThirdWrites(ctx context.Context, all []thirdWrites, deadline time.Time) error {
 	before, pending := time.Now(), slices.Clone(all)
 	return await(ctx, deadline, func() (waits []string, _ error) {
-		replies, state := s.queryThirdRegions(ctx, pending), s.state()
+		replies, state := s.queryThirdRegions(ctx, pending, before), s.state()
 		for _, w := range all {
 			if t, ok := state.TableByID(w.table.ID); !ok || s.relayID(state, t, w.target) != w.relay {
 				return nil, errScopeChanged
@@ -87,14 +87,14 @@ func (s *Service) awaitThirdWrites(ctx context.Context, all []thirdWrites, deadl
 	})
 }
 
-func (s *Service) queryThirdRegions(ctx context.Context, pending []thirdWrites) map[direction]reply {
+func (s *Service) queryThirdRegions(ctx context.Context, pending []thirdWrites, since time.Time) map[direction]reply {
 	asked := queries{}
 	for _, w := range pending {
 		for _, d := range []direction{w.direction, {s.env.Region, w.source}, {w.source, s.env.Region}} {
 			asked.add(d, w.table)
 		}
 	}
-	return s.queryAll(ctx, asked, nil)
+	return s.queryAll(ctx, asked, nil, since)
 }
 
 // queries has one query for all the tables of a direction.
@@ -109,15 +109,15 @@ func (all queries) add(d direction, t *catalog.Table) {
 }
 
 // queryAll gives up early on the regions that are not needed, because they may have been left out for being down.
-func (s *Service) queryAll(ctx context.Context, all queries, needed map[string]bool) map[direction]reply {
+func (s *Service) queryAll(ctx context.Context, all queries, needed map[string]bool, since time.Time) map[direction]reply {
 	brief, cancel := context.WithTimeout(ctx, relayAfter)
 	defer cancel()
 	directions, replies := slices.Collect(maps.Keys(all)), map[direction]reply{}
 	ask := func(d direction) reply {
 		if needed[d.source] {
-			return s.query(ctx, d.source, all[d])
+			return s.querySince(ctx, d.source, all[d], since)
 		}
-		return s.query(brief, d.source, all[d])
+		return s.querySince(brief, d.source, all[d], since)
 	}
 	for i, r := range duty.Map(directions, ask) {
 		replies[directions[i]] = r

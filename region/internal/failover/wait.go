@@ -107,7 +107,7 @@ func (s *Service) awaitDelivery(ctx context.Context, pending map[direction][]*ca
 			if tables := pending[d]; len(tables) == 1 {
 				q.Table = tables[0].Global.ID
 			}
-			return s.query(ctx, d.source, q)
+			return s.querySince(ctx, d.source, q, before)
 		})
 		for i, d := range directions {
 			if errors.Is(replies[i].err, link.ErrNoWatermarks) {

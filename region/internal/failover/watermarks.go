@@ -168,6 +168,12 @@ func (s *Service) query(ctx context.Context, region string, q link.WatermarkQuer
 	return r
 }
 
+// querySince is a query that trusts no connection which was dead at a time. Its target may have been restored by then.
+func (s *Service) querySince(ctx context.Context, region string, q link.WatermarkQuery, since time.Time) reply {
+	q.AliveWithin = max(time.Since(since), time.Microsecond)
+	return s.query(ctx, region, q)
+}
+
 // of returns a table's entry, if the region has responded and has the same replica set.
 func (r reply) of(t *catalog.Table) (link.Watermark, bool) {
 	w, ok := r.tables[replication.WatermarkKey(t.Global)]

@@ -51,6 +51,18 @@ func TestCheckOverADeadConnectionDoesNotCount(t *testing.T) {
 	})
 }
 
+func TestWaitFailsForATargetBehindADeadConnection(t *testing.T) {
+	processtest.Run(t, threeDurableRegions, func(t *testing.T, d *processtest.Deployment) {
+		global(t, d, "us", "ap")
+		call(t, d, "eu", waitForEU, 200)
+		cut(d, "eu", "us")
+		d.Stop("us-1")
+		for _, at := range []string{"eu", "ap"} {
+			contains(t, call(t, d, at, "POST /replication/orders/wait?from=eu&to=us&timeout=1s", 504), "us has not responded")
+		}
+	})
+}
+
 func TestWaitOverSlowLinks(t *testing.T) {
 	processtest.Run(t, threeDurableRegions, func(t *testing.T, d *processtest.Deployment) {
 		global(t, d, "us", "ap")
@@ -114,6 +126,10 @@ func TestStoredWatermarkIsNotFresh(t *testing.T) {
 			t.Errorf("got %+v", w)
 		}
 		call(t, d, "us", "GET /readyz/traffic?max-staleness=30s", 503)
-		contains(t, call(t, d, "us", "GET /metrics", 200), `table="orders"} +Inf`)
+		metrics := call(t, d, "us", "GET /metrics", 200)
+		contains(t, metrics, `table="orders"} +Inf`)
+		if strings.Contains(metrics, "watermark_timestamp_seconds{") {
+			t.Error("the stored watermark is exported")
+		}
 	})
 }

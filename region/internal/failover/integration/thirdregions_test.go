@@ -56,7 +56,7 @@ func TestEvacuateCoversThirdRegions(t *testing.T) {
 				case "cut off", "lost later":
 					d.Net.SetDelay("eu-1", "us-1", 100*time.Millisecond, 0)
 					time.Sleep(3 * time.Second) // until the senders of eu are idle
-					contains(t, call(t, d, "eu", "GET /regions/eu/evacuation?to=us&timeout=50ms", 504), "writes of ap that us may lack")
+					contains(t, call(t, d, "eu", "GET /regions/eu/evacuation?to=us&timeout=150ms", 504), "writes of ap that us may lack")
 					time.Sleep(10 * time.Second) // the relay finishes without a request, and its result becomes outdated
 					must(t, put(t, ap, "orders", "after the first relay"))
 					call(t, d, "eu", "POST /replication/orders/wait?from=ap&to=eu", 200)
