@@ -90,6 +90,10 @@ type Node struct {
 	// Withheld is the highest version that the node's binary supports, while a hold keeps Level
 	// below that. It is 0 otherwise. See Node.LimitedTo.
 	Withheld command.Level `json:"withheld,omitempty"`
+	// MaxPeers is how many peers the memory of the node's process allows, or 0 for no limit. Older
+	// releases omit it. OtherPeers is about how many of them the process has in other clusters.
+	MaxPeers   int `json:"maxPeers,omitempty"`
+	OtherPeers int `json:"otherPeers,omitempty"`
 }
 
 // WentBack reports whether a node that comes as later was put back to an earlier copy

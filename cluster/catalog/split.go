@@ -125,6 +125,12 @@ func (t *Txn) BeginSplit(id cluster.GroupID, key []byte, reason SplitReason, now
 	case table.HasLocalIndex() && len(key) > hashBytes:
 		return storage.Validationf("Table %s has a local secondary index, so its item collections cannot be split", table.Name)
 	}
+	counts := t.state.PeerCounts()
+	for _, node := range p.Nodes() {
+		if err := t.state.Nodes[node].CheckPeers(counts[node] + PeersPerSplit); err != nil {
+			return storage.Validationf("Partition %v cannot split: %v", id, err)
+		}
+	}
 	// A child's group ID is its shard number. It must exceed those that the table brought from
 	// another cluster, and its parent's even if a recovery has lost the counter.
 	for _, other := range table.AllPartitions() {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/placement"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/schema"
@@ -88,6 +89,36 @@ func Suggested(state *catalog.State, t *catalog.Table) bool {
 	return candidate(t, MaxColocated+1) != nil && t.Tags[catalog.PartitionedIndexesTag] != "off" && modeOf(state, t) != on
 }
 
+// Blocked lists the tables with a GSI that stays co-located because its partitions would exceed a node's peer limit.
+func Blocked(n *node.Node, state *catalog.State) (tables []string) {
+	fits := fitCheck(n, state)
+	for name, t := range state.Tables {
+		if candidate(t, MaxColocated+1) != nil && modeOf(state, t) == on && !fits(t) {
+			tables = append(tables, name)
+		}
+	}
+	slices.Sort(tables)
+	return tables
+}
+
+// fitCheck returns a function that reports whether the peer limits allow one more partitioned index of
+// a table. It checks each size once, because a check visits all groups.
+func fitCheck(n *node.Node, state *catalog.State) func(*catalog.Table) bool {
+	fits := map[int]bool{}
+	return func(t *catalog.Table) bool {
+		count := indexPartitions(t)
+		if _, known := fits[count]; !known {
+			fits[count] = n.CheckPeerLimits(state, count) == nil
+		}
+		return fits[count]
+	}
+}
+
+// indexPartitions is how many partitions a new index of a table gets.
+func indexPartitions(base *catalog.Table) int {
+	return min(max(len(base.Partitions)/basePerIndexPartition, 1), maxNewPartitions)
+}
+
 // createIndexTables starts the migration of one index. That changes the catalog, so the caller
 // comes back for the next.
 func (s *Service) createIndexTables(ctx context.Context, state *catalog.State) error {
@@ -95,8 +126,9 @@ func (s *Service) createIndexTables(ctx context.Context, state *catalog.State) e
 		return nil
 	}
 	return s.update(ctx, func(txn *catalog.Txn) error {
+		fits := fitCheck(s.node, txn.State())
 		for _, t := range txn.State().Tables {
-			if x := candidate(t, s.opts.Tuning.MinPartitions); x != nil && modeOf(txn.State(), t) == on {
+			if x := candidate(t, s.opts.Tuning.MinPartitions); x != nil && modeOf(txn.State(), t) == on && fits(t) {
 				s.createIndexTable(txn, t, x)
 				break
 			}
@@ -116,7 +148,7 @@ func (s *Service) createIndexTable(txn *catalog.Txn, base *catalog.Table, x *sch
 	}
 	txn.PutIndexTable(hidden)
 	var partitions []*catalog.Partition
-	for _, r := range placement.Ranges(min(max(len(base.Partitions)/basePerIndexPartition, 1), maxNewPartitions)) {
+	for _, r := range placement.Ranges(indexPartitions(base)) {
 		partitions = append(partitions, &catalog.Partition{Lo: r.Lo, Hi: r.Hi})
 	}
 	s.node.AddPartitionsLike(txn, hidden.ID, partitions)

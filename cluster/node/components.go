@@ -214,6 +214,8 @@ func (n *Node) wireMembership() {
 		MaxVersion:  n.config.Level,
 		HoldVersion: n.config.HoldVersion,
 		Home:        home,
+		MaxPeers:    n.config.MaxPeers,
+		OtherPeers:  n.otherPeers,
 		Process:     n.process,
 		Expect:      n.config.Expect,
 		JoinOnly:    n.config.JoinOnly,

@@ -66,6 +66,9 @@ type Config struct {
 	// MemoryBudget bounds the memory of the storage engine and the vector indexes, in bytes; 0 means
 	// the engine's default.
 	MemoryBudget int64
+	// MaxPeers limits the peers that are placed on the node and its embedded nodes together; 0 is no
+	// limit. A node runs all the peers that it is assigned, even above the limit.
+	MaxPeers int
 
 	// Listener is where the node serves other nodes. The node closes it.
 	Listener net.Listener

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
+	"github.com/roundtabledb/roundtable/cluster/internal/topology"
 )
 
 // EmbeddedDir is the subdirectory that holds the data directories of embedded nodes.
@@ -34,6 +35,24 @@ type sharing struct {
 
 	mu       sync.Mutex
 	embedded []*Node
+}
+
+// processNodes returns the regional node of this node's process, followed by the embedded ones.
+func (n *Node) processNodes() []*Node {
+	s := n.sharing.Load()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return append([]*Node{s.home}, s.embedded...)
+}
+
+// otherPeers counts the peers that are assigned to the other nodes of this node's process.
+func (n *Node) otherPeers() (count int) {
+	for _, m := range n.processNodes() {
+		if m != n {
+			count += topology.AssignedPeers(m.catalog.State(), m.ID())
+		}
+	}
+	return count
 }
 
 // divide sizes the caches and write buffers by the memory that vector indexes leave them.

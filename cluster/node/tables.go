@@ -41,15 +41,20 @@ func (n *Node) UpdateTable(ctx context.Context, name string, change func(*catalo
 	return n.tables.Update(ctx, name, change)
 }
 
-// AddPartitions lays a new table out over the region's nodes.
+// AddPartitions lays a new table out over the region's nodes. It ignores their peer limits.
 func (n *Node) AddPartitions(t *catalog.Txn, tableID string) {
-	n.topology.AddPartitions(t, tableID)
+	_ = n.topology.AddAtLeast(t, tableID, 1)
 }
 
 // AddPartitionsLike gives a table empty partitions with the key ranges and stream shards of
-// partitions in another cluster.
+// partitions in another cluster. It ignores peer limits: see CheckPeerLimits.
 func (n *Node) AddPartitionsLike(t *catalog.Txn, tableID string, like []*catalog.Partition) {
-	n.topology.AddPartitionsLike(t, tableID, like)
+	_ = n.topology.AddPartitionsLike(t, tableID, like)
+}
+
+// CheckPeerLimits returns a LimitExceeded error if that many new partitions would exceed a node's peer limit.
+func (n *Node) CheckPeerLimits(s *catalog.State, partitions int) error {
+	return n.topology.CheckPeerLimits(s, partitions)
 }
 
 // TableNames lists the region's tables in order of name.

@@ -23,6 +23,8 @@ type Group struct {
 	Frozen bool
 	// Retired is set for the parent of a split.
 	Retired bool
+	// Exempt is set if a repair may exceed Node.MaxPeers.
+	Exempt bool
 	Usage
 	// Avoid lists nodes that the group has just left, so that a change of load does not send it back.
 	Avoid []cluster.NodeID

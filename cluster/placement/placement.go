@@ -25,12 +25,16 @@ type Node struct {
 	// needs attention.
 	FreeBytes int64
 	LowSpace  bool
+	// MaxPeers is how many peers its memory allows, or 0 for no limit. ExtraPeers count towards that
+	// in addition to Load.
+	MaxPeers, ExtraPeers int
 }
 
 // Peers picks up to Replication nodes for the peers of a new group: in as many
 // zones as possible, then on the nodes with the least load, then by id. The
 // first is the one that should lead: of those picked, the one that leads least.
 // It raises the loads of the nodes picked, so that a run of calls spreads.
+// It picks a node at its peer limit rather than give up a zone or a copy, so the caller checks the limits.
 func Peers(nodes []Node) []cluster.NodeID {
 	picked := make([]cluster.NodeID, 0, Replication)
 	zones := map[string]int{}
@@ -64,6 +68,7 @@ func Peers(nodes []Node) []cluster.NodeID {
 func better(a, b Node, zones map[string]int) bool {
 	return cmp.Or(
 		cmp.Compare(zones[a.Zone], zones[b.Zone]),
+		compareBools(a.full(), b.full()),
 		cmp.Compare(a.Load, b.Load),
 		cmp.Compare(a.ID, b.ID),
 	) < 0

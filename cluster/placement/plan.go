@@ -44,10 +44,11 @@ type Obstacle string
 
 // The obstacles to a move.
 const (
-	NoSpace  Obstacle = "noSpace"  // the eligible nodes lack free space
-	NoTarget Obstacle = "noTarget" // no open node is eligible
-	NoQuorum Obstacle = "noQuorum" // half of the group's peers or more are down, or would be
-	Frozen   Obstacle = "frozen"   // see Group.Frozen
+	NoSpace   Obstacle = "noSpace"   // the eligible nodes lack free space
+	PeerLimit Obstacle = "peerLimit" // the eligible nodes have reached Node.MaxPeers
+	NoTarget  Obstacle = "noTarget"  // no open node is eligible
+	NoQuorum  Obstacle = "noQuorum"  // half of the group's peers or more are down, or would be
+	Frozen    Obstacle = "frozen"    // see Group.Frozen
 
 	// busy means that the move can start once others have ended.
 	busy Obstacle = "busy"

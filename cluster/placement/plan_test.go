@@ -35,6 +35,12 @@ func TestPlan(t *testing.T) {
 	free := func(id cluster.NodeID, bytes int64, r *Region) *Region { r.open(id).FreeBytes = bytes; return r }
 	full := func(id cluster.NodeID, r *Region) *Region { r.Stalled[id] = true; return r }
 	fewer := func(id cluster.NodeID, r *Region) *Region { r.Few = map[cluster.NodeID]bool{id: true}; return r }
+	limited := func(id cluster.NodeID, room int, r *Region) *Region {
+		n := r.open(id)
+		n.MaxPeers, n.ExtraPeers = 100, 100-room-n.Load
+		return r
+	}
+	exempt := func(g *Group) { g.Exempt = true }
 	strict := func(r *Region) *Region { r.Zones = r.NodeZones; return r }
 	balancing := func(r *Region) *Region { r.RepairOnly = false; return r }
 	for name, test := range map[string]struct {
@@ -60,6 +66,15 @@ func TestPlan(t *testing.T) {
 		"a missing peer needs space": {free("c", gigabyte, regionWith("a1 b2 c3", on("ab", big), on("ab", none))), 4, "{[{g11  c}] [{g10  noSpace}]}"},
 		"no quorum":                  {regionWith("a1 -b2 !c3 d3", on("abc", none)), 4, "{[] [{g10 c noQuorum}]}"},
 		"no other node":              {regionWith("a1 b2 !c3", on("abc", none)), 4, "{[] [{g10 c noTarget}]}"},
+
+		"a drain stops at the peer limit": {
+			limited("d", 1, fewer("c", regionWith("a1 b2 <c3 d3", on("abc", none), on("abc", none)))), 4, "{[{g10 c d}] [{g11 c peerLimit}]}"},
+		"a repair avoids a node at its peer limit": {limited("d", 0, regionWith("a1 b2 !c3 d3 e3", on("abc", none))), 4, "{[{g10 c e}] []}"},
+		"system groups ignore the peer limit":      {limited("d", -5, regionWith("a1 b2 !c3 d3", on("abc", none, exempt))), 4, "{[{g10 c d}] []}"},
+		"balancing leaves room for splits": {
+			limited("d", 10, balancing(regionWith("a1 b2 c3 d3", on("abc", none), on("abc", none)))), 4, "{[] []}"},
+		"a node near its peer limit sheds": {limited("c", 4, balancing(regionWith("a1 b2 c3 d3", on("abc", none)))), 4, "{[{g10 c d}] []}"},
+		"but keeps the zones":              {limited("c", 4, balancing(regionWith("a1 b2 c3 d1", on("abc", none)))), 4, "{[] []}"},
 
 		"fewer peers":                {fewer("c", regionWith("a1 b2 <c3", on("abc", none))), 4, "{[{g10 c }] []}"},
 		"fewer peers, another down":  {fewer("c", regionWith("a1 -b2 <c3", on("abc", none))), 4, "{[] [{g10 c noQuorum}]}"},

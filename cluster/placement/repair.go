@@ -198,7 +198,7 @@ func (p *planner) replace(g *Group, from cluster.NodeID, vacantOnly bool) (Move,
 				switch o := p.obstacleAt(n, g); {
 				case o == "" && (best == nil || n.preferredTo(best)):
 					best = n
-				case o == busy, o == NoSpace && obstacle != busy:
+				case o == busy, o == NoSpace && obstacle != busy, o == PeerLimit && obstacle == NoTarget:
 					obstacle = o
 				}
 			}
@@ -221,6 +221,8 @@ func (p *planner) obstacleAt(n *nodeState, g *Group) Obstacle {
 		return NoTarget
 	case n.stalled || !n.fits(g.Bytes):
 		return NoSpace
+	case n.full() && !g.Exempt:
+		return PeerLimit
 	case slices.Contains(g.Holders, n.ID) && g.Changing:
 		return NoTarget
 	case slices.Contains(g.Holders, n.ID): // it destroys its old peer soon

@@ -64,9 +64,13 @@ func (p *planner) spreadPeers(limit int) []Move {
 			(r.Zones == nil || r.Zones.allows(u.group.Peers, r.Open[from].ID, r.Open[to].ID))
 	}
 	b.accepts = func(to int) bool {
-		return !r.Open[to].LowSpace && !p.open[to].stalled && !p.open[to].busy && p.open[to].receiving < p.balanceSlots
+		return !r.Open[to].LowSpace && !p.open[to].stalled && !p.open[to].busy && p.open[to].receiving < p.balanceSlots &&
+			!p.open[to].exceeds(fillPercent, 1)
 	}
-	b.moved = func(u *unit, to int) { p.reserve(u.group, &p.open[to]) }
+	b.moved = func(u *unit, to int) {
+		p.open[to].Load++
+		p.reserve(u.group, &p.open[to])
+	}
 	for i := range units {
 		u := &units[i]
 		u.weight = weights{writesDimension.weigh(u.group.Writes), bytesDimension.weigh(float64(u.group.Bytes)), u.group.count()}
@@ -76,6 +80,9 @@ func (p *planner) spreadPeers(limit int) []Move {
 				b.add(u, node)
 			}
 		}
+	}
+	if moves := p.shedPeers(b, limit); len(moves) > 0 {
+		return moves
 	}
 	return b.plan(limit)
 }

@@ -16,6 +16,9 @@ const (
 	leastMemoryMB = 128
 	// usualMemoryMB is what it gets where nobody says anything.
 	usualMemoryMB = 1024
+	// peersPerMB limits a node's peers. An idle one takes about 130 KB, and with more of them garbage
+	// collection starves requests.
+	peersPerMB = 3
 )
 
 // defaultMemoryMB is half of what the container may use, as files that the system

@@ -110,6 +110,7 @@ func show(out io.Writer, s process.Status) error {
 	showClusterVersion(w, s.ClusterVersion, s.VersionHeld, s.Nodes)
 	showRedundancy(w, s.Redundancy, "zone")
 	fmt.Fprint(w, moveWaits(s.Nodes, ""))
+	showPeerLimits(w, s)
 	fmt.Fprintln(w, "\nTABLE\tSTATUS\tGROUP\tLEADER\tPEERS\tITEMS\tBYTES")
 	system := process.TableStatus{Name: catalog.SystemTableName, Status: catalog.Active, Partitions: s.System}
 	for _, t := range append([]process.TableStatus{system}, s.Tables...) {

@@ -68,8 +68,11 @@ func measureCatalog(ctx context.Context, l *lab) error {
 	return nil
 }
 
+// memoryForPeers returns the flag that lets a node hold that many peers besides those of the system.
+func memoryForPeers(peers int) string { return fmt.Sprint("--memory-mb=", max(1024, peers/3+8)) }
+
 func (l *lab) catalogRegion(ctx context.Context, tables int) (*catalogRegion, error) {
-	r, err := l.region(ctx, 2, "--partitions", fmt.Sprint(groupsPerTable), "--hibernate-after", "2s")
+	r, err := l.region(ctx, 2, memoryForPeers(l.scaledCount(catalogTables)*groupsPerTable), "--partitions", fmt.Sprint(groupsPerTable), "--hibernate-after", "2s")
 	if err != nil {
 		return nil, err
 	}

@@ -25,7 +25,7 @@ func (l *lab) durationOfHibernation() time.Duration {
 
 // hibernating measures the CPU time of nodes whose groups all hibernate, and then their restart.
 func (l *lab) hibernating(ctx context.Context) error {
-	r, err := l.region(ctx, 3, "--partitions", fmt.Sprint(groupsPerTable), "--hibernate-after", "2s")
+	r, err := l.region(ctx, 3, memoryForPeers(l.scaledCount(hibernatingTables)*groupsPerTable), "--partitions", fmt.Sprint(groupsPerTable), "--hibernate-after", "2s")
 	if err != nil {
 		return err
 	}

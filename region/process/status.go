@@ -12,6 +12,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/gsi"
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/region/internal/failover"
@@ -53,6 +54,8 @@ type Status struct {
 	// whose GSI queries would be cheaper with them.
 	PartitionedIndexes []IndexStatus `json:"partitionedIndexes,omitempty"`
 	FanOutTables       []string      `json:"fanOutTables,omitempty"`
+	// BlockedIndexTables names the tables whose GSIs cannot be partitioned within the nodes' peer limits.
+	BlockedIndexTables []string `json:"blockedIndexTables,omitempty"`
 	// DeletedTables is the deleted tables whose streams are still retained.
 	DeletedTables []TableStatus `json:"deletedTables,omitempty"`
 	// Splits is those in progress. HotKeys and Oversized are findings of automatic splits.
@@ -266,6 +269,7 @@ func (p *Process) Status(ctx context.Context) Status {
 		s.System = tableStatus(t, s.Region, t.Partitions, members[p.node]).Partitions
 	}
 	s.DeletedTables = p.deletedTables(clusters, members)
+	s.BlockedIndexTables = gsi.Blocked(p.node, state)
 	s.addSplits(clusters, statuses)
 	s.addSections(p.services.Status(reportsOf[service.Report](s.Nodes)), state)
 	reports := reportsOf[report](s.Nodes)

@@ -236,6 +236,9 @@ func (c *converter) create(ctx context.Context, t *catalog.Table, l *embedded.No
 		c.replicas.shareRetention(t, there, l) // or the copies would expire after a day
 	}
 	_, err := l.EnterTable(ctx, there)
+	if storage.KindOf(err) == storage.LimitExceeded {
+		return abortError{err}
+	}
 	return err
 }
 

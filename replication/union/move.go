@@ -201,6 +201,10 @@ func (mv *mover) moveStep(ctx context.Context, t *catalog.Table) error {
 	case len(there.Streams) > 0 && l.Level() >= command.NinthLevel && mv.home.Level() < command.NinthLevel:
 		return errOldRecords
 	case m.Attempt == 0:
+		// Later attempts replace these partitions, and must not wait: the table may be fenced.
+		if err := mv.home.CheckPeerLimits(mv.state(), len(there.Partitions)); err != nil {
+			return err
+		}
 		mv.awaitArchives(ctx, t)
 		return mv.newAttempt(ctx, t, l)
 	case m.Source != mv.attemptSource(l.Catalog().State()):

@@ -116,7 +116,7 @@ func (pl *planner) reserve(p *catalog.Partition) {
 	pl.growing[p.TableID]++
 	pl.splitting[pl.load.Groups[p.Group].Leader]++
 	for _, peer := range p.Peers {
-		pl.peers[peer.Node] += 2
+		pl.peers[peer.Node] += catalog.PeersPerSplit
 	}
 }
 
@@ -249,8 +249,13 @@ func (pl *planner) nodeObstacle(p *catalog.Partition) string {
 			return fmt.Sprintf("node %s is leaving", id)
 		case n.Room >= engine.Tight: // the children need logs, and copy the change log's tail
 			return fmt.Sprintf("the disk of node %s is nearly full", id)
-		case pl.peers[id]+2 > maxPeersPerNode:
+		case pl.peers[id]+catalog.PeersPerSplit > maxPeersPerNode:
 			return fmt.Sprintf("node %s has reached the limit of %d partitions", id, maxPeersPerNode)
+		}
+		if record := pl.catalog.Nodes[id]; record != nil {
+			if err := record.CheckPeers(pl.peers[id] + record.OtherPeers + catalog.PeersPerSplit); err != nil {
+				return err.Error()
+			}
 		}
 	}
 	return ""

@@ -148,6 +148,9 @@ func TestSplitsBySize(t *testing.T) {
 		"backoff":             {1, func(f *fixture) { f.failed = map[cluster.GroupID]string{first: "x"} }, "the last attempt failed: x"},
 		"started":             {1, func(f *fixture) { f.running = map[cluster.GroupID]bool{first: true} }, "the split is in progress"},
 		"full node":           {1, func(f *fixture) { f.pad(maxPeersPerNode - 3) }, "node a has reached the limit of 3000 partitions"},
+		"peer limit": {1, func(f *fixture) {
+			f.update(func(x *catalog.Txn) { x.PutNode(&catalog.Node{ID: "b", MaxPeers: 4, OtherPeers: 1}) })
+		}, "node b would hold 5 partitions, and its memory allows 4; raise its --memory-mb, add nodes or delete tables"},
 		"drain": {1, func(f *fixture) {
 			f.update(func(x *catalog.Txn) {
 				x.PutDeparture(&catalog.Departure{Node: "c", Store: "disk-c", Why: catalog.Drained})

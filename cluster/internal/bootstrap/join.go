@@ -42,6 +42,9 @@ type Options struct {
 	Home Catalog
 	// Process distinguishes this process from others started from the same disk or a copy.
 	Process uint64
+	// MaxPeers is the peer limit of the process. If it is set, OtherPeers counts the peers in its other clusters.
+	MaxPeers   int
+	OtherPeers func() int
 	// Expect is the number of initial members.
 	Expect int
 	// JoinOnly forbids bootstrapping.
@@ -216,6 +219,7 @@ func (j *Joiner) register(ctx context.Context) error {
 		// local catalog peer has caught up.
 		if ok {
 			self.Boot, self.Process = known.Boot, known.Process
+			self.MaxPeers, self.OtherPeers = known.MaxPeers, known.OtherPeers
 		}
 		if !ok || *known != *self {
 			t.PutNode(self)

@@ -13,6 +13,9 @@ const (
 	// recordInterval is how often node records are checked if the catalog does not change.
 	recordInterval = 10 * time.Second
 	catalogTimeout = 5 * time.Second
+	// otherPeersSteps rounds Node.OtherPeers down to a fraction of the limit. Otherwise each new table
+	// would make every node write to the catalogs of its other clusters.
+	otherPeersSteps = 64
 )
 
 // NodeRecord is what the catalog should say about this node.
@@ -23,6 +26,10 @@ func (j *Joiner) recordIn(s *catalog.State) *catalog.Node {
 	self := &catalog.Node{
 		ID: j.opts.ID, Region: j.opts.Region, Zone: j.opts.Zone,
 		Store: f.Store, Boot: f.Boot, Process: j.opts.Process, Address: j.opts.Address, Level: j.opts.MaxVersion,
+	}
+	if self.MaxPeers = j.opts.MaxPeers; self.MaxPeers > 0 {
+		step := max(1, self.MaxPeers/otherPeersSteps)
+		self.OtherPeers = j.opts.OtherPeers() / step * step
 	}
 	switch {
 	case s.VersionHeld:

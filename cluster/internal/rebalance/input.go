@@ -43,7 +43,7 @@ func (rb *Rebalancer) placementInput(s *catalog.State, recent recentMoves) *plac
 	r.Groups = make([]placement.Group, 0, len(s.Groups))
 	for _, id := range slices.Sorted(maps.Keys(s.Groups)) {
 		p := s.Groups[id]
-		r.Groups = append(r.Groups, placement.Group{ID: id, Peers: p.Nodes(), Frozen: p.Splitting(), Retired: p.Retired()})
+		r.Groups = append(r.Groups, placement.Group{ID: id, Peers: p.Nodes(), Frozen: p.Splitting(), Retired: p.Retired(), Exempt: s.ExemptFromPeerLimit(id)})
 	}
 	rb.addUsage(r, s, recent)
 	return r

@@ -52,7 +52,7 @@ type Rebalancer struct {
 	needed  atomic.Pointer[func(cluster.NodeID) bool] // see DelayRemoval
 
 	waits atomic.Pointer[[]status.MoveWait]
-	// lacksSpace is set while a move waits for space.
+	// lacksSpace is set while a move waits for disk space or memory.
 	lacksSpace bool
 	// starved records since when a node has had too little space for an incoming peer.
 	starved map[cluster.NodeID]time.Time
@@ -154,6 +154,7 @@ func (rb *Rebalancer) commit(ctx context.Context, s *catalog.State, survey statu
 	err := rb.opts.Catalog.Update(ctx, func(t *catalog.Txn) error {
 		recorded = nil
 		now := t.State()
+		counts := now.PeerCounts()
 		for _, m := range moves {
 			planned, p := s.Groups[m.Group], now.Groups[m.Group]
 			if p == nil || p.Splitting() || !slices.Equal(p.Peers, planned.Peers) || m.To != "" && now.Nodes[m.To] == nil {
@@ -164,9 +165,13 @@ func (rb *Rebalancer) commit(ctx context.Context, s *catalog.State, survey statu
 				undoMove(t, m, old)
 			case now.Leaving(m.To) != nil:
 				continue
+			case now.Nodes[m.To].CheckPeers(counts[m.To]+1) != nil && !now.ExemptFromPeerLimit(m.Group):
+				continue // a table or a split has taken the room since the plan
 			default:
 				movePeer(t, m)
 			}
+			counts[m.From]--
+			counts[m.To]++
 			recorded = append(recorded, m)
 		}
 		gone = removed != nil && removeNode(t, removed)

@@ -65,7 +65,7 @@ func (rb *Rebalancer) reportWaits(r *placement.Region, waits []placement.Wait) {
 	}) {
 		w := status.MoveWait{Node: c.node, Groups: counts[c], Group: smallest[c].ID, Reason: explain(c.obstacle, smallest[c])}
 		report = append(report, w)
-		if c.obstacle == placement.NoSpace {
+		if c.obstacle == placement.NoSpace || c.obstacle == placement.PeerLimit {
 			if rb.lacksSpace = true; !lackedSpace {
 				rb.opts.Logger.Warn("peers cannot move", "peer_node", w.Node, "groups", w.Groups, "reason", w.Reason)
 			}
@@ -78,6 +78,8 @@ func explain(obstacle placement.Obstacle, g *placement.Group) string {
 	switch obstacle {
 	case placement.NoSpace:
 		return fmt.Sprintf("no eligible node has enough free space (%v needs %d MiB above the disk's reserve); add disk space or a node", g.ID, 2*g.Bytes>>20+1)
+	case placement.PeerLimit:
+		return "every eligible node holds as many partitions as its memory allows; raise --memory-mb or add a node"
 	case placement.NoTarget:
 		return "no eligible node is available; start or add one"
 	case placement.NoQuorum:

@@ -161,6 +161,7 @@ func (col *Collector) Region(ctx context.Context) []Node {
 	all := duty.Map(s.NodeIDs(), func(id cluster.NodeID) Node { return col.Of(ctx, s.Nodes[id]) })
 	slices.SortFunc(all, func(a, b Node) int { return strings.Compare(string(a.ID), string(b.ID)) })
 	survey := sync.OnceValue(func() Survey { return newSurvey(s, all) })
+	counts := s.PeerCounts()
 	for i := range all {
 		if d := s.Leaving(all[i].ID); d != nil {
 			all[i].Leaving, all[i].Assigned = string(d.Why), remainingPeers(s, survey(), all[i].ID)
@@ -169,6 +170,9 @@ func (col *Collector) Region(ctx context.Context) []Node {
 		}
 		if record := s.Nodes[all[i].ID]; record != nil {
 			all[i].MaxClusterVersion = cmp.Or(all[i].MaxClusterVersion, record.Supports())
+			if used := counts[record.ID]; record.MaxPeers > 0 {
+				all[i].PeerLimit = PeerLimit{Max: record.MaxPeers, Used: used, Reached: used+catalog.PeersPerSplit > record.MaxPeers}
+			}
 		}
 	}
 	return all

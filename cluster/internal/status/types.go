@@ -26,6 +26,8 @@ type Node struct {
 	// peers in the catalog and, if it is leaving, those whose move has not ended. The collecting node sets both.
 	Leaving  string `json:"leaving,omitempty"`
 	Assigned int    `json:"assigned"`
+	// PeerLimit is zero for a node without one, such as an older release. The collecting node sets it.
+	PeerLimit PeerLimit `json:"peerLimit,omitzero"`
 	// Catalog is the revision of the catalog that the node holds.
 	Catalog uint64 `json:"catalog"`
 	// Clock is the state of clock synchronization.
@@ -41,6 +43,14 @@ type Node struct {
 	Integrity Integrity `json:"integrity,omitzero"`
 	// Extra is supplied by higher layers through Describe.
 	Extra json.RawMessage `json:"extra,omitempty"`
+}
+
+// PeerLimit is how many peers the memory of a node's process allows, and how many count towards that.
+type PeerLimit struct {
+	Max  int `json:"max"`
+	Used int `json:"used"`
+	// Reached is set if there is no room for a split.
+	Reached bool `json:"reached,omitempty"`
 }
 
 // Disk describes a node's disk. It is zero for an unreachable node. One in memory has no sizes.

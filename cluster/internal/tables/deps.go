@@ -41,7 +41,7 @@ type Clock interface {
 
 // Topology is the part of topology.Planner that this package uses.
 type Topology interface {
-	AddAtLeast(t *catalog.Txn, tableID string, minimum int)
-	AddPartitionsLike(t *catalog.Txn, tableID string, like []*catalog.Partition)
+	AddAtLeast(t *catalog.Txn, tableID string, minimum int) error
+	AddPartitionsLike(t *catalog.Txn, tableID string, like []*catalog.Partition) error
 	RequireRegions(s *catalog.State) error
 }

@@ -108,9 +108,10 @@ func (tm *Manager) CreateAtLeast(ctx context.Context, record *catalog.Table, par
 		}
 		t.PutTable(record)
 		if tm.opts.MultiRegion && len(record.Partitions) > 0 {
-			tm.opts.Topology.AddPartitionsLike(t, table.ID, record.Partitions)
-		} else if !record.Lent(tm.opts.Region) {
-			tm.opts.Topology.AddAtLeast(t, table.ID, partitions)
+			return tm.opts.Topology.AddPartitionsLike(t, table.ID, record.Partitions)
+		}
+		if !record.Lent(tm.opts.Region) {
+			return tm.opts.Topology.AddAtLeast(t, table.ID, partitions)
 		}
 		return nil
 	})

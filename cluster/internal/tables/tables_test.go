@@ -3,14 +3,17 @@ package tables
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
 	"github.com/roundtabledb/roundtable/cluster/internal/topology"
 	"github.com/roundtabledb/roundtable/cluster/router"
+	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
 	"github.com/roundtabledb/roundtable/storage/schema"
@@ -101,6 +104,53 @@ func TestIdleStreamsOfEarlierReleasesStart(t *testing.T) {
 		got := c.State().Tables["global"]
 		if len(got.Streams) != 1 || got.Streams[0] != *reported || got.Epoch != 1 || got.Status != catalog.Active {
 			t.Errorf("got %+v at epoch %d, %s; want the reported stream %+v", got.Streams, got.Epoch, got.Status, reported)
+		}
+	})
+}
+
+func TestPeerLimit(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T, c *catalog.Catalog) {
+		limit := func(peers int) {
+			clustertest.Update(t, c, func(x *catalog.Txn) {
+				x.PutRegion(&catalog.Region{Level: command.NewestLevel})
+				x.PutNode(&catalog.Node{ID: "c", Zone: "c", MaxPeers: peers, OtherPeers: 2})
+				x.PutNode(&catalog.Node{ID: "d", Zone: "a"}) // must not stand in for zone c
+			})
+		}
+		f := &fakePartitions{}
+		tm := New(Options{
+			Region: "eu", Identity: clustertest.Identity(t), Catalog: c, Dispatcher: f, Router: f, Clock: wallClock{},
+			Topology: topology.New(topology.Options{Partitions: 2, Discovery: clustertest.Live{}}), Logger: clustertest.Logger,
+		})
+		create := func(i int) error {
+			_, err := tm.Create(t.Context(), &catalog.Table{Table: schema.Table{Name: fmt.Sprint("table", i)}})
+			return err
+		}
+		limit(8)
+		for _, err := range duty.Map([]int{1, 2, 3, 4, 5}, create) {
+			if err != nil && storage.KindOf(err) != storage.LimitExceeded {
+				t.Error(err)
+			}
+		}
+		names := c.State().TableNames()
+		if peers := c.State().PeerCounts()["c"]; len(names) != 2 || peers != 7 {
+			t.Fatalf("concurrent calls created %v, and node c has %d peers", names, peers)
+		}
+
+		table := c.State().Tables[names[0]]
+		clustertest.Must(t, tm.Advance(t.Context(), table))
+		split := func(x *catalog.Txn) error {
+			return x.BeginSplit(table.Partitions[0].Group, []byte{1}, catalog.SplitManual, 1)
+		}
+		clustertest.WantError(t, c.Update(t.Context(), split), "node c would hold 9 partitions, and its memory allows 8")
+		limit(9)
+		clustertest.Must(t, c.Update(t.Context(), split))
+		clustertest.WantError(t, create(6), "node c would hold 11 partitions")
+
+		limit(1)
+		clustertest.Update(t, c, func(x *catalog.Txn) { x.PutNode(&catalog.Node{ID: "e", Zone: "c"}) })
+		for i := range 8 { // until node e has more peers than c
+			clustertest.Must(t, create(10+i))
 		}
 	})
 }

@@ -105,11 +105,9 @@ func (pl *Planner) Candidates(s *catalog.State) []placement.Node {
 	return all
 }
 
-// AddPartitions creates and places the partitions of a new table.
-func (pl *Planner) AddPartitions(t *catalog.Txn, tableID string) { pl.AddAtLeast(t, tableID, 1) }
-
-// AddAtLeast is AddPartitions with a minimum count.
-func (pl *Planner) AddAtLeast(t *catalog.Txn, tableID string, minimum int) {
+// AddAtLeast creates and places the partitions of a new table. If they exceed a node's peer limit, it
+// writes them all the same and returns a LimitExceeded error, with which the caller may abort t.
+func (pl *Planner) AddAtLeast(t *catalog.Txn, tableID string, minimum int) error {
 	count := pl.opts.Partitions
 	if count == 0 {
 		count = placement.Partitions(len(pl.Candidates(t.State())))
@@ -118,33 +116,55 @@ func (pl *Planner) AddAtLeast(t *catalog.Txn, tableID string, minimum int) {
 	for _, r := range placement.Ranges(max(count, minimum)) {
 		partitions = append(partitions, &catalog.Partition{TableID: tableID, Lo: r.Lo, Hi: r.Hi})
 	}
-	pl.placePartitions(t, partitions)
+	return pl.placePartitions(t, partitions)
 }
 
 // AddPartitionsLike gives a table empty partitions with the key ranges and stream shards of
-// partitions in another cluster.
-func (pl *Planner) AddPartitionsLike(t *catalog.Txn, tableID string, like []*catalog.Partition) {
+// partitions in another cluster. Its error is that of AddAtLeast.
+func (pl *Planner) AddPartitionsLike(t *catalog.Txn, tableID string, like []*catalog.Partition) error {
 	partitions := make([]*catalog.Partition, len(like))
 	for i, p := range like {
 		partitions[i] = &catalog.Partition{
 			TableID: tableID, Lo: p.Lo, Hi: p.Hi, Shard: p.ShardNumber(), ParentShard: p.ParentShard, ClosedShards: p.ClosedShards,
 		}
 	}
-	pl.placePartitions(t, partitions)
+	return pl.placePartitions(t, partitions)
 }
 
 // placePartitions gives new partitions their groups and peers, and writes their records.
-func (pl *Planner) placePartitions(t *catalog.Txn, partitions []*catalog.Partition) {
-	nodes := pl.Candidates(t.State())
-	for _, p := range partitions {
+func (pl *Planner) placePartitions(t *catalog.Txn, partitions []*catalog.Partition) error {
+	peers, err := pl.place(t.State(), len(partitions))
+	for n, p := range partitions {
 		p.Group = t.NewGroup()
-		for i, id := range placement.Peers(nodes) {
+		for i, id := range peers[n] {
 			p.Birth = append(p.Birth, cluster.PeerID{Node: id, Replica: uint64(i + 1)})
 		}
 		p.Peers = p.Birth
 		p.NextReplica = uint64(len(p.Birth) + 1)
 		t.PutPartition(p)
 	}
+	return err
+}
+
+// CheckPeerLimits returns a LimitExceeded error if that many new partitions would exceed a node's peer limit.
+func (pl *Planner) CheckPeerLimits(s *catalog.State, partitions int) error {
+	_, err := pl.place(s, partitions)
+	return err
+}
+
+// place picks the nodes of new partitions. It returns them even with an error.
+func (pl *Planner) place(s *catalog.State, partitions int) ([][]cluster.NodeID, error) {
+	before := pl.Candidates(s)
+	nodes, peers := slices.Clone(before), make([][]cluster.NodeID, partitions)
+	for i := range peers {
+		peers[i] = placement.Peers(nodes)
+	}
+	for i, n := range nodes {
+		if err := s.Nodes[n.ID].CheckPeers(n.Load + n.ExtraPeers); err != nil && n.Load > before[i].Load {
+			return peers, storage.Errorf(storage.LimitExceeded, "Subscriber limit exceeded: %v", err)
+		}
+	}
+	return peers, nil
 }
 
 // ActiveNodes lists the nodes that are not being decommissioned, with their load.
@@ -156,10 +176,18 @@ func ActiveNodes(s *catalog.State) []placement.Node {
 			load[peer.Node]++
 		}
 	}
+	pending := map[cluster.NodeID]int{}
+	for _, p := range s.Pending {
+		for _, peer := range p.Peers {
+			pending[peer.Node]++
+		}
+	}
 	var nodes []placement.Node
 	for _, id := range s.NodeIDs() {
-		if s.Leaving(id) == nil {
-			nodes = append(nodes, placement.Node{ID: id, Zone: s.Nodes[id].Zone, Load: load[id], Leads: leads[id]})
+		if n := s.Nodes[id]; s.Leaving(id) == nil {
+			nodes = append(nodes, placement.Node{
+				ID: id, Zone: n.Zone, Load: load[id], Leads: leads[id], MaxPeers: n.MaxPeers, ExtraPeers: n.OtherPeers + pending[id],
+			})
 		}
 	}
 	return nodes

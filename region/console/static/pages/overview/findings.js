@@ -42,6 +42,7 @@ export function findingsOf(status, jobs, now) {
     integrity,
     catalog,
     nodes,
+    peerLimits,
     links,
     watermarkFindings,
     replicas,
@@ -122,6 +123,31 @@ function* nodes(status) {
       };
     }
   }
+}
+
+/**
+ * @param {Status} status
+ * @returns {Generator<Finding>}
+ */
+function* peerLimits(status) {
+  const manual = "sizing.md#partitions-per-node";
+  for (const { id, peerLimit } of allNodes(status)) {
+    if (peerLimit?.reached) {
+      yield {
+        tone: "warn",
+        title: `Node ${id} holds ${count(peerLimit.used)} partitions, and its memory allows ${count(peerLimit.max)}`,
+        detail: "Splits, moves and new tables that need more are blocked.",
+        manual,
+      };
+    }
+  }
+  yield {
+    tone: "warn",
+    title: "Indexes are waiting to be partitioned",
+    detail: "A node's memory allows too few partitions.",
+    manual,
+    tables: status.blockedIndexTables ?? [],
+  };
 }
 
 /** @param {import("./status.js").Damage} damage */

@@ -16,6 +16,7 @@
  * @property {boolean} reachable
  * @property {string} [leaving]
  * @property {number} assigned
+ * @property {{max: number, used: number, reached?: boolean}} [peerLimit]
  * @property {{known: boolean, offNanos: number}} [clock]
  * @property {{freeBytes: number, totalBytes: number, room?: string, slow?: boolean, syncMillis?: number}} disk
  * @property {{scrub?: Check, comparison?: Check, findings?: Damage[]}} [integrity]
@@ -80,6 +81,7 @@
  * @property {Partition[]} [system]
  * @property {{table: string, index: string, phase: string, percent?: number, lagNanos: number, damage?: string, partitions: Partition[] | null}[]} [partitionedIndexes]
  * @property {string[]} [fanOutTables]
+ * @property {string[]} [blockedIndexTables]
  * @property {{table: string, group: number, reason: string, began: string}[]} [splits]
  * @property {{table: string}[]} [hotKeys]
  * @property {{table: string, group: number, waiting?: string}[]} [oversized]
