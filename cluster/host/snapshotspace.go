@@ -113,3 +113,6 @@ func (p *partials) expire() bool {
 	}
 	return len(p.attempted) > 0
 }
+
+// IncomingSnapshotBytes returns how much the unfinished snapshots have stored on this node.
+func (h *Host) IncomingSnapshotBytes() int64 { return h.registry.IncomingBytes() }

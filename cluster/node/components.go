@@ -8,6 +8,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/internal/catalogrpc"
 	"github.com/roundtabledb/roundtable/cluster/internal/discovery"
 	"github.com/roundtabledb/roundtable/cluster/internal/diskrepair"
+	"github.com/roundtabledb/roundtable/cluster/internal/diskusage"
 	"github.com/roundtabledb/roundtable/cluster/internal/handshake"
 	"github.com/roundtabledb/roundtable/cluster/internal/integrity"
 	"github.com/roundtabledb/roundtable/cluster/internal/jobs"
@@ -36,6 +37,7 @@ type components struct {
 	gate           *handshake.Gate
 	topology       *topology.Planner
 	status         *status.Collector
+	diskMeter      *diskusage.Meter
 	sizes          *status.Sizes
 	catalogClient  *catalogrpc.Client
 	catalogServer  *catalogrpc.Server
@@ -154,6 +156,7 @@ func (n *Node) wireStatus() {
 		Partitions:    n.config.Partitions,
 		Discovery:     n.discovery,
 	})
+	n.startDiskMeter()
 	n.status = status.New(status.Options{
 		ID:            n.config.ID,
 		Region:        n.config.Region,
@@ -174,6 +177,8 @@ func (n *Node) wireStatus() {
 		MoveWaits:     n.moveWaits,
 		Usable:        func() (uint64, bool) { return n.engine.Usable() },
 		Integrity:     n.Integrity,
+		DiskMeter:     n.diskMeter,
+		Go:            n.task,
 		Logger:        n.logger,
 	})
 	n.sizes = status.NewSizes(status.SizesOptions{

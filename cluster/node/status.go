@@ -35,7 +35,7 @@ func (n *Node) Status() NodeStatus {
 
 // RegionStatus asks every node of the region for its status, in order of id.
 func (n *Node) RegionStatus(ctx context.Context) []NodeStatus {
-	return n.status.Region(ctx)
+	return n.status.RegionWithUsage(ctx)
 }
 
 // requests counts the writes and consistent reads of a group since this node began to lead it.

@@ -127,6 +127,7 @@ func show(out io.Writer, s process.Status) error {
 		}
 	}
 	showConversions(w, s)
+	showDiskUsage(w, s.Nodes)
 	showIntegrity(w, s, time.Now())
 	showSplits(w, s, time.Now())
 	showIndexes(w, s)

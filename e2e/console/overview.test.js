@@ -16,6 +16,7 @@ test("an empty deployment says how to begin, and is navigated by keyboard", asyn
   await row(page, "Regions", "eu-west-1").getByText("Connected").waitFor();
   await row(page, "Nodes", "node-1").getByText("Healthy").waitFor();
   await page.getByRole("progressbar", { name: "Disk usage of node-1" }).waitFor();
+  await row(page, "Disk use", "node-1").waitFor();
   await row(page, "Data integrity", "node-1").getByText("None", { exact: true }).waitFor();
   await screenshots(page, "overview-empty");
 

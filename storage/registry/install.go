@@ -144,6 +144,7 @@ func (i *Installer) Flush() error {
 		err = e.CommitBulk(&i.batch)
 		i.batch.Reset()
 	}
+	i.registry.noteReceived(i.keyspace, i.chunks.bytes)
 	// The end chunk is not recorded, so a resumed transfer always verifies the content hash.
 	if err != nil || i.source == nil || i.chunks.ended {
 		return err
@@ -151,6 +152,22 @@ func (i *Installer) Flush() error {
 	var b engine.Batch
 	b.Put(positionKey(i.keyspace), i.encode())
 	return e.CommitBulk(&b)
+}
+
+func (r *Registry) noteReceived(ks layout.Keyspace, bytes uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.received[ks] = bytes
+}
+
+// IncomingBytes returns how much the unfinished snapshots have stored, including suspended ones.
+func (r *Registry) IncomingBytes() (bytes int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for ks := range r.mu.installing {
+		bytes += int64(r.mu.received[ks])
+	}
+	return bytes
 }
 
 // Finish checks that the snapshot is complete. In one commit it switches the peer to the new
@@ -189,6 +206,7 @@ func (i *Installer) Finish() error {
 	}
 	i.ended = true
 	delete(r.mu.installing, i.keyspace)
+	delete(r.mu.received, i.keyspace)
 	delete(r.mu.garbage, garbage{keyspace: i.keyspace})
 	r.mu.garbage[old] = nil
 	r.mu.peers[next.Group] = next

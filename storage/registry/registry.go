@@ -65,6 +65,8 @@ type Registry struct {
 		installing map[layout.Keyspace]uint64 // to group
 		// suspended lists, by group, those of them that wait for Resume.
 		suspended map[uint64]layout.Keyspace
+		// received is the bytes that a snapshot has stored in a keyspace, until that is in use or swept.
+		received map[layout.Keyspace]uint64
 	}
 }
 
@@ -77,6 +79,7 @@ func Open(e *engine.Engine) (*Registry, error) {
 	r.mu.garbage = make(map[garbage][]byte)
 	r.mu.installing = make(map[layout.Keyspace]uint64)
 	r.mu.suspended = make(map[uint64]layout.Keyspace)
+	r.mu.received = make(map[layout.Keyspace]uint64)
 	view := e.View()
 	defer view.Close()
 	// Bounds with the keyspace as their common prefix avoid the SSTables of others, which may be damaged.

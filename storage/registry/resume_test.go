@@ -188,3 +188,18 @@ func TestLargeSnapshotResumesAfterACrash(t *testing.T) {
 		}
 	})
 }
+
+func TestIncomingBytes(t *testing.T) {
+	header, chunks := sampleSnapshot(t)
+	e, r, i := interrupted(t, header, chunks)
+	i.Suspend()
+	for _, r := range []*Registry{r, openRegistry(t, e)} {
+		if got := r.IncomingBytes(); got == 0 || got != int64(i.Received()) {
+			t.Errorf("incoming bytes = %d, want %d", got, i.Received())
+		}
+		r.Discard(i.group)
+		if got := r.IncomingBytes(); got != 0 {
+			t.Errorf("incoming bytes after Discard = %d", got)
+		}
+	}
+}

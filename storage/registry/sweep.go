@@ -101,6 +101,7 @@ func (r *Registry) Sweep(limit int) (more bool, err error) {
 	defer r.mu.Unlock()
 	if gone {
 		delete(r.mu.garbage, d)
+		delete(r.mu.received, d.keyspace)
 	} else {
 		r.mu.garbage[d] = step.next
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/internal/diskusage"
 	"github.com/roundtabledb/roundtable/cluster/internal/topology"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -49,6 +50,9 @@ type Options struct {
 	Usable    func() (uint64, bool)
 	// Integrity supplies Node.Integrity. It may be nil.
 	Integrity func() Integrity
+	// DiskMeter supplies Disk.Usage. If it is set, Go starts a goroutine that the node waits for.
+	DiskMeter *diskusage.Meter
+	Go        func(func(context.Context))
 	Logger    *slog.Logger
 }
 
@@ -148,17 +152,40 @@ func (col *Collector) BackfillRemaining(g *group.Group) int64 {
 	return col.opts.Maintenance.BackfillRemaining(&meta)
 }
 
+// wantUsage is the body of a status request that asks for Disk.Usage. Older releases ignore it.
+const wantUsage = "usage"
+
+// answer is this node's reply to a status request.
+func (col *Collector) answer(ctx context.Context, request string) Node {
+	var usage *diskusage.Usage
+	if request == wantUsage {
+		usage = col.opts.DiskMeter.Usage(ctx)
+	}
+	status := col.Local()
+	status.Disk.Usage = usage
+	return status
+}
+
 // Serve answers another node's status request.
-func (col *Collector) Serve(_ cluster.NodeID, _ cluster.GroupID, _ []byte, reply transport.Reply) {
+func (col *Collector) Serve(_ cluster.NodeID, _ cluster.GroupID, body []byte, reply transport.Reply) {
+	if string(body) == wantUsage && col.opts.DiskMeter != nil {
+		col.opts.Go(func(ctx context.Context) { reply(json.Marshal(col.answer(ctx, wantUsage))) })
+		return
+	}
 	reply(json.Marshal(col.Local()))
 }
 
 // Region asks every node of the region for its status, in order of id.
-func (col *Collector) Region(ctx context.Context) []Node {
+func (col *Collector) Region(ctx context.Context) []Node { return col.askAll(ctx, "") }
+
+// RegionWithUsage is Region with Disk.Usage, which background work does not need.
+func (col *Collector) RegionWithUsage(ctx context.Context) []Node { return col.askAll(ctx, wantUsage) }
+
+func (col *Collector) askAll(ctx context.Context, request string) []Node {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	s := col.opts.Catalog.State()
-	all := duty.Map(s.NodeIDs(), func(id cluster.NodeID) Node { return col.Of(ctx, s.Nodes[id]) })
+	all := duty.Map(s.NodeIDs(), func(id cluster.NodeID) Node { return col.ask(ctx, s.Nodes[id], request) })
 	slices.SortFunc(all, func(a, b Node) int { return strings.Compare(string(a.ID), string(b.ID)) })
 	survey := sync.OnceValue(func() Survey { return newSurvey(s, all) })
 	counts := s.PeerCounts()
@@ -179,12 +206,14 @@ func (col *Collector) Region(ctx context.Context) []Node {
 }
 
 // Of asks one node. If it does not answer, the result has only the fields of its record.
-func (col *Collector) Of(ctx context.Context, node *catalog.Node) Node {
+func (col *Collector) Of(ctx context.Context, node *catalog.Node) Node { return col.ask(ctx, node, "") }
+
+func (col *Collector) ask(ctx context.Context, node *catalog.Node, request string) Node {
 	if node.ID == col.opts.ID {
-		return col.Local()
+		return col.answer(ctx, request)
 	}
 	var status Node
-	reply, err := col.opts.Transport.CallWait(ctx, node.ID, transport.Control, transport.NodeStatus, cluster.CatalogGroup, nil)
+	reply, err := col.opts.Transport.CallWait(ctx, node.ID, transport.Control, transport.NodeStatus, cluster.CatalogGroup, []byte(request))
 	if err == nil {
 		err = json.Unmarshal(reply, &status)
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/clock"
+	"github.com/roundtabledb/roundtable/cluster/internal/diskusage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
@@ -68,6 +69,8 @@ type Disk struct {
 	// how long the latest one took. Older releases omit both.
 	Slow       bool  `json:"slow,omitempty"`
 	SyncMillis int64 `json:"syncMillis,omitempty"`
+	// Usage is omitted by older releases, and by embedded nodes: their host's includes them.
+	Usage *diskusage.Usage `json:"usage,omitempty"`
 }
 
 // Peer is one peer of a group, as the node that holds it sees it.

@@ -31,6 +31,7 @@ func Feature(version string, plain func() []string, expires func() time.Time) se
 		observeSplits(m, env)
 		observeRedundancy(m, env)
 		observeRetained(m, env)
+		observeCapacity(m, env)
 		observeClocks(m, env)
 		return service.Service{Metrics: m}, nil
 	}

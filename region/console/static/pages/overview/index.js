@@ -8,7 +8,7 @@ import { EvacuateButton, Evacuations, useEvacuationAction } from "./evacuation.j
 import { findingsOf } from "./findings.js";
 import { Integrity } from "./integrity.js";
 import { Jobs } from "./jobs.js";
-import { Nodes } from "./nodes.js";
+import { DiskUse, Nodes } from "./nodes.js";
 import { Regions } from "./regions.js";
 import { sum } from "./status.js";
 import { TableLinks } from "./table-links.js";
@@ -154,6 +154,7 @@ export default function Overview() {
           <${Regions} status=${status} actions=${regionActions} />
           ${!!status.watermarks?.length && html`<${Panel} title="Watermarks"><${Watermarks} status=${status} /><//>`}
           <${Nodes} status=${status} />
+          <${DiskUse} status=${status} />
           <${Jobs} status=${status} jobs=${error ? { ...jobs, error: undefined } : jobs} />
           <${Integrity} status=${status} />
         `

@@ -48,3 +48,33 @@ export function Nodes({ status }) {
     <${DataTable} label="Nodes" columns=${columns} rows=${status.nodes ?? []} pageSize=${20} empty="No node has joined yet." />
   <//>`;
 }
+
+const estimatedKinds = {
+  Items: "itemBytes",
+  Indexes: "indexBytes",
+  Streams: "streamBytes",
+  Journals: "journalBytes",
+  Snapshots: "snapshotBytes",
+  Garbage: "garbageBytes",
+};
+
+/** @param {{status: import("./status.js").Status}} props */
+export function DiskUse({ status }) {
+  const rows = (status.nodes ?? []).flatMap(({ id, disk }) => (disk.usage ? [{ id, ...disk.usage }] : []));
+  if (rows.length === 0) {
+    return null;
+  }
+  /** @type {import("../../lib/ui.js").Column<(typeof rows)[number]>[]} */
+  const columns = [
+    { title: "Node", cell: (row) => html`<strong class="overview-name">${row.id}</strong>` },
+    { title: "Total", numeric: true, cell: (row) => bytes(row.totalBytes) },
+  ];
+  for (const [title, key] of Object.entries(estimatedKinds)) {
+    columns.push({ title, numeric: true, cell: (row) => `~${bytes(row.estimated[key])}` });
+  }
+  columns.push({ title: "WAL", numeric: true, cell: (row) => bytes(row.walBytes) });
+  columns.push({ title: "Other", numeric: true, cell: (row) => bytes(row.otherBytes) });
+  return html`<${Panel} title="Disk use" actions=${html`<span class="muted">~ marks an estimate</span>`}>
+    <${DataTable} label="Disk use" columns=${columns} rows=${rows} pageSize=${20} />
+  <//>`;
+}

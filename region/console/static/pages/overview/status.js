@@ -6,6 +6,8 @@
 
 /** @typedef {{time: string, kind: string, state: string, node?: string, file?: string, group?: number, detail: string, remedy?: string}} Damage */
 
+/** @typedef {{totalBytes: number, walBytes: number, otherBytes: number, estimated: Record<string, number>}} DiskUsage */
+
 /**
  * @typedef {object} Node
  * @property {string} id
@@ -18,7 +20,7 @@
  * @property {number} assigned
  * @property {{max: number, used: number, reached?: boolean}} [peerLimit]
  * @property {{known: boolean, offNanos: number}} [clock]
- * @property {{freeBytes: number, totalBytes: number, room?: string, slow?: boolean, syncMillis?: number}} disk
+ * @property {{freeBytes: number, totalBytes: number, room?: string, slow?: boolean, syncMillis?: number, usage?: DiskUsage}} disk
  * @property {{scrub?: Check, comparison?: Check, findings?: Damage[]}} [integrity]
  * @property {{group: number, leads?: boolean}[]} [peers]
  * @property {{node?: string, groups: number, reason: string}[]} [moveWaits]

@@ -1,0 +1,45 @@
+package node
+
+import (
+	"context"
+
+	"github.com/roundtabledb/roundtable/cluster/internal/diskusage"
+)
+
+// DiskUsage is the disk space of a node and its embedded nodes, by kind.
+type DiskUsage = diskusage.Usage
+
+// DiskUsage returns a recent measurement. It is nil if there is none, and for an in-memory or embedded node.
+func (n *Node) DiskUsage(ctx context.Context) *DiskUsage { return n.diskMeter.Usage(ctx) }
+
+func (n *Node) startDiskMeter() {
+	if !n.config.InMemory && !n.config.Lent {
+		n.diskMeter = diskusage.NewMeter()
+		n.task(func(ctx context.Context) { n.diskMeter.Run(ctx, n.measureDisk) })
+	}
+}
+
+func (n *Node) measureDisk(ctx context.Context) *DiskUsage {
+	stores := map[string]diskusage.Store{}
+	for _, m := range n.processNodes() {
+		stores[m.config.Dir] = m.describeStore()
+	}
+	usage, err := diskusage.Measure(ctx, n.config.Dir, stores)
+	if err != nil && ctx.Err() == nil {
+		n.logger.Warn("failed to measure disk use", "error", err)
+	}
+	return usage
+}
+
+func (n *Node) describeStore() diskusage.Store {
+	groups := n.host.Groups()
+	s := diskusage.Store{Peers: make([]diskusage.Peer, len(groups)), SSTables: n.engine.SampleSSTables(), SnapshotBytes: n.host.IncomingSnapshotBytes()}
+	for i, g := range groups {
+		p := g.Machine()
+		s.Peers[i] = diskusage.Peer{Keyspace: p.Keyspace(), Meta: p.Meta(), Journal: p.Journal()}
+	}
+	for _, x := range n.vectors.Stats() {
+		s.VectorBytes += x.StoredBytes
+	}
+	return s
+}

@@ -1,0 +1,31 @@
+package nodemetrics
+
+import (
+	"context"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/roundtabledb/roundtable/region/internal/metrics"
+	"github.com/roundtabledb/roundtable/region/internal/service"
+)
+
+// observeCapacity exports the node's disk use and its peer limit.
+func observeCapacity(m *metrics.Set, env *service.Env) {
+	used := m.IntGauge("roundtable.disk.used", "By", "Size of the data directory by kind. The sum, wal and other are measured; items, indexes, streams, journals, snapshots and garbage are estimates.")
+	peers := m.IntGauge("roundtable.node.peers", "{peer}", "Raft peers that count towards the node's limit. Absent without a limit.")
+	limit := m.IntGauge("roundtable.node.peers.limit", "{peer}", "Raft peers that the node's memory allows. Absent without a limit.")
+	m.OnScrape(func(ctx context.Context, o metric.Observer) {
+		n := env.Node()
+		if usage := n.DiskUsage(ctx); usage != nil {
+			for kind, bytes := range usage.Kinds {
+				o.ObserveInt64(used, bytes, metric.WithAttributes(attribute.String("kind", kind)))
+			}
+		}
+		state := n.Catalog().State()
+		if record := state.Nodes[n.ID()]; record != nil && record.MaxPeers > 0 {
+			o.ObserveInt64(peers, int64(state.PeerCounts()[n.ID()]))
+			o.ObserveInt64(limit, int64(record.MaxPeers))
+		}
+	})
+}
