@@ -12,10 +12,10 @@ import (
 // Stored sizes in bytes. Those with a key apply until a table fills an SSTable with one kind of record.
 const (
 	// itemOverhead and streamOverhead are what a record adds to the item and its key.
-	itemOverhead    = 44
-	streamOverhead  = 36
+	itemOverhead    = 54
+	streamOverhead  = 40
 	usualKey        = 24
-	usualIndexEntry = 56
+	usualIndexEntry = 75
 	// changeOverhead is what a change in the change log adds to its key.
 	changeOverhead = 24
 	// maxInlineRecord is the mean size of stream records up to which few of them are in the value log.
