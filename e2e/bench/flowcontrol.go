@@ -9,8 +9,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
@@ -46,19 +44,10 @@ func chooseFlowCases(s settings) ([]flowCase, error) {
 	if s.items < 0 {
 		return nil, fmt.Errorf("-items must not be negative: %d", s.items)
 	}
-	if s.cases == "" {
-		return all, nil
-	}
-	var chosen []flowCase
-	for name := range strings.SplitSeq(s.cases, ",") {
-		i := slices.IndexFunc(all, func(c flowCase) bool { return c.name == strings.TrimSpace(name) })
-		if i < 0 {
-			return nil, fmt.Errorf("unknown case %q: use backfill, backlog or long-link", name)
-		}
-		chosen = append(chosen, all[i])
-	}
-	return chosen, nil
+	return chooseCases(s, all)
 }
+
+func (c flowCase) String() string { return c.name }
 
 func (c flowCase) size(l *lab) int {
 	if l.settings.quick {

@@ -161,12 +161,16 @@ func (l *lab) loadedMemory(ctx context.Context) error {
 // watchMemory looks at processes until it is called, and returns the most that
 // one of them has held.
 func watchMemory(ctx context.Context, processes []int) func() server.Memory {
+	return watchMemoryEvery(ctx, processes, 200*time.Millisecond)
+}
+
+func watchMemoryEvery(ctx context.Context, processes []int, interval time.Duration) func() server.Memory {
 	processes = slices.Clone(processes)
 	ctx, cancel := context.WithCancel(ctx)
 	var peak server.Memory
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		for duty.Sleep(ctx, 200*time.Millisecond) {
+		for duty.Sleep(ctx, interval) {
 			m, err := mostMemory(processes)
 			if err != nil {
 				return // a process that has ended is missed elsewhere

@@ -125,7 +125,10 @@ func (l *lab) cleanUp() error {
 	return errors.Join(errs...)
 }
 
-func (l *lab) close() error { return os.RemoveAll(l.dir) }
+func (l *lab) close() error { return errors.Join(os.RemoveAll(l.dir), os.RemoveAll(l.sharedDir())) }
+
+// sharedDir is for data that several goals of a run use.
+func (l *lab) sharedDir() string { return l.dir + "-shared" }
 
 // closer makes a function what lab.keep takes.
 type closer func() error

@@ -3,7 +3,7 @@
 // the results.
 //
 //	make bench QUICK=1        goals 1 to 3 in less than two minutes
-//	make bench                all goals; three hours or so
+//	make bench                all goals; four hours or so
 //	make bench GOALS=puts,4   some of them, by name or number
 //
 // Everything runs on this machine, in the same rounds: what Roundtable gets of
@@ -87,6 +87,10 @@ func goals() []goal {
 		{34, "attribute-merge", "the cost of attribute-level merge", durationOfAttributeMerge, measureAttributeMerge},
 		{35, "vector-search", "vector search beside pgvector", durationOfVectorSearch, measureVectorSearch},
 		{36, "compaction", "write amplification and CPU per put beside an earlier release", durationOfCompaction, measureCompaction},
+		{37, "overload", "YCSB A at three times its maximum rate", durationOfOverload, measureOverload},
+		{38, "isolation", "a light table beside an overloaded one, and beside Scans", durationOfIsolation, measureIsolation},
+		{39, "request-memory", "memory under the largest requests of 500 clients", durationOfRequestMemory, measureRequestMemory},
+		{40, "disk-use", "disk use under overwrites, shrinking and deletions", durationOfDiskUse, measureDiskUse},
 	}
 }
 
@@ -101,11 +105,15 @@ type settings struct {
 	scale             float64
 	cases             string
 	items, nodes      int
+	resourceSettings
 }
 
 func run(ctx context.Context, arguments []string) error {
 	if len(arguments) == 2 && arguments[0] == "echo" {
 		return peer.ServeEcho(arguments[1])
+	}
+	if len(arguments) > 2 && arguments[0] == lightCommand {
+		return runLightClient(ctx, arguments[1], arguments[2:])
 	}
 	var s settings
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
@@ -116,12 +124,13 @@ func run(ctx context.Context, arguments []string) error {
 	f.StringVar(&s.dir, "dir", ".roundtable/bench", "where servers keep their data; on the disk that is to be measured")
 	f.StringVar(&s.json, "json", ".roundtable/bench/latest.json", "file to write the results to")
 	f.IntVar(&s.rounds, "rounds", 0, "rounds over everything (default: 5, quick 3)")
-	f.DurationVar(&s.duration, "duration", 0, "how long to measure each time (default: 3s, quick 0.8s)")
-	f.Float64Var(&s.scale, "scale", 1, "fraction of the full duration and data size for production, partitions, replication, growth, memory, large-items, flow-control, backups, pitr, split, load-split, snapshot, catalog, warehouse-lag, warehouse-load, warehouse-report, migration, migration-memory, integrity, compaction and vector-search")
-	f.StringVar(&s.cases, "cases", "", "comma-separated cases of flow-control: backfill, backlog, long-link (default: all)")
-	f.IntVar(&s.items, "items", 0, "how many items each case of flow-control transfers (default: depends on the case and on -quick)")
+	f.DurationVar(&s.duration, "duration", 0, "how long to measure each time (default: 3s, quick 0.8s; longer for overload, isolation, request-memory and disk-use)")
+	f.Float64Var(&s.scale, "scale", 1, "fraction of the full duration and data size for production, partitions, replication, growth, memory, large-items, flow-control, backups, pitr, split, load-split, snapshot, catalog, warehouse-lag, warehouse-load, warehouse-report, migration, migration-memory, integrity, compaction, vector-search, overload, isolation, request-memory and disk-use")
+	f.StringVar(&s.cases, "cases", "", "comma-separated cases of one benchmark: flow-control (backfill, backlog, long-link), isolation (overload, scans), request-memory (operations) or disk-use (4, 256) (default: all)")
+	f.IntVar(&s.items, "items", 0, "how many items each case of flow-control transfers, or the table of overload, isolation or disk-use has (default: depends on the case and on -quick)")
 	f.IntVar(&s.nodes, "nodes", 1, "how many nodes each region of attribute-merge has")
 	f.BoolVar(&s.alone, "alone", false, "run vector-search without pgvector")
+	s.resourceSettings.register(f)
 	if err := f.Parse(arguments); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			return nil
@@ -132,7 +141,7 @@ func run(ctx context.Context, arguments []string) error {
 	if err != nil {
 		return err
 	}
-	if _, err := chooseFlowCases(s); err != nil {
+	if err := errors.Join(checkCases(chosen, s), s.resourceSettings.validate()); err != nil {
 		return err
 	}
 	if s.nodes < 1 {
@@ -161,6 +170,45 @@ func choose(all []goal, s settings) ([]goal, error) {
 		i := slices.IndexFunc(all, func(g goal) bool { return g.name == part || err == nil && g.number == n })
 		if i < 0 {
 			return nil, fmt.Errorf("unknown benchmark %q: use a name or number from %s", part, listGoals(all))
+		}
+		chosen = append(chosen, all[i])
+	}
+	return chosen, nil
+}
+
+// checkCases validates -cases and -items before anything is measured.
+func checkCases(chosen []goal, s settings) (err error) {
+	if s.items < 0 {
+		return fmt.Errorf("-items must not be negative: %d", s.items)
+	}
+	for _, g := range chosen {
+		switch g.name {
+		case "flow-control":
+			_, err = chooseFlowCases(s)
+		case "isolation":
+			_, err = chooseCases(s, isolationCases)
+		case "request-memory":
+			_, err = chooseCases(s, largestOperations)
+		case "disk-use":
+			_, err = chooseCases(s, diskPartitions)
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", g.name, err)
+		}
+	}
+	return nil
+}
+
+// chooseCases returns the cases that -cases names, by their default format.
+func chooseCases[T any](s settings, all []T) ([]T, error) {
+	if s.cases == "" {
+		return all, nil
+	}
+	var chosen []T
+	for name := range strings.SplitSeq(s.cases, ",") {
+		i := slices.IndexFunc(all, func(c T) bool { return fmt.Sprint(c) == strings.TrimSpace(name) })
+		if i < 0 {
+			return nil, fmt.Errorf("unknown case %q: use some of %v", name, all)
 		}
 		chosen = append(chosen, all[i])
 	}

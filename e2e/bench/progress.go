@@ -63,6 +63,14 @@ func (p *progress) say(format string, args ...any) {
 	fmt.Fprintln(p.out, line)
 }
 
+// print writes a line that stays on a terminal.
+func (p *progress) print(format string, args ...any) {
+	if p.terminal {
+		format += "\n"
+	}
+	p.say(format, args...)
+}
+
 // end leaves the line.
 func (p *progress) end() {
 	if p.terminal {

@@ -46,6 +46,21 @@ func writeNotes(w io.Writer, rows []Row) error {
 	return nil
 }
 
+// Line formats a row on its own, for progress output.
+func (r *Row) Line() string {
+	text := r.Name + ": " + r.value()
+	if r.Ratio != nil {
+		text += fmt.Sprintf(" = %s × %s (%s)", short(*r.Ratio), r.peerValue(), r.Peer)
+	}
+	if r.Target != "" {
+		text += fmt.Sprintf("; target %s: %s", r.Target, verdict(r.Met))
+	}
+	if r.Note != "" {
+		text += "; " + r.Note
+	}
+	return text
+}
+
 func (r *Row) label() string {
 	if r.Benchmark == "" {
 		return fmt.Sprint(r.Goal)

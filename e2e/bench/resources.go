@@ -1,0 +1,150 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/e2e/bench/judge"
+	"github.com/roundtabledb/roundtable/e2e/bench/server"
+)
+
+// Settings and helpers of overload, isolation, request-memory and disk-use.
+
+const resourceRegionName = "local-1"
+
+type resourceSettings struct {
+	keep, profiles  string
+	serve           []string
+	memoryMB, walMB int
+	clients         int
+	writeMB         float64
+	idle            time.Duration
+}
+
+func (s *resourceSettings) register(f *flag.FlagSet) {
+	const all = "overload, isolation, request-memory and disk-use"
+	f.StringVar(&s.keep, "keep", "", "keep the loaded table of overload and isolation in this directory, and reuse it")
+	f.StringVar(&s.profiles, "profiles", "", "write the first node's CPU and heap profiles to this directory, for each case of "+all)
+	f.Func("serve", "a further argument of serve, for "+all+"; may be repeated", func(argument string) error {
+		s.serve = append(s.serve, argument)
+		return nil
+	})
+	f.IntVar(&s.memoryMB, "memory-mb", 0, "the nodes' --memory-mb in request-memory (default: 256, then 1024)")
+	f.IntVar(&s.clients, "clients", requestMemoryClients, "the number of clients in request-memory")
+	f.IntVar(&s.walMB, "wal-mb", 128, "the nodes' --wal-mb in disk-use; 0 omits the flag and allows for the largest default")
+	f.Float64Var(&s.writeMB, "write-mb", 4, "megabytes per second that each case of disk-use writes")
+	f.DurationVar(&s.idle, "idle", 0, "how long disk-use waits after its last write (default: 5m)")
+}
+
+func (s *resourceSettings) validate() error {
+	if s.memoryMB < 0 || s.walMB < 0 || s.idle < 0 || s.clients < 1 || !(s.writeMB > 0) {
+		return errors.New("-memory-mb, -wal-mb and -idle must not be negative, and -clients and -write-mb must be positive")
+	}
+	return nil
+}
+
+// loadTime is -duration, or else the scaled default.
+func (l *lab) loadTime(full time.Duration) time.Duration {
+	return cmp.Or(l.settings.duration, l.scaled(full))
+}
+
+// report adds a row to the results and prints it at once.
+func (l *lab) report(r judge.Row) {
+	l.progress.print("%s", r.Line())
+	if l.settings.duration > 0 {
+		r = r.With("-duration %v", l.settings.duration)
+	}
+	if l.settings.items > 0 {
+		r = r.With("-items %d", l.settings.items)
+	}
+	l.tell(l.noteScale(r))
+}
+
+func (l *lab) valueRow(name, unit string, value float64, target judge.Target) judge.Row {
+	return judge.Alone(l.goal, name, unit, []float64{value}, target)
+}
+
+func (l *lab) ratioRow(name, unit string, value float64, baseline string, base float64, target judge.Target) judge.Row {
+	return judge.Beside(l.goal, name, unit, []float64{value}, baseline, []float64{base}, target)
+}
+
+// profiledRegion starts three nodes that serve profiles and do not split. dir may hold their earlier data.
+func (l *lab) profiledRegion(ctx context.Context, dir string, partitions int, arguments ...string) (*server.Region, error) {
+	common := []string{"--pprof", fmt.Sprint("--partitions=", partitions), noLoadSplits, "--partition-bytes=0"}
+	r, err := server.NewRegion(server.RegionOptions{
+		Binary: l.binary, Dir: dir, Name: resourceRegionName, Nodes: 3, Arguments: slices.Concat(common, arguments, l.settings.serve),
+	})
+	if err != nil {
+		return nil, err
+	}
+	l.keepRegion(r)
+	if err := r.Start(ctx); err != nil {
+		return nil, err
+	}
+	for _, n := range r.Nodes {
+		l.progress.print("pid %d, http://%s/debug/pprof/, %s", n.Process().ID(), n.Operations, n.Dir)
+	}
+	return r, nil
+}
+
+// profile records the first node's CPU profile for up to 30 s in the middle of the next d, and its heap
+// halfway, if -profiles is set. A failure is printed and does not end the benchmark.
+func (l *lab) profile(ctx context.Context, r *server.Region, name string, d time.Duration) (wait func()) {
+	var downloads sync.WaitGroup
+	save := func(kind, route string, after time.Duration) {
+		file := filepath.Join(l.settings.profiles, fmt.Sprintf("%s-%s.%s.pb.gz", l.benchmark, name, kind))
+		if duty.Sleep(ctx, after) {
+			if err := download(ctx, "http://"+r.Nodes[0].Operations+"/debug/pprof/"+route, file); err != nil {
+				l.progress.print("%s was not written: %v", file, err)
+			}
+		}
+	}
+	if l.settings.profiles != "" {
+		length := min(max(d/2, time.Second), 30*time.Second)
+		downloads.Go(func() { save("cpu", fmt.Sprint("profile?seconds=", int(length.Seconds())), (d-length)/2) })
+		downloads.Go(func() { save("heap", "heap", d/2) })
+	}
+	return downloads.Wait
+}
+
+func download(ctx context.Context, url, file string) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return err
+	}
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return errors.New(response.Status)
+	}
+	body, err := io.ReadAll(response.Body)
+	if err != nil {
+		return err
+	}
+	return errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, body, 0o644))
+}
+
+// randomBinary returns n incompressible bytes in base64.
+func randomBinary(n int) string {
+	value := make([]byte, n)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(value) // never fails
+	return base64.StdEncoding.EncodeToString(value)
+}
