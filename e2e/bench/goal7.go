@@ -170,7 +170,8 @@ func watchMemoryEvery(ctx context.Context, processes []int, interval time.Durati
 	var peak server.Memory
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		for duty.Sleep(ctx, interval) {
+		for running := true; running; {
+			running = duty.Sleep(ctx, interval) // the last sample is taken at the end
 			m, err := mostMemory(processes)
 			if err != nil {
 				return // a process that has ended is missed elsewhere
