@@ -81,12 +81,20 @@ func (l *guardedLog) DeleteRange(lo, hi uint64) error {
 		l.contradicted(lo)
 		return errors.Join(errContradicted, err)
 	}
+	if keep := l.firstNeeded(); keep > lo {
+		return l.Log.DeleteRange(lo, min(hi, keep-1))
+	}
+	return nil
+}
+
+// firstNeeded returns the index of the first entry that must be kept.
+func (l *guardedLog) firstNeeded() uint64 {
 	keep := l.durable.Load()
 	if index, ok := l.oldestOpen(); ok {
 		keep = min(keep, index)
 	}
-	if keep <= lo || l.keep != nil && l.keep() {
-		return nil
+	if l.keep != nil && l.keep() {
+		return 0
 	}
-	return l.Log.DeleteRange(lo, min(hi, keep-1))
+	return keep
 }

@@ -30,6 +30,9 @@ type retention struct {
 	firstIndex, firstBytes uint64
 	// cancel ends the transfer or the catch-up.
 	cancel context.CancelCauseFunc
+	// sent is how many bytes of the snapshot have been sent.
+	sent   uint64
+	pacing pacing
 }
 
 // bytes estimates the size of the retained entries, given the store's current counts.
@@ -44,19 +47,29 @@ func (r *retention) bytes(appliedIndex, appliedBytes uint64) uint64 {
 // oldestRetained returns the first index that a follower needs after its snapshot. It first ends
 // the retentions that exceed the limit, which is low while the group's disks are nearly full.
 func (g *Group) oldestRetained() (index uint64, ok bool) {
-	s, meta := g.snapshots, g.opts.Machine.Meta()
+	return g.retainWithin(g.retentionLimit())
+}
+
+func (g *Group) retentionLimit() uint64 {
 	limit := uint64(g.opts.Tuning.TrailingBytes)
 	if g.TakesGrowth() {
+		meta := g.opts.Machine.Meta()
 		limit = max(retainFactor*limit, meta.EstimatedSize())
 	}
+	return limit
+}
+
+func (g *Group) retainWithin(limit uint64) (index uint64, ok bool) {
+	s, meta := g.snapshots, g.opts.Machine.Meta()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for r := range s.mu.retained {
 		if bytes := r.bytes(meta.AppliedIndex, s.appliedBytes.Load()); bytes > limit {
-			g.opts.Logger.Warn("a follower is too slow to catch up from its snapshot and needs a new one; check --snapshot-bandwidth, its disk and its network",
+			g.opts.Logger.Warn("a follower is too slow to catch up from its snapshot and needs a new one; check --wal-mb, --snapshot-bandwidth, its disk and its network",
 				"index", r.index, "logMiB", bytes>>20, "limitMiB", limit>>20)
 			delete(s.mu.retained, r)
 			r.cancel(errOutgrown)
+			s.outgrown.Store(true)
 		} else if !ok || r.index < index {
 			index, ok = r.index, true
 		}
@@ -109,6 +122,7 @@ func (g *Group) awaitCatchUp(ctx context.Context, r *retention, lastIndex func(c
 		cancel()
 		switch {
 		case err == nil && last >= target:
+			g.snapshots.outgrown.Store(false)
 			return
 		case err == nil && last > r.index:
 			advanced = time.Now()

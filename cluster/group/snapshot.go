@@ -29,7 +29,13 @@ type snapshotStore struct {
 	forgetful Log
 	// appliedBytes is the size of the entries applied since the start.
 	appliedBytes atomic.Uint64
-	mu           struct {
+	// writeLimit is the lowest pacing.limit in force, or 0. refused is set when a write exceeds it.
+	writeLimit atomic.Uint64
+	refused    atomic.Bool
+	// outgrown is set from when a retention exceeds its limit until a follower has caught up.
+	outgrown atomic.Bool
+
+	mu struct {
 		sync.Mutex
 		open     map[*openSnapshot]struct{}
 		retained map[*retention]struct{}

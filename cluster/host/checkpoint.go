@@ -20,6 +20,7 @@ type checkpointer struct {
 	groups     func() []*group.Group
 	fatal      func(error)
 	demand     chan struct{}
+	succeeded  chan struct{} // signaled after each checkpoint
 	stop, done chan struct{}
 
 	mu struct {
@@ -39,6 +40,7 @@ func newCheckpointer(every time.Duration, checkpoint func() error, groups func()
 		every: every, checkpoint: checkpoint, groups: groups, fatal: fatal,
 		demand: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{}),
 	}
+	c.succeeded = make(chan struct{}, 1)
 	c.mu.progress = make(chan struct{})
 	go func() {
 		defer close(c.done)
@@ -98,6 +100,7 @@ func (c *checkpointer) once() error {
 		g.SetDurable(applied[i])
 	}
 	c.report(number, nil)
+	duty.Signal(c.succeeded)
 	return nil
 }
 

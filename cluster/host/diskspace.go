@@ -115,6 +115,7 @@ func (s *diskMonitor) check() {
 	s.mu.Unlock()
 	s.log(space, room)
 	s.host.opts.Log.Economize(room >= engine.Tight)
+	duty.Signal(s.host.wal.tick)
 	if quiet && !s.bounded {
 		return
 	}

@@ -146,6 +146,7 @@ type Host struct {
 	beats       *beater
 	hibernator  *hibernator
 	space       *diskMonitor
+	wal         *walBudget
 	reads       *confirmer
 	rounds      group.Rounds
 	watchers    watchers
@@ -189,6 +190,15 @@ type lock chan struct{}
 func (l lock) Lock()   { l <- struct{}{} }
 func (l lock) Unlock() { <-l }
 
+func (l lock) TryLock() bool {
+	select {
+	case l <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}
+
 // Open opens the groups that live on this node and starts them. It registers
 // its handlers with the transport.
 func Open(o Options) (*Host, error) {
@@ -212,6 +222,7 @@ func Open(o Options) (*Host, error) {
 	h.beats = newBeater(o.Tuning.WithDefaults().HeartbeatInterval, h.Groups)
 	h.hibernator = newHibernator(h)
 	h.reads = newConfirmer(o.Node, h.Group, o.Transport, o.Tuning)
+	h.wal = newWALBudget(h)
 	h.space = newDiskMonitor(h)
 	h.partials = newPartials(h)
 
@@ -230,7 +241,8 @@ func Open(o Options) (*Host, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("host: %w", err), h.Close())
 	}
-	h.guards.wg.Go(func() { h.keepMetasCopied(h.guards.ctx) })
+	h.guards.wg.Go(func() { h.maintainLog(h.guards.ctx) })
+	h.guards.wg.Go(func() { h.wal.run(h.guards.ctx) })
 	return h, nil
 }
 

@@ -32,9 +32,13 @@ const (
 	maxMetaCopies = 256 << 10
 )
 
-func (h *Host) keepMetasCopied(ctx context.Context) {
+// maintainLog updates the copies, and then releases entries that precede them.
+func (h *Host) maintainLog(ctx context.Context) {
 	for duty.Sleep(ctx, copyMetasEvery) {
-		h.copyMetas(h.Groups(), func() error { return h.checkpoints.next(ctx) })
+		groups := h.Groups()
+		applied := h.wal.beyondTails(groups, appliedTailShare)
+		h.copyMetas(groups, func() error { return h.checkpoints.next(ctx) })
+		h.wal.release(ctx, applied)
 	}
 }
 

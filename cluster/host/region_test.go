@@ -43,6 +43,8 @@ type region struct {
 	configure func(*host.Options)
 	// repairs gives each node a peerrepair.Repairer.
 	repairs bool
+	// segmentBytes and budgetBytes size the WAL.
+	segmentBytes, budgetBytes int64
 }
 
 // node survives its parts: start after stop or kill resumes from its disk.
@@ -68,7 +70,7 @@ type node struct {
 // newRegion makes nodes without starting them, so that a test can configure
 // the region first.
 func newRegion(t *testing.T, nodes int) *region {
-	r := &region{t: t, net: simnet.New(1)}
+	r := &region{t: t, net: simnet.New(1), segmentBytes: 1 << 20}
 	for i := range nodes {
 		r.nodes = append(r.nodes, &node{
 			region: r, id: cluster.NodeID(fmt.Sprintf("n%d", i+1)), dir: t.TempDir(), fs: memfs.NewDisk(),
@@ -112,7 +114,7 @@ func (n *node) open() (err error) {
 	if n.engine, err = engine.Open(n.engineOptions(fatal)); err != nil {
 		return err
 	}
-	n.log, err = raftlog.Open(raftlog.Options{Dir: "log", FS: n.fs, Sync: true, SegmentBytes: 1 << 20, Fatal: fatal})
+	n.log, err = raftlog.Open(raftlog.Options{Dir: "log", FS: n.fs, Sync: true, SegmentBytes: r.segmentBytes, BudgetBytes: r.budgetBytes, Fatal: fatal})
 	if err != nil {
 		n.engine.Close()
 		return err

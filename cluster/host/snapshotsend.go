@@ -11,11 +11,11 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/layout"
-	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
 // snapshotStall is how long an attempt may wait for the receiver to take a chunk, or to answer.
@@ -60,7 +60,7 @@ func (h *Host) snapshotSender(id cluster.GroupID) transport.SnapshotSender {
 		snapshot := transfer.Snapshot()
 		reached := snapshot.Reached()
 		o := offer{group: id, replica: target.Replica, term: req.Term, resumable: h.resumesSnapshots(), machine: snapshot.Header()}
-		resp, err := h.send(ctx, target.Node, o, snapshot)
+		resp, err := h.send(ctx, target.Node, o, transfer)
 		mismatch, damaged := errors.AsType[*layout.CountMismatch](err)
 		switch {
 		case damaged:
@@ -84,7 +84,8 @@ func (h *Host) snapshotSender(id cluster.GroupID) transport.SnapshotSender {
 }
 
 // send makes one attempt. With a resumable offer, it first asks the receiver where to start.
-func (h *Host) send(ctx context.Context, to cluster.NodeID, o offer, snapshot *machine.Snapshot) (*raft.InstallSnapshotResponse, error) {
+func (h *Host) send(ctx context.Context, to cluster.NodeID, o offer, transfer *group.Transfer) (*raft.InstallSnapshotResponse, error) {
+	snapshot := transfer.Snapshot()
 	slots := h.sending.of(snapshot.Meta())
 	select {
 	case slots <- struct{}{}:
@@ -115,7 +116,7 @@ func (h *Host) send(ctx context.Context, to cluster.NodeID, o offer, snapshot *m
 		}
 		o.first = reply.next
 	}
-	reply, err := exchange(h.paced(ctx, snapshot.ChunksFrom(o.first), stalled))
+	reply, err := exchange(h.paced(ctx, snapshot.ChunksFrom(o.first), stalled, transfer))
 	if err == nil && reply.incomplete {
 		err = storage.Errorf(storage.Unavailable, "the receiver expects chunk %d instead of %d", reply.next, o.first)
 	}
@@ -123,7 +124,7 @@ func (h *Host) send(ctx context.Context, to cluster.NodeID, o offer, snapshot *m
 }
 
 // paced limits and counts outgoing chunks. Each restarts the timer.
-func (h *Host) paced(ctx context.Context, chunks iter.Seq2[[]byte, error], stalled *time.Timer) iter.Seq2[[]byte, error] {
+func (h *Host) paced(ctx context.Context, chunks iter.Seq2[[]byte, error], stalled *time.Timer, transfer *group.Transfer) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		for chunk, err := range chunks {
 			if err == nil {
@@ -133,6 +134,7 @@ func (h *Host) paced(ctx context.Context, chunks iter.Seq2[[]byte, error], stall
 				return
 			}
 			stalled.Reset(snapshotStall)
+			transfer.Sent(len(chunk))
 			h.traffic.sent.Add(uint64(len(chunk)))
 		}
 	}

@@ -147,6 +147,8 @@ type Config struct {
 	FreeSpace func(dir string) (engine.Space, error)
 	// LogSegmentBytes is the size of the log's files; 0 means the default.
 	LogSegmentBytes int64
+	// LogBudgetBytes is the disk space for the log; 0 means a share of the disk. An embedded node takes a quarter.
+	LogBudgetBytes int64
 	// LogCacheBytes bounds the memory that holds the tail of the log; 0 means the
 	// default.
 	LogCacheBytes int64

@@ -154,24 +154,8 @@ func (n *Node) open() error {
 	if err := n.openCopyGuard(); err != nil {
 		return err
 	}
-	if n.config.InMemory && n.config.LogFS == nil {
-		n.config.LogFS = memfs.New()
-	}
-	logFS, logDir := n.config.dirOptions().Log()
-	n.log, err = raftlog.Open(raftlog.Options{
-		FS:           logFS,
-		Dir:          logDir,
-		SegmentBytes: n.config.LogSegmentBytes,
-		CacheBytes:   n.config.LogCacheBytes,
-		Fatal:        n.config.Fatal,
-		Sealer:       n.sealer,
-		Sync:         true,
-		OnSync:       n.config.Hooks.Synced,
-		Repair:       !n.config.InMemory,
-		AtLeast:      n.identity.Read().Log,
-	})
-	if err != nil {
-		return fmt.Errorf("open log: %w", err)
+	if err := n.openLog(); err != nil {
+		return err
 	}
 	if err := n.disk.BeginRun(n.log, n.sealer != nil); err != nil {
 		return err
@@ -212,6 +196,37 @@ func (n *Node) open() error {
 	n.disk.Opened(n.catalog)
 	n.wireTransport()
 	return n.openGroups()
+}
+
+func (n *Node) openLog() error {
+	budget, segment, err := n.config.walSize(n.identity.Read().Log)
+	if err != nil {
+		return err
+	}
+	if n.config.InMemory && n.config.LogFS == nil {
+		n.config.LogFS = memfs.New()
+	}
+	logFS, logDir := n.config.dirOptions().Log()
+	n.log, err = raftlog.Open(raftlog.Options{
+		FS:           logFS,
+		Dir:          logDir,
+		SegmentBytes: segment,
+		BudgetBytes:  budget,
+		CacheBytes:   n.config.LogCacheBytes,
+		Fatal:        n.config.Fatal,
+		Sealer:       n.sealer,
+		Sync:         true,
+		OnSync:       n.config.Hooks.Synced,
+		Repair:       !n.config.InMemory,
+		AtLeast:      n.identity.Read().Log,
+	})
+	if err != nil {
+		return fmt.Errorf("open log: %w", err)
+	}
+	if actual := n.log.Stats().BudgetBytes; n.config.LogBudgetBytes != 0 && actual > budget && !n.config.Lent {
+		n.logger.Warn("--wal-mb is too small for the segments of this data directory; using a larger budget", "budgetMiB", actual>>20)
+	}
+	return nil
 }
 
 func (n *Node) openGroups() error {

@@ -39,6 +39,10 @@ type allocator struct {
 	first func() error
 	// thrifty says that there is no room for spares.
 	thrifty atomic.Bool
+	// idle says that there is no use for them.
+	idle atomic.Bool
+	// spareCount is the length of spares, for readers that must not wait for the disk.
+	spareCount atomic.Int64
 
 	mu struct {
 		sync.Mutex
@@ -49,17 +53,24 @@ type allocator struct {
 // Economize says whether the disk has no room for files that are kept only to be
 // written over.
 func (l *Log) Economize(thrifty bool) {
-	a := &l.allocator
+	l.allocator.thrifty.Store(thrifty)
+	if thrifty {
+		l.allocator.dropSpares()
+	}
+}
+
+func (a *allocator) dropSpares() {
+	l := a.log
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.thrifty.Store(thrifty)
-	for thrifty && len(a.mu.spares) > 0 {
+	for len(a.mu.spares) > 0 {
 		last := len(a.mu.spares) - 1
 		if err := l.fs.Remove(a.mu.spares[last]); err != nil {
 			l.fail(diskFailed(err))
 			return
 		}
 		a.mu.spares = a.mu.spares[:last]
+		a.spareCount.Add(-1)
 	}
 }
 
@@ -146,6 +157,7 @@ func (a *allocator) await() prepared {
 func (a *allocator) prepare(number uint32, pause func()) (*segment, error) {
 	l := a.log
 	seg := &segment{number: number, name: l.path(segmentName(number)), seed: record.NewSeed(l.salt, number)}
+	seg.allocated = l.options.SegmentBytes
 	var err error
 	if spare := a.takeSpare(); spare != "" {
 		if err = l.fs.Rename(spare, seg.name); err == nil {
@@ -176,6 +188,7 @@ func (a *allocator) takeSpare() string {
 	}
 	spare := a.mu.spares[n-1]
 	a.mu.spares = a.mu.spares[:n-1]
+	a.spareCount.Add(-1)
 	return spare
 }
 
@@ -185,7 +198,8 @@ func (a *allocator) recycle(name string, size int64) error {
 	l := a.log
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if size != l.options.SegmentBytes || len(a.mu.spares) >= maxSpares || a.thrifty.Load() {
+	unwanted := a.thrifty.Load() || a.idle.Load() || l.Stats().DiskBytes+size > l.options.BudgetBytes
+	if size != l.options.SegmentBytes || len(a.mu.spares) >= maxSpares || unwanted {
 		if err := l.fs.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return diskFailed(err)
 		}
@@ -201,6 +215,7 @@ func (a *allocator) recycle(name string, size int64) error {
 		// is replaced.
 		if !slices.Contains(a.mu.spares, spare) {
 			a.mu.spares = append(a.mu.spares, spare)
+			a.spareCount.Add(1)
 		}
 	}
 	if err := l.fs.SyncDir(l.options.Dir); err != nil {

@@ -83,7 +83,7 @@ func (s *state) overdue() bool {
 		return false
 	}
 	oldest := s.segments[0]
-	if oldest.live == 0 || oldest.number <= s.evacuate {
+	if oldest.live == 0 || oldest.number <= max(s.evacuate, s.reclaim) {
 		return true
 	}
 	if len(s.segments) <= freeSegments {

@@ -234,7 +234,11 @@ func (c *committer) enter(seg *segment) {
 	l := c.log
 	l.mu.Lock()
 	l.mu.segments = append(l.mu.segments, seg)
+	if l.mu.segments[0].number > l.mu.reclaim { // otherwise moved entries may have filled the segment
+		l.allocator.idle.Store(false)
+	}
 	l.mu.Unlock()
+	duty.Signal(l.rolled)
 	c.segment, c.offset, c.piece = seg, 0, nil
 }
 

@@ -73,5 +73,6 @@
 // but for their entries. The oldest segment is freed as soon as no entry in it
 // is live. When there is far more dead than live (see overdue), the entries of
 // laggards in the oldest segment are written again at the end, as moved
-// entries, so that no idle group holds a segment for ever.
+// entries, so that no idle group holds a segment for ever. Reclaim and Shrink
+// do that sooner, for a log that is near its budget or idle.
 package raftlog

@@ -26,6 +26,9 @@ type Options struct {
 	// SegmentBytes is the size of a segment file; 0 means 64 MiB, or 4 MiB
 	// without Sync. It may differ from one Open to the next.
 	SegmentBytes int64
+	// BudgetBytes is the disk space for all segments; 0 means 2 GiB. It is raised to eight segments. The
+	// log keeps no spares beyond it, and the caller does the rest with Compact and Reclaim.
+	BudgetBytes int64
 	// CacheBytes bounds the memory that holds the tail of the log for readers;
 	// 0 means 64 MiB, or 4 MiB without Sync. All groups share it.
 	CacheBytes int64
@@ -64,6 +67,7 @@ func (o *Options) ensureDefaults() {
 	if o.SegmentBytes == 0 {
 		o.SegmentBytes = size
 	}
+	o.BudgetBytes = max(cmp.Or(o.BudgetBytes, maxDefaultBudget), minBudgetSegments*o.SegmentBytes)
 	if o.CacheBytes == 0 {
 		o.CacheBytes = size
 	}
@@ -108,6 +112,7 @@ type Log struct {
 
 	summaries summaries
 	damaged   chan struct{}
+	rolled    chan struct{}
 
 	// ended is set when the log has failed or was closed; dead is closed when
 	// it has failed.
@@ -222,6 +227,9 @@ type Stats struct {
 	// how much of that is entries that are still of use.
 	Segments         int
 	Bytes, LiveBytes int64
+	// DiskBytes is the size of the files, including the next segment and SpareBytes of spares.
+	// BudgetBytes is the budget in effect.
+	DiskBytes, SpareBytes, BudgetBytes int64
 	// Frames is the number of commits, each one write and one sync;
 	// BytesWritten is their size.
 	Frames, BytesWritten uint64
@@ -241,9 +249,13 @@ func (l *Log) Stats() Stats {
 		BytesWritten: l.stats.bytes.Load(),
 		Entries:      l.stats.entries.Load(),
 		Moved:        l.stats.moved.Load(),
+		SpareBytes:   l.allocator.spareCount.Load() * l.options.SegmentBytes,
+		BudgetBytes:  l.options.BudgetBytes,
 	}
+	s.DiskBytes = s.SpareBytes + l.options.SegmentBytes
 	for _, seg := range l.mu.segments {
 		s.Bytes += seg.used
+		s.DiskBytes += seg.diskBytes()
 	}
 	return s
 }

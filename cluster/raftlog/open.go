@@ -31,6 +31,7 @@ func Open(o Options) (*Log, error) {
 	}
 	l := &Log{options: o, fs: o.FS, shortest: o.SegmentBytes, dead: make(chan struct{}), wake: make(chan struct{}, 1), births: make(chan struct{}, 1)}
 	l.damaged = make(chan struct{}, 1)
+	l.rolled = make(chan struct{}, 1)
 	l.cache.limit = o.CacheBytes
 	l.mu.state = newState()
 	l.allocator.init(l)

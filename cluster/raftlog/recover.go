@@ -90,6 +90,7 @@ func (r *recovery) read(seg *segment, last bool) (begun bool, err error) {
 		return false, readFailed(seg.name, err)
 	}
 	b := r.buf
+	seg.allocated = int64(len(b))
 	number, _, ok := record.ParseFrame(b[min(len(b), record.SegmentHeaderSize):], seg.seed)
 	if ok || !last { // a crash may have interrupted the allocation of the last one
 		if int64(len(b)) < r.log.options.AtLeast.SegmentBytes {

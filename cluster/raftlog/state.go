@@ -18,6 +18,8 @@ type segment struct {
 	// used is the length of header and frames, live that of the records in it
 	// of entries that are still of use.
 	used, live int64
+	// allocated is the size of the file when it was prepared or opened.
+	allocated int64
 }
 
 // state is what the records of the log amount to. It changes by effects alone,
@@ -34,6 +36,8 @@ type state struct {
 	// evacuate, and has freed those up to freed.
 	damage          map[uint32]error
 	evacuate, freed uint32
+	// reclaim is the last segment that Reclaim has chosen to free.
+	reclaim uint32
 }
 
 func newState() state {

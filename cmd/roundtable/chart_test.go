@@ -53,6 +53,7 @@ var schemaByFlag = map[string]string{
 	"log-level":  `{"enum": ["debug", "info", "warn", "error"]}`,
 	"partitions": `{"type": "integer", "minimum": 1}`,
 	"throttling": `{"enum": ["off", "observe", "enforce"]}`,
+	"wal-mb":     `{"anyOf": [{"type": "integer", "minimum": 128, "maximum": 1048576}, {"const": 0}]}`,
 
 	verifyBandwidthFlag:  `{"type": "string", "pattern": "` + bandwidthPattern + `"}`,
 	"snapshot-bandwidth": `{"type": "string", "pattern": "` + bandwidthPattern + `"}`,

@@ -20,7 +20,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/group"
-	"github.com/roundtabledb/roundtable/cluster/host"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/internal/logkeys"
 	"github.com/roundtabledb/roundtable/cmd/trial"
@@ -67,6 +66,7 @@ type serveSettings struct {
 	group                         group.Tuning
 	checkpointEvery               time.Duration
 	snapshotBandwidth             string
+	walMB                         int64
 	trial                         string
 	// warnings are about likely mistakes in the settings.
 	warnings []string
@@ -175,6 +175,7 @@ func (s *serveSettings) flags(cmd *cobra.Command) {
 	f.DurationVar(&s.replaceAfter, "replace-after", 15*time.Minute, "how long a node may be down before its data is re-replicated, in regions with more than three nodes; 0 disables it")
 	f.DurationVar(&s.hibernateAfter, "hibernate-after", 5*time.Minute, "how long a partition must go without writes before its Raft group hibernates; 0 disables it")
 	f.StringVar(&s.snapshotBandwidth, "snapshot-bandwidth", "none", "cap per second on the Raft snapshots that the node sends, and on those that it receives, such as 50MB or 400Mbit")
+	f.Int64Var(&s.walMB, "wal-mb", 0, "disk budget of the write-ahead log in MiB (default: a sixteenth of the disk, from 128 to 2048)")
 	f.DurationVar(&s.shutdownDelay, "shutdown-delay", 5*time.Second, "how long to keep serving at shutdown after /readyz starts failing")
 	f.DurationVar(&s.drainTimeout, "drain-timeout", 20*time.Second, "time limit for transferring leadership and finishing requests at shutdown")
 	f.DurationVar(&s.idleTimeout, "idle-timeout", 5*time.Minute, "idle timeout for client connections; set it higher than the load balancer's")
@@ -405,11 +406,9 @@ func (s *serveSettings) config(logger *slog.Logger) (process.Config, error) {
 	if c.ConsoleURLs, err = consoleURLs(s.consoleURLs); err != nil {
 		return c, err
 	}
-	bandwidth, err := parseBandwidth("snapshot-bandwidth", s.snapshotBandwidth)
-	if err != nil {
+	if err := s.applyRaftLimits(&c.Node); err != nil {
 		return c, err
 	}
-	c.Node.SnapshotBandwidth = host.NewBandwidth(bandwidth)
 	if c.Node.Gossip.Key, err = parseGossipKey(s.gossipKey); err != nil {
 		return c, err
 	}

@@ -65,6 +65,7 @@ type nodeFacts struct {
 	// now is the region's time.
 	now       time.Time
 	integrity integrityFacts
+	wal       walFacts
 	snapshots snapshotFacts
 }
 
@@ -84,6 +85,7 @@ func factsOf(clusters hosted.List) nodeFacts {
 	for _, member := range clusters.Nodes() {
 		f.addGroups(member)
 		f.integrity.add(member)
+		f.wal.add(member)
 		f.snapshots.add(member)
 	}
 	for name, t := range n.Catalog().State().Tables {
@@ -188,12 +190,14 @@ func observeNode(meters metric.MeterProvider, read func() nodeFacts) *metrics.Se
 	version := m.IntGauge("roundtable.cluster.version", "", "The cluster version in effect in the node's region.")
 	supported := m.IntGauge("roundtable.cluster.version.supported", "", "The highest cluster version that the node's binary supports.")
 	integrity, snapshots := integrityMetrics(m), snapshotMetrics(m)
+	wal := walMetrics(m)
 	return m.OnScrape(func(_ context.Context, o metric.Observer) {
 		f := read()
 		o.ObserveInt64(build, 1, metric.WithAttributes(attribute.String("version", f.version)))
 		o.ObserveInt64(wakeups, f.wakeups)
 		snapshots(o, f.snapshots)
 		integrity(o, f.integrity, f.now)
+		wal(o, f.wal)
 		if f.clock.Known {
 			o.ObserveFloat64(ahead, f.clock.Off.Seconds())
 		}

@@ -1,0 +1,124 @@
+package group
+
+import (
+	"time"
+
+	"github.com/roundtabledb/roundtable/storage"
+)
+
+// The backlog is the log that a leader retains for followers that are receiving a snapshot or catching up
+// after one. Dropping it restarts the snapshot, which a busy partition would then never finish. So writes
+// may use half of an allowance freely. They get the other half in step with the transfer, and then half of
+// what the follower appends.
+
+// pacingPatience is how long writes wait for a follower that makes no progress.
+const pacingPatience = 5 * time.Second
+
+var errPaced = storage.Errorf(storage.Unavailable,
+	"writes to this partition are slowed until a node has caught up from a snapshot; an operator can raise --wal-mb or --snapshot-bandwidth")
+
+// pacing is the part of a retention that PaceWrites maintains.
+type pacing struct {
+	// limit is the snapshotStore.appliedBytes up to which writes are accepted.
+	limit uint64
+	// sent and appended are the follower's progress in bytes, as of advanced.
+	sent, appended uint64
+	index          uint64
+	advanced       time.Time
+	logged         bool
+}
+
+// Sent records the progress of a transfer.
+func (t *Transfer) Sent(bytes int) {
+	s := t.group.snapshots
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t.open.retention.sent += uint64(bytes)
+}
+
+// Backlog estimates the size of the backlog. ok is false if no follower has received any of a snapshot.
+func (g *Group) Backlog() (bytes uint64, ok bool) {
+	s := g.snapshots
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for r := range s.mu.retained {
+		if r.sent > 0 {
+			bytes, ok = max(bytes, r.bytes(g.opts.Machine.Meta().AppliedIndex, s.appliedBytes.Load())), true
+		}
+	}
+	return bytes, ok
+}
+
+// PaceWrites limits writes so that the backlog stays within an allowance, and reports whether they have
+// reached that limit. Call it every second while there is a backlog, and once afterwards.
+func (g *Group) PaceWrites(allowance uint64) bool {
+	s, meta := g.snapshots, g.opts.Machine.Meta()
+	if s.outgrown.Load() {
+		allowance = min(allowance, g.retentionLimit()*3/4)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	applied, limit := s.appliedBytes.Load(), uint64(0)
+	for r := range s.mu.retained {
+		if r.sent == 0 {
+			continue
+		}
+		p := &r.pacing
+		if p.sent == 0 && r.bytes(meta.AppliedIndex, applied) > allowance*3/4 {
+			// The snapshot has waited too long for its turn. Restarting it now costs little.
+			delete(s.mu.retained, r)
+			r.cancel(errOutgrown)
+			continue
+		}
+		if time.Since(p.advanced) > pacingPatience { // writes were not limited, and need not make up for it
+			p.limit = max(p.limit, applied, r.firstBytes+allowance/2)
+		}
+		if r.sent > p.sent || r.index > p.index {
+			appended := max(p.appended, applied-r.firstBytes-r.bytes(meta.AppliedIndex, applied))
+			transferred := float64(r.sent-p.sent) / float64(max(meta.EstimatedSize(), r.sent))
+			p.limit += uint64(transferred*float64(allowance/2)) + (appended-p.appended)/2
+			p.sent, p.appended, p.index, p.advanced = r.sent, appended, r.index, time.Now()
+		}
+		if time.Since(p.advanced) <= pacingPatience && (limit == 0 || p.limit < limit) {
+			limit = p.limit
+		}
+		if !p.logged && s.refused.Load() {
+			p.logged = true
+			g.opts.Logger.Warn("slowing the writes of a partition until a follower has caught up from its snapshot; raise --wal-mb or --snapshot-bandwidth",
+				"allowanceMiB", allowance>>20)
+		}
+	}
+	s.writeLimit.Store(limit)
+	return s.refused.Swap(false)
+}
+
+// checkPace refuses a command that adds data beyond the limit of PaceWrites.
+func (s *snapshotStore) checkPace(cmd []byte) error {
+	if limit := s.writeLimit.Load(); limit == 0 || s.appliedBytes.Load() <= limit || !grows(cmd) {
+		return nil
+	}
+	s.refused.Store(true)
+	return errPaced
+}
+
+// DropBacklog restarts the snapshots whose backlog exceeds a limit.
+func (g *Group) DropBacklog(limit uint64) { g.retainWithin(limit) }
+
+// DropWaitingSnapshots restarts the snapshots before an index of which nothing has been sent.
+func (g *Group) DropWaitingSnapshots(before uint64) {
+	s := g.snapshots
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for r := range s.mu.retained {
+		if r.sent == 0 && r.index < before {
+			delete(s.mu.retained, r)
+			r.cancel(errOutgrown)
+		}
+	}
+}
+
+// Durable returns the highest index given to SetDurable.
+func (g *Group) Durable() uint64 { return g.log.durable.Load() }
+
+// FirstNeeded returns the index before which entries may be deleted without Raft's knowledge.
+func (g *Group) FirstNeeded() uint64 { return g.log.firstNeeded() }
