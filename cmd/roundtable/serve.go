@@ -390,8 +390,7 @@ func (s *serveSettings) config(logger *slog.Logger) (process.Config, error) {
 		Logger: logger,
 		Node: node.Config{
 			ID: cluster.NodeID(s.nodeID), Region: s.region, Zone: s.zone,
-			MaxPeers: int(s.memoryMB * peersPerMB),
-			Dir:      s.dataDir, MemoryBudget: memory.engine, LogCacheBytes: memory.log,
+			Dir: s.dataDir, MemoryBudget: memory.engine, LogCacheBytes: memory.log, MaxPeers: int(s.memoryMB * peersPerMB),
 			Address: s.peerAdvertise, Expect: s.expect, Partitions: s.partitions, ReplaceAfter: cmp.Or(s.replaceAfter, -1),
 			Group: tuning, CheckpointEvery: s.checkpointEvery, Throttling: s.throttling, HoldVersion: s.holdVersion,
 			Integrity: node.IntegrityConfig{ScrubEvery: cmp.Or(s.scrubEvery, -1), ComparePeersEvery: cmp.Or(s.comparePeersEvery, -1)},
