@@ -96,7 +96,7 @@ func (e *Engine) checkpoint() error {
 		return e.fail(err)
 	}
 	tight := room >= Tight
-	e.reclaimer.update(tight || e.excessGarbage())
+	e.reclaimer.update(tight || e.excessGarbage(), e.viewPersists() && room >= Low)
 	if err := e.collect(tight); err != nil {
 		return e.fail(convert("engine.Checkpoint", err))
 	}

@@ -25,6 +25,8 @@ type collector struct {
 	newest uint64
 	// useless has the files without live values, and the timestamp from which on that is so.
 	useless map[uint64]uint64
+	// pinned says that a View kept useless files at the last checkpoint. Copies then only take more space.
+	pinned bool
 
 	// samples is indexed by the hash of the key. gap is the distance to the next one: random, so that
 	// no pattern of writes can avoid them, and stride on average.
@@ -165,7 +167,9 @@ func (e *Engine) garbageLimit(live int64) int64 { return max(live, int64(e.opts.
 func (e *Engine) worthCollecting(f *valueFile, tight bool) bool {
 	live, garbage := e.collector.totals()
 	switch {
-	case e.reclaimer.idle() && garbage >= int64(e.opts.idleSweep):
+	case e.collector.pinned && tight:
+		return false
+	case !e.collector.pinned && e.reclaimer.idle() && garbage >= int64(e.opts.valueFile/4):
 		return f.garbageFraction() >= idleGarbage
 	case tight || garbage >= e.garbageLimit(live):
 		return f.garbageFraction() >= busyGarbage
@@ -179,6 +183,7 @@ func (e *Engine) worthCollecting(f *valueFile, tight bool) bool {
 func (e *Engine) collect(tight bool) error {
 	c := &e.collector
 	c.checkpoints++
+	c.pinned = len(c.useless) > 0
 	appended, written := c.appended, e.reclaimer.written
 	defer func() { c.appended, e.reclaimer.written = appended, written }() // copies are not load
 	if err := e.examineUnknown(tight); err != nil {
@@ -195,16 +200,22 @@ func (e *Engine) collect(tight bool) error {
 				return err
 			}
 		}
-		budget -= fileSize / 8 // for the lookups
+		lookups := max(1, fileSize/8)
+		budget -= lookups
 		err := e.examine(f, func(live []liveValue) error {
 			if !e.worthCollecting(f, tight) {
 				return nil
 			}
-			budget, owed = budget-bytesOf(live), owed-f.garbage
+			budget -= bytesOf(live)
 			return e.moveValues(f.number, live, func(loss lsm.Loss) error { return loss.Err })
 		})
 		if err != nil {
 			return err
+		}
+		if _, collected := c.useless[f.number]; collected {
+			owed -= f.garbage
+		} else {
+			owed -= lookups // or wrong estimates would have the whole log examined while commits wait
 		}
 	}
 	return nil

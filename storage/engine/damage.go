@@ -235,7 +235,7 @@ func (e *Engine) DiscardDamage(ctx context.Context, d Damage) error {
 		e.discards.Store(next)
 	}()
 	if id, isTable := table.ParseFileID(d.File); isTable {
-		err = e.discardTable(id, d, e.until(ctx))
+		err = e.discardTable(ctx, id, d)
 	} else {
 		err = e.discardValues(valueFileOf(d.File), d, e.until(ctx))
 	}
@@ -248,7 +248,7 @@ func (e *Engine) DiscardDamage(ctx context.Context, d Damage) error {
 	return nil
 }
 
-func (e *Engine) discardTable(id uint64, d Damage, progress lsm.Progress) error {
+func (e *Engine) discardTable(ctx context.Context, id uint64, d Damage) error {
 	for _, t := range e.tree.Tables() {
 		if t.ID == id {
 			if err := e.roomFor(int64(t.OnDiskSize)); err != nil {
@@ -260,13 +260,14 @@ func (e *Engine) discardTable(id uint64, d Damage, progress lsm.Progress) error 
 	if err := e.onFlusher(e.checkpointToTable); err != nil {
 		return err
 	}
-	if err := e.failIfUnsafe(e.tree.Salvage(id, progress, d.accepts)); err != nil {
+	if err := e.failIfUnsafe(e.tree.Salvage(id, e.until(ctx), d.accepts)); err != nil {
 		return err
 	}
-	return e.onFlusher(func() error {
-		e.collector.forget()
-		return nil
-	})
+	if err := e.deleteStalePointers(ctx, d.Ranges); err != nil {
+		e.opts.Logger.Warn("failed to check all keys of a discarded range; verification may report a collected value log file as missing",
+			"file", d.File, "error", err)
+	}
+	return e.failure()
 }
 
 // beginRepair keeps the store open, and admits one repair at a time.

@@ -40,7 +40,7 @@ func damageKey(i int) string { return fmt.Sprintf("key%04d", i) }
 func newDamageFixture(t *testing.T, sealer *seal.Sealer) *damageFixture {
 	t.Helper()
 	f := &damageFixture{
-		opts: Options{Dir: t.TempDir(), Sealer: sealer, memtable: 256 << 10, large: 1000, valueFile: 8000, sweep: 1 << 30, idleSweep: 1 << 30, Sync: skipSync},
+		opts: Options{Dir: t.TempDir(), Sealer: sealer, memtable: 256 << 10, large: 1000, valueFile: 8000, sweep: 1 << 30, Sync: skipSync},
 		want: make(map[string]string), files: make(map[string][]byte),
 	}
 	for generation, step := range []int{1, 1, 7} {
@@ -61,6 +61,7 @@ func newDamageFixture(t *testing.T, sealer *seal.Sealer) *damageFixture {
 				t.Fatal(err)
 			}
 			if i%100 == 0 || i+step >= damageKeys {
+				e.reclaimer.quiet = 0 // keeps the old values; copies of the store do collect them
 				checkpoint(t, e)
 			}
 		}

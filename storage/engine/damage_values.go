@@ -2,10 +2,12 @@ package engine
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"os"
 	"slices"
 	"syscall"
+	"time"
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/engine/internal/lsm"
@@ -41,7 +43,7 @@ func (e *Engine) locateValues(number uint64, progress lsm.Progress) (live []live
 	}
 	if loss.Err == nil || e.onFlusher(walk) != nil {
 		live = nil
-		err = e.visitPointers(progress, func(key []byte, p valuelog.Pointer) error {
+		err = e.visitPointers([]byte{0}, nil, progress, func(key []byte, p valuelog.Pointer) error {
 			if p.File == number {
 				live = append(live, liveValue{string(key), p})
 			}
@@ -107,4 +109,64 @@ func (e *Engine) discardValues(number uint64, d Damage, progress lsm.Progress) e
 		}
 		return e.forceCheckpoint()
 	})
+}
+
+// staleSearchLimit bounds the search for stale pointers, because a lost range may span the whole store.
+const staleSearchLimit = 10 * time.Second
+
+// deleteStalePointers follows the loss of versions in some ranges. That exposes older versions, which may
+// point to collected files. It deletes their keys, or those files would be reported as missing.
+func (e *Engine) deleteStalePointers(ctx context.Context, ranges []KeyRange) error {
+	kept, newest := make(map[uint64]bool), uint64(0)
+	err := e.onFlusher(func() error {
+		e.collector.forget()
+		for number := range e.collector.files {
+			kept[number] = true
+		}
+		newest = e.collector.newest
+		return nil
+	})
+	if err != nil || uint64(len(kept)) == newest { // no file was ever collected
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, staleSearchLimit)
+	defer cancel()
+	var stale []liveValue
+	note := func(key []byte, p valuelog.Pointer) error {
+		if p.File <= newest && !kept[p.File] {
+			stale = append(stale, liveValue{string(key), p})
+		}
+		return nil
+	}
+	deleted := false
+	deleteNoted := func(bytes int64) (err error) {
+		if len(stale) > 0 {
+			err = e.onFlusher(func() error { return e.deleteValues(stale) })
+			stale, deleted = nil, true
+		}
+		return cmp.Or(err, e.until(ctx)(bytes))
+	}
+	for _, r := range ranges {
+		if err == nil && r.First[0] != reserved {
+			err = e.visitPointers(r.First, slices.Concat(r.Last, []byte{0}), deleteNoted, note)
+		}
+	}
+	if deleted {
+		err = cmp.Or(e.onFlusher(e.checkpoint), err)
+	}
+	return err
+}
+
+// deleteValues deletes the keys that still have the given values in Badger. A newer write in a delta is
+// flushed later, and so survives.
+func (e *Engine) deleteValues(values []liveValue) error {
+	var b Batch
+	for _, v := range values {
+		if current, err := e.pointsTo([]byte(v.key), v.at); err != nil {
+			return err
+		} else if current {
+			b.Delete([]byte(v.key))
+		}
+	}
+	return e.writeBulk(&b)
 }

@@ -139,3 +139,57 @@ func TestCollectionKeepsUp(t *testing.T) {
 		checkKeys(t, e, keys)
 	})
 }
+
+func TestCollectionDoesNotFillDiskUnderView(t *testing.T) {
+	const keys, size, file = 600, 2000, 32 << 10
+	for name, free := range map[string]uint64{"idle": 1 << 40, "tight": 64 << 20} {
+		t.Run(name, func(t *testing.T) {
+			e := open(t, Options{Dir: t.TempDir(), Sync: skipSync, FreeSpace: newDisk(free).space, large: 1000, valueFile: file, sweep: 1 << 30})
+			putEvery(t, e, keys, 1, size)
+			view, before := e.View(), e.values.Length()
+			putEvery(t, e, keys, 3, 0)
+			putEvery(t, e, keys, 2, 0)
+			for range 30 {
+				checkpoint(t, e)
+			}
+			view.Close()
+			if grown := e.values.Length() - before; grown > 3*file {
+				t.Errorf("the log grew by %d bytes", grown)
+			}
+			for range 50 {
+				checkpoint(t, e)
+			}
+			if after := e.values.Length(); after > before/2 {
+				t.Errorf("%d of %d bytes remain after the view", after, before)
+			}
+		})
+	}
+}
+
+func TestWrongEstimatesCostBoundedWork(t *testing.T) {
+	e := open(t, Options{Dir: t.TempDir(), Sync: skipSync, large: 1000, valueFile: 8000, sweep: 1})
+	putEvery(t, e, 400, 1, 2000)
+	for _, f := range e.collector.files {
+		f.garbage = f.length
+	}
+	putEvery(t, e, 1, 1, 2000)
+	if examined, rest := e.collector.totals(); examined > rest {
+		t.Errorf("one checkpoint examined %d of %d bytes", examined, examined+rest)
+	}
+}
+
+func TestFullRoundPausesUnderViewOnSmallDisk(t *testing.T) {
+	e := open(t, Options{Dir: t.TempDir(), Sync: skipSync, FreeSpace: newDisk(64 << 20).space})
+	putEvery(t, e, 1, 1, 1)
+	view := e.View()
+	checkpoint(t, e)
+	e.reclaimer.full = true
+	checkpoint(t, e)
+	view.Close()
+	if e.reclaimer.allowed.Load() {
+		t.Error("the round continues under a view")
+	}
+	if checkpoint(t, e); !e.reclaimer.allowed.Load() {
+		t.Error("the round does not resume")
+	}
+}

@@ -81,8 +81,6 @@ type Options struct {
 	// of its files, and sweep how much garbage it may have however little is live.
 	// Tests make them small.
 	large, valueFile, sweep int
-	// idleSweep is sweep for an idle store.
-	idleSweep int
 	// earlyCheckpoint is how much is appended to the value log before the engine may make a checkpoint itself.
 	earlyCheckpoint int
 	// memtable is the size of one, and compacts is called before a compaction on disk
@@ -160,7 +158,7 @@ func (o *Options) ensureDefaults() error {
 	if o.large == 0 {
 		o.large, o.valueFile, o.sweep = maxCached+1, 64<<20, 128<<20
 	}
-	o.idleSweep, o.earlyCheckpoint = cmp.Or(o.idleSweep, o.valueFile/4), cmp.Or(o.earlyCheckpoint, 128<<20)
+	o.earlyCheckpoint = cmp.Or(o.earlyCheckpoint, 128<<20)
 	if o.InMemory {
 		o.large, o.Stagger, o.Sealer = largeInMemory, 0, nil
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"errors"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,6 +32,8 @@ type reclaimer struct {
 	// writesAtFull is estimator.writes at the start of the last full round, if hadFull.
 	writesAtFull int64
 	hadFull      bool
+	// oldestView is the timestamp of the oldest View at the last checkpoint.
+	oldestView uint64
 
 	// inLevel0 says that level 0 may have deletions of the round. It, finished and sampled belong to the round's
 	// goroutine while running is set, and full does not change then.
@@ -79,8 +82,9 @@ func (e *Engine) openReclaimer() error {
 	return err
 }
 
-// update is called at each checkpoint. urgent allows a round under load.
-func (r *reclaimer) update(urgent bool) {
+// update is called at each checkpoint. urgent allows a round under load. pinned pauses a full round: an
+// open iterator keeps the SSTables that it replaces, so it could fill the disk with a second copy of the store.
+func (r *reclaimer) update(urgent, pinned bool) {
 	if r.quiet++; r.written >= idleBytes {
 		r.quiet = 0
 	}
@@ -88,7 +92,20 @@ func (r *reclaimer) update(urgent bool) {
 	if !r.running.Load() && r.finished {
 		r.inRound, r.finished, r.full, r.sampled = 0, false, false, nil
 	}
-	r.allowed.Store(urgent || r.idle() || r.quiet > 0 && !r.full)
+	r.allowed.Store(!r.full && (urgent || r.quiet > 0) || !pinned && (urgent || r.idle()))
+}
+
+// viewPersists is called at each checkpoint, and reports whether a View seems to be open since the last one.
+func (e *Engine) viewPersists() bool {
+	e.views.Lock()
+	defer e.views.Unlock()
+	r := &e.reclaimer
+	persists := e.views.open[r.oldestView] > 0
+	r.oldestView = math.MaxUint64
+	for ts := range e.views.open {
+		r.oldestView = min(r.oldestView, ts)
+	}
+	return persists
 }
 
 // idle reports whether the store has been quiet for long enough to rewrite mostly live data.

@@ -282,3 +282,28 @@ func TestRollbackDoesNotReadDamagedVersions(t *testing.T) {
 		t.Errorf("Get = %v", err)
 	}
 }
+
+func TestDiscardExposesNoPointerToCollectedFile(t *testing.T) {
+	f := newDamageFixture(t, nil)
+	e := f.openRepairable(t)
+	for range 2 * idleCheckpoints {
+		checkpoint(t, e)
+	}
+	if _, exists := e.values.LengthOf(1); exists {
+		t.Fatal("the first file was not collected")
+	}
+	flipBit(t, filepath.Join(e.opts.Dir, f.table), 800)
+	f.read(t, e)
+	commit(t, e, damageKey(60), "newer")
+	discardAll(t, e)
+	crashed := f.opts
+	crashed.Dir = powerCut(t, e.opts.Dir, logs(t, e.opts.Dir), damageRandom())
+	for _, e := range []*Engine{e, open(t, crashed)} {
+		if err := e.Verify(t.Context(), func(int64) {}); err != nil {
+			t.Error(err)
+		}
+		if got, err := e.Get([]byte(damageKey(60))); string(got) != "newer" {
+			t.Errorf("a rewritten key is %.20q, %v", got, err)
+		}
+	}
+}

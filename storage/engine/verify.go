@@ -78,8 +78,13 @@ func (e *Engine) verify(progress lsm.Progress) error {
 		}
 	}
 	if err == nil && c.values.File != 0 { // no checksum shows that a whole file is gone
-		files := valuelog.NewSizes(e.opts.Dir)
-		err = e.visitPointers(progress, func(_ []byte, p valuelog.Pointer) error { return note(files.Check(p)) })
+		files, discards := valuelog.NewSizes(e.opts.Dir), e.discards.Load()
+		err = e.visitPointers([]byte{0}, nil, progress, func(key []byte, p valuelog.Pointer) error {
+			if err := files.Check(p); err != nil && discards.check(key, nil) == nil { // see deleteStalePointers
+				return note(err)
+			}
+			return nil
+		})
 	}
 	return cmp.Or(err, pending)
 }
@@ -109,10 +114,10 @@ func (e *Engine) verifyMetadata(c covered, progress lsm.Progress) error {
 	})
 }
 
-// visitPointers calls visit for each key whose value in Badger is in the value log.
-func (e *Engine) visitPointers(progress lsm.Progress, visit func(key []byte, p valuelog.Pointer) error) (err error) {
-	for from := []byte{0}; from != nil && err == nil; {
-		if from, err = e.visitSomePointers(from, visit); err == nil {
+// visitPointers calls visit for each key in [from, to) whose value in Badger is in the value log. A nil to is no limit.
+func (e *Engine) visitPointers(from, to []byte, progress lsm.Progress, visit func(key []byte, p valuelog.Pointer) error) (err error) {
+	for from != nil && err == nil {
+		if from, err = e.visitSomePointers(from, to, visit); err == nil {
 			err = progress(0)
 		}
 	}
@@ -120,11 +125,11 @@ func (e *Engine) visitPointers(progress lsm.Progress, visit func(key []byte, p v
 }
 
 // visitSomePointers returns where to continue, or nil.
-func (e *Engine) visitSomePointers(from []byte, visit func(key []byte, p valuelog.Pointer) error) (next []byte, err error) {
+func (e *Engine) visitSomePointers(from, to []byte, visit func(key []byte, p valuelog.Pointer) error) (next []byte, err error) {
 	view := e.View()
 	defer view.Close()
 	view.layers, view.discards = nil, nil
-	it := view.Iterate(from, nil, false)
+	it := view.Iterate(from, to, false)
 	defer it.Close()
 	for n := 0; it.Next(); n++ {
 		item := it.base.Item()
