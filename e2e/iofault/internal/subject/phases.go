@@ -41,8 +41,9 @@ var phases = map[string]phase{
 	})},
 	"reclaim": {setup: fillAndClose, work: running(func(r *region) {
 		r.write(span{0, 30, deleted}, span{50, 52, deleted}, span{53, 54, large})
-		r.checkpoint()
-		r.checkpoint()
+		for range 3 { // so small a value log is collected only once the store is idle
+			r.checkpoint()
+		}
 		r.check()
 	})},
 	"wal": {setup: fillAndClose, work: func(r *region) {
