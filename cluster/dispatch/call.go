@@ -2,11 +2,13 @@ package dispatch
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/cluster/transport"
@@ -102,7 +104,11 @@ func (c *call) end(a answer) {
 	case storage.Ambiguous:
 		c.doubt, c.silent = true, c.node
 	case storage.Unavailable:
-		c.silent = c.node
+		if errors.Is(a.err, errcode.NoMemory) && !c.anyPeer {
+			c.hint = c.node // no sign of an outage, or of another leader
+		} else {
+			c.silent = c.node
+		}
 	}
 }
 

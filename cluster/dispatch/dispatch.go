@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/budget"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/host"
 	"github.com/roundtabledb/roundtable/cluster/trace"
@@ -85,6 +86,7 @@ type Dispatcher struct {
 	looks sync.Pool
 
 	serving sync.WaitGroup // page reads under way for other nodes
+	memory  budget.Serving
 
 	demand     demand
 	following  following
@@ -197,7 +199,12 @@ func (d *Dispatcher) propose(c *call, done chan<- answer) {
 }
 
 // serveExecute answers the propose of another node.
-func (d *Dispatcher) serveExecute(from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
+func (d *Dispatcher) serveExecute(from cluster.NodeID, id cluster.GroupID, body []byte, respond transport.Reply) {
+	reply, err := d.reserveCommand(id, body, respond)
+	if err != nil {
+		reply(nil, err)
+		return
+	}
 	g, ok := d.peer(id)
 	if !ok {
 		reply(notLeader(""), nil)

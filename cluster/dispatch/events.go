@@ -31,42 +31,42 @@ type EventsRequest struct {
 
 // Events reads events of a group that were acknowledged before the call.
 func (d *Dispatcher) Events(ctx context.Context, t Target, req EventsRequest) (machine.Events, error) {
-	events := func(m *machine.Partition) (machine.Events, error) { return await(ctx, m, &req) }
+	events := func(m *machine.Partition) (machine.Events, error) { return d.await(ctx, m, &req) }
 	c := &call{target: t, method: transport.Events, body: appendEventsRequest(nil, req)}
 	return read(ctx, d, c, true, events, decodeEvents)
 }
 
 // await reads events of a partition, and waits for the first if it is asked to.
-func await(ctx context.Context, m *machine.Partition, req *EventsRequest) (machine.Events, error) {
+func (d *Dispatcher) await(ctx context.Context, m *machine.Partition, req *EventsRequest) (machine.Events, error) {
 	timer := time.NewTimer(req.Wait)
 	defer timer.Stop()
 	open := func(s machine.Stream) bool { return s.ID == req.Tail && s.End == 0 }
 	for {
 		changed := m.Changed()
-		found, err := m.Events(req.From, req.Limit, req.MaxBytes)
+		found, err := d.localEvents(ctx, m, req)
 		if err != nil || req.Wait <= 0 || len(found.Events) > 0 || !slices.ContainsFunc(found.Streams, open) {
 			return found, err
 		}
 		select {
 		case <-changed:
 		case <-timer.C:
-			return confirmIdle(ctx, m, req)
+			return d.confirmIdle(ctx, m, req)
 		case <-ctx.Done():
-			return confirmIdle(ctx, m, req)
+			return d.confirmIdle(ctx, m, req)
 		}
 	}
 }
 
 // confirmIdle returns no events only if no acknowledged transaction can still add one. Readers take
 // an empty page to mean that they have seen every acknowledged write.
-func confirmIdle(ctx context.Context, m *machine.Partition, req *EventsRequest) (machine.Events, error) {
+func (d *Dispatcher) confirmIdle(ctx context.Context, m *machine.Partition, req *EventsRequest) (machine.Events, error) {
 	ctx, cancel := context.WithTimeout(ctx, maxWait)
 	defer cancel()
 	locked := AwaitLocks(ctx, m)
 	if errors.Is(locked, context.DeadlineExceeded) {
 		locked = storage.Errorf(storage.Unavailable, "the shard is waiting for an unfinished transaction")
 	}
-	found, err := m.Events(req.From, req.Limit, req.MaxBytes)
+	found, err := d.localEvents(ctx, m, req)
 	if err == nil && len(found.Events) == 0 {
 		err = locked
 	}
@@ -110,7 +110,10 @@ func (d *Dispatcher) serveEvents(from cluster.NodeID, id cluster.GroupID, body [
 		reply(nil, err)
 		return
 	}
-	serveMuch(d, from, id, flags, reply, func(m *machine.Partition) (machine.Events, error) { return await(context.Background(), m, &req) }, appendEvents)
+	d.admit(from, id, flags, reply, func(m *machine.Partition) {
+		events := func(ctx context.Context) (machine.Events, error) { return d.await(ctx, m, &req) }
+		respondWith(d, from, reply, events, EventBytes, appendEvents)
+	})
 }
 
 func appendEventsRequest(dst []byte, q EventsRequest) []byte {

@@ -63,7 +63,7 @@ func TestEventsAreAwaited(t *testing.T) {
 			events, after int
 		}{{1, 5, 1, 123}, {2, 5, 0, 323}, {2, 4, 0, 323}, {1, 5, 1, 323}} {
 			req := EventsRequest{From: tt.from, Limit: 9, MaxBytes: 99, Wait: 200 * time.Millisecond, Tail: tt.tail}
-			found, err := await(t.Context(), p, &req)
+			found, err := new(Dispatcher).await(t.Context(), p, &req)
 			if after := time.Since(start).Milliseconds(); err != nil || len(found.Events) != tt.events || after != int64(tt.after) {
 				t.Errorf("from %d of stream %d: %d events after %d ms, %v; want %d after %d", tt.from, tt.tail, len(found.Events), after, err, tt.events, tt.after)
 			}
@@ -86,13 +86,13 @@ func TestLockedShardIsNotIdle(t *testing.T) {
 			apply(command.Command{Kind: command.Configure, Settings: command.Settings{Epoch: 1, Stream: command.StreamSettings{ID: 5}}})
 			apply(command.Command{Kind: command.Put, Key: key, Item: item.Encode(item.NewItem()), Txn: &command.Txn{ID: id, Anchor: primary}})
 			req := EventsRequest{From: 1, Limit: 9, MaxBytes: 99, Wait: 200 * time.Millisecond, Tail: 5}
-			if found, err := await(t.Context(), p, &req); storage.KindOf(err) != storage.Unavailable {
+			if found, err := new(Dispatcher).await(t.Context(), p, &req); storage.KindOf(err) != storage.Unavailable {
 				t.Fatalf("while locked: %d events, %v", len(found.Events), err)
 			}
 			time.AfterFunc(505*time.Millisecond, func() {
 				apply(command.Command{Kind: command.Finish, Key: key, Txn: &command.Txn{ID: id, Decision: decision, Millis: now}})
 			})
-			if found, err := await(t.Context(), p, &req); err != nil || len(found.Events) != want {
+			if found, err := new(Dispatcher).await(t.Context(), p, &req); err != nil || len(found.Events) != want {
 				t.Errorf("decision %v: %d events, %v", decision, len(found.Events), err)
 			}
 		})

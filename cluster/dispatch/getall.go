@@ -16,7 +16,7 @@ func (d *Dispatcher) GetAll(ctx context.Context, t Target, keys [][]byte) ([]mac
 	for _, key := range keys {
 		body = codec.AppendBytes(body, key)
 	}
-	all := func(m *machine.Partition) ([]machine.Stored, error) { return m.GetAll(keys) }
+	all := func(m *machine.Partition) ([]machine.Stored, error) { return d.localGetAll(ctx, m, keys) }
 	return read(ctx, d, &call{target: t, method: transport.GetAll, body: body}, true, all, decodeAllStored)
 }
 
@@ -32,7 +32,10 @@ func (d *Dispatcher) serveGetAll(from cluster.NodeID, id cluster.GroupID, body [
 		reply(nil, err)
 		return
 	}
-	serveMuch(d, from, id, flags, reply, func(m *machine.Partition) ([]machine.Stored, error) { return m.GetAll(keys) }, appendAllStored)
+	d.admit(from, id, flags, reply, func(m *machine.Partition) {
+		all := func(ctx context.Context) ([]machine.Stored, error) { return d.localGetAll(ctx, m, keys) }
+		respondWith(d, from, reply, all, StoredBytes, appendAllStored)
+	})
 }
 
 func appendAllStored(dst []byte, all []machine.Stored) []byte {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/budget"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
@@ -18,18 +19,18 @@ import (
 // acknowledged before it began; another may come from any peer.
 func (d *Dispatcher) Get(ctx context.Context, t Target, key []byte, consistent bool) (machine.Stored, error) {
 	if g, ok := d.readable(t, consistent); ok {
-		if stored, err := g.Machine().Get(key); !errors.Is(err, engine.ErrDamagePending) {
+		if stored, err := d.localGet(ctx, g.Machine(), key); !errors.Is(err, engine.ErrDamagePending) {
 			return stored, err
 		}
 	}
 	c := &call{target: t, method: transport.Read, body: appendGet(nil, key, consistent)}
-	get := func(m *machine.Partition) (machine.Stored, error) { return m.Get(key) }
+	get := func(m *machine.Partition) (machine.Stored, error) { return d.localGet(ctx, m, key) }
 	return read(ctx, d, c, consistent, get, decodeStored)
 }
 
 // Page reads a page of a group.
 func (d *Dispatcher) Page(ctx context.Context, t Target, req machine.PageRequest, consistent bool) (machine.Page, error) {
-	page := d.pageReader(req, consistent)
+	page := d.pageReader(ctx, req, consistent)
 	if g, ok := d.readable(t, consistent); ok {
 		if found, err := page(g.Machine()); !errors.Is(err, engine.ErrDamagePending) {
 			return found, err
@@ -45,7 +46,7 @@ func (d *Dispatcher) Page(ctx context.Context, t Target, req machine.PageRequest
 
 // pageReader returns a function that reads a page at this node. The page includes the requested
 // groups whose local peers could answer by themselves.
-func (d *Dispatcher) pageReader(req machine.PageRequest, consistent bool) func(*machine.Partition) (machine.Page, error) {
+func (d *Dispatcher) pageReader(ctx context.Context, req machine.PageRequest, consistent bool) func(*machine.Partition) (machine.Page, error) {
 	return func(m *machine.Partition) (machine.Page, error) {
 		var others []*machine.Partition
 		for _, id := range req.Include {
@@ -53,7 +54,7 @@ func (d *Dispatcher) pageReader(req machine.PageRequest, consistent bool) func(*
 				others = append(others, g.Machine())
 			}
 		}
-		page, err := m.PageWith(req, others)
+		page, err := readStore(ctx, d, largestPage(req.MaxBytes), func() (machine.Page, error) { return m.PageWith(req, others) })
 		if err == nil && req.Verified && d.admitBackup != nil {
 			if err := d.admitBackup(m); err != nil {
 				return machine.Page{}, err
@@ -188,6 +189,10 @@ func (d *Dispatcher) serveGet(from cluster.NodeID, id cluster.GroupID, body []by
 			reply(nil, err)
 			return
 		}
+		if storedBytes(stored) > budget.Allowance {
+			d.respondWithLargeItem(from, reply, m, key, stored)
+			return
+		}
 		reply(appendStored([]byte{replyDone}, stored), nil)
 	})
 }
@@ -203,7 +208,12 @@ func (d *Dispatcher) servePage(from cluster.NodeID, id cluster.GroupID, body []b
 		serveMuch(d, from, id, flags, reply, versionsReader(req), appendVersions)
 		return
 	}
-	serveMuch(d, from, id, flags, reply, d.pageReader(req, flags&flagConsistent != 0), appendPage)
+	d.admit(from, id, flags, reply, func(m *machine.Partition) {
+		page := func(ctx context.Context) (machine.Page, error) {
+			return d.pageReader(ctx, req, flags&flagConsistent != 0)(m)
+		}
+		respondWith(d, from, reply, page, pageBytes, appendPage)
+	})
 }
 
 // serveMuch answers with what is read of this node's peer of a group, on a goroutine of its own:

@@ -30,6 +30,8 @@ const (
 	CountPending Code = "COUNT_PENDING"
 	// CountMismatch says that a peer's items do not match their counts, and that its repair is blocked.
 	CountMismatch Code = "COUNT_MISMATCH"
+	// NoMemory says that a healthy node has refused a request for lack of memory.
+	NoMemory Code = "NO_MEMORY"
 )
 
 // legacyText identifies the errors of releases that send no codes. Those releases search our messages

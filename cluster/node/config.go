@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/budget"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/certs"
 	"github.com/roundtabledb/roundtable/cluster/clock"
@@ -152,6 +153,8 @@ type Config struct {
 	// LogCacheBytes bounds the memory that holds the tail of the log; 0 means the
 	// default.
 	LogCacheBytes int64
+	// ServingMemory limits the memory with which peers serve reads and commands. Nodes may share it.
+	ServingMemory budget.Serving
 	// Faults are for the simulator's negative controls.
 	Faults Faults
 	// Tap is for the simulator: it sees each message to another node.

@@ -306,6 +306,7 @@ func (n *Node) openServices() error {
 	n.dispatcher.UseVersion(dispatch.ClusterVersion{Level: n.versions.Current, Require: func(l command.Level, feature string) error {
 		return n.catalog.State().RequireUpgrade(l, feature)
 	}})
+	n.dispatcher.UseMemory(n.config.ServingMemory)
 	n.dispatcher.Trace(n.config.Tracer)
 	if n.config.Lent {
 		n.dispatcher.Prefer(n.neighbour)

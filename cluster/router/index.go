@@ -10,7 +10,9 @@ import (
 	"sync"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/budget"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/dispatch"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/index"
 	"github.com/roundtabledb/roundtable/storage/machine"
@@ -47,6 +49,9 @@ func (r *Router) mergedPage(ctx context.Context, t *catalog.Table, req machine.P
 		}
 		if isRefusal(err) {
 			err = cmp.Or(r.reroute(ctx, p), errRerouted)
+		}
+		if err == nil {
+			err = budget.AccountOf(ctx).Charge(dispatch.StoredBytes(page.Stored))
 		}
 		return page, err
 	}

@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"context"
 	"sync"
+	"sync/atomic"
 
+	"github.com/roundtabledb/roundtable/cluster/budget"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/dispatch"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
@@ -40,7 +43,7 @@ func (r *Router) GetAll(ctx context.Context, keys []TableKey) ([]machine.Stored,
 				return nil, err
 			}
 			if !decided {
-				return found, checkSize(found)
+				return found, nil
 			}
 			again, found = true, nil // resolving the locks may have changed items
 		}
@@ -59,14 +62,6 @@ func sameVersions(a, b []machine.Stored) bool {
 		}
 	}
 	return true
-}
-
-func checkSize(found []machine.Stored) error {
-	size := 0
-	for _, s := range found {
-		size += s.Size
-	}
-	return machine.CheckTransactSize(size)
 }
 
 // resolveReadLocks resolves the locks that a read encountered, and reports whether any was decided.
@@ -93,18 +88,7 @@ func (r *Router) getAll(ctx context.Context, keys []TableKey) ([]machine.Stored,
 			return nil, 0, err
 		}
 		found := make([]machine.Stored, len(keys))
-		errs := make([]error, len(parts))
-		var wg sync.WaitGroup
-		for i, p := range parts {
-			wg.Go(func() {
-				var some []machine.Stored
-				some, errs[i] = r.dispatcher.GetAll(ctx, r.target(p.partition), p.keys)
-				for j, s := range some {
-					found[p.at[j]] = s
-				}
-			})
-		}
-		wg.Wait()
+		errs := r.readParts(ctx, parts, found)
 		misrouted := false
 		for i, err := range errs {
 			if isRefusal(err) {
@@ -118,6 +102,35 @@ func (r *Router) getAll(ctx context.Context, keys []TableKey) ([]machine.Stored,
 			return found, len(parts), nil
 		}
 	}
+}
+
+// readParts reads partitions concurrently into found, and returns the error of each. It keeps only
+// what fits a transaction and the request's memory.
+func (r *Router) readParts(ctx context.Context, parts []*partitionKeys, found []machine.Stored) []error {
+	account, errs := budget.AccountOf(ctx), make([]error, len(parts))
+	var size atomic.Int64
+	var wg sync.WaitGroup
+	for i, p := range parts {
+		wg.Go(func() {
+			some, err := r.dispatcher.GetAll(ctx, r.target(p.partition), p.keys)
+			for _, s := range some {
+				err = cmp.Or(err, machine.CheckTransactSize(int(size.Add(int64(s.Size)))))
+			}
+			if err == nil {
+				err = account.Charge(dispatch.StoredBytes(some))
+			}
+			if errs[i] = err; err != nil {
+				return
+			}
+			for j, s := range some {
+				found[p.at[j]] = s
+			}
+		})
+	}
+	wg.Wait()
+	// The reservation stays. With budget.Weight, it covers this round beside the next.
+	account.Refund(dispatch.StoredBytes(found))
+	return errs
 }
 
 // partitionKeys holds the keys of one partition and their positions in the request.

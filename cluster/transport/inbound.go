@@ -76,6 +76,8 @@ type answer struct {
 	body    []byte
 	err     error
 	patient bool
+	// sent, if set, makes this a marker of AfterReplies and no answer.
+	sent func()
 }
 
 func (a *answer) size() int { return len(a.body) + wire.RecordOverhead }
@@ -238,6 +240,7 @@ func (in *inbound) send(a answer) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.mu.closed {
+		finish([]answer{a})
 		return
 	}
 	in.mu.answers = append(in.mu.answers, a)
@@ -253,6 +256,30 @@ func (in *inbound) send(a answer) {
 		in.mu.waiting = true
 		in.mu.company.Reset(shortPatience)
 	}
+}
+
+// AfterReplies calls done once the replies to a node that are queued on a lane have been sent or
+// dropped. done must not block or use the transport. A Handler must call AfterReplies from another goroutine.
+func (t *Transport) AfterReplies(to cluster.NodeID, lane Lane, done func()) {
+	g := t.gate(linkKey{to, lane})
+	g.mu.Lock()
+	in := g.current
+	g.mu.Unlock()
+	if in == nil {
+		done()
+		return
+	}
+	in.send(answer{sent: done})
+}
+
+// finish frees answers that have been sent or dropped.
+func finish(answers []answer) {
+	for i := range answers {
+		if sent := answers[i].sent; sent != nil {
+			sent()
+		}
+	}
+	clear(answers)
 }
 
 // signal wakes the writer.
@@ -278,24 +305,37 @@ func (in *inbound) write(ended <-chan struct{}) error {
 			}
 			continue
 		}
-		for begin := 0; begin < len(batch); {
-			// gRPC has encoded the frame when Send returns, so its memory is free.
-			frame.Messages = frame.Messages[:0]
-			end := begin
-			for end < len(batch) && len(frame.Messages) < frameBytes {
+		if err := in.writeBatch(&frame, batch); err != nil {
+			return err
+		}
+	}
+}
+
+// writeBatch sends answers, and frees each as soon as its frame is sent.
+func (in *inbound) writeBatch(frame *peer.Frame, batch []answer) error {
+	for len(batch) > 0 {
+		// gRPC has encoded the frame when Send returns, so its memory is free.
+		frame.Messages = frame.Messages[:0]
+		end, messages := 0, 0
+		for ; end < len(batch) && (len(frame.Messages) < frameBytes || batch[end].sent != nil); end++ {
+			if batch[end].sent == nil {
 				frame.Messages = appendAnswer(frame.Messages, batch[end])
-				end++
+				messages++
 			}
+		}
+		if messages > 0 {
 			frame.Position = in.t.options.Position()
-			in.t.stats.sent(end-begin, len(frame.Messages))
-			begin = end
-			if err := in.stream.Send(&frame); err != nil {
+			in.t.stats.sent(messages, len(frame.Messages))
+			if err := in.stream.Send(frame); err != nil {
+				finish(batch)
 				return err
 			}
-			frame.Messages = keepSmall(frame.Messages)
 		}
-		clear(batch)
+		frame.Messages = keepSmall(frame.Messages)
+		finish(batch[:end])
+		batch = batch[end:]
 	}
+	return nil
 }
 
 func appendAnswer(dst []byte, a answer) []byte {
@@ -343,6 +383,7 @@ func (in *inbound) close() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.mu.closed = true
+	finish(in.mu.answers)
 	in.mu.answers = nil
 	if in.mu.company != nil {
 		in.mu.company.Stop()

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -293,9 +294,14 @@ func (a *apiCall) admitGets(gets []batchGet) error {
 }
 
 // getFitting reads items, as many as there is memory for, and returns how many bytes
-// of them the answer may have. The first few tell how much the others will take.
-func (a *API) getFitting(ctx context.Context, use *fair.Use, gets []batchGet) (limit int) {
+// of them the answer may have. It waits only for the memory of a part of a large answer.
+func (a *apiCall) getFitting(ctx context.Context, use *fair.Use, gets []batchGet) (limit int) {
 	limit = min(maxBatchGetBytes, use.Fits())
+	estimate := 0
+	for i := range gets {
+		estimate += a.sizes.estimate(gets[i].part.table)
+	}
+	_ = use.Read(ctx, min(estimate, limit/4)) // without it, the answer has fewer items
 	first := min(batchGetters, len(gets))
 	a.getAll(ctx, gets[:first], limit)
 	size := 0
@@ -303,25 +309,32 @@ func (a *API) getFitting(ctx context.Context, use *fair.Use, gets []batchGet) (l
 		size += footprint(g.found, g.size)
 	}
 	expected := min(size*len(gets)/first, limit)
-	if use.Read(ctx, expected) != nil {
-		for i := range gets[first:] {
-			gets[first+i].err = errLeft
-		}
-		return fair.SmallRead
-	}
 	if expected > fair.SmallRead {
 		// The answer is long work, whoever waits for it.
 		_ = use.Turn(ctx)
 	}
 	a.getAll(ctx, gets[first:], limit-size)
+	a.getAtLeastOne(ctx, gets)
 	return limit
+}
+
+// getAtLeastOne waits for the memory of one item, if there was none for any.
+func (a *apiCall) getAtLeastOne(ctx context.Context, gets []batchGet) {
+	if slices.ContainsFunc(gets, func(g batchGet) bool { return g.err == nil }) {
+		return
+	}
+	if i := slices.IndexFunc(gets, func(g batchGet) bool { return errors.Is(g.err, fair.ErrBusy) }); i >= 0 {
+		g := &gets[i]
+		found, err := a.getAlone(ctx, g.part.table, g.access.Key, g.part.consistent.Value)
+		g.found, g.size, g.err = found.item, found.size, err
+	}
 }
 
 // errLeft says that an item was not read, because others fill the answer.
 var errLeft = storage.Errorf(storage.Unavailable, "the response size limit was reached")
 
 // getAll reads items, several at a time, until they have more bytes than a limit.
-func (a *API) getAll(ctx context.Context, gets []batchGet, limit int) {
+func (a *apiCall) getAll(ctx context.Context, gets []batchGet, limit int) {
 	var wg sync.WaitGroup
 	var bytes atomic.Int64
 	workers := min(batchGetters, len(gets))
@@ -336,11 +349,9 @@ func (a *API) getAll(ctx context.Context, gets []batchGet, limit int) {
 					g.err = errLeft
 					continue
 				}
-				g.found, g.err = a.store.Get(ctx, g.part.table, g.access.Key, g.part.consistent.Value)
-				if g.err == nil && g.found != nil {
-					g.size, g.err = g.found.Size()
-					bytes.Add(int64(footprint(g.found, g.size)))
-				}
+				found, err := a.getInBatch(ctx, g.part.table, g.access.Key, g.part.consistent.Value)
+				g.found, g.size, g.err = found.item, found.size, err
+				bytes.Add(int64(footprint(g.found, g.size)))
 			}
 		})
 	}
@@ -356,7 +367,7 @@ func cutOff(gets []batchGet, limit int) ([]bool, error) {
 	var failure error // of a read that was admitted
 	for i, g := range gets {
 		if g.err != nil {
-			if !canRetry(g.err) {
+			if !canRetry(g.err) && !errors.Is(g.err, fair.ErrBusy) {
 				return nil, g.err
 			}
 			if !g.access.Rejected {
@@ -379,7 +390,13 @@ func cutOff(gets []batchGet, limit int) ([]bool, error) {
 }
 
 func (in *batchGetRequest) answer(dst []byte, gets []batchGet, unprocessed []bool) ([]byte, error) {
-	w := writer{b: dst}
+	size := 0
+	for i := range gets {
+		if g := &gets[i]; !unprocessed[i] && g.part.projection == nil {
+			size += footprint(g.found, g.size)
+		}
+	}
+	w := writer{b: growFor(dst, size)}
 	w.begin()
 	w.member("Responses")
 	w.begin()

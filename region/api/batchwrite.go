@@ -236,6 +236,9 @@ func (a *apiCall) batchWriteItem(ctx context.Context, r *awsjson.Request, dst []
 	if err != nil {
 		return dst, err
 	}
+	if err := a.reserveWrites(ctx, len(cmds)*item.MaxSize, in.capacity, cmds...); err != nil {
+		return dst, err
+	}
 	counts := make([]*counted, len(cmds))
 	for i, c := range cmds {
 		counts[i] = count(c.Table, c.Command, in.capacity)

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/budget"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/throttle"
 	"github.com/roundtabledb/roundtable/region/usage"
@@ -16,6 +17,7 @@ import (
 type apiCall struct {
 	*API
 	buffer throttle.Buffer
+	memory *budget.Account
 	// mu guards report.Accesses, because the statements of a batch run concurrently.
 	mu     sync.Mutex
 	report usage.Request
@@ -31,7 +33,7 @@ func (a *API) metered(name string, h handler) awsjson.Operation {
 	return func(ctx context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
 		call := apiCalls.Get().(*apiCall)
 		defer call.release()
-		call.API = a
+		call.API, call.memory = a, r.Use.Account()
 		if len(a.Observers) == 0 {
 			return h(call, ctx, r, dst)
 		}
@@ -49,6 +51,7 @@ func (a *API) metered(name string, h handler) awsjson.Operation {
 // release returns a to the pool, without its references to tables and requests.
 func (a *apiCall) release() {
 	a.buffer.Reset()
+	a.memory = nil
 	clear(a.report.Accesses)
 	a.API, a.report = nil, usage.Request{Accesses: a.report.Accesses[:0]}
 	apiCalls.Put(a)

@@ -402,10 +402,10 @@ const longRead = 5 * time.Second
 // readPage reads a page. Most are short and read at once. Of others the rest is read
 // when its turn has come; if it does not come, the page ends where it is, which a
 // client must expect of any page.
-func (a *API) readPage(ctx context.Context, use *fair.Use, t *catalog.Table, req machine.PageRequest, consistent bool) (machine.Page, error) {
+func (a *apiCall) readPage(ctx context.Context, use *fair.Use, t *catalog.Table, req machine.PageRequest, consistent bool) (machine.Page, error) {
 	rest := req
 	req.MaxBytes = min(req.MaxBytes, fair.SmallRead)
-	page, err := a.store.Page(ctx, t, req, consistent)
+	page, err := a.startPage(ctx, t, req, rest.MaxBytes, consistent)
 	rest.MaxBytes -= page.ScannedBytes
 	if err != nil || !page.More || rest.MaxBytes <= 0 || rest.Limit > 0 && page.Scanned >= rest.Limit {
 		return page, err
@@ -418,12 +418,12 @@ func (a *API) readPage(ctx context.Context, use *fair.Use, t *catalog.Table, req
 	if behind.Empty() {
 		return page, nil
 	}
-	if use.Read(ctx, rest.MaxBytes) != nil || use.Turn(ctx) != nil {
+	if !a.memory.TryReserve(rest.MaxBytes) || use.Turn(ctx) != nil {
 		return page, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, longRead)
 	defer cancel()
-	more, err := a.store.Page(ctx, t, rest, consistent)
+	more, err := a.chargedPage(ctx, t, rest, consistent)
 	if err != nil {
 		return page, nil
 	}

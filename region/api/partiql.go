@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
 	"github.com/roundtabledb/roundtable/region/request"
@@ -228,6 +229,9 @@ func (a *apiCall) executeStatement(ctx context.Context, r *awsjson.Request, dst 
 	}
 	cmd, err := in.command()
 	if err != nil {
+		return dst, err
+	}
+	if err := a.reserveWrites(ctx, item.MaxSize, in.capacity, router.TableCommand{Table: in.view.table, Command: cmd}); err != nil {
 		return dst, err
 	}
 	x := writeOf(in.view.table, cmd)

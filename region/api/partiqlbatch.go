@@ -5,6 +5,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
 	"github.com/roundtabledb/roundtable/region/throttle"
@@ -12,6 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/expr"
 	"github.com/roundtabledb/roundtable/storage/expr/partiql"
 	"github.com/roundtabledb/roundtable/storage/item"
+	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
 // maxStatements is how many statements a batch may have.
@@ -153,6 +155,9 @@ func (a *apiCall) batchExecuteStatement(ctx context.Context, r *awsjson.Request,
 	if err := in.together(); err != nil {
 		return dst, err
 	}
+	if err := a.reserveStatements(ctx, in); err != nil {
+		return dst, err
+	}
 	var wg sync.WaitGroup
 	for _, s := range in.parts {
 		if s.err == nil && a.admitStatement(s) {
@@ -162,12 +167,28 @@ func (a *apiCall) batchExecuteStatement(ctx context.Context, r *awsjson.Request,
 	wg.Wait()
 	size := 0
 	for _, s := range in.parts {
-		size += s.size
+		size += len(s.found)
 	}
-	if err := r.Use.Read(ctx, size); err != nil {
-		return dst, err
+	return in.answer(growFor(dst, size)), nil
+}
+
+// reserveStatements reserves memory for the items of a batch, before any statement runs.
+func (a *apiCall) reserveStatements(ctx context.Context, in *batchExecuteRequest) error {
+	var writes []router.TableCommand
+	read := 0
+	for _, s := range in.parts {
+		switch {
+		case s.err != nil:
+		case s.cmd != nil:
+			writes = append(writes, router.TableCommand{Table: s.view.table, Command: s.cmd})
+		default:
+			read += a.sizes.estimate(s.view.table)
+		}
 	}
-	return in.answer(dst), nil
+	if writes == nil {
+		return a.memory.Reserve(ctx, read)
+	}
+	return a.reserveWrites(ctx, len(writes)*limits.MaxItemSize, in.capacity, writes...)
 }
 
 // admitStatement reports whether a statement of a batch may run. If not, it has the error.
@@ -188,7 +209,7 @@ func (a *apiCall) run(ctx context.Context, s *batchStatement, capacity awsjson.T
 		return
 	}
 	var found item.Encoded
-	if found, s.size, s.err = a.get(ctx, &s.access, s.consistent.Value); s.err != nil {
+	if found, s.size, s.err = a.get(ctx, &s.access, s.consistent.Value, a.getInBatch); s.err != nil {
 		return
 	}
 	s.consumed = units{table: readUnits(s.size, s.consistent.Value)}

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/binary"
+	"errors"
 	"slices"
 	"strconv"
 
@@ -157,7 +158,6 @@ type selection struct {
 	spans    []span
 	items    []item.Encoded
 	consumed float64
-	bytes    int
 	// next and last say where to go on, if there is more.
 	next *place
 	last []byte
@@ -206,11 +206,6 @@ func (a *apiCall) selectItems(ctx context.Context, use *fair.Use, in *executeReq
 	if err := a.readSpans(ctx, use, in, sel, from); err != nil {
 		return dst, err
 	}
-	if len(sel.spans) > 1 { // each may have been small
-		if err := use.Read(ctx, sel.bytes); err != nil {
-			return dst, err
-		}
-	}
 	for i := range sel.items {
 		if sel.items[i], err = in.show(sel.items[i]); err != nil {
 			return dst, err
@@ -258,6 +253,10 @@ func (a *apiCall) readSpans(ctx context.Context, use *fair.Use, in *executeReque
 			return nil
 		}
 		page, err := a.meteredPage(ctx, use, &x, req, in.consistent.Value)
+		if errors.Is(err, fair.ErrBusy) && sel.consumed > 0 {
+			sel.next = &place{span: i}
+			return nil
+		}
 		if err != nil {
 			return err
 		}
@@ -274,7 +273,6 @@ func (a *apiCall) readSpans(ctx context.Context, use *fair.Use, in *executeReque
 			req.Limit -= page.Scanned
 		}
 		req.MaxBytes -= page.ScannedBytes
-		sel.bytes += page.ScannedBytes
 		if in.limit.Set && req.Limit <= 0 || req.MaxBytes <= 0 {
 			if i+1 < len(sel.spans) {
 				sel.next = &place{span: i + 1}

@@ -94,7 +94,7 @@ func (a *apiCall) executeTransaction(ctx context.Context, r *awsjson.Request, ds
 	case 0:
 		return a.transactStatements(ctx, in, dst)
 	case len(in.statements):
-		return a.transactSelects(ctx, r, in, dst)
+		return a.transactSelects(ctx, in, dst)
 	}
 	return dst, awsjson.Validationf("A transaction cannot contain both read and write statements")
 }
@@ -138,7 +138,7 @@ func (a *action) refuse(err error) error {
 }
 
 // transactSelects carries out a transaction that reads.
-func (a *apiCall) transactSelects(ctx context.Context, r *awsjson.Request, in *executeTransactionRequest, dst []byte) ([]byte, error) {
+func (a *apiCall) transactSelects(ctx context.Context, in *executeTransactionRequest, dst []byte) ([]byte, error) {
 	get := &transactGetRequest{capacity: in.capacity}
 	keys := make([]router.TableKey, len(in.statements))
 	for i, s := range in.statements {
@@ -160,9 +160,7 @@ func (a *apiCall) transactSelects(ctx context.Context, r *awsjson.Request, in *e
 	if err != nil {
 		return dst, err
 	}
-	size := 0
 	for i, s := range in.statements {
-		size += footprint(found[i].Item, found[i].Size)
 		if !found[i].Exists {
 			continue
 		}
@@ -171,9 +169,6 @@ func (a *apiCall) transactSelects(ctx context.Context, r *awsjson.Request, in *e
 		}
 		found[i].Exists = found[i].Item != nil
 		get.gets[i].projection = nil // it is done
-	}
-	if err := r.Use.Read(ctx, size); err != nil {
-		return dst, err
 	}
 	return get.answer(dst, found)
 }

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 
+	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/request"
 	"github.com/roundtabledb/roundtable/region/throttle"
@@ -35,14 +36,12 @@ func (a *apiCall) getItem(ctx context.Context, r *awsjson.Request, dst []byte) (
 	if err := a.admit(&x); err != nil {
 		return dst, err
 	}
-	found, size, err := a.get(ctx, &x, consistent)
+	found, size, err := a.get(ctx, &x, consistent, a.getAlone)
 	if err != nil {
 		return dst, err
 	}
-	if found != nil {
-		if err := r.Use.Read(ctx, footprint(found, size)); err != nil {
-			return dst, err
-		}
+	if projection == nil {
+		dst = growFor(dst, size)
 	}
 	w := writer{b: dst}
 	w.begin()
@@ -58,17 +57,14 @@ func (a *apiCall) getItem(ctx context.Context, r *awsjson.Request, dst []byte) (
 }
 
 // get carries out a read that was admitted. It returns the item, nil if there is none, and its size.
-func (a *apiCall) get(ctx context.Context, x *throttle.Access, consistent bool) (found item.Encoded, size int, err error) {
-	found, err = a.store.Get(ctx, x.Table, x.Key, consistent)
-	if err == nil && found != nil {
-		size, err = found.Size()
-	}
+func (a *apiCall) get(ctx context.Context, x *throttle.Access, consistent bool, read func(context.Context, *catalog.Table, []byte, bool) (sizedItem, error)) (item.Encoded, int, error) {
+	found, err := read(ctx, x.Table, x.Key, consistent)
 	if err != nil {
 		a.recordFailure(x, err)
 		return nil, 0, err
 	}
-	a.recordRead(x, size, readUnits(size, consistent))
-	return found, size, nil
+	a.recordRead(x, found.size, readUnits(found.size, consistent))
+	return found.item, found.size, nil
 }
 
 // get checks a GetItem and returns its projection, nil for all attributes.

@@ -76,6 +76,7 @@ func (a *apiCall) recordWrite(x *throttle.Access, res *command.Result, err error
 // recordResult reports a write that is charged the given number of times in its table, and
 // once in each index.
 func (a *apiCall) recordResult(x *throttle.Access, res *command.Result, times float64) {
+	a.sizes.observe(x.Table, max(res.OldSize, res.NewSize))
 	u := usage.Access{Units: times * writeUnits(res.OldSize, res.NewSize), ItemBytes: res.NewSize}
 	if res.NewSize == 0 {
 		u.ItemBytes = res.OldSize

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/roundtabledb/roundtable/cluster/budget"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/region/access"
@@ -232,21 +233,21 @@ func (a *apiCall) searchVectors(ctx context.Context, r *awsjson.Request, dst []b
 	if !ok {
 		return dst, awsjson.Validationf("This store cannot search vector indexes")
 	}
-	found, err := store.SearchVectors(ctx, t, q)
 	var size, memory int
-	if err == nil {
-		size, memory, err = projectMatches(found.Matches, projection)
-	}
+	found, err := budget.Read(ctx, a.memory, func() (router.VectorResult, int, error) {
+		found, err := store.SearchVectors(budget.WithAccount(ctx, a.memory), t, q)
+		if err == nil {
+			size, memory, err = projectMatches(found.Matches, projection)
+		}
+		return found, memory, err
+	})
 	if err != nil {
 		a.recordVector(usage.Access{Table: t})
 		return dst, err
 	}
 	consumed := max(found.ExaminedBytes+int64(size), minVectorBytes)
 	a.recordVector(usage.Access{Table: t, Vector: usage.Vector{Index: x, Bytes: consumed, Returned: len(found.Matches)}})
-	if err := r.Use.Read(ctx, memory); err != nil {
-		return dst, err
-	}
-	return in.appendResponse(dst, found.Matches, consumed), nil
+	return in.appendResponse(growFor(dst, memory), found.Matches, consumed), nil
 }
 
 // projectMatches applies a projection, whose paths may be nested, and returns the size of the items

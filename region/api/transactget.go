@@ -101,13 +101,6 @@ func (a *apiCall) transactGetItems(ctx context.Context, r *awsjson.Request, dst 
 	if err != nil {
 		return dst, err
 	}
-	size := 0
-	for _, s := range found {
-		size += footprint(s.Item, s.Size)
-	}
-	if err := r.Use.Read(ctx, size); err != nil {
-		return dst, err
-	}
 	return in.answer(dst, found)
 }
 
@@ -120,7 +113,7 @@ func (a *apiCall) getSnapshot(ctx context.Context, keys []router.TableKey) ([]ma
 	if !a.admitTransaction(xs) {
 		return nil, a.rejectTransaction(xs)
 	}
-	found, err := a.store.GetAll(ctx, keys)
+	found, err := a.getAtomically(ctx, keys)
 	for i := range xs {
 		if err != nil {
 			a.recordFailure(&xs[i], err)
@@ -145,7 +138,13 @@ func conflict(items int) error {
 
 func (in *transactGetRequest) answer(dst []byte, found []machine.Stored) ([]byte, error) {
 	var uses []tableUse
-	w := writer{b: dst}
+	size := 0
+	for i, g := range in.gets {
+		if g.projection == nil {
+			size += len(found[i].Item)
+		}
+	}
+	w := writer{b: growFor(dst, size)}
 	w.begin()
 	w.member("Responses")
 	w.b = append(w.b, '[')

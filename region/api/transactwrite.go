@@ -9,6 +9,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/throttle"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
 // maxToken is how many letters a ClientRequestToken may have.
@@ -143,6 +144,9 @@ func (a *apiCall) transactWriteItems(ctx context.Context, r *awsjson.Request, ds
 // transact carries out the commands of a transaction, and returns what that has used.
 func (a *apiCall) transact(ctx context.Context, in *transactWriteRequest, cmds []router.TableCommand) ([]tableUse, error) {
 	if err := checkPayload(cmds); err != nil {
+		return nil, err
+	}
+	if err := a.reserveWrites(ctx, limits.MaxTransactSize, in.capacity, cmds...); err != nil {
 		return nil, err
 	}
 	token := in.tokenOf(cmds)

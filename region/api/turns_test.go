@@ -129,11 +129,7 @@ func TestBatchesThatDoNotFit(t *testing.T) {
 		if a := c.call("BatchGetItem", `{"RequestItems":`+all+`}`); len(a.Responses["crowd"]) != crowd || len(a.UnprocessedKeys) != 0 {
 			t.Errorf("%d items, and %d tables left", len(a.Responses["crowd"]), len(a.UnprocessedKeys))
 		}
-		var other fair.Use
-		other.Begin(c.shares)
-		if err := other.Read(t.Context(), 16<<20); err != nil {
-			t.Fatal(err)
-		}
+		c.exhaustMemory()
 		seen := map[string]bool{}
 		for rest := all; rest != ""; {
 			a := c.call("BatchGetItem", `{"RequestItems":`+rest+`}`)
@@ -151,6 +147,5 @@ func TestBatchesThatDoNotFit(t *testing.T) {
 		if len(seen) != crowd {
 			t.Errorf("%d items in all", len(seen))
 		}
-		other.End()
 	})
 }

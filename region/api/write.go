@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/request"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -132,6 +133,9 @@ func placeItem(t *schema.Table, cmd *command.Command) (err error) {
 
 // write carries out a write and writes the answer.
 func (a *apiCall) write(ctx context.Context, in *itemRequest, t *catalog.Table, cmd *command.Command, dst []byte) ([]byte, error) {
+	if err := a.reserveWrites(ctx, item.MaxSize, in.capacity, router.TableCommand{Table: t, Command: cmd}); err != nil {
+		return dst, err
+	}
 	x := writeOf(t, cmd)
 	if err := a.admit(&x); err != nil {
 		return dst, err
@@ -145,7 +149,7 @@ func (a *apiCall) write(ctx context.Context, in *itemRequest, t *catalog.Table, 
 	if err != nil {
 		return dst, err
 	}
-	w := writer{b: dst}
+	w := writer{b: growFor(dst, len(res.Item))}
 	w.begin()
 	w.item("Attributes", res.Item)
 	w.consumed(in.capacity, in.table.Value, consumed)

@@ -2,8 +2,11 @@ package awsjson
 
 import (
 	"bytes"
+	"io"
+	"math/bits"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/roundtabledb/roundtable/region/fair"
 )
@@ -14,7 +17,7 @@ type answer struct {
 	// own is the memory that the answer keeps; body begins in it, and may have
 	// outgrown it.
 	own []byte
-	// packed is the body as it is sent to a client that takes it packed.
+	// packed is scratch space for compressing a small body.
 	packed bytes.Buffer
 	// use is what the request has of the node.
 	use fair.Use
@@ -25,14 +28,18 @@ var answers = sync.Pool{New: func() any { return &answer{own: make([]byte, 0, 40
 // pages is the memory of answers that do not fit into maxPooled. It is apart, so
 // that a thousand small answers under way do not hold the memory of a page each,
 // only because there was one once.
-var pages sync.Pool // of *[]byte
+// pages[i] has buffers of at least 1<<i bytes.
+var pages [maxPageBits + 1]sync.Pool // of *[]byte
 
 const (
-	// maxPooled bounds the buffers that are kept for reuse by any answer.
-	maxPooled = 256 << 10
+	// maxPooled bounds the buffers that any request may hold, even while it waits for memory.
+	maxPooled = 32 << 10
 	// maxPage bounds those that are kept for large ones. A page of 1 MB takes
 	// two, with many attributes an item.
-	maxPage = 4 << 20
+	maxPage     = 1 << maxPageBits
+	maxPageBits = 22
+	// slowClient is how long a response is sent before it is worth copying the rest to free memory.
+	slowClient = time.Second
 )
 
 func newAnswer() *answer {
@@ -43,16 +50,49 @@ func newAnswer() *answer {
 
 // release gives the memory of an answer back that was sent.
 func (a *answer) release() {
-	switch n := cap(a.body); {
-	case n <= maxPooled:
+	if a.body != nil && cap(a.body) <= maxPooled {
 		a.own = a.body
-	case n <= maxPage:
-		page := a.body[:0]
-		pages.Put(&page)
 	}
+	recycle(a.body)
 	a.body = nil
-	if a.packed.Cap() <= maxPooled {
-		answers.Put(a)
+	answers.Put(a)
+}
+
+// recycle keeps a large buffer for Grow.
+func recycle(b []byte) {
+	if n := cap(b); n > maxPooled && n <= maxPage {
+		page := b[:0]
+		pages[bits.Len(uint(n))-1].Put(&page)
+	}
+}
+
+// compress replaces the body with its compressed form.
+func (a *answer) compress(c *coding) {
+	plain := a.body
+	if cap(plain) <= maxPooled {
+		a.body = append(plain[:0], c.pack(&a.packed, plain)...)
+		return
+	}
+	packed := bytes.NewBuffer(Grow(nil, len(plain)/2))
+	a.body = c.pack(packed, plain)
+	*packed = bytes.Buffer{} // the pooled compressor still points to it
+	recycle(plain)
+}
+
+// writeTo sends the body. Meanwhile the request holds only the memory of the body, which shrinks as
+// a slow client reads it.
+func (a *answer) writeTo(w io.Writer, start time.Time) {
+	a.use.Sending(cap(a.body))
+	for rest := a.body; ; {
+		n, err := w.Write(rest[:min(len(rest), 2*piece)])
+		if rest = rest[n:]; err != nil || len(rest) == 0 {
+			return // an error means that the client has gone
+		}
+		if len(rest) <= cap(a.body)/2 && time.Since(start) > slowClient {
+			rest = bytes.Clone(rest)
+			a.body = rest
+			a.use.Sending(cap(rest))
+		}
 	}
 }
 
@@ -64,10 +104,12 @@ func Grow(dst []byte, n int) []byte {
 	if need <= cap(dst) {
 		return dst
 	}
-	if need > maxPooled {
-		if page, ok := pages.Get().(*[]byte); ok && cap(*page) >= need {
-			return append(*page, dst...)
-		}
+	if need <= maxPooled || need > maxPage {
+		return slices.Grow(dst, n)
 	}
-	return slices.Grow(dst, n)
+	class := bits.Len(uint(need - 1))
+	if page, ok := pages[class].Get().(*[]byte); ok {
+		return append(*page, dst...)
+	}
+	return append(make([]byte, 0, 1<<class), dst...)
 }

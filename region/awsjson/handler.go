@@ -98,7 +98,6 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	out := newAnswer()
 	out.use.Begin(h.o.Shares)
 	h.serve(w, r, out, &seen)
-	out.use.End()
 	out.release()
 	if h.o.Observe != nil {
 		h.o.Observe(r.Context(), seen)
@@ -106,6 +105,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *Handler) serve(w http.ResponseWriter, r *http.Request, out *answer, seen *Observation) {
+	defer out.use.End() // also after a panic
 	id := requestID()
 	header := w.Header()
 	header["X-Amzn-Requestid"] = []string{id}
@@ -147,6 +147,7 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, out *answer, see
 	}
 	if err == nil {
 		request.Body, err = unpack(r, sent, &out.use)
+		out.use.Received(max(len(sent), len(request.Body)))
 	}
 	switch {
 	case errors.Is(err, errTooLarge):
@@ -275,21 +276,19 @@ func (h *Handler) send(w http.ResponseWriter, r *http.Request, out *answer, seen
 	if contentType != "" {
 		header["Content-Type"] = []string{contentType}
 	}
-	body := out.body
-	if len(body) >= minPacked {
+	if len(out.body) >= minPacked {
 		if coding := accepted(r); coding != nil {
-			body = coding.pack(&out.packed, body)
+			out.compress(coding)
 			header["Content-Encoding"] = []string{coding.name}
 		}
 	}
 	// The client may take its time from here on.
 	out.use.Yield()
-	header["Content-Length"] = []string{strconv.Itoa(len(body))}
-	header["X-Amz-Crc32"] = []string{strconv.FormatUint(uint64(crc32.ChecksumIEEE(body)), 10)}
-	seen.Out = len(body)
+	header["Content-Length"] = []string{strconv.Itoa(len(out.body))}
+	header["X-Amz-Crc32"] = []string{strconv.FormatUint(uint64(crc32.ChecksumIEEE(out.body)), 10)}
+	seen.Out = len(out.body)
 	w.WriteHeader(seen.Status)
-	// A client that has gone does not hear of it.
-	_, _ = w.Write(body)
+	out.writeTo(w, seen.Start)
 }
 
 func allowOrigin(header http.Header) {

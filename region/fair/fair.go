@@ -3,24 +3,25 @@
 //
 // Small requests are not counted. What is larger takes its share before it
 // occupies it: a body before it is read, a page of items before they are. Who
-// finds nothing left waits for a moment, in the order of coming. Bodies, large
+// finds nothing left waits for a moment: see package budget. Bodies, large
 // bodies and answers have a share each, so that none of them waits for a client of
 // another kind that is slow to send or to read.
 package fair
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"golang.org/x/sync/semaphore"
+
+	"github.com/roundtabledb/roundtable/cluster/budget"
 )
 
 const (
 	// SmallBody is up to which size a body is not counted, and SmallRead the same
 	// for items that are read.
 	SmallBody = 16 << 10
-	SmallRead = 64 << 10
+	SmallRead = budget.Allowance
 	// ordinaryBody is up to which size a body has its share beside larger ones: it
 	// holds any single item.
 	ordinaryBody = 1 << 20
@@ -28,57 +29,65 @@ const (
 	// bodyWeight is how much memory a request takes for each byte of its body: as it
 	// came, as an item, as part of a log entry, and as garbage of all that.
 	bodyWeight = 4
-	// readWeight is the same for each byte of the items that are read: as they are
-	// stored, as JSON, and packed.
-	readWeight = 3
 
 	// patience is how long a request waits for its share.
 	patience = 5 * time.Second
 )
 
 // ErrBusy says that a request's share did not become free in time.
-var ErrBusy = errors.New("too many large requests are in progress")
+var ErrBusy = budget.ErrBusy
 
 // Shares is what a node has for the requests under way. It is safe for concurrent
 // use. nil is without limits.
 type Shares struct {
-	parts [parts]part
+	// bodies is for those up to ordinaryBody, and largeBodies for the others.
+	bodies, largeBodies, responses *budget.Pool
+	serving                        budget.Serving
+	// fits is the result of Use.Fits.
+	fits int
+
 	turns *semaphore.Weighted
-}
-
-// The parts of the memory.
-const (
-	ordinary = iota // bodies that may be a single item
-	large           // larger bodies
-	answers
-	parts
-)
-
-type part struct {
-	size int64
-	free *semaphore.Weighted
 }
 
 // New shares out bytes of memory, and as many turns of long work as there are
 // processors for it.
 func New(bytes int64, turns int) *Shares {
 	s := &Shares{turns: semaphore.NewWeighted(int64(max(1, turns)))}
-	for i, size := range [parts]int64{ordinary: bytes / 4, large: bytes / 2, answers: bytes / 4} {
-		s.parts[i] = part{size: size, free: semaphore.NewWeighted(size)}
-	}
+	s.bodies = budget.NewPool(bytes/4, patience)
+	s.largeBodies = budget.NewPool(bytes/2, patience)
+	s.responses = budget.NewPool(bytes/4, patience)
+	s.serving = budget.NewServing(bytes / 4)
+	s.fits = max(SmallRead, int(bytes/4/budget.Weight))
 	return s
+}
+
+// Serving returns the pools of the node's peers. They are in addition to the bytes given to New.
+func (s *Shares) Serving() budget.Serving { return s.serving }
+
+// Stats returns the sum over all memory pools.
+func (s *Shares) Stats() budget.Stats {
+	if s == nil {
+		return budget.Stats{}
+	}
+	return budget.StatsOf(s.bodies, s.largeBodies, s.responses, s.serving.Reads, s.serving.Replies, s.serving.Commands)
 }
 
 // Use is what one request has of the Shares. It belongs to the request's
 // goroutine, but for Keep. nil is of a node without limits.
 type Use struct {
 	shares *Shares
-	held   [parts]int64
+	body   budget.Reservation
+	items  budget.Account
 	turn   bool
 }
 
 // Begin makes u a new request's, which has nothing.
-func (u *Use) Begin(s *Shares) { *u = Use{shares: s} }
+func (u *Use) Begin(s *Shares) {
+	*u = Use{shares: s}
+	if s != nil {
+		u.items.Open(s.responses)
+	}
+}
 
 // End gives everything back.
 func (u *Use) End() {
@@ -86,16 +95,23 @@ func (u *Use) End() {
 		return
 	}
 	u.Yield()
-	for i := range u.held {
-		u.give(i)
+	u.Sending(0)
+}
+
+// Sending releases all memory but that of an encoded response. It never waits or fails.
+func (u *Use) Sending(bytes int) {
+	if u != nil {
+		u.body.Release()
+		u.items.Settle(bytes)
 	}
 }
 
-func (u *Use) give(i int) {
-	if u.held[i] > 0 {
-		u.shares.parts[i].free.Release(u.held[i])
-		u.held[i] = 0
+// Account returns the account of the items that the request reads, nil if there is no limit.
+func (u *Use) Account() *budget.Account {
+	if u == nil || u.shares == nil {
+		return nil
 	}
+	return &u.items
 }
 
 // Receive waits until there is memory for a body of a size. What the request had
@@ -105,40 +121,30 @@ func (u *Use) Receive(ctx context.Context, size int64) error {
 	if u == nil || u.shares == nil || size <= SmallBody {
 		return nil
 	}
-	u.give(ordinary)
-	u.give(large)
-	if size <= ordinaryBody {
-		return u.take(ctx, ordinary, size*bodyWeight)
+	u.body.Release()
+	u.body.Pool = u.shares.bodies
+	if size > ordinaryBody {
+		u.body.Pool = u.shares.largeBodies
 	}
-	return u.take(ctx, large, size*bodyWeight)
+	return u.body.Grow(ctx, size*bodyWeight)
+}
+
+// Received corrects the reservation for a body whose size was not known in advance.
+func (u *Use) Received(size int) {
+	if u != nil {
+		u.body.Set(int64(size) * bodyWeight)
+	}
 }
 
 // Read waits until there is memory for the answer with items of a size.
-func (u *Use) Read(ctx context.Context, size int) error {
-	if u == nil || u.shares == nil || size <= SmallRead {
-		return nil
-	}
-	u.give(answers)
-	return u.take(ctx, answers, int64(size)*readWeight)
-}
-
-// take takes memory of a part, all of it if that is less.
-func (u *Use) take(ctx context.Context, i int, bytes int64) error {
-	p := &u.shares.parts[i]
-	bytes = min(bytes, p.size)
-	if err := acquire(ctx, p.free, bytes); err != nil {
-		return err
-	}
-	u.held[i] = bytes
-	return nil
-}
+func (u *Use) Read(ctx context.Context, size int) error { return u.Account().Reserve(ctx, size) }
 
 // Fits is how many bytes of items there is memory for in one answer.
 func (u *Use) Fits() int {
 	if u == nil || u.shares == nil {
 		return 1 << 62
 	}
-	return max(SmallRead, int(u.shares.parts[answers].size/readWeight))
+	return u.shares.fits
 }
 
 // Turn waits until the request may work for long. Between, it may Yield.

@@ -19,7 +19,7 @@ func request(s *Shares) *Use {
 func TestKinds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := New(16<<20, 1)
-		const item, batch, page = 400 << 10, 8 << 20, 1 << 20
+		const item, batch, page = 380 << 10, 8 << 20, 1 << 20
 		takes := map[string]func(u *Use) error{
 			"item":  func(u *Use) error { return u.Receive(t.Context(), item) },
 			"batch": func(u *Use) error { return u.Receive(t.Context(), batch) },

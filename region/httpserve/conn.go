@@ -175,9 +175,8 @@ func (c *conn) await() error {
 	// net/http looks at four bytes, and so does this.
 	const peeked = 4
 	for c.end-c.begin < peeked {
-		c.since.Store(c.date.at.UnixNano())
+		c.since.Store(time.Now().UnixNano())
 		c.state.Store(idle)
-		c.server.tellRoom()
 		if c.server.closing.Load() {
 			return errClosing
 		}
@@ -297,7 +296,7 @@ func (c *conn) handle(x *exchange, r *http.Request) (returned bool) {
 			c.server.logf("http: panic serving %v: %v\n%s", r.RemoteAddr, cause, debug.Stack())
 		}
 	}()
-	c.server.fallback.Handler.ServeHTTP(&x.response, r)
+	c.server.handler.ServeHTTP(&x.response, r)
 	return true
 }
 
@@ -346,9 +345,8 @@ func (c *conn) linger(b *body) {
 	b.mu.Unlock()
 	c.reads.after(time.Now(), goodbye)
 	// A server that is shut down does not wait for it.
-	c.since.Store(c.date.at.UnixNano())
+	c.since.Store(time.Now().UnixNano())
 	c.state.Store(idle)
-	c.server.tellRoom()
 	if !c.server.closing.Load() {
 		_ = b.drain()
 	}

@@ -47,17 +47,18 @@ type Server struct {
 	// fallback serves what is not plain. Its settings are those of the loop, too.
 	fallback *http.Server
 	lent     *lender
+	handler  http.Handler
 
 	// ctx has the values of all contexts and ends with Close.
 	ctx    context.Context
 	cancel context.CancelFunc
 
-	// maxConns bounds the connections. full says that room is waited for, and room
-	// that there may be some. closed is closed when no more are accepted.
-	maxConns int
-	full     atomic.Bool
-	room     chan struct{}
-	closed   chan struct{}
+	// maxConns bounds the connections. waiting counts those that wait at the limit, and waited all
+	// that ever did. room signals that one has ended. closed is closed when no more are accepted.
+	maxConns        int
+	waiting, waited atomic.Int64
+	room            chan struct{}
+	closed          chan struct{}
 
 	// running counts the goroutines of this package: one for each listener and
 	// one for each connection.
@@ -83,9 +84,11 @@ func New(settings *http.Server) *Server {
 	s.mu.listeners = make(map[net.Listener]struct{})
 	s.mu.conns = make(map[*conn]struct{})
 	settings.BaseContext = func(net.Listener) context.Context { return s.ctx }
+	s.handler, settings.Handler = settings.Handler, http.HandlerFunc(s.serveLent)
+	settings.ConnContext = withLentAt
 	settings.ConnState = func(c net.Conn, state http.ConnState) {
 		s.lent.changed(c, state)
-		if state != http.StateActive {
+		if state == http.StateClosed || state == http.StateHijacked {
 			s.tellRoom()
 		}
 	}

@@ -1,16 +1,27 @@
 package httpserve
 
 import (
+	"context"
 	"net"
 	"net/http"
 	"sync"
 	"time"
 )
 
-// MaxConns bounds the connections. At the bound each new one takes the place of one
-// that has been silent for long; while none is, it has to wait, and what comes after
-// it waits in the operating system. It must be called before Serve; 0 is no bound.
+// MaxConns limits the connections. At the limit a new one waits, and those after it wait in the
+// operating system. It replaces one that has been idle for minIdle, or one that is ended by a response
+// with "Connection: close". MaxConns must be called before Serve; 0 is no limit.
 func (s *Server) MaxConns(n int) { s.maxConns = n }
+
+const (
+	// minIdle is how long a connection must have been silent to be closed without notice. A request
+	// may be on its way on one that was used more recently.
+	minIdle = 5 * time.Second
+	// minLifetime limits how often a client has to reconnect while others wait.
+	minLifetime = time.Second
+	// recheckIdle is how often a waiting connection looks for an idle one.
+	recheckIdle = 100 * time.Millisecond
+)
 
 // compared is how many silent connections are looked at to find one that has been so
 // for long.
@@ -22,27 +33,55 @@ func (s *Server) makeRoom() bool {
 	if s.maxConns <= 0 {
 		return true
 	}
-	for {
-		// What ends or falls silent from here on says so.
-		s.full.Store(true)
-		s.mu.Lock()
-		open := len(s.mu.conns)
-		s.mu.Unlock()
-		if open+s.lent.open() < s.maxConns || s.closeSilent() {
-			s.full.Store(false)
-			return true
-		}
+	hasRoom := func() bool { return s.open() < s.maxConns || s.closeSilent() }
+	if hasRoom() {
+		return true
+	}
+	s.waited.Add(1)
+	s.waiting.Add(1)
+	defer s.waiting.Add(-1)
+	recheck := time.NewTicker(recheckIdle)
+	defer recheck.Stop()
+	for !hasRoom() {
 		select {
 		case <-s.room:
+		case <-recheck.C:
 		case <-s.closed:
 			return false
 		}
 	}
+	return true
+}
+
+func (s *Server) open() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.mu.conns) + s.lent.open()
+}
+
+// mustYield reports whether a connection should end with its response, because another waits.
+func (s *Server) mustYield(accepted time.Time) bool {
+	return s.waiting.Load() > 0 && time.Since(accepted) >= minLifetime
+}
+
+// lentAtKey is the context key of the time at which net/http got a connection.
+type lentAtKey struct{}
+
+func withLentAt(ctx context.Context, _ net.Conn) context.Context {
+	return context.WithValue(ctx, lentAtKey{}, time.Now())
+}
+
+// serveLent handles a request of net/http. In HTTP/2, the header causes a graceful GOAWAY.
+func (s *Server) serveLent(w http.ResponseWriter, r *http.Request) {
+	if at, _ := r.Context().Value(lentAtKey{}).(time.Time); s.mustYield(at) {
+		w.Header().Set("Connection", "close")
+	}
+	s.handler.ServeHTTP(w, r)
 }
 
 // tellRoom wakes makeRoom.
 func (s *Server) tellRoom() {
-	if s.full.Load() {
+	if s.waiting.Load() > 0 {
 		select {
 		case s.room <- struct{}{}:
 		default:
@@ -50,18 +89,18 @@ func (s *Server) tellRoom() {
 	}
 }
 
-// closeSilent closes a connection that waits for its client. It is false if there is
+// closeSilent closes a connection that has been silent for minIdle. It is false if there is
 // none.
 func (s *Server) closeSilent() bool {
 	for {
 		c, since := s.silent()
 		lent, lentSince := s.lent.silent()
 		switch {
-		case lent != nil && (c == nil || lentSince.Before(since)):
+		case lent != nil && time.Since(lentSince) >= minIdle && (c == nil || lentSince.Before(since)):
 			s.lent.forget(lent)
 			_ = lent.Close()
 			return true
-		case c == nil:
+		case c == nil || time.Since(since) < minIdle:
 			return false
 		}
 		if c.state.CompareAndSwap(idle, retired) || c.state.CompareAndSwap(fresh, retired) {

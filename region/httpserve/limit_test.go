@@ -1,6 +1,7 @@
 package httpserve_test
 
 import (
+	"bufio"
 	"io"
 	"net/http"
 	"testing"
@@ -42,19 +43,19 @@ func TestMaxConns(t *testing.T) {
 		busy.send(t, waits)
 		lent.send(t, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
 		lent.answer(t)
-		time.Sleep(time.Second)
+		time.Sleep(2500 * time.Millisecond)
 		idle.send(t, sdk)
 		idle.answer(t)
-		time.Sleep(time.Second)
+		time.Sleep(2500 * time.Millisecond)
 
 		first := w.dial()
 		first.send(t, sdk)
 		first.answer(t)
 		lent.ended(t, 0, 0)
-		time.Sleep(time.Second)
+		time.Sleep(2500 * time.Millisecond)
 		second := w.dial()
 		idle.ended(t, 0, 0)
-		time.Sleep(time.Second)
+		time.Sleep(2500 * time.Millisecond)
 		w.dial().send(t, waits)
 		first.ended(t, 0, 0)
 		second.send(t, waits)
@@ -87,4 +88,47 @@ func TestMaxConnsWhileClosing(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+// At the limit, a connection in use ends only with a response that says so.
+func TestMaxConnsKeepsBusyConnections(t *testing.T) {
+	for _, request := range []string{sdk, "GET / HTTP/1.1\r\nHost: a\r\n\r\n"} {
+		synctest.Test(t, func(t *testing.T) {
+			w, _ := limitedWorld(t)
+			defer w.close()
+			const clients = 6
+			results := make(chan error)
+			for range clients {
+				c := w.dial()
+				go func() { results <- repeatRequest(c, request) }()
+			}
+			start := time.Now()
+			for range clients {
+				if err := <-results; err != nil {
+					t.Error(err)
+				}
+			}
+			var m httpserve.Monitor
+			m.Add(w.server)
+			if s, took := m.Stats(), time.Since(start); s.Waited == 0 || s.Limit != 3 || took > 7*time.Second {
+				t.Errorf("%+v after %v", s, took)
+			}
+		})
+	}
+}
+
+// repeatRequest uses a connection for five seconds, or until a response closes it.
+func repeatRequest(c io.ReadWriter, request string) error {
+	r := bufio.NewReader(c)
+	for range 50 {
+		if _, err := io.WriteString(c, request); err != nil {
+			return err
+		}
+		response, err := http.ReadResponse(r, nil)
+		if err != nil || response.Close {
+			return err
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	return nil
 }

@@ -216,6 +216,7 @@ func (w *response) settle() {
 	default:
 		w.close = w.body.drain() != nil
 	}
+	w.close = w.close || w.c.server.mustYield(w.c.accepted)
 }
 
 // finishHead adds what the handler has not declared.

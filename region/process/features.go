@@ -47,6 +47,7 @@ func (p *Process) features() []service.Feature {
 		nodemetrics.Feature(c.Node.Version, p.Plain, p.certificateExpires),
 		p.stats.Feature,
 		p.events.Feature,
+		p.limitsFeature,
 		replicationmetrics.Feature,
 		failover.Feature(c.Tuning.WatermarkInterval),
 		outage.Feature,

@@ -13,7 +13,6 @@ import (
 	"maps"
 	"net"
 	"net/http"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -30,6 +29,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/control"
 	"github.com/roundtabledb/roundtable/region/fair"
 	"github.com/roundtabledb/roundtable/region/history"
+	"github.com/roundtabledb/roundtable/region/httpserve"
 	"github.com/roundtabledb/roundtable/region/insights"
 	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/internal/events"
@@ -66,6 +66,9 @@ type Process struct {
 	buckets    *quota.Limiter
 	// missing is what the node waits for while it joins its region, nil at other times.
 	missing atomic.Pointer[string]
+
+	shares      *fair.Shares // nil without limits
+	connections httpserve.Monitor
 }
 
 // New opens what is on the node's disk. The listeners belong to the process
@@ -111,6 +114,7 @@ func (p *Process) open() error {
 	p.config.Node.Hooks = p.stats.Hooks(p.events.Add)
 	clients := new(clientTime)
 	p.config.Node.Requests = clients.calls.Load
+	p.limitRequestMemory()
 	if p.node, err = node.New(p.config.Node); err != nil {
 		return err
 	}
@@ -241,7 +245,8 @@ func (p *Process) Start(ctx context.Context) error {
 		Plausible:       p.verifier.Plausible,
 		Sessions:        p.verifier,
 		Audit:           p.audit,
-		Shares:          p.shares(),
+		Shares:          p.shares,
+		Connections:     &p.connections,
 		MaxConns:        p.config.MaxConns,
 		IdleTimeout:     p.config.IdleTimeout,
 		Now:             p.now,
@@ -320,14 +325,6 @@ func (p *Process) join(ctx context.Context) error {
 	defer saying.Wait()
 	defer joined()
 	return p.node.Start(ctx)
-}
-
-// shares is what clients' requests may take of the node.
-func (p *Process) shares() *fair.Shares {
-	if p.config.RequestMemory == 0 {
-		return nil
-	}
-	return fair.New(p.config.RequestMemory, runtime.GOMAXPROCS(0))
 }
 
 // Handler serves what the API port does, once Start has returned. Its requests must end before Close.

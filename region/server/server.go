@@ -147,6 +147,8 @@ type Options struct {
 	Shares *fair.Shares
 	// MaxConns bounds the clients' connections. 0 is no bound.
 	MaxConns int
+	// Connections, if set, counts them.
+	Connections *httpserve.Monitor
 	// IdleTimeout is how long a client may keep a connection without a request.
 	// 0 means 5 minutes.
 	IdleTimeout time.Duration
@@ -309,6 +311,7 @@ func newClientServer(o Options, h http.Handler, maxConns int) *httpserve.Server 
 	settings.IdleTimeout = cmp.Or(o.IdleTimeout, idleTimeout)
 	server := httpserve.New(settings)
 	server.MaxConns(maxConns)
+	o.Connections.Add(server)
 	return server
 }
 

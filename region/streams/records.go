@@ -8,6 +8,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodbstreams"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodbstreams/types"
 
+	"github.com/roundtabledb/roundtable/cluster/budget"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
 	"github.com/roundtabledb/roundtable/cluster/duty"
@@ -23,6 +24,8 @@ const (
 	// maxRecords and maxBytes bound an answer.
 	maxRecords = 1000
 	maxBytes   = limits.MaxPageSize
+	// recordOverhead is about the size of a record without its key and images.
+	recordOverhead = 300
 	// patience is how long GetRecords waits at the end of a shard for something to happen.
 	// The partition tells it at once; where an answer comes early, it looks again after
 	// lookEvery.
@@ -61,6 +64,13 @@ type (
 	}
 	identity struct{ PrincipalId, Type string }
 )
+
+// withAccount passes the request's memory account to op in its context.
+func withAccount(op awsjson.Operation) awsjson.Operation {
+	return func(ctx context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
+		return op(budget.WithAccount(ctx, r.Use.Account()), r, dst)
+	}
+}
 
 func (s *Streams) getRecords(ctx context.Context, in *dynamodbstreams.GetRecordsInput) (*recordsOutput, error) {
 	start := time.Now()
@@ -126,8 +136,11 @@ func (s *Streams) report(x named, records []record, events []machine.Event, star
 // moment. end is where the shard ends, 0 while it is open.
 func (s *Streams) read(ctx context.Context, x named, p *catalog.Partition, from uint64, limit int) (_ []machine.Event, end uint64, _ error) {
 	for until := time.Now().Add(patience); ; {
-		events, err := s.events(ctx, p, dispatch.EventsRequest{
-			From: from, Limit: limit, MaxBytes: maxBytes, Wait: time.Until(until), Tail: x.stream.ID,
+		events, err := budget.Read(ctx, budget.AccountOf(ctx), func() (machine.Events, int, error) {
+			events, err := s.events(ctx, p, dispatch.EventsRequest{
+				From: from, Limit: limit, MaxBytes: maxBytes, Wait: time.Until(until), Tail: x.stream.ID,
+			})
+			return events, dispatch.EventBytes(events) + len(events.Events)*recordOverhead, err
 		})
 		if err != nil {
 			return nil, 0, err

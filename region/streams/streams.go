@@ -94,7 +94,7 @@ func (s *Streams) Operations() access.Operations {
 		access.Declare(targetPrefix+"ListStreams", access.Decoded(onAllStreams), awsjson.Shaped(s.listStreams)).AsDataEvent(),
 		access.Declare(targetPrefix+"DescribeStream", access.Decoded(onStream), awsjson.Shaped(s.describeStream)).AsDataEvent(),
 		access.Declare(targetPrefix+"GetShardIterator", access.Decoded(onStream), awsjson.Shaped(s.getShardIterator)).AsDataEvent(),
-		access.Declare(targetPrefix+"GetRecords", access.Decoded(s.onIterator), awsjson.Shaped(s.getRecords)).AsDataEvent(),
+		access.Declare(targetPrefix+"GetRecords", access.Decoded(s.onIterator), withAccount(awsjson.Shaped(s.getRecords))).AsDataEvent(),
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/budget"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/transport"
@@ -222,6 +224,9 @@ func (f *fanOut) ask(ctx context.Context, batches []nodeBatch, lenient bool, fai
 			req.groups[i] = p.Group
 		}
 		out.reply, out.err = f.send(ctx, b.node, req)
+		if err := budget.AccountOf(ctx).Charge(out.bytes()); err != nil {
+			return outcome{err: err}
+		}
 		return out
 	}
 	var outcomes []outcome
@@ -231,7 +236,7 @@ func (f *fanOut) ask(ctx context.Context, batches []nodeBatch, lenient bool, fai
 		outcomes = duty.Map(batches, send)
 	}
 	for i, out := range outcomes {
-		if storage.KindOf(out.err) == storage.ResourceNotFound {
+		if storage.KindOf(out.err) == storage.ResourceNotFound || errors.Is(out.err, budget.ErrBusy) {
 			return out.err
 		}
 		if out.err != nil {

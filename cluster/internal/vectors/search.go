@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/budget"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/internal/ann"
 	"github.com/roundtabledb/roundtable/storage"
@@ -116,6 +117,8 @@ func (s *Service) search(ctx context.Context, req request) (reply, error) {
 		return reply{}, err
 	}
 	c := newCollector(s, req.Query)
+	c.account = budget.AccountOf(ctx)
+	defer func() { c.account.Refund(c.charged) }()
 	var indexed, scanned []source
 	if x != nil {
 		x.open.RLock()
@@ -220,6 +223,10 @@ type collector struct {
 	ties          int
 	scratch       []float32
 	examinedBytes int64
+	// account has been charged for the results. denied is its error, which ends the search.
+	account *budget.Account
+	charged int
+	denied  error
 }
 
 func newCollector(s *Service, q *Query) *collector {
@@ -254,7 +261,7 @@ func (c *collector) searchIndex(ctx context.Context, x *derived, sources []sourc
 			it, readErr = c.service.readItem(from.partition.Keyspace(), candidate.Key)
 			c.offer(candidate.Key, it)
 		}
-		more := readErr == nil && ctx.Err() == nil
+		more := readErr == nil && c.denied == nil && ctx.Err() == nil
 		if len(c.best) < c.TopK {
 			return math.Inf(1), more
 		}
@@ -268,7 +275,7 @@ func (c *collector) searchIndex(ctx context.Context, x *derived, sources []sourc
 		duty.Signal(x.wake)
 		return storage.Errorf(storage.Unavailable, "vector index %s is being rebuilt", c.Index.Name)
 	}
-	return cmp.Or(readErr, ctx.Err(), err)
+	return cmp.Or(readErr, c.denied, ctx.Err(), err)
 }
 
 // coverAll reports whether sources, which are in key order, have all keys.
@@ -287,7 +294,7 @@ func coverAll(sources []source) bool {
 func (c *collector) scan(ctx context.Context, from source) error {
 	return c.service.scanItems(from.partition.Keyspace(), from.keyRange, func(key []byte, it item.Encoded) (bool, error) {
 		c.offer(key, it)
-		return true, ctx.Err()
+		return true, cmp.Or(c.denied, ctx.Err())
 	})
 }
 
@@ -312,12 +319,30 @@ func (c *collector) offer(key []byte, it item.Encoded) {
 		return
 	}
 	m.Key, m.Item = bytes.Clone(key), c.project(it)
+	c.charge(len(m.Item))
 	c.best = slices.Insert(c.best[:min(len(c.best), c.TopK-1)], at, m)
 	// The search fails if the item that makes the response too large is among the best of all nodes.
 	// Otherwise it does not need those after it, so only their scores are kept.
 	for i := fitting(c.best) + 1; i < len(c.best); i++ {
 		c.best[i].Item = nil
 	}
+}
+
+// charge reserves memory for TopK items of a size, so that a search without memory ends early.
+func (c *collector) charge(itemBytes int) {
+	if total := min(c.TopK*itemBytes, limits.MaxVectorResultSize); total > c.charged && c.denied == nil {
+		if c.denied = c.account.Charge(total - c.charged); c.denied == nil {
+			c.charged = total
+		}
+	}
+}
+
+// bytes returns the memory of a reply's items.
+func (r *reply) bytes() (n int) {
+	for _, m := range r.matches {
+		n += len(m.Item)
+	}
+	return n
 }
 
 // project copies the requested attributes of an item, which was checked when it was written.

@@ -102,23 +102,29 @@ func readGroups(r *codec.Reader) (groups []cluster.GroupID) {
 	return groups
 }
 
-// ServeSearch is the handler of transport.VectorSearch.
-func (s *Service) ServeSearch(_ cluster.NodeID, _ cluster.GroupID, body []byte, respond transport.Reply) {
-	req, timeout, err := decodeRequest(body)
-	if err != nil {
-		respond(nil, err)
-		return
-	}
-	s.tasks.Go(func() {
-		ctx, cancel := context.WithTimeout(s.opts.Stopping, timeout)
-		defer cancel()
-		answer, err := s.search(ctx, req)
-		if ctx.Err() != nil {
-			respond(nil, storage.Errorf(storage.Unavailable, "the vector search was not finished: %w", ctx.Err()))
-		} else if err != nil {
+// Responder answers another node within the memory for replies. dispatch.Dispatcher implements it.
+type Responder interface {
+	Respond(ctx context.Context, to cluster.NodeID, reply transport.Reply, read func(context.Context) (encode func() []byte, size int, err error))
+}
+
+// SearchHandler returns the handler of transport.VectorSearch.
+func (s *Service) SearchHandler(r Responder) transport.Handler {
+	return func(from cluster.NodeID, _ cluster.GroupID, body []byte, respond transport.Reply) {
+		req, timeout, err := decodeRequest(body)
+		if err != nil {
 			respond(nil, err)
-		} else {
-			respond(answer.encode(), nil)
+			return
 		}
-	})
+		s.tasks.Go(func() {
+			ctx, cancel := context.WithTimeout(s.opts.Stopping, timeout)
+			defer cancel()
+			r.Respond(ctx, from, respond, func(ctx context.Context) (func() []byte, int, error) {
+				answer, err := s.search(ctx, req)
+				if ctx.Err() != nil {
+					err = storage.Errorf(storage.Unavailable, "the vector search was not finished: %w", ctx.Err())
+				}
+				return answer.encode, answer.bytes(), err
+			})
+		})
+	}
 }

@@ -15,6 +15,7 @@ var release = flag.String("release", "", "write the unreleased part of the API t
 
 // publicPackages names the unreleased packages that are meant for users, each with the reason.
 var publicPackages = map[string]string{
+	"cluster/budget":     "the region layer shares its memory pools with cluster/node",
 	"cluster/errcode":    "every layer above, and users of cluster/node, test errors for its codes",
 	"cmd/roundtabletest": "users start linked regions in their Go tests",
 }

@@ -1,0 +1,157 @@
+package dispatch
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/budget"
+	"github.com/roundtabledb/roundtable/cluster/errcode"
+	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/limits"
+	"github.com/roundtabledb/roundtable/storage/machine"
+)
+
+// unreservedCommand is the size up to which another node's command needs no reservation.
+const unreservedCommand = 16 << 10
+
+// UseMemory limits the memory with which local peers serve requests. It must be called before the
+// node serves or calls.
+func (d *Dispatcher) UseMemory(m budget.Serving) { d.memory = m }
+
+// errNoMemory is Unavailable, which nodes of every release retry.
+// It does not wrap budget.ErrBusy, which would tell a client that its whole request had no effect.
+func (d *Dispatcher) errNoMemory() error {
+	return errcode.NoMemory.Wrap(storage.Errorf(storage.Unavailable, "node %s has no memory for the request", d.self))
+}
+
+// readStore runs a read of the local store with a reservation for its largest result.
+func readStore[T any](ctx context.Context, d *Dispatcher, largest int, read func() (T, error)) (T, error) {
+	r := budget.Reservation{Pool: d.memory.Reads}
+	if err := r.Grow(ctx, int64(largest)); err != nil {
+		var none T
+		return none, d.errNoMemory()
+	}
+	defer r.Release()
+	return read()
+}
+
+func (d *Dispatcher) localGet(ctx context.Context, m *machine.Partition, key []byte) (machine.Stored, error) {
+	return readStore(ctx, d, limits.MaxItemSize, func() (machine.Stored, error) { return m.Get(key) })
+}
+
+func (d *Dispatcher) localGetAll(ctx context.Context, m *machine.Partition, keys [][]byte) ([]machine.Stored, error) {
+	largest := min(len(keys)*limits.MaxItemSize, limits.MaxTransactSize)
+	return readStore(ctx, d, largest, func() ([]machine.Stored, error) { return m.GetAll(keys) })
+}
+
+func (d *Dispatcher) localEvents(ctx context.Context, m *machine.Partition, req *EventsRequest) (machine.Events, error) {
+	// The end of ctx ends a wait for events, but not the last read.
+	return readStore(context.WithoutCancel(ctx), d, largestPage(req.MaxBytes)+limits.MaxItemSize, func() (machine.Events, error) {
+		return m.Events(req.From, req.Limit, req.MaxBytes)
+	})
+}
+
+// largestPage allows for the last item, which may cross the limit.
+func largestPage(maxBytes int) int {
+	return min(cmp.Or(maxBytes, limits.MaxPageSize), limits.MaxTransactSize) + limits.MaxItemSize
+}
+
+// Respond answers another node's read on the Client lane, and holds memory for the reply until it is
+// sent. read returns the size of its result and a function that encodes it, and is called again if
+// it has to wait for memory. Respond blocks, so it must not run on the transport's reader.
+func (d *Dispatcher) Respond(ctx context.Context, to cluster.NodeID, reply transport.Reply, read func(context.Context) (encode func() []byte, size int, err error)) {
+	account := new(budget.Account)
+	account.Open(d.memory.Replies)
+	ctx = budget.WithAccount(ctx, account)
+	encode, err := budget.Read(ctx, account, func() (func() []byte, int, error) { return read(ctx) })
+	if err != nil {
+		account.Settle(0)
+		if errors.Is(err, budget.ErrBusy) {
+			err = d.errNoMemory()
+		}
+		reply(nil, err)
+		return
+	}
+	d.replyAndRelease(to, reply, encode(), account)
+}
+
+func (d *Dispatcher) replyAndRelease(to cluster.NodeID, reply transport.Reply, body []byte, account *budget.Account) {
+	small := len(body) <= budget.Allowance
+	if reply(body, nil); small {
+		account.Settle(0)
+		return
+	}
+	d.transport.AfterReplies(to, transport.Client, func() { account.Settle(0) })
+}
+
+// respondWith calls Respond on a new goroutine.
+func respondWith[T any](d *Dispatcher, to cluster.NodeID, reply transport.Reply, read func(context.Context) (T, error), sizeOf func(T) int, encode func([]byte, T) []byte) {
+	d.serving.Go(func() {
+		d.Respond(context.Background(), to, reply, func(ctx context.Context) (func() []byte, int, error) {
+			found, err := read(ctx)
+			size := sizeOf(found)
+			return func() []byte { return encode(append(make([]byte, 0, size+size/16+64), replyDone), found) }, size, err
+		})
+	})
+}
+
+// respondWithLargeItem answers a Get without blocking. If no memory is free, it reads the item again later.
+func (d *Dispatcher) respondWithLargeItem(to cluster.NodeID, reply transport.Reply, m *machine.Partition, key []byte, stored machine.Stored) {
+	size, account := storedBytes(stored), new(budget.Account)
+	account.Open(d.memory.Replies)
+	if account.TryReserve(size) {
+		body := appendStored([]byte{replyDone}, stored)
+		d.serving.Go(func() { d.replyAndRelease(to, reply, body, account) })
+		return
+	}
+	respondWith(d, to, reply, func(ctx context.Context) (machine.Stored, error) {
+		if err := budget.AccountOf(ctx).Reserve(ctx, size); err != nil {
+			return machine.Stored{}, err
+		}
+		return m.Get(key)
+	}, storedBytes, appendStored)
+}
+
+// reserveCommand reserves memory for another node's command, and returns a Reply that releases it.
+func (d *Dispatcher) reserveCommand(id cluster.GroupID, body []byte, reply transport.Reply) (transport.Reply, error) {
+	if len(body) <= unreservedCommand || id == cluster.CatalogGroup {
+		return reply, nil
+	}
+	r := budget.Reservation{Pool: d.memory.Commands}
+	if err := r.GrowOrReject(int64(len(body))); err != nil {
+		return reply, d.errNoMemory()
+	}
+	return func(body []byte, err error) {
+		r.Release()
+		reply(body, err)
+	}, nil
+}
+
+func storedBytes(s machine.Stored) int { return len(s.Key) + len(s.Item) + len(s.Metadata) }
+
+// StoredBytes returns the memory of items that have been read.
+func StoredBytes(all []machine.Stored) (n int) {
+	for _, s := range all {
+		n += storedBytes(s)
+	}
+	return n
+}
+
+func pageBytes(p machine.Page) int {
+	n := StoredBytes(p.Stored)
+	for _, it := range p.Items {
+		n += len(it)
+	}
+	return n
+}
+
+// EventBytes returns the memory of events that have been read.
+func EventBytes(e machine.Events) (n int) {
+	for i := range e.Events {
+		n += len(e.Events[i].Key) + len(e.Events[i].Old) + len(e.Events[i].New)
+	}
+	return n
+}

@@ -1,0 +1,71 @@
+package api_test
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/roundtabledb/roundtable/region/api/apitest"
+	"github.com/roundtabledb/roundtable/region/fair"
+)
+
+// exhaustMemory reserves the response pool until release is called.
+func (c *crowded) exhaustMemory() (release func()) {
+	var all []*fair.Use
+	for full := false; !full; {
+		u := new(fair.Use)
+		u.Begin(c.shares)
+		all, full = append(all, u), !u.Account().TryReserve(fair.SmallRead+1)
+	}
+	return func() {
+		for _, u := range all {
+			u.End()
+		}
+	}
+}
+
+func TestOperationsReserveMemory(t *testing.T) {
+	const (
+		key    = `{"pk":{"S":"large"},"sk":{"N":"0"}}`
+		target = `"TableName":"crowd","Key":` + key
+		add    = target + `,"UpdateExpression":"ADD n :one","ExpressionAttributeValues":{":one":{"N":"1"}}`
+		read   = `{"Statement":"SELECT * FROM crowd WHERE pk = 'large' AND sk = 0"}`
+		write  = `{"Statement":"UPDATE crowd SET n = n + 1 WHERE pk = 'large' AND sk = 0"}`
+	)
+	requests := [][2]string{
+		{"GetItem", `{` + target + `}`},
+		{"BatchGetItem", `{"RequestItems":{"crowd":{"Keys":[` + key + `]}}}`},
+		{"TransactGetItems", `{"TransactItems":[{"Get":{` + target + `}}]}`},
+		{"Query", `{"TableName":"crowd","KeyConditionExpression":"pk = :p","ExpressionAttributeValues":{":p":{"S":"large"}}}`},
+		{"ExecuteStatement", read},
+		{"BatchExecuteStatement", `{"Statements":[` + read + `]}`},
+		{"ExecuteTransaction", `{"TransactStatements":[` + read + `]}`},
+		{"UpdateItem", `{` + add + `,"ReturnValues":"ALL_NEW"}`},
+		{"TransactWriteItems", `{"TransactItems":[{"Update":{` + add + `}}]}`},
+		{"ExecuteStatement", write},
+		{"BatchExecuteStatement", `{"Statements":[` + write + `]}`},
+		{"ExecuteTransaction", `{"TransactStatements":[` + write + `]}`},
+	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCrowded(t)
+		c.call("PutItem", `{"TableName":"crowd","Item":{"pk":{"S":"large"},"sk":{"N":"0"},"x":{"S":"`+strings.Repeat("x", 300_000)+`"}}}`)
+		for _, r := range requests {
+			release := c.exhaustMemory()
+			if _, text := apitest.Call(t, c.handler, r[0], r[1]); !strings.Contains(text, "#ThrottlingException") {
+				t.Errorf("%s without memory: %.100s", r, text)
+			}
+			time.AfterFunc(time.Second, release)
+			if status, text := apitest.Call(t, c.handler, r[0], r[1]); status != 200 || strings.Contains(text, `"Error"`) {
+				t.Errorf("%s after waiting: %.100s", r, text)
+			}
+			time.Sleep(2 * time.Second)
+			if s := c.shares.Stats(); s.Reserved != 0 {
+				t.Errorf("%s left %+v", r, s)
+			}
+		}
+		if _, text := apitest.Call(t, c.handler, "GetItem", `{`+target+`,"ProjectionExpression":"n"}`); !strings.Contains(text, `"5"`) {
+			t.Errorf("after five accepted and five refused increments: %s", text)
+		}
+	})
+}

@@ -1,0 +1,43 @@
+package process
+
+import (
+	"context"
+	"runtime"
+
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/roundtabledb/roundtable/region/fair"
+	"github.com/roundtabledb/roundtable/region/internal/metrics"
+	"github.com/roundtabledb/roundtable/region/internal/service"
+)
+
+// limitRequestMemory creates the memory pools of requests. Embedded nodes share them.
+func (p *Process) limitRequestMemory() {
+	if p.config.RequestMemory > 0 {
+		p.shares = fair.New(p.config.RequestMemory, runtime.GOMAXPROCS(0))
+		p.config.Node.ServingMemory = p.shares.Serving()
+	}
+}
+
+// limitsFeature exports the use of request memory and client connections.
+func (p *Process) limitsFeature(env *service.Env) (service.Service, error) {
+	m := metrics.NewSet(env.Meters, "node")
+	reserved := m.IntGauge("roundtable.request.memory.reserved", "By", "Memory reserved by requests in progress, including those served for other nodes.")
+	limit := m.IntGauge("roundtable.request.memory.limit", "By", "Total size of the memory pools of requests. Requests wait as soon as their own pool is full.")
+	waiting := m.IntGauge("roundtable.request.memory.waiting", "{request}", "Requests that are waiting for memory.")
+	rejected := m.IntCounter("roundtable.request.memory.rejections", "{reservation}", "Memory reservations that failed. The request was refused or returned fewer items.")
+	open := m.IntGauge("roundtable.client.connections", "{connection}", "Open connections of the API port and the routing endpoint.")
+	maxOpen := m.IntGauge("roundtable.client.connections.limit", "{connection}", "Maximum number of client connections, or 0 for no limit.")
+	waited := m.IntCounter("roundtable.client.connections.waited", "{connection}", "New client connections that had to wait at the limit.")
+	m.OnScrape(func(_ context.Context, o metric.Observer) {
+		memory, conns := p.shares.Stats(), p.connections.Stats()
+		o.ObserveInt64(reserved, memory.Reserved)
+		o.ObserveInt64(limit, memory.Limit)
+		o.ObserveInt64(waiting, memory.Waiting)
+		o.ObserveInt64(rejected, memory.Rejected)
+		o.ObserveInt64(open, conns.Open)
+		o.ObserveInt64(maxOpen, conns.Limit)
+		o.ObserveInt64(waited, conns.Waited)
+	})
+	return service.Service{Metrics: m}, nil
+}
