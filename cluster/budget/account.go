@@ -59,6 +59,13 @@ func (a *Account) Refund(bytes int) {
 	a.used -= bytes
 }
 
+// Trim releases what is reserved beyond the charges.
+func (a *Account) Trim() {
+	if a != nil {
+		a.reserved.Set(cost(a.used))
+	}
+}
+
 // TryReserve reserves for further charges, unless it would have to wait.
 func (a *Account) TryReserve(bytes int) bool {
 	return a == nil || a.reserved.TryGrow(cost(a.used+bytes))

@@ -33,6 +33,9 @@ func (n *Node) StorageStats() engine.Stats {
 	return s
 }
 
+// StorageDebt is engine.Engine.Debt.
+func (n *Node) StorageDebt() float64 { return n.engine.Debt() }
+
 // Events returns the function that adds events to those of the node.
 func (n *Node) Events() cluster.EventFunc { return n.emit }
 

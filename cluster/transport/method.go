@@ -140,6 +140,8 @@ const (
 	EventLog Method = 84
 	// NodeSamples asks a node for its metrics of the last hour.
 	NodeSamples Method = 85
+	// Pressure asks a node for its CPU load and storage debt, for admission control.
+	Pressure Method = 88
 	// FirstTestMethod and the numbers above are never used outside tests.
 	FirstTestMethod Method = 240
 )

@@ -46,6 +46,7 @@ type serveSettings struct {
 	seeds                         []string
 	expect                        int
 	remotes, consoleURLs          []string
+	admissionControl              bool
 	metricHistory                 bool
 	partitionedIndexes            bool
 	holdVersion                   bool
@@ -158,6 +159,7 @@ func (s *serveSettings) flags(cmd *cobra.Command) {
 	f.BoolVar(&s.holdVersion, "hold-version", false, "after an upgrade, keep the cluster version until \"roundtable upgrade finalize\", so that a rollback stays possible")
 	f.StringVar(&s.credentials, "credentials", "", "file with access keys in the format of ~/.aws/credentials, or with users and IAM policies in JSON")
 	f.BoolVar(&s.anyCredentials, "any-credentials", false, "accept any credentials; for tests only")
+	f.BoolVar(&s.admissionControl, "admission-control", true, "queue and reject the requests of the busiest tables when CPU or storage is overloaded")
 	f.BoolVar(&s.metricHistory, "metric-history", true, metricHistoryUsage)
 	f.StringVar(&s.auditLog, "audit-log", "", "file that records table management and denied requests as JSON lines; - for standard error")
 	s.tls.flags(f)
@@ -375,7 +377,7 @@ func (s *serveSettings) config(logger *slog.Logger) (process.Config, error) {
 		MaxSkew:       s.maxSkew,
 		Credentials:   s.credentials,
 		AuditLog:      s.auditLog,
-		MetricHistory: s.metricHistory,
+		MetricHistory: s.metricHistory, AdmissionControl: s.admissionControl,
 
 		PartitionedIndexes: s.partitionedIndexes,
 		ObjectStore:        s.objectStore,

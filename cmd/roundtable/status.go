@@ -94,6 +94,9 @@ func show(out io.Writer, s process.Status) error {
 		if !n.Reachable {
 			state = "unreachable"
 		}
+		if short := s.Exhausted[n.ID]; len(short) > 0 {
+			state += ", overloaded (" + strings.Join(short, ", ") + ")"
+		}
 		if n.Disk.Slow {
 			state += ", slow disk"
 		}

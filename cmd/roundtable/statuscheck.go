@@ -56,6 +56,7 @@ func (p *problems) checkNodes(s process.Status, now time.Time) {
 	for _, n := range allNodes(s) {
 		p.addIf(!n.Reachable, "node %s is unreachable", n.ID)
 		p.addIf(s.NotReady[n.ID] != "", "node %s is not ready: %s", n.ID, s.NotReady[n.ID])
+		p.addIf(len(s.Exhausted[n.ID]) > 0, "node %s is overloaded (%s)", n.ID, strings.Join(s.Exhausted[n.ID], ", "))
 		p.addIf(n.Disk.Slow, "node %s has a slow disk", n.ID)
 		p.addIf(n.Disk.Room != "" && n.Disk.Room != "roomy", "node %s is short of disk space", n.ID)
 		p.addIf(n.Clock.Known && n.Clock.Off.Abs() > clockTolerance, "the clock of node %s is %s", n.ID, timeOf(n.Clock))

@@ -357,6 +357,13 @@ groups:
         annotations:
           summary: "changes in {{ $labels.region }} were left out of a Kinesis stream: DescribeKinesisStreamingDestination names the period"
           runbook_url: https://github.com/roundtabledb/roundtable/blob/main/docs/troubleshooting.md#roundtablekinesisgap
+      - alert: RoundtableOverloaded
+        expr: roundtable_resource_exhausted == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} in {{ $labels.region }} is short of {{ $labels.resource }}, and delays or rejects requests"
+          runbook_url: https://github.com/roundtabledb/roundtable/blob/main/docs/troubleshooting.md#roundtableoverloaded
       - alert: RoundtableTableThrottled
         expr: sum by (region, table, index, kind, limit) (rate(roundtable_table_throttle_events_total{action="rejected"}[2m])) > 0
         for: 5m

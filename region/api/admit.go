@@ -37,6 +37,11 @@ func (a *apiCall) admitted(x *throttle.Access) bool {
 
 // admit is admitted for a request of one access. It returns the throttling exception.
 func (a *apiCall) admit(x *throttle.Access) error {
+	a.plan(x.Table, x.Command)
+	a.demand.work.Scan = x.Scan
+	if err := a.enter(); err != nil {
+		return err
+	}
 	if a.admitted(x) {
 		return nil
 	}

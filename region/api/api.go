@@ -18,6 +18,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
+	"github.com/roundtabledb/roundtable/region/internal/admission"
 	"github.com/roundtabledb/roundtable/region/throttle"
 	"github.com/roundtabledb/roundtable/region/usage"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -65,6 +66,8 @@ type API struct {
 	// the ARN that its exceptions show.
 	Throttle  *throttle.Limiter
 	ARNPrefix string
+	// Admission protects the node from overload. nil admits everything.
+	Admission *admission.Controller
 	// Now is the region's clock.
 	Now func() time.Time
 }

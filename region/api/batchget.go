@@ -279,6 +279,12 @@ func (a *apiCall) batchGetItem(ctx context.Context, r *awsjson.Request, dst []by
 
 // admitGets gives the reads that are not admitted an error. It fails if that is all of them.
 func (a *apiCall) admitGets(gets []batchGet) error {
+	for i := range gets {
+		a.plan(gets[i].access.Table, nil)
+	}
+	if err := a.enter(); err != nil {
+		return err
+	}
 	some := false
 	for i := range gets {
 		if a.admitted(&gets[i].access) {
@@ -301,6 +307,11 @@ func (a *apiCall) getFitting(ctx context.Context, use *fair.Use, gets []batchGet
 	for i := range gets {
 		estimate += a.sizes.estimate(gets[i].part.table)
 	}
+	if estimate > interactiveBytes && a.Admission != nil {
+		if ok, _ := a.beginLongRead(); !ok {
+			limit = fair.SmallRead
+		}
+	}
 	_ = use.Read(ctx, min(estimate, limit/4)) // without it, the answer has fewer items
 	first := min(batchGetters, len(gets))
 	a.getAll(ctx, gets[:first], limit)
@@ -309,7 +320,7 @@ func (a *apiCall) getFitting(ctx context.Context, use *fair.Use, gets []batchGet
 		size += footprint(g.found, g.size)
 	}
 	expected := min(size*len(gets)/first, limit)
-	if expected > fair.SmallRead {
+	if expected > fair.SmallRead && a.Admission == nil {
 		// The answer is long work, whoever waits for it.
 		_ = use.Turn(ctx)
 	}

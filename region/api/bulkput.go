@@ -42,6 +42,6 @@ func (a *API) ExecuteAll(ctx context.Context, operation string, cmds []router.Ta
 		}
 		return nil, nil
 	})
-	_, _ = write(ctx, nil, nil) // the errors are in the outcomes
+	_, _ = write(ctx, new(awsjson.Request), nil) // the errors are in the outcomes
 	return outcomes
 }

@@ -21,6 +21,10 @@ type apiCall struct {
 	// mu guards report.Accesses, because the statements of a batch run concurrently.
 	mu     sync.Mutex
 	report usage.Request
+
+	ctx     context.Context
+	request *awsjson.Request
+	demand  demand
 }
 
 var apiCalls = sync.Pool{New: func() any { return new(apiCall) }}
@@ -32,13 +36,14 @@ type handler func(a *apiCall, ctx context.Context, r *awsjson.Request, dst []byt
 func (a *API) metered(name string, h handler) awsjson.Operation {
 	return func(ctx context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
 		call := apiCalls.Get().(*apiCall)
+		call.ctx, call.request = ctx, r
 		defer call.release()
 		call.API, call.memory = a, r.Use.Account()
 		if len(a.Observers) == 0 {
-			return h(call, ctx, r, dst)
+			return call.handle(name, h, dst)
 		}
 		start := time.Now()
-		dst, err := h(call, ctx, r, dst)
+		dst, err := call.handle(name, h, dst)
 		report := &call.report
 		report.Operation, report.Outcome = name, outcomeOf(err, report.Accesses)
 		report.End, report.Latency = a.Now(), time.Since(start)
@@ -50,6 +55,8 @@ func (a *API) metered(name string, h handler) awsjson.Operation {
 
 // release returns a to the pool, without its references to tables and requests.
 func (a *apiCall) release() {
+	a.leave()
+	a.ctx, a.request = nil, nil
 	a.buffer.Reset()
 	a.memory = nil
 	clear(a.report.Accesses)

@@ -45,6 +45,13 @@ func (s *itemSizes) observe(t *catalog.Table, size int) {
 // reserveWrites reserves memory for the stored items that commands rewrite or return. A write cannot
 // be repeated with a larger reservation, so this goes by the estimate.
 func (a *apiCall) reserveWrites(ctx context.Context, limit int, capacity awsjson.Text, cmds ...router.TableCommand) error {
+	// Admission comes first, so that a queued request holds no reservation.
+	for _, c := range cmds {
+		a.plan(c.Table, c.Command)
+	}
+	if err := a.enter(); err != nil {
+		return err
+	}
 	expected := func() int {
 		total, unknown := 0, 0
 		for _, c := range cmds {
@@ -150,7 +157,7 @@ func (a *apiCall) chargedPage(ctx context.Context, t *catalog.Table, req machine
 // startPage reads the first part of a page of at most total bytes. If there is more, it tries to
 // reserve for that. It does not hold the first part while it waits, and reads it again afterwards.
 func (a *apiCall) startPage(ctx context.Context, t *catalog.Table, req machine.PageRequest, total int, consistent bool) (machine.Page, error) {
-	page, err := a.chargedPage(ctx, t, req, consistent)
+	page, err := a.firstSlice(ctx, t, req, consistent)
 	complete := !page.More || req.Limit > 0 && page.Scanned >= req.Limit
 	if err != nil || complete || a.memory.TryReserve(total-page.ScannedBytes+limits.MaxItemSize) {
 		return page, err

@@ -176,7 +176,7 @@ func (a *apiCall) query(ctx context.Context, r *awsjson.Request, dst []byte) ([]
 			return dst, err
 		}
 	}
-	return a.page(ctx, r.Use, in, v, keys, page, dst)
+	return a.page(ctx, in, v, keys, page, dst)
 }
 
 // queryPage checks a Query as far as that goes without its table, and returns
@@ -295,7 +295,7 @@ func (a *apiCall) scan(ctx context.Context, r *awsjson.Request, dst []byte) ([]b
 	if err := keysWhole(v, page.Filter.Paths()); err != nil {
 		return dst, err
 	}
-	return a.page(ctx, r.Use, in, v, keys, page, dst)
+	return a.page(ctx, in, v, keys, page, dst)
 }
 
 // scanPage checks a Scan as far as that goes without its table.
@@ -346,7 +346,7 @@ func (in *pageRequest) checkSegments() error {
 }
 
 // page reads a page and writes the answer.
-func (a *apiCall) page(ctx context.Context, use *fair.Use, in *pageRequest, v view, keys query.Range, req machine.PageRequest, dst []byte) ([]byte, error) {
+func (a *apiCall) page(ctx context.Context, in *pageRequest, v view, keys query.Range, req machine.PageRequest, dst []byte) ([]byte, error) {
 	if err := v.show(in, &req); err != nil {
 		return dst, err
 	}
@@ -355,7 +355,7 @@ func (a *apiCall) page(ctx context.Context, use *fair.Use, in *pageRequest, v vi
 	if err := a.admit(&x); err != nil {
 		return dst, err
 	}
-	found, err := a.meteredPage(ctx, use, &x, req, in.consistent.Value)
+	found, err := a.meteredPage(ctx, &x, req, in.consistent.Value)
 	if err != nil {
 		return dst, err
 	}
@@ -383,9 +383,9 @@ func (a *apiCall) page(ctx context.Context, use *fair.Use, in *pageRequest, v vi
 }
 
 // meteredPage reads a page that was admitted. An empty range is charged like an empty page.
-func (a *apiCall) meteredPage(ctx context.Context, use *fair.Use, x *throttle.Access, req machine.PageRequest, consistent bool) (page machine.Page, err error) {
+func (a *apiCall) meteredPage(ctx context.Context, x *throttle.Access, req machine.PageRequest, consistent bool) (page machine.Page, err error) {
 	if !(query.Range{Lo: req.Lo, Hi: req.Hi}).Empty() {
-		page, err = a.readPage(ctx, use, x.Table, req, consistent)
+		page, err = a.readPage(ctx, x.Table, req, consistent)
 	}
 	if err != nil {
 		a.recordFailure(x, err)
@@ -402,38 +402,19 @@ const longRead = 5 * time.Second
 // readPage reads a page. Most are short and read at once. Of others the rest is read
 // when its turn has come; if it does not come, the page ends where it is, which a
 // client must expect of any page.
-func (a *apiCall) readPage(ctx context.Context, use *fair.Use, t *catalog.Table, req machine.PageRequest, consistent bool) (machine.Page, error) {
-	rest := req
-	req.MaxBytes = min(req.MaxBytes, fair.SmallRead)
-	page, err := a.startPage(ctx, t, req, rest.MaxBytes, consistent)
-	rest.MaxBytes -= page.ScannedBytes
-	if err != nil || !page.More || rest.MaxBytes <= 0 || rest.Limit > 0 && page.Scanned >= rest.Limit {
+func (a *apiCall) readPage(ctx context.Context, t *catalog.Table, req machine.PageRequest, consistent bool) (machine.Page, error) {
+	first := req
+	first.MaxBytes = min(req.MaxBytes, fair.SmallRead)
+	page, err := a.startPage(ctx, t, first, req.MaxBytes, consistent)
+	if err != nil {
 		return page, err
 	}
-	if rest.Limit > 0 {
-		rest.Limit -= page.Scanned
-	}
-	behind := query.Range{Lo: rest.Lo, Hi: rest.Hi}.After(page.Last, rest.Reverse)
-	rest.Lo, rest.Hi = behind.Lo, behind.Hi
-	if behind.Empty() {
+	if rest, ok := remainder(req, &page); !ok || !a.memory.TryReserve(rest.MaxBytes) {
 		return page, nil
 	}
-	if !a.memory.TryReserve(rest.MaxBytes) || use.Turn(ctx) != nil {
-		return page, nil
+	ok, err := a.beginLongRead()
+	if ok {
+		a.finishPage(ctx, t, req, &page, consistent)
 	}
-	ctx, cancel := context.WithTimeout(ctx, longRead)
-	defer cancel()
-	more, err := a.chargedPage(ctx, t, rest, consistent)
-	if err != nil {
-		return page, nil
-	}
-	page.Items = append(page.Items, more.Items...)
-	page.Count += more.Count
-	page.Scanned += more.Scanned
-	page.ScannedBytes += more.ScannedBytes
-	page.More = more.More
-	if more.Last != nil {
-		page.Last = more.Last
-	}
-	return page, nil
+	return page, err
 }

@@ -220,7 +220,7 @@ func (a *apiCall) executeStatement(ctx context.Context, r *awsjson.Request, dst 
 	}
 	switch in.Verb {
 	case partiql.Select:
-		return a.selectItems(ctx, r.Use, in, dst)
+		return a.selectItems(ctx, in, dst)
 	case partiql.Exists:
 		return dst, awsjson.Validationf("EXISTS() is for transactions only")
 	}

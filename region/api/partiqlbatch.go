@@ -155,6 +155,14 @@ func (a *apiCall) batchExecuteStatement(ctx context.Context, r *awsjson.Request,
 	if err := in.together(); err != nil {
 		return dst, err
 	}
+	for _, s := range in.parts {
+		if s.err == nil {
+			a.plan(s.view.table, s.cmd)
+		}
+	}
+	if err := a.enter(); err != nil {
+		return dst, err
+	}
 	if err := a.reserveStatements(ctx, in); err != nil {
 		return dst, err
 	}

@@ -192,7 +192,7 @@ func (in *executeRequest) selection() (*selection, error) {
 	return sel, nil
 }
 
-func (a *apiCall) selectItems(ctx context.Context, use *fair.Use, in *executeRequest, dst []byte) ([]byte, error) {
+func (a *apiCall) selectItems(ctx context.Context, in *executeRequest, dst []byte) ([]byte, error) {
 	sel, err := in.selection()
 	if err != nil {
 		return dst, err
@@ -203,7 +203,7 @@ func (a *apiCall) selectItems(ctx context.Context, use *fair.Use, in *executeReq
 			return dst, err
 		}
 	}
-	if err := a.readSpans(ctx, use, in, sel, from); err != nil {
+	if err := a.readSpans(ctx, in, sel, from); err != nil {
 		return dst, err
 	}
 	for i := range sel.items {
@@ -232,7 +232,7 @@ func (a *apiCall) selectItems(ctx context.Context, use *fair.Use, in *executeReq
 }
 
 // readSpans reads from a place on until the page is full.
-func (a *apiCall) readSpans(ctx context.Context, use *fair.Use, in *executeRequest, sel *selection, from place) error {
+func (a *apiCall) readSpans(ctx context.Context, in *executeRequest, sel *selection, from place) error {
 	req := sel.page
 	req.Limit, req.MaxBytes = int(in.limit.Value), machine.MaxPageBytes
 	for i := from.span; i < len(sel.spans); i++ {
@@ -252,7 +252,7 @@ func (a *apiCall) readSpans(ctx context.Context, use *fair.Use, in *executeReque
 			sel.next = &place{span: i} // what has been read and paid for is a page
 			return nil
 		}
-		page, err := a.meteredPage(ctx, use, &x, req, in.consistent.Value)
+		page, err := a.meteredPage(ctx, &x, req, in.consistent.Value)
 		if errors.Is(err, fair.ErrBusy) && sel.consumed > 0 {
 			sel.next = &place{span: i}
 			return nil

@@ -47,11 +47,17 @@ func (a *apiCall) recordFailure(x *throttle.Access, err error) {
 }
 
 func (a *apiCall) recordRead(x *throttle.Access, size int, units float64) {
+	if a.demand.scan != nil {
+		a.demand.scan.Bytes += size
+	}
 	a.Throttle.Settle(x, units, nil)
 	a.record(x, usage.Access{Units: units, ItemBytes: size})
 }
 
 func (a *apiCall) recordPage(x *throttle.Access, page *machine.Page, units float64) {
+	if a.demand.scan != nil {
+		a.demand.scan.Bytes += page.ScannedBytes
+	}
 	p := usage.Page{Query: x.Query, Scan: x.Scan, Scanned: page.Scanned, Returned: page.Count}
 	if x.Index != nil && x.Index.Local {
 		p.LocalIndex = x.Index

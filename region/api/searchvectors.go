@@ -229,6 +229,11 @@ func (a *apiCall) searchVectors(ctx context.Context, r *awsjson.Request, dst []b
 	if err != nil {
 		return dst, err
 	}
+	a.plan(t, nil)
+	a.demand.work.Reads = searchReads
+	if err := a.enter(); err != nil {
+		return dst, err
+	}
 	store, ok := a.store.(vectorStore)
 	if !ok {
 		return dst, awsjson.Validationf("This store cannot search vector indexes")

@@ -106,6 +106,12 @@ func (a *apiCall) transactGetItems(ctx context.Context, r *awsjson.Request, dst 
 
 // getSnapshot reads the items of a transaction.
 func (a *apiCall) getSnapshot(ctx context.Context, keys []router.TableKey) ([]machine.Stored, error) {
+	for _, k := range keys {
+		a.plan(k.Table, nil)
+	}
+	if err := a.enter(); err != nil {
+		return nil, err
+	}
 	xs := make([]throttle.Access, len(keys))
 	for i, k := range keys {
 		xs[i] = readOf(k.Table, k.Key, true)

@@ -16,6 +16,7 @@ import (
 // crowded is a region of one node, with 60 items of 40 KB under one partition key.
 type crowded struct {
 	*testing.T
+	store   *apitest.Store
 	handler http.Handler
 	shares  *fair.Shares
 }
@@ -24,7 +25,7 @@ const crowd = 60
 
 func newCrowded(t *testing.T) *crowded {
 	store := apitest.New(t)
-	c := &crowded{T: t, shares: fair.New(64<<20, 1)}
+	c := &crowded{T: t, store: store, shares: fair.New(64<<20, 1)}
 	c.handler = awsjson.NewHandler(awsjson.Options{Targets: targets(store), Region: apitest.Region, Shares: c.shares})
 	c.call("CreateTable", `{"TableName":"crowd","BillingMode":"PAY_PER_REQUEST",`+
 		`"AttributeDefinitions":[{"AttributeName":"pk","AttributeType":"S"},{"AttributeName":"sk","AttributeType":"N"}],`+

@@ -21,6 +21,8 @@ type answer struct {
 	packed bytes.Buffer
 	// use is what the request has of the node.
 	use fair.Use
+	// encoded is the argument of Request.AfterEncoding.
+	encoded func()
 }
 
 var answers = sync.Pool{New: func() any { return &answer{own: make([]byte, 0, 4096)} }}

@@ -47,6 +47,18 @@ type Request struct {
 	// HTTP is the request as it arrived, if it did so through a Handler. It must not be kept
 	// after the response.
 	HTTP *http.Request
+
+	answer *answer
+}
+
+// AfterEncoding calls f when the response is compressed and ready to be sent, or at once for a
+// request without a Handler. An operation may call it once.
+func (r *Request) AfterEncoding(f func()) {
+	if r.answer == nil {
+		f()
+		return
+	}
+	r.answer.encoded = f
 }
 
 // Source is the IP address that the request comes from, empty if that is none.

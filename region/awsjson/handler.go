@@ -138,7 +138,7 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, out *answer, see
 		h.send(w, r, out, seen, "")
 		return
 	}
-	request := &Request{Target: target, Host: r.Host, ID: id, Remote: r.RemoteAddr, Secure: r.TLS != nil, Use: &out.use, HTTP: r}
+	request := &Request{Target: target, Host: r.Host, ID: id, Remote: r.RemoteAddr, Secure: r.TLS != nil, Use: &out.use, HTTP: r, answer: out}
 	_, request.Operation, _ = strings.Cut(request.Target, ".")
 	sent, err := h.receive(w, r, &out.use)
 	seen.In = len(sent)
@@ -281,6 +281,10 @@ func (h *Handler) send(w http.ResponseWriter, r *http.Request, out *answer, seen
 			out.compress(coding)
 			header["Content-Encoding"] = []string{coding.name}
 		}
+	}
+	if out.encoded != nil {
+		out.encoded()
+		out.encoded = nil
 	}
 	// The client may take its time from here on.
 	out.use.Yield()

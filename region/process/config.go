@@ -40,6 +40,8 @@ type Config struct {
 	Destinations Destinations
 	// MetricHistory stores the metrics of tables, for the CloudWatch API and auto scaling.
 	MetricHistory bool
+	// AdmissionControl queues and rejects requests while CPU or storage is short.
+	AdmissionControl bool
 	// PartitionedIndexes gives the GSIs of tables with many partitions their own, unless a tag says otherwise.
 	PartitionedIndexes bool
 

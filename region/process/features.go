@@ -20,6 +20,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/internal/nodemetrics"
 	"github.com/roundtabledb/roundtable/region/internal/objectstore"
 	"github.com/roundtabledb/roundtable/region/internal/outage"
+	"github.com/roundtabledb/roundtable/region/internal/overload"
 	"github.com/roundtabledb/roundtable/region/internal/recovery"
 	"github.com/roundtabledb/roundtable/region/internal/replicationmetrics"
 	"github.com/roundtabledb/roundtable/region/internal/service"
@@ -61,6 +62,7 @@ func (p *Process) features() []service.Feature {
 		indexes.Feature(c.PartitionedIndexes, c.Tuning.Indexes),
 		vectors.Feature,
 
+		overload.Feature(c.AdmissionControl, p.memoryShortage, p.connectionShortage),
 		throttling.Feature(p.buckets),
 		tablemetrics.Feature(p.collector, c.MetricHistory),
 		cloudwatch.Feature,

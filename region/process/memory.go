@@ -19,6 +19,16 @@ func (p *Process) limitRequestMemory() {
 	}
 }
 
+func (p *Process) memoryShortage() (waiting bool, refused int64) {
+	s := p.shares.Stats()
+	return s.Waiting > 0, s.Rejected
+}
+
+func (p *Process) connectionShortage() (waiting bool, refused int64) {
+	s := p.connections.Stats()
+	return s.Limit > 0 && s.Open >= s.Limit, s.Waited
+}
+
 // limitsFeature exports the use of request memory and client connections.
 func (p *Process) limitsFeature(env *service.Env) (service.Service, error) {
 	m := metrics.NewSet(env.Meters, "node")

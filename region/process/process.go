@@ -31,6 +31,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/history"
 	"github.com/roundtabledb/roundtable/region/httpserve"
 	"github.com/roundtabledb/roundtable/region/insights"
+	"github.com/roundtabledb/roundtable/region/internal/admission"
 	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/internal/events"
 	"github.com/roundtabledb/roundtable/region/internal/nodestats"
@@ -235,6 +236,7 @@ func (p *Process) Start(ctx context.Context) error {
 		Store:           p.store,
 		StreamReads:     p.collector.ObserveStreamRead,
 		Observers:       p.services.Observers,
+		Admission:       service.Use[*admission.Controller](&p.env),
 		Throttle:        service.Use[*throttle.Limiter](&p.env),
 		Tables:          tables{p.node, p.unions},
 		Control:         p.env.Tables,

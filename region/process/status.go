@@ -42,6 +42,8 @@ type Status struct {
 	Nodes   []node.NodeStatus `json:"nodes"`
 	// NotReady is why nodes that answer should not be counted on.
 	NotReady map[cluster.NodeID]string `json:"notReady,omitempty"`
+	// Exhausted names what overloaded nodes are short of: cpu, storage, memory or connections.
+	Exhausted map[cluster.NodeID][]string `json:"exhausted,omitempty"`
 	// Redundancy says how well the region's own partitions are replicated. Older releases omit it.
 	Redundancy node.Redundancy `json:"redundancy,omitzero"`
 	// StrongClusters is the multi-region clusters that store strong tables.
@@ -304,6 +306,7 @@ func (s *Status) addSections(sections map[string]any, state *catalog.State) {
 	take(sections, "vectorIndexes", &s.VectorIndexes)
 	take(sections, "pitr", &s.PITR)
 	take(sections, "archive", &s.Archive)
+	take(sections, "exhausted", &s.Exhausted)
 	take(sections, "jobs", &s.Jobs)
 	take(sections, "destinations", &s.Destinations)
 	s.PartitionedIndexes, s.FanOutTables = indexStatus(state, s.Nodes, indexLags)

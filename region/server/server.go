@@ -33,6 +33,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/control"
 	"github.com/roundtabledb/roundtable/region/fair"
 	"github.com/roundtabledb/roundtable/region/httpserve"
+	"github.com/roundtabledb/roundtable/region/internal/admission"
 	"github.com/roundtabledb/roundtable/region/internal/arn"
 	"github.com/roundtabledb/roundtable/region/opsguard"
 	"github.com/roundtabledb/roundtable/region/pipeline/regionrestore"
@@ -90,6 +91,8 @@ type Options struct {
 	Observers usage.Observers
 	// Throttle limits item operations. nil limits nothing.
 	Throttle *throttle.Limiter
+	// Admission queues and rejects item operations under overload. nil admits everything.
+	Admission *admission.Controller
 	// StreamReads, if set, is told about each successful GetRecords.
 	StreamReads func(usage.StreamRead)
 	// Tables is the tables.
@@ -343,6 +346,7 @@ func newHandlers(o Options) (public, inProcess http.Handler, err error) {
 	items := api.New(o.Store, home)
 	items.Region = o.Region
 	items.TableSize = o.TableSize
+	items.Admission = o.Admission
 	items.Observers, items.Now = o.Observers, o.Now
 	items.Throttle, items.ARNPrefix = o.Throttle, arn.Table(o.Region, account, "")
 	tables := o.control(account, home)

@@ -102,6 +102,11 @@ function* nodes(status) {
     } else if (notReady && !leaving) {
       yield { tone: "warn", title: `Node ${id} is not ready`, detail: notReady, manual: nodeHelp };
     }
+    const exhausted = status.exhausted?.[id];
+    if (exhausted) {
+      const detail = `Requests wait or are rejected. Exhausted: ${exhausted.join(", ")}.`;
+      yield { tone: "warn", title: `Node ${id} is overloaded`, detail, manual: "overload.md" };
+    }
     const tone = diskTone(disk);
     if (tone) {
       const detail =

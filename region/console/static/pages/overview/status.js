@@ -77,6 +77,7 @@
  * @property {string} [waiting]
  * @property {Node[] | null} nodes
  * @property {Record<string, string>} [notReady]
+ * @property {Record<string, string[]>} [exhausted]
  * @property {{regions: string[], clusterVersion?: number, notReady?: string, misplaced?: unknown[], redundancy?: Redundancy, nodes: Node[] | null}[]} [strongClusters]
  * @property {Redundancy} [redundancy]
  * @property {Table[]} tables

@@ -1,0 +1,127 @@
+package api
+
+import (
+	"bytes"
+	"errors"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/internal/admission"
+	"github.com/roundtabledb/roundtable/region/usage"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+// A request passes the node's admission controller once and as a whole: after it is authorized, and
+// before it consumes capacity or reaches the store.
+
+// All SDKs retry a ThrottlingException with backoff.
+var (
+	errNoCPU     = awsjson.NewException("ThrottlingException", "The server is overloaded (CPU). The request was not executed. Try again.")
+	errNoStorage = awsjson.NewException("ThrottlingException", "The server is overloaded (storage). The request was not executed. Try again.")
+)
+
+// searchReads is how many reads a vector search counts as.
+const searchReads = 32
+
+// demand is a request's state in admission control.
+type demand struct {
+	work admission.Work
+	// table pays for the whole request. It is the busiest of those that the request names.
+	table   *catalog.Table
+	entered bool
+	ticket  admission.Ticket
+	// scan is the slot of a long read. scanAsked is set even if the request got none.
+	scan      *admission.Scan
+	scanAsked bool
+}
+
+// plan adds one item to the request's cost. cmd is nil for a read.
+func (a *apiCall) plan(t *catalog.Table, cmd *command.Command) {
+	d := &a.demand
+	if a.Admission == nil || d.entered {
+		return
+	}
+	if d.table == nil || d.table != t && a.Admission.Busier(t.ID, d.table.ID) {
+		d.table = t
+	}
+	if cmd == nil {
+		d.work.Reads++
+		return
+	}
+	d.work.Writes++
+	d.work.Grows = d.work.Grows || cmd.Kind != command.Delete && cmd.Kind != command.Check
+}
+
+// enter waits until the planned work may start.
+func (a *apiCall) enter() (err error) {
+	d := &a.demand
+	if d.table == nil || d.entered {
+		return nil
+	}
+	d.entered, d.work.Table, d.work.Bytes = true, d.table.ID, len(a.request.Body)
+	if d.ticket, err = a.Admission.Admit(a.ctx, d.work); err == nil {
+		return nil
+	}
+	a.add(usage.Access{Table: d.table, Write: d.work.Writes > 0, Rejected: true})
+	if errors.Is(err, admission.Rejection(admission.Storage)) {
+		return errNoStorage
+	}
+	return errNoCPU
+}
+
+// singleTableWork has the operations whose cost is known without parsing them.
+var singleTableWork = map[string]admission.Work{
+	"GetItem":    {Reads: 1},
+	"Query":      {Reads: 1},
+	"Scan":       {Reads: 1, Scan: true},
+	"PutItem":    {Writes: 1, Grows: true},
+	"UpdateItem": {Writes: 1, Grows: true},
+	"DeleteItem": {Writes: 1},
+}
+
+// handle runs an operation. While the node sheds load, it tries to enter before the request is parsed.
+func (a *apiCall) handle(name string, h handler, dst []byte) ([]byte, error) {
+	if !a.Admission.Shedding() {
+		return h(a, a.ctx, a.request, dst)
+	}
+	if work, ok := singleTableWork[name]; ok {
+		if t, err := a.table(peekTableName(a.request.Body)); err == nil {
+			a.demand.table, a.demand.work = t, work
+		}
+		if err := a.enter(); err != nil {
+			return dst, err
+		}
+	}
+	return h(a, a.ctx, a.request, dst)
+}
+
+// peekTableName returns a request's last TableName, which is the one that it was authorized for.
+func peekTableName(body []byte) (name string) {
+	r := awsjson.NewReader(body)
+	for r.Struct("") {
+		if bytes.Equal(r.Name(), []byte("TableName")) {
+			name = r.Text().Value
+		} else {
+			r.Skip()
+		}
+	}
+	if r.End() != nil {
+		return ""
+	}
+	return name
+}
+
+// leave frees the request's slots. That of a long read also covers compressing the response.
+func (a *apiCall) leave() {
+	d := &a.demand
+	if d.entered {
+		a.Admission.Release(&d.ticket)
+	}
+	if d.scan != nil {
+		if !d.work.Scan {
+			d.scan.Bytes = max(0, d.scan.Bytes-interactiveBytes)
+		}
+		a.request.AfterEncoding(d.scan.End)
+	}
+	*d = demand{}
+}

@@ -1,0 +1,93 @@
+package api_test
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/roundtabledb/roundtable/region/api"
+	"github.com/roundtabledb/roundtable/region/api/apitest"
+	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/constraint"
+	"github.com/roundtabledb/roundtable/region/internal/admission"
+)
+
+// underPressure adds an admission controller, and returns it with the table's ID.
+func (c *crowded) underPressure(p admission.Pressure) (*admission.Controller, string) {
+	table, _ := c.store.Table("crowd")
+	items := api.New(c.store, constraint.Home{})
+	items.Admission = admission.New(admission.Options{
+		CPUs:         1,
+		Busy:         func(time.Duration) bool { return true },
+		Pressure:     func([]string) map[string]admission.Pressure { return map[string]admission.Pressure{table.ID: p} },
+		Disconnected: func(context.Context) bool { return false },
+	})
+	go items.Admission.Run(c.Context())
+	all := targets(c.store)
+	maps.Copy(all, items.Operations().Targets())
+	c.handler = awsjson.NewHandler(awsjson.Options{Targets: all, Region: apitest.Region, Shares: c.shares})
+	c.call("Scan", `{"TableName":"crowd","Limit":3}`) // starts the sampling
+	time.Sleep(time.Second)
+	return items.Admission, table.ID
+}
+
+func TestRejectedWritesChangeNothing(t *testing.T) {
+	const (
+		key    = `{"pk":{"S":"new"},"sk":{"N":"1"}}`
+		put    = `{"Item":` + key + `,"TableName":"crowd"}`
+		get    = `{"TableName":"crowd","Key":` + key + `}`
+		insert = `{"Statement":"INSERT INTO crowd VALUE {'pk':'new','sk':1}"}`
+	)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCrowded(t)
+		controller, id := c.underPressure(admission.Pressure{Debt: 1})
+		rejected := func(operation, body string) {
+			_, text := apitest.Call(t, c.handler, operation, body)
+			if !strings.Contains(text, "#ThrottlingException") || !strings.Contains(text, "storage") {
+				t.Errorf("%s: %s", operation, text)
+			}
+		}
+		huge := admission.Work{Table: id, Writes: 1e6, Grows: true}
+		_, _ = controller.Admit(t.Context(), huge)
+		rejected("PutItem", put)
+		rejected("UpdateItem", get)
+		rejected("BatchWriteItem", `{"RequestItems":{"crowd":[{"PutRequest":{"Item":`+key+`}}]}}`)
+		rejected("TransactWriteItems", `{"TransactItems":[{"Put":`+put+`}]}`)
+		rejected("ExecuteStatement", insert)
+		rejected("BatchExecuteStatement", `{"Statements":[`+insert+`]}`)
+		rejected("ExecuteTransaction", `{"TransactStatements":[`+insert+`]}`)
+
+		for range 600 {
+			go controller.Admit(t.Context(), huge)
+		}
+		time.Sleep(time.Second)
+		rejected("PutItem", `{"Item":"not parsed while shedding","TableName":"crowd"}`)
+		if status, text := apitest.Call(t, c.handler, "GetItem", get); status != http.StatusOK || text != "{}" {
+			t.Errorf("GetItem: %d %s", status, text)
+		}
+		c.call("DeleteItem", get)
+	})
+}
+
+func TestPacedPagesAreWhole(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCrowded(t)
+		controller, id := c.underPressure(admission.Pressure{Shared: true})
+		began := time.Now()
+		got := fmt.Sprint(c.pages("Scan", `,"Limit":25`, 0, 1))
+		if took := time.Since(began); got != "[25 25 10]" || took == 0 || took > 100*time.Millisecond {
+			t.Errorf("Scan: pages of %s items in %v", got, took)
+		}
+		other, _ := controller.BeginScan(t.Context(), id, new(admission.Ticket))
+		time.AfterFunc(50*time.Millisecond, other.End)
+		const reverse = `,"KeyConditionExpression":"pk = :p","ExpressionAttributeValues":{":p":{"S":"p"}},"ScanIndexForward":false`
+		if got := fmt.Sprint(c.pages("Query", reverse, crowd-1, -1)); got != "[27 27 6]" || time.Since(began) < 50*time.Millisecond {
+			t.Errorf("Query: pages of %s items after %v", got, time.Since(began))
+		}
+	})
+}

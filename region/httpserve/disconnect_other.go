@@ -1,0 +1,5 @@
+//go:build !linux
+
+package httpserve
+
+func hungUp(uintptr) bool { return false }

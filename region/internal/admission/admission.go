@@ -1,0 +1,190 @@
+// Package admission decides when a node starts a client's request, and whether it rejects it.
+//
+// Each table has its own limits and queues, so a table that waits for the network or a disk takes
+// nothing from the others. The limits apply only while CPU or storage is short. See
+// docs/design/admission.md.
+//
+// The package knows tables by their IDs, and nothing of HTTP or the cluster.
+package admission
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// Resource is something that a node can run out of.
+type Resource string
+
+// The resources. A Controller manages the first two.
+const (
+	CPU         Resource = "cpu"
+	Storage     Resource = "storage"
+	Memory      Resource = "memory"
+	Connections Resource = "connections"
+)
+
+// Rejection is the error of a request that was not started for lack of a resource.
+type Rejection Resource
+
+func (r Rejection) Error() string { return "overloaded: " + string(r) }
+
+// Work describes a request.
+type Work struct {
+	// Table is the ID of an existing table.
+	Table string
+	// Reads and Writes count items. Bytes is the size of the request.
+	Reads, Writes, Bytes int
+	// Grows is set for writes other than deletions, which must work on a full disk.
+	Grows bool
+	Scan  bool
+}
+
+// Costs are in units of one small read.
+const (
+	writeCost    = 4
+	bytesPerUnit = 4 << 10
+)
+
+func (w Work) cost() float64 { return float64(max(1, w.Reads+writeCost*w.Writes+w.Bytes/bytesPerUnit)) }
+
+// Pressure is the state of the nodes that serve a table.
+type Pressure struct {
+	// Busy is the fraction of recent samples in which work was waiting for a CPU.
+	Busy float64
+	// Debt is the storage engine's, from 0 to 1.
+	Debt float64
+	// Shared says that another table has short requests, which scans must not delay.
+	Shared bool
+}
+
+// Options connect a Controller to its node. All are required, and no function may block.
+type Options struct {
+	CPUs int
+	// Busy reports whether work is waiting for a CPU. late is how late the sampling timer fired.
+	Busy func(late time.Duration) bool
+	// Pressure is called once per interval while the node has load. It adds what the controller
+	// cannot measure itself.
+	Pressure func(tables []string) map[string]Pressure
+	// Disconnected reports whether the client of a request has closed its connection.
+	Disconnected func(context.Context) bool
+}
+
+// Controller is the admission controller of a node. It is safe for concurrent use, and limits
+// nothing unless Run is running.
+type Controller struct {
+	opts     Options
+	wake     chan struct{}
+	shedding atomic.Bool
+
+	mu     sync.Mutex
+	tables map[string]*table
+	// backlog has the tables with waiting requests, and waiting counts those requests.
+	backlog map[*table]struct{}
+	waiting int
+	// now advances only while the node samples, and skips pauses of the process.
+	now time.Duration
+	// The node has load until loadedUntil, and samples until sampleUntil.
+	loadedUntil, sampleUntil time.Duration
+	running                  bool
+	// unsampled is the cost that has arrived since the last call of noteLoadLocked.
+	unsampled float64
+	busy      float64
+	// peakWrites is the highest recent write rate of any table, in cost per second.
+	peakWrites float64
+	counters   [gates]counters
+}
+
+// New returns a Controller.
+func New(o Options) *Controller {
+	return &Controller{opts: o, wake: make(chan struct{}, 1), tables: map[string]*table{}, backlog: map[*table]struct{}{}}
+}
+
+// Ticket is an admitted request. The zero value is none.
+type Ticket struct {
+	table *table
+	cost  float64
+	lease lease
+	scan  bool
+}
+
+// Admit waits until a request may start. The caller must Release the ticket. Errors are Rejections.
+func (c *Controller) Admit(ctx context.Context, w Work) (Ticket, error) {
+	cost := w.cost()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	t := c.tableLocked(w.Table)
+	if c.unsampled += cost; c.unsampled >= loadCost || t.requests.held() >= loadRequests {
+		c.noteLoadLocked()
+	}
+	if w.Grows {
+		if _, v := c.passLocked(ctx, t, writeGate, cost); v != admitted {
+			return Ticket{}, c.rejectLocked(writeGate)
+		}
+	}
+	l, v := c.passLocked(ctx, t, requestGate, cost)
+	if v != admitted {
+		return Ticket{}, c.rejectLocked(requestGate)
+	}
+	return Ticket{table: t, cost: cost, lease: l, scan: w.Scan}, nil
+}
+
+// Release ends a request, and makes its ticket the zero value.
+func (c *Controller) Release(k *Ticket) {
+	t := k.table
+	if t == nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	t.requests.release(k.lease)
+	t.completed.add(1)
+	t.served.add(k.cost)
+	if !k.scan {
+		t.shortUntil = c.now + shortMemory
+	}
+	*k = Ticket{}
+	c.grantLocked(t, requestGate)
+}
+
+func (c *Controller) tableLocked(id string) *table {
+	t := c.tables[id]
+	if t == nil {
+		t = &table{scanSlots: c.opts.CPUs}
+		c.tables[id] = t
+	}
+	t.lastUsed = c.now
+	return t
+}
+
+// Shedding reports whether requests are being rejected. It is false for a nil Controller.
+func (c *Controller) Shedding() bool { return c != nil && c.shedding.Load() }
+
+// Busier reports whether table a has recently used more of the node than table b.
+func (c *Controller) Busier(a, b string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.tableLocked(a).served.perSecond > c.tableLocked(b).served.perSecond
+}
+
+// Report returns this node's Pressure.Busy and up to two tables with short requests, for another
+// node that has load. It keeps this node sampling, even if it has no clients of its own.
+func (c *Controller) Report() (busy float64, short []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.keepSamplingLocked()
+	return c.busy, c.shortTablesLocked()
+}
+
+// shortTablesLocked stops at two, which tells every table whether there is another.
+func (c *Controller) shortTablesLocked() (ids []string) {
+	for id, t := range c.tables {
+		if t.shortUntil > c.now {
+			if ids = append(ids, id); len(ids) == 2 {
+				break
+			}
+		}
+	}
+	return ids
+}

@@ -1,0 +1,220 @@
+package admission
+
+import (
+	"context"
+	"maps"
+	"runtime/metrics"
+	"slices"
+	"time"
+)
+
+const (
+	// The CPU is sampled every samplePeriod, and the limits are adjusted every interval.
+	samplePeriod = 10 * time.Millisecond
+	interval     = 100 * time.Millisecond
+	// busyWeight is the weight of one sample in Pressure.Busy.
+	busyWeight = 0.08
+	// leaseIntervals is how often slots age.
+	leaseIntervals = 5
+
+	// Sampling starts when a table has loadRequests in progress, and after every loadCost. It goes on
+	// for sampleFor, so an idle node has no timer.
+	loadRequests = 16
+	loadCost     = 1024
+	sampleFor    = 2 * time.Second
+	// forgetAfter is how long an unused table keeps its state. It exceeds the longest wait.
+	forgetAfter = 3 * maxWait
+)
+
+// SchedulerBusy returns an Options.Busy for this process. Runnable goroutines show that Go's
+// processors are taken. A late timer shows that other processes or a CPU quota hold them back.
+func SchedulerBusy(cpus int) func(late time.Duration) bool {
+	sample := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
+	return func(late time.Duration) bool {
+		if late > 2*time.Millisecond {
+			return true
+		}
+		metrics.Read(sample)
+		return sample[0].Value.Uint64() >= uint64(max(2, cpus))
+	}
+}
+
+func (c *Controller) noteLoadLocked() {
+	c.unsampled, c.loadedUntil = 0, c.now+sampleFor
+	c.keepSamplingLocked()
+}
+
+func (c *Controller) keepSamplingLocked() {
+	if c.sampleUntil <= c.now {
+		select {
+		case c.wake <- struct{}{}:
+		default:
+		}
+	}
+	c.sampleUntil = c.now + sampleFor
+}
+
+// Run adjusts the limits until ctx ends, and then admits all waiting requests.
+func (c *Controller) Run(ctx context.Context) {
+	c.setRunning(true)
+	defer c.setRunning(false)
+	for {
+		select {
+		case <-c.wake:
+			c.sampleWhileLoaded(ctx)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (c *Controller) setRunning(running bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.running = running
+	c.serveBacklogLocked(false)
+}
+
+func (c *Controller) sampleWhileLoaded(ctx context.Context) {
+	c.mu.Lock()
+	for _, t := range c.tables {
+		// These were counted over an unknown time.
+		t.completed, t.served, t.written, t.shortUntil = rate{}, rate{}, rate{}, 0
+	}
+	c.mu.Unlock()
+	last, timer := time.Now(), time.NewTimer(samplePeriod)
+	defer timer.Stop()
+	for n := 1; ; n++ {
+		var elapsed time.Duration
+		loaded := false
+		for elapsed < interval {
+			asleep := time.Now()
+			timer.Reset(samplePeriod)
+			select {
+			case <-timer.C:
+			case <-ctx.Done():
+				return
+			}
+			now := time.Now()
+			step := min(now.Sub(last), interval)
+			last, elapsed = now, elapsed+step
+			loaded = c.sample(step, c.opts.Busy(now.Sub(asleep)-samplePeriod))
+		}
+		var pressure map[string]Pressure
+		if loaded {
+			pressure = c.opts.Pressure(c.tableIDs())
+		}
+		if !c.adjust(elapsed, n%leaseIntervals == 0, pressure) {
+			return
+		}
+	}
+}
+
+func (c *Controller) tableIDs() []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Collect(maps.Keys(c.tables))
+}
+
+// sample advances the clock, and reports whether the node has load of its own.
+func (c *Controller) sample(step time.Duration, busy bool) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.now += step
+	if c.busy *= 1 - busyWeight; busy {
+		c.busy += busyWeight
+	}
+	if c.waiting > 0 {
+		c.noteLoadLocked()
+	}
+	c.serveBacklogLocked(!busy && c.busy < scanBusy)
+	return c.loadedUntil > c.now
+}
+
+func (c *Controller) serveBacklogLocked(idle bool) {
+	for t := range c.backlog {
+		// If the CPU is idle, the reads that hold the slots are waiting for something else.
+		if idle && len(t.queues[scanGate].waiters) > 0 && t.scanTime.available(c.now) {
+			c.grantOneLocked(t, scanGate)
+		}
+		waiting := 0
+		for g := range gates {
+			c.expireLocked(&t.queues[g])
+			c.grantLocked(t, g)
+			waiting += len(t.queues[g].waiters)
+		}
+		if waiting == 0 {
+			delete(c.backlog, t)
+		}
+	}
+}
+
+// totals sums up the tables of a node.
+type totals struct {
+	cpus, scanning int
+	// served is the cost per second of all tables, and top that of the busiest, but at least 1.
+	served, top float64
+}
+
+func (c *Controller) measureLocked(elapsed time.Duration) totals {
+	n := totals{cpus: c.opts.CPUs, top: 1}
+	paced := false
+	for id, t := range c.tables {
+		if c.now-t.lastUsed > forgetAfter {
+			delete(c.tables, id)
+			continue
+		}
+		t.completed.update(elapsed)
+		t.served.update(elapsed)
+		t.written.update(elapsed)
+		n.served, n.top = n.served+t.served.perSecond, max(n.top, t.served.perSecond)
+		c.peakWrites = max(c.peakWrites, t.written.perSecond)
+		paced = paced || t.writes.perSecond > 0
+		if t.scanUntil > c.now || len(t.queues[scanGate].waiters) > 0 {
+			n.scanning++
+		}
+	}
+	if !paced {
+		c.peakWrites *= 0.98
+	}
+	return n
+}
+
+// adjust sets the limits for the next interval. If sampling ends, it lifts them and returns false.
+func (c *Controller) adjust(elapsed time.Duration, age bool, pressure map[string]Pressure) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	n, short := c.measureLocked(elapsed), c.shortTablesLocked()
+	if c.sampleUntil <= c.now {
+		for _, t := range c.tables {
+			*t = table{requests: t.requests, scans: t.scans, scanSlots: n.cpus, lastUsed: t.lastUsed}
+		}
+		c.busy = 0
+		c.shedding.Store(false)
+		return false
+	}
+	shedding := false
+	for id, t := range c.tables {
+		p := pressure[id]
+		p.Busy = max(p.Busy, c.busy)
+		p.Shared = p.Shared || HasOther(short, id)
+		t.adjustLimit(p.Busy, n)
+		t.adjustWrites(p.Debt, c.peakWrites)
+		t.adjustScans(p, n)
+		if age {
+			t.requests.age()
+			t.scans.age()
+		}
+		for g := range gates {
+			t.queues[g].adjust(c.now, c.waiting > toleratedWaiters)
+			shedding = shedding || t.queues[g].shedding
+		}
+	}
+	c.shedding.Store(shedding)
+	return true
+}
+
+// HasOther reports whether tables has another ID than id.
+func HasOther(tables []string, id string) bool {
+	return slices.ContainsFunc(tables, func(other string) bool { return other != id })
+}

@@ -1,0 +1,135 @@
+package admission
+
+import "time"
+
+// gate is one of a table's limits. Each has a queue.
+type gate uint8
+
+const (
+	writeGate   gate = iota // the rate of writes, under storage debt
+	requestGate             // the concurrency of requests, while the CPU is saturated
+	scanGate                // the concurrency and CPU time of long reads
+	gates
+)
+
+func (g gate) resource() Resource {
+	if g == writeGate {
+		return Storage
+	}
+	return CPU
+}
+
+const (
+	// saturated is the Pressure.Busy from which the CPU is the bottleneck.
+	saturated = 0.4
+	// Concurrency is limited after limitAfter saturated intervals in a row, until unlimitAfter others.
+	limitAfter   = 2
+	unlimitAfter = 10
+	// targetLatency is how much work may be in progress, as the time needed to finish it.
+	targetLatency = 40 * time.Millisecond
+	// requestsPerCPU is the least concurrency of a node. Less would shrink Raft's batches, and so throughput.
+	requestsPerCPU = 32
+
+	// Writes are paced above pacedDebt, but never below minWriteRate, in cost per second and table.
+	pacedDebt    = 0.5
+	minWriteRate = 400
+)
+
+// table is the state of one table. Controller.mu guards it.
+type table struct {
+	queues [gates]queue
+	// completed counts requests; served and written count cost.
+	completed, served, written rate
+	// The table counts as having short requests until shortUntil, and long reads until scanUntil.
+	lastUsed, shortUntil, scanUntil time.Duration
+
+	requests slots
+	// limit bounds requests, unless it is 0. Those within guaranteed pass regardless.
+	limit      float64
+	guaranteed bucket
+	// streak counts saturated intervals while there is no limit, and the others while there is one.
+	streak int
+
+	writes bucket
+
+	scans     slots
+	scanSlots int
+	// scanTime is in CPU seconds.
+	scanTime bucket
+}
+
+func (t *table) open(g gate, now time.Duration) bool {
+	switch g {
+	case writeGate:
+		return t.writes.available(now)
+	case requestGate:
+		return t.limit == 0 || t.guaranteed.available(now) || float64(t.requests.held()) < t.limit
+	default:
+		return t.scanTime.available(now) && t.scans.held() < t.scanSlots
+	}
+}
+
+func (t *table) take(g gate, cost float64) lease {
+	switch g {
+	case writeGate:
+		t.writes.spend(cost)
+		t.written.add(cost)
+		return 0
+	case requestGate:
+		if t.guaranteed.tokens > 0 {
+			t.guaranteed.spend(cost)
+		}
+		return t.requests.acquire()
+	default:
+		return t.scans.acquire()
+	}
+}
+
+// refund undoes take for a request that did not start.
+func (t *table) refund(g gate, cost float64, l lease) {
+	switch g {
+	case writeGate:
+		t.writes.spend(-cost)
+		t.written.add(-cost)
+	case requestGate:
+		t.requests.release(l)
+	default:
+		t.scans.release(l)
+	}
+}
+
+// adjustLimit sets the concurrency limit. It derives from the busiest table's throughput, so every
+// table may have as much work in progress as that one.
+func (t *table) adjustLimit(busy float64, n totals) {
+	cost := max(1, t.served.perSecond/max(t.completed.perSecond, 1))
+	floor := requestsPerCPU * float64(n.cpus) * n.top / max(n.served, n.top)
+	floor /= min(max(cost/writeCost, 1), 4) // batches fill Raft entries with fewer requests
+	target := max(2, floor, n.top*targetLatency.Seconds()/cost)
+	t.guaranteed.perSecond = n.top / 2
+
+	if t.streak++; (busy >= saturated) == (t.limit > 0) {
+		t.streak = 0
+	}
+	switch {
+	case t.limit == 0:
+		if t.streak >= limitAfter {
+			t.limit, t.streak = target, 0
+		}
+	case busy >= saturated:
+		t.limit = max(target, t.limit*0.85)
+	case len(t.queues[requestGate].waiters) > 0 && t.streak < unlimitAfter:
+		t.limit *= 1.25
+	case t.streak >= unlimitAfter:
+		t.limit, t.streak = 0, 0
+	}
+}
+
+// adjustWrites sets the write rate: unlimited at pacedDebt, the peak halfway from there to 1, and the
+// minimum at 1. All tables get the same rate, so the heaviest writers slow down first.
+func (t *table) adjustWrites(debt, peak float64) {
+	if debt <= pacedDebt {
+		t.writes = bucket{}
+		return
+	}
+	t.writes.perSecond = max(minWriteRate, peak*(1-debt)/(debt-pacedDebt))
+}

@@ -1,0 +1,122 @@
+// Package overload is the feature that runs a node's admission controller. It exchanges load
+// signals with the other nodes, and reports exhausted resources in the status and the metrics.
+package overload
+
+import (
+	"context"
+	"maps"
+	"runtime"
+	"sync"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/region/httpserve"
+	"github.com/roundtabledb/roundtable/region/internal/admission"
+	"github.com/roundtabledb/roundtable/region/internal/metrics"
+	"github.com/roundtabledb/roundtable/region/internal/service"
+)
+
+// Shortage reports whether clients wait for a resource now, and how many it has turned away in total.
+type Shortage func() (waiting bool, refused int64)
+
+// Feature exports the *admission.Controller, which is nil unless enabled.
+func Feature(enabled bool, memory, connections Shortage) service.Feature {
+	return func(env *service.Env) (service.Service, error) {
+		cpus := runtime.GOMAXPROCS(0)
+		peers := &signals{env: env, received: map[cluster.NodeID]signal{}}
+		c := admission.New(admission.Options{
+			CPUs: cpus, Busy: admission.SchedulerBusy(cpus), Pressure: peers.pressure, Disconnected: httpserve.Disconnected,
+		})
+		r := &resources{controller: c, memory: watch{read: memory}, connections: watch{read: connections}}
+		s := service.Service{
+			Status:  service.NewSection("exhausted", r.report, withoutEmpty),
+			Metrics: r.observe(env.Meters),
+			Exports: []any{(*admission.Controller)(nil)},
+		}
+		if enabled {
+			env.Node().Transport().Handle(transport.Pressure, peers.handler(c))
+			s.Run, s.Exports = c.Run, []any{c}
+		}
+		return s, nil
+	}
+}
+
+var allResources = []admission.Resource{admission.CPU, admission.Storage, admission.Memory, admission.Connections}
+
+type resources struct {
+	controller          *admission.Controller
+	memory, connections watch
+}
+
+func (r *resources) exhausted(resource admission.Resource) bool {
+	switch resource {
+	case admission.Memory:
+		return r.memory.exhausted()
+	case admission.Connections:
+		return r.connections.exhausted()
+	default:
+		return r.controller.Stats(resource).Exhausted
+	}
+}
+
+func (r *resources) report() (names []string) {
+	for _, resource := range allResources {
+		if r.exhausted(resource) {
+			names = append(names, string(resource))
+		}
+	}
+	return names
+}
+
+func withoutEmpty(reports map[cluster.NodeID][]string) map[cluster.NodeID][]string {
+	maps.DeleteFunc(reports, func(_ cluster.NodeID, names []string) bool { return len(names) == 0 })
+	return reports
+}
+
+func (r *resources) observe(meters metric.MeterProvider) *metrics.Set {
+	m := metrics.NewSet(meters, "node")
+	exhausted := m.IntGauge("roundtable.resource.exhausted", "", "1 if the node is short of the resource: cpu, storage, memory or connections.")
+	waiting := m.IntGauge("roundtable.admission.waiting", "{request}", "Requests in the queues of admission control.")
+	rejected := m.IntCounter("roundtable.admission.rejected", "{request}", "Requests that admission control rejected, or dropped because the client had disconnected.")
+	waited := m.FloatCounter("roundtable.admission.wait", "s", "Time that requests spent in the queues of admission control.")
+	return m.OnScrape(func(_ context.Context, o metric.Observer) {
+		for _, resource := range allResources {
+			o.ObserveInt64(exhausted, metrics.Bool(r.exhausted(resource)), labels(resource))
+		}
+		for _, resource := range []admission.Resource{admission.CPU, admission.Storage} {
+			s := r.controller.Stats(resource)
+			o.ObserveInt64(waiting, s.Waiting, labels(resource))
+			o.ObserveInt64(rejected, s.Rejected, labels(resource))
+			o.ObserveFloat64(waited, s.Waited.Seconds(), labels(resource))
+		}
+	})
+}
+
+func labels(r admission.Resource) metric.MeasurementOption {
+	return metric.WithAttributes(attribute.String("resource", string(r)))
+}
+
+// watch follows a Shortage without a timer. It dates a refusal to the previous reading, so an old
+// one is never reported as current.
+type watch struct {
+	read Shortage
+
+	mu                    sync.Mutex
+	refused               int64
+	lastRead, lastRefusal time.Time
+}
+
+func (w *watch) exhausted() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	waiting, refused := w.read()
+	if refused > w.refused {
+		w.lastRefusal = w.lastRead
+	}
+	w.refused, w.lastRead = refused, time.Now()
+	return waiting || time.Since(w.lastRefusal) < admission.ExhaustedFor
+}

@@ -1,0 +1,133 @@
+package overload
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/region/internal/admission"
+	"github.com/roundtabledb/roundtable/region/internal/service"
+)
+
+const (
+	// A node with load asks the others every pollEvery, and uses an answer for signalLifetime.
+	pollEvery      = 300 * time.Millisecond
+	signalLifetime = time.Second
+)
+
+// signal is the answer to transport.Pressure. Its JSON is a wire format.
+type signal struct {
+	Busy float64 `json:"busy,omitempty"`
+	Debt float64 `json:"debt,omitempty"`
+	// Short has the IDs of up to two tables with short requests.
+	Short []string `json:"short,omitempty"`
+
+	at time.Time
+}
+
+// signals collects the load of the region's nodes. A node that does not answer, such as one of an
+// older release, counts as unloaded.
+type signals struct {
+	env    *service.Env
+	polled time.Time // used only by pressure
+
+	mu       sync.Mutex
+	received map[cluster.NodeID]signal
+}
+
+func (s *signals) handler(c *admission.Controller) transport.Handler {
+	n := s.env.Node()
+	return func(_ cluster.NodeID, _ cluster.GroupID, _ []byte, reply transport.Reply) {
+		busy, short := c.Report()
+		reply(json.Marshal(signal{Busy: busy, Debt: n.StorageDebt(), Short: short}))
+	}
+}
+
+func (s *signals) poll(n *node.Node) {
+	for _, id := range n.LiveNodes() {
+		if id == n.ID() {
+			continue
+		}
+		n.Transport().Call(id, transport.Control, transport.Pressure, 0, nil, signalLifetime, func(body []byte, err error) {
+			got := signal{at: time.Now()}
+			if err == nil && json.Unmarshal(body, &got) == nil {
+				s.mu.Lock()
+				defer s.mu.Unlock()
+				s.received[id] = got
+			}
+		})
+	}
+}
+
+func (s *signals) current() map[cluster.NodeID]signal {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.received, func(_ cluster.NodeID, got signal) bool { return time.Since(got.at) > signalLifetime })
+	return maps.Clone(s.received)
+}
+
+// pressure implements admission.Options.Pressure.
+func (s *signals) pressure(tables []string) map[string]admission.Pressure {
+	home, clusters := s.env.Node(), s.env.Clusters()
+	if time.Since(s.polled) >= pollEvery {
+		s.polled = time.Now()
+		s.poll(home)
+	}
+	nodes := s.current()
+	nodes[home.ID()] = signal{Debt: home.StorageDebt()}
+	var short []string
+	for _, got := range nodes {
+		short = append(short, got.Short...)
+	}
+	all := make(map[string]admission.Pressure, len(tables))
+	for _, id := range tables {
+		t, ok := home.Catalog().State().TableByID(id)
+		if !ok {
+			continue
+		}
+		at, err := clusters.Locate(t)
+		if err != nil {
+			continue
+		}
+		p := admission.Pressure{Shared: admission.HasOther(short, id)}
+		if at.Node != home {
+			p.Debt = at.Node.StorageDebt() // a strong table
+		} else {
+			for _, partition := range at.Table.Partitions {
+				leader := nodes[leaderOf(home, partition)]
+				p.Busy, p.Debt = max(p.Busy, leader.Busy), max(p.Debt, leader.Debt, quorumDebt(partition.Peers, nodes))
+			}
+		}
+		all[id] = p
+	}
+	return all
+}
+
+// leaderOf returns the leader that the local peer knows, or else the preferred one.
+func leaderOf(n *node.Node, p *catalog.Partition) cluster.NodeID {
+	if g, ok := n.Peer(p.Group); ok {
+		if leader, ok := g.Leader(); ok {
+			return leader.Node
+		}
+	}
+	return p.Home()
+}
+
+// quorumDebt is the highest debt in the best quorum, so one follower's slow disk slows no writes.
+func quorumDebt(peers []cluster.PeerID, nodes map[cluster.NodeID]signal) float64 {
+	if len(peers) == 0 {
+		return 0
+	}
+	debts := make([]float64, 0, 8)
+	for _, p := range peers {
+		debts = append(debts, nodes[p.Node].Debt)
+	}
+	slices.Sort(debts)
+	return debts[len(debts)/2]
+}
