@@ -33,7 +33,10 @@ func (n *Node) measureDisk(ctx context.Context) *DiskUsage {
 
 func (n *Node) describeStore() diskusage.Store {
 	groups := n.host.Groups()
-	s := diskusage.Store{Peers: make([]diskusage.Peer, len(groups)), SSTables: n.engine.SampleSSTables(), SnapshotBytes: n.host.IncomingSnapshotBytes()}
+	s := diskusage.Store{
+		Peers: make([]diskusage.Peer, len(groups)), SSTables: n.engine.SampleSSTables(),
+		SnapshotBytes: n.host.IncomingSnapshotBytes(), GarbageBytes: n.engine.Stats().GarbageBytes,
+	}
 	for i, g := range groups {
 		p := g.Machine()
 		s.Peers[i] = diskusage.Peer{Keyspace: p.Keyspace(), Meta: p.Meta(), Journal: p.Journal()}

@@ -48,5 +48,5 @@ func showDiskUsage(w io.Writer, nodes []node.NodeStatus) {
 			fmt.Fprintf(w, "  (%v ago)", age)
 		}
 	}
-	fmt.Fprintln(w, "\nThe columns from ITEMS to GARBAGE are estimates.")
+	fmt.Fprintln(w, "\nThe columns from ITEMS to UNCLASSIFIED are estimates.")
 }

@@ -1,7 +1,7 @@
 // Package diskusage divides the size of a data directory by kind of data.
 //
 // The total and the WAL are measured from the files. The store's files mix all other kinds, so those
-// are estimated from the partitions' counters, and the rest of these files is garbage. It reads no
+// are estimated from the partitions' counters and the engine's samples of garbage. It reads no
 // stored data, and works only when asked.
 package diskusage
 
@@ -38,15 +38,18 @@ type Estimate struct {
 	Journals int64 `json:"journalBytes"`
 	// Snapshots is those that are being received.
 	Snapshots int64 `json:"snapshotBytes"`
-	// Garbage is the remainder: mostly overwritten and deleted data.
+	// Garbage is the overwritten and deleted data that the engine has found.
 	Garbage int64 `json:"garbageBytes"`
+	// Unclassified is the remainder: live records without a counter, and garbage that is not known yet.
+	Unclassified int64 `json:"unclassifiedBytes"`
 }
 
 // Kinds yields the name and the bytes of each kind.
 func (u *Usage) Kinds(yield func(string, int64) bool) {
 	e := &u.Estimated
 	_ = yield("items", e.Items) && yield("indexes", e.Indexes) && yield("streams", e.Streams) && yield("journals", e.Journals) &&
-		yield("snapshots", e.Snapshots) && yield("garbage", e.Garbage) && yield("wal", u.WAL) && yield("other", u.Other)
+		yield("snapshots", e.Snapshots) && yield("garbage", e.Garbage) && yield("unclassified", e.Unclassified) &&
+		yield("wal", u.WAL) && yield("other", u.Other)
 }
 
 // Measure returns the usage of a data directory. stores has the open stores in it, by their node's
@@ -66,21 +69,23 @@ func Measure(ctx context.Context, dir string, stores map[string]Store) (*Usage, 
 }
 
 // addFitted adds a store whose data files have the given size. It scales down an estimate that exceeds
-// them, as when recent writes are only in memory and the WAL.
-func (e *Estimate) addFitted(live Estimate, size int64) {
-	sum := live.Items + live.Indexes + live.Streams + live.Journals + live.Snapshots
+// them, as when recent writes are only in memory and the WAL. Garbage is the least exact, so it gets
+// at most what the live data leaves.
+func (e *Estimate) addFitted(store Estimate, size int64) {
+	sum := store.Items + store.Indexes + store.Streams + store.Journals + store.Snapshots
 	scale := min(1, float64(size)/float64(max(sum, 1)))
 	take := func(bytes int64) int64 {
 		bytes = min(int64(scale*float64(bytes)), size)
 		size -= bytes
 		return bytes
 	}
-	e.Items += take(live.Items)
-	e.Indexes += take(live.Indexes)
-	e.Streams += take(live.Streams)
-	e.Journals += take(live.Journals)
-	e.Snapshots += take(live.Snapshots)
-	e.Garbage += size
+	e.Items += take(store.Items)
+	e.Indexes += take(store.Indexes)
+	e.Streams += take(store.Streams)
+	e.Journals += take(store.Journals)
+	e.Snapshots += take(store.Snapshots)
+	e.Garbage += take(store.Garbage)
+	e.Unclassified += size
 }
 
 // maxDepth ends a cycle of symbolic links.

@@ -21,18 +21,21 @@ func TestKindsAddUpToTheFiles(t *testing.T) {
 	dir, content := t.TempDir(), make([]byte, size)
 	_, _ = rand.Read(content) // a file system may compress
 	for _, name := range []string{
-		"log/1", "state/1.sst", "state/1.values", "state/damaged/1.sst", "unions/a/log/1", "unions/a/state/1.mem", "unions/closed/state/1.sst",
+		"log/1", "state/1.sst", "state/2.sst", "state/1.values", "state/damaged/1.sst", "unions/a/log/1", "unions/a/state/1.mem", "unions/closed/state/1.sst",
 	} {
 		path := filepath.Join(dir, name)
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, content, 0o600), os.Truncate(path, 10*size)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	u, err := Measure(t.Context(), dir+"/", map[string]Store{dir + "/": {SnapshotBytes: size}, dir + "/unions/a": {VectorBytes: 5 * size}})
+	u, err := Measure(t.Context(), dir+"/", map[string]Store{
+		dir + "/":         {SnapshotBytes: size, GarbageBytes: size},
+		dir + "/unions/a": {VectorBytes: 5 * size, GarbageBytes: 5 * size},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	want, sum := map[string]int64{"wal": 2, "other": 2, "snapshots": 1, "garbage": 1, "indexes": 1}, int64(0)
+	want, sum := map[string]int64{"wal": 2, "other": 2, "snapshots": 1, "garbage": 1, "unclassified": 1, "indexes": 1}, int64(0)
 	for kind, bytes := range u.Kinds {
 		if sum += bytes; (bytes+size/2)/size != want[kind] {
 			t.Errorf("%s = %d bytes, want %d files", kind, bytes, want[kind])

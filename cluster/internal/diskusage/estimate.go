@@ -27,6 +27,7 @@ type Store struct {
 	Peers                      []Peer
 	SSTables                   []engine.SSTable
 	VectorBytes, SnapshotBytes int64
+	GarbageBytes               int64
 }
 
 // Peer is the counters of a partition.
@@ -73,9 +74,9 @@ func (s *Store) samples() map[section]sample {
 	return samples
 }
 
-// estimate returns the size of the live data.
+// estimate returns the size of each kind, without regard to the files.
 func (s *Store) estimate() Estimate {
-	e, samples := Estimate{Indexes: s.VectorBytes, Snapshots: s.SnapshotBytes}, s.samples()
+	e, samples := Estimate{Indexes: s.VectorBytes, Snapshots: s.SnapshotBytes, Garbage: max(0, s.GarbageBytes)}, s.samples()
 	for i := range s.Peers {
 		m := &s.Peers[i].Meta
 		items, entries := samples[section{m.Table, layout.Items}], samples[section{m.Table, layout.Indexes}]

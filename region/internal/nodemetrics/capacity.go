@@ -12,7 +12,7 @@ import (
 
 // observeCapacity exports the node's disk use and its peer limit.
 func observeCapacity(m *metrics.Set, env *service.Env) {
-	used := m.IntGauge("roundtable.disk.used", "By", "Size of the data directory by kind. The sum, wal and other are measured; items, indexes, streams, journals, snapshots and garbage are estimates.")
+	used := m.IntGauge("roundtable.disk.used", "By", "Size of the data directory by kind. The sum, wal and other are measured; items, indexes, streams, journals, snapshots, garbage and unclassified are estimates.")
 	peers := m.IntGauge("roundtable.node.peers", "{peer}", "Raft peers that count towards the node's limit. Absent without a limit.")
 	limit := m.IntGauge("roundtable.node.peers.limit", "{peer}", "Raft peers that the node's memory allows. Absent without a limit.")
 	m.OnScrape(func(ctx context.Context, o metric.Observer) {

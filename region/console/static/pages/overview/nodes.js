@@ -56,6 +56,7 @@ const estimatedKinds = {
   Journals: "journalBytes",
   Snapshots: "snapshotBytes",
   Garbage: "garbageBytes",
+  Unclassified: "unclassifiedBytes",
 };
 
 /** @param {{status: import("./status.js").Status}} props */
