@@ -78,7 +78,11 @@ func (rep *Repairer) awaitCatchUp(ctx context.Context) {
 // acknowledged.
 func (rep *Repairer) upToDate() bool {
 	s, self := rep.opts.Catalog.State(), rep.opts.Joiner.NodeRecord()
-	if known, ok := s.Nodes[self.ID]; !ok || *known != *self {
+	known, ok := s.Nodes[self.ID]
+	if ok {
+		self.OtherPeers = known.OtherPeers // it follows other clusters, with a delay
+	}
+	if !ok || *known != *self {
 		return false // the catalog here may be older than the rollback
 	}
 	for id, p := range s.Groups {
