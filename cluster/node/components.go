@@ -37,6 +37,7 @@ type components struct {
 	gate           *handshake.Gate
 	topology       *topology.Planner
 	status         *status.Collector
+	limitWait      topology.LimitWait
 	diskMeter      *diskusage.Meter
 	sizes          *status.Sizes
 	catalogClient  *catalogrpc.Client
@@ -177,6 +178,7 @@ func (n *Node) wireStatus() {
 		MoveWaits:     n.moveWaits,
 		Usable:        func() (uint64, bool) { return n.engine.Usable() },
 		Integrity:     n.Integrity,
+		LimitWait:     &n.limitWait,
 		DiskMeter:     n.diskMeter,
 		Go:            n.task,
 		Logger:        n.logger,

@@ -33,7 +33,9 @@ func (n *Node) PartitionsFor(bytes int64) int {
 // CreateReplica is CreateTable for a copy of a table that has the given partitions and bytes elsewhere.
 func (n *Node) CreateReplica(ctx context.Context, table schema.Table, global *catalog.Global, partitions int, bytes int64) (*catalog.Table, error) {
 	partitions = max(min(partitions, maxInitialPartitions), n.PartitionsFor(bytes))
-	return n.tables.CreateAtLeast(ctx, &catalog.Table{Table: table, Global: global, Partial: true}, partitions)
+	t, err := n.tables.CreateAtLeast(ctx, &catalog.Table{Table: table, Global: global, Partial: true}, partitions)
+	n.limitWait.Note("the new replica of table "+table.Name, err)
+	return t, err
 }
 
 // UpdateTable changes a table's record and returns it as changed.
@@ -55,6 +57,24 @@ func (n *Node) AddPartitionsLike(t *catalog.Txn, tableID string, like []*catalog
 // CheckPeerLimits returns a LimitExceeded error if that many new partitions would exceed a node's peer limit.
 func (n *Node) CheckPeerLimits(s *catalog.State, partitions int) error {
 	return n.topology.CheckPeerLimits(s, partitions)
+}
+
+// RequirePeerCapacity is CheckPeerLimits for work that is retried. The status reports it as waiting.
+func (n *Node) RequirePeerCapacity(work string, partitions int) error {
+	err := n.CheckPeerLimits(n.catalog.State(), partitions)
+	n.limitWait.Note(work, err)
+	return err
+}
+
+// BlockedByPeerLimit reports whether the process is at its peer limit in any cluster, or retries work
+// that a peer limit has refused.
+func (n *Node) BlockedByPeerLimit() bool {
+	for _, m := range n.processNodes() {
+		if s := m.catalog.State(); s.Nodes[m.ID()].AtPeerLimit(s.PeerCounts()[m.ID()]) {
+			return true
+		}
+	}
+	return n.limitWait.Describe() != ""
 }
 
 // TableNames lists the region's tables in order of name.

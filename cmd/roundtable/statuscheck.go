@@ -57,6 +57,8 @@ func (p *problems) checkNodes(s process.Status, now time.Time) {
 		p.addIf(!n.Reachable, "node %s is unreachable", n.ID)
 		p.addIf(s.NotReady[n.ID] != "", "node %s is not ready: %s", n.ID, s.NotReady[n.ID])
 		p.addIf(len(s.Exhausted[n.ID]) > 0, "node %s is overloaded (%s)", n.ID, strings.Join(s.Exhausted[n.ID], ", "))
+		p.addIf(n.PeerLimit.Reached, "node %s holds %d partitions, and its memory allows %d", n.ID, n.PeerLimit.Used, n.PeerLimit.Max)
+		p.addIf(n.PeerLimitWait != "", "%s", n.PeerLimitWait)
 		p.addIf(n.Disk.Slow, "node %s has a slow disk", n.ID)
 		p.addIf(n.Disk.Room != "" && n.Disk.Room != "roomy", "node %s is short of disk space", n.ID)
 		p.addIf(n.Clock.Known && n.Clock.Off.Abs() > clockTolerance, "the clock of node %s is %s", n.ID, timeOf(n.Clock))
@@ -100,6 +102,7 @@ func (p *problems) checkReplication(s process.Status) {
 }
 
 func (p *problems) checkPipelines(s process.Status) {
+	p.addIf(len(s.BlockedIndexTables) > 0, "the indexes of %s cannot be partitioned within the nodes' memory", strings.Join(s.BlockedIndexTables, ", "))
 	for _, x := range s.PartitionedIndexes {
 		p.addIf(x.Damage != "", "index %s of table %s is being rebuilt: %s", x.Index, x.Table, x.Damage)
 		p.addIf(x.Phase != catalog.IndexBackfilling && x.Lag > maxReplicationLag, "index %s of table %s lags by %v", x.Index, x.Table, x.Lag.Round(time.Second))

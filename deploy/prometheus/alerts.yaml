@@ -364,6 +364,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} in {{ $labels.region }} is short of {{ $labels.resource }}, and delays or rejects requests"
           runbook_url: https://github.com/roundtabledb/roundtable/blob/main/docs/troubleshooting.md#roundtableoverloaded
+      - alert: RoundtablePartitionLimit
+        expr: max by (region) (roundtable_node_peers_blocked) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "a node in {{ $labels.region }} has too little memory for more partitions: roundtable status says what is blocked"
+          runbook_url: https://github.com/roundtabledb/roundtable/blob/main/docs/troubleshooting.md#roundtablepartitionlimit
       - alert: RoundtableTableThrottled
         expr: sum by (region, table, index, kind, limit) (rate(roundtable_table_throttle_events_total{action="rejected"}[2m])) > 0
         for: 5m

@@ -202,7 +202,7 @@ func (mv *mover) moveStep(ctx context.Context, t *catalog.Table) error {
 		return errOldRecords
 	case m.Attempt == 0:
 		// Later attempts replace these partitions, and must not wait: the table may be fenced.
-		if err := mv.home.CheckPeerLimits(mv.state(), len(there.Partitions)); err != nil {
+		if err := mv.home.RequirePeerCapacity("the move of table "+t.Name, len(there.Partitions)); err != nil {
 			return err
 		}
 		mv.awaitArchives(ctx, t)

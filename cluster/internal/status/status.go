@@ -50,6 +50,8 @@ type Options struct {
 	Usable    func() (uint64, bool)
 	// Integrity supplies Node.Integrity. It may be nil.
 	Integrity func() Integrity
+	// LimitWait supplies Node.PeerLimitWait. It may be nil.
+	LimitWait *topology.LimitWait
 	// DiskMeter supplies Disk.Usage. If it is set, Go starts a goroutine that the node waits for.
 	DiskMeter *diskusage.Meter
 	Go        func(func(context.Context))
@@ -161,8 +163,15 @@ func (col *Collector) answer(ctx context.Context, request string) Node {
 	if request == wantUsage {
 		usage = col.opts.DiskMeter.Usage(ctx)
 	}
+	return col.report(usage)
+}
+
+func (col *Collector) report(usage *diskusage.Usage) Node {
 	status := col.Local()
 	status.Disk.Usage = usage
+	if w := col.opts.LimitWait; w != nil {
+		status.PeerLimitWait = w.Describe()
+	}
 	return status
 }
 
@@ -172,7 +181,7 @@ func (col *Collector) Serve(_ cluster.NodeID, _ cluster.GroupID, body []byte, re
 		col.opts.Go(func(ctx context.Context) { reply(json.Marshal(col.answer(ctx, wantUsage))) })
 		return
 	}
-	reply(json.Marshal(col.Local()))
+	reply(json.Marshal(col.report(nil)))
 }
 
 // Region asks every node of the region for its status, in order of id.
@@ -198,7 +207,7 @@ func (col *Collector) askAll(ctx context.Context, request string) []Node {
 		if record := s.Nodes[all[i].ID]; record != nil {
 			all[i].MaxClusterVersion = cmp.Or(all[i].MaxClusterVersion, record.Supports())
 			if used := counts[record.ID]; record.MaxPeers > 0 {
-				all[i].PeerLimit = PeerLimit{Max: record.MaxPeers, Used: used, Reached: used+catalog.PeersPerSplit > record.MaxPeers}
+				all[i].PeerLimit = PeerLimit{Max: record.MaxPeers, Used: used, Reached: record.AtPeerLimit(used)}
 			}
 		}
 	}

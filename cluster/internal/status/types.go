@@ -29,6 +29,8 @@ type Node struct {
 	Assigned int    `json:"assigned"`
 	// PeerLimit is zero for a node without one, such as an older release. The collecting node sets it.
 	PeerLimit PeerLimit `json:"peerLimit,omitzero"`
+	// PeerLimitWait describes work that this node retries because of any node's peer limit.
+	PeerLimitWait string `json:"peerLimitWait,omitempty"`
 	// Catalog is the revision of the catalog that the node holds.
 	Catalog uint64 `json:"catalog"`
 	// Clock is the state of clock synchronization.

@@ -147,6 +147,26 @@ func TestPeerLimit(t *testing.T) {
 		clustertest.Must(t, c.Update(t.Context(), split))
 		clustertest.WantError(t, create(6), "node c would hold 11 partitions")
 
+		var wait topology.LimitWait
+		for i, step := range []struct {
+			work  string
+			err   error
+			after time.Duration
+			waits bool
+		}{
+			{"a", storage.Errorf(storage.LimitExceeded, "too many tables"), 0, false},
+			{"a", create(6), 0, true},
+			{"b", nil, 0, true},
+			{"a", nil, 0, false},
+			{"a", create(6), 3 * time.Minute, false},
+		} {
+			wait.Note(step.work, step.err)
+			time.Sleep(step.after)
+			if got := wait.Describe(); (got != "") != step.waits {
+				t.Errorf("step %d: the wait is %q", i, got)
+			}
+		}
+
 		limit(1)
 		clustertest.Update(t, c, func(x *catalog.Txn) { x.PutNode(&catalog.Node{ID: "e", Zone: "c"}) })
 		for i := range 8 { // until node e has more peers than c

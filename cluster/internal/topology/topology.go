@@ -161,7 +161,7 @@ func (pl *Planner) place(s *catalog.State, partitions int) ([][]cluster.NodeID, 
 	}
 	for i, n := range nodes {
 		if err := s.Nodes[n.ID].CheckPeers(n.Load + n.ExtraPeers); err != nil && n.Load > before[i].Load {
-			return peers, storage.Errorf(storage.LimitExceeded, "Subscriber limit exceeded: %v", err)
+			return peers, storage.Errorf(storage.LimitExceeded, "Subscriber limit exceeded: %w", peerLimitError{err})
 		}
 	}
 	return peers, nil

@@ -136,7 +136,10 @@ function* nodes(status) {
  */
 function* peerLimits(status) {
   const manual = "sizing.md#partitions-per-node";
-  for (const { id, peerLimit } of allNodes(status)) {
+  for (const { id, peerLimit, peerLimitWait } of allNodes(status)) {
+    if (peerLimitWait) {
+      yield { tone: "warn", title: `Node ${id} cannot create partitions`, detail: peerLimitWait, manual };
+    }
     if (peerLimit?.reached) {
       yield {
         tone: "warn",

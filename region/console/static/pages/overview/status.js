@@ -19,6 +19,7 @@
  * @property {string} [leaving]
  * @property {number} assigned
  * @property {{max: number, used: number, reached?: boolean}} [peerLimit]
+ * @property {string} [peerLimitWait]
  * @property {{known: boolean, offNanos: number}} [clock]
  * @property {{freeBytes: number, totalBytes: number, room?: string, slow?: boolean, syncMillis?: number, usage?: DiskUsage}} disk
  * @property {{scrub?: Check, comparison?: Check, findings?: Damage[]}} [integrity]
