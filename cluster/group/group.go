@@ -176,6 +176,9 @@ type Group struct {
 	// before it has returned from its constructor.
 	started chan struct{}
 
+	// recording is the lock of RecordTerms, which waits for the disk.
+	recording chan struct{}
+
 	// cutting is set while the log is cut for its size.
 	cutting atomic.Bool
 
@@ -223,6 +226,8 @@ func Start(o Options) (*Group, error) {
 		wake:     make(chan struct{}, 1),
 		stopping: make(chan struct{}),
 		started:  make(chan struct{}),
+
+		recording: make(chan struct{}, 1),
 	}
 	g.leadership.Store(&leadership{changed: make(chan struct{})})
 	g.withheld.Store(o.LogOnly)
@@ -236,6 +241,7 @@ func Start(o Options) (*Group, error) {
 	g.log.contradicted = o.Contradicted
 	g.log.refuses = g.refusesEntries
 	g.log.keep = o.KeepLog
+	g.log.record = g.RecordTerms
 
 	if err := g.startRaft(); err != nil {
 		return nil, fmt.Errorf("group %v: peer %v: %w", o.ID, o.Peer, err)

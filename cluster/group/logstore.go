@@ -25,6 +25,8 @@ type guardedLog struct {
 	// keep, if set, reports whether no prefix may be deleted now.
 	keep    func() bool
 	durable atomic.Uint64
+	// record, if set, is Group.RecordTerms.
+	record func(upTo uint64) (TermHistory, error)
 
 	// away is Room.Away, and refuses says whether that counts now. replaced is set
 	// between the deletion of a suffix and what another leader has in its place: raft
@@ -81,10 +83,14 @@ func (l *guardedLog) DeleteRange(lo, hi uint64) error {
 		l.contradicted(lo)
 		return errors.Join(errContradicted, err)
 	}
-	if keep := l.firstNeeded(); keep > lo {
-		return l.Log.DeleteRange(lo, min(hi, keep-1))
+	keep := min(hi+1, l.firstNeeded())
+	if keep <= lo {
+		return nil
 	}
-	return nil
+	if l.record != nil {
+		_, _ = l.record(keep) // the log reports its own failure, and unreadable entries must go anyway
+	}
+	return l.Log.DeleteRange(lo, keep-1)
 }
 
 // firstNeeded returns the index of the first entry that must be kept.

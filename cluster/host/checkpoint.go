@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
 // checkpointer makes the state of all groups durable, every so often and on
@@ -30,6 +32,9 @@ type checkpointer struct {
 		postponed       uint64 // the last for which there was no room
 		noRoom          error
 		progress        chan struct{}
+		// metas are the states of groups that the last checkpoint covers.
+		groups []*group.Group
+		metas  []machine.Meta
 	}
 }
 
@@ -83,9 +88,9 @@ func (c *checkpointer) once() error {
 	c.mu.Unlock()
 
 	groups := c.groups()
-	applied := make([]uint64, len(groups))
+	metas := make([]machine.Meta, len(groups))
 	for i, g := range groups {
-		applied[i] = g.Machine().Meta().AppliedIndex
+		metas[i] = g.Machine().Meta()
 	}
 	if err := c.checkpoint(); err != nil {
 		err = fmt.Errorf("host: checkpoint: %w", err)
@@ -96,12 +101,25 @@ func (c *checkpointer) once() error {
 		}
 		return err
 	}
+	c.mu.Lock()
+	c.mu.groups, c.mu.metas = groups, metas
+	c.mu.Unlock()
 	for i, g := range groups {
-		g.SetDurable(applied[i])
+		g.SetDurable(metas[i].AppliedIndex)
 	}
 	c.report(number, nil)
 	duty.Signal(c.succeeded)
 	return nil
+}
+
+// durableMeta returns a peer's Meta as of the last checkpoint.
+func (c *checkpointer) durableMeta(g *group.Group) (m machine.Meta, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if i := slices.Index(c.mu.groups, g); i >= 0 {
+		return c.mu.metas[i], true
+	}
+	return m, false
 }
 
 func (c *checkpointer) report(finished uint64, err error) {

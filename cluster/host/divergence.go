@@ -1,12 +1,16 @@
 package host
 
 import (
+	"slices"
+
 	"github.com/hashicorp/raft"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
 // A peer diverges when it has committed entries that its group has lost: the other peers'
@@ -36,6 +40,23 @@ func (h *Host) markDiverged(id cluster.GroupID, index uint64) {
 	}
 	h.opts.Logger.Error("this node has acknowledged writes that its region lost in a disk rollback on other nodes; it keeps them and stays out of the group until they are restored",
 		"group", id, "from", index)
+}
+
+// contradicts reports whether a current leader's snapshot is of a history that lacks entries which a peer has
+// committed, and an index at which they differ. Neither side needs those entries in its log.
+func (o *offer) contradicts(snapshot machine.Meta, g *group.Group) (index uint64, ok bool) {
+	own := g.LastCommitted()
+	known := append(slices.Clip(o.history), group.End{Term: snapshot.AppliedTerm, Index: snapshot.AppliedIndex})
+	i := slices.IndexFunc(known, own.Conflicts)
+	if i < 0 || o.term < g.Term() {
+		return 0, false
+	}
+	return min(known[i].Index, own.Index), true
+}
+
+// sendsTermHistory reports whether all nodes check the term history of a snapshot.
+func (h *Host) sendsTermHistory() bool {
+	return h.opts.Level != nil && h.opts.Level() >= command.EleventhLevel
 }
 
 // Contradicted reports whether the local peer has diverged from its group.

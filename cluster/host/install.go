@@ -41,10 +41,11 @@ import (
 // peer that has surrendered (divergence.go) gives up what it had.
 
 // offer is the header of a snapshot, with numbers as unsigned varints. Version 2 is resumable, and
-// needs cluster version 9.
+// needs cluster version 9. Version 3 needs cluster version 11.
 //
 //	version 1 | group | replica of the receiver | term of the leader | the machine's header
 //	version 2 | group | replica of the receiver | term of the leader | first chunk | the machine's header
+//	version 3 | group | replica of the receiver | term of the leader | first chunk | term history | the machine's header
 type offer struct {
 	group     cluster.GroupID
 	replica   uint64
@@ -53,12 +54,14 @@ type offer struct {
 	// first is the number of the first chunk that follows. If the receiver expects another, it
 	// answers with that number.
 	first   uint32
+	history group.TermHistory
 	machine []byte
 }
 
 const (
 	offerVersion   = 1
 	offerResumable = 2
+	offerHistory   = 3
 	// askPosition is an offer.first that no receiver expects.
 	askPosition = math.MaxUint32
 	// checkpointBytes is after how much of a snapshot the receiver requests a checkpoint. It bounds
@@ -71,6 +74,9 @@ func (o *offer) append(dst []byte) []byte {
 	if o.resumable {
 		version = offerResumable
 	}
+	if len(o.history) > 0 {
+		version = offerHistory
+	}
 	dst = append(dst, version)
 	dst = binary.AppendUvarint(dst, uint64(o.group))
 	dst = binary.AppendUvarint(dst, o.replica)
@@ -78,17 +84,23 @@ func (o *offer) append(dst []byte) []byte {
 	if o.resumable {
 		dst = binary.AppendUvarint(dst, uint64(o.first))
 	}
+	if version == offerHistory {
+		dst = o.history.Append(dst)
+	}
 	return append(dst, o.machine...)
 }
 
 func decodeOffer(b []byte) (offer, error) {
-	if len(b) == 0 || b[0] != offerVersion && b[0] != offerResumable {
+	if len(b) == 0 || b[0] < offerVersion || b[0] > offerHistory {
 		return offer{}, storage.Errorf(storage.Corrupt, "host: unknown snapshot format")
 	}
 	r := codec.Reader{Rest: b[1:]}
-	o := offer{group: cluster.GroupID(r.Uvarint()), replica: r.Uvarint(), term: r.Uvarint(), resumable: b[0] == offerResumable}
+	o := offer{group: cluster.GroupID(r.Uvarint()), replica: r.Uvarint(), term: r.Uvarint(), resumable: b[0] >= offerResumable}
 	if o.resumable {
 		o.first = uint32(r.Uvarint())
+	}
+	if b[0] == offerHistory {
+		o.history = group.ReadTermHistory(&r)
 	}
 	o.machine = r.Rest
 	return o, r.Err(message)
@@ -277,6 +289,10 @@ func (h *Host) judge(o offer, snapshot machine.Meta, g *group.Group, log hardLog
 	}
 	if stage == diverged {
 		return false, nil, errDiverged // what the peer holds is still to be given back
+	}
+	if index, lost := o.contradicts(snapshot, g); lost && stage == notDiverged {
+		h.markDiverged(o.group, index)
+		return false, nil, errDiverged
 	}
 	needed, answer, err = judge(o, snapshot, g.Machine().Meta(), log, stage == awaitingSnapshot)
 	if errors.Is(err, errDiverged) {

@@ -58,7 +58,12 @@ func (h *Host) copyMetas(groups []*group.Group, checkpoint func() error) {
 			value = nil
 		}
 		if old, _ := log.Get(keyMetaCopy); !bytes.Equal(old, value) { // nil if there is none
-			writes = append(writes, func() error { return log.Set(keyMetaCopy, value) })
+			writes = append(writes, func() error {
+				if value != nil && m.AppliedIndex+1 < g.FirstIndex() {
+					return h.advanceMetaCopy(g, log, value, g.FirstIndex()) // truncated meanwhile
+				}
+				return log.Set(keyMetaCopy, value)
+			})
 		}
 	}
 	if total > maxMetaCopies && !h.metaCopiesFull.Swap(true) {
@@ -78,6 +83,19 @@ func (h *Host) copyMetas(groups []*group.Group, checkpoint func() error) {
 	if err != nil { // the engine and the log report their own failures
 		h.opts.Logger.Debug("failed to copy the metadata of some peers to the log", "error", err)
 	}
+}
+
+// advanceMetaCopy stores the checkpointed Meta if a log that begins at first would not continue the given copy.
+func (h *Host) advanceMetaCopy(g *group.Group, log *raftlog.GroupLog, value []byte, first uint64) error {
+	prefix := layout.KeyspacePrefix(g.Machine().Keyspace())
+	value, ok := bytes.CutPrefix(value, prefix)
+	old, err := layout.DecodeMeta(value)
+	if ok && err == nil && old.AppliedIndex+1 < first {
+		if m, ok := h.checkpoints.durableMeta(g); ok {
+			return log.Set(keyMetaCopy, m.Append(prefix))
+		}
+	}
+	return nil
 }
 
 // copiedMeta returns a peer's copy, if its log leads from there to the lost Meta.

@@ -65,6 +65,11 @@ func (h *Host) swap(o offer, g *group.Group, log *raftlog.GroupLog, installer *m
 	if err := installer.Finish(); err != nil {
 		return nil, fmt.Errorf("swap the state: %w", err)
 	}
+	if peer, ok := h.registry.Peer(uint64(o.group)); ok && len(o.history) > 0 {
+		if err := o.history.Store(log, peer.Keyspace); err != nil {
+			return nil, fmt.Errorf("persist the term history: %w", err)
+		}
+	}
 	return appendInstallReply(term, true), nil
 }
 

@@ -26,8 +26,8 @@ const (
 	presumeLate  = 10
 	// eagerFor is how many heartbeat timeouts an unrestricted peer keeps trying campaignEarly.
 	eagerFor = 2
-	// forkTermGap is the minimum distance between the terms of two forked histories.
-	forkTermGap = 1 << 16
+
+	forkTermGap = group.ForkTermGap
 )
 
 // runGuard polls the other voters until the peer is verified.

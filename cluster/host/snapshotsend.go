@@ -60,6 +60,9 @@ func (h *Host) snapshotSender(id cluster.GroupID) transport.SnapshotSender {
 		snapshot := transfer.Snapshot()
 		reached := snapshot.Reached()
 		o := offer{group: id, replica: target.Replica, term: req.Term, resumable: h.resumesSnapshots(), machine: snapshot.Header()}
+		if o.resumable && h.sendsTermHistory() {
+			o.history, _ = g.TermHistory(req.LastLogIndex) // an unreadable entry may be the reason for this snapshot
+		}
 		resp, err := h.send(ctx, target.Node, o, transfer)
 		mismatch, damaged := errors.AsType[*layout.CountMismatch](err)
 		switch {

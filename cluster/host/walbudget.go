@@ -34,7 +34,7 @@ const (
 	debtShare = 3.0 / 4
 )
 
-// releaseBatch is how many groups ask their peers at a time.
+// releaseBatch is how many groups ask their peers, or prepare a truncation, at a time.
 const releaseBatch = 64
 
 // walBudget keeps the WAL within its budget. It compacts the groups' logs directly, so it wakes no group and
@@ -175,7 +175,7 @@ func (w *walBudget) truncate(groups []*group.Group, backlog int64) (pending bool
 // may need all of them, but accepts no more.
 func (w *walBudget) compact(all []truncation) {
 	h := w.host
-	var batch []raftlog.Compaction
+	var allowed []truncation
 	for _, t := range all {
 		g := t.group
 		if t.Before = min(t.Before, g.FirstNeeded()); t.Before <= g.FirstIndex() {
@@ -188,10 +188,32 @@ func (w *walBudget) compact(all []truncation) {
 		}
 		defer s.life.Unlock()
 		if current, _ := h.Group(g.ID()); current == g && !g.Withheld() && !h.Contradicted(g.ID()) {
-			batch = append(batch, t.Compaction)
+			allowed = append(allowed, t)
+		}
+	}
+	var batch []raftlog.Compaction
+	for some := range slices.Chunk(allowed, releaseBatch) {
+		for i, before := range duty.Map(some, w.prepare) {
+			if before > some[i].group.FirstIndex() {
+				batch = append(batch, raftlog.Compaction{Group: some[i].Group, Before: before})
+			}
 		}
 	}
 	_ = h.opts.Log.Compact(batch) // the log reports its own failure
+}
+
+// prepare saves what must outlast a truncation in the hard state, and returns how far it may then go. The
+// log reports its own failures and unreadable entries.
+func (w *walBudget) prepare(t truncation) (before uint64) {
+	history, err := t.group.RecordTerms(t.Before)
+	if fork, ok := history.NextFork(t.group.FirstIndex()); ok && !w.host.sendsTermHistory() {
+		t.Before = min(t.Before, fork-1) // only these entries can tell a peer that it has diverged
+	}
+	copied, _ := t.Group.Get(keyMetaCopy) // nil if there is none
+	if err != nil || w.host.advanceMetaCopy(t.group, t.Group, copied, t.Before) != nil {
+		return 0
+	}
+	return t.Before
 }
 
 // release carries out the truncations that cost no peer a snapshot, and shrinks an idle log.

@@ -1,15 +1,20 @@
 package host_test
 
 import (
+	"bytes"
 	"fmt"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/host"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/layout"
 )
 
 const (
@@ -109,6 +114,142 @@ func TestIdleWALShrinksOnceAllPeersHaveIt(t *testing.T) {
 		}
 		r.overwrite(g1, len(walItem))
 		r.awaitSame(g1)
+	})
+}
+
+// Two disks are rolled back while the third node is down, and the group then writes more than the budget.
+func TestDivergenceIsDetectedAfterTruncation(t *testing.T) {
+	for name, c := range map[string]struct {
+		level command.Level
+		lost  int // entries
+	}{
+		"nothing lost":         {command.EleventhLevel, 0},
+		"one entry":            {command.EleventhLevel, 1},
+		"longer, released log": {command.EleventhLevel, 150},
+		"cluster version 10":   {command.TenthLevel, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				r := newWALRegion(t, 3)
+				r.configure = func(o *host.Options) { o.Level = func() command.Level { return c.level } }
+				r.start()
+				r.create(r.birth(g1, 3))
+				r.overwrite(g1, len(walItem))
+				r.awaitSame(g1)
+				survivor := r.nodes[2]
+				rollbacks := []func(){r.nodes[0].copyDisk(), r.nodes[1].copyDisk()}
+				r.overwrite(g1, c.lost*len(walItem))
+				r.awaitSame(g1)
+				survivor.stop()
+				for _, rollBack := range rollbacks {
+					rollBack()
+				}
+				r.nodes[0].start()
+				r.nodes[1].start()
+				for range 100 {
+					r.leader(g1).mustPut(g1, "new", walItem)
+					time.Sleep(30 * time.Millisecond)
+				}
+				survivor.start()
+				if c.lost > 0 {
+					r.eventually("the peer notices", func() bool { return survivor.host.Contradicted(g1) })
+					if survivor.get(g1, "new") != "" {
+						t.Fatal("the diverged state was replaced")
+					}
+					survivor.host.Surrender(g1)
+				}
+				r.awaitSame(g1)
+				history, err := survivor.group(g1).TermHistory(0)
+				if _, ok := history.NextFork(0); err != nil || ok != (c.level == command.EleventhLevel) {
+					t.Errorf("history after the snapshot: %v, %v", history, err)
+				}
+			})
+		})
+	}
+}
+
+// copyDisk returns a function that stops the node and rolls its disk back to this moment.
+func (n *node) copyDisk() (rollBack func()) {
+	synctest.Wait()
+	dir, fs := filepath.Join(n.region.t.TempDir(), "engine"), n.fs.Lose(seeded())
+	if err := copyDir(dir, n.dir); err != nil {
+		n.region.t.Fatal(err)
+	}
+	return func() {
+		n.stop()
+		n.dir, n.fs = dir, fs
+	}
+}
+
+func TestTruncationKeepsTheMetaCopyUsable(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := newWALRegion(t, 1)
+		r.start()
+		r.create(r.birth(g1, 1))
+		time.Sleep(65 * time.Second)
+		r.overwrite(g1, walBudget)
+		g := r.nodes[0].group(g1)
+		log, _ := r.nodes[0].log.Lookup(g1)
+		value, _ := log.Get([]byte("MetaCopy"))
+		m, err := layout.DecodeMeta(bytes.TrimPrefix(value, layout.KeyspacePrefix(g.Machine().Keyspace())))
+		if err != nil || m.AppliedIndex+1 < g.FirstIndex() || m.AppliedIndex > g.Durable() {
+			t.Errorf("copy at %d, %v; the log begins at %d, checkpoint at %d", m.AppliedIndex, err, g.FirstIndex(), g.Durable())
+		}
+	})
+}
+
+func TestWALDebtWhileCheckpointsStall(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := newWALRegion(t, 1)
+		n := r.nodes[0]
+		r.start()
+		r.create(r.birth(g1, 1))
+		r.overwrite(g1, walBudget)
+		if debt := n.host.WALDebt(); debt != 0 {
+			t.Errorf("debt %v while truncation keeps up", debt)
+		}
+		resume := n.host.StallCheckpoints()
+		for range 2 * walBudget / len(walItem) {
+			n.mustPut(g1, "k", walItem)
+		}
+		synctest.Wait()
+		if debt := n.host.WALDebt(); debt != 1 {
+			t.Errorf("debt %v beyond the budget", debt)
+		}
+		resume()
+		r.eventually("the debt ends without further writes", func() bool { return n.host.WALDebt() == 0 })
+		r.checkWAL(walBudget)
+	})
+}
+
+func TestConcurrentSnapshotsShareTheWALBudget(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := newWALRegion(t, 3)
+		r.configure = func(o *host.Options) {
+			o.Level = func() command.Level { return command.EleventhLevel }
+			o.SnapshotBandwidth = host.NewBandwidth(600_000)
+		}
+		r.start()
+		ids, down := []cluster.GroupID{g1, g1 + 1}, r.nodes[2]
+		for _, id := range ids {
+			r.create(r.birth(id, 3))
+		}
+		down.stop()
+		for i := range 120 {
+			r.leader(ids[i%2]).mustPut(ids[i%2], fmt.Sprint(i), strings.Repeat("v", 50_000))
+			time.Sleep(20 * time.Millisecond)
+		}
+		down.start()
+		r.eventually("both snapshots finish under writes", func() bool {
+			for _, id := range ids {
+				if err := r.leader(id).put(id, "k", walItem); err != nil && storage.KindOf(err) != storage.Unavailable {
+					t.Fatal(err)
+				}
+			}
+			time.Sleep(150 * time.Millisecond)
+			r.checkWAL(walBudget)
+			return !slices.ContainsFunc(ids, func(id cluster.GroupID) bool { return down.group(id).LastIndex() < r.leader(id).group(id).LastIndex() })
+		})
 	})
 }
 

@@ -1,0 +1,17 @@
+package host
+
+import "testing/synctest"
+
+// StallCheckpoints makes checkpoints wait until resume is called.
+func (h *Host) StallCheckpoints() (resume func()) {
+	synctest.Wait()
+	stalled := make(chan struct{})
+	c := h.checkpoints
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.checkpoint = func() error {
+		<-stalled
+		return h.checkpoint()
+	}
+	return func() { close(stalled) }
+}
