@@ -33,8 +33,8 @@ func (n *Node) StorageStats() engine.Stats {
 	return s
 }
 
-// StorageDebt is engine.Engine.Debt.
-func (n *Node) StorageDebt() float64 { return n.engine.Debt() }
+// StorageDebt is the larger of engine.Engine.Debt and host.Host.WALDebt.
+func (n *Node) StorageDebt() float64 { return max(n.engine.Debt(), n.host.WALDebt()) }
 
 // Events returns the function that adds events to those of the node.
 func (n *Node) Events() cluster.EventFunc { return n.emit }
