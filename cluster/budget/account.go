@@ -2,7 +2,10 @@ package budget
 
 import (
 	"context"
+	"errors"
 	"sync"
+
+	"github.com/roundtabledb/roundtable/cluster/errcode"
 )
 
 const (
@@ -110,7 +113,7 @@ func Read[T any](ctx context.Context, a *Account, read func() (result T, size in
 			}
 		}
 		if a.denied == 0 {
-			return none, err
+			return none, ReadError(err)
 		}
 		// Doubling ends the loop: a request with half the pool is denied nothing.
 		asked = max(a.needed-before, 2*asked)
@@ -118,6 +121,15 @@ func Read[T any](ctx context.Context, a *Account, read func() (result T, size in
 			return none, err
 		}
 	}
+}
+
+// ReadError turns a peer's lack of memory into ErrBusy. It is not for writes, of which another part
+// or an earlier attempt may have taken effect.
+func ReadError(err error) error {
+	if errors.Is(err, errcode.NoMemory) {
+		return ErrBusy
+	}
+	return err
 }
 
 type accountKey struct{}

@@ -38,7 +38,10 @@ func readStore[T any](ctx context.Context, d *Dispatcher, largest int, read func
 	return read()
 }
 
-func (d *Dispatcher) localGet(ctx context.Context, m *machine.Partition, key []byte) (machine.Stored, error) {
+func (d *Dispatcher) localGet(ctx context.Context, id cluster.GroupID, m *machine.Partition, key []byte) (machine.Stored, error) {
+	if id == cluster.CatalogGroup {
+		return m.Get(key) // the control plane must not wait for clients
+	}
 	return readStore(ctx, d, limits.MaxItemSize, func() (machine.Stored, error) { return m.Get(key) })
 }
 

@@ -7,9 +7,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/budget"
 	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/storage/machine"
+	"github.com/roundtabledb/roundtable/storage/machine/machinetest"
 )
 
 func TestServingWithoutMemory(t *testing.T) {
@@ -42,6 +45,23 @@ func TestServingWithoutMemory(t *testing.T) {
 		reply(nil, nil)
 		if s := budget.StatsOf(d.memory.Replies, d.memory.Commands); s.Reserved != 0 || s.Rejected != 2 {
 			t.Errorf("afterwards: %+v", s)
+		}
+	})
+}
+
+func TestFullReadPoolThrottlesAllButTheCatalog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := Dispatcher{memory: budget.NewServing(1 << 20)}
+		(&budget.Reservation{Pool: d.memory.Reads}).Set(1 << 20)
+		p := machinetest.New(t, machine.Meta{Group: 7}, "here")
+		for id, want := range map[cluster.GroupID]error{7: budget.ErrBusy, cluster.CatalogGroup: nil} {
+			_, err := budget.Read(t.Context(), new(budget.Account), func() (machine.Stored, int, error) {
+				stored, err := d.localGet(t.Context(), id, p, []byte("key"))
+				return stored, 0, err
+			})
+			if !errors.Is(err, want) {
+				t.Errorf("group %v: got %v, want %v", id, err, want)
+			}
 		}
 	})
 }

@@ -19,12 +19,12 @@ import (
 // acknowledged before it began; another may come from any peer.
 func (d *Dispatcher) Get(ctx context.Context, t Target, key []byte, consistent bool) (machine.Stored, error) {
 	if g, ok := d.readable(t, consistent); ok {
-		if stored, err := d.localGet(ctx, g.Machine(), key); !errors.Is(err, engine.ErrDamagePending) {
+		if stored, err := d.localGet(ctx, t.Group, g.Machine(), key); !errors.Is(err, engine.ErrDamagePending) {
 			return stored, err
 		}
 	}
 	c := &call{target: t, method: transport.Read, body: appendGet(nil, key, consistent)}
-	get := func(m *machine.Partition) (machine.Stored, error) { return d.localGet(ctx, m, key) }
+	get := func(m *machine.Partition) (machine.Stored, error) { return d.localGet(ctx, t.Group, m, key) }
 	return read(ctx, d, c, consistent, get, decodeStored)
 }
 
