@@ -120,7 +120,7 @@ func (a *apiCall) getInBatch(ctx context.Context, t *catalog.Table, key []byte, 
 		a.memory.Refund(expected)
 		return sizedItem{}, err
 	}
-	return found, err
+	return found, budget.ReadError(err)
 }
 
 // getAtomically reads the items of a transaction. It waits for memory if necessary.
@@ -154,17 +154,17 @@ func (a *apiCall) chargedPage(ctx context.Context, t *catalog.Table, req machine
 	})
 }
 
-// startPage reads the first part of a page of at most total bytes. If there is more, it tries to
-// reserve for that. It does not hold the first part while it waits, and reads it again afterwards.
-func (a *apiCall) startPage(ctx context.Context, t *catalog.Table, req machine.PageRequest, total int, consistent bool) (machine.Page, error) {
-	page, err := a.firstSlice(ctx, t, req, consistent)
-	complete := !page.More || req.Limit > 0 && page.Scanned >= req.Limit
-	if err != nil || complete || a.memory.TryReserve(total-page.ScannedBytes+limits.MaxItemSize) {
-		return page, err
+// reservePage reserves for a page of total bytes, of which req has read the first part. It does not
+// hold that part while it waits, and reads it again afterwards.
+func (a *apiCall) reservePage(ctx context.Context, t *catalog.Table, req machine.PageRequest, part *machine.Page, total int, consistent bool) (err error) {
+	if a.memory.TryReserve(total - part.ScannedBytes + limits.MaxItemSize) {
+		return nil
 	}
-	a.memory.Refund(pageFootprint(&page))
+	a.memory.Refund(pageFootprint(part))
+	*part = machine.Page{}
 	_ = a.memory.Reserve(ctx, total+limits.MaxItemSize) // without it, the page ends early
-	return a.chargedPage(ctx, t, req, consistent)
+	*part, err = a.chargedPage(ctx, t, req, consistent)
+	return err
 }
 
 // pageFootprint is footprint for the items of a page.

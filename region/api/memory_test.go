@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -66,6 +67,32 @@ func TestOperationsReserveMemory(t *testing.T) {
 		}
 		if _, text := apitest.Call(t, c.handler, "GetItem", `{`+target+`,"ProjectionExpression":"n"}`); !strings.Contains(text, `"5"`) {
 			t.Errorf("after five accepted and five refused increments: %s", text)
+		}
+	})
+}
+
+func TestPageTakesItsSlotBeforeItsMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCrowded(t)
+		var other fair.Use
+		other.Begin(c.shares)
+		if err := other.Turn(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		time.AfterFunc(time.Second, func() {
+			defer other.End()
+			if s := c.shares.Stats(); s.Reserved > 1<<20 {
+				t.Errorf("while waiting for a slot: %+v", s)
+			}
+			// The page must wait for this memory, and read its first part again.
+			if err := other.Read(t.Context(), 16<<20); err != nil {
+				t.Error(err)
+			}
+			other.Yield()
+			time.Sleep(time.Second)
+		})
+		if got := c.pages("Scan", ``, 0, 1); !slices.Equal(got, []int{27, 27, 6}) {
+			t.Errorf("pages of %v items", got)
 		}
 	})
 }

@@ -405,15 +405,16 @@ const longRead = 5 * time.Second
 func (a *apiCall) readPage(ctx context.Context, t *catalog.Table, req machine.PageRequest, consistent bool) (machine.Page, error) {
 	first := req
 	first.MaxBytes = min(req.MaxBytes, fair.SmallRead)
-	page, err := a.startPage(ctx, t, first, req.MaxBytes, consistent)
-	if err != nil {
+	page, err := a.firstSlice(ctx, t, first, consistent)
+	if _, more := remainder(req, &page); err != nil || !more {
 		return page, err
 	}
-	if rest, ok := remainder(req, &page); !ok || !a.memory.TryReserve(rest.MaxBytes) {
-		return page, nil
+	// The slot comes first, because its holders may be waiting for memory.
+	if ok, err := a.beginLongRead(); !ok {
+		return page, err
 	}
-	ok, err := a.beginLongRead()
-	if ok {
+	err = a.reservePage(ctx, t, first, &page, req.MaxBytes, consistent)
+	if rest, more := remainder(req, &page); err == nil && more && a.memory.TryReserve(rest.MaxBytes) {
 		a.finishPage(ctx, t, req, &page, consistent)
 	}
 	return page, err
