@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 // The backlog is the log that a leader retains for followers that are receiving a snapshot or catching up
@@ -88,13 +89,18 @@ func (g *Group) PaceWrites(allowance uint64) bool {
 				"allowanceMiB", allowance>>20)
 		}
 	}
+	s.mergeHeadroom.Store(allowance / 8)
 	s.writeLimit.Store(limit)
 	return s.refused.Swap(false)
 }
 
 // checkPace refuses a command that adds data beyond the limit of PaceWrites.
 func (s *snapshotStore) checkPace(cmd []byte) error {
-	if limit := s.writeLimit.Load(); limit == 0 || s.appliedBytes.Load() <= limit || !grows(cmd) {
+	limit := s.writeLimit.Load()
+	if limit != 0 && command.KindOf(cmd) == command.Merge {
+		limit += s.mergeHeadroom.Load()
+	}
+	if limit == 0 || s.appliedBytes.Load() <= limit || !grows(cmd) {
 		return nil
 	}
 	s.refused.Store(true)

@@ -29,6 +29,8 @@ type snapshotStore struct {
 	forgetful Log
 	// appliedBytes is the size of the entries applied since the start.
 	appliedBytes atomic.Uint64
+	// mergeHeadroom is how far replicated writes may exceed writeLimit, so that clients cannot starve them.
+	mergeHeadroom atomic.Uint64
 	// writeLimit is the lowest pacing.limit in force, or 0. refused is set when a write exceeds it.
 	writeLimit atomic.Uint64
 	refused    atomic.Bool
