@@ -1,6 +1,7 @@
 package router
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"sync"
@@ -43,7 +44,7 @@ func (r *Router) GetAll(ctx context.Context, keys []TableKey) ([]machine.Stored,
 				return nil, err
 			}
 			if !decided {
-				return found, nil
+				return found, checkSize(found)
 			}
 			again, found = true, nil // resolving the locks may have changed items
 		}
@@ -55,13 +56,35 @@ func (r *Router) GetAll(ctx context.Context, keys []TableKey) ([]machine.Stored,
 }
 
 func sameVersions(a, b []machine.Stored) bool {
+	hasItems := checkSize(b) == nil // see readParts
 	for i := range a {
 		// A merge of an older write from another region changes an item, but not its version.
-		if a[i].Version != b[i].Version || !a[i].Holds(b[i].Item) {
+		if a[i].Version != b[i].Version || a[i].Size != b[i].Size || hasItems && !a[i].Holds(b[i].Item) {
 			return false
 		}
 	}
 	return true
+}
+
+func checkSize(found []machine.Stored) error { return machine.CheckTransactSize(totalSize(found)) }
+
+func totalSize(found []machine.Stored) (size int) {
+	for _, s := range found {
+		size += s.Size
+	}
+	return size
+}
+
+// dropItems keeps only versions, sizes and locks, and no reference to the reply that held them.
+func dropItems(found []machine.Stored) {
+	for i, s := range found {
+		found[i] = machine.Stored{Exists: s.Exists, Tombstone: s.Tombstone, Version: s.Version, Size: s.Size}
+		if s.Lock != nil {
+			lock := *s.Lock
+			lock.Key, lock.Anchor.Key = bytes.Clone(lock.Key), bytes.Clone(lock.Anchor.Key)
+			found[i].Lock = &lock
+		}
+	}
 }
 
 // resolveReadLocks resolves the locks that a read encountered, and reports whether any was decided.
@@ -105,7 +128,7 @@ func (r *Router) getAll(ctx context.Context, keys []TableKey) ([]machine.Stored,
 }
 
 // readParts reads partitions concurrently into found, and returns the error of each. It keeps only
-// what fits a transaction and the request's memory.
+// the items that fit a transaction. An excess is no error yet, because one round is not a snapshot.
 func (r *Router) readParts(ctx context.Context, parts []*partitionKeys, found []machine.Stored) []error {
 	account, errs := budget.AccountOf(ctx), make([]error, len(parts))
 	var size atomic.Int64
@@ -113,8 +136,8 @@ func (r *Router) readParts(ctx context.Context, parts []*partitionKeys, found []
 	for i, p := range parts {
 		wg.Go(func() {
 			some, err := r.dispatcher.GetAll(ctx, r.target(p.partition), p.keys)
-			for _, s := range some {
-				err = cmp.Or(err, machine.CheckTransactSize(int(size.Add(int64(s.Size)))))
+			if size.Add(int64(totalSize(some))) > command.MaxTransactSize {
+				dropItems(some)
 			}
 			if err == nil {
 				err = account.Charge(dispatch.StoredBytes(some))

@@ -85,7 +85,10 @@ func (r *Router) replayResult(ctx context.Context, cmds []TableCommand) (command
 	for i, c := range cmds {
 		keys[i] = TableKey{Table: c.Table, Key: c.Command.Key}
 	}
-	found, _, err := r.getAll(ctx, keys) // current sizes, so no snapshot is needed
+	found, _, err := r.getAll(ctx, keys)            // current sizes, so no snapshot is needed
+	if storage.KindOf(err) == storage.Unavailable { // that would say that nothing was written
+		err = storage.Errorf(storage.Ambiguous, "read the items of a committed transaction: %w", err)
+	}
 	res := command.Result{Results: make([]command.Result, len(found))}
 	for i, s := range found {
 		res.Results[i] = command.Result{Existed: s.Exists, OldSize: s.Size, NewSize: s.Size, Version: s.Version}
