@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/roundtabledb/roundtable/cluster/errcode"
+	"github.com/roundtabledb/roundtable/storage"
 )
 
 const (
@@ -130,6 +131,14 @@ func ReadError(err error) error {
 		return ErrBusy
 	}
 	return err
+}
+
+// WriteError is ReadError for one atomic write. It keeps the error if the write may have taken effect.
+func WriteError(err error) error {
+	if storage.KindOf(err) != storage.Unavailable {
+		return err
+	}
+	return ReadError(err)
 }
 
 type accountKey struct{}

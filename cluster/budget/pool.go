@@ -112,6 +112,10 @@ func (p *Pool) wakeLocked() {
 func (p *Pool) enqueue(bytes int64) *waiter {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	return p.enqueueLocked(bytes)
+}
+
+func (p *Pool) enqueueLocked(bytes int64) *waiter {
 	p.mu.arrivals++
 	w := &waiter{bytes: bytes, arrival: p.mu.arrivals, granted: make(chan grant, 1)}
 	w.element = p.mu.byAge.PushBack(w)
@@ -188,8 +192,38 @@ func (r *Reservation) Grow(ctx context.Context, total int64) error {
 		return nil
 	}
 	r.Release()
-	w := r.Pool.enqueue(total)
-	timeout := time.NewTimer(r.Pool.timeout)
+	return r.await(ctx, r.Pool.enqueue(total))
+}
+
+// Enqueue queues an empty reservation for bytes that are in memory already. The caller must call wait.
+// A request is rejected unless it is larger than all waiters together. So they hold less than twice
+// the largest request, and small ones cannot keep a large one out.
+func (r *Reservation) Enqueue(bytes int64) (wait func(context.Context) error, err error) {
+	p, waiting := r.Pool, int64(0)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, w := range p.mu.bySize {
+		waiting += w.bytes
+	}
+	if bytes <= waiting {
+		p.mu.rejected++
+		return nil, ErrBusy
+	}
+	w := p.enqueueLocked(bytes)
+	return func(ctx context.Context) error { return r.await(ctx, w) }, nil
+}
+
+type maxWaitKey struct{}
+
+// WithMaxWait returns a context that overrides the timeout of pools. Unlike a deadline, it costs
+// nothing unless a request waits.
+func WithMaxWait(ctx context.Context, d time.Duration) context.Context {
+	return context.WithValue(ctx, maxWaitKey{}, d)
+}
+
+func (r *Reservation) await(ctx context.Context, w *waiter) error {
+	maxWait, _ := ctx.Value(maxWaitKey{}).(time.Duration)
+	timeout := time.NewTimer(cmp.Or(maxWait, r.Pool.timeout))
 	defer timeout.Stop()
 	select {
 	case r.held = <-w.granted:

@@ -2,8 +2,8 @@ package budget
 
 import "time"
 
-// servingTimeout is shorter than the time for which another node awaits a reply.
-const servingTimeout = 3 * time.Second
+// ServingTimeout is the longest wait for a serving pool. Another node awaits its reply for longer.
+const ServingTimeout = 3 * time.Second
 
 // Serving is the memory with which a node's peers serve requests. It is separate from that of the
 // node's own clients, whose requests wait for other nodes. The zero value has no limits.
@@ -14,9 +14,11 @@ type Serving struct {
 	Replies *Pool
 	// Commands covers large commands of other nodes until they are applied.
 	Commands *Pool
+	// Internal covers commands other than clients' writes while Commands is full.
+	Internal *Pool
 }
 
-// NewServing returns three pools of the same size.
+// NewServing returns pools of the same size, except that Internal has half of it.
 func NewServing(each int64) Serving {
-	return Serving{NewPool(each, servingTimeout), NewPool(each, servingTimeout), NewPool(each, servingTimeout)}
+	return Serving{NewPool(each, ServingTimeout), NewPool(each, ServingTimeout), NewPool(each, ServingTimeout), NewPool(each/2, ServingTimeout)}
 }

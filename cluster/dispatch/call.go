@@ -63,6 +63,8 @@ type call struct {
 	open bool
 	// doubt is set once an attempt may have been carried out unheard.
 	doubt bool
+	// busy is set once another node has refused an attempt for lack of memory.
+	busy bool
 
 	// answer is the outcome of the last attempt.
 	answer
@@ -104,7 +106,8 @@ func (c *call) end(a answer) {
 	case storage.Ambiguous:
 		c.doubt, c.silent = true, c.node
 	case storage.Unavailable:
-		if errors.Is(a.err, errcode.NoMemory) && !c.anyPeer {
+		noMemory := errors.Is(a.err, errcode.NoMemory)
+		if c.busy = c.busy || noMemory; noMemory && !c.anyPeer {
 			c.hint = c.node // no sign of an outage, or of another leader
 		} else {
 			c.silent = c.node

@@ -87,6 +87,8 @@ type Dispatcher struct {
 
 	serving sync.WaitGroup // page reads under way for other nodes
 	memory  budget.Serving
+	// isSystem may be nil.
+	isSystem func(cluster.GroupID) bool
 
 	demand     demand
 	following  following
@@ -199,12 +201,25 @@ func (d *Dispatcher) propose(c *call, done chan<- answer) {
 }
 
 // serveExecute answers the propose of another node.
-func (d *Dispatcher) serveExecute(from cluster.NodeID, id cluster.GroupID, body []byte, respond transport.Reply) {
-	reply, err := d.reserveCommand(id, body, respond)
-	if err != nil {
-		reply(nil, err)
+func (d *Dispatcher) serveExecute(from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
+	if len(body) <= unreservedCommand || d.exempt(id) || !d.leads(id) {
+		d.proposeFor(from, id, body, reply) // a follower redirects, which takes no memory
 		return
 	}
+	d.reserveCommand(body, reply, func(reply transport.Reply) { d.proposeFor(from, id, body, reply) })
+}
+
+// leads reports whether the local peer is a group's leader, even if it is not ready yet.
+func (d *Dispatcher) leads(id cluster.GroupID) bool {
+	g, ok := d.peer(id)
+	if !ok {
+		return false
+	}
+	leader, _ := g.Leader()
+	return leader.Node == d.self
+}
+
+func (d *Dispatcher) proposeFor(from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
 	g, ok := d.peer(id)
 	if !ok {
 		reply(notLeader(""), nil)

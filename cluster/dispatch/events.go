@@ -112,7 +112,7 @@ func (d *Dispatcher) serveEvents(from cluster.NodeID, id cluster.GroupID, body [
 	}
 	d.admit(from, id, flags, reply, func(m *machine.Partition) {
 		events := func(ctx context.Context) (machine.Events, error) { return d.await(ctx, m, &req) }
-		respondWith(d, from, reply, events, EventBytes, appendEvents)
+		respondWith(d, from, flags, reply, events, EventBytes, appendEvents)
 	})
 }
 

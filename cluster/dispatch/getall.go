@@ -34,7 +34,7 @@ func (d *Dispatcher) serveGetAll(from cluster.NodeID, id cluster.GroupID, body [
 	}
 	d.admit(from, id, flags, reply, func(m *machine.Partition) {
 		all := func(ctx context.Context) ([]machine.Stored, error) { return d.localGetAll(ctx, m, keys) }
-		respondWith(d, from, reply, all, StoredBytes, appendAllStored)
+		respondWith(d, from, flags, reply, all, StoredBytes, appendAllStored)
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
@@ -21,6 +22,25 @@ const unreservedCommand = 16 << 10
 // node serves or calls.
 func (d *Dispatcher) UseMemory(m budget.Serving) { d.memory = m }
 
+// ExemptSystemTable names the groups of the system table. It must be called before the node serves or calls.
+func (d *Dispatcher) ExemptSystemTable(has func(cluster.GroupID) bool) { d.isSystem = has }
+
+// exempt reports whether a group belongs to the control plane, which must not wait for clients.
+func (d *Dispatcher) exempt(id cluster.GroupID) bool {
+	return id == cluster.CatalogGroup || d.isSystem != nil && d.isSystem(id)
+}
+
+// searchContext makes a peer report a lack of memory before the caller's search gives up on it.
+var searchContext = budget.WithMaxWait(context.Background(), searchFor/4)
+
+// servingContext returns the context for another node's read with the given flags.
+func servingContext(flags byte) context.Context {
+	if flags&(flagConsistent|flagAnyAge) == 0 {
+		return searchContext
+	}
+	return context.Background()
+}
+
 // errNoMemory is Unavailable, which nodes of every release retry.
 // It does not wrap budget.ErrBusy, which would tell a client that its whole request had no effect.
 func (d *Dispatcher) errNoMemory() error {
@@ -28,9 +48,9 @@ func (d *Dispatcher) errNoMemory() error {
 }
 
 // readStore runs a read of the local store with a reservation for its largest result.
-func readStore[T any](ctx context.Context, d *Dispatcher, largest int, read func() (T, error)) (T, error) {
+func readStore[T any](ctx context.Context, d *Dispatcher, id cluster.GroupID, largest int, read func() (T, error)) (T, error) {
 	r := budget.Reservation{Pool: d.memory.Reads}
-	if err := r.Grow(ctx, int64(largest)); err != nil {
+	if size := int64(largest); !r.TryGrow(size) && !d.exempt(id) && r.Grow(ctx, size) != nil {
 		var none T
 		return none, d.errNoMemory()
 	}
@@ -39,23 +59,22 @@ func readStore[T any](ctx context.Context, d *Dispatcher, largest int, read func
 }
 
 func (d *Dispatcher) localGet(ctx context.Context, id cluster.GroupID, m *machine.Partition, key []byte) (machine.Stored, error) {
-	if id == cluster.CatalogGroup {
-		return m.Get(key) // the control plane must not wait for clients
-	}
-	return readStore(ctx, d, limits.MaxItemSize, func() (machine.Stored, error) { return m.Get(key) })
+	return readStore(ctx, d, id, limits.MaxItemSize, func() (machine.Stored, error) { return m.Get(key) })
 }
 
 func (d *Dispatcher) localGetAll(ctx context.Context, m *machine.Partition, keys [][]byte) ([]machine.Stored, error) {
 	largest := min(len(keys)*limits.MaxItemSize, limits.MaxTransactSize)
-	return readStore(ctx, d, largest, func() ([]machine.Stored, error) { return m.GetAll(keys) })
+	return readStore(ctx, d, groupOf(m), largest, func() ([]machine.Stored, error) { return m.GetAll(keys) })
 }
 
 func (d *Dispatcher) localEvents(ctx context.Context, m *machine.Partition, req *EventsRequest) (machine.Events, error) {
 	// The end of ctx ends a wait for events, but not the last read.
-	return readStore(context.WithoutCancel(ctx), d, largestPage(req.MaxBytes)+limits.MaxItemSize, func() (machine.Events, error) {
+	return readStore(context.WithoutCancel(ctx), d, groupOf(m), largestPage(req.MaxBytes)+limits.MaxItemSize, func() (machine.Events, error) {
 		return m.Events(req.From, req.Limit, req.MaxBytes)
 	})
 }
+
+func groupOf(m *machine.Partition) cluster.GroupID { return cluster.GroupID(m.Meta().Group) }
 
 // largestPage allows for the last item, which may cross the limit.
 func largestPage(maxBytes int) int {
@@ -91,9 +110,9 @@ func (d *Dispatcher) replyAndRelease(to cluster.NodeID, reply transport.Reply, b
 }
 
 // respondWith calls Respond on a new goroutine.
-func respondWith[T any](d *Dispatcher, to cluster.NodeID, reply transport.Reply, read func(context.Context) (T, error), sizeOf func(T) int, encode func([]byte, T) []byte) {
+func respondWith[T any](d *Dispatcher, to cluster.NodeID, flags byte, reply transport.Reply, read func(context.Context) (T, error), sizeOf func(T) int, encode func([]byte, T) []byte) {
 	d.serving.Go(func() {
-		d.Respond(context.Background(), to, reply, func(ctx context.Context) (func() []byte, int, error) {
+		d.Respond(servingContext(flags), to, reply, func(ctx context.Context) (func() []byte, int, error) {
 			found, err := read(ctx)
 			size := sizeOf(found)
 			return func() []byte { return encode(append(make([]byte, 0, size+size/16+64), replyDone), found) }, size, err
@@ -102,7 +121,7 @@ func respondWith[T any](d *Dispatcher, to cluster.NodeID, reply transport.Reply,
 }
 
 // respondWithLargeItem answers a Get without blocking. If no memory is free, it reads the item again later.
-func (d *Dispatcher) respondWithLargeItem(to cluster.NodeID, reply transport.Reply, m *machine.Partition, key []byte, stored machine.Stored) {
+func (d *Dispatcher) respondWithLargeItem(to cluster.NodeID, flags byte, reply transport.Reply, m *machine.Partition, key []byte, stored machine.Stored) {
 	size, account := storedBytes(stored), new(budget.Account)
 	account.Open(d.memory.Replies)
 	if account.TryReserve(size) {
@@ -110,7 +129,7 @@ func (d *Dispatcher) respondWithLargeItem(to cluster.NodeID, reply transport.Rep
 		d.serving.Go(func() { d.replyAndRelease(to, reply, body, account) })
 		return
 	}
-	respondWith(d, to, reply, func(ctx context.Context) (machine.Stored, error) {
+	respondWith(d, to, flags, reply, func(ctx context.Context) (machine.Stored, error) {
 		if err := budget.AccountOf(ctx).Reserve(ctx, size); err != nil {
 			return machine.Stored{}, err
 		}
@@ -118,19 +137,35 @@ func (d *Dispatcher) respondWithLargeItem(to cluster.NodeID, reply transport.Rep
 	}, storedBytes, appendStored)
 }
 
-// reserveCommand reserves memory for another node's command, and returns a Reply that releases it.
-func (d *Dispatcher) reserveCommand(id cluster.GroupID, body []byte, reply transport.Reply) (transport.Reply, error) {
-	if len(body) <= unreservedCommand || id == cluster.CatalogGroup {
-		return reply, nil
-	}
-	r := budget.Reservation{Pool: d.memory.Commands}
-	if err := r.GrowOrReject(int64(len(body))); err != nil {
-		return reply, d.errNoMemory()
-	}
-	return func(body []byte, err error) {
+// reserveCommand reserves memory for another node's command, and calls propose with a Reply that
+// releases it. Otherwise it replies with a refusal. It does not block.
+func (d *Dispatcher) reserveCommand(body []byte, reply transport.Reply, propose func(transport.Reply)) {
+	r, size := budget.Reservation{Pool: d.memory.Commands}, int64(len(body))
+	release := func(body []byte, err error) {
 		r.Release()
 		reply(body, err)
-	}, nil
+	}
+	reserved := r.TryGrow(size)
+	if !reserved && command.Writes(body) == 0 {
+		r.Pool = d.memory.Internal
+		reserved = r.TryGrow(size)
+	}
+	if reserved {
+		propose(release)
+		return
+	}
+	wait, err := r.Enqueue(size)
+	if err != nil {
+		reply(nil, d.errNoMemory())
+		return
+	}
+	d.serving.Go(func() {
+		if wait(context.Background()) != nil {
+			reply(nil, d.errNoMemory())
+			return
+		}
+		propose(release)
+	})
 }
 
 func storedBytes(s machine.Stored) int { return len(s.Key) + len(s.Item) + len(s.Metadata) }

@@ -54,7 +54,7 @@ func (d *Dispatcher) pageReader(ctx context.Context, req machine.PageRequest, co
 				others = append(others, g.Machine())
 			}
 		}
-		page, err := readStore(ctx, d, largestPage(req.MaxBytes), func() (machine.Page, error) { return m.PageWith(req, others) })
+		page, err := readStore(ctx, d, groupOf(m), largestPage(req.MaxBytes), func() (machine.Page, error) { return m.PageWith(req, others) })
 		if err == nil && req.Verified && d.admitBackup != nil {
 			if err := d.admitBackup(m); err != nil {
 				return machine.Page{}, err
@@ -87,7 +87,7 @@ func read[T any](ctx context.Context, d *Dispatcher, c *call, consistent bool, h
 	c.anyPeer = !consistent
 	if consistent {
 		d.retry(ctx, []*call{c}, d.tryRead)
-	} else if d.search(ctx, c); c.failure() != nil && !c.misrouted() {
+	} else if c = d.search(ctx, c, d.tryRead); c.foundNoPeer() {
 		if g, ok := d.peer(c.target.Group); ok && hasState(g) {
 			return here(g.Machine())
 		}
@@ -106,13 +106,24 @@ func read[T any](ctx context.Context, d *Dispatcher, c *call, consistent bool, h
 	return decode(c.reply)
 }
 
-// search looks for a peer that has heard from its leader of late.
-func (d *Dispatcher) search(ctx context.Context, c *call) {
-	ctx, cancel := context.WithTimeout(ctx, searchFor)
+// search looks for a peer that has heard from its leader of late, and returns the call that has the
+// outcome. If such a peer lacks memory, the read queues at the leader instead of accepting stale data.
+func (d *Dispatcher) search(ctx context.Context, c *call, try attempt) *call {
+	searching, cancel := context.WithTimeout(ctx, searchFor)
 	defer cancel()
-	d.retry(ctx, []*call{c}, d.tryRead)
-	d.outages.setAged(c.target.Group, c.failure() != nil && !c.misrouted())
+	d.retry(searching, []*call{c}, try)
+	aged := c.foundNoPeer()
+	d.outages.setAged(c.target.Group, aged && !c.busy)
+	if aged && c.busy {
+		c = c.again(flagConsistent)
+		c.anyPeer = false
+		d.retry(ctx, []*call{c}, try)
+	}
+	return c
 }
+
+// foundNoPeer reports whether a read that any peer may answer has failed.
+func (c *call) foundNoPeer() bool { return c.anyPeer && c.failure() != nil && !c.misrouted() }
 
 // misrouted reports whether the last attempt found that the group does not own the key.
 func (c *call) misrouted() bool { return !c.open && storage.KindOf(c.err) == storage.WrongPartition }
@@ -189,8 +200,8 @@ func (d *Dispatcher) serveGet(from cluster.NodeID, id cluster.GroupID, body []by
 			reply(nil, err)
 			return
 		}
-		if storedBytes(stored) > budget.Allowance {
-			d.respondWithLargeItem(from, reply, m, key, stored)
+		if storedBytes(stored) > budget.Allowance && !d.exempt(id) {
+			d.respondWithLargeItem(from, flags, reply, m, key, stored)
 			return
 		}
 		reply(appendStored([]byte{replyDone}, stored), nil)
@@ -208,11 +219,15 @@ func (d *Dispatcher) servePage(from cluster.NodeID, id cluster.GroupID, body []b
 		serveMuch(d, from, id, flags, reply, versionsReader(req), appendVersions)
 		return
 	}
+	if d.exempt(id) {
+		serveMuch(d, from, id, flags, reply, d.pageReader(context.Background(), req, flags&flagConsistent != 0), appendPage)
+		return
+	}
 	d.admit(from, id, flags, reply, func(m *machine.Partition) {
 		page := func(ctx context.Context) (machine.Page, error) {
 			return d.pageReader(ctx, req, flags&flagConsistent != 0)(m)
 		}
-		respondWith(d, from, reply, page, pageBytes, appendPage)
+		respondWith(d, from, flags, reply, page, pageBytes, appendPage)
 	})
 }
 

@@ -313,6 +313,7 @@ func (n *Node) openServices() error {
 	}
 	n.wireCatalog()
 	n.dispatcher.UsePeers(n.Peer)
+	n.dispatcher.ExemptSystemTable(n.isSystemGroup)
 	n.catalog.Follow()
 	n.router = router.New(n.catalog, n.dispatcher, n.clock.Now, router.Faults{ReadOnce: n.config.Faults.ReadOnce})
 	n.task(func(ctx context.Context) { n.dispatcher.Prune(ctx, n.router) })

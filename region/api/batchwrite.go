@@ -2,9 +2,11 @@ package api
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
+	"github.com/roundtabledb/roundtable/cluster/budget"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/region/awsjson"
@@ -261,8 +263,9 @@ func (a *apiCall) batchWriteItem(ctx context.Context, r *awsjson.Request, dst []
 		if !canRetry(err) {
 			return dst, err
 		}
-		if err != errThrottled {
-			failure = err
+		// Throttling says that nothing was written, so any other failure takes precedence.
+		if err != errThrottled && (failure == nil || errors.Is(failure, budget.ErrBusy)) {
+			failure = budget.WriteError(err)
 		}
 		unprocessed[i] = true
 		left++

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/roundtabledb/roundtable/cluster/budget"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/region/awsjson"
@@ -214,7 +215,7 @@ func (a *apiCall) execute(ctx context.Context, x *throttle.Access) (command.Resu
 	if err == nil && res.Err != nil {
 		return res, res.Err
 	}
-	return res, err
+	return res, budget.WriteError(err)
 }
 
 // The enumerations of the item operations, in DynamoDB's order.

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 
+	"github.com/roundtabledb/roundtable/cluster/budget"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
@@ -170,7 +171,7 @@ func (a *apiCall) transact(ctx context.Context, in *transactWriteRequest, cmds [
 	a.recordTransaction(xs, &res, err, repeated)
 	switch {
 	case err != nil:
-		return nil, err
+		return nil, budget.WriteError(err)
 	case res.Err != nil && res.Err.Kind == storage.TransactionCanceled:
 		return nil, canceled(res.Err, res.Results)
 	case res.Err != nil:

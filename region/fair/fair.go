@@ -69,7 +69,7 @@ func (s *Shares) Stats() budget.Stats {
 	if s == nil {
 		return budget.Stats{}
 	}
-	return budget.StatsOf(s.bodies, s.largeBodies, s.responses, s.serving.Reads, s.serving.Replies, s.serving.Commands)
+	return budget.StatsOf(s.bodies, s.largeBodies, s.responses, s.serving.Reads, s.serving.Replies, s.serving.Commands, s.serving.Internal)
 }
 
 // Use is what one request has of the Shares. It belongs to the request's

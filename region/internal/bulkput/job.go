@@ -7,6 +7,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/budget"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/cluster/systable"
@@ -17,7 +18,7 @@ import (
 
 const (
 	// drainTime is how long the writes of an interrupted task may need to reach their partitions.
-	drainTime = graceTime + time.Second
+	drainTime = graceTime + budget.ServingTimeout + time.Second
 	// manifestTimeout keeps a store that is down from blocking a cancellation.
 	manifestTimeout = 30 * time.Second
 )
