@@ -64,7 +64,11 @@ func measureIsolation(ctx context.Context, l *lab) error {
 			if err != nil {
 				return err
 			}
-			heavy = func() error { t.overload(ctx, most.PerSecond, d); return ctx.Err() }
+			o, err := t.prepareOverload(ctx, most.PerSecond)
+			if err != nil {
+				return err
+			}
+			heavy = func() error { t.overload(ctx, o, d); return ctx.Err() }
 		}
 		t.awaitIdle(ctx, l)
 		if err := t.fillLightTable(ctx); err != nil {

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/roundtabledb/roundtable/cmd/bench/wire"
 )
 
@@ -81,7 +83,8 @@ func (c *caller) send(ctx context.Context) error {
 
 // offeredLoad starts requests on a fixed schedule, however many are in flight. Like an SDK, it reuses the
 // most recent idle connection, opens one if there is none, and closes one whose request times out.
-// Latencies and timeouts count from the scheduled time.
+// Latencies and timeouts count from the scheduled time. But a connection is closed only after the node
+// has had the whole timeout, or a generator that is late would stay late by reconnecting.
 type offeredLoad struct {
 	rate    float64
 	timeout time.Duration
@@ -92,6 +95,8 @@ type offeredLoad struct {
 	// latency is of successful requests. delay is the part of any request's latency before it is sent.
 	latency, delay *recorder
 	connections    int
+	// pool has the connections that connect has opened, for each node in turn.
+	pool []sender
 
 	mu struct {
 		sync.Mutex
@@ -100,10 +105,33 @@ type offeredLoad struct {
 	}
 }
 
+// connect opens as many connections as there can be requests in flight, and sends a request on each.
+// One generator cannot open them at the rate of the load.
+func (o *offeredLoad) connect(ctx context.Context) error {
+	const maxPerNode = 2000 // half of a node's default limit
+	o.pool = make([]sender, min(int(o.rate*o.timeout.Seconds()), maxPerNode*o.nodes))
+	var opening errgroup.Group
+	opening.SetLimit(productionClients)
+	for n := range o.pool {
+		opening.Go(func() (err error) {
+			if o.pool[n], err = o.open(n % o.nodes); err != nil {
+				return err
+			}
+			return o.pool[n].send(ctx)
+		})
+	}
+	return opening.Wait()
+}
+
 // run offers the load for d, and returns when every request has ended.
 func (o *offeredLoad) run(ctx context.Context, d time.Duration) {
 	o.latency, o.delay, o.mu.idle = newRecorder(), newRecorder(), make([][]chan time.Time, o.nodes)
 	var requests, workers sync.WaitGroup
+	for n, c := range o.pool {
+		node, next := n%o.nodes, make(chan time.Time, 1)
+		o.mu.idle[node] = append(o.mu.idle[node], next)
+		workers.Go(func() { o.work(ctx, c, node, next, requests.Done) })
+	}
 	begin := time.Now()
 	for n := 0; n < int(o.rate*d.Seconds()) && ctx.Err() == nil; n++ {
 		due, node := begin.Add(time.Duration(float64(n)*float64(time.Second)/o.rate)), n%o.nodes
@@ -112,9 +140,14 @@ func (o *offeredLoad) run(ctx context.Context, d time.Duration) {
 		}
 		next := o.takeIdle(node)
 		if next == nil {
+			c, err := o.open(node)
+			if err != nil {
+				o.count(err)
+				continue
+			}
 			next = make(chan time.Time, 1)
 			o.connections++
-			workers.Go(func() { o.work(ctx, node, next, requests.Done) })
+			workers.Go(func() { o.work(ctx, c, node, next, requests.Done) })
 		}
 		requests.Add(1)
 		next <- due
@@ -136,14 +169,7 @@ func (o *offeredLoad) takeIdle(node int) (next chan time.Time) {
 }
 
 // work serves one connection until a request times out or next is closed. It calls done after each request.
-func (o *offeredLoad) work(ctx context.Context, node int, next chan time.Time, done func()) {
-	c, err := o.open(node)
-	if err != nil {
-		<-next
-		o.count(err)
-		done()
-		return
-	}
+func (o *offeredLoad) work(ctx context.Context, c sender, node int, next chan time.Time, done func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	interrupt := func() { cancel(); c.Interrupt() }
 	defer interrupt()
@@ -153,15 +179,17 @@ func (o *offeredLoad) work(ctx context.Context, node int, next chan time.Time, d
 		err, delay := errNotSent, time.Since(due)
 		o.delay.record(delay, nil)
 		if delay < o.timeout {
-			timer.Reset(o.timeout - delay)
+			timer.Reset(o.timeout)
 			err = c.send(ctx)
 			took := time.Since(due)
-			if !timer.Stop() || took > o.timeout {
+			if !timer.Stop() {
 				o.count(context.DeadlineExceeded)
 				done()
 				return
 			}
-			if err == nil {
+			if took > o.timeout {
+				err = context.DeadlineExceeded
+			} else if err == nil {
 				o.latency.record(took, nil)
 			}
 		}

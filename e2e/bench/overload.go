@@ -45,7 +45,11 @@ type loadedRegion struct {
 func (l *lab) startLoadedRegion(ctx context.Context) (*loadedRegion, error) {
 	items := cmp.Or(l.settings.items, l.scaledCount(overloadItems))
 	dir := filepath.Join(cmp.Or(l.settings.keep, l.sharedDir()), fmt.Sprint("items-", items))
-	r, err := l.profiledRegion(ctx, dir, productionPartitions)
+	var r *server.Region
+	err := l.separateCPUs(func() (err error) {
+		r, err = l.profiledRegion(ctx, dir, productionPartitions)
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -99,9 +103,8 @@ func (l *lab) reportFailures(name string, s load.Sample) {
 	l.report(row)
 }
 
-// overload offers a multiple of the maximum rate for d, and reports the rate that was sent.
-func (t *loadedRegion) overload(ctx context.Context, maximum float64, d time.Duration) *offeredLoad {
-	l := t.lab
+// prepareOverload connects the clients for a multiple of the maximum rate.
+func (t *loadedRegion) prepareOverload(ctx context.Context, maximum float64) (*offeredLoad, error) {
 	o := &offeredLoad{rate: overloadMultiple * maximum, timeout: overloadTimeout, nodes: len(t.urls), open: func(node int) (sender, error) {
 		c, err := t.clients(node)
 		if err != nil {
@@ -109,6 +112,12 @@ func (t *loadedRegion) overload(ctx context.Context, maximum float64, d time.Dur
 		}
 		return c.(*caller), nil
 	}}
+	return o, o.connect(ctx)
+}
+
+// overload offers the load for d, and reports the rate that was sent.
+func (t *loadedRegion) overload(ctx context.Context, o *offeredLoad, d time.Duration) {
+	l, maximum := t.lab, o.rate/overloadMultiple
 	l.progress.say("offer %.0f op/s for %v", o.rate, d)
 	running, stop := context.WithCancel(ctx)
 	var printer sync.WaitGroup
@@ -124,9 +133,8 @@ func (t *loadedRegion) overload(ctx context.Context, maximum float64, d time.Dur
 	stop()
 	printer.Wait()
 	l.report(l.ratioRow("offered load", "op/s", float64(o.sent())/d.Seconds(), "64 clients", maximum, judge.AtLeast(0.99*overloadMultiple)).
-		With("%v; %d connections; p99 delay before sending %.1f ms", o, o.connections, o.delay.sample().P99).
+		With("%v; %d connections and %d new ones; p99 delay before sending %.1f ms", o, len(o.pool), o.connections, o.delay.sample().P99).
 		With("the client used %.2f cores, the nodes %.2f", client.Seconds()/d.Seconds(), servers.Seconds()/d.Seconds()))
-	return o
 }
 
 // elections counts those after the loss of a leader, and all, which include planned transfers.
@@ -150,6 +158,10 @@ func measureOverload(ctx context.Context, l *lab) error {
 	if err != nil {
 		return err
 	}
+	o, err := t.prepareOverload(ctx, most.PerSecond)
+	if err != nil {
+		return err
+	}
 	t.awaitIdle(ctx, l)
 	normal := func() load.Sample {
 		return atRate(ctx, most.PerSecond/5, min(d/4, 10*time.Second), t.processes, t.clients)
@@ -162,7 +174,7 @@ func measureOverload(ctx context.Context, l *lab) error {
 
 	defer l.profile(ctx, t.nodes, "load", d)()
 	recovered := time.Now().Add(d + recoveryTime)
-	o := t.overload(ctx, most.PerSecond, d)
+	t.overload(ctx, o, d)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
