@@ -123,6 +123,7 @@ func (c *Controller) Admit(ctx context.Context, w Work) (Ticket, error) {
 			return Ticket{}, c.rejectLocked(writeGate)
 		}
 	}
+	t.arrived++
 	l, v := c.passLocked(ctx, t, requestGate, cost)
 	if v != admitted {
 		return Ticket{}, c.rejectLocked(requestGate)

@@ -195,6 +195,36 @@ func TestOverload(t *testing.T) {
 		m.run(l)
 		m.expect(l.goodput() > 900, "goodput", l.goodput())
 	})
+	simulate(t, "is shed before clients time out", func(m *model) {
+		l := &load{table: "a", perSecond: 3000}
+		time.AfterFunc(450*ms, func() { m.expect(m.Stats(CPU).Rejected > 0, "no rejection yet") })
+		for range 1500 {
+			m.clients.Go(func() { m.request(l, time.Time{}) })
+			time.Sleep(time.Second / time.Duration(l.perSecond))
+		}
+		m.clients.Wait()
+	})
+	simulate(t, "drops requests that were abandoned before they arrived", func(m *model) {
+		m.locked(func() { m.noisy = true })
+		gone, started := context.WithValue(m.Context(), timeoutKey{}, time.Time{}), 0
+		for range 100 {
+			m.clients.Go(func() {
+				for range 5 {
+					m.request(&load{table: "a"}, time.Time{})
+				}
+			})
+		}
+		time.Sleep(300 * ms)
+		for range 100 {
+			if ticket, err := m.Admit(gone, Work{Table: "a"}); err == nil {
+				started++
+				m.Release(&ticket)
+			}
+			time.Sleep(10 * ms)
+		}
+		m.clients.Wait()
+		m.expect(started == 0, "started", started)
+	})
 	simulate(t, "is shared fairly", func(m *model) {
 		loads := []*load{{table: "a", perSecond: 2000}, {table: "b", perSecond: 600}, {table: "c", perSecond: 200, items: 4}}
 		m.run(loads...)

@@ -12,8 +12,15 @@ const (
 	standingIntervals = 6
 	toleratedWaiters  = 512
 
+	// It starts sooner after surgeIntervals in which clients gave up, or in which arrivals
+	// were surgeRatio times the completions and left over surgeWaiters waiting. A client that times out
+	// reconnects, which costs about as much as its request, so an overload can sustain itself.
+	surgeIntervals = 3
+	surgeRatio     = 1.5
+	surgeWaiters   = 128
+
 	// shedWait is how long a request may wait in a shedding queue. It also paces clients that retry at once.
-	shedWait = 40 * time.Millisecond
+	shedWait = 20 * time.Millisecond
 	// maxWait is how long it may wait otherwise.
 	maxWait = 10 * time.Second
 
@@ -55,6 +62,8 @@ type queue struct {
 	calm      int
 	// abandoned says that a client has given up during this interval.
 	abandoned bool
+	// abandoning counts such intervals in a row. surging is set by table.detectSurge.
+	abandoning, surging int
 }
 
 func (q *queue) pop(newest bool) (w *waiter) {
@@ -75,9 +84,18 @@ func (q *queue) delay(now time.Duration) time.Duration {
 	return now - q.waiters[0].since
 }
 
+func (q *queue) probing() bool {
+	return q.shedding && q.intervals%probeEvery >= probeEvery-probeIntervals
+}
+
+func (q *queue) grown() bool { return len(q.waiters) > q.reference*5/4 }
+
 // adjust starts or ends shedding, once per interval.
 func (q *queue) adjust(now time.Duration, crowded bool) {
 	length, overloaded := len(q.waiters), crowded || q.abandoned
+	if q.abandoning++; !q.abandoned {
+		q.abandoning = 0
+	}
 	q.abandoned = false
 	q.intervals++
 	switch {
@@ -87,10 +105,12 @@ func (q *queue) adjust(now time.Duration, crowded bool) {
 		if phase == probeEvery-probeIntervals {
 			q.reference = length
 		}
-		steady := phase == 0 && !overloaded && length > 0 && length <= q.reference*5/4
+		steady := phase == 0 && !overloaded && length > 0 && !q.grown()
 		if steady || q.calm > calmIntervals {
 			q.shedding, q.intervals = false, 0
 		}
+	case q.abandoning >= surgeIntervals, q.surging >= surgeIntervals && length > surgeWaiters:
+		q.shedding, q.intervals, q.calm = true, 0, 0
 	case !overloaded || q.delay(now) < standingDelay:
 		q.intervals = 0
 	case q.intervals == 1:
@@ -103,6 +123,11 @@ func (q *queue) adjust(now time.Duration, crowded bool) {
 // passLocked takes a request through a gate. It unlocks c.mu while it waits.
 func (c *Controller) passLocked(ctx context.Context, t *table, g gate, cost float64) (lease, verdict) {
 	q := &t.queues[g]
+	// While clients give up, a request may have outlived its client before it was even read.
+	if g == requestGate && t.limit > 0 && (q.abandoned || q.abandoning > 0) && c.disconnectedLocked(ctx) {
+		q.abandoned, q.calm = true, 0
+		return 0, rejected
+	}
 	if !c.running || len(q.waiters) == 0 && t.open(g, c.now) {
 		return t.take(g, cost), admitted
 	}
@@ -137,6 +162,13 @@ func (c *Controller) passLocked(ctx context.Context, t *table, g gate, cost floa
 	return 0, rejected
 }
 
+// disconnectedLocked unlocks c.mu during the system call.
+func (c *Controller) disconnectedLocked(ctx context.Context) bool {
+	c.mu.Unlock()
+	defer c.mu.Lock()
+	return c.opts.Disconnected(ctx)
+}
+
 // grantLocked admits waiting requests while the gate is open.
 func (c *Controller) grantLocked(t *table, g gate) {
 	for len(t.queues[g].waiters) > 0 && (!c.running || t.open(g, c.now)) {
@@ -156,7 +188,10 @@ func (c *Controller) grantOneLocked(t *table, g gate) {
 // expireLocked ends the waits that have lasted too long.
 func (c *Controller) expireLocked(q *queue) {
 	limit, v := maxWait, timedOut
-	if q.shedding && q.intervals%probeEvery < probeEvery-probeIntervals {
+	if q.probing() && q.grown() {
+		q.intervals = 0 // a longer probe would only end in a burst of rejections
+	}
+	if q.shedding && !q.probing() {
 		limit, v = shedWait, rejected
 	}
 	for q.delay(c.now) > limit {

@@ -79,7 +79,7 @@ func (c *Controller) sampleWhileLoaded(ctx context.Context) {
 	c.mu.Lock()
 	for _, t := range c.tables {
 		// These were counted over an unknown time.
-		t.completed, t.served, t.written, t.shortUntil = rate{}, rate{}, rate{}, 0
+		t.completed, t.served, t.written, t.arrived, t.shortUntil = rate{}, rate{}, rate{}, 0, 0
 	}
 	c.mu.Unlock()
 	last, timer := time.Now(), time.NewTimer(samplePeriod)
@@ -164,6 +164,7 @@ func (c *Controller) measureLocked(elapsed time.Duration) totals {
 			delete(c.tables, id)
 			continue
 		}
+		t.detectSurge()
 		t.completed.update(elapsed)
 		t.served.update(elapsed)
 		t.written.update(elapsed)

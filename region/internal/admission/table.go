@@ -22,13 +22,14 @@ func (g gate) resource() Resource {
 const (
 	// saturated is the Pressure.Busy from which the CPU is the bottleneck.
 	saturated = 0.4
-	// Concurrency is limited after limitAfter saturated intervals in a row, until unlimitAfter others.
+	// Concurrency is limited after limitAfter saturated intervals in a row, or one with a surge, until
+	// unlimitAfter others.
 	limitAfter   = 2
 	unlimitAfter = 10
 	// targetLatency is how much work may be in progress, as the time needed to finish it.
 	targetLatency = 40 * time.Millisecond
 	// requestsPerCPU is the least concurrency of a node. Less would shrink Raft's batches, and so throughput.
-	requestsPerCPU = 32
+	requestsPerCPU = 48
 
 	// Writes are paced above pacedDebt, but never below minWriteRate, in cost per second and table.
 	pacedDebt    = 0.5
@@ -40,13 +41,17 @@ type table struct {
 	queues [gates]queue
 	// completed counts requests; served and written count cost.
 	completed, served, written rate
+	// arrived counts the requests of this interval.
+	arrived float64
 	// The table counts as having short requests until shortUntil, and long reads until scanUntil.
 	lastUsed, shortUntil, scanUntil time.Duration
 
 	requests slots
-	// limit bounds requests, unless it is 0. Those within guaranteed pass regardless.
+	// limit bounds requests, unless it is 0. Those within guaranteed pass regardless, except in the
+	// busiest table, where they would pile up whenever the node slows down.
 	limit      float64
 	guaranteed bucket
+	busiest    bool
 	// streak counts saturated intervals while there is no limit, and the others while there is one.
 	streak int
 
@@ -63,7 +68,7 @@ func (t *table) open(g gate, now time.Duration) bool {
 	case writeGate:
 		return t.writes.available(now)
 	case requestGate:
-		return t.limit == 0 || t.guaranteed.available(now) || float64(t.requests.held()) < t.limit
+		return t.limit == 0 || !t.busiest && t.guaranteed.available(now) || float64(t.requests.held()) < t.limit
 	default:
 		return t.scanTime.available(now) && t.scans.held() < t.scanSlots
 	}
@@ -98,6 +103,18 @@ func (t *table) refund(g gate, cost float64, l lease) {
 	}
 }
 
+// detectSurge compares an interval's arrivals with its completions. Both come in bursts, so one
+// interval without a surge does not reset the count.
+func (t *table) detectSurge() {
+	q := &t.queues[requestGate]
+	if t.arrived > surgeRatio*t.completed.pending {
+		q.surging = min(q.surging+1, surgeIntervals)
+	} else {
+		q.surging = max(q.surging-1, 0)
+	}
+	t.arrived = 0
+}
+
 // adjustLimit sets the concurrency limit. It derives from the busiest table's throughput, so every
 // table may have as much work in progress as that one.
 func (t *table) adjustLimit(busy float64, n totals) {
@@ -106,13 +123,14 @@ func (t *table) adjustLimit(busy float64, n totals) {
 	floor /= min(max(cost/writeCost, 1), 4) // batches fill Raft entries with fewer requests
 	target := max(2, floor, n.top*targetLatency.Seconds()/cost)
 	t.guaranteed.perSecond = n.top / 2
+	t.busiest = t.served.perSecond >= n.top
 
 	if t.streak++; (busy >= saturated) == (t.limit > 0) {
 		t.streak = 0
 	}
 	switch {
 	case t.limit == 0:
-		if t.streak >= limitAfter {
+		if t.streak >= limitAfter || t.streak > 0 && t.queues[requestGate].surging > 0 {
 			t.limit, t.streak = target, 0
 		}
 	case busy >= saturated:
