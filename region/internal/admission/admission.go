@@ -144,6 +144,9 @@ func (c *Controller) Release(k *Ticket) {
 	t.served.add(k.cost)
 	if !k.scan {
 		t.shortUntil = c.now + shortMemory
+		if c.sampleUntil <= c.now {
+			t.unsampledShort = time.Now()
+		}
 	}
 	*k = Ticket{}
 	c.grantLocked(t, requestGate)

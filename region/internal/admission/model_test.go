@@ -293,6 +293,15 @@ func TestScans(t *testing.T) {
 		m.expect(a.rejected == 0 && a.goodput() > 20, "scans", a.rejected, a.goodput())
 		m.expect(light.percentile(50) == ms && light.percentile(99) < 10*ms, "latency", light.percentile(50), light.percentile(99))
 	})
+	for name, since := range map[string]time.Duration{"yield from the first page": 20 * ms, "ignore an idle table": time.Minute} {
+		simulate(t, name, func(m *model) {
+			m.request(&load{table: "b"}, time.Time{})
+			time.Sleep(since)
+			scan, _ := m.BeginScan(m.Context(), "a", new(Ticket))
+			m.expect(scan.Paced == (since < shortMemory), "paced", scan.Paced)
+			scan.End()
+		})
+	}
 	simulate(t, "overlap their waits", func(m *model) {
 		a := &load{table: "a", clients: 10, scan: true, wait: 200 * ms}
 		m.run(a)

@@ -46,6 +46,9 @@ func (c *Controller) noteLoadLocked() {
 
 func (c *Controller) keepSamplingLocked() {
 	if c.sampleUntil <= c.now {
+		for _, t := range c.tables {
+			t.shortUntil = c.now + max(0, shortMemory-time.Since(t.unsampledShort))
+		}
 		select {
 		case c.wake <- struct{}{}:
 		default:
@@ -79,7 +82,7 @@ func (c *Controller) sampleWhileLoaded(ctx context.Context) {
 	c.mu.Lock()
 	for _, t := range c.tables {
 		// These were counted over an unknown time.
-		t.completed, t.served, t.written, t.arrived, t.shortUntil = rate{}, rate{}, rate{}, 0, 0
+		t.completed, t.served, t.written, t.arrived = rate{}, rate{}, rate{}, 0
 	}
 	c.mu.Unlock()
 	last, timer := time.Now(), time.NewTimer(samplePeriod)

@@ -53,6 +53,11 @@ func (c *Controller) BeginScan(ctx context.Context, table string, k *Ticket) (*S
 	defer c.mu.Unlock()
 	c.noteLoadLocked()
 	t := c.tableLocked(table)
+	if t.scanUntil <= c.now && HasOther(c.shortTablesLocked(), table) {
+		// Start from the least share. A parallel Scan would take every CPU until the next adjustment.
+		t.scanTime = bucket{tokens: maxTimePerRead.Seconds(), filled: c.now}
+		t.adjustScans(Pressure{Shared: true}, totals{cpus: c.opts.CPUs})
+	}
 	t.scanUntil = c.now + shortMemory
 	switch l, v := c.passLocked(ctx, t, scanGate, 0); v {
 	case admitted:

@@ -45,6 +45,8 @@ type table struct {
 	arrived float64
 	// The table counts as having short requests until shortUntil, and long reads until scanUntil.
 	lastUsed, shortUntil, scanUntil time.Duration
+	// unsampledShort is the time of the last short request while the controller's clock stood still.
+	unsampledShort time.Time
 
 	requests slots
 	// limit bounds requests, unless it is 0. Those within guaranteed pass regardless, except in the
