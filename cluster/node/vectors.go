@@ -35,7 +35,8 @@ func (n *Node) wireVectors() {
 		n.vectorClient.Near = n.neighbour
 	}
 	n.router.UseVectors(n.vectorClient)
-	n.transport.Handle(transport.VectorSearch, n.vectors.SearchHandler(n.dispatcher))
+	n.vectors.UseResponder(n.dispatcher)
+	n.transport.Handle(transport.VectorSearch, n.vectors.ServeSearch)
 	n.transport.Handle(transport.VectorStatus, n.vectors.ServeStatus)
 }
 

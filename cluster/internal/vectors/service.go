@@ -63,6 +63,8 @@ type Options struct {
 type Service struct {
 	opts  Options
 	cache *ann.Cache
+	// responder answers the searches of other nodes.
+	responder Responder
 	// slots bounds the searches that run at once, and with that their memory.
 	slots chan struct{}
 	// activity counts commits and searches, which show clients that talk to other nodes.

@@ -107,24 +107,25 @@ type Responder interface {
 	Respond(ctx context.Context, to cluster.NodeID, reply transport.Reply, read func(context.Context) (encode func() []byte, size int, err error))
 }
 
-// SearchHandler returns the handler of transport.VectorSearch.
-func (s *Service) SearchHandler(r Responder) transport.Handler {
-	return func(from cluster.NodeID, _ cluster.GroupID, body []byte, respond transport.Reply) {
-		req, timeout, err := decodeRequest(body)
-		if err != nil {
-			respond(nil, err)
-			return
-		}
-		s.tasks.Go(func() {
-			ctx, cancel := context.WithTimeout(s.opts.Stopping, timeout)
-			defer cancel()
-			r.Respond(ctx, from, respond, func(ctx context.Context) (func() []byte, int, error) {
-				answer, err := s.search(ctx, req)
-				if ctx.Err() != nil {
-					err = storage.Errorf(storage.Unavailable, "the vector search was not finished: %w", ctx.Err())
-				}
-				return answer.encode, answer.bytes(), err
-			})
-		})
+// UseResponder sets how ServeSearch answers. It must be called before the transport starts.
+func (s *Service) UseResponder(r Responder) { s.responder = r }
+
+// ServeSearch is the handler of transport.VectorSearch.
+func (s *Service) ServeSearch(from cluster.NodeID, _ cluster.GroupID, body []byte, respond transport.Reply) {
+	req, timeout, err := decodeRequest(body)
+	if err != nil {
+		respond(nil, err)
+		return
 	}
+	s.tasks.Go(func() {
+		ctx, cancel := context.WithTimeout(s.opts.Stopping, timeout)
+		defer cancel()
+		s.responder.Respond(ctx, from, respond, func(ctx context.Context) (func() []byte, int, error) {
+			answer, err := s.search(ctx, req)
+			if ctx.Err() != nil {
+				err = storage.Errorf(storage.Unavailable, "the vector search was not finished: %w", ctx.Err())
+			}
+			return answer.encode, answer.bytes(), err
+		})
+	})
 }
