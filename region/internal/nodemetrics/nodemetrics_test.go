@@ -70,6 +70,9 @@ roundtable_snapshot_installed_total 0
 roundtable_snapshot_received_bytes_total 0
 roundtable_snapshot_resumed_total 0
 roundtable_snapshot_sent_bytes_total 0
+roundtable_wal_budget_bytes 0
+roundtable_wal_size_bytes 0
+roundtable_wal_slowed_partitions 0
 `
 	if diff := cmp.Diff(want, page()); diff != "" {
 		t.Errorf("before the start (-want +got):\n%s", diff)
@@ -81,6 +84,7 @@ roundtable_snapshot_sent_bytes_total 0
 	}
 	facts.hibernating, facts.wakeups = 4, 9
 	facts.snapshots = snapshotFacts{installed: 1, received: 20, resumed: 3, sent: 40}
+	facts.wal = walFacts{size: 96, budget: 128, slowed: 1}
 	want = `roundtable_build_info{version="v1"} 1
 roundtable_certificate_expires_seconds 1.8e+09
 roundtable_clock_ahead_seconds -5400
@@ -102,6 +106,9 @@ roundtable_snapshot_sent_bytes_total 40
 roundtable_table_items{table="orders"} 5
 roundtable_table_size_bytes{table="orders"} 70
 roundtable_table_unindexed{table="orders"} 2
+roundtable_wal_budget_bytes 128
+roundtable_wal_size_bytes 96
+roundtable_wal_slowed_partitions 1
 `
 	if diff := cmp.Diff(want, page()); diff != "" {
 		t.Errorf("later (-want +got):\n%s", diff)
