@@ -49,6 +49,7 @@ export function Nodes({ status }) {
   <//>`;
 }
 
+/** @type {Record<string, keyof import("./status.js").DiskEstimate>} */
 const estimatedKinds = {
   Items: "itemBytes",
   Indexes: "indexBytes",

@@ -6,7 +6,17 @@
 
 /** @typedef {{time: string, kind: string, state: string, node?: string, file?: string, group?: number, detail: string, remedy?: string}} Damage */
 
-/** @typedef {{totalBytes: number, walBytes: number, otherBytes: number, estimated: Record<string, number>}} DiskUsage */
+/**
+ * @typedef {object} DiskEstimate
+ * @property {number} itemBytes
+ * @property {number} indexBytes
+ * @property {number} streamBytes
+ * @property {number} journalBytes
+ * @property {number} snapshotBytes
+ * @property {number} garbageBytes
+ * @property {number} unclassifiedBytes
+ */
+/** @typedef {{totalBytes: number, walBytes: number, otherBytes: number, estimated: DiskEstimate}} DiskUsage */
 
 /**
  * @typedef {object} Node
