@@ -86,16 +86,20 @@ func (a *attribute) counts(s *sum) bool {
 	return s.last.Newer(a.version) && (a.value == nil || a.value.Kind() == item.N) && !(s.folded() && a.version.Newer(s.basis))
 }
 
-// start returns the number that the sums are added to, and whether any of them counts. For a missing
-// counter, the earliest increment decides.
-func (a *attribute) start() (n item.Number, summed bool) {
-	var earliest *sum
+// earliest returns the first sum that counts, or nil.
+func (a *attribute) earliest() (earliest *sum) {
 	for i := range a.sums {
 		if s := &a.sums[i]; a.counts(s) && (earliest == nil || earliest.origin().Newer(s.origin())) {
 			earliest = s
 		}
 	}
-	switch {
+	return earliest
+}
+
+// start returns the number that the sums are added to, and whether any of them counts. For a missing
+// counter, the earliest increment decides.
+func (a *attribute) start() (n item.Number, summed bool) {
+	switch earliest := a.earliest(); {
 	case earliest == nil:
 		return n, false
 	case a.value == nil:

@@ -38,8 +38,21 @@ func (s *side) outlives(other *side) version.Version {
 		return version.Version{}
 	}
 	updated := slices.ContainsFunc(s.attributes, func(a attribute) bool { return a.key && a.version.Newer(other.base) })
-	if v := s.unseenBy(other); updated && v.Newer(other.base) {
+	if v := newer(s.unseenBy(other), s.rolledBackIn(other)); updated && v.Newer(other.base) {
 		return v
+	}
+	return version.Version{}
+}
+
+// rolledBackIn returns a write of s that the region of the other side's base has lost, or zero. That
+// region's vector covers it all the same. But no region updates an item after it has replaced it.
+func (s *side) rolledBackIn(other *side) version.Version {
+	if !other.compacted && other.base.Newer(s.created) {
+		for v := range s.Writes() {
+			if v.Region == other.base.Region && v.Newer(other.base) {
+				return v
+			}
+		}
 	}
 	return version.Version{}
 }
@@ -119,10 +132,25 @@ func (s *side) lostIncrement(own, theirs, joined *attribute, other *side) (lost 
 			lost = newer(lost, own.missingIn(sum))
 		}
 	}
+	if s.revised {
+		lost = newer(lost, own.lostDefault(joined, other))
+	}
 	if s.revised && own.present() && !joined.sameTerms(own) && !joined.sameTerms(theirs) && rounds(joined.appendTerms(make([]item.Number, 0, 16))) {
 		return newer(newest, own.version)
 	}
 	return lost
+}
+
+// lostDefault returns the write whose default for a missing counter has yielded to an earlier, different one.
+func (a *attribute) lostDefault(joined *attribute, other *side) version.Version {
+	if a.value != nil || joined.value != nil {
+		return version.Version{}
+	}
+	own, kept := a.earliest(), joined.earliest()
+	if own == nil || kept == nil || own.initial.IsZero() || own.initial == kept.initial || other.sawWrite(own.began()) {
+		return version.Version{}
+	}
+	return own.last
 }
 
 func (a *attribute) sameTerms(b *attribute) bool {

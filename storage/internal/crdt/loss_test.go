@@ -122,6 +122,18 @@ func TestRoundedSumIsLoggedOnce(t *testing.T) {
 	}
 }
 
+func TestReplacedDefaultOfACounterIsLogged(t *testing.T) {
+	for _, c := range []struct {
+		earlier, later string
+		want           []string
+	}{{"0", "100", []string{"99"}}, {"50", "100", []string{"99"}}, {"100", "100", nil}, {"100", "0", nil}} {
+		eu, us := increment(State{}, "eu", 10, c.earlier, "5"), increment(State{}, "us", 20, c.later, "-1")
+		if got, again := lostValues(eu, us, "n"), lostValues(us, join(eu, us), "n"); !slices.Equal(got, c.want) || again != nil {
+			t.Errorf("%v: got %v, and then %v", c, got, again)
+		}
+	}
+}
+
 // Each region updates another attribute, and compacts its metadata up to a write that the other has seen.
 func TestCompactionLosesNothingSilently(t *testing.T) {
 	compacted := func(s State) State {

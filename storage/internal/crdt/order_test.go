@@ -270,20 +270,25 @@ func runTrial(revised bool, mode trialMode, draw func(n int) int) *trial {
 // partial reports whether the item consists only of updates to one that was deleted.
 func (x *trial) partial() bool { return x.states[0].Item != nil && x.deleted.Newer(x.created) }
 
+// check lets the regions converge, and judges the item.
+func (x *trial) check(t *rapid.T) {
+	x.converge()
+	switch steps := strings.Join(x.steps, "\n"); {
+	case !sameState(x.states[0], x.states[1]) || !sameState(x.states[0], x.states[2]):
+		t.Fatalf("the regions differ:\n%s", steps)
+	case x.partial():
+		t.Fatalf("a partial item has outlived its deletion:\n%s", steps)
+	case !x.explains(item.Item{}, 0):
+		t.Fatalf("neither an order nor the log explains the item:\n%s", steps)
+	}
+}
+
 func TestMergedItemIsSomeOrderOrTheLossIsLogged(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		// Trials are short, so uniform choices find more than shrinking would help.
 		random := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), rapid.Uint64().Draw(t, "stream")))
 		for range 50 {
-			x := runTrial(true, alwaysMerges, random.IntN)
-			switch steps := strings.Join(x.steps, "\n"); {
-			case !sameState(x.states[0], x.states[1]) || !sameState(x.states[0], x.states[2]):
-				t.Fatalf("the regions differ:\n%s", steps)
-			case x.partial():
-				t.Fatalf("a partial item has outlived its deletion:\n%s", steps)
-			case !x.explains(item.Item{}, 0):
-				t.Fatalf("neither an order nor the log explains the item:\n%s", steps)
-			}
+			runTrial(true, alwaysMerges, random.IntN).check(t)
 		}
 	})
 }
