@@ -120,7 +120,7 @@ func TestFoldedSumsMerge(t *testing.T) {
 				receive(s, current[1-r])
 			}
 			rules := Rules{Revised: true, Writer: uint64(i + 1), Round: uint64(i + 1), Stable: uint64(i - i%7)}
-			w := write{o, stamp(s.State, o, regions[r], version.Timestamp(i+1)*foldAfter), 1 << i, s.saw, rules, s.Item == nil}
+			w := write{o, stamp(s.State, o, regions[r], version.Timestamp(i+1)*foldAfter), 1 << i, s.saw, rules, s.Item == nil, clearingTime(s.State)}
 			*s, history = sample{apply(s.State, w), s.saw | w.value}, append(history, w)
 			samples = append(samples, *s)
 		}

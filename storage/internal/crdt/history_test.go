@@ -43,6 +43,16 @@ type write struct {
 	rules Rules
 	// creates says that its region had no item.
 	creates bool
+	// clears is the time at which it deletes the attributes that its region's tombstone held, or 0.
+	clears version.Timestamp
+}
+
+// clearingTime returns write.clears for a write to s.
+func clearingTime(s State) version.Timestamp {
+	if !s.Hidden() {
+		return 0
+	}
+	return s.Version.Time.Next()
 }
 
 func (w write) String() string { return fmt.Sprintf("%v (%d) at %v", w.op, w.value, w.version) }
@@ -134,15 +144,21 @@ func join(a, b State) State {
 
 // judge compares an item with a replay of all writes in the order of their versions. The only
 // freedom is that an increment may count after a concurrent write that replaced the counter later.
-// Under the revised rules, a deletion holds until a write creates the item.
+// Under the revised rules, a deletion holds until a write creates the item. Clearing a tombstone is a deletion too.
 func judge(history []write, got State) error {
-	history = slices.SortedFunc(slices.Values(history), func(a, b write) int { return a.version.Compare(b.version) })
+	history = slices.Clone(history)
+	for _, w := range history {
+		if w.clears != 0 {
+			history = append(history, write{op: del, version: version.Version{Time: w.clears, Region: w.version.Region}, saw: w.saw, rules: w.rules})
+		}
+	}
+	slices.SortFunc(history, func(a, b write) int { return a.version.Compare(b.version) })
 	want, optional, increments := item.Item{}, int64(0), int64(0)
 	deleted, orphans := false, false
 	for _, w := range history {
 		if w.rules.Revised {
-			if w.creates && orphans {
-				return nil // whether the updates before it remain depends on what its region had received
+			if w.creates && w.clears == 0 && orphans {
+				return nil // whether the updates before it remain depends on what tombstone GC has removed
 			}
 			deleted = w.op == del || deleted && w.op != put && !w.creates
 			orphans = orphans || deleted && w.op != del

@@ -96,7 +96,7 @@ func (w *world) markUnsent(from int) {
 func (x *explorer) write(w world, r int, o op, now version.Timestamp) world {
 	s, history := x.states[w.state[r]], x.histories[w.history]
 	next := write{o, stamp(s, o, regions[r], max(now, version.Timestamp(w.floor[r])+1)), 1 << len(history), int64(w.saw[r]),
-		Rules{Revised: r < x.revised, Writer: uint64(1 + len(history)/2)}, s.Item == nil}
+		Rules{Revised: r < x.revised, Writer: uint64(1 + len(history)/2)}, s.Item == nil, clearingTime(s)}
 	id, ok := x.longer[extension{w.history, next}]
 	if !ok {
 		id = int32(len(x.histories))

@@ -35,7 +35,7 @@ func randomRun(t *rapid.T, ops []op, compacts, mixed bool) (samples []sample, hi
 			if mixed {
 				rules.Revised = rapid.IntRange(0, 3).Draw(t, "rules") < 3
 			}
-			w := write{o, stamp(s.State, o, regions[r], now), 1 << len(history), s.saw, rules, s.Item == nil}
+			w := write{o, stamp(s.State, o, regions[r], now), 1 << len(history), s.saw, rules, s.Item == nil, clearingTime(s.State)}
 			*s, history = sample{apply(s.State, w), s.saw | w.value}, append(history, w)
 			if compacts && o <= setN && rapid.Bool().Draw(t, "compacts") {
 				m := must(s.decode(nil))
