@@ -7,8 +7,9 @@ import "sync"
 type arena struct {
 	attributes [128]attribute
 	sums       [32]sum
-	// usedAttributes and usedSums count the elements that have been handed out.
-	usedAttributes, usedSums int
+	leaders    [96]leader
+	// The used fields count the elements that have been handed out.
+	usedAttributes, usedSums, usedLeaders int
 	// regions are names that were decoded before. They outlast release.
 	regions [8]string
 	next    int
@@ -22,7 +23,7 @@ func newArena() *arena { return arenas.Get().(*arena) }
 func (a *arena) release() {
 	clear(a.attributes[:a.usedAttributes])
 	clear(a.sums[:a.usedSums])
-	a.usedAttributes, a.usedSums = 0, 0
+	a.usedAttributes, a.usedSums, a.usedLeaders = 0, 0, 0
 	arenas.Put(a)
 }
 
@@ -42,6 +43,15 @@ func (a *arena) makeSums(n int) []sum {
 	}
 	a.usedSums += n
 	return a.sums[a.usedSums-n : a.usedSums-n : a.usedSums]
+}
+
+// makeLeaders returns an empty slice with capacity n.
+func (a *arena) makeLeaders(n int) []leader {
+	if a == nil || a.usedLeaders+n > len(a.leaders) {
+		return make([]leader, 0, n)
+	}
+	a.usedLeaders += n
+	return a.leaders[a.usedLeaders-n : a.usedLeaders-n : a.usedLeaders]
 }
 
 // region returns a name as a string.

@@ -15,7 +15,8 @@ import (
 // Metadata is encoded as:
 //
 //	metadata   flags u8, base, since, created if revised and not deleted, uvarint count, attributes,
-//	           the hidden item if flagged
+//	           then if flagged: uvarint count and leaders, the hidden item
+//	leader     last, uvarint id
 //	attribute  name, flags u8, version, then if flagged: value, expiry, uvarint count and sums
 //	sum        flags u8, last, first u64, total, then if flagged: initial, resetAt u64 and resetTotal,
 //	           uvarint round, writer u64; the basis and a checksum u64 follow foldedWriter
@@ -29,6 +30,7 @@ const (
 	flagRevised
 	flagDeleted   // only with flagRevised
 	flagCompacted // only with flagRevised
+	flagLeaders   // only with flagRevised
 	metadataFlags = 1<<iota - 1
 )
 
@@ -78,7 +80,7 @@ func (m *metadata) encode() []byte {
 // encodeCounting is encode, and also returns how many bytes the sums take.
 func (m *metadata) encodeCounting() (b []byte, sumBytes int) {
 	var regions [8]string
-	e := encoder{buf: make([]byte, 0, 64+48*len(m.attributes)+len(m.hidden)), regions: regions[:0]}
+	e := encoder{buf: make([]byte, 0, 64+48*len(m.attributes)+16*len(m.leaders)+len(m.hidden)), regions: regions[:0]}
 	e.buf = append(e.buf, flagIf(m.hidden != nil, flagHidden)|flagIf(m.emptyBase, flagEmptyBase)|flagIf(m.compacted, flagCompacted))
 	e.version(m.base)
 	e.version(m.since)
@@ -94,6 +96,10 @@ func (m *metadata) encodeCounting() (b []byte, sumBytes int) {
 	for i := range m.attributes {
 		e.attribute(&m.attributes[i])
 	}
+	if len(m.leaders) > 0 {
+		e.buf[0] |= flagLeaders
+		e.leaders(m.leaders)
+	}
 	if len(e.regions) > maxRegions {
 		return nil, 0
 	}
@@ -102,7 +108,7 @@ func (m *metadata) encodeCounting() (b []byte, sumBytes int) {
 
 // revised reports whether the encoding of m needs flagRevised.
 func (m *metadata) revised() bool {
-	return m.created != m.newest || m.compacted || slices.ContainsFunc(m.attributes, func(a attribute) bool {
+	return m.created != m.newest || m.compacted || len(m.leaders) > 0 || slices.ContainsFunc(m.attributes, func(a attribute) bool {
 		return a.modified || slices.ContainsFunc(a.sums, func(s sum) bool { return s.writer != 0 || s.round != 0 })
 	})
 }
@@ -152,6 +158,14 @@ func (e *encoder) attribute(a *attribute) {
 	e.sumBytes += len(e.buf) - start
 }
 
+func (e *encoder) leaders(list []leader) {
+	e.buf = binary.AppendUvarint(e.buf, uint64(len(list)))
+	for _, l := range list {
+		e.version(l.last)
+		e.buf = binary.AppendUvarint(e.buf, l.id)
+	}
+}
+
 func (e *encoder) version(v version.Version) {
 	e.buf = binary.BigEndian.AppendUint64(e.buf, uint64(v.Time))
 	if i := slices.Index(e.regions, v.Region); i >= 0 {
@@ -175,7 +189,7 @@ func decodeMetadata(b []byte, newest version.Version, memory *arena) (metadata, 
 	var regions [8]string
 	d := decoder{Reader: codec.Reader{Rest: b}, regions: regions[:0], newest: newest, memory: memory}
 	d.revised = len(b) > 0 && b[0]&flagRevised != 0
-	flags := d.flags(metadataFlags, flagDeleted|flagCompacted)
+	flags := d.flags(metadataFlags, flagDeleted|flagCompacted|flagLeaders)
 	m := metadata{newest: newest, created: newest, base: d.version(), since: d.version(), emptyBase: flags&flagEmptyBase != 0}
 	m.compacted = flags&flagCompacted != 0
 	if flags&flagDeleted != 0 {
@@ -194,6 +208,9 @@ func decodeMetadata(b []byte, newest version.Version, memory *arena) (metadata, 
 			d.Fail("attributes out of order")
 		}
 		m.attributes = append(m.attributes, a)
+	}
+	if flags&flagLeaders != 0 {
+		m.leaders = d.leaders()
 	}
 	if flags&flagHidden != 0 {
 		if m.hidden, d.Rest = d.Rest, nil; len(m.hidden) == 0 {
@@ -251,6 +268,19 @@ func (d *decoder) attribute() attribute {
 		a.sums = append(a.sums, s)
 	}
 	return a
+}
+
+func (d *decoder) leaders() []leader {
+	count := d.Uvarint()
+	list := d.memory.makeLeaders(int(min(count, 3*maxLeaders)))
+	for ; count > 0 && !d.Failed(); count-- {
+		l := leader{last: d.version(), id: d.Uvarint()}
+		if n := len(list); n > 0 && list[n-1].compare(l) >= 0 || n >= maxLeaders && list[n-maxLeaders].last.Region == l.last.Region {
+			d.Fail("invalid leader")
+		}
+		list = append(list, l)
+	}
+	return list
 }
 
 func (d *decoder) number() (item.Raw, item.Number) {

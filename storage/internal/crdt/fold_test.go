@@ -25,6 +25,13 @@ func counter(s State) int {
 	return int(n)
 }
 
+// leaderBytes is the part of the metadata that lists leaders, which TestLeadersAreBounded checks.
+func leaderBytes(s State) int {
+	m := must(s.decode(nil))
+	m.leaders = nil
+	return len(s.Metadata) - len(m.encode())
+}
+
 func TestRestoredRegionErasesNoIncrements(t *testing.T) {
 	for name, c := range map[string]struct {
 		lost, restored           int
@@ -67,7 +74,7 @@ func TestUndeliveredSumsAreNotFolded(t *testing.T) {
 	if counter(joined) != 314 || len(joined.Metadata) <= foldEarlyBytes {
 		t.Errorf("got %s with %d bytes of metadata", show(joined), len(joined.Metadata))
 	}
-	if s := join(add(joined, 400, 399), lost); counter(s) != 315 || len(s.Metadata) > 300 {
+	if s := join(add(joined, 400, 399), lost); counter(s) != 315 || len(s.Metadata)-leaderBytes(s) > 300 {
 		t.Errorf("got %s with %d bytes of metadata after delivery", show(s), len(s.Metadata))
 	}
 }
@@ -85,7 +92,7 @@ func TestRetiredWritersAreFolded(t *testing.T) {
 		s := terms(State{}, 1, 1, apart)
 		concurrent := replay(t, s, "us", 0, 1000, addN)
 		for writer := range uint64(400) {
-			if s = terms(s, writer+2, 1, apart); len(s.Metadata) > limit {
+			if s = terms(s, writer+2, 1, apart); len(s.Metadata)-leaderBytes(s) > limit {
 				t.Fatalf("%d bytes after %d terms", len(s.Metadata), writer)
 			}
 		}
@@ -136,16 +143,17 @@ func TestRevisedStoredFormat(t *testing.T) {
 	rules := Rules{Revised: true}
 	live := replayBy(t, rules, terms(State{}, 1, keptSums+2, foldAfter), "us", 0, 5, setB)
 	deleted := replayBy(t, rules, State{}, "eu", 10, 0, del)
-	const folded = "04000000000000000000000000000000000000000000240c8400000001026575030162200000d84b1800000202027573016b010000d84b180000" +
+	const folded = "24000000000000000000000000000000000000000000240c8400000001026575030162200000d84b1800000202027573016b010000d84b180000" +
 		"0202016e12000000000000000000050400006c258c0000000100006c258c00000002010100000000000000030400009032100000000100009032" +
 		"100000000201010000000000000004040000b43e94000000010000b43e940000000201010000000000000005040000d84b18000000010000d84b" +
-		"180000000201010000000000000006040000481908000000010000481908000000020102ffffffffffffffff0000240c840000000198194ccfe1adb77e"
-	const numbered = "0400000000000000000000000000000000000000000000000000000a0102657502016b01000000000000000a01016e1200000000000000" +
-		"0000010c000000000000000a01000000000000000a020101ac020000000000000002"
+		"180000000201010000000000000006040000481908000000010000481908000000020102ffffffffffffffff0000240c840000000198194ccfe1adb77e" +
+		"070000240c8400000001010000481908000000010200006c258c0000000103000090321000000001040000b43e9400000001050000d84b1800000001060000d84b180000020200"
+	const numbered = "2400000000000000000000000000000000000000000000000000000a0102657502016b01000000000000000a01016e1200000000000000" +
+		"0000010c000000000000000a01000000000000000a020101ac020000000000000002" + "01000000000000000a0102"
 	for want, s := range map[string]State{
 		folded:   live,
 		numbered: replayBy(t, Rules{Revised: true, Writer: 2, Round: 300}, State{}, "eu", 10, 1, addN),
-		"0c000000000000000a000265750000000000000000010000": deleted,
+		"2c000000000000000a000265750000000000000000010000" + "01000000000000000a0000": deleted,
 	} {
 		if got := hex.EncodeToString(s.Metadata); got != want {
 			t.Errorf("got %s, want %s", got, want)

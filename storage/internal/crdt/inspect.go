@@ -17,7 +17,8 @@ func (s *State) Summary() ([]byte, error) {
 		return nil, err
 	}
 	m.emptyBase = !slices.ContainsFunc(m.attributes, func(a attribute) bool { return a.version == m.base && a.value != nil })
-	m.attributes, m.hidden = slices.DeleteFunc(m.attributes, func(a attribute) bool { return m.implied(&a) }), nil
+	m.attributes = slices.DeleteFunc(m.attributes, func(a attribute) bool { return m.implied(&a) })
+	m.hidden, m.leaders = nil, nil
 	return m.encode(), nil
 }
 

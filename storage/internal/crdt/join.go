@@ -25,6 +25,8 @@ type side struct {
 	// outliving is a write that applies on top of the other side's put or deletion, although it was
 	// made to an earlier item. It is zero if there is none.
 	outliving version.Version
+	// missed are writes of the other side that this one has not seen, whatever its vector says.
+	missed []span
 	// whole says that the state's put or deletion has lost, and nameBytes is the length of loss.Attributes.
 	whole     bool
 	nameBytes int
@@ -49,6 +51,10 @@ func Join(a, b *State, revised bool) (joined State, losses []Loss, err error) {
 	m := metadata{newest: joined.Version, created: newer(x.created, y.created), base: newer(x.base, y.base), since: newer(x.since, y.since)}
 	m.compacted = x.compacted && x.base == m.base || y.compacted && y.base == m.base
 	m.forgetDeletedCreation()
+	if m.leaders = joinLeaders(x.leaders, y.leaders, m.since, memory); revised {
+		x.findMissed(&y)
+		y.findMissed(&x)
+	}
 	x.outliving, y.outliving = x.outlives(&y), y.outlives(&x)
 	m.attributes = memory.makeAttributes(max(len(x.attributes), len(y.attributes)) + 2)
 	content := item.AppendItem(make([]byte, 0, max(len(a.Item), len(b.Item))+16), item.Item{})
@@ -106,7 +112,7 @@ func Join(a, b *State, revised bool) (joined State, losses []Loss, err error) {
 // is therefore their join. It checks every register, because a vector is wrong after a disk rollback.
 func (s *side) supersedes(other *side) bool {
 	if s.Item == nil || s.Metadata == nil || s.Saw == nil || s.base != other.base || s.since != other.since ||
-		!s.Version.Newer(other.Version) || other.created.Newer(s.created) || s.compacted != other.compacted {
+		!s.Version.Newer(other.Version) || other.created.Newer(s.created) || s.compacted != other.compacted || !coversLeaders(s.leaders, other.leaders) {
 		return false
 	}
 	for v := range other.vector {

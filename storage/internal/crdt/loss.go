@@ -28,6 +28,9 @@ func (s *side) unseenBy(other *side) (newest version.Version) {
 			newest = newer(newest, v)
 		}
 	}
+	for _, m := range other.missed {
+		newest = newer(newest, m.last)
+	}
 	return newest
 }
 
@@ -38,21 +41,8 @@ func (s *side) outlives(other *side) version.Version {
 		return version.Version{}
 	}
 	updated := slices.ContainsFunc(s.attributes, func(a attribute) bool { return a.key && a.version.Newer(other.base) })
-	if v := newer(s.unseenBy(other), s.rolledBackIn(other)); updated && v.Newer(other.base) {
+	if v := s.unseenBy(other); updated && v.Newer(other.base) {
 		return v
-	}
-	return version.Version{}
-}
-
-// rolledBackIn returns a write of s that the region of the other side's base has lost, or zero. That
-// region's vector covers it all the same. But no region updates an item after it has replaced it.
-func (s *side) rolledBackIn(other *side) version.Version {
-	if !other.compacted && other.base.Newer(s.created) {
-		for v := range s.Writes() {
-			if v.Region == other.base.Region && v.Newer(other.base) {
-				return v
-			}
-		}
 	}
 	return version.Version{}
 }

@@ -2,7 +2,6 @@ package crdt
 
 import (
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"testing"
 
@@ -21,12 +20,7 @@ func (x *trial) backUp() (restore func()) {
 	}
 }
 
-// A join cannot tell which of its region's writes a restored region's write has missed. So requests that
-// read anything but the counter are left out, and so are those that find a recent write expired.
 func TestRestoredRegionGivesSomeOrderOrTheLossIsLogged(t *testing.T) {
-	blind := slices.DeleteFunc(slices.Clone(requests), func(text string) bool {
-		return strings.Contains(text, " if ") || strings.Contains(text, "if_not_exists(ends") || strings.Contains(text, "ADD plain")
-	})
 	timeOf := func(step int) version.Timestamp { return version.Timestamp(20 + 20*step) }
 	rapid.Check(t, func(t *rapid.T) {
 		random := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), rapid.Uint64().Draw(t, "stream")))
@@ -42,10 +36,8 @@ func TestRestoredRegionGivesSomeOrderOrTheLossIsLogged(t *testing.T) {
 				if i == lost {
 					restore()
 				}
-				region := random.IntN(4) % 3
-				if s := x.states[region]; !s.Expired() || s.Version.Time < timeOf(0) {
-					x.request(region, blind[random.IntN(len(blind))], timeOf(i))
-				}
+				x.rules.Writer += uint64(random.IntN(3) / 2)
+				x.request(random.IntN(4)%3, requests[random.IntN(len(requests))], timeOf(i))
 				switch random.IntN(6) {
 				case 0:
 					restore = x.backUp()

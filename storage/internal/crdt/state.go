@@ -40,6 +40,8 @@ type metadata struct {
 	// that began earlier may be part of that write's item already, so it is void.
 	since      version.Version
 	attributes []attribute // in order of name
+	// leaders have written the item after since, in the order of leader.compare. They require Rules.Revised.
+	leaders []leader
 	// hidden is the item that TTL has deleted, or what updates have written after a concurrent deletion.
 	// A concurrent write may yet extend its life, or create the item again.
 	hidden item.Encoded

@@ -44,6 +44,9 @@ func (s *State) advance(v version.Version, r Rules, creates bool, memory *arena)
 	if m.newest = v; creates || !r.Revised {
 		m.created = v
 	}
+	if r.Revised {
+		m.leaders = joinLeaders(m.leaders, []leader{{r.Writer & leaderIDMask, v}}, m.since, memory)
+	}
 	return m, err
 }
 
@@ -205,6 +208,10 @@ func (s *State) Renew(v version.Version, after version.Timestamp) ([]byte, error
 		move(&a.version, v.Time-1)
 		move(&a.expiry, v.Time)
 	}
+	for i := range m.leaders {
+		move(&m.leaders[i].last, v.Time)
+	}
+	slices.SortFunc(m.leaders, leader.compare)
 	m.attributes = slices.DeleteFunc(m.attributes, func(a attribute) bool { return m.implied(&a) })
 	b := m.encode()
 	if _, err := decodeMetadata(b, v, nil); err != nil || foreign {
