@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 )
 
@@ -74,10 +75,21 @@ func (d delegate) saw(n *memberlist.Node) {
 	defer m.mu.Unlock()
 	m.mu.alive[n.Name] = seen{meta: meta, addr: n.Address()}
 	delete(m.mu.lost, n.Name)
-	if latest, ok := m.mu.latest[meta.NodeID]; !ok || latest.Boot <= meta.Boot {
-		m.mu.latest[meta.NodeID] = meta
-	}
+	m.preferNewestLocked(meta.NodeID, &meta)
 	duty.Signal(m.changed)
+}
+
+// preferNewestLocked makes the live process with the most starts a node's latest. A lost one does not
+// compete, because it may have run from a copy of the disk that has had more starts.
+func (m *Members) preferNewestLocked(id cluster.NodeID, newest *Meta) {
+	for _, s := range m.mu.alive {
+		if s.meta.NodeID == id && (newest == nil || s.meta.Boot > newest.Boot) {
+			newest = &s.meta
+		}
+	}
+	if newest != nil {
+		m.mu.latest[id] = *newest
+	}
 }
 
 // NotifyLeave implements memberlist.EventDelegate.
@@ -90,6 +102,7 @@ func (d delegate) NotifyLeave(n *memberlist.Node) {
 		// Dead or gone on purpose: memberlist does not say here.
 		s.at = time.Now()
 		m.mu.lost[n.Name] = s
+		m.preferNewestLocked(s.meta.NodeID, nil)
 	}
 	duty.Signal(m.changed)
 }

@@ -151,6 +151,26 @@ func TestRestartElsewhere(t *testing.T) {
 	})
 }
 
+func TestLostCopyDoesNotHideItsNode(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		p := newPool(t)
+		one, two, copied := p.start(1, 1, 1, nil), p.start(2, 2, 1, nil), p.start(2, 9, 7, nil)
+		defer one.Close()
+		time.Sleep(time.Minute)
+		copied.Close()
+		for _, boot := range []uint64{1, 2} {
+			if boot > 1 {
+				two = p.start(2, 2, boot, nil)
+			}
+			time.Sleep(time.Minute)
+			if got, _ := one.Latest("n2"); got.Boot != boot {
+				t.Errorf("the address of n2 is %q after its start %d", got.PeerAddr, boot)
+			}
+			two.Close()
+		}
+	})
+}
+
 func TestPartitionHeals(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := newPool(t)
