@@ -69,20 +69,21 @@ type lateSource struct{ catalog.Source }
 // send messages as soon as they open.
 func (n *Node) wireTransport() {
 	n.transport = transport.New(transport.Options{
-		Self:    n.config.ID,
-		Dial:    n.config.Dial,
-		Peers:   n.config.Peers,
-		Resolve: n.AddressOf,
-		Logger:  n.logger,
-		Tap:     n.config.Tap,
+		Self:   n.config.ID,
+		Dial:   n.config.Dial,
+		Peers:  n.config.Peers,
+		Logger: n.logger,
+		Tap:    n.config.Tap,
 
 		// These components need the transport, so they are looked up at the time of the call.
+		Resolve:  func(id cluster.NodeID) (string, bool) { return n.discovery.Resolve(id) },
 		Greeting: func() transport.Greeting { return n.gate.Greeting() },
 		Recall:   func(id cluster.NodeID) transport.Life { return n.detector.LastSeen(id) },
 		Reminded: func(by cluster.NodeID, l transport.Life) { n.detector.Observe(by, l) },
 
 		Admit:    n.admit,
 		Refused:  n.refused,
+		Called:   n.copyGuard.Called,
 		Instance: n.process,
 		Position: n.log.Position,
 	})

@@ -1,8 +1,13 @@
 package node
 
 import (
+	"context"
 	"fmt"
+	"net/netip"
+	"time"
 
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
 	"github.com/roundtabledb/roundtable/cluster/internal/handshake"
 	"github.com/roundtabledb/roundtable/cluster/transport"
@@ -29,6 +34,30 @@ func (n *Node) openCopyGuard() (err error) {
 		Dir: c.Dir, Address: c.Address, Location: n.location, Identity: n.identity,
 		Position: func() uint64 { return n.log.Position() }, Stop: n.refused,
 	})
+}
+
+// CheckAddress fails until a call to the node's address has reached it. It uses no other node until then.
+func (n *Node) CheckAddress() error { return n.copyGuard.CheckAddress() }
+
+// AddressOf is where another node of the region serves nodes, as far as that is known.
+func (n *Node) AddressOf(id cluster.NodeID) (string, bool) {
+	if id != n.config.ID && n.CheckAddress() != nil {
+		return "", false
+	}
+	return n.discovery.Resolve(id)
+}
+
+// callOwnAddress saves waiting for another node's call. A name proves nothing, because the hosts file
+// of a cloned machine may resolve it to that machine.
+func (n *Node) callOwnAddress(ctx context.Context) {
+	if _, err := netip.ParseAddrPort(n.config.Address); err != nil {
+		return
+	}
+	for retry := (duty.Backoff{Min: 50 * time.Millisecond, Max: 5 * time.Second}); n.CheckAddress() != nil; {
+		if n.transport.CallSelf(ctx, n.config.Address); !retry.Sleep(ctx) {
+			return
+		}
+	}
 }
 
 // admit checks this node first, because a copy must not judge others by its outdated catalog.

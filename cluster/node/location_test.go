@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -13,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 // withOutdatedCopy runs a test on a region whose node c has run since its directory was copied.
@@ -58,15 +60,59 @@ func TestRefusedCopyWaitsForTheOperator(t *testing.T) {
 	withOutdatedCopy(t, func(r *region, copied string) {
 		r.dirs["c"], r.places["c"] = copied, "x"
 		r.refused("c", "in use at c:7000")
+		override := filepath.Join(copied, "not-a-copy")
+		insist := func() {
+			if err := os.WriteFile(override, nil, 0o600); err != nil {
+				r.t.Fatal(err)
+			}
+		}
+		r.expectKnownCopy("c")
+		insist()
+		r.refused("c", "in use at c:7000") // the original still runs
 		r.stop("c")
 		r.expectKnownCopy("c")
-		override := filepath.Join(copied, "not-a-copy")
-		if err := os.WriteFile(override, nil, 0o600); err != nil {
-			r.t.Fatal(err)
-		}
+		insist()
 		r.start(3, "c")
 		if _, err := os.Stat(override); err == nil {
 			r.t.Error("the override remains")
+		}
+	})
+}
+
+// A cloned machine has the settings of its original, and here also the same location.
+func TestCloneAtAnotherAddressThanItAdvertisesStaysOut(t *testing.T) {
+	withOutdatedCopy(t, func(r *region, _ string) {
+		r.stop("c")
+		r.places["c"], r.configure = "x", func(c *node.Config) { c.Host, c.Address = "host", "c:7000" }
+		r.start(3, "c")
+		clone := r.nodes["c"]
+		table, _ := clone.Router().Table("orders")
+		_, k := key(r.t, table, "k")
+		ctx, cancel := context.WithTimeout(r.t.Context(), 30*time.Second)
+		defer cancel()
+		if _, err := clone.Router().Execute(ctx, table, &command.Command{Kind: command.Delete, Key: k}); err == nil {
+			r.t.Error("the clone has deleted an item")
+		}
+		if address, ok := clone.AddressOf("a"); ok {
+			r.t.Errorf("the clone would connect its strong tables to %s", address)
+		}
+		r.stop("c")
+		r.places["c"] = "c"
+		r.start(3, "c")
+	})
+}
+
+func TestNodeConfirmsItsOwnIPAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRegion(t)
+		defer r.stopAll()
+		r.places["a"], r.configure = "10.0.0.9", func(c *node.Config) { c.Host, c.Gossip.Seeds = "host", nil }
+		r.start(1, "a")
+		r.stop("a")
+		r.start(1, "a")
+		time.Sleep(time.Second)
+		if err := r.nodes["a"].CheckAddress(); err != nil {
+			t.Error(err)
 		}
 	})
 }
@@ -166,6 +212,25 @@ func TestIncarnationOfACopyDoesNotOutdateTheNode(t *testing.T) {
 		{Boot: 5, Process: 9}:               true,
 	} {
 		if got := f.OutdatedBy(seen, 20); got != want {
+			t.Errorf("%+v: got %v", seen, got)
+		}
+	}
+}
+
+func TestRestartsOfACopyDoNotHideThatItIsOutdated(t *testing.T) {
+	f := datadir.Record{MovedAfter: 2}
+	for f.Boot < 50 {
+		f.Boot++
+		f.AddStart(datadir.Start{Boot: f.Boot, Process: f.Boot, Position: 10 * f.Boot})
+	}
+	for seen, want := range map[transport.Life]bool{
+		{Boot: 2, Process: 2, Position: 30}: false,
+		{Boot: 2, Process: 2, Position: 31}: true,
+		{Boot: 3, Process: 99}:              true,
+		{Boot: 9, Process: 99}:              true,
+		{Boot: 49, Process: 49}:             false,
+	} {
+		if got := f.OutdatedBy(seen, 500); got != want {
 			t.Errorf("%+v: got %v", seen, got)
 		}
 	}

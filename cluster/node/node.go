@@ -355,6 +355,7 @@ func (n *Node) start(ctx context.Context) error {
 			n.config.Fatal(fmt.Errorf("serve other nodes on %s: %w", n.config.Listener.Addr(), err))
 		}
 	})
+	n.task(n.callOwnAddress)
 	if n.config.Gossip != nil {
 		members, err := member.Start(n.gossip())
 		if err != nil {
@@ -444,9 +445,6 @@ func (n *Node) gossip() member.Options {
 
 // task runs f until the node closes. f must end with n.ctx.
 func (n *Node) task(f func(context.Context)) { n.tasks.Go(func() { f(n.ctx) }) }
-
-// AddressOf is where another node of the region serves nodes, as far as that is known.
-func (n *Node) AddressOf(id cluster.NodeID) (string, bool) { return n.discovery.Resolve(id) }
 
 // MovedFrom returns the node's previous address for as long as it finds others only through its seeds, or "".
 func (n *Node) MovedFrom() string { return n.discovery.MovedFrom() }

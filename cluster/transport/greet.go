@@ -168,6 +168,9 @@ func (s service) Greet(ctx context.Context, h *peer.Hello) (*peer.Hello, error) 
 		return nil, status.Error(codes.Unavailable, "closed")
 	}
 	defer s.t.running.Done()
+	if h.GetTo() == string(s.t.options.Self) || h.GetInstance() == s.t.instance {
+		s.t.options.Called()
+	}
 	g, err := s.t.check(h)
 	if err != nil {
 		return nil, err
@@ -199,6 +202,19 @@ func (t *Transport) check(h *peer.Hello) (Greeting, error) {
 		return Greeting{}, errcode.Status(codes.PermissionDenied, err)
 	}
 	return Greeting{}, status.Error(codes.FailedPrecondition, err.Error())
+}
+
+// CallSelf causes a call of Options.Called if an address leads to this process. Any other ignores it.
+func (t *Transport) CallSelf(ctx context.Context, addr string) {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	conn, err := t.dial(addr)
+	if err != nil {
+		return
+	}
+	defer conn.Close()
+	// A handshake without a recipient always fails.
+	_, _ = peer.NewPeerClient(conn).Greet(ctx, &peer.Hello{From: string(t.options.Self), Instance: t.instance})
 }
 
 // twin looks for another process with a node's id: the one that was met before,

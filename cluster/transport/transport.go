@@ -40,6 +40,8 @@ type Options struct {
 	// Refused is told why another node of the region says that this one must not run
 	// as it does. It may be told often. The default does nothing.
 	Refused func(error)
+	// Called is told that a handshake has arrived at this node's address, before Admit. It may be told often.
+	Called func()
 	// Instance is a random number of this process. The default is made up.
 	Instance uint64
 	// Position is how far the log on this node's disk has come. The default does not
@@ -76,6 +78,9 @@ func (o *Options) ensureDefaults() {
 	}
 	if o.Refused == nil {
 		o.Refused = func(error) {}
+	}
+	if o.Called == nil {
+		o.Called = func() {}
 	}
 	if o.Instance == 0 {
 		o.Instance = rand.Uint64()

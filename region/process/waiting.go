@@ -33,6 +33,9 @@ func (p *Process) sayWaiting(ctx context.Context) {
 		if previous := p.node.MovedFrom(); previous != "" {
 			missing += fmt.Sprintf(`. This data directory was used at %s before, so the node finds others only through --seeds. If it is a copy, stop it and run "roundtable detach"`, previous)
 		}
+		if err := p.node.CheckAddress(); err != nil {
+			missing += "; " + err.Error()
+		}
 		p.missing.Store(&missing)
 		if p.node.Damage() == nil { // the node logs that itself
 			p.config.Logger.Warn("waiting for the region to become available", "missing", missing)

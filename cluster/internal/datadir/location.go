@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 
 	"github.com/roundtabledb/roundtable/cluster/transport"
@@ -54,5 +55,14 @@ func (l Location) Matches(o Location) bool {
 func (f *Record) OutdatedBy(l transport.Life, position uint64) bool {
 	// If another process has the number of a start from before the move, that process was the copy.
 	ofCopy := l.Boot <= f.MovedAfter && !f.Includes(transport.Life{Boot: l.Boot, Process: l.Process}, f.Boot, position)
-	return l.Store == f.Store && !ofCopy && !f.Includes(l, f.Boot, position)
+	unknown := f.MovedAfter != 0 && l.Boot > f.MovedAfter && !slices.ContainsFunc(f.Starts, func(s Start) bool { return s.Boot == l.Boot })
+	return l.Store == f.Store && !ofCopy && (unknown || !f.Includes(l, f.Boot, position))
+}
+
+// AddStart keeps the starts before and after a move, which OutdatedBy needs however often a copy restarts.
+func (f *Record) AddStart(s Start) {
+	if len(f.Starts) == maxStarts && f.Starts[0].Boot == f.MovedAfter {
+		f.Starts = slices.Delete(slices.Clone(f.Starts), 2, 3)
+	}
+	f.History.AddStart(s)
 }

@@ -34,6 +34,11 @@ type CopyGuard struct {
 	// addresses is where the nodes were before this start. It is nil unless this one has a new address.
 	addresses map[cluster.NodeID]string
 	refused   atomic.Bool
+	// uncalled is set until this process is known to be at the node's address. A cloned machine
+	// advertises the address of its original, and may have the same location too.
+	uncalled atomic.Bool
+	// overridden is set from the operator's override until the node has registered.
+	overridden atomic.Bool
 }
 
 // Open applies the operator's override, and fails for a directory that is known to be a copy.
@@ -44,10 +49,16 @@ func (c *CopyGuard) Open(o CopyGuardOptions) error {
 		c.addresses = f.Addresses
 	}
 	// The file is removed, so that later copies do not inherit it.
-	switch err := os.Remove(filepath.Join(o.Dir, overrideFile)); {
+	err := os.Remove(filepath.Join(o.Dir, overrideFile))
+	// Other nodes need not call one that has never joined.
+	c.uncalled.Store(err != nil && o.Location.Known() && f.Addresses[f.Node] != "")
+	switch {
 	case err != nil && !errors.Is(err, os.ErrNotExist):
 		return err
-	case err == nil || c.addresses == nil:
+	case err == nil:
+		defer c.overridden.Store(true)
+		return c.Accept()
+	case c.addresses == nil:
 		return c.Accept()
 	case f.CopyIn != "" && f.CopyIn == f.RegionID:
 		return c.explain(errors.New("an earlier start was refused"))
@@ -62,6 +73,7 @@ func (c *CopyGuard) Accept() error {
 	if c.opts.Identity == nil {
 		return nil
 	}
+	c.overridden.Store(false)
 	if f := c.opts.Identity.Read(); f.Location == c.opts.Location && f.CopyIn == "" && f.MovedAfter == 0 {
 		return nil
 	}
@@ -70,6 +82,18 @@ func (c *CopyGuard) Accept() error {
 			f.Location, f.CopyIn, f.MovedAfter = c.opts.Location, "", 0
 		}
 	})
+}
+
+// Called records that a call to the node's address has reached this process.
+func (c *CopyGuard) Called() { c.uncalled.Store(false) }
+
+// CheckAddress fails until then. The node must not use the other nodes meanwhile.
+func (c *CopyGuard) CheckAddress() error {
+	if !c.uncalled.Load() {
+		return nil
+	}
+	return fmt.Errorf("no call to this node's address %s has reached it yet: check --peer-advertise. If %s is a copy, stop it and run roundtable detach",
+		c.opts.Address, c.opts.Dir)
 }
 
 // Admit stops this node if a handshake shows that it is a copy. Its error is not final, which would
@@ -81,7 +105,7 @@ func (c *CopyGuard) Admit(g transport.Greeting) error {
 	if c.refused.Load() {
 		return errors.New("the node runs from a copy of a data directory, and is stopping")
 	}
-	return nil
+	return c.CheckAddress()
 }
 
 // outdated reports whether the directory has changed its location, and the node has run without it.
@@ -102,8 +126,9 @@ func (c *CopyGuard) moved() bool {
 
 // Refuse durably marks a directory that has moved as a copy, and adds the remedies to the cause.
 // A new address is not enough: a rescheduled pod has one, while its predecessor may still answer.
+// An override does not outlast a refusal, or the copy would replace its node at the next restart.
 func (c *CopyGuard) Refuse(cause error) error {
-	if c.addresses == nil || !c.moved() {
+	if c.addresses == nil || !c.moved() && !c.overridden.Load() {
 		return cause
 	}
 	c.refused.Store(true)
