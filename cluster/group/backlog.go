@@ -37,11 +37,13 @@ func (t *Transfer) Sent(bytes int) {
 	t.open.retention.sent += uint64(bytes)
 }
 
-// Backlog estimates the size of the backlog. ok is false if no follower has received any of a snapshot.
+// Backlog estimates the size of the backlog. ok is true while a follower has received some of a snapshot, and
+// until PaceWrites has lifted its limit.
 func (g *Group) Backlog() (bytes uint64, ok bool) {
 	s := g.snapshots
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	ok = s.writeLimit.Load() != 0
 	for r := range s.mu.retained {
 		if r.sent > 0 {
 			bytes, ok = max(bytes, r.bytes(g.opts.Machine.Meta().AppliedIndex, s.appliedBytes.Load())), true
@@ -51,9 +53,9 @@ func (g *Group) Backlog() (bytes uint64, ok bool) {
 }
 
 // PaceWrites limits writes so that the backlog stays within an allowance, and reports whether they have
-// reached that limit. Call it every second while there is a backlog, and once afterwards.
+// reached that limit. Call it every second while Backlog reports one.
 func (g *Group) PaceWrites(allowance uint64) bool {
-	s, meta := g.snapshots, g.opts.Machine.Meta()
+	s, meta, size := g.snapshots, g.opts.Machine.Meta(), g.snapshotSize()
 	if s.outgrown.Load() {
 		allowance = min(allowance, g.retentionLimit()*3/4)
 	}
@@ -76,7 +78,7 @@ func (g *Group) PaceWrites(allowance uint64) bool {
 		}
 		if r.sent > p.sent || r.index > p.index {
 			appended := max(p.appended, applied-r.firstBytes-r.bytes(meta.AppliedIndex, applied))
-			transferred := float64(r.sent-p.sent) / float64(max(meta.EstimatedSize(), r.sent))
+			transferred := progress(r.sent, size) - progress(p.sent, size)
 			p.limit += uint64(transferred*float64(allowance/2)) + (appended-p.appended)/2
 			p.sent, p.appended, p.index, p.advanced = r.sent, appended, r.index, time.Now()
 		}
@@ -94,13 +96,35 @@ func (g *Group) PaceWrites(allowance uint64) bool {
 	return s.refused.Swap(false)
 }
 
-// checkPace refuses a command that adds data beyond the limit of PaceWrites.
-func (s *snapshotStore) checkPace(cmd []byte) error {
+// snapshotSize estimates a snapshot. The journal can far exceed the items while a consumer is unreachable.
+func (g *Group) snapshotSize() uint64 {
+	meta, journalBytes := g.opts.Machine.Meta(), int64(0)
+	if j := g.opts.Machine.Journal(); j != nil {
+		for i := range j.Consumers {
+			journalBytes = max(journalBytes, j.Backlog(&j.Consumers[i]))
+		}
+	}
+	return max(1, meta.EstimatedSize()+uint64(journalBytes))
+}
+
+// progress is the fraction of a snapshot that has been sent. It stays below 1.5 however low the estimated size is.
+func progress(sent, size uint64) float64 {
+	fraction := float64(sent) / float64(size)
+	if fraction > 1 {
+		return 1.5 - 0.5/fraction
+	}
+	return fraction
+}
+
+// checkPace refuses a command that adds data beyond the limit of PaceWrites. Queued commands count, or a
+// burst could exceed the whole allowance.
+func (g *Group) checkPace(cmd []byte) error {
+	s := g.snapshots
 	limit := s.writeLimit.Load()
 	if limit != 0 && command.KindOf(cmd) == command.Merge {
 		limit += s.mergeHeadroom.Load()
 	}
-	if limit == 0 || s.appliedBytes.Load() <= limit || !grows(cmd) {
+	if limit == 0 || s.appliedBytes.Load()+g.queue.bytes() <= limit || !grows(cmd) {
 		return nil
 	}
 	s.refused.Store(true)

@@ -25,7 +25,7 @@ import (
 // not change before done is called.
 func (g *Group) Propose(cmd []byte, done func(command.Result, error)) {
 	p := proposal{cmd: cmd, done: done}
-	if err := cmp.Or(command.CheckLength(cmd), g.unwritable(cmd), g.snapshots.checkPace(cmd)); err != nil {
+	if err := cmp.Or(command.CheckLength(cmd), g.unwritable(cmd), g.checkPace(cmd)); err != nil {
 		p.fail(err)
 		return
 	}

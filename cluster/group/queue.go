@@ -158,6 +158,13 @@ func (q *queue) add(p proposal) (notable bool, err *storage.Error) {
 
 func (q *queue) lenLocked() int { return len(q.mu.clients.waiting) + len(q.mu.merges.waiting) }
 
+// bytes is the size of the commands that wait.
+func (q *queue) bytes() uint64 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return uint64(q.mu.clients.bytes + q.mu.merges.bytes)
+}
+
 // take moves what is to be the next batch to dst, which must be empty.
 func (q *queue) take(dst []proposal) []proposal {
 	q.mu.Lock()

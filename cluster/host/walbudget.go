@@ -106,7 +106,6 @@ func (w *walBudget) updateDebt(pending bool) {
 
 // limitBacklogs divides the allowance among the groups that send snapshots, and returns what they retain.
 func (w *walBudget) limitBacklogs(groups []*group.Group) (total int64) {
-	previous := w.backlogged
 	w.backlogged = nil
 	for _, g := range groups {
 		if bytes, ok := g.Backlog(); ok {
@@ -114,9 +113,8 @@ func (w *walBudget) limitBacklogs(groups []*group.Group) (total int64) {
 		}
 	}
 	n := int64(max(1, len(w.backlogged)))
-	finished := slices.DeleteFunc(previous, func(g *group.Group) bool { return slices.Contains(w.backlogged, g) })
 	var slowed int64
-	for _, g := range append(finished, w.backlogged...) {
+	for _, g := range w.backlogged {
 		if limit := w.share(maxBacklogShare); total > limit {
 			g.DropBacklog(uint64(limit / n))
 		}
@@ -124,7 +122,7 @@ func (w *walBudget) limitBacklogs(groups []*group.Group) (total int64) {
 			slowed++
 		}
 	}
-	w.slowed.Store(min(slowed, int64(len(w.backlogged))))
+	w.slowed.Store(slowed)
 	return total
 }
 
