@@ -278,10 +278,10 @@ func (a *applier) command(encoded, prior []byte, res *command.Result) error {
 	if c.Request.Session == 0 || a.again {
 		return a.execute(c, prior, res)
 	}
-	known, found := a.sessions.lookup(c.Request)
-	if found {
+	known, found, err := a.sessions.lookup(a.p, c.Request)
+	if found || err != nil {
 		*res = known
-		return nil
+		return err
 	}
 	if err := a.execute(c, prior, res); err != nil {
 		return err
@@ -530,6 +530,7 @@ func (a *applier) commit() error {
 	a.batch.Reset()
 	a.fresh = a.fresh[:0]
 	a.journal.Committed()
+	a.sessions.committed()
 	clear(a.tokens.pending)
 	clear(a.collections)
 	p.publishJournal(journalState, consumersChanged)

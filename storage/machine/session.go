@@ -1,8 +1,10 @@
 package machine
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
+	"errors"
 	"slices"
 
 	"github.com/roundtabledb/roundtable/storage"
@@ -34,6 +36,10 @@ const (
 	outcomesFormat = 1
 )
 
+// maxCachedResult is the size up to which a result stays in memory once it is in the store. It does
+// not affect what a duplicate is answered.
+const maxCachedResult = 1 << 10
+
 // sessions is the outcomes of recent commands: what makes a command with a
 // RequestID exactly-once (Ongaro's dissertation, 6.3).
 //
@@ -60,6 +66,8 @@ type sessions struct {
 	fresh []freshOutcome
 	// emptied are indexes whose records can be deleted.
 	emptied []uint64
+	// flushed are the large outcomes that the next commit writes.
+	flushed []freshOutcome
 }
 
 type session struct {
@@ -70,7 +78,10 @@ type session struct {
 
 type outcome struct {
 	seq, index uint64
-	result     []byte
+	// result is nil if it is only in the store, in that part of the entry's records.
+	result []byte
+	size   int32
+	part   uint16
 }
 
 type outcomeRecord struct {
@@ -90,27 +101,73 @@ func newSessions() *sessions {
 }
 
 // lookup returns the outcome of a request that was applied before, or an error
-// for one that is too old to tell.
-func (t *sessions) lookup(r command.RequestID) (res command.Result, known bool) {
+// for one that is too old to tell. err is a failure of the store.
+func (t *sessions) lookup(p *Partition, r command.RequestID) (res command.Result, known bool, err error) {
 	s := t.byID[r.Session]
 	if s == nil {
-		return res, false
+		return res, false, nil
 	}
 	// A session that is full has no place for what is older than all it keeps.
 	full := len(s.outcomes) >= maxOutcomes
 	if r.Seq < s.low || full && r.Seq < s.outcomes[0].seq {
 		res.Err = storage.Errorf(storage.StaleRequest, "request %d of its session is finished", r.Seq)
-		return res, true
+		return res, true, nil
 	}
 	i, found := s.find(r.Seq)
 	if !found {
-		return res, false
+		return res, false, nil
 	}
-	res, err := command.DecodeResult(s.outcomes[i].result)
+	result, err := s.result(p, &s.outcomes[i])
 	if err != nil {
-		return command.Result{Err: storage.Errorf(storage.Corrupt, "outcome of a request: %w", err)}, true
+		return res, false, err
 	}
-	return res, true
+	if res, err = command.DecodeResult(result); err != nil {
+		res = command.Result{Err: storage.Errorf(storage.Corrupt, "outcome of a request: %w", err)}
+	}
+	return res, true, nil
+}
+
+// result returns the encoded result of one of the session's outcomes.
+func (s *session) result(p *Partition, o *outcome) ([]byte, error) {
+	if o.result != nil {
+		return o.result, nil
+	}
+	record, err := p.engine.Get(layout.SessionKey(p.ks, p.group, o.index, o.part))
+	if err != nil && !errors.Is(err, engine.ErrNotFound) {
+		return nil, err
+	}
+	r := codec.Reader{Rest: record}
+	for r.Byte(); len(r.Rest) > 0 && !r.Failed(); {
+		if f := readOutcome(&r); f.session == s.id && f.life == s.life && f.seq == o.seq && !r.Failed() {
+			return f.result, nil
+		}
+	}
+	return nil, storage.Errorf(storage.Corrupt, "a request outcome of entry %d is missing", o.index)
+}
+
+func readOutcome(r *codec.Reader) freshOutcome {
+	return freshOutcome{session: r.Uvarint(), life: r.Uvarint(), seq: r.Uvarint(), low: r.Uvarint(), result: r.BytesOrNil()}
+}
+
+// remembered returns the table's entry for f, or nil if that has been forgotten.
+func (t *sessions) remembered(f *freshOutcome) *outcome {
+	if s := t.byID[f.session]; s != nil && s.life == f.life {
+		if i, found := s.find(f.seq); found {
+			return &s.outcomes[i]
+		}
+	}
+	return nil
+}
+
+// committed drops the large results that can now be read from the store. Otherwise every partition
+// would hold its latest ones, however long it stays idle.
+func (t *sessions) committed() {
+	for i := range t.flushed {
+		if o := t.remembered(&t.flushed[i]); o != nil {
+			o.result = nil
+		}
+	}
+	t.flushed = nil
 }
 
 // record remembers the outcome of a request that was just applied by the entry
@@ -133,7 +190,7 @@ func (t *sessions) record(r command.RequestID, index uint64, res *command.Result
 	if len(result) > limits.MaxSessionResultBytes {
 		result = resultUnknown().Append(nil)
 	}
-	t.insert(s, outcome{seq: r.Seq, index: index, result: result})
+	t.insert(s, outcome{seq: r.Seq, index: index, result: result, size: int32(len(result))})
 	t.fresh = append(t.fresh, freshOutcome{session: s.id, life: s.life, seq: r.Seq, low: s.low, result: result})
 	for len(t.byID) > maxSessions {
 		t.evict(t.front.next)
@@ -195,6 +252,10 @@ func (t *sessions) flush(b *engine.Batch, ks Keyspace, group, index uint64) {
 			record = binary.AppendUvarint(record, n)
 		}
 		record = codec.AppendBytes(record, f.result)
+		if len(f.result) > maxCachedResult {
+			t.remembered(&f).part = part
+			t.flushed = append(t.flushed, f)
+		}
 		if len(record) >= outcomePartBytes {
 			put()
 		}
@@ -231,12 +292,12 @@ func loadSessions(view *engine.View, ks Keyspace, group uint64) (*sessions, erro
 	defer it.Close()
 	for it.Next() {
 		key := codec.Reader{Rest: it.Key()[len(prefix):]}
-		index := key.Uint64()
+		index, part := key.Uint64(), uint16(key.Byte())<<8|uint16(key.Byte())
 		value, err := it.Value()
 		if err != nil {
 			return nil, err
 		}
-		if err := t.load(index, slices.Clone(value)); err != nil {
+		if err := t.load(index, part, value); err != nil {
 			return nil, err
 		}
 		r := t.records[index]
@@ -250,24 +311,27 @@ func loadSessions(view *engine.View, ks Keyspace, group uint64) (*sessions, erro
 	return t, it.Err()
 }
 
-func (t *sessions) load(index uint64, record []byte) error {
+func (t *sessions) load(index uint64, part uint16, record []byte) error {
 	r := codec.Reader{Rest: record}
 	format := r.Byte()
 	for len(r.Rest) > 0 {
-		id, life, seq, low := r.Uvarint(), r.Uvarint(), r.Uvarint(), r.Uvarint()
-		result := r.BytesOrNil()
-		s := t.byID[id]
-		if s != nil && s.life != life {
+		f := readOutcome(&r)
+		s := t.byID[f.session]
+		if s != nil && s.life != f.life {
 			t.evict(s)
 			s = nil
 		}
 		if s == nil {
-			s = t.add(id, life)
+			s = t.add(f.session, f.life)
 		}
 		t.touch(s)
-		t.forgetBelow(s, low)
-		if seq >= s.low {
-			t.insert(s, outcome{seq: seq, index: index, result: result})
+		t.forgetBelow(s, f.low)
+		if f.seq >= s.low {
+			o := outcome{seq: f.seq, index: index, size: int32(len(f.result)), part: part}
+			if o.size <= maxCachedResult {
+				o.result = bytes.Clone(f.result)
+			}
+			t.insert(s, o)
 		}
 	}
 	if r.Failed() || format != outcomesFormat {
@@ -302,7 +366,7 @@ func (t *sessions) insert(s *session, o outcome) {
 		return
 	}
 	s.outcomes = slices.Insert(s.outcomes, i, o)
-	t.bytes += len(o.result)
+	t.bytes += int(o.size)
 	r := t.records[o.index]
 	r.outcomes++
 	t.records[o.index] = r
@@ -321,7 +385,7 @@ func (t *sessions) forgetBelow(s *session, low uint64) {
 // forget drops the first n outcomes of s.
 func (t *sessions) forget(s *session, n int) {
 	for i, o := range s.outcomes[:n] {
-		t.bytes -= len(o.result)
+		t.bytes -= int(o.size)
 		r := t.records[o.index]
 		r.outcomes--
 		t.records[o.index] = r

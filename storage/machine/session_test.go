@@ -30,7 +30,8 @@ func sessionsOf(p *Partition) tableState {
 	for s := table.front.next; s != &table.front; s = s.next {
 		one := sessionState{ID: s.id, Life: s.life, Low: s.low}
 		for _, o := range s.outcomes {
-			one.Outcomes = append(one.Outcomes, fmt.Sprintf("%d at %d: %x", o.seq, o.index, o.result))
+			result, err := s.result(p, &o)
+			one.Outcomes = append(one.Outcomes, fmt.Sprintf("%d at %d: %x %v", o.seq, o.index, result, err))
 		}
 		state.Sessions = append(state.Sessions, one)
 	}
@@ -226,5 +227,29 @@ func TestBigOutcomes(t *testing.T) {
 	res := r.do(refused)[0]
 	if res.Err.Kind != storage.TransactionCanceled || res.Results[0].Err.Kind != storage.ConditionalCheckFailed || res.Results[0].Err.Item != nil {
 		t.Errorf("got %+v", res)
+	}
+}
+
+func TestDuplicateGetsLargeResultFromTheStore(t *testing.T) {
+	r := newRig(t)
+	var cmds []command.Command
+	for i := range uint64(6) { // several parts, with several outcomes each
+		key := fmt.Sprint(i)
+		r.must(put(key, "v", strings.Repeat(key, 100_000)))
+		cmds = append(cmds, returning(request(update(key, "ADD n :one"), 1+i%2, 1+i/2, 1), command.ReturnAllNew))
+	}
+	// The second entry comes before the first is committed.
+	results, err := r.p.Apply([]Entry{r.entry(cmds[0]), r.entry(cmds...)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(results[0][0], results[1][0]); diff != "" {
+		t.Errorf("before the commit (-first +again):\n%.500s", diff)
+	}
+	for _, when := range []string{"after the commit", "after a restart"} {
+		if diff := cmp.Diff(results[1], r.do(cmds...)); diff != "" {
+			t.Errorf("%s (-first +again):\n%.500s", when, diff)
+		}
+		r.reopen()
 	}
 }
