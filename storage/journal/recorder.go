@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"slices"
+	"sync"
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -39,9 +40,10 @@ type Recorder struct {
 	epoch     Epoch
 	wall      int64
 	trimLimit uint64
-	// block is the open block, and blockSize the size of its records.
-	block     []byte
+	// block is the open block, nil if there is none, and blockSize the size of its records.
+	block     *[]byte
 	blockSize uint64
+	counters  []byte // reused by Save
 }
 
 // OpenRecorder loads the state of the change journal.
@@ -112,9 +114,10 @@ func (w *Recorder) Append(b *engine.Batch, r Record) {
 		w.closeBlock(b)
 	}
 	if w.blockSize == 0 {
-		w.block = binary.AppendUvarint(append(w.block[:0], blockFormat), uint64(w.Resolved))
+		w.block = blocks.Get().(*[]byte)
+		*w.block = binary.AppendUvarint(append((*w.block)[:0], blockFormat), uint64(w.Resolved))
 	}
-	w.block = r.append(w.block, w.Resolved)
+	*w.block = r.append(*w.block, w.Resolved)
 	w.blockSize += size
 	w.End.Seq++
 	if n := len(w.Epochs); n == 0 || w.Epochs[n-1].Term != w.epoch.Term {
@@ -130,15 +133,17 @@ func (w *Recorder) closeBlock(b *engine.Batch) {
 	if w.blockSize == 0 {
 		return
 	}
-	b.Put(w.journal.key(partBlocks, w.End.Block), w.block)
+	b.Put(w.journal.key(partBlocks, w.End.Block), *w.block)
 	w.End.Block++
 	w.End.Bytes += w.blockSize
 	w.trimLimit += 2
 	w.blockSize, w.countersDirty = 0, true
-	if cap(w.block) > limits.JournalBlockBytes {
-		w.block = nil
-	}
+	blocks.Put(w.block)
+	w.block = nil
 }
+
+// blocks has the buffers of open blocks, so that an idle partition holds none.
+var blocks = sync.Pool{New: func() any { return new([]byte) }}
 
 // Finish ends an entry: it enforces the backlog limits and deletes consumed blocks, up to extra more
 // than usual. It calls resolved only if there are consumers.
@@ -164,8 +169,8 @@ func (w *Recorder) Save(b *engine.Batch) (_ *State, consumersChanged bool) {
 	if !w.countersDirty && !w.consumersDirty {
 		return nil, false
 	}
-	w.block = w.appendCounters(w.block[:0])
-	b.Put(w.journal.key(partCounters, 0), w.block)
+	w.counters = w.appendCounters(w.counters[:0])
+	b.Put(w.journal.key(partCounters, 0), w.counters)
 	if consumersChanged = w.consumersDirty; consumersChanged {
 		b.Put(w.journal.key(partConsumers, 0), w.appendConsumers(nil))
 	}

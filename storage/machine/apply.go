@@ -3,6 +3,7 @@ package machine
 import (
 	"errors"
 	"slices"
+	"sync"
 
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/change"
@@ -40,6 +41,7 @@ func (p *Partition) apply(entries []Entry, keepAll bool) ([][]command.Result, er
 		return nil, err
 	}
 	a := &p.applier
+	defer a.returnBatch(a.borrowBatch())
 	results := make([][]command.Result, len(entries))
 	err := a.apply(entries, results, keepAll)
 	if err != nil {
@@ -48,6 +50,23 @@ func (p *Partition) apply(entries []Entry, keepAll bool) ([][]command.Result, er
 		return nil, err
 	}
 	return results, nil
+}
+
+// batches has the buffers of commits. They grow to megabytes, so partitions do not keep their own.
+var batches = sync.Pool{New: func() any { return new(engine.Batch) }}
+
+// borrowBatch gives the applier a buffer, and returns the argument for returnBatch.
+func (a *applier) borrowBatch() *engine.Batch {
+	b := batches.Get().(*engine.Batch)
+	a.batch = *b
+	return b
+}
+
+// returnBatch drops what an idle partition does not need: the buffer, and the last log entry.
+func (a *applier) returnBatch(b *engine.Batch) {
+	*b, a.batch, a.decoded = a.batch, engine.Batch{}, command.Command{}
+	b.Reset()
+	batches.Put(b)
 }
 
 // applier is the working state of Apply: what was committed, and on top of it

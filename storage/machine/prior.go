@@ -103,6 +103,7 @@ func (p *Partition) Priors(cmds [][]byte, always bool) command.Priors {
 		s.of = append(s.of, s.buf[start:len(s.buf):len(s.buf)])
 		found = found || start < len(s.buf)
 	}
+	s.decoded = command.Command{} // it points into the last command
 	if !found {
 		return command.Priors{}
 	}
