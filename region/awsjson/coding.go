@@ -127,10 +127,14 @@ func weight(parameters string) float64 {
 // errCoding says that a body is not in the coding that it is said to be in.
 var errCoding = errors.New("request body does not match its Content-Encoding")
 
+func contentEncoding(r *http.Request) string {
+	return strings.TrimSpace(r.Header.Get("Content-Encoding"))
+}
+
 // unpack is what a body says. The limit is on both its forms. DynamoDB answers
 // what it cannot unpack with an InternalServerError.
 func unpack(r *http.Request, sent []byte, use *fair.Use) ([]byte, error) {
-	switch given := strings.TrimSpace(r.Header.Get("Content-Encoding")); {
+	switch given := contentEncoding(r); {
 	case given == "", strings.EqualFold(given, "identity"):
 		return sent, nil
 	case !strings.EqualFold(given, "gzip"):
@@ -144,7 +148,7 @@ func unpack(r *http.Request, sent []byte, use *fair.Use) ([]byte, error) {
 	counted := max(len(sent), fair.SmallBody)
 	body, err := io.ReadAll(io.LimitReader(z, int64(counted)))
 	if err == nil && len(body) == counted {
-		if err := use.Receive(r.Context(), maxBody); err != nil {
+		if err := use.Expand(r.Context(), maxBody); err != nil {
 			return nil, err
 		}
 		var more []byte

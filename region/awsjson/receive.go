@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/roundtabledb/roundtable/region/fair"
@@ -56,7 +57,11 @@ func (h *Handler) receive(w http.ResponseWriter, r *http.Request, use *fair.Use)
 	if size < 0 {
 		return receiveChunks(w, r, use, begin)
 	}
-	if err := use.Receive(r.Context(), size); err != nil {
+	reserve := size
+	if size > fair.OrdinaryBody && strings.EqualFold(contentEncoding(r), "gzip") {
+		reserve = maxBody // it cannot wait for more once it holds a part of that pool
+	}
+	if err := use.Receive(r.Context(), reserve); err != nil {
 		return nil, err
 	}
 	body, at, start := make([]byte, size), 0, time.Now()

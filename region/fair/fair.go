@@ -22,9 +22,9 @@ const (
 	// for items that are read.
 	SmallBody = 16 << 10
 	SmallRead = budget.Allowance
-	// ordinaryBody is up to which size a body has its share beside larger ones: it
+	// OrdinaryBody is up to which size a body has its share beside larger ones: it
 	// holds any single item.
-	ordinaryBody = 1 << 20
+	OrdinaryBody = 1 << 20
 
 	// bodyWeight is how much memory a request takes for each byte of its body: as it
 	// came, as an item, as part of a log entry, and as garbage of all that.
@@ -40,7 +40,7 @@ var ErrBusy = budget.ErrBusy
 // Shares is what a node has for the requests under way. It is safe for concurrent
 // use. nil is without limits.
 type Shares struct {
-	// bodies is for those up to ordinaryBody, and largeBodies for the others.
+	// bodies is for those up to OrdinaryBody, and largeBodies for the others.
 	bodies, largeBodies, responses *budget.Pool
 	serving                        budget.Serving
 	// fits is the result of Use.Fits.
@@ -123,10 +123,28 @@ func (u *Use) Receive(ctx context.Context, size int64) error {
 	}
 	u.body.Release()
 	u.body.Pool = u.shares.bodies
-	if size > ordinaryBody {
+	if size > OrdinaryBody {
 		u.body.Pool = u.shares.largeBodies
 	}
 	return u.body.Grow(ctx, size*bodyWeight)
+}
+
+// Expand reserves memory for decompressing the body to a size. The compressed body stays reserved
+// during the wait. If that is in the same pool, Expand cannot wait, and fails with ErrBusy.
+func (u *Use) Expand(ctx context.Context, size int64) error {
+	if u == nil || u.shares == nil {
+		return nil
+	}
+	if u.body.Pool == u.shares.largeBodies {
+		return u.body.GrowOrReject(size * bodyWeight)
+	}
+	expanded := budget.Reservation{Pool: u.shares.largeBodies}
+	if err := expanded.Grow(ctx, size*bodyWeight); err != nil {
+		return err
+	}
+	u.body.Release()
+	u.body = expanded
+	return nil
 }
 
 // Received corrects the reservation for a body whose size was not known in advance.
@@ -157,6 +175,15 @@ func (u *Use) Turn(ctx context.Context) error {
 	}
 	u.turn = true
 	return nil
+}
+
+// TryTurn is Turn, unless the request would have to wait.
+func (u *Use) TryTurn() bool {
+	if u == nil || u.shares == nil {
+		return true
+	}
+	u.turn = u.turn || u.shares.turns.TryAcquire(1)
+	return u.turn
 }
 
 // Yield ends the request's turn, if it has one.
