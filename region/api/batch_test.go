@@ -61,6 +61,12 @@ func TestBatchWriteHandsBackWhatFailed(t *testing.T) {
 			want:   `{"__type":"com.amazonaws.dynamodb.v20120810#InternalServerError","message":"The server encountered an internal error trying to fulfill the request."}`,
 		},
 		{
+			name:   "a write that may have taken effect is not throttled",
+			fails:  map[string]error{"a": storage.Errorf(storage.Throttled, "an index lags"), "b": storage.Errorf(storage.Ambiguous, "gone"), "c": storage.Errorf(storage.Throttled, "an index lags")},
+			status: 500,
+			want:   `{"__type":"com.amazonaws.dynamodb.v20120810#InternalServerError","message":"The server encountered an internal error trying to fulfill the request."}`,
+		},
+		{
 			name:   "a broken invariant is not for a retry",
 			fails:  map[string]error{"b": storage.Errorf(storage.Internal, "broken")},
 			status: 500,

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 
@@ -263,8 +262,8 @@ func (a *apiCall) batchWriteItem(ctx context.Context, r *awsjson.Request, dst []
 		if !canRetry(err) {
 			return dst, err
 		}
-		// Throttling says that nothing was written, so any other failure takes precedence.
-		if err != errThrottled && (failure == nil || errors.Is(failure, budget.ErrBusy)) {
+		// Other errors say that nothing was written, so an unknown outcome takes precedence.
+		if err != errThrottled && (failure == nil || storage.KindOf(err) == storage.Ambiguous) {
 			failure = budget.WriteError(err)
 		}
 		unprocessed[i] = true
