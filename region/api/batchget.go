@@ -307,8 +307,9 @@ func (a *apiCall) getFitting(ctx context.Context, use *fair.Use, gets []batchGet
 	for i := range gets {
 		estimate += a.sizes.estimate(gets[i].part.table)
 	}
-	if estimate > interactiveBytes && a.Admission != nil {
-		if ok, _ := a.beginLongRead(); !ok {
+	// The slot comes first, because its holders may be waiting for memory.
+	if estimate > interactiveBytes {
+		if ok, _ := a.beginLongRead(); !ok && a.Admission != nil {
 			limit = fair.SmallRead
 		}
 	}
@@ -318,11 +319,6 @@ func (a *apiCall) getFitting(ctx context.Context, use *fair.Use, gets []batchGet
 	size := 0
 	for _, g := range gets[:first] {
 		size += footprint(g.found, g.size)
-	}
-	expected := min(size*len(gets)/first, limit)
-	if expected > fair.SmallRead && a.Admission == nil {
-		// The answer is long work, whoever waits for it.
-		_ = use.Turn(ctx)
 	}
 	a.getAll(ctx, gets[first:], limit-size)
 	a.getAtLeastOne(ctx, gets)

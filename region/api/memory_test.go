@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -93,6 +94,38 @@ func TestPageTakesItsSlotBeforeItsMemory(t *testing.T) {
 		})
 		if got := c.pages("Scan", ``, 0, 1); !slices.Equal(got, []int{27, 27, 6}) {
 			t.Errorf("pages of %v items", got)
+		}
+	})
+}
+
+// Those who have a slot may be waiting for memory, so a request that waits for one must hold none.
+func TestRequestsWaitForASlotWithoutMemory(t *testing.T) {
+	var keys []string
+	for i := range crowd {
+		keys = append(keys, fmt.Sprintf(`{"pk":{"S":"p"},"sk":{"N":"%d"}}`, i))
+	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCrowded(t)
+		for operation, body := range map[string]string{
+			"Scan":         `{"TableName":"crowd"}`,
+			"BatchGetItem": `{"RequestItems":{"crowd":{"Keys":[` + strings.Join(keys, ",") + `]}}}`,
+		} {
+			var other fair.Use
+			other.Begin(c.shares)
+			if !other.TryTurn() {
+				t.Fatal("the slot is taken")
+			}
+			time.AfterFunc(time.Second, func() {
+				defer other.End()
+				if s := c.shares.Stats(); s.Reserved != 0 {
+					t.Errorf("while %s waits for a slot: %+v", operation, s)
+				}
+			})
+			start := time.Now()
+			a := c.call(operation, body)
+			if n := len(a.Items) + len(a.Responses["crowd"]); n < 27 || time.Since(start) != time.Second {
+				t.Errorf("%s returned %d items after %v", operation, n, time.Since(start))
+			}
 		}
 	})
 }

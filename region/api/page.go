@@ -410,6 +410,15 @@ func (a *apiCall) readPage(ctx context.Context, t *catalog.Table, req machine.Pa
 		return page, err
 	}
 	// The slot comes first, because its holders may be waiting for memory.
+	if !a.demand.entered && pageFootprint(&page) > fair.SmallRead && !a.request.Use.TryTurn() {
+		a.memory.Refund(pageFootprint(&page))
+		a.memory.Trim()
+		page = machine.Page{}
+		ok, _ := a.beginLongRead()
+		if page, err = a.chargedPage(ctx, t, first, consistent); err != nil || !ok {
+			return page, err
+		}
+	}
 	if ok, err := a.beginLongRead(); !ok {
 		return page, err
 	}
