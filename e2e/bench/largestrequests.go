@@ -17,6 +17,9 @@ const (
 	// largestVariants is the number of bodies per operation. They differ in keys and values.
 	largestVariants = 20
 	inTable         = `"TableName":"` + table + `"`
+	// searchedItems is how many of the largest items fit into the response of a vector search.
+	searchedItems = 40
+	searchedTable = "searched"
 )
 
 // largestOperation is one case. Its name is that of an operation, with an optional suffix after a hyphen.
@@ -55,6 +58,9 @@ var largestOperations = []largestOperation{
 	{"BatchExecuteStatement-select", returnsItem, listOf(`{"Statements":[%s]}`, batchItems, `%s`, selectStatement)},
 	{"ExecuteTransaction-select", returnsItem, listOf(`{"TransactStatements":[%s]}`, 10, `%s`, selectStatement)},
 	{"GetRecords", returnsItem, nil},
+	{"SearchVectors", returnsItem, func(n int) string {
+		return fmt.Sprintf(`{"TableName":%q,"IndexName":"near","TopK":%d,"SearchVector":[{"N":"%d"},{"N":"1"}]}`, searchedTable, searchedItems, n)
+	}},
 	{"PutItem", returnsItem, func(n int) string { return putReturningOld(largestItem(n/2 + n%2*largestItems)) }},
 	{"PutItem-list", returnsItem, func(n int) string { return putReturningOld(listItem(n)) }},
 	{"UpdateItem", returnsItem, func(n int) string { return updateReturningNew(n/2, "SET v = :v", largestBinary(n)) }},

@@ -183,12 +183,31 @@ func (c *largeClient) createTables(ctx context.Context) error {
 	return err
 }
 
+func (c *largeClient) createSearchedTable(ctx context.Context) error {
+	err := c.call(ctx, itemAPI+"CreateTable", `{"TableName":"`+searchedTable+`","BillingMode":"PAY_PER_REQUEST",
+		"AttributeDefinitions":[{"AttributeName":"pk","AttributeType":"S"}],"KeySchema":[{"AttributeName":"pk","KeyType":"HASH"}],
+		"VectorIndexes":[{"IndexName":"near","VectorAttribute":{"AttributeName":"e"},"Dimensions":2,"DistanceFunction":"EUCLIDEAN","Projection":{"ProjectionType":"ALL"}}]}`, nil)
+	if err == nil {
+		err = c.awaitTable(ctx, searchedTable)
+	}
+	for i := 0; i < searchedItems && err == nil; i++ {
+		item := fmt.Sprintf(`{"pk":{"S":"%d"},"e":{"L":[{"N":"%[1]d"},{"N":"1"}]},"v":%s}`, i, largestBinary(i))
+		err = c.call(ctx, itemAPI+"PutItem", `{"TableName":"`+searchedTable+`","Item":`+item+`}`, nil)
+	}
+	return err
+}
+
 // prepare builds an operation's variants. Each is a sequence of requests that ends with the operation.
 func (c *largeClient) prepare(ctx context.Context, o largestOperation) ([][]prebuilt, error) {
 	if o.body == nil {
 		return c.prepareGetRecords(ctx)
 	}
 	name, _, _ := strings.Cut(o.name, "-")
+	if name == "SearchVectors" {
+		if err := c.createSearchedTable(ctx); err != nil {
+			return nil, err
+		}
+	}
 	variants := make([][]prebuilt, largestVariants)
 	for n := range variants {
 		if name == "DeleteItem" {
