@@ -90,6 +90,9 @@ type Options struct {
 	Deposed func(term uint64)
 	Removed func(peer cluster.PeerID)
 	Added   func(peer cluster.PeerID)
+	// Unload, if set, may drop the data of an applied entry that Raft has read. Transport must
+	// restore it before it sends the entry.
+	Unload func(*raft.Log)
 	// OnLeader is told when this peer begins to lead in a term, and when it no
 	// longer does. Calls come one at a time; they must not block, nor Close the
 	// group.
@@ -242,6 +245,9 @@ func Start(o Options) (*Group, error) {
 	g.log.refuses = g.refusesEntries
 	g.log.keep = o.KeepLog
 	g.log.record = g.RecordTerms
+	if !o.Faults.ReplayLog {
+		g.log.unload, g.log.applied = o.Unload, func() uint64 { return o.Machine.Meta().AppliedIndex }
+	}
 
 	if err := g.startRaft(); err != nil {
 		return nil, fmt.Errorf("group %v: peer %v: %w", o.ID, o.Peer, err)

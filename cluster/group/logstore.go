@@ -34,6 +34,10 @@ type guardedLog struct {
 	away     atomic.Bool
 	refuses  func() bool
 	replaced bool
+
+	// unload, if set, is Options.Unload, and applied the index of the state.
+	unload  func(*raft.Log)
+	applied func() uint64
 }
 
 func newGuardedLog(log Log, runsAhead func([]*raft.Log) bool, oldestOpen func() (uint64, bool), committed func() uint64) *guardedLog {
@@ -43,6 +47,18 @@ func newGuardedLog(log Log, runsAhead func([]*raft.Log) bool, oldestOpen func() 
 // errContradicted is what raft is told when a leader's entries contradict what this
 // peer has committed. No leader has such entries unless others have forgotten theirs.
 var errContradicted = errors.New("the leader's entries conflict with entries this peer has committed")
+
+// recentEntries is how far a follower may lag without its entries being read twice.
+const recentEntries = 2
+
+// GetLog reads an entry. Raft needs the data of an applied one only to send it.
+func (l *guardedLog) GetLog(index uint64, entry *raft.Log) error {
+	err := l.Log.GetLog(index, entry)
+	if err == nil && l.unload != nil && index+recentEntries < l.applied() {
+		l.unload(entry)
+	}
+	return err
+}
 
 // StoreLogs appends entries, and returns when they are durable unless it may run
 // ahead. It refuses those of another leader while the disk is full.

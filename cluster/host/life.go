@@ -202,6 +202,7 @@ func (h *Host) start(p prepared) error {
 		Persist:          true,
 		ElectionBackoff:  p.id != cluster.CatalogGroup,
 		JointPartner:     started.jointPartner,
+		ReadEntry:        p.log.GetLog,
 	})
 	g, err := group.Start(group.Options{
 		ID: p.id, Peer: p.self,
@@ -214,6 +215,7 @@ func (h *Host) start(p prepared) error {
 		Deposed:    facade.Deposed,
 		Removed:    facade.Removed,
 		Added:      facade.Added,
+		Unload:     facade.Unload,
 		OnLeader: func(leading bool, term uint64) {
 			if !leading {
 				h.reads.lost(p.id)

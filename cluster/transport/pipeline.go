@@ -113,17 +113,19 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 		if err := p.admit(); err != nil {
 			return nil, err
 		}
-		body := p.encode(f, part)
+		body, err := p.encode(f, part)
 		p.mu.Lock()
 		f.taken++
 		f.held++
 		switch {
+		case err != nil:
+			p.failLocked(err)
 		case !p.mu.doubt:
 			p.sendLocked(f, part, body)
 		case p.keptLocked() > doubtBytes:
 			p.failLocked(errTooMuch)
 		}
-		err := p.mu.err
+		err = p.mu.err
 		p.mu.Unlock()
 		if err != nil {
 			return nil, err
@@ -153,8 +155,8 @@ func (p *pipeline) admit() error {
 	}
 }
 
-func (p *pipeline) encode(f *appendFuture, part wire.Part) []byte {
-	return wire.EncodeAppend(p.g.head(p.peer, f.args.RPCHeader), f.args.Term, part)
+func (p *pipeline) encode(f *appendFuture, part wire.Part) ([]byte, error) {
+	return p.g.encodePart(p.g.head(p.peer, f.args.RPCHeader), f.args.Term, part)
 }
 
 // sendLocked sends a part. Also requests without entries go by the data lane: one that
@@ -247,7 +249,12 @@ func (p *pipeline) resume(err error) {
 	for _, f := range p.mu.underWay {
 		f.left, f.refused = len(f.parts), false
 		for _, part := range f.parts[:f.taken] {
-			p.sendLocked(f, part, p.encode(f, part))
+			body, err := p.encode(f, part)
+			if err != nil {
+				p.failLocked(err)
+				return
+			}
+			p.sendLocked(f, part, body)
 		}
 	}
 	// The requests carry the commit index of when they were first sent. Without this, the peer

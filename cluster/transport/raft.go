@@ -69,6 +69,8 @@ type GroupHooks struct {
 	// JointPartner returns the other staying voter and the outgoing voter, if this peer is a staying
 	// voter of a joint configuration. It must not block. The default says that it is not.
 	JointPartner func() (partner, outgoing cluster.PeerID, ok bool)
+	// ReadEntry, if set, reads an entry of the log with its data. See GroupTransport.Unload.
+	ReadEntry func(index uint64, entry *raft.Log) error
 }
 
 // ErrStartOver refuses entries so that their leader takes the peer's log for empty, and
@@ -262,9 +264,12 @@ func (g *GroupTransport) AppendEntries(_ raft.ServerID, target raft.ServerAddres
 func (g *GroupTransport) appendAll(peer cluster.PeerID, lane Lane, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	head := g.head(peer, args.RPCHeader)
 	for _, part := range wire.SplitAppend(make([]wire.Part, 0, 1), args, maxAppend) {
-		body := wire.EncodeAppend(head, args.Term, part)
+		body, err := g.encodePart(head, args.Term, part)
+		if err != nil {
+			return err
+		}
 		sent := time.Now()
-		err := g.ask(peer, lane, g.appendTimeout()+g.transferTime(body), g.append(part, body), resp)
+		err = g.ask(peer, lane, g.appendTimeout()+g.transferTime(body), g.append(part, body), resp)
 		if err == nil && time.Since(sent) > g.appendTimeout() {
 			// The answer is too old to count as a sign of life.
 			var fresh raft.AppendEntriesResponse
