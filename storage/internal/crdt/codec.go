@@ -275,7 +275,7 @@ func (d *decoder) leaders() []leader {
 	list := d.memory.makeLeaders(int(min(count, 3*maxLeaders)))
 	for ; count > 0 && !d.Failed(); count-- {
 		l := leader{last: d.version(), id: d.Uvarint()}
-		if n := len(list); n > 0 && list[n-1].compare(l) >= 0 || n >= maxLeaders && list[n-maxLeaders].last.Region == l.last.Region {
+		if n := len(list); l.last.Time == 0 || n > 0 && list[n-1].compare(l) >= 0 || n >= maxLeaders && list[n-maxLeaders].last.Region == l.last.Region {
 			d.Fail("invalid leader")
 		}
 		list = append(list, l)

@@ -85,3 +85,14 @@ func TestLeadersAreBounded(t *testing.T) {
 		}
 	}
 }
+
+// A join would list such a leader twice, and its result could not be read.
+func TestLeaderWithoutATimeIsRefused(t *testing.T) {
+	s := replayBy(t, Rules{Revised: true, Writer: 1}, State{}, "eu", 100, 1, setB)
+	m := must(s.decode(nil))
+	m.leaders[0].last.Time = 0
+	s.Metadata = m.encode()
+	if joined, _, err := Join(&s, &s, true); err == nil {
+		t.Errorf("the join succeeds, and reading its result gives %v", joined.Check())
+	}
+}
