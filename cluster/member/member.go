@@ -92,7 +92,7 @@ type Members struct {
 		alive map[string]seen
 		// lost holds what memberlist believes dead or gone, to be tried again.
 		lost map[string]seen
-		// latest holds the announcement with the highest boot of each node.
+		// latest holds the announcement of each node's newest live process, or else of its last one.
 		latest map[cluster.NodeID]Meta
 		// strangers holds why nodes were passed over, by memberlist's names.
 		strangers map[string]string
