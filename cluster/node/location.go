@@ -47,10 +47,14 @@ func (n *Node) AddressOf(id cluster.NodeID) (string, bool) {
 	return n.discovery.Resolve(id)
 }
 
-// callOwnAddress saves waiting for another node's call. A name proves nothing, because the hosts file
-// of a cloned machine may resolve it to that machine.
+// callOwnAddress saves waiting for another node's call, if the region has no other machine. Otherwise it
+// would prove nothing, because a clone in another network can have its original's name and IP address.
 func (n *Node) callOwnAddress(ctx context.Context) {
-	if _, err := netip.ParseAddrPort(n.config.Address); err != nil {
+	if n.CheckAddress() == nil {
+		return
+	}
+	own, _ := netip.ParseAddrPort(n.config.Address) // a name is not a loopback address
+	if !own.Addr().IsLoopback() && len(n.identity.Read().Addresses) > 1 {
 		return
 	}
 	for retry := (duty.Backoff{Min: 50 * time.Millisecond, Max: 5 * time.Second}); n.CheckAddress() != nil; {

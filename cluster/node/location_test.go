@@ -117,6 +117,28 @@ func TestNodeConfirmsItsOwnIPAddress(t *testing.T) {
 	})
 }
 
+// A clone in another network can have its original's IP address.
+func TestOnlyOtherNodesConfirmAnAddressInALargerRegion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRegion(t)
+		defer r.stopAll()
+		r.places["c"], r.configure = "10.0.0.9", func(c *node.Config) { c.Host = "host" }
+		r.start(3, "a", "b", "c")
+		r.table("a", "orders")
+		r.put("c", "orders", "k", "v")
+		r.stopAll()
+		r.start(3, "c")
+		time.Sleep(time.Minute)
+		if r.nodes["c"].CheckAddress() == nil {
+			t.Error("the node has confirmed its own address")
+		}
+		r.start(3, "a")
+		if got := r.get("c", "orders", "k"); got != "v" {
+			t.Errorf("node c reads %q", got)
+		}
+	})
+}
+
 func TestOutdatedCopyIsRefusedWhileItsNodeIsDown(t *testing.T) {
 	withOutdatedCopy(t, func(r *region, copied string) {
 		r.stop("c")

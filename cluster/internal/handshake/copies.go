@@ -92,7 +92,7 @@ func (c *CopyGuard) CheckAddress() error {
 	if !c.uncalled.Load() {
 		return nil
 	}
-	return fmt.Errorf("no call to this node's address %s has reached it yet: check --peer-advertise. If %s is a copy, stop it and run roundtable detach",
+	return fmt.Errorf("no other node has reached this one at %s yet: start the others, or check --peer-advertise. If %s is a copy, stop it and run roundtable detach",
 		c.opts.Address, c.opts.Dir)
 }
 
