@@ -2,6 +2,7 @@ package replication_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -80,10 +81,17 @@ func TestGCRoundsFoldSumsAndThenStop(t *testing.T) {
 		w.countUnderNewWriters("birch", 10)
 		foldAfterIdling()
 		w.expectItem(merged, counted(merged, 76, "birch"))
+		// The lost update has also set the attribute "birch", which the restored region set again. No increment is lost.
+		logged := 0
 		for name, r := range w.regions {
-			if conflicts, _, _, err := r.nodes[0].Clashes(t.Context(), "", ""); len(conflicts) > 0 || err != nil {
+			conflicts, _, _, err := r.nodes[0].Clashes(t.Context(), "", "")
+			if err != nil || len(conflicts) > 1 || len(conflicts) == 1 && !(conflicts[0].Equal && slices.Equal(conflicts[0].Attributes, []string{"birch"})) {
 				t.Errorf("%s has logged %+v (%v)", name, conflicts, err)
 			}
+			logged += len(conflicts)
+		}
+		if logged == 0 {
+			t.Error("no region has logged the lost update")
 		}
 	}, fastGC)
 }
