@@ -73,6 +73,8 @@ func TestEvacuateCoversThirdRegions(t *testing.T) {
 					d.Stop("ap-1")
 					must(t, d.At("eu").Replicator().UnlinkRegion(t.Context(), "ap", replication.UnlinkOptions{Force: true}))
 				default:
+					// Without a delay, the drain could finish before the region stops.
+					d.Net.SetDelay("eu-1", "ap-1", 200*time.Millisecond, 0)
 					must(t, d.At("eu").Replicator().Tables().RemoveReplica(t.Context(), "orders", "ap"))
 					d.Stop("ap-1")
 				}
