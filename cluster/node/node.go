@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -24,6 +25,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/host"
+	"github.com/roundtabledb/roundtable/cluster/internal/background"
 	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
 	"github.com/roundtabledb/roundtable/cluster/internal/diskrepair"
 	"github.com/roundtabledb/roundtable/cluster/internal/maintenance"
@@ -178,6 +180,7 @@ func (n *Node) open() error {
 		Damaged:      n.openPeerRepairs(),
 		IgnoreDamage: n.config.Faults.IgnoreDamage,
 		Pause:        duty.New(n.ctx.Done()).Pause,
+		Throttle:     background.NewBudget(runtime.GOMAXPROCS(0)).Start,
 		Stopping:     n.ctx.Done(),
 	})
 	if err != nil {

@@ -187,7 +187,7 @@ func (s *devSettings) run(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(err, api.Close())
 	}
-	procs := newProcessors()
+	procs := newProcessors(dir != "")
 	defer procs.close()
 	endAfter(ctx, devDrain+closeTimeout, logger)
 	c := testkit.NodeConfig(s.region, dir, peer)

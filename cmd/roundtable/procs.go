@@ -22,10 +22,12 @@ import (
 // A node with nothing to do rests, see rest.go.
 type processors struct {
 	stop, done chan struct{}
+	// onDisk says that the store reports its compactions as work. One in memory leaves them to Badger.
+	onDisk bool
 
 	mu      sync.Mutex
 	procs   int // how many Go would use by itself
-	work    int // how many flushes are under way
+	work    int // how many flushes and unthrottled compactions are under way
 	raised  bool
 	resting bool
 }
@@ -41,11 +43,11 @@ const (
 )
 
 // newProcessors returns nil, which does nothing, if the user has chosen a number.
-func newProcessors() *processors {
+func newProcessors(onDisk bool) *processors {
 	if os.Getenv("GOMAXPROCS") != "" {
 		return nil
 	}
-	p := &processors{procs: runtime.GOMAXPROCS(0), stop: make(chan struct{}), done: make(chan struct{})}
+	p := &processors{onDisk: onDisk, procs: runtime.GOMAXPROCS(0), stop: make(chan struct{}), done: make(chan struct{})}
 	go func() {
 		defer close(p.done)
 		p.watch(p.stop)
@@ -117,7 +119,7 @@ func (p *processors) relax() {
 	if p.work > 0 || !p.raised {
 		return // the end of that work will see to it, or another has
 	}
-	if tables, ok := expvar.Get(compacting).(*expvar.Int); ok && tables.Value() > 0 {
+	if tables, ok := expvar.Get(compacting).(*expvar.Int); ok && !p.onDisk && tables.Value() > 0 {
 		time.AfterFunc(afterWork, p.relax)
 		return
 	}

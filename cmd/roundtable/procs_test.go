@@ -42,13 +42,19 @@ func TestBackgroundWorkGetsThreadsOfItsOwn(t *testing.T) {
 		p.background()()
 		time.Sleep(2 * afterWork)
 		expect("idle again", before)
+		p.onDisk = true
+		tables.Add(3)
+		defer tables.Add(-3)
+		p.background()()
+		time.Sleep(2 * afterWork)
+		expect("a throttled compaction is left", before)
 	})
 }
 
 func TestChosenNumberOfThreadsIsKept(t *testing.T) {
 	t.Setenv("GOMAXPROCS", "3")
 	before := runtime.GOMAXPROCS(0)
-	p := newProcessors()
+	p := newProcessors(false)
 	defer p.close()
 	p.background()()
 	if got := runtime.GOMAXPROCS(0); got != before {

@@ -88,7 +88,7 @@ func (e *Engine) runCompactions() {
 	poll := time.NewTicker(compactionPoll)
 	defer poll.Stop()
 	for c.ctx.Err() == nil {
-		if e.debt.level0.load() > 0 {
+		if e.pacing.urgency.load() > 0 {
 			e.updateLevel0Debt()
 		}
 		if e.retryCompaction(e.compactNext) == nil {
@@ -105,7 +105,9 @@ func (e *Engine) runCompactions() {
 }
 
 func (e *Engine) compactNext() error {
-	if compacted, err := e.tree.CompactNext(); compacted || err != nil {
+	t := throttle{engine: e}
+	defer t.endUnthrottled()
+	if compacted, err := e.tree.CompactNext(t.pause); compacted || err != nil {
 		return err
 	}
 	return lsm.ErrBusy

@@ -109,6 +109,7 @@ type Engine struct {
 	sharedReserve atomic.Int64
 	reserved      reservations
 	debt          debt
+	pacing        pacing
 
 	mu struct {
 		sync.RWMutex
@@ -326,6 +327,7 @@ func (e *Engine) Commit(batches ...*Batch) error {
 		return err
 	}
 	defer e.release()
+	e.pacing.noteUse()
 	for _, b := range batches {
 		if b.err != nil {
 			return b.err
@@ -384,6 +386,7 @@ func (e *Engine) Get(key []byte) ([]byte, error) {
 // times as long as to find a key in memory. A store with the same commits is then
 // likely to have to do so, too.
 func (e *Engine) Find(key []byte) (value []byte, deep bool, err error) {
+	e.pacing.noteUse()
 	if err := e.acquire(); err != nil {
 		return nil, false, err
 	}

@@ -51,13 +51,17 @@ type Options struct {
 	// has no use for it.
 	Stagger int
 	// Background is called when a flush begins, and what it returns when it has
-	// ended. That is when Badger begins to write tables and to compact them, too.
+	// ended. The same holds while a compaction on disk runs at full speed.
 	// The default does nothing.
 	Background func() (end func())
 	// Pause is called by the goroutine that flushes and sweeps, every 64 KiB or 64
 	// values that were looked at, unless commits are about to wait for it. It may let others go first for a while.
 	// The default does nothing.
 	Pause func()
+	// Throttle is called when a compaction begins, which then calls pause about every 0.3 ms of work. pause
+	// may block for some milliseconds. urgency rises from 0 to 1, at which pause must not block. The default
+	// never blocks.
+	Throttle func() (pause func(urgency float64))
 	// Stalled is called when a commit begins to wait for a flush, and what it returns when the wait is
 	// over. Both must not block or call the engine. The default does nothing.
 	Stalled func() (end func())
@@ -138,6 +142,9 @@ func (o *Options) ensureDefaults() error {
 	}
 	if o.Stalled == nil {
 		o.Stalled = func() func() { return func() {} }
+	}
+	if o.Throttle == nil {
+		o.Throttle = func() func(float64) { return func(float64) {} }
 	}
 	if o.Pause == nil {
 		o.Pause = func() {}

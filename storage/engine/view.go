@@ -25,6 +25,7 @@ func (e *Engine) View() *View {
 	if err := e.acquire(); err != nil {
 		return &View{engine: e, closed: true}
 	}
+	e.pacing.noteUse()
 	v := &View{engine: e, discards: e.discards.Load()}
 	// The lock makes reading visible and registering it one step: discarding,
 	// under the same lock, sees the view or is not beyond it.

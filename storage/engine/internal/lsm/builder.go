@@ -105,9 +105,9 @@ func (b *TableBuilder) Close() {
 
 // writeTable writes, syncs and opens the file of a finished builder. Releasing the SSTable deletes it.
 // table.CreateTable would write through a mapping, where a full disk raises SIGBUS.
-func (t *Tree) writeTable(b *TableBuilder, data []byte) (*table.Table, error) {
+func (t *Tree) writeTable(b *TableBuilder, data []byte, pause func()) (*table.Table, error) {
 	path := table.NewFilename(t.lastID.Add(1), t.badger.Dir)
-	if err := writeFile(path, os.O_EXCL, data, t.opts.Sync); err != nil {
+	if err := writeSliced(path, os.O_EXCL, data, t.opts.Sync, pause); err != nil {
 		return nil, err
 	}
 	opts := b.opts
@@ -143,11 +143,25 @@ func openTable(path string, opts table.Options) (*table.Table, error) {
 
 // writeFile creates and syncs a file, and removes it after an error.
 func writeFile(path string, flag int, data []byte, sync SyncFunc) error {
+	return writeSliced(path, flag, data, sync, noPause)
+}
+
+// writeBytes is the most that one system call writes.
+const writeBytes = 256 << 10
+
+// writeSliced is writeFile with a call of pause between the writes.
+func writeSliced(path string, flag int, data []byte, sync SyncFunc, pause func()) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|flag, 0o600)
 	if err != nil {
 		return err
 	}
-	if _, err = f.Write(data); err == nil {
+	for slice := range slices.Chunk(data, writeBytes) {
+		pause()
+		if _, err = f.Write(slice); err != nil {
+			break
+		}
+	}
+	if err == nil {
 		err = sync(path) // while the file is open, the kernel cannot forget a failed writeback
 	}
 	if err = errors.Join(err, f.Close()); err != nil {

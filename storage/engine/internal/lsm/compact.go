@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"sync/atomic"
 
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/table"
@@ -39,7 +40,19 @@ type compaction struct {
 	// below is the SSTables of each level below to, at the start. Keys only move down, so no other key
 	// can arrive there before the end.
 	below [][]*table.Table
+
+	// throttle is the argument of CompactNext, and nil for other compactions.
+	throttle func(awaited bool)
+	awaited  atomic.Bool
 }
+
+func (c *compaction) pause() {
+	if c.throttle != nil {
+		c.throttle(c.awaited.Load())
+	}
+}
+
+func noPause() {}
 
 func (c *compaction) inputs() []*table.Table { return slices.Concat(c.upper, c.lower) }
 
@@ -156,7 +169,7 @@ func (t *Tree) compact(plan func() (*compaction, error)) error {
 			return err
 		}
 		y.NumBytesCompactionWrittenAdd(true, "l"+strconv.Itoa(c.to), sizeOf(outputs))
-		return t.commit(c.to, outputs, inputs)
+		return t.commit(c.to, outputs, inputs, c.pause)
 	})
 }
 
@@ -183,8 +196,14 @@ func (t *Tree) reserve(plan func() (*compaction, error)) (*compaction, error) {
 	}
 	for _, other := range t.mu.running {
 		if c.from <= other.to && other.from <= c.to && c.keys.overlaps(other.keys) {
-			return nil, ErrBusy
+			err = ErrBusy
+			if c.throttle == nil {
+				other.awaited.Store(true)
+			}
 		}
+	}
+	if err != nil {
+		return nil, err
 	}
 	t.mu.running = append(t.mu.running, c)
 	return c, nil

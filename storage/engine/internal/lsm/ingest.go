@@ -23,11 +23,11 @@ func (t *Tree) Ingest(b *TableBuilder, keys KeyRange) error {
 // add commits a builder's SSTable, unless it is empty, in place of others.
 func (t *Tree) add(level int, b *TableBuilder, replaced []*table.Table) error {
 	if b.entries == 0 {
-		return t.commit(level, nil, replaced)
+		return t.commit(level, nil, replaced, noPause)
 	}
-	written, err := t.writeTable(b, b.finish(nil))
+	written, err := t.writeTable(b, b.finish(nil), noPause)
 	if err != nil {
 		return err
 	}
-	return t.commit(level, []*table.Table{written}, replaced)
+	return t.commit(level, []*table.Table{written}, replaced, noPause)
 }

@@ -12,8 +12,9 @@ import (
 	"github.com/roundtabledb/roundtable/storage"
 )
 
-// paceBytes is how much input a merge reads between calls of Options.Pace.
-const paceBytes = 256 << 10
+// paceBytes is how much input a merge reads between calls of Options.Pace, and sliceBytes how much between
+// pauses. A key takes about as long as keyCost bytes.
+const paceBytes, sliceBytes, keyCost = 256 << 10, 96 << 10, 256
 
 // merge writes the output of a compaction, which the caller must commit. After an error there is none.
 func (t *Tree) merge(c *compaction) ([]*table.Table, error) {
@@ -76,7 +77,7 @@ func (s *source) Next() {
 func (t *Tree) copyLive(in y.Iterator, out *output) error {
 	var previous []byte
 	var hidden, copied bool // the key's remaining versions are hidden; one of them has been copied
-	var read int64
+	var read, work int64
 	for in.Rewind(); in.Valid(); in.Next() {
 		key, value := in.Key(), in.Value()
 		if read += int64(len(key) + len(value.Value)); read >= paceBytes {
@@ -84,6 +85,10 @@ func (t *Tree) copyLive(in y.Iterator, out *output) error {
 				return err
 			}
 			read = 0
+		}
+		if work += int64(keyCost + len(value.Value)); work >= sliceBytes {
+			out.pause()
+			work = 0
 		}
 		switch bytes.Compare(y.ParseKey(key), previous) {
 		case -1:
@@ -164,7 +169,7 @@ func (o *output) endTable() error {
 		return err
 	}
 	defer done()
-	written, err := o.tree.writeTable(o.builder, o.buf)
+	written, err := o.tree.writeTable(o.builder, o.buf, o.pause)
 	if err == nil {
 		o.tables = append(o.tables, written)
 	}

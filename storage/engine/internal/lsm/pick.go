@@ -9,12 +9,13 @@ import (
 )
 
 // CompactNext runs the most urgent compaction that can start, and reports whether there was one. It
-// may be called concurrently.
+// may be called concurrently. It calls pause between short slices of work. awaited says that a caller of
+// another method has needed the same SSTables.
 //
 // It chooses the level by Badger's scores. Within a level, Badger would take the SSTable whose newest
 // version is the oldest. Flushes are in key order, so that is nearly always the one with the lowest keys.
 // The other keys then never leave the level, and small SSTables rewrite most of the next one again and again.
-func (t *Tree) CompactNext() (bool, error) {
+func (t *Tree) CompactNext(pause func(awaited bool)) (bool, error) {
 	due := slices.DeleteFunc(t.db.Levels(), func(l badger.LevelInfo) bool {
 		// A full level 0 is the last resort, because damage may keep the more urgent levels from moving.
 		full := l.Level == 0 && l.NumTables >= t.badger.NumLevelZeroTablesStall
@@ -22,16 +23,20 @@ func (t *Tree) CompactNext() (bool, error) {
 	})
 	slices.SortFunc(due, func(a, b badger.LevelInfo) int { return cmp.Compare(b.Adjusted, a.Adjusted) })
 	for _, l := range due {
-		if err := t.compactLevel(l.Level); !errors.Is(err, ErrBusy) {
+		if err := t.compactLevel(l.Level, pause); !errors.Is(err, ErrBusy) {
 			return err == nil, err
 		}
 	}
 	return false, nil
 }
 
-func (t *Tree) compactLevel(n int) error {
+func (t *Tree) compactLevel(n int, pause func(bool)) error {
+	throttled := func(c *compaction) (*compaction, error) {
+		c.throttle = pause
+		return c, nil
+	}
 	if n == 0 {
-		return t.MergeLevel0()
+		return t.compact(func() (*compaction, error) { return throttled(t.planLevel0Locked()) })
 	}
 	for _, id := range t.byOverlap(n) {
 		err := t.compact(func() (*compaction, error) {
@@ -39,7 +44,7 @@ func (t *Tree) compactLevel(n int) error {
 			if len(c.lower) > 1 && sizeOf(c.lower) > MaxOverlap*c.fileSize {
 				c = t.planLocked(n, n, c.upper)
 			}
-			return c, nil
+			return throttled(c)
 		})
 		if !errors.Is(err, ErrBusy) {
 			return err

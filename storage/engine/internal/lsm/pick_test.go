@@ -75,7 +75,7 @@ func TestCompactNextRewritesLittle(t *testing.T) {
 	}
 	for more := true; more; {
 		var err error
-		if more, err = c.CompactNext(); err != nil {
+		if more, err = c.CompactNext(func(bool) {}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -106,15 +106,18 @@ func (t *Tree) manifest() manifest {
 }
 
 // RewriteManifest replaces the manifest from memory.
-func (t *Tree) RewriteManifest() error { return t.commit(0, nil, nil) }
+func (t *Tree) RewriteManifest() error { return t.commit(0, nil, nil, noPause) }
 
 // commit adds SSTables to a level, and deletes others of that level or above. It takes over the caller's
-// references to the added ones.
-func (t *Tree) commit(level int, added, deleted []*table.Table) error {
+// references to the added ones. It calls pause between the deletions.
+func (t *Tree) commit(level int, added, deleted []*table.Table, pause func()) error {
 	err := t.install(level, added, deleted)
 	switch {
 	case err == nil:
-		t.discard(deleted)
+		for i := range deleted {
+			pause()
+			t.discard(deleted[i : i+1])
+		}
 	case errors.Is(err, ErrCommitUnknown):
 		for _, s := range added {
 			_ = s.Close(-1) // keeps the file, which has been synced

@@ -1,0 +1,69 @@
+package engine
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+// idleAfter is how long a store must be unused before compactions run at full speed.
+const idleAfter = 500 * time.Millisecond
+
+// pacing decides how far Options.Throttle may slow compactions down.
+type pacing struct {
+	// urgency follows level 0. That also grows when deeper levels are behind, because they then go first.
+	urgency fraction
+	// used is set by commits and reads. A compaction moves it to lastUse, in Unix nanoseconds.
+	used    atomic.Bool
+	lastUse atomic.Int64
+}
+
+func (p *pacing) noteUse() {
+	if !p.used.Load() { // a load keeps the cache line shared
+		p.used.Store(true)
+	}
+}
+
+func (p *pacing) idle() bool {
+	now := time.Now()
+	if p.used.Swap(false) {
+		p.lastUse.Store(now.UnixNano())
+	}
+	return now.Sub(time.Unix(0, p.lastUse.Load())).Abs() > idleAfter
+}
+
+// throttle applies Options.Throttle to one compaction.
+type throttle struct {
+	engine *Engine
+	// slice and roomy are set by the first pause.
+	slice func(urgency float64)
+	roomy bool
+	// endBackground is set while the compaction runs at full speed.
+	endBackground func()
+}
+
+// pause is called between slices. A compaction frees its input only at its end, so it is not slowed
+// down on a disk that is low on space.
+func (t *throttle) pause(awaited bool) {
+	e := t.engine
+	if t.slice == nil {
+		_, room, err := e.Space()
+		t.slice, t.roomy = e.opts.Throttle(), err == nil && room == Roomy
+	}
+	urgency := e.pacing.urgency.load()
+	if awaited || !t.roomy || e.pacing.idle() || e.compactors.ctx.Err() != nil {
+		urgency = 1
+	}
+	if urgency < 1 {
+		t.endUnthrottled()
+	} else if t.endBackground == nil {
+		t.endBackground = e.opts.Background()
+	}
+	t.slice(urgency)
+}
+
+func (t *throttle) endUnthrottled() {
+	if t.endBackground != nil {
+		t.endBackground()
+		t.endBackground = nil
+	}
+}
