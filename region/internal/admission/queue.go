@@ -57,9 +57,10 @@ type queue struct {
 	shedding bool
 	// intervals counts those with a standing queue, or those since shedding began.
 	intervals int
-	// reference is the length when the standing queue or the probe began.
-	reference int
-	calm      int
+	// reference is the length when the standing queue began, or the peak before the probe. Rejections come
+	// in bursts, after which the length says nothing of the number of clients.
+	reference, peak int
+	calm            int
 	// abandoned says that a client has given up during this interval.
 	abandoned bool
 	// abandoning counts such intervals in a row. surging is set by table.detectSurge.
@@ -92,7 +93,8 @@ func (q *queue) grown() bool { return len(q.waiters) > q.reference*5/4 }
 
 // adjust starts or ends shedding, once per interval.
 func (q *queue) adjust(now time.Duration, crowded bool) {
-	length, overloaded := len(q.waiters), crowded || q.abandoned
+	length, peak, overloaded := len(q.waiters), q.peak, crowded || q.abandoned
+	q.peak = length
 	if q.abandoning++; !q.abandoned {
 		q.abandoning = 0
 	}
@@ -103,7 +105,7 @@ func (q *queue) adjust(now time.Duration, crowded bool) {
 		q.calm++
 		phase := q.intervals % probeEvery
 		if phase == probeEvery-probeIntervals {
-			q.reference = length
+			q.reference = peak
 		}
 		steady := phase == 0 && !overloaded && length > 0 && !q.grown()
 		if steady || q.calm > calmIntervals {
@@ -133,6 +135,7 @@ func (c *Controller) passLocked(ctx context.Context, t *table, g gate, cost floa
 	}
 	w := &waiter{cost: cost, since: c.now, ready: make(chan struct{})}
 	q.waiters = append(q.waiters, w)
+	q.peak = max(q.peak, len(q.waiters))
 	c.backlog[t] = struct{}{}
 	c.waiting++
 	c.noteLoadLocked()
