@@ -55,7 +55,7 @@ type Pressure struct {
 	Busy float64
 	// Debt is the storage engine's, from 0 to 1.
 	Debt float64
-	// Shared says that another table has short requests, which scans must not delay.
+	// Shared says that another table has short requests, which scans and overload must not delay.
 	Shared bool
 }
 
@@ -123,7 +123,7 @@ func (c *Controller) Admit(ctx context.Context, w Work) (Ticket, error) {
 			return Ticket{}, c.rejectLocked(writeGate)
 		}
 	}
-	t.arrived++
+	t.arrived.add(1)
 	l, v := c.passLocked(ctx, t, requestGate, cost)
 	if v != admitted {
 		return Ticket{}, c.rejectLocked(requestGate)

@@ -181,7 +181,7 @@ func TestOverload(t *testing.T) {
 			heavy, light := &load{table: "a", perSecond: 3000, timeout: 500 * ms}, &load{table: "b", perSecond: 20}
 			m.run(heavy, light)
 			m.expect(heavy.goodput() > 900 && heavy.percentile(99) < 100*ms, "heavy table", heavy.goodput(), heavy.percentile(99))
-			m.expect(light.queued == 0 && light.percentile(99) < 60*ms, "light table", light.queued, light.percentile(99))
+			m.expect(light.queued == 0 && light.percentile(99) < 10*ms, "light table", light.queued, light.percentile(99))
 			s := m.Stats(CPU)
 			m.expect(s.Exhausted && s.Rejected == int64(heavy.rejected) && !m.Stats(Storage).Exhausted, "stats", s)
 

@@ -82,7 +82,7 @@ func (c *Controller) sampleWhileLoaded(ctx context.Context) {
 	c.mu.Lock()
 	for _, t := range c.tables {
 		// These were counted over an unknown time.
-		t.completed, t.served, t.written, t.arrived = rate{}, rate{}, rate{}, 0
+		t.completed, t.served, t.written, t.arrived = rate{}, rate{}, rate{}, rate{}
 	}
 	c.mu.Unlock()
 	last, timer := time.Now(), time.NewTimer(samplePeriod)
@@ -168,6 +168,7 @@ func (c *Controller) measureLocked(elapsed time.Duration) totals {
 			continue
 		}
 		t.detectSurge()
+		t.arrived.update(elapsed)
 		t.completed.update(elapsed)
 		t.served.update(elapsed)
 		t.written.update(elapsed)
@@ -202,7 +203,7 @@ func (c *Controller) adjust(elapsed time.Duration, age bool, pressure map[string
 		p := pressure[id]
 		p.Busy = max(p.Busy, c.busy)
 		p.Shared = p.Shared || HasOther(short, id)
-		t.adjustLimit(p.Busy, n)
+		t.adjustLimit(p, n)
 		t.adjustWrites(p.Debt, c.peakWrites)
 		t.adjustScans(p, n)
 		if age {

@@ -39,10 +39,8 @@ const (
 // table is the state of one table. Controller.mu guards it.
 type table struct {
 	queues [gates]queue
-	// completed counts requests; served and written count cost.
-	completed, served, written rate
-	// arrived counts the requests of this interval.
-	arrived float64
+	// arrived and completed count requests; served and written count cost.
+	arrived, completed, served, written rate
 	// The table counts as having short requests until shortUntil, and long reads until scanUntil.
 	lastUsed, shortUntil, scanUntil time.Duration
 	// unsampledShort is the time of the last short request while the controller's clock stood still.
@@ -56,6 +54,7 @@ type table struct {
 	busiest    bool
 	// streak counts saturated intervals while there is no limit, and the others while there is one.
 	streak int
+	yield  yield
 
 	writes bucket
 
@@ -109,23 +108,26 @@ func (t *table) refund(g gate, cost float64, l lease) {
 // interval without a surge does not reset the count.
 func (t *table) detectSurge() {
 	q := &t.queues[requestGate]
-	if t.arrived > surgeRatio*t.completed.pending {
+	if t.arrived.pending > surgeRatio*t.completed.pending {
 		q.surging = min(q.surging+1, surgeIntervals)
 	} else {
 		q.surging = max(q.surging-1, 0)
 	}
-	t.arrived = 0
 }
 
 // adjustLimit sets the concurrency limit. It derives from the busiest table's throughput, so every
 // table may have as much work in progress as that one.
-func (t *table) adjustLimit(busy float64, n totals) {
+func (t *table) adjustLimit(p Pressure, n totals) {
+	busy := p.Busy
 	cost := max(1, t.served.perSecond/max(t.completed.perSecond, 1))
 	floor := requestsPerCPU * float64(n.cpus) * n.top / max(n.served, n.top)
 	floor /= min(max(cost/writeCost, 1), 4) // batches fill Raft entries with fewer requests
 	target := max(2, floor, n.top*targetLatency.Seconds()/cost)
 	t.guaranteed.perSecond = n.top / 2
 	t.busiest = t.served.perSecond >= n.top
+	if t.adjustYield(p, n, target) {
+		return
+	}
 
 	if t.streak++; (busy >= saturated) == (t.limit > 0) {
 		t.streak = 0
