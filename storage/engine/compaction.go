@@ -88,7 +88,7 @@ func (e *Engine) runCompactions() {
 	poll := time.NewTicker(compactionPoll)
 	defer poll.Stop()
 	for c.ctx.Err() == nil {
-		if e.pacing.urgency.load() > 0 {
+		if e.pacing.urgency.load() > 0 || e.debt.level0.load() > 0 {
 			e.updateLevel0Debt()
 		}
 		if e.retryCompaction(e.compactNext) == nil {

@@ -213,6 +213,9 @@ func Open(opts Options) (*Engine, error) {
 		e.opts.Logger.Info("rolled the store back to its last checkpoint", "commits", report.Newest-durable)
 	}
 	e.opened, e.confining = true, true
+	if e.tree != nil {
+		e.updateLevel0Debt()
+	}
 	e.startFlusher()
 	for range e.plan.compactors {
 		e.compactors.done.Go(e.runCompactions)

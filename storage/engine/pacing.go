@@ -5,8 +5,12 @@ import (
 	"time"
 )
 
-// idleAfter is how long a store must be unused before compactions run at full speed.
-const idleAfter = 500 * time.Millisecond
+const (
+	// idleAfter is how long a store must be unused before compactions run at full speed.
+	idleAfter = 500 * time.Millisecond
+	// measureEvery is how often a compaction checks the free space.
+	measureEvery = 500 * time.Millisecond
+)
 
 // pacing decides how far Options.Throttle may slow compactions down.
 type pacing struct {
@@ -34,9 +38,10 @@ func (p *pacing) idle() bool {
 // throttle applies Options.Throttle to one compaction.
 type throttle struct {
 	engine *Engine
-	// slice and roomy are set by the first pause.
-	slice func(urgency float64)
-	roomy bool
+	// slice is set by the first pause.
+	slice    func(urgency float64)
+	roomy    bool
+	measured time.Time
 	// endBackground is set while the compaction runs at full speed.
 	endBackground func()
 }
@@ -46,8 +51,11 @@ type throttle struct {
 func (t *throttle) pause(awaited bool) {
 	e := t.engine
 	if t.slice == nil {
+		t.slice = e.opts.Throttle()
+	}
+	if time.Since(t.measured) >= measureEvery {
 		_, room, err := e.Space()
-		t.slice, t.roomy = e.opts.Throttle(), err == nil && room == Roomy
+		t.roomy, t.measured = err == nil && room == Roomy, time.Now()
 	}
 	urgency := e.pacing.urgency.load()
 	if awaited || !t.roomy || e.pacing.idle() || e.compactors.ctx.Err() != nil {

@@ -52,15 +52,15 @@ func TestWhatEndsThrottling(t *testing.T) {
 			dir := t.TempDir()
 			synctest.Test(t, func(t *testing.T) {
 				d := newDisk(1 << 40)
-				if cause == "a disk that is low on space" {
-					d.free.Store(1 << 30)
-				}
 				e := openOn(t, d, slowOptions(dir))
 				defer mustClose(t, e)
 				putRange(t, e, "a", 900)
 				putRange(t, e, "b", 900)
 				synctest.Wait()
-				if cause == "another compaction" {
+				switch cause {
+				case "a disk that is low on space":
+					d.free.Store(1 << 30)
+				case "another compaction":
 					if err := e.tree.MergeLevel0(); !errors.Is(err, lsm.ErrBusy) {
 						t.Fatal(err)
 					}
@@ -77,4 +77,29 @@ func TestWhatEndsThrottling(t *testing.T) {
 			})
 		})
 	}
+}
+
+// No flush can complete then, and raise the urgency.
+func TestFullLevel0IsUrgentAfterOpen(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		held, resume := slowOptions(dir), make(chan struct{})
+		held.compacts = func() { <-resume }
+		e := openOn(t, newDisk(1<<40), held)
+		for i := 0; e.db.Levels()[0].NumTables < e.plan.badger.NumLevelZeroTablesStall; i++ {
+			putRange(t, e, fmt.Sprint(i), 300)
+		}
+		time.AfterFunc(time.Millisecond, func() { close(resume) })
+		mustClose(t, e)
+
+		opts := slowOptions(dir)
+		opts.compacts = func() { time.Sleep(time.Millisecond) }
+		e = openOn(t, newDisk(1<<40), opts)
+		defer mustClose(t, e)
+		began := time.Now()
+		putRange(t, e, "after", 10)
+		if waited := time.Since(began); waited == 0 || waited > idleAfter/2 {
+			t.Errorf("the flush waited for %v", waited)
+		}
+	})
 }
