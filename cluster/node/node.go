@@ -10,7 +10,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -180,7 +179,7 @@ func (n *Node) open() error {
 		Damaged:      n.openPeerRepairs(),
 		IgnoreDamage: n.config.Faults.IgnoreDamage,
 		Pause:        duty.New(n.ctx.Done()).Pause,
-		Throttle:     background.NewBudget(runtime.GOMAXPROCS(0)).Start,
+		Throttle:     background.NewBudget().Start,
 		Stopping:     n.ctx.Done(),
 	})
 	if err != nil {

@@ -4,6 +4,7 @@ package background
 
 import (
 	"math"
+	"runtime"
 	"sync"
 	"time"
 )
@@ -27,8 +28,11 @@ type Budget struct {
 	paidAt time.Time
 }
 
-// NewBudget returns the budget of a node with so many processors.
-func NewBudget(processors int) *Budget { return &Budget{processors: float64(processors)} }
+// processors is read at the start, because the process changes GOMAXPROCS with its load.
+var processors = runtime.GOMAXPROCS(0)
+
+// NewBudget returns a budget for the processors of this process.
+func NewBudget() *Budget { return &Budget{processors: float64(processors)} }
 
 // Start returns a function for one goroutine to call between short slices of work. The share of the work
 // grows with its urgency, from 0 to 1. At 1 it does not pause.

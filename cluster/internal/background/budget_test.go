@@ -27,7 +27,7 @@ func TestShare(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b, began := NewBudget(c.processors), time.Now()
+				b, began := &Budget{processors: float64(c.processors)}, time.Now()
 				var slices atomic.Int64
 				var workers sync.WaitGroup
 				for range c.workers {
