@@ -157,6 +157,8 @@ type totals struct {
 	cpus, scanning int
 	// served is the cost per second of all tables, and top that of the busiest, but at least 1.
 	served, top float64
+	// yielded is the highest capacity of a table that yields.
+	yielded float64
 }
 
 func (c *Controller) measureLocked(elapsed time.Duration) totals {
@@ -174,6 +176,9 @@ func (c *Controller) measureLocked(elapsed time.Duration) totals {
 		t.written.update(elapsed)
 		n.served, n.top = n.served+t.served.perSecond, max(n.top, t.served.perSecond)
 		c.peakWrites = max(c.peakWrites, t.written.perSecond)
+		if t.yield.active {
+			n.yielded = max(n.yielded, t.yield.capacity.served)
+		}
 		paced = paced || t.writes.perSecond > 0
 		if t.scanUntil > c.now || len(t.queues[scanGate].waiters) > 0 {
 			n.scanning++

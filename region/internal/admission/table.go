@@ -123,8 +123,9 @@ func (t *table) adjustLimit(p Pressure, n totals) {
 	floor := requestsPerCPU * float64(n.cpus) * n.top / max(n.served, n.top)
 	floor /= min(max(cost/writeCost, 1), 4) // batches fill Raft entries with fewer requests
 	target := max(2, floor, n.top*targetLatency.Seconds()/cost)
-	t.guaranteed.perSecond = n.top / 2
-	t.busiest = t.served.perSecond >= n.top
+	top := max(n.top, n.yielded) // yielding must not lower the others' share
+	t.guaranteed.perSecond = top / 2
+	t.busiest = t.yield.active || t.served.perSecond >= top
 	if t.adjustYield(p, n, target) {
 		return
 	}

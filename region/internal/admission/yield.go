@@ -60,12 +60,14 @@ func (t *table) adjustYield(p Pressure, n totals, usual float64) bool {
 		if wasActive {
 			t.limit, t.streak = usual, 0
 		}
+	case p.Busy < saturated && t.limit >= usual: // the CPU is not the bottleneck any more
+		*y = yield{}
 	case t.served.perSecond < yieldedShare*y.capacity.served:
 		t.limit = min(t.limit+max(1, t.limit/4), usual)
 	case p.Busy >= saturated:
 		t.limit = max(1, t.limit*0.7)
 	default:
-		t.limit = min(t.limit*1.25, usual)
+		t.limit *= 1.25
 	}
 	return y.active
 }

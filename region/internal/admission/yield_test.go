@@ -50,6 +50,19 @@ func TestYield(t *testing.T) {
 			m.expect(after.lateRejected == 0 && after.goodput() > 780, "rejected, goodput", after.lateRejected, after.goodput())
 		})
 	}
+	simulate(t, "ends on an idle CPU", func(m *model) {
+		burst, after := heavy(3000), heavy(800)
+		burst.wait, after.wait = 150*ms, 150*ms
+		m.run(burst, light())
+		m.run(after, light())
+		m.expect(after.lateRejected == 0, "rejected", after.lateRejected)
+	})
+	noisy("keeps the share of the other table", func(m *model) {
+		slow := &load{table: "b", perSecond: 200, wait: 400 * ms}
+		m.run(heavy(3000), light())
+		m.run(heavy(3000), slow)
+		m.expect(slow.lateRejected == 0, "rejected", slow.lateRejected)
+	})
 	noisy("measures the capacity again", func(m *model) {
 		slow := heavy(600)
 		slow.wait = 300 * ms
