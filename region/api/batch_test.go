@@ -67,6 +67,18 @@ func TestBatchWriteHandsBackWhatFailed(t *testing.T) {
 			want:   `{"__type":"com.amazonaws.dynamodb.v20120810#InternalServerError","message":"The server encountered an internal error trying to fulfill the request."}`,
 		},
 		{
+			name:   "a write was overtaken in a busy partition",
+			fails:  map[string]error{"c": storage.Errorf(storage.StaleRequest, "finished")},
+			status: 200,
+			want:   `{"UnprocessedItems":{"hash":[{"DeleteRequest":{"Key":{"pk":{"S":"c"}}}}]}}`,
+		},
+		{
+			name:   "an overtaken write is not throttled",
+			fails:  map[string]error{"a": storage.Errorf(storage.Throttled, "an index lags"), "b": storage.Errorf(storage.StaleRequest, "finished"), "c": storage.Errorf(storage.Throttled, "an index lags")},
+			status: 500,
+			want:   `{"__type":"com.amazonaws.dynamodb.v20120810#InternalServerError","message":"The server encountered an internal error trying to fulfill the request."}`,
+		},
+		{
 			name:   "a broken invariant is not for a retry",
 			fails:  map[string]error{"b": storage.Errorf(storage.Internal, "broken")},
 			status: 500,

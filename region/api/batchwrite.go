@@ -263,7 +263,7 @@ func (a *apiCall) batchWriteItem(ctx context.Context, r *awsjson.Request, dst []
 			return dst, err
 		}
 		// Other errors say that nothing was written, so an unknown outcome takes precedence.
-		if err != errThrottled && (failure == nil || storage.KindOf(err) == storage.Ambiguous) {
+		if err != errThrottled && (failure == nil || outcomeUnknown(err)) {
 			failure = budget.WriteError(err)
 		}
 		unprocessed[i] = true
@@ -348,11 +348,18 @@ func (a *API) collectionsOf(w *writer, in *batchWriteRequest, cmds []router.Tabl
 // or deleting an item twice is the same as once.
 func canRetry(err error) bool {
 	switch storage.KindOf(err) {
-	case storage.Unavailable, storage.Ambiguous, storage.NotLeader, storage.WrongPartition, storage.Throttled, storage.TransactionConflict:
+	case storage.Unavailable, storage.NotLeader, storage.WrongPartition, storage.Throttled, storage.TransactionConflict:
 		return true
 	default:
-		return false
+		return outcomeUnknown(err)
 	}
+}
+
+// outcomeUnknown reports whether a write may have taken effect. It is stale if so many others have
+// overtaken it in a busy partition that an earlier attempt would have been forgotten.
+func outcomeUnknown(err error) bool {
+	kind := storage.KindOf(err)
+	return kind == storage.Ambiguous || kind == storage.StaleRequest
 }
 
 func (in *batchWriteRequest) written(w *writer, outcomes []router.Outcome, unprocessed []bool, counts []*counted) error {
