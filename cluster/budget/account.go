@@ -133,10 +133,17 @@ func ReadError(err error) error {
 	return err
 }
 
-// WriteError is ReadError for one atomic write. It keeps the error if the write may have taken effect.
+// ErrOverloaded says that a partition has refused a write, which has had no effect.
+var ErrOverloaded = errors.New("the partition is overloaded")
+
+// WriteError is ReadError for one atomic write, and also turns the refusal of an overloaded partition
+// into ErrOverloaded. It keeps the error if the write may have taken effect.
 func WriteError(err error) error {
-	if storage.KindOf(err) != storage.Unavailable {
+	switch {
+	case storage.KindOf(err) != storage.Unavailable:
 		return err
+	case errors.Is(err, errcode.Overloaded):
+		return ErrOverloaded
 	}
 	return ReadError(err)
 }

@@ -40,6 +40,7 @@ type call struct {
 	window *window // commands only
 	seq    uint64
 	small  bool
+	large  bool // see largeWriteTimeout
 
 	// Reads only. method is what another node is asked for, here reads from this
 	// node's peer. atLeader says that only the leader may answer.
@@ -107,7 +108,7 @@ func (c *call) end(a answer) {
 		c.doubt, c.silent = true, c.node
 	case storage.Unavailable:
 		noMemory := errors.Is(a.err, errcode.NoMemory)
-		if c.busy = c.busy || noMemory; noMemory && !c.anyPeer {
+		if c.busy = c.busy || noMemory; noMemory && !c.anyPeer || errors.Is(a.err, errcode.Overloaded) {
 			c.hint = c.node // no sign of an outage, or of another leader
 		} else {
 			c.silent = c.node
@@ -129,6 +130,21 @@ func (c *call) failure() error {
 
 func (c *call) isStarting() bool { return c.target.Starting }
 
+// timeout bounds one attempt at another node.
+func (c *call) timeout() time.Duration {
+	if c.large {
+		return largeWriteTimeout
+	}
+	return attemptTimeout
+}
+
+// tooLate reports whether an overloaded leader is unlikely to answer another attempt before ctx ends,
+// given when the last one began. A refusal is better than an unknown outcome.
+func (c *call) tooLate(ctx context.Context, began time.Time) bool {
+	deadline, ok := ctx.Deadline()
+	return ok && errors.Is(c.err, errcode.Overloaded) && time.Until(deadline) < 2*time.Since(began)
+}
+
 // outcome is the answer to a command.
 func (c *call) outcome() (command.Result, error) {
 	if err := c.failure(); err != nil {
@@ -148,7 +164,7 @@ type attempt func(c *call, done chan<- answer)
 func (d *Dispatcher) retry(ctx context.Context, pending []*call, try attempt) {
 	start := time.Now()
 	backoff := duty.Backoff{Min: firstBackoff, Max: maxBackoff}
-	for {
+	for round := start; ; round = time.Now() {
 		// A channel for each round: an attempt that was given up in an earlier
 		// one must find room for its answer, and nobody must take it for another.
 		done := make(chan answer, len(pending))
@@ -162,7 +178,7 @@ func (d *Dispatcher) retry(ctx context.Context, pending []*call, try attempt) {
 		}
 		again := pending[:0]
 		for _, c := range pending {
-			if c.err != nil && retryable(c.err) && c.relocate() && !d.lastCopyLost(c) && !d.hopeless(c, start) {
+			if c.err != nil && retryable(c.err) && c.relocate() && !d.lastCopyLost(c) && !d.hopeless(c, start) && !c.tooLate(ctx, round) {
 				again = append(again, c)
 			}
 		}
@@ -347,7 +363,7 @@ func (d *Dispatcher) remote(c *call, method transport.Method, done chan<- answer
 		d.traceAsk(c, method, d.answered(c, done))
 		return
 	}
-	d.transport.Call(c.node, d.lane(c), method, c.target.Group, c.body, attemptTimeout, d.answered(c, done))
+	d.transport.Call(c.node, d.lane(c), method, c.target.Group, c.body, c.timeout(), d.answered(c, done))
 }
 
 // answered is the Reply that ends an attempt.

@@ -56,6 +56,12 @@ const (
 	giveUpAfter = 10 * time.Second
 	// attemptTimeout bounds one attempt at another node.
 	attemptTimeout = 5 * time.Second
+	// largeWriteTimeout replaces it for a client's write that is not small. Repeating one adds to the
+	// load that has delayed it, and cannot recover a large result. It leaves time for one more attempt.
+	largeWriteTimeout = giveUpAfter - time.Second
+	// maxQueueWait is how long a client's write may wait for the batches before it. Then the leader
+	// refuses it, while its sender still listens and can tell the client that nothing has changed.
+	maxQueueWait = 3 * time.Second
 	// lookEvery is how often an attempt that waits is compared with what this
 	// node hears of new leaders.
 	lookEvery = 250 * time.Millisecond
@@ -160,6 +166,7 @@ func (d *Dispatcher) ExecuteAll(ctx context.Context, writes []Write) []Outcome {
 		c.seq = w.Command.Request.Seq
 		if c.body, c.err = e.encode(w.Command); c.err == nil {
 			c.small = c.target.Group != cluster.CatalogGroup && isSmall(w.Command, len(c.body))
+			c.large = !c.small && d.isClientWrite(c.target.Group, c.body)
 			pending = append(pending, c)
 		}
 	}
@@ -197,7 +204,19 @@ func (d *Dispatcher) propose(c *call, done chan<- answer) {
 	if c.parent != "" {
 		proposed = d.traceCommit(c, proposed)
 	}
-	g.Propose(c.body, proposed)
+	g.ProposeBy(d.queueDeadline(c.target.Group, c.body), c.body, proposed)
+}
+
+func (d *Dispatcher) isClientWrite(id cluster.GroupID, cmd []byte) bool {
+	return command.Writes(cmd) > 0 && !d.exempt(id)
+}
+
+// queueDeadline is zero for internal commands, which wait however long it takes.
+func (d *Dispatcher) queueDeadline(id cluster.GroupID, cmd []byte) time.Time {
+	if !d.isClientWrite(id, cmd) {
+		return time.Time{}
+	}
+	return time.Now().Add(maxQueueWait)
 }
 
 // serveExecute answers the propose of another node.
@@ -225,7 +244,7 @@ func (d *Dispatcher) proposeFor(from cluster.NodeID, id cluster.GroupID, body []
 		reply(notLeader(""), nil)
 		return
 	}
-	g.Propose(body, func(result command.Result, err error) {
+	g.ProposeBy(d.queueDeadline(id, body), body, func(result command.Result, err error) {
 		if err != nil {
 			reply(d.refusal(id, err))
 			return

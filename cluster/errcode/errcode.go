@@ -32,6 +32,8 @@ const (
 	CountMismatch Code = "COUNT_MISMATCH"
 	// NoMemory says that a healthy node has refused a request for lack of memory.
 	NoMemory Code = "NO_MEMORY"
+	// Overloaded says that a partition's leader has refused a command because it cannot keep up.
+	Overloaded Code = "OVERLOADED"
 )
 
 // legacyText identifies the errors of releases that send no codes. Those releases search our messages

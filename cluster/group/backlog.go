@@ -3,7 +3,6 @@ package group
 import (
 	"time"
 
-	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
@@ -15,7 +14,7 @@ import (
 // pacingPatience is how long writes wait for a follower that makes no progress.
 const pacingPatience = 5 * time.Second
 
-var errPaced = storage.Errorf(storage.Unavailable,
+var errPaced = overloaded(
 	"writes to this partition are slowed until a node has caught up from a snapshot; an operator can raise --wal-mb or --snapshot-bandwidth")
 
 // pacing is the part of a retention that PaceWrites maintains.

@@ -109,7 +109,7 @@ func (p *proposer) canSend() bool {
 	if term, leads := p.epoch(); !leads || term != p.term || p.gate.isShut() {
 		return false
 	}
-	return len(p.pipeline.batches) < pipelineDepth && p.pipeline.bytes < p.opts.Tuning.BatchBytes && p.queue.want(0) > 0
+	return len(p.pipeline.batches) < pipelineDepth && p.pipeline.bytes < p.opts.Tuning.BatchBytes && p.hasWork()
 }
 
 // send submits the next batch.

@@ -24,7 +24,13 @@ import (
 // goroutine that proposes for the whole group, so it must not block. cmd must
 // not change before done is called.
 func (g *Group) Propose(cmd []byte, done func(command.Result, error)) {
-	p := proposal{cmd: cmd, done: done}
+	g.ProposeBy(time.Time{}, cmd, done)
+}
+
+// ProposeBy is Propose, but refuses a command that is still queued after a deadline, unless that is
+// zero. The refusal has errcode.Overloaded, and comes when the batch in flight has ended.
+func (g *Group) ProposeBy(deadline time.Time, cmd []byte, done func(command.Result, error)) {
+	p := proposal{cmd: cmd, done: done, deadline: deadline}
 	if err := cmp.Or(command.CheckLength(cmd), g.unwritable(cmd), g.checkPace(cmd)); err != nil {
 		p.fail(err)
 		return
@@ -206,7 +212,7 @@ func (p *proposer) step() bool {
 	if p.opts.Tuning.CrossRegion && p.level() >= command.SeventhLevel {
 		return p.runPipeline()
 	}
-	if p.queue.want(0) == 0 {
+	if !p.hasWork() {
 		return false
 	}
 	rounds := p.opts.Rounds
@@ -229,6 +235,14 @@ func (p *proposer) step() bool {
 	}
 	p.answer(results, err)
 	return true
+}
+
+// hasWork refuses the commands that have waited too long, and reports whether any others wait.
+func (p *proposer) hasWork() bool {
+	for _, late := range p.queue.takeExpired() {
+		late.fail(errQueueSlow)
+	}
+	return p.queue.want(0) > 0
 }
 
 // take moves the next batch from the queue to dst, which must be empty.

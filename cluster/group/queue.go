@@ -1,8 +1,11 @@
 package group
 
 import (
+	"slices"
 	"sync"
+	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/limits"
@@ -12,6 +15,8 @@ import (
 type proposal struct {
 	cmd  []byte
 	done func(command.Result, error)
+	// deadline, if set, is until when it may wait in the queue.
+	deadline time.Time
 }
 
 func (p *proposal) fail(err error) { p.done(command.Result{}, err) }
@@ -125,8 +130,14 @@ func (p *proposal) merge() bool {
 // The reasons for which add refuses.
 var (
 	errQueueClosed = storage.Errorf(storage.NotLeader, "this peer is not the Raft leader")
-	errQueueFull   = storage.Errorf(storage.Unavailable, "the partition is overloaded")
+	errQueueFull   = overloaded("the partition is overloaded")
 )
+
+var errQueueSlow = overloaded("the partition is overloaded: the command has waited too long")
+
+func overloaded(message string) *storage.Error {
+	return &storage.Error{Kind: storage.Unavailable, Message: message, Err: errcode.Overloaded}
+}
 
 // add appends a proposal and says whether the proposer has to know: because it
 // is the first in line, or the last of as many as are wanted.
@@ -190,6 +201,28 @@ func (q *queue) take(dst []proposal) []proposal {
 		return dst
 	}
 	return merges.take(dst, m, size)
+}
+
+// takeExpired removes the proposals of clients whose deadline has passed. Deadlines rise along the
+// line, so it looks no further if the first one has not.
+func (q *queue) takeExpired() (expired []proposal) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	l := &q.mu.clients
+	first := slices.IndexFunc(l.waiting, func(p proposal) bool { return !p.deadline.IsZero() })
+	if first < 0 || time.Until(l.waiting[first].deadline) >= 0 {
+		return nil
+	}
+	now := time.Now()
+	l.waiting = slices.DeleteFunc(l.waiting, func(p proposal) bool {
+		late := !p.deadline.IsZero() && now.After(p.deadline)
+		if late {
+			expired = append(expired, p)
+			l.bytes -= len(p.cmd)
+		}
+		return late
+	})
+	return expired
 }
 
 // want says how many proposals are worth waiting for, and returns how many wait.

@@ -2,6 +2,7 @@ package group
 
 import (
 	"testing"
+	"time"
 
 	"pgregory.net/rapid"
 
@@ -234,5 +235,14 @@ func TestWhatIsAMerge(t *testing.T) {
 		if p := (proposal{cmd: tt.cmd.Append(nil)}); p.merge() != tt.want {
 			t.Errorf("command %d with turn %d: %v", tt.cmd.Kind, tt.cmd.Turn, !tt.want)
 		}
+	}
+}
+
+func TestOnlyExpiredProposalsLeaveTheQueue(t *testing.T) {
+	var q queue
+	past, future := time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
+	q.putBack([]proposal{{cmd: []byte("a")}, {cmd: []byte("bb"), deadline: past}, {cmd: []byte("cccc"), deadline: future}})
+	if expired := q.takeExpired(); len(expired) != 1 || string(expired[0].cmd) != "bb" || q.bytes() != 5 || q.want(0) != 2 {
+		t.Errorf("%v expired, and %d bytes remain", expired, q.bytes())
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/roundtabledb/roundtable/cluster/budget"
 	"github.com/roundtabledb/roundtable/region/fair"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/item"
@@ -84,6 +85,9 @@ func ExceptionOf(err error) *Exception {
 	if errors.Is(err, fair.ErrBusy) {
 		// All SDKs retry this one, and wait longer than after other errors.
 		return &Exception{Status: http.StatusBadRequest, Name: "ThrottlingException", Message: "Too many large requests are in progress. Try again.", Err: err}
+	}
+	if errors.Is(err, budget.ErrOverloaded) {
+		return &Exception{Status: http.StatusBadRequest, Name: "ThrottlingException", Message: "The server is overloaded (partition). The request was not executed. Try again.", Err: err}
 	}
 	var e *storage.Error
 	if !errors.As(err, &e) {

@@ -19,6 +19,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/roundtabledb/roundtable/cluster/budget"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/policy"
 	"github.com/roundtabledb/roundtable/storage"
@@ -208,6 +209,10 @@ func TestExceptionOf(t *testing.T) {
 		{"limit", kind(storage.LimitExceeded), 400, `{"__type":"com.amazonaws.dynamodb.v20120810#LimitExceededException","message":"text"}`},
 		{"full", kind(storage.Full), 400, `{"__type":"com.amazonaws.dynamodb.v20120810#ItemCollectionSizeLimitExceededException","message":"text"}`},
 		{"throttled", kind(storage.Throttled), 400, `{"__type":"com.amazonaws.dynamodb.v20120810#ProvisionedThroughputExceededException","message":"text"}`},
+		{
+			"overloaded partition", budget.ErrOverloaded, 400,
+			`{"__type":"com.amazonaws.dynamodb.v20120810#ThrottlingException","message":"The server is overloaded (partition). The request was not executed. Try again."}`,
+		},
 		{"not leader", kind(storage.NotLeader), 500, internal},
 		{"wrong partition", kind(storage.WrongPartition), 500, internal},
 		{"ambiguous", kind(storage.Ambiguous), 500, internal},
