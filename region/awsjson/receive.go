@@ -171,6 +171,6 @@ func SkipBody(w http.ResponseWriter, r *http.Request) (finish func()) {
 // only when they have sent everything. Package httpserve does so by itself.
 func passOver(w http.ResponseWriter, r *http.Request) {
 	if c := http.NewResponseController(w); c.EnableFullDuplex() == nil && c.Flush() == nil {
-		_, _ = io.CopyN(io.Discard, r.Body, maxBody)
+		_, _ = io.CopyN(io.Discard, TimedBody(w, r), maxBody)
 	}
 }

@@ -26,10 +26,11 @@ const (
 	// patience is how long a new connection may be silent once the server shuts
 	// down. It is net/http's number.
 	patience = 5 * time.Second
-	// goodbye is how long a client gets to read an answer that has come before its
-	// request was read. net/http gives it half a second, and resets the connection of
-	// one that sends everything before it reads.
-	goodbye = 10 * time.Second
+	// goodbye is how long a client may go on sending a body that has been answered, and goodbyePause
+	// how long it may pause: as long as for a body that is wanted. Closing earlier resets the
+	// connection, and the client may lose the answer. net/http does so after half a second.
+	goodbye      = 60 * time.Second
+	goodbyePause = 25 * time.Second
 )
 
 // conn is a connection. Its goroutine owns everything but state, rwc and mu.
@@ -341,14 +342,19 @@ func emptied(b []byte) []byte {
 func (c *conn) linger(b *body) {
 	_ = closeWrite(c.rwc)
 	b.mu.Lock()
-	b.timed = true
-	b.mu.Unlock()
-	c.reads.after(time.Now(), goodbye)
-	// A server that is shut down does not wait for it.
-	c.since.Store(time.Now().UnixNano())
-	c.state.Store(idle)
-	if !c.server.closing.Load() {
-		_ = b.drain()
+	defer b.mu.Unlock()
+	b.timed, b.closed = true, true
+	now := time.Now()
+	c.since.Store(now.UnixNano())
+	c.state.Store(idle) // a server that is shut down does not wait for it
+	scrap := make([]byte, 32<<10)
+	for end := now.Add(goodbye); now.Before(end) && !c.server.closing.Load(); {
+		c.reads.after(now, min(goodbyePause, end.Sub(now)))
+		if _, err := b.readLocked(scrap); err != nil {
+			return
+		}
+		now = time.Now()
+		c.since.Store(now.UnixNano())
 	}
 }
 

@@ -361,15 +361,25 @@ func TestUnreadBody(t *testing.T) {
 		if r.StatusCode != http.StatusRequestEntityTooLarge || !r.Close {
 			t.Errorf("answered %v", r)
 		}
+		c.ended(t, 25*time.Second, 26*time.Second)
+
+		// A trickle does not keep the connection for ever.
+		c = w.dial()
+		c.send(t, "POST / HTTP/1.1\r\nHost: a\r\nDo: close\r\nContent-Length: 99999999\r\n\r\n")
+		c.answer(t)
+		for range 5 {
+			time.Sleep(10 * time.Second)
+			c.send(t, "x")
+		}
 		c.ended(t, 10*time.Second, 11*time.Second)
 
-		// Some send everything before they read.
+		// Some send everything before they read, and slowly.
 		const length = 5 << 20
 		c = w.dial()
 		c.send(t, "POST / HTTP/1.1\r\nHost: a\r\nDo: close\r\nContent-Length: "+strconv.Itoa(length)+"\r\n\r\n")
 		for range length / (64 << 10) {
 			c.send(t, strings.Repeat("x", 64<<10))
-			time.Sleep(10 * time.Millisecond)
+			time.Sleep(500 * time.Millisecond)
 		}
 		if r, _ := c.answer(t); r.StatusCode != http.StatusRequestEntityTooLarge {
 			t.Errorf("answered %v", r)
