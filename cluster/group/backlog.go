@@ -95,15 +95,22 @@ func (g *Group) PaceWrites(allowance uint64) bool {
 	return s.refused.Swap(false)
 }
 
-// snapshotSize estimates a snapshot. The journal can far exceed the items while a consumer is unreachable.
+// snapshotSize estimates a snapshot.
 func (g *Group) snapshotSize() uint64 {
-	meta, journalBytes := g.opts.Machine.Meta(), int64(0)
+	meta := g.opts.Machine.Meta()
+	return max(1, meta.EstimatedSize()+g.JournalBytes())
+}
+
+// JournalBytes estimates what the change journal adds to a snapshot. It can far exceed the items
+// while a consumer is unreachable.
+func (g *Group) JournalBytes() uint64 {
+	var bytes int64
 	if j := g.opts.Machine.Journal(); j != nil {
 		for i := range j.Consumers {
-			journalBytes = max(journalBytes, j.Backlog(&j.Consumers[i]))
+			bytes = max(bytes, j.Backlog(&j.Consumers[i]))
 		}
 	}
-	return max(1, meta.EstimatedSize()+uint64(journalBytes))
+	return uint64(bytes)
 }
 
 // progress is the fraction of a snapshot that has been sent. It stays below 1.5 however low the estimated size is.

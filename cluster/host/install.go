@@ -45,7 +45,7 @@ import (
 //
 //	version 1 | group | replica of the receiver | term of the leader | the machine's header
 //	version 2 | group | replica of the receiver | term of the leader | first chunk | the machine's header
-//	version 3 | group | replica of the receiver | term of the leader | first chunk | term history | the machine's header
+//	version 3 | group | replica of the receiver | term of the leader | first chunk | term history | journal bytes | the machine's header
 type offer struct {
 	group     cluster.GroupID
 	replica   uint64
@@ -55,8 +55,13 @@ type offer struct {
 	// answers with that number.
 	first   uint32
 	history group.TermHistory
-	machine []byte
+	// journalBytes is the part of the snapshot that the machine's header does not count.
+	journalBytes uint64
+	machine      []byte
 }
+
+// size estimates the snapshot with the given metadata.
+func (o *offer) size(meta machine.Meta) uint64 { return meta.EstimatedSize() + o.journalBytes }
 
 const (
 	offerVersion   = 1
@@ -74,7 +79,7 @@ func (o *offer) append(dst []byte) []byte {
 	if o.resumable {
 		version = offerResumable
 	}
-	if len(o.history) > 0 {
+	if len(o.history) > 0 || o.journalBytes > 0 {
 		version = offerHistory
 	}
 	dst = append(dst, version)
@@ -85,7 +90,7 @@ func (o *offer) append(dst []byte) []byte {
 		dst = binary.AppendUvarint(dst, uint64(o.first))
 	}
 	if version == offerHistory {
-		dst = o.history.Append(dst)
+		dst = binary.AppendUvarint(o.history.Append(dst), o.journalBytes)
 	}
 	return append(dst, o.machine...)
 }
@@ -101,6 +106,7 @@ func decodeOffer(b []byte) (offer, error) {
 	}
 	if b[0] == offerHistory {
 		o.history = group.ReadTermHistory(&r)
+		o.journalBytes = r.Uvarint()
 	}
 	o.machine = r.Rest
 	return o, r.Err(message)
@@ -142,7 +148,7 @@ func (h *Host) receiveSnapshot(ctx context.Context, from cluster.NodeID, header 
 	if err != nil {
 		return nil, err
 	}
-	slots := h.receiving.of(meta)
+	slots := h.receiving.of(o.group, o.size(meta))
 	select {
 	case slots <- struct{}{}:
 		defer func() { <-slots }()
@@ -198,7 +204,7 @@ func (h *Host) receive(ctx context.Context, o offer, s *slot, g *group.Group, ne
 	if err != nil || !needed {
 		return answer, err
 	}
-	if err := h.checkSpace(installer); err != nil {
+	if err := h.checkSpace(o, installer); err != nil {
 		return nil, err
 	}
 	if o.first != installer.Next() {
@@ -260,7 +266,7 @@ func (h *Host) fill(ctx context.Context, o offer, s *slot, installer *machine.In
 		if err := installer.Add(chunk); err != nil {
 			return err
 		}
-		if err := h.checkSpace(installer); err != nil {
+		if err := h.checkSpace(o, installer); err != nil {
 			s.outOfSpace = time.Now()
 			h.opts.Logger.Warn("discarded an incomplete snapshot", "group", o.group, "reason", err, "receivedMiB", installer.Received()>>20)
 			return err

@@ -214,15 +214,38 @@ func TestLogIsKeptWithinALimit(t *testing.T) {
 	})
 }
 
+// tightSpace returns a free space within 1 MiB of where the disk begins to be nearly full.
+func (n *node) tightSpace() (tight uint64) {
+	for room := engine.Full; room >= engine.Tight; _, room, _ = n.engine.Space() {
+		tight += 1 << 20
+		n.free.Store(tight)
+	}
+	return tight
+}
+
+func TestSnapshotNeedsDiskSpaceForTheJournal(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		x := newTransfer(t, 1, command.EleventhLevel, "", 0)
+		register := command.Command{Kind: command.Journal, Journal: &command.JournalRequest{Op: command.JournalRegister, Region: "here", Name: "c", MaxBacklog: 1 << 30}}
+		x.leader.group(g1).Propose(register.Append(nil), func(command.Result, error) {})
+		for i := range 100 {
+			x.leader.mustPut(g1, "k0", strings.Repeat("v", transferItem+i))
+		}
+		x.target.free.Store(x.target.tightSpace() + 50*transferItem)
+		x.begin()
+		time.Sleep(5 * time.Second)
+		if sent := x.leader.host.SnapshotStats().SentBytes; sent > 0 {
+			t.Fatalf("%d bytes were sent of a snapshot that does not fit", sent)
+		}
+		x.target.free.Store(plentyOfDisk)
+		x.awaitEnd()
+	})
+}
+
 func TestSnapshotNeedsDiskSpace(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		x := newTransfer(t, 90, command.NinthLevel, "n1", 0)
-		// tight is within 1 MiB of where the disk begins to be nearly full.
-		tight := uint64(0)
-		for room := engine.Full; room >= engine.Tight; _, room, _ = x.target.engine.Space() {
-			tight += 1 << 20
-			x.target.free.Store(tight)
-		}
+		tight := x.target.tightSpace()
 		x.target.free.Store(tight + x.size/2)
 		x.begin()
 		time.Sleep(5 * time.Second)

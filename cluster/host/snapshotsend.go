@@ -62,6 +62,7 @@ func (h *Host) snapshotSender(id cluster.GroupID) transport.SnapshotSender {
 		o := offer{group: id, replica: target.Replica, term: req.Term, resumable: h.resumesSnapshots(), machine: snapshot.Header()}
 		if o.resumable && h.sendsTermHistory() {
 			o.history, _ = g.TermHistory(req.LastLogIndex) // an unreadable entry may be the reason for this snapshot
+			o.journalBytes = g.JournalBytes()
 		}
 		resp, err := h.send(ctx, target.Node, o, transfer)
 		mismatch, damaged := errors.AsType[*layout.CountMismatch](err)
@@ -89,7 +90,7 @@ func (h *Host) snapshotSender(id cluster.GroupID) transport.SnapshotSender {
 // send makes one attempt. With a resumable offer, it first asks the receiver where to start.
 func (h *Host) send(ctx context.Context, to cluster.NodeID, o offer, transfer *group.Transfer) (*raft.InstallSnapshotResponse, error) {
 	snapshot := transfer.Snapshot()
-	slots := h.sending.of(snapshot.Meta())
+	slots := h.sending.of(o.group, o.size(snapshot.Meta()))
 	select {
 	case slots <- struct{}{}:
 		defer func() { <-slots }()

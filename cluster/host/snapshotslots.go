@@ -1,9 +1,6 @@
 package host
 
-import (
-	"github.com/roundtabledb/roundtable/cluster"
-	"github.com/roundtabledb/roundtable/storage/machine"
-)
+import "github.com/roundtabledb/roundtable/cluster"
 
 // maxSnapshots is how many snapshots of each class a node sends, and receives, at a time.
 const maxSnapshots = 4
@@ -17,11 +14,11 @@ func newSnapshotSlots() snapshotSlots {
 }
 
 // of returns the semaphore of a snapshot's class.
-func (s snapshotSlots) of(meta machine.Meta) chan struct{} {
+func (s snapshotSlots) of(id cluster.GroupID, size uint64) chan struct{} {
 	switch {
-	case cluster.GroupID(meta.Group) == cluster.CatalogGroup:
+	case id == cluster.CatalogGroup:
 		return s.catalog
-	case meta.EstimatedSize() <= smallSnapshot:
+	case size <= smallSnapshot:
 		return s.small
 	}
 	return s.large

@@ -23,9 +23,8 @@ const (
 )
 
 // checkSpace returns an error if the rest of a snapshot would leave the disk nearly full.
-func (h *Host) checkSpace(installer *machine.Installer) error {
-	meta := installer.Meta()
-	size := max(meta.EstimatedSize(), installer.Received())
+func (h *Host) checkSpace(o offer, installer *machine.Installer) error {
+	size := max(o.size(installer.Meta()), installer.Received())
 	rest, limit := size-installer.Received(), engine.Tight
 	if size <= smallSnapshot {
 		rest, limit = 0, engine.Full
