@@ -44,7 +44,8 @@ type walBudget struct {
 	budget int64
 	tick   chan struct{}
 	debt   atomic.Uint64 // the bits of a float64
-	slowed atomic.Int64
+	// slowed and slowdowns are the values of WALStats.
+	slowed, slowdowns atomic.Int64
 
 	// backlogged belongs to run. writtenAtRelease belongs to the caller of release.
 	backlogged       []*group.Group
@@ -61,11 +62,16 @@ type WALStats struct {
 	DiskBytes, BudgetBytes int64
 	// SlowedGroups counts the groups whose writes are being slowed so that a snapshot can finish.
 	SlowedGroups int64
+	// Slowdowns rises for as long as any are.
+	Slowdowns int64
 }
 
 // WALStats returns the current values.
 func (h *Host) WALStats() WALStats {
-	return WALStats{DiskBytes: h.opts.Log.Stats().DiskBytes, BudgetBytes: h.wal.budget, SlowedGroups: h.wal.slowed.Load()}
+	return WALStats{
+		DiskBytes: h.opts.Log.Stats().DiskBytes, BudgetBytes: h.wal.budget,
+		SlowedGroups: h.wal.slowed.Load(), Slowdowns: h.wal.slowdowns.Load(),
+	}
 }
 
 func newWALBudget(h *Host) *walBudget {
@@ -123,6 +129,7 @@ func (w *walBudget) limitBacklogs(groups []*group.Group) (total int64) {
 		}
 	}
 	w.slowed.Store(slowed)
+	w.slowdowns.Add(slowed)
 	return total
 }
 

@@ -285,6 +285,9 @@ func TestSnapshotOfBusyGroupWithinWALBudget(t *testing.T) {
 						x.target.stop()
 					}
 				}
+				if x.leader.host.WALStats().Slowdowns == 0 {
+					t.Error("no slowdown was counted")
+				}
 				if got := x.target.host.SnapshotStats(); !slowed || !dies && got.Installed != 1 {
 					t.Errorf("slowed: %v, %+v; want one snapshot with slowed writes", slowed, got)
 				}

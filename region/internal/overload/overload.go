@@ -31,7 +31,7 @@ func Feature(enabled bool, memory, connections Shortage) service.Feature {
 		c := admission.New(admission.Options{
 			CPUs: cpus, Busy: admission.SchedulerBusy(cpus), Pressure: peers.pressure, Disconnected: httpserve.Disconnected,
 		})
-		r := &resources{controller: c, memory: watch{read: memory}, connections: watch{read: connections}}
+		r := &resources{controller: c, memory: watch{read: memory}, connections: watch{read: connections}, wal: watch{read: walShortage(env)}}
 		s := service.Service{
 			Status:  service.NewSection("exhausted", r.report, withoutEmpty),
 			Metrics: r.observe(env.Meters),
@@ -45,11 +45,24 @@ func Feature(enabled bool, memory, connections Shortage) service.Feature {
 	}
 }
 
-var allResources = []admission.Resource{admission.CPU, admission.Storage, admission.Memory, admission.Connections}
+// wal is exhausted while writes are slowed so that a snapshot can finish within the WAL's budget.
+const wal admission.Resource = "wal"
+
+func walShortage(env *service.Env) Shortage {
+	return func() (waiting bool, refused int64) {
+		for _, member := range env.Clusters().Nodes() {
+			s := member.Host().WALStats()
+			waiting, refused = waiting || s.SlowedGroups > 0, refused+s.Slowdowns
+		}
+		return waiting, refused
+	}
+}
+
+var allResources = []admission.Resource{admission.CPU, admission.Storage, admission.Memory, admission.Connections, wal}
 
 type resources struct {
-	controller          *admission.Controller
-	memory, connections watch
+	controller               *admission.Controller
+	memory, connections, wal watch
 }
 
 func (r *resources) exhausted(resource admission.Resource) bool {
@@ -58,6 +71,8 @@ func (r *resources) exhausted(resource admission.Resource) bool {
 		return r.memory.exhausted()
 	case admission.Connections:
 		return r.connections.exhausted()
+	case wal:
+		return r.wal.exhausted()
 	default:
 		return r.controller.Stats(resource).Exhausted
 	}
@@ -79,7 +94,7 @@ func withoutEmpty(reports map[cluster.NodeID][]string) map[cluster.NodeID][]stri
 
 func (r *resources) observe(meters metric.MeterProvider) *metrics.Set {
 	m := metrics.NewSet(meters, "node")
-	exhausted := m.IntGauge("roundtable.resource.exhausted", "", "1 if the node is short of the resource: cpu, storage, memory or connections.")
+	exhausted := m.IntGauge("roundtable.resource.exhausted", "", "1 if the node is short of the resource: cpu, storage, memory, connections or wal.")
 	waiting := m.IntGauge("roundtable.admission.waiting", "{request}", "Requests in the queues of admission control.")
 	rejected := m.IntCounter("roundtable.admission.rejected", "{request}", "Requests that admission control rejected, or dropped because the client had disconnected.")
 	waited := m.FloatCounter("roundtable.admission.wait", "s", "Time that requests spent in the queues of admission control.")

@@ -65,6 +65,7 @@ func TestReportNamesRecentShortages(t *testing.T) {
 			controller:  admission.New(admission.Options{CPUs: 1}),
 			memory:      watch{read: func() (bool, int64) { return false, refused }},
 			connections: watch{read: func() (bool, int64) { return full, 0 }},
+			wal:         watch{read: func() (bool, int64) { return full, refused }},
 		}
 		expect := func(when string, want ...string) {
 			t.Helper()
@@ -74,10 +75,10 @@ func TestReportNamesRecentShortages(t *testing.T) {
 		}
 		expect("at the start")
 		full, refused = true, 1
-		expect("during the shortage", "memory", "connections")
+		expect("during the shortage", "memory", "connections", "wal")
 		full = false
 		time.Sleep(admission.ExhaustedFor / 2)
-		expect("soon after it", "memory")
+		expect("soon after it", "memory", "wal")
 		time.Sleep(admission.ExhaustedFor)
 		expect("long after it")
 		refused++
