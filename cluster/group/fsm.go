@@ -26,6 +26,17 @@ var _ raft.BatchingFSM = (*fsm)(nil)
 // the error that stopped the group.
 func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	responses := make([]any, len(logs))
+	for at := 0; at < len(logs); {
+		n, unloaded := f.group.opts.CatchUp.nextChunk(logs[at:])
+		release := f.group.awaitSlot(unloaded)
+		f.applyChunk(logs[at:at+n], responses[at:at+n])
+		release()
+		at += n
+	}
+	return responses
+}
+
+func (f *fsm) applyChunk(logs []*raft.Log, responses []any) {
 	began := time.Now()
 	results, err := f.apply(logs)
 	f.group.load.add(logs, results, time.Since(began))
@@ -36,7 +47,6 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 			responses[i] = results[i]
 		}
 	}
-	return responses
 }
 
 func (f *fsm) apply(logs []*raft.Log) ([][]command.Result, error) {
@@ -57,7 +67,11 @@ func (f *fsm) apply(logs []*raft.Log) ([][]command.Result, error) {
 		return nil, errStopping
 	default:
 	}
-	if err := f.checkContiguous(logs); err != nil {
+	logs, err := g.withData(logs)
+	if err == nil {
+		err = f.checkContiguous(logs)
+	}
+	if err != nil {
 		g.fail(err)
 		return nil, err
 	}

@@ -93,6 +93,8 @@ type Options struct {
 	// Unload, if set, may drop the data of an applied entry that Raft has read. Transport must
 	// restore it before it sends the entry.
 	Unload func(*raft.Log)
+	// CatchUp does the same for entries that wait to be applied.
+	CatchUp CatchUp
 	// OnLeader is told when this peer begins to lead in a term, and when it no
 	// longer does. Calls come one at a time; they must not block, nor Close the
 	// group.
@@ -247,6 +249,9 @@ func Start(o Options) (*Group, error) {
 	g.log.record = g.RecordTerms
 	if !o.Faults.ReplayLog {
 		g.log.unload, g.log.applied = o.Unload, func() uint64 { return o.Machine.Meta().AppliedIndex }
+	}
+	if o.CatchUp.Unload != nil {
+		g.log.unloadQueued = g.unloadQueued
 	}
 
 	if err := g.startRaft(); err != nil {

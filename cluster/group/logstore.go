@@ -38,6 +38,8 @@ type guardedLog struct {
 	// unload, if set, is Options.Unload, and applied the index of the state.
 	unload  func(*raft.Log)
 	applied func() uint64
+	// unloadQueued, if set, is Group.unloadQueued.
+	unloadQueued func(*raft.Log)
 }
 
 func newGuardedLog(log Log, runsAhead func([]*raft.Log) bool, oldestOpen func() (uint64, bool), committed func() uint64) *guardedLog {
@@ -56,6 +58,8 @@ func (l *guardedLog) GetLog(index uint64, entry *raft.Log) error {
 	err := l.Log.GetLog(index, entry)
 	if err == nil && l.unload != nil && index+recentEntries < l.applied() {
 		l.unload(entry)
+	} else if err == nil && l.unloadQueued != nil {
+		l.unloadQueued(entry)
 	}
 	return err
 }

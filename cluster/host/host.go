@@ -29,6 +29,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -149,6 +150,7 @@ type Host struct {
 	wal         *walBudget
 	reads       *confirmer
 	rounds      group.Rounds
+	catchingUp  chan struct{} // see group.CatchUp
 	watchers    watchers
 	guards      guardSet
 	adoptions   adoptions
@@ -208,10 +210,11 @@ func Open(o Options) (*Host, error) {
 		return nil, fmt.Errorf("host: open the registry of groups: %w", err)
 	}
 	h := &Host{
-		opts:      o,
-		registry:  registry,
-		sending:   newSnapshotSlots(),
-		receiving: newSnapshotSlots(),
+		opts:       o,
+		registry:   registry,
+		sending:    newSnapshotSlots(),
+		receiving:  newSnapshotSlots(),
+		catchingUp: make(chan struct{}, max(4, 2*runtime.GOMAXPROCS(0))),
 	}
 	h.guards.init()
 	h.adoptions.init()

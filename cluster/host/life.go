@@ -216,6 +216,7 @@ func (h *Host) start(p prepared) error {
 		Removed:    facade.Removed,
 		Added:      facade.Added,
 		Unload:     facade.Unload,
+		CatchUp:    h.catchUp(p.id, facade),
 		OnLeader: func(leading bool, term uint64) {
 			if !leading {
 				h.reads.lost(p.id)
@@ -247,6 +248,15 @@ func (h *Host) start(p prepared) error {
 		h.watchWithheld(p, g, probation)
 	}
 	return nil
+}
+
+// catchUp limits how many groups apply a backlog at a time. The catalog does not wait for them.
+func (h *Host) catchUp(id cluster.GroupID, facade *transport.GroupTransport) group.CatchUp {
+	c := group.CatchUp{Unload: facade.UnloadAny, Unloaded: transport.Unloaded}
+	if id != cluster.CatalogGroup {
+		c.Slots = h.catchingUp
+	}
+	return c
 }
 
 // add lists a group among those that run.

@@ -24,21 +24,29 @@ var placeholder [limits.MaxEntryBytes]byte
 // Unload may drop the data of a committed entry, which is then good only for being sent by g.
 // It does nothing without GroupHooks.ReadEntry.
 func (g *GroupTransport) Unload(entry *raft.Log) {
-	if n := len(entry.Data); entry.Type == raft.LogCommand && n > maxLoaded && n <= len(placeholder) && g.hooks.Load().ReadEntry != nil {
+	if len(entry.Data) > maxLoaded {
+		g.UnloadAny(entry)
+	}
+}
+
+// UnloadAny is Unload for an entry of any size.
+func (g *GroupTransport) UnloadAny(entry *raft.Log) {
+	if n := len(entry.Data); entry.Type == raft.LogCommand && n > 0 && n <= len(placeholder) && g.hooks.Load().ReadEntry != nil {
 		entry.Data, entry.Extensions = placeholder[:n:n], slices.Clone(entry.Extensions)
 	}
 }
 
-func unloaded(entry *raft.Log) bool { return len(entry.Data) > 0 && &entry.Data[0] == &placeholder[0] }
+// Unloaded reports whether the data of an entry has been dropped.
+func Unloaded(entry *raft.Log) bool { return len(entry.Data) > 0 && &entry.Data[0] == &placeholder[0] }
 
 // encodePart encodes a part with the data of all its entries. It fails if the log has lost one. Raft
 // then starts over, and sends a snapshot.
 func (g *GroupTransport) encodePart(head wire.Head, term uint64, part wire.Part) ([]byte, error) {
-	if slices.ContainsFunc(part.Entries, unloaded) {
+	if slices.ContainsFunc(part.Entries, Unloaded) {
 		part.Entries = slices.Clone(part.Entries)
 	}
 	for i, entry := range part.Entries {
-		if !unloaded(entry) {
+		if !Unloaded(entry) {
 			continue
 		}
 		loaded := new(raft.Log)

@@ -1,0 +1,71 @@
+package group
+
+import (
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+func TestBacklogWaitsOnDiskForASlot(t *testing.T) {
+	const entries, size = 30, 100_000
+	bubble(t, func(t *testing.T) {
+		n := newNet(t, 3, nil)
+		leader := n.leader()
+		follower := n.followers(leader)[0]
+		follower.stop()
+		value := func(i int) string { return strings.Repeat("v", size+i) }
+		for i := range entries {
+			leader.mustPropose(fmt.Sprint(i), value(i))
+		}
+		var unloads atomic.Int64
+		placeholder, slots := make([]byte, 2*size), make(chan struct{}, 1)
+		n.configure = func(o *Options) {
+			o.CatchUp = CatchUp{
+				Unload: func(l *raft.Log) {
+					unloads.Add(1)
+					l.Data = placeholder[:len(l.Data)]
+				},
+				Unloaded: func(l *raft.Log) bool { return len(l.Data) > 0 && &l.Data[0] == &placeholder[0] },
+				Slots:    slots,
+			}
+		}
+		slots <- struct{}{} // another group's
+		// The first round shows that a waiting group can be stopped.
+		for range 2 {
+			follower.stop()
+			follower.start()
+			time.Sleep(30 * time.Second)
+			if follower.get(fmt.Sprint(entries-1)) != "" || unloads.Load() < entries/2 {
+				t.Fatalf("the backlog did not wait: %d entries were unloaded", unloads.Load())
+			}
+			if g := follower.group; g.LastIndex() != leader.group.LastIndex() || !g.Fresh(time.Second) {
+				t.Fatal("a follower that waits for a slot must take entries and heartbeats")
+			}
+		}
+		<-slots
+		n.awaitApplied(leader)
+		for i := range entries {
+			if follower.get(fmt.Sprint(i)) != value(i) {
+				t.Errorf("item %d is wrong", i)
+			}
+		}
+		unloads.Store(0)
+		leader.mustPropose("k", value(0))
+		n.awaitApplied(leader)
+		if unloads.Load() > 0 || len(slots) > 0 {
+			t.Errorf("after catching up: %d entries were unloaded, and %d slots are taken", unloads.Load(), len(slots))
+		}
+	})
+}
+
+func TestChunksOfABacklog(t *testing.T) {
+	c := CatchUp{Unloaded: func(l *raft.Log) bool { return l.Index > 0 }}
+	loaded, unloaded := &raft.Log{Data: make([]byte, catchUpChunk)}, &raft.Log{Index: 1, Data: make([]byte, catchUpChunk/2)}
+	if n, bytes := c.nextChunk([]*raft.Log{loaded, unloaded, unloaded, unloaded}); n != 3 || bytes != catchUpChunk {
+		t.Errorf("the chunk has %d entries and %d unloaded bytes", n, bytes)
+	}
+}
