@@ -15,7 +15,10 @@ func TestLargeWaiterNeitherBlocksNorStarves(t *testing.T) {
 		holder.Set(600)
 		granted := make(chan error)
 		go func() { granted <- large.Grow(t.Context(), 5000) }()
-		synctest.Wait()
+		time.Sleep(time.Second / 2)
+		if got := StatsOf(p).LongestWait; got != time.Second/2 {
+			t.Errorf("the longest wait is %v", got)
+		}
 		small := 0
 		for (&Reservation{Pool: p}).TryGrow(10) {
 			small++

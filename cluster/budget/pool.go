@@ -39,6 +39,7 @@ type grant struct{ regular, express int64 }
 
 type waiter struct {
 	bytes, arrival int64
+	since          time.Time
 	element        *list.Element
 	granted        chan grant
 }
@@ -56,6 +57,8 @@ type Stats struct {
 	Reserved, Limit int64
 	// Waiting is the number of requests that wait now. Rejected counts those that were refused.
 	Waiting, Rejected int64
+	// LongestWait is how long the oldest of them has been waiting.
+	LongestWait time.Duration
 }
 
 // StatsOf adds up the state of pools.
@@ -69,6 +72,9 @@ func StatsOf(pools ...*Pool) (s Stats) {
 		s.Limit += p.limit
 		s.Waiting += int64(len(p.mu.bySize))
 		s.Rejected += p.mu.rejected
+		if oldest := p.mu.byAge.Front(); oldest != nil {
+			s.LongestWait = max(s.LongestWait, time.Since(oldest.Value.(*waiter).since))
+		}
 		p.mu.Unlock()
 	}
 	return s
@@ -117,7 +123,7 @@ func (p *Pool) enqueue(bytes int64) *waiter {
 
 func (p *Pool) enqueueLocked(bytes int64) *waiter {
 	p.mu.arrivals++
-	w := &waiter{bytes: bytes, arrival: p.mu.arrivals, granted: make(chan grant, 1)}
+	w := &waiter{bytes: bytes, arrival: p.mu.arrivals, since: time.Now(), granted: make(chan grant, 1)}
 	w.element = p.mu.byAge.PushBack(w)
 	at, _ := slices.BinarySearchFunc(p.mu.bySize, w, compareWaiters)
 	p.mu.bySize = slices.Insert(p.mu.bySize, at, w)

@@ -84,7 +84,7 @@ func ExceptionOf(err error) *Exception {
 	}
 	if errors.Is(err, fair.ErrBusy) {
 		// All SDKs retry this one, and wait longer than after other errors.
-		return &Exception{Status: http.StatusBadRequest, Name: "ThrottlingException", Message: "Too many large requests are in progress. Try again.", Err: err}
+		return &Exception{Status: http.StatusBadRequest, Name: "ThrottlingException", Message: "Too many large requests are in progress for the server's memory. Try again.", Err: err}
 	}
 	if errors.Is(err, budget.ErrOverloaded) {
 		return &Exception{Status: http.StatusBadRequest, Name: "ThrottlingException", Message: "The server is overloaded (partition). The request was not executed. Try again.", Err: err}

@@ -3,6 +3,7 @@ package process
 import (
 	"context"
 	"runtime"
+	"time"
 
 	"go.opentelemetry.io/otel/metric"
 
@@ -21,7 +22,7 @@ func (p *Process) limitRequestMemory() {
 
 func (p *Process) memoryShortage() (waiting bool, refused int64) {
 	s := p.shares.Stats()
-	return s.Waiting > 0, s.Rejected
+	return s.LongestWait > time.Second, s.Rejected // a healthy node has short waits
 }
 
 func (p *Process) connectionShortage() (waiting bool, refused int64) {
