@@ -41,6 +41,8 @@ type call struct {
 	seq    uint64
 	small  bool
 	large  bool // see largeWriteTimeout
+	// overloaded says that a leader has refused an attempt because it could not keep up.
+	overloaded bool
 
 	// Reads only. method is what another node is asked for, here reads from this
 	// node's peer. atLeader says that only the leader may answer.
@@ -108,7 +110,9 @@ func (c *call) end(a answer) {
 		c.doubt, c.silent = true, c.node
 	case storage.Unavailable:
 		noMemory := errors.Is(a.err, errcode.NoMemory)
-		if c.busy = c.busy || noMemory; noMemory && !c.anyPeer || errors.Is(a.err, errcode.Overloaded) {
+		overloaded := errors.Is(a.err, errcode.Overloaded)
+		c.busy, c.overloaded = c.busy || noMemory, c.overloaded || overloaded
+		if noMemory && !c.anyPeer || overloaded {
 			c.hint = c.node // no sign of an outage, or of another leader
 		} else {
 			c.silent = c.node
@@ -146,15 +150,21 @@ func (c *call) tooLate(ctx context.Context, began time.Time) bool {
 }
 
 // outcome is the answer to a command.
-func (c *call) outcome() (command.Result, error) {
+func (c *call) outcome() (result command.Result, err error) {
 	if err := c.failure(); err != nil {
 		return command.Result{}, err
 	}
-	if c.local {
-		return c.result, nil
+	if result = c.result; !c.local {
+		result, err = command.DecodeResult(c.reply)
 	}
-	return command.DecodeResult(c.reply)
+	// A command that backs off is stale once too many later ones have been applied.
+	if c.overloaded && !c.doubt && result.Err != nil && result.Err.Kind == storage.StaleRequest {
+		return command.Result{}, errOvertaken
+	}
+	return result, err
 }
+
+var errOvertaken = &storage.Error{Kind: storage.Unavailable, Message: "the partition is overloaded: later commands have overtaken this one", Err: errcode.Overloaded}
 
 // attempt starts one try of a call and sends what came of it to done.
 type attempt func(c *call, done chan<- answer)

@@ -11,6 +11,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/budget"
+	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/host"
 	"github.com/roundtabledb/roundtable/cluster/trace"
@@ -101,6 +103,8 @@ type Dispatcher struct {
 	outages    outages
 	successors successors
 
+	overloadRefusals atomic.Int64
+
 	tracer  *trace.Tracer // nil if nothing is traced
 	near    func(cluster.NodeID) bool
 	version ClusterVersion
@@ -177,9 +181,15 @@ func (d *Dispatcher) ExecuteAll(ctx context.Context, writes []Write) []Outcome {
 		c := &calls[i]
 		c.window.finish(c.seq)
 		outcomes[i].Result, outcomes[i].Err = c.outcome()
+		if c.overloaded && errors.Is(outcomes[i].Err, errcode.Overloaded) {
+			d.overloadRefusals.Add(1)
+		}
 	}
 	return outcomes
 }
+
+// OverloadRefusals counts this node's commands that have failed because their partition could not keep up.
+func (d *Dispatcher) OverloadRefusals() int64 { return d.overloadRefusals.Load() }
 
 // propose makes one attempt at a command, at the node that c.node names.
 func (d *Dispatcher) propose(c *call, done chan<- answer) {

@@ -61,6 +61,13 @@ func TestWritesToASlowPartition(t *testing.T) {
 		// The partition would need 36 s for these. The short timeout is that of a request that has waited elsewhere.
 		for _, timeout := range []time.Duration{20 * time.Second, 5 * time.Second} {
 			slowCommits.Store(true)
+			counted := func() (n int) {
+				for _, id := range abc {
+					n += int(r.nodes[id].OverloadRefusals())
+				}
+				return n
+			}
+			before := counted()
 			var clients sync.WaitGroup
 			errs := make([]error, 90)
 			for i := range errs {
@@ -79,8 +86,8 @@ func TestWritesToASlowPartition(t *testing.T) {
 					refusals++
 				}
 			}
-			if refusals == 0 || refusals == len(errs) {
-				t.Errorf("timeout %v: %d of %d writes were refused", timeout, refusals, len(errs))
+			if refusals == 0 || refusals == len(errs) || counted()-before != refusals {
+				t.Errorf("timeout %v: %d of %d writes were refused, and %d counted", timeout, refusals, len(errs), counted()-before)
 			}
 		}
 	})

@@ -42,7 +42,7 @@ type Status struct {
 	Nodes   []node.NodeStatus `json:"nodes"`
 	// NotReady is why nodes that answer should not be counted on.
 	NotReady map[cluster.NodeID]string `json:"notReady,omitempty"`
-	// Exhausted names what overloaded nodes are short of: cpu, storage, memory, connections or wal.
+	// Exhausted names what overloaded nodes are short of: cpu, storage, memory, connections, wal or partition.
 	Exhausted map[cluster.NodeID][]string `json:"exhausted,omitempty"`
 	// Redundancy says how well the region's own partitions are replicated. Older releases omit it.
 	Redundancy node.Redundancy `json:"redundancy,omitzero"`

@@ -31,7 +31,10 @@ func Feature(enabled bool, memory, connections Shortage) service.Feature {
 		c := admission.New(admission.Options{
 			CPUs: cpus, Busy: admission.SchedulerBusy(cpus), Pressure: peers.pressure, Disconnected: httpserve.Disconnected,
 		})
-		r := &resources{controller: c, memory: watch{read: memory}, connections: watch{read: connections}, wal: watch{read: walShortage(env)}}
+		r := &resources{controller: c, watches: map[admission.Resource]*watch{
+			admission.Memory: {read: memory}, admission.Connections: {read: connections},
+			wal: {read: walShortage(env)}, partition: {read: partitionShortage(env)},
+		}}
 		s := service.Service{
 			Status:  service.NewSection("exhausted", r.report, withoutEmpty),
 			Metrics: r.observe(env.Meters),
@@ -45,8 +48,21 @@ func Feature(enabled bool, memory, connections Shortage) service.Feature {
 	}
 }
 
-// wal is exhausted while writes are slowed so that a snapshot can finish within the WAL's budget.
-const wal admission.Resource = "wal"
+const (
+	// wal is exhausted while writes are slowed so that a snapshot can finish within the WAL's budget.
+	wal admission.Resource = "wal"
+	// partition is exhausted when a leader that cannot keep up has refused this node's writes.
+	partition admission.Resource = "partition"
+)
+
+func partitionShortage(env *service.Env) Shortage {
+	return func() (waiting bool, refused int64) {
+		for _, member := range env.Clusters().Nodes() {
+			refused += member.OverloadRefusals()
+		}
+		return false, refused
+	}
+}
 
 func walShortage(env *service.Env) Shortage {
 	return func() (waiting bool, refused int64) {
@@ -58,24 +74,19 @@ func walShortage(env *service.Env) Shortage {
 	}
 }
 
-var allResources = []admission.Resource{admission.CPU, admission.Storage, admission.Memory, admission.Connections, wal}
+var allResources = []admission.Resource{admission.CPU, admission.Storage, admission.Memory, admission.Connections, wal, partition}
 
 type resources struct {
-	controller               *admission.Controller
-	memory, connections, wal watch
+	controller *admission.Controller
+	// watches has the resources that the controller does not manage.
+	watches map[admission.Resource]*watch
 }
 
 func (r *resources) exhausted(resource admission.Resource) bool {
-	switch resource {
-	case admission.Memory:
-		return r.memory.exhausted()
-	case admission.Connections:
-		return r.connections.exhausted()
-	case wal:
-		return r.wal.exhausted()
-	default:
-		return r.controller.Stats(resource).Exhausted
+	if w := r.watches[resource]; w != nil {
+		return w.exhausted()
 	}
+	return r.controller.Stats(resource).Exhausted
 }
 
 func (r *resources) report() (names []string) {
@@ -94,7 +105,7 @@ func withoutEmpty(reports map[cluster.NodeID][]string) map[cluster.NodeID][]stri
 
 func (r *resources) observe(meters metric.MeterProvider) *metrics.Set {
 	m := metrics.NewSet(meters, "node")
-	exhausted := m.IntGauge("roundtable.resource.exhausted", "", "1 if the node is short of the resource: cpu, storage, memory, connections or wal.")
+	exhausted := m.IntGauge("roundtable.resource.exhausted", "", "1 if the node is short of the resource: cpu, storage, memory, connections, wal or partition.")
 	waiting := m.IntGauge("roundtable.admission.waiting", "{request}", "Requests in the queues of admission control.")
 	rejected := m.IntCounter("roundtable.admission.rejected", "{request}", "Requests that admission control rejected, or dropped because the client had disconnected.")
 	waited := m.FloatCounter("roundtable.admission.wait", "s", "Time that requests spent in the queues of admission control.")

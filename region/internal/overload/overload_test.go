@@ -62,10 +62,12 @@ func TestReportNamesRecentShortages(t *testing.T) {
 		var full bool
 		var refused int64
 		r := resources{
-			controller:  admission.New(admission.Options{CPUs: 1}),
-			memory:      watch{read: func() (bool, int64) { return false, refused }},
-			connections: watch{read: func() (bool, int64) { return full, 0 }},
-			wal:         watch{read: func() (bool, int64) { return full, refused }},
+			controller: admission.New(admission.Options{CPUs: 1}),
+			watches: map[admission.Resource]*watch{
+				admission.Memory:      {read: func() (bool, int64) { return false, refused }},
+				admission.Connections: {read: func() (bool, int64) { return full, 0 }},
+				wal:                   {read: func() (bool, int64) { return full, refused }},
+			},
 		}
 		expect := func(when string, want ...string) {
 			t.Helper()
