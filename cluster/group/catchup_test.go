@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 func TestBacklogWaitsOnDiskForASlot(t *testing.T) {
@@ -68,4 +70,39 @@ func TestChunksOfABacklog(t *testing.T) {
 	if n, bytes := c.nextChunk([]*raft.Log{loaded, unloaded, unloaded, unloaded}); n != 3 || bytes != catchUpChunk {
 		t.Errorf("the chunk has %d entries and %d unloaded bytes", n, bytes)
 	}
+}
+
+// Results hold item images. Raft keeps them until the whole batch is applied, long after the slot is free.
+func TestBacklogKeepsNoResults(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		placeholder := make([]byte, 2*catchUpChunk)
+		n := newNet(t, 3, func(o *Options) {
+			o.CatchUp.Unloaded = func(l *raft.Log) bool { return len(l.Data) > 0 && &l.Data[0] == &placeholder[0] }
+		})
+		leader := n.leader()
+		follower := n.followers(leader)[0]
+		n.awaitApplied(leader)
+		n.cutOff(follower)
+		var logs []*raft.Log
+		for i := range 3 {
+			leader.mustPropose(fmt.Sprint(i), "v")
+			entry := new(raft.Log)
+			if err := leader.log.GetLog(leader.group.LastIndex(), entry); err != nil {
+				t.Fatal(err)
+			}
+			stored := *entry
+			if err := follower.log.StoreLog(&stored); err != nil {
+				t.Fatal(err)
+			}
+			logs = append(logs, entry)
+		}
+		logs[0].Data, logs[1].Data = placeholder, placeholder // a chunk each
+		responses := (&fsm{group: follower.group}).ApplyBatch(logs)
+		if responses[0] != nil || responses[1] != nil || follower.get("0") != "v" || follower.get("1") != "v" {
+			t.Errorf("unloaded entries must be applied and keep no results: %v", responses[:2])
+		}
+		if results, _ := responses[2].([]command.Result); len(results) != 1 {
+			t.Errorf("a loaded entry has the response %v", responses[2])
+		}
+	})
 }

@@ -23,7 +23,8 @@ type fsm struct {
 var _ raft.BatchingFSM = (*fsm)(nil)
 
 // ApplyBatch applies entries and returns, for each, its []command.Result, or
-// the error that stopped the group.
+// the error that stopped the group. An unloaded entry has no future, so its results are dropped:
+// their item images would stay in memory until the end of the batch.
 func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	responses := make([]any, len(logs))
 	for at := 0; at < len(logs); {
@@ -43,7 +44,7 @@ func (f *fsm) applyChunk(logs []*raft.Log, responses []any) {
 	for i := range responses {
 		if err != nil {
 			responses[i] = err
-		} else {
+		} else if !f.group.opts.CatchUp.isUnloaded(logs[i]) {
 			responses[i] = results[i]
 		}
 	}
