@@ -53,9 +53,9 @@ func (c *CatchUp) nextChunk(logs []*raft.Log) (n, bytes int) {
 	return n, bytes
 }
 
-// awaitSlot waits until a chunk may be read again, or the group stops.
+// awaitSlot waits until a chunk may be read again, or the group stops. A log-only peer reads nothing.
 func (g *Group) awaitSlot(bytes int) (release func()) {
-	if slots := g.opts.CatchUp.Slots; slots != nil && bytes > smallCatchUp {
+	if slots := g.opts.CatchUp.Slots; slots != nil && bytes > smallCatchUp && !g.opts.LogOnly {
 		select {
 		case slots <- struct{}{}:
 			return func() { <-slots }

@@ -106,3 +106,31 @@ func TestBacklogKeepsNoResults(t *testing.T) {
 		}
 	})
 }
+
+func TestLogOnlyPeerNeedsNoSlot(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		n := newNet(t, 3, nil)
+		leader := n.leader()
+		follower := n.followers(leader)[0]
+		follower.stop()
+		placeholder := make([]byte, catchUpChunk)
+		n.configure = func(o *Options) {
+			o.LogOnly = true
+			o.CatchUp = CatchUp{
+				Unload:   func(l *raft.Log) { l.Data = placeholder },
+				Unloaded: func(l *raft.Log) bool { return len(l.Data) == len(placeholder) },
+				Slots:    make(chan struct{}), // never free
+			}
+		}
+		follower.start()
+		time.Sleep(30 * time.Second)
+		for range 200 { // more than Raft queues for the state machine
+			leader.mustPropose("k", "v")
+			time.Sleep(time.Millisecond)
+		}
+		time.Sleep(5 * time.Second)
+		if got, want := follower.group.LastIndex(), leader.group.LastIndex(); got != want {
+			t.Errorf("the log ends at %d, the leader's at %d", got, want)
+		}
+	})
+}
