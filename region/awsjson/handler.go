@@ -143,6 +143,7 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, out *answer, see
 	sent, err := h.receive(w, r, &out.use)
 	seen.In = len(sent)
 	if err != nil {
+		out.use.Received(0) // skipping the rest may take a minute
 		defer SkipBody(w, r)()
 	}
 	if err == nil {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"net/http"
 	"net/http/httptest"
 	"testing"
 	"testing/synctest"
@@ -42,4 +43,22 @@ func TestSlowClientHoldsOnlyItsResponse(t *testing.T) {
 			t.Error("the response has changed")
 		}
 	})
+}
+
+// refusedWriter records the reserved memory when the status is written, before the rest of the body is skipped.
+type refusedWriter struct{ slowWriter }
+
+func (w *refusedWriter) WriteHeader(status int) {
+	w.reserved = append(w.reserved, w.shares.Stats().Reserved)
+	w.ResponseRecorder.WriteHeader(status)
+}
+
+func TestRefusedBodyHoldsNoMemory(t *testing.T) {
+	w := &refusedWriter{slowWriter{ResponseRecorder: httptest.NewRecorder(), shares: fair.New(64<<20, 1)}}
+	never := func(context.Context, *awsjson.Request, []byte) ([]byte, error) { panic("the body is too large") }
+	handler := awsjson.NewHandler(awsjson.Options{Targets: awsjson.Targets{"DynamoDB_20120810.Echo": never}, Shares: w.shares})
+	handler.ServeHTTP(w, upload(zeros{}, -1))
+	if w.Code != http.StatusRequestEntityTooLarge || w.reserved[0] != 0 {
+		t.Errorf("status %d, with %v reserved", w.Code, w.reserved)
+	}
 }
