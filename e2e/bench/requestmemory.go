@@ -249,6 +249,9 @@ func (c *largeClient) repeat(ctx context.Context, o largestOperation, variants [
 		clients.Go(func() {
 			for n := client; n == client || ctx.Err() == nil && time.Now().Before(end); n++ {
 				err := c.sendVariant(ctx, client, o, variants[n%len(variants)])
+				if errors.Is(err, errAlreadyDeleted) {
+					continue
+				}
 				results.count(err)
 				if err != nil {
 					duty.Sleep(ctx, 100*time.Millisecond)
@@ -260,11 +263,17 @@ func (c *largeClient) repeat(ctx context.Context, o largestOperation, variants [
 	return results
 }
 
+// errAlreadyDeleted is neither a success nor a failure: the clients share their keys.
+var errAlreadyDeleted = errors.New("another client has deleted the item")
+
 func (c *largeClient) sendVariant(ctx context.Context, node int, o largestOperation, requests []prebuilt) error {
 	for i, request := range requests {
 		size, start, err := c.send(ctx, node, request)
 		if err != nil {
 			return err
+		}
+		if o.name == "DeleteItem" && i > 0 && string(start) == "{}" {
+			return errAlreadyDeleted
 		}
 		if i == len(requests)-1 && !o.served(size, start) {
 			return &wire.StatusError{Status: http.StatusOK, Body: "no item was read or written: " + string(start)}
