@@ -135,7 +135,7 @@ func TestWideTableIsSplitBeforeItMovesDown(t *testing.T) {
 	}
 	before := tablesOf(c, last)
 	for range 3 {
-		must(t, c.compactLevel(last-1))
+		must(t, c.compactLevel(last-1, func(bool) {}))
 	}
 	if after := tablesOf(c, last); len(after) != len(before)+2 || !slices.Equal(after[:len(before)], before) {
 		t.Errorf("the last level had the SSTables %v, and has %v", before, after)
