@@ -165,6 +165,7 @@ func TestReplicaIsNotFilledByAnIncompletePeer(t *testing.T) {
 				return *r.RegionName == "us" && r.ReplicaStatus == types.ReplicaStatusActive
 			})
 		})
+		s.At("us").AwaitActive(table)
 		if n := len(s.At("us").Scan(table)); n != 29 {
 			s.t.Errorf("the replica has %d items", n)
 		}
