@@ -166,6 +166,7 @@ type Group struct {
 	load      loadCounters
 
 	configuration atomic.Pointer[decodedConfiguration]
+	previous      atomic.Pointer[previousConfiguration]
 
 	// wake tells the proposer that something has changed: the queue, the
 	// leadership, or a pause.

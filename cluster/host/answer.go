@@ -27,6 +27,10 @@ import (
 //	                       flags, term and index of the log's end, index
 //	                       of the configuration, count of its voters, each with its length,
 //	                       and in a joint configuration the outgoing and the incoming voter
+//	             question  2
+//	             answer    as for 1. With flagLogged, three lists of peers come before the count:
+//	                       the voters of the newest configuration in the log, its outgoing and
+//	                       incoming voter or none, and the adjacent voters
 //
 // ConfirmTerm reads the terms after the question has come: see confirmer.
 
@@ -121,12 +125,14 @@ type report struct {
 	stateless, suspect bool
 	// voters are those by the newest configuration that it has applied.
 	voters voters
+	// logged are those by the newest configuration in its log. Older releases do not report them.
+	logged voters
 	err    error
 }
 
 // askEnd asks another voter where its log ends.
 func (h *Host) askEnd(ctx context.Context, id cluster.GroupID, peer cluster.PeerID) report {
-	body, err := h.opts.Transport.CallWait(ctx, peer.Node, transport.Control, transport.GroupStatus, id, []byte{1})
+	body, err := h.opts.Transport.CallWait(ctx, peer.Node, transport.Control, transport.GroupStatus, id, []byte{askLogged})
 	if err != nil {
 		return report{err: err}
 	}
@@ -177,21 +183,44 @@ func decodeReport(peer cluster.PeerID, body []byte) report {
 	answer.suspect = flags&flagSuspect != 0
 	answer.end = group.End{Term: r.Uvarint(), Index: r.Uvarint()}
 	answer.voters.index = r.Uvarint()
-	readVoter := func() cluster.PeerID {
-		voter, err := cluster.ParsePeerID(string(r.Bytes()))
-		if err != nil {
-			r.Fail(err.Error())
+	answer.voters.end = answer.end
+	if flags&flagLogged != 0 {
+		answer.logged = answer.voters
+		answer.logged.peers = readPeers(&r)
+		if pair := readPeers(&r); len(pair) == 2 {
+			answer.logged.replacement = group.Replacement{Outgoing: pair[0], Incoming: pair[1]}
 		}
-		return voter
+		answer.logged.adjacent = readPeers(&r)
 	}
-	for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
-		answer.voters.peers = append(answer.voters.peers, readVoter())
-	}
+	answer.voters.peers = readPeers(&r)
 	if len(r.Rest) > 0 {
-		answer.voters.replacement = group.Replacement{Outgoing: readVoter(), Incoming: readVoter()}
+		answer.voters.replacement = group.Replacement{Outgoing: readPeer(&r), Incoming: readPeer(&r)}
 	}
 	answer.err = r.Err(message)
 	return answer
+}
+
+func readPeer(r *codec.Reader) cluster.PeerID {
+	peer, err := cluster.ParsePeerID(string(r.Bytes()))
+	if err != nil {
+		r.Fail(err.Error())
+	}
+	return peer
+}
+
+func readPeers(r *codec.Reader) (peers []cluster.PeerID) {
+	for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
+		peers = append(peers, readPeer(r))
+	}
+	return peers
+}
+
+func appendPeers(dst []byte, peers []cluster.PeerID) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(peers)))
+	for _, peer := range peers {
+		dst = codec.AppendBytes(dst, peer.String())
+	}
+	return dst
 }
 
 var errNotRunning = storage.Errorf(storage.Unavailable, "host: the peer is not running")
@@ -202,10 +231,14 @@ const (
 	flagFree
 	flagEager
 	flagSuspect
+	flagLogged
 )
 
+// askLogged is the question of a node that can read flagLogged.
+const askLogged = 2
+
 // appendReport appends what a rollbackGuard wants to know besides a status.
-func (h *Host) appendReport(answer []byte, g *group.Group) []byte {
+func (h *Host) appendReport(answer []byte, g *group.Group, withLogged bool) []byte {
 	end, ok := g.End()
 	c, err := g.Configuration()
 	if !ok || err != nil {
@@ -225,14 +258,21 @@ func (h *Host) appendReport(answer []byte, g *group.Group) []byte {
 	if h.Unreadable(g.ID()) || g.Machine().CheckCopyable() != nil {
 		flags |= flagSuspect
 	}
+	if withLogged {
+		flags |= flagLogged
+	}
 	for _, n := range []uint64{flags, end.Term, end.Index, c.Index} {
 		answer = binary.AppendUvarint(answer, n)
 	}
-	c.Members = slices.DeleteFunc(c.Members, func(m group.Member) bool { return !m.Voter })
-	answer = binary.AppendUvarint(answer, uint64(len(c.Members)))
-	for _, m := range c.Members {
-		answer = codec.AppendBytes(answer, m.Peer.String())
+	if withLogged {
+		q, _ := g.Quorum() // has no voters after an error, so the applied ones count
+		var pair []cluster.PeerID
+		if r := q.Replacement; r.Active() {
+			pair = []cluster.PeerID{r.Outgoing, r.Incoming}
+		}
+		answer = appendPeers(appendPeers(appendPeers(answer, q.Voters), pair), g.AdjacentVoters())
 	}
+	answer = appendPeers(answer, c.Quorum().Voters)
 	if r := c.Replacement; r.Active() {
 		answer = codec.AppendBytes(codec.AppendBytes(answer, r.Outgoing.String()), r.Incoming.String())
 	}
@@ -261,7 +301,7 @@ func (h *Host) serveStatus(_ cluster.NodeID, id cluster.GroupID, question []byte
 	answer = binary.AppendUvarint(answer, last)
 	answer = binary.AppendUvarint(answer, g.Machine().Meta().AppliedIndex)
 	if len(question) > 0 {
-		answer = h.appendReport(answer, g)
+		answer = h.appendReport(answer, g, question[0] >= askLogged)
 	} else if latency := h.DiskLatency(); latency.Slow || latency.Suspect {
 		answer = append(answer, 1)
 	}

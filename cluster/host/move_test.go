@@ -26,12 +26,17 @@ type move struct {
 }
 
 func newMove(t *testing.T, level command.Level, tuning group.Tuning) *move {
+	return newTappedMove(t, level, tuning, func(transport.Message) bool { return false })
+}
+
+// newTappedMove is newMove on a network that also drops the given messages.
+func newTappedMove(t *testing.T, level command.Level, tuning group.Tuning, drops func(transport.Message) bool) *move {
 	m := &move{region: newRegion(t, 4)}
 	m.tuning = tuning
 	m.configure = func(o *host.Options) { o.Level = func() command.Level { return level } }
 	m.tap = func(msg transport.Message) transport.Verdict {
 		nodes := m.withheld.Load()
-		return transport.Verdict{Drop: nodes != nil && msg.Method == transport.RaftAppend && !msg.Reply &&
+		return transport.Verdict{Drop: drops(msg) || nodes != nil && msg.Method == transport.RaftAppend && !msg.Reply &&
 			slices.ContainsFunc(*nodes, func(n *node) bool { return n.id == msg.To })}
 	}
 	m.start()

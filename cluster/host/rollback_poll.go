@@ -54,35 +54,44 @@ func (h *Host) pollVoters(ctx context.Context, g *group.Group, p *rollbackGuard)
 	hint := h.askCandidate(ctx, g, p)
 	ctx, cancel := context.WithTimeout(ctx, h.opts.Tuning.HeartbeatTimeoutOf(g.ID())/2)
 	defer cancel()
-	v, initialized := votersOf(g)
+	v, initialized := loggedVoters(g)
 	if v = v.latest(hint); !initialized && (v.index == 0 || !mayVote(g.Machine().Meta())) {
 		p.state.Store(&guardState{uninitialized: true})
 		return
 	}
-	got := h.collectReports(ctx, g, p, v)
-	for newer := v.latest(got); newer.index > v.index; newer = v.latest(got) {
-		v = newer
-		got = h.collectReports(ctx, g, p, v)
-	}
+	v, got := h.collectReports(ctx, g, p, v)
 	h.updateGuard(ctx, g, p, v, got)
 	h.campaignEarly(ctx, g, p, v, got)
 }
 
-// collectReports returns the reports of the other voters that reply.
-func (h *Host) collectReports(ctx context.Context, g *group.Group, p *rollbackGuard, v voters) []report {
-	others := v.except(g.Peer())
-	reports := make(chan report, len(others))
-	for _, peer := range others {
-		go func() { reports <- h.askEnd(ctx, g.ID(), peer) }()
-	}
+// collectReports queries the voters, and those of any newer configuration that they report. It
+// returns the newest configuration and the replies of its peers.
+func (h *Host) collectReports(ctx context.Context, g *group.Group, p *rollbackGuard, v voters) (voters, []report) {
 	var got []report
-	for range others {
-		if r := <-reports; r.err == nil {
-			got = append(got, r)
-			p.noteReplies(v, g.Peer(), got)
+	asked := make(map[cluster.PeerID]bool)
+	for {
+		others := slices.DeleteFunc(v.required(g.Peer()), func(peer cluster.PeerID) bool { return asked[peer] })
+		if len(others) == 0 {
+			break
 		}
+		reports := make(chan report, len(others))
+		for _, peer := range others {
+			asked[peer] = true
+			go func() { reports <- h.askEnd(ctx, g.ID(), peer) }()
+		}
+		for range others {
+			if r := <-reports; r.err == nil {
+				got = append(got, r)
+				p.noteReplies(v, g.Peer(), got)
+			}
+		}
+		v = v.latest(got)
 	}
-	return got
+	if len(got) > 0 {
+		p.noteReplies(v, g.Peer(), got)
+	}
+	required := v.required(g.Peer())
+	return v, slices.DeleteFunc(got, func(r report) bool { return !slices.Contains(required, r.peer) })
 }
 
 // noteReplies notes whether the voters that have answered form a quorum with this peer.
@@ -105,7 +114,7 @@ func (p *rollbackGuard) noteReplies(v voters, self cluster.PeerID, got []report)
 func (h *Host) updateGuard(ctx context.Context, g *group.Group, p *rollbackGuard, v voters, got []report) {
 	s := *p.state.Load()
 	led := known(g) || slices.ContainsFunc(got, func(r report) bool { return r.led })
-	others := v.except(g.Peer())
+	others := v.required(g.Peer())
 	s.uninitialized, s.missing = false, missingVoters(others, got)
 	if len(s.missing) == 0 {
 		latest, longest := summary(got)
@@ -188,7 +197,10 @@ func (v voters) shouldCampaign(self cluster.PeerID, end group.End, got []report)
 	can := 1
 	for _, r := range got {
 		switch {
-		case r.led || end.Before(r.end):
+		case r.led:
+			return false
+		case !slices.Contains(v.peers, r.peer):
+		case end.Before(r.end):
 			return false
 		case r.eager && r.end == end && slices.Index(v.peers, r.peer) < slices.Index(v.peers, self):
 			return false
@@ -233,40 +245,4 @@ func forkTerm(term uint64, got []report, now time.Time) uint64 {
 		return latest
 	}
 	return max(term+forkTermGap, uint64(now.Unix())*forkTermGap) + rand.Uint64N(forkTermGap)
-}
-
-// voters lists the voters of the configuration at a log index, in configuration order.
-type voters struct {
-	index uint64
-	peers []cluster.PeerID
-	// replacement is set if the configuration is joint.
-	replacement group.Replacement
-}
-
-// votersOf returns the voters known to the local peer, or false if it has no configuration yet.
-func votersOf(g *group.Group) (voters, bool) {
-	c, err := g.Configuration()
-	if err != nil || c.Index == 0 {
-		return voters{}, false
-	}
-	q, err := g.Quorum() // quorums use the latest configuration, committed or not
-	if err != nil {
-		return voters{}, false
-	}
-	return voters{index: c.Index, peers: q.Voters, replacement: q.Replacement}, true
-}
-
-// latest returns the newest configuration reported. A rolled-back peer may have missed
-// membership changes.
-func (v voters) latest(got []report) voters {
-	for _, r := range got {
-		if r.voters.index > v.index {
-			v = r.voters
-		}
-	}
-	return v
-}
-
-func (v voters) except(self cluster.PeerID) []cluster.PeerID {
-	return slices.DeleteFunc(slices.Clone(v.peers), func(p cluster.PeerID) bool { return p == self })
 }
