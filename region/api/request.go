@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/budget"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
@@ -197,6 +198,10 @@ func (a *API) table(name string) (*catalog.Table, error) {
 		}
 	}
 	t, err := a.store.Lookup(name)
+	for waited := time.Duration(0); err == nil && a.activating(t) && waited < activationWait; waited += activationPoll {
+		time.Sleep(activationPoll)
+		t, err = a.store.Lookup(name)
+	}
 	switch {
 	case storage.KindOf(err) == storage.ResourceNotFound:
 		return nil, errNoTable
@@ -206,6 +211,18 @@ func (a *API) table(name string) (*catalog.Table, error) {
 		return nil, errNoTable
 	}
 	return t, nil
+}
+
+// A request waits at most activationWait for a table that is activating.
+const (
+	activationWait = 2 * time.Second
+	activationPoll = 50 * time.Millisecond
+)
+
+// activating reports whether other regions may already list this replica as ACTIVE, although its
+// table is still CREATING. The two change in separate catalog updates.
+func (a *API) activating(t *catalog.Table) bool {
+	return t.Status == catalog.Creating && t.Global != nil && len(t.Global.Others(a.Region)) > 0 && t.Global.Settled(a.Region)
 }
 
 // execute carries out a write that was admitted. Its error is the partition's, too.
