@@ -88,6 +88,7 @@ func (e *Engine) runCompactions() {
 	poll := time.NewTicker(compactionPoll)
 	defer poll.Stop()
 	for c.ctx.Err() == nil {
+		e.fitShapeToDisk()
 		if e.pacing.urgency.load() > 0 || e.debt.level0.load() > 0 {
 			e.updateLevel0Debt()
 		}
@@ -150,9 +151,9 @@ func (e *Engine) failIfUnsafe(err error) error {
 
 // awaitLevel0 waits while level 0 is full. A shutdown does not wait, because it cancels the compactions.
 func (e *Engine) awaitLevel0() error {
-	for limit := e.plan.badger.NumLevelZeroTablesStall; e.db.Levels()[0].NumTables >= limit; {
+	for s := e.shape(); s.Levels[0].NumTables >= s.Level0Limit; s = e.shape() {
 		if damage := e.tree.Level0Damage(); damage != nil { // its repair needs a checkpoint
-			if e.flusher.overflow++; e.flusher.overflow > damagedLevel0*limit {
+			if e.flusher.overflow++; e.flusher.overflow > damagedLevel0*s.Level0Limit {
 				return fmt.Errorf("level 0 is full and cannot be compacted: %w", damage)
 			}
 			return nil

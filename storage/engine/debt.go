@@ -41,9 +41,9 @@ func (e *Engine) updateDeltaDebtLocked() {
 // updateLevel0Debt counts from halfway between the merge and the limit, because level 0 always grows
 // during its merge. Compactions run at full speed by then, so their pauses never cause debt.
 func (e *Engine) updateLevel0Debt() {
-	limit := e.plan.badger.NumLevelZeroTablesStall
-	due := e.plan.badger.NumLevelZeroTables
-	tables, from := e.db.Levels()[0].NumTables, (due+limit)/2
+	shape := e.shape()
+	due, limit := shape.Level0Due, shape.Level0Limit
+	tables, from := shape.Levels[0].NumTables, (due+limit)/2
 	e.pacing.urgency.set(int64(tables), int64(due), int64(from))
 	if tables > from && e.tree.Level0Damage() != nil { // flushes do not wait then
 		tables = 0

@@ -93,7 +93,7 @@ func readAtRandom(b *testing.B, e *Engine) {
 }
 
 func compactionDue(e *Engine) bool {
-	for _, l := range e.db.Levels() {
+	for _, l := range e.shape().Levels {
 		if l.Score >= 1 {
 			return true
 		}

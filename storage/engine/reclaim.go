@@ -179,7 +179,7 @@ func (e *Engine) mergeLevel0(deleted int64) error {
 	if !r.inLevel0 {
 		return nil
 	}
-	if levels := e.db.Levels(); levels[0].NumTables > 0 {
+	if levels := e.shape().Levels; levels[0].NumTables > 0 {
 		output := levels[0].Size
 		for _, l := range levels[1:] {
 			if l.IsBaseLevel {
@@ -230,7 +230,7 @@ func (e *Engine) mergeTable(t badger.TableInfo, split map[string]bool) (changed 
 	if t.MaxVersion > e.discarded.Load() || size > room {
 		return false, errPostponed
 	}
-	levels := e.db.Levels()
+	levels := e.shape().Levels
 	if t.Level == len(levels)-1 {
 		return true, e.compactPaced(func() error { return e.tree.Rewrite(t.Level, t.ID, levels[t.Level].TargetFileSize) })
 	}

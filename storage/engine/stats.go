@@ -21,17 +21,18 @@ func (e *Engine) Stats() (s Stats) {
 		return s
 	}
 	defer e.release()
-	levels := e.db.Levels()
+	shape := e.shape()
+	levels := shape.Levels
 	for i, l := range levels {
 		s.Bytes += l.Size
 		switch {
-		case i == 0 && l.NumTables >= e.plan.badger.NumLevelZeroTables:
+		case i == 0 && l.NumTables >= shape.Level0Due:
 			s.CompactionDebt += l.Size
 		case i > 0 && i < len(levels)-1:
 			s.CompactionDebt += max(0, l.Size-l.TargetSize)
 		}
 	}
-	s.Level0Fill = float64(levels[0].NumTables) / float64(e.plan.badger.NumLevelZeroTablesStall)
+	s.Level0Fill = float64(levels[0].NumTables) / float64(shape.Level0Limit)
 	s.GarbageBytes = e.estimator.garbage(s.Bytes) + e.collector.garbageBytes.Load()
 	if s.Bytes += e.valueBytes.Load(); e.opts.InMemory {
 		s.Bytes = 0

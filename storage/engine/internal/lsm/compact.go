@@ -62,8 +62,8 @@ func (t *Tree) MergeLevel0() error {
 }
 
 func (t *Tree) planLevel0Locked() *compaction {
-	// All levels above Badger's base level are empty.
-	base := slices.IndexFunc(t.db.Levels(), func(l badger.LevelInfo) bool { return l.IsBaseLevel })
+	// All levels above the base level are empty.
+	base := slices.IndexFunc(t.Shape().Levels, func(l badger.LevelInfo) bool { return l.IsBaseLevel })
 	return t.planLocked(0, base, *t.levels[0].tables)
 }
 
@@ -137,7 +137,7 @@ func (l level) withID(id uint64) []*table.Table {
 }
 
 func (t *Tree) planLocked(from, to int, upper []*table.Table) *compaction {
-	levels := t.db.Levels()
+	levels := t.Shape().Levels
 	c := &compaction{from: from, to: to, upper: upper, fileSize: levels[to].TargetFileSize, oldestRead: t.opts.OldestRead(), newest: math.MaxUint64}
 	if from != to {
 		c.lower = overlapping(*t.levels[to].tables, rangeOf(upper...))

@@ -12,13 +12,14 @@ import (
 // may be called concurrently. It calls pause between short slices of work. awaited says that a caller of
 // another method has needed the same SSTables.
 //
-// It chooses the level by Badger's scores. Within a level, Badger would take the SSTable whose newest
+// It chooses the level by the scores in Shape. Within a level, Badger would take the SSTable whose newest
 // version is the oldest. Flushes are in key order, so that is nearly always the one with the lowest keys.
 // The other keys then never leave the level, and small SSTables rewrite most of the next one again and again.
 func (t *Tree) CompactNext(pause func(awaited bool)) (bool, error) {
-	due := slices.DeleteFunc(t.db.Levels(), func(l badger.LevelInfo) bool {
+	shape := t.Shape()
+	due := slices.DeleteFunc(shape.Levels, func(l badger.LevelInfo) bool {
 		// A full level 0 is the last resort, because damage may keep the more urgent levels from moving.
-		full := l.Level == 0 && l.NumTables >= t.badger.NumLevelZeroTablesStall
+		full := l.Level == 0 && l.NumTables >= shape.Level0Limit
 		return l.Score < 1 || l.Adjusted < 1 && !full
 	})
 	slices.SortFunc(due, func(a, b badger.LevelInfo) int { return cmp.Compare(b.Adjusted, a.Adjusted) })

@@ -42,6 +42,8 @@ type Tree struct {
 	guard  *Guard
 	pool   *z.AllocatorPool
 	lastID atomic.Uint64
+	// maxBase is set by SetMaxBase.
+	maxBase atomic.Int64
 
 	// committing has a token while the manifest is written. It guards broken, an ErrCommitUnknown.
 	committing chan struct{}
