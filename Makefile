@@ -140,7 +140,7 @@ chaos: build ## break nine real processes again and again while clients write: m
 	$(BINARY) chaos --duration $(or $(DURATION),10m) $(ARGS)
 
 bench: build ## benchmarks against etcd and other baselines: make bench [QUICK=1] [GOALS=puts,reads]
-	CGO_ENABLED=0 $(GO) build -trimpath -o $(STATE)/bin/bench ./e2e/bench
+	CGO_ENABLED=0 $(GO) build -trimpath -tags bench -o $(STATE)/bin/bench ./e2e/bench
 	$(STATE)/bin/bench -binary $(BINARY) -dir $(STATE)/bench -json $(STATE)/bench/latest.json $(if $(QUICK),-quick) $(if $(GOALS),-goals $(GOALS)) $(ARGS)
 
 # The profiles are of the binary as builds make it, compiled with the last profile:

@@ -150,14 +150,9 @@ func (w *world) awaitSameCount(ctx context.Context) error {
 	for begin := time.Now(); ; {
 		var items [2]int64
 		for i := range items {
-			s, err := w.regions[i].Nodes[0].Status(ctx)
-			if err != nil {
+			var err error
+			if items[i], err = countItems(ctx, w.regions[i]); err != nil {
 				return err
-			}
-			for _, t := range s.Tables {
-				for _, p := range t.Partitions {
-					items[i] += p.Items
-				}
 			}
 		}
 		if items[0] == items[1] {
@@ -167,4 +162,15 @@ func (w *world) awaitSameCount(ctx context.Context) error {
 			return fmt.Errorf("the regions hold %d and %d items", items[0], items[1])
 		}
 	}
+}
+
+// countItems adds up the items of all tables.
+func countItems(ctx context.Context, r *server.Region) (items int64, err error) {
+	s, err := r.Nodes[0].Status(ctx)
+	for _, t := range s.Tables {
+		for _, p := range t.Partitions {
+			items += p.Items
+		}
+	}
+	return items, err
 }

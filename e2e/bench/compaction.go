@@ -82,11 +82,7 @@ func (p *putCosts) measure(ctx context.Context, l *lab, binary string, puts int)
 		return err
 	}
 	p.perSecond = append(p.perSecond, float64(puts)/time.Since(began).Seconds())
-	// A compaction that is paced, or waits for the disk, uses too little CPU time for awaitIdle.
-	for last := written; bytesWritten(e.processes)-last > 1<<20; {
-		last = bytesWritten(e.processes)
-		e.awaitIdle(ctx, l)
-	}
+	e.awaitCompactions(ctx, l)
 	p.cpu = append(p.cpu, float64((bench.CPU(e.processes...)-cpu).Microseconds())/float64(puts))
 	p.amplification = append(p.amplification, float64(bytesWritten(e.processes)-written)/float64(puts*compactionItemBytes))
 	return ctx.Err()

@@ -23,7 +23,7 @@ import (
 const (
 	smallBackup, largeBackup = 100_000, 1_000_000
 	exportBucket             = "exports"
-	jobTimeout               = 10 * time.Minute
+	jobTimeout               = 30 * time.Minute
 	// jobPause outlasts the throttling of jobs that follows client requests.
 	jobPause = 4 * time.Second
 )

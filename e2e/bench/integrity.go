@@ -12,6 +12,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/e2e/bench/judge"
 	"github.com/roundtabledb/roundtable/e2e/bench/peer"
+	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
 
 // Goal 25: reads that fail closed cost at most 5 % more CPU per put and get than the last release
@@ -140,13 +141,7 @@ func (l *lab) putsDuringVerify(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	p, err := l.putsDuring(ctx, e, "verify", func() error {
-		out, err := exec.CommandContext(ctx, l.binary, "verify", "--endpoint", "http://"+r.Nodes[0].Operations).CombinedOutput()
-		if err != nil {
-			return fmt.Errorf("roundtable verify: %w: %s", err, strings.TrimSpace(string(out[max(0, len(out)-1000):])))
-		}
-		return nil
-	})
+	p, err := l.putsDuring(ctx, e, "verify", func() error { return l.verify(ctx, r) })
 	if err != nil {
 		return err
 	}
@@ -156,5 +151,13 @@ func (l *lab) putsDuringVerify(ctx context.Context) error {
 		judge.Beside(l.goal, fmt.Sprintf("the same in the worst %v", foregroundWindow), "ms", p.duringWorst, "without it", p.usualWorst, judge.Target{}),
 		judge.Alone(l.goal, "duration of verify", "s", p.seconds, judge.Target{}),
 	)
+	return nil
+}
+
+func (l *lab) verify(ctx context.Context, r *server.Region) error {
+	out, err := exec.CommandContext(ctx, l.binary, "verify", "--endpoint", "http://"+r.Nodes[0].Operations).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("roundtable verify: %w: %s", err, strings.TrimSpace(string(out[max(0, len(out)-1000):])))
+	}
 	return nil
 }

@@ -3,7 +3,7 @@
 // the results.
 //
 //	make bench QUICK=1        goals 1 to 3 in less than two minutes
-//	make bench                all goals; four hours or so
+//	make bench                all goals; five hours or so
 //	make bench GOALS=puts,4   some of them, by name or number
 //
 // Everything runs on this machine, in the same rounds: what Roundtable gets of
@@ -91,6 +91,10 @@ func goals() []goal {
 		{38, "isolation", "a light table beside an overloaded one, and beside Scans", durationOfIsolation, measureIsolation},
 		{39, "request-memory", "memory under the largest requests of 500 clients", durationOfRequestMemory, measureRequestMemory},
 		{40, "disk-use", "disk use under overwrites, shrinking and deletions", durationOfDiskUse, measureDiskUse},
+		{41, "large-table-load", "bytes written while loading a large table, beside an earlier release", durationOfLargeLoad, measureLargeLoad},
+		{42, "large-table", "YCSB on a large table beside an earlier release and MongoDB", durationOfLargeTable, measureLargeTable},
+		{43, "large-table-background", "p99 on a large table during background work", durationOfBackground, measureBackground},
+		{44, "large-table-slow-disk", "uncached data on a slow disk, beside an earlier release", durationOfSlowDisk, measureSlowDisk},
 	}
 }
 
@@ -99,7 +103,7 @@ type settings struct {
 	quick, alone      bool
 	goals             string
 	binary, dir, json string
-	previous          string
+	previous, mongod  string
 	rounds            int
 	duration          time.Duration
 	scale             float64
@@ -117,17 +121,18 @@ func run(ctx context.Context, arguments []string) error {
 	}
 	var s settings
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
-	f.BoolVar(&s.quick, "quick", false, "run puts, reads and dev in less than two minutes")
+	f.BoolVar(&s.quick, "quick", false, "run puts, reads and dev in less than two minutes; with -goals, run small versions")
 	f.StringVar(&s.goals, "goals", "", "comma-separated benchmarks, by name or number (default: all): "+listGoals(goals()))
 	f.StringVar(&s.binary, "binary", ".roundtable/bin/roundtable", "the program to measure")
-	f.StringVar(&s.previous, "previous", "", "the binary of an earlier release, as a baseline for pitr, capacity, integrity, compaction and attribute-merge")
+	f.StringVar(&s.previous, "previous", "", "the binary of an earlier release, as a baseline for pitr, capacity, integrity, compaction, attribute-merge and the large-table benchmarks")
+	f.StringVar(&s.mongod, "mongod", "", "a release build of mongod, for large-table (default: 7.0 from conda-forge)")
 	f.StringVar(&s.dir, "dir", ".roundtable/bench", "where servers keep their data; on the disk that is to be measured")
 	f.StringVar(&s.json, "json", ".roundtable/bench/latest.json", "file to write the results to")
-	f.IntVar(&s.rounds, "rounds", 0, "rounds over everything (default: 5, quick 3)")
-	f.DurationVar(&s.duration, "duration", 0, "how long to measure each time (default: 3s, quick 0.8s; longer for overload, isolation, request-memory and disk-use)")
-	f.Float64Var(&s.scale, "scale", 1, "fraction of the full duration and data size for production, partitions, replication, growth, memory, large-items, flow-control, backups, pitr, split, load-split, snapshot, catalog, warehouse-lag, warehouse-load, warehouse-report, migration, migration-memory, integrity, compaction, vector-search, overload, isolation, request-memory and disk-use")
-	f.StringVar(&s.cases, "cases", "", "comma-separated cases of one benchmark: flow-control (backfill, backlog, long-link), isolation (overload, scans), request-memory (operations) or disk-use (4, 256) (default: all)")
-	f.IntVar(&s.items, "items", 0, "how many items each case of flow-control transfers, or the table of overload, isolation or disk-use has (default: depends on the case and on -quick)")
+	f.IntVar(&s.rounds, "rounds", 0, "rounds over everything (default: 5, quick 3; for the large-table benchmarks 3, quick 1)")
+	f.DurationVar(&s.duration, "duration", 0, "how long to measure each time (default: 3s, quick 0.8s; longer for overload, isolation, request-memory, disk-use and the large-table benchmarks)")
+	f.Float64Var(&s.scale, "scale", 1, "fraction of the full duration and data size for production, partitions, replication, growth, memory, large-items, flow-control, backups, pitr, split, load-split, snapshot, catalog, warehouse-lag, warehouse-load, warehouse-report, migration, migration-memory, integrity, compaction, vector-search, overload, isolation, request-memory, disk-use and the large-table benchmarks")
+	f.StringVar(&s.cases, "cases", "", "comma-separated cases of one benchmark: flow-control (backfill, backlog, long-link), isolation (overload, scans), request-memory (operations), disk-use (4, 256), large-table (latency, maximum, small, mongodb), large-table-background (backup, verify, index, expiry, replica) or large-table-slow-disk (ycsb-b, updates) (default: all)")
+	f.IntVar(&s.items, "items", 0, "how many items each case of flow-control transfers, or the table of overload, isolation, disk-use or the large-table benchmarks has (default: depends on the case and on -quick)")
 	f.IntVar(&s.nodes, "nodes", 1, "how many nodes each region of attribute-merge has")
 	f.BoolVar(&s.alone, "alone", false, "run vector-search without pgvector")
 	s.resourceSettings.register(f)
@@ -191,6 +196,12 @@ func checkCases(chosen []goal, s settings) (err error) {
 			_, err = chooseCases(s, largestOperations)
 		case "disk-use":
 			_, err = chooseCases(s, diskPartitions)
+		case "large-table":
+			_, err = chooseCases(s, largeTableCases)
+		case "large-table-background":
+			_, err = chooseCases(s, backgroundCases)
+		case "large-table-slow-disk":
+			_, err = chooseCases(s, slowDiskCases)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", g.name, err)

@@ -102,8 +102,8 @@ func productionItem(i int) string {
 		`"},"f":{"S":"` + fixedValue(i+1, fieldBytes) + `"},"v":{"S":"` + fixedValue(i+2, otherBytes) + `"}}`
 }
 
-// ycsb returns clients that read consistently and update, with Zipfian keys.
-func (e *endpoints) ycsb(name string, items int) (func(int) (load.Client, error), error) {
+// ycsbRequests returns a generator for each client of a workload, with Zipfian keys.
+func ycsbRequests(name string, items int) (func(client int) *workload.Generator, error) {
 	mix, err := workload.ParseMix(name)
 	if err != nil {
 		return nil, err
@@ -114,19 +114,32 @@ func (e *endpoints) ycsb(name string, items int) (func(int) (load.Client, error)
 	}
 	values, err := workload.NewItems(sizes, items)
 	keys := workload.NewKeys(items)
+	return func(n int) *workload.Generator {
+		return workload.NewGenerator(mix, values, keys, true, uint64(n), rand.Uint64())
+	}, err
+}
+
+// ycsb returns clients that read consistently and update.
+func (e *endpoints) ycsb(name string, items int) (func(int) (load.Client, error), error) {
+	generator, err := ycsbRequests(name, items)
 	return func(n int) (load.Client, error) {
-		requests := workload.NewGenerator(mix, values, keys, true, uint64(n), rand.Uint64())
+		requests := generator(n)
 		return e.callers(func(c *caller) (string, func([]byte) error) {
 			q := requests.Next()
 			if !q.Op.Writes() {
 				c.get(peer.Key(q.Keys[0]), true)
 				return "GetItem", hasItem
 			}
-			fmt.Fprintf(&c.body, `{"TableName":%q,"Key":{"pk":{"S":%q}},"UpdateExpression":"SET f = :f, g = :g","ExpressionAttributeValues":{":f":{"S":"%s"},":g":{"S":"%s"}}}`,
-				table, peer.Key(q.Keys[0]), c.value(fieldBytes), c.value(indexKeyBytes))
+			c.update(peer.Key(q.Keys[0]))
 			return "UpdateItem", anything
 		})(n)
 	}, err
+}
+
+// update writes a request that replaces a field and the GSI's key of a productionItem.
+func (c *caller) update(key string) {
+	fmt.Fprintf(&c.body, `{"TableName":%q,"Key":{"pk":{"S":%q}},"UpdateExpression":"SET f = :f, g = :g","ExpressionAttributeValues":{":f":{"S":"%s"},":g":{"S":"%s"}}}`,
+		table, key, c.value(fieldBytes), c.value(indexKeyBytes))
 }
 
 // bytesWritten returns how much processes have written to files, or 0 where the kernel does not tell.

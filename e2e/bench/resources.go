@@ -35,8 +35,8 @@ type resourceSettings struct {
 }
 
 func (s *resourceSettings) register(f *flag.FlagSet) {
-	const all = "overload, isolation, request-memory and disk-use"
-	f.StringVar(&s.keep, "keep", "", "keep the loaded table of overload and isolation in this directory, and reuse it")
+	const all = "overload, isolation, request-memory, disk-use and the large-table benchmarks"
+	f.StringVar(&s.keep, "keep", "", "keep the loaded tables of overload, isolation and the large-table benchmarks in this directory, and reuse them")
 	f.StringVar(&s.profiles, "profiles", "", "write the first node's CPU and heap profiles to this directory, for each case of "+all)
 	f.Func("serve", "a further argument of serve, for "+all+"; may be repeated", func(argument string) error {
 		s.serve = append(s.serve, argument)
@@ -83,10 +83,7 @@ func (l *lab) ratioRow(name, unit string, value float64, baseline string, base f
 
 // profiledRegion starts three nodes that serve profiles and do not split. dir may hold their earlier data.
 func (l *lab) profiledRegion(ctx context.Context, dir string, partitions int, arguments ...string) (*server.Region, error) {
-	common := []string{"--pprof", fmt.Sprint("--partitions=", partitions), noLoadSplits, "--partition-bytes=0"}
-	r, err := server.NewRegion(server.RegionOptions{
-		Binary: l.binary, Dir: dir, Name: resourceRegionName, Nodes: 3, Arguments: slices.Concat(common, arguments, l.settings.serve),
-	})
+	r, err := newProfiledRegion(l.binary, dir, partitions, slices.Concat(arguments, l.settings.serve))
 	if err != nil {
 		return nil, err
 	}
@@ -98,6 +95,13 @@ func (l *lab) profiledRegion(ctx context.Context, dir string, partitions int, ar
 		l.progress.print("pid %d, http://%s/debug/pprof/, %s", n.Process().ID(), n.Operations, n.Dir)
 	}
 	return r, nil
+}
+
+func newProfiledRegion(binary, dir string, partitions int, arguments []string) (*server.Region, error) {
+	common := []string{"--pprof", fmt.Sprint("--partitions=", partitions), noLoadSplits, "--partition-bytes=0"}
+	return server.NewRegion(server.RegionOptions{
+		Binary: binary, Dir: dir, Name: resourceRegionName, Nodes: 3, Arguments: append(common, arguments...),
+	})
 }
 
 // profile records the first node's CPU profile for up to 30 s in the middle of the next d, and its heap

@@ -45,6 +45,7 @@ func (r *recorder) record(took time.Duration, err error) {
 func (r *recorder) sample() load.Sample {
 	s := r.failure
 	s.P50, s.P99 = float64(r.micros.ValueAtQuantile(50))/1e3, float64(r.micros.ValueAtQuantile(99))/1e3
+	s.P999 = float64(r.micros.ValueAtQuantile(99.9)) / 1e3
 	return s
 }
 
@@ -70,14 +71,32 @@ func (e *endpoints) awaitIdle(ctx context.Context, l *lab) {
 	l.progress.say("%s is still busy; measuring anyway", e.name)
 }
 
+// awaitCompactions also waits until the servers stop writing. A compaction that is paced, or waits
+// for the disk, uses too little CPU time for awaitIdle.
+func (e *endpoints) awaitCompactions(ctx context.Context, l *lab) {
+	for ctx.Err() == nil {
+		before := bytesWritten(e.processes)
+		e.awaitIdle(ctx, l)
+		if bytesWritten(e.processes)-before <= 1<<20 {
+			return
+		}
+		l.progress.tick("%s: wait for compactions", e.name)
+	}
+}
+
 // scheduledClients bounds the requests in flight of atRate.
 const scheduledClients = 256
 
 // atRate measures requests on a fixed schedule. The sample has the rate that was achieved.
 func atRate(ctx context.Context, rate float64, d time.Duration, servers []int, open func(int) (load.Client, error)) load.Sample {
+	return atRateDuring(ctx, rate, servers, open, func() { duty.Sleep(ctx, d) })
+}
+
+// atRateDuring is atRate until work returns.
+func atRateDuring(ctx context.Context, rate float64, servers []int, open func(int) (load.Client, error), work func()) load.Sample {
 	cpu, began := bench.CPU(servers...), time.Now()
 	stop := steadily(ctx, rate, scheduledClients, open)
-	duty.Sleep(ctx, d)
+	work()
 	s := stop()
 	s.ServerCPU = float64((bench.CPU(servers...) - cpu).Microseconds()) / max(1, s.PerSecond*time.Since(began).Seconds())
 	return s

@@ -19,6 +19,8 @@ import (
 type Sample struct {
 	PerSecond float64 // operations that succeeded
 	P50, P99  float64 // milliseconds
+	// P999 is the 99.9th percentile. Only measurements on a fixed schedule have it.
+	P999 float64
 	// ServerCPU is the servers' processor time an operation, in µs; 0 when it is
 	// not known.
 	ServerCPU float64
