@@ -101,6 +101,7 @@ func (r *backgroundRun) measure(ctx context.Context, name string) error {
 	_, _, d := l.largeSize()
 	during, without := turns{name: "during it"}, turns{name: "without it"}
 	var took time.Duration
+	var unfinished bool
 	steps := []func() error{
 		func() error {
 			return without.add(l, name, func() (load.Sample, error) { return l.scheduled(ctx, s, largeTableRate, d) })
@@ -109,12 +110,14 @@ func (r *backgroundRun) measure(ctx context.Context, name string) error {
 			return during.add(l, name, func() (load.Sample, error) {
 				defer s.profile(ctx, l, name, closedLoopTime(d))()
 				return l.scheduledDuring(ctx, s, largeTableRate, func() error {
-					ctx, cancel := context.WithTimeout(ctx, jobTimeout)
+					ctx, cancel := context.WithTimeout(ctx, l.settings.limit)
 					defer cancel()
 					l.progress.say("%s begins", name)
 					began := time.Now()
 					err := work(ctx)
-					took = time.Since(began)
+					if took, unfinished = time.Since(began), err != nil && ctx.Err() != nil; unfinished {
+						return nil
+					}
 					return err
 				})
 			})
@@ -125,11 +128,20 @@ func (r *backgroundRun) measure(ctx context.Context, name string) error {
 		steps = []func() error{steps[1], func() error { return r.awaitReplica(ctx) }, steps[0]}
 	}
 	for _, step := range steps {
+		if unfinished {
+			break
+		}
 		if err := step(); err != nil {
 			return err
 		}
 	}
-	l.report(l.compare(fmt.Sprintf("%s: p99 of YCSB A at %d op/s", name, largeTableRate), "ms", during, without, series.p99, judge.AtMost(2)))
+	row := l.compare(fmt.Sprintf("%s: p99 of YCSB A at %d op/s", name, largeTableRate), "ms", during, without, series.p99, judge.AtMost(2))
+	if unfinished {
+		row.Met = new(false)
+		l.report(row.With("the work did not finish"))
+		return fmt.Errorf("not finished within -limit %v", l.settings.limit)
+	}
+	l.report(row)
 	l.report(l.valueRow(name+": finished in", "s", took.Seconds(), judge.Target{}))
 	return nil
 }

@@ -105,7 +105,7 @@ type settings struct {
 	binary, dir, json string
 	previous, mongod  string
 	rounds            int
-	duration          time.Duration
+	duration, limit   time.Duration
 	scale             float64
 	cases             string
 	items, nodes      int
@@ -133,6 +133,7 @@ func run(ctx context.Context, arguments []string) error {
 	f.Float64Var(&s.scale, "scale", 1, "fraction of the full duration and data size for production, partitions, replication, growth, memory, large-items, flow-control, backups, pitr, split, load-split, snapshot, catalog, warehouse-lag, warehouse-load, warehouse-report, migration, migration-memory, integrity, compaction, vector-search, overload, isolation, request-memory, disk-use and the large-table benchmarks")
 	f.StringVar(&s.cases, "cases", "", "comma-separated cases of one benchmark: flow-control (backfill, backlog, long-link), isolation (overload, scans), request-memory (operations), disk-use (4, 256), large-table (latency, maximum, small, mongodb), large-table-background (backup, verify, index, expiry, replica) or large-table-slow-disk (ycsb-b, updates) (default: all)")
 	f.IntVar(&s.items, "items", 0, "how many items each case of flow-control transfers, or the table of overload, isolation, disk-use or the large-table benchmarks has (default: depends on the case and on -quick)")
+	f.DurationVar(&s.limit, "limit", jobTimeout, "how long the work of each case of large-table-background may take; a backup never gets more than the default")
 	f.IntVar(&s.nodes, "nodes", 1, "how many nodes each region of attribute-merge has")
 	f.BoolVar(&s.alone, "alone", false, "run vector-search without pgvector")
 	s.resourceSettings.register(f)

@@ -82,7 +82,10 @@ func (s *replicaSet) start(ctx context.Context, program, dir string, cacheMB int
 		return err
 	}
 	s.items = s.client.Database("bench").Collection("bench")
-	return s.client.Ping(ctx, nil)
+	// After an election, secondaries take a while to find the primary.
+	everywhere := options.Collection().SetWriteConcern(&writeconcern.WriteConcern{W: len(addresses)})
+	_, err = s.client.Database("bench").Collection("starts", everywhere).InsertOne(ctx, bson.M{})
+	return err
 }
 
 func (s *replicaSet) launch(program, dir, address string, cacheMB int) error {
