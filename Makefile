@@ -99,6 +99,7 @@ setup-conda:
 
 lint: ## vet, staticcheck on new files, and a check of the PGO profile
 	$(GO) vet ./...
+	$(GO) vet -tags bench ./e2e/bench/...
 	e2e/tidy/staticcheck.sh
 	$(GO) tool preprofile -i cmd/roundtable/default.pgo >/dev/null
 

@@ -19,7 +19,7 @@ while read -r package; do packages+=("$package"); done < <(xargs -n 1 dirname <<
 export GOGC=${GOGC:-400}
 
 status=0
-found=$(go tool -modfile=e2e/tidy/tools.mod staticcheck "${packages[@]}" 2>&1) || status=$?
+found=$(go tool -modfile=e2e/tidy/tools.mod staticcheck -tags bench "${packages[@]}" 2>&1) || status=$?
 if [ "$status" -gt 1 ] || { [ "$status" = 1 ] && ! grep -qE '^[^ :]+\.go:[0-9]+:' <<<"$found"; }; then
   echo "$found" >&2
   exit 1
