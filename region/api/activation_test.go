@@ -15,11 +15,13 @@ func TestRequestWaitsForAReplicaThatIsListedAsActive(t *testing.T) {
 	for name, tt := range map[string]struct {
 		replica     string
 		activeAfter time.Duration
+		requests    int
 		want        int
 	}{
-		"activated in a moment": {catalog.ReplicaActive, time.Second / 2, http.StatusOK},
-		"not activated in time": {catalog.ReplicaActive, time.Minute, http.StatusBadRequest},
-		"still backfilling":     {catalog.ReplicaCreating, time.Second / 2, http.StatusBadRequest},
+		"activated in a moment": {catalog.ReplicaActive, time.Second / 2, 1, http.StatusOK},
+		"not activated in time": {catalog.ReplicaActive, time.Minute, 1, http.StatusBadRequest},
+		"only the first waits":  {catalog.ReplicaActive, 3 * time.Second, 2, http.StatusBadRequest},
+		"still backfilling":     {catalog.ReplicaCreating, time.Second / 2, 1, http.StatusBadRequest},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -36,8 +38,10 @@ func TestRequestWaitsForAReplicaThatIsListedAsActive(t *testing.T) {
 					t.Fatal(err)
 				}
 				defer time.AfterFunc(tt.activeAfter, func() { store.SetStatus("hash", catalog.Active) }).Stop()
-				if code, body := apitest.Call(t, handler, "GetItem", `{"TableName":"hash","Key":{"pk":{"S":"a"}}}`); code != tt.want {
-					t.Errorf("got %d %s, want %d", code, body, tt.want)
+				for range tt.requests {
+					if code, body := apitest.Call(t, handler, "GetItem", `{"TableName":"hash","Key":{"pk":{"S":"a"}}}`); code != tt.want {
+						t.Errorf("got %d %s, want %d", code, body, tt.want)
+					}
 				}
 			})
 		})

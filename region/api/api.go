@@ -55,6 +55,8 @@ type API struct {
 	store Store
 	home  constraint.Home
 	sizes *itemSizes
+	// activations limits how long requests wait for a new replica's table.
+	activations *activations
 	// Region names this region among the replicas of global tables.
 	Region string
 	// TableSize is how many bytes a table has; it may be a minute old. nil means that
@@ -74,7 +76,7 @@ type API struct {
 
 // New makes an API. home is the region and account that ARNs must name.
 func New(store Store, home constraint.Home) *API {
-	return &API{store: store, home: home, sizes: new(itemSizes), Now: time.Now}
+	return &API{store: store, home: home, sizes: new(itemSizes), activations: new(activations), Now: time.Now}
 }
 
 // Operations returns the operations with their permissions. Both parse a request with the same

@@ -2,7 +2,9 @@ package api
 
 import (
 	"context"
+	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/budget"
@@ -198,7 +200,7 @@ func (a *API) table(name string) (*catalog.Table, error) {
 		}
 	}
 	t, err := a.store.Lookup(name)
-	for waited := time.Duration(0); err == nil && a.activating(t) && waited < activationWait; waited += activationPoll {
+	for err == nil && a.activating(t) && a.activations.recent(t.ID) {
 		time.Sleep(activationPoll)
 		t, err = a.store.Lookup(name)
 	}
@@ -213,11 +215,34 @@ func (a *API) table(name string) (*catalog.Table, error) {
 	return t, nil
 }
 
-// A request waits at most activationWait for a table that is activating.
+// Requests wait for a table during activationWait after the first of them has found it activating.
+// Later ones fail at once, because building a vector index or a partition without a leader can
+// prolong that state indefinitely. After activationMemory, the table may be in its next backfill.
 const (
-	activationWait = 2 * time.Second
-	activationPoll = 50 * time.Millisecond
+	activationWait   = 2 * time.Second
+	activationPoll   = 50 * time.Millisecond
+	activationMemory = time.Minute
 )
+
+// activations records when tables were first found activating.
+type activations struct {
+	mu    sync.Mutex
+	since map[string]time.Time
+}
+
+// recent reports whether requests should still wait for an activating table.
+func (s *activations) recent(tableID string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.since, func(_ string, since time.Time) bool { return time.Since(since) > activationMemory })
+	if s.since == nil {
+		s.since = make(map[string]time.Time)
+	}
+	if _, ok := s.since[tableID]; !ok {
+		s.since[tableID] = time.Now()
+	}
+	return time.Since(s.since[tableID]) < activationWait
+}
 
 // activating reports whether other regions may already list this replica as ACTIVE, although its
 // table is still CREATING. The two change in separate catalog updates.
