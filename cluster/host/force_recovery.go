@@ -63,7 +63,7 @@ func (h *Host) forceRecover(peers []prepared) ([]prepared, error) {
 			s.State.Close()
 			err = h.bury(s.Group, s.Peer)
 		} else {
-			kept, err = append(kept, *s.peer), errors.Join(h.reinstate(s.Group, s.peer.log), s.forceSingleMember())
+			kept, err = append(kept, *s.peer), errors.Join(h.reinstate(s.Group, s.peer.log), unfence(*s.peer), s.forceSingleMember())
 		}
 		if err != nil {
 			return nil, fmt.Errorf("group %v: %w", s.Group, err)

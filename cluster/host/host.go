@@ -233,6 +233,9 @@ func Open(o Options) (*Host, error) {
 	if err == nil && o.Survive != nil {
 		peers, err = h.forceRecover(peers)
 	}
+	if err == nil && slices.ContainsFunc(peers, isFenced) {
+		err = errFenced
+	}
 	if err == nil {
 		o.Transport.Handle(transport.ConfirmTerm, h.serveConfirm)
 		o.Transport.Handle(transport.GroupStatus, h.serveStatus)

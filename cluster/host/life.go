@@ -278,6 +278,9 @@ func (h *Host) refuser(p prepared, guard *rollbackGuard, started *startingGroup)
 		if err := h.refuseIfSlow(request, self); err != nil {
 			return err
 		}
+		if err := h.refuseIfFenced(p, guard, started.Load(), request, own); err != nil {
+			return err
+		}
 		err := guard.refuses(request, own)
 		if (marked || p.suspended) && err == nil {
 			return guard.rejectAsWithheld(request, own, marked)

@@ -49,6 +49,8 @@ type rollbackGuard struct {
 	reached atomic.Uint64
 	// stage tracks divergence from the group. See divergence.go.
 	stage atomic.Uint32
+	// fenced is set once a sole voter has heard from another voter. See fence.go.
+	fenced atomic.Bool
 	// noRebuild makes an outvoted peer refuse snapshots. See outvoted.go.
 	noRebuild atomic.Bool
 	// mayRelay lets a withheld peer campaign. suspensions counts its recent ones, of which the last
@@ -69,6 +71,8 @@ type rollbackGuard struct {
 type guardState struct {
 	// verified and presumed are the two states that lift the guard. See rollbackGuard.
 	verified, presumed bool
+	// alone is set if the peer was verified without asking any other.
+	alone bool
 	// quorumReplied is set once the voters that replied form a quorum with this peer.
 	quorumReplied bool
 	// uninitialized is set while the peer has no log and waits for its first snapshot.
@@ -212,7 +216,7 @@ func (h *Host) Doubts() []Doubt {
 	var doubts []Doubt
 	for _, g := range h.Groups() {
 		if p := h.guards.of(g.ID()); p != nil {
-			if s := p.state.Load(); !s.verified {
+			if s := p.state.Load(); !s.verified || p.unchecked(g) {
 				doubts = append(doubts, Doubt{Group: g.ID(), Missing: s.missing})
 			}
 		}

@@ -2,6 +2,7 @@ package host_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -95,5 +96,31 @@ func TestRollbackCheckOfTwoVotersAsksThePreviousOnes(t *testing.T) {
 		}
 		m.leader(g1, m.a).mustPut(g1, "k", "acknowledged")
 		m.requireWaitFor(m.c, m.b, rollBack)
+	})
+}
+
+// The restored voter hears of the nonvoter only from a reply, while a removed voter never answers.
+func TestRollbackCheckDoesNotWaitForARemovedVoter(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		var hung atomic.Pointer[node]
+		m := newTappedMove(t, command.NinthLevel, group.Tuning{}, func(msg transport.Message) bool {
+			return hung.Load() != nil && msg.To == hung.Load().id
+		})
+		m.must(m.a.group(g1).RemovePeer(background, m.replacement.Incoming, 0))
+		m.must(m.d.host.Destroy(g1))
+		m.same(g1, m.a, m.b, m.c)
+		rollBack := m.b.copyDisk()
+		m.must(m.remove(background))
+		hung.Store(m.c)
+		nonvoter := cluster.PeerID{Node: m.d.id, Replica: 5}
+		m.must(errors.Join(m.d.host.CreateEmpty(g1, nonvoter), m.a.group(g1).AddNonvoter(background, nonvoter, 0)))
+		m.a.mustPut(g1, "k", "acknowledged")
+		m.b.stop()
+		m.eventually("the leader steps down", func() bool { return !m.a.group(g1).IsLeader() })
+		rollBack()
+		m.configure = func(o *host.Options) { o.Doubtful = func() bool { return true } }
+		m.b.start()
+		m.eventually("the restored node is verified", func() bool { return len(m.b.host.Doubts()) == 0 })
+		m.requireService("acknowledged", m.c, m.d)
 	})
 }

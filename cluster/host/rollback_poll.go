@@ -4,6 +4,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
@@ -65,33 +66,44 @@ func (h *Host) pollVoters(ctx context.Context, g *group.Group, p *rollbackGuard)
 }
 
 // collectReports queries the voters, and those of any newer configuration that they report. It
-// returns the newest configuration and the replies of its peers.
+// returns the newest configuration and the replies of its peers. It follows each reply at once,
+// because a removed voter that hangs would otherwise use up the time for its successor.
 func (h *Host) collectReports(ctx context.Context, g *group.Group, p *rollbackGuard, v voters) (voters, []report) {
+	ctx, cancel := context.WithCancel(ctx)
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	defer cancel()
 	var got []report
-	asked := make(map[cluster.PeerID]bool)
+	reports, returned := make(chan report), make(chan struct{})
+	defer close(returned)
+	pending := make(map[cluster.PeerID]bool) // false once the query has ended
 	for {
-		others := slices.DeleteFunc(v.required(g.Peer()), func(peer cluster.PeerID) bool { return asked[peer] })
-		if len(others) == 0 {
-			break
-		}
-		reports := make(chan report, len(others))
-		for _, peer := range others {
-			asked[peer] = true
-			go func() { reports <- h.askEnd(ctx, g.ID(), peer) }()
-		}
-		for range others {
-			if r := <-reports; r.err == nil {
-				got = append(got, r)
-				p.noteReplies(v, g.Peer(), got)
+		required := v.required(g.Peer())
+		for _, peer := range required {
+			if _, asked := pending[peer]; asked {
+				continue
 			}
+			pending[peer] = true
+			asking.Go(func() {
+				r := h.askEnd(ctx, g.ID(), peer)
+				r.peer = peer
+				select {
+				case reports <- r:
+				case <-returned:
+				}
+			})
 		}
-		v = v.latest(got)
+		if !slices.ContainsFunc(required, func(peer cluster.PeerID) bool { return pending[peer] }) {
+			return v, slices.DeleteFunc(got, func(r report) bool { return !slices.Contains(required, r.peer) })
+		}
+		r := <-reports
+		if pending[r.peer] = false; r.err == nil {
+			got = append(got, r)
+			p.noteReplies(v, g.Peer(), got)
+			v = v.latest([]report{r})
+			p.noteReplies(v, g.Peer(), got)
+		}
 	}
-	if len(got) > 0 {
-		p.noteReplies(v, g.Peer(), got)
-	}
-	required := v.required(g.Peer())
-	return v, slices.DeleteFunc(got, func(r report) bool { return !slices.Contains(required, r.peer) })
 }
 
 // noteReplies notes whether the voters that have answered form a quorum with this peer.
@@ -127,7 +139,9 @@ func (h *Host) updateGuard(ctx context.Context, g *group.Group, p *rollbackGuard
 		s.term = max(s.term, latest)
 		s.allReplied = true
 		end, ok := g.End()
-		s.verified = s.verified || ok && !end.Before(s.longest)
+		if !s.verified && ok && !end.Before(s.longest) {
+			s.verified, s.alone = true, len(others) == 0
+		}
 		if led {
 			p.since = time.Now() // the peer will catch up
 		}
