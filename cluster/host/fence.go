@@ -15,7 +15,8 @@ import (
 var keyFenced = []byte("Fenced")
 
 var errFenced = storage.Validationf("this disk was restored from a time when the node was the only voter, and the region has grown since. " +
-	"To keep the other nodes' data, start this node with an empty data directory. To keep this disk's data instead, stop them and run roundtable recover here")
+	"To keep the other nodes' data, start this node with their --seeds and --expect, and an empty data directory. " +
+	"To keep this disk's data instead, stop them and run roundtable recover here")
 
 // unchecked reports whether a peer on a rolled-back disk was verified only because it knows no other
 // voter. The node stays suspected meanwhile, since the voters that it has forgotten may be down.
