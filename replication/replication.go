@@ -107,6 +107,9 @@ type Config struct {
 	// Clients returns how many client requests this node has completed, and their total duration.
 	// Backlogs and backfills slow down while they delay these. Default: they do not.
 	Clients func() (requests uint64, duration time.Duration)
+	// PaceRepair and PaceTombstoneGC return what anti-entropy repair and tombstone GC call between their
+	// steps. Default: each works a quarter of the time.
+	PaceRepair, PaceTombstoneGC func(context.Context) (pause func() error)
 	// Now is this node's clock. Default time.Now.
 	Now func() time.Time
 	// Tracer tells of writes that are traced. nil traces nothing.
@@ -211,7 +214,7 @@ func Start(c Config) (*Replicator, error) {
 		LinkedRegions: r.LinkedRegions,
 	})
 	r.repairer = repair.Start(repair.Options{
-		Self: c.Self.Region, Tables: c.Cluster, Every: c.CompareEvery, Now: c.Now, Logger: c.Logger,
+		Self: c.Self.Region, Tables: c.Cluster, Every: c.CompareEvery, Pace: c.PaceRepair, Now: c.Now, Logger: c.Logger,
 		LinkedRegions: r.LinkedRegions, Link: func(region string) repair.Link { return r.linkOrNone(region) },
 	})
 	ctx, cancel := context.WithCancel(context.Background())

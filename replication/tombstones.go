@@ -92,8 +92,8 @@ func isLastReplica(t *catalog.Table, self string) bool {
 
 // collectPartition removes the tombstones of one partition.
 func (r *Replicator) collectPartition(ctx context.Context, t *catalog.Table, group cluster.GroupID) error {
-	d := duty.New(ctx.Done())
-	for at := (machine.PageRequest{Limit: collectItems, WithTombstones: true}); ; d.Pause() {
+	pause := duty.Pace(ctx, r.config.PaceTombstoneGC)
+	for at := (machine.PageRequest{Limit: collectItems, WithTombstones: true}); ; _ = pause() {
 		partition, _, leads := r.lead(group)
 		if !leads || ctx.Err() != nil {
 			return nil

@@ -10,7 +10,10 @@
 // It knows nothing of the work.
 package duty
 
-import "time"
+import (
+	"context"
+	"time"
+)
 
 const (
 	// rest is how many times as long as it works a Duty rests.
@@ -30,6 +33,19 @@ type Duty struct {
 // New makes a Duty that does not rest any more once something comes from hurry,
 // or it is closed. It may be nil.
 func New(hurry <-chan struct{}) *Duty { return &Duty{hurry: hurry} }
+
+// Pace returns start(ctx), where start usually charges the node's budget for background work. If start is
+// nil, the pauses are those of a Duty.
+func Pace(ctx context.Context, start func(context.Context) (pause func() error)) (pause func() error) {
+	if start != nil {
+		return start(ctx)
+	}
+	d := New(ctx.Done())
+	return func() error {
+		d.Pause()
+		return context.Cause(ctx)
+	}
+}
 
 // Pause is called now and then between two pieces of work. It returns after a
 // rest, or at once if there is a hurry.

@@ -10,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/feed"
+	"github.com/roundtabledb/roundtable/cluster/internal/background"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -181,8 +182,8 @@ func (m *migration) verify(ctx context.Context, x partitionedIndex) error {
 		}
 		m.unverified = append(samplesOf(x.base, tableSide), samplesOf(x.hidden, indexSide)...)
 	}
-	pace := duty.New(ctx.Done())
-	for end := time.Now().Add(verifyDuration); len(m.unverified) > 0; pace.Pause() {
+	pause := m.node.BackgroundBudget().Start(ctx, background.Indexes, background.RemoteSlice)
+	for end := time.Now().Add(verifyDuration); len(m.unverified) > 0; _ = pause() {
 		if time.Now().After(end) {
 			return nil
 		}

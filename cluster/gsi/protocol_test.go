@@ -135,7 +135,7 @@ func (w *world) prepare(maxBytes int64, scan bool) func() error {
 	changes, err := changesOf(byGroup, page.Records)
 	w.must(err)
 	if scan && !done.backfilled {
-		entries, at, err := w.sink.scan(source, &done)
+		entries, at, err := w.sink.scan(source, machine.PageRequest{Limit: updateChanges, MaxBytes: updateBytes}, &done)
 		w.must(err)
 		changes, head = append(changes, entries...), at
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/feed"
+	"github.com/roundtabledb/roundtable/cluster/internal/background"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/index"
@@ -124,12 +125,17 @@ func (k *sink) deliver(ctx context.Context, x partitionedIndex, b *feed.Batch) (
 		backfilling, k.nextScan = false, time.Now().Add(b.NextWithin)
 	}
 	if start := time.Now(); backfilling && !start.Before(k.nextScan) && k.scans.TryAcquire(1) {
+		budget, step := k.node.BackgroundBudget(), machine.PageRequest{Limit: updateChanges, MaxBytes: updateBytes}
+		if budget.Busy() {
+			step = machine.PageRequest{Limit: background.SliceItems, MaxBytes: background.SliceBytes}
+		}
 		defer func() {
 			k.scans.Release(1)
-			b.NextWithin = max(time.Since(start), time.Millisecond) // it rests as long as it worked
+			took := time.Since(start) // it rests at least as long as it worked
+			b.NextWithin = max(took, time.Millisecond, budget.Charge(background.Indexes, min(took, background.ItemsSlice(step.Limit)), 0))
 			k.nextScan = time.Now().Add(b.NextWithin)
 		}()
-		entries, at, err := k.scan(peer.Machine(), &done)
+		entries, at, err := k.scan(peer.Machine(), step, &done)
 		if err != nil {
 			return nil, err
 		}
@@ -151,12 +157,12 @@ func (k *sink) deliver(ctx context.Context, x partitionedIndex, b *feed.Batch) (
 
 // scan returns the entries of the next items, and the journal as of which they were read. That may
 // be ahead of the batch. The records in between are applied afterwards, and end in the same state.
-func (k *sink) scan(source *machine.Partition, done *progress) (entries []command.IndexChange, at *journal.State, err error) {
+func (k *sink) scan(source *machine.Partition, step machine.PageRequest, done *progress) (entries []command.IndexChange, at *journal.State, err error) {
 	if len(done.resume) == maxResumeBytes && bytes.HasPrefix(k.resume, done.resume) {
 		done.resume = k.resume
 	}
-	limit := cmp.Or(k.opts.Tuning.ScanItems, updateChanges)
-	page, at, err := source.ScanAtJournal(machine.PageRequest{Lo: done.resume, Limit: limit, MaxBytes: updateBytes})
+	step.Lo, step.Limit = done.resume, cmp.Or(k.opts.Tuning.ScanItems, step.Limit)
+	page, at, err := source.ScanAtJournal(step)
 	if storage.KindOf(err) == storage.WrongPartition { // it has just split, and its children continue
 		return nil, source.Journal(), nil
 	}

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/codec"
@@ -89,8 +88,8 @@ func (s *Service) servingFrom(table string, id uint16) (partitionedIndex, bool) 
 func (s *Service) verifyPart(ctx context.Context, x partitionedIndex, at side, from []byte) (sum router.Verified, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	pace := duty.New(ctx.Done())
-	for end := time.Now().Add(verifyDuration); ; pace.Pause() {
+	pause := s.node.PaceRepair(ctx)
+	for end := time.Now().Add(verifyDuration); ; _ = pause() {
 		found, err := s.compare(ctx, x, at, from, nil)
 		if _, exists := lookup(s.state(), x.hidden.ID); !exists {
 			sum.Next = nil

@@ -55,7 +55,7 @@ func New(o Options) *Manager {
 	o.Concurrency = cmp.Or(o.Concurrency, min(max(runtime.GOMAXPROCS(0)/2, 2), 4))
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	m := &Manager{opts: o, store: store{o.Table}, kinds: map[string]*Kind{}, submitting: make(chan struct{}, 1)}
-	m.budget.requests, m.budget.sampled = o.Requests, time.Now()
+	m.budget.node, m.budget.requests, m.budget.sampled = o.Node.BackgroundBudget(), o.Requests, time.Now()
 	m.worker.m, m.worker.attempts = m, map[assignment]*attempt{}
 	o.Node.Transport().Handle(transport.Job, m.serve)
 	o.Node.PaceBackups(m.budget.start)

@@ -7,33 +7,23 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/internal/background"
 )
 
-const (
-	// busyRate is the number of client requests per second that makes a node busy.
-	busyRate = 20
-	// busyFor is how long one report of a busy node throttles jobs.
-	busyFor = 3 * probeInterval
-	// slowdown is the inverse of the share of time that a throttled node's jobs get together.
-	slowdown = 8
-	// burst is work that is not throttled after a pause, so that small jobs stay fast.
-	burst = 100 * time.Millisecond
-	// maxCharge caps the cost of one piece of work. A longer one was mostly waiting for I/O.
-	maxCharge = 50 * time.Millisecond
-)
+// busyFor is how long one report of a busy node throttles jobs.
+const busyFor = 3 * probeInterval
 
-// budget is a node's token bucket of working time. It applies while any node is busy, because a
-// task also loads the nodes that it reads from and writes to.
+// budget charges jobs to the node's budget for background work. While jobs run, their coordinator
+// spreads the news of clients to all nodes, also to those of earlier releases.
 type budget struct {
+	node      *background.Budget
 	requests  func() uint64
 	throttled atomic.Int64 // nanoseconds
 
-	mu        sync.Mutex
-	sampled   time.Time
-	count     uint64 // requests when last sampled
-	busy      bool
-	busyUntil time.Time
-	paidAt    time.Time // when the work so far is paid for
+	mu      sync.Mutex
+	sampled time.Time
+	count   uint64 // requests when last sampled
+	busy    bool
 }
 
 // observe records whether the region is busy, and reports whether this node is.
@@ -43,26 +33,13 @@ func (b *budget) observe(regionBusy bool) bool {
 	now := time.Now()
 	if elapsed := now.Sub(b.sampled); b.requests != nil && elapsed >= probeInterval/2 {
 		count := b.requests()
-		b.busy = float64(count-b.count) >= busyRate*elapsed.Seconds()
+		b.busy = float64(count-b.count) >= background.BusyRate*elapsed.Seconds()
 		b.count, b.sampled = count, now
 	}
 	if b.busy || regionBusy {
-		b.busyUntil = now.Add(busyFor)
+		b.node.NoteBusy(busyFor)
 	}
 	return b.busy
-}
-
-// charge returns how long to pause after a piece of work.
-func (b *budget) charge(work time.Duration) time.Duration {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	now := time.Now()
-	if !now.Before(b.busyUntil) {
-		return 0
-	}
-	pause := max(b.paidAt.Sub(now), -slowdown*burst) + slowdown*min(work, maxCharge)
-	b.paidAt = now.Add(pause)
-	return max(0, pause)
 }
 
 // pacer measures the work of one hook or attempt.
@@ -97,7 +74,7 @@ func Pace(ctx context.Context) error {
 	p.mu.Lock()
 	now := time.Now()
 	if work := now.Sub(p.resume); work > 0 {
-		p.resume = now.Add(p.budget.charge(work))
+		p.resume = now.Add(p.budget.node.Charge(background.Jobs, min(work, background.LocalSlice), 0))
 	}
 	pause := p.resume.Sub(now)
 	p.mu.Unlock()

@@ -25,6 +25,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/clock"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/host"
+	"github.com/roundtabledb/roundtable/cluster/internal/background"
 	"github.com/roundtabledb/roundtable/cluster/member"
 	"github.com/roundtabledb/roundtable/cluster/placement"
 	"github.com/roundtabledb/roundtable/cluster/raftlog"
@@ -103,9 +104,13 @@ type Config struct {
 	// CPU returns the fraction of the node's CPU that is in use, or 0 if that is unknown. Without it,
 	// partitions do not split by load.
 	CPU func() float64
-	// Requests, if set, counts the requests of the node's clients. The backfill of vector indexes slows
-	// down while it grows.
+	// Requests, if set, counts the requests of the node's clients. The background work of all nodes of
+	// the region slows down while it grows.
 	Requests func() uint64
+	// RequestTime, if set, adds up their durations, so that a few slow requests count too.
+	RequestTime func() time.Duration
+	// BackgroundBudget is that of the host if this is an embedded node. The default is a new one.
+	BackgroundBudget *BackgroundBudget
 	// Throttling is the mode of the tables that this node creates. Empty means off.
 	Throttling catalog.ThrottlingMode
 
@@ -282,6 +287,9 @@ func (c *Config) complete() error {
 	}
 	if c.Fatal == nil {
 		return errors.New("no handler for fatal errors given")
+	}
+	if c.BackgroundBudget == nil {
+		c.BackgroundBudget = background.NewBudget(background.Options{Requests: c.Requests, RequestTime: c.RequestTime})
 	}
 	if c.Cluster == "" {
 		c.Cluster = defaultCluster

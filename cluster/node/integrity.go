@@ -73,7 +73,7 @@ func (n *Node) AdmitBackfill(m *machine.Partition) error {
 }
 
 // PaceBackups sets the pace at which peers count their items before a backup or backfill. Each count calls
-// start once, and then pause between short pieces of work. The default is a tenth of a processor.
+// start once, and then pause between short pieces of work. The default charges the budget of jobs.
 func (n *Node) PaceBackups(start func(context.Context) (pause func() error)) {
 	n.checker.PaceBackups(start)
 }
@@ -102,6 +102,7 @@ func (n *Node) wireIntegrity() {
 		ScrubBytes:   n.scrubber.Bytes,
 		Damage:       n.damagedFiles,
 		Now:          n.time.bestTime,
+		Budget:       n.BackgroundBudget(),
 		Go:           n.task,
 		Logger:       n.logger,
 	})

@@ -21,6 +21,8 @@ func (n *Node) newMaintenance() *maintenance.Scheduler {
 		Now:           n.clock.Now,
 		Passed:        n.time.passed,
 		Level:         n.Level,
+		Budget:        n.BackgroundBudget(),
+		CrossRegion:   n.config.Group.CrossRegion,
 		Logger:        n.logger,
 	})
 	n.host.OnLeader(func(id cluster.GroupID, leads bool, _ uint64) {

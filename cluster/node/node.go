@@ -24,7 +24,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/host"
-	"github.com/roundtabledb/roundtable/cluster/internal/background"
 	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
 	"github.com/roundtabledb/roundtable/cluster/internal/diskrepair"
 	"github.com/roundtabledb/roundtable/cluster/internal/maintenance"
@@ -179,7 +178,7 @@ func (n *Node) open() error {
 		Damaged:      n.openPeerRepairs(),
 		IgnoreDamage: n.config.Faults.IgnoreDamage,
 		Pause:        duty.New(n.ctx.Done()).Pause,
-		Throttle:     background.NewBudget().Start,
+		Throttle:     func() func(float64) { return n.BackgroundBudget().StartCompaction(n.ctx) },
 		Stopping:     n.ctx.Done(),
 	})
 	if err != nil {
@@ -326,6 +325,7 @@ func (n *Node) openServices() error {
 	n.wireJobs()
 	n.wireSplitter()
 	n.wireIntegrity()
+	n.wireBackground()
 	n.transport.Handle(transport.Catalog, n.catalogServer.Serve)
 	n.transport.Handle(transport.NodeStatus, n.serveStatus)
 	n.transport.Handle(transport.Found, n.joiner.Serve)
@@ -403,6 +403,7 @@ func (n *Node) start(ctx context.Context) error {
 	n.task(n.joiner.MaintainRecords)
 	n.task(n.jobs.Run)
 	n.task(n.autoSplit.Run)
+	n.task(n.announceClients)
 	n.task(n.maintenance.Run)
 	n.task(n.splitter.Run)
 	n.task(n.readiness.Run)

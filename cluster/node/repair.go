@@ -73,7 +73,7 @@ func (n *Node) openPeerRepairs() (damaged func()) {
 func (n *Node) repairPeers(ctx context.Context) {
 	n.peerRepairs.Run(ctx, peerrepair.Options{
 		Engine: n.engine, Host: n.host, Catalog: n.catalog.State, LoseDerived: n.vectors.Lose,
-		KnownDamage: n.disk.StoreDamaged(), Fatal: n.config.Fatal, Events: n.emit, Now: n.time.bestTime,
+		KnownDamage: n.disk.StoreDamaged(), Fatal: n.config.Fatal, Events: n.emit, Now: n.time.bestTime, Budget: n.BackgroundBudget(),
 	})
 }
 

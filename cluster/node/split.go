@@ -26,6 +26,7 @@ func (n *Node) wireSplitter() {
 		Host:      n.host,
 		Transport: n.transport,
 		Now:       n.clock.Now,
+		Budget:    n.BackgroundBudget(),
 		Go:        n.task,
 		Events:    n.emit,
 		Logger:    n.logger,

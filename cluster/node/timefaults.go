@@ -35,6 +35,6 @@ func (n *Node) ResetVersions(ctx context.Context, table string, from []byte, max
 	if err := n.catalog.State().RequireLevel(command.NinthLevel, "Resetting versions"); err != nil {
 		return VersionReset{}, err
 	}
-	o := versionreset.Options{Region: n.config.Region, Router: n.router, Clock: n.clock, MaxSkew: maxSkew}
+	o := versionreset.Options{Region: n.config.Region, Router: n.router, Clock: n.clock, MaxSkew: maxSkew, Budget: n.BackgroundBudget()}
 	return versionreset.Run(ctx, o, table, from, deadline)
 }

@@ -22,7 +22,7 @@ func (n *Node) openVectors() (err error) {
 		MemoryBytes: (needs.Fixed + needs.Elastic) / 8 * vectorEighths,
 		Resized:     func() { n.sharing.Load().divide() },
 		Peer:        n.Peer,
-		Requests:    n.config.Requests,
+		Budget:      n.BackgroundBudget(),
 		Stopping:    n.ctx,
 		Logger:      n.logger,
 	})

@@ -36,6 +36,7 @@ type Router struct {
 	background background
 	splits     splits
 	vectors    *vectors.Client
+	pace       func(context.Context) (pause func() error)
 }
 
 // Faults break rules, for tests that show that somebody would notice.

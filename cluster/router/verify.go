@@ -40,6 +40,9 @@ const (
 	verifyDuration = time.Second
 )
 
+// UsePacing has VerifyIndexes call the pause that start returns between its steps.
+func (r *Router) UsePacing(start func(context.Context) (pause func() error)) { r.pace = start }
+
 // VerifyIndexes checks a range of a table's indexes against its items and repairs
 // differences. from is the previous cursor, or nil to start. It throttles itself so that
 // writes are not starved.
@@ -53,8 +56,8 @@ func (r *Router) VerifyIndexes(ctx context.Context, table string, from []byte) (
 	}
 	todo, err := r.parseVerifyCursor(ctx, t, from)
 	sum := Verified{}
-	d := duty.New(ctx.Done())
-	for end := time.Now().Add(verifyDuration); err == nil; d.Pause() {
+	pause := duty.Pace(ctx, r.pace)
+	for end := time.Now().Add(verifyDuration); err == nil; _ = pause() {
 		if todo, err = r.verifyNext(ctx, t, todo, &sum); err != nil {
 			break
 		}

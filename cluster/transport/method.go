@@ -142,6 +142,8 @@ const (
 	NodeSamples Method = 85
 	// Pressure asks a node for its CPU load and storage debt, for admission control.
 	Pressure Method = 88
+	// Busy tells another node that this one has clients, so that it slows its background work down.
+	Busy Method = 92
 	// FirstTestMethod and the numbers above are never used outside tests.
 	FirstTestMethod Method = 240
 )

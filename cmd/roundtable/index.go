@@ -30,7 +30,7 @@ func indexVerifyCommand() *cobra.Command {
 		Short: "Check a table's indexes against its items and repair them",
 		Long: `Checks a table's secondary indexes against its items in every partition, and repairs
 missing, stale and orphaned entries. It should find nothing. A partitioned index that
-differs is rebuilt in the background. The check is throttled to a 25% duty cycle, does
+differs is rebuilt in the background. The check slows down while clients are active, does
 not block reads or writes, and can be interrupted and run again.`,
 		Example: `  roundtable index verify orders
   roundtable index verify orders --endpoint http://10.0.1.5:8080`,

@@ -79,7 +79,7 @@ func replicationVerifyCommand() *cobra.Command {
 		Long: `Runs anti-entropy repair: compares a table's items between regions, and restores those
 that a region lost after they were replicated. Nodes also do this periodically (serve
 --compare-every), and it should find nothing. Writes from the last ten seconds are skipped.
-The repair is throttled to a 25% duty cycle, does not block reads or writes, and continues
+The repair slows down while clients are active, does not block reads or writes, and continues
 if this command is interrupted.`,
 		Example: `  roundtable replication verify orders
   roundtable replication verify orders --endpoint http://10.0.1.5:8080`,

@@ -115,6 +115,7 @@ func (p *Process) open() error {
 	p.config.Node.Hooks = p.stats.Hooks(p.events.Add)
 	clients := new(clientTime)
 	p.config.Node.Requests = clients.calls.Load
+	p.config.Node.RequestTime = func() time.Duration { return time.Duration(clients.nanos.Load()) }
 	p.limitRequestMemory()
 	if p.node, err = node.New(p.config.Node); err != nil {
 		return err
@@ -138,6 +139,9 @@ func (p *Process) open() error {
 		CompareEvery: p.config.CompareEvery,
 		MemoryBytes:  p.config.RequestMemory / 2,
 		Clients:      clients.totals,
+
+		PaceRepair:      p.node.PaceRepair,
+		PaceTombstoneGC: p.node.PaceTombstoneGC,
 	}))
 	if err != nil {
 		return err

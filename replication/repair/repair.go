@@ -80,6 +80,8 @@ type Options struct {
 	// Every is how often a table is compared with each other region. Default an hour;
 	// negative is never.
 	Every time.Duration
+	// Pace returns what a scan calls between its steps. Default: it works a quarter of the time.
+	Pace func(context.Context) (pause func() error)
 	// Now is this node's clock. Default time.Now.
 	Now func() time.Time
 	// Logger receives failed comparisons. Default: none.

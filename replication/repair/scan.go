@@ -49,7 +49,7 @@ func (r *Repairer) Answer(ctx context.Context, t *catalog.Table, remote string, 
 }
 
 // scanPage processes one page of a comparison. It returns checksums or, if c.Wanted is set,
-// repairs those buckets in the remote region. It runs at a 25% duty cycle.
+// repairs those buckets in the remote region.
 func (r *Repairer) scanPage(ctx context.Context, t *catalog.Table, remote string, c link.Comparison) (part link.Compared, err error) {
 	if t.Status != catalog.Active || !t.Global.Settled(r.options.Self) {
 		return part, storage.Errorf(storage.Unavailable, "table %s is being updated or backfilled in region %s", t.Name, r.options.Self)
@@ -59,8 +59,8 @@ func (r *Repairer) scanPage(ctx context.Context, t *catalog.Table, remote string
 		return part, err
 	}
 	all, candidates := checksums{}, []candidate(nil)
-	d := duty.New(ctx.Done())
-	for end := time.Now().Add(pageDuration); ; d.Pause() {
+	pause := duty.Pace(ctx, r.options.Pace)
+	for end := time.Now().Add(pageDuration); ; _ = pause() {
 		p, digest, err := r.digest(ctx, t, machine.DigestRequest{From: from, Limit: scanKeys, Until: c.Until, Wanted: c.Wanted})
 		if err != nil {
 			return part, err

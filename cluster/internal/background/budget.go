@@ -1,58 +1,219 @@
-// Package background limits the processor time of a node's background work, so that requests do not
+// Package background limits the working time of a node's background work, so that requests do not
 // queue behind it.
+//
+// Work pays after each short slice, by pausing. While the region has clients, the classes that have work
+// divide the budget equally, and the goroutines of a class take turns. Flushes, the WAL, freeing a full
+// disk and anything that a request or Raft waits for must not use the budget.
 package background
 
 import (
+	"context"
 	"math"
 	"runtime"
 	"sync"
 	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
+)
+
+// Class is a kind of work with its own share of the budget.
+type Class int
+
+// The classes.
+const (
+	Compaction Class = iota
+	// Integrity is scrubs, comparisons of peers, indexes and replicas, and their repairs.
+	Integrity
+	// Jobs is the work of package job, and the counts that precede a backup or backfill.
+	Jobs
+	// Indexes is the backfill, removal and counting of secondary indexes.
+	Indexes
+	// Expiry is TTL, the trimming of old records, and the emptying of deleted tables.
+	Expiry
+	Tombstones
+	Vectors
+	// Splits is the count that precedes a split.
+	Splits
+
+	classCount
 )
 
 const (
-	// leastShare is the fraction of the processors that work without urgency gets.
-	leastShare = 1.0 / 16
-	// maxCharge caps the cost of one slice. A longer one was mostly waiting for a processor or the disk.
-	maxCharge = 2 * time.Millisecond
-	// maxCredit is how much of a pause that lasted too long is made up for. On a saturated node every
+	// busyShare is the fraction of the processors that all work without urgency gets beside clients.
+	busyShare = 1.0 / 16
+	// idleIntegrityShare applies without clients. Other classes then have no limit, but nobody waits for a scrub.
+	idleIntegrityShare = 1.0 / 4
+	// leastProcessors keeps work moving on the smallest nodes.
+	leastProcessors = 2
+
+	// lateCredit is how much of a pause that lasted too long is made up for. On a saturated node every
 	// pause does, and the work would otherwise get far less than its share.
-	maxCredit = 30 * time.Millisecond
+	lateCredit = 30 * time.Millisecond
+	// burstCredit lets a small job finish without a pause.
+	burstCredit = 800 * time.Millisecond
 )
 
-// Budget is a token bucket of working time. It is safe for concurrent use.
+// The most that one slice is charged. A longer one was mostly waiting.
+const (
+	// LocalSlice is for work that waits only for the disk, which is part of the budget.
+	LocalSlice = 50 * time.Millisecond
+	// RemoteSlice is for work that waits for other nodes.
+	RemoteSlice     = 10 * time.Millisecond
+	compactionSlice = 2 * time.Millisecond
+)
+
+// A slice of work on items has at most SliceItems of them, and ends with the one that reaches SliceBytes.
+// Each peer applies it in about a millisecond.
+const SliceItems, SliceBytes = 64, 64 << 10
+
+// ItemsSlice is the most that a slice of so many items is charged, however long Raft takes to commit it.
+func ItemsSlice(items int) time.Duration {
+	return 2*time.Millisecond + time.Duration(items)*30*time.Microsecond
+}
+
+var classes = [classCount]struct {
+	name string
+	// credit is how long the class can save up its share.
+	credit time.Duration
+	// urgency is the least urgency of its work.
+	urgency float64
+}{
+	Compaction: {name: "compaction", credit: lateCredit},
+	Integrity:  {name: "integrity", credit: lateCredit},
+	Jobs:       {name: "jobs", credit: burstCredit},
+	Indexes:    {name: "indexes", credit: burstCredit},
+	Expiry:     {name: "expiry", credit: lateCredit},
+	Tombstones: {name: "tombstones", credit: lateCredit},
+	Vectors:    {name: "vectors", credit: burstCredit},
+	Splits:     {name: "splits", credit: burstCredit, urgency: 0.25}, // a split may be what relieves the node
+}
+
+// Budget is a token bucket of working time for each class. It is safe for concurrent use.
+// A nil Budget limits nothing.
 type Budget struct {
 	processors float64
 
-	mu sync.Mutex
+	mu       sync.Mutex
+	clients  clients
+	accounts [classCount]account
+}
+
+type account struct {
 	// paidAt is when the work so far is paid for.
 	paidAt time.Time
+	// waited includes the time until paidAt.
+	worked, waited time.Duration
+}
+
+// Options configures a Budget.
+type Options struct {
+	// Requests counts the requests of the node's clients, and RequestTime adds up their durations. Both may be nil.
+	Requests    func() uint64
+	RequestTime func() time.Duration
+	// Processors defaults to those of the process.
+	Processors int
 }
 
 // processors is read at the start, because the process changes GOMAXPROCS with its load.
 var processors = runtime.GOMAXPROCS(0)
 
-// NewBudget returns a budget for the processors of this process.
-func NewBudget() *Budget { return &Budget{processors: float64(processors)} }
+// NewBudget returns a budget for one node.
+func NewBudget(o Options) *Budget {
+	if o.Processors == 0 {
+		o.Processors = max(processors, leastProcessors)
+	}
+	c := clients{requests: o.Requests, requestTime: o.RequestTime, sampled: time.Now()}
+	return &Budget{processors: float64(o.Processors), clients: c}
+}
 
-// Start returns a function for one goroutine to call between short slices of work. The share of the work
-// grows with its urgency, from 0 to 1. At 1 it does not pause.
-func (b *Budget) Start() (pause func(urgency float64)) {
+// Start returns a function for one goroutine to call between slices of work, each of which is charged
+// at most limit. The function fails once ctx has ended.
+func (b *Budget) Start(ctx context.Context, c Class, limit time.Duration) (pause func() error) {
+	slice := b.start(ctx, c, limit)
+	return func() error {
+		slice(0)
+		return context.Cause(ctx)
+	}
+}
+
+// StartCompaction is Start for engine.Options.Throttle.
+func (b *Budget) StartCompaction(ctx context.Context) (pause func(urgency float64)) {
+	return b.start(ctx, Compaction, compactionSlice)
+}
+
+func (b *Budget) start(ctx context.Context, c Class, limit time.Duration) (pause func(urgency float64)) {
 	resumed := time.Now()
 	return func(urgency float64) {
-		if work := time.Since(resumed); work > 0 && urgency < 1 {
-			time.Sleep(b.charge(min(work, maxCharge), urgency))
+		if rest := b.Charge(c, min(time.Since(resumed), limit), urgency); rest > 0 {
+			duty.Sleep(ctx, rest)
 		}
 		resumed = time.Now()
 	}
 }
 
-// charge returns how long to pause after a slice.
-func (b *Budget) charge(work time.Duration, urgency float64) time.Duration {
-	share := b.processors * math.Pow(leastShare, 1-urgency)
+// Charge accounts for a slice that has just ended, and returns how long to pause before the next. The
+// share of the work grows with its urgency, from 0 to 1. At 1 it does not pause.
+func (b *Budget) Charge(c Class, work time.Duration, urgency float64) time.Duration {
+	if b == nil || work <= 0 {
+		return 0
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	now := time.Now()
-	pause := max(b.paidAt.Sub(now), -maxCredit) + time.Duration(float64(work)/share)
-	b.paidAt = now.Add(pause)
-	return pause
+	now, a := time.Now(), &b.accounts[c]
+	a.worked += work
+	share := b.shareLocked(c, now)
+	if share == 1 {
+		a.waited -= a.owed(now)
+		a.paidAt = time.Time{}
+		return 0
+	}
+	if urgency = max(urgency, classes[c].urgency); urgency >= 1 {
+		return 0
+	}
+	cost := time.Duration(float64(work) / (b.processors * math.Pow(share, 1-urgency)))
+	owed := a.owed(now)
+	a.paidAt = now.Add(max(a.paidAt.Sub(now), -classes[c].credit) + cost)
+	a.waited += a.owed(now) - owed
+	return a.owed(now)
+}
+
+func (a *account) owed(now time.Time) time.Duration { return max(0, a.paidAt.Sub(now)) }
+
+// shareLocked returns the fraction of the processors that a class gets now. 1 is no limit.
+func (b *Budget) shareLocked(c Class, now time.Time) float64 {
+	switch {
+	case b.clients.busy(now):
+	case c == Compaction:
+		return busyShare // the engine knows when it is idle, and then passes full urgency
+	case c == Integrity:
+		return idleIntegrityShare
+	default:
+		return 1
+	}
+	// A class takes part until it has saved up all its credit.
+	active := 1.0
+	for other, a := range b.accounts {
+		if Class(other) != c && now.Sub(a.paidAt) < classes[other].credit {
+			active++
+		}
+	}
+	return busyShare / active
+}
+
+// Stats describes one class.
+type Stats struct {
+	Class string
+	// Worked is the time that was charged. Waited is for how long any work of the class has had to pause.
+	Worked, Waited time.Duration
+}
+
+// Stats lists all classes.
+func (b *Budget) Stats() []Stats {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	now, all := time.Now(), make([]Stats, classCount)
+	for c, a := range b.accounts {
+		all[c] = Stats{Class: classes[c].name, Worked: a.worked, Waited: a.waited - a.owed(now)}
+	}
+	return all
 }

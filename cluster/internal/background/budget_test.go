@@ -1,6 +1,7 @@
 package background
 
 import (
+	"context"
 	"math"
 	"sync"
 	"sync/atomic"
@@ -27,14 +28,14 @@ func TestShare(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b, began := &Budget{processors: float64(c.processors)}, time.Now()
+				b, began := NewBudget(Options{Processors: c.processors}), time.Now()
 				var slices atomic.Int64
 				var workers sync.WaitGroup
 				for range c.workers {
-					pause := b.Start()
+					pause := b.StartCompaction(t.Context())
 					if c.late > 0 {
 						pause = func(urgency float64) {
-							if d := b.charge(slice, urgency); d > 0 {
+							if d := b.Charge(Compaction, slice, urgency); d > 0 {
 								time.Sleep(d + c.late)
 							}
 						}
@@ -53,4 +54,106 @@ func TestShare(t *testing.T) {
 			})
 		})
 	}
+}
+
+// use runs so many workers of each class for a while, and returns the processors that each class took.
+func use(t *testing.T, b *Budget, workers map[Class]int) map[Class]float64 {
+	const slice, warmUp, period = time.Millisecond, 2 * time.Second, 5 * time.Second
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer cancel()
+	for c, count := range workers {
+		for range count {
+			running.Go(func() {
+				for pause := b.Start(ctx, c, LocalSlice); pause() == nil; {
+					time.Sleep(slice)
+				}
+			})
+		}
+	}
+	time.Sleep(warmUp)
+	before := b.Stats()
+	time.Sleep(period)
+	took := map[Class]float64{}
+	for c, s := range b.Stats() {
+		took[Class(c)] = (s.Worked - before[c].Worked).Seconds() / period.Seconds()
+	}
+	return took
+}
+
+func TestClassesDivideOneBudget(t *testing.T) {
+	for name, c := range map[string]struct {
+		busy    bool
+		workers map[Class]int
+		want    map[Class]float64
+	}{
+		"one class":       {true, map[Class]int{Indexes: 1}, map[Class]float64{Indexes: 0.25}},
+		"many partitions": {true, map[Class]int{Indexes: 32}, map[Class]float64{Indexes: 0.25}},
+		"none starves": {
+			true, map[Class]int{Expiry: 32, Jobs: 4, Compaction: 2, Integrity: 1},
+			map[Class]float64{Expiry: 0.0625, Jobs: 0.0625, Compaction: 0.0625, Integrity: 0.0625},
+		},
+		"a split": {true, map[Class]int{Splits: 1}, map[Class]float64{Splits: 0.5}},
+		"idle":    {false, map[Class]int{Jobs: 2, Indexes: 3, Integrity: 2}, map[Class]float64{Jobs: 2, Indexes: 3, Integrity: 1}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := NewBudget(Options{Processors: 4})
+				if c.busy {
+					b.NoteBusy(time.Hour)
+				}
+				got := use(t, b, c.workers)
+				for class, want := range c.want {
+					if math.Abs(got[class]/want-1) > 0.05 {
+						t.Errorf("%s took %.4f processors, want %.4f", classes[class].name, got[class], want)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestWorkYieldsOnlyToClients(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const paced = 80*time.Millisecond - lateCredit
+		var requests uint64
+		var took time.Duration
+		b := NewBudget(Options{Processors: 2, Requests: func() uint64 { return requests }, RequestTime: func() time.Duration { return took }})
+		for _, step := range []struct {
+			requests    uint64
+			took, pause time.Duration
+		}{{3*BusyRate - 1, time.Second, 0}, {3 * BusyRate, 0, paced}, {1, 3 * time.Second, paced}, {1, 0, 0}} {
+			requests, took = requests+step.requests, took+step.took
+			time.Sleep(3 * time.Second)
+			if got := b.Charge(Expiry, 10*time.Millisecond, 0); got != step.pause {
+				t.Errorf("after %d requests in %v: a pause of %v, want %v", step.requests, step.took, got, step.pause)
+			}
+		}
+	})
+}
+
+// The part of a pause that is canceled, or that the end of the load forgives, is not waited for.
+func TestPauseEndsEarly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := NewBudget(Options{Processors: 2})
+		b.NoteBusy(2 * time.Second)
+		b.Charge(Expiry, time.Hour, 0)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		pause, began := b.Start(ctx, Expiry, LocalSlice), time.Now()
+		time.Sleep(time.Millisecond)
+		if err := pause(); err == nil || time.Since(began) != time.Second {
+			t.Errorf("a canceled pause took %v: %v", time.Since(began), err)
+		}
+		time.Sleep(time.Second)
+		b.Charge(Expiry, time.Millisecond, 0)
+		b.NoteBusy(time.Hour)
+		if pause := b.Charge(Expiry, time.Millisecond, 0); pause != 0 {
+			t.Errorf("a pause of %v after the node was idle", pause)
+		}
+		if got, want := b.Stats()[Expiry], (Stats{"expiry", time.Hour + 3*time.Millisecond, 2 * time.Second}); got != want {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+	})
 }

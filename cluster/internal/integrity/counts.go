@@ -11,6 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/internal/background"
 	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/layout"
@@ -68,7 +69,7 @@ func (c *Checker) countItems(g *group.Group, pause func() error) error {
 
 // countAll is the scrub's check of every peer in service. It goes on after an error, and returns the first.
 func (c *Checker) countAll(ctx context.Context) (first error) {
-	pause := c.pacer.start(ctx)
+	pause := c.pace(ctx)
 	for _, g := range c.opts.Host.Groups() {
 		if _, err := c.count(g, c.whileViewAllowed(g, pause)); err != nil && inService(g) {
 			first = cmp.Or(first, fmt.Errorf("the counts of group %s were not checked: %w", g.ID(), err))
@@ -201,11 +202,10 @@ func (c *Checker) runCount(ctx context.Context, r *run) outcome {
 	if !ok {
 		return outcome{Incomplete: errNoPeer.Error()}
 	}
-	start := c.backupPacer.start
-	if set := c.paceBackups.Load(); set != nil {
-		start = *set
+	pause := c.opts.Budget.Start(ctx, background.Jobs, background.LocalSlice)
+	if start := c.paceBackups.Load(); start != nil {
+		pause = (*start)(ctx)
 	}
-	pause := start(ctx)
 	err := c.countItems(g, func() error {
 		if !inService(g) {
 			return errNoPeer

@@ -18,6 +18,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/host"
+	"github.com/roundtabledb/roundtable/cluster/internal/background"
 	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/internal/status"
 	"github.com/roundtabledb/roundtable/cluster/transport"
@@ -42,6 +43,7 @@ type Options struct {
 	ScrubBytes func() int64
 	Damage     func() []checkresult.Finding
 	Now        func() time.Time
+	Budget     *background.Budget
 	// Go starts a goroutine that the node cancels and waits for when it closes.
 	Go     func(func(context.Context))
 	Logger *slog.Logger
@@ -50,10 +52,8 @@ type Options struct {
 // Checker runs the integrity checks of one node. It is safe for concurrent use.
 type Checker struct {
 	opts                        Options
-	pacer                       pacer
 	scrubs, comparisons, counts *queue
-	// backupPacer paces the counts for backups, unless paceBackups is set.
-	backupPacer pacer
+	// paceBackups, if set, paces the counts for backups.
 	paceBackups atomic.Pointer[func(context.Context) func() error]
 	// found wakes the loop that follows up on findings.
 	found chan struct{}
@@ -105,6 +105,11 @@ func (c *Checker) Run(ctx context.Context) {
 	}
 	wg.Wait()
 	c.save()
+}
+
+// pace returns the function that a check calls between short pieces of work.
+func (c *Checker) pace(ctx context.Context) (pause func() error) {
+	return c.opts.Budget.Start(ctx, background.Integrity, background.LocalSlice)
 }
 
 func (c *Checker) running() bool {

@@ -137,7 +137,7 @@ func (c *Checker) runScrub(ctx context.Context, _ *run) (out outcome) {
 	c.mu.Lock()
 	c.scrub.Running, c.scrub.Done, c.scrub.Total = true, 0, total
 	c.mu.Unlock()
-	pause := c.pacer.start(ctx)
+	pause := c.pace(ctx)
 	err := c.opts.Scrub(ctx, func(bytes int64) {
 		c.mu.Lock()
 		c.scrub.Done += bytes

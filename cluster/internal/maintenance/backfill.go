@@ -84,7 +84,7 @@ func (w *worker) removeIndexes(ctx context.Context) (bool, error) {
 	if w.backfill.indexesRemoved || w.current() == nil {
 		return false, nil
 	}
-	entries, err := w.group.Machine().Strays(stepItems)
+	entries, err := w.group.Machine().Strays(w.maxItems)
 	if errors.Is(err, machine.ErrScanIncomplete) {
 		return true, nil
 	}
@@ -92,7 +92,7 @@ func (w *worker) removeIndexes(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	var cmds []command.Command
-	for i, size := 0, 0; i < len(entries) && size < stepBytes; i++ {
+	for i, size := 0, 0; i < len(entries) && size < w.maxBytes; i++ {
 		cmds = append(cmds, command.Command{Kind: command.Reindex, Key: entries[i]})
 		size += len(entries[i])
 	}

@@ -4,7 +4,8 @@
 //
 // A partition has a worker goroutine only while it has work. The worker gives each task one bounded
 // step in turn and applies the catalog's current settings before every step, so no task delays a
-// settings change or another task by more than a step. Lock resolution waits for other partitions
+// settings change or another task by more than a step. A task that waits for the node's budget misses
+// its turn. Lock resolution waits for other partitions
 // and therefore runs beside the worker. Every step is idempotent, and a new leader starts over from
 // the partition's state. A partition with nothing due gets no log entries.
 package maintenance
@@ -21,6 +22,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/internal/background"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
@@ -47,7 +49,7 @@ type Catalog interface {
 	Changed() <-chan struct{}
 }
 
-// Options connects a Scheduler to its node. All fields but AdmitBackfill and Expired are required.
+// Options connects a Scheduler to its node. AdmitBackfill, Expired and Budget may be nil.
 type Options struct {
 	Catalog Catalog
 	// Group returns the node's peer of a partition, if it has one.
@@ -63,9 +65,13 @@ type Options struct {
 	// Passed returns the time up to which a table's items may expire, or why none may.
 	Passed func(*catalog.Table) (t time.Time, whyNot string)
 	// Now returns the region's time, and Level its cluster version.
-	Now    func() (time.Time, error)
-	Level  func() command.Level
-	Logger *slog.Logger
+	Now   func() (time.Time, error)
+	Level func() command.Level
+	// Budget paces the steps of all workers.
+	Budget *background.Budget
+	// CrossRegion says that a commit waits for other regions. Short steps would then be too slow.
+	CrossRegion bool
+	Logger      *slog.Logger
 }
 
 // Scheduler starts and owns the workers of one node. It is safe for concurrent use.

@@ -14,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
+	"github.com/roundtabledb/roundtable/cluster/internal/background"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/item"
@@ -51,6 +52,7 @@ func withRig(t *testing.T, level command.Level, test func(*testing.T, *rig)) {
 			Groups: map[cluster.GroupID]*catalog.Partition{2: p},
 		})
 		r.Scheduler = New(Options{
+			Budget:  background.NewBudget(background.Options{Processors: 2}),
 			Catalog: r, Execute: r.execute, Logger: slog.New(slog.DiscardHandler),
 			Group: func(cluster.GroupID) (Group, bool) { return r, !r.remote.Load() },
 			Now:   func() (time.Time, error) { return r.now(), nil },

@@ -42,7 +42,8 @@ func (w *worker) trim(ctx context.Context) (bool, error) {
 }
 
 // Purge deletes records from all partitions of a table, step by step, until none is left or the
-// deadline has passed. It makes at least one step, and can be called again to continue.
+// deadline has passed. It makes at least one step, and can be called again to continue. It frees disks,
+// so it does not wait for the budget.
 func (s *Scheduler) Purge(ctx context.Context, table *catalog.Table, req command.TrimRequest, deadline time.Time) (deleted uint64, more bool, err error) {
 	pending := table.AllPartitions()
 	for pace := duty.New(ctx.Done()); ; pace.Pause() {

@@ -21,12 +21,12 @@ func (w *worker) expire(ctx context.Context) (bool, error) {
 		return false, nil // the node's status has the reason
 	}
 	tend := w.tend()
-	due, err := w.group.Machine().Due(passed.UnixMilli(), stepItems)
+	due, err := w.group.Machine().Due(passed.UnixMilli(), w.maxItems)
 	if err != nil {
 		return false, err
 	}
 	var cmds []command.Command
-	for i, size := 0, 0; i < len(due) && size < stepBytes; i++ {
+	for i, size := 0, 0; i < len(due) && size < w.maxBytes; i++ {
 		// Apply reads each item and may copy it to the stream, so its size counts toward the step.
 		stored, err := w.group.Machine().Get(due[i])
 		if err != nil {

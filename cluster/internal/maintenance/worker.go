@@ -11,15 +11,26 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/internal/background"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
-// A step covers at most stepItems items, and ends with the item that reaches stepBytes.
+// A step covers at most stepItems items, and ends with the item that reaches stepBytes. Beside
+// clients it is only a slice of the budget.
 const (
 	stepItems = 1000
 	stepBytes = 1 << 20
+)
+
+const (
+	// recheckEvery is how often a worker that waits for the budget looks for other work, and for new settings.
+	recheckEvery = 250 * time.Millisecond
+	// Clients may write items faster than the least budget expires them. So the urgency of expiry that
+	// has not caught up for patience rises, and reaches maxUrgency after another urgencyRamp.
+	patience, urgencyRamp = 10 * time.Minute, 30 * time.Minute
+	maxUrgency            = 0.75
 )
 
 // worker maintains one partition while this node leads it.
@@ -43,6 +54,9 @@ type worker struct {
 	want        command.Settings
 	hasSettings bool
 
+	// maxItems and maxBytes bound the current step.
+	maxItems, maxBytes int
+
 	backfill backfill
 	// emptying is the pass over a deleted table's items, and undeletable how many the last one left.
 	emptying    cursor
@@ -59,16 +73,17 @@ type task struct {
 	step func(*worker, context.Context) (more bool, err error)
 	// retired says that a partition needs the task after it has split, too.
 	retired bool
+	class   background.Class
 }
 
 var tasks = [...]task{
-	{"empty deleted table", (*worker).emptyDeleted, true},
-	{"remove index", (*worker).removeIndexes, false},
-	{"backfill", (*worker).backfillItems, false},
-	{"count index items", (*worker).countIndexes, false},
-	{"expire items", (*worker).expire, false},
-	{"trim", (*worker).trim, true},
-	{"evict stream", (*worker).evictStream, true},
+	{"empty deleted table", (*worker).emptyDeleted, true, background.Expiry},
+	{"remove index", (*worker).removeIndexes, false, background.Indexes},
+	{"backfill", (*worker).backfillItems, false, background.Indexes},
+	{"count index items", (*worker).countIndexes, false, background.Indexes},
+	{"expire items", (*worker).expire, false, background.Expiry},
+	{"trim", (*worker).trim, true, background.Expiry},
+	{"evict stream", (*worker).evictStream, true, background.Expiry},
 }
 
 // refresh looks the table up in a catalog state, and reports whether it still exists.
@@ -109,10 +124,11 @@ func (w *worker) mayHaveWork() bool {
 // run performs rounds of steps until no task has work left. A task that fails does not stop the
 // others.
 func (w *worker) run(ctx context.Context) error {
-	for pace := duty.New(ctx.Done()); ; pace.Pause() {
+	var turns [len(tasks)]turn
+	for {
 		var failed error
-		again := false
-		for _, t := range tasks {
+		again, pause := false, recheckEvery
+		for i, t := range tasks {
 			if ctx.Err() != nil || !w.group.IsLeader() || !w.refresh(w.opts.Catalog.State()) {
 				return nil
 			}
@@ -122,16 +138,54 @@ func (w *worker) run(ctx context.Context) error {
 			if !t.retired && w.group.Machine().Retired() {
 				continue
 			}
-			if more, err := t.step(w, ctx); err != nil {
+			if more, err := w.takeTurn(ctx, t, &turns[i]); err != nil {
 				failed = fmt.Errorf("%s: %w", t.name, err)
-			} else {
-				again = again || more
+			} else if more {
+				again, pause = true, min(pause, time.Until(turns[i].due))
 			}
 		}
 		if !again {
 			return failed
 		}
+		if pause > 0 {
+			duty.Sleep(ctx, pause)
+		}
 	}
+}
+
+// turn is a task's use of the budget.
+type turn struct {
+	// due is when its last step is paid for, and behind since when it has had more to do.
+	due, behind time.Time
+}
+
+// takeTurn makes a step of a task, unless its last one is not paid for.
+func (w *worker) takeTurn(ctx context.Context, t task, at *turn) (more bool, err error) {
+	began := time.Now()
+	// A partition that refuses growth only makes steps that free space.
+	paced := w.opts.Budget.Busy() && w.group.TakesGrowth()
+	if paced && began.Before(at.due) {
+		return true, nil
+	}
+	w.maxItems, w.maxBytes = stepItems, stepBytes
+	if paced && !w.opts.CrossRegion {
+		w.maxItems, w.maxBytes = background.SliceItems, background.SliceBytes
+	}
+	if more, err = t.step(w, ctx); !more || err != nil {
+		*at = turn{}
+		return more, err
+	}
+	if at.behind.IsZero() {
+		at.behind = began
+	}
+	urgency := 0.0
+	if !paced {
+		urgency = 1
+	} else if t.class == background.Expiry {
+		urgency = maxUrgency * min(max(0, float64(began.Sub(at.behind)-patience)/float64(urgencyRamp)), 1)
+	}
+	at.due = time.Now().Add(w.opts.Budget.Charge(t.class, min(time.Since(began), background.ItemsSlice(w.maxItems)), urgency))
+	return true, nil
 }
 
 // cursor is the position of a pass over a partition's items.
@@ -142,7 +196,7 @@ type cursor struct {
 
 // advance proposes cmd for each item of the next page, and returns their number.
 func (w *worker) advance(ctx context.Context, c *cursor, cmd command.Command) (int, error) {
-	page, err := w.group.Machine().Scan(machine.PageRequest{Lo: c.next, Limit: stepItems, MaxBytes: stepBytes, WithTombstones: true})
+	page, err := w.group.Machine().Scan(machine.PageRequest{Lo: c.next, Limit: w.maxItems, MaxBytes: w.maxBytes, WithTombstones: true})
 	if err != nil {
 		return 0, err
 	}

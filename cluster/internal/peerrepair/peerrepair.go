@@ -24,6 +24,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/host"
+	"github.com/roundtabledb/roundtable/cluster/internal/background"
 	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/internal/datadir"
 	"github.com/roundtabledb/roundtable/storage"
@@ -65,6 +66,7 @@ type Options struct {
 	Fatal  func(error)
 	Events cluster.EventFunc
 	Now    func() time.Time
+	Budget *background.Budget
 }
 
 // Repairer repairs the peers of one node. It is safe for concurrent use.
@@ -155,9 +157,9 @@ func (r *Repairer) pending() bool {
 // recheck reads the store, because the engine forgets its damaged files at a restart.
 func (r *Repairer) recheck(ctx context.Context) {
 	r.logger.Info("verifying the store, because a damaged file was not repaired before the restart")
-	pace := duty.New(ctx.Done())
+	pause := r.opts.Budget.Start(ctx, background.Integrity, background.LocalSlice)
 	for {
-		err := r.opts.Engine.Verify(ctx, func(int64) { pace.Pause() })
+		err := r.opts.Engine.Verify(ctx, func(int64) { _ = pause() }) // Verify watches ctx itself
 		if err == nil || errors.Is(err, engine.ErrDamagePending) {
 			r.rechecked.Store(true)
 			return

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/internal/background"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -18,11 +18,7 @@ func (r *run) prepareAndCount(ctx context.Context) (command.SplitRequest, error)
 	if err := r.expect(ctx, req, command.SplitPrepared); err != nil {
 		return req, err
 	}
-	pace := duty.New(ctx.Done())
-	count, _, err := r.group.Machine().CountSplit(req.Left, func() error {
-		pace.Pause()
-		return context.Cause(ctx)
-	})
+	count, _, err := r.group.Machine().CountSplit(req.Left, r.opts.Budget.Start(ctx, background.Splits, background.LocalSlice))
 	req.Op, req.Count = command.CommitSplit, count
 	return req, err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/internal/background"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -29,7 +30,8 @@ type Options struct {
 	Host      Host
 	Transport Transport
 	// Now returns the region's time.
-	Now func() (time.Time, error)
+	Now    func() (time.Time, error)
+	Budget *background.Budget
 	// Go starts a goroutine that the node cancels and waits for when it closes.
 	Go     func(func(context.Context))
 	Events cluster.EventFunc

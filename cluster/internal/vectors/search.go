@@ -103,7 +103,6 @@ type source struct {
 
 // search answers a request for as many groups as this node can.
 func (s *Service) search(ctx context.Context, req request) (reply, error) {
-	s.activity.Add(1)
 	id := idOf(req.Table, &req.Index)
 	x := s.awaitQueue(ctx, id)
 	select {

@@ -24,6 +24,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/internal/ann"
+	"github.com/roundtabledb/roundtable/cluster/internal/background"
 	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
@@ -52,8 +53,8 @@ type Options struct {
 	Resized func()
 	// Peer returns the node's running peer of a group. It is not called before Start.
 	Peer func(cluster.GroupID) (*group.Group, bool)
-	// Requests counts the node's client requests. It may be nil.
-	Requests func() uint64
+	// Budget paces backfills and tuning. It may be nil.
+	Budget *background.Budget
 	// Stopping ends when the node begins to shut down. Only queued changes are indexed after that.
 	Stopping context.Context
 	Logger   *slog.Logger
@@ -66,11 +67,8 @@ type Service struct {
 	// responder answers the searches of other nodes.
 	responder Responder
 	// slots bounds the searches that run at once, and with that their memory.
-	slots chan struct{}
-	// activity counts commits and searches, which show clients that talk to other nodes.
-	activity atomic.Uint64
+	slots    chan struct{}
 	reserved atomic.Int64
-	pacer    pacer
 	// losing is set during Lose.
 	losing atomic.Pointer[registry.Loss]
 
@@ -114,10 +112,6 @@ type peer struct {
 func Open(o Options) (*Service, error) {
 	s := &Service{opts: o, cache: ann.NewCache(o.MemoryBytes - o.MemoryBytes/queueShare), slots: make(chan struct{}, 4*runtime.GOMAXPROCS(0))}
 	s.mu.peers, s.mu.indexes = map[uint64]*peer{}, map[indexID]*derived{}
-	s.pacer.count = s.activity.Load
-	if o.Requests != nil {
-		s.pacer.count = func() uint64 { return s.activity.Load() + o.Requests() }
-	}
 	stored, err := loadProgress(o.Engine)
 	if errors.Is(err, engine.ErrDamagePending) {
 		o.Logger.Warn("failed to list the stored vector indexes; any that were missed are rebuilt from the items", "error", err)
@@ -180,7 +174,6 @@ func (s *Service) PeerDestroyed(id cluster.GroupID) {
 
 // observe queues the keys of a commit. It runs inside Apply.
 func (s *Service) observe(c machine.Commit) {
-	s.activity.Add(1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := s.mu.peers[c.Meta.Group]

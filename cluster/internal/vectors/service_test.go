@@ -382,23 +382,6 @@ func TestSavedPassResumes(t *testing.T) {
 	}
 }
 
-func TestPacerYieldsOnlyToClients(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var requests uint64
-		p := pacer{count: func() uint64 { return requests }}
-		for _, step := range []struct {
-			requests uint64
-			pause    time.Duration
-		}{{1000, 0}, {1000, 30 * time.Millisecond}, {1, 0}} {
-			requests += step.requests
-			time.Sleep(time.Second)
-			if got := time.Until(p.charge(10 * time.Millisecond)); got != step.pause {
-				t.Errorf("after %d requests: a pause of %v, want %v", step.requests, got, step.pause)
-			}
-		}
-	})
-}
-
 func TestRequestsAreValidated(t *testing.T) {
 	want := request{groups: []cluster.GroupID{2, 300}, lenient: true, Query: &Query{
 		Table: "t", Index: definition, Vector: []float32{1, -0.5}, TopK: 3, Attributes: []string{"a"}, Omit: "v",

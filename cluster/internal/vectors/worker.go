@@ -10,12 +10,15 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/internal/ann"
+	"github.com/roundtabledb/roundtable/cluster/internal/background"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/layout"
 )
 
 const (
+	// maxStepCharge caps the cost of a step. A longer one was mostly waiting.
+	maxStepCharge = 250 * time.Millisecond
 	// A step covers at most stepItems keys, and ends with the item that reaches stepBytes.
 	stepItems = 256
 	stepBytes = 4 << 20
@@ -322,7 +325,7 @@ func (w *worker) step(earned bool) (next time.Time, err error) {
 		w.publishStats()
 	}
 	if !earned {
-		w.resumeAt = s.pacer.charge(time.Since(began))
+		w.resumeAt = time.Now().Add(s.opts.Budget.Charge(background.Vectors, min(time.Since(began), maxStepCharge), 0))
 	}
 	return began, err
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/clock"
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/internal/background"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -46,6 +47,7 @@ type Options struct {
 	Clock  *clock.Clock
 	// MaxSkew is how far ahead of the clock replicated versions are accepted.
 	MaxSkew time.Duration
+	Budget  *background.Budget
 }
 
 // Progress is the result of a part of a pass.
@@ -67,7 +69,7 @@ type Progress struct {
 // one step.
 func Run(ctx context.Context, o Options, table string, from []byte, deadline time.Time) (Progress, error) {
 	p := Progress{Next: from, Yielded: map[string]int64{}}
-	for pace := duty.New(ctx.Done()); ; pace.Pause() {
+	for pause := o.Budget.Start(ctx, background.Integrity, background.RemoteSlice); ; _ = pause() {
 		t, err := o.Router.Lookup(table)
 		if err == nil {
 			err = o.step(ctx, t, &p)

@@ -33,6 +33,7 @@ func Feature(version string, plain func() []string, expires func() time.Time) se
 		observeRetained(m, env)
 		observeCapacity(m, env)
 		observeClocks(m, env)
+		observeBackground(m, env)
 		return service.Service{Metrics: m}, nil
 	}
 }

@@ -221,6 +221,7 @@ func (sv *Supervisor) config(union *catalog.Union, l *Node) node.Config {
 	c.Dir = sv.dirOf(union.Name)
 	c.HoldVersion, c.Home = false, sv.options.Home.Catalog()
 	c.MemoryBudget = max(c.MemoryBudget/memoryShare, MinMemory)
+	c.BackgroundBudget = sv.options.Home.BackgroundBudget()
 	c.Group.CrossRegion = true
 	c.LogCacheBytes = cmp.Or(c.LogCacheBytes, MinMemory) / memoryShare
 	c.Expect, c.JoinOnly = generation.Regions, union.Founded

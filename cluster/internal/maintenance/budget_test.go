@@ -1,0 +1,72 @@
+package maintenance
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/internal/background"
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+// exhaust makes a class wait for an hour after its next step, as if other partitions had used its share.
+func (r *rig) exhaust(c background.Class, busyFor time.Duration) {
+	r.opts.Budget.NoteBusy(busyFor)
+	r.opts.Budget.Charge(c, time.Hour/8, 0)
+}
+
+func TestBackfillWaitsForTheBudgetAndNothingElseDoes(t *testing.T) {
+	withRig(t, command.NewestLevel, func(t *testing.T, r *rig) {
+		const items = 3 * background.SliceItems
+		r.fill(items, 0)
+		r.exhaust(background.Indexes, 20*time.Second)
+		r.change(addIndex)
+		time.Sleep(5 * time.Second)
+		began := time.Now()
+		r.change(enableStream)
+		if took := time.Since(began); took > 2*recheckEvery {
+			t.Errorf("new settings waited for %v", took)
+		}
+		if got := r.tended.Load(); got != background.SliceItems {
+			t.Errorf("%d items were backfilled, want one slice", got)
+		}
+		r.until("the backfill on an idle node", func() bool { return r.tended.Load() == items })
+	})
+}
+
+func TestExpiryOnAFullDiskDoesNotWaitForTheBudget(t *testing.T) {
+	withRig(t, command.NewestLevel, func(t *testing.T, r *rig) {
+		const items = 3 * background.SliceItems
+		r.change(enableTTL)
+		r.until("the backfill", func() bool { return r.meta().Settings.Noted })
+		r.exhaust(background.Expiry, time.Hour)
+		r.fill(items, 0)
+		time.Sleep(10 * time.Second)
+		if left := r.meta().Items; left != items-background.SliceItems {
+			t.Errorf("%d of %d items are left, want one slice to have expired", left, items)
+		}
+		r.full.Store(true)
+		r.until("expiry", func() bool { return r.meta().Items == 0 })
+	})
+}
+
+func TestExpiryThatStaysBehindGetsMore(t *testing.T) {
+	withRig(t, command.NewestLevel, func(t *testing.T, r *rig) {
+		r.opts.Budget.NoteBusy(time.Hour)
+		w := worker{opts: &r.opts, group: r}
+		endless := task{class: background.Expiry, step: func(*worker, context.Context) (bool, error) {
+			time.Sleep(time.Second) // mostly waiting for Raft
+			return true, nil
+		}}
+		pauseAfter := func(behind time.Duration) time.Duration {
+			at := turn{behind: time.Now().Add(-behind)}
+			if _, err := w.takeTurn(t.Context(), endless, &at); err != nil {
+				t.Fatal(err)
+			}
+			return time.Until(at.due)
+		}
+		if early, late := pauseAfter(patience), pauseAfter(patience+urgencyRamp); early <= 0 || early > recheckEvery || late > 0 {
+			t.Errorf("pauses of %v at first, and of %v later", early, late)
+		}
+	})
+}
