@@ -113,9 +113,7 @@ func (p *Process) open() error {
 	p.collector = history.NewCollector()
 	p.config.Node.Expired = p.collector.ObserveExpired
 	p.config.Node.Hooks = p.stats.Hooks(p.events.Add)
-	clients := new(clientTime)
-	p.config.Node.Requests = clients.calls.Load
-	p.config.Node.RequestTime = func() time.Duration { return time.Duration(clients.nanos.Load()) }
+	clients := measureClients(&p.config.Node)
 	p.limitRequestMemory()
 	if p.node, err = node.New(p.config.Node); err != nil {
 		return err
@@ -136,10 +134,9 @@ func (p *Process) open() error {
 		Events:  p.events.Add,
 		Logger:  p.config.Logger,
 
-		CompareEvery: p.config.CompareEvery,
-		MemoryBytes:  p.config.RequestMemory / 2,
-		Clients:      clients.totals,
-
+		CompareEvery:    p.config.CompareEvery,
+		MemoryBytes:     p.config.RequestMemory / 2,
+		Clients:         clients.totals,
 		PaceRepair:      p.node.PaceRepair,
 		PaceTombstoneGC: p.node.PaceTombstoneGC,
 	}))

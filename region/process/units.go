@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/region/internal/failover"
 	"github.com/roundtabledb/roundtable/region/internal/metrics"
@@ -36,6 +37,14 @@ type meteredStore struct {
 
 // clientTime adds up how long clients' calls take. Replication is paced by it.
 type clientTime struct{ calls, nanos atomic.Uint64 }
+
+// measureClients returns a clientTime by which a node paces its background work.
+func measureClients(config *node.Config) *clientTime {
+	c := new(clientTime)
+	config.Requests = c.calls.Load
+	config.RequestTime = func() time.Duration { return time.Duration(c.nanos.Load()) }
+	return c
+}
 
 func (c *clientTime) add(began time.Time) {
 	c.nanos.Add(uint64(time.Since(began)))
