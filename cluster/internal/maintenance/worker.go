@@ -25,6 +25,8 @@ const (
 )
 
 const (
+	// leastPause separates the rounds on an idle node, so that its few writes do not always queue behind a step.
+	leastPause = time.Millisecond
 	// recheckEvery is how often a worker that waits for the budget looks for other work, and for new settings.
 	recheckEvery = 250 * time.Millisecond
 	// Clients may write items faster than the least budget expires them. So the urgency of expiry that
@@ -147,9 +149,7 @@ func (w *worker) run(ctx context.Context) error {
 		if !again {
 			return failed
 		}
-		if pause > 0 {
-			duty.Sleep(ctx, pause)
-		}
+		duty.Sleep(ctx, max(pause, leastPause))
 	}
 }
 
