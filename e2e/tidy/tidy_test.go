@@ -59,9 +59,10 @@ var deterministic = map[string][]string{
 
 // clocked lists packages under storage that may look at the time or take chances, and why.
 var clocked = map[string]string{
-	"storage/engine":              "it syncs and watches a disk; it evaluates nothing",
-	"storage/seal":                "it makes keys; it evaluates nothing",
-	"storage/engine/internal/lsm": "it times reads from the disk; it evaluates nothing",
+	"storage/engine":                   "it syncs and watches a disk; it evaluates nothing",
+	"storage/seal":                     "it makes keys; it evaluates nothing",
+	"storage/engine/internal/diskread": "it times reads from the disk; it evaluates nothing",
+	"storage/engine/internal/lsm":      "it times reads from the disk; it evaluates nothing",
 }
 
 type source struct {

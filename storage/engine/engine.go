@@ -64,6 +64,7 @@ import (
 	"github.com/dgraph-io/badger/v4"
 
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/engine/internal/diskread"
 	"github.com/roundtabledb/roundtable/storage/engine/internal/lsm"
 	"github.com/roundtabledb/roundtable/storage/engine/valuelog"
 	"github.com/roundtabledb/roundtable/storage/limits"
@@ -133,6 +134,10 @@ type Engine struct {
 	// cache holds what was read of late.
 	cache  cache
 	filter sharedFilter
+	// reads measures the reads of SSTables and the value log. readDelay is 0 except in tests.
+	reads      diskread.Monitor
+	readDelay  atomic.Int64
+	prefetches prefetches
 
 	// views is the timestamps of open views, and is locked before mu.
 	views struct {
@@ -189,6 +194,7 @@ func Open(opts Options) (*Engine, error) {
 	e.room = sync.NewCond(&e.mu)
 	e.views.open = make(map[uint64]int)
 	e.cache.init(e.plan.cache)
+	e.prefetches.init(opts.MemoryBudget)
 	covered, report, err := e.prepare()
 	if err == nil {
 		e.enlargeLevel0()
@@ -263,6 +269,7 @@ func (e *Engine) openBadger() (err error) {
 	}
 	if !e.opts.IgnoreDamage {
 		e.guard = lsm.Attach(e.db, e.observe)
+		e.guard.ReportReads(&e.reads)
 	}
 	e.tree = lsm.NewTree(e.db, e.guard, e.treeOptions())
 	if err := e.tree.VerifyManifest(); err != nil { // Badger may skip an SSTable that it cannot read
@@ -448,20 +455,33 @@ func (e *Engine) read(key []byte) ([]byte, error) {
 
 // get reads one key at a timestamp. The value is the caller's, and not nil.
 func (e *Engine) get(ts uint64, key []byte) ([]byte, error) {
+	if value, ok := e.prefetches.take(key, ts, e.discards.Load()); ok && value == nil {
+		return nil, ErrNotFound
+	} else if ok {
+		return value, nil
+	}
 	value, isPointer, err := e.lookUp(ts, key)
-	switch {
-	case err != nil:
-	case isPointer:
-		value, err = e.follow(key, value)
-	case value == nil:
-		value = []byte{}
+	if err == nil {
+		value, err = e.resolve(key, value, isPointer)
 	}
 	return value, convert("engine.Get", err)
+}
+
+// resolve returns the value for what lookUp has found. It is not nil.
+func (e *Engine) resolve(key, stored []byte, isPointer bool) ([]byte, error) {
+	switch {
+	case isPointer:
+		return e.follow(key, stored)
+	case stored == nil:
+		return []byte{}, nil
+	}
+	return stored, nil
 }
 
 // lookUp returns a copy of what Badger stores for a key, or badger.ErrKeyNotFound. On damage it
 // fails instead of returning an older version.
 func (e *Engine) lookUp(ts uint64, key []byte) (stored []byte, isPointer bool, err error) {
+	e.delayRead()
 	if e.guard != nil {
 		stored, meta, found, err := e.guard.Get(key, ts)
 		if err != nil || !found {

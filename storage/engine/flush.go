@@ -188,12 +188,12 @@ func (e *Engine) writeOut(d *delta) (err error) {
 			return err
 		}
 	}
-	work := 0
+	work, deleted := 0, deletions{engine: e, delta: d}
 	d.order.Scan(func(s *slot) bool {
 		w, needed := s.newest.Load(), true
 		e.cache.replace(w)
 		if w.deleted {
-			needed, err = e.noteDeletion(w.key)
+			needed, err = deleted.note(s)
 		}
 		if needed && err == nil {
 			err = out.write(w)

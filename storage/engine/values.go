@@ -49,6 +49,7 @@ func (e *Engine) openValues(durable valuelog.Position) (err error) {
 	}
 	e.values, err = valuelog.Open(valuelog.Options{
 		Dir: e.opts.Dir, FileSize: int64(e.opts.valueFile), Sync: e.opts.Sync, Sealer: e.opts.Sealer,
+		ReadAt: e.reads.ReadAt,
 	}, durable)
 	if err != nil {
 		return err
@@ -72,19 +73,6 @@ func (e *Engine) appendValue(key string, value []byte) ([]byte, error) {
 		e.collector.add(key, p)
 	}
 	return encodePointer(p), err
-}
-
-// noteDeletion counts the space that deleting a key will free, and reports whether Badger has the key.
-func (e *Engine) noteDeletion(key string) (exists bool, err error) {
-	stored, _, err := e.lookUp(e.visible.Load(), []byte(key))
-	if errors.Is(err, badger.ErrKeyNotFound) {
-		return false, nil
-	}
-	if errors.Is(err, ErrDamagePending) {
-		return true, nil
-	}
-	e.reclaimer.deleted += int64(len(key) + len(stored))
-	return true, err
 }
 
 // follow returns the value that a stored pointer points to.

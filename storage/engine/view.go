@@ -66,15 +66,23 @@ func (v *View) Get(key []byte) ([]byte, error) {
 	if v.closed {
 		return nil, ErrClosed
 	}
-	for _, l := range v.layers {
-		if s, ok := l.order.Get(&slot{key: string(key)}); ok {
-			value, err := l.at(s).result()
-			return bytes.Clone(value), err
-		}
+	if w := v.findInLayers(key); w != nil {
+		value, err := w.result()
+		return bytes.Clone(value), err
 	}
 	value, err := v.engine.get(v.ts, key)
 	if lost := v.discards.check(key, nil); lost != nil {
 		return nil, lost
 	}
 	return value, v.engine.observe(err)
+}
+
+// findInLayers returns the newest write of a key that is not in Badger yet, or nil.
+func (v *View) findInLayers(key []byte) *write {
+	for _, l := range v.layers {
+		if s, ok := l.order.Get(&slot{key: string(key)}); ok {
+			return l.at(s)
+		}
+	}
+	return nil
 }

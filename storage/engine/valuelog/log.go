@@ -73,6 +73,8 @@ type Options struct {
 	Sync func(path string) error
 	// Sealer encrypts keys and values. nil leaves them plain. It stays with the log.
 	Sealer *seal.Sealer
+	// ReadAt is how Read fills b from a file. The default is the file's ReadAt.
+	ReadAt func(f *os.File, b []byte, offset int64) error
 }
 
 // Position is a place in the log: so many bytes of a file, and all files before
@@ -107,6 +109,9 @@ type file struct {
 
 // Open opens the log as it was at a durable Position.
 func Open(opts Options, durable Position) (_ *Log, err error) {
+	if opts.ReadAt == nil {
+		opts.ReadAt = readAt
+	}
 	l := &Log{opts: opts, files: make(map[uint64]*file), durable: durable, next: durable.File + 1}
 	defer func() {
 		if err != nil {
@@ -264,7 +269,7 @@ func (l *Log) Read(p Pointer, key []byte) ([]byte, error) {
 		return nil, fmt.Errorf("%w: %d", ErrGone, p.File)
 	}
 	record := make([]byte, headerSize+uint64(p.Key)+uint64(p.Value))
-	if err := v.readAt(record, p.Offset); err != nil {
+	if err := v.readWith(l.opts.ReadAt, record, p.Offset); err != nil {
 		return nil, err
 	}
 	h := parse(record)
@@ -282,11 +287,18 @@ func (l *Log) Read(p Pointer, key []byte) ([]byte, error) {
 	return value[:len(value):len(value)], nil
 }
 
-// readAt repeats a failed read once. A short file and a bad sector are damage.
-func (v *file) readAt(b []byte, offset uint64) error {
-	_, err := v.f.ReadAt(b, int64(offset))
+func readAt(f *os.File, b []byte, offset int64) error {
+	_, err := f.ReadAt(b, offset)
+	return err
+}
+
+func (v *file) readAt(b []byte, offset uint64) error { return v.readWith(readAt, b, offset) }
+
+// readWith repeats a failed read once. A short file and a bad sector are damage.
+func (v *file) readWith(read func(*os.File, []byte, int64) error, b []byte, offset uint64) error {
+	err := read(v.f, b, int64(offset))
 	if err != nil {
-		_, err = v.f.ReadAt(b, int64(offset))
+		err = read(v.f, b, int64(offset))
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.EIO) {
 		return v.damaged(offset, err)

@@ -13,6 +13,7 @@ import (
 	"github.com/dgraph-io/badger/v4/y"
 
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/engine/internal/diskread"
 )
 
 // Guard checks what an open Badger reads of its SSTables. Badger asks its block cache before it reads
@@ -40,6 +41,9 @@ func Attach(db *badger.DB, damaged func(error) error) *Guard {
 	hookBlockCache(g.blocks, g.beforeBlock)
 	return g
 }
+
+// ReportReads tells a monitor how long lookups wait for blocks. It must be called before the first read.
+func (g *Guard) ReportReads(m *diskread.Monitor) { g.prefetcher.monitor = m }
 
 // abortedRead is the value of the panic that unwinds a read.
 type abortedRead struct{ err error }

@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/roundtabledb/roundtable/storage/engine/internal/diskread"
 )
 
 const (
@@ -23,6 +25,8 @@ const (
 type prefetcher struct {
 	// diskReads returns a count that grows when the process reads from a disk.
 	diskReads func() int64
+	// monitor may be nil.
+	monitor *diskread.Monitor
 
 	remaining atomic.Int32
 	seenReads atomic.Int64
@@ -37,15 +41,20 @@ func processDiskReads() int64 {
 // read calls touch, which reads a part of a file's mapping.
 func (p *prefetcher) read(file io.ReaderAt, offset int64, size int, touch func() error) error {
 	began := time.Now()
-	if p.remaining.Load() > 0 {
-		p.remaining.Add(-1)
-		_, _ = file.ReadAt(make([]byte, size), offset) // touch meets the same error
+	loads := p.remaining.Load() > 0 && p.remaining.Add(-1) >= 0 || p.monitor.Slow()
+	if loads {
+		p.monitor.Load(file, offset, size)
 	}
 	err := touch()
-	if time.Since(began) > slowBlock {
+	var waited time.Duration
+	if took := time.Since(began); took > slowBlock {
 		if reads := p.diskReads(); p.seenReads.Swap(reads) != reads {
 			p.remaining.Store(prefetchedBlocks)
+			waited = took
 		}
+	}
+	if !loads {
+		p.monitor.Record(waited)
 	}
 	return err
 }
