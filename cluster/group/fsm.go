@@ -150,6 +150,15 @@ func (f *fsm) applyLocked(logs []*raft.Log) ([][]command.Result, error) {
 	return results, nil
 }
 
+// prefetch lets the disk reads of entries overlap with their commit. It runs on Raft's main loop.
+func (g *Group) prefetch(logs []*raft.Log) {
+	for _, l := range logs {
+		if l.Type == raft.LogCommand {
+			g.opts.Machine.Prefetch(machine.Entry{Index: l.Index, Term: l.Term, Data: l.Data})
+		}
+	}
+}
+
 // Apply implements raft.FSM. Raft uses ApplyBatch.
 func (f *fsm) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 

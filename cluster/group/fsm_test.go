@@ -4,8 +4,12 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 // deliverAfterGap appends two copies of the last command to a peer's log, and passes only the second
@@ -80,6 +84,25 @@ func TestFollowerStoppedUnderLoadSkipsNothing(t *testing.T) {
 			if follower.get(fmt.Sprint("k", i)) != "v" {
 				t.Fatalf("the follower lost k%d", i)
 			}
+		}
+	})
+}
+
+func TestEntryIsPrefetchedBeforeItIsCommitted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNet(t, 3, nil)
+		leader := n.leader()
+		leader.engine.InjectReadDelay(time.Millisecond)
+		for key := "a"; !leader.engine.SlowReads(); key += "a" {
+			leader.get(key)
+		}
+		n.cutOff(leader)
+		update := command.Command{Kind: command.Update, Key: []byte("cold")}
+		leader.group.Propose(update.Append(nil), func(command.Result, error) {})
+		time.Sleep(10 * time.Millisecond)
+		began := time.Now()
+		if leader.get("cold"); time.Since(began) != 0 {
+			t.Error("the item was not prefetched")
 		}
 	})
 }

@@ -251,6 +251,9 @@ func Start(o Options) (*Group, error) {
 	if !o.Faults.ReplayLog {
 		g.log.unload, g.log.applied = o.Unload, func() uint64 { return o.Machine.Meta().AppliedIndex }
 	}
+	if !o.LogOnly {
+		g.log.prefetch = g.prefetch
+	}
 	if o.CatchUp.Unload != nil {
 		g.log.unloadQueued = g.unloadQueued
 	}

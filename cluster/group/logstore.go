@@ -40,6 +40,8 @@ type guardedLog struct {
 	applied func() uint64
 	// unloadQueued, if set, is Group.unloadQueued.
 	unloadQueued func(*raft.Log)
+	// prefetch, if set, is Group.prefetch.
+	prefetch func([]*raft.Log)
 }
 
 func newGuardedLog(log Log, runsAhead func([]*raft.Log) bool, oldestOpen func() (uint64, bool), committed func() uint64) *guardedLog {
@@ -71,6 +73,9 @@ func (l *guardedLog) StoreLogs(entries []*raft.Log) error {
 		return errAway
 	}
 	l.replaced = false
+	if l.prefetch != nil {
+		l.prefetch(entries)
+	}
 	if l.runsAhead(entries) {
 		return l.Log.StoreLogsAhead(entries)
 	}

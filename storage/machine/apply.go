@@ -64,7 +64,7 @@ func (a *applier) borrowBatch() *engine.Batch {
 
 // returnBatch drops what an idle partition does not need: the buffer, and the last log entry.
 func (a *applier) returnBatch(b *engine.Batch) {
-	*b, a.batch, a.decoded = a.batch, engine.Batch{}, command.Command{}
+	*b, a.batch, a.decoded, a.upcoming = a.batch, engine.Batch{}, command.Command{}, nil
 	b.Reset()
 	batches.Put(b)
 }
@@ -137,6 +137,9 @@ type applier struct {
 	// earliestExpiry is the least time that was put in the TTL queue since the last commit, or 0.
 	earliestExpiry int64
 
+	// upcoming is the entry at hand and those after it, until they have been prefetched.
+	upcoming []Entry
+
 	tokens tokens
 	locks  locks
 
@@ -168,6 +171,7 @@ func (a *applier) apply(entries []Entry, results [][]command.Result, keepAll boo
 				return err
 			}
 		}
+		a.upcoming = entries[i:]
 		var err error
 		if results[i], err = a.entry(&entries[i]); err != nil {
 			return err
@@ -462,6 +466,7 @@ func (a *applier) stored(key []byte) (Stored, error) {
 	if a.loaded != nil && !a.loaded.MayContain(a.itemKey(key)) {
 		return Stored{}, nil
 	}
+	a.prefetchUpcoming()
 	// Only this goroutine writes in the keyspace, so what the newest commit left
 	// is what its own last one did.
 	old, _, err := a.p.find(a.itemKey(key))

@@ -76,8 +76,10 @@ func (a *applier) sizeInCollection(key []byte, s *Stored) (int64, error) {
 }
 
 // collectionKey returns the engine key of an item's collection size, or nil if it is not tracked.
-func (a *applier) collectionKey(key []byte) []byte {
-	local := collectionIndex(&a.meta)
+func (a *applier) collectionKey(key []byte) []byte { return collectionKey(&a.meta, a.p.ks, key) }
+
+func collectionKey(m *Meta, ks Keyspace, key []byte) []byte {
+	local := collectionIndex(m)
 	if local == nil {
 		return nil
 	}
@@ -85,7 +87,7 @@ func (a *applier) collectionKey(key []byte) []byte {
 	if err != nil {
 		return nil // no item of a table has such a key
 	}
-	return append(layout.AppendSection(nil, a.p.ks, layout.Collections), prefix...)
+	return append(layout.AppendSection(nil, ks, layout.Collections), prefix...)
 }
 
 func (a *applier) collectionSize(at []byte) (int64, error) {

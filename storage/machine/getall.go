@@ -21,8 +21,14 @@ func (p *Partition) GetAll(keys [][]byte) ([]Stored, error) {
 	view := p.engine.View()
 	defer view.Close()
 	all := make([]Stored, len(keys))
-	size, missing := 0, false
+	size, missing, prefetched := 0, false, false
 	for i, key := range keys {
+		if !prefetched && p.engine.SlowReads() {
+			for _, next := range keys[i+1:] {
+				view.Prefetch(layout.ItemKey(p.ks, next))
+			}
+			prefetched = true
+		}
 		if !m.Contains(key) {
 			return nil, errWrongPartition()
 		}

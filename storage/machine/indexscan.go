@@ -2,6 +2,8 @@ package machine
 
 import (
 	"bytes"
+	"cmp"
+	"math"
 	"slices"
 	"sort"
 
@@ -64,6 +66,9 @@ func (p *Partition) scanIndex(view *engine.View, r *PageRequest, b *pageBuilder)
 type keyspaceScan struct {
 	*engine.Iterator
 	owners []indexOwner // in key order
+	lo, hi []byte
+	// prefetched is how many of the next items have been prefetched, of the last window.
+	prefetched, window int
 }
 
 type indexOwner struct {
@@ -100,7 +105,7 @@ func (p *Partition) scanIndexes(view *engine.View, r *PageRequest, b *pageBuilde
 		if len(r.Hi) == 0 {
 			hi = layout.PrefixEnd(hi)
 		}
-		s := &keyspaceScan{view.Iterate(lo, hi, r.Reverse), owners}
+		s := &keyspaceScan{Iterator: view.Iterate(lo, hi, r.Reverse), owners: owners, lo: lo, hi: hi}
 		defer s.Close()
 		if err := advance(s); err != nil {
 			return err
@@ -114,6 +119,7 @@ func (p *Partition) scanIndexes(view *engine.View, r *PageRequest, b *pageBuilde
 		s := pending[len(pending)-1]
 		pending = pending[:len(pending)-1]
 		if owner := s.owner(); owner != nil {
+			s.readAhead(view, r.Reverse, cmp.Or(r.Limit, math.MaxInt)-b.page.Scanned-1)
 			stored, err := owner.indexedItem(view, s.entry(), r)
 			if err == nil {
 				err = b.add(s.entry(), &stored)

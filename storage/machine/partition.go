@@ -37,7 +37,8 @@ type Partition struct {
 	// applying keeps CorrectCounts out of Apply.
 	applying sync.Mutex
 	// deep counts the items that either of them had to look for in Badger.
-	deep atomic.Uint64
+	deep       atomic.Uint64
+	prefetched prefetchedEntries
 	// locked counts the locks of transactions over several partitions, and undone those that
 	// were committed here and may not have finished.
 	locked lockCount

@@ -95,9 +95,13 @@ func (p *Partition) Priors(cmds [][]byte, always bool) command.Priors {
 	// Taken before anything is looked up: what is found then may be newer, but only if
 	// another entry was applied, and in that case nobody uses it.
 	meta := p.meta.Load()
-	found := false
+	found, prefetched := false, false
 	s.buf, s.of, s.spent = s.buf[:0], s.of[:0], spending{}
-	for _, cmd := range cmds {
+	for i, cmd := range cmds {
+		if !prefetched && p.engine.SlowReads() {
+			p.prefetchPriors(meta, cmds[i+1:])
+			prefetched = true
+		}
 		start := len(s.buf)
 		p.lookUp(meta, cmd, always)
 		s.of = append(s.of, s.buf[start:len(s.buf):len(s.buf)])
