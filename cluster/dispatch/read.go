@@ -194,18 +194,33 @@ func (d *Dispatcher) serveGet(from cluster.NodeID, id cluster.GroupID, body []by
 		reply(nil, err)
 		return
 	}
-	d.admit(from, id, flags, reply, func(m *machine.Partition) {
-		stored, err := m.Get(key)
-		if err != nil {
-			reply(nil, err)
-			return
-		}
-		if storedBytes(stored) > budget.Allowance && !d.exempt(id) {
-			d.respondWithLargeItem(from, flags, reply, m, key, stored)
-			return
-		}
+	d.admit(from, id, flags, reply, func(m *machine.Partition) { d.getFor(from, id, flags, reply, m, key) })
+}
+
+// getFor reads an item for another node. Its caller serves others too, so a read of the disk gets a
+// goroutine of its own.
+func (d *Dispatcher) getFor(to cluster.NodeID, id cluster.GroupID, flags byte, reply transport.Reply, m *machine.Partition, key []byte) {
+	if m.GetMayBlock(key) {
+		d.serving.Go(func() {
+			stored, err := d.localGet(servingContext(flags), id, m, key)
+			d.respondWithItem(to, id, flags, reply, m, key, stored, err)
+		})
+		return
+	}
+	stored, err := m.Get(key)
+	d.respondWithItem(to, id, flags, reply, m, key, stored, err)
+}
+
+// respondWithItem answers a Get without blocking.
+func (d *Dispatcher) respondWithItem(to cluster.NodeID, id cluster.GroupID, flags byte, reply transport.Reply, m *machine.Partition, key []byte, stored machine.Stored, err error) {
+	switch {
+	case err != nil:
+		reply(nil, err)
+	case storedBytes(stored) > budget.Allowance && !d.exempt(id):
+		d.respondWithLargeItem(to, flags, reply, m, key, stored)
+	default:
 		reply(appendStored([]byte{replyDone}, stored), nil)
-	})
+	}
 }
 
 // servePage answers a Page.
