@@ -26,8 +26,7 @@ type mappedTable struct {
 	// salvaged is set for a damaged SSTable that has left the tree, and lost if its index was never read.
 	salvaged atomic.Bool
 	lost     error
-	// lastBlock is the block that was checked last.
-	lastBlock atomic.Int32
+	scans    scanDetector
 	// Badger reads a plain index in place, and keeps decrypted ones in a cache.
 	plain   *fb.TableIndex
 	indexes *ristretto.Cache[uint64, *fb.TableIndex]
@@ -132,7 +131,7 @@ func (t *mappedTable) checkBlock(n int, p *prefetcher) (err error) {
 	if err != nil {
 		return err
 	}
-	if step := n - int(t.lastBlock.Swap(int32(n))); -1 <= step && step <= 1 {
+	if t.scans.note(n) {
 		return t.checkStored(n, stored, &at) // a scan gains from the kernel's readahead
 	}
 	return p.read(t.file, int64(at.Offset()), len(stored), func() error { return t.checkStored(n, stored, &at) })

@@ -58,3 +58,21 @@ func (p *prefetcher) read(file io.ReaderAt, offset int64, size int, touch func()
 	}
 	return err
 }
+
+// scanDetector tells scans of an SSTable from lookups. One step to a neighboring block is no scan yet:
+// to look up the first key of a block, Badger reads the block before it too.
+type scanDetector struct{ last, steps atomic.Int32 }
+
+// note records that a block is read, and reports whether it continues a scan.
+func (d *scanDetector) note(block int) bool {
+	steps := d.steps.Load()
+	switch int32(block) - d.last.Swap(int32(block)) {
+	case 0:
+	case -1, 1:
+		steps = min(steps+1, 2)
+	default:
+		steps = 0
+	}
+	d.steps.Store(steps)
+	return steps == 2
+}

@@ -49,3 +49,19 @@ func TestBlocksArePrefetchedOnlyAfterOneFromTheDisk(t *testing.T) {
 		}
 	})
 }
+
+func TestLookupOfTwoBlocksIsNoScan(t *testing.T) {
+	var d scanDetector
+	for i, read := range []struct {
+		block int
+		scan  bool
+	}{
+		{7, false}, {8, false}, {8, false},
+		{20, false}, {21, false}, {22, true}, {22, true}, {23, true},
+		{9, false}, {8, false}, {7, true},
+	} {
+		if got := d.note(read.block); got != read.scan {
+			t.Errorf("read %d of block %d: scan = %v", i, read.block, got)
+		}
+	}
+}
