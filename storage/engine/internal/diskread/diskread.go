@@ -14,8 +14,9 @@ import (
 )
 
 const (
-	// overhead is about what it costs to overlap a read with other work.
-	overhead = 20 * time.Microsecond
+	// overhead is about what it costs to overlap a read with other work: a goroutine, another thread,
+	// and a system call for each block that is cached after all.
+	overhead = 100 * time.Microsecond
 	// maxSample limits the weight of one read, whose thread may only have been preempted.
 	maxSample = time.Millisecond
 	// Reads are slow while the balance exceeds threshold. maxBalance bounds how many fast reads end that.

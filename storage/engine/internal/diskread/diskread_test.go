@@ -25,9 +25,9 @@ func TestReadsAreSlowWhileOverlapPays(t *testing.T) {
 			{2, time.Second, 0, false}, // preempted
 			{1, time.Millisecond, 0, true},
 			{1000, time.Millisecond, 0, true},
-			{100, 0, 0, true},
-			{200, 0, 0, false},
-			{30, 100 * time.Microsecond, expiry - 1, true},
+			{50, 0, 0, true},
+			{20, 0, 0, false},
+			{30, 2 * overhead, expiry - 1, true},
 			{0, 0, 1, false},
 			{1, time.Millisecond, 0, true},
 		} {
