@@ -144,6 +144,9 @@ func (b *Budget) StartCompaction(ctx context.Context) (pause func(urgency float6
 func (b *Budget) start(ctx context.Context, c Class, limit time.Duration) (pause func(urgency float64)) {
 	resumed := time.Now()
 	return func(urgency float64) {
+		if ctx.Err() != nil {
+			return // it no longer pauses, so other work would have to pay for it
+		}
 		if rest := b.Charge(c, min(time.Since(resumed), limit), urgency); rest > 0 {
 			duty.Sleep(ctx, rest)
 		}

@@ -157,3 +157,20 @@ func TestPauseEndsEarly(t *testing.T) {
 		}
 	})
 }
+
+// An embedded node goes on compacting while it stops, and its host shares the budget.
+func TestCanceledWorkLeavesNoDebt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := NewBudget(Options{Processors: 2})
+		ctx, cancel := context.WithCancel(t.Context())
+		pause := b.StartCompaction(ctx)
+		cancel()
+		for range 1000 {
+			time.Sleep(time.Millisecond)
+			pause(0)
+		}
+		if rest := b.Charge(Compaction, time.Millisecond, 0); rest != 0 {
+			t.Errorf("another compaction has to pause for %v", rest)
+		}
+	})
+}
