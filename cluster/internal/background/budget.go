@@ -51,6 +51,8 @@ const (
 	lateCredit = 30 * time.Millisecond
 	// burstCredit lets a small job finish without a pause.
 	burstCredit = 800 * time.Millisecond
+	// urgencyLasts is how long a class stays urgent after its urgent work has resumed.
+	urgencyLasts = time.Second
 )
 
 // The most that one slice is charged. A longer one was mostly waiting.
@@ -103,6 +105,9 @@ type account struct {
 	paidAt time.Time
 	// waited includes the time until paidAt.
 	worked, waited time.Duration
+	// urgency is that of the most urgent work, which is expected back by urgentUntil.
+	urgency     float64
+	urgentUntil time.Time
 }
 
 // Options configures a Budget.
@@ -173,10 +178,19 @@ func (b *Budget) Charge(c Class, work time.Duration, urgency float64) time.Durat
 	if urgency = max(urgency, classes[c].urgency); urgency >= 1 {
 		return 0
 	}
+	// Urgent work waits for all slices of its class, so they inherit its urgency. The compactions
+	// of a store all have the same.
+	inherits := c != Compaction && urgency < a.urgency && now.Before(a.urgentUntil)
+	if inherits {
+		urgency = a.urgency
+	}
 	cost := time.Duration(float64(work) / (b.processors * math.Pow(share, 1-urgency)))
 	owed := a.owed(now)
 	a.paidAt = now.Add(max(a.paidAt.Sub(now), -classes[c].credit) + cost)
 	a.waited += a.owed(now) - owed
+	if !inherits {
+		a.urgency, a.urgentUntil = urgency, now.Add(a.owed(now)+urgencyLasts)
+	}
 	return a.owed(now)
 }
 

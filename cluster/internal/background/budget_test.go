@@ -174,3 +174,18 @@ func TestCanceledWorkLeavesNoDebt(t *testing.T) {
 		}
 	})
 }
+
+func TestClassInheritsUrgencyWhileItIsNeeded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := NewBudget(Options{Processors: 1})
+		b.NoteBusy(time.Hour)
+		first := b.Charge(Expiry, time.Second, 0.5)
+		if got := b.Charge(Expiry, time.Second, 0) - first; got != 4*time.Second {
+			t.Errorf("beside urgent work, a second of work costs %v", got)
+		}
+		time.Sleep(time.Minute)
+		if got := b.Charge(Expiry, time.Second, 0) + lateCredit; got != 16*time.Second {
+			t.Errorf("after urgent work, a second of work costs %v", got)
+		}
+	})
+}

@@ -2,6 +2,7 @@ package maintenance
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -54,19 +55,31 @@ func TestExpiryThatStaysBehindGetsMore(t *testing.T) {
 	withRig(t, command.NewestLevel, func(t *testing.T, r *rig) {
 		r.opts.Budget.NoteBusy(time.Hour)
 		w := worker{opts: &r.opts, group: r}
-		endless := task{class: background.Expiry, step: func(*worker, context.Context) (bool, error) {
-			time.Sleep(time.Second) // mostly waiting for Raft
-			return true, nil
-		}}
-		pauseAfter := func(behind time.Duration) time.Duration {
+		// rate returns how many items expire in a second, after a step that failed.
+		rate := func(commit, behind time.Duration) (items int) {
 			at := turn{behind: time.Now().Add(-behind)}
-			if _, err := w.takeTurn(t.Context(), endless, &at); err != nil {
-				t.Fatal(err)
+			failing := task{class: background.Expiry, step: func(*worker, context.Context) (bool, error) { return false, errors.New("overloaded") }}
+			if _, err := w.takeTurn(t.Context(), failing, &at); err == nil {
+				t.Fatal("the error was lost")
 			}
-			return time.Until(at.due)
+			endless := task{class: background.Expiry, step: func(w *worker, _ context.Context) (bool, error) {
+				time.Sleep(commit)
+				items += w.maxItems
+				return true, nil
+			}}
+			for began := time.Now(); time.Since(began) < time.Second; time.Sleep(time.Until(at.due)) {
+				if _, err := w.takeTurn(t.Context(), endless, &at); err != nil {
+					t.Fatal(err)
+				}
+			}
+			time.Sleep(time.Minute)
+			return items
 		}
-		if early, late := pauseAfter(patience), pauseAfter(patience+urgencyRamp); early <= 0 || early > recheckEvery || late > 0 {
-			t.Errorf("pauses of %v at first, and of %v later", early, late)
+		for _, commit := range []time.Duration{5 * time.Millisecond, 50 * time.Millisecond} {
+			early, late := rate(commit, patience-time.Second), rate(commit, patience+urgencyRamp)
+			if unpaced := stepItems * int(time.Second/commit); early < 1000 || early > 2200 || late != unpaced {
+				t.Errorf("with commits of %v, %d items a second expire at first, and %d of %d later", commit, early, late, unpaced)
+			}
 		}
 	})
 }

@@ -30,7 +30,8 @@ const (
 	// recheckEvery is how often a worker that waits for the budget looks for other work, and for new settings.
 	recheckEvery = 250 * time.Millisecond
 	// Clients may write items faster than the least budget expires them. So the urgency of expiry that
-	// has not caught up for patience rises, and reaches maxUrgency after another urgencyRamp.
+	// has not caught up for patience rises, and reaches maxUrgency after another urgencyRamp. Its steps
+	// grow too, because a partition commits only one at a time.
 	patience, urgencyRamp = 10 * time.Minute, 30 * time.Minute
 	maxUrgency            = 0.75
 )
@@ -58,6 +59,7 @@ type worker struct {
 
 	// maxItems and maxBytes bound the current step.
 	maxItems, maxBytes int
+	turns              [taskCount]turn
 
 	backfill backfill
 	// emptying is the pass over a deleted table's items, and undeletable how many the last one left.
@@ -78,7 +80,9 @@ type task struct {
 	class   background.Class
 }
 
-var tasks = [...]task{
+const taskCount = 7
+
+var tasks = [taskCount]task{
 	{"empty deleted table", (*worker).emptyDeleted, true, background.Expiry},
 	{"remove index", (*worker).removeIndexes, false, background.Indexes},
 	{"backfill", (*worker).backfillItems, false, background.Indexes},
@@ -126,7 +130,6 @@ func (w *worker) mayHaveWork() bool {
 // run performs rounds of steps until no task has work left. A task that fails does not stop the
 // others.
 func (w *worker) run(ctx context.Context) error {
-	var turns [len(tasks)]turn
 	for {
 		var failed error
 		again, pause := false, recheckEvery
@@ -140,10 +143,10 @@ func (w *worker) run(ctx context.Context) error {
 			if !t.retired && w.group.Machine().Retired() {
 				continue
 			}
-			if more, err := w.takeTurn(ctx, t, &turns[i]); err != nil {
+			if more, err := w.takeTurn(ctx, t, &w.turns[i]); err != nil {
 				failed = fmt.Errorf("%s: %w", t.name, err)
 			} else if more {
-				again, pause = true, min(pause, time.Until(turns[i].due))
+				again, pause = true, min(pause, time.Until(w.turns[i].due))
 			}
 		}
 		if !again {
@@ -167,24 +170,30 @@ func (w *worker) takeTurn(ctx context.Context, t task, at *turn) (more bool, err
 	if paced && began.Before(at.due) {
 		return true, nil
 	}
-	w.maxItems, w.maxBytes = stepItems, stepBytes
-	if paced && !w.opts.CrossRegion {
-		w.maxItems, w.maxBytes = background.SliceItems, background.SliceBytes
-	}
-	if more, err = t.step(w, ctx); !more || err != nil {
-		*at = turn{}
-		return more, err
-	}
 	if at.behind.IsZero() {
 		at.behind = began
 	}
-	urgency := 0.0
+	late := 0.0
+	if t.class == background.Expiry {
+		late = min(max(0, float64(began.Sub(at.behind)-patience)/float64(urgencyRamp)), 1)
+	}
+	w.maxItems, w.maxBytes = stepItems, stepBytes
+	if paced && !w.opts.CrossRegion {
+		w.maxItems = background.SliceItems + int(late*(stepItems-background.SliceItems))
+		w.maxBytes = background.SliceBytes + int(late*(stepBytes-background.SliceBytes))
+	}
+	limit := background.ItemsSlice(w.maxItems)
+	if more, err = t.step(w, ctx); err != nil {
+		return more, err // the task stays behind
+	} else if !more {
+		*at = turn{}
+		return false, nil
+	}
+	urgency := maxUrgency * late
 	if !paced {
 		urgency = 1
-	} else if t.class == background.Expiry {
-		urgency = maxUrgency * min(max(0, float64(began.Sub(at.behind)-patience)/float64(urgencyRamp)), 1)
 	}
-	at.due = time.Now().Add(w.opts.Budget.Charge(t.class, min(time.Since(began), background.ItemsSlice(w.maxItems)), urgency))
+	at.due = time.Now().Add(w.opts.Budget.Charge(t.class, min(time.Since(began), limit), urgency))
 	return true, nil
 }
 
