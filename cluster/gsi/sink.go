@@ -37,6 +37,7 @@ type sink struct {
 	// resume is where the last scan ended. The committed progress may have only a prefix of it.
 	resume   []byte
 	nextScan time.Time
+	pass     background.Pass
 }
 
 // lookupConsumer finds the index of a consumer, which may be newer than this node's catalog.
@@ -126,13 +127,15 @@ func (k *sink) deliver(ctx context.Context, x partitionedIndex, b *feed.Batch) (
 	}
 	if start := time.Now(); backfilling && !start.Before(k.nextScan) && k.scans.TryAcquire(1) {
 		budget, step := k.node.BackgroundBudget(), machine.PageRequest{Limit: updateChanges, MaxBytes: updateBytes}
-		if budget.Busy() {
-			step = machine.PageRequest{Limit: background.SliceItems, MaxBytes: background.SliceBytes}
+		charged, meta := step.Limit, peer.Machine().Meta()
+		if items, size := k.pass.Earned(meta.Items, meta.Bytes); budget.Busy() {
+			charged = background.SliceItems
+			step.Limit, step.MaxBytes = min(charged+items, updateChanges), min(background.SliceBytes+size, updateBytes)
 		}
 		defer func() {
 			k.scans.Release(1)
 			took := time.Since(start) // it rests at least as long as it worked
-			b.NextWithin = max(took, time.Millisecond, budget.Charge(background.Indexes, min(took, background.ItemsSlice(step.Limit)), 0))
+			b.NextWithin = max(took, time.Millisecond, budget.Charge(background.Indexes, min(took, background.ItemsSlice(charged)), 0))
 			k.nextScan = time.Now().Add(b.NextWithin)
 		}()
 		entries, at, err := k.scan(peer.Machine(), step, &done)

@@ -83,3 +83,20 @@ func TestExpiryThatStaysBehindGetsMore(t *testing.T) {
 		}
 	})
 }
+
+func TestBackfillKeepsUpWithInserts(t *testing.T) {
+	withRig(t, command.NewestLevel, func(t *testing.T, r *rig) {
+		r.opts.Budget.NoteBusy(time.Hour)
+		w, at := worker{opts: &r.opts, group: r}, turn{}
+		endless := task{class: background.Indexes, step: func(*worker, context.Context) (bool, error) { return true, nil }}
+		for _, step := range []struct{ items, earned int }{{10, 0}, {110, 100}, {110, 0}} {
+			r.fill(step.items, 1000)
+			if _, err := w.takeTurn(t.Context(), endless, &at); err != nil {
+				t.Fatal(err)
+			}
+			if w.maxItems != background.SliceItems+step.earned || w.maxBytes < background.SliceBytes+1000*step.earned {
+				t.Errorf("a step of %d items and %d bytes after %d inserts", w.maxItems, w.maxBytes, step.earned)
+			}
+		}
+	})
+}

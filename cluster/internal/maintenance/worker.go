@@ -160,6 +160,7 @@ func (w *worker) run(ctx context.Context) error {
 type turn struct {
 	// due is when its last step is paid for, and behind since when it has had more to do.
 	due, behind time.Time
+	pass        background.Pass
 }
 
 // takeTurn makes a step of a task, unless its last one is not paid for.
@@ -183,6 +184,11 @@ func (w *worker) takeTurn(ctx context.Context, t task, at *turn) (more bool, err
 		w.maxBytes = background.SliceBytes + int(late*(stepBytes-background.SliceBytes))
 	}
 	limit := background.ItemsSlice(w.maxItems)
+	if t.class == background.Indexes {
+		m := w.group.Machine().Meta()
+		items, bytes := at.pass.Earned(m.Items, m.Bytes)
+		w.maxItems, w.maxBytes = min(w.maxItems+items, stepItems), min(w.maxBytes+bytes, stepBytes)
+	}
 	if more, err = t.step(w, ctx); err != nil {
 		return more, err // the task stays behind
 	} else if !more {
