@@ -134,9 +134,14 @@ func NewBudget(o Options) *Budget {
 // Start returns a function for one goroutine to call between slices of work, each of which is charged
 // at most limit. The function fails once ctx has ended.
 func (b *Budget) Start(ctx context.Context, c Class, limit time.Duration) (pause func() error) {
+	return b.StartUrgent(ctx, c, limit, func() float64 { return 0 })
+}
+
+// StartUrgent is Start for work that has an urgency, as in Charge.
+func (b *Budget) StartUrgent(ctx context.Context, c Class, limit time.Duration, urgency func() float64) (pause func() error) {
 	slice := b.start(ctx, c, limit)
 	return func() error {
-		slice(0)
+		slice(urgency())
 		return context.Cause(ctx)
 	}
 }

@@ -154,10 +154,13 @@ func (r *Repairer) pending() bool {
 	return slices.ContainsFunc(r.repairs, func(x *repair) bool { return x.Pending })
 }
 
+// recheckUrgency gives recheck at least four times the share of a scrub beside clients, because a repair waits for it.
+const recheckUrgency = 0.5
+
 // recheck reads the store, because the engine forgets its damaged files at a restart.
 func (r *Repairer) recheck(ctx context.Context) {
 	r.logger.Info("verifying the store, because a damaged file was not repaired before the restart")
-	pause := r.opts.Budget.Start(ctx, background.Integrity, background.LocalSlice)
+	pause := r.opts.Budget.StartUrgent(ctx, background.Integrity, background.LocalSlice, func() float64 { return recheckUrgency })
 	for {
 		err := r.opts.Engine.Verify(ctx, func(int64) { _ = pause() }) // Verify watches ctx itself
 		if err == nil || errors.Is(err, engine.ErrDamagePending) {

@@ -3,6 +3,7 @@ package splitter
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/internal/background"
 	"github.com/roundtabledb/roundtable/storage"
@@ -18,9 +19,21 @@ func (r *run) prepareAndCount(ctx context.Context) (command.SplitRequest, error)
 	if err := r.expect(ctx, req, command.SplitPrepared); err != nil {
 		return req, err
 	}
-	count, _, err := r.group.Machine().CountSplit(req.Left, r.opts.Budget.Start(ctx, background.Splits, background.LocalSlice))
+	count, _, err := r.group.Machine().CountSplit(req.Left, r.paceCount(ctx))
 	req.Op, req.Count = command.CommitSplit, count
 	return req, err
+}
+
+// paceCount returns the pause of the count. It reaches full speed halfway to maxDuration, so that the
+// budget does not get the split canceled.
+func (r *run) paceCount(ctx context.Context) (pause func() error) {
+	return r.opts.Budget.StartUrgent(ctx, background.Splits, background.LocalSlice, func() float64 {
+		now, err := r.opts.Now()
+		if err != nil {
+			return 0
+		}
+		return float64(now.Sub(time.UnixMilli(r.parent.Split.BeganMillis))) / float64(maxDuration/2)
+	})
 }
 
 // expect proposes a request, and turns any other status than want into an error.

@@ -1,0 +1,32 @@
+package splitter
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/internal/background"
+)
+
+func TestBudgetLetsALongCountFinish(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		budget, began := background.NewBudget(background.Options{Processors: 2}), time.Now()
+		budget.NoteBusy(24 * time.Hour)
+		r := run{
+			Splitter: &Splitter{opts: Options{Budget: budget, Now: func() (time.Time, error) { return time.Now(), nil }}},
+			parent:   &catalog.Partition{Split: &catalog.Split{BeganMillis: began.UnixMilli()}},
+		}
+		const work = maxDuration / 3
+		pause := r.paceCount(t.Context())
+		for range work / background.LocalSlice {
+			time.Sleep(background.LocalSlice)
+			if err := pause(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if took := time.Since(began); took > maxDuration || took < work*3/2 {
+			t.Errorf("a count of %v took %v", work, took)
+		}
+	})
+}
