@@ -147,8 +147,9 @@ type Engine struct {
 	// discarded is the timestamp up to which Badger may drop versions that a
 	// newer one, also up to it, has replaced.
 	discarded atomic.Uint64
-	// ingesting admits one ingestion at a time, which bounds their memory.
+	// ingesting admits one ingestion at a time, which bounds their memory. ingestions counts the finished ones.
 	ingesting  chan struct{}
+	ingestions atomic.Uint64
 	compactors compactors
 
 	// repairing admits one repair of the damaged files at a time. discards is the end of their list.
@@ -455,10 +456,12 @@ func (e *Engine) read(key []byte) ([]byte, error) {
 
 // get reads one key at a timestamp. The value is the caller's, and not nil.
 func (e *Engine) get(ts uint64, key []byte) ([]byte, error) {
-	if value, ok := e.prefetches.take(key, ts, e.discards.Load()); ok && value == nil {
-		return nil, ErrNotFound
-	} else if ok {
-		return value, nil
+	if e.prefetches.count.Load() > 0 {
+		if value, ok := e.prefetches.take(e.prefetchID(ts, key)); ok && value == nil {
+			return nil, ErrNotFound
+		} else if ok {
+			return value, nil
+		}
 	}
 	value, isPointer, err := e.lookUp(ts, key)
 	if err == nil {

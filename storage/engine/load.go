@@ -114,6 +114,7 @@ func (e *Engine) ingest(b *Batch) error {
 		e.cache.replace(&w)
 		table.Set(w.key, w.value, 0)
 	}
+	defer e.ingestions.Add(1)
 	return e.tree.Ingest(table, lsm.KeyRange{First: first, Last: last})
 }
 

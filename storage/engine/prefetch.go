@@ -52,8 +52,8 @@ func (e *Engine) delayRead() {
 	}
 }
 
-// prefetches holds reads of Badger that have been started ahead of their reader. What Badger has of a key
-// at a timestamp never changes, so commits need not invalidate them: readers search the deltas first, and
+// prefetches holds reads of Badger that have been started ahead of their reader. What Badger has for a
+// prefetchID never changes, so commits need not invalidate them: readers search the deltas first, and
 // ask for a later timestamp after a flush.
 type prefetches struct {
 	// count is the length of byID, for readers to skip the lock.
@@ -73,6 +73,12 @@ type prefetchID struct {
 	ts  uint64
 	// discards tells the states before and after a repair apart.
 	discards *discard
+	// ingestions does the same for Load, which adds keys below all timestamps.
+	ingestions uint64
+}
+
+func (e *Engine) prefetchID(ts uint64, key []byte) prefetchID {
+	return prefetchID{string(key), ts, e.discards.Load(), e.ingestions.Load()}
 }
 
 type prefetch struct {
@@ -97,7 +103,7 @@ func (e *Engine) prefetch(ts uint64, key []byte) {
 	if len(key) == 0 || len(key) > MaxKeySize || e.acquire() != nil {
 		return
 	}
-	if !e.prefetches.add(prefetchID{string(key), ts, e.discards.Load()}) {
+	if !e.prefetches.add(e.prefetchID(ts, key)) {
 		e.release()
 		return
 	}
@@ -215,12 +221,9 @@ func (p *prefetches) unlistLocked(f *prefetch) {
 
 // take returns the result of a prefetch, which is then the caller's. It waits for one that runs, and
 // cancels one that is queued, so that no reader waits behind the prefetches of others.
-func (p *prefetches) take(key []byte, ts uint64, discards *discard) (value []byte, ok bool) {
-	if p.count.Load() == 0 {
-		return nil, false
-	}
+func (p *prefetches) take(id prefetchID) (value []byte, ok bool) {
 	p.mu.Lock()
-	f := p.byID[prefetchID{string(key), ts, discards}]
+	f := p.byID[id]
 	switch {
 	case f == nil:
 	case f.element == nil:

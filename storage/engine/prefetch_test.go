@@ -95,6 +95,21 @@ func TestPrefetchNeverChangesAResult(t *testing.T) {
 	}
 }
 
+func TestPrefetchDoesNotHideAnIngestedKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := openOn(t, newDisk(1<<40), Options{Dir: t.TempDir()})
+		defer mustClose(t, e)
+		commit(t, e, "a", "v")
+		checkpoint(t, e)
+		e.Prefetch([]byte("m00000000"))
+		synctest.Wait()
+		if !load(t, e, loadBatch("m")) {
+			t.Error("the batch was not ingested")
+		}
+		checkLoaded(t, e, "m")
+	})
+}
+
 func TestPrefetchesAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := coldStore(t, 100, strings.Repeat("v", 40<<10))
