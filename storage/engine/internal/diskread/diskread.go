@@ -58,10 +58,17 @@ func (m *Monitor) Record(waited time.Duration) {
 	}
 }
 
-// ReadAt fills b like f.ReadAt. It releases the processor if reads are slow.
+// ReadAt fills b like f.ReadAt. It releases the processor if the data is not in the page cache or, where the
+// file system cannot tell, if reads are slow. A read from the cache counts as no wait, because on a busy
+// node the clock would mistake preemption for a slow disk.
 func (m *Monitor) ReadAt(f *os.File, b []byte, offset int64) error {
+	hit, miss := readCached(f, b, offset)
+	if hit {
+		m.Record(0)
+		return nil
+	}
 	copying := time.Duration(len(b)) // a nanosecond per byte, with the page faults of a new buffer
-	if m.Slow() {
+	if miss || m.Slow() {
 		if took, ok := readBlocking(f, b, offset); ok {
 			m.Record(took - copying)
 			return nil
@@ -73,19 +80,12 @@ func (m *Monitor) ReadAt(f *os.File, b []byte, offset int64) error {
 	return err
 }
 
-// Load brings a part of a file into the page cache. It releases the processor unless the part is
-// there already. Errors are left to the read that follows.
+// Load brings a part of a file into the page cache. Errors are left to the read that follows.
 func (m *Monitor) Load(file io.ReaderAt, offset int64, size int) {
 	b := make([]byte, size)
 	if f, ok := file.(*os.File); ok {
-		if readCached(f, b, offset) {
-			m.Record(0)
-			return
-		}
-		if took, ok := readBlocking(f, b, offset); ok {
-			m.Record(took)
-			return
-		}
+		_ = m.ReadAt(f, b, offset)
+		return
 	}
 	began := time.Now()
 	_, _ = file.ReadAt(b, offset)

@@ -41,6 +41,32 @@ func TestReadsAreSlowWhileOverlapPays(t *testing.T) {
 	})
 }
 
+func TestCachedReadCountsAsNoWait(t *testing.T) {
+	f, err := os.Create(filepath.Join(t.TempDir(), "file"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	b := []byte{1}
+	if _, err := f.Write(b); err != nil {
+		t.Fatal(err)
+	}
+	if hit, _ := readCached(f, b, 0); !hit {
+		t.Skip("the file system cannot tell what is cached")
+	}
+	var m Monitor
+	for range 3 {
+		m.Record(maxSample)
+	}
+	before := m.balance.Load()
+	if err := m.ReadAt(f, b, 0); err != nil {
+		t.Fatal(err)
+	}
+	if waited := time.Duration(m.balance.Load()-before) + overhead; waited != 0 {
+		t.Errorf("recorded a wait of %v", waited)
+	}
+}
+
 func TestSlowReadsReturnTheSame(t *testing.T) {
 	content := bytes.Repeat([]byte("0123456789"), 100)
 	path := filepath.Join(t.TempDir(), "file")
@@ -58,6 +84,10 @@ func TestSlowReadsReturnTheSame(t *testing.T) {
 		}
 		m.Load(f, offset, size)
 		b := make([]byte, size)
+		if _, ok := readBlocking(f, b, offset); ok && !bytes.Equal(b, content[offset:][:size]) { // ReadAt finds all cached
+			t.Errorf("a blocking read at %d returned %q", offset, b)
+		}
+		clear(b)
 		return b, m.ReadAt(f, b, offset)
 	}
 	var readers sync.WaitGroup

@@ -3,6 +3,7 @@
 package diskread
 
 import (
+	"errors"
 	"os"
 	"syscall"
 	"time"
@@ -22,13 +23,15 @@ func exitsyscall()
 //go:linkname nanotime runtime.nanotime
 func nanotime() int64
 
-// readCached fills b if that needs no wait for the disk, and the file system can tell.
-func readCached(f *os.File, b []byte, offset int64) (ok bool) {
+// readCached fills b if that needs no wait for the disk. It reports neither a hit nor a miss if the file
+// system cannot tell.
+func readCached(f *os.File, b []byte, offset int64) (hit, miss bool) {
 	withDescriptor(f, func(fd uintptr) {
 		n, err := unix.Preadv2(int(fd), [][]byte{b}, offset, unix.RWF_NOWAIT)
-		ok = err == nil && n == len(b)
+		hit = err == nil && n == len(b)
+		miss = err == nil && n < len(b) || errors.Is(err, unix.EAGAIN)
 	})
-	return ok
+	return hit, miss
 }
 
 // readBlocking tries once to fill b, without holding a processor. If it fails, an ordinary read finds out why.

@@ -7,6 +7,6 @@ import (
 	"time"
 )
 
-func readCached(*os.File, []byte, int64) bool { return false }
+func readCached(*os.File, []byte, int64) (hit, miss bool) { return false, false }
 
 func readBlocking(*os.File, []byte, int64) (took time.Duration, ok bool) { return 0, false }
