@@ -47,8 +47,9 @@ func (t *Tree) Shape() Shape {
 
 func (s *Shape) widen(o *badger.Options, maxBase int64) {
 	base := s.setTargets(o, maxBase)
+	baseSize := s.Levels[base].TargetSize
 	if zero := s.Levels[0]; zero.Size > 0 {
-		needed := s.Levels[base].TargetSize * int64(zero.NumTables) / zero.Size
+		needed := baseSize * int64(zero.NumTables) / zero.Size
 		s.Level0Due = max(s.Level0Due, int(min(needed, wideLevel0)))
 	}
 	s.Level0Limit = max(s.Level0Limit, 2*wideLevel0)
@@ -67,7 +68,7 @@ func (s *Shape) widen(o *badger.Options, maxBase int64) {
 		if i == len(s.Levels)-1 || i > 0 && i < base {
 			continue
 		}
-		score := s.score(i)
+		score := s.score(i, baseSize)
 		if score >= 1 {
 			l.Score, l.Adjusted = score, score/max(below, 1)
 		}
@@ -96,12 +97,15 @@ func (s *Shape) setTargets(o *badger.Options, maxBase int64) (base int) {
 }
 
 // score is how full a level is. It is due from 1.
-func (s *Shape) score(level int) float64 {
+func (s *Shape) score(level int, baseSize int64) float64 {
 	switch l := s.Levels[level]; {
 	case level == 0:
 		return float64(l.NumTables) / float64(s.Level0Due)
-	case l.TargetSize == 0: // left from another shape
-		return float64(min(l.NumTables, 1))
+	case l.NumTables == 0:
+		return 0
+	case l.TargetSize == 0:
+		// The level is left from another shape. Level 0 merges into it, and must yield to it as it grows.
+		return 1 + float64(l.Size)/float64(baseSize)
 	default:
 		return float64(l.Size) / float64(l.TargetSize)
 	}

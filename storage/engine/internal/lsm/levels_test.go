@@ -71,3 +71,11 @@ func TestLevelOfAnotherShapeIsEmptiedAndNotPassed(t *testing.T) {
 		}
 	}
 }
+
+// Otherwise, under steady writes, level 0 would be merged into it again and again before it could move.
+func TestLevelOfAnotherShapeCannotGrowWithoutLimit(t *testing.T) {
+	s := widened(31, [7]int64{0: 310, 4: 600, 5: 300, 6: 1000})
+	if s.Levels[0].Adjusted >= 1 || s.Levels[4].Adjusted < 1 {
+		t.Errorf("level 4 does not go before level 0: %+v", s.Levels)
+	}
+}
