@@ -6,7 +6,7 @@ const (
 	// maxBaseTables is the most that the base level holds, in SSTables of level 0.
 	maxBaseTables = 12
 	// wideReserves is the free space, in reserves, that allows such a base level. Its merge with a full
-	// level 0 takes at most 15, and the rest is time to shrink it before the disk is tight.
+	// level 0 takes about 15, and the rest is time to shrink it before the disk is tight.
 	wideReserves = 24
 )
 
@@ -20,6 +20,9 @@ func (e *Engine) shape() lsm.Shape {
 
 // fitShapeToDisk allows large levels while the disk has room for their merges.
 func (e *Engine) fitShapeToDisk() {
+	if e.tree.MergingLevel0() {
+		return // its output takes space only until it ends, and a lower limit would stop the flushes meanwhile
+	}
 	var maxBase int64
 	s, room, err := e.Space()
 	if err == nil && room == Roomy && s.Free >= uint64(wideReserves*e.plan.reserve+e.sharedReserve.Load()) {

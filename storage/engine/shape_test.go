@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -52,6 +53,41 @@ func TestLevelsFollowTheFreeSpace(t *testing.T) {
 			if !maps.Equal(contents(t, e), want) {
 				t.Fatalf("roomy %t: the contents are wrong", roomy)
 			}
+		}
+	})
+}
+
+func TestMergeOfLevel0KeepsTheShapeThatItsOutputWouldEnd(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		d := newDisk(1 << 40)
+		var e *Engine
+		var watched atomic.Bool
+		var during int
+		e = openOn(t, d, Options{Dir: dir, largeDelta: 1, baseLevel: 128 << 10, Sync: func(string) error { return nil }, compacts: func() {
+			if watched.Swap(false) {
+				d.free.Store(2 << 30)
+				e.fitShapeToDisk()
+				during = e.shape().Level0Limit
+			}
+		}})
+		defer mustClose(t, e)
+		merge := func(keys int, watch bool) {
+			for i := range keys {
+				commit(t, e, fmt.Sprint("k", i), strings.Repeat("v", 1000))
+			}
+			checkpoint(t, e)
+			synctest.Wait()
+			watched.Store(watch)
+			if err := e.tree.MergeLevel0(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		merge(600, false)
+		merge(10, true)
+		time.Sleep(2 * compactionPoll)
+		if after := e.shape().Level0Limit; during != 32 || after != 16 {
+			t.Errorf("flushes wait at %d SSTables during the merge, and at %d after it", during, after)
 		}
 	})
 }

@@ -67,6 +67,13 @@ func (t *Tree) planLevel0Locked() *compaction {
 	return t.planLocked(0, base, *t.levels[0].tables)
 }
 
+// MergingLevel0 reports whether a merge of level 0 is running.
+func (t *Tree) MergingLevel0() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.ContainsFunc(t.mu.running, func(c *compaction) bool { return c.from == 0 && c.to > 0 })
+}
+
 // Level0Damage returns the damage that prevents MergeLevel0, or nil.
 func (t *Tree) Level0Damage() error {
 	t.mu.Lock()
