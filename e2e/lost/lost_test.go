@@ -30,6 +30,7 @@ var walks = map[string]func(*testing.T, *place){
 	"one disk is lost":                                                      oneDiskLost,
 	"a node's encryption key is lost":                                       keyLost,
 	"one disk is rolled back":                                               oneDiskBack,
+	"a single node's disk is restored after its region has grown":           firstDiskBack,
 	"a file of one node is damaged":                                         oneNodeDamaged,
 	"all copies of a partition are damaged, as on a single node":            lastCopyDamaged,
 	"the only node of a region needs a full rebuild":                        onlyNodeDamaged,

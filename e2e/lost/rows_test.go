@@ -2,6 +2,7 @@ package lost
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/region/server"
 )
 
 func nodeStops(_ *testing.T, p *place) {
@@ -61,6 +63,41 @@ func oneDiskBack(_ *testing.T, p *place) {
 	putBack()
 	p.start(nodes[2])
 	p.holds(60, nodes...)
+}
+
+func firstDiskBack(t *testing.T, p *place) {
+	p.Deployment = harness.New(t, harness.Options{})
+	nodes := p.Regions[0].Nodes
+	first, joining := nodes[0], nodes[0].Args
+	at := slices.Index(joining, "--seeds")
+	first.Args = with(slices.Delete(slices.Clone(joining), at, at+2), "--expect", "1")
+	p.start(first)
+	must(t, sdk.CreateTable(p.ctx, sdk.NodeClient(first), table))
+	p.stop(first)
+	putBack := p.copies(first)
+	p.start(first)
+	p.start(nodes[1:]...)
+	must(t, harness.Until(p.ctx, "the region to have three copies", func(ctx context.Context) (bool, error) {
+		list, err := harness.Partitions(ctx, first, table)
+		if err != nil || slices.ContainsFunc(list.Partitions, func(p server.Partition) bool { return len(p.Nodes) < len(nodes) }) {
+			return false, err
+		}
+		out, healthy := p.run("status", "--endpoint", first.Operations, "--check")
+		if !healthy {
+			return false, errors.New(out)
+		}
+		return true, nil
+	}))
+	p.put(0, "first", 10)
+	p.stop(first)
+	putBack()
+	p.ends(first, "the node was the only voter")
+	p.ends(first, "the node was the only voter")
+	p.holds(10, nodes[1:]...)
+	p.lose(first)
+	first.Args = joining
+	p.start(first)
+	p.holds(10, nodes...)
 }
 
 func twoDisksLost(t *testing.T, p *place) {
