@@ -11,6 +11,9 @@ import (
 // lookForRoom is how long a flush that finds no room on the disk waits for it.
 const lookForRoom = time.Second
 
+// lookupCost is how many bytes a flush writes in the time that it takes to look up a deleted key.
+const lookupCost = 1 << 10
+
 // flusher is the one goroutine that writes to Badger, between Open and Close.
 // It writes frozen deltas and makes checkpoints.
 type flusher struct {
@@ -194,6 +197,7 @@ func (e *Engine) writeOut(d *delta) (err error) {
 		e.cache.replace(w)
 		if w.deleted {
 			needed, err = deleted.note(s)
+			work += lookupCost
 		}
 		if needed && err == nil {
 			err = out.write(w)
@@ -250,7 +254,9 @@ func (e *Engine) flushMemtable() error {
 	return e.replaceMemtable()
 }
 
-func (e *Engine) replaceMemtable() error { return e.addToLevel0(e.tree.FlushMemtable) }
+func (e *Engine) replaceMemtable() error {
+	return e.addToLevel0(func() error { return e.tree.FlushMemtable(e.pause) })
+}
 
 // addToLevel0 calls add once level 0 has room for an SSTable. An error stops the engine.
 func (e *Engine) addToLevel0(add func() error) error {

@@ -95,7 +95,7 @@ func (o *writer) commit() error {
 	var err error
 	if o.table != nil {
 		e.flusher.lastTable = e.next
-		err = e.addToLevel0(func() error { return e.tree.AddToLevel0(o.table) })
+		err = e.addToLevel0(func() error { return e.tree.AddToLevel0(o.table, e.pause) })
 	} else {
 		if e.tree != nil && e.tree.MemtableFull() {
 			err = e.replaceMemtable()

@@ -43,6 +43,7 @@ import (
 	"syscall"
 
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/engine/internal/writeback"
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
 
@@ -205,7 +206,7 @@ func (l *Log) Append(key string, value []byte) (Pointer, error) {
 		v.length += uint64(len(part))
 	}
 	if v.length-v.begun >= writeBytes {
-		beginWriting(v.f, v.begun, v.length)
+		writeback.Start(v.f, v.begun, v.length)
 		v.begun = v.length
 	}
 	return p, nil

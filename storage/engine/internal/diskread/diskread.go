@@ -9,6 +9,8 @@ package diskread
 import (
 	"io"
 	"os"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -80,9 +82,14 @@ func (m *Monitor) ReadAt(f *os.File, b []byte, offset int64) error {
 	return err
 }
 
+var scratchBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
 // Load brings a part of a file into the page cache. Errors are left to the read that follows.
 func (m *Monitor) Load(file io.ReaderAt, offset int64, size int) {
-	b := make([]byte, size)
+	scratch := scratchBuffers.Get().(*[]byte)
+	defer scratchBuffers.Put(scratch)
+	*scratch = slices.Grow(*scratch, size)
+	b := (*scratch)[:size]
 	if f, ok := file.(*os.File); ok {
 		_ = m.ReadAt(f, b, offset)
 		return

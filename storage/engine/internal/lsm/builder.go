@@ -13,6 +13,8 @@ import (
 	"github.com/dgraph-io/badger/v4/table"
 	"github.com/dgraph-io/badger/v4/y"
 	"github.com/dgraph-io/ristretto/v2/z"
+
+	"github.com/roundtabledb/roundtable/storage/engine/internal/writeback"
 )
 
 // SyncFunc makes a file or directory durable.
@@ -155,10 +157,14 @@ func writeSliced(path string, flag int, data []byte, sync SyncFunc, pause func()
 	if err != nil {
 		return err
 	}
+	var written uint64
 	for slice := range slices.Chunk(data, writeBytes) {
 		pause()
 		if _, err = f.Write(slice); err != nil {
 			break
+		}
+		if written += writeBytes; written < uint64(len(data)) {
+			writeback.Start(f, written-writeBytes, written)
 		}
 	}
 	if err == nil {

@@ -15,7 +15,7 @@ const (
 	// alignment is what direct I/O requires of offsets, lengths and buffers.
 	alignment = 4096
 	// readAhead is the least that a scrub reads at a time.
-	readAhead = 1 << 20
+	readAhead = 256 << 10
 )
 
 // Progress is told how many more bytes a scrub has read. It may block. An error ends the scrub.

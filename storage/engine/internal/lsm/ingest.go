@@ -17,15 +17,15 @@ func (t *Tree) Ingest(b *TableBuilder, keys KeyRange) error {
 			return nil, ErrBusy
 		}
 		return &compaction{from: last, to: last, keys: keys}, nil
-	}, func(*compaction) error { return t.add(last, b, nil) })
+	}, func(*compaction) error { return t.add(last, b, nil, noPause) })
 }
 
 // add commits a builder's SSTable, unless it is empty, in place of others.
-func (t *Tree) add(level int, b *TableBuilder, replaced []*table.Table) error {
+func (t *Tree) add(level int, b *TableBuilder, replaced []*table.Table, pause func()) error {
 	if b.entries == 0 {
 		return t.commit(level, nil, replaced, noPause)
 	}
-	written, err := t.writeTable(b, b.finish(nil), noPause)
+	written, err := t.writeTable(b, b.finish(nil), pause)
 	if err != nil {
 		return err
 	}

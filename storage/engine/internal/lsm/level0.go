@@ -1,6 +1,7 @@
 package lsm
 
 // The calls of this file must not run concurrently with each other, or with a commit to Badger.
+// Those that take pause call it between short slices of work.
 
 // MemtableFull reports whether the memtable must be flushed before the next commit. Otherwise Badger
 // would flush it.
@@ -15,7 +16,7 @@ func (t *Tree) MemtableBytes() int64 {
 }
 
 // FlushMemtable writes the memtable to level 0, and replaces it and its log with empty ones.
-func (t *Tree) FlushMemtable() error {
+func (t *Tree) FlushMemtable(pause func()) error {
 	b, err := newBuilder(&t.badger, t.keys, t.MemtableBytes(), nil)
 	if err != nil {
 		return err
@@ -23,10 +24,16 @@ func (t *Tree) FlushMemtable() error {
 	defer b.Close()
 	it := t.memtable.list().NewUniIterator(false)
 	defer it.Close()
+	work := 0
 	for it.Rewind(); it.Valid(); it.Next() {
-		b.add(it.Key(), it.Value())
+		value := it.Value()
+		b.add(it.Key(), value)
+		if work += keyCost + len(value.Value); work >= sliceBytes {
+			pause()
+			work = 0
+		}
 	}
-	if err := t.add(0, b, nil); err != nil {
+	if err := t.add(0, b, nil, pause); err != nil {
 		return err
 	}
 	return t.memtable.replace()
@@ -36,4 +43,4 @@ func (t *Tree) FlushMemtable() error {
 //
 // The memtable must be empty. Inspect assumes that every commit older than an SSTable is in some SSTable,
 // and a compaction could drop a deletion that hides a value in the memtable.
-func (t *Tree) AddToLevel0(b *TableBuilder) error { return t.add(0, b, nil) }
+func (t *Tree) AddToLevel0(b *TableBuilder, pause func()) error { return t.add(0, b, nil, pause) }

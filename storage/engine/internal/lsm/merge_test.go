@@ -78,7 +78,7 @@ func addToLevel0(t testingT, tree *Tree, version uint64, fill func(*TableBuilder
 	must(t, err)
 	defer b.Close()
 	fill(b)
-	must(t, tree.AddToLevel0(b))
+	must(t, tree.AddToLevel0(b, noPause))
 }
 
 // scan lists the keys at a timestamp, or all their versions and deletions.

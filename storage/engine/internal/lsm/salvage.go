@@ -73,7 +73,7 @@ func (t *Tree) Salvage(id uint64, progress Progress, accept func(Loss) error) er
 			return err
 		}
 		t.guard.retain(s)
-		if err = t.add(c.to, b, c.upper); err != nil {
+		if err = t.add(c.to, b, c.upper, noPause); err != nil {
 			t.guard.forget(id)
 		}
 		return err

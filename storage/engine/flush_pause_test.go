@@ -1,0 +1,36 @@
+package engine
+
+import (
+	"fmt"
+	"testing"
+)
+
+func TestEveryStageOfAFlushPauses(t *testing.T) {
+	pauses := 0
+	e := open(t, Options{Dir: t.TempDir(), Pause: func() { pauses++ }})
+	expect := func(stage string, least int, work func() error) {
+		t.Helper()
+		pauses = 0
+		if err := e.onFlusher(work); err != nil || pauses < least {
+			t.Errorf("%s: %d pauses and error %v, want at least %d", stage, pauses, err, least)
+		}
+	}
+	change := func(keys int, op func(b *Batch, key []byte)) {
+		var b Batch
+		for i := range keys {
+			op(&b, fmt.Appendf(nil, "key%05d", i))
+		}
+		if err := e.Commit(&b); err != nil {
+			t.Fatal(err)
+		}
+	}
+	put := func(b *Batch, key []byte) { b.Put(key, make([]byte, 8<<10)) }
+
+	change(640, func(b *Batch, key []byte) { b.Delete(key) })
+	expect("looking up deleted keys", 10, e.flushAll)
+	change(128, put)
+	expect("filling the memtable", 16, e.flushAll)
+	expect("building and writing the memtable's SSTable", 10+4, e.flushMemtable)
+	change(512, put)
+	expect("building and writing a delta's SSTable", 64+16, e.flushAll)
+}
