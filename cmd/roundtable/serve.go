@@ -225,6 +225,7 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 	endAfter(ctx, s.shutdownDelay+s.drainTimeout+closeTimeout, logger)
 	keepPrivate()
 	limitMemory(s.memoryMB)
+	defer tuneGC()()
 	procs := newProcessors(!config.Node.InMemory)
 	defer procs.close()
 	config.Node.Background = procs.background
