@@ -108,25 +108,15 @@ type GroupTransport struct {
 	// ended is closed when collect has returned.
 	ended chan struct{}
 
-	// inbox is what Raft consumes. asked holds the same requests, in the same
-	// order, and those that Raft is working on: Raft answers in order, so one
-	// goroutine can collect the answers of all.
+	// inbox is what Raft consumes.
 	inbox chan raft.RPC
-	asked chan asked
 
-	// mu makes the two one queue. While it is held and closed is false, neither
-	// channel gains an element.
+	// mu keeps inbox and pending in the same order. Neither grows once closed is set.
 	mu struct {
 		sync.Mutex
-		closed bool
+		closed  bool
+		pending pendingRequests
 	}
-}
-
-// asked is a request whose answer is awaited from Raft.
-type asked struct {
-	response chan raft.RPCResponse
-	reply    Reply
-	deadline time.Time
 }
 
 var (
@@ -143,10 +133,10 @@ func (t *Transport) Raft(group cluster.GroupID, self cluster.PeerID) *GroupTrans
 		t: t, group: group, self: self, encoded: []byte(self.String()),
 		ended: make(chan struct{}),
 		inbox: make(chan raft.RPC, inboxSize),
-		asked: make(chan asked, 2*inboxSize),
 	}
 	g.ctx, g.cancel = context.WithCancel(t.ctx)
 	g.SetHooks(GroupHooks{})
+	g.mu.pending.init()
 	if !t.enter() {
 		g.mu.closed = true
 		close(g.ended)
@@ -491,68 +481,4 @@ func (g *GroupTransport) take(target uint64, command any, reply Reply) error {
 		g.hooks.Load().RewriteAppend(a)
 	}
 	return g.pass(command, reply)
-}
-
-// pass gives a request to Raft, if there is room for it.
-func (g *GroupTransport) pass(command any, reply Reply) error {
-	a := asked{response: make(chan raft.RPCResponse, 1), reply: reply, deadline: time.Now().Add(answerTimeout)}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.mu.closed {
-		return storage.Errorf(storage.Unavailable, "peer %s of group %s is closed", g.self, g.group)
-	}
-	if len(g.inbox) == cap(g.inbox) || len(g.asked) == cap(g.asked) {
-		return storage.Errorf(storage.Unavailable, "peer %s of group %s is too slow", g.self, g.group)
-	}
-	g.Resume(true)
-	g.inbox <- raft.RPC{Command: command, RespChan: a.response}
-	g.asked <- a
-	return nil
-}
-
-// collect sends Raft's answers back, in the order of the requests.
-func (g *GroupTransport) collect() {
-	defer close(g.ended)
-	timer := time.NewTimer(answerTimeout)
-	defer timer.Stop()
-	for {
-		select {
-		case a := <-g.asked:
-			timer.Reset(time.Until(a.deadline))
-			select {
-			case r := <-a.response:
-				a.end(r)
-			case <-timer.C:
-				a.reply(nil, storage.Errorf(storage.Ambiguous, "peer %s of group %s does not answer", g.self, g.group))
-			case <-g.ctx.Done():
-				a.reply(nil, errClosed())
-			}
-		case <-g.ctx.Done():
-			g.refuseRest()
-			return
-		}
-	}
-}
-
-// refuseRest closes the queue and answers what is left in it.
-func (g *GroupTransport) refuseRest() {
-	g.mu.Lock()
-	g.mu.closed = true
-	g.mu.Unlock()
-	for {
-		select {
-		case a := <-g.asked:
-			a.reply(nil, errClosed())
-		default:
-			return
-		}
-	}
-}
-
-func (a *asked) end(r raft.RPCResponse) {
-	if r.Error != nil {
-		a.reply(nil, r.Error)
-		return
-	}
-	a.reply(wire.EncodeResponse(r.Response))
 }
