@@ -61,7 +61,7 @@ type readers struct {
 	first   uint64
 	// answered says for each voter below which number it has answered all.
 	answered map[cluster.PeerID]uint64
-	// wanted says that the next question of every link is about this group.
+	// wanted says that the next question of enough links is about this group.
 	wanted bool
 }
 
@@ -88,13 +88,15 @@ type link struct {
 	// rest is how long to ask nothing, after a question that failed.
 	rest time.Time
 	// wanted are the groups that the next question is about.
-	wanted []cluster.GroupID
+	wanted  []cluster.GroupID
+	latency linkLatency
 }
 
 // round is one question to another node.
 type round struct {
 	link  *link
 	parts []part
+	sent  time.Time
 }
 
 // part is the part of a round that is about one group.
@@ -159,7 +161,7 @@ func (c *confirmer) confirm(id cluster.GroupID, asks Asker, done func(uint64, er
 			c.mu.groups[id] = r
 		}
 		r.waiting = append(r.waiting, reader{done: done, index: g.CommitIndex(), came: time.Now()})
-		c.askLocked(id, r, &e)
+		c.askLocked(id, r, fastestVoter, &e)
 	}
 	c.mu.Unlock()
 	c.carryOut(e)
@@ -205,9 +207,9 @@ func (c *confirmer) dropLocked(id cluster.GroupID, e *effects) {
 	}
 }
 
-// askLocked sees to it that every voter will be asked about all reads that wait
+// askLocked sees to it that enough voters will be asked about all reads that wait
 // in r. A group that has one voter needs no question.
-func (c *confirmer) askLocked(id cluster.GroupID, r *readers, e *effects) {
+func (c *confirmer) askLocked(id cluster.GroupID, r *readers, whom audience, e *effects) {
 	c.armLocked()
 	if r.wanted {
 		return
@@ -217,9 +219,13 @@ func (c *confirmer) askLocked(id cluster.GroupID, r *readers, e *effects) {
 		return // tick gives up in the end
 	}
 	r.wanted = true
+	var sole *link
+	if whom == fastestVoter {
+		sole = c.soleLinkLocked(members)
+	}
 	alone := true
 	for _, m := range members {
-		if !m.Voter || m.Peer.Node == c.self {
+		if !m.Voter || m.Peer.Node == c.self || sole != nil && m.Peer.Node != sole.node {
 			continue
 		}
 		alone = false
@@ -252,7 +258,7 @@ func (c *confirmer) flushLocked(l *link, e *effects) {
 	if l.busy || len(l.wanted) == 0 || time.Now().Before(l.rest) {
 		return
 	}
-	ask := round{link: l}
+	ask := round{link: l, sent: time.Now()}
 	for _, id := range l.wanted {
 		r := c.mu.groups[id]
 		if r == nil {
@@ -268,6 +274,7 @@ func (c *confirmer) flushLocked(l *link, e *effects) {
 	l.wanted = l.wanted[:0]
 	if len(ask.parts) > 0 {
 		l.busy = true
+		c.armHedgeLocked(l)
 		e.rounds = append(e.rounds, ask)
 	}
 }
@@ -290,22 +297,26 @@ func (c *confirmer) carryOut(e effects) {
 func (c *confirmer) answered(ask round, answer []byte, err error) {
 	var e effects
 	c.mu.Lock()
-	ask.link.busy = false
+	took := time.Since(ask.sent)
 	if err != nil {
 		ask.link.rest = time.Now().Add(tick)
 	}
 	for _, p := range ask.parts {
 		var a termAnswer
 		if a, answer = nextTermAnswer(answer); a.err != nil || err != nil {
+			took = max(took, hedgeAfter)
 			break
 		}
 		if c.mu.groups[p.id] != p.readers || a.term != p.readers.term {
+			took = max(took, hedgeAfter)
 			continue
 		}
 		peer := cluster.PeerID{Node: ask.link.node, Replica: a.replica}
 		p.readers.answered[peer] = max(p.readers.answered[peer], p.upTo)
 		c.settleLocked(p.readers, &e)
 	}
+	c.measureLocked(ask.link, took, &e)
+	ask.link.busy = false
 	c.flushLocked(ask.link, &e)
 	c.mu.Unlock()
 	c.carryOut(e)
@@ -359,7 +370,7 @@ func (c *confirmer) tick() {
 			continue
 		}
 		r.wanted = false
-		c.askLocked(id, r, &e)
+		c.askLocked(id, r, allVoters, &e)
 	}
 	c.mu.Unlock()
 	c.carryOut(e)
