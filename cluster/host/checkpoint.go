@@ -40,7 +40,7 @@ type checkpointer struct {
 
 var errCheckpointerClosed = errors.New("host: closed before the checkpoint")
 
-func newCheckpointer(every time.Duration, checkpoint func() error, groups func() []*group.Group, fatal func(error)) *checkpointer {
+func newCheckpointer(first, every time.Duration, checkpoint func() error, groups func() []*group.Group, fatal func(error)) *checkpointer {
 	c := &checkpointer{
 		every: every, checkpoint: checkpoint, groups: groups, fatal: fatal,
 		demand: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{}),
@@ -49,7 +49,7 @@ func newCheckpointer(every time.Duration, checkpoint func() error, groups func()
 	c.mu.progress = make(chan struct{})
 	go func() {
 		defer close(c.done)
-		c.run()
+		c.run(first)
 	}()
 	return c
 }
@@ -59,8 +59,8 @@ func (c *checkpointer) close() {
 	<-c.done
 }
 
-func (c *checkpointer) run() {
-	timer := time.NewTimer(c.every)
+func (c *checkpointer) run(first time.Duration) {
+	timer := time.NewTimer(first)
 	defer timer.Stop()
 	for {
 		select {

@@ -60,6 +60,9 @@ type Options struct {
 	// CheckpointEvery is how often state is made durable. Restarting after a
 	// crash replays at most that much. The default is 10 s.
 	CheckpointEvery time.Duration
+	// CheckpointPhase shortens the first interval by a fraction below 1, so that nodes that start
+	// together do not flush together.
+	CheckpointPhase float64
 	// SnapshotBandwidth limits snapshot transfers. The default is no limit.
 	SnapshotBandwidth *Bandwidth
 	// Fatal is told of an error after which the node must end. It must not
@@ -220,7 +223,8 @@ func Open(o Options) (*Host, error) {
 	h.adoptions.init()
 	h.mu.running = make(map[cluster.GroupID]*group.Group)
 	h.mu.slots = make(map[cluster.GroupID]*slot)
-	h.checkpoints = newCheckpointer(o.CheckpointEvery, h.checkpoint, h.Groups, o.Fatal)
+	first := time.Duration((1 - o.CheckpointPhase) * float64(o.CheckpointEvery))
+	h.checkpoints = newCheckpointer(first, o.CheckpointEvery, h.checkpoint, h.Groups, o.Fatal)
 	h.sweeps = newSweeper(registry.Sweep, o.Fatal)
 	h.beats = newBeater(o.Tuning.WithDefaults().HeartbeatInterval, h.Groups)
 	h.hibernator = newHibernator(h)

@@ -248,6 +248,7 @@ func (n *Node) openGroups() error {
 		Transport:       n.transport,
 		Fatal:           n.config.Fatal,
 		CheckpointEvery: n.config.CheckpointEvery,
+		CheckpointPhase: float64(staggerOf(n.config.ID)) / (engine.MaxStagger + 1),
 		Now:             n.time.stamp,
 		TellTime:        n.clock.Answer,
 		Level:           n.versions.Current,
