@@ -369,11 +369,15 @@ func (d *Dispatcher) lane(c *call) transport.Lane {
 
 // remote makes one attempt at another node.
 func (d *Dispatcher) remote(c *call, method transport.Method, done chan<- answer) {
+	d.send(c, method, c.body, done)
+}
+
+func (d *Dispatcher) send(c *call, method transport.Method, body []byte, done chan<- answer) {
 	if c.parent != "" {
-		d.traceAsk(c, method, d.answered(c, done))
+		d.traceAsk(c, method, body, d.answered(c, done))
 		return
 	}
-	d.transport.Call(c.node, d.lane(c), method, c.target.Group, c.body, c.timeout(), d.answered(c, done))
+	d.transport.Call(c.node, d.lane(c), method, c.target.Group, body, c.timeout(), d.answered(c, done))
 }
 
 // answered is the Reply that ends an attempt.

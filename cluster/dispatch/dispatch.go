@@ -131,6 +131,7 @@ func New(self cluster.NodeID, h *host.Host, t *transport.Transport) (*Dispatcher
 	d.following.behind = make(map[cluster.GroupID]time.Time)
 	t.Handle(transport.Execute, d.serveExecute)
 	t.Handle(transport.Read, d.serveGet)
+	t.Handle(transport.FollowerGet, d.serveFollowerGet)
 	t.Handle(transport.ReadIndex, d.serveReadIndex)
 	t.Handle(transport.Page, d.servePage)
 	t.Handle(transport.Events, d.serveEvents)

@@ -55,19 +55,21 @@ const (
 // this node's peer answer. It reports false if that is of no use.
 func (d *Dispatcher) follow(c *call, done chan<- answer) bool {
 	id := c.target.Group
-	if g, ok := d.peer(id); !ok || g.Machine().Meta().ConfigIndex == 0 || !d.host.Answers(g) {
+	g, ok := d.peer(id)
+	if !ok || g.Machine().Meta().ConfigIndex == 0 || !d.host.Answers(g) {
+		return false
+	}
+	f := &d.following
+	behind := f.wasBehind(id)
+	if (behind || !g.Holds(g.LastIndex())) && d.canSendTerm(c) {
+		d.sendFollowerGet(c, g, done)
+		return true
+	}
+	if behind {
 		return false
 	}
 	to := linkTo{id, c.node}
-	f := &d.following
 	f.Lock()
-	if until, behind := f.behind[id]; behind {
-		if time.Now().Before(until) {
-			f.Unlock()
-			return false
-		}
-		delete(f.behind, id)
-	}
 	next, busy := f.asking[to]
 	if busy {
 		next = append(next, follower{c, done})
@@ -80,14 +82,24 @@ func (d *Dispatcher) follow(c *call, done chan<- answer) bool {
 	return true
 }
 
+// wasBehind reports whether this node's peer has missed a read index within behindFor.
+func (f *following) wasBehind(id cluster.GroupID) bool {
+	f.Lock()
+	defer f.Unlock()
+	until, ok := f.behind[id]
+	if ok && !time.Now().Before(until) {
+		delete(f.behind, id)
+		return false
+	}
+	return ok
+}
+
 // ask sends the question of some reads, and then that of those that have come
 // meanwhile.
 func (d *Dispatcher) ask(to linkTo, reads []follower) {
 	body := binary.AppendUvarint(make([]byte, 0, 16), uint64(len(reads)))
 	if g, ok := d.peer(to.group); ok {
-		// Looked at after the reads came: if it is the leader's, there was no later
-		// one then.
-		body = binary.AppendUvarint(binary.AppendUvarint(body, g.Peer().Replica), d.host.TermTold(g))
+		body = d.appendAsker(body, g)
 	}
 	d.transport.Call(to.leader, transport.Control, transport.ReadIndex, to.group, body, askTimeout, func(reply []byte, err error) {
 		f := &d.following
@@ -153,7 +165,7 @@ func (d *Dispatcher) serveReadIndex(from cluster.NodeID, id cluster.GroupID, bod
 	count := r.Uvarint()
 	var asks host.Asker
 	if len(r.Rest) > 0 { // it has lost its peer since
-		asks = host.Asker{Peer: cluster.PeerID{Node: from, Replica: r.Uvarint()}, Term: r.Uvarint()}
+		asks = readAsker(&r, from)
 	}
 	if err := r.Err(message); err != nil {
 		reply(nil, err)

@@ -9,6 +9,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/budget"
 	"github.com/roundtabledb/roundtable/cluster/group"
+	"github.com/roundtabledb/roundtable/cluster/host"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/engine"
@@ -274,7 +275,12 @@ func (d *Dispatcher) admit(from cluster.NodeID, id cluster.GroupID, flags byte, 
 		read(g.Machine())
 		return
 	}
-	d.host.Confirm(id, func(g *group.Group, err error) {
+	d.confirmFor(from, id, host.Asker{}, reply, read)
+}
+
+// confirmFor is admit for a consistent read.
+func (d *Dispatcher) confirmFor(from cluster.NodeID, id cluster.GroupID, asker host.Asker, reply transport.Reply, read func(*machine.Partition)) {
+	d.host.ConfirmWith(id, asker, func(g *group.Group, err error) {
 		if err != nil {
 			reply(d.refusal(id, err))
 			return

@@ -65,9 +65,9 @@ func (d *Dispatcher) committed(ctx context.Context, id cluster.GroupID, result c
 }
 
 // traceAsk makes one attempt at another node, with a span.
-func (d *Dispatcher) traceAsk(c *call, method transport.Method, reply transport.Reply) {
+func (d *Dispatcher) traceAsk(c *call, method transport.Method, request []byte, reply transport.Reply) {
 	ctx, end := d.tracer.Start(c.parent, "ask", trace.Group(c.target.Group), attribute.String("roundtable.node", string(c.node)))
-	d.transport.CallTraced(d.tracer.Of(ctx), c.node, d.lane(c), method, c.target.Group, c.body, c.timeout(), func(body []byte, err error) {
+	d.transport.CallTraced(d.tracer.Of(ctx), c.node, d.lane(c), method, c.target.Group, request, c.timeout(), func(body []byte, err error) {
 		if err == nil && len(body) > 0 && body[0] == replyNotLeader {
 			end(storage.Errorf(storage.NotLeader, "not the Raft leader"))
 		} else {

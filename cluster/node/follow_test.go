@@ -74,8 +74,8 @@ func TestFollowersAnswerStrongReads(t *testing.T) {
 		wg.Wait()
 		n := sent.reset()
 		// At each of three partitions two followers ask once or twice.
-		if n[transport.Read] != 0 || n[transport.ReadIndex] < 6 || n[transport.ReadIndex] > 12 {
-			t.Errorf("%d reads were sent, %d questions", n[transport.Read], n[transport.ReadIndex])
+		if n[transport.Read]+n[transport.FollowerGet] != 0 || n[transport.ReadIndex] < 6 || n[transport.ReadIndex] > 12 {
+			t.Errorf("%d reads were sent, %d questions", n[transport.Read]+n[transport.FollowerGet], n[transport.ReadIndex])
 		}
 	})
 }
@@ -98,11 +98,14 @@ func TestStrongReadsSeeTheLastWrite(t *testing.T) {
 			}
 			if i%2 == 0 {
 				time.Sleep(200 * time.Millisecond)
+				if v := r.get(abc[i%3], "orders", id); v != value {
+					t.Fatalf("%q was written, and later %q read at %s", value, v, abc[i%3])
+				}
 			}
 		}
 		n := sent.reset()
-		if n[transport.Read] == 0 || n[transport.ReadIndex] == 0 {
-			t.Errorf("%d reads were sent, %d questions: one of the ways was not tried", n[transport.Read], n[transport.ReadIndex])
+		if n[transport.FollowerGet] == 0 || n[transport.ReadIndex] == 0 {
+			t.Errorf("%d reads were sent, %d questions: one of the ways was not tried", n[transport.FollowerGet], n[transport.ReadIndex])
 		}
 	})
 }

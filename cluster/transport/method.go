@@ -85,6 +85,8 @@ const (
 	ReadIndex Method = 22
 	// Space tells another node how much room this one's disk has.
 	Space Method = 24
+	// FollowerGet is a consistent Read that carries the term of the sender's peer.
+	FollowerGet Method = 26
 	// Job carries the messages between the job coordinator and its workers.
 	Job Method = 48
 	// Quota leases capacity from the node that owns a token bucket.
