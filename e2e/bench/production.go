@@ -73,10 +73,12 @@ func measureProduction(ctx context.Context, l *lab) error {
 		tell(fmt.Sprintf("%s, %d clients", name, productionClients), "op/s", most.PerSecond, series{most}.errors())
 		name = fmt.Sprintf("%s at %.0f op/s", name, most.PerSecond/2)
 		l.progress.say("%s", name)
+		ticks := readCPUTicks()
 		s := atRate(ctx, most.PerSecond/2, l.scaled(productionTime), e.processes, open)
 		tell(name+": achieved", "op/s", s.PerSecond, series{s}.errors())
 		tell(name+": p50", "ms", s.P50, "")
-		tell(name+": p99", "ms", s.P99, "")
+		tell(name+": p99", "ms", s.P99, "stolen CPU time "+readCPUTicks().stolenSince(ticks))
+		tell(name+": p99.9", "ms", s.P999, "")
 		tell(name+": server CPU", "µs", s.ServerCPU, "")
 	}
 	return ctx.Err()
