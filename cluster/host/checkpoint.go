@@ -40,7 +40,7 @@ type checkpointer struct {
 
 var errCheckpointerClosed = errors.New("host: closed before the checkpoint")
 
-func newCheckpointer(first, every time.Duration, checkpoint func() error, groups func() []*group.Group, fatal func(error)) *checkpointer {
+func newCheckpointer(every time.Duration, phase float64, checkpoint func() error, groups func() []*group.Group, fatal func(error)) *checkpointer {
 	c := &checkpointer{
 		every: every, checkpoint: checkpoint, groups: groups, fatal: fatal,
 		demand: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{}),
@@ -49,7 +49,7 @@ func newCheckpointer(first, every time.Duration, checkpoint func() error, groups
 	c.mu.progress = make(chan struct{})
 	go func() {
 		defer close(c.done)
-		c.run(first)
+		c.run(phase)
 	}()
 	return c
 }
@@ -59,8 +59,18 @@ func (c *checkpointer) close() {
 	<-c.done
 }
 
-func (c *checkpointer) run(first time.Duration) {
-	timer := time.NewTimer(first)
+// untilCheckpoint returns the wait for the next periodic checkpoint: between half of every and all of it,
+// whatever the clock says. Successive checkpoints converge on the node's phase of the wall clock.
+func untilCheckpoint(now time.Time, every time.Duration, phase float64) time.Duration {
+	now = now.Add(-time.Duration(phase * float64(every)))
+	if wait := now.Truncate(every).Add(every).Sub(now); wait >= every/2 {
+		return wait
+	}
+	return every - every/4
+}
+
+func (c *checkpointer) run(phase float64) {
+	timer := time.NewTimer(untilCheckpoint(time.Now(), c.every, phase))
 	defer timer.Stop()
 	for {
 		select {
@@ -75,7 +85,7 @@ func (c *checkpointer) run(first time.Duration) {
 			<-c.stop
 			return
 		}
-		timer.Reset(c.every)
+		timer.Reset(untilCheckpoint(time.Now(), c.every, phase))
 	}
 }
 

@@ -60,8 +60,7 @@ type Options struct {
 	// CheckpointEvery is how often state is made durable. Restarting after a
 	// crash replays at most that much. The default is 10 s.
 	CheckpointEvery time.Duration
-	// CheckpointPhase shortens the first interval by a fraction below 1, so that nodes that start
-	// together do not flush together.
+	// CheckpointPhase shifts checkpoints by a fraction of that interval, so that nodes do not flush together.
 	CheckpointPhase float64
 	// SnapshotBandwidth limits snapshot transfers. The default is no limit.
 	SnapshotBandwidth *Bandwidth
@@ -223,8 +222,7 @@ func Open(o Options) (*Host, error) {
 	h.adoptions.init()
 	h.mu.running = make(map[cluster.GroupID]*group.Group)
 	h.mu.slots = make(map[cluster.GroupID]*slot)
-	first := time.Duration((1 - o.CheckpointPhase) * float64(o.CheckpointEvery))
-	h.checkpoints = newCheckpointer(first, o.CheckpointEvery, h.checkpoint, h.Groups, o.Fatal)
+	h.checkpoints = newCheckpointer(o.CheckpointEvery, o.CheckpointPhase, h.checkpoint, h.Groups, o.Fatal)
 	h.sweeps = newSweeper(registry.Sweep, o.Fatal)
 	h.beats = newBeater(o.Tuning.WithDefaults().HeartbeatInterval, h.Groups)
 	h.hibernator = newHibernator(h)
