@@ -63,6 +63,8 @@ type readers struct {
 	answered map[cluster.PeerID]uint64
 	// wanted says that the next question of enough links is about this group.
 	wanted bool
+	// sole is the only link that was chosen last, or nil if all were.
+	sole *link
 }
 
 type reader struct {
@@ -104,6 +106,7 @@ type part struct {
 	id      cluster.GroupID
 	readers *readers
 	upTo    uint64
+	sole    bool
 }
 
 // effects are what is to be done when the lock is no longer held.
@@ -219,13 +222,13 @@ func (c *confirmer) askLocked(id cluster.GroupID, r *readers, whom audience, e *
 		return // tick gives up in the end
 	}
 	r.wanted = true
-	var sole *link
+	r.sole = nil
 	if whom == fastestVoter {
-		sole = c.soleLinkLocked(members)
+		r.sole = c.soleLinkLocked(members)
 	}
 	alone := true
 	for _, m := range members {
-		if !m.Voter || m.Peer.Node == c.self || sole != nil && m.Peer.Node != sole.node {
+		if !m.Voter || m.Peer.Node == c.self || r.sole != nil && m.Peer.Node != r.sole.node {
 			continue
 		}
 		alone = false
@@ -269,7 +272,7 @@ func (c *confirmer) flushLocked(l *link, e *effects) {
 		if len(r.waiting) == 0 {
 			continue
 		}
-		ask.parts = append(ask.parts, part{id: id, readers: r, upTo: r.next()})
+		ask.parts = append(ask.parts, part{id: id, readers: r, upTo: r.next(), sole: r.sole == l})
 	}
 	l.wanted = l.wanted[:0]
 	if len(ask.parts) > 0 {
@@ -314,6 +317,9 @@ func (c *confirmer) answered(ask round, answer []byte, err error) {
 		peer := cluster.PeerID{Node: ask.link.node, Replica: a.replica}
 		p.readers.answered[peer] = max(p.readers.answered[peer], p.upTo)
 		c.settleLocked(p.readers, &e)
+		if p.sole && p.readers.first < p.upTo { // for example, the node's peer is no longer the voter
+			took = max(took, hedgeAfter)
+		}
 	}
 	c.measureLocked(ask.link, took, &e)
 	ask.link.busy = false
