@@ -19,10 +19,13 @@ const (
 	gcInterval = 30 * time.Second
 	// gcHeapShare is the share of the memory limit that the heap may fill to reach it.
 	gcHeapShare = 0.6
+	// The headroom is at most steadyHeadroom, or twice the live heap if that is more. A larger multiple would
+	// swing with each flush, and Go would release memory only to fault it in again.
+	steadyHeadroom = 256 << 20
 	// idleAllocation is the bytes per second that count as no load.
 	idleAllocation = 1 << 20
 
-	defaultGCPercent, maxGCPercent = 100, 800
+	defaultGCPercent, maxGCPercent = 100, 1600
 	// gcPercentStep avoids frequent changes, each of which stops the world.
 	gcPercentStep = 50
 	tuneGCEvery   = time.Second
@@ -37,9 +40,9 @@ type gcTuner struct {
 
 // percent takes the bytes allocated in the last tuneGCEvery, and those that survived the last collection.
 func (t *gcTuner) percent(allocated, live uint64) int {
-	const weight = 0.2
+	const weight = 0.05
 	t.rate += weight * (float64(allocated)/tuneGCEvery.Seconds() - t.rate)
-	headroom := min((t.rate-idleAllocation)*gcInterval.Seconds(), gcHeapShare*t.limit-float64(live))
+	headroom := min((t.rate-idleAllocation)*gcInterval.Seconds(), gcHeapShare*t.limit-float64(live), float64(max(steadyHeadroom, 2*live)))
 	percent := int(min(max(100*headroom/float64(max(live, 1)), defaultGCPercent), maxGCPercent))
 	return percent - percent%gcPercentStep
 }

@@ -20,12 +20,14 @@ func TestGCPercent(t *testing.T) {
 		"bounded by the limit":     {512, 50, 100, 500},
 		"a third of the limit":     {512, 170, 100, 100},
 		"over the limit":           {128, 200, 100, 100},
-		"a small heap, much space": {65536, 20, 100, 800},
+		"a small heap, much space": {65536, 32, 100, 800},
+		"a large heap, much space": {65536, 4000, 500, 200},
+		"a tiny heap":              {512, 4, 100, 1600},
 		"before any collection":    {512, 0, 0, 100},
 	} {
 		tuner := gcTuner{limit: float64(tc.limit * mb)}
 		settle := func(rate uint64) (percent int) {
-			for range 60 {
+			for range 180 {
 				percent = tuner.percent(rate*mb, tc.live*mb)
 			}
 			return percent
@@ -34,7 +36,7 @@ func TestGCPercent(t *testing.T) {
 			t.Errorf("%s: GOGC is %d, want %d", name, got, tc.want)
 		}
 		if got := settle(0); got != defaultGCPercent {
-			t.Errorf("%s: GOGC is %d a minute after the load", name, got)
+			t.Errorf("%s: GOGC is %d three minutes after the load", name, got)
 		}
 	}
 }
@@ -42,6 +44,7 @@ func TestGCPercent(t *testing.T) {
 var garbage []byte
 
 func TestTuneGCLeavesTheUsersSetting(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(50))
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(1 << 40))
 	current := func() uint64 {
 		s := []metrics.Sample{{Name: "/gc/gogc:percent"}}
@@ -55,12 +58,12 @@ func TestTuneGCLeavesTheUsersSetting(t *testing.T) {
 			for range 5 {
 				runtime.GC()
 				_, live := readHeap()
-				for range 8 + live>>20 {
+				for range 16 + live>>20 {
 					garbage = make([]byte, 1<<20)
 				}
 				time.Sleep(tuneGCEvery)
 			}
-			if got := current(); tuned && got != maxGCPercent || !tuned && got != before {
+			if got := current(); tuned && got <= defaultGCPercent || !tuned && got != before {
 				t.Errorf("with GOGC=%q, the percentage went from %d to %d", setting, before, got)
 			}
 			if stop(); current() != before {
