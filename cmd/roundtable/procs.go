@@ -38,6 +38,8 @@ const (
 	// afterWork is how long after a flush it is looked whether Badger has ended
 	// what it does in consequence.
 	afterWork = 500 * time.Millisecond
+	// afterWorkOnDisk only has to cover the syncs of the checkpoint that follows a flush.
+	afterWorkOnDisk = 50 * time.Millisecond
 	// compacting is Badger's name for the number of tables that it compacts now.
 	compacting = "badger_compaction_current_num_lsm"
 )
@@ -106,7 +108,9 @@ func (p *processors) background() (end func()) {
 	return func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if p.work--; p.work == 0 {
+		if p.work--; p.work == 0 && p.onDisk {
+			time.AfterFunc(afterWorkOnDisk, p.relax)
+		} else if p.work == 0 {
 			time.AfterFunc(afterWork, p.relax)
 		}
 	}

@@ -107,7 +107,7 @@ func (e *Engine) runCompactions() {
 
 func (e *Engine) compactNext() error {
 	t := throttle{engine: e}
-	defer t.endUnthrottled()
+	defer t.unthrottled.finish()
 	if compacted, err := e.tree.CompactNext(t.pause); compacted || err != nil {
 		return err
 	}

@@ -162,7 +162,6 @@ func (e *Engine) flush() error {
 	}
 	e.reserved.flush.Store(frozen.bytes)
 	defer e.reserved.flush.Store(0)
-	defer e.opts.Background()()
 	if err := e.writeOut(frozen); err != nil {
 		return e.fail(convert("engine.flush", err))
 	}
@@ -186,6 +185,9 @@ func (e *Engine) flush() error {
 func (e *Engine) writeOut(d *delta) (err error) {
 	out := writer{engine: e, tableBytes: e.tableBytes(d)}
 	defer out.discard()
+	// Short slices between pauses delay nobody, and take most of a flush's time.
+	var background backgroundWork
+	defer background.finish()
 	if out.tableBytes > 0 {
 		if err := e.flushMemtable(); err != nil {
 			return err
@@ -195,6 +197,9 @@ func (e *Engine) writeOut(d *delta) (err error) {
 	d.order.Scan(func(s *slot) bool {
 		w, needed := s.newest.Load(), true
 		e.cache.replace(w)
+		if len(w.value) >= e.opts.large {
+			background.begin(e)
+		}
 		if w.deleted {
 			needed, err = deleted.note(s)
 			work += lookupCost
@@ -204,7 +209,9 @@ func (e *Engine) writeOut(d *delta) (err error) {
 		}
 		if work += len(w.key) + len(w.value) + writeOverhead; work >= writerBytes {
 			work = 0
-			e.pause()
+			if e.pause(); e.flushIsUrgent() {
+				background.begin(e)
+			}
 		}
 		return err == nil
 	})
@@ -214,6 +221,7 @@ func (e *Engine) writeOut(d *delta) (err error) {
 	if err != nil {
 		return err
 	}
+	background.begin(e)
 	return out.commit()
 }
 
@@ -275,10 +283,13 @@ func (e *Engine) addToLevel0(add func() error) error {
 // pause lets others go first, unless the active delta fills up behind what the
 // flusher does.
 func (e *Engine) pause() {
-	e.mu.RLock()
-	urgent := e.mu.active.bytes > e.plan.delta/2
-	e.mu.RUnlock()
-	if !urgent {
+	if !e.flushIsUrgent() {
 		e.opts.Pause()
 	}
+}
+
+func (e *Engine) flushIsUrgent() bool {
+	e.mu.RLock()
+	defer e.mu.RUnlock()
+	return e.mu.active.bytes > e.plan.delta/2
 }

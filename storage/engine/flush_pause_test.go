@@ -34,3 +34,19 @@ func TestEveryStageOfAFlushPauses(t *testing.T) {
 	change(512, put)
 	expect("building and writing a delta's SSTable", 64+16, e.flushAll)
 }
+
+func TestPacedFlushIsBackgroundWorkOnlyAtItsEnd(t *testing.T) {
+	for valueBytes, want := range map[int]int{8 << 10: 16, 64 << 10: 0} {
+		var pauses, before int
+		e := open(t, Options{
+			Dir: t.TempDir(), Pause: func() { pauses++ },
+			Background: func() func() { before = pauses; return func() {} },
+		})
+		for i := range 1 << 20 / valueBytes {
+			commit(t, e, fmt.Sprint("key", i), string(make([]byte, valueBytes)))
+		}
+		if err := e.onFlusher(e.flushAll); err != nil || before != want {
+			t.Errorf("values of %d bytes: reported after %d pauses with error %v, want %d", valueBytes, before, err, want)
+		}
+	}
+}

@@ -50,9 +50,9 @@ type Options struct {
 	// different ones: then they do not all flush at the same time. A store in memory
 	// has no use for it.
 	Stagger int
-	// Background is called when a flush begins, and what it returns when it has
-	// ended. The same holds while a compaction on disk runs at full speed.
-	// The default does nothing.
+	// Background is called when work begins that may hold a processor for long, and what it returns when
+	// that has ended. Each flush calls it once: when it stops pausing, meets a large value, or makes its
+	// last commit. A compaction calls it when it reaches full speed. The default does nothing.
 	Background func() (end func())
 	// Pause is called by the goroutine that flushes and sweeps, every 64 KiB or 64
 	// values that were looked at, unless commits are about to wait for it. It may let others go first for a while.

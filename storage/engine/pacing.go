@@ -42,8 +42,8 @@ type throttle struct {
 	slice    func(urgency float64)
 	roomy    bool
 	measured time.Time
-	// endBackground is set while the compaction runs at full speed.
-	endBackground func()
+	// unthrottled has begun while the compaction runs at full speed.
+	unthrottled backgroundWork
 }
 
 // pause is called between slices. A compaction frees its input only at its end, so it is not slowed
@@ -62,16 +62,25 @@ func (t *throttle) pause(awaited bool) {
 		urgency = 1
 	}
 	if urgency < 1 {
-		t.endUnthrottled()
-	} else if t.endBackground == nil {
-		t.endBackground = e.opts.Background()
+		t.unthrottled.finish()
+	} else {
+		t.unthrottled.begin(e)
 	}
 	t.slice(urgency)
 }
 
-func (t *throttle) endUnthrottled() {
-	if t.endBackground != nil {
-		t.endBackground()
-		t.endBackground = nil
+// backgroundWork reports one piece of work to Options.Background. Its methods may be repeated.
+type backgroundWork struct{ end func() }
+
+func (w *backgroundWork) begin(e *Engine) {
+	if w.end == nil {
+		w.end = e.opts.Background()
+	}
+}
+
+func (w *backgroundWork) finish() {
+	if w.end != nil {
+		w.end()
+		w.end = nil
 	}
 }
