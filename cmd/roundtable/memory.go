@@ -33,8 +33,7 @@ func defaultMemoryMB(limit memlimit.Provider) int64 {
 
 // shareMemory shares a node's memory out. The storage engine has a quarter, requests
 // under way another, and the log's cache an eighth. The rest is for connections, for
-// what Badger takes to write a table, and for garbage, of which Go lets as much gather
-// as there is of anything else.
+// what Badger takes to write a table, and for garbage: see gcTuner.
 func shareMemory(mb int64) (memory, error) {
 	if mb < leastMemoryMB {
 		return memory{}, fmt.Errorf("--memory-mb %d is not enough: a node needs %d or more", mb, leastMemoryMB)

@@ -46,7 +46,7 @@ func TestBackgroundWorkGetsThreadsOfItsOwn(t *testing.T) {
 		tables.Add(3)
 		defer tables.Add(-3)
 		p.background()()
-		time.Sleep(2 * afterWork)
+		time.Sleep(2 * afterWorkOnDisk)
 		expect("a throttled compaction is left", before)
 	})
 }

@@ -27,6 +27,8 @@ type flusher struct {
 	lastTable uint64
 	// overflow counts the SSTables that were added to a full level 0 because of damage.
 	overflow int
+	// background is set while a delta is written out.
+	background *backgroundWork
 }
 
 type flusherCall struct {
@@ -186,8 +188,12 @@ func (e *Engine) writeOut(d *delta) (err error) {
 	out := writer{engine: e, tableBytes: e.tableBytes(d)}
 	defer out.discard()
 	// Short slices between pauses delay nobody, and take most of a flush's time.
-	var background backgroundWork
-	defer background.finish()
+	background := new(backgroundWork)
+	e.flusher.background = background
+	defer func() {
+		background.finish()
+		e.flusher.background = nil
+	}()
 	if out.tableBytes > 0 {
 		if err := e.flushMemtable(); err != nil {
 			return err
@@ -209,9 +215,7 @@ func (e *Engine) writeOut(d *delta) (err error) {
 		}
 		if work += len(w.key) + len(w.value) + writeOverhead; work >= writerBytes {
 			work = 0
-			if e.pause(); e.flushIsUrgent() {
-				background.begin(e)
-			}
+			e.pause()
 		}
 		return err == nil
 	})
@@ -283,13 +287,12 @@ func (e *Engine) addToLevel0(add func() error) error {
 // pause lets others go first, unless the active delta fills up behind what the
 // flusher does.
 func (e *Engine) pause() {
-	if !e.flushIsUrgent() {
-		e.opts.Pause()
-	}
-}
-
-func (e *Engine) flushIsUrgent() bool {
 	e.mu.RLock()
-	defer e.mu.RUnlock()
-	return e.mu.active.bytes > e.plan.delta/2
+	urgent := e.mu.active.bytes > e.plan.delta/2
+	e.mu.RUnlock()
+	if !urgent {
+		e.opts.Pause()
+	} else if e.flusher.background != nil {
+		e.flusher.background.begin(e)
+	}
 }

@@ -37,7 +37,7 @@ func TestEveryStageOfAFlushPauses(t *testing.T) {
 
 func TestPacedFlushIsBackgroundWorkOnlyAtItsEnd(t *testing.T) {
 	for valueBytes, want := range map[int]int{8 << 10: 16, 64 << 10: 0} {
-		var pauses, before int
+		pauses, before := 0, -1
 		e := open(t, Options{
 			Dir: t.TempDir(), Pause: func() { pauses++ },
 			Background: func() func() { before = pauses; return func() {} },
@@ -48,5 +48,29 @@ func TestPacedFlushIsBackgroundWorkOnlyAtItsEnd(t *testing.T) {
 		if err := e.onFlusher(e.flushAll); err != nil || before != want {
 			t.Errorf("values of %d bytes: reported after %d pauses with error %v, want %d", valueBytes, before, err, want)
 		}
+	}
+}
+
+func TestUrgentFlushIsBackgroundWorkFromItsFirstSlice(t *testing.T) {
+	var e *Engine
+	var memtableBytes int64
+	e = open(t, Options{Dir: t.TempDir(), Background: func() func() { memtableBytes = e.tree.MemtableBytes(); return func() {} }})
+	fill := func(keys int) {
+		for i := range keys {
+			commit(t, e, fmt.Sprint("key", i), string(make([]byte, 8<<10)))
+		}
+	}
+	fill(128)
+	if err := e.onFlusher(e.flushAll); err != nil {
+		t.Fatal(err)
+	}
+	fill(512) // so large that the memtable is written out first
+	e.mu.Lock()
+	e.freezeLocked()
+	e.mu.Unlock()
+	fill(512) // over half of the next delta
+	memtableBytes = 0
+	if err := e.onFlusher(e.flush); err != nil || memtableBytes == 0 {
+		t.Errorf("the flush was not reported before it had written the memtable; error: %v", err)
 	}
 }
