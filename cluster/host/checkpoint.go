@@ -60,7 +60,7 @@ func (c *checkpointer) close() {
 }
 
 // untilCheckpoint returns the wait for the next periodic checkpoint: between half of every and all of it,
-// whatever the clock says. Successive checkpoints converge on the node's phase of the wall clock.
+// whatever the clock says. Short checkpoints converge on the node's phase of the wall clock.
 func untilCheckpoint(now time.Time, every time.Duration, phase float64) time.Duration {
 	now = now.Add(-time.Duration(phase * float64(every)))
 	if wait := now.Truncate(every).Add(every).Sub(now); wait >= every/2 {

@@ -310,7 +310,10 @@ func (c *confirmer) answered(ask round, answer []byte, err error) {
 			took = max(took, hedgeAfter)
 			break
 		}
-		if c.mu.groups[p.id] != p.readers || a.term != p.readers.term {
+		if c.mu.groups[p.id] != p.readers {
+			continue
+		}
+		if a.term != p.readers.term {
 			took = max(took, hedgeAfter)
 			continue
 		}
