@@ -192,12 +192,15 @@ async function deletions(page) {
     await put(us, pk, {});
     await converged(pk, key(pk));
   }
+  await listed(page, "raced").focus();
   await whilePaused(async () => {
     await remove(eu, "kept");
     await later(() => put(us, "kept", { v: { S: "won" } }));
     await put(eu, "deleted", { v: { S: "lost" } });
     await later(() => remove(us, "deleted"));
   });
+  for (const pk of ["kept", "deleted"]) await listed(page, pk).waitFor();
+  assert.deepEqual(await texts(page.locator(":focus")), ['pk: "raced"'], "the focus follows its row");
   await listed(page, "kept").click();
   await comparison(page).getByText("Deleted the item").waitFor();
   await confirmed(page, "Write the loser back", "Delete item");

@@ -65,10 +65,13 @@ export function Panel({ title, actions, load, children }) {
  */
 
 /**
+ * A table that refreshes and has controls needs rowKey, the property that identifies a row. Without it,
+ * a button that has the focus would act on another row once the rows move.
  * @template Row
- * @param {{label: string, columns: Column<Row>[], rows: Row[], empty: Children, pageSize?: number}} props
+ * @param {{label: string, columns: Column<Row>[], rows: Row[], rowKey?: keyof Row, empty: Children,
+ *   pageSize?: number}} props
  */
-export function DataTable({ label, columns, rows, empty, pageSize = Number.MAX_SAFE_INTEGER }) {
+export function DataTable({ label, columns, rows, rowKey, empty, pageSize = Number.MAX_SAFE_INTEGER }) {
   const [wanted, setPage] = useState(0);
   if (rows.length === 0) {
     return html`<div class="empty">${empty}</div>`;
@@ -86,7 +89,7 @@ export function DataTable({ label, columns, rows, empty, pageSize = Number.MAX_S
           <tr>${columns.map((column) => html`<th scope="col" class=${align(column)}>${column.title}</th>`)}</tr>
         </thead>
         <tbody>
-          ${shown.map((row) => html`<tr>${columns.map((column) => html`<td class=${align(column)}>${column.cell(row)}</td>`)}</tr>`)}
+          ${shown.map((row) => html`<tr key=${rowKey && row[rowKey]}>${columns.map((column) => html`<td class=${align(column)}>${column.cell(row)}</td>`)}</tr>`)}
         </tbody>
       </table>
     </div>

@@ -125,7 +125,7 @@ function BackupList({ backups, tableId, empty, reload, onRestore }) {
   ];
   return html`
     <${ErrorNotice} error=${remove.error} />
-    <${DataTable} label="Backups" columns=${columns} rows=${backups} pageSize=${20} empty=${empty} />
+    <${DataTable} label="Backups" columns=${columns} rows=${backups} rowKey="BackupArn" pageSize=${20} empty=${empty} />
     ${
       restoring &&
       html`<${RestoreBackup} backup=${restoring} suggestion=${tableId ? restoredName(restoring.TableName) : restoring.TableName}

@@ -146,7 +146,7 @@ export function ConflictList({ table, remotes, log, add, openID, onOpen }) {
           To list all, run <code>roundtable conflicts ${table}</code>.
         <//>`
       }
-      <${DataTable} label="Conflicts" columns=${columns(openID, onOpen)} rows=${log.conflicts} empty=${empty} pageSize=${25} />
+      <${DataTable} label="Conflicts" columns=${columns(openID, onOpen)} rows=${log.conflicts} rowKey="id" empty=${empty} pageSize=${25} />
     </div>
   <//>`;
 }

@@ -128,7 +128,7 @@ export function Indexes({ table, status, reload }) {
   ];
   const action = html`<button type="button" onClick=${() => setAdding(true)}>Add index</button>`;
   return html`<${Panel} title="Indexes" actions=${action}>
-    <${DataTable} label="Indexes" columns=${columns} rows=${[...global, ...(table.LocalSecondaryIndexes ?? [])]}
+    <${DataTable} label="Indexes" columns=${columns} rows=${[...global, ...(table.LocalSecondaryIndexes ?? [])]} rowKey="IndexName"
       empty="No secondary indexes." />
     <${ErrorNotice} error=${deletion.error} />
     ${adding && html`<${AddDialog} table=${table} reload=${reload} onClose=${() => setAdding(false)} />`}

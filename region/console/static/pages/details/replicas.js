@@ -168,7 +168,7 @@ function Members({ table, tags, onRemove }) {
     html`<button type="button" class="danger" aria-label="Remove the replica in ${m.region}" onClick=${() => onRemove(m)}>Remove</button>`;
   const columns = strong ? memberColumns : [...memberColumns, { title: "Actions", cell: remove }];
   return html`<p>${consistency}</p>
-    <${DataTable} label="Replicas" columns=${columns} rows=${rows} empty="" />
+    <${DataTable} label="Replicas" columns=${columns} rows=${rows} rowKey="region" empty="" />
     ${
       writers &&
       !hasWriter &&

@@ -107,7 +107,7 @@ function Result({ tables, at }) {
     ${warn("A third region did not confirm its writes. Those that had not reached this region may be missing from:", relayed)}
     ${warn(`Another region could not check ${config.region} for lost writes. If ${config.region} was restored from old disks, writes may be missing from:`, unchecked)}
     ${warn("Read-only in the regions that take over:", readOnly)}
-    <${DataTable} label="Evacuated tables" columns=${columns} rows=${tables} pageSize=${10} empty="There are no tables." />
+    <${DataTable} label="Evacuated tables" columns=${columns} rows=${tables} rowKey="name" pageSize=${10} empty="There are no tables." />
   `;
 }
 

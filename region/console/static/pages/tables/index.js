@@ -105,7 +105,7 @@ function TableList({ names, statuses }) {
       <//>
       <span class="muted" role="status">${wanted ? `${count(rows.length)} of ${total}` : total}</span>
     </div>
-    <${DataTable} key=${wanted} label="Tables" columns=${columns} rows=${rows} pageSize=${50}
+    <${DataTable} key=${wanted} label="Tables" columns=${columns} rows=${rows} rowKey="name" pageSize=${50}
       empty="No table name contains this text. Change or clear the filter." />
   </div>`;
 }

@@ -55,7 +55,7 @@ function Indexes({ table, reload }) {
   const action = html`<button type="button" onClick=${() => setAdding(true)}>Add vector index</button>`;
   const empty = html`No vector indexes. Add one to <${ManualLink} page="vector-search.md">find similar items<//>.`;
   return html`<${Panel} title="Vector indexes" actions=${action}>
-    <${DataTable} label="Vector indexes" columns=${columns} rows=${table.VectorIndexes ?? []} empty=${empty} />
+    <${DataTable} label="Vector indexes" columns=${columns} rows=${table.VectorIndexes ?? []} rowKey="IndexName" empty=${empty} />
     <${ErrorNotice} error=${deletion.error} />
     ${adding && html`<${AddDialog} table=${table} reload=${reload} onClose=${() => setAdding(false)} />`}
   <//>`;
