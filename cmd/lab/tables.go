@@ -8,9 +8,11 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/storage/item"
 )
@@ -45,12 +47,26 @@ func (g *region) call(ctx context.Context, operation, body string, into any) err
 // object is a request as it goes over the wire.
 type object map[string]any
 
+// sendAttempts is how often send tries a request.
+const sendAttempts = 10
+
+// send makes a request of the lab's own. Like the AWS SDKs, it retries an InternalServerError, which
+// a region returns during an election, for example.
 func (g *region) send(ctx context.Context, operation string, request object, into any) error {
 	body, err := json.Marshal(request)
 	if err != nil {
 		return err
 	}
-	return g.call(ctx, operation, string(body), into)
+	backoff := duty.Backoff{Min: 25 * time.Millisecond, Max: time.Second}
+	for attempt := 1; ; attempt++ {
+		err := g.call(ctx, operation, string(body), into)
+		if x, ok := err.(*exception); !ok || x.name != "InternalServerError" {
+			return err
+		}
+		if attempt == sendAttempts || !backoff.Sleep(ctx) {
+			return fmt.Errorf("%s in %s, attempt %d: %w", operation, g.name, attempt, err)
+		}
+	}
 }
 
 func decode(text []byte) (item.Item, error) {
