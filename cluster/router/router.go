@@ -115,16 +115,28 @@ func (r *Router) Lookup(name string) (*catalog.Table, error) {
 	return t, nil
 }
 
-// Serving returns a table whose items can be served from the cached catalog although it is UPDATING,
-// or nil. That holds while only its replica set changes, which can take hours. Lookup would ask the
-// catalog's leader for every request.
-func (r *Router) Serving(name, region string) *catalog.Table {
+// ServingItems returns a table whose items can be served from the cached catalog although it is
+// UPDATING, or nil. That holds while its replica set changes or an index is built, which can take hours.
+// Lookup would ask the catalog's leader for every request. An index that the result lacks, or shows as
+// building, may be ready.
+func (r *Router) ServingItems(name, region string) *catalog.Table {
 	t := r.catalog.State().Tables[name]
-	if t == nil || t.Status != catalog.Updating || t.Strong != nil || t.Global.Settled(region) || t.Closed(region) || t.BuildsVectorIndex() ||
-		slices.ContainsFunc(t.Indexes, func(x schema.Index) bool { return x.Building }) {
+	if t == nil || t.Status != catalog.Updating || t.Strong != nil || t.Closed(region) || t.Global.Settled(region) && !buildsIndex(t) {
 		return nil
 	}
 	return t
+}
+
+// Serving is ServingItems for a table that builds no index.
+func (r *Router) Serving(name, region string) *catalog.Table {
+	if t := r.ServingItems(name, region); t != nil && !buildsIndex(t) {
+		return t
+	}
+	return nil
+}
+
+func buildsIndex(t *catalog.Table) bool {
+	return t.BuildsVectorIndex() || slices.ContainsFunc(t.Indexes, func(x schema.Index) bool { return x.Building })
 }
 
 // Table is Lookup for those who do not ask why.

@@ -28,3 +28,23 @@ func TestServingNeedsOnlyAChangingReplicaSet(t *testing.T) {
 		}
 	}
 }
+
+func TestItemsAreServedFromTheCacheDuringIndexBackfills(t *testing.T) {
+	for name, test := range map[string]struct {
+		change func(*catalog.Table)
+		want   bool
+	}{
+		"a GSI":          {func(*catalog.Table) {}, true},
+		"a vector index": {func(t *catalog.Table) { t.Indexes, t.VectorIndexes = nil, []schema.VectorIndex{{Building: true}} }, true},
+		"a short update": {func(t *catalog.Table) { t.Indexes = nil }, false},
+		"a new table":    {func(t *catalog.Table) { t.Status = catalog.Creating }, false},
+		"a strong table": {func(t *catalog.Table) { t.Strong = new(catalog.Strong) }, false},
+	} {
+		table := &catalog.Table{Status: catalog.Updating, Table: schema.Table{Indexes: []schema.Index{{Building: true}}}}
+		test.change(table)
+		r := &Router{catalog: &staleCatalog{cached: &catalog.State{Tables: map[string]*catalog.Table{"t": table}}}}
+		if got := r.ServingItems("t", "amber") != nil; got != test.want {
+			t.Errorf("%s: served from the cache: %v", name, got)
+		}
+	}
+}

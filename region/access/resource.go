@@ -16,6 +16,21 @@ type Tables interface {
 	Lookup(name string) (*catalog.Table, error)
 }
 
+// servingTables is a Tables that needs no round trip for a table in a long update.
+type servingTables interface {
+	ServingItems(name, region string) *catalog.Table
+}
+
+// table returns a table for its policies. During a backfill they are as fresh as those of an ACTIVE table.
+func (g *Guard) table(name string) (*catalog.Table, error) {
+	if s, ok := g.Tables.(servingTables); ok {
+		if t := s.ServingItems(name, g.Region); t != nil {
+			return t, nil
+		}
+	}
+	return g.Tables.Lookup(name)
+}
+
 // parsed caches resource policies by resource and revision.
 type parsed struct {
 	mu       sync.Mutex
@@ -80,7 +95,7 @@ func (g *Guard) policiesOf(n *Need) ([]*policy.Document, error) {
 		label = "" // an index has its table's
 	}
 	tables := make([]*catalog.Table, 0, 1)
-	if t, err := g.Tables.Lookup(name); err == nil {
+	if t, err := g.table(name); err == nil {
 		tables = append(tables, t)
 	} else if storage.KindOf(err) != storage.ResourceNotFound {
 		return nil, err

@@ -24,7 +24,7 @@ type view struct {
 
 // viewOf finds what a Query or Scan reads.
 func (a *API) viewOf(in *pageRequest) (view, error) {
-	t, err := a.table(in.table.Value)
+	t, err := a.tableWithIndex(in.table.Value, in.index.Value)
 	if err != nil || !in.index.Set {
 		return view{table: t}, err
 	}

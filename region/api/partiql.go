@@ -69,7 +69,7 @@ func (s *statement) parse() (err error) {
 
 // locate finds the statement's table and index.
 func (s *statement) locate(a *API) error {
-	t, err := a.table(s.Table)
+	t, err := a.tableWithIndex(s.Table, s.Index)
 	if err != nil {
 		return err
 	}

@@ -183,19 +183,23 @@ var errNoTable = storage.Errorf(storage.ResourceNotFound, "Requested resource no
 
 // servingTables is a Store that can tell without a round trip that an UPDATING table serves items.
 type servingTables interface {
-	Serving(name, region string) *catalog.Table
+	ServingItems(name, region string) *catalog.Table
 }
 
 var _ servingTables = (*router.Router)(nil)
 
 // table finds the table that an operation on items names.
-func (a *API) table(name string) (*catalog.Table, error) {
+func (a *API) table(name string) (*catalog.Table, error) { return a.tableWithIndex(name, "") }
+
+// tableWithIndex is table for a request that may name an index. Another node may already have
+// reported that index as ACTIVE, so a cached record of an UPDATING table cannot refuse it.
+func (a *API) tableWithIndex(name, index string) (*catalog.Table, error) {
 	if err := a.home.Check(name); err != nil {
 		return nil, err
 	}
 	name = constraint.TableName(name)
 	if s, ok := a.store.(servingTables); ok {
-		if t := s.Serving(name, a.Region); t != nil {
+		if t := s.ServingItems(name, a.Region); t != nil && (index == "" || hasBuilt(t, index)) {
 			return t, nil
 		}
 	}
@@ -213,6 +217,11 @@ func (a *API) table(name string) (*catalog.Table, error) {
 		return nil, errNoTable
 	}
 	return t, nil
+}
+
+func hasBuilt(t *catalog.Table, index string) bool {
+	x, v := t.Index(index), t.VectorIndex(index)
+	return x != nil && !x.Building || v != nil && !v.Building
 }
 
 // Requests wait for a table during activationWait after the first of them has found it activating.

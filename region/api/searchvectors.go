@@ -217,7 +217,7 @@ func (a *apiCall) searchVectors(ctx context.Context, r *awsjson.Request, dst []b
 	if err != nil {
 		return dst, err
 	}
-	t, err := a.table(in.table.Value)
+	t, err := a.tableWithIndex(in.table.Value, in.index.Value)
 	if err != nil {
 		return dst, err
 	}
