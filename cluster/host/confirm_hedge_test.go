@@ -49,6 +49,11 @@ func TestReadsAskTheFastestVoterFirst(t *testing.T) {
 		read("when the measurements have expired", near, 2)
 		read("after its recovery", near, 1)
 
+		if err := followers[1].host.Destroy(g1); err != nil {
+			t.Fatal(err)
+		}
+		read("when the fastest node has lost its peer, and both are asked next", near+far, 3)
+
 		r.cutOff(leader)
 		if leader.confirm(g1) == nil {
 			t.Error("a read was confirmed without an answer")
