@@ -192,7 +192,7 @@ func (s *serveSettings) advanced(f *pflag.FlagSet) {
 	f.Uint64Var(&s.group.TrailingLogs, "trailing-logs", 0, "Raft log entries retained per group for lagging followers (default 8192)")
 	f.Uint64Var(&s.group.SnapshotThreshold, "snapshot-threshold", 0, "number of new Raft log entries that triggers compaction (default 2048)")
 	f.DurationVar(&s.group.SnapshotInterval, "snapshot-interval", 0, "interval between checks for Raft log compaction (default 30s)")
-	f.DurationVar(&s.checkpointEvery, "checkpoint-every", 0, "interval between storage checkpoints, which allow log compaction (default 10s)")
+	f.DurationVar(&s.checkpointEvery, "checkpoint-every", 0, "longest interval between storage checkpoints, which allow log compaction (default 10s)")
 	f.StringVar(&s.trial, "trial", "", "fault injection file for the clock, disk and network")
 	for _, name := range []string{"trailing-logs", "snapshot-threshold", "snapshot-interval", "checkpoint-every", "trial"} {
 		f.Lookup(name).Hidden = true
