@@ -66,6 +66,43 @@ func onlineIndexOperations(in *dynamodb.UpdateTableInput) int {
 	return n
 }
 
+// checkUpdatable refuses a request that has to wait for an earlier change of t. Deleting an
+// index need not wait for its backfill.
+func checkUpdatable(t *catalog.Table, in *dynamodb.UpdateTableInput) error {
+	busy := idle(t)
+	if busy == nil || protectsBusyReplica(t, in) {
+		return nil
+	}
+	if t.Status != catalog.Updating || onlineIndexOperations(in) == 0 {
+		return busy
+	}
+	if cancelsBackfill(t, in) {
+		return nil
+	}
+	if t.BuildsVectorIndex() || len(in.VectorIndexUpdates) > 0 && slices.ContainsFunc(t.Indexes, func(x schema.Index) bool { return x.Building }) {
+		return errSecondIndexOperation
+	}
+	return busy
+}
+
+var errSecondIndexOperation = storage.Errorf(storage.LimitExceeded, "Subscriber limit exceeded: Only 1 online index can be created or deleted simultaneously per table")
+
+// cancelsBackfill reports whether a request does nothing but delete a backfilling index.
+func cancelsBackfill(t *catalog.Table, in *dynamodb.UpdateTableInput) bool {
+	global, vector := in.GlobalSecondaryIndexUpdates, in.VectorIndexUpdates
+	others := in.BillingMode != "" || in.ProvisionedThroughput != nil || in.StreamSpecification != nil || in.DisassociationProtectionEnabled != nil
+	switch {
+	case others || len(global)+len(vector) != 1 || t.Moving() != nil || t.Parting || t.Global.Draining():
+	case len(global) == 1 && global[0].Delete != nil:
+		x := t.Index(*global[0].Delete.IndexName)
+		return x != nil && x.Building
+	case len(vector) == 1 && vector[0].Delete != nil:
+		x := t.VectorIndex(*vector[0].Delete.IndexName)
+		return x != nil && x.Building
+	}
+	return false
+}
+
 // updateIndexes changes the indexes of a table. Its partitions follow.
 func updateIndexes(t *catalog.Table, in *dynamodb.UpdateTableInput) error {
 	made := onlineIndexOperations(in)

@@ -7,13 +7,11 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/constraint"
-	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
@@ -189,38 +187,6 @@ func updateVectorIndex(t *schema.Table, u types.VectorIndexUpdate, definitions [
 	x.Building = true
 	t.AddVectorIndex(x)
 	return checkProjectedTotal(t)
-}
-
-// checkUpdatable refuses a request that has to wait for an earlier change of t. Deleting a vector
-// index need not wait for its backfill.
-func checkUpdatable(t *catalog.Table, in *dynamodb.UpdateTableInput) error {
-	busy := idle(t)
-	if busy == nil || protectsBusyReplica(t, in) {
-		return nil
-	}
-	if t.Status != catalog.Updating || onlineIndexOperations(in) == 0 {
-		return busy
-	}
-	if cancelsVectorBackfill(t, in) {
-		return nil
-	}
-	if t.BuildsVectorIndex() || len(in.VectorIndexUpdates) > 0 && slices.ContainsFunc(t.Indexes, func(x schema.Index) bool { return x.Building }) {
-		return errSecondIndexOperation
-	}
-	return busy
-}
-
-var errSecondIndexOperation = storage.Errorf(storage.LimitExceeded, "Subscriber limit exceeded: Only 1 online index can be created or deleted simultaneously per table")
-
-// cancelsVectorBackfill reports whether a request does nothing but delete a backfilling vector index.
-func cancelsVectorBackfill(t *catalog.Table, in *dynamodb.UpdateTableInput) bool {
-	others := len(in.GlobalSecondaryIndexUpdates) > 0 || in.BillingMode != "" || in.ProvisionedThroughput != nil ||
-		in.StreamSpecification != nil || in.DisassociationProtectionEnabled != nil
-	if others || len(in.VectorIndexUpdates) != 1 || in.VectorIndexUpdates[0].Delete == nil || t.Moving() != nil || t.Parting || t.Global.Draining() {
-		return false
-	}
-	x := t.VectorIndex(*in.VectorIndexUpdates[0].Delete.IndexName)
-	return x != nil && x.Building
 }
 
 // restoreVectorIndexes gives t the vector indexes of source, or those that overrides lists.

@@ -25,6 +25,8 @@ func TestUpdatesDuringABackfill(t *testing.T) {
 		"a GSI":                   {"new", dynamodb.UpdateTableInput{GlobalSecondaryIndexUpdates: deleteGSI}, storage.LimitExceeded},
 		"during a GSI's backfill": {"gsi", dynamodb.UpdateTableInput{VectorIndexUpdates: deleteVector("old")}, storage.LimitExceeded},
 		"during another update":   {"", dynamodb.UpdateTableInput{VectorIndexUpdates: deleteVector("old")}, storage.ResourceInUse},
+		"a finished GSI":          {"", dynamodb.UpdateTableInput{GlobalSecondaryIndexUpdates: deleteGSI}, storage.ResourceInUse},
+		"a GSI and a setting":     {"gsi", dynamodb.UpdateTableInput{GlobalSecondaryIndexUpdates: deleteGSI, BillingMode: "PROVISIONED"}, storage.ResourceInUse},
 		"another setting":         {"new", dynamodb.UpdateTableInput{DeletionProtectionEnabled: new(true)}, storage.ResourceInUse},
 		"the backfilling index":   {building: "new", in: dynamodb.UpdateTableInput{VectorIndexUpdates: deleteVector("new")}},
 	} {
