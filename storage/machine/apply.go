@@ -140,6 +140,8 @@ type applier struct {
 	// upcoming is the entry at hand and those after it, until they have been prefetched.
 	upcoming []Entry
 
+	backfillScan backfillScan
+
 	tokens tokens
 	locks  locks
 
@@ -223,6 +225,8 @@ func (a *applier) entry(e *Entry) ([]command.Result, error) {
 		}
 	}
 	results := make([]command.Result, len(batch.Commands))
+	a.planBackfillScan(batch.Commands)
+	defer a.backfillScan.close()
 	a.spent = spending{}
 	written := a.batch.Bytes()
 	for i, encoded := range batch.Commands {
@@ -447,7 +451,11 @@ func (a *applier) before(c *command.Command, prior []byte) (old Stored, foreseen
 			return old, true, err
 		}
 	}
-	old, err = a.stored(c.Key)
+	if c.Kind == command.Tend {
+		old, err = a.storedForTend(c.Key)
+	} else {
+		old, err = a.stored(c.Key)
+	}
 	return old, false, err
 }
 
@@ -459,9 +467,7 @@ func (a *applier) stored(key []byte) (Stored, error) {
 		if !exists {
 			return Stored{}, nil
 		}
-		old, err := layout.DecodeRecord(record, a.p.region)
-		a.spent.read += len(old.Item) + len(old.Metadata)
-		return old, err
+		return a.decodeStored(record)
 	}
 	if a.loaded != nil && !a.loaded.MayContain(a.itemKey(key)) {
 		return Stored{}, nil
@@ -470,6 +476,13 @@ func (a *applier) stored(key []byte) (Stored, error) {
 	// Only this goroutine writes in the keyspace, so what the newest commit left
 	// is what its own last one did.
 	old, _, err := a.p.find(a.itemKey(key))
+	a.spent.read += len(old.Item) + len(old.Metadata)
+	return old, err
+}
+
+// decodeStored decodes an item record, and charges it to the entry's budget.
+func (a *applier) decodeStored(record []byte) (Stored, error) {
+	old, err := layout.DecodeRecord(record, a.p.region)
 	a.spent.read += len(old.Item) + len(old.Metadata)
 	return old, err
 }
