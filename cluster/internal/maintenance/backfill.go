@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/roundtabledb/roundtable/cluster/errcode"
+	"github.com/roundtabledb/roundtable/cluster/internal/background"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/index"
 	"github.com/roundtabledb/roundtable/storage/machine"
@@ -107,6 +108,7 @@ func (w *worker) countIndexes(ctx context.Context) (bool, error) {
 	if has := w.current(); has == nil || !has.Noted || !w.uncounted() {
 		return false, nil
 	}
+	w.maxCharge = background.ItemsSlice(stepItems) // the apply rules fix the size of a page
 	err := w.configure(ctx, w.want)
 	return w.uncounted(), err
 }

@@ -100,3 +100,20 @@ func TestBackfillKeepsUpWithInserts(t *testing.T) {
 		}
 	})
 }
+
+func TestCountingIsChargedForWholePages(t *testing.T) {
+	withRig(t, command.NewestLevel, func(t *testing.T, r *rig) {
+		const pageTime = 25 * time.Millisecond
+		worked := func() time.Duration { return r.opts.Budget.Stats()[background.Indexes].Worked }
+		r.fill(2*stepItems+1, 0)
+		r.opts.Budget.NoteBusy(time.Hour)
+		r.configureTime.Store(int64(pageTime))
+		r.change(addIndex)
+		r.until("the backfill", func() bool { return r.meta().Settings.Noted })
+		before := worked()
+		r.until("the count", func() bool { return r.meta().Counts.Done })
+		if charged := worked() - before; charged < 2*pageTime {
+			t.Errorf("two pages of %v were charged %v", pageTime, charged)
+		}
+	})
+}

@@ -37,6 +37,8 @@ type rig struct {
 	// unconfirmed is how far other regions are behind the wall clock, and suspended stops TTL.
 	unconfirmed atomic.Int64
 	suspended   atomic.Bool
+	// configureTime is how much longer a Configure takes.
+	configureTime atomic.Int64
 	// remote hides the local peer, and down makes the leader unreachable. waiting refuses growth
 	// because a peer with free space is down.
 	full, waiting, remote, down atomic.Bool
@@ -98,6 +100,8 @@ func (r *rig) Propose(encoded []byte, done func(command.Result, error)) {
 	}
 	if cmd.Kind == command.Tend {
 		r.tended.Add(1)
+	} else if cmd.Kind == command.Configure {
+		time.Sleep(time.Duration(r.configureTime.Load()))
 	}
 	done(r.apply(cmd), nil)
 }

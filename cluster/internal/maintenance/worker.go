@@ -59,7 +59,9 @@ type worker struct {
 
 	// maxItems and maxBytes bound the current step.
 	maxItems, maxBytes int
-	turns              [taskCount]turn
+	// maxCharge is the most that it is charged. A step that cannot keep to maxItems raises it.
+	maxCharge time.Duration
+	turns     [taskCount]turn
 
 	backfill backfill
 	// emptying is the pass over a deleted table's items, and undeletable how many the last one left.
@@ -183,7 +185,7 @@ func (w *worker) takeTurn(ctx context.Context, t task, at *turn) (more bool, err
 		w.maxItems = background.SliceItems + int(late*(stepItems-background.SliceItems))
 		w.maxBytes = background.SliceBytes + int(late*(stepBytes-background.SliceBytes))
 	}
-	limit := background.ItemsSlice(w.maxItems)
+	w.maxCharge = background.ItemsSlice(w.maxItems)
 	if t.class == background.Indexes {
 		m := w.group.Machine().Meta()
 		items, bytes := at.pass.Earned(m.Items, m.Bytes)
@@ -199,7 +201,7 @@ func (w *worker) takeTurn(ctx context.Context, t task, at *turn) (more bool, err
 	if !paced {
 		urgency = 1
 	}
-	at.due = time.Now().Add(w.opts.Budget.Charge(t.class, min(time.Since(began), limit), urgency))
+	at.due = time.Now().Add(w.opts.Budget.Charge(t.class, min(time.Since(began), w.maxCharge), urgency))
 	return true, nil
 }
 
