@@ -15,7 +15,8 @@ const minScannedItems = 16
 // backfill are consecutive. That also keeps them out of the engine's cache. It never changes a result:
 // apply does not commit within an entry, and looks up any key that the scan does not find.
 type backfillScan struct {
-	// steps is how many more keys it may read. It bounds the waste if the items are not consecutive.
+	// steps is how many more keys it may read, in case the items are not consecutive. As in countMore,
+	// the engine's deletion markers between them do not count.
 	steps int
 	view  *engine.View
 	it    *engine.Iterator
