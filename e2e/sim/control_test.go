@@ -121,7 +121,9 @@ func twoSlowDisks() sim.Plan {
 		sim.Event{At: 2 * time.Second, Kind: sim.Boot, Node: follower},
 	)
 	p.Checkpoint = time.Hour // or a node finds that its state is ahead of its log, and does not start
-	p.Clients = 6
+	// The third node later hands the lost items back, so only the clients' history shows the loss. If it
+	// leads the other table, each client stalls at its first write there, and few clients would lose nothing.
+	p.Clients, p.Pause = 30, 200*time.Millisecond
 	return p
 }
 
