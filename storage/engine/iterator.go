@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"errors"
 
 	"github.com/dgraph-io/badger/v4"
 	"github.com/tidwall/btree"
@@ -9,14 +10,33 @@ import (
 
 // Iterate returns an iterator over the keys in [lo, hi), from the greatest down
 // if reverse is set. A nil hi means no end.
-func (v *View) Iterate(lo, hi []byte, reverse bool) *Iterator {
+func (v *View) Iterate(lo, hi []byte, reverse bool) *Iterator { return v.iterate(lo, hi, reverse, nil) }
+
+// ErrSkipLimit ends an iterator of IterateBounded.
+var ErrSkipLimit = errors.New("engine: the iterator has skipped too many deletions and old versions")
+
+// IterateBounded is Iterate in ascending order, with a bound on its work. It ends with ErrSkipLimit
+// rather than skip more than maxSkipped deletions and old versions. Their number depends on
+// compactions, so peers reach the limit at different keys.
+func (v *View) IterateBounded(lo, hi []byte, maxSkipped int) *Iterator {
+	return v.iterate(lo, hi, false, &skipLimit{left: maxSkipped})
+}
+
+// skipLimit is the state of an iterator that skips Badger's deletions and old versions itself.
+type skipLimit struct {
+	left int
+	// last is the key whose newest version base has reached most recently.
+	last []byte
+}
+
+func (v *View) iterate(lo, hi []byte, reverse bool, limit *skipLimit) *Iterator {
 	if v.closed {
 		return &Iterator{err: ErrClosed}
 	}
 	if hi == nil {
 		hi = []byte{reserved}
 	}
-	i := &Iterator{engine: v.engine, lo: lo, hi: hi, reverse: reverse}
+	i := &Iterator{engine: v.engine, lo: lo, hi: hi, reverse: reverse, limit: limit}
 	for _, l := range v.layers {
 		c := newCursor(l)
 		if c.seek(i); c.at != nil {
@@ -24,7 +44,7 @@ func (v *View) Iterate(lo, hi []byte, reverse bool) *Iterator {
 		}
 	}
 	// The prefix lets Badger leave out tables.
-	opts := badger.IteratorOptions{Reverse: reverse, Prefix: lo[:commonPrefix(lo, hi)]}
+	opts := badger.IteratorOptions{Reverse: reverse, Prefix: lo[:commonPrefix(lo, hi)], AllVersions: limit != nil}
 	i.base = v.txn.NewIterator(opts)
 	i.err = v.discards.check(lo, hi)
 	return i
@@ -53,6 +73,7 @@ type Iterator struct {
 	engine  *Engine
 	lo, hi  []byte
 	reverse bool
+	limit   *skipLimit // nil without one
 	err     error
 
 	base *badger.Iterator
@@ -79,8 +100,22 @@ func (i *Iterator) Next() bool {
 		if i.current == nil || !i.current.deleted {
 			return true
 		}
+		if !i.maySkip() {
+			break
+		}
 	}
 	return false
+}
+
+// maySkip counts a deletion or an old version, and ends the iteration at the limit.
+func (i *Iterator) maySkip() bool {
+	if i.limit == nil {
+		return true
+	}
+	if i.limit.left--; i.limit.left < 0 {
+		i.err, i.inBase = ErrSkipLimit, false
+	}
+	return i.err == nil
 }
 
 // step moves to the next key that any source has, as the newest of them has
@@ -127,7 +162,21 @@ func (i *Iterator) leave() {
 	}
 }
 
+// nextBase moves base to the newest version of the next key that is not deleted.
 func (i *Iterator) nextBase() {
+	for i.stepBase(); i.limit != nil && i.inBase; i.stepBase() {
+		if item := i.base.Item(); !bytes.Equal(item.Key(), i.limit.last) {
+			if i.limit.last = item.KeyCopy(i.limit.last); !item.IsDeletedOrExpired() {
+				return
+			}
+		}
+		if !i.maySkip() {
+			return
+		}
+	}
+}
+
+func (i *Iterator) stepBase() {
 	switch {
 	case !i.started && i.reverse:
 		i.err = i.engine.guard.Read(i.hi, i.seekBase)

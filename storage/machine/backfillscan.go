@@ -11,6 +11,10 @@ import (
 // minScannedItems is the least number of Tend commands for which a scan costs less than lookups.
 const minScannedItems = 16
 
+// skipsPerStep is how many deletions and old versions the scan may pass for each key that it may read.
+// After a mass deletion there can be millions between two items.
+const skipsPerStep = 8
+
 // backfillScan reads the items of an entry's Tend commands with one iterator, because those of a
 // backfill are consecutive. That also keeps them out of the engine's cache. It never changes a result:
 // apply does not commit within an entry, and looks up any key that the scan does not find.
@@ -47,7 +51,7 @@ func (a *applier) storedForTend(key []byte) (Stored, error) {
 	if s.view == nil {
 		_, hi := layout.SectionRange(a.p.ks, layout.Items, &a.meta)
 		s.view = a.p.engine.View()
-		s.it = s.view.Iterate(layout.ItemKey(a.p.ks, key), hi, false)
+		s.it = s.view.IterateBounded(layout.ItemKey(a.p.ks, key), hi, skipsPerStep*s.steps)
 		s.next()
 	}
 	if record, ok := s.find(a.itemKey(key)); ok {

@@ -14,9 +14,14 @@ func TestBackfillScanMatchesLookups(t *testing.T) {
 	reversed := slices.Clone(all)
 	slices.Reverse(reversed)
 	changes := []command.Command{put(coldKey(20), "g", "moved"), del(coldKey(30)), put(coldKey(40)+"a", "g", "new")}
+	var inserts, deletions []command.Command
+	for i := range 2*skipsPerStep*coldItems + 1 {
+		key := fmt.Sprint(coldKey(39), "-", i)
+		inserts, deletions = append(inserts, put(key, "g", "brief")), append(deletions, del(key))
+	}
 	for name, test := range map[string]struct {
-		committed, pending, entry []command.Command
-		lookups                   uint64
+		stored, committed, pending, entry []command.Command
+		lookups                           uint64
 	}{
 		"consecutive":      {entry: all},
 		"changed before":   {committed: changes, entry: all},
@@ -24,12 +29,19 @@ func TestBackfillScanMatchesLookups(t *testing.T) {
 		"in the entry":     {entry: slices.Concat(all[:10], changes, all[10:]), lookups: 3},
 		"reversed":         {entry: reversed, lookups: coldItems - 1},
 		"with a long gap":  {entry: slices.Concat(all[:8], all[40:]), lookups: 8},
+		"many deletions":   {stored: inserts, committed: deletions, entry: all, lookups: 8},
 		"beyond the items": {entry: slices.Concat(all, []command.Command{expireKey("y"), expireKey("z")}), lookups: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				scanning, slow := coldRig(t, 0), coldRig(t, diskDelay)
 				apply := func(r *rig) (results string, lookups uint64) {
+					if test.stored != nil {
+						r.do(test.stored...)
+						if err := r.p.engine.Checkpoint(); err != nil {
+							t.Fatal(err)
+						}
+					}
 					second := indexOn("g", "")
 					second.Settings.Epoch++
 					second.Settings.Indexes[0].ID++
