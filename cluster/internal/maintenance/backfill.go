@@ -44,6 +44,23 @@ func (b *backfill) retarget(next command.Settings) (restarted bool) {
 	return true
 }
 
+// successor returns the worker for the peer's next term as leader, or nil if a new one will do. It keeps
+// only the position of an unfinished backfill. A paced backfill can take longer than leaders stay, and
+// would never end if each term started over.
+func (w *worker) successor() *worker {
+	// A snapshot replaces the Group. Its history may then lack the steps so far.
+	g, ok := w.opts.Group(w.id)
+	if !ok || g != w.group || w.backfill.items.next == nil {
+		return nil
+	}
+	if has := g.Machine().Meta().Settings; has == nil || has.Noted {
+		return nil
+	}
+	next := &worker{opts: w.opts, id: w.id, group: g, table: w.table, backfill: w.backfill}
+	next.backfilled.Store(w.backfilled.Load())
+	return next
+}
+
 // backfillItems gives existing items their index entries and expiry times. It skips the items of a
 // deleted table, which are about to be removed.
 func (w *worker) backfillItems(ctx context.Context) (bool, error) {

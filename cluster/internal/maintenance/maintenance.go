@@ -166,9 +166,17 @@ func (s *Scheduler) poll(ctx context.Context) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	maps.DeleteFunc(s.mu.workers, func(id cluster.GroupID, w *worker) bool {
-		return !w.running && !w.resolving && (state.Groups[id] == nil || !w.group.IsLeader())
-	})
+	for id, w := range s.mu.workers {
+		listed := state.Groups[id] != nil
+		if w.running || w.resolving || listed && w.group.IsLeader() {
+			continue
+		}
+		if next := w.successor(); listed && next != nil {
+			s.mu.workers[id] = next
+		} else {
+			delete(s.mu.workers, id)
+		}
+	}
 	maps.DeleteFunc(s.mu.applied, func(id cluster.GroupID, _ uint64) bool { return state.Groups[id] == nil })
 }
 

@@ -42,7 +42,16 @@ type rig struct {
 	// remote hides the local peer, and down makes the leader unreachable. waiting refuses growth
 	// because a peer with free space is down.
 	full, waiting, remote, down atomic.Bool
-	applying                    sync.Mutex
+	// following makes the peer a follower, and restarts counts how often it has been replaced.
+	following atomic.Bool
+	restarts  atomic.Int64
+	applying  sync.Mutex
+}
+
+// incarnation is the rig's peer between two restarts.
+type incarnation struct {
+	*rig
+	n int64
 }
 
 func withRig(t *testing.T, level command.Level, test func(*testing.T, *rig)) {
@@ -56,7 +65,7 @@ func withRig(t *testing.T, level command.Level, test func(*testing.T, *rig)) {
 		r.Scheduler = New(Options{
 			Budget:  background.NewBudget(background.Options{Processors: 2}),
 			Catalog: r, Execute: r.execute, Logger: slog.New(slog.DiscardHandler),
-			Group: func(cluster.GroupID) (Group, bool) { return r, !r.remote.Load() },
+			Group: func(cluster.GroupID) (Group, bool) { return incarnation{r, r.restarts.Load()}, !r.remote.Load() },
 			Now:   func() (time.Time, error) { return r.now(), nil },
 			Passed: func(*catalog.Table) (time.Time, string) {
 				if r.suspended.Load() {
@@ -79,7 +88,7 @@ func withRig(t *testing.T, level command.Level, test func(*testing.T, *rig)) {
 
 func (r *rig) State() *catalog.State       { return r.state.Load() }
 func (r *rig) Changed() <-chan struct{}    { return nil }
-func (r *rig) IsLeader() bool              { return true }
+func (r *rig) IsLeader() bool              { return !r.following.Load() }
 func (r *rig) TakesGrowth() bool           { return !r.full.Load() && !r.waiting.Load() }
 func (r *rig) OutOfSpace() bool            { return r.full.Load() }
 func (r *rig) Machine() *machine.Partition { return r.partition }
@@ -135,6 +144,11 @@ func (r *rig) fill(n, padding int) {
 // change publishes new settings and waits until the partition has them.
 func (r *rig) change(edit func(*catalog.Table)) {
 	r.t.Helper()
+	epoch := r.publish(edit)
+	r.until("new settings", func() bool { return r.appliedEpoch(2) == epoch })
+}
+
+func (r *rig) publish(edit func(*catalog.Table)) (epoch uint64) {
 	state, table := *r.State(), r.table().Clone()
 	table.Partitions = r.table().Partitions
 	table.Epoch++
@@ -145,7 +159,7 @@ func (r *rig) change(edit func(*catalog.Table)) {
 	}
 	r.state.Store(&state)
 	r.Wake()
-	r.until("new settings", func() bool { return r.appliedEpoch(2) == table.Epoch })
+	return table.Epoch
 }
 
 func (r *rig) until(what string, ok func() bool) {
