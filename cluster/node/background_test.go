@@ -1,13 +1,19 @@
 package node_test
 
 import (
+	"context"
+	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/internal/background"
+	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/storage/engine"
+	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
 func TestClientsOfOneNodeSlowTheBackgroundWorkOfAll(t *testing.T) {
@@ -31,4 +37,36 @@ func TestClientsOfOneNodeSlowTheBackgroundWorkOfAll(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestCountDoesNotPauseOnANearlyFullDisk(t *testing.T) {
+	for name, left := range map[string]uint64{"roomy": 1 << 40, "nearly full": 400 << 20} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := &splitRig{region: newRegion(t)}
+				defer r.stopAll()
+				var free, pauses atomic.Uint64
+				free.Store(1 << 40)
+				r.configure = func(c *node.Config) {
+					c.Partitions, c.MemoryBudget, c.LogSegmentBytes = 1, 32<<20, 1<<20
+					c.FreeSpace = func(string) (engine.Space, error) { return engine.Space{Free: free.Load(), Total: 1 << 40}, nil }
+				}
+				r.start(1, "a")
+				r.table("a", "orders")
+				for i := range splitItems {
+					r.put("a", "orders", fmt.Sprint(i), strings.Repeat("x", 64<<10))
+				}
+				free.Store(left)
+				time.Sleep(time.Minute)
+				r.nodes["a"].PaceBackups(func(context.Context) func() error {
+					return func() error { pauses.Add(1); return nil }
+				})
+				_, err := r.nodes["a"].Router().Page(t.Context(), r.orders("a"), machine.PageRequest{Verified: true}, true)
+				clustertest.Must(t, err)
+				if n := pauses.Load(); (n > 0) != (name == "roomy") {
+					t.Errorf("the count paused %d times", n)
+				}
+			})
+		})
+	}
 }

@@ -107,7 +107,7 @@ func (e *Engine) checkpoint() error {
 	}
 	e.moveDiscard(e.durable)
 	err = e.removeValues()
-	e.publishValues()
+	e.publishValues(tight)
 	if err == nil {
 		err = e.reclaim(tight)
 	}

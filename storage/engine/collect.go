@@ -275,9 +275,9 @@ func (e *Engine) removeValues() error {
 	return nil
 }
 
-// publishValues updates the value log's part of Stats and Debt at the end of a checkpoint. Only growth
+// publishValues updates the value log's part of Stats, Debt and ViewUrgency at the end of a checkpoint. Only growth
 // is debt: deleting a large table leaves much garbage, but slower writes would not help with that.
-func (e *Engine) publishValues() {
+func (e *Engine) publishValues(tight bool) {
 	c, length := &e.collector, int64(e.values.Length())
 	live, _ := c.totals()
 	c.garbageBytes.Store(length - live)
@@ -290,4 +290,12 @@ func (e *Engine) publishValues() {
 		e.debt.values.set(c.overdue, 0, tolerated)
 	}
 	c.appended = 0
+	switch limit := e.garbageLimit(live); {
+	case tight:
+		e.debt.views.set(1, 0, 1)
+	case len(c.useless) > 0:
+		e.debt.views.set(length-live, limit/2, limit)
+	default:
+		e.debt.views.clear()
+	}
 }

@@ -15,8 +15,12 @@ func (e *Engine) Debt() float64 {
 // maxValuesDebt is below 1, or a slow snapshot would stop all writes for as long as its View is open.
 const maxValuesDebt = 0.9
 
-// debt holds the parts of Debt.
-type debt struct{ delta, level0, values fraction }
+// ViewUrgency tells work that holds a View while it pauses how much to hurry, from 0 to 1. A View keeps
+// the garbage of the whole store. The result is 1 before that garbage becomes Debt, and on a nearly full disk.
+func (e *Engine) ViewUrgency() float64 { return e.debt.views.load() }
+
+// debt holds the parts of Debt, and ViewUrgency.
+type debt struct{ delta, level0, values, views fraction }
 
 // fraction is a number from 0 to 1. It is safe for concurrent use.
 type fraction struct{ bits atomic.Uint64 }

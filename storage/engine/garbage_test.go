@@ -127,14 +127,22 @@ func TestCollectionKeepsUp(t *testing.T) {
 		if written := e.collector.newest * file; written > 7*keys*size*13/10 {
 			t.Errorf("%d bytes were written for %d", written, 7*keys*size)
 		}
+		if urgency := e.ViewUrgency(); urgency != 0 {
+			t.Errorf("the urgency is %v without a view", urgency)
+		}
 		view := e.View()
+		for e.ViewUrgency() < 1 {
+			if _, debt := overwrite(1); debt > 0 {
+				t.Fatalf("the debt is %v at an urgency of %v", debt, e.ViewUrgency())
+			}
+		}
 		if _, debt := overwrite(3 * keys); debt != maxValuesDebt {
 			t.Errorf("the debt reached %v under a view", debt)
 		}
 		view.Close()
 		overwrite(keys / 2)
-		if length, debt := overwrite(keys); length > limit || debt != 0 {
-			t.Errorf("after the view, the log reached %d bytes and the debt %v", length, debt)
+		if length, debt := overwrite(keys); length > limit || debt != 0 || e.ViewUrgency() != 0 {
+			t.Errorf("after the view, the log reached %d bytes and the debt %v; the urgency is %v", length, debt, e.ViewUrgency())
 		}
 		checkKeys(t, e, keys)
 	})
@@ -151,6 +159,9 @@ func TestCollectionDoesNotFillDiskUnderView(t *testing.T) {
 			putEvery(t, e, keys, 2, 0)
 			for range 30 {
 				checkpoint(t, e)
+			}
+			if urgency := e.ViewUrgency(); (urgency == 1) != (name == "tight") {
+				t.Errorf("the urgency is %v", urgency)
 			}
 			view.Close()
 			if grown := e.values.Length() - before; grown > 3*file {

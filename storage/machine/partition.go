@@ -116,6 +116,9 @@ func (p *Partition) Inject(f Faults) { p.applier.faults = f }
 // Keyspace is where the partition lives on this node.
 func (p *Partition) Keyspace() Keyspace { return p.ks }
 
+// ViewUrgency is that of the engine. It applies to work that pauses with an open Snapshot, and to CountSplit.
+func (p *Partition) ViewUrgency() float64 { return p.engine.ViewUrgency() }
+
 // Meta is the state that the last commit left.
 func (p *Partition) Meta() Meta { return *p.meta.Load() }
 

@@ -50,7 +50,7 @@ func (c *comparison) correctAlone(ctx context.Context) error {
 		return err
 	}
 	defer snapshot.Close()
-	correction, err := c.group.Machine().Recount(snapshot, c.whileViewAllowed(c.group, c.pace(ctx)))
+	correction, err := c.group.Machine().Recount(snapshot, c.whileViewAllowed(c.group, c.pace(ctx, c.group)))
 	if err != nil {
 		return err
 	}

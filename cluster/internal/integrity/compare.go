@@ -216,7 +216,7 @@ func (c *comparison) judge() outcome {
 // checkAlone is the comparison of a group's only voter, which has just its counts to go by.
 func (c *comparison) checkAlone(ctx context.Context) outcome {
 	began := c.opts.Now()
-	mismatch, err := c.count(c.group, c.whileViewAllowed(c.group, c.pace(ctx)))
+	mismatch, err := c.count(c.group, c.whileViewAllowed(c.group, c.pace(ctx, c.group)))
 	if err != nil {
 		return outcome{Incomplete: fmt.Sprintf("node %s has not checked its counts: %v", c.opts.ID, err)}
 	}

@@ -69,8 +69,8 @@ func (c *Checker) countItems(g *group.Group, pause func() error) error {
 
 // countAll is the scrub's check of every peer in service. It goes on after an error, and returns the first.
 func (c *Checker) countAll(ctx context.Context) (first error) {
-	pause := c.pace(ctx)
 	for _, g := range c.opts.Host.Groups() {
+		pause := c.pace(ctx, g)
 		if _, err := c.count(g, c.whileViewAllowed(g, pause)); err != nil && inService(g) {
 			first = cmp.Or(first, fmt.Errorf("the counts of group %s were not checked: %w", g.ID(), err))
 		}
@@ -209,6 +209,9 @@ func (c *Checker) runCount(ctx context.Context, r *run) outcome {
 	err := c.countItems(g, func() error {
 		if !inService(g) {
 			return errNoPeer
+		}
+		if g.Machine().ViewUrgency() >= 1 {
+			return context.Cause(ctx)
 		}
 		return pause()
 	})

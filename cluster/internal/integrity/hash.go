@@ -111,7 +111,7 @@ func (c *Checker) hash(ctx context.Context, job *hashJob, pin *group.Pin, recoun
 		return digest{}, err
 	}
 	defer snapshot.Close()
-	pause := c.pace(ctx)
+	pause := c.pace(ctx, g)
 	sum, mismatch, err := machine.HashAndCheck(snapshot, c.whileViewAllowed(g, pause))
 	if err == nil {
 		c.noteCounts(g, mismatch)

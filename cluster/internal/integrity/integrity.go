@@ -107,9 +107,9 @@ func (c *Checker) Run(ctx context.Context) {
 	c.save()
 }
 
-// pace returns the function that a check calls between short pieces of work.
-func (c *Checker) pace(ctx context.Context) (pause func() error) {
-	return c.opts.Budget.Start(ctx, background.Integrity, background.LocalSlice)
+// pace returns the function that a check of a peer's view calls between short pieces of work.
+func (c *Checker) pace(ctx context.Context, g *group.Group) (pause func() error) {
+	return c.opts.Budget.StartUrgent(ctx, background.Integrity, background.LocalSlice, g.Machine().ViewUrgency)
 }
 
 func (c *Checker) running() bool {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/internal/background"
 	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/internal/status"
 	"github.com/roundtabledb/roundtable/storage"
@@ -137,7 +138,7 @@ func (c *Checker) runScrub(ctx context.Context, _ *run) (out outcome) {
 	c.mu.Lock()
 	c.scrub.Running, c.scrub.Done, c.scrub.Total = true, 0, total
 	c.mu.Unlock()
-	pause := c.pace(ctx)
+	pause := c.opts.Budget.Start(ctx, background.Integrity, background.LocalSlice)
 	err := c.opts.Scrub(ctx, func(bytes int64) {
 		c.mu.Lock()
 		c.scrub.Done += bytes

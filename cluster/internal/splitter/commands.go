@@ -25,14 +25,15 @@ func (r *run) prepareAndCount(ctx context.Context) (command.SplitRequest, error)
 }
 
 // paceCount returns the pause of the count. It reaches full speed halfway to maxDuration, so that the
-// budget does not get the split canceled.
+// budget does not get the split canceled, and earlier if its view keeps too much garbage.
 func (r *run) paceCount(ctx context.Context) (pause func() error) {
 	return r.opts.Budget.StartUrgent(ctx, background.Splits, background.LocalSlice, func() float64 {
+		urgency := r.group.Machine().ViewUrgency()
 		now, err := r.opts.Now()
 		if err != nil {
-			return 0
+			return urgency
 		}
-		return float64(now.Sub(time.UnixMilli(r.parent.Split.BeganMillis))) / float64(maxDuration/2)
+		return max(urgency, float64(now.Sub(time.UnixMilli(r.parent.Split.BeganMillis)))/float64(maxDuration/2))
 	})
 }
 
