@@ -202,7 +202,8 @@ func (c *Checker) runCount(ctx context.Context, r *run) outcome {
 	if !ok {
 		return outcome{Incomplete: errNoPeer.Error()}
 	}
-	pause := c.opts.Budget.Start(ctx, background.Jobs, background.LocalSlice)
+	urgent := c.opts.Budget.StartUrgent(ctx, background.Jobs, background.LocalSlice, g.Machine().ViewUrgency)
+	pause := urgent
 	if start := c.paceBackups.Load(); start != nil {
 		pause = (*start)(ctx)
 	}
@@ -210,8 +211,8 @@ func (c *Checker) runCount(ctx context.Context, r *run) outcome {
 		if !inService(g) {
 			return errNoPeer
 		}
-		if g.Machine().ViewUrgency() >= 1 {
-			return context.Cause(ctx)
+		if g.Machine().ViewUrgency() > 0 {
+			return urgent() // the pause of PaceBackups has no urgency
 		}
 		return pause()
 	})
