@@ -7,7 +7,8 @@
 // settings change or another task by more than a step. A task that waits for the node's budget misses
 // its turn. Lock resolution waits for other partitions
 // and therefore runs beside the worker. Every step is idempotent, and a new leader starts over from
-// the partition's state. A partition with nothing due gets no log entries.
+// the partition's state, except that it resumes a backfill of its own. A partition with nothing due
+// gets no log entries.
 package maintenance
 
 import (
