@@ -48,6 +48,7 @@ func TestIdleStoreReclaimsOverwrites(t *testing.T) {
 				}
 				view := e.View()
 				putEvery(t, e, keys, c.step, c.newSize)
+				synctest.Wait() // a checkpoint starts no estimate while the last one runs
 				if c.view {
 					idle(t, e)
 					if got, err := view.Get([]byte("k00000000")); len(got) != size {
