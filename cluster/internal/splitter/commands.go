@@ -19,16 +19,17 @@ func (r *run) prepareAndCount(ctx context.Context) (command.SplitRequest, error)
 	if err := r.expect(ctx, req, command.SplitPrepared); err != nil {
 		return req, err
 	}
-	count, _, err := r.group.Machine().CountSplit(req.Left, r.paceCount(ctx))
+	m := r.group.Machine()
+	count, _, err := m.CountSplit(req.Left, r.paceCount(ctx, m.ViewUrgency))
 	req.Op, req.Count = command.CommitSplit, count
 	return req, err
 }
 
 // paceCount returns the pause of the count. It reaches full speed halfway to maxDuration, so that the
 // budget does not get the split canceled, and earlier if its view keeps too much garbage.
-func (r *run) paceCount(ctx context.Context) (pause func() error) {
+func (r *run) paceCount(ctx context.Context, viewUrgency func() float64) (pause func() error) {
 	return r.opts.Budget.StartUrgent(ctx, background.Splits, background.LocalSlice, func() float64 {
-		urgency := r.group.Machine().ViewUrgency()
+		urgency := viewUrgency()
 		now, err := r.opts.Now()
 		if err != nil {
 			return urgency

@@ -18,7 +18,15 @@ func TestBudgetLetsALongCountFinish(t *testing.T) {
 			parent:   &catalog.Partition{Split: &catalog.Split{BeganMillis: began.UnixMilli()}},
 		}
 		const work = maxDuration / 3
-		pause := r.paceCount(t.Context())
+		viewUrgency := 1.0
+		pause := r.paceCount(t.Context(), func() float64 { return viewUrgency })
+		for range 100 {
+			time.Sleep(background.LocalSlice)
+			if before := time.Now(); pause() != nil || time.Since(before) > 0 {
+				t.Fatal("the count paused although its view keeps too much garbage")
+			}
+		}
+		viewUrgency = 0
 		for range work / background.LocalSlice {
 			time.Sleep(background.LocalSlice)
 			if err := pause(); err != nil {
