@@ -37,9 +37,18 @@ const (
 	// countedItems are in use at a time. Each is replaced once one of its counters is full.
 	countedItems = 6
 	// scratchItems are enough that some stay deleted until their tombstones are collected.
-	scratchItems = 48
-	ttlAttribute = "ends"
+	scratchItems  = 48
+	scratchPrefix = "scratch-"
 )
+
+// MergeExpiry is the TTL attribute of the table.
+const MergeExpiry = "ends"
+
+// MergeTags returns the tags that the table needs, as a JSON list.
+func MergeTags() string {
+	return fmt.Sprintf(`[{"Key": %q, "Value": %q}, {"Key": %q, "Value": %q}]`,
+		catalog.ConflictResolutionTag, catalog.ResolveByAttribute, catalog.CountersTag, strings.Join(mergeCounters, " "))
+}
 
 var mergeCounters = []string{"n", "n1", "n2", "n3"}
 
@@ -53,15 +62,14 @@ func (m *Merge) CreateTable(ctx context.Context, derived bool) error {
 			{"IndexName": "totals", "KeySchema": [{"AttributeName": "n", "KeyType": "HASH"}], "Projection": {"ProjectionType": "ALL"}}]`
 	}
 	body := fmt.Sprintf(`{"TableName": %q, "BillingMode": "PAY_PER_REQUEST", "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],
-		"AttributeDefinitions": [%s], "Tags": [{"Key": %q, "Value": %q}, {"Key": %q, "Value": %q}]%s}`, m.Table, definitions,
-		catalog.ConflictResolutionTag, catalog.ResolveByAttribute, catalog.CountersTag, strings.Join(mergeCounters, " "), more)
+		"AttributeDefinitions": [%s], "Tags": %s%s}`, m.Table, definitions, MergeTags(), more)
 	if _, err := m.Call(ctx, 0, "CreateTable", body, nil); err != nil {
 		return fmt.Errorf("create %s: %w", m.Table, err)
 	}
 	if err := m.awaitActive(ctx); err != nil {
 		return err
 	}
-	body = fmt.Sprintf(`{"TableName": %q, "TimeToLiveSpecification": {"Enabled": true, "AttributeName": %q}}`, m.Table, ttlAttribute)
+	body = fmt.Sprintf(`{"TableName": %q, "TimeToLiveSpecification": {"Enabled": true, "AttributeName": %q}}`, m.Table, MergeExpiry)
 	if _, err := m.Call(ctx, 0, "UpdateTimeToLive", body, nil); err != nil {
 		return fmt.Errorf("enable TTL on %s: %w", m.Table, err)
 	}
@@ -123,7 +131,7 @@ func (m *Merge) Check(ctx context.Context) error {
 	})
 }
 
-// Expiring returns an error if a region still has an item that TTL will delete.
+// Expiring returns an error if a region still has one of the clients' items that TTL will delete.
 func (m *Merge) Expiring(ctx context.Context) error {
 	for region, name := range m.Regions {
 		items, err := m.scan(ctx, region)
@@ -131,7 +139,7 @@ func (m *Merge) Expiring(ctx context.Context) error {
 			return err
 		}
 		for key, attributes := range items {
-			if attributes[ttlAttribute] != "" {
+			if strings.HasPrefix(key, scratchPrefix) && attributes[MergeExpiry] != "" {
 				return fmt.Errorf("%s has not expired in %s: %v", key, name, attributes)
 			}
 		}

@@ -98,20 +98,20 @@ func (c *mergeClient) updateBody(key, expression, values string) string {
 
 // scratch writes an item in any way. The first keys are written concurrently, and the last ones seldom.
 func (c *mergeClient) scratch() (operation, body string) {
-	key := fmt.Sprint("scratch-", c.random.IntN(1+c.random.IntN(1+c.random.IntN(scratchItems))))
+	key := fmt.Sprint(scratchPrefix, c.random.IntN(1+c.random.IntN(1+c.random.IntN(scratchItems))))
 	number := fmt.Sprintf(`{"N": "%d"}`, c.random.IntN(1000))
 	soon := fmt.Sprintf(`{"N": "%d"}`, time.Now().Unix()+c.random.Int64N(3)-1)
 	switch c.random.IntN(10) {
 	case 0:
 		return "PutItem", fmt.Sprintf(`{"TableName": %q, "Item": {"id": {"S": %q}, "n": %s}}`, c.Table, key, number)
 	case 1:
-		return "PutItem", fmt.Sprintf(`{"TableName": %q, "Item": {"id": {"S": %q}, "n1": %s, %q: %s}}`, c.Table, key, number, ttlAttribute, soon)
+		return "PutItem", fmt.Sprintf(`{"TableName": %q, "Item": {"id": {"S": %q}, "n1": %s, %q: %s}}`, c.Table, key, number, MergeExpiry, soon)
 	case 2, 3:
 		return "DeleteItem", fmt.Sprintf(`{"TableName": %q, "Key": {"id": {"S": %q}}}`, c.Table, key)
 	case 4:
-		return "UpdateItem", c.updateBody(key, "SET "+ttlAttribute+" = :x", `":x": `+soon)
+		return "UpdateItem", c.updateBody(key, "SET "+MergeExpiry+" = :x", `":x": `+soon)
 	case 5:
-		return "UpdateItem", c.updateBody(key, "REMOVE n1, "+ttlAttribute, "")
+		return "UpdateItem", c.updateBody(key, "REMOVE n1, "+MergeExpiry, "")
 	case 6:
 		return "UpdateItem", c.updateBody(key, "SET n = :x", `":x": `+number)
 	case 7:
