@@ -1,133 +1,21 @@
 package sim
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
+	"github.com/roundtabledb/roundtable/cmd/chaos/check"
+	"github.com/roundtabledb/roundtable/storage/schema"
 )
-
-// Delivery is one run of the features that follow a table's changes or its traffic. It uses the
-// clients and the history of a run with backups.
-type Delivery struct {
-	Plan Plan
-	// Long adds the 15 idle minutes that an incremental export and a scale-in need.
-	Long    bool
-	outages []outage
-
-	*backupRun
-	// stormBegan is nil before the storm.
-	stormBegan atomic.Pointer[time.Time]
-	sinks      []*sink
-	meter      meter
-
-	fullExports, incrementalExports atomic.Int64
-}
-
-// DrawDelivery makes the run of a seed. Successive seeds have a strong table, one region, and a global
-// table. The faults are those of DrawBackups, outages of the destinations and, in half of the runs, splits.
-func DrawDelivery(seed uint64, storm time.Duration) *Delivery {
-	p := DrawBackups(seed, cmp.Or(storm, 45*time.Second))
-	draw := drawer{Rand: rand.New(rand.NewPCG(seed, 0xde11)), plan: &p}
-	if p.Strong == nil {
-		p.Regions = int(seed % 3)
-		p.Shared = min(p.Shared, p.Regions)
-	}
-	p.Events = slices.DeleteFunc(p.Events, func(e Event) bool {
-		// A table with a stream cannot be converted.
-		return e.Kind == Convert || e.Region >= p.Regions || e.Other >= p.Regions && e.Kind != Alter
-	})
-	if !p.has(PutBack) { // see diskBack
-		for _, fault := range []func(at, end time.Duration){draw.kill, draw.cutNear} {
-			at := draw.early()
-			fault(at, min(at+draw.length(), p.Storm))
-		}
-	}
-	slices.SortStableFunc(p.Events, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
-	if draw.IntN(2) == 0 {
-		p = p.withSplits(seed)
-	}
-	d := &Delivery{Plan: p, Long: draw.IntN(3*p.Regions) == 0}
-	d.meter.maxUnits = []int{neededUnits - 2, neededUnits + 4}[draw.IntN(2)]
-	for i, kind := range draw.Perm(len(outageKinds)) {
-		share := p.Storm / time.Duration(len(outageKinds))
-		from := time.Duration(i)*share + upTo(draw.Rand, share/2)
-		d.outages = append(d.outages, outage{outageKinds[kind], from, min(from+share/2+draw.length(), p.Storm)})
-	}
-	return d
-}
-
-// Twist makes Run carry out d.
-func (d *Delivery) Twist() Twist { return Twist{run: d.run} }
-
-// Summary says how much work was checked.
-func (d *Delivery) Summary() string {
-	var invoked, streamed, commits int
-	for _, s := range d.sinks {
-		invoked, streamed, commits = invoked+len(s.invoked), streamed+len(s.kinesis.Records(s.name)), commits+len(s.warehouse.commits)
-	}
-	return fmt.Sprintf("%d writes, %d trigger records, %d Kinesis records, %d warehouse commits, %d full and %d incremental exports, %d refusals, capacities %v",
-		d.rec.Writes(), invoked, streamed, commits, d.fullExports.Load(), d.incrementalExports.Load(), d.rec.Refused, d.meter.capacities)
-}
-
-func (d *Delivery) run(w *World, rec *Record, twist Twist) error {
-	rec.Backups = &BackupRecord{plan: d.Plan, writes: map[traffic.Key][]write{}, seen: map[sighting]time.Time{}}
-	d.backupRun, w.configure = &backupRun{World: w, rec: rec.Backups}, d.connect
-	for _, s := range d.Plan.sources() {
-		d.sinks = append(d.sinks, &sink{source: s, name: regionNames[s.region] + "-" + s.table, unordered: map[string]bool{}})
-	}
-	ctx, cancel := w.abortable(twist.Abort)
-	defer w.tasks.Wait()
-	defer d.operators.Wait()
-	defer cancel()
-	w.background(func() { d.sampleClocks(ctx) })
-	if err := d.prepare(ctx, twist); err != nil {
-		return err
-	}
-	if err := inOrder(ctx, d.subscribe, d.createMetered, d.startMetered); err != nil {
-		return fmt.Errorf("before the storm: %w", err)
-	}
-
-	began := time.Now()
-	d.stormBegan.Store(&began)
-	w.log.Notef("the storm begins at %s: %+v, %+v, %v", stamp(began), *d.Plan.Backups, d.Plan.Strong, d.outages)
-	healed := began.Add(d.Plan.Storm)
-	operating, stop := context.WithDeadline(ctx, healed.Add(patience))
-	defer stop()
-	d.startIntegrations(operating)
-	d.startExports(operating)
-	if err := d.storm(ctx, healed); err != nil {
-		return err
-	}
-	w.log.Notef("the storm is over")
-	if err := d.calm(operating); err != nil {
-		return err
-	}
-	d.operators.Wait()
-	err := inOrder(operating, d.checkSinks, d.checkEnd, d.exportLatest, d.checkMetered)
-	rec.Settling = time.Since(healed)
-	return err
-}
-
-func inOrder(ctx context.Context, steps ...func(context.Context) error) error {
-	for _, step := range steps {
-		if err := step(ctx); err != nil {
-			return err
-		}
-	}
-	return nil
-}
 
 // poll is retry for checks that are too expensive to repeat at every glance.
 func poll(ctx context.Context, limit time.Duration, check func() error) error {
@@ -184,23 +72,130 @@ func (p *Process) post(ctx context.Context, operation, body string, out any) err
 		refusal := &apiError{Type: resp.Status, status: resp.StatusCode}
 		return fmt.Errorf("%s: %w", operation, errors.Join(refusal, json.NewDecoder(resp.Body).Decode(refusal)))
 	}
+	if resp.ContentLength == 0 && out == nil {
+		return nil
+	}
 	return json.NewDecoder(resp.Body).Decode(&out)
 }
 
+// at repeats a request to a region until it succeeds, and returns its last error when ctx ends.
+func (w *World) at(ctx context.Context, region int, request func(context.Context, *Process) error) error {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	var last error
+	_ = w.Await(ctx, glance, func() bool {
+		err := w.Regions[region].call(ctx, request)
+		if last == nil || ctx.Err() == nil {
+			last = err
+		}
+		return last == nil
+	})
+	return last
+}
+
 // request repeats a request at the nodes of a region until it succeeds.
-func (d *Delivery) request(ctx context.Context, region int, operation, body string, out any) error {
-	return d.at(ctx, region, func(ctx context.Context, p *Process) error { return p.post(ctx, operation, body, out) })
+func (w *World) request(ctx context.Context, region int, operation, body string, out any) error {
+	return w.at(ctx, region, func(ctx context.Context, p *Process) error { return p.post(ctx, operation, body, out) })
+}
+
+// request makes one attempt at some node of the region.
+func (r *Region) request(ctx context.Context, operation, body string, out any) error {
+	return r.call(ctx, func(ctx context.Context, p *Process) error { return p.post(ctx, operation, body, out) })
+}
+
+// post is request without a time limit, for operator routes that have their own.
+func (r *Region) post(ctx context.Context, operation, body string, out any) error {
+	p := r.anyProcess()
+	if p == nil {
+		return fmt.Errorf("%s is down", r.Name)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(p.ctx, cancel)()
+	return p.post(ctx, operation, body, out)
+}
+
+// anyProcess returns a random running process, or nil.
+func (r *Region) anyProcess() *Process {
+	up := r.processes()
+	if len(up) == 0 {
+		return nil
+	}
+	return up[r.world.random.below(int64(len(up)))]
+}
+
+// clientTimeout is short, so that a node that does not respond does not end a client's traffic.
+const clientTimeout = 3 * time.Second
+
+// attempt sends a client's DynamoDB request once. It returns an error unless the outcome is Done.
+func (r *Region) attempt(ctx context.Context, operation, body string, out any) (check.Outcome, error) {
+	w, p := r.world, r.anyProcess()
+	if p == nil {
+		return check.Refused, fmt.Errorf("%s is down", r.Name)
+	}
+	ctx, cancel := context.WithTimeout(ctx, clientTimeout)
+	defer cancel()
+	defer context.AfterFunc(p.ctx, cancel)()
+	err := p.post(ctx, dynamoDB+operation, body, out)
+	w.log.add(true, fmt.Sprintf("    client of %s: %s %.600s: %v", p.node.host, operation, body, err))
+	response, _ := errors.AsType[*apiError](err)
+	switch {
+	case p.ctx.Err() != nil:
+		return check.Unknown, fmt.Errorf("%s has died", p.node.host)
+	case err == nil:
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.mu.requests[operation]++
+		return check.Done, nil
+	case response != nil && response.status == http.StatusBadRequest:
+		return check.Refused, err
+	}
+	return check.Unknown, err
+}
+
+// key returns the key attributes of an item of the shared table in JSON, without the braces.
+func (s *simulation) key(name string) string { return s.keyIn(s.plan.sharedTable(), name) }
+
+func (s *simulation) keyIn(table, name string) string {
+	if table == Orders && s.noSortKey {
+		return fmt.Sprintf(`"id": {"S": %q}`, name)
+	}
+	return fmt.Sprintf(`"id": {"S": %q}, "line": {"N": "%d"}`, name, len(name))
+}
+
+// withoutSortKey is the schema step of workloads whose clients know only the partition key.
+func (s *simulation) withoutSortKey(t *schema.Table) {
+	if t.Name == Orders {
+		s.noSortKey, t.Sort = true, nil
+		t.Attributes = slices.DeleteFunc(t.Attributes, func(a schema.KeyAttribute) bool { return a.Name == "line" })
+	}
+}
+
+// alter sends a request that changes a table, and waits until the table is ACTIVE again. In the
+// parameters, $TABLE stands for its name and $ARN for its ARN.
+func (w *World) alter(ctx context.Context, s source, operation, parameters string) error {
+	t, err := w.awaitActive(ctx, s)
+	if err != nil {
+		return err
+	}
+	body := strings.NewReplacer("$TABLE", strconv.Quote(s.table), "$ARN", strconv.Quote(t.TableArn)).Replace("{" + parameters + "}")
+	if err := w.request(ctx, s.region, dynamoDB+operation, body, nil); err != nil {
+		return err
+	}
+	_, err = w.awaitActive(ctx, s)
+	return err
 }
 
 type tableDescription struct {
 	TableArn, TableStatus, LatestStreamArn string
 	ProvisionedThroughput                  struct{ WriteCapacityUnits int }
+	VectorIndexes                          []struct{ IndexStatus string }
 }
 
 // awaitActive describes a table once it is ACTIVE.
-func (d *Delivery) awaitActive(ctx context.Context, s source) (tableDescription, error) {
+func (w *World) awaitActive(ctx context.Context, s source) (tableDescription, error) {
 	var out struct{ Table tableDescription }
-	err := d.at(ctx, s.region, func(ctx context.Context, p *Process) error {
+	err := w.at(ctx, s.region, func(ctx context.Context, p *Process) error {
 		err := p.post(ctx, dynamoDB+"DescribeTable", fmt.Sprintf(`{"TableName": %q}`, s.table), &out)
 		if err == nil && out.Table.TableStatus != "ACTIVE" {
 			return fmt.Errorf("%v is %s", s, out.Table.TableStatus)
@@ -210,10 +205,9 @@ func (d *Delivery) awaitActive(ctx context.Context, s source) (tableDescription,
 	return out.Table, err
 }
 
-func (d *Delivery) scan(ctx context.Context, s source) (values map[string]string, _ error) {
-	err := d.at(ctx, s.region, func(ctx context.Context, p *Process) (err error) {
-		values, err = p.scan(ctx, s.table)
-		return err
-	})
-	return values, err
+func labeled(label string, err error) error {
+	if err != nil {
+		return fmt.Errorf("%s: %w", label, err)
+	}
+	return nil
 }

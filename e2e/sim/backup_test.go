@@ -2,32 +2,12 @@ package sim_test
 
 import (
 	"errors"
-	"strconv"
 	"testing"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/e2e/sim"
 )
-
-// TestBackupSeeds runs SIM_BACKUPS seeds with backups and restores, beginning at SIM_FROM, or
-// only SIM_SEED, or else its defaultSeeds.
-func TestBackupSeeds(t *testing.T) {
-	t.Parallel()
-	seeds, single := chosenSeeds(t, "SIM_BACKUPS", 6)
-	storm := time.Duration(number(t, "SIM_STORM", 0)) * time.Second
-	for _, seed := range seeds {
-		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
-			t.Parallel()
-			rec := run(t, sim.DrawBackups(seed, storm), sim.Twist{})
-			b := rec.Backups
-			t.Logf("%d writes, %d restores, %d gaps, %d refusals, %v virtual", b.Writes(), len(b.Restores), b.Gaps, b.Refused, rec.Virtual)
-			if err := rec.Check(); err != nil || single {
-				explain(t, rec, err)
-			}
-		})
-	}
-}
 
 // quietBackups is a plan without faults.
 func quietBackups() sim.Plan {

@@ -159,8 +159,10 @@ func (b *BackupRecord) checkTable(r *Restore, table string) (errs []error) {
 	for key := range b.writes {
 		keys[key] = key.Table == table
 	}
-	for name := range r.tables[table] {
-		keys[traffic.Key{Table: table, Name: name}] = !strings.HasPrefix(name, accountPrefix)
+	for name, value := range r.tables[table] {
+		key := traffic.Key{Table: table, Name: name}
+		ofAnotherWorkload := b.plan.combined && isComposite(value) && !keys[key]
+		keys[key] = !strings.HasPrefix(name, accountPrefix) && !ofAnotherWorkload
 	}
 	for key, relevant := range keys {
 		if !relevant {

@@ -55,7 +55,7 @@ func outcomeOf(err error) check.Outcome {
 		return check.Done
 	}
 	switch storage.KindOf(err) {
-	case storage.NotLeader, storage.Unavailable, storage.ResourceNotFound, storage.Full, storage.TransactionCanceled:
+	case storage.NotLeader, storage.Unavailable, storage.ResourceNotFound, storage.Full, storage.ReadOnly, storage.TransactionCanceled:
 		return check.Refused
 	}
 	return check.Unknown

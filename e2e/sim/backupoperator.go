@@ -1,11 +1,14 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
@@ -28,8 +31,13 @@ type backupOperator struct {
 	into int
 }
 
-// startOperators schedules the plan's backups and restores.
-func (b *backupRun) startOperators(ctx context.Context, healed time.Time) {
+// runOperators carries out the plan's backups and restores, and counts those that succeed.
+func (b *backupRun) runOperators(restored *atomic.Int64) {
+	ctx, cancel := b.outlastClients()
+	defer cancel()
+	var operators sync.WaitGroup
+	defer operators.Wait()
+	healed := b.stormBegan.Add(b.plan.Storm)
 	plan, sources := b.rec.plan, b.rec.plan.sources()
 	for id := range plan.Backups.During + plan.Backups.After {
 		random := rand.New(rand.NewPCG(plan.Seed, uint64(0x0b00+id)))
@@ -48,15 +56,16 @@ func (b *backupRun) startOperators(ctx context.Context, healed time.Time) {
 			// Transactions span the tables of a region.
 			o.from = slices.DeleteFunc(slices.Clone(sources), func(s source) bool { return s.region != first.region })
 		}
-		b.operators.Go(func() {
-			if b.Await(ctx, glance, func() bool { return time.Now().After(begin) }) == nil {
-				o.run(ctx, work)
+		operators.Go(func() {
+			if b.Await(ctx, glance, func() bool { return time.Now().After(begin) }) == nil && o.run(ctx, work) {
+				restored.Add(1)
 			}
 		})
 	}
 }
 
-func (o *backupOperator) run(ctx context.Context, work func(context.Context, *Restore) error) {
+// run reports whether the work has produced a copy.
+func (o *backupOperator) run(ctx context.Context, work func(context.Context, *Restore) error) bool {
 	r := &Restore{region: o.from[0].region, tables: map[string]map[string]string{}}
 	err := work(ctx, r)
 	r.name = fmt.Sprintf("restore %d of %v into %s, %s", o.id, o.from, regionNames[o.into], r.name)
@@ -68,9 +77,10 @@ func (o *backupOperator) run(ctx context.Context, work func(context.Context, *Re
 		o.rec.Restores = append(o.rec.Restores, r)
 	case errors.Is(err, errGap) && o.rec.explainsGap(r.region):
 		o.rec.Refused++
-	default:
+	case o.life.Err() == nil: // otherwise the run has failed already
 		o.unexpected(fmt.Errorf("%s: %w", r.name, err))
 	}
+	return err == nil
 }
 
 // chooseTime returns a random second so far or, half of the time, the moment at which a
@@ -121,10 +131,19 @@ func (b *backupRun) restoreLatest(ctx context.Context) error {
 		}); err != nil {
 			return err
 		}
+		if err := b.checkComposites(ctx, s, r.tables[s.table]); err != nil {
+			return err
+		}
 	}
 	r.ended = time.Now()
 	b.rec.Restores = append(b.rec.Restores, r)
 	return nil
+}
+
+// checkComposites compares the items of other workloads in a copy of the latest state with the table.
+func (b *backupRun) checkComposites(ctx context.Context, s source, copied map[string]string) error {
+	final, err := b.scan(ctx, s)
+	return labeled(s.table, cmp.Or(err, checkEqual(composites(copied), composites(final))))
 }
 
 func (o *backupOperator) backUpAndRestore(ctx context.Context, r *Restore) error {

@@ -30,6 +30,8 @@ const (
 	StoreUp    Kind = "object store healthy for"
 )
 
+var storeFaults = []Kind{StoreDown, StoreSlow, StoreLossy}
+
 // backupStorm is long enough for a first snapshot and several segments.
 const backupStorm = 35 * time.Second
 
@@ -46,7 +48,7 @@ func DrawBackups(seed uint64, storm time.Duration) Plan {
 	p.Backups = &BackupPlan{Encrypt: d.IntN(2) == 0, During: 6, After: 4}
 	p.Partitions++ // so that transactions span partitions
 	for range d.IntN(4) {
-		e := Event{At: upTo(d.Rand, p.Storm), Kind: []Kind{StoreDown, StoreSlow, StoreLossy}[d.IntN(3)], Region: d.region()}
+		e := Event{At: upTo(d.Rand, p.Storm), Kind: storeFaults[d.IntN(len(storeFaults))], Region: d.region()}
 		e.Amount = upTo(d.Rand, 5*time.Second)
 		d.during(e, StoreUp)
 	}
@@ -109,7 +111,7 @@ func (p *Plan) sources() (all []source) {
 			return (e.Kind == JoinEvent || e.Kind == Leave) && e.Region == region ||
 				(e.Kind == Convert || e.Kind == DeleteReplicas) && region > 0
 		})
-		if p.Strong == nil {
+		if p.Strong == nil && (region == 0 || !p.combined) {
 			all = append(all, source{region, Ledger})
 		}
 		if !moves {

@@ -78,7 +78,7 @@ func (t *Traffic) Run(ctx context.Context, p Plan) {
 		own := func(name string) []string { return []string{r.Name + "-" + name} }
 		var others []string
 		for _, other := range t.world.Regions {
-			if other != r {
+			if other != r || len(t.world.Regions) == 1 {
 				others = append(others, other.Name+"-x", other.Name+"-n")
 			}
 		}
@@ -198,7 +198,7 @@ func (t *Traffic) enter(ctx context.Context, p *Process, at traffic.Key, n int) 
 	case p.ctx.Err() != nil || storage.KindOf(err) == storage.Ambiguous:
 		t.Newest.Unknown(at.String(), at.Name)
 		return check.Unknown
-	case err != nil:
+	case err != nil || t.world.plannedRefusal(failure(result, nil)):
 		return check.Refused
 	case result.Err != nil:
 		// Nobody else writes here, and this client does so once.

@@ -26,31 +26,36 @@ func DrawDamage(seed uint64, storm time.Duration) Plan {
 	d := drawer{Rand: rand.New(rand.NewPCG(seed, 0xda3a)), plan: &p}
 	p.Events = slices.DeleteFunc(p.Events, func(e Event) bool { return e.Kind == Copy || e.Kind == PutBack || e.Kind == LoseDisk })
 	for region := range p.Regions {
-		e := Event{At: upTo(d.Rand, p.Storm/4), Region: region, Node: d.node()}
-		then := func(wait time.Duration, kind Kind) {
-			e.At, e.Kind = e.At+wait, kind
-			d.add(e)
-		}
-		// Each graceful stop writes an SSTable, and each start empties the caches.
-		then(0, Restart)
-		then(0, Boot)
-		then(time.Second+upTo(d.Rand, p.Storm/4), Restart)
-		// The WAL is not in the directory, and no item is large enough for the value log.
-		for slices.Contains([]string{"", "WAL segment", "WAL identity", "value log"}, string(e.Damage.File)) {
-			e.Damage = fault.DrawDamage(d.Uint64(), false)
-		}
-		if e.Damage.State != "stopped" {
-			then(0, Boot)
-			e.At += upTo(d.Rand, 2*time.Second)
-		}
-		if e.Damage.File == "memtable" {
-			e.At += p.Checkpoint // it is empty until then
-		}
-		then(0, DamageFile)
-		then(upTo(d.Rand, time.Second), Boot)
+		d.damageFile(region)
 	}
 	slices.SortStableFunc(p.Events, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
 	return p
+}
+
+func (d *drawer) damageFile(region int) {
+	p := d.plan
+	e := Event{At: upTo(d.Rand, p.Storm/4), Region: region, Node: d.node()}
+	then := func(wait time.Duration, kind Kind) {
+		e.At, e.Kind = e.At+wait, kind
+		d.add(e)
+	}
+	// Each graceful stop writes an SSTable, and each start empties the caches.
+	then(0, Restart)
+	then(0, Boot)
+	then(time.Second+upTo(d.Rand, p.Storm/4), Restart)
+	// The WAL is not in the directory, and no item is large enough for the value log.
+	for slices.Contains([]string{"", "WAL segment", "WAL identity", "value log"}, string(e.Damage.File)) {
+		e.Damage = fault.DrawDamage(d.Uint64(), false)
+	}
+	if e.Damage.State != "stopped" {
+		then(0, Boot)
+		e.At += upTo(d.Rand, 2*time.Second)
+	}
+	if e.Damage.File == "memtable" {
+		e.At += p.Checkpoint // it is empty until then
+	}
+	then(0, DamageFile)
+	then(upTo(d.Rand, time.Second), Boot)
 }
 
 func (n *Node) damage(d fault.Damage) error {

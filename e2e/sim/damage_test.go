@@ -3,7 +3,6 @@ package sim_test
 import (
 	"context"
 	"errors"
-	"strconv"
 	"testing"
 	"time"
 
@@ -13,22 +12,6 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/sim"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
-
-// TestDamageSeeds runs plans with damaged files. SIM_DAMAGE says how many.
-func TestDamageSeeds(t *testing.T) {
-	t.Parallel()
-	seeds, single := chosenSeeds(t, "SIM_DAMAGE", 2)
-	for _, seed := range seeds {
-		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
-			t.Parallel()
-			rec := run(t, sim.DrawDamage(seed, 0), sim.Twist{})
-			t.Logf("%d findings in %d regions", rec.DamageFound, rec.Plan.Regions)
-			if err := rec.Check(); err != nil || single {
-				explain(t, rec, err)
-			}
-		})
-	}
-}
 
 // TestCheckersNoticeDamage damages the SSTable that holds the deletions and new versions of items.
 func TestCheckersNoticeDamage(t *testing.T) {

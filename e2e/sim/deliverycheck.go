@@ -7,14 +7,11 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"testing"
-	"time"
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/check"
-	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
 )
 
-// What the checkers of a Delivery can find.
+// What the checkers of deliveries and capacity can find.
 var (
 	errIdle     = errors.New("the feature did no work")
 	errLost     = errors.New("something is missing")
@@ -34,12 +31,12 @@ type change struct {
 }
 
 func (c change) String() string {
-	return fmt.Sprintf("%s of %q from %.30q to %.30q", c.id, c.key, c.before, c.after)
+	return fmt.Sprintf("%s of %q from %.200q to %.200q", c.id, c.key, c.before, c.after)
 }
 
-// put returns what identifies the client's put. Deletions and balances have no unique value.
+// put returns what identifies the client's put. Deletions, balances and the items of other workloads have no unique value.
 func (c change) put() (p put, unique bool) {
-	return put{c.key, c.after}, c.after != "" && !strings.HasPrefix(c.key, accountPrefix)
+	return put{c.key, c.after}, c.after != "" && !isComposite(c.after) && !strings.HasPrefix(c.key, accountPrefix)
 }
 
 type put struct{ key, value string }
@@ -51,15 +48,15 @@ type tableHistory struct {
 	puts map[put]bool
 }
 
-func (d *Delivery) historyOf(s *sink, final map[string]string) tableHistory {
-	d.rec.mu.Lock()
-	defer d.rec.mu.Unlock()
-	h := tableHistory{baseline: s.baseline, final: final, puts: map[put]bool{}}
-	for key, writes := range d.rec.writes {
+func (b *backupRun) historyOf(s source, final map[string]string) tableHistory {
+	b.rec.mu.Lock()
+	defer b.rec.mu.Unlock()
+	h := tableHistory{baseline: b.baselines[s], final: final, puts: map[put]bool{}}
+	for key, writes := range b.rec.writes {
 		for _, w := range writes {
 			reaches := key.Table == s.table && (s.table != Ledger || w.region == s.region)
-			if reaches && w.value != "" && w.outcome != check.Refused && w.began.After(d.since) {
-				h.puts[put{key.Name, w.value}] = !d.rec.appliedBy(s.region, w).IsZero()
+			if reaches && w.value != "" && w.outcome != check.Refused && w.began.After(b.baselineTime) {
+				h.puts[put{key.Name, w.value}] = !b.rec.appliedBy(s.region, w).IsZero()
 			}
 		}
 	}
@@ -90,7 +87,7 @@ func (h tableHistory) checkRecords(records []change, gap bool) error {
 	}
 	for p, certain := range h.puts {
 		if certain && !delivered[p] {
-			return fmt.Errorf("%w: the put of %.30q to %q", errLost, p.value, p.key)
+			return fmt.Errorf("%w: the put of %.200q to %q", errLost, p.value, p.key)
 		}
 	}
 	var ordered []change
@@ -111,7 +108,7 @@ func checkChain(baseline map[string]string, changes []change) error {
 	values := applied(baseline, nil)
 	for _, c := range changes {
 		if c.before != values[c.key] {
-			return fmt.Errorf("%w: %v follows %.30q", errOrder, c, values[c.key])
+			return fmt.Errorf("%w: %v follows %.200q", errOrder, c, values[c.key])
 		}
 		values[c.key] = c.after
 	}
@@ -134,7 +131,7 @@ func checkEqual(got, want map[string]string) error {
 	for _, table := range []map[string]string{got, want} {
 		for key := range table {
 			if got[key] != want[key] {
-				return fmt.Errorf("%w: %q is %.30q, want %.30q", errDiffers, key, got[key], want[key])
+				return fmt.Errorf("%w: %q is %.200q, want %.200q", errDiffers, key, got[key], want[key])
 			}
 		}
 	}
@@ -213,76 +210,4 @@ func checkThrottled(outcomes map[string]check.Outcome, table map[string]string) 
 		}
 	}
 	return result
-}
-
-// TestDeliveryCheckersNotice gives each checker a good history and bad ones.
-func TestDeliveryCheckersNotice(t *testing.T) {
-	type table = map[string]string
-	h := tableHistory{baseline: table{"k": "0"}, puts: map[put]bool{{"k", "1"}: true, {"k", "2"}: true, {"k", "unknown"}: false}}
-	of := func(id, before, after string) change { return change{id: id, key: "k", before: before, after: after} }
-	a, b, c := of("a", "0", "1"), of("b", "1", "2"), of("c", "2", "")
-	records := func(all ...change) error { return h.checkRecords(all, false) }
-	batched := b
-	batched.sharedCall = true
-
-	load := commit{watermark: 2, load: true, written: []change{a}, rows: table{"k": "1"}}
-	commits := func(watermark int64, written ...change) error {
-		return checkCommits([]commit{load, {watermark: watermark, written: written, rows: applied(load.rows, written)}}, table{"k": "2"})
-	}
-
-	// One write at second 2, and an export or a warehouse at another.
-	at := func(second int64, rows table) error {
-		written := time.Unix(2, 0)
-		return (&BackupRecord{
-			Restores: []*Restore{{Time: time.Unix(second, 0), tables: map[string]table{Ledger: rows}}},
-			writes:   map[traffic.Key][]write{{Table: Ledger, Name: "k"}: {{value: "1", began: written, ended: written, outcome: check.Done}}},
-			clocks:   []clockSample{{written, written, written}},
-		}).Check()
-	}
-	outcomes := map[string]check.Outcome{"a": check.Done, "b": check.Refused, "c": check.Unknown}
-
-	for name, tt := range map[string]struct{ got, want error }{
-		"records with duplicates":     {records(a, b, a, b, c, a), nil},
-		"no records":                  {records(), errIdle},
-		"lost put":                    {records(a, c), errLost},
-		"lost deletion":               {records(a, b), errDiffers},
-		"swapped records":             {records(b, a, c), errOrder},
-		"swapped within a small call": {records(batched, a, c), errOrder},
-		"invented record":             {records(a, b, c, of("d", "", "3")), errInvented},
-		"duplicate with a new ID":     {records(a, of("d", "0", "1"), b, c), errInvented},
-		"reused ID":                   {records(a, of("a", "1", "2"), c), errInvented},
-		"lost in a gap":               {h.checkRecords([]change{a, c}, true), nil},
-		"invented beside a gap":       {h.checkRecords([]change{of("d", "", "3")}, true), errInvented},
-
-		"warehouse":           {commits(3, b), nil},
-		"no load":             {checkCommits(nil, nil), errIdle},
-		"row applied twice":   {commits(3, a, b), errTwice},
-		"row not applied":     {commits(3), errDiffers},
-		"watermark goes back": {commits(1, b), errOrder},
-
-		"copy at its time":     {at(3, load.rows), nil},
-		"stale copy":           {at(3, nil), ErrMissingWrite},
-		"early copy":           {at(1, load.rows), ErrFutureWrite},
-		"export":               {checkExported(h.baseline, []change{a}, 1), nil},
-		"item exported twice":  {checkExported(h.baseline, []change{a, b}, 2), errTwice},
-		"unchanged item":       {checkExported(h.baseline, []change{of("", "0", "0")}, 1), errInvented},
-		"wrong old image":      {checkExported(h.baseline, []change{b}, 1), errOrder},
-		"wrong item count":     {checkExported(h.baseline, []change{a}, 2), errLost},
-		"import lacks an item": {checkEqual(nil, load.rows), errDiffers},
-
-		"capacity at its maximum": {checkCapacities([]int{1, 4}, 4), nil},
-		"capacity too high":       {checkCapacities([]int{1, 5, 4}, 4), errBounds},
-		"capacity too low":        {checkCapacities([]int{0, 4}, 4), errBounds},
-		"capacity stuck":          {checkCapacities([]int{1, 4}, 10), errUnscaled},
-		"throttling":              {checkThrottled(outcomes, table{"a": ""}), nil},
-		"nothing throttled":       {checkThrottled(nil, nil), errIdle},
-		"throttled write stored":  {checkThrottled(outcomes, table{"a": "", "b": ""}), errInvented},
-		"admitted write lost":     {checkThrottled(outcomes, nil), errLost},
-		"metric too high":         {checkCount(3, 1, 2), errInvented},
-		"metric too low":          {checkCount(0, 1, 2), errLost},
-	} {
-		if !errors.Is(tt.got, tt.want) {
-			t.Errorf("%s: got %v, want %v", name, tt.got, tt.want)
-		}
-	}
 }

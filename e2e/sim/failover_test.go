@@ -2,8 +2,6 @@ package sim_test
 
 import (
 	"context"
-	"errors"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -16,25 +14,6 @@ import (
 	"github.com/roundtabledb/roundtable/replication"
 )
 
-// TestFailoverSeeds runs SIM_FAILOVER seeds with watermarks, waits and evacuations, beginning at
-// SIM_FROM, or only SIM_SEED, or else its defaultSeeds.
-func TestFailoverSeeds(t *testing.T) {
-	t.Parallel()
-	seeds, single := chosenSeeds(t, "SIM_FAILOVER", 3)
-	storm := time.Duration(number(t, "SIM_STORM", 0)) * time.Second
-	for _, seed := range seeds {
-		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
-			t.Parallel()
-			f := sim.DrawFailover(seed, storm)
-			rec := run(t, f.Plan, f.Twist())
-			t.Logf("%s, %d splits, %v virtual", f.Summary(), rec.Splits, rec.Virtual)
-			if err := errors.Join(rec.Err, rec.Peers); err != nil || single {
-				explain(t, rec, err)
-			}
-		})
-	}
-}
-
 // emptyBarriers claims that there is never anything to deliver.
 type emptyBarriers struct {
 	replication.Cluster
@@ -46,16 +25,16 @@ func (emptyBarriers) Barrier(context.Context, cluster.GroupID) (uint64, error) {
 // TestFailoverCheckersNotice is the negative control. Merges are slow, and barriers ignore them.
 func TestFailoverCheckersNotice(t *testing.T) {
 	t.Parallel()
-	f := sim.DrawFailover(3, 8*time.Second)
-	f.Plan.Events, f.Plan.Network.Far = nil, 10*time.Millisecond
-	twist := f.Twist()
+	plan := sim.DrawFailover(3, 8*time.Second)
+	plan.Events, plan.Network.Far = nil, 10*time.Millisecond
+	var twist sim.Twist
 	twist.Replicate = func(c *replication.Config) {
 		c.Cluster = emptyBarriers{negligent{c.Cluster, func(ctx context.Context, _ router.TableCommand) bool {
 			duty.Sleep(ctx, 500*time.Millisecond)
 			return false
 		}}, c.Cluster.(replication.Watermarked)}
 	}
-	rec := run(t, f.Plan, twist)
+	rec := run(t, plan, twist)
 	for _, promise := range []string{sim.WatermarksHold, sim.WaitsHold, check.IncrementsKept} {
 		if rec.Err == nil || !strings.Contains(rec.Err.Error(), promise) {
 			explain(t, rec, rec.Err)

@@ -15,6 +15,9 @@ import (
 // kill of a node that is down, do nothing.
 func (w *World) Apply(ctx context.Context, e Event) error {
 	w.log.Notef("%s", e)
+	w.mu.Lock()
+	w.mu.applied = append(w.mu.applied, e)
+	w.mu.Unlock()
 	if err := w.apply(ctx, e); err != nil {
 		return fmt.Errorf("%s: %w", e, err)
 	}
@@ -64,6 +67,8 @@ func (w *World) apply(ctx context.Context, e Event) error {
 		r.fillDisks(e, n)
 	case StoreDown, StoreSlow, StoreLossy, StoreUp:
 		r.storeFault.Store(&e)
+	case destinationsDown, destinationsSlow, destinationsLossy, destinationsPartial:
+		w.failDestinations(e)
 	case KillStrongLeader:
 		return w.killStrongLeader()
 	case DrainNode:
@@ -85,7 +90,9 @@ func (w *World) apply(ctx context.Context, e Event) error {
 	case Grow:
 		return r.grow()
 	case JoinEvent:
+		w.moving.Add(1)
 		w.background(func() {
+			defer w.moving.Add(-1)
 			if err := w.Join(ctx, r); err == nil {
 				w.log.Notef("%s has joined", r.Name)
 			}
@@ -213,6 +220,9 @@ func (r *Region) killLeader(partition int) error {
 func (w *World) heal() error {
 	w.net.HealAll()
 	w.lay()
+	w.mu.Lock()
+	clear(w.mu.destinationFaults)
+	w.mu.Unlock()
 	for _, r := range w.Regions {
 		w.loss.set(r, Weather{})
 		r.clock.right()

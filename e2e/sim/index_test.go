@@ -2,8 +2,6 @@ package sim_test
 
 import (
 	"context"
-	"os"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -12,28 +10,6 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
-
-// TestIndexSeeds runs SIM_INDEXES seeds with partitioned indexes, beginning at SIM_FROM, or only
-// SIM_SEED. Without either setting it runs one short seed.
-func TestIndexSeeds(t *testing.T) {
-	t.Parallel()
-	seeds, single := chosenSeeds(t, "SIM_INDEXES", 1)
-	storm := time.Duration(number(t, "SIM_STORM", 0)) * time.Second
-	for _, seed := range seeds {
-		storm := storm
-		if seed == 1 && storm == 0 && !single && os.Getenv("SIM_INDEXES") == "" {
-			storm = 8 * time.Second
-		}
-		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
-			t.Parallel()
-			rec := run(t, sim.DrawIndexes(seed, storm), sim.Twist{})
-			t.Logf("%d splits, %d scans, %d rebuilds, %v virtual, storm of %v", rec.Splits, rec.Scans, rec.Rebuilds, rec.Virtual, rec.Plan.Storm)
-			if err := rec.Check(); err != nil || single {
-				explain(t, rec, err)
-			}
-		})
-	}
-}
 
 // TestIndexCheckerNotices is the negative control: an entry is deleted directly from the hidden table.
 func TestIndexCheckerNotices(t *testing.T) {

@@ -30,11 +30,6 @@ const mismatchGrace = 15 * time.Second
 
 // checkIndexes waits until every migration has ended, and compares each partitioned index with its table.
 func (w *World) checkIndexes(ctx context.Context) error {
-	if w.options.Indexes == nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
 	for _, r := range w.Regions {
 		var err error
 		settled := time.Now()
@@ -112,6 +107,9 @@ func checkSource(t *catalog.Table, p *machine.Partition) error {
 	m, journal := p.Meta(), p.Journal()
 	var got, want []string
 	for _, c := range journal.Consumers {
+		if !strings.HasPrefix(c.Name, command.IndexConsumerPrefix) {
+			continue
+		}
 		if backlog := journal.Backlog(&c); backlog > 0 {
 			return fmt.Errorf("%d bytes wait for %s", backlog, c.Name)
 		}

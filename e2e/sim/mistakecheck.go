@@ -13,7 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/chaos/check"
 )
 
-// The guarantees that Mistake checks, besides those of its clients.
+// The guarantees that the workload "mistake" checks, besides those of its clients.
 const (
 	GlobalItemsUntouched = "an impostor changes no item of a real global table"
 	StrongItemsUntouched = "an impostor changes no item of a real strong table"
@@ -30,27 +30,22 @@ const canaries = 4
 
 func canaryName(i int) string { return fmt.Sprint("canary-", i) }
 
-func (m *Mistake) tables() []string {
-	if m.Plan.Strong != nil {
+func (m *mistakeRun) tables() []string {
+	if m.plan.Strong != nil {
 		return []string{Orders, Accounts}
 	}
 	return []string{Orders}
 }
 
-// request makes one attempt at some node of the region.
-func (r *Region) request(ctx context.Context, operation, body string, out any) error {
-	return r.call(ctx, func(ctx context.Context, p *Process) error { return p.post(ctx, operation, body, out) })
-}
-
-func (m *Mistake) waitForAll(ctx context.Context) error {
+func (m *mistakeRun) waitForAll(ctx context.Context) error {
 	return m.Regions[1-m.victim].request(ctx, waitRoute, "", nil)
 }
 
-func (m *Mistake) putCanaries(ctx context.Context) error {
+func (m *mistakeRun) putCanaries(ctx context.Context) error {
 	for _, table := range m.tables() {
 		for i := range canaries - 1 {
-			body := fmt.Sprintf(`{"TableName": %q, "Item": {%s, %q: {"S": "intact"}}}`, table, keyJSON(table, canaryName(i)), attributeValue)
-			if err := m.eventually(ctx, func(ctx context.Context) error { return m.post(ctx, 0, dynamoDB+"PutItem", body, nil) }); err != nil {
+			body := fmt.Sprintf(`{"TableName": %q, "Item": {%s, %q: {"S": "intact"}}}`, table, m.keyIn(table, canaryName(i)), attributeValue)
+			if err := m.eventually(ctx, func(ctx context.Context) error { return m.Regions[0].request(ctx, dynamoDB+"PutItem", body, nil) }); err != nil {
 				return err
 			}
 		}
@@ -59,7 +54,7 @@ func (m *Mistake) putCanaries(ctx context.Context) error {
 }
 
 // checkCanaries reports those that have changed. It returns an error if it cannot read them.
-func (m *Mistake) checkCanaries(ctx context.Context, r *Region, table string) error {
+func (m *mistakeRun) checkCanaries(ctx context.Context, r *Region, table string) error {
 	promise := GlobalItemsUntouched
 	if table == Accounts {
 		promise = StrongItemsUntouched
@@ -91,7 +86,7 @@ func (m *Mistake) checkCanaries(ctx context.Context, r *Region, table string) er
 }
 
 // watchRealRegions checks the canaries and the catalogs until ctx ends, since damage may be transient.
-func (m *Mistake) watchRealRegions(ctx context.Context) {
+func (m *mistakeRun) watchRealRegions(ctx context.Context) {
 	for _, r := range m.Regions {
 		for _, table := range m.tables() {
 			m.background(func() {
@@ -115,7 +110,7 @@ func (m *Mistake) watchRealRegions(ctx context.Context) {
 	}
 }
 
-func (m *Mistake) checkCatalog(p *Process, before, now *catalog.State) {
+func (m *mistakeRun) checkCatalog(p *Process, before, now *catalog.State) {
 	if was, is := outlineTables(before), outlineTables(now); !maps.Equal(was, is) {
 		m.violated(TablesUntouched, "%s had %q, and has %q", p.node.host, was, is)
 	}
@@ -148,15 +143,14 @@ func outlineTables(s *catalog.State) map[string]string {
 	return all
 }
 
-// resumed returns nil once all procedures have finished, and all replicas have watermarks after a time.
-func (m *Mistake) resumed(ctx context.Context, healed time.Time) error {
-	if n := m.moving.Load(); n > 0 {
-		return errors.Join(fmt.Errorf("%d splits, replica changes or waits have not finished", n), m.waitForAll(context.WithoutCancel(ctx)))
+// resumed waits until the replica set is what the plan intends, and all splits have ended.
+func (m *mistakeRun) resumed(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, mistakePatience)
+	defer cancel()
+	if err := m.retry(ctx, func(ctx context.Context) error { return errors.Join(m.replicaSet.agreed(nil), m.splitsEnded(ctx)) }); err != nil {
+		return &check.Violation{Promise: ReplicationResumes, Detail: err.Error()}
 	}
-	if m.watermarks.Load() == 0 || m.waits.Load() == 0 {
-		return fmt.Errorf("too little was checked: %s", m.Summary())
-	}
-	return errors.Join(m.replicaSet.agreed(nil), m.splitsEnded(ctx), watermarksPassed(m.replicaSet.members, healed))
+	return nil
 }
 
 // findWrites divides writes into those that a region has, and those that it lacks.
@@ -182,7 +176,7 @@ func (r *Region) findWrites(ctx context.Context, acks []ack) (has, lacks []ack, 
 }
 
 // requireWrites reports a violation if a region lacks any of the writes. It returns an error if it cannot tell.
-func (m *Mistake) requireWrites(ctx context.Context, r *Region, promise string, acks []ack) error {
+func (m *mistakeRun) requireWrites(ctx context.Context, r *Region, promise string, acks []ack) error {
 	_, lacks, err := r.findWrites(ctx, acks)
 	if err == nil && len(lacks) > 0 {
 		m.violated(promise, "%s lacks %d of %d writes, first the %v of %v at %v", r.Name, len(lacks), len(acks), lacks[0].op.Kind, lacks[0].op.Key, lacks[0].at.Sub(m.begin))
@@ -191,7 +185,7 @@ func (m *Mistake) requireWrites(ctx context.Context, r *Region, promise string, 
 }
 
 // checkEnd checks the healed regions after the clients have stopped.
-func (m *Mistake) checkEnd(ctx context.Context, rec *Record) error {
+func (m *mistakeRun) checkEnd(ctx context.Context) error {
 	if err := m.eventually(ctx, m.waitForAll); err != nil {
 		return &check.Violation{Promise: ReplicationResumes, Detail: err.Error()}
 	}
@@ -200,21 +194,15 @@ func (m *Mistake) checkEnd(ctx context.Context, rec *Record) error {
 		errs = append(errs, m.eventually(ctx, func(ctx context.Context) error { return m.checkReplica(ctx, r) }))
 	}
 	// A request without a response may still take effect.
-	errs = append(errs, poll(ctx, 15*time.Second, func() error { return m.converged(ctx) }), m.ComparePeers(ctx))
+	errs = append(errs, poll(ctx, 15*time.Second, func() error { return m.converged(ctx) }))
 	if err := errors.Join(errs...); err != nil || m.strong == nil {
 		return err
 	}
-	if err := m.settleStrong(ctx, m.strong, rec); err != nil {
-		return err
-	}
-	if err := m.eventually(ctx, func(ctx context.Context) error { return m.checkCanaries(ctx, m.Regions[0], Accounts) }); err != nil {
-		return err
-	}
-	return m.loseRegions(ctx, m.strong, rec)
+	return m.eventually(ctx, func(ctx context.Context) error { return m.checkCanaries(ctx, m.Regions[0], Accounts) })
 }
 
 // checkReplica reports the writes and increments that a region lacks. It returns an error if it cannot tell.
-func (m *Mistake) checkReplica(ctx context.Context, r *Region) error {
+func (m *mistakeRun) checkReplica(ctx context.Context, r *Region) error {
 	var acks []ack
 	for i := range m.acks {
 		acks = append(acks, m.acks[i].before(time.Now())...)
@@ -231,7 +219,7 @@ func (m *Mistake) checkReplica(ctx context.Context, r *Region) error {
 }
 
 // converged compares the replicas' items and tombstones, with their versions.
-func (m *Mistake) converged(ctx context.Context) error {
+func (m *mistakeRun) converged(ctx context.Context) error {
 	exact := map[string]map[string]string{}
 	for _, r := range m.replicaSet.members {
 		h := Holding{Exact: map[string]string{}, States: map[string]check.State{}, Numbers: map[string]int{}}

@@ -53,7 +53,7 @@ func (r *Region) newImpostor(connected bool) *Region {
 
 // runImpostor runs a clone or a stray founder for a while. The real region restarts after a stray
 // founder, because its established connections could hide that it has been displaced.
-func (m *Mistake) runImpostor(ctx context.Context) error {
+func (m *mistakeRun) runImpostor(ctx context.Context) error {
 	var steps []func(context.Context) error
 	if m.kind == clonedRegion {
 		steps = append(steps, m.copyVictim, m.lasting(m.copyAge))
@@ -72,7 +72,7 @@ func (m *Mistake) runImpostor(ctx context.Context) error {
 }
 
 // impersonate is the life of an impostor.
-func (m *Mistake) impersonate(ctx context.Context) error {
+func (m *mistakeRun) impersonate(ctx context.Context) error {
 	impostor := m.Regions[m.victim].newImpostor(!m.Harmless)
 	defer func() {
 		m.log.Notef("the impostor stops")
@@ -118,7 +118,7 @@ func (m *Mistake) impersonate(ctx context.Context) error {
 	return m.advance(ctx, impostorPhase)
 }
 
-func (m *Mistake) bootImpostor(impostor *Region) error {
+func (m *mistakeRun) bootImpostor(impostor *Region) error {
 	m.log.Notef("%s of %s starts", m.kind, impostor.Name)
 	if m.kind == strayFounder {
 		impostor.world.configure = func(p *Process, c *process.Config) {
@@ -138,7 +138,7 @@ func (m *Mistake) bootImpostor(impostor *Region) error {
 type apiRequest struct{ operation, body string }
 
 // send makes one attempt. An impostor may refuse anything.
-func (m *Mistake) send(ctx context.Context, r *Region, req apiRequest) {
+func (m *mistakeRun) send(ctx context.Context, r *Region, req apiRequest) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	err := r.request(ctx, dynamoDB+req.operation, req.body, nil)
@@ -152,10 +152,10 @@ func (m *Mistake) send(ctx context.Context, r *Region, req apiRequest) {
 }
 
 // damageItems puts, updates and deletes the canaries.
-func (m *Mistake) damageItems(ctx context.Context, r *Region, table string) {
-	random := rand.New(rand.NewPCG(m.Plan.Seed, 0xbad))
+func (m *mistakeRun) damageItems(ctx context.Context, r *Region, table string) {
+	random := rand.New(rand.NewPCG(m.plan.Seed, 0xbad))
 	for duty.Sleep(ctx, upTo(random, 300*time.Millisecond)) {
-		key := keyJSON(table, canaryName(random.IntN(canaries)))
+		key := m.keyIn(table, canaryName(random.IntN(canaries)))
 		m.send(ctx, r, []apiRequest{
 			{"PutItem", fmt.Sprintf(`{"TableName": %q, "Item": {%s, %q: {"S": "impostor"}}}`, table, key, attributeValue)},
 			{"UpdateItem", incrementBody(table, key, "1")},
@@ -165,7 +165,7 @@ func (m *Mistake) damageItems(ctx context.Context, r *Region, table string) {
 }
 
 // tableDamage returns, for each table, the requests that a client repeats in turn.
-func (m *Mistake) tableDamage() [][]apiRequest {
+func (m *mistakeRun) tableDamage() [][]apiRequest {
 	other := regionNames[1-m.victim]
 	replica := func(table, action string) apiRequest {
 		return apiRequest{"UpdateTable", fmt.Sprintf(`{"TableName": %q, "ReplicaUpdates": [{%q: {"RegionName": %q}}]}`, table, action, other)}
@@ -176,22 +176,14 @@ func (m *Mistake) tableDamage() [][]apiRequest {
 	ttl := apiRequest{"UpdateTimeToLive", fmt.Sprintf(`{"TableName": %q, "TimeToLiveSpecification": {"Enabled": true, "AttributeName": %q}}`, Orders, attributeExpiry)}
 	orders := []apiRequest{ttl, replica(Orders, "Delete"), drop(Orders), {"CreateTable", createTableBody(Orders, "")}, replica(Orders, "Create")}
 	// The first change that is accepted may block the others.
-	rand.New(rand.NewPCG(m.Plan.Seed, 0x7ab1e)).Shuffle(len(orders), func(i, j int) { orders[i], orders[j] = orders[j], orders[i] })
+	rand.New(rand.NewPCG(m.plan.Seed, 0x7ab1e)).Shuffle(len(orders), func(i, j int) { orders[i], orders[j] = orders[j], orders[i] })
 	all := [][]apiRequest{orders, {{"CreateTable", createTableBody(impostorTable, "")}, replica(impostorTable, "Create")}}
-	if m.Plan.Strong == nil {
+	if m.plan.Strong == nil {
 		return all
 	}
 	updates := `"ReplicaUpdates": [{"Delete": {"RegionName": %q}}, {"Delete": {"RegionName": %q}}]`
-	if m.Plan.Strong.Witness {
+	if m.plan.Strong.Witness {
 		updates = `"ReplicaUpdates": [{"Delete": {"RegionName": %q}}], "GlobalTableWitnessUpdates": [{"Delete": {"RegionName": %q}}]`
 	}
 	return append(all, []apiRequest{{"UpdateTable", fmt.Sprintf(`{"TableName": %q, `+updates+"}", Accounts, other, regionNames[2])}, drop(Accounts)})
-}
-
-// keyJSON is keyOf for the API, without the braces.
-func keyJSON(table, name string) string {
-	if table == Accounts {
-		return fmt.Sprintf(`"id": {"S": %q}, "line": {"N": "%d"}`, name, len(name))
-	}
-	return fmt.Sprintf(`"id": {"S": %q}`, name)
 }

@@ -35,8 +35,13 @@ const (
 	afterRestore changeTime = "after the restore"
 )
 
-// mistakePlan is what a seed decides about an operator's mistake.
-type mistakePlan struct {
+// MistakePlan is what a seed decides about an operator's mistake.
+type MistakePlan struct {
+	// Harmless leaves the trigger out: an impostor reaches nobody, and a restore is only a restart.
+	Harmless bool
+	// Misdirected sends an impostor's clients to the real region, and then ends the run: a negative control.
+	Misdirected bool
+
 	kind mistakeKind
 	// victim is the region that is imitated or restored: one of the first two.
 	victim int
@@ -54,16 +59,15 @@ type mistakePlan struct {
 	startsIsolated bool
 }
 
-// DrawMistake makes the run of a seed: the faults of Draw, splits, and one mistake. Successive seeds
+// DrawMistake makes the plan of a seed: the faults of Draw, splits, and one mistake. Successive seeds
 // take the three kinds in turn.
-func DrawMistake(seed uint64, storm time.Duration) *Mistake {
-	m := &Mistake{Failover: Failover{Plan: Draw(seed, storm)}}
-	p := &m.Plan
-	d := drawer{Rand: rand.New(rand.NewPCG(seed, 0x0095)), plan: p}
+func DrawMistake(seed uint64, storm time.Duration) Plan {
+	p := Draw(seed, storm)
+	d := drawer{Rand: rand.New(rand.NewPCG(seed, 0x0095)), plan: &p}
 	// The checker needs tombstones, and anti-entropy repair could hide a missing write.
 	p.Forget, p.Compare, p.Derive = false, false, false
 	p.Regions, p.Shared, p.Clients, p.Events = 3, 3, 1, nil
-	m.mistakePlan = mistakePlan{
+	m := &MistakePlan{
 		kind:   []mistakeKind{clonedRegion, strayFounder, restoredRegion}[seed%3],
 		victim: d.IntN(2), merges: d.IntN(4) > 0,
 		copyAt: time.Second + upTo(d.Rand, p.Storm/4), copyAge: 2*time.Second + upTo(d.Rand, 3*time.Second),
@@ -73,12 +77,16 @@ func DrawMistake(seed uint64, storm time.Duration) *Mistake {
 	} else {
 		m.drawImpostor(d)
 	}
+	p.Mistake, p.Workloads = m, namesOf(mistake, peerComparison)
+	if p.Strong != nil {
+		p.Workloads = append(p.Workloads, regionLoss.name)
+	}
 	d.storm()
 	for range d.IntN(3) {
 		d.add(Event{At: d.early(), Kind: Split, Region: d.region(), Node: d.node(), Other: 1})
 	}
-	for i := range m.strandAt {
-		m.strandAt[i] = upTo(d.Rand, 4*p.Storm)
+	for i := range p.strandAt {
+		p.strandAt[i] = upTo(d.Rand, 4*p.Storm)
 	}
 	// If the clock goes back too, a forgotten put rightly wins over a later deletion.
 	p.Events = slices.DeleteFunc(p.Events, func(e Event) bool {
@@ -89,10 +97,10 @@ func DrawMistake(seed uint64, storm time.Duration) *Mistake {
 	for i := range p.Events {
 		p.Events[i].At = min(p.Events[i].At, p.Storm)
 	}
-	return m
+	return p
 }
 
-func (m *mistakePlan) drawImpostor(d drawer) {
+func (m *MistakePlan) drawImpostor(d drawer) {
 	m.original = []originalState{originalRunning, originalStopped, originalRestarting, originalIsolated}[d.IntN(4)]
 	switch d.IntN(4) {
 	case 0:
@@ -102,7 +110,7 @@ func (m *mistakePlan) drawImpostor(d drawer) {
 	}
 }
 
-func (m *mistakePlan) drawRestore(d drawer) {
+func (m *MistakePlan) drawRestore(d drawer) {
 	m.startsIsolated = d.IntN(3) > 0
 	m.changeAt = []changeTime{"", beforeOutage, duringOutage, duringOutage, afterRestore}[d.IntN(5)]
 	m.change = ReplicaChange{Action: DeleteReplica, Region: 2, By: 1 - m.victim}
@@ -111,11 +119,12 @@ func (m *mistakePlan) drawRestore(d drawer) {
 	}
 }
 
-// Scenario describes the mistake.
-func (m *Mistake) Scenario() string {
-	s := fmt.Sprintf("%s of %s, %d regions, merge=%t", m.kind, regionNames[m.victim], m.Plan.Regions, m.merges)
+// Scenario describes the plan's mistake, which must be set.
+func (p Plan) Scenario() string {
+	m := p.Mistake
+	s := fmt.Sprintf("%s of %s, %d regions, merge=%t", m.kind, regionNames[m.victim], p.Regions, m.merges)
 	if m.kind != restoredRegion {
-		return fmt.Sprintf("%s, strong=%t, the original is %s", s, m.Plan.Strong != nil, m.original)
+		return fmt.Sprintf("%s, strong=%t, the original is %s", s, p.Strong != nil, m.original)
 	}
 	s += fmt.Sprintf(", isolated=%t", m.startsIsolated)
 	if m.changeAt != "" {

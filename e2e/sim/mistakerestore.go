@@ -23,7 +23,7 @@ const (
 )
 
 // restore puts the victim's disks back to a copy, around a change of the third region's replica.
-func (m *Mistake) restore(ctx context.Context) error {
+func (m *mistakeRun) restore(ctx context.Context) error {
 	copied := time.Now()
 	err := inOrder(ctx, m.copyVictim, m.changeReplica(beforeOutage), m.lasting(m.copyAge),
 		m.stopVictim, m.changeReplica(duringOutage), m.lasting(minOutage))
@@ -55,7 +55,7 @@ func (m *Mistake) restore(ctx context.Context) error {
 }
 
 // changeReplica returns a step that begins the plan's replica change, if this is its time.
-func (m *Mistake) changeReplica(now changeTime) func(context.Context) error {
+func (m *mistakeRun) changeReplica(now changeTime) func(context.Context) error {
 	return func(ctx context.Context) error {
 		if now != m.changeAt {
 			return nil
@@ -85,7 +85,7 @@ func (m *Mistake) changeReplica(now changeTime) func(context.Context) error {
 
 // excuseUnsent tells the checkers what the restore may lose: the victim's writes since the copy, unless
 // a region that keeps its replica has them.
-func (m *Mistake) excuseUnsent(ctx context.Context, copied time.Time) error {
+func (m *mistakeRun) excuseUnsent(ctx context.Context, copied time.Time) error {
 	survivors := []*Region{m.Regions[1-m.victim]}
 	if m.changeAt == "" || m.change.Action == AddReplica && m.Regions[2].holds(Orders) {
 		survivors = append(survivors, m.Regions[2])
@@ -123,7 +123,7 @@ func (l *ackLog) undoSince(t time.Time) {
 }
 
 // checkRecovered checks that a wait for all replicas covers the writes that the victim must get back.
-func (m *Mistake) checkRecovered(ctx context.Context, p *Process) error {
+func (m *mistakeRun) checkRecovered(ctx context.Context, p *Process) error {
 	var out struct{ Replicas []string }
 	if err := p.post(ctx, waitRoute, "", &out); err != nil {
 		return err
@@ -171,8 +171,8 @@ func (l *counterLog) since(region int, t time.Time) []counterIncrement {
 }
 
 // incrementCounters is a region's client of the counters. It replaces those that are full.
-func (m *Mistake) incrementCounters(ctx context.Context, r *Region) {
-	random := rand.New(rand.NewPCG(m.Plan.Seed, uint64(0xc0+r.index)))
+func (m *mistakeRun) incrementCounters(ctx context.Context, r *Region) {
+	random := rand.New(rand.NewPCG(m.plan.Seed, uint64(0xc0+r.index)))
 	var generations [liveCounters]int
 	for duty.Sleep(ctx, upTo(random, 600*time.Millisecond)) {
 		if len(r.processes()) == 0 {
@@ -185,7 +185,7 @@ func (m *Mistake) incrementCounters(ctx context.Context, r *Region) {
 			generations[slot]++
 			continue
 		}
-		err := r.request(ctx, dynamoDB+"UpdateItem", incrementBody(Orders, keyJSON(Orders, name), amount), nil)
+		err := r.request(ctx, dynamoDB+"UpdateItem", incrementBody(Orders, m.keyIn(Orders, name), amount), nil)
 		if refusal, ok := errors.AsType[*apiError](err); ok && refusal.status == http.StatusBadRequest {
 			record(check.Refused)
 		} else if err == nil {

@@ -95,8 +95,6 @@ func (w *World) pause(ctx context.Context, d time.Duration) error {
 
 // awaitOperators waits until all procedures are complete.
 func (w *World) awaitOperators(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, strongPatience)
-	defer cancel()
 	for w.moving.Load() > 0 {
 		if err := w.pause(ctx, glance); err != nil {
 			return fmt.Errorf("an operator's procedure is incomplete after healing: %w", err)
@@ -142,7 +140,8 @@ func (n *Node) drained(context.Context, *Process) error {
 	if !ok {
 		return fmt.Errorf("%s is down", n.host)
 	}
-	if e := p.embedded(); e == nil || len(e.Host().Groups())+len(p.Node.Host().Groups()) > 0 {
+	e := p.embedded()
+	if len(p.Node.Host().Groups()) > 0 || n.region.world.options.Strong != nil && (e == nil || len(e.Host().Groups()) > 0) {
 		return fmt.Errorf("%s may still have peers", n.host)
 	}
 	return nil

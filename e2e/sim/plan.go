@@ -49,6 +49,22 @@ type Plan struct {
 	Indexes *IndexPlan
 	// Replicas, if set, replaces the clients by writers that go on while replicas are added and deleted.
 	Replicas *ReplicaPlan
+	// Mistake, if set, is what the workload "mistake" does.
+	Mistake *MistakePlan
+
+	// Workloads names what runs, besides the workloads that those need. If it is nil, the fields
+	// above select them.
+	Workloads []string
+	// combined is set if several workloads write to the shared table.
+	combined bool
+	// evacuatesLedger makes the ledger a global table, which is evacuated instead of the shared one.
+	evacuatesLedger bool
+	// strandAt is when each region's writer of the watermark workload cuts off the coordinator of its next transaction.
+	strandAt [3]time.Duration
+	// long adds the 15 idle minutes that an incremental export and a scale-in need.
+	long bool
+	// maxUnits is the upper bound of auto scaling.
+	maxUnits int
 }
 
 // Night is hours in which no client works. What is broken when it falls stays so, and a region
@@ -150,6 +166,8 @@ func (e Event) String() string {
 		return fmt.Sprintf("%s %s %v", s, regionNames[e.Region], e.Amount)
 	case Loss:
 		return fmt.Sprintf("%s in %s %+v", s, regionNames[e.Region], e.Weather)
+	case destinationsDown, destinationsSlow, destinationsLossy, destinationsPartial:
+		return fmt.Sprintf("%s for %v", s, e.Amount)
 	case HealRegions, KillStrongLeader, Convert, DeleteReplicas:
 		return s
 	default:

@@ -2,7 +2,6 @@ package sim_test
 
 import (
 	"context"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -12,25 +11,6 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/sim"
 	"github.com/roundtabledb/roundtable/replication"
 )
-
-// TestReplicaSeeds runs SIM_REPLICAS seeds with replica changes, slow links and wrong clocks, beginning
-// at SIM_FROM, or only SIM_SEED, or else its defaultSeeds.
-func TestReplicaSeeds(t *testing.T) {
-	t.Parallel()
-	seeds, single := chosenSeeds(t, "SIM_REPLICAS", 6)
-	storm := time.Duration(number(t, "SIM_STORM", 0)) * time.Second
-	for _, seed := range seeds {
-		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
-			t.Parallel()
-			rec := run(t, sim.DrawReplicas(seed, storm), sim.Twist{})
-			t.Logf("%d replica changes, %d splits, future versions: %t, %+v, %v virtual, %v to settle",
-				len(rec.Plan.Replicas.Changes), rec.Splits, rec.FutureVersions, rec.Tally, rec.Virtual, rec.Settling)
-			if err := rec.Check(); err != nil || single {
-				explain(t, rec, err)
-			}
-		})
-	}
-}
 
 // TestReplicaCheckersNotice has the negative controls.
 func TestReplicaCheckersNotice(t *testing.T) {

@@ -1,8 +1,11 @@
 package sim_test
 
 import (
+	"cmp"
 	"fmt"
+	"os"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -22,6 +25,74 @@ var defaultSeeds = map[string][]uint64{
 	"TestMistakeSeeds":  {85, 137, 402},
 	"TestFailoverSeeds": {11},
 	"TestMergeSeeds":    {230},
+}
+
+// eachSeed runs a test's seeds in parallel. See chosenSeeds for the variables that select them. SIM_STORM
+// says how many seconds each storm lasts.
+func eachSeed(t *testing.T, variable string, otherwise uint64, test func(t *testing.T, seed uint64, storm time.Duration)) {
+	seeds, _ := chosenSeeds(t, variable, otherwise)
+	storm := time.Duration(number(t, "SIM_STORM", 0)) * time.Second
+	for _, seed := range seeds {
+		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
+			t.Parallel()
+			test(t, seed, storm)
+		})
+	}
+}
+
+// runSeed runs and checks a plan. With SIM_SEED, it also prints the events of a run that passes.
+func runSeed(t *testing.T, plan sim.Plan) *sim.Record {
+	rec := run(t, plan, sim.Twist{})
+	t.Logf("work %v under the faults %q; %v virtual, %v to settle", rec.Work, rec.Coverage().Faults, rec.Virtual, rec.Settling)
+	if err := rec.Check(); err != nil || os.Getenv("SIM_SEED") != "" {
+		explain(t, rec, err)
+	}
+	return rec
+}
+
+func testSeeds(t *testing.T, variable string, otherwise uint64, draw func(uint64, time.Duration) sim.Plan) {
+	t.Parallel()
+	eachSeed(t, variable, otherwise, func(t *testing.T, seed uint64, storm time.Duration) { runSeed(t, draw(seed, storm)) })
+}
+
+func TestStrongSeeds(t *testing.T)   { testSeeds(t, "SIM_STRONG", 8, sim.DrawStrong) }
+func TestBackupSeeds(t *testing.T)   { testSeeds(t, "SIM_BACKUPS", 6, sim.DrawBackups) }
+func TestSplitSeeds(t *testing.T)    { testSeeds(t, "SIM_SPLITS", 8, sim.DrawSplits) }
+func TestDamageSeeds(t *testing.T)   { testSeeds(t, "SIM_DAMAGE", 2, sim.DrawDamage) }
+func TestReplicaSeeds(t *testing.T)  { testSeeds(t, "SIM_REPLICAS", 6, sim.DrawReplicas) }
+func TestDeliverySeeds(t *testing.T) { testSeeds(t, "SIM_DELIVERY", 3, sim.DrawDelivery) }
+func TestFailoverSeeds(t *testing.T) { testSeeds(t, "SIM_FAILOVER", 3, sim.DrawFailover) }
+
+// TestIndexSeeds runs one short seed unless a variable chooses others.
+func TestIndexSeeds(t *testing.T) {
+	testSeeds(t, "SIM_INDEXES", 1, func(seed uint64, storm time.Duration) sim.Plan {
+		if seed == 1 && os.Getenv("SIM_SEED")+os.Getenv("SIM_INDEXES") == "" {
+			storm = cmp.Or(storm, 8*time.Second)
+		}
+		return sim.DrawIndexes(seed, storm)
+	})
+}
+
+func TestMergeSeeds(t *testing.T) {
+	t.Parallel()
+	eachSeed(t, "SIM_MERGE", 3, func(t *testing.T, seed uint64, storm time.Duration) {
+		if rec := runSeed(t, sim.DrawMerge(seed, storm)); rec.Compared == 0 {
+			t.Error("no regions were compared")
+		}
+	})
+}
+
+// TestMistakeSeeds helps to find the cause of a failure: SIM_HARMLESS=1 leaves the mistake's trigger out,
+// and SIM_CALM=1 the plan's other faults.
+func TestMistakeSeeds(t *testing.T) {
+	testSeeds(t, "SIM_MISTAKES", 3, func(seed uint64, storm time.Duration) sim.Plan {
+		plan := sim.DrawMistake(seed, storm)
+		plan.Mistake.Harmless = number(t, "SIM_HARMLESS", 0) > 0
+		if number(t, "SIM_CALM", 0) > 0 {
+			plan.Events = nil
+		}
+		return plan
+	})
 }
 
 // TestDefaultSeedsCover checks, without running them, that the seeds of a default run have every

@@ -13,6 +13,35 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/chaos/check"
 )
 
+// splits checks the ranges of all partitions while the plan's events split and move them. With
+// Plan.Splits, the workload "registers" also scans the tables.
+var splits = &workloadKind{
+	name: "splits", percent: 35,
+	draw: func(d *drawer) {
+		for range 2 {
+			at := upTo(d.Rand, d.plan.Storm)
+			region := d.region()
+			if faults := d.plan.Events; len(faults) > 0 && d.IntN(2) == 0 {
+				e := faults[d.IntN(len(faults))]
+				at, region = max(0, e.At-upTo(d.Rand, d.plan.splitTime())), e.Region
+			}
+			d.add(Event{At: at, Kind: Split, Region: region, Other: min(1, d.IntN(4)), Node: d.node()})
+		}
+		d.movesAndHibernation()
+		d.plan.Splits = true
+	},
+	build: func(s *simulation) workload {
+		return workload{
+			define: func(context.Context) error {
+				s.background(func() { s.watchRanges(s.life) })
+				return nil
+			},
+			drain:  func(ctx context.Context) error { return s.retry(ctx, s.splitsEnded) },
+			report: func() int { return int(s.rec.Splits) },
+		}
+	},
+}
+
 // split begins to split a partition in the background. It makes one attempt, which may be refused.
 func (r *Region) split(ctx context.Context, e Event) {
 	w, up := r.world, r.processes()
@@ -23,6 +52,8 @@ func (r *Region) split(ctx context.Context, e Event) {
 	name := []string{Ledger, Orders}[e.Other]
 	if w.options.Strong != nil {
 		name = Accounts
+	} else if w.noLedger {
+		name = Orders
 	}
 	at, table := p.Node, p.Node.Catalog().State().Tables[name]
 	if embedded := p.embedded(); embedded != nil && (table == nil || !table.Local()) {

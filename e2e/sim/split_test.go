@@ -1,7 +1,6 @@
 package sim_test
 
 import (
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -10,24 +9,6 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/chaos/check"
 	"github.com/roundtabledb/roundtable/e2e/sim"
 )
-
-// TestSplitSeeds runs SIM_SPLITS seeds with splits, moves and hibernation, beginning at SIM_FROM, or
-// only SIM_SEED, or else its defaultSeeds.
-func TestSplitSeeds(t *testing.T) {
-	t.Parallel()
-	seeds, single := chosenSeeds(t, "SIM_SPLITS", 8)
-	storm := time.Duration(number(t, "SIM_STORM", 0)) * time.Second
-	for _, seed := range seeds {
-		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
-			t.Parallel()
-			rec := run(t, sim.DrawSplits(seed, storm), sim.Twist{})
-			t.Logf("%d splits, %d scans, %v virtual, %v to settle", rec.Splits, rec.Scans, rec.Virtual, rec.Settling)
-			if err := rec.Check(); err != nil || single {
-				explain(t, rec, err)
-			}
-		})
-	}
-}
 
 // quietSplits splits both tables of the first region three times, without faults.
 func quietSplits() sim.Plan {

@@ -35,10 +35,7 @@ func DrawSplits(seed uint64, storm time.Duration) Plan {
 func (p Plan) withSplits(seed uint64) Plan {
 	d := drawer{Rand: rand.New(rand.NewPCG(seed, 0x5b11)), plan: &p}
 	p.Seed, p.Splits = seed, true
-	duration := 20 * (p.Network.Sync + p.Network.Near + p.Network.NearJitter)
-	if p.Strong != nil {
-		duration += 20 * p.Network.Far
-	}
+	duration := p.splitTime()
 	faults := slices.DeleteFunc(slices.Clone(p.Events), func(e Event) bool { return e.heals() })
 	d.Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })
 	faults = faults[:min(len(faults), maxSplits-2)]
@@ -54,14 +51,28 @@ func (p Plan) withSplits(seed uint64) Plan {
 	for range 2 {
 		d.split(d.early(), d.region())
 	}
-	if p.Strong == nil && d.IntN(2) == 0 {
+	d.movesAndHibernation()
+	slices.SortStableFunc(p.Events, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
+	return p
+}
+
+// splitTime is about how long a split takes.
+func (p *Plan) splitTime() time.Duration {
+	duration := 20 * (p.Network.Sync + p.Network.Near + p.Network.NearJitter)
+	if p.Strong != nil {
+		duration += 20 * p.Network.Far
+	}
+	return duration
+}
+
+func (d *drawer) movesAndHibernation() {
+	// The removal of a node needs the spare machine.
+	if d.plan.Strong == nil && d.IntN(2) == 0 && !d.plan.has(DrainNode, RemoveNode) {
 		d.add(Event{At: d.early(), Kind: Grow, Region: d.region()})
 	}
 	if d.IntN(2) == 0 {
-		p.Tuning.HibernateAfter = time.Second + upTo(d.Rand, 2*time.Second)
+		d.plan.Tuning.HibernateAfter = time.Second + upTo(d.Rand, 2*time.Second)
 	}
-	slices.SortStableFunc(p.Events, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
-	return p
 }
 
 func (d *drawer) split(at time.Duration, region int) {

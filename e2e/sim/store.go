@@ -23,7 +23,7 @@ const (
 	attributeValue  = "v"
 	attributeNumber = "n"
 	attributeTag    = "mark"
-	attributeExpiry = "until"
+	attributeExpiry = traffic.MergeExpiry
 )
 
 // keyOf is the key attributes of an item.
@@ -171,8 +171,8 @@ func (s Store) done(op traffic.Operation, result command.Result) traffic.Answer 
 
 // failed is the answer to an operation that came to nothing known.
 func (s Store) failed(op traffic.Operation, err error) traffic.Answer {
-	if storage.KindOf(err) == storage.Full && s.process.node.region.world.options.Indexes != nil {
-		return traffic.Answer{Outcome: check.Refused} // those plans fill disks
+	if s.process.node.region.world.plannedRefusal(err) {
+		return traffic.Answer{Outcome: check.Refused}
 	}
 	switch storage.KindOf(err) {
 	case storage.NotLeader, storage.Unavailable, storage.ResourceNotFound, storage.WrongPartition:
@@ -188,6 +188,11 @@ func (s Store) failed(op traffic.Operation, err error) traffic.Answer {
 		s.process.node.region.world.unexpected(fmt.Errorf("%s: %v of %v: %w", s.process.node.host, op.Kind, op.Key, err))
 	}
 	return traffic.Answer{Outcome: check.Unknown}
+}
+
+// plannedRefusal reports whether an error comes from a full disk or an evacuation that the plan has.
+func (w *World) plannedRefusal(err error) bool {
+	return storage.KindOf(err) == storage.Full && w.fullDisks || storage.KindOf(err) == storage.ReadOnly && w.evacuations
 }
 
 // content is what an item holds: its value, or its number, and its tag.

@@ -2,7 +2,6 @@ package sim_test
 
 import (
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -10,24 +9,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/e2e/sim"
 )
-
-// TestStrongSeeds runs SIM_STRONG seeds with a strong table, beginning at SIM_FROM, or only
-// SIM_SEED, or else its defaultSeeds. Eight successive seeds cover all scenarios.
-func TestStrongSeeds(t *testing.T) {
-	t.Parallel()
-	seeds, single := chosenSeeds(t, "SIM_STRONG", 8)
-	storm := time.Duration(number(t, "SIM_STORM", 0)) * time.Second
-	for _, seed := range seeds {
-		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
-			t.Parallel()
-			rec := run(t, sim.DrawStrong(seed, storm), sim.Twist{})
-			t.Logf("%+v: %+v, %d writes checked on disk, %v virtual, %v to settle", *rec.Plan.Strong, rec.Tally, rec.Synced, rec.Virtual, rec.Settling)
-			if err := rec.Check(); err != nil || single {
-				explain(t, rec, err)
-			}
-		})
-	}
-}
 
 // strongPlan has only the given events.
 func strongPlan(storm time.Duration, events ...sim.Event) sim.Plan {

@@ -41,7 +41,7 @@ func (w *World) CreateTables(ctx context.Context, shared int) error {
 	return nil
 }
 
-func (r *Region) create(ctx context.Context, name string) error {
+func (r *Region) create(ctx context.Context, name string, changes ...func(*schema.Table)) error {
 	table := schema.Table{
 		Name:        name,
 		Partition:   schema.KeyAttribute{Name: "id", Kind: item.S},
@@ -54,6 +54,9 @@ func (r *Region) create(ctx context.Context, name string) error {
 		if r.world.options.Derive {
 			derive(&table)
 		}
+	}
+	for _, change := range changes {
+		change(&table)
 	}
 	p, ok := r.Nodes[0].Up()
 	if !ok {

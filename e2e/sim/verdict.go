@@ -40,6 +40,9 @@ func (w *World) Hold(ctx context.Context) (map[string]Holding, error) {
 		}
 		h := Holding{Exact: map[string]string{}, States: map[string]check.State{}, Numbers: map[string]int{}}
 		for _, table := range []string{Ledger, Orders} {
+			if table == Ledger && w.noLedger {
+				continue
+			}
 			if err := p.hold(ctx, table, &h); err != nil {
 				return nil, fmt.Errorf("scan of the %s of %s: %w", table, r.Name, err)
 			}
@@ -93,6 +96,9 @@ func (h *Holding) add(t *catalog.Table, stored machine.Stored) error {
 
 // unshipped says what a region still has to tell another.
 func (w *World) unshipped(ctx context.Context) error {
+	if len(w.Regions) == 1 {
+		return w.Differ()
+	}
 	members, err := w.Members()
 	if err != nil {
 		return err
@@ -292,27 +298,13 @@ const checkFor = 3 * time.Minute
 
 // Check reports every promise that the run saw broken.
 func (rec *Record) Check() error {
-	if rec.Plan.Backups != nil {
-		return errors.Join(rec.Err, rec.Peers, rec.Backups.Check())
-	}
-	if rec.Plan.Replicas != nil {
-		return errors.Join(rec.Err, rec.Peers)
-	}
-	if rec.Plan.Strong != nil {
-		return rec.checkStrong()
-	}
 	errs := []error{rec.Err, rec.Peers}
-	if rec.Held == nil {
-		return errors.Join(append(errs, errors.New("there is nothing to check"))...)
-	}
-	for _, name := range slices.Sorted(maps.Keys(rec.Held)) {
-		h := rec.Held[name]
-		errs = append(errs, rec.Newest.Check(name, h.States), rec.checkKept(name, h))
-		if err := check.Linearizable(rec.Histories[name], checkFor); err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", name, err))
+	kinds, _ := rec.Plan.selected() // rec.Err has the error
+	for _, k := range kinds {
+		if k.verdict != nil {
+			errs = append(errs, k.verdict(rec))
 		}
 	}
-	errs = append(errs, rec.Converged(), rec.Versions.Check(), check.Delivered(rec.Repaired))
 	return errors.Join(errs...)
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/chaos/check"
 	"github.com/roundtabledb/roundtable/region/awsjson"
+	"github.com/roundtabledb/roundtable/region/process"
 )
 
 // The metered table gets one write of itemUnits a second in the first region. Its policy aims at 50%.
@@ -23,10 +24,28 @@ const (
 	neededUnits = 2 * itemUnits
 )
 
+// autoScaling checks auto scaling, provisioned throttling, the metric history and Contributor Insights. It has a
+// table of its own, because it must know all traffic exactly. It is rarely combined, because it takes minutes.
+var autoScaling = &workloadKind{
+	name: "auto scaling and metrics", percent: 4, patience: 30 * time.Minute,
+	draw: (*drawer).maxUnits,
+	build: func(s *simulation) workload {
+		m := &meter{simulation: s}
+		return workload{
+			configure: func(_ *Process, c *process.Config) { c.MetricHistory = true },
+			setUp:     func(ctx context.Context) error { return inOrder(ctx, m.createMetered, m.startMetered) },
+			check:     m.checkMetered,
+		}
+	},
+}
+
+func (d *drawer) maxUnits() { d.plan.maxUnits = []int{neededUnits - 2, neededUnits + 4}[d.IntN(2)] }
+
 // meter is the history of a provisioned table with auto scaling, throttling and Contributor Insights.
 type meter struct {
-	maxUnits int
-	stop     func()
+	*simulation
+	began time.Time
+	stop  func()
 
 	mu sync.Mutex
 	// outcomes has check.Refused for throttled writes.
@@ -36,43 +55,44 @@ type meter struct {
 }
 
 // meteredRegions are those with a replica of the metered table.
-func (d *Delivery) meteredRegions() []*Region {
-	if d.Plan.Strong != nil && d.Plan.Strong.Witness {
-		return d.Regions[:strongRegions-1]
+func (m *meter) meteredRegions() []*Region {
+	if m.plan.Strong != nil && !m.plan.Strong.Witness {
+		return m.Regions
 	}
-	return d.Regions
+	return m.Regions[:min(2, len(m.Regions))]
 }
 
 // createMetered makes the table regional, global or strong, like the plan's shared table.
-func (d *Delivery) createMetered(ctx context.Context) error {
+func (m *meter) createMetered(ctx context.Context) error {
 	const target = `"ServiceNamespace": "dynamodb", "ResourceId": "table/metered", "ScalableDimension": "dynamodb:table:WriteCapacityUnits"`
+	m.began = time.Now().Truncate(time.Second)
 	units := minUnits
-	if d.Long {
+	if m.plan.long {
 		units++
 	}
 	requests := [][2]string{
 		{dynamoDB + "CreateTable", fmt.Sprintf(`{"TableName": "metered", %s, "Tags": [{"Key": "roundtable:throttling", "Value": "enforce"}],
 			"ProvisionedThroughput": {"ReadCapacityUnits": 1, "WriteCapacityUnits": %d}}`, keyedByID, units)},
-		{awsjson.AutoScalingPrefix + "RegisterScalableTarget", fmt.Sprintf(`{%s, "MinCapacity": %d, "MaxCapacity": %d}`, target, minUnits, d.meter.maxUnits)},
+		{awsjson.AutoScalingPrefix + "RegisterScalableTarget", fmt.Sprintf(`{%s, "MinCapacity": %d, "MaxCapacity": %d}`, target, minUnits, m.plan.maxUnits)},
 		{awsjson.AutoScalingPrefix + "PutScalingPolicy", `{` + target + `, "PolicyName": "writes", "PolicyType": "TargetTrackingScaling",
 			"TargetTrackingScalingPolicyConfiguration": {"TargetValue": 50, "PredefinedMetricSpecification": {"PredefinedMetricType": "DynamoDBWriteCapacityUtilization"}}}`},
 		{dynamoDB + "UpdateContributorInsights", `{"TableName": "metered", "ContributorInsightsAction": "ENABLE"}`},
 	}
 	const birch, cedar = `{"Create": {"RegionName": "birch"}}`, `{"Create": {"RegionName": "cedar"}}`
 	replicas := `"ReplicaUpdates": [` + birch + `]`
-	if strong := d.Plan.Strong; strong != nil && strong.Witness {
+	if strong := m.plan.Strong; strong != nil && strong.Witness {
 		replicas += `, "MultiRegionConsistency": "STRONG", "GlobalTableWitnessUpdates": [` + cedar + `]`
 	} else if strong != nil {
 		replicas = `"MultiRegionConsistency": "STRONG", "ReplicaUpdates": [` + birch + `, ` + cedar + `]`
 	}
-	if len(d.Regions) > 1 {
+	if len(m.Regions) > 1 {
 		requests = append(requests, [2]string{dynamoDB + "UpdateTable", `{"TableName": "metered", ` + replicas + `}`})
 	}
 	for _, r := range requests {
-		if err := d.request(ctx, 0, r[0], r[1], nil); err != nil {
+		if err := m.request(ctx, 0, r[0], r[1], nil); err != nil {
 			return err
 		}
-		if _, err := d.awaitActive(ctx, source{0, metered}); err != nil {
+		if _, err := m.awaitActive(ctx, source{0, metered}); err != nil {
 			return err
 		}
 	}
@@ -80,16 +100,16 @@ func (d *Delivery) createMetered(ctx context.Context) error {
 }
 
 // observeCapacity records the table's write capacity, and reports an error unless all replicas have it.
-func (d *Delivery) observeCapacity(ctx context.Context, regions []*Region) (units int, _ error) {
+func (m *meter) observeCapacity(ctx context.Context, regions []*Region) (units int, _ error) {
 	for i, r := range regions {
-		t, err := d.awaitActive(ctx, source{r.index, metered})
+		t, err := m.awaitActive(ctx, source{r.index, metered})
 		if err != nil {
 			return 0, err
 		}
 		got := t.ProvisionedThroughput.WriteCapacityUnits
-		d.meter.mu.Lock()
-		d.meter.capacities = slices.Compact(append(d.meter.capacities, got))
-		d.meter.mu.Unlock()
+		m.mu.Lock()
+		m.capacities = slices.Compact(append(m.capacities, got))
+		m.mu.Unlock()
 		if i > 0 && got != units {
 			return 0, fmt.Errorf("%w: %s has %d units, and %s has %d", errUnscaled, regions[0].Name, units, r.Name, got)
 		}
@@ -100,12 +120,12 @@ func (d *Delivery) observeCapacity(ctx context.Context, regions []*Region) (unit
 
 // startMetered waits until the idle table is at its minimum, uses up its burst, and starts the
 // steady traffic. It returns half a storm before the policy is due to scale out.
-func (d *Delivery) startMetered(ctx context.Context) error {
-	if d.Long {
+func (m *meter) startMetered(ctx context.Context) error {
+	if m.plan.long {
 		duty.Sleep(ctx, 15*time.Minute)
 	}
 	if err := poll(ctx, 4*time.Minute, func() error {
-		units, err := d.observeCapacity(ctx, d.meteredRegions())
+		units, err := m.observeCapacity(ctx, m.meteredRegions())
 		if err == nil && units != minUnits {
 			return fmt.Errorf("%w: the idle table has %d units", errUnscaled, units)
 		}
@@ -113,63 +133,62 @@ func (d *Delivery) startMetered(ctx context.Context) error {
 	}); err != nil {
 		return err
 	}
-	d.meter.outcomes = map[string]check.Outcome{}
+	m.outcomes = map[string]check.Outcome{}
 	due := time.Now().Truncate(time.Minute).Add(2*time.Minute + 10*time.Second)
-	for n := 0; d.writeMetered(ctx, fmt.Sprint("burst ", n)) != check.Refused; n++ {
+	for n := 0; m.writeMetered(ctx, fmt.Sprint("burst ", n)) != check.Refused; n++ {
 		if n*itemUnits > 2*300*minUnits {
 			return errors.New("twice the burst capacity was not throttled")
 		}
 	}
-	steady, cancel := context.WithCancel(ctx)
+	steady, cancel := context.WithCancel(m.life)
 	var clients sync.WaitGroup
-	d.meter.stop = func() { cancel(); clients.Wait() }
+	m.stop = func() { cancel(); clients.Wait() }
 	clients.Go(func() {
 		for n := 0; duty.Sleep(steady, time.Second); n++ {
-			clients.Go(func() { d.writeMetered(ctx, fmt.Sprint("steady ", n)) })
+			clients.Go(func() { m.writeMetered(m.life, fmt.Sprint("steady ", n)) })
 		}
 	})
 	clients.Go(func() {
 		for duty.Sleep(steady, 5*time.Second) {
-			_, _ = d.observeCapacity(steady, d.Regions[:1]) // fails only at the end
+			_, _ = m.observeCapacity(steady, m.Regions[:1]) // fails only at the end
 		}
 	})
-	d.background(clients.Wait)
-	return d.pause(ctx, time.Until(due)-d.Plan.Storm/2)
+	m.background(clients.Wait)
+	return m.pause(ctx, time.Until(due)-m.plan.Storm/2)
 }
 
-func (d *Delivery) writeMetered(ctx context.Context, key string) check.Outcome {
+func (m *meter) writeMetered(ctx context.Context, key string) check.Outcome {
 	body := fmt.Sprintf(`{"TableName": "metered", "Item": {"id": {"S": %q}, "v": {"S": "%*s"}}}`, key, itemUnits*1024-100, "")
-	err := d.Regions[0].call(ctx, func(ctx context.Context, p *Process) error { return p.post(ctx, dynamoDB+"PutItem", body, nil) })
+	err := m.Regions[0].call(ctx, func(ctx context.Context, p *Process) error { return p.post(ctx, dynamoDB+"PutItem", body, nil) })
 	outcome := check.Unknown
 	if err == nil {
 		outcome = check.Done
 	} else if isException(err, "ProvisionedThroughputExceededException") {
 		outcome = check.Refused
 	}
-	d.meter.mu.Lock()
-	defer d.meter.mu.Unlock()
-	d.meter.outcomes[key] = outcome
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.outcomes[key] = outcome
 	return outcome
 }
 
-func (d *Delivery) checkMetered(ctx context.Context) error {
-	m := &d.meter
+func (m *meter) checkMetered(ctx context.Context) error {
 	if err := poll(ctx, patience, func() error {
-		_, err := d.observeCapacity(ctx, d.meteredRegions())
+		_, err := m.observeCapacity(ctx, m.meteredRegions())
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		return cmp.Or(err, checkCapacities(m.capacities, m.maxUnits))
+		return cmp.Or(err, checkCapacities(m.capacities, m.plan.maxUnits))
 	}); err != nil {
 		return fmt.Errorf("auto scaling: %w", err)
 	}
 	m.stop()
 	const lastWrites = 4
 	for n := range lastWrites {
-		if time.Sleep(2 * time.Second); d.writeMetered(ctx, fmt.Sprint("last ", n)) != check.Done {
+		if time.Sleep(2 * time.Second); m.writeMetered(ctx, fmt.Sprint("last ", n)) != check.Done {
 			return errors.New("throttling: a write within the new capacity was not admitted")
 		}
 	}
-	table, err := d.scan(ctx, source{0, metered})
+	table, err := m.scan(ctx, source{0, metered})
 	if err := cmp.Or(err, checkThrottled(m.outcomes, table)); err != nil {
 		return fmt.Errorf("throttling: %w", err)
 	}
@@ -179,25 +198,25 @@ func (d *Delivery) checkMetered(ctx context.Context) error {
 	}
 	// A node that stops may take its counts with it, and a wrong clock files them under another time.
 	least, most := count[check.Done], count[check.Done]+count[check.Unknown]
-	if slices.ContainsFunc(d.Plan.Events, func(e Event) bool {
+	if slices.ContainsFunc(m.plan.Events, func(e Event) bool {
 		return e.Region == 0 && slices.Contains([]Kind{Kill, PowerLoss, KillLeader, KillAll, PowerLossAll, Restart, Boot, BootAll, RemoveNode, Clock}, e.Kind)
-	}) || d.Plan.has(KillStrongLeader) {
+	}) || m.plan.has(KillStrongLeader) {
 		least = lastWrites
 	}
-	return poll(ctx, 2*time.Minute, func() error { return d.checkMetrics(ctx, least, most) })
+	return poll(ctx, 2*time.Minute, func() error { return m.checkMetrics(ctx, least, most) })
 }
 
 // checkMetrics compares the metric history and Contributor Insights with the number of admitted writes.
-func (d *Delivery) checkMetrics(ctx context.Context, least, most int) error {
-	period := fmt.Sprintf(`"Period": 60, "StartTime": %d, "EndTime": %d`, d.since.Add(-maxAhead).Unix(), time.Now().Add(maxAhead).Unix())
+func (m *meter) checkMetrics(ctx context.Context, least, most int) error {
+	period := fmt.Sprintf(`"Period": 60, "StartTime": %d, "EndTime": %d`, m.began.Add(-maxAhead).Unix(), time.Now().Add(maxAhead).Unix())
 	var out struct {
 		ContributorInsightsRuleList []string
 		Datapoints                  []struct{ Sum float64 }
 		AggregateValue              float64
 	}
 	if err := errors.Join(
-		d.request(ctx, 0, dynamoDB+"DescribeContributorInsights", `{"TableName": "metered"}`, &out),
-		d.request(ctx, 0, awsjson.CloudWatchPrefix+"GetMetricStatistics", `{"Namespace": "AWS/DynamoDB", "MetricName": "ConsumedWriteCapacityUnits",
+		m.request(ctx, 0, dynamoDB+"DescribeContributorInsights", `{"TableName": "metered"}`, &out),
+		m.request(ctx, 0, awsjson.CloudWatchPrefix+"GetMetricStatistics", `{"Namespace": "AWS/DynamoDB", "MetricName": "ConsumedWriteCapacityUnits",
 			"Dimensions": [{"Name": "TableName", "Value": "metered"}], "Statistics": ["Sum"], `+period+`}`, &out),
 	); err != nil {
 		return err
@@ -206,7 +225,7 @@ func (d *Delivery) checkMetrics(ctx context.Context, least, most int) error {
 		if !strings.Contains(rule, "-PKC-") {
 			continue
 		}
-		if err := d.request(ctx, 0, awsjson.CloudWatchPrefix+"GetInsightRuleReport", fmt.Sprintf(`{"RuleName": %q, %s}`, rule, period), &out); err != nil {
+		if err := m.request(ctx, 0, awsjson.CloudWatchPrefix+"GetInsightRuleReport", fmt.Sprintf(`{"RuleName": %q, %s}`, rule, period), &out); err != nil {
 			return err
 		}
 	}

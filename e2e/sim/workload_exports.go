@@ -12,6 +12,8 @@ import (
 	"math/rand/v2"
 	"path"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
@@ -21,16 +23,37 @@ import (
 
 const exportBucket = "exports"
 
-// startExports schedules exports in the storm, each of an earlier moment of it.
-func (d *Delivery) startExports(ctx context.Context) {
-	for id := range 4 {
-		random := rand.New(rand.NewPCG(d.Plan.Seed, uint64(0xe400+id)))
-		s, wait := d.sinks[random.IntN(len(d.sinks))], upTo(random, d.Plan.Storm)
+// exports exports earlier moments of the storm while it lasts, and imports them again.
+var exports = &workloadKind{
+	name: "exports and imports", percent: 25, needs: []*workloadKind{archive},
+	build: func(s *simulation) workload {
+		x := &exportRun{backupRun: s.history}
+		return workload{setUp: x.takeBaselines, run: x.run, check: x.exportLatest, report: func() int { return int(x.completed.Load()) }}
+	},
+}
+
+type exportRun struct {
+	*backupRun
+	completed atomic.Int64
+}
+
+func (x *exportRun) run(context.Context) {
+	ctx, cancel := x.outlastClients()
+	defer cancel()
+	var operators sync.WaitGroup
+	defer operators.Wait()
+	count, sources := 4, x.plan.sources()
+	if x.plan.combined {
+		count = 1
+	}
+	for id := range count {
+		random := rand.New(rand.NewPCG(x.plan.Seed, uint64(0xe400+id)))
+		s, wait := sources[random.IntN(len(sources))], upTo(random, x.plan.Storm)
 		at := time.Now().Add(upTo(random, wait)).Truncate(time.Second / 8) // exact as a float
-		o := &backupOperator{backupRun: d.backupRun, id: id, from: []source{s.source}, into: s.region}
-		d.operators.Go(func() {
+		o := &backupOperator{backupRun: x.backupRun, id: id, from: []source{s}, into: s.region}
+		operators.Go(func() {
 			if duty.Sleep(ctx, wait) {
-				o.run(ctx, func(ctx context.Context, r *Restore) error { return d.exportAt(ctx, s, id, at, r) })
+				o.run(ctx, func(ctx context.Context, r *Restore) error { return x.exportAt(ctx, s, id, at, r) })
 			}
 		})
 	}
@@ -39,10 +62,10 @@ func (d *Delivery) startExports(ctx context.Context) {
 func epochSeconds(t time.Time) float64 { return float64(t.UnixMilli()) / 1000 }
 
 // exportAt fills r with the table that an export describes, for BackupRecord.Check.
-func (d *Delivery) exportAt(ctx context.Context, s *sink, id int, at time.Time, r *Restore) (err error) {
+func (x *exportRun) exportAt(ctx context.Context, s source, id int, at time.Time, r *Restore) (err error) {
 	r.Time, r.name = at, "as an export at "+stamp(at)
 	// Once the archive has passed the time, only a gap is a reason to refuse it.
-	if err := d.at(ctx, s.region, func(ctx context.Context, p *Process) error {
+	if err := x.at(ctx, s.region, func(ctx context.Context, p *Process) error {
 		_, err := p.server.Backups().ResolveTime(ctx, regionNames[s.region], s.table, at)
 		if refusal, ok := errors.AsType[*backup.TimeError](err); ok && !at.After(refusal.Latest) {
 			return nil
@@ -52,31 +75,32 @@ func (d *Delivery) exportAt(ctx context.Context, s *sink, id int, at time.Time, 
 		return err
 	}
 	name := fmt.Sprint("export-", id)
-	if !d.Long || id%2 == 0 {
-		r.tables[s.table], err = d.exportAndImport(ctx, s, name, fmt.Sprintf(`"ExportTime": %.3f`, epochSeconds(at)))
+	if !x.plan.long || id%2 == 0 {
+		r.tables[s.table], err = x.exportAndImport(ctx, s, name, fmt.Sprintf(`"ExportTime": %.3f`, epochSeconds(at)))
 		return err
 	}
 	r.Time, r.name = at.Add(-time.Millisecond), "as an incremental export until "+stamp(at)
-	r.tables[s.table], _, err = d.export(ctx, s, name, s.baseline, fmt.Sprintf(`"ExportType": "INCREMENTAL_EXPORT",
-		"IncrementalExportSpecification": {"ExportFromTime": %.3f, "ExportToTime": %.3f}`, epochSeconds(d.since), epochSeconds(at)))
+	r.tables[s.table], _, err = x.export(ctx, s, name, x.baselines[s], fmt.Sprintf(`"ExportType": "INCREMENTAL_EXPORT",
+		"IncrementalExportSpecification": {"ExportFromTime": %.3f, "ExportToTime": %.3f}`, epochSeconds(x.baselineTime), epochSeconds(at)))
 	if err == nil {
-		d.incrementalExports.Add(1)
+		x.completed.Add(1)
 	}
 	return err
 }
 
 // exportLatest exports and imports a table after healing, which no fault excuses.
-func (d *Delivery) exportLatest(ctx context.Context) error {
-	s, began := d.sinks[0], time.Now()
-	rows, err := d.exportAndImport(ctx, s, "export-latest", `"ExportType": "FULL_EXPORT"`)
+func (x *exportRun) exportLatest(ctx context.Context) error {
+	s, began := source{0, x.plan.sharedTable()}, time.Now()
+	rows, err := x.exportAndImport(ctx, s, "export-latest", `"ExportType": "FULL_EXPORT"`)
 	if err == nil {
-		d.rec.Restores = append(d.rec.Restores, &Restore{name: "the last export", began: began, ended: time.Now(), tables: map[string]map[string]string{s.table: rows}})
+		err = x.checkComposites(ctx, s, rows)
+		x.rec.Restores = append(x.rec.Restores, &Restore{name: "the last export", began: began, ended: time.Now(), tables: map[string]map[string]string{s.table: rows}})
 	}
 	return labeled("the last export", err)
 }
 
 // export returns the baseline with an export's records applied, and the folder of its manifests.
-func (d *Delivery) export(ctx context.Context, s *sink, token string, baseline map[string]string, parameters string) (rows map[string]string, dir string, _ error) {
+func (x *exportRun) export(ctx context.Context, s source, token string, baseline map[string]string, parameters string) (rows map[string]string, dir string, _ error) {
 	var out struct {
 		ExportDescription struct {
 			ExportArn, ExportStatus, ExportManifest, FailureMessage string
@@ -84,32 +108,36 @@ func (d *Delivery) export(ctx context.Context, s *sink, token string, baseline m
 		}
 	}
 	e := &out.ExportDescription
+	t, err := x.awaitActive(ctx, s)
+	if err != nil {
+		return nil, "", err
+	}
 	var refused error
-	if err := d.at(ctx, s.region, func(ctx context.Context, p *Process) error {
+	if err := x.at(ctx, s.region, func(ctx context.Context, p *Process) error {
 		err := p.post(ctx, dynamoDB+"ExportTableToPointInTime",
-			fmt.Sprintf(`{"TableArn": %q, "S3Bucket": %q, "ClientToken": %q, %s}`, s.tableARN, exportBucket, token, parameters), &out)
-		if isException(err, "InvalidExportTimeException") && d.gapExplained(s.region) {
+			fmt.Sprintf(`{"TableArn": %q, "S3Bucket": %q, "ClientToken": %q, %s}`, t.TableArn, exportBucket, token, parameters), &out)
+		if isException(err, "InvalidExportTimeException") && x.gapExplained(s.region) {
 			refused, err = fmt.Errorf("%w: %w", errGap, err), nil
 		}
 		return err
 	}); err != nil || refused != nil {
 		return nil, "", cmp.Or(err, refused)
 	}
-	if err := d.awaitJob(ctx, s.region, "Export", e.ExportArn, &out, &e.ExportStatus); err != nil {
+	if err := x.awaitJob(ctx, s.region, "Export", e.ExportArn, &out, &e.ExportStatus); err != nil {
 		return nil, "", err
 	}
 	if e.ExportStatus != "COMPLETED" {
 		return nil, "", fmt.Errorf("%w: %+v", errGap, *e)
 	}
 	dir = path.Dir(e.ExportManifest)
-	records, err := d.readExport(ctx, dir)
+	records, err := x.readExport(ctx, dir)
 	return applied(baseline, records), dir, cmp.Or(err, checkExported(baseline, records, e.ItemCount))
 }
 
-// awaitJob describes an export or an import into out, until the status in it is final.
-func (d *Delivery) awaitJob(ctx context.Context, region int, kind, arn string, out any, status *string) error {
+// awaitJob describes an export, an import or a bulk operation into out, until the status in it is final.
+func (w *World) awaitJob(ctx context.Context, region int, kind, arn string, out any, status *string) error {
 	return poll(ctx, patience, func() error {
-		err := d.request(ctx, region, dynamoDB+"Describe"+kind, fmt.Sprintf(`{"%sArn": %q}`, kind, arn), out)
+		err := w.request(ctx, region, dynamoDB+"Describe"+kind, fmt.Sprintf(`{"%sArn": %q}`, kind, arn), out)
 		if err == nil && *status == "IN_PROGRESS" {
 			return fmt.Errorf("%s does not end", arn)
 		}
@@ -117,13 +145,13 @@ func (d *Delivery) awaitJob(ctx context.Context, region int, kind, arn string, o
 	})
 }
 
-func (d *Delivery) readExport(ctx context.Context, dir string) (records []change, _ error) {
-	files, err := readLines[struct{ DataFileS3Key string }](ctx, d.objects, dir+"/manifest-files.json")
+func (x *exportRun) readExport(ctx context.Context, dir string) (records []change, _ error) {
+	files, err := readLines[struct{ DataFileS3Key string }](ctx, x.objects, dir+"/manifest-files.json")
 	for _, f := range files {
 		lines, err := readLines[struct {
 			images
 			Item image
-		}](ctx, d.objects, f.DataFileS3Key)
+		}](ctx, x.objects, f.DataFileS3Key)
 		if err != nil {
 			return nil, err
 		}
@@ -155,8 +183,8 @@ func readLines[T any](ctx context.Context, store objstore.Store, key string) (li
 const keyedByID = `"KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}], "AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}]`
 
 // exportAndImport returns the items of a full export, after it has checked that an import yields the same.
-func (d *Delivery) exportAndImport(ctx context.Context, s *sink, name, parameters string) (map[string]string, error) {
-	rows, dir, err := d.export(ctx, s, name, nil, parameters)
+func (x *exportRun) exportAndImport(ctx context.Context, s source, name, parameters string) (map[string]string, error) {
+	rows, dir, err := x.export(ctx, s, name, nil, parameters)
 	if err != nil {
 		return nil, err
 	}
@@ -167,18 +195,18 @@ func (d *Delivery) exportAndImport(ctx context.Context, s *sink, name, parameter
 		}
 	}
 	i := &out.ImportTableDescription
-	if err := d.request(ctx, s.region, dynamoDB+"ImportTable", fmt.Sprintf(`{"ClientToken": %q, "InputFormat": "DYNAMODB_JSON", "InputCompressionType": "GZIP",
+	if err := x.request(ctx, s.region, dynamoDB+"ImportTable", fmt.Sprintf(`{"ClientToken": %q, "InputFormat": "DYNAMODB_JSON", "InputCompressionType": "GZIP",
 		"TableCreationParameters": {"TableName": %[1]q, "BillingMode": "PAY_PER_REQUEST", %s},
 		"S3BucketSource": {"S3Bucket": %q, "S3KeyPrefix": "%s/data/"}}`, name, keyedByID, exportBucket, dir), &out); err != nil {
 		return nil, err
 	}
-	if err := d.awaitJob(ctx, s.region, "Import", i.ImportArn, &out, &i.ImportStatus); err != nil {
+	if err := x.awaitJob(ctx, s.region, "Import", i.ImportArn, &out, &i.ImportStatus); err != nil {
 		return nil, err
 	}
 	if i.ImportStatus != "COMPLETED" || i.ImportedItemCount != len(rows) {
 		return nil, fmt.Errorf("import of %d items: %+v", len(rows), *i)
 	}
-	d.fullExports.Add(1)
-	imported, err := d.scan(ctx, source{s.region, name})
+	x.completed.Add(1)
+	imported, err := x.scan(ctx, source{s.region, name})
 	return rows, labeled("import", cmp.Or(err, checkEqual(imported, rows)))
 }

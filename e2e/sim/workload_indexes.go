@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
@@ -13,17 +14,47 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
+// indexes gives the shared table a GSI and a stream, and adds and deletes GSIs during the storm. The
+// peer comparison checks them against the items.
+var indexes = &workloadKind{
+	name: "indexes and streams", percent: 40, needs: []*workloadKind{peerComparison},
+	draw: func(d *drawer) {
+		d.plan.Derive = true
+		if d.plan.Strong == nil {
+			for range d.IntN(3) {
+				d.add(Event{At: upTo(d.Rand, d.plan.Storm), Kind: Alter, Region: d.region(), Other: d.IntN(len(alterable))})
+			}
+		}
+	},
+	build: func(*simulation) workload { return workload{} },
+}
+
+// partitionedIndexes migrates the GSIs of the orders, and compares them with the table.
+var partitionedIndexes = &workloadKind{
+	name: "partitioned indexes", tables: exceptStrong, percent: 20, needs: []*workloadKind{registers, indexes},
+	draw: func(d *drawer) {
+		d.plan.Indexes = &IndexPlan{Migrated: d.IntN(2) == 0, ScanItems: 1 + d.IntN(8)}
+		for region := range d.plan.Regions {
+			d.toggles(region)
+		}
+		if d.plan.Splits {
+			d.add(Event{At: d.early(), Kind: SplitIndex, Region: d.region(), Node: d.node()})
+		}
+	},
+	build: func(s *simulation) workload {
+		return workload{
+			setUp: func(ctx context.Context) error { return s.prepareIndexes(ctx, s.traffic, s.plan) },
+			check: s.checkIndexes,
+		}
+	},
+}
+
 // preloadedItems is how many orders exist before any migration.
 const preloadedItems = 16
 
 // prepareIndexes writes the orders that every scan of their index must return, whatever its lag.
 // Then it migrates the index, if the plan wants that before the storm.
 func (w *World) prepareIndexes(ctx context.Context, t *Traffic, plan Plan) error {
-	if plan.Indexes == nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
 	first := w.Regions[0].processes()[0]
 	for n := 1; len(t.preloaded) < preloadedItems && ctx.Err() == nil; n++ {
 		key := traffic.Key{Table: Orders, Name: fmt.Sprintf("preloaded.%d", n)}
@@ -118,7 +149,7 @@ func (p *Process) dropBacklog(ctx context.Context) bool {
 	for _, g := range p.Node.Host().Groups() {
 		journal := g.Machine().Journal()
 		for _, c := range journal.Consumers {
-			if !g.IsLeader() || journal.Backlog(&c) == 0 {
+			if !g.IsLeader() || !strings.HasPrefix(c.Name, command.IndexConsumerPrefix) || journal.Backlog(&c) == 0 {
 				continue
 			}
 			drop := command.JournalRequest{Op: command.JournalDrop, Gap: command.GapDiskSpace, Region: c.Region, Name: c.Name, Revision: c.Revision}

@@ -5,36 +5,52 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cmd/chaos/check"
-	"github.com/roundtabledb/roundtable/region/process"
 )
 
 // mistakePatience bounds each wait of a run with a mistake, once the faults have ended.
 const mistakePatience = 2 * time.Minute
 
-// Mistake is one run in which an operator clones a region, starts an empty node under its name, or
-// restores it from older disks. It has the writers of Failover, and its checks of waits and watermarks.
-type Mistake struct {
-	Failover
-	mistakePlan
-	// Harmless leaves the trigger out: an impostor reaches nobody, and a restore is only a restart.
-	Harmless bool
-	// Misdirected sends an impostor's clients to the real region, and then ends the run: a negative control.
-	Misdirected bool
+// mistake clones a region, starts an empty node under its name, or restores it from older disks, as
+// Plan.Mistake says. It is not combined, because it takes over the schedule of the faults.
+var mistake = &workloadKind{
+	name: "mistake", needs: []*workloadKind{watermarks},
+	build: func(s *simulation) workload {
+		m := &mistakeRun{watermarkRun: s.watermarks, MistakePlan: *s.plan.Mistake}
+		m.counters.sums = check.NewMerged()
+		m.replicaSet.World, m.replicaSet.members = s.World, slices.Clone(s.Regions[:s.plan.Shared])
+		w := workload{
+			schema: s.withoutSortKey, setUp: m.setUp, faults: m.storm,
+			beforeHealing: func(context.Context) error {
+				if m.Misdirected {
+					return errors.New("the impostor's clients have used the real region")
+				}
+				return s.Surprises() // such a run may never settle
+			},
+			recovered: m.resumed, check: m.checkEnd,
+			report: func() int { return len(m.received) + m.isolatedIncrements + int(m.answered.Load()) },
+		}
+		if m.merges {
+			w.define = s.enableMerge
+			w.run = func(ctx context.Context) { s.inEachRegion(func(r *Region) { m.incrementCounters(ctx, r) }) }
+		}
+		return w
+	},
+	verdict: func(rec *Record) error { return check.Delivered(rec.Repaired) },
+}
+
+type mistakeRun struct {
+	*watermarkRun
+	MistakePlan
 
 	replicaSet replicaRun
 	counters   counterLog
-	strong     *strongTraffic
-	workers    sync.WaitGroup
 
 	// pending is the faults that are yet to happen, timed from stormBegan.
-	pending    []Event
-	stormBegan time.Time
+	pending []Event
 	// keptDown is a region that the end of a fault must not start.
 	keptDown *Region
 
@@ -46,133 +62,43 @@ type Mistake struct {
 	answered, accepted atomic.Int64
 }
 
-// Twist makes Run carry out m.
-func (m *Mistake) Twist() Twist { return Twist{run: m.run} }
-
-// Summary says how much work was checked.
-func (m *Mistake) Summary() string {
-	s := fmt.Sprintf("%d watermarks, %d waits", m.watermarks.Load(), m.waits.Load())
-	if m.kind == restoredRegion {
-		return fmt.Sprintf("%s, %d writes to recover, %d increments before reconnecting", s, len(m.received), m.isolatedIncrements)
-	}
-	return fmt.Sprintf("%s, the impostor accepted %d of %d requests", s, m.accepted.Load(), m.answered.Load())
-}
-
-// Check reports every guarantee that the run saw broken.
-func (m *Mistake) Check(rec *Record) error {
-	if m.Plan.Strong != nil {
-		return errors.Join(rec.checkStrong(), check.Delivered(rec.Repaired))
-	}
-	return errors.Join(rec.Err, rec.Peers, check.Delivered(rec.Repaired))
-}
-
-func (m *Mistake) run(w *World, rec *Record, twist Twist) error {
-	m.World, m.counters.sums = w, check.NewMerged()
-	m.replicaSet.World, m.replicaSet.members = w, slices.Clone(w.Regions[:m.Plan.Shared])
-	w.configure = func(_ *Process, c *process.Config) { c.OperationsOnAPI, c.Tuning.WatermarkInterval = true, 0 }
-	ctx, cancel := w.abortable(twist.Abort)
-	defer w.tasks.Wait()
-	defer cancel()
-	ctx, stop := context.WithTimeout(ctx, m.Plan.Storm+patience)
-	defer stop()
-	start := w.Start
-	if m.Plan.Strong != nil {
-		start = func(ctx context.Context) error { return w.createStrong(ctx, nil) }
-		m.strong = newStrongTraffic(w)
-		defer func() {
-			rec.Kept, rec.Histories[Accounts] = m.strong.Kept, m.strong.journal.Linear.Operations()
-			rec.Synced, rec.Durability = w.durability.result()
-		}()
-	}
-	if err := inOrder(ctx, start, m.createOrders, m.putCanaries); err != nil {
-		return err
-	}
-	if m.kind != restoredRegion {
-		m.watchRealRegions(ctx)
-	}
-	if err := m.storm(ctx); err != nil || m.Misdirected {
-		return err
-	}
-	return m.checkEnd(ctx, rec)
-}
-
 func createTableBody(name, tags string) string {
 	return fmt.Sprintf(`{"TableName": %q, "BillingMode": "PAY_PER_REQUEST", "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],
 		"AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}]%s}`, name, tags)
 }
 
-func (m *Mistake) createOrders(ctx context.Context) error {
-	tags := ""
-	if m.merges {
-		tags = fmt.Sprintf(`, "Tags": [{"Key": %q, "Value": %q}, {"Key": %q, "Value": %q}]`,
-			catalog.ConflictResolutionTag, catalog.ResolveByAttribute, catalog.CountersTag, attributeNumber)
+func (m *mistakeRun) setUp(ctx context.Context) error {
+	for _, r := range m.Regions {
+		r.member.Store(true) // the clients know nothing of replica changes
 	}
-	if err := m.post(ctx, 0, dynamoDB+"CreateTable", createTableBody(Orders, tags), nil); err != nil {
+	if err := m.eventually(ctx, func(context.Context) error { return m.replicaSet.agreed(nil) }); err != nil {
 		return err
 	}
-	for _, r := range m.Regions[1:m.Plan.Shared] {
-		if err := m.Join(ctx, r); err != nil {
-			return err
-		}
-	}
-	return m.eventually(ctx, func(context.Context) error { return m.replicaSet.agreed(nil) })
-}
-
-// storm makes the mistake during the faults. The clients continue until replication works again.
-func (m *Mistake) storm(ctx context.Context) error {
-	working, stop := context.WithCancel(ctx)
-	defer m.workers.Wait()
-	defer stop()
-	m.startClients(working)
-	m.log.Notef("the storm begins: %s", m.Scenario())
-	m.pending, m.stormBegan = m.Plan.Events, time.Now()
-	mistake := m.runImpostor
-	if m.kind == restoredRegion {
-		mistake = m.restore
-	}
-	if err := inOrder(ctx, m.lasting(m.copyAt), mistake); err != nil || m.Misdirected {
+	if err := m.putCanaries(ctx); err != nil {
 		return err
 	}
-	if err := m.advance(ctx, m.Plan.Storm-time.Since(m.stormBegan)); err != nil {
-		return err
-	}
-	m.log.Notef("the storm is over")
-	healed := time.Now()
-	limit := mistakePatience
-	if m.Surprises() != nil {
-		limit = 20 * time.Second // the run has failed, and may never settle
-	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	if err := m.Calm(ctx); err != nil {
-		return err
-	}
-	if err := m.retry(ctx, func(ctx context.Context) error { return m.resumed(ctx, healed) }); err != nil {
-		return &check.Violation{Promise: ReplicationResumes, Detail: fmt.Sprintf("after %v: %v", limit, err)}
+	if m.kind != restoredRegion {
+		m.watchRealRegions(m.life)
 	}
 	return nil
 }
 
-func (m *Mistake) startClients(ctx context.Context) {
-	for _, r := range m.Regions {
-		r.member.Store(true) // the clients know nothing of replica changes
-		m.workers.Go(func() { m.write(ctx, r) })
-		m.workers.Go(func() { m.checkWaits(ctx, r) })
-		if m.merges {
-			m.workers.Go(func() { m.incrementCounters(ctx, r) })
-		}
-		for _, n := range r.inService() {
-			m.workers.Go(func() { m.checkWatermarks(ctx, n) })
-		}
+// storm makes the mistake during the faults.
+func (m *mistakeRun) storm(ctx context.Context) error {
+	m.log.Notef("%s", m.plan.Scenario())
+	m.pending = m.plan.Events
+	mistake := m.runImpostor
+	if m.kind == restoredRegion {
+		mistake = m.restore
 	}
-	if m.strong != nil {
-		m.strong.start(ctx, m.Plan)
-		m.workers.Go(m.strong.running.Wait)
+	if err := inOrder(ctx, m.lasting(m.copyAt), mistake); err != nil {
+		return err
 	}
+	return m.advance(ctx, m.plan.Storm-time.Since(m.stormBegan))
 }
 
 // advance lets time pass on the controller, and applies the faults that are due.
-func (m *Mistake) advance(ctx context.Context, d time.Duration) error {
+func (m *mistakeRun) advance(ctx context.Context, d time.Duration) error {
 	end := time.Now().Add(max(d, 0))
 	for ; len(m.pending) > 0 && !m.stormBegan.Add(m.pending[0].At).After(end); m.pending = m.pending[1:] {
 		e := m.pending[0]
@@ -187,12 +113,12 @@ func (m *Mistake) advance(ctx context.Context, d time.Duration) error {
 }
 
 // lasting is advance as a step of inOrder.
-func (m *Mistake) lasting(d time.Duration) func(context.Context) error {
+func (m *mistakeRun) lasting(d time.Duration) func(context.Context) error {
 	return func(ctx context.Context) error { return m.advance(ctx, d) }
 }
 
 // advanceUntil advances until a condition holds or the limit has passed. The latter is no error.
-func (m *Mistake) advanceUntil(ctx context.Context, limit time.Duration, ok func() bool) error {
+func (m *mistakeRun) advanceUntil(ctx context.Context, limit time.Duration, ok func() bool) error {
 	for end := time.Now().Add(limit); !ok() && time.Now().Before(end); {
 		if err := m.advance(ctx, glance); err != nil {
 			return err
@@ -202,15 +128,15 @@ func (m *Mistake) advanceUntil(ctx context.Context, limit time.Duration, ok func
 }
 
 // persist is retry for the controller, which must end the faults that an attempt waits for.
-func (m *Mistake) persist(ctx context.Context, attempt func(context.Context) error) (last error) {
-	err := m.advanceUntil(ctx, m.Plan.Storm+mistakePatience, func() bool {
+func (m *mistakeRun) persist(ctx context.Context, attempt func(context.Context) error) (last error) {
+	err := m.advanceUntil(ctx, m.plan.Storm+mistakePatience, func() bool {
 		last = attempt(ctx)
 		return last == nil
 	})
 	return errors.Join(err, last)
 }
 
-func (m *Mistake) copyVictim(context.Context) error {
+func (m *mistakeRun) copyVictim(context.Context) error {
 	m.log.Notef("the disks of %s are copied", regionNames[m.victim])
 	for _, n := range m.Regions[m.victim].inService() {
 		if err := n.Copy(); err != nil {
@@ -220,16 +146,16 @@ func (m *Mistake) copyVictim(context.Context) error {
 	return nil
 }
 
-func (m *Mistake) stopVictim(ctx context.Context) error {
+func (m *mistakeRun) stopVictim(ctx context.Context) error {
 	m.keptDown = m.Regions[m.victim]
 	return m.applyToVictim(ctx, KillAll)
 }
 
-func (m *Mistake) startVictim(ctx context.Context) error {
+func (m *mistakeRun) startVictim(ctx context.Context) error {
 	m.keptDown = nil
 	return m.applyToVictim(ctx, BootAll)
 }
 
-func (m *Mistake) applyToVictim(ctx context.Context, kind Kind) error {
+func (m *mistakeRun) applyToVictim(ctx context.Context, kind Kind) error {
 	return m.Apply(ctx, Event{At: time.Since(m.stormBegan), Kind: kind, Region: m.victim})
 }

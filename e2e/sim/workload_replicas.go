@@ -17,7 +17,62 @@ import (
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
-// replicaRun is a run of a plan from DrawReplicas.
+// replicaChanges adds the last region's replica during the storm, or deletes it and adds it again. A strong
+// table loses all replicas but the first. The driver waits for the changes, and the other workloads check the data.
+var replicaChanges = &workloadKind{
+	name: "replica changes", tables: acrossRegions, percent: 30,
+	draw: func(d *drawer) {
+		e := Event{At: upTo(d.Rand, d.plan.Storm/2), Kind: Leave, Region: d.plan.Regions - 1, Amount: upTo(d.Rand, 3*time.Second)}
+		if d.plan.Strong != nil {
+			e = Event{At: e.At, Kind: DeleteReplicas}
+		} else if d.IntN(2) == 0 {
+			e.Kind = JoinEvent
+			d.plan.Shared--
+		}
+		d.add(e)
+	},
+	build: func(*simulation) workload { return workload{} },
+}
+
+// slowReplicaChanges carries out Plan.Replicas, with writers of its own.
+var slowReplicaChanges = &workloadKind{
+	name: "replica changes over slow links", patience: time.Hour, // the plan limits each change
+	build: func(s *simulation) workload {
+		r := &replicaRun{World: s.World, plan: s.plan, writes: newWriteLog(), members: slices.Clone(s.Regions[:s.plan.Shared])}
+		s.options.Replicate = func(c *replication.Config) {
+			c.MaxBacklog = s.plan.Replicas.MaxBacklog
+			if s.twist.Replicate != nil {
+				s.twist.Replicate(c)
+			}
+		}
+		changed := make(chan error, 1)
+		return workload{
+			setUp: r.preload,
+			run: func(ctx context.Context) {
+				s.log.Notef("%+v", *s.plan.Replicas)
+				r.stormEnd = s.stormBegan.Add(s.plan.Storm)
+				var workers sync.WaitGroup
+				workers.Go(func() { r.watchExpiry(ctx) })
+				workers.Go(func() { changed <- r.changeReplicas(ctx) })
+				s.inEachRegion(func(region *Region) { r.writer(ctx, region) })
+				workers.Wait()
+			},
+			recovered: func(ctx context.Context) error {
+				if err := r.resetVersions(ctx); err != nil {
+					return err
+				}
+				return <-changed
+			},
+			drain: func(ctx context.Context) error { return r.converge(ctx, s.rec) },
+			report: func() int {
+				s.rec.Tally, s.rec.FutureVersions = r.writes.tally, r.futureVersions.Load()
+				return s.rec.Tally.Done
+			},
+		}
+	},
+}
+
+// replicaRun is the state of slowReplicaChanges.
 type replicaRun struct {
 	*World
 	plan   Plan
@@ -28,70 +83,6 @@ type replicaRun struct {
 	members []*Region
 	// futureVersions is set once a write has got a version far in the future.
 	futureVersions atomic.Bool
-}
-
-func (w *World) runReplicas(rec *Record, twist Twist) error {
-	plan := rec.Plan
-	r := &replicaRun{World: w, plan: plan, writes: newWriteLog(), members: slices.Clone(w.Regions[:plan.Shared])}
-	w.options.Replicate = func(c *replication.Config) {
-		c.MaxBacklog = plan.Replicas.MaxBacklog
-		if twist.Replicate != nil {
-			twist.Replicate(c)
-		}
-	}
-	ctx, cancel := w.abortable(twist.Abort)
-	defer w.tasks.Wait()
-	defer cancel()
-	if err := w.founding(ctx, plan.Shared); err != nil {
-		return err
-	}
-	if err := r.preload(ctx); err != nil {
-		return err
-	}
-	err := r.storm(ctx, twist)
-	rec.Tally, rec.FutureVersions = r.writes.tally, r.futureVersions.Load()
-	if err != nil {
-		return err
-	}
-	ended := time.Now()
-	if err := r.converge(ctx, rec); err != nil {
-		return err
-	}
-	rec.Settling, rec.Peers = time.Since(ended), w.ComparePeers(ctx)
-	return nil
-}
-
-// storm runs the faults, the writers and the replica changes.
-func (r *replicaRun) storm(ctx context.Context, twist Twist) error {
-	r.log.Notef("the storm begins: %+v", *r.plan.Replicas)
-	r.stormEnd = time.Now().Add(r.plan.Storm)
-	working, stop := context.WithCancel(ctx)
-	var workers sync.WaitGroup
-	defer workers.Wait()
-	defer stop()
-	for _, region := range r.Regions {
-		workers.Go(func() { r.writer(working, region) })
-	}
-	workers.Go(func() { r.watchExpiry(working) })
-	changed := make(chan error, 1)
-	workers.Go(func() { changed <- r.changeReplicas(working) })
-
-	if twist.Story == nil {
-		twist.Story = func(ctx context.Context, w *World) error { return w.weather(ctx, r.plan.Events) }
-	}
-	if err := errors.Join(twist.Story(ctx, r.World), r.pause(ctx, time.Until(r.stormEnd))); err != nil {
-		return err
-	}
-	r.log.Notef("the storm is over")
-	soon, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	if err := r.Calm(soon); err != nil {
-		return err
-	}
-	if err := r.resetVersions(ctx); err != nil {
-		return err
-	}
-	return <-changed
 }
 
 // resetVersions does what `roundtable replication reset-versions` does, in the region whose clock was wrong.

@@ -21,52 +21,51 @@ const (
 	attemptTimeout = 10 * time.Second
 )
 
-// runStrong is run for a plan with a strong table.
-func (w *World) runStrong(rec *Record, twist Twist) error {
-	ctx, cancel := w.abortable(twist.Abort)
-	defer w.tasks.Wait()
-	defer cancel()
-	if err := w.createStrong(ctx, rec.Plan.Events); err != nil {
-		return fmt.Errorf("create the strong table: %w", err)
-	}
-	w.noteFounders()
-	if err := w.spoil(ctx, twist.Faults); err != nil {
-		return err
-	}
-	t := newStrongTraffic(w)
-	defer func() {
-		rec.Kept, rec.Tally, rec.Histories[Accounts] = t.Kept, t.Tally(), t.journal.Linear.Operations()
-		rec.Synced, rec.Durability = w.durability.result()
-	}()
-	w.background(func() { w.watchVoters(ctx) })
+// strongRegisters runs clients in all regions on the same items of the strong table. It checks
+// linearizability across the regions, durability in two of them, and the placement of voters.
+var strongRegisters = &workloadKind{
+	name: "strong registers", tables: onlyStrong, percent: 100,
+	build: func(s *simulation) workload {
+		rec := s.rec
+		return workload{
+			setUp: func(context.Context) error {
+				s.strong = newStrongTraffic(s.World)
+				s.background(func() { s.watchVoters(s.life) })
+				return nil
+			},
+			run: func(ctx context.Context) {
+				s.strong.start(ctx, s.plan)
+				s.strong.running.Wait()
+			},
+			beforeHealing: func(context.Context) error {
+				_, err := s.durability.result()
+				return err
+			},
+			drain: func(ctx context.Context) error { return s.settleStrong(ctx, s.strong) },
+			report: func() int {
+				if t := s.strong; t != nil {
+					rec.Kept, rec.Tally, rec.Histories[Accounts] = t.Kept, t.Tally(), t.journal.Linear.Operations()
+					rec.Synced, rec.Durability = s.durability.result()
+				}
+				return rec.Tally.Done
+			},
+		}
+	},
+	verdict: func(rec *Record) error {
+		errs := []error{rec.Durability, labeled("across regions", check.Linearizable(rec.Histories[Accounts], checkFor))}
+		for region, h := range rec.Held {
+			errs = append(errs, labeled(region, rec.Kept.Check(h.Numbers)))
+		}
+		return errors.Join(errs...)
+	},
+}
 
-	// Clients go on after the storm, until the operators are done.
-	clients, stop := context.WithCancel(ctx)
-	defer t.running.Wait()
-	defer stop()
-	t.start(clients, rec.Plan)
-	w.log.Notef("the storm begins: %+v", *rec.Plan.Strong)
-	healed := time.Now().Add(rec.Plan.Storm)
-	if twist.Story == nil {
-		twist.Story = func(ctx context.Context, w *World) error { return w.weather(ctx, rec.Plan.Events) }
-	}
-	if err := errors.Join(twist.Story(ctx, w), w.pause(ctx, time.Until(healed))); err != nil {
-		return err
-	}
-	w.log.Notef("the storm is over")
-	if _, err := w.durability.result(); err != nil {
-		return nil // the record has the violation, and such a world may never settle
-	}
-	if err := errors.Join(w.heal(), w.awaitOperators(ctx)); err != nil {
-		return err
-	}
-	stop()
-	t.running.Wait()
-	if err := w.settleStrong(ctx, t, rec); err != nil {
-		return err
-	}
-	rec.Settling = time.Since(healed)
-	return w.loseRegions(ctx, t, rec)
+// regionLoss ends a run with the loss of a region, so it must be the last workload.
+var regionLoss = &workloadKind{
+	name: "region loss", tables: onlyStrong, percent: 100, auxiliary: true, needs: []*workloadKind{strongRegisters},
+	build: func(s *simulation) workload {
+		return workload{check: func(ctx context.Context) error { return s.loseRegions(ctx, s.strong, s.rec) }}
+	},
 }
 
 // eventually repeats an attempt until it succeeds, or returns its last error after strongPatience.
@@ -98,18 +97,8 @@ func (w *World) replicas() []*Region {
 	return w.Regions
 }
 
-func (w *World) createStrong(ctx context.Context, events []Event) error {
-	ctx, cancel := context.WithTimeout(ctx, strongPatience)
-	defer cancel()
-	if err := w.Start(ctx); err != nil {
-		return err
-	}
-	if err := w.Regions[0].create(ctx, Accounts); err != nil {
-		return err
-	}
-	if slices.ContainsFunc(events, func(e Event) bool { return e.Kind == Convert }) {
-		return nil
-	}
+// makeStrong converts the accounts, and waits until all nodes serve them.
+func (w *World) makeStrong(ctx context.Context) error {
 	first := w.Regions[0].Nodes[0].process()
 	if err := w.retry(ctx, func(ctx context.Context) error { return w.convert(ctx, first) }); err != nil {
 		return err
@@ -138,8 +127,8 @@ func (w *World) strongReady(context.Context) error {
 	return w.placementSettled()
 }
 
-// settleStrong checks that the healed world becomes available again, with equal peers.
-func (w *World) settleStrong(ctx context.Context, t *strongTraffic, rec *Record) error {
+// settleStrong checks that the healed world becomes available again.
+func (w *World) settleStrong(ctx context.Context, t *strongTraffic) error {
 	if w.replacedEverywhere() {
 		w.log.Notef("restarting all nodes, which must find each other without the removed ones")
 		if err := errors.Join(w.kill(true, w.nodes()...), w.heal()); err != nil {
@@ -154,9 +143,6 @@ func (w *World) settleStrong(ctx context.Context, t *strongTraffic, rec *Record)
 	}
 	if err := t.awaitWrites(ctx, w.replicas()); err != nil {
 		return fmt.Errorf("after healing: %w", err)
-	}
-	if !w.weakened.Load() {
-		rec.Peers = w.compareStrongPeers(ctx)
 	}
 	return nil
 }
@@ -198,18 +184,4 @@ func (w *World) loseRegions(ctx context.Context, t *strongTraffic, rec *Record) 
 		rec.Held[r.Name] = h
 	}
 	return nil
-}
-
-// checkStrong is Check for a run with a strong table.
-func (rec *Record) checkStrong() error {
-	errs := []error{rec.Err, rec.Peers, rec.Durability}
-	if err := check.Linearizable(rec.Histories[Accounts], checkFor); err != nil {
-		errs = append(errs, fmt.Errorf("across regions: %w", err))
-	}
-	for region, h := range rec.Held {
-		if err := rec.Kept.Check(h.Numbers); err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", region, err))
-		}
-	}
-	return errors.Join(errs...)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sort"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
@@ -19,11 +20,65 @@ import (
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
-// The guarantees that Failover checks, besides check.IncrementsKept.
+// The guarantees that the watermark workload checks.
 const (
 	WatermarksHold = "a replica has every write that was acknowledged before its watermark"
 	WaitsHold      = "after a wait, the replicas have every write that was acknowledged before it"
 )
+
+// watermarks writes to the orders, and checks every watermark and every wait against the replicas.
+var watermarks = &workloadKind{
+	name: "watermarks", tables: onlyGlobal, percent: 30,
+	draw: func(d *drawer) {
+		for i := range d.plan.strandAt {
+			d.plan.strandAt[i] = upTo(d.Rand, 4*d.plan.Storm)
+			if d.plan.has(PutBack) { // see diskBack
+				d.plan.strandAt[i] = Year
+			}
+		}
+	},
+	build: func(s *simulation) workload {
+		f := &watermarkRun{simulation: s}
+		s.watermarks = f
+		var checked, waits int64
+		var healed time.Time
+		return workload{
+			configure: serveOperatorRoutes,
+			run:       func(ctx context.Context) { s.inEachRegion(func(r *Region) { f.runIn(ctx, r) }) },
+			beforeHealing: func(context.Context) error {
+				checked, waits, healed = f.checked.Load(), f.waits.Load(), time.Now()
+				return nil
+			},
+			recovered: func(ctx context.Context) error {
+				return s.retry(ctx, func(context.Context) error {
+					if f.checked.Load() == checked || f.waits.Load() == waits {
+						return fmt.Errorf("stuck after %d watermarks and %d waits", f.checked.Load(), f.waits.Load())
+					}
+					return watermarksPassed(s.holders(), healed)
+				})
+			},
+			report: func() int { return int(f.checked.Load() + f.waits.Load()) },
+		}
+	},
+}
+
+type watermarkRun struct {
+	*simulation
+	// acks is by region.
+	acks [3]ackLog
+	// checked counts the watermarks that covered new writes, and waits the waits that were verified.
+	checked, waits atomic.Int64
+}
+
+func (f *watermarkRun) runIn(ctx context.Context, r *Region) {
+	var checkers sync.WaitGroup
+	defer checkers.Wait()
+	checkers.Go(func() { f.checkWaits(ctx, r) })
+	for _, n := range r.Nodes {
+		checkers.Go(func() { f.checkWatermarks(ctx, n) })
+	}
+	f.write(ctx, r)
+}
 
 // ack is an acknowledged write to the orders. Only that of a shared item needs a version: any other
 // item is put once, and deleted at most once.
@@ -59,17 +114,18 @@ func (l *ackLog) before(t time.Time) []ack {
 }
 
 // write is a region's client of the orders. Its transactions also lock an item that all regions overwrite.
-func (f *Failover) write(ctx context.Context, r *Region) {
-	random := rand.New(rand.NewPCG(f.Plan.Seed, uint64(r.index)))
-	strandAt, stranded := time.Now().Add(f.strandAt[r.index]), false
+func (f *watermarkRun) write(ctx context.Context, r *Region) {
+	random := rand.New(rand.NewPCG(f.plan.Seed, uint64(r.index)))
+	strandAt, stranded := time.Now().Add(f.plan.strandAt[r.index]), false
 	put := func(name ...any) traffic.Operation {
-		return traffic.Operation{Key: traffic.Key{Table: Orders, Name: fmt.Sprint(name...)}, Kind: check.Write}
+		return traffic.Operation{Key: traffic.Key{Table: Orders, Name: "watermark " + fmt.Sprint(name...)}, Kind: check.Write}
 	}
 	var deletable []traffic.Key
-	for n := 0; duty.Sleep(ctx, upTo(random, 4*f.Plan.Pause)); n++ {
+	for n := 0; duty.Sleep(ctx, upTo(random, 4*f.plan.Pause)); n++ {
 		shared := put("shared-", random.IntN(3))
 		ops := []traffic.Operation{shared, put(r.Name, "-a", n), put(r.Name, "-b", n)}
-		if len(deletable) > 20 {
+		// Without its tombstone, a deletion cannot be told from a missing put.
+		if len(deletable) > 20 && !f.plan.Forget && !f.plan.alone() {
 			ops, deletable = append(ops, traffic.Operation{Key: deletable[0], Kind: check.Delete}), deletable[1:]
 		}
 		if random.IntN(3) > 0 {
@@ -102,7 +158,7 @@ func (f *Failover) write(ctx context.Context, r *Region) {
 }
 
 // strand cuts off a coordinator that has just acknowledged a transaction, so that its locks remain.
-func (f *Failover) strand(ctx context.Context, n *Node) {
+func (f *watermarkRun) strand(ctx context.Context, n *Node) {
 	f.log.Notef("%s is cut off after acknowledging a transaction", n.host)
 	f.applyToNetwork(Event{Kind: Blink, Region: n.region.index}, n)
 	duty.Sleep(ctx, 4*time.Second)
@@ -159,7 +215,7 @@ type cursor struct {
 
 // verify checks a claim at a process of the replica. It returns how many more writes it has found,
 // and whether those were all.
-func (f *Failover) verify(ctx context.Context, p *Process, c claim, verified map[cursor]int) (found int, all bool) {
+func (f *watermarkRun) verify(ctx context.Context, p *Process, c claim, verified map[cursor]int) (found int, all bool) {
 	t, ok := p.Node.Router().Table(Orders)
 	if !ok {
 		return 0, false
@@ -209,8 +265,8 @@ func (p *Process) claims(clockError time.Duration) (all []claim) {
 }
 
 // clockError bounds how far the faults so far can have set a region's time back.
-func (f *Failover) clockError(r *Region) (sum time.Duration) {
-	for _, e := range f.Plan.Events {
+func (f *watermarkRun) clockError(r *Region) (sum time.Duration) {
+	for _, e := range f.plan.Events {
 		switch since := time.Since(f.begin) - e.At; {
 		case e.Region != r.index || since < 0:
 		case slices.Contains([]Kind{Clock, ClockAll, Drift, DriftAll}, e.Kind):
@@ -223,9 +279,13 @@ func (f *Failover) clockError(r *Region) (sum time.Duration) {
 }
 
 // checkWatermarks samples a node's watermarks, and counts those that cover new writes.
-func (f *Failover) checkWatermarks(ctx context.Context, n *Node) {
+func (f *watermarkRun) checkWatermarks(ctx context.Context, n *Node) {
 	verified := map[cursor]int{}
-	for range duty.Ticks(ctx, 25*time.Millisecond) {
+	every := 25 * time.Millisecond
+	if f.plan.combined {
+		every *= 4
+	}
+	for range duty.Ticks(ctx, every) {
 		if p, ok := n.Up(); ok {
 			for _, w := range p.server.Watermarks() {
 				if w.Stored && w.State != "STALE" {
@@ -234,7 +294,7 @@ func (f *Failover) checkWatermarks(ctx context.Context, n *Node) {
 			}
 			for _, c := range p.claims(f.clockError(n.region)) {
 				if found, _ := f.verify(ctx, p, c, verified); found > 0 {
-					f.watermarks.Add(1)
+					f.checked.Add(1)
 				}
 			}
 		}
@@ -254,8 +314,8 @@ func watermarksPassed(regions []*Region, t time.Time) error {
 }
 
 // checkWaits calls the wait route in a region, for all replicas or for one direction.
-func (f *Failover) checkWaits(ctx context.Context, r *Region) {
-	random := rand.New(rand.NewPCG(f.Plan.Seed, uint64(0x3a17+r.index)))
+func (f *watermarkRun) checkWaits(ctx context.Context, r *Region) {
+	random := rand.New(rand.NewPCG(f.plan.Seed, uint64(0x3a17+r.index)))
 	verified := map[cursor]int{}
 	for duty.Sleep(ctx, upTo(random, time.Second)) {
 		path, sources := "/replication/"+Orders+"/wait?timeout=2s", random.Perm(len(f.Regions))
@@ -264,7 +324,7 @@ func (f *Failover) checkWaits(ctx context.Context, r *Region) {
 		}
 		var out struct{ Replicas []string }
 		called := time.Now()
-		if f.post(ctx, r.index, path, "", &out) != nil {
+		if r.post(ctx, path, "", &out) != nil {
 			continue
 		}
 		checked := len(out.Replicas) > 0

@@ -11,15 +11,9 @@
 // what clients saw with what the regions hold. The package knows how to break
 // a deployment and how to ask it; what is right is the checkers' business.
 //
-// Plans from Draw have regional and global tables. Plans from DrawStrong have a
-// strong table, and add operator procedures such as node removal. Their checks of
-// durability and placement are in this package, because they inspect disks and peers.
-// Plans from DrawBackups add backups and restores to either kind, and those from DrawSplits
-// add splits, moves and hibernation to all three. Those from DrawIndexes have partitioned indexes,
-// and those from DrawDamage damaged files. Plans from DrawReplicas add and delete replicas over slow
-// links, and may have a region whose clock is wrong by hours. TestDeliverySeeds adds triggers, Kinesis,
-// zero-ETL, exports and auto scaling to the plans of DrawBackups. TestFailoverSeeds checks watermarks
-// and evacuations, TestMergeSeeds attribute-level merge, and TestMistakeSeeds an operator's mistakes.
+// One driver (driver.go) runs every plan. A plan selects workloads (workload.go), each of which sets
+// up one feature, runs its clients and checks its guarantees. DrawCombined selects several for the
+// same tables. The other Draw functions make longer plans that aim their faults at one subject.
 package sim
 
 import (
@@ -112,6 +106,10 @@ type World struct {
 	Regions []*Region
 	// configure, if set, may change the configuration of each process.
 	configure func(*Process, *process.Config)
+	// noLedger is set if no workload uses the ledger, which then does not exist.
+	noLedger bool
+	// fullDisks and evacuations are set if the plan has these reasons to refuse a write.
+	fullDisks, evacuations bool
 	// repaired is how many items regions have lost and got back, and compared how many pairs
 	// of them processes had compared when they ended.
 	repaired, compared atomic.Int64
@@ -137,6 +135,11 @@ type World struct {
 	mu struct {
 		sync.Mutex
 		surprises []error
+		// applied is the events so far, and requests counts those of workloads that succeeded, by operation.
+		applied  []Event
+		requests map[string]int
+		// destinationFaults has the end of each fault of the destinations.
+		destinationFaults map[Kind]time.Time
 	}
 }
 
@@ -167,6 +170,7 @@ func New(o Options) *World {
 		net: net, gossip: memnet.New(net.Link), loss: newLoss(o.Seed), removedNodes: make(chan *Node),
 		restarts: make(chan *Process, 64), objects: objstore.NewMemory(), random: newSharedRandom(o.Seed),
 	}
+	w.mu.requests, w.mu.destinationFaults = map[string]int{}, map[Kind]time.Time{}
 	o.Log.begin = w.begin
 	for i := range o.Regions {
 		r := &Region{world: w, index: i, Name: regionNames[i]}

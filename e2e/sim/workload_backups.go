@@ -1,0 +1,96 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/roundtabledb/roundtable/region/pipeline/backup"
+)
+
+// maxLag is the promise for the latest restorable time.
+const maxLag = 30 * time.Second
+
+// archive enables point-in-time recovery, checks the recovery window, and restores the latest state.
+var archive = &workloadKind{
+	name: "point-in-time recovery", percent: 15, needs: []*workloadKind{history},
+	build: func(s *simulation) workload { return workload{setUp: s.history.enablePITR, check: s.history.checkEnd} },
+	// The verdict also covers the copies that other workloads have added to the record.
+	verdict: func(rec *Record) error { return rec.Backups.Check() },
+}
+
+// backups takes backups and restores tables, during the storm and after it.
+var backups = &workloadKind{
+	name: "backups", percent: 25, needs: []*workloadKind{archive},
+	draw: func(d *drawer) { d.plan.Backups.During, d.plan.Backups.After = 2, 1 },
+	build: func(s *simulation) workload {
+		var restored atomic.Int64
+		return workload{
+			run:    func(context.Context) { s.history.runOperators(&restored) },
+			report: func() int { return int(restored.Load()) },
+		}
+	},
+}
+
+func (b *backupRun) enablePITR(ctx context.Context) error {
+	for _, s := range b.plan.sources() {
+		if err := b.at(ctx, s.region, func(ctx context.Context, p *Process) error {
+			_, err := p.server.Backups().EnablePITR(ctx, s.table, 1)
+			return err
+		}); err != nil {
+			return fmt.Errorf("enable PITR for %v: %w", s, err)
+		}
+	}
+	b.since = time.Now().Truncate(time.Second).Add(2 * time.Second)
+	b.early.Wait()
+	return nil
+}
+
+// checkEnd checks that the archives have caught up, and that no job or loading table is left.
+func (b *backupRun) checkEnd(ctx context.Context) error {
+	for _, s := range b.rec.plan.sources() {
+		var window backup.Window
+		if err := b.at(ctx, s.region, func(ctx context.Context, p *Process) (err error) {
+			window, err = p.server.Backups().Window(ctx, s.table)
+			open := slices.ContainsFunc(window.Gaps, func(g backup.Gap) bool { return g.To.IsZero() })
+			if lag := p.Node.Now().Sub(window.Latest); err == nil && (open || lag > maxLag) {
+				return fmt.Errorf("the latest restorable time trails by %v: %+v", lag, window)
+			}
+			return err
+		}); err != nil {
+			return fmt.Errorf("%v: %w", s, err)
+		}
+		if len(window.Gaps) > 0 && !b.gapExplained(s.region) {
+			return fmt.Errorf("%v: no fault explains the gaps %+v", s, window.Gaps)
+		}
+		b.rec.Gaps += len(window.Gaps)
+	}
+	if err := b.restoreLatest(ctx); err != nil {
+		return fmt.Errorf("restore to the latest time: %w", err)
+	}
+	for _, r := range b.Regions {
+		if err := b.at(ctx, r.index, func(ctx context.Context, p *Process) error { return p.pipelineIdle(ctx) }); err != nil {
+			return fmt.Errorf("%s: %w", r.Name, err)
+		}
+	}
+	return nil
+}
+
+// pipelineIdle reports what is left of the region's backups and restores.
+func (p *Process) pipelineIdle(ctx context.Context) error {
+	jobs, err := p.server.Pipeline().Jobs.List(ctx)
+	if err != nil {
+		return err
+	}
+	if len(jobs) > 0 && jobs[0].Active() {
+		return fmt.Errorf("a job does not end: %+v", jobs[0])
+	}
+	for _, t := range p.Node.Catalog().State().Tables {
+		if t.Loading != nil {
+			return fmt.Errorf("table %s is still loading", t.Name)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,14 @@
+package sim
+
+import (
+	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/storage/seal"
+)
+
+// encryption gives the nodes a key for their disks and the archive. The other workloads check it.
+var encryption = &workloadKind{
+	name: "encryption", percent: 35,
+	build: func(*simulation) workload {
+		return workload{configure: func(_ *Process, c *process.Config) { c.Node.Keys = []seal.Key{{1}} }}
+	},
+}

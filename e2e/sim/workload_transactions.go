@@ -1,0 +1,130 @@
+package sim
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cmd/chaos/check"
+	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
+)
+
+// The guarantees that the transaction workload checks.
+const (
+	TotalKept   = "every transactional read sees the same total, and no negative balance"
+	AppliedOnce = "a transaction takes effect once if it was acknowledged, and never if it was refused"
+)
+
+const walletsPerRegion, openingBalance = 4, 100
+
+// transactions transfers money between the wallets of each region through the API, and retries with the same
+// ClientRequestToken. Each transfer also increments a receipt of its own.
+var transactions = &workloadKind{
+	name: "transactions", tables: exceptStrong, percent: 35,
+	build: func(s *simulation) workload {
+		b := &bank{simulation: s}
+		return workload{
+			run: func(ctx context.Context) { s.inEachRegion(func(r *Region) { b.runTeller(ctx, r) }) },
+			check: func(ctx context.Context) error {
+				for _, r := range s.Regions {
+					if err := s.retry(ctx, func(ctx context.Context) error { return b.audit(ctx, r) }); err != nil {
+						return err
+					}
+				}
+				return s.checkReplicas(ctx, func(items map[string]image) error { return checkReceipts(b.receipts.all(), items) })
+			},
+			report: func() int { return b.receipts.count(check.Done) },
+		}
+	},
+}
+
+type bank struct {
+	*simulation
+	receipts outcomeLog
+}
+
+func (b *bank) runTeller(ctx context.Context, r *Region) {
+	random := randomFor(b.plan.Seed, "teller in "+r.Name)
+	for n := 0; duty.Sleep(ctx, upTo(random, 4*b.plan.Pause)); n++ {
+		// A replica that is deleted and added again forgets its tokens.
+		if !r.use(traffic.Key{Table: Orders}) {
+			continue
+		}
+		if wallets := random.Perm(walletsPerRegion); random.IntN(3) > 0 {
+			b.transfer(ctx, r, fmt.Sprint("transfer-", r.Name, "-", n), wallets[0], wallets[1], 1+random.IntN(openingBalance*2/3))
+		} else {
+			_ = b.audit(ctx, r) // faults cause errors
+		}
+		r.done(traffic.Key{Table: Orders})
+	}
+}
+
+func (b *bank) wallet(r *Region, i int) string { return b.key(fmt.Sprint("wallet ", r.Name, " ", i)) }
+
+// transfer sends every fourth transaction twice even if it succeeds, as if the response had been lost.
+func (b *bank) transfer(ctx context.Context, r *Region, receipt string, from, to, amount int) {
+	values := fmt.Sprintf(`"ExpressionAttributeValues": {":opening": {"N": "%d"}, ":amount": {"N": "%d"}}`, openingBalance, amount)
+	body := fmt.Sprintf(`{"ClientRequestToken": %[1]q, "TransactItems": [
+		{"Update": {"TableName": %[2]q, "Key": {%[3]s}, "UpdateExpression": "SET cents = if_not_exists(cents, :opening) - :amount",
+			"ConditionExpression": "attribute_not_exists(cents) OR cents >= :amount", %[6]s}},
+		{"Update": {"TableName": %[2]q, "Key": {%[4]s}, "UpdateExpression": "SET cents = if_not_exists(cents, :opening) + :amount", %[6]s}},
+		{"Update": {"TableName": %[2]q, "Key": {%[5]s}, "UpdateExpression": "ADD n :one", "ExpressionAttributeValues": {":one": {"N": "1"}}}}]}`,
+		receipt, Orders, b.wallet(r, from), b.wallet(r, to), b.key(receipt), values)
+	outcome, _ := r.attempt(ctx, "TransactWriteItems", body, nil)
+	for retries := 0; retries < 2 && (outcome == check.Unknown || outcome == check.Done && retries == 0 && amount%4 == 0); retries++ {
+		// The refusal of a retry says nothing about the first attempt.
+		if again, _ := r.attempt(ctx, "TransactWriteItems", body, nil); again == check.Done {
+			outcome = check.Done
+		}
+	}
+	b.receipts.add(receipt, outcome)
+}
+
+// audit reads all wallets of a region in one transaction. It returns an error if it cannot.
+func (b *bank) audit(ctx context.Context, r *Region) error {
+	var gets []string
+	for i := range walletsPerRegion {
+		gets = append(gets, fmt.Sprintf(`{"Get": {"TableName": %q, "Key": {%s}}}`, Orders, b.wallet(r, i)))
+	}
+	var out struct{ Responses []struct{ Item image } }
+	if _, err := r.attempt(ctx, "TransactGetItems", `{"TransactItems": [`+strings.Join(gets, ", ")+`]}`, &out); err != nil {
+		return err
+	}
+	var wallets []image
+	for _, response := range out.Responses {
+		wallets = append(wallets, response.Item)
+	}
+	if err := checkWallets(wallets); err != nil {
+		b.unexpected(labeled(r.Name, err))
+	}
+	return nil
+}
+
+// checkWallets takes an absent wallet to have the opening balance.
+func checkWallets(wallets []image) error {
+	total, least := 0, 0
+	for _, w := range wallets {
+		cents, err := strconv.Atoi(cmp.Or(w["cents"].N, strconv.Itoa(openingBalance)))
+		if err != nil {
+			return err
+		}
+		total, least = total+cents, min(least, cents)
+	}
+	if total != walletsPerRegion*openingBalance || least < 0 {
+		return &check.Violation{Promise: TotalKept, Detail: fmt.Sprint(wallets)}
+	}
+	return nil
+}
+
+func checkReceipts(outcomes map[string]check.Outcome, items map[string]image) error {
+	for name, outcome := range outcomes {
+		times := items[name][attributeNumber].N
+		if times == "" && outcome == check.Done || times != "" && (times != "1" || outcome == check.Refused) {
+			return &check.Violation{Promise: AppliedOnce, Detail: fmt.Sprintf("%s was applied %s times, with the outcome %v", name, cmp.Or(times, "0"), outcome)}
+		}
+	}
+	return nil
+}
