@@ -190,9 +190,9 @@ func (s Store) failed(op traffic.Operation, err error) traffic.Answer {
 	return traffic.Answer{Outcome: check.Unknown}
 }
 
-// plannedRefusal reports whether an error comes from a full disk or an evacuation that the plan has.
+// plannedRefusal reports whether an error comes from a full disk or a read-only replica that the plan has.
 func (w *World) plannedRefusal(err error) bool {
-	return storage.KindOf(err) == storage.Full && w.fullDisks || storage.KindOf(err) == storage.ReadOnly && w.evacuations
+	return storage.KindOf(err) == storage.Full && w.fullDisks || storage.KindOf(err) == storage.ReadOnly && w.readOnlyRegions
 }
 
 // content is what an item holds: its value, or its number, and its tag.

@@ -131,7 +131,7 @@ func (s Store) doStrong(ctx context.Context, op traffic.Operation) traffic.Answe
 	if err != nil {
 		return s.failed(op, err)
 	}
-	if result.Err == nil && !w.weakened.Load() && s.process.ctx.Err() == nil {
+	if result.Err == nil && !w.weakened.Load() && !w.encrypted && s.process.ctx.Err() == nil {
 		w.durability.acknowledged(s.process.node, op.Tag)
 	}
 	return s.done(op, result)

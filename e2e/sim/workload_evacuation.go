@@ -20,7 +20,7 @@ import (
 var evacuation = &workloadKind{
 	name: "evacuation", percent: 25,
 	build: func(s *simulation) workload {
-		s.evacuations = true
+		s.readOnlyRegions = true
 		e := &evacuationRun{simulation: s}
 		e.app = traffic.Failover{Table: s.plan.sharedTable(), Regions: s.plan.evacuatedRegions(), Increment: e.increment, Read: e.readCounter,
 			Post: func(ctx context.Context, region int, path string) error {

@@ -17,7 +17,7 @@ import (
 // indexes gives the shared table a GSI and a stream, and adds and deletes GSIs during the storm. The
 // peer comparison checks them against the items.
 var indexes = &workloadKind{
-	name: "indexes and streams", percent: 40, needs: []*workloadKind{peerComparison},
+	name: "indexes and streams", percent: 40,
 	draw: func(d *drawer) {
 		d.plan.Derive = true
 		if d.plan.Strong == nil {

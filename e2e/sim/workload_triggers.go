@@ -40,11 +40,10 @@ var triggers = &workloadKind{
 
 func (s *simulation) enableStreams(ctx context.Context) error {
 	for _, to := range s.sinks {
-		if to.table != Ledger && (to.region > 0 || s.plan.Derive) {
-			continue
+		if to.table != Ledger && to.region > 0 {
+			continue // the replica does not exist yet, and will get the table's stream
 		}
-		err := s.alter(ctx, to.source, "UpdateTable", `"TableName": $TABLE, "StreamSpecification": {"StreamEnabled": true, "StreamViewType": "NEW_AND_OLD_IMAGES"}`)
-		if err != nil {
+		if err := s.enableStream(ctx, to.source); err != nil {
 			return err
 		}
 	}

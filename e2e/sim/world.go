@@ -108,8 +108,10 @@ type World struct {
 	configure func(*Process, *process.Config)
 	// noLedger is set if no workload uses the ledger, which then does not exist.
 	noLedger bool
-	// fullDisks and evacuations are set if the plan has these reasons to refuse a write.
-	fullDisks, evacuations bool
+	// fullDisks and readOnlyRegions are set if the plan has these reasons to refuse a write.
+	fullDisks, readOnlyRegions bool
+	// encrypted is set if the nodes encrypt their logs, which hides the writes from the check of durability.
+	encrypted bool
 	// repaired is how many items regions have lost and got back, and compared how many pairs
 	// of them processes had compared when they ended.
 	repaired, compared atomic.Int64
