@@ -122,17 +122,19 @@ func TestWaiting(t *testing.T) {
 	}
 }
 
-func TestDescribeStrongTableOnStaleNode(t *testing.T) {
-	table := schema.Table{Name: "orders"}
-	tables := &slow{changed: make(chan struct{}), tables: map[string]*catalog.Table{
-		"orders": {Table: table, Status: catalog.Active, Strong: &catalog.Strong{}},
-	}}
-	a := New(Options{Tables: tables, Refresh: func(context.Context) error {
-		tables.put(table, catalog.Updating)
-		return nil
-	}})
-	out, err := a.describeTable(t.Context(), &dynamodb.DescribeTableInput{TableName: aws.String("orders")})
-	if err != nil || out.Table.TableStatus != types.TableStatusUpdating {
-		t.Errorf("the table is described as %+v: %v", out, err)
+func TestDescribeTableOnStaleNode(t *testing.T) {
+	for name, strong := range map[string]*catalog.Strong{"regional": nil, "strong": {}} {
+		table := schema.Table{Name: "orders"}
+		tables := &slow{changed: make(chan struct{}), tables: map[string]*catalog.Table{
+			"orders": {Table: table, Status: catalog.Active, Strong: strong},
+		}}
+		a := New(Options{Tables: tables, Refresh: func(context.Context) error {
+			tables.put(table, catalog.Updating)
+			return nil
+		}})
+		out, err := a.describeTable(t.Context(), &dynamodb.DescribeTableInput{TableName: aws.String("orders")})
+		if err != nil || out.Table.TableStatus != types.TableStatusUpdating {
+			t.Errorf("the %s table is described as %+v: %v", name, out, err)
+		}
 	}
 }

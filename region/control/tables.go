@@ -53,8 +53,8 @@ type describeTableOutput struct{ Table *tableDescription }
 
 func (a *Control) describeTable(ctx context.Context, in *dynamodb.DescribeTableInput) (*describeTableOutput, error) {
 	t, err := a.tableOf(in.TableName)
-	if err == nil && t.Strong != nil && t.Status == catalog.Active {
-		// After replicas were deleted through another node, ACTIVE means that their regions may go.
+	if err == nil && t.Status == catalog.Active {
+		// A waiter takes ACTIVE to mean that an update is complete, even one that another node has just accepted.
 		a.catchUp(ctx)
 		t, err = a.tableOf(in.TableName)
 	}
