@@ -30,6 +30,7 @@ var simulations = []struct {
 	test, variable string
 	seeds          uint64
 }{
+	{"TestCombinedSeeds", "SIM_COMBINED", 30},
 	{"TestSeeds", "SIM_SEEDS", 16},
 	{"TestStrongSeeds", "SIM_STRONG", 8},
 	{"TestSplitSeeds", "SIM_SPLITS", 8},
