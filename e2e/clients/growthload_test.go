@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 	"golang.org/x/sync/errgroup"
@@ -27,9 +26,7 @@ const (
 
 // defaultClient returns a client of one node with the SDK's own retries and timeouts.
 func defaultClient(n *harness.Node) *dynamodb.Client {
-	return dynamodb.New(dynamodb.Options{
-		Region: n.Region, BaseEndpoint: aws.String(n.Endpoint()), Credentials: credentials.NewStaticCredentialsProvider("any", "any", ""),
-	})
+	return harness.DefaultClient(n.Region, n.Endpoint())
 }
 
 // ledger records the acknowledged writes to growingTable. Each key has one writer.

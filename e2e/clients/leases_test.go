@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/credentials"
-	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodbstreams"
 	"github.com/guregu/dynamo/v2"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
 // This file reads a stream as the Kinesis Client Library does: workers share the shards by
@@ -58,9 +58,7 @@ type changes struct {
 // at once.
 func leasedStream(t *testing.T, endpoint string) {
 	ctx := within(t, 2*time.Minute)
-	db := dynamo.NewFromIface(dynamodb.New(dynamodb.Options{
-		Region: "eu-central-1", BaseEndpoint: aws.String(endpoint), Credentials: credentials.NewStaticCredentialsProvider("any", "any", ""),
-	}))
+	db := dynamo.NewFromIface(harness.DefaultClient("eu-central-1", endpoint))
 	must(t, db.CreateTable("leases", lease{}).OnDemand(true).Wait(ctx))
 	seen, hired := &changes{}, 0
 	hire := func(stream string) *worker {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 	"github.com/google/go-cmp/cmp"
@@ -27,9 +26,7 @@ type resource struct {
 // first.
 func tableLife(t *testing.T, endpoint string) {
 	ctx := within(t, 2*time.Minute)
-	r := resource{name: "declared", Client: dynamodb.New(dynamodb.Options{
-		Region: "eu-central-1", BaseEndpoint: aws.String(endpoint), Credentials: credentials.NewStaticCredentialsProvider("any", "any", ""),
-	})}
+	r := resource{name: "declared", Client: harness.DefaultClient("eu-central-1", endpoint)}
 	r.create(t, ctx)
 	r.settle(t, ctx, "by-a")
 	r.expire(t, ctx)

@@ -17,6 +17,8 @@ import (
 	streamtypes "github.com/aws/aws-sdk-go-v2/service/dynamodbstreams/types"
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/roundtabledb/roundtable/e2e/harness"
 )
 
 const streamedItems = 8
@@ -30,9 +32,7 @@ type follower func(stream string, pages int) []string
 // twice and begins again, and has to see every change once, and those of an item in order.
 func followed(t *testing.T, endpoint, name string, follow follower) {
 	ctx := within(t, 2*time.Minute)
-	c := dynamodb.New(dynamodb.Options{
-		Region: "eu-central-1", BaseEndpoint: aws.String(endpoint), Credentials: credentials.NewStaticCredentialsProvider("any", "any", ""),
-	})
+	c := harness.DefaultClient("eu-central-1", endpoint)
 	created, err := c.CreateTable(ctx, &dynamodb.CreateTableInput{
 		TableName: &name, BillingMode: types.BillingModePayPerRequest,
 		AttributeDefinitions: []types.AttributeDefinition{{AttributeName: aws.String("id"), AttributeType: types.ScalarAttributeTypeS}},

@@ -14,8 +14,6 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/credentials"
-	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
 	"github.com/roundtabledb/roundtable/e2e/harness"
@@ -48,9 +46,7 @@ func TestImages(t *testing.T) {
 	t.Cleanup(func() { d.docker("rm", "-f", "-v", container) })
 	defer d.checkLogs(container)
 	at := strings.Join(d.docker("port", container, "8000"), "")
-	client := dynamodb.New(dynamodb.Options{
-		Region: "eu-west-1", BaseEndpoint: aws.String("http://" + at), Credentials: credentials.NewStaticCredentialsProvider("any", "any", ""),
-	})
+	client := harness.DefaultClient("eu-west-1", "http://"+at)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if err := harness.Until(ctx, "an answer from the container", func(ctx context.Context) (bool, error) {

@@ -25,10 +25,7 @@ import (
 // plain returns a client with default settings, except for the endpoint and a key, like that of a program that
 // knows nothing of Roundtable.
 func plain(r *harness.Region) *dynamodb.Client {
-	return dynamodb.New(dynamodb.Options{
-		Region: r.Name, BaseEndpoint: aws.String(r.Nodes[0].Endpoint()),
-		Credentials: credentials.NewStaticCredentialsProvider(accessKey, secretKey, ""),
-	})
+	return harness.DefaultClient(r.Name, r.Nodes[0].Endpoint(), sdk.Credentials(accessKey, secretKey))
 }
 
 // secure is like plain, but uses HTTPS with the region's own CA. The certificate is for the service's short name,
