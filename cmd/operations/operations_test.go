@@ -12,18 +12,12 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/certs"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/auth"
 	"github.com/roundtabledb/roundtable/region/opsguard"
 )
 
 var announce = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set(opsguard.RegionHeader, "eu") })
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func TestDiscover(t *testing.T) {
 	node, secure, other := httptest.NewServer(announce), httptest.NewTLSServer(announce), httptest.NewServer(http.NotFoundHandler())
@@ -55,11 +49,11 @@ func TestDiscover(t *testing.T) {
 func TestLoopbackWithCertificateForPublicHost(t *testing.T) {
 	dir := t.TempDir()
 	authority, err := certs.OpenAuthority(dir, "shop")
-	must(t, err)
+	must.Succeed(t, err)
 	leaf, key, err := authority.Issue(dir, "eu", "shop", []string{"db.example.com"}, time.Hour)
-	must(t, err)
+	must.Succeed(t, err)
 	pair, err := tls.LoadX509KeyPair(leaf, key)
-	must(t, err)
+	must.Succeed(t, err)
 	node := httptest.NewUnstartedServer(announce)
 	node.TLS = &tls.Config{Certificates: []tls.Certificate{pair}}
 	node.StartTLS()
@@ -72,16 +66,16 @@ func TestLoopbackWithCertificateForPublicHost(t *testing.T) {
 	}
 	t.Setenv("AWS_CA_BUNDLE", ca)
 	_, err = Ask(t.Context(), http.MethodGet, node.URL, "/readyz")
-	must(t, err)
+	must.Succeed(t, err)
 }
 
 func TestSigning(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "credentials")
 	const profile = "[ops]\naws_access_key_id = id\naws_secret_access_key = secret\n"
-	must(t, os.WriteFile(file, []byte(profile), 0o600))
+	must.Succeed(t, os.WriteFile(file, []byte(profile), 0o600))
 	verifier, err := auth.New(auth.Options{File: file, Region: "eu"})
-	must(t, err)
-	must(t, os.WriteFile(file, []byte(profile+"[broken]\n?\n"), 0o600))
+	must.Succeed(t, err)
+	must.Succeed(t, os.WriteFile(file, []byte(profile+"[broken]\n?\n"), 0o600))
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		announce(w, r)
 		if _, err := verifier.VerifyFor(opsguard.Service, r, nil); err != nil && strings.HasPrefix(r.URL.Path, "/nodes/") {
@@ -102,6 +96,6 @@ func TestSigning(t *testing.T) {
 			t.Errorf("%+v: %v", tt, err)
 		}
 		_, err := Ask(t.Context(), http.MethodPost, node.URL, "/local")
-		must(t, err)
+		must.Succeed(t, err)
 	}
 }

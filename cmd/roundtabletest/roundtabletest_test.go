@@ -18,18 +18,12 @@ import (
 	streamtypes "github.com/aws/aws-sdk-go-v2/service/dynamodbstreams/types"
 
 	"github.com/roundtabledb/roundtable/cmd/roundtabletest"
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 const us, eu, ap = "us-east-1", "eu-west-1", "ap-south-1"
 
 var table = aws.String("orders")
-
-func must[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
-}
 
 func key(id string) map[string]types.AttributeValue {
 	return map[string]types.AttributeValue{"id": &types.AttributeValueMemberS{Value: id}}
@@ -101,7 +95,7 @@ func TestDelay(t *testing.T) {
 }
 
 func createTable(t *testing.T, c *dynamodb.Client) *types.TableDescription {
-	return must(c.CreateTable(t.Context(), &dynamodb.CreateTableInput{
+	return must.Get(c.CreateTable(t.Context(), &dynamodb.CreateTableInput{
 		TableName: table, BillingMode: types.BillingModePayPerRequest,
 		KeySchema:            []types.KeySchemaElement{{AttributeName: aws.String("id"), KeyType: types.KeyTypeHash}},
 		AttributeDefinitions: []types.AttributeDefinition{{AttributeName: aws.String("id"), AttributeType: types.ScalarAttributeTypeS}},
@@ -110,7 +104,7 @@ func createTable(t *testing.T, c *dynamodb.Client) *types.TableDescription {
 }
 
 func enableTTL(t *testing.T, c *dynamodb.Client) {
-	must(c.UpdateTimeToLive(t.Context(), &dynamodb.UpdateTimeToLiveInput{
+	must.Get(c.UpdateTimeToLive(t.Context(), &dynamodb.UpdateTimeToLiveInput{
 		TableName: table, TimeToLiveSpecification: &types.TimeToLiveSpecification{AttributeName: aws.String("n"), Enabled: aws.Bool(true)},
 	}))
 }
@@ -134,11 +128,11 @@ func TestAdvanceTime(t *testing.T) {
 	}
 
 	streams := dynamodbstreams.NewFromConfig(rt.Config(us))
-	shards := must(streams.DescribeStream(t.Context(), &dynamodbstreams.DescribeStreamInput{StreamArn: stream})).StreamDescription.Shards
-	iterator := must(streams.GetShardIterator(t.Context(), &dynamodbstreams.GetShardIteratorInput{
+	shards := must.Get(streams.DescribeStream(t.Context(), &dynamodbstreams.DescribeStreamInput{StreamArn: stream})).StreamDescription.Shards
+	iterator := must.Get(streams.GetShardIterator(t.Context(), &dynamodbstreams.GetShardIteratorInput{
 		StreamArn: stream, ShardId: shards[0].ShardId, ShardIteratorType: streamtypes.ShardIteratorTypeTrimHorizon,
 	})).ShardIterator
-	records := must(streams.GetRecords(t.Context(), &dynamodbstreams.GetRecordsInput{ShardIterator: iterator})).Records
+	records := must.Get(streams.GetRecords(t.Context(), &dynamodbstreams.GetRecordsInput{ShardIterator: iterator})).Records
 	if len(records) != 1 || records[0].EventName != streamtypes.OperationTypeRemove {
 		t.Fatalf("the stream should hold only the deletion, and has %d records", len(records))
 	}
@@ -158,7 +152,7 @@ func TestStrongTable(t *testing.T) {
 	t.Parallel()
 	rt := roundtabletest.Start(t, us, eu, ap)
 	createTable(t, rt.Client(us))
-	must(rt.Client(us).UpdateTable(t.Context(), &dynamodb.UpdateTableInput{
+	must.Get(rt.Client(us).UpdateTable(t.Context(), &dynamodb.UpdateTableInput{
 		TableName: table, MultiRegionConsistency: types.MultiRegionConsistencyStrong,
 		ReplicaUpdates: []types.ReplicationGroupUpdate{
 			{Create: &types.CreateReplicationGroupMemberAction{RegionName: aws.String(eu)}},
@@ -180,15 +174,15 @@ func TestReset(t *testing.T) {
 	client := rt.Client(eu)
 	rt.CreateGlobalTable(*table, "id")
 	put(t, client, "old", 1)
-	must(client.CreateBackup(t.Context(), &dynamodb.CreateBackupInput{TableName: table, BackupName: aws.String("backup")}))
+	must.Get(client.CreateBackup(t.Context(), &dynamodb.CreateBackupInput{TableName: table, BackupName: aws.String("backup")}))
 	rt.Cut(us)
 	rt.AdvanceTime(48 * time.Hour)
 
 	rt.Reset()
-	if tables := must(client.ListTables(t.Context(), nil)).TableNames; len(tables) > 0 {
+	if tables := must.Get(client.ListTables(t.Context(), nil)).TableNames; len(tables) > 0 {
 		t.Errorf("tables are left: %v", tables)
 	}
-	if backups := must(client.ListBackups(t.Context(), nil)).BackupSummaries; len(backups) > 0 {
+	if backups := must.Get(client.ListBackups(t.Context(), nil)).BackupSummaries; len(backups) > 0 {
 		t.Errorf("%d backups are left", len(backups))
 	}
 	if ahead := time.Until(rt.Now()); ahead > time.Hour {
@@ -256,7 +250,7 @@ func TestCleanupLeavesNothing(t *testing.T) {
 	t.Run("regions", func(t *testing.T) {
 		rt := roundtabletest.Start(t, us, eu)
 		rt.CreateGlobalTable(*table, "id")
-		must(rt.Client(us).CreateBackup(t.Context(), &dynamodb.CreateBackupInput{TableName: table, BackupName: aws.String("backup")}))
+		must.Get(rt.Client(us).CreateBackup(t.Context(), &dynamodb.CreateBackupInput{TableName: table, BackupName: aws.String("backup")}))
 		rt.Cut(us)
 		put(t, rt.Client(us), "unsent", 1)
 	})
@@ -265,14 +259,14 @@ func TestCleanupLeavesNothing(t *testing.T) {
 			t.Fatalf("goroutines are left:\n%s", strings.Join(goroutines(), "\n\n"))
 		}
 	}
-	if files := must(os.ReadDir(tmp)); len(files) > 0 {
+	if files := must.Get(os.ReadDir(tmp)); len(files) > 0 {
 		t.Errorf("files are left: %v", files)
 	}
 }
 
 func TestManualShowsTheExample(t *testing.T) {
-	_, example, _ := strings.Cut(string(must(os.ReadFile("example_test.go"))), "\nfunc ")
-	if page := string(must(os.ReadFile("../../docs/testing.md"))); !strings.Contains(page, "\nfunc "+example+"```") {
+	_, example, _ := strings.Cut(string(must.Get(os.ReadFile("example_test.go"))), "\nfunc ")
+	if page := string(must.Get(os.ReadFile("../../docs/testing.md"))); !strings.Contains(page, "\nfunc "+example+"```") {
 		t.Error("docs/testing.md does not show the test in example_test.go")
 	}
 }

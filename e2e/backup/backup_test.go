@@ -19,6 +19,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore/objstoretest"
 )
 
@@ -34,18 +35,11 @@ const (
 	patience = 2 * time.Minute
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func await(t *testing.T, what string, ok func(context.Context) (bool, error)) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	must(t, harness.Until(ctx, what, ok))
+	must.Succeed(t, harness.Until(ctx, what, ok))
 }
 
 // s3Flags points nodes at an S3 server.
@@ -90,7 +84,7 @@ func newClient(t *testing.T, r *harness.Region) client {
 
 func (c client) create(table string, items contents) {
 	c.t.Helper()
-	must(c.t, sdk.CreateTable(c.t.Context(), c.Client, table))
+	must.Succeed(c.t, sdk.CreateTable(c.t.Context(), c.Client, table))
 	c.put(table, items)
 }
 
@@ -103,7 +97,7 @@ func (c client) put(table string, items contents) {
 		}
 		for len(pending) > 0 {
 			out, err := c.BatchWriteItem(c.t.Context(), &dynamodb.BatchWriteItemInput{RequestItems: pending})
-			must(c.t, err)
+			must.Succeed(c.t, err)
 			pending = out.UnprocessedItems
 		}
 	}
@@ -120,7 +114,7 @@ func (c client) expect(table string, want contents) {
 	pages := dynamodb.NewScanPaginator(c, &dynamodb.ScanInput{TableName: &table, ConsistentRead: aws.Bool(true)})
 	for pages.HasMorePages() {
 		page, err := pages.NextPage(c.t.Context())
-		must(c.t, err)
+		must.Succeed(c.t, err)
 		for _, got := range page.Items {
 			key := got[sdk.PK].(*types.AttributeValueMemberS).Value
 			if !reflect.DeepEqual(got, want[key]) {

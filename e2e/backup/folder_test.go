@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 // The secrets are random bytes, which compression leaves as they are. The run without a key shows
@@ -26,7 +27,7 @@ func TestArchiveIsEncryptedWithTheDisks(t *testing.T) {
 			store, keyFile := t.TempDir(), filepath.Join(t.TempDir(), "key")
 			flags := []string{"--object-store", "file://" + store}
 			if encrypted {
-				must(t, os.WriteFile(keyFile, []byte(strings.Repeat("0a", 32)+"\n"), 0o600))
+				must.Succeed(t, os.WriteFile(keyFile, []byte(strings.Repeat("0a", 32)+"\n"), 0o600))
 				flags = append(flags, "--encryption-key-file", keyFile)
 			}
 			r := harness.Start(t, harness.Options{Nodes: 1, Args: flags}).Regions[0]
@@ -38,7 +39,7 @@ func TestArchiveIsEncryptedWithTheDisks(t *testing.T) {
 			awaitHealthy(t, r)
 			journaled := randomItem("customer-journaled", 100<<10)
 			c.put("orders", contents{"customer-journaled": journaled})
-			must(t, sdk.DropTable(t.Context(), []*harness.Region{r}, "orders")) // archives the last write
+			must.Succeed(t, sdk.DropTable(t.Context(), []*harness.Region{r}, "orders")) // archives the last write
 
 			archive := readAll(t, store)
 			for name, it := range map[string]item{"a snapshot": scanned, "the journal": journaled} {
@@ -57,7 +58,7 @@ func TestArchiveIsEncryptedWithTheDisks(t *testing.T) {
 // readAll joins the names and contents of the files under dir.
 func readAll(t *testing.T, dir string) (all []byte) {
 	t.Helper()
-	must(t, filepath.WalkDir(dir, func(name string, d fs.DirEntry, err error) error {
+	must.Succeed(t, filepath.WalkDir(dir, func(name string, d fs.DirEntry, err error) error {
 		var data []byte
 		if err == nil && !d.IsDir() {
 			data, err = os.ReadFile(name)
@@ -83,7 +84,7 @@ func TestDevNeedsNoSetup(t *testing.T) {
 			await(t, "dev to start", func(context.Context) (bool, error) { return strings.Contains(p.Output(), "is ready"), nil })
 			r := &harness.Region{Name: "us-east-1", Endpoint: "http://127.0.0.1:" + port}
 			s, err := operations.Status(t.Context(), r.Endpoint)
-			must(t, err)
+			must.Succeed(t, err)
 			folder := strings.TrimPrefix(s.ObjectStore["dev"].URL, "file://")
 			if _, err := os.Stat(folder); !os.IsNotExist(err) {
 				t.Errorf("%q exists before it is used: %v", folder, err)
@@ -95,7 +96,7 @@ func TestDevNeedsNoSetup(t *testing.T) {
 			c.enablePITR("orders")
 			c.exportAndImport("orders", types.ExportFormatDynamodbJson, items)
 
-			must(t, p.Terminate(t.Context()))
+			must.Succeed(t, p.Terminate(t.Context()))
 			if _, err := os.Stat(folder); os.IsNotExist(err) != inMemory {
 				t.Errorf("%s after the exit: %v", folder, err)
 			}

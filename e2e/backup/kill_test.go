@@ -14,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 // The table of the kill tests. No format can store it in fewer than tableBytes.
@@ -69,7 +70,7 @@ func (c client) change(table string) {
 	c.put(table, changes)
 	key := item{sdk.PK: &types.AttributeValueMemberS{Value: "customer-99"}}
 	_, err := c.DeleteItem(c.t.Context(), &dynamodb.DeleteItemInput{TableName: &table, Key: key})
-	must(c.t, err)
+	must.Succeed(c.t, err)
 }
 
 func startGatedRegion(t *testing.T) (*harness.Region, *s3Server) {
@@ -86,7 +87,7 @@ func startNodes(t *testing.T, nodes ...*harness.Node) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	must(t, harness.Restart(ctx, nodes...))
+	must.Succeed(t, harness.Restart(ctx, nodes...))
 }
 
 // killEachNode starts a job and kills one node after the other, first those in the middle of a
@@ -111,7 +112,7 @@ func killEachNode(t *testing.T, r *harness.Region, kind string, g *gate, bucket 
 		i := max(0, slices.IndexFunc(left, func(n *harness.Node) bool { return slices.Contains(stalled, n.ID) }))
 		victim := left[i]
 		left = slices.Delete(left, i, i+1)
-		must(t, harness.Kill(victim))
+		must.Succeed(t, harness.Kill(victim))
 		t.Logf("killed %s during the %s, with transfers of %v under way", victim.ID, kind, stalled)
 		if len(left) == 0 {
 			g.open()

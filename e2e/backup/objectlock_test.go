@@ -12,6 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/storage/seal"
@@ -21,30 +22,30 @@ import (
 func testObjectLock(t *testing.T, endpoint string) {
 	ctx, admin, bucket := t.Context(), s3Admin(endpoint), new("locked")
 	_, err := admin.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: bucket, ObjectLockEnabledForBucket: new(true)})
-	must(t, err)
+	must.Succeed(t, err)
 	_, err = admin.PutObjectLockConfiguration(ctx, &s3.PutObjectLockConfigurationInput{Bucket: bucket, ObjectLockConfiguration: &types.ObjectLockConfiguration{
 		ObjectLockEnabled: types.ObjectLockEnabledEnabled,
 		Rule:              &types.ObjectLockRule{DefaultRetention: &types.DefaultRetention{Mode: types.ObjectLockRetentionModeGovernance, Days: new(int32(1))}},
 	}})
-	must(t, err)
+	must.Succeed(t, err)
 	stores, err := objstore.Open(objstore.Config{URL: "s3://locked/test", Endpoint: endpoint, PathStyle: true})
-	must(t, err)
+	must.Succeed(t, err)
 	defer stores.Close()
 	old, next := seal.Key{1}, seal.Key{2}
 	a := archive.New(archive.Config{Store: stores.Archive(), Keys: []seal.Key{next, old}})
 	dir := archive.Dir{Region: "eu", RegionID: "r", TableID: "t", Name: "backup-1"}
-	must(t, a.WriteManifest(ctx, &archive.Manifest{Dir: dir, Schemas: []archive.Schema{{}}}))
+	must.Succeed(t, a.WriteManifest(ctx, &archive.Manifest{Dir: dir, Schemas: []archive.Schema{{}}}))
 
-	must(t, a.Delete(ctx, dir))
+	must.Succeed(t, a.Delete(ctx, dir))
 	listed, err := a.List(ctx, archive.Dir{})
-	must(t, err)
+	must.Succeed(t, err)
 	kept, err := stores.ArchiveVersions(ctx, "manifests/")
-	if must(t, err); len(listed) != 0 || len(kept) != 1 {
+	if must.Succeed(t, err); len(listed) != 0 || len(kept) != 1 {
 		t.Errorf("after the deletion, %v are listed and %v kept", listed, kept)
 	}
 
 	keyFile := filepath.Join(t.TempDir(), "key")
-	must(t, os.WriteFile(keyFile, fmt.Appendf(nil, "%x\n", next[:]), 0o600))
+	must.Succeed(t, os.WriteFile(keyFile, fmt.Appendf(nil, "%x\n", next[:]), 0o600))
 	retire := func(want string) string {
 		t.Helper()
 		p := harness.Run(t, "retire", "backup", "keys", "retire", old.ID(), "--encryption-key-file", keyFile,
@@ -64,6 +65,6 @@ func testObjectLock(t *testing.T, endpoint string) {
 	retire("still opens")
 	erase.BypassGovernanceRetention = new(true) // stands for the end of the retention
 	_, err = admin.DeleteObject(ctx, erase)
-	must(t, err)
+	must.Succeed(t, err)
 	retire("opens no backups")
 }

@@ -12,12 +12,13 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 func (c client) startBackup(table string) (arn *string) {
 	c.t.Helper()
 	out, err := c.CreateBackup(c.t.Context(), &dynamodb.CreateBackupInput{TableName: &table, BackupName: aws.String("nightly")})
-	must(c.t, err)
+	must.Succeed(c.t, err)
 	return out.BackupDetails.BackupArn
 }
 
@@ -39,7 +40,7 @@ func (c client) awaitBackup(arn *string) {
 func (c client) startRestore(backupARN *string, target string) {
 	c.t.Helper()
 	_, err := c.RestoreTableFromBackup(c.t.Context(), &dynamodb.RestoreTableFromBackupInput{BackupArn: backupARN, TargetTableName: &target})
-	must(c.t, err)
+	must.Succeed(c.t, err)
 }
 
 // backUpAndRestore checks that a new backup of a table restores to want.
@@ -57,7 +58,7 @@ func (c client) enablePITR(table string) {
 		TableName:                        &table,
 		PointInTimeRecoverySpecification: &types.PointInTimeRecoverySpecification{PointInTimeRecoveryEnabled: aws.Bool(true)},
 	})
-	must(c.t, err)
+	must.Succeed(c.t, err)
 }
 
 // quietSecond returns a whole second that lies well after the last write and before the next.
@@ -82,17 +83,17 @@ func (c client) startRestoreAt(table string, at time.Time, target string) {
 	_, err := c.RestoreTableToPointInTime(c.t.Context(), &dynamodb.RestoreTableToPointInTimeInput{
 		SourceTableName: &table, RestoreDateTime: &at, TargetTableName: &target,
 	})
-	must(c.t, err)
+	must.Succeed(c.t, err)
 }
 
 func (c client) startExport(table string, format types.ExportFormat) (arn *string) {
 	c.t.Helper()
 	described, err := c.DescribeTable(c.t.Context(), &dynamodb.DescribeTableInput{TableName: &table})
-	must(c.t, err)
+	must.Succeed(c.t, err)
 	out, err := c.ExportTableToPointInTime(c.t.Context(), &dynamodb.ExportTableToPointInTimeInput{
 		TableArn: described.Table.TableArn, S3Bucket: aws.String(exportBucket), S3Prefix: &table, ExportFormat: format,
 	})
-	must(c.t, err)
+	must.Succeed(c.t, err)
 	return out.ExportDescription.ExportArn
 }
 
@@ -125,7 +126,7 @@ func (c client) startImport(prefix string, format types.ExportFormat, target str
 			KeySchema:            []types.KeySchemaElement{{AttributeName: aws.String(sdk.PK), KeyType: types.KeyTypeHash}},
 		},
 	})
-	must(c.t, err)
+	must.Succeed(c.t, err)
 	return out.ImportTableDescription.ImportArn
 }
 

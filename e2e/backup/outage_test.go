@@ -18,6 +18,7 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/chaos/fault"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore/objstoretest"
 )
@@ -63,10 +64,10 @@ var outages = map[string]func(*testing.T) outage{
 		if errors.Is(err, fault.ErrNotPermitted) {
 			harness.Missing(t, "%v", err)
 		}
-		must(t, err)
-		t.Cleanup(func() { must(t, disk.Close()) })
+		must.Succeed(t, err)
+		t.Cleanup(func() { must.Succeed(t, disk.Close()) })
 		flags := []string{"--object-store", "file://" + disk.Dir}
-		return outage{1, flags, func() { must(t, disk.Fill(0)) }, func() { must(t, disk.Free()) }, "no space left"}
+		return outage{1, flags, func() { must.Succeed(t, disk.Fill(0)) }, func() { must.Succeed(t, disk.Free()) }, "no space left"}
 	},
 }
 
@@ -95,7 +96,7 @@ func testOutage(t *testing.T, o outage) {
 		key := fmt.Sprint("outage-", len(items))
 		items[key] = randomItem(key, 100)
 		_, err := writer.PutItem(ctx, &dynamodb.PutItemInput{TableName: aws.String("orders"), Item: items[key]})
-		must(t, err)
+		must.Succeed(t, err)
 		time.Sleep(200 * time.Millisecond)
 		err = checkOutageShows(ctx, r, o.symptom)
 		return err == nil, err
@@ -149,7 +150,7 @@ func checkStatusCommand(t *testing.T, n *harness.Node, symptom string) {
 	t.Helper()
 	await(t, "roundtable status to show the outage", func(ctx context.Context) (bool, error) {
 		p := harness.Run(t, "status", "status", "--endpoint", "http://"+n.Operations)
-		must(t, p.Wait(ctx))
+		must.Succeed(t, p.Wait(ctx))
 		if strings.Contains(p.Output(), objstoretest.SecretKey) {
 			t.Fatal("the status shows the secret key")
 		}

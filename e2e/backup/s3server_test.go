@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
 
@@ -50,7 +51,7 @@ func callerAndKey(r *http.Request) (caller, key string) {
 
 func (s *s3Server) start(t *testing.T) {
 	l, err := net.Listen("tcp", s.address)
-	must(t, err)
+	must.Succeed(t, err)
 	server := &http.Server{Handler: s}
 	s.server = server
 	go func() { _ = server.Serve(l) }() // until stop

@@ -16,6 +16,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore/objstoretest"
 )
@@ -25,7 +26,7 @@ func TestSeaweedFS(t *testing.T) {
 	endpoint := startSeaweedFS(t)
 	t.Run("contract", func(t *testing.T) {
 		stores, err := objstore.Open(objstore.Config{URL: "s3://" + archiveBucket + "/contract", Endpoint: endpoint, PathStyle: true})
-		must(t, err)
+		must.Succeed(t, err)
 		objstoretest.Contract(t, stores.Archive())
 	})
 	t.Run("object lock", func(t *testing.T) { testObjectLock(t, endpoint) })
@@ -61,7 +62,7 @@ func findWeed(t *testing.T) string {
 func startSeaweedFS(t *testing.T) (endpoint string) {
 	weed, dir, ports := findWeed(t), t.TempDir(), harness.ClaimPorts(t)
 	identities := filepath.Join(dir, "s3.json")
-	must(t, os.WriteFile(identities, fmt.Appendf(nil,
+	must.Succeed(t, os.WriteFile(identities, fmt.Appendf(nil,
 		`{"identities": [{"name": "test", "credentials": [{"accessKey": %q, "secretKey": %q}], "actions": ["Admin"]}]}`,
 		objstoretest.AccessKey, objstoretest.SecretKey), 0o600))
 	s3Port := ports.Next(t)
@@ -81,12 +82,12 @@ func startSeaweedFS(t *testing.T) (endpoint string) {
 		t.Cleanup(func() { _ = os.Remove(fmt.Sprintf("/tmp/seaweedfs-%s-grpc-%d.sock", server, port)) }) // no flag moves it
 	}
 	p, err := local.Start("SeaweedFS", "", weed, args...)
-	must(t, err)
+	must.Succeed(t, err)
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("the last lines of SeaweedFS:\n%s", p.Tail(20))
 		}
-		must(t, p.Kill())
+		must.Succeed(t, p.Kill())
 	})
 
 	endpoint = fmt.Sprint("http://127.0.0.1:", s3Port)

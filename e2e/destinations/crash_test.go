@@ -27,6 +27,7 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/e2e/destinations/servers"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/pipeline/warehouse"
 )
 
@@ -56,10 +57,10 @@ func TestDestinationsSurviveCrashesAndASplit(t *testing.T) {
 	function.paused.Store(true)
 	db.blockRounds()
 	writers.awaitProgress()
-	must(t, harness.Split(ctx, region.Nodes[0], ledgerTable, 5))
+	must.Succeed(t, harness.Split(ctx, region.Nodes[0], ledgerTable, 5))
 	writers.awaitProgress()
 	db.awaitBlockedRound()
-	must(t, harness.Kill(integrationRunner(t, region)))
+	must.Succeed(t, harness.Kill(integrationRunner(t, region)))
 	db.expect("ROLLBACK", "") // the dead node's statement runs, and its transaction then aborts
 	db.blockRounds()
 	function.paused.Store(false)
@@ -68,14 +69,14 @@ func TestDestinationsSurviveCrashesAndASplit(t *testing.T) {
 	t.Log("kill the other nodes")
 	function.paused.Store(true)
 	writers.awaitProgress()
-	must(t, harness.Kill(region.Nodes...))
+	must.Succeed(t, harness.Kill(region.Nodes...))
 	function.paused.Store(false)
 	beforeRestart := writers.transfers.Load()
-	must(t, harness.Restart(ctx, region.Nodes...))
+	must.Succeed(t, harness.Restart(ctx, region.Nodes...))
 
 	t.Log("kill PostgreSQL once a node has taken over")
 	db.awaitBlockedRound()
-	must(t, db.Kill())
+	must.Succeed(t, db.Kill())
 	db.restart()
 	await(t, "SQL to show a transaction from after the restart", func(ctx context.Context) (bool, error) {
 		sleep(ctx, pollInterval)
@@ -96,9 +97,9 @@ func createLedger(t *testing.T, c *dynamodb.Client, node *harness.Node) {
 		StreamSpecification:  &types.StreamSpecification{StreamEnabled: aws.Bool(true), StreamViewType: "NEW_IMAGE"},
 	})
 	if sdk.Code(err) != "ResourceInUseException" { // the SDK may have repeated it
-		must(t, err)
+		must.Succeed(t, err)
 	}
-	must(t, sdk.AwaitActive(t.Context(), c, ledgerTable, 0))
+	must.Succeed(t, sdk.AwaitActive(t.Context(), c, ledgerTable, 0))
 	createOnce(t, node, "trigger", "--function", servers.FunctionName, "--starting-position", "TRIM_HORIZON")
 }
 
@@ -156,9 +157,9 @@ func (db *database) awaitTrue(sql string) {
 func (db *database) restart() {
 	db.t.Helper()
 	_ = db.conn.Close(db.t.Context())
-	must(db.t, db.Start(db.t.Context()))
+	must.Succeed(db.t, db.Start(db.t.Context()))
 	conn, err := pgconn.Connect(db.t.Context(), db.URL)
-	must(db.t, err)
+	must.Succeed(db.t, err)
 	db.conn = conn
 }
 
@@ -171,7 +172,7 @@ type functionGate struct {
 
 func startFunctionGate(t *testing.T, emulator *servers.LambdaServer) *functionGate {
 	target, err := url.Parse(emulator.Endpoint)
-	must(t, err)
+	must.Succeed(t, err)
 	g, proxy := &functionGate{}, httputil.NewSingleHostReverseProxy(target)
 	var running sync.Mutex
 	g.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -197,7 +198,7 @@ func expectCopyEqualsScan(db *database, c *dynamodb.Client) {
 	want := map[string]map[string]any{}
 	for pages := dynamodb.NewScanPaginator(c, &dynamodb.ScanInput{TableName: aws.String(ledgerTable), ConsistentRead: aws.Bool(true)}); pages.HasMorePages(); {
 		page, err := pages.NextPage(db.t.Context())
-		must(db.t, err)
+		must.Succeed(db.t, err)
 		for _, item := range page.Items {
 			plain := map[string]any{}
 			for name, value := range item {
@@ -214,14 +215,14 @@ func expectCopyEqualsScan(db *database, c *dynamodb.Client) {
 	await(db.t, "SQL to equal a Scan", func(ctx context.Context) (bool, error) {
 		sleep(ctx, pollInterval)
 		text, err := db.query("SELECT json_build_object('Rows', count(*), 'Items', json_object_agg(pk, item)) FROM ledger_json")
-		must(db.t, err)
+		must.Succeed(db.t, err)
 		var got struct {
 			Rows  int
 			Items map[string]map[string]any
 		}
 		decoder := json.NewDecoder(strings.NewReader(text))
 		decoder.UseNumber()
-		must(db.t, decoder.Decode(&got))
+		must.Succeed(db.t, decoder.Decode(&got))
 		diff := cmp.Diff(want, got.Items)
 		return got.Rows == len(want) && diff == "", fmt.Errorf("%d rows for %d items (-Scan +SQL):\n%s", got.Rows, len(want), diff)
 	})
@@ -231,7 +232,7 @@ func expectCopyEqualsScan(db *database, c *dynamodb.Client) {
 func expectDelivered(t *testing.T, emulator *servers.LambdaServer, want map[string][]string) {
 	await(t, "the function to see every change in order", func(context.Context) (bool, error) {
 		handled, err := emulator.Handled()
-		must(t, err)
+		must.Succeed(t, err)
 		got, seen := map[string][]string{}, map[string]bool{}
 		for _, h := range handled {
 			if seen[h.Record.EventID] {

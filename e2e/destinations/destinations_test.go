@@ -12,6 +12,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore/objstoretest"
 )
 
@@ -23,18 +24,11 @@ func TestMain(m *testing.M) {
 // patience bounds each wait.
 const patience = 2 * time.Minute
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func await(t *testing.T, what string, ok func(context.Context) (bool, error)) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	must(t, harness.Until(ctx, what, ok))
+	must.Succeed(t, harness.Until(ctx, what, ok))
 }
 
 // startRegion starts three nodes with the given flags. The client retries for as long as a
@@ -52,7 +46,7 @@ func killLeader(t *testing.T, r *harness.Region, table string) (leader *harness.
 		leader, err = r.Leader(ctx, table)
 		return err == nil && leader != nil, err
 	})
-	must(t, harness.Kill(leader))
+	must.Succeed(t, harness.Kill(leader))
 	return leader
 }
 

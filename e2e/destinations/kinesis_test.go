@@ -17,16 +17,17 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/destinations/servers"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 func TestKinesisGetsEveryChangeInOrder(t *testing.T) {
 	t.Parallel()
 	ctx, server, table, stream := t.Context(), servers.Kinesis(t), "orders", "changes"
-	must(t, server.CreateStream(ctx, stream, 2))
+	must.Succeed(t, server.CreateStream(ctx, stream, 2))
 	summary, err := server.Client.DescribeStreamSummary(ctx, &kinesis.DescribeStreamSummaryInput{StreamName: &stream})
-	must(t, err)
+	must.Succeed(t, err)
 	region, c := startRegion(t, "--kinesis-endpoint", server.Endpoint)
-	must(t, sdk.CreateTable(ctx, c, table))
+	must.Succeed(t, sdk.CreateTable(ctx, c, table))
 
 	awaitStatus := func(status types.DestinationStatus, description string) {
 		t.Helper()
@@ -57,7 +58,7 @@ func TestKinesisGetsEveryChangeInOrder(t *testing.T) {
 			TableName: &table, Item: map[string]types.AttributeValue{sdk.PK: &types.AttributeValueMemberS{Value: key}, "v": v},
 			ConditionExpression: aws.String("attribute_not_exists(v) OR v <= :v"), ExpressionAttributeValues: map[string]types.AttributeValue{":v": v},
 		})
-		must(t, err)
+		must.Succeed(t, err)
 	}
 	want := map[string][]string{}
 	write := func() {
@@ -71,8 +72,8 @@ func TestKinesisGetsEveryChangeInOrder(t *testing.T) {
 	put("oversized", strings.Repeat("\x01", 200_000))
 	write()
 	before, err := harness.Partitions(ctx, region.Nodes[0], table)
-	must(t, err)
-	must(t, harness.Split(ctx, region.Nodes[0], table, len(before.Partitions)+1))
+	must.Succeed(t, err)
+	must.Succeed(t, harness.Split(ctx, region.Nodes[0], table, len(before.Partitions)+1))
 	write()
 	killLeader(t, region, table)
 	write()

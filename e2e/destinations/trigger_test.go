@@ -17,6 +17,7 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/e2e/destinations/servers"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/lambda"
 )
 
@@ -32,13 +33,13 @@ func TestTriggerWithEmulator(t *testing.T) {
 		KeySchema:            []types.KeySchemaElement{{AttributeName: aws.String("pk"), KeyType: "HASH"}},
 		StreamSpecification:  &types.StreamSpecification{StreamEnabled: aws.Bool(true), StreamViewType: "NEW_IMAGE"},
 	})
-	must(t, err)
-	must(t, sdk.AwaitActive(t.Context(), client, "orders", 0))
+	must.Succeed(t, err)
+	must.Succeed(t, sdk.AwaitActive(t.Context(), client, "orders", 0))
 	put := func(key, fail string) {
 		_, err := client.PutItem(t.Context(), &dynamodb.PutItemInput{TableName: aws.String("orders"), Item: map[string]types.AttributeValue{
 			"pk": &types.AttributeValueMemberS{Value: key}, servers.FailAttribute: &types.AttributeValueMemberS{Value: fail},
 		}})
-		must(t, err)
+		must.Succeed(t, err)
 	}
 	trigger := func(args ...string) (d lambda.Description) {
 		out, err := roundtable(t, slices.Concat([]string{"trigger"}, args, []string{"--json", "--endpoint", region.Nodes[0].Operations})...)

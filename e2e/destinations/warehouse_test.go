@@ -18,6 +18,7 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/destinations/servers"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 // database is a PostgreSQL server with a user's connection to it.
@@ -33,10 +34,10 @@ func startDatabase(t *testing.T) *database {
 	t.Helper()
 	db := &database{PostgresServer: servers.Postgres(t), t: t, passwordFile: filepath.Join(t.TempDir(), "password")}
 	db.url = strings.Replace(db.URL, ":"+db.Password, "", 1)
-	must(t, os.WriteFile(db.passwordFile, []byte(db.Password+"\n"), 0o600))
+	must.Succeed(t, os.WriteFile(db.passwordFile, []byte(db.Password+"\n"), 0o600))
 	var err error
 	db.conn, err = pgconn.Connect(t.Context(), db.URL)
-	must(t, err)
+	must.Succeed(t, err)
 	t.Cleanup(func() { _ = db.conn.Close(context.Background()) })
 	return db
 }
@@ -88,7 +89,7 @@ func TestIntegrationCommands(t *testing.T) {
 		AttributeDefinitions: []types.AttributeDefinition{{AttributeName: aws.String("orderId"), AttributeType: types.ScalarAttributeTypeN}},
 		KeySchema:            []types.KeySchemaElement{{AttributeName: aws.String("orderId"), KeyType: types.KeyTypeHash}},
 	})
-	must(t, err)
+	must.Succeed(t, err)
 	for i := range 10 {
 		await(t, "a write", func(ctx context.Context) (bool, error) {
 			_, err := client.PutItem(ctx, &dynamodb.PutItemInput{TableName: table, Item: map[string]types.AttributeValue{
@@ -105,7 +106,7 @@ func TestIntegrationCommands(t *testing.T) {
 	_, err = client.UpdateContinuousBackups(t.Context(), &dynamodb.UpdateContinuousBackupsInput{
 		TableName: table, PointInTimeRecoverySpecification: &types.PointInTimeRecoverySpecification{PointInTimeRecoveryEnabled: aws.Bool(true)},
 	})
-	must(t, err)
+	must.Succeed(t, err)
 	integration(true, "public.orders", create...)
 	integration(false, "in use", "create", "second", "--table", *table, "--to", "reports")
 	integration(false, "configured: reports", "create", "second", "--table", *table, "--to", "other")

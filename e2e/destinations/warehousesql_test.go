@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/pipeline/warehouse/sqldb"
 	"github.com/roundtabledb/roundtable/storage/item"
@@ -24,14 +25,14 @@ type tableCopy struct {
 func (db *database) openCopy(owner, name string, partition, sort item.Kind) tableCopy {
 	t := db.t
 	endpoint, err := sqldb.ParseEndpoint(db.url)
-	must(t, err)
+	must.Succeed(t, err)
 	endpoint.PasswordFile = db.passwordFile
 	table, err := sqldb.NewTable(owner, "public", name, &schema.Table{
 		Partition: schema.KeyAttribute{Name: "pk", Kind: partition}, Sort: &schema.KeyAttribute{Name: "sk", Kind: sort},
 	})
-	must(t, err)
+	must.Succeed(t, err)
 	conn, err := endpoint.Connect(t.Context(), table)
-	must(t, err)
+	must.Succeed(t, err)
 	t.Cleanup(conn.Close)
 	return tableCopy{conn, t}
 }
@@ -39,7 +40,7 @@ func (db *database) openCopy(owner, name string, partition, sort item.Kind) tabl
 func (c tableCopy) state() sqldb.State {
 	c.t.Helper()
 	s, err := c.State(c.t.Context())
-	must(c.t, err)
+	must.Succeed(c.t, err)
 	return s
 }
 
@@ -48,9 +49,9 @@ func (c tableCopy) changes(items ...string) (all []sqldb.Change) {
 	for _, text := range items {
 		text, deleted := strings.CutPrefix(text, "-")
 		e, err := awsjson.EncodeItem([]byte(text))
-		must(c.t, err)
+		must.Succeed(c.t, err)
 		key, err := e.Decode()
-		if must(c.t, err); deleted {
+		if must.Succeed(c.t, err); deleted {
 			e = nil
 		}
 		all = append(all, sqldb.Change{Key: key, Item: e})
@@ -77,14 +78,14 @@ func (c tableCopy) apply(items ...string) {
 	c.t.Helper()
 	s := c.state()
 	_, err := c.Apply(c.t.Context(), s, s.Watermark+1, c.stream(nil, items...))
-	must(c.t, err)
+	must.Succeed(c.t, err)
 }
 
 func (c tableCopy) stage(items ...string) sqldb.State {
 	c.t.Helper()
 	s, err := c.BeginLoad(c.t.Context(), c.state(), strings.ToLower(rand.Text()))
-	must(c.t, err)
-	must(c.t, c.Stage(c.t.Context(), sqldb.Batch{Load: s.Load}, c.changes(items...)))
+	must.Succeed(c.t, err)
+	must.Succeed(c.t, c.Stage(c.t.Context(), sqldb.Batch{Load: s.Load}, c.changes(items...)))
 	return s
 }
 
@@ -95,7 +96,7 @@ func (c tableCopy) publish(s sqldb.State, rows int) error {
 
 func (c tableCopy) load(items ...string) {
 	c.t.Helper()
-	must(c.t, c.publish(c.stage(items...), len(items)))
+	must.Succeed(c.t, c.publish(c.stage(items...), len(items)))
 }
 
 func (c tableCopy) refused(err, want error) {
@@ -128,7 +129,7 @@ func TestWarehouseSQL(t *testing.T) {
 func testSQLValues(db *database) {
 	t, ctx := db.t, db.t.Context()
 	c := db.openCopy("ia", "orders", item.S, item.N)
-	must(t, c.Claim(ctx))
+	must.Succeed(t, c.Claim(ctx))
 	nines := strings.Repeat("9", 38)
 	c.load(`{"pk":{"S":"all"},"sk":{"N":"1"},"'); DROP TABLE orders; --":{"S":"$1 \\ \" 😀"},"b":{"B":"AAE="},"bs":{"BS":["AA=="]},"f":{"BOOL":false},` +
 		`"l":{"L":[{"N":"2"},{"NULL":true},{"L":[]},{"M":{}},{"S":""}]},"m":{"M":{"S":{"M":{"N":{"S":"x"}}}}},"ns":{"NS":["1.5","2"]},"ss":{"SS":["a"]}}`)
@@ -161,7 +162,7 @@ func testSQLValues(db *database) {
 		return s[:n]
 	}
 	long := db.openCopy("ib", "long_keys", item.B, item.S)
-	must(t, long.Claim(ctx))
+	must.Succeed(t, long.Claim(ctx))
 	long.load()
 	prefix := `{"pk":{"B":"` + random(2728) + `AAA="},"sk":{"S":"` + random(1023)
 	long.apply(prefix+`a"}}`, prefix+`b"}}`)
@@ -171,15 +172,15 @@ func testSQLValues(db *database) {
 func testSQLExactlyOnce(db *database) {
 	t, ctx := db.t, db.t.Context()
 	c, rival := db.openCopy("ia", "orders", item.S, item.N), db.openCopy("ia", "orders", item.S, item.N)
-	must(t, c.Claim(ctx))
+	must.Succeed(t, c.Claim(ctx))
 	var many []string
 	for i := range 1200 { // several statements
 		many = append(many, orderItem(fmt.Sprint(i), 1))
 	}
 	s := c.stage(many...)
-	must(t, rival.Stage(ctx, sqldb.Batch{Load: s.Load}, c.changes(many...)))
+	must.Succeed(t, rival.Stage(ctx, sqldb.Batch{Load: s.Load}, c.changes(many...)))
 	c.refused(c.publish(s, 1201), sqldb.ErrLoadLost)
-	must(t, c.publish(s, 1200))
+	must.Succeed(t, c.publish(s, 1200))
 	c.refused(c.publish(s, 1200), sqldb.ErrConflict)
 	c.refused(rival.Stage(ctx, sqldb.Batch{Load: s.Load, Number: 1}, c.changes(orderItem("late", 1))), sqldb.ErrLoadLost)
 	const totals = `SELECT count(*), sum((item->>'total')::numeric) FROM orders_json`
@@ -204,7 +205,7 @@ func testSQLExactlyOnce(db *database) {
 	db.expect("SELECT rows_written, watermark_ms FROM orders_sync", "1204|2")
 
 	s = c.state()
-	must(t, rival.Release(ctx, true))
+	must.Succeed(t, rival.Release(ctx, true))
 	if _, err := c.Apply(ctx, s, 10, nil); err == nil {
 		t.Error("a round succeeded after the release")
 	}
@@ -214,14 +215,14 @@ func testSQLExactlyOnce(db *database) {
 func testSQLReload(db *database) {
 	t, ctx := db.t, db.t.Context()
 	c := db.openCopy("ia", "orders", item.S, item.N)
-	must(t, c.Claim(ctx))
+	must.Succeed(t, c.Claim(ctx))
 	c.load(orderItem("old", 1))
 	db.expect("CREATE VIEW report AS SELECT pk FROM orders_json; CREATE ROLE analyst; GRANT SELECT ON orders TO analyst", "")
 	abandoned := c.stage(orderItem("abandoned", 1))
 	s := c.stage(orderItem("new", 1))
 	c.refused(c.Stage(ctx, sqldb.Batch{Load: abandoned.Load, Number: 1}, nil), sqldb.ErrLoadLost)
 	db.expect("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT * FROM report", "old")
-	must(t, c.publish(s, 1))
+	must.Succeed(t, c.publish(s, 1))
 	db.expect("SELECT * FROM report", "old")
 	db.expect("COMMIT; SELECT pk, has_table_privilege('analyst', 'orders', 'SELECT') FROM report", "new|t")
 	if err := c.Release(ctx, true); err == nil {
@@ -246,7 +247,7 @@ func testSQLReload(db *database) {
 	db.expect("DROP TABLE orders_sync", "")
 	_, err = c.State(ctx)
 	c.refused(err, sqldb.ErrUnclaimed)
-	must(t, c.Claim(ctx))
+	must.Succeed(t, c.Claim(ctx))
 	c.load(orderItem("reclaimed", 1))
 	db.expect("COMMENT ON TABLE orders IS 'a comment of a user'", "")
 	c.apply(orderItem("more", 1))
@@ -265,13 +266,13 @@ func testSQLSettings(db *database) {
 		t.Fatalf("without the TEMPORARY privilege: %v", err)
 	}
 	db.expect("GRANT TEMPORARY ON DATABASE postgres TO writer", "")
-	must(t, c.Claim(ctx))
+	must.Succeed(t, c.Claim(ctx))
 	c.load(orderItem("a", 1))
 	db.expect("ALTER TABLE orders ADD timeout text DEFAULT current_setting('statement_timeout')", "")
 	c.load(orderItem("b", 1))
 	c.apply("-"+orderItem("b", 1), orderItem("c", 1))
 	db.expect("SELECT pk, timeout FROM orders", "c|0")
-	must(t, c.Release(ctx, true))
+	must.Succeed(t, c.Release(ctx, true))
 }
 
 func testSQLOwnership(db *database) {
@@ -280,15 +281,15 @@ func testSQLOwnership(db *database) {
 	for _, name := range []string{"orders", "orders_json", "orders_sync"} {
 		db.expect("CREATE TABLE "+name+" ()", "")
 		c.refused(c.Claim(ctx), sqldb.ErrTaken)
-		must(t, c.Release(ctx, true))
+		must.Succeed(t, c.Release(ctx, true))
 		db.expect("DROP TABLE "+name, "")
 	}
-	must(t, c.Claim(ctx))
+	must.Succeed(t, c.Claim(ctx))
 	c.refused(other.Claim(ctx), sqldb.ErrTaken)
 	c.load(orderItem("a", 1))
 	_, err := other.State(ctx)
 	c.refused(err, sqldb.ErrTaken)
-	must(t, other.Release(ctx, true))
+	must.Succeed(t, other.Release(ctx, true))
 	db.expect(objects, "function\norders\norders_json\norders_sync")
 
 	// A user replaces the table with one of the same shape, during a load.
@@ -297,7 +298,7 @@ func testSQLOwnership(db *database) {
 	c.refused(c.publish(s, 1), sqldb.ErrTaken)
 	_, err = c.Apply(ctx, s, s.Watermark+1, c.stream(nil, "-"+orderItem("a", 1)))
 	c.refused(err, sqldb.ErrTaken)
-	must(t, c.Release(ctx, true))
+	must.Succeed(t, c.Release(ctx, true))
 	db.expect(objects, "orders")
 	db.expect("SELECT pk FROM orders", "a")
 }
@@ -314,14 +315,14 @@ func testSQLErrors(db *database) {
 		"CREATE TRIGGER t AFTER UPDATE ON orders_sync EXECUTE FUNCTION refuse()":                                       "UPDATE failed",
 		"CREATE CONSTRAINT TRIGGER t AFTER INSERT ON orders INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION refuse()": "COMMIT failed",
 	} {
-		must(t, c.Claim(ctx))
+		must.Succeed(t, c.Claim(ctx))
 		c.load()
 		db.expect(obstacle, "")
 		_, err := c.Apply(ctx, c.state(), 5, c.stream(nil, orderItem("secret", 1)))
 		if text := fmt.Sprintf("%v %#[1]v", err); strings.Contains(text, "secret") || !strings.Contains(text, want) {
 			t.Errorf("%s: %s", obstacle, text)
 		}
-		must(t, c.Release(ctx, true))
+		must.Succeed(t, c.Release(ctx, true))
 	}
 }
 
@@ -331,33 +332,33 @@ func testSQLReuse(db *database) {
 	db.expect("CREATE TABLE orders (pk text, sk numeric, value jsonb)", "")
 	c.refused(c.Reclaim(ctx), sqldb.ErrTaken)
 	db.expect("DROP TABLE orders", "")
-	must(t, old.Reclaim(ctx))
+	must.Succeed(t, old.Reclaim(ctx))
 	old.load(orderItem("old", 1))
 	db.expect("CREATE VIEW report AS SELECT item->>'pk' AS pk, item->'l' AS l FROM orders_json", "")
 	c.refused(c.Reclaim(ctx), sqldb.ErrTaken)
-	must(t, old.Release(ctx, false))
+	must.Succeed(t, old.Release(ctx, false))
 	c.refused(c.Claim(ctx), sqldb.ErrTaken)
 	c.refused(db.openCopy("ic", "orders", item.S, item.B).Reclaim(ctx), sqldb.ErrTaken)
-	must(t, c.Reclaim(ctx))
-	must(t, old.Release(ctx, true))
+	must.Succeed(t, c.Reclaim(ctx))
+	must.Succeed(t, old.Release(ctx, true))
 	db.expect("SELECT pk FROM report", "old")
 	c.load(`{"pk":{"S":"new"},"sk":{"N":"1"},"l":{"L":[{"N":"1"}]}}`)
 	db.expect("SELECT * FROM report", "new|[1]")
 	db.expect("DROP VIEW report", "")
-	must(t, c.Release(ctx, true))
+	must.Succeed(t, c.Release(ctx, true))
 	db.expect(objects, "")
 }
 
 func testSQLView(db *database) {
 	t, ctx := db.t, db.t.Context()
 	c := db.openCopy("ia", "orders", item.S, item.N)
-	must(t, c.Claim(ctx))
+	must.Succeed(t, c.Claim(ctx))
 	c.stage()
-	must(t, c.Release(ctx, false))
+	must.Succeed(t, c.Release(ctx, false))
 	db.expect(objects, "")
 
 	const report = `SELECT sum((item->>'total')::numeric), pg_get_viewdef('orders_json') LIKE '%roundtable_plain%' AS converts FROM orders_json`
-	must(t, c.Claim(ctx))
+	must.Succeed(t, c.Claim(ctx))
 	c.load(orderItem("a", 1))
 	db.expect(report, "1|f")
 

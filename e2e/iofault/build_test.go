@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 const miniature = "storage/internal/miniature"
@@ -22,16 +24,16 @@ var shrink = []struct{ file, old, new string }{
 // buildSubject builds the process under test from this tree, or from the commit IOFAULT_COMMIT.
 func buildSubject(t *testing.T) string {
 	root, err := filepath.Abs("../..")
-	must(t, err)
+	must.Succeed(t, err)
 	if commit := os.Getenv("IOFAULT_COMMIT"); commit != "" {
 		root = checkOut(t, root, commit)
 	}
 	// The data may be on a tmpfs that forbids execution.
 	state := filepath.Join(root, ".roundtable")
-	must(t, os.MkdirAll(state, 0o755))
+	must.Succeed(t, os.MkdirAll(state, 0o755))
 	dir, err := os.MkdirTemp(state, "iofault")
-	must(t, err)
-	t.Cleanup(func() { must(t, os.RemoveAll(dir)) })
+	must.Succeed(t, err)
+	t.Cleanup(func() { must.Succeed(t, os.RemoveAll(dir)) })
 	binary := filepath.Join(dir, "subject")
 	command(t, root, "go", "build", "-buildvcs=false", "-ldflags=-X github.com/roundtabledb/roundtable/"+miniature+".enabled=true",
 		"-o", binary, "./e2e/iofault/internal/subject")
@@ -44,8 +46,8 @@ func checkOut(t *testing.T, root, commit string) string {
 	command(t, root, "git", "archive", "-o", archive, commit)
 	command(t, dir, "tar", "-xf", archive)
 	for _, pkg := range []string{"e2e/iofault", "e2e/internal/sysfault"} {
-		must(t, os.RemoveAll(filepath.Join(dir, pkg)))
-		must(t, os.CopyFS(filepath.Join(dir, pkg), os.DirFS(filepath.Join(root, pkg))))
+		must.Succeed(t, os.RemoveAll(filepath.Join(dir, pkg)))
+		must.Succeed(t, os.CopyFS(filepath.Join(dir, pkg), os.DirFS(filepath.Join(root, pkg))))
 	}
 	if _, err := os.Stat(filepath.Join(dir, miniature)); err != nil {
 		shrinkSources(t, dir)
@@ -57,11 +59,11 @@ func shrinkSources(t *testing.T, root string) {
 	for _, edit := range shrink {
 		path := filepath.Join(root, "storage", edit.file)
 		text, err := os.ReadFile(path)
-		must(t, err)
+		must.Succeed(t, err)
 		if !strings.Contains(string(text), edit.old) {
 			t.Fatalf("cannot shrink the store of this commit: %s lacks %q", edit.file, edit.old)
 		}
-		must(t, os.WriteFile(path, []byte(strings.Replace(string(text), edit.old, edit.new, 1)), 0o600))
+		must.Succeed(t, os.WriteFile(path, []byte(strings.Replace(string(text), edit.old, edit.new, 1)), 0o600))
 	}
 }
 
@@ -71,12 +73,5 @@ func command(t *testing.T, dir, name string, args ...string) {
 	cmd.Dir = dir
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %v\n%s", cmd, err, out)
-	}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

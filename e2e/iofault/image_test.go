@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 // maxFileData bounds the data in a file of the workload. Badger's files are longer, but sparse.
@@ -24,7 +26,7 @@ type savedFile struct {
 }
 
 func saveImage(t *testing.T, root string) (im image) {
-	must(t, fs.WalkDir(os.DirFS(root), ".", func(name string, d fs.DirEntry, err error) error {
+	must.Succeed(t, fs.WalkDir(os.DirFS(root), ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
@@ -33,10 +35,10 @@ func saveImage(t *testing.T, root string) (im image) {
 			return nil
 		}
 		f, err := os.Open(filepath.Join(root, name))
-		must(t, err)
+		must.Succeed(t, err)
 		defer f.Close()
 		data, err := io.ReadAll(io.LimitReader(f, maxFileData))
-		must(t, err)
+		must.Succeed(t, err)
 		size, err := f.Seek(0, io.SeekEnd)
 		im = append(im, savedFile{name: name, data: bytes.TrimRight(data, "\x00"), size: size})
 		return err
@@ -51,17 +53,17 @@ func (im image) restore(t *testing.T) string {
 		parent = "/dev/shm"
 	}
 	root, err := os.MkdirTemp(parent, "iofault")
-	must(t, err)
+	must.Succeed(t, err)
 	root, err = filepath.EvalSymlinks(root)
-	must(t, err)
+	must.Succeed(t, err)
 	for _, f := range im {
 		path := filepath.Join(root, f.name)
 		if f.dir {
-			must(t, os.MkdirAll(path, 0o700))
+			must.Succeed(t, os.MkdirAll(path, 0o700))
 			continue
 		}
-		must(t, os.WriteFile(path, f.data, 0o600))
-		must(t, os.Truncate(path, f.size))
+		must.Succeed(t, os.WriteFile(path, f.data, 0o600))
+		must.Succeed(t, os.Truncate(path, f.size))
 	}
 	return root
 }

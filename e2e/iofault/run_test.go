@@ -15,6 +15,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/e2e/internal/sysfault"
 	"github.com/roundtabledb/roundtable/e2e/iofault/internal/plan"
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 const (
@@ -128,7 +129,7 @@ func erase(path string) error {
 // run runs the process once, and returns its exit code.
 func (tr *trial) run(t *testing.T, mode plan.Mode, number int) int {
 	argument, err := json.Marshal(plan.Run{Root: tr.root, Phase: tr.phase, Mode: mode, Encrypted: tr.encrypted, Number: number})
-	must(t, err)
+	must.Succeed(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), runTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, tr.binary, string(argument))
@@ -142,7 +143,7 @@ func (tr *trial) run(t *testing.T, mode plan.Mode, number int) int {
 	} else {
 		err = cmd.Run()
 	}
-	must(t, tr.err)
+	must.Succeed(t, tr.err)
 	var exit *exec.ExitError
 	switch {
 	case errors.Is(err, sysfault.ErrUnsupported) && os.Getenv("CI") != "true":
@@ -153,6 +154,6 @@ func (tr *trial) run(t *testing.T, mode plan.Mode, number int) int {
 	case errors.As(err, &exit):
 		return exit.ExitCode()
 	}
-	must(t, err)
+	must.Succeed(t, err)
 	return 0
 }

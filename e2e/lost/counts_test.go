@@ -16,6 +16,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/replication/repair"
@@ -67,12 +68,12 @@ func addReplicas(regions ...string) (in dynamodb.UpdateTableInput) {
 
 func (s *singles) describe() *types.TableDescription {
 	out, err := s.eu.Client.DescribeTable(s.t.Context(), &dynamodb.DescribeTableInput{TableName: aws.String(table)})
-	must(s.t, err)
+	must.Succeed(s.t, err)
 	return out.Table
 }
 
 func (s *singles) addIndex() {
-	must(s.t, s.update(dynamodb.UpdateTableInput{
+	must.Succeed(s.t, s.update(dynamodb.UpdateTableInput{
 		AttributeDefinitions: []types.AttributeDefinition{{AttributeName: aws.String("color"), AttributeType: types.ScalarAttributeTypeS}},
 		GlobalSecondaryIndexUpdates: []types.GlobalSecondaryIndexUpdate{{Create: &types.CreateGlobalSecondaryIndexAction{
 			IndexName:  aws.String("colors"),
@@ -94,10 +95,10 @@ func (s *singles) loseItems(region string, n int) {
 	at := s.At(region)
 	g, _ := at.Node().Peer(at.Record(table).Partitions[0].Group)
 	items := layout.ItemKey(g.Machine().Keyspace(), nil)
-	must(s.t, at.Node().Host().Checkpoint(s.t.Context()))
+	must.Succeed(s.t, at.Node().Host().Checkpoint(s.t.Context()))
 	s.Stop(region)
 	e, err := engine.Open(engine.Options{Dir: filepath.Join(at.Dir(), "state"), MemoryBudget: 32 << 20})
-	must(s.t, err)
+	must.Succeed(s.t, err)
 	var b engine.Batch
 	view := e.View()
 	it := view.Iterate(items, layout.PrefixEnd(items), false)
@@ -109,9 +110,9 @@ func (s *singles) loseItems(region string, n int) {
 	}
 	it.Close()
 	view.Close()
-	must(s.t, e.Commit(&b))
-	must(s.t, e.Checkpoint())
-	must(s.t, e.Close())
+	must.Succeed(s.t, e.Commit(&b))
+	must.Succeed(s.t, e.Checkpoint())
+	must.Succeed(s.t, e.Close())
 	s.Start(region)
 	time.Sleep(5 * time.Second) // for the links
 }
@@ -141,10 +142,10 @@ func (s *singles) waitsForOperator(complete func() bool) {
 func operate(t *testing.T, d *processtest.Deployment, host, path string) {
 	t.Helper()
 	req, err := http.NewRequest(http.MethodPost, d.At(host).OperationsURL+path, nil)
-	must(t, err)
+	must.Succeed(t, err)
 	req.Host = "localhost" // an operator on the node's machine
 	reply, err := d.HTTP.Do(req)
-	must(t, err)
+	must.Succeed(t, err)
 	defer reply.Body.Close()
 	if body, err := io.ReadAll(reply.Body); err != nil || reply.StatusCode >= 300 {
 		t.Fatalf("%s: %s, %v", reply.Status, body, err)
@@ -158,7 +159,7 @@ func (s *singles) waits(region string) string {
 func TestReplicaIsNotFilledByAnIncompletePeer(t *testing.T) {
 	withSingles(t, []string{"us"}, 30, func(s *singles) {
 		s.loseItem()
-		must(s.t, s.update(addReplicas("us")))
+		must.Succeed(s.t, s.update(addReplicas("us")))
 		s.Await("the reason", func() bool { return strings.Contains(s.waits("us"), "cannot be copied") })
 		s.waitsForOperator(func() bool {
 			return slices.ContainsFunc(s.describe().Replicas, func(r types.ReplicaDescription) bool {
@@ -180,7 +181,7 @@ func TestAntiEntropyDoesNotCopyFromAnIncompletePeer(t *testing.T) {
 		s.loseItems("us", 2)
 		compare := func() string {
 			var v repair.Verified
-			for err := error(nil); !v.Done; must(s.t, err) {
+			for err := error(nil); !v.Done; must.Succeed(s.t, err) {
 				v, err = s.eu.Replicator().Repairer().Verify(s.t.Context(), table, v.Run)
 			}
 			return v.Results[0].Trouble
@@ -212,7 +213,7 @@ func TestPartitionedIndexIsNotFilledByAnIncompletePeer(t *testing.T) {
 		_, err := s.eu.Client.TagResource(s.t.Context(), &dynamodb.TagResourceInput{
 			ResourceArn: s.describe().TableArn, Tags: []types.Tag{{Key: aws.String("roundtable:partitioned-indexes"), Value: aws.String("on")}},
 		})
-		must(s.t, err)
+		must.Succeed(s.t, err)
 		s.waitsForOperator(func() bool {
 			hidden := s.eu.Record(table).IndexTables
 			return len(hidden) == 1 && hidden[0].IndexOf.Phase.ServesReads()
@@ -226,7 +227,7 @@ func TestPITRDoesNotArchiveAnIncompletePeer(t *testing.T) {
 		_, err := s.eu.Client.UpdateContinuousBackups(s.t.Context(), &dynamodb.UpdateContinuousBackupsInput{
 			TableName: aws.String(table), PointInTimeRecoverySpecification: &types.PointInTimeRecoverySpecification{PointInTimeRecoveryEnabled: aws.Bool(true)},
 		})
-		must(s.t, err)
+		must.Succeed(s.t, err)
 		s.waitsForOperator(func() bool {
 			if restored := s.eu.Record("restored"); restored != nil {
 				return restored.Status == catalog.Active
@@ -257,7 +258,7 @@ func TestRecoveryReportsAnIncompletePeer(t *testing.T) {
 		s.Stop("eu")
 		c := node.Config{Dir: s.eu.Dir(), Region: "eu", Dial: s.Net.Dialer("eu"), MemoryBudget: 32 << 20}
 		done, err := node.Recover(s.t.Context(), c, func(*node.Remains) error { return nil })
-		must(s.t, err)
+		must.Succeed(s.t, err)
 		if p := done.Partitions[0]; !p.Damaged || p.Missing {
 			s.t.Errorf("the recovery reports %+v", p)
 		}

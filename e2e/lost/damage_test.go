@@ -18,6 +18,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 // damage flips a bit in the first file of a data directory that matches a pattern.
@@ -28,13 +29,13 @@ func damage(t *testing.T, dir, pattern string) string {
 		t.Fatalf("%s has no file %s", dir, pattern)
 	}
 	f, err := os.OpenFile(paths[0], os.O_RDWR, 0)
-	must(t, err)
+	must.Succeed(t, err)
 	defer f.Close()
 	b := []byte{0}
 	_, err = f.ReadAt(b, 20)
-	must(t, err)
+	must.Succeed(t, err)
 	_, err = f.WriteAt([]byte{b[0] ^ 1}, 20)
-	must(t, err)
+	must.Succeed(t, err)
 	return paths[0]
 }
 
@@ -48,7 +49,7 @@ func (p *place) run(args ...string) (string, bool) {
 // notReady waits until a node's readiness check fails with a reason.
 func (p *place) notReady(n *harness.Node, reason string) {
 	p.t.Helper()
-	must(p.t, harness.Until(p.ctx, n.Name()+" to say "+reason, func(ctx context.Context) (bool, error) {
+	must.Succeed(p.t, harness.Until(p.ctx, n.Name()+" to say "+reason, func(ctx context.Context) (bool, error) {
 		_, err := n.Ask(ctx, "/readyz")
 		return err != nil && strings.Contains(err.Error(), reason), err
 	}))
@@ -57,7 +58,7 @@ func (p *place) notReady(n *harness.Node, reason string) {
 // finding waits for a node's own finding about a file.
 func (p *place) finding(n *harness.Node, file string, ok func(node.Finding) bool) {
 	p.t.Helper()
-	must(p.t, harness.Until(p.ctx, n.Name()+" to report "+file, func(ctx context.Context) (bool, error) {
+	must.Succeed(p.t, harness.Until(p.ctx, n.Name()+" to report "+file, func(ctx context.Context) (bool, error) {
 		s, err := n.Status(ctx)
 		return slices.ContainsFunc(s.Nodes, func(s node.NodeStatus) bool {
 			return slices.ContainsFunc(s.Integrity.Findings, func(f node.Finding) bool { return f.File == file && ok(f) })
@@ -70,7 +71,7 @@ func (p *place) startDamaged(nodes ...*harness.Node) {
 	p.t.Helper()
 	for _, n := range nodes {
 		file := damage(p.t, n.Dir, "log/identity")
-		must(p.t, n.Start())
+		must.Succeed(p.t, n.Start())
 		p.notReady(n, file+" is damaged")
 	}
 }
@@ -83,7 +84,7 @@ func oneNodeDamaged(t *testing.T, p *place) {
 	}
 	p.put(0, "second", 10)
 	p.finding(nodes[2], file, func(f node.Finding) bool { return f.State == node.Repaired }) // in the same process
-	must(t, nodes[1].Process().Kill())
+	must.Succeed(t, nodes[1].Process().Kill())
 	p.holds(20, nodes[0], nodes[2])
 }
 
@@ -91,11 +92,11 @@ func oneNodeDamaged(t *testing.T, p *place) {
 func backedUpNode(t *testing.T, p *place) (*harness.Node, *string) {
 	p.Deployment = harness.Start(t, harness.Options{Nodes: 1, Args: []string{"--object-store", "file://" + harness.Dir(t)}})
 	n := p.Nodes()[0]
-	must(t, sdk.CreateTable(p.ctx, p.client(0), table))
+	must.Succeed(t, sdk.CreateTable(p.ctx, p.client(0), table))
 	p.put(0, "first", 10)
 	backup, err := p.client(0).CreateBackup(p.ctx, &dynamodb.CreateBackupInput{TableName: aws.String(table), BackupName: aws.String("nightly")})
-	must(t, err)
-	must(t, harness.Until(p.ctx, "the backup", func(ctx context.Context) (bool, error) {
+	must.Succeed(t, err)
+	must.Succeed(t, harness.Until(p.ctx, "the backup", func(ctx context.Context) (bool, error) {
 		out, err := p.client(0).DescribeBackup(ctx, &dynamodb.DescribeBackupInput{BackupArn: backup.BackupDetails.BackupArn})
 		return err == nil && out.BackupDescription.BackupDetails.BackupStatus == types.BackupStatusAvailable, err
 	}))
@@ -106,25 +107,25 @@ func lastCopyDamaged(t *testing.T, p *place) {
 	n, backup := backedUpNode(t, p)
 	client, name := sdk.NodeClient(n, sdk.Once), aws.String(table)
 	items, err := client.Scan(p.ctx, &dynamodb.ScanInput{TableName: name})
-	must(t, err)
+	must.Succeed(t, err)
 	large := items.Items[0] // it becomes the only one in the value log
 	large["padding"] = &types.AttributeValueMemberS{Value: strings.Repeat("x", 20_000)}
 	_, err = client.PutItem(p.ctx, &dynamodb.PutItemInput{TableName: name, Item: large})
-	must(t, err)
+	must.Succeed(t, err)
 	p.stop(n)
 	p.start(n)
 	file := damage(t, n.Dir, "state/*.values")
-	must(t, harness.Until(p.ctx, "a scan to report the damage", func(ctx context.Context) (bool, error) {
+	must.Succeed(t, harness.Until(p.ctx, "a scan to report the damage", func(ctx context.Context) (bool, error) {
 		_, err := client.Scan(ctx, &dynamodb.ScanInput{TableName: name})
 		return err != nil && strings.Contains(err.Error(), "the table's data is damaged"), err
 	}))
 	p.finding(n, file, func(f node.Finding) bool { return f.State == node.Blocked && strings.Contains(f.Detail, table) })
 	_, err = client.DeleteTable(p.ctx, &dynamodb.DeleteTableInput{TableName: name})
-	must(t, err)
+	must.Succeed(t, err)
 	p.finding(n, file, func(f node.Finding) bool { return f.State == node.Repaired })
 	_, err = client.RestoreTableFromBackup(p.ctx, &dynamodb.RestoreTableFromBackupInput{TargetTableName: name, BackupArn: backup})
-	must(t, err)
-	must(t, harness.Until(p.ctx, "the restore", func(ctx context.Context) (bool, error) {
+	must.Succeed(t, err)
+	must.Succeed(t, harness.Until(p.ctx, "the restore", func(ctx context.Context) (bool, error) {
 		out, err := client.DescribeTable(ctx, &dynamodb.DescribeTableInput{TableName: name})
 		return err == nil && out.Table.TableStatus == types.TableStatusActive, err
 	}))
@@ -144,7 +145,7 @@ func onlyNodeDamaged(t *testing.T, p *place) {
 	})
 	for _, path := range []string{"/healthz", "/metrics"} {
 		_, err := n.Ask(p.ctx, path)
-		must(t, err)
+		must.Succeed(t, err)
 	}
 	if _, err := sdk.NodeClient(n, sdk.Once).ListTables(p.ctx, nil); err == nil || !strings.Contains(err.Error(), "ServiceUnavailable") {
 		t.Errorf("a client gets %v", err)
@@ -180,7 +181,7 @@ func twoNodesDamaged(t *testing.T, p *place) {
 	p.holds(10, nodes[2])
 	p.stop(nodes[1])
 	// It keeps its files, which may have writes that the recovery lost.
-	must(t, nodes[1].Start())
+	must.Succeed(t, nodes[1].Start())
 	p.notReady(nodes[1], "was recovered without node b")
 	p.stop(nodes[1])
 	p.lose(nodes[:2]...)
@@ -208,11 +209,11 @@ func TestDamagedDevelopmentNode(t *testing.T) {
 	defer cancel()
 	dir := harness.Dir(t)
 	_, port, err := net.SplitHostPort(harness.ClaimPorts(t).Address(t))
-	must(t, err)
+	must.Succeed(t, err)
 	runUntil := func(says string) {
 		dev := harness.Run(t, "dev", "dev", "--data", dir, "--port", port)
-		must(t, harness.Until(ctx, "the node to say "+says, func(context.Context) (bool, error) { return strings.Contains(dev.Output(), says), nil }))
-		must(t, dev.Terminate(ctx))
+		must.Succeed(t, harness.Until(ctx, "the node to say "+says, func(context.Context) (bool, error) { return strings.Contains(dev.Output(), says), nil }))
+		must.Succeed(t, dev.Terminate(ctx))
 		if strings.Contains(dev.Output(), "restarting") {
 			t.Errorf("the node restarts:\n%s", dev.Output())
 		}
@@ -254,7 +255,7 @@ func TestHostAndEmbeddedNodeAreRepairedSeparately(t *testing.T) {
 		w.Stop("c")
 		damage(w.t, w.At("c").Dir(), "log/identity")
 		standIn, err := w.Open("c")
-		must(w.t, err)
+		must.Succeed(w.t, err)
 		if err := standIn.Start(w.t.Context()); !errors.Is(err, node.ErrRestart) {
 			w.t.Fatalf("the damaged host starts with %v", err)
 		}
@@ -282,7 +283,7 @@ func TestEmbeddedNodeRebuildsSinglePeers(t *testing.T) {
 		embedded := w.At("c").Clusters()[1].Node()
 		damage(w.t, w.At("c").Dir(), "unions/*/state/*.sst")
 		_, err := embedded.Verify(w.t.Context(), nil, nil)
-		must(w.t, err)
+		must.Succeed(w.t, err)
 		w.repaired("the embedded node, without a restart", func() *node.Node { return embedded })
 		w.Stop("ap")
 		time.Sleep(10 * time.Second)

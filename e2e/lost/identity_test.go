@@ -17,6 +17,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -89,7 +90,7 @@ func (r *rivals) replicates(from, to string, n int) {
 // copyDisk leaves eu stopped.
 func (r *rivals) copyDisk() {
 	r.Stop("eu")
-	must(r.t, exec.Command("cp", "-R", r.At("eu").Dir(), r.At("rival").Dir()).Run())
+	must.Succeed(r.t, exec.Command("cp", "-R", r.At("eu").Dir(), r.At("rival").Dir()).Run())
 }
 
 func (r *rivals) remote(host, region string) process.RemoteStatus {
@@ -123,7 +124,7 @@ func TestCopyOfARegionIsRefused(t *testing.T) {
 		before := r.membership()
 		r.copyDisk()
 		r.Start("rival")
-		must(r.t, r.put("rival", "staged"))
+		must.Succeed(r.t, r.put("rival", "staged"))
 		r.awaitRefusal("rival", "cannot confirm node eu")
 		r.Start("eu")
 		r.awaitRefusal("rival", "another cluster answers")
@@ -145,9 +146,9 @@ func TestRelinkingChoosesTheCopy(t *testing.T) {
 		r.copyDisk()
 		r.Start("eu", "rival")
 		r.replicates("eu", "us", 2)
-		must(r.t, r.link(replication.LinkChange{Addresses: []string{"rival:1"}}))
+		must.Succeed(r.t, r.link(replication.LinkChange{Addresses: []string{"rival:1"}}))
 		r.awaitRefusal("eu", "another cluster answers")
-		must(r.t, r.put("eu", "refused"))
+		must.Succeed(r.t, r.put("eu", "refused"))
 		r.replicates("us", "rival", 3)
 		r.replicates("rival", "us", 4)
 	})
@@ -165,14 +166,14 @@ func TestNewcomerDoesNotDisplaceALiveRegion(t *testing.T) {
 			r.t.Errorf("accepting a cluster that is not at the addresses: %v", err)
 		}
 
-		must(r.t, r.link(replication.LinkChange{Addresses: []string{"rival:1", "eu:1"}}))
+		must.Succeed(r.t, r.link(replication.LinkChange{Addresses: []string{"rival:1", "eu:1"}}))
 		r.awaitRefusal("rival", "is still running")
 		r.replicates("us", "eu", 3)
 		if r.At("rival").Record(table) != nil {
 			r.t.Error("the newcomer has a replica")
 		}
 
-		must(r.t, r.link(replication.LinkChange{Accept: r.idOf("rival")}))
+		must.Succeed(r.t, r.link(replication.LinkChange{Accept: r.idOf("rival")}))
 		r.replicates("us", "rival", 4)
 		r.awaitRefusal("eu", "--accept "+r.idOf("eu"))
 	})
@@ -210,16 +211,16 @@ func TestReplacedRegionIsAcceptedAgain(t *testing.T) {
 	withGlobalRival(t, func(r *rivals) {
 		r.Net.Cut("eu", "us")
 		time.Sleep(20 * time.Second)
-		must(r.t, r.put("eu", "unsent"))
+		must.Succeed(r.t, r.put("eu", "unsent"))
 		r.Stop("eu")
 		r.Net.HealAll()
 		dir := r.At("eu").Dir()
-		must(r.t, os.Rename(dir, dir+".original"))
+		must.Succeed(r.t, os.Rename(dir, dir+".original"))
 		r.Start("eu")
 		r.replicates("us", "eu", 2)
 		r.replicates("eu", "us", 3)
 		r.Wipe("eu")
-		must(r.t, os.Rename(dir+".original", dir))
+		must.Succeed(r.t, os.Rename(dir+".original", dir))
 		r.Start("eu")
 		r.awaitRefusal("eu", "former cluster")
 
@@ -227,7 +228,7 @@ func TestReplacedRegionIsAcceptedAgain(t *testing.T) {
 		r.replicates("us", "eu", 5)
 		r.replicates("eu", "us", 6)
 		before := r.membership()
-		must(r.t, r.link(replication.LinkChange{Accept: r.idOf("eu")}))
+		must.Succeed(r.t, r.link(replication.LinkChange{Accept: r.idOf("eu")}))
 		if r.membership().Version != before.Version {
 			r.t.Error("repeating the command starts another backfill")
 		}
@@ -246,7 +247,7 @@ func TestAcceptedClusterIsFilledWhileTheOldOneRuns(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		r.replicates("ap", "us", 2)
 		_, err := r.At("ap").Client.DeleteTable(r.t.Context(), &dynamodb.DeleteTableInput{TableName: aws.String(table)})
-		must(r.t, err)
+		must.Succeed(r.t, err)
 		r.Await("the backfill", func() bool { t := r.At("rival").Record(table); return t != nil && t.Status == catalog.Active })
 		r.holds("rival", 2)
 	})
@@ -259,7 +260,7 @@ func TestAcceptedRegionKeepsAReplicaThatAnotherGaveUp(t *testing.T) {
 		r.At("rival").CreateTable(table)
 		operate(r.t, r.Deployment, "us", "/regions/eu/link?addresses=rival:1")
 		r.await("the removal", func() bool { return !r.membership().Present })
-		must(r.t, r.put("eu", "unsent"))
+		must.Succeed(r.t, r.put("eu", "unsent"))
 		operate(r.t, r.Deployment, "us", "/regions/eu/link?use-remotes")
 		operate(r.t, r.Deployment, "us", "/regions/eu/link?accept="+r.idOf("eu"))
 		time.Sleep(90 * time.Second)
@@ -292,7 +293,7 @@ func TestConfirmedRegionOutlastsAOneWayOutage(t *testing.T) {
 
 func TestOneAddressConfirmsAllNodes(t *testing.T) {
 	withRival(t, map[string][]string{"us": abc}, func(r *rivals) {
-		must(r.t, r.At("eu").Replicator().LinkRegion(r.t.Context(), "us", replication.LinkChange{Addresses: []string{"a:1"}}))
+		must.Succeed(r.t, r.At("eu").Replicator().LinkRegion(r.t.Context(), "us", replication.LinkChange{Addresses: []string{"a:1"}}))
 		r.Stop("c")
 		r.Start("c")
 		r.await("all links", func() bool { return r.remote("a", "eu").Linked == len(abc) })
@@ -320,11 +321,11 @@ func TestAcceptedRegionRejoinsStrongTables(t *testing.T) {
 		r.replicates("eu", "us", 1)
 		r.Stop("eu")
 		dir := r.At("eu").Dir()
-		must(r.t, os.Rename(dir, dir+".original"))
+		must.Succeed(r.t, os.Rename(dir, dir+".original"))
 		r.Start("eu")
 		r.replicates("eu", "us", 2)
 		r.Wipe("eu")
-		must(r.t, os.Rename(dir+".original", dir))
+		must.Succeed(r.t, os.Rename(dir+".original", dir))
 		r.Start("eu")
 		for _, region := range []string{"us", "ap"} {
 			operate(r.t, r.Deployment, region, "/regions/eu/link?accept="+r.idOf("eu"))

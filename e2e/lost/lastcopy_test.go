@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 )
 
@@ -24,19 +25,19 @@ func (s *singles) quarantine() {
 	s.Start("eu")
 	damage(s.t, s.eu.Dir(), "state/*.values")
 	_, err := s.eu.Node().Verify(s.t.Context(), nil, nil)
-	must(s.t, err)
+	must.Succeed(s.t, err)
 	s.awaitBlocked()
 }
 
 func TestDeletedTableKeepsNoUnreadableStream(t *testing.T) {
 	withSingles(t, nil, 0, func(s *singles) {
-		must(s.t, s.update(dynamodb.UpdateTableInput{
+		must.Succeed(s.t, s.update(dynamodb.UpdateTableInput{
 			StreamSpecification: &types.StreamSpecification{StreamEnabled: aws.Bool(true), StreamViewType: types.StreamViewTypeKeysOnly},
 		}))
 		s.eu.AwaitActive(table)
 		s.quarantine()
 		_, err := s.eu.Client.DeleteTable(s.t.Context(), &dynamodb.DeleteTableInput{TableName: aws.String(table)})
-		must(s.t, err)
+		must.Succeed(s.t, err)
 		time.Sleep(30 * time.Second)
 		if v, err := s.eu.Node().Verify(s.t.Context(), nil, nil); err != nil || len(v.Findings)+len(v.Unchecked) > 0 {
 			s.t.Errorf("the verification reports %+v, %v", v, err)
@@ -56,7 +57,7 @@ func TestDamagedReplicaIsReplaced(t *testing.T) {
 			s.t.Errorf("the tables that are not counted: %v", uncounted())
 		}
 		_, err := s.eu.Client.DeleteTable(s.t.Context(), &dynamodb.DeleteTableInput{TableName: aws.String(table)})
-		must(s.t, err)
+		must.Succeed(s.t, err)
 		s.Await("the drain to say what it lacks", func() bool { return strings.Contains(s.waits("eu"), "not counted") })
 
 		s.Stop("eu")
@@ -79,10 +80,10 @@ var largeItem = processtest.Item{"pk": processtest.S("large"), "padding": proces
 
 // quarantineAlone damages largeItem at a node that has no quorum.
 func (w *world) quarantineAlone(host string, n *node.Node, pattern string) {
-	must(w.t, n.Host().Checkpoint(w.t.Context()))
+	must.Succeed(w.t, n.Host().Checkpoint(w.t.Context()))
 	damage(w.t, w.At(host).Dir(), pattern)
 	_, err := n.Verify(w.t.Context(), nil, nil)
-	must(w.t, err)
+	must.Succeed(w.t, err)
 	w.await("a blocked repair", func() bool { return blocked(n) })
 }
 
@@ -94,7 +95,7 @@ func TestRecoveryBackfillsADamagedReplica(t *testing.T) {
 		a.AddReplicas(table, "eu")
 		a.Split(table)
 		for i := range 20 {
-			must(w.t, w.put("a", i))
+			must.Succeed(w.t, w.put("a", i))
 		}
 		a.Put(table, largeItem)
 		time.Sleep(5 * time.Second)
@@ -109,7 +110,7 @@ func TestRecoveryBackfillsADamagedReplica(t *testing.T) {
 			w.t.Fatalf("the interrupted recovery ends with %v", err)
 		}
 		done, err := node.Recover(w.t.Context(), c, func(*node.Remains) error { return nil })
-		must(w.t, err)
+		must.Succeed(w.t, err)
 		lost := slices.DeleteFunc(done.Partitions, func(p node.PartitionRemains) bool { return !p.Missing && !p.Damaged })
 		if len(lost) != 1 || !lost[0].Missing || !lost[0].Damaged {
 			w.t.Errorf("the recovery reports %+v", lost)

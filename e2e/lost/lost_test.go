@@ -18,6 +18,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
@@ -50,7 +51,7 @@ var walks = map[string]func(*testing.T, *place){
 
 func TestEachRow(t *testing.T) {
 	text, err := os.ReadFile("../../docs/disaster-recovery.md")
-	must(t, err)
+	must.Succeed(t, err)
 	_, section, ok := strings.Cut(string(text), "## Failure scenarios\n")
 	if !ok {
 		t.Fatal("docs/disaster-recovery.md has no such section")
@@ -79,13 +80,6 @@ func TestEachRow(t *testing.T) {
 	}
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // place is the environment in which a row is tested.
 type place struct {
 	t   *testing.T
@@ -97,7 +91,7 @@ type place struct {
 func (p *place) region(settings ...string) []*harness.Node {
 	p.t.Helper()
 	p.Deployment = harness.Start(p.t, harness.Options{Args: settings})
-	must(p.t, sdk.CreateTable(p.ctx, p.client(0), table))
+	must.Succeed(p.t, sdk.CreateTable(p.ctx, p.client(0), table))
 	p.put(0, "first", 10)
 	return p.Regions[0].Nodes
 }
@@ -106,7 +100,7 @@ func (p *place) region(settings ...string) []*harness.Node {
 func (p *place) regions() (here, there *harness.Node) {
 	p.t.Helper()
 	p.Deployment = harness.Start(p.t, harness.Options{Regions: 2, Nodes: 1})
-	must(p.t, sdk.GlobalTable(p.t.Context(), p.Regions, table))
+	must.Succeed(p.t, sdk.GlobalTable(p.t.Context(), p.Regions, table))
 	p.put(0, "first", 10)
 	p.same(10)
 	return p.Regions[0].Nodes[0], p.Regions[1].Nodes[0]
@@ -120,7 +114,7 @@ func (p *place) put(region int, name string, items int) {
 		_, err := p.client(region).PutItem(p.ctx, &dynamodb.PutItemInput{
 			TableName: aws.String(table), Item: map[string]types.AttributeValue{"pk": &types.AttributeValueMemberS{Value: fmt.Sprint(name, i)}},
 		})
-		must(p.t, err)
+		must.Succeed(p.t, err)
 	}
 }
 
@@ -138,7 +132,7 @@ func (p *place) holds(items int, nodes ...*harness.Node) {
 // same waits until all regions have so many items.
 func (p *place) same(items int) {
 	p.t.Helper()
-	must(p.t, harness.Until(p.ctx, fmt.Sprint("all regions with ", items, " items"), func(ctx context.Context) (bool, error) {
+	must.Succeed(p.t, harness.Until(p.ctx, fmt.Sprint("all regions with ", items, " items"), func(ctx context.Context) (bool, error) {
 		n, err := sdk.Same(ctx, p.Regions, table)
 		return n == items, err
 	}))
@@ -147,19 +141,19 @@ func (p *place) same(items int) {
 func (p *place) stop(nodes ...*harness.Node) {
 	p.t.Helper()
 	for _, n := range nodes {
-		must(p.t, n.Process().Terminate(p.ctx))
+		must.Succeed(p.t, n.Process().Terminate(p.ctx))
 	}
 }
 
 func (p *place) start(nodes ...*harness.Node) {
 	p.t.Helper()
-	must(p.t, harness.Restart(p.ctx, nodes...))
+	must.Succeed(p.t, harness.Restart(p.ctx, nodes...))
 }
 
 func (p *place) lose(nodes ...*harness.Node) {
 	p.t.Helper()
 	for _, n := range nodes {
-		must(p.t, os.RemoveAll(n.Dir))
+		must.Succeed(p.t, os.RemoveAll(n.Dir))
 	}
 }
 
@@ -168,13 +162,13 @@ func (p *place) copies(nodes ...*harness.Node) (putBack func()) {
 	p.t.Helper()
 	to := harness.Dir(p.t)
 	for _, n := range nodes {
-		must(p.t, os.CopyFS(filepath.Join(to, n.Region, n.ID), os.DirFS(n.Dir)))
+		must.Succeed(p.t, os.CopyFS(filepath.Join(to, n.Region, n.ID), os.DirFS(n.Dir)))
 	}
 	return func() {
 		p.t.Helper()
 		p.lose(nodes...)
 		for _, n := range nodes {
-			must(p.t, os.CopyFS(n.Dir, os.DirFS(filepath.Join(to, n.Region, n.ID))))
+			must.Succeed(p.t, os.CopyFS(n.Dir, os.DirFS(filepath.Join(to, n.Region, n.ID))))
 		}
 	}
 }
@@ -182,7 +176,7 @@ func (p *place) copies(nodes ...*harness.Node) (putBack func()) {
 // ends starts a node that must refuse to run, and looks for the reason in its output.
 func (p *place) ends(n *harness.Node, reason string) {
 	p.t.Helper()
-	must(p.t, n.Start())
+	must.Succeed(p.t, n.Start())
 	if err := n.Process().Wait(p.ctx); err == nil || !strings.Contains(n.Process().Output(), reason) {
 		p.t.Errorf("%s ends with %v, and does not say %q:\n%s", n.Name(), err, reason, n.Process().Output())
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 // recovered returns two regions. The second is recovered from a disk that has the first ten of twenty items, and is
@@ -40,7 +41,7 @@ func recovered(t *testing.T) (p *place, here, there *harness.Node) {
 func TestOthersFillWhatWasRecovered(t *testing.T) {
 	p, _, there := recovered(t)
 	p.start(there)
-	must(t, sdk.AwaitActive(p.ctx, p.client(1), table, 1))
+	must.Succeed(t, sdk.AwaitActive(p.ctx, p.client(1), table, 1))
 	p.holds(20, there)
 	p.put(1, "third", 10)
 	p.same(30)
@@ -50,13 +51,13 @@ func TestOthersFillWhatWasRecovered(t *testing.T) {
 // replica is deleted, with what the disk has.
 func TestRecoveredAlone(t *testing.T) {
 	p, here, there := recovered(t)
-	must(t, here.Process().Kill())
+	must.Succeed(t, here.Process().Kill())
 	at := slices.Index(there.Args, "--remotes")
 	there.Args = slices.Delete(slices.Clone(there.Args), at, at+2)
 	p.start(there)
 	c := p.client(1)
 	out, err := c.DescribeTable(p.ctx, &dynamodb.DescribeTableInput{TableName: aws.String(table)})
-	must(t, err)
+	must.Succeed(t, err)
 	if out.Table.TableStatus != types.TableStatusCreating {
 		t.Errorf("the table is %s before anybody has filled it", out.Table.TableStatus)
 	}
@@ -66,8 +67,8 @@ func TestRecoveredAlone(t *testing.T) {
 			Delete: &types.DeleteReplicationGroupMemberAction{RegionName: aws.String(here.Region)},
 		}},
 	})
-	must(t, err)
-	must(t, sdk.AwaitActive(p.ctx, c, table, 0))
+	must.Succeed(t, err)
+	must.Succeed(t, sdk.AwaitActive(p.ctx, c, table, 0))
 	p.put(1, "third", 10)
 	p.holds(20, there)
 }

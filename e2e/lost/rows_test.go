@@ -15,12 +15,13 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/server"
 )
 
 func nodeStops(_ *testing.T, p *place) {
 	nodes := p.region()
-	must(p.t, nodes[2].Process().Kill())
+	must.Succeed(p.t, nodes[2].Process().Kill())
 	p.put(0, "second", 10)
 	p.start(nodes[2])
 	p.holds(20, nodes...)
@@ -28,19 +29,19 @@ func nodeStops(_ *testing.T, p *place) {
 
 func oneDiskLost(_ *testing.T, p *place) {
 	nodes := p.region()
-	must(p.t, nodes[2].Process().Kill())
+	must.Succeed(p.t, nodes[2].Process().Kill())
 	p.lose(nodes[2])
 	p.start(nodes[2])
 	p.put(0, "second", 10)
 	p.holds(20, nodes...)
-	must(p.t, nodes[1].Process().Kill())
+	must.Succeed(p.t, nodes[1].Process().Kill())
 	p.holds(20, nodes[0], nodes[2])
 }
 
 func keyLost(t *testing.T, p *place) {
 	key := func(name, digit string) string {
 		path := filepath.Join(t.TempDir(), name)
-		must(t, os.WriteFile(path, []byte(strings.Repeat(digit, 64)), 0o600))
+		must.Succeed(t, os.WriteFile(path, []byte(strings.Repeat(digit, 64)), 0o600))
 		return path
 	}
 	nodes := p.region("--encryption-key-file", key("lost", "1"))
@@ -72,12 +73,12 @@ func firstDiskBack(t *testing.T, p *place) {
 	at := slices.Index(joining, "--seeds")
 	first.Args = with(slices.Delete(slices.Clone(joining), at, at+2), "--expect", "1")
 	p.start(first)
-	must(t, sdk.CreateTable(p.ctx, sdk.NodeClient(first), table))
+	must.Succeed(t, sdk.CreateTable(p.ctx, sdk.NodeClient(first), table))
 	p.stop(first)
 	putBack := p.copies(first)
 	p.start(first)
 	p.start(nodes[1:]...)
-	must(t, harness.Until(p.ctx, "the region to have three copies", func(ctx context.Context) (bool, error) {
+	must.Succeed(t, harness.Until(p.ctx, "the region to have three copies", func(ctx context.Context) (bool, error) {
 		list, err := harness.Partitions(ctx, first, table)
 		if err != nil || slices.ContainsFunc(list.Partitions, func(p server.Partition) bool { return len(p.Nodes) < len(nodes) }) {
 			return false, err
@@ -105,8 +106,8 @@ func twoDisksLost(t *testing.T, p *place) {
 	left := nodes[2]
 	p.stop(nodes...)
 	p.lose(nodes[:2]...)
-	must(t, left.Start())
-	must(t, harness.Until(p.ctx, "eventual reads of the last disk", func(ctx context.Context) (bool, error) {
+	must.Succeed(t, left.Start())
+	must.Succeed(t, harness.Until(p.ctx, "eventual reads of the last disk", func(ctx context.Context) (bool, error) {
 		page, err := sdk.NodeClient(left, sdk.Once).Scan(ctx, &dynamodb.ScanInput{TableName: aws.String(table)})
 		return err == nil && page.Count == 10, err
 	}))
@@ -116,7 +117,7 @@ func twoDisksLost(t *testing.T, p *place) {
 	p.stop(left)
 
 	recovery := harness.Run(t, "recover", "recover", "--data-dir", left.Dir, "--yes")
-	must(t, recovery.Wait(p.ctx))
+	must.Succeed(t, recovery.Wait(p.ctx))
 	if said := recovery.Output(); !strings.Contains(said, "are lost, unless") || !strings.Contains(said, "now consists of node c") {
 		t.Errorf("the recovery says:\n%s", said)
 	}
@@ -131,17 +132,17 @@ func regionLost(t *testing.T, p *place) {
 	here, there := p.regions()
 	p.put(1, "second", 10)
 	p.same(20)
-	must(t, there.Process().Kill())
+	must.Succeed(t, there.Process().Kill())
 	p.put(0, "third", 10)
 	p.lose(there)
 	p.start(there)
-	must(t, harness.Until(p.ctx, "the table in the region that was founded anew", func(ctx context.Context) (bool, error) {
+	must.Succeed(t, harness.Until(p.ctx, "the table in the region that was founded anew", func(ctx context.Context) (bool, error) {
 		out, err := sdk.NodeClient(there, sdk.Once).DescribeTable(ctx, &dynamodb.DescribeTableInput{TableName: aws.String(table)})
 		return err == nil && out.Table.TableStatus == types.TableStatusActive, err
 	}))
 	p.holds(30, there)
 	status, err := here.Status(p.ctx)
-	must(t, err)
+	must.Succeed(t, err)
 	if len(status.Replication) != 1 || status.Replication[0].FoundedAnew.IsZero() {
 		t.Errorf("the other region has not noticed: %+v", status.Replication)
 	}
@@ -164,8 +165,8 @@ func regionBack(_ *testing.T, p *place) {
 
 func regionGone(t *testing.T, p *place) {
 	here, there := p.regions()
-	must(t, there.Process().Kill())
-	must(t, harness.Until(p.ctx, "the region to be unlinked", func(context.Context) (bool, error) {
+	must.Succeed(t, there.Process().Kill())
+	must.Succeed(t, harness.Until(p.ctx, "the region to be unlinked", func(context.Context) (bool, error) {
 		_, ok := p.run("region", "unlink", there.Region, "--force", "--endpoint", "http://"+here.Operations)
 		return ok, nil // it fails until a new region has raised its cluster version
 	}))
@@ -175,23 +176,23 @@ func regionGone(t *testing.T, p *place) {
 			Delete: &types.DeleteReplicationGroupMemberAction{RegionName: aws.String(there.Region)},
 		}},
 	})
-	must(t, err)
-	must(t, sdk.AwaitActive(p.ctx, p.client(0), table, 0))
+	must.Succeed(t, err)
+	must.Succeed(t, sdk.AwaitActive(p.ctx, p.client(0), table, 0))
 	p.put(0, "second", 10)
 	p.holds(20, here)
 }
 
 func sharingRegionLost(_ *testing.T, p *place) {
 	p.Deployment = harness.Start(p.t, harness.Options{Regions: 3, Nodes: 1})
-	must(p.t, sdk.StrongTable(p.ctx, p.Regions, table))
+	must.Succeed(p.t, sdk.StrongTable(p.ctx, p.Regions, table))
 	p.put(2, "first", 10)
 	gone := p.Regions[2].Nodes[0]
-	must(p.t, gone.Process().Kill())
+	must.Succeed(p.t, gone.Process().Kill())
 	p.lose(gone)
 	p.put(0, "second", 10)
 	p.holds(20, p.Regions[0].Nodes[0], p.Regions[1].Nodes[0])
 	p.start(gone)
-	must(p.t, harness.Until(p.ctx, "the region to have its table again", func(ctx context.Context) (bool, error) {
+	must.Succeed(p.t, harness.Until(p.ctx, "the region to have its table again", func(ctx context.Context) (bool, error) {
 		held, err := sdk.Scan(ctx, sdk.NodeClient(gone), table)
 		return len(held) == 20, err
 	}))
@@ -221,7 +222,7 @@ func runsTwice(t *testing.T, p *place) {
 	p.stop(nodes[2])
 	twin := *nodes[2]
 	twin.Dir = filepath.Join(harness.Dir(t), "twin")
-	must(t, os.CopyFS(twin.Dir, os.DirFS(nodes[2].Dir)))
+	must.Succeed(t, os.CopyFS(twin.Dir, os.DirFS(nodes[2].Dir)))
 	p.start(nodes[2])
 	twin.Args = with(twin.Args, "--data-dir", twin.Dir)
 	ports := harness.ClaimPorts(t)
@@ -245,15 +246,15 @@ func regionsOfOne(t *testing.T, p *place) {
 		n.Args = with(slices.Delete(slices.Clone(n.Args), at, at+2), "--expect", "1")
 	}
 	p.start(nodes...)
-	must(t, sdk.CreateTable(p.ctx, sdk.NodeClient(nodes[0]), table))
+	must.Succeed(t, sdk.CreateTable(p.ctx, sdk.NodeClient(nodes[0]), table))
 	p.stop(nodes...)
 	for i, n := range nodes {
 		n.Args = settings[i]
-		must(t, n.Start())
+		must.Succeed(t, n.Start())
 	}
 	for i, n := range nodes {
 		other := nodes[(i+1)%len(nodes)]
-		must(t, harness.Until(p.ctx, n.Name()+" to name "+other.Name(), func(ctx context.Context) (bool, error) {
+		must.Succeed(t, harness.Until(p.ctx, n.Name()+" to name "+other.Name(), func(ctx context.Context) (bool, error) {
 			_, err := n.Ask(ctx, "/readyz")
 			return err != nil && strings.Contains(err.Error(), "node "+other.ID+" at "+other.Peer), err
 		}))

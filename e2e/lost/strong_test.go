@@ -7,6 +7,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 var abc = []string{"a", "b", "c"}
@@ -15,7 +16,7 @@ func TestRegionalRecoveryKeepsStrongTables(t *testing.T) {
 	inWorld(t, abc, func(w *world) {
 		w.deploy(false)
 		lost := w.recoverRegion(w.withoutCatalog())
-		must(w.t, w.put("eu", "meanwhile"))
+		must.Succeed(w.t, w.put("eu", "meanwhile"))
 		w.Start(lost...)
 		for _, host := range abc {
 			w.await("a write at "+host, func() bool { return w.put(host, host) == nil })
@@ -119,7 +120,7 @@ func TestStrongRecoveryPicksNewestCopy(t *testing.T) {
 	inWorld(t, abc, func(w *world) {
 		w.faults.IgnoreRegions = true
 		w.deploy(false)
-		must(w.t, w.embedded("eu").Catalog().Update(w.t.Context(), func(t *catalog.Txn) error {
+		must.Succeed(w.t, w.embedded("eu").Catalog().Update(w.t.Context(), func(t *catalog.Txn) error {
 			for _, p := range t.State().Groups {
 				doubled, _ := t.Partition(p.Group)
 				doubled.Peers = nil

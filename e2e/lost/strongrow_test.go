@@ -14,6 +14,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 // recoverSays runs roundtable recover, and checks its outcome and its output.
@@ -31,14 +32,14 @@ func (p *place) recoverSays(succeeds bool, args []string, phrases ...string) {
 func twoSharingRegionsLost(t *testing.T, p *place) {
 	dir := harness.Dir(t)
 	key := []string{"--encryption-key-file", filepath.Join(dir, "key")}
-	must(t, os.WriteFile(key[1], []byte(strings.Repeat("1", 64)), 0o600))
+	must.Succeed(t, os.WriteFile(key[1], []byte(strings.Repeat("1", 64)), 0o600))
 	tls := func(region string) []string {
 		return []string{"--tls-ca", filepath.Join(dir, "ca.pem"), "--tls-cert", filepath.Join(dir, region+".pem"), "--tls-key", filepath.Join(dir, region+"-key.pem")}
 	}
 	p.Deployment = harness.New(t, harness.Options{Regions: 3, Nodes: 1, NodesIn: map[string]int{"us-east-1": 3}, Args: key})
 	var here, there []*harness.Node
 	for _, r := range p.Regions {
-		must(t, harness.Run(t, "cert", "cert", "--dir", dir, "--region", r.Name).Wait(p.ctx))
+		must.Succeed(t, harness.Run(t, "cert", "cert", "--dir", dir, "--region", r.Name).Wait(p.ctx))
 		for _, n := range r.Nodes {
 			n.Args = slices.Concat(n.Args, tls(r.Name), []string{"--checkpoint-every", "1h"})
 		}
@@ -49,8 +50,8 @@ func twoSharingRegionsLost(t *testing.T, p *place) {
 		}
 	}
 	home := slices.IndexFunc(p.Regions, func(r *harness.Region) bool { return r.Name == here[0].Region })
-	must(t, p.Start(p.ctx))
-	must(t, sdk.StrongTable(p.ctx, p.Regions, table))
+	must.Succeed(t, p.Start(p.ctx))
+	must.Succeed(t, sdk.StrongTable(p.ctx, p.Regions, table))
 	online := []string{"--lost-regions", there[0].Region + "," + there[1].Region, "--endpoint", "http://" + here[0].Operations}
 	p.recoverSays(false, append(online, "--yes"), "is not lost")
 
@@ -63,14 +64,14 @@ func twoSharingRegionsLost(t *testing.T, p *place) {
 	p.stop(there[0]) // so that every write needs this region
 	p.put(home, "first", 10)
 	for _, n := range append(there[1:], here...) {
-		must(t, n.Process().Kill())
+		must.Succeed(t, n.Process().Kill())
 	}
 	p.lose(there...)
 	for _, n := range here {
-		must(t, n.Start())
+		must.Succeed(t, n.Start())
 	}
 	for _, n := range here {
-		must(t, harness.Until(p.ctx, "the region", func(ctx context.Context) (bool, error) {
+		must.Succeed(t, harness.Until(p.ctx, "the region", func(ctx context.Context) (bool, error) {
 			_, err := sdk.NodeClient(n, sdk.Once).ListTables(ctx, nil)
 			return err == nil, err
 		}))
@@ -78,7 +79,7 @@ func twoSharingRegionsLost(t *testing.T, p *place) {
 	p.recoverSays(false, online, table, "acknowledged are lost", "nothing was changed")
 	p.recoverSays(true, append(online, "--yes"), "has recovered")
 	p.holds(10, here...)
-	must(t, harness.Until(p.ctx, "a regional table", func(ctx context.Context) (bool, error) {
+	must.Succeed(t, harness.Until(p.ctx, "a regional table", func(ctx context.Context) (bool, error) {
 		out, err := p.client(home).DescribeTable(ctx, &dynamodb.DescribeTableInput{TableName: aws.String(table)})
 		return err == nil && out.Table.TableStatus == types.TableStatusActive && out.Table.MultiRegionConsistency == "", err
 	}))

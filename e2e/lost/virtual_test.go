@@ -21,6 +21,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -53,10 +54,10 @@ func (w *world) lose(hosts ...string) {
 	w.Stop(hosts...)
 	for _, host := range hosts {
 		entries, err := os.ReadDir(w.At(host).Dir())
-		must(w.t, err)
+		must.Succeed(w.t, err)
 		for _, e := range entries {
 			if !w.keepEmbedded || e.Name() != node.EmbeddedDir {
-				must(w.t, os.RemoveAll(filepath.Join(w.At(host).Dir(), e.Name())))
+				must.Succeed(w.t, os.RemoveAll(filepath.Join(w.At(host).Dir(), e.Name())))
 			}
 		}
 	}
@@ -79,7 +80,7 @@ const strongItems = 30
 func (w *world) deploy(witness bool) {
 	w.StartAll()
 	time.Sleep(5 * time.Second)
-	must(w.t, sdk.CreateTable(w.t.Context(), w.At("eu").Client, table))
+	must.Succeed(w.t, sdk.CreateTable(w.t.Context(), w.At("eu").Client, table))
 	in := &dynamodb.UpdateTableInput{TableName: aws.String(table), MultiRegionConsistency: types.MultiRegionConsistencyStrong}
 	for _, region := range []string{"ap", "us"} {
 		if region == "us" && witness {
@@ -89,11 +90,11 @@ func (w *world) deploy(witness bool) {
 		}
 	}
 	_, err := w.At("eu").Client.UpdateTable(w.t.Context(), in)
-	must(w.t, err)
+	must.Succeed(w.t, err)
 	w.await("the strong table", func() bool { t := w.At("eu").Record(table); return t.Strong != nil && t.Status == catalog.Active })
 	time.Sleep(15 * time.Second) // for the peers to spread
 	for i := range strongItems {
-		must(w.t, w.put("eu", i))
+		must.Succeed(w.t, w.put("eu", i))
 	}
 	time.Sleep(time.Second)
 }
@@ -121,20 +122,20 @@ func (w *world) becomesRegional(host string, items int) {
 	})
 	w.holds(host, items)
 	for i := range strongItems {
-		must(w.t, w.put(host, i))
+		must.Succeed(w.t, w.put(host, i))
 	}
 }
 
 // recoverStrong calls the route behind "recover --lost-regions eu,ap".
 func (w *world) recoverStrong(host, what string) (*union.RecoveryReport, error) {
 	req, err := http.NewRequest(http.MethodPost, w.At(host).OperationsURL+"/recover/eu,ap/"+what, nil)
-	must(w.t, err)
+	must.Succeed(w.t, err)
 	req.Host = "localhost" // an operator on the node's machine
 	reply, err := w.HTTP.Do(req)
-	must(w.t, err)
+	must.Succeed(w.t, err)
 	defer reply.Body.Close()
 	body, err := io.ReadAll(reply.Body)
-	if must(w.t, err); reply.StatusCode != http.StatusOK {
+	if must.Succeed(w.t, err); reply.StatusCode != http.StatusOK {
 		return nil, errors.New(string(body))
 	}
 	report := new(union.RecoveryReport)
@@ -144,7 +145,7 @@ func (w *world) recoverStrong(host, what string) (*union.RecoveryReport, error) 
 func (w *world) recovers(host, what string) *union.RecoveryReport {
 	w.t.Helper()
 	report, err := w.recoverStrong(host, what)
-	must(w.t, err)
+	must.Succeed(w.t, err)
 	return report
 }
 
@@ -168,7 +169,7 @@ func (w *world) recoverRegion(host string) (lost []string) {
 		}
 		return err
 	})
-	must(w.t, err)
+	must.Succeed(w.t, err)
 	w.Start(host)
 	return lost
 }

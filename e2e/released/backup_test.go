@@ -13,6 +13,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 func (u *upgrade) createBackup(c *dynamodb.Client, table string) (*dynamodb.CreateBackupOutput, error) {
@@ -36,7 +37,7 @@ type backup struct {
 // backUp backs up an idle table, and waits until the backup is available.
 func (u *upgrade) backUp(c *dynamodb.Client, table string) backup {
 	created, err := u.createBackup(c, table)
-	must(u.t, err)
+	must.Succeed(u.t, err)
 	arn := created.BackupDetails.BackupArn
 	eventually(u.ctx, u.t, "the backup of "+table, func() error {
 		out, err := c.DescribeBackup(u.ctx, &dynamodb.DescribeBackupInput{BackupArn: arn})
@@ -46,7 +47,7 @@ func (u *upgrade) backUp(c *dynamodb.Client, table string) backup {
 		return err
 	})
 	items, err := sdk.Scan(u.ctx, c, table)
-	must(u.t, err)
+	must.Succeed(u.t, err)
 	return backup{*arn, items}
 }
 
@@ -54,7 +55,7 @@ func (u *upgrade) backUp(c *dynamodb.Client, table string) backup {
 func (u *upgrade) restores(c *dynamodb.Client, b backup, target string) {
 	restore(u.ctx, u.t, c, b.arn, target)
 	got, err := sdk.Scan(u.ctx, c, target)
-	must(u.t, err)
+	must.Succeed(u.t, err)
 	if len(b.items) == 0 || !maps.Equal(got, b.items) {
 		u.t.Errorf("%s has %v, want %v", target, got, b.items)
 	}
@@ -67,5 +68,5 @@ func restore(ctx context.Context, t *testing.T, c *dynamodb.Client, arn, target 
 		_, err := c.RestoreTableFromBackup(ctx, &dynamodb.RestoreTableFromBackupInput{BackupArn: &arn, TargetTableName: &target})
 		return err
 	})
-	must(t, sdk.AwaitActive(ctx, c, target, 0))
+	must.Succeed(t, sdk.AwaitActive(ctx, c, target, 0))
 }

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 // builds maps a commit to a function that builds it once per process.
@@ -22,7 +24,7 @@ func build(t *testing.T, commit string) string {
 	}
 	once, _ := builds.LoadOrStore(commit, sync.OnceValues(func() (string, error) { return compile(commit) }))
 	binary, err := once.(func() (string, error))()
-	must(t, err)
+	must.Succeed(t, err)
 	return binary
 }
 

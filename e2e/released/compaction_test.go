@@ -14,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 // A release opens the SSTables and the manifest that this build's compactions have written.
@@ -32,7 +33,7 @@ func TestRollbackAfterCompactions(t *testing.T) {
 	t.Run("single encrypted node", func(t *testing.T) {
 		t.Parallel()
 		key := filepath.Join(t.TempDir(), "key")
-		must(t, os.WriteFile(key, []byte(strings.Repeat("5a", 32)), 0o600))
+		must.Succeed(t, os.WriteFile(key, []byte(strings.Repeat("5a", 32)), 0o600))
 		startRelease(t, old, harness.Options{Nodes: 1, Args: append(args, "--encryption-key-file="+key)}).compactInTurns()
 	})
 }
@@ -42,8 +43,8 @@ func (u *upgrade) rollForthAndBack() {
 	t, ctx, region, client := u.t, u.ctx, u.Regions[0], sdk.Client(u.Regions[0])
 	first, oldBinary := region.Nodes[0], region.Nodes[0].Binary
 	u.expectUpgrade(region, "hold", u.from.level, true)
-	must(t, sdk.StrongTable(ctx, u.Regions, "strong"))
-	must(t, sdk.CreateTable(ctx, client, "ledger"))
+	must.Succeed(t, sdk.StrongTable(ctx, u.Regions, "strong"))
+	must.Succeed(t, sdk.CreateTable(ctx, client, "ledger"))
 	documents := u.createDocuments(client)
 	documents.add(client, 4)
 
@@ -58,7 +59,7 @@ func (u *upgrade) rollForthAndBack() {
 	documents.reviseUntilCompacted()
 
 	// One node is killed, and the others stop gracefully.
-	must(t, harness.Kill(first))
+	must.Succeed(t, harness.Kill(first))
 	stopWriters = u.startWriters(client, "rollback")
 	u.replace(oldBinary, first)
 	stopWriters()
@@ -82,7 +83,7 @@ func (u *upgrade) compactInTurns() {
 	u.replace(u.current, n)
 	for _, next := range []string{oldBinary, u.current} {
 		documents.reviseUntilCompacted()
-		must(u.t, harness.Kill(n))
+		must.Succeed(u.t, harness.Kill(n))
 		u.replace(next, n)
 		documents.check()
 		u.keptFiles()
@@ -113,9 +114,9 @@ func (u *upgrade) keptFiles() {
 // replaceFirstDisk empties the first node, and waits until the others have rebuilt it.
 func (u *upgrade) replaceFirstDisk() {
 	n := u.Nodes()[0]
-	must(u.t, n.Process().Terminate(u.ctx))
-	must(u.t, os.RemoveAll(n.Dir))
-	must(u.t, n.Restart(u.ctx))
+	must.Succeed(u.t, n.Process().Terminate(u.ctx))
+	must.Succeed(u.t, os.RemoveAll(n.Dir))
+	must.Succeed(u.t, n.Restart(u.ctx))
 	eventually(u.ctx, u.t, "the new peers of "+n.Name(), func() error {
 		return run("", u.current, "node", "safe-to-stop", u.Regions[0].Nodes[1].ID, "--endpoint", "http://"+n.Operations)
 	})
@@ -148,10 +149,10 @@ func (d documents) reviseUntilCompacted() {
 // newestCompacted returns the highest ID of an SSTable below level 0 in a node's manifest, or 0.
 func newestCompacted(t *testing.T, n *harness.Node) (newest uint64) {
 	f, err := os.Open(filepath.Join(n.Dir, "state", badger.ManifestFilename))
-	must(t, err)
+	must.Succeed(t, err)
 	defer f.Close()
 	manifest, _, err := badger.ReplayManifestFile(f, 0, badger.DefaultOptions(""))
-	must(t, err)
+	must.Succeed(t, err)
 	for id, table := range manifest.Tables {
 		if table.Level > 0 {
 			newest = max(newest, id)

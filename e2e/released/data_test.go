@@ -17,6 +17,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 func TestMain(m *testing.M) {
@@ -92,11 +93,11 @@ func keyOf(it map[string]any) string {
 func readRecord(t *testing.T, archive string, into any) {
 	t.Helper()
 	f, err := os.Open(filepath.Join("testdata", archive+".json.gz"))
-	must(t, err)
+	must.Succeed(t, err)
 	defer f.Close()
 	unzipped, err := gzip.NewReader(f)
-	must(t, err)
-	must(t, json.NewDecoder(unzipped).Decode(into))
+	must.Succeed(t, err)
+	must.Succeed(t, json.NewDecoder(unzipped).Decode(into))
 }
 
 // recorded is what the version that wrote an archive found in it.

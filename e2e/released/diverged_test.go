@@ -12,6 +12,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 // divergedContents is what 68a1ba69-regions holds. testdata/README.md describes the fields.
@@ -30,7 +31,7 @@ type divergedContents struct {
 func loadDiverged(t *testing.T) (want divergedContents, dir string, o harness.Options) {
 	dir = load(t, "68a1ba69-regions", &want)
 	us, eu := want.Items["us-east-1"], want.Items["eu-west-1"]
-	must(t, compare("the sizes of the record", []int{70, 4495, 210, 70, 70, 70},
+	must.Succeed(t, compare("the sizes of the record", []int{70, 4495, 210, 70, 70, 70},
 		[]int{len(us["posts"]), len(us["points"]), len(us["padded"]), len(eu["posts"]), len(want.Merged), len(want.Backup.Items)}))
 	return want, dir, harness.Options{Nodes: 1, Args: []string{"--object-store", "file://" + filepath.Join(dir, "objects")}}
 }
@@ -69,7 +70,7 @@ func TestDivergedRegionsOpen(t *testing.T) {
 	ctx, d := deadline(t), harness.New(t, o)
 	us := d.Regions[0]
 	d.WAN.Cut(us.Name)
-	must(t, d.Start(ctx))
+	must.Succeed(t, d.Start(ctx))
 	want.await(ctx, t, d.Regions)
 
 	d.WAN.Heal(us.Name)
@@ -98,7 +99,7 @@ func TestDivergedRegionsOpen(t *testing.T) {
 			TableName: aws.String("posts"), Key: key, UpdateExpression: aws.String("ADD likes :n"),
 			ExpressionAttributeValues: map[string]types.AttributeValue{":n": &types.AttributeValueMemberN{Value: "10000"}},
 		})
-		must(t, err)
+		must.Succeed(t, err)
 	}
 	d.WAN.Heal(us.Name)
 	itemsOf(want.Merged)[keyOf(plainMap(key))]["likes"] = map[string]any{"N": "21113"}

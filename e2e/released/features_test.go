@@ -21,6 +21,7 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 // contents is what a directory of 78477bb or later holds. testdata/README.md describes the fields.
@@ -94,7 +95,7 @@ func startDev(t *testing.T, dir string) []*harness.Region {
 func eventually(ctx context.Context, t *testing.T, what string, check func() error) {
 	t.Helper()
 	var last error
-	must(t, harness.Until(ctx, what, func(context.Context) (bool, error) {
+	must.Succeed(t, harness.Until(ctx, what, func(context.Context) (bool, error) {
 		// The deadline's own error would hide the reason.
 		if err := check(); err == nil || last == nil || ctx.Err() == nil {
 			last = err
@@ -124,7 +125,7 @@ func (c *contents) writeIndexed(ctx context.Context, t *testing.T, r *harness.Re
 	it["g"], it["rank"] = it["pk"], it["sk"]
 	for table := range c.Items {
 		_, err := client.PutItem(ctx, &dynamodb.PutItemInput{TableName: &table, Item: it})
-		must(t, err)
+		must.Succeed(t, err)
 		c.Items[table] = append(c.Items[table], plainMap(it))
 	}
 	eventually(ctx, t, "the new items", func() error { return c.checkItems(ctx, client) })

@@ -17,6 +17,7 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
@@ -59,8 +60,8 @@ func (u *upgrade) checkMergeTag(r *harness.Region, table string, want bool) erro
 func upgradeMergeRules(t *testing.T, old release) {
 	u := startRelease(t, old, harness.Options{Regions: 2, Nodes: 1})
 	us, eu := u.Regions[0], u.Regions[1]
-	must(t, u.tag(us, "shared", catalog.CountersTag, "n"))
-	must(t, u.tag(us, "shared", catalog.ConflictResolutionTag, catalog.ResolveByAttribute))
+	must.Succeed(t, u.tag(us, "shared", catalog.CountersTag, "n"))
+	must.Succeed(t, u.tag(us, "shared", catalog.ConflictResolutionTag, catalog.ResolveByAttribute))
 	eventually(u.ctx, t, "the tags", func() error { return u.checkMergeTag(eu, "shared", true) })
 	total := 0
 	// race reports whether an update outlives a concurrent deletion.
@@ -70,7 +71,7 @@ func upgradeMergeRules(t *testing.T, old release) {
 		u.awaitCounter(key, 1)
 		u.replication("pause")
 		_, err := sdk.Client(deleter).DeleteItem(u.ctx, &dynamodb.DeleteItemInput{TableName: new("shared"), Key: simpleKey(key)})
-		must(t, err)
+		must.Succeed(t, err)
 		u.increment(us, "total")
 		u.increment(eu, "total")
 		time.Sleep(50 * time.Millisecond) // the update must get the later version
@@ -79,9 +80,9 @@ func upgradeMergeRules(t *testing.T, old release) {
 		total += 2
 		u.awaitCounter("total", total)
 		_, err = sdk.Converge(u.ctx, u.Regions, "shared")
-		must(t, err)
+		must.Succeed(t, err)
 		n, err := u.counter(us, key)
-		must(t, err)
+		must.Succeed(t, err)
 		return n != ""
 	}
 	u.replace(u.current, us.Nodes...)
@@ -100,15 +101,15 @@ func upgradeMergeRules(t *testing.T, old release) {
 
 	// A restored disk adds to the counter before it hears from the other region.
 	node, copied := eu.Nodes[0], harness.Dir(t)
-	must(t, node.Process().Terminate(u.ctx))
-	must(t, exec.Command("cp", "-a", node.Dir+"/.", copied).Run())
-	must(t, node.Restart(u.ctx))
+	must.Succeed(t, node.Process().Terminate(u.ctx))
+	must.Succeed(t, exec.Command("cp", "-a", node.Dir+"/.", copied).Run())
+	must.Succeed(t, node.Restart(u.ctx))
 	u.increment(eu, "total")
 	u.awaitCounter("total", total+1)
-	must(t, node.Process().Terminate(u.ctx))
-	must(t, errors.Join(os.RemoveAll(node.Dir), exec.Command("cp", "-a", copied, node.Dir).Run()))
+	must.Succeed(t, node.Process().Terminate(u.ctx))
+	must.Succeed(t, errors.Join(os.RemoveAll(node.Dir), exec.Command("cp", "-a", copied, node.Dir).Run()))
 	u.WAN.Cut(eu.Name)
-	must(t, node.Restart(u.ctx))
+	must.Succeed(t, node.Restart(u.ctx))
 	u.increment(eu, "total")
 	u.WAN.Heal(eu.Name)
 	u.increment(us, "total")
@@ -122,7 +123,7 @@ func simpleKey(key string) map[string]types.AttributeValue {
 // replication pauses or resumes the shared table between the first two regions.
 func (u *upgrade) replication(action string) {
 	_, err := operations.Ask(u.ctx, http.MethodPost, u.Nodes()[0].Operations, "/replication/shared/"+u.Regions[1].Name+"/"+action)
-	must(u.t, err)
+	must.Succeed(u.t, err)
 }
 
 func (u *upgrade) increment(r *harness.Region, key string) {
@@ -131,7 +132,7 @@ func (u *upgrade) increment(r *harness.Region, key string) {
 		TableName: new("shared"), Key: simpleKey(key), UpdateExpression: new("ADD n :one"),
 		ExpressionAttributeValues: map[string]types.AttributeValue{":one": &types.AttributeValueMemberN{Value: "1"}},
 	})
-	must(u.t, err)
+	must.Succeed(u.t, err)
 }
 
 // counter returns an item's counter, or "" if it has none.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 // poisonedItems is the attributes of items by the value of their key, "p".
@@ -81,7 +82,7 @@ func (p poisoned) run(t *testing.T, recoverFirst bool) {
 	// The long key is the one that the interrupted transaction has locked.
 	client := sdk.Client(d.Regions[0])
 	for _, key := range append(slices.Collect(maps.Keys(p.items)), strings.Repeat("k", 2048)) {
-		must(t, harness.Until(ctx, "a deletion", func(ctx context.Context) (bool, error) {
+		must.Succeed(t, harness.Until(ctx, "a deletion", func(ctx context.Context) (bool, error) {
 			_, err := client.DeleteItem(ctx, &dynamodb.DeleteItemInput{
 				TableName: aws.String("trial"), Key: map[string]types.AttributeValue{"p": repeatedString(key, 1)},
 			})
@@ -97,7 +98,7 @@ func (p poisoned) run(t *testing.T, recoverFirst bool) {
 func (p poisoned) await(ctx context.Context, t *testing.T, r *harness.Region, want poisonedItems, indexed int32) {
 	t.Helper()
 	client := sdk.Client(r)
-	must(t, harness.Until(ctx, fmt.Sprint(len(want), " items in ", r.Name), func(ctx context.Context) (bool, error) {
+	must.Succeed(t, harness.Until(ctx, fmt.Sprint(len(want), " items in ", r.Name), func(ctx context.Context) (bool, error) {
 		got := poisonedItems{}
 		pages := dynamodb.NewScanPaginator(client, &dynamodb.ScanInput{TableName: aws.String("trial"), ConsistentRead: aws.Bool(true)})
 		for pages.HasMorePages() {
@@ -115,7 +116,7 @@ func (p poisoned) await(ctx context.Context, t *testing.T, r *harness.Region, wa
 	if p.indexed == 0 {
 		return
 	}
-	must(t, harness.Until(ctx, fmt.Sprint(indexed, " items in the index"), func(ctx context.Context) (bool, error) {
+	must.Succeed(t, harness.Until(ctx, fmt.Sprint(indexed, " items in the index"), func(ctx context.Context) (bool, error) {
 		out, err := client.Scan(ctx, &dynamodb.ScanInput{TableName: aws.String("trial"), IndexName: aws.String("by-g")})
 		return err == nil && out.Count == indexed, err
 	}))

@@ -19,6 +19,7 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/cmd/operations"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/server"
 )
 
@@ -31,14 +32,14 @@ func (u *upgrade) replicatesBesideOldRegion() {
 	var both errgroup.Group
 	both.Go(func() error { return backfillUnderWrites(u.ctx, "from-new", upgraded, old) })
 	both.Go(func() error { return backfillUnderWrites(u.ctx, "from-old", old, upgraded) })
-	must(u.t, both.Wait())
+	must.Succeed(u.t, both.Wait())
 	u.expiresAndListsConflicts("from-new")
 	u.cancelsCreation(upgraded, old)
 	for _, table := range []string{"from-new", "from-old"} {
 		_, err := sdk.Converge(u.ctx, u.Regions, table)
-		must(u.t, err)
+		must.Succeed(u.t, err)
 		items, err := sdk.Scan(u.ctx, sdk.Client(old), table)
-		must(u.t, err)
+		must.Succeed(u.t, err)
 		for i := range backfilledItems {
 			if _, ok := items[sdk.Text(&types.AttributeValueMemberS{Value: fmt.Sprint("item-", i)})]; !ok {
 				u.t.Fatalf("%s lacks item %d, which has not expired", table, i)
@@ -94,12 +95,12 @@ func (u *upgrade) expiresAndListsConflicts(table string) {
 		contested["by"] = &types.AttributeValueMemberS{Value: r.Name}
 		for _, it := range []map[string]types.AttributeValue{contested, expiring(r.Name, -time.Minute)} {
 			_, err := sdk.Client(r).PutItem(ctx, &dynamodb.PutItemInput{TableName: &table, Item: it})
-			must(t, err)
+			must.Succeed(t, err)
 		}
 	}
 	for _, r := range u.Regions {
 		client, key := sdk.Client(r), map[string]types.AttributeValue{sdk.PK: &types.AttributeValueMemberS{Value: r.Name}}
-		must(t, harness.Until(ctx, "an item to expire in "+r.Name, func(ctx context.Context) (bool, error) {
+		must.Succeed(t, harness.Until(ctx, "an item to expire in "+r.Name, func(ctx context.Context) (bool, error) {
 			out, err := client.GetItem(ctx, &dynamodb.GetItemInput{TableName: &table, Key: key, ConsistentRead: aws.Bool(true)})
 			return err == nil && out.Item == nil, err
 		}))
@@ -142,15 +143,15 @@ func (u *upgrade) cancelsCreation(from, to *harness.Region) {
 	}
 	awaitReplica := func(exists bool) {
 		client := sdk.Client(to)
-		must(t, harness.Until(ctx, fmt.Sprintf("the canceled replica to exist: %t", exists), func(ctx context.Context) (bool, error) {
+		must.Succeed(t, harness.Until(ctx, fmt.Sprintf("the canceled replica to exist: %t", exists), func(ctx context.Context) (bool, error) {
 			_, err := client.DescribeTable(ctx, &dynamodb.DescribeTableInput{TableName: aws.String(table)})
 			return exists && err == nil || !exists && sdk.Code(err) == "ResourceNotFoundException", err
 		}))
 	}
-	must(t, sdk.CreateTable(ctx, c, table))
-	must(t, put(ctx, c, table, "kept"))
+	must.Succeed(t, sdk.CreateTable(ctx, c, table))
+	must.Succeed(t, put(ctx, c, table, "kept"))
 	u.WAN.Delay(100 * time.Millisecond) // so that the pause comes before the backfill
-	must(t, update(types.ReplicationGroupUpdate{Create: &types.CreateReplicationGroupMemberAction{RegionName: &to.Name}}))
+	must.Succeed(t, update(types.ReplicationGroupUpdate{Create: &types.CreateReplicationGroupMemberAction{RegionName: &to.Name}}))
 	eventually(ctx, t, "the pause", func() error { return operate("pause") })
 	u.WAN.Delay(0)
 	awaitReplica(true)
@@ -159,7 +160,7 @@ func (u *upgrade) cancelsCreation(from, to *harness.Region) {
 	})
 	// If the backfill was faster than the pause, the replica must drain. Otherwise there is nothing to resume.
 	_ = operate("resume")
-	must(t, sdk.AwaitActive(ctx, c, table, 0))
+	must.Succeed(t, sdk.AwaitActive(ctx, c, table, 0))
 	awaitReplica(false)
 	if items, err := sdk.Scan(ctx, c, table); err != nil || len(items) != 1 {
 		t.Errorf("after the cancellation the table has %v, %v", items, err)

@@ -21,6 +21,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/hosted"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
@@ -36,20 +37,20 @@ func TestRollback(t *testing.T) {
 	t.Parallel()
 	old := version9
 	key := filepath.Join(t.TempDir(), "key")
-	must(t, os.WriteFile(key, []byte(strings.Repeat("5a", 32)), 0o600))
+	must.Succeed(t, os.WriteFile(key, []byte(strings.Repeat("5a", 32)), 0o600))
 	u := startRelease(t, old, harness.Options{
 		Regions: 3, NodesIn: map[string]int{"eu-west-1": 1, "ap-northeast-1": 1},
 		Args: []string{"--encryption-key-file=" + key, "--memory-mb=256"},
 	})
 	ctx, region, client := u.ctx, u.Regions[0], sdk.Client(u.Regions[0])
 	oldBinary := region.Nodes[0].Binary
-	must(t, sdk.StrongTable(ctx, u.Regions, "strong"))
-	must(t, sdk.CreateTable(ctx, client, "ledger"))
+	must.Succeed(t, sdk.StrongTable(ctx, u.Regions, "strong"))
+	must.Succeed(t, sdk.CreateTable(ctx, client, "ledger"))
 	u.enableRecovery(client, "ledger")
-	must(t, sdk.GlobalTable(ctx, u.Regions[:2], "profiles"))
+	must.Succeed(t, sdk.GlobalTable(ctx, u.Regions[:2], "profiles"))
 	// The older release takes these for ordinary tags, with any value.
-	must(t, u.tag(region, "shared", catalog.ConflictResolutionTag, catalog.ResolveByAttribute))
-	must(t, u.tag(region, "shared", catalog.CountersTag, sdk.PK))
+	must.Succeed(t, u.tag(region, "shared", catalog.ConflictResolutionTag, catalog.ResolveByAttribute))
+	must.Succeed(t, u.tag(region, "shared", catalog.CountersTag, sdk.PK))
 	m := markers{region: region, table: "shared"}
 	u.enableStream(region, "shared")
 	stopWriters := u.startWriters(client, "first")
@@ -76,7 +77,7 @@ func TestRollback(t *testing.T) {
 	}
 
 	// A bad release is as likely to crash as to stop.
-	must(t, harness.Kill(region.Nodes[1]))
+	must.Succeed(t, harness.Kill(region.Nodes[1]))
 	u.replace(oldBinary, u.Nodes()...)
 	for _, r := range u.Regions {
 		u.awaitStatus(r.Nodes[0], fmt.Sprintf("Cluster version %d, held\n", old.level))
@@ -95,7 +96,7 @@ func TestRollback(t *testing.T) {
 			u.refusesMerge("profiles", r)
 		}
 		if i > 0 {
-			must(t, u.checkMergeTag(u.Regions[1], "shared", false))
+			must.Succeed(t, u.checkMergeTag(u.Regions[1], "shared", false))
 		}
 		u.replace(u.current, r.Nodes...)
 		u.expectUpgrade(r, "status", old.level, true)
@@ -121,9 +122,9 @@ func (u *upgrade) startWriters(c *dynamodb.Client, prefix string) (stop func()) 
 	writers := []*sdk.Counters{sdk.StartCounters(u.ctx, c, "shared", prefix, 2), sdk.StartCounters(u.ctx, c, "strong", prefix, 1)}
 	u.eachStep = func() {
 		for _, w := range writers {
-			must(u.t, w.Progress(u.ctx, 10))
+			must.Succeed(u.t, w.Progress(u.ctx, 10))
 		}
-		must(u.t, transact(u.ctx, c, "ledger", "shared"))
+		must.Succeed(u.t, transact(u.ctx, c, "ledger", "shared"))
 	}
 	return func() {
 		u.eachStep()
@@ -146,14 +147,14 @@ func (u *upgrade) replace(binary string, nodes ...*harness.Node) {
 	}
 	for _, n := range nodes {
 		if n.Running() {
-			must(u.t, n.Process().Terminate(u.ctx))
+			must.Succeed(u.t, n.Process().Terminate(u.ctx))
 		}
 		u.eachStep()
 		n.Binary, n.Args = binary, slices.DeleteFunc(n.Args, func(arg string) bool { return arg == holdFlag })
 		if binary == u.current && n.Region != u.Regions[0].Name {
 			n.Args = append(n.Args, holdFlag)
 		}
-		must(u.t, n.Restart(u.ctx))
+		must.Succeed(u.t, n.Restart(u.ctx))
 		u.eachStep()
 	}
 }
@@ -181,22 +182,22 @@ func (u *upgrade) enableRecovery(c *dynamodb.Client, table string) {
 	_, err := c.UpdateContinuousBackups(u.ctx, &dynamodb.UpdateContinuousBackupsInput{
 		TableName: &table, PointInTimeRecoverySpecification: &types.PointInTimeRecoverySpecification{PointInTimeRecoveryEnabled: aws.Bool(true)},
 	})
-	must(u.t, err)
+	must.Succeed(u.t, err)
 }
 
 // recoversLatest restores an idle table to its latest time, from an archive that both releases have written.
 func (u *upgrade) recoversLatest(c *dynamodb.Client, table string) {
 	want, err := sdk.Scan(u.ctx, c, table)
-	must(u.t, err)
+	must.Succeed(u.t, err)
 	idleSince, target := time.Now(), table+"-recovered"
 	eventually(u.ctx, u.t, "the recovery of "+table, func() error {
 		at := idleSince.Add(time.Second)
 		_, err := c.RestoreTableToPointInTime(u.ctx, &dynamodb.RestoreTableToPointInTimeInput{SourceTableName: &table, TargetTableName: &target, RestoreDateTime: &at})
 		return err
 	})
-	must(u.t, sdk.AwaitActive(u.ctx, c, target, 0))
+	must.Succeed(u.t, sdk.AwaitActive(u.ctx, c, target, 0))
 	got, err := sdk.Scan(u.ctx, c, target)
-	must(u.t, err)
+	must.Succeed(u.t, err)
 	if !maps.Equal(got, want) {
 		u.t.Errorf("%s has %d items, want the %d of %s", target, len(got), len(want), table)
 	}
@@ -222,8 +223,8 @@ func (u *upgrade) createDocuments(c *dynamodb.Client) documents {
 			IndexName: aws.String("byOwner"), KeySchema: key("owner"), Projection: &types.Projection{ProjectionType: types.ProjectionTypeAll},
 		}},
 	})
-	must(u.t, err)
-	must(u.t, sdk.AwaitActive(u.ctx, c, "documents", 0))
+	must.Succeed(u.t, err)
+	must.Succeed(u.t, sdk.AwaitActive(u.ctx, c, "documents", 0))
 	return d
 }
 
@@ -269,7 +270,7 @@ func (d documents) write(c *dynamodb.Client, ids []string, deletions int) {
 	}
 	for unprocessed := map[string][]types.WriteRequest{"documents": batch}; len(unprocessed) > 0; {
 		out, err := c.BatchWriteItem(d.ctx, &dynamodb.BatchWriteItemInput{RequestItems: unprocessed})
-		must(d.t, err)
+		must.Succeed(d.t, err)
 		unprocessed = out.UnprocessedItems
 	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 // split gives a table two more partitions, once the cluster version allows it.
@@ -24,8 +25,8 @@ func split(ctx context.Context, t *testing.T, r *harness.Region, table string) {
 	t.Helper()
 	n := r.Nodes[0]
 	list, err := harness.Partitions(ctx, n, table)
-	must(t, err)
-	must(t, harness.Until(ctx, "the split of "+table+" in "+r.Name, func(ctx context.Context) (bool, error) {
+	must.Succeed(t, err)
+	must.Succeed(t, harness.Until(ctx, "the split of "+table+" in "+r.Name, func(ctx context.Context) (bool, error) {
 		err := harness.Split(ctx, n, table, len(list.Partitions)+2)
 		if err != nil && !strings.Contains(err.Error(), "cluster version") {
 			return false, &harness.GiveUp{Reason: err.Error()}
@@ -58,7 +59,7 @@ func (u *upgrade) refusesSplit(upgraded *harness.Node, outdated string) {
 		u.t.Errorf("a split in a mixed region: %v", err)
 	}
 	list, err := harness.Partitions(u.ctx, upgraded, "shared")
-	must(u.t, err)
+	must.Succeed(u.t, err)
 	for _, p := range list.Partitions {
 		if p.Splitting || p.Parent != 0 {
 			u.t.Errorf("a refused split has changed %+v", p)
@@ -75,9 +76,9 @@ func upgradeAndSplit(t *testing.T, old release) {
 	m.write(ctx, t)
 
 	for i, n := range upgraded.Nodes {
-		must(t, n.Process().Terminate(ctx))
+		must.Succeed(t, n.Process().Terminate(ctx))
 		n.Binary = u.current
-		must(t, n.Restart(ctx))
+		must.Succeed(t, n.Restart(ctx))
 		if i == 1 {
 			u.awaitStatus(n, "upgrade these nodes: c\n")
 			u.refusesSplit(n, "c")
@@ -87,20 +88,20 @@ func upgradeAndSplit(t *testing.T, old release) {
 	var writers []*sdk.Counters
 	for _, r := range u.Regions {
 		w := sdk.StartCounters(ctx, sdk.Client(r), "shared", r.Name, 4)
-		must(t, w.Progress(ctx, 5))
+		must.Succeed(t, w.Progress(ctx, 5))
 		writers = append(writers, w)
 	}
 	split(ctx, t, upgraded, "shared")
 	m.write(ctx, t)
 	for _, w := range writers {
-		must(t, w.Progress(ctx, 5))
+		must.Succeed(t, w.Progress(ctx, 5))
 		w.Stop()
 		if w.Failed() > 0 {
 			t.Errorf("writes failed during the splits: %v", w)
 		}
 	}
 	_, err := sdk.Converge(ctx, u.Regions, "shared")
-	must(t, err)
+	must.Succeed(t, err)
 	for _, w := range writers {
 		u.awaitWrites(w)
 	}
@@ -113,8 +114,8 @@ func (u *upgrade) enableStream(r *harness.Region, table string) {
 		TableName:           &table,
 		StreamSpecification: &types.StreamSpecification{StreamEnabled: aws.Bool(true), StreamViewType: types.StreamViewTypeNewAndOldImages},
 	})
-	must(u.t, err)
-	must(u.t, sdk.AwaitActive(u.ctx, sdk.Client(r), table, len(u.Regions)-1))
+	must.Succeed(u.t, err)
+	must.Succeed(u.t, sdk.AwaitActive(u.ctx, sdk.Client(r), table, len(u.Regions)-1))
 }
 
 const (
@@ -142,7 +143,7 @@ func (m *markers) write(ctx context.Context, t *testing.T) {
 		it := m.key(i)
 		it["round"] = &types.AttributeValueMemberN{Value: fmt.Sprint(len(m.events))}
 		_, err := c.PutItem(ctx, &dynamodb.PutItemInput{TableName: &m.table, Item: it})
-		must(t, err)
+		must.Succeed(t, err)
 	}
 	event := streamtypes.OperationTypeModify
 	if len(m.events) == 0 {
@@ -157,7 +158,7 @@ func (m *markers) remove(ctx context.Context, t *testing.T) {
 	c := sdk.Client(m.region)
 	for i := range markerCount {
 		_, err := c.DeleteItem(ctx, &dynamodb.DeleteItemInput{TableName: &m.table, Key: m.key(i)})
-		must(t, err)
+		must.Succeed(t, err)
 	}
 	m.events = append(m.events, streamtypes.OperationTypeRemove)
 }
@@ -169,7 +170,7 @@ func (m *markers) expectInStream(ctx context.Context, t *testing.T) {
 		want[fmt.Sprint(markerPrefix, i)] = m.events
 	}
 	described, err := sdk.Client(m.region).DescribeTable(ctx, &dynamodb.DescribeTableInput{TableName: &m.table})
-	must(t, err)
+	must.Succeed(t, err)
 	c := streamsClient(m.region, m.region.Nodes[0])
 	eventually(ctx, t, "the stream of "+m.table, func() error {
 		records, err := readStream(ctx, c, described.Table.LatestStreamArn)
@@ -201,7 +202,7 @@ func streamsClient(r *harness.Region, n *harness.Node) *dynamodbstreams.Client {
 func (u *upgrade) readsStreamAcross(upgraded, old *harness.Node) {
 	ctx, region := u.ctx, u.Regions[0]
 	table, err := sdk.Client(region).DescribeTable(ctx, &dynamodb.DescribeTableInput{TableName: aws.String("shared")})
-	must(u.t, err)
+	must.Succeed(u.t, err)
 	stream := table.Table.LatestStreamArn
 	read := func(a, b *dynamodbstreams.Client) error {
 		described, err := a.DescribeStream(ctx, &dynamodbstreams.DescribeStreamInput{StreamArn: stream})

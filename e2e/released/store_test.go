@@ -12,6 +12,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 // storeContents is what a7c88cf7-store holds. testdata/README.md describes the fields.
@@ -75,7 +76,7 @@ func TestStoreOpens(t *testing.T) {
 			},
 		},
 	})
-	must(t, err)
+	must.Succeed(t, err)
 	awaitTable(ctx, t, c, "imported", want.Export.Items, nil)
 
 	want.writeIndexed(ctx, t, r)
@@ -110,10 +111,10 @@ func TestStoreRestores(t *testing.T) {
 // awaitTable waits until a new table is ACTIVE, and it and its indexes have exactly these items.
 func awaitTable(ctx context.Context, t *testing.T, c *dynamodb.Client, table string, list []map[string]any, indexes []index) {
 	t.Helper()
-	must(t, sdk.AwaitActive(ctx, c, table, 0))
+	must.Succeed(t, sdk.AwaitActive(ctx, c, table, 0))
 	want := itemsOf(list)
 	got, err := scanAll(ctx, c, &dynamodb.ScanInput{TableName: &table, ConsistentRead: aws.Bool(true)})
-	must(t, err)
-	must(t, compare(table, want, got))
+	must.Succeed(t, err)
+	must.Succeed(t, compare(table, want, got))
 	eventually(ctx, t, "the indexes of "+table, func() error { return checkIndexes(ctx, c, table, want, indexes) })
 }

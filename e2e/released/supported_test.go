@@ -10,6 +10,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
@@ -47,7 +48,7 @@ func TestManualListsTestedUpgrades(t *testing.T) {
 func expectLines(t *testing.T, file, pattern string, want []string) {
 	t.Helper()
 	text, err := os.ReadFile(file)
-	must(t, err)
+	must.Succeed(t, err)
 	if got := regexp.MustCompile(pattern).FindAllString(string(text), -1); !slices.Equal(got, want) {
 		t.Errorf("%s has\n%s\nbut the tests cover\n%s", file, strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
@@ -73,7 +74,7 @@ func (u *upgrade) upgradeStopped() {
 	var written []*sdk.Counters
 	write := func(r *harness.Region) {
 		w := sdk.StartCounters(ctx, sdk.Client(r), "shared", fmt.Sprint(r.Name, "-", len(written)), 2)
-		must(t, w.Progress(ctx, 10))
+		must.Succeed(t, w.Progress(ctx, 10))
 		w.Stop()
 		written = append(written, w)
 	}
@@ -84,11 +85,11 @@ func (u *upgrade) upgradeStopped() {
 	for i, r := range u.Regions {
 		write(r)
 		for _, n := range r.Nodes {
-			must(t, n.Process().Terminate(ctx))
+			must.Succeed(t, n.Process().Terminate(ctx))
 			n.Binary = u.current
 		}
 		write(u.Regions[1-i])
-		must(t, harness.Restart(ctx, r.Nodes...))
+		must.Succeed(t, harness.Restart(ctx, r.Nodes...))
 		if r == held {
 			u.expectUpgrade(r, "status", u.from.level, true)
 			u.expectUpgrade(r, "finalize", command.NewestLevel, false)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
@@ -67,12 +68,12 @@ func upgradeGlobalTable(t *testing.T, old release) {
 func upgradeWithTransactions(t *testing.T, old release) {
 	u := startRelease(t, old, harness.Options{Regions: 2})
 	client := sdk.Client(u.Regions[0])
-	must(t, sdk.CreateTable(u.ctx, client, "accounts"))
-	must(t, enableTTL(u.ctx, client, "shared"))
-	u.eachStep = func() { must(t, transact(u.ctx, client, "accounts", "shared")) }
+	must.Succeed(t, sdk.CreateTable(u.ctx, client, "accounts"))
+	must.Succeed(t, enableTTL(u.ctx, client, "shared"))
+	u.eachStep = func() { must.Succeed(t, transact(u.ctx, client, "accounts", "shared")) }
 	u.roll(func(upgraded *harness.Node) {
 		u.refusesSplit(upgraded, "b, c")
-		must(t, enableTTL(u.ctx, sdk.NodeClient(upgraded), "made-midway"))
+		must.Succeed(t, enableTTL(u.ctx, sdk.NodeClient(upgraded), "made-midway"))
 		u.refusesBackup(upgraded, "shared")
 	})
 	client = sdk.Client(u.Regions[0])
@@ -83,14 +84,14 @@ func upgradeWithTransactions(t *testing.T, old release) {
 func upgradeWithSplitsAndBackups(t *testing.T, old release) {
 	u := startRelease(t, old, harness.Options{Regions: 2})
 	ctx, region, client := u.ctx, u.Regions[0], sdk.Client(u.Regions[0])
-	must(t, sdk.CreateTable(ctx, client, "accounts"))
-	must(t, sdk.CreateTable(ctx, client, "ledger"))
+	must.Succeed(t, sdk.CreateTable(ctx, client, "accounts"))
+	must.Succeed(t, sdk.CreateTable(ctx, client, "ledger"))
 	bank, err := sdk.StartBank(ctx, sdk.Client(region), 1, "accounts", "shared")
-	must(t, err)
+	must.Succeed(t, err)
 	u.eachStep = func() {
-		must(t, transact(ctx, client, "ledger", "shared"))
+		must.Succeed(t, transact(ctx, client, "ledger", "shared"))
 		moved := bank.Moved()
-		must(t, harness.Until(ctx, "a transfer", func(context.Context) (bool, error) { return bank.Moved() > moved, nil }))
+		must.Succeed(t, harness.Until(ctx, "a transfer", func(context.Context) (bool, error) { return bank.Moved() > moved, nil }))
 	}
 	u.eachStep()
 	before := u.backUp(client, "ledger")
@@ -104,11 +105,11 @@ func upgradeWithSplitsAndBackups(t *testing.T, old release) {
 		midway = u.backUp(viaNew, "ledger")
 		u.restores(viaOld, midway, "restored-via-old")
 	})
-	must(t, bank.Stop())
+	must.Succeed(t, bank.Stop())
 	client = sdk.Client(region)
 	eventually(ctx, t, "the sum of the accounts", func() error { return bank.Check(ctx) })
 	_, err = sdk.Converge(ctx, u.Regions, "shared")
-	must(t, err)
+	must.Succeed(t, err)
 	u.restores(client, midway, "restored-afterwards")
 }
 
@@ -137,11 +138,11 @@ func startRelease(t *testing.T, old release, o harness.Options) *upgrade {
 	for _, n := range d.Nodes() {
 		n.Binary = binary
 	}
-	must(t, harness.Restart(ctx, d.Nodes()...))
+	must.Succeed(t, harness.Restart(ctx, d.Nodes()...))
 	if old.hasSplitsAndBackups() {
 		u.awaitVersion(old.level)
 	}
-	must(t, sdk.GlobalTable(ctx, d.Regions, "shared"))
+	must.Succeed(t, sdk.GlobalTable(ctx, d.Regions, "shared"))
 	return u
 }
 
@@ -155,24 +156,24 @@ func (u *upgrade) roll(midway func(upgraded *harness.Node)) {
 	progress := func() {
 		t.Helper()
 		for _, w := range writers {
-			must(t, w.Progress(ctx, 10))
+			must.Succeed(t, w.Progress(ctx, 10))
 		}
 		u.eachStep()
 	}
 	progress()
 	for i, n := range u.Nodes() {
-		must(t, n.Process().Terminate(ctx))
+		must.Succeed(t, n.Process().Terminate(ctx))
 		progress()
 		n.Binary = u.current
 		if !u.from.hasSplitsAndBackups() {
 			n.Args = append(n.Args, u.store)
 		}
-		must(t, n.Restart(ctx))
+		must.Succeed(t, n.Restart(ctx))
 		progress()
 		if i == 0 {
 			// A mixed region makes tables, wherever their peers are.
-			must(t, sdk.CreateTable(ctx, sdk.Client(u.Regions[0]), "made-midway"))
-			must(t, put(ctx, sdk.NodeClient(n), "made-midway", "k"))
+			must.Succeed(t, sdk.CreateTable(ctx, sdk.Client(u.Regions[0]), "made-midway"))
+			must.Succeed(t, put(ctx, sdk.NodeClient(n), "made-midway", "k"))
 			line := fmt.Sprint("Cluster version ", u.from.level)
 			if u.from.level < command.NewestLevel {
 				line += fmt.Sprintf("; to reach version %d, upgrade these nodes: b, c", command.NewestLevel)
@@ -226,13 +227,13 @@ func (u *upgrade) awaitStatus(n *harness.Node, line string) {
 func upgradeStrongTable(t *testing.T, old release) {
 	u := startRelease(t, old, harness.Options{Regions: 3, Nodes: 1})
 	first := sdk.Client(u.Regions[0])
-	must(t, sdk.CreateTable(u.ctx, first, "strong"))
+	must.Succeed(t, sdk.CreateTable(u.ctx, first, "strong"))
 	in := &dynamodb.UpdateTableInput{TableName: aws.String("strong"), MultiRegionConsistency: types.MultiRegionConsistencyStrong}
 	for _, r := range u.Regions[1:] {
 		in.ReplicaUpdates = append(in.ReplicaUpdates, types.ReplicationGroupUpdate{Create: &types.CreateReplicationGroupMemberAction{RegionName: &r.Name}})
 	}
 	_, err := first.UpdateTable(u.ctx, in)
-	must(t, err)
+	must.Succeed(t, err)
 	// Not by DescribeTable, which panics in 78477bb while a table becomes strong.
 	for _, r := range u.Regions {
 		eventually(u.ctx, t, "a write in "+r.Name, func() error { return put(u.ctx, sdk.Client(r), "strong", "k") })
@@ -240,15 +241,15 @@ func upgradeStrongTable(t *testing.T, old release) {
 	var writers []*sdk.Counters
 	for i, n := range u.Nodes() {
 		w := sdk.StartCounters(u.ctx, sdk.Client(u.Regions[(i+1)%3]), "strong", n.Region, 3)
-		must(t, w.Progress(u.ctx, 10))
-		must(t, n.Process().Terminate(u.ctx))
-		must(t, w.Progress(u.ctx, 10))
+		must.Succeed(t, w.Progress(u.ctx, 10))
+		must.Succeed(t, n.Process().Terminate(u.ctx))
+		must.Succeed(t, w.Progress(u.ctx, 10))
 		n.Binary = u.current
-		must(t, n.Restart(u.ctx))
-		must(t, w.Progress(u.ctx, 10))
+		must.Succeed(t, n.Restart(u.ctx))
+		must.Succeed(t, w.Progress(u.ctx, 10))
 		if i == 0 && old.hasSplitsAndBackups() {
 			split(u.ctx, t, u.Regions[0], "strong")
-			must(t, w.Progress(u.ctx, 10))
+			must.Succeed(t, w.Progress(u.ctx, 10))
 		}
 		w.Stop()
 		u.awaitWrites(w)
@@ -297,11 +298,4 @@ func put(ctx context.Context, c *dynamodb.Client, table, key string) error {
 		Item:      map[string]types.AttributeValue{sdk.PK: &types.AttributeValueMemberS{Value: key}},
 	})
 	return err
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

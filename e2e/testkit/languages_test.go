@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 func TestPython(t *testing.T) {
@@ -50,7 +51,7 @@ func TestJavaScript(t *testing.T) {
 		if _, err := os.Stat(tsc); err != nil {
 			harness.Missing(t, "tsc is missing: e2e/console/setup.sh installs it")
 		}
-		must(t, os.CopyFS(filepath.Join(dir, "source"), os.DirFS(filepath.Join(root, "deploy/npm"))))
+		must.Succeed(t, os.CopyFS(filepath.Join(dir, "source"), os.DirFS(filepath.Join(root, "deploy/npm"))))
 		run(t, dir, nil, tsc)
 	})
 	const start = "require('roundtabletest').start().then(() => { console.log('ready'); process.stdin.resume() })"
@@ -106,19 +107,19 @@ func checkRunnerEnds(t *testing.T, dir string, runner ...string) {
 			cmd := command(t, dir, []string{"ROUNDTABLE_BINARY=" + wrapper, "TMPDIR=" + temp}, runner...)
 			cmd.Stderr = t.Output()
 			stdin, err := cmd.StdinPipe()
-			must(t, err)
+			must.Succeed(t, err)
 			stdout, err := cmd.StdoutPipe()
-			must(t, err)
-			must(t, cmd.Start())
+			must.Succeed(t, err)
+			must.Succeed(t, cmd.Start())
 			if line, err := bufio.NewReader(stdout).ReadString('\n'); line != "ready\n" {
 				t.Fatalf("the runner printed %q: %v, %v", line, err, cmd.Wait())
 			}
 			if end == "killed" {
-				must(t, cmd.Process.Kill())
+				must.Succeed(t, cmd.Process.Kill())
 				_ = cmd.Wait() // reports the signal
 			} else {
-				must(t, stdin.Close())
-				must(t, cmd.Wait())
+				must.Succeed(t, stdin.Close())
+				must.Succeed(t, cmd.Wait())
 			}
 			ended()
 			if left, err := os.ReadDir(temp); len(left) > 0 || err != nil {
@@ -133,19 +134,19 @@ func checkRunnerEnds(t *testing.T, dir string, runner ...string) {
 func watchedBinary(t *testing.T) (script string, ended func()) {
 	dir := t.TempDir()
 	script, fifo := filepath.Join(dir, "roundtable"), filepath.Join(dir, "fifo")
-	must(t, syscall.Mkfifo(fifo, 0o600))
+	must.Succeed(t, syscall.Mkfifo(fifo, 0o600))
 	reader, err := os.OpenFile(fifo, os.O_RDONLY|syscall.O_NONBLOCK, 0)
-	must(t, err)
+	must.Succeed(t, err)
 	t.Cleanup(func() { reader.Close() })
 	text := fmt.Sprintf("#!/bin/sh\nexec 3>%q\necho started >&3\nhead -c 1000000 /dev/zero >&2\nexec %q \"$@\"\n", fifo, binary())
 	// A fork by a parallel test could inherit the open file, and make the script fail with ETXTBSY.
 	syscall.ForkLock.RLock()
 	err = os.WriteFile(script, []byte(text), 0o755)
 	syscall.ForkLock.RUnlock()
-	must(t, err)
+	must.Succeed(t, err)
 	return script, func() {
 		t.Helper()
-		must(t, reader.SetReadDeadline(time.Now().Add(time.Minute)))
+		must.Succeed(t, reader.SetReadDeadline(time.Now().Add(time.Minute)))
 		if got, err := io.ReadAll(reader); string(got) != "started\n" || err != nil {
 			t.Errorf("the binary has not started and ended: read %q, %v", got, err)
 		}

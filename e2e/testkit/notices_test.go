@@ -13,13 +13,14 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 // thirdParty lists the code in the binary under test as NAME@VERSION.
 func thirdParty(t *testing.T) []string {
 	t.Helper()
 	info, err := buildinfo.ReadFile(binary())
-	must(t, err)
+	must.Succeed(t, err)
 	all := append(strings.Fields(read(t, root, "region/console/static/vendor/VERSIONS")), "std@"+info.GoVersion)
 	for _, module := range info.Deps {
 		if module.Replace != nil {

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 const name = "roundtable-" + version + "-" + runtime.GOOS + "-" + runtime.GOARCH
@@ -56,7 +57,7 @@ func TestChecksums(t *testing.T) {
 	t.Parallel()
 	sums := released(t, "SHA256SUMS")
 	files, err := os.ReadDir(filepath.Dir(sums))
-	must(t, err)
+	must.Succeed(t, err)
 	var want strings.Builder
 	for _, file := range files {
 		if file.Name() != "SHA256SUMS" {
@@ -103,7 +104,7 @@ func checkInstalled(t *testing.T, dir, program, man, doc string) {
 			t.Errorf("%s differs from the checkout's", file)
 		}
 		info, err := os.Stat(filepath.Join(dir, doc, file))
-		must(t, err)
+		must.Succeed(t, err)
 		if info.ModTime().Unix() != commitTime {
 			t.Errorf("%s is dated %v, not as the commit", file, info.ModTime())
 		}
@@ -126,7 +127,7 @@ func TestSBOM(t *testing.T) {
 		}
 		Dependencies []struct{ DependsOn []string }
 	}
-	must(t, json.Unmarshal([]byte(text), &bom))
+	must.Succeed(t, json.Unmarshal([]byte(text), &bom))
 	if bom.BOMFormat != "CycloneDX" || bom.Metadata.Component.Version != version {
 		t.Errorf("the SBOM has format %q and version %q", bom.BOMFormat, bom.Metadata.Component.Version)
 	}

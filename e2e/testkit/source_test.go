@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 // clone returns a git repository with the kits of the working tree, and no binary.
@@ -16,7 +18,7 @@ func clone(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	for _, kit := range []string{"deploy/go", "deploy/npm", "deploy/python"} {
-		must(t, os.CopyFS(filepath.Join(dir, kit), os.DirFS(filepath.Join(root, kit))))
+		must.Succeed(t, os.CopyFS(filepath.Join(dir, kit), os.DirFS(filepath.Join(root, kit))))
 	}
 	env := []string{"GIT_CONFIG_GLOBAL=/dev/null", "GIT_CONFIG_NOSYSTEM=1"}
 	run(t, dir, env, "sh", "-ec", "git init -q; git add .; git -c user.name=test -c user.email=test@example.com commit -qm kits")
@@ -26,7 +28,7 @@ func clone(t *testing.T) string {
 // onPath returns a setting of PATH under which the binary under test is installed.
 func onPath(t *testing.T) []string {
 	dir := t.TempDir()
-	must(t, os.Symlink(binary(), filepath.Join(dir, "roundtable")))
+	must.Succeed(t, os.Symlink(binary(), filepath.Join(dir, "roundtable")))
 	return []string{"PATH=" + dir + ":" + os.Getenv("PATH")}
 }
 
@@ -81,12 +83,12 @@ func TestJavaScriptFromSource(t *testing.T) {
 
 	// A packed copy works without the clone.
 	dir = t.TempDir()
-	must(t, os.WriteFile(filepath.Join(dir, "package.json"), []byte("{}"), 0o644))
+	must.Succeed(t, os.WriteFile(filepath.Join(dir, "package.json"), []byte("{}"), 0o644))
 	npm(dir, "pack", kit)
-	must(t, os.RemoveAll(source))
+	must.Succeed(t, os.RemoveAll(source))
 	npm(dir, "install", "--save-dev", "./roundtabletest-0.0.0.tgz")
 	node, err := exec.LookPath("node")
-	must(t, err)
+	must.Succeed(t, err)
 	checkSearch(t, dir, node, "--input-type=commonjs", "-e", "require('roundtabletest').start()")
 }
 
@@ -96,8 +98,8 @@ func checkSearch(t *testing.T, dir string, start ...string) {
 	t.Helper()
 	// Neither a folder nor a file that cannot be run is a match.
 	folder, plain := t.TempDir(), t.TempDir()
-	must(t, os.Mkdir(filepath.Join(folder, "roundtable"), 0o755))
-	must(t, os.WriteFile(filepath.Join(plain, "roundtable"), nil, 0o644))
+	must.Succeed(t, os.Mkdir(filepath.Join(folder, "roundtable"), 0o755))
+	must.Succeed(t, os.WriteFile(filepath.Join(plain, "roundtable"), nil, 0o644))
 	env := []string{"PATH=" + folder + ":" + plain, "HOME=" + t.TempDir(), "GOPATH=", "GOBIN="}
 	fails := func(want string) {
 		t.Helper()
@@ -123,7 +125,7 @@ const goKit = "github.com/roundtabledb/roundtable/deploy/go/roundtabletest"
 func TestGo(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	must(t, os.CopyFS(dir, os.DirFS("testdata/go")))
+	must.Succeed(t, os.CopyFS(dir, os.DirFS("testdata/go")))
 	run(t, root, nil, "cp", "go.mod", "go.sum", dir)
 	run(t, dir, nil, "go", "mod", "edit", "-module=example.com/app", "-require="+goKit+"@v0.0.0",
 		"-replace="+goKit+"="+filepath.Join(clone(t), "deploy/go/roundtabletest"))
@@ -136,8 +138,8 @@ func TestGo(t *testing.T) {
 func TestGoKitHasNoDependencies(t *testing.T) {
 	t.Parallel()
 	dir, offline := t.TempDir(), []string{"GOPROXY=off"}
-	must(t, os.WriteFile(filepath.Join(dir, "go.mod"), []byte("module example.com/app\n\ngo 1.21\n"), 0o644))
-	must(t, os.WriteFile(filepath.Join(dir, "app_test.go"), []byte(`package app; import _ "`+goKit+`"`), 0o644))
+	must.Succeed(t, os.WriteFile(filepath.Join(dir, "go.mod"), []byte("module example.com/app\n\ngo 1.21\n"), 0o644))
+	must.Succeed(t, os.WriteFile(filepath.Join(dir, "app_test.go"), []byte(`package app; import _ "`+goKit+`"`), 0o644))
 	run(t, dir, nil, "go", "mod", "edit", "-replace="+goKit+"="+filepath.Join(root, "deploy/go/roundtabletest"))
 	run(t, dir, offline, "go", "mod", "tidy")
 	got := run(t, dir, offline, "go", "list", "-m", "-f", "{{.Path}} {{.GoVersion}}", "all")

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 const (
@@ -68,7 +69,7 @@ var packageOnce = sync.OnceValue(func() error {
 // released returns the one file of the release that matches a pattern.
 func released(t *testing.T, pattern string) string {
 	t.Helper()
-	must(t, packageOnce())
+	must.Succeed(t, packageOnce())
 	files, err := filepath.Glob(filepath.Join(scratch, "release", pattern))
 	if err != nil || len(files) != 1 {
 		t.Fatalf("the release has %q for %s, want one file (%v)", files, pattern, err)
@@ -84,7 +85,7 @@ func project(t *testing.T, language string) (dir, downloads string) {
 		harness.Missing(t, "the %s libraries are missing: e2e/testkit/setup.sh downloads them", language)
 	}
 	dir = t.TempDir()
-	must(t, os.CopyFS(dir, os.DirFS(language)))
+	must.Succeed(t, os.CopyFS(dir, os.DirFS(language)))
 	return dir, downloads
 }
 
@@ -114,13 +115,6 @@ func run(t *testing.T, dir string, env []string, args ...string) string {
 func read(t *testing.T, path ...string) string {
 	t.Helper()
 	content, err := os.ReadFile(filepath.Join(path...))
-	must(t, err)
+	must.Succeed(t, err)
 	return string(content)
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

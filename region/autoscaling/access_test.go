@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"github.com/roundtabledb/roundtable/cmd/dynamo"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/audit"
 	"github.com/roundtabledb/roundtable/region/autoscaling"
@@ -71,7 +72,7 @@ func (a auditedNode) call(user, operation, members string) (e audit.Event) {
 	if _, _, err := endpoint.Call(a.t.Context(), awsjson.AutoScalingPrefix+operation, "{"+members+"}"); err != nil {
 		a.t.Fatal(err)
 	}
-	lines := strings.Split(strings.TrimSpace(string(must(os.ReadFile(a.log)))), "\n")
+	lines := strings.Split(strings.TrimSpace(string(must.Get(os.ReadFile(a.log)))), "\n")
 	if err := json.Unmarshal([]byte(lines[len(lines)-1]), &e); err != nil || e.AccessKey != user || e.Operation != operation {
 		a.t.Fatalf("%s by %s was not audited: %+v, %v", operation, user, e, err)
 	}

@@ -14,6 +14,7 @@ import (
 	ddb "github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/process"
 )
@@ -37,20 +38,13 @@ func provisioned(in *dynamodb.CreateTableInput) {
 	in.ProvisionedThroughput = &ddb.ProvisionedThroughput{ReadCapacityUnits: new(int64(1)), WriteCapacityUnits: new(int64(1))}
 }
 
-func must[T any](result T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return result
-}
-
 // scaleWrites returns the ARNs of the target and the policy.
 func scaleWrites(t *testing.T, c *aas.Client) (target, policy *string) {
-	target = must(c.RegisterScalableTarget(t.Context(), &aas.RegisterScalableTargetInput{
+	target = must.Get(c.RegisterScalableTarget(t.Context(), &aas.RegisterScalableTargetInput{
 		ServiceNamespace: namespace, ResourceId: ordersID, ScalableDimension: writeDimension,
 		MinCapacity: new(int32(2)), MaxCapacity: new(int32(100)), Tags: map[string]string{"team": "shop"},
 	})).ScalableTargetARN
-	return target, must(c.PutScalingPolicy(t.Context(), &aas.PutScalingPolicyInput{
+	return target, must.Get(c.PutScalingPolicy(t.Context(), &aas.PutScalingPolicyInput{
 		ServiceNamespace: namespace, ResourceId: ordersID, ScalableDimension: writeDimension,
 		PolicyName: new("p"), PolicyType: types.PolicyTypeTargetTrackingScaling,
 		TargetTrackingScalingPolicyConfiguration: &types.TargetTrackingScalingPolicyConfiguration{
@@ -61,7 +55,7 @@ func scaleWrites(t *testing.T, c *aas.Client) (target, policy *string) {
 }
 
 func scheduleBounds(t *testing.T, c *aas.Client, after time.Duration, minimum, maximum int32) {
-	must(c.PutScheduledAction(t.Context(), &aas.PutScheduledActionInput{
+	must.Get(c.PutScheduledAction(t.Context(), &aas.PutScheduledActionInput{
 		ServiceNamespace: namespace, ResourceId: ordersID, ScalableDimension: writeDimension,
 		ScheduledActionName: new("a"), Schedule: new("rate(1 day)"), StartTime: new(time.Now().Add(after)),
 		ScalableTargetAction: &types.ScalableTargetAction{MinCapacity: &minimum, MaxCapacity: &maximum},
@@ -75,9 +69,9 @@ func TestSDKScalesATableAcrossAFailover(t *testing.T) {
 		n.CreateTable("orders", provisioned)
 		targetARN, policyARN := scaleWrites(t, client(d, n))
 		c := client(d, d.At("eu-2"))
-		target := must(c.DescribeScalableTargets(ctx, &aas.DescribeScalableTargetsInput{ServiceNamespace: namespace})).ScalableTargets[0]
-		policy := must(c.DescribeScalingPolicies(ctx, &aas.DescribeScalingPoliciesInput{ServiceNamespace: namespace})).ScalingPolicies[0]
-		tags := must(c.ListTagsForResource(ctx, &aas.ListTagsForResourceInput{ResourceARN: targetARN})).Tags
+		target := must.Get(c.DescribeScalableTargets(ctx, &aas.DescribeScalableTargetsInput{ServiceNamespace: namespace})).ScalableTargets[0]
+		policy := must.Get(c.DescribeScalingPolicies(ctx, &aas.DescribeScalingPoliciesInput{ServiceNamespace: namespace})).ScalingPolicies[0]
+		tags := must.Get(c.ListTagsForResource(ctx, &aas.ListTagsForResourceInput{ResourceARN: targetARN})).Tags
 		if *target.ScalableTargetARN != *targetARN || *target.MaxCapacity != 100 || *policy.PolicyARN != *policyARN || tags["team"] != "shop" {
 			t.Errorf("got %+v, %+v, %v", target, policy, tags)
 		}
@@ -130,7 +124,7 @@ func TestSDKScalesAStrongTable(t *testing.T) {
 		d.Await("the target", func() bool { return len(us.Record("orders").Scaling) == 1 })
 		scheduleBounds(t, client(d, us), time.Second, 30, 40)
 		d.Await("the scheduled capacity", func() bool { return eu.Record("orders").WriteUnits == 30 })
-		must(client(d, eu).RegisterScalableTarget(t.Context(), &aas.RegisterScalableTargetInput{
+		must.Get(client(d, eu).RegisterScalableTarget(t.Context(), &aas.RegisterScalableTargetInput{
 			ServiceNamespace: namespace, ResourceId: ordersID, ScalableDimension: writeDimension, MinCapacity: new(int32(1)), MaxCapacity: new(int32(7)),
 		}))
 		d.Await("the lower maximum", func() bool { return us.Record("orders").WriteUnits == 7 })

@@ -8,19 +8,20 @@ import (
 
 	aas "github.com/aws/aws-sdk-go-v2/service/applicationautoscaling"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	iam "github.com/roundtabledb/roundtable/region/policy"
 )
 
 func TestTagChangeIsAuthorizedAgainstTheEditedRecord(t *testing.T) {
-	d := must(iam.Parse([]byte(`{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*", "Condition": {"Null": {"aws:ResourceTag/team": true}}}}`)))
+	d := must.Get(iam.Parse([]byte(`{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*", "Condition": {"Null": {"aws:ResourceTag/team": true}}}}`)))
 	for operation, change := range map[string]string{"TagResource": `"Tags": {"team": "staff"}`, "UntagResource": `"TagKeys": ["team"]`} {
 		run(t, func(t *testing.T, f *fixture) {
 			arn := *call[aas.RegisterScalableTargetOutput](f, "RegisterScalableTarget", writes+bounds(1, 5)).ScalableTargetARN
 			target, resource, operations := awsjson.AutoScalingPrefix+operation, `"ResourceARN": "`+arn+`", `, f.api.Operations()
 			guard, raced := &access.Guard{Region: "eu", Account: "000000000000", Needs: operations.Needs()}, false
-			guarded := must(guard.Operations(awsjson.Targets{target: func(ctx context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
+			guarded := must.Get(guard.Operations(awsjson.Targets{target: func(ctx context.Context, r *awsjson.Request, dst []byte) ([]byte, error) {
 				raced = true
 				f.do("TagResource", resource+`"Tags": {"team": "shop"}`)
 				return operations.Targets()[target](ctx, r, dst)

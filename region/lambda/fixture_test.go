@@ -19,6 +19,7 @@ import (
 	"github.com/aws/smithy-go"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/pipeline/function"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -47,7 +48,7 @@ func run(t *testing.T, users map[string][]string, test func(*testing.T, *region)
 		entries = append(entries, userEntry(name, statements...))
 	}
 	keys, auditLog := filepath.Join(t.TempDir(), "users.json"), filepath.Join(t.TempDir(), "audit.json")
-	must(t, os.WriteFile(keys, []byte(`{"Users":{`+strings.Join(entries, ",")+`}}`), 0o600))
+	must.Succeed(t, os.WriteFile(keys, []byte(`{"Users":{`+strings.Join(entries, ",")+`}}`), 0o600))
 	processtest.Run(t, processtest.Options{Partitions: 1, Configure: func(c *process.Config) {
 		c.Credentials, c.AuditLog, c.OperationsOnAPI = keys, auditLog, true
 		c.Destinations.Functions = function.Config{URLs: []string{"notify=http://a.test,index=http://b.test,other=http://c.test"}, Transport: succeed{}}
@@ -87,7 +88,7 @@ func (r *region) stream(table string, view ddbtypes.StreamViewType) string {
 		in.StreamSpecification = &ddbtypes.StreamSpecification{StreamEnabled: aws.Bool(true), StreamViewType: view}
 	})
 	out, err := r.node.Client.DescribeTable(r.t.Context(), &dynamodb.DescribeTableInput{TableName: &table})
-	must(r.t, err)
+	must.Succeed(r.t, err)
 	return *out.Table.LatestStreamArn
 }
 
@@ -105,7 +106,7 @@ func (r *region) create(user, stream, function string, changes ...func(*createIn
 func (r *region) remove(user string, uuid *string) {
 	r.t.Helper()
 	out, err := r.as(user).DeleteEventSourceMapping(r.t.Context(), &sdk.DeleteEventSourceMappingInput{UUID: uuid})
-	if must(r.t, err); *out.State != "Deleting" {
+	if must.Succeed(r.t, err); *out.State != "Deleting" {
 		r.t.Errorf("state after delete: %s", *out.State)
 	}
 	r.Await("the mapping is deleted", func() bool {
@@ -116,13 +117,6 @@ func (r *region) remove(user string, uuid *string) {
 
 func onFailure(arn string) *types.DestinationConfig {
 	return &types.DestinationConfig{OnFailure: &types.OnFailure{Destination: &arn}}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // refused checks an error's status and name, as in "404 ResourceNotFoundException", and its message.

@@ -13,6 +13,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	sdk "github.com/aws/aws-sdk-go-v2/service/lambda"
 	"github.com/aws/aws-sdk-go-v2/service/lambda/types"
+
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 const invalidValue = "400 InvalidParameterValueException"
@@ -22,7 +24,7 @@ func TestEventSourceMappings(t *testing.T) {
 		orders, users := r.stream("orders", "NEW_IMAGE"), r.stream("users", "KEYS_ONLY")
 		testInvalidCreate(t, r, orders)
 		m, err := r.create("admin", orders, "notify", func(in *createInput) { in.Tags = map[string]string{"team": "shop", "a b": ""} })
-		must(t, err)
+		must.Succeed(t, err)
 		got := fmt.Sprintln(*m.FunctionArn, m.StartingPosition, *m.BatchSize, *m.MaximumBatchingWindowInSeconds, *m.ParallelizationFactor, *m.MaximumRetryAttempts,
 			*m.MaximumRecordAgeInSeconds, *m.BisectBatchOnFunctionError, *m.TumblingWindowInSeconds, m.FunctionResponseTypes, m.FilterCriteria, m.DestinationConfig)
 		if want := functionPrefix + "notify LATEST 100 0 1 -1 -1 false 0 [] <nil> <nil>\n"; got != want || *m.EventSourceArn != orders || m.LastModified.IsZero() {
@@ -41,14 +43,14 @@ func TestEventSourceMappings(t *testing.T) {
 		refused(t, err, "404 UnknownOperationException", "does not support the Lambda operation")
 
 		log, err := os.ReadFile(r.auditLog)
-		must(t, err)
+		must.Succeed(t, err)
 		for _, operation := range []string{"CreateEventSourceMapping", "UpdateEventSourceMapping", "TagResource", "DeleteEventSourceMapping"} {
 			if !hasLine(string(log), operation, "lambda.amazonaws.com", "user/admin", *m.EventSourceMappingArn, orders, "success") {
 				t.Errorf("the audit log lacks %s:\n%s", operation, log)
 			}
 		}
 		response, err := r.HTTP.Get(r.node.OperationsURL + "/metrics")
-		must(t, err)
+		must.Succeed(t, err)
 		defer response.Body.Close()
 		if metrics, _ := io.ReadAll(response.Body); response.StatusCode != http.StatusOK || !hasLine(string(metrics), `"lambda:CreateEventSourceMapping"`) {
 			t.Error("the metrics lack lambda:CreateEventSourceMapping")
@@ -105,9 +107,9 @@ func testInvalidCreate(t *testing.T, r *region, stream string) {
 
 func testList(t *testing.T, r *region, orders, users string) {
 	_, err := r.create("admin", orders, "index")
-	must(t, err)
+	must.Succeed(t, err)
 	_, err = r.create("admin", users, "notify")
-	must(t, err)
+	must.Succeed(t, err)
 	for _, test := range []struct {
 		stream, function *string
 		want             int
@@ -118,7 +120,7 @@ func testList(t *testing.T, r *region, orders, users string) {
 		})
 		for pages.HasMorePages() {
 			page, err := pages.NextPage(t.Context())
-			must(t, err)
+			must.Succeed(t, err)
 			for i, m := range page.EventSourceMappings {
 				if i > 0 || seen[*m.UUID] {
 					t.Fatalf("item %d of a page is %s, after %v", i, *m.UUID, seen)
@@ -141,9 +143,9 @@ func testUpdate(t *testing.T, r *region, uuid *string) {
 		t.Helper()
 		in.UUID = uuid
 		_, err := r.as("admin").UpdateEventSourceMapping(t.Context(), &in)
-		must(t, err)
+		must.Succeed(t, err)
 		m, err := r.as("admin").GetEventSourceMapping(t.Context(), &sdk.GetEventSourceMappingInput{UUID: uuid})
-		must(t, err)
+		must.Succeed(t, err)
 		got := fmt.Sprintln(*m.State, strings.TrimPrefix(*m.FunctionArn, functionPrefix), *m.BatchSize, *m.MaximumBatchingWindowInSeconds, *m.ParallelizationFactor,
 			*m.MaximumRetryAttempts, *m.MaximumRecordAgeInSeconds, *m.BisectBatchOnFunctionError, m.FunctionResponseTypes)
 		if m.FilterCriteria != nil {
@@ -174,11 +176,11 @@ func testUpdate(t *testing.T, r *region, uuid *string) {
 func testTags(t *testing.T, r *region, arn *string) {
 	client := r.as("admin")
 	_, err := client.TagResource(t.Context(), &sdk.TagResourceInput{Resource: arn, Tags: map[string]string{"env": "test", "x/y": "z"}})
-	must(t, err)
+	must.Succeed(t, err)
 	_, err = client.UntagResource(t.Context(), &sdk.UntagResourceInput{Resource: arn, TagKeys: []string{"x/y", "a b"}})
-	must(t, err)
+	must.Succeed(t, err)
 	out, err := client.ListTags(t.Context(), &sdk.ListTagsInput{Resource: arn})
-	if must(t, err); !maps.Equal(out.Tags, map[string]string{"team": "shop", "env": "test"}) {
+	if must.Succeed(t, err); !maps.Equal(out.Tags, map[string]string{"team": "shop", "env": "test"}) {
 		t.Errorf("tags: %v", out.Tags)
 	}
 	_, err = client.ListTags(t.Context(), &sdk.ListTagsInput{Resource: aws.String(functionPrefix + "notify")})

@@ -13,6 +13,8 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	sdk "github.com/aws/aws-sdk-go-v2/service/lambda"
+
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 const denied = "403 AccessDeniedException"
@@ -40,7 +42,7 @@ func TestPermissions(t *testing.T) {
 		_, err := r.node.Client.PutResourcePolicy(t.Context(), &dynamodb.PutResourcePolicyInput{ResourceArn: &keys, Policy: aws.String(`{"Version":"2012-10-17","Statement":[
 			{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::000000000000:user/nostream"},"Action":"dynamodb:*","Resource":"` + keys + `"},
 			{"Effect":"Deny","Principal":{"AWS":"arn:aws:iam::000000000000:user/blocked"},"Action":"dynamodb:GetRecords","Resource":"` + keys + `"}]}`)})
-		must(t, err)
+		must.Succeed(t, err)
 		for _, test := range []struct{ user, stream, function, denial string }{
 			{"nolambda", orders, "notify", "lambda:CreateEventSourceMapping"},
 			{"nostream", orders, "notify", "dynamodb:GetRecords"},
@@ -74,9 +76,9 @@ func testExistingMapping(t *testing.T, r *region, orders string) {
 	_, err = r.create("notifier", orders, "notify", func(in *createInput) { in.DestinationConfig = onFailure("arn:aws:s3:::failed/mine/../other") })
 	refused(t, err, invalidValue, "on-failure destination")
 	m, err := r.create("notifier", orders, "notify", func(in *createInput) { in.DestinationConfig = onFailure("arn:aws:s3:::failed/mine") })
-	must(t, err)
+	must.Succeed(t, err)
 	foreign, err := r.create("admin", orders, "index")
-	must(t, err)
+	must.Succeed(t, err)
 
 	type update = sdk.UpdateEventSourceMappingInput
 	for _, test := range []struct {
@@ -93,7 +95,7 @@ func testExistingMapping(t *testing.T, r *region, orders string) {
 		refused(t, err, denied, test.denial)
 	}
 	updated, err := r.as("notifier").UpdateEventSourceMapping(ctx, &update{UUID: m.UUID, ParallelizationFactor: aws.Int32(2)})
-	if must(t, err); *updated.FunctionArn != *m.FunctionArn || *updated.BatchSize != 100 || *updated.DestinationConfig.OnFailure.Destination != "arn:aws:s3:::failed/mine" {
+	if must.Succeed(t, err); *updated.FunctionArn != *m.FunctionArn || *updated.BatchSize != 100 || *updated.DestinationConfig.OnFailure.Destination != "arn:aws:s3:::failed/mine" {
 		t.Errorf("a denied update took effect: %+v", updated)
 	}
 
@@ -101,10 +103,10 @@ func testExistingMapping(t *testing.T, r *region, orders string) {
 		return second(r.as(user).TagResource(ctx, &sdk.TagResourceInput{Resource: m.EventSourceMappingArn, Tags: map[string]string{key: value}}))
 	}
 	const local = "roundtable:local-writes-only"
-	must(t, tag("tagger", "team", "a"))
+	must.Succeed(t, tag("tagger", "team", "a"))
 	refused(t, tag("tagger", local, "true"), denied, "lambda:UpdateEventSourceMapping")
 	refused(t, tag("admin", local, "yes"), invalidValue, "true or false")
-	must(t, tag("admin", local, "true"))
+	must.Succeed(t, tag("admin", local, "true"))
 	_, err = r.as("tagger").UntagResource(ctx, &sdk.UntagResourceInput{Resource: m.EventSourceMappingArn, TagKeys: []string{local}})
 	refused(t, err, denied, "lambda:UpdateEventSourceMapping")
 
@@ -140,14 +142,14 @@ func TestPermissionsByTags(t *testing.T) {
 		}
 		refused(t, second(r.create("shop", orders, "notify", team("staff"))), denied, "lambda:CreateEventSourceMapping")
 		own, err := r.create("shop", orders, "notify", team("shop"))
-		must(t, err)
+		must.Succeed(t, err)
 		foreign, err := r.create("admin", orders, "index", team("staff"))
-		must(t, err)
-		must(t, second(c.UpdateEventSourceMapping(ctx, &sdk.UpdateEventSourceMappingInput{UUID: own.UUID, FunctionName: aws.String("other")})))
+		must.Succeed(t, err)
+		must.Succeed(t, second(c.UpdateEventSourceMapping(ctx, &sdk.UpdateEventSourceMappingInput{UUID: own.UUID, FunctionName: aws.String("other")})))
 		refused(t, second(c.GetEventSourceMapping(ctx, &sdk.GetEventSourceMappingInput{UUID: foreign.UUID})), denied, "lambda:GetEventSourceMapping")
 
 		arn := own.EventSourceMappingArn
-		must(t, second(c.TagResource(ctx, &sdk.TagResourceInput{Resource: arn, Tags: map[string]string{"a": "b"}})))
+		must.Succeed(t, second(c.TagResource(ctx, &sdk.TagResourceInput{Resource: arn, Tags: map[string]string{"a": "b"}})))
 		refused(t, second(c.TagResource(ctx, &sdk.TagResourceInput{Resource: arn, Tags: map[string]string{local: "true"}})), denied, "explicit deny")
 		refused(t, second(c.UntagResource(ctx, &sdk.UntagResourceInput{Resource: arn, TagKeys: []string{local}})), denied, "explicit deny")
 		setLocal := func(user string, uuid *string, only bool) {
@@ -180,14 +182,14 @@ func second[T any](_ T, err error) error { return err }
 // send signs a request for a service, and returns the status and the body of the response.
 func (r *region) send(user, service, method, path, body string) string {
 	request, err := http.NewRequestWithContext(r.t.Context(), method, r.node.URL+path, strings.NewReader(body))
-	must(r.t, err)
+	must.Succeed(r.t, err)
 	key := aws.Credentials{AccessKeyID: user, SecretAccessKey: "secret"}
-	must(r.t, v4.NewSigner().SignHTTP(r.t.Context(), key, request, fmt.Sprintf("%x", sha256.Sum256([]byte(body))), service, "eu", time.Now()))
+	must.Succeed(r.t, v4.NewSigner().SignHTTP(r.t.Context(), key, request, fmt.Sprintf("%x", sha256.Sum256([]byte(body))), service, "eu", time.Now()))
 	response, err := r.HTTP.Do(request)
-	must(r.t, err)
+	must.Succeed(r.t, err)
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
-	must(r.t, err)
+	must.Succeed(r.t, err)
 	return fmt.Sprint(response.StatusCode, " ", string(text))
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/access"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/lambda"
@@ -30,9 +31,9 @@ func TestTagChangeIsAuthorizedAgainstTheEditedMapping(t *testing.T) {
 	operations := lambda.New(lambda.Options{Region: "eu", Account: "000000000000", Triggers: lateTags{}}).Operations()
 	guard := &access.Guard{Region: "eu", Account: "000000000000", Needs: operations.Needs()}
 	targets, err := guard.Operations(operations.Targets())
-	must(t, err)
+	must.Succeed(t, err)
 	d, err := policy.Parse([]byte(`{"Statement":` + allow("*", "*", `{"Null":{"aws:ResourceTag/team":true}}`) + `}`))
-	must(t, err)
+	must.Succeed(t, err)
 	for operation, change := range map[string]string{"TagResource": `"Tags":{"team":"staff"}`, "UntagResource": `"TagKeys":["team"]`} {
 		r := &awsjson.Request{
 			Target: awsjson.LambdaPrefix + operation, Operation: operation, Caller: &policy.Principal{Policies: []*policy.Document{d}},

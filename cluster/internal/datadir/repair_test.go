@@ -11,34 +11,28 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/raftlog"
 	"github.com/roundtabledb/roundtable/cluster/raftlog/memfs"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // usedDir returns an encrypted directory with an identity.
 func usedDir(t *testing.T) (*Options, *Identity, *seal.Sealer) {
 	o := &Options{ID: "a", Region: "eu", Dir: t.TempDir(), Keys: []seal.Key{{1}}}
 	id, err := LoadIdentity(o)
-	must(t, err)
+	must.Succeed(t, err)
 	sealer, err := LoadSealer(o)
-	must(t, err)
-	must(t, id.Update(func(f *Record) { f.Boot, f.Encrypted = 7, true }))
+	must.Succeed(t, err)
+	must.Succeed(t, id.Update(func(f *Record) { f.Boot, f.Encrypted = 7, true }))
 	return o, id, sealer
 }
 
 // eachDamage calls check with each bit of a file flipped, and with each of its prefixes.
 func eachDamage(t *testing.T, path string, check func(text []byte)) {
 	text, err := os.ReadFile(path)
-	must(t, err)
+	must.Succeed(t, err)
 	try := func(text []byte) {
-		must(t, os.WriteFile(path, text, 0o600))
+		must.Succeed(t, os.WriteFile(path, text, 0o600))
 		check(text)
 	}
 	for i := range text {
@@ -55,9 +49,9 @@ func TestDamageToTheIdentityIsNoticed(t *testing.T) {
 	o, id, _ := usedDir(t)
 	path := filepath.Join(o.Dir, identityFile)
 	text, err := os.ReadFile(path)
-	must(t, err)
+	must.Succeed(t, err)
 	var older Record
-	if must(t, json.Unmarshal(text, &older)); !reflect.DeepEqual(older, id.Read()) {
+	if must.Succeed(t, json.Unmarshal(text, &older)); !reflect.DeepEqual(older, id.Read()) {
 		t.Errorf("an older release reads %+v", older)
 	}
 	eachDamage(t, path, func(text []byte) {
@@ -65,9 +59,9 @@ func TestDamageToTheIdentityIsNoticed(t *testing.T) {
 			t.Fatalf("got %v for\n%s", err, text)
 		}
 	})
-	must(t, os.WriteFile(path, withChecksum([]byte(`{"node":"a","region":"eu","newer":1`)), 0o600))
+	must.Succeed(t, os.WriteFile(path, withChecksum([]byte(`{"node":"a","region":"eu","newer":1`)), 0o600))
 	_, err = LoadIdentity(o)
-	must(t, err)
+	must.Succeed(t, err)
 }
 
 func TestDamageToTheKeyFileIsNoticedOrHarmless(t *testing.T) {
@@ -87,15 +81,15 @@ func TestReplaceCanBeRepeated(t *testing.T) {
 		o.LogFS = log
 		for _, name := range []string{"log/identity", "log/0000000001.log", "log/notes.txt"} {
 			_, err := log.Create(name)
-			must(t, err)
+			must.Succeed(t, err)
 		}
-		must(t, os.MkdirAll(filepath.Join(o.Dir, "state/lost+found"), 0o700))
-		must(t, os.WriteFile(filepath.Join(o.Dir, "state/000001.sst"), nil, 0o600))
+		must.Succeed(t, os.MkdirAll(filepath.Join(o.Dir, "state/lost+found"), 0o700))
+		must.Succeed(t, os.WriteFile(filepath.Join(o.Dir, "state/000001.sst"), nil, 0o600))
 		r, err := LoadRepairs(o)
-		must(t, err)
+		must.Succeed(t, err)
 		admit := func(r *Repair) { r.Phase = Replacing }
-		must(t, r.Update(func(r *Repair) { r.Begin(old.Read()) }))
-		must(t, r.Admit(o, r.Read().Disk))
+		must.Succeed(t, r.Update(func(r *Repair) { r.Begin(old.Read()) }))
+		must.Succeed(t, r.Admit(o, r.Read().Disk))
 		steps := 0
 		log.Intercept(func(memfs.Op) error {
 			if steps++; steps > failAt {
@@ -105,13 +99,13 @@ func TestReplaceCanBeRepeated(t *testing.T) {
 		})
 		done = r.Replace(o) == nil
 		log.Intercept(nil)
-		must(t, r.Update(admit)) // as if even the last step had been lost
-		must(t, r.Replace(o))
+		must.Succeed(t, r.Update(admit)) // as if even the last step had been lost
+		must.Succeed(t, r.Replace(o))
 
 		kept, err := ReadRecord(filepath.Join(o.Dir, DamagedDir))
-		must(t, err)
+		must.Succeed(t, err)
 		now, err := ReadRecord(o.Dir)
-		must(t, err)
+		must.Succeed(t, err)
 		moved, _ := raftlog.Files(log, "log/damaged")
 		left, _ := log.List("log")
 		if kept.Store != old.Read().Store || now.Store == kept.Store || now.Store != r.Read().Disk.Store || len(moved) != 2 || len(left) != 1 ||

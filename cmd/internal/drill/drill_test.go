@@ -24,6 +24,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cmd/internal/compare"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
@@ -31,13 +32,6 @@ import (
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/storage"
 )
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
 
 const users = `{"Users": {
 	"admin": {"AccessKeys": [{"AccessKeyId": "key", "SecretAccessKey": "secret"}],
@@ -56,7 +50,7 @@ type rig struct {
 
 func run(t *testing.T, regions map[string]int, test func(*testing.T, *rig)) {
 	credentials := filepath.Join(t.TempDir(), "credentials")
-	must(0, os.WriteFile(credentials, []byte(users), 0o600))
+	must.Get(0, os.WriteFile(credentials, []byte(users), 0o600))
 	configure := func(c *process.Config) { c.Node.Keys, c.Credentials = append(c.Node.Keys, [32]byte{1}), credentials }
 	processtest.Run(t, processtest.Options{Regions: regions, Durable: true, Configure: configure}, func(t *testing.T, d *processtest.Deployment) {
 		test(t, &rig{Node: d.At("eu"), t: t, d: d, accessKey: "key"})
@@ -70,12 +64,12 @@ func (r *rig) put(table, value string, keys ...string) {
 }
 
 func (r *rig) remove(table, key string) {
-	must(r.Client.DeleteItem(r.t.Context(), &dynamodb.DeleteItemInput{TableName: &table, Key: processtest.Item{"pk": processtest.S(key)}}))
+	must.Get(r.Client.DeleteItem(r.t.Context(), &dynamodb.DeleteItemInput{TableName: &table, Key: processtest.Item{"pk": processtest.S(key)}}))
 }
 
 func (r *rig) protect(table string) {
 	r.put(table, "old", "a", "b", "c", "d")
-	must(r.Backups().EnablePITR(r.t.Context(), table, 1))
+	must.Get(r.Backups().EnablePITR(r.t.Context(), table, 1))
 	time.Sleep(15 * time.Second)
 }
 
@@ -98,10 +92,10 @@ func (r *rig) drill(ctx context.Context, table string, before func(restore.Drill
 		if err := before(restore.DrillStep(path.Base(route))); err != nil {
 			return err
 		}
-		content := must(json.Marshal(body))
-		req := must(http.NewRequestWithContext(ctx, http.MethodPost, r.OperationsURL+route, bytes.NewReader(content)))
+		content := must.Get(json.Marshal(body))
+		req := must.Get(http.NewRequestWithContext(ctx, http.MethodPost, r.OperationsURL+route, bytes.NewReader(content)))
 		keys := aws.Credentials{AccessKeyID: r.accessKey, SecretAccessKey: "secret"}
-		must(0, v4.NewSigner().SignHTTP(ctx, keys, req, fmt.Sprintf("%x", sha256.Sum256(content)), "roundtable", r.Region, time.Now()))
+		must.Get(0, v4.NewSigner().SignHTTP(ctx, keys, req, fmt.Sprintf("%x", sha256.Sum256(content)), "roundtable", r.Region, time.Now()))
 		resp, err := r.d.HTTP.Do(req)
 		if err != nil {
 			return err
@@ -111,9 +105,9 @@ func (r *rig) drill(ctx context.Context, table string, before func(restore.Drill
 		case http.StatusOK:
 			return json.NewDecoder(resp.Body).Decode(into)
 		case http.StatusBadRequest:
-			return storage.Validationf("%s", must(io.ReadAll(resp.Body)))
+			return storage.Validationf("%s", must.Get(io.ReadAll(resp.Body)))
 		}
-		return fmt.Errorf("%s", must(io.ReadAll(resp.Body)))
+		return fmt.Errorf("%s", must.Get(io.ReadAll(resp.Body)))
 	}}.Run(ctx)
 }
 
@@ -179,10 +173,10 @@ func TestWrongArchiveIsADifference(t *testing.T) {
 		r.put("orders", "lost", "a", "added")
 		r.remove("orders", "b")
 		time.Sleep(25 * time.Second)
-		m := must(store.Inventory(ctx, archive.Dir{}))[0].Manifest
+		m := must.Get(store.Inventory(ctx, archive.Dir{}))[0].Manifest
 		m.Snapshots[0].Start, m.Snapshots[0].End = m.Resolved, m.Resolved
 		r.d.Stop("eu")
-		must(0, store.WriteManifest(ctx, m))
+		must.Get(0, store.WriteManifest(ctx, m))
 		r.d.Start("eu")
 		time.Sleep(time.Minute)
 
@@ -230,7 +224,7 @@ func TestRefusalsAndCleanup(t *testing.T) {
 			t.Errorf("a scan of the temporary table: %v", err)
 		}
 		r.progress.Reset()
-		if must(r.drill(ctx, "orders", undisturbed)); !strings.Contains(r.progress.String(), left) {
+		if must.Get(r.drill(ctx, "orders", undisturbed)); !strings.Contains(r.progress.String(), left) {
 			t.Errorf("the next drill does not name %s:\n%s", left, &r.progress)
 		}
 		r.CreateTable(restore.DrillPrefix + "mine")
@@ -240,8 +234,8 @@ func TestRefusalsAndCleanup(t *testing.T) {
 
 		r.fails(ctx, func(step restore.DrillStep) error {
 			for o, err := range objstore.All(ctx, r.d.Store, objstore.ArchivePrefix) {
-				if step == restore.DrillRestore && strings.Contains(must(o, err).Key, "/snapshots/") {
-					must(0, r.d.Store.Delete(ctx, o.Key))
+				if step == restore.DrillRestore && strings.Contains(must.Get(o, err).Key, "/snapshots/") {
+					must.Get(0, r.d.Store.Delete(ctx, o.Key))
 				}
 			}
 			return nil
@@ -253,9 +247,9 @@ func TestCleanupKeepsAUsersTable(t *testing.T) {
 	run(t, nil, func(t *testing.T, r *rig) {
 		name := restore.DrillPrefix + "reporting"
 		r.CreateTable(name)
-		table := must(r.Client.DescribeTable(t.Context(), &dynamodb.DescribeTableInput{TableName: &name})).Table
+		table := must.Get(r.Client.DescribeTable(t.Context(), &dynamodb.DescribeTableInput{TableName: &name})).Table
 		tags := []types.Tag{{Key: new(restore.DrillTag), Value: new("orders")}}
-		must(r.Client.TagResource(t.Context(), &dynamodb.TagResourceInput{ResourceArn: table.TableArn, Tags: tags}))
+		must.Get(r.Client.TagResource(t.Context(), &dynamodb.TagResourceInput{ResourceArn: table.TableArn, Tags: tags}))
 		if time.Sleep(time.Minute); len(r.temporary()) != 1 {
 			t.Fatal("a name and a tag got the table deleted")
 		}

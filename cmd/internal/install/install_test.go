@@ -13,6 +13,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/roundtabledb/roundtable/cluster/certs"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/auth"
 )
 
@@ -29,18 +30,11 @@ func generate(o Options, nodes string) (Result, error) {
 	return Generate(o)
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func newDeployment(t *testing.T) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "it's a deployment")
 	_, err := generate(Options{Dir: dir, Hosts: []string{"db.example.com"}, Settings: map[string][]string{"object-store": {"s3://b/p"}}}, threeNodes)
-	must(t, err)
+	must.Succeed(t, err)
 	return dir
 }
 
@@ -48,7 +42,7 @@ func newDeployment(t *testing.T) string {
 func snapshot(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	all := map[string]string{}
-	must(t, fs.WalkDir(os.DirFS(dir), ".", func(path string, e fs.DirEntry, err error) error {
+	must.Succeed(t, fs.WalkDir(os.DirFS(dir), ".", func(path string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {
 			all[path+"/"] = ""
 			return err
@@ -62,14 +56,14 @@ func snapshot(t *testing.T, dir string) map[string]string {
 
 func configOf(t *testing.T, dir, node string) (config map[string]any) {
 	t.Helper()
-	must(t, yaml.Unmarshal([]byte(snapshot(t, dir)["nodes/"+node+"/node.yaml"]), &config))
+	must.Succeed(t, yaml.Unmarshal([]byte(snapshot(t, dir)["nodes/"+node+"/node.yaml"]), &config))
 	return config
 }
 
 func expectSettings(t *testing.T, got map[string]any, settings string) {
 	t.Helper()
 	var want map[string]any
-	must(t, yaml.Unmarshal([]byte(settings), &want))
+	must.Succeed(t, yaml.Unmarshal([]byte(settings), &want))
 	for name, value := range want {
 		if !reflect.DeepEqual(got[name], value) {
 			t.Errorf("%s is %v, want %v", name, got[name], value)
@@ -80,11 +74,11 @@ func expectSettings(t *testing.T, got map[string]any, settings string) {
 func expectHosts(t *testing.T, dir, region string, hosts ...string) {
 	t.Helper()
 	pair, err := readPair(dir, certificateFile(region), keyFile(region))
-	must(t, err)
+	must.Succeed(t, err)
 	chain, err := parsePair(pair)
-	must(t, err)
+	must.Succeed(t, err)
 	for _, host := range hosts {
-		must(t, chain[0].VerifyHostname(host))
+		must.Succeed(t, chain[0].VerifyHostname(host))
 	}
 }
 
@@ -99,7 +93,7 @@ func TestNewDeployment(t *testing.T) {
 			want = publicFile
 		}
 		info, err := os.Stat(filepath.Join(dir, path))
-		must(t, err)
+		must.Succeed(t, err)
 		if info.Mode().Perm() != want {
 			t.Errorf("%s has mode %v, want %v", path, info.Mode(), want)
 		}
@@ -119,7 +113,7 @@ func TestNewDeployment(t *testing.T) {
 	expectHosts(t, filepath.Join(dir, "nodes/eu/b"), "eu", "10.1.0.12", "c.example.com", "db.example.com", "localhost", "node.eu.roundtable")
 
 	verifier, err := auth.New(auth.Options{File: filepath.Join(dir, "nodes/eu/a/credentials")})
-	must(t, err)
+	must.Succeed(t, err)
 	if r := verifier.Review(func(secret string) bool { return len(secret) < 40 }); !reflect.DeepEqual(r, auth.Review{}) {
 		t.Errorf("the credentials: %+v", r)
 	}
@@ -134,30 +128,30 @@ func TestNewDeployment(t *testing.T) {
 func TestProfile(t *testing.T) {
 	dir := newDeployment(t)
 	keys, _, err := auth.ParseKeys([]byte(snapshot(t, dir)["nodes/eu/a/credentials"]))
-	must(t, err)
+	must.Succeed(t, err)
 	check := func(shell, dir string) {
 		t.Helper()
 		const script = `export AWS_ENDPOINT_URL_DYNAMODB=elsewhere AWS_IGNORE_CONFIGURED_ENDPOINT_URLS=true
 . "$1" && test -f "$ROUNDTABLE_CA_FILE" && test "$AWS_ENDPOINT_URL_DYNAMODB$AWS_IGNORE_CONFIGURED_ENDPOINT_URLS" = false &&
 echo $AWS_ACCESS_KEY_ID $AWS_SECRET_ACCESS_KEY $ROUNDTABLE_ENDPOINT`
 		out, err := exec.Command(shell, "-c", script, shell, filepath.Join(dir, "clients/eu-app.env")).Output()
-		must(t, err)
+		must.Succeed(t, err)
 		if words := strings.Fields(string(out)); keys[words[0]].Profile != appUser || keys[words[0]].Secret != words[1] || words[2] != "https://10.1.0.11:8080" {
 			t.Errorf("%s: %s", shell, out)
 		}
 	}
 	check("sh", dir)
-	must(t, os.Rename(dir, dir+" moved"))
+	must.Succeed(t, os.Rename(dir, dir+" moved"))
 	check("bash", dir+" moved")
 }
 
 func TestAddNodeAndRegion(t *testing.T) {
 	dir := newDeployment(t)
 	model := filepath.Join(dir, "nodes/eu/a/node.yaml")
-	must(t, os.WriteFile(model, []byte(snapshot(t, dir)["nodes/eu/a/node.yaml"]+"memory-mb: 4096\n"), privateFile))
+	must.Succeed(t, os.WriteFile(model, []byte(snapshot(t, dir)["nodes/eu/a/node.yaml"]+"memory-mb: 4096\n"), privateFile))
 	before := snapshot(t, dir)
 	result, err := generate(Options{Dir: dir}, "eu/z1/d=[fd00::4] us/z1/007=10.2.0.11")
-	must(t, err)
+	must.Succeed(t, err)
 	after := snapshot(t, dir)
 	for path, content := range before {
 		if name, ok := strings.CutPrefix(path, "ca/eu"); ok {
@@ -196,7 +190,7 @@ func TestOnlyTheFirstNodesBootstrap(t *testing.T) {
 	// The added node a is the model of the new region, because its name comes first.
 	for _, nodes := range []string{"eu/1/c=h", "eu/2/a=i", "eu/3/b=j us/1/a=k"} {
 		_, err := generate(Options{Dir: dir}, nodes)
-		must(t, err)
+		must.Succeed(t, err)
 	}
 	for node, want := range map[string]string{"eu/c": "null", "eu/a": "true", "eu/b": "true", "us/a": "null"} {
 		expectSettings(t, configOf(t, dir, node), "no-bootstrap: "+want)
@@ -213,11 +207,11 @@ func TestNewNodesGetTheOperatorsFiles(t *testing.T) {
 	left := map[string]string{caKeyFile: before["ca/ca-key.pem"], "node.yaml~": "gossip-key: old", "eu-key.pem.bak": "a key"}
 	for _, all := range []map[string]string{copied, left} {
 		for name, content := range all {
-			must(t, os.WriteFile(filepath.Join(dir, "nodes/eu/a", name), []byte(content), privateFile))
+			must.Succeed(t, os.WriteFile(filepath.Join(dir, "nodes/eu/a", name), []byte(content), privateFile))
 		}
 	}
 	_, err := generate(Options{Dir: dir}, "eu/z1/d=10.1.0.14 us/z1/a=10.2.0.11")
-	must(t, err)
+	must.Succeed(t, err)
 	for _, node := range []string{"eu/d", "us/a"} {
 		got := snapshot(t, filepath.Join(dir, "nodes", node))
 		for name, content := range copied {
@@ -239,23 +233,23 @@ func TestNewNodesGetTheOperatorsFiles(t *testing.T) {
 func TestRegionWithoutItsFoldersIsNotCreatedAgain(t *testing.T) {
 	dir := newDeployment(t)
 	_, err := generate(Options{Dir: dir}, "us/z1/a=10.2.0.11")
-	must(t, err)
-	must(t, os.RemoveAll(filepath.Join(dir, "nodes/us")))
-	must(t, os.RemoveAll(filepath.Join(dir, "clients")))
+	must.Succeed(t, err)
+	must.Succeed(t, os.RemoveAll(filepath.Join(dir, "nodes/us")))
+	must.Succeed(t, os.RemoveAll(filepath.Join(dir, "clients")))
 	if _, err := generate(Options{Dir: dir}, "us/z1/b=10.2.0.12"); err == nil || !strings.Contains(err.Error(), "bring their folders back") {
 		t.Errorf("a node of that region: %v", err)
 	}
 	_, err = generate(Options{Dir: dir}, "eu/z1/d=10.1.0.14")
-	must(t, err)
+	must.Succeed(t, err)
 }
 
 func TestInPlaceNodeNeedsNoCAKeyForAKnownHost(t *testing.T) {
 	dir := t.TempDir()
 	_, err := generate(Options{Dir: dir, InPlace: true}, "eu/1/a=127.0.0.1:9000")
-	must(t, err)
-	must(t, os.Remove(filepath.Join(dir, "ca/ca-key.pem")))
+	must.Succeed(t, err)
+	must.Succeed(t, os.Remove(filepath.Join(dir, "ca/ca-key.pem")))
 	_, err = generate(Options{Dir: dir}, "eu/2/b=127.0.0.1:9004")
-	must(t, err)
+	must.Succeed(t, err)
 	expectSettings(t, configOf(t, dir, "eu/b"), `{ops-listen: "127.0.0.1:9007", data-dir: "`+dir+`/nodes/eu/b/data"}`)
 }
 
@@ -311,13 +305,13 @@ func TestFailureLeavesADeploymentUnchanged(t *testing.T) {
 		"existing nodes would refuse": func(dir string) error {
 			other := t.TempDir()
 			_, err := certs.OpenAuthority(other, "roundtable")
-			must(t, err)
-			must(t, remove("ca")(dir))
+			must.Succeed(t, err)
+			must.Succeed(t, remove("ca")(dir))
 			return os.Rename(other, filepath.Join(dir, "ca"))
 		},
 	} {
 		dir := newDeployment(t)
-		must(t, prepare(dir))
+		must.Succeed(t, prepare(dir))
 		before := snapshot(t, dir)
 		if _, err := generate(Options{Dir: dir}, "eu/z1/d=10.1.0.14 us/z1/a=10.2.0.11"); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)

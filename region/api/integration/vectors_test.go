@@ -17,17 +17,11 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func wantError(t *testing.T, err error, text string) {
 	t.Helper()
@@ -111,10 +105,10 @@ func TestGlobalTable(t *testing.T) {
 		us.Put("docs", points(1)...)
 		awaitScores(t, d, "eu", "docs", "near", 1, 2, 4)
 
-		must(t, createIndex(t, us, "second"))
+		must.Succeed(t, createIndex(t, us, "second"))
 		awaitScores(t, d, "eu", "docs", "second", 1, 2, 4)
 		eu.AwaitActive("docs")
-		must(t, deleteIndex(t, eu, "near"))
+		must.Succeed(t, deleteIndex(t, eu, "near"))
 		d.Await("the deletion in us", func() bool { return us.Record("docs").VectorIndex("near") == nil })
 		awaitScores(t, d, "us", "docs", "second", 1, 2, 4)
 	})
@@ -127,7 +121,7 @@ func TestStrongTable(t *testing.T) {
 		eu.MakeStrong("docs", "ap", "us")
 		us.Put("docs", points(4, 2, 9, 7)...)
 		awaitScores(t, d, "ap", "docs", "near", 2, 4, 7)
-		must(t, createIndex(t, us, "second"))
+		must.Succeed(t, createIndex(t, us, "second"))
 		awaitScores(t, d, "eu", "docs", "second", 2, 4, 7)
 		d.Await("the item count", func() bool {
 			out, err := eu.Client.DescribeTable(t.Context(), &dynamodb.DescribeTableInput{TableName: aws.String("docs")})
@@ -138,7 +132,7 @@ func TestStrongTable(t *testing.T) {
 			{Delete: &types.DeleteReplicationGroupMemberAction{RegionName: aws.String("ap")}},
 			{Delete: &types.DeleteReplicationGroupMemberAction{RegionName: aws.String("us")}},
 		}})
-		must(t, err)
+		must.Succeed(t, err)
 		d.Await("the table to be regional", func() bool { return eu.Record("docs").Strong == nil })
 		eu.Put("docs", points(1)...)
 		awaitScores(t, d, "eu", "docs", "near", 1, 2, 4)
@@ -153,16 +147,16 @@ func TestRestoreHasTheIndexesOfItsTime(t *testing.T) {
 		_, err := eu.Client.UpdateContinuousBackups(t.Context(), &dynamodb.UpdateContinuousBackupsInput{
 			TableName: aws.String("docs"), PointInTimeRecoverySpecification: &types.PointInTimeRecoverySpecification{PointInTimeRecoveryEnabled: aws.Bool(true)},
 		})
-		must(t, err)
+		must.Succeed(t, err)
 		time.Sleep(30 * time.Second)
 		eu.Put("docs", points(3, 5)...)
-		must(t, createIndex(t, eu, "near"))
+		must.Succeed(t, createIndex(t, eu, "near"))
 		awaitScores(t, d, "eu", "docs", "near", 3, 5)
 		time.Sleep(30 * time.Second)
 		_, err = eu.Client.RestoreTableToPointInTime(t.Context(), &dynamodb.RestoreTableToPointInTimeInput{
 			SourceTableName: aws.String("docs"), TargetTableName: aws.String("copy"), UseLatestRestorableTime: aws.Bool(true),
 		})
-		must(t, err)
+		must.Succeed(t, err)
 		awaitScores(t, d, "eu", "copy", "near", 3, 5)
 	})
 }
@@ -181,7 +175,7 @@ func TestEncryptedIndexSurvivesARestart(t *testing.T) {
 			return len(indexes) == 1 && indexes[0].Index == "near" && indexes[0].Entries == 2
 		})
 		d.Stop("eu")
-		must(t, filepath.WalkDir(eu.Dir(), func(path string, entry fs.DirEntry, err error) error {
+		must.Succeed(t, filepath.WalkDir(eu.Dir(), func(path string, entry fs.DirEntry, err error) error {
 			if err != nil || !entry.Type().IsRegular() {
 				return err
 			}
@@ -207,13 +201,13 @@ func TestEmbeddingIsChargedFourBytesPerDimension(t *testing.T) {
 		key := processtest.Item{"pk": processtest.S("a")}
 		it := processtest.Item{"pk": key["pk"], "v": &types.AttributeValueMemberL{Value: embedding}}
 		put, err := eu.Client.PutItem(t.Context(), &dynamodb.PutItemInput{TableName: aws.String("docs"), Item: it, ReturnConsumedCapacity: "TOTAL"})
-		must(t, err)
+		must.Succeed(t, err)
 		get, err := eu.Client.GetItem(t.Context(), &dynamodb.GetItemInput{TableName: aws.String("docs"), Key: key, ConsistentRead: aws.Bool(true), ReturnConsumedCapacity: "TOTAL"})
-		must(t, err)
+		must.Succeed(t, err)
 		deleted, err := eu.Client.TransactWriteItems(t.Context(), &dynamodb.TransactWriteItemsInput{
 			TransactItems: []types.TransactWriteItem{{Delete: &types.Delete{TableName: aws.String("docs"), Key: key}}}, ReturnConsumedCapacity: "TOTAL",
 		})
-		must(t, err)
+		must.Succeed(t, err)
 		// A read is charged for the digits.
 		got := []float64{*put.ConsumedCapacity.CapacityUnits, *get.ConsumedCapacity.CapacityUnits, *deleted.ConsumedCapacity[0].CapacityUnits}
 		if want := []float64{7, 5, 14}; !slices.Equal(got, want) {
@@ -237,7 +231,7 @@ func TestEmbeddingCostsAGlobalIndexAsMuchAsTheTable(t *testing.T) {
 		embedding := slices.Repeat([]types.AttributeValue{&types.AttributeValueMemberN{Value: "0.12345678901234567"}}, 1536)
 		it := processtest.Item{"pk": processtest.S("a"), "v": &types.AttributeValueMemberL{Value: embedding}}
 		put, err := eu.Client.PutItem(t.Context(), &dynamodb.PutItemInput{TableName: aws.String("docs"), Item: it, ReturnConsumedCapacity: "INDEXES"})
-		must(t, err)
+		must.Succeed(t, err)
 		c := put.ConsumedCapacity
 		got := []float64{*c.Table.CapacityUnits, *c.GlobalSecondaryIndexes["ALL"].CapacityUnits, *c.GlobalSecondaryIndexes["KEYS_ONLY"].CapacityUnits}
 		if want := []float64{7, 7, 1}; !slices.Equal(got, want) {
@@ -253,12 +247,12 @@ func TestMetrics(t *testing.T) {
 		eu.Put("docs", points(1, 2, 3)...)
 		time.Sleep(15 * time.Second)
 		_, err := search(t, eu.Client, "docs", "near")
-		must(t, err)
+		must.Succeed(t, err)
 		response, err := d.HTTP.Get(eu.OperationsURL + "/metrics")
-		must(t, err)
+		must.Succeed(t, err)
 		defer response.Body.Close()
 		text, err := io.ReadAll(response.Body)
-		must(t, err)
+		must.Succeed(t, err)
 		for name, value := range map[string]string{"search_bytes_total": "1024", "write_bytes_total": "3072", "entries": "3", "lag_seconds": "0", "undercached": "0"} {
 			if !slices.ContainsFunc(strings.Split(string(text), "\n"), func(line string) bool {
 				return strings.HasPrefix(line, "roundtable_vector_index_"+name+`{index="near"`) && strings.HasSuffix(line, " "+value)
@@ -290,7 +284,7 @@ func TestAuthorization(t *testing.T) {
 		entries = append(entries, fmt.Sprintf(`%q: {"AccessKeys": [{"AccessKeyId": %[1]q, "SecretAccessKey": "secret"}], "Policies": [{"Statement": [%s]}]}`, u.name, u.statements))
 	}
 	credentials, audit := filepath.Join(t.TempDir(), "credentials"), filepath.Join(t.TempDir(), "audit")
-	must(t, os.WriteFile(credentials, []byte(`{"Users": {`+strings.Join(entries, ",")+`}}`), 0o600))
+	must.Succeed(t, os.WriteFile(credentials, []byte(`{"Users": {`+strings.Join(entries, ",")+`}}`), 0o600))
 	configure := func(c *process.Config) { c.Credentials, c.AuditLog = credentials, audit }
 	processtest.Run(t, processtest.Options{Configure: configure}, func(t *testing.T, d *processtest.Deployment) {
 		eu := d.At("eu")
@@ -300,14 +294,14 @@ func TestAuthorization(t *testing.T) {
 		})
 		for _, u := range users {
 			if _, err := search(t, eu.ClientAs(u.name, "secret"), "docs", "near"); u.allowed {
-				must(t, err)
+				must.Succeed(t, err)
 			} else {
 				wantError(t, err, u.name+" is not authorized to perform: dynamodb:SearchVectors on resource: "+table+"/index/near")
 			}
 		}
 	})
 	log, err := os.ReadFile(audit)
-	must(t, err)
+	must.Succeed(t, err)
 	if n := strings.Count(string(log), `"SearchVectors"`); n != 5 {
 		t.Errorf("the audit log has %d searches, want the 5 that were denied", n)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/advise"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -37,13 +38,6 @@ const users = `{"Users": {
 	"operator": {"AccessKeys": [{"AccessKeyId": "operator", "SecretAccessKey": "secret"}],
 		"Policies": [{"Statement": {"Effect": "Allow", "Action": "roundtable:*", "Resource": "*"}}]}}}`
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // call is a request of a browser on the node's machine, and what it expects.
 type call struct {
 	// node is "eu" by default, and region, for which the request is signed, the node's.
@@ -60,7 +54,7 @@ func (c call) run(t *testing.T, d *processtest.Deployment) []byte {
 	t.Helper()
 	n := d.At(cmp.Or(c.node, "eu"))
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, n.OperationsURL+cmp.Or(c.path, "/console/api"), strings.NewReader(c.body))
-	must(t, err)
+	must.Succeed(t, err)
 	r.Host = "localhost"
 	service := "roundtable"
 	switch {
@@ -78,17 +72,17 @@ func (c call) run(t *testing.T, d *processtest.Deployment) []byte {
 	}
 	if c.key != "" {
 		key := aws.Credentials{AccessKeyID: c.key, SecretAccessKey: "secret"}
-		must(t, v4.NewSigner().SignHTTP(t.Context(), key, r, fmt.Sprintf("%x", sha256.Sum256([]byte(c.body))), service, cmp.Or(c.region, n.Region), time.Now()))
+		must.Succeed(t, v4.NewSigner().SignHTTP(t.Context(), key, r, fmt.Sprintf("%x", sha256.Sum256([]byte(c.body))), service, cmp.Or(c.region, n.Region), time.Now()))
 	}
 	if !c.command {
 		r.Header.Set("Roundtable-Client", "console")
 		r.Header.Set("Origin", "http://localhost")
 	}
 	response, err := d.HTTP.Do(r)
-	must(t, err)
+	must.Succeed(t, err)
 	defer response.Body.Close()
 	body, err := io.ReadAll(response.Body)
-	must(t, err)
+	must.Succeed(t, err)
 	if response.StatusCode != c.status || !strings.Contains(string(body), c.text) || response.Header.Get("Access-Control-Allow-Origin") != "" {
 		t.Fatalf("%+v: %d %v %s", c, response.StatusCode, response.Header, body)
 	}
@@ -97,7 +91,7 @@ func (c call) run(t *testing.T, d *processtest.Deployment) []byte {
 
 func TestSignedInUsers(t *testing.T) {
 	credentials, auditLog := filepath.Join(t.TempDir(), "users.json"), filepath.Join(t.TempDir(), "audit.json")
-	must(t, os.WriteFile(credentials, []byte(users), 0o600))
+	must.Succeed(t, os.WriteFile(credentials, []byte(users), 0o600))
 	options := processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Configure: func(c *process.Config) {
 		c.Credentials, c.Console, c.MetricHistory = credentials, true, true
 		if c.Node.Region == "eu" {
@@ -156,7 +150,7 @@ func TestSignedInUsers(t *testing.T) {
 		checkAdvice(t, d)
 	})
 	events, err := os.ReadFile(auditLog)
-	must(t, err)
+	must.Succeed(t, err)
 	if strings.Contains(string(events), "private-key") {
 		t.Errorf("the audit log has an item's key:\n%s", events)
 	}
@@ -177,7 +171,7 @@ func checkAdvice(t *testing.T, d *processtest.Deployment) {
 	} {
 		c.path, c.status = "/advice/orders?sample=1s&since=1h", 200
 		var report advise.Report
-		must(t, json.Unmarshal(c.run(t, d), &report))
+		must.Succeed(t, json.Unmarshal(c.run(t, d), &report))
 		got := map[string]advise.Result{}
 		for _, r := range report.Checks {
 			got[r.Check] = r

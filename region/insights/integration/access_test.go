@@ -15,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/cloudwatch"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/process"
 )
@@ -93,7 +94,7 @@ func TestKeysNeedAuthorization(t *testing.T) {
 				t.Errorf("%s describing the rules: %v", name, err)
 			}
 			for query, want := range map[string]bool{"&table-only=true": user.table, "&index=by-status": user.index, "": user.table && user.index} {
-				req := must(http.NewRequestWithContext(t.Context(), http.MethodGet, n.OperationsURL+"/hot-keys/orders?history=1h"+query, nil))
+				req := must.Get(http.NewRequestWithContext(t.Context(), http.MethodGet, n.OperationsURL+"/hot-keys/orders?history=1h"+query, nil))
 				key := aws.Credentials{AccessKeyID: name, SecretAccessKey: "secret"}
 				if err := v4.NewSigner().SignHTTP(t.Context(), key, req, fmt.Sprintf("%x", sha256.Sum256(nil)), "roundtable", "eu", time.Now()); err != nil {
 					t.Fatal(err)
@@ -109,7 +110,7 @@ func TestKeysNeedAuthorization(t *testing.T) {
 		if !strings.Contains(fmt.Sprint(err), "dynamodb:DescribeContributorInsights on resource: "+indexARN) {
 			t.Errorf("describing an index without permission: %v", err)
 		}
-		audited := string(must(os.ReadFile(log)))
+		audited := string(must.Get(os.ReadFile(log)))
 		if !strings.Contains(audited, "insight-rule/"+tableRule) || !strings.Contains(audited, "GET /hot-keys/orders") || strings.Contains(audited, "confidential") {
 			t.Errorf("the audit log is %s", audited)
 		}

@@ -20,16 +20,10 @@ import (
 	"github.com/aws/smithy-go"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/insights"
 )
-
-func must[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
-}
 
 func errorCode(err error) string {
 	if refusal, ok := errors.AsType[smithy.APIError](err); ok {
@@ -62,11 +56,11 @@ func putOrder(n *processtest.Node, pk string, sk int) {
 // enable returns the names of the rules.
 func enable(t *testing.T, n *processtest.Node, table string, index *string) []string {
 	t.Helper()
-	must(n.Client.UpdateContributorInsights(t.Context(), &dynamodb.UpdateContributorInsightsInput{
+	must.Get(n.Client.UpdateContributorInsights(t.Context(), &dynamodb.UpdateContributorInsightsInput{
 		TableName: &table, IndexName: index, ContributorInsightsAction: types.ContributorInsightsActionEnable,
 	}))
 	in := &dynamodb.DescribeContributorInsightsInput{TableName: &table, IndexName: index}
-	return must(dynamodb.NewContributorInsightsEnabledWaiter(n.Client).WaitForOutput(t.Context(), in, 5*time.Minute)).ContributorInsightsRuleList
+	return must.Get(dynamodb.NewContributorInsightsEnabledWaiter(n.Client).WaitForOutput(t.Context(), in, 5*time.Minute)).ContributorInsightsRuleList
 }
 
 func cloudWatchAs(d *processtest.Deployment, n *processtest.Node, user string) *cloudwatch.Client {
@@ -92,7 +86,7 @@ func contributors(report *cloudwatch.GetInsightRuleReportOutput) string {
 
 // hotKeys calls the operations port as a local operator.
 func hotKeys(ctx context.Context, d *processtest.Deployment, n *processtest.Node, query string) (*insights.Report, error) {
-	req := must(http.NewRequestWithContext(ctx, http.MethodGet, n.OperationsURL+"/hot-keys/"+query, nil))
+	req := must.Get(http.NewRequestWithContext(ctx, http.MethodGet, n.OperationsURL+"/hot-keys/"+query, nil))
 	req.Host = "localhost"
 	return send(d, req)
 }
@@ -103,7 +97,7 @@ func send(d *processtest.Deployment, req *http.Request) (*insights.Report, error
 		return nil, err
 	}
 	defer resp.Body.Close()
-	body := must(io.ReadAll(resp.Body))
+	body := must.Get(io.ReadAll(resp.Body))
 	if resp.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("%d %s", resp.StatusCode, body)
 	}
@@ -122,9 +116,9 @@ func TestThreeNodes(t *testing.T) {
 		time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(time.Minute + time.Second)))
 		for i, n := range nodes {
 			putOrder(n, "hot", 1)
-			must(n.Client.GetItem(t.Context(), &dynamodb.GetItemInput{TableName: aws.String("orders"), Key: orderKey("hot", 2)}))
+			must.Get(n.Client.GetItem(t.Context(), &dynamodb.GetItemInput{TableName: aws.String("orders"), Key: orderKey("hot", 2)}))
 			for range i {
-				must(n.Client.GetItem(t.Context(), &dynamodb.GetItemInput{TableName: aws.String("orders"), Key: orderKey("hot", 1)}))
+				must.Get(n.Client.GetItem(t.Context(), &dynamodb.GetItemInput{TableName: aws.String("orders"), Key: orderKey("hot", 1)}))
 			}
 		}
 		time.Sleep(time.Minute)
@@ -132,20 +126,20 @@ func TestThreeNodes(t *testing.T) {
 		client := cloudWatchAs(d, nodes[1], "key")
 		// Writing an item again unchanged leaves the index alone.
 		for i, want := range []string{"hot=12 cold=3", "hot/1=10.5 cold/1=3 hot/2=1.5", "", "", "open=6", ""} {
-			if got := contributors(must(client.GetInsightRuleReport(t.Context(), lastHour(rules[i])))); got != want {
+			if got := contributors(must.Get(client.GetInsightRuleReport(t.Context(), lastHour(rules[i])))); got != want {
 				t.Errorf("%s reports %q, want %q", rules[i], got, want)
 			}
 		}
 		checkDatapoints(t, client, rules[1])
 
 		d.Stop("eu-3")
-		report := must(hotKeys(t.Context(), d, nodes[0], "orders?history=1h"))
+		report := must.Get(hotKeys(t.Context(), d, nodes[0], "orders?history=1h"))
 		table := report.Sections[0]
 		if len(report.Missing) != 1 || report.Missing[0].Node != "eu-3" || len(report.Sections) != 2 || table.Sampled ||
 			table.WriteUnits != 2 || table.ReadUnits != 1.5 || table.End.Sub(table.Start) > 5*time.Minute {
 			t.Errorf("without a node, the report is %+v", report)
 		}
-		if got := contributors(must(client.GetInsightRuleReport(t.Context(), lastHour(rules[0])))); got != "hot=7.5" {
+		if got := contributors(must.Get(client.GetInsightRuleReport(t.Context(), lastHour(rules[0])))); got != "hot=7.5" {
 			t.Errorf("without a node, CloudWatch reports %q", got)
 		}
 
@@ -161,7 +155,7 @@ func TestThreeNodes(t *testing.T) {
 			return gone
 		})
 		again := enable(t, nodes[1], "orders", nil)
-		if got := contributors(must(client.GetInsightRuleReport(t.Context(), lastHour(again[0])))); got != "" {
+		if got := contributors(must.Get(client.GetInsightRuleReport(t.Context(), lastHour(again[0])))); got != "" {
 			t.Errorf("keys survived disabling: %s", got)
 		}
 	})
@@ -170,7 +164,7 @@ func TestThreeNodes(t *testing.T) {
 func checkSampling(t *testing.T, d *processtest.Deployment, nodes []*processtest.Node) {
 	putOrder(nodes[0], "before", 1)
 	sampled := make(chan *insights.Report)
-	go func() { sampled <- must(hotKeys(t.Context(), d, nodes[0], "orders?history=1h&sample=4s")) }()
+	go func() { sampled <- must.Get(hotKeys(t.Context(), d, nodes[0], "orders?history=1h&sample=4s")) }()
 	time.Sleep(time.Second)
 	for i, n := range nodes {
 		putOrder(n, "sampled", i)
@@ -213,7 +207,7 @@ func checkLists(t *testing.T, d *processtest.Deployment, n *processtest.Node, ru
 	var listed []string
 	pages := dynamodb.NewListContributorInsightsPaginator(n.Client, &dynamodb.ListContributorInsightsInput{MaxResults: 1})
 	for pages.HasMorePages() {
-		for _, s := range must(pages.NextPage(t.Context())).ContributorInsightsSummaries {
+		for _, s := range must.Get(pages.NextPage(t.Context())).ContributorInsightsSummaries {
 			listed = append(listed, fmt.Sprint(*s.TableName, "/", aws.ToString(s.IndexName), " ", s.ContributorInsightsStatus))
 		}
 	}
@@ -223,7 +217,7 @@ func checkLists(t *testing.T, d *processtest.Deployment, n *processtest.Node, ru
 	described := map[string]bool{}
 	rulePages := cloudwatch.NewDescribeInsightRulesPaginator(cloudWatchAs(d, n, "key"), &cloudwatch.DescribeInsightRulesInput{MaxResults: aws.Int32(4)})
 	for rulePages.HasMorePages() {
-		for _, r := range must(rulePages.NextPage(t.Context())).InsightRules {
+		for _, r := range must.Get(rulePages.NextPage(t.Context())).InsightRules {
 			described[*r.Name] = true
 		}
 	}
@@ -238,16 +232,16 @@ func checkDatapoints(t *testing.T, client *cloudwatch.Client, rule string) {
 	in := lastHour(rule)
 	in.MaxContributorCount, in.OrderBy = aws.Int32(1), aws.String("Maximum")
 	in.Metrics = []string{"Sum", "SampleCount", "Minimum", "Maximum", "Average", "UniqueContributors", "MaxContributorValue"}
-	report := must(client.GetInsightRuleReport(t.Context(), in))
+	report := must.Get(client.GetInsightRuleReport(t.Context(), in))
 	if *report.AggregateValue != 15 || *report.ApproximateUniqueCount != 3 || *report.AggregationStatistic != "SUM" ||
 		fmt.Sprint(report.KeyLabels) != "[pk sk]" || contributors(report) != "hot/1=10.5" || len(report.MetricDatapoints) != 2 {
-		t.Fatalf("the report is %s", must(json.Marshal(report)))
+		t.Fatalf("the report is %s", must.Get(json.Marshal(report)))
 	}
 	// The first minute has all but the last write.
 	p, top := report.MetricDatapoints[0], report.Contributors[0].Datapoints[0]
 	got := fmt.Sprint(*p.Sum, *p.SampleCount, *p.Minimum, *p.Maximum, *p.Average*9, *p.UniqueContributors, *p.MaxContributorValue)
 	if got != "12 9 0.5 3 12 2 10.5" || p.Timestamp.Second() != 0 || !top.Timestamp.Equal(*p.Timestamp) || *top.ApproximateValue != 10.5 {
-		t.Errorf("the datapoints are %s", must(json.Marshal(report)))
+		t.Errorf("the datapoints are %s", must.Get(json.Marshal(report)))
 	}
 	for name, edit := range map[string]func(*cloudwatch.GetInsightRuleReportInput){
 		"Period":              func(in *cloudwatch.GetInsightRuleReportInput) { in.Period = aws.Int32(90) },
@@ -275,7 +269,7 @@ func TestSettingsArePerReplica(t *testing.T) {
 			eu.CreateTable(table)
 			rules := map[*processtest.Node]string{eu: enable(t, eu, table, nil)[0]}
 			spread()
-			described := must(us.Client.DescribeContributorInsights(t.Context(), &dynamodb.DescribeContributorInsightsInput{TableName: &table}))
+			described := must.Get(us.Client.DescribeContributorInsights(t.Context(), &dynamodb.DescribeContributorInsightsInput{TableName: &table}))
 			if described.ContributorInsightsStatus != types.ContributorInsightsStatusDisabled {
 				t.Errorf("the new replica of %s is %s", table, described.ContributorInsightsStatus)
 			}
@@ -285,7 +279,7 @@ func TestSettingsArePerReplica(t *testing.T) {
 			}
 			d.Await("replication", func() bool { return len(eu.Scan(table)) == 2 && len(us.Scan(table)) == 2 })
 			for n, rule := range rules {
-				if got := contributors(must(cloudWatchAs(d, n, "key").GetInsightRuleReport(t.Context(), lastHour(rule)))); got != n.Region+"=3" {
+				if got := contributors(must.Get(cloudWatchAs(d, n, "key").GetInsightRuleReport(t.Context(), lastHour(rule)))); got != n.Region+"=3" {
 					t.Errorf("%s in %s reports %q", table, n.Region, got)
 				}
 			}
@@ -300,7 +294,7 @@ func TestThrottledKeys(t *testing.T) {
 			in.OnDemandThroughput = &types.OnDemandThroughput{MaxWriteRequestUnits: aws.Int64(1)}
 			in.Tags = []types.Tag{{Key: aws.String(catalog.ThrottlingTag), Value: aws.String("enforce")}}
 		})
-		must(n.Client.UpdateContributorInsights(t.Context(), &dynamodb.UpdateContributorInsightsInput{
+		must.Get(n.Client.UpdateContributorInsights(t.Context(), &dynamodb.UpdateContributorInsightsInput{
 			TableName: aws.String("orders"), ContributorInsightsAction: types.ContributorInsightsActionEnable,
 			ContributorInsightsMode: types.ContributorInsightsModeThrottledKeys,
 		}))
@@ -313,10 +307,10 @@ func TestThrottledKeys(t *testing.T) {
 			}
 			return throttles == 3
 		})
-		described := must(n.Client.DescribeContributorInsights(t.Context(), &dynamodb.DescribeContributorInsightsInput{TableName: aws.String("orders")}))
+		described := must.Get(n.Client.DescribeContributorInsights(t.Context(), &dynamodb.DescribeContributorInsightsInput{TableName: aws.String("orders")}))
 		var got []string
 		for _, rule := range described.ContributorInsightsRuleList {
-			report := must(cloudWatchAs(d, n, "key").GetInsightRuleReport(t.Context(), lastHour(rule)))
+			report := must.Get(cloudWatchAs(d, n, "key").GetInsightRuleReport(t.Context(), lastHour(rule)))
 			got = append(got, *report.AggregationStatistic+" "+contributors(report))
 		}
 		if want := "COUNT hot=3, COUNT hot/-5=3"; strings.Join(got, ", ") != want {
@@ -336,14 +330,14 @@ func TestQuotaOfRules(t *testing.T) {
 			}
 		}
 		table, index := aws.String("table16"), aws.String("by-status")
-		must(n.Client.UpdateContributorInsights(t.Context(), &dynamodb.UpdateContributorInsightsInput{
+		must.Get(n.Client.UpdateContributorInsights(t.Context(), &dynamodb.UpdateContributorInsightsInput{
 			TableName: table, IndexName: index, ContributorInsightsAction: types.ContributorInsightsActionEnable,
 		}))
-		got := must(n.Client.DescribeContributorInsights(t.Context(), &dynamodb.DescribeContributorInsightsInput{TableName: table, IndexName: index}))
+		got := must.Get(n.Client.DescribeContributorInsights(t.Context(), &dynamodb.DescribeContributorInsightsInput{TableName: table, IndexName: index}))
 		if got.ContributorInsightsStatus != types.ContributorInsightsStatusFailed || *got.FailureException.ExceptionName != "LimitExceededException" {
 			t.Fatalf("beyond the quota: %+v", got)
 		}
-		must(n.Client.DeleteTable(t.Context(), &dynamodb.DeleteTableInput{TableName: aws.String("table0")}))
+		must.Get(n.Client.DeleteTable(t.Context(), &dynamodb.DeleteTableInput{TableName: aws.String("table0")}))
 		enable(t, n, *table, index)
 	})
 }

@@ -8,13 +8,14 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
 
 // compareChanges reads a period that LimitChanges may have shortened.
 func (w *world) compareChanges(a *Archive, src *Source) {
 	end := src.Time
-	size := must(a.LimitChanges(w.t.Context(), src, 1<<(6+end%8)))
+	size := must.Get(a.LimitChanges(w.t.Context(), src, 1<<(6+end%8)))
 	last := map[string]Record{}
 	for _, r := range w.history {
 		if src.From < r.Time && r.Time <= src.Time {
@@ -28,7 +29,7 @@ func (w *world) compareChanges(a *Archive, src *Source) {
 	for _, key := range slices.Sorted(maps.Keys(last)) {
 		want = append(want, last[key])
 	}
-	if got := must(readAll(w.t, a.Changes(src, Range{}))); !sameRecords(got, want) {
+	if got := must.Get(readAll(w.t, a.Changes(src, Range{}))); !sameRecords(got, want) {
 		w.t.Fatalf("changes of (%d, %d]:\n got %v\nwant %v", src.From, src.Time, got, want)
 	}
 }
@@ -37,7 +38,7 @@ func TestRefreshManifest(t *testing.T) {
 	w := newWorld(t, 1)
 	w.run(20)
 	check(t, w.archive.WriteManifest(t.Context(), w.Manifest))
-	m := must(w.archive.ReadManifest(t.Context(), w.Dir))
+	m := must.Get(w.archive.ReadManifest(t.Context(), w.Dir))
 	w.Resolved += 10
 	check(t, w.archive.WriteResolved(t.Context(), w.Manifest))
 	var others atomic.Int64
@@ -47,7 +48,7 @@ func TestRefreshManifest(t *testing.T) {
 		}
 		return nil
 	})
-	if m = must(w.archive.RefreshManifest(t.Context(), m)); m.Resolved != w.Resolved || others.Load() != 0 {
+	if m = must.Get(w.archive.RefreshManifest(t.Context(), m)); m.Resolved != w.Resolved || others.Load() != 0 {
 		t.Fatalf("resolved %d after %d other requests, want %d from the heartbeat alone", m.Resolved, others.Load(), w.Resolved)
 	}
 	for _, heartbeat := range []bool{false, true} {
@@ -56,7 +57,7 @@ func TestRefreshManifest(t *testing.T) {
 			w.Resolved += 10
 			check(t, w.archive.WriteResolved(t.Context(), w.Manifest))
 		}
-		if m = must(w.archive.RefreshManifest(t.Context(), m)); positionIn(m) != positionIn(w.Manifest) {
+		if m = must.Get(w.archive.RefreshManifest(t.Context(), m)); positionIn(m) != positionIn(w.Manifest) {
 			t.Fatalf("got %v, want the new manifest %v", positionIn(m), positionIn(w.Manifest))
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
 
@@ -42,21 +43,21 @@ func TestReadsGrowLinearly(t *testing.T) {
 			items[i] = testItem(3*i, strings.Repeat("x", chunkBytes))
 			if change := testItem(3*i, "small"); i%2 == 1 {
 				change.Time = Time(i)
-				m.Partitions[0].Changes = must(a.AppendChanges(ctx, testDir, m.Partitions[0].Changes, []Record{change}))
+				m.Partitions[0].Changes = must.Get(a.AppendChanges(ctx, testDir, m.Partitions[0].Changes, []Record{change}))
 			}
 		}
 		slices.SortFunc(items, func(r, s Record) int { return bytes.Compare(r.Key, s.Key) })
-		part := Part{Items: must(a.AppendItems(ctx, testDir, "s", Chain{}, items))}
-		m.Snapshots = []Snapshot{must(a.FinishSnapshot(ctx, testDir, Snapshot{ID: "s"}, []Part{part}))}
+		part := Part{Items: must.Get(a.AppendItems(ctx, testDir, "s", Chain{}, items))}
+		m.Snapshots = []Snapshot{must.Get(a.FinishSnapshot(ctx, testDir, Snapshot{ID: "s"}, []Part{part}))}
 		for range 2 {
-			must(a.Collect(ctx, m, 0))
+			must.Get(a.Collect(ctx, m, 0))
 		}
-		src := must(m.Between(0, m.Resolved))
+		src := must.Get(m.Between(0, m.Resolved))
 		for want, iterate := range map[int]func(*Source, Range) *Iterator{n: a.StateAt, n / 2: a.Diff} {
 			got := 0
 			stored, used := measure(t, store, func() {
-				for _, task := range must(a.Plan(ctx, src, 8*chunkBytes)) {
-					got += len(must(readAll(t, iterate(src, task.Range))))
+				for _, task := range must.Get(a.Plan(ctx, src, 8*chunkBytes)) {
+					got += len(must.Get(readAll(t, iterate(src, task.Range))))
 				}
 			})
 			t.Logf("%d chunks, %d records: stored %+v, read %+v", n, got, stored, used)
@@ -77,7 +78,7 @@ func TestOutlineTakesOneRequestPerBackup(t *testing.T) {
 	}
 	check(t, w.archive.MarkDeleted(t.Context(), w.Dir))
 	var entries []Entry
-	stored, used := measure(t, w.store, func() { entries = must(w.archive.Outline(t.Context(), Dir{})) })
+	stored, used := measure(t, w.store, func() { entries = must.Get(w.archive.Outline(t.Context(), Dir{})) })
 	if len(entries) != backups || used.requests > backups+5 || used.bytes > stored.bytes {
 		t.Errorf("%d entries took %+v", len(entries), used)
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/seal"
@@ -19,7 +20,7 @@ func problems(t testing.TB, a *Archive) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(must(a.Verify(t.Context(), m)).Problems...)
+	return errors.Join(must.Get(a.Verify(t.Context(), m)).Problems...)
 }
 
 // damages returns the contents that replace an object; nil deletes it.
@@ -39,7 +40,7 @@ func TestEveryDamagedObjectIsNamed(t *testing.T) {
 	for _, keys := range [][]seal.Key{nil, {oldKey}} {
 		w := smallWorld(t, keys...)
 		for range 2 { // removes the superseded index pages, which nothing needs
-			must(w.archive.Collect(t.Context(), w.Manifest, 0))
+			must.Get(w.archive.Collect(t.Context(), w.Manifest, 0))
 		}
 		names := append(objectNames(t, w.store, dataArea), objectNames(t, w.store, manifestArea)...)
 		names = append(names, objectNames(t, w.store, keyArea)...)
@@ -49,8 +50,8 @@ func TestEveryDamagedObjectIsNamed(t *testing.T) {
 			}
 		}
 		for i, name := range names {
-			data := must(download(t.Context(), w.store, name))
-			other := must(download(t.Context(), w.store, names[(i+1)%len(names)]))
+			data := must.Get(download(t.Context(), w.store, name))
+			other := must.Get(download(t.Context(), w.store, names[(i+1)%len(names)]))
 			for damage, content := range damages(data, other) {
 				if check(t, w.store.Delete(t.Context(), name)); content != nil {
 					check(t, objstore.PutBytes(t.Context(), w.store, name, content))
@@ -106,15 +107,15 @@ func TestVerifyFindsWriterBugs(t *testing.T) {
 	} {
 		w := &world{t: t, archive: open(objstore.NewMemory()), Manifest: &Manifest{Dir: testDir, Partitions: []Partition{{}}}}
 		w.Schemas = []Schema{{Table: testTable}}
-		w.Snapshots = []Snapshot{must(w.archive.FinishSnapshot(t.Context(), testDir, Snapshot{ID: "empty"}, []Part{{}}))}
+		w.Snapshots = []Snapshot{must.Get(w.archive.FinishSnapshot(t.Context(), testDir, Snapshot{ID: "empty"}, []Part{{}}))}
 		p, r := &w.Partitions[0], testItem(1, "value")
 		for r.Time = 1; r.Time <= 4; r.Time++ {
 			if r.Time == 4 {
 				change(w, p, &r)
 			}
-			p.Changes = must(w.archive.AppendChanges(t.Context(), testDir, p.Changes, []Record{r}))
+			p.Changes = must.Get(w.archive.AppendChanges(t.Context(), testDir, p.Changes, []Record{r}))
 		}
-		if report := must(w.archive.Verify(t.Context(), w.Manifest)); !errors.Is(errors.Join(report.Problems...), ErrDamaged) {
+		if report := must.Get(w.archive.Verify(t.Context(), w.Manifest)); !errors.Is(errors.Join(report.Problems...), ErrDamaged) {
 			t.Errorf("%s: got %v", name, report.Problems)
 		}
 	}
@@ -125,9 +126,9 @@ func TestManifestLossNeverFallsBackWhileItsMarkerExists(t *testing.T) {
 	before := w.Resolved
 	w.write(5)
 	w.publish()
-	newest := must(w.archive.versions(t.Context(), testDir))[1]
+	newest := must.Get(w.archive.versions(t.Context(), testDir))[1]
 	check(t, w.store.Delete(t.Context(), testDir.in(manifestArea)+newest))
-	if entries := must(w.archive.Inventory(t.Context(), Dir{})); len(entries) != 1 || !errors.Is(entries[0].Err, ErrMissing) {
+	if entries := must.Get(w.archive.Inventory(t.Context(), Dir{})); len(entries) != 1 || !errors.Is(entries[0].Err, ErrMissing) {
 		t.Errorf("got %+v", entries)
 	}
 	// This is the documented way to fall back.
@@ -139,7 +140,7 @@ func TestManifestLossNeverFallsBackWhileItsMarkerExists(t *testing.T) {
 func TestHeartbeatOnlyExtendsItsOwnManifest(t *testing.T) {
 	w, ctx := smallWorld(t, oldKey), t.Context()
 	expect := func(what string, want Time) {
-		if got := must(w.archive.ReadManifest(ctx, testDir)).Resolved; got != want {
+		if got := must.Get(w.archive.ReadManifest(ctx, testDir)).Resolved; got != want {
 			t.Errorf("%s: resolved at %d, want %d", what, got, want)
 		}
 	}
@@ -154,7 +155,7 @@ func TestHeartbeatOnlyExtendsItsOwnManifest(t *testing.T) {
 	w.write(5)
 	w.publish()
 	w.idle()
-	check(t, w.archive.deleteVersion(ctx, testDir, must(w.archive.versions(ctx, testDir))[1]))
+	check(t, w.archive.deleteVersion(ctx, testDir, must.Get(w.archive.versions(ctx, testDir))[1]))
 	expect("its manifest is lost", written)
 }
 
@@ -196,9 +197,9 @@ func TestFutureVersionIsRefused(t *testing.T) {
 func FuzzDecode(f *testing.F) {
 	w := smallWorld(f)
 	for _, name := range append(objectNames(f, w.store, dataArea), objectNames(f, w.store, manifestArea)...) {
-		data := must(download(f.Context(), w.store, name))
+		data := must.Get(download(f.Context(), w.store, name))
 		f.Add(data[:len(data)-sha256.Size])
-		f.Add(must(w.archive.decode(must(parseObject(name, data)), archiveKey{})))
+		f.Add(must.Get(w.archive.decode(must.Get(parseObject(name, data)), archiveKey{})))
 	}
 	manifest := objectNames(f, w.store, manifestArea)[0]
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -217,13 +218,13 @@ func FuzzDecode(f *testing.F) {
 			var r Record
 			if r, err = b.next(); err == nil {
 				again := block{r: codec.Reader{Rest: appendRecord(nil, r)}}
-				if !sameRecords([]Record{must(again.next())}, []Record{r}) {
+				if !sameRecords([]Record{must.Get(again.next())}, []Record{r}) {
 					t.Errorf("%v changes when it is encoded again", r)
 				}
 			}
 		}
 		expect(err)
-		must(w.archive.put(t.Context(), testDir.Region, manifest, data))
+		must.Get(w.archive.put(t.Context(), testDir.Region, manifest, data))
 		_, err = latest(t, w.archive)
 		expect(err)
 	})

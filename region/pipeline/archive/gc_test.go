@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
 
@@ -18,7 +19,7 @@ func (w *world) collect() (deleted int) {
 		running = append(running, w.scan.ID)
 	}
 	for range 2 {
-		deleted += must(w.archive.Collect(w.t.Context(), w.Manifest, 0, running...))
+		deleted += must.Get(w.archive.Collect(w.t.Context(), w.Manifest, 0, running...))
 	}
 	return deleted
 }
@@ -74,11 +75,11 @@ func TestCollectWaitsForTheGracePeriod(t *testing.T) {
 		w.collect()
 		collect := func(after time.Duration) int {
 			time.Sleep(after)
-			return must(w.archive.Collect(t.Context(), w.Manifest, time.Hour))
+			return must.Get(w.archive.Collect(t.Context(), w.Manifest, time.Hour))
 		}
 		r := testItem(1, "orphan")
 		r.Time = w.now + 1
-		must(w.archive.AppendChanges(t.Context(), testDir, Chain{}, []Record{r}))
+		must.Get(w.archive.AppendChanges(t.Context(), testDir, Chain{}, []Record{r}))
 		got := []int{collect(24 * time.Hour), collect(59 * time.Minute), collect(time.Minute)}
 		if !slices.Equal(got, []int{0, 0, 1}) {
 			t.Errorf("the passes deleted %v objects", got)
@@ -90,19 +91,19 @@ func TestPinsProtectUntilTheyExpire(t *testing.T) {
 	onVirtualTime(t, func(t *testing.T) {
 		w, ctx := smallWorld(t, oldKey), t.Context()
 		at, reader := w.Resolved, open(w.store, oldKey)
-		check(t, reader.Pin(ctx, "job/1", must(w.At(at)), time.Now().Add(time.Hour)))
+		check(t, reader.Pin(ctx, "job/1", must.Get(w.At(at)), time.Now().Add(time.Hour)))
 		w.write(100)
 		w.expireAll()
 		w.collect()
 		if err := w.archive.Delete(ctx, testDir); !errors.Is(err, ErrPinned) {
 			t.Fatalf("Delete = %v", err)
 		}
-		src := must(reader.Pinned(ctx, testDir, "job/1"))
-		if !sameRecords(must(readAll(t, reader.StateAt(src, Range{}))), w.history.state(at, Range{})) {
+		src := must.Get(reader.Pinned(ctx, testDir, "job/1"))
+		if !sameRecords(must.Get(readAll(t, reader.StateAt(src, Range{}))), w.history.state(at, Range{})) {
 			t.Error("the pinned state has changed")
 		}
 		time.Sleep(time.Hour)
-		if w.collect() == 0 || len(must(reader.Pins(ctx, testDir))) > 0 {
+		if w.collect() == 0 || len(must.Get(reader.Pins(ctx, testDir))) > 0 {
 			t.Error("an expired pin still protects its objects")
 		}
 		w.expectLatest(reader)
@@ -112,7 +113,7 @@ func TestPinsProtectUntilTheyExpire(t *testing.T) {
 func TestUnreadablePinBlocksDeletionForALimitedTime(t *testing.T) {
 	onVirtualTime(t, func(t *testing.T) {
 		w := smallWorld(t)
-		check(t, open(w.store, otherKey).Pin(t.Context(), "job", must(w.At(w.Resolved)), time.Now().Add(time.Hour)))
+		check(t, open(w.store, otherKey).Pin(t.Context(), "job", must.Get(w.At(w.Resolved)), time.Now().Add(time.Hour)))
 		if err := w.archive.Delete(t.Context(), testDir); !errors.As(err, new(*KeyError)) {
 			t.Fatalf("Delete = %v", err)
 		}
@@ -124,7 +125,7 @@ func TestUnreadablePinBlocksDeletionForALimitedTime(t *testing.T) {
 
 func TestCollectDeletesNothingIfARootIsDamaged(t *testing.T) {
 	w := smallWorld(t)
-	must(w.archive.Collect(t.Context(), w.Manifest, 0))
+	must.Get(w.archive.Collect(t.Context(), w.Manifest, 0))
 	check(t, w.store.Delete(t.Context(), testDir.in(dataArea)+w.Snapshots[0].Parts.ID))
 	before := objectNames(t, w.store, "")
 	if _, err := w.archive.Collect(t.Context(), w.Manifest, 0); !errors.Is(err, ErrMissing) || !slices.Equal(before, objectNames(t, w.store, "")) {
@@ -187,11 +188,11 @@ func TestDirectoriesAreIsolated(t *testing.T) {
 	for _, dir := range []Dir{{"eu-west-1", "r", "t1", "pitr-1"}, {"eu-west-1", "r1", "t1", "pitr-"}, {"eu-west-1", "r1", "t1", "pitr-1/changes"}} {
 		m := &Manifest{Dir: dir, Schemas: w.Schemas}
 		check(t, w.archive.WriteManifest(ctx, m))
-		if got := must(w.archive.List(ctx, dir)); !slices.Equal(got, []Dir{dir}) {
+		if got := must.Get(w.archive.List(ctx, dir)); !slices.Equal(got, []Dir{dir}) {
 			t.Errorf("List(%v) = %v", dir, got)
 		}
-		must(w.archive.Collect(ctx, m, 0))
-		must(w.archive.Collect(ctx, m, 0))
+		must.Get(w.archive.Collect(ctx, m, 0))
+		must.Get(w.archive.Collect(ctx, m, 0))
 		check(t, w.archive.Delete(ctx, dir))
 	}
 	if after := objectNames(t, w.store, ""); !slices.Equal(before, after) {
@@ -201,7 +202,7 @@ func TestDirectoriesAreIsolated(t *testing.T) {
 
 func TestDeletionMarkerCountsUnlessTheTableLivedOn(t *testing.T) {
 	w := smallWorld(t)
-	deleted := func() bool { return must(w.archive.Inventory(t.Context(), Dir{}))[0].Deleted }
+	deleted := func() bool { return must.Get(w.archive.Inventory(t.Context(), Dir{}))[0].Deleted }
 	before := deleted()
 	check(t, w.archive.MarkDeleted(t.Context(), testDir))
 	marked := deleted()

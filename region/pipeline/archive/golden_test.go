@@ -10,6 +10,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
@@ -39,7 +40,7 @@ func writeGolden(t *testing.T, name string, keys ...seal.Key) {
 	w.idle()
 	g := golden{Keys: keys, Objects: map[string][]byte{}, History: w.history}
 	for _, name := range objectNames(t, w.store, "") {
-		g.Objects[name] = must(download(t.Context(), w.store, name))
+		g.Objects[name] = must.Get(download(t.Context(), w.store, name))
 	}
 	for at := range w.now + 1 {
 		if w.restorable(at, at) {
@@ -50,7 +51,7 @@ func writeGolden(t *testing.T, name string, keys ...seal.Key) {
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
 		t.Fatalf("%s exists", path)
 	}
-	check(t, os.WriteFile(path, must(json.Marshal(g)), 0o644))
+	check(t, os.WriteFile(path, must.Get(json.Marshal(g)), 0o644))
 }
 
 // Backups outlive releases: every archive in testdata must open for ever.
@@ -59,20 +60,20 @@ func TestGoldenArchives(t *testing.T) {
 		writeGolden(t, *addGolden+"-plain")
 		writeGolden(t, *addGolden+"-encrypted", oldKey)
 	}
-	files := must(filepath.Glob("testdata/*.json"))
+	files := must.Get(filepath.Glob("testdata/*.json"))
 	if len(files) < 2*formatVersion {
 		t.Fatalf("found only %v: add the current version with -add-golden", files)
 	}
 	for _, file := range files {
 		var g golden
-		check(t, json.Unmarshal(must(os.ReadFile(file)), &g))
+		check(t, json.Unmarshal(must.Get(os.ReadFile(file)), &g))
 		store := objstore.NewMemory()
 		for name, data := range g.Objects {
 			check(t, objstore.PutBytes(t.Context(), store, name, data))
 		}
 		a := New(Config{Store: store, Keys: g.Keys})
 		check(t, problems(t, a))
-		m := must(a.ReadManifest(t.Context(), testDir))
+		m := must.Get(a.ReadManifest(t.Context(), testDir))
 		if def := m.SchemaAt(m.Resolved); def.Table.Name != testTable.Name || def.Table.HashSeed != testTable.HashSeed || def.Policy == "" {
 			t.Errorf("%s: the schema is %+v", file, def)
 		}
@@ -83,7 +84,7 @@ func TestGoldenArchives(t *testing.T) {
 				continue
 			}
 			times = append(times, at)
-			if !sameRecords(must(readAll(t, a.StateAt(src, Range{}))), g.History.state(at, Range{})) {
+			if !sameRecords(must.Get(readAll(t, a.StateAt(src, Range{}))), g.History.state(at, Range{})) {
 				t.Errorf("%s: wrong state at %d", file, at)
 			}
 		}

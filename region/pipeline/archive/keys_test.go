@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
@@ -17,7 +18,7 @@ import (
 // plaintext returns the objects whose payload can be read without a key and mentions the table.
 func plaintext(t *testing.T, store objstore.Store) (names []string) {
 	for _, name := range objectNames(t, store, "") {
-		data := must(download(t.Context(), store, name))
+		data := must.Get(download(t.Context(), store, name))
 		if o, err := parseObject(name, data); err == nil {
 			payload, _ := open(store).decode(o, archiveKey{})
 			data = append(data, payload...)
@@ -34,8 +35,8 @@ func TestNoPlaintextInTheStore(t *testing.T) {
 		t.Fatalf("the search finds only %v in an unencrypted archive", names)
 	}
 	w := smallWorld(t, oldKey)
-	check(t, w.archive.Pin(t.Context(), "job", must(w.At(w.Resolved)), time.Now().Add(time.Hour)))
-	must(w.archive.Collect(t.Context(), w.Manifest, 0))
+	check(t, w.archive.Pin(t.Context(), "job", must.Get(w.At(w.Resolved)), time.Now().Add(time.Hour)))
+	must.Get(w.archive.Collect(t.Context(), w.Manifest, 0))
 	if names := plaintext(t, w.store); len(names) > 0 {
 		t.Errorf("readable without the key: %v", names)
 	}
@@ -65,10 +66,10 @@ func TestConcurrentWritersShareOneKey(t *testing.T) {
 		a.zstd = newCompressor() // its channels belong to the bubble that first uses it
 		var writers sync.WaitGroup
 		for range 8 {
-			writers.Go(func() { must(a.put(t.Context(), "eu", uniqueName(), nil)) })
+			writers.Go(func() { must.Get(a.put(t.Context(), "eu", uniqueName(), nil)) })
 		}
 		writers.Wait()
-		if keys := must(a.Keys(t.Context(), "eu")); len(keys) != 1 {
+		if keys := must.Get(a.Keys(t.Context(), "eu")); len(keys) != 1 {
 			t.Errorf("got %d keys", len(keys))
 		}
 	})
@@ -80,7 +81,7 @@ func TestEncryptionEnabledHalfway(t *testing.T) {
 	w.write(30)
 	w.publish()
 	w.expectLatest(open(w.store, oldKey))
-	if r := must(w.archive.Verify(t.Context(), w.Manifest)); r.Unencrypted == 0 || r.Unencrypted == r.Blocks || len(r.Problems) > 0 {
+	if r := must.Get(w.archive.Verify(t.Context(), w.Manifest)); r.Unencrypted == 0 || r.Unencrypted == r.Blocks || len(r.Problems) > 0 {
 		t.Errorf("got %+v", r)
 	}
 	// A node that has no key yet writes again. It must not return the part that it can read.
@@ -107,10 +108,10 @@ func TestRotation(t *testing.T) {
 			t.Fatalf("retiring %s deleted %d copies: %v", id, deleted, err)
 		}
 	}
-	if first, second := must(w.archive.Rewrap(ctx, "")), must(w.archive.Rewrap(ctx, "")); first != 1 || second != 0 {
+	if first, second := must.Get(w.archive.Rewrap(ctx, "")), must.Get(w.archive.Rewrap(ctx, "")); first != 1 || second != 0 {
 		t.Errorf("rewrapped %d and then %d keys", first, second)
 	}
-	if deleted := must(open(w.store, newKey).Retire(ctx, testDir.Region, oldKey.ID())); deleted != 2 {
+	if deleted := must.Get(open(w.store, newKey).Retire(ctx, testDir.Region, oldKey.ID())); deleted != 2 {
 		t.Errorf("deleted %d copies", deleted)
 	}
 	w.expectLatest(open(w.store, newKey))
@@ -121,8 +122,8 @@ func TestRotation(t *testing.T) {
 
 func TestRewrapRepairsACopyAndReportsForeignKeys(t *testing.T) {
 	w, ctx := smallWorld(t, newKey, oldKey), t.Context()
-	must(open(w.store, otherKey).put(ctx, "us-east-1", "data/other", []byte("payload")))
-	id := must(w.archive.Keys(ctx, testDir.Region))[0].ID
+	must.Get(open(w.store, otherKey).put(ctx, "us-east-1", "data/other", []byte("payload")))
+	id := must.Get(w.archive.Keys(ctx, testDir.Region))[0].ID
 	check(t, objstore.PutBytes(ctx, w.store, keyArea+id+"/"+newKey.ID(), []byte("damaged")))
 	a := open(w.store, newKey, oldKey)
 	if _, err := a.Retire(ctx, testDir.Region, oldKey.ID()); err == nil {
@@ -136,9 +137,9 @@ func TestRewrapRepairsACopyAndReportsForeignKeys(t *testing.T) {
 
 func TestSwappedArchiveKeysAreNamed(t *testing.T) {
 	w, ctx := smallWorld(t, oldKey), t.Context()
-	must(w.archive.put(ctx, "us-east-1", "data/other", []byte("payload")))
+	must.Get(w.archive.put(ctx, "us-east-1", "data/other", []byte("payload")))
 	names := objectNames(t, w.store, keyArea)
-	check(t, objstore.PutBytes(ctx, w.store, names[0], must(download(ctx, w.store, names[1]))))
+	check(t, objstore.PutBytes(ctx, w.store, names[0], must.Get(download(ctx, w.store, names[1]))))
 	w.expectNamed(open(w.store, oldKey), names[0], "swapped")
 }
 
@@ -152,13 +153,13 @@ func TestRetireSparesARunningRegionOfTheSameName(t *testing.T) {
 			check(t, with(oldKey).WriteResources(ctx, original, new(Resources)))
 			check(t, with(oldKey).WriteResources(ctx, Dir{Region: "eu-2", RegionID: "unrelated"}, new(Resources)))
 			check(t, a.WriteResources(ctx, staging, new(Resources)))
-			must(a.Rewrap(ctx, "eu"))
+			must.Get(a.Rewrap(ctx, "eu"))
 			time.Sleep(KeyUseWindow - time.Second)
 			lost := []string{"another"}
 			if n, err := a.RetireIgnoring(ctx, "eu", oldKey.ID(), lost); n > 0 || err == nil || !strings.Contains(err.Error(), "ID original still needs") {
 				t.Fatalf("deleted %d copies: %v", n, err)
 			}
-			if must(with(oldKey).ReadResources(ctx, original)).OtherKey || !must(a.ReadResources(ctx, original)).OtherKey {
+			if must.Get(with(oldKey).ReadResources(ctx, original)).OtherKey || !must.Get(a.ReadResources(ctx, original)).OtherKey {
 				t.Error("the list must be due for a rewrite exactly if the key has changed")
 			}
 			switch outcome {
@@ -172,7 +173,7 @@ func TestRetireSparesARunningRegionOfTheSameName(t *testing.T) {
 			if n, err := a.RetireIgnoring(ctx, "eu", oldKey.ID(), lost); n != 2 || err != nil {
 				t.Fatalf("%s: deleted %d copies: %v", outcome, n, err)
 			}
-			must(with(newKey).ReadResources(ctx, original))
+			must.Get(with(newKey).ReadResources(ctx, original))
 		})
 	}
 }

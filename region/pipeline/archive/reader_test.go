@@ -11,13 +11,14 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
 
 // compare checks the stored manifest against the model, at every stride-th time.
 func (w *world) compare(a *Archive, stride Time) {
 	t := w.t
-	m := must(a.ReadManifest(t.Context(), w.Dir))
+	m := must.Get(a.ReadManifest(t.Context(), w.Dir))
 	var newest Time
 	for at := Time(0); at <= w.now+1; at++ {
 		src, err := m.At(at)
@@ -35,7 +36,7 @@ func (w *world) compare(a *Archive, stride Time) {
 			w.compareDiff(a, m, at, at+w.rand.Int64N(60))
 		}
 	}
-	if report := must(a.Verify(t.Context(), m)); len(report.Problems) > 0 {
+	if report := must.Get(a.Verify(t.Context(), m)); len(report.Problems) > 0 {
 		t.Fatal(report.Problems)
 	}
 }
@@ -45,7 +46,7 @@ func (w *world) compareState(a *Archive, src *Source) {
 	t := w.t
 	var got []Record
 	var end []byte
-	tasks := must(a.Plan(t.Context(), src, 1<<w.rand.IntN(16)))
+	tasks := must.Get(a.Plan(t.Context(), src, 1<<w.rand.IntN(16)))
 	for i, task := range tasks {
 		if !bytes.Equal(task.Range.Lo, end) || (task.Range.Hi == nil) != (i == len(tasks)-1) || task.Bytes < 0 {
 			t.Fatalf("tasks %v do not cover each key once", tasks)
@@ -57,7 +58,7 @@ func (w *world) compareState(a *Archive, src *Source) {
 			continue
 		}
 		check(t, err)
-		got = slices.Concat(got, []Record{first}, must(readAll(t, a.StateAt(src, task.Range.After(first.Key)))))
+		got = slices.Concat(got, []Record{first}, must.Get(readAll(t, a.StateAt(src, task.Range.After(first.Key)))))
 	}
 	if want := w.history.state(src.Time, Range{}); !sameRecords(got, want) {
 		t.Fatalf("state at %d:\n got %v\nwant %v", src.Time, got, want)
@@ -73,7 +74,7 @@ func (w *world) compareDiff(a *Archive, m *Manifest, from, to Time) {
 		return
 	}
 	for _, keys := range w.ranges() {
-		if got, want := must(readAll(w.t, a.Diff(src, keys))), w.history.diff(from, to, keys); !sameRecords(got, want) {
+		if got, want := must.Get(readAll(w.t, a.Diff(src, keys))), w.history.diff(from, to, keys); !sameRecords(got, want) {
 			w.t.Fatalf("diff of (%d, %d]:\n got %v\nwant %v", from, to, got, want)
 		}
 	}
@@ -123,14 +124,14 @@ func TestTimeErrorsSayWhy(t *testing.T) {
 func TestPlanBoundsRereading(t *testing.T) {
 	w := newWorld(t, 2)
 	w.finishSnapshot()
-	src := must(w.At(w.Resolved))
-	if tasks := must(w.archive.Plan(t.Context(), src, 1)); len(tasks) < 2 {
+	src := must.Get(w.At(w.Resolved))
+	if tasks := must.Get(w.archive.Plan(t.Context(), src, 1)); len(tasks) < 2 {
 		t.Errorf("a snapshot of several chunks became %d task", len(tasks))
 	}
 	// Changes now outweigh the snapshot, so only partitions are worth reading separately.
 	w.write(600)
 	w.flush()
-	tasks := must(w.archive.Plan(t.Context(), must(w.At(w.Resolved)), 1))
+	tasks := must.Get(w.archive.Plan(t.Context(), must.Get(w.At(w.Resolved)), 1))
 	if len(tasks) > 2*len(w.Partitions) {
 		t.Errorf("%d tasks reread the changes of %d partitions", len(tasks), len(w.Partitions))
 	}
@@ -150,16 +151,16 @@ func TestSortSpillsStablyAndEncrypted(t *testing.T) {
 		t.Fatalf("%d runs of up to level %d", len(s.runs), s.runs[0].level)
 	}
 	for _, r := range s.runs {
-		if data := must(io.ReadAll(io.NewSectionReader(r.file, 0, r.size))); len(data) == 0 || bytes.Contains(data, []byte("confidential")) {
+		if data := must.Get(io.ReadAll(io.NewSectionReader(r.file, 0, r.size))); len(data) == 0 || bytes.Contains(data, []byte("confidential")) {
 			t.Fatal("a spill file is empty or not encrypted")
 		}
 	}
-	if files := must(os.ReadDir(dir)); len(files) > 0 {
+	if files := must.Get(os.ReadDir(dir)); len(files) > 0 {
 		t.Errorf("a crash would leave %d spill files", len(files))
 	}
 	var got []Record
 	for next := s.sorted(); len(got) == 0 || got[len(got)-1].Key != nil; {
-		got = append(got, must(next()))
+		got = append(got, must.Get(next()))
 	}
 	slices.SortStableFunc(want, func(r, s Record) int { return bytes.Compare(r.Key, s.Key) })
 	if !sameRecords(got[:len(got)-1], want) {
@@ -209,10 +210,10 @@ func TestLargestItemsWithRealBlockSize(t *testing.T) {
 		r.Time = Time(i + 1)
 		changes = append(changes, r)
 	}
-	chain := must(a.AppendChanges(t.Context(), testDir, Chain{}, changes))
+	chain := must.Get(a.AppendChanges(t.Context(), testDir, Chain{}, changes))
 	src := &Source{Dir: testDir, Time: 14, Partitions: []Partition{{Changes: chain}}}
-	src.Snapshot = must(a.FinishSnapshot(t.Context(), testDir, Snapshot{ID: "empty"}, []Part{{}}))
-	if got := must(readAll(t, a.StateAt(src, Range{}))); len(chain.Recent) != 2 || !sameRecords(got, changes.state(14, Range{})) {
+	src.Snapshot = must.Get(a.FinishSnapshot(t.Context(), testDir, Snapshot{ID: "empty"}, []Part{{}}))
+	if got := must.Get(readAll(t, a.StateAt(src, Range{}))); len(chain.Recent) != 2 || !sameRecords(got, changes.state(14, Range{})) {
 		t.Errorf("read %d items from %d blocks", len(got), len(chain.Recent))
 	}
 }
@@ -256,11 +257,11 @@ func TestReadIsPacedBeforeItsFirstRecord(t *testing.T) {
 		r.Time = 1
 		changes = append(changes, r, Record{Key: r.Key, Time: 2})
 	}
-	chain := must(a.AppendChanges(t.Context(), testDir, Chain{}, changes))
+	chain := must.Get(a.AppendChanges(t.Context(), testDir, Chain{}, changes))
 	src := &Source{Dir: testDir, Time: 2, Partitions: []Partition{{Changes: chain}}}
-	src.Snapshot = must(a.FinishSnapshot(t.Context(), testDir, Snapshot{ID: "empty"}, []Part{{}}))
+	src.Snapshot = must.Get(a.FinishSnapshot(t.Context(), testDir, Snapshot{ID: "empty"}, []Part{{}}))
 	// Each write is read, spilled and folded.
-	if got := must(readAll(t, a.StateAt(src, Range{}))); len(got) > 0 || calls < 3*writes {
+	if got := must.Get(readAll(t, a.StateAt(src, Range{}))); len(got) > 0 || calls < 3*writes {
 		t.Fatalf("read %d items with %d calls of Pace", len(got), calls)
 	}
 	for stopAt = calls; stopAt > 0; stopAt -= 7 {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
 
@@ -16,7 +17,7 @@ func (w *world) scrub(between func()) (found Damage) {
 	for done := false; !done; between() {
 		s := w.archive.NewScrubber()
 		check(w.t, s.Open(w.t.Context(), w.Dir))
-		done = must(s.Step(w.t.Context(), &c, 0))
+		done = must.Get(s.Step(w.t.Context(), &c, 0))
 		check(w.t, s.Skipped)
 		found = found.With(s.Manifest, s.Found...)
 	}
@@ -49,7 +50,7 @@ func TestDamageHidesExactlyTheUnreadableTimes(t *testing.T) {
 			check(t, w.store.Delete(ctx, names[w.rand.IntN(len(names))]))
 		}
 		check(t, w.archive.WriteDamage(ctx, w.Dir, w.scrub(func() {})))
-		m := must(w.archive.Inventory(ctx, Dir{}))[0].Manifest
+		m := must.Get(w.archive.Inventory(ctx, Dir{}))[0].Manifest
 		lost := m.Lost()
 		var newest Time
 		for at := range w.now + 1 {
@@ -64,7 +65,7 @@ func TestDamageHidesExactlyTheUnreadableTimes(t *testing.T) {
 				if hidden++; w.readable(at) {
 					t.Fatalf("seed %d: %d is readable: %v", seed, at, err)
 				}
-			} else if newest = at; !sameRecords(must(readAll(t, w.archive.StateAt(src, Range{}))), w.history.state(at, Range{})) {
+			} else if newest = at; !sameRecords(must.Get(readAll(t, w.archive.StateAt(src, Range{}))), w.history.state(at, Range{})) {
 				t.Fatalf("seed %d: wrong state at %d", seed, at)
 			}
 			if got, _ := m.LatestUntil(at); got != newest {
@@ -81,7 +82,7 @@ func TestScrubFindsEveryObject(t *testing.T) {
 	w, ctx := smallWorld(t, oldKey), t.Context()
 	w.collect()
 	for _, name := range objectNames(t, w.store, dataArea) {
-		data := must(download(ctx, w.store, name))
+		data := must.Get(download(ctx, w.store, name))
 		check(t, objstore.PutBytes(ctx, w.store, name, data[1:]))
 		found := w.scrub(func() {})
 		if len(found) != 1 || w.Dir.in(dataArea)+found[0].Object != name {
@@ -140,7 +141,7 @@ func TestExpiryKeepsTheSnapshotThatReplacesADamagedOne(t *testing.T) {
 	w.snapshot()
 	w.Damage = Damage{{Snapshot: w.Snapshots[1].ID}}
 	w.Expire(w.Resolved)
-	must(w.At(w.Resolved))
+	must.Get(w.At(w.Resolved))
 }
 
 func TestDamageIsBounded(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/schema"
@@ -25,13 +26,6 @@ var (
 		Partition: schema.KeyAttribute{Name: "pk", Kind: item.S}, Sort: &schema.KeyAttribute{Name: "sk", Kind: item.S},
 	}
 )
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
 
 func check(t testing.TB, err error) {
 	t.Helper()
@@ -57,7 +51,7 @@ func testItem(n int, value string) Record {
 		item.Attribute{Name: "sk", Value: item.String(fmt.Sprint(n % 3))},
 		item.Attribute{Name: "value", Value: item.String(value)},
 	)
-	return Record{Key: must(testTable.EncodeKey(it)), Item: item.Encode(it)}
+	return Record{Key: must.Get(testTable.EncodeKey(it)), Item: item.Encode(it)}
 }
 
 func objectNames(t testing.TB, store objstore.Store, prefix string) (names []string) {
@@ -232,7 +226,7 @@ func (w *world) flush() {
 	for i := range w.Partitions {
 		p := &w.Partitions[i]
 		if changes := w.journals[p.Group]; changes != nil {
-			p.Changes = must(w.archive.AppendChanges(w.t.Context(), w.Dir, p.Changes, changes))
+			p.Changes = must.Get(w.archive.AppendChanges(w.t.Context(), w.Dir, p.Changes, changes))
 			w.journals[p.Group] = nil
 		}
 	}
@@ -258,13 +252,13 @@ func (w *world) scanSome() {
 			items = items[:6]
 			s.rest[i] = new(rest.After(items[5].Key))
 		}
-		s.parts[i].Items = must(w.archive.AppendItems(w.t.Context(), w.Dir, s.ID, s.parts[i].Items, items))
+		s.parts[i].Items = must.Get(w.archive.AppendItems(w.t.Context(), w.Dir, s.ID, s.parts[i].Items, items))
 	}
 	if slices.ContainsFunc(s.rest, func(r *Range) bool { return r != nil }) {
 		return
 	}
 	s.End, w.scan = w.now, nil
-	w.Snapshots = append(w.Snapshots, must(w.archive.FinishSnapshot(w.t.Context(), w.Dir, s.Snapshot, s.parts)))
+	w.Snapshots = append(w.Snapshots, must.Get(w.archive.FinishSnapshot(w.t.Context(), w.Dir, s.Snapshot, s.parts)))
 	if !w.based {
 		first := s.End
 		if s.Undo {
@@ -313,7 +307,7 @@ func (w *world) gap() {
 		p.Retired = w.Resolved
 		if r := testItem(w.rand.IntN(worldItems), "rolled back"); p.Range.Contains(r.Key) {
 			r.Time = w.now + 15
-			p.Changes = must(w.archive.AppendChanges(w.t.Context(), w.Dir, p.Changes, []Record{r}))
+			p.Changes = must.Get(w.archive.AppendChanges(w.t.Context(), w.Dir, p.Changes, []Record{r}))
 		}
 	}
 	w.journals, w.scan = nil, nil

@@ -14,6 +14,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/item/itemtest"
@@ -23,14 +24,6 @@ import (
 var keyed = Options{
 	Keys:       []schema.KeyAttribute{{Name: "id", Kind: item.S}},
 	Attributes: []schema.KeyAttribute{{Name: "n", Kind: item.N}, {Name: "bin", Kind: item.B}},
-}
-
-type failer interface{ Fatal(...any) }
-
-func must(t failer, err error) {
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func readAll(file io.Reader, o Options) (items []item.Encoded, skipped []error, err error) {
@@ -69,21 +62,21 @@ func outcome(file io.Reader, o Options) string {
 	return string(text)
 }
 
-func write(t failer, f Format, c Compression, items ...item.Encoded) []byte {
+func write(t must.T, f Format, c Compression, items ...item.Encoded) []byte {
 	var file bytes.Buffer
 	w, err := NewWriter(&file, f, c)
-	must(t, err)
+	must.Succeed(t, err)
 	for _, it := range items {
-		must(t, w.Write(it))
+		must.Succeed(t, w.Write(it))
 	}
-	must(t, w.Close())
+	must.Succeed(t, w.Close())
 	if d := w.DataFile("k"); d.ItemCount != int64(len(items)) || d.ETag != fmt.Sprintf("%x", md5.Sum(file.Bytes())) {
 		t.Fatal("wrong manifest entry:", d)
 	}
 	return file.Bytes()
 }
 
-func roundTrip(t failer, c Compression, items ...item.Encoded) {
+func roundTrip(t must.T, c Compression, items ...item.Encoded) {
 	for _, f := range []Format{JSON, Ion} {
 		got, skipped, err := readAll(bytes.NewReader(write(t, f, c, items...)), Options{})
 		if err != nil || skipped != nil || !slices.EqualFunc(got, items, item.Encoded.Equal) {
@@ -109,7 +102,7 @@ func TestItemsAtTheLimits(t *testing.T) {
 		deep = item.List([]item.Value{deep})
 	}
 	tiny, err := item.ParseNumber("1e-130")
-	must(t, err)
+	must.Succeed(t, err)
 	long := item.List(slices.Repeat([]item.Value{item.Num(tiny)}, (item.MaxSize-10)/(tiny.Size()+1)))
 	roundTrip(t, Zstd, with(1, deep), with(2, long), item.Encode(itemtest.Fill(item.Item{}, item.MaxSize)), with(3, item.Binary(make([]byte, item.MaxSize-4))))
 	for _, f := range []Format{JSON, Ion} {
@@ -130,13 +123,13 @@ func TestChanges(t *testing.T) {
 	} {
 		var file bytes.Buffer
 		w, err := NewWriter(&file, f, None)
-		must(t, err)
-		must(t, errors.Join(w.WriteChange(change), w.Close()))
+		must.Succeed(t, err)
+		must.Succeed(t, errors.Join(w.WriteChange(change), w.Close()))
 		if file.String() != want+"\n" {
 			t.Errorf("wrote %s, want %s", &file, want)
 		}
 		r, err := NewReader(&file, Options{})
-		must(t, err)
+		must.Succeed(t, err)
 		if got, err := r.NextChange(); err != nil || !reflect.DeepEqual(got, change) {
 			t.Errorf("%s: read %v, %v", f, got, err)
 		}
@@ -163,12 +156,12 @@ func TestTruncationAndReadErrors(t *testing.T) {
 	}
 }
 
-func compress(t failer, c Compression, text string) string {
+func compress(t must.T, c Compression, text string) string {
 	var file bytes.Buffer
 	w, err := NewWriter(&file, JSON, c)
-	must(t, err)
+	must.Succeed(t, err)
 	w.buf = []byte(text)
-	must(t, w.Close())
+	must.Succeed(t, w.Close())
 	return file.String()
 }
 
@@ -232,7 +225,7 @@ func FuzzReader(f *testing.F) {
 		}
 		for _, it := range items {
 			_, err := it.Decode()
-			must(t, err)
+			must.Succeed(t, err)
 		}
 		if len(items) > 0 {
 			roundTrip(t, None, items[:min(len(items), 100)]...)
@@ -251,7 +244,7 @@ func BenchmarkReader(b *testing.B) {
 			b.SetBytes(int64(len(file)))
 			for b.Loop() {
 				_, _, err := readAll(bytes.NewReader(file), keyed)
-				must(b, err)
+				must.Succeed(b, err)
 			}
 		})
 	}

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/text/encoding/unicode"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
@@ -218,7 +219,7 @@ func TestSkippedLinesAreReported(t *testing.T) {
 		strings.Repeat("n,v\n", 13):      "skipped the repeated header on lines 2, 3, 4, 5, 6, 7, 8, 9, 10, 11 and 2 more",
 	} {
 		r, err := NewReader(strings.NewReader(file), Options{Keys: []schema.KeyAttribute{{Name: "n", Kind: item.N}}})
-		for must(t, err); err == nil; {
+		for must.Succeed(t, err); err == nil; {
 			_, err = r.Next()
 		}
 		if got := r.Skipped(); got != want || err != io.EOF {

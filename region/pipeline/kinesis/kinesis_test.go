@@ -20,6 +20,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/feed"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/pipeline/kinesis/kinesistest"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore/objstoretest"
@@ -30,16 +31,9 @@ import (
 
 var orders = &schema.Table{Name: "orders", ID: "id", Partition: schema.KeyAttribute{Name: "pk", Kind: item.S}}
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 func insertion(seq int, text string) feed.Record {
-	image := must(awsjson.EncodeItem([]byte(text)))
-	return feed.Record{Seq: uint64(seq), Key: must(orders.EncodeKeyOf(image)), Millis: 1700000000123, New: image, HasOld: true}
+	image := must.Get(awsjson.EncodeItem([]byte(text)))
+	return feed.Record{Seq: uint64(seq), Key: must.Get(orders.EncodeKeyOf(image)), Millis: 1700000000123, New: image, HasOld: true}
 }
 
 func TestRecordFormat(t *testing.T) {
@@ -48,7 +42,7 @@ func TestRecordFormat(t *testing.T) {
 	inserted := insertion(1, fmt.Sprintf(image, "AQI="))
 	inserted.Version.Time = version.FromMillis(inserted.Millis).Next()
 	modified := insertion(2, `{"pk":{"S":"a"},"n":{"N":"1"}}`)
-	modified.Old, modified.Existed = must(awsjson.EncodeItem([]byte(`{"pk":{"S":"a"}}`))), true
+	modified.Old, modified.Existed = must.Get(awsjson.EncodeItem([]byte(`{"pk":{"S":"a"}}`))), true
 	expired := modified
 	expired.Seq, expired.New, expired.Expired = 3, nil, true
 
@@ -61,7 +55,7 @@ func TestRecordFormat(t *testing.T) {
 		precision, want string
 	}{
 		{inserted, Microsecond, fmt.Sprintf(format, "INSERT", "null", 1700000000123001, fmt.Sprintf(
-			`"NewImage":%s,"SizeBytes":%d,"ApproximateCreationDateTimePrecision":"MICROSECOND"`, fmt.Sprintf(image, "QVFJPQ=="), 3+must(inserted.New.Size())))},
+			`"NewImage":%s,"SizeBytes":%d,"ApproximateCreationDateTimePrecision":"MICROSECOND"`, fmt.Sprintf(image, "QVFJPQ=="), 3+must.Get(inserted.New.Size())))},
 		{modified, "", fmt.Sprintf(format, "MODIFY", "null", 1700000000123,
 			`"NewImage":{"n":{"N":"1"},"pk":{"S":"a"}},"OldImage":{"pk":{"S":"a"}},"SizeBytes":12`)},
 		{expired, Millisecond, fmt.Sprintf(format, "REMOVE", `{"principalId":"dynamodb.amazonaws.com","type":"Service"}`, 1700000000123,
@@ -69,7 +63,7 @@ func TestRecordFormat(t *testing.T) {
 	} {
 		e := encoder{region: "eu", table: orders, group: 7, precision: c.precision}
 		for range 2 {
-			entry := must(e.entry(&c.record))
+			entry := must.Get(e.entry(&c.record))
 			if got := id.ReplaceAllString(string(entry.Data), "ID"); got != c.want {
 				t.Errorf("got  %s\nwant %s", got, c.want)
 			}
@@ -229,7 +223,7 @@ func TestClientFollowsNoRedirect(t *testing.T) {
 	lazy := &lazyClient{config: Config{Endpoint: server.URL, Region: "other"}, region: "eu"}
 	defer lazy.close()
 	name := "s"
-	_, err := must(lazy.get(t.Context())).PutRecords(t.Context(), &sdk.PutRecordsInput{
+	_, err := must.Get(lazy.get(t.Context())).PutRecords(t.Context(), &sdk.PutRecordsInput{
 		StreamName: &name, Records: []types.PutRecordsRequestEntry{{Data: []byte("{}"), PartitionKey: &name}},
 	})
 	if httpStatus(err) != http.StatusTemporaryRedirect || requests.Load() != 1 {
@@ -254,7 +248,7 @@ func TestErrorsQuoteNoResponse(t *testing.T) {
 			}
 		}))
 		lazy := &lazyClient{config: Config{Endpoint: server.URL}, region: "eu"}
-		p := producer{client: must(lazy.get(t.Context())), stream: "s", encoder: encoder{table: orders}, stats: &stats{}, done: map[uint64]bool{}}
+		p := producer{client: must.Get(lazy.get(t.Context())), stream: "s", encoder: encoder{table: orders}, stats: &stats{}, done: map[uint64]bool{}}
 		got := fmt.Sprint(p.send(t.Context(), []feed.Record{insertion(1, `{"pk":{"S":"secret"}}`)}))
 		if !strings.Contains(got, want) || strings.Contains(got, "secret") {
 			t.Errorf("got %q, want %q", got, want)

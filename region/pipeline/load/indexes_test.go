@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/pipeline/load"
 	"github.com/roundtabledb/roundtable/storage/item"
@@ -20,9 +21,9 @@ func TestPartitionsHaveIndexesBeforeFirstItem(t *testing.T) {
 			definition := schema.Table{Name: fmt.Sprint("copy-", i), Partition: key, Attributes: []schema.KeyAttribute{key}, BillingMode: schema.PayPerRequest}
 			definition.AddIndex(schema.Index{Name: "by-owner", Partition: []schema.KeyAttribute{{Name: "owner", Kind: item.S}}, Projection: schema.ProjectAll})
 			table, err := loader.Create(t.Context(), definition, catalog.Loading{Job: "none"}, 0)
-			must(t, err)
+			must.Succeed(t, err)
 			w, err := loader.NewWriter(t.Context(), table.ID)
-			must(t, err)
+			must.Succeed(t, err)
 			w.Close()
 			for _, p := range w.Table().Partitions {
 				if g, ok := n.Host().Group(p.Group); !ok || g.Machine().Meta().Settings == nil {

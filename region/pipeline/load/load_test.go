@@ -12,19 +12,13 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/pipeline/load"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // begin creates the loading table "copy", and returns items that fit it.
 func begin(t *testing.T, n *processtest.Node, items int) (*catalog.Table, []machine.Stored) {
@@ -38,13 +32,13 @@ func begin(t *testing.T, n *processtest.Node, items int) (*catalog.Table, []mach
 	var stored []machine.Stored
 	for _, p := range source.Partitions {
 		page, err := n.Node().Router().Page(t.Context(), source, machine.PageRequest{Lo: p.Lo, Hi: p.Hi, Limit: items, MaxBytes: 1 << 20, WithTombstones: true}, true)
-		must(t, err)
+		must.Succeed(t, err)
 		stored = append(stored, page.Stored...)
 	}
 	definition := source.Table
 	definition.ID, definition.Name = "", "copy"
 	table, err := load.New(n.Node()).Create(t.Context(), definition, catalog.Loading{Job: "none"}, 0)
-	must(t, err)
+	must.Succeed(t, err)
 	return table, stored
 }
 
@@ -64,21 +58,21 @@ func TestLateWriterIsFenced(t *testing.T) {
 		loader := load.New(n.Node())
 		table, stored := begin(t, n, items)
 		w, err := loader.NewWriter(t.Context(), table.ID)
-		must(t, err)
+		must.Succeed(t, err)
 		defer w.Close()
-		must(t, write(t, w, append(stored, stored[:10]...)))
+		must.Succeed(t, write(t, w, append(stored, stored[:10]...)))
 		if _, err := n.Client.Scan(t.Context(), &dynamodb.ScanInput{TableName: aws.String("copy")}); err == nil {
 			t.Error("a client has read a loading table")
 		}
 		if err := loader.Verify(t.Context(), table.ID, items+1); !errors.Is(err, load.ErrIncomplete) {
 			t.Errorf("Verify with an item missing: %v", err)
 		}
-		must(t, loader.Verify(t.Context(), table.ID, items))
-		must(t, loader.Finish(t.Context(), table.ID))
-		must(t, loader.Abort(t.Context(), table.ID))
+		must.Succeed(t, loader.Verify(t.Context(), table.ID, items))
+		must.Succeed(t, loader.Finish(t.Context(), table.ID))
+		must.Succeed(t, loader.Abort(t.Context(), table.ID))
 
 		_, err = n.Client.DeleteItem(t.Context(), &dynamodb.DeleteItemInput{TableName: aws.String("copy"), Key: processtest.Item{"pk": processtest.S("0")}})
-		must(t, err)
+		must.Succeed(t, err)
 		if err := write(t, w, stored); !errors.Is(err, load.ErrEnded) {
 			t.Errorf("write after Finish: %v", err)
 		}
@@ -113,7 +107,7 @@ func TestFullDiskIsNamed(t *testing.T) {
 		free.Store(8 << 20)
 		time.Sleep(5 * time.Second)
 		table, err := loader.Create(t.Context(), definition, catalog.Loading{Job: "none"}, 0)
-		must(t, err)
+		must.Succeed(t, err)
 		_, openErr := loader.NewWriter(t.Context(), table.ID)
 		for _, err := range []error{openErr, loader.Finish(t.Context(), table.ID)} {
 			if err == nil || load.Permanent(err) || !strings.Contains(err.Error(), "table copy is unavailable, probably because disks are too full") {

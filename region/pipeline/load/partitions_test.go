@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/pipeline/load"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -17,7 +18,7 @@ func TestPartitionsStartHalfFull(t *testing.T) {
 		definition := n.Record("source").Table
 		definition.ID, definition.Name = "", "copy"
 		_, err := load.New(n.Node()).Create(t.Context(), definition, catalog.Loading{Job: "none"}, 3_500_000)
-		must(t, err)
+		must.Succeed(t, err)
 		d.Await("the new table", func() bool { return n.Record("copy") != nil })
 		if got := len(n.Record("copy").Partitions); got != 4 {
 			t.Errorf("the table has %d partitions, want 4", got)

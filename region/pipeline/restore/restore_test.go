@@ -17,19 +17,13 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/job"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/pipeline/restore"
 	"github.com/roundtabledb/roundtable/storage"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // backUp fills the table "orders" and returns its backup.
 func backUp(t *testing.T, d *processtest.Deployment, items, size int) backup.Point {
@@ -43,7 +37,7 @@ func backUp(t *testing.T, d *processtest.Deployment, items, size int) backup.Poi
 	}
 	n.Put("orders", all...)
 	b, err := n.Backups().Create(t.Context(), "orders", "nightly")
-	must(t, err)
+	must.Succeed(t, err)
 	var p backup.Point
 	d.Await("the backup", func() bool {
 		p, err = n.Backups().ResolveBackup(t.Context(), backup.Ref{Region: "eu", Table: "orders", ID: b.ID})
@@ -63,7 +57,7 @@ func wait(t *testing.T, n *processtest.Node, table *catalog.Table) *job.Job {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	j, err := n.Pipeline().Jobs.Wait(ctx, table.Loading.Job)
-	must(t, err)
+	must.Succeed(t, err)
 	return j
 }
 
@@ -71,7 +65,7 @@ func wait(t *testing.T, n *processtest.Node, table *catalog.Table) *job.Job {
 func largestObject(t *testing.T, d *processtest.Deployment) string {
 	var largest objstore.Object
 	for o, err := range objstore.All(t.Context(), d.Store, objstore.ArchivePrefix+"data/") {
-		if must(t, err); o.Size > largest.Size {
+		if must.Succeed(t, err); o.Size > largest.Size {
 			largest = o
 		}
 	}
@@ -90,7 +84,7 @@ func TestResumesAfterEveryNodeRestarts(t *testing.T) {
 			return nil
 		})
 		table, err := start(t, d.At("eu"), p, "restored")
-		must(t, err)
+		must.Succeed(t, err)
 		d.Await("a checkpoint", func() bool {
 			j, err := d.At("eu").Pipeline().Jobs.Get(t.Context(), table.Loading.Job)
 			return err == nil && j.Progress.Items > 0
@@ -115,9 +109,9 @@ func TestMissingObjectLeavesNoTable(t *testing.T) {
 	processtest.Run(t, processtest.Options{}, func(t *testing.T, d *processtest.Deployment) {
 		p, n := backUp(t, d, 100, 100), d.At("eu")
 		lost := largestObject(t, d)
-		must(t, d.Store.Delete(t.Context(), lost))
+		must.Succeed(t, d.Store.Delete(t.Context(), lost))
 		table, err := start(t, n, p, "restored")
-		must(t, err)
+		must.Succeed(t, err)
 		if j := wait(t, n, table); j.State != job.Failed || !strings.Contains(j.Error, strings.TrimPrefix(lost, objstore.ArchivePrefix)) {
 			t.Errorf("the job does not name %s: %+v", lost, j)
 		}
@@ -140,15 +134,15 @@ func TestCancelAndRefusals(t *testing.T) {
 			return nil
 		})
 		first, err := start(t, n, p, "first")
-		must(t, err)
+		must.Succeed(t, err)
 		if _, err := start(t, n, p, "second"); !errors.Is(err, backup.ErrInUse) || n.Record("second") != nil {
 			t.Errorf("concurrent restore of a backup: %v, table %v", err, n.Record("second"))
 		}
-		must(t, n.Pipeline().Jobs.Cancel(t.Context(), first.Loading.Job))
+		must.Succeed(t, n.Pipeline().Jobs.Cancel(t.Context(), first.Loading.Job))
 		d.Await("the table's deletion", func() bool { return n.Record("first") == nil })
 
 		second, err := start(t, n, p, "second")
-		must(t, err)
+		must.Succeed(t, err)
 		time.Sleep(3 * time.Minute) // a table with a job is no orphan
 		down.Store(false)
 		if j := wait(t, n, second); j.State != job.Succeeded || len(n.Scan("second")) != 10 {
@@ -163,7 +157,7 @@ func TestResumesInsideATask(t *testing.T) {
 		n := d.At("eu")
 		backUp(t, d, items, 350<<10)
 		_, err := n.Backups().EnablePITR(t.Context(), "orders", 1)
-		must(t, err)
+		must.Succeed(t, err)
 		// A plan does not divide a partition whose changes outweigh its snapshot.
 		for i, it := range slices.Repeat(n.Scan("orders")[:items/2], 3) {
 			it["version"] = processtest.S(fmt.Sprint(i))
@@ -171,7 +165,7 @@ func TestResumesInsideATask(t *testing.T) {
 		}
 		time.Sleep(30 * time.Second)
 		p, err := n.Backups().ResolveTime(t.Context(), "eu", "orders", time.Time{})
-		must(t, err)
+		must.Succeed(t, err)
 
 		// Each item is a third of a chunk, so the snapshot has 14 chunks and a step reads 8.
 		var chunks, failed atomic.Int64
@@ -184,7 +178,7 @@ func TestResumesInsideATask(t *testing.T) {
 			return nil
 		})
 		table, err := start(t, n, p, "restored")
-		must(t, err)
+		must.Succeed(t, err)
 		j := wait(t, n, table)
 		if j.State != job.Succeeded || j.Tasks != 1 || j.Progress.Items != items {
 			t.Fatalf("job: %+v", j)
@@ -203,7 +197,7 @@ func TestSortLongerThanTheWatchdogAllows(t *testing.T) {
 		n := d.At("eu")
 		n.CreateTable("orders")
 		_, err := n.Backups().EnablePITR(t.Context(), "orders", 1)
-		must(t, err)
+		must.Succeed(t, err)
 		const segments = 4 * 16 // they are fetched 16 at a time
 		for i := range segments {
 			n.Put("orders", processtest.Item{"pk": processtest.S(fmt.Sprint(i))})
@@ -219,12 +213,12 @@ func TestSortLongerThanTheWatchdogAllows(t *testing.T) {
 			return ctx.Err()
 		})
 		p, err := n.Backups().ResolveTime(t.Context(), "eu", "orders", time.Time{})
-		must(t, err)
+		must.Succeed(t, err)
 		// One job waits for a slot, so the others are interrupted after 30 s of silence.
 		var tables []*catalog.Table
 		for i := range n.Pipeline().Jobs.Concurrency() + 1 {
 			table, err := start(t, n, p, fmt.Sprint("restored", i))
-			must(t, err)
+			must.Succeed(t, err)
 			tables = append(tables, table)
 		}
 		for _, table := range tables {
@@ -254,15 +248,15 @@ func TestWaitsForTheFirstSnapshot(t *testing.T) {
 			return ctx.Err()
 		})
 		_, err := n.Backups().EnablePITR(t.Context(), "orders", 1)
-		must(t, err)
+		must.Succeed(t, err)
 		time.Sleep(2 * time.Second)
 		p, err := n.Backups().ResolveTime(t.Context(), "eu", "orders", time.Time{})
-		must(t, err)
+		must.Succeed(t, err)
 		table, err := start(t, n, p, "restored")
-		must(t, err)
+		must.Succeed(t, err)
 		time.Sleep(10 * time.Second)
 		j, err := n.Pipeline().Jobs.Get(t.Context(), table.Loading.Job)
-		must(t, err)
+		must.Succeed(t, err)
 		if j.Waiting != backup.ErrNotReady.Error() || j.Retrying != "" {
 			t.Errorf("job: %+v", j)
 		}

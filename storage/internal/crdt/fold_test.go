@@ -7,6 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/version"
@@ -27,7 +28,7 @@ func counter(s State) int {
 
 // leaderBytes is the part of the metadata that lists leaders, which TestLeadersAreBounded checks.
 func leaderBytes(s State) int {
-	m := must(s.decode(nil))
+	m := must.Get(s.decode(nil))
 	m.leaders = nil
 	return len(s.Metadata) - len(m.encode())
 }
@@ -97,7 +98,7 @@ func TestRetiredWritersAreFolded(t *testing.T) {
 			}
 		}
 		s = join(s, concurrent)
-		if added := must(s.Sources())[1].Increments; counter(s) != 1401 || len(added) != 2 || added[0].Sum != number("401") {
+		if added := must.Get(s.Sources())[1].Increments; counter(s) != 1401 || len(added) != 2 || added[0].Sum != number("401") {
 			t.Errorf("got %s from %v", show(s), added)
 		}
 	}
@@ -111,11 +112,11 @@ func TestFoldedSumsMerge(t *testing.T) {
 		samples, logged := []sample{{}}, false
 		receive := func(s *sample, other sample) {
 			joined, losses, err := Join(&s.State, &other.State, true)
-			summary := State{Version: other.Version, Item: other.Item, Metadata: must(other.Summary())}
-			if lacks := must(s.Lacks(&summary, func(string) bool { return true })); lacks && sameState(joined, s.State) || !lacks && !joined.Item.Equal(s.Item) {
+			summary := State{Version: other.Version, Item: other.Item, Metadata: must.Get(other.Summary())}
+			if lacks := must.Get(s.Lacks(&summary, func(string) bool { return true })); lacks && sameState(joined, s.State) || !lacks && !joined.Item.Equal(s.Item) {
 				t.Fatalf("Lacks is %t, but %s and %s give %s", lacks, show(s.State), show(other.State), show(joined))
 			}
-			*s, logged = sample{must(joined, err), s.saw | other.saw}, logged || len(losses) > 0
+			*s, logged = sample{must.Get(joined, err), s.saw | other.saw}, logged || len(losses) > 0
 		}
 		for i := range 40 {
 			r, o := rapid.IntRange(0, 1).Draw(t, "region"), addN
@@ -169,7 +170,7 @@ func TestRevisedStoredFormat(t *testing.T) {
 // withSums returns an item whose counter n has count sums of each region, all from round 1.
 func withSums(count int, regions ...string) State {
 	s := terms(State{}, 1, 1, 1<<20)
-	m := must(s.decode(nil))
+	m := must.Get(s.decode(nil))
 	n := m.list([]byte("n"))
 	n.sums = nil
 	for _, region := range regions {
@@ -185,7 +186,7 @@ func withSums(count int, regions ...string) State {
 // admits reports whether a new writer of eu may make a change that leaves the value 1.
 func admits(s State, stable uint64, c Change) bool {
 	rules := Rules{Revised: true, Writer: 1 << 20, Round: stable + 1, Stable: stable}
-	return must(s.Admits(stamp(s, addN, "eu", 0), rules, []Change{c}, item.Encode(visible(s).With(c.Name, num(1)))))
+	return must.Get(s.Admits(stamp(s, addN, "eu", 0), rules, []Change{c}, item.Encode(visible(s).With(c.Name, num(1)))))
 }
 
 func TestUpdateIsRefusedAtTheMetadataLimit(t *testing.T) {
@@ -203,8 +204,8 @@ func TestUpdateIsRefusedAtTheMetadataLimit(t *testing.T) {
 
 func TestSettingACounterClearsUnfoldableSums(t *testing.T) {
 	s := withSums(MaxRegionSums, "eu")
-	m := must(s.decode(nil))
-	sums, huge := m.list([]byte("n")).sums, must(item.ParseNumber("1e60"))
+	m := must.Get(s.decode(nil))
+	sums, huge := m.list([]byte("n")).sums, must.Get(item.ParseNumber("1e60"))
 	sums[0].total, sums[len(sums)-1].total = huge, huge.Neg()
 	s.Item, s.Metadata = item.Encode(visible(s).With("n", num(MaxRegionSums-2))), m.encode()
 	other := Change{Name: "other", Kind: Increment, Delta: item.NumberFromInt(1)}

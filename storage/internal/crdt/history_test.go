@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
@@ -59,18 +60,11 @@ func (w write) String() string { return fmt.Sprintf("%v (%d) at %v", w.op, w.val
 
 func num(n int64) item.Value { return item.Num(item.NumberFromInt(n)) }
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 func visible(s State) item.Item {
 	if s.Item == nil {
 		return item.Item{}
 	}
-	return must(s.Item.Decode())
+	return must.Get(s.Item.Decode())
 }
 
 func intOf(it item.Item, name string) (n int64, ok bool) {
@@ -114,18 +108,18 @@ func apply(s State, w write) State {
 	case put, overwrite:
 		next.Item = item.Encode(item.Item{}.With("k", num(0)).With("a", num(w.value)).With("n", num(w.value)))
 		if w.op == put {
-			next.Metadata = must(s.Replace(w.version, w.rules, next.Item))
+			next.Metadata = must.Get(s.Replace(w.version, w.rules, next.Item))
 		}
 		return next
 	case del:
-		next.Metadata = must(s.Replace(w.version, w.rules, next.Item))
+		next.Metadata = must.Get(s.Replace(w.version, w.rules, next.Item))
 		return next
 	case expire:
-		next.Metadata = must(s.Expire(w.version, w.rules, "a"))
+		next.Metadata = must.Get(s.Expire(w.version, w.rules, "a"))
 		return next
 	}
 	next.Item = item.Encode(it)
-	next.Metadata = must(s.Update(w.version, w.rules, changes, next.Item))
+	next.Metadata = must.Get(s.Update(w.version, w.rules, changes, next.Item))
 	return next
 }
 
@@ -139,7 +133,7 @@ func stamp(s State, o op, region string, now version.Timestamp) version.Version 
 
 func join(a, b State) State {
 	joined, _, err := Join(&a, &b, true)
-	return must(joined, err)
+	return must.Get(joined, err)
 }
 
 // judge compares an item with a replay of all writes in the order of their versions. The only

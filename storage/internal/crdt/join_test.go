@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/limits"
@@ -66,11 +67,11 @@ func update(s State, region string, now version.Timestamp, c Change, value item.
 		it = it.With(c.Name, value)
 	}
 	next.Item = item.Encode(it)
-	next.Metadata = must(s.Update(v, Rules{}, []Change{c, {Name: "k", Kind: Key}}, next.Item))
+	next.Metadata = must.Get(s.Update(v, Rules{}, []Change{c, {Name: "k", Kind: Key}}, next.Item))
 	return next
 }
 
-func number(text string) item.Number { return must(item.ParseNumber(text)) }
+func number(text string) item.Number { return must.Get(item.ParseNumber(text)) }
 
 func increment(s State, region string, now version.Timestamp, initial, delta string) State {
 	c := Change{Name: "n", Kind: Increment, Initial: number(initial), Delta: number(delta)}
@@ -78,7 +79,7 @@ func increment(s State, region string, now version.Timestamp, initial, delta str
 	if v := visible(s).Get("n"); !v.IsZero() {
 		n = v.Number()
 	}
-	return update(s, region, now, c, item.Num(must(n.Add(c.Delta))))
+	return update(s, region, now, c, item.Num(must.Get(n.Add(c.Delta))))
 }
 
 func TestCounterArithmetic(t *testing.T) {
@@ -148,12 +149,12 @@ func TestRenewKeepsIncrements(t *testing.T) {
 	start := increment(State{}, "eu", 10, "0", "1")
 	ahead := replay(t, replay(t, start, "eu", future+1, 2, addN, setA), "eu", 0, 4, addN)
 	renewed := State{Version: version.Version{Time: 100, Region: "eu"}, Saw: []byte{}, Item: ahead.Item}
-	renewed.Metadata = must(ahead.Renew(renewed.Version, future))
+	renewed.Metadata = must.Get(ahead.Renew(renewed.Version, future))
 	if got := show(join(renewed, replay(t, start, "us", 20, 8, addN, setB))); got != "{ a=2 b=8 k=0 n=15 }" {
 		t.Errorf("got %s", got)
 	}
 	mixed := replay(t, replay(t, ahead, "us", 0, 8, setB), "eu", 0, 4, addN)
-	if b := must(mixed.Renew(renewed.Version, future)); b != nil {
+	if b := must.Get(mixed.Renew(renewed.Version, future)); b != nil {
 		t.Errorf("another region's future write was renewed: %x", b)
 	}
 }
@@ -162,7 +163,7 @@ func TestSources(t *testing.T) {
 	start := replay(t, State{}, "ap", 10, 100, put)
 	s := join(replay(t, start, "eu", 20, 1, addN, addN, removeA), replay(t, start, "us", 30, 4, addN, setB))
 	var got []string
-	for _, x := range must(s.Sources()) {
+	for _, x := range must.Get(s.Sources()) {
 		got = append(got, fmt.Sprint(x))
 	}
 	want := []string{"{a 0.24@eu true 0 []}", "{b 0.32@us false 0 []}", "{k 0.32@us false 0 []}", "{n 0.10@ap false 100 [{0.22@eu 2} {0.30@us 4}]}"}
@@ -181,7 +182,7 @@ func TestStoredFormat(t *testing.T) {
 	if got := hex.EncodeToString(s.Metadata); got != want {
 		t.Errorf("got %s", got)
 	}
-	for n := 1; n < len(s.Metadata)-len(must(s.decode(nil)).hidden); n++ {
+	for n := 1; n < len(s.Metadata)-len(must.Get(s.decode(nil)).hidden); n++ {
 		if _, err := decodeMetadata(s.Metadata[:n], s.Version, nil); err == nil {
 			t.Errorf("%d bytes are read as a whole", n)
 		}

@@ -6,6 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
@@ -54,7 +55,7 @@ func TestNoWriteIsMissedWithoutARestore(t *testing.T) {
 		samples, history := randomRun(t, allOps, true, true)
 		for _, a := range samples {
 			for _, b := range samples {
-				x, y := side{State: &a.State, metadata: must(a.expand(nil))}, side{State: &b.State, metadata: must(b.expand(nil))}
+				x, y := side{State: &a.State, metadata: must.Get(a.expand(nil))}, side{State: &b.State, metadata: must.Get(b.expand(nil))}
 				if len(x.leaders) >= maxLeaders || len(y.leaders) >= maxLeaders {
 					continue
 				}
@@ -89,7 +90,7 @@ func TestLeadersAreBounded(t *testing.T) {
 // A join would list such a leader twice, and its result could not be read.
 func TestLeaderWithoutATimeIsRefused(t *testing.T) {
 	s := replayBy(t, Rules{Revised: true, Writer: 1}, State{}, "eu", 100, 1, setB)
-	m := must(s.decode(nil))
+	m := must.Get(s.decode(nil))
 	m.leaders[0].last.Time = 0
 	s.Metadata = m.encode()
 	if joined, _, err := Join(&s, &s, true); err == nil {

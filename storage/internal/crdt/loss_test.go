@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
@@ -16,7 +17,7 @@ import (
 // lostValues returns the values of an attribute that the join of a and b logs.
 func lostValues(a, b State, name string) (values []string) {
 	_, losses, err := Join(&a, &b, true)
-	for _, l := range must(losses, err) {
+	for _, l := range must.Get(losses, err) {
 		if l.Attributes == nil || slices.Contains(l.Attributes, name) {
 			values = append(values, visible(State{Item: l.Item}).Get(name).Number().String())
 		}
@@ -47,7 +48,7 @@ func TestRestoresLoseNoIncrementSilently(t *testing.T) {
 			for _, l := range losses {
 				logged |= int64(counter(State{Item: l.Item}))
 			}
-			us = sample{must(joined, err), us.saw | eu.saw}
+			us = sample{must.Get(joined, err), us.saw | eu.saw}
 			if missing := us.saw ^ int64(counter(us.State)); missing&^logged != 0 || missing != 0 && !clockIsRestored {
 				t.Fatalf("the increments %b are missing, and %b are logged", missing, logged)
 			}
@@ -137,7 +138,7 @@ func TestReplacedDefaultOfACounterIsLogged(t *testing.T) {
 // Each region updates another attribute, and compacts its metadata up to a write that the other has seen.
 func TestCompactionLosesNothingSilently(t *testing.T) {
 	compacted := func(s State) State {
-		m := must(s.decode(nil))
+		m := must.Get(s.decode(nil))
 		for m.compact(s.Version, Rules{Revised: true}) {
 			s.Metadata = m.encode()
 		}

@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/storage/expr"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/version"
@@ -49,7 +50,7 @@ func parseRequest(text string, value int64, read item.Item) (r request) {
 	bindings := &expr.Bindings{Values: map[string]item.Value{":v": num(value), ":due": num(-value), ":plain": num(plain)}}
 	text, condition, conditional := strings.Cut(text, " if ")
 	if conditional {
-		r.condition = must(expr.ParseCondition(condition, bindings))
+		r.condition = must.Get(expr.ParseCondition(condition, bindings))
 		r.reads = strings.TrimSuffix(condition[strings.IndexAny(condition, "(:")+1:], ")")
 	}
 	if _, rest, found := strings.Cut(text, "if_not_exists("); found {
@@ -58,7 +59,7 @@ func parseRequest(text string, value int64, read item.Item) (r request) {
 		}
 	}
 	if r.verb, _, _ = strings.Cut(text, " "); r.verb != text {
-		r.update = must(expr.ParseUpdate(strings.TrimPrefix(text, "put "), bindings))
+		r.update = must.Get(expr.ParseUpdate(strings.TrimPrefix(text, "put "), bindings))
 	}
 	return r
 }
@@ -73,7 +74,7 @@ func unlessDue(it item.Item) item.Item {
 // run does what a single region would. A missing item has no attributes.
 func (r *request) run(it item.Item) (next item.Item, accepted bool) {
 	switch {
-	case r.condition != nil && !must(r.condition.MatchCounting(item.Encode(it), new(expr.Work), 1<<30)):
+	case r.condition != nil && !must.Get(r.condition.MatchCounting(item.Encode(it), new(expr.Work), 1<<30)):
 		return it, false
 	case r.verb == "expire":
 		return unlessDue(it), true
@@ -82,7 +83,7 @@ func (r *request) run(it item.Item) (next item.Item, accepted bool) {
 	case r.verb == "put", it.Len() == 0:
 		it = keyOnly
 	}
-	return must(r.update.Apply(it)), true
+	return must.Get(r.update.Apply(it)), true
 }
 
 // trial is one item in three regions.
@@ -117,16 +118,16 @@ func (x *trial) request(region int, text string, now version.Timestamp) {
 	switch r.verb {
 	case "expire":
 		next.Version = stamp(s, expire, regions[region], now)
-		next.Metadata = must(s.Expire(next.Version, x.rules, "ends"))
+		next.Metadata = must.Get(s.Expire(next.Version, x.rules, "ends"))
 	case "delete":
 		x.deleted = newer(x.deleted, next.Version)
 		fallthrough
 	case "put":
-		next.Metadata = must(s.Replace(next.Version, x.rules, next.Item))
+		next.Metadata = must.Get(s.Replace(next.Version, x.rules, next.Item))
 	default:
 		changes := x.rules.Describe(r.update, item.Encode(keyOnly), before, after, []string{"n"})
-		next.Metadata = must(s.Update(next.Version, x.rules, changes, next.Item))
-		if m := must(next.decode(nil)); x.compacts && m.compact(next.Version, x.rules) {
+		next.Metadata = must.Get(s.Update(next.Version, x.rules, changes, next.Item))
+		if m := must.Get(next.decode(nil)); x.compacts && m.compact(next.Version, x.rules) {
 			next.Metadata, x.created, text = m.encode(), newer(x.created, m.created), text+" (compacted)"
 		}
 	}
@@ -146,7 +147,7 @@ func (x *trial) deliver(from, to int) {
 		return
 	}
 	joined, losses, err := Join(&x.states[to], &x.states[from], x.rules.Revised)
-	x.states[to], x.losses = must(joined, err), append(x.losses, losses...)
+	x.states[to], x.losses = must.Get(joined, err), append(x.losses, losses...)
 	x.received[to] |= x.received[from]
 	step := fmt.Sprintf("%s to %s: %s", regions[from], regions[to], show(joined))
 	for _, l := range losses {

@@ -7,6 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/storage/version"
 )
 
@@ -38,7 +39,7 @@ func randomRun(t *rapid.T, ops []op, compacts, mixed bool) (samples []sample, hi
 			w := write{o, stamp(s.State, o, regions[r], now), 1 << len(history), s.saw, rules, s.Item == nil, clearingTime(s.State)}
 			*s, history = sample{apply(s.State, w), s.saw | w.value}, append(history, w)
 			if compacts && o <= setN && rapid.Bool().Draw(t, "compacts") {
-				m := must(s.decode(nil))
+				m := must.Get(s.decode(nil))
 				m.compact(w.version, rules)
 				s.Metadata = m.encode()
 			}
@@ -123,13 +124,13 @@ func TestMissingWritesAreNoticed(t *testing.T) {
 		for _, here := range samples {
 			for _, w := range history {
 				included, received := here.Includes(w.version), here.saw&w.value != 0
-				if replaced := !w.version.Newer(must(here.decode(nil)).base); included != (received || replaced) {
+				if replaced := !w.version.Newer(must.Get(here.decode(nil)).base); included != (received || replaced) {
 					t.Fatalf("Includes is %t for %s and %v", included, show(here.State), w)
 				}
 			}
 			for _, other := range samples {
-				summary := State{Version: other.Version, Item: other.Item, Metadata: must(other.Summary())}
-				lacks, joined := must(here.Lacks(&summary, func(string) bool { return true })), join(here.State, other.State)
+				summary := State{Version: other.Version, Item: other.Item, Metadata: must.Get(other.Summary())}
+				lacks, joined := must.Get(here.Lacks(&summary, func(string) bool { return true })), join(here.State, other.State)
 				if changes := !joined.Item.Equal(here.Item); changes && !lacks || lacks && sameState(joined, here.State) {
 					t.Fatalf("Lacks is %t, but %s and %s give %s", lacks, show(here.State), show(other.State), show(joined))
 				}

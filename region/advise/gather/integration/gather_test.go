@@ -19,6 +19,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodbstreams"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/advise"
 	"github.com/roundtabledb/roundtable/region/advise/gather"
@@ -26,13 +27,6 @@ import (
 	"github.com/roundtabledb/roundtable/region/insights"
 	"github.com/roundtabledb/roundtable/region/process"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 type refusal struct {
 	code int
@@ -72,9 +66,9 @@ func options(d *processtest.Deployment, key string) gather.Options {
 func analyze(t *testing.T, opts gather.Options) (advise.Report, map[string]advise.Result) {
 	t.Helper()
 	o, err := gather.Table(t.Context(), "orders", opts)
-	must(t, err)
+	must.Succeed(t, err)
 	prices, err := pricing.Parse([]byte(pricing.DefaultFile))
-	must(t, err)
+	must.Succeed(t, err)
 	report, results := advise.Analyze(o, prices), map[string]advise.Result{}
 	for _, r := range report.Checks {
 		results[strings.TrimSuffix(r.Check+"/"+r.Index, "/")] = r
@@ -114,7 +108,7 @@ func misuse(t *testing.T, d *processtest.Deployment) {
 		in := &dynamodb.ScanInput{TableName: aws.String("orders"), FilterExpression: aws.String("attribute_exists(absent)")}
 		for pages := dynamodb.NewScanPaginator(eu.Client, in); pages.HasMorePages(); {
 			_, err := pages.NextPage(t.Context())
-			must(t, err)
+			must.Succeed(t, err)
 		}
 	}
 	d.Net.Cut("eu-1", "us-1")
@@ -128,15 +122,15 @@ func misuse(t *testing.T, d *processtest.Deployment) {
 // readStream reads the oldest record of each shard.
 func readStream(t *testing.T, d *processtest.Deployment) {
 	table, err := d.At("eu").Client.DescribeTable(t.Context(), &dynamodb.DescribeTableInput{TableName: aws.String("orders")})
-	must(t, err)
+	must.Succeed(t, err)
 	client, arn := dynamodbstreams.NewFromConfig(options(d, "key").API), table.Table.LatestStreamArn
 	stream, err := client.DescribeStream(t.Context(), &dynamodbstreams.DescribeStreamInput{StreamArn: arn})
-	must(t, err)
+	must.Succeed(t, err)
 	for _, shard := range stream.StreamDescription.Shards {
 		it, err := client.GetShardIterator(t.Context(), &dynamodbstreams.GetShardIteratorInput{StreamArn: arn, ShardId: shard.ShardId, ShardIteratorType: "TRIM_HORIZON"})
-		must(t, err)
+		must.Succeed(t, err)
 		_, err = client.GetRecords(t.Context(), &dynamodbstreams.GetRecordsInput{ShardIterator: it.ShardIterator, Limit: aws.Int32(1)})
-		must(t, err)
+		must.Succeed(t, err)
 	}
 }
 
@@ -150,7 +144,7 @@ func TestGlobalTableWithProblems(t *testing.T) {
 			_, err := eu.Client.UpdateContributorInsights(t.Context(), &dynamodb.UpdateContributorInsightsInput{
 				TableName: aws.String("orders"), IndexName: index, ContributorInsightsAction: "ENABLE",
 			})
-			must(t, err)
+			must.Succeed(t, err)
 		}
 		// Only the traffic of complete minutes is priced.
 		d.Await("a complete minute", func() bool {
@@ -192,7 +186,7 @@ func TestGlobalTableWithProblems(t *testing.T) {
 
 func TestMissingPermissionsAndHistory(t *testing.T) {
 	users := filepath.Join(t.TempDir(), "users.json")
-	must(t, os.WriteFile(users, []byte(`{"Users": {
+	must.Succeed(t, os.WriteFile(users, []byte(`{"Users": {
 		"admin": {"AccessKeys": [{"AccessKeyId": "key", "SecretAccessKey": "secret"}],
 			"Policies": [{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*"}}]},
 		"viewer": {"AccessKeys": [{"AccessKeyId": "viewer", "SecretAccessKey": "secret"}],

@@ -15,17 +15,11 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/replication"
 )
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
 
 // answer is that of either route.
 type answer struct {
@@ -43,15 +37,15 @@ type answer struct {
 }
 
 func get(d *processtest.Deployment, node, path string) (a answer) {
-	req := must(http.NewRequest(http.MethodGet, d.At(node).OperationsURL+"/outage/"+path, nil))
+	req := must.Get(http.NewRequest(http.MethodGet, d.At(node).OperationsURL+"/outage/"+path, nil))
 	req.Host = "localhost"
-	res := must(d.HTTP.Do(req))
+	res := must.Get(d.HTTP.Do(req))
 	defer res.Body.Close()
-	body := must(io.ReadAll(res.Body))
+	body := must.Get(io.ReadAll(res.Body))
 	if res.StatusCode != http.StatusOK {
 		return answer{refusal: fmt.Sprint(res.StatusCode, " ", string(body))}
 	}
-	must(0, json.Unmarshal(body, &a))
+	must.Get(0, json.Unmarshal(body, &a))
 	return a
 }
 
@@ -60,7 +54,7 @@ func (a answer) hasGap(text string) bool { return strings.Contains(fmt.Sprint(a.
 func key(pk string) processtest.Item { return processtest.Item{"pk": processtest.S(pk)} }
 
 func remove(t *testing.T, n *processtest.Node, pk string) {
-	must(n.Client.DeleteItem(t.Context(), &dynamodb.DeleteItemInput{TableName: aws.String("orders"), Key: key(pk)}))
+	must.Get(n.Client.DeleteItem(t.Context(), &dynamodb.DeleteItemInput{TableName: aws.String("orders"), Key: key(pk)}))
 }
 
 // With four nodes, each partition is remote for one of them.
@@ -130,7 +124,7 @@ func TestMergedWrites(t *testing.T) {
 		})
 		eu.AddReplicas("orders", "us")
 		update := func(n *processtest.Node, pk, expression string) {
-			must(n.Client.UpdateItem(t.Context(), &dynamodb.UpdateItemInput{
+			must.Get(n.Client.UpdateItem(t.Context(), &dynamodb.UpdateItemInput{
 				TableName: aws.String("orders"), Key: key(pk), UpdateExpression: &expression,
 				ExpressionAttributeValues: processtest.Item{":v": &types.AttributeValueMemberN{Value: "1"}},
 			}))
@@ -194,7 +188,7 @@ func TestPeriodsAndGaps(t *testing.T) {
 		if a := get(d, "eu", scan); !a.hasGap("tombstone") {
 			t.Errorf("after tombstone collection: %+v", a)
 		}
-		must(us.Client.DeleteTable(t.Context(), &dynamodb.DeleteTableInput{TableName: aws.String("orders")}))
+		must.Get(us.Client.DeleteTable(t.Context(), &dynamodb.DeleteTableInput{TableName: aws.String("orders")}))
 		d.Await("the plan reports the removed replica", func() bool { return get(d, "eu", "orders?since=1h").hasGap("us no longer") })
 	})
 }

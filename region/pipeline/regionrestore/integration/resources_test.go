@@ -12,6 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/autoscaling/store"
 	"github.com/roundtabledb/roundtable/region/pipeline/function"
@@ -42,7 +43,7 @@ func (d *disaster) wantResources(p *regionrestore.Plan, want string) {
 }
 
 func (d *disaster) addTrigger(table string) {
-	must(d.Triggers().Create(d.t.Context(), trigger.CreateRequest{
+	must.Get(d.Triggers().Create(d.t.Context(), trigger.CreateRequest{
 		EventSourceARN: *d.arn(table + "/stream/" + d.Stored(table).OpenStream().Label()), StartingPosition: trigger.Latest,
 		Change: trigger.Change{Function: new("ship"), BatchSize: new(7)},
 	}))
@@ -50,7 +51,7 @@ func (d *disaster) addTrigger(table string) {
 
 func (d *disaster) triggers() []trigger.Mapping {
 	all, _, err := d.Triggers().List(d.t.Context(), trigger.ListRequest{})
-	return must(all, err)
+	return must.Get(all, err)
 }
 
 func TestResourcesReturnDisabled(t *testing.T) {
@@ -68,20 +69,20 @@ func TestResourcesReturnDisabled(t *testing.T) {
 		d.backUp("orders") // all resources are younger than the backup
 		d.addTrigger("orders")
 		d.addTrigger("unprotected")
-		must(0, d.Kinesis().Enable(ctx, "orders", clicks, "MICROSECOND"))
-		must(d.Client.UpdateContributorInsights(ctx, &dynamodb.UpdateContributorInsightsInput{TableName: new("orders"), IndexName: new("byG"), ContributorInsightsAction: "ENABLE"}))
-		scaled := must(d.Process.Node().UpdateTable(ctx, "orders", func(t *catalog.Table) error {
+		must.Get(0, d.Kinesis().Enable(ctx, "orders", clicks, "MICROSECOND"))
+		must.Get(d.Client.UpdateContributorInsights(ctx, &dynamodb.UpdateContributorInsightsInput{TableName: new("orders"), IndexName: new("byG"), ContributorInsightsAction: "ENABLE"}))
+		scaled := must.Get(d.Process.Node().UpdateTable(ctx, "orders", func(t *catalog.Table) error {
 			t.Throttling = catalog.ThrottlingObserve
 			t.SetScalingTarget(catalog.ScalingTarget{MinUnits: 1, MaxUnits: 9})
 			return nil
 		}))
 		time.Sleep(time.Second)
-		must(0, store.New(d.Pipeline().System).Update(ctx, store.TargetsOf(scaled)[0], func(r *store.Record) error {
+		must.Get(0, store.New(d.Pipeline().System).Update(ctx, store.TargetsOf(scaled)[0], func(r *store.Record) error {
 			r.Actions = []store.Action{{Name: "night"}}
 			return nil
 		}))
 		time.Sleep(11 * time.Second)
-		if list := must(json.Marshal(must(d.Pipeline().Archive.ReadResources(ctx, d.Backups().RegionDir())))); bytes.Contains(list, []byte("secret")) {
+		if list := must.Get(json.Marshal(must.Get(d.Pipeline().Archive.ReadResources(ctx, d.Backups().RegionDir())))); bytes.Contains(list, []byte("secret")) {
 			t.Errorf("the store has a function's URL: %s", list)
 		}
 		d.lose("us")
@@ -95,26 +96,26 @@ func TestResourcesReturnDisabled(t *testing.T) {
 		d.Put("orders", processtest.Item{"pk": processtest.S("while disabled")})
 		time.Sleep(5 * time.Second)
 		m, got := d.triggers()[0], d.Record("orders")
-		actions := must(store.New(d.Pipeline().System).Get(ctx, store.TargetsOf(got)[0])).Actions
+		actions := must.Get(store.New(d.Pipeline().System).Get(ctx, store.TargetsOf(got)[0])).Actions
 		if invoked.Load() > 0 || m.BatchSize != 7 || !strings.Contains(m.Function, ":us:") || got.Kinesis[0].Status != catalog.KinesisDisabled ||
 			got.Scaling[0].MaxUnits != 9 || len(actions) != 1 || !got.Insights[0].Enabled || got.Insights[0].Index == 0 {
 			t.Fatalf("%d invocations of %+v, table %+v", invoked.Load(), m, got)
 		}
 
-		must(d.Triggers().Update(ctx, m.UUID, trigger.Change{Enabled: new(true)}))
-		must(d.Client.EnableKinesisStreamingDestination(ctx, &dynamodb.EnableKinesisStreamingDestinationInput{TableName: new("orders"), StreamArn: new(clicks)}))
+		must.Get(d.Triggers().Update(ctx, m.UUID, trigger.Change{Enabled: new(true)}))
+		must.Get(d.Client.EnableKinesisStreamingDestination(ctx, &dynamodb.EnableKinesisStreamingDestinationInput{TableName: new("orders"), StreamArn: new(clicks)}))
 		d.Await("both destinations", func() bool {
 			return invoked.Load() > 0 && d.Record("orders").Kinesis[0].Status == catalog.KinesisActive
 		})
-		must(d.Triggers().Delete(ctx, m.UUID))
+		must.Get(d.Triggers().Delete(ctx, m.UUID))
 		if d.restore(regionrestore.Request{Region: "eu"}, tables); len(d.triggers()) > 0 {
 			t.Error("a second run brought back a deleted trigger")
 		}
 
 		list := d.objects("/resources/eu/")[0]
-		must(0, objstore.PutBytes(ctx, d.Store, list, []byte("damaged")))
+		must.Get(0, objstore.PutBytes(ctx, d.Store, list, []byte("damaged")))
 		d.wantResources(d.restore(regionrestore.Request{Region: "eu"}, "orders:RESTORED"), "all:FAILED")
-		must(0, d.Store.Delete(ctx, list))
+		must.Get(0, d.Store.Delete(ctx, list))
 		if p := d.restore(regionrestore.Request{Region: "eu"}, "orders:RESTORED"); len(p.Warnings) != 1 {
 			t.Errorf("without a list: %q", p.Warnings)
 		}
@@ -133,7 +134,7 @@ func TestRecreatedReplicasGetTheirTriggers(t *testing.T) {
 		d.MakeStrong("strong", "us", "ap")
 		var streaming dynamodb.CreateTableInput
 		withEverything(&streaming)
-		must(d.Client.UpdateTable(t.Context(), &dynamodb.UpdateTableInput{TableName: new("strong"), StreamSpecification: streaming.StreamSpecification}))
+		must.Get(d.Client.UpdateTable(t.Context(), &dynamodb.UpdateTableInput{TableName: new("strong"), StreamSpecification: streaming.StreamSpecification}))
 		d.AwaitActive("strong")
 		d.addTrigger("global")
 		d.addTrigger("strong")
@@ -158,7 +159,7 @@ func TestDeletedTableAndLostManifest(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		d.lose("eu")
 		for _, key := range d.objects(vanished) {
-			must(0, d.Store.Delete(t.Context(), key))
+			must.Get(0, d.Store.Delete(t.Context(), key))
 		}
 		d.restore(regionrestore.Request{Time: before}, "dropped:RESTORED vanished:FAILED")
 		d.restore(regionrestore.Request{Archive: name, TargetTable: "last"}, "last:RESTORED")
@@ -186,7 +187,7 @@ func TestDrillRegionDoesNotReplaceTheOriginal(t *testing.T) {
 		if _, err := d.service().Plan(t.Context(), regionrestore.Request{Region: "eu"}); err == nil {
 			t.Error("the name alone selected the drill")
 		}
-		own := must(d.Pipeline().Archive.List(t.Context(), d.Backups().RegionDir()))
+		own := must.Get(d.Pipeline().Archive.List(t.Context(), d.Backups().RegionDir()))
 		d.restore(regionrestore.Request{RegionID: own[0].RegionID}, "orders:FAILED")
 		d.restore(regionrestore.Request{Archive: own[0].String(), TargetTable: "first"}, "first:RESTORED")
 		d.restore(regionrestore.Request{Archive: own[1].Name, TargetTable: "first"}, "first:FAILED")

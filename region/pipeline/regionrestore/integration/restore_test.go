@@ -16,6 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 	"github.com/roundtabledb/roundtable/region/pipeline/load"
@@ -28,13 +29,6 @@ import (
 	"github.com/roundtabledb/roundtable/storage/limits"
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
 
 const users = `{"Users": {"admin": {"AccessKeys": [{"AccessKeyId": "key", "SecretAccessKey": "secret"}],
 	"Policies": [{"Version": "2012-10-17", "Statement": {"Effect": "Allow", "Action": "dynamodb:*", "Resource": "*"}}]}}}`
@@ -51,7 +45,7 @@ type disaster struct {
 func run(t *testing.T, test func(*testing.T, *disaster)) {
 	d := &disaster{region: "eu", keys: []seal.Key{{1}}}
 	credentials := filepath.Join(t.TempDir(), "credentials") // policies apply only to authenticated users
-	must(0, os.WriteFile(credentials, []byte(users), 0o600))
+	must.Get(0, os.WriteFile(credentials, []byte(users), 0o600))
 	configure := func(c *process.Config) { c.Node.Region, c.Node.Keys, c.Credentials = d.region, d.keys, credentials }
 	processtest.Run(t, processtest.Options{Durable: true, Configure: configure}, func(t *testing.T, deployment *processtest.Deployment) {
 		d.Deployment, d.t, d.Node = deployment, t, deployment.At("eu")
@@ -73,7 +67,7 @@ func (d *disaster) service() *regionrestore.Service {
 
 func (d *disaster) restore(r regionrestore.Request, want string) *regionrestore.Plan {
 	d.t.Helper()
-	p := must(d.service().Plan(d.t.Context(), r))
+	p := must.Get(d.service().Plan(d.t.Context(), r))
 	if err := regionrestore.Run(d.t.Context(), d.service(), p, func() {}); err != nil {
 		d.t.Fatal(err)
 	}
@@ -105,27 +99,27 @@ func (d *disaster) fill(table string, items int, changes ...func(*dynamodb.Creat
 }
 
 func (d *disaster) backUp(table string) {
-	b := must(d.Backups().Create(d.t.Context(), table, "nightly"))
+	b := must.Get(d.Backups().Create(d.t.Context(), table, "nightly"))
 	d.Await("the backup", func() bool {
-		return must(d.Backups().Describe(d.t.Context(), backup.Ref{Region: d.region, Table: table, ID: b.ID})).Status == backup.Available
+		return must.Get(d.Backups().Describe(d.t.Context(), backup.Ref{Region: d.region, Table: table, ID: b.ID})).Status == backup.Available
 	})
 }
 
 func (d *disaster) enablePITR(tables ...string) {
 	for _, table := range tables {
-		must(d.Backups().EnablePITR(d.t.Context(), table, 7))
+		must.Get(d.Backups().EnablePITR(d.t.Context(), table, 7))
 	}
 	time.Sleep(25 * time.Second)
 }
 
 func (d *disaster) drop(table string) {
-	must(d.Client.DeleteTable(d.t.Context(), &dynamodb.DeleteTableInput{TableName: &table}))
+	must.Get(d.Client.DeleteTable(d.t.Context(), &dynamodb.DeleteTableInput{TableName: &table}))
 	d.Await("the deletion", func() bool { return d.Record(table) == nil })
 }
 
 func (d *disaster) objects(part string) (keys []string) {
 	for o, err := range objstore.All(d.t.Context(), d.Store, objstore.ArchivePrefix) {
-		if key := must(o, err).Key; strings.Contains(key, part) {
+		if key := must.Get(o, err).Key; strings.Contains(key, part) {
 			keys = append(keys, key)
 		}
 	}
@@ -149,7 +143,7 @@ func TestTransactionsStayWholeAndDeletedTablesStayDeleted(t *testing.T) {
 		d.backUp("trashed")
 		d.Put("static", processtest.Item{"pk": processtest.S("second backup")})
 		d.backUp("static")
-		must(d.Backups().EnablePITR(t.Context(), "credits", 7))
+		must.Get(d.Backups().EnablePITR(t.Context(), "credits", 7))
 		time.Sleep(3500 * time.Millisecond) // the two archives then end at different times
 		d.enablePITR("debits", "dropped")
 		d.drop("dropped")
@@ -157,7 +151,7 @@ func TestTransactionsStayWholeAndDeletedTablesStayDeleted(t *testing.T) {
 		var committed []time.Time
 		for i := range 150 {
 			item := processtest.Item{"pk": processtest.S(fmt.Sprint("transfer-", i))}
-			must(d.Client.TransactWriteItems(t.Context(), &dynamodb.TransactWriteItemsInput{TransactItems: []types.TransactWriteItem{
+			must.Get(d.Client.TransactWriteItems(t.Context(), &dynamodb.TransactWriteItemsInput{TransactItems: []types.TransactWriteItem{
 				{Put: &types.Put{TableName: aws.String("credits"), Item: item}}, {Put: &types.Put{TableName: aws.String("debits"), Item: item}},
 			}}))
 			committed = append(committed, time.Now())
@@ -167,7 +161,7 @@ func TestTransactionsStayWholeAndDeletedTablesStayDeleted(t *testing.T) {
 		d.lose("eu")
 		lost := d.objects(lostID)
 
-		if p := must(d.service().Plan(t.Context(), regionrestore.Request{Latest: true})); p.Tables[0].Time.Equal(p.Tables[1].Time) {
+		if p := must.Get(d.service().Plan(t.Context(), regionrestore.Request{Latest: true})); p.Tables[0].Time.Equal(p.Tables[1].Time) {
 			t.Error("both archives end at the same time, so the test shows nothing")
 		}
 		const want = "credits:RESTORED debits:RESTORED dropped:SKIPPED static:RESTORED trashed:SKIPPED"
@@ -217,7 +211,7 @@ func TestSettingsMoveToARegionOfAnotherName(t *testing.T) {
 		d.fill("orders", 5, withEverything)
 		d.fill("wildcard", 1)
 		ttl := &types.TimeToLiveSpecification{Enabled: aws.Bool(true), AttributeName: aws.String("ttl")}
-		must(d.Client.UpdateTimeToLive(ctx, &dynamodb.UpdateTimeToLiveInput{TableName: aws.String("orders"), TimeToLiveSpecification: ttl}))
+		must.Get(d.Client.UpdateTimeToLive(ctx, &dynamodb.UpdateTimeToLiveInput{TableName: aws.String("orders"), TimeToLiveSpecification: ttl}))
 		expires := &types.AttributeValueMemberN{Value: fmt.Sprint(time.Now().Add(time.Hour).Unix())}
 		d.Put("orders", processtest.Item{"pk": processtest.S("expiring"), "ttl": expires})
 		stream := d.arn("orders/stream/" + d.Record("orders").OpenStream().Label())
@@ -225,7 +219,7 @@ func TestSettingsMoveToARegionOfAnotherName(t *testing.T) {
 			d.arn("orders"): deny("DeleteItem", *d.arn("orders")), stream: deny("GetRecords", *stream),
 			d.arn("wildcard"): deny("GetItem", "arn:aws:dynamodb:e*:*:table/wildcard"),
 		} {
-			must(d.Client.PutResourcePolicy(ctx, &dynamodb.PutResourcePolicyInput{ResourceArn: arn, Policy: text}))
+			must.Get(d.Client.PutResourcePolicy(ctx, &dynamodb.PutResourcePolicyInput{ResourceArn: arn, Policy: text}))
 		}
 		d.backUp("wildcard")
 		d.enablePITR("orders")
@@ -246,7 +240,7 @@ func TestSettingsMoveToARegionOfAnotherName(t *testing.T) {
 			t.Errorf("got %+v", got)
 		}
 		label := got.OpenStream().Label()
-		moved := must(policy.Normalize(*deny("GetRecords", *d.arn("orders/stream/" + label)), limits.MaxPolicySize))
+		moved := must.Get(policy.Normalize(*deny("GetRecords", *d.arn("orders/stream/" + label)), limits.MaxPolicySize))
 		if strings.HasSuffix(*stream, label) || got.Policies[label].Text != moved {
 			t.Errorf("stream %s has the policies %v", label, got.Policies)
 		}
@@ -254,7 +248,7 @@ func TestSettingsMoveToARegionOfAnotherName(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "AccessDenied") {
 			t.Errorf("the resource policy does not apply: %v", err)
 		}
-		if out := must(d.Client.Scan(ctx, &dynamodb.ScanInput{TableName: aws.String("orders"), IndexName: aws.String("byG")})); out.Count != 5 {
+		if out := must.Get(d.Client.Scan(ctx, &dynamodb.ScanInput{TableName: aws.String("orders"), IndexName: aws.String("byG")})); out.Count != 5 {
 			t.Errorf("the index has %d items", out.Count)
 		}
 		d.Await("TTL", func() bool { return len(d.Scan("orders")) == 5 })
@@ -287,14 +281,14 @@ func TestTTLWaitsForTheLoad(t *testing.T) {
 		n.CreateTable("source")
 		definition, loader := n.Record("source").Table, load.New(n.Node())
 		definition.ID, definition.Name, definition.Expires = "", "copy", "ttl"
-		table := must(loader.Create(ctx, definition, catalog.Loading{Job: "none"}, 0))
+		table := must.Get(loader.Create(ctx, definition, catalog.Loading{Job: "none"}, 0))
 		expired := item.NewItem(
 			item.Attribute{Name: "pk", Value: item.String("a")},
-			item.Attribute{Name: "ttl", Value: item.Num(must(item.ParseNumber(fmt.Sprint(time.Now().Unix() - 60))))},
+			item.Attribute{Name: "ttl", Value: item.Num(must.Get(item.ParseNumber(fmt.Sprint(time.Now().Unix() - 60))))},
 		)
-		w := must(loader.NewWriter(ctx, table.ID))
+		w := must.Get(loader.NewWriter(ctx, table.ID))
 		defer w.Close()
-		must(0, errors.Join(w.Put(ctx, must(table.EncodeKey(expired)), item.Encode(expired)), w.Flush(ctx)))
+		must.Get(0, errors.Join(w.Put(ctx, must.Get(table.EncodeKey(expired)), item.Encode(expired)), w.Flush(ctx)))
 		time.Sleep(20 * time.Second)
 		if err := errors.Join(loader.Verify(ctx, table.ID, 1), loader.Finish(ctx, table.ID)); err != nil {
 			t.Fatal(err)
@@ -335,8 +329,8 @@ func TestInterruptionDamageAndExistingTables(t *testing.T) {
 		chunks := slices.DeleteFunc(d.objects(d.Record("damaged").ID), func(key string) bool {
 			return !strings.Contains(key, "/snapshots/") || strings.Contains(key, ".")
 		})
-		content := must(objstore.GetBytes(t.Context(), d.Store, chunks[0], 1<<20))
-		must(0, d.Store.Delete(t.Context(), chunks[0]))
+		content := must.Get(objstore.GetBytes(t.Context(), d.Store, chunks[0], 1<<20))
+		must.Get(0, d.Store.Delete(t.Context(), chunks[0]))
 
 		d.keys = []seal.Key{{2}}
 		d.lose("eu")
@@ -348,7 +342,7 @@ func TestInterruptionDamageAndExistingTables(t *testing.T) {
 		d.fill("taken", 1)
 
 		ctx, interrupt := context.WithCancel(t.Context())
-		if err := regionrestore.Run(ctx, d.service(), must(d.service().Plan(ctx, regionrestore.Request{})), interrupt); !errors.Is(err, context.Canceled) {
+		if err := regionrestore.Run(ctx, d.service(), must.Get(d.service().Plan(ctx, regionrestore.Request{})), interrupt); !errors.Is(err, context.Canceled) {
 			t.Fatalf("Run = %v", err)
 		}
 		d.Stop("eu")
@@ -361,9 +355,9 @@ func TestInterruptionDamageAndExistingTables(t *testing.T) {
 			t.Errorf("got %+v", p.Tables)
 		}
 
-		must(0, objstore.PutBytes(t.Context(), d.Store, chunks[0], content))
-		p = must(d.service().Plan(t.Context(), regionrestore.Request{Tables: []string{"damaged"}}))
-		must(0, regionrestore.Run(t.Context(), &flaky{Region: d.service()}, p, func() {}))
+		must.Get(0, objstore.PutBytes(t.Context(), d.Store, chunks[0], content))
+		p = must.Get(d.service().Plan(t.Context(), regionrestore.Request{Tables: []string{"damaged"}}))
+		must.Get(0, regionrestore.Run(t.Context(), &flaky{Region: d.service()}, p, func() {}))
 		if p.Tables[0].State != regionrestore.Restored || len(d.Scan("damaged")) != 4 {
 			t.Errorf("after the repair: %+v", p.Tables[0])
 		}

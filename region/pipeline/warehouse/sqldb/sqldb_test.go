@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/schema"
@@ -18,22 +19,15 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the golden file")
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 func tableWith(partition, sort item.Kind) Table {
-	return must(NewTable("iowner", "public", "", &schema.Table{
+	return must.Get(NewTable("iowner", "public", "", &schema.Table{
 		Name: "Orders", Partition: schema.KeyAttribute{Name: "pk", Kind: partition}, Sort: &schema.KeyAttribute{Name: "sk", Kind: sort},
 	}))
 }
 
 func put(text string) Change {
-	e := must(awsjson.EncodeItem([]byte(text)))
-	return Change{Key: must(e.Decode()), Item: e}
+	e := must.Get(awsjson.EncodeItem([]byte(text)))
+	return Change{Key: must.Get(e.Decode()), Item: e}
 }
 
 // recorder is a session that logs statements, and answers queries as a database would.
@@ -115,8 +109,8 @@ func TestOnlyBulkStatementsMayTakeLong(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, r := t.Context(), &recorder{relations: map[string]bool{}}
 			c := &Conn{session: r, dialect: postgres, table: tableWith(item.S, item.S)}
-			must(0, c.Claim(ctx))
-			s := must(c.BeginLoad(ctx, State{}, "iload"))
+			must.Get(0, c.Claim(ctx))
+			s := must.Get(c.BeginLoad(ctx, State{}, "iload"))
 			c.session = stalling{r, prefix}
 			if _, err := c.Publish(ctx, s, Position{}, 1); (err == nil) != bulk || !bulk && !strings.Contains(err.Error(), "did not respond") {
 				t.Errorf("%s: %v", prefix, err)
@@ -156,9 +150,9 @@ func TestRedshiftStatements(t *testing.T) {
 	const golden = "testdata/redshift.sql"
 	got := r.log.String()
 	if *rewrite {
-		must(0, os.WriteFile(golden, []byte(got), 0o644))
+		must.Get(0, os.WriteFile(golden, []byte(got), 0o644))
 	}
-	if got != string(must(os.ReadFile(golden))) {
+	if got != string(must.Get(os.ReadFile(golden))) {
 		t.Errorf("the statements differ from %s; review them after -rewrite:\n%s", golden, got)
 	}
 	for _, unsupported := range []string{"COPY", "ON CONFLICT", "jsonb", "TRUNCATE", "INDEX", "FUNCTION", "SET LOCAL", " MODE", "ANALYZE"} {
@@ -168,7 +162,7 @@ func TestRedshiftStatements(t *testing.T) {
 	}
 
 	large := put(`{"pk":{"B":"AA=="},"sk":{"N":"1"},"v":{"S":"` + strings.Repeat("x", 60_000) + `"}}`)
-	must(c.Apply(ctx, s, 3000, each(slices.Concat(slices.Repeat([]Change{large}, 30), slices.Repeat([]Change{order}, 1100))...)))
+	must.Get(c.Apply(ctx, s, 3000, each(slices.Concat(slices.Repeat([]Change{large}, 30), slices.Repeat([]Change{order}, 1100))...)))
 	if r.largestBytes > 1<<20 || r.largestParams > 3500 {
 		t.Errorf("a statement has %d bytes, and one has %d parameters", r.largestBytes, r.largestParams)
 	}
@@ -203,7 +197,7 @@ func TestRows(t *testing.T) {
 	} {
 		change := put(tt.item)
 		row, altered, err := tt.dialect.row(tableWith(item.S, item.N), change)
-		must(0, err)
+		must.Get(0, err)
 		text := func(i int) string {
 			if row[i] == nil {
 				return null
@@ -255,7 +249,7 @@ func TestEndpoints(t *testing.T) {
 		"redshift://u@db/dev":                      "postgres://u@db:5439/dev?sslmode=require",
 		"redshift://u@[::1]:1/dev?sslmode=disable": "postgres://u@[::1]:1/dev?sslmode=disable",
 	} {
-		if got := must(ParseEndpoint(text)).url; got != want {
+		if got := must.Get(ParseEndpoint(text)).url; got != want {
 			t.Errorf("%s: got %s, want %s", text, got, want)
 		}
 	}

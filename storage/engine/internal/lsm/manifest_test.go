@@ -11,6 +11,8 @@ import (
 	"github.com/dgraph-io/badger/v4/pb"
 	"github.com/dgraph-io/badger/v4/table"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 // Badger has appended records to a manifest with the SSTables 1 to 3, and has deleted their output.
@@ -35,22 +37,22 @@ func TestManifestThatBadgerFailedToSync(t *testing.T) {
 			tree := mergeable(t, s.Dir)
 			want := scan(t, tree.db, 3, true)
 			b, err := tree.manifest().encode()
-			must(t, err)
-			must(t, tree.Close())
+			must.Succeed(t, err)
+			must.Succeed(t, tree.Close())
 			for _, r := range c.records {
 				record, err := proto.Marshal(&pb.ManifestChangeSet{Changes: r})
-				must(t, err)
+				must.Succeed(t, err)
 				b = append(binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(b, uint32(len(record))), crc(record)), record...)
 			}
-			must(t, os.WriteFile(filepath.Join(s.Dir, badger.ManifestFilename), b, 0o600))
-			must(t, os.RemoveAll(table.NewFilename(c.gone, s.Dir)))
+			must.Succeed(t, os.WriteFile(filepath.Join(s.Dir, badger.ManifestFilename), b, 0o600))
+			must.Succeed(t, os.RemoveAll(table.NewFilename(c.gone, s.Dir)))
 
 			report, err := s.Inspect(nil, nil)
 			if err != nil || c.damaged != (len(report.Damage) > 0) {
 				t.Fatalf("Inspect = %v, %v", report.Damage, err)
 			}
 			if !c.damaged {
-				must(t, s.Recover(report, badgerOptions(s.Dir), noSync))
+				must.Succeed(t, s.Recover(report, badgerOptions(s.Dir), noSync))
 				if !slices.Equal(scan(t, openTree(t, s.Dir).db, 3, true), want) {
 					t.Error("the contents have changed")
 				}

@@ -19,6 +19,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -37,13 +38,6 @@ type testingT interface {
 	Cleanup(func())
 }
 
-func must(t testingT, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func noSync(string) error { return nil }
 
 func badgerOptions(dir string) badger.Options {
@@ -56,7 +50,7 @@ func badgerOptions(dir string) badger.Options {
 func openTree(t testingT, dir string) *Tree {
 	t.Helper()
 	db, err := badger.OpenManaged(badgerOptions(dir))
-	must(t, err)
+	must.Succeed(t, err)
 	tree := NewTree(db, nil, Options{
 		Sync: noSync, Logger: slog.New(slog.DiscardHandler),
 		OldestRead: func() uint64 { return 0 },
@@ -66,7 +60,7 @@ func openTree(t testingT, dir string) *Tree {
 	})
 	t.Cleanup(func() {
 		if !db.IsClosed() {
-			must(t, tree.Close())
+			must.Succeed(t, tree.Close())
 		}
 	})
 	return tree
@@ -75,10 +69,10 @@ func openTree(t testingT, dir string) *Tree {
 func addToLevel0(t testingT, tree *Tree, version uint64, fill func(*TableBuilder)) {
 	t.Helper()
 	b, err := tree.NewTable(version, 128<<10)
-	must(t, err)
+	must.Succeed(t, err)
 	defer b.Close()
 	fill(b)
-	must(t, tree.AddToLevel0(b, noPause))
+	must.Succeed(t, tree.AddToLevel0(b, noPause))
 }
 
 // scan lists the keys at a timestamp, or all their versions and deletions.
@@ -90,7 +84,7 @@ func scan(t testingT, db *badger.DB, ts uint64, allVersions bool) (found []strin
 	for it.Rewind(); it.Valid(); it.Next() {
 		item := it.Item()
 		value, err := item.ValueCopy(nil)
-		must(t, err)
+		must.Succeed(t, err)
 		found = append(found, fmt.Sprint(string(item.Key()), "@", item.Version(), item.IsDeletedOrExpired(), item.UserMeta(), crc(value)))
 	}
 	return found
@@ -119,17 +113,17 @@ func TestMergeAgreesWithBadger(t *testing.T) {
 		for version := range tables {
 			addRandomTable(t, tree, version+1)
 		}
-		must(t, tree.Close())
-		must(t, os.CopyFS(copied, os.DirFS(dir)))
+		must.Succeed(t, tree.Close())
+		must.Succeed(t, os.CopyFS(copied, os.DirFS(dir)))
 		oldestRead := rapid.Uint64Range(0, tables).Draw(t, "oldest read")
 
 		db, err := badger.OpenManaged(badgerOptions(copied).WithCompactL0OnClose(true))
-		must(t, err)
+		must.Succeed(t, err)
 		db.SetDiscardTs(oldestRead)
-		must(t, db.Close())
+		must.Succeed(t, db.Close())
 		tree = openTree(t, dir)
 		tree.opts.OldestRead = func() uint64 { return oldestRead }
-		must(t, tree.MergeLevel0())
+		must.Succeed(t, tree.MergeLevel0())
 		if diff := cmp.Diff(scan(t, openTree(t, copied).db, math.MaxUint64, true), scan(t, tree.db, math.MaxUint64, true)); diff != "" {
 			t.Errorf("(-Badger +ours):\n%s", diff)
 		}
@@ -164,15 +158,15 @@ func TestCompactionsPreserveReads(t *testing.T) {
 				}
 				switch s := rapid.SampledFrom(tree.Tables()).Draw(t, "table"); {
 				case s.Level == 0:
-					must(t, tree.compact(func() (*compaction, error) { return tree.planLocked(0, base, *tree.levels[0].tables), nil }))
+					must.Succeed(t, tree.compact(func() (*compaction, error) { return tree.planLocked(0, base, *tree.levels[0].tables), nil }))
 				case s.Level == last || rapid.IntRange(0, 3).Draw(t, "rewrite") == 3:
-					must(t, tree.Rewrite(s.Level, s.ID, 4<<10))
+					must.Succeed(t, tree.Rewrite(s.Level, s.ID, 4<<10))
 				default:
-					must(t, tree.MergeDown(s.Level, s.ID, math.MaxInt64))
+					must.Succeed(t, tree.MergeDown(s.Level, s.ID, math.MaxInt64))
 				}
 			},
 		})
-		must(t, tree.Close())
+		must.Succeed(t, tree.Close())
 		tree = openTree(t, dir)
 		check(t)
 	})
@@ -229,13 +223,13 @@ func TestFailedCompactionLosesNothing(t *testing.T) {
 				t.Errorf("the next compaction: %v", err)
 			}
 			lostRename := t.TempDir()
-			must(t, os.CopyFS(lostRename, os.DirFS(dir)))
-			must(t, old.write(lostRename, noSync))
+			must.Succeed(t, os.CopyFS(lostRename, os.DirFS(dir)))
+			must.Succeed(t, old.write(lostRename, noSync))
 			dirs = append(dirs, lostRename)
 		} else if got := tableFiles(dir); !slices.Equal(got, files) {
 			t.Errorf("step %d left the files %v", n, got)
 		}
-		must(t, tree.Close())
+		must.Succeed(t, tree.Close())
 		for _, dir := range dirs {
 			if !slices.Equal(scan(t, openTree(t, dir).db, 3, false), want) {
 				t.Errorf("step %d: the contents have changed after a restart", n)
@@ -250,9 +244,9 @@ func TestMergeCountsItsInput(t *testing.T) {
 	tree := mergeable(t, dir)
 	files := tableFiles(dir)
 	f, err := os.OpenFile(table.NewFilename(3, dir), os.O_WRONLY, 0)
-	must(t, err)
+	must.Succeed(t, err)
 	_, err = f.WriteAt([]byte("damage"), 50_000)
-	must(t, errors.Join(err, f.Close()))
+	must.Succeed(t, errors.Join(err, f.Close()))
 	if err := tree.MergeLevel0(); storage.AsDamage(err) == nil || !slices.Equal(tableFiles(dir), files) {
 		t.Errorf("%v, with the files %v", err, tableFiles(dir))
 	}

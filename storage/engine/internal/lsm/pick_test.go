@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 // The last level of the test store has lastTables SSTables of tableKeys keys each.
@@ -24,12 +26,12 @@ func twoLevels(t *testing.T) *Tree {
 func ingest(t *testing.T, c *Tree, first int) {
 	t.Helper()
 	b, err := c.NewTable(IngestedVersion, 64<<10)
-	must(t, err)
+	must.Succeed(t, err)
 	defer b.Close()
 	for i := range tableKeys {
 		b.Set(testKey(first+i), make([]byte, 100), 0)
 	}
-	must(t, c.Ingest(b, KeyRange{[]byte(testKey(first)), []byte(testKey(first + tableKeys - 1))}))
+	must.Succeed(t, c.Ingest(b, KeyRange{[]byte(testKey(first)), []byte(testKey(first + tableKeys - 1))}))
 }
 
 // addToBaseLevel merges an SSTable into the base level.
@@ -135,7 +137,7 @@ func TestWideTableIsSplitBeforeItMovesDown(t *testing.T) {
 	}
 	before := tablesOf(c, last)
 	for range 3 {
-		must(t, c.compactLevel(last-1, func(bool) {}))
+		must.Succeed(t, c.compactLevel(last-1, func(bool) {}))
 	}
 	if after := tablesOf(c, last); len(after) != len(before)+2 || !slices.Equal(after[:len(before)], before) {
 		t.Errorf("the last level had the SSTables %v, and has %v", before, after)

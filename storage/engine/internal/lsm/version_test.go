@@ -5,16 +5,18 @@ import (
 	"runtime/debug"
 	"strings"
 	"testing"
+
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 func TestOnlyTheTestedBadgerIsAccepted(t *testing.T) {
-	must(t, CheckVersion())
+	must.Succeed(t, CheckVersion())
 	module := func(version string, replace *debug.Module) []*debug.Module {
 		return []*debug.Module{{Path: badgerModule, Version: version, Replace: replace}}
 	}
 	vendored := func(version string) string {
 		dir := t.TempDir()
-		must(t, os.WriteFile(dir+"/modules.txt", []byte("# "+badgerModule+" "+version+"\n"), 0o600))
+		must.Succeed(t, os.WriteFile(dir+"/modules.txt", []byte("# "+badgerModule+" "+version+"\n"), 0o600))
 		return dir + "/" + badgerModule + "/db.go"
 	}
 	for _, c := range []struct {

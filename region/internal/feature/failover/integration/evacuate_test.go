@@ -14,6 +14,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/router"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -55,12 +56,12 @@ func TestEvacuate(t *testing.T) {
 		eu, us := d.At("eu-2"), d.At("us")
 		eu.CreateTable("local")
 		cut(d, "eu", "us")
-		must(t, transact(t, eu, "before"))
+		must.Succeed(t, transact(t, eu, "before"))
 		contains(t, call(t, d, "eu", "POST /regions/eu/evacuate?timeout=5s", 504), "orders, from eu to us")
 		refused(t, put(t, eu, "orders", "k"), "eu is evacuated")
 		refused(t, put(t, eu, "local", "k"), "eu is evacuated")
 		refused(t, transact(t, eu, "after"), "eu is evacuated")
-		must(t, transact(t, eu, "before")) // a retry learns that it has committed
+		must.Succeed(t, transact(t, eu, "before")) // a retry learns that it has committed
 		call(t, d, "eu", "GET /readyz/traffic", 503)
 		call(t, d, "eu", "GET /readyz", 200)
 
@@ -74,7 +75,7 @@ func TestEvacuate(t *testing.T) {
 		if n := len(us.Scan("orders")); n != 8 {
 			t.Fatalf("us has %d items", n)
 		}
-		must(t, put(t, us, "orders", "from us"))
+		must.Succeed(t, put(t, us, "orders", "from us"))
 		call(t, d, "us", "POST /replication/orders/wait", 200)
 		if n := len(eu.Scan("orders")); n != 9 {
 			t.Fatalf("the evacuated region has %d items", n)
@@ -83,7 +84,7 @@ func TestEvacuate(t *testing.T) {
 		call(t, d, "eu", "POST /regions/eu/resume?table=orders", 400)
 		for i := range 2 {
 			call(t, d, "eu", "POST /regions/eu/resume", 200)
-			must(t, transact(t, eu, fmt.Sprint("resumed", i)))
+			must.Succeed(t, transact(t, eu, fmt.Sprint("resumed", i)))
 		}
 		d.Await("the restarted node to be ready", func() bool { return d.At("eu").Clusters().Ready() == nil })
 		call(t, d, "eu", "GET /readyz/traffic", 200)
@@ -104,7 +105,7 @@ func TestEvacuateOneTable(t *testing.T) {
 		} {
 			call(t, d, "eu", request, 400)
 		}
-		must(t, put(t, eu, "orders", "k"))
+		must.Succeed(t, put(t, eu, "orders", "k"))
 
 		call(t, d, "eu", "POST /regions/eu/evacuate?table=orders", 200)
 		call(t, d, "eu", "GET /readyz/traffic", 200)
@@ -118,7 +119,7 @@ func TestEvacuateOneTable(t *testing.T) {
 			{ConditionCheck: &types.ConditionCheck{TableName: new("orders"), Key: key("k"), ConditionExpression: new("attribute_exists(pk)")}},
 			{Put: &types.Put{TableName: new("local"), Item: key("checked")}},
 		}})
-		must(t, err)
+		must.Succeed(t, err)
 		if n := len(eu.Scan("local")); n != 1 {
 			t.Fatalf("local has %d items", n)
 		}
@@ -126,7 +127,7 @@ func TestEvacuateOneTable(t *testing.T) {
 
 		// The replica can still be deleted, and leaves no record behind.
 		_, err = eu.Client.DeleteTable(t.Context(), &dynamodb.DeleteTableInput{TableName: new("orders")})
-		must(t, err)
+		must.Succeed(t, err)
 		d.Await("the record to go", func() bool { return len(eu.Node().Catalog().State().Evacuations) == 0 })
 	})
 }
@@ -139,9 +140,9 @@ func TestEvacuateMovesStrongLeaders(t *testing.T) {
 			region, query, n := step[0], step[2], d.At(step[0])
 			contains(t, call(t, d, region, "POST /regions/"+region+"/evacuate"+query, 200), `"strong":true`)
 			refused(t, put(t, n, "orders", "k"), "evacuated")
-			must(t, put(t, d.At(step[1]), "orders", "k"))
+			must.Succeed(t, put(t, d.At(step[1]), "orders", "k"))
 			at, err := n.Clusters().Locate(n.Record("orders"))
-			must(t, err)
+			must.Succeed(t, err)
 			for range 100 { // consistent reads do not bring the leaders back
 				for _, p := range at.Table.Partitions {
 					if g, _ := at.Node.Peer(p.Group); g.IsLeader() {
@@ -152,7 +153,7 @@ func TestEvacuateMovesStrongLeaders(t *testing.T) {
 				time.Sleep(200 * time.Millisecond)
 			}
 			call(t, d, region, "POST /regions/"+region+"/resume"+query, 200)
-			must(t, put(t, n, "orders", "k"))
+			must.Succeed(t, put(t, n, "orders", "k"))
 		}
 	})
 }
@@ -166,9 +167,9 @@ func TestReadOnlyReplica(t *testing.T) {
 				ResourceArn: new("arn:aws:dynamodb:" + writer.Region + ":000000000000:table/orders"),
 				Tags:        []types.Tag{{Key: new(catalog.WriteRegionsTag), Value: &writer.Region}},
 			})
-			must(t, err)
+			must.Succeed(t, err)
 			time.Sleep(10 * time.Second)
-			must(t, put(t, writer, "orders", writer.Region))
+			must.Succeed(t, put(t, writer, "orders", writer.Region))
 			refused(t, put(t, reader, "orders", "k"), "Write to "+writer.Region)
 			fenced(t, reader)
 		}
@@ -186,12 +187,12 @@ func TestEvacuateDoesNotCountOnADeletedReplica(t *testing.T) {
 	processtest.Run(t, processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}}, func(t *testing.T, d *processtest.Deployment) {
 		global(t, d, "us", "ap")
 		cut(d, "us", "ap") // so that the deletion cannot finish
-		must(t, put(t, d.At("us"), "orders", "k"))
+		must.Succeed(t, put(t, d.At("us"), "orders", "k"))
 		_, err := d.At("eu").Client.UpdateTable(t.Context(), &dynamodb.UpdateTableInput{
 			TableName:      new("orders"),
 			ReplicaUpdates: []types.ReplicationGroupUpdate{{Delete: &types.DeleteReplicationGroupMemberAction{RegionName: new("us")}}},
 		})
-		must(t, err)
+		must.Succeed(t, err)
 		contains(t, call(t, d, "eu", "POST /regions/eu/evacuate?to=us", 400), "being deleted")
 		contains(t, call(t, d, "eu", "POST /regions/eu/evacuate", 200), `"replicas":["ap"]`)
 	})

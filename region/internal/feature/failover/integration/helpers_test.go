@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/process"
 )
@@ -22,24 +23,17 @@ func call(t *testing.T, d *processtest.Deployment, at, request string, status in
 	t.Helper()
 	method, path, _ := strings.Cut(request, " ")
 	req, err := http.NewRequestWithContext(t.Context(), method, d.At(at).OperationsURL+path, nil)
-	must(t, err)
+	must.Succeed(t, err)
 	req.Host = "localhost"
 	res, err := d.HTTP.Do(req)
-	must(t, err)
+	must.Succeed(t, err)
 	defer res.Body.Close()
 	body, err := io.ReadAll(res.Body)
-	must(t, err)
+	must.Succeed(t, err)
 	if res.StatusCode != status {
 		t.Fatalf("%s at %s: got %d %s, want %d", request, at, res.StatusCode, body, status)
 	}
 	return string(body)
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func contains(t *testing.T, text, want string) {
@@ -86,6 +80,6 @@ func cut(d *processtest.Deployment, a, b string) {
 func watermark(t *testing.T, d *processtest.Deployment, at string) process.Watermark {
 	t.Helper()
 	var all []process.Watermark
-	must(t, json.Unmarshal([]byte(call(t, d, at, "GET /watermarks?table=orders", 200)), &all))
+	must.Succeed(t, json.Unmarshal([]byte(call(t, d, at, "GET /watermarks?table=orders", 200)), &all))
 	return all[slices.IndexFunc(all, func(w process.Watermark) bool { return w.Source == "eu" })]
 }

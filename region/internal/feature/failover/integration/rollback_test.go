@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/internal/feature/failover"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -81,16 +82,16 @@ func TestKnownLossFailsUntilAThirdRegionHasRefilled(t *testing.T) {
 			processtest.Run(t, threeDurableRegions, func(t *testing.T, d *processtest.Deployment) {
 				global(t, d, "us", "ap")
 				d.Stop("eu-1")
-				must(t, os.CopyFS(backup, os.DirFS(d.At("eu-1").Dir())))
+				must.Succeed(t, os.CopyFS(backup, os.DirFS(d.At("eu-1").Dir())))
 				d.Start("eu-1")
-				must(t, put(t, d.At("eu"), "orders", "everywhere"))
+				must.Succeed(t, put(t, d.At("eu"), "orders", "everywhere"))
 				time.Sleep(15 * time.Second)
 				cut(d, "eu", "us")
-				must(t, put(t, d.At("eu"), "orders", "only in ap"))
+				must.Succeed(t, put(t, d.At("eu"), "orders", "only in ap"))
 				call(t, d, "eu", "POST /replication/orders/wait?from=eu&to=ap", 200)
 				d.Stop("ap-1")
 				if d.Wipe("eu-1"); fate == "restored" {
-					must(t, os.CopyFS(d.At("eu-1").Dir(), os.DirFS(backup)))
+					must.Succeed(t, os.CopyFS(d.At("eu-1").Dir(), os.DirFS(backup)))
 				}
 				d.Net.HealAll()
 				d.Start("eu-1")

@@ -10,6 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/replication"
 )
@@ -42,15 +43,15 @@ func TestEvacuateCoversThirdRegions(t *testing.T) {
 			processtest.Run(t, threeRegions, func(t *testing.T, d *processtest.Deployment) {
 				global(t, d, "us", "ap")
 				ap := d.At("ap")
-				must(t, put(t, ap, "orders", "deleted"))
+				must.Succeed(t, put(t, ap, "orders", "deleted"))
 				call(t, d, "eu", "POST /replication/orders/wait", 200)
 				if report := evacuateToUS(t, d); strings.Contains(report, "relayed") {
 					t.Fatalf("a healthy table was scanned: %s", report)
 				}
 				cut(d, "ap", "us")
-				must(t, transact(t, ap, "third"))
+				must.Succeed(t, transact(t, ap, "third"))
 				_, err := ap.Client.DeleteItem(t.Context(), &dynamodb.DeleteItemInput{TableName: new("orders"), Key: key("deleted")})
-				must(t, err)
+				must.Succeed(t, err)
 				call(t, d, "eu", "POST /replication/orders/wait?from=ap&to=eu", 200)
 				switch fate {
 				case "cut off", "lost later":
@@ -58,7 +59,7 @@ func TestEvacuateCoversThirdRegions(t *testing.T) {
 					time.Sleep(3 * time.Second) // until the senders of eu are idle
 					contains(t, call(t, d, "eu", "GET /regions/eu/evacuation?to=us&timeout=150ms", 504), "writes of ap that us may lack")
 					time.Sleep(10 * time.Second) // the relay finishes without a request, and its result becomes outdated
-					must(t, put(t, ap, "orders", "after the first relay"))
+					must.Succeed(t, put(t, ap, "orders", "after the first relay"))
 					call(t, d, "eu", "POST /replication/orders/wait?from=ap&to=eu", 200)
 					if fate == "lost later" {
 						d.Stop("ap-1")
@@ -71,11 +72,11 @@ func TestEvacuateCoversThirdRegions(t *testing.T) {
 					d.Stop("ap-1")
 				case "unlinked":
 					d.Stop("ap-1")
-					must(t, d.At("eu").Replicator().UnlinkRegion(t.Context(), "ap", replication.UnlinkOptions{Force: true}))
+					must.Succeed(t, d.At("eu").Replicator().UnlinkRegion(t.Context(), "ap", replication.UnlinkOptions{Force: true}))
 				default:
 					// Without a delay, the drain could finish before the region stops.
 					d.Net.SetDelay("eu-1", "ap-1", 200*time.Millisecond, 0)
-					must(t, d.At("eu").Replicator().Tables().RemoveReplica(t.Context(), "orders", "ap"))
+					must.Succeed(t, d.At("eu").Replicator().Tables().RemoveReplica(t.Context(), "orders", "ap"))
 					d.Stop("ap-1")
 				}
 				if fate == "removed" {
@@ -106,7 +107,7 @@ func TestEvacuateRelaysMergedWrites(t *testing.T) {
 				TableName: new("orders"), Key: key("k"), UpdateExpression: new("SET " + region + " = :v"),
 				ExpressionAttributeValues: processtest.Item{":v": processtest.S("v")},
 			})
-			must(t, err)
+			must.Succeed(t, err)
 		}
 		time.Sleep(6 * time.Second)
 		contains(t, call(t, d, "eu", "POST /replication/orders/verify", 200), "us may lack writes of ap")

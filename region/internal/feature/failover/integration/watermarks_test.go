@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/internal/feature/failover"
 	"github.com/roundtabledb/roundtable/region/process"
@@ -51,7 +52,7 @@ func TestOutage(t *testing.T) {
 		call(t, d, "us", "GET /readyz/traffic?max-staleness=3s", 200)
 		cut(d, "eu", "us")
 		began := time.Now()
-		must(t, put(t, d.At("eu"), "orders", "late"))
+		must.Succeed(t, put(t, d.At("eu"), "orders", "late"))
 		contains(t, call(t, d, "us", "POST /replication/orders/wait?timeout=20s", 504), "orders, from eu to us")
 		for _, restart := range []bool{false, true} {
 			if restart {
@@ -100,7 +101,7 @@ func TestWaitCoversTransactionsSplitsAndFailover(t *testing.T) {
 			d.Net.SetDelay(a, "us-1", 200*time.Millisecond, 0)
 		}
 		for i := range 6 {
-			must(t, transact(t, d.At("eu"), fmt.Sprint("round", i)))
+			must.Succeed(t, transact(t, d.At("eu"), fmt.Sprint("round", i)))
 			switch i {
 			case 2:
 				d.At("eu").Split("orders")
@@ -121,9 +122,9 @@ func TestWaitCoversAWriteThatAThirdRegionReplaced(t *testing.T) {
 		cut(d, "eu", "us")
 		cut(d, "ap", "us")
 		time.Sleep(time.Minute)
-		must(t, put(t, d.At("eu"), "orders", "k"))
+		must.Succeed(t, put(t, d.At("eu"), "orders", "k"))
 		time.Sleep(time.Second)
-		must(t, put(t, d.At("ap"), "orders", "k"))
+		must.Succeed(t, put(t, d.At("ap"), "orders", "k"))
 		call(t, d, "eu", "POST /replication/orders/wait?from=ap&to=eu", 200)
 		d.Net.Heal("eu-1", "us-1")
 		call(t, d, "eu", "POST /replication/orders/wait?from=eu&to=us&timeout=1m", 200)
@@ -140,7 +141,7 @@ func TestAReplicaThatLostDataIsNotFresh(t *testing.T) {
 		cut(d, "eu", "us")
 		g := d.At("us").Record("orders").Global
 		for _, region := range []string{"us", "eu"} {
-			must(t, d.At(region).Replicator().Tables().Refill(t.Context(), g.ID, "us", g.Members["us"].Version))
+			must.Succeed(t, d.At(region).Replicator().Tables().Refill(t.Context(), g.ID, "us", g.Members["us"].Version))
 			contains(t, call(t, d, region, "GET /readyz/traffic?max-staleness=1m", 503), "us has lost data")
 		}
 		d.Net.HealAll()
