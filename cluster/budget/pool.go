@@ -12,6 +12,9 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/errcode"
+	"github.com/roundtabledb/roundtable/cluster/trace"
 )
 
 // ErrBusy says that memory was not available.
@@ -228,6 +231,17 @@ func WithMaxWait(ctx context.Context, d time.Duration) context.Context {
 }
 
 func (r *Reservation) await(ctx context.Context, w *waiter) error {
+	wait := trace.BeginWait(ctx, trace.Memory)
+	err := r.awaitGrant(ctx, w)
+	if errors.Is(err, ErrBusy) {
+		wait.End(errcode.NoMemory)
+	} else {
+		wait.End(err)
+	}
+	return err
+}
+
+func (r *Reservation) awaitGrant(ctx context.Context, w *waiter) error {
 	maxWait, _ := ctx.Value(maxWaitKey{}).(time.Duration)
 	timeout := time.NewTimer(cmp.Or(maxWait, r.Pool.timeout))
 	defer timeout.Stop()

@@ -23,6 +23,9 @@ const (
 	replyDone byte = iota
 	// replyNotLeader is followed by the node that leads, or by nothing.
 	replyNotLeader
+	// replyTimed is replyDone for a command, with commitTimes before the answer. It is sent from
+	// command.LevelLeaderTimings on.
+	replyTimed
 )
 
 func notLeader(leader cluster.NodeID) []byte {
@@ -35,7 +38,11 @@ func notLeader(leader cluster.NodeID) []byte {
 type call struct {
 	target Target
 	body   []byte
-	parent trace.Parent // empty if the call is not traced
+
+	// ctx is that of retry, and timer measures the attempt under way.
+	ctx      context.Context
+	timer    trace.Timer
+	attempts int
 
 	window *window // commands only
 	seq    uint64
@@ -82,6 +89,7 @@ type answer struct {
 	local  bool
 	result command.Result
 	reply  []byte
+	times  commitTimes
 	// peer is one of this node's that may answer the read.
 	peer *group.Group
 }
@@ -180,7 +188,8 @@ func (d *Dispatcher) retry(ctx context.Context, pending []*call, try attempt) {
 		done := make(chan answer, len(pending))
 		for _, c := range pending {
 			d.aim(c)
-			c.open = true
+			c.open, c.ctx = true, ctx
+			c.attempts++
 			try(c, done)
 		}
 		if !d.collect(ctx, pending, done, start) {
@@ -201,7 +210,9 @@ func (d *Dispatcher) retry(ctx context.Context, pending []*call, try attempt) {
 			backoff = duty.Backoff{Min: startingBackoff, Max: maxBackoff}
 			delay = backoff.Next()
 		}
-		if !duty.Sleep(ctx, delay) {
+		pause := trace.Begin(ctx, trace.Backoff)
+		slept := duty.Sleep(ctx, delay)
+		if pause.End(nil); !slept {
 			return
 		}
 	}
@@ -217,6 +228,7 @@ func (d *Dispatcher) collect(ctx context.Context, pending []*call, done <-chan a
 		select {
 		case a := <-done:
 			if a.call.open {
+				d.endAttempt(a.call, &a)
 				a.call.end(a)
 				d.note(a.call)
 				waiting--
@@ -235,12 +247,18 @@ func (d *Dispatcher) collect(ctx context.Context, pending []*call, done <-chan a
 				default:
 					continue
 				}
+				d.endAttempt(c, &answer{err: errNoAnswer})
 				c.end(answer{call: c, err: storage.Errorf(storage.Ambiguous, "node %s %s", c.node, why)})
 				d.note(c)
 				waiting--
 			}
 			look.Reset(recheckEvery)
 		case <-ctx.Done():
+			for _, c := range pending {
+				if c.open {
+					d.endAttempt(c, &answer{err: ctx.Err()})
+				}
+			}
 			return false
 		}
 	}
@@ -373,11 +391,7 @@ func (d *Dispatcher) remote(c *call, method transport.Method, done chan<- answer
 }
 
 func (d *Dispatcher) send(c *call, method transport.Method, body []byte, done chan<- answer) {
-	if c.parent != "" {
-		d.traceAsk(c, method, body, d.answered(c, done))
-		return
-	}
-	d.transport.Call(c.node, d.lane(c), method, c.target.Group, body, c.timeout(), d.answered(c, done))
+	d.transport.CallTraced(d.beginAttempt(c, trace.Ask), c.node, d.lane(c), method, c.target.Group, body, c.timeout(), d.answered(c, done))
 }
 
 // answered is the Reply that ends an attempt.
@@ -395,7 +409,11 @@ func (d *Dispatcher) answered(c *call, done chan<- answer) transport.Reply {
 			if !c.anyPeer {
 				d.noteReply(c.target.Group)
 			}
-			done <- answer{call: c, reply: reply[1:]}
+			a := answer{call: c, reply: reply[1:]}
+			if reply[0] == replyTimed {
+				a.times, a.reply, a.err = cutCommitTimes(a.reply)
+			}
+			done <- a
 		}
 	}
 }

@@ -40,14 +40,14 @@ func (q *ClashesRequest) read(m *machine.Partition) (found Clashes, err error) {
 }
 
 // serveClashes answers a Clashes.
-func (d *Dispatcher) serveClashes(from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
+func (d *Dispatcher) serveClashes(ctx context.Context, from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
 	r := codec.Reader{Rest: body}
 	flags, req := r.Byte(), ClashesRequest{From: r.Uvarint(), Limit: int(r.Uvarint()), MaxBytes: int(r.Uvarint())}
 	if err := r.Err(message); err != nil {
 		reply(nil, err)
 		return
 	}
-	serveMuch(d, from, id, flags, reply, req.read, appendClashes)
+	serveMuch(ctx, d, from, id, flags, reply, req.read, appendClashes)
 }
 
 func appendClashes(dst []byte, c Clashes) []byte {

@@ -18,14 +18,14 @@ func (d *Dispatcher) Compare(ctx context.Context, t Target, from []byte, limit i
 }
 
 // serveCompare answers a Compare.
-func (d *Dispatcher) serveCompare(from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
+func (d *Dispatcher) serveCompare(ctx context.Context, from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
 	r := codec.Reader{Rest: body}
 	flags, limit, start := r.Byte(), int(r.Uvarint()), r.BytesOrNil()
 	if err := r.Err(message); err != nil {
 		reply(nil, err)
 		return
 	}
-	serveMuch(d, from, id, flags, reply, func(m *machine.Partition) (machine.Compared, error) { return m.Compare(start, limit) }, appendCompared)
+	serveMuch(ctx, d, from, id, flags, reply, func(m *machine.Partition) (machine.Compared, error) { return m.Compare(start, limit) }, appendCompared)
 }
 
 func appendCompared(dst []byte, c machine.Compared) []byte {

@@ -18,7 +18,7 @@ func (d *Dispatcher) Digest(ctx context.Context, t Target, q machine.DigestReque
 }
 
 // serveDigest answers a Digest.
-func (d *Dispatcher) serveDigest(from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
+func (d *Dispatcher) serveDigest(ctx context.Context, from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
 	r := codec.Reader{Rest: body}
 	flags, q := r.Byte(), machine.DigestRequest{Limit: int(r.Uvarint()), Until: version.Timestamp(r.Uvarint())}
 	q.From, q.Wanted = r.BytesOrNil(), r.BytesOrNil()
@@ -26,7 +26,7 @@ func (d *Dispatcher) serveDigest(from cluster.NodeID, id cluster.GroupID, body [
 		reply(nil, err)
 		return
 	}
-	serveMuch(d, from, id, flags, reply, func(m *machine.Partition) (machine.Digest, error) { return m.Digest(q) }, appendDigest)
+	serveMuch(ctx, d, from, id, flags, reply, func(m *machine.Partition) (machine.Digest, error) { return m.Digest(q) }, appendDigest)
 }
 
 func appendDigest(dst []byte, g machine.Digest) []byte {

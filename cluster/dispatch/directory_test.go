@@ -26,7 +26,7 @@ func run(t *testing.T, target Target, respond func(*call) error) *call {
 	return c
 }
 
-var errNotLeader = storage.Errorf(storage.NotLeader, "not the leader")
+var errDoesNotLead = storage.Errorf(storage.NotLeader, "not the leader")
 
 func TestCallFollowsTheDirectory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -35,7 +35,7 @@ func TestCallFollowsTheDirectory(t *testing.T) {
 			if c.node == "new" {
 				return nil
 			}
-			return errNotLeader
+			return errDoesNotLead
 		}
 		if err := run(t, stale, onlyNew).failure(); err != nil {
 			t.Errorf("a group that has moved: %v", err)
@@ -59,7 +59,7 @@ func TestStartingGroupIsRetriedOften(t *testing.T) {
 			if time.Since(start) < startingFor {
 				attempts++
 			}
-			return errNotLeader
+			return errDoesNotLead
 		})
 		if least := int(startingFor / (2 * startingBackoff)); attempts < least {
 			t.Errorf("%d attempts, want at least %d", attempts, least)

@@ -109,6 +109,8 @@ type Dispatcher struct {
 	near    func(cluster.NodeID) bool
 	version ClusterVersion
 	find    func(cluster.GroupID) (*group.Group, bool)
+	// tableName may be nil.
+	tableName func(cluster.GroupID) string
 	// admitBackup may be nil.
 	admitBackup func(*machine.Partition) error
 }
@@ -129,20 +131,20 @@ func New(self cluster.NodeID, h *host.Host, t *transport.Transport) (*Dispatcher
 	d.version = firstVersion
 	d.following.asking = make(map[linkTo][]follower)
 	d.following.behind = make(map[cluster.GroupID]time.Time)
-	t.Handle(transport.Execute, d.serveExecute)
-	t.Handle(transport.Read, d.serveGet)
-	t.Handle(transport.FollowerGet, d.serveFollowerGet)
+	t.HandleContext(transport.Execute, d.serveExecute)
+	t.HandleContext(transport.Read, d.serveGet)
+	t.HandleContext(transport.FollowerGet, d.serveFollowerGet)
 	t.Handle(transport.ReadIndex, d.serveReadIndex)
-	t.Handle(transport.Page, d.servePage)
-	t.Handle(transport.Events, d.serveEvents)
-	t.Handle(transport.GetAll, d.serveGetAll)
-	t.Handle(transport.Compare, d.serveCompare)
-	t.Handle(transport.Clashes, d.serveClashes)
-	t.Handle(transport.Digest, d.serveDigest)
-	t.Handle(transport.Export, d.serveExport)
-	t.Handle(transport.Journal, d.serveJournal)
-	t.Handle(transport.IndexState, d.serveIndexState)
-	t.Handle(transport.Token, d.serveToken)
+	t.HandleContext(transport.Page, d.servePage)
+	t.HandleContext(transport.Events, d.serveEvents)
+	t.HandleContext(transport.GetAll, d.serveGetAll)
+	t.HandleContext(transport.Compare, d.serveCompare)
+	t.HandleContext(transport.Clashes, d.serveClashes)
+	t.HandleContext(transport.Digest, d.serveDigest)
+	t.HandleContext(transport.Export, d.serveExport)
+	t.HandleContext(transport.Journal, d.serveJournal)
+	t.HandleContext(transport.IndexState, d.serveIndexState)
+	t.HandleContext(transport.Token, d.serveToken)
 	return d, nil
 }
 
@@ -161,10 +163,8 @@ func (d *Dispatcher) ExecuteAll(ctx context.Context, writes []Write) []Outcome {
 	calls := make([]call, len(writes))
 	pending := make([]*call, 0, len(writes))
 	e := encoder{version: d.version}
-	parent := d.tracer.Of(ctx)
 	for i, w := range writes {
 		c := &calls[i]
-		c.parent = parent
 		c.target = w.Target
 		c.window = d.window(w.Target.Group)
 		w.Command.Request = c.window.begin()
@@ -198,24 +198,23 @@ func (d *Dispatcher) propose(c *call, done chan<- answer) {
 		d.remote(c, transport.Execute, done)
 		return
 	}
+	parent := d.beginAttempt(c, trace.Commit)
 	g, ok := d.peer(c.target.Group)
 	if !ok {
 		done <- refused(c, "")
 		return
 	}
-	proposed := func(result command.Result, err error) {
+	arrived := time.Now()
+	g.ProposeTimed(d.queueDeadline(c.target.Group, c.body, arrived), c.body, func(result command.Result, timing *group.Timing, err error) {
 		if storage.KindOf(err) == storage.NotLeader {
 			leader, _ := g.Leader()
 			done <- refused(c, leader.Node)
 			return
 		}
 		d.demand.write(c.target.Group, d.self, c.body)
-		done <- answer{call: c, result: result, local: true, err: err}
-	}
-	if c.parent != "" {
-		proposed = d.traceCommit(c, proposed)
-	}
-	g.ProposeBy(d.queueDeadline(c.target.Group, c.body), c.body, proposed)
+		d.committed(parent, c.target.Group, &result)
+		done <- answer{call: c, result: result, times: commitTimesOf(arrived, timing), local: true, err: err}
+	})
 }
 
 func (d *Dispatcher) isClientWrite(id cluster.GroupID, cmd []byte) bool {
@@ -223,20 +222,20 @@ func (d *Dispatcher) isClientWrite(id cluster.GroupID, cmd []byte) bool {
 }
 
 // queueDeadline is zero for internal commands, which wait however long it takes.
-func (d *Dispatcher) queueDeadline(id cluster.GroupID, cmd []byte) time.Time {
+func (d *Dispatcher) queueDeadline(id cluster.GroupID, cmd []byte, arrived time.Time) time.Time {
 	if !d.isClientWrite(id, cmd) {
 		return time.Time{}
 	}
-	return time.Now().Add(maxQueueWait)
+	return arrived.Add(maxQueueWait)
 }
 
 // serveExecute answers the propose of another node.
-func (d *Dispatcher) serveExecute(from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
+func (d *Dispatcher) serveExecute(ctx context.Context, from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
 	if len(body) <= unreservedCommand || d.exempt(id) || !d.leads(id) {
-		d.proposeFor(from, id, body, reply) // a follower redirects, which takes no memory
+		d.proposeFor(ctx, from, id, body, reply) // a follower redirects, which takes no memory
 		return
 	}
-	d.reserveCommand(body, reply, func(reply transport.Reply) { d.proposeFor(from, id, body, reply) })
+	d.reserveCommand(ctx, body, reply, func(reply transport.Reply) { d.proposeFor(ctx, from, id, body, reply) })
 }
 
 // leads reports whether the local peer is a group's leader, even if it is not ready yet.
@@ -249,20 +248,38 @@ func (d *Dispatcher) leads(id cluster.GroupID) bool {
 	return leader.Node == d.self
 }
 
-func (d *Dispatcher) proposeFor(from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
+func (d *Dispatcher) proposeFor(ctx context.Context, from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
 	g, ok := d.peer(id)
 	if !ok {
 		reply(notLeader(""), nil)
 		return
 	}
-	g.ProposeBy(d.queueDeadline(id, body), body, func(result command.Result, err error) {
+	arrived := time.Now()
+	g.ProposeTimed(d.queueDeadline(id, body, arrived), body, func(result command.Result, timing *group.Timing, err error) {
 		if err != nil {
 			reply(d.refusal(id, err))
 			return
 		}
 		d.demand.write(id, from, body)
-		reply(result.Append([]byte{replyDone}), nil)
+		times := commitTimesOf(arrived, timing)
+		if parent := d.tracer.Of(ctx); parent != "" {
+			d.committed(parent, id, &result)
+			if parts := times.parts(); times.known() {
+				trace.Split(ctx, arrived, parts[:], d.attributes(id)...)
+			}
+		}
+		reply(d.encodeResult(&result, times), nil)
 	})
+}
+
+// encodeResult returns the reply to another node's command.
+func (d *Dispatcher) encodeResult(result *command.Result, times commitTimes) []byte {
+	const usualSize = 64
+	dst := make([]byte, 0, usualSize)
+	if d.version.Level() < command.LevelLeaderTimings {
+		return result.Append(append(dst, replyDone))
+	}
+	return result.Append(times.append(append(dst, replyTimed)))
 }
 
 // refusal is the answer to another node that says why there is none.

@@ -99,7 +99,7 @@ func AwaitLocks(ctx context.Context, p *machine.Partition) error {
 const maxWait = time.Second
 
 // serveEvents answers an Events.
-func (d *Dispatcher) serveEvents(from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
+func (d *Dispatcher) serveEvents(ctx context.Context, from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
 	r := codec.Reader{Rest: body}
 	flags := r.Byte()
 	req := EventsRequest{From: r.Uvarint(), Limit: int(r.Uvarint()), MaxBytes: int(r.Uvarint())}
@@ -110,9 +110,9 @@ func (d *Dispatcher) serveEvents(from cluster.NodeID, id cluster.GroupID, body [
 		reply(nil, err)
 		return
 	}
-	d.admit(from, id, flags, reply, func(m *machine.Partition) {
+	d.admit(ctx, from, id, flags, reply, func(m *machine.Partition) {
 		events := func(ctx context.Context) (machine.Events, error) { return d.await(ctx, m, &req) }
-		respondWith(d, from, flags, reply, events, EventBytes, appendEvents)
+		respondWith(ctx, d, from, flags, reply, events, EventBytes, appendEvents)
 	})
 }
 

@@ -19,14 +19,14 @@ func (d *Dispatcher) Export(ctx context.Context, t Target, req machine.ExportReq
 	return read(ctx, d, c, true, d.exportFrom(req), decodeExport)
 }
 
-func (d *Dispatcher) serveExport(from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
+func (d *Dispatcher) serveExport(ctx context.Context, from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
 	r := codec.Reader{Rest: body}
 	flags, req := r.Byte(), machine.ExportRequest{Consumer: string(r.Bytes()), After: command.ReadImportCursor(&r)}
 	if err := r.Err(message); err != nil {
 		reply(nil, err)
 		return
 	}
-	serveMuch(d, from, id, flags, reply, d.exportFrom(req), appendExport)
+	serveMuch(ctx, d, from, id, flags, reply, d.exportFrom(req), appendExport)
 }
 
 // exportFrom reads a batch from a local peer. A move deletes its source, so the scan needs a complete one.

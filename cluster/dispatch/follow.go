@@ -7,6 +7,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/host"
+	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage/codec"
 )
@@ -41,6 +42,8 @@ type linkTo struct {
 type follower struct {
 	call *call
 	done chan<- answer
+	// parent is the attempt's span, if it has one.
+	parent trace.Parent
 }
 
 const (
@@ -68,16 +71,16 @@ func (d *Dispatcher) follow(c *call, done chan<- answer) bool {
 	if behind {
 		return false
 	}
-	to := linkTo{id, c.node}
+	to, read := linkTo{id, c.node}, follower{c, done, d.beginAttempt(c, trace.ReadIndex)}
 	f.Lock()
 	next, busy := f.asking[to]
 	if busy {
-		next = append(next, follower{c, done})
+		next = append(next, read)
 	}
 	f.asking[to] = next
 	f.Unlock()
 	if !busy {
-		d.ask(to, []follower{{c, done}})
+		d.ask(to, []follower{read})
 	}
 	return true
 }
@@ -155,7 +158,7 @@ func (d *Dispatcher) leave(to linkTo, reads []follower) {
 	f.Unlock()
 	for _, r := range reads {
 		// Of the call, only what does not change: it may have been given up.
-		d.transport.CallTraced(r.call.parent, to.leader, transport.Client, r.call.method, to.group, r.call.body, attemptTimeout, d.answered(r.call, r.done))
+		d.transport.CallTraced(r.parent, to.leader, transport.Client, r.call.method, to.group, r.call.body, attemptTimeout, d.answered(r.call, r.done))
 	}
 }
 

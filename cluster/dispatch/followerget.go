@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"context"
 	"encoding/binary"
 
 	"github.com/roundtabledb/roundtable/cluster"
@@ -43,7 +44,7 @@ func readAsker(r *codec.Reader, from cluster.NodeID) host.Asker {
 	return host.Asker{Peer: cluster.PeerID{Node: from, Replica: r.Uvarint()}, Term: r.Uvarint()}
 }
 
-func (d *Dispatcher) serveFollowerGet(from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
+func (d *Dispatcher) serveFollowerGet(ctx context.Context, from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
 	r := codec.Reader{Rest: body}
 	asker, flags := readAsker(&r, from), r.Byte()
 	if err := r.Err(message); err != nil {
@@ -55,5 +56,5 @@ func (d *Dispatcher) serveFollowerGet(from cluster.NodeID, id cluster.GroupID, b
 		return
 	}
 	key := r.Rest
-	d.confirmFor(from, id, asker, reply, func(m *machine.Partition) { d.getFor(from, id, flags, reply, m, key) })
+	d.confirmFor(ctx, from, id, asker, reply, func(m *machine.Partition) { d.getFor(ctx, from, id, flags, reply, m, key) })
 }

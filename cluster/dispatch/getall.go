@@ -21,7 +21,7 @@ func (d *Dispatcher) GetAll(ctx context.Context, t Target, keys [][]byte) ([]mac
 }
 
 // serveGetAll answers a GetAll.
-func (d *Dispatcher) serveGetAll(from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
+func (d *Dispatcher) serveGetAll(ctx context.Context, from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
 	r := codec.Reader{Rest: body}
 	flags := r.Byte()
 	var keys [][]byte
@@ -32,9 +32,9 @@ func (d *Dispatcher) serveGetAll(from cluster.NodeID, id cluster.GroupID, body [
 		reply(nil, err)
 		return
 	}
-	d.admit(from, id, flags, reply, func(m *machine.Partition) {
+	d.admit(ctx, from, id, flags, reply, func(m *machine.Partition) {
 		all := func(ctx context.Context) ([]machine.Stored, error) { return d.localGetAll(ctx, m, keys) }
-		respondWith(d, from, flags, reply, all, StoredBytes, appendAllStored)
+		respondWith(ctx, d, from, flags, reply, all, StoredBytes, appendAllStored)
 	})
 }
 

@@ -21,8 +21,8 @@ func (d *Dispatcher) IndexState(ctx context.Context, t Target) (*command.IndexSt
 	})
 }
 
-func (d *Dispatcher) serveIndexState(from cluster.NodeID, id cluster.GroupID, _ []byte, reply transport.Reply) {
-	serveMuch(d, from, id, flagConsistent, reply, indexState, func(dst []byte, s *command.IndexState) []byte { return s.Append(dst) })
+func (d *Dispatcher) serveIndexState(ctx context.Context, from cluster.NodeID, id cluster.GroupID, _ []byte, reply transport.Reply) {
+	serveMuch(ctx, d, from, id, flagConsistent, reply, indexState, func(dst []byte, s *command.IndexState) []byte { return s.Append(dst) })
 }
 
 func indexState(m *machine.Partition) (*command.IndexState, error) { return m.Meta().IndexState, nil }

@@ -15,8 +15,8 @@ func (d *Dispatcher) Journal(ctx context.Context, t Target) (*journal.State, err
 	return read(ctx, d, c, true, journalState, journal.DecodeState)
 }
 
-func (d *Dispatcher) serveJournal(from cluster.NodeID, id cluster.GroupID, _ []byte, reply transport.Reply) {
-	serveMuch(d, from, id, flagConsistent, reply, journalState, func(dst []byte, s *journal.State) []byte { return s.Append(dst) })
+func (d *Dispatcher) serveJournal(ctx context.Context, from cluster.NodeID, id cluster.GroupID, _ []byte, reply transport.Reply) {
+	serveMuch(ctx, d, from, id, flagConsistent, reply, journalState, func(dst []byte, s *journal.State) []byte { return s.Append(dst) })
 }
 
 func journalState(m *machine.Partition) (*journal.State, error) { return m.Journal(), nil }

@@ -8,6 +8,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/budget"
 	"github.com/roundtabledb/roundtable/cluster/errcode"
+	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -30,15 +31,20 @@ func (d *Dispatcher) exempt(id cluster.GroupID) bool {
 	return id == cluster.CatalogGroup || d.isSystem != nil && d.isSystem(id)
 }
 
-// searchContext makes a peer report a lack of memory before the caller's search gives up on it.
-var searchContext = budget.WithMaxWait(context.Background(), searchFor/4)
+// searchMemoryWait makes a peer report a lack of memory before the caller's search gives up on it.
+const searchMemoryWait = searchFor / 4
+
+var searchContext = budget.WithMaxWait(context.Background(), searchMemoryWait)
 
 // servingContext returns the context for another node's read with the given flags.
-func servingContext(flags byte) context.Context {
-	if flags&(flagConsistent|flagAnyAge) == 0 {
+func servingContext(ctx context.Context, flags byte) context.Context {
+	switch {
+	case flags&(flagConsistent|flagAnyAge) != 0:
+		return ctx
+	case ctx == context.Background(): // not traced, so nothing needs to be allocated
 		return searchContext
 	}
-	return context.Background()
+	return budget.WithMaxWait(ctx, searchMemoryWait)
 }
 
 // errNoMemory is Unavailable, which nodes of every release retry.
@@ -55,7 +61,10 @@ func readStore[T any](ctx context.Context, d *Dispatcher, id cluster.GroupID, la
 		return none, d.errNoMemory()
 	}
 	defer r.Release()
-	return read()
+	timer := d.begin(ctx, trace.StoreRead, id)
+	found, err := read()
+	timer.EndAt(trace.Place{Group: id}, err)
+	return found, err
 }
 
 func (d *Dispatcher) localGet(ctx context.Context, id cluster.GroupID, m *machine.Partition, key []byte) (machine.Stored, error) {
@@ -110,9 +119,9 @@ func (d *Dispatcher) replyAndRelease(to cluster.NodeID, reply transport.Reply, b
 }
 
 // respondWith calls Respond on a new goroutine.
-func respondWith[T any](d *Dispatcher, to cluster.NodeID, flags byte, reply transport.Reply, read func(context.Context) (T, error), sizeOf func(T) int, encode func([]byte, T) []byte) {
+func respondWith[T any](ctx context.Context, d *Dispatcher, to cluster.NodeID, flags byte, reply transport.Reply, read func(context.Context) (T, error), sizeOf func(T) int, encode func([]byte, T) []byte) {
 	d.serving.Go(func() {
-		d.Respond(servingContext(flags), to, reply, func(ctx context.Context) (func() []byte, int, error) {
+		d.Respond(servingContext(ctx, flags), to, reply, func(ctx context.Context) (func() []byte, int, error) {
 			found, err := read(ctx)
 			size := sizeOf(found)
 			return func() []byte { return encode(append(make([]byte, 0, size+size/16+64), replyDone), found) }, size, err
@@ -121,7 +130,7 @@ func respondWith[T any](d *Dispatcher, to cluster.NodeID, flags byte, reply tran
 }
 
 // respondWithLargeItem answers a Get without blocking. If no memory is free, it reads the item again later.
-func (d *Dispatcher) respondWithLargeItem(to cluster.NodeID, flags byte, reply transport.Reply, m *machine.Partition, key []byte, stored machine.Stored) {
+func (d *Dispatcher) respondWithLargeItem(ctx context.Context, to cluster.NodeID, flags byte, reply transport.Reply, m *machine.Partition, key []byte, stored machine.Stored) {
 	size, account := storedBytes(stored), new(budget.Account)
 	account.Open(d.memory.Replies)
 	if account.TryReserve(size) {
@@ -129,7 +138,7 @@ func (d *Dispatcher) respondWithLargeItem(to cluster.NodeID, flags byte, reply t
 		d.serving.Go(func() { d.replyAndRelease(to, reply, body, account) })
 		return
 	}
-	respondWith(d, to, flags, reply, func(ctx context.Context) (machine.Stored, error) {
+	respondWith(ctx, d, to, flags, reply, func(ctx context.Context) (machine.Stored, error) {
 		if err := budget.AccountOf(ctx).Reserve(ctx, size); err != nil {
 			return machine.Stored{}, err
 		}
@@ -139,7 +148,7 @@ func (d *Dispatcher) respondWithLargeItem(to cluster.NodeID, flags byte, reply t
 
 // reserveCommand reserves memory for another node's command, and calls propose with a Reply that
 // releases it. Otherwise it replies with a refusal. It does not block.
-func (d *Dispatcher) reserveCommand(body []byte, reply transport.Reply, propose func(transport.Reply)) {
+func (d *Dispatcher) reserveCommand(ctx context.Context, body []byte, reply transport.Reply, propose func(transport.Reply)) {
 	r, size := budget.Reservation{Pool: d.memory.Commands}, int64(len(body))
 	release := func(body []byte, err error) {
 		r.Release()
@@ -160,7 +169,7 @@ func (d *Dispatcher) reserveCommand(body []byte, reply transport.Reply, propose 
 		return
 	}
 	d.serving.Go(func() {
-		if wait(context.Background()) != nil {
+		if wait(ctx) != nil {
 			reply(nil, d.errNoMemory())
 			return
 		}

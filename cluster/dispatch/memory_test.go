@@ -44,8 +44,8 @@ func TestServingWithoutMemory(t *testing.T) {
 		}
 		var reply transport.Reply
 		put := encoded(command.Put, 400<<10)
-		d.reserveCommand(put, func([]byte, error) {}, func(r transport.Reply) { reply = r })
-		d.reserveCommand(put, func(_ []byte, err error) { wantRefusal(err) }, nil)
+		d.reserveCommand(t.Context(), put, func([]byte, error) {}, func(r transport.Reply) { reply = r })
+		d.reserveCommand(t.Context(), put, func(_ []byte, err error) { wantRefusal(err) }, nil)
 		d.Close()
 		reply(nil, nil)
 		if s := budget.StatsOf(d.memory.Replies, d.memory.Commands); s.Reserved != 0 || s.Rejected != 2 {
@@ -81,7 +81,7 @@ func TestFullCommandPool(t *testing.T) {
 		d := Dispatcher{host: new(host.Host), memory: budget.NewServing(1 << 20)}
 		send := func(kind command.Kind, size int) chan error {
 			done := make(chan error, 1)
-			d.reserveCommand(encoded(kind, size), func(_ []byte, err error) { done <- err }, func(r transport.Reply) { r(nil, nil) })
+			d.reserveCommand(t.Context(), encoded(kind, size), func(_ []byte, err error) { done <- err }, func(r transport.Reply) { r(nil, nil) })
 			return done
 		}
 		clients := budget.Reservation{Pool: d.memory.Commands}
@@ -91,7 +91,7 @@ func TestFullCommandPool(t *testing.T) {
 				t.Errorf("internal command %v: %v", kind, err)
 			}
 		}
-		d.serveExecute("b", 7, encoded(command.Put, 400<<10), func(reply []byte, err error) {
+		d.serveExecute(t.Context(), "b", 7, encoded(command.Put, 400<<10), func(reply []byte, err error) {
 			if err != nil || reply[0] != replyNotLeader {
 				t.Errorf("got %v, %v, want a redirect", reply, err)
 			}
@@ -122,7 +122,7 @@ func TestBusyPeerDoesNotCauseStaleReads(t *testing.T) {
 		}
 		c := search(func(c *call, done chan<- answer) {
 			d.serving.Go(func() {
-				_, err := readStore(servingContext(c.body[0]), &d, 7, 1<<20, func() (int, error) { return 0, nil })
+				_, err := readStore(servingContext(t.Context(), c.body[0]), &d, 7, 1<<20, func() (int, error) { return 0, nil })
 				done <- answer{call: c, err: err}
 			})
 		})

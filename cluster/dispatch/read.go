@@ -10,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/budget"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/host"
+	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/engine"
@@ -83,7 +84,6 @@ func read[T any](ctx context.Context, d *Dispatcher, c *call, consistent bool, h
 		found, err = here(m)
 		return err
 	}
-	c.parent = d.tracer.Of(ctx)
 	c.atLeader = !consistent // or at a peer that is not so far behind as this node's
 	c.anyPeer = !consistent
 	if consistent {
@@ -134,7 +134,7 @@ func (c *call) misrouted() bool { return !c.open && storage.KindOf(c.err) == sto
 func (c *call) again(flag byte) *call {
 	body := slices.Clone(c.body)
 	body[0] |= flag
-	return &call{target: c.target, method: c.method, here: c.here, atLeader: c.atLeader, anyPeer: c.anyPeer, parent: c.parent, body: body}
+	return &call{target: c.target, method: c.method, here: c.here, atLeader: c.atLeader, anyPeer: c.anyPeer, attempts: c.attempts, body: body}
 }
 
 // hasState says whether a peer has any state of its group yet.
@@ -173,6 +173,7 @@ func (d *Dispatcher) tryRead(c *call, done chan<- answer) {
 		return
 	}
 	id := c.target.Group
+	d.beginAttempt(c, trace.ReadIndex)
 	if _, ok := d.peer(id); !ok {
 		done <- refused(c, "")
 		return
@@ -189,68 +190,70 @@ func (d *Dispatcher) tryRead(c *call, done chan<- answer) {
 
 // serveGet answers a Get: at once, or once the leadership of this node's peer
 // is confirmed.
-func (d *Dispatcher) serveGet(from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
+func (d *Dispatcher) serveGet(ctx context.Context, from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
 	key, flags, err := decodeGet(body)
 	if err != nil {
 		reply(nil, err)
 		return
 	}
-	d.admit(from, id, flags, reply, func(m *machine.Partition) { d.getFor(from, id, flags, reply, m, key) })
+	d.admit(ctx, from, id, flags, reply, func(m *machine.Partition) { d.getFor(ctx, from, id, flags, reply, m, key) })
 }
 
 // getFor reads an item for another node. Its caller serves others too, so a read of the disk gets a
 // goroutine of its own.
-func (d *Dispatcher) getFor(to cluster.NodeID, id cluster.GroupID, flags byte, reply transport.Reply, m *machine.Partition, key []byte) {
+func (d *Dispatcher) getFor(ctx context.Context, to cluster.NodeID, id cluster.GroupID, flags byte, reply transport.Reply, m *machine.Partition, key []byte) {
 	if m.GetMayBlock(key) {
 		d.serving.Go(func() {
-			stored, err := d.localGet(servingContext(flags), id, m, key)
-			d.respondWithItem(to, id, flags, reply, m, key, stored, err)
+			stored, err := d.localGet(servingContext(ctx, flags), id, m, key)
+			d.respondWithItem(ctx, to, id, flags, reply, m, key, stored, err)
 		})
 		return
 	}
+	timer := d.begin(ctx, trace.StoreRead, id)
 	stored, err := m.Get(key)
-	d.respondWithItem(to, id, flags, reply, m, key, stored, err)
+	timer.End(err)
+	d.respondWithItem(ctx, to, id, flags, reply, m, key, stored, err)
 }
 
 // respondWithItem answers a Get without blocking.
-func (d *Dispatcher) respondWithItem(to cluster.NodeID, id cluster.GroupID, flags byte, reply transport.Reply, m *machine.Partition, key []byte, stored machine.Stored, err error) {
+func (d *Dispatcher) respondWithItem(ctx context.Context, to cluster.NodeID, id cluster.GroupID, flags byte, reply transport.Reply, m *machine.Partition, key []byte, stored machine.Stored, err error) {
 	switch {
 	case err != nil:
 		reply(nil, err)
 	case storedBytes(stored) > budget.Allowance && !d.exempt(id):
-		d.respondWithLargeItem(to, flags, reply, m, key, stored)
+		d.respondWithLargeItem(ctx, to, flags, reply, m, key, stored)
 	default:
 		reply(appendStored([]byte{replyDone}, stored), nil)
 	}
 }
 
 // servePage answers a Page.
-func (d *Dispatcher) servePage(from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
+func (d *Dispatcher) servePage(ctx context.Context, from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
 	req, flags, err := decodePageRequest(body)
 	if err != nil {
 		reply(nil, err)
 		return
 	}
 	if flags&flagVersions != 0 {
-		serveMuch(d, from, id, flags, reply, versionsReader(req), appendVersions)
+		serveMuch(ctx, d, from, id, flags, reply, versionsReader(req), appendVersions)
 		return
 	}
 	if d.exempt(id) {
-		serveMuch(d, from, id, flags, reply, d.pageReader(context.Background(), req, flags&flagConsistent != 0), appendPage)
+		serveMuch(ctx, d, from, id, flags, reply, d.pageReader(ctx, req, flags&flagConsistent != 0), appendPage)
 		return
 	}
-	d.admit(from, id, flags, reply, func(m *machine.Partition) {
+	d.admit(ctx, from, id, flags, reply, func(m *machine.Partition) {
 		page := func(ctx context.Context) (machine.Page, error) {
 			return d.pageReader(ctx, req, flags&flagConsistent != 0)(m)
 		}
-		respondWith(d, from, flags, reply, page, pageBytes, appendPage)
+		respondWith(ctx, d, from, flags, reply, page, pageBytes, appendPage)
 	})
 }
 
 // serveMuch answers with what is read of this node's peer of a group, on a goroutine of its own:
 // it takes a while.
-func serveMuch[T any](d *Dispatcher, from cluster.NodeID, id cluster.GroupID, flags byte, reply transport.Reply, read func(*machine.Partition) (T, error), encode func([]byte, T) []byte) {
-	d.admit(from, id, flags, reply, func(m *machine.Partition) {
+func serveMuch[T any](ctx context.Context, d *Dispatcher, from cluster.NodeID, id cluster.GroupID, flags byte, reply transport.Reply, read func(*machine.Partition) (T, error), encode func([]byte, T) []byte) {
+	d.admit(ctx, from, id, flags, reply, func(m *machine.Partition) {
 		d.serving.Go(func() {
 			found, err := read(m)
 			if err != nil {
@@ -264,7 +267,7 @@ func serveMuch[T any](d *Dispatcher, from cluster.NodeID, id cluster.GroupID, fl
 
 // admit calls read as soon as this node's peer of a group may be read. If it
 // may not, it answers why.
-func (d *Dispatcher) admit(from cluster.NodeID, id cluster.GroupID, flags byte, reply transport.Reply, read func(*machine.Partition)) {
+func (d *Dispatcher) admit(ctx context.Context, from cluster.NodeID, id cluster.GroupID, flags byte, reply transport.Reply, read func(*machine.Partition)) {
 	consistent, anyAge := flags&flagConsistent != 0, flags&flagAnyAge != 0
 	g, ok := d.peer(id)
 	switch {
@@ -275,12 +278,14 @@ func (d *Dispatcher) admit(from cluster.NodeID, id cluster.GroupID, flags byte, 
 		read(g.Machine())
 		return
 	}
-	d.confirmFor(from, id, host.Asker{}, reply, read)
+	d.confirmFor(ctx, from, id, host.Asker{}, reply, read)
 }
 
 // confirmFor is admit for a consistent read.
-func (d *Dispatcher) confirmFor(from cluster.NodeID, id cluster.GroupID, asker host.Asker, reply transport.Reply, read func(*machine.Partition)) {
+func (d *Dispatcher) confirmFor(ctx context.Context, from cluster.NodeID, id cluster.GroupID, asker host.Asker, reply transport.Reply, read func(*machine.Partition)) {
+	timer := d.begin(ctx, trace.ReadIndex, id)
 	d.host.ConfirmWith(id, asker, func(g *group.Group, err error) {
+		timer.End(err)
 		if err != nil {
 			reply(d.refusal(id, err))
 			return

@@ -21,7 +21,7 @@ func TestForwardedGetsLeaveTheReaderWhileReadsAreSlow(t *testing.T) {
 		d := Dispatcher{memory: budget.NewServing(32 << 20)}
 		replies := make(chan error, gets)
 		get := func(key byte) {
-			d.getFor("b", 7, flagConsistent, func(_ []byte, err error) { replies <- err }, p, []byte{key})
+			d.getFor(t.Context(), "b", 7, flagConsistent, func(_ []byte, err error) { replies <- err }, p, []byte{key})
 		}
 		e.InjectReadDelay(delay)
 		for key := byte(0); !e.SlowReads(); key++ {

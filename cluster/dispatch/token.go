@@ -21,7 +21,7 @@ func (d *Dispatcher) TokenUsed(ctx context.Context, t Target, key []byte, token 
 }
 
 // serveToken answers a TokenUsed.
-func (d *Dispatcher) serveToken(from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
+func (d *Dispatcher) serveToken(ctx context.Context, from cluster.NodeID, id cluster.GroupID, body []byte, reply transport.Reply) {
 	r := codec.Reader{Rest: body}
 	flags, nowMillis, key := r.Byte(), int64(r.Uvarint()), r.BytesOrNil()
 	token := &command.Txn{Token: r.BytesOrNil(), Digest: r.BytesOrNil()}
@@ -30,7 +30,7 @@ func (d *Dispatcher) serveToken(from cluster.NodeID, id cluster.GroupID, body []
 		return
 	}
 	used := func(m *machine.Partition) (bool, error) { return m.TokenUsed(key, token, nowMillis) }
-	serveMuch(d, from, id, flags, reply, used, appendUsed)
+	serveMuch(ctx, d, from, id, flags, reply, used, appendUsed)
 }
 
 func appendUsed(dst []byte, used bool) []byte { return append(dst, flagIf(used, 1)) }

@@ -8,12 +8,12 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/cluster/transport"
-	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
-// This file creates the spans of traced requests. "commit" runs on the leader, from a command's arrival until it is
-// applied. "read" runs on the node that reads the items. "ask" covers a call to another node for either.
+// This file measures commands and reads. Each attempt is one stage of its request: "commit" if this node leads, "ask"
+// for a call to another node, or "read_index" for the wait until a local peer may answer. On the other node, a traced
+// call has the span "commit" or "read".
 
 // Trace sets the Tracer, nil for none. It must be called before the node serves.
 func (d *Dispatcher) Trace(t *trace.Tracer) {
@@ -21,56 +21,83 @@ func (d *Dispatcher) Trace(t *trace.Tracer) {
 		return
 	}
 	d.tracer = t
-	d.transport.HandleTraced(d.serveTraced)
+	d.transport.TraceWith(d.serveTraced)
 }
+
+// NameTables sets how spans find the table of a group. name returns "" if it is not known. NameTables must be called
+// before the node serves or calls.
+func (d *Dispatcher) NameTables(name func(cluster.GroupID) string) { d.tableName = name }
+
+// attributes describes a group for a span.
+func (d *Dispatcher) attributes(id cluster.GroupID) []attribute.KeyValue {
+	all := []attribute.KeyValue{trace.Group(id)}
+	if d.tableName != nil {
+		if name := d.tableName(id); name != "" {
+			all = append(all, trace.Table(name))
+		}
+	}
+	return all
+}
+
+// begin starts a stage at a group.
+func (d *Dispatcher) begin(ctx context.Context, s trace.Stage, id cluster.GroupID) trace.Timer {
+	t := trace.Begin(ctx, s)
+	if t.HasSpan() {
+		t.SetAttributes(d.attributes(id)...)
+	}
+	return t
+}
+
+// beginAttempt starts to measure the attempt under way, and returns its span for work on other goroutines and nodes.
+func (d *Dispatcher) beginAttempt(c *call, s trace.Stage) trace.Parent {
+	c.timer = d.begin(c.ctx, s, c.target.Group)
+	return c.timer.Parent()
+}
+
+// endAttempt records the attempt under way.
+func (d *Dispatcher) endAttempt(c *call, a *answer) {
+	t := c.timer
+	c.timer = trace.Timer{}
+	switch parts := a.times.parts(); {
+	case t.Stage() == trace.ReadIndex && a.err == nil && a.peer == nil:
+		t = t.As(trace.Ask) // the local peer was behind, so the leader has served the read
+	case !a.times.known():
+	case a.local && t.HasSpan():
+		t.Split(parts[:], d.attributes(c.target.Group)...)
+	default:
+		t.Add(parts[:])
+	}
+	t.EndAt(trace.Place{Group: c.target.Group, Node: c.node, Attempt: c.attempts}, a.err)
+}
+
+const (
+	errNotLeader trace.Failure = "not_leader"
+	errNoAnswer  trace.Failure = "no_answer"
+)
 
 // serveTraced starts the span for another node's request, and returns a Reply that ends it.
-func (d *Dispatcher) serveTraced(parent trace.Parent, m transport.Method, id cluster.GroupID, reply transport.Reply) transport.Reply {
-	name := "read"
-	if m == transport.Execute {
-		name = "commit"
+func (d *Dispatcher) serveTraced(parent trace.Parent, m transport.Method, id cluster.GroupID, reply transport.Reply) (context.Context, transport.Reply) {
+	name, attributes := "read", d.attributes(id)
+	switch m {
+	case transport.Execute:
+		name = trace.Commit.String()
+	case transport.VectorSearch:
+		name, attributes = trace.IndexSearch.String(), nil // it covers several groups
 	}
-	ctx, end := d.tracer.Start(parent, name, trace.Group(id))
-	return func(body []byte, err error) {
-		if m == transport.Execute && err == nil && len(body) > 0 && body[0] == replyDone {
-			if result, err := command.DecodeResult(body[1:]); err == nil {
-				d.committed(ctx, id, result)
-			}
-		}
-		end(err)
-		reply(body, err)
-	}
-}
-
-// traceCommit starts the span of a locally proposed command, and wraps its callback to end the span.
-func (d *Dispatcher) traceCommit(c *call, done func(command.Result, error)) func(command.Result, error) {
-	id := c.target.Group
-	ctx, end := d.tracer.Start(c.parent, "commit", trace.Group(id))
-	return func(result command.Result, err error) {
-		if err == nil {
-			d.committed(ctx, id, result)
-		}
-		end(err)
-		done(result, err)
-	}
-}
-
-// committed records the span of a write, so that its replication to other regions joins the trace.
-func (d *Dispatcher) committed(ctx context.Context, id cluster.GroupID, result command.Result) {
-	if result.Applied {
-		d.tracer.Committed(id, result.Version, d.tracer.Of(ctx))
-	}
-}
-
-// traceAsk makes one attempt to call another node, in a span.
-func (d *Dispatcher) traceAsk(c *call, method transport.Method, request []byte, reply transport.Reply) {
-	ctx, end := d.tracer.Start(c.parent, "ask", trace.Group(c.target.Group), attribute.String("roundtable.node", string(c.node)))
-	d.transport.CallTraced(d.tracer.Of(ctx), c.node, d.lane(c), method, c.target.Group, request, c.timeout(), func(body []byte, err error) {
-		if err == nil && len(body) > 0 && body[0] == replyNotLeader {
-			end(storage.Errorf(storage.NotLeader, "not the Raft leader"))
+	ctx, end := d.tracer.Start(parent, name, attributes...)
+	return ctx, func(body []byte, err error) {
+		if err == nil && m != transport.VectorSearch && len(body) > 0 && body[0] == replyNotLeader {
+			end(errNotLeader)
 		} else {
 			end(err)
 		}
 		reply(body, err)
-	})
+	}
+}
+
+// committed records the span of a write, so that its replication to other regions joins the trace.
+func (d *Dispatcher) committed(in trace.Parent, id cluster.GroupID, result *command.Result) {
+	if in != "" && d.tracer != nil && result.Applied {
+		d.tracer.Committed(id, result.Version, in)
+	}
 }

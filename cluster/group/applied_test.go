@@ -92,10 +92,13 @@ func TestCommitIndexIsAheadOfASlowLeader(t *testing.T) {
 		index := leader.partition.Meta().AppliedIndex + 1
 		release := make(chan struct{})
 		leader.log.mu.Lock()
+		stored := false
 		leader.log.durable = func(i uint64) bool {
-			if i == index {
+			// The leader asks once when it stores the entry, and again before it applies it.
+			if i == index && stored {
 				<-release
 			}
+			stored = stored || i == index
 			return true
 		}
 		leader.log.mu.Unlock()

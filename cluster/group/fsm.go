@@ -40,7 +40,9 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 func (f *fsm) applyChunk(logs []*raft.Log, responses []any) {
 	began := time.Now()
 	results, err := f.apply(logs)
-	f.group.load.add(logs, results, time.Since(began))
+	took := time.Since(began)
+	f.group.load.add(logs, results, took)
+	f.group.timings.applied(logs, began, took)
 	for i := range responses {
 		if err != nil {
 			responses[i] = err

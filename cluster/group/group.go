@@ -164,6 +164,7 @@ type Group struct {
 	queue     queue
 	applied   appliedWaiters
 	load      loadCounters
+	timings   timings
 
 	configuration atomic.Pointer[decodedConfiguration]
 	previous      atomic.Pointer[previousConfiguration]
@@ -247,6 +248,8 @@ func Start(o Options) (*Group, error) {
 	g.log.contradicted = o.Contradicted
 	g.log.refuses = g.refusesEntries
 	g.log.keep = o.KeepLog
+	g.timings.init()
+	g.log.timings, g.log.leads = &g.timings, func() bool { return g.leadership.Load().ready }
 	g.log.record = g.RecordTerms
 	if !o.Faults.ReplayLog {
 		g.log.unload, g.log.applied = o.Unload, func() uint64 { return o.Machine.Meta().AppliedIndex }

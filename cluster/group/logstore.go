@@ -42,6 +42,9 @@ type guardedLog struct {
 	unloadQueued func(*raft.Log)
 	// prefetch, if set, is Group.prefetch.
 	prefetch func([]*raft.Log)
+	// timings, if set, measures the entries that are stored while leads is true.
+	timings *timings
+	leads   func() bool
 }
 
 func newGuardedLog(log Log, runsAhead func([]*raft.Log) bool, oldestOpen func() (uint64, bool), committed func() uint64) *guardedLog {
@@ -76,7 +79,11 @@ func (l *guardedLog) StoreLogs(entries []*raft.Log) error {
 	if l.prefetch != nil {
 		l.prefetch(entries)
 	}
-	if l.runsAhead(entries) {
+	ahead := l.runsAhead(entries)
+	if l.timings != nil && l.leads() {
+		return l.timings.store(l.Log, entries, ahead)
+	}
+	if ahead {
 		return l.Log.StoreLogsAhead(entries)
 	}
 	return l.Log.StoreLogs(entries)

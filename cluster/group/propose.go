@@ -30,8 +30,16 @@ func (g *Group) Propose(cmd []byte, done func(command.Result, error)) {
 // ProposeBy is Propose, but refuses a command that is still queued after a deadline, unless that is
 // zero. The refusal has errcode.Overloaded, and comes when the batch in flight has ended.
 func (g *Group) ProposeBy(deadline time.Time, cmd []byte, done func(command.Result, error)) {
-	p := proposal{cmd: cmd, done: done, deadline: deadline}
-	if err := cmp.Or(command.CheckLength(cmd), g.unwritable(cmd), g.checkPace(cmd)); err != nil {
+	g.enqueue(proposal{cmd: cmd, done: done, deadline: deadline})
+}
+
+// ProposeTimed is ProposeBy, but also gives done the Timing of the command's batch, which it must not keep or change.
+func (g *Group) ProposeTimed(deadline time.Time, cmd []byte, done func(command.Result, *Timing, error)) {
+	g.enqueue(proposal{cmd: cmd, timed: done, deadline: deadline})
+}
+
+func (g *Group) enqueue(p proposal) {
+	if err := cmp.Or(command.CheckLength(p.cmd), g.unwritable(p.cmd), g.checkPace(p.cmd)); err != nil {
 		p.fail(err)
 		return
 	}
@@ -90,6 +98,7 @@ type proposer struct {
 	batch    []proposal
 	cmds     [][]byte
 	latency  time.Duration // of the last batch
+	timing   Timing        // of the last batch that was applied
 	company  company
 	news     news
 	beat     beat
@@ -250,8 +259,8 @@ func (p *proposer) take(dst []proposal) []proposal {
 	batch := p.queue.take(dst)
 	if p.opts.Faults.AckBeforeCommit {
 		for i := range batch {
-			batch[i].done(command.Result{}, nil)
-			batch[i].done = func(command.Result, error) {}
+			batch[i].finish(command.Result{}, &noTiming, nil)
+			batch[i].timed = func(command.Result, *Timing, error) {}
 		}
 	}
 	return batch
@@ -264,7 +273,7 @@ func (p *proposer) answer(results []command.Result, err error) {
 		if err != nil {
 			p.batch[i].fail(err)
 		} else {
-			p.batch[i].done(results[i], nil)
+			p.batch[i].finish(results[i], &p.timing, nil)
 		}
 	}
 	clear(p.batch)
@@ -300,6 +309,7 @@ func (p *proposer) await(future raft.ApplyFuture, batch []proposal) ([]command.R
 		return nil, p.explain(err)
 	}
 	p.news.add(future.Index())
+	p.timing = p.timings.of(future.Index())
 	switch answer := future.Response().(type) {
 	case []command.Result:
 		if len(answer) == len(batch) {

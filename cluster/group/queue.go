@@ -15,11 +15,24 @@ import (
 type proposal struct {
 	cmd  []byte
 	done func(command.Result, error)
+	// timed, if set, is called instead of done.
+	timed func(command.Result, *Timing, error)
 	// deadline, if set, is until when it may wait in the queue.
 	deadline time.Time
 }
 
-func (p *proposal) fail(err error) { p.done(command.Result{}, err) }
+// noTiming is never changed.
+var noTiming Timing
+
+func (p *proposal) fail(err error) { p.finish(command.Result{}, &noTiming, err) }
+
+func (p *proposal) finish(result command.Result, timing *Timing, err error) {
+	if p.timed != nil {
+		p.timed(result, timing, err)
+	} else {
+		p.done(result, err)
+	}
+}
 
 type queueLimits struct {
 	batchCommands, batchBytes int

@@ -134,7 +134,7 @@ func (d *driver) transition(ctx context.Context, from, to State, change func(*jo
 	return err
 }
 
-func (d *driver) callHook(ctx context.Context, hook func(context.Context) error) error {
+func (d *driver) callHook(ctx context.Context, name string, j *jobRecord, hook func(context.Context) error) error {
 	select {
 	case d.hooks <- struct{}{}:
 	case <-ctx.Done():
@@ -146,14 +146,14 @@ func (d *driver) callHook(ctx context.Context, hook func(context.Context) error)
 	ctx, cancel := context.WithTimeout(ctx, hookTimeout)
 	defer cancel()
 	ctx, _ = d.budget.attach(ctx)
-	err := d.protect(d.id, func() error { return hook(ctx) })
+	err := d.protect(d.id, func() error { return d.traced(ctx, name, &j.Job, hook) })
 	return cmp.Or(ctx.Err(), err)
 }
 
 func (d *driver) plan(ctx context.Context, kind *Kind, j *jobRecord) (err error) {
 	tasks := []Task{{}}
 	if kind.Plan != nil {
-		if err := d.callHook(ctx, func(ctx context.Context) (err error) {
+		if err := d.callHook(ctx, "job.plan", j, func(ctx context.Context) (err error) {
 			tasks, err = kind.Plan(ctx, &j.Job)
 			return err
 		}); err != nil {
@@ -183,7 +183,7 @@ func (d *driver) plan(ctx context.Context, kind *Kind, j *jobRecord) (err error)
 
 func (d *driver) finish(ctx context.Context, kind *Kind, j *jobRecord) error {
 	if kind.Finish != nil {
-		if err := d.callHook(ctx, func(ctx context.Context) error {
+		if err := d.callHook(ctx, "job.finish", j, func(ctx context.Context) error {
 			var tasks []Task
 			if err := d.store.eachTask(ctx, j, func(t *taskRecord) { tasks = append(tasks, t.Task) }); err != nil {
 				return err
@@ -214,7 +214,7 @@ func (d *driver) cleanUp(ctx context.Context, kind *Kind, j *jobRecord) error {
 	}
 	if kind.Cleanup != nil {
 		view := j.Job
-		err := d.callHook(ctx, func(ctx context.Context) error { return kind.Cleanup(ctx, &view) })
+		err := d.callHook(ctx, "job.cleanup", j, func(ctx context.Context) error { return kind.Cleanup(ctx, &view) })
 		if IsPermanent(err) {
 			// The outcome stands, since clients may have seen it.
 			j.Error = cmp.Or(j.Error, truncate("cleanup failed: "+err.Error()))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/internal/background"
+	"github.com/roundtabledb/roundtable/cluster/trace"
 )
 
 // busyFor is how long one report of a busy node throttles jobs.
@@ -82,7 +83,9 @@ func Pace(ctx context.Context) error {
 		return ctx.Err()
 	}
 	p.budget.throttled.Add(int64(pause))
+	timer := trace.Begin(ctx, trace.Pace)
 	duty.Sleep(ctx, pause)
+	timer.End(nil)
 	return context.Cause(ctx)
 }
 

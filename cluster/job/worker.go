@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"go.opentelemetry.io/otel/attribute"
+
 	"github.com/roundtabledb/roundtable/cluster/duty"
 )
 
@@ -155,17 +157,20 @@ func (w *worker) run(a *attempt, id assignment) error {
 	return w.runSteps(a, kind, j, t)
 }
 
-func (w *worker) runSteps(a *attempt, kind *Kind, j *jobRecord, t *taskRecord) (err error) {
+func (w *worker) runSteps(a *attempt, kind *Kind, j *jobRecord, t *taskRecord) error {
+	step := func(ctx context.Context) (err error) {
+		if t.Done, err = kind.Step(ctx, &j.Job, &t.Task); err != nil {
+			return err
+		}
+		if err := Pace(ctx); err != nil {
+			return err
+		}
+		return w.m.store.saveTask(ctx, j, t)
+	}
 	began := time.Now()
 	var firstStep time.Duration
 	for yield := false; !t.Done && !yield; {
-		if t.Done, err = kind.Step(a.ctx, &j.Job, &t.Task); err != nil {
-			return err
-		}
-		if err := Pace(a.ctx); err != nil {
-			return err
-		}
-		if err := w.m.store.saveTask(a.ctx, j, t); err != nil {
+		if err := w.m.traced(a.ctx, "job.step", &j.Job, step, attribute.Int("roundtable.job.task", t.Index)); err != nil {
 			return err
 		}
 		w.m.counters.update(j.Kind, func(s *KindStats) { s.Steps++ })

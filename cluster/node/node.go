@@ -310,6 +310,7 @@ func (n *Node) openServices() error {
 	}})
 	n.dispatcher.UseMemory(n.config.ServingMemory)
 	n.dispatcher.Trace(n.config.Tracer)
+	n.dispatcher.NameTables(n.tableName)
 	if n.config.Lent {
 		n.dispatcher.Prefer(n.neighbour)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
@@ -35,12 +36,15 @@ func (p *conflictBackoff) retry(ctx context.Context) bool {
 	}
 	p.next = min(max(2*p.next, firstWait), maxWait)
 	p.total += p.next
+	defer trace.Begin(ctx, trace.LockWait).End(nil)
 	// Jitter keeps two conflicting requests from colliding again. That of duty.Backoff is narrower.
 	return duty.Sleep(ctx, p.next/2+rand.N(p.next))
 }
 
 // resolveLocks finishes the locks whose transactions are decided, and reports whether there were any.
-func (r *Router) resolveLocks(ctx context.Context, t *catalog.Table, locks []machine.Lock) (bool, error) {
+func (r *Router) resolveLocks(ctx context.Context, t *catalog.Table, locks []machine.Lock) (_ bool, err error) {
+	ctx, timer := trace.Enter(ctx, trace.ResolveLocks)
+	defer func() { timer.End(err) }()
 	var asked []command.TxnID
 	var asks []TableCommand
 	for _, l := range locks {

@@ -10,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
+	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 )
@@ -61,8 +62,10 @@ func (r *Router) reroute(ctx context.Context, refused *catalog.Partition) error 
 		r.refresh()
 		ctx, cancel := context.WithTimeout(ctx, staleFor)
 		defer cancel()
+		wait := trace.BeginWait(ctx, trace.Reroute)
 		var err error
-		if state, err = r.catalog.Await(ctx, explains); err != nil {
+		state, err = r.catalog.Await(ctx, explains)
+		if wait.End(err); err != nil {
 			return errOldMap
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
@@ -30,7 +31,7 @@ func (r *Router) twoPhaseCommit(ctx context.Context, cmds []TableCommand, token 
 		return command.Result{}, err
 	}
 	x := newTransaction(command.NewTxnID(now.UnixMilli(), random()), cmds, token)
-	res, err := x.prepareResult(r.executeAll(ctx, x.locks))
+	res, err := x.prepare(ctx, r)
 	if err != nil || res.Err != nil || !res.Applied {
 		x.abort(ctx, r)
 		if err == nil && res.Err == nil {
@@ -154,6 +155,14 @@ func (x *transaction) secondaries() []command.Place {
 	return slices.Concat(x.places[:x.primary], x.places[x.primary+1:])
 }
 
+// prepare runs phase one.
+func (x *transaction) prepare(ctx context.Context, r *Router) (command.Result, error) {
+	ctx, timer := trace.Enter(ctx, trace.Prepare)
+	res, err := x.prepareResult(r.executeAll(ctx, x.locks))
+	timer.End(cmp.Or(err, errorOf(&res)))
+	return res, err
+}
+
 // prepareResult combines the outcomes of phase one. Applied means that all items are locked. If
 // the primary knows the token, the transaction was already applied.
 func (x *transaction) prepareResult(outcomes []Outcome) (command.Result, error) {
@@ -194,12 +203,15 @@ func (x *transaction) abort(ctx context.Context, r *Router) {
 	for i, p := range x.places {
 		steps[i] = txnStep(p, command.Finish, command.Txn{ID: x.id, Decision: command.Aborted})
 	}
-	_ = r.executeSteps(ctx, steps)
+	ctx, timer := trace.Enter(ctx, trace.Abort)
+	timer.End(r.executeSteps(ctx, steps))
 }
 
 // commit commits a fully locked transaction and returns the decision. Another node may have
 // aborted it after a timeout.
-func (r *Router) commit(ctx context.Context, x *transaction) (command.Decision, error) {
+func (r *Router) commit(ctx context.Context, x *transaction) (_ command.Decision, err error) {
+	ctx, timer := trace.Enter(ctx, trace.Decide)
+	defer func() { timer.End(err) }()
 	step := txnStep(x.places[x.primary], command.Commit, command.Txn{ID: x.id, Millis: x.millis, Others: x.secondaries(), Token: x.token.Token, Digest: x.token.Digest})
 	out := r.executeAll(ctx, []TableCommand{step})[0]
 	if out.Err == nil {

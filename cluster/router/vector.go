@@ -4,8 +4,11 @@ import (
 	"context"
 	"slices"
 
+	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
+
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/internal/vectors"
+	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/expr"
 	"github.com/roundtabledb/roundtable/storage/item"
@@ -64,10 +67,15 @@ func (r *Router) SearchVectors(ctx context.Context, t *catalog.Table, q VectorQu
 	if err != nil {
 		return VectorResult{}, err
 	}
+	ctx, timer := trace.Enter(ctx, trace.VectorSearch)
+	if timer.HasSpan() {
+		timer.SetAttributes(trace.Table(t.Name), semconv.AWSDynamoDBIndexName(x.Name))
+	}
 	found, err := r.vectors.Search(ctx, &vectors.Query{
 		Table: t.ID, Index: t.VectorDefinition(x), Vector: q.Vector, TopK: q.TopK,
 		Equal: item.Encode(item.NewItem(slices.Clone(q.Equal)...)), Condition: q.Condition, Attributes: q.Attributes, Omit: q.Omit,
 	}, searchedTable{r, t, x})
+	timer.End(err)
 	if err != nil {
 		return VectorResult{}, err
 	}

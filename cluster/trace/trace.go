@@ -2,17 +2,22 @@
 // context over the wire, and remembers the trace of a write so that its replication to other regions can join that
 // trace.
 //
+// Code marks each Stage of a request once, with Begin or BeginWait. The request's Recorder adds up the times, which
+// the slow-request log needs even while tracing is off, and creates spans only if the request is sampled. Neither gets
+// keys, values or error messages.
+//
 // A nil Tracer means that tracing is off, and costs nothing: callers check for nil first. With a Tracer, only
-// sampled requests have a cost.
+// sampled requests allocate.
 package trace
 
 import (
 	"context"
 	"sync"
+	"time"
 
 	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/propagation"
+	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/roundtabledb/roundtable/cluster"
@@ -61,21 +66,25 @@ func (t *Tracer) Of(ctx context.Context) Parent {
 	if t == nil || !trace.SpanContextFromContext(ctx).IsSampled() {
 		return ""
 	}
+	return parentOf(ctx)
+}
+
+func parentOf(ctx context.Context) Parent {
 	carrier := propagation.MapCarrier{}
 	propagation.TraceContext{}.Inject(ctx, carrier)
 	return Parent(carrier.Get("traceparent"))
 }
 
-// Start starts a child span of parent. It returns a context for the span's own children, and a function that ends
-// the span. A non-nil error marks the span as failed.
+// Start starts a child span of parent. It returns a context for the span's own children and stages, and a function that
+// ends the span. A non-nil error marks the span as failed, with its ErrorType.
 func (t *Tracer) Start(parent Parent, name string, attributes ...attribute.KeyValue) (ctx context.Context, end func(error)) {
 	carrier := propagation.MapCarrier{"traceparent": string(parent)}
 	ctx = propagation.TraceContext{}.Extract(context.Background(), carrier)
 	ctx, span := t.otel.Start(ctx, name, trace.WithAttributes(attributes...))
-	return ctx, func(err error) {
-		if err != nil {
-			span.SetStatus(codes.Error, err.Error())
-		}
+	r := new(Recorder)
+	return r.Start(ctx, time.Now()), func(err error) {
+		r.Stop().Release()
+		Fail(span, err)
 		span.End()
 	}
 }
@@ -84,6 +93,9 @@ func (t *Tracer) Start(parent Parent, name string, attributes ...attribute.KeyVa
 func Group(id cluster.GroupID) attribute.KeyValue {
 	return attribute.Int64("roundtable.group", int64(id))
 }
+
+// Table returns the span attribute that names a table.
+func Table(name string) attribute.KeyValue { return semconv.DBCollectionName(name) }
 
 // Committed records the span in which a write was committed.
 func (t *Tracer) Committed(group cluster.GroupID, v version.Version, in Parent) {

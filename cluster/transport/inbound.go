@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"context"
 	"errors"
 	"runtime"
 	"sync"
@@ -392,11 +393,12 @@ func (in *inbound) close() {
 
 // dispatch runs the handler of a method.
 func (t *Transport) dispatch(from cluster.NodeID, m Method, g cluster.GroupID, body []byte, parent trace.Parent, reply Reply) {
+	ctx := context.Background()
 	if parent != "" && t.traced != nil {
-		reply = t.traced(parent, m, g, reply)
+		ctx, reply = t.traced(parent, m, g, reply)
 	}
 	if h := t.handlers[m]; h != nil {
-		h(from, g, body, reply)
+		h(ctx, from, g, body, reply)
 		return
 	}
 	reply(nil, errcode.UnknownMethod.Wrap(storage.Errorf(storage.Unavailable, "node %s does not serve method %d", t.options.Self, m)))

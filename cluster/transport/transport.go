@@ -108,6 +108,9 @@ type Reply func(body []byte, err error)
 // should be copied.
 type Handler func(from cluster.NodeID, group cluster.GroupID, body []byte, reply Reply)
 
+// ContextHandler is a Handler that also gets the span of a traced request. ctx never ends.
+type ContextHandler func(ctx context.Context, from cluster.NodeID, group cluster.GroupID, body []byte, reply Reply)
+
 // Stats counts what a Transport has sent since it was made.
 type Stats struct {
 	// Messages, requests and answers alike, went out in Frames of Bytes in all.
@@ -120,9 +123,9 @@ type Transport struct {
 	options Options
 	// instance tells this process's streams from those of its predecessors.
 	instance uint64
-	handlers [256]Handler
-	// traced is nil until HandleTraced.
-	traced func(trace.Parent, Method, cluster.GroupID, Reply) Reply
+	handlers [256]ContextHandler
+	// traced is nil until TraceWith.
+	traced func(trace.Parent, Method, cluster.GroupID, Reply) (context.Context, Reply)
 	// snapshots is nil until HandleSnapshot.
 	snapshots SnapshotHandler
 	stats     counters
@@ -189,12 +192,30 @@ func (t *Transport) Register(s grpc.ServiceRegistrar) { peer.RegisterPeerServer(
 
 // Handle sets the handler of a method. It must be called before the node
 // serves or calls.
-func (t *Transport) Handle(m Method, h Handler) { t.handlers[m] = h }
+func (t *Transport) Handle(m Method, h Handler) {
+	if h == nil {
+		t.handlers[m] = nil
+		return
+	}
+	t.handlers[m] = func(_ context.Context, from cluster.NodeID, group cluster.GroupID, body []byte, reply Reply) {
+		h(from, group, body, reply)
+	}
+}
+
+// HandleContext is Handle for a handler that records stages.
+func (t *Transport) HandleContext(m Method, h ContextHandler) { t.handlers[m] = h }
 
 // HandleTraced sets what is called before the handler of each request that is part
 // of a trace. The handler gets the Reply that it returns. It must be called before
 // the node serves or calls, and must not block.
 func (t *Transport) HandleTraced(begin func(parent trace.Parent, m Method, group cluster.GroupID, reply Reply) Reply) {
+	t.TraceWith(func(parent trace.Parent, m Method, group cluster.GroupID, reply Reply) (context.Context, Reply) {
+		return context.Background(), begin(parent, m, group, reply)
+	})
+}
+
+// TraceWith is HandleTraced, but begin also returns the context for a ContextHandler.
+func (t *Transport) TraceWith(begin func(parent trace.Parent, m Method, group cluster.GroupID, reply Reply) (context.Context, Reply)) {
 	t.traced = begin
 }
 
@@ -239,6 +260,11 @@ func (t *Transport) refuse(done func([]byte, error), err error) {
 // CallWait is Call for callers that wait. The deadline of ctx is the timeout;
 // without one it is ten seconds.
 func (t *Transport) CallWait(ctx context.Context, to cluster.NodeID, lane Lane, m Method, g cluster.GroupID, body []byte) ([]byte, error) {
+	return t.CallWaitTraced(ctx, "", to, lane, m, g, body)
+}
+
+// CallWaitTraced is CallWait for a request that is part of a trace, if parent is not empty.
+func (t *Transport) CallWaitTraced(ctx context.Context, parent trace.Parent, to cluster.NodeID, lane Lane, m Method, g cluster.GroupID, body []byte) ([]byte, error) {
 	timeout := 10 * time.Second
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = time.Until(deadline)
@@ -248,7 +274,7 @@ func (t *Transport) CallWait(ctx context.Context, to cluster.NodeID, lane Lane, 
 		err  error
 	}
 	ch := make(chan outcome, 1)
-	t.Call(to, lane, m, g, body, timeout, func(body []byte, err error) { ch <- outcome{body, err} })
+	t.CallTraced(parent, to, lane, m, g, body, timeout, func(body []byte, err error) { ch <- outcome{body, err} })
 	select {
 	case r := <-ch:
 		return r.body, r.err

@@ -225,4 +225,6 @@ const (
 	LevelTagConditions = EleventhLevel
 	// LevelArchivePresence adds presence records to the archive.
 	LevelArchivePresence = EleventhLevel
+	// LevelLeaderTimings makes a leader tell the sender of a command how long each step of its commit took.
+	LevelLeaderTimings = EleventhLevel
 )

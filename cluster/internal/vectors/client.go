@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/budget"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/limits"
@@ -33,6 +34,13 @@ const (
 type Transport interface {
 	CallWait(ctx context.Context, to cluster.NodeID, lane transport.Lane, m transport.Method, g cluster.GroupID, body []byte) ([]byte, error)
 }
+
+// tracingTransport is a Transport that can continue a trace on the other node.
+type tracingTransport interface {
+	CallWaitTraced(ctx context.Context, parent trace.Parent, to cluster.NodeID, lane transport.Lane, m transport.Method, g cluster.GroupID, body []byte) ([]byte, error)
+}
+
+var _ tracingTransport = (*transport.Transport)(nil)
 
 // Client sends searches and questions to the nodes of a region. It is safe for concurrent use.
 type Client struct {
@@ -98,7 +106,9 @@ func (c *Client) Search(ctx context.Context, q *Query, table Partitions) (Result
 				return Result{}, err
 			}
 		}
-		if time.Since(began) > giveUpAfter || !backoff.Sleep(ctx) {
+		pause := trace.BeginWait(ctx, trace.Backoff)
+		again := time.Since(began) <= giveUpAfter && backoff.Sleep(ctx)
+		if pause.End(nil); !again {
 			return Result{}, f.unavailable(ctx)
 		}
 		if partitions, err = table.Current(); err != nil {
@@ -263,12 +273,15 @@ func (f *fanOut) ask(ctx context.Context, batches []nodeBatch, lenient bool, fai
 
 func (c *Client) send(ctx context.Context, node cluster.NodeID, req request) (reply, error) {
 	if node == c.Self {
-		return c.Local.search(ctx, req)
+		ctx, timer := trace.Enter(ctx, trace.IndexSearch)
+		found, err := c.Local.search(ctx, req)
+		timer.EndAt(trace.Place{Node: node}, err)
+		return found, err
 	}
 	attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	deadline, _ := attempt.Deadline()
-	body, err := c.Transport.CallWait(attempt, node, transport.Client, transport.VectorSearch, 0, req.encode(max(time.Until(deadline), 0)))
+	body, err := c.call(attempt, node, req.encode(max(time.Until(deadline), 0)))
 	if err != nil {
 		if ctx.Err() == nil {
 			c.failed.Store(node, time.Now())
@@ -276,6 +289,16 @@ func (c *Client) send(ctx context.Context, node cluster.NodeID, req request) (re
 		return reply{}, err
 	}
 	return decodeReply(body)
+}
+
+// call sends an encoded search to another node.
+func (c *Client) call(ctx context.Context, node cluster.NodeID, request []byte) (_ []byte, err error) {
+	timer := trace.Begin(ctx, trace.Ask)
+	defer func() { timer.EndAt(trace.Place{Node: node}, err) }()
+	if t, ok := c.Transport.(tracingTransport); ok {
+		return t.CallWaitTraced(ctx, timer.Parent(), node, transport.Client, transport.VectorSearch, 0, request)
+	}
+	return c.Transport.CallWait(ctx, node, transport.Client, transport.VectorSearch, 0, request)
 }
 
 // merge keeps the best matches of all replies.
