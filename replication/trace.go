@@ -29,10 +29,18 @@ func (l tracedLink) Ship(s *link.Shipment, done func(link.Verdict, error)) {
 	ends := l.begin(s)
 	l.Link.Ship(s, func(v link.Verdict, err error) {
 		for _, end := range ends {
-			end(err)
+			end(failureOf(v, err))
 		}
 		done(v, err)
 	})
+}
+
+// failureOf returns the outcome of a batch for its spans. The verdict's reason is left out, since it may quote an item.
+func failureOf(v link.Verdict, err error) error {
+	if err == nil && !v.Done {
+		return trace.Failure("refused")
+	}
+	return err
 }
 
 // begin starts a span for each traced write in a batch.
@@ -58,11 +66,11 @@ func (l tracedLink) begin(s *link.Shipment) (ends []func(error)) {
 }
 
 // receive merges a batch and records spans for its traced writes.
-func (r *Replicator) receive(ctx context.Context, from string, s *link.Shipment) link.Verdict {
+func (r *Replicator) receive(ctx context.Context, from string, s *link.Shipment) (v link.Verdict) {
 	if r.config.Tracer != nil {
 		for _, parent := range s.Traces[:min(len(s.Traces), maxTraces)] {
 			_, end := r.config.Tracer.Start(parent, "merge", attribute.String("roundtable.remote_region", from))
-			defer end(nil)
+			defer func() { end(failureOf(v, nil)) }()
 		}
 	}
 	return r.receiver.Receive(ctx, from, s)
