@@ -62,7 +62,7 @@ type serveSettings struct {
 	scrubEvery, comparePeersEvery time.Duration
 	replaceAfter, hibernateAfter  time.Duration
 	shutdownDelay, drainTimeout   time.Duration
-	idleTimeout                   time.Duration
+	idleTimeout, slowRequest      time.Duration
 	logLevel, logFormat           string
 	group                         group.Tuning
 	checkpointEvery               time.Duration
@@ -189,6 +189,7 @@ func (s *serveSettings) flags(cmd *cobra.Command) {
 	f.DurationVar(&s.shutdownDelay, "shutdown-delay", 5*time.Second, "how long to keep serving at shutdown after /readyz starts failing")
 	f.DurationVar(&s.drainTimeout, "drain-timeout", 20*time.Second, "time limit for transferring leadership and finishing requests at shutdown")
 	f.DurationVar(&s.idleTimeout, "idle-timeout", 5*time.Minute, "idle timeout for client connections; set it higher than the load balancer's")
+	f.DurationVar(&s.slowRequest, "slow-request-threshold", 500*time.Millisecond, "log requests that take at least this long, with the time of each stage; 0 disables it")
 	f.StringVar(&s.logLevel, "log-level", "info", "log level: debug, info, warn or error")
 	f.StringVar(&s.logFormat, "log-format", "text", "log format: text or json")
 	s.advanced(f)
@@ -355,6 +356,19 @@ func stop(p *process.Process, patience time.Duration, logger *slog.Logger) error
 	return err
 }
 
+// validate checks the settings that no other step parses.
+func (s *serveSettings) validate() error {
+	switch {
+	case s.nodeID == "" || s.region == "" || s.dataDir == "":
+		return errors.New("a node needs --node-id, --region and --data-dir; see roundtable serve --help")
+	case s.credentials == "" && !s.anyCredentials:
+		return errors.New("no credentials configured: set --credentials to a file of access keys, or --any-credentials to disable authentication")
+	case s.slowRequest < 0:
+		return errors.New("--slow-request-threshold must not be negative; 0 disables the log")
+	}
+	return nil
+}
+
 // config makes listeners and the configuration of a process.
 func (s *serveSettings) config(logger *slog.Logger) (process.Config, error) {
 	var c process.Config
@@ -362,11 +376,8 @@ func (s *serveSettings) config(logger *slog.Logger) (process.Config, error) {
 	for _, w := range warnings {
 		logger.Warn("check the configuration", "problem", w)
 	}
-	switch {
-	case s.nodeID == "" || s.region == "" || s.dataDir == "":
-		return c, errors.New("a node needs --node-id, --region and --data-dir; see roundtable serve --help")
-	case s.credentials == "" && !s.anyCredentials:
-		return c, errors.New("no credentials configured: set --credentials to a file of access keys, or --any-credentials to disable authentication")
+	if err := s.validate(); err != nil {
+		return c, err
 	}
 	memory, err := shareMemory(s.memoryMB)
 	if err != nil {
@@ -394,6 +405,8 @@ func (s *serveSettings) config(logger *slog.Logger) (process.Config, error) {
 		Destinations:       s.destinations,
 		IdleTimeout:        s.idleTimeout,
 		MaxConns:           maxConnections(s.memoryMB),
+
+		SlowRequestThreshold: s.slowRequest,
 
 		RequestMemory: memory.requests,
 		CompareEvery:  cmp.Or(s.compareEvery, -1),

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/throttle"
 	"github.com/roundtabledb/roundtable/region/usage"
@@ -26,10 +27,21 @@ func pageOf(v view, from []byte, scan, consistent bool) throttle.Access {
 	return throttle.Access{Table: v.table, Index: v.index, Key: from, Query: !scan, Scan: scan, MinUnits: readUnits(0, consistent)}
 }
 
+// takeCapacity admits all accesses or none. It may wait for another node's lease.
+func (a *apiCall) takeCapacity(xs []throttle.Access) bool {
+	wait := trace.BeginWait(a.ctx, trace.Throttle)
+	if !a.Throttle.Admit(&a.buffer, xs) {
+		wait.End(capacityExceeded)
+		return false
+	}
+	wait.End(nil)
+	return true
+}
+
 // admitted reports whether one access may go ahead. It must not be called concurrently.
 func (a *apiCall) admitted(x *throttle.Access) bool {
 	one := [1]throttle.Access{*x}
-	ok := a.Throttle.Admit(&a.buffer, one[:])
+	ok := a.takeCapacity(one[:])
 	*x = one[0]
 	a.recordViolations(x)
 	return ok
@@ -56,7 +68,7 @@ func (a *apiCall) admitTransaction(xs []throttle.Access) bool {
 		}
 		xs[i].MinUnits *= transactional
 	}
-	if !a.Throttle.Admit(&a.buffer, xs) {
+	if !a.takeCapacity(xs) {
 		return false
 	}
 	for i := range xs {

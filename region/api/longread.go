@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/region/query"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
@@ -26,13 +27,17 @@ func (a *apiCall) longReadsWait() bool {
 func (a *apiCall) beginLongRead() (ok bool, err error) {
 	d := &a.demand
 	if !d.entered {
+		defer trace.BeginWait(a.ctx, trace.Admission).End(nil)
 		return a.request.Use.Turn(a.ctx) == nil, nil
 	}
 	if !d.scanAsked {
 		d.scanAsked = true
+		wait := trace.BeginWait(a.ctx, trace.Admission)
 		if d.scan, err = a.Admission.BeginScan(a.ctx, d.work.Table, &d.ticket); err != nil {
+			wait.End(cpuOverloaded)
 			return false, errNoCPU
 		}
+		wait.End(nil)
 	}
 	return d.scan != nil, nil
 }

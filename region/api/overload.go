@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/internal/admission"
 	"github.com/roundtabledb/roundtable/region/usage"
@@ -18,6 +19,13 @@ import (
 var (
 	errNoCPU     = awsjson.NewException("ThrottlingException", "The server is overloaded (CPU). The request was not executed. Try again.")
 	errNoStorage = awsjson.NewException("ThrottlingException", "The server is overloaded (storage). The request was not executed. Try again.")
+)
+
+// The reasons for which a request is not admitted, as its trace shows them.
+const (
+	cpuOverloaded     trace.Failure = "cpu_overloaded"
+	storageOverloaded trace.Failure = "storage_overloaded"
+	capacityExceeded  trace.Failure = "capacity_exceeded"
 )
 
 // searchReads is how many reads a vector search counts as.
@@ -59,13 +67,17 @@ func (a *apiCall) enter() (err error) {
 		return nil
 	}
 	d.entered, d.work.Table, d.work.Bytes = true, d.table.ID, len(a.request.Body)
+	wait := trace.BeginWait(a.ctx, trace.Admission)
 	if d.ticket, err = a.Admission.Admit(a.ctx, d.work); err == nil {
+		wait.End(nil)
 		return nil
 	}
 	a.add(usage.Access{Table: d.table, Write: d.work.Writes > 0, Rejected: true})
 	if errors.Is(err, admission.Rejection(admission.Storage)) {
+		wait.End(storageOverloaded)
 		return errNoStorage
 	}
+	wait.End(cpuOverloaded)
 	return errNoCPU
 }
 

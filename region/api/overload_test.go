@@ -10,6 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
+
 	"github.com/roundtabledb/roundtable/region/api"
 	"github.com/roundtabledb/roundtable/region/api/apitest"
 	"github.com/roundtabledb/roundtable/region/awsjson"
@@ -71,6 +74,28 @@ func TestRejectedWritesChangeNothing(t *testing.T) {
 			t.Errorf("GetItem: %d %s", status, text)
 		}
 		c.call("DeleteItem", get)
+	})
+}
+
+func TestAdmissionIsTraced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCrowded(t)
+		controller, id := c.underPressure(admission.Pressure{Debt: 1})
+		_, _ = controller.Admit(t.Context(), admission.Work{Table: id, Writes: 1e6, Grows: true})
+		spans := tracetest.NewSpanRecorder()
+		tracer := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans)).Tracer("")
+		began := time.Now()
+		apitest.Call(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			ctx, _ := tracer.Start(r.Context(), "request")
+			c.handler.ServeHTTP(w, r.WithContext(ctx))
+		}), "PutItem", `{"TableName":"crowd","Item":{"pk":{"S":"new"},"sk":{"N":"1"}}}`)
+		got := spans.Ended()
+		if len(got) != 1 || got[0].Name() != "admission" {
+			t.Fatalf("got the spans %v", got)
+		}
+		if status, took := got[0].Status(), got[0].EndTime().Sub(got[0].StartTime()); status.Description != "storage_overloaded" || took != time.Since(began) {
+			t.Errorf("a rejection after %v has the status %v and took %v", time.Since(began), status, took)
+		}
 	})
 }
 

@@ -48,8 +48,12 @@ type Request struct {
 	// after the response.
 	HTTP *http.Request
 
-	answer *answer
+	answer        *answer
+	authenticated bool
 }
+
+// Authenticated reports whether a Handler has accepted the caller of a known operation.
+func (r *Request) Authenticated() bool { return r.authenticated }
 
 // AfterEncoding calls f when the response is compressed and ready to be sent, or at once for a
 // request without a Handler. An operation may call it once.

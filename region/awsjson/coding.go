@@ -2,6 +2,7 @@ package awsjson
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -133,7 +134,7 @@ func contentEncoding(r *http.Request) string {
 
 // unpack is what a body says. The limit is on both its forms. DynamoDB answers
 // what it cannot unpack with an InternalServerError.
-func unpack(r *http.Request, sent []byte, use *fair.Use) ([]byte, error) {
+func unpack(ctx context.Context, r *http.Request, sent []byte, use *fair.Use) ([]byte, error) {
 	switch given := contentEncoding(r); {
 	case given == "", strings.EqualFold(given, "identity"):
 		return sent, nil
@@ -148,7 +149,7 @@ func unpack(r *http.Request, sent []byte, use *fair.Use) ([]byte, error) {
 	counted := max(len(sent), fair.SmallBody)
 	body, err := io.ReadAll(io.LimitReader(z, int64(counted)))
 	if err == nil && len(body) == counted {
-		if err := use.Expand(r.Context(), maxBody); err != nil {
+		if err := use.Expand(ctx, maxBody); err != nil {
 			return nil, err
 		}
 		var more []byte

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/region/fair"
 	"github.com/roundtabledb/roundtable/region/httpserve"
 	"github.com/roundtabledb/roundtable/region/policy"
@@ -50,6 +51,10 @@ type Observation struct {
 	Start time.Time
 	// In and Out are the sizes of the bodies as they were sent, packed or not.
 	In, Out int
+	// Stages is where the time went, and Request the request as far as it was read. Both are nil unless the request
+	// is sampled or Options.RecordStages is set, and neither may be kept.
+	Stages  *trace.Breakdown
+	Request *Request
 }
 
 // Options configure a Handler.
@@ -71,6 +76,8 @@ type Options struct {
 	Audit func(r *Request, exception string)
 	// Observe is called after each request. nil observes nothing.
 	Observe func(ctx context.Context, o Observation)
+	// RecordStages measures the stages of all requests, not only of those that are sampled.
+	RecordStages bool
 	// Timeout bounds how long an operation may take. 0 means 20 s.
 	Timeout time.Duration
 	// Logger gets the causes of internal errors. nil means slog.Default.
@@ -95,16 +102,26 @@ func NewHandler(o Options) *Handler {
 // ServeHTTP answers one request.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	seen := Observation{Start: time.Now(), Status: http.StatusOK}
+	x := new(struct { // one allocation for both
+		request  Request
+		recorder trace.Recorder
+	})
+	ctx := r.Context()
+	if h.o.RecordStages || trace.Sampled(ctx) {
+		ctx, seen.Request = x.recorder.Start(ctx, seen.Start), &x.request
+	}
 	out := newAnswer()
 	out.use.Begin(h.o.Shares)
-	h.serve(w, r, out, &seen)
+	h.serve(ctx, w, r, &x.request, out, &seen)
 	out.release()
+	seen.Stages = x.recorder.Stop()
 	if h.o.Observe != nil {
 		h.o.Observe(r.Context(), seen)
 	}
+	seen.Stages.Release()
 }
 
-func (h *Handler) serve(w http.ResponseWriter, r *http.Request, out *answer, seen *Observation) {
+func (h *Handler) serve(ctx context.Context, w http.ResponseWriter, r *http.Request, request *Request, out *answer, seen *Observation) {
 	defer out.use.End() // also after a panic
 	id := requestID()
 	header := w.Header()
@@ -119,7 +136,7 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, out *answer, see
 	}
 	if r.Method == http.MethodGet && r.URL.Path == "/" {
 		out.body = append(out.body, "healthy: dynamodb."+h.o.Region+".amazonaws.com "...)
-		h.send(w, r, out, seen, "text/plain")
+		h.send(ctx, w, r, out, seen, "text/plain")
 		return
 	}
 	target := targetOf(r)
@@ -135,19 +152,19 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, out *answer, see
 	if !ok {
 		seen.Status, seen.Exception = http.StatusNotFound, "UnknownOperationException"
 		out.body = append(out.body, "<UnknownOperationException/>\n"...)
-		h.send(w, r, out, seen, "")
+		h.send(ctx, w, r, out, seen, "")
 		return
 	}
-	request := &Request{Target: target, Host: r.Host, ID: id, Remote: r.RemoteAddr, Secure: r.TLS != nil, Use: &out.use, HTTP: r, answer: out}
+	*request = Request{Target: target, Host: r.Host, ID: id, Remote: r.RemoteAddr, Secure: r.TLS != nil, Use: &out.use, HTTP: r, answer: out}
 	_, request.Operation, _ = strings.Cut(request.Target, ".")
-	sent, err := h.receive(w, r, &out.use)
+	sent, err := h.receive(ctx, w, r, &out.use)
 	seen.In = len(sent)
 	if err != nil {
 		out.use.Received(0) // skipping the rest may take a minute
 		defer SkipBody(w, r)()
 	}
 	if err == nil {
-		request.Body, err = unpack(r, sent, &out.use)
+		request.Body, err = unpack(ctx, r, sent, &out.use)
 		out.use.Received(max(len(sent), len(request.Body)))
 	}
 	switch {
@@ -158,12 +175,12 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, out *answer, see
 		w.WriteHeader(seen.Status)
 		return
 	case errors.Is(err, errCut):
-		h.o.Logger.LogAttrs(r.Context(), slog.LevelDebug, "request body is truncated", slog.Any("err", err))
+		h.o.Logger.LogAttrs(r.Context(), slog.LevelDebug, "request body is truncated", slog.String("request", id), TraceID(r), slog.Any("err", err))
 		seen.Status = http.StatusBadRequest
 		w.WriteHeader(seen.Status)
 		return
 	case err == nil:
-		out.body, err = h.call(r, request, contentType, sent, out.body, seen)
+		out.body, err = h.call(ctx, r, request, contentType, sent, out.body, seen)
 	case h.o.Audit != nil && h.o.Authenticate != nil:
 		// The signature cannot be verified without the body, but the audit log needs the key that it names.
 		if claimed, _ := h.o.Authenticate(r, nil); claimed != nil {
@@ -175,19 +192,20 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, out *answer, see
 		seen.Exception = x.Name
 		out.body, seen.Status = service.appendException(out.body[:0], header, x)
 		if x.Status >= http.StatusInternalServerError {
-			h.tell(r.Context(), seen.Operation, id, err)
+			h.tell(r, seen.Operation, id, err)
 		}
 	}
 	if h.o.Audit != nil {
 		h.o.Audit(request, seen.Exception)
 	}
 	out.body = encodeBody(header, contentType, out.body)
-	h.send(w, r, out, seen, contentType)
+	h.send(ctx, w, r, out, seen, contentType)
 }
 
 // tell logs what a client is not told. What may pass, and comes in crowds while
 // leaders change, is for those who look for it; metrics count it.
-func (h *Handler) tell(ctx context.Context, operation, id string, err error) {
+func (h *Handler) tell(r *http.Request, operation, id string, err error) {
+	ctx := r.Context()
 	level := slog.LevelError
 	switch storage.KindOf(err) {
 	case storage.Unavailable, storage.Ambiguous, storage.NotLeader, storage.WrongPartition, storage.StaleRequest:
@@ -197,12 +215,12 @@ func (h *Handler) tell(ctx context.Context, operation, id string, err error) {
 		level = slog.LevelDebug
 	}
 	h.o.Logger.LogAttrs(ctx, level, "operation failed",
-		slog.String("operation", operation), slog.String("request", id), slog.Any("err", err))
+		slog.String("operation", operation), slog.String("request", id), TraceID(r), slog.Any("err", err))
 }
 
 // call finds the operation of a request and carries it out. sent is the body as it was
 // sent and signed. What is no JSON is refused before anything else.
-func (h *Handler) call(r *http.Request, request *Request, contentType string, sent, dst []byte, seen *Observation) ([]byte, error) {
+func (h *Handler) call(ctx context.Context, r *http.Request, request *Request, contentType string, sent, dst []byte, seen *Observation) ([]byte, error) {
 	body, isCBOR := request.Body, contentType == contentTypeCBOR
 	if isCBOR {
 		body = nil // there is no JSON until the caller is known
@@ -218,6 +236,7 @@ func (h *Handler) call(r *http.Request, request *Request, contentType string, se
 			return dst, unlessMalformed(body, err)
 		}
 	}
+	request.authenticated = true
 	var err error
 	switch {
 	case isCBOR:
@@ -231,7 +250,7 @@ func (h *Handler) call(r *http.Request, request *Request, contentType string, se
 	if request.Body = body; len(body) == 0 {
 		return dst, Serializationf("")
 	}
-	ctx, cancel := httpserve.WithTimeout(r.Context(), h.o.Timeout)
+	ctx, cancel := httpserve.WithTimeout(ctx, h.o.Timeout)
 	defer cancel()
 	dst, err = op(ctx, request, dst)
 	if err != nil {
@@ -272,7 +291,7 @@ func unlessMalformed(body []byte, err error) error {
 
 // send sends an answer whole, with the checksum of what is sent: clients take a
 // wrong one for a damaged answer.
-func (h *Handler) send(w http.ResponseWriter, r *http.Request, out *answer, seen *Observation, contentType string) {
+func (h *Handler) send(ctx context.Context, w http.ResponseWriter, r *http.Request, out *answer, seen *Observation, contentType string) {
 	header := w.Header()
 	if contentType != "" {
 		header["Content-Type"] = []string{contentType}
@@ -293,7 +312,9 @@ func (h *Handler) send(w http.ResponseWriter, r *http.Request, out *answer, seen
 	header["X-Amz-Crc32"] = []string{strconv.FormatUint(uint64(crc32.ChecksumIEEE(out.body)), 10)}
 	seen.Out = len(out.body)
 	w.WriteHeader(seen.Status)
+	wait := trace.BeginWait(ctx, trace.Send)
 	out.writeTo(w, seen.Start)
+	wait.End(nil)
 }
 
 func allowOrigin(header http.Header) {

@@ -1,6 +1,7 @@
 package awsjson
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/region/fair"
 	"github.com/roundtabledb/roundtable/storage/limits"
 )
@@ -32,7 +34,9 @@ var (
 
 // receive reads the body of a request. A large body is read only if the checks that need no body pass, and once
 // memory is reserved for it. The HTTP server handles a body that is left unread.
-func (h *Handler) receive(w http.ResponseWriter, r *http.Request, use *fair.Use) ([]byte, error) {
+func (h *Handler) receive(ctx context.Context, w http.ResponseWriter, r *http.Request, use *fair.Use) (_ []byte, err error) {
+	wait := trace.BeginWait(ctx, trace.Receive)
+	defer func() { wait.End(err) }()
 	size := r.ContentLength
 	if size > maxBody {
 		return nil, errTooLarge
@@ -44,7 +48,6 @@ func (h *Handler) receive(w http.ResponseWriter, r *http.Request, use *fair.Use)
 	}
 	var begin []byte
 	if size < 0 {
-		var err error
 		begin, err = io.ReadAll(io.LimitReader(r.Body, fair.SmallBody))
 		if err != nil || len(begin) < fair.SmallBody {
 			return begin, receiveError(err)
@@ -54,13 +57,13 @@ func (h *Handler) receive(w http.ResponseWriter, r *http.Request, use *fair.Use)
 		return nil, err
 	}
 	if size < 0 {
-		return receiveChunks(w, r, use, begin)
+		return receiveChunks(ctx, w, r, use, begin)
 	}
 	reserve := size
 	if size > fair.OrdinaryBody && strings.EqualFold(contentEncoding(r), "gzip") {
 		reserve = maxBody // it cannot wait for more once it holds a part of that pool
 	}
-	if err := use.Receive(r.Context(), reserve); err != nil {
+	if err := use.Receive(ctx, reserve); err != nil {
 		return nil, err
 	}
 	body, at, start := make([]byte, size), 0, time.Now()
@@ -75,8 +78,8 @@ func (h *Handler) receive(w http.ResponseWriter, r *http.Request, use *fair.Use)
 }
 
 // receiveChunks reads the rest of a body of unknown length.
-func receiveChunks(w http.ResponseWriter, r *http.Request, use *fair.Use, begin []byte) ([]byte, error) {
-	if err := use.Receive(r.Context(), maxBody); err != nil {
+func receiveChunks(ctx context.Context, w http.ResponseWriter, r *http.Request, use *fair.Use, begin []byte) ([]byte, error) {
+	if err := use.Receive(ctx, maxBody); err != nil {
 		return nil, err
 	}
 	for start := time.Now(); ; {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/trace"
 )
 
 const (
@@ -23,6 +24,7 @@ func (a *Control) settled(ctx context.Context, t *catalog.Table, patience time.D
 	if a.changed == nil || a.settledNow(t) {
 		return t
 	}
+	trace.ExpectWait(ctx, patience)
 	timer := time.NewTimer(patience)
 	defer timer.Stop()
 	for {

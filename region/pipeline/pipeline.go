@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/systable"
+	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/storage/seal"
@@ -48,7 +49,9 @@ type Env struct {
 	// MemoryBudget is how many bytes one task may buffer.
 	MemoryBudget int64
 	Meters       metric.MeterProvider
-	Logger       *slog.Logger
+	// Tracer is nil if tracing is off.
+	Tracer *trace.Tracer
+	Logger *slog.Logger
 }
 
 // Node is the process's member of the region's own cluster.

@@ -6,6 +6,8 @@ import (
 	"net"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/roundtabledb/roundtable/cluster/certs"
 	"github.com/roundtabledb/roundtable/cluster/gsi"
 	"github.com/roundtabledb/roundtable/cluster/node"
@@ -101,6 +103,8 @@ type Config struct {
 	// long they may be idle; 0 means the default.
 	MaxConns    int
 	IdleTimeout time.Duration
+	// SlowRequestThreshold is the duration from which a request is logged with its stages. 0 logs none.
+	SlowRequestThreshold time.Duration
 
 	// Tuning is for simulations. Production leaves it zero.
 	Tuning Tuning
@@ -126,6 +130,8 @@ type Tuning struct {
 	JobConcurrency int
 	// WatermarkInterval is how often other regions are asked for their watermarks. Default: a second.
 	WatermarkInterval time.Duration
+	// Tracers, if set, receives the spans, whatever the environment says.
+	Tracers trace.TracerProvider
 }
 
 func tuned[T any](tune func(*T), options T) T {

@@ -108,14 +108,12 @@ func (p *Process) open() error {
 	if err != nil {
 		return err
 	}
-	p.telemetry, err = telemetry.New(telemetry.Options{Region: p.config.Node.Region, Node: string(p.config.Node.ID), Logger: p.config.Logger})
-	if err != nil {
+	if err := p.openTelemetry(); err != nil {
 		return err
 	}
 	if err := p.openAudit(); err != nil {
 		return err
 	}
-	p.config.Node.Tracer = trace.New(p.telemetry.Tracer())
 	p.collector = history.NewCollector()
 	p.config.Node.Expired = p.collector.ObserveExpired
 	p.config.Node.Hooks = p.stats.Hooks(p.events.Add)
@@ -186,7 +184,7 @@ func (p *Process) newEnv() service.Env {
 		Env: pipeline.Env{
 			Region: p.node.Region(), Remotes: slices.Sorted(maps.Keys(c.Remotes)), LinkedRegions: p.replicator.LinkedRegions,
 			Clusters: p.Clusters, System: systable.New(p.node), Keys: c.Node.Keys,
-			Meters: p.telemetry.Meters(), Logger: c.Logger.With("region", p.node.Region(), "node", p.node.ID()),
+			Meters: p.telemetry.Meters(), Tracer: c.Node.Tracer, Logger: c.Logger.With("region", p.node.Region(), "node", p.node.ID()),
 		},
 		Tables: control.New(control.Options{
 			Region: p.node.Region(), Home: home, Tables: tables{p.node, p.unions}, Replicas: p.replicator.Tables(), Unions: p.unions,
@@ -200,6 +198,17 @@ func (p *Process) newEnv() service.Env {
 		env.Dir = c.Node.Dir
 	}
 	return env
+}
+
+func (p *Process) openTelemetry() (err error) {
+	c := &p.config
+	p.telemetry, err = telemetry.New(telemetry.Options{
+		Region: c.Node.Region, Node: string(c.Node.ID), Logger: c.Logger, SlowRequest: c.SlowRequestThreshold, Tracers: c.Tuning.Tracers,
+	})
+	if err == nil {
+		c.Node.Tracer = trace.New(p.telemetry.Tracer())
+	}
+	return err
 }
 
 // openAudit opens the audit log, if there is to be one. What it loses is shown as 0 otherwise.

@@ -98,9 +98,10 @@ func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	x := &exchange{w: w, r: r, finish: func() {}}
 	err := x.run(ctx, to, func() Link { return f.link(region) })
 	outcome, exception := classify(region, err)
+	describeSpan(r, region, outcome, err != nil)
 	f.requests.Add(ctx, 1, metric.WithAttributes(attribute.String("remote_region", region), attribute.String("outcome", outcome)))
 	if err != nil && outcome != outcomeClientError && r.Context().Err() == nil && to.warnings.allow() {
-		f.log.Warn("failed to forward a request", "remote_region", region, "outcome", outcome, "error", err)
+		f.log.Warn("failed to forward a request", "remote_region", region, "outcome", outcome, awsjson.TraceID(r), "error", err)
 	}
 	switch {
 	case err == nil:
@@ -158,7 +159,7 @@ func (x *exchange) run(ctx context.Context, to *remote, current func() Link) err
 func (x *exchange) request() (*link.Request, error) {
 	r := x.r
 	request := &link.Request{
-		Method: r.Method, URI: r.URL.RequestURI(), Host: r.Host, Header: r.Header, ContentLength: r.ContentLength,
+		Method: r.Method, URI: r.URL.RequestURI(), Host: r.Host, Header: tracedHeader(r), ContentLength: r.ContentLength,
 		ClientAddress: r.RemoteAddr, ClientTLS: r.TLS != nil,
 	}
 	x.body.Reader = r.Body

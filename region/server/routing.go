@@ -44,7 +44,7 @@ func (s *Server) routingMiddleware(o Options) (func(local http.Handler) http.Han
 	if err != nil {
 		return nil, err
 	}
-	forward := s.untilOpen(forwarder)
+	forward := s.untilOpen(o.traced(forwarder))
 	return func(local http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if forwarder.Handles(r) {

@@ -260,9 +260,7 @@ func Prepare(o Options) (*Server, error) {
 	}
 	s.inProcess = s.untilOpen(inProcess)
 	handler = dated(handler, o.Now)
-	if o.Telemetry != nil {
-		handler = o.Telemetry.TraceRequests(handler)
-	}
+	handler = o.traced(handler)
 	// Other regions get the API only: no operations routes, and no further forwarding.
 	s.forwarded = routing.NewTarget(tellPanics(handler, o.Logger), s.preferred)
 	if o.InPlaceOfLocal {
@@ -391,7 +389,8 @@ func newHandlers(o Options) (public, inProcess http.Handler, err error) {
 		if err != nil {
 			return nil, nil, fmt.Errorf("server: %w", err)
 		}
-		wire.Observe = o.Telemetry.TraceOutcomes(requests.Observe)
+		wire.Observe = o.Telemetry.ExplainRequests(requests.Observe, guard.TableNames)
+		wire.RecordStages = o.Telemetry.LogsSlowRequests()
 	}
 	return withSessions(awsjson.NewHandler(wire), o, guard), newInProcessHandler(wire), nil
 }
@@ -440,7 +439,8 @@ func tellPanics(h http.Handler, log *slog.Logger) http.Handler {
 				panic(cause)
 			default:
 				log.LogAttrs(r.Context(), slog.LevelError, "request handler panicked",
-					slog.String("target", r.Header.Get("X-Amz-Target")), slog.Any("cause", cause), slog.String("stack", string(debug.Stack())))
+					slog.String("target", r.Header.Get("X-Amz-Target")), slog.String("request", awsjson.ResponseID(w)), awsjson.TraceID(r),
+					slog.Any("cause", cause), slog.String("stack", string(debug.Stack())))
 				panic(http.ErrAbortHandler)
 			}
 		}()

@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/region/awsjson"
 	"github.com/roundtabledb/roundtable/region/pipeline/shard"
 	"github.com/roundtabledb/roundtable/region/usage"
@@ -134,6 +135,7 @@ func (s *Streams) report(x named, records []record, events []machine.Event, star
 // read reads a shard's records, starting at from. At the end of an open shard it waits briefly. end is the position
 // at which the shard ends, or 0 while it is open.
 func (s *Streams) read(ctx context.Context, x named, p *catalog.Partition, from uint64, limit int) (_ []machine.Event, end uint64, _ error) {
+	trace.ExpectWait(ctx, patience)
 	for until := time.Now().Add(patience); ; {
 		events, err := budget.Read(ctx, budget.AccountOf(ctx), func() (machine.Events, int, error) {
 			events, err := s.events(ctx, p, dispatch.EventsRequest{

@@ -140,7 +140,7 @@ func (h *Handler) failure(r *http.Request, id string, err error) (int, any) {
 	out := errorResponse{Type: "Sender", Code: cmp.Or(codes[x.Name], x.Name), Message: x.Message, RequestID: id}
 	switch {
 	case x.Status >= http.StatusInternalServerError:
-		h.Logger.LogAttrs(r.Context(), slog.LevelError, "operation failed", slog.String("request", id), slog.Any("err", err))
+		h.Logger.LogAttrs(r.Context(), slog.LevelError, "operation failed", slog.String("request", id), awsjson.TraceID(r), slog.Any("err", err))
 		out.Type = "Receiver"
 		return x.Status, out
 	case codes[x.Name] != "":

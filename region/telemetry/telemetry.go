@@ -26,14 +26,21 @@ import (
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/trace"
+
+	stages "github.com/roundtabledb/roundtable/cluster/trace"
 )
 
 // Options configure a Telemetry.
 type Options struct {
 	// Region and Node say whose measurements these are.
 	Region, Node string
-	// Logger hears of series that are wrong. Default: none.
+	// Logger hears of series that are wrong, and of slow requests. Default: none.
 	Logger *slog.Logger
+	// SlowRequest is the duration from which a request is logged. 0 logs none.
+	SlowRequest time.Duration
+	// Tracers, if set, replaces the exporter that the environment names. The caller shuts it down.
+	Tracers trace.TracerProvider
 }
 
 // Telemetry is a node's measurements.
@@ -43,6 +50,8 @@ type Telemetry struct {
 	registry, native *prometheus.Registry
 	meters           meterProvider
 	tracers          *sdktrace.TracerProvider // nil if traces go nowhere
+	tracer           trace.Tracer             // nil if tracing is off
+	slow             *slowLog
 	log              *slog.Logger
 	requests         atomic.Pointer[Requests]
 }
@@ -78,6 +87,13 @@ func New(o Options) (*Telemetry, error) {
 	if err := t.measure(whose); err != nil {
 		return nil, err
 	}
+	if o.SlowRequest > 0 {
+		t.slow = &slowLog{threshold: o.SlowRequest, log: o.Logger}
+	}
+	if o.Tracers != nil {
+		t.tracer = o.Tracers.Tracer(stages.Scope)
+		return t, nil
+	}
 	spans, err := spanExporter()
 	if err != nil {
 		t.Close()
@@ -85,6 +101,7 @@ func New(o Options) (*Telemetry, error) {
 	}
 	if spans != nil {
 		t.tracers = sdktrace.NewTracerProvider(sdktrace.WithResource(whose), sdktrace.WithBatcher(spans))
+		t.tracer = t.tracers.Tracer(stages.Scope)
 	}
 	return t, nil
 }
@@ -141,6 +158,7 @@ const closeTimeout = 3 * time.Second
 func (t *Telemetry) Close() {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
+	t.slow.flush()
 	var undelivered error
 	if t.tracers != nil {
 		undelivered = t.tracers.Shutdown(ctx)

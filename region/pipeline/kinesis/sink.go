@@ -3,9 +3,11 @@ package kinesis
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/feed"
+	"github.com/roundtabledb/roundtable/region/pipeline"
 )
 
 // sink sends one partition's changes to a destination.
@@ -43,7 +45,15 @@ func (k *sink) Deliver(ctx context.Context, b *feed.Batch) (_ []byte, err error)
 	}
 	s.stats.begin(k, b.Records[0].Millis)
 	defer func() { s.stats.end(k, err != nil) }()
-	if err := k.send(ctx, d, b); err != nil {
+	ctx, work := s.env.Tracer.BeginWork(ctx)
+	err = k.send(ctx, d, b)
+	if work != nil {
+		work.End("deliver.kinesis", err, pipeline.Delivery{
+			Table: t.Name, Destination: streamName(d.StreamARN), Group: k.source.Partition.Group, Records: len(b.Records),
+			Lag: time.Duration(s.nowMillis()-b.Records[0].Millis) * time.Millisecond,
+		}.Attributes()...)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("send the changes of table %s to %s: %w", t.Name, d.StreamARN, err)
 	}
 	return nil, nil

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/trace"
+	"github.com/roundtabledb/roundtable/region/pipeline"
 	"github.com/roundtabledb/roundtable/region/pipeline/function"
 	"github.com/roundtabledb/roundtable/region/pipeline/shard"
 )
@@ -205,6 +207,7 @@ func (l *lane) awaitWindow(ctx context.Context, c *config) (due bool, _ error) {
 // invoke calls the function, and decides what to send next.
 func (l *lane) invoke(ctx context.Context, c *config, b *batch, a attempt) error {
 	start := time.Now()
+	ctx, work := l.service.opts.Tracer.BeginWork(ctx)
 	result, err := l.service.opts.Functions.Invoke(ctx, c.Function, b.event(len(b.records)))
 	if err != nil && ctx.Err() != nil {
 		return err
@@ -214,10 +217,12 @@ func (l *lane) invoke(ctx context.Context, c *config, b *batch, a attempt) error
 	}
 	l.mapping.invocations.Add(1)
 	if err != nil { // as in Lambda, this is not an attempt
+		l.endSpan(work, c, b, err, "invocation_failed")
 		l.mapping.failures.Add(1)
 		return fmt.Errorf("failed to invoke the function: %w", err)
 	}
 	handled, err := interpret(result, b.records, c.ReportBatchItemFailures)
+	l.endSpan(work, c, b, err, "function_error")
 	l.mapping.delivered.Add(uint64(handled))
 	if handled > 0 {
 		l.pause.Reset()
@@ -262,4 +267,18 @@ func (l *lane) remember(a attempt) {
 
 func (c *config) exhausted(a attempt) bool {
 	return c.MaximumRetryAttempts != Unlimited && a.failures > c.MaximumRetryAttempts
+}
+
+// endSpan records an invocation, which has failed in the given way unless err is nil.
+func (l *lane) endSpan(work *trace.Work, c *config, b *batch, err error, failure trace.Failure) {
+	if work == nil {
+		return
+	}
+	if err != nil {
+		err = failure
+	}
+	work.End("deliver.trigger", err, pipeline.Delivery{
+		Table: l.source.Table, Destination: c.Function, Group: l.partition.Group, Records: len(b.records),
+		Lag: l.service.now().Sub(time.UnixMilli(b.records[0].millis)),
+	}.Attributes()...)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/region/pipeline"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/warehouse/sqldb"
 	"github.com/roundtabledb/roundtable/storage/schema"
@@ -245,7 +246,7 @@ func (r *runner) round(ctx context.Context, target Target, limit int64) (wait ti
 	if err == nil && p.reload == "" {
 		r.status.State = Active
 		began := time.Now()
-		err = r.apply(ctx, target, p)
+		err = r.applyTraced(ctx, target, p)
 		r.resize(p, time.Since(began), err)
 	}
 	if errors.Is(err, archive.ErrMissing) || errors.Is(err, archive.ErrDamaged) {
@@ -272,6 +273,17 @@ func (r *runner) resize(p period, took time.Duration, err error) {
 	case err == nil && took < roundTimeout/4:
 		r.roundBytes = min(2*r.roundBytes, maxRoundBytes)
 	}
+}
+
+// applyTraced creates no span for a round that only advances the watermark.
+func (r *runner) applyTraced(ctx context.Context, target Target, p period) error {
+	ctx, work := r.env.Tracer.BeginWork(ctx)
+	from := time.UnixMilli(r.state.Watermark)
+	err := r.apply(ctx, target, p)
+	if work != nil && p.bytes > 0 {
+		work.End("deliver.warehouse", err, pipeline.Delivery{Table: r.integration.Table, Destination: r.integration.Warehouse, Lag: r.now().Sub(from)}.Attributes()...)
+	}
+	return err
 }
 
 func (r *runner) apply(ctx context.Context, target Target, p period) error {
