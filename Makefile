@@ -132,6 +132,11 @@ clients-test: build ## SDKs and libraries of several languages, against `roundta
 	@e2e/clients/setup.sh
 	ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) $(GO) test $(NO_PGO) -count 1 -v -run 'TestDevelopment|TestHasty|TestGrowth' ./e2e/clients
 
+.PHONY: collector-test
+collector-test: build ## the export of traces, against an OpenTelemetry Collector that it builds
+	CGO_ENABLED=0 $(GO) -C e2e/collector/otelcol build -trimpath -o $(CURDIR)/$(STATE)/bin/otelcol .
+	OTELCOL=$(CURDIR)/$(STATE)/bin/otelcol ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) $(TEST) -count 1 -v ./e2e/collector
+
 .PHONY: kubernetes-test
 kubernetes-test: ## the chart, on a real Kubernetes that it installs and starts here; needs root and a conda client
 	@e2e/kubernetes/test.sh

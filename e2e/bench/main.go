@@ -96,6 +96,7 @@ func goals() []goal {
 		{43, "large-table-background", "p99 on a large table during background work", durationOfBackground, measureBackground},
 		{44, "large-table-slow-disk", "uncached data on a slow disk, beside an earlier release", durationOfSlowDisk, measureSlowDisk},
 		{45, "vector-filters", "vector search with range filters beside pgvector", durationOfVectorFilters, measureVectorFilters},
+		{46, "tracing", "the cost of the slow-request log and of traces", durationOfTracing, measureTracing},
 	}
 }
 

@@ -12,11 +12,12 @@ if ! git cat-file -e "$first^{commit}" 2>/dev/null; then
 fi
 files=$({ git diff --name-only --diff-filter=A "$first" -- '*.go'; git ls-files --others --exclude-standard -- '*.go'; } | sort -u)
 [ -n "$files" ] || exit 0
-# The Go test kit is a module of its own.
+# The Go test kit is a module of its own. So is the Collector, which takes too long to compile.
 kit=deploy/go/roundtabletest
+collector=e2e/collector/otelcol
 packages=()
 while read -r package; do
-  [ "$package" = "./$kit" ] || packages+=("$package")
+  [ "$package" = "./$kit" ] || [ "$package" = "./$collector" ] || packages+=("$package")
 done < <(xargs -n 1 dirname <<<"$files" | grep -Ev '(^|/)testdata(/|$)' | sort -u | sed 's,^,./,')
 
 # Less frequent garbage collection saves a quarter of the analysis. It then needs about 1.3 GB.

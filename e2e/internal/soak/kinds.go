@@ -82,6 +82,7 @@ func allKinds(ctx context.Context) ([]*kind, error) {
 		{name: "zones", step: func(uint64) step {
 			return step{env: "ZONE_OUTAGES=1", tests: "^TestSuccessiveZoneOutages$", pkg: "./e2e/process"}
 		}},
+		{name: "collector", step: func(uint64) step { return step{command: "make collector-test"} }},
 		{name: "race", step: func(seed uint64) step {
 			return step{env: fmt.Sprintf("CGO_ENABLED=1 RAPID_SEED=%d", seed*1e6), flags: "-race", pkg: pick(t.race, seed)}
 		}},
