@@ -90,13 +90,7 @@ func (w *World) apply(ctx context.Context, e Event) error {
 	case Grow:
 		return r.grow()
 	case JoinEvent:
-		w.moving.Add(1)
-		w.background(func() {
-			defer w.moving.Add(-1)
-			if err := w.Join(ctx, r); err == nil {
-				w.log.Notef("%s has joined", r.Name)
-			}
-		})
+		w.beginJoin(ctx, r)
 	case Leave:
 		w.background(func() { w.log.Notef("%s was away: %v", r.Name, w.ComeAndGo(ctx, r, e.Amount)) })
 	case Alter:
@@ -105,6 +99,16 @@ func (w *World) apply(ctx context.Context, e Event) error {
 		w.applyToNetwork(e, n)
 	}
 	return nil
+}
+
+func (w *World) beginJoin(ctx context.Context, r *Region) {
+	w.moving.Add(1)
+	w.background(func() {
+		defer w.moving.Add(-1)
+		if err := w.Join(ctx, r); err == nil {
+			w.log.Notef("%s has joined", r.Name)
+		}
+	})
 }
 
 // applyToNetwork is the part of apply that is about paths.
