@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// BackupPlan is the part of a Plan that only runs with backups have.
+// BackupPlan is the part of a Plan that runs with the workload "history" have, such as those with backups.
 type BackupPlan struct {
 	// Encrypt gives the nodes a key for their disks and the archive.
 	Encrypt bool
@@ -18,7 +18,7 @@ type BackupPlan struct {
 	Flood time.Duration
 }
 
-// The kinds of events that need a BackupPlan.
+// The faults of disk space, and of the object store.
 const (
 	DiskFull   Kind = "disk full"
 	DisksFull  Kind = "all disks full in"

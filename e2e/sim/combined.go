@@ -64,6 +64,8 @@ type faultClass struct {
 	tables []tableKind
 	// hits, if set, is the workloads of which a plan needs one for the fault to have any effect.
 	hits []*workloadKind
+	// mayMiss is set if it can find its target down or idle. Reports then count it only after World.notice.
+	mayMiss bool
 
 	// draw adds one occurrence. A class has drawOnce instead if it destroys a copy of the data. Plans have at
 	// most one of those, because two could lose acknowledged writes.
@@ -72,14 +74,14 @@ type faultClass struct {
 }
 
 var faultClasses = []faultClass{
-	{name: "node crash", kinds: []Kind{Kill, PowerLoss, KillLeader, KillStrongLeader}, draw: (*drawer).kill},
-	{name: "region crash", kinds: []Kind{KillAll, PowerLossAll}, draw: (*drawer).killRegion},
-	{name: "restart", kinds: []Kind{Restart}, draw: (*drawer).restart},
-	{name: "leader transfer", kinds: []Kind{Handover}, draw: (*drawer).handover},
+	{name: "node crash", kinds: []Kind{Kill, PowerLoss, KillLeader, KillStrongLeader}, mayMiss: true, draw: (*drawer).kill},
+	{name: "region crash", kinds: []Kind{KillAll, PowerLossAll}, mayMiss: true, draw: (*drawer).killRegion},
+	{name: "restart", kinds: []Kind{Restart}, mayMiss: true, draw: (*drawer).restart},
+	{name: "leader transfer", kinds: []Kind{Handover}, mayMiss: true, draw: (*drawer).handover},
 
 	{name: "partition in a region", kinds: []Kind{CutPath, CutWay, CutNode}, draw: (*drawer).cutNear},
 	{name: "partition between regions", kinds: []Kind{CutRegions, CutWayRegion, Isolate}, tables: acrossRegions, draw: (*drawer).cutFar},
-	{name: "connection reset", kinds: []Kind{Reset}, draw: (*drawer).reset},
+	{name: "connection reset", kinds: []Kind{Reset}, mayMiss: true, draw: (*drawer).reset},
 	{name: "flapping links", kinds: []Kind{Blink}, draw: (*drawer).blink},
 	{name: "message loss", kinds: []Kind{Loss}, draw: (*drawer).loss},
 	{name: "slow link", kinds: []Kind{Distance}, tables: acrossRegions, draw: (*drawer).distance},
@@ -91,9 +93,9 @@ var faultClasses = []faultClass{
 	{name: "clock drift", kinds: []Kind{Drift, DriftAll}, draw: (*drawer).drift},
 
 	{name: "slow disk", kinds: []Kind{Disk}, draw: (*drawer).disk},
-	{name: "full disk", kinds: []Kind{DiskFull, DisksFull}, draw: (*drawer).fullDisk},
-	{name: "object store failure", kinds: storeFaults, hits: []*workloadKind{archive, bulkPut}, draw: (*drawer).storeFault},
-	{name: "destination failure", kinds: destinationFaults, hits: []*workloadKind{triggers, kinesis, zeroETL}, draw: (*drawer).destinationFault},
+	{name: "full disk", kinds: []Kind{DiskFull, DisksFull}, mayMiss: true, draw: (*drawer).fullDisk},
+	{name: "object store failure", kinds: storeFaults, hits: []*workloadKind{archive, bulkPut}, mayMiss: true, draw: (*drawer).storeFault},
+	{name: "destination failure", kinds: destinationFaults, hits: []*workloadKind{triggers, kinesis, zeroETL}, mayMiss: true, draw: (*drawer).destinationFault},
 
 	{name: "disk rollback", kinds: []Kind{PutBack}, drawOnce: (*drawer).anyRollback},
 	{name: "disk loss", kinds: []Kind{LoseDisk}, drawOnce: (*drawer).anyDiskLoss},

@@ -22,7 +22,8 @@ const coveringSeeds = 1000
 // TestCombinedSeeds runs SIM_COMBINED seeds of sim.DrawCombined, and reports the pairs that they have exercised.
 //
 // SIM_REPORT names a file to which each seed that passes is appended. Seeds that it already has are
-// skipped but count in the report, so a long run can be resumed, or shared between processes.
+// skipped but count in the report, so a long run can be resumed, or shared between processes. A seed
+// whose plan was changed by SIM_STORM, SIM_CALM or SIM_WITHOUT is neither skipped nor appended.
 func TestCombinedSeeds(t *testing.T) {
 	t.Parallel()
 	report := coverageReport{path: os.Getenv("SIM_REPORT"), seeds: map[uint64]sim.Coverage{}}
@@ -40,17 +41,21 @@ func TestCombinedSeeds(t *testing.T) {
 		}
 	})
 	eachSeed(t, "SIM_COMBINED", 3, func(t *testing.T, seed uint64, storm time.Duration) {
-		if _, ok := done[seed]; ok && os.Getenv("SIM_SEED") == "" {
-			t.Skip("it is in " + report.path)
-		}
 		plan := sim.DrawCombined(seed, storm)
 		if without := os.Getenv("SIM_WITHOUT"); without != "" {
 			plan.Workloads = slices.DeleteFunc(plan.Workloads, func(name string) bool { return slices.Contains(strings.Split(without, ","), name) })
 		}
 		if number(t, "SIM_CALM", 0) > 0 {
 			plan.Events = nil
+			if plan.Strong == nil {
+				plan.Shared = plan.Regions // no event adds the last replica any more
+			}
 		}
-		if rec := runSeed(t, plan); !t.Failed() {
+		original := reflect.DeepEqual(plan, sim.DrawCombined(seed, 0))
+		if _, ok := done[seed]; ok && original && os.Getenv("SIM_SEED") == "" {
+			t.Skip("it is in " + report.path)
+		}
+		if rec := runSeed(t, plan); original && !t.Failed() {
 			if err := report.add(seed, rec.Coverage()); err != nil {
 				t.Error(err)
 			}

@@ -32,7 +32,7 @@ func (c Coverage) Pairs() []Pair {
 }
 
 // Coverage returns what the run has exercised. That can be less than its plan intends: faults may keep
-// a feature from doing any work, and damage may hit bytes that are not in use.
+// a feature from doing any work, an outage may pass without a request, and damage may hit bytes that are not in use.
 func (rec *Record) Coverage() Coverage {
 	c := Coverage{Features: []string{string(rec.Plan.tableKind())}}
 	for _, name := range slices.Sorted(maps.Keys(rec.Work)) {
@@ -40,8 +40,32 @@ func (rec *Record) Coverage() Coverage {
 			c.Features = append(c.Features, name)
 		}
 	}
-	c.Faults = classesOf(slices.DeleteFunc(slices.Clone(rec.applied), func(e Event) bool { return e.Kind == DamageFile && rec.DamageFound == 0 }))
+	c.Faults = classesOf(slices.DeleteFunc(slices.Clone(rec.applied), rec.missed))
 	return c
+}
+
+// missed reports whether an event is known to have had no effect.
+func (rec *Record) missed(e Event) bool {
+	if e.Kind == DamageFile {
+		return rec.DamageFound == 0
+	}
+	return !slices.Contains(rec.noticed, e.Kind) && slices.ContainsFunc(faultClasses, func(c faultClass) bool { return c.mayMiss && c.includes(e) })
+}
+
+// notice records that faults of some kinds have affected a process.
+func (w *World) notice(kinds ...Kind) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, kind := range kinds {
+		if !slices.Contains(w.mu.noticed, kind) {
+			w.mu.noticed = append(w.mu.noticed, kind)
+		}
+	}
+}
+
+// countRunning returns how many machines have a process.
+func (w *World) countRunning() int {
+	return len(slices.DeleteFunc(w.nodes(), func(n *Node) bool { return n.process() == nil }))
 }
 
 // Coverage returns what a run of the plan can exercise. It is empty if the plan names an unknown workload.

@@ -30,10 +30,15 @@ func (w *World) failDestinations(e Event) {
 	w.mu.destinationFaults[e.Kind] = time.Now().Add(e.Amount)
 }
 
+// suffers reports whether a request to a destination meets a fault.
 func (w *World) suffers(kind Kind) bool {
 	w.mu.Lock()
-	defer w.mu.Unlock()
-	return time.Now().Before(w.mu.destinationFaults[kind])
+	active := time.Now().Before(w.mu.destinationFaults[kind])
+	w.mu.Unlock()
+	if active {
+		w.notice(kind)
+	}
+	return active
 }
 
 // destinations returns a sink for each source of the history.

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
@@ -81,7 +82,18 @@ func (s *simulation) drive() error {
 		}
 	}
 	s.rec.Settling = time.Since(healed)
-	return s.phase("check", func(w workload) step { return w.check })(ctx)
+	return s.checkAll(ctx)
+}
+
+// checkAll goes on after a failure, because what the other workloads find helps to locate its cause.
+func (s *simulation) checkAll(ctx context.Context) error {
+	var errs []error
+	for _, w := range s.running {
+		ctx, cancel := context.WithTimeout(ctx, cmp.Or(s.twist.Checking, Year))
+		errs = append(errs, s.take(ctx, w, "check", w.check))
+		cancel()
+	}
+	return errors.Join(errs...)
 }
 
 // build instantiates the plan's workloads.
@@ -226,7 +238,11 @@ func (s *simulation) calm(ctx context.Context) error {
 	if err := errors.Join(s.heal(), s.repairDamage(ctx, s.rec)); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(s.twist.Healing, s.patience()))
+	limit := s.patience()
+	if s.plan.Strong != nil {
+		limit = strongPatience
+	}
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(s.twist.Healing, limit))
 	defer cancel()
 	if err := inOrder(ctx, s.awaitOperators, s.Calm); err != nil || s.plan.Strong == nil {
 		return err
@@ -251,12 +267,27 @@ func (s *simulation) report() {
 	}
 }
 
-// holders returns the regions that have a replica of the shared table now.
+// holders returns the regions that must have a replica of the shared table after healing.
 func (s *simulation) holders() []*Region {
-	if !s.plan.hasOrders() {
+	switch {
+	case !s.plan.hasOrders():
 		return s.replicas()
+	case s.plan.Mistake == nil:
+		return s.Regions
 	}
+	// Such a plan may delete a replica for good. Its workload checks which ones remain.
 	return slices.DeleteFunc(slices.Clone(s.Regions), func(r *Region) bool { return r.lacks(Orders) })
+}
+
+// sample sets peak to the highest count that a running process has shown, until ctx ends.
+func (s *simulation) sample(ctx context.Context, peak *int, count func(*Process) int) {
+	for range duty.Ticks(ctx, glance) {
+		for _, r := range s.Regions {
+			for _, p := range r.processes() {
+				*peak = max(*peak, count(p))
+			}
+		}
+	}
 }
 
 // inEachRegion runs a client in each region that has a replica of the shared table or may get one, and waits for them.

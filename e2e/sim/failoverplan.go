@@ -7,8 +7,8 @@ import (
 )
 
 // DrawFailover makes the plan of a seed for watermarks on the orders, and evacuations of a global ledger:
-// three regions with the faults of Draw, and splits. In two of
-// three runs, the last region joins the orders, or leaves and rejoins.
+// three regions with the faults of Draw, and splits. In two of three runs, the last region joins the
+// orders, or leaves and rejoins.
 func DrawFailover(seed uint64, storm time.Duration) Plan {
 	p := Draw(seed, storm)
 	p.Workloads, p.evacuatesLedger = namesOf(watermarks, evacuation, splits, peerComparison), true

@@ -18,8 +18,12 @@ func (w *World) Apply(ctx context.Context, e Event) error {
 	w.mu.Lock()
 	w.mu.applied = append(w.mu.applied, e)
 	w.mu.Unlock()
+	running := w.countRunning()
 	if err := w.apply(ctx, e); err != nil {
 		return fmt.Errorf("%s: %w", e, err)
+	}
+	if w.countRunning() < running {
+		w.notice(e.Kind)
 	}
 	return nil
 }
@@ -58,6 +62,7 @@ func (w *World) apply(ctx context.Context, e Event) error {
 		r.clock.apply(e)
 	case Handover:
 		if p, ok := n.Up(); ok {
+			w.notice(e.Kind)
 			w.background(func() { _ = p.Node.Host().TransferAll(ctx) }) // as far as it goes
 			if e := p.embedded(); e != nil {
 				w.background(func() { _ = e.Host().TransferAll(ctx) })
@@ -125,6 +130,9 @@ func (w *World) applyToNetwork(e Event, n *Node) {
 			w.net.Cut(n.host, other.host)
 		}
 	case Reset:
+		if n.process() != nil && m.process() != nil {
+			w.notice(e.Kind)
+		}
 		w.net.Reset(n.host, m.host)
 	case Blink:
 		for _, other := range a.Nodes {

@@ -143,9 +143,13 @@ func outlineTables(s *catalog.State) map[string]string {
 	return all
 }
 
-// resumed waits until the replica set is what the plan intends, and all splits have ended.
+// resumed waits until the replica set is what the plan intends, and all splits have ended. The time
+// that the nodes and the watermarks took to recover counts too.
 func (m *mistakeRun) resumed(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, mistakePatience)
+	if took := time.Since(m.healed); took > mistakePatience {
+		return &check.Violation{Promise: ReplicationResumes, Detail: fmt.Sprintf("it took %v", took)}
+	}
+	ctx, cancel := context.WithDeadline(ctx, m.healed.Add(mistakePatience))
 	defer cancel()
 	if err := m.retry(ctx, func(ctx context.Context) error { return errors.Join(m.replicaSet.agreed(nil), m.splitsEnded(ctx)) }); err != nil {
 		return &check.Violation{Promise: ReplicationResumes, Detail: err.Error()}

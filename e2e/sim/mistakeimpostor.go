@@ -146,9 +146,6 @@ func (m *mistakeRun) send(ctx context.Context, r *Region, req apiRequest) {
 	if _, refused := errors.AsType[*apiError](err); refused || err == nil {
 		m.answered.Add(1)
 	}
-	if err == nil {
-		m.accepted.Add(1)
-	}
 }
 
 // damageItems puts, updates and deletes the canaries.
@@ -170,14 +167,17 @@ func (m *mistakeRun) tableDamage() [][]apiRequest {
 	replica := func(table, action string) apiRequest {
 		return apiRequest{"UpdateTable", fmt.Sprintf(`{"TableName": %q, "ReplicaUpdates": [{%q: {"RegionName": %q}}]}`, table, action, other)}
 	}
+	create := func(table string) apiRequest {
+		return apiRequest{"CreateTable", fmt.Sprintf(`{"TableName": %q, "BillingMode": "PAY_PER_REQUEST", %s}`, table, keyedByID)}
+	}
 	drop := func(table string) apiRequest {
 		return apiRequest{"DeleteTable", fmt.Sprintf(`{"TableName": %q}`, table)}
 	}
 	ttl := apiRequest{"UpdateTimeToLive", fmt.Sprintf(`{"TableName": %q, "TimeToLiveSpecification": {"Enabled": true, "AttributeName": %q}}`, Orders, attributeExpiry)}
-	orders := []apiRequest{ttl, replica(Orders, "Delete"), drop(Orders), {"CreateTable", createTableBody(Orders, "")}, replica(Orders, "Create")}
+	orders := []apiRequest{ttl, replica(Orders, "Delete"), drop(Orders), create(Orders), replica(Orders, "Create")}
 	// The first change that is accepted may block the others.
 	rand.New(rand.NewPCG(m.plan.Seed, 0x7ab1e)).Shuffle(len(orders), func(i, j int) { orders[i], orders[j] = orders[j], orders[i] })
-	all := [][]apiRequest{orders, {{"CreateTable", createTableBody(impostorTable, "")}, replica(impostorTable, "Create")}}
+	all := [][]apiRequest{orders, {create(impostorTable), replica(impostorTable, "Create")}}
 	if m.plan.Strong == nil {
 		return all
 	}

@@ -14,6 +14,7 @@ func (n *Node) freeSpace(string) (engine.Space, error) {
 	space := engine.Space{Free: 1 << 40, Total: 1 << 40}
 	if n.full.Load() {
 		space.Free = 32 << 20
+		n.region.world.notice(DiskFull, DisksFull)
 	}
 	return space, nil
 }
@@ -38,6 +39,7 @@ func (s faultyStore) do(ctx context.Context, request func(objstore.Store) error)
 	fault, delay := Event{}, storeLatency
 	if e := region.storeFault.Load(); e != nil {
 		fault = *e
+		region.world.notice(e.Kind)
 	}
 	if fault.Kind == StoreDown || s.process.ctx.Err() != nil {
 		return errStoreDown

@@ -14,7 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
 )
 
-// The guarantees that runs with replica changes check.
+// The guarantees that runs with replica changes check. The workloads "TTL" and "mistake" share some.
 const (
 	ChangesFinish    = "every replica change finishes"
 	CreationCancels  = "the creation of a replica can be canceled at any time"

@@ -58,6 +58,7 @@ type Record struct {
 	// Requests counts the API requests of the workloads' clients that succeeded, by operation.
 	Requests map[string]int
 	applied  []Event
+	noticed  []Kind
 
 	Tally Tally
 	// Virtual is how long the run took, Settling how long the regions took to
@@ -76,6 +77,8 @@ type Twist struct {
 	Story func(ctx context.Context, w *World) error
 	// Healing, if set, shortens the wait for the nodes after the storm, for faults that they may never recover from.
 	Healing time.Duration
+	// Checking, if set, shortens the time for which each workload repeats its final check.
+	Checking time.Duration
 	// Log, if set, is used as the run's log, so that it can be read before the run ends.
 	Log *Log
 	// Abort ends the run with ErrAborted once it is true. It may be set from outside the bubble.
@@ -114,7 +117,7 @@ func Run(plan Plan, dir string, twist Twist) *Record {
 	rec.Damaged = slices.ContainsFunc(w.Regions, func(r *Region) bool { return r.damaged.Load() })
 	rec.Repaired, rec.Compared = w.repaired.Load(), w.compared.Load()
 	rec.Splits, rec.Scans = w.splits.Load(), w.scans.Load()
-	rec.applied, rec.Requests = w.mu.applied, w.mu.requests
+	rec.applied, rec.noticed, rec.Requests = w.mu.applied, w.mu.noticed, w.mu.requests
 	s.report()
 	return rec
 }

@@ -11,10 +11,11 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/chaos/check"
+	"github.com/roundtabledb/roundtable/storage/machine"
 )
 
 // splits checks the ranges of all partitions while the plan's events split and move them. With
-// Plan.Splits, the workload "registers" also scans the tables.
+// Plan.Splits, the workload "registers" also scans the tables. Splits of the ledger do not count as its work.
 var splits = &workloadKind{
 	name: "splits", percent: 35,
 	draw: func(d *drawer) {
@@ -37,7 +38,7 @@ var splits = &workloadKind{
 				return nil
 			},
 			drain:  func(ctx context.Context) error { return s.retry(ctx, s.splitsEnded) },
-			report: func() int { return int(s.rec.Splits) },
+			report: func() int { return int(s.sharedSplits.Load()) },
 		}
 	},
 }
@@ -78,6 +79,9 @@ func (r *Region) splitTable(ctx context.Context, e Event, p *Process, at *node.N
 		_, err := at.Split(ctx, id, nil, catalog.SplitManual)
 		if err == nil {
 			w.splits.Add(1)
+			if table.Name != Ledger {
+				w.sharedSplits.Add(1)
+			}
 		}
 		w.log.Notef("%s splits %v of %s: %v", p.node.host, id, table.Name, err)
 	})
@@ -118,14 +122,8 @@ func (w *World) watchRanges(ctx context.Context) {
 // the node's peers own the same key.
 func checkRanges(n *node.Node) error {
 	s := n.Catalog().State()
-	for t := range s.AllTables {
-		var ranges []check.Range
-		for _, p := range t.Partitions {
-			ranges = append(ranges, check.Range{Lo: string(p.Lo), Hi: string(p.Hi)})
-		}
-		if err := check.Covered(ranges); ranges != nil && err != nil {
-			return fmt.Errorf("table %s in the catalog: %w", t.Name, err)
-		}
+	if err := checkCatalogRanges(s); err != nil {
+		return err
 	}
 	owned := map[string][]check.Range{}
 	for _, g := range n.Host().Groups() {
@@ -142,23 +140,44 @@ func checkRanges(n *node.Node) error {
 	return nil
 }
 
+func checkCatalogRanges(s *catalog.State) error {
+	for t := range s.AllTables {
+		var ranges []check.Range
+		for _, p := range t.Partitions {
+			ranges = append(ranges, check.Range{Lo: string(p.Lo), Hi: string(p.Hi)})
+		}
+		if err := check.Covered(ranges); ranges != nil && err != nil {
+			return fmt.Errorf("table %s in the catalog: %w", t.Name, err)
+		}
+	}
+	return nil
+}
+
 // splitsEnded reports a split that is still in progress, or a peer that disagrees with the catalog
 // about what it owns.
 func (w *World) splitsEnded(context.Context) error {
 	for _, n := range w.members() {
 		s := n.Catalog().State()
 		for id, p := range s.Groups {
-			if p.Splitting() {
-				return fmt.Errorf("%s: %v is still splitting", n.ID(), id)
+			var peer *machine.Meta
+			if g, ok := n.Host().Group(id); ok {
+				peer = new(g.Machine().Meta())
 			}
-			g, ok := n.Host().Group(id)
-			if !ok {
-				continue
-			}
-			if m := g.Machine().Meta(); m.Retired() != p.Retired() || string(m.Lo) != string(p.Lo) || string(m.Hi) != string(p.Hi) {
-				return fmt.Errorf("%s: %v has [%x, %x), retired %t, but the catalog has %+v", n.ID(), id, m.Lo, m.Hi, m.Retired(), p)
+			if err := checkSplitEnded(p, peer); err != nil {
+				return fmt.Errorf("%s: %v %w", n.ID(), id, err)
 			}
 		}
+	}
+	return nil
+}
+
+// checkSplitEnded compares the record of a partition with a node's peer of it, which may be nil.
+func checkSplitEnded(p *catalog.Partition, m *machine.Meta) error {
+	switch {
+	case p.Splitting():
+		return errors.New("is still splitting")
+	case m != nil && (m.Retired() != p.Retired() || string(m.Lo) != string(p.Lo) || string(m.Hi) != string(p.Hi)):
+		return fmt.Errorf("has [%x, %x), retired %t, but the catalog has %+v", m.Lo, m.Hi, m.Retired(), p)
 	}
 	return nil
 }

@@ -81,7 +81,7 @@ type workloadKind struct {
 }
 
 // workload is the steps of one workload in one run, in the order in which the driver calls them.
-// Every field is optional. The first error ends the run.
+// Every field is optional. The first error ends the run, except that all checks are made.
 type workload struct {
 	// configure changes the configuration of each process.
 	configure func(*Process, *process.Config)
@@ -106,7 +106,7 @@ type workload struct {
 	// check compares the regions, which no longer change, with what the clients were told.
 	check step
 	// report completes the record, also after a failure, and counts the work that the feature did.
-	// Without it, the feature counts as exercised.
+	// Without it, the feature counts as exercised, so the set-up or a check must fail if it is not.
 	report func() int
 }
 

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/region/pipeline/backup"
 )
 
@@ -53,17 +55,15 @@ func (b *backupRun) checkEnd(ctx context.Context) error {
 	for _, s := range b.rec.plan.sources() {
 		var window backup.Window
 		if err := b.at(ctx, s.region, func(ctx context.Context, p *Process) (err error) {
-			window, err = p.server.Backups().Window(ctx, s.table)
-			open := slices.ContainsFunc(window.Gaps, func(g backup.Gap) bool { return g.To.IsZero() })
-			if lag := p.Node.Now().Sub(window.Latest); err == nil && (open || lag > maxLag) {
-				return fmt.Errorf("the latest restorable time trails by %v: %+v", lag, window)
+			if window, err = p.server.Backups().Window(ctx, s.table); err != nil {
+				return err
 			}
-			return err
+			return checkCaughtUp(window, p.Node.Now())
 		}); err != nil {
 			return fmt.Errorf("%v: %w", s, err)
 		}
-		if len(window.Gaps) > 0 && !b.gapExplained(s.region) {
-			return fmt.Errorf("%v: no fault explains the gaps %+v", s, window.Gaps)
+		if err := b.checkGaps(s, window.Gaps); err != nil {
+			return err
 		}
 		b.rec.Gaps += len(window.Gaps)
 	}
@@ -78,16 +78,36 @@ func (b *backupRun) checkEnd(ctx context.Context) error {
 	return nil
 }
 
+func checkCaughtUp(window backup.Window, now time.Time) error {
+	open := slices.ContainsFunc(window.Gaps, func(g backup.Gap) bool { return g.To.IsZero() })
+	if lag := now.Sub(window.Latest); open || lag > maxLag {
+		return fmt.Errorf("the latest restorable time trails by %v: %+v", lag, window)
+	}
+	return nil
+}
+
+func (b *backupRun) checkGaps(s source, gaps []backup.Gap) error {
+	if len(gaps) > 0 && !b.gapExplained(s.region) {
+		return fmt.Errorf("%v: no fault explains the gaps %+v", s, gaps)
+	}
+	return nil
+}
+
 // pipelineIdle reports what is left of the region's backups and restores.
 func (p *Process) pipelineIdle(ctx context.Context) error {
 	jobs, err := p.server.Pipeline().Jobs.List(ctx)
 	if err != nil {
 		return err
 	}
+	return checkIdle(jobs, p.Node.Catalog().State())
+}
+
+// checkIdle takes the jobs as they are listed, with the active ones first.
+func checkIdle(jobs []*job.Job, s *catalog.State) error {
 	if len(jobs) > 0 && jobs[0].Active() {
 		return fmt.Errorf("a job does not end: %+v", jobs[0])
 	}
-	for _, t := range p.Node.Catalog().State().Tables {
+	for _, t := range s.Tables {
 		if t.Loading != nil {
 			return fmt.Errorf("table %s is still loading", t.Name)
 		}

@@ -14,7 +14,13 @@ import (
 var convergence = &workloadKind{
 	name: "convergence", tables: exceptStrong, percent: 100, auxiliary: true,
 	build: func(s *simulation) workload {
-		return workload{drain: func(ctx context.Context) error { return s.rest(ctx, s.rec) }}
+		return workload{drain: func(ctx context.Context) error {
+			// Without splits too, each peer must own the range that the catalog gives it.
+			if err := s.retry(ctx, s.splitsEnded); err != nil {
+				return err
+			}
+			return s.rest(ctx, s.rec)
+		}}
 	},
 	verdict: func(rec *Record) error {
 		if rec.Held == nil {
@@ -27,8 +33,22 @@ var convergence = &workloadKind{
 // tombstoneGC collects tombstones as early as it can. The run converges only once all are gone.
 var tombstoneGC = &workloadKind{
 	name: "tombstone GC", tables: onlyGlobal, percent: 35, needs: []*workloadKind{convergence},
-	draw:  func(d *drawer) { d.plan.Forget = true },
-	build: func(*simulation) workload { return workload{} },
+	draw: func(d *drawer) { d.plan.Forget = true },
+	build: func(s *simulation) workload {
+		var seen int
+		return workload{run: func(ctx context.Context) { s.sample(ctx, &seen, (*Process).countTombstones) }, report: func() int { return seen }}
+	},
+}
+
+func (p *Process) countTombstones() (n int) {
+	if t, ok := p.Node.Router().Table(Orders); ok {
+		for _, part := range t.Partitions {
+			if g, ok := p.Node.Host().Group(part.Group); ok {
+				n += int(g.Machine().Meta().Tombstones)
+			}
+		}
+	}
+	return n
 }
 
 // antiEntropy compares the regions all the time, and once more at the end. It must find nothing to repair.
@@ -70,11 +90,14 @@ func (w *World) rest(ctx context.Context, rec *Record) error {
 		var trouble error
 		quiet := func() bool {
 			before = w.heads()
-			trouble = w.unshipped(ctx)
-			if trouble == nil && rec.Plan.Forget {
-				trouble = w.remembered()
+			err := w.unshipped(ctx)
+			if err == nil && rec.Plan.Forget {
+				err = w.remembered()
 			}
-			return trouble == nil
+			if trouble == nil || ctx.Err() == nil { // the deadline must not hide the reason
+				trouble = err
+			}
+			return err == nil
 		}
 		if err := w.Await(ctx, glance, quiet); err != nil {
 			return fmt.Errorf("the regions do not come to rest: %w", trouble)

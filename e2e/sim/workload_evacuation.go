@@ -33,7 +33,7 @@ var evacuation = &workloadKind{
 		return workload{
 			configure: serveOperatorRoutes,
 			define:    e.replicateLedger,
-			setUp:     e.app.Start,
+			setUp:     e.start,
 			run: func(ctx context.Context) {
 				<-ctx.Done()
 				e.app.Stop()
@@ -71,6 +71,18 @@ func (p *Plan) evacuatedRegions() []string {
 type evacuationRun struct {
 	*simulation
 	app traffic.Failover
+}
+
+// start also stops the application with the run, in case the set-up of another workload fails.
+func (e *evacuationRun) start(ctx context.Context) error {
+	if err := e.app.Start(ctx); err != nil {
+		return err
+	}
+	e.background(func() {
+		<-e.life.Done()
+		e.app.Stop()
+	})
+	return nil
 }
 
 func (e *evacuationRun) replicateLedger(ctx context.Context) error {

@@ -42,9 +42,14 @@ var partitionedIndexes = &workloadKind{
 		}
 	},
 	build: func(s *simulation) workload {
+		var seen int
 		return workload{
 			setUp: func(ctx context.Context) error { return s.prepareIndexes(ctx, s.traffic, s.plan) },
-			check: s.checkIndexes,
+			run: func(ctx context.Context) {
+				s.sample(ctx, &seen, func(p *Process) int { return len(p.Node.Catalog().State().IndexTables) })
+			},
+			check:  s.checkIndexes,
+			report: func() int { return seen },
 		}
 	},
 }

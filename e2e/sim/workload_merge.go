@@ -35,9 +35,9 @@ var merge = &workloadKind{
 				}
 			},
 			define: func(ctx context.Context) error { return inOrder(ctx, s.enableMerge, s.enableTTL) },
-			setUp: func(context.Context) error {
-				before = s.memberships()
-				return nil
+			setUp: func(ctx context.Context) (err error) {
+				before, err = s.memberships(ctx)
+				return err
 			},
 			run: func(ctx context.Context) {
 				app.Start(ctx, s.plan.Seed, s.plan.Pause)
@@ -49,10 +49,11 @@ var merge = &workloadKind{
 				return poll(ctx, patience, func() error { return errors.Join(s.unshipped(ctx), app.Expiring(ctx)) })
 			},
 			check: func(ctx context.Context) error {
+				after, err := s.memberships(ctx)
 				// A request that the storm has held back may still take effect, so the check is repeated.
 				ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 				defer cancel()
-				return errors.Join(app.Check(ctx), s.checkMemberships(before))
+				return errors.Join(app.Check(ctx), err, checkMemberships(s.plan.Events, before, after))
 			},
 			report: func() int {
 				if app.Writes == nil {
@@ -89,19 +90,25 @@ func (s *simulation) enableMerge(ctx context.Context) error {
 }
 
 // memberships returns the replica set as the first region knows it.
-func (s *simulation) memberships() map[string]catalog.Member {
+func (s *simulation) memberships(ctx context.Context) (map[string]catalog.Member, error) {
 	all := map[string]catalog.Member{}
-	_, t := s.Regions[0].catalogLeader()
-	for _, r := range s.Regions {
-		all[r.Name] = replicaIn(t, r)
-	}
-	return all
+	err := s.retry(ctx, func(context.Context) error {
+		_, t := s.Regions[0].catalogLeader()
+		if t == nil {
+			return fmt.Errorf("%s has no catalog leader that knows the orders", regionNames[0])
+		}
+		for _, r := range s.Regions {
+			all[r.Name] = replicaIn(t, r)
+		}
+		return nil
+	})
+	return all, err
 }
 
 // checkMemberships finds false alarms of the rollback check, each of which makes a region join again.
-func (s *simulation) checkMemberships(before map[string]catalog.Member) error {
-	for name, now := range s.memberships() {
-		leaves := slices.ContainsFunc(s.plan.Events, func(e Event) bool { return e.Kind == Leave && regionNames[e.Region] == name })
+func checkMemberships(events []Event, before, after map[string]catalog.Member) error {
+	for name, now := range after {
+		leaves := slices.ContainsFunc(events, func(e Event) bool { return e.Kind == Leave && regionNames[e.Region] == name })
 		if was := before[name].Version; now.Again || !leaves && !was.IsZero() && now.Version != was {
 			return &check.Violation{Promise: NoFalseRollback, Detail: fmt.Sprintf("%s was %+v, and is %+v", name, before[name], now)}
 		}

@@ -3,7 +3,6 @@ package sim
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -11,7 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/chaos/check"
 )
 
-// mistakePatience bounds each wait of a run with a mistake, once the faults have ended.
+// mistakePatience is how soon after the faults replication must work again.
 const mistakePatience = 2 * time.Minute
 
 // mistake clones a region, starts an empty node under its name, or restores it from older disks, as
@@ -25,6 +24,7 @@ var mistake = &workloadKind{
 		w := workload{
 			schema: s.withoutSortKey, setUp: m.setUp, faults: m.storm,
 			beforeHealing: func(context.Context) error {
+				m.healed = time.Now()
 				if m.Misdirected {
 					return errors.New("the impostor's clients have used the real region")
 				}
@@ -51,6 +51,8 @@ type mistakeRun struct {
 
 	// pending is the faults that are yet to happen, timed from stormBegan.
 	pending []Event
+	// healed is when the faults ended.
+	healed time.Time
 	// keptDown is a region that the end of a fault must not start.
 	keptDown *Region
 
@@ -58,13 +60,8 @@ type mistakeRun struct {
 	received []ack
 	// isolatedIncrements counts those that the restored region acknowledged before it reconnected.
 	isolatedIncrements int
-	// answered and accepted count the requests of an impostor's clients.
-	answered, accepted atomic.Int64
-}
-
-func createTableBody(name, tags string) string {
-	return fmt.Sprintf(`{"TableName": %q, "BillingMode": "PAY_PER_REQUEST", "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],
-		"AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}]%s}`, name, tags)
+	// answered counts the responses that an impostor's clients got.
+	answered atomic.Int64
 }
 
 func (m *mistakeRun) setUp(ctx context.Context) error {

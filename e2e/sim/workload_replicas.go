@@ -228,10 +228,15 @@ func (r *Region) requestDelete(ctx context.Context, target *Region) error {
 	}
 	err := p.Replicator.Tables().RemoveReplica(ctx, Orders, target.Name)
 	after := replicaIn(p.Node.Catalog().State().Tables[Orders], target)
-	if storage.KindOf(err) == storage.ResourceInUse && after.Status == catalog.ReplicaCreating && after.Version == before.Version && !after.Draining() {
-		r.world.violated(CreationCancels, "%s refuses to delete the replica in %s: %v", p.node.host, target.Name, err)
-	}
+	p.checkCancellation(target, before, after, err)
 	return err
+}
+
+// checkCancellation judges the response to the deletion of a replica, given its records before and after the request.
+func (p *Process) checkCancellation(target *Region, before, after catalog.Member, response error) {
+	if storage.KindOf(response) == storage.ResourceInUse && after.Status == catalog.ReplicaCreating && after.Version == before.Version && !after.Draining() {
+		target.world.violated(CreationCancels, "%s refuses to delete the replica in %s: %v", p.node.host, target.Name, response)
+	}
 }
 
 // agreed returns nil if every running node, except those of one region, sees the expected replicas and no change in progress.

@@ -16,7 +16,7 @@ import (
 const Accounts = "accounts"
 
 const (
-	// strongPatience bounds each wait of a healed world, and attemptTimeout each attempt.
+	// strongPatience bounds each wait after healing in strong and combined runs, and attemptTimeout each attempt.
 	strongPatience = 3 * time.Minute
 	attemptTimeout = 10 * time.Second
 )
@@ -78,9 +78,11 @@ func (w *World) eventually(ctx context.Context, attempt func(context.Context) er
 // retry repeats an attempt until it succeeds, or returns its last error when ctx ends.
 func (w *World) retry(ctx context.Context, attempt func(context.Context) error) (last error) {
 	_ = w.Await(ctx, glance, func() bool {
-		ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+		once, cancel := context.WithTimeout(ctx, attemptTimeout)
 		defer cancel()
-		last = attempt(ctx)
+		if err := attempt(once); err == nil || last == nil || ctx.Err() == nil { // the deadline must not hide the reason
+			last = err
+		}
 		return last == nil
 	})
 	return last

@@ -117,6 +117,8 @@ type World struct {
 	repaired, compared atomic.Int64
 	// splits and scans count those that were seen to complete.
 	splits, scans atomic.Int64
+	// sharedSplits counts only the splits of the shared table and its indexes.
+	sharedSplits atomic.Int64
 
 	// tasks is what goes on beside the controller: among others, processes that
 	// were killed are cleared away.
@@ -140,6 +142,8 @@ type World struct {
 		// applied is the events so far, and requests counts those of workloads that succeeded, by operation.
 		applied  []Event
 		requests map[string]int
+		// noticed is the kinds of fault that have affected a process: see faultClass.mayMiss.
+		noticed []Kind
 		// destinationFaults has the end of each fault of the destinations.
 		destinationFaults map[Kind]time.Time
 	}
