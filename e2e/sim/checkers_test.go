@@ -4,7 +4,6 @@ import (
 	"errors"
 	"slices"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -51,10 +50,7 @@ func TestWorkloadCheckersNotice(t *testing.T) {
 	created, changed := change{id: "1", key: "k", after: "x"}, change{id: "2", key: "k", before: "x", after: "y"}
 	stream := func(records ...change) error { return checkStream(records, map[string]string{"k": "y"}) }
 
-	for name, tt := range map[string]struct {
-		got  error
-		want string
-	}{
+	verdicts{
 		"wallets":                  {wallets(30, 170), ""},
 		"half a transfer":          {wallets(30, 100), TotalKept},
 		"overdrawn wallet":         {wallets(-1, 201), TotalKept},
@@ -95,11 +91,7 @@ func TestWorkloadCheckersNotice(t *testing.T) {
 		"refused write stored": {checkReadOnly(outcomes{"a": check.Refused}, items{"a": a.Item}), ReadOnlyRefuses},
 
 		"copy with another attribute": {checkEqual(composites(map[string]string{"a": point("a", 1, 1).value()}), composites(map[string]string{"a": a.Item.value()})), errDiffers.Error()},
-	} {
-		if (tt.got == nil) != (tt.want == "") || tt.got != nil && !strings.Contains(tt.got.Error(), tt.want) {
-			t.Errorf("%s: got %v, want %q", name, tt.got, tt.want)
-		}
-	}
+	}.expect(t)
 }
 
 func TestWorkloadsFollowThoseTheyNeed(t *testing.T) {
