@@ -7,10 +7,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cmd/chaos/check"
+	"github.com/roundtabledb/roundtable/region/process"
 )
 
-// TestWorkloadCheckersNotice gives the checkers of the combined workloads a good history and bad ones.
+// TestWorkloadCheckersNotice gives the checkers of the workloads a good history and bad ones.
 func TestWorkloadCheckersNotice(t *testing.T) {
 	type items = map[string]image
 	type outcomes = map[string]check.Outcome
@@ -50,7 +53,18 @@ func TestWorkloadCheckersNotice(t *testing.T) {
 	created, changed := change{id: "1", key: "k", after: "x"}, change{id: "2", key: "k", before: "x", after: "y"}
 	stream := func(records ...change) error { return checkStream(records, map[string]string{"k": "y"}) }
 
+	placed := &catalog.State{Groups: map[cluster.GroupID]*catalog.Partition{7: {Peers: []cluster.PeerID{{Node: "a", Replica: 1}}}}}
+
 	verdicts{
+		"explained Kinesis gap":    {checkKinesisGap("records were dropped", true), ""},
+		"unexplained Kinesis gap":  {checkKinesisGap("records were dropped", false), "no fault explains"},
+		"stored watermark":         {checkStoredAreStale([]process.Watermark{{Stored: true, State: "STALE"}, {State: "CURRENT"}}), ""},
+		"current stored watermark": {checkStoredAreStale([]process.Watermark{{Stored: true, State: "CURRENT"}}), "is CURRENT"},
+		"equal peers":              {checkHashes([]uint64{1, 1, 1}), ""},
+		"different peers":          {checkHashes([]uint64{1, 2, 1}), "peers of a group"},
+		"removed node":             {checkRemoved(placed, "b"), ""},
+		"removed node with a peer": {checkRemoved(placed, "a"), "was removed while"},
+
 		"wallets":                  {wallets(30, 170), ""},
 		"half a transfer":          {wallets(30, 100), TotalKept},
 		"overdrawn wallet":         {wallets(-1, 201), TotalKept},

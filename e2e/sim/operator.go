@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 )
 
@@ -158,9 +159,16 @@ func (n *Node) destroyIfRemoved(ctx context.Context, p *Process) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	for id, part := range w.strongCatalog().Groups {
-		if _, ok := part.PeerOn(n.embeddedID()); ok {
-			w.unexpected(fmt.Errorf("%s was removed while it had a peer of the multi-region group %v", n.host, id))
+	if err := checkRemoved(w.strongCatalog(), n.embeddedID()); err != nil {
+		w.unexpected(err)
+	}
+	return nil
+}
+
+func checkRemoved(strong *catalog.State, removed cluster.NodeID) error {
+	for id, part := range strong.Groups {
+		if _, ok := part.PeerOn(removed); ok {
+			return fmt.Errorf("%s was removed while it had a peer of the multi-region group %v", removed, id)
 		}
 	}
 	return nil

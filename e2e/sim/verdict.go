@@ -235,8 +235,8 @@ func (r *Region) comparePeers(ctx context.Context, id cluster.GroupID) error {
 	}); err != nil || peers == nil {
 		return err
 	}
-	if slices.Min(sums) != slices.Max(sums) {
-		return &check.Violation{Promise: "peers of a group hold the same", Detail: fmt.Sprintf("their hashes are %x", sums)}
+	if err := checkHashes(sums); err != nil {
+		return err
 	}
 	return r.count(peers[0])
 }

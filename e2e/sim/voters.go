@@ -121,6 +121,13 @@ func (w *World) placementSettled() error {
 	return nil
 }
 
+func checkHashes(sums []uint64) error {
+	if slices.Min(sums) != slices.Max(sums) {
+		return &check.Violation{Promise: "peers of a group hold the same", Detail: fmt.Sprintf("their hashes are %x", sums)}
+	}
+	return nil
+}
+
 // compareStrongPeers is ComparePeers for the multi-region cluster.
 func (w *World) compareStrongPeers(ctx context.Context) error {
 	s := w.strongCatalog()
@@ -134,8 +141,8 @@ func (w *World) compareStrongPeers(ctx context.Context) error {
 		}); err != nil {
 			return fmt.Errorf("%v: %w", id, err)
 		}
-		if slices.Min(sums) != slices.Max(sums) {
-			return &check.Violation{Promise: "peers of a group hold the same", Detail: fmt.Sprintf("%v has the hashes %x", id, sums)}
+		if err := checkHashes(sums); err != nil {
+			return fmt.Errorf("%v: %w", id, err)
 		}
 		if t, ok := s.TableByID(p.TableID); ok {
 			if err := checkDerived(t, peers[0].Machine(), func(id cluster.GroupID) *machine.Partition { return newestPeer(w.strongPeers(id)) }); err != nil {

@@ -62,13 +62,20 @@ func (w *World) awaitKinesis(ctx context.Context, s *sink) (gap string, _ error)
 	return gap, err
 }
 
+func checkKinesisGap(gap string, explained bool) error {
+	if gap != "" && !explained {
+		return fmt.Errorf("no fault explains the gap: %s", gap)
+	}
+	return nil
+}
+
 func (s *simulation) checkKinesis(ctx context.Context, to *sink, h tableHistory) error {
 	gap, err := s.awaitKinesis(ctx, to)
 	if err != nil {
 		return err
 	}
-	if gap != "" && !s.history.gapExplained(to.region) {
-		return fmt.Errorf("no fault explains the gap: %s", gap)
+	if err := checkKinesisGap(gap, s.history.gapExplained(to.region)); err != nil {
+		return err
 	}
 	to.mu.Lock()
 	defer to.mu.Unlock()

@@ -15,6 +15,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/cmd/chaos/check"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
+	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
 	"github.com/roundtabledb/roundtable/storage/version"
@@ -287,10 +288,8 @@ func (f *watermarkRun) checkWatermarks(ctx context.Context, n *Node) {
 	}
 	for range duty.Ticks(ctx, every) {
 		if p, ok := n.Up(); ok {
-			for _, w := range p.server.Watermarks() {
-				if w.Stored && w.State != "STALE" {
-					f.violated(WatermarksHold, "%s reports a stored watermark as %s", n.host, w.State)
-				}
+			if err := checkStoredAreStale(p.server.Watermarks()); err != nil {
+				f.violated(WatermarksHold, "%s: %v", n.host, err)
 			}
 			for _, c := range p.claims(f.clockError(n.region)) {
 				if found, _ := f.verify(ctx, p, c, verified); found > 0 {
@@ -299,6 +298,15 @@ func (f *watermarkRun) checkWatermarks(ctx context.Context, n *Node) {
 			}
 		}
 	}
+}
+
+func checkStoredAreStale(all []process.Watermark) error {
+	for _, w := range all {
+		if w.Stored && w.State != "STALE" {
+			return fmt.Errorf("a stored watermark is %s", w.State)
+		}
+	}
+	return nil
 }
 
 // watermarksPassed returns nil once all nodes have a later watermark for all other regions. A stored one does not count.
