@@ -8,7 +8,6 @@ import (
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/budget"
 	"github.com/roundtabledb/roundtable/cluster/errcode"
-	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -61,10 +60,7 @@ func readStore[T any](ctx context.Context, d *Dispatcher, id cluster.GroupID, la
 		return none, d.errNoMemory()
 	}
 	defer r.Release()
-	timer := d.begin(ctx, trace.StoreRead, id)
-	found, err := read()
-	timer.EndAt(trace.Place{Group: id}, err)
-	return found, err
+	return timeStoreRead(ctx, d, id, read)
 }
 
 func (d *Dispatcher) localGet(ctx context.Context, id cluster.GroupID, m *machine.Partition, key []byte) (machine.Stored, error) {

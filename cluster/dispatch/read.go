@@ -209,9 +209,7 @@ func (d *Dispatcher) getFor(ctx context.Context, to cluster.NodeID, id cluster.G
 		})
 		return
 	}
-	timer := d.begin(ctx, trace.StoreRead, id)
-	stored, err := m.Get(key)
-	timer.End(err)
+	stored, err := timeStoreRead(ctx, d, id, func() (machine.Stored, error) { return m.Get(key) })
 	d.respondWithItem(ctx, to, id, flags, reply, m, key, stored, err)
 }
 

@@ -48,6 +48,19 @@ func (d *Dispatcher) begin(ctx context.Context, s trace.Stage, id cluster.GroupI
 	return t
 }
 
+// timeStoreRead runs a read of the local store as a stage. Only its span tells what came from the disk, because
+// finding out takes two system calls.
+func timeStoreRead[T any](ctx context.Context, d *Dispatcher, id cluster.GroupID, read func() (T, error)) (found T, err error) {
+	timer := d.begin(ctx, trace.StoreRead, id)
+	if !timer.HasSpan() {
+		found, err = read()
+	} else if n := diskBytesOf(func() { found, err = read() }); n > 0 {
+		timer.SetAttributes(attribute.Int64("roundtable.disk_read_bytes", n))
+	}
+	timer.EndAt(trace.Place{Group: id}, err)
+	return found, err
+}
+
 // beginAttempt starts to measure the attempt under way, and returns its span for work on other goroutines and nodes.
 func (d *Dispatcher) beginAttempt(c *call, s trace.Stage) trace.Parent {
 	c.timer = d.begin(c.ctx, s, c.target.Group)
