@@ -12,9 +12,13 @@ import (
 // Scope is the name of the instrumentation scope of all spans.
 const Scope = "github.com/roundtabledb/roundtable"
 
-// MaxStageSpans bounds the spans of each stage in one request. The limit is per stage, so that the hundred locks of a
-// transaction cannot crowd out its commit.
-const MaxStageSpans = 32
+const (
+	// MaxStageSpans bounds the spans of each stage in one request, apart from phaseSpans.
+	MaxStageSpans = 32
+	// phaseSpans is how many spans of each stage at a partition a phase may have even if earlier ones have reached
+	// MaxStageSpans. Otherwise the hundred locks of a transaction would leave its commit unexplained.
+	phaseSpans = 4
+)
 
 // minWait is the shortest Wait that is recorded.
 const minWait = time.Millisecond
@@ -91,8 +95,26 @@ func (r *Recorder) countSpan(s Stage) (allowed bool) {
 	if r.breakdown == nil {
 		return false
 	}
-	r.breakdown.totals[s].spans++
-	return r.breakdown.totals[s].spans <= MaxStageSpans
+	total := &r.breakdown.totals[s]
+	if total.spans == MaxStageSpans {
+		r.breakdown.omitted++
+		return false
+	}
+	total.spans++
+	return true
+}
+
+// allowPhaseSpans does not raise the limits of the stages that contain others, so the number of spans stays bounded.
+func (r *Recorder) allowPhaseSpans() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.breakdown == nil {
+		return
+	}
+	for s := Ask; s <= StoreRead; s++ {
+		total := &r.breakdown.totals[s]
+		total.spans = min(total.spans, MaxStageSpans-phaseSpans)
+	}
 }
 
 // Timer measures one pass through a stage. The zero value does nothing.
@@ -116,6 +138,9 @@ func Begin(ctx context.Context, s Stage) Timer {
 // Enter is Begin for a stage that contains others. It also returns their context.
 func Enter(ctx context.Context, s Stage) (context.Context, Timer) {
 	t := Begin(ctx, s)
+	if t.span != nil {
+		t.recorder.allowPhaseSpans()
+	}
 	return t.Context(ctx), t
 }
 

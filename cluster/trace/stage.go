@@ -14,7 +14,7 @@ import (
 // docs/tracing.md describes each one.
 type Stage uint8
 
-// The stages, roughly in the order in which a request passes them.
+// The stages, roughly in the order in which a request passes them. Those from Ask to StoreRead are work at a partition.
 const (
 	Receive Stage = iota
 	Admission
@@ -27,6 +27,7 @@ const (
 	LockWait
 	VectorSearch
 	IndexSearch
+	IndexWait
 	Ask
 	Commit
 	Queue
@@ -37,6 +38,7 @@ const (
 	StoreRead
 	Backoff
 	Reroute
+	ObjectStore
 	Pace
 	Send
 
@@ -46,9 +48,10 @@ const (
 var stageNames = [stageCount]string{
 	Receive: "receive", Admission: "admission", Memory: "memory", Throttle: "throttle",
 	Prepare: "txn_prepare", Decide: "txn_commit", Abort: "txn_abort", ResolveLocks: "resolve_locks", LockWait: "lock_wait",
-	VectorSearch: "vector_search", IndexSearch: "index_search",
+	VectorSearch: "vector_search", IndexSearch: "index_search", IndexWait: "index_wait",
 	Ask: "ask", Commit: "commit", Queue: "queue", WALSync: "wal_sync", Quorum: "quorum", Apply: "apply",
-	ReadIndex: "read_index", StoreRead: "store_read", Backoff: "backoff", Reroute: "reroute", Pace: "pace", Send: "send",
+	ReadIndex: "read_index", StoreRead: "store_read", Backoff: "backoff", Reroute: "reroute",
+	ObjectStore: "object_store", Pace: "pace", Send: "send",
 }
 
 func (s Stage) String() string { return stageNames[s] }
@@ -58,7 +61,7 @@ func (s Stage) String() string { return stageNames[s] }
 type Total struct {
 	Sum, Longest time.Duration
 	Count        int32
-	// spans counts the passes that have asked for a span.
+	// spans is how much of MaxStageSpans is used up.
 	spans int32
 }
 
@@ -102,6 +105,8 @@ type Breakdown struct {
 	ExpectedWait time.Duration
 
 	totals [stageCount]Total
+	// omitted counts the passes that were denied a span.
+	omitted int
 }
 
 var breakdowns = sync.Pool{New: func() any { return new(Breakdown) }}
@@ -125,21 +130,40 @@ func (b *Breakdown) Stages() iter.Seq2[Stage, Total] {
 	}
 }
 
-// Attributes returns the totals as span attributes. They include the passes that have no span.
+// Attributes returns the totals and the slowest pass as span attributes. They include the passes that have no span.
 func (b *Breakdown) Attributes() (all []attribute.KeyValue) {
-	omitted := 0
 	for s, total := range b.Stages() {
-		all = append(all, attribute.Float64("roundtable.stage_ms."+s.String(), float64(total.Sum.Microseconds())/1000))
+		all = append(all, attribute.Float64("roundtable.stage_ms."+s.String(), milliseconds(total.Sum)))
 		if total.Count > 1 {
-			all = append(all, attribute.Int("roundtable.stage_count."+s.String(), int(total.Count)))
+			all = append(all, attribute.Int("roundtable.stage_count."+s.String(), int(total.Count)),
+				attribute.Float64("roundtable.stage_max_ms."+s.String(), milliseconds(total.Longest)))
 		}
-		omitted += max(0, int(total.spans)-MaxStageSpans)
 	}
-	if omitted > 0 {
-		all = append(all, attribute.Int("roundtable.omitted_spans", omitted))
+	if b.omitted > 0 {
+		all = append(all, attribute.Int("roundtable.omitted_spans", b.omitted))
+	}
+	return b.Slowest.appendAsSlowest(all)
+}
+
+func (p Pass) appendAsSlowest(all []attribute.KeyValue) []attribute.KeyValue {
+	if p.Duration == 0 {
+		return all
+	}
+	const prefix = "roundtable.slowest."
+	all = append(all, attribute.String(prefix+"stage", p.Stage.String()), attribute.Float64(prefix+"ms", milliseconds(p.Duration)))
+	if p.Group != 0 {
+		all = append(all, attribute.Int64(prefix+"group", int64(p.Group)))
+	}
+	if p.Node != "" {
+		all = append(all, attribute.String(prefix+"node", string(p.Node)))
+	}
+	if p.Failure != "" {
+		all = append(all, attribute.String(prefix+"error", p.Failure))
 	}
 	return all
 }
+
+func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
 func (b *Breakdown) add(p Pass, err error) {
 	total := &b.totals[p.Stage]

@@ -73,7 +73,9 @@ func TestSpansAreBoundedButTotalsAreComplete(t *testing.T) {
 		}
 		if want := map[string]any{
 			"roundtable.stage_ms.ask": 5050.0, "roundtable.stage_count.ask": int64(100), "roundtable.stage_ms.txn_commit": 0.0,
-			"roundtable.omitted_spans": int64(100 - trace.MaxStageSpans),
+			"roundtable.omitted_spans": int64(100 - trace.MaxStageSpans), "roundtable.stage_max_ms.ask": 100.0,
+			"roundtable.slowest.stage": "ask", "roundtable.slowest.ms": 100.0, "roundtable.slowest.group": int64(7),
+			"roundtable.slowest.node": "b", "roundtable.slowest.error": "timeout",
 		}; !maps.Equal(attributes, want) {
 			t.Errorf("got the totals %v, want %v", attributes, want)
 		}
@@ -82,6 +84,31 @@ func TestSpansAreBoundedButTotalsAreComplete(t *testing.T) {
 			t.Errorf("the slowest of %d attempts is %+v, want %+v", b.Attempts, b.Slowest, want)
 		}
 	})
+}
+
+func TestLaterPhasesGetSpansWithinABound(t *testing.T) {
+	spans := tracetest.NewSpanRecorder()
+	ctx, _ := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans)).Tracer("").Start(t.Context(), "request")
+	var recorder trace.Recorder
+	ctx = recorder.Start(ctx, time.Now())
+	phase := func(s trace.Stage, asks int) (created int) {
+		before := len(spans.Ended())
+		ctx, timer := trace.Enter(ctx, s)
+		for range asks {
+			trace.Begin(ctx, trace.Ask).End(nil)
+		}
+		timer.End(nil)
+		return len(spans.Ended()) - before
+	}
+	for range trace.MaxStageSpans {
+		phase(trace.Prepare, 100)
+	}
+	if n := phase(trace.Prepare, 100); n != 0 {
+		t.Errorf("a phase beyond the limit has %d spans", n)
+	}
+	if n := phase(trace.Decide, 1); n != 2 {
+		t.Errorf("the commit and its call have %d spans", n)
+	}
 }
 
 func TestErrorTypeIgnoresMessages(t *testing.T) {

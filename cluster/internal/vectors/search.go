@@ -12,6 +12,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/budget"
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/internal/ann"
+	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/expr"
 	"github.com/roundtabledb/roundtable/storage/index"
@@ -107,15 +108,22 @@ type source struct {
 func (s *Service) search(ctx context.Context, req request) (_ reply, err error) {
 	var x *derived
 	var wanted map[*part]uint64
-	if id := idOf(req.Table, &req.Index); !s.opts.AwaitWrites {
+	wait := trace.BeginWait(ctx, trace.IndexWait)
+	if id := idOf(req.Table, &req.Index); s.opts.AwaitWrites {
+		x, wanted, err = s.awaitWrites(ctx, id)
+	} else {
 		x = s.awaitQueue(ctx, id)
-	} else if x, wanted, err = s.awaitWrites(ctx, id); err != nil {
+	}
+	if wait.End(err); err != nil {
 		return reply{}, err
 	}
+	wait = trace.BeginWait(ctx, trace.Admission)
 	select {
 	case s.slots <- struct{}{}:
 		defer func() { <-s.slots }()
+		wait.End(nil)
 	case <-ctx.Done():
+		wait.End(ctx.Err())
 		return reply{}, ctx.Err()
 	}
 	sources, retired, err := s.sources(req)

@@ -125,15 +125,16 @@ type Responder interface {
 func (s *Service) UseResponder(r Responder) { s.responder = r }
 
 // ServeSearch is the handler of transport.VectorSearch.
-func (s *Service) ServeSearch(from cluster.NodeID, _ cluster.GroupID, body []byte, respond transport.Reply) {
+func (s *Service) ServeSearch(ctx context.Context, from cluster.NodeID, _ cluster.GroupID, body []byte, respond transport.Reply) {
 	req, timeout, err := decodeRequest(body)
 	if err != nil {
 		respond(nil, err)
 		return
 	}
 	s.tasks.Go(func() {
-		ctx, cancel := context.WithTimeout(s.opts.Stopping, timeout)
+		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
+		defer context.AfterFunc(s.opts.Stopping, cancel)()
 		s.responder.Respond(ctx, from, respond, func(ctx context.Context) (func() []byte, int, error) {
 			answer, err := s.search(ctx, req)
 			if ctx.Err() != nil {

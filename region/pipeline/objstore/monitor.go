@@ -16,6 +16,7 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/trace"
 )
 
 // State summarizes a node's recent operations on the store.
@@ -206,7 +207,13 @@ func (s monitored) do(ctx context.Context, op Op, key string, run func() error) 
 	}
 	c := class{s.area, op}
 	defer s.monitor.timeSince(ctx, c, time.Now())
+	timer := trace.Begin(ctx, trace.ObjectStore)
 	err := s.shared.guard(ctx, op, run)
+	if errors.Is(err, ErrNotFound) { // an answer, not a failure
+		timer.End(nil)
+	} else {
+		timer.End(err)
+	}
 	s.monitor.record(ctx, c, err)
 	return err
 }
@@ -259,7 +266,9 @@ type monitoredReader struct {
 }
 
 func (r *monitoredReader) Read(p []byte) (int, error) {
+	wait := trace.BeginWait(r.ctx, trace.ObjectStore)
 	n, err := r.body.Read(p)
+	wait.End(nil)
 	r.read += int64(n)
 	if errors.Is(err, io.ErrUnexpectedEOF) {
 		err = errInterrupted

@@ -164,6 +164,9 @@ func TestTransactions(t *testing.T) {
 		}
 		r.want(committed, "DynamoDB.TransactWriteItems/txn_prepare")
 		r.want(committed, "DynamoDB.TransactWriteItems/txn_commit")
+		if committed.find("txn_commit/commit/wal_sync") == nil && committed.find("txn_commit/ask/commit/wal_sync") == nil {
+			r.Error("the locks have left no spans for the commit")
+		}
 		for path, spans := range committed {
 			if len(spans) > stages.MaxStageSpans {
 				r.Errorf("%d spans %s", len(spans), path)
@@ -348,6 +351,11 @@ func TestJobsAndDeliveries(t *testing.T) {
 		}
 		if step := attributesOf(r.awaitSpan("job.step")); !strings.Contains(fmt.Sprint(step), "roundtable.stage_ms.wal_sync") {
 			r.Errorf("a step that has saved its checkpoint has only %q", step)
+		}
+		if !slices.ContainsFunc(r.named("job.step"), func(s span) bool {
+			return strings.Contains(fmt.Sprint(attributesOf(s)), "roundtable.stage_ms.object_store")
+		}) {
+			r.Error("no step of the backup shows its time in the object store")
 		}
 	})
 }
