@@ -30,7 +30,7 @@ func (t *Telemetry) TraceRequests(h http.Handler) http.Handler {
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx := propagation.TraceContext{}.Extract(r.Context(), propagation.HeaderCarrier(r.Header))
-		ctx, span := t.tracer.Start(ctx, r.Method, trace.WithSpanKind(trace.SpanKindServer))
+		ctx, span := t.tracer.Start(ctx, spanName(r.Method), trace.WithSpanKind(trace.SpanKindServer))
 		var failure error = stages.Failure("aborted")
 		// If End itself were deferred, it would record the value of a panic, which may quote an item.
 		defer func() {
@@ -43,6 +43,15 @@ func (t *Telemetry) TraceRequests(h http.Handler) http.Handler {
 		h.ServeHTTP(w, r.WithContext(ctx))
 		failure = nil
 	})
+}
+
+// spanName names a request until its operation is known. Anybody can send any text as a method.
+func spanName(method string) string {
+	switch method {
+	case http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete, http.MethodOptions:
+		return method
+	}
+	return "HTTP"
 }
 
 // TraceOutcomes is ExplainRequests without the names of tables.

@@ -176,3 +176,18 @@ func TestErrorLogHasTraceAndRequestID(t *testing.T) {
 		t.Errorf("got the status %v, want %v", s.Status(), want)
 	}
 }
+
+func TestUnknownMethodDoesNotNameASpan(t *testing.T) {
+	spans := tracetest.NewSpanRecorder()
+	node, err := telemetry.New(telemetry.Options{Tracers: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer node.Close()
+	for i, c := range []struct{ method, want string }{{http.MethodGet, "GET"}, {secret, "HTTP"}} {
+		node.TraceRequests(http.NotFoundHandler()).ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(c.method, "/", nil))
+		if got := spans.Ended()[i].Name(); got != c.want {
+			t.Errorf("method %s: got the span %q, want %q", c.method, got, c.want)
+		}
+	}
+}
