@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"sync/atomic"
 	"time"
 
@@ -55,6 +56,7 @@ type variant struct {
 	name               string
 	previous, enforced bool
 	arguments          []string
+	environment        map[string]string
 }
 
 func (l *lab) costPerRequest(ctx context.Context) error {
@@ -66,14 +68,9 @@ func (l *lab) costPerRequest(ctx context.Context) error {
 	if l.settings.previous != "" {
 		variants, missing = append(variants, previous), nil
 	}
-	taken := map[string]series{}
-	for n := range l.rounds {
-		l.progress.say("round %d of %d: new regions under load", n+1, l.rounds)
-		// Identical regions differ for as long as they run, so each round has its own, in a new order.
-		variants = append(variants[1:], variants[0])
-		if err := errors.Join(l.sampleVariants(ctx, variants, taken), l.cleanUp()); err != nil {
-			return err
-		}
+	taken, err := l.variantsInRounds(ctx, variants)
+	if err != nil {
+		return err
 	}
 	for _, workload := range capacityWorkloads {
 		of := func(v variant) series { return taken[v.name+" "+workload] }
@@ -86,6 +83,20 @@ func (l *lab) costPerRequest(ctx context.Context) error {
 		compare(enforced, defaults, nil, judge.AtMost(1.08))
 	}
 	return nil
+}
+
+// variantsInRounds returns a series for each variant and workload.
+func (l *lab) variantsInRounds(ctx context.Context, variants []variant) (map[string]series, error) {
+	taken := map[string]series{}
+	for n := range l.rounds {
+		l.progress.say("round %d of %d: new regions under load", n+1, l.rounds)
+		// Identical regions differ for as long as they run, so each round has its own, in a new order.
+		variants = append(variants[1:], variants[0])
+		if err := errors.Join(l.sampleVariants(ctx, variants, taken), l.cleanUp()); err != nil {
+			return nil, err
+		}
+	}
+	return taken, nil
 }
 
 // sampleVariants adds a sample of each variant and workload to taken. It loads all regions at once,
@@ -147,6 +158,12 @@ func itemRequest(operation string, keys int) func(*caller) (string, func([]byte)
 }
 
 func (l *lab) startVariant(ctx context.Context, v variant) (e endpoints, err error) {
+	for name, value := range v.environment { // the nodes inherit it
+		if err := os.Setenv(name, value); err != nil {
+			return e, err
+		}
+		defer func() { err = errors.Join(err, os.Unsetenv(name)) }()
+	}
 	var r *server.Region
 	if v.previous {
 		r, err = l.previousRegion(ctx, v.arguments...)
