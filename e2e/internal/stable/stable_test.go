@@ -18,6 +18,7 @@ var publicPackages = map[string]string{
 	"cluster/budget":     "the region layer shares its memory pools with cluster/node",
 	"cluster/errcode":    "every layer above, and users of cluster/node, test errors for its codes",
 	"cmd/roundtabletest": "users start linked regions in their Go tests",
+	"e2e/must":           "the tests of every layer use it, and the layers have no common internal folder",
 }
 
 // changingConstants names the constants whose values are not promised, each with the reason.
