@@ -60,8 +60,6 @@ type shardReader struct {
 
 // read reads one page of each shard whose parent is finished.
 func (r *shardReader) read(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, clientTimeout)
-	defer cancel()
 	var out struct {
 		StreamDescription struct {
 			Shards []struct{ ShardID, ParentShardID string }
