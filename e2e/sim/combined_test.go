@@ -134,6 +134,23 @@ func TestCombinedPlansCover(t *testing.T) {
 	}
 }
 
+// TestDefaultCombinedSeedsCover names the features and faults for which a default seed must be added.
+func TestDefaultCombinedSeedsCover(t *testing.T) {
+	covered := []string{"auto scaling and metrics"} // it takes long, and TestDeliverySeeds has it
+	for _, seed := range slices.Concat(defaultSeeds["TestCombinedSeeds"], regressionSeeds["TestCombinedSeeds"]) {
+		plan := sim.DrawCombined(seed, 0)
+		covered = slices.Concat(covered, plan.Coverage().Features, plan.Coverage().Faults)
+	}
+	for _, pair := range sim.LegalPairs() {
+		for _, name := range []string{pair.Feature, pair.With} {
+			if !slices.Contains(covered, name) {
+				t.Errorf("no default seed has %q", name)
+				covered = append(covered, name)
+			}
+		}
+	}
+}
+
 func TestCoverageOmitsIdleFeatures(t *testing.T) {
 	rec := sim.Record{Plan: sim.Plan{Regions: 2}, Work: map[string]int{"merge": 3, "backups": 0}}
 	if got, want := rec.Coverage().Pairs(), []sim.Pair{{Feature: "global table", With: "merge"}}; !slices.Equal(got, want) {

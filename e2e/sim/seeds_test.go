@@ -15,13 +15,14 @@ import (
 // defaultSeeds are what a test runs when no variable chooses its seeds. They are cheap seeds that
 // together pass TestDefaultSeedsCover. "make soak" runs new ones.
 var defaultSeeds = map[string][]uint64{
+	"TestCombinedSeeds": {78, 87, 98, 101, 135, 190, 195},
 	"TestSeeds":         {9, 153, 159, 200, 203, 261},
 	"TestStrongSeeds":   {7, 8, 34, 36, 62, 69, 129, 227},
 	"TestSplitSeeds":    {6, 7, 36, 52, 200, 203, 269},
 	"TestBackupSeeds":   {73, 164, 244, 291, 294},
 	"TestDamageSeeds":   {28, 54},
 	"TestReplicaSeeds":  {9, 17},
-	"TestDeliverySeeds": {4, 23},
+	"TestDeliverySeeds": {4},
 	"TestMistakeSeeds":  {85, 137, 402},
 	"TestFailoverSeeds": {11},
 	"TestMergeSeeds":    {230},

@@ -42,6 +42,9 @@ var regressionSeeds = map[string][]uint64{
 	"TestSeeds": {
 		116, // a response is lost directly after a new peer's snapshot
 	},
+	"TestCombinedSeeds": {
+		99, // a node with a stale catalog describes a table as ACTIVE before its new stream records anything
+	},
 	"TestReplicaSeeds": {
 		4, // an unreachable replica is removed after a fast clock has left its membership's version in the future
 	},
