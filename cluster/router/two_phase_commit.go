@@ -209,9 +209,15 @@ func (x *transaction) abort(ctx context.Context, r *Router) {
 
 // commit commits a fully locked transaction and returns the decision. Another node may have
 // aborted it after a timeout.
-func (r *Router) commit(ctx context.Context, x *transaction) (_ command.Decision, err error) {
+func (r *Router) commit(ctx context.Context, x *transaction) (decision command.Decision, err error) {
 	ctx, timer := trace.Enter(ctx, trace.Decide)
-	defer func() { timer.End(err) }()
+	defer func() {
+		if err == nil && decision != command.Committed {
+			timer.End(trace.Failure("aborted"))
+		} else {
+			timer.End(err)
+		}
+	}()
 	step := txnStep(x.places[x.primary], command.Commit, command.Txn{ID: x.id, Millis: x.millis, Others: x.secondaries(), Token: x.token.Token, Digest: x.token.Digest})
 	out := r.executeAll(ctx, []TableCommand{step})[0]
 	if out.Err == nil {
