@@ -203,7 +203,7 @@ func (r *Replicator) linkTo(region string) sender.Link {
 	case l == nil:
 		return unlinked{errUnknownRegion(region)}
 	case r.config.Tracer != nil:
-		return tracedLink{Link: l, tracer: r.config.Tracer, remote: region}
+		return tracedLink{Link: l, tracer: r.config.Tracer, attributes: r.spanAttributes, remote: region}
 	}
 	return l
 }

@@ -22,6 +22,17 @@ type tracedLink struct {
 	*link.Link
 	tracer *trace.Tracer
 	remote string
+	// attributes is Replicator.spanAttributes.
+	attributes func(remote string, s *link.Shipment) []attribute.KeyValue
+}
+
+// spanAttributes names the other region of a batch, and its table if this region has it.
+func (r *Replicator) spanAttributes(remote string, s *link.Shipment) []attribute.KeyValue {
+	all := []attribute.KeyValue{attribute.String("roundtable.remote_region", remote)}
+	if t, ok := r.tables.Table(s.Table); ok {
+		all = append(all, trace.Table(t.Name))
+	}
+	return all
 }
 
 // Ship sends a batch and ends its spans when the reply arrives.
@@ -56,7 +67,7 @@ func (l tracedLink) begin(s *link.Shipment) (ends []func(error)) {
 		if parent == "" {
 			continue
 		}
-		ctx, end := l.tracer.Start(parent, "ship", trace.Group(group), attribute.String("roundtable.remote_region", l.remote))
+		ctx, end := l.tracer.Start(parent, "ship", append(l.attributes(l.remote, s), trace.Group(group))...)
 		s.Traces, ends = append(s.Traces, l.tracer.Of(ctx)), append(ends, end)
 		if len(ends) == maxTraces {
 			break
@@ -69,7 +80,7 @@ func (l tracedLink) begin(s *link.Shipment) (ends []func(error)) {
 func (r *Replicator) receive(ctx context.Context, from string, s *link.Shipment) (v link.Verdict) {
 	if r.config.Tracer != nil {
 		for _, parent := range s.Traces[:min(len(s.Traces), maxTraces)] {
-			_, end := r.config.Tracer.Start(parent, "merge", attribute.String("roundtable.remote_region", from))
+			_, end := r.config.Tracer.Start(parent, "merge", r.spanAttributes(from, s)...)
 			defer func() { end(failureOf(v, nil)) }()
 		}
 	}

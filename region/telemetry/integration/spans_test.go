@@ -282,6 +282,7 @@ func TestRefusedReplicationFails(t *testing.T) {
 			outcomes := map[codes.Code]string{}
 			for _, s := range r.trace(id)[path] {
 				outcomes[s.Status().Code] = s.Status().Description
+				r.wantAttributes(s, inOrders)
 			}
 			if _, succeeded := outcomes[codes.Unset]; !succeeded || outcomes[codes.Error] != "refused" {
 				r.Errorf("%s: got %v, want a refusal and a success", path, outcomes)
