@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/region/pipeline"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/warehouse/sqldb"
@@ -130,6 +131,7 @@ func (r *runner) step(ctx context.Context) (wait time.Duration, err error) {
 	r.awaits.Store("the warehouse")
 	defer release()
 	r.connectFailures++
+	_, connecting := r.env.Tracer.BeginWork(ctx)
 	err = r.withTarget(ctx, r.integration, publishTimeout, func(ctx context.Context, target Target) (err error) {
 		r.connectFailures = 0
 		if err := r.readState(ctx, target); err != nil {
@@ -143,6 +145,9 @@ func (r *runner) step(ctx context.Context) (wait time.Duration, err error) {
 		}
 		return err
 	})
+	if r.connectFailures > 0 && ctx.Err() == nil {
+		r.endSpan(connecting, r.status.Watermark, trace.Failure("connection_failed"))
+	}
 	return wait, err
 }
 
@@ -278,12 +283,24 @@ func (r *runner) resize(p period, took time.Duration, err error) {
 // applyTraced creates no span for a round that only advances the watermark.
 func (r *runner) applyTraced(ctx context.Context, target Target, p period) error {
 	ctx, work := r.env.Tracer.BeginWork(ctx)
-	from := time.UnixMilli(r.state.Watermark)
+	from := r.status.Watermark // the warehouse's own is up to idleInterval older
 	err := r.apply(ctx, target, p)
-	if work != nil && p.bytes > 0 {
-		work.End("deliver.warehouse", err, pipeline.Delivery{Table: r.integration.Table, Destination: r.integration.Warehouse, Lag: r.now().Sub(from)}.Attributes()...)
+	if p.bytes > 0 {
+		r.endSpan(work, from, err)
 	}
 	return err
+}
+
+// endSpan records an attempt to deliver the changes after a watermark, which is zero before the first load.
+func (r *runner) endSpan(work *trace.Work, watermark time.Time, err error) {
+	if work == nil {
+		return
+	}
+	d := pipeline.Delivery{Table: r.integration.Table, Destination: r.integration.Warehouse}
+	if !watermark.IsZero() {
+		d.Lag = r.now().Sub(watermark)
+	}
+	work.End("deliver.warehouse", err, d.Attributes()...)
 }
 
 func (r *runner) apply(ctx context.Context, target Target, p period) error {
