@@ -25,6 +25,7 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/trial"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/region/telemetry"
 )
 
 const metricHistoryUsage = "keep 14 days of table metrics for the CloudWatch API, auto scaling and roundtable advise"
@@ -217,7 +218,7 @@ func serve(ctx context.Context, s serveSettings, hangups <-chan os.Signal) error
 	if err := s.detectDefaults(ctx, logger); err != nil {
 		return err
 	}
-	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { logger.Warn("failed to collect or export telemetry", "error", err) }))
+	otel.SetErrorHandler(otel.ErrorHandlerFunc(telemetry.ErrorLog(logger)))
 	keys, err := s.encryption.keys(ctx)
 	if err != nil {
 		return err
