@@ -191,3 +191,20 @@ func TestUnknownMethodDoesNotNameASpan(t *testing.T) {
 		}
 	}
 }
+
+func TestDescribeTableWithoutAQuorum(t *testing.T) {
+	run(t, threeNodes(), false, func(r *rig) {
+		names := r.NodesOf("eu")
+		n := r.At(names[0])
+		n.CreateTable(orders)
+		for _, other := range names[1:] {
+			r.Net.Cut(names[0], other)
+		}
+		id, traced := r.newTrace()
+		r.must(n.Client.DescribeTable(r.Context(), &dynamodb.DescribeTableInput{TableName: new(orders)}, traced))
+		if l := r.slowLine(id); l.Duration > 500*time.Millisecond || l.Slowest.Group != 1 || l.Slowest.Error == "" {
+			r.Errorf("want a failed wait for the catalog of at most 500 ms, got %s", l.text)
+		}
+		r.Net.HealAll()
+	})
+}
