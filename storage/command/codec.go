@@ -15,7 +15,7 @@ import (
 //	kind     u8
 //	flags    u8
 //	request  session, seq, low as uvarints       if flagRequest
-//	key      uvarint length, bytes               unless Transact, Consumer, Configure, Turn, Trim, Journal, Import, Load, Split or Cursor
+//	key      uvarint length, bytes               unless Transact, Consumer, Configure, Turn, Trim, Journal, Import, Load, Split, Cursor or ImportTokens
 //	item     uvarint length, bytes               if flagItem
 //	cond     as package expr writes it           if flagCondition
 //	update   as package expr writes it           if flagUpdate
@@ -35,6 +35,7 @@ import (
 //	index    as IndexUpdate.append writes it     UpdateIndex only
 //	split    as SplitRequest.append writes it    Split only
 //	cursor   as CursorRequest.append writes it   Cursor only
+//	tokens   as appendTokens writes them         ImportTokens only
 //	until    uvarint                             Tend, if it has an ExpireUntil
 //	reset    as ResetRequest.append writes it    ResetVersion only
 //	millis   uvarint                             if flagMillis
@@ -125,6 +126,8 @@ func (c *Command) append(dst []byte, e expr.Encoder) []byte {
 		dst = c.Trim.append(dst)
 	case Import:
 		dst = c.Import.Append(dst)
+	case ImportTokens:
+		dst = appendTokens(dst, c.Tokens)
 	case Load:
 		dst = c.Load.append(dst)
 	case UpdateIndex:
@@ -309,6 +312,8 @@ func readArgument(r *codec.Reader, c *Command, encoded Kind, shared bool) {
 		c.Trim = readTrim(r)
 	case Import:
 		c.Import = ReadImportBatch(r)
+	case ImportTokens:
+		c.Tokens = readTokens(r)
 	case Load:
 		c.Load = readLoad(r)
 	case UpdateIndex:

@@ -105,6 +105,7 @@ func examples(t testing.TB) map[string]*Command {
 		"configure-told": {Kind: Configure, Settings: settings},
 		"configure-kept": {Kind: Configure, Settings: kept},
 		"tend-bounded":   {Kind: Tend, Key: []byte("k5"), ExpireUntil: 1000},
+		"import-tokens":  {Kind: ImportTokens, Tokens: []ImportToken{{Key: []byte("k6"), Hash: [16]byte{1, 15: 2}, AgeMillis: 300, Digest: []byte("d")}}},
 		"reset-version":  {Kind: ResetVersion, Key: []byte("k5"), Reset: ResetRequest{LeadMillis: 1000, TakeOver: true}},
 		"turn":           {Kind: Turn, Turn: 300},
 		"merge-saw":      {Kind: Merge, Key: []byte("k5"), Version: v, Turn: 300, Saw: v.Append(nil)},
@@ -348,6 +349,8 @@ func TestLevelOf(t *testing.T) {
 		b := c.Append(nil)
 		want := FirstLevel
 		switch {
+		case c.Kind == ImportTokens:
+			want = LevelStrongExtensions
 		case c.Kind == ResetVersion, c.ExpireUntil != 0:
 			want = NinthLevel
 		case c.Kind == Journal, c.Kind == Split, c.Kind == Cursor, name == "finish-timed":

@@ -104,12 +104,14 @@ const (
 	ResetVersion
 	// attributeMerge is the encoding of a Merge that has Metadata. It is of TenthLevel.
 	attributeMerge
+	// ImportTokens stores the idempotency tokens of another partition. It needs LevelStrongExtensions.
+	ImportTokens
 )
 
 // hasKey reports whether a command of the kind is about one item.
 func (k Kind) hasKey() bool {
 	switch k {
-	case Transact, Consumer, Configure, Turn, Trim, Journal, Import, Load, UpdateIndex, Split, Cursor:
+	case Transact, Consumer, Configure, Turn, Trim, Journal, Import, Load, UpdateIndex, Split, Cursor, ImportTokens:
 		return false
 	}
 	return true
@@ -171,7 +173,7 @@ type ConsumerChange struct {
 type Command struct {
 	Request RequestID
 	Kind    Kind
-	// Key is the encoded primary key. Transact, Consumer, Configure, Turn, Trim, Journal, Import, Load, Split and Cursor have none.
+	// Key is the encoded primary key. Transact, Consumer, Configure, Turn, Trim, Journal, Import, Load, Split, Cursor and ImportTokens have none.
 	Key []byte
 	// Turn is the number of a Turn. For a Merge it is the last that the partition had begun
 	// which the state was read at, 0 where that is not known.
@@ -213,6 +215,7 @@ type Command struct {
 	Index    *IndexUpdate
 	Split    *SplitRequest
 	Cursor   *CursorRequest
+	Tokens   []ImportToken
 }
 
 // Result is what a partition answered to a command.

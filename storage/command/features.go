@@ -227,4 +227,7 @@ const (
 	LevelArchivePresence = EleventhLevel
 	// LevelLeaderTimings makes a leader tell the sender of a command how long each step of its commit took.
 	LevelLeaderTimings = EleventhLevel
+	// LevelStrongExtensions adds transactions and TTL to strong tables. It adds ImportTokens, and lets locks
+	// and their outcomes name the other items of their transaction.
+	LevelStrongExtensions = EleventhLevel
 )

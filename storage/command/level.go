@@ -78,7 +78,7 @@ func KindOf(b []byte) Kind {
 }
 
 // newestKind is the last of the kinds.
-const newestKind = attributeMerge
+const newestKind = ImportTokens
 
 // level returns the level that introduced the kind.
 func (k Kind) level() Level {
@@ -97,8 +97,10 @@ func (k Kind) level() Level {
 		return EighthLevel
 	case k <= ResetVersion:
 		return NinthLevel
-	case k <= newestKind:
+	case k <= attributeMerge:
 		return TenthLevel
+	case k <= newestKind:
+		return EleventhLevel
 	default:
 		return NewestLevel + 1
 	}

@@ -17,6 +17,9 @@ type Txn struct {
 	// Anchor is the primary: the item that holds the commit record. Every lock names it.
 	Anchor Place
 	// Others lists the secondaries. Commit stores them until all have finished.
+	//
+	// From LevelStrongExtensions on, a lock may have them too, and a secondary's lock then lists the primary. The
+	// item remembers them, so that a forced recovery can tell whether it has the whole transaction.
 	Others []Place
 	// Decision is the outcome that Finish applies.
 	Decision Decision

@@ -183,6 +183,11 @@ func KeyedTokenKey(ks Keyspace, period uint64, kind byte, id [16]byte, key []byt
 	return append(append(append(k, kind), id[:]...), key...)
 }
 
+// SplitKeyedTokenKey returns the last three arguments of KeyedTokenKey. The key must be one that a partition Owns.
+func SplitKeyedTokenKey(token []byte) (kind byte, id [16]byte, key []byte) {
+	return token[keyedTokenHead-len(id)-1], [16]byte(token[keyedTokenHead-len(id):]), token[keyedTokenHead:]
+}
+
 // JournalKey returns the key of a record of the change journal.
 func JournalKey(ks Keyspace, group uint64, part byte, number uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(GroupPrefix(ks, Journal, group), part), number)

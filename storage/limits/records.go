@@ -75,4 +75,6 @@ const (
 	_ uint = MaxEngineKeyBytes - (MaxKeyBytes + keySlack)
 	_ uint = MaxEngineKeyBytes - (MaxLabelBytes + keySlack)
 	_ uint = LegacyMessageBytes - MaxSnapshotChunkBytes
+	// In a strong table, a lock also has the other items, the token and the digest of its transaction.
+	_ uint = MaxEngineValueBytes - (MaxLockRecordBytes + MaxCommitRecordBytes + 2*MaxLabelBytes)
 )

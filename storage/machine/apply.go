@@ -90,6 +90,8 @@ type applier struct {
 	// readOnly names it.
 	fenced   bool
 	readOnly string
+	// handingOver and recovering say that a fence is that of a handover, or the RecoveryFence.
+	handingOver, recovering bool
 	// importing suppresses stream records while imported items are written.
 	importing bool
 	// loaded has every item key of a partition that is loading. It is nil unless this process has
@@ -358,6 +360,9 @@ func (a *applier) execute(c *command.Command, prior []byte, res *command.Result)
 		return a.applyTrim(c.Trim, res)
 	case command.Import:
 		return a.applyImport(c.Import, res)
+	case command.ImportTokens:
+		res.Err = a.importTokens(c.Tokens)
+		return nil
 	case command.Load:
 		return a.applyLoad(c.Load, res)
 	case command.UpdateIndex:

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"encoding/binary"
 	"slices"
 	"strings"
 
@@ -20,6 +21,35 @@ const FencePrefix = "fence:"
 // HandoverFencePrefix begins the name of a fence on a partition that may be destroyed once it is
 // sealed. It is not sealed while other partitions still need one of its commit records.
 const HandoverFencePrefix = FencePrefix + "handover:"
+
+// moveFencePrefix is like HandoverFencePrefix for a table that moves into its last region. A router
+// recognizes its refusals by their kind, ResourceNotFound, and repeats the requests there.
+const moveFencePrefix = FencePrefix + "move:"
+
+func isHandover(name string) bool {
+	return strings.HasPrefix(name, HandoverFencePrefix) || strings.HasPrefix(name, moveFencePrefix)
+}
+
+// RecoveryFence preserves what a partition knows of transactions after a forced recovery, until that has
+// been compared with the other partitions. No transaction is aborted and no outcome is deleted meanwhile.
+// It requires command.LevelStrongExtensions.
+const RecoveryFence = FencePrefix + "recovery"
+
+// Recovering reports whether the partition has the RecoveryFence.
+func (p *Partition) Recovering() bool {
+	_, ok := (*p.consumers.Load())[RecoveryFence]
+	return ok
+}
+
+// BeginRecovery returns the command that sets the RecoveryFence. It must be the first after the surviving log.
+func (p *Partition) BeginRecovery() command.Command {
+	clock := binary.AppendUvarint(nil, uint64(p.CommitClock()))
+	return command.Command{Kind: command.Consumer, Consumer: command.ConsumerChange{Op: command.Register, Name: RecoveryFence, State: clock}}
+}
+
+func errRecovering() *storage.Error {
+	return storage.Errorf(storage.Unavailable, "the table's transactions are being checked after a forced recovery")
+}
 
 // ReadFencePrefix begins the name of a fence that also refuses Get, GetAll and Page. It marks a
 // partition whose items may have changed elsewhere.
@@ -43,13 +73,15 @@ func (p *Partition) ReadOnlyFences() (names []string) {
 // noteFences derives the effect of the fences from the consumers. A read fence takes effect before
 // the commit, for which consistent reads wait.
 func (a *applier) noteFences() {
-	a.fenced, a.readOnly = false, ""
+	a.fenced, a.handingOver, a.readOnly = false, false, ""
+	_, a.recovering = a.consumers[RecoveryFence]
 	reads := false
 	for name := range a.consumers {
 		if strings.HasPrefix(name, ReadOnlyFencePrefix) {
 			a.readOnly = max(a.readOnly, name)
 		} else if isFence(name) {
 			a.fenced, reads = true, reads || strings.HasPrefix(name, ReadFencePrefix)
+			a.handingOver = a.handingOver || isHandover(name)
 		}
 	}
 	a.p.readFenced.Store(reads)
@@ -78,6 +110,9 @@ func errFenced() *storage.Error {
 
 // refuseWrite is the error of a fenced write. A table outlives a handover, so clients may retry.
 func (a *applier) refuseWrite() *storage.Error {
+	if a.recovering {
+		return errRecovering()
+	}
 	for name := range a.consumers {
 		if strings.HasPrefix(name, HandoverFencePrefix) {
 			return storage.Errorf(storage.Unavailable, "the table is moving to other partitions")
@@ -97,7 +132,7 @@ func (a *applier) fence(c *command.ConsumerChange, res *command.Result) Consumer
 		return ConsumerState{}
 	}
 	fence := ConsumerState{Seq: a.meta.NextSeq - 1}
-	if readOnly || len(a.locks.items) == 0 && (len(a.locks.commitRecords) == 0 || !strings.HasPrefix(c.Name, HandoverFencePrefix)) {
+	if readOnly || c.Name == RecoveryFence || len(a.locks.items) == 0 && (len(a.locks.commitRecords) == 0 || !isHandover(c.Name)) {
 		fence.State = slices.Clone(c.State)
 	}
 	a.setConsumer(c.Name, fence, res)

@@ -273,6 +273,10 @@ func (in *fuzzInput) command() command.Command {
 		if in.target.Settings == nil && in.chance(2) {
 			return command.Command{Kind: command.Configure, Settings: in.settings()}
 		}
+		if in.target.Import != nil && in.chance(4) {
+			token := command.ImportToken{Key: in.key(), AgeMillis: choose(in, 0, TokenWindow-1, TokenWindow, in.millis), Digest: []byte(in.label("a"))}
+			return command.Command{Kind: command.ImportTokens, Tokens: slices.Repeat([]command.ImportToken{token}, 1+in.below(3))}
+		}
 		return command.Command{Kind: command.Import, Import: in.importBatch()}
 	}
 	// The range includes kinds that do not exist.
@@ -324,7 +328,7 @@ func (in *fuzzInput) command() command.Command {
 func (in *fuzzInput) encode(c *command.Command, level command.Level) []byte {
 	c.Settings = c.Settings.At(level)
 	b := c.Append(nil)
-	if c.Kind > command.Turn && c.Kind != command.ResetVersion && c.Import == nil && c.Load == nil && c.Journal == nil { // Trim and unknown kinds: no flags, and two bytes of arguments
+	if c.Kind > command.Turn && c.Kind != command.ResetVersion && c.Import == nil && c.Tokens == nil && c.Load == nil && c.Journal == nil { // Trim and unknown kinds: no flags, and two bytes of arguments
 		b = []byte{byte(c.Kind), 0, byte(in.below(4)), byte(in.below(128))}
 	}
 	if in.chance(12) && c.Kind != command.Configure {

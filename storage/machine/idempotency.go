@@ -99,14 +99,20 @@ func findToken(key tokenKey, nowMillis int64, get func(key []byte) ([]byte, erro
 		if record == nil {
 			continue
 		}
-		r := codec.Reader{Rest: record}
-		format, millis := r.Byte(), int64(r.Uvarint())
-		if r.Failed() || format != tokenFormat {
-			return nil, false, storage.Errorf(storage.Corrupt, "malformed idempotency token record")
-		}
-		return r.Rest, nowMillis-millis < TokenWindow, nil
+		millis, value, err := decodeToken(record)
+		return value, err == nil && nowMillis-millis < TokenWindow, err
 	}
 	return nil, false, nil
+}
+
+// decodeToken returns when a token was stored, and its value.
+func decodeToken(record []byte) (millis int64, value []byte, err error) {
+	r := codec.Reader{Rest: record}
+	format, millis := r.Byte(), int64(r.Uvarint())
+	if r.Failed() || format != tokenFormat {
+		return 0, nil, storage.Errorf(storage.Corrupt, "malformed idempotency token record")
+	}
+	return millis, r.Rest, nil
 }
 
 // tokenRecord returns the record at a key, or nil.
@@ -146,12 +152,15 @@ func (p *Partition) TokenUsed(key []byte, t *command.Txn, nowMillis int64) (bool
 }
 
 // putToken stores a value for TokenWindow.
-func (a *applier) putToken(token tokenKey, value []byte) {
+func (a *applier) putToken(token tokenKey, value []byte) { a.putTokenAt(a.millis, token, value) }
+
+// putTokenAt stores a value as of a time within the last TokenWindow.
+func (a *applier) putTokenAt(millis int64, token tokenKey, value []byte) {
 	if a.tokens.pending == nil {
 		a.tokens.pending = map[string][]byte{}
 	}
-	key := token(tokenPeriod(a.millis))
-	record := append(binary.AppendUvarint([]byte{tokenFormat}, uint64(a.millis)), value...)
+	key := token(tokenPeriod(millis))
+	record := append(binary.AppendUvarint([]byte{tokenFormat}, uint64(millis)), value...)
 	a.batch.Put(key, record)
 	a.tokens.pending[string(key)] = record
 	a.tokens.added++

@@ -67,6 +67,15 @@ func (a *applier) applyJournal(req *command.JournalRequest, res *command.Result)
 // Journal returns the committed state of the change journal.
 func (p *Partition) Journal() *journal.State { return p.journalState.Load() }
 
+// CommitClock returns the commit clock as of the last applied entry.
+func (p *Partition) CommitClock() int64 {
+	s := p.Journal()
+	if wall := p.meta.Load().WallMillis; wall != s.DiscardedClock {
+		return max(wall, s.ClockFloor)
+	}
+	return s.ClockFloor
+}
+
 // ReadJournal is journal.Journal.Read. s must come from this partition's Journal.
 func (p *Partition) ReadJournal(s *journal.State, from journal.Offset, maxBytes int64) (journal.Page, error) {
 	page, err := p.journal.Read(s, from, maxBytes)

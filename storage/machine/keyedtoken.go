@@ -3,8 +3,10 @@ package machine
 import (
 	"crypto/sha256"
 
+	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/layout"
+	"github.com/roundtabledb/roundtable/storage/limits"
 )
 
 // A partition may have too many tokens to copy at a split. From command.LevelKeyedTokens on they are
@@ -37,7 +39,7 @@ func (p *Partition) keyedClientToken(token, key []byte) tokenKey {
 // findClientToken returns the digest that a token was used with. key is the transaction's smallest.
 func (p *Partition) findClientToken(m *Meta, token, key []byte, nowMillis int64, get func([]byte) ([]byte, error)) (digest []byte, known bool, err error) {
 	digest, known, err = findToken(p.groupToken(clientToken(token)), nowMillis, get)
-	if err != nil || known || m.Parent == 0 {
+	if err != nil || known || m.Parent == 0 && m.Import == nil {
 		return digest, known, err
 	}
 	return findToken(p.keyedClientToken(token, key), nowMillis, get)
@@ -49,6 +51,24 @@ func (a *applier) putClientToken(t *command.Txn, key []byte) {
 	if a.keysTokens() {
 		a.putToken(a.p.keyedClientToken(t.Token, key), t.Digest)
 	}
+}
+
+// importTokens executes ImportTokens. The tokens expire when they would have in their source.
+func (a *applier) importTokens(tokens []command.ImportToken) *storage.Error {
+	if a.meta.Import == nil {
+		return storage.Validationf("import: the partition is not a copy")
+	}
+	for _, t := range tokens {
+		if a.checkKey(t.Key) != nil || len(t.Digest) > limits.MaxLabelBytes {
+			return storage.Validationf("import: invalid token")
+		}
+	}
+	for _, t := range tokens {
+		if t.AgeMillis < min(TokenWindow, a.millis) {
+			a.putTokenAt(a.millis-t.AgeMillis, a.p.keyedToken(tokenOfClient, t.Hash, t.Key), t.Digest)
+		}
+	}
+	return nil
 }
 
 // noteUnkeyedTokens runs before the partition's first entry of command.LevelKeyedTokens. Children could

@@ -24,7 +24,7 @@ func (a *applier) trimTokens() error {
 	t := &a.tokens
 	n := trimStep + 2*t.added + a.trimming.extra
 	t.added = 0
-	if a.level < command.LevelTransactions || t.newPeriod {
+	if a.level < command.LevelTransactions || t.newPeriod || a.recovering {
 		return nil
 	}
 	if err := a.trimTokenSection(layout.Tokens, &t.byGroup, n); err != nil || !a.keysTokens() {
@@ -106,6 +106,9 @@ func collectTokens(view *engine.View, m *Meta, lo, hi []byte, limit int, keys *[
 // tokensDue resumes at tokenCursors, so it skips each deleted token once, and an idle partition
 // opens one iterator per section and token period.
 func (p *Partition) tokensDue(m *Meta, now int64) (bool, error) {
+	if p.Recovering() {
+		return false, nil
+	}
 	period := max(tokenPeriod(now), 1) - 1
 	for i, section := range [...]byte{layout.Tokens, layout.KeyedTokens} {
 		var cursor []byte

@@ -28,7 +28,8 @@ const (
 // lockFormat is the first byte of locks and commit records. It is followed by:
 //
 //	lock           transaction ID, action u8, table and key of the primary lock,
-//	               the changed attributes if the action has lockChanges, item
+//	               the changed attributes if the action has lockChanges,
+//	               other items, token and digest if the action has lockOthers, item
 //	commit record  the other participants, as command.AppendPlaces encodes them
 //
 // A commit record with the zero ID marks the partition as closed to commits.
@@ -40,6 +41,9 @@ const timedLockFormat = 2
 
 // lockChanges is a flag beside a lock's action. It is used from command.LevelAttributeMerge on.
 const lockChanges = 1 << 7
+
+// lockOthers is another such flag. It is used from command.LevelStrongExtensions on.
+const lockOthers = 1 << 6
 
 func appendLockHeader(dst []byte, millis int64) []byte {
 	if millis == 0 {
@@ -87,6 +91,9 @@ type intent struct {
 	changes []crdt.Change
 	// millis is the commit clock when the lock was taken.
 	millis int64
+	// others is the encoded command.Txn.Others, or nil. Only with it does a primary have the client's token and
+	// digest. A forced recovery needs them to complete a transaction whose Commit is lost.
+	others, token, digest []byte
 }
 
 // locks is the applier's in-memory state of two-phase commits. Few are in progress at a time.
@@ -109,6 +116,10 @@ func (i *intent) append(dst []byte) []byte {
 		dst[at] |= lockChanges
 		dst = crdt.AppendChanges(dst, i.changes)
 	}
+	if i.others != nil {
+		dst[at] |= lockOthers
+		dst = codec.AppendBytes(codec.AppendBytes(codec.AppendBytes(dst, i.others), i.token), i.digest)
+	}
 	return append(dst, i.item...)
 }
 
@@ -120,6 +131,9 @@ func decodeIntent(b []byte) (*intent, error) {
 	i.primary = command.Place{Table: string(r.Bytes()), Key: r.BytesOrNil()}
 	if i.action&lockChanges != 0 {
 		i.action, i.changes = i.action&^lockChanges, crdt.ReadChanges(&r)
+	}
+	if i.action&lockOthers != 0 {
+		i.action, i.others, i.token, i.digest = i.action&^lockOthers, r.BytesOrNil(), r.BytesOrNil(), r.BytesOrNil()
 	}
 	if i.item = r.Rest; r.Failed() || i.action > remove || (i.action == write) != (len(i.item) > 0) {
 		return nil, storage.Errorf(storage.Corrupt, "malformed lock record of %d bytes", len(b))
@@ -194,6 +208,10 @@ func (a *applier) lock(c *command.Command, old *Stored, e effect, res *command.R
 	for n := range i.changes { // the names may share memory with the log entry
 		i.changes[n].Name = strings.Clone(i.changes[n].Name)
 	}
+	// A strong table does not merge attributes, and a record has no room for both.
+	if t := c.Txn; len(t.Others) > 0 && i.changes == nil && a.level >= command.LevelStrongExtensions {
+		i.others, i.token, i.digest = command.AppendPlaces(nil, t.Others), slices.Clone(t.Token), slices.Clone(t.Digest)
+	}
 	res.Millis = i.millis
 	a.locks.items[string(c.Key)], a.locks.dirty = i, true
 	a.batch.Put(layout.LockKey(a.p.ks, c.Key), i.append(nil))
@@ -210,7 +228,7 @@ func (a *applier) release(key []byte, d verdict, res *command.Result) error {
 	delete(a.locks.items, string(key))
 	a.locks.dirty = true
 	a.batch.Delete(layout.LockKey(a.p.ks, key))
-	a.recordOutcome(key, i.id, d)
+	a.recordOutcome(key, i.id, d, i.others)
 	if d.decision != command.Committed {
 		return nil
 	}
@@ -247,10 +265,11 @@ func outcomeToken(key []byte, id command.TxnID) []byte {
 	return binary.BigEndian.AppendUint64(append([]byte{tokenOfItem}, id[:]...), xxhash.Sum64(key))
 }
 
-func (a *applier) recordOutcome(key []byte, id command.TxnID, d verdict) {
+// recordOutcome stores the decision as a byte. If there is a commit time, it follows as a uvarint, and then others.
+func (a *applier) recordOutcome(key []byte, id command.TxnID, d verdict, others []byte) {
 	value := []byte{byte(d.decision)}
 	if d.millis != 0 {
-		value = binary.AppendUvarint(value, uint64(d.millis))
+		value = append(binary.AppendUvarint(value, uint64(d.millis)), others...)
 	}
 	if a.keysTokens() {
 		a.putToken(a.p.keyedToken(tokenOfItem, id, key), value)
@@ -270,15 +289,28 @@ func (a *applier) txnOutcome(key []byte, id command.TxnID) (verdict, error) {
 	if err == nil && !known && (!a.keysTokens() || a.millis < a.meta.UnkeyedTokensUntil) {
 		d, known, err = findToken(a.p.groupToken(outcomeToken(key, id)), a.millis, a.tokenRecord)
 	}
-	if err != nil || !known || len(d) == 0 {
+	if err != nil || !known {
 		return verdict{}, err
 	}
-	millis, _ := binary.Uvarint(d[1:])
-	return verdict{command.Decision(d[0]), int64(millis)}, nil
+	outcome, _ := decodeOutcome(d)
+	return outcome, nil
+}
+
+// decodeOutcome reads what recordOutcome has stored.
+func decodeOutcome(value []byte) (d verdict, others []byte) {
+	if len(value) == 0 {
+		return verdict{}, nil
+	}
+	millis, n := binary.Uvarint(value[1:])
+	return verdict{command.Decision(value[0]), int64(millis)}, value[1+max(n, 0):]
 }
 
 // decide executes Commit, Resolve and Finish.
 func (a *applier) decide(c *command.Command, res *command.Result) error {
+	if a.recovering && (c.Kind != command.Finish || c.Txn.Decision != command.Committed) {
+		res.Err = errRecovering()
+		return nil
+	}
 	switch c.Kind {
 	case command.Commit:
 		return a.commitTxn(c, res)
@@ -286,6 +318,9 @@ func (a *applier) decide(c *command.Command, res *command.Result) error {
 		return a.resolve(c, res)
 	}
 	if a.locks.holds(c.Key, c.Txn.ID) {
+		if i := a.locks.items[string(c.Key)]; len(i.token) > 0 && c.Txn.Decision == command.Committed {
+			a.putClientToken(&command.Txn{Token: i.token, Digest: i.digest}, c.Key)
+		}
 		return a.release(c.Key, verdict{c.Txn.Decision, c.Txn.Millis}, res)
 	}
 	if id := string(c.Key) + string(c.Txn.ID[:]); c.Txn.Force && a.locks.commitRecords[id].others != nil {
@@ -356,7 +391,7 @@ func (a *applier) resolve(c *command.Command, res *command.Result) error {
 		if a.locks.holds(c.Key, id) {
 			err = a.release(c.Key, d, res)
 		} else {
-			a.recordOutcome(c.Key, id, d)
+			a.recordOutcome(c.Key, id, d, nil)
 		}
 	}
 	d.answer(res)
