@@ -21,6 +21,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -60,6 +61,9 @@ type Options struct {
 	// Others returns the other nodes whose clocks vote. It reports false while they are unknown, and the time
 	// cannot be established until then.
 	Others func() ([]cluster.NodeID, bool)
+	// Vote, if set, names the vote that a node shares with others, such as that of its region. The first of them
+	// to answer casts it. It returns "" for a node that shares this node's vote.
+	Vote func(cluster.NodeID) string
 	// Ask requests a node's Answer. It calls done once, on any goroutine. The answer is empty if the node cannot
 	// report its time.
 	Ask func(to cluster.NodeID, timeout time.Duration, done func([]byte, error))
@@ -106,6 +110,9 @@ func New(o Options) *Clock {
 	}
 	if o.Linked == nil || o.Tuning.IgnoreRegions {
 		o.Linked = func() ([]string, bool) { return nil, true }
+	}
+	if o.Vote == nil {
+		o.Vote = func(id cluster.NodeID) string { return string(id) }
 	}
 	if o.Stored == nil {
 		o.Stored = func() time.Time { return time.Unix(0, 0) }
@@ -247,6 +254,7 @@ type told struct {
 	// tells is false if the node did not report a time. heard is false if it did not respond at all.
 	tells, heard bool
 	took         time.Duration
+	vote         string
 }
 
 // round polls all other nodes and updates the region time from their answers.
@@ -255,22 +263,27 @@ func (c *Clock) round(ctx context.Context) {
 	if !ok {
 		return
 	}
-	answers := make(chan told, len(others))
+	others = slices.DeleteFunc(slices.Clone(others), func(id cluster.NodeID) bool { return c.options.Vote(id) == "" })
+	answers, uncast := make(chan told, len(others)), map[string]bool{}
 	for _, id := range others {
-		asked := c.elapsed()
+		asked, vote := c.elapsed(), c.options.Vote(id)
+		uncast[vote] = true
 		c.options.Ask(id, askTimeout, func(answer []byte, err error) {
-			t := told{took: c.elapsed() - asked, heard: err == nil}
+			t := told{took: c.elapsed() - asked, heard: err == nil, vote: vote}
 			// The node read its clocks between the request and the response, so assume the midpoint.
 			t.sight, t.tells = readAnswer(answer, asked+t.took/2)
 			answers <- t
 		})
 	}
-	v := view{voters: 1 + len(others), slack: near}
+	v := view{voters: 1 + len(uncast), slack: near}
 	v.sights = append(v.sights, c.sight(c.belief.Load()))
 	for range others {
 		select {
 		case t := <-answers:
-			v.add(t)
+			if t.heard && uncast[t.vote] {
+				delete(uncast, t.vote)
+				v.add(t)
+			}
 		case <-ctx.Done():
 			return
 		}

@@ -29,6 +29,7 @@ type node struct {
 	id     int
 	*Clock
 	stop func()
+	vote func(cluster.NodeID) string
 
 	mu sync.Mutex
 	// off is the error of the wall clock. silent makes the node unreachable, and old makes it answer like a release
@@ -59,7 +60,7 @@ func (r *region) close() {
 }
 
 func (n *node) start() {
-	c := New(Options{Wall: n.wall, Others: n.others, Ask: n.ask})
+	c := New(Options{Wall: n.wall, Others: n.others, Ask: n.ask, Vote: n.vote})
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { c.Run(ctx) })

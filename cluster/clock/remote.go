@@ -216,3 +216,23 @@ func (c *Clock) Passed(replicas []string) (t time.Time, whyNot string) {
 	}
 	return passed.at(c.elapsed()), ""
 }
+
+// PassedInTwo returns the latest time that has passed in two regions, among this one and the given others. One wrong
+// clock cannot advance it. If there is none, it says why.
+func (c *Clock) PassedInTwo(others []string) (t time.Time, whyNot string) {
+	b, rs := c.belief.Load(), *c.remotes.Load()
+	if !b.known || !c.compared.Load() {
+		return c.Passed(nil)
+	}
+	times := []origin{b.time}
+	for _, region := range others {
+		if r := rs[region]; r.known {
+			times = append(times, r.time)
+		}
+	}
+	if len(times) < 2 {
+		return time.Time{}, "no other region has told its time since the node started; waiting for " + strings.Join(others, " or ")
+	}
+	slices.Sort(times)
+	return times[len(times)-2].at(c.elapsed()), ""
+}

@@ -11,11 +11,12 @@ import (
 func (n *Node) wireClock() {
 	n.time = &timekeeper{
 		id: n.config.ID, region: n.config.Region, multiRegion: n.config.Lent, trustWall: n.config.Faults.TrustClock,
-		wall: n.config.Now, catalogPeers: n.discovery.CatalogPeers, catalog: n.catalog,
+		wall: n.config.Now, catalogPeers: n.discovery.CatalogPeers, catalog: n.catalog, passedElsewhere: n.config.Passed,
 	}
 	n.clock = clock.New(clock.Options{
 		Wall:   n.config.Now,
 		Others: n.time.clockPeers,
+		Vote:   n.time.voteOf,
 		Ask: func(to cluster.NodeID, timeout time.Duration, done func([]byte, error)) {
 			n.transport.Call(to, transport.Control, transport.ConfirmTerm, 0, nil, timeout, done)
 		},

@@ -132,6 +132,9 @@ type Config struct {
 	// Home is the region's catalog if this is an embedded node. Its cluster's version then never
 	// rises above that region's.
 	Home *catalog.Catalog
+	// Passed, if set, returns the time up to which items may expire, or why none may. An embedded node
+	// uses it to ask the clocks of the regions.
+	Passed func() (t time.Time, whyNot string)
 	// Version names the binary in the node's status.
 	Version string
 

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/clock"
@@ -21,8 +22,14 @@ type ClockReport struct {
 	VersionsAhead map[string]time.Duration `json:"versionsAheadNanos,omitempty"`
 }
 
-// ClockReport describes the node as it is now.
-func (n *Node) ClockReport() ClockReport { return n.time.report() }
+// ClockReport describes the node as it is now. TTLSuspended includes the tables of its embedded nodes.
+func (n *Node) ClockReport() ClockReport {
+	r := n.time.report()
+	for _, embedded := range n.processNodes()[1:] {
+		maps.Copy(r.TTLSuspended, embedded.time.report().TTLSuspended)
+	}
+	return r
+}
 
 // VersionReset is the result of one call of ResetVersions.
 type VersionReset = versionreset.Progress

@@ -3,6 +3,7 @@ package node
 import (
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
@@ -18,6 +19,7 @@ type timekeeper struct {
 	region                 string
 	multiRegion, trustWall bool
 	wall                   func() time.Time
+	passedElsewhere        func() (time.Time, string)
 	catalogPeers           func() []cluster.PeerID
 	catalog                *catalog.Catalog
 	clock                  *clock.Clock
@@ -56,6 +58,18 @@ func (k *timekeeper) clockPeers() ([]cluster.NodeID, bool) {
 	return slices.Sorted(maps.Keys(nodes)), len(voters) > 0
 }
 
+// voteOf gives each region one vote on the time of a multi-region cluster. Otherwise a region whose nodes
+// all have the same wrong time could be the majority of this node's peers.
+func (k *timekeeper) voteOf(id cluster.NodeID) string {
+	if !k.multiRegion {
+		return string(id)
+	}
+	if _, region, _ := strings.Cut(string(id), "@"); !strings.HasSuffix(string(k.id), "@"+region) {
+		return region
+	}
+	return ""
+}
+
 // linkedRegions lists the regions that this one had met before the node restarted. It reports false
 // until the catalog is loaded. A multi-region cluster compares the regions' clocks by itself.
 func (k *timekeeper) linkedRegions() ([]string, bool) {
@@ -71,11 +85,7 @@ func (k *timekeeper) linkedRegions() ([]string, bool) {
 func (k *timekeeper) storedTime() time.Time {
 	var millis int64
 	for _, g := range k.host.Groups() {
-		journal := g.Machine().Journal()
-		if wall := g.Machine().Meta().WallMillis; wall != journal.DiscardedClock {
-			millis = max(millis, wall)
-		}
-		millis = max(millis, journal.ClockFloor)
+		millis = max(millis, g.Machine().CommitClock())
 	}
 	return time.UnixMilli(millis)
 }
@@ -98,6 +108,9 @@ func (k *timekeeper) bestTime() time.Time {
 
 // passed is the time up to which a table's items may expire.
 func (k *timekeeper) passed(t *catalog.Table) (time.Time, string) {
+	if k.passedElsewhere != nil {
+		return k.passedElsewhere()
+	}
 	return k.clock.Passed(t.Global.Others(k.region))
 }
 

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -223,6 +224,8 @@ func (sv *Supervisor) config(union *catalog.Union, l *Node) node.Config {
 	c.MemoryBudget = max(c.MemoryBudget/memoryShare, MinMemory)
 	c.BackgroundBudget = sv.options.Home.BackgroundBudget()
 	c.Group.CrossRegion = true
+	others := slices.DeleteFunc(slices.Clone(union.Regions), func(region string) bool { return region == sv.options.Region })
+	c.Passed = func() (time.Time, string) { return sv.options.Home.RegionClock().PassedInTwo(others) }
 	c.LogCacheBytes = cmp.Or(c.LogCacheBytes, MinMemory) / memoryShare
 	c.Expect, c.JoinOnly = generation.Regions, union.Founded
 	c.Logger, c.LogFS, c.Tap = sv.options.Logger, nil, nil
