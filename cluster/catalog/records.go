@@ -211,6 +211,9 @@ type Table struct {
 	// Strong says that the table is one and the same in several regions, and where its items
 	// are; nil for all others.
 	Strong *Strong `json:"strong,omitempty"`
+	// FormerStrongID is the Strong.ID of a table that had transactions before it moved into this region.
+	// It requires command.LevelStrongExtensions.
+	FormerStrongID string `json:"formerStrongId,omitempty"`
 	// ConversionError is why the latest conversion to STRONG was aborted. While Strong is still
 	// set, the rollback is in progress. It requires command.SeventhLevel.
 	ConversionError string `json:"conversionError,omitempty"`

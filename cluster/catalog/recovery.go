@@ -15,6 +15,9 @@ type Recovery struct {
 	Groups map[cluster.GroupID]*Partition `json:"groups"`
 	// Tables lists the ids of the tables that the operator was shown.
 	Tables []string `json:"tables,omitempty"`
+	// Fenced makes the partitions refuse writes until their transactions have been checked. It requires
+	// command.LevelStrongExtensions.
+	Fenced bool `json:"fenced,omitempty"`
 }
 
 // SkipGroups makes NewGroup return no id below first.

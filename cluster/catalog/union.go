@@ -65,6 +65,10 @@ type Strong struct {
 	WriteScaling []ScalingTarget            `json:"writeScaling,omitempty"`
 	ReadScaling  map[string][]ScalingTarget `json:"readScaling,omitempty"`
 	Units        []ReplicaUnits             `json:"units,omitempty"`
+	// Extensions allows transactions and TTL. Each region's StrongExtensionsTag follows it. ExtensionsUsed
+	// stays set, because idempotency tokens outlast the tag. Both require command.LevelStrongExtensions.
+	Extensions     bool `json:"extensions,omitempty"`
+	ExtensionsUsed bool `json:"extensionsUsed,omitempty"`
 }
 
 // Clone returns a deep copy.

@@ -311,14 +311,15 @@ func (n *Node) openServices() error {
 	n.dispatcher.UseMemory(n.config.ServingMemory)
 	n.dispatcher.Trace(n.config.Tracer)
 	n.dispatcher.NameTables(n.tableName)
+	n.router = router.New(n.catalog, n.dispatcher, n.clock.Now, router.Faults{ReadOnce: n.config.Faults.ReadOnce})
 	if n.config.Lent {
 		n.dispatcher.Prefer(n.neighbour)
+		n.router.SpanRegions()
 	}
 	n.wireCatalog()
 	n.dispatcher.UsePeers(n.Peer)
 	n.dispatcher.ExemptSystemTable(n.isSystemGroup)
 	n.catalog.Follow()
-	n.router = router.New(n.catalog, n.dispatcher, n.clock.Now, router.Faults{ReadOnce: n.config.Faults.ReadOnce})
 	n.task(func(ctx context.Context) { n.dispatcher.Prune(ctx, n.router) })
 	n.maintenance = n.newMaintenance()
 	n.wireVectors()

@@ -21,28 +21,75 @@ import (
 const (
 	// conflictTimeout is how long a write that conflicts with transactions is retried.
 	conflictTimeout = time.Second
+	// crossRegionConflictTimeout includes the attempts, which take longer than the waits across regions.
+	crossRegionConflictTimeout = 3 * time.Second
 	// The wait between attempts doubles from firstWait to maxWait.
 	firstWait = 2 * time.Millisecond
 	maxWait   = 64 * time.Millisecond
 )
 
 // conflictBackoff paces retries, for conflictTimeout in total.
-type conflictBackoff struct{ next, total time.Duration }
+type conflictBackoff struct {
+	next, total time.Duration
+	// began is set only across regions. firstAttempt is then how long the first attempt took.
+	began        time.Time
+	firstAttempt time.Duration
+}
 
-// retry waits before the next attempt. It returns false if the caller should give up.
-func (p *conflictBackoff) retry(ctx context.Context) bool {
-	if p.total >= conflictTimeout {
+func (r *Router) newBackoff() conflictBackoff {
+	if r.crossRegion {
+		return conflictBackoff{began: time.Now()}
+	}
+	return conflictBackoff{}
+}
+
+// retry waits before the next attempt, with up to jitter more than usual. It returns false if the caller should give up.
+func (p *conflictBackoff) retry(ctx context.Context, jitter time.Duration) bool {
+	// A first attempt may have been slow for another reason, such as an election.
+	if p.total >= conflictTimeout || p.next > firstWait && !p.began.IsZero() && time.Since(p.began) >= crossRegionConflictTimeout {
 		return false
 	}
 	p.next = min(max(2*p.next, firstWait), maxWait)
 	p.total += p.next
 	defer trace.Begin(ctx, trace.LockWait).End(nil)
 	// Jitter keeps two conflicting requests from colliding again. That of duty.Backoff is narrower.
-	return duty.Sleep(ctx, p.next/2+rand.N(p.next))
+	return duty.Sleep(ctx, p.next/2+rand.N(p.next+jitter))
+}
+
+// awaitLocks precedes another attempt at commands that have met locks. It returns false if the caller should give up.
+func (r *Router) awaitLocks(ctx context.Context, wait *conflictBackoff, met []TableCommand) bool {
+	first := wait.next == 0
+	if r.crossRegion && first {
+		wait.firstAttempt = min(time.Since(wait.began), conflictTimeout/2)
+	}
+	// Two transactions abort each other again unless their waits differ by about one attempt.
+	if !wait.retry(ctx, 2*wait.firstAttempt) {
+		return false
+	}
+	// Across regions, a live coordinator has released its locks before they could be resolved.
+	if !r.crossRegion || !first {
+		r.resolveBlocking(ctx, met)
+	}
+	return true
+}
+
+// tableLock is a lock with the ID of its item's table.
+type tableLock struct {
+	table string
+	machine.Lock
 }
 
 // resolveLocks finishes the locks whose transactions are decided, and reports whether there were any.
-func (r *Router) resolveLocks(ctx context.Context, t *catalog.Table, locks []machine.Lock) (_ bool, err error) {
+func (r *Router) resolveLocks(ctx context.Context, t *catalog.Table, locks []machine.Lock) (bool, error) {
+	all := make([]tableLock, len(locks))
+	for i, l := range locks {
+		all[i] = tableLock{t.ID, l}
+	}
+	return r.resolveTableLocks(ctx, all)
+}
+
+// resolveTableLocks is resolveLocks for any tables. It needs two commits, however many locks there are.
+func (r *Router) resolveTableLocks(ctx context.Context, locks []tableLock) (_ bool, err error) {
 	ctx, timer := trace.Enter(ctx, trace.ResolveLocks)
 	defer func() { timer.End(err) }()
 	var asked []command.TxnID
@@ -73,7 +120,7 @@ func (r *Router) resolveLocks(ctx context.Context, t *catalog.Table, locks []mac
 	var ends []TableCommand
 	for _, l := range locks {
 		if d := decisions[slices.Index(asked, l.ID)]; d.Decision != command.Undecided {
-			ends = append(ends, txnStep(command.Place{Table: t.ID, Key: l.Key}, command.Finish, d))
+			ends = append(ends, txnStep(command.Place{Table: l.table, Key: l.Key}, command.Finish, d))
 		}
 	}
 	return len(ends) > 0, r.executeSteps(ctx, ends)
@@ -121,6 +168,13 @@ func txnStep(p command.Place, kind command.Kind, txn command.Txn) TableCommand {
 // resolveBlocking resolves the decided locks that blocked commands. It ignores errors, because the
 // next attempt will report them.
 func (r *Router) resolveBlocking(ctx context.Context, met []TableCommand) {
+	if r.crossRegion && len(met) > 1 { // one at a time would take several round trips per item
+		keys := tableKeysOf(met)
+		if found, _, err := r.getAll(ctx, keys); err == nil {
+			_, _ = r.resolveReadLocks(ctx, keys, found)
+			return
+		}
+	}
 	for _, c := range met {
 		_, _ = r.Stored(ctx, c.Table, c.Command.Key, true)
 	}
@@ -134,33 +188,42 @@ func (r *Router) Recover(ctx context.Context, t *catalog.Table, held []machine.L
 			return err
 		}
 	}
-	for _, u := range decided {
-		if err := r.finish(ctx, u.ID, u.Millis, u.Others); err != nil {
+	for some := range slices.Chunk(decided, recoverBatch) {
+		if err := r.finish(ctx, some...); err != nil {
 			return err
 		}
-		if err := r.releaseCommitRecord(ctx, command.Place{Table: t.ID, Key: u.Key}, u.ID); err != nil {
+		releases := make([]TableCommand, len(some))
+		for i, u := range some {
+			releases[i] = releaseStep(command.Place{Table: t.ID, Key: u.Key}, u.ID)
+		}
+		if err := r.executeSteps(ctx, releases); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// releaseCommitRecord tells the primary of a committed transaction that all secondaries are finished.
-func (r *Router) releaseCommitRecord(ctx context.Context, anchor command.Place, id command.TxnID) error {
-	return r.executeSteps(ctx, []TableCommand{txnStep(anchor, command.Finish, command.Txn{ID: id, Decision: command.Committed, Force: true})})
+// recoverBatch is how many transactions Recover finishes at once. A coordinator that dies leaves the commit
+// records of its last second.
+const recoverBatch = 32
+
+// releaseStep tells the primary of a committed transaction that all secondaries are finished.
+func releaseStep(anchor command.Place, id command.TxnID) TableCommand {
+	return txnStep(anchor, command.Finish, command.Txn{ID: id, Decision: command.Committed, Force: true})
 }
 
-// finish applies a committed transaction to its secondaries, skipping deleted tables.
-func (r *Router) finish(ctx context.Context, id command.TxnID, millis int64, others []command.Place) error {
-	done := command.Txn{ID: id, Decision: command.Committed, Millis: millis}
+// finish applies committed transactions to their secondaries, skipping deleted tables.
+func (r *Router) finish(ctx context.Context, committed ...machine.Unfinished) error {
 	var steps []TableCommand
-	for _, p := range others {
-		gone, err := r.tableDeleted(ctx, p.Table)
-		if err != nil {
-			return err
-		}
-		if !gone {
-			steps = append(steps, txnStep(p, command.Finish, done))
+	for _, u := range committed {
+		for _, p := range u.Others {
+			gone, err := r.tableDeleted(ctx, p.Table)
+			if err != nil {
+				return err
+			}
+			if !gone {
+				steps = append(steps, txnStep(p, command.Finish, command.Txn{ID: u.ID, Decision: command.Committed, Millis: u.Millis}))
+			}
 		}
 	}
 	return r.executeSteps(ctx, steps)

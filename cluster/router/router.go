@@ -37,6 +37,8 @@ type Router struct {
 	splits     splits
 	vectors    *vectors.Client
 	pace       func(context.Context) (pause func() error)
+	// crossRegion is set by SpanRegions.
+	crossRegion bool
 }
 
 // Faults break rules, for tests that show that somebody would notice.
@@ -75,6 +77,9 @@ var (
 func New(c *catalog.Catalog, d *dispatch.Dispatcher, now func() (time.Time, error), faults Faults) *Router {
 	return &Router{catalog: c, dispatcher: d, now: now, faults: faults}
 }
+
+// SpanRegions adapts transactions to partitions whose commits wait for another region. It precedes all requests.
+func (r *Router) SpanRegions() { r.crossRegion = true }
 
 // Close ends what goes on behind answers. The router can still be used, and leaves that to
 // others then.
@@ -154,8 +159,8 @@ func (r *Router) Execute(ctx context.Context, t *catalog.Table, cmd *command.Com
 // ExecuteAll carries out commands side by side, in no promised order. One that meets a
 // transaction is tried again for a moment.
 func (r *Router) ExecuteAll(ctx context.Context, cmds []TableCommand) []Outcome {
-	outcomes := r.executeAll(ctx, cmds)
-	for wait := (conflictBackoff{}); ; {
+	wait := r.newBackoff()
+	for outcomes := r.executeAll(ctx, cmds); ; {
 		var met []TableCommand
 		var at []int
 		for i := range outcomes {
@@ -163,10 +168,9 @@ func (r *Router) ExecuteAll(ctx context.Context, cmds []TableCommand) []Outcome 
 				met, at = append(met, cmds[i]), append(at, i)
 			}
 		}
-		if met == nil || !wait.retry(ctx) {
+		if met == nil || !r.awaitLocks(ctx, &wait, met) {
 			return outcomes
 		}
-		r.resolveBlocking(ctx, met)
 		for i, out := range r.executeAll(ctx, met) {
 			outcomes[at[i]] = out
 		}

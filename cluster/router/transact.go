@@ -17,7 +17,7 @@ func (r *Router) Transact(ctx context.Context, cmds []TableCommand, token *comma
 	if len(cmds) == 0 {
 		return command.Result{}, storage.Validationf("a transaction of 0 operations")
 	}
-	for wait := (conflictBackoff{}); ; {
+	for wait := r.newBackoff(); ; {
 		res, err := r.transact(ctx, cmds, token)
 		if err != nil || res.Err == nil || res.Err.Kind != storage.TransactionCanceled {
 			return res, err
@@ -32,10 +32,9 @@ func (r *Router) Transact(ctx context.Context, cmds []TableCommand, token *comma
 				return res, nil // it would be canceled anyway
 			}
 		}
-		if met == nil || !wait.retry(ctx) {
+		if met == nil || !r.awaitLocks(ctx, &wait, met) {
 			return res, nil
 		}
-		r.resolveBlocking(ctx, met)
 	}
 }
 
@@ -45,7 +44,7 @@ func (r *Router) Replay(ctx context.Context, cmds []TableCommand, token *command
 	if r.catalog.State().Region.Level < command.LevelTokenLookup {
 		return res, false, nil
 	}
-	primary := cmds[choosePrimary(placesOf(cmds))]
+	primary := cmds[Primary(cmds)]
 	if found, err = r.tokenUsed(ctx, primary.Table, primary.Command.Key, token); !found || err != nil {
 		return res, false, err
 	}

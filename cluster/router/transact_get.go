@@ -28,7 +28,7 @@ type TableKey struct {
 // same versions, which proves that those versions coexisted between the rounds.
 func (r *Router) GetAll(ctx context.Context, keys []TableKey) ([]machine.Stored, error) {
 	var before []machine.Stored
-	for wait := (conflictBackoff{}); ; {
+	for wait := r.newBackoff(); ; {
 		found, parts, err := r.getAll(ctx, keys)
 		if err != nil {
 			// A node that predates transactions does not know the call.
@@ -48,7 +48,7 @@ func (r *Router) GetAll(ctx context.Context, keys []TableKey) ([]machine.Stored,
 			}
 			again, found = true, nil // resolving the locks may have changed items
 		}
-		if again && !wait.retry(ctx) {
+		if again && !wait.retry(ctx, 0) {
 			return nil, machine.Conflict()
 		}
 		before = found
@@ -89,18 +89,16 @@ func dropItems(found []machine.Stored) {
 
 // resolveReadLocks resolves the locks that a read encountered, and reports whether any was decided.
 func (r *Router) resolveReadLocks(ctx context.Context, keys []TableKey, found []machine.Stored) (bool, error) {
-	any := false
+	var locks []tableLock
 	for i, s := range found {
-		if s.Lock == nil {
-			continue
+		if s.Lock != nil {
+			locks = append(locks, tableLock{keys[i].Table.ID, *s.Lock})
 		}
-		decided, err := r.resolveLocks(ctx, keys[i].Table, []machine.Lock{*s.Lock})
-		if err != nil {
-			return false, err
-		}
-		any = any || decided
 	}
-	return any, nil
+	if locks == nil {
+		return false, nil
+	}
+	return r.resolveTableLocks(ctx, locks)
 }
 
 // getAll reads items, atomically within each partition, and returns the number of partitions.

@@ -31,6 +31,9 @@ func (r *Router) twoPhaseCommit(ctx context.Context, cmds []TableCommand, token 
 		return command.Result{}, err
 	}
 	x := newTransaction(command.NewTxnID(now.UnixMilli(), random()), cmds, token)
+	if r.crossRegion {
+		x.nameOthers()
+	}
 	res, err := x.prepare(ctx, r)
 	if err != nil || res.Err != nil || !res.Applied {
 		x.abort(ctx, r)
@@ -43,7 +46,7 @@ func (r *Router) twoPhaseCommit(ctx context.Context, cmds []TableCommand, token 
 	case command.Committed:
 		// Applications that are tested on one node expect every read to see their writes, and
 		// eventually consistent reads ignore locks.
-		finished := len(r.catalog.State().Nodes) == 1 && r.finish(ctx, x.id, x.millis, x.secondaries()) == nil
+		finished := len(r.catalog.State().Nodes) == 1 && x.finish(ctx, r) == nil
 		r.background.run(func(ctx context.Context) { x.cleanUp(ctx, r, finished) })
 		return res, nil
 	case command.Undecided:
@@ -61,7 +64,8 @@ func (r *Router) twoPhaseCommit(ctx context.Context, cmds []TableCommand, token 
 }
 
 // finishDelay delays finishing the secondaries. The client may write to their partitions
-// immediately, and would otherwise wait behind a batch that holds only the cleanup.
+// immediately, and would otherwise wait behind a batch that holds only the cleanup. Across regions
+// there is no delay: batches are pipelined, and meeting a lock would cost the client several round trips.
 const finishDelay = 2 * time.Millisecond
 
 // releaseDelay delays releasing the commit record. That is not urgent, and would compete
@@ -72,22 +76,22 @@ const releaseDelay = time.Second
 func (x *transaction) cleanUp(ctx context.Context, r *Router, finished bool) {
 	ctx, cancel := context.WithTimeout(ctx, finishTimeout)
 	defer cancel()
-	if !finished && (!duty.Sleep(ctx, finishDelay) || r.finish(ctx, x.id, x.millis, x.secondaries()) != nil) {
+	if !finished && (!r.crossRegion && !duty.Sleep(ctx, finishDelay) || x.finish(ctx, r) != nil) {
 		return
 	}
 	if duty.Sleep(ctx, releaseDelay) {
-		_ = r.releaseCommitRecord(ctx, x.places[x.primary], x.id)
+		_ = r.executeSteps(ctx, []TableCommand{releaseStep(x.places[x.primary], x.id)})
 	}
+}
+
+func (x *transaction) finish(ctx context.Context, r *Router) error {
+	return r.finish(ctx, machine.Unfinished{ID: x.id, Millis: x.millis, Others: x.secondaries()})
 }
 
 // replayResult builds the response to a transaction that was already applied: the item sizes.
 func (r *Router) replayResult(ctx context.Context, cmds []TableCommand) (command.Result, error) {
-	keys := make([]TableKey, len(cmds))
-	for i, c := range cmds {
-		keys[i] = TableKey{Table: c.Table, Key: c.Command.Key}
-	}
-	found, _, err := r.getAll(ctx, keys)            // current sizes, so no snapshot is needed
-	if storage.KindOf(err) == storage.Unavailable { // that would say that nothing was written
+	found, _, err := r.getAll(ctx, tableKeysOf(cmds)) // current sizes, so no snapshot is needed
+	if storage.KindOf(err) == storage.Unavailable {   // that would say that nothing was written
 		err = storage.Errorf(storage.Ambiguous, "read the items of a committed transaction: %w", err)
 	}
 	res := command.Result{Results: make([]command.Result, len(found))}
@@ -95,6 +99,14 @@ func (r *Router) replayResult(ctx context.Context, cmds []TableCommand) (command
 		res.Results[i] = command.Result{Existed: s.Exists, OldSize: s.Size, NewSize: s.Size, Version: s.Version}
 	}
 	return res, err
+}
+
+func tableKeysOf(cmds []TableCommand) []TableKey {
+	keys := make([]TableKey, len(cmds))
+	for i, c := range cmds {
+		keys[i] = TableKey{Table: c.Table, Key: c.Command.Key}
+	}
+	return keys
 }
 
 func random() (b [8]byte) {
@@ -118,7 +130,7 @@ func newTransaction(id command.TxnID, cmds []TableCommand, token *command.Txn) *
 	if token != nil {
 		x.token = *token
 	}
-	x.primary = choosePrimary(x.places)
+	x.primary = Primary(cmds)
 	for i, c := range cmds {
 		lock := *c.Command
 		lock.Txn = &command.Txn{ID: id, Anchor: x.places[x.primary]}
@@ -130,6 +142,15 @@ func newTransaction(id command.TxnID, cmds []TableCommand, token *command.Txn) *
 	return x
 }
 
+// nameOthers makes the primary's lock name the secondaries, and theirs the primary. A forced recovery from
+// one region may find only some of them.
+func (x *transaction) nameOthers() {
+	for _, lock := range x.locks {
+		lock.Command.Txn.Others = x.places[x.primary : x.primary+1]
+	}
+	x.locks[x.primary].Command.Txn.Others = x.secondaries()
+}
+
 func placesOf(cmds []TableCommand) []command.Place {
 	places := make([]command.Place, len(cmds))
 	for i, c := range cmds {
@@ -138,12 +159,12 @@ func placesOf(cmds []TableCommand) []command.Place {
 	return places
 }
 
-// choosePrimary chooses the item that holds the commit record and the idempotency token: the
+// Primary returns the index of the command whose item holds the commit record and the idempotency token: the
 // first by table and key. A retry with the same items therefore finds the token in any
 // order.
-func choosePrimary(places []command.Place) (first int) {
-	for i, p := range places {
-		if f := places[first]; cmp.Or(cmp.Compare(p.Table, f.Table), bytes.Compare(p.Key, f.Key)) < 0 {
+func Primary(cmds []TableCommand) (first int) {
+	for i, c := range cmds {
+		if f := cmds[first]; cmp.Or(cmp.Compare(c.Table.TransactionID(), f.Table.TransactionID()), bytes.Compare(c.Command.Key, f.Command.Key)) < 0 {
 			first = i
 		}
 	}
