@@ -142,6 +142,7 @@ func New(self cluster.NodeID, h *host.Host, t *transport.Transport) (*Dispatcher
 	t.HandleContext(transport.Clashes, d.serveClashes)
 	t.HandleContext(transport.Digest, d.serveDigest)
 	t.HandleContext(transport.Export, d.serveExport)
+	t.HandleContext(transport.ScanTxns, d.serveScanTxns)
 	t.HandleContext(transport.Journal, d.serveJournal)
 	t.HandleContext(transport.IndexState, d.serveIndexState)
 	t.HandleContext(transport.Token, d.serveToken)

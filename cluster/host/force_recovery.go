@@ -42,6 +42,8 @@ type Survivor struct {
 	State *machine.Partition
 	// Discard may be set by Survive to destroy the peer, if its group continues from another copy.
 	Discard bool
+	// Fence may be set by Survive to give the partition machine.RecoveryFence.
+	Fence bool
 
 	peer  *prepared
 	alone bool
@@ -74,6 +76,11 @@ func (h *Host) forceRecover(peers []prepared) ([]prepared, error) {
 			continue
 		}
 		children, err := h.recoverSplit(&s)
+		for _, p := range append(children, *s.peer) {
+			if err == nil && s.Fence {
+				err = appendRecoveryFence(p)
+			}
+		}
 		if err != nil {
 			return nil, fmt.Errorf("group %v: %w", s.Group, err)
 		}
@@ -113,6 +120,26 @@ func (h *Host) recoverSplit(s *Survivor) ([]prepared, error) {
 		err = errors.Join(err, child.forceSingleMember())
 	}
 	return children, err
+}
+
+// appendRecoveryFence adds machine.RecoveryFence to the log of a single member that has applied all its commands.
+// It cannot be proposed: a leader's first entry would already advance the clock, and expire the records that it protects.
+func appendRecoveryFence(p prepared) error {
+	m := p.partition.Meta()
+	if m.Retired() || m.Level < command.LevelFences || p.partition.Recovering() {
+		return nil
+	}
+	term, _, err := hardState(p.log)
+	if err != nil {
+		return err
+	}
+	last, err := p.log.LastIndex()
+	if err != nil {
+		return err
+	}
+	fence := p.partition.BeginRecovery()
+	batch := command.Batch{Level: m.Level, Time: m.MaxTime, WallMillis: m.WallMillis, Commands: [][]byte{fence.Append(nil)}}
+	return p.log.StoreLog(&raft.Log{Index: max(last, m.AppliedIndex) + 1, Term: term, Type: raft.LogCommand, Data: batch.Append(nil)})
 }
 
 // hasHardState reports whether the local peer of a group has been created completely.

@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
@@ -47,6 +48,27 @@ func (c GroupClient) Export(ctx context.Context, req machine.ExportRequest) (mac
 	}
 	return c.node.dispatcher.Export(ctx, t, req)
 }
+
+// ScanTxns calls visit with each page of a scan of the group's transaction records.
+func (c GroupClient) ScanTxns(ctx context.Context, req machine.TxnScan, visit func(machine.TxnPage) error) error {
+	for {
+		t, err := c.target()
+		if err != nil {
+			return err
+		}
+		reading, cancel := context.WithTimeout(ctx, txnPageTimeout)
+		page, err := c.node.dispatcher.ScanTxns(reading, t, req)
+		if cancel(); err != nil {
+			return err
+		}
+		if err := visit(page); err != nil || page.Next == nil {
+			return err
+		}
+		req.From = page.Next
+	}
+}
+
+const txnPageTimeout = 30 * time.Second
 
 // Journal reads the state of the group's change journal.
 func (c GroupClient) Journal(ctx context.Context) (*journal.State, error) {

@@ -121,6 +121,8 @@ const (
 	Digest Method = 36
 	// Export reads a batch of a partition that is being copied.
 	Export Method = 37
+	// ScanTxns reads what a partition remembers of transactions.
+	ScanTxns Method = 73
 	// Journal reads the state of a change journal.
 	Journal Method = 40
 	// Token asks whether a transaction's idempotency token was used.

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -29,7 +30,8 @@ type strongRecovery struct {
 const strongConsequences = `
 These tables will become regional tables of %s. This cannot be undone.
 
-  - Writes that only %s acknowledged are lost.
+  - Writes that only %s acknowledged are lost. If that leaves a part of a transaction,
+    this command lists it at the end.
   - This command cannot tell a lost region from one that is cut off. If both still run,
     they keep accepting writes, and the tables fork.
   - If they come back, their copies are refused and their replicas are deleted.
@@ -68,7 +70,38 @@ func (o *strongRecovery) run(ctx context.Context, yes bool, in io.Reader, out io
 		return nil, errors.New("a disk was lost during the recovery: run the command again")
 	}
 	_, err = fmt.Fprintf(out, "\nRegion %s has recovered the strong tables. Each is UPDATING until its data has moved into\nthe region's own partitions, and has a single copy until then.\n", report.Region)
-	return report, err
+	return report, cmp.Or(err, showTransactions(out, report.Transactions))
+}
+
+// showTransactions lists the transactions that the recovery has kept only in part.
+func showTransactions(out io.Writer, found *union.TransactionFindings) error {
+	if found == nil {
+		return nil
+	}
+	w := tabwriter.NewWriter(out, 2, 4, 2, ' ', 0)
+	if n := len(found.Partial) + found.Omitted; n > 0 {
+		fmt.Fprintf(w, "\nWarning: %s took effect only in part. Repair these items:\n\nTRANSACTION\tCOMMITTED\tWRITE\tTABLE\tKEY\n", plural(n, "transaction"))
+	}
+	for i, x := range found.Partial {
+		for j, it := range slices.Concat(x.Kept, x.Lost) {
+			write := "kept"
+			if j >= len(x.Kept) {
+				write = "LOST"
+			}
+			key, err := json.Marshal(it.Key)
+			if err != nil {
+				return err
+			}
+			fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\n", i+1, x.Committed.Format("2006-01-02T15:04:05.000Z07:00"), write, it.Table, key)
+		}
+	}
+	if found.Omitted > 0 {
+		fmt.Fprintf(w, "\nThe list is too long, and leaves out %s. Consider a point-in-time restore.\n", plural(found.Omitted, "transaction"))
+	}
+	for _, note := range found.Unchecked {
+		fmt.Fprintf(w, "\nWarning: %s\n", note)
+	}
+	return w.Flush()
 }
 
 // start shows the report, and starts the recovery if the operator agrees.

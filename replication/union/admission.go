@@ -51,6 +51,9 @@ func (a *admission) begin(ctx context.Context, table string, others []string, wi
 	}
 	strong := &catalog.Strong{ID: a.newStrongID(), Regions: append([]string{a.region}, others...), Witness: witness}
 	slices.Sort(strong.Regions)
+	if strong.SetExtensions(hasExtensionsTag(t)); t.Expires != "" && !strong.Extensions {
+		return inUseError() // the table has changed since the request was validated
+	}
 	regions := regionsOf(strong)
 	if !a.membership.validRegions(regions) {
 		return storage.Validationf("Multi-region strong consistency requires three regions: %s and two of its remotes. Got %v.", a.region, regions)
@@ -76,7 +79,7 @@ func (a *admission) begin(ctx context.Context, table string, others []string, wi
 	}
 	_, err = a.home.UpdateTable(ctx, table, func(now *catalog.Table) error {
 		initial := initialCapacity(now, strong, overrides)
-		unchecked := hasCapacity(initial) && !hasCapacity(checked)
+		unchecked := hasCapacity(initial) && !hasCapacity(checked) || hasExtensionsTag(now) != strong.Extensions
 		if now.ID != t.ID || now.Epoch != t.Epoch || unchecked || now.Status != catalog.Active || now.Strong != nil || now.Global != nil && now.Global.Shared(a.region) {
 			return inUseError()
 		}
@@ -90,6 +93,9 @@ func (a *admission) begin(ctx context.Context, table string, others []string, wi
 // lowest of its regions, including the witness.
 func (a *admission) checkVersion(ctx context.Context, t *catalog.Table, strong *catalog.Strong, region string) error {
 	if region == a.region {
+		if strong.Extensions {
+			return a.state().RequireLevel(command.LevelStrongExtensions, extensionsFeature)
+		}
 		if a.hasStreams(t) {
 			return a.state().RequireLevel(command.LevelConversionStreams, streamsFeature)
 		}
@@ -97,6 +103,11 @@ func (a *admission) checkVersion(ctx context.Context, t *catalog.Table, strong *
 			return a.state().RequireLevel(command.LevelStrongCapacity, capacityFeature)
 		}
 		return nil
+	}
+	if strong.Extensions && a.requireLevel != nil {
+		if err := a.requireLevel(ctx, region, command.LevelStrongExtensions, extensionsFeature); err != nil {
+			return err
+		}
 	}
 	if len(t.VectorIndexes) > 0 && a.requireLevel != nil {
 		if err := a.requireLevel(ctx, region, command.LevelVectorIndexes, "A vector index"); err != nil {

@@ -79,15 +79,19 @@ func (f fences) changeFence(ctx context.Context, t *catalog.Table, partitions []
 		cmds[i] = router.TableCommand{Table: t, Group: p.Group, Command: &command.Command{Kind: command.Consumer, Key: p.Lo, Consumer: change}}
 	}
 	outcomes := f.home.Router().ExecuteAll(ctx, cmds)
+	return outcomes, firstFailure(outcomes)
+}
+
+func firstFailure(outcomes []router.Outcome) error {
 	for _, out := range outcomes {
 		if out.Err != nil {
-			return nil, out.Err
+			return out.Err
 		}
 		if out.Result.Err != nil {
-			return nil, out.Result.Err
+			return out.Result.Err
 		}
 	}
-	return outcomes, nil
+	return nil
 }
 
 // removeLateFences removes fences that a former coordinator set after the rollback of a table,

@@ -64,6 +64,10 @@ func (s *Store) view(t *catalog.Table) (*catalog.Table, bool) {
 	if t.Status == catalog.Deleting {
 		return &view, true
 	}
+	if there.Strong.Extensions != t.Strong.Extensions && there.Epoch > t.Epoch {
+		view.Strong = t.Strong.Clone()
+		view.Strong.SetExtensions(there.Strong.Extensions)
+	}
 	if there.Status == catalog.Active && there.Epoch >= t.Epoch {
 		view.Attributes, view.Indexes, view.VectorIndexes, view.Streams = there.Attributes, there.Indexes, there.VectorIndexes, there.Streams
 	}

@@ -46,6 +46,7 @@ type mover struct {
 	nodes    *embedded.Supervisor
 	replicas *replicas
 	archives archives
+	txns     txnRecovery
 	slots    chan struct{} // one for each copy in progress
 }
 
@@ -210,6 +211,9 @@ func (mv *mover) moveStep(ctx context.Context, t *catalog.Table) error {
 	case m.Source != mv.attemptSource(l.Catalog().State()):
 		return mv.newAttempt(ctx, t, l)
 	}
+	if err := mv.txns.checked(ctx, mv.state().Unions[t.Strong.Union]); err != nil {
+		return err
+	}
 	// A table that was interrupted at its cut-over is fenced, and must not queue behind long copies.
 	if t.Moving().Percent < 100 {
 		select {
@@ -322,6 +326,9 @@ func (mv *mover) copyHome(ctx context.Context, t, there *catalog.Table, l *embed
 			Source: l.GroupClient(there.Partitions[i].Group), Target: mv.home.GroupClient(p.Group),
 			Ancestors: ancestorsOf(p, from),
 		}
+		if t.Strong.ExtensionsUsed {
+			pairs[i].Tokens = l.GroupClient(there.Partitions[i].Group)
+		}
 	}
 	// The cursors go first, so that the copies hold the same expired records, and again at the end.
 	if err := mv.copyCursors(ctx, from, to); err != nil {
@@ -352,6 +359,9 @@ func (mv *mover) completeMove(ctx context.Context, t *catalog.Table) error {
 	}
 	mv.logger.Info("moved a table out of its multi-region cluster", "table", t.Name, "cluster", t.Strong.Union)
 	return mv.updateMove(ctx, t, func(_ *catalog.Txn, now *catalog.Table) {
+		if now.Strong.ExtensionsUsed {
+			now.FormerStrongID = now.Strong.ID
+		}
 		retention := now.StreamsKeep()
 		if now.Strong = nil; now.StreamsKeep() != retention {
 			now.Epoch++ // a deleted replica had asked for a longer one

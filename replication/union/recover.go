@@ -26,8 +26,9 @@ import (
 //  2. Once the operator has agreed, each node stops its embedded node and lists them again. A
 //     group with several peers in this region could otherwise commit writes after the choice.
 //  3. The plan is stored in the region's catalog. This is the commit point.
-//  4. Each node applies the plan to its directory and restarts its embedded node. The tables now
-//     have one replica, so they move home, and the cluster retires.
+//  4. Each node applies the plan to its directory and restarts its embedded node.
+//  5. The coordinator checks the transactions. See txnRecovery.
+//  6. The tables now have one replica, so they move home, and the cluster retires.
 
 // recoverTimeout bounds steps 1 to 3.
 const recoverTimeout = 45 * time.Second
@@ -51,6 +52,7 @@ type RecoverRequest struct {
 type recovery struct {
 	site
 	inMemory  bool
+	txns      txnRecovery
 	inspector *inspector
 }
 
@@ -68,7 +70,7 @@ func (r *recovery) force(ctx context.Context, req RecoverRequest) (*RecoveryRepo
 		return nil, err
 	}
 	if union.Retired {
-		return &RecoveryReport{Region: r.region, Cluster: union.Name, Started: true}, nil
+		return r.withFindings(ctx, union, &RecoveryReport{Region: r.region, Cluster: union.Name, Started: true})
 	}
 	var report *RecoveryReport
 	var plan *catalog.Recovery
@@ -78,7 +80,7 @@ func (r *recovery) force(ctx context.Context, req RecoverRequest) (*RecoveryRepo
 			return nil, err
 		}
 		if report = r.recoveryProgress(union, nodes); report != nil {
-			return report, nil
+			return r.withFindings(ctx, union, report)
 		}
 		if report, plan = r.planRecovery(union, nodes); !req.Confirm {
 			return report, nil
@@ -93,6 +95,21 @@ func (r *recovery) force(ctx context.Context, req RecoverRequest) (*RecoveryRepo
 	r.logger.Warn("started the forced recovery of a multi-region cluster", "cluster", union.Name, "lost_regions", req.Lost, "incomplete", report.Incomplete())
 	report.Started, report.Waiting = true, "the nodes are applying the plan"
 	return report, nil
+}
+
+// withFindings adds the result of the check of transactions to the report of a recovery that has started.
+func (r *recovery) withFindings(ctx context.Context, union *catalog.Union, report *RecoveryReport) (_ *RecoveryReport, err error) {
+	if report.Waiting != "" {
+		return report, nil
+	}
+	if !union.Retired {
+		if err := r.txns.checked(ctx, union); err != nil {
+			report.Waiting = err.Error()
+			return report, nil
+		}
+	}
+	report.Transactions, err = r.txns.findings(ctx, union.Name)
+	return report, err
 }
 
 // ErrIncomplete refuses a recovery that would lose more than the operator has accepted.
@@ -196,6 +213,8 @@ func (r *recovery) recoveryProgress(union *catalog.Union, nodes []*inventory) *R
 			if n.Failure != "" {
 				report.Waiting = n.Failure
 			}
+		} else if n.Fenced && report.Waiting == "" {
+			report.Waiting = errUnchecked.Error()
 		}
 	}
 	if len(absent) > 0 {
@@ -210,6 +229,7 @@ func (r *recovery) planRecovery(union *catalog.Union, nodes []*inventory) (*Reco
 		disks = append(disks, &n.Inventory)
 	}
 	plan := node.PlanRecovery(disks, union.Recovery)
+	plan.Fenced = r.state().Region.Level >= command.LevelStrongExtensions
 	report := &RecoveryReport{Region: r.region, Cluster: union.Name, Lost: nodes[0].Lost}
 	var listed map[string]string
 	for _, n := range nodes {

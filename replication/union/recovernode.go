@@ -48,6 +48,8 @@ type inventory struct {
 	// Serving means that the embedded node has joined and that its groups have leaders.
 	Serving bool   `json:"serving,omitempty"`
 	Failure string `json:"failure,omitempty"`
+	// Fenced means that a partition still has machine.RecoveryFence.
+	Fenced bool `json:"fenced,omitempty"`
 }
 
 // inspector is a node's part in forced recovery: it lists its copies and probes the lost regions.
@@ -114,7 +116,7 @@ func (in *inspector) localInventory(ctx context.Context, req inventoryRequest) (
 		in.probeRegions(ctx, union, inv)
 	}
 	disk, err := in.nodes.Inventory(ctx, union, pause, func(l *embedded.Node) {
-		inv.Serving = l.Joined()
+		inv.Serving, inv.Fenced = l.Joined(), hasRecoveryFence(l)
 		for _, p := range l.Status().Peers {
 			inv.Serving = inv.Serving && p.Leader != ""
 			// The link may work in one direction only, or --remotes may be incomplete.

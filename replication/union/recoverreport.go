@@ -29,6 +29,8 @@ type RecoveryReport struct {
 	// Started means that the plan is committed. The cluster is available once Waiting is empty.
 	Started bool   `json:"started,omitempty"`
 	Waiting string `json:"waiting,omitempty"`
+	// Transactions is set for 35 days from then on, if the region had cluster version 11.
+	Transactions *TransactionFindings `json:"transactions,omitempty"`
 }
 
 // RecoveryTable describes the copies of one table.

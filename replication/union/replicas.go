@@ -206,6 +206,7 @@ func (r *replicas) adoptTable(ctx context.Context, there *catalog.Table, l *embe
 	}
 	replica := &catalog.Table{Table: sharedFields(&there.Table), Strong: there.Strong.Clone(), Epoch: there.Epoch}
 	applyCapacity(replica, r.region)
+	showExtensions(replica)
 	_, err := r.home.EnterTable(ctx, replica)
 	return err
 }

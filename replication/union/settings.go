@@ -37,6 +37,7 @@ func mergedRecord(region string, t, there *catalog.Table) *catalog.Table {
 		now.ConfiguredEpoch = there.ConfiguredEpoch
 	}
 	applyCapacity(now, region)
+	showExtensions(now)
 	switch {
 	case there.Status == catalog.Active && there.Strong.Settled() && there.Moving() == nil:
 		now.Status = catalog.Active
@@ -99,6 +100,12 @@ func (r *replicas) updateTable(ctx context.Context, name string, change func(*ca
 				return err
 			}
 		}
+		if changed.Strong.Extensions {
+			if err := l.Catalog().State().RequireLevel(command.LevelStrongExtensions, extensionsFeature); err != nil {
+				return err
+			}
+		}
+		now.Strong.SetExtensions(changed.Strong.Extensions)
 		copyCapacity(now.Strong, changed.Strong)
 		id, created := now.ID, now.CreatedMillis
 		now.Table, now.Epoch = sharedFields(&changed.Table), changed.Epoch
@@ -119,6 +126,8 @@ func (r *replicas) updateTable(ctx context.Context, name string, change func(*ca
 		copyCapacity(now.Strong, changed.Strong)
 		applyCapacity(now, r.region)
 		now.Tags, now.Policies = patch(now.Tags, t.Tags, changed.Tags), patch(now.Policies, t.Policies, changed.Policies)
+		now.Strong.SetExtensions(changed.Strong.Extensions)
+		showExtensions(now)
 		if changed.DeletionProtection != t.DeletionProtection {
 			now.DeletionProtection = changed.DeletionProtection
 		}

@@ -2,11 +2,11 @@ package union
 
 import (
 	"context"
+	"slices"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/replication/union/internal/embedded"
-	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/machine"
@@ -48,11 +48,7 @@ func (s *Store) Execute(ctx context.Context, t *catalog.Table, cmd *command.Comm
 
 // ExecuteAll executes commands concurrently, in no particular order.
 func (s *Store) ExecuteAll(ctx context.Context, cmds []router.TableCommand) []router.Outcome {
-	strong := false
-	for i := range cmds {
-		strong = strong || cmds[i].Table.Strong != nil
-	}
-	if !strong {
+	if !slices.ContainsFunc(cmds, onStrongTable) {
 		return s.Router.ExecuteAll(ctx, cmds)
 	}
 	outcomes := make([]router.Outcome, len(cmds))
@@ -72,34 +68,6 @@ func (s *Store) ExecuteAll(ctx context.Context, cmds []router.TableCommand) []ro
 	}
 	s.redirectAll(ctx, cmds, outcomes)
 	return outcomes
-}
-
-// noTransactions rejects transactions on strong tables.
-func noTransactions(t *catalog.Table) error {
-	if t.Strong == nil {
-		return nil
-	}
-	return storage.Validationf("Transactions are not supported on table %s, as its MultiRegionConsistency is STRONG.", t.Name)
-}
-
-// Transact executes commands atomically. A token makes it idempotent.
-func (s *Store) Transact(ctx context.Context, cmds []router.TableCommand, token *command.Txn) (command.Result, error) {
-	for i := range cmds {
-		if err := noTransactions(cmds[i].Table); err != nil {
-			return command.Result{}, err
-		}
-	}
-	return s.Router.Transact(ctx, cmds, token)
-}
-
-// GetAll reads a consistent snapshot of items.
-func (s *Store) GetAll(ctx context.Context, keys []router.TableKey) ([]machine.Stored, error) {
-	for i := range keys {
-		if err := noTransactions(keys[i].Table); err != nil {
-			return nil, err
-		}
-	}
-	return s.Router.GetAll(ctx, keys)
 }
 
 // Get reads one item, nil when there is none.

@@ -25,6 +25,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/certs"
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cluster/systable"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/replication/union/internal/embedded"
@@ -136,18 +137,20 @@ func Start(o Options) *Unions {
 	replicas := &replicas{at, nodes, o.Update}
 	converter := &converter{at, nodes, replicas, fences, archives, membership.clusterFor}
 	scheduler := &scheduler{at, nodes, converter, replicas, fences, o.Coordinator}
+	txns := txnRecovery{at, nodes, systable.New(o.Home)}
 	u := &Unions{
 		site: at, nodes: nodes, replicas: replicas, ctx: ctx, cancel: cancel, deactivate: deactivate, supervised: make(chan struct{}),
 		service:   service{tunnel.Server{Pool: pool, Endpoint: nodes.Endpoint}, membership},
 		admission: &admission{at, nodes, membership, fences, archives, o.Vacant, o.Storable, o.RequireLevel},
-		mover:     &mover{at, nodes, replicas, archives, make(chan struct{}, maxMoves)},
-		recovery:  &recovery{at, o.Like.InMemory, &inspector{site: at, remotes: remotes, nodes: nodes, ctx: active}},
+		mover:     &mover{at, nodes, replicas, archives, txns, make(chan struct{}, maxMoves)},
+		recovery:  &recovery{at, o.Like.InMemory, txns, &inspector{site: at, remotes: remotes, nodes: nodes, ctx: active}},
 	}
 	o.Home.Transport().Handle(transport.RecoveryInventory, u.recovery.inspector.serveInventory)
 	o.Home.DelayRemoval(func(id cluster.NodeID) bool { return u.Clusters().Needs(id) })
 	u.tasks.Go(func() { syncDepartures(ctx, u.Clusters, o.Coordinator, o.Logger) })
 	u.tasks.Go(func() { scheduler.run(ctx, changed) })
 	u.tasks.Go(func() { u.mover.runMoves(ctx, o.Coordinator) })
+	u.tasks.Go(func() { txns.run(ctx, o.Coordinator) })
 	u.tasks.Go(func() { membership.manage(active, converter.resolveOrphan) })
 	u.tasks.Go(func() {
 		defer close(u.supervised)

@@ -48,7 +48,7 @@ func (w *worker) tend() command.Command {
 	cmd := command.Command{Kind: command.Tend}
 	if w.opts.Level() >= command.LevelBoundedExpiry {
 		cmd.ExpireUntil = 1 // nothing expires
-		if passed, whyNot := w.opts.Passed(w.table); whyNot == "" {
+		if passed, whyNot := w.opts.Passed(w.table); whyNot == "" && !frozen(w.table) {
 			cmd.ExpireUntil = max(passed.UnixMilli(), 1)
 		}
 	}

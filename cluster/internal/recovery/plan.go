@@ -115,11 +115,12 @@ func Pending(dir string, id cluster.NodeID, plan *catalog.Recovery) (bool, error
 	return err == nil && f.Store == plan.Stores[id] && f.Recovered < plan.Attempt, err
 }
 
-// BeginPlan marks the peers that a plan discards, and blocks normal starts until ApplyPlan completes.
+// BeginPlan marks the peers that a plan discards or fences, and blocks normal starts until ApplyPlan completes.
 func BeginPlan(id *datadir.Identity, plan *catalog.Recovery, peers []host.Survivor) error {
 	for i, p := range peers {
 		chosen := plan.Groups[p.Group]
 		peers[i].Discard = (chosen == nil || chosen.Peers[0] != p.Peer) && !inherits(plan, p)
+		peers[i].Fence = plan.Fenced && p.Group != cluster.CatalogGroup
 	}
 	return id.Update(func(f *datadir.Record) { f.Recovering = plan.ID })
 }

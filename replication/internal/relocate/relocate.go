@@ -2,8 +2,8 @@
 //
 // Each target partition has the key range of one source partition. It receives the source's
 // items, changes and stream records in batches, and stores the cursor with each batch. When all
-// targets have caught up, a write fence stops the sources, the rest is copied, and a read fence
-// retires them. The caller then routes requests to the targets.
+// targets have caught up, a write fence stops the sources. Once their transactions have ended, the rest is
+// copied, and a read fence retires them. The caller then routes requests to the targets.
 //
 // All state is in the partitions, so a copy can be interrupted at any point and resumed by any
 // node. Two nodes may run it at once, since a target accepts only the batch that follows its cursor.
@@ -13,12 +13,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/codec"
@@ -38,6 +40,8 @@ type Pair struct {
 	// Ancestors lists, oldest first, the retired partitions whose stream records the target receives
 	// before the source's.
 	Ancestors []Ancestor
+	// Tokens is set to the source if that may have idempotency tokens.
+	Tokens TxnScanner
 }
 
 // Attempt identifies one copy, which has its own targets.
@@ -63,6 +67,8 @@ func (a Attempt) supersedes(name string) bool {
 // ErrRestart says that the copy must begin again, with empty targets and the next attempt number.
 var ErrRestart = errors.New("the copy cannot continue from the source's change log")
 
+var errUnsealed = errors.New("a transaction on the table has not ended, perhaps because another of its partitions is unavailable")
+
 var errOvertaken = errors.New("another node is copying the partition")
 
 const (
@@ -75,6 +81,9 @@ const (
 	// cutOverBatches is the most that any partition may have needed in the round before the fence.
 	cutOverBatches = 2
 	callTimeout    = 30 * time.Second
+	// A fenced source is asked every sealInterval whether its transactions have ended. sealTimeout leaves
+	// its leader time to resolve those of a dead coordinator.
+	sealInterval, sealTimeout = 50 * time.Millisecond, 20 * time.Second
 )
 
 // Copy returns nil once the targets are complete and the sources refuse reads and writes.
@@ -89,7 +98,7 @@ func Copy(ctx context.Context, pairs []Pair, attempt Attempt, progress func(perc
 		return err
 	}
 	// The first round may be long even if it needs few batches, so it never ends the loop.
-	for first := true; ; first = false {
+	for first, hasTokens := true, false; ; first = false {
 		if err := each(ctx, all, copyWorkers, (*copier).round); err != nil {
 			return err
 		}
@@ -98,12 +107,22 @@ func Copy(ctx context.Context, pairs []Pair, attempt Attempt, progress func(perc
 			ready, fenced = ready && c.near, fenced || c.fenced || c.cursor.Done
 			copied, records = copied+min(c.cursor.Copied, c.records), records+c.records
 		}
-		if ready || fenced {
+		if fenced || ready && (hasTokens || !slices.ContainsFunc(pairs, func(p Pair) bool { return p.Tokens != nil })) {
 			break
+		}
+		if ready { // most tokens are copied while clients are served, and the items then catch up again
+			if err := each(ctx, all, copyWorkers, (*copier).copyTokens); err != nil {
+				return err
+			}
+			hasTokens = true
 		}
 		progress(int(100 * copied / records))
 	}
 	progress(100)
+	// All fences come first, so that the partitions wait for their transactions at the same time.
+	if err := each(ctx, all, cutOverWorkers, func(c *copier, ctx context.Context) error { return c.fence(ctx, machine.FencePrefix) }); err != nil {
+		return err
+	}
 	if err := each(ctx, all, cutOverWorkers, (*copier).finish); err != nil {
 		return err
 	}
@@ -136,6 +155,8 @@ type copier struct {
 	fenced  bool
 	// near says that the last round caught up within cutOverBatches.
 	near bool
+	// tokensSince is the source's time before which all tokens were copied.
+	tokensSince int64
 }
 
 func execute(ctx context.Context, p Partition, cmd *command.Command) (command.Result, error) {
@@ -213,13 +234,25 @@ func (c *copier) round(ctx context.Context) (err error) {
 	return err
 }
 
-// finish stops writes to the source and copies the rest.
+// finish copies the rest of a fenced source. It repeats the fence until that is sealed: the source has
+// no locks then, and no commit record that another partition needs.
 func (c *copier) finish(ctx context.Context) error {
-	err := c.fence(ctx, machine.FencePrefix)
-	for err == nil && !c.cursor.Done {
-		_, err = c.step(ctx)
+	for began := time.Now(); !c.cursor.Done; {
+		caughtUp, err := c.step(ctx)
+		switch {
+		case err != nil:
+			return err
+		case c.fenced || !caughtUp:
+			continue
+		case time.Since(began) > sealTimeout:
+			return errUnsealed
+		}
+		duty.Sleep(ctx, sealInterval)
+		if err := c.fence(ctx, machine.FencePrefix); err != nil {
+			return err
+		}
 	}
-	return err
+	return c.copyTokens(ctx)
 }
 
 // step copies one batch.

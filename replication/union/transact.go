@@ -1,0 +1,199 @@
+package union
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/router"
+	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/machine"
+)
+
+// A transaction runs in the one cluster that stores all its tables.
+
+// refusalTimeout bounds the check that a refusal is not due to a stale catalog.
+const refusalTimeout = time.Second
+
+func onStrongTable(c router.TableCommand) bool { return c.Table.Strong != nil }
+
+// Transact executes commands atomically. A token makes it idempotent, in all regions of a strong table.
+func (s *Store) Transact(ctx context.Context, cmds []router.TableCommand, token *command.Txn) (res command.Result, err error) {
+	if !slices.ContainsFunc(cmds, onStrongTable) {
+		return s.Router.Transact(ctx, cmds, token)
+	}
+	refused, err := s.inOneCluster(ctx, tablesOf(cmds), func(r *router.Router, stored []*catalog.Table) (err error) {
+		res, err = r.Transact(ctx, withTables(cmds, stored), token)
+		return fenceError(&res, err)
+	})
+	if refused && token != nil {
+		// A refusal would tell the client that its first attempt had no effect.
+		if res, found, err := s.replayRefused(ctx, cmds, token); found || err != nil {
+			return res, err
+		}
+	}
+	return res, err
+}
+
+// Replay returns what Transact would if the transaction has already committed with this token. It only reads.
+func (s *Store) Replay(ctx context.Context, cmds []router.TableCommand, token *command.Txn) (res command.Result, found bool, err error) {
+	if !slices.ContainsFunc(cmds, onStrongTable) {
+		return s.Router.Replay(ctx, cmds, token)
+	}
+	refused, err := s.inOneCluster(ctx, tablesOf(cmds), func(r *router.Router, stored []*catalog.Table) (err error) {
+		res, found, err = r.Replay(ctx, withTables(cmds, stored), token)
+		return err
+	})
+	if refused {
+		return s.replayRefused(ctx, cmds, token)
+	}
+	return res, found, err
+}
+
+// replayRefused looks for the token of a transaction that may have been valid earlier: the tag was removed, or one
+// of its tables has moved. The result has no item sizes.
+func (s *Store) replayRefused(ctx context.Context, cmds []router.TableCommand, token *command.Txn) (res command.Result, found bool, err error) {
+	if slices.ContainsFunc(cmds, func(c router.TableCommand) bool { return !hadStrongTransactions(c.Table) }) {
+		return res, false, nil
+	}
+	primary := cmds[router.Primary(cmds)]
+	lookUp := func(r *router.Router, t *catalog.Table) (bool, error) {
+		_, found, err := r.Replay(ctx, []router.TableCommand{{Table: t, Command: primary.Command}}, token)
+		return found, err
+	}
+	if primary.Table.Local() {
+		found, err = lookUp(s.Router, primary.Table)
+	} else {
+		found, err = routed(ctx, s, primary.Table, lookUp)
+	}
+	return command.Result{Results: make([]command.Result, len(cmds))}, found, err
+}
+
+func hadStrongTransactions(t *catalog.Table) bool {
+	if t.Strong != nil {
+		return t.Strong.ExtensionsUsed
+	}
+	return t.FormerStrongID != ""
+}
+
+// GetAll reads a consistent snapshot of items.
+func (s *Store) GetAll(ctx context.Context, keys []router.TableKey) (found []machine.Stored, err error) {
+	if !slices.ContainsFunc(keys, func(k router.TableKey) bool { return k.Table.Strong != nil }) {
+		return s.Router.GetAll(ctx, keys)
+	}
+	keys = slices.Clone(keys)
+	tables := make([]*catalog.Table, len(keys))
+	for i, k := range keys {
+		tables[i] = k.Table
+	}
+	_, err = s.inOneCluster(ctx, tables, func(r *router.Router, stored []*catalog.Table) (err error) {
+		for i := range keys {
+			keys[i].Table = stored[i]
+		}
+		found, err = r.GetAll(ctx, keys)
+		return err
+	})
+	return found, err
+}
+
+func tablesOf(cmds []router.TableCommand) []*catalog.Table {
+	tables := make([]*catalog.Table, len(cmds))
+	for i, c := range cmds {
+		tables[i] = c.Table
+	}
+	return tables
+}
+
+func withTables(cmds []router.TableCommand, tables []*catalog.Table) []router.TableCommand {
+	cmds = slices.Clone(cmds)
+	for i := range cmds {
+		cmds[i].Table = tables[i]
+	}
+	return cmds
+}
+
+// transaction runs on the router of one cluster, with that cluster's record of each operation's table.
+type transaction func(r *router.Router, stored []*catalog.Table) error
+
+// inOneCluster runs a transaction, and repeats it if it changed nothing because a table has moved into the region.
+// refused means that no transaction may include these tables. It updates their records in place.
+func (s *Store) inOneCluster(ctx context.Context, tables []*catalog.Table, do transaction) (refused bool, err error) {
+	for {
+		if checkTransaction(tables) != nil {
+			// The tag may have been set in another region a moment ago.
+			s.refresh(ctx, tables)
+			if err := checkTransaction(tables); err != nil {
+				return true, err
+			}
+		}
+		if err = s.attempt(tables, do); err == nil || tables[0].Local() {
+			return false, err
+		}
+		if err := s.redirectAny(ctx, tables, err); err != nil {
+			return false, err
+		}
+		if s.reload(tables); !slices.ContainsFunc(tables, (*catalog.Table).Local) {
+			return false, err // a conversion was rolled back
+		}
+	}
+}
+
+func checkTransaction(tables []*catalog.Table) error {
+	for _, t := range tables {
+		if err := t.CheckTransaction(tables[0]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Store) attempt(tables []*catalog.Table, do transaction) (err error) {
+	var r *router.Router
+	stored := make([]*catalog.Table, len(tables))
+	for i, t := range tables {
+		if r, stored[i], err = s.routerFor(t); err != nil {
+			return err
+		}
+	}
+	return do(r, stored)
+}
+
+// redirectAny is redirect for a transaction, whose error does not say which of its tables is fenced.
+func (s *Store) redirectAny(ctx context.Context, tables []*catalog.Table, cause error) error {
+	ctx, cancel := context.WithTimeout(ctx, cutOverTimeout)
+	defer cancel()
+	seen := map[string]bool{}
+	for _, t := range tables {
+		if !seen[t.ID] {
+			seen[t.ID] = true
+			if err := s.redirect(ctx, t, cause); storage.KindOf(err) != storage.KindOf(cause) || err == nil {
+				return err
+			}
+		}
+	}
+	return cause
+}
+
+// refresh reads the newest records of tables, as far as their catalogs are available.
+func (s *Store) refresh(ctx context.Context, tables []*catalog.Table) {
+	ctx, cancel := context.WithTimeout(ctx, refusalTimeout)
+	defer cancel()
+	_ = s.home.Catalog().Refresh(ctx)
+	if i := slices.IndexFunc(tables, func(t *catalog.Table) bool { return !t.Local() && !t.Strong.Extensions }); i >= 0 {
+		_, _, _ = latestRecord(ctx, s.nodes, tables[i])
+	}
+	s.reload(tables)
+}
+
+// reload replaces the records of strong tables with those that this node has now.
+func (s *Store) reload(tables []*catalog.Table) {
+	state := s.state()
+	for i, t := range tables {
+		// The request's digest depends on the TransactionID, so that must not change.
+		if now, ok := state.TableByID(t.ID); ok && now.TransactionID() == t.TransactionID() {
+			tables[i], _ = s.view(now)
+		}
+	}
+}
