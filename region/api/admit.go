@@ -63,7 +63,7 @@ func (a *apiCall) admit(x *throttle.Access) error {
 // admitTransaction admits all accesses or none.
 func (a *apiCall) admitTransaction(xs []throttle.Access) bool {
 	for i := range xs {
-		if xs[i].Table.Strong != nil {
+		if xs[i].Table.CheckTransaction(xs[0].Table) != nil {
 			return true // the store refuses it as invalid, which comes first
 		}
 		xs[i].MinUnits *= transactional

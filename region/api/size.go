@@ -39,7 +39,7 @@ func digestOf(cmds []router.TableCommand) []byte {
 	}
 	h := sha256.New()
 	for _, c := range cmds {
-		h.Write([]byte(c.Table.ID))
+		h.Write([]byte(c.Table.TransactionID()))
 		c.Command.Hash(h, weight > limits.MaxCommandBytes)
 	}
 	return h.Sum(nil)

@@ -68,6 +68,9 @@ func (a *Control) updateTimeToLive(ctx context.Context, in *dynamodb.UpdateTimeT
 	if err := requireExpiry(want); err != nil {
 		return nil, err
 	}
+	if err := a.syncStrong(ctx, t); err != nil && t.Strong.Extensions { // an isolated region can still refuse
+		return nil, err
+	}
 	t, err = a.tables.UpdateTable(ctx, t.Name, func(t *catalog.Table) error {
 		if t.Status == catalog.Creating || t.Status == catalog.Deleting {
 			return awsjson.NewException("ResourceInUseException", "Table is being %s: %s", map[catalog.Status]string{
@@ -76,8 +79,8 @@ func (a *Control) updateTimeToLive(ctx context.Context, in *dynamodb.UpdateTimeT
 		if err := checkExpiry(t.Expires, want); err != nil {
 			return err
 		}
-		if t.Strong != nil {
-			return withStrong("Time to Live")
+		if err := checkStrongTTL(t); err != nil {
+			return err
 		}
 		t.Epoch++
 		t.Expires = ""

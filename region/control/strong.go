@@ -181,7 +181,7 @@ func (a *Control) checkStrengthen(t *catalog.Table, in *dynamodb.UpdateTableInpu
 		return withStrong(writeRegionsFeature)
 	case t.Tags[catalog.ConflictResolutionTag] == catalog.ResolveByAttribute:
 		return withStrong("The tag " + catalog.ConflictResolutionTag)
-	case t.Expires != "":
+	case t.Expires != "" && t.Tags[catalog.StrongExtensionsTag] != catalog.ExtensionsEnabled:
 		return withStrong("Time to Live")
 	case slices.ContainsFunc(t.Indexes, func(x schema.Index) bool { return x.Local }):
 		return withStrong("A local secondary index")

@@ -36,7 +36,7 @@ func (a *Control) tagChangeNeeds(resourceARN *string, change access.Need) ([]acc
 	arn, _ := constraint.ParseARN(aws.ToString(resourceARN))
 	change.Resource = arn.Resource
 	needs := []access.Need{change}
-	if !slices.ContainsFunc(catalog.SharedTags(), func(key string) bool {
+	if !slices.ContainsFunc(append(catalog.SharedTags(), catalog.StrongExtensionsTag), func(key string) bool {
 		_, sets := change.SetTags[key]
 		return sets || slices.Contains(change.RemoveTags, key)
 	}) {

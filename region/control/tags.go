@@ -63,6 +63,9 @@ func checkTags(tags []types.Tag) error {
 		if *t.Key == catalog.PartitionedIndexesTag && *t.Value != "on" && *t.Value != "off" {
 			return awsjson.Validationf("The Tag Value provided is invalid, Value: %s: expected on or off", *t.Value)
 		}
+		if *t.Key == catalog.StrongExtensionsTag && *t.Value != catalog.ExtensionsEnabled {
+			return awsjson.Validationf("The Tag Value provided is invalid, Value: %s: expected %s; remove the tag to turn the extensions off", *t.Value, catalog.ExtensionsEnabled)
+		}
 		seen[*t.Key] = true
 	}
 	if len(tags) > maxTags {
@@ -138,6 +141,10 @@ func (a *Control) tagResource(ctx context.Context, in *dynamodb.TagResourceInput
 		return err
 	}
 	t, err := a.taggedTable(in.ResourceArn)
+	_, extensions := requestTags(in.Tags)[catalog.StrongExtensionsTag]
+	if err == nil && extensions {
+		err = a.syncStrong(ctx, t)
+	}
 	if err != nil {
 		return err
 	}
@@ -164,7 +171,9 @@ func (a *Control) tagResource(ctx context.Context, in *dynamodb.TagResourceInput
 		if err := a.checkMergeTags(&t.Table, t.Strong != nil, t.Tags, tags); err != nil {
 			return err
 		}
-		a.setTags(t, tags)
+		if a.setTags(t, tags); extensions {
+			return a.setExtensions(t, true)
+		}
 		return nil
 	})
 	if err == nil && slices.ContainsFunc(in.Tags, func(tag types.Tag) bool { return catalog.IsMergeTag(*tag.Key) }) {
@@ -203,6 +212,10 @@ func (a *Control) untagResource(ctx context.Context, in *dynamodb.UntagResourceI
 		}
 	}
 	t, err := a.taggedTable(in.ResourceArn)
+	extensions := slices.Contains(in.TagKeys, catalog.StrongExtensionsTag)
+	if err == nil && extensions {
+		err = a.syncStrong(ctx, t)
+	}
 	if err != nil {
 		return err
 	}
@@ -215,7 +228,9 @@ func (a *Control) untagResource(ctx context.Context, in *dynamodb.UntagResourceI
 		}
 		tags := maps.Clone(t.Tags)
 		maps.DeleteFunc(tags, func(key, _ string) bool { return slices.Contains(in.TagKeys, key) })
-		a.setTags(t, tags)
+		if a.setTags(t, tags); extensions {
+			return a.setExtensions(t, false)
+		}
 		return nil
 	})
 	if err == nil && slices.ContainsFunc(in.TagKeys, catalog.IsMergeTag) {

@@ -319,6 +319,9 @@ func (p *Process) console() *server.Console {
 
 // awaitTTL waits until a table's TTL setting is in effect in this region and in its replicas.
 func (p *Process) awaitTTL(ctx context.Context, t *catalog.Table) error {
+	if !t.Local() && t.Strong.ExtensionsUsed && t.Strong.Serves(p.node.Region()) {
+		return p.unions.ApplySettings(ctx, t)
+	}
 	if err := p.node.ApplySettings(ctx, t); err != nil {
 		return err
 	}

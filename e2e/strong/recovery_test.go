@@ -1,0 +1,81 @@
+package strong
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/e2e/must"
+	"github.com/roundtabledb/roundtable/e2e/processtest"
+	"github.com/roundtabledb/roundtable/replication/union"
+)
+
+// recoverAP gives up the other regions, and returns the final report.
+func (w *world) recoverAP() (report *union.RecoveryReport) {
+	w.t.Helper()
+	w.Await("the recovery", func() bool {
+		report = must.Get(w.At("ap").Unions().Recover(w.t.Context(), union.RecoverRequest{Lost: []string{"eu", "us"}, Confirm: true}))
+		return report.Waiting == ""
+	})
+	return report
+}
+
+func namesOf(items []union.TransactionItem) (names []string) {
+	for _, it := range items {
+		names = append(names, it.Key["pk"]["S"])
+	}
+	slices.Sort(names)
+	return names
+}
+
+// The surviving region has the whole logs of two partitions, and only the beginning of the one between them.
+func TestForcedRecovery(t *testing.T) {
+	inWorld(t, processtest.Options{Durable: true, Partitions: 3, Regions: map[string]int{"ap": 2, "eu": 1, "us": 1}}, func(w *world) {
+		w.createStrong("ledger", tagged)
+		named := func(name string) []counter { return w.counters("ledger", name) }
+		whole, undecided, lostFinish, lostCommit := named("whole"), named("undecided"), named("lost finish"), named("lost commit")[1:]
+		lostSecondary, lostPrimary := named("lost secondary"), named("lost primary")[1:]
+		w.must(w.increment("eu", "whole", whole...))
+		w.leadFrom("eu", whole[1])
+		w.lock(undecided...)
+		pending := []*manual{w.lock(lostFinish...), w.lock(lostCommit...)}
+		time.Sleep(2 * roundTrip)
+		w.lagging.Store(whole[1].group, true)
+		for _, m := range pending {
+			m.commit().finish()
+		}
+		w.must(w.increment("eu", "lost secondary", lostSecondary...))
+		w.must(w.increment("eu", "lost primary", lostPrimary...))
+		time.Sleep(2 * time.Second) // until the commit records are released
+		w.Stop("eu", "us")
+		w.lagging.Clear()
+
+		// The operator acts after all records of transactions would have expired.
+		w.Stop(w.NodesOf("ap")...)
+		time.Sleep(2 * time.Hour)
+		w.Start(w.NodesOf("ap")...)
+		time.Sleep(10 * time.Second)
+		want := fmt.Sprint(
+			slices.Sorted(slices.Values([]string{lostSecondary[0].name, lostSecondary[2].name})), []string{lostSecondary[1].name},
+			[]string{lostPrimary[1].name}, []string{lostPrimary[0].name},
+		)
+		check := func() {
+			found := w.recoverAP().Transactions
+			var got []any
+			for _, x := range found.Partial {
+				got = append(got, namesOf(x.Kept), namesOf(x.Lost))
+			}
+			if fmt.Sprint(got...) != want || found.Omitted > 0 || len(found.Unchecked) > 0 {
+				t.Errorf("got %+v, want %s", found, want)
+			}
+			w.wantValue("ap", 1, slices.Concat(whole, lostFinish, lostCommit, []counter{lostSecondary[0], lostSecondary[2], lostPrimary[1]})...)
+			w.wantValue("ap", 0, slices.Concat(undecided, []counter{lostSecondary[1], lostPrimary[0]})...)
+		}
+		check()
+		w.must(w.increment("ap", "recovered", counter{table: "ledger", name: "a"}, counter{table: "ledger", name: "b"}))
+		w.awaitRegional("ledger")
+		w.Await("the cluster to retire", func() bool { return len(w.At("ap").Clusters()) == 1 })
+		check()
+	})
+}
