@@ -147,12 +147,17 @@ func (w *World) spoil(ctx context.Context, faults map[string]node.Faults) error 
 // weather lets the events of a plan happen.
 func (w *World) weather(ctx context.Context, events []Event) error {
 	begin := time.Now()
-	for _, e := range events {
+	for i, e := range events {
 		if err := w.pause(ctx, time.Until(begin.Add(e.At))); err != nil {
 			return err
 		}
 		if err := w.Apply(ctx, e); err != nil {
 			return err
+		}
+		// A restart can take seconds. The steps of a disk rollback must not catch up afterwards, because it
+		// can be detected only if the other nodes have had time to see the disk's later state.
+		if slices.ContainsFunc(events[i+1:], func(e Event) bool { return e.Kind == PutBack }) {
+			begin = time.Now().Add(-e.At)
 		}
 	}
 	return nil
