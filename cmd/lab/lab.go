@@ -86,6 +86,10 @@ func Run(ctx context.Context, s *Scenario, o Options) (err error) {
 
 // newReplay rejects a scenario that the options cannot support, before any step runs.
 func newReplay(s *Scenario, o Options) (*replay, error) {
+	if s.hasStrongTable() && o.Control == nil {
+		// Their replication cannot be paused.
+		return nil, errors.New("strong tables are only for regions that the lab starts itself, without endpoints")
+	}
 	r := &replay{scenario: s, options: o, agreed: states{}}
 	for _, name := range s.Regions {
 		e, ok := o.Endpoints[name]

@@ -168,6 +168,9 @@ func (r *replay) look(ctx context.Context, g *region, wrote time.Time) error {
 		now[p] = state{}
 	}
 	for _, t := range r.scenario.Tables {
+		if !r.serves(g, t) {
+			continue
+		}
 		items, err := g.scan(ctx, t)
 		if err != nil {
 			return err
@@ -177,6 +180,10 @@ func (r *replay) look(ctx context.Context, g *region, wrote time.Time) error {
 		}
 	}
 	for p, s := range now {
+		if !r.serves(g, p.table) {
+			now[p] = g.holds[p]
+			continue
+		}
 		var err error
 		if s.version, err = r.version(ctx, g, p, &s, wrote); err != nil {
 			return err
@@ -286,7 +293,7 @@ func (r *replay) awaitExpiry(ctx context.Context) error {
 func (r *replay) due(g *region) bool {
 	now := time.Now().Add(r.waited + g.skew).Unix()
 	for p, s := range g.holds {
-		if s.item == nil || p.table.expires == "" {
+		if s.item == nil || p.table.expires == "" || !r.serves(g, p.table) {
 			continue
 		}
 		v, ok, err := s.item.Attribute(p.table.expires)

@@ -74,7 +74,7 @@ func (r *replay) changed(before map[string]states) []Holding {
 		var here []Holding
 		changed := false
 		for _, g := range r.regions {
-			if g.stopped {
+			if !r.serves(g, p.table) {
 				continue
 			}
 			s := g.holds[p]
@@ -129,6 +129,9 @@ func (r *replay) judge(apart map[string]states) []Conflict {
 	var all []Conflict
 	regions := r.connected()
 	for _, p := range r.places() {
+		if p.table.strong {
+			continue // regions that differed were only behind
+		}
 		if p.table.merges() {
 			if c, concurrent := r.judgeMerge(regions, apart, p); concurrent {
 				all = append(all, c)

@@ -34,6 +34,7 @@ type Table struct {
 	expires string
 	tags    map[string]string
 	items   []item.Item
+	strong  bool
 	// in lists the regions in which the lab has created the table, and must delete it.
 	in []*region
 }
@@ -96,6 +97,8 @@ func Parse(text []byte) (*Scenario, error) {
 		return nil, errors.New("the scenario has no regions: list at least two")
 	case len(s.Tables) == 0:
 		return nil, errors.New("the scenario has no tables")
+	case s.hasStrongTable() && len(s.Regions) != strongRegions:
+		return nil, errors.New("a scenario with a strong table needs exactly three regions")
 	case steps == nil:
 		return nil, errors.New("the scenario has no steps")
 	}
@@ -123,10 +126,11 @@ func (s *Scenario) readTables(n *yaml.Node) error {
 		s.Tables = append(s.Tables, t)
 		var items *yaml.Node
 		err := readers{
-			"key":     t.readKey,
-			"expires": into(&t.expires),
-			"tags":    t.readTags,
-			"items":   func(n *yaml.Node) error { items = n; return nil },
+			"key":         t.readKey,
+			"expires":     into(&t.expires),
+			"consistency": t.readConsistency,
+			"tags":        t.readTags,
+			"items":       func(n *yaml.Node) error { items = n; return nil },
 		}.read(v)
 		if err == nil && t.keys == nil {
 			err = errorAt(k, "table %s has no key: write it as \"key: {id: S}\"", name)
@@ -285,11 +289,12 @@ func (p *stepReader) runs(n *yaml.Node, region string) error {
 // actions returns the parser of each action, by its name in scenarios.
 func (p *stepReader) actions() map[string]func(*yaml.Node) (action, error) {
 	all := map[string]func(*yaml.Node) (action, error){
-		"statement": p.readStatement,
-		"together":  p.readTogether,
-		"expect":    p.readExpect,
-		"wait":      p.readWait,
-		"clock":     p.readClock,
+		"statement":   p.readStatement,
+		"transaction": p.readTransaction,
+		"together":    p.readTogether,
+		"expect":      p.readExpect,
+		"wait":        p.readWait,
+		"clock":       p.readClock,
 	}
 	for _, operation := range operations {
 		all[operation] = func(n *yaml.Node) (action, error) { return p.readOperation(operation, n) }

@@ -81,6 +81,11 @@ func TestParseRefuses(t *testing.T) {
 		{"stop: eu", "together: [{wait: 1h}, {wait: 1h}]", "line 12: only requests"},
 		{"stop: eu", "in: eu", "line 12: the step has no action"},
 		{"stop: eu", "{in: eu, PutItem: now}", "line 12: PutItem needs its parameters"},
+		{"expires: ends", "consistency: weak", "line 6: the consistency is eventual or strong"},
+		{"expires: ends", "consistency: strong", "exactly three regions"},
+		{whole, "{title: A, regions: [a, b, c], tables: {t: {key: {id: S}, consistency: strong}}, steps: [together: []]}", "without a quorum"},
+		{"stop: eu", "{in: eu, transaction: []}", "line 12: a transaction needs at least one"},
+		{"stop: eu", "{in: eu, transaction: [[a]]}", "line 12: expected a string"},
 		{"carts: []", "cart: []", `line 15: there is no table "cart"`},
 		{"carts: []", "carts: [{owner: ann}, {owner: ann}]", "line 15: duplicate item key"},
 	} {

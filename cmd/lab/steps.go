@@ -37,15 +37,22 @@ type request struct {
 	fails string
 }
 
-func (p *stepReader) readStatement(n *yaml.Node) (action, error) {
-	var text string
+// partiQL returns a statement as it is shown, and as it is sent.
+func (p *stepReader) partiQL(n *yaml.Node) (text, statement string, err error) {
 	if err := into(&text)(n); err != nil {
-		return nil, err
+		return "", "", err
 	}
 	text = strings.Join(strings.Fields(text), " ")
-	statement, err := p.clock.expand(text)
+	if statement, err = p.clock.expand(text); err != nil {
+		return "", "", errorAt(n, "%w", err)
+	}
+	return text, statement, nil
+}
+
+func (p *stepReader) readStatement(n *yaml.Node) (action, error) {
+	text, statement, err := p.partiQL(n)
 	if err != nil {
-		return nil, errorAt(n, "%w", err)
+		return nil, err
 	}
 	parameters := object{"Statement": statement}
 	if strings.EqualFold(strings.Fields(text)[0], "select") {
@@ -53,6 +60,24 @@ func (p *stepReader) readStatement(n *yaml.Node) (action, error) {
 	}
 	body, err := json.Marshal(parameters)
 	return &request{operation: "ExecuteStatement", body: string(body), text: text}, err
+}
+
+func (p *stepReader) readTransaction(n *yaml.Node) (action, error) {
+	lines := []string{"in one transaction"}
+	var statements []object
+	err := elements(n, func(e *yaml.Node) error {
+		text, statement, err := p.partiQL(e)
+		lines, statements = append(lines, text), append(statements, object{"Statement": statement})
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	if len(statements) == 0 {
+		return nil, errorAt(n, "a transaction needs at least one statement")
+	}
+	body, err := json.Marshal(object{"TransactStatements": statements})
+	return &request{operation: "ExecuteTransaction", body: string(body), text: strings.Join(lines, "\n    ")}, err
 }
 
 func (p *stepReader) readOperation(name string, n *yaml.Node) (action, error) {
@@ -72,7 +97,7 @@ func (p *stepReader) readOperation(name string, n *yaml.Node) (action, error) {
 	return &request{operation: name, body: text, text: name + " " + text}, err
 }
 
-func (q *request) told() []string { return []string{q.in + ": " + q.text} }
+func (q *request) told() []string { return strings.Split(q.in+": "+q.text, "\n") }
 
 func (q *request) do(ctx context.Context, r *replay, report *Report) error {
 	var answer struct {
@@ -108,6 +133,9 @@ func (q *request) do(ctx context.Context, r *replay, report *Report) error {
 type together []*request
 
 func (p *stepReader) readTogether(n *yaml.Node) (action, error) {
+	if p.hasStrongTable() {
+		return nil, errorAt(n, "\"together\" isolates every region, which leaves a strong table without a quorum: use \"cut\"")
+	}
 	var all together
 	err := elements(n, func(e *yaml.Node) error {
 		step, err := p.step(e)
@@ -335,7 +363,9 @@ func (x *expect) do(_ context.Context, r *replay, report *Report) error {
 		wanted := r.texts(want, t)
 		otherwise := map[string][]string{} // regions by what they hold instead
 		for _, name := range x.in {
-			if has := r.texts(r.region(name).itemsOf(t), t); has != wanted {
+			if !r.serves(r.region(name), t) {
+				report.fail("%s: %s cannot be read without a quorum", name, t.Name)
+			} else if has := r.texts(r.region(name).itemsOf(t), t); has != wanted {
 				otherwise[has] = append(otherwise[has], name)
 			}
 		}

@@ -151,8 +151,7 @@ func (r *replay) begin(ctx context.Context) error {
 	return r.options.Tell(&Report{Title: r.scenario.Title, About: r.scenario.About, Regions: r.scenario.Regions, Holds: r.changed(before)})
 }
 
-// create makes a table in the first region, its replicas one after the other, and then its
-// items.
+// create makes a table in the first region, then its replicas, and then its items.
 func (r *replay) create(ctx context.Context, t *Table) error {
 	var schema, attributes, tags []object
 	for i, k := range t.keys {
@@ -169,6 +168,31 @@ func (r *replay) create(ctx context.Context, t *Table) error {
 		return err
 	}
 	t.in = append(t.in, first)
+	replicate := r.addReplicas
+	if t.strong {
+		replicate = r.makeStrong
+	}
+	if err := replicate(ctx, t); err != nil {
+		return err
+	}
+	if t.expires != "" {
+		expiry := object{"Enabled": true, "AttributeName": t.expires}
+		if err := first.send(ctx, "UpdateTimeToLive", object{"TableName": t.Name, "TimeToLiveSpecification": expiry}, nil); err != nil {
+			return err
+		}
+	}
+	for _, it := range t.items {
+		text := json.RawMessage(awsjson.AppendItem(nil, item.Encode(it)))
+		if err := first.send(ctx, "PutItem", object{"TableName": t.Name, "Item": text}, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addReplicas makes a table global, one region after the other.
+func (r *replay) addReplicas(ctx context.Context, t *Table) error {
+	first := r.regions[0]
 	for i, g := range r.regions {
 		if i > 0 {
 			if err := g.lacks(ctx, t); err != nil {
@@ -181,18 +205,6 @@ func (r *replay) create(ctx context.Context, t *Table) error {
 			t.in = append(t.in, g)
 		}
 		if err := r.awaitTable(ctx, t, i+1); err != nil {
-			return err
-		}
-	}
-	if t.expires != "" {
-		expiry := object{"Enabled": true, "AttributeName": t.expires}
-		if err := first.send(ctx, "UpdateTimeToLive", object{"TableName": t.Name, "TimeToLiveSpecification": expiry}, nil); err != nil {
-			return err
-		}
-	}
-	for _, it := range t.items {
-		text := json.RawMessage(awsjson.AppendItem(nil, item.Encode(it)))
-		if err := first.send(ctx, "PutItem", object{"TableName": t.Name, "Item": text}, nil); err != nil {
 			return err
 		}
 	}

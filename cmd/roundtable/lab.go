@@ -41,7 +41,8 @@ from the output of --show.
 By default it runs temporary regions in this process. With --endpoint, it creates the
 scenario's tables in existing regions and deletes them afterwards; the tables must
 not already exist. Add --operations to simulate partitions by pausing replication of
-those tables. Scenarios that stop regions or change clocks cannot use --endpoint.`,
+those tables. Scenarios that stop regions, change clocks or have strong tables cannot
+use --endpoint.`,
 		Example: `  roundtable lab --list
   roundtable lab cart
   roundtable lab --show cart > mine.yaml

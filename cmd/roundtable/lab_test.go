@@ -42,7 +42,56 @@ func TestShippedScenarios(t *testing.T) {
 				t.Errorf("%v\n%s", err, said)
 			}
 			checkMerges(t, name, said)
+			if name == "checkout" {
+				checkSales(t, said)
+			}
 		})
+	}
+}
+
+// checkSales checks that the lamp is reported as sold twice on the global tables, and once on the strong ones.
+func checkSales(t *testing.T, said string) {
+	t.Helper()
+	const everywhere = "us-east-1, eu-west-1, ap-northeast-1: "
+	for text, want := range map[string]int{
+		everywhere + "orders {":        2,
+		everywhere + "strong_orders {": 1,
+		"LOST":                         1,
+		"[ConditionalCheckFailed, ":    1,
+		" eu-west-1: strong_":          0, // it cannot be read during the cut
+	} {
+		if got := strings.Count(said, text); got != want {
+			t.Errorf("it says %q %d times, want %d:\n%s", text, got, want, said)
+		}
+	}
+}
+
+// A region without a quorum meets no expectation about a strong table. Its items expire like others.
+func TestStrongTableWithoutQuorum(t *testing.T) {
+	t.Parallel()
+	file := written(t, `title: A strong table with TTL
+regions: [a, b, c]
+tables:
+  notes:
+    key: {id: S}
+    consistency: strong
+    tags: {"roundtable:strong-extensions": enabled}
+    expires: ends
+    items: [{id: x, ends: $start+1h}]
+steps:
+  - cut: c
+  - expect: {notes: [{id: x, ends: $start+1h}]}
+  - heal: c
+  - wait: 2h
+  - expect: {notes: []}
+`)
+	said, err := replay(t, &labSettings{}, file)
+	if !errors.Is(err, lab.ErrFailed) || strings.Count(said, "FAILED") != 1 || !strings.Contains(said, "line 12: c: notes cannot be read without a quorum") {
+		t.Errorf("%v\n%s", err, said)
+	}
+	_, err = replay(t, &labSettings{endpoints: []string{"a=http://127.0.0.1:1"}}, file)
+	if err == nil || !strings.Contains(err.Error(), "strong tables are only for regions that the lab starts itself") {
+		t.Errorf("in existing regions: %v", err)
 	}
 }
 

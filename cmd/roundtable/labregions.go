@@ -105,8 +105,12 @@ func (l *labRegions) SetClock(ctx context.Context, region string, ahead time.Dur
 
 // Stored reads an item's state directly from its partition.
 func (l *labRegions) Stored(ctx context.Context, region, table string, key item.Item) (machine.Stored, error) {
-	router := l.Process(region).Node().Router()
-	t, err := router.Lookup(table)
+	p := l.Process(region)
+	t, err := p.Node().Router().Lookup(table)
+	if err != nil {
+		return machine.Stored{}, err
+	}
+	at, err := p.Clusters().Locate(t)
 	if err != nil {
 		return machine.Stored{}, err
 	}
@@ -114,7 +118,7 @@ func (l *labRegions) Stored(ctx context.Context, region, table string, key item.
 	if err != nil {
 		return machine.Stored{}, err
 	}
-	return router.Stored(ctx, t, k, true)
+	return at.Node.Router().Stored(ctx, at.Table, k, true)
 }
 
 // close stops everything and removes the data.
