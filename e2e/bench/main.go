@@ -97,6 +97,7 @@ func goals() []goal {
 		{44, "large-table-slow-disk", "uncached data on a slow disk, beside an earlier release", durationOfSlowDisk, measureSlowDisk},
 		{45, "vector-filters", "vector search with range filters beside pgvector", durationOfVectorFilters, measureVectorFilters},
 		{46, "tracing", "the cost of the slow-request log and of traces", durationOfTracing, measureTracing},
+		{47, "strong-transactions", "transactions on strong tables", durationOfStrongTransactions, measureStrongTransactions},
 	}
 }
 

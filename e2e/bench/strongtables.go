@@ -103,12 +103,24 @@ func retry(ctx context.Context, f func() error) error {
 }
 
 func (w *strongWorld) createTable(ctx context.Context) error {
-	if err := w.ends[0].createTable(ctx, table, hashed); err != nil {
+	replicas, err := w.createStrongTable(ctx, table, w.witness)
+	if err != nil {
 		return err
+	}
+	for _, e := range replicas {
+		w.replicas = append(w.replicas, e.items(0))
+	}
+	return w.writeEverywhere(ctx, -1)
+}
+
+// createStrongTable returns the regions that have a replica.
+func (w *world) createStrongTable(ctx context.Context, table string, witness bool, tags ...types.Tag) ([]endpoints, error) {
+	if err := w.ends[0].createTable(ctx, table, hashed, tags...); err != nil {
+		return nil, err
 	}
 	in := &dynamodb.UpdateTableInput{TableName: aws.String(table), MultiRegionConsistency: types.MultiRegionConsistencyStrong}
 	replicas := w.ends
-	if w.witness {
+	if witness {
 		replicas = w.ends[:2]
 		in.GlobalTableWitnessUpdates = []types.GlobalTableWitnessGroupUpdate{{Create: &types.CreateGlobalTableWitnessGroupMemberAction{RegionName: &w.ends[2].region}}}
 	}
@@ -118,15 +130,14 @@ func (w *strongWorld) createTable(ctx context.Context) error {
 	client := w.ends[0].client(0)
 	// The request is refused until the regions are linked.
 	if err := retry(ctx, func() error { _, err := client.UpdateTable(ctx, in); return err }); err != nil {
-		return err
+		return nil, err
 	}
 	for _, e := range replicas {
 		if err := e.awaitReplicas(ctx, table, len(replicas)-1); err != nil {
-			return err
+			return nil, err
 		}
-		w.replicas = append(w.replicas, e.items(0))
 	}
-	return w.writeEverywhere(ctx, -1)
+	return replicas, nil
 }
 
 // find returns the index of a region that has a role for the first partition.
