@@ -148,17 +148,21 @@ func TestAdvanceTime(t *testing.T) {
 	expect(t, rt.Client(us), "later", "0")
 }
 
-func TestStrongTable(t *testing.T) {
-	t.Parallel()
-	rt := roundtabletest.Start(t, us, eu, ap)
-	createTable(t, rt.Client(us))
-	must.Get(rt.Client(us).UpdateTable(t.Context(), &dynamodb.UpdateTableInput{
+func makeStrong(t *testing.T, c *dynamodb.Client) {
+	must.Get(c.UpdateTable(t.Context(), &dynamodb.UpdateTableInput{
 		TableName: table, MultiRegionConsistency: types.MultiRegionConsistencyStrong,
 		ReplicaUpdates: []types.ReplicationGroupUpdate{
 			{Create: &types.CreateReplicationGroupMemberAction{RegionName: aws.String(eu)}},
 			{Create: &types.CreateReplicationGroupMemberAction{RegionName: aws.String(ap)}},
 		},
 	}))
+}
+
+func TestStrongTable(t *testing.T) {
+	t.Parallel()
+	rt := roundtabletest.Start(t, us, eu, ap)
+	createTable(t, rt.Client(us))
+	makeStrong(t, rt.Client(us))
 	rt.Converge()
 	rt.AdvanceTime(25 * time.Hour)
 	put(t, rt.Client(eu), "a", 1)
@@ -166,6 +170,31 @@ func TestStrongTable(t *testing.T) {
 	for _, region := range rt.Regions() {
 		expect(t, rt.Client(region), "a", "1")
 	}
+}
+
+func TestAdvanceTimeOnStrongTable(t *testing.T) {
+	t.Parallel()
+	rt := roundtabletest.Start(t, us, eu, ap)
+	must.Get(rt.Client(us).TagResource(t.Context(), &dynamodb.TagResourceInput{
+		ResourceArn: createTable(t, rt.Client(us)).TableArn,
+		Tags:        []types.Tag{{Key: aws.String("roundtable:strong-extensions"), Value: aws.String("enabled")}},
+	}))
+	makeStrong(t, rt.Client(us))
+	rt.Converge()
+	enableTTL(t, rt.Client(us))
+	year := rt.Now().AddDate(1, 0, 0).Unix()
+	put(t, rt.Client(eu), "hour", rt.Now().Add(time.Hour).Unix())
+	put(t, rt.Client(eu), "year", year)
+	rt.AdvanceTime(25 * time.Hour)
+	for _, region := range rt.Regions() {
+		expect(t, rt.Client(region), "hour", "")
+		expect(t, rt.Client(region), "year", strconv.FormatInt(year, 10))
+	}
+
+	rt.Cut(eu)
+	rt.AdvanceTime(2 * 365 * 24 * time.Hour)
+	expect(t, rt.Client(us), "year", "")
+	expect(t, rt.Client(ap), "year", "")
 }
 
 func TestReset(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -17,6 +18,7 @@ import (
 	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/replication"
 	"github.com/roundtabledb/roundtable/replication/link"
+	"github.com/roundtabledb/roundtable/storage/machine"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -169,22 +171,27 @@ type strongPartition struct {
 // strongPeers returns the applied index of each partition of a strong table, by region.
 func (r *Regions) strongPeers() map[strongPartition]map[string]uint64 {
 	all := map[strongPartition]map[string]uint64{}
+	r.eachStrongPeer(func(id strongPartition, _ *catalog.Table, region string, m *machine.Partition) {
+		if all[id] == nil {
+			all[id] = map[string]uint64{}
+		}
+		all[id][region] = m.Meta().AppliedIndex
+	})
+	return all
+}
+
+func (r *Regions) eachStrongPeer(visit func(id strongPartition, t *catalog.Table, region string, m *machine.Partition)) {
 	for region, p := range r.processes() {
 		for _, n := range p.Clusters()[1:].Nodes() {
 			for name, t := range n.Catalog().State().Tables {
 				for _, partition := range t.Partitions {
-					id := strongPartition{n.Region(), name, partition.Group}
-					if all[id] == nil {
-						all[id] = map[string]uint64{}
-					}
 					if g, ok := n.Peer(partition.Group); ok {
-						all[id][region] = g.Machine().Meta().AppliedIndex
+						visit(strongPartition{n.Region(), name, partition.Group}, t, region, g.Machine())
 					}
 				}
 			}
 		}
 	}
-	return all
 }
 
 // laggingPeers lists the peers that have not applied what another one had at the start. A write to a
@@ -204,6 +211,7 @@ func (r *Regions) laggingPeers(start map[strongPartition]map[string]uint64) (pen
 
 // expire waits until the items and records that are due at a time are deleted.
 func (r *Regions) expire(ctx context.Context, at time.Time) error {
+	applied := r.strongPeers()
 	return await(ctx, "expiry, after the time was advanced", func() (pending []string) {
 		for region, p := range r.processes() {
 			for _, n := range p.Clusters().Nodes() {
@@ -212,6 +220,41 @@ func (r *Regions) expire(ctx context.Context, at time.Time) error {
 				}
 			}
 		}
-		return pending
+		return append(pending, r.unexpiredPeers(at, applied)...)
 	})
+}
+
+// unexpiredPeers lists the peers of strong tables that hold items which are due, or lack writes from before the
+// start, which may be due too. Only the leader deletes such items, and the other regions apply that later.
+func (r *Regions) unexpiredPeers(at time.Time, start map[strongPartition]map[string]uint64) (pending []string) {
+	r.eachStrongPeer(func(id strongPartition, t *catalog.Table, region string, m *machine.Partition) {
+		if t.Expires == "" || t.Status != catalog.Active || !r.reachesLeader(region, slices.Collect(maps.Keys(start[id]))) {
+			return
+		}
+		meta := m.Meta()
+		behind := meta.AppliedIndex < slices.Max(slices.Collect(maps.Values(start[id]))) || meta.Settings == nil || !meta.Settings.Noted
+		if due, err := m.Due(at.UnixMilli(), 1); behind || err != nil || len(due) > 0 {
+			pending = append(pending, fmt.Sprintf("table %s in %s", id.table, region))
+		}
+	})
+	return pending
+}
+
+// reachesLeader reports whether a region is sure to hear from the leader of a group in three regions. Any two
+// that are linked can elect one.
+func (r *Regions) reachesLeader(region string, regions []string) bool {
+	linked := func(a, b string) bool {
+		cut, _ := r.wan.Way(a, b)
+		return a == b || !cut
+	}
+	quorum := false
+	for _, pair := range pairs(regions, nil) {
+		if linked(pair[0], pair[1]) {
+			quorum = true
+			if !linked(region, pair[0]) || !linked(region, pair[1]) {
+				return false
+			}
+		}
+	}
+	return quorum
 }
