@@ -81,7 +81,7 @@ export default function Details({ table, reload }) {
     <div class="details-cards">
       <${General} table=${table} />
       <${Settings} table=${table} tags=${replicated ? tags.data : undefined} />
-      <${TimeToLive} table=${table} />
+      <${TimeToLive} table=${table} tags=${tags.data} />
       <${Tags} table=${table} load=${tags} />
     </div>
     <${Replicas} table=${table} tags=${tags.data} reload=${reload} />

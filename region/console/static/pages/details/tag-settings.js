@@ -23,6 +23,7 @@ import { remainingRegions } from "./change.js";
 export const resolutionTag = "roundtable:conflict-resolution";
 export const countersTag = "roundtable:counters";
 export const writeRegionsTag = "roundtable:write-regions";
+export const strongExtensionsTag = "roundtable:strong-extensions";
 
 /** @param {import("./tags.js").Tag[]} tags @param {string} key */
 export const tagValue = (tags, key) => tags.find((tag) => tag.Key === key)?.Value;
@@ -205,6 +206,16 @@ const all = [
           [after === "on", `Once the table has more than eight partitions, ${staleIndexes}`],
           [after === undefined, `The table follows the region's setting. If that is on, ${staleIndexes}`],
         ),
+    },
+  ],
+  [
+    strongExtensionsTag,
+    {
+      title: "Strong table extensions",
+      hint: "Allows transactions and TTL on a strong table, which DynamoDB does not",
+      manual: "strong-tables.md",
+      options: [["enabled", "enabled"]],
+      risks: ({ after }) => applicable([after === undefined, "A strong table rejects transactions without this tag."]),
     },
   ],
   [

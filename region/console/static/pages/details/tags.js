@@ -5,7 +5,16 @@ import { html, useState } from "../../lib/preact.js";
 import { confirm, DataTable, Dialog, ErrorNotice, ManualLink, Notice, Panel, toast, useAction } from "../../lib/ui.js";
 import { Form, Input, Select } from "../tables/controls.js";
 import { changeTable, otherRegionsNote, remainingRegions } from "./change.js";
-import { countersTag, merges, risksOf, settings, tagValue, words, writeRegionsTag } from "./tag-settings.js";
+import {
+  countersTag,
+  merges,
+  risksOf,
+  settings,
+  strongExtensionsTag,
+  tagValue,
+  words,
+  writeRegionsTag,
+} from "./tag-settings.js";
 
 /**
  * @typedef {import("../../lib/types.js").TableDescription} Table
@@ -33,6 +42,7 @@ export async function listTags(arn, signal) {
 /** Says which replicas a change of a tag reaches, or returns "". @param {Table} table @param {string} key */
 function reachOf(table, key) {
   if (settings.get(key)?.shared) return otherRegionsNote(table);
+  if (key === strongExtensionsTag && table.MultiRegionConsistency === "STRONG") return otherRegionsNote(table);
   return remainingRegions(table).length > 0 ? `This applies only to the table in ${config.region}.` : "";
 }
 

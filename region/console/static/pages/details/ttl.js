@@ -6,6 +6,7 @@ import { confirm, Dialog, ErrorNotice, Facts, Notice, Panel, toast, useAction } 
 import { Form, Input } from "../tables/controls.js";
 import { changeTable, otherRegionsNote } from "./change.js";
 import { Status } from "./format.js";
+import { strongExtensionsTag, tagValue } from "./tag-settings.js";
 
 /**
  * @typedef {import("../../lib/types.js").TableDescription} Table
@@ -35,8 +36,8 @@ function EnableDialog({ table, reload, onClose }) {
   <//>`;
 }
 
-/** @param {{table: Table}} props */
-export function TimeToLive({ table }) {
+/** @param {{table: Table, tags?: import("./tags.js").Tag[]}} props without tags, the server decides whether TTL is allowed */
+export function TimeToLive({ table, tags }) {
   const [enabling, setEnabling] = useState(false);
   const settled = useRef(true);
   const load = useLoad(
@@ -62,11 +63,11 @@ export function TimeToLive({ table }) {
     toast(`Turned off TTL for ${table.TableName}.`);
   });
 
-  const strong = table.MultiRegionConsistency === "STRONG";
+  const needsTag = table.MultiRegionConsistency === "STRONG" && tags && !tagValue(tags, strongExtensionsTag);
   const toggle = () => (attribute ? disable.run() : setEnabling(true));
   const action =
     load.data &&
-    html`<button type="button" disabled=${strong} onClick=${toggle}>Turn ${attribute ? "off" : "on"} TTL</button>`;
+    html`<button type="button" disabled=${needsTag && !attribute} onClick=${toggle}>Turn ${attribute ? "off" : "on"} TTL</button>`;
   /** @param {Description} ttl */
   const show = (ttl) => {
     const rows = [
@@ -75,7 +76,7 @@ export function TimeToLive({ table }) {
     ];
     return html`${
       ttl.TimeToLiveStatus === "DISABLED"
-        ? html`<p class="muted">Items do not expire.${strong && " Strong tables do not support TTL."}</p>`
+        ? html`<p class="muted">Items do not expire.${needsTag && ` Strong tables do not support TTL without the tag ${strongExtensionsTag}.`}</p>`
         : html`<${Facts} rows=${rows} />`
     }
       <${ErrorNotice} error=${disable.error} />`;
