@@ -213,7 +213,7 @@ const all = [
     {
       title: "Strong table extensions",
       hint: "Allows transactions and TTL on a strong table, which DynamoDB does not",
-      manual: "strong-tables.md",
+      manual: "strong-tables.md#transactions-and-ttl",
       options: [["enabled", "enabled"]],
       risks: ({ after }) => applicable([after === undefined, "A strong table rejects transactions without this tag."]),
     },
