@@ -84,8 +84,8 @@ stress: build ## repeat new and changed tests under CPU load: make stress [SINCE
 	ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) $(GO) run ./e2e/internal/stress -count $(or $(COUNT),5) \
 	  -since '$(or $(SINCE),$(shell git merge-base HEAD '@{upstream}' 2>/dev/null),HEAD)'
 
-soak: build ## search for failures with new seeds, fuzzing, chaos, disk damage, I/O errors and -race: make soak [DURATION=30m] [ONLY=sim,fuzz] [SEED=1]
-	ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) $(GO) run ./e2e/internal/soak -duration $(or $(DURATION),30m) $(if $(ONLY),-only $(ONLY)) $(if $(SEED),-seed $(SEED))
+soak: build ## search for failures with new seeds, fuzzing, chaos, disk damage, I/O errors and -race: make soak [DURATION=30m] [ONLY=sim,fuzz] [SEED=1] [FULL=1]
+	ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) $(GO) run ./e2e/internal/soak -duration $(or $(DURATION),$(if $(FULL),24h,30m)) $(if $(FULL),-full) $(if $(ONLY),-only $(ONLY)) $(if $(SEED),-seed $(SEED))
 
 setup: ## install the clients, servers, Helm, OpenTofu, Chromium and Docker for the integration tests
 	@$(MAKE) --no-print-directory -j 2 setup-apt setup-conda

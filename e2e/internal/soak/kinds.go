@@ -20,10 +20,14 @@ type kind struct {
 	step func(seed uint64) step
 	// extra is how many steps must follow the first, even after the duration.
 	extra int
+	// full is how many steps cover all its packages, targets or scenarios, if that is more.
+	full int
 
 	steps, failed, inconclusive int
 	spent                       time.Duration
 }
+
+func (k *kind) fullSize() int { return max(k.full, 1+k.extra) }
 
 // simulations are the simulator's tests that take seeds, with the variable that says how many.
 var simulations = []struct {
@@ -52,24 +56,24 @@ func allKinds(ctx context.Context) ([]*kind, error) {
 		return nil, err
 	}
 	return []*kind{
-		{name: "sim", step: func(seed uint64) step {
+		{name: "sim", full: len(simulations), step: func(seed uint64) step {
 			s := pick(simulations, seed)
 			return step{env: fmt.Sprintf("SIM_FROM=%d %s=%d", seed*100, s.variable, s.seeds), tests: "^" + s.test + "$", pkg: "./e2e/sim"}
 		}},
 		{name: "placement", step: func(seed uint64) step {
 			return step{env: fmt.Sprintf("PLACEMENT_FROM=%d PLACEMENT_SEEDS=50", seed*50), tests: "^TestRegionHeals$", pkg: "./cluster/placement"}
 		}},
-		{name: "property", step: func(seed uint64) step {
+		{name: "property", full: len(t.property), step: func(seed uint64) step {
 			return step{env: fmt.Sprintf("RAPID_SEED=%d RAPID_CHECKS=500", seed*1e6), pkg: pick(t.property, seed)}
 		}},
-		{name: "fuzz", step: func(seed uint64) step { return pick(t.fuzz, seed) }},
-		{name: "model", step: func(seed uint64) step {
+		{name: "fuzz", full: len(t.fuzz), step: func(seed uint64) step { return pick(t.fuzz, seed) }},
+		{name: "model", full: 8, step: func(seed uint64) step {
 			if seed%8 == 0 {
 				return step{env: "MODEL_DURATION=1s", tests: "^TestHazardsUnderLoad$", pkg: "./e2e/model"}
 			}
 			return step{env: fmt.Sprintf("MODEL_SEED=%d", seed), tests: "^TestSeeds$", pkg: "./e2e/model"}
 		}},
-		{name: "chaos", step: func(seed uint64) step {
+		{name: "chaos", full: 10, step: func(seed uint64) step {
 			return step{command: fmt.Sprintf("make chaos DURATION=1m ARGS=--seed=%d", seed)}
 		}},
 		// Five steps of eight regions with 25 cases each make 1,000 cases.
@@ -83,7 +87,7 @@ func allKinds(ctx context.Context) ([]*kind, error) {
 			return step{env: "ZONE_OUTAGES=1", tests: "^TestSuccessiveZoneOutages$", pkg: "./e2e/process"}
 		}},
 		{name: "collector", step: func(uint64) step { return step{command: "make collector-test"} }},
-		{name: "race", step: func(seed uint64) step {
+		{name: "race", full: len(t.race), step: func(seed uint64) step {
 			return step{env: fmt.Sprintf("CGO_ENABLED=1 RAPID_SEED=%d", seed*1e6), flags: "-race", pkg: pick(t.race, seed)}
 		}},
 	}, nil

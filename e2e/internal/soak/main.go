@@ -4,13 +4,9 @@
 package main
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"flag"
 	"fmt"
-	"io"
-	"math/rand/v2"
 	"os"
 	"os/signal"
 	"slices"
@@ -20,10 +16,12 @@ import (
 )
 
 func main() {
-	duration := flag.Duration("duration", 30*time.Minute, "start no step after this time, except those that each kind must run")
-	seed := flag.Uint64("seed", rand.Uint64N(1<<40)+1, "the first seed")
+	o := options{commit: cleanCommit}
+	flag.DurationVar(&o.duration, "duration", 30*time.Minute, "start no step after this time, except, without -full, those that each kind must run")
+	flag.Uint64Var(&o.seed, "seed", 0, "the first seed; the default depends on the commit")
+	flag.BoolVar(&o.full, "full", false, "run each kind at its full size, and fail unless all those steps have passed")
+	flag.StringVar(&o.dir, "logs", ".roundtable/soak", "directory for the record of each commit, and the output of failed steps")
 	only := flag.String("only", "", "comma-separated kinds to run, instead of all")
-	logs := flag.String("logs", ".roundtable/soak", "directory for the output of failed steps")
 	flag.Parse()
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
@@ -33,7 +31,7 @@ func main() {
 		kinds, err = choose(kinds, *only)
 	}
 	if err == nil {
-		err = soak(ctx, os.Stdout, kinds, *seed, *duration, *logs)
+		err = soak(ctx, os.Stdout, kinds, o)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "soak:", err)
@@ -59,53 +57,4 @@ func choose(kinds []*kind, list string) ([]*kind, error) {
 		chosen = append(chosen, kinds[i])
 	}
 	return chosen, nil
-}
-
-// soak repeatedly runs a step of the kind that has had the least time.
-func soak(ctx context.Context, out io.Writer, kinds []*kind, seed uint64, duration time.Duration, logs string) error {
-	if err := os.MkdirAll(logs, 0o755); err != nil {
-		return err
-	}
-	var failures []string
-	for start := time.Now(); ; {
-		due := kinds
-		if time.Since(start) >= duration {
-			due = slices.DeleteFunc(slices.Clone(kinds), func(k *kind) bool { return k.steps > k.extra })
-		}
-		if len(due) == 0 {
-			break
-		}
-		k := slices.MinFunc(due, func(a, b *kind) int { return cmp.Compare(a.spent, b.spent) })
-		s := k.step(seed + uint64(k.steps))
-		fmt.Fprintf(out, "[%v] %s: %s\n", time.Since(start).Round(time.Second), k.name, s)
-		began := time.Now()
-		r := s.run(ctx)
-		if ctx.Err() != nil {
-			break
-		}
-		k.steps++
-		k.spent += time.Since(began)
-		if len(r.reproduce) == 0 && !r.detectorCrashed {
-			continue
-		}
-		log := r.save(logs, k.name)
-		if len(r.reproduce) == 0 {
-			k.inconclusive++
-			fmt.Fprintf(out, "the race detector crashed, so this step has no result (golang/go#78156); %s\n", log)
-			continue
-		}
-		k.failed++
-		failure := fmt.Sprintf("FAIL %s; %s\n    %s\n", k.name, log, strings.Join(r.reproduce, "\n    "))
-		failures = append(failures, failure)
-		fmt.Fprint(out, failure)
-	}
-	fmt.Fprintf(out, "\nfirst seed %d\n", seed)
-	for _, k := range kinds {
-		fmt.Fprintf(out, "%-8s %3d steps in %v, %d failed, %d without a result\n", k.name, k.steps, k.spent.Round(time.Second), k.failed, k.inconclusive)
-	}
-	fmt.Fprint(out, strings.Join(failures, ""))
-	if len(failures) > 0 {
-		return errors.New("there are failures: fix each, and keep its seed or input as CONTRIBUTING.md describes")
-	}
-	return context.Cause(ctx)
 }

@@ -33,7 +33,7 @@ func TestPrintedCommandReproducesTheFailure(t *testing.T) {
 		{name: "fine", extra: 2, step: func(uint64) step { return step{command: "true"} }},
 	}
 	var out strings.Builder
-	if err := soak(t.Context(), &out, kinds, 1, 0, "logs"); err == nil {
+	if err := soak(t.Context(), &out, kinds, options{seed: 1, dir: "logs", commit: at("")}); err == nil {
 		t.Fatalf("no error after a failure:\n%s", &out)
 	}
 	if kinds[0].failed != 1 || kinds[0].steps != 1 || kinds[1].steps != 3 || kinds[1].failed != 0 {

@@ -45,6 +45,8 @@ type result struct {
 	output          string
 	reproduce       []string // one command for each failure
 	detectorCrashed bool
+	// skipped means that go test succeeded without running any test to its end.
+	skipped bool
 }
 
 func (s step) run(ctx context.Context) result {
@@ -57,10 +59,10 @@ func (s step) run(ctx context.Context) result {
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGINT) }
 	cmd.WaitDelay = time.Minute
 	out, err := cmd.CombinedOutput()
+	output, failed, passed := parse(out)
 	if err == nil {
-		return result{}
+		return result{output: output, skipped: s.command == "" && passed == 0}
 	}
-	output, failed := parse(out)
 	r := result{output: fmt.Sprintf("%s\n%s%v\n", s, output, err)}
 	r.detectorCrashed = strings.Contains(output, "ThreadSanitizer: CHECK failed")
 	for _, test := range failed {
@@ -73,8 +75,10 @@ func (s step) run(ctx context.Context) result {
 }
 
 // parse returns the text of go test's JSON output, and the tests that failed and have no failed subtest.
-func parse(out []byte) (text string, failed []string) {
+// passed counts the tests that passed and have no subtests.
+func parse(out []byte) (text string, failed []string, passed int) {
 	var b strings.Builder
+	parents := map[string]bool{"": true}
 	for line := range bytes.Lines(out) {
 		var event struct{ Action, Test, Output string }
 		if json.Unmarshal(line, &event) != nil {
@@ -82,12 +86,18 @@ func parse(out []byte) (text string, failed []string) {
 		}
 		b.WriteString(event.Output)
 		// A subtest ends before its parent.
+		for name := event.Test; strings.Contains(name, "/"); parents[name] = true {
+			name = name[:strings.LastIndex(name, "/")]
+		}
+		if event.Action == "pass" && !parents[event.Test] {
+			passed++
+		}
 		isSubtest := func(name string) bool { return strings.HasPrefix(name, event.Test+"/") }
 		if event.Action == "fail" && event.Test != "" && !slices.ContainsFunc(failed, isSubtest) {
 			failed = append(failed, event.Test)
 		}
 	}
-	return b.String(), failed
+	return b.String(), failed, passed
 }
 
 var fuzzInput = regexp.MustCompile(`Failing input written to testdata/fuzz/(\S+)`)
