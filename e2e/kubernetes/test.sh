@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Starts a real Kubernetes on this machine, runs the tests of this folder there, and removes
-# it. Where that cannot be it says why, and does nothing.
+# it. Where that is impossible, it says why and fails.
 #
 # TESTS chooses tests by their names, as "go test -run" does. KEEP=1 leaves the cluster there.
 set -euo pipefail
@@ -11,8 +11,8 @@ cluster=$PWD/e2e/kubernetes/cluster/cluster.sh
 export KUBERNETES_DIR=$dir
 
 none() {
-  echo "not tested on Kubernetes: $*"
-  exit 0
+  echo "not tested on Kubernetes: $*" >&2
+  exit 1
 }
 [ "$(uname -s)" = Linux ] || none "its nodes need Linux"
 [ "$(id -u)" = 0 ] || none "only root can start it"
@@ -43,4 +43,8 @@ CGO_ENABLED=0 go test -pgo=off -c -o "$dir/kubernetes.test" ./e2e/kubernetes
 PATH=$dir/bin:$PATH:$PWD/.roundtable/helm/bin:$PWD/.roundtable/seaweedfs/bin
 cd e2e/kubernetes
 ROUNDTABLE_KUBERNETES=1 ROUNDTABLE_BINARY=${OLDPWD}/.roundtable/image/roundtable \
-  "$cluster" run "$dir/kubernetes.test" -test.v -test.timeout 45m -test.run "${TESTS:-.}"
+  "$cluster" run "$dir/kubernetes.test" -test.v -test.timeout 45m -test.run "${TESTS:-.}" | tee "$dir/test.log"
+grep -q -e '--- PASS' "$dir/test.log" || none "no test matches ${TESTS:-.}"
+if grep -e '--- SKIP' -e 'no tests to run' "$dir/test.log"; then
+  none "some tests did not run"
+fi
