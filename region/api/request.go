@@ -188,11 +188,17 @@ type servingTables interface {
 
 var _ servingTables = (*router.Router)(nil)
 
+// refreshingTables is a Store whose cached records can be brought up to date.
+type refreshingTables interface {
+	// RefreshTable returns nil once Lookup includes all changes that were made to a table before the call.
+	RefreshTable(*catalog.Table) error
+}
+
 // table finds the table that an operation on items names.
 func (a *API) table(name string) (*catalog.Table, error) { return a.tableWithIndex(name, "") }
 
 // tableWithIndex is table for a request that may name an index. Another node may already have
-// reported that index as ACTIVE, so a cached record of an UPDATING table cannot refuse it.
+// reported that index as ACTIVE, so a cached record cannot refuse it.
 func (a *API) tableWithIndex(name, index string) (*catalog.Table, error) {
 	if err := a.home.Check(name); err != nil {
 		return nil, err
@@ -204,6 +210,9 @@ func (a *API) tableWithIndex(name, index string) (*catalog.Table, error) {
 		}
 	}
 	t, err := a.store.Lookup(name)
+	if err == nil && index != "" && !hasBuilt(t, index) {
+		t, err = a.confirmIndex(t, index)
+	}
 	for err == nil && a.activating(t) && a.activations.recent(t.ID) {
 		time.Sleep(activationPoll)
 		t, err = a.store.Lookup(name)
@@ -217,6 +226,18 @@ func (a *API) tableWithIndex(name, index string) (*catalog.Table, error) {
 		return nil, errNoTable
 	}
 	return t, nil
+}
+
+// confirmIndex looks a table up again, because its record lacks an index or shows it as incomplete.
+func (a *API) confirmIndex(t *catalog.Table, index string) (*catalog.Table, error) {
+	s, ok := a.store.(refreshingTables)
+	if !ok {
+		return t, nil
+	}
+	if err := s.RefreshTable(t); err != nil {
+		return nil, storage.Errorf(storage.Unavailable, "cannot determine whether table %s has index %s: %w", t.Name, index, err)
+	}
+	return a.store.Lookup(t.Name)
 }
 
 func hasBuilt(t *catalog.Table, index string) bool {

@@ -19,6 +19,9 @@ const (
 	catchUpEvery   = 10 * time.Millisecond
 )
 
+// refreshTimeout bounds RefreshTable.
+const refreshTimeout = 2 * time.Second
+
 // Lookup returns a table by name, with the partitions that have its items. Another node or region
 // may already show a strong table as ACTIVE, so Lookup waits for a node that is behind. That also
 // holds requests during a conversion, instead of failing them.
@@ -46,6 +49,17 @@ func (s *Store) Lookup(name string) (*catalog.Table, error) {
 			return view, nil
 		}
 	}
+}
+
+// RefreshTable returns nil once Lookup includes all changes that were made to a table before the call.
+func (s *Store) RefreshTable(t *catalog.Table) error {
+	ctx, cancel := context.WithTimeout(s.ctx, refreshTimeout)
+	defer cancel()
+	err := s.home.Catalog().Refresh(ctx)
+	if err == nil && !t.Local() {
+		_, _, err = latestRecord(ctx, s.nodes, t)
+	}
+	return err
 }
 
 // view combines a strong table's regional record with the cluster's. It reports false if one of
