@@ -2,9 +2,11 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/internal/vectors"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 )
@@ -40,6 +42,12 @@ func (n *Node) wireVectors() {
 	n.vectors.UseResponder(n.dispatcher)
 	n.transport.HandleContext(transport.VectorSearch, n.vectors.ServeSearchContext)
 	n.transport.Handle(transport.VectorStatus, n.vectors.ServeStatus)
+}
+
+// VectorsBuilt returns a check that searches find all items that a table had when it was first checked. The
+// check must be used from one goroutine.
+func (n *Node) VectorsBuilt() func(context.Context, *catalog.Table) bool {
+	return (&vectors.Activation{Client: n.vectorClient}).Ready
 }
 
 // VectorStats describes the vector indexes that a node keeps of its own peers.

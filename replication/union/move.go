@@ -341,11 +341,32 @@ func (mv *mover) copyHome(ctx context.Context, t, there *catalog.Table, l *embed
 			reported, last = time.Now(), percent
 			mv.reportMove(ctx, t, func(m *catalog.Move) { m.Percent, m.Stalled = percent, "" })
 		}
-	})
+	}, mv.vectorsBuilt(t))
 	if err != nil {
 		return err
 	}
 	return mv.copyCursors(ctx, from, to)
+}
+
+// vectorsBuilt returns the check that searches in a table's new partitions find the copied items, or nil if it has no vector index.
+func (mv *mover) vectorsBuilt(t *catalog.Table) func(context.Context) bool {
+	if len(t.VectorIndexes) == 0 {
+		return nil
+	}
+	built := mv.home.VectorsBuilt()
+	return func(ctx context.Context) bool {
+		now, ok := mv.state().TableByID(t.ID) // its peers may have moved
+		if !ok || now.Moving() == nil {
+			return false
+		}
+		if built(ctx, now) {
+			return true
+		}
+		if now.Moving().Stalled == "" {
+			mv.reportMove(ctx, t, func(m *catalog.Move) { m.Stalled = "waiting for the vector indexes of the new partitions" })
+		}
+		return false
+	}
 }
 
 // completeMove makes the table regional. It releases the cluster's copy first, because the other

@@ -134,6 +134,9 @@ func TestStrongTable(t *testing.T) {
 		}})
 		must.Succeed(t, err)
 		d.Await("the table to be regional", func() bool { return eu.Record("docs").Strong == nil })
+		if got := must.Get(search(t, eu.Client, "docs", "near")); len(got) != 3 {
+			t.Errorf("the first search after the move found %v", got)
+		}
 		eu.Put("docs", points(1)...)
 		awaitScores(t, d, "eu", "docs", "near", 1, 2, 4)
 		awaitScores(t, d, "eu", "docs", "second", 1, 2, 4)

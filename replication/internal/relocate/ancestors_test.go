@@ -36,7 +36,7 @@ func TestCopyKeepsRecordsOfAncestors(t *testing.T) {
 			}
 			pairs := []relocate.Pair{{Source: source, Target: target, Ancestors: []relocate.Ancestor{{End: inherited + 1, Events: events}}}}
 			for {
-				err := relocate.Copy(t.Context(), pairs, relocate.Attempt{Source: "a", Number: 1}, func(int) {})
+				err := relocate.Copy(t.Context(), pairs, relocate.Attempt{Source: "a", Number: 1}, func(int) {}, nil)
 				if err == nil {
 					break
 				}

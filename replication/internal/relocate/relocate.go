@@ -81,6 +81,7 @@ const (
 	// cutOverBatches is the most that any partition may have needed in the round before the fence.
 	cutOverBatches = 2
 	callTimeout    = 30 * time.Second
+	usableInterval = 100 * time.Millisecond
 	// A fenced source is asked every sealInterval whether its transactions have ended. sealTimeout leaves
 	// its leader time to resolve those of a dead coordinator.
 	sealInterval, sealTimeout = 50 * time.Millisecond, 20 * time.Second
@@ -88,8 +89,9 @@ const (
 
 // Copy returns nil once the targets are complete and the sources refuse reads and writes.
 // The targets of earlier attempts must never be used, because Copy lifts their fences.
-// It calls progress between rounds, and with 100 before the fences.
-func Copy(ctx context.Context, pairs []Pair, attempt Attempt, progress func(percent int)) error {
+// It calls progress between rounds, and with 100 before the fences. Once the targets have caught up, it
+// keeps them up to date until usable, if that is set, first reports that they could serve clients.
+func Copy(ctx context.Context, pairs []Pair, attempt Attempt, progress func(percent int), usable func(context.Context) bool) error {
 	all := make([]*copier, len(pairs))
 	for i, p := range pairs {
 		all[i] = &copier{Pair: p, attempt: attempt}
@@ -106,6 +108,13 @@ func Copy(ctx context.Context, pairs []Pair, attempt Attempt, progress func(perc
 		for _, c := range all {
 			ready, fenced = ready && c.near, fenced || c.fenced || c.cursor.Done
 			copied, records = copied+min(c.cursor.Copied, c.records), records+c.records
+		}
+		if ready && !fenced && usable != nil {
+			if ready = usable(ctx); ready {
+				usable = nil
+			} else {
+				duty.Sleep(ctx, usableInterval)
+			}
 		}
 		if fenced || ready && (hasTokens || !slices.ContainsFunc(pairs, func(p Pair) bool { return p.Tokens != nil })) {
 			break

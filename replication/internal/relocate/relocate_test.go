@@ -88,7 +88,7 @@ func (p *partition) purge() {
 }
 
 func run(source, target *partition, attempt int) error {
-	return relocate.Copy(source.t.Context(), []relocate.Pair{{Source: source, Target: target}}, relocate.Attempt{Source: "a", Number: attempt}, func(int) {})
+	return relocate.Copy(source.t.Context(), []relocate.Pair{{Source: source, Target: target}}, relocate.Attempt{Source: "a", Number: attempt}, func(int) {}, nil)
 }
 
 func wantCopy(t *testing.T, source, target *partition, attempt int) {
@@ -150,6 +150,26 @@ func TestCopySurvivesCrashesAndRivals(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestSourceServesUntilTargetIsUsable(t *testing.T) {
+	source, target := newPartition(t, "cluster"), newPartition(t, "home")
+	source.fill(10, 10)
+	asked := 0
+	usable := func(context.Context) bool {
+		if got := target.m.Meta().Items; got != int64(10+asked) {
+			t.Errorf("the target has %d items, want %d", got, 10+asked)
+		}
+		if err := source.put(10+asked, item.String("meanwhile")); err != nil {
+			t.Errorf("the source is fenced: %v", err)
+		}
+		asked++
+		return asked == 3
+	}
+	err := relocate.Copy(t.Context(), []relocate.Pair{{Source: source, Target: target}}, relocate.Attempt{Source: "a", Number: 1}, func(int) {}, usable)
+	if items := target.m.Meta().Items; err != nil || items != 13 {
+		t.Errorf("the target has %d items, want 13: %v", items, err)
 	}
 }
 
@@ -223,7 +243,7 @@ func TestRestartAfterLostChangeLog(t *testing.T) {
 func TestOnlyEarlierFencesAreLifted(t *testing.T) {
 	for earlier, lifted := range map[relocate.Attempt]bool{{Source: "a", Number: 1}: true, {Source: "z", Number: 10}: true, {Source: "a", Number: 10}: false} {
 		source := newPartition(t, "cluster")
-		if err := relocate.Copy(t.Context(), []relocate.Pair{{Source: source, Target: newPartition(t, "lost")}}, earlier, func(int) {}); err != nil {
+		if err := relocate.Copy(t.Context(), []relocate.Pair{{Source: source, Target: newPartition(t, "lost")}}, earlier, func(int) {}, nil); err != nil {
 			t.Fatal(err)
 		}
 		source.before = func(*command.Command) error { _ = source.put(1, item.String("x")); return nil }
