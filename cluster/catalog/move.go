@@ -55,6 +55,10 @@ func (t *Table) CuttingOver() bool {
 	return t.Status == Updating && len(t.Strong.Ready) == 0
 }
 
+// HandedOver reports whether a table that is not Local has given up its partitions in the region. Those
+// in its multi-region cluster may accept writes from then on.
+func (t *Table) HandedOver() bool { return len(t.Partitions) == 0 || t.Committing }
+
 // ShardNumber identifies the partition in shard IDs, sequence numbers and shard iterators.
 func (p *Partition) ShardNumber() cluster.GroupID { return cmp.Or(p.Shard, p.Group) }
 

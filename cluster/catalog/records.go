@@ -217,6 +217,9 @@ type Table struct {
 	// ConversionError is why the latest conversion to STRONG was aborted. While Strong is still
 	// set, the rollback is in progress. It requires command.SeventhLevel.
 	ConversionError string `json:"conversionError,omitempty"`
+	// Committing is set while the last step of that conversion keeps the old partitions, so that a rollback
+	// keeps their stream. It requires command.LevelConversionCommit.
+	Committing bool `json:"committing,omitempty"`
 	// Loading is set while a restore or an import fills the table.
 	Loading *Loading `json:"loading,omitempty"`
 	// Epoch grows whenever the table's Settings change.

@@ -1,2 +1,2 @@
-// Package strong tests transactions and TTL on strong tables, in whole deployments on virtual time.
+// Package strong tests transactions, TTL and conversions of strong tables, in whole deployments on virtual time.
 package strong

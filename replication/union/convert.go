@@ -22,10 +22,10 @@ import (
 //  1. The origin fences its partitions and checks that they are empty.
 //  2. It enters the table into the multi-region cluster. Each other region creates its replica and
 //     adds itself to Strong.Ready. The replicas stay CREATING and take no writes.
-//  3. The origin copies its streams and drops its partitions. Until then it can roll back without
-//     any other region.
+//  3. The origin copies its streams and gives up its partitions. Until then it can roll back without
+//     any other region. If they have a stream, it keeps them fenced until it has committed.
 //  4. It adds itself to Strong.Ready, which commits. Until then any region may delete the
-//     cluster's record, and the origin rolls back to new partitions.
+//     cluster's record, and the origin rolls back.
 //
 // Each step follows from the two catalogs, so any coordinator can resume. Below cluster version 7
 // the next coordinator may be an older binary, so its order is kept: the origin drops its
@@ -91,7 +91,7 @@ func (c *converter) convert(ctx context.Context, t *catalog.Table, j *tableJob) 
 	}
 	var err error
 	switch {
-	case len(t.Partitions) == 0:
+	case t.HandedOver():
 		err = c.commitConversion(ctx, t, timeout)
 	case timeout != nil:
 		err = abortError{timeout}
@@ -166,10 +166,23 @@ func (c *converter) prepareConversion(ctx context.Context, t *catalog.Table, j *
 		}
 		c.archives.handOver(ctx, t, from, to)
 	}
-	return c.stepConversion(ctx, t, func(txn *catalog.Txn, _ *catalog.Table) error {
-		txn.LendTable(t.Name)
+	if !twoPhase || !c.hasStreams(t) || c.state().Region.Level < command.LevelConversionCommit {
+		return c.stepConversion(ctx, t, dropPartitions)
+	}
+	return c.stepConversion(ctx, t, func(txn *catalog.Txn, now *catalog.Table) error {
+		now.Committing = true
+		txn.PutTable(now)
 		return nil
 	})
+}
+
+func dropPartitions(txn *catalog.Txn, t *catalog.Table) error {
+	if t.Committing {
+		t.Committing = false
+		txn.PutTable(t)
+	}
+	txn.LendTable(t.Name)
+	return nil
 }
 
 // commitConversion carries out step 4. An earlier attempt may have succeeded, so it aborts only
@@ -199,6 +212,11 @@ func (c *converter) commitConversion(ctx context.Context, t *catalog.Table, time
 	if err := c.replicas.publishReplica(ctx, t, there, l); err != nil {
 		return err
 	}
+	if t.Committing {
+		if err := c.stepConversion(ctx, t, dropPartitions); err != nil {
+			return err
+		}
+	}
 	return c.replicas.syncFromCluster(ctx, t, l)
 }
 
@@ -206,7 +224,8 @@ func (c *converter) commitConversion(ctx context.Context, t *catalog.Table, time
 func (c *converter) stepConversion(ctx context.Context, t *catalog.Table, step func(*catalog.Txn, *catalog.Table) error) error {
 	return c.home.Catalog().Update(ctx, func(txn *catalog.Txn) error {
 		now, ok := txn.Table(t.Name)
-		if !ok || !converting(now) || now.Strong.ID != t.Strong.ID || now.ConversionError != t.ConversionError || len(now.Partitions) != len(t.Partitions) {
+		if !ok || !converting(now) || now.Strong.ID != t.Strong.ID || now.ConversionError != t.ConversionError ||
+			len(now.Partitions) != len(t.Partitions) || now.Committing != t.Committing {
 			return errSuperseded
 		}
 		return step(txn, now)

@@ -87,7 +87,7 @@ func onlyIn(s *catalog.Strong, region string) bool {
 func dependents(home *catalog.State, name string) map[string]*catalog.Table {
 	tables := map[string]*catalog.Table{}
 	for _, t := range tablesIn(home, name) {
-		if t.Status != catalog.Deleting && !t.Local() && (established(t) || len(t.Partitions) == 0) {
+		if t.Status != catalog.Deleting && !t.Local() && (established(t) || t.HandedOver()) {
 			tables[t.Strong.ID] = t
 		}
 	}

@@ -37,7 +37,7 @@ func (c *converter) finishRollback(ctx context.Context, t *catalog.Table, reason
 		return err
 	}
 	err := c.stepConversion(ctx, t, func(txn *catalog.Txn, now *catalog.Table) error {
-		now.Strong = nil
+		now.Strong, now.Committing = nil, false
 		txn.PutTable(now)
 		if len(now.Partitions) == 0 {
 			c.home.AddPartitions(txn, now.ID)
@@ -63,7 +63,7 @@ func (c *converter) resolveOrphan(ctx context.Context, t *catalog.Table) error {
 	if t.ConversionError != "" {
 		return nil // it is being rolled back
 	}
-	if len(t.Partitions) == 0 {
+	if t.HandedOver() {
 		// At this step the conversion cannot time out without a cluster.
 		return c.rollBack(ctx, t, errRetired.Error())
 	}

@@ -230,4 +230,6 @@ const (
 	// LevelStrongExtensions adds transactions and TTL to strong tables. It adds ImportTokens, and lets locks
 	// and their outcomes name the other items of their transaction.
 	LevelStrongExtensions = EleventhLevel
+	// LevelConversionCommit keeps a table's old partitions until its conversion to a strong table has committed.
+	LevelConversionCommit = EleventhLevel
 )

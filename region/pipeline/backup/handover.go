@@ -104,9 +104,9 @@ func (m *captureManager) handOver(ctx context.Context, t *catalog.Table, c captu
 }
 
 // pendingCutOver identifies an attempt to convert or move a table. It is empty from the step that
-// lets the new partitions take writes: a conversion drops the old ones, and a move makes the table local.
+// lets the new partitions take writes: a conversion gives up the old ones, and a move makes the table local.
 func pendingCutOver(t *catalog.Table) string {
-	if t.Local() || len(t.Partitions) == 0 {
+	if t.Local() || t.HandedOver() {
 		return ""
 	}
 	return fmt.Sprint(t.Strong.ID, "/", t.Partitions[0].Group)

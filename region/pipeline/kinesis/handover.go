@@ -57,9 +57,9 @@ func (s *Service) handOver(ctx context.Context, t *catalog.Table, d catalog.Kine
 		return err
 	}
 	return s.advance(ctx, t, d.ID, func(now *catalog.Table, d *catalog.KinesisDestination) error {
-		// A conversion drops the old partitions, and a move makes the table local, before the first
+		// A conversion gives up the old partitions, and a move makes the table local, before the first
 		// write to the new ones. A deposed coordinator may have registered after that.
-		if now.Local() || len(now.Partitions) == 0 || now.Strong.ID != t.Strong.ID {
+		if now.Local() || now.HandedOver() || now.Strong.ID != t.Strong.ID {
 			return errSuperseded
 		}
 		if d.NextPlacement = placementOf(now); now.Moving() != nil {
