@@ -57,3 +57,24 @@ func TestFence(t *testing.T) {
 	expect(ok, fence)
 	expect(ok, put)
 }
+
+// Earlier releases expire items behind a handover fence, and peers of both kinds apply the same log.
+func TestHandoverFenceStopsExpiryFromItsLevel(t *testing.T) {
+	for level, want := range map[command.Level]int64{command.LevelStrongExtensions - 1: 0, command.LevelStrongExtensions: 1} {
+		p := machinetest.New(t, machine.Meta{Group: 7, Table: "t"}, "amber")
+		key, value := []byte("a"), item.Encode(item.NewItem(item.Attribute{Name: "ttl", Value: item.Num(item.NumberFromInt(1))}))
+		for _, cmd := range []command.Command{
+			{Kind: command.Configure, Settings: command.Settings{Epoch: 1, Expiry: "ttl"}},
+			{Kind: command.Put, Key: key, Item: value},
+			{Kind: command.Consumer, Consumer: command.ConsumerChange{Name: machine.HandoverFencePrefix + "1", Op: command.Register}},
+			{Kind: command.Tend, Key: key},
+		} {
+			if res, err := machinetest.Apply(p, command.Batch{Level: level, Time: 1, WallMillis: 5000}, &cmd); err != nil || res.Err != nil {
+				t.Fatalf("command of kind %d: %v, %v", cmd.Kind, err, res.Err)
+			}
+		}
+		if got := p.Meta().Items; got != want {
+			t.Errorf("%d items are left at cluster version %d, want %d", got, level, want)
+		}
+	}
+}

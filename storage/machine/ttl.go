@@ -58,7 +58,8 @@ func (a *applier) evaluateTend(c *command.Command, old *Stored) effect {
 		return effect{}
 	}
 	switch t := a.expiry(old.Item); {
-	case a.handingOver: // the item expires in the partition that takes over, and must not do so twice
+	case a.handingOver && a.level >= command.LevelStrongExtensions:
+		// The item expires in the partition that takes over, and must not do so twice.
 	case t != 0 && t*1000 <= a.millis && (c.ExpireUntil == 0 || t*1000 <= c.ExpireUntil):
 		return effect{action: expire}
 	}
