@@ -76,3 +76,27 @@ func TestMoveWaitsForAbandonedTransactions(t *testing.T) {
 		w.wantValue("ap", 0, undecided...)
 	})
 }
+
+// A transaction is valid before and after both of its tables have moved, so it is not invalid in between.
+func TestTablesArriveAtDifferentTimes(t *testing.T) {
+	inWorld(t, processtest.Options{}, func(w *world) {
+		w.createStrong("fast", tagged)
+		w.createStrong("slow", tagged)
+		slow := w.counters("slow", "c")
+		both := []counter{w.counters("fast", "c")[0], slow[0]}
+		w.must(w.increment("ap", "before", both...))
+		w.lagging.Store(slow[1].group, true)
+		w.startMove("slow")
+		w.startMove("fast")
+		w.awaitRegional("fast")
+		w.fails(w.increment("ap", "between", both...), "StatusCode: 5")
+		_, err := w.snapshot("ap", both...)
+		w.fails(err, "StatusCode: 5")
+		w.must(w.increment("ap", "before", both...))
+
+		w.lagging.Clear()
+		w.awaitRegional("slow")
+		w.must(w.increment("ap", "between", both...))
+		w.wantValue("ap", 2, both...)
+	})
+}

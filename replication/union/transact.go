@@ -14,7 +14,7 @@ import (
 
 // A transaction runs in the one cluster that stores all its tables.
 
-// refusalTimeout bounds the check that a refusal is not due to a stale catalog.
+// refusalTimeout bounds the check that a refusal is not due to a stale catalog, and the wait for a table that is about to arrive.
 const refusalTimeout = time.Second
 
 func onStrongTable(c router.TableCommand) bool { return c.Table.Strong != nil }
@@ -118,12 +118,15 @@ func withTables(cmds []router.TableCommand, tables []*catalog.Table) []router.Ta
 type transaction func(r *router.Router, stored []*catalog.Table) error
 
 // inOneCluster runs a transaction, and repeats it if it changed nothing because a table has moved into the region.
-// refused means that no transaction may include these tables. It updates their records in place.
+// refused means that no transaction may include these tables now. It updates their records in place.
 func (s *Store) inOneCluster(ctx context.Context, tables []*catalog.Table, do transaction) (refused bool, err error) {
 	for {
 		if checkTransaction(tables) != nil {
 			// The tag may have been set in another region a moment ago.
 			s.refresh(ctx, tables)
+			if err := s.awaitMoves(ctx, tables); err != nil {
+				return true, err
+			}
 			if err := checkTransaction(tables); err != nil {
 				return true, err
 			}
@@ -147,6 +150,41 @@ func checkTransaction(tables []*catalog.Table) error {
 		}
 	}
 	return nil
+}
+
+// awaitMoves waits while strong tables that all move into the region have arrived only in part, as after a forced
+// recovery. Their transaction was valid and will be again, so its error must be one that clients retry.
+func (s *Store) awaitMoves(ctx context.Context, tables []*catalog.Table) error {
+	if !partlyMoved(tables) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, refusalTimeout)
+	defer cancel()
+	_, err := s.home.Catalog().Await(ctx, func(*catalog.State) bool {
+		s.reload(tables)
+		return !partlyMoved(tables)
+	})
+	if err != nil {
+		return storage.Errorf(storage.Unavailable, "the tables of the transaction are moving into this region, and only some have arrived")
+	}
+	return nil
+}
+
+func partlyMoved(tables []*catalog.Table) bool {
+	var arrived, moving bool
+	for _, t := range tables {
+		switch {
+		case t.Strong != nil && !t.Strong.Extensions, !hadStrongTransactions(t):
+			return false
+		case t.Local():
+			arrived = true
+		case t.Moving() != nil:
+			moving = true
+		default:
+			return false
+		}
+	}
+	return arrived && moving
 }
 
 func (s *Store) attempt(tables []*catalog.Table, do transaction) (err error) {
