@@ -1,6 +1,7 @@
 package strong
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/replication/union"
+	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 // recoverAP gives up the other regions, and returns the final report.
@@ -77,5 +79,37 @@ func TestForcedRecovery(t *testing.T) {
 		w.awaitRegional("ledger")
 		w.Await("the cluster to retire", func() bool { return len(w.At("ap").Clusters()) == 1 })
 		check()
+	})
+}
+
+// The surviving log of the primary ends with a Commit that never reached a quorum. The other regions have
+// aborted the transaction, and the surviving log of the secondary has that.
+func TestRecoveryListsATransactionWithTwoOutcomes(t *testing.T) {
+	inWorld(t, processtest.Options{Durable: true}, func(w *world) {
+		w.createStrong("ledger", tagged)
+		c := w.counters("ledger", "c")
+		w.leadFrom("eu", c[1])
+		m := w.lock(c...)
+		w.leadFrom("ap", c[0])
+		w.wantValue("ap", 0, c[0])
+		w.lagging.Store(c[0].group, true)
+		ctx, cancel := context.WithTimeout(w.t.Context(), roundTrip)
+		defer cancel()
+		commit := &command.Command{Kind: command.Commit, Key: c[0].place.Key, Txn: &m.txn}
+		if res, err := w.At("ap").Clusters()[1].Node().GroupClient(c[0].group).Execute(ctx, commit); err == nil {
+			w.t.Fatalf("a commit without a quorum returned %+v", res)
+		}
+		time.Sleep(10 * time.Second)
+		w.wantValue("eu", 0, c...)
+		time.Sleep(2 * roundTrip)
+		w.Stop("eu", "us")
+		time.Sleep(10 * time.Second)
+
+		found := w.recoverAP().Transactions
+		w.wantValue("ap", 1, c[0])
+		w.wantValue("ap", 0, c[1])
+		if len(found.Partial) != 1 || !slices.Equal(namesOf(found.Partial[0].Lost), []string{c[1].name}) {
+			t.Errorf("got %+v, want %s to be lost", found, c[1].name)
+		}
 	})
 }

@@ -3,6 +3,7 @@ package union
 import (
 	"encoding/base64"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
@@ -31,6 +32,21 @@ type PartialTransaction struct {
 type TransactionItem struct {
 	Table string                       `json:"table"`
 	Key   map[string]map[string]string `json:"key"`
+}
+
+// add merges the findings of another check. Both may have found a transaction, which must be repaired only once.
+func (f *TransactionFindings) add(other *TransactionFindings) {
+	listed := map[string]bool{}
+	for _, x := range f.Partial {
+		listed[fmt.Sprint(x)] = true
+	}
+	for _, x := range other.Partial {
+		if !listed[fmt.Sprint(x)] {
+			f.Partial = append(f.Partial, x)
+		}
+	}
+	slices.SortStableFunc(f.Partial, func(a, b PartialTransaction) int { return a.Committed.Compare(b.Committed) })
+	f.Unchecked, f.Omitted = append(f.Unchecked, other.Unchecked...), f.Omitted+other.Omitted
 }
 
 func describeFindings(result txncheck.Result, tables map[string]*catalog.Table) TransactionFindings {

@@ -167,8 +167,7 @@ func (r txnRecovery) findings(ctx context.Context, name string) (all *Transactio
 		case all == nil:
 			all = found
 		case found != nil:
-			all.Partial, all.Unchecked = append(all.Partial, found.Partial...), append(all.Unchecked, found.Unchecked...)
-			all.Omitted += found.Omitted
+			all.add(found)
 		}
 	}
 	return all, err

@@ -81,7 +81,7 @@ func (m *model) commitClock() int64 {
 }
 
 func (m *model) lock(o op) command.Result {
-	if age := m.made - o.txn.ID.Millis(); max(age, -age) > lockWindow {
+	if age := m.made - o.txn.ID.Millis(); max(age, -age) > LockWindow {
 		return fail(storage.Unavailable)
 	}
 	if m.over(o.key, o.txn.ID) != command.Undecided {

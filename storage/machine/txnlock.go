@@ -20,9 +20,9 @@ import (
 const (
 	// LockTimeout is the age in milliseconds after which anyone may abort an undecided transaction.
 	LockTimeout = 5 * 1000
-	// lockWindow bounds both the age of a transaction that takes a lock and how far its clock may be
+	// LockWindow bounds both the age of a transaction that takes a lock and how far its clock may be
 	// ahead. Outcomes are retained for longer, so a finished transaction cannot lock again.
-	lockWindow = 60 * 1000
+	LockWindow = 60 * 1000
 )
 
 // lockFormat is the first byte of locks and commit records. It is followed by:
@@ -181,7 +181,7 @@ func (l *locks) holds(key []byte, id command.TxnID) bool {
 // Committed if the idempotency token was already used for the same request.
 func (a *applier) admitLock(c *command.Command, res *command.Result) (bool, error) {
 	id := c.Txn.ID
-	if age := a.millis - id.Millis(); age > lockWindow || age < -lockWindow {
+	if age := a.millis - id.Millis(); age > LockWindow || age < -LockWindow {
 		res.Err = storage.Errorf(storage.Unavailable, "the transaction began %d ms ago", age)
 		return false, nil
 	}

@@ -94,8 +94,8 @@ func TestPrimaryLockDecides(t *testing.T) {
 			t.Errorf("kind %d after the commit: decision %d", c.Kind, d)
 		}
 	}
-	r.fails(locking(put("a"), txnAt(r.wall-lockWindow-1, 3)), storage.Unavailable, "began")
-	r.fails(locking(put("a"), txnAt(r.wall+lockWindow+1, 3)), storage.Unavailable, "began")
+	r.fails(locking(put("a"), txnAt(r.wall-LockWindow-1, 3)), storage.Unavailable, "began")
+	r.fails(locking(put("a"), txnAt(r.wall+LockWindow+1, 3)), storage.Unavailable, "began")
 	if d := decisionIn(r.must(step(command.Commit, "b", command.Txn{ID: txnAt(r.wall, 4)}))); d != command.Aborted {
 		t.Errorf("committed without a lock: decision %d", d)
 	}

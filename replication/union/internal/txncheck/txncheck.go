@@ -5,6 +5,9 @@
 // that has committed at any item had locked all of them, so its surviving locks are committed too. An item
 // whose log ends before its lock has lost the write. The primary item names all others, and they name it.
 //
+// A log may also end with entries of a deposed leader, which the lost regions have replaced. An item can therefore
+// lack a transaction, or have aborted it, although its log ends after the commit.
+//
 // The partitions must have machine.RecoveryFence, which keeps these records from changing.
 package txncheck
 
@@ -14,6 +17,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"maps"
 	"math"
 	"slices"
@@ -28,6 +32,9 @@ import (
 
 // maxListedBytes bounds the table IDs and keys of a Result. Further transactions are only counted.
 const maxListedBytes = 4 << 20
+
+// rememberedMillis is how long after a transaction began its items are sure to have their outcomes.
+const rememberedMillis = machine.TokenWindow - machine.LockWindow
 
 // Group reaches one partition.
 type Group interface {
@@ -75,6 +82,11 @@ type partition struct {
 	damaged bool
 }
 
+// remembers reports whether the partition must have a record of a committed transaction, if it has taken part.
+func (p *partition) remembers(r machine.TxnRecord) bool {
+	return p.end <= r.Millis || p.end < r.ID.Millis()+rememberedMillis
+}
+
 type lock struct {
 	at  *partition
 	key []byte
@@ -84,8 +96,9 @@ type checker struct {
 	tables     map[string]*catalog.Table
 	partitions map[cluster.GroupID]*partition
 	locks      map[command.TxnID][]lock
-	// recent has the surviving parts for which the partition's end is no proof.
-	recent map[part]bool
+	// kept has the locked and the recently committed parts. There may be millions, so it has only their hashes.
+	kept []uint64
+	seed maphash.Seed
 	// partial has nil for an omitted transaction.
 	partial     map[command.TxnID]*Partial
 	listedBytes int
@@ -96,7 +109,7 @@ type checker struct {
 func Run(ctx context.Context, tables map[string]*catalog.Table, group func(cluster.GroupID) Group) (Result, error) {
 	c := &checker{
 		tables: tables, partitions: map[cluster.GroupID]*partition{},
-		locks: map[command.TxnID][]lock{}, recent: map[part]bool{}, partial: map[command.TxnID]*Partial{},
+		locks: map[command.TxnID][]lock{}, seed: maphash.MakeSeed(), partial: map[command.TxnID]*Partial{},
 	}
 	for _, t := range tables {
 		for _, p := range t.Partitions {
@@ -110,11 +123,12 @@ func Run(ctx context.Context, tables map[string]*catalog.Table, group func(clust
 	if err := c.scan(ctx, machine.TxnScan{Kind: machine.CommittedItems}, c.complete); err != nil {
 		return Result{}, err
 	}
+	slices.Sort(c.kept)
 	oldest := int64(math.MaxInt64)
 	for _, p := range c.partitions {
 		oldest = min(oldest, p.end)
 	}
-	if err := c.scan(ctx, machine.TxnScan{Kind: machine.CommittedItems, Since: oldest}, c.checkOthers); err != nil {
+	if err := c.scan(ctx, machine.TxnScan{Kind: machine.CommittedItems, Since: max(oldest-machine.TokenWindow, 0)}, c.checkOthers); err != nil {
 		return Result{}, err
 	}
 	return c.result(), nil
@@ -153,16 +167,20 @@ func (p *partition) unlessDamaged(err error) error {
 	return nil
 }
 
+func (c *checker) hash(id command.TxnID, table string, key []byte) uint64 {
+	return maphash.Comparable(c.seed, part{id, table, string(key)})
+}
+
 func (c *checker) noteLock(_ context.Context, p *partition, r machine.TxnRecord) error {
 	c.locks[r.ID] = append(c.locks[r.ID], lock{p, bytes.Clone(r.Key)})
-	c.recent[part{r.ID, p.TableID, string(r.Key)}] = true
+	c.kept = append(c.kept, c.hash(r.ID, p.TableID, r.Key))
 	return nil
 }
 
 // complete commits the remaining locks of a transaction that has committed at one item.
 func (c *checker) complete(ctx context.Context, p *partition, r machine.TxnRecord) error {
-	if r.Millis >= p.end {
-		c.recent[part{r.ID, p.TableID, string(r.Key)}] = true
+	if p.remembers(r) {
+		c.kept = append(c.kept, c.hash(r.ID, p.TableID, r.Key))
 	}
 	for _, l := range c.locks[r.ID] {
 		finish := &command.Command{Kind: command.Finish, Key: l.key, Txn: &command.Txn{ID: r.ID, Decision: command.Committed, Millis: r.Millis}}
@@ -178,15 +196,15 @@ func (c *checker) complete(ctx context.Context, p *partition, r machine.TxnRecor
 	return nil
 }
 
-// lost reports whether an item has lost its part in the transaction of r. No lock is later than its commit
-// time, so a log that ends after that time has the lock.
+// lost reports whether an item has lost its part in the transaction of r.
 func (c *checker) lost(r machine.TxnRecord, at command.Place) bool {
 	t := c.tables[at.Table]
 	if t == nil || len(t.Partitions) == 0 {
 		return false
 	}
 	p := c.partitions[t.Find(at.Key).Group]
-	return !p.damaged && p.end <= r.Millis && !c.recent[part{r.ID, at.Table, string(at.Key)}]
+	_, kept := slices.BinarySearch(c.kept, c.hash(r.ID, at.Table, at.Key))
+	return !p.damaged && p.remembers(r) && !kept
 }
 
 // checkOthers lists the transaction of a committed item if another of its items is lost.
