@@ -35,6 +35,7 @@ func appendTxnPage(dst []byte, p machine.TxnPage) []byte {
 	for _, r := range p.Records {
 		dst = codec.AppendBytes(codec.AppendUvarints(codec.AppendBytes(dst, r.Key), uint64(r.Millis)), r.Digest)
 		dst = codec.AppendBytes(append(dst, r.ID[:]...), command.AppendPlaces(nil, r.Others))
+		dst = append(codec.AppendBytes(dst, r.Token), flagIf(r.HoldsToken, 1))
 	}
 	return dst
 }
@@ -48,6 +49,7 @@ func decodeTxnPage(b []byte) (p machine.TxnPage, err error) {
 		if record.Others, err = command.DecodePlaces(r.Bytes()); err != nil {
 			return machine.TxnPage{}, err
 		}
+		record.Token, record.HoldsToken = r.BytesOrNil(), r.Byte() == 1
 		p.Records = append(p.Records, record)
 	}
 	return p, r.Err(message)

@@ -142,11 +142,11 @@ func newTransaction(id command.TxnID, cmds []TableCommand, token *command.Txn) *
 	return x
 }
 
-// nameOthers makes the primary's lock name the secondaries, and theirs the primary. A forced recovery from
-// one region may find only some of them.
+// nameOthers makes the primary's lock name the secondaries, and theirs the primary and the token. A forced
+// recovery from one region may find only some of them.
 func (x *transaction) nameOthers() {
 	for _, lock := range x.locks {
-		lock.Command.Txn.Others = x.places[x.primary : x.primary+1]
+		lock.Command.Txn.Others, lock.Command.Txn.Token = x.places[x.primary:x.primary+1], x.token.Token
 	}
 	x.locks[x.primary].Command.Txn.Others = x.secondaries()
 }

@@ -71,6 +71,8 @@ func TestForcedRecovery(t *testing.T) {
 			if fmt.Sprint(got...) != want || found.Omitted > 0 || len(found.Unchecked) > 0 {
 				t.Errorf("got %+v, want %s", found, want)
 			}
+			w.fails(w.increment("ap", "lost secondary", lostSecondary...), "IdempotentParameterMismatch", "only in part")
+			w.fails(w.increment("ap", "lost primary", lostPrimary...), "IdempotentParameterMismatch", "only in part")
 			w.wantValue("ap", 1, slices.Concat(whole, lostFinish, lostCommit, []counter{lostSecondary[0], lostSecondary[2], lostPrimary[1]})...)
 			w.wantValue("ap", 0, slices.Concat(undecided, []counter{lostSecondary[1], lostPrimary[0]})...)
 		}

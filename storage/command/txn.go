@@ -20,6 +20,8 @@ type Txn struct {
 	//
 	// From LevelStrongExtensions on, a lock may have them too, and a secondary's lock then lists the primary. The
 	// item remembers them, so that a forced recovery can tell whether it has the whole transaction.
+	// Such a secondary's lock also has Token, but no Digest. A Finish with Token, at a primary without a lock, marks
+	// the token as that of a transaction of which the recovery has lost a part.
 	Others []Place
 	// Decision is the outcome that Finish applies.
 	Decision Decision

@@ -17,6 +17,19 @@ const TokenWindow = 10 * 60 * 1000
 
 const textMismatch = "The request has the token of an earlier one, and asks for something else"
 
+// partialDigest replaces the digest of a transaction that a forced recovery has kept only in part. A retry
+// must neither succeed nor apply that part again.
+const partialDigest = "partial"
+
+// errMismatch refuses a request whose token is stored with another digest.
+func errMismatch(stored []byte) *storage.Error {
+	if string(stored) == partialDigest {
+		return storage.Errorf(storage.IdempotentParameterMismatch,
+			"The transaction with this token took effect only in part, because two regions were lost. An operator can list its items with roundtable recover")
+	}
+	return storage.Errorf(storage.IdempotentParameterMismatch, textMismatch)
+}
+
 // The first byte of a token's name gives its kind.
 const (
 	tokenOfClient = 'c' // a client's idempotency token; the value is the request digest
@@ -82,7 +95,7 @@ func (a *applier) reportSizes(ops []command.Command, res *command.Result) error 
 func (a *applier) isDuplicate(t *command.Txn, primary []byte, res *command.Result) (bool, error) {
 	digest, known, err := a.p.findClientToken(&a.meta, t.Token, primary, a.millis, a.tokenRecord)
 	if known && !bytes.Equal(digest, t.Digest) {
-		res.Err = storage.Errorf(storage.IdempotentParameterMismatch, textMismatch)
+		res.Err = errMismatch(digest)
 	}
 	return known, err
 }
@@ -141,12 +154,15 @@ func (p *Partition) TokenUsed(key []byte, t *command.Txn, nowMillis int64) (bool
 	if p.readFenced.Load() {
 		return false, errFenced()
 	}
+	if p.Recovering() {
+		return false, errRecovering()
+	}
 	digest, known, err := p.findClientToken(m, t.Token, key, max(nowMillis, m.WallMillis), p.committedToken)
 	if err != nil {
 		return false, p.readError(err)
 	}
 	if known && !bytes.Equal(digest, t.Digest) {
-		return false, storage.Errorf(storage.IdempotentParameterMismatch, textMismatch)
+		return false, errMismatch(digest)
 	}
 	return known, p.serving()
 }

@@ -91,8 +91,8 @@ type intent struct {
 	changes []crdt.Change
 	// millis is the commit clock when the lock was taken.
 	millis int64
-	// others is the encoded command.Txn.Others, or nil. Only with it does a primary have the client's token and
-	// digest. A forced recovery needs them to complete a transaction whose Commit is lost.
+	// others is the encoded command.Txn.Others, or nil. Only with it does a lock have the client's token, and a
+	// primary the digest. A forced recovery needs them for a transaction whose Commit is lost.
 	others, token, digest []byte
 }
 
@@ -121,6 +121,15 @@ func (i *intent) append(dst []byte) []byte {
 		dst = codec.AppendBytes(codec.AppendBytes(codec.AppendBytes(dst, i.others), i.token), i.digest)
 	}
 	return append(dst, i.item...)
+}
+
+// forRecovery returns what the item keeps of a committed lock, or nil: the token, a byte that is 1 if the
+// token is stored at this item, and the other items.
+func (i *intent) forRecovery() []byte {
+	if i.others == nil {
+		return nil
+	}
+	return append(append(codec.AppendBytes(nil, i.token), byte(min(len(i.digest), 1))), i.others...)
 }
 
 func decodeIntent(b []byte) (*intent, error) {
@@ -180,6 +189,10 @@ func (l *locks) holds(key []byte, id command.TxnID) bool {
 // admitLock reports whether c may lock its item. If not, res holds the answer: an error, or
 // Committed if the idempotency token was already used for the same request.
 func (a *applier) admitLock(c *command.Command, res *command.Result) (bool, error) {
+	if a.recovering { // even a known token may be that of a partial transaction
+		res.Err = errRecovering()
+		return false, nil
+	}
 	id := c.Txn.ID
 	if age := a.millis - id.Millis(); age > LockWindow || age < -LockWindow {
 		res.Err = storage.Errorf(storage.Unavailable, "the transaction began %d ms ago", age)
@@ -189,7 +202,7 @@ func (a *applier) admitLock(c *command.Command, res *command.Result) (bool, erro
 		res.Err = storage.Errorf(storage.StaleRequest, "the transaction is over")
 		return false, err
 	}
-	if len(c.Txn.Token) == 0 {
+	if secondary := len(c.Txn.Others) > 0 && len(c.Txn.Digest) == 0; secondary || len(c.Txn.Token) == 0 {
 		return true, nil
 	}
 	known, err := a.isDuplicate(c.Txn, c.Key, res)
@@ -228,7 +241,7 @@ func (a *applier) release(key []byte, d verdict, res *command.Result) error {
 	delete(a.locks.items, string(key))
 	a.locks.dirty = true
 	a.batch.Delete(layout.LockKey(a.p.ks, key))
-	a.recordOutcome(key, i.id, d, i.others)
+	a.recordOutcome(key, i.id, d, i.forRecovery())
 	if d.decision != command.Committed {
 		return nil
 	}
@@ -265,11 +278,11 @@ func outcomeToken(key []byte, id command.TxnID) []byte {
 	return binary.BigEndian.AppendUint64(append([]byte{tokenOfItem}, id[:]...), xxhash.Sum64(key))
 }
 
-// recordOutcome stores the decision as a byte. If there is a commit time, it follows as a uvarint, and then others.
-func (a *applier) recordOutcome(key []byte, id command.TxnID, d verdict, others []byte) {
+// recordOutcome stores the decision as a byte. If there is a commit time, it follows as a uvarint, and then forRecovery.
+func (a *applier) recordOutcome(key []byte, id command.TxnID, d verdict, forRecovery []byte) {
 	value := []byte{byte(d.decision)}
 	if d.millis != 0 {
-		value = append(binary.AppendUvarint(value, uint64(d.millis)), others...)
+		value = append(binary.AppendUvarint(value, uint64(d.millis)), forRecovery...)
 	}
 	if a.keysTokens() {
 		a.putToken(a.p.keyedToken(tokenOfItem, id, key), value)
@@ -297,7 +310,7 @@ func (a *applier) txnOutcome(key []byte, id command.TxnID) (verdict, error) {
 }
 
 // decodeOutcome reads what recordOutcome has stored.
-func decodeOutcome(value []byte) (d verdict, others []byte) {
+func decodeOutcome(value []byte) (d verdict, forRecovery []byte) {
 	if len(value) == 0 {
 		return verdict{}, nil
 	}
@@ -318,10 +331,13 @@ func (a *applier) decide(c *command.Command, res *command.Result) error {
 		return a.resolve(c, res)
 	}
 	if a.locks.holds(c.Key, c.Txn.ID) {
-		if i := a.locks.items[string(c.Key)]; len(i.token) > 0 && c.Txn.Decision == command.Committed {
+		if i := a.locks.items[string(c.Key)]; len(i.token) > 0 && len(i.digest) > 0 && c.Txn.Decision == command.Committed {
 			a.putClientToken(&command.Txn{Token: i.token, Digest: i.digest}, c.Key)
 		}
 		return a.release(c.Key, verdict{c.Txn.Decision, c.Txn.Millis}, res)
+	}
+	if len(c.Txn.Token) > 0 && a.level >= command.LevelStrongExtensions {
+		a.putClientToken(&command.Txn{Token: c.Txn.Token, Digest: []byte(partialDigest)}, c.Key)
 	}
 	if id := string(c.Key) + string(c.Txn.ID[:]); c.Txn.Force && a.locks.commitRecords[id].others != nil {
 		delete(a.locks.commitRecords, id)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 
+	"github.com/roundtabledb/roundtable/storage/codec"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/engine"
 	"github.com/roundtabledb/roundtable/storage/layout"
@@ -47,6 +48,9 @@ type TxnRecord struct {
 	// Digest is set for a token. Others is the command.Txn.Others of the item's lock.
 	Digest []byte
 	Others []command.Place
+	// Token is the client's token in that lock, if any. It is stored at this item if HoldsToken is set, and otherwise at Others[0].
+	Token      []byte
+	HoldsToken bool
 }
 
 // TxnPage is the result of a TxnScan. It may be empty before the scan has ended.
@@ -97,16 +101,18 @@ func (s *txnScanner) admit(position []byte) bool {
 	return s.page.Next == nil
 }
 
-// add copies a record to the page, unless it is too old. others is encoded, and may be empty.
-func (s *txnScanner) add(r TxnRecord, others []byte) (err error) {
+// add copies a record to the page, unless it is too old. forRecovery is that of an intent, and may be empty.
+func (s *txnScanner) add(r TxnRecord, forRecovery []byte) (err error) {
 	if r.Millis < s.Since {
 		return nil
 	}
-	if len(others) > 0 {
-		r.Others, err = command.DecodePlaces(bytes.Clone(others))
+	if len(forRecovery) > 0 {
+		in := codec.Reader{Rest: bytes.Clone(forRecovery)}
+		r.Token, r.HoldsToken = in.BytesOrNil(), in.Byte() == 1
+		r.Others, err = command.DecodePlaces(in.Rest)
 	}
 	r.Key, r.Digest = bytes.Clone(r.Key), bytes.Clone(r.Digest)
-	s.page.Records, s.bytes = append(s.page.Records, r), s.bytes+len(r.Key)+len(r.Digest)+len(others)
+	s.page.Records, s.bytes = append(s.page.Records, r), s.bytes+len(r.Key)+len(r.Digest)+len(forRecovery)
 	return err
 }
 
@@ -119,7 +125,7 @@ func (s *txnScanner) scanLocks(view *engine.View) error {
 		if err != nil {
 			return err
 		}
-		return s.add(TxnRecord{Key: key, ID: lock.id, Millis: lock.millis}, lock.others)
+		return s.add(TxnRecord{Key: key, ID: lock.id, Millis: lock.millis}, lock.forRecovery())
 	})
 }
 
@@ -172,9 +178,9 @@ func (s *txnScanner) addToken(r TxnRecord, record []byte) error {
 		r.Millis, r.Digest = millis, value
 		return s.add(r, nil)
 	}
-	if d, others := decodeOutcome(value); d.decision == command.Committed {
+	if d, forRecovery := decodeOutcome(value); d.decision == command.Committed {
 		r.Millis = d.millis
-		return s.add(r, others)
+		return s.add(r, forRecovery)
 	}
 	return nil
 }

@@ -24,6 +24,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/host"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -92,6 +93,16 @@ type lock struct {
 	key []byte
 }
 
+// finish is a Finish command with its partition.
+type finish struct {
+	at  *partition
+	key []byte
+	txn command.Txn
+}
+
+// markBatch is how many tokens are marked at once.
+const markBatch = 128
+
 type checker struct {
 	tables     map[string]*catalog.Table
 	partitions map[cluster.GroupID]*partition
@@ -102,6 +113,8 @@ type checker struct {
 	// partial has nil for an omitted transaction.
 	partial     map[command.TxnID]*Partial
 	listedBytes int
+	// marks is the commands that have yet to mark the tokens of partial transactions.
+	marks []finish
 }
 
 // Run checks the transactions of tables, which are keyed by ID. It ignores the items of other tables. It may
@@ -131,7 +144,7 @@ func Run(ctx context.Context, tables map[string]*catalog.Table, group func(clust
 	if err := c.scan(ctx, machine.TxnScan{Kind: machine.CommittedItems, Since: max(oldest-machine.TokenWindow, 0)}, c.checkOthers); err != nil {
 		return Result{}, err
 	}
-	return c.result(), nil
+	return c.result(), finishAll(ctx, c.marks)
 }
 
 // scan visits the records of all partitions that can be read.
@@ -182,37 +195,71 @@ func (c *checker) complete(ctx context.Context, p *partition, r machine.TxnRecor
 	if p.remembers(r) {
 		c.kept = append(c.kept, c.hash(r.ID, p.TableID, r.Key))
 	}
+	var all []finish
 	for _, l := range c.locks[r.ID] {
-		finish := &command.Command{Kind: command.Finish, Key: l.key, Txn: &command.Txn{ID: r.ID, Decision: command.Committed, Millis: r.Millis}}
-		res, err := l.at.client.Execute(ctx, finish)
+		all = append(all, finish{l.at, l.key, command.Txn{ID: r.ID, Decision: command.Committed, Millis: r.Millis}})
+	}
+	delete(c.locks, r.ID)
+	return finishAll(ctx, all)
+}
+
+func finishAll(ctx context.Context, all []finish) error {
+	errs := duty.Map(all, func(f finish) error {
+		res, err := f.at.client.Execute(ctx, &command.Command{Kind: command.Finish, Key: f.key, Txn: &f.txn})
 		if err == nil && res.Err != nil {
-			err = res.Err
+			return res.Err
 		}
-		if err := l.at.unlessDamaged(err); err != nil {
+		return err
+	})
+	for i, err := range errs {
+		if err := all[i].at.unlessDamaged(err); err != nil {
 			return err
 		}
 	}
-	delete(c.locks, r.ID)
 	return nil
+}
+
+// markToken makes the primary of a partial transaction refuse its retries.
+func (c *checker) markToken(ctx context.Context, p *partition, r machine.TxnRecord) error {
+	mark := finish{p, r.Key, command.Txn{ID: r.ID, Decision: command.Committed, Millis: r.Millis, Token: bytes.Clone(r.Token)}}
+	if !r.HoldsToken {
+		mark.at, mark.key = c.owner(r.Others[0]), r.Others[0].Key
+	}
+	mark.key = bytes.Clone(mark.key)
+	if c.marks = append(c.marks, mark); len(c.marks) < markBatch {
+		return nil
+	}
+	defer func() { c.marks = nil }()
+	return finishAll(ctx, c.marks)
+}
+
+// owner returns an item's partition, or nil if its table is not checked.
+func (c *checker) owner(at command.Place) *partition {
+	t := c.tables[at.Table]
+	if t == nil || len(t.Partitions) == 0 {
+		return nil
+	}
+	return c.partitions[t.Find(at.Key).Group]
 }
 
 // lost reports whether an item has lost its part in the transaction of r.
 func (c *checker) lost(r machine.TxnRecord, at command.Place) bool {
-	t := c.tables[at.Table]
-	if t == nil || len(t.Partitions) == 0 {
-		return false
-	}
-	p := c.partitions[t.Find(at.Key).Group]
+	p := c.owner(at)
 	_, kept := slices.BinarySearch(c.kept, c.hash(r.ID, at.Table, at.Key))
-	return !p.damaged && p.remembers(r) && !kept
+	return p != nil && !p.damaged && p.remembers(r) && !kept
 }
 
 // checkOthers lists the transaction of a committed item if another of its items is lost.
-func (c *checker) checkOthers(_ context.Context, p *partition, r machine.TxnRecord) error {
+func (c *checker) checkOthers(ctx context.Context, p *partition, r machine.TxnRecord) error {
 	if !slices.ContainsFunc(r.Others, func(at command.Place) bool { return c.lost(r, at) }) {
 		return nil
 	}
 	x, known := c.partial[r.ID]
+	if !known && len(r.Token) > 0 {
+		if err := c.markToken(ctx, p, r); err != nil {
+			return err
+		}
+	}
 	if !known && c.listedBytes < maxListedBytes {
 		x = &Partial{ID: r.ID, Millis: r.Millis}
 	}

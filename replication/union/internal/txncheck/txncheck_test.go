@@ -5,6 +5,7 @@ import (
 	"errors"
 	"reflect"
 	"slices"
+	"sync"
 	"testing"
 
 	"github.com/roundtabledb/roundtable/cluster"
@@ -26,7 +27,11 @@ type fakeGroup struct {
 	err            error
 }
 
+var executing sync.Mutex
+
 func (g *fakeGroup) Execute(_ context.Context, c *command.Command) (command.Result, error) {
+	executing.Lock()
+	defer executing.Unlock()
 	i := slices.IndexFunc(g.locks, func(r machine.TxnRecord) bool { return r.ID == c.Txn.ID && slices.Equal(r.Key, c.Key) })
 	if i < 0 || c.Kind != command.Finish || c.Txn.Decision != command.Committed || c.Txn.Millis != committed {
 		return command.Result{}, errors.New("unexpected command")
