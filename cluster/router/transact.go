@@ -29,13 +29,25 @@ func (r *Router) Transact(ctx context.Context, cmds []TableCommand, token *comma
 			case storage.TransactionConflict:
 				met = append(met, cmds[i])
 			default:
-				return res, nil // it would be canceled anyway
+				return r.cancelUnlessCommitted(ctx, cmds, token, res) // it would be canceled anyway
 			}
 		}
 		if met == nil || !r.awaitLocks(ctx, &wait, met) {
-			return res, nil
+			return r.cancelUnlessCommitted(ctx, cmds, token, res)
 		}
 	}
+}
+
+// cancelUnlessCommitted returns a cancellation, unless an earlier request with the token has committed. A locked
+// primary reports its conflict without looking for the token, and that request's own writes may fail the conditions.
+func (r *Router) cancelUnlessCommitted(ctx context.Context, cmds []TableCommand, token *command.Txn, canceled command.Result) (command.Result, error) {
+	if token == nil || len(canceled.Results) != len(cmds) || storage.KindOf(errorOf(&canceled.Results[Primary(cmds)])) != storage.TransactionConflict {
+		return canceled, nil
+	}
+	if res, found, err := r.Replay(ctx, cmds, token); found || err != nil {
+		return res, err
+	}
+	return canceled, nil
 }
 
 // Replay returns what Transact would if the transaction has already committed with this token. It

@@ -277,6 +277,36 @@ func TestTransactionsByToken(t *testing.T) {
 	})
 }
 
+// A retry succeeds while another transaction has locked the item with its token, whether or not its conditions still hold.
+func TestRetryMeetsALockedPrimary(t *testing.T) {
+	for _, moved := range []int{1, amount} {
+		synctest.Test(t, func(t *testing.T) {
+			b := newBank(t)
+			defer b.close()
+			b.update(func(x *catalog.Txn) {
+				region := b.catalog.State().Region
+				region.Level = command.LevelTokenLookup
+				x.PutRegion(&region)
+			})
+			r, token := b.router(nil), &command.Txn{Token: []byte("token"), Digest: []byte("digest")}
+			defer r.Close()
+			res, err := r.Transact(t.Context(), b.move(4, 0, moved), token)
+			b.must(cmp.Or(err, errorOf(&res)))
+			time.Sleep(2 * releaseDelay)
+			res, err = newTransaction(command.NewTxnID(time.Now().UnixMilli(), random()), b.move(0, 2, 1), nil).prepare(t.Context(), r)
+			b.must(cmp.Or(err, errorOf(&res)))
+
+			if res, err := r.Transact(t.Context(), b.move(4, 0, moved), token); err != nil || res.Err != nil || res.Applied {
+				t.Errorf("the retry of a transfer of %d: %v, %v, applied: %t", moved, err, res.Err, res.Applied)
+			}
+			token.Token = []byte("unused")
+			if res, err := r.Transact(t.Context(), b.move(4, 0, moved), token); err != nil || storage.KindOf(errorOf(&res)) != storage.TransactionCanceled {
+				t.Errorf("a new transfer of %d: %v, %v", moved, err, res.Err)
+			}
+		})
+	}
+}
+
 // Reads and writes resolve the locks of a committed transaction whose coordinator has died.
 func TestReadsAndWritesMeetATransaction(t *testing.T) {
 	for name, meet := range map[string]func(*bank, *Router) error{
