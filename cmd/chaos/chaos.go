@@ -53,6 +53,8 @@ type run struct {
 	failover *traffic.Failover
 	// merge is nil for existing regions too, because an earlier release accepts its tags and ignores them.
 	merge *traffic.Merge
+	// strong is nil for them as well: they may be fewer than three, or lack an object store.
+	strong *strongBank
 }
 
 // Run creates tables and injects one fault after another, until the time is up, ctx ends or a guarantee is
@@ -61,6 +63,13 @@ type run struct {
 func Run(ctx context.Context, o Options) (*Result, error) {
 	r := &run{Options: o, random: rand.New(rand.NewPCG(o.Seed, 0)), result: &Result{Seed: o.Seed}}
 	o.Plan.tell = o.Tell
+	if o.Plan.deployment != nil {
+		var err error
+		if r.strong, err = startStrongBank(ctx, o); err != nil {
+			return nil, err
+		}
+		defer r.strong.Stop()
+	}
 	bank, err := r.open(ctx)
 	if err != nil {
 		return nil, errors.Join(err, r.drop(ctx))
@@ -142,6 +151,9 @@ func (r *run) close(ctx context.Context, bank *sdk.Bank) {
 		r.result.broken(m.Check(ctx))
 		r.result.MergedIncrements, r.result.MergedAttributes = m.Writes.Count(check.Done)
 	}
+	if r.strong != nil {
+		r.strong.close(context.WithoutCancel(ctx), r.result)
+	}
 }
 
 // drop deletes any tables that were created, unless the regions exist only for this run.
@@ -176,6 +188,9 @@ func (r *run) round(ctx context.Context, d draw) {
 	}
 	if err == nil {
 		err = crowd.Progress(working, 3)
+	}
+	if err == nil && r.strong != nil {
+		err = r.strong.Progress(working)
 	}
 	outcome, broken := crowd.Stop(working)
 	r.result.add(d, outcome)

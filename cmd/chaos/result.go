@@ -42,6 +42,13 @@ type Result struct {
 	// none, that was not checked.
 	MergedIncrements int `json:"merged_increments"`
 	MergedAttributes int `json:"merged_attributes"`
+	// StrongTransfers and StrongAudits are the write and read transactions that succeeded on a strong table. With
+	// none, that was not checked. StrongRetries succeeded with the token of a request to another region, and
+	// StrongRestores counts the restores of the table that passed their check.
+	StrongTransfers int `json:"strong_transfers"`
+	StrongAudits    int `json:"strong_audits"`
+	StrongRetries   int `json:"strong_retries"`
+	StrongRestores  int `json:"strong_restores"`
 	// Lag is how long after their acknowledgement writes were seen in another region.
 	Lag Lag `json:"lag"`
 	// Converge is the longest time that the regions took to converge after the last write.

@@ -58,11 +58,15 @@ func (s *Started) start(ctx context.Context, binary string) error {
 	if len(s.kinds) == 0 {
 		return s.Missing
 	}
-	var err error
+	objects, err := filepath.Abs(filepath.Join(s.Dir, "objects"))
+	if err != nil {
+		return err
+	}
 	s.Deployment, err = local.New(local.Options{
 		Binary: binary, Folder: s.Dir, Regions: len(local.Regions), Delay: delay, Tried: true,
 		// Truncate the Raft logs often, so that nodes that were down also need snapshots.
-		Args: []string{"--trailing-logs", "256", "--snapshot-threshold", "128", "--snapshot-interval", "2s", "--checkpoint-every", "2s"},
+		Args: []string{"--trailing-logs", "256", "--snapshot-threshold", "128", "--snapshot-interval", "2s", "--checkpoint-every", "2s",
+			"--object-store", "file://" + objects},
 	})
 	if err != nil {
 		return err

@@ -31,6 +31,13 @@ func (r *Result) Write(out io.Writer) error {
 	} else {
 		fmt.Fprintln(w, "merged increments\t0\tattribute-level merge was not checked")
 	}
+	if r.StrongTransfers > 0 {
+		fmt.Fprintf(w, "transfers on a strong table\t%d\t%d retried in another region\n", r.StrongTransfers, r.StrongRetries)
+		fmt.Fprintf(w, "  reads of the total\t%d\t\n", r.StrongAudits)
+		fmt.Fprintf(w, "  restores with the same total\t%d\t\n", r.StrongRestores)
+	} else {
+		fmt.Fprintln(w, "transfers on a strong table\t0\tstrong tables were not checked")
+	}
 	fmt.Fprintf(w, "lag between regions\t%s\tp99 %s, at most %s\n", span(r.Lag.P50), span(r.Lag.P99), span(r.Lag.Max))
 	fmt.Fprintf(w, "convergence time\t%s\tmaximum, after the last write\n", span(r.Converge))
 	fmt.Fprintln(w, "\nFAULT\tTIMES\tLASTED\tNO WRITE\tNO STRONG READ\tNO EVENTUAL READ\tCONVERGED AFTER")

@@ -22,7 +22,8 @@ func outcome(waits ...time.Duration) *sdk.Outcome {
 }
 
 func TestTable(t *testing.T) {
-	r := &Result{Seed: 7, Seconds: 61.2, Transactions: 33, Evacuations: 4, Increments: 80, MergedIncrements: 70, MergedAttributes: 90}
+	r := &Result{Seed: 7, Seconds: 61.2, Transactions: 33, Evacuations: 4, Increments: 80, MergedIncrements: 70, MergedAttributes: 90,
+		StrongTransfers: 50, StrongRetries: 17, StrongAudits: 25, StrongRestores: 2}
 	kill, cut := draw{class: "kill a node", lasts: 2 * time.Second}, draw{class: "cut off a region", lasts: 12 * time.Second}
 	r.add(kill, outcome(1100*time.Millisecond, time.Second, 2*time.Millisecond))
 	r.add(cut, outcome(9*time.Millisecond, 8*time.Millisecond, 7*time.Millisecond))
@@ -45,6 +46,9 @@ histories checked                  9      1500 operations, 0 histories undecided
 transactions                       33
 evacuations                        4      80 increments acknowledged
 merged increments                  70     90 attribute writes acknowledged
+transfers on a strong table        50     17 retried in another region
+  reads of the total               25
+  restores with the same total     2
 lag between regions                3s     p99 3s, at most 3s
 convergence time                   250ms  maximum, after the last write
 

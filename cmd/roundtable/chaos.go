@@ -46,6 +46,8 @@ By default it starts three regions of three local processes each, and removes th
 on exit. After a violation it keeps their data and logs and prints the location.
 One application increments a counter, evacuates its table and switches regions.
 Another increments counters in all regions at once, with attribute-level merge.
+A third transfers money between the same accounts of a strong table from all
+regions, and restores that table.
 --faults selects from:
 
   kill       kill -9 of one node, two nodes, a region or all nodes
@@ -61,7 +63,8 @@ Another increments counters in all regions at once, with attribute-level merge.
 
 With --endpoint, it uses temporary tables in existing regions. Inject faults
 yourself, or pass --fault "name=command;command". The command after the last
-semicolon heals the fault. Evacuation and attribute-level merge are not checked.
+semicolon heals the fault. Evacuation, attribute-level merge and strong tables
+are not checked.
 
 Ctrl-C ends the current round, heals the fault, runs the checks and prints the result.`,
 		Example: `  roundtable chaos

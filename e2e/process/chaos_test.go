@@ -29,6 +29,9 @@ func TestChaos(t *testing.T) {
 	if r.Acknowledged == 0 || r.Operations == 0 || r.Transactions == 0 || r.Increments == 0 || r.MergedIncrements == 0 || r.Items == 0 || len(r.Faults) == 0 || r.Lag.Max == 0 {
 		t.Errorf("it says nothing of some of its work: %+v", r)
 	}
+	if r.StrongTransfers == 0 || r.StrongAudits == 0 || r.StrongRestores == 0 {
+		t.Errorf("the strong table was not checked: %+v", r)
+	}
 	if left, err := filepath.Glob(filepath.Join(dir, "*")); err != nil || len(left) > 0 {
 		t.Errorf("%v are left, %v", left, err)
 	}
