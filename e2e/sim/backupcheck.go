@@ -34,6 +34,8 @@ type BackupRecord struct {
 	mu        sync.Mutex
 	writes    map[traffic.Key][]write
 	transfers []transfer
+	// strongCommits is when transactions on the strong table were acknowledged, in order.
+	strongCommits []time.Time
 	// seen is when a region was first found to have a value.
 	seen map[sighting]time.Time
 	// clocks is in order of time.
@@ -101,6 +103,12 @@ func (b *BackupRecord) addTransfer(t transfer, w write) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.transfers = append(b.transfers, t)
+}
+
+func (b *BackupRecord) addStrongCommit() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.strongCommits = append(b.strongCommits, time.Now())
 }
 
 func (b *BackupRecord) addSighting(region int, value string) {

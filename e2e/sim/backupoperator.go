@@ -97,6 +97,10 @@ func (o *backupOperator) chooseTime() time.Time {
 			return t.acknowledged.Truncate(time.Millisecond)
 		}
 	}
+	if i := slices.IndexFunc(o.rec.strongCommits, at.Before); i >= 0 {
+		// The commit time precedes the acknowledgement by up to two round trips.
+		return o.rec.strongCommits[i].Add(-upTo(o.random, min(4*o.plan.Network.Far, o.rec.strongCommits[i].Sub(at)))).Truncate(time.Millisecond)
+	}
 	return at
 }
 

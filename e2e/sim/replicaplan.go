@@ -96,8 +96,7 @@ func DrawReplicas(seed uint64, storm time.Duration) Plan {
 	return p
 }
 
-// wrongClock sets all clocks of a region wrong, and later right. A region follows such a jump when
-// all its nodes restart, or after Tuning.Settle.
+// wrongClock chooses the region whose clocks are wrong.
 func (d *drawer) wrongClock(by time.Duration) {
 	region, isolated := 1+d.IntN(d.plan.Regions-1), d.IntN(2) == 0
 	restart := isolated || d.IntN(2) == 0
@@ -105,15 +104,20 @@ func (d *drawer) wrongClock(by time.Duration) {
 		d.plan.Shared = max(d.plan.Shared, region+1)
 	}
 	d.plan.Replicas.WrongClock = region
+	if wrong := d.shiftRegion(region, by, isolated, restart); isolated && d.plan.Seed%4 > 0 {
+		// Otherwise its replica is often deleted before it has issued any future versions.
+		d.plan.Replicas.Delay = wrong + 6*time.Second
+	}
+}
+
+// shiftRegion sets all clocks of a region wrong at the returned time, and later right. A region follows such a
+// jump when all its nodes restart, or after Tuning.Settle.
+func (d *drawer) shiftRegion(region int, by time.Duration, isolated, restart bool) time.Duration {
 	if !restart {
 		d.plan.Clock = clock.Tuning{Every: 200 * time.Millisecond, Settle: time.Second}
 	}
 	wrong := upTo(d.Rand, d.plan.Storm/4)
 	if isolated {
-		if d.plan.Seed%4 > 0 {
-			// Otherwise its replica is often deleted before it has issued any future versions.
-			d.plan.Replicas.Delay = wrong + 6*time.Second
-		}
 		// No other region can tell it the time.
 		d.add(Event{At: wrong, Kind: Isolate, Region: region}, Event{At: wrong + 8*time.Second + upTo(d.Rand, 10*time.Second), Kind: HealRegions})
 	}
@@ -126,6 +130,7 @@ func (d *drawer) wrongClock(by time.Duration) {
 			d.add(Event{At: e.At, Kind: KillAll, Region: region}, Event{At: e.At, Kind: BootAll, Region: region})
 		}
 	}
+	return wrong
 }
 
 // replicaChanges draws a few changes, and ends with at least two replicas. Beside a wrong clock the first

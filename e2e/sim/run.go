@@ -11,6 +11,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/chaos/check"
+	"github.com/roundtabledb/roundtable/cmd/chaos/traffic"
 	"github.com/roundtabledb/roundtable/replication"
 )
 
@@ -39,6 +40,8 @@ type Record struct {
 	FourVoters []time.Duration
 	// Backups is set for a plan with backups.
 	Backups *BackupRecord
+	// transfers has the history of the workload "strong transactions".
+	transfers *traffic.Transfers
 
 	// Repaired is how many items regions have lost though they were delivered, and got back
 	// when they were compared; Compared how many processes had compared two regions.
@@ -85,6 +88,8 @@ type Twist struct {
 	Abort *atomic.Bool
 	// WithoutMergeTags runs the workload "merge" on a table where the last writer wins: a negative control.
 	WithoutMergeTags bool
+	// RegionalTokens makes the workload "strong transactions" use another token in each region: a negative control.
+	RegionalTokens bool
 }
 
 // Run carries a plan out, within a bubble of testing/synctest, with the state

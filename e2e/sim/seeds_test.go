@@ -15,7 +15,7 @@ import (
 // defaultSeeds are what a test runs when no variable chooses its seeds. They are cheap seeds that
 // together pass TestDefaultSeedsCover. "make soak" runs new ones.
 var defaultSeeds = map[string][]uint64{
-	"TestCombinedSeeds": {78, 87, 98, 101, 135, 190, 195},
+	"TestCombinedSeeds": {78, 87, 98, 101, 190, 195, 702},
 	"TestSeeds":         {9, 153, 159, 200, 203, 261},
 	"TestStrongSeeds":   {7, 8, 34, 36, 62, 69, 129, 227},
 	"TestSplitSeeds":    {6, 7, 36, 52, 200, 203, 269},

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/node"
+	"github.com/roundtabledb/roundtable/cmd/chaos/check"
 	"github.com/roundtabledb/roundtable/e2e/sim"
 )
 
@@ -57,6 +58,28 @@ func TestStrongCheckersNotice(t *testing.T) {
 			}
 			t.Log(rec.Durability)
 		})
+	}
+}
+
+// If the regions do not share tokens, a retry repeats its transfer, and the audits and the restore show that.
+func TestStrongTransactionCheckersNotice(t *testing.T) {
+	t.Parallel()
+	plan := strongPlan(8 * time.Second)
+	plan.Workloads, plan.Backups = []string{"strong transactions", "point-in-time recovery"}, &sim.BackupPlan{}
+	plan.Clients, plan.Diarists = 0, 0
+	rec := run(t, plan, sim.Twist{RegionalTokens: true})
+	err := rec.Check()
+	for _, want := range []string{" twice: client", "restore to the latest time: " + check.TransfersWhole} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			explain(t, rec, err)
+			t.Fatalf("%q was not reported", want)
+		}
+	}
+	// The checkers accept any refusal, so they would not notice malformed requests.
+	for _, operation := range []string{"TransactWriteItems", "ExecuteTransaction", "TransactGetItems"} {
+		if rec.Requests[operation] == 0 {
+			t.Errorf("no %s has succeeded: %v", operation, rec.Requests)
+		}
 	}
 }
 

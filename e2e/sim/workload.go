@@ -53,6 +53,9 @@ var workloads = []*workloadKind{
 
 	peerComparison,
 	regionLoss,
+
+	// Its check reads from the regions that are left.
+	strongTransactions,
 }
 
 // workloadKind describes a workload to those who make plans. Only name and build are required.

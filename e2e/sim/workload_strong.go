@@ -60,7 +60,7 @@ var strongRegisters = &workloadKind{
 	},
 }
 
-// regionLoss ends a run with the loss of a region, so it must be the last workload.
+// regionLoss ends a run with the loss of a region, so it must follow all workloads whose checks need every region.
 var regionLoss = &workloadKind{
 	name: "region loss", tables: onlyStrong, percent: 100, auxiliary: true, needs: []*workloadKind{strongRegisters},
 	build: func(s *simulation) workload {
@@ -149,20 +149,28 @@ func (w *World) settleStrong(ctx context.Context, t *strongTraffic) error {
 	return nil
 }
 
+func (w *World) regionsToLose() []*Region {
+	if w.weakened.Load() {
+		return w.Regions[1:]
+	}
+	return []*Region{w.Regions[w.options.Seed%strongRegions]}
+}
+
+// survivors returns the replicas that loseRegions leaves.
+func (w *World) survivors() []*Region {
+	return slices.DeleteFunc(slices.Clone(w.replicas()), func(r *Region) bool { return slices.Contains(w.regionsToLose(), r) })
+}
+
 // loseRegions shuts down as many regions as the table must tolerate. The others have to accept
 // writes, and the final reads go to them.
 func (w *World) loseRegions(ctx context.Context, t *strongTraffic, rec *Record) error {
-	lost := w.Regions[1:]
-	if !w.weakened.Load() {
-		lost = []*Region{w.Regions[w.options.Seed%strongRegions]}
-	}
+	lost, left := w.regionsToLose(), w.survivors()
 	for _, r := range lost {
 		w.log.Notef("%s is lost for good", r.Name)
 		for _, p := range r.processes() {
 			p.die()
 		}
 	}
-	left := slices.DeleteFunc(slices.Clone(w.replicas()), func(r *Region) bool { return slices.Contains(lost, r) })
 	if err := t.awaitWrites(ctx, left); err != nil {
 		return fmt.Errorf("without %s: %w", lost[0].Name, err)
 	}

@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -21,7 +22,8 @@ const (
 // ttl writes items that expire during the run, and others that must outlive it. Some of those are renewed just
 // as they expire, perhaps after another region has deleted them. All have a vector and an index key.
 var ttl = &workloadKind{
-	name: "TTL", tables: exceptStrong, percent: 35,
+	name: "TTL", percent: 35,
+	draw: (*drawer).regionAhead,
 	build: func(s *simulation) workload {
 		var expiring, lasting outcomeLog
 		return workload{
@@ -42,12 +44,37 @@ var ttl = &workloadKind{
 	},
 }
 
+// regionAhead sets all clocks of one region ahead by more than longLife, in half of the plans with a strong table.
+// It spares the first region, which may be left alone with the table, and those whose copies are judged by their time.
+func (d *drawer) regionAhead() {
+	if d.plan.Strong == nil || d.IntN(2) == 0 {
+		return
+	}
+	region := strongRegions - 1
+	if !slices.Contains(d.plan.Workloads, history.name) {
+		region -= d.IntN(2)
+	}
+	restart := d.IntN(3) > 0 && !d.plan.has(PutBack) // see rollBackVoter
+	isolated := restart && d.IntN(2) == 0
+	wrong := d.shiftRegion(region, 2*time.Hour+upTo(d.Rand, 4*time.Hour), isolated, restart)
+	if isolated {
+		// It returns while it still has the wrong time.
+		d.add(Event{At: wrong + d.plan.Storm/3, Kind: HealRegions})
+	}
+}
+
 // enableTTL does nothing if another workload has enabled it.
 func (s *simulation) enableTTL(ctx context.Context) error {
-	if s.Regions[0].processes()[0].Node.Catalog().State().Tables[Orders].Expires != "" {
+	table := s.plan.sharedTable()
+	if s.Regions[0].processes()[0].Node.Catalog().State().Tables[table].Expires != "" {
 		return nil
 	}
-	return s.alter(ctx, source{0, Orders}, "UpdateTimeToLive",
+	if table == Accounts {
+		if err := s.enableStrongExtensions(ctx); err != nil {
+			return err
+		}
+	}
+	return s.alter(ctx, source{0, table}, "UpdateTimeToLive",
 		fmt.Sprintf(`"TableName": $TABLE, "TimeToLiveSpecification": {"Enabled": true, "AttributeName": %q}`, attributeExpiry))
 }
 
@@ -61,7 +88,7 @@ func (s *simulation) writeExpiring(ctx context.Context, r *Region, expiring, las
 			life, log = longLife, lasting
 		}
 		outcome, _ := r.attempt(ctx, "PutItem", fmt.Sprintf(`{"TableName": %q, "Item": {%s, %s, %q: {"N": "%d"}}}`,
-			Orders, s.key(name), indexedAttributes(random), attributeExpiry, time.Now().Add(life).Unix()), nil)
+			s.plan.sharedTable(), s.key(name), indexedAttributes(random), attributeExpiry, time.Now().Add(life).Unix()), nil)
 		log.add(name, outcome)
 		if outcome != check.Done || log == lasting || random.IntN(3) > 0 {
 			continue
@@ -72,7 +99,7 @@ func (s *simulation) writeExpiring(ctx context.Context, r *Region, expiring, las
 			}
 			outcome, _ := r.attempt(ctx, "UpdateItem", fmt.Sprintf(`{"TableName": %q, "Key": {%s}, "UpdateExpression": "SET %s = :end",
 				"ConditionExpression": "attribute_exists(id)", "ExpressionAttributeValues": {":end": {"N": "%d"}}}`,
-				Orders, s.key(name), attributeExpiry, time.Now().Add(longLife).Unix()), nil)
+				s.plan.sharedTable(), s.key(name), attributeExpiry, time.Now().Add(longLife).Unix()), nil)
 			lasting.add(name, outcome)
 		})
 	}
