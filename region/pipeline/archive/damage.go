@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
@@ -15,12 +14,14 @@ import (
 // maxLosses bounds a Damage. Beyond it, all history up to the newest loss counts as lost.
 const maxLosses = 64
 
-// Loss is a data object that is missing or damaged.
+// Loss is a data object that is missing or damaged, or whose archive key is.
 type Loss struct {
 	// Object is its ID. More says that the loss also stands for other objects.
 	Object  string `json:"object"`
 	Missing bool   `json:"missing,omitempty"`
 	More    bool   `json:"more,omitempty"`
+	// Key names the archive key in the store, if that is lost and not the object itself.
+	Key string `json:"key,omitempty"`
 	// Snapshot is the ID of the object's snapshot. Without one, changes in (From, To] are lost.
 	Snapshot string `json:"snapshot,omitempty"`
 	From     Time   `json:"from,omitempty"`
@@ -29,7 +30,7 @@ type Loss struct {
 
 // Describe names the object and its fault.
 func (l Loss) Describe(dir Dir) string {
-	e := ObjectError{dir.in(dataArea) + l.Object, ErrDamaged}
+	e := ObjectError{cmp.Or(l.Key, dir.in(dataArea)+l.Object), ErrDamaged}
 	if l.Missing {
 		e.Err = ErrMissing
 	}
@@ -138,11 +139,11 @@ func (a *Archive) readDamage(ctx context.Context, m *Manifest) error {
 	return nil
 }
 
-// IsLoss reports whether err proves that a manifest or data object is missing or damaged. A failing
-// store, a missing key and a newer format prove nothing.
+// IsLoss reports whether err proves that a manifest, a data object or its archive key is missing or
+// damaged. A failing store, an operator key that is not configured and a newer format prove nothing.
 func IsLoss(err error) bool {
 	if e, ok := errors.AsType[*ObjectError](err); ok {
-		return !strings.HasPrefix(e.Key, keyArea) && !errors.Is(e, ErrVersion)
+		return !errors.Is(e, ErrVersion)
 	}
 	return errors.Is(err, ErrNotFound)
 }

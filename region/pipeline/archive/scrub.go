@@ -52,13 +52,24 @@ func (s *Scrubber) Open(ctx context.Context, dir Dir) (err error) {
 	return err
 }
 
-// Intact reports whether a data object has a valid checksum.
+// Intact reports whether a data object has a valid checksum, and the store has its archive key.
 func (s *Scrubber) Intact(ctx context.Context, object string) (bool, error) {
-	_, err := s.archive.getObject(ctx, s.Manifest.Dir.in(dataArea)+object, nil)
-	if IsLoss(err) {
+	switch err := s.check(ctx, Ref{ID: object}); {
+	case IsLoss(err):
 		return false, nil
+	case err != nil && !errors.As(err, new(*KeyError)):
+		return false, err
 	}
-	return err == nil, err
+	return true, nil
+}
+
+// check verifies an object's checksum, and opens its archive key.
+func (s *Scrubber) check(ctx context.Context, ref Ref) error {
+	o, err := s.archive.getObject(ctx, s.Manifest.Dir.in(dataArea)+ref.ID, ref.Sum)
+	if err == nil {
+		_, err = s.archive.keys.open(ctx, o.keyID)
+	}
+	return err
 }
 
 // Step advances c by at least one index page, and on until Cost reaches a budget or the end.
@@ -172,11 +183,7 @@ func (s *Scrubber) advance(ctx context.Context, chain namedChain, c *Cursor, sel
 		if ref.Max < chain.from || !selected(ref) {
 			continue
 		}
-		o, err := s.archive.getObject(ctx, dir.in(dataArea)+ref.ID, ref.Sum)
-		if err == nil {
-			_, err = s.archive.keys.open(ctx, o.keyID)
-		}
-		if err := s.record(chain.snapshot, ref, err); err != nil {
+		if err := s.record(chain.snapshot, ref, s.check(ctx, ref)); err != nil {
 			return err
 		}
 	}
@@ -197,6 +204,9 @@ func (s *Scrubber) record(snapshot *Snapshot, ref Ref, err error) error {
 	l := Loss{Object: ref.ID, Missing: errors.Is(err, ErrMissing), From: max(0, Time(ref.Min)-1), To: Time(ref.Max)}
 	if snapshot != nil {
 		l.Snapshot, l.From, l.To = snapshot.ID, 0, snapshot.Start+1
+	}
+	if e, ok := errors.AsType[*ObjectError](err); ok && strings.HasPrefix(e.Key, keyArea) {
+		l.Key = e.Key
 	}
 	s.Found = s.Found.With(s.Manifest, l)
 	return nil

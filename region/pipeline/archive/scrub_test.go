@@ -115,9 +115,29 @@ func TestScrubDoesNotMistakeGarbageForDamage(t *testing.T) {
 	}
 }
 
-func TestMissingKeyAndFailingStoreAreNotDamage(t *testing.T) {
+func TestLostArchiveKeyIsDamageEvenIfItIsCached(t *testing.T) {
+	for _, missing := range []bool{true, false} {
+		w, ctx := smallWorld(t, oldKey), t.Context()
+		key := objectNames(t, w.store, keyArea)[0]
+		w.archive = open(w.store, newKey, oldKey)
+		w.publish()
+		w.expectLatest(w.archive)
+		if check(t, objstore.PutBytes(ctx, w.store, key, nil)); missing {
+			check(t, w.store.Delete(ctx, key))
+		}
+		w.Damage = w.scrub(func() {})
+		if _, ok := w.Latest(); ok || w.Damage[0].Key == "" || w.Damage[0].Missing != missing {
+			t.Fatalf("found %+v", w.Damage)
+		}
+		s := w.archive.NewScrubber()
+		if check(t, s.Open(ctx, w.Dir)); must.Get(s.Intact(ctx, w.Damage[0].Object)) {
+			t.Error("an object is intact without its key")
+		}
+	}
+}
+
+func TestMissingOperatorKeyAndFailingStoreAreNotDamage(t *testing.T) {
 	w, ctx := smallWorld(t, oldKey), t.Context()
-	keys := objectNames(t, w.store, keyArea)
 	check(t, open(w.store, newKey).WriteManifest(ctx, w.Manifest))
 	cached := open(w.store, newKey, oldKey)
 	w.expectLatest(cached)
@@ -130,7 +150,6 @@ func TestMissingKeyAndFailingStoreAreNotDamage(t *testing.T) {
 		}
 	}
 	expect("operator key", open(w.store, newKey), func() {})
-	expect("archive key", cached, func() { check(t, w.store.Delete(ctx, keys[0])) })
 	expect("store", cached, func() {
 		w.store.SetFault(func(context.Context, objstore.Op, string) error { return errors.New("down") })
 	})

@@ -1,0 +1,42 @@
+package backup_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/e2e/processtest"
+	"github.com/roundtabledb/roundtable/region/pipeline/backup"
+	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/storage/seal"
+)
+
+func TestLostKeyHidesWhatItEncryptsUntilItIsBack(t *testing.T) {
+	backup.VerifyEvery(t, 10*time.Second)
+	keys := []seal.Key{{1}}
+	run(t, processtest.Options{Durable: true, Configure: func(c *process.Config) { c.Node.Keys = keys }}, func(r *rig) {
+		r.put(5, "a")
+		r.enable(0)
+		old, b := r.mark(), r.create()
+		r.finished(b)
+		r.d.Stop("eu")
+		keys = []seal.Key{{2}, {1}} // writers put back only their current archive key
+		r.d.Start("eu")
+		time.Sleep(30 * time.Second)
+
+		putBack := r.lose("/keys/eu/" + keys[1].ID())
+		r.awaitWindow("the new snapshot", repaired)
+		r.refused(old.at)
+		if reason := r.window().Gaps[0].Reason; !strings.Contains(reason, "keys/eu/") {
+			r.Errorf("the gap does not name the key: %s", reason)
+		}
+		r.awaitHealth("the loss of the backup", func(h *backup.Health) bool { return h.Unusable == 1 })
+		r.check(r.mark())
+
+		putBack()
+		r.awaitWindow("the gap to close", func(w backup.Window) bool { return !hasGap(w) })
+		r.awaitHealth("the repair", func(h *backup.Health) bool { return !h.Degraded() })
+		r.check(old)
+		r.expect("the backup", r.readBackup(b), old.want)
+	})
+}
