@@ -94,6 +94,24 @@ func (a *Archive) readManifest(ctx context.Context, dir Dir) (*Manifest, error) 
 	}
 }
 
+// ReadSurvivingManifest returns the newest version of a manifest that is not lost, or ErrNotFound.
+// It may be out of date, so it serves only a writer that can supply what has changed since.
+func (a *Archive) ReadSurvivingManifest(ctx context.Context, dir Dir) (*Manifest, error) {
+	versions, err := a.versions(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
+	for _, version := range slices.Backward(versions) {
+		switch m, err := a.readVersion(ctx, dir, dir.in(manifestArea)+version); {
+		case err == nil:
+			return m, a.readDamage(ctx, m)
+		case !IsLoss(err):
+			return nil, err
+		}
+	}
+	return nil, fmt.Errorf("%s: %w", dir, ErrNotFound)
+}
+
 func (a *Archive) readVersion(ctx context.Context, dir Dir, name string) (*Manifest, error) {
 	payload, encrypted, err := a.get(ctx, name, nil)
 	if err != nil {

@@ -40,6 +40,8 @@ type archiver struct {
 	// lost is the periods that the summary has as lost. rewrittenFor is the last report of a lost manifest.
 	lost         []archive.Gap
 	rewrittenFor time.Time
+	// lostSince is when takeOver first found that it cannot rebuild a lost manifest.
+	lostSince time.Time
 	// oldImages says that the partitions still record them.
 	oldImages bool
 	// adopted is the progress that this round has added to the timeline, if any. drainedSince says
@@ -188,8 +190,10 @@ func (a *archiver) takeOver(ctx context.Context, t *catalog.Table) error {
 	switch m, err := a.readToTakeOver(ctx, sum.Intent); {
 	case errors.Is(err, archive.ErrNotFound) && sum.Resolved == 0:
 		a.line = newTimeline(a.dir, t.PITR.SinceMillis)
-	case errors.Is(err, archive.ErrNotFound):
-		return fmt.Errorf("the archive is missing; check --object-store, or disable and enable PITR to start a new one: %w", err)
+	case archive.IsLoss(err):
+		if a.line, err = a.recoverTimeline(ctx, t, sum, err); err != nil {
+			return err
+		}
 	case err != nil:
 		return err
 	default:
@@ -198,7 +202,7 @@ func (a *archiver) takeOver(ctx context.Context, t *catalog.Table) error {
 		}
 	}
 	a.line.Epoch = max(a.line.Epoch+1, sum.Intent.Epoch+1, uint64(a.now().UnixMilli()))
-	a.written = nil
+	a.written, a.lostSince = nil, time.Time{}
 	return nil
 }
 

@@ -18,7 +18,8 @@ const pitrPrefix = "pitr-"
 // no object store. It also keeps track of the directory until that is deleted or becomes a backup.
 type summary struct {
 	capture
-	// Changed is when PITR was enabled or disabled.
+	// Changed is when PITR was enabled or disabled. Cleanup waits for it, so for an archive that was
+	// replaced it is the end of the recovery period.
 	Changed  time.Time `json:"changed"`
 	Disabled bool      `json:"disabled,omitempty"`
 	// Resolved is zero until the first manifest has been written.
