@@ -13,6 +13,13 @@ import (
 // maxRecent is how many references a Chain holds before they move to an index page.
 const maxRecent = 4
 
+const (
+	changesFolder = "changes/"
+	// A folder per hour keeps the directories of a file system small.
+	changeFolderLayout = changesFolder + "2006010215/"
+	pageSuffix         = ".index"
+)
+
 // page lists consecutive objects of a chain, so that readers need not open each to find the next.
 type page struct {
 	Previous Ref   `json:"previous,omitzero"`
@@ -25,8 +32,7 @@ func (a *Archive) AppendChanges(ctx context.Context, dir Dir, c Chain, changes [
 	if slices.ContainsFunc(changes, func(r Record) bool { return r.Time <= 0 }) {
 		return c, invalid("a change has no commit time")
 	}
-	// A folder per hour keeps the directories of a file system small.
-	folder := time.Now().UTC().Format("changes/2006010215/")
+	folder := time.Now().UTC().Format(changeFolderLayout)
 	return a.appendBlocks(ctx, dir, folder, c, changes, func(r Record) uint64 { return uint64(r.Time) })
 }
 
@@ -98,7 +104,7 @@ func (a *Archive) extendIndex(ctx context.Context, dir Dir, folder string, c Cha
 		}
 	}
 	p.Refs = append(p.Refs, c.Recent...)
-	ref = Ref{ID: folder + uniqueName() + ".index", Max: c.Index.Max}
+	ref = Ref{ID: folder + uniqueName() + pageSuffix, Max: c.Index.Max}
 	for _, r := range c.Recent {
 		ref.Max = max(ref.Max, r.Max)
 	}

@@ -110,7 +110,8 @@ const maxCandidates = 3_000_000
 
 // Collect deletes the objects that two passes, at least grace apart, found unreferenced. Calls
 // between passes are cheap. The roots are m, the stored manifest, the pins and the snapshots that
-// are still running. If a root cannot be read, nothing is deleted.
+// are still running. If a root cannot be read, nothing is deleted. Once m.Damage has a finding, a
+// lost index page or list of parts keeps only the objects that it may list.
 func (a *Archive) Collect(ctx context.Context, m *Manifest, grace time.Duration, runningSnapshotIDs ...string) (deleted int, err error) {
 	name := m.Dir.in(garbageArea) + "candidates"
 	var previous, next candidates
@@ -124,19 +125,23 @@ func (a *Archive) Collect(ctx context.Context, m *Manifest, grace time.Duration,
 	} else if age < grace {
 		return 0, nil
 	}
-	live, err := a.mark(ctx, m)
+	keep := &unlisted{snapshotIDs: slices.Clone(runningSnapshotIDs)}
+	live, err := a.mark(ctx, m, keep)
 	if err != nil {
 		return 0, err
 	}
-	deleted, err = a.sweep(ctx, m.Dir.in(dataArea), func(id string) bool {
-		if live.has(id) || slices.ContainsFunc(runningSnapshotIDs, func(s string) bool { return strings.HasPrefix(id, snapshotFolder(s)) }) {
-			return false
+	deleted, err = a.sweep(ctx, m.Dir.in(dataArea), func(id string) (bool, error) {
+		if live.has(id) || keep.hasFolderOf(id) {
+			return false, nil
 		}
-		due := previous.Objects.has(id)
-		if !due && len(next.Objects) < maxCandidates {
+		if previous.Objects.has(id) {
+			needed, err := keep.mayHave(ctx, a, m.Dir, id)
+			return !needed, err
+		}
+		if len(next.Objects) < maxCandidates {
 			next.Objects.add(id)
 		}
-		return due
+		return false, nil
 	})
 	if err != nil {
 		return deleted, err
@@ -147,7 +152,7 @@ func (a *Archive) Collect(ctx context.Context, m *Manifest, grace time.Duration,
 	return deleted, err
 }
 
-func (a *Archive) mark(ctx context.Context, m *Manifest) (live idSet, err error) {
+func (a *Archive) mark(ctx context.Context, m *Manifest, keep *unlisted) (live idSet, err error) {
 	roots := []*Manifest{m}
 	if stored, err := a.ReadManifest(ctx, m.Dir); err == nil {
 		if stored.Epoch > m.Epoch {
@@ -165,8 +170,10 @@ func (a *Archive) mark(ctx context.Context, m *Manifest) (live idSet, err error)
 		roots = append(roots, &Manifest{Dir: m.Dir, Snapshots: []Snapshot{p.Source.Snapshot}, Partitions: p.Source.Partitions})
 	}
 	for _, root := range roots {
-		if err := a.markManifest(ctx, root, &live); err != nil {
+		if loss, err := a.markManifest(ctx, root, &live, keep); err != nil {
 			return nil, err
+		} else if loss != nil && len(m.Damage) == 0 {
+			return nil, loss // nothing else reports it yet
 		}
 		slices.Sort(live)
 		live = slices.Compact(live)
@@ -174,10 +181,12 @@ func (a *Archive) mark(ctx context.Context, m *Manifest) (live idSet, err error)
 	return live, nil
 }
 
-func (a *Archive) markManifest(ctx context.Context, m *Manifest, live *idSet) error {
+// markManifest adds to keep what lost indexes may list, and returns one of those losses.
+func (a *Archive) markManifest(ctx context.Context, m *Manifest, live *idSet, keep *unlisted) (loss, _ error) {
+	var visited Ref // after an error, the page that cannot be read
 	markChain := func(c Chain, from uint64) error {
 		return a.walk(ctx, m.Dir, c, from, func(ref Ref, _ bool) {
-			if ref.Max >= from {
+			if visited = ref; ref.Max >= from {
 				live.add(ref.ID)
 			}
 		})
@@ -185,33 +194,38 @@ func (a *Archive) markManifest(ctx context.Context, m *Manifest, live *idSet) er
 	for _, s := range m.Snapshots {
 		live.add(s.Parts.ID)
 		parts, err := a.readParts(ctx, m.Dir, s)
-		if err != nil {
-			return err
+		for i := 0; err == nil && i < len(parts); i++ {
+			err = markChain(parts[i].Items, 0)
 		}
-		for _, p := range parts {
-			if err := markChain(p.Items, 0); err != nil {
-				return err
-			}
+		if IsLoss(err) {
+			loss, keep.snapshotIDs = err, append(keep.snapshotIDs, s.ID)
+		} else if err != nil {
+			return nil, err
 		}
 	}
+	from := firstChange(m.Snapshots)
 	for _, p := range m.Partitions {
 		live.add(p.Changes.Index.ID) // the writer extends this page, however old it is
-		if err := markChain(p.Changes, firstChange(m.Snapshots)); err != nil {
-			return err
+		if err := markChain(p.Changes, from); IsLoss(err) {
+			loss, keep.changes = err, append(keep.changes, positions{from, visited.Max})
+		} else if err != nil {
+			return nil, err
 		}
 	}
-	return nil
+	return loss, nil
 }
 
 // sweep deletes the objects under a prefix that garbage selects by the rest of their key.
-func (a *Archive) sweep(ctx context.Context, prefix string, garbage func(id string) bool) (deleted int, err error) {
+func (a *Archive) sweep(ctx context.Context, prefix string, garbage func(id string) (bool, error)) (deleted int, err error) {
 	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(maxRequests)
 	for o, err := range objstore.All(groupCtx, a.store, prefix) {
 		if err != nil {
 			return deleted, errors.Join(group.Wait(), err)
 		}
-		if garbage(strings.TrimPrefix(o.Key, prefix)) {
+		if selected, err := garbage(strings.TrimPrefix(o.Key, prefix)); err != nil {
+			return deleted, errors.Join(group.Wait(), err)
+		} else if selected {
 			deleted++
 			group.Go(func() error { return a.store.Delete(groupCtx, o.Key) })
 		}
@@ -239,7 +253,7 @@ func (a *Archive) Delete(ctx context.Context, dir Dir) error {
 		}
 	}
 	for _, area := range []string{dataArea, garbageArea, heartbeatArea, damageArea, suspectArea} {
-		if _, err := a.sweep(ctx, dir.in(area), func(string) bool { return true }); err != nil {
+		if _, err := a.sweep(ctx, dir.in(area), func(string) (bool, error) { return true, nil }); err != nil {
 			return err
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -130,6 +131,52 @@ func TestCollectDeletesNothingIfARootIsDamaged(t *testing.T) {
 	before := objectNames(t, w.store, "")
 	if _, err := w.archive.Collect(t.Context(), w.Manifest, 0); !errors.Is(err, ErrMissing) || !slices.Equal(before, objectNames(t, w.store, "")) {
 		t.Errorf("got %v, or objects were deleted", err)
+	}
+}
+
+func TestCollectKeepsWhatALostIndexMayList(t *testing.T) {
+	for seed := range uint64(3) {
+		w, ctx := newWorld(t, seed), t.Context()
+		w.run(100)
+		w.expireAll()
+		w.run(100)
+		w.snapshot()
+		w.publish()
+		// This orphan is newer than every index page.
+		orphan := testItem(1, "orphan")
+		orphan.Time = w.now + 1
+		garbage := []string{must.Get(w.archive.AppendChanges(ctx, testDir, Chain{}, []Record{orphan})).last().ID}
+		orphan.Time = 1
+		garbage = append(garbage, must.Get(w.archive.AppendChanges(ctx, testDir, Chain{}, []Record{orphan})).last().ID,
+			must.Get(w.archive.AppendItems(ctx, testDir, "abandoned", Chain{}, []Record{orphan})).last().ID)
+		all := map[string][]byte{}
+		for _, name := range objectNames(t, w.store, dataArea) {
+			all[name] = must.Get(download(ctx, w.store, name))
+		}
+		w.collect()
+		needed := objectNames(t, w.store, dataArea)
+		for _, lost := range needed {
+			if path.Ext(lost) == "" {
+				continue
+			}
+			for name, data := range all {
+				check(t, objstore.PutBytes(ctx, w.store, name, data))
+			}
+			check(t, w.store.Delete(ctx, lost))
+			w.Damage = w.scrub(func() {})
+			w.collect()
+			left := append(objectNames(t, w.store, dataArea), lost)
+			for _, name := range needed {
+				if !slices.Contains(left, name) {
+					t.Fatalf("seed %d: without %s, %s was deleted", seed, lost, name)
+				}
+			}
+			for _, id := range garbage {
+				if slices.Contains(left, testDir.in(dataArea)+id) {
+					t.Fatalf("seed %d: without %s, %s was kept", seed, lost, id)
+				}
+			}
+		}
 	}
 }
 

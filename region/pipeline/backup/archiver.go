@@ -393,10 +393,5 @@ func (a *archiver) deleteGarbage(ctx context.Context) error {
 		running = append(running, l.state.Scan.ID)
 	}
 	_, err = a.env.Archive.Collect(ctx, m, day, running...)
-	if archive.IsLoss(err) && len(m.Damage) > 0 {
-		// Health has the loss. Nobody can act on it, and collection resumes once it has expired.
-		a.env.Logger.Warn("not deleting expired archive objects while an index is lost", "path", a.dir.String(), "error", err)
-		return nil
-	}
 	return err
 }
