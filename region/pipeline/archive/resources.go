@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 )
 
 // resourceArea is outside all directories, so no release collects it as garbage.
@@ -15,11 +16,28 @@ type Resources struct {
 	Time Time `json:"time"`
 	// Tables are by ID.
 	Tables map[string]TableResources `json:"tables"`
+	// Links are those in the region's catalog, in order of region.
+	Links []Link `json:"links,omitempty"`
 	// Unauthenticated is as in Manifest.
 	Unauthenticated bool `json:"-"`
 	// OtherKey says that the writer's newest operator key was not the reader's. The region must then
 	// write its list again, because Retire learns from it which key the region needs.
 	OtherKey bool `json:"-"`
+}
+
+// Link is what operators had set for the link to another region.
+type Link struct {
+	Region    string   `json:"region"`
+	Addresses []string `json:"addresses,omitempty"`
+	// Bandwidth is the cap in bytes a second, or 0.
+	Bandwidth int64 `json:"bandwidth,omitempty"`
+	// Unlinked says that nodes ignored the region in their configuration.
+	Unlinked bool `json:"unlinked,omitempty"`
+}
+
+// Equal reports whether two links have the same region and settings.
+func (l Link) Equal(other Link) bool {
+	return l.Region == other.Region && slices.Equal(l.Addresses, other.Addresses) && l.Bandwidth == other.Bandwidth && l.Unlinked == other.Unlinked
 }
 
 // TableResources describes one table, whether or not it has a backup.

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"slices"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
@@ -82,7 +83,8 @@ func (r *recorder) update(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if r.stored != nil && !r.stored.OtherKey && timeOf(current.Time).Sub(timeOf(r.stored.Time)).Abs() < rewriteInterval && reflect.DeepEqual(current.Tables, r.stored.Tables) {
+	if r.stored != nil && !r.stored.OtherKey && timeOf(current.Time).Sub(timeOf(r.stored.Time)).Abs() < rewriteInterval &&
+		reflect.DeepEqual(current.Tables, r.stored.Tables) && slices.EqualFunc(current.Links, r.stored.Links, archive.Link.Equal) {
 		return nil
 	}
 	if err := r.backups.CheckWriter(ctx); err != nil {
@@ -97,7 +99,7 @@ func (s *Service) listResources(ctx context.Context) (*archive.Resources, error)
 	if err != nil {
 		return nil, err
 	}
-	all := &archive.Resources{Time: s.env.Node().Now().UnixMilli(), Tables: map[string]archive.TableResources{}}
+	all := &archive.Resources{Time: s.env.Node().Now().UnixMilli(), Tables: map[string]archive.TableResources{}, Links: listLinks(state)}
 	tables := map[string]*catalog.Table{}
 	for _, name := range state.TableNames() {
 		if t := state.Tables[name]; t.Status != catalog.Deleting && t.Loading == nil && !restore.IsDrill(t) {

@@ -155,6 +155,7 @@ func (s *Service) planResources(ctx context.Context, state *catalog.State, p *Pl
 	}
 	if p.Complete = r.Archive == "" && len(r.Tables) == 0; p.Complete {
 		p.addUnarchived(state, list, entries, r)
+		p.addLinks(state, list.Links)
 	}
 	p.addResources(list, r)
 	return nil
