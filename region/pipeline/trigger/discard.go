@@ -52,8 +52,8 @@ func (l *lane) toDiscard(c *config, b *batch, a attempt) (count int, condition s
 		return 0, ""
 	}
 	// Our own delays, such as a failover, must not cost a record its first attempt. Unless the function
-	// has held it up, it is too old only if it already was when the mapping was created, resumed or changed.
-	asOf := c.LastModified
+	// has held it up, it is too old only if it already was when the mapping was created or resumed.
+	asOf := c.started()
 	if a.invocations > 0 || l.blocked >= c.maxAge() {
 		asOf = l.service.now()
 	}

@@ -30,6 +30,9 @@ type record struct {
 	Stream         schema.Stream
 	// Version counts the changes of Mapping.
 	Version uint64
+	// Started is when the mapping was created or last resumed, or zero if that is LastModified. An earlier
+	// release drops it when it rewrites the record.
+	Started time.Time `json:",omitzero"`
 
 	// The nodes that deliver the mapping report the rest.
 	Processed       bool                       `json:",omitempty"`
@@ -37,6 +40,13 @@ type record struct {
 	Problems        map[cluster.NodeID]problem `json:",omitempty"`
 
 	revision systable.Revision
+}
+
+func (r *record) started() time.Time {
+	if r.Started.IsZero() {
+		return r.LastModified
+	}
+	return r.Started
 }
 
 // problem is a node's latest failure. The node renews it while it lasts.

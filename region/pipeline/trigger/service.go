@@ -200,6 +200,9 @@ func (s *Service) Update(ctx context.Context, uuid string, change Change) (Mappi
 		if r.Settings, err = s.settings(change, old); err != nil {
 			return err
 		}
+		if r.Started = r.started(); !old.Enabled {
+			r.Started = time.Time{}
+		}
 		r.State, r.LastModified = stateOf(r.Settings), s.now()
 		return s.checkLocalWrites(r, old)
 	})

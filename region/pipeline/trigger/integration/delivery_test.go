@@ -55,6 +55,8 @@ func TestFailures(t *testing.T) {
 	scenarios(t, retriesAndBisection, partialResponses, failureDestination, maximumAge, ageWhileWaiting, purgeWhileRetrying, purgeWhilePaused, lostCursor)
 }
 
+func TestAgeAcrossUpdates(t *testing.T) { scenarios(t, updateWhileWaiting, resumeAfterTheMaximumAge) }
+
 func TestLargeRecords(t *testing.T) { scenarios(t, payloadLimit) }
 
 func eventShape(r *rig, table string) {
@@ -329,6 +331,24 @@ func ageWhileWaiting(r *rig, table string) {
 	}
 	r.setStream(table, false)
 	r.d.Await("the end of the stream to show", func() bool { return r.stats(healthy).Failing })
+}
+
+func updateWhileWaiting(r *rig, table string) {
+	id := r.create(table, "a", trigger.Latest, trigger.Change{MaximumBatchingWindowInSeconds: new(300)})
+	r.write(table, "x")
+	time.Sleep(61 * time.Second)
+	r.update(id, trigger.Change{SetTags: map[string]string{"team": "a"}})
+	r.update(id, trigger.Change{Enabled: new(true), MaximumRecordAgeInSeconds: new(60)})
+	r.expect(id, "a", "x1")
+}
+
+func resumeAfterTheMaximumAge(r *rig, table string) {
+	id := r.create(table, "a", trigger.Latest, trigger.Change{Enabled: new(false), MaximumRecordAgeInSeconds: new(60)})
+	r.write(table, "x")
+	time.Sleep(61 * time.Second)
+	r.write(table, "y")
+	r.update(id, trigger.Change{Enabled: new(true)})
+	r.expect(id, "a", "y1")
 }
 
 func purgeWhileRetrying(r *rig, table string) {
