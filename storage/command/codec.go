@@ -37,6 +37,7 @@ import (
 //	cursor   as CursorRequest.append writes it   Cursor only
 //	tokens   as appendTokens writes them         ImportTokens only
 //	until    uvarint                             Tend, if it has an ExpireUntil
+//	deadline uvarint                             Put, if it has a Deadline
 //	reset    as ResetRequest.append writes it    ResetVersion only
 //	millis   uvarint                             if flagMillis
 //
@@ -102,6 +103,8 @@ func (c *Command) append(dst []byte, e expr.Encoder) []byte {
 		}
 	case boundedTend:
 		dst = binary.AppendUvarint(dst, uint64(c.ExpireUntil))
+	case boundedPut:
+		dst = binary.AppendUvarint(dst, uint64(c.Deadline))
 	case ResetVersion:
 		dst = c.Reset.append(dst)
 	case Turn:
@@ -153,6 +156,8 @@ func (c *Command) encodedKind() Kind {
 		return turnedMerge
 	case c.Kind == Tend && c.ExpireUntil != 0:
 		return boundedTend
+	case c.Kind == Put && c.Deadline != 0:
+		return boundedPut
 	}
 	return c.Kind
 }
@@ -193,7 +198,7 @@ func (c *Command) flags(shared bool) (flags byte) {
 func Writes(b []byte) int {
 	r := codec.Reader{Rest: b}
 	switch kind, flags := Kind(r.Byte()), r.Byte(); kind {
-	case Put, Update, Delete:
+	case Put, boundedPut, Update, Delete:
 		return 1
 	case Transact:
 		if flags&flagRequest != 0 {
@@ -236,7 +241,7 @@ func readCommand(r *codec.Reader, c *Command, nested, shared bool) {
 	encoded := Kind(r.Byte())
 	flags := r.Byte()
 	switch {
-	case c.Kind < Put || c.Kind > newestKind:
+	case c.Kind < Put || c.Kind > newestKind || nested && encoded == boundedPut:
 		r.Fail("unknown kind")
 	case nested && (c.Kind >= Merge || flags&(flagRequest|flagTxn) != 0):
 		r.Fail("a transaction cannot contain this")
@@ -293,6 +298,10 @@ func readArgument(r *codec.Reader, c *Command, encoded Kind, shared bool) {
 	case boundedTend:
 		if c.ExpireUntil = readMillis(r); c.ExpireUntil == 0 {
 			r.Fail("no expiry bound")
+		}
+	case boundedPut:
+		if c.Deadline = readMillis(r); c.Deadline == 0 {
+			r.Fail("no deadline")
 		}
 	case ResetVersion:
 		c.Reset = readReset(r)

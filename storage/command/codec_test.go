@@ -104,6 +104,7 @@ func examples(t testing.TB) map[string]*Command {
 		"configure":      {Kind: Configure, Settings: settings.At(ThirdLevel)},
 		"configure-told": {Kind: Configure, Settings: settings},
 		"configure-kept": {Kind: Configure, Settings: kept},
+		"put-bounded":    {Kind: Put, Key: []byte("k5"), Item: full, Deadline: 1000},
 		"tend-bounded":   {Kind: Tend, Key: []byte("k5"), ExpireUntil: 1000},
 		"import-tokens":  {Kind: ImportTokens, Tokens: []ImportToken{{Key: []byte("k6"), Hash: [16]byte{1, 15: 2}, AgeMillis: 300, Digest: []byte("d")}}},
 		"reset-version":  {Kind: ResetVersion, Key: []byte("k5"), Reset: ResetRequest{LeadMillis: 1000, TakeOver: true}},
@@ -150,7 +151,7 @@ func TestGoldenBatches(t *testing.T) {
 }
 
 func TestWrites(t *testing.T) {
-	want := map[string]int{"put": 1, "update": 1, "delete": 1, "transact": 4, "transact-token": 1}
+	want := map[string]int{"put": 1, "put-bounded": 1, "update": 1, "delete": 1, "transact": 4, "transact-token": 1}
 	for name, c := range examples(t) {
 		b := c.Append(nil)
 		if got := Writes(b); got != want[name] {
@@ -349,6 +350,8 @@ func TestLevelOf(t *testing.T) {
 		b := c.Append(nil)
 		want := FirstLevel
 		switch {
+		case c.Deadline != 0:
+			want = LevelPutDeadlines
 		case c.Kind == ImportTokens:
 			want = LevelStrongExtensions
 		case c.Kind == ResetVersion, c.ExpireUntil != 0:

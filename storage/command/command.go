@@ -106,6 +106,8 @@ const (
 	attributeMerge
 	// ImportTokens stores the idempotency tokens of another partition. It needs LevelStrongExtensions.
 	ImportTokens
+	// boundedPut is the encoding of a Put that has a Deadline. It needs LevelPutDeadlines.
+	boundedPut
 )
 
 // hasKey reports whether a command of the kind is about one item.
@@ -198,6 +200,9 @@ type Command struct {
 	// ExpireUntil keeps a Tend from deleting an item that expires after this time, in Unix
 	// milliseconds. 0 is no bound.
 	ExpireUntil int64
+	// Deadline makes a Put fail in an entry with a later wall time, in Unix milliseconds. 0 is no
+	// deadline. The Ops of a Transact cannot have one.
+	Deadline int64
 	// Ops are the parts of a Transact: Put, Update, Delete or Check, each on
 	// another key of this partition.
 	Ops []Command

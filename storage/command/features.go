@@ -225,6 +225,8 @@ const (
 	LevelTagConditions = EleventhLevel
 	// LevelArchivePresence adds presence records to the archive.
 	LevelArchivePresence = EleventhLevel
+	// LevelPutDeadlines adds the Deadline of a Put, which keeps a bulk put from writing after its end.
+	LevelPutDeadlines = EleventhLevel
 	// LevelLeaderTimings makes a leader tell the sender of a command how long each step of its commit took.
 	LevelLeaderTimings = EleventhLevel
 	// LevelStrongExtensions adds transactions and TTL to strong tables. It adds ImportTokens, and lets locks

@@ -73,12 +73,14 @@ func KindOf(b []byte) Kind {
 		return Merge
 	case Kind(b[0]) == boundedTend:
 		return Tend
+	case Kind(b[0]) == boundedPut:
+		return Put
 	}
 	return Kind(b[0])
 }
 
 // newestKind is the last of the kinds.
-const newestKind = ImportTokens
+const newestKind = boundedPut
 
 // level returns the level that introduced the kind.
 func (k Kind) level() Level {

@@ -386,6 +386,11 @@ func (a *applier) execute(c *command.Command, prior []byte, res *command.Result)
 
 // change carries out a command on one item, or locks the item for it.
 func (a *applier) change(c *command.Command, prior []byte, res *command.Result) error {
+	// The partition clock would refuse every deadline while it is in the future.
+	if c.Deadline != 0 && a.entryMillis > c.Deadline {
+		res.Err = storage.Errorf(storage.Unavailable, "the write reached its partition after its deadline")
+		return nil
+	}
 	locked := a.locks.items[string(c.Key)] != nil
 	if locked && c.Kind <= command.Merge {
 		res.Err = Conflict()

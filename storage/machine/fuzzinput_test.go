@@ -292,6 +292,8 @@ func (in *fuzzInput) command() command.Command {
 	case command.Put, command.Update, command.Delete, command.Check:
 		if c = in.operation(kind); in.chance(5) {
 			c.Txn = in.txn()
+		} else if kind == command.Put && c.Return == command.ReturnUpdatedNew { // takes no input, so the corpus keeps its meaning
+			c.Deadline = in.millis - int64(len(c.Item)%2)
 		}
 	case command.Transact:
 		for range in.below(4) {

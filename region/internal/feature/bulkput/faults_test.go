@@ -16,7 +16,10 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/e2e/processtest"
+	"github.com/roundtabledb/roundtable/region/internal/feature/bulkput"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
+	"github.com/roundtabledb/roundtable/region/process"
+	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 var threeNodes = map[string]int{"eu": 3}
@@ -85,6 +88,43 @@ func TestCancelKeepsAndCountsWhatWasWritten(t *testing.T) {
 		if m := f.manifest(d); m["1"] != fmt.Sprintf("PARTIALLY_PROCESSED [[0 %d]]", written-1) || m["2"] != "NOT_PROCESSED []" || d.FailureCode == nil {
 			t.Errorf("after %d items, the manifest is %v", written, m)
 		}
+	})
+}
+
+func TestDelayedBatchIsRefusedAfterTheEnd(t *testing.T) {
+	for _, status := range []types.BulkOperationStatus{"CANCELLED", "COMPLETED"} {
+		t.Run(string(status), func(t *testing.T) {
+			batch := bulkput.DelayFirstBatch(t)
+			run(t, processtest.Options{Durable: true}, func(t *testing.T, f *fixture) {
+				f.put("1", lines(0, 10))
+				d := f.start(request())
+				f.Await("the batch", func() bool { return batch.Load() != nil })
+				if status == "CANCELLED" {
+					_, err := f.node.Client.CancelBulkOperation(t.Context(), &dynamodb.CancelBulkOperationInput{BulkOperationArn: d.BulkOperationArn})
+					f.must(err)
+				} else { // another attempt takes over the task
+					f.Stop("eu")
+					f.Start("eu")
+				}
+				f.end(d, status)
+				f.node.Put(table, processtest.Item{"pk": processtest.S("k1"), "v": processtest.S("newer")})
+				for _, out := range f.node.Node().Router().ExecuteAll(t.Context(), *batch.Load()) {
+					if f.must(out.Err); out.Result.Err == nil {
+						t.Fatal("a delayed put was written")
+					}
+				}
+				if got := f.value("k1"); got != "newer" {
+					t.Errorf("the client's write is now %q", got)
+				}
+			})
+		})
+	}
+}
+
+func TestPutsNeedNoDeadlineAtAnEarlierClusterVersion(t *testing.T) {
+	run(t, processtest.Options{Configure: func(c *process.Config) { c.Node.Level = command.LevelBulkPut }}, func(t *testing.T, f *fixture) {
+		f.put("1", lines(0, 10))
+		f.expect(f.start(request()), 10, 0)
 	})
 }
 

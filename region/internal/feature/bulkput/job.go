@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/budget"
@@ -17,8 +18,10 @@ import (
 )
 
 const (
-	// drainTime is how long the writes of an interrupted task may need to reach their partitions.
-	drainTime = graceTime + budget.ServingTimeout + time.Second
+	// writeTime is how long the writes of a task may need to reach their partitions.
+	writeTime = graceTime + budget.ServingTimeout
+	// drainTime adds a margin for the difference between the nodes' clocks.
+	drainTime = writeTime + time.Second
 	// manifestTimeout keeps a store that is down from blocking a cancellation.
 	manifestTimeout = 30 * time.Second
 )
@@ -79,10 +82,16 @@ func (o *operations) collect(ctx context.Context, j *job.Job) (*collected, error
 	return all, nil
 }
 
-func (o *operations) finish(ctx context.Context, j *job.Job, _ []job.Task) error {
+func (o *operations) finish(ctx context.Context, j *job.Job, tasks []job.Task) error {
 	sp, err := ingest.Decode[spec](j.Spec)
 	if err != nil {
 		return err
+	}
+	// An earlier attempt at a task may still have a batch to send.
+	if slices.ContainsFunc(tasks, func(t job.Task) bool { return t.Epoch > 1 }) {
+		if err := o.drain(ctx, sp); err != nil {
+			return err
+		}
 	}
 	all, err := o.collect(ctx, j)
 	if err != nil {
@@ -107,6 +116,14 @@ func (o *operations) finish(ctx context.Context, j *job.Job, _ []job.Task) error
 	return unread.Err()
 }
 
+// drain returns once each put of a job that has stopped running is decided or past its deadline.
+func (o *operations) drain(ctx context.Context, sp *spec) error {
+	if !duty.Sleep(ctx, drainTime) {
+		return ctx.Err()
+	}
+	return o.awaitProposals(ctx, sp.TableID)
+}
+
 // cleanup waits for the last writes of an interrupted job, and replaces the tasks' progress by the totals.
 func (o *operations) cleanup(ctx context.Context, j *job.Job) error {
 	sp, err := ingest.Decode[spec](j.Spec)
@@ -115,8 +132,7 @@ func (o *operations) cleanup(ctx context.Context, j *job.Job) error {
 	}
 	id, interrupted := ingest.ID(j), j.State != job.Succeeded && j.Tasks > 0
 	if interrupted && j.Code != ingest.CodeInvalidItems { // with that code, all tasks have finished
-		duty.Sleep(ctx, drainTime)
-		if err := o.awaitProposals(ctx, sp.TableID); err != nil {
+		if err := o.drain(ctx, sp); err != nil {
 			return err
 		}
 	}

@@ -3,12 +3,14 @@ package bulkput
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cluster/job"
 	"github.com/roundtabledb/roundtable/cluster/quota"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/region/api"
@@ -28,6 +30,9 @@ const (
 	// other jobs get its slot only between steps.
 	ratePoll, rateWait = 25 * time.Millisecond, 2 * time.Second
 )
+
+// executeAll is a variable so that tests can delay a batch.
+var executeAll = (*api.API).ExecuteAll
 
 // verdict is what has become of a record.
 type verdict uint8
@@ -162,11 +167,16 @@ func (t *task) send(ctx context.Context, table *catalog.Table, puts []*entry) (u
 	if len(puts) == 0 {
 		return 0, nil
 	}
+	deadline, err := t.deadline(ctx, table)
+	if err != nil {
+		return 0, err
+	}
 	cmds := make([]router.TableCommand, len(puts))
 	for i, e := range puts {
+		e.cmd.Deadline = deadline
 		cmds[i] = router.TableCommand{Table: table, Command: e.cmd}
 	}
-	outcomes := t.items.ExecuteAll(ctx, startOperation, cmds)
+	outcomes := executeAll(t.items, ctx, startOperation, cmds)
 	for i, e := range puts {
 		if err := e.decide(&outcomes[i]); err != nil {
 			refusal = fmt.Errorf("write to table %s: %w", table.Name, err)
@@ -178,6 +188,21 @@ func (t *task) send(ctx context.Context, table *catalog.Table, puts []*entry) (u
 		}
 	}
 	return units, refusal
+}
+
+// deadline returns the Deadline of a round's puts. It reads the clock before it checks that the job is
+// running, so no deadline is more than writeTime after the job's end, wherever this node stalls.
+func (t *task) deadline(ctx context.Context, table *catalog.Table) (int64, error) {
+	at, err := t.env.Clusters().Locate(table)
+	if err != nil || at.Node.Level() < command.LevelPutDeadlines {
+		return 0, err
+	}
+	deadline := at.Node.Now().Add(writeTime).UnixMilli()
+	j, err := t.jobs.Get(ctx, t.id)
+	if err == nil && j.State != job.Running {
+		err = job.Waiting(errors.New("the operation is ending"))
+	}
+	return deadline, err
 }
 
 // decide returns the error of a put that may succeed later.
