@@ -1,3 +1,4 @@
+// Package strong tests transactions, TTL and conversions of strong tables, in whole deployments on virtual time.
 package strong
 
 import (

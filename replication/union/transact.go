@@ -38,7 +38,8 @@ func (s *Store) Transact(ctx context.Context, cmds []router.TableCommand, token 
 }
 
 // Replay returns what Transact would if the transaction has already committed with this token. It only reads.
-func (s *Store) Replay(ctx context.Context, cmds []router.TableCommand, token *command.Txn) (res command.Result, found bool, err error) {
+// Its receiver is a value, because Store values have always had this method.
+func (s Store) Replay(ctx context.Context, cmds []router.TableCommand, token *command.Txn) (res command.Result, found bool, err error) {
 	if !slices.ContainsFunc(cmds, onStrongTable) {
 		return s.Router.Replay(ctx, cmds, token)
 	}

@@ -1,2 +1,0 @@
-// Package strong tests transactions, TTL and conversions of strong tables, in whole deployments on virtual time.
-package strong
