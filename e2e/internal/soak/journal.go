@@ -17,6 +17,8 @@ import (
 type journal struct {
 	path   string
 	passed map[stepID]time.Duration
+	// failedEarlier has the failures of earlier runs. A later pass does not explain one that depends on scheduling.
+	failedEarlier []entry
 }
 
 type stepID struct {
@@ -29,6 +31,7 @@ type entry struct {
 	stepID
 	Command string        `json:"command"`
 	Passed  bool          `json:"passed"`
+	Failed  bool          `json:"failed,omitempty"` // neither is set for a step without a result
 	Took    time.Duration `json:"tookNanos"`
 }
 
@@ -42,6 +45,8 @@ func openJournal(path string) (*journal, error) {
 		// A crash may have cut a line short. Its step then runs again.
 		if e := (entry{}); json.Unmarshal(line, &e) == nil && e.Passed {
 			j.passed[e.stepID] = e.Took
+		} else if e.Failed {
+			j.failedEarlier = append(j.failedEarlier, e)
 		}
 	}
 	return j, nil

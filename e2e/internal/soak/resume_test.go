@@ -71,3 +71,16 @@ func TestSkippedStepIsNoPass(t *testing.T) {
 		}
 	}
 }
+
+func TestLaterPassDoesNotHideAFailure(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const flaky = "[ -e ran ] || ! touch ran"
+	for run := range 3 {
+		var out strings.Builder
+		k := &kind{name: "k", step: func(uint64) step { return step{command: flaky} }}
+		err := soak(t.Context(), &out, []*kind{k}, options{seed: 1, duration: time.Hour, full: true, dir: "logs", commit: at("a")})
+		if listed := strings.Contains(out.String(), "in an earlier run on this commit: "+flaky); listed != (run > 0) || (err == nil) != (run > 0) {
+			t.Fatalf("run %d ended with %v:\n%s", run, err, &out)
+		}
+	}
+}

@@ -104,6 +104,7 @@ func (r *runner) step(ctx context.Context, k *kind) error {
 	switch {
 	case len(result.reproduce) > 0:
 		k.failed++
+		e.Failed = true
 		failure := fmt.Sprintf("FAIL %s; %s\n    %s\n", k.name, result.save(r.dir, k.name), strings.Join(result.reproduce, "\n    "))
 		r.failures = append(r.failures, failure)
 		fmt.Fprint(r.out, failure)
@@ -136,6 +137,9 @@ func (r *runner) summarize() error {
 		missing += k.fullSize() - passed
 		fmt.Fprintf(r.out, "%-9s %3d steps in %v, %d failed, %d without a result; %d of the %d steps of a full run have passed\n",
 			k.name, k.steps, k.spent.Round(time.Second), k.failed, k.inconclusive, passed, k.fullSize())
+	}
+	for _, e := range r.journal.failedEarlier {
+		fmt.Fprintf(r.out, "FAIL %s in an earlier run on this commit: %s\n", e.Kind, e.Command)
 	}
 	fmt.Fprint(r.out, strings.Join(r.failures, ""))
 	switch {
