@@ -25,6 +25,10 @@ const (
 	pingTimeout = 3 * time.Second
 )
 
+// noReplay ends a stream with its connection. Even with retries disabled, gRPC would otherwise send its first
+// messages again on a new connection, which has had no handshake, and block the writer while it dials.
+var noReplay = grpc.MaxRetryRPCBufferSize(0)
+
 // dial makes a connection for one stream. It connects when the stream is
 // opened; what happens after it breaks is decided by link, not by gRPC.
 func (t *Transport) dial(addr string) (*grpc.ClientConn, error) {

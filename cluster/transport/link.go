@@ -185,7 +185,7 @@ func (l *link) serve() (worked bool, err error) {
 // open starts the stream and introduces this node.
 func (l *link) open(ctx context.Context, cancel func(), conn *grpc.ClientConn) (grpc.BidiStreamingClient[peer.Frame, peer.Frame], error) {
 	timer := time.AfterFunc(connectTimeout, cancel)
-	stream, err := peer.NewPeerClient(conn).Exchange(ctx)
+	stream, err := peer.NewPeerClient(conn).Exchange(ctx, noReplay)
 	if !timer.Stop() && err == nil {
 		err = errors.New("timeout")
 	}

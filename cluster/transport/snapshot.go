@@ -58,7 +58,7 @@ func (t *Transport) SendSnapshot(ctx context.Context, to cluster.NodeID, header 
 		return nil, storage.Errorf(storage.Unavailable, "handshake with node %s at %s: %w", to, addr, err)
 	}
 	timer := time.AfterFunc(connectTimeout, cancel)
-	stream, err := peer.NewPeerClient(conn).Snapshot(ctx)
+	stream, err := peer.NewPeerClient(conn).Snapshot(ctx, noReplay)
 	if !timer.Stop() && err == nil {
 		err = errors.New("timeout")
 	}
