@@ -116,7 +116,7 @@ func (w *worker) abandon() {
 // ensureCursor adds the cursor at the trim horizon if an open shard has lost it, in a disk rollback or
 // a forced recovery.
 func (w *worker) ensureCursor(ctx context.Context) error {
-	for added := false; ; added = true {
+	for asked := false; ; asked = true {
 		changed, m := w.peer.Machine().Changed(), w.peer.Machine().Meta()
 		if w.cursor(&m) != nil {
 			return nil
@@ -124,7 +124,7 @@ func (w *worker) ensureCursor(ctx context.Context) error {
 		if !isOpen(m.Streams, w.source.Stream.ID) {
 			return errStopped
 		}
-		if added { // a follower applies it later
+		if asked { // a follower applies it later
 			if !duty.Wait(ctx, pollInterval, changed) {
 				return ctx.Err()
 			}
@@ -134,10 +134,24 @@ func (w *worker) ensureCursor(ctx context.Context) error {
 		} else if err != nil {
 			return err
 		}
-		if _, err := w.execute(ctx, command.AddCursor, 0, 0); err != nil {
+		if err := w.replaceLostCursor(ctx); err != nil {
 			return err
 		}
 	}
+}
+
+// replaceLostCursor checks with the leader first. A peer that is still replaying its log may lack a cursor
+// that was added, and removed again at the end of the shard. A new one would deliver the whole shard once more.
+func (w *worker) replaceLostCursor(ctx context.Context) error {
+	log, err := readEvents(ctx, w.Node, w.partition, dispatch.EventsRequest{})
+	switch {
+	case err != nil || log.Cursors.Find(w.service.opts.Region, w.source.UUID) != nil:
+		return err
+	case !isOpen(log.Streams, w.source.Stream.ID):
+		return errStopped
+	}
+	_, err = w.execute(ctx, command.AddCursor, 0, 0)
+	return err
 }
 
 func (w *worker) cursor(m *machine.Meta) *command.StreamCursor {
