@@ -75,7 +75,7 @@ func (c *backupClient) run(ctx context.Context) {
 		time.Sleep(upTo(c.Rand, 400*time.Millisecond))
 		c.count++
 		tag, table := fmt.Sprint(c.name, ".", c.count), c.table()
-		// Strong tables have no transactions, and no conflicts between regions.
+		// A strong table has no conflicts between regions, and another workload runs its transactions.
 		strong, owner := table == Accounts, c.region.index
 		if strong {
 			owner = 0
