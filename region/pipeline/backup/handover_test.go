@@ -90,6 +90,9 @@ func TestLateRegistrationIsAGap(t *testing.T) {
 		eu.finishConversion()
 		eu.put(3, "in no journal")
 		missed := eu.mark()
+		if w := eu.window(); len(w.Gaps) != 1 || !w.Gaps[0].To.IsZero() {
+			eu.Errorf("the window does not show the open gap: %+v", w)
+		}
 		eu.must(journal.Remove(eu.ctx, to.Table, "filler/0"))
 		eu.must(eu.service().RegisterLate(eu.ctx, cuttingOver, to))
 		eu.must(journal.Remove(eu.ctx, to.Table, "filler/1"))

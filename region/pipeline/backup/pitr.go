@@ -178,12 +178,16 @@ func (s *Service) window(ctx context.Context, t *catalog.Table, sum *summary) (w
 			latest, live = max(latest, p.Resolved), true
 		}
 		// The archiver has yet to record these.
-		switch broken, _ := errors.AsType[*brokenError](err); {
+		broken, _ := errors.AsType[*brokenError](err)
+		switch {
 		case broken == nil:
 		case broken.intact != nil:
 			latest = max(latest, broken.intact.Resolved)
 		case broken.setBackTo != 0 && broken.setBackTo < latest:
 			sum.Gaps = append(sum.Gaps, repeatedPeriod(broken.setBackTo, s.now().UnixMilli(), latest))
+		}
+		if broken != nil && broken.setBackTo == 0 && sum.Resolved != 0 {
+			sum.Gaps = append(sum.Gaps, archive.Gap{From: latest, Reason: broken.reason})
 		}
 	}
 	return sum.window(t.PITR, s.now(), latest), live
