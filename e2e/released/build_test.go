@@ -1,8 +1,6 @@
 package released
 
 import (
-	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -10,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/roundtabledb/roundtable/e2e/internal/source"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
@@ -47,38 +46,14 @@ func compile(commit string) (string, error) {
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
 		return "", err
 	}
-	source, binary := filepath.Join(dir, commit), filepath.Join(dir, "roundtable-"+commit)
+	files, binary := filepath.Join(dir, commit), filepath.Join(dir, "roundtable-"+commit)
 	// The build cache needs only the same path and contents. Tools that walk the checkout should not find old sources.
-	defer os.RemoveAll(source)
-	if err := extract(root, commit, source); err != nil {
-		return "", err
-	}
-	if err := run(source, filepath.Join(root, "e2e", "harness", "retry.sh"), "go", "mod", "download"); err != nil {
+	defer os.RemoveAll(files)
+	if err := source.Extract(root, commit, files); err != nil {
 		return "", err
 	}
 	// Libraries keep the environment and flags of the tests, so they come from the build cache.
 	// The release's own packages are compiled without optimisation and debug information.
-	return binary, run(source, "go", "build", "-pgo=off", "-buildvcs=false", "-ldflags=-s -w",
+	return binary, source.Run(files, "go", "build", "-pgo=off", "-buildvcs=false", "-ldflags=-s -w",
 		"-gcflags=github.com/roundtabledb/roundtable/...=-N -l -dwarf=false", "-o", binary, "./cmd/roundtable")
-}
-
-// extract writes a commit's files to dir, replacing what an interrupted run has left there.
-func extract(repository, commit, dir string) error {
-	if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o755)); err != nil {
-		return err
-	}
-	archive := filepath.Join(dir, "source.tar")
-	if err := run(repository, "git", "archive", "--output", archive, commit); err != nil {
-		return err
-	}
-	return run(dir, "tar", "-xf", archive)
-}
-
-func run(dir, program string, args ...string) error {
-	cmd := exec.Command(program, args...)
-	cmd.Dir = dir
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("%v: %w\n%s", cmd.Args, err, out)
-	}
-	return nil
 }

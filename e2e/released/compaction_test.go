@@ -14,6 +14,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
 	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/internal/source"
 	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
@@ -118,7 +119,7 @@ func (u *upgrade) replaceFirstDisk() {
 	must.Succeed(u.t, os.RemoveAll(n.Dir))
 	must.Succeed(u.t, n.Restart(u.ctx))
 	eventually(u.ctx, u.t, "the new peers of "+n.Name(), func() error {
-		return run("", u.current, "node", "safe-to-stop", u.Regions[0].Nodes[1].ID, "--endpoint", "http://"+n.Operations)
+		return source.Run("", u.current, "node", "safe-to-stop", u.Regions[0].Nodes[1].ID, "--endpoint", "http://"+n.Operations)
 	})
 	u.keptFiles()
 }
