@@ -74,6 +74,7 @@ type Region struct {
 	// with. Without them they go to the nodes in turn, and sign with anything.
 	Endpoint, AccessKey, SecretKey string
 	// TLS is for an Endpoint with https. If it is nil, the system's CAs apply.
+	// Without an Endpoint, it makes clients use https for the nodes.
 	TLS *tls.Config
 }
 

@@ -44,6 +44,9 @@ func Client(r *local.Region, settings ...func(*dynamodb.Options)) *dynamodb.Clie
 	for _, n := range r.Nodes {
 		nodes = append(nodes, n.API)
 	}
+	if r.TLS != nil && len(nodes) > 0 {
+		return client(r.Name, "https://"+nodes[0], &balancer{nodes: nodes, tls: r.TLS}, settings)
+	}
 	return client(r.Name, "http://"+r.Name+".test", &balancer{nodes: nodes}, settings)
 }
 

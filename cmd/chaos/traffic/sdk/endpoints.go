@@ -14,6 +14,15 @@ import (
 // endpoints has one for each region, for the applications that write their own JSON.
 type endpoints []dynamo.Endpoint
 
+// Call makes one attempt at an operation in the region with the given index, as traffic.Merge.Call describes.
+type Call = func(ctx context.Context, region int, operation, body string, out any) (check.Outcome, error)
+
+// NewCall returns a Call that has its own connections to the regions.
+func NewCall(ctx context.Context, regions []*local.Region) (Call, error) {
+	all, err := endpointsOf(ctx, regions)
+	return all.call, err
+}
+
 func endpointsOf(ctx context.Context, regions []*local.Region) (all endpoints, _ error) {
 	for _, r := range regions {
 		o := Client(r).Options()

@@ -100,10 +100,15 @@ func DropTable(ctx context.Context, regions []*local.Region, table string) error
 
 // StrongTable creates a table that is one and the same in three regions.
 func StrongTable(ctx context.Context, regions []*local.Region, table string) error {
-	first := Client(regions[0])
-	if err := CreateTable(ctx, first, table); err != nil {
+	if err := CreateTable(ctx, Client(regions[0]), table); err != nil {
 		return err
 	}
+	return AddStrongReplicas(ctx, regions, table)
+}
+
+// AddStrongReplicas converts a table of the first region to a strong table, and waits until it is ACTIVE everywhere.
+func AddStrongReplicas(ctx context.Context, regions []*local.Region, table string) error {
+	first := Client(regions[0])
 	in := &dynamodb.UpdateTableInput{TableName: &table, MultiRegionConsistency: types.MultiRegionConsistencyStrong}
 	for _, r := range regions[1:] {
 		in.ReplicaUpdates = append(in.ReplicaUpdates, types.ReplicationGroupUpdate{Create: &types.CreateReplicationGroupMemberAction{RegionName: aws.String(r.Name)}})
