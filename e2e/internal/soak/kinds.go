@@ -22,6 +22,8 @@ type kind struct {
 	extra int
 	// full is how many steps cover all its packages, targets or scenarios, if that is more.
 	full int
+	// long means that it runs only in a full run, or by name.
+	long bool
 
 	steps, failed, inconclusive int
 	spent                       time.Duration
@@ -89,6 +91,9 @@ func allKinds(ctx context.Context) ([]*kind, error) {
 		{name: "collector", step: func(uint64) step { return step{command: "make collector-test"} }},
 		{name: "race", full: len(t.race), step: func(seed uint64) step {
 			return step{env: fmt.Sprintf("CGO_ENABLED=1 RAPID_SEED=%d", seed*1e6), flags: "-race", pkg: pick(t.race, seed)}
+		}},
+		{name: "endurance", long: true, step: func(seed uint64) step {
+			return step{env: fmt.Sprintf("ENDURANCE_DURATION=1h ENDURANCE_SEED=%d", seed), flags: "-timeout=3h", tests: "^TestEndurance$", pkg: "./e2e/endurance"}
 		}},
 	}, nil
 }

@@ -30,6 +30,9 @@ func main() {
 	if err == nil {
 		kinds, err = choose(kinds, *only)
 	}
+	if !o.full && *only == "" {
+		kinds = slices.DeleteFunc(kinds, func(k *kind) bool { return k.long })
+	}
 	if err == nil {
 		err = soak(ctx, os.Stdout, kinds, o)
 	}

@@ -1,0 +1,113 @@
+package endurance
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/cmd/chaos/traffic/sdk"
+	"github.com/roundtabledb/roundtable/cmd/local"
+	"github.com/roundtabledb/roundtable/e2e/harness"
+	"github.com/roundtabledb/roundtable/e2e/must"
+)
+
+const (
+	memoryMB = 256
+	wanDelay = 10 * time.Millisecond
+)
+
+// deployment is three regions of three nodes, with TLS on the API and between nodes, and with encryption at rest.
+type deployment struct {
+	*local.Deployment
+	// dir has the logs and plots. Its subdirectory data is kept only after a failure.
+	dir, objects string
+	// current is the binary of the working tree.
+	current string
+	events  *os.File
+	call    sdk.Call
+}
+
+func newDeployment(t *testing.T, tables []*table) *deployment {
+	d := &deployment{dir: filepath.Join(must.Get(filepath.EvalSymlinks(repository())), ".roundtable", "endurance", time.Now().Format("20060102-150405"))}
+	t.Logf("logs and plots are in %s", d.dir)
+	data := filepath.Join(d.dir, "data")
+	must.Succeed(t, os.MkdirAll(data, 0o755))
+	d.objects, d.events = filepath.Join(data, "objects"), must.Get(os.Create(filepath.Join(d.dir, "events.log")))
+	d.current = build(t, repository(), filepath.Join(data, "roundtable"))
+	key := filepath.Join(data, "key")
+	must.Succeed(t, os.WriteFile(key, []byte(strings.Repeat("0123456789abcdef", 4)), 0o600))
+	args := []string{
+		"--memory-mb", fmt.Sprint(memoryMB), "--encryption-key-file", key, "--gossip-key", "0123456789abcdef", "--object-store", "file://" + d.objects,
+		"--compare-every", "10m", "--scrub-every", "20m", "--compare-peers-every", "20m", "--pprof",
+		// A node that was down for long needs snapshots.
+		"--trailing-logs", "512", "--snapshot-threshold", "256",
+	}
+	for _, table := range tables {
+		args = append(args, "--function", table.name+"="+table.function.url)
+	}
+	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
+	t.Setenv("AWS_ACCESS_KEY_ID", "anybody")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "anything")
+	d.Deployment = must.Get(local.New(local.Options{
+		Binary: buildPrevious(t, filepath.Join(data, "roundtable-"+previousRelease)), Folder: d.dir, Regions: 3, Delay: wanDelay, Tried: true, Args: args,
+		Dir: func(region, node string) string { return filepath.Join(data, region, node) },
+	}))
+	// Nine nodes that each use all cores of a small machine stall in the pauses of their garbage collectors.
+	t.Setenv("GOMAXPROCS", fmt.Sprint(max(1, runtime.NumCPU()/4)))
+	t.Cleanup(func() {
+		for _, p := range d.Processes() {
+			if err := p.Failure(); err != nil {
+				t.Error(err)
+			}
+		}
+		must.Succeed(t, d.Close())
+		must.Succeed(t, d.events.Close())
+		if !t.Failed() {
+			must.Succeed(t, os.RemoveAll(data))
+		}
+	})
+	for _, region := range d.Regions {
+		certificate := harness.Certify(t, data, region.Name, 365*24*time.Hour)
+		region.TLS = certificate.Trust
+		for _, n := range region.Nodes {
+			n.Args = append(n.Args, certificate.Args()...)
+		}
+	}
+	d.call = must.Get(sdk.NewCall(t.Context(), d.Regions))
+	return d
+}
+
+// execute runs the node's binary as a client of its operations port.
+func execute(ctx context.Context, n *local.Node, args ...string) error {
+	out, err := exec.CommandContext(ctx, n.Binary, slices.Concat(args, []string{"--endpoint", "http://" + n.Operations})...).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("%s at %s: %w: %s", strings.Join(args, " "), n.Name(), err, out)
+	}
+	return nil
+}
+
+// command returns a step that repeats execute until it succeeds.
+func command(n *local.Node, args ...string) func(context.Context) error {
+	return func(ctx context.Context) error {
+		return eventually(ctx, func() error { return execute(ctx, n, args...) })
+	}
+}
+
+// eventually repeats do until it succeeds. If ctx ends first, it returns the error of the last complete attempt.
+func eventually(ctx context.Context, do func() error) error {
+	err := do()
+	for err != nil && duty.Sleep(ctx, time.Second) {
+		if next := do(); next == nil || ctx.Err() == nil {
+			err = next
+		}
+	}
+	return err
+}

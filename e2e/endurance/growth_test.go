@@ -1,0 +1,99 @@
+package endurance
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+)
+
+// quantity is something that must level off.
+type quantity struct {
+	name string
+	// tolerance is the fraction by which its median may rise from one period to the next.
+	tolerance float64
+}
+
+var (
+	memory      = quantity{"anonymous memory, MiB", 0.05}
+	heap        = quantity{"live heap, MiB", 0.1}
+	goroutines  = quantity{"goroutines", 0.05}
+	descriptors = quantity{"descriptors", 0.05}
+	disk        = quantity{"data directory, MiB", 0.05}
+	archives    = quantity{"object store, MiB", 0.1}
+	p99         = quantity{"p99 of reading and writing a batch, ms", 0.25}
+	quantities  = []quantity{memory, heap, goroutines, descriptors, disk, archives, p99}
+)
+
+type point struct {
+	at    time.Duration
+	value float64
+}
+
+// samples has the series of each quantity, by node or table.
+type samples map[quantity]map[string][]point
+
+func (s samples) add(q quantity, series string, at time.Duration, value float64) {
+	if s[q] == nil {
+		s[q] = map[string][]point{}
+	}
+	s[q][series] = append(s[q][series], point{at, value})
+}
+
+const (
+	minSamples = 15
+	// A rise of lateFactor times the tolerance fails even if only the last period has it.
+	lateFactor = 5
+)
+
+// checkLevel divides the points after the warm-up into three periods, and returns their medians. It fails if both
+// rises exceed the tolerance. Medians ignore the peaks after faults, and the cycles of compactions.
+func (q quantity) checkLevel(points []point, warmUp time.Duration) (medians [3]float64, _ error) {
+	var values []float64
+	for _, p := range points {
+		if p.at >= warmUp {
+			values = append(values, p.value)
+		}
+	}
+	if len(values) < minSamples {
+		return medians, fmt.Errorf("only %d samples follow the warm-up", len(values))
+	}
+	for i := range medians {
+		period := values[i*len(values)/3 : (i+1)*len(values)/3]
+		slices.Sort(period)
+		medians[i] = period[len(period)/2]
+	}
+	allowed := medians[0] * q.tolerance
+	if min(medians[1]-medians[0], medians[2]-medians[1]) > allowed || medians[2]-max(medians[0], medians[1]) > lateFactor*allowed {
+		return medians, fmt.Errorf("it keeps growing: %.0f", medians)
+	}
+	return medians, nil
+}
+
+func TestGrowthIsDetected(t *testing.T) {
+	for name, c := range map[string]struct {
+		value   func(minute int) int
+		minutes int
+		level   bool
+	}{
+		"constant":          {func(int) int { return 0 }, 60, true},
+		"warm-up":           {func(m int) int { return 20 * min(m, 20) }, 60, true},
+		"one step":          {func(m int) int { return 50 * (m / 35) }, 60, true},
+		"cycles":            {func(m int) int { return m % 4 * 5 }, 60, true},
+		"a peak at the end": {func(m int) int { return 1000 * (m / 57) }, 60, true},
+		"leak":              {func(m int) int { return m }, 60, false},
+		"leak and cycles":   {func(m int) int { return 2*m + m%4*10 }, 60, false},
+		"late leak":         {func(m int) int { return 5 * max(0, m-44) }, 60, false},
+		"too few samples":   {func(int) int { return 0 }, 30, false},
+	} {
+		random := rand.New(rand.NewPCG(1, 1))
+		var points []point
+		for m := range c.minutes {
+			points = append(points, point{time.Duration(m) * time.Minute, float64(100 + c.value(m) + random.IntN(5))})
+		}
+		if medians, err := goroutines.checkLevel(points, 20*time.Minute); (err == nil) != c.level {
+			t.Errorf("%s: medians %v, error %v", name, medians, err)
+		}
+	}
+}
