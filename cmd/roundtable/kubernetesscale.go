@@ -22,10 +22,13 @@ type scaleDown struct {
 	replicas               int
 }
 
-// checkScaleDownCommand is the Helm chart's pre-upgrade hook.
+var errDrainUnknown = errors.New("cannot tell whether the others are drained")
+
+// checkScaleDownCommand is the Helm chart's hook before an upgrade or a rollback.
 func checkScaleDownCommand() *cobra.Command {
 	var endpoint string
 	var wait time.Duration
+	var allowUnreachable bool
 	var s scaleDown
 	cmd := &cobra.Command{
 		Use:    "check-scale-down",
@@ -36,7 +39,16 @@ func checkScaleDownCommand() *cobra.Command {
 			if s.statefulSet == "" || s.replicas < 1 {
 				return errors.New("--statefulset and --replicas are required")
 			}
-			if err := s.check(cmd.Context(), endpoint, wait); err != nil {
+			err := s.check(cmd.Context(), endpoint, wait)
+			if errors.Is(err, errDrainUnknown) {
+				if allowUnreachable && cmd.Context().Err() == nil {
+					return printOutcome(cmd, object{"replicas": s.replicas, "unverified": err.Error()},
+						"warning: accepting %s without verification: %v", plural(s.replicas, "node"), err)
+				}
+				return fmt.Errorf("refusing to scale down to %d nodes: %w. "+
+					"If you know that they are, repeat the Helm command with --no-hooks", s.replicas, err)
+			}
+			if err != nil {
 				return err
 			}
 			return printOutcome(cmd, object{"replicas": s.replicas}, "all data is on the %s that remain", plural(s.replicas, "node"))
@@ -48,14 +60,14 @@ func checkScaleDownCommand() *cobra.Command {
 	cmd.Flags().StringVar(&s.statefulSet, "statefulset", "", "name of the StatefulSet")
 	cmd.Flags().IntVar(&s.replicas, "replicas", 0, "number of pods that remain")
 	cmd.Flags().DurationVar(&wait, "timeout", 30*time.Second, "how long to wait for the region's status")
+	cmd.Flags().BoolVar(&allowUnreachable, "allow-unreachable", false, "warn and exit 0 if the region does not report its status in time")
 	return cmd
 }
 
 func (s scaleDown) check(ctx context.Context, endpoint string, wait time.Duration) error {
 	status, err := awaitRegionStatus(ctx, endpoint, wait)
 	if err != nil {
-		return fmt.Errorf("refusing to scale down to %d nodes: cannot tell whether the others are drained: %s: %w. "+
-			"If you know that they are, repeat the Helm command with --no-hooks", s.replicas, endpoint, err)
+		return fmt.Errorf("%w: %s: %w", errDrainUnknown, endpoint, err)
 	}
 	kubectl := "kubectl --namespace " + s.namespace
 	exec := kubectl + " exec " + s.statefulSet + "-0 -- /roundtable node "
