@@ -250,7 +250,11 @@ func TestMonitoring(t *testing.T) {
 
 // The program takes every setting that the chart gives it, and that its schema allows.
 func TestSettings(t *testing.T) {
-	text, _ := render(t, chart+"/ci/all-values.yaml")
+	// The drain check is another command, which TestRenderedDrainCheck runs.
+	text, err := renderChart(chart+"/ci/all-values.yaml", valuesFile(t, "drainedTo: 0"))
+	if err != nil {
+		t.Fatal(err)
+	}
 	help, err := exec.Command(os.Getenv("ROUNDTABLE_BINARY"), "serve", "--help").Output()
 	if err != nil {
 		t.Fatal(err)

@@ -74,6 +74,7 @@ func TestCluster(t *testing.T) {
 	if upgraded == first {
 		t.Error("the upgrade has replaced no pod")
 	}
+	stale := revisionWithDrainedTo(y)
 	y.follow("Add nodes")
 	settled(t, eu, 4)
 	load.held("while a node was added")
@@ -81,10 +82,13 @@ func TestCluster(t *testing.T) {
 		t.Errorf("a new node had others restarted: %s were there, and now %s", upgraded, now)
 	}
 
-	refusesScaleDown(t, y)
+	refusesScaleDown(t, y, stale)
 	y.follow("Remove nodes")
 	settled(t, eu, 3)
 	load.held("while a node was taken away")
+
+	acceptsDrainedTo(t, y, eu)
+	load.held("while a node was taken away with drainedTo")
 
 	volume := "kubectl -n eu get pvc data-roundtable-1 -o jsonpath={.spec.volumeName}"
 	lost := y.run(volume)

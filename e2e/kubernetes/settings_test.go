@@ -93,7 +93,7 @@ func (p localPod) read(t *testing.T, name string) string {
 }
 
 // startPod starts a one-node region on loopback. Its certificate names only the service.
-func startPod(t *testing.T, node container) localPod {
+func startPod(t *testing.T, node container, flags ...string) localPod {
 	t.Helper()
 	at, err := local.Addresses(4)
 	if err != nil {
@@ -114,6 +114,7 @@ func startPod(t *testing.T, node container) localPod {
 	}
 	cmd := p.command(t, node, append(node.Args, "--node-id=roundtable-0", "--expect=1",
 		"--api-listen="+p.api, "--ops-listen="+p.ops, "--peer-listen="+at[2], "--gossip-listen="+at[3])...)
+	cmd.Args = append(cmd.Args, flags...)
 	cmd.Stderr = t.Output()
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

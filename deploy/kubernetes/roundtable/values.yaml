@@ -7,10 +7,14 @@ region: ""
 # Lowering it is refused until the nodes that would go are drained: see docs/kubernetes.md.
 replicas: 3
 
-# "helm upgrade" asks the region whether those nodes are drained. It cannot with an image that is older
-# than this chart, and neither can tools that apply "helm template", such as Argo CD. Then set this to
-# the new number of replicas to state that you have drained them. Reset it before you add nodes.
+# Set this to the new number of replicas to state that you have drained those nodes. Tools that apply
+# "helm template", such as Argo CD, need it. So does "helm upgrade" if it cannot ask the region.
+# Reset it before you add nodes.
 drainedTo: 0
+
+# A hook refuses drainedTo if the region reports that those nodes are not drained. Set this to false
+# if the hook's pod cannot run to completion in your cluster.
+verifyDrainedTo: true
 
 # Create two kinds of cluster-wide objects: a ClusterRole, with its binding, that lets nodes read their
 # zone, and a ValidatingAdmissionPolicy that refuses scaling down with tools other than Helm. If you may

@@ -3,18 +3,27 @@
 {{- if and .Values.drainedTo (ne (int .Values.drainedTo) (int .Values.replicas)) }}
 {{- fail (printf "drainedTo is %d but replicas is %d: set drainedTo=0, or drain the nodes that would go and set it to the number of replicas" (int .Values.drainedTo) (int .Values.replicas)) }}
 {{- end }}
-{{- if and (not .Values.drainedTo) (include "roundtable.scalesDown" .) }}
+{{- if $hooks := include "roundtable.drainCheckHooks" . }}
+{{- $endpoint := printf "%s://%s-nodes:8080" $opsScheme $name }}
 # Asks the region whether the nodes that would go are drained, before Helm changes anything.
 apiVersion: v1
 kind: Pod
 metadata:
-  name: {{ $name }}-drain-check
-  # Services do not select this label. The NetworkPolicy does.
-  labels: {roundtable/drain-check: {{ quote $name }}}
+  name: {{ include "roundtable.drainCheckName" . }}
+  labels:
+    # Services do not select this label. The NetworkPolicy does.
+    roundtable/drain-check: {{ quote $name }}
+    {{- /* drainedTo also serves clusters that admit no pod without these labels and annotations. */}}
+    {{- with and .Values.drainedTo .Values.podLabels }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
   annotations:
-    helm.sh/hook: pre-upgrade,pre-rollback
+    helm.sh/hook: {{ $hooks }}
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-    helm.sh/hook-output-log-policy: hook-failed
+    helm.sh/hook-output-log-policy: hook-failed{{ if .Values.drainedTo }},hook-succeeded{{ end }}
+    {{- with and .Values.drainedTo .Values.podAnnotations }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
 spec:
   restartPolicy: Never
   automountServiceAccountToken: false
@@ -35,22 +44,32 @@ spec:
       secret:
         secretName: {{ quote .Values.tls.clients }}
         items: [{key: tls.crt, path: tls.crt}]
+        # Argo CD also runs this pod before its first sync, which may create the Secret.
+        optional: true
   {{- end }}
   containers:
     - name: check
       image: {{ include "roundtable.image" . | quote }}
       imagePullPolicy: {{ .Values.image.pullPolicy }}
       securityContext: {{- include "roundtable.confined" . | nindent 8 }}
-      args:
-        - node
-        - check-scale-down
-        - --namespace={{ .Release.Namespace }}
-        - --statefulset={{ $name }}
-        - --replicas={{ .Values.replicas }}
-        - --endpoint={{ $opsScheme }}://{{ $name }}-nodes:8080
+      {{- if .Values.drainedTo }}
+      # Without flags, an image that lacks this command prints its help and succeeds.
+      args: [node, check-scale-down]
+      {{- else }}
+      # The flag makes an image that lacks this command fail.
+      args: [node, check-scale-down, --replicas={{ .Values.replicas }}]
+      {{- end }}
+      env:
+        - {name: ROUNDTABLE_NAMESPACE, value: {{ quote .Release.Namespace }}}
+        - {name: ROUNDTABLE_STATEFULSET, value: {{ quote $name }}}
+        - {name: ROUNDTABLE_ENDPOINT, value: {{ quote $endpoint }}}
+        {{- if .Values.drainedTo }}
+        - {name: ROUNDTABLE_REPLICAS, value: {{ quote .Values.replicas }}}
+        - {name: ROUNDTABLE_ALLOW_UNREACHABLE, value: "true"}
+        {{- end }}
       {{- if eq $opsScheme "https" }}
-        - --tls-server-name={{ include "roundtable.serverName" . }}
-      env: [{name: ROUNDTABLE_CA_FILE, value: /etc/roundtable/clients/tls.crt}]
+        - {name: ROUNDTABLE_TLS_SERVER_NAME, value: {{ include "roundtable.serverName" . | quote }}}
+        - {name: ROUNDTABLE_CA_FILE, value: /etc/roundtable/clients/tls.crt}
       volumeMounts: [{name: certificate, mountPath: /etc/roundtable/clients, readOnly: true}]
       {{- end }}
       resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 256Mi}}
