@@ -151,11 +151,16 @@ func TestDrainCheckPassesNetworkPolicy(t *testing.T) {
 	}
 }
 
+// revision is the latest revision of the first region's release.
+func (y *typist) revision() string {
+	return y.run("helm status roundtable -n eu | sed -n 's/^REVISION: //p'")
+}
+
 // revisionWithDrainedTo adds a revision with drainedTo to the release's history, and returns its number.
 func revisionWithDrainedTo(y *typist) string {
 	y.t.Helper()
 	y.run("upgrade --set drainedTo=3")
-	revision := y.run("helm status roundtable -n eu | sed -n 's/^REVISION: //p'")
+	revision := y.revision()
 	y.run("upgrade --set drainedTo=0")
 	return revision
 }
@@ -199,7 +204,7 @@ func refusesScaleDown(t *testing.T, y *typist, staleRevision string) {
 		return "helm get values roundtable -n eu --output yaml | helm template roundtable deploy/kubernetes/roundtable -n eu --values - --set " + values +
 			" --show-only templates/statefulset.yaml | kubectl -n eu apply --server-side --force-conflicts --dry-run=server -f -"
 	}
-	before := y.pods()
+	before, running := y.pods(), y.revision()
 	y.refused("kubectl -n eu scale statefulset/roundtable --replicas 3", drain+"POD")
 	y.refused(apply("replicas=3"), drain+"POD")
 	y.run(apply("replicas=3,drainedTo=3"))
@@ -213,5 +218,10 @@ func refusesScaleDown(t *testing.T, y *typist, staleRevision string) {
 	}
 	if now := y.pods(); now != before || y.run("kubectl -n eu get statefulset roundtable -o jsonpath={.spec.replicas}") != "4" {
 		t.Errorf("a refused scale-down changed the pods from %s to %s, or the StatefulSet", before, now)
+	}
+	// Helm leaves a rollback pending if its hook fails. This is the manual's remedy.
+	y.run("helm rollback roundtable -n eu " + running)
+	if now := y.pods(); now != before {
+		t.Errorf("the rollback to the running revision changed the pods from %s to %s", before, now)
 	}
 }
