@@ -6,6 +6,7 @@ package kubernetes
 import (
 	"context"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -45,6 +46,7 @@ func TestCluster(t *testing.T) {
 
 	y.s3 = startS3(t)
 	y.follow("Install a region")
+	awaitService(t, eu)
 	y.run("helm test roundtable --namespace eu")
 	for _, table := range []string{"orders", "parts", "users", "carts"} {
 		if err := sdk.CreateTable(t.Context(), plain(eu), table); err != nil {
@@ -101,6 +103,7 @@ func TestCluster(t *testing.T) {
 
 	load.stop()
 	y.follow("Reinstall on existing volumes")
+	awaitService(t, eu)
 	settled(t, eu, 3)
 	y.upgraded()
 	load.check("after the release was put back")
@@ -170,6 +173,25 @@ func (y *typist) upgraded() {
 // pods is the ids of the pods of the first region.
 func (y *typist) pods() string {
 	return y.run("kubectl -n eu get pods -l app.kubernetes.io/name=roundtable -o jsonpath='{.items[*].metadata.uid}'")
+}
+
+// awaitService waits until a new release's Service accepts connections. Kubernetes routes to the
+// first pods a moment after they are ready, and Helm does not wait for that.
+func awaitService(t *testing.T, r *harness.Region) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	dialer := net.Dialer{Timeout: 5 * time.Second}
+	err := harness.Until(ctx, "a connection to the Service", func(ctx context.Context) (bool, error) {
+		conn, err := dialer.DialContext(ctx, "tcp", r.Nodes[0].API)
+		if err != nil {
+			return false, err
+		}
+		return true, conn.Close()
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
 }
 
 // settled waits until a region has just so many nodes, each with a part of the data, and

@@ -78,6 +78,7 @@ kubectl -n tenant create secret generic tls --from-file ca.crt=certs/ca.pem,tls.
 	logs("roundtable-0", "^roundtable: read the zone.*403 Forbidden.*failureDomain to host")
 
 	y.run(asTenant + "--set failureDomain=host\nkubectl -n tenant delete pods --all\nkubectl -n tenant rollout status statefulset/roundtable")
+	awaitService(t, r)
 	settled(t, r, 3)
 	if err := sdk.CreateTable(t.Context(), plain(r), "orders"); err != nil {
 		t.Fatal(err)
