@@ -60,6 +60,9 @@ func (s logSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 		if key, ok := arg.(string); ok && i%2 == 0 && raftKeys[key] != "" {
 			args[i] = raftKeys[key]
 		}
+		if server, ok := arg.(raft.Server); ok {
+			args[i] = server.ID // Raft copies the record without its lock, so the address may be torn
+		}
 		if f, ok := arg.(hclog.Format); ok && len(f) > 0 {
 			args[i] = fmt.Sprintf(fmt.Sprint(f[0]), f[1:]...)
 		}

@@ -18,3 +18,12 @@ func TestCompactedLogIsNoWarning(t *testing.T) {
 		}
 	}
 }
+
+func TestLogOmitsAPeersAddress(t *testing.T) {
+	var out strings.Builder
+	peer := raft.Server{ID: "d/4", Address: "torn"}
+	raftLogger(slog.New(slog.NewTextHandler(&out, nil)), new(LogLimiter)).Error("peer has newer term, stopping replication", "peer", peer)
+	if got := out.String(); !strings.Contains(got, "remote_peer=d/4") || strings.Contains(got, "torn") {
+		t.Errorf("logged %q", got)
+	}
+}
