@@ -21,7 +21,7 @@ import (
 const jointVoters = 4
 
 // replacesMark joins the IDs of the incoming and the outgoing voter in the incoming voter's address,
-// which is the only free field of a configuration entry. It has no effect once either has left.
+// which is the only free field of a configuration entry. It has an effect only while both are voters.
 const replacesMark = " replaces "
 
 // Replacement names the two voters by which the halves of a joint configuration differ. It is zero
@@ -36,6 +36,11 @@ func (r Replacement) Active() bool { return r != Replacement{} }
 // Involves reports whether a peer is the outgoing or the incoming voter.
 func (r Replacement) Involves(peer cluster.PeerID) bool {
 	return r.Active() && (peer == r.Outgoing || peer == r.Incoming)
+}
+
+// address returns the incoming voter's Raft address.
+func (r Replacement) address() raft.ServerAddress {
+	return raft.ServerAddress(r.Incoming.String() + replacesMark + r.Outgoing.String())
 }
 
 // Quorum decides which sets of peers can commit entries and elect a leader.
@@ -113,6 +118,26 @@ func replacementOf(c raft.Configuration, members []Member) Replacement {
 	return Replacement{}
 }
 
+// PrepareReplacement is AddNonvoter for a peer that is expected to replace a voter. The peer gets the
+// address that BeginReplacement will give it, because Raft races with its own replicators when an address
+// changes. The peer can still be promoted in any other way.
+func (g *Group) PrepareReplacement(ctx context.Context, r Replacement, prev uint64) error {
+	q, err := g.Quorum()
+	if err != nil {
+		return err
+	}
+	if !g.canBecomeJoint(q) || slices.Contains(q.Voters, r.Incoming) {
+		return g.AddNonvoter(ctx, r.Incoming, prev)
+	}
+	return g.change(ctx, "add nonvoter", r.Incoming, func(id raft.ServerID, wait time.Duration) raft.IndexFuture {
+		return g.raft.AddNonvoter(id, r.address(), prev, wait)
+	})
+}
+
+func (g *Group) canBecomeJoint(q Quorum) bool {
+	return g.opts.Level() >= command.LevelJointConfigurations && len(q.Voters) == jointVoters-1
+}
+
 // BeginReplacement is AddVoter for a peer that replaces one of three voters. The group then keeps its
 // quorum if both are lost. RemovePeer of either ends the replacement. So does AddVoter of the incoming
 // peer, which leaves four ordinary voters. No other voter can be added or removed until then.
@@ -126,11 +151,11 @@ func (g *Group) BeginReplacement(ctx context.Context, r Replacement, prev uint64
 	if !slices.Contains(q.Voters, r.Outgoing) || slices.Contains(q.Voters, r.Incoming) {
 		return storage.Errorf(storage.Unavailable, "group %v: %v cannot replace %v: the voters are %v", g.opts.ID, r.Incoming, r.Outgoing, q.Voters)
 	}
-	if g.opts.Level() < command.LevelJointConfigurations || len(q.Voters) != jointVoters-1 {
+	if !g.canBecomeJoint(q) {
 		return g.AddVoter(ctx, r.Incoming, prev)
 	}
 	return g.change(ctx, "add voter", r.Incoming, func(id raft.ServerID, wait time.Duration) raft.IndexFuture {
-		return g.raft.AddVoter(id, raft.ServerAddress(string(id)+replacesMark+r.Outgoing.String()), prev, wait)
+		return g.raft.AddVoter(id, r.address(), prev, wait)
 	})
 }
 

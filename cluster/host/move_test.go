@@ -45,7 +45,7 @@ func newTappedMove(t *testing.T, level command.Level, tuning group.Tuning, drops
 	followers := m.others(m.a, m.d)
 	m.b, m.c = followers[0], followers[1]
 	m.replacement = group.Replacement{Outgoing: m.c.group(g1).Peer(), Incoming: cluster.PeerID{Node: m.d.id, Replica: 4}}
-	m.must(errors.Join(m.d.host.CreateEmpty(g1, m.replacement.Incoming), m.a.group(g1).AddNonvoter(background, m.replacement.Incoming, 0)))
+	m.must(errors.Join(m.d.host.CreateEmpty(g1, m.replacement.Incoming), m.a.group(g1).PrepareReplacement(background, m.replacement, 0)))
 	m.a.mustPut(g1, "k", "before")
 	m.same(g1, m.nodes...)
 	return m
@@ -240,6 +240,33 @@ func TestJointConfigurationKeepsItsStayingVoters(t *testing.T) {
 		m.must(g.AddVoter(background, m.replacement.Incoming, 0))
 		m.must(g.RemovePeer(background, staying, 0))
 	})
+}
+
+func TestOnlyThePromotionDecidesWhoIsReplaced(t *testing.T) {
+	for name, promote := range map[string]func(*move) (group.Replacement, error){
+		"another voter leaves": func(m *move) (group.Replacement, error) {
+			m.replacement.Outgoing = m.b.group(g1).Peer()
+			return m.replacement, m.promote(background)
+		},
+		"no voter leaves": func(m *move) (group.Replacement, error) {
+			return group.Replacement{}, m.a.group(g1).AddVoter(background, m.replacement.Incoming, 0)
+		},
+		"another peer is promoted": func(m *move) (group.Replacement, error) {
+			return group.Replacement{}, m.a.group(g1).AddVoter(background, cluster.PeerID{Node: "n5", Replica: 5}, 0)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				m := newMove(t, command.LevelJointConfigurations, group.Tuning{})
+				m.withheld.Store(&[]*node{m.d}) // its answer would race with the change of its address
+				want, err := promote(m)
+				m.must(err)
+				if q, err := m.a.group(g1).Quorum(); err != nil || len(q.Voters) != 4 || q.Replacement != want {
+					t.Fatalf("got %+v (%v), want four voters and the replacement %+v", q, err, want)
+				}
+			})
+		})
+	}
 }
 
 func TestNoJointConfigurationBeforeVersion9(t *testing.T) {

@@ -86,7 +86,7 @@ func (rec *Reconciler) step(ctx context.Context, s *catalog.State, g *group.Grou
 		at := slices.IndexFunc(current.Members, func(m group.Member) bool { return m.Peer == peer })
 		switch {
 		case at < 0:
-			return g.AddNonvoter(ctx, peer, current.Index)
+			return addPeer(ctx, s, g, current, peer)
 		case current.Members[at].Voter:
 			continue
 		}
@@ -103,6 +103,15 @@ func (rec *Reconciler) step(ctx context.Context, s *catalog.State, g *group.Grou
 		return rec.replaceVoter(ctx, s, g, current, peer)
 	}
 	return rec.removeMember(ctx, s, g, current)
+}
+
+// addPeer adds a nonvoter, and names the voter that promote will choose if the assignment stays the same.
+func addPeer(ctx context.Context, s *catalog.State, g *group.Group, current group.Configuration, peer cluster.PeerID) error {
+	outgoing, ok := replacedBy(peer, current, s.Groups[g.ID()].Peers, s.Nodes)
+	if !ok {
+		return g.AddNonvoter(ctx, peer, current.Index)
+	}
+	return g.PrepareReplacement(ctx, group.Replacement{Outgoing: outgoing, Incoming: peer}, current.Index)
 }
 
 // replaceVoter promotes a peer and removes an old one without a pause. In between the group has four
