@@ -50,7 +50,7 @@ func newTransfer(t *testing.T, items int, level command.Level, limited cluster.N
 }
 
 func (x *transfer) begin() {
-	peer := cluster.PeerID{Node: x.target.id, Replica: 2}
+	peer := cluster.PeerID{Node: x.target.id, Replica: uint64(len(x.nodes))}
 	if err := x.target.host.CreateEmpty(g1, peer); err != nil {
 		x.t.Fatal(err)
 	}
@@ -120,6 +120,40 @@ func TestInterruptedSnapshot(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The new leader's state differs, so none of the old leader's chunks may be kept.
+func TestNewLeaderRestartsASnapshot(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		const items = 10
+		r := newRegion(t, 3)
+		x := &transfer{region: r, target: r.nodes[2], size: items * transferItem}
+		r.configure = func(o *host.Options) {
+			o.Level = func() command.Level { return command.LevelResumableSnapshots }
+			o.SnapshotBandwidth = host.NewBandwidth(int64(x.size / 20))
+		}
+		x.target.free.Store(plentyOfDisk)
+		r.start()
+		r.create(r.birth(g1, 2))
+		x.leader = r.leader(g1)
+		fill := func(letter string) {
+			for i := range items {
+				x.leader.mustPut(g1, fmt.Sprint("k", i), strings.Repeat(letter, transferItem))
+			}
+		}
+		fill("v")
+		x.begin()
+		x.awaitHalf()
+		fill("w")
+		if err := x.leader.group(g1).TransferLeadership(background); err != nil {
+			t.Fatal(err)
+		}
+		x.leader = r.leader(g1, x.leader)
+		x.awaitEnd()
+		if got, sent := x.target.host.SnapshotStats(), x.leader.host.SnapshotStats().SentBytes; got.Installed != 1 || sent < x.size {
+			t.Errorf("%+v after the new leader sent %d bytes for a snapshot of %d", got, sent, x.size)
+		}
+	})
 }
 
 func TestReceiverLimitsSnapshotBandwidth(t *testing.T) {
