@@ -54,6 +54,18 @@ func (k *Kept) Replace(key string, n int) {
 	}
 }
 
+// Read is Replace for a consistent read by a writer that sends each number once. A number in doubt that the read
+// has found has taken effect, so it cannot excuse the loss of a later write.
+func (k *Kept) Read(key string, n int) {
+	k.Replace(key, n)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.doubts[key][n] {
+		delete(k.doubts[key], n)
+		k.acked[key] = n
+	}
+}
+
 // Ack notes that a number was acknowledged.
 func (k *Kept) Ack(key string, n int) {
 	k.mu.Lock()
