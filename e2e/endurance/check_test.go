@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
@@ -17,14 +18,17 @@ import (
 // checkFullRun checks that the run has had its intended size, and that nothing has kept growing after the warm-up.
 func (r *run) checkFullRun(warmUp time.Duration) {
 	r.attempt("check the size of the run", func(context.Context) error {
-		if n := r.writes(); n < minWrites || r.injected == 0 {
-			return fmt.Errorf("%d writes were acknowledged and %d system calls have failed, want at least %d and 1", n, r.injected, minWrites)
+		if n := r.writes(); n < minWrites || r.ioErrors < minIOErrors || !r.sawSnapshot {
+			return fmt.Errorf("%d of %d writes, %d of %d I/O errors; a snapshot was installed: %t", n, minWrites, r.ioErrors, minIOErrors, r.sawSnapshot)
 		}
 		return nil
 	})
 	r.attempt(fmt.Sprintf("check the medians of three periods after %v", warmUp.Round(time.Second)), func(context.Context) (errs error) {
 		for _, q := range quantities {
 			for _, name := range slices.Sorted(maps.Keys(r.samples[q])) {
+				if (q == memory || q == heap) && !strings.HasSuffix(name, "/a") {
+					continue // the caches of the other nodes fill again after each restart
+				}
 				medians, err := q.checkLevel(r.samples[q][name], warmUp)
 				r.logf("%s: %s: %.0f", q.name, name, medians)
 				if err != nil {
@@ -68,8 +72,7 @@ func (r *run) checkTable(ctx context.Context, t *table) error {
 	}); err != nil {
 		return err
 	}
-	unchangedSince := time.Now()
-	errs := []error{t.writes.Check(items.numbers)}
+	errs := []error{t.writes.Check(items.numbers), r.checkRestore(ctx, t, items, time.Now())}
 	if items.bytes*len(r.tables) <= memoryMB*mebibyte {
 		errs = append(errs, fmt.Errorf("its %d bytes fit into its share of the memory budget", items.bytes))
 	}
@@ -77,7 +80,6 @@ func (r *run) checkTable(ctx context.Context, t *table) error {
 		entries, err := r.scan(ctx, i, t.name+"/"+index)
 		errs = append(errs, err, check.Indexed(index+" in "+region.Name, items.indexed, entries.digests))
 	}
-	errs = append(errs, r.checkRestore(ctx, t, items, unchangedSince))
 	var delivered string
 	errs = append(errs, eventually(ctx, func() (err error) {
 		delivered, err = t.function.check(items.digests)

@@ -25,6 +25,7 @@ const (
 	// A shorter one is not checked for growth.
 	fullDuration = time.Hour
 	minWrites    = 1_000_000
+	minIOErrors  = 4
 	// After each fault, the deployment settles. Its latency is then measured for calmTime.
 	settleTime, calmTime = 5 * time.Second, 15 * time.Second
 	// stepTimeout bounds a round, and each step before and after the rounds.
@@ -42,9 +43,10 @@ type run struct {
 	start  time.Time
 	// crowdWrites counts the acknowledged writes of the clients that run only during the faults.
 	rounds, crowdWrites int
-	// injected counts the failed system calls.
-	injected int
-	samples  samples
+	// ioErrors counts the faults in which a system call has failed.
+	ioErrors    int
+	sawSnapshot bool
+	samples     samples
 }
 
 func TestEndurance(t *testing.T) {
@@ -67,7 +69,9 @@ func TestEndurance(t *testing.T) {
 	r.load.start()
 	r.upgrade()
 	r.round(fault.Kill(r.Regions[r.random.IntN(len(r.Regions))].Nodes...))
+	r.attempt("check the metrics", r.checkMetrics)
 	r.round(fault.Kill(r.Nodes()...))
+	r.attempt("check the metrics", r.checkMetrics)
 	steady := max(time.Since(r.start)+retention, duration/3)
 	for f := range r.faults {
 		if took := time.Since(r.start); took >= 2*duration || took >= duration && (duration < fullDuration || r.writes() >= minWrites) {
@@ -84,8 +88,8 @@ func TestEndurance(t *testing.T) {
 		r.logf("NOT CHECKED in a run of less than %v: growth and the number of writes", fullDuration)
 	}
 	r.checkData()
-	r.logf("%d faults, %d failed system calls; acknowledged writes: %d of the steady load, %d of other clients during faults",
-		r.rounds, r.injected, r.load.acknowledged.Load(), r.crowdWrites)
+	r.logf("%d faults, %d of them I/O errors; acknowledged writes: %d of the steady load, %d of other clients during faults",
+		r.rounds, r.ioErrors, r.load.acknowledged.Load(), r.crowdWrites)
 }
 
 func (r *run) writes() int { return int(r.load.acknowledged.Load()) + r.crowdWrites }
@@ -141,7 +145,8 @@ func (r *run) round(f fault.Fault) {
 		outcome, violation := crowd.Stop(ctx)
 		r.crowdWrites += outcome.Acknowledged
 		if outcome.Undecided > 0 {
-			r.logf("NOT CHECKED: %d histories, whose check of linearizability timed out", outcome.Undecided)
+			r.logf("FAILED: the check of linearizability timed out for %d histories", outcome.Undecided)
+			r.Fail()
 		}
 		return errors.Join(err, violation, r.load.progress(ctx))
 	})
@@ -165,6 +170,7 @@ func (r *run) upgrade() {
 				victim := region.Nodes[r.random.IntN(len(region.Nodes))]
 				faults := []fault.Fault{fault.Kill(victim), fault.Cut(r.Deployment, region.Name), fault.Pause(victim)}
 				r.round(faults[(r.seed+uint64(i))%uint64(len(faults))])
+				r.attempt("check the metrics", r.checkMetrics)
 			}
 		}
 		r.step("finalize the upgrade of "+region.Name, command(first, "upgrade", "finalize"))

@@ -22,8 +22,9 @@ var (
 	descriptors = quantity{"descriptors", 0.05}
 	disk        = quantity{"data directory, MiB", 0.05}
 	archives    = quantity{"object store, MiB", 0.1}
+	tombstones  = quantity{"tombstones", 0.25}
 	p99         = quantity{"p99 of reading and writing a batch, ms", 0.25}
-	quantities  = []quantity{memory, heap, goroutines, descriptors, disk, archives, p99}
+	quantities  = []quantity{memory, heap, goroutines, descriptors, disk, archives, tombstones, p99}
 )
 
 type point struct {
@@ -43,8 +44,8 @@ func (s samples) add(q quantity, series string, at time.Duration, value float64)
 
 const (
 	minSamples = 15
-	// A rise of lateFactor times the tolerance fails even if only the last period has it.
-	lateFactor = 5
+	// A rise of stepFactor times the tolerance fails even if it is a single step.
+	stepFactor = 5
 )
 
 // checkLevel divides the points after the warm-up into three periods, and returns their medians. It fails if both
@@ -65,7 +66,7 @@ func (q quantity) checkLevel(points []point, warmUp time.Duration) (medians [3]f
 		medians[i] = period[len(period)/2]
 	}
 	allowed := medians[0] * q.tolerance
-	if min(medians[1]-medians[0], medians[2]-medians[1]) > allowed || medians[2]-max(medians[0], medians[1]) > lateFactor*allowed {
+	if min(medians[1]-medians[0], medians[2]-medians[1]) > allowed || medians[2]-medians[0] > stepFactor*allowed {
 		return medians, fmt.Errorf("it keeps growing: %.0f", medians)
 	}
 	return medians, nil
@@ -79,7 +80,8 @@ func TestGrowthIsDetected(t *testing.T) {
 	}{
 		"constant":          {func(int) int { return 0 }, 60, true},
 		"warm-up":           {func(m int) int { return 20 * min(m, 20) }, 60, true},
-		"one step":          {func(m int) int { return 50 * (m / 35) }, 60, true},
+		"a small step":      {func(m int) int { return 15 * (m / 35) }, 60, true},
+		"a large step":      {func(m int) int { return 50 * (m / 35) }, 60, false},
 		"cycles":            {func(m int) int { return m % 4 * 5 }, 60, true},
 		"a peak at the end": {func(m int) int { return 1000 * (m / 57) }, 60, true},
 		"leak":              {func(m int) int { return m }, 60, false},

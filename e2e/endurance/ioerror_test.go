@@ -78,8 +78,11 @@ func (r *run) ioError(node *local.Node, c ioErrorCase) fault.Fault {
 			}
 			n.stop()
 			<-n.exited.Done()
-			r.injected += int(n.injected.Load())
+			r.ioErrors += int(min(1, n.injected.Load()))
 			r.logf("%d calls have failed; %v", n.injected.Load(), context.Cause(n.exited))
+			if exit, ok := errors.AsType[*exec.ExitError](context.Cause(n.exited)); ok && !exit.Exited() {
+				return fmt.Errorf("the node has hung or crashed: %w", exit)
+			}
 			log, err := os.ReadFile(n.log)
 			return errors.Join(err, local.CheckLog(n.log, string(log)), n.Restart(ctx))
 		},

@@ -9,9 +9,11 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"sync"
 	"syscall"
+	"testing"
 	"time"
 
 	"github.com/prometheus/common/expfmt"
@@ -20,6 +22,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/cmd/operations"
+	"github.com/roundtabledb/roundtable/e2e/must"
 )
 
 const mebibyte = 1 << 20
@@ -51,7 +54,38 @@ func (l *latencies) take() time.Duration {
 // alwaysZero are the metrics of losses and of their repair, which would hide them from the final checks.
 var alwaysZero = []string{
 	"roundtable_replication_repairs_total", "roundtable_integrity_findings", "roundtable_journal_gaps_total",
-	"roundtable_pitr_gaps", "roundtable_archive_losses_total", "roundtable_trigger_discarded_total",
+	"roundtable_pitr_gaps", "roundtable_archive_losses_total", "roundtable_trigger_discarded_total", "roundtable_trigger_lost_total",
+}
+
+const tombstonesMetric, snapshotsMetric = "roundtable_replication_tombstones", "roundtable_snapshot_installed_total"
+
+// A metric without a series reads as 0, so a wrong name would go unnoticed.
+func TestMetricsExist(t *testing.T) {
+	reference := must.Get(os.ReadFile("../../docs/reference.md"))
+	for _, name := range append([]string{tombstonesMetric, snapshotsMetric}, alwaysZero...) {
+		if !regexp.MustCompile("`" + name + "[`{]").Match(reference) {
+			t.Errorf("the reference has no metric %s", name)
+		}
+	}
+}
+
+// checkMetrics must run before a restart resets the counters.
+func (r *run) checkMetrics(ctx context.Context) (errs error) {
+	for _, n := range r.Nodes() {
+		metrics, err := readMetrics(ctx, n)
+		errs = errors.Join(errs, err, r.checkCounters(n, metrics))
+	}
+	return errs
+}
+
+func (r *run) checkCounters(n *local.Node, metrics map[string]float64) (errs error) {
+	r.sawSnapshot = r.sawSnapshot || metrics[snapshotsMetric] > 0
+	for _, name := range alwaysZero {
+		if metrics[name] != 0 {
+			errs = errors.Join(errs, fmt.Errorf("%s is %v at %s", name, metrics[name], n.Name()))
+		}
+	}
+	return errs
 }
 
 // sample adds a point to every series.
@@ -62,31 +96,36 @@ func (r *run) sample(ctx context.Context) error {
 	}
 	size, err := diskUse(r.objects)
 	r.samples.add(archives, "all regions", at, size)
+	retained := 0.0
 	for _, n := range r.Nodes() {
-		if failed := r.sampleNode(ctx, n, at); failed != nil {
+		metrics, failed := r.sampleNode(ctx, n, at)
+		if failed != nil {
 			err = errors.Join(err, fmt.Errorf("%s: %w", n.Name(), failed))
 		}
+		err = errors.Join(err, r.checkCounters(n, metrics))
+		retained += metrics[tombstonesMetric]
 	}
+	r.samples.add(tombstones, "all regions", at, retained)
 	return err
 }
 
-func (r *run) sampleNode(ctx context.Context, n *local.Node, at time.Duration) error {
+func (r *run) sampleNode(ctx context.Context, n *local.Node, at time.Duration) (map[string]float64, error) {
 	// The collection before the profile makes the heap's size that of the live objects.
 	profile, err := operations.Ask(ctx, http.MethodGet, n.Operations, "/debug/pprof/heap?gc=1")
 	if err != nil {
-		return err
+		return nil, err
 	}
 	metrics, err := readMetrics(ctx, n)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	process, err := procfs.NewProc(n.Process().ID())
 	if err != nil {
-		return err
+		return nil, err
 	}
 	status, err := process.NewStatus()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	size, err := diskUse(n.Dir)
 	errs := []error{err, os.WriteFile(filepath.Join(r.dir, "logs", fmt.Sprintf("%s-%s-%.0fm.heap", n.Region, n.ID, at.Truncate(10*time.Minute).Minutes())), profile, 0o644)}
@@ -98,12 +137,7 @@ func (r *run) sampleNode(ctx context.Context, n *local.Node, at time.Duration) e
 			errs = append(errs, fmt.Errorf("no value for %s", q.name))
 		}
 	}
-	for _, name := range alwaysZero {
-		if metrics[name] != 0 {
-			errs = append(errs, fmt.Errorf("%s is %v", name, metrics[name]))
-		}
-	}
-	return errors.Join(errs...)
+	return metrics, errors.Join(errs...)
 }
 
 // readMetrics returns a node's counters and gauges, summed over their labels.

@@ -26,6 +26,8 @@ const (
 	largeItems, smallItems, largeEvery = 1000, 2000, 8
 	// Each batch also has a new item that expires after lifetime.
 	lifetime = 45 * time.Second
+	// failedBatch is the latency that counts for an error, however fast that was.
+	failedBatch = sdk.Patience
 )
 
 // payloadBytes has the size of each class of items. A key begins with its class.
@@ -96,13 +98,16 @@ func (w *writer) run(ctx context.Context) {
 			}
 		}
 		attempts++
-		start := time.Now()
+		start, took := time.Now(), failedBatch
 		// A request in flight is finished, or it could take effect during the final checks.
 		if ctx := context.WithoutCancel(ctx); w.read(ctx, keys) {
-			acknowledged, _ := w.put(ctx, keys, w.key("expiring", attempts)) // faults cause errors
+			acknowledged, err := w.put(ctx, keys, w.key("expiring", attempts))
+			if err == nil {
+				took = time.Since(start)
+			}
 			w.load.acknowledged.Add(int64(acknowledged))
 		}
-		w.table.latencies.add(time.Since(start))
+		w.table.latencies.add(took)
 	}
 }
 
@@ -140,7 +145,7 @@ func (w *writer) read(ctx context.Context, keys []string) bool {
 		}
 	}
 	for _, key := range keys {
-		w.table.writes.Replace(key, found[key])
+		w.table.writes.Read(key, found[key])
 	}
 	return true
 }
