@@ -49,7 +49,12 @@ func badgerOptions(dir string) badger.Options {
 // openTree opens a store without a guard.
 func openTree(t testingT, dir string) *Tree {
 	t.Helper()
-	db, err := badger.OpenManaged(badgerOptions(dir))
+	return openTreeWith(t, badgerOptions(dir))
+}
+
+func openTreeWith(t testingT, o badger.Options) *Tree {
+	t.Helper()
+	db, err := badger.OpenManaged(o)
 	must.Succeed(t, err)
 	tree := NewTree(db, nil, Options{
 		Sync: noSync, Logger: slog.New(slog.DiscardHandler),

@@ -43,7 +43,8 @@ type Tree struct {
 	pool   *z.AllocatorPool
 	lastID atomic.Uint64
 	// maxBase is set by SetMaxBase.
-	maxBase atomic.Int64
+	maxBase  atomic.Int64
+	obsolete obsoleteIndexes
 
 	// committing has a token while the manifest is written. It guards broken, an ErrCommitUnknown.
 	committing chan struct{}
@@ -178,6 +179,7 @@ func (t *Tree) discard(tables []*table.Table) {
 			t.opts.Logger.Warn("failed to delete an obsolete SSTable; the next start will try again", "file", s.Filename(), "error", err)
 		}
 	}
+	t.evictIndexes(tables)
 }
 
 // KeyRange is the keys from First to Last, inclusive.
