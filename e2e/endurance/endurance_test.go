@@ -186,8 +186,8 @@ func (r *run) measure() {
 	for _, t := range r.tables {
 		t.latencies.take()
 	}
-	time.Sleep(calmTime)
+	err := r.observeMachine(calmTime)
 	r.attempt(fmt.Sprintf("measure after %d writes", r.writes()), func(ctx context.Context) error {
-		return errors.Join(r.sample(ctx), r.load.failure(), os.WriteFile(filepath.Join(r.dir, "plots.svg"), r.samples.plot(), 0o644))
+		return errors.Join(err, r.sample(ctx), r.load.failure(), os.WriteFile(filepath.Join(r.dir, "plots.svg"), r.samples.plot(), 0o644))
 	})
 }

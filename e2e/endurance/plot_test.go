@@ -18,11 +18,12 @@ const chartWidth, chartHeight, margin, legendWidth = 720, 160, 60, 150
 
 // plot returns an SVG image with a chart for each quantity.
 func (s samples) plot() []byte {
+	plotted := slices.Concat(quantities, []quantity{cpu, machine, sstables})
 	b := new(bytes.Buffer)
 	fmt.Fprintf(b, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" font-family="sans-serif" font-size="12">`,
-		margin+chartWidth+legendWidth, len(quantities)*(chartHeight+margin))
+		margin+chartWidth+legendWidth, len(plotted)*(chartHeight+margin))
 	fmt.Fprintln(b, `<rect width="100%" height="100%" fill="white"/>`)
-	for i, q := range quantities {
+	for i, q := range plotted {
 		fmt.Fprintf(b, `<g transform="translate(%d %d)"><text y="-10" font-weight="bold">%s</text>`, margin, margin/2+i*(chartHeight+margin), q.name)
 		drawChart(b, s[q])
 		fmt.Fprintln(b, "</g>")

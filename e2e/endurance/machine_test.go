@@ -1,0 +1,59 @@
+package endurance
+
+import (
+	"errors"
+	"path/filepath"
+	"time"
+
+	"github.com/prometheus/procfs"
+)
+
+// These quantities are plotted, but not judged. They show whether a node or the machine has caused a rise of p99,
+// and whether more descriptors belong to more files.
+var (
+	cpu      = quantity{name: "CPU of the nodes, % of a core"}
+	machine  = quantity{name: "CPU of the machine, % of a core"}
+	sstables = quantity{name: "SSTables"}
+)
+
+// cpuSeconds returns the totals so far of each series of cpu and machine.
+func (d *deployment) cpuSeconds() (map[quantity]map[string]float64, error) {
+	proc, err := procfs.NewDefaultFS()
+	if err != nil {
+		return nil, err
+	}
+	stat, err := proc.Stat()
+	total := stat.CPUTotal
+	seconds := map[quantity]map[string]float64{cpu: {}, machine: {"idle": total.Idle, "I/O wait": total.Iowait, "steal": total.Steal}}
+	for _, n := range d.Nodes() {
+		process, missing := proc.Proc(n.Process().ID())
+		if missing != nil {
+			return nil, missing
+		}
+		stat, failed := process.Stat()
+		seconds[cpu][n.Name()], err = stat.CPUTime(), errors.Join(err, failed)
+	}
+	return seconds, err
+}
+
+// observeMachine waits for a period, and samples the quantities of this file.
+func (r *run) observeMachine(period time.Duration) error {
+	before, failed := r.cpuSeconds()
+	time.Sleep(period)
+	after, err := r.cpuSeconds()
+	if err := errors.Join(failed, err); err != nil {
+		return err
+	}
+	at := time.Since(r.start)
+	for q, series := range after {
+		for name, seconds := range series {
+			r.samples.add(q, name, at, 100*(seconds-before[q][name])/period.Seconds())
+		}
+	}
+	for _, n := range r.Nodes() {
+		own, _ := filepath.Glob(filepath.Join(n.Dir, "state", "*.sst")) // the patterns are valid
+		strong, _ := filepath.Glob(filepath.Join(n.Dir, "unions", "*", "state", "*.sst"))
+		r.samples.add(sstables, n.Name(), at, float64(len(own)+len(strong)))
+	}
+	return nil
+}
