@@ -2,17 +2,22 @@ package endurance
 
 import (
 	"errors"
+	"math/rand/v2"
 	"path/filepath"
+	"runtime"
+	"slices"
 	"time"
 
 	"github.com/prometheus/procfs"
+	"golang.org/x/sys/unix"
 )
 
-// These quantities are plotted, but not judged. They show whether a node or the machine has caused a rise of p99,
+// These quantities are plotted, but not judged. They help to tell whether a node or the machine has caused a rise of p99,
 // and whether more descriptors belong to more files.
 var (
 	cpu      = quantity{name: "CPU of the nodes, % of a core"}
 	machine  = quantity{name: "CPU of the machine, % of a core"}
+	control  = quantity{name: "CPU time of a fixed computation, ms"}
 	sstables = quantity{name: "SSTables"}
 )
 
@@ -38,16 +43,17 @@ func (d *deployment) cpuSeconds() (map[quantity]map[string]float64, error) {
 
 // observeMachine waits for a period, and samples the quantities of this file.
 func (r *run) observeMachine(period time.Duration) error {
+	start := time.Now()
 	before, failed := r.cpuSeconds()
 	time.Sleep(period)
 	after, err := r.cpuSeconds()
 	if err := errors.Join(failed, err); err != nil {
 		return err
 	}
-	at := time.Since(r.start)
+	at, elapsed := time.Since(r.start), time.Since(start)
 	for q, series := range after {
 		for name, seconds := range series {
-			r.samples.add(q, name, at, 100*(seconds-before[q][name])/period.Seconds())
+			r.samples.add(q, name, at, 100*(seconds-before[q][name])/elapsed.Seconds())
 		}
 	}
 	for _, n := range r.Nodes() {
@@ -55,5 +61,19 @@ func (r *run) observeMachine(period time.Duration) error {
 		strong, _ := filepath.Glob(filepath.Join(n.Dir, "unions", "*", "state", "*.sst"))
 		r.samples.add(sstables, n.Name(), at, float64(len(own)+len(strong)))
 	}
-	return nil
+	took, err := timeFixedWork()
+	r.samples.add(control, "sort", at, took.Seconds()*1000)
+	return err
+}
+
+// timeFixedWork returns the CPU time of a sort. It rises if the cores get slower, which steal time does not show.
+func timeFixedWork() (time.Duration, error) {
+	numbers := rand.New(rand.NewPCG(1, 1)).Perm(500_000)
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	var before, after unix.Timespec
+	err := unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &before)
+	slices.Sort(numbers)
+	err = errors.Join(err, unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &after))
+	return time.Duration(after.Nano() - before.Nano()), err
 }
