@@ -17,8 +17,8 @@ const lightLoad = 5000
 
 // LeadTuning says how soon leaders move. The zero value means the defaults.
 type LeadTuning struct {
-	// Stay is how long a leader stays at least before it follows its clients. The
-	// default is 5 s.
+	// Stay is how long most requests must arrive at another node before the leader
+	// follows them, not counting pauses. The default is 5 s.
 	Stay time.Duration
 	// Home is how long a leader stays away from home that nothing keeps where it
 	// is. The default is one minute.
@@ -54,6 +54,10 @@ type Leading struct {
 	// recent counts requests by the node that they came from. It is halved with
 	// each look.
 	recent map[cluster.NodeID]int
+	// busiest is the node that gets most requests, if any, and busiestFor how long it has had enough to attract
+	// the leader. One batch through a load balancer makes any node the busiest for a moment.
+	busiest    cluster.NodeID
+	busiestFor time.Duration
 	// began is when this node began to lead, or to move the leader and failed.
 	began time.Time
 	// kept is when there was last a reason for the leader to be here.
@@ -67,7 +71,8 @@ type Leading struct {
 // NewLeading begins with a node that leads a group from now on.
 func NewLeading(self cluster.NodeID, now time.Time, t LeadTuning) *Leading {
 	t.ensureDefaults()
-	return &Leading{tuning: t, self: self, recent: map[cluster.NodeID]int{}, began: now, kept: now}
+	// The leader may have followed its clients here, so they need not attract it again.
+	return &Leading{tuning: t, self: self, recent: map[cluster.NodeID]int{}, busiest: self, busiestFor: t.Stay, began: now, kept: now}
 }
 
 // Why is the reason for a move.
@@ -85,11 +90,14 @@ const (
 // candidates can lead the group.
 func (l *Leading) Look(now time.Time, requests map[cluster.NodeID]int, home cluster.NodeID, candidates []cluster.NodeID) (to cluster.NodeID, why Why, move bool) {
 	drawn, ok := l.drawn(requests)
+	steady := l.busiestFor >= l.tuning.Stay
 	switch {
 	case ok && drawn == l.self:
-		l.kept, l.drew = now, now
+		if steady {
+			l.kept, l.drew = now, now
+		}
 	case ok && slices.Contains(candidates, drawn):
-		return drawn, FollowsClients, now.Sub(l.began) >= l.tuning.Stay
+		return drawn, FollowsClients, steady && now.Sub(l.began) >= l.tuning.Stay
 	case home != l.self && slices.Contains(candidates, home):
 		return home, GoesHome, now.Sub(l.kept) >= l.tuning.Home
 	}
@@ -135,13 +143,18 @@ func (l *Leading) drawn(requests map[cluster.NodeID]int) (cluster.NodeID, bool) 
 		total += n
 	}
 	// Clients that have gone draw nobody, however many they were.
-	if total < l.tuning.Few || 2*now < l.tuning.Few || now > lightLoad {
+	if total < l.tuning.Few || 2*now < l.tuning.Few {
 		return "", false
 	}
+	var busiest cluster.NodeID
 	for node, n := range l.recent {
-		if 4*n >= 3*total {
-			return node, true
+		if 4*n >= 3*total && now <= lightLoad {
+			busiest = node
 		}
 	}
-	return "", false
+	if busiest != l.busiest {
+		l.busiest, l.busiestFor = busiest, 0
+	}
+	l.busiestFor += LeadEvery
+	return busiest, busiest != ""
 }
