@@ -25,7 +25,7 @@ TEST    := $(GO) test $(NO_PGO) -vet=off
 # tests, the linters, the binary under test and earlier releases. The compiler and linker need a
 # third less time without debug information and with rare garbage collection.
 # `make demo` has the same settings, so that it and `make test` compile for each other.
-GATE         := test test-integration test-race lint stress demo
+GATE         := test test-features test-integration test-race lint stress demo
 GATE_GOFLAGS := $(shell $(GO) env GOFLAGS) $(NO_PGO) -trimpath -gcflags=all=-dwarf=false '-toolexec=env GOGC=off GOMEMLIMIT=1GiB'
 $(GATE): export GOFLAGS := $(GATE_GOFLAGS)
 $(GATE): export CGO_ENABLED := 0
@@ -33,7 +33,7 @@ $(GATE): export CGO_ENABLED := 0
 $(GATE): export RAPID_SEED := 1
 
 .DEFAULT_GOAL := help
-.PHONY: help build setup test test-integration test-race stress soak lint race conformance sim model chaos bench pgo fuzz fuzz-short demo compose-demo image release install proto clean
+.PHONY: help build setup test test-features test-integration test-race stress soak lint race conformance sim model chaos bench pgo fuzz fuzz-short demo compose-demo image release install proto clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -44,11 +44,16 @@ PREFIX  ?= /usr/local
 build: ## build .roundtable/bin/roundtable
 	CGO_ENABLED=0 $(GO) build $(TAGS) -trimpath -ldflags "$(LDFLAGS)" -o $(BINARY) ./cmd/roundtable
 
-# The packages of the second tier, slowest first. All others are in the first.
+# Each package with tests is in one of three tiers. The slowest start first, so that they do not run alone at the end.
 INTEGRATION := $(addprefix e2e/,sim released process terraform clients testkit console manual model iofault lost compose destinations backup failover kubernetes)
-# The slowest packages of the first tier start first, so that they do not run alone at the end.
-SLOW        := cluster/node region/process replication e2e/conformance storage/machine storage/engine
-OTHERS       = $(shell $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -v $(foreach p,$(SLOW) $(INTEGRATION),-e '/roundtable/$(p)$$'))
+# A test binary that starts whole regions takes seconds to compile and link, so most of them are left to `make test-features`.
+FEATURES     = $(SLOW_FEATURES) $(filter-out $(SLOW_FEATURES) $(SLOW_CORE) $(INTEGRATION),$(call tested,/e2e/processtest))
+CORE         = $(SLOW_CORE) $(filter-out $(SLOW_CORE) $(FEATURES) $(INTEGRATION),$(call tested,))
+SLOW_FEATURES := cluster/node region/process region/pipeline/backup
+SLOW_CORE     := cmd/roundtable replication storage/engine replication/union cluster/host e2e/conformance storage/machine
+# tested lists the packages that have tests. With an argument, their tests must import it.
+tested = $(or $(shell $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.TestImports}} {{.XTestImports}}{{end}}' ./... | \
+  sed -n 's|^[^ ]*db/roundtable/\([^ ]*\) .*$(1).*|\1|p'),$(error go list found no packages))
 
 # e2e/clients/setup.sh installs the AWS CLI and boto3 here if the machine's are missing or old.
 test-integration clients-test stress: export PATH := $(CURDIR)/$(STATE)/clients/aws/bin:$(PATH)
@@ -62,10 +67,13 @@ test: ## package tests, conformance, released interfaces and a short simulation;
 	@e2e/harness/retry.sh $(GO) mod download
 	@$(GO) build ./...
 	@echo "== 2/3 package tests, conformance and released interfaces"
-	@GOGC=400 $(TEST) -p $(TESTP) -timeout 20m $(addprefix ./,$(SLOW)) $(or $(OTHERS),$(error go list found no packages))
+	@GOGC=400 $(TEST) -p $(TESTP) -timeout 20m $(addprefix ./,$(CORE))
 	@cd $(GO_KIT) && $(TEST) -count 1 .
 	@echo "== 3/3 a short simulation"
 	@SIM_SEEDS=1 $(TEST) -run '^TestSeeds$$' ./e2e/sim
+
+test-features: ## features and recovery, on whole regions in one process; needs only Go
+	@GOGC=400 $(TEST) -p $(TESTP) -timeout 20m $(addprefix ./,$(FEATURES))
 
 test-integration: ## long simulations, real processes, SDKs, a browser and containers; installs what they need
 	@$(MAKE) --no-print-directory -j 3 setup-apt setup-conda build
