@@ -54,7 +54,7 @@ type Leading struct {
 	// recent counts requests by the node that they came from. It is halved with
 	// each look.
 	recent map[cluster.NodeID]int
-	// busiest is the node that gets most requests, if any, and busiestFor how long it has had enough to attract
+	// busiest is the node that last got most requests, and busiestFor how long it has had enough to attract
 	// the leader. One batch through a load balancer makes any node the busiest for a moment.
 	busiest    cluster.NodeID
 	busiestFor time.Duration
@@ -146,15 +146,16 @@ func (l *Leading) drawn(requests map[cluster.NodeID]int) (cluster.NodeID, bool) 
 	if total < l.tuning.Few || 2*now < l.tuning.Few {
 		return "", false
 	}
-	var busiest cluster.NodeID
 	for node, n := range l.recent {
 		if 4*n >= 3*total && now <= lightLoad {
-			busiest = node
+			if node != l.busiest {
+				l.busiest, l.busiestFor = node, 0
+			}
+			l.busiestFor = min(l.busiestFor+LeadEvery, l.tuning.Stay)
+			return node, true
 		}
 	}
-	if busiest != l.busiest {
-		l.busiest, l.busiestFor = busiest, 0
-	}
-	l.busiestFor += LeadEvery
-	return busiest, busiest != ""
+	// An occasional batch elsewhere only delays a move.
+	l.busiestFor = max(l.busiestFor-LeadEvery, 0)
+	return "", false
 }

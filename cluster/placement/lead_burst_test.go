@@ -59,3 +59,15 @@ func TestLeaderFollowsBatchesThroughOneNode(t *testing.T) {
 		}
 	}
 }
+
+func TestLeaderFollowsClientsDespiteBatchesElsewhere(t *testing.T) {
+	transfers, led := leadForAnHour(func(second int) asked {
+		if second%5 == 0 {
+			return asked{"a": 100, "c": 100}
+		}
+		return asked{"c": 100}
+	})
+	if transfers != 1 || led["c"] < 3580 {
+		t.Errorf("%d transfers, and these seconds as the leader: %v", transfers, led)
+	}
+}
