@@ -31,7 +31,7 @@ type puts struct {
 }
 
 func durationOfPuts(l *lab) time.Duration {
-	return 15*time.Second + l.durationOf(12) + time.Duration(l.rounds)*time.Duration(l.keys)*200*time.Microsecond
+	return 15*time.Second + l.durationOf(12) + time.Duration(l.rounds)*(attractTime+time.Duration(l.keys)*200*time.Microsecond)
 }
 
 func measurePuts(ctx context.Context, l *lab) error {
@@ -108,7 +108,12 @@ func (p *puts) measurements(ctx context.Context, l *lab) ([]measurement, error) 
 		took, err := bench.SyncTime(l.dir)
 		return []load.Sample{{P50: took.Seconds() * 1e3}}, err
 	}}}
-	all = append(all, l.requests(p.region, []string{"put"}, append([]int{1}, putClients...)...))
+	// A single client is measured once the leader has moved to its node.
+	single := l.options(p.region)
+	single.Clients, single.WarmUp = []int{1}, attractTime
+	all = append(all, measurement{[]string{nameOf(p.region, "put", 1)}, func(ctx context.Context) ([]load.Sample, error) {
+		return samples(ctx, single, []string{"put"})
+	}}, l.requests(p.region, []string{"put"}, putClients...))
 	if p.etcd != nil {
 		for i, place := range etcdPlaces {
 			open, err := p.etcd.Put(ctx, i == 1)

@@ -32,7 +32,7 @@ const (
 	strongTransactionRate = 10
 	// Leaders follow clients that send attractRate requests a second for attractTime.
 	attractRate = 100
-	attractTime = 1500 * time.Millisecond
+	attractTime = 7 * time.Second
 	// lockingClients run transactions for lockingTime before their region is killed.
 	lockingClients = 32
 	lockingTime    = time.Second
