@@ -13,18 +13,23 @@ type quantity struct {
 	name string
 	// tolerance is the fraction by which its median may rise from one period to the next.
 	tolerance float64
+	// step is a total rise that is known to end.
+	step float64
 }
 
 var (
-	memory      = quantity{"anonymous memory, MiB", 0.05}
-	heap        = quantity{"live heap, MiB", 0.1}
-	goroutines  = quantity{"goroutines", 0.05}
-	descriptors = quantity{"descriptors", 0.05}
-	disk        = quantity{"data directory, MiB", 0.05}
-	archives    = quantity{"object store, MiB", 0.1}
-	tombstones  = quantity{"tombstones", 0.25}
-	p99         = quantity{"p99 of reading and writing a batch, ms", 0.25}
-	quantities  = []quantity{memory, heap, goroutines, descriptors, disk, archives, tombstones, p99}
+	memory      = quantity{name: "anonymous memory, MiB", tolerance: 0.05}
+	heap        = quantity{name: "live heap, MiB", tolerance: 0.1}
+	goroutines  = quantity{name: "goroutines", tolerance: 0.05}
+	descriptors = quantity{name: "descriptors, except those of SSTables", tolerance: 0.05}
+	disk        = quantity{name: "data directory, MiB", tolerance: 0.05}
+	archives    = quantity{name: "object store, MiB", tolerance: 0.1}
+	tombstones  = quantity{name: "tombstones", tolerance: 0.25}
+	p99         = quantity{name: "p99 of reading and writing a batch, ms", tolerance: 0.25}
+	// The stores are close to the size at which they gain a level: 64 MiB, in files of up to 2 MiB.
+	sstables = quantity{name: "descriptors of SSTables", tolerance: 0.05, step: 50}
+
+	quantities = []quantity{memory, heap, goroutines, descriptors, sstables, disk, archives, tombstones, p99}
 )
 
 type point struct {
@@ -65,8 +70,8 @@ func (q quantity) checkLevel(points []point, warmUp time.Duration) (medians [3]f
 		slices.Sort(period)
 		medians[i] = period[len(period)/2]
 	}
-	allowed := medians[0] * q.tolerance
-	if min(medians[1]-medians[0], medians[2]-medians[1]) > allowed || medians[2]-medians[0] > stepFactor*allowed {
+	allowed, rise := medians[0]*q.tolerance, medians[2]-medians[0]
+	if rise > q.step && (min(medians[1]-medians[0], medians[2]-medians[1]) > allowed || rise > stepFactor*allowed) {
 		return medians, fmt.Errorf("it keeps growing: %.0f", medians)
 	}
 	return medians, nil
@@ -96,6 +101,18 @@ func TestGrowthIsDetected(t *testing.T) {
 		}
 		if medians, err := goroutines.checkLevel(points, 20*time.Minute); (err == nil) != c.level {
 			t.Errorf("%s: medians %v, error %v", name, medians, err)
+		}
+	}
+}
+
+func TestSSTablesMayGainOneLevel(t *testing.T) {
+	for limit, level := range map[int]bool{40: true, 1000: false} {
+		var points []point
+		for m := range 40 {
+			points = append(points, point{time.Duration(m) * time.Minute, float64(40 + min(2*m, limit))})
+		}
+		if medians, err := sstables.checkLevel(points, 0); (err == nil) != level {
+			t.Errorf("with at most %d more files: medians %v, error %v", limit, medians, err)
 		}
 	}
 }

@@ -3,7 +3,6 @@ package endurance
 import (
 	"errors"
 	"math/rand/v2"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"time"
@@ -12,13 +11,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// These quantities are plotted, but not judged. They help to tell whether a node or the machine has caused a rise of p99,
-// and whether more descriptors belong to more files.
+// These quantities are plotted, but not judged. They help to tell whether a node or the machine has caused a rise of p99.
 var (
-	cpu      = quantity{name: "CPU of the nodes, % of a core"}
-	machine  = quantity{name: "CPU of the machine, % of a core"}
-	control  = quantity{name: "CPU time of a fixed computation, ms"}
-	sstables = quantity{name: "SSTables"}
+	cpu     = quantity{name: "CPU of the nodes, % of a core"}
+	machine = quantity{name: "CPU of the machine, % of a core"}
+	control = quantity{name: "CPU time of a fixed computation, ms"}
 )
 
 // cpuSeconds returns the totals so far of each series of cpu and machine.
@@ -55,11 +52,6 @@ func (r *run) observeMachine(period time.Duration) error {
 		for name, seconds := range series {
 			r.samples.add(q, name, at, 100*(seconds-before[q][name])/elapsed.Seconds())
 		}
-	}
-	for _, n := range r.Nodes() {
-		own, _ := filepath.Glob(filepath.Join(n.Dir, "state", "*.sst")) // the patterns are valid
-		strong, _ := filepath.Glob(filepath.Join(n.Dir, "unions", "*", "state", "*.sst"))
-		r.samples.add(sstables, n.Name(), at, float64(len(own)+len(strong)))
 	}
 	took, err := timeFixedWork()
 	r.samples.add(control, "sort", at, took.Seconds()*1000)
