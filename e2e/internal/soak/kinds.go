@@ -90,7 +90,9 @@ func allKinds(ctx context.Context) ([]*kind, error) {
 		}},
 		{name: "collector", step: func(uint64) step { return step{command: "make collector-test"} }},
 		{name: "race", full: len(t.race), step: func(seed uint64) step {
-			return step{env: fmt.Sprintf("CGO_ENABLED=1 RAPID_SEED=%d", seed*1e6), flags: "-race", pkg: pick(t.race, seed)}
+			s := pick(t.race, seed)
+			s.env = fmt.Sprintf("CGO_ENABLED=1 RAPID_SEED=%d", seed*1e6)
+			return s
 		}},
 		{name: "endurance", long: true, step: func(seed uint64) step {
 			return step{env: fmt.Sprintf("ENDURANCE_DURATION=1h ENDURANCE_SEED=%d", seed), flags: "-timeout=3h", tests: "^TestEndurance$", pkg: "./e2e/endurance"}
@@ -102,11 +104,14 @@ func pick[T any](list []T, seed uint64) T { return list[seed%uint64(len(list))] 
 
 // targets are what the module's test files offer to the kinds.
 type targets struct {
-	property, race []string // packages
-	fuzz           []step
+	property   []string // packages
+	fuzz, race []step
 }
 
 var fuzzTarget = regexp.MustCompile(`(?m)^func (Fuzz\w*)\(`)
+
+// virtualTime matches the imports through which a test runs under testing/synctest.
+var virtualTime = regexp.MustCompile(`(testing/synctest|e2e/processtest|internal/clustertest)"`)
 
 func findTargets(ctx context.Context) (targets, error) {
 	var t targets
@@ -141,7 +146,12 @@ func findTargets(ctx context.Context) (targets, error) {
 // add records what the test files of a package contain.
 func (t *targets) add(pkg string, source []byte) {
 	if len(source) > 0 && !strings.HasPrefix(pkg, "./e2e/") {
-		t.race = append(t.race, pkg)
+		s := step{flags: "-race", pkg: pkg}
+		// With more threads the detector corrupts its own state, and the crashes look like ours (golang/go#78156).
+		if virtualTime.Match(source) {
+			s.flags += " -cpu=1"
+		}
+		t.race = append(t.race, s)
 	}
 	if bytes.Contains(source, []byte(`"pgregory.net/rapid"`)) {
 		t.property = append(t.property, pkg)

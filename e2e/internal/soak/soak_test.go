@@ -107,3 +107,16 @@ func TestUnknownKindIsRefused(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestVirtualTimeHasOneThreadUnderTheDetector(t *testing.T) {
+	for source, want := range map[string]string{
+		`import "testing"`:          "-race",
+		`import "testing/synctest"`: "-race -cpu=1",
+		`import "github.com/roundtabledb/roundtable/e2e/processtest"`: "-race -cpu=1",
+	} {
+		var found targets
+		if found.add("./p", []byte(source)); found.race[0].flags != want {
+			t.Errorf("%s: got %s, want %s", source, found.race[0].flags, want)
+		}
+	}
+}
