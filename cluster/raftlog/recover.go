@@ -216,7 +216,7 @@ func (r *recovery) applyRecord(rec record.Record, at location, head bool) error 
 	d := record.Decoder{B: rec.Payload}
 	switch rec.Kind {
 	case record.KindGroup, record.KindState:
-		return r.applyPeer(rec, head)
+		return r.applyPeer(rec, at, head)
 	case record.KindDestroy:
 		e := effect{kind: record.KindDestroy}
 		e.id, e.peer = d.Peer()
@@ -266,7 +266,7 @@ func (r *recovery) applyRecord(rec record.Record, at location, head bool) error 
 
 // applyPeer begins a peer's log, or compares what is known with what is
 // restated.
-func (r *recovery) applyPeer(rec record.Record, head bool) error {
+func (r *recovery) applyPeer(rec record.Record, at location, head bool) error {
 	s := &r.log.mu.state
 	d := record.Decoder{B: rec.Payload}
 	id, peer := d.Peer()
@@ -285,7 +285,7 @@ func (r *recovery) applyPeer(rec record.Record, head bool) error {
 	s.nextSlot = max(s.nextSlot, rec.Slot)
 	if rec.Kind == record.KindState {
 		g.mu.span = span{first: d.Uint64(), next: d.Uint64()}
-		if n := g.mu.next - g.mu.first; g.mu.first > g.mu.next || n > 1<<40 {
+		if n := g.mu.next - g.mu.first; g.mu.first > g.mu.next || n > maxEntriesBefore(at) {
 			return record.ErrFormat
 		}
 		g.mu.at = make([]location, g.mu.next-g.mu.first) // to be found
@@ -301,6 +301,15 @@ func (r *recovery) applyPeer(rec record.Record, head bool) error {
 	}
 	s.apply(effect{kind: record.KindGroup, group: g})
 	return nil
+}
+
+// maxEntriesBefore bounds the entries that a state record can list, because recovery allocates a location for each.
+// They precede the record, but may be in segments that were freed since.
+func maxEntriesBefore(at location) uint64 {
+	if at.segment == 1 {
+		return uint64(at.offset)
+	}
+	return 1 << 28 // their locations alone would have taken 3 GiB of memory
 }
 
 // complete checks that all live entries were found, and readies the groups.
