@@ -166,7 +166,7 @@ func TestDamagedObjectsCostOnlyThemselves(t *testing.T) {
 		f.put("mixed/a", compress(gzip, lines(0, 2)+`{"Item":{"pk":`))
 		f.put("mixed/b", lines(2, 3))
 		f.put("mixed/c", compress(gzip, strings.Repeat(" ", 33<<20)))
-		f.put("mixed/d", compress(gzip, `{"Item":{"v":{"S":"`+strings.Repeat("x", 5<<20)+"\"}}}\n"+lines(3, 4)))
+		f.put("mixed/d", compress(gzip, `{"Item":{"v":{"S":"`+strings.Repeat("x", 7<<20)+"\"}}}\n"+lines(3, 4)))
 		f.put("mixed/manifest-summary.json", "{}")
 		in := request("mixed")
 		in.InputCompressionType = gzip

@@ -74,7 +74,7 @@ type Options struct {
 
 // maxJSON limits the text of an item, of which a growing buffer and the decoder make copies.
 // The minimum fits every item that is not indented, unless it is full of numbers such as 1E+30.
-func (o Options) maxJSON() int { return o.share(8, 4<<20, MaxRecordSize) }
+func (o Options) maxJSON() int { return o.share(8, 6<<20, MaxRecordSize) }
 
 // maxWindow always admits the regular zstd levels, which use up to 8 MiB.
 func (o Options) maxWindow() int { return o.share(2, 8<<20, 32<<20) }

@@ -40,3 +40,13 @@ func TestSmallestBudgetFitsListOfEmptyStrings(t *testing.T) {
 		t.Errorf("%d items, skipped %v, error %v", len(items), skipped, err)
 	}
 }
+
+// Each set counts as one byte, so no item without numbers has a longer text. The spaces are those of Python's json.dumps.
+func TestSmallestBudgetFitsListOfTinySets(t *testing.T) {
+	list := func(element string) string { return "[" + strings.Repeat(element+", ", 409_595) + element + "]" }
+	for _, file := range []string{`{"Item": {"l": {"L": ` + list(`{"SS": [""]}`) + `}}}`, `{Item:{l:` + list(`$dynamodb_SS::[""]`) + `}}`} {
+		if items, skipped, err := readAll(strings.NewReader(file), Options{MemoryBytes: 1}); len(items) != 1 || err != nil {
+			t.Errorf("%.30s: %d items, skipped %v, error %v", file, len(items), skipped, err)
+		}
+	}
+}
