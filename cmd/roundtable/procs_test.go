@@ -42,7 +42,7 @@ func TestBackgroundWorkGetsThreadsOfItsOwn(t *testing.T) {
 		p.background()()
 		time.Sleep(2 * afterWork)
 		expect("idle again", before)
-		p.onDisk = true
+		p = &processors{procs: before, onDisk: true}
 		tables.Add(3)
 		defer tables.Add(-3)
 		p.background()()
