@@ -133,14 +133,13 @@ func (r *run) sampleNode(ctx context.Context, n *local.Node, at time.Duration) (
 	}
 	// The name of a deleted SSTable ends in " (deleted)", so its descriptor counts among the others.
 	others := slices.DeleteFunc(slices.Clone(files), func(name string) bool { return filepath.Ext(name) == ".sst" })
-	r.samples.add(sstables, n.Name(), at, float64(len(files)-len(others)))
 	size, err := diskUse(n.Dir)
 	errs := []error{err, os.WriteFile(filepath.Join(r.dir, "logs", fmt.Sprintf("%s-%s-%.0fm.heap", n.Region, n.ID, at.Truncate(10*time.Minute).Minutes())), profile, 0o644)}
 	for q, v := range map[quantity]float64{
 		memory: float64(status.RssAnon) / mebibyte, heap: metrics["go_memstats_heap_alloc_bytes"] / mebibyte,
-		goroutines: metrics["go_goroutines"], descriptors: float64(len(others)), disk: size,
+		goroutines: metrics["go_goroutines"], descriptors: float64(len(others)), sstables: float64(len(files) - len(others)), disk: size,
 	} {
-		if r.samples.add(q, n.Name(), at, v); v == 0 {
+		if r.samples.add(q, n.Name(), at, v); v == 0 && (q != sstables || at > retention) { // a new store has no SSTables
 			errs = append(errs, fmt.Errorf("no value for %s", q.name))
 		}
 	}
