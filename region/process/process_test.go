@@ -381,6 +381,7 @@ func shows(t *testing.T, r *region, lines ...string) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	for {
+		began := time.Now()
 		metrics := get(t, r.url+"/metrics")
 		missing := ""
 		for _, line := range lines {
@@ -394,7 +395,8 @@ func shows(t *testing.T, r *region, lines ...string) {
 		select {
 		case <-ctx.Done():
 			t.Fatalf("region %s does not show %s:\n%s", r.name, missing, metrics)
-		case <-time.After(20 * time.Millisecond):
+		// Under the race detector, continuous scrapes would starve the heartbeats of the nodes in this process.
+		case <-time.After(max(20*time.Millisecond, 5*time.Since(began))):
 		}
 	}
 }
