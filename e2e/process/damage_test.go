@@ -3,6 +3,7 @@ package process
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -95,16 +96,34 @@ func runDamage(t *testing.T, r *harness.Region, cases ...fault.Damage) {
 }
 
 // TestChaosNoticesDamage is the negative control of TestDamage and of chaos, which share their checks.
+// Without checksums, a flip in a block's structure can crash the node before it gives a wrong response. That
+// depends on the file's layout, so such a run is repeated with other positions.
 func TestChaosNoticesDamage(t *testing.T) {
+	for seed := uint64(1); seed <= 5; seed++ {
+		var report string
+		passed := t.Run(fmt.Sprint(seed), func(t *testing.T) { report = chaosWithoutChecksums(t, seed) })
+		if !passed || strings.Contains(report, "never causes a wrong response") {
+			return
+		}
+		if !strings.Contains(report, "panic") {
+			t.Fatalf("no wrong response was noticed: %q", report)
+		}
+	}
+	t.Error("the node crashed in every run, and no wrong response was noticed")
+}
+
+// chaosWithoutChecksums flips bits on a node that ignores damage, and returns the violations that chaos reports.
+func chaosWithoutChecksums(t *testing.T, seed uint64) string {
 	r := damageRegion(t, false, &trial.Conditions{IgnoreDamage: true})
-	d := fault.Damage{Seed: 1, File: "SSTable data", Kind: "bit flip", State: "running", Extra: 30}
+	d := fault.Damage{Seed: seed, File: "SSTable data", Kind: "bit flip", State: "running", Extra: 30}
 	result, err := chaos.Run(within(t, 3*time.Minute), chaos.Options{
 		Duration: time.Second, Regions: []*harness.Region{r}, Table: "chaos", Tell: func(line string) { t.Log(line) },
 		Plan: chaos.Given(fault.DamagedDisks(r, func(line string) { t.Log(line) })(d, 0)),
 	})
 	must(t, err)
 	r.Nodes[0].Process().ExpectCrash()
-	if !errors.Is(result.Err(), chaos.ErrBroken) || !strings.Contains(strings.Join(result.Broken, "\n"), "never causes a wrong response") {
-		t.Errorf("no wrong response was noticed: %q", result.Broken)
+	if !errors.Is(result.Err(), chaos.ErrBroken) {
+		t.Errorf("chaos has reported no violation: %v", result.Err())
 	}
+	return strings.Join(result.Broken, "\n")
 }
