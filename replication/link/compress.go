@@ -18,6 +18,8 @@ const (
 	maxBody = limits.MaxReplicationBatchBytes
 	// compressFrom is the size below which compressing is not worth the while.
 	compressFrom = 256
+	// compressWindow spans the largest item. Each encoder of each link keeps a buffer of about this size.
+	compressWindow = 512 << 10
 )
 
 // compressor packs and unpacks bodies. It is safe for concurrent use.
@@ -27,7 +29,7 @@ type compressor struct {
 }
 
 func newCompressor() (*compressor, error) {
-	encoder, err := zstd.NewWriter(nil,
+	encoder, err := zstd.NewWriter(nil, zstd.WithWindowSize(compressWindow),
 		zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithLowerEncoderMem(true), zstd.WithEncoderConcurrency(2))
 	if err != nil {
 		return nil, fmt.Errorf("zstd: %w", err)
