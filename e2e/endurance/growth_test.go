@@ -28,6 +28,8 @@ var (
 	p99         = quantity{name: "p99 of reading and writing a batch, ms", tolerance: 0.25}
 	// The stores are close to the size at which they gain a level: 64 MiB, in files of up to 2 MiB.
 	sstables = quantity{name: "descriptors of SSTables", tolerance: 0.05, step: 50}
+	// garbage is only plotted, to help explain a rise of disk.
+	garbage = quantity{name: "garbage by the node's estimate, MiB"}
 
 	quantities = []quantity{memory, heap, goroutines, descriptors, sstables, disk, archives, tombstones, p99}
 )

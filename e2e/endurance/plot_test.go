@@ -18,7 +18,7 @@ const chartWidth, chartHeight, margin, legendWidth = 720, 160, 60, 150
 
 // plot returns an SVG image with a chart for each quantity.
 func (s samples) plot() []byte {
-	plotted := slices.Concat(quantities, []quantity{cpu, machine, control})
+	plotted := slices.Concat(quantities, []quantity{garbage, cpu, machine, control})
 	b := new(bytes.Buffer)
 	fmt.Fprintf(b, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" font-family="sans-serif" font-size="12">`,
 		margin+chartWidth+legendWidth, len(plotted)*(chartHeight+margin))

@@ -57,12 +57,16 @@ var alwaysZero = []string{
 	"roundtable_pitr_gaps", "roundtable_archive_losses_total", "roundtable_trigger_discarded_total", "roundtable_trigger_lost_total",
 }
 
-const tombstonesMetric, snapshotsMetric = "roundtable_replication_tombstones", "roundtable_snapshot_installed_total"
+const (
+	tombstonesMetric = "roundtable_replication_tombstones"
+	snapshotsMetric  = "roundtable_snapshot_installed_total"
+	diskMetric       = "roundtable_disk_used_bytes"
+)
 
 // A metric without a series reads as 0, so a wrong name would go unnoticed.
 func TestMetricsExist(t *testing.T) {
 	reference := must.Get(os.ReadFile("../../docs/reference.md"))
-	for _, name := range append([]string{tombstonesMetric, snapshotsMetric}, alwaysZero...) {
+	for _, name := range append([]string{tombstonesMetric, snapshotsMetric, diskMetric}, alwaysZero...) {
 		if !regexp.MustCompile("`" + name + "[`{]").Match(reference) {
 			t.Errorf("the reference has no metric %s", name)
 		}
@@ -103,6 +107,7 @@ func (r *run) sample(ctx context.Context) error {
 			err = errors.Join(err, fmt.Errorf("%s: %w", n.Name(), failed))
 		}
 		err = errors.Join(err, r.checkCounters(n, metrics))
+		r.samples.add(garbage, n.Name(), at, metrics[diskMetric+"/garbage"]/mebibyte)
 		retained += metrics[tombstonesMetric]
 	}
 	r.samples.add(tombstones, "all regions", at, retained)
@@ -146,7 +151,7 @@ func (r *run) sampleNode(ctx context.Context, n *local.Node, at time.Duration) (
 	return metrics, errors.Join(errs...)
 }
 
-// readMetrics returns a node's counters and gauges, summed over their labels.
+// readMetrics returns a node's counters and gauges, summed over their labels. NAME/VALUE is the part with one value of a label.
 func readMetrics(ctx context.Context, n *local.Node) (map[string]float64, error) {
 	text, err := operations.Ask(ctx, http.MethodGet, n.Operations, "/metrics")
 	if err != nil {
@@ -157,7 +162,11 @@ func readMetrics(ctx context.Context, n *local.Node) (map[string]float64, error)
 	sums := map[string]float64{}
 	for name, family := range families {
 		for _, m := range family.GetMetric() {
-			sums[name] += m.GetGauge().GetValue() + m.GetCounter().GetValue()
+			value := m.GetGauge().GetValue() + m.GetCounter().GetValue()
+			sums[name] += value
+			for _, label := range m.GetLabel() {
+				sums[name+"/"+label.GetValue()] += value
+			}
 		}
 	}
 	return sums, err
