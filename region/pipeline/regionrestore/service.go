@@ -124,6 +124,10 @@ func (s *Service) Plan(ctx context.Context, r Request) (*Plan, error) {
 		entries, _ = withoutUnconfirmed(entries) // a table without another backup is reported as missing
 	}
 	p.Target = s.env.Region
+	list, err := s.readList(ctx, p, entries, r)
+	if err != nil {
+		return nil, err
+	}
 	manifests := map[archive.Dir]*archive.Manifest{}
 	for _, e := range entries {
 		manifests[e.Dir] = e.Manifest
@@ -135,11 +139,14 @@ func (s *Service) Plan(ctx context.Context, r Request) (*Plan, error) {
 			}
 		}
 	}
-	return p, s.planResources(ctx, state, p, entries, r)
+	if list == nil {
+		return p, nil
+	}
+	return p, s.planResources(ctx, state, p, list, entries, r)
 }
 
-// planResources adds what only the lost region's list of tables and resources knows.
-func (s *Service) planResources(ctx context.Context, state *catalog.State, p *Plan, entries []archive.Entry, r Request) error {
+// readList returns the lost region's list of tables and resources. If that is nil, the plan says why.
+func (s *Service) readList(ctx context.Context, p *Plan, entries []archive.Entry, r Request) (*archive.Resources, error) {
 	list, warnings, err := s.readResources(ctx, archive.Dir{Region: p.Region, RegionID: p.RegionID}, lastTime(entries))
 	if archive.Permanent(err) {
 		// The tables can be restored without it.
@@ -148,9 +155,15 @@ func (s *Service) planResources(ctx context.Context, state *catalog.State, p *Pl
 			unknown.State = Skipped
 		}
 		p.Resources = append(p.Resources, unknown)
-		return nil
+		return nil, nil
 	}
-	if p.Warnings = append(p.Warnings, warnings...); list == nil {
+	p.Warnings = append(p.Warnings, warnings...)
+	return list, final(err)
+}
+
+// planResources adds what only the lost region's list of tables and resources knows.
+func (s *Service) planResources(ctx context.Context, state *catalog.State, p *Plan, list *archive.Resources, entries []archive.Entry, r Request) error {
+	if err := s.checkLostPITR(ctx, p, list, entries, r); err != nil {
 		return final(err)
 	}
 	if p.Complete = r.Archive == "" && len(r.Tables) == 0; p.Complete {

@@ -41,7 +41,7 @@ type Request struct {
 	// ReplicasLost restores global tables without waiting for their other regions.
 	ReplicasLost bool
 	// AcceptInexact skips the tables that have no state up to Time, and gives those whose newest state is
-	// known to be damaged an earlier one. Both otherwise fail.
+	// known to be damaged or lost an earlier one. Both otherwise fail.
 	AcceptInexact bool
 	// SkipResources lists the tables' resources without restoring them.
 	SkipResources bool

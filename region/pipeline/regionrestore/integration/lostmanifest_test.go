@@ -1,6 +1,7 @@
 package integration_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -23,5 +24,53 @@ func TestReplacedArchiveDoesNotFailTheRestore(t *testing.T) {
 		if p := d.restore(regionrestore.Request{}, "orders:RESTORED"); p.Tables[0].Items != 3 {
 			t.Errorf("restored %+v", p.Tables)
 		}
+	})
+}
+
+func TestOlderStateDoesNotSilentlyReplaceLostPITR(t *testing.T) {
+	run(t, func(t *testing.T, d *disaster) {
+		for _, table := range []string{"backed", "disabled", "renewed"} {
+			d.fill(table, 1)
+		}
+		d.backUp("backed")
+		d.backUp("disabled")
+		time.Sleep(time.Second)
+		beforePITR := time.Now()
+		time.Sleep(time.Second)
+		d.enablePITR("backed", "disabled", "renewed")
+		closed, lost := d.Record("renewed").PITR.ID, []string{d.Record("backed").PITR.ID, d.Record("disabled").PITR.ID}
+		must.Succeed(t, d.Backups().DisablePITR(t.Context(), "disabled"))
+		must.Succeed(t, d.Backups().DisablePITR(t.Context(), "renewed"))
+		d.enablePITR("renewed")
+		lost = append(lost, d.Record("renewed").PITR.ID)
+		d.lose("eu")
+		remove := func(name, area string) {
+			for _, key := range d.objects(name) {
+				if strings.Contains(key, area) {
+					must.Succeed(t, d.Store.Delete(t.Context(), key))
+				}
+			}
+		}
+		for _, name := range lost {
+			remove(name, "/manifests/")
+			remove(name, "/commits/")
+		}
+
+		d.restore(regionrestore.Request{}, "backed:FAILED disabled:RESTORED renewed:FAILED")
+		for _, r := range []regionrestore.Request{{Archive: closed}, {Time: beforePITR, Tables: []string{"backed"}}} {
+			if got := must.Get(d.service().Plan(t.Context(), r)).Tables[0]; got.State != regionrestore.Pending || got.Note != "" {
+				t.Errorf("%+v does not need the lost archive, but got %+v", r, got)
+			}
+		}
+		remove(lost[0], "/")
+		d.restore(regionrestore.Request{Latest: true, Tables: []string{"backed"}}, "backed:FAILED")
+
+		const all = "backed:RESTORED disabled:RESTORED renewed:RESTORED"
+		for _, got := range d.restore(regionrestore.Request{AcceptInexact: true}, all).Tables {
+			if strings.Contains(got.Note, "no manifest") == (got.Name == "disabled") || strings.Contains(got.Note, "enable PITR") != (got.Name == "backed") {
+				t.Errorf("the report has %+v", got)
+			}
+		}
+		d.restore(regionrestore.Request{}, all)
 	})
 }
