@@ -22,6 +22,11 @@ func listLinks(state *catalog.State) (links []archive.Link) {
 	return links
 }
 
+// wasLinked reports whether the lost region's list, which may be nil, has a link to a region.
+func wasLinked(list *archive.Resources, region string) bool {
+	return list != nil && slices.ContainsFunc(list.Links, func(l archive.Link) bool { return l.Region == region && !l.Unlinked })
+}
+
 // addLinks reports the lost region's links. A restore never applies them: this region may be a
 // rehearsal or a staging copy, which must not connect to the original's linked regions.
 func (p *Plan) addLinks(state *catalog.State, links []archive.Link) {

@@ -134,7 +134,7 @@ func (s *Service) Plan(ctx context.Context, r Request) (*Plan, error) {
 	}
 	for i := range p.Tables {
 		if t := &p.Tables[i]; t.State == Pending {
-			if err := s.check(ctx, state, t, manifests[t.Source.settingsDir()], r); err != nil {
+			if err := s.check(ctx, state, t, manifests[t.Source.settingsDir()], list, r); err != nil {
 				return nil, err
 			}
 		}
@@ -181,7 +181,7 @@ func (src Source) settingsDir() archive.Dir {
 }
 
 // check finds why a table must not or cannot be restored, so that a dry run shows it.
-func (s *Service) check(ctx context.Context, state *catalog.State, t *Table, settings *archive.Manifest, r Request) error {
+func (s *Service) check(ctx context.Context, state *catalog.State, t *Table, settings *archive.Manifest, list *archive.Resources, r Request) error {
 	if existing := state.Tables[t.Name]; existing != nil && existing.Status != catalog.Deleting {
 		ours, status, err := s.inspect(ctx, existing, t.Source)
 		if r.Archive != "" && ours {
@@ -204,9 +204,8 @@ func (s *Service) check(ctx context.Context, state *catalog.State, t *Table, set
 		}
 		return err
 	}
-	if regions := s.awaitedRegions(settings); len(regions) > 0 && !r.ReplicasLost && t.Name == definition(settings).Table.Name {
-		t.Status = Status{State: Failed, Reason: fmt.Sprintf("a global table: wait until replication from %s has recreated it, "+
-			"or pass --replicas-lost if no replica has survived", strings.Join(regions, " and "))}
+	if advice := s.awaitReplicas(settings, list); advice != "" && !r.ReplicasLost && t.Name == definition(settings).Table.Name {
+		t.Status = Status{State: Failed, Reason: "a global table: " + advice}
 		t.From, t.Note = "", ""
 		return nil
 	}
@@ -226,15 +225,29 @@ func (s *Service) linkedRegions() []string {
 	return s.env.Remotes
 }
 
-// awaitedRegions returns the regions that will recreate a lost replica here, if they have survived.
-// A restored table would take its name, and diverge from the other replicas.
-func (s *Service) awaitedRegions(settings *archive.Manifest) (regions []string) {
+// awaitReplicas says how to get a lost replica back from other regions, or returns "" if none would recreate
+// it here. A restored table would take its name, and diverge from the other replicas.
+func (s *Service) awaitReplicas(settings *archive.Manifest, list *archive.Resources) string {
+	if settings.Dir.Region != s.env.Region {
+		return ""
+	}
+	var linked, unlinked []string
 	for _, region := range definition(settings).Replicas {
-		if settings.Dir.Region == s.env.Region && slices.Contains(s.linkedRegions(), region) {
-			regions = append(regions, region)
+		if slices.Contains(s.linkedRegions(), region) {
+			linked = append(linked, region)
+		} else if wasLinked(list, region) {
+			unlinked = append(unlinked, region)
 		}
 	}
-	return regions
+	const otherwise = "or pass --replicas-lost if no replica has survived"
+	switch {
+	case len(unlinked) > 0:
+		return fmt.Sprintf("first link %s and wait until replication has recreated it, %s or this region does not replace the lost one",
+			strings.Join(unlinked, " and "), otherwise)
+	case len(linked) > 0:
+		return fmt.Sprintf("wait until replication from %s has recreated it, %s", strings.Join(linked, " and "), otherwise)
+	}
+	return ""
 }
 
 // inspect reports whether an existing table is a restore of src's table. Otherwise the status says

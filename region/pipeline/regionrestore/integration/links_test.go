@@ -1,11 +1,14 @@
 package integration_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/roundtabledb/roundtable/e2e/must"
+	"github.com/roundtabledb/roundtable/e2e/processtest"
 	"github.com/roundtabledb/roundtable/region/pipeline/regionrestore"
+	"github.com/roundtabledb/roundtable/region/process"
 	"github.com/roundtabledb/roundtable/replication"
 )
 
@@ -37,5 +40,46 @@ func TestLinksAreReportedAndLeftToTheOperator(t *testing.T) {
 				t.Errorf("after the commands, the report has %+v", r)
 			}
 		}
+	})
+}
+
+func TestGlobalTableWaitsForTheLostRegionsLinks(t *testing.T) {
+	d := &disaster{region: "eu"}
+	var us replication.LinkChange
+	configure := func(c *process.Config) {
+		if c.Node.Region == "eu" {
+			us.Addresses, c.Remotes, c.Node.Region = c.Remotes["us"], nil, d.region
+		}
+	}
+	options := processtest.Options{Regions: map[string]int{"eu": 1, "us": 1}, Durable: true, Configure: configure}
+	processtest.Run(t, options, func(t *testing.T, deployment *processtest.Deployment) {
+		d.Deployment, d.t, d.Node = deployment, t, deployment.At("eu")
+		d.fill("global", 2)
+		d.fill("regional", 2)
+		must.Succeed(t, d.Replicator().LinkRegion(t.Context(), "us", us))
+		time.Sleep(15 * time.Second)
+		d.AddReplicas("global", "us")
+		d.backUp("global")
+		d.backUp("regional")
+		time.Sleep(15 * time.Second)
+		d.lose("eu")
+
+		if got := d.restore(regionrestore.Request{}, "global:FAILED regional:RESTORED").Tables[0]; !strings.Contains(got.Reason, "link us") {
+			t.Errorf("the report has %+v", got)
+		}
+		d.restore(regionrestore.Request{Tables: []string{"global"}}, "global:FAILED")
+		forced := must.Get(d.service().Plan(t.Context(), regionrestore.Request{ReplicasLost: true})).Tables[0]
+		if forced.State != regionrestore.Pending {
+			t.Fatalf("with ReplicasLost, the plan has %+v", forced)
+		}
+		d.restore(regionrestore.Request{Archive: forced.Source.Dir.Name}, "global:FAILED")
+		d.restore(regionrestore.Request{Archive: forced.Source.Dir.Name, TargetTable: "copy"}, "copy:RESTORED")
+		must.Succeed(t, d.Replicator().LinkRegion(t.Context(), "us", us))
+		d.AwaitActive("global")
+		d.restore(regionrestore.Request{}, "global:SKIPPED regional:RESTORED")
+
+		d.Stop("us")
+		d.lose("staging")
+		d.restore(regionrestore.Request{Region: "eu"}, "global:RESTORED regional:RESTORED")
 	})
 }
