@@ -69,11 +69,27 @@ func triggers(env *service.Env) regionrestore.Kind {
 		if !m.Enabled {
 			note = "it was disabled in the lost region too; its ID is now " + m.UUID
 		}
+		if old := oldRecords(t, m.Settings); old != "" {
+			// As a shell comment, the warning can be pasted with the command.
+			note += " # once enabled, it delivers " + old + ". To skip all records so far, delete it and create it with --starting-position LATEST"
+		}
 		if err = s.Restore(ctx, m); errors.Is(err, trigger.ErrExists) {
 			return regionrestore.Skipped, "the table already has a trigger for this function", nil
 		}
 		return regionrestore.Disabled, note, err
 	})
+}
+
+// oldRecords describes what a restored trigger delivers besides new changes, or returns "". It cannot
+// start later without skipping the writes that the replica has received since it was recreated.
+func oldRecords(t *catalog.Table, s trigger.Settings) string {
+	switch {
+	case t.Strong != nil:
+		return "the whole stream, including records from before the loss"
+	case t.Global.Several() && !s.LocalWritesOnly():
+		return "every item that was copied from other regions as an INSERT"
+	}
+	return ""
 }
 
 type kinesisSpec struct {

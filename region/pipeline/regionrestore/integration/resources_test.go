@@ -123,8 +123,9 @@ func TestResourcesReturnDisabled(t *testing.T) {
 }
 
 func TestRecreatedReplicasGetTheirTriggers(t *testing.T) {
+	invoked := new(functions)
 	options := processtest.Options{Regions: map[string]int{"eu": 1, "us": 1, "ap": 1}, Durable: true, Configure: func(c *process.Config) {
-		c.Destinations.Functions = function.Config{URLs: []string{"ship=http://127.0.0.1/"}, Transport: new(functions)}
+		c.Destinations.Functions = function.Config{URLs: []string{"ship=http://127.0.0.1/"}, Transport: invoked}
 	}}
 	processtest.Run(t, options, func(t *testing.T, deployment *processtest.Deployment) {
 		d := &disaster{Deployment: deployment, t: t, Node: deployment.At("eu"), region: "eu"}
@@ -136,6 +137,8 @@ func TestRecreatedReplicasGetTheirTriggers(t *testing.T) {
 		withEverything(&streaming)
 		must.Get(d.Client.UpdateTable(t.Context(), &dynamodb.UpdateTableInput{TableName: new("strong"), StreamSpecification: streaming.StreamSpecification}))
 		d.AwaitActive("strong")
+		d.Put("global", processtest.Item{"pk": processtest.S("old")})
+		d.Put("strong", processtest.Item{"pk": processtest.S("old")})
 		d.addTrigger("global")
 		d.addTrigger("strong")
 		d.backUp("global")
@@ -143,7 +146,16 @@ func TestRecreatedReplicasGetTheirTriggers(t *testing.T) {
 		d.lose("eu")
 		d.AwaitActive("global")
 		d.AwaitActive("strong")
-		d.wantResources(d.restore(regionrestore.Request{}, "global:SKIPPED strong:SKIPPED"), "trigger:DISABLED trigger:DISABLED")
+		p := d.restore(regionrestore.Request{}, "global:SKIPPED strong:SKIPPED")
+		d.wantResources(p, "trigger:DISABLED trigger:DISABLED")
+		if !strings.Contains(p.Resources[0].Note, "as an INSERT") || !strings.Contains(p.Resources[1].Note, "before the loss") {
+			t.Errorf("the notes do not warn of old records: %+v", p.Resources)
+		}
+		for _, m := range d.triggers() {
+			before := invoked.Load()
+			must.Get(d.Triggers().Update(t.Context(), m.UUID, trigger.Change{Enabled: new(true)}))
+			d.Await("the old item of "+m.EventSourceARN, func() bool { return invoked.Load() > before })
+		}
 	})
 }
 
