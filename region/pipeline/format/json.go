@@ -178,6 +178,8 @@ func (p *jsonParser) capture() error {
 			return itemError(p.start, "the JSON is nested more than %d levels deep", maxNesting)
 		case x.complete() && x.commas > 2*item.MaxSize: // too costly to decode
 			return tooLarge(p.start)
+		case x.complete() && len(p.text) > p.maxText && p.maxText < MaxRecordSize:
+			return itemError(p.start, "the item's JSON is longer than %d MiB, the limit for this node's --memory-mb", p.maxText>>20)
 		case x.complete() && len(p.text) > p.maxText:
 			return itemError(p.start, "the item's JSON is longer than %d MiB, and an item is limited to 400 KB", p.maxText>>20)
 		case x.complete():

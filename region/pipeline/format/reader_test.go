@@ -178,7 +178,7 @@ func TestDeclaredOptions(t *testing.T) {
 		{Options{Header: []string{"id", "n", "v"}}, cleanCSV, both},
 		{Options{Header: []string{"id", "n"}}, "ID,N\nb,2", itemB},
 		{Options{Header: []string{"id", "v"}}, "v,id\nx,b", "stop line 1: this row is a header with the columns in another order than id,v"},
-		{Options{MemoryBytes: 1}, `{"Item":{` + strings.Repeat(" ", 6<<20) + "}}\n" + lineB, itemB + "skip line 1: the item's JSON is longer than 6 MiB…"},
+		{Options{MemoryBytes: 1}, `{"Item":{` + strings.Repeat(" ", 6<<20) + "}}\n" + lineB, itemB + "skip line 1: the item's JSON is longer than 6 MiB, the limit for this node's --memory-mb…"},
 		{Options{MemoryBytes: 1}, "\x28\xb5\x2f\xfd\x00\x70\x01\x00\x00", "stop line 1: the ZSTD window exceeds 8 MiB…"},
 		{Options{Header: []string{"x"}}, "b", `stop the header lacks the key column "id"`},
 		{Options{Delimiter: ';'}, "id;n\nb;2.000", itemB},
