@@ -243,6 +243,29 @@ func TestRefusalsAndCleanup(t *testing.T) {
 	})
 }
 
+func TestCachedKeyDoesNotHideItsLoss(t *testing.T) {
+	run(t, nil, func(t *testing.T, r *rig) {
+		ctx := t.Context()
+		r.CreateTable("orders")
+		r.protect("orders")
+		must.Get(r.drill(ctx, "orders", undisturbed))
+		r.d.Store.SetFault(func(_ context.Context, op objstore.Op, key string) error {
+			if op == objstore.OpPut && strings.Contains(key, "/keys/") {
+				return errors.New("the key may not be put back")
+			}
+			return nil
+		})
+		r.fails(ctx, func(step restore.DrillStep) error {
+			for o, err := range objstore.All(ctx, r.d.Store, objstore.ArchivePrefix) {
+				if step == restore.DrillRestore && strings.Contains(must.Get(o, err).Key, "/keys/") {
+					must.Succeed(t, r.d.Store.Delete(ctx, o.Key))
+				}
+			}
+			return nil
+		}, "keys/eu/", 0)
+	})
+}
+
 func TestCleanupKeepsAUsersTable(t *testing.T) {
 	run(t, nil, func(t *testing.T, r *rig) {
 		name := restore.DrillPrefix + "reporting"

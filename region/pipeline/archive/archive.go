@@ -13,8 +13,6 @@ import (
 	"path"
 	"strings"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
@@ -61,8 +59,15 @@ func New(c Config) *Archive {
 	if a.pace = c.Pace; a.pace == nil {
 		a.pace = context.Context.Err
 	}
-	a.keys = &keyring{archive: a, keys: c.Keys, refreshing: semaphore.NewWeighted(1)}
+	a.keys = newKeyring(a, c.Keys)
 	return a
+}
+
+// WithoutCachedKeys returns a copy that loads archive keys from the store again, as a new process would.
+func (a *Archive) WithoutCachedKeys() *Archive {
+	fresh := *a
+	fresh.keys = newKeyring(&fresh, a.keys.keys)
+	return &fresh
 }
 
 // The top-level folders. They keep listings of metadata independent of the amount of data.

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path"
 	"regexp"
@@ -43,6 +44,18 @@ type keyring struct {
 	writing sync.Map // region to archiveKey
 	// refreshing keeps concurrent writers from creating a key each. Keys are never deleted.
 	refreshing *semaphore.Weighted
+}
+
+func newKeyring(a *Archive, keys []seal.Key) *keyring {
+	return &keyring{archive: a, keys: keys, refreshing: semaphore.NewWeighted(1)}
+}
+
+// lostKey returns the object of an archive key, if err says that it is missing or damaged.
+func lostKey(err error) string {
+	if e, ok := errors.AsType[*ObjectError](err); ok && IsLoss(e) && strings.HasPrefix(e.Key, keyArea) {
+		return e.Key
+	}
+	return ""
 }
 
 func (k *keyring) cached(region string) archiveKey {

@@ -31,6 +31,8 @@ type Scrubber struct {
 	// Found is the lost objects, and Skipped why another could not be verified.
 	Found   Damage
 	Skipped error
+	// LostKey names the first archive key that was missing or damaged.
+	LostKey string
 	// Cost is the bytes downloaded, plus RequestBytes for each download.
 	Cost int64
 
@@ -49,6 +51,7 @@ func (a *Archive) NewScrubber() *Scrubber {
 // Open reads a directory's manifest. The other methods require it.
 func (s *Scrubber) Open(ctx context.Context, dir Dir) (err error) {
 	s.Manifest, err = s.archive.ReadManifest(ctx, dir)
+	s.LostKey = lostKey(err)
 	return err
 }
 
@@ -205,9 +208,8 @@ func (s *Scrubber) record(snapshot *Snapshot, ref Ref, err error) error {
 	if snapshot != nil {
 		l.Snapshot, l.From, l.To = snapshot.ID, 0, snapshot.Start+1
 	}
-	if e, ok := errors.AsType[*ObjectError](err); ok && strings.HasPrefix(e.Key, keyArea) {
-		l.Key = e.Key
-	}
+	l.Key = lostKey(err)
+	s.LostKey = cmp.Or(s.LostKey, l.Key)
 	s.Found = s.Found.With(s.Manifest, l)
 	return nil
 }

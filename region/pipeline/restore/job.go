@@ -27,13 +27,14 @@ const (
 type spec struct {
 	Point   backup.Point `json:"point"`
 	TableID string       `json:"tableId"`
+	Drill   bool         `json:"drill,omitempty"`
 }
 
 // newSpec omits the source's definition and policy, which may exceed the size of a spec.
 func newSpec(r Request) spec {
 	p := r.Point
 	p.Table, p.Policy = schema.Table{ID: p.Table.ID, Name: p.Table.Name}, ""
-	return spec{Point: p, TableID: r.Table.ID}
+	return spec{Point: p, TableID: r.Table.ID, Drill: r.Table.Tags[DrillTag] != ""}
 }
 
 func specOf(j *job.Job) (sp spec, err error) {
@@ -105,7 +106,11 @@ func (s *Service) open(ctx context.Context, j *job.Job, t *job.Task) (*copier, e
 	if err != nil {
 		return nil, err
 	}
-	return &copier{from: s.env.Archive.StateAt(src, keys.After(t.Checkpoint)), to: to}, nil
+	from := s.env.Archive
+	if sp.Drill { // it must not pass with a key that only this node's memory still has
+		from = from.WithoutCachedKeys()
+	}
+	return &copier{from: from.StateAt(src, keys.After(t.Checkpoint)), to: to}, nil
 }
 
 func (s *Service) step(ctx context.Context, j *job.Job, t *job.Task) (bool, error) {
