@@ -40,3 +40,23 @@ func TestLostKeyHidesWhatItEncryptsUntilItIsBack(t *testing.T) {
 		r.expect("the backup", r.readBackup(b), old.want)
 	})
 }
+
+// The test ends before the backup's first pass is due, and nothing reads the backup or the window.
+func TestLostKeyPromptsVerificationOfOtherArchives(t *testing.T) {
+	run(t, encrypted, func(r *rig) {
+		r.enable(0)
+		r.archived("a")
+		r.finished(r.create())
+		old := r.node.Record(orders).PITR.ID
+		r.d.Stop("eu")
+		r.lose("/keys/")
+		r.d.Start("eu")
+		time.Sleep(3 * time.Minute)
+		if r.node.Record(orders).PITR.ID == old {
+			r.Fatal("the table has no new archive")
+		}
+		if f := r.node.Status(r.ctx).Archive.Findings; len(f) != 1 || f[0].Backup == "" || !f[0].Unusable {
+			r.Errorf("got the findings %+v, want only the unusable backup", f)
+		}
+	})
+}

@@ -31,6 +31,9 @@ func (a *archiver) recoverTimeline(ctx context.Context, t *catalog.Table, sum *s
 		a.env.Logger.Warn("rebuilding a lost manifest from an earlier version", "table", t.Name, "error", loss)
 		return l, nil
 	}
+	if a.lostSince.IsZero() {
+		a.verifier.suspect(ctx, a.dir, "") // the cause may be a lost key, which other archives need too
+	}
 	// The wait lets another node put back a lost archive key, or a copy of the region show itself.
 	if a.lostSince = cmp.Or(a.lostSince, time.Now()); time.Since(a.lostSince) < settleTime || !serving(t) {
 		return nil, loss

@@ -46,6 +46,9 @@ type verifierTerm struct {
 	rested time.Time
 	// answered keeps a request that is repeated, or cannot be deleted, from costing a search each time.
 	answered map[[2]string]bool
+	// All archives share their keys. When one of lostKeys is first found, the other archives become
+	// urgent: they begin a pass at once.
+	lostKeys, urgent map[string]bool
 }
 
 func (v *verifier) verifies() bool {
@@ -65,7 +68,8 @@ func (v *verifier) run(ctx context.Context) {
 	active := func() bool { return v.leadsCatalog() && v.verifies() && ctx.Err() == nil }
 	for ctx.Err() == nil {
 		changed := v.catalog().Changed()
-		for term, woken := (&verifierTerm{verifier: v}), false; active(); {
+		term := &verifierTerm{verifier: v, lostKeys: map[string]bool{}, urgent: map[string]bool{}}
+		for woken := false; active(); {
 			select {
 			case <-time.After(term.round(ctx, woken)):
 				woken = false
@@ -100,15 +104,51 @@ func (v *verifierTerm) round(ctx context.Context, woken bool) time.Duration {
 	var next *target
 	now := v.now()
 	for _, t := range v.targets {
-		if next == nil || t.due(now).Before(next.due(now)) {
+		if t.backupID == "" && !v.isCurrentArchive(t.dir) {
+			v.forget(t.dir.Name)
+		} else if next == nil || v.due(t, now).Before(v.due(next, now)) {
 			next = t
 		}
 	}
-	if next == nil || next.due(now).After(now) {
+	if next == nil || v.due(next, now).After(now) {
 		return archiveInterval
 	}
-	_ = v.step(ctx, *next, func(ctx context.Context, c *check, s *archive.Scrubber) error { return c.advance(ctx, s, now) }) // kept in the target
+	err := v.step(ctx, *next, func(ctx context.Context, c *check, s *archive.Scrubber) error {
+		if v.urgent[next.dir.Name] {
+			c.Pass = &pass{Began: now}
+		}
+		return c.advance(ctx, s, now)
+	})
+	if err == nil { // otherwise the target has the error
+		delete(v.urgent, next.dir.Name)
+	}
 	return 0
+}
+
+func (v *verifierTerm) due(t *target, now time.Time) time.Time {
+	if v.urgent[t.dir.Name] && t.Error == "" {
+		return time.Time{}
+	}
+	return t.due(now)
+}
+
+func (v *verifierTerm) forget(name string) {
+	delete(v.targets, name)
+	delete(v.urgent, name)
+	v.health.removeTarget(name)
+}
+
+// noteLostKey makes all archives urgent, except the one in which the loss was found.
+func (v *verifierTerm) noteLostKey(key string, found archive.Dir) {
+	if key == "" || v.lostKeys[key] {
+		return
+	}
+	v.lostKeys[key] = true
+	for name := range v.targets {
+		if name != found.Name {
+			v.urgent[name] = true
+		}
+	}
 }
 
 func (v *verifierTerm) answer(ctx context.Context, dir archive.Dir, object string) error {
@@ -132,7 +172,7 @@ func (v *verifierTerm) answer(ctx context.Context, dir archive.Dir, object strin
 
 // step runs verify, charges its cost, and publishes the outcome.
 func (v *verifierTerm) step(ctx context.Context, t target, work func(context.Context, *check, *archive.Scrubber) error) error {
-	scrubber, failing := v.archive.NewScrubber(), t.Error != ""
+	scrubber, failing, knownDamage := v.archive.NewScrubber(), t.Error != "", t.finding().Damage
 	if now := time.Now(); v.rested.Before(now) {
 		v.rested = now
 	}
@@ -145,9 +185,11 @@ func (v *verifierTerm) step(ctx context.Context, t target, work func(context.Con
 		t.Error, t.Updated = errorText(err), v.now()
 	}
 	if errors.Is(err, ErrNotFound) {
-		delete(v.targets, t.dir.Name)
-		v.health.removeTarget(t.dir.Name)
+		v.forget(t.dir.Name)
 		return nil
+	}
+	if t.finding().Damage != knownDamage {
+		v.noteLostKey(scrubber.LostKey, t.dir)
 	}
 	if err != nil && !failing && ctx.Err() == nil {
 		v.logger.Warn("failed to verify the backup archive; will retry", "table", t.table, "backup", t.backupID, "error", err)

@@ -85,11 +85,17 @@ func (v *verifier) loadCheck(ctx context.Context, t *target) error {
 		return nil
 	}
 	sum, err := v.summaries.get(ctx, t.dir.Name)
-	if table, ok := v.catalog().State().Stored(t.dir.TableID); err != nil || sum.Resolved == 0 || !ok || !archivesTo(table, t.dir.Name) {
+	if err != nil || sum.Resolved == 0 || !v.isCurrentArchive(t.dir) {
 		return cmp.Or(err, ErrNotFound)
 	}
 	t.check = sum.Check
 	return nil
+}
+
+// isCurrentArchive reports whether a table's PITR writes to a directory.
+func (v *verifier) isCurrentArchive(dir archive.Dir) bool {
+	table, ok := v.catalog().State().Stored(dir.TableID)
+	return ok && archivesTo(table, dir.Name)
 }
 
 func (v *verifier) saveCheck(ctx context.Context, t *target) error {
