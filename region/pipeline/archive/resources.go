@@ -46,6 +46,9 @@ type TableResources struct {
 	Created   Time       `json:"created"`
 	PITR      bool       `json:"pitr,omitempty"`
 	Resources []Resource `json:"resources,omitempty"`
+	// Archive and ArchiveSince are the name and the start of its PITR archive. Earlier releases omit them.
+	Archive      string `json:"archive,omitempty"`
+	ArchiveSince Time   `json:"archiveSince,omitempty"`
 }
 
 // Resource is something that belongs to a table but not to its definition, such as a trigger.

@@ -103,7 +103,11 @@ func (s *Service) listResources(ctx context.Context) (*archive.Resources, error)
 	tables := map[string]*catalog.Table{}
 	for _, name := range state.TableNames() {
 		if t := state.Tables[name]; t.Status != catalog.Deleting && t.Loading == nil && !restore.IsDrill(t) {
-			tables[name], all.Tables[t.ID] = t, archive.TableResources{Name: name, Created: t.CreatedMillis, PITR: t.PITR != nil}
+			entry := archive.TableResources{Name: name, Created: t.CreatedMillis}
+			if t.PITR != nil {
+				entry.PITR, entry.Archive, entry.ArchiveSince = true, t.PITR.ID, t.PITR.SinceMillis
+			}
+			tables[name], all.Tables[t.ID] = t, entry
 		}
 	}
 	for _, kind := range s.kinds {

@@ -163,9 +163,7 @@ func (s *Service) readList(ctx context.Context, p *Plan, entries []archive.Entry
 
 // planResources adds what only the lost region's list of tables and resources knows.
 func (s *Service) planResources(ctx context.Context, state *catalog.State, p *Plan, list *archive.Resources, entries []archive.Entry, r Request) error {
-	if err := s.checkLostPITR(ctx, p, list, entries, r); err != nil {
-		return final(err)
-	}
+	p.checkLostPITR(list, entries, r)
 	if p.Complete = r.Archive == "" && len(r.Tables) == 0; p.Complete {
 		p.addUnarchived(state, list, entries, r)
 		p.addLinks(state, list.Links)
@@ -210,7 +208,7 @@ func (s *Service) check(ctx context.Context, state *catalog.State, t *Table, set
 		return nil
 	}
 	if replicas := definition(settings).Replicas; len(replicas) > 0 {
-		t.Note = strings.TrimPrefix(t.Note+"; without its replicas in "+strings.Join(replicas, " and "), "; ")
+		t.Note = strings.TrimPrefix(t.Note+"; without its replicas in "+strings.Join(replicas, " and ")+", which a later link does not reconnect", "; ")
 	}
 	if _, err := s.define(settings, t.Source); err != nil {
 		t.State, t.Reason = Failed, err.Error()

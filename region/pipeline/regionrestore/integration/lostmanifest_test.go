@@ -62,8 +62,10 @@ func TestOlderStateDoesNotSilentlyReplaceLostPITR(t *testing.T) {
 				t.Errorf("%+v does not need the lost archive, but got %+v", r, got)
 			}
 		}
-		remove(lost[0], "/")
-		d.restore(regionrestore.Request{Latest: true, Tables: []string{"backed"}}, "backed:FAILED")
+		for _, name := range lost {
+			remove(name, "/")
+		}
+		d.restore(regionrestore.Request{Latest: true, Tables: []string{"backed", "renewed"}}, "backed:FAILED renewed:FAILED")
 
 		const all = "backed:RESTORED disabled:RESTORED renewed:RESTORED"
 		for _, got := range d.restore(regionrestore.Request{AcceptInexact: true}, all).Tables {
