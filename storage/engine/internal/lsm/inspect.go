@@ -1,6 +1,7 @@
 package lsm
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -78,6 +79,24 @@ func (s Store) Inspect(progress Progress, visit func(Entry)) (r Report, err erro
 // emptyRegistry is the size of a key registry without data keys: an IV and a known text.
 const emptyRegistry = 16 + 12
 
+// maxKeyRecord is far above the 60 bytes of a data key's record.
+const maxKeyRecord = 1 << 10
+
+// checkKeyLengths checks the lengths of a key registry's records, which Badger trusts. It would allocate
+// up to 4 GiB for one, and panic at an empty one, whose checksum of 0 is valid.
+func checkKeyLengths(registry []byte) error {
+	var header [8]byte // as in Badger, a truncated header keeps the rest of the previous one
+	for at := emptyRegistry; at < len(registry); {
+		copy(header[:], registry[at:])
+		length := binary.BigEndian.Uint32(header[:])
+		if length == 0 || length > maxKeyRecord {
+			return fmt.Errorf("the key at offset %d has a length of %d", at, length)
+		}
+		at += len(header) + int(length)
+	}
+	return nil
+}
+
 // readKeys reads the key registry, and checks that it has the keys of all tables.
 func (s Store) readKeys(tables manifest) (*badger.KeyRegistry, error) {
 	path := filepath.Join(s.Dir, badger.KeyRegistryFileName)
@@ -86,8 +105,12 @@ func (s Store) readKeys(tables manifest) (*badger.KeyRegistry, error) {
 	case err == nil:
 		defer f.Close()
 		size = f.Size
-		if _, err := f.Bytes(0, size); err != nil { // a bad sector
+		content, err := f.Bytes(0, size)
+		if err != nil { // a bad sector
 			return nil, err
+		}
+		if err := checkKeyLengths(content); err != nil && s.Key != nil {
+			return nil, storage.Damaged(path, err)
 		}
 	case s.Durable > 0 || !errors.Is(err, fs.ErrNotExist):
 		return nil, err
