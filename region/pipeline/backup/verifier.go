@@ -188,7 +188,9 @@ func (v *verifierTerm) step(ctx context.Context, t target, work func(context.Con
 		v.forget(t.dir.Name)
 		return nil
 	}
-	if t.finding().Damage != knownDamage {
+	if damage := t.finding().Damage; damage == "" && knownDamage != "" {
+		clear(v.lostKeys) // a key may be back, and can then be lost again
+	} else if damage != knownDamage {
 		v.noteLostKey(scrubber.LostKey, t.dir)
 	}
 	if err != nil && !failing && ctx.Err() == nil {
