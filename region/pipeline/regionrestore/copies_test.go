@@ -17,7 +17,7 @@ func TestBackupOfAPossibleCopyNeedsItsOverride(t *testing.T) {
 		if err := s.applyOverrides(t.Context(), entries); err != nil {
 			t.Fatal(err)
 		}
-		if p, err := newPlan(archive.Dir{}, entries, Request{}); err != nil || p.Tables[0].Source.Time != at || len(p.Warnings) != warnings {
+		if p, err := newPlan(archive.Dir{}, entries, nil, Request{}); err != nil || p.Tables[0].Source.Time != at || len(p.Warnings) != warnings {
 			t.Errorf("got %+v, %v", p, err)
 		}
 	}

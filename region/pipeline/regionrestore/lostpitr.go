@@ -4,32 +4,42 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 )
 
-// checkLostPITR keeps an older state from silently replacing a PITR archive that has lost all its manifests.
-func (p *Plan) checkLostPITR(list *archive.Resources, entries []archive.Entry, r Request) {
-	if r.Archive != "" {
-		return
+func isPITR(m *archive.Manifest) bool { return strings.HasPrefix(m.Dir.Name, "pitr-") }
+
+// lostPITR reports whether the table's last PITR archive began by limit, and has lost all its manifests.
+// Only the region's list, which may be nil, shows that.
+func (t *lostTable) lostPITR(list *archive.Resources, limit archive.Time) bool {
+	if list == nil {
+		return false
 	}
-	archives := map[string][]*archive.Manifest{}
-	for _, e := range entries {
-		if e.Manifest != nil && strings.HasPrefix(e.Dir.Name, "pitr-") {
-			archives[e.Dir.TableID] = append(archives[e.Dir.TableID], e.Manifest)
+	listed := list.Tables[t.id]
+	return listed.PITR && listed.ArchiveSince <= limit && !slices.ContainsFunc(t.manifests, func(m *archive.Manifest) bool {
+		successor := m.Dir.Name > listed.Archive && m.Resolved > list.Time
+		return isPITR(m) && (listed.Archive == "" || m.Dir.Name == listed.Archive || successor)
+	})
+}
+
+// checkLostPITR keeps an older state from silently replacing a lost PITR archive.
+func (p *Plan) checkLostPITR(state *catalog.State, list *archive.Resources, entries []archive.Entry, r Request) {
+	lost := map[string]*lostTable{}
+	for _, t := range groupTables(entries) {
+		if t.lostPITR(list, r.limit()) {
+			lost[t.id] = t
 		}
 	}
 	for i := range p.Tables {
 		t := &p.Tables[i]
-		listed := list.Tables[t.ID]
-		if t.State != Pending || t.Earlier || !listed.PITR || listed.ArchiveSince > r.limit() || t.Source.Time == r.limit() {
+		if lost[t.ID] == nil || t.State != Pending || t.Earlier || t.Source.Time == r.limit() {
 			continue
 		}
-		// An archive that outlasted the list has replaced the one that the list names.
-		if !slices.ContainsFunc(archives[t.ID], func(m *archive.Manifest) bool {
-			return listed.Archive == "" || m.Dir.Name == listed.Archive || m.Dir.Name > listed.Archive && m.Resolved > list.Time
-		}) {
-			t.reportLostPITR(r.AcceptInexact, len(archives[t.ID]) > 0)
-		}
+		// A pending table exists only if an interrupted run has begun its restore.
+		existing := state.Tables[t.Name]
+		begun := existing != nil && existing.Status != catalog.Deleting
+		t.reportLostPITR(r.AcceptInexact || begun, slices.ContainsFunc(lost[t.ID].manifests, isPITR))
 	}
 }
 

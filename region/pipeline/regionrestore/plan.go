@@ -224,8 +224,8 @@ func (t *lostTable) cuts(times []archive.Time) []int {
 	return slices.Compact(cuts)
 }
 
-// newPlan does no I/O, and gives the same result for the same archive.
-func newPlan(lost archive.Dir, entries []archive.Entry, r Request) (*Plan, error) {
+// newPlan does no I/O, and gives the same result for the same archive. list may be nil.
+func newPlan(lost archive.Dir, entries []archive.Entry, list *archive.Resources, r Request) (*Plan, error) {
 	if err := r.validate(); err != nil {
 		return nil, err
 	}
@@ -234,7 +234,8 @@ func newPlan(lost archive.Dir, entries []archive.Entry, r Request) (*Plan, error
 	}
 	entries, warnings := withoutUnconfirmed(entries)
 	tables := groupTables(entries)
-	common := commonTime(tables)
+	// The predecessor of a lost archive must not hold the other tables back.
+	common := commonTime(slices.DeleteFunc(slices.Clone(tables), func(t *lostTable) bool { return t.lostPITR(list, r.limit()) }))
 	switch {
 	case r.Latest:
 		common = 0

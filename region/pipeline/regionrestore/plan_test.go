@@ -126,7 +126,7 @@ func TestPlan(t *testing.T) {
 		"unknown table":          {entries{a}, Request{Tables: []string{"x"}}, `no readable backup of table "x"`},
 		"time and latest":        {entries{a}, Request{Time: time.Unix(20, 0), Latest: true}, "not both"},
 	} {
-		p, err := newPlan(archive.Dir{Region: "eu"}, c.entries, c.request)
+		p, err := newPlan(archive.Dir{Region: "eu"}, c.entries, nil, c.request)
 		if err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v", name, err)
 		} else if err == nil && summarize(p) != c.want {
@@ -204,7 +204,7 @@ func TestInexactTables(t *testing.T) {
 		"clock set back":     {[]archive.Entry{with(pitr("a", 10, 1000), repeated)}, "a:FAILED", 1},
 	} {
 		r := Request{Time: time.Unix(500, 0), AcceptInexact: true}
-		if p, err := newPlan(archive.Dir{}, c.entries, r); err != nil || summarize(p) != c.want || len(p.Inexact(r.Time)) != c.inexact {
+		if p, err := newPlan(archive.Dir{}, c.entries, nil, r); err != nil || summarize(p) != c.want || len(p.Inexact(r.Time)) != c.inexact {
 			t.Errorf("%s: got %+v, %v", name, p, err)
 		}
 	}
@@ -241,7 +241,7 @@ func TestPlanningIsLinear(t *testing.T) {
 		for i := range tables {
 			entries = append(entries, with(pitr(fmt.Sprint(i), 10, 1000), func(_ *archive.Entry, m *archive.Manifest) { m.Resolved += i }))
 		}
-		return testing.AllocsPerRun(1, func() { _, _ = newPlan(archive.Dir{}, entries, Request{}) })
+		return testing.AllocsPerRun(1, func() { _, _ = newPlan(archive.Dir{}, entries, nil, Request{}) })
 	}
 	if small, large := work(100), work(1000); large > 12*small {
 		t.Errorf("%v allocations for 100 tables, and %v for 1000", small, large)

@@ -83,6 +83,10 @@ func (p *Plan) addUnarchived(state *catalog.State, list *archive.Resources, entr
 		delete(missing, e.Dir.TableID)
 	}
 	for id, lost := range missing {
+		// A selected table is missing here if only a deleted one of its name has a backup.
+		if len(r.Tables) > 0 && !(lost.PITR && slices.Contains(r.Tables, lost.Name)) {
+			continue
+		}
 		t := Table{Name: lost.Name, ID: id, Status: Status{State: Skipped, Reason: "it had neither PITR nor a backup"}}
 		if t.Absent = !r.Time.IsZero() && lost.Created > r.Time.UnixMilli(); t.Absent {
 			t.Reason = "created after " + formatTime(r.Time.UnixMilli())

@@ -112,22 +112,23 @@ func (s *Service) Plan(ctx context.Context, r Request) (*Plan, error) {
 	if err = cmp.Or(r.validate(), err); err != nil {
 		return nil, err
 	}
-	lost, entries, err := s.source(ctx, state, r)
+	lost, all, err := s.source(ctx, state, r)
 	if err != nil {
 		return nil, final(err)
 	}
-	p, err := newPlan(lost, entries, r)
-	if err != nil {
-		return nil, err
-	}
+	entries := all
 	if r.Archive == "" {
-		entries, _ = withoutUnconfirmed(entries) // a table without another backup is reported as missing
+		entries, _ = withoutUnconfirmed(all) // a table without another backup is reported as missing
 	}
-	p.Target = s.env.Region
-	list, err := s.readList(ctx, p, entries, r)
+	list, warnings, unreadable := s.readResources(ctx, archive.Dir{Region: lost.Region, RegionID: lost.RegionID}, lastTime(entries))
+	if unreadable != nil && !archive.Permanent(unreadable) {
+		return nil, final(unreadable)
+	}
+	p, err := newPlan(lost, all, list, r)
 	if err != nil {
 		return nil, err
 	}
+	p.Target, p.Warnings = s.env.Region, append(p.Warnings, warnings...)
 	manifests := map[archive.Dir]*archive.Manifest{}
 	for _, e := range entries {
 		manifests[e.Dir] = e.Manifest
@@ -139,37 +140,29 @@ func (s *Service) Plan(ctx context.Context, r Request) (*Plan, error) {
 			}
 		}
 	}
-	if list == nil {
-		return p, nil
-	}
-	return p, s.planResources(ctx, state, p, list, entries, r)
-}
-
-// readList returns the lost region's list of tables and resources. If that is nil, the plan says why.
-func (s *Service) readList(ctx context.Context, p *Plan, entries []archive.Entry, r Request) (*archive.Resources, error) {
-	list, warnings, err := s.readResources(ctx, archive.Dir{Region: p.Region, RegionID: p.RegionID}, lastTime(entries))
-	if archive.Permanent(err) {
-		// The tables can be restored without it.
-		unknown := Resource{Kind: "all", State: Failed, Note: err.Error()}
+	if list != nil {
+		p.addListed(state, list, entries, r)
+	} else if unreadable != nil {
+		// The tables can be restored without the list.
+		unknown := Resource{Kind: "all", State: Failed, Note: unreadable.Error()}
 		if r.SkipResources {
 			unknown.State = Skipped
 		}
 		p.Resources = append(p.Resources, unknown)
-		return nil, nil
 	}
-	p.Warnings = append(p.Warnings, warnings...)
-	return list, final(err)
+	return p, nil
 }
 
-// planResources adds what only the lost region's list of tables and resources knows.
-func (s *Service) planResources(ctx context.Context, state *catalog.State, p *Plan, list *archive.Resources, entries []archive.Entry, r Request) error {
-	p.checkLostPITR(list, entries, r)
-	if p.Complete = r.Archive == "" && len(r.Tables) == 0; p.Complete {
+// addListed adds what only the lost region's list of tables and resources knows.
+func (p *Plan) addListed(state *catalog.State, list *archive.Resources, entries []archive.Entry, r Request) {
+	if r.Archive == "" {
+		p.checkLostPITR(state, list, entries, r)
 		p.addUnarchived(state, list, entries, r)
+	}
+	if p.Complete = r.Archive == "" && len(r.Tables) == 0; p.Complete {
 		p.addLinks(state, list.Links)
 	}
 	p.addResources(list, r)
-	return nil
 }
 
 func (src Source) settingsDir() archive.Dir {

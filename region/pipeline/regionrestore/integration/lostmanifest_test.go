@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
+
 	"github.com/roundtabledb/roundtable/e2e/must"
 	"github.com/roundtabledb/roundtable/region/pipeline/regionrestore"
 )
@@ -74,5 +76,37 @@ func TestOlderStateDoesNotSilentlyReplaceLostPITR(t *testing.T) {
 			}
 		}
 		d.restore(regionrestore.Request{}, all)
+	})
+}
+
+func TestPredecessorsOfLostArchives(t *testing.T) {
+	run(t, func(t *testing.T, d *disaster) {
+		for _, table := range []string{"healthy", "recreated", "renewed"} {
+			d.fill(table, 1)
+		}
+		d.enablePITR("healthy", "recreated", "renewed")
+		must.Succeed(t, d.Backups().DisablePITR(t.Context(), "renewed"))
+		must.Get(d.Client.DeleteTable(t.Context(), &dynamodb.DeleteTableInput{TableName: new("recreated")}))
+		time.Sleep(30 * time.Second)
+		late := time.Now()
+		d.fill("recreated", 2)
+		d.enablePITR("recreated", "renewed")
+		lost := []string{d.Record("recreated").PITR.ID, d.Record("renewed").PITR.ID}
+		d.lose("eu")
+		for _, name := range lost {
+			for _, key := range d.objects(name) {
+				must.Succeed(t, d.Store.Delete(t.Context(), key))
+			}
+		}
+
+		if p := d.restore(regionrestore.Request{Tables: []string{"healthy"}}, "healthy:RESTORED"); p.Time.Before(late) {
+			t.Errorf("a closed archive has moved the common time back to %v", p.Time)
+		}
+		d.restore(regionrestore.Request{Tables: []string{"recreated"}}, "recreated:SKIPPED recreated:FAILED")
+
+		renewed := []string{"renewed"}
+		interrupted := must.Get(d.service().Plan(t.Context(), regionrestore.Request{Tables: renewed, AcceptInexact: true}))
+		must.Get(d.service().Start(t.Context(), interrupted.Tables[0].Source))
+		d.restore(regionrestore.Request{Tables: renewed}, "renewed:RESTORED")
 	})
 }
