@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/roundtabledb/roundtable/region/pipeline/archive"
 	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
@@ -233,4 +234,20 @@ func TestBackupVerifyNeedsSomethingToRestore(t *testing.T) {
 	f.expect("verify --source-region us", false, "nothing that can be restored")
 	f.check(objstore.PutBytes(t.Context(), stores.Archive(), "resources/eu/id-eu/tables", []byte("x")))
 	f.expect("verify", false, "tables is damaged")
+}
+
+func TestBackupVerifyNoticesALostArchive(t *testing.T) {
+	f := newBackupFolder(t, seal.Key{1}, "eu")
+	stores, err := objstore.Open(objstore.Config{URL: "file://" + f.dir})
+	f.check(err)
+	defer stores.Close()
+	a, dir := archive.New(archive.Config{Store: stores.Archive()}), archive.Dir{Region: "eu", RegionID: "id-eu", TableID: "t2", Name: "pitr-2"}
+	f.check(a.WriteResources(t.Context(), dir, &archive.Resources{Tables: map[string]archive.TableResources{
+		"t2": {Name: "Lost", PITR: true, Archive: dir.Name, ArchiveSince: 1000},
+		"t3": {Name: "New", PITR: true, Archive: "pitr-3", ArchiveSince: time.Now().Add(time.Hour).UnixMilli()},
+	}}))
+	f.expect("verify", false, "table Lost has PITR, but the store has no manifest")
+	f.expect("verify --table Orders", true, "ok")
+	f.check(a.WriteManifest(t.Context(), &archive.Manifest{Dir: dir, Schemas: []archive.Schema{{}}}))
+	f.expect("verify", true, "ok")
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -198,7 +199,7 @@ there is nothing to verify. It changes nothing, and regions may be running.`,
 		if err == nil && !slices.ContainsFunc(existing, func(r *archiveRow) bool { return !r.Latest.IsZero() }) {
 			return fmt.Errorf("found nothing that can be restored in %s", s.store.URL)
 		}
-		return errors.Join(err, verifyResources(cmd.Context(), a, existing))
+		return errors.Join(err, verifyResources(cmd.Context(), a, existing, table))
 	})
 	cmd.Flags().StringVar(&table, "table", "", "only the backups of this table")
 	jsonFlag(cmd)
@@ -206,13 +207,37 @@ there is nothing to verify. It changes nothing, and regions may be running.`,
 }
 
 // verifyResources reads the list of tables and resources of each region that has one.
-func verifyResources(ctx context.Context, a *archive.Archive, rows []*archiveRow) (problems error) {
+func verifyResources(ctx context.Context, a *archive.Archive, rows []*archiveRow, table string) (problems error) {
 	for i, r := range rows {
 		if i > 0 && r.RegionID == rows[i-1].RegionID {
 			continue
 		}
-		if _, err := a.ReadResources(ctx, archive.Dir{Region: r.Region, RegionID: r.RegionID}); !errors.Is(err, archive.ErrNotFound) {
+		region := archive.Dir{Region: r.Region, RegionID: r.RegionID}
+		list, err := a.ReadResources(ctx, region)
+		if err == nil {
+			err = verifyListedArchives(ctx, a, region, list, table)
+		}
+		if !errors.Is(err, archive.ErrNotFound) {
 			problems = errors.Join(problems, err)
+		}
+	}
+	return problems
+}
+
+// verifyListedArchives finds the PITR archives that have lost all manifests, and so are in no inventory.
+func verifyListedArchives(ctx context.Context, a *archive.Archive, dir archive.Dir, list *archive.Resources, table string) (problems error) {
+	const firstManifestDelay = time.Minute
+	stored, err := a.List(ctx, dir)
+	if err != nil {
+		return err
+	}
+	for _, id := range slices.Sorted(maps.Keys(list.Tables)) {
+		t := list.Tables[id]
+		if t.Archive == "" || table != "" && t.Name != table || time.Since(archiveTime(t.ArchiveSince)) < firstManifestDelay {
+			continue
+		}
+		if dir.TableID, dir.Name = id, t.Archive; !slices.Contains(stored, dir) {
+			problems = errors.Join(problems, fmt.Errorf("table %s has PITR, but the store has no manifest of its archive %s", t.Name, dir))
 		}
 	}
 	return problems
