@@ -241,13 +241,18 @@ func TestBackupVerifyNoticesALostArchive(t *testing.T) {
 	stores, err := objstore.Open(objstore.Config{URL: "file://" + f.dir})
 	f.check(err)
 	defer stores.Close()
-	a, dir := archive.New(archive.Config{Store: stores.Archive()}), archive.Dir{Region: "eu", RegionID: "id-eu", TableID: "t2", Name: "pitr-2"}
+	a, dir := archive.New(archive.Config{Store: stores.Archive()}), archive.Dir{Region: "us", RegionID: "id-us", TableID: "t2", Name: "pitr-2"}
 	f.check(a.WriteResources(t.Context(), dir, &archive.Resources{Tables: map[string]archive.TableResources{
 		"t2": {Name: "Lost", PITR: true, Archive: dir.Name, ArchiveSince: 1000},
 		"t3": {Name: "New", PITR: true, Archive: "pitr-3", ArchiveSince: time.Now().Add(time.Hour).UnixMilli()},
 	}}))
 	f.expect("verify", false, "table Lost has PITR, but the store has no manifest")
 	f.expect("verify --table Orders", true, "ok")
-	f.check(a.WriteManifest(t.Context(), &archive.Manifest{Dir: dir, Schemas: []archive.Schema{{}}}))
-	f.expect("verify", true, "ok")
+	f.expect("verify --source-region eu", true, "ok")
+	for name, ok := range map[string]bool{"pitr-1": false, "pitr-2": true, "pitr-4": true} {
+		dir.Name = name
+		f.check(a.WriteManifest(t.Context(), &archive.Manifest{Dir: dir, Resolved: 1, Schemas: []archive.Schema{{}}}))
+		f.expect("verify", ok, "Orders")
+		f.check(a.Delete(t.Context(), dir))
+	}
 }

@@ -199,7 +199,7 @@ there is nothing to verify. It changes nothing, and regions may be running.`,
 		if err == nil && !slices.ContainsFunc(existing, func(r *archiveRow) bool { return !r.Latest.IsZero() }) {
 			return fmt.Errorf("found nothing that can be restored in %s", s.store.URL)
 		}
-		return errors.Join(err, verifyResources(cmd.Context(), a, existing, table))
+		return errors.Join(err, verifyResources(cmd.Context(), a, existing, s.region, table))
 	})
 	cmd.Flags().StringVar(&table, "table", "", "only the backups of this table")
 	jsonFlag(cmd)
@@ -207,15 +207,12 @@ there is nothing to verify. It changes nothing, and regions may be running.`,
 }
 
 // verifyResources reads the list of tables and resources of each region that has one.
-func verifyResources(ctx context.Context, a *archive.Archive, rows []*archiveRow, table string) (problems error) {
-	for i, r := range rows {
-		if i > 0 && r.RegionID == rows[i-1].RegionID {
-			continue
-		}
-		region := archive.Dir{Region: r.Region, RegionID: r.RegionID}
+func verifyResources(ctx context.Context, a *archive.Archive, rows []*archiveRow, regionName, table string) error {
+	regions, problems := a.RegionsWithResources(ctx, regionName)
+	for _, region := range regions {
 		list, err := a.ReadResources(ctx, region)
 		if err == nil {
-			err = verifyListedArchives(ctx, a, region, list, table)
+			err = verifyListedArchives(ctx, a, region, list, rows, table)
 		}
 		if !errors.Is(err, archive.ErrNotFound) {
 			problems = errors.Join(problems, err)
@@ -225,7 +222,7 @@ func verifyResources(ctx context.Context, a *archive.Archive, rows []*archiveRow
 }
 
 // verifyListedArchives finds the PITR archives that have lost all manifests, and so are in no inventory.
-func verifyListedArchives(ctx context.Context, a *archive.Archive, dir archive.Dir, list *archive.Resources, table string) (problems error) {
+func verifyListedArchives(ctx context.Context, a *archive.Archive, dir archive.Dir, list *archive.Resources, rows []*archiveRow, table string) (problems error) {
 	const firstManifestDelay = time.Minute
 	stored, err := a.List(ctx, dir)
 	if err != nil {
@@ -236,7 +233,10 @@ func verifyListedArchives(ctx context.Context, a *archive.Archive, dir archive.D
 		if t.Archive == "" || table != "" && t.Name != table || time.Since(archiveTime(t.ArchiveSince)) < firstManifestDelay {
 			continue
 		}
-		if dir.TableID, dir.Name = id, t.Archive; !slices.Contains(stored, dir) {
+		successor := func(r *archiveRow) bool {
+			return r.RegionID == dir.RegionID && r.TableID == id && r.manifest != nil && list.OutdatedBy(r.manifest)
+		}
+		if dir.TableID, dir.Name = id, t.Archive; !slices.Contains(stored, dir) && !slices.ContainsFunc(rows, successor) {
 			problems = errors.Join(problems, fmt.Errorf("table %s has PITR, but the store has no manifest of its archive %s", t.Name, dir))
 		}
 	}

@@ -5,6 +5,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
+
+	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 )
 
 // resourceArea is outside all directories, so no release collects it as garbage.
@@ -62,6 +65,34 @@ type Resource struct {
 
 func (d Dir) resources() string {
 	return resourceArea + escape(d.Region) + "/" + escape(d.RegionID) + "/tables"
+}
+
+// parseResources returns the region whose list has a key.
+func parseResources(key string) (Dir, bool) {
+	p := strings.Split(key, "/")
+	if len(p) != 4 {
+		return Dir{}, false
+	}
+	d := Dir{Region: unescape(p[1]), RegionID: unescape(p[2])}
+	return d, key == d.resources()
+}
+
+// RegionsWithResources returns the regions that have a list. An empty name selects all regions.
+func (a *Archive) RegionsWithResources(ctx context.Context, name string) (regions []Dir, _ error) {
+	for o, err := range objstore.All(ctx, a.store, Dir{Region: name}.filter(resourceArea)) {
+		if err != nil {
+			return nil, fmt.Errorf("list the archive: %w", err)
+		}
+		if d, ok := parseResources(o.Key); ok {
+			regions = append(regions, d)
+		}
+	}
+	return regions, nil
+}
+
+// OutdatedBy reports whether m belongs to a PITR archive that has replaced the listed one of its table.
+func (r *Resources) OutdatedBy(m *Manifest) bool {
+	return m.Dir.Name > r.Tables[m.Dir.TableID].Archive && m.Resolved > r.Time
 }
 
 // WriteResources replaces a region's list.

@@ -139,12 +139,8 @@ func (a *Archive) checkUnused(ctx context.Context, region, operatorID string, lo
 		if err != nil {
 			return fmt.Errorf("list the regions that may need key %s: %w", operatorID, err)
 		}
-		p := strings.Split(listed.Key, "/")
-		if len(p) != 4 || time.Since(listed.Modified) >= KeyUseWindow {
-			continue
-		}
-		d := Dir{Region: unescape(p[1]), RegionID: unescape(p[2])}
-		if listed.Key != d.resources() || slices.Contains(lostIDs, d.RegionID) {
+		d, ok := parseResources(listed.Key)
+		if !ok || time.Since(listed.Modified) >= KeyUseWindow || slices.Contains(lostIDs, d.RegionID) {
 			continue
 		}
 		switch o, err := a.getObject(ctx, listed.Key, nil); {

@@ -18,8 +18,7 @@ func (t *lostTable) lostPITR(list *archive.Resources, limit archive.Time) bool {
 	}
 	listed := list.Tables[t.id]
 	return listed.PITR && listed.ArchiveSince <= limit && !slices.ContainsFunc(t.manifests, func(m *archive.Manifest) bool {
-		successor := m.Dir.Name > listed.Archive && m.Resolved > list.Time
-		return isPITR(m) && (listed.Archive == "" || m.Dir.Name == listed.Archive || successor)
+		return isPITR(m) && (listed.Archive == "" || m.Dir.Name == listed.Archive || list.OutdatedBy(m))
 	})
 }
 
