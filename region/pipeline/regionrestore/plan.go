@@ -240,7 +240,7 @@ func newPlan(lost archive.Dir, entries []archive.Entry, list *archive.Resources,
 	case r.Latest:
 		common = 0
 	case !r.Time.IsZero():
-		if common != 0 && lastTime(entries) < r.limit() {
+		if common = cmp.Or(common, commonTime(tables)); common != 0 && lastTime(entries) < r.limit() {
 			return nil, storage.Validationf("the archive ends before %s: without --time, tables are restored to %s", formatTime(r.limit()), formatTime(common))
 		}
 		common = r.limit()

@@ -69,6 +69,10 @@ func TestOlderStateDoesNotSilentlyReplaceLostPITR(t *testing.T) {
 		}
 		d.restore(regionrestore.Request{Latest: true, Tables: []string{"backed", "renewed"}}, "backed:FAILED renewed:FAILED")
 
+		if _, err := d.service().Plan(t.Context(), regionrestore.Request{Time: time.Now().Add(time.Hour), AcceptInexact: true}); err == nil {
+			t.Error("a time after the end of all archives was accepted")
+		}
+
 		const all = "backed:RESTORED disabled:RESTORED renewed:RESTORED"
 		for _, got := range d.restore(regionrestore.Request{AcceptInexact: true}, all).Tables {
 			if strings.Contains(got.Note, "no manifest") == (got.Name == "disabled") || strings.Contains(got.Note, "enable PITR") != (got.Name == "backed") {
