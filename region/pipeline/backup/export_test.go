@@ -26,6 +26,21 @@ func VerifyEvery(t *testing.T, d time.Duration) {
 	set(t, &recheckInterval, d)
 }
 
+// RecheckEvery is like VerifyEvery, but an intact directory still has one pass a day.
+func RecheckEvery(t *testing.T, d time.Duration) {
+	set(t, &verifyDelay, d)
+	set(t, &recheckInterval, d)
+}
+
+// Suspect reports a backup's manifest to the verifier, as a reader does that cannot open it.
+func (s *Service) Suspect(ctx context.Context, b *Backup) error {
+	record, err := s.verifier.backups.get(ctx, b.ID)
+	if err == nil {
+		s.verifier.suspect(ctx, record.Dir, "")
+	}
+	return err
+}
+
 // LimitStep sets the work between two checkpoints of verification, until the end of a test.
 func LimitStep(t *testing.T, cost int64) { set(t, &verifyStepCost, cost) }
 

@@ -60,3 +60,26 @@ func TestLostKeyPromptsVerificationOfOtherArchives(t *testing.T) {
 		}
 	})
 }
+
+func TestEachLossOfAKeyPromptsVerification(t *testing.T) {
+	backup.RecheckEvery(t, 10*time.Second)
+	keys := []seal.Key{{1}}
+	run(t, processtest.Options{Durable: true, Configure: func(c *process.Config) { c.Node.Keys = keys }}, func(r *rig) {
+		r.put(5, "a")
+		reported := r.create()
+		r.finished(reported)
+		r.finished(r.create())
+		r.d.Stop("eu")
+		keys = []seal.Key{{2}, {1}}
+		r.d.Start("eu")
+
+		for _, loss := range []string{"the first loss", "the second loss"} {
+			time.Sleep(30 * time.Second) // until no pass is due
+			putBack := r.lose("/keys/eu/" + keys[1].ID())
+			r.must(r.service().Suspect(r.ctx, reported))
+			r.awaitHealth(loss+" of both backups", func(h *backup.Health) bool { return h.Unusable == 2 })
+			putBack()
+			r.awaitHealth("the repair of "+loss, func(h *backup.Health) bool { return !h.Degraded() })
+		}
+	})
+}
