@@ -246,7 +246,9 @@ func TestBackupVerifyNoticesALostArchive(t *testing.T) {
 		"t2": {Name: "Lost", PITR: true, Archive: dir.Name, ArchiveSince: 1000},
 		"t3": {Name: "New", PITR: true, Archive: "pitr-3", ArchiveSince: time.Now().Add(time.Hour).UnixMilli()},
 	}}))
-	f.expect("verify", false, "table Lost has PITR, but the store has no manifest")
+	for _, command := range []string{"verify", "verify --table Lost", "verify --source-region us"} {
+		f.expect(command, false, "table Lost has PITR, but the store has no manifest")
+	}
 	f.expect("verify --table Orders", true, "ok")
 	f.expect("verify --source-region eu", true, "ok")
 	for name, ok := range map[string]bool{"pitr-1": false, "pitr-2": true, "pitr-4": true} {

@@ -184,7 +184,7 @@ there is nothing to verify. It changes nothing, and regions may be running.`,
 			return err
 		}
 		if len(rows) == 0 {
-			return fmt.Errorf("found nothing to verify in %s", s.store.URL)
+			return errors.Join(fmt.Errorf("found nothing to verify in %s", s.store.URL), verifyResources(cmd.Context(), a, nil, s.region, table))
 		}
 		var existing []*archiveRow
 		for i, r := range rows {
@@ -197,7 +197,7 @@ there is nothing to verify. It changes nothing, and regions may be running.`,
 		}
 		err = reportArchives(cmd, existing, "LATEST\tRECORDS\tENCRYPTED\tRESULT", (*archiveRow).verified)
 		if err == nil && !slices.ContainsFunc(existing, func(r *archiveRow) bool { return !r.Latest.IsZero() }) {
-			return fmt.Errorf("found nothing that can be restored in %s", s.store.URL)
+			err = fmt.Errorf("found nothing that can be restored in %s", s.store.URL)
 		}
 		return errors.Join(err, verifyResources(cmd.Context(), a, existing, s.region, table))
 	})
