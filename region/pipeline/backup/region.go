@@ -17,6 +17,11 @@ func (s *Service) HasBackups(ctx context.Context) (bool, error) {
 	return s.registry.hasBackups(ctx)
 }
 
+// UsesStore is HasBackups, including the backups and archives that are being created or await deletion.
+func (s *Service) UsesStore(ctx context.Context) (bool, error) {
+	return s.location.usesStore(ctx)
+}
+
 // CheckWriter returns an error while another copy of the region may be using the store.
 func (s *Service) CheckWriter(ctx context.Context) error {
 	return s.owner.checkWriter(ctx)

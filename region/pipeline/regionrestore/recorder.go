@@ -35,7 +35,7 @@ func (s *Service) Record(ctx context.Context) {
 		changed := c.Changed()
 		var err error
 		if !s.env.LeadsCatalog() || c.State().RequireLevel(command.LevelResourceRestore, resourcesFeature) != nil {
-			r.stored = nil
+			r.stored, r.tookOver = nil, false
 		} else if err = r.update(ctx); err != nil {
 			r.stored, changed = nil, nil
 		}
@@ -57,11 +57,28 @@ type recorder struct {
 	stored *archive.Resources
 	// used says that this process has seen the region with backups.
 	used bool
+	// tookOver says that takeOver has succeeded since this node became the catalog's leader.
+	tookOver bool
+}
+
+// takeOver finds out whether the previous leader may have left a list after the last backup was deleted.
+func (r *recorder) takeOver(ctx context.Context) error {
+	if r.tookOver {
+		return nil
+	}
+	used, err := r.backups.UsesStore(ctx)
+	if err == nil {
+		r.used, r.tookOver = r.used || used, true
+	}
+	return err
 }
 
 func (r *recorder) update(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
+	if err := r.takeOver(ctx); err != nil {
+		return err
+	}
 	region := r.backups.RegionDir()
 	needed, err := r.backups.HasBackups(ctx)
 	if r.used = r.used || needed; err != nil || !r.used {
