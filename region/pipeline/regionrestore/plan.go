@@ -240,8 +240,8 @@ func newPlan(lost archive.Dir, entries []archive.Entry, list *archive.Resources,
 	case r.Latest:
 		common = 0
 	case !r.Time.IsZero():
-		if common = cmp.Or(common, commonTime(tables)); common != 0 && lastTime(entries) < r.limit() {
-			return nil, storage.Validationf("the archive ends before %s: without --time, tables are restored to %s", formatTime(r.limit()), formatTime(common))
+		if err := checkEnd(tables, common, lastTime(entries), r.limit()); err != nil {
+			return nil, err
 		}
 		common = r.limit()
 	}
@@ -266,6 +266,18 @@ func newPlan(lost archive.Dir, entries []archive.Entry, list *archive.Resources,
 		}
 	}
 	return p, nil
+}
+
+// checkEnd refuses a time after the end of the archive, unless it holds only backups.
+func checkEnd(tables []*lostTable, common, end, requested archive.Time) error {
+	switch {
+	case requested <= end:
+	case common != 0:
+		return storage.Validationf("the archive ends before %s: without --time, tables are restored to %s", formatTime(requested), formatTime(common))
+	case commonTime(tables) != 0:
+		return storage.Validationf("the archive ends before %s: what is left of it ends at %s", formatTime(requested), formatTime(end))
+	}
+	return nil
 }
 
 func (t *lostTable) warnings(planned Table) (all []string) {
