@@ -32,18 +32,16 @@ func (s *Service) source(ctx context.Context, state *catalog.State, r Request) (
 	if err != nil {
 		return archive.Dir{}, nil, err
 	}
-	regions := otherRegions(dirs, append([]string{state.Region.ID}, state.Region.Former...))
-	if r.RegionID != "" {
-		regions = otherRegions(dirs, nil) // this region's catalog may have forgotten its own tables
-	}
-	if len(regions) == 0 && len(dirs) > 0 {
-		return archive.Dir{}, nil, s.refuse(ctx, "the object store has no backups of another region", otherRegions(dirs, nil))
-	} else if len(regions) == 0 {
-		return archive.Dir{}, nil, storage.Validationf("the object store has no backups of another region: check --object-store on the nodes")
+	regions, err := s.candidates(ctx, state, dirs, r)
+	if err != nil {
+		return archive.Dir{}, nil, err
 	}
 	lost, err := chooseRegion(regions, r, s.env.Region, s.linkedRegions())
 	if err != nil {
 		return lost, nil, s.refuse(ctx, err.Error(), regions)
+	}
+	if !slices.Contains(otherRegions(dirs, nil), lost) {
+		return lost, nil, s.refuse(ctx, fmt.Sprintf("the object store has the list of tables of %s, but no manifest of its backups", lost.Region), regions)
 	}
 	if r.RegionID == "" {
 		if err := s.checkPredecessor(ctx, lost, dirs); err != nil {
@@ -62,6 +60,26 @@ func (s *Service) source(ctx context.Context, state *catalog.State, r Request) (
 		err = s.refuse(ctx, fmt.Sprintf("another region named %s is still archiving, so it is not lost", lost.Region), regions)
 	}
 	return lost, entries, err
+}
+
+// candidates returns the regions that could be the lost one. A region that has lost all its manifests
+// is known by its list of tables, so that its predecessor is not restored in its place.
+func (s *Service) candidates(ctx context.Context, state *catalog.State, dirs []archive.Dir, r Request) ([]archive.Dir, error) {
+	listed, err := s.env.Archive.RegionsWithResources(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	ownIDs := append([]string{state.Region.ID}, state.Region.Former...)
+	if r.RegionID != "" {
+		ownIDs = nil // this region's catalog may have forgotten its own tables
+	}
+	switch regions := otherRegions(slices.Concat(dirs, listed), ownIDs); {
+	case len(regions) > 0:
+		return regions, nil
+	case len(dirs) > 0:
+		return nil, s.refuse(ctx, "the object store has no backups of another region", otherRegions(dirs, nil))
+	}
+	return nil, storage.Validationf("the object store has no backups of another region: check --object-store on the nodes")
 }
 
 func (r Request) namesSource() bool { return r.Region != "" || r.RegionID != "" }

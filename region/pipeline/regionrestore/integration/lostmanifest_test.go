@@ -8,6 +8,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
 	"github.com/roundtabledb/roundtable/e2e/must"
+	"github.com/roundtabledb/roundtable/region/pipeline/objstore"
 	"github.com/roundtabledb/roundtable/region/pipeline/regionrestore"
 )
 
@@ -69,8 +70,9 @@ func TestOlderStateDoesNotSilentlyReplaceLostPITR(t *testing.T) {
 		}
 		d.restore(regionrestore.Request{Latest: true, Tables: []string{"backed", "renewed"}}, "backed:FAILED renewed:FAILED")
 
-		if _, err := d.service().Plan(t.Context(), regionrestore.Request{Time: time.Now().Add(time.Hour), AcceptInexact: true}); err == nil {
-			t.Error("a time after the end of all archives was accepted")
+		_, err := d.service().Plan(t.Context(), regionrestore.Request{Time: time.Now().Add(time.Hour), AcceptInexact: true})
+		if err == nil || !strings.Contains(err.Error(), "what is left of it ends at") {
+			t.Errorf("got %v for a time after the end of all archives", err)
 		}
 
 		const all = "backed:RESTORED disabled:RESTORED renewed:RESTORED"
@@ -112,5 +114,42 @@ func TestPredecessorsOfLostArchives(t *testing.T) {
 		interrupted := must.Get(d.service().Plan(t.Context(), regionrestore.Request{Tables: renewed, AcceptInexact: true}))
 		must.Get(d.service().Start(t.Context(), interrupted.Tables[0].Source))
 		d.restore(regionrestore.Request{Tables: renewed}, "renewed:RESTORED")
+	})
+}
+
+func TestPredecessorDoesNotReplaceARegionWithoutManifests(t *testing.T) {
+	run(t, func(t *testing.T, d *disaster) {
+		var ids []string
+		for _, table := range []string{"old", "new"} {
+			d.fill(table, 1)
+			d.backUp(table)
+			time.Sleep(15 * time.Second)
+			ids = append(ids, d.Backups().RegionDir().RegionID)
+			d.lose("eu")
+		}
+		for _, key := range append(d.objects("/manifests/eu/"+ids[1]), d.objects("/commits/eu/"+ids[1])...) {
+			must.Succeed(t, d.Store.Delete(t.Context(), key))
+		}
+
+		d.wantRefusal("several regions", ids[0], ids[1]+"  (no readable backup)")
+		if _, err := d.service().Plan(t.Context(), regionrestore.Request{RegionID: ids[1]}); err == nil || !strings.Contains(err.Error(), "no manifest") {
+			t.Errorf("got %v for the region without manifests", err)
+		}
+		d.restore(regionrestore.Request{RegionID: ids[0]}, "old:RESTORED")
+	})
+}
+
+// A list without an archive would look like the loss of that archive.
+func TestNextLeaderDeletesTheListAfterTheLastArchive(t *testing.T) {
+	run(t, func(t *testing.T, d *disaster) {
+		d.fill("orders", 1)
+		d.enablePITR("orders")
+		key := d.objects("/resources/eu/")[0]
+		list := must.Get(objstore.GetBytes(t.Context(), d.Store, key, 1<<20))
+		must.Succeed(t, d.Backups().DisablePITR(t.Context(), "orders"))
+		d.Deployment.Stop("eu-1")
+		must.Succeed(t, objstore.PutBytes(t.Context(), d.Store, key, list)) // as if its deletion had failed
+		d.Deployment.Start("eu-1")
+		d.Await("the deletion of the list", func() bool { return len(d.objects("/resources/eu/")) == 0 })
 	})
 }
