@@ -55,22 +55,35 @@ type recorder struct {
 	*Service
 	// stored is what the store has, or nil if that is unknown.
 	stored *archive.Resources
-	// used says that this process has seen the region with backups.
+	// used says that this process has seen the region with backups, so the store may have a list.
 	used bool
-	// tookOver says that takeOver has succeeded since this node became the catalog's leader.
-	tookOver bool
+	// tookOver says that takeOver has finished since this node became the catalog's leader, and
+	// awaitsCleanup that it has seen directories that have yet to be deleted.
+	tookOver, awaitsCleanup bool
 }
 
-// takeOver finds out whether the previous leader may have left a list after the last backup was deleted.
+// takeOver sets used if the previous leader may have left a list after the last backup was deleted. It waits
+// for the cleanup. Any directory that remains is unknown to a region that was rolled back, and needs the list.
 func (r *recorder) takeOver(ctx context.Context) error {
-	if r.tookOver {
+	if r.tookOver || r.used {
 		return nil
 	}
-	used, err := r.backups.UsesStore(ctx)
-	if err == nil {
-		r.used, r.tookOver = r.used || used, true
+	pending, err := r.backups.UsesStore(ctx)
+	if err != nil {
+		return err
+	} else if pending {
+		r.awaitsCleanup = true
+		return nil
 	}
-	return err
+	if r.awaitsCleanup {
+		dirs, err := r.env.Archive.List(ctx, r.backups.RegionDir())
+		if err != nil {
+			return err
+		}
+		r.used = len(dirs) == 0
+	}
+	r.tookOver, r.awaitsCleanup = true, false
+	return nil
 }
 
 func (r *recorder) update(ctx context.Context) error {

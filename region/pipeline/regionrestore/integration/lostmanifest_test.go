@@ -65,6 +65,9 @@ func TestOlderStateDoesNotSilentlyReplaceLostPITR(t *testing.T) {
 				t.Errorf("%+v does not need the lost archive, but got %+v", r, got)
 			}
 		}
+		if got := must.Get(d.service().Plan(t.Context(), regionrestore.Request{AcceptInexact: true})); got.Count(regionrestore.Failed) > 0 {
+			t.Errorf("the data of the lost archives prevents an inexact restore: %+v", got.Tables)
+		}
 		for _, name := range lost {
 			remove(name, "/")
 		}
@@ -141,15 +144,29 @@ func TestPredecessorDoesNotReplaceARegionWithoutManifests(t *testing.T) {
 
 // A list without an archive would look like the loss of that archive.
 func TestNextLeaderDeletesTheListAfterTheLastArchive(t *testing.T) {
-	run(t, func(t *testing.T, d *disaster) {
-		d.fill("orders", 1)
-		d.enablePITR("orders")
-		key := d.objects("/resources/eu/")[0]
-		list := must.Get(objstore.GetBytes(t.Context(), d.Store, key, 1<<20))
-		must.Succeed(t, d.Backups().DisablePITR(t.Context(), "orders"))
-		d.Deployment.Stop("eu-1")
-		must.Succeed(t, objstore.PutBytes(t.Context(), d.Store, key, list)) // as if its deletion had failed
-		d.Deployment.Start("eu-1")
-		d.Await("the deletion of the list", func() bool { return len(d.objects("/resources/eu/")) == 0 })
-	})
+	for name, lists := range map[string]int{"no archive is left": 0, "a later history has an archive": 1} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(t *testing.T, d *disaster) {
+				d.fill("orders", 1)
+				d.enablePITR("orders")
+				key, id := d.objects("/resources/eu/")[0], d.Record("orders").PITR.ID
+				list := must.Get(objstore.GetBytes(t.Context(), d.Store, key, 1<<20))
+				must.Succeed(t, d.Backups().DisablePITR(t.Context(), "orders"))
+				d.Deployment.Stop("eu-1")
+				must.Succeed(t, objstore.PutBytes(t.Context(), d.Store, key, list)) // as if its deletion had failed
+				if lists > 0 {
+					unknown := strings.Replace(d.objects("/manifests/")[0], id, "pitr-later", 1)
+					must.Succeed(t, objstore.PutBytes(t.Context(), d.Store, unknown, []byte("manifest")))
+				}
+				d.Deployment.Start("eu-1")
+				time.Sleep(4 * time.Minute)
+				if left := d.objects(id); len(left) > 0 {
+					t.Fatalf("the disabled archive still has %v", left)
+				}
+				if got := d.objects("/resources/eu/"); len(got) != lists {
+					t.Errorf("got the lists %v, want %d", got, lists)
+				}
+			})
+		})
+	}
 }
