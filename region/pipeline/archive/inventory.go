@@ -109,3 +109,13 @@ func (a *Archive) inventory(ctx context.Context, filter Dir, trim func(*Manifest
 	// A running region may have deleted a directory since the listing.
 	return slices.DeleteFunc(entries, func(e Entry) bool { return errors.Is(e.Err, ErrNotFound) }), nil
 }
+
+// IsEmpty reports whether nothing is left of a region's directories, not even data without a manifest.
+func (a *Archive) IsEmpty(ctx context.Context, region Dir) (bool, error) {
+	for _, area := range []string{manifestArea, commitArea, dataArea} {
+		for _, err := range objstore.All(ctx, a.store, region.filter(area)) {
+			return false, err
+		}
+	}
+	return true, nil
+}

@@ -35,7 +35,7 @@ func (s *Service) Record(ctx context.Context) {
 		changed := c.Changed()
 		var err error
 		if !s.env.LeadsCatalog() || c.State().RequireLevel(command.LevelResourceRestore, resourcesFeature) != nil {
-			r.stored, r.tookOver = nil, false
+			r.stored, r.tookOver, r.awaitsCleanup = nil, false, false
 		} else if err = r.update(ctx); err != nil {
 			r.stored, changed = nil, nil
 		}
@@ -76,11 +76,9 @@ func (r *recorder) takeOver(ctx context.Context) error {
 		return nil
 	}
 	if r.awaitsCleanup {
-		dirs, err := r.env.Archive.List(ctx, r.backups.RegionDir())
-		if err != nil {
+		if r.used, err = r.env.Archive.IsEmpty(ctx, r.backups.RegionDir()); err != nil {
 			return err
 		}
-		r.used = len(dirs) == 0
 	}
 	r.tookOver, r.awaitsCleanup = true, false
 	return nil

@@ -144,7 +144,7 @@ func TestPredecessorDoesNotReplaceARegionWithoutManifests(t *testing.T) {
 
 // A list without an archive would look like the loss of that archive.
 func TestNextLeaderDeletesTheListAfterTheLastArchive(t *testing.T) {
-	for name, lists := range map[string]int{"no archive is left": 0, "a later history has an archive": 1} {
+	for name, area := range map[string]string{"nothing is left": "", "a later history has a manifest": "/manifests/", "a later history has only data": "/data/"} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(t *testing.T, d *disaster) {
 				d.fill("orders", 1)
@@ -154,17 +154,17 @@ func TestNextLeaderDeletesTheListAfterTheLastArchive(t *testing.T) {
 				must.Succeed(t, d.Backups().DisablePITR(t.Context(), "orders"))
 				d.Deployment.Stop("eu-1")
 				must.Succeed(t, objstore.PutBytes(t.Context(), d.Store, key, list)) // as if its deletion had failed
-				if lists > 0 {
-					unknown := strings.Replace(d.objects("/manifests/")[0], id, "pitr-later", 1)
-					must.Succeed(t, objstore.PutBytes(t.Context(), d.Store, unknown, []byte("manifest")))
+				if area != "" {
+					unknown := strings.Replace(d.objects(area)[0], id, "pitr-later", 1)
+					must.Succeed(t, objstore.PutBytes(t.Context(), d.Store, unknown, []byte("contents")))
 				}
 				d.Deployment.Start("eu-1")
 				time.Sleep(4 * time.Minute)
 				if left := d.objects(id); len(left) > 0 {
 					t.Fatalf("the disabled archive still has %v", left)
 				}
-				if got := d.objects("/resources/eu/"); len(got) != lists {
-					t.Errorf("got the lists %v, want %d", got, lists)
+				if got := d.objects("/resources/eu/"); (len(got) > 0) != (area != "") {
+					t.Errorf("got the lists %v", got)
 				}
 			})
 		})
