@@ -72,6 +72,7 @@ func TestEndurance(t *testing.T) {
 	r.attempt("check the metrics", r.checkMetrics)
 	r.round(fault.Kill(r.Nodes()...))
 	r.attempt("check the metrics", r.checkMetrics)
+	r.forceSnapshot()
 	steady := max(time.Since(r.start)+retention, duration/3)
 	for f := range r.faults {
 		if took := time.Since(r.start); took >= 2*duration || took >= duration && (duration < fullDuration || r.writes() >= minWrites) {
@@ -178,6 +179,33 @@ func (r *run) upgrade() {
 	}
 	r.step("enable transactions and TTL on the strong table", r.extendStrongTable)
 	r.load.startTransfers()
+}
+
+// forceSnapshot keeps a node down until it needs a snapshot. The random faults are rarely that long.
+func (r *run) forceSnapshot() {
+	n := r.Regions[r.seed%uint64(len(r.Regions))].Nodes[2]
+	for _, outage := range []time.Duration{2 * time.Minute, 4 * time.Minute} {
+		r.rounds++
+		r.step(fmt.Sprintf("kill %s for %v", n.Name(), outage), func(ctx context.Context) error {
+			err := fault.Kill(n).During(ctx, func() error {
+				duty.Sleep(ctx, outage)
+				return nil
+			})
+			return errors.Join(err, r.load.progress(ctx))
+		})
+		r.measure()
+		var metrics map[string]float64
+		r.step("count its snapshots", func(ctx context.Context) (err error) {
+			metrics, err = readMetrics(ctx, n)
+			return errors.Join(err, r.checkCounters(n, metrics))
+		})
+		if installed := metrics[snapshotsMetric]; installed > 0 {
+			r.logf("%s has installed %v snapshots", n.Name(), installed)
+			return
+		}
+	}
+	r.logf("FAILED: %s has installed no snapshot", n.Name())
+	r.FailNow()
 }
 
 // measure samples all nodes after a period without faults, and updates the plots.
