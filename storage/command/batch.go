@@ -24,6 +24,7 @@ const (
 	ninthBatch    = 10 // NinthLevel
 	tenthBatch    = 11 // TenthLevel
 	eleventhBatch = 12 // EleventhLevel
+	twelfthBatch  = 13 // TwelfthLevel
 )
 
 // A Batch is the content of one entry of a group's log:
@@ -145,7 +146,7 @@ func readBatchHead(r *codec.Reader) (batch Batch, priors bool) {
 		r.Fail("no codec version")
 	case plainBatch, priorsBatch:
 		return Batch{Level: FirstLevel}, codec == priorsBatch
-	case timedBatch, setBatch, countBatch, sizeBatch, turnBatch, limitBatch, loadBatch, ninthBatch, tenthBatch, eleventhBatch:
+	case timedBatch, setBatch, countBatch, sizeBatch, turnBatch, limitBatch, loadBatch, ninthBatch, tenthBatch, eleventhBatch, twelfthBatch:
 		flags := r.Byte()
 		if flags&^byte(batchPriors) != 0 {
 			r.Fail("unknown flags")

@@ -235,3 +235,10 @@ const (
 	// LevelConversionCommit keeps a table's old partitions until its conversion to a strong table has committed.
 	LevelConversionCommit = EleventhLevel
 )
+
+// Cluster version 12.
+const (
+	// LevelTokenAttempts keeps the client's token in a transaction's primary lock, and records a cancellation under
+	// the token, so that no earlier attempt commits after it.
+	LevelTokenAttempts = TwelfthLevel
+)

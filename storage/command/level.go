@@ -30,8 +30,10 @@ const (
 	TenthLevel Level = 10
 	// EleventhLevel uses codec version 12.
 	EleventhLevel Level = 11
+	// TwelfthLevel uses codec version 13.
+	TwelfthLevel Level = 12
 	// NewestLevel is the highest level that this release supports.
-	NewestLevel = EleventhLevel
+	NewestLevel = TwelfthLevel
 )
 
 // MaxKeySize returns the maximum size of an encoded key at the level.
