@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cmd/chaos/check"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
 
@@ -47,6 +46,13 @@ func isException(err error, name string) bool {
 	return ok && strings.HasSuffix(e.Type, name)
 }
 
+// newClient keeps connections alive, as SDKs do. They end with the process.
+func (p *Process) newClient() *http.Transport {
+	return &http.Transport{DialContext: func(_ context.Context, _, address string) (net.Conn, error) {
+		return p.node.region.world.net.Dial(p.ctx, "127.0.0.1", address)
+	}}
+}
+
 // post sends one request to the process's API port. The operation is an X-Amz-Target or a path.
 func (p *Process) post(ctx context.Context, operation, body string, out any) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+p.node.apiAddress(), strings.NewReader(body))
@@ -60,10 +66,7 @@ func (p *Process) post(ctx context.Context, operation, body string, out any) err
 	}
 	req.Host = "localhost" // the simulated client runs on the node's machine, as an operator would
 	req.Header.Set("Content-Type", "application/x-amz-json-1.0")
-	transport := http.Transport{DisableKeepAlives: true, DialContext: func(_ context.Context, _, address string) (net.Conn, error) {
-		return p.node.region.world.net.Dial(ctx, "127.0.0.1", address)
-	}}
-	resp, err := transport.RoundTrip(req)
+	resp, err := p.client.RoundTrip(req)
 	if err != nil {
 		return err
 	}
@@ -122,35 +125,6 @@ func (r *Region) anyProcess() *Process {
 		return nil
 	}
 	return up[r.world.random.below(int64(len(up)))]
-}
-
-// clientTimeout is short, so that a node that does not respond does not end a client's traffic.
-const clientTimeout = 3 * time.Second
-
-// attempt sends a client's DynamoDB request once. It returns an error unless the outcome is Done.
-func (r *Region) attempt(ctx context.Context, operation, body string, out any) (check.Outcome, error) {
-	w, p := r.world, r.anyProcess()
-	if p == nil {
-		return check.Refused, fmt.Errorf("%s is down", r.Name)
-	}
-	ctx, cancel := context.WithTimeout(ctx, clientTimeout)
-	defer cancel()
-	defer context.AfterFunc(p.ctx, cancel)()
-	err := p.post(ctx, dynamoDB+operation, body, out)
-	w.log.add(true, fmt.Sprintf("    client of %s: %s %.600s: %v", p.node.host, operation, body, err))
-	response, _ := errors.AsType[*apiError](err)
-	switch {
-	case p.ctx.Err() != nil:
-		return check.Unknown, fmt.Errorf("%s has died", p.node.host)
-	case err == nil:
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.mu.requests[operation]++
-		return check.Done, nil
-	case response != nil && response.status == http.StatusBadRequest:
-		return check.Refused, err
-	}
-	return check.Unknown, err
 }
 
 // key returns the key attributes of an item of the shared table in JSON, without the braces.

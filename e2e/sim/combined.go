@@ -84,6 +84,7 @@ var faultClasses = []faultClass{
 	{name: "connection reset", kinds: []Kind{Reset}, mayMiss: true, draw: (*drawer).reset},
 	{name: "flapping links", kinds: []Kind{Blink}, draw: (*drawer).blink},
 	{name: "message loss", kinds: []Kind{Loss}, draw: (*drawer).loss},
+	{name: "stall during a request", kinds: []Kind{requestStalls}, hits: []*workloadKind{collections, transactions, strongTransactions}, mayMiss: true, draw: (*drawer).stalls},
 	{name: "slow link", kinds: []Kind{Distance}, tables: acrossRegions, draw: (*drawer).distance},
 
 	{name: "clock jump", kinds: []Kind{Clock, ClockAll}, draw: (*drawer).clock,

@@ -24,16 +24,16 @@ var (
 	errSinkDown       = errors.New("simulated failure of a destination")
 )
 
-func (w *World) failDestinations(e Event) {
+func (w *World) beginTimedFault(e Event) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.mu.destinationFaults[e.Kind] = time.Now().Add(e.Amount)
+	w.mu.timedFaults[e.Kind] = time.Now().Add(e.Amount)
 }
 
-// suffers reports whether a request to a destination meets a fault.
-func (w *World) suffers(kind Kind) bool {
+// faultActive reports whether a request meets a timed fault.
+func (w *World) faultActive(kind Kind) bool {
 	w.mu.Lock()
-	active := time.Now().Before(w.mu.destinationFaults[kind])
+	active := time.Now().Before(w.mu.timedFaults[kind])
 	w.mu.Unlock()
 	if active {
 		w.notice(kind)
@@ -98,10 +98,10 @@ type sinkClient struct {
 // has died or given up meanwhile.
 func (c sinkClient) do(ctx context.Context, name string, request func(*sink) error) error {
 	delay := storeLatency
-	if c.s.suffers(destinationsDown) || c.process.killed.Load() || ctx.Err() != nil {
+	if c.s.faultActive(destinationsDown) || c.process.killed.Load() || ctx.Err() != nil {
 		return errors.Join(errSinkDown, ctx.Err())
 	}
-	if c.s.suffers(destinationsSlow) {
+	if c.s.faultActive(destinationsSlow) {
 		delay += time.Duration(c.s.random.below(int64(5 * time.Second)))
 	}
 	time.Sleep(delay)
@@ -109,7 +109,7 @@ func (c sinkClient) do(ctx context.Context, name string, request func(*sink) err
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	err := request(s)
-	if c.s.suffers(destinationsLossy) && c.s.random.below(2) == 0 {
+	if c.s.faultActive(destinationsLossy) && c.s.random.below(2) == 0 {
 		return errSinkDown
 	}
 	return cmp.Or(ctx.Err(), err)

@@ -72,8 +72,8 @@ func (w *World) apply(ctx context.Context, e Event) error {
 		r.fillDisks(e, n)
 	case StoreDown, StoreSlow, StoreLossy, StoreUp:
 		r.storeFault.Store(&e)
-	case destinationsDown, destinationsSlow, destinationsLossy, destinationsPartial:
-		w.failDestinations(e)
+	case destinationsDown, destinationsSlow, destinationsLossy, destinationsPartial, requestStalls:
+		w.beginTimedFault(e)
 	case KillStrongLeader:
 		return w.killStrongLeader()
 	case DrainNode:
@@ -233,7 +233,7 @@ func (w *World) heal() error {
 	w.net.HealAll()
 	w.lay()
 	w.mu.Lock()
-	clear(w.mu.destinationFaults)
+	clear(w.mu.timedFaults)
 	w.mu.Unlock()
 	for _, r := range w.Regions {
 		w.loss.set(r, Weather{})

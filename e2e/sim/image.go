@@ -52,7 +52,17 @@ func (a attribute) String() string {
 	return a.S + a.N
 }
 
-func (i image) name() string { return i["id"].S }
+// name identifies an item. Only those of collections share a partition key.
+func (i image) name() string {
+	if strings.HasPrefix(i["id"].S, collectionPrefix) {
+		return i["id"].S + " line " + i["line"].N
+	}
+	return i["id"].S
+}
+
+func nameOfKey(key item.Item) string {
+	return image{"id": attributeOf(key.Get("id")), "line": attributeOf(key.Get("line"))}.name()
+}
 
 // value is what copies of an item are compared by, and is empty for an absent one. An item of the
 // history has a single value. Any other is composite, and is represented by all its attributes.

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"sync"
@@ -67,6 +68,7 @@ type Process struct {
 	Node       *node.Node
 	Replicator *replication.Replicator
 	server     *process.Process
+	client     *http.Transport
 	dir        string
 	killed     atomic.Bool
 	restarting atomic.Bool
@@ -125,6 +127,7 @@ func (n *Node) Boot() error {
 	n.lives++
 	p := &Process{node: n, started: make(chan struct{}), dir: filepath.Join(w.options.Dir, fmt.Sprintf("%s.%d", n.host, n.lives))}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
+	p.client = p.newClient()
 	if err := n.disk.mount(p.dir); err != nil {
 		return fmt.Errorf("boot %s: %w", n.host, err)
 	}
@@ -368,6 +371,7 @@ func (p *Process) close() error {
 		}
 	}
 	p.joining.Wait()
+	p.client.CloseIdleConnections()
 	err := p.server.Close()
 	p.node.region.rebuilds.Add(p.server.Indexes().Rebuilds())
 	return err

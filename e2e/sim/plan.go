@@ -166,7 +166,7 @@ func (e Event) String() string {
 		return fmt.Sprintf("%s %s %v", s, regionNames[e.Region], e.Amount)
 	case Loss:
 		return fmt.Sprintf("%s in %s %+v", s, regionNames[e.Region], e.Weather)
-	case destinationsDown, destinationsSlow, destinationsLossy, destinationsPartial:
+	case destinationsDown, destinationsSlow, destinationsLossy, destinationsPartial, requestStalls:
 		return fmt.Sprintf("%s for %v", s, e.Amount)
 	case HealRegions, KillStrongLeader, Convert, DeleteReplicas:
 		return s
@@ -460,7 +460,7 @@ func (d *drawer) handover(at, _ time.Duration) {
 // of the region: what nobody remembers who is there cannot be noticed.
 func (d *drawer) diskBack() {
 	region := d.region()
-	d.plan.Events = slices.DeleteFunc(d.plan.Events, func(e Event) bool { return e.Region == region && e.ends() })
+	d.plan.Events = slices.DeleteFunc(d.plan.Events, func(e Event) bool { return e.Region == region && e.ends() || e.Kind == requestStalls })
 	nodes := d.Perm(nodesPerRegion)
 	back, stale, ahead := nodes[0], nodes[1], nodes[2]
 	at := time.Duration(0)

@@ -79,7 +79,7 @@ func (h *Holding) add(t *catalog.Table, stored machine.Stored) error {
 	if err != nil {
 		return err
 	}
-	id := traffic.Key{Table: t.Name, Name: attributes.Get("id").Str()}.String()
+	id := traffic.Key{Table: t.Name, Name: nameOfKey(attributes)}.String()
 	value, tag, err := content(stored.Item)
 	if err != nil {
 		return err

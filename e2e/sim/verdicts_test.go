@@ -232,7 +232,7 @@ func TestCoverageOmitsFaultsThatMiss(t *testing.T) {
 		for _, kind := range []Kind{Kill, KillAll, Restart, Handover, Reset, DisksFull, StoreDown, destinationsDown} {
 			err = errors.Join(err, s.Apply(s.life, Event{Kind: kind, OtherNode: 1, Amount: time.Second}))
 		}
-		s.suffers(destinationsDown) // as a delivery does
+		s.faultActive(destinationsDown) // as a delivery does
 		rec.applied, rec.noticed = append(s.mu.applied, Event{Kind: DamageFile}), s.mu.noticed
 		return err
 	}); err != nil {

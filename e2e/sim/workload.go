@@ -27,6 +27,7 @@ var workloads = []*workloadKind{
 	indexes,
 	partitionedIndexes,
 	transactions,
+	collections,
 	ttl,
 	merge,
 	vectors,

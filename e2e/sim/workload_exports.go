@@ -182,6 +182,9 @@ func readLines[T any](ctx context.Context, store objstore.Store, key string) (li
 // keyedByID is the key schema of a table whose only key is "id".
 const keyedByID = `"KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}], "AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}]`
 
+const keyedByIDAndLine = `"KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}, {"AttributeName": "line", "KeyType": "RANGE"}],
+	"AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}, {"AttributeName": "line", "AttributeType": "N"}]`
+
 // exportAndImport returns the items of a full export, after it has checked that an import yields the same.
 func (x *exportRun) exportAndImport(ctx context.Context, s source, name, parameters string) (map[string]string, error) {
 	rows, dir, err := x.export(ctx, s, name, nil, parameters)
@@ -194,10 +197,14 @@ func (x *exportRun) exportAndImport(ctx context.Context, s source, name, paramet
 			ImportedItemCount                       int
 		}
 	}
+	keys := keyedByID
+	if s.table == x.plan.sharedTable() && !x.noSortKey {
+		keys = keyedByIDAndLine
+	}
 	i := &out.ImportTableDescription
 	if err := x.request(ctx, s.region, dynamoDB+"ImportTable", fmt.Sprintf(`{"ClientToken": %q, "InputFormat": "DYNAMODB_JSON", "InputCompressionType": "GZIP",
 		"TableCreationParameters": {"TableName": %[1]q, "BillingMode": "PAY_PER_REQUEST", %s},
-		"S3BucketSource": {"S3Bucket": %q, "S3KeyPrefix": "%s/data/"}}`, name, keyedByID, exportBucket, dir), &out); err != nil {
+		"S3BucketSource": {"S3Bucket": %q, "S3KeyPrefix": "%s/data/"}}`, name, keys, exportBucket, dir), &out); err != nil {
 		return nil, err
 	}
 	if err := x.awaitJob(ctx, s.region, "Import", i.ImportArn, &out, &i.ImportStatus); err != nil {

@@ -99,7 +99,7 @@ func (c sinkClient) DescribeStreamSummary(ctx context.Context, in *sdk.DescribeS
 func (c sinkClient) PutRecords(ctx context.Context, in *sdk.PutRecordsInput, _ ...func(*sdk.Options)) (out *sdk.PutRecordsOutput, _ error) {
 	if err := c.do(ctx, *in.StreamName, func(s *sink) (err error) {
 		s.kinesis.SetFault(kinesistest.Healthy)
-		if c.s.suffers(destinationsPartial) {
+		if c.s.faultActive(destinationsPartial) {
 			s.kinesis.SetFault(kinesistest.Throttling)
 		}
 		count := map[string]int{}

@@ -48,13 +48,14 @@ type bank struct {
 
 func (b *bank) runTeller(ctx context.Context, r *Region) {
 	random := randomFor(b.plan.Seed, "teller in "+r.Name)
+	client := r.newSDKClient("SDK of the teller")
 	for n := 0; duty.Sleep(ctx, upTo(random, 4*b.plan.Pause)); n++ {
 		// A replica that is deleted and added again forgets its tokens.
 		if !r.use(traffic.Key{Table: Orders}) {
 			continue
 		}
 		if wallets := random.Perm(walletsPerRegion); random.IntN(3) > 0 {
-			b.transfer(ctx, r, fmt.Sprint("transfer-", r.Name, "-", n), wallets[0], wallets[1], 1+random.IntN(openingBalance*2/3))
+			b.transfer(ctx, client, fmt.Sprint("transfer-", r.Name, "-", n), wallets[0], wallets[1], 1+random.IntN(openingBalance*2/3))
 		} else {
 			_ = b.audit(ctx, r) // faults cause errors
 		}
@@ -65,7 +66,8 @@ func (b *bank) runTeller(ctx context.Context, r *Region) {
 func (b *bank) wallet(r *Region, i int) string { return b.key(fmt.Sprint("wallet ", r.Name, " ", i)) }
 
 // transfer sends every fourth transaction twice even if it succeeds, as if the response had been lost.
-func (b *bank) transfer(ctx context.Context, r *Region, receipt string, from, to, amount int) {
+func (b *bank) transfer(ctx context.Context, client *sdkClient, receipt string, from, to, amount int) {
+	r := client.region
 	values := fmt.Sprintf(`"ExpressionAttributeValues": {":opening": {"N": "%d"}, ":amount": {"N": "%d"}}`, openingBalance, amount)
 	body := fmt.Sprintf(`{"ClientRequestToken": %[1]q, "TransactItems": [
 		{"Update": {"TableName": %[2]q, "Key": {%[3]s}, "UpdateExpression": "SET cents = if_not_exists(cents, :opening) - :amount",
@@ -73,14 +75,11 @@ func (b *bank) transfer(ctx context.Context, r *Region, receipt string, from, to
 		{"Update": {"TableName": %[2]q, "Key": {%[4]s}, "UpdateExpression": "SET cents = if_not_exists(cents, :opening) + :amount", %[6]s}},
 		{"Update": {"TableName": %[2]q, "Key": {%[5]s}, "UpdateExpression": "ADD n :one", "ExpressionAttributeValues": {":one": {"N": "1"}}}}]}`,
 		receipt, Orders, b.wallet(r, from), b.wallet(r, to), b.key(receipt), values)
-	outcome, _ := r.attempt(ctx, "TransactWriteItems", body, nil)
-	for retries := 0; retries < 2 && (outcome == check.Unknown || outcome == check.Done && retries == 0 && amount%4 == 0); retries++ {
-		// The refusal of a retry says nothing about the first attempt.
-		if again, _ := r.attempt(ctx, "TransactWriteItems", body, nil); again == check.Done {
-			outcome = check.Done
-		}
+	var token check.Token
+	if client.transact(ctx, &token, body); token.Outcome() == check.Done && amount%4 == 0 {
+		client.transact(ctx, &token, body)
 	}
-	b.receipts.add(receipt, outcome)
+	b.receipts.add(receipt, token.Outcome())
 }
 
 // audit reads all wallets of a region in one transaction. It returns an error if it cannot.

@@ -79,7 +79,7 @@ func (c sinkClient) RoundTrip(req *http.Request) (*http.Response, error) {
 	response := "{}"
 	if err := c.do(req.Context(), req.URL.Path[1:], func(s *sink) error {
 		for _, r := range event.Records {
-			if c.s.suffers(destinationsPartial) && c.s.random.below(3) == 0 {
+			if c.s.faultActive(destinationsPartial) && c.s.random.below(3) == 0 {
 				response = fmt.Sprintf(`{"batchItemFailures": [{"itemIdentifier": %q}]}`, r.DynamoDB.SequenceNumber)
 				break
 			}

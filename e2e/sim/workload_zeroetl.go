@@ -99,7 +99,7 @@ func (w *fakeWarehouse) commit(c commit, changes []sqldb.Change) error {
 		if err != nil {
 			return err
 		}
-		c.written = append(c.written, change{key: row.Key.Get("id").Str(), after: written.value()})
+		c.written = append(c.written, change{key: nameOfKey(row.Key), after: written.value()})
 	}
 	c.rows = applied(c.rows, c.written)
 	w.commits, w.state.Watermark = append(w.commits, c), c.watermark

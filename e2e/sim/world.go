@@ -144,8 +144,8 @@ type World struct {
 		requests map[string]int
 		// noticed is the kinds of fault that have affected a process: see faultClass.mayMiss.
 		noticed []Kind
-		// destinationFaults has the end of each fault of the destinations.
-		destinationFaults map[Kind]time.Time
+		// timedFaults has the end of each fault that no event ends.
+		timedFaults map[Kind]time.Time
 	}
 }
 
@@ -176,7 +176,7 @@ func New(o Options) *World {
 		net: net, gossip: memnet.New(net.Link), loss: newLoss(o.Seed), removedNodes: make(chan *Node),
 		restarts: make(chan *Process, 64), objects: objstore.NewMemory(), random: newSharedRandom(o.Seed),
 	}
-	w.mu.requests, w.mu.destinationFaults = map[string]int{}, map[Kind]time.Time{}
+	w.mu.requests, w.mu.timedFaults = map[string]int{}, map[Kind]time.Time{}
 	o.Log.begin = w.begin
 	for i := range o.Regions {
 		r := &Region{world: w, index: i, Name: regionNames[i]}

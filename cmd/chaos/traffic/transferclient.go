@@ -20,28 +20,24 @@ type transfer struct {
 // transfer in the next region after it has succeeded, as if the response had been lost.
 func (t *Transfers) transfer(ctx context.Context, home int, x transfer) {
 	operation, body := t.request(x)
-	outcome, attempts := check.Refused, 0
+	token, attempts := check.Token{}, 0
 	attempt := func() {
 		region := (home + attempts) % len(t.Regions)
 		got, err := t.Call(ctx, region, operation, body, nil)
-		switch text := fmt.Sprint(err); {
-		case got == check.Done && attempts > 0:
+		if attempts++; got == check.Done && attempts > 1 {
 			t.count(&t.counts.Retries)
-		case strings.Contains(text, "IdempotentParameterMismatch"), outcome == check.Done && strings.Contains(text, "TransactionCanceledException"):
-			t.violated(region, &check.Violation{Promise: tokensShared, Detail: fmt.Sprintf("transfer %d: %v", x.number, err)})
 		}
-		// The refusal of a retry says nothing about an earlier attempt.
-		if attempts++; got != check.Refused {
-			outcome = got
+		if !token.Add(got, err) {
+			t.violated(region, &check.Violation{Promise: tokensShared, Detail: fmt.Sprintf("transfer %d: %v", x.number, err)})
 		}
 	}
 	x.bank.history.Do(home, func(record *check.Transaction) {
-		for attempts == 0 || outcome == check.Unknown && attempts < len(t.Regions) {
+		for attempts == 0 || token.Outcome() == check.Unknown && attempts < len(t.Regions) {
 			attempt()
 		}
-		record.Outcome, record.Visits = outcome, []check.Visit{{List: x.from, Append: x.number}, {List: x.to, Append: x.number}}
+		record.Outcome, record.Visits = token.Outcome(), []check.Visit{{List: x.from, Append: x.number}, {List: x.to, Append: x.number}}
 	})
-	if outcome == check.Done {
+	if token.Outcome() == check.Done {
 		if t.count(&t.counts.Transfers); x.number%3 == 0 {
 			attempt()
 		}

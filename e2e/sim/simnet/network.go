@@ -103,6 +103,14 @@ func (n *Network) CutOneWay(from, to string) {
 	p.cut = true
 }
 
+// Stall holds back what goes from one host to the other for some time, as a lost packet does in TCP.
+func (n *Network) Stall(from, to string, d time.Duration) {
+	p := n.path(route{from, to})
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.heldUntil = time.Now().Add(max(d, time.Until(p.heldUntil)))
+}
+
 // Heal undoes Cut and CutOneWay, both ways. What was held back arrives after the
 // path's delay.
 func (n *Network) Heal(a, b string) {
