@@ -25,7 +25,8 @@ TEST    := $(GO) test $(NO_PGO) -vet=off
 # tests, the linters, the binary under test and earlier releases. The compiler and linker need a
 # third less time without debug information and with rare garbage collection.
 # `make demo` has the same settings, so that it and `make test` compile for each other.
-GATE         := test test-features test-integration test-race lint stress demo
+# So have `make sim` and `make replay`, which compile everything once more with their overlay.
+GATE         := test test-features test-integration test-race lint stress demo sim replay-run
 GATE_GOFLAGS := $(shell $(GO) env GOFLAGS) $(NO_PGO) -trimpath -gcflags=all=-dwarf=false '-toolexec=env GOGC=off GOMEMLIMIT=1GiB'
 $(GATE): export GOFLAGS := $(GATE_GOFLAGS)
 $(GATE): export CGO_ENABLED := 0
@@ -152,8 +153,19 @@ kubernetes-test: ## the chart, on a real Kubernetes that it installs and starts 
 conformance: ## DynamoDB's behaviour, against any endpoint: make conformance [ENDPOINT=http://localhost:8000]
 	ENDPOINT=$(ENDPOINT) $(GO) test -count 1 -timeout 60m ./e2e/conformance $(ARGS)
 
-sim: ## more seeds of the simulator: make sim COMBINED=1000 SEEDS=2000 STRONG=200 BACKUPS=200 SPLITS=1000 INDEXES=200 DAMAGE=200 REPLICAS=200 DELIVERY=100 FAILOVER=200 MERGE=200 MISTAKES=200
-	SIM_COMBINED=$(or $(COMBINED),1000) SIM_SEEDS=$(or $(SEEDS),2000) SIM_STRONG=$(or $(STRONG),200) SIM_BACKUPS=$(or $(BACKUPS),200) SIM_SPLITS=$(or $(SPLITS),1000) SIM_INDEXES=$(or $(INDEXES),200) SIM_DAMAGE=$(or $(DAMAGE),200) SIM_REPLICAS=$(or $(REPLICAS),200) SIM_DELIVERY=$(or $(DELIVERY),100) SIM_FAILOVER=$(or $(FAILOVER),200) SIM_MERGE=$(or $(MERGE),200) SIM_MISTAKES=$(or $(MISTAKES),200) SIM_DISKS=10 SIM_NIGHTS=5 $(GO) test -v -timeout 360m -run 'TestCombinedSeeds|TestSeeds|TestStrongSeeds|TestBackupSeeds|TestSplitSeeds|TestIndexSeeds|TestDamageSeeds|TestReplicaSeeds|TestDeliverySeeds|TestFailoverSeeds|TestMergeSeeds|TestMistakeSeeds|TestDisksGoBack|TestNights' ./e2e/sim
+# e2e/internal/replay reads the variables of these two targets from its environment: see docs/design/replay.md.
+sim: ## many seeds of the simulator, under schedules that replay: make sim [KIND=combined,strong] [FROM=1] [PLANS=100] [SCHEDULES=3] [JOBS=2] [FAILFAST=1]; plans by kind: COMBINED=1000 SEEDS=2000 STRONG=200 BACKUPS=200 SPLITS=1000 INDEXES=200 DAMAGE=200 REPLICAS=200 DELIVERY=100 FAILOVER=200 MERGE=200 MISTAKES=200
+	@$(GO) run ./e2e/internal/replay
+
+# After a failure the last line is make's own, so make is given the message with the hash.
+REPLAY_ERROR = $(STATE)/replay-$(shell echo $$PPID).error
+.PHONY: replay replay-run
+replay: replay-run ## repeat one run of the simulator exactly: make replay KIND=combined SEED=78 SCHEDULE=1
+	@$(if $(shell cat $(REPLAY_ERROR) 2>/dev/null),$(error $(shell cat $(REPLAY_ERROR); rm $(REPLAY_ERROR))))
+
+replay-run:
+	@mkdir -p $(STATE) && rm -f $(REPLAY_ERROR)
+	@$(GO) run ./e2e/internal/replay -one -error-file $(REPLAY_ERROR)
 
 model: build ## the model-based test of the API, over successive seeds: make model [DURATION=30m] [SEED=100]
 	ROUNDTABLE_BINARY=$(CURDIR)/$(BINARY) MODEL_DURATION=$(or $(DURATION),30m) MODEL_SEED=$(SEED) $(GO) test $(NO_PGO) -count 1 -v -timeout 0 ./e2e/model

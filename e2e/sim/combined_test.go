@@ -26,7 +26,7 @@ const coveringSeeds = 1000
 // whose plan was changed by SIM_STORM, SIM_CALM or SIM_WITHOUT is neither skipped nor appended.
 func TestCombinedSeeds(t *testing.T) {
 	t.Parallel()
-	report := coverageReport{path: os.Getenv("SIM_REPORT"), seeds: map[uint64]sim.Coverage{}}
+	report := coverageReport{path: os.Getenv("SIM_REPORT"), seeds: map[uint64][]sim.Coverage{}}
 	if err := report.read(); err != nil {
 		t.Fatal(err)
 	}
@@ -63,11 +63,11 @@ func TestCombinedSeeds(t *testing.T) {
 	})
 }
 
-// coverageReport has what each seed that passed has exercised.
+// coverageReport has what each seed that passed has exercised, under each of its schedules.
 type coverageReport struct {
 	path  string
 	mu    sync.Mutex
-	seeds map[uint64]sim.Coverage
+	seeds map[uint64][]sim.Coverage
 }
 
 type reportLine struct {
@@ -83,7 +83,7 @@ func (r *coverageReport) read() error {
 	for decoder := json.NewDecoder(bytes.NewReader(data)); err == nil && decoder.More(); {
 		var line reportLine
 		err = decoder.Decode(&line)
-		r.seeds[line.Seed] = line.Coverage
+		r.seeds[line.Seed] = append(r.seeds[line.Seed], line.Coverage)
 	}
 	return err
 }
@@ -91,7 +91,7 @@ func (r *coverageReport) read() error {
 func (r *coverageReport) add(seed uint64, c sim.Coverage) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.seeds[seed] = c; r.path == "" {
+	if r.seeds[seed] = append(r.seeds[seed], c); r.path == "" {
 		return nil
 	}
 	f, err := os.OpenFile(r.path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
@@ -103,7 +103,7 @@ func (r *coverageReport) add(seed uint64, c sim.Coverage) error {
 
 func (r *coverageReport) missing() []sim.Pair {
 	exercised := map[sim.Pair]bool{}
-	for _, c := range r.seeds {
+	for _, c := range slices.Concat(slices.Collect(maps.Values(r.seeds))...) {
 		for _, pair := range c.Pairs() {
 			exercised[pair] = true
 		}
@@ -113,7 +113,7 @@ func (r *coverageReport) missing() []sim.Pair {
 
 // TestCombinedPlansCover checks the plans without running them.
 func TestCombinedPlansCover(t *testing.T) {
-	planned, legal := coverageReport{seeds: map[uint64]sim.Coverage{}}, map[sim.Pair]bool{}
+	planned, legal := coverageReport{seeds: map[uint64][]sim.Coverage{}}, map[sim.Pair]bool{}
 	for _, pair := range sim.LegalPairs() {
 		legal[pair] = true
 	}
@@ -122,8 +122,8 @@ func TestCombinedPlansCover(t *testing.T) {
 		if again := sim.DrawCombined(seed, 0); !reflect.DeepEqual(plan, again) {
 			t.Fatalf("seed %d has two plans:\n%+v\n%+v", seed, plan, again)
 		}
-		planned.seeds[seed] = plan.Coverage()
-		for _, pair := range planned.seeds[seed].Pairs() {
+		planned.seeds[seed] = []sim.Coverage{plan.Coverage()}
+		for _, pair := range plan.Coverage().Pairs() {
 			if !legal[pair] {
 				t.Fatalf("seed %d plans %q, which is not legal", seed, pair)
 			}

@@ -3,7 +3,6 @@ package sim_test
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -126,7 +125,7 @@ func explain(t *testing.T, rec *sim.Record, err error) {
 
 // saveLog writes the whole log to a file, and returns a message that says where.
 func saveLog(seed uint64, log *sim.Log) string {
-	name := filepath.Join(os.TempDir(), fmt.Sprintf("roundtable-sim-%d.log", seed))
+	name := logPath(seed)
 	if err := os.WriteFile(name, []byte(strings.Join(log.Lines(true), "\n")), 0o644); err != nil {
 		return "cannot save the nodes' log: " + err.Error()
 	}
@@ -141,7 +140,7 @@ const tellEvery = 15 * time.Second
 func (s *summary) tell(seed uint64, failed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.over++; failed {
+	if s.over++; failed && !isolated {
 		s.failed++
 		storm := ""
 		if text := os.Getenv("SIM_STORM"); text != "" {

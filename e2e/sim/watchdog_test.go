@@ -44,7 +44,7 @@ func runWithin(t *testing.T, limit time.Duration, plan sim.Plan, twist sim.Twist
 // watch aborts a run after limit. If the run still does not end, it crashes the test
 // binary with all stacks: a bubble cannot be stopped from outside.
 func watch(t *testing.T, limit time.Duration, plan sim.Plan, twist sim.Twist) (rec *sim.Record) {
-	dir, err := sim.FastDir()
+	dir, err := dataDir()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,12 +58,10 @@ func watch(t *testing.T, limit time.Duration, plan sim.Plan, twist sim.Twist) (r
 		debug.SetTraceback("all")
 		panic(fmt.Sprintf("%s: seed %d is stuck after %v of real time", t.Name(), plan.Seed, limit+abortGrace))
 	}).Stop()
+	// This is deferred because synctest panics if the run has leaked a goroutine.
 	defer func() {
-		// The engine blocks a compaction for ever if it reads damage. Such a run cannot be checked for leaks.
-		if rec != nil && rec.Damaged {
-			if r := recover(); r != nil && !strings.Contains(fmt.Sprint(r), "blocked goroutines remain") {
-				panic(r)
-			}
+		if isolated && rec != nil {
+			reportObserved(rec)
 		}
 	}()
 	synctest.Test(t, func(t *testing.T) { rec = sim.Run(plan, dir, twist) })

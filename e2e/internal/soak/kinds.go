@@ -11,6 +11,8 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/roundtabledb/roundtable/e2e/internal/replay/simkind"
 )
 
 // kind is one way to search for failures, with its totals so far.
@@ -31,37 +33,13 @@ type kind struct {
 
 func (k *kind) fullSize() int { return max(k.full, 1+k.extra) }
 
-// simulations are the simulator's tests that take seeds, with the variable that says how many.
-var simulations = []struct {
-	test, variable string
-	seeds          uint64
-}{
-	{"TestCombinedSeeds", "SIM_COMBINED", 30},
-	{"TestSeeds", "SIM_SEEDS", 16},
-	{"TestStrongSeeds", "SIM_STRONG", 8},
-	{"TestSplitSeeds", "SIM_SPLITS", 8},
-	{"TestBackupSeeds", "SIM_BACKUPS", 6},
-	{"TestIndexSeeds", "SIM_INDEXES", 2},
-	{"TestDamageSeeds", "SIM_DAMAGE", 8},
-	{"TestReplicaSeeds", "SIM_REPLICAS", 6},
-	{"TestDeliverySeeds", "SIM_DELIVERY", 3},
-	{"TestFailoverSeeds", "SIM_FAILOVER", 6},
-	{"TestMergeSeeds", "SIM_MERGE", 8},
-	{"TestMistakeSeeds", "SIM_MISTAKES", 6},
-	{"TestDisksGoBack", "SIM_DISKS", 1},
-	{"TestNights", "SIM_NIGHTS", 1},
-}
-
 func allKinds(ctx context.Context) ([]*kind, error) {
 	t, err := findTargets(ctx)
 	if err != nil {
 		return nil, err
 	}
 	return []*kind{
-		{name: "sim", full: len(simulations), step: func(seed uint64) step {
-			s := pick(simulations, seed)
-			return step{env: fmt.Sprintf("SIM_FROM=%d %s=%d", seed*100, s.variable, s.seeds), tests: "^" + s.test + "$", pkg: "./e2e/sim"}
-		}},
+		{name: "sim", full: len(simkind.All) + 1, step: simStep},
 		{name: "placement", step: func(seed uint64) step {
 			return step{env: fmt.Sprintf("PLACEMENT_FROM=%d PLACEMENT_SEEDS=50", seed*50), tests: "^TestRegionHeals$", pkg: "./cluster/placement"}
 		}},
@@ -98,6 +76,15 @@ func allKinds(ctx context.Context) ([]*kind, error) {
 			return step{env: fmt.Sprintf("ENDURANCE_DURATION=1h ENDURANCE_SEED=%d", seed), flags: "-timeout=3h", tests: "^TestEndurance$", pkg: "./e2e/endurance"}
 		}},
 	}, nil
+}
+
+// simStep takes turns at the kinds of simulation, and at the tests of the overlay that they are built with.
+func simStep(seed uint64) step {
+	steps := []step{{env: "OVERLAY_BUILD=1", pkg: "./e2e/internal/replay/overlay"}}
+	for _, k := range simkind.All {
+		steps = append(steps, step{command: fmt.Sprintf("make sim KIND=%s FROM=%d PLANS=%d", k.Name, seed*100, k.SoakPlans)})
+	}
+	return pick(steps, seed)
 }
 
 func pick[T any](list []T, seed uint64) T { return list[seed%uint64(len(list))] }

@@ -78,23 +78,11 @@ func TestFuzzFailureIsReplayed(t *testing.T) {
 	}
 }
 
-// A pattern that matches no test would pass without running anything.
-func TestSimulationsExist(t *testing.T) {
-	var source strings.Builder
-	files, _ := filepath.Glob("../../sim/*_test.go")
-	for _, name := range files {
-		text, err := os.ReadFile(name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		source.Write(text)
-	}
-	for _, s := range simulations {
-		for _, want := range []string{"func " + s.test + "(", `"` + s.variable + `"`} {
-			if !strings.Contains(source.String(), want) {
-				t.Errorf("the simulator's tests lack %s", want)
-			}
-		}
+func TestSimulatorFailureIsReplayed(t *testing.T) {
+	const failure = `printf 'FAIL\n    commit abc\n    make replay KIND=strong SEED=7 SCHEDULE=2\n'; `
+	got := step{command: failure + failure + "exit 2"}.run(t.Context()).reproduce
+	if diff := cmp.Diff([]string{"make replay KIND=strong SEED=7 SCHEDULE=2 # at commit abc"}, got); diff != "" {
+		t.Error(diff)
 	}
 }
 

@@ -49,6 +49,9 @@ type result struct {
 	skipped bool
 }
 
+// replayCommand matches what `make sim` prints for a failure.
+var replayCommand = regexp.MustCompile(`(?m)^ +(commit .*)\n +(make replay .*)$`)
+
 func (s step) run(ctx context.Context) result {
 	line := s.String()
 	if s.command == "" {
@@ -68,7 +71,12 @@ func (s step) run(ctx context.Context) result {
 	for _, test := range failed {
 		r.reproduce = append(r.reproduce, s.only(test, output).String())
 	}
-	if len(failed) == 0 && (!r.detectorCrashed || strings.Contains(output, "WARNING: DATA RACE")) {
+	for _, m := range replayCommand.FindAllStringSubmatch(output, -1) {
+		if command := m[2] + " # at " + m[1]; !slices.Contains(r.reproduce, command) {
+			r.reproduce = append(r.reproduce, command)
+		}
+	}
+	if len(r.reproduce) == 0 && (!r.detectorCrashed || strings.Contains(output, "WARNING: DATA RACE")) {
 		r.reproduce = []string{s.String()}
 	}
 	return r
