@@ -303,6 +303,8 @@ func (d *Deployment) config(n *Node) process.Config {
 			Fatal: func(err error) { d.t.Errorf("node %s failed: %v", n.Name, err) },
 		},
 	}
+	// Other tests share the real CPU, so its load must not throttle this one.
+	c.AdmissionControl, c.Tuning.CPUBusy = true, func() bool { return false }
 	d.connect(n, &c)
 	if d.opts.Durable {
 		c.Node.Dir = n.Dir()

@@ -66,6 +66,12 @@ func (p *Process) post(ctx context.Context, operation, body string, out any) err
 	}
 	req.Host = "localhost" // the simulated client runs on the node's machine, as an operator would
 	req.Header.Set("Content-Type", "application/x-amz-json-1.0")
+	if p.client.TLSClientConfig != nil {
+		req.URL.Scheme = "https"
+	}
+	if err := p.node.region.sign(req, body); err != nil {
+		return err
+	}
 	resp, err := p.client.RoundTrip(req)
 	if err != nil {
 		return err

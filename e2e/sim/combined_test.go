@@ -165,3 +165,13 @@ func TestUnknownWorkloadIsRefused(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestAdmissionControlRejects(t *testing.T) {
+	t.Parallel()
+	plan := sim.DrawCombined(1, 10*time.Second)
+	plan = sim.Plan{Seed: 1, Regions: 1, Shared: 1, Partitions: 1, Network: plan.Network, Storm: plan.Storm}
+	plan.Workloads = []string{"admission control", "production settings"}
+	if rec := runSeed(t, plan); rec.Work["admission control"] == 0 {
+		t.Error("no write was rejected")
+	}
+}

@@ -27,6 +27,8 @@ import (
 	"github.com/roundtabledb/roundtable/storage/seal"
 )
 
+const deploymentName = "sim"
+
 // logSegment is the size of the log's files: so small that nodes fill, clean
 // and remove some in the time that they have.
 const logSegment = 256 << 10
@@ -52,6 +54,8 @@ type Node struct {
 	unused, removing atomic.Bool
 	// full makes the disk report that it is full.
 	full atomic.Bool
+	// overloaded makes the machine report a saturated CPU and storage debt.
+	overloaded atomic.Bool
 	// founder is set if the node has bootstrapped the multi-region cluster.
 	founder bool
 	// restarts counts those that its processes have requested.
@@ -180,7 +184,7 @@ func (p *Process) config() process.Config {
 	n, w := p.node, p.node.region.world
 	o, seeds := &w.options, n.region.inService()
 	c := process.Config{
-		Cluster: "sim", Remotes: w.remotes(n.region), CompareEvery: -1, Logger: p.logger(),
+		Cluster: deploymentName, AdmissionControl: true, Remotes: w.remotes(n.region), CompareEvery: -1, Logger: p.logger(),
 		DialRemote: func(ctx context.Context, _, address string) (net.Conn, error) { return p.dial(ctx, address) },
 		Tuning:     process.Tuning{Replication: o.tuneReplication, Unions: p.tuneUnions, JobConcurrency: 2, WatermarkInterval: watermarkInterval},
 		Node: node.Config{
@@ -193,6 +197,7 @@ func (p *Process) config() process.Config {
 			Faults: o.Faults[n.region.Name], Fatal: p.fatal,
 		},
 	}
+	c.Tuning.CPUs, c.Tuning.CPUBusy, c.Tuning.StorageDebt = 2, n.overloaded.Load, n.load
 	if o.Compare {
 		c.CompareEvery = compareEvery
 	}

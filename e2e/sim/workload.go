@@ -15,6 +15,9 @@ import (
 var workloads = []*workloadKind{
 	convergence,
 	encryption,
+	transportSecurity,
+	authentication,
+	productionSettings,
 	tombstoneGC,
 	antiEntropy,
 	splits,
@@ -32,6 +35,7 @@ var workloads = []*workloadKind{
 	merge,
 	vectors,
 	throttling,
+	overload,
 	writeRegions,
 	pausedReplication,
 	watermarks,

@@ -26,6 +26,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+
 	"github.com/roundtabledb/roundtable/cluster/clock"
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/member"
@@ -112,6 +114,8 @@ type World struct {
 	fullDisks, readOnlyRegions bool
 	// encrypted is set if the nodes encrypt their logs, which hides the writes from the check of durability.
 	encrypted bool
+	// signer is set if the nodes require signatures.
+	signer *v4.Signer
 	// repaired is how many items regions have lost and got back, and compared how many pairs
 	// of them processes had compared when they ended.
 	repaired, compared atomic.Int64

@@ -17,6 +17,9 @@ func Disconnected(ctx context.Context) (closed bool) {
 	if secure, ok := conn.(*tls.Conn); ok {
 		conn = secure.NetConn()
 	}
+	if simulated, ok := conn.(interface{ HungUp() bool }); ok {
+		return simulated.HungUp()
+	}
 	socket, ok := conn.(syscall.Conn)
 	if !ok {
 		return false

@@ -1,9 +1,11 @@
 package process
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net"
+	"runtime"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -128,11 +130,19 @@ type Tuning struct {
 	Indexes     gsi.Tuning
 	// JobConcurrency replaces the default, which depends on the number of CPUs.
 	JobConcurrency int
+	// CPUs replaces GOMAXPROCS in the limits on requests.
+	CPUs int
+	// CPUBusy replaces admission control's measurement of the real CPU. StorageDebt, from 0 to 1, is
+	// a lower bound on the debt that it measures.
+	CPUBusy     func() bool
+	StorageDebt func() float64
 	// WatermarkInterval is how often other regions are asked for their watermarks. Default: a second.
 	WatermarkInterval time.Duration
 	// Tracers, if set, receives the spans, whatever the environment says.
 	Tracers trace.TracerProvider
 }
+
+func (t *Tuning) cpus() int { return cmp.Or(t.CPUs, runtime.GOMAXPROCS(0)) }
 
 func tuned[T any](tune func(*T), options T) T {
 	if tune != nil {

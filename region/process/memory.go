@@ -2,7 +2,6 @@ package process
 
 import (
 	"context"
-	"runtime"
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
@@ -15,7 +14,7 @@ import (
 // limitRequestMemory creates the memory pools of requests. Embedded nodes share them.
 func (p *Process) limitRequestMemory() {
 	if p.config.RequestMemory > 0 {
-		p.shares = fair.New(p.config.RequestMemory, runtime.GOMAXPROCS(0))
+		p.shares = fair.New(p.config.RequestMemory, p.config.Tuning.cpus())
 		p.config.Node.ServingMemory = p.shares.Serving()
 	}
 }

@@ -271,6 +271,15 @@ func (c *conn) Close() error {
 	return nil
 }
 
+// HungUp reports whether the other side's close or reset has arrived, like POLLRDHUP on a socket.
+func (c *conn) HungUp() bool {
+	h := c.in
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	cut, heldUntil := h.path.state()
+	return !cut && (h.mu.broken || h.mu.finished && expired(h.mu.lastAt) && !time.Now().Before(heldUntil))
+}
+
 func (c *conn) LocalAddr() net.Addr  { return c.local }
 func (c *conn) RemoteAddr() net.Addr { return c.remote }
 

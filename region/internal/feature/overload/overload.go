@@ -5,7 +5,6 @@ package overload
 import (
 	"context"
 	"maps"
-	"runtime"
 	"sync"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/node"
 	"github.com/roundtabledb/roundtable/cluster/transport"
 	"github.com/roundtabledb/roundtable/region/httpserve"
 	"github.com/roundtabledb/roundtable/region/internal/admission"
@@ -23,13 +23,33 @@ import (
 // Shortage reports whether clients wait for a resource now, and how many it has turned away in total.
 type Shortage func() (waiting bool, refused int64)
 
+// Machine is what a node runs on. Only simulations set Busy and Debt: see process.Tuning.
+type Machine struct {
+	CPUs int
+	Busy func() bool
+	Debt func() float64
+}
+
+func (m Machine) busy() func(late time.Duration) bool {
+	if m.Busy == nil {
+		return admission.SchedulerBusy(m.CPUs)
+	}
+	return func(time.Duration) bool { return m.Busy() }
+}
+
+func (m Machine) debt(n *node.Node) float64 {
+	if m.Debt == nil {
+		return n.StorageDebt()
+	}
+	return max(m.Debt(), n.StorageDebt())
+}
+
 // Feature exports the *admission.Controller, which is nil unless enabled.
-func Feature(enabled bool, memory, connections Shortage) service.Feature {
+func Feature(enabled bool, m Machine, memory, connections Shortage) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
-		cpus := runtime.GOMAXPROCS(0)
-		peers := &signals{env: env, received: map[cluster.NodeID]signal{}}
+		peers := &signals{env: env, machine: m, received: map[cluster.NodeID]signal{}}
 		c := admission.New(admission.Options{
-			CPUs: cpus, Busy: admission.SchedulerBusy(cpus), Pressure: peers.pressure, Disconnected: httpserve.Disconnected,
+			CPUs: m.CPUs, Busy: m.busy(), Pressure: peers.pressure, Disconnected: httpserve.Disconnected,
 		})
 		r := &resources{controller: c, watches: map[admission.Resource]*watch{
 			admission.Memory: {read: memory}, admission.Connections: {read: connections},

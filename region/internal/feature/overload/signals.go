@@ -34,8 +34,9 @@ type signal struct {
 // signals collects the load of the region's nodes. A node that does not answer, such as one of an
 // older release, counts as unloaded.
 type signals struct {
-	env    *service.Env
-	polled time.Time // used only by pressure
+	env     *service.Env
+	machine Machine
+	polled  time.Time // used only by pressure
 
 	mu       sync.Mutex
 	received map[cluster.NodeID]signal
@@ -45,7 +46,7 @@ func (s *signals) handler(c *admission.Controller) transport.Handler {
 	n := s.env.Node()
 	return func(_ cluster.NodeID, _ cluster.GroupID, _ []byte, reply transport.Reply) {
 		busy, short := c.Report()
-		reply(json.Marshal(signal{Busy: busy, Debt: n.StorageDebt(), Short: short}))
+		reply(json.Marshal(signal{Busy: busy, Debt: s.machine.debt(n), Short: short}))
 	}
 }
 
@@ -80,7 +81,7 @@ func (s *signals) pressure(tables []string) map[string]admission.Pressure {
 		s.poll(home)
 	}
 	nodes := s.current()
-	nodes[home.ID()] = signal{Debt: home.StorageDebt()}
+	nodes[home.ID()] = signal{Debt: s.machine.debt(home)}
 	var short []string
 	for _, got := range nodes {
 		short = append(short, got.Short...)
@@ -97,7 +98,7 @@ func (s *signals) pressure(tables []string) map[string]admission.Pressure {
 		}
 		p := admission.Pressure{Shared: admission.HasOther(short, id)}
 		if at.Node != home {
-			p.Debt = at.Node.StorageDebt() // a strong table
+			p.Debt = s.machine.debt(at.Node) // a strong table
 		} else {
 			for _, partition := range at.Table.Partitions {
 				leader := nodes[leaderOf(home, partition)]
