@@ -27,10 +27,14 @@ type pageResponse struct {
 	LastEvaluatedKey image
 }
 
-func drawPageRequest(random *rand.Rand, at collection) pageRequest {
-	r := pageRequest{collection: at, scan: random.IntN(4) == 0, skip: random.IntN(2) * random.IntN(collectionLines-1), limit: 1 + random.IntN(2)*random.IntN(collectionLines)}
+// drawPageRequest mostly returns a request that begins at the given items.
+func drawPageRequest(random *rand.Rand, at lineRange) pageRequest {
+	r := pageRequest{collection: at.collection, scan: random.IntN(4) == 0, skip: random.IntN(2) * random.IntN(collectionLines-1), limit: 1 + random.IntN(2)*random.IntN(collectionLines)}
 	if !r.scan {
 		r.index, r.backward = at.table == carts && random.IntN(3) == 0, random.IntN(2) == 0
+	}
+	if random.IntN(3) > 0 {
+		r.skip = slices.IndexFunc(r.lines(), func(line int) bool { return at.first <= line && line <= at.last })
 	}
 	return r
 }

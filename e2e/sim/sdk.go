@@ -35,7 +35,7 @@ func (r *Region) attemptAt(ctx context.Context, p *Process, operation, body stri
 	defer cancel()
 	defer context.AfterFunc(p.ctx, cancel)()
 	w, began := r.world, time.Now()
-	defer p.node.mayStall()()
+	defer p.node.mayStall(operation)()
 	err := p.post(ctx, dynamoDB+operation, body, out)
 	w.log.add(true, fmt.Sprintf("    client of %s: %s %.600s: %v, after %v", p.node.host, operation, body, err, time.Since(began)))
 	response, _ := errors.AsType[*apiError](err)

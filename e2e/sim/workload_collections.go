@@ -29,6 +29,11 @@ const (
 // them with consistent Queries and Scans that have a Limit. The history of each item must be linearizable.
 var collections = &workloadKind{
 	name: "item collections", percent: 60,
+	draw: func(d *drawer) {
+		if d.IntN(2) == 0 && !d.plan.has(PutBack) { // a rollback is detected only if the other nodes are reachable
+			d.add(Event{Kind: requestStalls, Amount: d.plan.Storm})
+		}
+	},
 	build: func(s *simulation) workload {
 		c := &collectionRun{simulation: s, history: check.NewHistory(), used: map[string]collection{}}
 		return workload{
@@ -131,11 +136,15 @@ type collectionClient struct {
 // step writes, and at once reads the same collections, as an application that shows the result would.
 func (c collectionClient) step(ctx context.Context) {
 	random := c.sdk.random
-	order := random.Perm(activeCollections)
-	targets := []collection{c.run.active(order[0]), c.run.active(order[1])}
+	var targets []lineRange
+	for _, i := range random.Perm(activeCollections)[:2] {
+		count := 2 + random.IntN(3)
+		first := 1 + random.IntN(collectionLines-count+1)
+		targets = append(targets, lineRange{c.run.active(i), first, first + count - 1})
+	}
 	switch random.IntN(6) {
 	case 0:
-		c.write(ctx, lineWrite{targets[0], 1 + random.IntN(collectionLines), c.drawValue()})
+		c.write(ctx, lineWrite{targets[0].collection, targets[0].first, c.drawValue()})
 	case 1:
 		c.transact(ctx, targets[:1])
 	default:
@@ -146,6 +155,12 @@ func (c collectionClient) step(ctx context.Context) {
 		req := drawPageRequest(random, at)
 		c.sdk.retry(ctx, func() (check.Outcome, error) { return c.read(ctx, req) })
 	}
+}
+
+// lineRange is adjacent items.
+type lineRange struct {
+	collection
+	first, last int
 }
 
 // lineWrite puts an item, or deletes it if the value is empty.
@@ -190,15 +205,14 @@ func (c collectionClient) write(ctx context.Context, w lineWrite) {
 
 // transact writes adjacent items of each collection. A third of the transactions have a condition, whose
 // result another client may change between two attempts.
-func (c collectionClient) transact(ctx context.Context, targets []collection) {
+func (c collectionClient) transact(ctx context.Context, targets []lineRange) {
 	var actions []string
 	var ops []check.Operation
 	random := c.sdk.random
 	for _, at := range targets {
-		count, value := 2+random.IntN(3), c.drawValue()
-		first := 1 + random.IntN(collectionLines-count+1)
-		for line := first; line < first+count; line++ {
-			w := lineWrite{at, line, value}
+		value := c.drawValue()
+		for line := at.first; line <= at.last; line++ {
+			w := lineWrite{at.collection, line, value}
 			action, parameters := w.request()
 			op := c.begin(w)
 			if len(ops) == 0 && random.IntN(3) == 0 {
