@@ -74,8 +74,11 @@ func (s *simulation) attemptTransaction(ctx context.Context, region int, operati
 		const token = `"ClientRequestToken": "`
 		body = strings.Replace(body, token, token+regionNames[region], 1)
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.drawTimeout())
-	defer cancel()
+	if s.plan.combined { // other plans need a certain number of commits
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, s.drawTimeout())
+		defer cancel()
+	}
 	outcome, err := s.Regions[region].attempt(ctx, operation, body, out)
 	if outcome == check.Done && operation != "TransactGetItems" && s.rec.Backups != nil {
 		s.rec.Backups.addStrongCommit()
