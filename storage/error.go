@@ -71,6 +71,9 @@ const (
 	// ReadOnly says that this region does not accept writes to the table. Nothing was changed.
 	// Clients see ReadOnlyRegionException, which DynamoDB lacks and no SDK retries.
 	ReadOnly
+	// TransactionInProgress is DynamoDB's TransactionInProgressException: another request with the same
+	// token decides the outcome. SDKs retry it.
+	TransactionInProgress
 )
 
 var kindNames = [...]string{
@@ -94,6 +97,7 @@ var kindNames = [...]string{
 
 	IdempotentParameterMismatch: "idempotent parameter mismatch",
 	ReadOnly:                    "read-only",
+	TransactionInProgress:       "transaction in progress",
 }
 
 // String names the kind for logs.

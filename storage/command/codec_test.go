@@ -93,6 +93,8 @@ func examples(t testing.TB) map[string]*Command {
 		"lock":           {Request: id, Kind: Check, Key: []byte("k4"), Condition: check.Condition, Txn: &Txn{ID: TxnID{15: 1}, Anchor: Place{Table: "t", Key: []byte("k1")}}},
 		"commit":         {Kind: Commit, Key: []byte("k1"), Txn: &Txn{ID: TxnID{15: 1}, Others: []Place{{Table: "t", Key: []byte("k4")}, {Table: "u", Key: []byte("k5")}}}},
 		"finish":         {Kind: Finish, Key: []byte("k1"), Txn: &Txn{ID: TxnID{15: 1}, Decision: Committed}},
+		"cancel-token":   {Kind: CancelToken, Key: []byte("k1"), Txn: &Txn{Token: []byte("token"), Digest: []byte("digest")}},
+		"reopen-token":   {Kind: ReopenToken, Key: []byte("k1"), Txn: &Txn{Token: []byte("token"), Digest: []byte("digest"), Millis: 1000}},
 		"finish-timed":   {Kind: Finish, Key: []byte("k1"), Txn: &Txn{ID: TxnID{15: 1}, Decision: Committed, Millis: 1000}},
 		"journal": {Kind: Journal, Journal: &JournalRequest{Op: JournalDrop, Gap: GapDiskSpace, OldImages: true, Region: "eu", Name: "pitr",
 			State: []byte("state"), Millis: 1000, MaxBacklog: 2, Revision: 3, Epoch: 4, Cursor: JournalOffset{5, 6, 7}}},
@@ -350,6 +352,8 @@ func TestLevelOf(t *testing.T) {
 		b := c.Append(nil)
 		want := FirstLevel
 		switch {
+		case c.Kind == CancelToken, c.Kind == ReopenToken:
+			want = LevelCanceledTokens
 		case c.Deadline != 0:
 			want = LevelPutDeadlines
 		case c.Kind == ImportTokens:
@@ -376,7 +380,7 @@ func TestLevelOf(t *testing.T) {
 		}
 		b[1] |= 0x80
 		if want = max(want, SeventhLevel); c.Kind.inTxn() {
-			want = EighthLevel // there the flag announces a commit time
+			want = max(want, EighthLevel) // there the flag announces a commit time
 		}
 		if got := LevelOf(b); got != want || DecodeInto(new(Command), b, SixthLevel) == nil {
 			t.Errorf("%s with the flag of the shared encoding: level %d", name, got)

@@ -108,6 +108,13 @@ const (
 	ImportTokens
 	// boundedPut is the encoding of a Put that has a Deadline. It needs LevelPutDeadlines.
 	boundedPut
+	// CancelToken cancels the transaction with its Txn's Token and Digest, whose primary item is Key. Result.Seq is
+	// Aborted, or Committed if it is too late, or Undecided if an attempt other than Txn.ID has locked the
+	// primary. A Transact that is canceled without any conflict does the same. It needs LevelCanceledTokens.
+	CancelToken
+	// ReopenToken removes that cancellation, if its time is Txn.Millis. Until then the transaction fails with
+	// TransactionInProgress: Result.Millis is that time, and Result.Seq the leader's present time.
+	ReopenToken
 )
 
 // hasKey reports whether a command of the kind is about one item.

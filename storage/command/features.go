@@ -238,7 +238,7 @@ const (
 
 // Cluster version 12.
 const (
-	// LevelTokenAttempts keeps the client's token in a transaction's primary lock, and records a cancellation under
-	// the token, so that no earlier attempt commits after it.
-	LevelTokenAttempts = TwelfthLevel
+	// LevelCanceledTokens records that a transaction was canceled, so that no earlier request with its token
+	// commits afterwards. It adds CancelToken and ReopenToken.
+	LevelCanceledTokens = TwelfthLevel
 )

@@ -52,7 +52,7 @@ func LevelOf(b []byte) Level {
 		return FirstLevel // invalid, so every release refuses it
 	}
 	if Kind(b[0]).inTxn() && b[1]&flagMillis != 0 {
-		return LevelCommitTimes
+		return max(Kind(b[0]).level(), LevelCommitTimes)
 	}
 	if b[1]&flagShared != 0 {
 		return max(Kind(b[0]).level(), LevelSizeBudget)
@@ -82,7 +82,7 @@ func KindOf(b []byte) Kind {
 }
 
 // newestKind is the last of the kinds.
-const newestKind = boundedPut
+const newestKind = ReopenToken
 
 // level returns the level that introduced the kind.
 func (k Kind) level() Level {
@@ -103,8 +103,10 @@ func (k Kind) level() Level {
 		return NinthLevel
 	case k <= attributeMerge:
 		return TenthLevel
-	case k <= newestKind:
+	case k <= boundedPut:
 		return EleventhLevel
+	case k <= newestKind:
+		return TwelfthLevel
 	default:
 		return NewestLevel + 1
 	}

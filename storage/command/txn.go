@@ -3,6 +3,8 @@ package command
 import (
 	"encoding/binary"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/roundtabledb/roundtable/storage/codec"
 )
 
@@ -34,7 +36,7 @@ type Txn struct {
 }
 
 // TxnID identifies one attempt at a transaction. It holds the start time, in milliseconds since the Unix epoch, and
-// eight random bytes.
+// eight random bytes, of which WithToken replaces four.
 type TxnID [16]byte
 
 // NewTxnID makes an ID of a time and random bytes.
@@ -46,6 +48,15 @@ func NewTxnID(millis int64, random [8]byte) (id TxnID) {
 
 // Millis is when the transaction began.
 func (id TxnID) Millis() int64 { return int64(binary.BigEndian.Uint64(id[:8])) }
+
+// WithToken returns the ID with a hash of the client's token, by which a retry recognizes its locks.
+func (id TxnID) WithToken(token []byte) TxnID {
+	binary.BigEndian.PutUint32(id[8:], uint32(xxhash.Sum64(token)))
+	return id
+}
+
+// HasToken reports whether the ID has the token's hash. A collision only makes a client retry.
+func (id TxnID) HasToken(token []byte) bool { return id == id.WithToken(token) }
 
 // Place identifies an item by its table's ID and its encoded key.
 type Place struct {
@@ -65,7 +76,7 @@ const (
 
 // inTxn reports whether a command of the kind always has a Txn, and mayJoin whether it may
 // have one.
-func (k Kind) inTxn() bool   { return k >= Commit && k <= Finish }
+func (k Kind) inTxn() bool   { return k >= Commit && k <= Finish || k == CancelToken || k == ReopenToken }
 func (k Kind) mayJoin() bool { return k <= Check || k == Transact }
 
 // append appends the encoding of t: token, digest, ID, primary, one byte each for decision and force, and the

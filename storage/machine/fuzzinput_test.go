@@ -316,6 +316,11 @@ func (in *fuzzInput) command() command.Command {
 		c.Key, c.Reset = in.key(), command.ResetRequest{LeadMillis: choose[int64](in, 0, 1000, command.FutureMillis), TakeOver: in.chance(2)}
 	case command.Commit, command.Resolve, command.Finish:
 		c.Key, c.Txn = in.key(), in.txn()
+		if kind == command.Resolve && len(c.Txn.Token) > 0 && c.Txn.Decision == command.Aborted { // takes no input either
+			if c.Kind = command.CancelToken; c.Txn.Force {
+				c.Kind = command.ReopenToken
+			}
+		}
 	default:
 		c.Key, c.Turn = in.key(), uint64(in.below(6))
 	}

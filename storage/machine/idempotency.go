@@ -70,12 +70,23 @@ func (a *applier) transactOnce(c *command.Command, res *command.Result) error {
 	if known {
 		return a.reportSizes(c.Ops, res)
 	}
-	if err := a.transact(c, res); err != nil || res.Err != nil {
+	if canceled, err := a.refuseCanceled(c.Txn, primary, res); err != nil || canceled {
 		return err
 	}
-	res.Applied = true
-	a.putClientToken(c.Txn, primary)
+	switch err := a.transact(c, res); {
+	case err != nil:
+		return err
+	case res.Err == nil:
+		res.Applied = true
+		a.putClientToken(c.Txn, primary)
+	case a.level >= command.LevelCanceledTokens && res.Err.Kind == storage.TransactionCanceled && !slices.ContainsFunc(res.Results, isConflict):
+		res.Seq = uint64(a.recordCancellation(c.Txn, primary))
+	}
 	return nil
+}
+
+func isConflict(res command.Result) bool {
+	return res.Err != nil && res.Err.Kind == storage.TransactionConflict
 }
 
 func (a *applier) reportSizes(ops []command.Command, res *command.Result) error {

@@ -45,9 +45,9 @@ type model struct {
 	// request ID. Its Seq is a conflict number, which TestConflictDetection checks.
 	merged bool
 	// of the entry at hand
-	level command.Level
-	now   version.Timestamp
-	made  int64
+	level           command.Level
+	now             version.Timestamp
+	made, entryWall int64
 }
 
 // begin begins an entry.
@@ -56,7 +56,7 @@ func (m *model) begin(level command.Level, now version.Timestamp, wall int64) {
 	if level == command.FirstLevel {
 		return
 	}
-	m.wall = max(m.wall, wall)
+	m.wall, m.entryWall = max(m.wall, wall), wall
 	m.locks.timed = m.locks.timed || level >= command.EighthLevel
 	m.made = m.wall
 	m.now = max(now, version.FromMillis(m.wall))
@@ -73,8 +73,9 @@ type modelState struct {
 }
 
 type modelToken struct {
-	millis int64
-	digest string
+	canceledAt int64
+	millis     int64
+	digest     string
 }
 
 type modelSession struct {
@@ -245,10 +246,19 @@ func (m *model) once(o op) command.Result {
 		}
 		return r
 	}
+	cancellation := [2]string{"canceled " + o.token + " " + o.digest, keyed[1]}
+	cancels := m.level >= command.LevelCanceledTokens
+	if t, ok := m.keyedTokens[cancellation]; ok && cancels && m.made-t.millis < TokenWindow {
+		return command.Result{Err: fail(storage.TransactionInProgress).Err, Millis: t.canceledAt, Seq: uint64(m.entryWall)}
+	}
 	r := m.transact(o.ops)
+	if r.Err != nil && cancels && !slices.ContainsFunc(o.ops, func(o op) bool { return m.locks.items[o.key] != nil }) {
+		r.Seq = uint64(command.Aborted)
+		m.keyedTokens[cancellation] = modelToken{millis: m.made, canceledAt: m.entryWall}
+	}
 	if r.Err == nil {
 		r.Applied = true
-		m.tokens[o.token] = modelToken{m.made, o.digest}
+		m.tokens[o.token] = modelToken{millis: m.made, digest: o.digest}
 		m.keyedTokens[keyed] = m.tokens[o.token]
 	}
 	return r

@@ -206,8 +206,12 @@ func (a *applier) admitLock(c *command.Command, res *command.Result) (bool, erro
 		return true, nil
 	}
 	known, err := a.isDuplicate(c.Txn, c.Key, res)
-	if err != nil || !known || res.Err != nil {
-		return !known, err
+	if err != nil || res.Err != nil {
+		return false, err
+	}
+	if !known {
+		canceled, err := a.refuseCanceled(c.Txn, c.Key, res)
+		return !canceled, err
 	}
 	old, err := a.stored(c.Key)
 	*res = command.Result{Existed: old.Exists, OldSize: old.Size, NewSize: old.Size, Version: old.Version, Seq: uint64(command.Committed)}
@@ -318,7 +322,7 @@ func decodeOutcome(value []byte) (d verdict, forRecovery []byte) {
 	return verdict{command.Decision(value[0]), int64(millis)}, value[1+max(n, 0):]
 }
 
-// decide executes Commit, Resolve and Finish.
+// decide executes Commit, Resolve, Finish, CancelToken and ReopenToken.
 func (a *applier) decide(c *command.Command, res *command.Result) error {
 	if a.recovering && (c.Kind != command.Finish || c.Txn.Decision != command.Committed) {
 		res.Err = errRecovering()
@@ -329,6 +333,10 @@ func (a *applier) decide(c *command.Command, res *command.Result) error {
 		return a.commitTxn(c, res)
 	case command.Resolve:
 		return a.resolve(c, res)
+	case command.CancelToken:
+		return a.cancelToken(c, res)
+	case command.ReopenToken:
+		return a.reopenToken(c)
 	}
 	if a.locks.holds(c.Key, c.Txn.ID) {
 		if i := a.locks.items[string(c.Key)]; len(i.token) > 0 && len(i.digest) > 0 && c.Txn.Decision == command.Committed {
