@@ -1,6 +1,7 @@
 package router
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"slices"
@@ -26,14 +27,17 @@ const (
 	// The wait between attempts doubles from firstWait to maxWait.
 	firstWait = 2 * time.Millisecond
 	maxWait   = 64 * time.Millisecond
+	// resolveEvery is how many retries there are for each lock resolution. That takes up to three round trips, in
+	// which a live coordinator releases its locks anyway.
+	resolveEvery = 3
 )
 
 // conflictBackoff paces retries, for conflictTimeout in total.
 type conflictBackoff struct {
 	next, total time.Duration
-	// began is set only across regions. firstAttempt is then how long the first attempt took.
-	began        time.Time
-	firstAttempt time.Duration
+	retries     int
+	// began is set only across regions.
+	began time.Time
 }
 
 func (r *Router) newBackoff() conflictBackoff {
@@ -43,31 +47,26 @@ func (r *Router) newBackoff() conflictBackoff {
 	return conflictBackoff{}
 }
 
-// retry waits before the next attempt, with up to jitter more than usual. It returns false if the caller should give up.
-func (p *conflictBackoff) retry(ctx context.Context, jitter time.Duration) bool {
+// retry waits before the next attempt. It returns false if the caller should give up.
+func (p *conflictBackoff) retry(ctx context.Context) bool {
 	// A first attempt may have been slow for another reason, such as an election.
-	if p.total >= conflictTimeout || p.next > firstWait && !p.began.IsZero() && time.Since(p.began) >= crossRegionConflictTimeout {
+	if p.total >= conflictTimeout || p.retries > 1 && !p.began.IsZero() && time.Since(p.began) >= crossRegionConflictTimeout {
 		return false
 	}
 	p.next = min(max(2*p.next, firstWait), maxWait)
 	p.total += p.next
+	p.retries++
 	defer trace.Begin(ctx, trace.LockWait).End(nil)
 	// Jitter keeps two conflicting requests from colliding again. That of duty.Backoff is narrower.
-	return duty.Sleep(ctx, p.next/2+rand.N(p.next+jitter))
+	return duty.Sleep(ctx, p.next/2+rand.N(p.next))
 }
 
 // awaitLocks precedes another attempt at commands that have met locks. It returns false if the caller should give up.
 func (r *Router) awaitLocks(ctx context.Context, wait *conflictBackoff, met []TableCommand) bool {
-	first := wait.next == 0
-	if r.crossRegion && first {
-		wait.firstAttempt = min(time.Since(wait.began), conflictTimeout/2)
-	}
-	// Two transactions abort each other again unless their waits differ by about one attempt.
-	if !wait.retry(ctx, 2*wait.firstAttempt) {
+	if !wait.retry(ctx) {
 		return false
 	}
-	// Across regions, a live coordinator has released its locks before they could be resolved.
-	if !r.crossRegion || !first {
+	if wait.retries%resolveEvery == resolveEvery-1 {
 		r.resolveBlocking(ctx, met)
 	}
 	return true
@@ -96,6 +95,10 @@ func (r *Router) resolveTableLocks(ctx context.Context, locks []tableLock) (_ bo
 	var asks []TableCommand
 	for _, l := range locks {
 		if !slices.Contains(asked, l.ID) {
+			// The primary may be in a table that this node has not heard of yet.
+			if _, err := r.tableDeleted(ctx, l.Anchor.Table); err != nil {
+				return false, err
+			}
 			asked = append(asked, l.ID)
 			asks = append(asks, txnStep(l.Anchor, command.Resolve, command.Txn{ID: l.ID}))
 		}
@@ -106,7 +109,7 @@ func (r *Router) resolveTableLocks(ctx context.Context, locks []tableLock) (_ bo
 		case storage.KindOf(out.Err) == storage.ResourceNotFound, out.Err != nil && !r.stores(asks[i].Table.ID):
 			gone, err := r.tableDeleted(ctx, asks[i].Table.ID)
 			if err != nil || !gone {
-				return false, err
+				return false, cmp.Or(err, errPrimaryUnknown)
 			}
 			decisions[i] = command.Txn{ID: asked[i], Decision: command.Aborted} // the commit record was deleted with the primary's table
 		case out.Err != nil:
@@ -125,6 +128,8 @@ func (r *Router) resolveTableLocks(ctx context.Context, locks []tableLock) (_ bo
 	}
 	return len(ends) > 0, r.executeSteps(ctx, ends)
 }
+
+var errPrimaryUnknown error = storage.Errorf(storage.Unavailable, "an item is locked by a transaction whose primary partition was not found")
 
 // tableDeleted reports whether a table is deleted. It refreshes the catalog, since the table may
 // just be new.
@@ -146,7 +151,11 @@ func (r *Router) stores(table string) bool {
 
 // executeSteps executes transaction steps and returns the first error.
 func (r *Router) executeSteps(ctx context.Context, steps []TableCommand) error {
-	for _, out := range r.executeAll(ctx, steps) {
+	return firstError(r.executeAll(ctx, steps))
+}
+
+func firstError(outcomes []Outcome) error {
+	for _, out := range outcomes {
 		if out.Err != nil {
 			return out.Err
 		}

@@ -35,6 +35,8 @@ type Router struct {
 	faults     Faults
 	background background
 	splits     splits
+	queues     itemQueues
+	readLocks  readLocks
 	vectors    *vectors.Client
 	pace       func(context.Context) (pause func() error)
 	// crossRegion is set by SpanRegions.
@@ -344,21 +346,6 @@ func (r *Router) Page(ctx context.Context, t *catalog.Table, req machine.PageReq
 			return total, nil
 		}
 	}
-}
-
-// partPage reads a page of one partition.
-func (r *Router) partPage(ctx context.Context, t *catalog.Table, p *catalog.Partition, req machine.PageRequest, consistent bool) (machine.Page, error) {
-	target := r.target(p)
-	page, err := r.dispatcher.Page(ctx, target, req, consistent)
-	if err != nil || len(page.Locks) == 0 || !consistent {
-		return page, err
-	}
-	// As in Stored, what has locked items since then need not be seen.
-	decided, err := r.resolveLocks(ctx, t, page.Locks)
-	if err != nil || !decided {
-		return page, err
-	}
-	return r.dispatcher.Page(ctx, target, req, consistent)
 }
 
 // partition finds where the next part of a page is read.

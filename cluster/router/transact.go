@@ -2,6 +2,7 @@ package router
 
 import (
 	"context"
+	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
@@ -17,61 +18,57 @@ func (r *Router) Transact(ctx context.Context, cmds []TableCommand, token *comma
 	if len(cmds) == 0 {
 		return command.Result{}, storage.Validationf("a transaction of 0 operations")
 	}
-	for wait := r.newBackoff(); ; {
-		res, err := r.transact(ctx, cmds, token)
-		if err != nil || res.Err == nil || res.Err.Kind != storage.TransactionCanceled {
-			return res, err
-		}
-		var met []TableCommand
-		for i := range res.Results {
-			switch storage.KindOf(errorOf(&res.Results[i])) {
-			case storage.Other:
-			case storage.TransactionConflict:
-				met = append(met, cmds[i])
-			default:
-				return r.cancelUnlessCommitted(ctx, cmds, token, res) // it would be canceled anyway
-			}
-		}
-		if met == nil || !r.awaitLocks(ctx, &wait, met) {
-			return r.cancelUnlessCommitted(ctx, cmds, token, res)
-		}
-	}
-}
-
-// cancelUnlessCommitted returns a cancellation, unless an earlier request with the token has committed. A locked
-// primary reports its conflict without looking for the token, and that request's own writes may fail the conditions.
-func (r *Router) cancelUnlessCommitted(ctx context.Context, cmds []TableCommand, token *command.Txn, canceled command.Result) (command.Result, error) {
-	if token == nil || len(canceled.Results) != len(cmds) || storage.KindOf(errorOf(&canceled.Results[Primary(cmds)])) != storage.TransactionConflict {
-		return canceled, nil
-	}
-	if res, found, err := r.Replay(ctx, cmds, token); found || err != nil {
+	res, err := r.retryTransact(ctx, &request{cmds: cmds, token: token, arrived: arrivalOf(ctx)})
+	if token == nil {
 		return res, err
 	}
-	return canceled, nil
+	return r.confirmFailure(ctx, cmds, token, res, err)
 }
 
-// Replay returns what Transact would if the transaction has already committed with this token. It
-// only reads. found is false if the token is unused, and below cluster version 8.
-func (r *Router) Replay(ctx context.Context, cmds []TableCommand, token *command.Txn) (res command.Result, found bool, err error) {
-	if r.catalog.State().Region.Level < command.LevelTokenLookup {
-		return res, false, nil
-	}
-	primary := cmds[Primary(cmds)]
-	if found, err = r.tokenUsed(ctx, primary.Table, primary.Command.Key, token); !found || err != nil {
-		return res, false, err
-	}
-	res, err = r.replayResult(ctx, cmds)
-	return res, err == nil, err
+// request is what the attempts of one call of Transact share.
+type request struct {
+	cmds  []TableCommand
+	token *command.Txn
+	// answered is when the last attempt learned whether it may commit.
+	arrived, answered time.Time
+	// order and leaveQueues are set by the first two-phase commit.
+	order       lockOrder
+	leaveQueues func()
 }
 
-func (r *Router) tokenUsed(ctx context.Context, t *catalog.Table, key []byte, token *command.Txn) (bool, error) {
-	now, err := r.now()
-	if err != nil {
-		return false, err
+// retryTransact repeats a transaction while it fails only because of locks.
+func (r *Router) retryTransact(ctx context.Context, q *request) (command.Result, error) {
+	defer func() {
+		if q.leaveQueues != nil {
+			q.leaveQueues()
+		}
+	}()
+	for wait := r.newBackoff(); ; {
+		res, err := r.transact(ctx, q)
+		if err != nil {
+			return res, err
+		}
+		if metCancellation(&res) {
+			if err := r.reopen(ctx, q, &res); err != nil {
+				return command.Result{}, err
+			}
+		} else if met, only := conflictsOf(q.cmds, &res); !only || !r.awaitLocks(ctx, &wait, met) {
+			return res, nil
+		}
 	}
-	return atOwner(ctx, r, t, key, func(target dispatch.Target) (bool, error) {
-		return r.dispatcher.TokenUsed(ctx, target, key, token, now.UnixMilli())
-	})
+}
+
+// conflictsOf returns the commands that have met locks, and whether the transaction was canceled for that alone.
+func conflictsOf(cmds []TableCommand, res *command.Result) (met []TableCommand, only bool) {
+	only = true
+	for i := range res.Results {
+		if err := errorOf(&res.Results[i]); storage.KindOf(err) == storage.TransactionConflict {
+			met = append(met, cmds[i])
+		} else if err != nil {
+			only = false
+		}
+	}
+	return met, only && met != nil
 }
 
 // errorOf returns a result's error, avoiding a typed nil.
@@ -83,7 +80,8 @@ func errorOf(res *command.Result) error {
 }
 
 // transact tries a transaction once.
-func (r *Router) transact(ctx context.Context, cmds []TableCommand, token *command.Txn) (command.Result, error) {
+func (r *Router) transact(ctx context.Context, q *request) (command.Result, error) {
+	cmds, token := q.cmds, q.token
 	for {
 		p, together, err := r.singlePartition(cmds)
 		if err != nil {
@@ -95,7 +93,7 @@ func (r *Router) transact(ctx context.Context, cmds []TableCommand, token *comma
 			}
 		}
 		if !together {
-			return r.twoPhaseCommit(ctx, cmds, token)
+			return r.twoPhaseCommit(ctx, q)
 		}
 		whole := &command.Command{Kind: command.Transact, Ops: make([]command.Command, len(cmds)), Txn: token}
 		for i, c := range cmds {
@@ -103,6 +101,7 @@ func (r *Router) transact(ctx context.Context, cmds []TableCommand, token *comma
 		}
 		out := r.dispatcher.ExecuteAll(ctx, []dispatch.Write{{Target: r.target(p), Command: whole}})[0]
 		if !isMisrouted(out) {
+			q.answered = time.Now()
 			return out.Result, out.Err
 		}
 		if err := r.reroute(ctx, p); err != nil {

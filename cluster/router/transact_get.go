@@ -10,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/budget"
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/dispatch"
+	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
@@ -24,11 +25,26 @@ type TableKey struct {
 // acknowledged before the call. It fails with TransactionConflict if the items change too
 // often.
 //
+// If the items change while it reads them, it locks them.
+func (r *Router) GetAll(ctx context.Context, keys []TableKey) ([]machine.Stored, error) {
+	wait := r.newBackoff()
+	found, err := r.validatedSnapshot(ctx, keys, func() bool { return wait.retries == 0 && wait.retry(ctx) })
+	if storage.KindOf(err) != storage.TransactionConflict {
+		return found, err
+	}
+	if found, err = r.lockedSnapshot(ctx, keys); found != nil || err != nil {
+		return found, err
+	}
+	// A fence or an abandoned lock keeps others from locking an item, but also from changing it.
+	return r.validatedSnapshot(ctx, keys, func() bool { return wait.retry(ctx) })
+}
+
+// validatedSnapshot reads a snapshot without locks. After each failure, retry says whether to go on.
+//
 // A single partition is read atomically. Several are reread until two rounds return the
 // same versions, which proves that those versions coexisted between the rounds.
-func (r *Router) GetAll(ctx context.Context, keys []TableKey) ([]machine.Stored, error) {
-	var before []machine.Stored
-	for wait := r.newBackoff(); ; {
+func (r *Router) validatedSnapshot(ctx context.Context, keys []TableKey, retry func() bool) ([]machine.Stored, error) {
+	for before := []machine.Stored(nil); ; {
 		found, parts, err := r.getAll(ctx, keys)
 		if err != nil {
 			// A node that predates transactions does not know the call.
@@ -48,7 +64,7 @@ func (r *Router) GetAll(ctx context.Context, keys []TableKey) ([]machine.Stored,
 			}
 			again, found = true, nil // resolving the locks may have changed items
 		}
-		if again && !wait.retry(ctx, 0) {
+		if again && !retry() {
 			return nil, machine.Conflict()
 		}
 		before = found

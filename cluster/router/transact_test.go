@@ -293,8 +293,7 @@ func TestRetryMeetsALockedPrimary(t *testing.T) {
 			res, err := r.Transact(t.Context(), b.move(4, 0, moved), token)
 			b.must(cmp.Or(err, errorOf(&res)))
 			time.Sleep(2 * releaseDelay)
-			res, err = newTransaction(command.NewTxnID(time.Now().UnixMilli(), random()), b.move(0, 2, 1), nil).prepare(t.Context(), r)
-			b.must(cmp.Or(err, errorOf(&res)))
+			b.lockItems(r, b.move(0, 2, 1))
 
 			if res, err := r.Transact(t.Context(), b.move(4, 0, moved), token); err != nil || res.Err != nil || res.Applied {
 				t.Errorf("the retry of a transfer of %d: %v, %v, applied: %t", moved, err, res.Err, res.Applied)

@@ -25,22 +25,33 @@ const finishTimeout = 10 * time.Second
 // one item, the primary (Txn.Anchor). That is the commit point: the client gets its
 // response, and the secondaries are finished in the background.
 // two_phase_commit_model_test.go checks a model of the protocol.
-func (r *Router) twoPhaseCommit(ctx context.Context, cmds []TableCommand, token *command.Txn) (command.Result, error) {
-	now, err := r.now()
+func (r *Router) twoPhaseCommit(ctx context.Context, q *request) (command.Result, error) {
+	if q.leaveQueues == nil {
+		r.enqueue(ctx, q)
+	}
+	x, err := r.begin(q.cmds, q.token)
 	if err != nil {
 		return command.Result{}, err
 	}
-	x := newTransaction(command.NewTxnID(now.UnixMilli(), random()), cmds, token)
 	if r.crossRegion {
 		x.nameOthers()
 	}
-	res, err := x.prepare(ctx, r)
-	if err != nil || res.Err != nil || !res.Applied {
+	res, err := x.prepare(ctx, r, q.order)
+	q.answered = time.Now()
+	switch met, _ := conflictsOf(q.cmds, &res); {
+	case x.replayed():
 		x.abort(ctx, r)
-		if err == nil && res.Err == nil {
-			return r.replayResult(ctx, cmds)
-		}
+		return r.replayResult(ctx, q.cmds)
+	case storage.KindOf(errorOf(&res)) == storage.TransactionCanceled && met == nil && q.token != nil && r.cancelsTokens():
+		res.Seq = uint64(x.abortAndCancel(ctx, r))
+		return res, nil
+	case err != nil || res.Err != nil:
+		x.abort(ctx, r)
 		return res, err
+	}
+	if r.crossRegion {
+		// Batches are pipelined, so the next transaction's lock can follow this commit before it is acknowledged.
+		defer time.AfterFunc(x.stepTime/handoverDivisor, q.leaveQueues).Stop()
 	}
 	switch decision, err := r.commit(ctx, x); decision {
 	case command.Committed:
@@ -61,6 +72,24 @@ func (r *Router) twoPhaseCommit(ctx context.Context, cmds []TableCommand, token 
 		res.Results[i] = command.Result{Err: machine.Conflict()}
 	}
 	return command.Result{Err: machine.Cancel(res.Results), Results: res.Results}, nil
+}
+
+// handoverDivisor gives the part of a round trip for which an item stays free between two transactions of one
+// node. Other nodes, reads and plain writes get the item in that gap.
+const handoverDivisor = 4
+
+// enqueue waits for this node's earlier transactions on the same items.
+func (r *Router) enqueue(ctx context.Context, q *request) {
+	ahead, leave := r.queues.join(q.cmds)
+	q.order, q.leaveQueues = newLockOrder(q.cmds), leave
+	if !q.order.markFirst(func(i int) bool { return ahead[i] != nil }) {
+		return
+	}
+	timeout := conflictTimeout
+	if r.crossRegion {
+		timeout = crossRegionConflictTimeout
+	}
+	awaitPredecessors(ctx, ahead, timeout)
 }
 
 // finishDelay delays finishing the secondaries. The client may write to their partitions
@@ -88,19 +117,6 @@ func (x *transaction) finish(ctx context.Context, r *Router) error {
 	return r.finish(ctx, machine.Unfinished{ID: x.id, Millis: x.millis, Others: x.secondaries()})
 }
 
-// replayResult builds the response to a transaction that was already applied: the item sizes.
-func (r *Router) replayResult(ctx context.Context, cmds []TableCommand) (command.Result, error) {
-	found, _, err := r.getAll(ctx, tableKeysOf(cmds)) // current sizes, so no snapshot is needed
-	if storage.KindOf(err) == storage.Unavailable {   // that would say that nothing was written
-		err = storage.Errorf(storage.Ambiguous, "read the items of a committed transaction: %w", err)
-	}
-	res := command.Result{Results: make([]command.Result, len(found))}
-	for i, s := range found {
-		res.Results[i] = command.Result{Existed: s.Exists, OldSize: s.Size, NewSize: s.Size, Version: s.Version}
-	}
-	return res, err
-}
-
 func tableKeysOf(cmds []TableCommand) []TableKey {
 	keys := make([]TableKey, len(cmds))
 	for i, c := range cmds {
@@ -123,10 +139,28 @@ type transaction struct {
 	token   command.Txn
 	// millis is the latest lock time, and after the commit the commit time.
 	millis int64
+	// outcomes has the last outcome of each lock command. mayHold is set if it was sent, and met no other lock.
+	outcomes []Outcome
+	mayHold  []bool
+	// stepTime is how long the last lock commands took.
+	stepTime time.Duration
+}
+
+// begin starts an attempt.
+func (r *Router) begin(cmds []TableCommand, token *command.Txn) (*transaction, error) {
+	now, err := r.now()
+	if err != nil {
+		return nil, err
+	}
+	id := command.NewTxnID(now.UnixMilli(), random())
+	if token != nil {
+		id = id.WithToken(token.Token)
+	}
+	return newTransaction(id, cmds, token), nil
 }
 
 func newTransaction(id command.TxnID, cmds []TableCommand, token *command.Txn) *transaction {
-	x := &transaction{id: id, places: placesOf(cmds)}
+	x := &transaction{id: id, places: placesOf(cmds), outcomes: make([]Outcome, len(cmds)), mayHold: make([]bool, len(cmds))}
 	if token != nil {
 		x.token = *token
 	}
@@ -151,10 +185,14 @@ func (x *transaction) nameOthers() {
 	x.locks[x.primary].Command.Txn.Others = x.secondaries()
 }
 
+func placeOf(c TableCommand) command.Place {
+	return command.Place{Table: c.Table.ID, Key: c.Command.Key}
+}
+
 func placesOf(cmds []TableCommand) []command.Place {
 	places := make([]command.Place, len(cmds))
 	for i, c := range cmds {
-		places[i] = command.Place{Table: c.Table.ID, Key: c.Command.Key}
+		places[i] = placeOf(c)
 	}
 	return places
 }
@@ -164,11 +202,15 @@ func placesOf(cmds []TableCommand) []command.Place {
 // order.
 func Primary(cmds []TableCommand) (first int) {
 	for i, c := range cmds {
-		if f := cmds[first]; cmp.Or(cmp.Compare(c.Table.TransactionID(), f.Table.TransactionID()), bytes.Compare(c.Command.Key, f.Command.Key)) < 0 {
+		if compareItems(c, cmds[first]) < 0 {
 			first = i
 		}
 	}
 	return first
+}
+
+func compareItems(a, b TableCommand) int {
+	return cmp.Or(cmp.Compare(a.Table.TransactionID(), b.Table.TransactionID()), bytes.Compare(a.Command.Key, b.Command.Key))
 }
 
 // secondaries returns all items except the primary.
@@ -176,56 +218,27 @@ func (x *transaction) secondaries() []command.Place {
 	return slices.Concat(x.places[:x.primary], x.places[x.primary+1:])
 }
 
-// prepare runs phase one.
-func (x *transaction) prepare(ctx context.Context, r *Router) (command.Result, error) {
-	ctx, timer := trace.Enter(ctx, trace.Prepare)
-	res, err := x.prepareResult(r.executeAll(ctx, x.locks))
-	timer.End(cmp.Or(err, errorOf(&res)))
-	return res, err
-}
-
-// prepareResult combines the outcomes of phase one. Applied means that all items are locked. If
-// the primary knows the token, the transaction was already applied.
-func (x *transaction) prepareResult(outcomes []Outcome) (command.Result, error) {
-	res := command.Result{Results: make([]command.Result, len(outcomes))}
-	canceled, size := false, 0
-	for i, out := range outcomes {
-		if out.Err != nil {
-			return command.Result{}, out.Err
-		}
-		res.Results[i] = out.Result
-		x.millis = max(x.millis, out.Result.Millis)
-		if err := out.Result.Err; err != nil {
-			canceled = true
-			if err.Kind == storage.IdempotentParameterMismatch || err.Kind == storage.Unavailable || err.Kind == storage.StaleRequest ||
-				err.Kind == storage.ResourceNotFound || err.Kind == storage.Throttled || err.Kind == storage.ReadOnly {
-				return command.Result{}, err
-			}
-		}
-		if x.locks[i].Command.Kind != command.Check {
-			size += out.Result.NewSize
-		}
-	}
-	switch {
-	case command.Decision(outcomes[x.primary].Result.Seq) == command.Committed:
-	case canceled:
-		res.Err = machine.Cancel(res.Results)
-	default:
-		res.Applied = true
-		return res, machine.CheckTransactSize(size)
-	}
-	return res, nil
-}
-
 // abort releases the locks. Only the coordinator can commit, so a lock that arrives late
-// is released by the next request that encounters it.
-func (x *transaction) abort(ctx context.Context, r *Router) {
-	steps := make([]TableCommand, len(x.places))
+// is released by the next request that encounters it. The outcomes begin with those of steps.
+func (x *transaction) abort(ctx context.Context, r *Router, steps ...TableCommand) []Outcome {
 	for i, p := range x.places {
-		steps[i] = txnStep(p, command.Finish, command.Txn{ID: x.id, Decision: command.Aborted})
+		if x.mayHold[i] {
+			steps = append(steps, txnStep(p, command.Finish, command.Txn{ID: x.id, Decision: command.Aborted}))
+		}
+	}
+	if len(steps) == 0 {
+		return nil
 	}
 	ctx, timer := trace.Enter(ctx, trace.Abort)
-	timer.End(r.executeSteps(ctx, steps))
+	outcomes := r.executeAll(ctx, steps)
+	timer.End(firstError(outcomes))
+	return outcomes
+}
+
+// abortAndCancel also cancels the token, in the same round trip. It returns Aborted if that has succeeded.
+func (x *transaction) abortAndCancel(ctx context.Context, r *Router) command.Decision {
+	cancel := txnStep(x.places[x.primary], command.CancelToken, command.Txn{ID: x.id, Token: x.token.Token, Digest: x.token.Digest})
+	return command.Decision(x.abort(ctx, r, cancel)[0].Result.Seq)
 }
 
 // commit commits a fully locked transaction and returns the decision. Another node may have

@@ -1,0 +1,110 @@
+package router
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/roundtabledb/roundtable/cluster/trace"
+	"github.com/roundtabledb/roundtable/storage/command"
+	"github.com/roundtabledb/roundtable/storage/machine"
+)
+
+// readLocks lets this node's reads of the same items share one set of locks. Locks are exclusive, so those
+// reads would otherwise wait for each other. The zero value is ready to use.
+type readLocks struct {
+	mu sync.Mutex
+	// pending has the locks that are being taken, by their encoded items. No read joins later, so writers do not starve.
+	pending map[string]*sharedLock
+}
+
+// sharedLock is a transaction that only checks items, and never commits.
+type sharedLock struct {
+	// ready is closed once txn is set, to nil if the items could not be locked.
+	ready   chan struct{}
+	txn     *transaction
+	readers sync.WaitGroup
+}
+
+// join returns the lock of some items. The first reader must have it taken, and each must call readers.Done.
+func (l *readLocks) join(items string) (s *sharedLock, first bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.pending == nil {
+		l.pending = map[string]*sharedLock{}
+	}
+	if first = l.pending[items] == nil; first {
+		l.pending[items] = &sharedLock{ready: make(chan struct{})}
+	}
+	l.pending[items].readers.Add(1)
+	return l.pending[items], first
+}
+
+func (l *readLocks) publish(items string, txn *transaction) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s := l.pending[items]
+	delete(l.pending, items)
+	s.txn = txn
+	close(s.ready)
+}
+
+// lockedSnapshot reads items while they are locked. It returns nil if it could not take or keep the locks.
+func (r *Router) lockedSnapshot(ctx context.Context, keys []TableKey) ([]machine.Stored, error) {
+	checks := make([]TableCommand, len(keys))
+	for i, k := range keys {
+		checks[i] = TableCommand{Table: k.Table, Command: &command.Command{Kind: command.Check, Key: k.Key}}
+	}
+	slices.SortFunc(checks, compareItems)
+	items := string(command.AppendPlaces(nil, placesOf(checks)))
+	lock, first := r.readLocks.join(items)
+	defer lock.readers.Done()
+	if first {
+		if r.readLocks.publish(items, r.lockForRead(ctx, checks)); lock.txn != nil {
+			r.background.run(func(ctx context.Context) {
+				lock.readers.Wait()
+				lock.txn.abort(ctx, r)
+			})
+		}
+	}
+	if !lock.await(ctx) {
+		return nil, nil
+	}
+	// All locks were taken before any item is read. Items that still have them coexisted in between.
+	found, _, err := r.getAll(ctx, keys)
+	if err != nil || slices.ContainsFunc(found, func(s machine.Stored) bool { return s.Lock == nil || s.Lock.ID != lock.txn.id }) {
+		return nil, err
+	}
+	return found, checkSize(found)
+}
+
+// await reports whether the items have been locked.
+func (s *sharedLock) await(ctx context.Context) bool {
+	defer trace.BeginWait(ctx, trace.LockWait).End(nil)
+	select {
+	case <-s.ready:
+		return s.txn != nil
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// lockForRead returns a transaction that has locked the items of sorted checks, or nil.
+func (r *Router) lockForRead(ctx context.Context, checks []TableCommand) *transaction {
+	order := newLockOrder(checks)
+	order.contended[0] = true
+	for wait := r.newBackoff(); ; {
+		x, err := r.begin(checks, nil)
+		if err != nil {
+			return nil
+		}
+		res, err := x.prepare(ctx, r, order)
+		if err == nil && res.Applied {
+			return x
+		}
+		x.abort(ctx, r)
+		if met, only := conflictsOf(checks, &res); !only || !r.awaitLocks(ctx, &wait, met) {
+			return nil
+		}
+	}
+}
