@@ -148,7 +148,7 @@ func (a *apiCall) transact(ctx context.Context, in *transactWriteRequest, cmds [
 		return nil, err
 	}
 	if err := a.reserveWrites(ctx, limits.MaxTransactSize, in.capacity, cmds...); err != nil {
-		return nil, err
+		return nil, in.qualifyOverload(err)
 	}
 	token := in.tokenOf(cmds)
 	counts := make([]*counted, len(cmds))
@@ -166,12 +166,12 @@ func (a *apiCall) transact(ctx context.Context, in *transactWriteRequest, cmds [
 		}
 		return in.uses(&res, counts, true)
 	}
-	res, err := a.store.Transact(ctx, cmds, token)
+	res, err := a.store.Transact(router.WithArrival(ctx, a.request.Arrived), cmds, token)
 	repeated := token != nil && res.Err == nil && !res.Applied
 	a.recordTransaction(xs, &res, err, repeated)
 	switch {
 	case err != nil:
-		return nil, budget.WriteError(err)
+		return nil, in.qualifyOverload(budget.WriteError(err))
 	case res.Err != nil && res.Err.Kind == storage.TransactionCanceled:
 		return nil, canceled(res.Err, res.Results)
 	case res.Err != nil:
@@ -180,13 +180,24 @@ func (a *apiCall) transact(ctx context.Context, in *transactWriteRequest, cmds [
 	return in.uses(&res, counts, repeated)
 }
 
+// tokenCanceler is a Store in which an earlier request with a transaction's token may still be running.
+type tokenCanceler interface {
+	ReplayOrCancel(ctx context.Context, cmds []router.TableCommand, token *command.Txn) (res command.Result, found bool, err error)
+}
+
+var _ tokenCanceler = (*router.Router)(nil)
+
 // replayOrReject answers a transaction that was not admitted. If an earlier attempt has committed,
 // and perhaps used up the capacity itself, a cancellation would tell the client that it had not.
 func (a *apiCall) replayOrReject(ctx context.Context, cmds []router.TableCommand, token *command.Txn, xs []throttle.Access) (command.Result, error) {
 	if token == nil {
 		return command.Result{}, a.rejectTransaction(xs)
 	}
-	res, found, err := a.store.Replay(ctx, cmds, token)
+	replay := a.store.Replay
+	if store, ok := a.store.(tokenCanceler); ok {
+		replay = store.ReplayOrCancel
+	}
+	res, found, err := replay(ctx, cmds, token)
 	if err == nil && !found {
 		return res, a.rejectTransaction(xs)
 	}
@@ -195,6 +206,17 @@ func (a *apiCall) replayOrReject(ctx context.Context, cmds []router.TableCommand
 	}
 	a.recordTransaction(xs, &res, err, true)
 	return res, err
+}
+
+// qualifyOverload says that an overloaded node's refusal covers only this request. Canceling the token would
+// take a write, which is what the node cannot afford.
+func (in *transactWriteRequest) qualifyOverload(err error) error {
+	x := *awsjson.ExceptionOf(err)
+	if !in.token.Set || x.Name != "ThrottlingException" {
+		return err
+	}
+	x.Message += " Use the same ClientRequestToken, because an earlier request with it may take effect."
+	return &x
 }
 
 // tokenOf is the request's token with a digest of what it asks for, nil if it has none.

@@ -15,6 +15,7 @@ import (
 	"context"
 	"net/http"
 	"net/netip"
+	"time"
 
 	"github.com/roundtabledb/roundtable/region/fair"
 	"github.com/roundtabledb/roundtable/region/policy"
@@ -47,6 +48,8 @@ type Request struct {
 	// HTTP is the request as it arrived, if it did so through a Handler. It must not be kept
 	// after the response.
 	HTTP *http.Request
+	// Arrived is when a Handler got the request, before any wait for memory or admission.
+	Arrived time.Time
 
 	answer        *answer
 	authenticated bool

@@ -105,6 +105,8 @@ func ExceptionOf(err error) *Exception {
 		return refusal("TransactionCanceledException", e)
 	case storage.TransactionConflict:
 		return refusal("TransactionConflictException", e)
+	case storage.TransactionInProgress:
+		return refusal("TransactionInProgressException", e)
 	case storage.IdempotentParameterMismatch:
 		return refusal("IdempotentParameterMismatchException", e)
 	case storage.ResourceNotFound:
@@ -189,7 +191,7 @@ func AppendException(dst []byte, x *Exception) []byte {
 		// The spelling differs, and the SDKs know both.
 		key := `,"message":`
 		switch x.Name {
-		case "SerializationException", "AccessDeniedException", "TransactionCanceledException", "IdempotentParameterMismatchException":
+		case "SerializationException", "AccessDeniedException", "TransactionCanceledException", "TransactionInProgressException", "IdempotentParameterMismatchException":
 			key = `,"Message":`
 		}
 		dst = append(dst, key...)

@@ -155,7 +155,7 @@ func (h *Handler) serve(ctx context.Context, w http.ResponseWriter, r *http.Requ
 		h.send(ctx, w, r, out, seen, "")
 		return
 	}
-	*request = Request{Target: target, Host: r.Host, ID: id, Remote: r.RemoteAddr, Secure: r.TLS != nil, Use: &out.use, HTTP: r, answer: out}
+	*request = Request{Target: target, Host: r.Host, ID: id, Remote: r.RemoteAddr, Secure: r.TLS != nil, Use: &out.use, HTTP: r, Arrived: seen.Start, answer: out}
 	_, request.Operation, _ = strings.Cut(request.Target, ".")
 	sent, err := h.receive(ctx, w, r, &out.use)
 	seen.In = len(sent)

@@ -127,9 +127,9 @@ func (s *meteredStore) executeAll(ctx context.Context, cmds []router.TableComman
 func (s *meteredStore) Transact(ctx context.Context, cmds []router.TableCommand, token *command.Txn) (command.Result, error) {
 	defer s.clients.add(time.Now())
 	if refusal := s.admit(ctx, cmds...); refusal != nil {
-		// The client would repeat it in another region, even if an earlier attempt has committed.
+		// The client would repeat it in another region, even if an earlier attempt commits.
 		if token != nil {
-			if res, found, err := s.Replay(ctx, cmds, token); found || err != nil {
+			if res, found, err := s.ReplayOrCancel(ctx, cmds, token); found || err != nil {
 				return res, err
 			}
 		}

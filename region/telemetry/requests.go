@@ -54,7 +54,8 @@ var exceptions = map[int][]string{
 		"AccessDeniedException", "ConditionalCheckFailedException", "ExpiredTokenException", "IdempotentParameterMismatchException", "IncompleteSignatureException",
 		"InvalidSignatureException", "ItemCollectionSizeLimitExceededException", "LimitExceededException", "MissingAuthenticationTokenException",
 		"ProvisionedThroughputExceededException", "ReadOnlyRegionException", "ResourceInUseException", "ResourceNotFoundException", "SerializationException",
-		"ThrottlingException", "TransactionCanceledException", "TransactionConflictException", "UnrecognizedClientException", "ValidationException",
+		"ThrottlingException", "TransactionCanceledException", "TransactionConflictException", "TransactionInProgressException",
+		"UnrecognizedClientException", "ValidationException",
 	},
 	http.StatusInternalServerError: {"InternalServerError"},
 }

@@ -30,7 +30,7 @@ func (s *Store) Transact(ctx context.Context, cmds []router.TableCommand, token 
 	})
 	if refused && token != nil {
 		// A refusal would tell the client that its first attempt had no effect.
-		if res, found, err := s.replayRefused(ctx, cmds, token); found || err != nil {
+		if res, found, err := s.replayRefused(ctx, cmds, token, (*router.Router).ReplayOrCancel); found || err != nil {
 			return res, err
 		}
 	}
@@ -40,28 +40,40 @@ func (s *Store) Transact(ctx context.Context, cmds []router.TableCommand, token 
 // Replay returns what Transact would if the transaction has already committed with this token. It only reads.
 // Its receiver is a value, because Store values have always had this method.
 func (s Store) Replay(ctx context.Context, cmds []router.TableCommand, token *command.Txn) (res command.Result, found bool, err error) {
+	return s.replay(ctx, cmds, token, (*router.Router).Replay)
+}
+
+// ReplayOrCancel is Replay, but also keeps earlier requests with an unused token from committing.
+func (s Store) ReplayOrCancel(ctx context.Context, cmds []router.TableCommand, token *command.Txn) (res command.Result, found bool, err error) {
+	return s.replay(ctx, cmds, token, (*router.Router).ReplayOrCancel)
+}
+
+// replayFunc is a router's Replay or ReplayOrCancel.
+type replayFunc func(*router.Router, context.Context, []router.TableCommand, *command.Txn) (command.Result, bool, error)
+
+func (s *Store) replay(ctx context.Context, cmds []router.TableCommand, token *command.Txn, replay replayFunc) (res command.Result, found bool, err error) {
 	if !slices.ContainsFunc(cmds, onStrongTable) {
-		return s.Router.Replay(ctx, cmds, token)
+		return replay(s.Router, ctx, cmds, token)
 	}
 	refused, err := s.inOneCluster(ctx, tablesOf(cmds), func(r *router.Router, stored []*catalog.Table) (err error) {
-		res, found, err = r.Replay(ctx, withTables(cmds, stored), token)
+		res, found, err = replay(r, ctx, withTables(cmds, stored), token)
 		return err
 	})
 	if refused {
-		return s.replayRefused(ctx, cmds, token)
+		return s.replayRefused(ctx, cmds, token, replay)
 	}
 	return res, found, err
 }
 
 // replayRefused looks for the token of a transaction that may have been valid earlier: the tag was removed, or one
 // of its tables has moved. The result has no item sizes.
-func (s *Store) replayRefused(ctx context.Context, cmds []router.TableCommand, token *command.Txn) (res command.Result, found bool, err error) {
+func (s *Store) replayRefused(ctx context.Context, cmds []router.TableCommand, token *command.Txn, replay replayFunc) (res command.Result, found bool, err error) {
 	if slices.ContainsFunc(cmds, func(c router.TableCommand) bool { return !hadStrongTransactions(c.Table) }) {
 		return res, false, nil
 	}
 	primary := cmds[router.Primary(cmds)]
 	lookUp := func(r *router.Router, t *catalog.Table) (bool, error) {
-		_, found, err := r.Replay(ctx, []router.TableCommand{{Table: t, Command: primary.Command}}, token)
+		_, found, err := replay(r, ctx, []router.TableCommand{{Table: t, Command: primary.Command}}, token)
 		return found, err
 	}
 	if primary.Table.Local() {
