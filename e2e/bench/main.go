@@ -98,6 +98,7 @@ func goals() []goal {
 		{45, "vector-filters", "vector search with range filters beside pgvector", durationOfVectorFilters, measureVectorFilters},
 		{46, "tracing", "the cost of the slow-request log and of traces", durationOfTracing, measureTracing},
 		{47, "strong-transactions", "transactions on strong tables", durationOfStrongTransactions, measureStrongTransactions},
+		{48, "contention", "transactions that compete for two items", durationOfContention, measureContention},
 	}
 }
 

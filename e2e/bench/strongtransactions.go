@@ -48,17 +48,25 @@ type transactionWorld struct {
 	coordinator, survivor *dynamodb.Client
 }
 
-func measureStrongTransactions(ctx context.Context, l *lab) error {
+func startTransactionWorld(ctx context.Context, l *lab) (*transactionWorld, error) {
 	regions, err := l.startWorld(ctx, strongRoundTrip/2, worldRegions, "--partitions", "1", noLoadSplits)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	w := &transactionWorld{regions, regions.ends[0].client(0), regions.ends[1].client(0)}
 	tag := types.Tag{Key: aws.String(catalog.StrongExtensionsTag), Value: aws.String(catalog.ExtensionsEnabled)}
 	for n := range strongTables {
 		if _, err := w.createStrongTable(ctx, tableOf(n), false, tag); err != nil {
-			return err
+			return nil, err
 		}
+	}
+	return w, nil
+}
+
+func measureStrongTransactions(ctx context.Context, l *lab) error {
+	w, err := startTransactionWorld(ctx, l)
+	if err != nil {
+		return err
 	}
 	if err := w.latencies(ctx, l); err != nil {
 		return err
@@ -90,21 +98,21 @@ func (i tableItem) put(ctx context.Context, c *dynamodb.Client) error {
 	return err
 }
 
-func (w *transactionWorld) transactWrite(ctx context.Context, items []tableItem) error {
+func writeItems(ctx context.Context, c *dynamodb.Client, items []tableItem) error {
 	var in dynamodb.TransactWriteItemsInput
 	for _, i := range items {
 		in.TransactItems = append(in.TransactItems, types.TransactWriteItem{Put: &types.Put{TableName: &i.table, Item: i.changed()}})
 	}
-	_, err := w.coordinator.TransactWriteItems(ctx, &in, once)
+	_, err := c.TransactWriteItems(ctx, &in, once)
 	return err
 }
 
-func (w *transactionWorld) transactGet(ctx context.Context, items []tableItem) error {
+func readItems(ctx context.Context, c *dynamodb.Client, items []tableItem) error {
 	var in dynamodb.TransactGetItemsInput
 	for _, i := range items {
 		in.TransactItems = append(in.TransactItems, types.TransactGetItem{Get: &types.Get{TableName: &i.table, Key: i.key()}})
 	}
-	out, err := w.coordinator.TransactGetItems(ctx, &in, once)
+	out, err := c.TransactGetItems(ctx, &in, once)
 	if err == nil && slices.ContainsFunc(out.Responses, func(r types.ItemResponse) bool { return len(r.Item) == 0 }) {
 		return fmt.Errorf("one of the items %v is missing", items)
 	}
@@ -162,14 +170,14 @@ func (w *transactionWorld) whileLeading(ctx context.Context, f func() error) err
 func (w *transactionWorld) latencies(ctx context.Context, l *lab) error {
 	for _, m := range []struct {
 		name       string
-		request    func(context.Context, []tableItem) error
+		request    func(context.Context, *dynamodb.Client, []tableItem) error
 		partitions int
 		target     judge.Target
 	}{
-		{"TransactWriteItems within one partition", w.transactWrite, 1, judge.AtMost(1.3)},
-		{"TransactWriteItems across two partitions", w.transactWrite, 2, judge.AtMost(2.5)},
-		{"TransactGetItems within one partition", w.transactGet, 1, judge.Target{}},
-		{"TransactGetItems across two partitions", w.transactGet, 2, judge.Target{}},
+		{"TransactWriteItems within one partition", writeItems, 1, judge.AtMost(1.3)},
+		{"TransactWriteItems across two partitions", writeItems, 2, judge.AtMost(2.5)},
+		{"TransactGetItems within one partition", readItems, 1, judge.Target{}},
+		{"TransactGetItems across two partitions", readItems, 2, judge.Target{}},
 	} {
 		var medians, trips []float64
 		for n := range l.rounds {
@@ -179,7 +187,7 @@ func (w *transactionWorld) latencies(ctx context.Context, l *lab) error {
 				if err != nil {
 					return err
 				}
-				median, err := openLoop(ctx, strongTransactionRate, l.duration, func(key string) error { return m.request(ctx, itemPair(key, m.partitions)) })
+				median, err := openLoop(ctx, strongTransactionRate, l.duration, func(key string) error { return m.request(ctx, w.coordinator, itemPair(key, m.partitions)) })
 				medians, trips = append(medians, median), append(trips, trip.Seconds()*1e3)
 				return err
 			})
@@ -228,7 +236,7 @@ func (w *transactionWorld) killCoordinator(ctx context.Context) (items []tableIt
 			items = append(items, pair...)
 			clients.Go(func() {
 				for ctx.Err() == nil {
-					_ = w.transactWrite(ctx, pair) // only the locks matter, and overwrite counts them
+					_ = writeItems(ctx, w.coordinator, pair) // only the locks matter, and overwrite counts them
 				}
 			})
 			// Staggered clients are in different phases of their commits.
