@@ -17,7 +17,7 @@ import (
 // NoFalseRollback is a guarantee that runs with attribute-level merge check.
 const NoFalseRollback = "a region that has lost nothing is not backfilled again"
 
-// merge gives the orders attribute-level merge and counters, and runs traffic.Merge on them. Its
+// merge gives the orders attribute-level merge and counters, and runs traffic.Merge and ttlExtensions on them. Its
 // clients use the API, and know nothing of replica changes.
 var merge = &workloadKind{
 	name: "merge", tables: onlyGlobal, percent: 45, needs: []*workloadKind{convergence},
@@ -26,6 +26,7 @@ var merge = &workloadKind{
 			Call: func(ctx context.Context, region int, operation, body string, out any) (check.Outcome, error) {
 				return s.Regions[region].attempt(ctx, operation, body, out)
 			}}
+		extensions := &ttlExtensions{simulation: s, counter: s.expiryIsCounter()}
 		var before map[string]catalog.Member
 		return workload{
 			schema: func(t *schema.Table) {
@@ -41,15 +42,16 @@ var merge = &workloadKind{
 			},
 			run: func(ctx context.Context) {
 				app.Start(ctx, s.plan.Seed, s.plan.Pause)
-				<-ctx.Done()
+				extensions.run(ctx)
 				app.Stop()
 			},
 			recovered: func(ctx context.Context) error { return s.pause(ctx, time.Second) }, // for writes to a new replica
 			drain: func(ctx context.Context) error {
-				return poll(ctx, patience, func() error { return errors.Join(s.unshipped(ctx), app.Expiring(ctx)) })
+				return poll(ctx, patience, func() error { return errors.Join(s.unshipped(ctx), app.Expiring(ctx), extensions.expiring(ctx)) })
 			},
 			check: func(ctx context.Context) error {
 				after, err := s.memberships(ctx)
+				err = errors.Join(err, extensions.check(ctx))
 				// A request that the storm has held back may still take effect, so the check is repeated.
 				ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 				defer cancel()
@@ -82,11 +84,18 @@ func indexCounter(t *schema.Table) {
 	t.Indexes = append(t.Indexes, schema.Index{Name: "totals", ID: t.LastIndex, Partition: []schema.KeyAttribute{counter}, Projection: schema.ProjectAll})
 }
 
+// expiryIsCounter reports whether the TTL attribute is one of the counters, as it is with two seeds in three.
+func (s *simulation) expiryIsCounter() bool { return randomFor(s.plan.Seed, "TTL counter").IntN(3) > 0 }
+
 func (s *simulation) enableMerge(ctx context.Context) error {
 	if s.twist.WithoutMergeTags {
 		return nil
 	}
-	return s.alter(ctx, source{0, Orders}, "TagResource", `"ResourceArn": $ARN, "Tags": `+traffic.MergeTags())
+	tags := traffic.MergeTags()
+	if s.expiryIsCounter() {
+		tags = traffic.MergeTagsWith(attributeExpiry)
+	}
+	return s.alter(ctx, source{0, Orders}, "TagResource", `"ResourceArn": $ARN, "Tags": `+tags)
 }
 
 // memberships returns the replica set as the first region knows it.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -45,9 +46,12 @@ const (
 const MergeExpiry = "ends"
 
 // MergeTags returns the tags that the table needs, as a JSON list.
-func MergeTags() string {
+func MergeTags() string { return MergeTagsWith() }
+
+// MergeTagsWith is MergeTags with additional counters.
+func MergeTagsWith(counters ...string) string {
 	return fmt.Sprintf(`[{"Key": %q, "Value": %q}, {"Key": %q, "Value": %q}]`,
-		catalog.ConflictResolutionTag, catalog.ResolveByAttribute, catalog.CountersTag, strings.Join(mergeCounters, " "))
+		catalog.ConflictResolutionTag, catalog.ResolveByAttribute, catalog.CountersTag, strings.Join(slices.Concat(mergeCounters, counters), " "))
 }
 
 var mergeCounters = []string{"n", "n1", "n2", "n3"}
