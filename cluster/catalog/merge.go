@@ -35,6 +35,8 @@ type AttributeMerge struct {
 	// Revised selects the rules of command.LevelRevisedMerge. It outlasts Enabled, because the expiry of an item
 	// with merge metadata still follows them.
 	Revised bool `json:"revised,omitempty"`
+	// ExpiredValues selects the metadata of command.LevelExpiredValues, and outlasts Enabled too.
+	ExpiredValues bool `json:"expiredValues,omitempty"`
 }
 
 // CounterNames lists the counters.
@@ -59,6 +61,13 @@ const MergeRevisedSetting = "mergeRevised"
 
 // MergeRevised reports whether a replica set has that entry. g may be nil.
 func (g *Global) MergeRevised() bool { return g != nil && g.Each[MergeRevisedSetting].Value != nil }
+
+// ExpiredValuesSetting is the entry of Global.Each that is written once a table's TTL attribute is a counter, and
+// all its regions have confirmed command.LevelExpiredValues. It is never removed either.
+const ExpiredValuesSetting = "mergeExpiredValues"
+
+// ExpiredValues reports whether a replica set has that entry. g may be nil.
+func (g *Global) ExpiredValues() bool { return g != nil && g.Each[ExpiredValuesSetting].Value != nil }
 
 // IsMergeTag reports whether key is ConflictResolutionTag or CountersTag.
 func IsMergeTag(key string) bool { return key == ConflictResolutionTag || key == CountersTag }
@@ -112,6 +121,7 @@ func (t *Table) TaggedMerge(level command.Level) AttributeMerge {
 		return AttributeMerge{}
 	}
 	merge := AttributeMerge{Revised: level >= command.LevelRevisedMerge && t.Global.MergeRevised()}
+	merge.ExpiredValues = level >= command.LevelExpiredValues && t.Global.ExpiredValues()
 	if merge.Enabled = t.Tags[ConflictResolutionTag] == ResolveByAttribute; !merge.Enabled {
 		return merge
 	}

@@ -257,7 +257,7 @@ type Table struct {
 // Settings is what the table's partitions have to know of it; false if that is nothing.
 func (t *Table) Settings() (command.Settings, bool) {
 	s := command.Settings{Epoch: t.Epoch, Expiry: t.Expires, MergeAttributes: t.Merge.Enabled, Counters: t.Merge.CounterNames()}
-	s.RevisedMerge = t.Merge.Revised
+	s.RevisedMerge, s.ExpiredValues = t.Merge.Revised, t.Merge.ExpiredValues
 	for i := range t.Indexes {
 		s.Indexes = append(s.Indexes, t.IndexDefinition(&t.Indexes[i]))
 	}

@@ -3,6 +3,7 @@ package globaltable
 import (
 	"context"
 	"log/slog"
+	"slices"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -26,18 +27,38 @@ func (ts *tagSync) mergeTagObstacle(t *catalog.Table, key string) string {
 	return ts.peers.unconfirmed(command.LevelAttributeMerge, ts.peers.linkedReplicas(t))
 }
 
-// mergeRevisionDue reports whether a table can now take up the merge rules of cluster version 11. If
-// only another region prevents that, obstacle says which.
+// mergeRevision is a change of the merge metadata. A setting of the replica set turns it on, once all
+// regions have its cluster version.
+type mergeRevision struct {
+	setting string
+	level   command.Level
+}
+
+// nextMergeRevision returns the first revision that a table needs and lacks, or the zero value.
+func nextMergeRevision(t *catalog.Table) mergeRevision {
+	switch {
+	case !t.Global.MergeUsed():
+	case !t.Global.MergeRevised():
+		return mergeRevision{catalog.MergeRevisedSetting, command.LevelRevisedMerge}
+	case !t.Global.ExpiredValues() && slices.Contains(t.Merge.CounterNames(), t.Expires):
+		return mergeRevision{catalog.ExpiredValuesSetting, command.LevelExpiredValues}
+	}
+	return mergeRevision{}
+}
+
+// mergeRevisionDue reports whether a table can now take up its next revision. If only another region
+// prevents that, obstacle says which.
 func (ts *tagSync) mergeRevisionDue(t *catalog.Table) (due bool, obstacle string) {
-	if !t.Global.MergeUsed() || t.Global.MergeRevised() || ts.local.clusterVersion() < command.LevelRevisedMerge {
+	next := nextMergeRevision(t)
+	if next.setting == "" || ts.local.clusterVersion() < next.level {
 		return false, ""
 	}
 	others := t.Global.Others(ts.local.self)
-	obstacle = ts.peers.unconfirmed(command.LevelRevisedMerge, others)
+	obstacle = ts.peers.unconfirmed(next.level, others)
 	return len(others) > 0 && obstacle == "", obstacle
 }
 
-// dormantTag is a merge tag that has no effect, or catalog.MergeRevisedSetting, and why.
+// dormantTag is a merge tag that has no effect, or the setting of a mergeRevision, and why.
 type dormantTag struct{ tableID, key, obstacle string }
 
 // mergeTagActivator applies dormant merge tags. It belongs to the goroutine that runs the jobs.
@@ -63,9 +84,9 @@ func (a *mergeTagActivator) activateMergeTags(ctx context.Context, s *catalog.St
 		}
 		due, obstacle := a.tags.mergeRevisionDue(t)
 		if obstacle != "" {
-			rules := dormantTag{t.ID, catalog.MergeRevisedSetting, obstacle}
+			rules := dormantTag{t.ID, nextMergeRevision(t).setting, obstacle}
 			if dormant[rules] = true; !a.dormantTags[rules] {
-				a.logger.Info("globaltable: a table keeps the merge rules of cluster version 10 for now", "table", t.Name, "reason", obstacle)
+				a.logger.Info("globaltable: a table keeps the merge rules of an earlier cluster version for now", "table", t.Name, "reason", obstacle)
 			}
 		}
 		due = due || t.Merge != t.TaggedMerge(s.Region.Level)

@@ -129,3 +129,29 @@ func TestRevisedMergeWaitsForAllRegions(t *testing.T) {
 	ps.settle(t)
 	ps.wantMerge(t, catalog.AttributeMerge{Revised: true})
 }
+
+func TestExpiredValuesWaitForAllRegions(t *testing.T) {
+	ps := newFakeRegions("amber", "birch", "cedar")
+	amber, birch, cedar := ps.byName["amber"], ps.byName["birch"], ps.byName["cedar"]
+	birch.setLevel(command.LevelExpiredValues - 1)
+	cedar.setLevel(command.LevelExpiredValues - 1)
+	ps.createTable("amber")
+	amber.storeTags(map[string]string{catalog.ConflictResolutionTag: "attribute", catalog.CountersTag: "ends"})
+	noError(t, amber.manager.AddReplica(t.Context(), "orders", "birch", schema.Overrides{}))
+	ps.settle(t)
+	amber.expectWait(t, "amber", "")
+
+	_, err := amber.manager.UpdateTable(t.Context(), "orders", func(t *catalog.Table) error { t.Expires = "ends"; return nil })
+	noError(t, err)
+	ps.settle(t)
+	ps.wantMerge(t, catalog.AttributeMerge{Enabled: true, Counters: "ends", Revised: true})
+	amber.expectWait(t, "amber", "birch has not confirmed cluster version 12")
+
+	birch.setLevel(command.LevelExpiredValues)
+	ps.settle(t)
+	ps.wantMerge(t, catalog.AttributeMerge{Enabled: true, Counters: "ends", Revised: true, ExpiredValues: true})
+	err = amber.manager.AddReplica(t.Context(), "orders", "cedar", schema.Overrides{})
+	if err == nil || !strings.Contains(err.Error(), "requires cluster version 12. Upgrade all nodes of region cedar") {
+		t.Errorf("adding a region at version 11: %v", err)
+	}
+}

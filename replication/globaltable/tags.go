@@ -69,6 +69,9 @@ func (ts *tagSync) requireTagsIn(ctx context.Context, t *catalog.Table, keys []s
 			return err
 		}
 	}
+	if t.Global.ExpiredValues() {
+		return ts.peers.requireLevel(ctx, region, command.LevelExpiredValues, "The merge metadata of table "+t.Name)
+	}
 	if t.Global.MergeRevised() {
 		return ts.peers.requireLevel(ctx, region, command.LevelRevisedMerge, "The merge metadata of table "+t.Name)
 	}
@@ -97,7 +100,7 @@ func (ts *tagSync) syncTags(t *catalog.Table) {
 		putTag(t, key, seed)
 	}
 	if due, _ := ts.mergeRevisionDue(t); due {
-		putSetting(t.Global, catalog.MergeRevisedSetting, encode(true), seed)
+		putSetting(t.Global, nextMergeRevision(t).setting, encode(true), seed)
 	}
 	t.Tags = ts.reconciledTags(t)
 }

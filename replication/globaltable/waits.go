@@ -36,7 +36,8 @@ func (m *Manager) Waits(t *catalog.Table) map[string][]string {
 
 // mergeRevisionWait says why an upgraded region keeps a table's earlier merge rules, or "".
 func (m *Manager) mergeRevisionWait(t *catalog.Table) string {
-	const text = "the merge rules of cluster version 10 apply until all replicas are at version 11"
+	level := nextMergeRevision(t).level
+	text := fmt.Sprintf("the merge rules of cluster version %d apply until all replicas are at version %d", level-1, level)
 	switch _, obstacle := m.tags.mergeRevisionDue(t); {
 	case obstacle == "":
 		return ""

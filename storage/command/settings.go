@@ -30,6 +30,8 @@ type Settings struct {
 	Counters        []string
 	// RevisedMerge says that all regions of the table can read the merge metadata of LevelRevisedMerge.
 	RevisedMerge bool
+	// ExpiredValues says the same of LevelExpiredValues.
+	ExpiredValues bool
 	// Vectors are the table's vector indexes. They are of LevelVectorIndexes.
 	Vectors []index.Vector
 	// Noted means that the backfill is complete: the partition has recorded the TTL times and index entries of all
@@ -109,6 +111,9 @@ func (s *Settings) Append(dst []byte) []byte {
 	if s.RevisedMerge {
 		dst[view] |= settingsRevisedMerge
 	}
+	if s.ExpiredValues {
+		dst[view] |= settingsExpiredValues
+	}
 	if len(s.Vectors) > 0 {
 		dst[view] |= settingsVectors
 		dst = binary.AppendUvarint(dst, uint64(len(s.Vectors)))
@@ -134,6 +139,9 @@ const settingsVectors = 1 << 4
 // settingsRevisedMerge is a flag in the view byte: RevisedMerge is set.
 const settingsRevisedMerge = 1 << 3
 
+// settingsExpiredValues is a flag in the view byte: ExpiredValues is set.
+const settingsExpiredValues = 1 << 2
+
 // keeps reports whether the settings specify a retention.
 func (s *Settings) keeps() bool { return s.Stream.KeepMillis != 0 || s.ClashMillis != 0 }
 
@@ -158,6 +166,9 @@ func indexFlags(d *index.Definition) (flags byte) {
 
 // At returns s, restricted to what a cluster version supports.
 func (s Settings) At(level Level) Settings {
+	if level < LevelExpiredValues {
+		s.ExpiredValues = false
+	}
 	if level < LevelRevisedMerge {
 		s.RevisedMerge = false
 	}
@@ -182,6 +193,8 @@ func (s Settings) At(level Level) Settings {
 // Level returns the lowest cluster version that supports these settings.
 func (s *Settings) Level() Level {
 	switch {
+	case s.ExpiredValues:
+		return LevelExpiredValues
 	case s.RevisedMerge:
 		return LevelRevisedMerge
 	case s.MergeAttributes || len(s.Vectors) > 0:
@@ -262,7 +275,8 @@ func ReadSettings(r *codec.Reader) Settings {
 		}
 	}
 	s.RevisedMerge = s.Stream.View&settingsRevisedMerge != 0
-	s.Stream.View &^= settingsRevisedMerge
+	s.ExpiredValues = s.Stream.View&settingsExpiredValues != 0
+	s.Stream.View &^= settingsRevisedMerge | settingsExpiredValues
 	if s.Stream.View&settingsVectors != 0 {
 		s.Stream.View &^= settingsVectors
 		for range readCount(r) {

@@ -32,3 +32,18 @@ func TestRevisedMergeNeedsVersion11(t *testing.T) {
 		t.Errorf("settings for version 10 need version %d", older.Level())
 	}
 }
+
+func TestExpiredValuesNeedVersion12(t *testing.T) {
+	s := Settings{Epoch: 2, Stream: StreamSettings{ID: 1, View: ViewBoth}, RevisedMerge: true, ExpiredValues: true}
+	b := (&Command{Kind: Configure, Settings: s}).Append(nil)
+	var c Command
+	if err := DecodeInto(&c, b, EleventhLevel); err == nil {
+		t.Error("version 11 reads the setting")
+	}
+	if err := DecodeInto(&c, b, TwelfthLevel); err != nil || !c.Settings.ExpiredValues || c.Settings.Stream != s.Stream {
+		t.Errorf("got %+v, %v", c.Settings, err)
+	}
+	if older := s.At(EleventhLevel); older.Level() != EleventhLevel {
+		t.Errorf("settings for version 11 need version %d", older.Level())
+	}
+}

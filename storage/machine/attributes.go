@@ -50,6 +50,8 @@ func AttributeSources(s *Stored) ([]AttributeSource, error) { return stateOf(s).
 // MetadataLevel returns the cluster version that is needed to merge a state with the given metadata, or 0 for none.
 func MetadataLevel(metadata []byte) command.Level {
 	switch s := (crdt.State{Metadata: metadata}); {
+	case s.HasExpiredValue():
+		return command.LevelExpiredValues
 	case s.Revised():
 		return command.LevelRevisedMerge
 	case metadata != nil:
@@ -65,7 +67,21 @@ func (a *applier) mergesAttributes() bool {
 
 // mergeRules returns the rules of a local write. The partition must have settings.
 func (a *applier) mergeRules() crdt.Rules {
-	return crdt.Rules{Revised: a.meta.Settings.RevisedMerge && a.level >= command.LevelRevisedMerge, Writer: a.writer}
+	return crdt.Rules{
+		Revised:       a.meta.Settings.RevisedMerge && a.level >= command.LevelRevisedMerge,
+		ExpiredValues: a.meta.Settings.ExpiredValues && a.level >= command.LevelExpiredValues,
+		Writer:        a.writer,
+	}
+}
+
+func (a *applier) lossRules() crdt.LossRules {
+	switch {
+	case a.level >= command.LevelExpiredValues:
+		return crdt.Losses12
+	case a.level >= command.LevelRevisedMerge:
+		return crdt.Losses11
+	}
+	return crdt.Losses10
 }
 
 // updateRules is mergeRules with the progress of GC rounds, which decides when sums are folded.
@@ -134,9 +150,8 @@ func (a *applier) evaluateJoin(c *command.Command, old *Stored, res *command.Res
 	if old.Version.Time == yieldedTime {
 		ours = &crdt.State{}
 	}
-	revised := a.level >= command.LevelRevisedMerge
-	joined, losses, err := crdt.Join(ours, theirs, revised)
-	if theirs.Revised() && !revised || err != nil && !errors.Is(err, crdt.ErrTooLarge) && theirs.Check() != nil {
+	joined, losses, err := crdt.Join(ours, theirs, a.lossRules())
+	if MetadataLevel(c.Metadata) > a.level || err != nil && !errors.Is(err, crdt.ErrTooLarge) && theirs.Check() != nil {
 		res.Err = storage.Validationf("the merge metadata cannot be read")
 		return effect{}
 	}

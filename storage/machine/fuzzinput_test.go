@@ -168,7 +168,7 @@ func (in *fuzzInput) settings() command.Settings {
 	}
 	kept := in.indexes[min(in.below(2), len(in.indexes)):]
 	return command.Settings{Epoch: in.epoch, Indexes: append(slices.Clone(kept), d), Expiry: choose(in, "", "t"),
-		MergeAttributes: in.epoch%4 != 0, RevisedMerge: in.epoch%2 != 0, Counters: []string{"a", "t"},
+		MergeAttributes: in.epoch%4 != 0, RevisedMerge: in.epoch%2 != 0, ExpiredValues: in.epoch%3 != 0, Counters: []string{"a", "t"},
 		Stream:        command.StreamSettings{ID: uint64(in.below(3)), View: command.ViewBoth, KeepMillis: choose[int64](in, 0, 1)},
 		ConflictLimit: in.epoch % 3, Vectors: in.vectors()}
 }

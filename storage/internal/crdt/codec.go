@@ -17,7 +17,7 @@ import (
 //	metadata   flags u8, base, since, created if revised and not deleted, uvarint count, attributes,
 //	           then if flagged: uvarint count and leaders, the hidden item
 //	leader     last, uvarint id
-//	attribute  name, flags u8, version, then if flagged: value, expiry, uvarint count and sums
+//	attribute  name, flags u8, version, then if flagged: value, expiry, expired value, uvarint count and sums
 //	sum        flags u8, last, first u64, total, then if flagged: initial, resetAt u64 and resetTotal,
 //	           uvarint round, writer u64; the basis and a checksum u64 follow foldedWriter
 //	version    time u64, uvarint number of the region; the name follows the first use of a number
@@ -28,10 +28,11 @@ const (
 	flagHidden = 1 << iota
 	flagEmptyBase
 	flagRevised
-	flagDeleted   // only with flagRevised
-	flagCompacted // only with flagRevised
-	flagLeaders   // only with flagRevised
-	metadataFlags = 1<<iota - 1
+	flagDeleted       // only with flagRevised
+	flagCompacted     // only with flagRevised
+	flagLeaders       // only with flagRevised
+	flagExpiredValues // an attribute has flagExpiredValue
+	metadataFlags     = 1<<iota - 1
 )
 
 const (
@@ -40,8 +41,9 @@ const (
 	flagValue
 	flagExpiry
 	flagSums
-	flagModified   // only with flagRevised
-	attributeFlags = 1<<iota - 1
+	flagModified     // only with flagRevised
+	flagExpiredValue // only with flagExpiry and flagExpiredValues
+	attributeFlags   = 1<<iota - 1
 )
 
 const (
@@ -120,7 +122,8 @@ func (m *metadata) fits(encoded []byte, it item.Encoded) bool {
 
 func (e *encoder) attribute(a *attribute) {
 	flags := flagIf(a.key, flagKey) | flagIf(a.summed, flagSummed) | flagIf(a.summed && a.value != nil, flagValue) |
-		flagIf(!a.expiry.IsZero(), flagExpiry) | flagIf(len(a.sums) > 0, flagSums) | flagIf(a.modified, flagModified)
+		flagIf(!a.expiry.IsZero(), flagExpiry) | flagIf(len(a.sums) > 0, flagSums) | flagIf(a.modified, flagModified) |
+		flagIf(!a.expiredValue.IsZero(), flagExpiredValue)
 	e.buf = append(codec.AppendBytes(e.buf, a.name), flags)
 	e.version(a.version)
 	if flags&flagValue != 0 {
@@ -128,6 +131,10 @@ func (e *encoder) attribute(a *attribute) {
 	}
 	if flags&flagExpiry != 0 {
 		e.version(a.expiry)
+	}
+	if flags&flagExpiredValue != 0 {
+		e.buf[0] |= flagExpiredValues
+		e.buf = item.AppendValue(e.buf, item.Num(a.expiredValue))
 	}
 	if flags&flagSums != 0 {
 		e.buf = binary.AppendUvarint(e.buf, uint64(len(a.sums)))
@@ -181,7 +188,8 @@ type decoder struct {
 	regions []string
 	newest  version.Version
 	memory  *arena
-	revised bool
+	// revised and expiredValues are the flags of the metadata that permit others.
+	revised, expiredValues bool
 }
 
 // decodeMetadata decodes the metadata of a state with the version newest. The result shares memory with b.
@@ -191,7 +199,7 @@ func decodeMetadata(b []byte, newest version.Version, memory *arena) (metadata, 
 	d.revised = len(b) > 0 && b[0]&flagRevised != 0
 	flags := d.flags(metadataFlags, flagDeleted|flagCompacted|flagLeaders)
 	m := metadata{newest: newest, created: newest, base: d.version(), since: d.version(), emptyBase: flags&flagEmptyBase != 0}
-	m.compacted = flags&flagCompacted != 0
+	m.compacted, d.expiredValues = flags&flagCompacted != 0, flags&flagExpiredValues != 0
 	if flags&flagDeleted != 0 {
 		m.created = version.Version{}
 	} else if d.revised {
@@ -237,6 +245,11 @@ func (d *decoder) attribute() attribute {
 	}
 	if flags&flagExpiry != 0 {
 		a.expiry = d.version()
+	}
+	if flags&flagExpiredValue != 0 {
+		if _, a.expiredValue = d.number(); !d.expiredValues || a.expiry.IsZero() {
+			d.Fail("unexpected expired value")
+		}
 	}
 	if flags&flagSums == 0 {
 		return a

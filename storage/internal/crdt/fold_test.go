@@ -47,7 +47,7 @@ func TestRestoredRegionErasesNoIncrements(t *testing.T) {
 	} {
 		disk := terms(State{}, 1, 10, foldAfter)
 		lost, restored := terms(disk, 10, c.lost, c.lostApart), terms(disk, 100, c.restored, c.restoredApart)
-		joined, losses, err := Join(&lost, &restored, true)
+		joined, losses, err := Join(&lost, &restored, Losses12)
 		want := 10 + c.lost + c.restored
 		// The lost history has folded a sum of which the disk has an outdated copy, so the join cannot check it.
 		unverifiable := c.lostApart == foldAfter
@@ -83,7 +83,7 @@ func TestUndeliveredSumsAreNotFolded(t *testing.T) {
 func TestFoldingAnOutdatedTotalIsLogged(t *testing.T) {
 	disk := terms(State{}, 1, 1, 10)
 	lost, restored := terms(disk, 1, 1, 10), terms(disk, 100, keptSums, foldAfter)
-	if _, losses, err := Join(&lost, &restored, true); err != nil || len(losses) != 1 || losses[0].Lost != lost.Version {
+	if _, losses, err := Join(&lost, &restored, Losses12); err != nil || len(losses) != 1 || losses[0].Lost != lost.Version {
 		t.Errorf("got %v (%v)", losses, err)
 	}
 }
@@ -111,7 +111,7 @@ func TestFoldedSumsMerge(t *testing.T) {
 		var history []write
 		samples, logged := []sample{{}}, false
 		receive := func(s *sample, other sample) {
-			joined, losses, err := Join(&s.State, &other.State, true)
+			joined, losses, err := Join(&s.State, &other.State, Losses12)
 			summary := State{Version: other.Version, Item: other.Item, Metadata: must.Get(other.Summary())}
 			if lacks := must.Get(s.Lacks(&summary, func(string) bool { return true })); lacks && sameState(joined, s.State) || !lacks && !joined.Item.Equal(s.Item) {
 				t.Fatalf("Lacks is %t, but %s and %s give %s", lacks, show(s.State), show(other.State), show(joined))

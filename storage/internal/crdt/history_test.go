@@ -26,11 +26,13 @@ const (
 	expire
 	// overwrite is a put in a region that has attribute-level merge turned off.
 	overwrite
+	// addA increments the TTL attribute.
+	addA
 	opCount
 )
 
 func (o op) String() string {
-	return [...]string{"SET a", "SET b", "REMOVE a", "ADD n", "SET n", "put", "delete", "expire", "overwrite"}[o]
+	return [...]string{"SET a", "SET b", "REMOVE a", "ADD n", "SET n", "put", "delete", "expire", "overwrite", "ADD a"}[o]
 }
 
 // write is an op that has happened. Every write has another power of two as its value, so a counter
@@ -102,9 +104,10 @@ func apply(s State, w write) State {
 		}
 	case removeA:
 		it, changes = it.Without("a"), []Change{{Name: "a"}}
-	case addN:
-		n, _ := intOf(it, "n")
-		it, changes = it.With("n", num(n+w.value)), append(changes, Change{Name: "n", Kind: Increment, Delta: item.NumberFromInt(w.value)})
+	case addN, addA:
+		name := map[op]string{addN: "n", addA: "a"}[w.op]
+		n, _ := intOf(it, name)
+		it, changes = it.With(name, num(n+w.value)), append(changes, Change{Name: name, Kind: Increment, Delta: item.NumberFromInt(w.value)})
 	case put, overwrite:
 		next.Item = item.Encode(item.Item{}.With("k", num(0)).With("a", num(w.value)).With("n", num(w.value)))
 		if w.op == put {
@@ -132,7 +135,7 @@ func stamp(s State, o op, region string, now version.Timestamp) version.Version 
 }
 
 func join(a, b State) State {
-	joined, _, err := Join(&a, &b, true)
+	joined, _, err := Join(&a, &b, Losses12)
 	return must.Get(joined, err)
 }
 

@@ -66,11 +66,12 @@ func (s *State) Lacks(other *State, counts func(region string) bool) (bool, erro
 	return false, nil
 }
 
-// writtenBefore reports whether any register or sum has a write that is older than v.
+// writtenBefore reports whether any register or sum has a write that is older than v. That includes
+// the expiry of a counter without a base value, which any base value undoes.
 func (m *metadata) writtenBefore(v version.Version) bool {
 	older := func(w version.Version) bool { return !w.IsZero() && v.Newer(w) }
 	return older(m.base) || older(m.created) || m.summedBefore(v) ||
-		slices.ContainsFunc(m.attributes, func(a attribute) bool { return older(a.version) })
+		slices.ContainsFunc(m.attributes, func(a attribute) bool { return older(a.version) || a.version.IsZero() && !a.expiry.IsZero() })
 }
 
 // summedBefore reports whether any sum began before v.

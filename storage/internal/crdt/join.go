@@ -32,11 +32,12 @@ type side struct {
 	nameBytes int
 }
 
-// Join returns the state that includes the writes of a and b, and what each of them has lost. If revised
-// is set, it reports losses as cluster version 11 does. The state does not depend on that.
-func Join(a, b *State, revised bool) (joined State, losses []Loss, err error) {
+// Join returns the state that includes the writes of a and b, and what each of them has lost.
+// The state does not depend on the rules.
+func Join(a, b *State, rules LossRules) (joined State, losses []Loss, err error) {
 	memory := newArena()
 	defer memory.release()
+	revised := rules >= Losses11
 	x, y := side{State: a, revised: revised}, side{State: b, revised: revised}
 	if x.metadata, err = a.expand(memory); err != nil {
 		return State{}, nil, err
@@ -77,6 +78,10 @@ func Join(a, b *State, revised bool) (joined State, losses []Loss, err error) {
 			expired = true
 			x.noteExpiry(&attr, &y)
 			y.noteExpiry(&attr, &x)
+			if rules >= Losses12 {
+				x.noteCounterExpiry(&ours, &theirs, &attr, &y)
+				y.noteCounterExpiry(&theirs, &ours, &attr, &x)
+			}
 		}
 		if !m.implied(&attr) {
 			m.attributes = append(m.attributes, attr)
@@ -136,7 +141,7 @@ func (s *side) supersedes(other *side) bool {
 }
 
 func (a *attribute) supersedes(b *attribute) bool {
-	if !a.version.Newer(b.version) && (a.version != b.version || a.expiry != b.expiry || b.key && !a.key ||
+	if !a.version.Newer(b.version) && (a.version != b.version || a.compareExpiry(b) != 0 || b.key && !a.key ||
 		b.modified && !a.modified || !bytes.Equal(a.value, b.value)) {
 		return false
 	}
@@ -151,6 +156,14 @@ func (a *attribute) supersedes(b *attribute) bool {
 		}
 	}
 	return true
+}
+
+// compareExpiry orders two expiries of one base value. Their values decide only after a disk rollback.
+func (a *attribute) compareExpiry(b *attribute) int {
+	if c := a.expiry.Compare(b.expiry); c != 0 || a.expiry.IsZero() {
+		return c
+	}
+	return a.expiredValue.Cmp(b.expiredValue)
 }
 
 // nextPair returns both registers of the next attribute that either side lists.
@@ -176,7 +189,7 @@ func (s *side) take(name []byte) attribute {
 // have compacted their metadata, so the value breaks the tie.
 func joinAttribute(a, b *attribute, since version.Version, memory *arena) attribute {
 	joined := *a
-	if cmp.Or(b.version.Compare(a.version), bytes.Compare(b.value, a.value), b.expiry.Compare(a.expiry)) > 0 {
+	if cmp.Or(b.version.Compare(a.version), bytes.Compare(b.value, a.value), b.compareExpiry(a)) > 0 {
 		joined = *b
 	}
 	joined.key = a.key && a.version == joined.version || b.key && b.version == joined.version

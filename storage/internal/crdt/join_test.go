@@ -47,7 +47,7 @@ func TestConcurrentWrites(t *testing.T) {
 	} {
 		start := replay(t, replay(t, State{}, "ap", 10, 100, put), "us", 20, 10, addN)
 		eu, us := replay(t, start, "eu", 30, 1, c.earlier...), replay(t, start, "us", 40, 2, c.later...)
-		joined, losses, err := Join(&eu, &us, false)
+		joined, losses, err := Join(&eu, &us, Losses10)
 		lost := ""
 		for _, l := range losses {
 			lost += fmt.Sprint(l.Lost.Region, l.Attributes)
@@ -106,7 +106,7 @@ func TestCounterArithmetic(t *testing.T) {
 
 func TestIncrementsLoseAgainstAnotherType(t *testing.T) {
 	text, counted := update(State{}, "eu", 10, Change{Name: "n"}, item.String("none")), increment(State{}, "us", 20, "0", "1")
-	joined, losses, err := Join(&text, &counted, false)
+	joined, losses, err := Join(&text, &counted, Losses10)
 	if err != nil || visible(joined).Get("n").Str() != "none" || len(losses) != 1 || losses[0].Lost != counted.Version {
 		t.Fatalf("got %v with losses %+v (%v)", visible(joined), losses, err)
 	}
@@ -137,7 +137,7 @@ func TestMergedItemIsBounded(t *testing.T) {
 	for i := range 6 {
 		region := fmt.Sprint("r", i)
 		s := update(State{}, region, 10, Change{Name: region}, item.String(strings.Repeat("x", limits.MaxItemSize-10)))
-		joined, _, err := Join(&all, &s, false)
+		joined, _, err := Join(&all, &s, Losses10)
 		if all = joined; errors.Is(err, ErrTooLarge) != (i == 5) {
 			t.Fatalf("%d full items: %v", i+1, err)
 		}

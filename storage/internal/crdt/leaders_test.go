@@ -37,14 +37,14 @@ func TestUpdateOfARestoredRegionLogsWhatItReplaces(t *testing.T) {
 			loser = restored
 		}
 		for _, pair := range [][2]*State{{&lost, &restored}, {&restored, &lost}} {
-			_, losses, err := Join(pair[0], pair[1], true)
+			_, losses, err := Join(pair[0], pair[1], Losses12)
 			if err != nil || len(losses) != 1 || c.lostOp == setB && !losses[0].Item.Equal(loser.Item) || !slices.Contains(losses[0].Attributes, "b") {
 				t.Errorf("%s: got %v (%v)", name, losses, err)
 			}
 		}
 		joined := join(lost, restored)
 		next := replayBy(t, by(99), joined, "eu", 0, 3, setB)
-		if _, losses, _ := Join(&lost, &next, true); c.leaders < maxLeaders && len(losses) > 0 {
+		if _, losses, _ := Join(&lost, &next, Losses12); c.leaders < maxLeaders && len(losses) > 0 {
 			t.Errorf("%s: an update after the backfill loses %v", name, losses)
 		}
 	}
@@ -81,7 +81,7 @@ func TestLeadersAreBounded(t *testing.T) {
 		t.Errorf("the leaders take %d bytes", n)
 	}
 	for _, earlier := range states[len(states)-maxLeaders:] {
-		if joined, losses, err := Join(&earlier, &s, true); err != nil || len(losses) > 0 || !sameState(joined, s) {
+		if joined, losses, err := Join(&earlier, &s, Losses12); err != nil || len(losses) > 0 || !sameState(joined, s) {
 			t.Errorf("%s: got %s with losses %v (%v)", show(earlier), show(joined), losses, err)
 		}
 	}
@@ -93,7 +93,7 @@ func TestLeaderWithoutATimeIsRefused(t *testing.T) {
 	m := must.Get(s.decode(nil))
 	m.leaders[0].last.Time = 0
 	s.Metadata = m.encode()
-	if joined, _, err := Join(&s, &s, true); err == nil {
+	if joined, _, err := Join(&s, &s, Losses12); err == nil {
 		t.Errorf("the join succeeds, and reading its result gives %v", joined.Check())
 	}
 }

@@ -21,6 +21,16 @@ type Loss struct {
 	Equal bool
 }
 
+// LossRules selects the losses that a join reports. All peers of a partition must log the same ones.
+type LossRules uint8
+
+// The rules of each cluster version.
+const (
+	Losses10 LossRules = iota
+	Losses11
+	Losses12
+)
+
 // unseenBy returns the newest write of s that the other side had not seen, or zero.
 func (s *side) unseenBy(other *side) (newest version.Version) {
 	for v := range s.Writes() {
@@ -178,6 +188,17 @@ func (s *side) noteExpiry(ttl *attribute, other *side) {
 	}
 	if v := s.unseenBy(other); v.Newer(s.itemLoss.Lost) {
 		s.itemLoss = Loss{Lost: v, Won: ttl.expiry, Item: s.Item}
+	}
+}
+
+// noteCounterExpiry is noteExpiry for increments of the TTL attribute. Either s had not seen those that led to
+// the expiry, or the expiry has not recorded its value, and so wins against those of s that it had not seen.
+func (s *side) noteCounterExpiry(own, theirs, ttl *attribute, other *side) {
+	value := ttl.number()
+	unexpected := s.Item != nil && own.number() != value
+	overruled := ttl.expiredValue.IsZero() && theirs.expiry == ttl.expiry && theirs.number() != value
+	if v := s.unseenBy(other); (unexpected || overruled) && len(ttl.sums) > 0 && v.Newer(s.itemLoss.Lost) {
+		s.itemLoss = Loss{Lost: v, Won: ttl.expiry, Item: s.Content()}
 	}
 }
 

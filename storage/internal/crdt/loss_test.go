@@ -16,7 +16,7 @@ import (
 
 // lostValues returns the values of an attribute that the join of a and b logs.
 func lostValues(a, b State, name string) (values []string) {
-	_, losses, err := Join(&a, &b, true)
+	_, losses, err := Join(&a, &b, Losses12)
 	for _, l := range must.Get(losses, err) {
 		if l.Attributes == nil || slices.Contains(l.Attributes, name) {
 			values = append(values, visible(State{Item: l.Item}).Get(name).Number().String())
@@ -44,7 +44,7 @@ func TestRestoresLoseNoIncrementSilently(t *testing.T) {
 		var logged int64
 		disks, now := []disk{eu}, version.Timestamp(0)
 		ship := func() {
-			joined, losses, err := Join(&us.State, &eu.State, true)
+			joined, losses, err := Join(&us.State, &eu.State, Losses12)
 			for _, l := range losses {
 				logged |= int64(counter(State{Item: l.Item}))
 			}

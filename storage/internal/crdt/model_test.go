@@ -21,7 +21,8 @@ type scenario struct {
 	// slowClocks lets a write get the lowest possible version.
 	slowClocks, gc, departure bool
 	// revised is how many regions write by the revised rules.
-	revised int
+	revised       int
+	expiredValues bool
 	// These break one rule each.
 	sweepsByVersion, collectsExpired, resendsByVersion bool
 }
@@ -96,7 +97,7 @@ func (w *world) markUnsent(from int) {
 func (x *explorer) write(w world, r int, o op, now version.Timestamp) world {
 	s, history := x.states[w.state[r]], x.histories[w.history]
 	next := write{o, stamp(s, o, regions[r], max(now, version.Timestamp(w.floor[r])+1)), 1 << len(history), int64(w.saw[r]),
-		Rules{Revised: r < x.revised, Writer: uint64(1 + len(history)/2)}, s.Item == nil, clearingTime(s)}
+		Rules{Revised: r < x.revised, ExpiredValues: x.expiredValues, Writer: uint64(1 + len(history)/2)}, s.Item == nil, clearingTime(s)}
 	id, ok := x.longer[extension{w.history, next}]
 	if !ok {
 		id = int32(len(x.histories))
@@ -247,6 +248,7 @@ func TestModel(t *testing.T) {
 		{name: "revised counter", first: []op{addN}, ops: []op{addN, setN}, steps: 3, revised: 3},
 		{name: "revised deletes and GC", first: []op{addN}, ops: []op{addN, del}, steps: 3, gc: true, revised: 3},
 		{name: "revised TTL and GC", first: []op{put}, ops: []op{setA, del, expire}, steps: 2, gc: true, revised: 3},
+		{name: "TTL counter and GC", first: []op{put}, ops: []op{addA, expire}, steps: 2, gc: true, revised: 3, expiredValues: true},
 		{name: "both rules and GC", first: []op{addN}, ops: []op{addN, del}, steps: 2, gc: true, slowClocks: true, revised: 2},
 	} {
 		t.Run(s.name, func(t *testing.T) {

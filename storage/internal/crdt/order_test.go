@@ -146,7 +146,11 @@ func (x *trial) deliver(from, to int) {
 	if x.received[from]&^x.received[to] == 0 {
 		return
 	}
-	joined, losses, err := Join(&x.states[to], &x.states[from], x.rules.Revised)
+	rules := Losses10
+	if x.rules.Revised {
+		rules = Losses12
+	}
+	joined, losses, err := Join(&x.states[to], &x.states[from], rules)
 	x.states[to], x.losses = must.Get(joined, err), append(x.losses, losses...)
 	x.received[to] |= x.received[from]
 	step := fmt.Sprintf("%s to %s: %s", regions[from], regions[to], show(joined))

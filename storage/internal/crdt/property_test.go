@@ -36,6 +36,7 @@ func randomRun(t *rapid.T, ops []op, compacts, mixed bool) (samples []sample, hi
 			if mixed {
 				rules.Revised = rapid.IntRange(0, 3).Draw(t, "rules") < 3
 			}
+			rules.ExpiredValues = o == expire && rules.Revised && rapid.Bool().Draw(t, "expired value")
 			w := write{o, stamp(s.State, o, regions[r], now), 1 << len(history), s.saw, rules, s.Item == nil, clearingTime(s.State)}
 			*s, history = sample{apply(s.State, w), s.saw | w.value}, append(history, w)
 			if compacts && o <= setN && rapid.Bool().Draw(t, "compacts") {
@@ -52,7 +53,7 @@ func randomRun(t *rapid.T, ops []op, compacts, mixed bool) (samples []sample, hi
 	return samples, history
 }
 
-var allOps = []op{setA, setB, removeA, addN, addN, addN, setN, put, del, expire, overwrite}
+var allOps = []op{setA, setB, removeA, addN, addN, addN, setN, put, del, expire, overwrite, addA, addA, expire}
 
 func sameState(a, b State) bool {
 	return a.Version == b.Version && a.Item.Equal(b.Item) && bytes.Equal(a.Metadata, b.Metadata)
@@ -86,14 +87,14 @@ func checkLaws(t *rapid.T, samples []sample, triples int) {
 func TestWriteSupersedesItsState(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		samples, _ := randomRun(t, allOps, true, true)
-		rules := Rules{Revised: rapid.Bool().Draw(t, "revised"), Writer: 1}
+		rules := Rules{Revised: rapid.Bool().Draw(t, "revised"), ExpiredValues: rapid.Bool().Draw(t, "expired values"), Writer: 1}
 		for _, s := range samples {
 			for o := range opCount {
 				if !o.possible(s.State) {
 					continue
 				}
 				next := apply(s.State, write{op: o, value: 7, rules: rules, version: stamp(s.State, o, "eu", 0)})
-				joined, losses, err := Join(&s.State, &next, true)
+				joined, losses, err := Join(&s.State, &next, Losses12)
 				if err != nil || !sameState(joined, next) || len(losses) > 0 {
 					t.Fatalf("%v on %s gives %s, but the join is %s with losses %v (%v)", o, show(s.State), show(next), show(joined), losses, err)
 				}
@@ -142,7 +143,7 @@ func TestMissingWritesAreNoticed(t *testing.T) {
 func FuzzJoin(f *testing.F) {
 	var s State
 	for i, o := range []op{put, addN, setN, addN, removeA, setA, expire} {
-		s = apply(s, write{op: o, value: 5, rules: Rules{Revised: i > 2, Writer: 1}, version: stamp(s, o, regions[i%3], 0)})
+		s = apply(s, write{op: o, value: 5, rules: Rules{Revised: i > 2, ExpiredValues: true, Writer: 1}, version: stamp(s, o, regions[i%3], 0)})
 		f.Add([]byte(s.Item), s.Metadata)
 	}
 	f.Fuzz(func(t *testing.T, it, metadata []byte) {
@@ -153,7 +154,7 @@ func FuzzJoin(f *testing.F) {
 		if len(metadata) > 0 {
 			other.Metadata = metadata
 		}
-		joined, _, err := Join(&s, &other, true)
+		joined, _, err := Join(&s, &other, Losses12)
 		if err != nil {
 			return
 		}

@@ -63,7 +63,9 @@ type attribute struct {
 	modified bool
 	// expiry is the TTL deletion that this value has caused, or zero.
 	expiry version.Version
-	sums   []sum // in order of region and writer
+	// expiredValue is the number that the item showed at that deletion. It is 0 without Rules.ExpiredValues.
+	expiredValue item.Number
+	sums         []sum // in order of region and writer
 }
 
 // decode returns the metadata of s. Without any, all attributes have the state's version.
@@ -95,6 +97,9 @@ func (s *State) Content() item.Encoded {
 
 // Revised reports whether the metadata has parts that need cluster version 11.
 func (s *State) Revised() bool { return s.hasFlag(flagRevised) }
+
+// HasExpiredValue reports whether the metadata has a part that needs cluster version 12.
+func (s *State) HasExpiredValue() bool { return s.hasFlag(flagExpiredValues) }
 
 func (s *State) hasFlag(flag byte) bool { return len(s.Metadata) > 0 && s.Metadata[0]&flag != 0 }
 
@@ -176,8 +181,18 @@ func (s *State) Check() error {
 // present reports whether an expanded register gives the item an attribute.
 func (a *attribute) present() bool { return a.value != nil || a.summed }
 
-// hasExpired reports whether the register keeps the item deleted: TTL has acted on its value, and
-// nothing has been added to that since.
+// number returns the number that an expanded register gives the item, or 0 for any other value.
+func (a *attribute) number() item.Number {
+	n, summed := a.total()
+	if !summed && a.value != nil && a.value.Kind() == item.N {
+		n, _ = a.value.Number() // Join refuses an item with an invalid number
+	}
+	return n
+}
+
+// hasExpired reports whether an expanded register keeps the item deleted: TTL has acted on its value, and
+// nothing has been added to that. A concurrent increment may be older than the expiry, and then shows only in the value.
 func (a *attribute) hasExpired() bool {
-	return !a.expiry.IsZero() && !slices.ContainsFunc(a.sums, func(s sum) bool { return s.last.Newer(a.expiry) })
+	return !a.expiry.IsZero() && !slices.ContainsFunc(a.sums, func(s sum) bool { return s.last.Newer(a.expiry) }) &&
+		(a.expiredValue.IsZero() || a.expiredValue == a.number())
 }

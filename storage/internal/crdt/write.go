@@ -15,6 +15,9 @@ import (
 type Rules struct {
 	// Revised selects the rules of cluster version 11, which every region must be able to read.
 	Revised bool
+	// ExpiredValues makes an expiry record the value of the TTL attribute, which every region must be able
+	// to read. It needs cluster version 12.
+	ExpiredValues bool
 	// Writer must differ between any two histories of a region that can result from a disk rollback.
 	Writer uint64
 	// Round is the first GC round that begins after the write. Stable is the last one whose preceding
@@ -165,7 +168,11 @@ func (s *State) Expire(v version.Version, r Rules, name string) ([]byte, error) 
 	if err != nil {
 		return nil, err
 	}
-	m.list([]byte(name)).expiry, m.hidden = v, s.Item
+	ttl := m.list([]byte(name))
+	ttl.expiry, ttl.expiredValue, m.hidden = v, item.Number{}, s.Item
+	if r.ExpiredValues {
+		ttl.expiredValue = valueOf(s.Item, name).Number()
+	}
 	if b := m.encode(); m.fits(b, nil) {
 		return b, nil
 	}
