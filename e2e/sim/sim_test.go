@@ -42,6 +42,7 @@ var regressionSeeds = map[string][]uint64{
 		116, // a response is lost directly after a new peer's snapshot
 	},
 	"TestCombinedSeeds": {
+		8,  // an increment of the TTL attribute is older than a concurrent expiry
 		99, // a node with a stale catalog describes a table as ACTIVE before its new stream records anything
 	},
 	"TestReplicaSeeds": {
