@@ -14,12 +14,7 @@ const module = "github.com/roundtabledb/roundtable"
 var release = flag.String("release", "", "write the unreleased part of the API to testdata/`NAME`.txt")
 
 // publicPackages names the unreleased packages that are meant for users, each with the reason.
-var publicPackages = map[string]string{
-	"cluster/budget":     "the region layer shares its memory pools with cluster/node",
-	"cluster/errcode":    "every layer above, and users of cluster/node, test errors for its codes",
-	"cmd/roundtabletest": "users start linked regions in their Go tests",
-	"e2e/must":           "the tests of every layer use it, and the layers have no common internal folder",
-}
+var publicPackages = map[string]string{}
 
 // changingConstants names the constants whose values are not promised, each with the reason.
 var changingConstants = map[string]string{
