@@ -93,7 +93,7 @@ func (r *run) enableTTL(ctx context.Context, table string) error {
 		fmt.Sprintf(`{"TableName": %q, "TimeToLiveSpecification": {"Enabled": true, "AttributeName": %q}}`, table, traffic.MergeExpiry), nil)
 }
 
-// extendStrongTable needs the current release in all regions.
+// extendStrongTable enables transactions and TTL.
 func (r *run) extendStrongTable(ctx context.Context) error {
 	var out struct{ Table struct{ TableArn string } }
 	if err := r.request(ctx, 0, "DescribeTable", fmt.Sprintf(`{"TableName": %q}`, strongTable), &out); err != nil {

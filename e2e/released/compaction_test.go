@@ -16,6 +16,7 @@ import (
 	"github.com/roundtabledb/roundtable/e2e/harness"
 	"github.com/roundtabledb/roundtable/e2e/internal/source"
 	"github.com/roundtabledb/roundtable/e2e/must"
+	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 // A release opens the SSTables and the manifest that this build's compactions have written.
@@ -24,19 +25,20 @@ func TestRollbackAfterCompactions(t *testing.T) {
 		t.Skip("it builds another release")
 	}
 	t.Parallel()
-	old := version10
 	// Frequent checkpoints fill level 0 with little data. With short logs, a new peer needs a snapshot.
 	args := []string{"--checkpoint-every=300ms", "--trailing-logs=16", "--snapshot-threshold=16", "--snapshot-interval=300ms"}
-	t.Run("rolling", func(t *testing.T) {
-		t.Parallel()
-		startRelease(t, old, harness.Options{Regions: 3, NodesIn: map[string]int{"eu-west-1": 1, "ap-northeast-1": 1}, Args: args}).rollForthAndBack()
-	})
-	t.Run("single encrypted node", func(t *testing.T) {
-		t.Parallel()
-		key := filepath.Join(t.TempDir(), "key")
-		must.Succeed(t, os.WriteFile(key, []byte(strings.Repeat("5a", 32)), 0o600))
-		startRelease(t, old, harness.Options{Nodes: 1, Args: append(args, "--encryption-key-file="+key)}).compactInTurns()
-	})
+	for _, old := range []release{version10, version11} {
+		t.Run(old.commit+"/rolling", func(t *testing.T) {
+			t.Parallel()
+			startRelease(t, old, harness.Options{Regions: 3, NodesIn: map[string]int{"eu-west-1": 1, "ap-northeast-1": 1}, Args: args}).rollForthAndBack()
+		})
+		t.Run(old.commit+"/single encrypted node", func(t *testing.T) {
+			t.Parallel()
+			key := filepath.Join(t.TempDir(), "key")
+			must.Succeed(t, os.WriteFile(key, []byte(strings.Repeat("5a", 32)), 0o600))
+			startRelease(t, old, harness.Options{Nodes: 1, Args: append(args, "--encryption-key-file="+key)}).compactInTurns()
+		})
+	}
 }
 
 // rollForthAndBack upgrades all nodes and rolls them back, while clients write to a global and a strong table.
@@ -48,6 +50,10 @@ func (u *upgrade) rollForthAndBack() {
 	must.Succeed(t, sdk.CreateTable(ctx, client, "ledger"))
 	documents := u.createDocuments(client)
 	documents.add(client, 4)
+	if u.from.level >= command.LevelStrongExtensions {
+		u.payments = []*payments{u.regionalPayments(), u.strongPayments()}
+		u.pay()
+	}
 
 	stopWriters := u.startWriters(client, "upgrade")
 	u.replace(u.current, first)

@@ -20,11 +20,13 @@ type divergedContents struct {
 	Items        map[string]map[string][]map[string]any
 	Merged       []map[string]any
 	Descriptions map[string]map[string]map[string]any
-	Backup       struct {
-		ARN         string
-		Description any
-		Items       []map[string]any
-	}
+	Backup       recordedBackup
+}
+
+type recordedBackup struct {
+	ARN         string
+	Description any
+	Items       []map[string]any
 }
 
 // loadDiverged unpacks 68a1ba69-regions, and returns the options of one node that uses its object store.

@@ -156,6 +156,7 @@ func (u *upgrade) replace(binary string, nodes ...*harness.Node) {
 		}
 		must.Succeed(u.t, n.Restart(u.ctx))
 		u.eachStep()
+		u.pay()
 	}
 }
 

@@ -18,11 +18,7 @@ import (
 // storeContents is what a7c88cf7-store holds. testdata/README.md describes the fields.
 type storeContents struct {
 	contents
-	Backups map[string]struct {
-		ARN         string
-		Description any
-		Items       []map[string]any
-	}
+	Backups         map[string]recordedBackup
 	Earlier, Export struct {
 		Time, Prefix string
 		Items        []map[string]any

@@ -21,6 +21,7 @@ var (
 	version8  = release{"a7c88cf7", command.EighthLevel}
 	version9  = release{"0d9142b9", command.NinthLevel}
 	version10 = release{"68a1ba69", command.TenthLevel}
+	version11 = release{"bcb3fea6", command.EleventhLevel}
 )
 
 // The manual promises exactly the upgrades that have a test, and has a row for each release in the changelog.
@@ -29,6 +30,7 @@ func TestManualListsTestedUpgrades(t *testing.T) {
 		release
 		rolling, stopped, rollback func(*testing.T)
 	}{
+		{version11, TestUpgrade, TestStoppedUpgrade, TestRollbackAfterCompactions},
 		{version10, TestUpgrade, TestStoppedUpgrade, TestRollbackAfterCompactions},
 		{version9, TestRollback, TestStoppedUpgrade, TestRollback},
 		{version8, TestUpgrade, TestSplitTablesOpen, nil},
@@ -61,7 +63,7 @@ func TestStoppedUpgrade(t *testing.T) {
 		t.Skip("it builds another release")
 	}
 	t.Parallel()
-	for _, old := range []release{version9, version10} {
+	for _, old := range []release{version9, version10, version11} {
 		t.Run(old.commit, func(t *testing.T) {
 			t.Parallel()
 			startRelease(t, old, harness.Options{Regions: 2, NodesIn: map[string]int{"eu-west-1": 1}}).upgradeStopped()

@@ -37,10 +37,8 @@ func TestUpgrade(t *testing.T) {
 		{version6, "strong table", upgradeStrongTable},
 		{version8, "global table, transactions, splits and backups", upgradeWithSplitsAndBackups},
 		{version8, "strong table", upgradeStrongTable},
-		{version10, "global table", func(t *testing.T, old release) {
-			startRelease(t, old, harness.Options{Regions: 2}).roll(func(*harness.Node) {})
-		}},
 		{version10, "attribute-level merge", upgradeMergeRules},
+		{version11, "global table and tokens", upgradeWithTokens},
 	} {
 		t.Run(test.from.commit+"/"+test.name, func(t *testing.T) {
 			t.Parallel()
@@ -122,6 +120,8 @@ type upgrade struct {
 	from     release
 	store    string // the flag for the object store
 	eachStep func()
+	// payments take a step whenever replace has restarted a node.
+	payments []*payments
 	// afterFirstRegion, if set, is called when the first region is upgraded and the others are not.
 	afterFirstRegion func()
 }

@@ -32,11 +32,37 @@ func awaitVectors(ctx context.Context, t *testing.T, r *harness.Region, table st
 	}
 }
 
-// search is a SearchVectors request. group, if set, filters by the attribute g.
+// awaitPrices searches the table points for some of its prices, and for ranges that begin with them.
+func awaitPrices(ctx context.Context, t *testing.T, r *harness.Region, list []map[string]any) {
+	t.Helper()
+	var prices []float64
+	for _, it := range list {
+		if price, ok := priceOf(it); ok {
+			prices = append(prices, price)
+		}
+	}
+	slices.Sort(prices)
+	all := itemsOf(list)
+	for _, price := range []float64{prices[0], -0.5, prices[len(prices)/2], prices[len(prices)-2]} {
+		for _, width := range []float64{0, 3} {
+			s := search{topK: 100, prices: []float64{price, price + width}}
+			eventually(ctx, t, fmt.Sprintf("the search %+v", s), func() error { return s.check(ctx, r, "points", all) })
+		}
+	}
+}
+
+func priceOf(it map[string]any) (float64, bool) {
+	value, _ := it["price"].(map[string]any)
+	price, err := strconv.ParseFloat(fmt.Sprint(value["N"]), 64)
+	return price, err == nil
+}
+
+// search is a SearchVectors request. It may filter by the attribute g, or by the lowest and highest price.
 type search struct {
-	near  [3]float64
-	topK  int
-	group string
+	near   [3]float64
+	topK   int
+	group  string
+	prices []float64
 }
 
 func vectorOf(it map[string]any) (v [3]float64) {
@@ -50,6 +76,9 @@ func vectorOf(it map[string]any) (v [3]float64) {
 func (s search) check(ctx context.Context, r *harness.Region, table string, all items) error {
 	distances := map[string]float64{}
 	for key, it := range all {
+		if price, ok := priceOf(it); s.prices != nil && (!ok || price < s.prices[0] || price > s.prices[1]) {
+			continue
+		}
 		if g, _ := it["g"].(map[string]any); it["embedding"] != nil && (s.group == "" || g["S"] == s.group) {
 			v := vectorOf(it)
 			distances[key] = math.Hypot(math.Hypot(v[0]-s.near[0], v[1]-s.near[1]), v[2]-s.near[2])
@@ -59,6 +88,9 @@ func (s search) check(ctx context.Context, r *harness.Region, table string, all 
 	body := fmt.Sprintf(`{"TableName":%q,"IndexName":"similar","TopK":%d,"SearchVector":[{"N":"%v"},{"N":"%v"},{"N":"%v"}]`, table, s.topK, s.near[0], s.near[1], s.near[2])
 	if s.group != "" {
 		body += fmt.Sprintf(`,"SearchConditionExpression":"g = :g","ExpressionAttributeValues":{":g":{"S":%q}}`, s.group)
+	}
+	if s.prices != nil {
+		body += fmt.Sprintf(`,"SearchConditionExpression":"price BETWEEN :a AND :b","ExpressionAttributeValues":{":a":{"N":"%v"},":b":{"N":"%v"}}`, s.prices[0], s.prices[1])
 	}
 	response, err := describeCall{"DynamoDB_20120810.SearchVectors", body + "}", "SearchResults"}.send(ctx, r)
 	if err != nil {
