@@ -10,6 +10,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/internal/vectors"
 	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/expr"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/schema"
@@ -87,7 +88,8 @@ func (r *Router) SearchVectors(ctx context.Context, t *catalog.Table, q VectorQu
 }
 
 // adapt copies the HASH value from the condition to Equal. While some nodes may not know of
-// conditions, it moves the whole condition there, or refuses it.
+// conditions, it moves the whole condition there, or refuses it. While some may round the numbers of a
+// condition, it copies the other equalities too, because every release compares Equal exactly.
 func (q VectorQuery) adapt(x *schema.VectorIndex, state *catalog.State) (VectorQuery, error) {
 	if q.Condition == nil {
 		return q, nil
@@ -100,7 +102,7 @@ func (q VectorQuery) adapt(x *schema.VectorIndex, state *catalog.State) (VectorQ
 	for _, c := range condition.Conjuncts() {
 		isHash := x.Hash != nil && c.Attribute == x.Hash.Name
 		repeated := slices.ContainsFunc(q.Equal, func(a item.Attribute) bool { return a.Name == c.Attribute })
-		if c.Operator == "=" && !repeated && (isHash || !supported) {
+		if c.Operator == "=" && !repeated && (isHash || state.Region.Level < command.LevelExactFilters) {
 			q.Equal = append(slices.Clip(q.Equal), item.Attribute{Name: c.Attribute, Value: c.Values[0]})
 		} else if !supported {
 			return q, state.RequireLevel(vectors.FiltersVersion, "A search condition other than a list of equalities")
@@ -110,6 +112,15 @@ func (q VectorQuery) adapt(x *schema.VectorIndex, state *catalog.State) (VectorQ
 		q.Condition = nil
 	}
 	return q, nil
+}
+
+// RequireNullFilters returns an error if the cluster version refuses NULL in a filter attribute of a table.
+func (r *Router) RequireNullFilters(t *catalog.Table) error {
+	state := r.catalog.State()
+	if state.Region.Level < command.LevelVectorFilters {
+		return nil // apply checks no types
+	}
+	return state.RequireLevel(command.LevelNullFilters, "NULL in a vector filter attribute of table "+t.Name)
 }
 
 // searchedTable implements vectors.Partitions.

@@ -151,7 +151,7 @@ var Notes = map[string]Note{
 	"DeleteItem.ReturnItemCollectionMetrics":     {Differs, "the upper bound of `SizeEstimateRangeGB` is the size of the whole table", ""},
 	"BatchWriteItem.ReturnItemCollectionMetrics": {Differs, "the upper bound of `SizeEstimateRangeGB` is the size of the whole table", ""},
 
-	"SearchVectors": {Differs, "follows AWS's documentation, and was not compared with the service; served on the usual endpoint; a policy that allows only certain keys or attributes does not allow a search", ""},
+	"SearchVectors": {Differs, "follows AWS's documentation, and was not compared with the service; served on the usual endpoint; `=`, `<>` and `IN` compare numbers exactly (DynamoDB: as 64-bit floats); a policy that allows only certain keys or attributes does not allow a search", ""},
 
 	"ExecuteStatement":                      {Differs, "with several partition keys in `WHERE`, `ORDER BY` must name the partition key first; `IS` supports `NULL`, `MISSING`, `BOOL`, `BOOLEAN`, `STRING`, `BLOB`, `LIST`, `STRUCT` and `TUPLE`; see also [Not portable](#not-portable)", ""},
 	"ExecuteTransaction.ClientRequestToken": {Differs, tokenNote, ""},
@@ -175,6 +175,7 @@ var notPortable = []struct{ where, accepted string }{
 	{"resource policies", "allowing the `Principal` `*`; the same `Sid` twice"},
 	{"GetShardIterator", "a `Timestamp` in the future, which starts at the end of the shard"},
 	{"DescribeStream", "an `ExclusiveStartShardId` of any length"},
+	{"writes", "`NULL` in an inline filter attribute of a [vector index](vector-search.md#writes)"},
 }
 
 // passedOver is parameters of operations that read nothing of them.

@@ -82,6 +82,11 @@ func (u *upgrade) upgradeStopped() {
 	}
 	documents := u.createDocuments(sdk.Client(u.Regions[0]))
 	documents.add(sdk.Client(u.Regions[0]), 4)
+	checkOwners := func(command.Level) {}
+	if u.from.level >= command.LevelVectorIndexes {
+		u.createOwners()
+		checkOwners = u.checkOwners
+	}
 	held := u.Regions[0] // the other region raises its version by itself
 	u.expectUpgrade(held, "hold", u.from.level, true)
 	for i, r := range u.Regions {
@@ -94,7 +99,9 @@ func (u *upgrade) upgradeStopped() {
 		must.Succeed(t, harness.Restart(ctx, r.Nodes...))
 		if r == held {
 			u.expectUpgrade(r, "status", u.from.level, true)
+			checkOwners(u.from.level)
 			u.expectUpgrade(r, "finalize", command.NewestLevel, false)
+			checkOwners(command.NewestLevel)
 		}
 		u.awaitStatus(r.Nodes[0], fmt.Sprintf("Cluster version %d\n", command.NewestLevel))
 		write(r)

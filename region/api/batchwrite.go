@@ -195,7 +195,7 @@ func (a *API) batchCommands(in *batchWriteRequest) ([]router.TableCommand, error
 			return nil, err
 		}
 		for _, w := range part.writes {
-			cmd, err := w.command(part.table)
+			cmd, err := w.command(a.store, part.table)
 			if err != nil {
 				return nil, err
 			}
@@ -210,7 +210,7 @@ func (a *API) batchCommands(in *batchWriteRequest) ([]router.TableCommand, error
 	return cmds, nil
 }
 
-func (w *batchWrite) command(t *catalog.Table) (*command.Command, error) {
+func (w *batchWrite) command(store Store, t *catalog.Table) (*command.Command, error) {
 	if w.delete.Set {
 		key, err := request.Key(&t.Table, w.delete.Item)
 		return &command.Command{Kind: command.Delete, Key: key}, err
@@ -218,7 +218,7 @@ func (w *batchWrite) command(t *catalog.Table) (*command.Command, error) {
 	if err := indexable(&t.Table, w.put.Item); err != nil {
 		return nil, err
 	}
-	if err := checkVectors(t, w.put.Item); err != nil {
+	if err := checkVectors(store, t, w.put.Item); err != nil {
 		return nil, err
 	}
 	key, err := request.BatchItemKey(&t.Table, w.put.Item)

@@ -167,12 +167,24 @@ func (v *Vector) Check(it, before item.Encoded) error {
 // CheckFilters refuses an item with a filter attribute of another type than its definition. As in Check, a
 // value that is the same in before passes.
 func (v *Vector) CheckFilters(it, before item.Encoded) error {
+	return v.checkFilters(it, before, false)
+}
+
+// CheckNullableFilters is CheckFilters, but accepts NULL, which SDKs send for an empty field.
+func (v *Vector) CheckNullableFilters(it, before item.Encoded) error {
+	return v.checkFilters(it, before, true)
+}
+
+func (v *Vector) checkFilters(it, before item.Encoded, nullable bool) error {
 	for _, filter := range v.Filters {
 		value, err := lookup(it, filter.Name)
 		if err != nil {
 			return err
 		}
-		if value != nil && value.Kind() != filter.Kind && !bytes.Equal(value, Attribute(before, filter.Name)) {
+		if value == nil || nullable && value.Kind() == item.NULL {
+			continue
+		}
+		if value.Kind() != filter.Kind && !bytes.Equal(value, Attribute(before, filter.Name)) {
 			return (&Definition{Name: v.Name}).refusal(filter, value)
 		}
 	}

@@ -25,7 +25,11 @@ func (a *applier) checkVectors(it, before item.Encoded) error {
 	a.spent.work += expr.Work(len(defs) * (len(it) + len(before)))
 	for i := range defs {
 		err := defs[i].Check(it, before)
-		if err == nil && a.level >= vectorFiltersLevel {
+		switch {
+		case err != nil:
+		case a.level >= command.LevelNullFilters:
+			err = defs[i].CheckNullableFilters(it, before)
+		case a.level >= vectorFiltersLevel:
 			err = defs[i].CheckFilters(it, before)
 		}
 		if err != nil {

@@ -104,6 +104,34 @@ func TestFilterOfAnotherTypeIsRefused(t *testing.T) {
 	r.must(merge("remote", at(5, "us"), "price", "60"))
 }
 
+func TestOnlyVersion11RefusesNullFilter(t *testing.T) {
+	r := newVectorRig(t)
+	filtered := nearIndex
+	filtered.Filters = []schema.KeyAttribute{{Name: "price", Kind: item.N}}
+	r.must(configureVectors(1, filtered))
+	putNull := func(name string) command.Command {
+		c := put("a")
+		it, _ := c.Item.Decode()
+		c.Item = item.Encode(it.With(name, item.Null()))
+		return c
+	}
+	writes := []command.Command{putNull("price"), transact(put("b"), putNull("price")), update("a", "SET price = nothing")}
+	for _, r.level = range []command.Level{command.LevelVectorIndexes, vectorFiltersLevel, command.LevelNullFilters} {
+		for i, c := range writes {
+			switch r.must(putNull("nothing")); {
+			case r.level != vectorFiltersLevel:
+				r.must(c)
+			case i == 1:
+				r.fails(c, storage.TransactionCanceled, "[None, ValidationError]")
+			default:
+				r.fails(c, storage.Validation, "Index Key price Expected: N Actual: NULL")
+			}
+		}
+		r.fails(putNull("h"), storage.Validation, "Index Key h Expected: S Actual: NULL")
+	}
+	r.fails(put("a", "price", "60"), storage.Validation, "Index Key price Expected: N Actual: S")
+}
+
 func TestVectorCountsFourBytesPerDimension(t *testing.T) {
 	r := newVectorRig(t)
 	second := nearIndex

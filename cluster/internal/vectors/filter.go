@@ -14,7 +14,8 @@ import (
 
 // filter is a search condition, or a part of it. Negations are moved to the tests of single attributes.
 type filter interface {
-	// mayMatch tells which entries' items can match, as ann.Query.Match. It is exact for entries with long labels.
+	// mayMatch tells which entries' items can match, as ann.Query.Match. It is exact for entries with long labels,
+	// except in tests of numbers for equality.
 	mayMatch(labels []uint64) uint64
 	// covers returns alternative sets of long labels, one of which every matching item has. It may return none.
 	covers() []ann.Cover
@@ -132,7 +133,7 @@ func (j *junction) matches(it item.Encoded) bool {
 }
 
 // attributeTest holds, unless it is negated, if an attribute's long label is between lo and hi.
-// A test for certain values also needs the label to be among theirs.
+// A test for certain values also needs the attribute to equal one of them.
 type attributeTest struct {
 	schema.KeyAttribute
 	// position is the attribute's among the index's filters.
@@ -188,6 +189,9 @@ func (t *attributeTest) includes(label uint64) bool {
 }
 
 func (t *attributeTest) mayMatch(labels []uint64) uint64 {
+	if t.negated && t.Kind == item.N && t.values != nil {
+		return math.MaxUint64 // other numbers round to the labels of the excluded ones
+	}
 	// A search may test every entry, so this loop has no branches that depend on the labels.
 	var within, short uint64
 	lo, span := t.lo, t.hi-t.lo
@@ -240,8 +244,9 @@ func (t *attributeTest) labelMayMatch(label uint64) bool {
 func (t *attributeTest) matches(it item.Encoded) bool {
 	v := index.Attribute(it, t.Name)
 	found := t.includes(longLabel(v, t.Kind))
-	if found && t.values != nil && t.Kind != item.N { // the label is only a hash
-		found = slices.ContainsFunc(t.values, func(want item.Value) bool { return want.Str() == string(v.Bytes()) })
+	if found && t.values != nil { // the label is only a hash, or a rounded number
+		value, _ := v.Value() // the item was checked when it was written
+		found = slices.ContainsFunc(t.values, value.Equal)
 	}
 	return found != t.negated
 }

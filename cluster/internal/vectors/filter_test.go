@@ -11,6 +11,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/internal/ann"
 	"github.com/roundtabledb/roundtable/cluster/internal/clustertest"
+	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/expr"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/schema"
@@ -47,7 +48,7 @@ func TestFiltersAgreeWithExpressions(t *testing.T) {
 	for _, text := range []string{"-9e125", "-2.5", "-1e-130", "0", "1e-130", "0.1", "100000000000001", "100000000000002", "9e125"} {
 		values = append(values, number(t, text))
 	}
-	values = append(values, item.String(""), item.String("a"), item.Binary([]byte("a")), item.Binary([]byte("b")))
+	values = append(values, item.String(""), item.String("a"), item.Binary([]byte("a")), item.Binary([]byte("b")), item.Null())
 	r := rand.New(rand.NewPCG(1, 2))
 	var condition func(depth int) string
 	condition = func(depth int) string {
@@ -90,7 +91,7 @@ func TestFiltersAgreeWithExpressions(t *testing.T) {
 			long, _ := entryOf(&q.Index, nil, encoded, true)
 			short, _ := entryOf(&q.Index, nil, encoded, false)
 			byLong, byShort := f.mayMatch(long.Labels)&1, f.mayMatch(short.Labels)&1
-			if f.matches(encoded) != want || (byLong == 1) != want || want && byShort == 0 {
+			if f.matches(encoded) != want || want && byLong&byShort == 0 || !want && byLong == 1 && !excludesNumber(f) {
 				t.Fatalf("%v is %t for %v, but the item gives %t, long labels %d and short ones %d",
 					q.Condition, want, it, f.matches(encoded), byLong, byShort)
 			}
@@ -107,6 +108,14 @@ func TestFiltersAgreeWithExpressions(t *testing.T) {
 	}
 }
 
+// excludesNumber reports whether a filter has a test that labels cannot decide.
+func excludesNumber(f filter) bool {
+	if t, ok := f.(*attributeTest); ok {
+		return t.negated && t.Kind == item.N && t.values != nil
+	}
+	return slices.ContainsFunc(f.(*junction).operands, excludesNumber)
+}
+
 func TestBoundsOfOneAttributeMakeOneRange(t *testing.T) {
 	got := filterOf(queryWhere(t, "price >= :0 AND brand <> :2 AND price <= :1", number(t, "5"), number(t, "7"), item.String("a"))).covers()
 	if want := []ann.Cover{{{Lo: floatLabel(5), Hi: floatLabel(7)}}}; !reflect.DeepEqual(got, want) {
@@ -114,24 +123,68 @@ func TestBoundsOfOneAttributeMakeOneRange(t *testing.T) {
 	}
 }
 
-// The cases are those of DynamoDB's guide.
-func TestNumbersAreComparedAsDoubles(t *testing.T) {
+// The numbers are those of DynamoDB's guide.
+func TestOnlyRangesCompareDoubles(t *testing.T) {
 	for _, c := range []struct {
 		stored, operator, value string
 		want                    bool
 	}{
-		{"19.999999999999999", "=", "20", true},
-		{"20.000000000000001", "<>", "20", false},
+		{"19.999999999999999", "=", "20", false},
+		{"19.999999999999999", ">=", "20", true},
+		{"20.0", "=", "2e1", true},
+		{"20.000000000000001", "<>", "20", true},
 		{"9007199254740993", ">", "9007199254740992", false},
 		{"9007199254740994", ">", "9007199254740992", true},
-		{"1234567890123456641", "=", "1234567890123456789", true},
-		{"1234567890123456640", "=", "1234567890123456789", false},
+		{"1234567890123456641", "=", "1234567890123456789", false},
+		{"1234567890123456641", ">=", "1234567890123456789", true},
+		{"1234567890123456640", ">=", "1234567890123456789", false},
 	} {
 		f := filterOf(queryWhere(t, "price "+c.operator+" :0", number(t, c.value)))
 		if got := f.matches(item.Encode(item.Item{}.With("price", number(t, c.stored)))); got != c.want {
 			t.Errorf("%s %s %s is %t", c.stored, c.operator, c.value, got)
 		}
 	}
+}
+
+// All 100 IDs round to one float64. The index is too large to be searched exactly.
+func TestSearchTellsLongIDsApart(t *testing.T) {
+	withRig(t, func(r *rig) {
+		id := func(n int) item.Value { return number(r, fmt.Sprint(int64(4e18)+int64(n))) }
+		r.create(2, "", "", false)
+		r.configure(2, 1, queryWhere(r, "price = :0", id(0)).Index)
+		for from := 0; from < 4200; from += 100 {
+			var cmds []command.Command
+			for n := from; n < from+100; n++ {
+				cmds = append(cmds, command.Command{Kind: command.Put, Key: fmt.Appendf(nil, "%04d", n), Item: item.Encode(point(n, 0).With("price", id(n%100)))})
+			}
+			r.apply(2, cmds...)
+		}
+		r.version.Store(uint32(FiltersVersion - 1))
+		r.Start()
+		for _, version := range []command.Level{FiltersVersion - 1, FiltersVersion} {
+			r.version.Store(uint32(version))
+			r.settle()
+			for condition, want := range map[string][]float64{
+				"price = :0":                {1, 101, 201},
+				"NOT price <> :0":           {1, 101, 201},
+				"price IN (:0, :1)":         {1, 2, 101},
+				"price = :0 OR price = :1":  {1, 2, 101},
+				"price = :0 AND price = :1": nil,
+				"price <> :0":               {0, 2, 3},
+				"NOT price IN (:0, :1)":     {0, 3, 4},
+			} {
+				c := newCollector(r.Service, queryWhere(r, condition, id(1), id(2)))
+				clustertest.Must(r, c.searchIndex(r.Context(), r.awaitQueue(r.Context(), idOf("t", &c.Index)), []source{{group: 2, partition: r.peers[2]}}))
+				var got []float64
+				for _, m := range c.best {
+					got = append(got, m.Score)
+				}
+				if !slices.Equal(got, want) {
+					r.Errorf("at version %d, %s finds %v, want %v", version, condition, got, want)
+				}
+			}
+		}
+	})
 }
 
 func TestConditionIsSentOnce(t *testing.T) {

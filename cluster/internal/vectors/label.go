@@ -15,9 +15,9 @@ import (
 //	0              the item lacks the attribute
 //	below 2^32     a short label: a hash of the value, which only answers =
 //	2^32           the value has another type than the attribute's definition
-//	above          a long label: a hash of a string or binary value, or a number in an order-preserving form
+//	above          a long label: a hash of a string or binary value, or a rounded number in an order-preserving form
 //
-// Short labels are written below FiltersVersion, so that the previous release can read the index.
+// Short labels are written below FiltersVersion, so that release 68a1ba69 can read the index.
 const (
 	absent    = 0
 	otherType = 1 << 32

@@ -260,7 +260,7 @@ func (r *keyRules) check(it item.Encoded) ([]byte, error) {
 		}
 	}
 	for i := 0; i < len(r.vectors) && err == nil; i++ {
-		err = cmp.Or(r.vectors[i].Check(it, nil), r.vectors[i].CheckFilters(it, nil))
+		err = cmp.Or(r.vectors[i].Check(it, nil), r.vectors[i].CheckNullableFilters(it, nil))
 	}
 	return key, err
 }

@@ -153,7 +153,7 @@ func (t *task) put(ctx context.Context, r ingest.Record) error {
 		}
 	}
 	for i := 0; i < len(t.vectors) && err == nil; i++ {
-		err = cmp.Or(t.vectors[i].Check(it, nil), t.vectors[i].CheckFilters(it, nil))
+		err = cmp.Or(t.vectors[i].Check(it, nil), t.vectors[i].CheckNullableFilters(it, nil))
 	}
 	if invalid, ok := errors.AsType[*storage.Error](err); ok && invalid.Kind == storage.Validation {
 		t.skip(len(t.Causes), r.Key, fmt.Sprintf("line %d: %s", r.Line, invalid.Message))
