@@ -43,6 +43,8 @@ var regressionSeeds = map[string][]uint64{
 	},
 	"TestCombinedSeeds": {
 		8,  // an increment of the TTL attribute is older than a concurrent expiry
+		7,  // a transaction commits after its retry was canceled
+		12, // a consistent page returns an item that a transaction has deleted
 		99, // a node with a stale catalog describes a table as ACTIVE before its new stream records anything
 	},
 	"TestReplicaSeeds": {
