@@ -72,6 +72,9 @@ func makesLarger(c *command.Command) bool {
 		return true
 	case command.Merge:
 		return c.Item != nil
+	case command.CancelToken:
+		// Otherwise each refused transaction would add a record. One with an ID has had its locks admitted.
+		return c.Txn.ID == command.TxnID{}
 	case command.Import:
 		return c.Import.Next.Step > 0 && !c.Import.Urgent
 	case command.Load:

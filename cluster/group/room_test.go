@@ -28,6 +28,8 @@ func TestWhatGrows(t *testing.T) {
 		"the end of loading":         {command.Command{Kind: command.Load, Load: &command.LoadBatch{End: true}}, false},
 		"an urgent import":           {command.Command{Kind: command.Import, Import: &command.ImportBatch{Next: command.ImportCursor{Step: 2}, Urgent: true}}, false},
 		"reading an import cursor":   {command.Command{Kind: command.Import}, false},
+		"a refusal's cancellation":   {command.Command{Kind: command.CancelToken, Key: key, Txn: &command.Txn{}}, true},
+		"an abort's cancellation":    {command.Command{Kind: command.CancelToken, Key: key, Txn: &command.Txn{ID: command.TxnID{1}}}, false},
 		"deletions together": {command.Command{Kind: command.Transact, Ops: []command.Command{
 			{Kind: command.Delete, Key: key}, {Kind: command.Check, Key: []byte("l")},
 		}}, false},

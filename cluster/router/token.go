@@ -71,18 +71,20 @@ func (r *Router) replayResult(ctx context.Context, cmds []TableCommand) (command
 }
 
 // ReplayOrCancel is Replay for a caller that will otherwise refuse the transaction. If it finds nothing, no request
-// with this token that a node has received so far will commit. It fails with TransactionInProgress if one is about to.
+// with this token that a node has received so far will commit. It fails with TransactionInProgress if one is about to,
+// and with Full if the disks have no space for the cancellation.
 //
 // Below command.LevelCanceledTokens, it cannot stop a request that has not locked the primary yet.
 func (r *Router) ReplayOrCancel(ctx context.Context, cmds []TableCommand, token *command.Txn) (res command.Result, found bool, err error) {
-	primary := cmds[Primary(cmds)]
 	if !r.cancelsTokens() {
-		if err := r.checkNotInProgress(ctx, []TableCommand{primary}, token); err != nil {
-			return res, false, err
-		}
-		return r.Replay(ctx, cmds, token)
+		return r.replayUnlessLocked(ctx, cmds, token)
 	}
-	out := r.executeAll(ctx, []TableCommand{txnStep(placeOf(primary), command.CancelToken, *token)})[0]
+	out := r.executeAll(ctx, []TableCommand{txnStep(placeOf(cmds[Primary(cmds)]), command.CancelToken, *token)})[0]
+	if storage.KindOf(out.Err) == storage.Full {
+		if res, found, err = r.replayUnlessLocked(ctx, cmds, token); found || err != nil {
+			return res, found, err
+		}
+	}
 	if err := cmp.Or(out.Err, refusalOf(&out)); err != nil {
 		return res, false, err
 	}
@@ -94,6 +96,15 @@ func (r *Router) ReplayOrCancel(ctx context.Context, cmds []TableCommand, token 
 		return res, err == nil, err
 	}
 	return res, false, machine.InProgress()
+}
+
+// replayUnlessLocked is what can be done of ReplayOrCancel without a write.
+func (r *Router) replayUnlessLocked(ctx context.Context, cmds []TableCommand, token *command.Txn) (res command.Result, found bool, err error) {
+	// The lock comes first, because a commit replaces it with the token.
+	if err := r.checkNotInProgress(ctx, []TableCommand{cmds[Primary(cmds)]}, token); err != nil {
+		return res, false, err
+	}
+	return r.Replay(ctx, cmds, token)
 }
 
 func (r *Router) cancelsTokens() bool {

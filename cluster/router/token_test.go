@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -177,5 +178,24 @@ func TestCancellationIsNotReportedUnlessRecorded(t *testing.T) {
 		var sent atomic.Int64
 		r := b.router(func() (before, after bool) { return sent.Add(1) > 2, false })
 		b.wantKind("an overdraft", failure(r.Transact(t.Context(), b.move(0, 4, amount+1), testToken())), storage.Ambiguous)
+	})
+}
+
+// fullDisks refuses all commands.
+type fullDisks struct{ *region }
+
+func (fullDisks) ExecuteAll(_ context.Context, writes []dispatch.Write) []dispatch.Outcome {
+	return slices.Repeat([]dispatch.Outcome{{Err: storage.Errorf(storage.Full, "full")}}, len(writes))
+}
+
+func TestRetryOnFullDisks(t *testing.T) {
+	inBank(t, command.NewestLevel, func(t *testing.T, b *bank, r *Router) {
+		r.dispatcher = fullDisks{b.region}
+		send := func() error { return failure(r.Transact(t.Context(), b.move(0, 4, 3), testToken())) }
+		b.wantKind("an unused token", send(), storage.Full)
+		resume := b.stall(b.move(0, 4, 3), 0, func(c *command.Command) bool { return c.Kind == command.Commit })
+		b.wantKind("before the commit", send(), storage.TransactionInProgress)
+		b.must(resume())
+		b.must(send())
 	})
 }

@@ -61,6 +61,10 @@ func TestRejectedWritesChangeNothing(t *testing.T) {
 		rejected("UpdateItem", get)
 		rejected("BatchWriteItem", `{"RequestItems":{"crowd":[{"PutRequest":{"Item":`+key+`}}]}}`)
 		rejected("TransactWriteItems", `{"TransactItems":[{"Put":`+put+`}]}`)
+		_, text := apitest.Call(t, c.handler, "TransactWriteItems", `{"ClientRequestToken":"t","TransactItems":[{"Put":`+put+`}]}`)
+		if !strings.Contains(text, "#ThrottlingException") || !strings.Contains(text, "an earlier request with it may take effect") {
+			t.Errorf("a transaction with a token: %s", text)
+		}
 		rejected("ExecuteStatement", insert)
 		rejected("BatchExecuteStatement", `{"Statements":[`+insert+`]}`)
 		rejected("ExecuteTransaction", `{"TransactStatements":[`+insert+`]}`)

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"strings"
 
 	"github.com/roundtabledb/roundtable/cluster/budget"
 	"github.com/roundtabledb/roundtable/cluster/router"
@@ -148,7 +149,7 @@ func (a *apiCall) transact(ctx context.Context, in *transactWriteRequest, cmds [
 		return nil, err
 	}
 	if err := a.reserveWrites(ctx, limits.MaxTransactSize, in.capacity, cmds...); err != nil {
-		return nil, in.qualifyOverload(err)
+		return nil, in.qualifyRefusal(err)
 	}
 	token := in.tokenOf(cmds)
 	counts := make([]*counted, len(cmds))
@@ -162,7 +163,7 @@ func (a *apiCall) transact(ctx context.Context, in *transactWriteRequest, cmds [
 	if !a.admitTransaction(xs) {
 		res, err := a.replayOrReject(ctx, cmds, token, xs)
 		if err != nil {
-			return nil, err
+			return nil, in.qualifyRefusal(err)
 		}
 		return in.uses(&res, counts, true)
 	}
@@ -171,7 +172,7 @@ func (a *apiCall) transact(ctx context.Context, in *transactWriteRequest, cmds [
 	a.recordTransaction(xs, &res, err, repeated)
 	switch {
 	case err != nil:
-		return nil, in.qualifyOverload(budget.WriteError(err))
+		return nil, in.qualifyRefusal(budget.WriteError(err))
 	case res.Err != nil && res.Err.Kind == storage.TransactionCanceled:
 		return nil, canceled(res.Err, res.Results)
 	case res.Err != nil:
@@ -208,14 +209,14 @@ func (a *apiCall) replayOrReject(ctx context.Context, cmds []router.TableCommand
 	return res, err
 }
 
-// qualifyOverload says that an overloaded node's refusal covers only this request. Canceling the token would
+// qualifyRefusal says that a refusal for overload or a full disk covers only this request. Canceling the token would
 // take a write, which is what the node cannot afford.
-func (in *transactWriteRequest) qualifyOverload(err error) error {
+func (in *transactWriteRequest) qualifyRefusal(err error) error {
 	x := *awsjson.ExceptionOf(err)
-	if !in.token.Set || x.Name != "ThrottlingException" {
+	if !in.token.Set || x.Name != "ThrottlingException" && storage.KindOf(err) != storage.Full {
 		return err
 	}
-	x.Message += " Use the same ClientRequestToken, because an earlier request with it may take effect."
+	x.Message = strings.TrimSuffix(x.Message, ".") + ". Use the same ClientRequestToken, because an earlier request with it may take effect."
 	return &x
 }
 
