@@ -133,8 +133,8 @@ func TestRoundTripsWithoutContention(t *testing.T) {
 		if _, err := b.balances(r); err != nil || time.Since(began) != 2*roundTrip {
 			t.Errorf("a snapshot took %v: %v", time.Since(began), err)
 		}
-		if len(r.queues.last) > 0 {
-			t.Errorf("%d queues are left", len(r.queues.last))
+		if len(r.queues.occupied) > 0 {
+			t.Errorf("%d queues are left", len(r.queues.occupied))
 		}
 	})
 }
@@ -182,6 +182,77 @@ func TestReadNoticesThatItHasLostALock(t *testing.T) {
 		}
 		if synctest.Wait(); b.locked() {
 			t.Error("the read has left locks")
+		}
+	})
+}
+
+func TestQueuesDelayOnlyCompetingTransactions(t *testing.T) {
+	inBank(t, command.NewestLevel, func(t *testing.T, b *bank, r *Router) {
+		r.dispatcher, r.crossRegion = distant{region: b.region}, true
+		var clients sync.WaitGroup
+		start := func(n int, cmds []TableCommand, want storage.Kind) {
+			for range n {
+				clients.Go(func() { b.wantKind("a transfer", failure(r.Transact(t.Context(), cmds, nil)), want) })
+			}
+			synctest.Wait()
+		}
+		began := time.Now()
+		start(24, []TableCommand{b.move(0, 4, 99)[0], b.move(4, 0, 99)[0]}, storage.TransactionCanceled)
+		if clients.Wait(); time.Since(began) > 3*roundTrip {
+			t.Errorf("24 failed conditions took %v", time.Since(began))
+		}
+
+		defer clients.Wait()
+		start(8, b.move(0, 4, 1), storage.Other)
+		start(1, b.move(0, 2, 1), storage.Other)
+		began = time.Now()
+		if b.must(failure(r.Transact(t.Context(), b.move(2, 5, 1), nil))); time.Since(began) > 2*roundTrip {
+			t.Errorf("a transfer that shares an item with a waiting one took %v", time.Since(began))
+		}
+	})
+}
+
+func TestSnapshotOfOneChangingPartitionTakesNoLocks(t *testing.T) {
+	inBank(t, command.NewestLevel, func(t *testing.T, b *bank, r *Router) {
+		reader := b.router(nil)
+		defer reader.Close()
+		reader.dispatcher = distant{region: b.region}
+		var reading sync.WaitGroup
+		defer reading.Wait()
+		reading.Go(func() { b.wantBalance(reader, 0, amount-1) }) // as in the second round
+		time.Sleep(roundTrip / 2)
+		for range amount {
+			if b.locked() {
+				t.Error("the read has locked an item")
+			}
+			b.must(failure(r.Transact(t.Context(), b.move(0, 1, 1), nil)))
+			time.Sleep(roundTrip)
+		}
+	})
+}
+
+func TestLockingReadsLeaveMostOfTheTimeToWriters(t *testing.T) {
+	inBank(t, command.NewestLevel, func(t *testing.T, b *bank, r *Router) {
+		r.dispatcher, r.crossRegion = distant{region: b.region}, true
+		var readers sync.WaitGroup
+		end := time.Now().Add(10 * time.Second)
+		for _, own := range b.keys[2:] {
+			readers.Go(func() {
+				for time.Now().Before(end) {
+					if _, err := r.lockedSnapshot(t.Context(), []TableKey{b.keys[0], own}); err != nil {
+						t.Error(err)
+					}
+				}
+			})
+		}
+		var locked time.Duration
+		for ; time.Now().Before(end); time.Sleep(time.Millisecond) {
+			if b.part(2).Locked() {
+				locked += time.Millisecond
+			}
+		}
+		if readers.Wait(); locked == 0 || locked > 3*time.Second {
+			t.Errorf("the item was locked for %v of 10 s", locked)
 		}
 	})
 }

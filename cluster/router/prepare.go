@@ -37,16 +37,6 @@ func newLockOrder(cmds []TableCommand) lockOrder {
 	return o
 }
 
-// markFirst marks the first command in key order that is contended, and reports whether there is one. Marking all
-// would cost a round trip for each, although the first usually keeps the competitors away from the others.
-func (o lockOrder) markFirst(contended func(i int) bool) bool {
-	at := slices.IndexFunc(o.sorted, contended)
-	if at >= 0 {
-		o.contended[o.sorted[at]] = true
-	}
-	return at >= 0
-}
-
 // step returns the commands to send once the first held have their locks.
 func (o lockOrder) step(held int) []int {
 	rest := o.sorted[held:]
@@ -83,26 +73,27 @@ func (x *transaction) lockAll(ctx context.Context, r *Router, order lockOrder) {
 			continue
 		}
 		held += at
-		order.markFirst(x.conflicted)
+		// Marking every conflict would cost a round trip for each. The first usually keeps competitors from the others.
+		order.contended[step[at]] = true
 		outOfOrder := slices.ContainsFunc(step[at:], func(i int) bool { return x.mayHold[i] })
-		if held == 0 || outOfOrder || wait.retries == maxLockRetries || !r.awaitLocks(ctx, &wait, x.locksAt(step[at:])) {
+		if held == 0 || outOfOrder || wait.retries == maxLockRetries || !r.awaitLocks(ctx, &wait, commandsAt(x.locks, step[at:])) {
 			return
 		}
 	}
 }
 
-func (x *transaction) locksAt(indexes []int) []TableCommand {
-	locks := make([]TableCommand, len(indexes))
+func commandsAt(cmds []TableCommand, indexes []int) []TableCommand {
+	some := make([]TableCommand, len(indexes))
 	for n, i := range indexes {
-		locks[n] = x.locks[i]
+		some[n] = cmds[i]
 	}
-	return locks
+	return some
 }
 
 // lock sends some of the lock commands in parallel.
 func (x *transaction) lock(ctx context.Context, r *Router, indexes []int) {
 	began := time.Now()
-	for n, out := range r.executeAll(ctx, x.locksAt(indexes)) {
+	for n, out := range r.executeAll(ctx, commandsAt(x.locks, indexes)) {
 		i := indexes[n]
 		x.outcomes[i] = out
 		x.mayHold[i] = !x.conflicted(i)
@@ -112,6 +103,16 @@ func (x *transaction) lock(ctx context.Context, r *Router, indexes []int) {
 
 func (x *transaction) conflicted(i int) bool {
 	return storage.KindOf(refusalOf(&x.outcomes[i])) == storage.TransactionConflict
+}
+
+// refusedItems returns the items whose conditions have failed.
+func (x *transaction) refusedItems() (items []itemID) {
+	for i, lock := range x.locks {
+		if storage.KindOf(refusalOf(&x.outcomes[i])) == storage.ConditionalCheckFailed {
+			items = append(items, itemOf(lock))
+		}
+	}
+	return items
 }
 
 // failed reports whether a command has not locked its item, for another reason than a conflict.

@@ -4,7 +4,9 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/trace"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
@@ -14,9 +16,14 @@ import (
 // reads would otherwise wait for each other. The zero value is ready to use.
 type readLocks struct {
 	mu sync.Mutex
-	// pending has the locks that are being taken, by their encoded items. No read joins later, so writers do not starve.
+	// pending has the locks that are being taken, by their encoded items. No read joins later, so they are held briefly.
 	pending map[string]*sharedLock
+	// queues keeps reads away from an item while it is locked for one, and during the pause afterwards.
+	queues itemQueues
 }
+
+// readPause is how many times as long as they had locked an item a node's reads then leave it to writers.
+const readPause = 3
 
 // sharedLock is a transaction that only checks items, and never commits.
 type sharedLock struct {
@@ -60,12 +67,7 @@ func (r *Router) lockedSnapshot(ctx context.Context, keys []TableKey) ([]machine
 	lock, first := r.readLocks.join(items)
 	defer lock.readers.Done()
 	if first {
-		if r.readLocks.publish(items, r.lockForRead(ctx, checks)); lock.txn != nil {
-			r.background.run(func(ctx context.Context) {
-				lock.readers.Wait()
-				lock.txn.abort(ctx, r)
-			})
-		}
+		r.readLocks.publish(items, r.holdForReaders(ctx, checks, lock))
 	}
 	if !lock.await(ctx) {
 		return nil, nil
@@ -87,6 +89,27 @@ func (s *sharedLock) await(ctx context.Context) bool {
 	case <-ctx.Done():
 		return false
 	}
+}
+
+// holdForReaders takes a shared lock, and releases it once its readers are done. It returns nil if it cannot.
+func (r *Router) holdForReaders(ctx context.Context, checks []TableCommand, lock *sharedLock) (x *transaction) {
+	queues := &r.readLocks.queues
+	ticket, admitted := queues.enter(ctx, checks, r.queueTimeout())
+	if admitted {
+		x = r.lockForRead(ctx, checks)
+	}
+	if x == nil {
+		queues.leave(ticket)
+		return nil
+	}
+	locked := time.Now()
+	r.background.run(func(ctx context.Context) {
+		defer queues.leave(ticket)
+		lock.readers.Wait()
+		x.abort(ctx, r)
+		duty.Sleep(ctx, min(readPause*(x.stepTime+time.Since(locked)), r.queueTimeout()/2))
+	})
+	return x
 }
 
 // lockForRead returns a transaction that has locked the items of sorted checks, or nil.

@@ -31,16 +31,16 @@ type request struct {
 	token *command.Txn
 	// answered is when the last attempt learned whether it may commit.
 	arrived, answered time.Time
-	// order and leaveQueues are set by the first two-phase commit.
-	order       lockOrder
-	leaveQueues func()
+	// order and ticket are set by the first two-phase commit.
+	order  lockOrder
+	ticket *ticket
 }
 
 // retryTransact repeats a transaction while it fails only because of locks.
 func (r *Router) retryTransact(ctx context.Context, q *request) (command.Result, error) {
 	defer func() {
-		if q.leaveQueues != nil {
-			q.leaveQueues()
+		if q.ticket != nil {
+			r.queues.leave(q.ticket)
 		}
 	}()
 	for wait := r.newBackoff(); ; {

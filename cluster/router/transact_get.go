@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -42,9 +43,12 @@ func (r *Router) GetAll(ctx context.Context, keys []TableKey) ([]machine.Stored,
 // validatedSnapshot reads a snapshot without locks. After each failure, retry says whether to go on.
 //
 // A single partition is read atomically. Several are reread until two rounds return the
-// same versions, which proves that those versions coexisted between the rounds.
+// same versions, which proves that those versions coexisted between the rounds. If only one partition
+// changes during three rounds, its second state coexisted with the others.
 func (r *Router) validatedSnapshot(ctx context.Context, keys []TableKey, retry func() bool) ([]machine.Stored, error) {
-	for before := []machine.Stored(nil); ; {
+	var before []machine.Stored
+	var changedBefore []*partitionKeys
+	for {
 		found, parts, err := r.getAll(ctx, keys)
 		if err != nil {
 			// A node that predates transactions does not know the call.
@@ -54,7 +58,16 @@ func (r *Router) validatedSnapshot(ctx context.Context, keys []TableKey, retry f
 			return found, nil
 		}
 		again := before != nil
-		if parts == 1 || again && sameVersions(before, found) {
+		changed := changedPartitions(parts, before, found)
+		valid := len(parts) == 1 || again && changed == nil
+		if !valid && len(changed) == 1 && len(changedBefore) == 1 && slices.Equal(changed[0].at, changedBefore[0].at) &&
+			checkSize(before) == nil && checkSize(found) == nil {
+			for _, i := range changed[0].at {
+				found[i] = before[i]
+			}
+			valid = true
+		}
+		if valid {
 			decided, err := r.resolveReadLocks(ctx, keys, found)
 			if err != nil {
 				return nil, err
@@ -62,24 +75,28 @@ func (r *Router) validatedSnapshot(ctx context.Context, keys []TableKey, retry f
 			if !decided {
 				return found, checkSize(found)
 			}
-			again, found = true, nil // resolving the locks may have changed items
+			again, found, changed = true, nil, nil // resolving the locks may have changed items
 		}
 		if again && !retry() {
 			return nil, machine.Conflict()
 		}
-		before = found
+		before, changedBefore = found, changed
 	}
 }
 
-func sameVersions(a, b []machine.Stored) bool {
+// changedPartitions returns the partitions whose items differ between two rounds, of which the first may be nil.
+func changedPartitions(parts []*partitionKeys, a, b []machine.Stored) (changed []*partitionKeys) {
 	hasItems := checkSize(b) == nil // see readParts
-	for i := range a {
+	differs := func(i int) bool {
 		// A merge of an older write from another region changes an item, but not its version.
-		if a[i].Version != b[i].Version || a[i].Size != b[i].Size || hasItems && !a[i].Holds(b[i].Item) {
-			return false
+		return a[i].Version != b[i].Version || a[i].Size != b[i].Size || hasItems && !a[i].Holds(b[i].Item)
+	}
+	for _, p := range parts {
+		if a != nil && slices.ContainsFunc(p.at, differs) {
+			changed = append(changed, p)
 		}
 	}
-	return true
+	return changed
 }
 
 func checkSize(found []machine.Stored) error { return machine.CheckTransactSize(totalSize(found)) }
@@ -117,12 +134,12 @@ func (r *Router) resolveReadLocks(ctx context.Context, keys []TableKey, found []
 	return r.resolveTableLocks(ctx, locks)
 }
 
-// getAll reads items, atomically within each partition, and returns the number of partitions.
-func (r *Router) getAll(ctx context.Context, keys []TableKey) ([]machine.Stored, int, error) {
+// getAll reads items, atomically within each partition, and returns the partitions.
+func (r *Router) getAll(ctx context.Context, keys []TableKey) ([]machine.Stored, []*partitionKeys, error) {
 	for {
 		parts, err := r.groupByPartition(keys)
 		if err != nil {
-			return nil, 0, err
+			return nil, nil, err
 		}
 		found := make([]machine.Stored, len(keys))
 		errs := r.readParts(ctx, parts, found)
@@ -132,11 +149,11 @@ func (r *Router) getAll(ctx context.Context, keys []TableKey) ([]machine.Stored,
 				misrouted, err = true, r.reroute(ctx, parts[i].partition)
 			}
 			if err != nil {
-				return nil, 0, err
+				return nil, nil, err
 			}
 		}
 		if !misrouted {
-			return found, len(parts), nil
+			return found, parts, nil
 		}
 	}
 }

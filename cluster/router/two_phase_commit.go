@@ -26,7 +26,7 @@ const finishTimeout = 10 * time.Second
 // response, and the secondaries are finished in the background.
 // two_phase_commit_model_test.go checks a model of the protocol.
 func (r *Router) twoPhaseCommit(ctx context.Context, q *request) (command.Result, error) {
-	if q.leaveQueues == nil {
+	if q.ticket == nil {
 		r.enqueue(ctx, q)
 	}
 	x, err := r.begin(q.cmds, q.token)
@@ -38,6 +38,9 @@ func (r *Router) twoPhaseCommit(ctx context.Context, q *request) (command.Result
 	}
 	res, err := x.prepare(ctx, r, q.order)
 	q.answered = time.Now()
+	if refused := x.refusedItems(); refused != nil {
+		r.queues.leave(q.ticket, refused...)
+	}
 	switch met, _ := conflictsOf(q.cmds, &res); {
 	case x.replayed():
 		x.abort(ctx, r)
@@ -51,7 +54,7 @@ func (r *Router) twoPhaseCommit(ctx context.Context, q *request) (command.Result
 	}
 	if r.crossRegion {
 		// Batches are pipelined, so the next transaction's lock can follow this commit before it is acknowledged.
-		defer time.AfterFunc(x.stepTime/handoverDivisor, q.leaveQueues).Stop()
+		defer time.AfterFunc(x.stepTime/handoverDivisor, func() { r.queues.leave(q.ticket) }).Stop()
 	}
 	switch decision, err := r.commit(ctx, x); decision {
 	case command.Committed:
@@ -78,18 +81,19 @@ func (r *Router) twoPhaseCommit(ctx context.Context, q *request) (command.Result
 // node. Other nodes, reads and plain writes get the item in that gap.
 const handoverDivisor = 4
 
-// enqueue waits for this node's earlier transactions on the same items.
+// enqueue waits for this node's earlier transactions on the same items. After a timeout it competes with them.
 func (r *Router) enqueue(ctx context.Context, q *request) {
-	ahead, leave := r.queues.join(q.cmds)
-	q.order, q.leaveQueues = newLockOrder(q.cmds), leave
-	if !q.order.markFirst(func(i int) bool { return ahead[i] != nil }) {
-		return
+	q.order = newLockOrder(q.cmds)
+	if q.ticket, _ = r.queues.enter(ctx, commandsAt(q.cmds, q.order.sorted), r.queueTimeout()); q.ticket.contended >= 0 {
+		q.order.contended[q.order.sorted[q.ticket.contended]] = true
 	}
-	timeout := conflictTimeout
+}
+
+func (r *Router) queueTimeout() time.Duration {
 	if r.crossRegion {
-		timeout = crossRegionConflictTimeout
+		return crossRegionConflictTimeout
 	}
-	awaitPredecessors(ctx, ahead, timeout)
+	return conflictTimeout
 }
 
 // finishDelay delays finishing the secondaries. The client may write to their partitions
@@ -228,6 +232,10 @@ func (x *transaction) abort(ctx context.Context, r *Router, steps ...TableComman
 	}
 	if len(steps) == 0 {
 		return nil
+	}
+	if ctx.Err() != nil { // the client has gone, and its retry would meet the locks
+		r.background.run(func(ctx context.Context) { r.executeAll(ctx, steps) })
+		return slices.Repeat([]Outcome{{Err: ctx.Err()}}, len(steps))
 	}
 	ctx, timer := trace.Enter(ctx, trace.Abort)
 	outcomes := r.executeAll(ctx, steps)
