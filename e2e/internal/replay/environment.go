@@ -39,6 +39,9 @@ func (e *environment) run() run {
 	if os.Getenv("KIND") == "" || os.Getenv("SEED") == "" {
 		e.err = errors.New("KIND and SEED are required, as in: make replay KIND=combined SEED=78 SCHEDULE=1")
 	}
+	if os.Getenv("SCHEDULES") != "" {
+		e.err = errors.New("a replay has one SCHEDULE; for several, use: make sim KIND=combined FROM=78 PLANS=1 SCHEDULES=30")
+	}
 	return run{e.kind(os.Getenv("KIND")), e.number("SEED", 0, 0), e.number("SCHEDULE", 1, 1)}
 }
 

@@ -47,6 +47,9 @@ func search(ctx context.Context, out io.Writer, sim *simulator, o searchOptions)
 		return err
 	}
 	defer covered.close()
+	if n := len(covered.earlier); n > 0 {
+		fmt.Fprintf(out, "skipping the %d combined seeds in %s, whichever commit and schedules they passed with\n", n, o.report)
+	}
 	s, began := &searcher{searchOptions: o, sim: sim, out: out, coverage: covered}, time.Now()
 	if err = errors.Join(s.runAll(ctx), ctx.Err()); err == nil {
 		err = covered.check(ctx, out, sim)
