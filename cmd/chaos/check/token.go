@@ -12,14 +12,14 @@ type Token struct{ committed, pending bool }
 // response contradicts an earlier one.
 //
 // A cancellation also covers all earlier attempts, because applications submit a new transaction after
-// it. Any other refusal, such as a ThrottlingException, covers only its own attempt.
+// it. So does the refusal of a read-only region. Any other, such as a ThrottlingException, covers only its own attempt.
 func (t *Token) Add(outcome Outcome, err error) (consistent bool) {
 	switch text := fmt.Sprint(err); {
 	case outcome == Done:
 		t.committed = true
 	case outcome == Unknown, strings.Contains(text, "TransactionInProgressException"):
 		t.pending = true
-	case strings.Contains(text, "TransactionCanceledException"):
+	case strings.Contains(text, "TransactionCanceledException"), strings.Contains(text, "ReadOnlyRegionException"):
 		t.pending = false
 		return !t.committed
 	case strings.Contains(text, "IdempotentParameterMismatch"):
