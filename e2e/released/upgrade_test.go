@@ -37,6 +37,9 @@ func TestUpgrade(t *testing.T) {
 		{version6, "strong table", upgradeStrongTable},
 		{version8, "global table, transactions, splits and backups", upgradeWithSplitsAndBackups},
 		{version8, "strong table", upgradeStrongTable},
+		{version10, "global table", func(t *testing.T, old release) {
+			startRelease(t, old, harness.Options{Regions: 2}).roll(func(*harness.Node) {})
+		}},
 		{version10, "attribute-level merge", upgradeMergeRules},
 		{version11, "global table and tokens", upgradeWithTokens},
 	} {
