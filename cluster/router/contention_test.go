@@ -3,6 +3,7 @@ package router
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -177,7 +178,7 @@ func TestReadNoticesThatItHasLostALock(t *testing.T) {
 				b.recover(r)
 			}
 		}}
-		if found, err := slow.lockedSnapshot(t.Context(), b.keys); found != nil || err != nil {
+		if found, err := slow.lockedSnapshot(t.Context(), allHot(b.keys...)); found != nil || err != nil {
 			t.Errorf("%d items, %v", len(found), err)
 		}
 		if synctest.Wait(); b.locked() {
@@ -239,7 +240,7 @@ func TestLockingReadsLeaveMostOfTheTimeToWriters(t *testing.T) {
 		for _, own := range b.keys[2:] {
 			readers.Go(func() {
 				for time.Now().Before(end) {
-					if _, err := r.lockedSnapshot(t.Context(), []TableKey{b.keys[0], own}); err != nil {
+					if _, err := r.lockedSnapshot(t.Context(), allHot(b.keys[0], own)); err != nil {
 						t.Error(err)
 					}
 				}
@@ -254,5 +255,27 @@ func TestLockingReadsLeaveMostOfTheTimeToWriters(t *testing.T) {
 		if readers.Wait(); locked == 0 || locked > 3*time.Second {
 			t.Errorf("the item was locked for %v of 10 s", locked)
 		}
+	})
+}
+
+func allHot(keys ...TableKey) *snapshotRead {
+	return &snapshotRead{keys: keys, hot: slices.Repeat([]bool{true}, len(keys))}
+}
+
+func TestLockingReadValidatesItsUnlockedItems(t *testing.T) {
+	inBank(t, command.NewestLevel, func(t *testing.T, b *bank, r *Router) {
+		readAfter := func(change func()) error {
+			last, _, err := r.getAll(t.Context(), b.keys)
+			b.must(err)
+			change()
+			found, err := r.lockedSnapshot(t.Context(), &snapshotRead{keys: b.keys, last: last, hot: []bool{0: true, 1: true, accounts - 1: false}})
+			if synctest.Wait(); found == nil && err == nil {
+				t.Error("the read got no locks")
+			}
+			return err
+		}
+		b.must(readAfter(func() { b.must(failure(r.Transact(t.Context(), b.move(0, 1, 1), nil))) }))
+		b.wantKind("a changed item", readAfter(func() { b.must(failure(r.Transact(t.Context(), b.move(2, 3, 1), nil))) }), storage.TransactionConflict)
+		b.wantKind("an unfinished commit", readAfter(func() { b.commitOnly(r, b.move(0, 4, 1)) }), storage.TransactionConflict)
 	})
 }

@@ -105,14 +105,14 @@ func (x *transaction) conflicted(i int) bool {
 	return storage.KindOf(refusalOf(&x.outcomes[i])) == storage.TransactionConflict
 }
 
-// refusedItems returns the items whose conditions have failed.
-func (x *transaction) refusedItems() (items []itemID) {
+// refused returns the commands whose conditions have failed.
+func (x *transaction) refused() (cmds []TableCommand) {
 	for i, lock := range x.locks {
 		if storage.KindOf(refusalOf(&x.outcomes[i])) == storage.ConditionalCheckFailed {
-			items = append(items, itemOf(lock))
+			cmds = append(cmds, lock)
 		}
 	}
-	return items
+	return cmds
 }
 
 // failed reports whether a command has not locked its item, for another reason than a conflict.

@@ -1,7 +1,9 @@
 package router
 
 import (
+	"cmp"
 	"context"
+	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -9,34 +11,46 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/trace"
 )
 
-// itemQueues admits one of this node's requests at a time to compete for an item's lock. A waiting request
-// occupies none of its items. Queues only save work, and safety does not depend on them. The zero value is ready to use.
+// itemQueues admits one of this node's requests at a time to compete for an item's lock. Queues only save work, and
+// safety does not depend on them. The zero value is ready to use.
+//
+// A request occupies nothing until it reaches the front of a queue, so it does not delay others on its other items.
+// From then on it keeps its items in key order, because several busy items may never be free together.
 type itemQueues struct {
 	mu sync.Mutex
-	// occupied has the items of the admitted requests, each with the requests that wait for it, oldest first.
+	// occupied has the items in use, each with the requests that wait for it, oldest first.
 	occupied map[itemID][]*ticket
+	issued   uint64
 }
 
 type itemID struct{ table, key string }
 
-// ticket is one request's place in the queues. Their mutex guards its flags.
+// ticket is one request's place in the queues, whose mutex guards it.
 type ticket struct {
+	number uint64
+	cmds   []TableCommand
+	// items has the item of each command. The request occupies the first held of them.
 	items []itemID
-	// woken is closed when the wait is over. A request that is not admitted by then never will be.
-	woken             chan struct{}
-	admitted, stopped bool
-	// contended is the position of an item that it has waited for, or -1. It is constant once enter has returned.
+	held  int
+	// woken is closed to end the wait, and stopped is set once it has ended.
+	woken   chan struct{}
+	stopped bool
+	// contended is the position of the last item that it has waited for, or -1. It is constant once enter has returned.
 	contended int
 }
 
-// enter waits until no admitted request has the item of any command, or the timeout has passed. The commands
+// enter waits until the request has the items of its commands to itself, or the timeout has passed. The commands
 // are in key order. The caller must call leave.
 func (q *itemQueues) enter(ctx context.Context, sorted []TableCommand, timeout time.Duration) (t *ticket, admitted bool) {
-	t = &ticket{items: make([]itemID, len(sorted)), woken: make(chan struct{}), contended: -1}
+	t = &ticket{cmds: sorted, items: make([]itemID, len(sorted)), woken: make(chan struct{}), contended: -1}
 	for i, c := range sorted {
-		t.items[i] = itemOf(c)
+		t.items[i] = itemID{c.Table.ID, string(c.Command.Key)}
 	}
 	q.mu.Lock()
+	if q.issued++; q.occupied == nil {
+		q.occupied = map[itemID][]*ticket{}
+	}
+	t.number = q.issued
 	admitted = q.admitLocked(t)
 	q.mu.Unlock()
 	if admitted {
@@ -50,56 +64,70 @@ func (q *itemQueues) enter(ctx context.Context, sorted []TableCommand, timeout t
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	t.stopped = true
-	return t, t.admitted
+	t.stopped, t.cmds = true, nil // the ticket may stay in a queue after its request has ended
+	return t, t.held == len(t.items)
 }
 
-func itemOf(c TableCommand) itemID { return itemID{c.Table.ID, string(c.Command.Key)} }
+func (q *itemQueues) busyLocked(id itemID) bool {
+	_, ok := q.occupied[id]
+	return ok
+}
 
-// admitLocked admits a request, or appends it to the queue of its first occupied item.
+// admitLocked admits a request that is new or at the front of a queue, or else queues it for its first busy item.
 func (q *itemQueues) admitLocked(t *ticket) bool {
-	for i, id := range t.items {
-		if waiting, ok := q.occupied[id]; ok {
-			for len(waiting) > 0 && waiting[0].stopped {
-				waiting = waiting[1:]
-			}
-			q.occupied[id], t.contended = append(waiting, t), i
-			return false
-		}
+	free := t.held
+	for free < len(t.items) && !q.busyLocked(t.items[free]) {
+		free++
 	}
-	if q.occupied == nil {
-		q.occupied = map[itemID][]*ticket{}
+	admitted := free == len(t.items)
+	for ; t.held < free && (admitted || t.contended >= 0); t.held++ {
+		q.occupied[t.items[t.held]] = nil
 	}
-	for _, id := range t.items {
-		q.occupied[id] = nil
+	if admitted {
+		close(t.woken)
+	} else {
+		t.contended = free
+		q.insertLocked(t)
 	}
-	t.admitted = true
-	close(t.woken)
-	return true
+	return admitted
 }
 
-// leave admits the next requests, and may be repeated. refused has the items whose conditions have failed. All
-// requests that wait with one of those go ahead at once, because they will probably fail too, and lock nothing there.
-func (q *itemQueues) leave(t *ticket, refused ...itemID) {
+// insertLocked adds a request to the queue of its contended item.
+func (q *itemQueues) insertLocked(t *ticket) {
+	id := t.items[t.contended]
+	at, _ := slices.BinarySearchFunc(q.occupied[id], t, compareTickets)
+	q.occupied[id] = slices.Insert(q.occupied[id], at, t)
+}
+
+func compareTickets(a, b *ticket) int { return cmp.Compare(a.number, b.number) }
+
+// leave admits the next requests, and may be repeated. refused has the commands whose conditions have failed. Requests
+// with one of those conditions go ahead at once, because they will fail too.
+func (q *itemQueues) leave(t *ticket, refused ...TableCommand) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if !t.admitted {
-		return
-	}
-	t.admitted = false
 	var waiting []*ticket
-	for _, id := range t.items {
+	for _, id := range t.items[:t.held] {
 		waiting = append(waiting, q.occupied[id]...)
 		delete(q.occupied, id)
 	}
+	t.held = 0
+	slices.SortFunc(waiting, compareTickets)
 	for _, next := range waiting {
 		switch {
 		case next.stopped:
-		case slices.ContainsFunc(refused, func(id itemID) bool { return slices.Contains(next.items, id) }):
+		case slices.ContainsFunc(refused, next.hasConditionOf):
 			next.contended = -1
 			close(next.woken)
+		case q.busyLocked(next.items[next.contended]):
+			q.insertLocked(next)
 		default:
 			q.admitLocked(next)
 		}
 	}
+}
+
+func (t *ticket) hasConditionOf(c TableCommand) bool {
+	i, found := slices.BinarySearchFunc(t.cmds, c, compareItems)
+	return found && reflect.DeepEqual(t.cmds[i].Command.Condition, c.Command.Condition)
 }

@@ -56,11 +56,17 @@ func (l *readLocks) publish(items string, txn *transaction) {
 	close(s.ready)
 }
 
-// lockedSnapshot reads items while they are locked. It returns nil if it could not take or keep the locks.
-func (r *Router) lockedSnapshot(ctx context.Context, keys []TableKey) ([]machine.Stored, error) {
-	checks := make([]TableCommand, len(keys))
-	for i, k := range keys {
-		checks[i] = TableCommand{Table: k.Table, Command: &command.Command{Kind: command.Check, Key: k.Key}}
+// lockedSnapshot reads items while the hot ones are locked. It returns nil if it could not take or keep the locks,
+// and fails with TransactionConflict if another item has changed or is locked.
+func (r *Router) lockedSnapshot(ctx context.Context, read *snapshotRead) ([]machine.Stored, error) {
+	var checks []TableCommand
+	for i, k := range read.keys {
+		if read.hot[i] {
+			checks = append(checks, TableCommand{Table: k.Table, Command: &command.Command{Kind: command.Check, Key: k.Key}})
+		}
+	}
+	if checks == nil {
+		return nil, machine.Conflict()
 	}
 	slices.SortFunc(checks, compareItems)
 	items := string(command.AppendPlaces(nil, placesOf(checks)))
@@ -72,10 +78,19 @@ func (r *Router) lockedSnapshot(ctx context.Context, keys []TableKey) ([]machine
 	if !lock.await(ctx) {
 		return nil, nil
 	}
-	// All locks were taken before any item is read. Items that still have them coexisted in between.
-	found, _, err := r.getAll(ctx, keys)
-	if err != nil || slices.ContainsFunc(found, func(s machine.Stored) bool { return s.Lock == nil || s.Lock.ID != lock.txn.id }) {
+	// The snapshot is of this moment: after all locks were taken, and between two reads of the other items.
+	found, _, err := r.getAll(ctx, read.keys)
+	if err != nil {
 		return nil, err
+	}
+	differs := differences(read.last, found)
+	for i, s := range found {
+		if read.hot[i] && (s.Lock == nil || s.Lock.ID != lock.txn.id) {
+			return nil, nil
+		}
+		if !read.hot[i] && (s.Lock != nil || differs(i)) {
+			return nil, machine.Conflict()
+		}
 	}
 	return found, checkSize(found)
 }

@@ -26,18 +26,39 @@ type TableKey struct {
 // acknowledged before the call. It fails with TransactionConflict if the items change too
 // often.
 //
-// If the items change while it reads them, it locks them.
+// It locks the items that keep changing while it reads them.
 func (r *Router) GetAll(ctx context.Context, keys []TableKey) ([]machine.Stored, error) {
-	wait := r.newBackoff()
-	found, err := r.validatedSnapshot(ctx, keys, func() bool { return wait.retries == 0 && wait.retry(ctx) })
+	read, wait := &snapshotRead{keys: keys, hot: make([]bool, len(keys))}, r.newBackoff()
+	found, err := r.validatedSnapshot(ctx, read, func() bool { return wait.retries == 0 && wait.retry(ctx) })
 	if storage.KindOf(err) != storage.TransactionConflict {
 		return found, err
 	}
-	if found, err = r.lockedSnapshot(ctx, keys); found != nil || err != nil {
+	if found, err = r.lockedSnapshot(ctx, read); storage.KindOf(err) == storage.TransactionConflict {
+		read.hot = slices.Repeat([]bool{true}, len(keys))
+		found, err = r.lockedSnapshot(ctx, read)
+	}
+	if found != nil || err != nil {
 		return found, err
 	}
 	// A fence or an abandoned lock keeps others from locking an item, but also from changing it.
-	return r.validatedSnapshot(ctx, keys, func() bool { return wait.retry(ctx) })
+	return r.validatedSnapshot(ctx, read, func() bool { return wait.retry(ctx) })
+}
+
+// snapshotRead is what the rounds of one GetAll have seen.
+type snapshotRead struct {
+	keys []TableKey
+	last []machine.Stored
+	// hot is set for an item that has changed, or was locked.
+	hot []bool
+}
+
+// observe records a round.
+func (s *snapshotRead) observe(found []machine.Stored) {
+	differs := differences(s.last, found)
+	for i := range found {
+		s.hot[i] = s.hot[i] || found[i].Lock != nil || differs(i)
+	}
+	s.last = found
 }
 
 // validatedSnapshot reads a snapshot without locks. After each failure, retry says whether to go on.
@@ -45,11 +66,11 @@ func (r *Router) GetAll(ctx context.Context, keys []TableKey) ([]machine.Stored,
 // A single partition is read atomically. Several are reread until two rounds return the
 // same versions, which proves that those versions coexisted between the rounds. If only one partition
 // changes during three rounds, its second state coexisted with the others.
-func (r *Router) validatedSnapshot(ctx context.Context, keys []TableKey, retry func() bool) ([]machine.Stored, error) {
+func (r *Router) validatedSnapshot(ctx context.Context, read *snapshotRead, retry func() bool) ([]machine.Stored, error) {
 	var before []machine.Stored
 	var changedBefore []*partitionKeys
 	for {
-		found, parts, err := r.getAll(ctx, keys)
+		found, parts, err := r.getAll(ctx, read.keys)
 		if err != nil {
 			// A node that predates transactions does not know the call.
 			return nil, cmp.Or(r.catalog.State().RequireUpgrade(command.LevelTransactions, "This transaction"), err)
@@ -57,6 +78,7 @@ func (r *Router) validatedSnapshot(ctx context.Context, keys []TableKey, retry f
 		if r.faults.ReadOnce {
 			return found, nil
 		}
+		read.observe(found)
 		again := before != nil
 		changed := changedPartitions(parts, before, found)
 		valid := len(parts) == 1 || again && changed == nil
@@ -68,7 +90,7 @@ func (r *Router) validatedSnapshot(ctx context.Context, keys []TableKey, retry f
 			valid = true
 		}
 		if valid {
-			decided, err := r.resolveReadLocks(ctx, keys, found)
+			decided, err := r.resolveReadLocks(ctx, read.keys, found)
 			if err != nil {
 				return nil, err
 			}
@@ -84,15 +106,19 @@ func (r *Router) validatedSnapshot(ctx context.Context, keys []TableKey, retry f
 	}
 }
 
-// changedPartitions returns the partitions whose items differ between two rounds, of which the first may be nil.
-func changedPartitions(parts []*partitionKeys, a, b []machine.Stored) (changed []*partitionKeys) {
+// differences returns a function that reports whether an item differs between two rounds. The first may be nil.
+func differences(a, b []machine.Stored) func(i int) bool {
 	hasItems := checkSize(b) == nil // see readParts
-	differs := func(i int) bool {
+	return func(i int) bool {
 		// A merge of an older write from another region changes an item, but not its version.
-		return a[i].Version != b[i].Version || a[i].Size != b[i].Size || hasItems && !a[i].Holds(b[i].Item)
+		return a != nil && (a[i].Version != b[i].Version || a[i].Size != b[i].Size || hasItems && !a[i].Holds(b[i].Item))
 	}
+}
+
+func changedPartitions(parts []*partitionKeys, a, b []machine.Stored) (changed []*partitionKeys) {
+	differs := differences(a, b)
 	for _, p := range parts {
-		if a != nil && slices.ContainsFunc(p.at, differs) {
+		if slices.ContainsFunc(p.at, differs) {
 			changed = append(changed, p)
 		}
 	}

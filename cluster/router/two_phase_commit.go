@@ -38,7 +38,7 @@ func (r *Router) twoPhaseCommit(ctx context.Context, q *request) (command.Result
 	}
 	res, err := x.prepare(ctx, r, q.order)
 	q.answered = time.Now()
-	if refused := x.refusedItems(); refused != nil {
+	if refused := x.refused(); refused != nil {
 		r.queues.leave(q.ticket, refused...)
 	}
 	switch met, _ := conflictsOf(q.cmds, &res); {
