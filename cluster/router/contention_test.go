@@ -264,18 +264,24 @@ func allHot(keys ...TableKey) *snapshotRead {
 
 func TestLockingReadValidatesItsUnlockedItems(t *testing.T) {
 	inBank(t, command.NewestLevel, func(t *testing.T, b *bank, r *Router) {
-		readAfter := func(change func()) error {
-			last, _, err := r.getAll(t.Context(), b.keys)
-			b.must(err)
-			change()
-			found, err := r.lockedSnapshot(t.Context(), &snapshotRead{keys: b.keys, last: last, hot: []bool{0: true, 1: true, accounts - 1: false}})
-			if synctest.Wait(); found == nil && err == nil {
-				t.Error("the read got no locks")
-			}
-			return err
+		read := &snapshotRead{keys: b.keys, hot: []bool{0: true, 1: true, accounts - 1: false}}
+		last, _, err := r.getAll(t.Context(), b.keys)
+		b.must(err)
+		read.observe(last)
+		b.must(failure(r.Transact(t.Context(), b.move(2, 3, 1), nil)))
+		if found, err := r.lockedSnapshot(t.Context(), read); found == nil || err != nil {
+			t.Errorf("after a change during the wait for the locks: %d items, %v", len(found), err)
 		}
-		b.must(readAfter(func() { b.must(failure(r.Transact(t.Context(), b.move(0, 1, 1), nil))) }))
-		b.wantKind("a changed item", readAfter(func() { b.must(failure(r.Transact(t.Context(), b.move(2, 3, 1), nil))) }), storage.TransactionConflict)
-		b.wantKind("an unfinished commit", readAfter(func() { b.commitOnly(r, b.move(0, 4, 1)) }), storage.TransactionConflict)
+		synctest.Wait()
+
+		held := b.lockItems(r, b.move(0, 1, 0))
+		b.must(failure(r.Transact(t.Context(), b.move(2, 3, 1), nil)))
+		_, err = r.readUnderLocks(t.Context(), read, held.id)
+		b.wantKind("a changed item", err, storage.TransactionConflict)
+		b.commitOnly(r, b.move(2, 4, 1))
+		for range 2 {
+			_, err = r.readUnderLocks(t.Context(), read, held.id)
+			b.wantKind("an unfinished commit", err, storage.TransactionConflict)
+		}
 	})
 }

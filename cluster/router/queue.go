@@ -14,8 +14,8 @@ import (
 // itemQueues admits one of this node's requests at a time to compete for an item's lock. Queues only save work, and
 // safety does not depend on them. The zero value is ready to use.
 //
-// A request occupies nothing until it reaches the front of a queue, so it does not delay others on its other items.
-// From then on it keeps its items in key order, because several busy items may never be free together.
+// A waiting request occupies nothing, so it does not delay others on its other items. But several busy items may never
+// be free together. One that goes from the front of a queue to the front of another therefore keeps its items in key order.
 type itemQueues struct {
 	mu sync.Mutex
 	// occupied has the items in use, each with the requests that wait for it, oldest first.
@@ -80,7 +80,8 @@ func (q *itemQueues) admitLocked(t *ticket) bool {
 		free++
 	}
 	admitted := free == len(t.items)
-	for ; t.held < free && (admitted || t.contended >= 0); t.held++ {
+	keep := admitted || t.contended >= 0 && q.isOldestLocked(t, t.items[free])
+	for ; keep && t.held < free; t.held++ {
 		q.occupied[t.items[t.held]] = nil
 	}
 	if admitted {
@@ -90,6 +91,10 @@ func (q *itemQueues) admitLocked(t *ticket) bool {
 		q.insertLocked(t)
 	}
 	return admitted
+}
+
+func (q *itemQueues) isOldestLocked(t *ticket, id itemID) bool {
+	return len(q.occupied[id]) == 0 || t.number < q.occupied[id][0].number
 }
 
 // insertLocked adds a request to the queue of its contended item.

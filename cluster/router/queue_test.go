@@ -63,3 +63,19 @@ func TestFailedConditionReleasesOnlyEqualConditions(t *testing.T) {
 		time.Sleep(2 * time.Second)
 	})
 }
+
+func TestRequestKeepsNoItemBehindOthers(t *testing.T) {
+	inBank(t, command.NewestLevel, func(t *testing.T, b *bank, _ *Router) {
+		var q itemQueues
+		first, _ := q.enter(t.Context(), b.move(0, 1, 1), time.Second)
+		for _, from := range []int{2, 3, 0} {
+			go q.enter(t.Context(), b.move(from, 4, 1), time.Second)
+			synctest.Wait()
+		}
+		q.leave(first)
+		if _, admitted := q.enter(t.Context(), b.move(0, 1, 1), 0); !admitted {
+			t.Error("a request that is second in the queue of one item occupies another")
+		}
+		time.Sleep(2 * time.Second)
+	})
+}

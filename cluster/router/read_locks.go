@@ -8,6 +8,7 @@ import (
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/trace"
+	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
@@ -57,7 +58,7 @@ func (l *readLocks) publish(items string, txn *transaction) {
 }
 
 // lockedSnapshot reads items while the hot ones are locked. It returns nil if it could not take or keep the locks,
-// and fails with TransactionConflict if another item has changed or is locked.
+// and fails with TransactionConflict if another item keeps changing or is locked.
 func (r *Router) lockedSnapshot(ctx context.Context, read *snapshotRead) ([]machine.Stored, error) {
 	var checks []TableCommand
 	for i, k := range read.keys {
@@ -78,14 +79,24 @@ func (r *Router) lockedSnapshot(ctx context.Context, read *snapshotRead) ([]mach
 	if !lock.await(ctx) {
 		return nil, nil
 	}
-	// The snapshot is of this moment: after all locks were taken, and between two reads of the other items.
+	found, err := r.readUnderLocks(ctx, read, lock.txn.id)
+	if storage.KindOf(err) == storage.TransactionConflict { // the previous round preceded the wait for the locks
+		return r.readUnderLocks(ctx, read, lock.txn.id)
+	}
+	return found, err
+}
+
+// readUnderLocks reads one round. Its snapshot is of the moment of the call: after all locks were taken, and
+// between two reads of the other items.
+func (r *Router) readUnderLocks(ctx context.Context, read *snapshotRead, id command.TxnID) ([]machine.Stored, error) {
 	found, _, err := r.getAll(ctx, read.keys)
 	if err != nil {
 		return nil, err
 	}
 	differs := differences(read.last, found)
+	read.last = found
 	for i, s := range found {
-		if read.hot[i] && (s.Lock == nil || s.Lock.ID != lock.txn.id) {
+		if read.hot[i] && (s.Lock == nil || s.Lock.ID != id) {
 			return nil, nil
 		}
 		if !read.hot[i] && (s.Lock != nil || differs(i)) {
