@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
@@ -17,7 +18,7 @@ import (
 // NoFalseRollback is a guarantee that runs with attribute-level merge check.
 const NoFalseRollback = "a region that has lost nothing is not backfilled again"
 
-// merge gives the orders attribute-level merge and counters, and runs traffic.Merge and ttlExtensions on them. Its
+// merge gives the orders attribute-level merge and counters, and runs traffic.Merge, ttlExtensions and mergeRaces on them. Its
 // clients use the API, and know nothing of replica changes.
 var merge = &workloadKind{
 	name: "merge", tables: onlyGlobal, percent: 45, needs: []*workloadKind{convergence},
@@ -27,6 +28,7 @@ var merge = &workloadKind{
 				return s.Regions[region].attempt(ctx, operation, body, out)
 			}}
 		extensions := &ttlExtensions{simulation: s, counter: s.expiryIsCounter()}
+		races := &mergeRaces{simulation: s}
 		var before map[string]catalog.Member
 		return workload{
 			schema: func(t *schema.Table) {
@@ -42,7 +44,10 @@ var merge = &workloadKind{
 			},
 			run: func(ctx context.Context) {
 				app.Start(ctx, s.plan.Seed, s.plan.Pause)
+				var racing sync.WaitGroup
+				racing.Go(func() { races.run(ctx) })
 				extensions.run(ctx)
+				racing.Wait()
 				app.Stop()
 			},
 			recovered: func(ctx context.Context) error { return s.pause(ctx, time.Second) }, // for writes to a new replica
@@ -51,7 +56,7 @@ var merge = &workloadKind{
 			},
 			check: func(ctx context.Context) error {
 				after, err := s.memberships(ctx)
-				err = errors.Join(err, extensions.check(ctx))
+				err = errors.Join(err, extensions.check(ctx), s.checkReplicas(ctx, races.check))
 				// A request that the storm has held back may still take effect, so the check is repeated.
 				ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 				defer cancel()
