@@ -26,7 +26,7 @@ func derive(t *schema.Table) {
 
 // checkDerived checks a partition's indexes and streams against its items. ancestor returns a peer of a retired
 // group, or nil.
-func checkDerived(t *catalog.Table, p *machine.Partition, ancestor func(cluster.GroupID) *machine.Partition) error {
+func (w *World) checkDerived(t *catalog.Table, p *machine.Partition, ancestor func(cluster.GroupID) *machine.Partition) error {
 	if m := p.Meta(); m.Retired() {
 		return nil // its stream is checked with those of its descendants
 	}
@@ -78,7 +78,8 @@ func checkDerived(t *catalog.Table, p *machine.Partition, ancestor func(cluster.
 		earlier = slices.DeleteFunc(earlier, func(e check.Event) bool { return !m.Contains([]byte(e.Key)) })
 		events = append(earlier, events...)
 	}
-	return check.Chained(events, held, t.Global != nil)
+	// A stream that is as old as the table also has the backfill of a new replica.
+	return check.Chained(events, held, t.Global != nil && !w.options.Derive)
 }
 
 // compared runs a partition's own index verification, which must find no difference. A partition that is still

@@ -279,7 +279,7 @@ func (r *Region) count(g *group.Group) error {
 		return err
 	}
 	if t, ok := p.Node.Catalog().State().TableByID(m.Table); ok {
-		return checkDerived(t, g.Machine(), func(id cluster.GroupID) *machine.Partition {
+		return r.world.checkDerived(t, g.Machine(), func(id cluster.GroupID) *machine.Partition {
 			var peers []*group.Group
 			for _, p := range r.processes() {
 				if g, ok := p.Node.Host().Group(id); ok {

@@ -145,7 +145,7 @@ func (w *World) compareStrongPeers(ctx context.Context) error {
 			return fmt.Errorf("%v: %w", id, err)
 		}
 		if t, ok := s.TableByID(p.TableID); ok {
-			if err := checkDerived(t, peers[0].Machine(), func(id cluster.GroupID) *machine.Partition { return newestPeer(w.strongPeers(id)) }); err != nil {
+			if err := w.checkDerived(t, peers[0].Machine(), func(id cluster.GroupID) *machine.Partition { return newestPeer(w.strongPeers(id)) }); err != nil {
 				return fmt.Errorf("%v: %w", id, err)
 			}
 		}
