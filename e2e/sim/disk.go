@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"runtime"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -38,6 +39,8 @@ type slowness struct {
 	most   atomic.Int64 // nanoseconds
 	syncs  atomic.Uint64
 	salted string
+	// onRead, if set, precedes each read of the log.
+	onRead atomic.Pointer[func()]
 }
 
 func newDisk(most time.Duration, seed uint64, host string) disk {
@@ -49,6 +52,9 @@ func newDisk(most time.Duration, seed uint64, host string) disk {
 
 // delay makes a sync take its time, which comes from the seed, sync by sync.
 func (s *slowness) delay(op memfs.Op) error {
+	if f := s.onRead.Load(); f != nil && op.Kind == memfs.Read {
+		(*f)()
+	}
 	most := s.most.Load()
 	if op.Kind != memfs.Sync || most <= 0 {
 		return nil
@@ -57,6 +63,23 @@ func (s *slowness) delay(op memfs.Op) error {
 	fmt.Fprintf(h, "%s %d", s.salted, s.syncs.Add(1))
 	time.Sleep(time.Duration(rand.New(rand.NewPCG(s.seed, h.Sum64())).Int64N(most)))
 	return nil
+}
+
+// holdRead makes the nth read from now slow, and closes the channel when it begins. The reader yields
+// instead of sleeping, because it may hold a mutex, whose waiters would stop virtual time.
+func (s *slowness) holdRead(n int64) <-chan struct{} {
+	const yields = 10_000
+	var reads atomic.Int64
+	began := make(chan struct{})
+	s.onRead.Store(new(func() {
+		if reads.Add(1) == n {
+			close(began)
+			for range yields {
+				runtime.Gosched()
+			}
+		}
+	}))
+	return began
 }
 
 // mount gives a process the directory that the last one left.

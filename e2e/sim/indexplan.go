@@ -93,5 +93,5 @@ func (p *Plan) mayDamageIndexes(region int) bool {
 			restarts = true
 		}
 	}
-	return farClock && restarts
+	return farClock && restarts || p.phaseFault.damagesIndexes
 }

@@ -25,6 +25,7 @@ type loss struct {
 		sync.Mutex
 		weather map[*Region]Weather
 		counts  map[way]uint64
+		drops   func(transport.Message) bool
 	}
 }
 
@@ -48,14 +49,24 @@ func (l *loss) set(r *Region, w Weather) {
 	l.mu.weather[r] = w
 }
 
+// intercept shows every message to a function, which must not block, and drops those that it selects. Nil ends that.
+func (l *loss) intercept(drops func(transport.Message) bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.mu.drops = drops
+}
+
 func (l *loss) tap(r *Region) transport.Tap {
 	return func(m transport.Message) transport.Verdict {
 		at := way{from: string(m.From), to: string(m.To), lane: m.Lane, reply: m.Reply}
 		l.mu.Lock()
-		w := l.mu.weather[r]
+		w, drops := l.mu.weather[r], l.mu.drops
 		l.mu.counts[at]++
 		n := l.mu.counts[at]
 		l.mu.Unlock()
+		if drops != nil && drops(m) {
+			return transport.Verdict{Drop: true}
+		}
 		if w == (Weather{}) {
 			return transport.Verdict{}
 		}

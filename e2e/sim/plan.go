@@ -65,6 +65,11 @@ type Plan struct {
 	long bool
 	// maxUnits is the upper bound of auto scaling.
 	maxUnits int
+	// phase and phaseFault are set by DrawPhases.
+	phase      *protocolPhase
+	phaseFault phaseFault
+	// racingReads makes the transaction workload read the items of each transfer while it runs.
+	racingReads bool
 }
 
 // Night is hours in which no client works. What is broken when it falls stays so, and a region

@@ -103,6 +103,8 @@ func Run(plan Plan, dir string, twist Twist) *Record {
 		Strong: plan.Strong, Backups: plan.Backups, Indexes: plan.Indexes, Spares: plan.Splits || plan.has(DrainNode, RemoveNode), Log: log,
 	})
 	w.fullDisks = plan.has(DiskFull, DisksFull)
+	w.knowsTables = twist.Story == nil && plan.Mistake == nil && plan.Replicas == nil
+	w.quorumHolds = plan.phase != nil
 	rec := &Record{Plan: plan, Log: log, Histories: map[string][]check.Operation{}}
 	watching, stop := context.WithCancel(context.Background())
 	var watchers sync.WaitGroup

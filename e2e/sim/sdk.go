@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
@@ -36,7 +38,11 @@ func (r *Region) attemptAt(ctx context.Context, p *Process, operation, body stri
 	defer context.AfterFunc(p.ctx, cancel)()
 	w, began := r.world, time.Now()
 	defer p.node.mayStall(operation)()
+	denied := p.expectTable(Orders)
 	err := p.post(ctx, dynamoDB+operation, body, out)
+	if isException(err, "ResourceNotFoundException") && strings.Contains(body, strconv.Quote(Orders)) {
+		denied(err)
+	}
 	w.log.add(true, fmt.Sprintf("    client of %s: %s %.600s: %v, after %v", p.node.host, operation, body, err, time.Since(began)))
 	response, _ := errors.AsType[*apiError](err)
 	switch {

@@ -26,6 +26,7 @@ var defaultSeeds = map[string][]uint64{
 	"TestMistakeSeeds":  {85, 137, 402},
 	"TestFailoverSeeds": {11},
 	"TestMergeSeeds":    {230},
+	"TestPhaseSeeds":    {3, 4, 7, 73},
 }
 
 // eachSeed runs a test's seeds in parallel. See chosenSeeds for the variables that select them. SIM_STORM
@@ -63,6 +64,7 @@ func TestDamageSeeds(t *testing.T)   { testSeeds(t, "SIM_DAMAGE", 2, sim.DrawDam
 func TestReplicaSeeds(t *testing.T)  { testSeeds(t, "SIM_REPLICAS", 6, sim.DrawReplicas) }
 func TestDeliverySeeds(t *testing.T) { testSeeds(t, "SIM_DELIVERY", 3, sim.DrawDelivery) }
 func TestFailoverSeeds(t *testing.T) { testSeeds(t, "SIM_FAILOVER", 3, sim.DrawFailover) }
+func TestPhaseSeeds(t *testing.T)    { testSeeds(t, "SIM_PHASES", 6, sim.DrawPhases) }
 
 // TestIndexSeeds runs one short seed unless a variable chooses others.
 func TestIndexSeeds(t *testing.T) {

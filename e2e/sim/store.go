@@ -64,8 +64,12 @@ func (s Store) do(ctx context.Context, op traffic.Operation) traffic.Answer {
 		return s.doStrong(ctx, op)
 	}
 	r := s.process.Node.Router()
-	t, ok := r.Table(op.Key.Table)
-	if !ok {
+	denied := s.process.expectTable(op.Key.Table)
+	t, err := r.Lookup(op.Key.Table)
+	if err != nil {
+		if storage.KindOf(err) == storage.ResourceNotFound {
+			denied(err)
+		}
 		return traffic.Answer{Outcome: check.Refused}
 	}
 	attributes := keyOf(&t.Table, op.Key.Name)

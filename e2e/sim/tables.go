@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cmd/chaos/check"
 	"github.com/roundtabledb/roundtable/storage/item"
 	"github.com/roundtabledb/roundtable/storage/schema"
 )
@@ -73,6 +74,9 @@ func (r *Region) holds(name string) bool {
 	for _, n := range r.inService() {
 		p, ok := n.Up()
 		if !ok {
+			if r.world.quorumHolds && len(r.processes()) > nodesPerRegion/2 {
+				continue
+			}
 			return false
 		}
 		t, ok := p.Node.Router().Table(name)
@@ -84,6 +88,22 @@ func (r *Region) holds(name string) bool {
 		}
 	}
 	return true
+}
+
+// TablesAreFound is a guarantee that the clients check. SDKs do not retry a ResourceNotFoundException.
+const TablesAreFound = "a table that exists is never reported as not found"
+
+// expectTable is called before a request, and its result if the table was not found. That fails the run
+// if the region had the table both times.
+func (p *Process) expectTable(name string) (denied func(error)) {
+	r := p.node.region
+	exists := func() bool { return r.world.knowsTables && (name == Ledger || name == Orders && r.member.Load()) }
+	existed := exists()
+	return func(err error) {
+		if existed && exists() && p.ctx.Err() == nil {
+			r.world.unexpected(&check.Violation{Promise: TablesAreFound, Detail: fmt.Sprintf("%s: %v", p.node.host, err)})
+		}
+	}
 }
 
 // Join makes the orders of the first region those of another too, and waits

@@ -23,6 +23,7 @@ var workloads = []*workloadKind{
 	splits,
 	replicaChanges,
 	slowReplicaChanges,
+	phaseFaults,
 
 	// These may write while they are set up.
 	registers,

@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cmd/chaos/check"
@@ -75,11 +78,27 @@ func (b *bank) transfer(ctx context.Context, client *sdkClient, receipt string, 
 		{"Update": {"TableName": %[2]q, "Key": {%[4]s}, "UpdateExpression": "SET cents = if_not_exists(cents, :opening) + :amount", %[6]s}},
 		{"Update": {"TableName": %[2]q, "Key": {%[5]s}, "UpdateExpression": "ADD n :one", "ExpressionAttributeValues": {":one": {"N": "1"}}}}]}`,
 		receipt, Orders, b.wallet(r, from), b.wallet(r, to), b.key(receipt), values)
+	if b.plan.racingReads {
+		defer b.readMeanwhile(ctx, r, b.wallet(r, from), b.wallet(r, to), b.key(receipt))()
+	}
 	var token check.Token
 	if client.transact(ctx, &token, body); token.Outcome() == check.Done && amount%4 == 0 {
 		client.transact(ctx, &token, body)
 	}
 	b.receipts.add(receipt, token.Outcome())
+}
+
+// readMeanwhile reads each item twice during a transaction, so that lock resolution races with the coordinator.
+func (b *bank) readMeanwhile(ctx context.Context, r *Region, keys ...string) (wait func()) {
+	var readers sync.WaitGroup
+	for _, key := range slices.Repeat(keys, 2) {
+		readers.Go(func() {
+			if duty.Sleep(ctx, time.Duration(b.random.below(int64(2*b.commitTime())+1))) {
+				_, _ = r.attempt(ctx, "GetItem", fmt.Sprintf(`{"TableName": %q, "Key": {%s}, "ConsistentRead": true}`, Orders, key), nil)
+			}
+		})
+	}
+	return readers.Wait
 }
 
 // audit reads all wallets of a region in one transaction. It returns an error if it cannot.

@@ -110,6 +110,10 @@ type World struct {
 	configure func(*Process, *process.Config)
 	// noLedger is set if no workload uses the ledger, which then does not exist.
 	noLedger bool
+	// knowsTables is set if the ledgers are never deleted, and the orders only while Region.member is false.
+	knowsTables bool
+	// quorumHolds lets Region.holds ignore a minority of nodes that are down.
+	quorumHolds bool
 	// fullDisks and readOnlyRegions are set if the plan has these reasons to refuse a write.
 	fullDisks, readOnlyRegions bool
 	// encrypted is set if the nodes encrypt their logs, which hides the writes from the check of durability.
