@@ -19,7 +19,8 @@ import (
 // writes them, 90% of the TransactGetItems of those items succeed.
 
 const (
-	contendingClients = 24
+	contendingClients   = 24
+	contentionRoundTrip = 70 * time.Millisecond
 	// minContentionTime is several times as long as a transaction may wait for locks.
 	minContentionTime = 10 * time.Second
 )
@@ -45,7 +46,7 @@ func measureContention(ctx context.Context, l *lab) error {
 	if err := errors.Join(regional.commitRates(ctx), regional.reads(ctx), r.Kill()); err != nil {
 		return err
 	}
-	w, err := startTransactionWorld(ctx, l)
+	w, err := startTransactionWorld(ctx, l, contentionRoundTrip)
 	if err != nil {
 		return err
 	}

@@ -48,8 +48,8 @@ type transactionWorld struct {
 	coordinator, survivor *dynamodb.Client
 }
 
-func startTransactionWorld(ctx context.Context, l *lab) (*transactionWorld, error) {
-	regions, err := l.startWorld(ctx, strongRoundTrip/2, worldRegions, "--partitions", "1", noLoadSplits)
+func startTransactionWorld(ctx context.Context, l *lab, roundTrip time.Duration) (*transactionWorld, error) {
+	regions, err := l.startWorld(ctx, roundTrip/2, worldRegions, "--partitions", "1", noLoadSplits)
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +64,7 @@ func startTransactionWorld(ctx context.Context, l *lab) (*transactionWorld, erro
 }
 
 func measureStrongTransactions(ctx context.Context, l *lab) error {
-	w, err := startTransactionWorld(ctx, l)
+	w, err := startTransactionWorld(ctx, l, strongRoundTrip)
 	if err != nil {
 		return err
 	}
