@@ -14,8 +14,9 @@ import (
 // itemQueues admits one of this node's requests at a time to compete for an item's lock. Queues only save work, and
 // safety does not depend on them. The zero value is ready to use.
 //
-// A waiting request occupies nothing, so it does not delay others on its other items. But several busy items may never
-// be free together. One that goes from the front of a queue to the front of another therefore keeps its items in key order.
+// A request occupies nothing at first, so it does not delay others on its other items. But several busy items may never
+// be free together. One that goes from the front of a queue to the front of another therefore takes its items in key order,
+// and keeps them until it leaves.
 type itemQueues struct {
 	mu sync.Mutex
 	// occupied has the items in use, each with the requests that wait for it, oldest first.
@@ -94,7 +95,7 @@ func (q *itemQueues) admitLocked(t *ticket) bool {
 }
 
 func (q *itemQueues) isOldestLocked(t *ticket, id itemID) bool {
-	return len(q.occupied[id]) == 0 || t.number < q.occupied[id][0].number
+	return !slices.ContainsFunc(q.occupied[id], func(other *ticket) bool { return !other.stopped && other.number < t.number })
 }
 
 // insertLocked adds a request to the queue of its contended item.

@@ -79,3 +79,19 @@ func TestRequestKeepsNoItemBehindOthers(t *testing.T) {
 		time.Sleep(2 * time.Second)
 	})
 }
+
+func TestExpiredRequestCostsNoOtherItsTurn(t *testing.T) {
+	inBank(t, command.NewestLevel, func(t *testing.T, b *bank, _ *Router) {
+		var q itemQueues
+		first, _ := q.enter(t.Context(), b.move(0, 1, 1), 0)
+		q.enter(t.Context(), b.move(2, 4, 1), 0)
+		q.enter(t.Context(), b.move(3, 4, 1), 0) // expires in the queue of item 4
+		go q.enter(t.Context(), b.move(0, 4, 1), time.Second)
+		synctest.Wait()
+		q.leave(first)
+		if _, admitted := q.enter(t.Context(), b.move(0, 1, 1), 0); admitted {
+			t.Error("a new request has passed the oldest one that still waits")
+		}
+		time.Sleep(2 * time.Second)
+	})
+}
