@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -14,6 +15,7 @@ import (
 const (
 	DeletionsLast        = "a concurrent update brings back no part of a deleted item"
 	DefaultsResetNothing = "the default of a counter resets no concurrent increment"
+	RefusalsMergeNothing = "a refused write to a merging table takes no effect"
 )
 
 // mergeRaces is the part of the merge workload whose results are the same in any order. One region deletes
@@ -61,12 +63,19 @@ func (m *mergeRaces) write(ctx context.Context, r *Region, operation, name, para
 
 func (m *mergeRaces) check(items map[string]image) error {
 	for name, outcome := range m.deletions.all() {
-		if it, exists := items[name]; exists && (outcome == check.Done || it["home"].S == "") {
+		switch it, exists := items[name]; {
+		case !exists && outcome == check.Refused:
+			return &check.Violation{Promise: RefusalsMergeNothing, Detail: name + " is deleted"}
+		case exists && (outcome == check.Done || it["home"].S == ""):
 			return &check.Violation{Promise: DeletionsLast, Detail: fmt.Sprintf("%s is %v", name, it)}
 		}
 	}
 	for name, outcome := range m.increments.all() {
-		if it := items[name]; outcome == check.Done && it[attributeNumber].N != "1" {
+		it, exists := items[name]
+		switch total := cmp.Or(it[attributeNumber].N, "0"); {
+		case outcome == check.Refused && total != "0":
+			return &check.Violation{Promise: RefusalsMergeNothing, Detail: fmt.Sprintf("%s is %v", name, it)}
+		case !exists, total != "1" && (outcome == check.Done || total != "0"):
 			return &check.Violation{Promise: DefaultsResetNothing, Detail: fmt.Sprintf("%s is %v", name, it)}
 		}
 	}

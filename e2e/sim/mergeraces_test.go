@@ -27,5 +27,10 @@ func TestMergeRaceCheckerNotices(t *testing.T) {
 		"incremented":              {incremented(check.Done, "1"), ""},
 		"unacknowledged increment": {incremented(check.Unknown, "0"), ""},
 		"the counter is reset":     {incremented(check.Done, "0"), DefaultsResetNothing},
+		"incremented twice":        {incremented(check.Unknown, "2"), DefaultsResetNothing},
+		"refused increment":        {incremented(check.Refused, ""), ""},
+		"refused, but incremented": {incremented(check.Refused, "1"), RefusalsMergeNothing},
+		"refused deletion":         {deleted(check.Refused, whole), ""},
+		"refused, but deleted":     {deleted(check.Refused, nil), RefusalsMergeNothing},
 	}.expect(t)
 }

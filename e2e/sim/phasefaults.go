@@ -104,11 +104,21 @@ func (r *phaseRun) wait(d time.Duration) step {
 	return func(ctx context.Context) error { return r.pause(ctx, d+upTo(r.choices, d)) }
 }
 
+// awaitTrigger waits for the start of a fault that depends on the traffic, and logs if it never starts.
+func (r *phaseRun) awaitTrigger(ctx context.Context, fault string, timeout time.Duration, started <-chan struct{}) {
+	select {
+	case <-started:
+	case <-ctx.Done():
+	case <-time.After(timeout):
+		r.log.Notef("%s was not triggered within %v", fault, timeout)
+	}
+}
+
 // shutDown stops the process without draining it. If the peer is replaying its log, that happens during a
 // slow read. The peers stop first, because their work takes no virtual time and would be done before their turn.
 func (r *phaseRun) shutDown(ctx context.Context, at phaseSite) error {
 	if backlog := applyBacklog(at.peer); backlog > applyBatch {
-		duty.Wait(ctx, attemptTimeout, at.disk.slow.holdRead(applyBatch+r.choices.Int64N(backlog)))
+		r.awaitTrigger(ctx, "the slow read", attemptTimeout, at.disk.slow.holdRead(applyBatch+r.choices.Int64N(backlog)))
 	}
 	closed := errors.Join(duty.Map(at.member.Host().Groups(), (*group.Group).Close)...)
 	if err := errors.Join(closed, at.Stop(false)); err != nil {
@@ -193,6 +203,7 @@ func (r *phaseRun) rollBackIndexes(ctx context.Context, at phaseSite) error {
 // The object store is down until after its arrival, so that background work cannot hide its effect.
 func (r *phaseRun) stallRequests(ctx context.Context, at phaseSite) error {
 	length := 8*time.Second + upTo(r.choices, 4*time.Second)
+	stalled := make(chan struct{})
 	var countdown atomic.Int64
 	countdown.Store(1 + r.choices.Int64N(3))
 	r.loss.intercept(func(m transport.Message) bool {
@@ -202,8 +213,10 @@ func (r *phaseRun) stallRequests(ctx context.Context, at phaseSite) error {
 			r.log.Notef("the link from %s to %s stalls for %v, and the object store is down", from, to, length)
 			r.net.Stall(from, to, length)
 			at.region.storeFault.Store(&Event{Kind: StoreDown})
+			close(stalled)
 		}
 		return false
 	})
+	r.awaitTrigger(ctx, "the stall", length, stalled)
 	return inOrder(ctx, r.wait(length+2*time.Second), r.event(StoreUp, at.Node))
 }
