@@ -79,7 +79,7 @@ func (e *Engine) treeOptions() lsm.Options {
 	return lsm.Options{
 		Sync: e.opts.Sync, Logger: e.opts.Logger, OldestRead: e.discarded.Load, Reserve: e.reserveTable,
 		Pace:   func(int64) error { return context.Cause(e.compactors.ctx) },
-		Damage: e.damaged.errorOf,
+		Damage: e.damaged.errorOf, Reads: &e.reads,
 	}
 }
 

@@ -97,7 +97,7 @@ func (e *Engine) observe(err error) error {
 		return err
 	}
 	_, isTable := table.ParseFileID(damage.File)
-	if e.opts.Damaged == nil || e.guard == nil || !e.confining || !isTable && valueFileOf(damage.File) == 0 {
+	if e.opts.Damaged == nil || !e.readsTree() || !e.confining || !isTable && valueFileOf(damage.File) == 0 {
 		_ = e.fail(err)
 		return err
 	}

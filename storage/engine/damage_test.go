@@ -214,7 +214,7 @@ func TestFlippedBitsInOpenTable(t *testing.T) {
 	})
 }
 
-// Badger alone returns old versions. If this test fails, a new release has made the guard unnecessary.
+// Badger alone returns old versions. If this test fails, a new release reports damage itself.
 func TestBadgerHidesDamage(t *testing.T) {
 	f := newDamageFixture(t, nil)
 	opts, _ := f.copy(t)

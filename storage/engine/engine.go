@@ -96,10 +96,8 @@ const (
 type Engine struct {
 	opts Options
 	db   *badger.DB
-	// guard detects damage to SSTables, so every read of Badger goes through it. tree writes them. Both
-	// are nil for a store in memory.
-	guard *lsm.Guard
-	tree  *lsm.Tree
+	// tree reads and writes the SSTables. It is nil for a store in memory.
+	tree *lsm.Tree
 	// opened is set at the end of Open, before the engine's goroutines start.
 	opened bool
 	// confining says that damage to stored keys does not stop the engine. It does not change after Open.
@@ -263,16 +261,12 @@ func (e *Engine) prepare() (c covered, report lsm.Report, err error) {
 	return c, report, e.opts.store(c).Recover(report, e.plan.badger, syncPath)
 }
 
-// openBadger opens Badger, attaches the guard, and takes over the SSTables.
+// openBadger opens Badger and takes over the SSTables.
 func (e *Engine) openBadger() (err error) {
 	if e.db, err = badger.OpenManaged(e.plan.badger.WithLogger(e.opts.badgerLog)); err != nil || e.opts.InMemory {
 		return err
 	}
-	if !e.opts.IgnoreDamage {
-		e.guard = lsm.Attach(e.db, e.observe)
-		e.guard.ReportReads(&e.reads)
-	}
-	e.tree = lsm.NewTree(e.db, e.guard, e.treeOptions())
+	e.tree = lsm.NewTree(e.db, e.treeOptions())
 	if err := e.tree.VerifyManifest(); err != nil { // Badger may skip an SSTable that it cannot read
 		return errors.Join(err, e.closeStores())
 	}
@@ -485,10 +479,10 @@ func (e *Engine) resolve(key, stored []byte, isPointer bool) ([]byte, error) {
 // fails instead of returning an older version.
 func (e *Engine) lookUp(ts uint64, key []byte) (stored []byte, isPointer bool, err error) {
 	e.delayRead()
-	if e.guard != nil {
-		stored, meta, found, err := e.guard.Get(key, ts)
+	if e.readsTree() {
+		stored, meta, found, err := e.tree.Get(key, ts)
 		if err != nil || !found {
-			return nil, false, cmp.Or(err, badger.ErrKeyNotFound)
+			return nil, false, cmp.Or(e.observe(err), badger.ErrKeyNotFound)
 		}
 		return stored, meta == pointerMeta, nil
 	}
@@ -502,20 +496,8 @@ func (e *Engine) lookUp(ts uint64, key []byte) (stored []byte, isPointer bool, e
 	return stored, item.UserMeta() == pointerMeta, err
 }
 
-// valueOf is the value of an item, for as long as that is valid. It is not nil.
-func (e *Engine) valueOf(op string, item *badger.Item) ([]byte, error) {
-	value := []byte{}
-	err := item.Value(func(v []byte) error {
-		if v != nil {
-			value = v
-		}
-		return nil
-	})
-	if err == nil && item.UserMeta() == pointerMeta {
-		value, err = e.follow(item.Key(), value)
-	}
-	return value, convert(op, err)
-}
+// readsTree reports whether reads go through the tree, which detects damage, rather than through Badger.
+func (e *Engine) readsTree() bool { return e.tree != nil && !e.opts.IgnoreDamage }
 
 // acquire keeps the store open until release.
 func (e *Engine) acquire() error {

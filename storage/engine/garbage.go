@@ -59,7 +59,7 @@ func (e *Engine) mayHide(since int64) int64 {
 // estimateGarbage renews the estimate in the background, if it may be outdated.
 func (e *Engine) estimateGarbage() {
 	s := &e.estimator
-	if s.running.Load() || e.closing.Load() {
+	if s.running.Load() || e.closing.Load() || e.opts.IgnoreDamage {
 		return
 	}
 	next := estimate{size: sizeOfLevels(e.db.Levels()), writes: s.writes, discarded: e.discarded.Load(), durable: e.durable}
@@ -77,8 +77,9 @@ func (e *Engine) estimateGarbage() {
 	s.running.Store(true)
 	e.reclaimer.done.Go(func() {
 		defer s.running.Store(false)
-		// After an error the estimate is too low. The guard has reported any damage.
-		next.garbage, _ = e.tree.Garbage(storeSamples)
+		var err error
+		next.garbage, err = e.tree.Garbage(storeSamples)
+		_ = e.observe(err) // after an error the estimate is too low
 		s.last.Store(&next)
 	})
 }
@@ -126,7 +127,7 @@ func (e *Engine) rewriteLastLevel() (postponed error) {
 			continue
 		}
 		garbage, err := e.tree.GarbageWithin(t.ID, tableSamples)
-		if err == nil && garbage*reclaimShare >= 1 {
+		if err = e.observe(err); err == nil && garbage*reclaimShare >= 1 {
 			_, err = e.mergeTable(t, nil)
 		}
 		switch {

@@ -3,14 +3,18 @@ package engine
 import (
 	"bytes"
 	"errors"
+	"math"
 
-	"github.com/dgraph-io/badger/v4"
 	"github.com/tidwall/btree"
+
+	"github.com/roundtabledb/roundtable/storage/engine/internal/lsm"
 )
 
 // Iterate returns an iterator over the keys in [lo, hi), from the greatest down
 // if reverse is set. A nil hi means no end.
-func (v *View) Iterate(lo, hi []byte, reverse bool) *Iterator { return v.iterate(lo, hi, reverse, nil) }
+func (v *View) Iterate(lo, hi []byte, reverse bool) *Iterator {
+	return v.iterate(lo, hi, reverse, math.MaxInt)
+}
 
 // ErrSkipLimit ends an iterator of IterateBounded.
 var ErrSkipLimit = errors.New("engine: the iterator has skipped too many deletions and old versions")
@@ -19,45 +23,37 @@ var ErrSkipLimit = errors.New("engine: the iterator has skipped too many deletio
 // rather than skip more than maxSkipped deletions and old versions. Their number depends on
 // compactions, so peers reach the limit at different keys.
 func (v *View) IterateBounded(lo, hi []byte, maxSkipped int) *Iterator {
-	return v.iterate(lo, hi, false, &skipLimit{left: maxSkipped})
+	return v.iterate(lo, hi, false, maxSkipped)
 }
 
-// skipLimit is the state of an iterator that skips Badger's deletions and old versions itself.
-type skipLimit struct {
-	left int
-	// last is the key whose newest version base has reached most recently.
-	last []byte
-}
-
-func (v *View) iterate(lo, hi []byte, reverse bool, limit *skipLimit) *Iterator {
+func (v *View) iterate(lo, hi []byte, reverse bool, maxSkipped int) *Iterator {
 	if v.closed {
 		return &Iterator{err: ErrClosed}
 	}
 	if hi == nil {
 		hi = []byte{reserved}
 	}
-	i := &Iterator{engine: v.engine, lo: lo, hi: hi, reverse: reverse, limit: limit}
+	if bytes.Compare(lo, hi) >= 0 {
+		return &Iterator{}
+	}
+	i := &Iterator{engine: v.engine, lo: lo, hi: hi, reverse: reverse, maxSkipped: maxSkipped}
 	for _, l := range v.layers {
 		c := newCursor(l)
 		if c.seek(i); c.at != nil {
 			i.cursors = append(i.cursors, c)
 		}
 	}
-	// The prefix lets Badger leave out tables.
-	opts := badger.IteratorOptions{Reverse: reverse, Prefix: lo[:commonPrefix(lo, hi)], AllVersions: limit != nil}
-	i.base = v.txn.NewIterator(opts)
+	i.base = v.engine.scan(lsm.Scan{Lo: lo, Hi: hi, Timestamp: v.ts, Reverse: reverse})
 	i.err = v.discards.check(lo, hi)
 	return i
 }
 
-func commonPrefix(a, b []byte) int {
-	n := min(len(a), len(b))
-	for i := range n {
-		if a[i] != b[i] {
-			return i
-		}
+// scan iterates over the versions that have been flushed.
+func (e *Engine) scan(s lsm.Scan) lsm.Iterator {
+	if e.readsTree() {
+		return e.tree.NewIterator(s)
 	}
-	return n
+	return lsm.NewBadgerIterator(e.db, s)
 }
 
 // Iterator walks over a range of keys. It begins before the first.
@@ -67,17 +63,20 @@ func commonPrefix(a, b []byte) int {
 //	for it.Next() { … it.Key() … }
 //	return it.Err()
 //
-// It merges Badger's iterator with a cursor in each layer that has anything
-// in the range; mostly none has, and then it is Badger's alone.
+// It merges the flushed versions with a cursor in each layer that has anything in the range.
 type Iterator struct {
 	engine  *Engine
 	lo, hi  []byte
 	reverse bool
-	limit   *skipLimit // nil without one
-	err     error
+	// skipped counts the deletions and old versions.
+	skipped, maxSkipped int
+	err                 error
 
-	base *badger.Iterator
-	// inBase says that base stands at a key of the range.
+	// base has the flushed versions. It stands at version, which is nil at its end.
+	base    lsm.Iterator
+	version *lsm.Entry
+	// stored is a copy of the visible version of base's current key, if inBase.
+	stored  lsm.Entry
 	inBase  bool
 	started bool
 	cursors []*cursor // the newest layer first
@@ -109,10 +108,7 @@ func (i *Iterator) Next() bool {
 
 // maySkip counts a deletion or an old version, and ends the iteration at the limit.
 func (i *Iterator) maySkip() bool {
-	if i.limit == nil {
-		return true
-	}
-	if i.limit.left--; i.limit.left < 0 {
+	if i.skipped++; i.skipped > i.maxSkipped {
 		i.err, i.inBase = ErrSkipLimit, false
 	}
 	return i.err == nil
@@ -137,7 +133,7 @@ func (i *Iterator) step() bool {
 		}
 	}
 	if i.current != nil && i.inBase {
-		key := i.base.Item().Key()
+		key := i.stored.Key
 		if i.reverse && string(key) > i.current.key || !i.reverse && string(key) < i.current.key {
 			i.current = nil
 		}
@@ -152,7 +148,7 @@ func (i *Iterator) leave() {
 		i.nextBase()
 		return
 	}
-	if i.inBase && string(i.base.Item().Key()) == i.current.key {
+	if i.inBase && string(i.stored.Key) == i.current.key {
 		i.nextBase()
 	}
 	for _, c := range i.cursors {
@@ -164,57 +160,66 @@ func (i *Iterator) leave() {
 
 // nextBase moves base to the newest version of the next key that is not deleted.
 func (i *Iterator) nextBase() {
-	for i.stepBase(); i.limit != nil && i.inBase; i.stepBase() {
-		if item := i.base.Item(); !bytes.Equal(item.Key(), i.limit.last) {
-			if i.limit.last = item.KeyCopy(i.limit.last); !item.IsDeletedOrExpired() {
-				return
+	// In reverse, base is already past the current key, because its newest version came last.
+	if !i.started || !i.reverse && i.inBase {
+		i.started = true
+		i.stepBase()
+	}
+	if i.reverse {
+		i.inBase = i.findBackward()
+	} else {
+		i.inBase = i.findForward()
+	}
+}
+
+func (i *Iterator) findForward() bool {
+	for ; i.version != nil; i.stepBase() {
+		if !bytes.Equal(i.version.Key, i.stored.Key) {
+			if i.copyVersion(); !i.stored.Deleted() {
+				return true
 			}
 		}
 		if !i.maySkip() {
-			return
+			break
 		}
 	}
+	return false
+}
+
+func (i *Iterator) findBackward() bool {
+	for i.version != nil {
+		i.copyVersion()
+		if i.stepBase(); i.err != nil {
+			break
+		}
+		if newest := i.version == nil || !bytes.Equal(i.version.Key, i.stored.Key); newest && !i.stored.Deleted() {
+			return true
+		}
+		if !i.maySkip() {
+			break
+		}
+	}
+	return false
+}
+
+// copyVersion keeps the current version, since Key and Value stay valid when base moves on or is closed.
+func (i *Iterator) copyVersion() {
+	key, value := append(i.stored.Key[:0], i.version.Key...), append(i.stored.Value[:0], i.version.Value...)
+	i.stored = *i.version
+	i.stored.Key, i.stored.Value = key, value
 }
 
 func (i *Iterator) stepBase() {
-	switch {
-	case !i.started && i.reverse:
-		i.err = i.engine.guard.Read(i.hi, i.seekBase)
-	case !i.started:
-		i.err = i.engine.guard.Read(i.lo, i.seekBase)
-	case i.inBase:
-		i.err = i.engine.guard.Read(nil, i.base.Next)
-	}
-	i.started = true
-	i.inBase = i.err == nil && i.base.Valid()
-	if !i.inBase {
-		return
-	}
-	key := i.base.Item().Key()
-	if i.reverse {
-		i.inBase = bytes.Compare(key, i.lo) >= 0
-	} else {
-		i.inBase = bytes.Compare(key, i.hi) < 0
-	}
-}
-
-// seekBase finds the first key. In reverse, Badger looks for a key up to and
-// including the one given, so that hi itself must be passed over.
-func (i *Iterator) seekBase() {
-	if !i.reverse {
-		i.base.Seek(i.lo)
-		return
-	}
-	i.base.Seek(i.hi)
-	if i.base.Valid() && bytes.Equal(i.base.Item().Key(), i.hi) {
-		i.base.Next()
+	var err error
+	if i.version, err = i.base.Next(); err != nil {
+		i.err = i.engine.observe(convert("engine.Iterate", err))
 	}
 }
 
 // Key is the current key. It is valid until the next call of Next.
 func (i *Iterator) Key() []byte {
 	if i.current == nil {
-		return i.base.Item().Key()
+		return i.stored.Key
 	}
 	i.key = append(i.key[:0], i.current.key...)
 	return i.key
@@ -225,8 +230,8 @@ func (i *Iterator) Value() ([]byte, error) {
 	if i.current != nil {
 		return i.current.value, nil
 	}
-	value, err := i.engine.valueOf("engine.Iterate", i.base.Item())
-	return value, i.engine.observe(err)
+	value, err := i.engine.resolve(i.stored.Key, i.stored.Value, i.stored.UserMeta == pointerMeta)
+	return value, i.engine.observe(convert("engine.Iterate", err))
 }
 
 // Err is what ended the iteration early, nil if nothing did.
@@ -236,6 +241,7 @@ func (i *Iterator) Err() error { return i.err }
 func (i *Iterator) Close() {
 	if i.base != nil {
 		i.base.Close()
+		i.base = nil
 	}
 }
 

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"math"
 
-	"github.com/dgraph-io/badger/v4"
-
 	"github.com/roundtabledb/roundtable/storage/engine/internal/lsm"
 	"github.com/roundtabledb/roundtable/storage/internal/miniature"
 )
@@ -121,17 +119,13 @@ func (e *Engine) ingest(b *Batch) error {
 // checkUnused returns errNotIngested if Badger has a version of a key from first to last. Even a deletion
 // would hide an ingested value.
 func (e *Engine) checkUnused(first, last []byte) error {
-	txn := e.db.NewTransactionAt(math.MaxUint64, false)
-	defer txn.Discard()
-	it := txn.NewIterator(badger.IteratorOptions{AllVersions: true})
+	it := e.scan(lsm.Scan{Lo: first, Hi: append(bytes.Clone(last), 0), Timestamp: math.MaxUint64})
 	defer it.Close()
-	if err := e.guard.Read(first, func() { it.Seek(first) }); err != nil {
-		return err
-	}
-	if it.Valid() && bytes.Compare(it.Item().Key(), last) <= 0 {
+	found, err := it.Next()
+	if found != nil {
 		return errNotIngested
 	}
-	return nil
+	return err
 }
 
 // splitAt makes a gap in the last level. Like any compaction it pauses on a full disk,

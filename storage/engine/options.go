@@ -189,21 +189,14 @@ type plan struct {
 }
 
 // plan scales the store to the budget. An eighth of it goes to each of the two
-// deltas and to indexes and filters, a quarter to the cache of values, and another
-// to the memtable and the SSTable that a flush builds.
+// deltas, a quarter to the cache of values, and another to the memtable and the SSTable that a
+// flush builds. The rest is for compactions and the sparse indexes of the SSTables.
 //
-// Each compaction builds one SSTable at a time, outside of the budget, in memory of three times
-// its size. So SSTables are small. They are not compressed, so that blocks are read where the file
-// is mapped, and need no cache.
+// SSTables are not compressed, so the page cache is their only cache.
 func (o *Options) plan() plan {
 	b := o.MemoryBudget
 	staggered := func(size int64) int64 { return size - size*int64(o.Stagger)/(4*(MaxStagger+1)) }
 	memtable := staggered(clamp(b/16, leastMemtable, 64<<20))
-	if o.Sealer != nil {
-		// While a table is encrypted it is in memory twice. Those of memtables are the
-		// largest, and Badger keeps the memory of several.
-		memtable /= 2
-	}
 	if o.memtable != 0 {
 		memtable = o.memtable
 	}
@@ -241,18 +234,15 @@ func (o *Options) plan() plan {
 	}
 	p := plan{badger: bo, level0Table: memtable, delta: staggered(b / 8), cache: b / 4, reserve: max(leastReserve, 2*int64(memtables+1)*memtable)}
 	if !o.InMemory {
-		// The guard and decryption need a block cache, however small.
-		p.badger = bo.WithBlockCacheSize(1 << 20).WithNumCompactors(0)
+		// Badger decrypts nothing without both caches, but reads SSTables only to open them.
+		p.badger = bo.WithBlockCacheSize(1).WithIndexCacheSize(1).WithNumCompactors(0)
 		p.compactors = compactors
 	}
 	if !o.InMemory && !o.IgnoreDamage {
-		p.badger = p.badger.WithChecksumVerificationMode(options.NoVerification) // the guard does it
+		p.badger = p.badger.WithChecksumVerificationMode(options.NoVerification) // the tree does it
 	}
 	if o.Sealer != nil {
-		// Indexes are no longer read where the file is mapped, and take their eighth in
-		// memory. Blocks have to be decrypted, too, but that takes less than to look for a key.
 		p.badger = p.badger.WithEncryptionKey(o.Sealer.Derive("state"))
-		p.cache = b / 8
 	}
 	return p
 }

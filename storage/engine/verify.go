@@ -64,7 +64,7 @@ func (e *Engine) verify(progress lsm.Progress) error {
 		return err
 	}
 	for _, t := range e.tree.Tables() {
-		if e.guard == nil {
+		if !e.readsTree() {
 			break
 		}
 		if err := note(e.tree.VerifyTable(t.ID, progress)); err != nil {
@@ -132,20 +132,16 @@ func (e *Engine) visitSomePointers(from, to []byte, visit func(key []byte, p val
 	it := view.Iterate(from, to, false)
 	defer it.Close()
 	for n := 0; it.Next(); n++ {
-		item := it.base.Item()
 		if n == pointersPerView {
-			return bytes.Clone(item.Key()), nil
+			return bytes.Clone(it.Key()), nil
 		}
-		if item.UserMeta() != pointerMeta {
+		if it.stored.UserMeta != pointerMeta {
 			continue
 		}
-		err := item.Value(func(stored []byte) error {
-			p, err := decodePointer(stored)
-			if err != nil {
-				return err
-			}
-			return visit(item.Key(), p)
-		})
+		p, err := decodePointer(it.stored.Value)
+		if err == nil {
+			err = visit(it.Key(), p)
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -1,10 +1,6 @@
 package engine
 
-import (
-	"bytes"
-
-	"github.com/dgraph-io/badger/v4"
-)
+import "bytes"
 
 // View is the store as it was when View was called. It is not safe for
 // concurrent use, and must be closed: until then, what it sees is kept, on the
@@ -13,7 +9,6 @@ type View struct {
 	engine *Engine
 	// layers are of the deltas, the newest first. Each hides what is below.
 	layers   []*layer
-	txn      *badger.Txn
 	ts       uint64
 	discards *discard
 	closed   bool
@@ -40,7 +35,6 @@ func (e *Engine) View() *View {
 	e.mu.Unlock()
 	e.views.open[v.ts]++
 	e.views.Unlock()
-	v.txn = e.db.NewTransactionAt(v.ts, false)
 	return v
 }
 
@@ -50,7 +44,6 @@ func (v *View) Close() {
 		return
 	}
 	v.closed = true
-	v.txn.Discard()
 	v.layers = nil
 	e := v.engine
 	e.views.Lock()

@@ -9,8 +9,6 @@ package diskread
 import (
 	"io"
 	"os"
-	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -82,19 +80,13 @@ func (m *Monitor) ReadAt(f *os.File, b []byte, offset int64) error {
 	return err
 }
 
-var scratchBuffers = sync.Pool{New: func() any { return new([]byte) }}
-
-// Load brings a part of a file into the page cache. Errors are left to the read that follows.
-func (m *Monitor) Load(file io.ReaderAt, offset int64, size int) {
-	scratch := scratchBuffers.Get().(*[]byte)
-	defer scratchBuffers.Put(scratch)
-	*scratch = slices.Grow(*scratch, size)
-	b := (*scratch)[:size]
+// Load is ReadAt for any kind of file.
+func (m *Monitor) Load(file io.ReaderAt, offset int64, b []byte) error {
 	if f, ok := file.(*os.File); ok {
-		_ = m.ReadAt(f, b, offset)
-		return
+		return m.ReadAt(f, b, offset)
 	}
 	began := time.Now()
-	_, _ = file.ReadAt(b, offset)
+	_, err := file.ReadAt(b, offset)
 	m.Record(time.Since(began))
+	return err
 }

@@ -82,13 +82,12 @@ func TestSlowReadsReturnTheSame(t *testing.T) {
 		for range 3 {
 			m.Record(maxSample)
 		}
-		m.Load(f, offset, size)
 		b := make([]byte, size)
 		if _, ok := readBlocking(f, b, offset); ok && !bytes.Equal(b, content[offset:][:size]) { // ReadAt finds all cached
 			t.Errorf("a blocking read at %d returned %q", offset, b)
 		}
 		clear(b)
-		return b, m.ReadAt(f, b, offset)
+		return b, m.Load(f, offset, b)
 	}
 	var readers sync.WaitGroup
 	for i := range 32 {

@@ -1,62 +1,63 @@
 package lsm
 
 import (
+	"crypto/aes"
+	"crypto/cipher"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
-	"os"
 	"slices"
 
 	"github.com/dgraph-io/badger/v4"
+	"github.com/dgraph-io/badger/v4/fb"
 	"github.com/dgraph-io/badger/v4/pb"
-	"github.com/dgraph-io/badger/v4/table"
 	"github.com/dgraph-io/badger/v4/y"
-	"github.com/dgraph-io/ristretto/v2/z"
-
-	"github.com/roundtabledb/roundtable/storage/engine/internal/writeback"
+	flatbuffers "github.com/google/flatbuffers/go"
 )
 
-// SyncFunc makes a file or directory durable.
-type SyncFunc func(path string) error
-
-// TableBuilder builds an SSTable of ascending keys in memory. It must be closed.
+// TableBuilder builds an SSTable of ascending keys. It must be closed.
+//
+// It writes the same bytes as Badger's builder. That one needs three to five times the SSTable's size in memory,
+// and cannot write a part early.
 type TableBuilder struct {
-	builder *table.Builder
-	opts    table.Options
+	opts    *badger.Options
+	dataKey *pb.DataKey
+	cipher  cipher.Block
 	// version is that of the keys of Set and Delete.
-	version  uint64
-	key      []byte
-	entries  uint32
-	finished bool
-}
+	version uint64
+	key     []byte
 
-// newBuilder begins an SSTable of about size bytes. pool may be nil.
-func newBuilder(o *badger.Options, keys *badger.KeyRegistry, size int64, pool *z.AllocatorPool) (*TableBuilder, error) {
-	key, err := keys.LatestDataKey()
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrKeyRegistry, err)
-	}
-	return newBuilderWithKey(o, key, size, pool), nil
-}
+	// buf has what follows the spilled bytes, which are in file. The open block begins at blockStart of buf.
+	buf                 []byte
+	spilled, blockStart int
+	file                *newFile
+	// The open block's first key, and the encoded offsets of its entries.
+	first, offsets []byte
 
-func newBuilderWithKey(o *badger.Options, key *pb.DataKey, size int64, pool *z.AllocatorPool) *TableBuilder {
-	opts := table.Options{
-		TableSize: uint64(size), BlockSize: o.BlockSize, BloomFalsePositive: o.BloomFalsePositive,
-		ChkMode: o.ChecksumVerificationMode, DataKey: key, AllocPool: pool,
-	}
-	if pool == nil {
-		opts.TableSize = opts.TableSize * 2 / 3 // the builder allocates twice as much
-	}
-	return &TableBuilder{builder: table.NewTableBuilder(opts), opts: opts}
+	index  indexBuilder
+	hashes []uint32
 }
 
 // ErrKeyRegistry says that a new encryption key could not be stored. The store must be reopened.
 var ErrKeyRegistry = errors.New("write the key registry")
 
+// newBuilder begins an SSTable, with memory for about size bytes.
+func newBuilder(o *badger.Options, keys *badger.KeyRegistry, size int64) (*TableBuilder, error) {
+	key, err := keys.LatestDataKey()
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrKeyRegistry, err)
+	}
+	return newBuilderWithKey(o, key, size), nil
+}
+
+func newBuilderWithKey(o *badger.Options, key *pb.DataKey, size int64) *TableBuilder {
+	return &TableBuilder{opts: o, dataKey: key, cipher: newCipher(key.GetData()), buf: make([]byte, 0, size+size/16), index: newIndexBuilder()}
+}
+
 // NewTable begins an SSTable whose keys have one version, and take about size bytes with their values.
 func (t *Tree) NewTable(version uint64, size int) (*TableBuilder, error) {
-	b, err := newBuilder(&t.badger, t.keys, int64(size), nil)
+	b, err := newBuilder(&t.badger, t.keys, int64(size))
 	if err == nil {
 		b.version = version
 	}
@@ -82,96 +83,121 @@ func (b *TableBuilder) addEntry(e Entry) {
 }
 
 func (b *TableBuilder) add(key []byte, v y.ValueStruct) {
-	if b.entries++; v.Meta&deletion != 0 {
-		b.builder.AddStaleKey(key, v, 0) // the index records the size of these
-	} else {
-		b.builder.Add(key, v, 0)
+	full := len(b.offsets) > 0 && !b.fits(len(key)+int(v.EncodedSize()))
+	if full {
+		b.endBlock()
 	}
+	if v.Meta&deletion != 0 {
+		if b.index.deletionBytes += uint32(len(key) + entryOverhead); full {
+			b.index.deletionBytes += uint32(len(key) + entryOverhead) // it is in the index too
+		}
+	}
+	b.index.keys, b.index.newest = b.index.keys+1, max(b.index.newest, y.ParseTs(key))
+	b.hashes = append(b.hashes, y.Hash(y.ParseKey(key)))
+
+	shared := sharedPrefix(key, b.first)
+	if len(b.offsets) == 0 {
+		b.first = append(b.first, key...)
+	}
+	b.offsets = binary.NativeEndian.AppendUint32(b.offsets, uint32(len(b.buf)-b.blockStart))
+	buf := binary.NativeEndian.AppendUint16(b.buf, uint16(shared))
+	buf = binary.NativeEndian.AppendUint16(buf, uint16(len(key)-shared))
+	buf = append(append(buf, key[shared:]...), v.Meta, v.UserMeta)
+	b.buf = append(binary.AppendUvarint(buf, v.ExpiresAt), v.Value...)
 }
 
-// finish returns the file of an SSTable that is not empty, in buf's memory if it fits.
-func (b *TableBuilder) finish(buf []byte) []byte {
-	b.finished = true
-	built := b.builder.Done()
-	buf = slices.Grow(buf[:0], built.Size)[:built.Size]
-	return buf[:built.Copy(buf)]
+// fits reports whether the open block has room for a key and value of n bytes.
+func (b *TableBuilder) fits(n int) bool {
+	const overhead = 26 // Badger's estimate for the entry and the block's trailer
+	if b.cipher != nil {
+		n += aes.BlockSize
+	}
+	return len(b.buf)-b.blockStart+len(b.offsets)+n+overhead <= b.opts.BlockSize
 }
 
-// Close frees the builder's memory.
+func (b *TableBuilder) endBlock() {
+	b.buf = binary.BigEndian.AppendUint32(append(b.buf, b.offsets...), uint32(len(b.offsets)/4))
+	b.buf = appendChecksum(b.buf, crc(b.buf[b.blockStart:]))
+	b.index.plainBytes += uint32(len(b.buf) - b.blockStart)
+	b.buf = encrypt(b.cipher, b.buf, b.blockStart)
+	b.index.add(indexEntry{first: b.first, offset: uint32(b.spilled + b.blockStart), length: uint32(len(b.buf) - b.blockStart)})
+	b.blockStart, b.first, b.offsets = len(b.buf), b.first[:0], b.offsets[:0]
+}
+
+func (b *TableBuilder) empty() bool { return b.index.keys == 0 }
+
+// size returns the size of the finished blocks and their index entries.
+func (b *TableBuilder) size() int64 {
+	return int64(b.index.storedBytes) + int64(b.index.buffer.Offset())
+}
+
+// forget drops the first n bytes of buf, which are in the file.
+func (b *TableBuilder) forget(n int) {
+	b.buf = b.buf[:copy(b.buf, b.buf[n:])]
+	b.spilled, b.blockStart = b.spilled+n, b.blockStart-n
+}
+
+// finish completes an SSTable that is not empty, and returns all of it that has not been spilled.
+func (b *TableBuilder) finish() []byte {
+	b.endBlock()
+	filter := y.NewFilter(b.hashes, y.BloomBitsPerKey(len(b.hashes), b.opts.BloomFalsePositive))
+	b.buf = appendIndex(b.buf, b.index.finish(filter), b.cipher)
+	return b.buf
+}
+
+// Close removes the file of an unfinished SSTable.
 func (b *TableBuilder) Close() {
-	if !b.finished {
-		b.builder.Done() // ends the goroutines that encrypt
+	if b.file != nil {
+		b.file.abandon()
 	}
-	b.builder.Close()
+	b.file, b.buf = nil, nil
 }
 
-// writeTable writes, syncs and opens the file of a finished builder. Releasing the SSTable deletes it.
-// table.CreateTable would write through a mapping, where a full disk raises SIGBUS.
-func (t *Tree) writeTable(b *TableBuilder, data []byte, pause func()) (*table.Table, error) {
-	path := table.NewFilename(t.lastID.Add(1), t.badger.Dir)
-	if err := writeSliced(path, os.O_EXCL, data, t.opts.Sync, pause); err != nil {
-		return nil, err
-	}
-	opts := b.opts
-	opts.BlockCache, opts.IndexCache = t.blocks, t.indexes
-	written, err := openTable(path, opts)
-	if err != nil {
-		_ = os.Remove(path) // otherwise the next start does
-		return nil, err
-	}
-	if written.Size() != int64(len(data)) || written.KeyCount() != b.entries {
-		err = fmt.Errorf("it has %d bytes and %d keys instead of %d and %d", written.Size(), written.KeyCount(), len(data), b.entries)
-	} else if t.guard != nil {
-		_, err = t.guard.mapped(written)
-	}
-	if err != nil {
-		release(written)
-		return nil, fmt.Errorf("%s differs from what was written: %v", path, err) // not damage: the store does not use it
-	}
-	return written, nil
+// appendIndex completes the file of an SSTable. key is nil without encryption.
+func appendIndex(blocks, index []byte, key cipher.Block) []byte {
+	file := encrypt(key, append(blocks, index...), len(blocks))
+	stored := file[len(blocks):]
+	return appendChecksum(binary.BigEndian.AppendUint32(file, uint32(len(stored))), crc(stored))
 }
 
-func openTable(path string, opts table.Options) (*table.Table, error) {
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
-	if err != nil {
-		return nil, err
-	}
-	mapped, err := z.OpenMmapFileUsing(f, 0, false)
-	if err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	return table.OpenTable(mapped, opts)
+// indexBuilder encodes the index of an SSTable.
+type indexBuilder struct {
+	buffer  *flatbuffers.Builder
+	entries []flatbuffers.UOffsetT
+	// storedBytes is the size of the blocks, and plainBytes that without their IVs.
+	keys, storedBytes, plainBytes, deletionBytes uint32
+	newest                                       uint64
 }
 
-// writeFile creates and syncs a file, and removes it after an error.
-func writeFile(path string, flag int, data []byte, sync SyncFunc) error {
-	return writeSliced(path, flag, data, sync, noPause)
+func newIndexBuilder() indexBuilder { return indexBuilder{buffer: flatbuffers.NewBuilder(4 << 10)} }
+
+// add writes the layout that mappedIndex.entry reads.
+func (x *indexBuilder) add(e indexEntry) {
+	key := x.buffer.CreateByteVector(e.first)
+	fb.BlockOffsetStart(x.buffer)
+	fb.BlockOffsetAddKey(x.buffer, key)
+	fb.BlockOffsetAddOffset(x.buffer, e.offset)
+	fb.BlockOffsetAddLen(x.buffer, e.length)
+	x.entries, x.storedBytes = append(x.entries, fb.BlockOffsetEnd(x.buffer)), x.storedBytes+e.length
 }
 
-// writeBytes is the most that one system call writes.
-const writeBytes = 256 << 10
-
-// writeSliced is writeFile with a call of pause between the writes.
-func writeSliced(path string, flag int, data []byte, sync SyncFunc, pause func()) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|flag, 0o600)
-	if err != nil {
-		return err
+func (x *indexBuilder) finish(filter []byte) []byte {
+	b := x.buffer
+	fb.TableIndexStartOffsetsVector(b, len(x.entries))
+	for _, entry := range slices.Backward(x.entries) {
+		b.PrependUOffsetT(entry)
 	}
-	var written uint64
-	for slice := range slices.Chunk(data, writeBytes) {
-		pause()
-		if _, err = f.Write(slice); err != nil {
-			break
-		}
-		if written += writeBytes; written < uint64(len(data)) {
-			writeback.Start(f, written-writeBytes, written)
-		}
-	}
-	if err == nil {
-		err = sync(path) // while the file is open, the kernel cannot forget a failed writeback
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		_ = os.Remove(path) // otherwise the next start does
-	}
-	return err
+	offsets, bits := b.EndVector(len(x.entries)), b.CreateByteVector(filter)
+	fb.TableIndexStart(b)
+	fb.TableIndexAddOffsets(b, offsets)
+	fb.TableIndexAddBloomFilter(b, bits)
+	fb.TableIndexAddMaxVersion(b, x.newest)
+	fb.TableIndexAddUncompressedSize(b, x.plainBytes)
+	fb.TableIndexAddKeyCount(b, x.keys)
+	fb.TableIndexAddOnDiskSize(b, x.storedBytes)
+	fb.TableIndexAddStaleDataSize(b, x.deletionBytes)
+	b.Finish(fb.TableIndexEnd(b))
+	index := b.FinishedBytes()
+	fb.GetRootAsTableIndex(index, 0).MutateOnDiskSize(x.storedBytes + uint32(len(index)))
+	return index
 }

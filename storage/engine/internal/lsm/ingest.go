@@ -22,10 +22,10 @@ func (t *Tree) Ingest(b *TableBuilder, keys KeyRange) error {
 
 // add commits a builder's SSTable, unless it is empty, in place of others.
 func (t *Tree) add(level int, b *TableBuilder, replaced []*table.Table, pause func()) error {
-	if b.entries == 0 {
+	if b.empty() {
 		return t.commit(level, nil, replaced, noPause)
 	}
-	written, err := t.writeTable(b, b.finish(nil), pause)
+	written, err := t.writeTable(b, b.finish(), pause)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/table"
@@ -59,12 +60,8 @@ func (s Store) Inspect(progress Progress, visit func(Entry)) (r Report, err erro
 		return r, r.note(err)
 	}
 	r.manifest, r.keys = manifest, keys
-	for _, id := range manifest.ids() {
-		newest, err := verifyTable(table.NewFilename(id, s.Dir), dataKey(keys, manifest[id].KeyID), progress, visit)
-		if err := r.note(err); err != nil {
-			return r, err
-		}
-		r.flushed = max(r.flushed, newest)
+	if err := s.inspectTables(&r, progress, visit); err != nil {
+		return r, err
 	}
 	logs, err := s.readMemtables(keys, progress, visit)
 	if err != nil {
@@ -74,6 +71,39 @@ func (s Store) Inspect(progress Progress, visit func(Entry)) (r Report, err erro
 		return r, nil // a damaged SSTable may hold the missing commits
 	}
 	return r, r.note(err)
+}
+
+// indexReaders is how many SSTables a start checks at once. A cloud volume is slow for each read, but serves many.
+const indexReaders = 16
+
+func (s Store) inspectTables(r *Report, progress Progress, visit func(Entry)) error {
+	ids := r.manifest.ids()
+	newest, errs := make([]uint64, len(ids)), make([]error, len(ids))
+	verify := func(i int) {
+		newest[i], errs[i] = verifyTable(table.NewFilename(ids[i], s.Dir), dataKey(r.keys, r.manifest[ids[i]].KeyID), progress, visit)
+	}
+	parallel := progress == nil && visit == nil
+	if parallel {
+		var readers sync.WaitGroup
+		for first := range indexReaders {
+			readers.Go(func() {
+				for i := first; i < len(ids); i += indexReaders {
+					verify(i)
+				}
+			})
+		}
+		readers.Wait()
+	}
+	for i := range ids {
+		if !parallel {
+			verify(i)
+		}
+		if err := r.note(errs[i]); err != nil {
+			return err
+		}
+		r.flushed = max(r.flushed, newest[i])
+	}
+	return nil
 }
 
 // emptyRegistry is the size of a key registry without data keys: an IV and a known text.

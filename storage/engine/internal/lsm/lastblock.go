@@ -2,14 +2,12 @@ package lsm
 
 import (
 	"bytes"
-	"encoding/binary"
 	"slices"
 
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/fb"
 	"github.com/dgraph-io/badger/v4/table"
 	"github.com/dgraph-io/badger/v4/y"
-	flatbuffers "github.com/google/flatbuffers/go"
 
 	"github.com/roundtabledb/roundtable/storage/limits"
 )
@@ -42,24 +40,16 @@ func (s Store) AppendSentinel(r Report, path string, largest []byte, opts badger
 	if last := lastBlock(index); isIntact(blocks[last.Offset():], last, key.GetData()) { // only the page cache was damaged
 		return s.rewrite(path, blocks, index.Table().Bytes, key.GetData(), sync)
 	}
-	b := newBuilderWithKey(&opts, key, int64(len(bound)), nil)
+	b := newBuilderWithKey(&opts, key, int64(len(bound)))
 	defer b.Close()
 	b.addEntry(Entry{Key: bound, Version: sentinelVersion, meta: deletion})
-	built := b.finish(nil)
-	single := sstable{size: int64(len(built)), bytes: func(offset, n int64) ([]byte, error) { return built[offset : offset+n], nil }}
-	length, _, _, err := single.readFooter()
-	if err != nil {
-		return false, err
-	}
-	extended := extendIndex(index, y.KeyWithTs(bound, sentinelVersion), uint32(len(blocks)), uint32(length))
-	return s.rewrite(path, append(blocks, built[:length]...), extended, key.GetData(), sync)
+	b.endBlock()
+	extended := extendIndex(index, indexEntry{first: y.KeyWithTs(bound, sentinelVersion), offset: uint32(len(blocks)), length: uint32(len(b.buf))})
+	return s.rewrite(path, append(blocks, b.buf...), extended, key.GetData(), sync)
 }
 
 func (s Store) rewrite(path string, blocks, index, key []byte, sync SyncFunc) (done bool, err error) {
-	file, err := appendIndex(blocks, index, key)
-	if err == nil {
-		err = s.replace(path, file, sync)
-	}
+	err = s.replace(path, appendIndex(blocks, index, newCipher(key)), sync)
 	return err == nil, err
 }
 
@@ -91,7 +81,8 @@ func lastBlock(index *fb.TableIndex) *fb.BlockOffset {
 }
 
 func isIntact(block []byte, at *fb.BlockOffset, key []byte) bool {
-	_, err := (&sstable{key: key}).openBlock(block, at)
+	t := sstable{key: key}
+	_, err := t.verifyBlock(t.decrypt(block), at.Offset())
 	return err == nil
 }
 
@@ -129,52 +120,15 @@ func predecessor(key []byte) []byte {
 }
 
 // extendIndex adds a block of one key to an index. The Bloom filter stays, because it covers the lost keys.
-func extendIndex(index *fb.TableIndex, key []byte, offset, length uint32) []byte {
-	b := flatbuffers.NewBuilder(0)
-	var entries []flatbuffers.UOffsetT
-	add := func(key []byte, offset, length uint32) {
-		stored := b.CreateByteVector(key)
-		fb.BlockOffsetStart(b)
-		fb.BlockOffsetAddKey(b, stored)
-		fb.BlockOffsetAddOffset(b, offset)
-		fb.BlockOffsetAddLen(b, length)
-		entries = append(entries, fb.BlockOffsetEnd(b))
-	}
+func extendIndex(index *fb.TableIndex, last indexEntry) []byte {
+	b := newIndexBuilder()
+	b.keys, b.newest = index.KeyCount()+1, index.MaxVersion()
+	b.plainBytes, b.deletionBytes = index.UncompressedSize()+last.length, index.StaleDataSize()
 	for i := range index.OffsetsLength() {
 		var at fb.BlockOffset
 		index.Offsets(&at, i)
-		add(at.KeyBytes(), at.Offset(), at.Len())
+		b.add(indexEntry{first: at.KeyBytes(), offset: at.Offset(), length: at.Len()})
 	}
-	add(key, offset, length)
-	fb.TableIndexStartOffsetsVector(b, len(entries))
-	for _, entry := range slices.Backward(entries) {
-		b.PrependUOffsetT(entry)
-	}
-	offsets, filter := b.EndVector(len(entries)), b.CreateByteVector(index.BloomFilterBytes())
-	fb.TableIndexStart(b)
-	fb.TableIndexAddOffsets(b, offsets)
-	fb.TableIndexAddBloomFilter(b, filter)
-	fb.TableIndexAddMaxVersion(b, index.MaxVersion())
-	fb.TableIndexAddUncompressedSize(b, index.UncompressedSize()+length)
-	fb.TableIndexAddKeyCount(b, index.KeyCount()+1)
-	fb.TableIndexAddOnDiskSize(b, index.OnDiskSize()+length)
-	fb.TableIndexAddStaleDataSize(b, index.StaleDataSize())
-	b.Finish(fb.TableIndexEnd(b))
-	return b.FinishedBytes()
-}
-
-// appendIndex completes the file of an SSTable. key is nil without encryption.
-func appendIndex(blocks, index, key []byte) ([]byte, error) {
-	if key != nil {
-		iv, err := y.GenerateIV()
-		if err != nil {
-			return nil, err
-		}
-		if index, err = y.XORBlockAllocate(index, key, iv); err != nil {
-			return nil, err
-		}
-		index = append(index, iv...)
-	}
-	sum := binary.AppendUvarint([]byte{checksumField}, uint64(crc(index)))
-	return slices.Concat(blocks, index, y.U32ToBytes(uint32(len(index))), sum, y.U32ToBytes(uint32(len(sum)))), nil
+	b.add(last)
+	return b.finish(index.BloomFilterBytes())
 }

@@ -38,7 +38,6 @@ func TestLostLastBlockEndsBeforeTheNextTable(t *testing.T) {
 	if len(loss.Ranges) != 1 || string(loss.Ranges[0].Last) < testKey(tableKeys-1) || string(loss.Ranges[0].Last) >= testKey(tableKeys) {
 		t.Fatalf("the lost ranges are %.20q", loss.Ranges)
 	}
-	tree.guard = Attach(tree.db, func(err error) error { return err })
 	must.Succeed(t, tree.Salvage(id, nil, func(Loss) error { return nil }))
 	want := len(before)
 	for i := tableKeys - 1; testKey(i) >= string(loss.Ranges[0].First); i-- {

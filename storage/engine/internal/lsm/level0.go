@@ -17,7 +17,7 @@ func (t *Tree) MemtableBytes() int64 {
 
 // FlushMemtable writes the memtable to level 0, and replaces it and its log with empty ones.
 func (t *Tree) FlushMemtable(pause func()) error {
-	b, err := newBuilder(&t.badger, t.keys, t.MemtableBytes(), nil)
+	b, err := newBuilder(&t.badger, t.keys, t.MemtableBytes())
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,8 @@ const (
 	// wideLevel0 is the most SSTables at which level 0 is merged, because a range read seeks in each.
 	// Flushes wait at twice as many.
 	wideLevel0 = 16
+	// maxFileSize bounds the index that a compaction builds, and the memory that the repair of an SSTable takes.
+	maxFileSize = 64 << 20
 )
 
 // SetMaxBase sets how large the base level of a large store may grow. The disk must have room to rewrite
@@ -41,6 +43,9 @@ func (t *Tree) Shape() Shape {
 	s := BadgerShape(t.db)
 	if maxBase := t.maxBase.Load(); maxBase > 0 && s.Levels[len(s.Levels)-1].Size >= wideFrom*t.badger.BaseLevelSize {
 		s.widen(&t.badger, maxBase)
+	}
+	for i := range s.Levels {
+		s.Levels[i].TargetFileSize = min(s.Levels[i].TargetFileSize, maxFileSize)
 	}
 	return s
 }

@@ -9,27 +9,28 @@ import (
 )
 
 // Get returns the newest version of a key up to ts, unless that is a deletion. The value is the caller's.
-//
-// Badger's own lookup reads a block of every SSTable that has some version of the key. This one skips
-// those whose versions are all older than one that it has found, and probes each Bloom filter once.
-func (g *Guard) Get(key []byte, ts uint64) (value []byte, userMeta byte, found bool, err error) {
-	l := lookup{key: y.KeyWithTs(key, ts), hash: y.Hash(key)}
-	// Versions only move down, so a flush or compaction cannot hide one from a search in this order.
-	g.memtable.search(&l)
-	err = g.Read(nil, func() {
-		for level := range g.levels {
-			g.searchLevel(level, &l)
-		}
-	})
-	return l.newest.Value, l.newest.UserMeta, l.newest.Version > 0 && l.newest.Meta&deletion == 0, err
+func (t *Tree) Get(key []byte, ts uint64) (value []byte, userMeta byte, found bool, err error) {
+	v, err := t.newest(key, ts)
+	return v.Value, v.UserMeta, v.Version > 0 && v.Meta&deletion == 0, err
 }
 
-// deletion is Badger's flag for a version without a value.
-const deletion = 1 << 0
+// newest returns version 0 if there is none. It skips the SSTables whose versions are all older than one
+// that it has found.
+func (t *Tree) newest(key []byte, ts uint64) (_ y.ValueStruct, err error) {
+	l := lookup{key: y.KeyWithTs(key, ts), hash: y.Hash(key), cursor: t.newCursor(nil, &err)}
+	defer l.cursor.Close()
+	// Versions only move down, so a flush or compaction cannot hide one from a search in this order.
+	t.memtable.search(&l)
+	for level := 0; level < len(t.levels) && err == nil; level++ {
+		t.searchLevel(level, &l)
+	}
+	return l.newest, err
+}
 
 type lookup struct {
 	key    []byte // with the timestamp
 	hash   uint32
+	cursor *cursor
 	newest y.ValueStruct
 }
 
@@ -41,28 +42,26 @@ func (l *lookup) consider(v y.ValueStruct) {
 }
 
 // searchLevel reads blocks without the level's lock, because they may come from the disk.
-func (g *Guard) searchLevel(level int, l *lookup) {
-	tables, err := g.candidates(make([]*table.Table, 0, 8), level, l)
-	defer func() {
-		for _, t := range tables {
-			release(t)
+func (t *Tree) searchLevel(level int, l *lookup) {
+	for _, single := range t.candidates(make([][]*table.Table, 0, 8), level, l) {
+		if c := l.cursor; single[0].MaxVersion() > l.newest.Version {
+			c.tables = single
+			if c.Seek(l.key); c.Valid() && y.SameKey(l.key, c.Key()) {
+				v := c.Value()
+				v.Version = y.ParseTs(c.Key())
+				l.consider(v)
+			}
 		}
-	}()
-	if err != nil {
-		panic(abortedRead{err})
-	}
-	for _, t := range tables {
-		if t.MaxVersion() > l.newest.Version {
-			l.searchTable(t)
-		}
+		t.release(single...)
 	}
 }
 
-// candidates appends the SSTables of a level that may have a newer version. The caller must release them.
-func (g *Guard) candidates(dst []*table.Table, level int, l *lookup) ([]*table.Table, error) {
-	g.levels[level].mu.RLock()
-	defer g.levels[level].mu.RUnlock()
-	tables := *g.levels[level].tables
+// candidates appends the SSTables of a level that may have a newer version, each as a slice for a cursor.
+// The caller must release them.
+func (t *Tree) candidates(dst [][]*table.Table, level int, l *lookup) [][]*table.Table {
+	t.levels[level].mu.RLock()
+	defer t.levels[level].mu.RUnlock()
+	tables := *t.levels[level].tables
 	if level > 0 {
 		i := sort.Search(len(tables), func(i int) bool { return y.CompareKeys(tables[i].Biggest(), l.key) >= 0 })
 		tables = tables[i:min(i+1, len(tables))]
@@ -71,28 +70,16 @@ func (g *Guard) candidates(dst []*table.Table, level int, l *lookup) ([]*table.T
 		if tables[i].MaxVersion() <= l.newest.Version {
 			continue
 		}
-		t, err := g.mapped(tables[i])
-		if err != nil {
-			return dst, err
+		r, err := t.reader(tables[i])
+		if !l.cursor.check(err) {
+			break
 		}
-		if mayContain, err := t.checkFilter(l.hash); err != nil {
-			return dst, err
-		} else if mayContain {
+		if may, err := r.mayContain(&l.cursor.indexBuffer, l.hash); l.cursor.check(err) && may {
 			tables[i].IncrRef()
-			dst = append(dst, tables[i])
+			dst = append(dst, tables[i:i+1])
 		}
 	}
-	return dst, nil
-}
-
-func (l *lookup) searchTable(t *table.Table) {
-	it := t.NewIterator(table.NOCACHE)
-	defer it.Close()
-	if it.Seek(l.key); it.Valid() && y.SameKey(l.key, it.Key()) {
-		v := it.Value()
-		v.Version = y.ParseTs(it.Key())
-		l.consider(v)
-	}
+	return dst
 }
 
 func (m *memtable) search(l *lookup) {

@@ -2,7 +2,6 @@ package lsm
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -16,16 +15,20 @@ import (
 // pauses. A key takes about as long as keyCost bytes.
 const paceBytes, sliceBytes, keyCost = 256 << 10, 96 << 10, 256
 
+// spillBytes is how much of its output a merge writes at a time, which bounds its memory.
+const spillBytes = 2 << 20
+
 // merge writes the output of a compaction, which the caller must commit. After an error there is none.
 func (t *Tree) merge(c *compaction) ([]*table.Table, error) {
 	out := &output{tree: t, compaction: c}
 	defer out.closeBuilder()
+	var damage error
 	var sources []*source
 	for i := range c.upper {
-		sources = append(sources, newSource(c.upper[i:i+1]))
+		sources = append(sources, t.newSource(c.upper[i:i+1], &damage))
 	}
 	if len(c.lower) > 0 {
-		sources = append(sources, newSource(c.lower))
+		sources = append(sources, t.newSource(c.lower, &damage))
 	}
 	var iterators []y.Iterator
 	for _, s := range sources {
@@ -34,51 +37,48 @@ func (t *Tree) merge(c *compaction) ([]*table.Table, error) {
 	in := table.NewMergeIterator(iterators, false)
 	defer in.Close()
 
-	var err error
-	damage := t.guard.Read(nil, func() { err = t.copyLive(in, out) })
-	err = cmp.Or(damage, err)
+	err := t.copyLive(in, &damage, out)
 	for _, s := range sources {
 		if err == nil && s.unread != 0 {
-			err = storage.Damaged(t.badger.Dir, fmt.Errorf("a compaction could not read %d keys of %s or the SSTables after it", s.unread, s.name))
+			err = storage.Damaged(t.badger.Dir, fmt.Errorf("a compaction could not read %d keys of %s or the SSTables after it", s.unread, s.tables[0].Filename()))
 		}
 	}
 	if err == nil {
 		err = out.endTable()
 	}
 	if err != nil {
-		t.discard(out.tables)
+		t.release(out.tables...)
 		return nil, err
 	}
 	return out.tables, nil
 }
 
-// source counts the keys of consecutive SSTables, because Badger's iterators end silently at an error.
+// source counts the keys of consecutive SSTables, as a last check before they are deleted.
 type source struct {
-	*table.ConcatIterator
-	name   string
+	*cursor
 	unread int64
 }
 
-func newSource(tables []*table.Table) *source {
-	s := &source{ConcatIterator: table.NewConcatIterator(tables, table.NOCACHE), name: tables[0].Filename()}
-	for _, t := range tables {
-		s.unread += int64(t.KeyCount())
+func (t *Tree) newSource(tables []*table.Table, damage *error) *source {
+	s := &source{cursor: t.newCursor(tables, damage)}
+	for _, input := range tables {
+		s.unread += int64(input.KeyCount())
 	}
 	return s
 }
 
 func (s *source) Next() {
 	s.unread--
-	s.ConcatIterator.Next()
+	s.cursor.Next()
 }
 
 // copyLive copies the versions that a read may still need: all after the oldest read, and the one that
 // it sees, unless that is a deletion with nothing left to hide.
-func (t *Tree) copyLive(in y.Iterator, out *output) error {
+func (t *Tree) copyLive(in y.Iterator, damage *error, out *output) error {
 	var previous []byte
 	var hidden, copied bool // the key's remaining versions are hidden; one of them has been copied
 	var read, work int64
-	for in.Rewind(); in.Valid(); in.Next() {
+	for in.Rewind(); *damage == nil && in.Valid(); in.Next() {
 		key, value := in.Key(), in.Value()
 		if read += int64(len(key) + len(value.Value)); read >= paceBytes {
 			if err := t.opts.Pace(read); err != nil {
@@ -111,14 +111,14 @@ func (t *Tree) copyLive(in y.Iterator, out *output) error {
 		}
 		out.builder.add(key, value)
 	}
-	return nil
+	return *damage
 }
 
 func (c *compaction) mayBeBelow(key []byte) bool {
 	return slices.ContainsFunc(c.below, func(level []*table.Table) bool { return len(overlapping(level, KeyRange{key, key})) > 0 })
 }
 
-// output divides the result of a merge into SSTables. It holds one in memory at a time.
+// output divides the result of a merge into SSTables.
 type output struct {
 	*compaction
 	tree    *Tree
@@ -126,19 +126,35 @@ type output struct {
 	builder *TableBuilder
 	// end is the key before which the builder's SSTable must end, or nil.
 	end []byte
+	// buf is the memory of the previous builder.
 	buf []byte
 }
 
 func (o *output) beginKey(key []byte) (err error) {
-	if o.builder != nil && !o.builder.builder.ReachedCapacity() && (o.end == nil || bytes.Compare(key, o.end) < 0) {
-		return nil
+	// The open block and the Bloom filter take the rest.
+	if o.builder != nil && o.builder.size() <= o.fileSize*95/100 && (o.end == nil || bytes.Compare(key, o.end) < 0) {
+		return o.spill()
 	}
 	if err := o.endTable(); err != nil {
 		return err
 	}
 	o.end = o.endFor(key)
-	o.builder, err = newBuilder(&o.tree.badger, o.tree.keys, o.fileSize, o.tree.pool)
+	if o.builder, err = newBuilder(&o.tree.badger, o.tree.keys, 0); err == nil {
+		o.builder.buf = slices.Grow(o.buf[:0], int(min(o.fileSize, spillBytes)*9/8))
+	}
 	return err
+}
+
+func (o *output) spill() error {
+	if o.builder.blockStart < spillBytes {
+		return nil
+	}
+	done, err := o.tree.opts.Reserve(spillBytes)
+	if err != nil {
+		return err
+	}
+	defer done()
+	return o.tree.spill(o.builder, spillBytes, o.pause)
 }
 
 // endFor returns the key before which an output that begins at first must end, or nil.
@@ -163,7 +179,7 @@ func (o *output) endTable() error {
 		return nil
 	}
 	defer o.closeBuilder()
-	o.buf = o.builder.finish(o.buf)
+	o.buf = o.builder.finish()
 	done, err := o.tree.opts.Reserve(int64(len(o.buf)))
 	if err != nil {
 		return err

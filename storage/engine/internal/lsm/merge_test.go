@@ -46,7 +46,6 @@ func badgerOptions(dir string) badger.Options {
 		WithBaseLevelSize(64 << 10).WithBaseTableSize(16 << 10).WithChecksumVerificationMode(options.OnBlockRead)
 }
 
-// openTree opens a store without a guard.
 func openTree(t testingT, dir string) *Tree {
 	t.Helper()
 	return openTreeWith(t, badgerOptions(dir))
@@ -56,7 +55,7 @@ func openTreeWith(t testingT, o badger.Options) *Tree {
 	t.Helper()
 	db, err := badger.OpenManaged(o)
 	must.Succeed(t, err)
-	tree := NewTree(db, nil, Options{
+	tree := NewTree(db, Options{
 		Sync: noSync, Logger: slog.New(slog.DiscardHandler),
 		OldestRead: func() uint64 { return 0 },
 		Pace:       func(int64) error { return nil },
@@ -243,7 +242,6 @@ func TestFailedCompactionLosesNothing(t *testing.T) {
 	}
 }
 
-// Without a guard, Badger's iterator ends at the damaged block.
 func TestMergeCountsItsInput(t *testing.T) {
 	dir := t.TempDir()
 	tree := mergeable(t, dir)

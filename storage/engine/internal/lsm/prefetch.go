@@ -17,9 +17,9 @@ const (
 	prefetchedBlocks = 1024
 )
 
-// prefetcher brings single blocks into the page cache with a system call, before Badger touches their
-// mapping. A page fault would read 128 KiB or more around the block, which evicts other data, and Go
-// could not give the processor to another goroutine meanwhile.
+// prefetcher reads single blocks with a system call instead of through their mapping. A page fault would read
+// 128 KiB or more around the block, which evicts other data, and Go could not give the processor to another
+// goroutine meanwhile.
 //
 // The call is wasted on a block that is in memory, so it is made only while some come from the disk.
 type prefetcher struct {
@@ -38,14 +38,13 @@ func processDiskReads() int64 {
 	return int64(u.Inblock) + int64(u.Majflt)
 }
 
-// read calls touch, which reads a part of a file's mapping.
-func (p *prefetcher) read(file io.ReaderAt, offset int64, size int, touch func() error) error {
+// read fills b with a part of a file. copyMapped does that from the mapping, and also decides about errors.
+func (p *prefetcher) read(file io.ReaderAt, offset int64, b []byte, copyMapped func()) {
 	began := time.Now()
 	loads := p.remaining.Load() > 0 && p.remaining.Add(-1) >= 0 || p.monitor.Slow()
-	if loads {
-		p.monitor.Load(file, offset, size)
+	if !loads || p.monitor.Load(file, offset, b) != nil {
+		copyMapped()
 	}
-	err := touch()
 	var waited time.Duration
 	if took := time.Since(began); took > slowBlock {
 		if reads := p.diskReads(); p.seenReads.Swap(reads) != reads {
@@ -56,11 +55,10 @@ func (p *prefetcher) read(file io.ReaderAt, offset int64, size int, touch func()
 	if !loads {
 		p.monitor.Record(waited)
 	}
-	return err
 }
 
 // scanDetector tells scans of an SSTable from lookups. One step to a neighboring block is no scan yet:
-// to look up the first key of a block, Badger reads the block before it too.
+// a lookup of the first key of a block reads the block before it too.
 type scanDetector struct{ last, steps atomic.Int32 }
 
 // note records that a block is read, and reports whether it continues a scan.

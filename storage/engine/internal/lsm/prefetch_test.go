@@ -20,7 +20,6 @@ func TestBlocksArePrefetchedOnlyAfterOneFromTheDisk(t *testing.T) {
 		var diskReads int64
 		p := prefetcher{diskReads: func() int64 { return diskReads }}
 		var file failingFile
-		errTouch := errors.New("damaged")
 		for _, step := range []struct {
 			blocks, want int
 			takes        time.Duration
@@ -34,13 +33,14 @@ func TestBlocksArePrefetchedOnlyAfterOneFromTheDisk(t *testing.T) {
 		} {
 			file.reads = 0
 			for range step.blocks {
-				err := p.read(&file, 0, 1, func() error {
+				copied := false
+				p.read(&file, 0, make([]byte, 1), func() {
 					time.Sleep(step.takes)
 					diskReads += step.diskReads
-					return errTouch
+					copied = true
 				})
-				if err != errTouch {
-					t.Fatalf("got %v, want the error of the mapped read", err)
+				if !copied {
+					t.Fatal("the block was not read from the mapping")
 				}
 			}
 			if file.reads != step.want {

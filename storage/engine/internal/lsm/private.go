@@ -1,7 +1,6 @@
 package lsm
 
 import (
-	"encoding/binary"
 	"fmt"
 	"reflect"
 	"sync"
@@ -22,15 +21,14 @@ type internals struct {
 	memtable memtable
 	levels   []level
 	keys     *badger.KeyRegistry
-	blocks   *ristretto.Cache[[]byte, *table.Block]
-	indexes  *ristretto.Cache[uint64, *fb.TableIndex]
+	// indexes caches nothing, but Badger opens no encrypted SSTable without it.
+	indexes *ristretto.Cache[uint64, *fb.TableIndex]
 }
 
 func internalsOf(db *badger.DB) internals {
 	in := internals{
 		memtable: memtableOf(db),
 		keys:     *field[*badger.KeyRegistry](db, "registry"),
-		blocks:   *field[*ristretto.Cache[[]byte, *table.Block]](db, "blockCache"),
 		indexes:  *field[*ristretto.Cache[uint64, *fb.TableIndex]](db, "indexCache"),
 	}
 	for _, l := range walk(reflect.ValueOf(db), "lc", "levels").Seq2() {
@@ -110,28 +108,6 @@ func (m *memtable) detach() error {
 
 // references returns a table's reference count. Badger deletes the table when it is 0.
 func references(t *table.Table) *atomic.Int32 { return field[atomic.Int32](t, "ref") }
-
-// hookBlockCache makes Badger call hook before it reads a block, and when it caches or deletes one.
-// The cache hashes its key for each of those, which is the table's ID and the block's number.
-//
-// Nothing is cached from then on. Blocks are mapped, and waking the cache's goroutine for each would
-// double the cost of a lookup, so that goroutine is stopped and each caller discards one queued update.
-func hookBlockCache(cache *ristretto.Cache[[]byte, *table.Block], hook func(id uint64, block int)) {
-	stop, done := *field[chan struct{}](cache, "stop"), *field[chan struct{}](cache, "done")
-	stop <- struct{}{}
-	<-done
-	go func() { done <- <-stop }() // closing Badger stops the cache's goroutine, and now ends this one
-
-	updates := *field[chan *ristretto.Item[*table.Block]](cache, "setBuf")
-	*field[func([]byte) (uint64, uint64)](cache, "keyToHash") = func(key []byte) (uint64, uint64) {
-		select {
-		case <-updates:
-		default:
-		}
-		hook(uint64(binary.BigEndian.Uint32(key)), int(binary.BigEndian.Uint32(key[4:])))
-		return binary.BigEndian.Uint64(key), 0
-	}
-}
 
 func field[T any](of any, path ...string) *T { return pointerTo[T](reflect.ValueOf(of), path...) }
 

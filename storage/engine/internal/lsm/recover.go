@@ -76,7 +76,7 @@ func (s Store) flush(entries []Entry, m manifest, opts *badger.Options, registry
 	for _, e := range entries {
 		size += int64(len(e.Key) + len(e.Value))
 	}
-	b, err := newBuilder(opts, keys, size, nil)
+	b, err := newBuilder(opts, keys, size)
 	if err != nil {
 		return err
 	}
@@ -85,10 +85,10 @@ func (s Store) flush(entries []Entry, m manifest, opts *badger.Options, registry
 		b.addEntry(e)
 	}
 	id := slices.Max(append(m.ids(), 0)) + 1
-	if err := writeFile(table.NewFilename(id, s.Dir), os.O_EXCL, b.finish(nil), sync); err != nil {
+	if err := writeFile(table.NewFilename(id, s.Dir), os.O_EXCL, b.finish(), sync); err != nil {
 		return err
 	}
-	m[id] = badger.TableManifest{KeyID: b.opts.DataKey.GetKeyId()}
+	m[id] = badger.TableManifest{KeyID: b.dataKey.GetKeyId()}
 	return m.write(s.Dir, sync)
 }
 

@@ -2,9 +2,7 @@ package lsm
 
 import (
 	"crypto/aes"
-	"crypto/cipher"
 	"encoding/binary"
-	"math/bits"
 	"os"
 	"path/filepath"
 
@@ -34,13 +32,13 @@ func (s Store) Reindex(r Report, path string, opts badger.Options, sync SyncFunc
 		return false, err
 	}
 	defer f.Close()
-	b := newBuilderWithKey(&opts, key, f.Size, nil)
+	b := newBuilderWithKey(&opts, key, f.Size)
 	defer b.Close()
 	damaged := sstable{path: path, size: f.Size, key: key.GetData(), bytes: f.Bytes}
-	if rest, err := damaged.scanBlocks(b.addEntry); err != nil || b.entries == 0 || !isIndex(rest) {
+	if rest, err := damaged.scanBlocks(b.addEntry); err != nil || b.empty() || !isIndex(rest) {
 		return false, err
 	}
-	err = s.replace(path, b.finish(nil), sync)
+	err = s.replace(path, b.finish(), sync)
 	return err == nil, err
 }
 
@@ -82,12 +80,18 @@ func (t *sstable) scanBlocks(visit func(Entry)) (rest []byte, err error) {
 	return rest, err
 }
 
-// firstBlock returns the block at the start of some bytes, as openBlock does, and its stored size, or 0.
+// firstBlock returns the block at the start of some bytes, as verifyBlock does, and its stored size, or 0.
 func (t *sstable) firstBlock(stored []byte) (block []byte, size int) {
 	// fromEnd returns the ith last plain byte of a block.
 	fromEnd := func(block []byte, i int) byte { return block[len(block)-i] }
-	if key, err := aes.NewCipher(t.key); err == nil {
-		fromEnd = (&byteDecrypter{key: key}).fromEnd
+	if key := newCipher(t.key); key != nil {
+		var stream keyStream
+		fromEnd = func(block []byte, i int) byte {
+			var plain [1]byte
+			end := len(block) - aes.BlockSize
+			stream.xor(key, block[end:], end-i, plain[:], block[end-i:][:1])
+			return plain[0]
+		}
 	}
 	for n := aes.BlockSize + 4; n <= min(len(stored), maxBlockBytes); n++ {
 		b := stored[:n]
@@ -100,19 +104,4 @@ func (t *sstable) firstBlock(stored []byte) (block []byte, size int) {
 		}
 	}
 	return nil, 0
-}
-
-// byteDecrypter decrypts single bytes of a block in AES-CTR, in which package cipher cannot seek.
-type byteDecrypter struct {
-	key    cipher.Block
-	stream [aes.BlockSize]byte
-}
-
-func (d *byteDecrypter) fromEnd(block []byte, i int) byte {
-	iv, at := block[len(block)-aes.BlockSize:], len(block)-aes.BlockSize-i
-	low, carry := bits.Add64(binary.BigEndian.Uint64(iv[8:]), uint64(at/aes.BlockSize), 0)
-	binary.BigEndian.PutUint64(d.stream[:], binary.BigEndian.Uint64(iv)+carry)
-	binary.BigEndian.PutUint64(d.stream[8:], low)
-	d.key.Encrypt(d.stream[:], d.stream[:])
-	return block[at] ^ d.stream[at%aes.BlockSize]
 }

@@ -40,8 +40,7 @@ func (t *Tree) Locate(id uint64, progress Progress) (Loss, error) {
 	if s == nil {
 		return Loss{}, nil
 	}
-	defer release(s)
-	t.indexes.Del(id) // it may have been decrypted from a bad read
+	defer t.release(s)
 	return t.readIntact(s, progress, func(Entry) {})
 }
 
@@ -56,7 +55,7 @@ func (t *Tree) Salvage(id uint64, progress Progress, accept func(Loss) error) er
 		return nil, nil
 	}, func(c *compaction) error {
 		s := c.upper[0]
-		b, err := newBuilder(&t.badger, t.keys, s.Size(), nil)
+		b, err := newBuilder(&t.badger, t.keys, s.Size())
 		if err != nil {
 			return err
 		}
@@ -72,19 +71,15 @@ func (t *Tree) Salvage(id uint64, progress Progress, accept func(Loss) error) er
 		if err != nil {
 			return err
 		}
-		t.guard.retain(s)
-		if err = t.add(c.to, b, c.upper, noPause); err != nil {
-			t.guard.forget(id)
-		}
-		return err
+		return t.add(c.to, b, c.upper, noPause)
 	})
 }
 
 // readIntact visits the entries of all blocks that are intact on the disk or in the mapping. The page
 // cache often still has a block that the disk has lost.
 func (t *Tree) readIntact(s *table.Table, progress Progress, visit func(Entry)) (loss Loss, err error) {
-	mapping := newMappedTable(s, dataKey(t.keys, s.KeyID()), t.indexes)
-	disk := mapping.sstable
+	mapping := t.mapping(s)
+	disk := mapping
 	if f, err := OpenFile(disk.path, progress); err != nil {
 		disk.bytes = func(int64, int64) ([]byte, error) { return nil, err }
 	} else {
@@ -154,8 +149,8 @@ func readWithoutIndex(s *table.Table, disk *sstable, whole Loss, visit func(Entr
 }
 
 // copyOf returns a copy of a part of the mapping.
-func (t *mappedTable) copyOf(read func(*sstable) ([]byte, error)) (part []byte, err error) {
-	defer t.recoverDamage(debug.SetPanicOnFault(true), &err)
-	part, err = read(&t.sstable)
+func (t *sstable) copyOf(read func(*sstable) ([]byte, error)) (part []byte, err error) {
+	defer t.recoverFault(debug.SetPanicOnFault(true), &err)
+	part, err = read(t)
 	return bytes.Clone(part), err
 }

@@ -1,7 +1,6 @@
 package lsm
 
 import (
-	"bytes"
 	"math"
 	"math/rand/v2"
 
@@ -10,9 +9,8 @@ import (
 )
 
 const (
-	// A sample starts at one of startsPerSample blocks, and skips up to sampleBlocks blocks' worth of
-	// entries, so that an entry's chance is in proportion to its size.
-	startsPerSample, sampleBlocks = 16, 4
+	// A sample skips up to sampleBlocks blocks' worth of entries, so that an entry's chance is in proportion to its size.
+	sampleBlocks = 4
 	// entryOverhead is about what a block needs per entry, beside its key and value.
 	entryOverhead = 8
 )
@@ -35,7 +33,7 @@ func (t *Tree) Garbage(samples int) (garbage int64, err error) {
 			garbage += int64(dead) * stride
 			unsampled %= stride
 		}
-		release(s)
+		t.release(s)
 	}
 	return garbage, err
 }
@@ -46,7 +44,7 @@ func (t *Tree) GarbageWithin(id uint64, samples int) (float64, error) {
 	if s == nil {
 		return 0, nil
 	}
-	defer release(s)
+	defer t.release(s)
 	dead, err := t.sample(s, samples, s.MaxVersion())
 	return float64(dead) / float64(samples), err
 }
@@ -54,71 +52,47 @@ func (t *Tree) GarbageWithin(id uint64, samples int) (float64, error) {
 // sample returns how many of n entries of an SSTable are deletions, or hidden by a version up to ts.
 // The same SSTable always gives the same entries.
 func (t *Tree) sample(s *table.Table, n int, ts uint64) (dead int, err error) {
-	if t.guard == nil || t.opts.Damage(s.Filename()) != nil {
+	if t.opts.Damage(s.Filename()) != nil {
 		return 0, nil
 	}
-	var starts []string
-	if err := t.guard.readTable(s, func() { starts = s.KeySplits(n*startsPerSample, nil) }); err != nil || len(starts) == 0 {
-		return 0, err
-	}
+	c := t.newCursor([]*table.Table{s}, &err)
+	defer c.Close()
 	random := rand.New(rand.NewPCG(s.ID(), 0))
-	for i := range n {
-		start := starts[(i*len(starts)+random.IntN(len(starts)))/n]
+	for i := 0; i < n && err == nil && c.openTable(0); i++ {
+		blocks := c.reader.index.blocks
+		start := (i*blocks + random.IntN(blocks)) / n
 		skip := random.Int64N(min(s.Size(), int64(sampleBlocks*t.badger.BlockSize)))
-		if err := t.opts.Pace(skip); err != nil {
-			return dead, err
-		}
-		err := t.guard.readTable(s, func() {
-			if key := keyAfter(s, []byte(start), int(skip)); key != nil && t.guard.isDead(key, min(ts, t.opts.OldestRead())) {
+		if c.check(t.opts.Pace(skip)) && c.skipFrom(start, int(skip)) {
+			if isDead, err := t.isDead(c.Key(), min(ts, t.opts.OldestRead())); c.check(err) && isDead {
 				dead++
 			}
-		})
-		if err != nil {
-			return dead, err
 		}
 	}
-	return dead, nil
+	return dead, err
 }
 
-// readTable is Read for a function that uses the index of an SSTable. It makes the checks of a lookup first.
-func (g *Guard) readTable(s *table.Table, read func()) error {
-	return g.Read(nil, func() {
-		t, err := g.mapped(s)
-		if err == nil {
-			_, err = t.checkFilter(0)
+// skipFrom moves to the entry that lies skip bytes after the start of a block. It wraps around at the end.
+func (c *cursor) skipFrom(block, skip int) bool {
+	if c.loadBlock(block) {
+		c.moveTo(0)
+	}
+	for *c.err == nil {
+		if skip -= len(c.Key()) + len(c.Value().Value) + entryOverhead; skip < 0 {
+			return true
 		}
-		if err != nil {
-			panic(abortedRead{err})
-		}
-		read()
-	})
-}
-
-// keyAfter returns the versioned key that lies skip bytes after start. It wraps around at the SSTable's end.
-func keyAfter(s *table.Table, start []byte, skip int) []byte {
-	it := s.NewIterator(table.NOCACHE)
-	defer it.Close()
-	for it.Seek(start); it.Valid(); {
-		if skip -= len(it.Key()) + len(it.Value().Value) + entryOverhead; skip < 0 {
-			return bytes.Clone(it.Key())
-		}
-		if it.Next(); !it.Valid() {
-			it.Rewind()
+		if c.Next(); !c.Valid() {
+			c.Rewind()
 		}
 	}
-	return nil
+	return false
 }
 
-// isDead reports whether no read at or after ts returns a versioned key. It must be called within Read.
-func (g *Guard) isDead(versioned []byte, ts uint64) bool {
-	key, version := y.ParseKey(versioned), y.ParseTs(versioned)
+// isDead reports whether no read at or after ts returns a versioned key.
+func (t *Tree) isDead(versioned []byte, ts uint64) (bool, error) {
+	version := y.ParseTs(versioned)
 	if version > ts {
-		return false
+		return false, nil
 	}
-	l := lookup{key: y.KeyWithTs(key, ts), hash: y.Hash(key)}
-	g.memtable.search(&l)
-	for level := range g.levels {
-		g.searchLevel(level, &l)
-	}
-	return l.newest.Version != version || l.newest.Meta&deletion != 0
+	newest, err := t.newest(y.ParseKey(versioned), ts)
+	return newest.Version != version || newest.Meta&deletion != 0, err
 }

@@ -32,6 +32,13 @@ const maxFooter = 4 + 1 + binary.MaxVarintLen32 + 4
 
 func crc(b []byte) uint32 { return crc32.Checksum(b, y.CastagnoliCrcTable) }
 
+// appendChecksum appends a checksum and its length.
+func appendChecksum(b []byte, sum uint32) []byte {
+	start := len(b)
+	b = binary.AppendUvarint(append(b, checksumField), uint64(sum))
+	return binary.BigEndian.AppendUint32(b, uint32(len(b)-start))
+}
+
 // cutChecksum removes a checksum and its length from the end of b.
 func cutChecksum(b []byte) (rest []byte, sum uint32, ok bool) {
 	end := int64(len(b)) - 4
@@ -100,7 +107,7 @@ func (t *sstable) readIndex() ([]byte, error) {
 		return nil, err
 	}
 	if length == 0 || crc(index) != sum {
-		return nil, t.damaged("checksum mismatch in the index")
+		return nil, storage.Damaged(t.path, errIndexChecksum)
 	}
 	return t.decrypt(index), nil
 }
@@ -110,24 +117,16 @@ func (t *sstable) readBlock(at *fb.BlockOffset) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return t.openBlock(stored, at)
+	return t.verifyBlock(t.decrypt(stored), at.Offset())
 }
 
-// openBlock verifies a stored block, and returns it decrypted and without its checksum.
-func (t *sstable) openBlock(stored []byte, at *fb.BlockOffset) ([]byte, error) {
-	block, sum, ok := cutChecksum(t.decrypt(stored))
+// verifyBlock returns a decrypted block without its checksum.
+func (t *sstable) verifyBlock(plain []byte, offset uint32) ([]byte, error) {
+	block, sum, ok := cutChecksum(plain)
 	if !ok || crc(block) != sum {
-		return nil, t.damaged("checksum mismatch in the block at byte %d", at.Offset())
+		return nil, t.damaged("checksum mismatch in the block at byte %d", offset)
 	}
 	return block, nil
-}
-
-// Entry is one version of a key. Its slices are valid only during the call that is given it.
-type Entry struct {
-	Key, Value []byte
-	Version    uint64
-	UserMeta   byte
-	meta       byte
 }
 
 // verifyTable checks an SSTable's file and returns its newest version. Without progress it checks
@@ -162,25 +161,4 @@ func verifyTable(path string, key []byte, progress Progress, visit func(Entry)) 
 		}
 	}
 	return index.MaxVersion(), nil
-}
-
-// visitBlock decodes a verified block. An entry is two native u16, the lengths of the prefix that its
-// key shares with the block's first key and of the rest, then that rest and the value.
-func visitBlock(block []byte, visit func(Entry)) {
-	count := int(binary.BigEndian.Uint32(block[len(block)-4:]))
-	end := len(block) - 4 - 4*count
-	baseKey, offsets := block[4:], block[end:]
-	var key []byte
-	for i := range count {
-		next := end
-		if i+1 < count {
-			next = int(binary.NativeEndian.Uint32(offsets[4*(i+1):]))
-		}
-		entry := block[binary.NativeEndian.Uint32(offsets[4*i:]):next]
-		shared, own := binary.NativeEndian.Uint16(entry), int(binary.NativeEndian.Uint16(entry[2:]))
-		key = append(append(key[:0], baseKey[:shared]...), entry[4:4+own]...)
-		var v y.ValueStruct
-		v.Decode(entry[4+own:])
-		visit(Entry{Key: y.ParseKey(key), Version: y.ParseTs(key), Value: v.Value, UserMeta: v.UserMeta, meta: v.Meta})
-	}
 }

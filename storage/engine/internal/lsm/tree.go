@@ -14,7 +14,8 @@ import (
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/table"
 	"github.com/dgraph-io/badger/v4/y"
-	"github.com/dgraph-io/ristretto/v2/z"
+
+	"github.com/roundtabledb/roundtable/storage/engine/internal/diskread"
 )
 
 // Options connects a Tree to its owner. All fields are required.
@@ -23,15 +24,17 @@ type Options struct {
 	Logger *slog.Logger
 	// OldestRead returns the oldest timestamp at which the store may still be read.
 	OldestRead func() uint64
-	// Pace is called as a compaction reads its input, and Reserve before it writes an SSTable. They may
+	// Pace is called as a compaction reads its input, and Reserve before it writes a part of its output. They may
 	// block to pause the compaction, and an error cancels it. done is called after the write.
 	Pace    Progress
 	Reserve func(bytes int64) (done func(), err error)
 	// Damage returns the known damage to a file, or nil. Compactions leave a damaged file alone.
 	Damage func(path string) error
+	// Reads is told how long lookups wait for blocks.
+	Reads *diskread.Monitor
 }
 
-// Tree makes all changes to the SSTables of an open Badger, which must have no compactors. It commits
+// Tree reads and changes the SSTables of an open Badger, which must have no compactors. It commits
 // only SSTables that are complete and durable. An error other than ErrCommitUnknown leaves the
 // store's contents unchanged. It is safe for concurrent use.
 type Tree struct {
@@ -39,12 +42,12 @@ type Tree struct {
 	db     *badger.DB
 	badger badger.Options
 	opts   Options
-	guard  *Guard
-	pool   *z.AllocatorPool
 	lastID atomic.Uint64
 	// maxBase is set by SetMaxBase.
-	maxBase  atomic.Int64
-	obsolete obsoleteIndexes
+	maxBase atomic.Int64
+	// readers has a *tableReader for each referenced *table.Table that has been read.
+	readers    sync.Map
+	prefetcher prefetcher
 
 	// committing has a token while the manifest is written. It guards broken, an ErrCommitUnknown.
 	committing chan struct{}
@@ -60,12 +63,10 @@ type Tree struct {
 	}
 }
 
-// NewTree takes over a Badger that was opened after Store.Recover. guard may be nil.
-func NewTree(db *badger.DB, guard *Guard, opts Options) *Tree {
-	t := &Tree{
-		internals: internalsOf(db), db: db, badger: db.Opts(), opts: opts, guard: guard,
-		pool: z.NewAllocatorPool(2), committing: make(chan struct{}, 1),
-	}
+// NewTree takes over a Badger that was opened after Store.Recover.
+func NewTree(db *badger.DB, opts Options) *Tree {
+	t := &Tree{internals: internalsOf(db), db: db, badger: db.Opts(), opts: opts, committing: make(chan struct{}, 1)}
+	t.prefetcher.diskReads, t.prefetcher.monitor = processDiskReads, opts.Reads
 	t.mu.deletions = make(map[uint64]uint32)
 	for _, info := range db.Tables() {
 		t.mu.deletions[info.ID] = info.StaleDataSize
@@ -76,7 +77,6 @@ func NewTree(db *badger.DB, guard *Guard, opts Options) *Tree {
 
 // Close closes Badger, once all other calls have returned. A memtable that has not been flushed keeps its log.
 func (t *Tree) Close() error {
-	t.pool.Release()
 	return errors.Join(t.memtable.detach(), t.db.Close())
 }
 
@@ -117,16 +117,16 @@ func (t *Tree) commit(level int, added, deleted []*table.Table, pause func()) er
 	err := t.install(level, added, deleted)
 	switch {
 	case err == nil:
-		for i := range deleted {
+		for _, s := range deleted {
 			pause()
-			t.discard(deleted[i : i+1])
+			t.release(s)
 		}
 	case errors.Is(err, ErrCommitUnknown):
 		for _, s := range added {
 			_ = s.Close(-1) // keeps the file, which has been synced
 		}
 	default:
-		t.discard(added)
+		t.release(added...)
 	}
 	return err
 }
@@ -172,14 +172,26 @@ func (t *Tree) install(level int, added, deleted []*table.Table) error {
 	return nil
 }
 
-// discard deletes SSTables that the manifest does not list, once no reader uses them.
-func (t *Tree) discard(tables []*table.Table) {
-	for _, s := range tables {
-		if err := s.DecrRef(); err != nil {
-			t.opts.Logger.Warn("failed to delete an obsolete SSTable; the next start will try again", "file", s.Filename(), "error", err)
+// find returns an SSTable of the tree, which the caller must release, or nil.
+func (t *Tree) find(id uint64) (found *table.Table) {
+	t.each(func(s *table.Table) {
+		if s.ID() == id && found == nil {
+			s.IncrRef()
+			found = s
 		}
+	})
+	return found
+}
+
+// each calls f for every SSTable, from the top level down, with the level locked.
+func (t *Tree) each(f func(*table.Table)) {
+	for _, l := range t.levels {
+		l.mu.RLock()
+		for _, s := range *l.tables {
+			f(s)
+		}
+		l.mu.RUnlock()
 	}
-	t.evictIndexes(tables)
 }
 
 // KeyRange is the keys from First to Last, inclusive.

@@ -52,7 +52,7 @@ func (t *Tree) VerifyTable(id uint64, progress Progress) error {
 	if s == nil {
 		return nil
 	}
-	defer release(s)
+	defer t.release(s)
 	_, err := verifyTable(s.Filename(), dataKey(t.keys, s.KeyID()), progress, nil)
 	return err
 }
