@@ -78,7 +78,10 @@ func (e *Engine) enlargeLevel0() {
 func (e *Engine) treeOptions() lsm.Options {
 	return lsm.Options{
 		Sync: e.opts.Sync, Logger: e.opts.Logger, OldestRead: e.discarded.Load, Reserve: e.reserveTable,
-		Pace:   func(int64) error { return context.Cause(e.compactors.ctx) },
+		Pace: func(int64) error {
+			e.stall.compacted.Store(true)
+			return context.Cause(e.compactors.ctx)
+		},
 		Damage: e.damaged.errorOf, Reads: &e.reads,
 	}
 }
@@ -151,6 +154,9 @@ func (e *Engine) failIfUnsafe(err error) error {
 
 // awaitLevel0 waits while level 0 is full. A shutdown does not wait, because it cancels the compactions.
 func (e *Engine) awaitLevel0() error {
+	e.stall.compacted.Store(false)
+	e.stall.awaitsCompaction.Store(true)
+	defer e.stall.awaitsCompaction.Store(false)
 	for s := e.shape(); s.Levels[0].NumTables >= s.Level0Limit; s = e.shape() {
 		if damage := e.tree.Level0Damage(); damage != nil { // its repair needs a checkpoint
 			if e.flusher.overflow++; e.flusher.overflow > damagedLevel0*s.Level0Limit {

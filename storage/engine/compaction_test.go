@@ -117,3 +117,33 @@ func TestCloseAbandonsAHungCompaction(t *testing.T) {
 		synctest.Wait()
 	})
 }
+
+func TestFullLevel0WaitsWhileCompactionsProgress(t *testing.T) {
+	for name, c := range map[string]struct {
+		slice time.Duration
+		fatal bool
+	}{"slow": {100 * time.Second, false}, "hung": {150 * time.Second, true}} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			synctest.Test(t, func(t *testing.T) {
+				began := time.Now()
+				e := openOn(t, newDisk(1<<40), Options{
+					Dir: dir, largeDelta: 1, Sync: skipSync, Fatal: func(error) {},
+					Throttle: func() func(float64) { return func(float64) { time.Sleep(c.slice) } },
+				})
+				var err error
+				for i := 0; i <= e.shape().Level0Limit && err == nil; i++ {
+					for k := range 10 {
+						commit(t, e, fmt.Sprint(k), strings.Repeat("v", 10_000))
+					}
+					err = e.Checkpoint()
+				}
+				if waited := time.Since(began); (err != nil) != c.fatal || !c.fatal && waited < 10*time.Minute {
+					t.Errorf("after %v: %v", waited, err)
+				}
+				time.Sleep(2 * time.Hour)
+				mustClose(t, e)
+			})
+		})
+	}
+}

@@ -54,13 +54,15 @@ func (e *Engine) trial() string {
 type stall struct {
 	patience time.Duration
 	watch    *watchdog.Watchdog
-	// looks counts the successful disk checks since the current operation began.
+	// looks counts the successful disk checks since the current operation began or made progress.
 	looks   atomic.Int32
 	looking sync.WaitGroup
+	// awaitsCompaction is set while the operation waits for compactions, whose progress is then its own.
+	// compacted says that they have made some since the last check.
+	awaitsCompaction, compacted atomic.Bool
 }
 
-// maxLooks is how many periods of Options.StuckAfter one small write may take while the disk works. It may have to
-// wait for a compaction.
+// maxLooks is how many periods of Options.StuckAfter an operation may go without progress while the disk works.
 const maxLooks = 12
 
 func (e *Engine) initStall() {
@@ -80,12 +82,17 @@ func (e *Engine) timed(work func() error) error {
 }
 
 // suspect checks whether a slow operation is blocked by the disk. It stops the engine if so, or if the operation
-// takes too long although the disk works.
+// makes no progress although the disk works.
 func (e *Engine) suspect() (again bool) {
 	e.stall.looking.Add(1)
 	defer e.stall.looking.Done()
 	if e.reserved.starved.Load() > 0 {
 		return true // the operation waits for a compaction, which waits for free space
+	}
+	if e.stall.awaitsCompaction.Load() && e.stall.compacted.Swap(false) {
+		e.opts.Logger.Warn("level 0 is full, and flushes are waiting for a running compaction; the disk or CPU is too slow for the write rate")
+		e.stall.looks.Store(0)
+		return true
 	}
 	hangs := watchdog.New(e.stall.patience, func() bool {
 		_ = e.fail(storage.Errorf(storage.Other, "engine: the data disk is stalled: a test write did not finish within %v", e.stall.patience))

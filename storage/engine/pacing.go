@@ -50,6 +50,7 @@ type throttle struct {
 // down on a disk that is low on space.
 func (t *throttle) pause(awaited bool) {
 	e := t.engine
+	e.stall.compacted.Store(true)
 	if t.slice == nil {
 		t.slice = e.opts.Throttle()
 	}
