@@ -3,6 +3,7 @@ package engine
 // CommitBulk is Commit for a large load. It writes straight to Badger, so it does not fill the delta
 // and make other commits wait. The caller must be the only user of the keys, and must not have
 // written them with Commit, whose values would hide these. ErrDiskFull says that nothing was written.
+// It slows down while compactions are behind.
 func (e *Engine) CommitBulk(b *Batch) error {
 	if e.opts.InMemory || b.err != nil {
 		return e.Commit(b)
@@ -11,6 +12,7 @@ func (e *Engine) CommitBulk(b *Batch) error {
 		return err
 	}
 	defer e.release()
+	e.debt.paceBulk(b.writtenBytes(), e.opts.Stopping)
 	return e.onFlusher(func() error { return e.writeBulk(b) })
 }
 
@@ -34,4 +36,12 @@ func (e *Engine) writeBulk(b *Batch) error {
 	}
 	e.visible.Store(e.next - 1)
 	return nil
+}
+
+// writtenBytes is the size of a batch that may share its buffer with others.
+func (b *Batch) writtenBytes() (bytes int) {
+	for _, op := range b.ops {
+		bytes += op.end - op.start
+	}
+	return bytes
 }

@@ -97,7 +97,7 @@ func (e *Engine) checkpoint() error {
 	}
 	tight := room >= Tight
 	e.reclaimer.update(tight || e.excessGarbage(), e.viewPersists() && room >= Low)
-	if err := e.collect(tight); err != nil {
+	if err := e.flusher.sweeper.atCheckpoint(tight); err != nil {
 		return e.fail(convert("engine.Checkpoint", err))
 	}
 	if e.checkpointDue || e.durable != e.visible.Load() || e.reclaimDue(tight) {

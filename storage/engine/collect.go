@@ -2,14 +2,12 @@ package engine
 
 import (
 	"cmp"
-	"errors"
 	"hash/maphash"
 	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync/atomic"
 
-	"github.com/roundtabledb/roundtable/storage/engine/internal/lsm"
 	"github.com/roundtabledb/roundtable/storage/engine/valuelog"
 )
 
@@ -39,6 +37,8 @@ type collector struct {
 	// the log has grown while its garbage was over the limit.
 	appended, overdue int64
 	checkpoints       int
+	// forgotten counts the calls of forget.
+	forgotten int
 	// garbageBytes is the estimate at the last checkpoint, with the useless files.
 	garbageBytes atomic.Int64
 }
@@ -82,6 +82,7 @@ func (c *collector) init(files []valuelog.File, fileSize int) {
 
 // forget has all files examined again, after keys have vanished without a write.
 func (c *collector) forget() {
+	c.forgotten++
 	clear(c.samples)
 	for _, f := range c.files {
 		f.unknown = true
@@ -97,17 +98,17 @@ func (c *collector) add(key string, p valuelog.Pointer) {
 	}
 	f.length += p.Size()
 	c.appended += p.Size()
-	c.sample(f, key, p.Size())
+	if bytes := c.advance(f, p.Size()); bytes > 0 {
+		c.samples[maphash.String(c.seed, key)] = valueSample{f, bytes}
+	}
 }
 
-func (c *collector) sample(f *valueFile, key string, bytes int64) {
-	hash := maphash.String(c.seed, key)
-	if f.unsampled += bytes; f.unsampled < c.gap {
-		delete(c.samples, hash)
-		return
+// advance passes a live value. It returns how many bytes that stands for if it is to be a sample, or 0.
+func (c *collector) advance(f *valueFile, size int64) (bytes int64) {
+	if f.unsampled += size; f.unsampled >= c.gap {
+		bytes, f.unsampled, c.gap = f.unsampled, 0, c.random.Int64N(2*c.stride+1)
 	}
-	c.samples[hash] = valueSample{f, f.unsampled}
-	f.unsampled, c.gap = 0, c.random.Int64N(2*c.stride+1)
+	return bytes
 }
 
 // retire records that a key is overwritten or deleted.
@@ -122,15 +123,33 @@ func (c *collector) retire(key string) {
 	}
 }
 
-// correct replaces the estimate and the samples of a file.
-func (c *collector) correct(f *valueFile, live []liveValue) {
-	f.garbage, f.unsampled, f.unknown = f.length-bytesOf(live), 0, false
+// correct replaces the estimate and the samples of a file, given the values that were live in its first
+// length bytes. It checks the samples with isLive, because retire has missed those that have died since.
+func (c *collector) correct(f *valueFile, length int64, live []liveValue, isLive func([]byte, valuelog.Pointer) (bool, error)) error {
+	f.garbage, f.unsampled, f.unknown = length-bytesOf(live), 0, true
 	for i, v := range live {
 		if i == len(live)-1 {
 			c.gap = 0 // even a short file needs a sample
 		}
-		c.sample(f, v.key, v.at.Size())
+		hash := maphash.String(c.seed, v.key)
+		if c.samples[hash].file == f {
+			delete(c.samples, hash)
+		}
+		bytes := c.advance(f, v.at.Size())
+		if bytes == 0 {
+			continue
+		}
+		switch current, err := isLive([]byte(v.key), v.at); {
+		case err != nil:
+			return err
+		case current:
+			c.samples[hash] = valueSample{f, bytes}
+		default:
+			f.garbage += bytes
+		}
 	}
+	f.unknown = length != f.length
+	return nil
 }
 
 func (c *collector) totals() (live, garbage int64) {
@@ -163,92 +182,6 @@ func (c *collector) candidates(test func(*valueFile) bool) (files []*valueFile) 
 // garbageLimit is how much garbage the value log of a busy store may have.
 func (e *Engine) garbageLimit(live int64) int64 { return max(live, int64(e.opts.sweep)) }
 
-// worthCollecting reports whether a file has enough garbage for the present state of the store.
-func (e *Engine) worthCollecting(f *valueFile, tight bool) bool {
-	live, garbage := e.collector.totals()
-	switch {
-	case e.collector.pinned && tight:
-		return false
-	case !e.collector.pinned && e.reclaimer.idle() && garbage >= int64(e.opts.valueFile/4):
-		return f.garbageFraction() >= idleGarbage
-	case tight || garbage >= e.garbageLimit(live):
-		return f.garbageFraction() >= busyGarbage
-	}
-	return garbage >= int64(e.opts.sweep/4) && f.garbageFraction() >= cheapGarbage
-}
-
-// collect makes files useless, which the checkpoint then removes. Beyond a fixed amount of work, it
-// goes on until it has freed twice what was appended. No flush runs meanwhile, so commits cannot outrun it.
-// It never waits for a View or for space.
-func (e *Engine) collect(tight bool) error {
-	c := &e.collector
-	c.checkpoints++
-	c.pinned = len(c.useless) > 0
-	appended, written := c.appended, e.reclaimer.written
-	defer func() { c.appended, e.reclaimer.written = appended, written }() // copies are not load
-	if err := e.examineUnknown(tight); err != nil {
-		return err
-	}
-	fileSize := int64(e.opts.valueFile)
-	budget, owed := max(1, filesASweep*fileSize/2), 2*appended
-	for _, f := range c.candidates(func(f *valueFile) bool { return f.number != c.newest && f.garbageFraction() >= idleGarbage }) {
-		if budget <= 0 && owed <= 0 || e.closing.Load() || !e.worthCollecting(f, tight) {
-			break
-		}
-		if c.appended > appended { // the copies take space until the checkpoint ends
-			if _, room, err := e.Space(); err != nil || room >= Tight {
-				return err
-			}
-		}
-		lookups := max(1, fileSize/8)
-		budget -= lookups
-		err := e.examine(f, func(live []liveValue) error {
-			if !e.worthCollecting(f, tight) {
-				return nil
-			}
-			budget -= bytesOf(live)
-			return e.moveValues(f.number, live, func(loss lsm.Loss) error { return loss.Err })
-		})
-		if err != nil {
-			return err
-		}
-		if _, collected := c.useless[f.number]; collected {
-			owed -= f.garbage
-		} else {
-			owed -= lookups // or wrong estimates would have the whole log examined while commits wait
-		}
-	}
-	return nil
-}
-
-func (e *Engine) examineUnknown(tight bool) error {
-	if e.closing.Load() || !tight && !e.reclaimer.idle() && e.values.Length() < uint64(e.opts.sweep) {
-		return nil
-	}
-	unknown := e.collector.candidates(func(f *valueFile) bool { return f.unknown })
-	for _, f := range unknown[:min(len(unknown), filesASweep)] {
-		if err := e.examine(f, func([]liveValue) error { return nil }); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// examine finds the live values of a file, corrects its estimate, and passes them to use.
-func (e *Engine) examine(f *valueFile, use func([]liveValue) error) error {
-	defer e.opts.Background()()
-	live, err := e.liveValues(f.number)
-	if err == nil {
-		e.collector.correct(f, live)
-		err = use(live)
-	}
-	if err = e.observe(err); errors.Is(err, ErrDiskFull) || errors.Is(err, ErrDamagePending) {
-		f.retryAt = e.collector.checkpoints + retryCheckpoints
-		return e.failure()
-	}
-	return err
-}
-
 // collectEarly follows a flush. It makes a checkpoint if the value log cannot wait for the owner's next one.
 func (e *Engine) collectEarly() error {
 	c := &e.collector
@@ -272,6 +205,7 @@ func (e *Engine) removeValues() error {
 		}
 		delete(e.collector.useless, number)
 	}
+	e.collector.pinned = len(e.collector.useless) > 0
 	return nil
 }
 

@@ -37,11 +37,10 @@ func (e *Engine) locateValues(number uint64, progress lsm.Progress) (live []live
 		}
 	}
 	// The records name their keys. Only if they are unreadable or missing must all pointers be searched.
-	walk := func() (err error) {
-		live, err = e.liveValues(number)
-		return err
+	if loss.Err != nil {
+		live, err = e.liveValues(number, length, func() error { return context.Cause(e.compactors.ctx) })
 	}
-	if loss.Err == nil || e.onFlusher(walk) != nil {
+	if loss.Err == nil || err != nil {
 		live = nil
 		err = e.visitPointers([]byte{0}, nil, progress, func(key []byte, p valuelog.Pointer) error {
 			if p.File == number {

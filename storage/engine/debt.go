@@ -3,6 +3,7 @@ package engine
 import (
 	"math"
 	"sync/atomic"
+	"time"
 )
 
 // Debt says how far background work is behind the commits. It is 0 while flushes, compactions and the
@@ -21,6 +22,26 @@ func (e *Engine) ViewUrgency() float64 { return e.debt.views.load() }
 
 // debt holds the parts of Debt, and ViewUrgency.
 type debt struct{ delta, level0, values, views fraction }
+
+const (
+	// bulkRate is the bytes per second that a load may write when level 0's debt is one half.
+	bulkRate = 32 << 20
+	// maxBulkPause keeps the sender of a snapshot from taking the receiver for stalled.
+	maxBulkPause = 2 * time.Second
+)
+
+// paceBulk delays a part of a load, which admission control does not see, while compactions are behind.
+func (d *debt) paceBulk(bytes int, stopping <-chan struct{}) {
+	behind := min(d.level0.load(), 0.99)
+	if behind == 0 {
+		return
+	}
+	pause := time.Duration(behind / (1 - behind) * float64(bytes) / bulkRate * float64(time.Second))
+	select {
+	case <-time.After(min(pause, maxBulkPause)):
+	case <-stopping:
+	}
+}
 
 // fraction is a number from 0 to 1. It is safe for concurrent use.
 type fraction struct{ bits atomic.Uint64 }

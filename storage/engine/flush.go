@@ -29,6 +29,7 @@ type flusher struct {
 	overflow int
 	// background is set while a delta is written out.
 	background *backgroundWork
+	sweeper    *sweeper
 }
 
 type flusherCall struct {
@@ -46,10 +47,11 @@ func (e *Engine) onFlusher(work func() error) error {
 
 func (e *Engine) startFlusher() {
 	e.flusher = flusher{
-		frozen: make(chan struct{}, 1),
-		calls:  make(chan flusherCall),
-		stop:   make(chan struct{}),
-		done:   make(chan struct{}),
+		frozen:  make(chan struct{}, 1),
+		calls:   make(chan flusherCall),
+		stop:    make(chan struct{}),
+		done:    make(chan struct{}),
+		sweeper: &sweeper{engine: e, steps: make(chan func())},
 	}
 	go pprof.Do(context.Background(), pprof.Labels("roundtable", "engine flusher"), func(context.Context) {
 		defer close(e.flusher.done)
@@ -83,6 +85,8 @@ func (e *Engine) runFlusher() error {
 			flush()
 		case <-again.C:
 			flush()
+		case step := <-e.flusher.sweeper.steps:
+			step()
 		case call := <-e.flusher.calls:
 			err := e.failure()
 			if err == nil {

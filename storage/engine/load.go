@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"math"
 
@@ -10,9 +11,9 @@ import (
 )
 
 const (
-	// maxIngestedTables ends ingestion in a store whose last level has so many SSTables. Each takes a
-	// file descriptor and a mapping, and compactions write larger ones.
-	maxIngestedTables = 8192
+	// manyTables is the number of SSTables in the last level from which small ingested ones are merged.
+	// That writes them twice, but each takes a file descriptor and a mapping.
+	manyTables = 4096
 	// loadCommitBytes is how much of a load occupies the flusher at a time, if it is not ingested.
 	loadCommitBytes = 256 << 10
 )
@@ -54,6 +55,7 @@ func (e *Engine) Load(b *Batch) error {
 	}
 	switch err := e.failIfUnsafe(e.observe(e.ingest(&Batch{ops: small, buf: b.buf}))); {
 	case err == nil:
+		e.debt.paceBulk(size, e.opts.Stopping)
 		return e.commitInParts(b, rest)
 	case errors.Is(err, ErrClosed):
 		return err
@@ -86,9 +88,8 @@ func (e *Engine) ingest(b *Batch) error {
 	if err := e.failure(); err != nil {
 		return err
 	}
-	levels := e.db.Levels()
 	// Before its first commit, a store is read at a timestamp below that of ingested keys.
-	if levels[len(levels)-1].NumTables >= maxIngestedTables || e.visible.Load() == 0 {
+	if e.visible.Load() == 0 {
 		return errNotIngested
 	}
 	first, last := b.key(b.ops[0]), b.key(b.ops[len(b.ops)-1])
@@ -96,7 +97,7 @@ func (e *Engine) ingest(b *Batch) error {
 		return err
 	}
 	defer e.opts.Background()()
-	if err := e.splitAt(first); err != nil {
+	if err := e.prepareGap(first); err != nil {
 		return err
 	}
 	if e.reserved.starved.Load() > 0 || int64(b.Bytes()+b.Len()*writeOverhead) > e.spareRoom() {
@@ -128,11 +129,17 @@ func (e *Engine) checkUnused(first, last []byte) error {
 	return err
 }
 
-// splitAt makes a gap in the last level. Like any compaction it pauses on a full disk,
-// so the caller may leave it to Close.
-func (e *Engine) splitAt(key []byte) error {
+// prepareGap makes a gap in the last level, and merges the small SSTables before it. Like any compaction it
+// pauses on a full disk, so the caller may leave it to Close.
+func (e *Engine) prepareGap(key []byte) error {
 	key, done := bytes.Clone(key), make(chan error, 1)
-	e.reclaimer.done.Go(func() { done <- e.tree.SplitAt(key, e.spareRoom()) })
+	e.reclaimer.done.Go(func() {
+		err := e.tree.SplitAt(key, e.spareRoom())
+		if levels := e.db.Levels(); err == nil && levels[len(levels)-1].NumTables >= cmp.Or(e.opts.manyTables, miniature.Size(manyTables, 4)) {
+			err = e.tree.MergeIngested(key, e.spareRoom())
+		}
+		done <- err
+	})
 	select {
 	case err := <-done:
 		return err

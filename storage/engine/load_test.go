@@ -260,3 +260,45 @@ func TestSplitOfWideTablesKeepsDeletionsAndEncryption(t *testing.T) {
 		mustClose(t, e)
 	})
 }
+
+func TestIngestionIntoManyTablesMergesThem(t *testing.T) {
+	const batches = 34
+	for many, want := range map[int]int{2: 3, batches: batches} {
+		e := open(t, Options{Dir: t.TempDir(), Sync: skipSync, manyTables: many})
+		putRange(t, e, "a", 1)
+		for i := range batches {
+			if !load(t, e, loadBatch(fmt.Sprintf("m%02d", i))) {
+				t.Fatalf("batch %d was not ingested", i)
+			}
+		}
+		if got := len(e.db.Tables()); got != want {
+			t.Errorf("merging from %d SSTables leaves %d, want %d", many, got, want)
+		}
+		checkLoaded(t, e, "m00", "m31", "m33")
+		checkKeys(t, e, 1+batches*loadKeys)
+	}
+}
+
+func TestLoadsSlowDownWithDebt(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		e := openOn(t, newDisk(1<<40), Options{Dir: dir, Sync: skipSync})
+		defer mustClose(t, e)
+		putRange(t, e, "a", 1)
+		synctest.Wait()
+		for name, write := range map[string]func(*Batch) error{"Load": e.Load, "CommitBulk": e.CommitBulk} {
+			var took [3]time.Duration
+			for i := range took {
+				e.debt.level0.set(int64(i), 0, 3)
+				began := time.Now()
+				if err := write(loadBatch(fmt.Sprint(name, i))); err != nil {
+					t.Fatal(err)
+				}
+				took[i] = time.Since(began)
+			}
+			if took[0] != 0 || took[1] == 0 || took[2] < 3*took[1] {
+				t.Errorf("%s took %v", name, took)
+			}
+		}
+	})
+}

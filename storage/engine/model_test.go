@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"testing"
+	"time"
 
 	"pgregory.net/rapid"
 
@@ -73,6 +74,7 @@ func drawOptions(t *rapid.T) Options {
 	return Options{
 		large:     rapid.SampledFrom([]int{1, 16, 4 << 10, MaxValueSize}).Draw(t, "large"),
 		valueFile: rapid.SampledFrom([]int{2 << 10, 32 << 10, 1 << 20}).Draw(t, "file"),
+		sweepWait: rapid.SampledFrom([]time.Duration{0, 1}).Draw(t, "sweepWait"),
 		sweep:     rapid.SampledFrom([]int{0, 1 << 10, 128 << 20}).Draw(t, "sweep"),
 
 		largeDelta: rapid.SampledFrom([]int{0, 200, 4 << 10}).Draw(t, "largeDelta"),

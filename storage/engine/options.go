@@ -85,6 +85,11 @@ type Options struct {
 	// of its files, and sweep how much garbage it may have however little is live.
 	// Tests make them small.
 	large, valueFile, sweep int
+	// sweepWait is how long a checkpoint waits for the sweep that it starts. Tests that set large leave
+	// it at 0, which is until the end.
+	sweepWait time.Duration
+	// manyTables replaces the constant in tests.
+	manyTables int
 	// earlyCheckpoint is how much is appended to the value log before the engine may make a checkpoint itself.
 	earlyCheckpoint int
 	// memtable is the size of one, and compacts is called before a compaction on disk
@@ -160,10 +165,10 @@ func (o *Options) ensureDefaults() error {
 	}
 	if miniature.Enabled() && !o.InMemory {
 		o.MemoryBudget, o.memtable, o.largeDelta, o.baseLevel = 1<<20, 640<<10, 16<<10, 768<<10
-		o.large, o.valueFile, o.sweep = 4<<10, 12<<10, 32<<10
+		o.large, o.valueFile, o.sweep, o.sweepWait = 4<<10, 12<<10, 32<<10, 100*time.Microsecond
 	}
 	if o.large == 0 {
-		o.large, o.valueFile, o.sweep = maxCached+1, 64<<20, 128<<20
+		o.large, o.valueFile, o.sweep, o.sweepWait = maxCached+1, 64<<20, 128<<20, 10*time.Millisecond
 	}
 	o.earlyCheckpoint = cmp.Or(o.earlyCheckpoint, 128<<20)
 	if o.InMemory {

@@ -104,11 +104,19 @@ func bytesOf(live []liveValue) (bytes int64) {
 	return bytes
 }
 
-func (e *Engine) liveValues(file uint64) (live []liveValue, err error) {
+// liveValues returns the live values in the first length bytes of a file. It may run beside the flusher, so
+// some may be dead when it returns. An error of pause ends it.
+func (e *Engine) liveValues(file, length uint64, pause func() error) (live []liveValue, err error) {
+	scanner, err := e.values.NewScanner(file)
+	if err != nil {
+		return nil, err
+	}
 	seen := 0
-	err = e.values.Walk(file, func(p valuelog.Pointer, key []byte) error {
+	err = scanner.Walk(length, func(p valuelog.Pointer, key []byte) error {
 		if seen++; seen%pauseEvery == 0 {
-			e.pause()
+			if err := pause(); err != nil {
+				return err
+			}
 		}
 		current, err := e.pointsTo(key, p)
 		if current {

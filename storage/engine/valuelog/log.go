@@ -82,7 +82,7 @@ type Options struct {
 // it. The zero Position is before the first file.
 type Position struct{ File, Length uint64 }
 
-// Log is an open value log. Read may be called by anybody; everything else is for
+// Log is an open value log. Read and NewScanner may be called by anybody; everything else is for
 // its one owner.
 type Log struct {
 	opts Options
@@ -269,8 +269,12 @@ func (l *Log) Read(p Pointer, key []byte) ([]byte, error) {
 	if v == nil {
 		return nil, fmt.Errorf("%w: %d", ErrGone, p.File)
 	}
+	return l.readValue(v, l.opts.ReadAt, p, key)
+}
+
+func (l *Log) readValue(v *file, read func(*os.File, []byte, int64) error, p Pointer, key []byte) ([]byte, error) {
 	record := make([]byte, headerSize+uint64(p.Key)+uint64(p.Value))
-	if err := v.readWith(l.opts.ReadAt, record, p.Offset); err != nil {
+	if err := v.readWith(read, record, p.Offset); err != nil {
 		return nil, err
 	}
 	h := parse(record)
@@ -292,8 +296,6 @@ func readAt(f *os.File, b []byte, offset int64) error {
 	_, err := f.ReadAt(b, offset)
 	return err
 }
-
-func (v *file) readAt(b []byte, offset uint64) error { return v.readWith(readAt, b, offset) }
 
 // readWith repeats a failed read once. A short file and a bad sector are damage.
 func (v *file) readWith(read func(*os.File, []byte, int64) error, b []byte, offset uint64) error {
@@ -365,50 +367,15 @@ func (l *Log) numbers() []uint64 {
 	return numbers
 }
 
-// Walk calls visit for each record of a file, in its order, without reading
+// Walk calls visit for each record of a file, in its order, without checking
 // the values. The key is valid until visit returns.
 func (l *Log) Walk(number uint64, visit func(p Pointer, key []byte) error) error {
-	v := l.files[number]
-	if v == nil {
-		return fmt.Errorf("%w: %d", ErrGone, number)
+	length, _ := l.LengthOf(number)
+	s, err := l.NewScanner(number)
+	if err != nil {
+		return err
 	}
-	// Most keys are short, and come with the header.
-	buf := make([]byte, headerSize+256)
-	for offset := uint64(0); offset < v.length; {
-		b := buf[:min(uint64(len(buf)), v.length-offset)]
-		if len(b) < headerSize {
-			return v.damaged(offset, errors.New("truncated record"))
-		}
-		if err := v.readAt(b, offset); err != nil {
-			return err
-		}
-		h := parse(b)
-		end := offset + headerSize + uint64(h.key) + uint64(h.value)
-		if end > v.length {
-			return v.damaged(offset, errors.New("record extends past the end of the file"))
-		}
-		size := headerSize + int(h.key)
-		if size > len(b) {
-			buf = make([]byte, size)
-			b = buf
-			if err := v.readAt(b, offset); err != nil {
-				return err
-			}
-		}
-		if !h.describes(b[8:size]) {
-			return v.damaged(offset, errors.New("checksum mismatch"))
-		}
-		p := Pointer{File: number, Offset: offset, Key: h.key, Value: h.value}
-		key, err := l.opts.Sealer.Open(b[headerSize:size], nil)
-		if err != nil {
-			return v.damaged(offset, err)
-		}
-		if err := visit(p, key); err != nil {
-			return err
-		}
-		offset = end
-	}
-	return nil
+	return s.Walk(length, visit)
 }
 
 // Remove deletes a Closed file. The deletion is not durable: the file may be back

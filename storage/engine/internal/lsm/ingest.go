@@ -1,6 +1,10 @@
 package lsm
 
-import "github.com/dgraph-io/badger/v4/table"
+import (
+	"slices"
+
+	"github.com/dgraph-io/badger/v4/table"
+)
 
 // IngestedVersion is the oldest version that Badger can read. With a current one, Inspect would
 // conclude that the memtables before it have been flushed.
@@ -18,6 +22,31 @@ func (t *Tree) Ingest(b *TableBuilder, keys KeyRange) error {
 		}
 		return &compaction{from: last, to: last, keys: keys}, nil
 	}, func(*compaction) error { return t.add(last, b, nil, noPause) })
+}
+
+// maxIngestedRun is the most SSTables that MergeIngested merges.
+const maxIngestedRun = 32
+
+// MergeIngested merges the small ingested SSTables just before a key, once they are enough for a large one.
+// It writes at most limit bytes.
+func (t *Tree) MergeIngested(before []byte, limit int64) error {
+	return t.compact(func() (*compaction, error) {
+		last := len(t.levels) - 1
+		tables := overlapping(*t.levels[last].tables, KeyRange{Last: before})
+		for i, s := range slices.Backward(tables) {
+			run := tables[i:]
+			// An SSTable that is much larger than the newest is the result of an earlier merge.
+			if s.MaxVersion() != IngestedVersion || s.Size() > min(maxFileSize/2, maxIngestedRun/2*run[len(run)-1].Size()) {
+				break
+			}
+			if len(run) == maxIngestedRun || sizeOf(run)+s.Size() > maxFileSize {
+				c := t.planLocked(last, last, run)
+				c.fileSize = 2 * sizeOf(run)
+				return limited(c, limit)
+			}
+		}
+		return nil, nil
+	})
 }
 
 // add commits a builder's SSTable, unless it is empty, in place of others.
