@@ -20,7 +20,8 @@ const (
 	// maxHooks limits concurrent Plan, Finish and Cleanup calls. A call stops counting after
 	// slowHook, so that stuck jobs cannot block the others.
 	maxHooks, slowHook = 8, 2 * time.Second
-	hookTimeout        = 30 * time.Minute
+	// hookTimeout is how long such a call may go without calling Pace.
+	hookTimeout = 30 * time.Minute
 	// warnAfter is the number of consecutive failures that is worth a warning.
 	warnAfter = 6
 )
@@ -143,10 +144,13 @@ func (d *driver) callHook(ctx context.Context, name string, j *jobRecord, hook f
 	release := sync.OnceFunc(func() { <-d.hooks })
 	defer release()
 	defer time.AfterFunc(slowHook, release).Stop()
-	ctx, cancel := context.WithTimeout(ctx, hookTimeout)
+	ctx, pacer := d.budget.attach(ctx)
+	ctx, cancel := pacer.untilSilent(ctx, hookTimeout)
 	defer cancel()
-	ctx, _ = d.budget.attach(ctx)
 	err := d.protect(d.id, func() error { return d.traced(ctx, name, &j.Job, hook) })
+	if cause := context.Cause(ctx); errors.Is(cause, context.DeadlineExceeded) {
+		return cause
+	}
 	return cmp.Or(ctx.Err(), err)
 }
 

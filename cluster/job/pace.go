@@ -2,6 +2,7 @@ package job
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -62,6 +63,21 @@ func (p *pacer) silence() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return time.Since(p.resume)
+}
+
+// untilSilent returns a context that ends once the silence reaches a limit. The caller must call stop.
+func (p *pacer) untilSilent(ctx context.Context, limit time.Duration) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		for duty.Sleep(ctx, limit-p.silence()) {
+			if p.silence() >= limit {
+				cancel(fmt.Errorf("no progress for %v: %w", limit, context.DeadlineExceeded))
+				return
+			}
+		}
+	})
+	return ctx, func() { cancel(nil); watcher.Wait() }
 }
 
 // Pace pauses as long as the node's budget requires, and shows that the hook is not stuck. Hooks
