@@ -35,6 +35,8 @@ type Env struct {
 	Feed *feed.Runner
 	// Jobs runs resumable jobs.
 	Jobs *job.Manager
+	// TableDebt returns the storage debt of the nodes that hold a table, from 0 to 1. It may be nil.
+	TableDebt func(tableID string) float64
 	// System is the region's hidden system table.
 	System *systable.Table
 	// Stores is nil if no object store is configured.

@@ -164,7 +164,7 @@ func (s *Service) bucket(source Source) (objstore.Store, error) {
 	return s.env.Stores.Bucket(source.Bucket, source.Prefix, objstore.BucketOptions{Owner: source.Owner})
 }
 
-func (s *Service) loader() load.Loader { return load.New(s.env.Node()) }
+func (s *Service) loader() load.Loader { return load.New(s.env.Node()).PacedBy(s.env.TableDebt) }
 
 // The values of Import.FailureCode. Others come from pipeline.BucketError.
 const (

@@ -31,10 +31,22 @@ func Permanent(err error) bool {
 }
 
 // Loader loads tables of a node's region.
-type Loader struct{ node *node.Node }
+type Loader struct {
+	node *node.Node
+	// debt is a pointer so that a Loader is comparable.
+	debt *func(tableID string) float64
+}
 
 // New returns a Loader.
-func New(n *node.Node) Loader { return Loader{n} }
+func New(n *node.Node) Loader { return Loader{node: n} }
+
+// PacedBy returns a Loader whose Writers slow down as their table's storage debt rises from 0 to 1.
+func (l Loader) PacedBy(debt func(tableID string) float64) Loader {
+	if debt != nil {
+		l.debt = &debt
+	}
+	return l
+}
 
 // Create adds a loading table with enough partitions for the expected bytes of items. It keeps the
 // table's ID and hash seed if they are set, and fails with ResourceInUse if the name is taken.

@@ -121,3 +121,20 @@ func TestFullDiskIsNamed(t *testing.T) {
 		free.Store(1 << 40)
 	})
 }
+
+func TestWriterSlowsDownWithDebt(t *testing.T) {
+	processtest.Run(t, processtest.Options{}, func(t *testing.T, d *processtest.Deployment) {
+		n := d.At("eu")
+		table, stored := begin(t, n, 1)
+		for debt, want := range map[float64]time.Duration{0: 0, 0.96: 230 * time.Millisecond, 1: time.Second} {
+			w, err := load.New(n.Node()).PacedBy(func(string) float64 { return debt }).NewWriter(t.Context(), table.ID)
+			must.Succeed(t, err)
+			began := time.Now()
+			must.Succeed(t, write(t, w, stored))
+			if took := time.Since(began); took < want || took > want+100*time.Millisecond {
+				t.Errorf("a write took %v at a debt of %v, want %v", took, debt, want)
+			}
+			w.Close()
+		}
+	})
+}

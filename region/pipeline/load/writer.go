@@ -5,10 +5,12 @@ import (
 	"context"
 	"slices"
 	"sort"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/cluster/router"
 	"github.com/roundtabledb/roundtable/storage"
 	"github.com/roundtabledb/roundtable/storage/command"
@@ -89,7 +91,21 @@ func (w *Writer) rotate(ctx context.Context) error {
 	return nil
 }
 
+// A buffer waits for debtPause at a debt of one half, and for maxDebtPause at most.
+const debtPause, maxDebtPause = 10 * time.Millisecond, time.Second
+
+// pace waits while the table's nodes are behind, because admission control does not see loads.
+func (w *Writer) pace(ctx context.Context) {
+	for waited := time.Duration(0); w.loader.debt != nil && waited < maxDebtPause; waited += debtPause {
+		debt := (*w.loader.debt)(w.table.ID)
+		if float64(waited+debtPause)*(1-debt) > float64(debtPause)*debt || !duty.Sleep(ctx, debtPause) {
+			return
+		}
+	}
+}
+
 func (w *Writer) send(ctx context.Context, items []command.ImportItem) error {
+	w.pace(ctx)
 	slices.SortStableFunc(items, func(a, b command.ImportItem) int { return bytes.Compare(a.Key, b.Key) })
 	var cmds []router.TableCommand
 	for len(items) > 0 {

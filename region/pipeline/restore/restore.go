@@ -52,7 +52,7 @@ func New(env pipeline.Env, backups *backup.Service) *Service {
 	return s
 }
 
-func (s *Service) loader() load.Loader { return load.New(s.env.Node()) }
+func (s *Service) loader() load.Loader { return load.New(s.env.Node()).PacedBy(s.env.TableDebt) }
 
 // Start creates the table, whose Loading.Job names the job that fills it. It fails with
 // storage.ResourceInUse if the name is taken, with job.ErrTooMany, or with an error of backup's Pin.

@@ -44,10 +44,11 @@ func (m Machine) debt(n *node.Node) float64 {
 	return max(m.Debt(), n.StorageDebt())
 }
 
-// Feature exports the *admission.Controller, which is nil unless enabled.
+// Feature exports the *admission.Controller, which is nil unless enabled. It sets Env.TableDebt.
 func Feature(enabled bool, m Machine, memory, connections Shortage) service.Feature {
 	return func(env *service.Env) (service.Service, error) {
 		peers := &signals{env: env, machine: m, received: map[cluster.NodeID]signal{}}
+		env.TableDebt = func(id string) float64 { return peers.pressure([]string{id})[id].Debt }
 		c := admission.New(admission.Options{
 			CPUs: m.CPUs, Busy: m.busy(), Pressure: peers.pressure, Disconnected: httpserve.Disconnected,
 		})

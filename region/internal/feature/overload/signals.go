@@ -36,9 +36,9 @@ type signal struct {
 type signals struct {
 	env     *service.Env
 	machine Machine
-	polled  time.Time // used only by pressure
 
 	mu       sync.Mutex
+	polled   time.Time
 	received map[cluster.NodeID]signal
 }
 
@@ -48,6 +48,17 @@ func (s *signals) handler(c *admission.Controller) transport.Handler {
 		busy, short := c.Report()
 		reply(json.Marshal(signal{Busy: busy, Debt: s.machine.debt(n), Short: short}))
 	}
+}
+
+// pollDue returns true once in every pollEvery.
+func (s *signals) pollDue() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if time.Since(s.polled) < pollEvery {
+		return false
+	}
+	s.polled = time.Now()
+	return true
 }
 
 func (s *signals) poll(n *node.Node) {
@@ -76,8 +87,7 @@ func (s *signals) current() map[cluster.NodeID]signal {
 // pressure implements admission.Options.Pressure.
 func (s *signals) pressure(tables []string) map[string]admission.Pressure {
 	home, clusters := s.env.Node(), s.env.Clusters()
-	if time.Since(s.polled) >= pollEvery {
-		s.polled = time.Now()
+	if s.pollDue() {
 		s.poll(home)
 	}
 	nodes := s.current()
