@@ -112,6 +112,9 @@ type Options struct {
 	OnSplit func(leading bool)
 	// KeepLog reports whether the log must not be compacted now. It must not block.
 	KeepLog func() bool
+	// MayTruncate, if set, is asked before Raft deletes the entries before an index. It may block until ctx
+	// ends. An owner that refuses must bound the log itself.
+	MayTruncate func(ctx context.Context, g *Group, before uint64) bool
 	// Fatal is told of an error after which the state cannot be trusted: the
 	// process should end. The group has stopped by then. It must not Close the
 	// group.
@@ -247,7 +250,7 @@ func Start(o Options) (*Group, error) {
 	g.log = newGuardedLog(o.Log, g.runsAhead, g.oldestRetained, g.committed)
 	g.log.contradicted = o.Contradicted
 	g.log.refuses = g.refusesEntries
-	g.log.keep = o.KeepLog
+	g.log.keep, g.log.mayTruncate = o.KeepLog, g.mayTruncate
 	g.timings.init()
 	g.log.timings, g.log.leads = &g.timings, func() bool { return g.leadership.Load().ready }
 	g.log.record = g.RecordTerms

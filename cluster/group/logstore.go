@@ -25,6 +25,8 @@ type guardedLog struct {
 	// keep, if set, reports whether no prefix may be deleted now.
 	keep    func() bool
 	durable atomic.Uint64
+	// mayTruncate, if set, is Group.mayTruncate.
+	mayTruncate func(before uint64) bool
 	// record, if set, is Group.RecordTerms.
 	record func(upTo uint64) (TermHistory, error)
 
@@ -114,6 +116,9 @@ func (l *guardedLog) DeleteRange(lo, hi uint64) error {
 	if last, err := l.LastIndex(); err != nil || hi >= last {
 		l.contradicted(lo)
 		return errors.Join(errContradicted, err)
+	}
+	if l.mayTruncate != nil && !l.mayTruncate(hi+1) {
+		return nil
 	}
 	keep := min(hi+1, l.firstNeeded())
 	if keep <= lo {

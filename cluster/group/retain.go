@@ -77,6 +77,13 @@ func (g *Group) retainWithin(limit uint64) (index uint64, ok bool) {
 	return index, ok
 }
 
+// mayTruncate runs on Raft's snapshot goroutine, so it delays neither commits nor elections.
+func (g *Group) mayTruncate(before uint64) bool {
+	<-g.started
+	g.oldestRetained() // ends the retentions that exceed their limit, whatever the answer
+	return g.opts.MayTruncate == nil || g.opts.MayTruncate(g.ctx, g, before)
+}
+
 // SendsSnapshot reports whether a follower has received part of a snapshot, or is catching up after
 // one. Another leader would have to start over. A snapshot that the follower refuses does not count.
 func (g *Group) SendsSnapshot() bool {

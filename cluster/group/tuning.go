@@ -43,7 +43,8 @@ type Tuning struct {
 	// The default is 2048.
 	SnapshotThreshold uint64
 	// TrailingLogs is how many entries are kept for followers that lag. One that
-	// lags more gets a snapshot. The default is 8192.
+	// lags more gets a snapshot. The default is 8192. Unless this or TrailingBytes is set,
+	// package host keeps more for a peer that needs them, within the WAL's budget.
 	TrailingLogs uint64
 	// TrailingBytes bounds what these entries may come to, as far as recent ones
 	// are like the next. The default is 64 MiB.

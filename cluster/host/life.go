@@ -228,6 +228,7 @@ func (h *Host) start(p prepared) error {
 		Contradicted: func(index uint64) { h.markDiverged(p.id, index) },
 		OnSplit:      h.onSplit(p),
 		KeepLog:      h.keepsLog(p),
+		MayTruncate:  h.wal.mayTruncate,
 		LogLimiter:   &h.logLimiter,
 
 		Fatal:  h.onFailure(p),

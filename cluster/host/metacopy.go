@@ -36,7 +36,7 @@ const (
 func (h *Host) maintainLog(ctx context.Context) {
 	for duty.Sleep(ctx, copyMetasEvery) {
 		groups := h.Groups()
-		applied := h.wal.beyondTails(groups, appliedTailShare)
+		applied := h.wal.beyondTails(groups, h.wal.smallShare(appliedTailShare))
 		h.copyMetas(groups, func() error { return h.checkpoints.next(ctx) })
 		h.wal.release(ctx, applied)
 	}

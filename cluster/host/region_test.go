@@ -35,12 +35,13 @@ import (
 // region is a few nodes in one bubble of virtual time, on a network in memory,
 // with their state on a real disk.
 type region struct {
-	t         *testing.T
-	net       *simnet.Network
-	nodes     []*node
-	tuning    group.Tuning
-	tap       transport.Tap
-	configure func(*host.Options)
+	cacheBytes int64
+	t          *testing.T
+	net        *simnet.Network
+	nodes      []*node
+	tuning     group.Tuning
+	tap        transport.Tap
+	configure  func(*host.Options)
 	// repairs gives each node a peerrepair.Repairer.
 	repairs bool
 	// segmentBytes and budgetBytes size the WAL.
@@ -114,7 +115,7 @@ func (n *node) open() (err error) {
 	if n.engine, err = engine.Open(n.engineOptions(fatal)); err != nil {
 		return err
 	}
-	n.log, err = raftlog.Open(raftlog.Options{Dir: "log", FS: n.fs, Sync: true, SegmentBytes: r.segmentBytes, BudgetBytes: r.budgetBytes, Fatal: fatal})
+	n.log, err = raftlog.Open(raftlog.Options{Dir: "log", FS: n.fs, Sync: true, SegmentBytes: r.segmentBytes, BudgetBytes: r.budgetBytes, CacheBytes: r.cacheBytes, Fatal: fatal})
 	if err != nil {
 		n.engine.Close()
 		return err

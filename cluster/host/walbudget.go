@@ -34,6 +34,10 @@ const (
 	debtShare = 3.0 / 4
 )
 
+// maxIdleBudget is the most of the budget that appliedTailShare and idleShare refer to, so that an idle log
+// fits into one segment.
+const maxIdleBudget = 2 << 30
+
 // releaseBatch is how many groups ask their peers, or prepare a truncation, at a time.
 const releaseBatch = 64
 
@@ -80,6 +84,10 @@ func newWALBudget(h *Host) *walBudget {
 
 func (w *walBudget) share(fraction float64) int64 { return int64(fraction * float64(w.budget)) }
 
+func (w *walBudget) smallShare(fraction float64) int64 {
+	return int64(fraction * float64(min(w.budget, maxIdleBudget)))
+}
+
 func (w *walBudget) run(ctx context.Context) {
 	log := w.host.opts.Log
 	var position uint64
@@ -88,6 +96,7 @@ func (w *walBudget) run(ctx context.Context) {
 			groups := w.host.Groups()
 			position, pending = now, w.truncate(groups, w.limitBacklogs(groups))
 			w.updateDebt(pending)
+			w.limitEntries(groups)
 		}
 		select {
 		case <-w.tick:
@@ -139,11 +148,11 @@ type truncation struct {
 	raftlog.Compaction
 }
 
-// beyondTails returns the truncations that leave each group its part of a share, and its last applied entry.
-func (w *walBudget) beyondTails(groups []*group.Group, share float64) (all []truncation) {
+// beyondTails returns the truncations that leave each group its part of some bytes, and its last applied entry.
+func (w *walBudget) beyondTails(groups []*group.Group, bytes int64) (all []truncation) {
 	for _, g := range groups {
 		if log, ok := w.host.opts.Log.Lookup(g.ID()); ok {
-			before := min(log.Tail(w.share(share)/int64(len(groups))), g.Machine().Meta().AppliedIndex)
+			before := min(log.Tail(bytes/int64(len(groups))), g.Machine().Meta().AppliedIndex)
 			if before > g.FirstIndex() {
 				all = append(all, truncation{g, raftlog.Compaction{Group: log, Before: before}})
 			}
@@ -160,7 +169,7 @@ func (w *walBudget) truncate(groups []*group.Group, backlog int64) (pending bool
 	if horizon == 0 {
 		return false
 	}
-	all := w.beyondTails(groups, tailShare)
+	all := w.beyondTails(groups, w.share(tailShare))
 	for i := range all {
 		t := &all[i]
 		t.Before = min(t.Before, t.Group.After(horizon))
@@ -174,6 +183,41 @@ func (w *walBudget) truncate(groups []*group.Group, backlog int64) (pending bool
 		maxLive = 1.0 / 8 // the checkpoint will spare moving the rest
 	}
 	return log.Reclaim(horizon, maxLive) || pending
+}
+
+// limitEntries shortens the longest logs if the index of all entries takes too much memory.
+func (w *walBudget) limitEntries(groups []*group.Group) {
+	log := w.host.opts.Log
+	keep, exceeded := log.EntryLimit()
+	if !exceeded {
+		return
+	}
+	var all []truncation
+	for _, g := range groups {
+		if entries, ok := log.Lookup(g.ID()); ok && g.LastIndex() > keep {
+			all = append(all, truncation{g, raftlog.Compaction{Group: entries, Before: g.LastIndex() - keep + 1}})
+		}
+	}
+	w.compact(all)
+}
+
+// mayTruncate implements group.Options.MayTruncate. It leaves the entries that a peer may need to the budget.
+// It keeps no state, so that also holds after a restart and on the next leader.
+func (w *walBudget) mayTruncate(ctx context.Context, g *group.Group, before uint64) bool {
+	h := w.host
+	if t := h.opts.Tuning; t.TrailingLogs != 0 || t.TrailingBytes != 0 {
+		return true
+	}
+	if _, room := h.Space(); room >= engine.Tight {
+		return true
+	}
+	if !h.sendsTermHistory() {
+		history, err := g.TermHistory(before)
+		if _, forked := history.NextFork(g.FirstIndex()); forked || err != nil {
+			return true // prepare would never pass the fork
+		}
+	}
+	return w.appliedByAll(ctx, truncation{g, raftlog.Compaction{Before: before}}, new(sync.Map))
 }
 
 // compact carries out truncations as far as the peers can do without the entries. A withheld or diverged peer
@@ -235,7 +279,7 @@ func (w *walBudget) release(ctx context.Context, candidates []truncation) {
 	w.compact(agreed)
 	log := w.host.opts.Log
 	written := log.Stats().BytesWritten
-	if written-w.writtenAtRelease < uint64(w.share(idleShare)) {
+	if written-w.writtenAtRelease < uint64(w.smallShare(idleShare)) {
 		log.Shrink()
 	}
 	w.writtenAtRelease = written

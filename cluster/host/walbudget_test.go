@@ -85,6 +85,53 @@ func TestWALBudgetCostsOnlyBusyGroupsASnapshot(t *testing.T) {
 	})
 }
 
+func TestLogIsKeptForAnAbsentPeer(t *testing.T) {
+	const writes = 10_500
+	for name, c := range map[string]struct {
+		trailing   uint64
+		cacheBytes int64
+		snapshot   bool
+	}{
+		"by default":     {},
+		"explicit limit": {trailing: 8192, snapshot: true},
+		"little memory":  {cacheBytes: 256 << 10, snapshot: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				r := newRegion(t, 3)
+				r.cacheBytes, r.tuning.TrailingLogs = c.cacheBytes, c.trailing
+				r.tuning.SnapshotInterval, r.tuning.SnapshotThreshold = time.Second, 1
+				r.start()
+				r.create(r.birth(g1, 3))
+				r.awaitSame(g1)
+				leader := r.leader(g1)
+				down := r.others(leader)[0]
+				down.stop()
+				leader.group(g1).PadTo(writes)
+				r.eventually("the log grows", func() bool { return leader.group(g1).LastIndex() >= writes })
+				leader.stop()
+				leader.start()
+				for range 2 {
+					r.leader(g1).mustPut(g1, "k", "v")
+					time.Sleep(15 * time.Second)
+				}
+				down.start()
+				r.awaitSame(g1)
+				if got := down.host.SnapshotStats().Installed; (got > 0) != c.snapshot {
+					t.Errorf("%d snapshots", got)
+				}
+				r.leader(g1).mustPut(g1, "k", "v")
+				time.Sleep(15 * time.Second)
+				for _, n := range r.nodes {
+					if g := n.group(g1); g.LastIndex()-g.FirstIndex() > 8192 {
+						t.Errorf("%s keeps the entries from %d to %d of a healthy group", n.id, g.FirstIndex(), g.LastIndex())
+					}
+				}
+			})
+		})
+	}
+}
+
 func TestIdleWALShrinksOnceAllPeersHaveIt(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := newWALRegion(t, 3)

@@ -10,11 +10,15 @@ import (
 const (
 	// MinBudgetBytes is the smallest budget that SegmentBytesFor is meant for.
 	MinBudgetBytes = 128 << 20
-	// maxDefaultBudget and diskShare determine DefaultBudget.
-	maxDefaultBudget = 2 << 30
+	// maxDefaultBudget and diskShare determine DefaultBudget. A start may read the whole log.
+	maxDefaultBudget = 8 << 30
 	diskShare        = 16
 	// minBudgetSegments leaves room for the active segment, the next one, and moved entries.
 	minBudgetSegments = 8
+	// The log should have at most one entry for every cacheBytesPerEntry of its cache. An entry's location
+	// takes 12 bytes, and up to twice that with the unused part of its slice.
+	cacheBytesPerEntry = 32
+	minEntryLimit      = 10_000
 )
 
 // DefaultBudget returns the Options.BudgetBytes for a disk of the given size.
@@ -75,6 +79,32 @@ func (g *GroupLog) Tail(bytes int64) uint64 {
 		}
 	}
 	return 0
+}
+
+// EntryLimit reports whether the log has too many entries for its memory. If so, it returns how many each group
+// may keep so that an eighth is free again.
+func (l *Log) EntryLimit() (keep uint64, exceeded bool) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	counts, total := make([]uint64, 0, len(l.mu.groups)), uint64(0)
+	for _, g := range l.mu.groups {
+		g.mu.RLock()
+		counts, total = append(counts, uint64(len(g.mu.at))), total+uint64(len(g.mu.at))
+		g.mu.RUnlock()
+	}
+	limit := uint64(max(l.options.CacheBytes/cacheBytesPerEntry, minEntryLimit))
+	if total <= limit {
+		return 0, false
+	}
+	slices.Sort(counts)
+	left := limit - limit/8
+	for i, count := range counts {
+		if keep = left / uint64(len(counts)-i); count > keep {
+			break
+		}
+		left -= count
+	}
+	return keep, true
 }
 
 // Compaction deletes the entries of a group before an index.

@@ -67,7 +67,7 @@ func (o *Options) ensureDefaults() {
 	if o.SegmentBytes == 0 {
 		o.SegmentBytes = size
 	}
-	o.BudgetBytes = max(cmp.Or(o.BudgetBytes, maxDefaultBudget), minBudgetSegments*o.SegmentBytes)
+	o.BudgetBytes = max(cmp.Or(o.BudgetBytes, 2<<30), minBudgetSegments*o.SegmentBytes)
 	if o.CacheBytes == 0 {
 		o.CacheBytes = size
 	}

@@ -186,7 +186,7 @@ func (s *serveSettings) flags(cmd *cobra.Command) {
 	f.DurationVar(&s.replaceAfter, "replace-after", 15*time.Minute, "how long a node may be down before its data is re-replicated, in regions with more than three nodes; 0 disables it")
 	f.DurationVar(&s.hibernateAfter, "hibernate-after", 5*time.Minute, "how long a partition must go without writes before its Raft group hibernates; 0 disables it")
 	f.StringVar(&s.snapshotBandwidth, "snapshot-bandwidth", "none", "cap per second on the Raft snapshots that the node sends, and on those that it receives, such as 50MB or 400Mbit")
-	f.Int64Var(&s.walMB, "wal-mb", 0, "disk budget of the write-ahead log in MiB (default: a sixteenth of the disk, from 128 to 2048)")
+	f.Int64Var(&s.walMB, "wal-mb", 0, "disk budget of the write-ahead log in MiB (default: a sixteenth of the disk, from 128 to 8192)")
 	f.DurationVar(&s.shutdownDelay, "shutdown-delay", 5*time.Second, "how long to keep serving at shutdown after /readyz starts failing")
 	f.DurationVar(&s.drainTimeout, "drain-timeout", 20*time.Second, "time limit for transferring leadership and finishing requests at shutdown")
 	f.DurationVar(&s.idleTimeout, "idle-timeout", 5*time.Minute, "idle timeout for client connections; set it higher than the load balancer's")
@@ -199,7 +199,7 @@ func (s *serveSettings) flags(cmd *cobra.Command) {
 // advanced adds settings for which the defaults are right, but in tests. Help
 // does not show them.
 func (s *serveSettings) advanced(f *pflag.FlagSet) {
-	f.Uint64Var(&s.group.TrailingLogs, "trailing-logs", 0, "Raft log entries retained per group for lagging followers (default 8192)")
+	f.Uint64Var(&s.group.TrailingLogs, "trailing-logs", 0, "Raft log entries retained per group for lagging followers (default: as many as --wal-mb allows)")
 	f.Uint64Var(&s.group.SnapshotThreshold, "snapshot-threshold", 0, "number of new Raft log entries that triggers compaction (default 2048)")
 	f.DurationVar(&s.group.SnapshotInterval, "snapshot-interval", 0, "interval between checks for Raft log compaction (default 30s)")
 	f.DurationVar(&s.checkpointEvery, "checkpoint-every", 0, "longest interval between storage checkpoints, which allow log compaction (default 10s)")

@@ -29,7 +29,7 @@ const (
 	// stateAllowance and the WAL's budget are the disk space that a node may use whatever its live data.
 	// docs/design/storage.md has the parts: garbage in the value log, its newest file, and garbage in SSTables.
 	stateAllowance      = (128 + 64 + 128) << 20
-	largestDefaultWALMB = 2048
+	largestDefaultWALMB = 8192
 
 	busyDiskFactor = 2.5
 	idleDiskFactor = 1.3
