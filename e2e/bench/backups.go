@@ -145,7 +145,11 @@ func (r *bulkRun) measure(ctx context.Context, name string, run func(context.Con
 
 // poll calls done until it returns true or an error.
 func poll(ctx context.Context, done func() (bool, error)) error {
-	ctx, cancel := context.WithTimeout(ctx, jobTimeout)
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		deadline = time.Now().Add(jobTimeout)
+	}
+	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	return duty.Poll(ctx, 25*time.Millisecond, done)
 }

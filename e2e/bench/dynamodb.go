@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -32,6 +33,12 @@ type endpoints struct {
 	processes []int
 	// tls says whom clients trust, where the URLs have https.
 	tls *tls.Config
+	// accessKey and secretKey replace those of package server, if they are set.
+	accessKey, secretKey string
+}
+
+func (e *endpoints) keys() (access, secret string) {
+	return cmp.Or(e.accessKey, server.AccessKey), cmp.Or(e.secretKey, server.SecretKey)
 }
 
 func endpointsOf(r *server.Region) endpoints {
@@ -41,11 +48,12 @@ func endpointsOf(r *server.Region) endpoints {
 // client is an SDK's client of one of the endpoints. It is for what need not be
 // fast.
 func (e *endpoints) client(n int) *dynamodb.Client {
+	access, secret := e.keys()
 	return dynamodb.New(dynamodb.Options{
 		HTTPClient:   awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) { t.TLSClientConfig = e.tls.Clone() }),
 		Region:       e.region,
 		BaseEndpoint: aws.String(e.urls[n%len(e.urls)]),
-		Credentials:  credentials.NewStaticCredentialsProvider(server.AccessKey, server.SecretKey, ""),
+		Credentials:  credentials.NewStaticCredentialsProvider(access, secret, ""),
 	})
 }
 

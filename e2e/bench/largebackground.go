@@ -53,15 +53,22 @@ func measureBackground(ctx context.Context, l *lab) error {
 	})
 }
 
+func copyData(ctx context.Context, from, to string) error {
+	// cp keeps files sparse. Hard links would not do, because Badger truncates a file before it deletes it.
+	if out, err := exec.CommandContext(ctx, "cp", "-Rp", from, to).CombinedOutput(); err != nil {
+		return fmt.Errorf("copy the table: %w: %s", err, out)
+	}
+	syscall.Sync()
+	return nil
+}
+
 func (r *backgroundRun) startCopy(ctx context.Context, name string) error {
 	l, kept := r.lab, r.dir
 	r.dir = filepath.Join(l.dir, "copy")
 	l.progress.say("%s: copy the table", name)
-	// cp keeps files sparse. Hard links would not do, because Badger truncates a file before it deletes it.
-	if out, err := exec.CommandContext(ctx, "cp", "-Rp", kept, r.dir).CombinedOutput(); err != nil {
-		return fmt.Errorf("copy the table: %w: %s", err, out)
+	if err := copyData(ctx, kept, r.dir); err != nil {
+		return err
 	}
-	syscall.Sync()
 	if err := r.prepare(l); err != nil {
 		return err
 	}

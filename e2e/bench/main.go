@@ -3,7 +3,7 @@
 // the results.
 //
 //	make bench QUICK=1        goals 1 to 3 in less than two minutes
-//	make bench                all goals; five hours or so
+//	make bench                all goals; eight hours or so
 //	make bench GOALS=puts,4   some of them, by name or number
 //
 // Everything runs on this machine, in the same rounds: what Roundtable gets of
@@ -99,12 +99,18 @@ func goals() []goal {
 		{46, "tracing", "the cost of the slow-request log and of traces", durationOfTracing, measureTracing},
 		{47, "strong-transactions", "transactions on strong tables", durationOfStrongTransactions, measureStrongTransactions},
 		{48, "contention", "transactions that compete for two items", durationOfContention, measureContention},
+		{49, "reference-reads", "one node of the reference deployment beside an unencrypted and a smaller one", referenceDuration(40 * time.Minute), measureReferenceReads},
+		{50, "reference-delete", "the space that DeleteTable frees in the reference deployment", referenceDuration(4 * time.Minute), measureReferenceDelete},
+		{51, "reference-queue", "the head of a queue in the reference deployment", referenceDuration(10 * time.Minute), measureReferenceQueue},
+		{52, "reference-outage", "a node of the reference deployment that is down for five minutes", referenceDuration(6 * time.Minute), measureReferenceOutage},
+		{53, "reference-operations", "start, verify, backup and node replacement in the reference deployment", referenceDuration(90 * time.Minute), measureReferenceOperations},
 	}
 }
 
 // settings are what the command line says.
 type settings struct {
 	quick, alone      bool
+	consume           bool
 	goals             string
 	binary, dir, json string
 	previous, mongod  string
@@ -134,11 +140,12 @@ func run(ctx context.Context, arguments []string) error {
 	f.StringVar(&s.json, "json", ".roundtable/bench/latest.json", "file to write the results to")
 	f.IntVar(&s.rounds, "rounds", 0, "rounds over everything (default: 5, quick 3; for the large-table benchmarks 3, quick 1)")
 	f.DurationVar(&s.duration, "duration", 0, "how long to measure each time (default: 3s, quick 0.8s; longer for overload, isolation, request-memory, disk-use and the large-table benchmarks)")
-	f.Float64Var(&s.scale, "scale", 1, "fraction of the full duration and data size for production, partitions, replication, growth, memory, large-items, flow-control, backups, pitr, split, load-split, snapshot, catalog, warehouse-lag, warehouse-load, warehouse-report, migration, migration-memory, integrity, compaction, vector-search, vector-filters, overload, isolation, request-memory, disk-use and the large-table benchmarks")
-	f.StringVar(&s.cases, "cases", "", "comma-separated cases of one benchmark: flow-control (backfill, backlog, long-link), isolation (overload, scans), request-memory (operations), disk-use (4, 256), large-table (latency, maximum, small, mongodb), large-table-background (backup, verify, index, expiry, replica) or large-table-slow-disk (ycsb-b, updates) (default: all)")
-	f.IntVar(&s.items, "items", 0, "how many items each case of flow-control transfers, or the table of overload, isolation, disk-use or the large-table benchmarks has (default: depends on the case and on -quick)")
-	f.DurationVar(&s.limit, "limit", jobTimeout, "how long the work of each case of large-table-background may take; a backup never gets more than the default")
-	f.IntVar(&s.nodes, "nodes", 1, "how many nodes each region of attribute-merge has")
+	f.Float64Var(&s.scale, "scale", 1, "fraction of the full duration and data size for production, partitions, replication, growth, memory, large-items, flow-control, backups, pitr, split, load-split, snapshot, catalog, warehouse-lag, warehouse-load, warehouse-report, migration, migration-memory, integrity, compaction, vector-search, vector-filters, overload, isolation, request-memory, disk-use, and the large-table and reference benchmarks")
+	f.StringVar(&s.cases, "cases", "", "comma-separated cases of one benchmark: flow-control (backfill, backlog, long-link), isolation (overload, scans), request-memory (operations), disk-use (4, 256), large-table (latency, maximum, small, mongodb), large-table-background (backup, verify, index, expiry, replica), reference-operations (start, verify, backup, replacement) or large-table-slow-disk (ycsb-b, updates) (default: all)")
+	f.IntVar(&s.items, "items", 0, "how many items each case of flow-control transfers, or the table of overload, isolation, disk-use or the large-table and reference benchmarks has (default: depends on the case and on -quick)")
+	f.DurationVar(&s.limit, "limit", jobTimeout, "how long the work of each case of large-table-background may take")
+	f.IntVar(&s.nodes, "nodes", 1, "how many nodes each region of attribute-merge and reference-delete has")
+	f.BoolVar(&s.consume, "consume", false, "let reference-delete destroy the kept data, instead of a copy")
 	f.BoolVar(&s.alone, "alone", false, "run vector-search and vector-filters without pgvector")
 	s.resourceSettings.register(f)
 	if err := f.Parse(arguments); err != nil {
@@ -205,6 +212,8 @@ func checkCases(chosen []goal, s settings) (err error) {
 			_, err = chooseCases(s, largeTableCases)
 		case "large-table-background":
 			_, err = chooseCases(s, backgroundCases)
+		case "reference-operations":
+			_, err = chooseCases(s, referenceOperations)
 		case "large-table-slow-disk":
 			_, err = chooseCases(s, slowDiskCases)
 		}

@@ -145,10 +145,15 @@ func (c *caller) update(key string) {
 }
 
 // bytesWritten returns how much processes have written to files, or 0 where the kernel does not tell.
-func bytesWritten(processes []int) (sum int64) {
+func bytesWritten(processes []int) int64 { return ioCounter(processes, "write_bytes") }
+
+// bytesRead returns how much processes have read from disks, page faults included.
+func bytesRead(processes []int) int64 { return ioCounter(processes, "read_bytes") }
+
+func ioCounter(processes []int, name string) (sum int64) {
 	for _, pid := range processes {
 		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
-		_, value, _ := strings.Cut(string(text), "\nwrite_bytes:")
+		_, value, _ := strings.Cut(string(text), "\n"+name+":")
 		var n int64
 		if _, err := fmt.Sscan(value, &n); err != nil {
 			return 0

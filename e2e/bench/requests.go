@@ -18,7 +18,6 @@ import (
 	"github.com/roundtabledb/roundtable/cmd/bench/wire"
 	"github.com/roundtabledb/roundtable/e2e/bench/load"
 	"github.com/roundtabledb/roundtable/e2e/bench/peer"
-	"github.com/roundtabledb/roundtable/e2e/bench/server"
 )
 
 // What goals 5 and 6 ask for, written by hand: tables that are too large to be
@@ -30,7 +29,8 @@ func (e *endpoints) wire(n int) (*wire.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return wire.New(wire.Options{URL: u, TLS: e.tls, Region: e.region, AccessKey: server.AccessKey, SecretKey: server.SecretKey}), nil
+	access, secret := e.keys()
+	return wire.New(wire.Options{URL: u, TLS: e.tls, Region: e.region, AccessKey: access, SecretKey: secret}), nil
 }
 
 // caller makes one kind of request after the other on a connection.
@@ -146,6 +146,15 @@ const batchItems = 25
 
 // fill writes items 0 to n-1, which name puts after "Item": in a request.
 func (e *endpoints) fill(ctx context.Context, l *lab, n int, name func(i int) string) error {
+	return e.writeRange(ctx, l, 0, n, putRequests(name))
+}
+
+func putRequests(item func(i int) string) func(int) string {
+	return func(i int) string { return `{"PutRequest":{"Item":` + item(i) + `}}` }
+}
+
+// writeRange sends the write requests from first to n-1 in batches.
+func (e *endpoints) writeRange(ctx context.Context, l *lab, first, n int, request func(i int) string) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var next atomic.Int64
@@ -159,14 +168,14 @@ func (e *endpoints) fill(ctx context.Context, l *lab, n int, name func(i int) st
 		wg.Go(func() {
 			defer wire.Close()
 			for ctx.Err() == nil {
-				from := int(next.Add(batchItems)) - batchItems
+				from := first + int(next.Add(batchItems)) - batchItems
 				if from >= n {
 					return
 				}
 				if from%(40*batchItems) == 0 {
 					l.progress.tick("%s: write item %d of %d", e.name, from, n)
 				}
-				if err := fillBatch(ctx, wire, from, min(n, from+batchItems), name); err != nil {
+				if err := writeBatch(ctx, wire, from, min(n, from+batchItems), request); err != nil {
 					cancel(fmt.Errorf("%s: fill: %w", e.name, err))
 				}
 			}
@@ -176,14 +185,14 @@ func (e *endpoints) fill(ctx context.Context, l *lab, n int, name func(i int) st
 	return context.Cause(ctx)
 }
 
-func fillBatch(ctx context.Context, c *wire.Client, from, to int, name func(i int) string) error {
+func writeBatch(ctx context.Context, c *wire.Client, from, to int, request func(i int) string) error {
 	var body bytes.Buffer
 	fmt.Fprintf(&body, `{"RequestItems":{%q:[`, table)
 	for i := from; i < to; i++ {
 		if i > from {
 			body.WriteByte(',')
 		}
-		fmt.Fprintf(&body, `{"PutRequest":{"Item":%s}}`, name(i))
+		body.WriteString(request(i))
 	}
 	body.WriteString(`]}}`)
 	var err error

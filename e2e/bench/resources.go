@@ -7,9 +7,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"math/rand/v2"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -35,8 +33,8 @@ type resourceSettings struct {
 }
 
 func (s *resourceSettings) register(f *flag.FlagSet) {
-	const all = "overload, isolation, request-memory, disk-use and the large-table benchmarks"
-	f.StringVar(&s.keep, "keep", "", "keep the loaded tables of overload, isolation and the large-table benchmarks in this directory, and reuse them")
+	const all = "overload, isolation, request-memory, disk-use, and the large-table and reference benchmarks"
+	f.StringVar(&s.keep, "keep", "", "keep the loaded tables of overload, isolation and the large-table benchmarks in this directory, and reuse them; the reference benchmarks keep theirs in -dir otherwise")
 	f.StringVar(&s.profiles, "profiles", "", "write the first node's CPU and heap profiles to this directory, for each case of "+all)
 	f.Func("serve", "a further argument of serve, for "+all+"; may be repeated", func(argument string) error {
 		s.serve = append(s.serve, argument)
@@ -111,7 +109,7 @@ func (l *lab) profile(ctx context.Context, r *server.Region, name string, d time
 	save := func(kind, route string, after time.Duration) {
 		file := filepath.Join(l.settings.profiles, fmt.Sprintf("%s-%s.%s.pb.gz", l.benchmark, name, kind))
 		if duty.Sleep(ctx, after) {
-			if err := download(ctx, "http://"+r.Nodes[0].Operations+"/debug/pprof/"+route, file); err != nil {
+			if err := download(ctx, r.Nodes[0], "/debug/pprof/"+route, file); err != nil {
 				l.progress.print("%s was not written: %v", file, err)
 			}
 		}
@@ -124,22 +122,8 @@ func (l *lab) profile(ctx context.Context, r *server.Region, name string, d time
 	return downloads.Wait
 }
 
-func download(ctx context.Context, url, file string) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return err
-	}
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		return err
-	}
-	defer response.Body.Close()
-	if response.StatusCode != http.StatusOK {
-		return errors.New(response.Status)
-	}
-	body, err := io.ReadAll(response.Body)
+func download(ctx context.Context, n *server.Node, path, file string) error {
+	body, err := n.Get(ctx, path, time.Minute)
 	if err != nil {
 		return err
 	}

@@ -2,8 +2,10 @@ package server
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/roundtabledb/roundtable/cmd/local"
 	"github.com/roundtabledb/roundtable/region/process"
 )
 
@@ -37,6 +38,8 @@ type Node struct {
 	binary, log string
 	arguments   []string
 	process     *Process
+	// https is set if the API and the operations port use TLS.
+	https *http.Client
 }
 
 // RegionOptions say what a region is made of.
@@ -67,7 +70,7 @@ func NewRegion(o RegionOptions) (*Region, error) {
 	}
 	r := &Region{Name: o.Name}
 	for i := range o.Nodes {
-		id, a := "node-"+strconv.Itoa(i+1), addresses[ports*i:]
+		id, a := NodeID(i), addresses[ports*i:]
 		n := &Node{
 			API: a[0], Operations: a[1], Peer: a[2], Dir: filepath.Join(o.Dir, id),
 			binary: o.Binary, log: filepath.Join(o.Dir, id+".log"),
@@ -116,7 +119,7 @@ func (r *Region) Start(ctx context.Context) error {
 		return err
 	}
 	for _, n := range r.Nodes {
-		if err := n.process.Await(ctx, Fetched("http://"+n.Operations+"/readyz")); err != nil {
+		if err := n.process.Await(ctx, n.ready); err != nil {
 			return err
 		}
 	}
@@ -150,7 +153,7 @@ func (r *Region) Kill() error {
 func (r *Region) Endpoints() []string {
 	var all []string
 	for _, n := range r.Nodes {
-		all = append(all, "http://"+n.API)
+		all = append(all, n.url(n.API))
 	}
 	return all
 }
@@ -169,12 +172,17 @@ func (n *Node) Process() *Process { return n.process }
 
 // Status is what the node says of its region.
 func (n *Node) Status(ctx context.Context) (process.Status, error) {
-	return (&local.Node{Operations: n.Operations}).Status(ctx)
+	var s process.Status
+	body, err := n.Get(ctx, "/status", routeTimeout)
+	if err == nil {
+		err = json.Unmarshal(body, &s)
+	}
+	return s, err
 }
 
 // Metric returns the sum of a metric's series that have all the labels, each given as name="value".
 func (n *Node) Metric(ctx context.Context, name string, labels ...string) (float64, error) {
-	page, err := (&local.Node{Operations: n.Operations}).Ask(ctx, "/metrics")
+	page, err := n.Get(ctx, "/metrics", routeTimeout)
 	if err != nil {
 		return 0, err
 	}

@@ -1,0 +1,230 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
+
+	"github.com/roundtabledb/roundtable/cluster/duty"
+	"github.com/roundtabledb/roundtable/e2e/bench/judge"
+)
+
+// reference-operations, reference-outage and reference-delete: what an operator does to the reference deployment.
+
+var referenceOperations = []string{"start", "verify", "backup", "replacement"}
+
+func measureReferenceOperations(ctx context.Context, l *lab) error {
+	small, large := l.referenceSizes()
+	both := []*reference{l.reference(3, small), l.reference(3, large)}
+	if err := l.loadReferences(ctx, both...); err != nil {
+		return err
+	}
+	return l.eachCase(ctx, referenceOperations, func(name string) error {
+		var seconds [2]float64
+		for i, r := range both {
+			took, err := r.timeOperation(ctx, name)
+			if err != nil {
+				return fmt.Errorf("%s: %w", r.name, err)
+			}
+			seconds[i] = took.Seconds()
+			l.progress.print("%s: %s took %.1f s", r.name, name, seconds[i])
+			r.reportMemory(ctx, name)
+			if err := l.cleanUp(); err != nil {
+				return err
+			}
+		}
+		l.report(l.ratioRow(name+": time per item", "µs", 1e6*seconds[1]/float64(large), both[0].name, 1e6*seconds[0]/float64(small), judge.AtMost(1.5)).
+			With("%.1f s against %.1f s", seconds[1], seconds[0]))
+		return nil
+	})
+}
+
+// timeOperation begins with uncached files at both sizes, since only the smaller may fit the page cache.
+func (r *reference) timeOperation(ctx context.Context, name string) (_ time.Duration, err error) {
+	var arguments []string
+	if name == "backup" {
+		if arguments, err = r.lab.storeArguments(); err != nil {
+			return 0, err
+		}
+	}
+	if err := r.start(ctx, arguments...); err != nil {
+		return 0, err
+	}
+	if name == "start" {
+		return r.timeStart(ctx)
+	}
+	if err := evict(r.dir, r.processes...); err != nil {
+		return 0, err
+	}
+	r.lab.progress.say("%s: %s begins", r.name, name)
+	defer r.profile(ctx, name, time.Duration(r.items)*5*time.Microsecond)()
+	began := time.Now()
+	switch name {
+	case "verify":
+		err := r.nodes.Command(ctx, "verify")
+		return time.Since(began), err
+	case "backup":
+		ctx, cancel := context.WithTimeout(ctx, copyTimeout)
+		defer cancel()
+		arn, err := r.createBackup(ctx)
+		took := time.Since(began)
+		if err == nil {
+			_, err = r.client(0).DeleteBackup(ctx, &dynamodb.DeleteBackupInput{BackupArn: arn})
+		}
+		return took, err
+	default:
+		return r.timeReplacement(ctx)
+	}
+}
+
+// timeStart measures from the start of all nodes to the first consistent read.
+func (r *reference) timeStart(ctx context.Context) (time.Duration, error) {
+	if err := errors.Join(r.nodes.Stop(ctx), evict(r.dir)); err != nil {
+		return 0, err
+	}
+	began := time.Now()
+	if err := r.launch(ctx, &r.nodes.Region); err != nil {
+		return 0, err
+	}
+	err := retry(ctx, func() error { return r.call(ctx, "GetItem", `,"ConsistentRead":true,"Key":{`+r.key(0)+`}`) })
+	return time.Since(began), err
+}
+
+// timeReplacement gives a node an empty disk. That needs no copy of the kept data: the node
+// restores its part, in the next run if this one is interrupted.
+func (r *reference) timeReplacement(ctx context.Context) (time.Duration, error) {
+	last := r.lastNode()
+	dir := last.Nodes[0].Dir
+	if err := last.Stop(ctx); err != nil {
+		return 0, err
+	}
+	// A node would refuse a directory that is half deleted.
+	if err := errors.Join(os.RemoveAll(dir+".old"), os.Rename(dir, dir+".old"), os.RemoveAll(dir+".old")); err != nil {
+		return 0, err
+	}
+	began := time.Now()
+	if err := r.launch(ctx, last); err != nil {
+		return 0, err
+	}
+	if err := r.awaitCaughtUp(ctx); err != nil {
+		return 0, err
+	}
+	took := time.Since(began)
+	size, err := allocatedBytes(dir)
+	if err == nil && size.total() < int64(r.items)*referenceValueBytes {
+		err = fmt.Errorf("the new node counts as caught up with only %d bytes", size.total())
+	}
+	return took, err
+}
+
+func measureReferenceOutage(ctx context.Context, l *lab) error {
+	small, _ := l.referenceSizes()
+	r, outage := l.reference(3, small), 5*time.Minute
+	if l.settings.quick {
+		outage = 5 * time.Second
+	}
+	outage = l.loadTime(outage)
+	if err := l.loadReferences(ctx, r); err != nil {
+		return err
+	}
+	if err := r.start(ctx); err != nil {
+		return err
+	}
+	stop := r.overwriteSteadily(ctx)
+	took, err := r.timeCatchUp(ctx, outage)
+	writes := stop()
+	if err != nil {
+		return err
+	}
+	received, err := snapshotCounter(ctx, r.lastNode().Nodes[0], "received_bytes")
+	if err != nil {
+		return err
+	}
+	l.report(requireWrites(l.valueRow(fmt.Sprintf("snapshots received after %v down", outage), "bytes", received, judge.AtMost(0)), writes))
+	l.report(l.valueRow("caught up after", "s", took.Seconds(), judge.Target{}))
+	r.reportMemory(ctx, "outage")
+	return nil
+}
+
+func (r *reference) timeCatchUp(ctx context.Context, outage time.Duration) (time.Duration, error) {
+	last := r.lastNode()
+	if err := errors.Join(last.Ended(), last.Kill()); err != nil {
+		return 0, err
+	}
+	r.lab.progress.say("one node is down for %v", outage)
+	defer r.profile(ctx, "outage", outage)()
+	if !duty.Sleep(ctx, outage) {
+		return 0, ctx.Err()
+	}
+	began := time.Now()
+	if err := r.launch(ctx, last); err != nil {
+		return 0, err
+	}
+	err := r.awaitCaughtUp(ctx)
+	return time.Since(began), err
+}
+
+func measureReferenceDelete(ctx context.Context, l *lab) error {
+	_, large := l.referenceSizes()
+	r := l.reference(l.settings.nodes, large)
+	if err := l.loadReferences(ctx, r); err != nil {
+		return err
+	}
+	if !l.settings.consume {
+		if err := r.startCopy(ctx); err != nil {
+			return err
+		}
+		return r.deleteTable(ctx)
+	}
+	if err := r.start(ctx); err != nil {
+		return err
+	}
+	if err := os.Remove(r.recordFile()); err != nil {
+		return err
+	}
+	return errors.Join(r.deleteTable(ctx), l.cleanUp(), os.RemoveAll(r.dir))
+}
+
+// deleteTable judges the stores alone, because the WALs keep their files for reuse.
+func (r *reference) deleteTable(ctx context.Context) error {
+	const limit, percent = 2 * time.Minute, 90
+	before, err := r.allocated()
+	if err != nil {
+		return err
+	}
+	defer r.profile(ctx, "delete", 10*time.Second)()
+	began := time.Now()
+	if err := r.call(ctx, "DeleteTable", ""); err != nil {
+		return err
+	}
+	now, freed := before, 0.0
+	for freed < percent && time.Since(began) < limit-time.Second {
+		if !duty.Sleep(ctx, time.Second) {
+			return ctx.Err()
+		}
+		if now, err = r.allocated(); err != nil {
+			return err
+		}
+		freed = 100 * (1 - float64(now.state)/float64(before.state))
+		r.lab.progress.tick("%.0f%% freed", freed)
+	}
+	r.lab.report(r.lab.valueRow(fmt.Sprintf("%s: space freed within %v of DeleteTable", r.name, limit), "%", freed, judge.AtLeast(percent)).
+		With("from %.0f to %.0f MiB in %v, besides %.0f MiB of WAL", mebibytes(before.state), mebibytes(now.state), time.Since(began).Round(time.Second), mebibytes(now.wal)))
+	r.reportMemory(ctx, "DeleteTable")
+	return nil
+}
+
+func (r *reference) allocated() (sum diskSample, _ error) {
+	for _, n := range r.nodes.Nodes {
+		s, err := allocatedBytes(n.Dir)
+		if err != nil {
+			return sum, err
+		}
+		sum.state, sum.wal = sum.state+s.state, sum.wal+s.wal
+	}
+	return sum, nil
+}

@@ -1,0 +1,45 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+)
+
+// routeTimeout is for the routes that respond at once.
+const routeTimeout = 5 * time.Second
+
+func (n *Node) url(address string) string {
+	if n.https != nil {
+		return "https://" + address
+	}
+	return "http://" + address
+}
+
+// Get returns the response of a route on the operations port.
+func (n *Node) Get(ctx context.Context, path string, timeout time.Duration) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, n.url(n.Operations)+path, nil)
+	if err != nil {
+		return nil, err
+	}
+	response, err := cmp.Or(n.https, http.DefaultClient).Do(request)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	if response.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("%s: %s: %.300s", request.URL, response.Status, body)
+	}
+	return body, err
+}
+
+func (n *Node) ready(ctx context.Context) error {
+	_, err := n.Get(ctx, "/readyz", routeTimeout)
+	return err
+}
