@@ -75,6 +75,9 @@ func allKinds(ctx context.Context) ([]*kind, error) {
 		{name: "endurance", long: true, step: func(seed uint64) step {
 			return step{env: fmt.Sprintf("ENDURANCE_DURATION=1h ENDURANCE_SEED=%d", seed), flags: "-timeout=3h", tests: "^TestEndurance$", pkg: "./e2e/endurance"}
 		}},
+		{name: "large-store", long: true, step: func(seed uint64) step {
+			return step{env: fmt.Sprintf("LARGE_STORE_SEED=%d", seed), flags: "-timeout=8h", tests: "^TestLargeStore$", pkg: "./e2e/endurance"}
+		}},
 	}, nil
 }
 
