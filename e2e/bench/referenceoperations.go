@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
@@ -44,12 +45,15 @@ func measureReferenceOperations(ctx context.Context, l *lab) error {
 }
 
 // timeOperation begins with uncached files at both sizes, since only the smaller may fit the page cache.
-func (r *reference) timeOperation(ctx context.Context, name string) (_ time.Duration, err error) {
+func (r *reference) timeOperation(ctx context.Context, name string) (time.Duration, error) {
 	var arguments []string
 	if name == "backup" {
-		if arguments, err = r.lab.storeArguments(); err != nil {
+		// A region remembers its object store, so that is kept with the data.
+		store, err := filepath.Abs(filepath.Join(r.dir, "objects"))
+		if err := errors.Join(err, os.MkdirAll(store, 0o755)); err != nil {
 			return 0, err
 		}
+		arguments = []string{"--object-store", "file://" + store}
 	}
 	if err := r.start(ctx, arguments...); err != nil {
 		return 0, err
