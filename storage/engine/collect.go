@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/roundtabledb/roundtable/storage/engine/valuelog"
@@ -54,6 +55,7 @@ type valueFile struct {
 }
 
 type valueSample struct {
+	key   string
 	file  *valueFile
 	bytes int64
 }
@@ -99,7 +101,7 @@ func (c *collector) add(key string, p valuelog.Pointer) {
 	f.length += p.Size()
 	c.appended += p.Size()
 	if bytes := c.advance(f, p.Size()); bytes > 0 {
-		c.samples[maphash.String(c.seed, key)] = valueSample{f, bytes}
+		c.samples[maphash.String(c.seed, key)] = valueSample{strings.Clone(key), f, bytes}
 	}
 }
 
@@ -143,7 +145,7 @@ func (c *collector) correct(f *valueFile, length int64, live []liveValue, isLive
 		case err != nil:
 			return err
 		case current:
-			c.samples[hash] = valueSample{f, bytes}
+			c.samples[hash] = valueSample{v.key, f, bytes}
 		default:
 			f.garbage += bytes
 		}

@@ -270,7 +270,7 @@ func (e *Engine) discardTable(ctx context.Context, id uint64, d Damage) error {
 	return e.failure()
 }
 
-// beginRepair keeps the store open, and admits one repair at a time.
+// beginRepair keeps the store open, and admits one repair or Drop at a time.
 func (e *Engine) beginRepair(ctx context.Context) (end func(), err error) {
 	if err := e.failure(); err != nil {
 		return nil, err
@@ -297,11 +297,12 @@ func (e *Engine) until(ctx context.Context) lsm.Progress {
 	}
 }
 
-// discard is an element of the list of DiscardDamage calls. A reader holds the element that was the last
+// discard is an element of the list of DiscardDamage and Drop calls. A reader holds the element that was the last
 // when it began, and so reaches every call that had not ended by then.
 type discard struct {
-	damage atomic.Pointer[Damage]
-	next   atomic.Pointer[discard]
+	damage  atomic.Pointer[Damage]
+	dropped atomic.Pointer[lsm.Spans]
+	next    atomic.Pointer[discard]
 }
 
 // check returns an error if a key in [lo, hi) may have been discarded. A nil hi stands for lo alone. It must
@@ -313,6 +314,9 @@ func (d *discard) check(lo, hi []byte) error {
 	for ; d != nil; d = d.next.Load() {
 		if damage := d.damage.Load(); damage != nil && slices.ContainsFunc(damage.Ranges, overlaps) {
 			return pendingError{damage.Err}
+		}
+		if dropped := d.dropped.Load(); dropped != nil && dropped.Overlaps(lo, hi) {
+			return ErrDropped
 		}
 	}
 	return nil

@@ -60,6 +60,7 @@ func TestModel(t *testing.T) {
 			"view 2":     m.view,
 			"close view": m.closeView,
 			"checkpoint": m.checkpoint,
+			"drop":       m.drop,
 			"stop":       m.stop, // cleanly or not
 		})
 	})

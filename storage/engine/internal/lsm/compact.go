@@ -33,6 +33,10 @@ type compaction struct {
 	upper, lower []*table.Table
 	// The output serves reads at the timestamps from oldestRead to newest.
 	oldestRead, newest uint64
+	// dropped is the keys that the output omits.
+	dropped Spans
+	// reserve replaces Options.Reserve, unless it is nil.
+	reserve func(bytes int64) (done func(), err error)
 
 	// An output ends at fileSize bytes, at maxOverlap bytes of the next level, and before boundary.
 	fileSize, maxOverlap int64
@@ -186,12 +190,14 @@ func (t *Tree) exclusively(plan func() (*compaction, error), run func(*compactio
 	if c == nil {
 		return err
 	}
-	defer func() {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		t.mu.running = slices.DeleteFunc(t.mu.running, func(other *compaction) bool { return other == c })
-	}()
+	defer t.unreserve(c)
 	return run(c)
+}
+
+func (t *Tree) unreserve(c *compaction) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.mu.running = slices.DeleteFunc(t.mu.running, func(other *compaction) bool { return other == c })
 }
 
 func (t *Tree) reserve(plan func() (*compaction, error)) (*compaction, error) {
@@ -201,17 +207,25 @@ func (t *Tree) reserve(plan func() (*compaction, error)) (*compaction, error) {
 	if c == nil {
 		return nil, err
 	}
-	for _, other := range t.mu.running {
-		if c.from <= other.to && other.from <= c.to && c.keys.overlaps(other.keys) {
-			err = ErrBusy
-			if c.throttle == nil {
-				other.awaited.Store(true)
-			}
-		}
+	if t.conflictsLocked(c) {
+		err = ErrBusy
 	}
 	if err != nil {
 		return nil, err
 	}
 	t.mu.running = append(t.mu.running, c)
 	return c, nil
+}
+
+// conflictsLocked reports whether other compactions use the keys of c. It hurries them, unless c is throttled.
+func (t *Tree) conflictsLocked(c *compaction) (found bool) {
+	for _, other := range t.mu.running {
+		if other != c && c.from <= other.to && other.from <= c.to && c.keys.overlaps(other.keys) {
+			found = true
+			if c.throttle == nil {
+				other.awaited.Store(true)
+			}
+		}
+	}
+	return found
 }

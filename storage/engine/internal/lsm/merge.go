@@ -20,6 +20,9 @@ const spillBytes = 2 << 20
 
 // merge writes the output of a compaction, which the caller must commit. After an error there is none.
 func (t *Tree) merge(c *compaction) ([]*table.Table, error) {
+	if c.reserve == nil {
+		c.reserve = t.opts.Reserve
+	}
 	out := &output{tree: t, compaction: c}
 	defer out.closeBuilder()
 	var damage error
@@ -94,7 +97,8 @@ func (t *Tree) copyLive(in y.Iterator, damage *error, out *output) error {
 		case -1:
 			return storage.Damaged(t.badger.Dir, fmt.Errorf("the keys of a compaction into level %d are out of order", out.to))
 		case 1:
-			previous, hidden, copied = append(previous[:0], y.ParseKey(key)...), false, false
+			previous = append(previous[:0], y.ParseKey(key)...)
+			hidden, copied = out.dropped != nil && out.dropped.Overlaps(previous, nil), false
 		}
 		if hidden || y.ParseTs(key) > out.newest {
 			continue
@@ -149,7 +153,7 @@ func (o *output) spill() error {
 	if o.builder.blockStart < spillBytes {
 		return nil
 	}
-	done, err := o.tree.opts.Reserve(spillBytes)
+	done, err := o.reserve(spillBytes)
 	if err != nil {
 		return err
 	}
@@ -180,7 +184,7 @@ func (o *output) endTable() error {
 	}
 	defer o.closeBuilder()
 	o.buf = o.builder.finish()
-	done, err := o.tree.opts.Reserve(int64(len(o.buf)))
+	done, err := o.reserve(int64(len(o.buf)))
 	if err != nil {
 		return err
 	}
