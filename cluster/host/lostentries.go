@@ -83,6 +83,7 @@ func (h *Host) checkpoint() error {
 	err := h.opts.Engine.Checkpoint()
 	if err == nil {
 		h.opts.Log.Summarize()
+		h.sweeps.wake() // a partition may have been emptied
 	}
 	return err
 }

@@ -37,7 +37,7 @@ var phases = []phase{
 	{name: "scrub", has: []string{"read-log", "read-sst", "read-values"}},
 	{name: "shutdown", has: []string{"create-sst.*unlink-mem"}},
 	{name: "restart", has: []string{"read-log", "mmap-sst", "truncate-values", plan.RolledBack}},
-	{name: "install", has: []string{"write-sst", "write-values", plan.Ingested}},
+	{name: "install", has: []string{"write-sst", "write-values", plan.Ingested, plan.Dropped, "unlink-mem.*sync-sst.*unlink-sst"}},
 	{name: "send", has: []string{"read-values"}},
 }
 

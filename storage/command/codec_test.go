@@ -94,6 +94,7 @@ func examples(t testing.TB) map[string]*Command {
 		"commit":         {Kind: Commit, Key: []byte("k1"), Txn: &Txn{ID: TxnID{15: 1}, Others: []Place{{Table: "t", Key: []byte("k4")}, {Table: "u", Key: []byte("k5")}}}},
 		"finish":         {Kind: Finish, Key: []byte("k1"), Txn: &Txn{ID: TxnID{15: 1}, Decision: Committed}},
 		"cancel-token":   {Kind: CancelToken, Key: []byte("k1"), Txn: &Txn{Token: []byte("token"), Digest: []byte("digest")}},
+		"purge-items":    {Kind: PurgeItems},
 		"reopen-token":   {Kind: ReopenToken, Key: []byte("k1"), Txn: &Txn{Token: []byte("token"), Digest: []byte("digest"), Millis: 1000}},
 		"finish-timed":   {Kind: Finish, Key: []byte("k1"), Txn: &Txn{ID: TxnID{15: 1}, Decision: Committed, Millis: 1000}},
 		"journal": {Kind: Journal, Journal: &JournalRequest{Op: JournalDrop, Gap: GapDiskSpace, OldImages: true, Region: "eu", Name: "pitr",
@@ -352,7 +353,7 @@ func TestLevelOf(t *testing.T) {
 		b := c.Append(nil)
 		want := FirstLevel
 		switch {
-		case c.Kind == CancelToken, c.Kind == ReopenToken:
+		case c.Kind == CancelToken, c.Kind == ReopenToken, c.Kind == PurgeItems:
 			want = LevelCanceledTokens
 		case c.Deadline != 0:
 			want = LevelPutDeadlines

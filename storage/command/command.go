@@ -115,12 +115,15 @@ const (
 	// ReopenToken removes that cancellation, if its time is Txn.Millis. Until then the transaction fails with
 	// TransactionInProgress: Result.Millis is that time, and Result.Seq the leader's present time.
 	ReopenToken
+	// PurgeItems gives up all items of a partition that has a read fence. It is not applied if one is locked.
+	// It cannot be undone, and needs LevelPurgeItems.
+	PurgeItems
 )
 
 // hasKey reports whether a command of the kind is about one item.
 func (k Kind) hasKey() bool {
 	switch k {
-	case Transact, Consumer, Configure, Turn, Trim, Journal, Import, Load, UpdateIndex, Split, Cursor, ImportTokens:
+	case Transact, Consumer, Configure, Turn, Trim, Journal, Import, Load, UpdateIndex, Split, Cursor, ImportTokens, PurgeItems:
 		return false
 	}
 	return true

@@ -241,6 +241,8 @@ const (
 	// LevelCanceledTokens records that a transaction was canceled, so that no earlier request with its token
 	// commits afterwards. It adds CancelToken and ReopenToken.
 	LevelCanceledTokens = TwelfthLevel
+	// LevelPurgeItems empties the partition of a deleted table with one command, PurgeItems.
+	LevelPurgeItems = TwelfthLevel
 	// LevelExpiredValues adds the value that TTL has acted on to merge metadata, so that a concurrent increment
 	// of the TTL attribute brings the item back. It also logs the writes that lose to the expiry of a counter.
 	LevelExpiredValues = TwelfthLevel

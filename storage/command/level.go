@@ -82,7 +82,7 @@ func KindOf(b []byte) Kind {
 }
 
 // newestKind is the last of the kinds.
-const newestKind = ReopenToken
+const newestKind = PurgeItems
 
 // level returns the level that introduced the kind.
 func (k Kind) level() Level {

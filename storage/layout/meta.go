@@ -90,6 +90,10 @@ type Meta struct {
 	CanceledSplit uint64
 	// UnkeyedTokensUntil is when the last token from before command.LevelKeyedTokens expires, or 0.
 	UnkeyedTokensUntil int64
+
+	// Emptied says that the partition of a deleted table has given up its items for good. Whatever a peer
+	// still stores of them is garbage. It requires command.LevelPurgeItems.
+	Emptied bool
 }
 
 // Stream is the range of a partition's stream records from when the table's stream was enabled
@@ -113,6 +117,7 @@ const (
 	metaFifth   = 5
 	metaSixth   = 6
 	metaSeventh = 7
+	metaEighth  = 8
 )
 
 // Flags for the optional parts of the sixth format.
@@ -177,6 +182,9 @@ func (m *Meta) format() byte {
 	if m.Dropped != (DroppedConflicts{}) {
 		format = metaSeventh
 	}
+	if m.Emptied {
+		format = metaEighth
+	}
 	return format
 }
 
@@ -195,6 +203,7 @@ func (m *Meta) HasCursorState() bool { return len(m.Cursors) > 0 || m.HeldEvents
 //     followed by Turns and, if flagged, the conflict numbers, EventBytes, Import, IndexState,
 //     the state of splits, and the stream cursors with HeldEvents and HeldBytes.
 //   - 7: Dropped, at the end.
+//   - 8: nothing. The format itself stands for Emptied.
 func (m *Meta) Append(dst []byte) []byte {
 	format := m.format()
 	dst = append(dst, format)
@@ -262,7 +271,7 @@ func (m *Meta) Append(dst []byte) []byte {
 func DecodeMeta(b []byte) (Meta, error) {
 	r := codec.Reader{Rest: b}
 	format := r.Byte()
-	if format < metaFirst || format > metaSeventh {
+	if format < metaFirst || format > metaEighth {
 		return Meta{}, storage.Errorf(storage.Corrupt, "meta: unknown format %d", format)
 	}
 	m := Meta{Level: command.FirstLevel, Group: r.Uvarint(), Table: string(r.Bytes()), Lo: r.BytesOrNil()}
@@ -316,6 +325,7 @@ func DecodeMeta(b []byte) (Meta, error) {
 	if format >= metaSeventh {
 		m.Dropped.read(&r)
 	}
+	m.Emptied = format == metaEighth
 	if err := r.End("meta"); err != nil {
 		return Meta{}, err
 	}
@@ -333,7 +343,7 @@ func readParts(r *codec.Reader, format byte) (parts byte) {
 		parts = metaSettings
 	case metaFourth, metaFifth:
 		parts = metaSettings | metaCounts
-	case metaSixth, metaSeventh:
+	case metaSixth, metaSeventh, metaEighth:
 		parts = r.Byte()
 		if parts&(metaSettings|metaCounts) == metaCounts {
 			r.Fail("unknown parts")
@@ -386,8 +396,10 @@ func ReadMeta(view *engine.View, ks Keyspace, group uint64) (Meta, error) {
 // HasIndexes reports whether the partition has a secondary index.
 func (m *Meta) HasIndexes() bool { return m.Settings != nil && len(m.Settings.Indexes) > 0 }
 
-// HasVectors reports whether the partition's table has a vector index.
-func (m *Meta) HasVectors() bool { return m.Settings != nil && len(m.Settings.Vectors) > 0 }
+// HasVectors reports whether the partition's table has a vector index. An emptied partition has none.
+func (m *Meta) HasVectors() bool {
+	return m.Settings != nil && len(m.Settings.Vectors) > 0 && !m.Emptied
+}
 
 // HasLocalIndex reports whether the partition has an LSI.
 func (m *Meta) HasLocalIndex() bool {

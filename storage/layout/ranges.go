@@ -34,7 +34,7 @@ func SectionRange(ks Keyspace, section byte, m *Meta) (lo, hi []byte) {
 		lo = GroupPrefix(ks, section, m.Group)
 		return lo, PrefixEnd(lo)
 	}
-	if m.Retired() {
+	if m.Retired() || m.Emptied && HoldsItemData(section) {
 		return lo, lo
 	}
 	return lo, hi
@@ -62,6 +62,9 @@ func (m *Meta) SkipKeyedTokens(token []byte) []byte {
 // Owns reports whether an engine key within SectionRange belongs to this partition rather than to
 // another group in the keyspace.
 func (m *Meta) Owns(key []byte) bool {
+	if m.Emptied && HoldsItemData(key[KeyspaceSize]) {
+		return false
+	}
 	switch key[KeyspaceSize] {
 	case TTLQueue:
 		return m.Contains(key[PrefixSize+8:])

@@ -331,6 +331,10 @@ func (a *applier) execute(c *command.Command, prior []byte, res *command.Result)
 		res.Err = errRetired()
 		return nil
 	}
+	if a.meta.Emptied && !admitEmptied(c.Kind) {
+		res.Err = errFenced()
+		return nil
+	}
 	switch c.Kind {
 	case command.Transact:
 		if res.Err = a.checkOps(c.Ops); res.Err != nil {
@@ -358,6 +362,9 @@ func (a *applier) execute(c *command.Command, prior []byte, res *command.Result)
 		return a.journal.ExecuteCursor(&a.meta, c.Cursor, res)
 	case command.Trim:
 		return a.applyTrim(c.Trim, res)
+	case command.PurgeItems:
+		a.empty(res)
+		return nil
 	case command.Import:
 		return a.applyImport(c.Import, res)
 	case command.ImportTokens:

@@ -73,9 +73,9 @@ func (p *Partition) ReadOnlyFences() (names []string) {
 // noteFences derives the effect of the fences from the consumers. A read fence takes effect before
 // the commit, for which consistent reads wait.
 func (a *applier) noteFences() {
-	a.fenced, a.handingOver, a.readOnly = false, false, ""
+	a.fenced, a.handingOver, a.readOnly = a.meta.Emptied, false, ""
 	_, a.recovering = a.consumers[RecoveryFence]
-	reads := false
+	reads := a.meta.Emptied
 	for name := range a.consumers {
 		if strings.HasPrefix(name, ReadOnlyFencePrefix) {
 			a.readOnly = max(a.readOnly, name)

@@ -158,7 +158,7 @@ type strayCursor struct {
 // returns ErrScanIncomplete if it has found none yet, but there may be some.
 func (p *Partition) Strays(limit int) ([][]byte, error) {
 	m := p.meta.Load()
-	if err := p.usable(); err != nil || m.Retired() {
+	if err := p.usable(); err != nil || m.Retired() || m.Emptied {
 		return nil, err
 	}
 	view := p.engine.View()

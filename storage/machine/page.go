@@ -120,7 +120,7 @@ func (p *Partition) bounds(r *PageRequest) (lo, hi []byte) {
 	if r.Hi != nil && (high == nil || bytes.Compare(r.Hi, high) < 0) {
 		high = r.Hi
 	}
-	if high != nil && bytes.Compare(low, high) >= 0 {
+	if m.Emptied || high != nil && bytes.Compare(low, high) >= 0 {
 		return nil, nil
 	}
 	lo = layout.ItemKey(p.ks, low)

@@ -201,9 +201,12 @@ func (a *applier) retire() {
 	}
 }
 
-// commitBatch commits the working batch, and registers the children if it holds a split.
+// commitBatch commits the working batch, and tells the registry if it splits or empties the partition.
 func (a *applier) commitBatch() error {
 	p := a.p
+	if a.meta.Emptied && !p.meta.Load().Emptied && p.registry != nil {
+		return p.registry.CommitEmptied(&a.batch, p.ks, p.group)
+	}
 	if !a.meta.Retired() || p.retired.Load() {
 		return p.engine.Commit(&a.batch)
 	}

@@ -96,6 +96,9 @@ func (r *Registry) PrepareLoss(l Loss) error {
 			continue
 		}
 		r.mu.garbage[d] = nil // keys may reappear before the resume key
+		if d.itemsOnly {
+			continue // the Meta is that of a peer
+		}
 		if err := r.rewriteGarbageMeta(&b, d); err != nil {
 			return err
 		}

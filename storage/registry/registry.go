@@ -22,6 +22,7 @@ import (
 //
 //	0 u64 | 'd' | keyspace u64              → empty: the keyspace is garbage
 //	0 u64 | 'd' | keyspace u64 | group u64  → empty: the group's keys in it are garbage
+//	0 u64 | 'd' | keyspace u64 | group u64 | 'i' → empty: its item data is, from command.LevelPurgeItems on
 //	0 u64 | 'k'                             → u64: the next keyspace
 //	0 u64 | 'p' | group u64                 → format u8 1 | replica u64 | keyspace u64 | flags u8
 //	0 u64 | 't' | group u64 | replica u64   → empty: the peer was destroyed
@@ -60,6 +61,8 @@ type Registry struct {
 		destroyed map[[2]uint64]struct{} // group, replica
 		// garbage maps what Sweep must delete to the key at which it resumes.
 		garbage map[garbage][]byte
+		// dropped is the garbage that Drop is done with.
+		dropped map[garbage]bool
 		// installing lists keyspaces that are receiving a snapshot. They count as garbage until it is
 		// complete, but Sweep skips them.
 		installing map[layout.Keyspace]uint64 // to group
@@ -77,6 +80,7 @@ func Open(e *engine.Engine) (*Registry, error) {
 	r.mu.peers = make(map[uint64]Peer)
 	r.mu.destroyed = make(map[[2]uint64]struct{})
 	r.mu.garbage = make(map[garbage][]byte)
+	r.mu.dropped = make(map[garbage]bool)
 	r.mu.installing = make(map[layout.Keyspace]uint64)
 	r.mu.suspended = make(map[uint64]layout.Keyspace)
 	r.mu.received = make(map[layout.Keyspace]uint64)
@@ -107,6 +111,9 @@ func (r *Registry) load(key, value []byte) error {
 		d := garbage{keyspace: layout.Keyspace(k.Uint64())}
 		if len(k.Rest) > 0 {
 			d.group = k.Uint64()
+		}
+		if d.itemsOnly = len(k.Rest) > 0; d.itemsOnly && k.Byte() != layout.Items {
+			k.Fail("unknown kind of garbage")
 		}
 		r.mu.garbage[d] = nil
 	case registryNext:

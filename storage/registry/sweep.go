@@ -16,6 +16,8 @@ import (
 type garbage struct {
 	keyspace layout.Keyspace
 	group    uint64 // 0 for the whole keyspace
+	// itemsOnly restricts it to the item data of an emptied partition, whose peer remains.
+	itemsOnly bool
 }
 
 // key returns the registry key that records d.
@@ -23,7 +25,11 @@ func (d garbage) key() []byte {
 	if d.group == 0 {
 		return registryKey(registryGarbage, uint64(d.keyspace))
 	}
-	return registryKey(registryGarbage, uint64(d.keyspace), d.group)
+	key := registryKey(registryGarbage, uint64(d.keyspace), d.group)
+	if d.itemsOnly {
+		key = append(key, layout.Items)
+	}
+	return key
 }
 
 // garbageOf returns what must be deleted when a peer leaves its keyspace. It reads nothing, because the
@@ -31,7 +37,7 @@ func (d garbage) key() []byte {
 func (r *Registry) garbageOf(p Peer) garbage {
 	for _, other := range r.mu.peers {
 		if other.Keyspace == p.Keyspace && other.Group != p.Group {
-			return garbage{p.Keyspace, p.Group}
+			return garbage{keyspace: p.Keyspace, group: p.Group}
 		}
 	}
 	return garbage{keyspace: p.Keyspace}
@@ -57,6 +63,10 @@ func (d garbage) spans(view *engine.View) ([]span, error) {
 		return nil, err
 	}
 	sections := layout.ReplicatedSections()
+	if d.itemsOnly {
+		sections = slices.DeleteFunc(sections, func(section byte) bool { return !m.Emptied || !layout.HoldsItemData(section) })
+	}
+	m.Emptied = false // for the ranges that the items had
 	all := make([]span, len(sections))
 	for i, section := range sections {
 		all[i].owner = &m
@@ -89,7 +99,7 @@ func (r *Registry) Sweep(limit int) (more bool, err error) {
 	}
 	gone := !step.exhausted()
 	if gone {
-		if d.group != 0 {
+		if d.group != 0 && !d.itemsOnly {
 			b.Delete(layout.MetaKey(d.keyspace, d.group))
 		}
 		b.Delete(d.key())
@@ -101,6 +111,7 @@ func (r *Registry) Sweep(limit int) (more bool, err error) {
 	defer r.mu.Unlock()
 	if gone {
 		delete(r.mu.garbage, d)
+		delete(r.mu.dropped, d)
 		delete(r.mu.received, d.keyspace)
 	} else {
 		r.mu.garbage[d] = step.next
@@ -149,7 +160,10 @@ func (r *Registry) nextGarbage() (garbage, []byte, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	inOrder := func(a, b garbage) int {
-		return cmp.Or(cmp.Compare(a.keyspace, b.keyspace), cmp.Compare(a.group, b.group))
+		if order := cmp.Or(cmp.Compare(a.keyspace, b.keyspace), cmp.Compare(a.group, b.group)); order != 0 {
+			return order
+		}
+		return bytes.Compare(a.key(), b.key())
 	}
 	for _, d := range slices.SortedFunc(maps.Keys(r.mu.garbage), inOrder) {
 		if _, busy := r.mu.installing[d.keyspace]; !busy {

@@ -45,8 +45,18 @@ func (w *worker) emptyDeleted(ctx context.Context) (bool, error) {
 	for _, c := range m.Journal().Consumers { // they must not see the deletions either
 		cmds = append(cmds, command.Command{Kind: command.Journal, Journal: &command.JournalRequest{Op: command.JournalRemove, Region: c.Region, Name: c.Name}})
 	}
-	if _, err := w.propose(ctx, cmds...); err != nil || m.Retired() || m.Meta().Items <= w.undeletable {
+	if _, err := w.propose(ctx, cmds...); err != nil || m.Retired() || m.Meta().Emptied {
 		return false, err
+	}
+	if !w.purged && w.opts.Level() >= command.LevelPurgeItems {
+		applied, err := w.propose(ctx, command.Command{Kind: command.PurgeItems})
+		if w.purged = err == nil; err != nil || applied > 0 {
+			return false, err
+		}
+		w.opts.Logger.Info("deleting the items of a deleted table one by one, because a transaction has left locks", "table", w.table.Name, "group", w.id)
+	}
+	if m.Meta().Items <= w.undeletable {
+		return false, nil
 	}
 	if _, err := w.advance(ctx, &w.emptying, command.Command{Kind: command.Delete}); err != nil || !w.emptying.done {
 		return true, err

@@ -33,6 +33,9 @@ func TestDeletedTableRefusesStaleRequests(t *testing.T) {
 				r.change(deleteTable)
 				r.until("an empty partition", func() bool { return r.meta().Items == 0 })
 				r.staysIdle()
+				if got := r.meta().Emptied; got != (tt.level >= command.LevelPurgeItems) {
+					t.Errorf("Emptied = %t", got)
+				}
 
 				put := command.Command{Kind: command.Put, Key: []byte("0"), Item: item.Encode(item.Item{})}
 				if res := r.apply(&put); res.Err == nil || res.Err.Kind != storage.ResourceNotFound {

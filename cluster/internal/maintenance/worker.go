@@ -67,7 +67,9 @@ type worker struct {
 	// emptying is the pass over a deleted table's items, and undeletable how many the last one left.
 	emptying    cursor
 	undeletable int64
-	nextTrim    time.Time
+	// purged says that PurgeItems has been tried.
+	purged   bool
+	nextTrim time.Time
 	// fullSince is since when the partition has refused writes for lack of space.
 	fullSince time.Time
 	evicting  bool
@@ -77,7 +79,7 @@ type worker struct {
 type task struct {
 	name string
 	step func(*worker, context.Context) (more bool, err error)
-	// retired says that a partition needs the task after it has split, too.
+	// retired says that a partition needs the task after it has split or been emptied, too.
 	retired bool
 	class   background.Class
 }
@@ -142,7 +144,7 @@ func (w *worker) run(ctx context.Context) error {
 			if err := w.updateSettings(ctx); err != nil {
 				return fmt.Errorf("apply settings: %w", err)
 			}
-			if !t.retired && w.group.Machine().Retired() {
+			if m := w.group.Machine(); !t.retired && (m.Retired() || m.Meta().Emptied) {
 				continue
 			}
 			if more, err := w.takeTurn(ctx, t, &w.turns[i]); err != nil {

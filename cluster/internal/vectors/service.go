@@ -194,7 +194,7 @@ func (s *Service) observe(c machine.Commit) {
 	switch {
 	case p != nil && c.Meta.Retired():
 		s.splitLocked(p, c)
-	case p == nil || p.settings != c.Meta.Settings:
+	case p == nil || p.settings != c.Meta.Settings || c.Meta.Emptied:
 		s.trackLocked(c.Partition, c.Meta)
 	}
 }

@@ -217,7 +217,7 @@ func (w *worker) follow(b *batch) error {
 		for i := range entries {
 			key := []byte(keys[i])
 			it, err := s.readItem(b.keys[keys[i]], key)
-			if err == nil {
+			if err == nil || errors.Is(err, engine.ErrDropped) { // its peer has left, which is no reason to rebuild the index
 				entries[i], err = entryOf(w.def, key, it, w.long)
 			}
 			if err != nil {
@@ -448,7 +448,7 @@ func (w *worker) reconcile(ks layout.Keyspace, r keyRange) (next []byte, err err
 		}
 		return true, err
 	})
-	if err != nil {
+	if err != nil && !errors.Is(err, engine.ErrDropped) { // as in follow
 		return nil, err
 	}
 	for _, had := range indexed {

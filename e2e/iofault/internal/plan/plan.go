@@ -37,6 +37,8 @@ const (
 	Stalled = "stalled"
 	// Ingested says that the engine ingests an SSTable, and RolledBack that it has undone a flush.
 	Ingested, RolledBack = "ingested", "rolled-back"
+	// Dropped says that it begins to drop a range of keys from the SSTables.
+	Dropped = "dropped"
 )
 
 // Exit codes. Any other but 0 is a crash.

@@ -79,8 +79,11 @@ var phases = map[string]phase{
 			r.check()
 		},
 	},
-	"install": {replicated: true, setup: fillAndClose, work: running(func(r *region) { r.snapshot(subject) })},
-	"send":    {replicated: true, setup: fillAndClose, work: running(func(r *region) { r.snapshot(partner) })},
+	"install": {replicated: true, setup: fillAndClose, work: running(func(r *region) {
+		r.snapshot(subject)
+		time.Sleep(100 * time.Millisecond) // for the drop of the replaced copy
+	})},
+	"send": {replicated: true, setup: fillAndClose, work: running(func(r *region) { r.snapshot(partner) })},
 }
 
 // fill leaves overwritten and deleted items in a lower level, where a lost SSTable would expose them.

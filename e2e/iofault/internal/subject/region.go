@@ -86,10 +86,13 @@ func (r *region) config(i int) node.Config {
 	if r.run.Encrypted {
 		c.Keys = []seal.Key{{1}}
 	}
-	// The system calls of an ingestion look like those of a flush.
+	// The system calls of an ingestion look like those of a flush, and those of a drop like a compaction's.
 	c.Background = func() func() {
-		if pc, _, _, _ := runtime.Caller(1); strings.HasSuffix(runtime.FuncForPC(pc).Name(), ".ingest") {
+		switch pc, _, _, _ := runtime.Caller(1); filepath.Ext(runtime.FuncForPC(pc).Name()) {
+		case ".ingest":
 			r.event(plan.Ingested)
+		case ".dropFromTables":
+			r.event(plan.Dropped)
 		}
 		return func() {}
 	}
