@@ -149,6 +149,7 @@ type Engine struct {
 	ingesting  chan struct{}
 	ingestions atomic.Uint64
 	compactors compactors
+	skips      skipTracker
 
 	// repairing admits one repair of the damaged files at a time. discards is the end of their list.
 	damaged   damagedFiles
@@ -188,6 +189,7 @@ func Open(opts Options) (*Engine, error) {
 	e.ingesting, e.repairing = make(chan struct{}, 1), make(chan struct{}, 1)
 	e.discards.Store(new(discard))
 	e.compactors.init()
+	e.skips.noted = make(chan struct{}, 1)
 	e.initStall()
 	e.mu.active = newDelta(0)
 	e.room = sync.NewCond(&e.mu)
@@ -222,6 +224,7 @@ func Open(opts Options) (*Engine, error) {
 		e.updateLevel0Debt()
 	}
 	e.startFlusher()
+	e.compactors.done.Go(e.runCleanup)
 	for range e.plan.compactors {
 		e.compactors.done.Go(e.runCompactions)
 	}

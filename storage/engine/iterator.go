@@ -13,20 +13,23 @@ import (
 // Iterate returns an iterator over the keys in [lo, hi), from the greatest down
 // if reverse is set. A nil hi means no end.
 func (v *View) Iterate(lo, hi []byte, reverse bool) *Iterator {
-	return v.iterate(lo, hi, reverse, math.MaxInt)
+	return v.IteratePage(lo, hi, reverse, math.MaxInt)
 }
 
-// ErrSkipLimit ends an iterator of IterateBounded.
+// ErrSkipLimit ends an iterator of IterateBounded or IteratePage.
 var ErrSkipLimit = errors.New("engine: the iterator has skipped too many deletions and old versions")
 
-// IterateBounded is Iterate in ascending order, with a bound on its work. It ends with ErrSkipLimit
-// rather than skip more than maxSkipped deletions and old versions. Their number depends on
-// compactions, so peers reach the limit at different keys.
+// IterateBounded is IteratePage in ascending order.
 func (v *View) IterateBounded(lo, hi []byte, maxSkipped int) *Iterator {
-	return v.iterate(lo, hi, false, maxSkipped)
+	return v.IteratePage(lo, hi, false, maxSkipped)
 }
 
-func (v *View) iterate(lo, hi []byte, reverse bool, maxSkipped int) *Iterator {
+// IteratePage is Iterate with a bound on its work. It ends with ErrSkipLimit once it has skipped more than
+// maxSkipped deletions and old versions. Key is then the last key that it has returned or found deleted. There
+// always is one, so a caller that resumes after it makes progress.
+//
+// The number of skips depends on compactions, so peers reach the limit at different keys.
+func (v *View) IteratePage(lo, hi []byte, reverse bool, maxSkipped int) *Iterator {
 	if v.closed {
 		return &Iterator{err: ErrClosed}
 	}
@@ -36,7 +39,7 @@ func (v *View) iterate(lo, hi []byte, reverse bool, maxSkipped int) *Iterator {
 	if bytes.Compare(lo, hi) >= 0 {
 		return &Iterator{}
 	}
-	i := &Iterator{engine: v.engine, lo: lo, hi: hi, reverse: reverse, maxSkipped: maxSkipped}
+	i := &Iterator{engine: v.engine, ts: v.ts, lo: lo, hi: hi, reverse: reverse, maxSkipped: maxSkipped}
 	for _, l := range v.layers {
 		c := newCursor(l)
 		if c.seek(i); c.at != nil {
@@ -66,16 +69,18 @@ func (e *Engine) scan(s lsm.Scan) lsm.Iterator {
 // It merges the flushed versions with a cursor in each layer that has anything in the range.
 type Iterator struct {
 	engine  *Engine
+	ts      uint64
 	lo, hi  []byte
 	reverse bool
 	// skipped counts the deletions and old versions.
 	skipped, maxSkipped int
+	run                 skipRun
 	err                 error
 
 	// base has the flushed versions. It stands at version, which is nil at its end.
 	base    lsm.Iterator
 	version *lsm.Entry
-	// stored is a copy of the visible version of base's current key, if inBase.
+	// stored is a copy of the visible version of base's current key, if inBase. It may be a deletion.
 	stored  lsm.Entry
 	inBase  bool
 	started bool
@@ -91,27 +96,23 @@ func (i *Iterator) Next() bool {
 	if i.err != nil || i.base == nil {
 		return false
 	}
-	if len(i.cursors) == 0 {
-		i.nextBase()
-		return i.inBase
-	}
-	for i.step() && i.err == nil {
-		if i.current == nil || !i.current.deleted {
+	for !i.started || i.skipped <= i.maxSkipped {
+		switch {
+		case !i.step() || i.err != nil:
+			return false
+		case i.current == nil && i.stored.Deleted():
+			i.skipStored(1, i.stored.Version)
+		case i.current == nil || !i.current.deleted:
+			i.noteLive()
 			return true
-		}
-		if !i.maySkip() {
-			break
+		case i.inBase && string(i.stored.Key) == i.current.key:
+			i.skipStored(2, i.ts) // the deletion gets its version when it is flushed
+		default:
+			i.skipUnflushed()
 		}
 	}
+	i.err = ErrSkipLimit
 	return false
-}
-
-// maySkip counts a deletion or an old version, and ends the iteration at the limit.
-func (i *Iterator) maySkip() bool {
-	if i.skipped++; i.skipped > i.maxSkipped {
-		i.err, i.inBase = ErrSkipLimit, false
-	}
-	return i.err == nil
 }
 
 // step moves to the next key that any source has, as the newest of them has
@@ -158,7 +159,7 @@ func (i *Iterator) leave() {
 	}
 }
 
-// nextBase moves base to the newest version of the next key that is not deleted.
+// nextBase moves base to the newest version of the next key.
 func (i *Iterator) nextBase() {
 	// In reverse, base is already past the current key, because its newest version came last.
 	if !i.started || !i.reverse && i.inBase {
@@ -175,13 +176,10 @@ func (i *Iterator) nextBase() {
 func (i *Iterator) findForward() bool {
 	for ; i.version != nil; i.stepBase() {
 		if !bytes.Equal(i.version.Key, i.stored.Key) {
-			if i.copyVersion(); !i.stored.Deleted() {
-				return true
-			}
+			i.copyVersion()
+			return true
 		}
-		if !i.maySkip() {
-			break
-		}
+		i.skipStored(1, i.stored.Version)
 	}
 	return false
 }
@@ -189,15 +187,10 @@ func (i *Iterator) findForward() bool {
 func (i *Iterator) findBackward() bool {
 	for i.version != nil {
 		i.copyVersion()
-		if i.stepBase(); i.err != nil {
-			break
-		}
-		if newest := i.version == nil || !bytes.Equal(i.version.Key, i.stored.Key); newest && !i.stored.Deleted() {
+		if i.stepBase(); i.version == nil || !bytes.Equal(i.version.Key, i.stored.Key) {
 			return true
 		}
-		if !i.maySkip() {
-			break
-		}
+		i.skipStored(1, i.version.Version)
 	}
 	return false
 }
@@ -234,12 +227,16 @@ func (i *Iterator) Value() ([]byte, error) {
 	return value, i.engine.observe(convert("engine.Iterate", err))
 }
 
+// Skipped is the number of deletions and old versions that the iterator has passed.
+func (i *Iterator) Skipped() int { return i.skipped }
+
 // Err is what ended the iteration early, nil if nothing did.
 func (i *Iterator) Err() error { return i.err }
 
 // Close ends the iteration.
 func (i *Iterator) Close() {
 	if i.base != nil {
+		i.endRun()
 		i.base.Close()
 		i.base = nil
 	}

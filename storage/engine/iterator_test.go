@@ -3,6 +3,7 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"testing"
 )
@@ -57,5 +58,53 @@ func TestIterateBounded(t *testing.T) {
 				it.Close()
 			}
 		})
+	}
+}
+
+// The keys have more versions than the smaller limits, and the delta has live keys among flushed deletions.
+func TestIteratePageResumes(t *testing.T) {
+	e := open(t, Options{Dir: t.TempDir(), Sync: skipSync})
+	live := map[string]bool{}
+	for round, step := range []int{1, 1, 1, 1, 2, 3, 5} {
+		checkpoint(t, e)
+		var b Batch
+		for i := 0; i < 60; i += step {
+			key := fmt.Sprintf("k%02d", i)
+			if live[key] = true; round < 4 || i%4 == 0 && round == 6 {
+				b.Put([]byte(key))
+			} else {
+				b.Delete([]byte(key))
+				delete(live, key)
+			}
+		}
+		if err := e.Commit(&b); err != nil {
+			t.Fatal(err)
+		}
+	}
+	v := e.View()
+	defer v.Close()
+	want := slices.Sorted(maps.Keys(live))
+	for _, reverse := range []bool{false, true} {
+		for limit := range 30 {
+			var got []string
+			for lo, hi, more := []byte("k"), []byte("l"), true; more; {
+				it := v.IteratePage(lo, hi, reverse, limit)
+				for it.Next() {
+					got = append(got, string(it.Key()))
+				}
+				if more = errors.Is(it.Err(), ErrSkipLimit); reverse {
+					hi = slices.Clone(it.Key())
+				} else {
+					lo = append(slices.Clone(it.Key()), 0)
+				}
+				if it.Close(); it.Skipped() > limit+7 || more && it.Skipped() <= limit {
+					t.Fatalf("%d skips with a limit of %d", it.Skipped(), limit)
+				}
+			}
+			if !slices.Equal(got, want) {
+				t.Fatalf("reverse %v, limit %d: %v, want %v", reverse, limit, got, want)
+			}
+		}
+		slices.Reverse(want)
 	}
 }

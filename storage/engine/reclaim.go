@@ -101,11 +101,17 @@ func (e *Engine) viewPersists() bool {
 	defer e.views.Unlock()
 	r := &e.reclaimer
 	persists := e.views.open[r.oldestView] > 0
-	r.oldestView = math.MaxUint64
-	for ts := range e.views.open {
-		r.oldestView = min(r.oldestView, ts)
-	}
+	r.oldestView = e.oldestViewLocked()
 	return persists
+}
+
+// oldestViewLocked returns the timestamp of the oldest View, or the greatest one if none is open.
+func (e *Engine) oldestViewLocked() uint64 {
+	oldest := uint64(math.MaxUint64)
+	for ts := range e.views.open {
+		oldest = min(oldest, ts)
+	}
+	return oldest
 }
 
 // idle reports whether the store has been quiet for long enough to rewrite mostly live data.
