@@ -45,6 +45,8 @@ const (
 	flagIncluded
 	// flagMetadata says that a state ends with its merge metadata and version vector, from cluster version 10 on.
 	flagMetadata
+	// flagGarbage says that a page has Page.Garbage. It is set only if the request had a limit.
+	flagGarbage
 )
 
 func appendGet(dst, key []byte, consistent bool) []byte {
@@ -104,7 +106,7 @@ func appendPageRequest(dst []byte, q machine.PageRequest, flags byte) []byte {
 		projection = e.Projection(nil, q.Projection)
 	}
 	dst = codec.AppendBytes(codec.AppendBytes(dst, filter), projection)
-	if q.Index == 0 {
+	if q.Index == 0 && q.MaxGarbage == 0 {
 		return dst // as nodes expect it that know no indexes
 	}
 	var view []byte
@@ -112,10 +114,14 @@ func appendPageRequest(dst []byte, q machine.PageRequest, flags byte) []byte {
 		view = e.Projection(nil, q.View)
 	}
 	dst = codec.AppendBytes(binary.AppendUvarint(dst, uint64(q.Index)), view)
-	if len(q.Include) == 0 {
+	if len(q.Include) == 0 && q.MaxGarbage == 0 {
 		return dst
 	}
-	return appendGroups(dst, q.Include) // earlier releases ignore it, and answer for one group
+	dst = appendGroups(dst, q.Include) // earlier releases ignore it, and answer for one group
+	if q.MaxGarbage == 0 {
+		return dst
+	}
+	return binary.AppendUvarint(dst, uint64(q.MaxGarbage))
 }
 
 func appendGroups(dst []byte, groups []uint64) []byte {
@@ -152,6 +158,9 @@ func decodePageRequest(b []byte) (q machine.PageRequest, flags byte, err error) 
 	if len(r.Rest) > 0 {
 		q.Include = readGroups(&r)
 	}
+	if len(r.Rest) > 0 {
+		q.MaxGarbage = int(r.Uvarint())
+	}
 	if err := r.Err(message); err != nil {
 		return q, 0, err
 	}
@@ -178,9 +187,12 @@ func decodeProjection(d *expr.Decoder, b []byte) (*expr.Projection, error) {
 }
 
 func appendPage(dst []byte, p machine.Page) []byte {
-	dst = append(dst, flagIf(p.More, flagMore)|flagIf(len(p.Included) > 0, flagIncluded))
+	dst = append(dst, flagIf(p.More, flagMore)|flagIf(len(p.Included) > 0, flagIncluded)|flagIf(p.Garbage > 0, flagGarbage))
 	if len(p.Included) > 0 {
 		dst = appendGroups(dst, p.Included)
+	}
+	if p.Garbage > 0 {
+		dst = binary.AppendUvarint(dst, uint64(p.Garbage))
 	}
 	dst = binary.AppendUvarint(dst, uint64(p.Count))
 	dst = binary.AppendUvarint(dst, uint64(p.Scanned))
@@ -206,6 +218,9 @@ func decodePage(b []byte) (machine.Page, error) {
 	flags := r.Byte()
 	if p.More = flags&flagMore != 0; flags&flagIncluded != 0 {
 		p.Included = readGroups(&r)
+	}
+	if flags&flagGarbage != 0 {
+		p.Garbage = int(r.Uvarint())
 	}
 	p.Count = int(r.Uvarint())
 	p.Scanned = int(r.Uvarint())

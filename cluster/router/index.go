@@ -63,7 +63,11 @@ func (r *Router) mergedPage(ctx context.Context, t *catalog.Table, req machine.P
 	if err := m.start(r.batches(partitions, consistent), req.Lo, req.Hi); err != nil {
 		return machine.Page{}, err
 	}
-	return machine.Select(req, m.take)
+	page, err := machine.Select(req, m.take)
+	if page.Garbage = m.garbage; m.stoppedAt != nil {
+		page.More, page.Last = true, m.stoppedAt
+	}
+	return page, err
 }
 
 // batches groups the partitions that one node can read in one scan: those with a peer on this node,
@@ -129,6 +133,9 @@ func chunkRequest(req machine.PageRequest, some, n int) machine.PageRequest {
 		req.Limit = min(req.Limit, req.Limit/n*some+req.Limit%n*some/n+minChunkItems)
 	}
 	req.MaxBytes = max(req.MaxBytes/n*some, minChunkBytes)
+	if req.MaxGarbage > 0 {
+		req.MaxGarbage = max(req.MaxGarbage/n*some, 1)
+	}
 	return req
 }
 
@@ -140,8 +147,10 @@ type indexIterator struct {
 	// ready buffers entries already read. more is set if the partitions have further entries.
 	ready []machine.Stored
 	more  bool
-	// last is how far they were scanned. After a split, that may be a sibling's entry.
+	// last is how far they were scanned. After a split, that may be a sibling's entry. It may also be a deleted one.
 	last []byte
+	// garbage is that of the last chunk.
+	garbage int
 }
 
 // position returns the key of the next entry if it has been read, and otherwise a key that it follows.
@@ -158,6 +167,9 @@ type merger struct {
 	request    machine.PageRequest
 	partitions int
 	sources    []*indexIterator
+	// garbage is the sum over all chunks. stoppedAt is how far all sources were merged, if that has ended the page.
+	garbage   int
+	stoppedAt []byte
 }
 
 // start adds a source for each batch, and reads their first chunks concurrently.
@@ -181,6 +193,9 @@ func (m *merger) fill(sources ...*indexIterator) error {
 	}
 	omitted[0], errs[0] = m.readChunk(sources[0])
 	wg.Wait()
+	for _, s := range sources {
+		m.garbage += s.garbage
+	}
 	rest := slices.Concat(omitted...)
 	if err := cmp.Or(errs...); err != nil || len(rest) == 0 {
 		return err
@@ -199,7 +214,7 @@ func (m *merger) readChunk(s *indexIterator) (omitted []*catalog.Partition, err 
 	if err != nil {
 		return nil, err
 	}
-	s.ready, s.more, s.last = page.Stored, page.More, page.Last
+	s.ready, s.more, s.last, s.garbage = page.Stored, page.More, page.Last, page.Garbage
 	if s.more && page.Last == nil {
 		return nil, storage.Errorf(storage.Internal, "a page of an index has more but no last key")
 	}
@@ -241,6 +256,10 @@ func (m *merger) take() (machine.Stored, bool, error) {
 			next := first.ready[0]
 			first.ready = first.ready[1:]
 			return next, true, nil
+		}
+		if m.garbage > m.request.MaxGarbage {
+			m.stoppedAt = first.last
+			return machine.Stored{}, false, nil
 		}
 		if err := m.fill(first); err != nil {
 			return machine.Stored{}, false, err

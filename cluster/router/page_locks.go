@@ -33,7 +33,7 @@ func (r *Router) partPage(ctx context.Context, t *catalog.Table, p *catalog.Part
 // have shrunk. That can repeat without end, so it resolves the range of the largest possible page, and stays within it.
 func (r *Router) resolvedPage(ctx context.Context, t *catalog.Table, p *catalog.Partition, req machine.PageRequest) (machine.Page, error) {
 	target := r.target(p)
-	largest := machine.PageRequest{Lo: req.Lo, Hi: req.Hi, Reverse: req.Reverse, CountOnly: true, MaxBytes: machine.MaxPageBytes}
+	largest := machine.PageRequest{Lo: req.Lo, Hi: req.Hi, Reverse: req.Reverse, CountOnly: true, MaxBytes: machine.MaxPageBytes, MaxGarbage: req.MaxGarbage}
 	resolved, err := r.dispatcher.Page(ctx, target, largest, true)
 	if err == nil {
 		_, err = r.resolveLocks(ctx, t, resolved.Locks)

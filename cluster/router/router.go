@@ -333,6 +333,7 @@ func (r *Router) Page(ctx context.Context, t *catalog.Table, req machine.PageReq
 		total.Count += part.Count
 		total.Scanned += part.Scanned
 		total.ScannedBytes += part.ScannedBytes
+		total.Garbage += part.Garbage
 		if part.Last != nil {
 			total.Last = part.Last
 		}
@@ -342,6 +343,7 @@ func (r *Router) Page(ctx context.Context, t *catalog.Table, req machine.PageReq
 			total.More = true
 			return total, nil
 		}
+		req.SpendGarbage(part.Garbage) // if none is left, the next garbage ends the page
 		if !advance(&req, p) {
 			return total, nil
 		}

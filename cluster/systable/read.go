@@ -160,6 +160,7 @@ func (t *Table) page(ctx context.Context, req machine.PageRequest) (machine.Page
 	if table == nil {
 		return machine.Page{}, err
 	}
+	req.MaxGarbage = machine.MaxPageGarbage
 	page, err := t.node.Router().Page(ctx, table, req, true)
 	return page, t.explain(err)
 }

@@ -47,7 +47,7 @@ func (a *apiCall) beginLongRead() (ok bool, err error) {
 func (a *apiCall) firstSlice(ctx context.Context, t *catalog.Table, req machine.PageRequest, consistent bool) (machine.Page, error) {
 	if !a.demand.work.Scan || !a.longReadsWait() {
 		page, err := a.chargedPage(ctx, t, req, consistent)
-		if err != nil || !page.More || req.Limit > 0 && page.Scanned >= req.Limit || !a.longReadsWait() {
+		if err != nil || !page.More || req.Limit > 0 && page.Scanned >= req.Limit || page.Garbage > req.MaxGarbage || !a.longReadsWait() {
 			return page, err
 		}
 		a.memory.Refund(pageFootprint(&page))
@@ -63,7 +63,7 @@ func (a *apiCall) firstSlice(ctx context.Context, t *catalog.Table, req machine.
 func remainder(whole machine.PageRequest, page *machine.Page) (machine.PageRequest, bool) {
 	rest := whole
 	rest.MaxBytes -= page.ScannedBytes
-	if !page.More || rest.MaxBytes <= 0 || rest.Limit > 0 && page.Scanned >= rest.Limit {
+	if !page.More || rest.MaxBytes <= 0 || rest.SpendGarbage(page.Garbage) || rest.Limit > 0 && page.Scanned >= rest.Limit {
 		return rest, false
 	}
 	if rest.Limit > 0 {
@@ -93,6 +93,7 @@ func (a *apiCall) finishPage(ctx context.Context, t *catalog.Table, whole machin
 		page.Count += more.Count
 		page.Scanned += more.Scanned
 		page.ScannedBytes += more.ScannedBytes
+		page.Garbage += more.Garbage
 		page.More = more.More
 		if more.Last != nil {
 			page.Last = more.Last

@@ -350,7 +350,7 @@ func (a *apiCall) page(ctx context.Context, in *pageRequest, v view, keys query.
 	if err := v.show(in, &req); err != nil {
 		return dst, err
 	}
-	req.Lo, req.Hi = keys.Lo, keys.Hi
+	req.Lo, req.Hi, req.MaxGarbage = keys.Lo, keys.Hi, machine.MaxPageGarbage
 	x := pageOf(v, keys.Lo, !in.isQuery, in.consistent.Value)
 	if err := a.admit(&x); err != nil {
 		return dst, err

@@ -233,7 +233,7 @@ func (a *apiCall) selectItems(ctx context.Context, in *executeRequest, dst []byt
 // readSpans reads from a position until the page is full.
 func (a *apiCall) readSpans(ctx context.Context, in *executeRequest, sel *selection, from place) error {
 	req := sel.page
-	req.Limit, req.MaxBytes = int(in.limit.Value), machine.MaxPageBytes
+	req.Limit, req.MaxBytes, req.MaxGarbage = int(in.limit.Value), machine.MaxPageBytes, machine.MaxPageGarbage
 	for i := from.span; i < len(sel.spans); i++ {
 		keys := sel.spans[i].Range
 		if i == from.span && from.after != nil {
@@ -272,7 +272,7 @@ func (a *apiCall) readSpans(ctx context.Context, in *executeRequest, sel *select
 			req.Limit -= page.Scanned
 		}
 		req.MaxBytes -= page.ScannedBytes
-		if in.limit.Set && req.Limit <= 0 || req.MaxBytes <= 0 {
+		if in.limit.Set && req.Limit <= 0 || req.MaxBytes <= 0 || req.SpendGarbage(page.Garbage) {
 			if i+1 < len(sel.spans) {
 				sel.next = &place{span: i + 1}
 			}

@@ -179,7 +179,7 @@ func (p *Partition) changes(view *engine.View, first, next, after uint64, limit 
 
 // recordBefore returns the start of the last record that starts before seq.
 func (p *Partition) recordBefore(view *engine.View, seq uint64) (uint64, error) {
-	it := view.Iterate(layout.ChangeKey(p.ks, p.group, 0), layout.ChangeKey(p.ks, p.group, seq), true)
+	it := view.Iterate(layout.ChangeKey(p.ks, p.group, p.meta.Load().FirstSeq), layout.ChangeKey(p.ks, p.group, seq), true)
 	defer it.Close()
 	if !it.Next() {
 		return 0, it.Err()

@@ -84,7 +84,7 @@ func (p *Partition) Digest(q DigestRequest) (Digest, error) {
 	if lo == nil {
 		return d, p.serving()
 	}
-	it := view.Iterate(lo, hi, false)
+	it := view.IterateBounded(lo, hi, p.garbageLimit)
 	defer it.Close()
 	for keys, size := 0, 0; it.Next(); keys++ {
 		key := it.Key()[layout.PrefixSize:]
@@ -108,7 +108,9 @@ func (p *Partition) Digest(q DigestRequest) (Digest, error) {
 			return Digest{}, err
 		}
 	}
-	if err := p.iterated(it); err != nil {
+	if atGarbageLimit(it) {
+		d.Next = resumeKey(it)[layout.PrefixSize:]
+	} else if err := p.iterated(it); err != nil {
 		return Digest{}, err
 	}
 	return d, p.serving()

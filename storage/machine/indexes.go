@@ -170,7 +170,7 @@ func (p *Partition) Strays(limit int) ([][]byte, error) {
 	if saved := p.strayCursor.Load(); saved != nil && saved.epoch == cursor.epoch {
 		cursor = *saved
 	}
-	scan := ownedScan{view: view, meta: m, limit: limit, skips: p.skipLimit}
+	scan := ownedScan{view: view, meta: m, limit: limit, skips: p.skipLimit, garbage: p.garbageLimit}
 	// Scan only the gaps between the IDs of live indexes.
 	next := layout.AppendSection(nil, p.ks, layout.Indexes)
 	end := layout.PrefixEnd(next)
@@ -219,14 +219,16 @@ type ownedScan struct {
 	meta *Meta
 	// limit bounds keys. skips is how many more keys of other partitions it may pass.
 	limit, skips int
-	keys         [][]byte
-	// first is the first of keys, untrimmed. resume is set if the skips ran out.
+	// garbage is how many deletions and old versions it may pass in a range.
+	garbage int
+	keys    [][]byte
+	// first is the first of keys, untrimmed. resume is set if skips or garbage ran out.
 	first, resume []byte
 }
 
 // collect adds the keys in a range, without their first trim bytes.
 func (s *ownedScan) collect(lo, hi []byte, trim int) error {
-	it := s.view.Iterate(lo, hi, false)
+	it := s.view.IterateBounded(lo, hi, s.garbage)
 	defer it.Close()
 	for len(s.keys) < s.limit && s.resume == nil && it.Next() {
 		switch {
@@ -240,6 +242,10 @@ func (s *ownedScan) collect(lo, hi []byte, trim int) error {
 		default:
 			s.resume = slices.Clone(it.Key())
 		}
+	}
+	if atGarbageLimit(it) {
+		s.resume = resumeKey(it)
+		return nil
 	}
 	return it.Err()
 }

@@ -90,23 +90,25 @@ func (s *keyspaceScan) owner() *Partition {
 
 // scanIndexes fills a page from the entries of p and others, with one iterator for each keyspace.
 func (p *Partition) scanIndexes(view *engine.View, r *PageRequest, b *pageBuilder, others []*Partition) error {
-	// pending has the scans that are at an entry, the next one last.
+	// pending has the scans that are at an entry or have stopped at one, the next one last.
 	var pending []*keyspaceScan
 	advance := func(s *keyspaceScan) error {
-		if !s.Next() {
+		if !s.Next() && !atGarbageLimit(s.Iterator) {
 			return p.iterated(s.Iterator)
 		}
 		i := sort.Search(len(pending), func(i int) bool { return (bytes.Compare(pending[i].entry(), s.entry()) < 0) != r.Reverse })
 		pending = slices.Insert(pending, i, s)
 		return nil
 	}
-	for _, owners := range byKeyspace(p, others) {
+	keyspaces := byKeyspace(p, others)
+	maxGarbage := p.garbageLimitOf(r) / len(keyspaces)
+	for _, owners := range keyspaces {
 		lo, hi := layout.IndexKey(owners[0].ks, r.Index, r.Lo), layout.IndexKey(owners[0].ks, r.Index, r.Hi)
 		if len(r.Hi) == 0 {
 			hi = layout.PrefixEnd(hi)
 		}
-		s := &keyspaceScan{Iterator: view.Iterate(lo, hi, r.Reverse), owners: owners, lo: lo, hi: hi}
-		defer s.Close()
+		s := &keyspaceScan{Iterator: view.IteratePage(lo, hi, r.Reverse, maxGarbage), owners: owners, lo: lo, hi: hi}
+		defer b.closeIterator(s.Iterator)
 		if err := advance(s); err != nil {
 			return err
 		}
@@ -115,9 +117,14 @@ func (p *Partition) scanIndexes(view *engine.View, r *PageRequest, b *pageBuilde
 	if r.Limit > 0 && r.Limit < skips/skipsPerEntry {
 		skips = r.Limit * skipsPerEntry
 	}
-	for len(pending) > 0 {
+	var end []byte // where the first scan has stopped
+	for len(pending) > 0 && (end == nil || hasEntry(pending, end)) {
 		s := pending[len(pending)-1]
 		pending = pending[:len(pending)-1]
+		if atGarbageLimit(s.Iterator) {
+			end = slices.Clone(s.entry())
+			continue
+		}
 		if owner := s.owner(); owner != nil {
 			s.readAhead(view, r.Reverse, cmp.Or(r.Limit, math.MaxInt)-b.page.Scanned-1)
 			stored, err := owner.indexedItem(view, s.entry(), r)
@@ -136,6 +143,9 @@ func (p *Partition) scanIndexes(view *engine.View, r *PageRequest, b *pageBuilde
 		if err := advance(s); err != nil {
 			return err
 		}
+	}
+	if end != nil {
+		b.page.Last, b.page.More = end, true
 	}
 	return nil
 }

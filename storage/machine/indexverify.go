@@ -44,7 +44,7 @@ func (p *Partition) Compare(from []byte, limit int) (Compared, error) {
 	if m.Settings == nil || !m.Settings.Noted {
 		return Compared{}, storage.Errorf(storage.Unavailable, "the partition is still backfilling its indexes; retry when the backfill has finished")
 	}
-	c := indexVerifier{ks: p.ks, region: p.region, view: view, meta: &m, limit: limit, skips: p.skipLimit}
+	c := indexVerifier{ks: p.ks, region: p.region, view: view, meta: &m, limit: limit, skips: p.skipLimit, garbage: p.garbageLimit}
 	if len(from) == 0 || from[0] == layout.Items {
 		err = c.scan(layout.Items, from, c.checkItem)
 		from = nil
@@ -68,7 +68,9 @@ type indexVerifier struct {
 	limit, size int
 	// skips is how many more keys of other partitions it may pass.
 	skips int
-	found Compared
+	// garbage is how many deletions and old versions it may pass in a section.
+	garbage int
+	found   Compared
 }
 
 // scan calls check for each key of a section until a limit is reached.
@@ -77,7 +79,7 @@ func (c *indexVerifier) scan(section byte, from []byte, check func(key, value []
 	if start := append(layout.KeyspacePrefix(c.ks), from...); bytes.Compare(start, lo) > 0 {
 		lo = start
 	}
-	it := c.view.Iterate(lo, hi, false)
+	it := c.view.IterateBounded(lo, hi, c.garbage)
 	defer it.Close()
 	for it.Next() {
 		owned := c.meta.Owns(it.Key())
@@ -97,6 +99,10 @@ func (c *indexVerifier) scan(section byte, from []byte, check func(key, value []
 		if err := check(it.Key(), value); err != nil {
 			return err
 		}
+	}
+	if atGarbageLimit(it) {
+		c.found.Next = resumeKey(it)[layout.KeyspaceSize:]
+		return nil
 	}
 	return it.Err()
 }

@@ -164,6 +164,10 @@ type PageRequest struct {
 	// Verified says that the page is for a backup, and must come from a peer whose items match their
 	// counts. The node that answers sees to that; a Partition ignores it.
 	Verified bool
+	// MaxGarbage ends the page once it has passed more deletions and old versions in the store. It may then be
+	// empty, and Last a deleted key. 0 means MaxPageGarbage with WithTombstones, and otherwise no limit, because
+	// some callers read only one page. Nodes of earlier releases ignore it.
+	MaxGarbage int
 }
 
 // Page is the answer to a PageRequest.
@@ -186,6 +190,8 @@ type Page struct {
 	Included []uint64
 	// Skipped is how many index entries of other partitions were passed. It is not sent to other nodes.
 	Skipped int
+	// Garbage is how many deletions and old versions were passed, if the request set MaxGarbage. It differs between peers.
+	Garbage int
 }
 
 // Faults makes the machine wrong on purpose, so that the simulator can prove

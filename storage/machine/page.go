@@ -74,8 +74,8 @@ func (p *Partition) scanItems(view *engine.View, r *PageRequest, b *pageBuilder)
 	if lo == nil {
 		return nil
 	}
-	it := view.Iterate(lo, hi, r.Reverse)
-	defer it.Close()
+	it := view.IteratePage(lo, hi, r.Reverse, p.garbageLimitOf(r))
+	defer b.closeIterator(it)
 	for !b.page.More && it.Next() {
 		value, err := it.Value()
 		if err != nil {
@@ -88,6 +88,10 @@ func (p *Partition) scanItems(view *engine.View, r *PageRequest, b *pageBuilder)
 		if err := b.add(it.Key()[layout.PrefixSize:], &s); err != nil {
 			return err
 		}
+	}
+	if atGarbageLimit(it) {
+		b.page.Last, b.page.More = bytes.Clone(it.Key()[layout.PrefixSize:]), true
+		return nil
 	}
 	return p.iterated(it)
 }

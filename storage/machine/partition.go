@@ -50,6 +50,8 @@ type Partition struct {
 	strayCursor atomic.Pointer[strayCursor]
 	// skipLimit is maxSkippedKeys, except in tests.
 	skipLimit int
+	// garbageLimit is MaxPageGarbage, except in tests.
+	garbageLimit int
 	// deletions gives absent keys a version, for GetAll.
 	deletions recentDeletions
 
@@ -92,6 +94,7 @@ func Open(e *engine.Engine, ks Keyspace, group uint64, region string) (*Partitio
 		return nil, fmt.Errorf("machine: sessions of group %d: %w", group, err)
 	}
 	p := &Partition{engine: e, ks: ks, group: group, region: region, journal: journal.New(e, ks, group), skipLimit: maxSkippedKeys}
+	p.garbageLimit = MaxPageGarbage
 	p.retired.Store(m.Retired())
 	p.meta.Store(&m)
 	p.deletions.floor = m.GCFloor

@@ -145,7 +145,7 @@ func (s *keyspaceScan) readAhead(view *engine.View, reverse bool, wanted int) {
 	if reverse {
 		lo, hi = s.lo, slices.Clone(s.Key())
 	}
-	ahead := keyspaceScan{Iterator: view.Iterate(lo, hi, reverse), owners: s.owners}
+	ahead := keyspaceScan{Iterator: view.IteratePage(lo, hi, reverse, s.window*skipsPerEntry), owners: s.owners}
 	defer ahead.Close()
 	want := min(s.window, wanted)
 	for passed := 0; s.prefetched < want && passed < want*skipsPerEntry && ahead.Next(); passed++ {

@@ -116,7 +116,8 @@ func (c *dueCursor) rewind(seconds int64) {
 }
 
 // Due returns up to limit keys whose TTL has passed at nowMillis, earliest first. If other
-// partitions in the keyspace have many due, it may stop early, and the next call resumes there.
+// partitions in the keyspace have many due, or many entries were deleted, it may stop early, and the
+// next call resumes there.
 func (p *Partition) Due(nowMillis int64, limit int) ([][]byte, error) {
 	m := p.meta.Load()
 	if err := p.usable(); err != nil || m.Retired() {
@@ -138,7 +139,7 @@ func (p *Partition) Due(nowMillis int64, limit int) ([][]byte, error) {
 	}
 	view := p.engine.View()
 	defer view.Close()
-	scan := ownedScan{view: view, meta: m, limit: limit, skips: p.skipLimit}
+	scan := ownedScan{view: view, meta: m, limit: limit, skips: p.skipLimit, garbage: p.garbageLimit}
 	if err := scan.collect(c.from, end, layout.PrefixSize+8); err != nil {
 		return nil, p.readError(err)
 	}

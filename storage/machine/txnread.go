@@ -57,33 +57,42 @@ func (p *Partition) unlocked(before uint64) bool {
 // transaction may move any item into the range.
 func (p *Partition) locksOf(view *engine.View, r *PageRequest, page *Page) ([]Lock, error) {
 	m := p.meta.Load()
+	lo, hi := layout.SectionRange(p.ks, layout.Locks, m)
+	if r.Index == 0 { // each finished transaction leaves deletions in the rest of the section
+		from, to := pageRange(r, page)
+		if key := layout.LockKey(p.ks, from); bytes.Compare(key, lo) > 0 {
+			lo = key
+		}
+		if key := layout.LockKey(p.ks, to); to != nil && bytes.Compare(key, hi) < 0 {
+			hi = key
+		}
+	}
+	it := view.Iterate(lo, hi, false)
+	defer it.Close()
 	var found []Lock
-	err := layout.VisitSection(view, p.ks, layout.Locks, m, func(key, value []byte) error {
-		key = key[1:]
-		if r.Index == 0 && !pageCovers(key, r, page) {
-			return nil
+	for it.Next() {
+		value, err := it.Value()
+		if err != nil {
+			return nil, err
 		}
 		i, err := decodeIntent(slices.Clone(value))
-		if err == nil {
-			found = append(found, Lock{Key: slices.Clone(key), ID: i.id, Anchor: i.primary})
+		if err != nil {
+			return nil, err
 		}
-		return err
-	})
-	return found, err
+		found = append(found, Lock{Key: slices.Clone(it.Key()[layout.PrefixSize:]), ID: i.id, Anchor: i.primary})
+	}
+	return found, it.Err()
 }
 
-// pageCovers reports whether key is in the range that a page has read.
-func pageCovers(key []byte, r *PageRequest, page *Page) bool {
-	if bytes.Compare(key, r.Lo) < 0 || r.Hi != nil && bytes.Compare(key, r.Hi) >= 0 {
-		return false
+// pageRange returns the range that a page has read. A nil hi is no bound.
+func pageRange(r *PageRequest, page *Page) (lo, hi []byte) {
+	switch {
+	case !page.More:
+		return r.Lo, r.Hi
+	case r.Reverse:
+		return page.Last, r.Hi
 	}
-	if !page.More {
-		return true
-	}
-	if r.Reverse {
-		return bytes.Compare(key, page.Last) >= 0
-	}
-	return bytes.Compare(key, page.Last) <= 0
+	return r.Lo, append(slices.Clone(page.Last), 0)
 }
 
 // Abandoned returns the locks and commit records of unfinished transactions that began before

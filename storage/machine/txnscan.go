@@ -69,7 +69,7 @@ func (p *Partition) ScanTxns(req TxnScan) (TxnPage, error) {
 	if err := p.serving(); err != nil {
 		return TxnPage{}, err
 	}
-	s := txnScanner{TxnScan: req, meta: p.meta.Load(), ks: p.ks}
+	s := txnScanner{TxnScan: req, meta: p.meta.Load(), ks: p.ks, garbage: p.garbageLimit}
 	recovered, _ := binary.Uvarint((*p.consumers.Load())[RecoveryFence].State)
 	s.page.Clock, s.page.RecoveredAt = s.meta.WallMillis, int64(recovered)
 	view := p.engine.View()
@@ -91,6 +91,8 @@ type txnScanner struct {
 	ks              Keyspace
 	page            TxnPage
 	examined, bytes int
+	// garbage is how many deletions and old versions an iterator may pass.
+	garbage int
 }
 
 // admit reports whether the page has room for the record at a position. Otherwise it ends the page there.
@@ -145,7 +147,7 @@ func (s *txnScanner) scanTokens(view *engine.View) (err error) {
 
 // scanAdjacentTokens stops at a sibling's token, and returns where the partition's own may continue.
 func (s *txnScanner) scanAdjacentTokens(view *engine.View, lo, hi []byte) (next []byte, err error) {
-	it := view.Iterate(lo, hi, false)
+	it := view.IterateBounded(lo, hi, s.garbage)
 	defer it.Close()
 	for it.Next() && s.admit(it.Key()[layout.PrefixSize:]) {
 		if !s.meta.Owns(it.Key()) {
@@ -165,6 +167,10 @@ func (s *txnScanner) scanAdjacentTokens(view *engine.View, lo, hi []byte) (next 
 		if err != nil {
 			return nil, err
 		}
+	}
+	if atGarbageLimit(it) {
+		s.page.Next = resumeKey(it)[layout.PrefixSize:]
+		return nil, nil
 	}
 	return nil, it.Err()
 }
