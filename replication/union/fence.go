@@ -3,6 +3,7 @@ package union
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
@@ -58,10 +59,10 @@ func (f fences) checkEmpty(ctx context.Context, t *catalog.Table) error {
 
 // requireEmpty refuses a table that has items, or stream records that a trigger still needs.
 func (f fences) requireEmpty(ctx context.Context, t *catalog.Table) error {
-	page, err := f.home.Router().Page(ctx, t, machine.PageRequest{Limit: 1}, true)
+	page, err := f.firstItem(ctx, t, false)
 	if err == nil && page.Scanned == 0 {
 		// The conversion drops the partitions, so a peer that has lost its items must not answer.
-		page, err = f.home.Router().Page(ctx, t, machine.PageRequest{Limit: 1, Verified: true}, true)
+		page, err = f.firstItem(ctx, t, true)
 	}
 	if err == nil && page.Scanned > 0 {
 		err = storage.Validationf("Table %s has items, and only an empty one can be given MultiRegionConsistency STRONG.", t.Name)
@@ -70,6 +71,17 @@ func (f fences) requireEmpty(ctx context.Context, t *catalog.Table) error {
 		return err
 	}
 	return f.requireHandled(ctx, t)
+}
+
+// firstItem returns the first page with an item, or the last page. Tombstones and deletions can fill a page.
+func (f fences) firstItem(ctx context.Context, t *catalog.Table, verified bool) (machine.Page, error) {
+	for req := (machine.PageRequest{Limit: 1, Verified: verified, MaxGarbage: machine.MaxPageGarbage}); ; {
+		page, err := f.home.Router().Page(ctx, t, req, true)
+		if err != nil || page.Scanned > 0 || !page.More {
+			return page, err
+		}
+		req.Lo = append(slices.Clone(page.Last), 0)
+	}
 }
 
 // changeFence applies a change to regional partitions of a table.
