@@ -9,7 +9,7 @@ import (
 )
 
 // MaxPageGarbage is how many deletions and old versions a page or a step of a background scan may pass. It
-// is high, about 100 ms of work, because many applications read only the first page of a Query with a Limit.
+// is high, 100 to 200 ms of work, because many applications read only the first page of a Query with a Limit.
 const MaxPageGarbage = 500_000
 
 // SpendGarbage lowers MaxGarbage by what a part of the page has passed, and reports whether that exceeds it.
