@@ -110,7 +110,7 @@ func compareKey(t *testing.T, p *Partition) []byte {
 	t.Helper()
 	view := p.engine.View()
 	defer view.Close()
-	scan := ownedScan{view: view, meta: p.meta.Load(), limit: 10}
+	scan := ownedScan{view: view, meta: p.meta.Load(), limit: 10, garbage: MaxPageGarbage}
 	lo := layout.AppendSection(nil, p.ks, layout.Indexes)
 	if err := scan.collect(lo, layout.PrefixEnd(lo), layout.PrefixSize); err != nil || len(scan.keys) != 1 {
 		t.Fatalf("entries %q, %v", scan.keys, err)
