@@ -165,7 +165,7 @@ func (o *Options) ensureDefaults() error {
 	}
 	if miniature.Enabled() && !o.InMemory {
 		o.MemoryBudget, o.memtable, o.largeDelta, o.baseLevel = 1<<20, 640<<10, 16<<10, 768<<10
-		o.large, o.valueFile, o.sweep, o.sweepWait = 4<<10, 12<<10, 32<<10, 100*time.Microsecond
+		o.large, o.valueFile, o.sweep = 4<<10, 12<<10, 32<<10
 	}
 	if o.large == 0 {
 		o.large, o.valueFile, o.sweep, o.sweepWait = maxCached+1, 64<<20, 128<<20, 10*time.Millisecond
