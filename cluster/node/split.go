@@ -27,9 +27,13 @@ func (n *Node) wireSplitter() {
 		Transport: n.transport,
 		Now:       n.clock.Now,
 		Budget:    n.BackgroundBudget(),
-		Go:        n.task,
-		Events:    n.emit,
-		Logger:    n.logger,
+		WALWritten: func() float64 {
+			s := n.log.Stats()
+			return float64(s.BytesWritten) / float64(max(1, s.BudgetBytes))
+		},
+		Go:     n.task,
+		Events: n.emit,
+		Logger: n.logger,
 	})
 	n.transport.Handle(transport.SplitKey, n.splitter.ServeKey)
 	n.transport.Handle(transport.SplitReady, n.splitter.ServeReady)

@@ -12,6 +12,10 @@ import (
 
 var errRuledOut = errors.New("an earlier leader gave up")
 
+// hurriedAtWAL is the share of the WAL's budget after which a count runs at full speed. The parent's log
+// cannot be truncated during the count.
+const hurriedAtWAL = 1.0 / 4
+
 // prepareAndCount returns the request that commits the split.
 func (r *run) prepareAndCount(ctx context.Context) (command.SplitRequest, error) {
 	split := r.parent.Split
@@ -20,16 +24,23 @@ func (r *run) prepareAndCount(ctx context.Context) (command.SplitRequest, error)
 		return req, err
 	}
 	m := r.group.Machine()
+	if prepared := m.Meta().Split; r.counted != nil && prepared != nil && prepared.PreparedIndex == r.counted.Count.PreparedIndex {
+		return *r.counted, nil
+	}
 	count, _, err := m.CountSplit(req.Left, r.paceCount(ctx, m.ViewUrgency))
 	req.Op, req.Count = command.CommitSplit, count
+	if err == nil {
+		r.counted = &req
+	}
 	return req, err
 }
 
 // paceCount returns the pause of the count. It reaches full speed halfway to maxDuration, so that the
-// budget does not get the split canceled, and earlier if its view keeps too much garbage.
+// budget does not get the split canceled, and earlier if its view keeps too much garbage or the WAL fills.
 func (r *run) paceCount(ctx context.Context, viewUrgency func() float64) (pause func() error) {
+	written := r.opts.WALWritten()
 	return r.opts.Budget.StartUrgent(ctx, background.Splits, background.LocalSlice, func() float64 {
-		urgency := viewUrgency()
+		urgency := max(viewUrgency(), (r.opts.WALWritten()-written)/hurriedAtWAL)
 		now, err := r.opts.Now()
 		if err != nil {
 			return urgency

@@ -22,6 +22,8 @@ const (
 	retryFor = 10 * time.Second
 	// maxDuration bounds a split across all its leaders. Counting a large partition takes minutes.
 	maxDuration = time.Hour
+	// checkpointTimeout lets a voter flush a gigabyte to a slow volume, beside compactions.
+	checkpointTimeout = time.Minute
 	// catchUpTimeout is how long a voter may take to receive what the leader has applied.
 	catchUpTimeout  = 2 * time.Second
 	catchUpInterval = 10 * time.Millisecond
@@ -117,10 +119,11 @@ func repeatable(s *catalog.State, parent *catalog.Partition) bool {
 func (r *run) commitWithRetries(ctx context.Context) (proposed time.Time, err error) {
 	var deadline time.Time
 	for ctx.Err() == nil {
+		hadCount := r.counted != nil
 		if proposed, err = r.commit(ctx); err == nil || errors.Is(err, errRuledOut) {
 			return proposed, err
 		}
-		if deadline.IsZero() {
+		if deadline.IsZero() || !hadCount && r.counted != nil { // the first count does not use up the retries
 			deadline = time.Now().Add(retryFor)
 		} else if time.Now().After(deadline) {
 			return proposed, err
@@ -143,7 +146,7 @@ func (r *run) commit(ctx context.Context) (proposed time.Time, err error) {
 	if err != nil {
 		return time.Time{}, err
 	}
-	if err := r.eachVoter(ctx, stepTimeout, r.checkpoint); err != nil {
+	if err := r.eachVoter(ctx, checkpointTimeout, r.checkpoint); err != nil {
 		return time.Time{}, err
 	}
 	if err := r.checkVoters(ctx); err != nil {

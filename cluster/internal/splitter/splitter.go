@@ -13,6 +13,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/group"
 	"github.com/roundtabledb/roundtable/cluster/internal/background"
 	"github.com/roundtabledb/roundtable/storage"
+	"github.com/roundtabledb/roundtable/storage/command"
 )
 
 const (
@@ -32,6 +33,8 @@ type Options struct {
 	// Now returns the region's time.
 	Now    func() (time.Time, error)
 	Budget *background.Budget
+	// WALWritten returns how much the node has written to its WAL, in multiples of the WAL's budget.
+	WALWritten func() float64
 	// Go starts a goroutine that the node cancels and waits for when it closes.
 	Go     func(func(context.Context))
 	Events cluster.EventFunc
@@ -175,6 +178,8 @@ type run struct {
 	*Splitter
 	group  *group.Group
 	parent *catalog.Partition
+	// counted is the commit of a complete count, which later attempts reuse, or nil.
+	counted *command.SplitRequest
 }
 
 func (r *run) update(ctx context.Context, change func(*catalog.Txn) error) error {
