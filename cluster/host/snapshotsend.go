@@ -105,6 +105,10 @@ func (h *Host) send(ctx context.Context, to cluster.NodeID, o offer, transfer *g
 		cancel()
 	})
 	defer stalled.Stop()
+	snapshot.OnProgress(func() error {
+		stalled.Reset(snapshotStall)
+		return context.Cause(ctx)
+	})
 	exchange := func(chunks iter.Seq2[[]byte, error]) (installReply, error) {
 		answer, err := h.opts.Transport.SendSnapshot(ctx, to, o.append(nil), chunks)
 		if err != nil {

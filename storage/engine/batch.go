@@ -50,6 +50,9 @@ func (b *Batch) begin(key []byte) operation {
 	return operation{start: start, split: len(b.buf), end: len(b.buf)}
 }
 
+// Key is the key of write n. The slice is valid until Reset.
+func (b *Batch) Key(n int) []byte { return b.key(b.ops[n]) }
+
 // Value is the value of write n, and false if it deletes. The slice is valid until Reset:
 // later writes leave it as it is.
 func (b *Batch) Value(n int) ([]byte, bool) {

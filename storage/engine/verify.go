@@ -25,6 +25,28 @@ const pointersPerView = 4096
 // It rewrites a damaged checkpoint, manifest or memtable log from memory. Other damage has the same effect
 // as when a read finds it.
 func (e *Engine) Verify(ctx context.Context, progress func(bytes int64)) error {
+	return e.VerifyFrom(ctx, VerifyPosition{}, progress, func(VerifyPosition) {})
+}
+
+// VerifyPosition is how far a verification has found the store intact. The zero value is the beginning.
+// It stays valid across restarts.
+type VerifyPosition struct {
+	// The SSTables from Table and the value log's files from ValueFile remain. Those from EndTable and
+	// EndValueFile were written after the verification began.
+	Table        uint64 `json:"table"`
+	EndTable     uint64 `json:"endTable"`
+	ValueFile    uint64 `json:"valueFile"`
+	EndValueFile uint64 `json:"endValueFile"`
+	// Pointers is a prefix of the first key whose pointer into the value log remains.
+	Pointers []byte `json:"pointers,omitempty"`
+}
+
+// positionKeyBytes covers a keyspace, a section and two bytes of a hash. Positions are stored without
+// encryption, so they must not hold an item's key.
+const positionKeyBytes = 11
+
+// VerifyFrom is Verify from a position that an earlier call has passed to reached. It always checks the small files.
+func (e *Engine) VerifyFrom(ctx context.Context, from VerifyPosition, progress func(bytes int64), reached func(VerifyPosition)) error {
 	if err := e.acquire(); err != nil {
 		return err
 	}
@@ -32,7 +54,7 @@ func (e *Engine) Verify(ctx context.Context, progress func(bytes int64)) error {
 	if err := e.failure(); err != nil || e.opts.InMemory {
 		return err
 	}
-	return e.observe(e.verify(func(bytes int64) error {
+	return e.observe(e.verify(from, reached, func(bytes int64) error {
 		if e.closing.Load() {
 			return ErrClosed
 		}
@@ -41,7 +63,7 @@ func (e *Engine) Verify(ctx context.Context, progress func(bytes int64)) error {
 	}))
 }
 
-func (e *Engine) verify(progress lsm.Progress) error {
+func (e *Engine) verify(from VerifyPosition, reached func(VerifyPosition), progress lsm.Progress) error {
 	c, err := readCheckpoint(e.opts.Dir)
 	if errors.Is(err, fs.ErrNotExist) || storage.AsDamage(err) != nil {
 		// Only Open reads it, so the next checkpoint repairs it.
@@ -56,37 +78,113 @@ func (e *Engine) verify(progress lsm.Progress) error {
 	if err := e.verifyMetadata(c, progress); err != nil {
 		return err
 	}
-	var pending error
-	note := func(err error) error {
-		if err = e.observe(err); errors.Is(err, ErrDamagePending) {
-			pending, err = cmp.Or(pending, err), nil
-		}
-		return err
+	v := verification{engine: e, at: from, reached: reached, progress: progress}
+	v.at.EndValueFile = cmp.Or(v.at.EndValueFile, c.values.File+1)
+	if e.readsTree() {
+		err = v.tables()
 	}
-	for _, t := range e.tree.Tables() {
-		if !e.readsTree() {
-			break
-		}
-		if err := note(e.tree.VerifyTable(t.ID, progress)); err != nil {
-			return err
-		}
-	}
-	damage, err := verifyValues(e.opts.Dir, c.values, progress)
-	for _, found := range damage {
-		if !e.isReplaced(storage.AsDamage(found).File) {
-			err = cmp.Or(note(found), err)
-		}
+	if err == nil {
+		err = v.values(c.values)
 	}
 	if err == nil && c.values.File != 0 { // no checksum shows that a whole file is gone
-		files, discards := valuelog.NewSizes(e.opts.Dir), e.discards.Load()
-		err = e.visitPointers([]byte{0}, nil, progress, func(key []byte, p valuelog.Pointer) error {
-			if err := files.Check(p); err != nil && discards.check(key, nil) == nil { // see deleteStalePointers
-				return note(err)
-			}
-			return nil
-		})
+		err = v.pointers()
 	}
-	return cmp.Or(err, pending)
+	return cmp.Or(err, v.pending)
+}
+
+// verification is the resumable part of VerifyFrom.
+type verification struct {
+	engine   *Engine
+	at       VerifyPosition
+	reached  func(VerifyPosition)
+	progress lsm.Progress
+	// pending is the first damage after which it has continued.
+	pending error
+}
+
+func (v *verification) note(err error) error {
+	if err = v.engine.observe(err); errors.Is(err, ErrDamagePending) {
+		v.pending, err = cmp.Or(v.pending, err), nil
+	}
+	return err
+}
+
+// report never passes damage, so that a resumed verification finds it again.
+func (v *verification) report() {
+	if v.pending == nil {
+		v.reached(v.at)
+	}
+}
+
+func (v *verification) tables() error {
+	var ids []uint64
+	end := uint64(1)
+	for _, t := range v.engine.tree.Tables() {
+		ids, end = append(ids, t.ID), max(end, t.ID+1)
+	}
+	slices.Sort(ids)
+	v.at.EndTable = cmp.Or(v.at.EndTable, end)
+	for _, id := range ids {
+		if id < v.at.Table || id >= v.at.EndTable {
+			continue
+		}
+		if err := v.note(v.engine.tree.VerifyTable(id, v.progress)); err != nil {
+			return err
+		}
+		v.at.Table = id + 1
+		v.report()
+	}
+	return nil
+}
+
+func (v *verification) values(durable valuelog.Position) error {
+	numbers, err := durableValueFiles(v.engine.opts.Dir, durable)
+	if err != nil {
+		return err
+	}
+	for _, number := range numbers {
+		if number < v.at.ValueFile || number >= v.at.EndValueFile {
+			continue
+		}
+		err := verifyDurableValues(v.engine.opts.Dir, number, durable, v.progress)
+		if damage := storage.AsDamage(err); damage != nil && v.engine.isReplaced(damage.File) {
+			err = nil
+		} else if damage != nil {
+			err = v.note(err)
+		}
+		if err != nil {
+			return err
+		}
+		v.at.ValueFile = number + 1
+		v.report()
+	}
+	return nil
+}
+
+func (v *verification) pointers() error {
+	e := v.engine
+	files, discards := valuelog.NewSizes(e.opts.Dir), e.discards.Load()
+	check := func(key []byte, p valuelog.Pointer) error {
+		if err := files.Check(p); err != nil && discards.check(key, nil) == nil { // see deleteStalePointers
+			return v.note(err)
+		}
+		return nil
+	}
+	from := v.at.Pointers
+	if len(from) == 0 {
+		from = []byte{0}
+	}
+	for {
+		next, err := e.visitSomePointers(from, nil, check)
+		if err == nil {
+			err = v.progress(0)
+		}
+		if err != nil || next == nil {
+			return err
+		}
+		from, v.at.Pointers = next, next[:min(len(next), positionKeyBytes)]
+		v.report()
+	}
 }
 
 // verifyMetadata checks the manifest, the key registry and the memtable's log.
@@ -159,6 +257,19 @@ func checkPointer(files *valuelog.Sizes, stored []byte) error {
 
 // verifyValues checks the durable records of the value log, and returns an error for each damaged file.
 func verifyValues(dir string, durable valuelog.Position, progress lsm.Progress) (damage []error, err error) {
+	numbers, err := durableValueFiles(dir, durable)
+	for _, number := range numbers {
+		if err := verifyDurableValues(dir, number, durable, progress); storage.AsDamage(err) != nil {
+			damage = append(damage, err)
+		} else if err != nil {
+			return damage, err
+		}
+	}
+	return damage, err
+}
+
+// durableValueFiles returns the numbers of the value log's files up to a position, in order.
+func durableValueFiles(dir string, durable valuelog.Position) ([]uint64, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, err
@@ -167,23 +278,19 @@ func verifyValues(dir string, durable valuelog.Position, progress lsm.Progress) 
 	for _, entry := range entries {
 		numbers[valuelog.NumberOf(entry.Name())] = true
 	}
-	for _, number := range slices.Sorted(maps.Keys(numbers)) {
-		if number == 0 || number > durable.File {
-			continue
-		}
-		length := int64(wholeFile)
-		if number == durable.File {
-			length = int64(durable.Length)
-		}
-		switch err := verifyValueFile(valuelog.PathOf(dir, number), length, progress); {
-		case err == nil || errors.Is(err, fs.ErrNotExist) && length != 0: // the pointers show whether it is needed
-		case storage.AsDamage(err) != nil:
-			damage = append(damage, err)
-		default:
-			return damage, err
-		}
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(numbers)), func(n uint64) bool { return n == 0 || n > durable.File }), nil
+}
+
+func verifyDurableValues(dir string, number uint64, durable valuelog.Position, progress lsm.Progress) error {
+	length := int64(wholeFile)
+	if number == durable.File {
+		length = int64(durable.Length)
 	}
-	return damage, nil
+	err := verifyValueFile(valuelog.PathOf(dir, number), length, progress)
+	if errors.Is(err, fs.ErrNotExist) && length != 0 {
+		return nil // the pointers show whether it is needed
+	}
+	return err
 }
 
 const wholeFile = -1

@@ -66,10 +66,8 @@ func (m *Meta) Owns(key []byte) bool {
 		return false
 	}
 	switch key[KeyspaceSize] {
-	case TTLQueue:
-		return m.Contains(key[PrefixSize+8:])
-	case Indexes:
-		return m.Contains(index.ItemKey(key))
+	case TTLQueue, Indexes:
+		return m.Contains(EntryItemKey(key))
 	case Locks, Collections:
 		return m.Contains(key[PrefixSize:])
 	case KeyedTokens:
@@ -78,6 +76,14 @@ func (m *Meta) Owns(key []byte) bool {
 		return m.Contains(key[PrefixSize : len(key)-len(command.TxnID{})])
 	}
 	return true
+}
+
+// EntryItemKey returns the item key in the engine key of an index or TTL entry.
+func EntryItemKey(key []byte) []byte {
+	if key[KeyspaceSize] == TTLQueue {
+		return key[PrefixSize+8:]
+	}
+	return index.ItemKey(key)
 }
 
 // Visit calls f with every key and value of a partition except its Meta. Keys omit the keyspace.

@@ -83,11 +83,19 @@ func (t *Tally) CheckItems(m *Meta) *CountMismatch {
 	}
 }
 
-// Check is CheckItems, and also compares the entries of each co-located index that is fully counted.
-// It skips the indexes during a backfill, because items are counted before they have their entries.
+// Check is CheckItems and then CheckEntries.
 func (t *Tally) Check(m *Meta) *CountMismatch {
-	if mismatch := t.CheckItems(m); mismatch != nil || m.Counts == nil || !m.Settings.Noted {
+	if mismatch := t.CheckItems(m); mismatch != nil {
 		return mismatch
+	}
+	return t.CheckEntries(m)
+}
+
+// CheckEntries compares the entries of each co-located index that is fully counted.
+// It skips the indexes during a backfill, because items are counted before they have their entries.
+func (t *Tally) CheckEntries(m *Meta) *CountMismatch {
+	if m.Counts == nil || !m.Settings.Noted {
+		return nil
 	}
 	for i, count := range m.Counts.Indexes {
 		d, found := &m.Settings.Indexes[i], t.entries[count.ID]

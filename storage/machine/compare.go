@@ -25,6 +25,11 @@ func HashAndCheck(s *Snapshot, pause func() error) (uint64, *layout.CountMismatc
 	return sum, tally.Check(new(s.Meta())), nil
 }
 
+// HashUnordered is HashAndCheck with Snapshot.HashUnordered. Nodes exchange this hash too.
+func HashUnordered(s *Snapshot, pause func() error) (uint64, *layout.CountMismatch, error) {
+	return s.HashUnordered(withoutResults, pause)
+}
+
 // CountMismatch returns the last result passed to SetCountMismatch, or found by CountSplit.
 func (p *Partition) CountMismatch() *layout.CountMismatch { return p.mismatch.Load() }
 

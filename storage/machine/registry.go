@@ -53,7 +53,7 @@ func (p *Partition) Snapshot() (*Snapshot, error) {
 	if err := p.usable(); err != nil {
 		return nil, err
 	}
-	s, err := registry.NewSnapshot(p.engine, p.ks, p.group)
+	s, err := p.newSnapshot()
 	if err != nil {
 		return nil, p.readError(err)
 	}

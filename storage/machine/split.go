@@ -207,6 +207,9 @@ func (a *applier) commitBatch() error {
 	if a.meta.Emptied && !p.meta.Load().Emptied && p.registry != nil {
 		return p.registry.CommitEmptied(&a.batch, p.ks, p.group)
 	}
+	if p.registry != nil {
+		p.registry.TrackEntries(&a.batch, p.ks, &a.meta)
+	}
 	if !a.meta.Retired() || p.retired.Load() {
 		return p.engine.Commit(&a.batch)
 	}

@@ -2,6 +2,7 @@ package registry
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -49,13 +50,47 @@ func (s *Snapshot) Hash(normalize func(key, value []byte, add func(key, value []
 	return h.sum(), nil
 }
 
+// HashUnordered is Hash and CheckCounts in one pass, with another hash function: index and TTL entries
+// enter it as a checksum, which may come from a sibling's scan. Equal results show equal states, but only
+// Hash can show that states differ.
+func (s *Snapshot) HashUnordered(normalize func(key, value []byte, add func(key, value []byte)), pause func() error) (uint64, *layout.CountMismatch, error) {
+	h := newContentHash()
+	add := h.add
+	add([]byte{layout.Metadata}, s.meta.Append(nil))
+	entries, mismatch, err := s.check(layout.ReplicatedSections(), func(key, value []byte) { normalize(key, value, add) }, pause)
+	add([]byte{layout.Indexes}, binary.BigEndian.AppendUint64(nil, entries))
+	return h.sum(), mismatch, err
+}
+
 // CheckCounts returns how the snapshot's records differ from its counts, or nil. See Hash for pause.
 func (s *Snapshot) CheckCounts(pause func() error) (*layout.CountMismatch, error) {
-	var tally layout.Tally
-	if err := s.visit([]byte{layout.Items, layout.Indexes}, tally.Add, pause); err != nil {
-		return nil, err
+	sections := []byte{layout.Items, layout.Indexes}
+	if s.shared.registry != nil {
+		sections = []byte{layout.Items, layout.TTLQueue, layout.Indexes} // a shared scan covers both
 	}
-	return tally.Check(&s.meta), nil
+	_, mismatch, err := s.check(sections, func(_, _ []byte) {}, pause)
+	return mismatch, err
+}
+
+// check checks the counts. It returns the checksum of the index and TTL entries, and passes all other records to f.
+func (s *Snapshot) check(sections []byte, f func(key, value []byte), pause func() error) (entries uint64, _ *layout.CountMismatch, _ error) {
+	var tally layout.Tally
+	compare := tally.Check
+	entries, reused := s.reuseScan()
+	if reused {
+		sections, compare = slices.DeleteFunc(sections, isEntrySection), tally.CheckItems
+	}
+	err := s.visit(sections, func(key, value []byte) {
+		if tally.Add(key, value); isEntrySection(key[0]) {
+			entries += entryHash(key, value)
+		} else {
+			f(key, value)
+		}
+	}, pause)
+	if err != nil {
+		return 0, nil, err
+	}
+	return entries, compare(&s.meta), nil
 }
 
 // VisitItems calls f for each item record, with a key that begins at the section. See Hash for pause.
@@ -65,31 +100,13 @@ func (s *Snapshot) VisitItems(f func(key, value []byte), pause func() error) err
 
 // visit is like layout.Visit, but also pauses among the keys of other groups in the keyspace.
 func (s *Snapshot) visit(sections []byte, f func(key, value []byte), pause func() error) error {
-	read := 0
-	visitSection := func(section byte) error {
-		lo, hi := layout.SectionRange(s.ks, section, &s.meta)
-		it := s.view.Iterate(lo, hi, false)
-		defer it.Close()
-		for it.Next() {
-			if s.meta.Owns(it.Key()) {
-				value, err := it.Value()
-				if err != nil {
-					return err
-				}
-				f(it.Key()[layout.KeyspaceSize:], value)
-				read += len(value)
-			}
-			if read += len(it.Key()) + keyCost; read >= pauseBytes {
-				read = 0
-				if err := pause(); err != nil {
-					return err
-				}
-			}
-		}
-		return it.Err()
-	}
+	w := walker{snapshot: s, pause: pause}
 	for _, section := range sections {
-		if err := visitSection(section); err != nil {
+		err := w.section(section, nil, func(key, value []byte) error {
+			f(key, value)
+			return nil
+		})
+		if err != nil {
 			return err
 		}
 	}

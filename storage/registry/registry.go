@@ -52,7 +52,8 @@ type Peer struct {
 //
 // It is safe for concurrent use.
 type Registry struct {
-	engine *engine.Engine
+	engine  *engine.Engine
+	entries entrySums
 
 	mu struct {
 		sync.Mutex

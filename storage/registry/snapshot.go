@@ -51,20 +51,31 @@ type Snapshot struct {
 	// marks[n] is the start of chunk (n+1) × markEvery. reached counts the chunks read so far.
 	marks   []mark
 	reached atomic.Uint32
+	// progress may be nil.
+	progress func() error
+	// shared is zero unless the partition is a child of a split. derivation is nil until chunks are read.
+	shared     sharing
+	derivation *derivation
 }
 
 // mark is a place from which chunks can be read again: the first key of a chunk, and the hash and
 // tally of all pairs before it.
 type mark struct {
-	key   []byte
-	hash  *contentHash
-	tally layout.Tally
+	// section is the one being written. Among derived entries, key is that of an item.
+	section    byte
+	key        []byte
+	derivedSum uint64
+	hash       *contentHash
+	tally      layout.Tally
 }
 
 // NewSnapshot takes a snapshot of a group as of the last commit. The engine retains overwritten
 // values while it is open, so close it promptly.
 func NewSnapshot(e *engine.Engine, ks layout.Keyspace, group uint64) (*Snapshot, error) {
-	view := e.View()
+	return snapshotOf(e.View(), ks, group)
+}
+
+func snapshotOf(view *engine.View, ks layout.Keyspace, group uint64) (*Snapshot, error) {
 	m, err := layout.ReadMeta(view, ks, group)
 	if err != nil {
 		view.Close()
@@ -108,18 +119,13 @@ func (s *Snapshot) Chunks() iter.Seq2[[]byte, error] { return s.ChunksFrom(0) }
 func (s *Snapshot) ChunksFrom(first uint32) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		w := chunkWriter{snapshot: s, yield: yield, first: first, hash: newContentHash()}
-		var start []byte
+		from := mark{section: layout.Items}
 		if n := min(int(first/markEvery), len(s.marks)); n > 0 {
-			m := s.marks[n-1]
-			start, w.hash, w.tally, w.number = m.key, m.hash.clone(), m.tally, uint32(n*markEvery)
+			from = s.marks[n-1]
+			w.hash, w.tally, w.derivedSum, w.number = from.hash.clone(), from.tally, from.derivedSum, uint32(n*markEvery)
 		}
 		w.begin()
-		err := layout.VisitFrom(s.view, s.ks, &s.meta, start, func(key, value []byte) error {
-			if s.omitTombstones && key[0] == layout.Items && layout.IsTombstone(value) {
-				return nil
-			}
-			return w.pair(key, value)
-		})
+		err := w.writeFrom(from)
 		if mismatch := w.tally.CheckItems(&s.meta); err == nil && mismatch != nil {
 			err = mismatch
 		}
@@ -131,6 +137,10 @@ func (s *Snapshot) ChunksFrom(first uint32) iter.Seq2[[]byte, error] {
 		}
 	}
 }
+
+// OnProgress makes Chunks call f every millisecond or so while it reads, and end with f's error. The keys
+// of siblings, and the chunks before the first, can take minutes to pass.
+func (s *Snapshot) OnProgress(f func() error) { s.progress = f }
 
 // Reached returns how many different chunks have been read. Any goroutine may call it.
 func (s *Snapshot) Reached() uint32 { return s.reached.Load() }
@@ -144,6 +154,9 @@ type chunkWriter struct {
 	hash          *contentHash
 	tally         layout.Tally
 	stopped       bool
+	section       byte
+	// derivedSum is the checksum of the entries that the items so far should have.
+	derivedSum uint64
 }
 
 var errBeyondEnd = storage.Errorf(storage.Corrupt, "snapshot: the receiver has more chunks than the snapshot")
@@ -156,19 +169,31 @@ func (w *chunkWriter) begin() {
 
 func (w *chunkWriter) pair(key, value []byte) error {
 	if len(w.chunk) > chunkHead && len(w.chunk)+len(key)+len(value) > chunkBytes {
-		if err := w.send(chunkPairs); err != nil {
+		if err := w.cutBefore(key); err != nil {
 			return err
 		}
-		if s := w.snapshot; int(w.number) == (len(s.marks)+1)*markEvery {
-			s.marks = append(s.marks, mark{slices.Clone(key), w.hash.clone(), w.tally})
-		}
 	}
+	w.append(key, value)
+	return nil
+}
+
+// cutBefore sends the chunk. The next one begins at key.
+func (w *chunkWriter) cutBefore(key []byte) error {
+	if err := w.send(chunkPairs); err != nil {
+		return err
+	}
+	if s := w.snapshot; int(w.number) == (len(s.marks)+1)*markEvery {
+		s.marks = append(s.marks, mark{w.section, slices.Clone(key), w.derivedSum, w.hash.clone(), w.tally})
+	}
+	return nil
+}
+
+func (w *chunkWriter) append(key, value []byte) {
 	w.chunk = binary.AppendUvarint(w.chunk, uint64(len(key)))
 	w.chunk = binary.AppendUvarint(w.chunk, uint64(len(value)))
 	w.chunk = append(append(w.chunk, key...), value...)
 	w.hash.add(key, value)
 	w.tally.AddItem(key, value)
-	return nil
 }
 
 func (w *chunkWriter) end() error {
