@@ -54,6 +54,7 @@ func addVerifications(a, b node.Verification) node.Verification {
 		Nodes: a.Nodes + b.Nodes, NodesScrubbed: a.NodesScrubbed + b.NodesScrubbed,
 		Groups: a.Groups + b.Groups, GroupsCompared: a.GroupsCompared + b.GroupsCompared,
 		Bytes: a.Bytes + b.Bytes, BytesScrubbed: a.BytesScrubbed + b.BytesScrubbed,
+		Peers: a.Peers + b.Peers, PeersCounted: a.PeersCounted + b.PeersCounted,
 		Findings: slices.Concat(a.Findings, b.Findings), Unchecked: slices.Concat(a.Unchecked, b.Unchecked),
 	}
 }

@@ -71,12 +71,16 @@ func checkState(c node.CheckStatus, now time.Time) string {
 		state += ", overdue"
 	}
 	switch {
+	case c.Running && c.Peers > 0:
+		state += fmt.Sprintf(", running, counted %d of %d peers", c.PeersCounted, c.Peers)
 	case c.Running && c.Total == 0: // a comparison that another node has asked for
 		state += ", running"
 	case c.Running:
 		state += fmt.Sprintf(", running %d%%", min(99, 100*c.Done/c.Total))
 	case c.IntervalSeconds == 0:
 		state += ", not scheduled"
+	case !c.Began.IsZero():
+		state += fmt.Sprintf(", will resume at %d%%", min(99, 100*c.Done/max(1, c.Total)))
 	}
 	return state
 }

@@ -232,7 +232,10 @@ func verified(v node.Verification) string {
 	if v.Bytes > v.BytesScrubbed && v.NodesScrubbed < v.Nodes {
 		text += fmt.Sprintf(" of about %.1f", float64(v.Bytes)/(1<<20))
 	}
-	if text += " MiB)"; v.Groups > 0 {
+	if text += " MiB"; v.Peers > 0 {
+		text += fmt.Sprintf(", counted %d of %d peers", v.PeersCounted, v.Peers)
+	}
+	if text += ")"; v.Groups > 0 {
 		text += fmt.Sprintf(", compared %d of %d partitions", v.GroupsCompared, v.Groups)
 	}
 	return text

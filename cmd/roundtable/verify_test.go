@@ -169,3 +169,15 @@ func TestStatusShowsIntegrity(t *testing.T) {
 		}
 	}
 }
+
+func TestProgressOfAScrub(t *testing.T) {
+	for want, got := range map[string]string{
+		"never, will resume at 25%":                             checkState(node.CheckStatus{IntervalSeconds: 60, Began: foundAt, Done: 1, Total: 4}, time.Time{}),
+		"never, running, counted 2 of 5 peers":                  checkState(node.CheckStatus{Running: true, Done: 4, Total: 4, Peers: 5, PeersCounted: 2}, time.Time{}),
+		"scrubbed 0 of 3 nodes (1.0 MiB, counted 2 of 5 peers)": verified(node.Verification{Nodes: 3, BytesScrubbed: 1 << 20, Peers: 5, PeersCounted: 2}),
+	} {
+		if got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

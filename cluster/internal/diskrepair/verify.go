@@ -33,21 +33,23 @@ type Scrubber struct {
 
 // Scrub verifies the checksums of all of the node's files. Damage stops the node, except in a small
 // file that it can rewrite from memory, or in a part of the log that it does not need.
-// progress is told how many more bytes were read, and may block.
-func (s *Scrubber) Scrub(ctx context.Context, progress func(bytes int64)) error {
+// progress is told how many more bytes were read, and may block. See engine.Engine.VerifyFrom for from and reached.
+func (s *Scrubber) Scrub(ctx context.Context, from engine.VerifyPosition, progress func(bytes int64), reached func(engine.VerifyPosition)) error {
 	if err := s.Disk.Damage(); err != nil {
 		return err
 	}
 	if err := s.scrubSmallFiles(); err != nil {
 		return err
 	}
-	if err := s.Disk.log.Verify(ctx, progress); err != nil {
-		return err
+	if from.EndTable == 0 { // a position in the store lies after the log
+		if err := s.Disk.log.Verify(ctx, progress); err != nil {
+			return err
+		}
 	}
 	if err := s.Log.repair(ctx); err != nil {
 		return err
 	}
-	return s.Engine.Verify(ctx, progress)
+	return s.Engine.VerifyFrom(ctx, from, progress, reached)
 }
 
 func (s *Scrubber) scrubSmallFiles() error {

@@ -23,8 +23,9 @@ const (
 	// that a peer has passed it before it got the request.
 	minAhead = 4
 	maxAhead = 1024
-	// busyFor is how long a comparison waits for peers that take part in others.
-	busyFor = time.Hour
+	// busyFor is how long a comparison waits for peers that take part in others. Beside clients, a node
+	// can take an hour for maxHashes partitions of 10 GB.
+	busyFor = 6 * time.Hour
 )
 
 // compareAtLeader has a group compared by whichever node leads it.
@@ -59,7 +60,7 @@ func (c *Checker) led(id cluster.GroupID) (*group.Group, bool) {
 
 // runComparison compares the voters of a group that this node leads.
 func (c *Checker) runComparison(ctx context.Context, r *run) outcome {
-	deadline := time.Now().Add(busyFor)
+	deadline, since := time.Now().Add(busyFor), r.since
 	for ahead := uint64(0); ctx.Err() == nil; {
 		g, ok := c.led(r.group)
 		if !ok {
@@ -68,6 +69,9 @@ func (c *Checker) runComparison(ctx context.Context, r *run) outcome {
 		cmp, err := c.newComparison(g, ahead)
 		if err != nil {
 			return outcome{Incomplete: err.Error()}
+		}
+		if meta := g.Machine().Meta(); meta.Parent != 0 && !meta.Retired() && r.keep == "" {
+			cmp.since = since
 		}
 		if cmp.keep = r.keep; len(cmp.voters) == 1 {
 			return cmp.checkAlone(ctx)
@@ -80,6 +84,8 @@ func (c *Checker) runComparison(ctx context.Context, r *run) outcome {
 		switch {
 		case errors.Is(err, group.ErrPassed) && ahead < maxAhead:
 			ahead = max(minAhead, 4*ahead)
+		case errors.Is(err, errInconclusive):
+			since = time.Time{}
 		case errors.Is(err, errBusy) && time.Now().Before(deadline):
 			duty.Sleep(ctx, pollFor+rand.N(2*pollFor))
 		default:
@@ -91,6 +97,9 @@ func (c *Checker) runComparison(ctx context.Context, r *run) outcome {
 
 var errBusy = errors.New("its peers are busy with other comparisons")
 
+// errInconclusive repeats a comparison with the hash that all releases know, and that reads every entry.
+var errInconclusive = errors.New("its peers did not agree on an unordered hash")
+
 // comparison is one attempt to compare a group's voters at one index.
 type comparison struct {
 	*Checker
@@ -100,6 +109,8 @@ type comparison struct {
 	config uint64
 	voters []*voter
 	keep   cluster.NodeID
+	// since is zero unless the voters may share scans with their siblings.
+	since time.Time
 }
 
 // voter is what one peer has answered so far.
@@ -134,10 +145,9 @@ func (c *comparison) collect(ctx context.Context, allVoters bool) error {
 	if err := c.obstacle(allVoters); err != nil {
 		return err
 	}
-	c.ask(func(v *voter) {
-		v.response, v.err = c.call(ctx, v.peer.Node, c.group.ID(), request{Op: opHash, ID: c.id, Replica: v.peer.Replica, Index: c.index, Counted: true, Keep: c.keep})
-		v.started = v.err == nil && !v.Busy
-	})
+	if err := c.start(ctx); err != nil {
+		return err
+	}
 	for padded := false; ; padded = true {
 		if err := c.obstacle(allVoters); err != nil {
 			return err
@@ -159,6 +169,25 @@ func (c *comparison) collect(ctx context.Context, allVoters bool) error {
 	hashed := c.present()
 	if slices.ContainsFunc(hashed, func(v *voter) bool { return v.Digest.Term != hashed[0].Digest.Term }) {
 		return fmt.Errorf("its peers have entries of different terms at index %d, as after a disk rollback", c.index)
+	}
+	if !c.since.IsZero() && slices.ContainsFunc(hashed, func(v *voter) bool { return v.Digest.Sum != hashed[0].Digest.Sum || v.Digest.Mismatch != nil }) {
+		return errInconclusive
+	}
+	return nil
+}
+
+// start asks the voters to begin their hashes.
+func (c *comparison) start(ctx context.Context) error {
+	c.ask(func(v *voter) {
+		req := request{Op: opHash, ID: c.id, Replica: v.peer.Replica, Index: c.index, Counted: true, Keep: c.keep}
+		if !c.since.IsZero() {
+			req.Age = ageOf(c.since)
+		}
+		v.response, v.err = c.call(ctx, v.peer.Node, c.group.ID(), req)
+		v.started = v.err == nil && !v.Busy
+	})
+	if !c.since.IsZero() && slices.ContainsFunc(c.voters, func(v *voter) bool { return v.started && !v.Unordered }) {
+		return errInconclusive
 	}
 	return nil
 }
@@ -216,7 +245,7 @@ func (c *comparison) judge() outcome {
 // checkAlone is the comparison of a group's only voter, which has just its counts to go by.
 func (c *comparison) checkAlone(ctx context.Context) outcome {
 	began := c.opts.Now()
-	mismatch, err := c.count(c.group, c.whileViewAllowed(c.group, c.pace(ctx, c.group)))
+	mismatch, age, err := c.count(c.group, c.since, c.whileViewAllowed(c.group, c.pace(ctx, c.group)))
 	if err != nil {
 		return outcome{Incomplete: fmt.Sprintf("node %s has not checked its counts: %v", c.opts.ID, err)}
 	}
@@ -228,7 +257,7 @@ func (c *comparison) checkAlone(ctx context.Context) outcome {
 			return outcome{Incomplete: fmt.Sprintf("node %s has not corrected its counts: %v", c.opts.ID, err)}
 		}
 	}
-	c.noteOutcome(c.group, began, &out, c.opts.ID)
+	c.noteOutcome(c.group, began.Add(-age), &out, c.opts.ID)
 	return out
 }
 

@@ -1,7 +1,6 @@
 package integrity
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -36,18 +35,29 @@ type clearance struct {
 	used     time.Time
 }
 
-// count checks one view of a peer, and records the result.
-func (c *Checker) count(g *group.Group, pause func() error) (*layout.CountMismatch, error) {
+// count checks one view of a peer, and records the result. It may use a sibling's scan of the index entries
+// from since on, whose age it then returns.
+func (c *Checker) count(g *group.Group, since time.Time, pause func() error) (_ *layout.CountMismatch, age time.Duration, _ error) {
+	opened := time.Now()
 	snapshot, err := g.Machine().Snapshot()
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	defer snapshot.Close()
+	snapshot.ShareScans(since, opened)
 	mismatch, err := snapshot.CheckCounts(pause)
 	if err == nil {
 		c.noteCounts(g, mismatch)
 	}
-	return mismatch, err
+	return mismatch, scanAge(snapshot, opened), err
+}
+
+// scanAge is how much older than a snapshot the scan is that its check has reused. The check counts as of then.
+func scanAge(s *machine.Snapshot, opened time.Time) time.Duration {
+	if s.ReusedScan().IsZero() {
+		return 0
+	}
+	return max(0, opened.Sub(s.ReusedScan()))
 }
 
 // countItems is count without the indexes. It records only a failure, so it clears no result about them.
@@ -65,20 +75,6 @@ func (c *Checker) countItems(g *group.Group, pause func() error) error {
 		c.noteCounts(g, mismatch)
 	}
 	return nil
-}
-
-// countAll is the scrub's check of every peer in service. It goes on after an error, and returns the first.
-func (c *Checker) countAll(ctx context.Context) (first error) {
-	for _, g := range c.opts.Host.Groups() {
-		pause := c.pace(ctx, g)
-		if _, err := c.count(g, c.whileViewAllowed(g, pause)); err != nil && inService(g) {
-			first = cmp.Or(first, fmt.Errorf("the counts of group %s were not checked: %w", g.ID(), err))
-		}
-		if err := pause(); err != nil {
-			return err
-		}
-	}
-	return first
 }
 
 func inService(g *group.Group) bool { return !g.Withheld() && !closed(g.Done()) }

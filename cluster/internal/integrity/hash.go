@@ -51,16 +51,20 @@ type digest struct {
 
 // hashJob is one peer's hash. It lasts until the leader concludes it or its lease ends.
 type hashJob struct {
-	id     uint64
-	peer   *group.Group
-	began  time.Time
-	polled time.Time
-	lease  *time.Timer
-	cancel context.CancelFunc
+	id    uint64
+	peer  *group.Group
+	began time.Time
+	// since and opened are the arguments of ShareScans.
+	since, opened time.Time
+	polled        time.Time
+	lease         *time.Timer
+	cancel        context.CancelFunc
 	// done is closed once the view is released, and digest or err is set.
 	done   chan struct{}
 	digest digest
 	err    error
+	// scanAge is a time.Duration.
+	scanAge atomic.Int64
 	// correction is set if the operator may accept this copy despite its counts. It is used once.
 	correction atomic.Pointer[machine.Correction]
 }
@@ -73,7 +77,7 @@ func (c *Checker) startHash(id cluster.GroupID, req request) (response, error) {
 	case g.Withheld() || c.opts.Host.Contradicted(id):
 		return response{}, errRebuilding
 	}
-	job := &hashJob{id: req.ID, peer: g, began: c.opts.Now(), polled: time.Now(), done: make(chan struct{})}
+	job := &hashJob{id: req.ID, peer: g, began: c.opts.Now(), since: req.since(), opened: time.Now(), polled: time.Now(), done: make(chan struct{})}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if other := c.hashes[id]; other != nil || len(c.hashes) >= maxHashes {
@@ -99,7 +103,7 @@ func (c *Checker) startHash(id cluster.GroupID, req request) (response, error) {
 		<-ctx.Done()
 		c.endHash(id, job)
 	})
-	return response{}, nil
+	return response{Unordered: req.Age > 0}, nil
 }
 
 func (c *Checker) hash(ctx context.Context, job *hashJob, pin *group.Pin, recount bool) (digest, error) {
@@ -112,7 +116,13 @@ func (c *Checker) hash(ctx context.Context, job *hashJob, pin *group.Pin, recoun
 	}
 	defer snapshot.Close()
 	pause := c.pace(ctx, g)
-	sum, mismatch, err := machine.HashAndCheck(snapshot, c.whileViewAllowed(g, pause))
+	snapshot.ShareScans(job.since, job.opened)
+	hashAndCheck := machine.HashAndCheck
+	if !job.since.IsZero() {
+		hashAndCheck = machine.HashUnordered
+	}
+	sum, mismatch, err := hashAndCheck(snapshot, c.whileViewAllowed(g, pause))
+	job.scanAge.Store(int64(scanAge(snapshot, job.opened)))
 	if err == nil {
 		c.noteCounts(g, mismatch)
 		err = pause() // charges the rest, which is all of a small partition
@@ -204,6 +214,6 @@ func (c *Checker) conclude(ctx context.Context, leader cluster.NodeID, id cluste
 			resp.Findings = append(resp.Findings, f)
 		}
 	}
-	c.noteOutcome(job.peer, job.began, req.Outcome, leader)
+	c.noteOutcome(job.peer, job.began.Add(-time.Duration(job.scanAge.Load())), req.Outcome, leader)
 	return resp, nil
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/internal/status"
 	"github.com/roundtabledb/roundtable/cluster/transport"
+	"github.com/roundtabledb/roundtable/storage/engine"
 )
 
 // Options configures a Checker.
@@ -39,7 +40,7 @@ type Options struct {
 	// Peer returns the local peer of a group in the catalog.
 	Peer func(cluster.GroupID) (*group.Group, bool)
 	// Scrub verifies the node's files, which hold about ScrubBytes. Damage lists what was found in them.
-	Scrub      func(ctx context.Context, progress func(bytes int64)) error
+	Scrub      func(ctx context.Context, from engine.VerifyPosition, progress func(bytes int64), reached func(engine.VerifyPosition)) error
 	ScrubBytes func() int64
 	Damage     func() []checkresult.Finding
 	Now        func() time.Time
@@ -86,6 +87,9 @@ func New(o Options) *Checker {
 	}
 	c.scrubs, c.comparisons, c.counts = newQueue(c.runScrub), newQueue(c.runComparison), newQueue(c.runCount)
 	c.load()
+	if p := c.state.Scrubbing; p != nil {
+		c.scrub.Done, c.scrub.Total = p.Read, max(p.Read, o.ScrubBytes())
+	}
 	c.restoreMismatches()
 	return c
 }

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
 	"github.com/roundtabledb/roundtable/cluster/duty"
@@ -29,9 +30,27 @@ type run struct {
 	group     cluster.GroupID
 	allVoters bool
 	keep      cluster.NodeID
+	// since is the time from which on scans are new enough for all its requests. It is zero if none is.
+	since time.Time
+	// verifiers has the Verifier of each request that is not scheduled.
+	verifiers []uint64
 	// done is closed once outcome is set.
 	done    chan struct{}
 	outcome outcome
+}
+
+// join makes a run that has not begun satisfy another request.
+func (r *run) join(req request) {
+	if req.ID != 0 {
+		return // a poll
+	}
+	r.allVoters = r.allVoters && req.AllVoters
+	if since := req.since(); since.IsZero() || !r.since.IsZero() && since.After(r.since) {
+		r.since = since
+	}
+	if !req.Scheduled && !slices.Contains(r.verifiers, req.Verifier) {
+		r.verifiers = append(r.verifiers, req.Verifier)
+	}
 }
 
 func newQueue(check func(context.Context, *run) outcome) *queue {
@@ -49,14 +68,15 @@ func (q *queue) find(id cluster.GroupID, req request) *run {
 	}
 	for _, r := range q.waiting {
 		if r.id == req.ID || req.ID == 0 && r.group == id && r.keep == req.Keep {
-			r.allVoters = r.allVoters && req.AllVoters
+			r.join(req)
 			return r
 		}
 	}
 	if req.ID != 0 {
 		return nil
 	}
-	r := &run{id: rand.Uint64() | 1, group: id, allVoters: req.AllVoters, keep: req.Keep, done: make(chan struct{})}
+	r := &run{id: rand.Uint64() | 1, group: id, allVoters: req.AllVoters, keep: req.Keep, since: req.since(), done: make(chan struct{})}
+	r.join(req)
 	q.waiting = append(q.waiting, r)
 	duty.Signal(q.added)
 	return r

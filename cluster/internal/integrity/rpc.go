@@ -56,6 +56,22 @@ type request struct {
 	Keep cluster.NodeID `json:"keep,omitempty"`
 	// Counted says that the leader understands a digest's Mismatch.
 	Counted bool `json:"counted,omitempty"`
+	// Age is how long ago the pass or the call of Verify began. If it is set, the children of a split may
+	// share the scans since then, and opHash asks for machine.HashUnordered.
+	Age time.Duration `json:"age,omitempty"`
+	// Verifier identifies the call of Verify that asks for a scrub.
+	Verifier uint64 `json:"verifier,omitempty"`
+}
+
+// ageOf returns a request's Age, which is never 0.
+func ageOf(began time.Time) time.Duration { return max(1, time.Since(began)) }
+
+// since converts Age to local time, or returns zero. The request's delay only makes the result later.
+func (r *request) since() time.Time {
+	if r.Age <= 0 {
+		return time.Time{}
+	}
+	return time.Now().Add(-r.Age)
 }
 
 type response struct {
@@ -66,6 +82,11 @@ type response struct {
 	Busy   bool    `json:"busy,omitempty"`
 	Passed bool    `json:"passed,omitempty"`
 	Digest *digest `json:"digest,omitempty"`
+	// Unordered confirms that a hash heeds the request's Age, which earlier releases do not.
+	Unordered bool `json:"unordered,omitempty"`
+	// Peers and PeersCounted are those of status.Check.
+	Peers        int `json:"peers,omitempty"`
+	PeersCounted int `json:"peersCounted,omitempty"`
 	// Read of about Total bytes have been scrubbed.
 	Read     int64                 `json:"read,omitempty"`
 	Total    int64                 `json:"total,omitempty"`
@@ -125,6 +146,7 @@ func (c *Checker) handle(ctx context.Context, from cluster.NodeID, id cluster.Gr
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		resp.Read, resp.Total = c.scrub.Done, c.scrub.Total
+		resp.Peers, resp.PeersCounted = c.scrub.Peers, c.scrub.PeersCounted
 		return resp, err
 	case opCompare:
 		if _, leads := c.led(id); !leads && req.ID == 0 {

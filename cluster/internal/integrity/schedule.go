@@ -10,11 +10,9 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/cluster/catalog"
 	"github.com/roundtabledb/roundtable/cluster/duty"
-	"github.com/roundtabledb/roundtable/cluster/internal/background"
-	"github.com/roundtabledb/roundtable/cluster/internal/checkresult"
 	"github.com/roundtabledb/roundtable/cluster/internal/status"
-	"github.com/roundtabledb/roundtable/storage"
 )
 
 const (
@@ -42,6 +40,9 @@ func (c *Checker) Status() status.Integrity {
 	defer c.mu.Unlock()
 	scrub, pass := c.scrub, c.pass
 	scrub.Completed = timeOf(c.state.Scrubbed)
+	if p := c.state.Scrubbing; p != nil {
+		scrub.Began = timeOf(p.Began)
+	}
 	oldest := c.oldestLocked()
 	if len(c.state.Compared) == 0 && !c.started.IsZero() && len(c.opts.Host.Groups()) == 0 {
 		oldest = now.UnixMilli() // a node without peers has nothing to compare
@@ -56,7 +57,7 @@ func (c *Checker) Status() status.Integrity {
 		}
 	}
 	if every := c.opts.ScrubEvery; every > 0 {
-		scrub.IntervalSeconds, scrub.Due = max(1, int64(every/time.Second)), c.scheduleLocked(every, now).due(c.state.Scrubbed)
+		scrub.IntervalSeconds, scrub.Due = max(1, int64(every/time.Second)), c.scrubDueLocked(now)
 	}
 	if every := c.opts.CompareEvery; every > 0 {
 		pass.IntervalSeconds, pass.Due = max(1, int64(every/time.Second)), c.scheduleLocked(every, now).due(oldest)
@@ -125,7 +126,7 @@ func (c *Checker) scheduleScrubs(ctx context.Context) {
 		now := c.opts.Now()
 		c.mu.Lock()
 		c.state.Scrubbed = discardFuture(c.state.Scrubbed, now)
-		due := !c.scrub.Running && !now.Before(c.scheduleLocked(every, now).due(c.state.Scrubbed)) && !time.Now().Before(c.scrubRetry)
+		due := !c.scrub.Running && !now.Before(c.scrubDueLocked(now)) && !time.Now().Before(c.scrubRetry)
 		c.mu.Unlock()
 		if due {
 			c.scrubs.find(0, request{Scheduled: true})
@@ -133,45 +134,13 @@ func (c *Checker) scheduleScrubs(ctx context.Context) {
 	}
 }
 
-func (c *Checker) runScrub(ctx context.Context, _ *run) (out outcome) {
-	began, total := c.opts.Now(), c.opts.ScrubBytes()
-	c.mu.Lock()
-	c.scrub.Running, c.scrub.Done, c.scrub.Total = true, 0, total
-	c.mu.Unlock()
-	pause := c.opts.Budget.Start(ctx, background.Integrity, background.LocalSlice)
-	err := c.opts.Scrub(ctx, func(bytes int64) {
-		c.mu.Lock()
-		c.scrub.Done += bytes
-		c.scrub.Total = max(c.scrub.Total, c.scrub.Done)
-		c.mu.Unlock()
-		_ = pause() // Scrub watches ctx itself
-	})
-	if damage := storage.AsDamage(err); damage != nil {
-		out.Findings = []checkresult.Finding{{
-			Time: c.opts.Now(), Kind: checkresult.DamagedFile, State: checkresult.Repairing, Node: c.opts.ID, File: damage.File, Detail: damage.Err.Error(),
-		}}
+// scrubDueLocked lets an interrupted scrub resume as early as any check may run.
+func (c *Checker) scrubDueLocked(now time.Time) time.Time {
+	s := c.scheduleLocked(c.opts.ScrubEvery, now)
+	if due := s.due(c.state.Scrubbed); c.state.Scrubbing == nil || c.scrub.Running || due.Before(now) {
+		return due
 	}
-	retry := retryAfter
-	if err == nil {
-		// A disk may stay nearly full for long, and each retry reads all files again.
-		err, retry = c.countAll(ctx), max(retryAfter, c.opts.ScrubEvery/10)
-	}
-	c.mu.Lock()
-	if out.Counted = err == nil; out.Counted {
-		c.state.Scrubbed, c.scrub.Total = began.UnixMilli(), c.scrub.Done
-	} else {
-		out.Incomplete, c.scrubRetry = "the scrub stopped: "+err.Error(), time.Now().Add(retry)
-	}
-	c.scrub.Running, c.scrub.Incomplete = false, out.Incomplete
-	read := c.scrub.Done
-	c.mu.Unlock()
-	if err == nil {
-		c.opts.Logger.Info("scrub complete", "bytes", read)
-		c.save()
-	} else if ctx.Err() == nil {
-		c.opts.Logger.Warn("the scrub stopped", "error", err)
-	}
-	return out
+	return timeOf(max(s.earliest.UnixMilli(), now.UnixMilli()))
 }
 
 // trackGroups makes state.Compared list the groups that the catalog assigns to this node. The children
@@ -231,18 +200,38 @@ func (c *Checker) scheduleComparisons(ctx context.Context) {
 	}
 }
 
+// dueGroups returns when each group that is due was last compared. The children of a table's splits share
+// a scan within a pass, so those that are half due join one that is.
+func (c *Checker) dueGroups(groups map[cluster.GroupID]*catalog.Partition, s schedule, now time.Time) map[cluster.GroupID]int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	due, splitTables := map[cluster.GroupID]int64{}, map[string]bool{}
+	for id, at := range c.state.Compared {
+		a, failed := c.attempts[id]
+		if failed && time.Since(a.at) >= min(retryAfter, c.opts.CompareEvery) || !failed && !now.Before(s.due(at)) {
+			due[id] = at
+			if p := groups[id]; p != nil && p.Parent != 0 && !failed {
+				splitTables[p.TableID] = true
+			}
+		}
+	}
+	s.period /= 2
+	for id, at := range c.state.Compared {
+		_, failed := c.attempts[id]
+		if p := groups[id]; p != nil && p.Parent != 0 && splitTables[p.TableID] && !failed && !now.Before(s.due(at)) {
+			due[id] = at
+		}
+	}
+	return due
+}
+
 // comparePass asks for the comparisons that are due, one at a time and the oldest first.
 func (c *Checker) comparePass(ctx context.Context) {
-	now := c.opts.Now()
+	began, now := time.Now(), c.opts.Now()
 	c.mu.Lock()
-	s, last := c.scheduleLocked(c.opts.CompareEvery, now), maps.Clone(c.state.Compared)
-	maps.DeleteFunc(last, func(id cluster.GroupID, at int64) bool {
-		if a, ok := c.attempts[id]; ok {
-			return time.Since(a.at) < min(retryAfter, c.opts.CompareEvery)
-		}
-		return now.Before(s.due(at))
-	})
+	s := c.scheduleLocked(c.opts.CompareEvery, now)
 	c.mu.Unlock()
+	last := c.dueGroups(c.opts.Catalog.State().Groups, s, now)
 	sizes, pass := map[cluster.GroupID]int64{}, status.Check{Running: true}
 	for id := range last {
 		if g, ok := c.opts.Peer(id); ok {
@@ -259,7 +248,7 @@ func (c *Checker) comparePass(ctx context.Context) {
 		allVoters := time.Since(c.attempts[id].hashed) < c.opts.CompareEvery
 		c.mu.Unlock()
 		if p := c.opts.Catalog.State().Groups[id]; p != nil && !overtaken && ctx.Err() == nil {
-			out := c.compareAtLeader(ctx, p, request{Scheduled: true, AllVoters: allVoters})
+			out := c.compareAtLeader(ctx, p, request{Scheduled: true, AllVoters: allVoters, Age: ageOf(began)})
 			c.mu.Lock()
 			if c.state.Compared[id] == last[id] {
 				out.Incomplete = cmp.Or(out.Incomplete, "this node's peer did not take part")

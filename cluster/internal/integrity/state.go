@@ -21,6 +21,8 @@ const fileName = "integrity.json"
 type state struct {
 	// Scrubbed is when the last complete scrub began.
 	Scrubbed int64 `json:"scrubbed"`
+	// Scrubbing is nil unless a scrub is running or was interrupted.
+	Scrubbing *scrubPosition `json:"scrubbing,omitempty"`
 	// Compared has, for each group with a peer on this node, when its last complete comparison began.
 	// AllCompared is the latest time that all of them have reached.
 	Compared    map[cluster.GroupID]int64 `json:"compared"`

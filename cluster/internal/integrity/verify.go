@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -21,9 +22,11 @@ const (
 	// outlasts an election.
 	verifyRounds = 5
 	roundPause   = 2 * time.Second
-	// restartPatience is how long a node that stops answering during its scrub may take to return.
-	restartPatience = time.Minute
-	scrubAttempts   = 3
+	// restartPatience is how long a node that stops answering during its scrub may take to return. It gets a
+	// second more for each startBytesPerSecond of its files, because a start reads the index of every SSTable.
+	restartPatience     = time.Minute
+	startBytesPerSecond = 1 << 30
+	scrubAttempts       = 3
 	// maxUnchecked bounds the groups that a Verification names.
 	maxUnchecked = 100
 )
@@ -39,6 +42,10 @@ type Verification struct {
 	Bytes         int64                 `json:"bytes"`
 	BytesScrubbed int64                 `json:"bytesScrubbed"`
 	Findings      []checkresult.Finding `json:"findings,omitempty"`
+	// The scrubs that are past their files have checked the counts of PeersCounted of their Peers. Both are 0
+	// once those scrubs have ended.
+	Peers        int `json:"peers,omitempty"`
+	PeersCounted int `json:"peersCounted,omitempty"`
 	// Unchecked names each node or group that could not be checked, and why.
 	Unchecked []string `json:"unchecked,omitempty"`
 }
@@ -50,6 +57,9 @@ type verifier struct {
 	tables map[string]bool
 	began  time.Time
 	keep   cluster.NodeID
+	// id lets nodes resume the scrubs of this call. called is began by the local clock.
+	id     uint64
+	called time.Time
 
 	progress sync.Mutex
 	nodes    []*nodeCheck
@@ -62,11 +72,12 @@ type verifier struct {
 type nodeCheck struct {
 	id cluster.NodeID
 	// earlier is the node's findings at the start, if it answered then.
-	earlier           []checkresult.Finding
-	answered          bool
-	read, total       int64
-	scrubbed, counted bool
-	why               string
+	earlier             []checkresult.Finding
+	answered            bool
+	read, total         int64
+	peers, peersCounted int
+	scrubbed, counted   bool
+	why                 string
 }
 
 type groupCheck struct {
@@ -105,7 +116,7 @@ func (c *Checker) newVerifier(ctx context.Context, tableIDs []string) (*verifier
 	if s.Groups[cluster.CatalogGroup] == nil {
 		return nil, storage.Errorf(storage.Unavailable, "the catalog is not known yet")
 	}
-	v := &verifier{Checker: c, began: c.opts.Now(), groups: map[cluster.GroupID]*groupCheck{}}
+	v := &verifier{Checker: c, id: rand.Uint64() | 1, began: c.opts.Now(), called: time.Now(), groups: map[cluster.GroupID]*groupCheck{}}
 	if len(tableIDs) > 0 {
 		v.tables = map[string]bool{}
 	}
@@ -209,21 +220,25 @@ func (v *verifier) suspend() bool {
 // scrubNode has a node scrubbed. A node that finds damage restarts, and may not get to report it before.
 func (v *verifier) scrubNode(ctx context.Context, n *nodeCheck) {
 	for attempt := 1; ; attempt++ {
-		out, err := v.await(ctx, n.id, 0, request{Op: opScrub}, func(resp response) {
-			v.update(func() { n.read, n.total = resp.Read, resp.Total })
+		out, err := v.await(ctx, n.id, 0, request{Op: opScrub, Verifier: v.id}, func(resp response) {
+			v.update(func() {
+				n.read, n.total, n.peers, n.peersCounted = resp.Read, resp.Total, resp.Peers, resp.PeersCounted
+			})
 		})
 		if err != nil {
 			out.Incomplete = err.Error()
 		}
 		v.update(func() {
 			v.merge(out.Findings)
+			n.peers, n.peersCounted = 0, 0
 			n.scrubbed, n.counted, n.why = out.Incomplete == "", out.Counted, out.Incomplete
 		})
 		if n.scrubbed || len(out.Findings) > 0 || !n.answered {
 			return
 		}
 		damaged, err := v.gather(ctx, n)
-		for deadline := time.Now().Add(restartPatience); err != nil && ctx.Err() == nil && time.Now().Before(deadline); {
+		timeout := restartPatience + time.Duration(n.total/startBytesPerSecond)*time.Second
+		for deadline := time.Now().Add(timeout); err != nil && ctx.Err() == nil && time.Now().Before(deadline); {
 			duty.Sleep(ctx, pollFor)
 			damaged, err = v.gather(ctx, n)
 		}
@@ -277,7 +292,7 @@ func (v *verifier) compareGroups(ctx context.Context) (finished bool) {
 				return
 			}
 			check := v.groups[p.Group]
-			out := v.compareAtLeader(ctx, p, request{AllVoters: check.hashed, Keep: v.keep})
+			out := v.compareAtLeader(ctx, p, request{AllVoters: check.hashed, Keep: v.keep, Age: ageOf(v.called)})
 			if out.Incomplete == "" && !out.Counted && !v.countedSome(p) {
 				out.Incomplete = "its nodes run a release that does not check the counts of items"
 			}
@@ -332,6 +347,7 @@ func (v *verifier) result(final bool) Verification {
 	slices.SortStableFunc(r.Findings, func(a, b checkresult.Finding) int { return a.Time.Compare(b.Time) })
 	for _, n := range v.nodes {
 		r.Bytes, r.BytesScrubbed = r.Bytes+n.total, r.BytesScrubbed+n.read
+		r.Peers, r.PeersCounted = r.Peers+n.peers, r.PeersCounted+n.peersCounted
 		if n.scrubbed {
 			r.NodesScrubbed++
 		}

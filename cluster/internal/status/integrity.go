@@ -28,6 +28,11 @@ type Check struct {
 	Running bool  `json:"running,omitempty"`
 	Done    int64 `json:"done,omitempty"`
 	Total   int64 `json:"total,omitempty"`
+	// Began is when an unfinished scrub began. Unless it is running, it will resume at Done.
+	Began time.Time `json:"began,omitzero"`
+	// After its files, a scrub checks the counts of Peers peers.
+	Peers        int `json:"peers,omitempty"`
+	PeersCounted int `json:"peersCounted,omitempty"`
 	// Incomplete is why the last pass could not check everything.
 	Incomplete string `json:"incomplete,omitempty"`
 }
