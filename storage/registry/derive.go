@@ -21,17 +21,19 @@ type derivation struct {
 	stored uint64
 }
 
-func (s *Snapshot) planDerivation() *derivation {
+// planDerivation keeps the stored order if the receiver has chunks of an earlier snapshot of the same state.
+// Should those hold derived entries, the content hash makes the transfer start over.
+func (s *Snapshot) planDerivation(first uint32) *derivation {
 	sum, last, ok := s.trackedSum()
 	itemsCost := s.meta.Bytes + (s.meta.Items+s.meta.Tombstones)*keyCost
-	return &derivation{cheaper: ok && last.cost > deriveFactor*itemsCost, stored: sum}
+	return &derivation{cheaper: ok && first == 0 && last.cost > deriveFactor*itemsCost, stored: sum}
 }
 
 // writeFrom writes the pairs from a mark on.
 func (w *chunkWriter) writeFrom(from mark) error {
 	s := w.snapshot
 	if s.derivation == nil {
-		s.derivation = s.planDerivation()
+		s.derivation = s.planDerivation(w.first)
 	}
 	walk, sections, start := walker{snapshot: s, pause: s.progress}, layout.ReplicatedSections(), from.key
 	for _, w.section = range sections[slices.Index(sections, from.section):] {
