@@ -246,6 +246,8 @@ const (
 	// LevelExpiredValues adds the value that TTL has acted on to merge metadata, so that a concurrent increment
 	// of the TTL attribute brings the item back. It also logs the writes that lose to the expiry of a counter.
 	LevelExpiredValues = TwelfthLevel
+	// LevelBackfillPositions adds the position of an index or TTL backfill to a partition's settings.
+	LevelBackfillPositions = TwelfthLevel
 	// LevelNullFilters accepts NULL in the filter attributes of vector indexes, which LevelVectorFilters refuses.
 	LevelNullFilters = TwelfthLevel
 	// LevelExactFilters says that all nodes test numbers for equality exactly in the conditions of vector searches.

@@ -37,6 +37,8 @@ type Settings struct {
 	// Noted means that the backfill is complete: the partition has recorded the TTL times and index entries of all
 	// its items, including those that predate the settings.
 	Noted bool
+	// Backfill is the position of the backfill until then. It is of LevelBackfillPositions.
+	Backfill BackfillPosition
 }
 
 // StreamSettings describe a stream.
@@ -66,7 +68,7 @@ func (v StreamView) HasOld() bool { return v&ViewOld != 0 }
 // Append appends the encoding of s, as in a command:
 //
 //	epoch    uvarint
-//	noted    u8      0 or 1
+//	noted    u8      0, 1, or 2 and a position: uvarint length and key, done u8, items uvarint
 //	expiry   uvarint length, bytes
 //	indexes  uvarint count, then for each: id uvarint, flags u8, name, partition and
 //	         sort attributes, each a uvarint count and for each attribute its kind u8 and name,
@@ -77,7 +79,7 @@ func (v StreamView) HasOld() bool { return v&ViewOld != 0 }
 //	vectors  uvarint count and definitions as AppendVector writes them, if the view has settingsVectors
 func (s *Settings) Append(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, s.Epoch)
-	dst = codec.AppendBytes(appendBool(dst, s.Noted), s.Expiry)
+	dst = codec.AppendBytes(s.appendBackfill(dst), s.Expiry)
 	dst = binary.AppendUvarint(dst, uint64(len(s.Indexes)))
 	for _, d := range s.Indexes {
 		dst = append(binary.AppendUvarint(dst, uint64(d.ID)), indexFlags(&d))
@@ -166,6 +168,9 @@ func indexFlags(d *index.Definition) (flags byte) {
 
 // At returns s, restricted to what a cluster version supports.
 func (s Settings) At(level Level) Settings {
+	if level < LevelBackfillPositions {
+		s.Backfill = BackfillPosition{}
+	}
 	if level < LevelExpiredValues {
 		s.ExpiredValues = false
 	}
@@ -193,6 +198,8 @@ func (s Settings) At(level Level) Settings {
 // Level returns the lowest cluster version that supports these settings.
 func (s *Settings) Level() Level {
 	switch {
+	case s.HasBackfillPosition():
+		return LevelBackfillPositions
 	case s.ExpiredValues:
 		return LevelExpiredValues
 	case s.RevisedMerge:
@@ -240,7 +247,9 @@ const maxIndexes = 1 << 10
 
 // ReadSettings reads what Append wrote.
 func ReadSettings(r *codec.Reader) Settings {
-	s := Settings{Epoch: r.Uvarint(), Noted: readBool(r), Expiry: string(r.Bytes())}
+	s := Settings{Epoch: r.Uvarint()}
+	s.readBackfill(r)
+	s.Expiry = string(r.Bytes())
 	for range readCount(r) {
 		id, flags := uint16(r.Uvarint()), r.Byte()
 		if flags > indexFlagsKnown {

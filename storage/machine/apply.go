@@ -221,7 +221,7 @@ func (a *applier) entry(e *Entry) ([]command.Result, error) {
 		a.recorder.CheckClock(a.entryMillis)
 	}
 	a.trimming = newTrimBudget(&a.meta)
-	if a.meta.Counting() && slices.ContainsFunc(batch.Commands, isConfigure) {
+	if a.meta.Counting() && slices.ContainsFunc(batch.Commands, advancesCount) {
 		if err := a.countMore(); err != nil {
 			return nil, err
 		}

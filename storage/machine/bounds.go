@@ -84,7 +84,9 @@ func checkFields(c *command.Command) *storage.Error {
 
 // checkSettings is checkFields for Configure.
 func checkSettings(s *command.Settings) *storage.Error {
-	if size := len(s.Append(nil)); size > limits.MaxSettingsBytes {
+	bare := *s
+	bare.Backfill = command.BackfillPosition{} // it has a limit of its own
+	if size := len(bare.Append(nil)); size > limits.MaxSettingsBytes {
 		return storage.Validationf("table settings of %d bytes are too large", size)
 	}
 	if s.ConflictLimit > schema.MaxConflictLimit {

@@ -21,12 +21,21 @@ func (a *applier) configure(s *command.Settings, res *command.Result) {
 		now.ConflictLimit = s.ConflictLimit
 		a.meta.Settings = now
 	}
+	if now != nil && s.Epoch == now.Epoch && !now.Noted && s.Backfill.After(now.Backfill) {
+		now = new(*now)
+		now.Backfill = s.Backfill
+		a.meta.Settings = now
+	}
 	if now != nil && (s.Epoch < now.Epoch || s.Epoch == now.Epoch && (now.Noted || !s.Noted)) {
 		return
 	}
 	next := *s
 	if now == nil || s.Epoch > now.Epoch {
 		next.Noted = a.meta.Items == 0 || a.changesOnlyVectors(s) // an empty partition needs no backfill
+	}
+	next.Backfill = command.BackfillPosition{}
+	if now != nil && !next.Noted && next.ContinuesBackfill(now) {
+		next.Backfill = now.Backfill
 	}
 	if a.markReturning(&next); next.Noted {
 		next.Indexes = slices.Clone(next.Indexes)
@@ -52,4 +61,14 @@ func (a *applier) adoptProjections(defs []index.Definition) {
 	}
 	a.meta.Settings = &next
 	a.resetCounts()
+}
+
+// advancesCount reports whether a command counts a page of index items: any Configure, unless it only
+// stores the position of a backfill.
+func advancesCount(encoded []byte) bool {
+	if !isConfigure(encoded) {
+		return false
+	}
+	c, err := command.Decode(encoded)
+	return err != nil || !c.Settings.HasBackfillPosition()
 }

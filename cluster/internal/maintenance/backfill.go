@@ -3,8 +3,8 @@ package maintenance
 import (
 	"context"
 	"errors"
-	"reflect"
 	"slices"
+	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/errcode"
 	"github.com/roundtabledb/roundtable/cluster/internal/background"
@@ -17,6 +17,8 @@ import (
 type backfill struct {
 	settings command.Settings
 	items    cursor
+	// saved is when the position was last stored.
+	saved time.Time
 	// indexesRemoved is set once no entry of a deleted index is left.
 	indexesRemoved bool
 }
@@ -31,13 +33,7 @@ func (b *backfill) retarget(next command.Settings) (restarted bool) {
 		return false
 	}
 	b.indexesRemoved = false
-	added := func(d index.Definition) bool {
-		return !d.Partitioned && !slices.ContainsFunc(last.Indexes, func(old index.Definition) bool {
-			old.Building = d.Building
-			return reflect.DeepEqual(old, d)
-		})
-	}
-	if next.Epoch == last.Epoch+1 && next.Expiry == last.Expiry && !slices.ContainsFunc(next.Indexes, added) {
+	if next.ContinuesBackfill(&last) {
 		return false
 	}
 	b.items = cursor{}
@@ -45,8 +41,8 @@ func (b *backfill) retarget(next command.Settings) (restarted bool) {
 }
 
 // successor returns the worker for the peer's next term as leader, or nil if a new one will do. It keeps
-// only the position of an unfinished backfill. A paced backfill can take longer than leaders stay, and
-// would never end if each term started over.
+// only the position of an unfinished backfill, which the partition does not store below
+// command.LevelBackfillPositions.
 func (w *worker) successor() *worker {
 	// A snapshot replaces the Group. Its history may then lack the steps so far.
 	g, ok := w.opts.Group(w.id)
@@ -68,6 +64,7 @@ func (w *worker) backfillItems(ctx context.Context) (bool, error) {
 	if has == nil || has.Noted || w.deleted && w.group.Machine().Meta().Items > w.undeletable {
 		return false, nil
 	}
+	w.resumeBackfill(has.Backfill)
 	if !b.items.done {
 		// A backfill writes index entries and rewrites items whose expiry time changes. It may use
 		// the space reserved for deletions only if it can free some, by expiring items.
@@ -85,12 +82,15 @@ func (w *worker) backfillItems(ctx context.Context) (bool, error) {
 		}
 		n, err := w.advance(ctx, &b.items, w.tend())
 		w.backfilled.Add(int64(n))
-		if err != nil || !b.items.done {
+		if err != nil {
 			return true, err
+		}
+		if !b.items.done {
+			return true, w.savePosition(ctx, has.Backfill)
 		}
 	}
 	if !b.indexesRemoved {
-		return false, nil
+		return false, w.savePosition(ctx, has.Backfill)
 	}
 	complete := w.want
 	complete.Noted = true

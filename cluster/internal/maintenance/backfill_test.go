@@ -8,6 +8,7 @@ import (
 	"github.com/roundtabledb/roundtable/storage/command"
 )
 
+// Without stored positions, only the same peer can resume.
 func TestBackfillAfterALossOfLeadership(t *testing.T) {
 	const items = 3 * stepItems
 	for name, test := range map[string]struct {
@@ -23,7 +24,7 @@ func TestBackfillAfterALossOfLeadership(t *testing.T) {
 		}, restarts: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withRig(t, command.NewestLevel, func(t *testing.T, r *rig) {
+			withRig(t, command.LevelBackfillPositions-1, func(t *testing.T, r *rig) {
 				r.fill(items, 0)
 				r.change(addIndex)
 				r.until("the first step", func() bool { return r.tended.Load() > 0 })

@@ -6,8 +6,8 @@
 // step in turn and applies the catalog's current settings before every step, so no task delays a
 // settings change or another task by more than a step. A task that waits for the node's budget misses
 // its turn. Lock resolution waits for other partitions
-// and therefore runs beside the worker. Every step is idempotent, and a new leader starts over from
-// the partition's state, except that it resumes a backfill of its own. A partition with nothing due
+// and therefore runs beside the worker. Every step is idempotent, and a new leader continues from
+// the partition's state, which includes the position of a backfill. A partition with nothing due
 // gets no log entries.
 package maintenance
 
@@ -248,8 +248,9 @@ func (s *Scheduler) BackfillRemaining(m *machine.Meta) int64 {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	done := int64(m.Settings.Backfill.Items)
 	if w := s.mu.workers[cluster.GroupID(m.Group)]; w != nil {
-		return max(0, m.Items-w.backfilled.Load())
+		done = max(done, w.backfilled.Load())
 	}
-	return m.Items
+	return max(0, m.Items-done)
 }

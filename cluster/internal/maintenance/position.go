@@ -1,0 +1,40 @@
+package maintenance
+
+import (
+	"context"
+	"time"
+
+	"github.com/roundtabledb/roundtable/storage/command"
+)
+
+// savePositionEvery bounds the work that a backfill repeats under another leader.
+const savePositionEvery = 5 * time.Second
+
+// position returns how far the backfill has come. A shortened key only repeats some items.
+func (w *worker) position() command.BackfillPosition {
+	c := w.backfill.items
+	return command.BackfillPosition{
+		Next: string(c.next[:min(len(c.next), command.MaxBackfillKeyBytes)]), Done: c.done, Items: uint64(w.backfilled.Load()),
+	}
+}
+
+// resumeBackfill skips the items that earlier leaders have backfilled for the current settings.
+func (w *worker) resumeBackfill(stored command.BackfillPosition) {
+	if stored.After(w.position()) {
+		w.backfill.items = cursor{next: []byte(stored.Next), done: stored.Done}
+		w.backfilled.Store(int64(stored.Items))
+	}
+}
+
+// savePosition stores the position in the partition, if that is due. It follows the steps in the log,
+// so every peer that has the position has their effects too.
+func (w *worker) savePosition(ctx context.Context, stored command.BackfillPosition) error {
+	s := w.want
+	s.Backfill = w.position()
+	due := s.Backfill.Done || time.Since(w.backfill.saved) >= savePositionEvery
+	if !due || !s.Backfill.After(stored) || w.opts.Level() < command.LevelBackfillPositions {
+		return nil
+	}
+	w.backfill.saved = time.Now()
+	return w.configure(ctx, s)
+}

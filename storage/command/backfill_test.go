@@ -1,0 +1,25 @@
+package command
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/roundtabledb/roundtable/storage/codec"
+)
+
+func TestBackfillPositionEncoding(t *testing.T) {
+	longest := strings.Repeat("k", MaxBackfillKeyBytes)
+	for position, valid := range map[BackfillPosition]bool{
+		{Next: "k", Items: 300}: true, {Done: true}: true, {Next: longest}: true, {Next: longest + "k"}: false,
+	} {
+		s := Settings{Epoch: 1, Expiry: "ttl", Backfill: position}
+		r := codec.Reader{Rest: s.Append(nil)}
+		got := ReadSettings(&r)
+		if err := r.End("settings"); valid != (err == nil) || valid && (got.Backfill != position || got.Expiry != s.Expiry) {
+			t.Errorf("a key of %d bytes: %v", len(position.Next), err)
+		}
+		if earlier := s.At(LevelBackfillPositions - 1); s.Level() != LevelBackfillPositions || earlier.HasBackfillPosition() {
+			t.Error("the position does not depend on its cluster version")
+		}
+	}
+}
