@@ -60,6 +60,8 @@ const (
 	// itemsPerTombstone items. With fewer it is scanned proportionally less often.
 	itemsPerTombstone  = 16
 	maxCollectInterval = 24 * time.Hour
+	// A partition beyond smallPartitionBytes also waits in proportion to its size, as its scan takes longer.
+	smallPartitionBytes = 64 << 20
 )
 
 // due reports whether to scan a partition now, and if so records the scan.
@@ -68,7 +70,8 @@ func (l gcSchedule) due(m machine.Meta, alone bool, now time.Time) bool {
 	if m.Tombstones == 0 || !alone && forget == last.threshold {
 		return false
 	}
-	wait := min(maxCollectInterval, time.Duration(m.Items/m.Tombstones/itemsPerTombstone)*l.every)
+	periods := m.Items / m.Tombstones / itemsPerTombstone * max(1, m.Bytes/smallPartitionBytes)
+	wait := min(maxCollectInterval/l.every, time.Duration(periods)) * l.every
 	if !alone && now.Sub(last.at) < wait {
 		return false
 	}
