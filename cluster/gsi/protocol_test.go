@@ -276,3 +276,18 @@ func TestDefaultNeedsAllNodesAndTheTagOverridesIt(t *testing.T) {
 		}
 	}
 }
+
+func TestEachLeaderContinuesTheBackfill(t *testing.T) {
+	w := newWorld(t, machinetest.Engine(t), 1)
+	for range 100 {
+		w.write()
+	}
+	w.register()
+	// Each leader reads one item, so the index is complete only if none reads an item again.
+	for range w.partitions[sourcePartition.Group].Meta().Items {
+		w.sink = &sink{Service: &Service{groups: w}, id: "x", definition: byGroup, source: sourcePartition}
+		w.sink.opts.Tuning.ScanItems = 1
+		w.must(w.drain())
+	}
+	w.checkIndex()
+}

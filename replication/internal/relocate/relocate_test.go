@@ -271,3 +271,33 @@ func TestInvalidBatchChangesNothing(t *testing.T) {
 		t.Errorf("a copy into a partition with items: %v", err)
 	}
 }
+
+func TestInterruptedCopyRepeatsNoBatch(t *testing.T) {
+	const items, size = 100, 100 << 10
+	sent := func(crashes int) (bytes int) {
+		source, target := newPartition(t, "cluster"), newPartition(t, "home")
+		source.fill(items, size)
+		source.purge()
+		for range crashes {
+			had := target.m.Meta().Items
+			source.before = func(*command.Command) error {
+				if target.m.Meta().Items > had {
+					return errors.New("crash")
+				}
+				return nil
+			}
+			if run(source, target, 1) == nil {
+				t.Fatal("the copy was not interrupted")
+			}
+		}
+		source.before = target.before
+		wantCopy(t, source, target, 1)
+		for _, batch := range target.imports {
+			bytes += len(batch)
+		}
+		return bytes
+	}
+	if repeated := sent(3) - sent(0); repeated >= size {
+		t.Errorf("%d bytes were sent again", repeated)
+	}
+}
