@@ -86,3 +86,23 @@ func TestOutlineTakesOneRequestPerBackup(t *testing.T) {
 		t.Error("an entry has partitions, or lacks its table's deletion")
 	}
 }
+
+// The manual derives the limit of background verification from this cost.
+func TestScrubTakesOneRequestPerSegment(t *testing.T) {
+	const segments = 1000
+	store, ctx := objstore.NewMemory(), t.Context()
+	a, m := New(Config{Store: store}), &Manifest{Dir: testDir, Resolved: segments, Partitions: []Partition{{}}}
+	for i := range segments {
+		change := testItem(i, "small")
+		change.Time = Time(i + 1)
+		m.Partitions[0].Changes = must.Get(a.AppendChanges(ctx, testDir, m.Partitions[0].Changes, []Record{change}))
+	}
+	m.Snapshots = []Snapshot{must.Get(a.FinishSnapshot(ctx, testDir, Snapshot{ID: "s"}, []Part{{}}))}
+	s := a.NewScrubber()
+	s.Manifest = m
+	_, used := measure(t, store, func() { must.Get(s.Step(ctx, new(Cursor), 1<<40)) })
+	t.Logf("%d segments: read %+v at a cost of %d", segments, used, s.Cost)
+	if used.requests < segments || s.Cost > segments*RequestBytes*102/100 {
+		t.Error("want one request per segment, and 2% for the index")
+	}
+}
