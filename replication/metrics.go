@@ -65,6 +65,8 @@ type Incoming struct {
 	// Compared is when this node last compared the whole table with the region, zero if it
 	// did not.
 	Compared time.Time
+	// Comparing is the progress of a scheduled comparison on this node, from 0 to 1. It is 0 if there is none.
+	Comparing float64
 }
 
 // Metrics returns what was measured so far, in order of table and region: for each
@@ -79,12 +81,14 @@ func (r *Replicator) Metrics() Metrics {
 		m.Throttled[region], _ = l.Throttled()
 	}
 	outgoing, incoming, compared := r.outgoing(), r.receiver.Counters(), r.repairer.Compared()
+	comparing := r.repairer.Comparing()
 	for source, name := range r.routes() {
 		out := outgoing[source]
 		out.Table, out.GlobalID, out.Region = name, source.TableID, source.Region
 		m.Outgoing = append(m.Outgoing, out)
 		m.Incoming = append(m.Incoming, Incoming{
 			Table: name, GlobalID: source.TableID, Region: source.Region, Counters: incoming[source], Compared: compared[repair.Pair(source)],
+			Comparing: comparing[repair.Pair(source)],
 		})
 	}
 	slices.SortFunc(m.Outgoing, func(a, b Outgoing) int {

@@ -75,6 +75,12 @@ type region struct {
 	// layout is how many partitions a table gets here, and seed its hash seed.
 	layout int
 	seed   byte
+	// adoptsSeed keeps the seed that another region sends. Without it, replicas are like those of earlier releases.
+	adoptsSeed bool
+	// digestLimit, if set, is how many keys a comparison gets per read.
+	digestLimit int
+	// passes holds the positions of comparisons.
+	passes sync.Map
 	// ahead is by how much this region's clock is.
 	ahead atomic.Int64
 	// legacy makes its nodes look like a release without checkpoints, from their next start.
@@ -223,7 +229,9 @@ func (r *region) close() {
 // CreateTable is as package node's, with this region's own layout and seed.
 func (r *region) CreateTable(ctx context.Context, s schema.Table, global *catalog.Global) (*catalog.Table, error) {
 	s.ID = fmt.Sprintf("%s-%s-%d", r.name, s.Name, time.Now().UnixNano())
-	s.HashSeed[0] = r.seed
+	if !r.adoptsSeed || s.HashSeed == [16]byte{} {
+		s.HashSeed[0] = r.seed
+	}
 	record := &catalog.Table{Table: s, Status: catalog.Creating, Global: global}
 	var born []*catalog.Partition
 	err := r.catalog.Update(ctx, func(txn *catalog.Txn) error {
@@ -368,9 +376,15 @@ func (n *node) Stored(_ context.Context, t *catalog.Table, key []byte, _ bool) (
 	return p.machine.Get(key)
 }
 
-func (n *node) Digest(_ context.Context, p *catalog.Partition, q machine.DigestRequest) (machine.Digest, error) {
+func (n *node) Digest(ctx context.Context, p *catalog.Partition, q machine.DigestRequest) (machine.Digest, error) {
 	if hook := n.region.beforeDigest.Load(); hook != nil {
 		(*hook)(q)
+	}
+	if err := ctx.Err(); err != nil {
+		return machine.Digest{}, err
+	}
+	if n.region.digestLimit > 0 {
+		q.Limit = n.region.digestLimit
 	}
 	return n.region.partition(p.Group).machine.Digest(q)
 }

@@ -59,6 +59,7 @@ func newWorld(t *testing.T, names []string, options ...option) *world {
 		w.regions[name] = newRegion(t, name, nodesPerRegion, w.wan)
 		// Regions need not agree on where items are.
 		w.regions[name].layout = i + 1
+		w.regions[name].adoptsSeed = i < 2
 	}
 	for _, o := range options {
 		o(w)

@@ -14,6 +14,9 @@ import (
 func (d *Dispatcher) Digest(ctx context.Context, t Target, q machine.DigestRequest) (machine.Digest, error) {
 	body := codec.AppendUvarints([]byte{flagConsistent}, uint64(q.Limit), uint64(q.Until))
 	c := &call{target: t, method: transport.Digest, body: codec.AppendBytes(codec.AppendBytes(body, q.From), q.Wanted)}
+	if len(q.To) > 0 {
+		c.body = codec.AppendBytes(c.body, q.To)
+	}
 	return read(ctx, d, c, true, func(m *machine.Partition) (machine.Digest, error) { return m.Digest(q) }, decodeDigest)
 }
 
@@ -22,6 +25,9 @@ func (d *Dispatcher) serveDigest(ctx context.Context, from cluster.NodeID, id cl
 	r := codec.Reader{Rest: body}
 	flags, q := r.Byte(), machine.DigestRequest{Limit: int(r.Uvarint()), Until: version.Timestamp(r.Uvarint())}
 	q.From, q.Wanted = r.BytesOrNil(), r.BytesOrNil()
+	if len(r.Rest) > 0 {
+		q.To = r.BytesOrNil()
+	}
 	if err := r.Err(message); err != nil {
 		reply(nil, err)
 		return

@@ -102,7 +102,7 @@ func TestReplicationVerify(t *testing.T) {
 			http.Error(w, "no such table", http.StatusBadRequest)
 			return
 		}
-		answer := `{"run":"x/1","items":5,"results":[]}`
+		answer := `{"run":"x/1","items":5,"percent":35,"results":[]}`
 		if r.FormValue("run") == "x/1" {
 			answer = `{"run":"x/1","done":true,"items":14,"results":` + results + `}`
 		}
@@ -116,7 +116,7 @@ func TestReplicationVerify(t *testing.T) {
 	if want := "a b, ap: 7 items compared, nothing is missing\na b, us: 7 items compared, 1 repaired in this region and 2 in the other\n"; out.String() != want {
 		t.Errorf("told %q, want %q", out.String(), want)
 	}
-	if want := "a b: 5 items hashed, in progress\n"; progress.String() != want {
+	if want := "a b: 5 items hashed, in progress (35%)\n"; progress.String() != want {
 		t.Errorf("told %q on the way, want %q", progress.String(), want)
 	}
 	out.Reset()

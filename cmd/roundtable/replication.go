@@ -98,15 +98,15 @@ if this command is interrupted.`,
 // verifyReplicas starts a comparison, and prints its progress and its result.
 func verifyReplicas(ctx context.Context, endpoint, table string, out, progress io.Writer) (any, error) {
 	var v repair.Verified
-	for told := int64(0); !v.Done; {
+	for told := v; !v.Done; {
 		path := "/replication/" + url.PathEscape(table) + "/verify?run=" + url.QueryEscape(v.Run)
 		v = repair.Verified{}
 		if err := read(ctx, http.MethodPost, endpoint, path, &v); err != nil {
 			return nil, fmt.Errorf("%s: %w", endpoint, err)
 		}
-		if !v.Done && v.Items > told {
-			told = v.Items
-			fmt.Fprintf(progress, "%s: %d items hashed, in progress\n", table, told)
+		if !v.Done && (v.Items > told.Items || v.Percent > told.Percent) {
+			told = v
+			fmt.Fprintf(progress, "%s: %d items hashed, in progress (%d%%)\n", table, v.Items, v.Percent)
 		}
 	}
 	incomplete := 0

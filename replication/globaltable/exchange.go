@@ -34,10 +34,11 @@ type record struct {
 // restoreWindow is ample time for a region that was bootstrapped again to hear of all its tables.
 const restoreWindow = time.Hour
 
-// recordOf leaves out what every region has for itself.
+// recordOf leaves out what every region has for itself. A new replica takes the hash seed, so that
+// anti-entropy repair can compare it range by range.
 func recordOf(t *catalog.Table, region string) record {
 	r := record{Table: *withoutOverrides(t, region), Global: t.Global, Each: t.Global.Each}
-	r.Table.ID, r.Table.HashSeed, r.Table.CreatedMillis = "", [16]byte{}, 0
+	r.Table.ID, r.Table.CreatedMillis = "", 0
 	r.Table.Tags, r.Table.DeletionProtection = nil, false
 	return r
 }

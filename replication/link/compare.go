@@ -26,6 +26,8 @@ type Comparison struct {
 	// Wanted lists the buckets that differ. The callee sends the states in them that the
 	// caller lacks. If it is empty, the callee returns checksums.
 	Wanted machine.Buckets
+	// Range, if set, limits the request. See Compared.Ranged.
+	Range *CompareRange
 }
 
 // Compared is the reply to a Comparison.
@@ -38,6 +40,12 @@ type Compared struct {
 	Repaired int
 	// Next is the cursor of the next page, nil at the end.
 	Next []byte
+	// Ranged says that the callee has kept to Comparison.Range. One with another hash seed, or of an
+	// earlier release, cannot.
+	Ranged bool
+	// Differing lists the indexes of CompareRange.Sums that do not match. Sums then has only their
+	// buckets. Neither applies if Next is set.
+	Differing []uint32
 }
 
 // ErrOlder means that the remote region's release predates anti-entropy repair.
@@ -49,10 +57,14 @@ func (l *Link) Compare(ctx context.Context, c Comparison) (Compared, error) {
 	if err != nil {
 		return Compared{}, err
 	}
-	reply, err := s.client.Compare(ctx, &pb.CompareRequest{
+	request := &pb.CompareRequest{
 		Hello: s.self, Table: c.Table, CallerJoined: c.CallerJoined.Append(nil), CalleeJoined: c.CalleeJoined.Append(nil),
 		Until: uint64(c.Until), From: c.From, Wanted: c.Wanted,
-	})
+	}
+	if c.Range != nil {
+		request.Range, request.Wanted = encodeRange(c.Range, c.Wanted), nil
+	}
+	reply, err := s.client.Compare(ctx, request)
 	switch {
 	case status.Code(err) == codes.Unimplemented:
 		return Compared{}, ErrOlder
@@ -62,7 +74,10 @@ func (l *Link) Compare(ctx context.Context, c Comparison) (Compared, error) {
 	if _, err := s.check(reply.GetHello()); err != nil {
 		return Compared{}, err
 	}
-	return Compared{Items: int(reply.GetItems()), Sums: reply.GetSums(), Repaired: int(reply.GetRepaired()), Next: reply.GetNext()}, nil
+	return Compared{
+		Items: int(reply.GetItems()), Sums: reply.GetSums(), Repaired: int(reply.GetRepaired()), Next: reply.GetNext(),
+		Ranged: reply.GetRanged(), Differing: reply.GetDiffering(),
+	}, nil
 }
 
 // Compare serves Link.Compare.
@@ -79,12 +94,18 @@ func (v service) Compare(ctx context.Context, m *pb.CompareRequest) (*pb.Compare
 	if c.CalleeJoined, _, err = version.Decode(m.GetCalleeJoined()); err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
+	if m.GetRange() != nil {
+		if c.Range, c.Wanted, err = decodeRange(m.GetRange()); err != nil {
+			return nil, status.Error(codes.InvalidArgument, err.Error())
+		}
+	}
 	part, err := s.options.Handler.Compare(ctx, peer.Region, c)
 	if err != nil {
 		return nil, unavailable(err)
 	}
 	return &pb.CompareReply{
 		Hello: s.hello(ctx, peer.Region), Items: uint64(part.Items), Sums: part.Sums, Repaired: uint64(part.Repaired), Next: part.Next,
+		Ranged: part.Ranged, Differing: part.Differing,
 	}, nil
 }
 

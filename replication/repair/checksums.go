@@ -59,3 +59,32 @@ func (s checksums) differ(t checksums) (buckets machine.Buckets) {
 	}
 	return buckets
 }
+
+// fold adds the checksums up into n, by bucket number modulo n.
+func (s checksums) fold(n int) []uint64 {
+	folded := make([]uint64, n)
+	for bucket, sum := range s {
+		folded[int(bucket)%n] += sum
+	}
+	return folded
+}
+
+// keep deletes the buckets whose number modulo n is not among the sorted remainders.
+func (s checksums) keep(n int, remainders []uint32) {
+	maps.DeleteFunc(s, func(bucket uint32, _ uint64) bool {
+		_, found := slices.BinarySearch(remainders, bucket%uint32(n))
+		return !found
+	})
+}
+
+// dropMatching deletes the buckets that match another region's folded checksums, and returns the
+// indexes of those that do not match.
+func (s checksums) dropMatching(folded []uint64) (differing []uint32) {
+	for i, sum := range s.fold(len(folded)) {
+		if sum != folded[i] {
+			differing = append(differing, uint32(i))
+		}
+	}
+	s.keep(len(folded), differing)
+	return differing
+}

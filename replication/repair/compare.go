@@ -2,6 +2,7 @@ package repair
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -25,91 +26,143 @@ type Result struct {
 const (
 	// minAge excludes recent versions, which are probably still in flight. Options.Every caps it.
 	minAge = 10 * time.Second
-	// pageTimeout bounds the request for one page.
+	// turnDuration is how long one table is compared before the next has its turn.
+	turnDuration = 10 * time.Second
+	// pageTimeout bounds one step.
 	pageTimeout = 2 * time.Minute
 )
 
-// side fetches comparison pages from one of the two regions.
-type side func(context.Context, link.Comparison) (link.Compared, error)
-
-// compare compares a table with a remote region and repairs both. It reports the number of
-// local items examined to progress.
-func (r *Repairer) compare(ctx context.Context, t *catalog.Table, remote string, progress func(items int)) (result Result, err error) {
-	defer func() { r.recordOutcome(Pair{remote, t.Global.ID}, err) }()
-	result.Region = remote
-	if err := r.checkCaughtUp(ctx, t, remote); err != nil {
-		return result, err
-	}
-	here := side(func(ctx context.Context, c link.Comparison) (link.Compared, error) {
-		return r.scanPage(ctx, t, remote, c)
-	})
-	age := minAge
-	if r.options.Every > 0 {
-		age = min(age, r.options.Every)
-	}
-	there := side(r.options.Link(remote).Compare)
-	c := link.Comparison{
-		Table:        t.Global.ID,
-		CallerJoined: t.Global.Members[r.options.Self].Version,
-		CalleeJoined: t.Global.Members[remote].Version,
-		Until:        version.FromMillis(r.options.Now().Add(-age).UnixMilli()),
-	}
-	// Start with the remote region, which may not support comparisons.
-	theirs, _, err := there.sum(ctx, c, func(int) {})
-	if err != nil {
-		return result, fmt.Errorf("compute the checksums of region %s: %w", remote, err)
-	}
-	mine, items, err := here.sum(ctx, c, progress)
-	if err != nil {
-		return result, fmt.Errorf("compute the checksums of this region: %w", err)
-	}
-	result.Items = items
-	if c.Wanted = mine.differ(theirs); len(c.Wanted) == 0 {
-		return result, nil
-	}
-	if result.There, err = here.repair(ctx, c); err != nil {
-		return result, fmt.Errorf("repair region %s: %w", remote, err)
-	}
-	if result.Here, err = there.repair(ctx, c); err != nil {
-		return result, fmt.Errorf("repair this region: %w", err)
-	}
-	return result, nil
+// comparison advances a pass over a table.
+type comparison struct {
+	*Repairer
+	*pass
+	table  *catalog.Table
+	remote string
 }
 
-// sum computes the checksums of a whole table.
-func (s side) sum(ctx context.Context, c link.Comparison, progress func(items int)) (all checksums, items int, err error) {
-	all = checksums{}
-	err = s.each(ctx, c, func(part link.Compared) error {
-		some, err := decodeChecksums(part.Sums)
-		all.add(some)
-		items += part.Items
-		progress(part.Items)
-		return err
-	})
-	return all, items, err
+// compare continues a pass for about a turn, and calls stepped after each step. After an error, the pass
+// is still at the step that failed.
+func (r *Repairer) compare(ctx context.Context, t *catalog.Table, p *pass, stepped func()) error {
+	c := comparison{r, p, t, p.Result.Region}
+	err := r.checkCaughtUp(ctx, t, c.remote)
+	for end := time.Now().Add(turnDuration); err == nil && p.Phase != finished && time.Now().Before(end); {
+		began := time.Now()
+		if err = c.step(ctx); err == nil {
+			p.Worked += time.Since(began)
+			stepped()
+		}
+	}
+	if err != nil || p.Phase == finished {
+		r.recordOutcome(Pair{c.remote, t.Global.ID}, err)
+	}
+	return err
 }
 
-// repair makes a region send the states that the other lacks.
-func (s side) repair(ctx context.Context, c link.Comparison) (repaired int, err error) {
-	err = s.each(ctx, c, func(part link.Compared) error {
-		repaired += part.Repaired
+func (c comparison) step(ctx context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, pageTimeout)
+	defer cancel()
+	switch c.Phase {
+	case negotiating:
+		err = c.negotiate(ctx)
+	case comparingRange:
+		err = c.compareRange(ctx)
+	case summingRemote, summingLocal:
+		err = c.sumPage(ctx)
+	default:
+		err = c.repairPage(ctx)
+	}
+	if errors.Is(err, errNoRanges) {
+		c.compareWhole(c.cutoff())
 		return nil
-	})
-	return repaired, err
+	}
+	return err
 }
 
-// each calls f for every page in order.
-func (s side) each(ctx context.Context, c link.Comparison, f func(link.Compared) error) error {
-	for {
-		callCtx, cancel := context.WithTimeout(ctx, pageTimeout)
-		part, err := s(callCtx, c)
-		cancel()
-		if err != nil {
-			return err
-		}
-		if err := f(part); err != nil || len(part.Next) == 0 {
-			return err
-		}
-		c.From = part.Next
+// cutoff returns the time of the newest versions to compare.
+func (c comparison) cutoff() version.Timestamp {
+	age := minAge
+	if c.options.Every > 0 {
+		age = min(age, c.options.Every)
 	}
+	return version.FromMillis(c.options.Now().Add(-age).UnixMilli())
+}
+
+// request returns the request for the page at the pass's position.
+func (c comparison) request() link.Comparison {
+	g := c.table.Global
+	q := link.Comparison{
+		Table: g.ID, CallerJoined: g.Members[c.options.Self].Version, CalleeJoined: g.Members[c.remote].Version,
+		Until: c.Until, From: c.Cursor, Wanted: c.Wanted,
+	}
+	if !c.Whole {
+		q.Range = &link.CompareRange{KeyOrder: keyOrder(c.table), To: cursorKey(c.End)}
+	}
+	return q
+}
+
+func (c comparison) here(ctx context.Context, q link.Comparison) (link.Compared, error) {
+	part, err := c.scanPage(ctx, c.table, c.remote, q)
+	if err != nil {
+		err = fmt.Errorf("scan this region: %w", err)
+	}
+	return part, err
+}
+
+// there checks every reply, because the nodes of a region may run different releases.
+func (c comparison) there(ctx context.Context, q link.Comparison) (link.Compared, error) {
+	part, err := c.options.Link(c.remote).Compare(ctx, q)
+	if err != nil {
+		return part, fmt.Errorf("scan region %s: %w", c.remote, err)
+	}
+	if q.Range != nil && !part.Ranged {
+		return part, errNoRanges
+	}
+	return part, nil
+}
+
+// sumPage adds a page of one region to the checksums of the whole table.
+func (c comparison) sumPage(ctx context.Context) error {
+	read, local := c.there, c.Phase == summingLocal
+	if local {
+		read = c.here
+	}
+	part, err := read(ctx, c.request())
+	if err != nil {
+		return err
+	}
+	sums, err := decodeChecksums(part.Sums)
+	if err != nil {
+		return err
+	}
+	if c.Balance.add(sums, local); local {
+		c.Result.Items += part.Items
+	}
+	switch c.Cursor = part.Next; {
+	case len(part.Next) > 0:
+	case local:
+		c.beginRepair(c.Balance.differing())
+	default:
+		c.Phase = summingLocal
+	}
+	return nil
+}
+
+// repairPage makes one region send a page of the states that the other lacks.
+func (c comparison) repairPage(ctx context.Context) error {
+	send, repaired := c.here, &c.Result.There
+	if c.Phase == repairingLocal {
+		send, repaired = c.there, &c.Result.Here
+	}
+	part, err := send(ctx, c.request())
+	if *repaired += part.Repaired; err != nil {
+		return err
+	}
+	switch c.Cursor = part.Next; {
+	case len(part.Next) > 0:
+	case c.Phase == repairingRemote:
+		c.Phase, c.Cursor = repairingLocal, c.Start
+	default:
+		c.nextRange()
+	}
+	return nil
 }

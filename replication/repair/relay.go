@@ -48,7 +48,7 @@ func (r *Repairer) suspectBuckets(ctx context.Context, t *catalog.Table, remote 
 		return r.scanPage(ctx, t, remote, c)
 	}
 	sums := duty.Map([]side{here, r.options.Link(remote).Compare}, func(s side) checksums {
-		all, _, err := s.sum(ctx, c, func(int) {})
+		all, err := s.sum(ctx, c)
 		if err != nil {
 			r.options.Logger.Debug("repair: relaying without checksums", "table", t.Name, "remote_region", remote, "error", err)
 			return nil
@@ -59,6 +59,29 @@ func (r *Repairer) suspectBuckets(ctx context.Context, t *catalog.Table, remote 
 		return slices.Repeat(machine.Buckets{0xff}, machine.DigestBuckets/8)
 	}
 	return sums[0].differ(sums[1])
+}
+
+// side fetches comparison pages from one of the two regions.
+type side func(context.Context, link.Comparison) (link.Compared, error)
+
+// sum computes the checksums of a whole table.
+func (s side) sum(ctx context.Context, c link.Comparison) (checksums, error) {
+	all := checksums{}
+	for more := true; more; more = len(c.From) > 0 {
+		callCtx, cancel := context.WithTimeout(ctx, pageTimeout)
+		part, err := s(callCtx, c)
+		cancel()
+		if err != nil {
+			return nil, err
+		}
+		some, err := decodeChecksums(part.Sums)
+		if err != nil {
+			return nil, err
+		}
+		all.add(some)
+		c.From = part.Next
+	}
+	return all, nil
 }
 
 func (r *Repairer) relayPage(ctx context.Context, t *catalog.Table, remote string, d *machine.Digest, sent func(int)) error {

@@ -17,13 +17,14 @@
 //
 // An evacuation uses the same steps to pass on the writes of third regions (relay.go).
 //
-// Progress is kept in memory. A new catalog leader starts over.
+// Replicas with the same hash seed do all this for one short key range at a time, so that few
+// writes fall between their scans (compare_range.go). Tables take turns (schedule.go), and a new
+// catalog leader resumes long comparisons (store.go).
 package repair
 
 import (
 	"context"
 	"errors"
-	"hash/fnv"
 	"log/slog"
 	"maps"
 	"slices"
@@ -31,7 +32,6 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
-	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/replication/globaltable"
 	"github.com/roundtabledb/roundtable/replication/link"
 	"github.com/roundtabledb/roundtable/storage/machine"
@@ -106,27 +106,22 @@ type Repairer struct {
 	cancel  context.CancelFunc
 	tasks   sync.WaitGroup
 
-	// Only run uses schedule and downSince.
-	schedule  map[Pair]scheduleEntry
-	downSince map[string]time.Time // by region
+	// Only run uses these.
+	schedule            map[Pair]*scheduleEntry
+	downSince           map[string]time.Time // by region
+	resumed, storeFails bool
 
 	mu struct {
 		sync.Mutex
-		compared map[Pair]time.Time
-		older    map[string]bool
-		runs     map[string]*verification // by table
+		compared  map[Pair]time.Time
+		comparing map[Pair]float64
+		older     map[string]bool
+		runs      map[string]*verification // by table
 	}
 }
 
 // Pair is a global table and another region that has it.
 type Pair struct{ Region, TableID string }
-
-// scheduleEntry is the next comparison of a Pair.
-type scheduleEntry struct {
-	at time.Time
-	// set is the replica set of the last comparison.
-	set string
-}
 
 // Start starts background repair. The caller must call Close.
 func Start(o Options) *Repairer {
@@ -143,7 +138,7 @@ func Start(o Options) *Repairer {
 		o.LinkedRegions = func() []string { return slices.Collect(maps.Keys(o.Links)) }
 		o.Link = func(region string) Link { return o.Links[region] }
 	}
-	r := &Repairer{options: o, schedule: map[Pair]scheduleEntry{}, downSince: map[string]time.Time{}}
+	r := &Repairer{options: o, schedule: map[Pair]*scheduleEntry{}, downSince: map[string]time.Time{}}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.mu.compared, r.mu.older, r.mu.runs = map[Pair]time.Time{}, map[string]bool{}, map[string]*verification{}
 	if o.Every > 0 {
@@ -160,35 +155,6 @@ func (r *Repairer) Close() {
 	r.tasks.Wait()
 }
 
-func (r *Repairer) run() {
-	for duty.Sleep(r.ctx, min(scheduleInterval, r.options.Every)) {
-		r.runDue(time.Now())
-	}
-}
-
-// runDue runs the comparisons that are due, one at a time.
-func (r *Repairer) runDue(now time.Time) {
-	back := r.reconnected(now)
-	s := r.options.Tables.State()
-	r.prune(s)
-	if !r.options.Tables.Coordinator() {
-		clear(r.schedule)
-		return
-	}
-	for _, name := range s.TableNames() {
-		t := s.Tables[name]
-		for _, region := range t.Global.Others(r.options.Self) {
-			p := Pair{region, t.Global.ID}
-			switch {
-			case region < r.options.Self: // the remote region runs this comparison
-			case !r.comparable(t, region) || !r.options.Link(region).Up():
-			case r.due(p, t.Global.Set(), back[region], now):
-				r.runScheduled(p, t)
-			}
-		}
-	}
-}
-
 // prune drops the state of deleted tables and replicas.
 func (r *Repairer) prune(s *catalog.State) {
 	there := map[Pair]bool{}
@@ -197,7 +163,7 @@ func (r *Repairer) prune(s *catalog.State) {
 			there[Pair{region, t.Global.ID}] = true
 		}
 	}
-	maps.DeleteFunc(r.schedule, func(p Pair, _ scheduleEntry) bool { return !there[p] })
+	maps.DeleteFunc(r.schedule, func(p Pair, _ *scheduleEntry) bool { return !there[p] })
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	maps.DeleteFunc(r.mu.compared, func(p Pair, _ time.Time) bool { return !there[p] })
@@ -228,33 +194,11 @@ func (r *Repairer) comparable(t *catalog.Table, region string) bool {
 		slices.Contains(r.options.LinkedRegions(), region) && !slices.Contains(t.Paused, region)
 }
 
-// due reports whether to compare a table now: the interval has elapsed, the replica set has
-// changed, or the region has reconnected. First comparisons are spread over the interval.
-func (r *Repairer) due(p Pair, set string, back bool, now time.Time) bool {
-	next, ok := r.schedule[p]
-	switch {
-	case !ok:
-		h := fnv.New32a()
-		h.Write([]byte(p.Region + p.TableID))
-		next = scheduleEntry{at: now.Add(r.options.Every / 64 * time.Duration(h.Sum32()%64)), set: set}
-	case back || next.set != set:
-		next = scheduleEntry{at: now, set: set}
-	}
-	r.schedule[p] = next
-	return !now.Before(next.at)
-}
-
-// runScheduled runs a comparison and schedules the next.
-func (r *Repairer) runScheduled(p Pair, t *catalog.Table) {
-	next := r.options.Every
-	_, err := r.compare(r.ctx, t, p.Region, func(int) {})
-	if err != nil {
-		next = min(next, retryEvery)
-		if r.ctx.Err() == nil && !errors.Is(err, link.ErrOlder) {
-			r.options.Logger.Debug("repair: failed to compare a table, will retry", "table", t.Name, "remote_region", p.Region, "error", err)
-		}
-	}
-	r.schedule[p] = scheduleEntry{at: time.Now().Add(next), set: t.Global.Set()}
+// Comparing returns the progress, from 0 to 1, of the scheduled comparisons that this node is running.
+func (r *Repairer) Comparing() map[Pair]float64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return maps.Clone(r.mu.comparing)
 }
 
 // Compared returns when this node last completed a comparison of each pair.

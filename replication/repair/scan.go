@@ -1,8 +1,10 @@
 package repair
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
+	"math"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
@@ -50,42 +52,62 @@ func (r *Repairer) Answer(ctx context.Context, t *catalog.Table, remote string, 
 
 // scanPage processes one page of a comparison. It returns checksums or, if c.Wanted is set,
 // repairs those buckets in the remote region.
-func (r *Repairer) scanPage(ctx context.Context, t *catalog.Table, remote string, c link.Comparison) (part link.Compared, err error) {
-	if t.Status != catalog.Active || !t.Global.Settled(r.options.Self) {
-		return part, storage.Errorf(storage.Unavailable, "table %s is being updated or backfilled in region %s", t.Name, r.options.Self)
+func (r *Repairer) scanPage(ctx context.Context, t *catalog.Table, remote string, c link.Comparison) (link.Compared, error) {
+	if c.Range != nil && c.Range.KeyOrder != keyOrder(t) {
+		return link.Compared{}, nil
 	}
-	from, err := parseCursor(t, c.From)
+	part, sums, err := r.scan(ctx, t, remote, c, math.MaxInt)
 	if err != nil {
 		return part, err
 	}
+	if part.Ranged = c.Range != nil; part.Ranged && len(c.Range.Sums) > 0 && part.Next == nil {
+		part.Differing = sums.dropMatching(c.Range.Sums)
+	}
+	part.Sums = sums.encode()
+	return part, nil
+}
+
+// scan does the work of a page in at most the given number of reads.
+func (r *Repairer) scan(ctx context.Context, t *catalog.Table, remote string, c link.Comparison, reads int) (part link.Compared, all checksums, err error) {
+	if t.Status != catalog.Active || !t.Global.Settled(r.options.Self) {
+		return part, all, storage.Errorf(storage.Unavailable, "table %s is being updated or backfilled in region %s", t.Name, r.options.Self)
+	}
+	from, err := parseCursor(t, c.From)
+	if err != nil {
+		return part, all, err
+	}
 	all, candidates := checksums{}, []candidate(nil)
+	var to []byte
+	if c.Range != nil {
+		to = c.Range.To
+	}
 	pause := duty.Pace(ctx, r.options.Pace)
-	for end := time.Now().Add(pageDuration); ; _ = pause() {
-		p, digest, err := r.digest(ctx, t, machine.DigestRequest{From: from, Limit: scanKeys, Until: c.Until, Wanted: c.Wanted})
+	for end := time.Now().Add(pageDuration); ; {
+		p, digest, err := r.digest(ctx, t, machine.DigestRequest{From: from, To: to, Limit: scanKeys, Until: c.Until, Wanted: c.Wanted})
 		if err != nil {
-			return part, err
+			return part, all, err
 		}
 		part.Items += digest.Items
 		all.add(digest.Sums)
 		lacked, err := r.filterMissing(ctx, t, remote, r.candidates(t, remote, &digest))
 		if err != nil {
-			return part, err
+			return part, all, err
 		}
 		candidates = append(candidates, lacked...)
+		_ = pause() // if ctx has ended, the next read fails
 		if from = digest.Next; from == nil {
 			from = p.Hi
 		}
-		if len(from) == 0 {
+		if len(from) == 0 || to != nil && bytes.Compare(from, to) >= 0 {
 			break
 		}
-		if time.Now().After(end) || len(candidates) >= maxCandidates {
+		if reads--; reads == 0 || time.Now().After(end) || len(candidates) >= maxCandidates {
 			part.Next = append(binary.AppendUvarint(nil, uint64(t.Find(from).Group)), from...)
 			break
 		}
 	}
-	part.Sums = all.encode()
 	part.Repaired, err = r.resendMissing(ctx, t, remote, candidates)
-	return part, err
+	return part, all, err
 }
 
 // parseCursor returns the key at which a page begins. A cursor is a group and a key. The group may
@@ -97,10 +119,10 @@ func parseCursor(t *catalog.Table, cursor []byte) ([]byte, error) {
 	if len(cursor) == 0 {
 		return nil, nil
 	}
-	id, n := binary.Uvarint(cursor)
-	if n > 0 && n < len(cursor) {
-		return cursor[n:], nil
+	if key := cursorKey(cursor); key != nil {
+		return key, nil
 	}
+	id, n := binary.Uvarint(cursor)
 	for _, p := range t.AllPartitions() {
 		if n > 0 && p.Group == cluster.GroupID(id) {
 			return p.Lo, nil

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/roundtabledb/roundtable/cluster/catalog"
+	"github.com/roundtabledb/roundtable/cluster/duty"
 	"github.com/roundtabledb/roundtable/storage"
 )
 
@@ -20,14 +21,16 @@ type Verified struct {
 	Done bool `json:"done"`
 	// Items counts the items examined so far.
 	Items int64 `json:"items"`
+	// Percent estimates how much of an unfinished comparison is done.
+	Percent int64 `json:"percent,omitempty"`
 	// Results has one entry per region once Done is set.
 	Results []Result `json:"results"`
 }
 
 // verification is an on-demand comparison.
 type verification struct {
-	name  string
-	items atomic.Int64
+	name           string
+	items, percent atomic.Int64
 	// results is read after done is closed.
 	results []Result
 	done    chan struct{}
@@ -50,7 +53,7 @@ func (r *Repairer) Verify(ctx context.Context, table, name string) (Verified, er
 	case <-v.done:
 		return Verified{Run: v.name, Done: true, Items: v.items.Load(), Results: v.results}, nil
 	case <-timer.C:
-		return Verified{Run: v.name, Items: v.items.Load(), Results: []Result{}}, nil
+		return Verified{Run: v.name, Items: v.items.Load(), Percent: v.percent.Load(), Results: []Result{}}, nil
 	case <-ctx.Done():
 		return Verified{}, context.Cause(ctx)
 	}
@@ -96,14 +99,33 @@ func (v *verification) finished() bool {
 
 func (r *Repairer) verify(t *catalog.Table, v *verification) {
 	v.results = []Result{}
-	for _, region := range t.Global.Others(r.options.Self) {
-		result, err := Result{Region: region}, errors.New("the table is being updated or backfilled, replication is paused, or the region is not among this node's remotes")
+	regions := t.Global.Others(r.options.Self)
+	for i, region := range regions {
+		p, err := newPass(t, region), errors.New("the table is being updated or backfilled, replication is paused, or the region is not among this node's remotes")
 		if r.comparable(t, region) {
-			result, err = r.compare(r.ctx, t, region, func(items int) { v.items.Add(int64(items)) })
+			before := v.items.Load()
+			err = r.complete(t, p, func() {
+				v.items.Store(before + int64(p.Result.Items))
+				v.percent.Store(int64(100 * (float64(i) + p.progress()) / float64(len(regions))))
+			})
 		}
 		if err != nil {
-			result.Trouble = err.Error()
+			p.Result.Trouble = err.Error()
 		}
-		v.results = append(v.results, result)
+		v.results = append(v.results, p.Result)
 	}
+}
+
+// complete runs a pass to its end. A long one gives up only after retryEvery without progress.
+func (r *Repairer) complete(t *catalog.Table, p *pass, stepped func()) error {
+	for advanced := time.Now(); p.Phase != finished; {
+		err := r.compare(r.ctx, t, p, func() {
+			advanced = time.Now()
+			stepped()
+		})
+		if err != nil && (!p.long() || time.Since(advanced) >= retryEvery || !duty.Sleep(r.ctx, scheduleInterval)) {
+			return err
+		}
+	}
+	return nil
 }

@@ -51,6 +51,8 @@ type DigestRequest struct {
 	Until version.Timestamp
 	// Wanted requests the records in these buckets instead of sums.
 	Wanted Buckets
+	// To, if set, is the key before which to stop. A peer of an earlier release ignores it.
+	To []byte
 }
 
 // Digest summarizes a range of a partition's items.
@@ -80,7 +82,7 @@ func (p *Partition) Digest(q DigestRequest) (Digest, error) {
 		return Digest{}, p.readError(err)
 	}
 	d := Digest{Sums: map[uint32]uint64{}, Head: m.NextSeq - 1}
-	lo, hi := p.bounds(&PageRequest{Lo: q.From})
+	lo, hi := p.bounds(&PageRequest{Lo: q.From, Hi: q.To})
 	if lo == nil {
 		return d, p.serving()
 	}

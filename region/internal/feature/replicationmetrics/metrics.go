@@ -39,6 +39,7 @@ func observeReplication(t *telemetry.Telemetry, read func() replication.Metrics)
 	copied := m.FloatGauge("roundtable.replication.copied", "1", "Progress of the table's backfill to the remote region, from 0 to 1.")
 	repairs := m.IntCounter("roundtable.replication.repairs", "{item}", "Item versions that were missing here after delivery and that anti-entropy repair restored from the remote region. Normally 0.")
 	compared := m.FloatGauge("roundtable.replication.compared.timestamp", "s", "Unix time of this node's last complete anti-entropy comparison of the table with the remote region. Absent if it has completed none.")
+	comparing := m.FloatGauge("roundtable.replication.comparison.progress", "1", "Progress of the scheduled anti-entropy comparison of the table with the remote region, from 0 to 1. Absent unless this node is running one that takes over 10 seconds.")
 	unsent := m.IntGauge("roundtable.replication.drain.unsent.changes", "{change}", "Changes that a draining replica must still send before it is deleted. Reported by the catalog leader.")
 	paced := m.FloatCounter("roundtable.replication.paced", "s", "Time for which this node has slowed backlogs and backfills, because they delayed its clients.")
 	throttled := m.FloatCounter("roundtable.replication.link.throttled", "s", "Time for which this node has waited for the bandwidth cap of its link to the remote region.")
@@ -73,6 +74,9 @@ func observeReplication(t *telemetry.Telemetry, read func() replication.Metrics)
 			o.ObserveFloat64(ahead, in.Ahead.Seconds(), labels(in.Region, in.Table))
 			o.ObserveInt64(conflicts, int64(in.Conflicts), labels(in.Region, in.Table))
 			o.ObserveInt64(repairs, int64(in.Repaired), labels(in.Region, in.Table))
+			if in.Comparing > 0 {
+				o.ObserveFloat64(comparing, in.Comparing, labels(in.Region, in.Table))
+			}
 			if !in.Compared.IsZero() {
 				o.ObserveFloat64(compared, float64(in.Compared.UnixMilli())/1000, labels(in.Region, in.Table))
 			}

@@ -35,7 +35,7 @@ func TestReplicationIsMeasuredByRegionAndTable(t *testing.T) {
 				{Table: "b", Region: "eu"},
 			},
 			Incoming: []replication.Incoming{
-				{Table: "a", Region: "eu", Counters: receiver.Counters{Accepted: 5, Behind: 4, Identical: 3, Conflicts: 6, Repaired: 7, Parked: 2, Waiting: 7, Failed: 1, Ahead: -time.Second}, Compared: time.UnixMilli(1500)},
+				{Table: "a", Region: "eu", Counters: receiver.Counters{Accepted: 5, Behind: 4, Identical: 3, Conflicts: 6, Repaired: 7, Parked: 2, Waiting: 7, Failed: 1, Ahead: -time.Second}, Compared: time.UnixMilli(1500), Comparing: 0.25},
 			},
 		}
 	})
@@ -56,6 +56,7 @@ func TestReplicationIsMeasuredByRegionAndTable(t *testing.T) {
 	want := []string{
 		`ahead_seconds{remote_region="eu",table="a"} -1`,
 		`compared_timestamp_seconds{remote_region="eu",table="a"} 1.5`,
+		`comparison_progress_ratio{remote_region="eu",table="a"} 0.25`,
 		`conflicts_total{remote_region="eu",table="a"} 6`,
 		`copied_ratio{remote_region="eu",table="a"} 0.75`,
 		`lag_seconds{remote_region="eu",table="a"} 2`,

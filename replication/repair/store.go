@@ -1,0 +1,71 @@
+package repair
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+)
+
+// PassStore is an optional extension of Tables. It keeps the positions of long comparisons for the
+// region's next coordinator.
+type PassStore interface {
+	// LoadPasses returns all records by key.
+	LoadPasses(ctx context.Context) (map[string][]byte, error)
+	// SavePass stores a record of up to 256 KiB for a time, or deletes it if it is nil.
+	SavePass(ctx context.Context, key string, record []byte, keep time.Duration) error
+}
+
+// keepPass is how long a position outlives its last change, for example if its table is deleted.
+const keepPass = 7 * 24 * time.Hour
+
+func (p Pair) key() string { return p.TableID + "/" + p.Region }
+
+// resume adopts the stored passes, once per term. Comparisons do not wait for a store that fails.
+func (r *Repairer) resume() {
+	store, ok := r.options.Tables.(PassStore)
+	if !ok || r.resumed || len(r.schedule) == 0 {
+		return
+	}
+	records, err := store.LoadPasses(r.ctx)
+	r.noteStore(err)
+	r.resumed = err == nil
+	for pair, e := range r.schedule {
+		record, ok := records[pair.key()]
+		if !ok {
+			continue
+		}
+		e.stored = true
+		p := new(pass)
+		if err := json.Unmarshal(record, p); err != nil || p.Phase >= finished {
+			r.options.Logger.Warn("repair: cannot read the position of a comparison, starting over", "key", pair.key(), "error", err)
+		} else if p.Replicas == e.replicas && (e.pass == nil || e.pass.Worked < p.Worked) {
+			e.pass, e.at = p, time.Time{}
+		}
+	}
+}
+
+// save stores the position of a long pass, and deletes that of a finished one.
+func (r *Repairer) save(pair Pair, e *scheduleEntry) {
+	store, ok := r.options.Tables.(PassStore)
+	switch {
+	case !ok:
+	case e.pass.Phase != finished && e.pass.long():
+		record, err := json.Marshal(e.pass)
+		if err == nil {
+			e.stored, err = true, store.SavePass(r.ctx, pair.key(), record, keepPass)
+		}
+		r.noteStore(err)
+	case e.pass.Phase == finished && e.stored:
+		err := store.SavePass(r.ctx, pair.key(), nil, 0)
+		e.stored = err != nil
+		r.noteStore(err)
+	}
+}
+
+// noteStore logs the first of a series of failures.
+func (r *Repairer) noteStore(err error) {
+	if err != nil && !r.storeFails && r.ctx.Err() == nil {
+		r.options.Logger.Info("repair: failed to load or store the position of a comparison, will retry", "error", err)
+	}
+	r.storeFails = err != nil
+}

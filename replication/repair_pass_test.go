@@ -1,0 +1,266 @@
+package replication_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/bits"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/roundtabledb/roundtable/replication/link"
+	"github.com/roundtabledb/roundtable/replication/repair"
+	"github.com/roundtabledb/roundtable/storage/machine"
+	"github.com/roundtabledb/roundtable/storage/schema"
+)
+
+func (n *node) LoadPasses(context.Context) (map[string][]byte, error) {
+	all := map[string][]byte{}
+	for key, record := range n.region.passes.Range {
+		all[key.(string)] = record.([]byte)
+	}
+	return all, nil
+}
+
+func (n *node) SavePass(ctx context.Context, key string, record []byte, _ time.Duration) error {
+	switch {
+	case ctx.Err() != nil:
+	case record == nil:
+		n.region.passes.Delete(key)
+	default:
+		n.region.passes.Store(key, record)
+	}
+	return ctx.Err()
+}
+
+// observedLink counts the traffic of comparisons, and calls before ahead of each request.
+type observedLink struct {
+	repair.Link
+	before         func(*link.Comparison) error
+	sumBytes, keys atomic.Int64
+}
+
+func (l *observedLink) Compare(ctx context.Context, c link.Comparison) (link.Compared, error) {
+	if err := l.before(&c); err != nil {
+		return link.Compared{}, err
+	}
+	part, err := l.Link.Compare(ctx, c)
+	if l.sumBytes.Add(int64(len(part.Sums))); c.Range != nil {
+		l.sumBytes.Add(int64(8 * len(c.Range.Sums)))
+	}
+	return part, err
+}
+
+func (l *observedLink) Lack(ctx context.Context, s *link.Shipment) ([]int, error) {
+	l.keys.Add(int64(s.Count))
+	return l.Link.Lack(ctx, s)
+}
+
+const passItems = 2000
+
+// passRig compares amber with birch. A read covers 50 items and takes two seconds, so a pass takes many turns.
+type passRig struct {
+	*world
+	amber, birch *region
+	link         *observedLink
+	reads        atomic.Int64
+	repairs      repairCounter
+}
+
+// inPassRig runs a test with each way of comparing. Only "ranges" does not compare the table as a whole.
+func inPassRig(t *testing.T, test func(t *testing.T, r *passRig), modes ...string) {
+	for _, mode := range modes {
+		t.Run(mode, func(t *testing.T) {
+			r := new(passRig)
+			inPair(t, func(t *testing.T, w *world, amber, birch *region) {
+				r.world, r.amber, r.birch = w, amber, birch
+				w.writeRange("amber", 0, passItems-1, "v")
+				w.converged()
+				w.pass(time.Minute)
+				read := func(machine.DigestRequest) { r.reads.Add(1); w.pass(2 * time.Second) }
+				amber.beforeDigest.Store(&read)
+				birch.beforeDigest.Store(&read)
+				r.link = &observedLink{Link: amber.coordinator().Link("birch"), before: func(c *link.Comparison) error {
+					if mode == "earlier release" {
+						c.Range = nil
+					}
+					return nil
+				}}
+				test(t, r)
+			}, comparing(&r.repairs, func(c *config) { c.CompareEvery, c.PaceRepair = -1, unpaced }), func(w *world) {
+				for _, region := range w.regions {
+					region.adoptsSeed, region.digestLimit = mode != "different seeds", 50
+				}
+			})
+		})
+	}
+}
+
+func unpaced(ctx context.Context) func() error { return ctx.Err }
+
+func (r *passRig) start(every time.Duration) *repair.Repairer {
+	n := r.amber.nodes[0]
+	if !n.Coordinator() {
+		n = r.amber.nodes[1]
+	}
+	return repair.Start(repair.Options{Self: "amber", Tables: n, Links: map[string]repair.Link{"birch": r.link}, Every: every, Pace: unpaced})
+}
+
+// lose removes 10 items from each region.
+func (r *passRig) lose() {
+	for i := range 10 {
+		r.amber.damage(key(fmt.Sprint(i), 0), nil)
+		r.birch.damage(key(fmt.Sprint(10+i), 0), nil)
+	}
+}
+
+func (r *passRig) verify() repair.Result {
+	repairer := r.start(-1)
+	defer repairer.Close()
+	var v repair.Verified
+	for !v.Done {
+		var err error
+		v, err = repairer.Verify(r.t.Context(), tableName, v.Run)
+		r.amber.must(err)
+	}
+	return v.Results[0]
+}
+
+func (r *passRig) mustRepair() {
+	r.t.Helper()
+	r.lose()
+	if got := r.verify(); got.Here != 10 || got.There != 10 || got.Trouble != "" {
+		r.t.Errorf("want 10 repairs in each region: %+v", got)
+	}
+}
+
+// onRequest adds a hook, which gets the number of each request.
+func (r *passRig) onRequest(hook func(n int, c *link.Comparison) error) {
+	n, before := 0, r.link.before
+	r.link.before = func(c *link.Comparison) error {
+		n++
+		return errors.Join(before(c), hook(n, c))
+	}
+}
+
+func TestComparisonResumes(t *testing.T) {
+	inPassRig(t, func(t *testing.T, r *passRig) {
+		r.mustRepair()
+		undisturbed := r.reads.Swap(0)
+		var failures atomic.Int64
+		r.onRequest(func(n int, _ *link.Comparison) error {
+			if n%7 != 0 {
+				return nil
+			}
+			failures.Add(1)
+			return errors.New("injected")
+		})
+		r.mustRepair()
+		if repeated := r.reads.Swap(0) - undisturbed; repeated > failures.Swap(0) {
+			t.Errorf("errors made a verification repeat %d of %d reads", repeated, undisturbed)
+		}
+
+		r.lose()
+		table, _ := r.amber.table()
+		pair := repair.Pair{Region: "birch", TableID: table.Global.ID}
+		stops := []float64{0.1, 0.35, 0.6, 0.8}
+		for _, progress := range stops {
+			repairer := r.start(time.Minute)
+			r.await("progress", func() bool { return repairer.Comparing()[pair] > progress })
+			if repairer.Close(); len(repairer.Compared()) > 0 {
+				t.Errorf("the table counts as compared at %v", progress)
+			}
+		}
+		repairer := r.start(time.Minute)
+		r.await("the end", func() bool { return len(repairer.Compared()) > 0 && len(repairer.Comparing()) == 0 })
+		repairer.Close()
+		const readsPerTurn = 6
+		repeated := r.reads.Load() - undisturbed
+		t.Logf("%d restarts and %d errors repeated %d of %d reads", len(stops), failures.Load(), repeated, undisturbed)
+		if repeated > failures.Load()+int64(len(stops))*readsPerTurn || r.repairs.n.Load() != 60 {
+			t.Errorf("too many reads, or %d of 60 items repaired", r.repairs.n.Load())
+		}
+		for key := range r.amber.passes.Range {
+			t.Errorf("the position of %s is still stored", key)
+		}
+	}, "ranges", "different seeds", "earlier release")
+}
+
+func TestTrafficOfComparingABusyTable(t *testing.T) {
+	inPassRig(t, func(t *testing.T, r *passRig) {
+		if r.verify(); r.link.sumBytes.Load() > passItems/4 {
+			t.Errorf("equal replicas took %d bytes of checksums", r.link.sumBytes.Load())
+		}
+		buckets := 0
+		r.onRequest(func(_ int, c *link.Comparison) error {
+			for _, b := range c.Wanted {
+				buckets += bits.OnesCount8(b)
+			}
+			return nil
+		})
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			for i := 20; i < passItems; i += 10 {
+				r.writeRange("amber", i, i+9, "new")
+				r.pass(2 * time.Second)
+			}
+		}()
+		r.mustRepair()
+		<-done
+		t.Logf("%d buckets differed, and amber sent %d keys", buckets, r.link.keys.Load())
+		if buckets > 50 || r.link.keys.Load() > 25 { // it asks twice about each lost item
+			t.Error("that is too many for 10 differences in each region")
+		}
+	}, "ranges")
+}
+
+func TestComparisonMeetsAnEarlierReleaseHalfway(t *testing.T) {
+	inPassRig(t, func(_ *testing.T, r *passRig) {
+		r.onRequest(func(n int, c *link.Comparison) error {
+			if n > 15 && c.Range != nil {
+				c.Range, c.Wanted = nil, nil
+			}
+			return nil
+		})
+		r.mustRepair()
+	}, "ranges")
+}
+
+// The remote region needs several pages for what is one range here.
+func TestComparisonRestoresMostOfAReplica(t *testing.T) {
+	inPassRig(t, func(t *testing.T, r *passRig) {
+		for i := 20; i < passItems; i++ {
+			r.amber.damage(key(fmt.Sprint(i), 0), nil)
+		}
+		if got, want := r.verify(), (repair.Result{Region: "birch", Items: 20, Here: passItems - 20}); got != want {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+	}, "ranges")
+}
+
+func TestLargeTableDoesNotDelayOtherComparisons(t *testing.T) {
+	inPassRig(t, func(t *testing.T, r *passRig) {
+		large, _ := r.amber.table()
+		definition := large.Table
+		definition.Name = "small"
+		_, err := r.amber.CreateTable(t.Context(), definition, nil)
+		r.amber.must(err)
+		r.pass(time.Minute)
+		r.amber.must(r.amber.coordinator().Tables().AddReplica(t.Context(), "small", "birch", schema.Overrides{}))
+		r.pass(time.Minute)
+		small := r.amber.catalog.State().Tables["small"]
+		repairer := r.start(10 * time.Second)
+		defer repairer.Close()
+		passes := map[time.Time]bool{}
+		r.await("the large table", func() bool {
+			compared := repairer.Compared()
+			passes[compared[repair.Pair{Region: "birch", TableID: small.Global.ID}]] = true
+			return !compared[repair.Pair{Region: "birch", TableID: large.Global.ID}].IsZero()
+		})
+		if len(passes) < 5 {
+			t.Errorf("the small table was compared %d times meanwhile", len(passes)-1)
+		}
+	}, "ranges")
+}
