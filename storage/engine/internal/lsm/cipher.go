@@ -27,6 +27,16 @@ func encrypt(key cipher.Block, b []byte, from int) []byte {
 	return b
 }
 
+// decrypt reverses encrypt into dst, which may be stored itself. Without a key it copies.
+func decrypt(key cipher.Block, dst, stored []byte) []byte {
+	if key == nil {
+		return dst[:copy(dst, stored)]
+	}
+	end := len(stored) - aes.BlockSize
+	cipher.NewCTR(key, stored[end:]).XORKeyStream(dst, stored[:end])
+	return dst[:end]
+}
+
 // keyStream decrypts a few bytes from the middle of a message in AES-CTR, in which package cipher cannot seek.
 type keyStream [aes.BlockSize]byte
 

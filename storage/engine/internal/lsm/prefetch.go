@@ -38,12 +38,12 @@ func processDiskReads() int64 {
 	return int64(u.Inblock) + int64(u.Majflt)
 }
 
-// read fills b with a part of a file. copyMapped does that from the mapping, and also decides about errors.
-func (p *prefetcher) read(file io.ReaderAt, offset int64, b []byte, copyMapped func()) {
+// read fills b with a part of a file, or else calls useMapping, which then also meets any error.
+func (p *prefetcher) read(file io.ReaderAt, offset int64, b []byte, useMapping func()) (filled bool) {
 	began := time.Now()
 	loads := p.remaining.Load() > 0 && p.remaining.Add(-1) >= 0 || p.monitor.Slow()
-	if !loads || p.monitor.Load(file, offset, b) != nil {
-		copyMapped()
+	if filled = loads && p.monitor.Load(file, offset, b) == nil; !filled {
+		useMapping()
 	}
 	var waited time.Duration
 	if took := time.Since(began); took > slowBlock {
@@ -55,6 +55,7 @@ func (p *prefetcher) read(file io.ReaderAt, offset int64, b []byte, copyMapped f
 	if !loads {
 		p.monitor.Record(waited)
 	}
+	return filled
 }
 
 // scanDetector tells scans of an SSTable from lookups. One step to a neighboring block is no scan yet:

@@ -1,7 +1,6 @@
 package lsm
 
 import (
-	"crypto/aes"
 	"crypto/cipher"
 	"io"
 	"runtime/debug"
@@ -29,12 +28,19 @@ func (t *Tree) reader(s *table.Table) (*tableReader, error) {
 	known, ok := t.readers.Load(s)
 	if !ok {
 		r := &tableReader{sstable: t.mapping(s), references: references(s), file: s.Fd, prefetcher: &t.prefetcher}
-		if err := r.openIndex(rangeOf(s)); err != nil {
+		if err := r.openIndex(rangeOf(s), t.cipherOf(s)); err != nil {
 			return nil, err
 		}
 		known, _ = t.readers.LoadOrStore(s, r)
 	}
 	return known.(*tableReader), nil
+}
+
+// cipherOf returns nil without encryption. SSTables share their ciphers, which then stay in the CPU's cache.
+func (t *Tree) cipherOf(s *table.Table) cipher.Block {
+	shared, _ := t.ciphers.LoadOrStore(s.KeyID(), newCipher(dataKey(t.keys, s.KeyID())))
+	key, _ := shared.(cipher.Block)
+	return key
 }
 
 // release drops a reference to each SSTable. The last one deletes the file.
@@ -76,7 +82,7 @@ func (r *tableReader) asDamage(err error) error {
 	return storage.Damaged(r.path, err)
 }
 
-func (r *tableReader) openIndex(keys KeyRange) (err error) {
+func (r *tableReader) openIndex(keys KeyRange, key cipher.Block) (err error) {
 	defer r.recoverFault(debug.SetPanicOnFault(true), &err)
 	offset, length, sum, err := r.readFooter()
 	if err != nil {
@@ -86,7 +92,7 @@ func (r *tableReader) openIndex(keys KeyRange) (err error) {
 	if err != nil {
 		return err
 	}
-	r.index, err = newMappedIndex(stored, sum, newCipher(r.key), keys)
+	r.index, err = newMappedIndex(stored, sum, key, keys)
 	return r.asDamage(err)
 }
 
@@ -120,15 +126,11 @@ func (r *tableReader) block(buf *[]byte, n int, e indexEntry) (_ block, err erro
 	}
 	*buf = slices.Grow((*buf)[:0], len(stored))
 	b := (*buf)[:len(stored)]
+	fromMapping := func() { b = decrypt(r.index.cipher, b, stored) }
 	if r.scans.note(n) {
-		copy(b, stored) // a scan gains from the kernel's readahead
-	} else {
-		r.prefetcher.read(r.file, int64(e.offset), b, func() { copy(b, stored) })
-	}
-	if key := r.index.cipher; key != nil {
-		end := len(b) - aes.BlockSize
-		cipher.NewCTR(key, b[end:]).XORKeyStream(b[:end], b[:end])
-		b = b[:end]
+		fromMapping() // a scan gains from the kernel's readahead
+	} else if r.prefetcher.read(r.file, int64(e.offset), b, fromMapping) {
+		b = decrypt(r.index.cipher, b, b)
 	}
 	if b, err = r.verifyBlock(b, e.offset); err != nil {
 		return block{}, err

@@ -48,6 +48,8 @@ type Tree struct {
 	// readers has a *tableReader for each referenced *table.Table that has been read.
 	readers    sync.Map
 	prefetcher prefetcher
+	// ciphers has a cipher.Block for the ID of each data key.
+	ciphers sync.Map
 
 	// committing has a token while the manifest is written. It guards broken, an ErrCommitUnknown.
 	committing chan struct{}
