@@ -285,10 +285,10 @@ func TestLoadsSlowDownWithDebt(t *testing.T) {
 		e := openOn(t, newDisk(1<<40), Options{Dir: dir, Sync: skipSync})
 		defer mustClose(t, e)
 		putRange(t, e, "a", 1)
-		synctest.Wait()
 		for name, write := range map[string]func(*Batch) error{"Load": e.Load, "CommitBulk": e.CommitBulk} {
 			var took [3]time.Duration
 			for i := range took {
+				synctest.Wait() // a compactor that the last write has woken would recompute the debt
 				e.debt.level0.set(int64(i), 0, 3)
 				began := time.Now()
 				if err := write(loadBatch(fmt.Sprint(name, i))); err != nil {
