@@ -84,6 +84,11 @@ func (g *Group) mayTruncate(before uint64) bool {
 	return g.opts.MayTruncate == nil || g.opts.MayTruncate(g.ctx, g, before)
 }
 
+// Trailing returns Tuning.TrailingLogs and Tuning.TrailingBytes, or their defaults.
+func (g *Group) Trailing() (entries uint64, bytes int64) {
+	return g.opts.Tuning.TrailingLogs, int64(g.opts.Tuning.TrailingBytes)
+}
+
 // SendsSnapshot reports whether a follower has received part of a snapshot, or is catching up after
 // one. Another leader would have to start over. A snapshot that the follower refuses does not count.
 func (g *Group) SendsSnapshot() bool {

@@ -38,6 +38,7 @@ func (h *Host) maintainLog(ctx context.Context) {
 		groups := h.Groups()
 		applied := h.wal.beyondTails(groups, h.wal.smallShare(appliedTailShare))
 		h.copyMetas(groups, func() error { return h.checkpoints.next(ctx) })
+		h.wal.freeSpace(groups)
 		h.wal.release(ctx, applied)
 	}
 }

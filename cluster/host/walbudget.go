@@ -201,6 +201,23 @@ func (w *walBudget) limitEntries(groups []*group.Group) {
 	w.compact(all)
 }
 
+// freeSpace applies Raft's limits on a nearly full disk. Raft itself would wait for more writes, which
+// such a disk refuses.
+func (w *walBudget) freeSpace(groups []*group.Group) {
+	if _, room := w.host.Space(); room < engine.Tight {
+		return
+	}
+	var all []truncation
+	for _, g := range groups {
+		if log, ok := w.host.opts.Log.Lookup(g.ID()); ok {
+			entries, bytes := g.Trailing()
+			before := max(log.Tail(bytes), max(g.LastIndex(), entries)-entries+1)
+			all = append(all, truncation{g, raftlog.Compaction{Group: log, Before: before}})
+		}
+	}
+	w.compact(all)
+}
+
 // mayTruncate implements group.Options.MayTruncate. It leaves the entries that a peer may need to the budget.
 // It keeps no state, so that also holds after a restart and on the next leader.
 func (w *walBudget) mayTruncate(ctx context.Context, g *group.Group, before uint64) bool {

@@ -132,6 +132,33 @@ func TestLogIsKeptForAnAbsentPeer(t *testing.T) {
 	}
 }
 
+// A nearly full disk stops the writes, so Raft never looks at the log again.
+func TestNearlyFullDiskFreesTheLogOfAnAbsentPeer(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := newWALRegion(t, 3)
+		r.tuning.TrailingLogs = 4
+		for _, n := range r.nodes {
+			n.free.Store(plenty)
+		}
+		r.start()
+		r.create(r.birth(g1, 3))
+		r.awaitSame(g1)
+		leader := r.leader(g1)
+		down, follower := r.others(leader)[0], r.others(leader)[1]
+		down.stop()
+		r.overwrite(g1, walBudget/3)
+		follower.free.Store(tight)
+		time.Sleep(65 * time.Second)
+		entries := func(n *node) uint64 { return n.group(g1).LastIndex() - n.group(g1).FirstIndex() + 1 }
+		if entries(follower) != 4 || entries(leader) < 40 {
+			t.Errorf("the nearly full node keeps %d entries, and the other %d", entries(follower), entries(leader))
+		}
+		if s := follower.log.Stats(); s.DiskBytes > 3*walSegment {
+			t.Errorf("the nearly full node has not freed its segments: %+v", s)
+		}
+	})
+}
+
 func TestIdleWALShrinksOnceAllPeersHaveIt(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		r := newWALRegion(t, 3)
