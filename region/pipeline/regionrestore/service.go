@@ -30,7 +30,7 @@ const (
 // record tells a table that Start created from any other of its name. It is written first.
 type record struct {
 	Source Source `json:"source"`
-	// HashSeed and Started identify the table until TableID is known. Only restores share a seed.
+	// HashSeed and Started identify the table until TableID is known. Only restores and replicas share a seed.
 	Started  time.Time `json:"started"`
 	HashSeed [16]byte  `json:"hashSeed"`
 	TableID  string    `json:"tableId,omitempty"`
@@ -48,7 +48,7 @@ func (r *record) owns(t *catalog.Table) bool {
 	case r.TableID != "":
 		return t.ID == r.TableID
 	}
-	return t.HashSeed == r.HashSeed && time.UnixMilli(t.CreatedMillis).Sub(r.Started).Abs() < time.Minute
+	return !replicated(t) && t.HashSeed == r.HashSeed && time.UnixMilli(t.CreatedMillis).Sub(r.Started).Abs() < time.Minute
 }
 
 // Service implements Region. Its methods work on every node.
