@@ -264,3 +264,16 @@ func TestLargeTableDoesNotDelayOtherComparisons(t *testing.T) {
 		}
 	}, "ranges")
 }
+
+// Release 78477bb refuses a cursor that names none of its partitions.
+func TestComparisonWithAReleaseThatChecksCursors(t *testing.T) {
+	inPassRig(t, func(_ *testing.T, r *passRig) {
+		r.onRequest(func(_ int, c *link.Comparison) error {
+			if len(c.From) > 0 && c.From[0] == 0 {
+				return errors.New("no such partition")
+			}
+			return nil
+		})
+		r.mustRepair()
+	}, "earlier release", "ranges")
+}

@@ -36,6 +36,11 @@ func (c comparison) negotiate(ctx context.Context) error {
 	q := c.request()
 	q.From = append([]byte{0}, bytes.Repeat([]byte{0xff}, 16)...)
 	_, err := c.there(ctx, q)
+	if err != nil && !errors.Is(err, errNoRanges) {
+		// Release 78477bb refuses a cursor without one of its groups. An empty range at the start costs it a page.
+		q.From, q.Range.To = nil, []byte{0}
+		_, err = c.there(ctx, q)
+	}
 	if err == nil {
 		c.Phase = comparingRange
 	}
