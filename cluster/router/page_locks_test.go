@@ -90,3 +90,49 @@ func TestReadResolvesALockWhosePrimaryIsInANewTable(t *testing.T) {
 		}
 	})
 }
+
+// Resolving a lock adds or removes a deletion, so each read of the page may end at another key.
+func TestPageResolvesLocksAtTheGarbageLimit(t *testing.T) {
+	// Each letter is a key. It is deleted (d) or stored (s), in upper case by a transaction that still locks it.
+	const keys = "SSSSSDdDDSddSdsDDDdSsdddDSDdSSSSS"
+	for _, req := range []machine.PageRequest{{}, {Reverse: true}, {Limit: 1}, {Limit: 1, Reverse: true}} {
+		for req.MaxGarbage = 1; req.MaxGarbage < 6; req.MaxGarbage++ {
+			inBank(t, command.NewestLevel, func(t *testing.T, b *bank, r *Router) {
+				var got, want []item.Encoded
+				for i, state := range keys {
+					key, it := []byte{'x', byte(i)}, item.Encode(item.Item{}.With("v", item.String(fmt.Sprint(i))))
+					first, last := &command.Command{Kind: command.Put, Key: key, Item: it}, &command.Command{Kind: command.Delete, Key: key}
+					b.must(failure(r.Execute(t.Context(), b.table, new(*first))))
+					if state == 's' || state == 'S' {
+						b.must(failure(r.Execute(t.Context(), b.table, last)))
+						last, want = first, append(want, it)
+					}
+					if state == 'D' || state == 'S' {
+						b.commitOnly(r, []TableCommand{b.move(0, 1, 0)[0], {Table: b.table, Command: last}})
+					} else {
+						b.must(failure(r.Execute(t.Context(), b.table, last)))
+					}
+				}
+				at := req
+				at.Lo = []byte("x")
+				for more, pages := true, 0; more; pages++ {
+					page, err := r.Page(t.Context(), b.table, at, true)
+					if err != nil || page.Garbage > req.MaxGarbage+1 || pages > len(keys) {
+						t.Fatalf("%+v: page %d passed %d deletions: %v", req, pages, page.Garbage, err)
+					}
+					if got, more = append(got, page.Items...), page.More; req.Reverse {
+						at.Hi = page.Last
+					} else {
+						at.Lo = append(slices.Clone(page.Last), 0)
+					}
+				}
+				if req.Reverse {
+					slices.Reverse(got)
+				}
+				if !slices.EqualFunc(got, want, item.Encoded.Equal) {
+					t.Errorf("%+v: got %q, want %q", req, got, want)
+				}
+			})
+		}
+	}
+}

@@ -102,3 +102,30 @@ func TestBackgroundScansResumeAfterGarbage(t *testing.T) {
 		t.Errorf("a page without a limit: %+v, %v", page, err)
 	}
 }
+
+func TestScanTxnsResumesAfterGarbage(t *testing.T) {
+	const expired, kept = 12, 3
+	r := rigAtLevel(t, command.NewestLevel)
+	for n := range expired + kept {
+		if n == expired {
+			r.wall += 5 * TokenWindow
+		}
+		key, id := fmt.Sprint("k", n), txnAt(r.wall, 1)
+		r.must(locking(put(key), id))
+		r.must(command.Command{Kind: command.Finish, Key: []byte(key), Txn: &command.Txn{ID: id, Decision: command.Committed, Millis: r.wall}})
+	}
+	for limit, want := range map[int]int{1: expired/2 + 1, expired - 1: 2, expired: 1} {
+		r.p.garbageLimit = limit
+		records, pages := 0, 0
+		for from := []byte{}; from != nil && pages <= want; pages++ {
+			page, err := r.p.ScanTxns(TxnScan{Kind: CommittedItems, From: from})
+			if err != nil {
+				t.Fatal(err)
+			}
+			records, from = records+len(page.Records), page.Next
+		}
+		if records != kept || pages != want {
+			t.Errorf("limit %d: %d records in %d pages, want %d in %d", limit, records, pages, kept, want)
+		}
+	}
+}
