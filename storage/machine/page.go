@@ -33,7 +33,11 @@ func (p *Partition) Page(r PageRequest) (Page, error) {
 	if r.Index == 0 && !covers(p.meta.Load(), &r) {
 		return Page{}, errWrongPartition()
 	}
-	return p.Scan(r)
+	page, err := p.Scan(r)
+	if p.readFenced.Load() { // the items may have been purged meanwhile
+		return Page{}, errFenced()
+	}
+	return page, err
 }
 
 // Scan is Page for whoever wants what the partition has of a range, and not the
