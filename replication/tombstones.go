@@ -1,7 +1,9 @@
 package replication
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -99,7 +101,7 @@ func (r *Replicator) collectPartition(ctx context.Context, t *catalog.Table, gro
 	for at := (machine.PageRequest{Limit: collectItems, WithTombstones: true}); ; _ = pause() {
 		partition, _, leads := r.lead(group)
 		if !leads || ctx.Err() != nil {
-			return nil
+			return cmp.Or(ctx.Err(), errors.New("this node no longer leads the partition"))
 		}
 		// Removing tombstones requires cluster version 2.
 		if m := partition.Meta(); m.Tombstones == 0 || m.Level < command.LevelTombstoneRemoval {
