@@ -31,11 +31,11 @@ func TestEmptyingIsRefused(t *testing.T) {
 }
 
 func TestEmptiedPartitionIgnoresItsOldKeys(t *testing.T) {
-	reg, r := newParent(t)
+	_, r := newParent(t)
 	settings := indexOn("g", "")
 	settings.Settings.Stream = enableStream().Settings.Stream
 	r.do(settings, put("a", "g", "1"), deleteFence, purgeItems, consumer(command.Remove, deleteFence.Consumer.Name, 0, ""))
-	reg = openRegistry(t, r.p.engine)
+	reg := openRegistry(t, r.p.engine)
 	r = openRig(t, reg, 7)
 	for _, c := range []command.Command{put("b"), del("a"), merge("a", at(1, "us")), expireKey("a"), transact(put("b"))} {
 		r.fails(c, storage.ResourceNotFound, "")
