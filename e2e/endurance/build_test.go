@@ -30,7 +30,7 @@ var shortened = map[string][]string{
 	},
 	"region/pipeline/backup/verify.go": {"verifyInterval = 10 * time.Minute, 24 * time.Hour", "verifyInterval = time.Minute, 10 * time.Minute"},
 	// The store of a strong table would need most of the run to reach the garbage at which its value log is collected.
-	"storage/engine/options.go": {"o.sweep = maxCached+1, 64<<20, 128<<20", "o.sweep = maxCached+1, 16<<20, 32<<20"},
+	"storage/engine/options.go": {"= maxCached+1, 64<<20, 128<<20", "= maxCached+1, 16<<20, 32<<20"},
 	// A tombstone lives for four rounds.
 	"replication/replication.go":           {"c.TurnEvery = 5 * time.Minute", "c.TurnEvery = time.Minute"},
 	"replication/globaltable/gc_rounds.go": {"defaultRoundInterval = 5 * time.Minute", "defaultRoundInterval = time.Minute"},
