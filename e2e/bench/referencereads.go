@@ -40,6 +40,9 @@ func measureReferenceReads(ctx context.Context, l *lab) error {
 		if err := r.start(ctx); err != nil {
 			return err
 		}
+		if err := r.warmUp(ctx); err != nil {
+			return err
+		}
 	}
 	for _, cached := range []bool{true, false} {
 		for _, read := range []string{"GetItem", "Query", "GSI-Query"} {
@@ -52,6 +55,17 @@ func measureReferenceReads(ctx context.Context, l *lab) error {
 		r.reportMemory(ctx, "reads")
 	}
 	return nil
+}
+
+// warmUp sends the Queries that make a store merge level 0. A load leaves up to 16 SSTables there by chance,
+// which would decide the comparison.
+func (r *reference) warmUp(ctx context.Context) error {
+	for range 3 {
+		if _, _, err := r.readCached(ctx, "GSI-Query"); err != nil {
+			return err
+		}
+	}
+	return r.settle(ctx)
 }
 
 func (l *lab) compareReads(ctx context.Context, read string, cached bool, large, plain, small *reference) error {

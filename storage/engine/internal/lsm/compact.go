@@ -172,6 +172,9 @@ func (t *Tree) compact(plan func() (*compaction, error)) error {
 		}
 		return c, err
 	}, func(c *compaction) error {
+		if c.from == 0 && c.to > 0 {
+			defer t.level0Work.Store(0)
+		}
 		inputs := c.inputs()
 		y.NumCompactionTablesAdd(true, int64(len(inputs)))
 		defer y.NumCompactionTablesAdd(true, -int64(len(inputs)))

@@ -56,6 +56,7 @@ func (t *Tree) NewIterator(s Scan) Iterator {
 			for i := len(tables); i > 0; i-- {
 				sources = it.appendSource(sources, tables[i-1:i])
 			}
+			t.noteLevel0Seeks(len(it.tables))
 		}
 		l.mu.RUnlock()
 	}

@@ -23,12 +23,37 @@ func (t *Tree) CompactNext(pause func(awaited bool)) (bool, error) {
 		return l.Score < 1 || l.Adjusted < 1 && !full
 	})
 	slices.SortFunc(due, func(a, b badger.LevelInfo) int { return cmp.Compare(b.Adjusted, a.Adjusted) })
+	if len(due) == 0 && t.readsJustifyMerge() {
+		due = append(due, badger.LevelInfo{Level: 0})
+	}
 	for _, l := range due {
 		if err := t.compactLevel(l.Level, pause); !errors.Is(err, ErrBusy) {
 			return err == nil, err
 		}
 	}
 	return false, nil
+}
+
+// mergeOverhead is the cost of the syncs and files of a merge, in bytes of input.
+const mergeOverhead = 32 << 20
+
+// noteLevel0Seeks records that a range read seeks in some SSTables of level 0. After a merge it would seek in one.
+func (t *Tree) noteLevel0Seeks(tables int) {
+	if tables > 1 {
+		t.level0Work.Add(int64((tables - 1) * t.badger.BlockSize))
+	}
+}
+
+// readsJustifyMerge reports whether reads have spent as much time in level 0 as its merge would take. Otherwise
+// a store that gets few writes would keep up to wideLevel0 SSTables there. A disk without room for large levels
+// gets no optional merges.
+func (t *Tree) readsJustifyMerge() bool {
+	work := t.level0Work.Load() - mergeOverhead
+	if work <= 0 || t.maxBase.Load() == 0 {
+		return false
+	}
+	in := t.Level0Input()
+	return work > in.Bytes+in.Keys*keyCost
 }
 
 func (t *Tree) compactLevel(n int, pause func(bool)) error {

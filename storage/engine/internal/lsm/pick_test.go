@@ -143,3 +143,44 @@ func TestWideTableIsSplitBeforeItMovesDown(t *testing.T) {
 		t.Errorf("the last level had the SSTables %v, and has %v", before, after)
 	}
 }
+
+func TestRangeReadsCauseMergeOfLevel0(t *testing.T) {
+	const tables = 3
+	c := openTree(t, t.TempDir())
+	version := uint64(1)
+	fill := func() {
+		for range tables {
+			version++
+			addToLevel0(t, c, version, func(b *TableBuilder) { b.Set("b", nil, 0) })
+		}
+	}
+	enough := mergeOverhead/(tables-1)/c.badger.BlockSize + 10
+	mergesAfter := func(reads int, lo, hi string) bool {
+		for range reads {
+			c.NewIterator(Scan{Lo: []byte(lo), Hi: []byte(hi), Timestamp: version}).Close()
+		}
+		_, err := c.CompactNext(func(bool) {})
+		must.Succeed(t, err)
+		return len(tablesOf(c, 0)) == 0
+	}
+
+	fill()
+	c.SetMaxBase(1 << 20)
+	if mergesAfter(enough, "x", "y") {
+		t.Fatal("reads of other keys caused a merge")
+	}
+	if mergesAfter(enough/2, "a", "c") {
+		t.Fatal("reads that cost less than a merge caused one")
+	}
+	if !mergesAfter(enough/2, "a", "c") {
+		t.Fatal("reads that cost more than a merge caused none")
+	}
+	fill()
+	if mergesAfter(1, "a", "c") {
+		t.Fatal("the same reads caused a second merge")
+	}
+	c.SetMaxBase(0)
+	if mergesAfter(enough, "a", "c") {
+		t.Fatal("reads caused a merge on a disk with little room")
+	}
+}

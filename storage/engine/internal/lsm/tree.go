@@ -45,6 +45,8 @@ type Tree struct {
 	lastID atomic.Uint64
 	// maxBase is set by SetMaxBase.
 	maxBase atomic.Int64
+	// level0Work is the size of the blocks that range reads would have saved with a merged level 0.
+	level0Work atomic.Int64
 	// readers has a *tableReader for each referenced *table.Table that has been read.
 	readers    sync.Map
 	prefetcher prefetcher
