@@ -19,6 +19,11 @@ func (l List) Verify(ctx context.Context, table string, progress func(node.Verif
 
 // VerifyKeeping is Verify with node.VerifyKeeping. It also fails if no cluster has a node named keep.
 func (l List) VerifyKeeping(ctx context.Context, table string, keep cluster.NodeID, progress func(node.Verification)) (sum node.Verification, _ error) {
+	return l.VerifyWith(ctx, table, node.VerifyOptions{Keep: keep}, progress)
+}
+
+// VerifyWith is Verify with options.
+func (l List) VerifyWith(ctx context.Context, table string, o node.VerifyOptions, progress func(node.Verification)) (sum node.Verification, _ error) {
 	var tableIDs []string
 	if table != "" {
 		at, err := l.LocateByName(ctx, table)
@@ -30,17 +35,17 @@ func (l List) VerifyKeeping(ctx context.Context, table string, keep cluster.Node
 	}
 	hasNode := func(c Cluster) bool {
 		n := c.Node()
-		return n != nil && slices.Contains(n.Catalog().State().NodeIDs(), keep)
+		return n != nil && slices.Contains(n.Catalog().State().NodeIDs(), o.Keep)
 	}
-	if keep != "" && !slices.ContainsFunc(l, hasNode) {
-		return sum, storage.Validationf("there is no node %q: name it as the finding does", keep)
+	if o.Keep != "" && !slices.ContainsFunc(l, hasNode) {
+		return sum, storage.Validationf("there is no node %q: name it as the finding does", o.Keep)
 	}
 	for _, c := range l {
 		if c.Node() == nil {
 			sum.Unchecked = append(sum.Unchecked, fmt.Sprintf("cluster %s: this node's member is not running: %v", c.Name(), c.Ready()))
 			continue
 		}
-		result, err := c.Node().VerifyKeeping(ctx, tableIDs, keep, func(v node.Verification) { progress(addVerifications(sum, v)) })
+		result, err := c.Node().VerifyWith(ctx, tableIDs, o, func(v node.Verification) { progress(addVerifications(sum, v)) })
 		sum = addVerifications(sum, result)
 		if err != nil {
 			sum.Unchecked = append(sum.Unchecked, fmt.Sprintf("cluster %s: %v", c.Name(), err))

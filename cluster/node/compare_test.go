@@ -123,6 +123,26 @@ func (r *splitRig) keepWriting(at cluster.NodeID) (stop func()) {
 	}
 }
 
+func TestVerifySkipsOnlyWhatItsOwnRunHasChecked(t *testing.T) {
+	withSplitRig(t, func(r *splitRig) {
+		verify := func(ctx context.Context, run uint64) node.Verification {
+			v, _ := r.nodes["a"].VerifyWith(ctx, nil, node.VerifyOptions{Run: run}, nil)
+			return v
+		}
+		verify(r.t.Context(), 1)
+		r.lose("b", "3")
+		if v := verify(r.t.Context(), 1); len(v.Findings)+len(v.Unchecked) > 0 || v.GroupsCompared != v.Groups || v.NodesScrubbed != 3 {
+			r.t.Fatalf("the run repeated its checks: %+v", v)
+		}
+		interrupted, cancel := context.WithCancel(r.t.Context())
+		cancel()
+		verify(interrupted, 2)
+		if v := verify(r.t.Context(), 2); len(v.Findings) != 1 {
+			r.t.Fatalf("another run missed the lost item: %+v", v)
+		}
+	})
+}
+
 func TestOutvotedPeerIsRebuilt(t *testing.T) {
 	withSplitRig(t, func(r *splitRig) {
 		r.verifyClean("a")

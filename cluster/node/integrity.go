@@ -22,6 +22,8 @@ type (
 	CheckStatus = status.Check
 	// Finding is a damaged file, or a difference between the peers of a group.
 	Finding = checkresult.Finding
+	// VerifyOptions are the options of Node.VerifyWith.
+	VerifyOptions = integrity.VerifyOptions
 	// Verification is the progress or the result of Node.Verify.
 	Verification = integrity.Verification
 )
@@ -60,10 +62,15 @@ func (n *Node) Verify(ctx context.Context, tableIDs []string, progress func(Veri
 // peers with the copy on node keep, whose counts are corrected if they do not match. A group in which
 // that copy cannot be kept is left alone, and listed as unchecked with the reason.
 func (n *Node) VerifyKeeping(ctx context.Context, tableIDs []string, keep cluster.NodeID, progress func(Verification)) (Verification, error) {
+	return n.VerifyWith(ctx, tableIDs, VerifyOptions{Keep: keep}, progress)
+}
+
+// VerifyWith is Verify with options.
+func (n *Node) VerifyWith(ctx context.Context, tableIDs []string, o VerifyOptions, progress func(Verification)) (Verification, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(n.ctx, func() { cancel(storage.Errorf(storage.Unavailable, "node %s is stopping", n.config.ID)) })()
-	return n.checker.Verify(ctx, tableIDs, keep, progress)
+	return n.checker.Verify(ctx, tableIDs, o, progress)
 }
 
 // AdmitBackfill returns nil if a local peer's items match their counts, so that a backfill may read

@@ -33,7 +33,8 @@ its counts, and compares the peers of each partition, strong tables included.
 With TABLE, it compares only the partitions of that table
 and of its partitioned indexes, and scrubs the nodes that hold them. The region keeps serving
 requests, and repairs what is found if it can tell the right copy. If you interrupt the
-command, the checks under way finish and no others begin.
+command, the checks under way finish and no others begin. To continue later, pass --resume with
+the name that the run has printed.
 
 With --keep, that node's copy overwrites the others in each partition that cannot repair
 itself, and its counts are corrected to match its items. The other copies are lost. Where
@@ -44,7 +45,7 @@ With --data-dir, it verifies only the checksums of a stopped node's files, and c
 The exit status is 0 only if everything was checked and nothing was found.`
 
 func verifyCommand() *cobra.Command {
-	var endpoint, dir, keep string
+	var endpoint, dir, keep, resume string
 	var encryption encryptionSettings
 	cmd := &cobra.Command{
 		Use:   "verify [TABLE]",
@@ -63,6 +64,11 @@ func verifyCommand() *cobra.Command {
 				return errors.New("TABLE and --data-dir must not be empty")
 			case cmd.Flags().Changed("keep") && (offline || keep == ""):
 				return errors.New("--keep needs the name of a node, and cannot be used with --data-dir")
+			case resume != "" && (offline || keep != ""):
+				return errors.New("--resume cannot be used with --data-dir or --keep")
+			}
+			if err := announceResume(resume, cmd.ErrOrStderr()); err != nil {
+				return err
 			}
 			err := settle(cmd)
 			applyTrust(cmd)
@@ -76,7 +82,7 @@ func verifyCommand() *cobra.Command {
 			if offline {
 				result, err = verifyDir(cmd.Context(), dir, &encryption, cmd.ErrOrStderr())
 			} else {
-				result, err = verifyRegion(cmd.Context(), endpoint, keep, args, cmd.ErrOrStderr())
+				result, err = verifyRegion(cmd.Context(), endpoint, keep, cmp.Or(resume, runName(time.Now())), args, cmd.ErrOrStderr())
 			}
 			if err != nil {
 				return err
@@ -92,6 +98,7 @@ func verifyCommand() *cobra.Command {
 	ignoreVariable(cmd, "data-dir")
 	f.StringVar(&keep, "keep", "", "node whose copy overwrites the others where peers have no majority")
 	ignoreVariable(cmd, "keep")
+	resumeFlag(cmd, &resume)
 	encryption.flags(f)
 	return cmd
 }
@@ -121,7 +128,7 @@ func verifyDir(ctx context.Context, dir string, encryption *encryptionSettings, 
 }
 
 // verifyRegion returns an error only if the checks could not begin.
-func verifyRegion(ctx context.Context, endpoint, keep string, table []string, progress io.Writer) (node.Verification, error) {
+func verifyRegion(ctx context.Context, endpoint, keep, run string, table []string, progress io.Writer) (node.Verification, error) {
 	before, err := ask(ctx, endpoint)
 	if err != nil {
 		return node.Verification{}, fmt.Errorf("%s: %w", endpoint, err)
@@ -133,7 +140,12 @@ func verifyRegion(ctx context.Context, endpoint, keep string, table []string, pr
 	if len(table) > 0 {
 		path += "/" + url.PathEscape(table[0])
 	}
-	last, err := followVerification(ctx, endpoint, path, progressPrinter(progress))
+	show, hint := progressPrinter(progress), resumeHint(progress)
+	last, err := followVerification(ctx, endpoint, path+"?run="+run, func(v node.Verification) {
+		if show(v); keep == "" {
+			hint(run)
+		}
+	})
 	v, attempts := last.Verification, 1
 	refusal, refused := errors.AsType[*operations.Refusal](err)
 	switch {
@@ -146,11 +158,12 @@ func verifyRegion(ctx context.Context, endpoint, keep string, table []string, pr
 	case refused:
 		v.Unchecked = append(v.Unchecked, "everything: "+oneLine(refusal.Text))
 	default:
-		fmt.Fprintf(progress, "lost the connection to node %s; a node restarts if it finds damage in its own files, so waiting for its status\n", before.Node)
+		fmt.Fprintf(progress, "lost the connection to node %s; a node restarts if it finds damage in its own files\n", before.Node)
 		v.Unchecked = append(v.Unchecked, fmt.Sprintf("the rest: lost the connection to node %s: %v", before.Node, err))
 		attempts = 10
 	}
 	if len(v.Unchecked) > 0 {
+		fmt.Fprintf(progress, "waiting up to %v for the findings of node %s\n", verifySilence, before.Node)
 		for _, f := range awaitFindings(ctx, endpoint, before, attempts) {
 			if !containsFinding(v.Findings, f) {
 				v.Findings = append(v.Findings, f)

@@ -57,6 +57,9 @@ func TestVerifyReportsEveryOutcome(t *testing.T) {
 		"restart":   {restarts: true, output: counts + damage + "Not checked: the rest: lost the connection to node a", err: "found damage"},
 		"waiting":   {restarts: true, refusal: http.StatusServiceUnavailable, output: "scrubbed 0 of 0 nodes (0.0 MiB)" + damage + "Not checked: everything: no", err: "found damage"},
 		"refused":   {refusal: http.StatusBadRequest, err: "no"},
+		"resumed":   {flag: "--resume=" + runName(time.Now().Add(-maxRunAge/2)), output: counts},
+		"old run":   {flag: "--resume=" + runName(time.Now().Add(-2*maxRunAge)), err: "--resume"},
+		"no run":    {flag: "--resume=yes", err: "--resume"},
 		"both":      {flag: "--data-dir=/data", err: "--data-dir checks all files"},
 	} {
 		var called atomic.Bool
@@ -68,7 +71,10 @@ func TestVerifyReportsEveryOutcome(t *testing.T) {
 			}
 			_ = json.NewEncoder(w).Encode(process.Status{Region: "eu", Node: "a", Nodes: []node.NodeStatus{{Integrity: node.IntegrityStatus{Findings: findings}}}})
 		})
-		mux.HandleFunc("POST /verify/orders", func(w http.ResponseWriter, _ *http.Request) {
+		mux.HandleFunc("POST /verify/orders", func(w http.ResponseWriter, r *http.Request) {
+			if run, ok := strings.CutPrefix(c.flag, "--resume="); ok && r.FormValue("run") != run {
+				t.Errorf("%s: requested %s", name, r.URL)
+			}
 			if called.Store(true); c.refusal != 0 {
 				http.Error(w, "no", c.refusal)
 				return

@@ -63,6 +63,12 @@ func (o operator) Verify(ctx context.Context, table string, progress func(node.V
 	return o.process.Clusters().Verify(ctx, table, progress)
 }
 
+func (o operator) VerifyResuming(run uint64) server.VerifyFunc {
+	return func(ctx context.Context, table string, progress func(node.Verification)) (node.Verification, error) {
+		return o.process.Clusters().VerifyWith(ctx, table, node.VerifyOptions{Run: run}, progress)
+	}
+}
+
 func (o operator) VerifyKeeping(keep string) server.VerifyFunc {
 	return func(ctx context.Context, table string, progress func(node.Verification)) (node.Verification, error) {
 		return o.process.Clusters().VerifyKeeping(ctx, table, cluster.NodeID(keep), progress)

@@ -279,6 +279,7 @@ func (p *Process) Start(ctx context.Context) error {
 		Status:          func(ctx context.Context) any { return p.Status(ctx) },
 		VerifyIndexes:   operator{p}.VerifyIndexes,
 		Verify:          operator{p}.Verify,
+		VerifyResuming:  operator{p}.VerifyResuming,
 		VerifyKeeping:   operator{p}.VerifyKeeping,
 		Jobs:            p.env.Jobs,
 		Routes:          p.services.Routes,

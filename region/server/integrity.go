@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strconv"
 	"sync"
 	"time"
 
@@ -19,7 +20,7 @@ import (
 //	POST /verify/{table}
 //
 // The response has a VerifyProgress, as one line of JSON, about every second. The checks stop when
-// the connection ends.
+// the connection ends. With ?run=…, a request skips what earlier ones with that value have checked.
 const integrityPath = "/verify"
 
 // keepPath is integrityPath with a node whose copy overwrites the others where the peers have no majority.
@@ -38,13 +39,33 @@ type VerifyProgress struct {
 
 var errVerifyStopped = errors.New("the node is shutting down")
 
-func (s *Server) verifyData(plain VerifyFunc, keeping func(node string) VerifyFunc) http.HandlerFunc {
+// verifierOf returns the checks that a request asks for.
+func verifierOf(o Options, r *http.Request) (VerifyFunc, error) {
+	if keep := r.PathValue("node"); keep != "" {
+		return o.VerifyKeeping(keep), nil
+	}
+	if !r.URL.Query().Has("run") || o.VerifyResuming == nil {
+		return o.Verify, nil
+	}
+	run, err := strconv.ParseUint(r.URL.Query().Get("run"), 36, 64)
+	if err != nil {
+		return nil, errors.New("run must be a 64-bit number in base 36")
+	}
+	return o.VerifyResuming(run), nil
+}
+
+func (s *Server) verifyData(o Options) http.HandlerFunc {
 	var running sync.Mutex
 	return func(w http.ResponseWriter, r *http.Request) {
 		select {
 		case <-s.opened:
 		default:
 			http.Error(w, fmt.Sprint("the node is not ready: ", s.notReady()), http.StatusServiceUnavailable)
+			return
+		}
+		verify, err := verifierOf(o, r)
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
 		if !running.TryLock() {
@@ -61,10 +82,6 @@ func (s *Server) verifyData(plain VerifyFunc, keeping func(node string) VerifyFu
 			if err := errors.Join(json.NewEncoder(w).Encode(p), response.Flush()); err != nil {
 				cancel(err)
 			}
-		}
-		verify := plain
-		if keep := r.PathValue("node"); keep != "" {
-			verify = keeping(keep)
 		}
 		result, err := verify(ctx, r.PathValue("table"), func(v node.Verification) {
 			send(VerifyProgress{Verification: v})

@@ -119,7 +119,7 @@ func (s *Server) operatorRoutes(o Options) (routes []opsguard.Route) {
 		add(o.Restore != nil, pattern, "RestoreRegion", cluster, h)
 	}
 
-	verify := s.verifyData(o.Verify, o.VerifyKeeping)
+	verify := s.verifyData(o)
 	add(o.Verify != nil, "POST "+integrityPath, "VerifyData", cluster, verify)
 	add(o.Verify != nil, "POST "+integrityPath+"/{table}", "VerifyData", table, verify)
 	add(o.VerifyKeeping != nil, "POST "+keepPath, "KeepCopy", cluster, verify)

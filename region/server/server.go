@@ -179,6 +179,8 @@ type Options struct {
 	VerifyReplicas func(ctx context.Context, table, run string) (repair.Verified, error)
 	// Verify runs the integrity checks for operators. nil disables the routes.
 	Verify VerifyFunc
+	// VerifyResuming returns a Verify that skips what earlier calls of a run have checked. It may be nil.
+	VerifyResuming func(run uint64) VerifyFunc
 	// VerifyKeeping returns a Verify that keeps a node's copy where the peers have no majority. It may be nil.
 	VerifyKeeping func(node string) VerifyFunc
 	// Jobs lists and cancels jobs for operators. nil disables the routes.

@@ -19,7 +19,7 @@ import (
 type scrubPosition struct {
 	// Began is in Unix milliseconds. A resumed scrub counts as of that time.
 	Began int64 `json:"began"`
-	// Verifiers are the calls of Verify that asked for the scrub before it began. No other may resume it.
+	// Verifiers are the runs of Verify that asked for the scrub before it began. No other may resume it.
 	Verifiers []uint64 `json:"verifiers,omitempty"`
 	// Read is the bytes read up to Store. FilesDone is set once all files are verified.
 	Store     engine.VerifyPosition `json:"store"`
@@ -29,18 +29,13 @@ type scrubPosition struct {
 	Counted map[cluster.GroupID]bool `json:"counted"`
 }
 
-// serves reports whether the scrub is newer than each of some calls of Verify.
-func (p *scrubPosition) serves(verifiers []uint64) bool {
-	return !slices.ContainsFunc(verifiers, func(id uint64) bool { return id == 0 || !slices.Contains(p.Verifiers, id) })
-}
-
 // beginScrub returns the position from which a run continues. Only that run changes it, under mu.
 func (c *Checker) beginScrub(r *run) *scrubPosition {
 	now, total := c.opts.Now(), c.opts.ScrubBytes()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := c.state.Scrubbing
-	if p != nil && p.serves(r.verifiers) && discardFuture(p.Began, now) != 0 {
+	if p != nil && containsRuns(p.Verifiers, r.verifiers) && discardFuture(p.Began, now) != 0 {
 		c.opts.Logger.Info("resuming a scrub", "began", timeOf(p.Began), "bytes", p.Read, "peers_counted", len(p.Counted))
 	} else {
 		p = &scrubPosition{Began: now.UnixMilli(), Verifiers: r.verifiers, Counted: map[cluster.GroupID]bool{}}
@@ -51,6 +46,9 @@ func (c *Checker) beginScrub(r *run) *scrubPosition {
 }
 
 func (c *Checker) runScrub(ctx context.Context, r *run) (out outcome) {
+	if c.scrubbedFor(r.verifiers) {
+		return outcome{Counted: true}
+	}
 	p := c.beginScrub(r)
 	err := c.scrubFiles(ctx, p)
 	if damage := storage.AsDamage(err); damage != nil {
@@ -67,6 +65,7 @@ func (c *Checker) runScrub(ctx context.Context, r *run) (out outcome) {
 	c.mu.Lock()
 	if out.Counted = err == nil; out.Counted {
 		c.state.Scrubbed, c.state.Scrubbing, c.scrub.Total = p.Began, nil, c.scrub.Done
+		c.state.rememberScrub(p.Verifiers)
 	} else {
 		out.Incomplete, c.scrubRetry = "the scrub stopped: "+err.Error(), time.Now().Add(retry)
 	}

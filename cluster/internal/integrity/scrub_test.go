@@ -66,6 +66,13 @@ func TestScrubResumesOnlyForItsOwnRequests(t *testing.T) {
 			if out.Incomplete != "" || read != wantRead || c.state.Scrubbed != wantTime.UnixMilli() || c.state.Scrubbing != nil || c.scrub.Done != 10 {
 				t.Errorf("read %d files, want %d: %+v, %+v, %+v", read, wantRead, out, c.state, c.scrub)
 			}
+			for _, req := range []request{own, {Verifier: 5}, {}, scheduled} {
+				read = 0
+				skips := req.Verifier == own.Verifier && (tt.resumes || tt.requests[0].Verifier == own.Verifier)
+				if _, out := restartAndScrub(req); !out.Counted || (read == 0) != skips {
+					t.Errorf("after a complete scrub, %+v read %d files: %+v", req, read, out)
+				}
+			}
 		})
 	}
 }

@@ -23,6 +23,10 @@ type state struct {
 	Scrubbed int64 `json:"scrubbed"`
 	// Scrubbing is nil unless a scrub is running or was interrupted.
 	Scrubbing *scrubPosition `json:"scrubbing,omitempty"`
+	// ScrubbedFor are the latest runs of Verify whose scrub is complete.
+	ScrubbedFor []uint64 `json:"scrubbedFor,omitempty"`
+	// Verifying is the position of the last resumable run of Verify at this node.
+	Verifying verifyPosition `json:"verifying,omitzero"`
 	// Compared has, for each group with a peer on this node, when its last complete comparison began.
 	// AllCompared is the latest time that all of them have reached.
 	Compared    map[cluster.GroupID]int64 `json:"compared"`

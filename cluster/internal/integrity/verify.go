@@ -85,15 +85,24 @@ type groupCheck struct {
 	why                       string
 }
 
+// VerifyOptions changes what Verify does.
+type VerifyOptions struct {
+	// Keep is a node whose copy wins the comparisons that have no other winner. No other copy then wins any.
+	Keep cluster.NodeID
+	// Run, unless it is 0, makes the call skip what earlier calls with the same Run have checked.
+	Run uint64
+}
+
 // Verify scrubs the nodes and compares the groups of the given tables, or all if there are none. It
-// calls progress every second. If ctx ends, it returns the result so far and an error. If keep is not
-// empty, that node's copy wins the comparisons that have no other winner, and no other copy wins any.
-func (c *Checker) Verify(ctx context.Context, tableIDs []string, keep cluster.NodeID, progress func(Verification)) (Verification, error) {
+// calls progress every second. If ctx ends, it returns the result so far and an error.
+func (c *Checker) Verify(ctx context.Context, tableIDs []string, o VerifyOptions, progress func(Verification)) (Verification, error) {
 	v, err := c.newVerifier(ctx, tableIDs)
 	if err != nil {
 		return Verification{}, err
 	}
-	v.keep = keep
+	if v.keep = o.Keep; o.Run != 0 {
+		v.resume(o.Run)
+	}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -301,6 +310,9 @@ func (v *verifier) compareGroups(ctx context.Context) (finished bool) {
 			}
 			if out.Incomplete == "" && out.Retired && !p.Retired() {
 				out.Incomplete = "it is splitting"
+			}
+			if out.Incomplete == "" && len(out.Findings) == 0 {
+				v.rememberComparison(p.Group)
 			}
 			v.update(func() {
 				v.merge(out.Findings)

@@ -1,0 +1,57 @@
+package integrity
+
+import (
+	"slices"
+
+	"github.com/roundtabledb/roundtable/cluster"
+)
+
+// A run of Verify can span several calls. Each node remembers its own scrub, and the node that serves the
+// calls remembers the comparisons. Every call reports the findings that are not repaired.
+
+// rememberedRuns bounds state.ScrubbedFor.
+const rememberedRuns = 16
+
+type verifyPosition struct {
+	Run      uint64            `json:"run"`
+	Compared []cluster.GroupID `json:"compared,omitempty"`
+}
+
+// resume marks the groups that earlier calls of the run have compared.
+func (v *verifier) resume(run uint64) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.id = run; v.state.Verifying.Run != run {
+		v.state.Verifying = verifyPosition{Run: run}
+	}
+	for _, id := range v.state.Verifying.Compared {
+		if check := v.groups[id]; check != nil {
+			check.compared = true
+		}
+	}
+}
+
+func (v *verifier) rememberComparison(id cluster.GroupID) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if p := &v.state.Verifying; p.Run == v.id {
+		p.Compared = append(p.Compared, id)
+	}
+}
+
+func (s *state) rememberScrub(runs []uint64) {
+	all := append(s.ScrubbedFor, runs...)
+	s.ScrubbedFor = all[max(0, len(all)-rememberedRuns):]
+}
+
+// scrubbedFor reports whether there are runs, and each has had its scrub.
+func (c *Checker) scrubbedFor(runs []uint64) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(runs) > 0 && containsRuns(c.state.ScrubbedFor, runs)
+}
+
+// containsRuns never matches 0, which earlier releases send for every run.
+func containsRuns(list, runs []uint64) bool {
+	return !slices.ContainsFunc(runs, func(id uint64) bool { return id == 0 || !slices.Contains(list, id) })
+}
