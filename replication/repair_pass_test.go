@@ -115,16 +115,19 @@ func (r *passRig) lose() {
 	}
 }
 
-func (r *passRig) verify() repair.Result {
+func (r *passRig) verify() repair.Result { return r.verifyUntil("", 101).Results[0] }
+
+// verifyUntil stops the node's repairer when a run ends or reaches a percentage.
+func (r *passRig) verifyUntil(run string, percent int64) repair.Verified {
 	repairer := r.start(-1)
 	defer repairer.Close()
-	var v repair.Verified
-	for !v.Done {
+	v := repair.Verified{Run: run}
+	for !v.Done && v.Percent < percent {
 		var err error
 		v, err = repairer.Verify(r.t.Context(), tableName, v.Run)
 		r.amber.must(err)
 	}
-	return v.Results[0]
+	return v
 }
 
 func (r *passRig) mustRepair() {
@@ -185,6 +188,30 @@ func TestComparisonResumes(t *testing.T) {
 			t.Errorf("the position of %s is still stored", key)
 		}
 	}, "ranges", "different seeds", "earlier release")
+}
+
+func TestVerificationResumesOnlyByName(t *testing.T) {
+	inPassRig(t, func(t *testing.T, r *passRig) {
+		r.verify()
+		all := r.reads.Load()
+		finish := func(run string) int64 {
+			r.reads.Store(0)
+			if got, want := r.verifyUntil(run, 101).Results[0], (repair.Result{Region: "birch", Items: passItems}); got != want {
+				t.Errorf("run %q: got %+v, want %+v", run, got, want)
+			}
+			return r.reads.Load()
+		}
+		resume := repair.ResumePrefix + r.verifyUntil("", 40).Run
+		if reads := finish(resume); reads > all*3/4 {
+			t.Errorf("a resumed run took %d of %d reads", reads, all)
+		}
+		for _, other := range []string{"", resume} {
+			r.verifyUntil("", 40)
+			if reads := finish(other); reads < all {
+				t.Errorf("run %q took the position of another: %d of %d reads", other, reads, all)
+			}
+		}
+	}, "ranges", "different seeds")
 }
 
 func TestTrafficOfComparingABusyTable(t *testing.T) {

@@ -110,7 +110,7 @@ func TestReplicationVerify(t *testing.T) {
 	}))
 	defer node.Close()
 	var out, progress strings.Builder
-	if _, err := verifyReplicas(t.Context(), node.URL, "a b", &out, &progress); err != nil {
+	if _, err := verifyReplicas(t.Context(), node.URL, "a b", "", &out, &progress); err != nil {
 		t.Fatal(err)
 	}
 	if want := "a b, ap: 7 items compared, nothing is missing\na b, us: 7 items compared, 1 repaired in this region and 2 in the other\n"; out.String() != want {
@@ -121,10 +121,10 @@ func TestReplicationVerify(t *testing.T) {
 	}
 	out.Reset()
 	results = `[{"region":"us","items":0,"trouble":"it is away"}]`
-	if _, err := verifyReplicas(t.Context(), node.URL, "a b", &out, &progress); err == nil || !strings.Contains(out.String(), "not compared: it is away") {
+	if _, err := verifyReplicas(t.Context(), node.URL, "a b", "", &out, &progress); err == nil || !strings.Contains(out.String(), "not compared: it is away") {
 		t.Errorf("of a region that is away: %v, %q", err, out.String())
 	}
-	if _, err := verifyReplicas(t.Context(), node.URL, "other", &out, &progress); err == nil || !strings.Contains(err.Error(), "no such table") {
+	if _, err := verifyReplicas(t.Context(), node.URL, "other", "", &out, &progress); err == nil || !strings.Contains(err.Error(), "no such table") {
 		t.Errorf("of a table that is not there: %v", err)
 	}
 }

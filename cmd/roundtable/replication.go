@@ -72,7 +72,7 @@ func replicationPath(table, region, verb string) string {
 }
 
 func replicationVerifyCommand() *cobra.Command {
-	var endpoint string
+	var endpoint, resume string
 	cmd := &cobra.Command{
 		Use:   "verify TABLE",
 		Short: "Compare a table with other regions and repair differences",
@@ -80,30 +80,40 @@ func replicationVerifyCommand() *cobra.Command {
 that a region lost after they were replicated. Nodes also do this periodically (serve
 --compare-every), and it should find nothing. Writes from the last ten seconds are skipped.
 The repair slows down while clients are active, does not block reads or writes, and continues
-if this command is interrupted.`,
+if this command is interrupted. If its node stops or it fails halfway, pass --resume with the
+name that it has printed.`,
 		Example: `  roundtable replication verify orders
   roundtable replication verify orders --endpoint http://10.0.1.5:8080`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return narrate(cmd, func(text io.Writer) (any, error) {
-				return verifyReplicas(cmd.Context(), endpoint, args[0], text, cmd.ErrOrStderr())
+				return verifyReplicas(cmd.Context(), endpoint, args[0], resume, text, cmd.ErrOrStderr())
 			})
 		},
 	}
+	resumeFlag(cmd, &resume)
 	endpointFlag(cmd, &endpoint)
 	jsonFlag(cmd)
 	return cmd
 }
 
-// verifyReplicas starts a comparison, and prints its progress and its result.
-func verifyReplicas(ctx context.Context, endpoint, table string, out, progress io.Writer) (any, error) {
+// verifyReplicas starts or resumes a comparison, and prints its progress and its result.
+func verifyReplicas(ctx context.Context, endpoint, table, resume string, out, progress io.Writer) (any, error) {
+	if err := announceResume(resume, progress); err != nil {
+		return nil, err
+	}
 	var v repair.Verified
+	if resume != "" {
+		v.Run = repair.ResumePrefix + resume
+	}
+	hint := resumeHint(progress)
 	for told := v; !v.Done; {
 		path := "/replication/" + url.PathEscape(table) + "/verify?run=" + url.QueryEscape(v.Run)
 		v = repair.Verified{}
 		if err := read(ctx, http.MethodPost, endpoint, path, &v); err != nil {
 			return nil, fmt.Errorf("%s: %w", endpoint, err)
 		}
+		hint(v.Run)
 		if !v.Done && (v.Items > told.Items || v.Percent > told.Percent) {
 			told = v
 			fmt.Fprintf(progress, "%s: %d items hashed, in progress (%d%%)\n", table, v.Items, v.Percent)

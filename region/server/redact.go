@@ -60,6 +60,7 @@ func openCursor(table string, sealed []byte) ([]byte, bool) {
 var harmless = regexp.MustCompile(`^(` +
 	`table [\w.-]+ has no (indexes|partitions yet|replicas in other regions to compare with)` +
 	`|(the cursor matches no partition of table [\w.-]+|comparison \w+ is unknown to this node): restart the verification` +
+	`|comparison \w+ is still running: follow it with --resume` +
 	`|the table is being updated or backfilled, replication is paused, or the region is not among this node's remotes` +
 	`|the node is shutting down` +
 	`|the node stops)$`) // from a region that runs an older release

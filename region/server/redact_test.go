@@ -20,6 +20,7 @@ func TestHarmlessErrorsMatchTheirSource(t *testing.T) {
 		},
 		"../../replication/repair/verify.go": {
 			"table %s has no replicas in other regions to compare with",
+			"comparison %s is still running: follow it with --resume",
 			"comparison %s is unknown to this node: restart the verification",
 			"the table is being updated or backfilled, replication is paused, or the region is not among this node's remotes",
 			"the node is shutting down",

@@ -26,6 +26,8 @@ const (
 // pass is the state of one comparison of a table with a region. It compares and repairs one range of keys
 // after another.
 type pass struct {
+	// Run names the verification that the pass belongs to. It is empty for a scheduled pass.
+	Run string `json:"run,omitempty"`
 	// Replicas is the replicasOf the table. The pass is void once that changes.
 	Replicas string `json:"replicas"`
 	Phase    phase  `json:"phase"`
@@ -60,7 +62,7 @@ func (p *pass) long() bool { return p.Worked >= turnDuration }
 
 // compareWhole starts over with the table as a single range.
 func (p *pass) compareWhole(until version.Timestamp) {
-	*p = pass{Replicas: p.Replicas, Phase: summingRemote, Whole: true, Until: until, Result: p.Result, Worked: p.Worked}
+	*p = pass{Run: p.Run, Replicas: p.Replicas, Phase: summingRemote, Whole: true, Until: until, Result: p.Result, Worked: p.Worked}
 	p.Result.Items = 0
 }
 

@@ -3,7 +3,10 @@ package repair
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"time"
+
+	"github.com/roundtabledb/roundtable/cluster/catalog"
 )
 
 // PassStore is an optional extension of Tables. It keeps the positions of long comparisons for the
@@ -68,4 +71,48 @@ func (r *Repairer) noteStore(err error) {
 		r.options.Logger.Info("repair: failed to load or store the position of a comparison, will retry", "error", err)
 	}
 	r.storeFails = err != nil
+}
+
+// verificationKey is shared by all runs, so only the latest long one can be resumed.
+func verificationKey(t *catalog.Table, region string) string {
+	return "verify/" + Pair{region, t.Global.ID}.key()
+}
+
+// passOf returns the stored pass of a resumed verification. Otherwise, and with an error, it returns a new one.
+func (r *Repairer) passOf(v *verification, t *catalog.Table, region string) (*pass, error) {
+	fresh := newPass(t, region)
+	fresh.Run = v.name
+	store, ok := r.options.Tables.(PassStore)
+	if !ok || !v.resumed {
+		return fresh, nil
+	}
+	records, err := store.LoadPasses(r.ctx)
+	if err != nil {
+		return fresh, fmt.Errorf("load the position: %w", err)
+	}
+	p := new(pass)
+	if json.Unmarshal(records[verificationKey(t, region)], p) != nil || p.Run != v.name || p.Replicas != fresh.Replicas || p.Phase > finished {
+		r.options.Logger.Info("repair: the verification has no position to resume, starting at the first key", "table", t.Name, "remote_region", region)
+		return fresh, nil
+	}
+	return p, nil
+}
+
+// saveVerification stores the position of a verification, or deletes it if p is nil.
+func (r *Repairer) saveVerification(t *catalog.Table, region string, p *pass) {
+	store, ok := r.options.Tables.(PassStore)
+	if !ok {
+		return
+	}
+	var record []byte
+	var err error
+	if p != nil {
+		record, err = json.Marshal(p)
+	}
+	if err == nil {
+		err = store.SavePass(r.ctx, verificationKey(t, region), record, keepPass)
+	}
+	if err != nil && r.ctx.Err() == nil {
+		r.options.Logger.Info("repair: failed to store the position of a verification", "table", t.Name, "error", err)
+	}
 }

@@ -1,10 +1,13 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -30,18 +33,25 @@ type Verified struct {
 // verification is an on-demand comparison.
 type verification struct {
 	name           string
+	resumed        bool
 	items, percent atomic.Int64
 	// results is read after done is closed.
 	results []Result
 	done    chan struct{}
 }
 
+// ResumePrefix before the name of a run continues it from its stored positions, on any node of the region.
+const ResumePrefix = "resume_"
+
 // verifyWait is how long one Verify call waits for completion.
 const verifyWait = time.Second
 
+// maxRunName is the length of a 64-bit number in base 36.
+const maxRunName = 13
+
 // Verify compares a table with all its other replicas, waits briefly, and returns the
 // progress. An empty name starts a run or joins the active one. Otherwise it polls the
-// named run.
+// named run, or resumes it if the name has ResumePrefix.
 func (r *Repairer) Verify(ctx context.Context, table, name string) (Verified, error) {
 	v, err := r.findOrStart(table, name)
 	if err != nil {
@@ -70,15 +80,19 @@ func (r *Repairer) findOrStart(table, name string) (*verification, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	last := r.mu.runs[t.ID]
+	name, resume := strings.CutPrefix(name, ResumePrefix)
+	poll := name != "" && !resume
 	switch {
-	case name != "" && (last == nil || last.name != name):
+	case len(name) > maxRunName, poll && (last == nil || last.name != name):
 		return nil, storage.Validationf("comparison %s is unknown to this node: restart the verification", name)
-	case name != "", last != nil && !last.finished():
+	case name == "" && last != nil && last.resumed && !last.finished(): // its results may be days old
+		return nil, storage.Validationf("comparison %s is still running: follow it with --resume", last.name)
+	case poll, last != nil && !last.finished():
 		return last, nil
 	case r.ctx.Err() != nil:
 		return nil, storage.Errorf(storage.Unavailable, "the node is shutting down")
 	}
-	v := &verification{name: strconv.FormatInt(time.Now().UnixNano(), 36), done: make(chan struct{})}
+	v := &verification{name: cmp.Or(name, strconv.FormatInt(time.Now().UnixNano(), 36)), resumed: resume, done: make(chan struct{})}
 	maps.DeleteFunc(r.mu.runs, func(id string, _ *verification) bool { _, ok := r.options.Tables.State().TableByID(id); return !ok })
 	r.mu.runs[t.ID] = v
 	r.tasks.Go(func() {
@@ -100,9 +114,13 @@ func (v *verification) finished() bool {
 func (r *Repairer) verify(t *catalog.Table, v *verification) {
 	v.results = []Result{}
 	regions := t.Global.Others(r.options.Self)
+	var long []*pass
 	for i, region := range regions {
-		p, err := newPass(t, region), errors.New("the table is being updated or backfilled, replication is paused, or the region is not among this node's remotes")
-		if r.comparable(t, region) {
+		p, err := r.passOf(v, t, region)
+		if err == nil && !r.comparable(t, region) {
+			err = errors.New("the table is being updated or backfilled, replication is paused, or the region is not among this node's remotes")
+		}
+		if err == nil {
 			before := v.items.Load()
 			err = r.complete(t, p, func() {
 				v.items.Store(before + int64(p.Result.Items))
@@ -112,17 +130,28 @@ func (r *Repairer) verify(t *catalog.Table, v *verification) {
 		if err != nil {
 			p.Result.Trouble = err.Error()
 		}
-		v.results = append(v.results, p.Result)
+		if v.results = append(v.results, p.Result); p.long() {
+			long = append(long, p)
+		}
+	}
+	if !slices.ContainsFunc(v.results, func(result Result) bool { return result.Trouble != "" }) {
+		for _, p := range long {
+			r.saveVerification(t, p.Result.Region, nil)
+		}
 	}
 }
 
 // complete runs a pass to its end. A long one gives up only after retryEvery without progress.
 func (r *Repairer) complete(t *catalog.Table, p *pass, stepped func()) error {
+	stepped()
 	for advanced := time.Now(); p.Phase != finished; {
 		err := r.compare(r.ctx, t, p, func() {
 			advanced = time.Now()
 			stepped()
 		})
+		if p.long() {
+			r.saveVerification(t, p.Result.Region, p)
+		}
 		if err != nil && (!p.long() || time.Since(advanced) >= retryEvery || !duty.Sleep(r.ctx, scheduleInterval)) {
 			return err
 		}
