@@ -66,5 +66,5 @@ func (p *Partition) GetAll(keys [][]byte) ([]Stored, error) {
 			return nil, err
 		}
 	}
-	return all, p.serving()
+	return all, p.Readable()
 }

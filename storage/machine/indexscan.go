@@ -35,7 +35,7 @@ func (p *Partition) PageWith(r PageRequest, others []*Partition) (Page, error) {
 	page, err := p.scan(r, func(view *engine.View, r *PageRequest, b *pageBuilder) error {
 		return p.scanIndexes(view, r, b, others)
 	})
-	if slices.ContainsFunc(others, unfit) { // it may have been swept, or its children written to
+	if unfit(p) || slices.ContainsFunc(others, unfit) { // it may have been swept, or its children written to
 		return p.Page(r)
 	}
 	for _, o := range others {

@@ -134,7 +134,11 @@ func (p *Partition) Get(key []byte) (Stored, error) {
 	if p.readFenced.Load() {
 		return Stored{}, errFenced()
 	}
-	return p.get(key)
+	s, err := p.get(key)
+	if p.readFenced.Load() { // the item may have been purged meanwhile
+		return Stored{}, errFenced()
+	}
+	return s, err
 }
 
 func (p *Partition) get(key []byte) (Stored, error) {
