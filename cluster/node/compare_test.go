@@ -140,6 +140,16 @@ func TestVerifySkipsOnlyWhatItsOwnRunHasChecked(t *testing.T) {
 		if v := verify(r.t.Context(), 2); len(v.Findings) != 1 {
 			r.t.Fatalf("another run missed the lost item: %+v", v)
 		}
+		r.repaired(1)
+		if v := verify(r.t.Context(), 2); len(v.Findings) != 1 {
+			r.t.Fatalf("the run forgot its finding after the repair: %+v", v)
+		}
+		time.Sleep(time.Second)
+		for range 2 {
+			if v := verify(r.t.Context(), 3); len(v.Findings) > 0 {
+				r.t.Fatalf("a later run reported the repaired finding: %+v", v)
+			}
+		}
 	})
 }
 

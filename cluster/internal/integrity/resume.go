@@ -2,18 +2,20 @@ package integrity
 
 import (
 	"slices"
+	"time"
 
 	"github.com/roundtabledb/roundtable/cluster"
 )
 
 // A run of Verify can span several calls. Each node remembers its own scrub, and the node that serves the
-// calls remembers the comparisons. Every call reports the findings that are not repaired.
+// calls remembers the comparisons. Every call reports the findings since the run began, even repaired ones.
 
 // rememberedRuns bounds state.ScrubbedFor.
 const rememberedRuns = 16
 
 type verifyPosition struct {
 	Run      uint64            `json:"run"`
+	Began    time.Time         `json:"began"`
 	Compared []cluster.GroupID `json:"compared,omitempty"`
 }
 
@@ -22,7 +24,9 @@ func (v *verifier) resume(run uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.id = run; v.state.Verifying.Run != run {
-		v.state.Verifying = verifyPosition{Run: run}
+		v.state.Verifying = verifyPosition{Run: run, Began: v.began}
+	} else {
+		v.began, v.resumed = v.state.Verifying.Began, true
 	}
 	for _, id := range v.state.Verifying.Compared {
 		if check := v.groups[id]; check != nil {

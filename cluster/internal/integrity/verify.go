@@ -57,9 +57,11 @@ type verifier struct {
 	tables map[string]bool
 	began  time.Time
 	keep   cluster.NodeID
-	// id lets nodes resume the scrubs of this call. called is began by the local clock.
+	// id lets nodes resume the scrubs of this call. called is when it began, by the local clock.
 	id     uint64
 	called time.Time
+	// resumed says that began is the time of an earlier call of the same run.
+	resumed bool
 
 	progress sync.Mutex
 	nodes    []*nodeCheck
@@ -102,6 +104,7 @@ func (c *Checker) Verify(ctx context.Context, tableIDs []string, o VerifyOptions
 	}
 	if v.keep = o.Keep; o.Run != 0 {
 		v.resume(o.Run)
+		c.save()
 	}
 	done := make(chan struct{})
 	go func() {
@@ -267,6 +270,9 @@ func (v *verifier) gather(ctx context.Context, n *nodeCheck) (damaged bool, err 
 	findings := slices.DeleteFunc(resp.Findings, func(f checkresult.Finding) bool {
 		old := slices.ContainsFunc(n.earlier, func(e checkresult.Finding) bool { return sameSubject(e, f) && e.Time.Equal(f.Time) })
 		old = old || !n.answered && f.Time.Before(v.began)
+		if v.resumed && !f.Time.Before(v.began) {
+			old = false // the interrupted call may not have reported it
+		}
 		return old && f.State == checkresult.Repaired || f.Kind != checkresult.DamagedFile && !v.covers(f.TableID)
 	})
 	v.update(func() { v.merge(findings) })
