@@ -205,6 +205,9 @@ func TestVerificationResumesOnlyByName(t *testing.T) {
 		if reads := finish(resume); reads > all*3/4 {
 			t.Errorf("a resumed run took %d of %d reads", reads, all)
 		}
+		if reads := finish(resume); reads > 0 {
+			t.Errorf("a finished run started over, with %d reads", reads)
+		}
 		for _, other := range []string{"", resume} {
 			r.verifyUntil("", 40)
 			if reads := finish(other); reads < all {
@@ -212,6 +215,19 @@ func TestVerificationResumesOnlyByName(t *testing.T) {
 			}
 		}
 	}, "ranges", "different seeds")
+}
+
+func TestResumedVerificationIsJoinedOnlyByName(t *testing.T) {
+	inPassRig(t, func(t *testing.T, r *passRig) {
+		repairer := r.start(-1)
+		defer repairer.Close()
+		const own = repair.ResumePrefix + "older"
+		for _, run := range []string{own, own, "", repair.ResumePrefix + "newer"} {
+			if v, err := repairer.Verify(t.Context(), tableName, run); (err == nil) != (run == own) {
+				t.Errorf("run %q: %+v, %v", run, v, err)
+			}
+		}
+	}, "ranges")
 }
 
 func TestTrafficOfComparingABusyTable(t *testing.T) {

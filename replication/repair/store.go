@@ -98,17 +98,14 @@ func (r *Repairer) passOf(v *verification, t *catalog.Table, region string) (*pa
 	return p, nil
 }
 
-// saveVerification stores the position of a verification, or deletes it if p is nil.
+// saveVerification stores the position of a verification. A finished one is kept too, because it may have
+// ended after its command was interrupted.
 func (r *Repairer) saveVerification(t *catalog.Table, region string, p *pass) {
 	store, ok := r.options.Tables.(PassStore)
 	if !ok {
 		return
 	}
-	var record []byte
-	var err error
-	if p != nil {
-		record, err = json.Marshal(p)
-	}
+	record, err := json.Marshal(p)
 	if err == nil {
 		err = store.SavePass(r.ctx, verificationKey(t, region), record, keepPass)
 	}

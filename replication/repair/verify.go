@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -85,7 +84,7 @@ func (r *Repairer) findOrStart(table, name string) (*verification, error) {
 	switch {
 	case len(name) > maxRunName, poll && (last == nil || last.name != name):
 		return nil, storage.Validationf("comparison %s is unknown to this node: restart the verification", name)
-	case name == "" && last != nil && last.resumed && !last.finished(): // its results may be days old
+	case last != nil && last.name != name && last.resumed && !last.finished(): // its results may be days old
 		return nil, storage.Validationf("comparison %s is still running: follow it with --resume", last.name)
 	case poll, last != nil && !last.finished():
 		return last, nil
@@ -114,7 +113,6 @@ func (v *verification) finished() bool {
 func (r *Repairer) verify(t *catalog.Table, v *verification) {
 	v.results = []Result{}
 	regions := t.Global.Others(r.options.Self)
-	var long []*pass
 	for i, region := range regions {
 		p, err := r.passOf(v, t, region)
 		if err == nil && !r.comparable(t, region) {
@@ -130,14 +128,7 @@ func (r *Repairer) verify(t *catalog.Table, v *verification) {
 		if err != nil {
 			p.Result.Trouble = err.Error()
 		}
-		if v.results = append(v.results, p.Result); p.long() {
-			long = append(long, p)
-		}
-	}
-	if !slices.ContainsFunc(v.results, func(result Result) bool { return result.Trouble != "" }) {
-		for _, p := range long {
-			r.saveVerification(t, p.Result.Region, nil)
-		}
+		v.results = append(v.results, p.Result)
 	}
 }
 
