@@ -4,8 +4,22 @@ import (
 	"testing"
 	"time"
 
+	"github.com/roundtabledb/roundtable/cluster"
+	"github.com/roundtabledb/roundtable/replication/sender"
 	"github.com/roundtabledb/roundtable/storage/machine"
 )
+
+type followerCluster struct{ Cluster }
+
+func (followerCluster) Lead(cluster.GroupID) (sender.Partition, uint64, bool) { return nil, 0, false }
+
+// Only a failed scan is repeated before its next scheduled time.
+func TestTombstoneScanFailsWithoutLeadership(t *testing.T) {
+	r := &Replicator{config: Config{Cluster: followerCluster{}}}
+	if r.collectPartition(t.Context(), nil, 1) == nil {
+		t.Error("the scan counts as done")
+	}
+}
 
 // A partition of 1 KB items loses all of them to TTL within their lifetime, and gets as many new ones.
 func TestTombstoneScansUnderTTL(t *testing.T) {
