@@ -36,7 +36,7 @@ func announceResume(run string, w io.Writer) error {
 	if err != nil || time.Since(began).Abs() > maxRunAge {
 		return fmt.Errorf("--resume %q is not the name of a run from the last 7 days", run)
 	}
-	fmt.Fprintf(w, "continuing the run of %s; what it has checked is not checked again\n", began.UTC().Format(time.RFC3339))
+	fmt.Fprintf(w, "continuing the run of %s, if its position is still stored; results may be that old\n", began.UTC().Format(time.RFC3339))
 	return nil
 }
 

@@ -14,7 +14,9 @@ import (
 const rememberedRuns = 16
 
 type verifyPosition struct {
-	Run      uint64            `json:"run"`
+	Run uint64 `json:"run"`
+	// Verifier names the run to the nodes. A call without this position gets another, and so skips no scrub.
+	Verifier uint64            `json:"verifier"`
 	Began    time.Time         `json:"began"`
 	Compared []cluster.GroupID `json:"compared,omitempty"`
 }
@@ -23,10 +25,10 @@ type verifyPosition struct {
 func (v *verifier) resume(run uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.id = run; v.state.Verifying.Run != run {
-		v.state.Verifying = verifyPosition{Run: run, Began: v.began}
+	if p := &v.state.Verifying; p.Run != run {
+		*p = verifyPosition{Run: run, Verifier: v.id, Began: v.began}
 	} else {
-		v.began, v.resumed = v.state.Verifying.Began, true
+		v.id, v.began, v.resumed = p.Verifier, p.Began, true
 	}
 	for _, id := range v.state.Verifying.Compared {
 		if check := v.groups[id]; check != nil {
@@ -38,7 +40,7 @@ func (v *verifier) resume(run uint64) {
 func (v *verifier) rememberComparison(id cluster.GroupID) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if p := &v.state.Verifying; p.Run == v.id {
+	if p := &v.state.Verifying; p.Verifier == v.id {
 		p.Compared = append(p.Compared, id)
 	}
 }
