@@ -36,6 +36,10 @@ func measureReferenceQueue(ctx context.Context, l *lab) error {
 	queues := []system{{name: usedQueue, settle: context.Cause}, {name: newQueue, settle: context.Cause}}
 	for _, source := range []string{"table", "GSI"} {
 		stop := r.overwriteSteadily(ctx)
+		if err := r.awaitCleanup(ctx, source, jobID(deletions)); err != nil {
+			stop()
+			return err
+		}
 		taken, err := l.alternate(ctx, source, queues, func(s system) (load.Sample, error) {
 			return r.closedLoop(ctx, source+"-"+s.name, func(n int) (load.Client, error) {
 				c, err := r.wire(n)
@@ -50,6 +54,32 @@ func measureReferenceQueue(ctx context.Context, l *lab) error {
 		l.report(requireWrites(l.compare(name, "µs", taken[0], taken[1], series.serverCPU, judge.AtMost(3)), writes))
 	}
 	r.reportMemory(ctx, "queue")
+	return nil
+}
+
+// awaitCleanup polls the head at each node in turn, like one consumer, and reports how long it stays slow.
+// drainQueue reads too rarely to keep the queue clean.
+func (r *reference) awaitCleanup(ctx context.Context, source, head string) error {
+	const fast, limit = 5 * time.Millisecond, 5 * time.Minute
+	began := time.Now()
+	for n := range r.nodeCount {
+		c, err := r.wire(n)
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		reader := headReader{c, queryMembers(source == "GSI", usedQueue), head}
+		for took := limit; took > fast && time.Since(began) < limit; {
+			sent := time.Now()
+			if err := retry(ctx, func() error { return reader.Do(ctx) }); err != nil {
+				return err
+			}
+			took = time.Since(sent)
+			r.lab.progress.tick("node %d reads the head in the %s in %v", n+1, source, took.Round(time.Millisecond))
+		}
+	}
+	name := fmt.Sprintf("polling until the head in the %s takes under %v, for at most %v", source, fast, limit)
+	r.lab.report(r.lab.valueRow(name, "s", time.Since(began).Seconds(), judge.Target{}))
 	return nil
 }
 
