@@ -17,6 +17,8 @@ const (
 	cleanupCost, flushedKeyCost = 100_000, 16
 	// mergedKeyCost is above 1, so that a single pass over a range never starts a cleanup.
 	mergedKeyCost, bytesPerSkip = 2, 128
+	// sliceCost is for the work of a compaction between two pauses.
+	sliceCost = 512
 )
 
 const (
@@ -93,6 +95,7 @@ func (e *Engine) dueRanges(ranges []skippedRange, flushCost int64) (due []lsm.Ke
 // cleanUp makes a checkpoint, because a crash must not need what it drops, and compacts the ranges.
 func (e *Engine) cleanUp(ranges []lsm.KeyRange) error {
 	var durable uint64
+	e.skips.begin()
 	defer func() { e.skips.reset(ranges, durable) }()
 	err := e.onFlusher(func() error {
 		err := e.checkpointToTable()

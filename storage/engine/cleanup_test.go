@@ -186,3 +186,44 @@ func TestSkippedRangesAreBounded(t *testing.T) {
 		t.Errorf("%d ranges; the one with the most skips is kept: %v", len(ranges), kept)
 	}
 }
+
+func TestCleanupIsPacedUnlessReadsKeepSkipping(t *testing.T) {
+	for _, polling := range []bool{false, true} {
+		var paced, unpaced atomic.Int64
+		var current atomic.Pointer[queueStore]
+		slice := func(urgency float64) {
+			q := current.Load()
+			if q == nil {
+				return
+			}
+			if urgency < 1 {
+				paced.Add(1)
+			} else {
+				unpaced.Add(1)
+			}
+			if polling && paced.Load()+unpaced.Load() <= 4 { // more would start a second cleanup
+				q.poll(1, false)
+			}
+			q.pacing.used.Store(true)
+		}
+		withQueue(t, Options{Throttle: func() func(float64) { return slice }}, func(t *testing.T, q *queueStore) {
+			q.push(queueLength)
+			if err := q.onFlusher(q.checkpointToTable); err != nil {
+				t.Fatal(err)
+			}
+			deleteRange(t, q.Engine, "q", queueLength)
+			q.poll(3, false)
+			current.Store(q)
+			defer current.Store(nil)
+			if err := q.cleanUp([]lsm.KeyRange{{First: []byte("q"), Last: []byte("r")}}); err != nil {
+				t.Fatal(err)
+			}
+			if p, u := paced.Load(), unpaced.Load(); p+u < 10 || polling && p > 1 || !polling && u > 0 {
+				t.Errorf("polling %v: %d slices were paced, and %d were not", polling, p, u)
+			}
+			if q.skips.payForSlice() {
+				t.Error("compactions stay unpaced after the cleanup")
+			}
+		})
+	}
+}

@@ -59,7 +59,7 @@ func (t *throttle) pause(awaited bool) {
 		t.roomy, t.measured = err == nil && room == Roomy, time.Now()
 	}
 	urgency := e.pacing.urgency.load()
-	if awaited || !t.roomy || e.pacing.idle() || e.compactors.ctx.Err() != nil {
+	if awaited || !t.roomy || e.pacing.idle() || e.compactors.ctx.Err() != nil || e.skips.payForSlice() {
 		urgency = 1
 	}
 	if urgency < 1 {

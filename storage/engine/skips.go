@@ -87,6 +87,9 @@ type skipTracker struct {
 	delta     uint64
 	// cleaned is the timestamp of the last cleanup. Older views still see what that has removed.
 	cleaned uint64
+	// credit is the skips since the running cleanup began, less those that compactions have spent.
+	credit   int64
+	cleaning bool
 }
 
 // note takes over a run that was read at a timestamp.
@@ -104,6 +107,7 @@ func (t *skipTracker) note(run skipRun, ts, delta uint64) {
 	t.unflushed += max(0, run.unflushed-run.skips)
 	if run.skips >= minRun {
 		t.addLocked(run.skippedRange)
+		t.credit += run.skips
 	}
 	signal(t.noted)
 }
@@ -149,11 +153,30 @@ func (t *skipTracker) counts(delta uint64) (ranges []skippedRange, unflushed int
 	return slices.Clone(t.ranges), unflushed
 }
 
+// begin marks the start of a cleanup, which reset ends.
+func (t *skipTracker) begin() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.cleaning, t.credit = true, 0
+}
+
+// payForSlice reports whether reads have wasted another slice's worth of work during a cleanup. Pacing that
+// slice would cost them more than it saves.
+func (t *skipTracker) payForSlice() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	paid := t.cleaning && t.credit >= sliceCost
+	if paid {
+		t.credit -= sliceCost
+	}
+	return paid
+}
+
 // reset forgets the skips that a cleanup at a timestamp has dealt with, including those while it ran.
 func (t *skipTracker) reset(ranges []lsm.KeyRange, ts uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.unflushed, t.cleaned = 0, max(t.cleaned, ts)
+	t.unflushed, t.cleaned, t.cleaning = 0, max(t.cleaned, ts), false
 	for _, keys := range ranges {
 		i, j := t.overlappingLocked(keys)
 		t.ranges = slices.Delete(t.ranges, i, j)
