@@ -164,6 +164,7 @@ func TestComparisonResumes(t *testing.T) {
 			t.Errorf("errors made a verification repeat %d of %d reads", repeated, undisturbed)
 		}
 
+		r.amber.passes.Clear() // the verification's position stays until it expires
 		r.lose()
 		table, _ := r.amber.table()
 		pair := repair.Pair{Region: "birch", TableID: table.Global.ID}

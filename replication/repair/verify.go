@@ -84,7 +84,7 @@ func (r *Repairer) findOrStart(table, name string) (*verification, error) {
 	switch {
 	case len(name) > maxRunName, poll && (last == nil || last.name != name):
 		return nil, storage.Validationf("comparison %s is unknown to this node: restart the verification", name)
-	case last != nil && last.name != name && last.resumed && !last.finished(): // its results may be days old
+	case last != nil && last.name != name && (resume || last.resumed) && !last.finished(): // they cover different times
 		return nil, storage.Validationf("comparison %s is still running: follow it with --resume", last.name)
 	case poll, last != nil && !last.finished():
 		return last, nil

@@ -270,13 +270,14 @@ func (v *verifier) gather(ctx context.Context, n *nodeCheck) (damaged bool, err 
 	findings := slices.DeleteFunc(resp.Findings, func(f checkresult.Finding) bool {
 		old := slices.ContainsFunc(n.earlier, func(e checkresult.Finding) bool { return sameSubject(e, f) && e.Time.Equal(f.Time) })
 		old = old || !n.answered && f.Time.Before(v.began)
+		damaged = damaged || f.Kind == checkresult.DamagedFile && (!old || f.State != checkresult.Repaired)
 		if v.resumed && !f.Time.Before(v.began) {
 			old = false // the interrupted call may not have reported it
 		}
 		return old && f.State == checkresult.Repaired || f.Kind != checkresult.DamagedFile && !v.covers(f.TableID)
 	})
 	v.update(func() { v.merge(findings) })
-	return slices.ContainsFunc(findings, func(f checkresult.Finding) bool { return f.Kind == checkresult.DamagedFile }), err
+	return damaged, err
 }
 
 func sameSubject(a, b checkresult.Finding) bool {
