@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/roundtabledb/roundtable/cmd/bench/wire"
@@ -68,7 +69,9 @@ func (r *reference) awaitCleanup(ctx context.Context, source, head string) error
 			return err
 		}
 		defer c.Close()
-		reader := headReader{c, queryMembers(source == "GSI", usedQueue), head}
+		// Each node cleans up its own copy, which a consistent read might not use.
+		query := strings.Replace(queryMembers(source == "GSI", usedQueue), `"ConsistentRead":true,`, "", 1)
+		reader := headReader{c, query, head}
 		for took := limit; took > fast && time.Since(began) < limit; {
 			sent := time.Now()
 			if err := retry(ctx, func() error { return reader.Do(ctx) }); err != nil {
