@@ -15,8 +15,8 @@ import (
 const (
 	// cleanupCost is for the syncs and files of any cleanup, and flushedKeyCost for each key of the delta.
 	cleanupCost, flushedKeyCost = 100_000, 16
-	// mergedKeyCost is above 1, so that a single pass over a range never starts a cleanup.
-	mergedKeyCost, bytesPerSkip = 2, 128
+	// bytesPerSkip is below the cost of merging a key, so that a single pass over a range never starts a cleanup.
+	bytesPerSkip = 128
 	// sliceCost is for the work of a compaction between two pauses.
 	sliceCost = 512
 )
@@ -28,7 +28,7 @@ const (
 	cleanupPoll, viewTimeout, busyTimeout = 20 * time.Millisecond, time.Second, 5 * time.Minute
 )
 
-func mergeCost(in lsm.Input) int64 { return in.Keys*mergedKeyCost + in.Bytes/bytesPerSkip }
+func mergeCost(in lsm.Input) int64 { return in.Cost() / bytesPerSkip }
 
 // runCleanup ends with the compactors, and thus before the flusher.
 func (e *Engine) runCleanup() {

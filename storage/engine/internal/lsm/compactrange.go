@@ -10,6 +10,9 @@ import (
 // Input estimates how much some compactions read.
 type Input struct{ Keys, Bytes int64 }
 
+// Cost estimates the work of merging the input, in bytes.
+func (in Input) Cost() int64 { return in.Bytes + in.Keys*keyCost }
+
 func (in *Input) add(tables []*table.Table) {
 	for _, s := range tables {
 		in.Keys, in.Bytes = in.Keys+int64(s.KeyCount()), in.Bytes+s.Size()

@@ -52,8 +52,7 @@ func (t *Tree) readsJustifyMerge() bool {
 	if work <= 0 || t.maxBase.Load() == 0 {
 		return false
 	}
-	in := t.Level0Input()
-	return work > in.Bytes+in.Keys*keyCost
+	return work > t.Level0Input().Cost()
 }
 
 func (t *Tree) compactLevel(n int, pause func(bool)) error {
